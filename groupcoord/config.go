@@ -16,9 +16,9 @@ type Config struct {
 	InitialRebalanceDelayMillis int32
 	// MinSessionTimeoutMillis is group.min.session.timeout.ms. MaxSessionTimeoutMillis is group.max.session.timeout.ms.
 	MinSessionTimeoutMillis, MaxSessionTimeoutMillis int32
-	// MaxSize is group.max.size. Limits.MembersPerGroup applies, too.
+	// MaxSize is group.max.size. If Limits.MembersPerGroup is lower, that limit applies instead.
 	MaxSize int32
-	// OffsetsRetentionMillis is offsets.retention.minutes.
+	// OffsetsRetentionMillis is offsets.retention.minutes, converted to milliseconds.
 	OffsetsRetentionMillis int64
 	// OffsetsRetentionCheckMillis is offsets.retention.check.interval.ms.
 	OffsetsRetentionCheckMillis int64

@@ -19,7 +19,8 @@ func (s *Shard) Describe(id string, version int16) kmsg.DescribeGroupsResponseGr
 	g := s.groups[id]
 	if g == nil {
 		d.State = dead.String()
-		if version >= 6 { // KIP-1043
+		// From v6 on, an unknown group is reported as an error (KIP-1043).
+		if version >= 6 {
 			d.ErrorCode, d.ErrorMessage = kerr.GroupIDNotFound.Code, new("Group "+id+" not found.")
 			if s.modernGroup(id) != nil {
 				d.ErrorMessage = new("Group " + id + " is not a classic group.")

@@ -12,7 +12,8 @@ import (
 func responseCode(err error) int16 {
 	switch {
 	case errors.Is(err, storage.ErrInvalidProducerEpoch):
-		return kerr.InvalidProducerEpoch.Code // TXN-07: never PRODUCER_FENCED
+		// A fenced producer gets this code instead of PRODUCER_FENCED (rule TXN-07 in kafka-rules.md).
+		return kerr.InvalidProducerEpoch.Code
 	case errors.Is(err, storage.ErrInvalidTxnState):
 		return kerr.InvalidTxnState.Code
 	case errors.Is(err, storage.ErrStaleVerification):
@@ -22,7 +23,8 @@ func responseCode(err error) int16 {
 	return coord.ResponseCode(err)
 }
 
-// offsetFetchErrorCode is like responseCode, for OffsetFetch. Older consumers don't retry on COORDINATOR_NOT_AVAILABLE.
+// offsetFetchErrorCode is like responseCode, but for OffsetFetch. It never returns COORDINATOR_NOT_AVAILABLE, because
+// older consumers don't retry on that error.
 func offsetFetchErrorCode(err error) int16 {
 	if code := responseCode(err); code != kerr.CoordinatorNotAvailable.Code {
 		return code

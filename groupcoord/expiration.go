@@ -95,7 +95,8 @@ func (s *Shard) expiredOffsetsOf(group string, wall int64, subscribed func(topic
 			if o.expireWall >= 0 {
 				expired = wall >= o.expireWall
 			}
-			if !expired || s.offsets.isPending(group, topic, p) { // OFFS-15
+			// An offset doesn't expire while an open transaction has an offset for the same partition (OFFS-15).
+			if !expired || s.offsets.isPending(group, topic, p) {
 				all = false
 				continue
 			}

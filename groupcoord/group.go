@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// state is a group's state.
+// state is the state of a classic group, such as Stable or PreparingRebalance.
 type state int8
 
 const (
@@ -48,7 +48,7 @@ type group struct {
 	// protocol is the protocol chosen for the generation; nil if the group has no members.
 	protocol   *string
 	generation int32
-	leader     string // member ID; "" for none
+	leader     string // the leader's member ID, or "" if there is no leader
 
 	members []*member // in the order in which they joined
 	byID    map[string]*member
@@ -170,7 +170,7 @@ func (g *group) setSyncPending(m *member, pending bool) {
 }
 
 // delayJoin holds a JoinGroup request until the join phase completes. If the member already has a delayed JoinGroup
-// request, the client has abandoned it, so that request gets an error.
+// request, the client has abandoned that earlier request, so delayJoin fails it.
 func (g *group) delayJoin(out *coord.Output, m *member, j *delayedJoin) {
 	if m.join != nil {
 		m.join.fail(out, m.id, kerr.RebalanceInProgress)

@@ -25,7 +25,7 @@ func (s *Shard) Join(out *coord.Output, c Caller, r *kmsg.JoinGroupRequest, done
 	}
 	rebalanceTimeoutMillis := r.RebalanceTimeoutMillis
 	if r.Version == 0 {
-		rebalanceTimeoutMillis = r.SessionTimeoutMillis // rule CGRP-10 in kafka-rules.md
+		rebalanceTimeoutMillis = r.SessionTimeoutMillis // see rule CGRP-10 in kafka-rules.md
 	}
 	j := &joinContext{
 		caller: c, response: delayed, memberID: r.MemberID, instanceID: r.InstanceID, protocolType: r.ProtocolType,
@@ -39,7 +39,7 @@ func (s *Shard) Join(out *coord.Output, c Caller, r *kmsg.JoinGroupRequest, done
 	}
 	g := s.groups[r.Group]
 	if g == nil && j.memberID != "" {
-		delayed.fail(out, j.memberID, kerr.UnknownMemberID) // CGRP-02
+		delayed.fail(out, j.memberID, kerr.UnknownMemberID) // see rule CGRP-02 in kafka-rules.md
 		return
 	}
 	if g == nil {
@@ -122,7 +122,7 @@ func (s *Shard) joinNew(out *coord.Output, g *group, j *joinContext) {
 	}
 	id := j.caller.ClientID + "-" + s.newID()
 	if j.response.version < 4 {
-		s.addMember(out, g, id, j) // CGRP-04
+		s.addMember(out, g, id, j) // see rule CGRP-04 in kafka-rules.md
 		return
 	}
 	// The client must rejoin with this ID to become a member (KIP-394), so a client that never receives the response does
@@ -169,11 +169,13 @@ func (s *Shard) joinKnown(out *coord.Output, g *group, j *joinContext) {
 			s.rejoin(out, g, m, j, "member metadata changed")
 			return
 		}
-		j.response.reply(out, s.generationResponse(g, m)) // the first response was lost (CGRP-17)
+		// The member must have missed the response to its earlier JoinGroup request, so send it again (CGRP-17).
+		j.response.reply(out, s.generationResponse(g, m))
 	case stable:
 		switch {
 		case g.leader == m.id:
-			// The assignment also depends on other metadata, such as partition counts, which may have changed (CGRP-16).
+			// The leader may be rejoining because metadata that affects the assignment, such as partition counts, has changed. A
+			// rebalance is therefore needed even if its protocols are the same (CGRP-16).
 			s.rejoin(out, g, m, j, "group leader rejoined")
 		case !m.matches(j.protocols):
 			s.rejoin(out, g, m, j, "member metadata changed")
@@ -288,7 +290,8 @@ func (s *Shard) replaceStatic(out *coord.Output, g *group, old *member, id strin
 			switch {
 			case err != nil:
 				resp.MemberID, resp.ErrorCode = "", responseCode(err)
-			case j.response.version >= 9: // KIP-814
+			// From v9 on, the response can tell the leader to skip computing the assignment (KIP-814).
+			case j.response.version >= 9:
 				resp.LeaderID = g.leader
 				if g.leader == id {
 					resp.SkipAssignment, resp.Members = true, g.membersForLeader()

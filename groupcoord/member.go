@@ -18,7 +18,7 @@ type protocol struct {
 // member is a member of a classic group.
 type member struct {
 	id                     string
-	instanceID             *string // static membership (KIP-345)
+	instanceID             *string // nil unless the member is static (KIP-345)
 	clientID, clientHost   string
 	rebalanceTimeoutMillis int32
 	sessionTimeoutMillis   int32
@@ -88,7 +88,8 @@ func (p *delayedJoin) reply(out *coord.Output, resp *kmsg.JoinGroupResponse) {
 	out.Reply(func() { p.done(forVersion(resp, p.version)) })
 }
 
-// forVersion adapts a response to a version: a missing protocol is empty up to version 6, and null from version 7.
+// forVersion adapts a response to the request's version. If the response has no protocol name, the field must be an
+// empty string up to version 6, and null from version 7 on.
 func forVersion(resp *kmsg.JoinGroupResponse, version int16) *kmsg.JoinGroupResponse {
 	resp.Version = version
 	if version < 7 && resp.Protocol == nil {

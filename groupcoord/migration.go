@@ -32,7 +32,7 @@ func (s *Shard) checkUpgrade(g *group, r *kmsg.ConsumerGroupHeartbeatRequest) (k
 	return nil, ""
 }
 
-// upgrade converts an active classic group to a consumer group, and then calls the callback joined.
+// upgrade converts an active classic group to a consumer group, and then calls the given callback.
 func (s *Shard) upgrade(out *coord.Output, g *group, r *kmsg.ConsumerGroupHeartbeatRequest,
 	fail func(out *coord.Output, code int16, message string), joined func(*coord.Output, *consumer.Group)) {
 	if kafkaErr, message := s.checkUpgrade(g, r); kafkaErr != nil {
@@ -113,7 +113,8 @@ func (s *Shard) downgrade(out *coord.Output, from *consumer.Group, id string, c 
 		Appended: func(out *coord.Output) {
 			g := s.groups[id]
 			s.log.Info("downgraded a consumer group to a classic group", "group", id, "members", len(members))
-			for _, m := range members { // restore all protocols; the record has only the selected one
+			// The group's record holds only the selected protocol, so restore each member's full list of protocols.
+			for _, m := range members {
 				n := g.byID[m.id]
 				g.update(n, m.protocols, m.rebalanceTimeoutMillis, m.sessionTimeoutMillis)
 				s.startSession(out, g, n, int64(m.sessionTimeoutMillis))

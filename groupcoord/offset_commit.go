@@ -68,7 +68,8 @@ func (a commitCodes) onWriteDone(out *coord.Output, err error) {
 	out.Reply(func() { a.done(a.codes) })
 }
 
-// commitOffsets writes offsets. done receives one error code per element of rows, in the same order.
+// commitOffsets writes the offsets of the given partitions. done receives one error code per partition, in the same
+// order.
 func (s *Shard) commitOffsets(out *coord.Output, r *kmsg.OffsetCommitRequest, rows []partitionCommit,
 	done func(codes []int16)) {
 	a := commitCodes{codes: make([]int16, len(rows)), done: done}
@@ -89,12 +90,12 @@ func (s *Shard) commitOffsets(out *coord.Output, r *kmsg.OffsetCommitRequest, ro
 	}
 	if g != nil && g.in(stable, preparingRebalance) {
 		if m := g.byID[r.MemberID]; m != nil {
-			s.renewSession(out, g, m) // CGRP-25
+			s.renewSession(out, g, m) // a commit also counts as a heartbeat (CGRP-25)
 		}
 	}
 	expireWall := int64(-1)
 	if r.Version >= 2 && r.Version <= 4 && r.RetentionTimeMillis != -1 {
-		expireWall = out.Wall + r.RetentionTimeMillis // OFFS-14
+		expireWall = out.Wall + r.RetentionTimeMillis // the client has chosen its own retention time (OFFS-14)
 	}
 	records := s.offsetRecords(out, r.Group, rows, a.codes, expireWall, r.Version >= 6)
 	out.Write(coord.Write{
@@ -105,8 +106,8 @@ func (s *Shard) commitOffsets(out *coord.Output, r *kmsg.OffsetCommitRequest, ro
 	})
 }
 
-// checkModern validates a commit against a modern group. As in Kafka, the whole request is rejected if the member may
-// not commit one of the partitions, unless that partition already has another error.
+// checkModern validates a commit against a consumer, share or streams group. As in Kafka, the whole request is rejected
+// if the member may not commit one of the partitions. Partitions that already have another error are not checked.
 func (s *Shard) checkModern(g modern.Group, rows []partitionCommit, c modern.Commit) *kerr.Error {
 	check, kafkaErr := g.CheckCommit(c)
 	for i := 0; kafkaErr == nil && check != nil && i < len(rows); i++ {
@@ -135,7 +136,7 @@ func (s *Shard) offsetRecords(out *coord.Output, group string, rows []partitionC
 			continue
 		}
 		if s.metadataTooLarge(row) {
-			codes[i] = kerr.OffsetMetadataTooLarge.Code // OFFS-04
+			codes[i] = kerr.OffsetMetadataTooLarge.Code // see rule OFFS-04 in kafka-rules.md
 			continue
 		}
 		o := &offset{
@@ -175,7 +176,7 @@ func (s *Shard) validateTxnCommit(r *kmsg.TxnOffsetCommitRequest) (*group, *kerr
 
 // commitTxnOffsets writes offsets that take effect once their transaction commits (OFFS-12). verified is the producer's
 // state in the shard's log at the time of the verification with the transaction coordinator, or nil if no verification
-// was required. done receives one error code per element of rows, in the same order.
+// was required. done receives one error code per partition, in the same order as the partitions.
 func (s *Shard) commitTxnOffsets(out *coord.Output, r *kmsg.TxnOffsetCommitRequest, rows []partitionCommit,
 	verified *storage.TxnPoint, done func(codes []int16)) {
 	a := commitCodes{codes: make([]int16, len(rows)), done: done}

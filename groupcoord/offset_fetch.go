@@ -104,7 +104,7 @@ func isRecreatedTopic(committed, requested [16]byte) bool {
 func (s *Shard) fetchPartitionOffset(group, topic string, partition int32, o *offset,
 	requireStable bool) partitionOffset {
 	switch {
-	case requireStable && s.offsets.isPending(group, topic, partition): // OFFS-11
+	case requireStable && s.offsets.isPending(group, topic, partition): // see rule OFFS-11 in kafka-rules.md
 		return noOffset(partition, kerr.UnstableOffsetCommit.Code)
 	case o == nil:
 		return noOffset(partition, 0)

@@ -137,7 +137,8 @@ func (s *offsetStore) endTransaction(producerID int64, committed bool) {
 	for group, topics := range ended {
 		for topic, partitions := range topics {
 			for partition, x := range partitions {
-				// The record that is later in the log wins, which is correct even after compaction.
+				// If the partition also has a committed offset, keep the one whose record is later in the log. This gives the same
+				// result before and after compaction.
 				if is := s.committed[group].get(topic, partition); is == nil || is.logOffset < x.logOffset {
 					s.put(-1, group, topic, partition, x)
 				}

@@ -51,7 +51,8 @@ func (s *Shard) awaitFirstJoins(out *coord.Output, g *group) {
 	if delay < shortInitialDelayMillis {
 		limit := out.Real + maxShortInitialDelayMillis
 		g.joinTimer = coord.NewTimer(func(out *coord.Output) {
-			if len(g.pending) > 0 && out.Real < limit { // pending members are about to join
+			// Clients that have been given a member ID are about to join with it, so keep waiting for them.
+			if len(g.pending) > 0 && out.Real < limit {
 				s.timers.SetReal(g.joinTimer, min(out.Real+shortInitialDelayMillis, limit))
 				return
 			}

@@ -9,9 +9,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Versions of the values that are written.
+// The schema versions in which record values are written.
 const (
-	valueOffset       = 4 // flexible, has the topic's ID
+	valueOffset       = 4 // a flexible version that includes the topic ID
 	valueOffsetExpiry = 1 // the only version with an expiry time for each offset
 	valueGroup        = 3
 )

@@ -76,8 +76,8 @@ func (s *Service) topicID(name string) (id [16]byte, ok bool) {
 func (s *Service) Runtime() *coord.Runtime[*Shard] { return s.runtime }
 
 // LeaseEnded fails all delayed JoinGroup and SyncGroup requests with NOT_COORDINATOR. It is called when the broker's
-// lease expires, which means that the controller may have fenced the broker and moved its partition leaderships without
-// the broker knowing.
+// session with the controller (its lease) expires. From then on, the controller may have fenced the broker and moved
+// its partition leaderships without the broker knowing.
 func (s *Service) LeaseEnded() {
 	for _, p := range s.runtime.Partitions() {
 		_ = s.runtime.DoLoaded(p, func(m *Shard, out *coord.Output) { m.failDelayedRequests(out) })
@@ -90,7 +90,7 @@ func (s *Service) Close() { s.runtime.Close() }
 // newUUID returns a random UUID as text.
 func newUUID() string {
 	var b [16]byte
-	_, _ = rand.Read(b[:]) // never fails
+	_, _ = rand.Read(b[:]) // rand.Read never returns an error
 	b[6], b[8] = b[6]&0x0f|0x40, b[8]&0x3f|0x80
 	h := hex.EncodeToString(b[:])
 	return h[:8] + "-" + h[8:12] + "-" + h[12:16] + "-" + h[16:20] + "-" + h[20:]
@@ -115,10 +115,10 @@ func (s *Service) JoinGroup(c Caller, r *kmsg.JoinGroupRequest, done func(*kmsg.
 	}
 	switch {
 	case r.Group == "":
-		fail(r.MemberID, kerr.InvalidGroupID.Code) // CGRP-06
+		fail(r.MemberID, kerr.InvalidGroupID.Code) // see rule CGRP-06 in kafka-rules.md
 		return
 	case r.SessionTimeoutMillis < s.cfg.MinSessionTimeoutMillis, r.SessionTimeoutMillis > s.cfg.MaxSessionTimeoutMillis:
-		fail(r.MemberID, kerr.InvalidSessionTimeout.Code) // CGRP-05
+		fail(r.MemberID, kerr.InvalidSessionTimeout.Code) // see rule CGRP-05 in kafka-rules.md
 		return
 	}
 	if err := s.runtime.Do(s.PartitionFor(r.Group),
@@ -136,7 +136,7 @@ func (s *Service) SyncGroup(_ Caller, r *kmsg.SyncGroupRequest, done func(*kmsg.
 	}
 	switch {
 	case r.Version >= 5 && (r.ProtocolType == nil || r.Protocol == nil):
-		fail(kerr.InconsistentGroupProtocol.Code) // CGRP-36
+		fail(kerr.InconsistentGroupProtocol.Code) // see rule CGRP-36 in kafka-rules.md
 		return
 	case r.Group == "":
 		fail(kerr.InvalidGroupID.Code)
@@ -242,8 +242,8 @@ func (s *Service) DescribeGroups(_ Caller, r *kmsg.DescribeGroupsRequest, done f
 	done(resp)
 }
 
-// describeEach describes groups in the given order. The function failed builds the result for groups whose shard is
-// unavailable.
+// describeEach describes groups in the given order. For a group whose shard is unavailable, it calls failed to build
+// the result.
 func describeEach[D any](s *Service, ids []string, describe func(m *Shard, id string) D,
 	failed func(id string, code int16) D) []D {
 	all := make([]D, len(ids))

@@ -254,7 +254,7 @@ func fetchGroupResponse(version int16, g fetchGroup, topics []topicOffsets, code
 	if version >= offsetFetchByID { // omit deleted topics, which have no ID to report
 		topics = slices.DeleteFunc(topics, func(t topicOffsets) bool { return t.id == [16]byte{} })
 	}
-	for _, t := range g.unknown { // OFFS-07
+	for _, t := range g.unknown { // see rule OFFS-07 in kafka-rules.md
 		u := topicOffsets{id: t.id}
 		for _, p := range t.partitions {
 			u.partitions = append(u.partitions, noOffset(p, kerr.UnknownTopicID.Code))

@@ -154,8 +154,8 @@ func (s *Shard) Replay(at coord.Position, key, value []byte) error {
 	return nil
 }
 
-// replayGroup restores a group from its metadata record. Once loaded, a shard applies changes to classic groups before
-// it writes them, so from then on only tombstones are replayed.
+// replayGroup restores a group from its metadata record. After the shard has loaded, only tombstones take effect here,
+// because the shard applies all other changes to a classic group before it writes the record.
 func (s *Shard) replayGroup(r *replayedGroup) {
 	if r.value == nil {
 		if g := s.groups[r.group]; g != nil {
@@ -164,7 +164,8 @@ func (s *Shard) replayGroup(r *replayedGroup) {
 		return
 	}
 	v := r.value
-	if m := s.modern[r.group]; m != nil { // the ID was reused by an older kbroker that had no modern groups
+	// An older kbroker version that supported only classic groups has reused this group ID.
+	if m := s.modern[r.group]; m != nil {
 		m.Close()
 		delete(s.modern, r.group)
 	}
@@ -250,8 +251,8 @@ func (s *Shard) failDelayedRequests(out *coord.Output) {
 
 func (s *Shard) maxSize() int { return min(int(s.cfg.MaxSize), s.cfg.Limits.MembersPerGroup) }
 
-// writeGroup writes a group metadata record, which describes either the group's current state or its state after the
-// write.
+// writeGroup writes a group metadata record. The record may describe the group's current state, or a state that the
+// caller applies in one of the two callbacks.
 func (s *Shard) writeGroup(out *coord.Output, g *group, record coord.Record, appended func(*coord.Output),
 	done func(*coord.Output, error)) {
 	out.Write(coord.Write{

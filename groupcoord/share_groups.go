@@ -54,7 +54,7 @@ func (s *Service) ShareGroupHeartbeat(c Caller, r *kmsg.ShareGroupHeartbeatReque
 			done(resp)
 			return
 		}
-		// Either the timer or the callback that stops it sends the response, never both.
+		// The response is sent exactly once: by the timer if it fires, and otherwise by the callback that stops the timer.
 		timer := s.share.Host.AfterReal(firstAssignmentTimeout, func() { done(resp) })
 		again := func() {
 			if !timer.Stop() {

@@ -28,7 +28,7 @@ func addSubscription(topics map[string]struct{}, metadata []byte) bool {
 		names = append(names, string(b[:size]))
 		b = b[size:]
 	}
-	// User data: a length (-1 for null) and that many bytes.
+	// The user data follows, as a length (-1 for null) and that many bytes.
 	if len(b) < 4 {
 		return false
 	}

@@ -63,7 +63,7 @@ func (s *Shard) assign(out *coord.Output, g *group, r *kmsg.SyncGroupRequest) {
 	assignments := make(map[string][]byte, len(r.GroupAssignment))
 	for _, a := range r.GroupAssignment {
 		if g.byID[a.MemberID] != nil {
-			// Cloned, so that the member doesn't keep the whole request in memory.
+			// Clone the assignment, so that the member doesn't keep the whole request in memory.
 			assignments[a.MemberID] = bytes.Clone(a.MemberAssignment)
 		}
 	}

@@ -79,7 +79,8 @@ func (h *Handlers) produce(r *wire.Request) {
 	}
 }
 
-// prepare creates the response entries and validates the batches. It returns appends with the valid batches added.
+// prepare creates the response entries and validates the batches. It adds the valid batches to the given slice, and
+// returns the extended slice.
 func (p *produceCall) prepare(appends []rowAppend) []rowAppend {
 	h, r, req := p.h, p.r, p.r.Body.(*kmsg.ProduceRequest)
 	p.topics, p.plain = make([]produceTopic, len(req.Topics)), true
@@ -149,7 +150,8 @@ func (p *produceCall) prepare(appends []rowAppend) []rowAppend {
 	return appends
 }
 
-// finish sends the response, or parks the request until its batches are committed.
+// finish sends the response, or parks the request (delays it without holding a goroutine) until its batches are
+// committed.
 func (p *produceCall) finish() {
 	req := p.r.Body.(*kmsg.ProduceRequest)
 	if req.Acks == 0 {
@@ -223,7 +225,7 @@ func (p *produceCall) check(req *kmsg.ProduceRequest, topic string, i, j int, se
 	case sent.err != nil:
 		return nil, nil, sent.err
 	case req.Acks < -1 || req.Acks > 1:
-		return nil, nil, kerr.InvalidRequiredAcks // PROD-01
+		return nil, nil, kerr.InvalidRequiredAcks // see rule PROD-01 in kafka-rules.md
 	}
 	if err := p.checkRecords(part, topic, sent); err != nil {
 		return nil, nil, err
@@ -282,7 +284,8 @@ func (p *produceCall) wait(timeout time.Duration) bool {
 	}
 	parked := &parkedProduce{produceCall: *p, uncommitted: open}
 	parked.pending = p.pending[:open]
-	for i := range parked.topics { // the names point into the request buffer, which is about to be reused
+	// Copy the topic names, because they point into the request buffer, which is about to be reused.
+	for i := range parked.topics {
 		parked.topics[i].name = strings.Clone(parked.topics[i].name)
 	}
 	parked.park(timeout)
@@ -324,7 +327,8 @@ func (p *produceCall) respond() {
 				}
 				rp.ErrorRecords = append(rp.ErrorRecords, re)
 			}
-			if p.r.Version >= 10 && row.code == kerr.NotLeaderForPartition.Code { // PROD-27
+			// From v10 on, tell the client which broker now leads the partition (PROD-27).
+			if p.r.Version >= 10 && row.code == kerr.NotLeaderForPartition.Code {
 				if info := p.h.leaderHint(img, row.code, t.name, t.id, row.partition); info != nil {
 					rp.CurrentLeader.LeaderID, rp.CurrentLeader.LeaderEpoch = info.Leader, info.LeaderEpoch
 					leaders[info.Leader] = true

@@ -48,7 +48,7 @@ type fetchRow struct {
 	read    replica.ReadResult
 
 	preferred    int32 // the replica from which the consumer should read instead
-	hasPreferred bool  // the preferred field is set
+	hasPreferred bool  // true if the field preferred is valid
 
 	wasRead    bool  // the partition has been read at least once without an error
 	endSegment int64 // the segment that held the last readable offset when the partition was first read
@@ -65,14 +65,15 @@ type fetchCall struct {
 
 	minBytes, maxBytes int64
 	maxWait            time.Duration
-	last               bool // respond after the next read, even below min_bytes
+	last               bool // if set, respond after the next read, even if it returns less than min_bytes
 	downloading        bool // in the last read, a partition was waiting for tiered storage
 	isolation          replica.Isolation
 	replicaID          int32
 	rack               string // the consumer's rack
 
-	// all holds the entries in response order: first those in rows, then the partitions that don't exist or that the
-	// client isn't authorized to read. Errors in the second group don't end the wait for min_bytes (FETCH-07).
+	// all holds every response entry, in response order. It starts with the readable partitions (f.rows), followed by the
+	// partitions that don't exist or that the client isn't authorized to read. Errors in the second group don't end the
+	// wait for min_bytes (FETCH-07).
 	all  []fetchRow
 	rows []fetchRow // partitions that exist and may be read, in the order of the request
 }
@@ -90,7 +91,7 @@ func (h *Handlers) fetch(r *wire.Request) {
 		h.replicaFetch(r, req, f.replicaID, req.ReplicaState.Epoch)
 		return
 	}
-	f.maxBytes = min(int64(req.MaxBytes), h.settings.fetchMaxBytes) // FETCH-12
+	f.maxBytes = min(int64(req.MaxBytes), h.settings.fetchMaxBytes) // see rule FETCH-12 in kafka-rules.md
 	if r.Version < fetchBatchesSince {
 		f.maxBytes = min(f.maxBytes, maxLegacyFetchBytes)
 	}
@@ -200,7 +201,7 @@ func (f *fetchCall) read() {
 			Offset: row.request.offset, MaxBytes: max(limit, 0), AtLeastOne: atLeastOne, Isolation: f.isolation,
 			CurrentLeaderEpoch: row.request.currentLeaderEpoch, LastFetchedEpoch: row.request.lastFetchedEpoch,
 			ToLogEnd:     f.replicaID == debugReplica && f.isolation == replica.ReadUncommitted,
-			FromFollower: f.replicaID == consumerReplica && f.r.Version >= followerFetchSince, // FETCH-28
+			FromFollower: f.replicaID == consumerReplica && f.r.Version >= followerFetchSince, // see rule FETCH-28
 			Acknowledged: f.last,
 		}
 		if image != nil {

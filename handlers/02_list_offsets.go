@@ -12,7 +12,8 @@ import (
 // and v6 is flexible. minVersionOfTimestamp returns the version that introduced each special timestamp. v10 added a
 // timeout, which applies only to lookups in tiered storage (list_offsets_parked.go).
 
-// The special timestamps.
+// These special timestamps request a particular offset, such as the earliest or the latest, instead of a lookup by
+// time.
 const (
 	timestampLatest          int64 = -1
 	timestampEarliest        int64 = -2
@@ -88,7 +89,8 @@ func (h *Handlers) listOffsets(r *wire.Request) {
 			switch n := times[name{t.Topic, p.Partition}]; {
 			case n == 0:
 				continue
-			case n > 1: // one entry for all occurrences of the partition (LOFF-08)
+			// A partition that the request lists more than once gets a single response entry (LOFF-08).
+			case n > 1:
 				rp.ErrorCode = kerr.InvalidRequest.Code
 				times[name{t.Topic, p.Partition}] = 0
 			case r.Version >= 2 && req.IsolationLevel != int8(replica.ReadUncommitted) &&
@@ -148,7 +150,7 @@ func (h *Handlers) listOffset(version int16, topic string, p *kmsg.ListOffsetsRe
 	if err == nil {
 		err = checkEpoch(part, p.CurrentLeaderEpoch)
 	}
-	if err == nil && replicaID != debugReplica { // LOFF-09
+	if err == nil && replicaID != debugReplica { // see rule LOFF-09 in kafka-rules.md
 		err = part.Serving()
 	}
 	if err != nil {

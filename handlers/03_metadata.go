@@ -87,7 +87,7 @@ func (h *Handlers) rejectMetadata(r *wire.Request, req *kmsg.MetadataRequest, re
 		row.AuthorizedOperations = operationsOmitted
 		resp.Topics = append(resp.Topics, row)
 	}
-	resp.ErrorCode = kerr.InvalidRequest.Code // only sent from v13 on
+	resp.ErrorCode = kerr.InvalidRequest.Code // clients see this top-level error code only from v13 on
 	r.Reply(resp)
 }
 

@@ -57,9 +57,9 @@ func offsetFetchErrors(topics []kmsg.OffsetFetchRequestTopic, code int16) []kmsg
 	return rows
 }
 
-// visibleGroupOffsets filters a request of a version before 8: it removes the topics that the client isn't authorized
-// to describe. It returns the callback that sends the response. If the client requested all topics, the callback omits
-// the unauthorized ones. Otherwise it adds error entries for them.
+// visibleGroupOffsets removes the topics that the client isn't authorized to describe from a request older than version
+// 8. It returns the callback that sends the response. If the client requested all topics, the callback omits the
+// unauthorized ones. Otherwise it adds error entries for them.
 func (h *Handlers) visibleGroupOffsets(r *wire.Request, req *kmsg.OffsetFetchRequest,
 ) func(*kmsg.OffsetFetchResponse) {
 	allowed, rejected := permitted(h, req.Topics, func(t *kmsg.OffsetFetchRequestTopic) bool {

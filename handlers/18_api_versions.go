@@ -41,14 +41,14 @@ func (h *Handlers) apiVersions(r *wire.Request) {
 	}
 	resp.ApiKeys = h.advertisedIn(release)
 	img := h.Metadata.Image()
-	for _, name := range slices.Sorted(maps.Keys(featureChanges)) { // AV-10
+	for _, name := range slices.Sorted(maps.Keys(featureChanges)) { // see rule AV-10 in kafka-rules.md
 		f, ok := featureIn(release, name)
 		if ok && (f.min > 0 || r.Version >= featuresWithMinZero) {
 			sf := kmsg.NewApiVersionsResponseSupportedFeature()
 			sf.Name, sf.MinVersion, sf.MaxVersion = name, f.min, f.max
 			resp.SupportedFeatures = append(resp.SupportedFeatures, sf)
 		}
-		if level := visibleLevel(release, name, img.Features()[name]); level > 0 { // AV-09
+		if level := visibleLevel(release, name, img.Features()[name]); level > 0 { // see rule AV-09 in kafka-rules.md
 			ff := kmsg.NewApiVersionsResponseFinalizedFeature()
 			ff.Name, ff.MinVersionLevel, ff.MaxVersionLevel = name, level, level
 			resp.FinalizedFeatures = append(resp.FinalizedFeatures, ff)
@@ -83,12 +83,13 @@ func (h *Handlers) advertisedIn(release config.KafkaVersion) []kmsg.ApiVersionsR
 // checkApiVersions returns an error code if the request is invalid, and otherwise 0.
 func (h *Handlers) checkApiVersions(r *wire.Request, req *kmsg.ApiVersionsRequest) int16 {
 	if r.Version >= 3 && !(validSoftware(req.ClientSoftwareName) && validSoftware(req.ClientSoftwareVersion)) {
-		return kerr.InvalidRequest.Code // AV-07
+		return kerr.InvalidRequest.Code // see rule AV-07 in kafka-rules.md
 	}
 	if r.Version < 5 {
 		return 0
 	}
-	id, node := req.ClusterID, req.NodeID // AV-16
+	// The client must send both IDs or neither, and they must match this broker's (AV-16).
+	id, node := req.ClusterID, req.NodeID
 	switch {
 	case id == nil && node == -1:
 		return 0

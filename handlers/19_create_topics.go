@@ -91,7 +91,8 @@ func (h *Handlers) unauthorizedToCreate(r *wire.Request, topics []kmsg.CreateTop
 	}
 	names := make([]string, 0, len(topics))
 	for _, t := range topics {
-		if t.Topic != metadata.ClusterMetadataTopic { // no client may create the metadata topic
+		// The metadata topic needs no ACL check, because no client may create it.
+		if t.Topic != metadata.ClusterMetadataTopic {
 			names = append(names, t.Topic)
 		}
 	}
@@ -111,7 +112,8 @@ func createdConfigs(layers config.Layers) []kmsg.CreateTopicsResponseTopicConfig
 	for _, k := range keys {
 		entry := layers.Resolve(k)
 		if v, set := layers.Topic[k.Name]; set {
-			entry.Value = &v // as the client sent it; DescribeConfigs returns the parsed form
+			// Return the value exactly as the client sent it. DescribeConfigs, in contrast, returns the parsed form.
+			entry.Value = &v
 		}
 		row := kmsg.NewCreateTopicsResponseTopicConfig()
 		row.Name, row.Value, row.Source, row.IsSensitive = k.Name, entry.Value, int8(entry.Source), k.Sensitive

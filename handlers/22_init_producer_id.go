@@ -25,7 +25,8 @@ func (h *Handlers) initProducerID(r *wire.Request) {
 		resp.ErrorCode = rejected.Code
 	case req.TransactionalID != nil && *req.TransactionalID == "":
 		resp.ErrorCode = kerr.InvalidRequest.Code
-	case r.Version >= 3 && (req.ProducerID == -1) != (req.ProducerEpoch == -1): // TXN-38
+	// The request must have both a producer ID and an epoch, or neither (TXN-38).
+	case r.Version >= 3 && (req.ProducerID == -1) != (req.ProducerEpoch == -1):
 		resp.ErrorCode = kerr.InvalidRequest.Code
 	case req.TransactionalID != nil &&
 		(req.TransactionTimeoutMillis <= 0 ||

@@ -22,7 +22,7 @@ func (h *Handlers) writeTxnMarkers(r *wire.Request) {
 	req := r.Body.(*kmsg.WriteTxnMarkersRequest)
 	resp := req.ResponseKind().(*kmsg.WriteTxnMarkersResponse)
 	rejected := !h.mayCluster(r, kmsg.ACLOperationAlter) && !h.mayCluster(r, kmsg.ACLOperationClusterAction)
-	code := kerr.RequestTimedOut.Code // reported unless the marker's result arrives in time
+	code := kerr.RequestTimedOut.Code // this code is sent unless the marker's result arrives in time
 	if rejected {
 		code = kerr.ClusterAuthorizationFailed.Code
 	}
@@ -58,9 +58,9 @@ func (h *Handlers) writeTxnMarkers(r *wire.Request) {
 	}
 }
 
-// writeMarkers appends the markers and records their results in resp. It stops early if a timeout has already sent the
-// response, because the coordinator retries the remaining markers. If it continued, many retried requests would all
-// write the same markers after a long disk stall.
+// writeMarkers appends the markers and records their results in resp. It stops early if the request has timed out and
+// its response was already sent, because the coordinator then retries the remaining markers. Without the early stop,
+// many retried requests would all write the same markers after a long disk stall.
 func (h *Handlers) writeMarkers(req *kmsg.WriteTxnMarkersRequest, resp *kmsg.WriteTxnMarkersResponse,
 	response *markersResponse) {
 	for i, m := range req.Markers {

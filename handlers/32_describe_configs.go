@@ -144,7 +144,7 @@ func (d *configDescription) clientMetrics(name string, want keyFilter) ([]config
 	return d.rows(layers, config.ClientMetrics, layers.Metrics, want), nil
 }
 
-// rows describes the configs of a scope, sorted by name.
+// rows returns the response entries for the configs of a scope (such as topic or group), sorted by name.
 func (d *configDescription) rows(layers config.Layers, scope config.Scope, set map[string]string,
 	want keyFilter) []configRow {
 	var rows []configRow
@@ -186,7 +186,8 @@ func (d *configDescription) broker(name string, want keyFilter) ([]configRow, er
 	}
 	names = slices.AppendSeq(names, maps.Keys(layers.Broker))
 	names = slices.AppendSeq(names, maps.Keys(layers.Cluster))
-	for _, s := range d.h.Static.Settings() { // includes internal configs
+	// Also list every config that was set at startup, including internal configs.
+	for _, s := range d.h.Static.Settings() {
 		names = append(names, s.Name)
 	}
 	slices.Sort(names)

@@ -55,7 +55,7 @@ func (h *Handlers) alterReplicaLogDirs(r *wire.Request) {
 				filepath.ToSlash(wanted[tp])))
 		}
 	}
-	// Topics without partitions have no entry.
+	// The response omits topics that were listed without partitions.
 	resp.Topics = slices.DeleteFunc(resp.Topics,
 		func(t kmsg.AlterReplicaLogDirsResponseTopic) bool { return len(t.Partitions) == 0 })
 	r.Reply(resp)

@@ -19,7 +19,8 @@ func (h *Handlers) describeLogDirs(r *wire.Request) {
 	req := r.Body.(*kmsg.DescribeLogDirsRequest)
 	resp := req.ResponseKind().(*kmsg.DescribeLogDirsResponse)
 	if !h.mayCluster(r, kmsg.ACLOperationDescribe) {
-		resp.ErrorCode = kerr.ClusterAuthorizationFailed.Code // older versions get an empty list
+		// Versions before 3 have no top-level error code, so their clients see only an empty list.
+		resp.ErrorCode = kerr.ClusterAuthorizationFailed.Code
 		r.Reply(resp)
 		return
 	}

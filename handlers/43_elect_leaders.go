@@ -25,7 +25,8 @@ func (h *Handlers) electLeaders(r *wire.Request) {
 		rejectElections(r, code, message)
 		return
 	}
-	if req.Topics != nil && len(req.Topics) == 0 { // an empty request can't time out
+	// An empty request succeeds without contacting the controller, so that it can't time out.
+	if req.Topics != nil && len(req.Topics) == 0 {
 		r.Reply(resp)
 		return
 	}

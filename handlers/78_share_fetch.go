@@ -47,7 +47,7 @@ type shareFetchCall struct {
 	maxWait               time.Duration
 
 	rows []shareRow
-	// readable has the indexes in rows of the partitions that this broker leads, in the order in which they are read.
+	// readable lists the partitions that this broker leads, as indexes into f.rows, in the order in which they are read.
 	readable []int32
 	acks     *shareAcks // nil if there are none
 
@@ -181,8 +181,8 @@ func (f *shareFetchCall) find(row *shareRow, img *metadata.Image) int16 {
 	return 0
 }
 
-// poll acquires records. It reports whether the fetch can complete, which is the case if records were acquired, if
-// every partition has an error, or if this is the last attempt (the parameter last).
+// poll acquires records. It reports whether the fetch can complete, which is the case if records were acquired or if
+// every partition has an error. If last is true, the wait is over, so the fetch can always complete.
 func (f *shareFetchCall) poll(last bool) bool {
 	if !last && f.minBytes > 1 && !f.hasMinBytes() {
 		return false

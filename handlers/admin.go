@@ -17,7 +17,7 @@ const maxAdminWait = 2 * time.Minute
 // field.
 const (
 	topicOperations int32 = 3576 // Read, Write, Create, Delete, Alter, Describe, DescribeConfigs, AlterConfigs
-	// Create, Alter, Describe, ClusterAction, DescribeConfigs, AlterConfigs, IdempotentWrite
+	// The bits are Create, Alter, Describe, ClusterAction, DescribeConfigs, AlterConfigs and IdempotentWrite.
 	clusterOperations      int32 = 8096
 	operationsOmitted      int32 = -2147483648
 	noController           int32 = -1

@@ -20,8 +20,8 @@ type Authorizer interface {
 // clusterResource is the ACL resource name of the cluster.
 const clusterResource = "kafka-cluster"
 
-// may reports whether the client of r may perform op on a resource. It always returns true if there is no authorizer,
-// and for inter-broker requests.
+// may reports whether the client that sent r is authorized to perform op on a resource. It always returns true if there
+// is no authorizer, and for inter-broker requests.
 func (h *Handlers) may(r *wire.Request, op kmsg.ACLOperation, kind kmsg.ACLResourceType, name string) bool {
 	return h.Authorizer == nil || r.Internal() || h.Authorizer.Allowed(r.Conn.Session(), op, kind, name)
 }

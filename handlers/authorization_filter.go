@@ -5,8 +5,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// permitted splits the entries of a request into authorized and unauthorized ones. It reuses the memory of rows.
-// allowed is nil only if rows is nil, because a null list means "all" in many requests.
+// permitted splits the entries of a request into authorized and unauthorized ones. It reuses the memory of the input
+// slice. The list of authorized entries is nil only if the input is nil, because a null list means "all" in many
+// requests.
 func permitted[T any](h *Handlers, rows []T, may func(row *T) bool) (allowed, rejected []T) {
 	if h.Authorizer == nil {
 		return rows, nil

@@ -6,8 +6,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// ConsumerGroups is the part of the group coordinator that serves KIP-848 consumer groups (*groupcoord.Service). The
-// rules for done are the same as in Groups.
+// ConsumerGroups is the part of the group coordinator that serves KIP-848 consumer groups (*groupcoord.Service). Each
+// method calls its done callback exactly once, from any goroutine, possibly before the method returns.
 type ConsumerGroups interface {
 	ConsumerGroupHeartbeat(c GroupCaller, r *kmsg.ConsumerGroupHeartbeatRequest,
 		done func(*kmsg.ConsumerGroupHeartbeatResponse))

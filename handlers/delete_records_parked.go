@@ -43,7 +43,8 @@ func (p *parkedDeletion) park(timeout time.Duration) {
 	}
 	p.startWait(p.h, timeout, p.expire)
 	p.mu.Unlock()
-	// Called without the mutex: OnDisconnect calls back immediately if the connection is closed.
+	// Call OnDisconnect without holding the mutex, because it runs the callback immediately if the connection is already
+	// closed.
 	p.r.OnDisconnect(p.onDisconnect)
 	p.poll(false)
 }
@@ -57,14 +58,14 @@ func (p *parkedDeletion) Wake(int64, bool) {
 
 func (p *parkedDeletion) expire() { p.poll(true) }
 
-// poll sends the response if all entries are complete, or if this is the last attempt (the parameter last).
+// poll sends the response if all entries are complete. If last is true, the wait is over, so it responds in any case.
 func (p *parkedDeletion) poll(last bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.waitEnded {
 		return
 	}
-	p.woken.Store(false) // later changes start another poll
+	p.woken.Store(false) // from here on, a partition change schedules another poll
 	all := true
 	for i := range p.pending {
 		d := &p.pending[i]

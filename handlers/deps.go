@@ -38,8 +38,8 @@ type Partition interface {
 	AppendBatches(rs []replica.AppendRequest, done []storage.Appended)
 	// AwaitCommitted calls done with nil when the high watermark has passed offset, or with an error when that can no
 	// longer happen, for example because leaderEpoch has ended. leaderEpoch is the LeaderEpoch that the append returned.
-	// If the record is already committed, AwaitCommitted returns true and doesn't call done. Calling withdraw cancels the
-	// wait.
+	// If the record is already committed, AwaitCommitted returns true and doesn't call done. Otherwise the caller can
+	// cancel the wait by calling the returned function withdraw.
 	AwaitCommitted(offset int64, leaderEpoch int32, done func(error)) (already bool, withdraw func())
 	Committed(offset int64, leaderEpoch int32) bool
 	// Read, OffsetForTimestamp and MaxTimestamp never wait for tiered storage. They return ErrRemotePending, and the
@@ -67,7 +67,7 @@ type Partition interface {
 	LogEndOffset() int64
 	// LocalLogStartOffset is the first offset on this broker's disk.
 	LocalLogStartOffset() int64
-	// RemoteLog is nil unless the partition is tiered.
+	// RemoteLog returns the partition's tiered storage metadata, or nil if the partition isn't tiered.
 	RemoteLog() *metadata.RemoteLog
 	// OffsetsKnown returns ErrOffsetNotAvailable until a new leader has established its high watermark.
 	OffsetsKnown() error
@@ -137,8 +137,9 @@ type Groups interface {
 	Heartbeat(c GroupCaller, r *kmsg.HeartbeatRequest, done func(*kmsg.HeartbeatResponse))
 	LeaveGroup(c GroupCaller, r *kmsg.LeaveGroupRequest, done func(*kmsg.LeaveGroupResponse))
 	OffsetCommit(c GroupCaller, r *kmsg.OffsetCommitRequest, done func(*kmsg.OffsetCommitResponse))
-	// TxnOffsetCommit commits offsets as part of a transaction. The caller has made sure that the group's partition
-	// belongs to the transaction. verified has the same meaning as in storage.LeaderAppend.
+	// TxnOffsetCommit commits offsets as part of a transaction. The caller must already have checked that the group's
+	// partition of __consumer_offsets belongs to the transaction. verified is the producer's state in that partition at
+	// the time of the check, or nil if no check was required (see storage.LeaderAppend).
 	TxnOffsetCommit(r *kmsg.TxnOffsetCommitRequest, verified *storage.TxnPoint, done func(*kmsg.TxnOffsetCommitResponse))
 	OffsetFetch(c GroupCaller, r *kmsg.OffsetFetchRequest, done func(*kmsg.OffsetFetchResponse))
 	OffsetDelete(c GroupCaller, r *kmsg.OffsetDeleteRequest, done func(*kmsg.OffsetDeleteResponse))

@@ -2,14 +2,15 @@ package handlers
 
 import "github.com/kbroker/kbroker/storage"
 
-// packedFetch is a compact, immutable copy of the entries of a parked fetch with many partitions. It needs less than a
-// third of the memory of the original entries, which are rebuilt from it for each poll.
+// packedFetch is a compact, immutable copy of the response entries of a parked (delayed) fetch that has many
+// partitions. It needs less than a third of the memory of the original entries. The entries are rebuilt from it each
+// time the fetch polls its partitions.
 type packedFetch struct {
 	// topics has one element for each run of consecutive partitions of the same topic. The element is the first partition
 	// of the run.
 	topics []fetchPartition
 	rows   []packedRow
-	found  int // number of leading rows whose partition exists and is authorized
+	found  int // number of entries, at the start of the list, whose partition exists and is authorized
 }
 
 type packedRow struct {

@@ -15,7 +15,7 @@ type parkedFetch struct {
 	woken   atomic.Bool  // a poll is running or scheduled
 
 	parking
-	packed *packedFetch // replaces the entries between polls, if there are many
+	packed *packedFetch // if the fetch has many partitions, this holds its entries in compact form between polls
 }
 
 // park parks the fetch. It reads the partitions again after registering as their watcher, so that records that arrive
@@ -30,7 +30,8 @@ func (f *fetchCall) park() {
 	p.startWait(f.h, f.maxWait, p.expire)
 	current := p.ctx.setParked(p)
 	p.mu.Unlock()
-	// Called without the mutex: OnDisconnect calls back immediately if the connection is closed.
+	// Call OnDisconnect without holding the mutex, because it runs the callback immediately if the connection is already
+	// closed.
 	f.r.OnDisconnect(p.onDisconnect)
 	if !current {
 		p.superseded()
@@ -55,8 +56,8 @@ func (p *parkedFetch) Wake(more int64, mayServe bool) {
 // expire ends the wait and responds with the available data (rule FETCH-08 in kafka-rules.md).
 func (p *parkedFetch) expire() { p.poll(true) }
 
-// poll reads the partitions again. It responds if they have enough data, or if this is the last attempt (the parameter
-// last).
+// poll reads the partitions again, and responds if they have enough data. If last is true, the wait is over, so it
+// responds in any case.
 func (p *parkedFetch) poll(last bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -70,7 +71,7 @@ func (p *parkedFetch) pollLocked(last bool) {
 	}
 	p.unpack()
 	for {
-		p.woken.Store(false) // later changes start another poll
+		p.woken.Store(false) // from here on, a partition change schedules another poll
 		p.release()
 		// Bytes that arrive during the read may be counted twice. That can cause an extra poll, but never a missed one.
 		p.missing.Store(p.minBytes)
@@ -105,7 +106,8 @@ func (p *parkedFetch) superseded() {
 	}
 }
 
-// discard is like end, but also releases the records, for a fetch whose records won't be sent.
+// discard cleans up a fetch whose records won't be sent. It stops watching the partitions, detaches the fetch from its
+// session, and releases the records.
 func (p *parkedFetch) discard() {
 	p.end()
 	p.release()

@@ -13,8 +13,8 @@ import (
 // field.
 const encodedFetchRow, encodedFetchTopic, encodedLeader = 48, 24, 16
 
-// body encodes the response to a fetch. Records aren't copied: they remain ranges of the log's files or memory, and are
-// released after the response is sent.
+// body encodes the response to a fetch. Records aren't copied: the body refers to them where they are, in the log's
+// files or in memory. They are released after the response is sent.
 func (f *fetchCall) body(sessionID int32, rows []fetchRow) wire.Body {
 	v := f.r.Version
 	size, chunks := 64, 1
@@ -61,7 +61,7 @@ func (f *fetchCall) body(sessionID int32, rows []fetchRow) wire.Body {
 		out.arrayLen(n)
 		for j := i; j < i+n; j++ {
 			var leader *metadata.PartitionInfo
-			if v >= 16 { // rule FETCH-25 in kafka-rules.md
+			if v >= 16 { // see rule FETCH-25 in kafka-rules.md
 				if fp := rows[j].request; f.replicaID >= 0 && rows[j].code == kerr.NotLeaderForPartition.Code {
 					// As in Kafka, the current leader is always included if the request has a replica ID.
 					leader = partitionOf(img, fp.topic, fp.id, fp.partition)
@@ -99,7 +99,8 @@ type fetchEncoder struct {
 	start  int // index in buf of the first byte that isn't in chunks yet
 }
 
-// appendRecords adds the bytes encoded so far as a chunk, followed by the chunks of n bytes of records.
+// appendRecords adds the bytes encoded so far as one chunk, followed by the chunks that hold the records. n is the size
+// of the records in bytes.
 func (e *fetchEncoder) appendRecords(records []vfs.Chunk, n int64) {
 	if e.start < len(e.buf) {
 		e.chunks = append(e.chunks, vfs.Chunk{Bytes: e.buf[e.start:len(e.buf):len(e.buf)], N: n})
@@ -111,8 +112,10 @@ func (e *fetchEncoder) appendRecords(records []vfs.Chunk, n int64) {
 // row encodes a partition. leader is the current leader to include, or nil.
 func (e *fetchEncoder) row(row *fetchRow, v int16, leader *metadata.PartitionInfo) {
 	highWatermark, lastStable, logStart := row.read.HighWatermark, row.read.LastStableOffset, row.read.LogStartOffset
-	if row.code != 0 && row.code != kerr.OffsetMovedToTieredStorage.Code { // FETCH-36
-		highWatermark, lastStable, logStart = -1, -1, -1 // FETCH-14
+	// A partition with an error reports its offsets as -1 (FETCH-14), unless the error is OFFSET_MOVED_TO_TIERED_STORAGE
+	// (FETCH-36).
+	if row.code != 0 && row.code != kerr.OffsetMovedToTieredStorage.Code {
+		highWatermark, lastStable, logStart = -1, -1, -1
 	}
 	e.int32(row.request.partition)
 	e.int16(row.code)

@@ -34,7 +34,7 @@ const (
 type fetchSessionCache struct {
 	mu         sync.Mutex
 	sessions   map[int32]*fetchSession
-	byUse      list.List // of *fetchSession, the least recently used first
+	byUse      list.List // holds *fetchSession values, the least recently used first
 	partitions int
 }
 
@@ -51,7 +51,7 @@ type fetchSession struct {
 	byID    bool
 	created time.Time
 
-	// fetchSessionCache.mu guards these.
+	// fetchSessionCache.mu guards the fields in this block.
 	size      int // the partition count that is included in fetchSessionCache.partitions
 	lastUsed  time.Time
 	used      *list.Element
@@ -76,7 +76,7 @@ type fetchContext struct {
 
 func nextEpoch(epoch int32) int32 {
 	if epoch == math.MaxInt32 {
-		return 1 // SESS-07
+		return 1 // after an overflow, the epoch wraps around to 1 (SESS-07)
 	}
 	return epoch + 1
 }
@@ -101,13 +101,13 @@ func (f *fetchCall) open(req *kmsg.FetchRequest, img *metadata.Image) (requested
 	case s.epoch != req.SessionEpoch:
 		return nil, kerr.InvalidFetchSessionEpoch.Code
 	case s.byID != f.ctx.byID:
-		return nil, kerr.FetchSessionTopicIDError.Code // SESS-06
+		return nil, kerr.FetchSessionTopicIDError.Code // see rule SESS-06 in kafka-rules.md
 	}
 	if !s.update(req) {
 		f.h.fetches.remove(s.id)
 		return nil, kerr.FetchSessionIDNotFound.Code
 	}
-	if len(s.partitions) == 0 { // SESS-10
+	if len(s.partitions) == 0 { // a session without partitions is closed (SESS-10)
 		f.h.fetches.remove(s.id)
 		return fullFetch(req), 0
 	}
@@ -117,7 +117,8 @@ func (f *fetchCall) open(req *kmsg.FetchRequest, img *metadata.Image) (requested
 	s.epoch = nextEpoch(s.epoch)
 	f.ctx.session, f.ctx.epoch = s, s.epoch
 	if s.parked != nil {
-		f.h.Host.Go(s.parked.superseded) // in a goroutine, because the session's mutex is held here
+		// Reject the session's earlier request in a goroutine, because the session's mutex is held here.
+		f.h.Host.Go(s.parked.superseded)
 		s.parked = nil
 	}
 	requested = make([]fetchPartition, 0, len(s.partitions))
@@ -166,8 +167,8 @@ func fullFetch(req *kmsg.FetchRequest) []fetchPartition {
 	return requested
 }
 
-// indexOfPartition returns the index of p in requested, or -1. It uses the places map if that isn't nil, and otherwise
-// a linear search.
+// indexOfPartition returns the index of p in requested, or -1. It uses the map of indexes if that isn't nil, and
+// otherwise a linear search.
 func indexOfPartition(requested []fetchPartition, indexes map[sessionKey]int, p *fetchPartition) int {
 	if indexes != nil {
 		if at, ok := indexes[p.key()]; ok {
@@ -260,7 +261,7 @@ func (c *fetchContext) clearParked(p *parkedFetch) {
 func (s *fetchSession) finish(epoch int32, rows *[]fetchRow) (id int32, code int16) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.epoch != epoch { // SESS-13
+	if s.epoch != epoch { // a newer request has arrived for this session (SESS-13)
 		return 0, kerr.InvalidFetchSessionEpoch.Code
 	}
 	kept := (*rows)[:0]

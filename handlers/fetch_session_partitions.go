@@ -112,7 +112,7 @@ func (s *sessionPartitions) moveToEnd(at int) {
 	s.order = append(s.order, moved)
 }
 
-// compact compacts s.order once it has about half as many removed partitions as remaining ones.
+// compact drops the removed partitions from s.order, once there are about half as many of them as remaining ones.
 func (s *sessionPartitions) compact() {
 	if len(s.order) < len(s.partitions)*3/2+16 {
 		return
@@ -145,7 +145,8 @@ func (p *sessionPartition) toFetchPartition(t *sessionTopic) fetchPartition {
 // kafka-rules.md).
 func (p *sessionPartition) recordSent(row *fetchRow) bool {
 	if row.code != 0 {
-		p.highWatermark = -1 // so that the next response without an error counts as a change
+		// Reset the cached high watermark, so that the next response without an error includes the partition.
+		p.highWatermark = -1
 		return true
 	}
 	changed := row.read.Records.Bytes > 0 || row.hasPreferred || row.read.HighWatermark != p.highWatermark ||

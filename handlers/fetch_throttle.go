@@ -23,8 +23,9 @@ func (h *Handlers) maxFetchBytes(r *wire.Request, maxBytes int64) int64 {
 // returns true. The records that were read aren't charged to the quota (QUOTA-04), because the client fetches them
 // again later.
 //
-// Under this rule, a batch that is larger than the quota allows over all windows could never be fetched. Such a batch
-// is therefore sent if the client is currently within its quota, and is charged afterwards.
+// There is one exception. A batch can be larger than the total that the quota allows over all quota windows, and
+// throttling would then prevent the client from ever fetching it. Such a batch is sent if the client is currently
+// within its quota, and is charged afterwards.
 func (f *fetchCall) throttled() bool {
 	if !f.h.quotas.Limits(quota.Fetched, quota.Time) || f.r.Internal() {
 		return false
@@ -68,7 +69,7 @@ func (c *fetchContext) finishEmpty() (id int32, code int16) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.epoch != c.epoch { // SESS-13
+	if s.epoch != c.epoch { // a newer request has arrived for this session (SESS-13)
 		return 0, kerr.InvalidFetchSessionEpoch.Code
 	}
 	return s.id, 0

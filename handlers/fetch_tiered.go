@@ -8,7 +8,8 @@ const futureReplica = -3
 // readMovedToTier handles a fetch of a future replica below the local log start offset. Like a follower, a future
 // replica never reads from tiered storage (FETCH-36).
 func readMovedToTier(p Partition, r replica.ReadRequest) (replica.ReadResult, error) {
-	r.MaxBytes, r.AtLeastOne = 0, false // validates the request and returns the offsets, without a download
+	// A read of zero bytes validates the request and returns the offsets, without downloading anything.
+	r.MaxBytes, r.AtLeastOne = 0, false
 	result, err := p.Read(r)
 	if err != nil || result.Diverging != nil {
 		return result, err

@@ -48,8 +48,8 @@ type Handlers struct {
 	// only the share partitions that this broker coordinates.
 	ShareStates, ShareCoordinator ShareStates
 
-	// Admission verifies a transaction before its records are appended. If it is nil, Init sets it to Transactions, which
-	// is sufficient for a standalone broker.
+	// Admission verifies a transaction with its coordinator before the transaction's records are appended. If the field is
+	// nil, Init uses the local coordinator (the field Transactions), which is sufficient for a standalone broker.
 	Admission   Admission
 	Markers     Markers
 	ProducerIDs ProducerIDs
@@ -67,13 +67,13 @@ type Handlers struct {
 	Static    *config.Static
 	Log       *slog.Logger
 	Loggers   Loggers
-	// Now is the system time, used for quotas and connections. WallMillis is the user-visible wall-clock time, which tests
-	// can advance. If it is nil, Now is used.
+	// Now returns the system time, which is used for quotas and connections. WallMillis returns the wall-clock time that
+	// users see, which tests can advance. If WallMillis is nil, Now is used in its place.
 	Now        func() time.Time
 	WallMillis func() int64
-	// Host provides timers and goroutines. If it is nil, the Go runtime's are used.
+	// Host provides timers and goroutines. If it is nil, the handlers use real timers and goroutines.
 	Host Host
-	// ClampReplicas lowers the replication factor of new topics to the number of brokers (dev profile).
+	// ClampReplicas caps the replication factor of new topics at the number of brokers. The dev profile sets it.
 	ClampReplicas bool
 	// LogDirs returns the log directories, for DescribeLogDirs.
 	LogDirs func() []LogDir

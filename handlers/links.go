@@ -12,7 +12,8 @@ import (
 	"github.com/kbroker/kbroker/wire"
 )
 
-// Links is what handlers need from cluster links (*clusterlink.Service).
+// Links is what handlers need from cluster links (*clusterlink.Service). A cluster link mirrors topics from a source
+// cluster, until a promotion makes this cluster their owner.
 type Links interface {
 	// Route reports whether a write to a topic must be forwarded to the source cluster. It returns an error if the write
 	// is rejected. It may block until a promotion of the topic completes; the write itself can trigger that promotion.
@@ -91,7 +92,8 @@ func (h *Handlers) linkedCommit(r *wire.Request, req *kmsg.OffsetCommitRequest,
 		return reply
 	}
 	isMember := req.Generation >= 0
-	if !isMember && len(req.Topics) > 0 { // for members, HoldsJoin was already called when they joined
+	// For group members, the links were already notified by HoldsJoin when the member joined.
+	if !isMember && len(req.Topics) > 0 {
 		h.Links.OffsetsCommitted(req.Group)
 	}
 	return func(resp *kmsg.OffsetCommitResponse) {

@@ -78,14 +78,16 @@ func (c *offsetLookups) respond(timeoutMillis int32) {
 	}
 	c.mu.Lock()
 	for _, l := range c.pending {
-		if part, err := c.h.Partitions.Partition(l.topic, l.partition); err == nil { // on error, the next poll reports it
+		// If the partition can't be found, the next poll reports the error.
+		if part, err := c.h.Partitions.Partition(l.topic, l.partition); err == nil {
 			part.Watch(c)
 			c.watched = append(c.watched, part)
 		}
 	}
 	c.startWait(c.h, timeout, func() { c.poll(true) })
 	c.mu.Unlock()
-	// Called without the mutex: OnDisconnect calls back immediately if the connection is closed.
+	// Call OnDisconnect without holding the mutex, because it runs the callback immediately if the connection is already
+	// closed.
 	c.r.OnDisconnect(func() { c.abortWait(c.unwatch) })
 	c.poll(false)
 }
@@ -97,7 +99,8 @@ func (c *offsetLookups) Wake(more int64, _ bool) {
 	}
 }
 
-// poll repeats the pending lookups. It responds if none is left, or if this is the last attempt (the parameter last).
+// poll repeats the pending lookups, and responds if none is left. If last is true, the wait is over, so it responds in
+// any case.
 func (c *offsetLookups) poll(last bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

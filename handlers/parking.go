@@ -8,9 +8,9 @@ import (
 	"github.com/kbroker/kbroker/internal/coord"
 )
 
-// parking is the state shared by all parked requests. A parked request is one whose response is delayed, like a request
-// in Kafka's purgatory. Its wait ends exactly once: when its condition is met, its timeout expires, the broker stops,
-// or its connection closes.
+// parking is the state that every kind of parked request embeds. A parked request is one whose response is delayed,
+// like a request in Kafka's purgatory. Its wait ends exactly once: when its condition is met, its timeout expires, the
+// broker stops, or its connection closes.
 type parking struct {
 	// mu is held while the request checks its condition.
 	mu sync.Mutex

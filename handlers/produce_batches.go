@@ -28,7 +28,7 @@ func (h *Handlers) parseBatches(batches []parsedBatch, req *kmsg.ProduceRequest)
 				err = malformed(err)
 			}
 			if b.Codec() == batch.Zstd && req.Version < produceZstdSince {
-				err = storage.ErrUnsupportedCodec // rule PROD-11 in kafka-rules.md
+				err = storage.ErrUnsupportedCodec // see rule PROD-11 in kafka-rules.md
 			}
 			batches = append(batches, parsedBatch{b, err})
 		}

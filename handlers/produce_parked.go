@@ -79,7 +79,8 @@ func (p *parkedProduce) onDisconnect() { p.complete(nil) }
 // call ended the wait.
 func (p *parkedProduce) complete(err error) bool {
 	var withdraw []func()
-	if !p.abortWait(func() { withdraw, p.withdraw = p.withdraw, nil }) { // afterwards, no callback touches the entries
+	// Once the wait has ended, no commit callback modifies the response entries.
+	if !p.abortWait(func() { withdraw, p.withdraw = p.withdraw, nil }) {
 		return false
 	}
 	for _, w := range withdraw {

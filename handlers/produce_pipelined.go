@@ -23,8 +23,8 @@ type rowAppend struct {
 	batch      batch.Batch
 }
 
-// produceGroup holds the state of a group of requests until they are completed or parked. These structs are pooled,
-// because each of them is larger than all other allocations of a small request.
+// produceGroup holds the state of a group of pipelined requests until they are completed or parked. These structs are
+// pooled, because one of them takes more memory than all the other allocations of a small request.
 type produceGroup struct {
 	calls    [storage.MaxBatchesPerAppend]produceCall
 	appends  [storage.MaxBatchesPerAppend]rowAppend

@@ -63,7 +63,9 @@ func (p *produceCall) verifyBatches(req *kmsg.ProduceRequest, batches []parsedBa
 			if err == nil {
 				err = part.Serving()
 			}
-			if err != nil { // fail now: if this broker became the leader later, the append would be unverified
+			// Fail the batch now. Otherwise this broker could become the leader before the append, and would then append the
+			// batch without verification.
+			if err != nil {
 				a.err = err
 				continue
 			}
@@ -85,7 +87,8 @@ func (p *produceCall) verifyBatches(req *kmsg.ProduceRequest, batches []parsedBa
 	for len(requested) > 0 {
 		// All batches of a request have the same producer (rule PROD-08 in kafka-rules.md).
 		codes := p.h.addOrVerifySync(id, open[0].producer, requested, rules.V2, deadline)
-		var retried []storage.TopicPartition // a new slice, because the coordinator may still reference the old one
+		// Use a new slice, because the coordinator may still reference the old one.
+		var retried []storage.TopicPartition
 		var openAgain []unverifiedBatch
 		for i, u := range open {
 			message, err := rules.BatchError(codes[i])

@@ -47,7 +47,7 @@ func (h *Handlers) charge(r *wire.Request, responseBytes int64) time.Duration {
 	case kmsg.Produce:
 		wait = h.quotas.Use(quota.Produced, client, float64(r.Bytes))
 		if responseBytes == wire.NoResponse {
-			return wait // rule QUOTA-07 in kafka-rules.md
+			return wait // a request with acks=0 isn't charged for handler time (rule QUOTA-07 in kafka-rules.md)
 		}
 	case kmsg.Fetch:
 		if responseBytes > 0 {
@@ -58,7 +58,7 @@ func (h *Handlers) charge(r *wire.Request, responseBytes int64) time.Duration {
 	case kmsg.WriteTxnMarkers: // cluster actions are exempt from quotas (QUOTA-08)
 		return 0
 	}
-	return max(wait, h.chargeRequestTime(r, client)) // QUOTA-10
+	return max(wait, h.chargeRequestTime(r, client)) // see rule QUOTA-10 in kafka-rules.md
 }
 
 // chargeRequestTime charges the handler's time to the client's request quota, and returns the throttle time.

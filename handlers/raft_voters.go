@@ -31,8 +31,8 @@ func (h *Handlers) inCluster() bool {
 }
 
 // voterDirectory returns the actual ID of a node's metadata directory, and the ID that is shown to clients. For a
-// broker, clients see a hash, because SCRAM salts are derived from the actual ID. ok is false if the node is not
-// registered.
+// broker, clients see only a hash of the ID. The actual ID must stay private, because SCRAM salts are derived from it.
+// ok is false if the node is not registered.
 func voterDirectory(img *metadata.Image, id int32) (actual, shown [16]byte, ok bool) {
 	if c := img.Controller(id); c != nil {
 		return c.Directory, c.Directory, true

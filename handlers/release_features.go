@@ -66,7 +66,7 @@ func storedUpdates(release config.KafkaVersion, stored map[string]int16, updates
 		problem := ""
 		switch {
 		case u.Type < metadata.Upgrade || u.Type > metadata.UnsafeDowngrade || u.Level < 0:
-			continue // the controller rejects it
+			continue // the update is invalid; leave it to the controller to reject
 		case !known || u.Level < f.min || u.Level > f.max:
 			problem = "Kafka " + release.String() + " does not support this feature level."
 		case u.Level == current:

@@ -93,7 +93,7 @@ type replicaPartition struct {
 	logStart int64     // the follower's log start offset
 
 	highWatermark, leaderStart int64 // the values last sent to the follower
-	listed                     bool  // the follower's position isn't recorded yet
+	listed                     bool  // a request has listed the partition, but the follower's position isn't recorded yet
 	sent                       bool  // records were sent, and no request has listed the partition since
 	refetching                 bool  // the follower fetches the same records again, because it couldn't append them
 	removed                    bool
@@ -115,7 +115,8 @@ func (p *replicaPartition) Wake(_ int64, mayServe bool) {
 	if p.awaitingRequest.Load() || !s.enqueue(p, true) {
 		return
 	}
-	if mayServe && s.mu.TryLock() { // responding inline is cheaper than starting a goroutine
+	// Respond on this goroutine if possible, which is cheaper than starting a new one.
+	if mayServe && s.mu.TryLock() {
 		defer s.mu.Unlock()
 		s.onWakeLocked()
 		return
@@ -163,7 +164,8 @@ func (c *replicaSessions) open(h *Handlers, r *wire.Request, req *kmsg.FetchRequ
 		}
 		return s, 0
 	}
-	if h.Metadata.Image().Broker(replica) == nil { // not a broker, or its registration hasn't arrived here yet
+	// The sender isn't a broker, or its registration hasn't reached this broker's metadata yet.
+	if h.Metadata.Image().Broker(replica) == nil {
 		return nil, kerr.BrokerIDNotRegistered.Code
 	}
 	s = &replicaSession{h: h, replica: replica, id: rand.Int32N(math.MaxInt32-1) + 1,
@@ -287,7 +289,9 @@ func (s *replicaSession) recordListed(req *kmsg.FetchRequest) bool {
 			} else if p.currentLeaderEpoch != fp.currentLeaderEpoch {
 				p.highWatermark, p.leaderStart = -1, -1
 			}
-			logStart := t.Partitions[j].LogStartOffset // if it changed, the follower may not have received the records yet
+			// A follower that asks for the same offset again normally failed to append the records that were sent. If its log
+			// start offset has changed, however, it may have sent this request before it received those records.
+			logStart := t.Partitions[j].LogStartOffset
 			p.refetching = p.sent && p.offset == fp.offset && p.logStart == logStart &&
 				p.currentLeaderEpoch == fp.currentLeaderEpoch
 			p.fetchPartition, p.logStart, p.listed, p.sent = fp, logStart, true, false
@@ -343,8 +347,8 @@ func (s *replicaSession) tryComplete(f *replicaFetch, now time.Time) {
 	}
 }
 
-// park parks a request until a partition changes or the request times out. If the parameter named "again" is not zero,
-// the request is woken no later than that time. park returns false if a partition has already changed. s.mu is held.
+// park parks a request until a partition changes or the request times out. If the second time argument is not zero, the
+// request is woken no later than that time. park returns false if a partition has already changed. s.mu is held.
 func (s *replicaSession) park(f *replicaFetch, now, again time.Time) bool {
 	s.queueMu.Lock()
 	s.awake = len(s.queue) > 0
@@ -420,7 +424,7 @@ type replicaReadPass struct {
 	atLeastOne      bool
 	singlePartition bool // the queue has only one partition
 	urgent          bool // the response must not wait
-	// throttledUntil is when throttled partitions may be read again, in Unix milliseconds; 0 if now.
+	// throttledUntil is when throttled partitions may be read again, in Unix milliseconds, or 0 if they may be read now.
 	throttledUntil int64
 	throttled      bool // a partition was skipped because of throttling
 }

@@ -23,7 +23,8 @@ func (f *shareFetchCall) park() {
 	}
 	p.startWait(f.h, f.maxWait, p.expire)
 	p.mu.Unlock()
-	// Called without the mutex: OnDisconnect calls back immediately if the connection is closed.
+	// Call OnDisconnect without holding the mutex, because it runs the callback immediately if the connection is already
+	// closed.
 	f.r.OnDisconnect(p.onDisconnect)
 	p.TryComplete()
 }

@@ -6,8 +6,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// ShareGroups is the part of the group coordinator that serves share groups (*groupcoord.Service). The rules for done
-// are the same as in Groups.
+// ShareGroups is the part of the group coordinator that serves share groups (*groupcoord.Service). Each method calls
+// its done callback exactly once, from any goroutine, possibly before the method returns.
 type ShareGroups interface {
 	ShareGroupHeartbeat(c GroupCaller, r *kmsg.ShareGroupHeartbeatRequest, done func(*kmsg.ShareGroupHeartbeatResponse))
 	ShareGroupDescribe(c GroupCaller, r *kmsg.ShareGroupDescribeRequest, done func(*kmsg.ShareGroupDescribeResponse))

@@ -58,7 +58,7 @@ type shareAcks struct {
 	// renews is set if the request has the IsRenewAck flag. Only such requests may renew acquisition locks.
 	renews     bool
 	partitions []shareAckPartition
-	remaining  atomic.Int32 // number of partitions without a result, plus one until all are started
+	remaining  atomic.Int32 // partitions that have no result yet, plus one until all partitions have been submitted
 }
 
 // newShareAcks starts collecting the acknowledgements of a request.
@@ -180,8 +180,8 @@ type shareLeaders struct {
 	ids []int32
 }
 
-// of looks up the current leader of a partition, adds the leader's ID to l.ids, and returns the leader. As in Kafka, it
-// returns zeros if the error isn't about leadership or there is no leader.
+// The method "of" looks up the current leader of a partition, adds the leader's ID to l.ids, and returns the leader. As
+// in Kafka, it returns zeros if the error isn't about leadership or there is no leader.
 func (l *shareLeaders) of(h *Handlers, code int16, k share.Key) (leader, epoch int32) {
 	info := h.leaderHint(l.img, code, "", k.Topic, k.Partition)
 	if info == nil {

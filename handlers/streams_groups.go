@@ -5,8 +5,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// StreamsGroups is the part of the group coordinator that serves KIP-1071 streams groups (*groupcoord.Service). The
-// rules for done are the same as in Groups.
+// StreamsGroups is the part of the group coordinator that serves KIP-1071 streams groups (*groupcoord.Service). Each
+// method calls its done callback exactly once, from any goroutine, possibly before the method returns.
 type StreamsGroups interface {
 	StreamsGroupHeartbeat(c GroupCaller, r *kmsg.StreamsGroupHeartbeatRequest, done streams.HeartbeatCallback)
 	StreamsGroupDescribe(c GroupCaller, r *kmsg.StreamsGroupDescribeRequest, done func(*kmsg.StreamsGroupDescribeResponse))

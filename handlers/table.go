@@ -67,7 +67,7 @@ func APIs() []API {
 		blocking(kmsg.Metadata, 0, 13, (*Handlers).metadata), // may create topics
 		api(kmsg.OffsetCommit, 2, 10, (*Handlers).offsetCommit),
 		api(kmsg.OffsetFetch, 1, 10, (*Handlers).offsetFetch),
-		// May create internal topics.
+		// The handler may wait for an internal topic to be created.
 		blocking(kmsg.FindCoordinator, 0, 6, (*Handlers).findCoordinator).withElementBytes(1 << 10),
 		api(kmsg.JoinGroup, 0, 9, (*Handlers).joinGroup),
 		api(kmsg.Heartbeat, 0, 4, (*Handlers).heartbeat),

@@ -39,8 +39,9 @@ type Markers interface {
 // coordinatorTimeout is the longest total time that a produce request waits for the transaction coordinator.
 const coordinatorTimeout = 10 * time.Second
 
-// downgradeProducerFenced replaces PRODUCER_FENCED (KIP-588) with INVALID_PRODUCER_EPOCH if the request version is
-// lower than the parameter named "since" (rule TXN-07 in kafka-rules.md).
+// downgradeProducerFenced replaces PRODUCER_FENCED (KIP-588) with INVALID_PRODUCER_EPOCH for clients that don't know
+// the newer code (rule TXN-07 in kafka-rules.md). The last argument is the first version of the API that supports
+// PRODUCER_FENCED.
 func downgradeProducerFenced(code, version, since int16) int16 {
 	if code == kerr.ProducerFenced.Code && version < since {
 		return kerr.InvalidProducerEpoch.Code
@@ -82,8 +83,8 @@ func (h *Handlers) addOrVerifySync(id string, p txncoord.Producer, partitions []
 	return slices.Repeat([]int16{kerr.CoordinatorNotAvailable.Code}, len(partitions))
 }
 
-// verificationEnabled returns transaction.partition.verification.enable, which controls whether, in transaction version
-// 1, a transaction's first write to each partition is verified.
+// verificationEnabled returns transaction.partition.verification.enable. The config applies to transaction version 1,
+// and controls whether a transaction's first write to each partition is verified with the coordinator.
 func (h *Handlers) verificationEnabled() bool {
 	return h.settings.verifyTransactions.Load()
 }

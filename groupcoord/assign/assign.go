@@ -13,7 +13,8 @@ import (
 	"slices"
 )
 
-// Partitions holds partition numbers in ascending order, by topic ID. Values are shared and never modified in place.
+// Partitions maps topic IDs to partition numbers in ascending order. The map and its slices may be shared, so they must
+// not be modified in place.
 type Partitions map[[16]byte][]int32
 
 // Equal reports whether the two values contain the same partitions.

@@ -37,7 +37,7 @@ func (o *ownership) balance() {
 	}
 
 	topics = slices.DeleteFunc(topics, func(id [16]byte) bool { return len(subscribers[id]) < 2 })
-	last := -1 // the topic that changed last
+	last := -1 // the last topic in which a partition moved
 	for range maxRounds {
 		for i, id := range topics {
 			if i == last {
@@ -52,8 +52,8 @@ func (o *ownership) balance() {
 
 // balancer orders a topic's subscribers by load, which is the number of partitions that a member owns. It tracks two
 // ranges of that list that grow towards each other: the least loaded members at the front, and the most loaded members
-// at the back. A member that has already been picked from the front range has one partition more than the field low
-// says, and a member picked from the back range has one fewer than the field high says.
+// at the back. The fields low and high hold the load of each range. A member that has already been picked from the
+// front range has a load of low+1, and a member picked from the back range has a load of high-1.
 type balancer struct {
 	*ownership
 	// subscribers are sorted by load.

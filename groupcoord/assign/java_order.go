@@ -82,7 +82,8 @@ func memberOrder(members []Member) []*Member {
 		slot := uint64(int64(h)) * 0x9e3779b97f4a7c15 >> (65 - bits.Len(uint(slots)))
 		entries[i] = entry{&members[i], slot, uint32(h)}
 	}
-	slices.Reverse(entries) // the timeline table returns a slot's newest entry first
+	// The timeline hash table iterates over the entries of a slot from newest to oldest.
+	slices.Reverse(entries)
 	slices.SortStableFunc(entries, func(a, b entry) int { return cmp.Compare(a.slot, b.slot) })
 	entries = tableOrder(entries, grownTableSize(len(entries)), func(e entry) uint32 { return e.hash })
 	out := make([]*Member, len(entries))

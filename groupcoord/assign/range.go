@@ -7,8 +7,8 @@ import (
 )
 
 // Range gives each member a contiguous range of partitions of every topic. Topics with equal numbers of partitions and
-// subscribers get the same ranges. Static members come first, by instance ID, so that they keep their ranges across
-// restarts.
+// subscribers get the same ranges. Static members are assigned first, in the order of their instance IDs, so that they
+// keep their ranges across restarts.
 func Range(g Group) map[string]Partitions {
 	subscribers := make(map[[16]byte]int32, len(g.NumPartitions))
 	members := make([]*Member, len(g.Members))

@@ -11,16 +11,18 @@ type sharedAssigner struct {
 	// subscribers are the indexes of the participating members, in ascending order. All other members lose their
 	// assignment.
 	subscribers []int32
-	// assignable lists the partitions to assign. indexOf maps each of them to its index in the field partitions, or to -1
-	// if it isn't there.
+	// assignable lists the partitions to assign. indexOf maps each of them to its index in s.partitions, or to -1 if it
+	// isn't in that slice.
 	assignable []topicPartition
 	indexOf    map[topicPartition]int32
-	// partitions are in order of first appearance. previousHolders counts the members that had each of them.
+	// partitions lists the partitions in the order in which the assigner first saw them. previousHolders counts, for each
+	// of them, the members that it was previously assigned to.
 	partitions      []topicPartition
 	previousHolders []int
 	// held lists the partitions of each member, as indexes into partitions.
 	held [][]int32
-	// holders lists the members of each partition. It is set once the retained assignments are known.
+	// holders lists the members that each partition is assigned to. It is filled in once the assigner has decided which of
+	// the previous assignments to keep.
 	holders [][]int32
 }
 
@@ -95,7 +97,8 @@ func (s *sharedAssigner) assign(hash func(topicPartition) uint32) {
 		}
 	}
 	t.belowQuota = len(t.members)
-	numbers := make([]int32, len(s.partitions)) // reversed, because Java's computeIfAbsent prepends to a bucket
+	// The partitions are listed in reverse order, because Java's computeIfAbsent inserts at the front of a bucket.
+	numbers := make([]int32, len(s.partitions))
 	for i := range numbers {
 		numbers[i] = int32(len(numbers) - 1 - i)
 	}
@@ -130,19 +133,21 @@ func (s *sharedAssigner) appendTo(members []Partitions) {
 // roundRobin assigns partitions in turn to the members that are below their quota.
 type roundRobin struct {
 	load, quota []int
-	// members were below their quota when the round started. next is the index of the member whose turn it is.
+	// members lists the members that were below their quota when the round started. next is the index of the member whose
+	// turn it is.
 	members []int32
 	next    int
 	// assignedAny is set if this round has assigned a partition.
 	assignedAny bool
 	// belowQuota is the number of members that are still below their quota.
 	belowQuota int
-	// seen holds, for each member, 1 plus the index of the most recently filled partition that the member already held. It
-	// prevents assigning a partition to the same member twice.
+	// seen prevents fill from assigning a partition to the same member twice. When fill starts on partition n, it sets the
+	// entry of each member that already holds the partition to n+1.
 	seen []int32
 }
 
-// fill adds members to a partition's holders until it has the wanted number of holders, and returns the result.
+// fill assigns partition n to more members, until it has the wanted number of holders. It returns the extended list of
+// holders.
 func (t *roundRobin) fill(n int32, holders []int32, want int) []int32 {
 	for _, i := range holders {
 		t.seen[i] = n + 1

@@ -100,7 +100,7 @@ func (g *Group) JoinClassic(out *coord.Output, c modern.Caller, j *ClassicJoin,
 		return
 	}
 
-	// The rest is handled as a full heartbeat.
+	// From here on, the join is handled like a ConsumerGroupHeartbeat request that has all of its fields set.
 	r := kmsg.NewPtrConsumerGroupHeartbeatRequest()
 	r.MemberID, r.InstanceID, r.RackID, r.RebalanceTimeoutMillis = j.MemberID, j.InstanceID, sub.rack,
 		j.RebalanceTimeoutMillis
@@ -168,8 +168,8 @@ func (h *heartbeat) writeClassic(j *ClassicJoin, done func(*coord.Output, Classi
 	})
 }
 
-// awaitClassic removes a classic member unless it sends its JoinGroup or SyncGroup request within its rebalance
-// timeout.
+// awaitClassic sets a deadline that removes a classic member unless it sends its JoinGroup or SyncGroup request within
+// its rebalance timeout.
 func (g *Group) awaitClassic(out *coord.Output, m *member, reason string) {
 	g.SetDeadline(out, m, m.rebalanceTimeoutMillis, reason)
 }

@@ -21,7 +21,7 @@ type protocolReader struct{ kbin.Reader }
 func (r *protocolReader) array(element func()) {
 	n := r.Int32()
 	if n < 0 {
-		r.Span(-1) // force an error: these arrays are not nullable
+		r.Span(-1) // these arrays are not nullable, so make the reader fail
 	}
 	for ; n > 0 && r.Ok(); n-- {
 		element()
@@ -55,12 +55,12 @@ func readSubscription(b []byte) (s classicSubscription, err error) {
 	r := &protocolReader{kbin.Reader{Src: b}}
 	s.version = r.Int16()
 	r.array(func() { s.topics = append(s.topics, r.String()) })
-	r.NullableBytes() // the assignor's user data
+	r.NullableBytes() // skip the assignor's user data
 	if s.version >= 1 {
 		s.owned = r.partitions()
 	}
 	if s.version >= 2 {
-		r.Int32() // the generation of the owned partitions
+		r.Int32() // skip the generation of the owned partitions
 	}
 	if s.version >= 3 {
 		s.rack = r.NullableString()
@@ -99,7 +99,8 @@ func (g *Group) classicAssignment(c *ClassicMember, p assign.Partitions) []byte 
 	return a.AppendTo(nil)
 }
 
-// byID returns partitions by topic ID, sorted. It omits topics that don't exist.
+// byID converts partitions that are listed by topic name to a map keyed by topic ID, with sorted partition numbers. It
+// omits topics that don't exist.
 func (g *Group) byID(all []topicPartitions) assign.Partitions {
 	out := assign.Partitions{}
 	for _, t := range all {

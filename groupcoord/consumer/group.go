@@ -12,9 +12,9 @@ import (
 // Group is a consumer group (KIP-848). Its shard serializes all calls.
 type Group struct {
 	modern.BaseGroup[*member]
-	// Downgrade writes the records that convert the group to a classic one, and calls done like coord.Write.Done. It
-	// returns false, and writes nothing, if the group can't be converted. If the field is nil, the group is never
-	// downgraded.
+	// Downgrade writes the records that convert the group to a classic one, and calls done once the write is committed or
+	// has failed. It returns false, and writes nothing, if the group can't be converted. If the field is nil, the group is
+	// never downgraded.
 	Downgrade func(out *coord.Output, c ClassicGroup, done func(*coord.Output, error)) bool
 
 	// epoch is bumped by each change that needs a new assignment. It is 1 in a new group, and 2 after the first member

@@ -84,7 +84,8 @@ func (h *heartbeat) findMember() *kerr.Error {
 	m, replaces, kafkaErr := g.Find(r.MemberID, r.InstanceID, r.MemberEpoch)
 	switch {
 	case kafkaErr == kerr.UnknownMemberID && g.Members[r.MemberID] == nil && g.IsFull():
-		return kerr.GroupMaxSizeReached // as in Kafka, regardless of the epoch (rule NGRP-25 in kafka-rules.md)
+		// As in Kafka, the size limit applies whichever epoch the request has (rule NGRP-25 in kafka-rules.md).
+		return kerr.GroupMaxSizeReached
 	case kafkaErr != nil:
 		return kafkaErr
 	case replaces:
@@ -116,7 +117,7 @@ func (h *heartbeat) replace(static *member) {
 	h.records = append(h.records, g.memberRecord(&m), g.targetRecord(m.ID, g.targets[static.ID]), g.assignmentRecord(&m))
 }
 
-// update applies the request's fields to the member. Null fields are unchanged (NGRP-05).
+// update applies the request's fields to the member. A null field leaves the member's value unchanged (NGRP-05).
 func (h *heartbeat) update(c modern.Caller) {
 	r, m := h.r, *h.before
 	if r.InstanceID != nil {
@@ -229,7 +230,9 @@ func (h *heartbeat) write(done func(*kmsg.ConsumerGroupHeartbeatResponse)) {
 	resp.HeartbeatIntervalMillis = g.HeartbeatIntervalMillis(g.Settings())
 	full := r.RebalanceTimeoutMillis != -1 && (r.SubscribedTopicNames != nil || r.SubscribedTopicRegex != nil) &&
 		r.Topics != nil
-	if r.MemberEpoch == modern.JoinEpoch || full || !h.before.assigned.equal(after.assigned) { // NGRP-04
+	// The response includes the assignment only on a join, on a full heartbeat, or if the assignment has changed
+	// (NGRP-04).
+	if r.MemberEpoch == modern.JoinEpoch || full || !h.before.assigned.equal(after.assigned) {
 		resp.Assignment = after.assigned.toResponse()
 	}
 	revokes := !h.before.sameAssignment(after)

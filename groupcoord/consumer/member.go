@@ -40,7 +40,7 @@ func (m *member) isReconciled(targetEpoch int32) bool {
 	return m.state == stable && m.Epoch == targetEpoch
 }
 
-// sameMetadata reports whether two versions of a member are equal apart from their assignment.
+// sameMetadata reports whether m and n, two snapshots of the same member, are equal apart from their assignment.
 func (m *member) sameMetadata(n *member) bool {
 	return m.subscription == n.subscription && modern.EqualNullable(m.instanceID, n.instanceID) &&
 		modern.EqualNullable(m.rackID, n.rackID) &&
@@ -48,7 +48,7 @@ func (m *member) sameMetadata(n *member) bool {
 		m.rebalanceTimeoutMillis == n.rebalanceTimeoutMillis && m.classic == n.classic
 }
 
-// sameAssignment reports whether two versions of a member have the same assignment.
+// sameAssignment reports whether m and n, two snapshots of the same member, have the same assignment.
 func (m *member) sameAssignment(n *member) bool {
 	return m.Epoch == n.Epoch && m.PreviousEpoch == n.PreviousEpoch && m.state == n.state &&
 		m.assigned.equal(n.assigned) && m.revoking.equal(n.revoking)

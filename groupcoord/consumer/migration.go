@@ -118,8 +118,8 @@ func Upgrade(id string, host modern.Host, c ClassicGroup) ([]coord.Record, error
 	return append(records, assignments...), nil
 }
 
-// remove removes members. If all remaining members use the classic protocol, it does so by downgrading the group to a
-// classic group.
+// remove removes members from the group. If all remaining members use the classic protocol, it instead downgrades the
+// group to a classic group that contains only those remaining members.
 func (g *Group) remove(out *coord.Output, members []*member, done func(*coord.Output, error)) {
 	removeOnly := func(out *coord.Output) {
 		out.Write(coord.Write{Records: g.removalRecords(members...), AllowSplit: len(members) > 1, Done: done})

@@ -52,7 +52,7 @@ func (o owned) equal(p owned) bool {
 	})
 }
 
-// with returns the union of o and more, which must be disjoint.
+// with returns the union of two sets of partitions, which must be disjoint.
 func (o owned) with(more owned) owned {
 	all := slices.Concat(o, more)
 	slices.SortStableFunc(all, func(a, b ownedTopic) int { return bytes.Compare(a.id[:], b.id[:]) })

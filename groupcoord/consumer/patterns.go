@@ -30,14 +30,16 @@ type Matches struct {
 }
 
 // Match resolves RE2 regular expressions to the topics whose entire name matches (rule NGRP-19 in kafka-rules.md). As
-// in Kafka, the result is limited to the topics that the client whose heartbeat triggered the match may describe (all
-// topics if canDescribe is nil), and is shared by all members with the same expression. Match returns an error only if
-// the expression in the client's own request is invalid; the argument requested points to that expression, and may be
-// nil. The group's other expressions may have been accepted by a broker that has a different regular expression syntax
-// or different limits. If they are invalid on this broker, they match nothing.
+// in Kafka, the result includes only the topics that the requesting client is authorized to describe (all topics if
+// canDescribe is nil), and it applies to all members with the same expression.
+//
+// The argument requested points to the expression in the client's own request, and may be nil. Match returns an error
+// only if that expression is invalid. The group's other expressions may have been accepted by a broker that has a
+// different regular expression syntax or different limits. If they are invalid on this broker, they match nothing.
 func Match(patterns []string, requested *string, topics modern.Topics, canDescribe func(topic string) bool,
 	wall int64) (map[string]*Matches, error) {
-	version := int64(topics.TopicsVersion()) // read first, so that a concurrent change triggers a new match
+	// Read the version before the topics, so that a concurrent topic change causes the expressions to be matched again.
+	version := int64(topics.TopicsVersion())
 	names := topics.TopicNames()
 	matches := make(map[string]*Matches, len(patterns))
 	for _, p := range patterns {

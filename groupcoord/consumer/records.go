@@ -60,7 +60,8 @@ func (v *memberValue) Fields(c *schema.Codec) {
 	c.NullableString(&v.pattern)
 	c.Int32(&v.rebalanceTimeoutMillis)
 	c.NullableString(&v.assignor)
-	c.Tags(schema.Tag{Number: 0, Present: true, Field: func(c *schema.Codec) { // Kafka writes it even if it is null
+	// Kafka writes this tagged field even if it is null.
+	c.Tags(schema.Tag{Number: 0, Present: true, Field: func(c *schema.Codec) {
 		schema.NullableTag(c, &v.classic, func(c *schema.Codec, m *ClassicMember) {
 			c.Int32(&m.SessionTimeoutMillis)
 			schema.Array(c, &m.Protocols, func(c *schema.Codec, p *ClassicProtocol) {

@@ -80,7 +80,7 @@ func (s *subscriptions) remove(sub *subscription) {
 	}
 }
 
-// setMatches replaces the topics that a regular expression matches. nil removes the entry.
+// setMatches replaces the topics that a regular expression matches. If m is nil, it removes the expression's entry.
 func (s *subscriptions) setMatches(pattern string, m *Matches) {
 	if old := s.matches[pattern]; old != nil {
 		modern.AddCounts(s.topics, -1, old.Topics...)

@@ -60,7 +60,7 @@ type Hooks[M Member] struct {
 	Type string
 	// AddMember creates an empty member and adds it to the group's counts.
 	AddMember func(id string) M
-	// Remove writes the records that remove members, and calls done like coord.Write.Done.
+	// Remove writes the records that remove members, and calls done once the write is committed or has failed.
 	Remove func(out *coord.Output, members []M, done func(*coord.Output, error))
 	// WatchRevocation sets the deadline of a member that must revoke partitions or tasks. It is nil for share groups.
 	WatchRevocation func(*coord.Output, M)
@@ -119,8 +119,8 @@ func (r *BaseGroup[M]) MemberRemovalRecords(memberID string) []coord.Record {
 		r.Record(r.info.member, memberID, nil)}
 }
 
-// RemovalRecords returns the records that remove members, followed by the records in changes, which must bump the group
-// epoch to epoch.
+// RemovalRecords returns the records that remove members, followed by the caller's records (changes). The caller's
+// records must set the group epoch to the given epoch.
 func (r *BaseGroup[M]) RemovalRecords(members []M, epoch int32, changes ...coord.Record) (records []coord.Record) {
 	for _, m := range members {
 		records = append(records, r.MemberRemovalRecords(m.base().ID)...)
@@ -197,7 +197,7 @@ func (r *BaseGroup[M]) UnsetInstance(instanceID *string, m M) {
 	}
 }
 
-// Drop removes a member whose tombstone is replayed.
+// Drop removes a member from the group. It is called when the member's tombstone is replayed.
 func (r *BaseGroup[M]) Drop(m M) {
 	r.cancelTimers(m)
 	delete(r.Members, m.base().ID)

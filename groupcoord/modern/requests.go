@@ -46,7 +46,7 @@ func (r *BaseGroup[M]) Find(memberID string, instanceID *string,
 	case static == anonymous:
 		return known, false, nil
 	case !isClassic(static) && static.base().Epoch != StaticLeaveEpoch:
-		return static, false, kerr.UnreleasedInstanceID // NGRP-15
+		return static, false, kerr.UnreleasedInstanceID // see rule NGRP-15 in kafka-rules.md
 	default:
 		return static, true, nil
 	}
@@ -67,7 +67,8 @@ func (r *BaseGroup[M]) WriteHeartbeat(out *coord.Output, memberID string, record
 		},
 		Done: func(out *coord.Output, err error) {
 			if m, known := r.Members[memberID]; known && !inLog {
-				r.StartSession(out, m) // the member is alive, and a partial write may have created it
+				// Even a failed write may have created the member, and the heartbeat shows that it is alive, so start its session.
+				r.StartSession(out, m)
 			}
 			done(out, err)
 		},

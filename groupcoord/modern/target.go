@@ -9,7 +9,7 @@ import (
 // ConsumerGroupTargetAssignmentMetadataValue, and the equivalents for share and streams groups.
 type Target struct {
 	Epoch int32
-	// Wall is in Unix milliseconds; 0 if there was nothing to assign.
+	// Wall is the time of the computation in Unix milliseconds, or 0 if there was nothing to assign.
 	Wall int64
 }
 

@@ -84,7 +84,7 @@ func (g *Group) Heartbeat(out *coord.Output, c modern.Caller, r *kmsg.ShareGroup
 func (g *Group) check(m *member, r *kmsg.ShareGroupHeartbeatRequest) *kerr.Error {
 	switch {
 	case m == nil && r.MemberEpoch != modern.LeaveEpoch && g.IsFull():
-		return kerr.GroupMaxSizeReached // SHARE-24
+		return kerr.GroupMaxSizeReached // see rule SHARE-24 in kafka-rules.md
 	case m == nil && r.MemberEpoch != modern.JoinEpoch:
 		return kerr.UnknownMemberID
 	case m == nil, r.MemberEpoch == modern.JoinEpoch, r.MemberEpoch == modern.LeaveEpoch:
@@ -95,7 +95,7 @@ func (g *Group) check(m *member, r *kmsg.ShareGroupHeartbeatRequest) *kerr.Error
 	return nil
 }
 
-// update applies the request's fields to the member. Omitted fields are unchanged.
+// update applies the request's fields to the member. An omitted field leaves the member's value unchanged.
 func (h *heartbeat) update(c modern.Caller) {
 	m, r := *h.before, h.r
 	if r.RackID != nil {

@@ -39,7 +39,7 @@ func (m *member) size() int {
 	return n
 }
 
-// sameMetadata reports whether two versions of a member are equal apart from their assignment.
+// sameMetadata reports whether m and n, two snapshots of the same member, are equal apart from their assignment.
 func (m *member) sameMetadata(n *member) bool {
 	return m.clientID == n.clientID && m.clientHost == n.clientHost && slices.Equal(m.topics, n.topics) &&
 		modern.EqualNullable(m.rackID, n.rackID)

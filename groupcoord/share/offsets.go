@@ -97,8 +97,10 @@ func (g *Group) DeleteOffsets(out *coord.Output, names []string,
 			deleteReq.add(id, name, slices.Concat(next.ready[id].partitions, next.initializing[id].partitions))
 			next.deleting[id] = name
 			delete(next.ready, id)
-			delete(next.initializing, id) // otherwise a late Initialize response would mark them as ready
-		case ok && deleting: // retry: an earlier request got no response, or the coordinator failed over
+			// Otherwise, a late InitializeShareGroupState response would mark the topic's partitions as ready.
+			delete(next.initializing, id)
+		// Retry the deletion: an earlier request got no response, or the coordinator failed over.
+		case ok && deleting:
 			deleteReq.add(id, name, partitionsUpTo(n))
 		default:
 			row := kmsg.NewDeleteShareGroupOffsetsResponseTopic()

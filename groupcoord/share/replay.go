@@ -70,7 +70,8 @@ func (g *Group) addMember(id string) *member {
 	return m
 }
 
-// count adds a member's topics and size to the group's totals if by is 1, or subtracts them if by is -1.
+// count updates the group's subscriber counts and total size for a member. The last argument is 1 to add the member, or
+// -1 to subtract it.
 func (g *Group) count(m *member, by int) {
 	modern.AddCounts(g.subscribers, by, m.topics...)
 	g.bytes += by * m.size()

@@ -14,9 +14,9 @@ import (
 
 // states tracks which of the group's partitions have state in the share coordinator.
 type states struct {
-	// ready partitions may be assigned and read.
+	// ready holds the partitions whose state is initialized. Only these may be assigned and read.
 	ready topics
-	// initializing partitions are those whose initialization was requested from the share coordinator.
+	// initializing holds the partitions that the share coordinator has been asked to initialize.
 	initializing topics
 	// deleting holds the names, by ID, of topics whose deletion was requested from the share coordinator.
 	deleting map[[16]byte]string
@@ -58,7 +58,7 @@ func (t topics) sorted() iter.Seq2[[16]byte, topicPartitions] {
 	}
 }
 
-// without returns the partitions that aren't in gone. Both slices must be in ascending order.
+// without returns the partitions that aren't in the second slice. Both slices must be in ascending order.
 func without(partitions, removed []int32) []int32 {
 	var left []int32
 	for _, p := range partitions {
@@ -139,7 +139,7 @@ func (g *Group) markPending(r *kmsg.InitializeShareGroupStateRequest) {
 	}
 }
 
-// clearPending records that a response has arrived, or never will.
+// clearPending records that the share coordinator's response to r has arrived, or will never arrive.
 func (g *Group) clearPending(r *kmsg.InitializeShareGroupStateRequest) {
 	for _, t := range r.Topics {
 		g.pending[t.TopicID] = without(g.pending[t.TopicID], partitionNumbers(t.Partitions))

@@ -26,7 +26,7 @@ type taskState struct {
 	task
 	stateful bool
 	// previousActive is the member on which the task is currently active. copies lists the members that have the task's
-	// state, standbys first and then by offset.
+	// state. Standby members come first, and the list is otherwise ordered by changelog offset.
 	previousActive *worker
 	copies         []stateCopy
 	// assignees are the members that the task is assigned to: first the active one, then the standbys.
@@ -158,7 +158,7 @@ func (a *assigner) readCurrent(members []*member, spans map[string]span) {
 	find := func(t task) *taskState {
 		s := spans[t.subtopology]
 		if t.partition < 0 || t.partition >= s.n {
-			return nil // the topics have changed
+			return nil // the task no longer exists, because the topics have changed
 		}
 		return &a.tasks[s.first+int(t.partition)]
 	}
@@ -291,7 +291,8 @@ func (a *assigner) assignStandby(numStandbys int) {
 		}
 	}
 	idle := a.processesByLoad()
-	var passed queue // skipped processes, which already have the task
+	// passed collects the processes that are skipped because they already have the task.
+	var passed queue
 	for i := len(a.tasks) - 1; i >= 0; i-- {
 		t := &a.tasks[i]
 		for t.missing > 0 && len(idle) > 0 {

@@ -15,8 +15,8 @@ type Group struct {
 
 	// Persistent state:
 
-	// groupValue has the group epoch, which is bumped by each change that needs a new assignment. It is 1 in a new group,
-	// and 2 after the first member joins.
+	// groupValue holds the group epoch, which is bumped by each change that needs a new assignment. The epoch is 1 in a
+	// new group, and 2 after the first member joins.
 	groupValue
 	topology *topology // nil until the first member joins
 	// withEndpoint holds the members that have a user endpoint, by member ID.

@@ -94,7 +94,8 @@ func (h *heartbeat) findMember() *metadata.APIError {
 	return h.checkEpoch()
 }
 
-// checkEpoch validates the member epoch. The previous epoch may be valid too, if the member missed the last response.
+// checkEpoch validates the epoch that the member has sent. It may also accept the member's previous epoch, because the
+// member may have missed the last response.
 func (h *heartbeat) checkEpoch() *metadata.APIError {
 	m, epoch := h.before, h.r.MemberEpoch
 	if epoch == modern.JoinEpoch || epoch == m.Epoch {
@@ -143,7 +144,7 @@ func (h *heartbeat) replace(static *member) {
 	h.records = append(h.records, g.memberRecord(&m), g.targetRecord(m.ID, g.targets[static.ID]), g.assignmentRecord(&m))
 }
 
-// update applies the request's fields to the member. Null fields are unchanged.
+// update applies the request's fields to the member. A null field leaves the member's value unchanged.
 func (h *heartbeat) update(c modern.Caller) *metadata.APIError {
 	r, m := h.r, *h.before
 	m.clientID, m.clientHost, m.endpointCache = c.ClientID, c.ClientHost, nil
@@ -265,7 +266,8 @@ func (h *heartbeat) bumpEpoch() (epoch int32) {
 // target returns the member's target assignment and the target epoch. It computes a new assignment if one is due.
 func (h *heartbeat) target(epoch int32) (tasksByRole, int32) {
 	g, now := h.g, h.out.Real
-	if len(g.Members) == 0 && now >= g.delayedUntil { // rule STRM-06 in kafka-rules.md
+	// The first member to join an empty group starts the initial rebalance delay (rule STRM-06 in kafka-rules.md).
+	if len(g.Members) == 0 && now >= g.delayedUntil {
 		g.delayedUntil = now + int64(g.Settings().Int(config.Group, "streams.initial.rebalance.delay.ms"))
 	}
 	old := g.targets[h.after.ID]
@@ -342,7 +344,8 @@ func (h *heartbeat) write(done HeartbeatCallback) {
 	if !modern.EqualNullable(before.endpoint, after.endpoint) || changed && after.endpoint != nil {
 		endpointsEpoch++
 	}
-	if endpointsEpoch != r.EndpointInformationEpoch { // STRM-08
+	// Send the endpoint information only if the member's copy is out of date (STRM-08).
+	if endpointsEpoch != r.EndpointInformationEpoch {
 		resp.PartitionsByUserEndpoint = h.endpoints()
 	}
 	// As in Kafka, the heartbeat that creates a group doesn't change the group's in-memory state; only its records take
@@ -353,7 +356,7 @@ func (h *heartbeat) write(done HeartbeatCallback) {
 	}
 	shutdownMember := g.shutdownMember
 	if shutdownMember == "" && r.ShutdownApplication {
-		shutdownMember = after.ID // STRM-07
+		shutdownMember = after.ID // see rule STRM-07 in kafka-rules.md
 	}
 	h.addStatuses(shutdownMember)
 	resp.Status = h.statuses

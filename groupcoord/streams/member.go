@@ -50,7 +50,7 @@ func (m *member) sameAssignment(n *member) bool {
 		m.assigned.equal(n.assigned) && m.revoking.equal(n.revoking)
 }
 
-// sameMetadata reports whether two versions of a member have the same metadata.
+// sameMetadata reports whether v and w, two snapshots of the same member, have the same metadata.
 func (v *memberValue) sameMetadata(w *memberValue) bool {
 	return v.sameAssignmentInputs(w) && modern.EqualNullable(v.instanceID, w.instanceID) && v.clientID == w.clientID &&
 		v.clientHost == w.clientHost && v.rebalanceTimeoutMillis == w.rebalanceTimeoutMillis &&

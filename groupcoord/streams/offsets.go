@@ -14,7 +14,7 @@ func (o *taskOffsets) update(r *kmsg.StreamsGroupHeartbeatRequest) bool {
 	unique := true
 	read := func(into *map[task]int64, list []kmsg.TaskOffset) {
 		if list == nil {
-			return // unchanged
+			return // the request omits these offsets, so keep the previous ones
 		}
 		*into = make(map[task]int64, len(list))
 		for _, x := range list {

@@ -4,8 +4,8 @@ import (
 	"maps"
 )
 
-// reconcile returns the member's next state on the way to its target assignment. The parameter named "has" contains the
-// tasks that the member reports owning. It is valid only if known is set. ok is false if the member must rejoin.
+// reconcile returns the member's next state on the way to its target assignment. If known is set, the argument "has"
+// contains the tasks that the member reports owning. The result ok is false if the member must rejoin.
 func (g *Group) reconcile(m *member, target tasksByRole, targetEpoch int32, has tasksByRole,
 	known bool) (_ *member, ok bool) {
 	hasRevoked := func(d tasksByRole) bool { return known && !has.intersects(d) }
@@ -77,7 +77,7 @@ func (g *Group) step(m *member, target tasksByRole, targetEpoch int32) (s step) 
 			}
 		}
 	}
-	// A member keeps the state of a task whose role changes.
+	// A task that only changes its role on this member keeps its local state there.
 	s.changeRole(m.assigned[active], active, standby)
 	s.changeRole(m.assigned[standby], standby, warmup)
 	s.changeRole(m.assigned[warmup], warmup, standby)

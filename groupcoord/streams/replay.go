@@ -73,7 +73,8 @@ func (g *Group) addMember(id string) *member {
 func (g *Group) replayMember(id string, v memberValue) {
 	m := g.GetOrCreateMember(id)
 	assigned, revoking := m.assigned, m.revoking
-	g.setAssignment(m, tasksByRole{}, tasksByRole{}) // release them under the old process ID
+	// Task ownership is counted per process ID, so release the member's tasks before its process ID changes.
+	g.setAssignment(m, tasksByRole{}, tasksByRole{})
 	g.removeFromCounts(m)
 	m.memberValue = v
 	g.setAssignment(m, assigned, revoking)

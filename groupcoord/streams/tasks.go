@@ -26,9 +26,9 @@ func compareTasks(a, b task) int {
 type role int
 
 const (
-	active  role = iota // the member processes its records
-	standby             // the member keeps a copy of its state
-	warmup              // the member builds a copy of its state, to take the task over later
+	active  role = iota // the member processes the task's records
+	standby             // the member keeps a copy of the task's state
+	warmup              // the member builds a copy of the task's state, to take the task over later
 	numRoles
 )
 
@@ -103,8 +103,8 @@ func (t tasks) bySubtopology() []taskIDs {
 	return groupBySubtopology(all, t)
 }
 
-// groupBySubtopology sorts tasks and groups them by subtopology. Each task's epoch is looked up in the parameter named
-// "since", and defaults to 0.
+// groupBySubtopology sorts tasks and groups them by subtopology. The second argument provides the epoch of each task. A
+// task that isn't in it gets epoch 0.
 func groupBySubtopology(all []task, since tasks) []taskIDs {
 	slices.SortFunc(all, compareTasks)
 	ids, numbers := []taskIDs{}, make([]int32, 2*len(all))

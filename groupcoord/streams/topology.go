@@ -24,7 +24,7 @@ type topology struct {
 	epoch          int32
 	subtopologies  []subtopology
 	byID           map[string]*subtopology
-	bySource       map[string]string // the subtopology that reads a topic
+	bySource       map[string]string // maps each source topic to the subtopology that reads it
 	requiredTopics []string          // sorted; excludes repartition topics that are only written
 }
 

@@ -98,7 +98,7 @@ type Log interface {
 // Batch is an encoded record batch and the options for appending it.
 type Batch struct {
 	Bytes []byte
-	// Verified and RaisedEpoch have the same meaning as in storage.LeaderAppend.
+	// Verified and RaisedEpoch are passed on to storage.LeaderAppend. See Transaction.Verified and Marker.RaisedEpoch.
 	Verified    *storage.TxnPoint
 	RaisedEpoch bool
 	// Lazy is set if no caller waits for the batch to be committed.

@@ -14,11 +14,11 @@ type Host struct {
 	NowMillis, WallMillis func() int64
 	// AfterFunc calls f once after d, on the clock of NowMillis.
 	AfterFunc func(d time.Duration, f func()) Alarm
-	// RealMillis and AfterReal use a monotonic clock that tests cannot advance. It is used for response and commit
-	// timeouts and for retries.
+	// RealMillis and AfterReal use a monotonic clock that tests cannot advance. That clock drives response timeouts,
+	// commit timeouts and retries.
 	RealMillis func() int64
 	AfterReal  func(d time.Duration, f func()) Alarm
-	// Go runs f in a goroutine that is tracked by the WaitGroup group. A simulation runs f immediately.
+	// Go runs f in a goroutine that is tracked by the given WaitGroup. A simulation runs f immediately.
 	Go func(group *sync.WaitGroup, f func())
 	// Clock is the clock that tests can advance. Advancing it waits for the work that becomes due, and reports how many
 	// events were triggered. Clock is nil if time cannot be controlled.

@@ -45,7 +45,8 @@ func (l *partitionLog) LogEndOffset() (int64, error) {
 
 // Size opens the log and returns its size in bytes, or 0 if it can't be opened.
 func (l *partitionLog) Size() int64 {
-	if _, _, err := l.p.LogRange(); err != nil { // unlike Size, LogRange waits for log recovery
+	// Call LogRange first, because it waits for log recovery and the partition's Size method doesn't.
+	if _, _, err := l.p.LogRange(); err != nil {
 		return 0
 	}
 	return l.p.Size()
@@ -56,7 +57,8 @@ func (l *partitionLog) Size() int64 {
 // commit use AwaitCommitted.
 func (l *partitionLog) HighWatermark() int64 {
 	_, highWatermark, _ := l.p.OffsetsNoSync()
-	if l.CheckLeader() != nil { // checked after the read, so that the high watermark is from this epoch
+	// Check the leadership after the read, to be sure that the high watermark is from this leader epoch.
+	if l.CheckLeader() != nil {
 		return 0
 	}
 	return highWatermark

@@ -102,7 +102,8 @@ func (r *Runtime[M]) Load(partition, leaderEpoch int32, log Log) {
 		}
 		defer release()
 		s.load()
-		<-s.loaded // hold the slot until the load ends, even if a request started it
+		// Keep this load's place in the concurrency limit until the load ends, even if a request started it.
+		<-s.loaded
 	})
 }
 

@@ -36,7 +36,8 @@ type shard[M Machine] struct {
 	// loaded is closed when the first load has finished, successfully or not, or the shard is unloaded.
 	loaded      chan struct{}
 	closeLoaded sync.Once
-	hold        clock.Hold // makes the test clock wait until the load ends, since loaded timers may be overdue
+	// hold makes a test that advances the clock wait for the load, because timers in the loaded state may be overdue.
+	hold clock.Hold
 
 	// unloading is set by unload before it acquires mu, so that a running load stops early.
 	unloading atomic.Bool
@@ -60,7 +61,8 @@ type shardTimer struct {
 	at    int64 // when it fires; MaxInt64 means never
 }
 
-// set schedules the timer. If the timer is already set for an earlier time, it is left alone and fires once spuriously.
+// set schedules the timer. If the timer is already set for an earlier time, set leaves it unchanged, and the timer
+// fires once too early, which is harmless.
 func (b *shardTimer) set(after func(time.Duration, func()) Alarm, now, at int64, fire func()) {
 	if at >= b.at {
 		return
@@ -87,7 +89,8 @@ type pendingWrite struct {
 	done       func(*Output, error)
 	cancelWait func()
 	failure    atomic.Pointer[error]
-	hold       clock.Hold // makes the test clock wait until the responses from done are delivered
+	// hold makes a test that advances the clock wait until the responses of this write are delivered.
+	hold clock.Hold
 }
 
 func (p *pendingWrite) complete(out *Output, err error) {
@@ -220,7 +223,8 @@ func (s *shard[M]) append(w *Write, out *Output) error {
 	if w.Marker != nil {
 		return s.appendMarker(w.Marker, out)
 	}
-	if slices.ContainsFunc(w.Records, func(r Record) bool { return r.Key == nil }) { // nil means the key is too long
+	// schema.Key returns nil for a key that is too long.
+	if slices.ContainsFunc(w.Records, func(r Record) bool { return r.Key == nil }) {
 		return fmt.Errorf("the group ID or transactional ID is too long for a record key: %w", kerr.InvalidRequest)
 	}
 	limit := s.log.MaxBatchBytes()

@@ -9,7 +9,7 @@ import (
 
 // watchers are notified when shards may have changed. Without watchers, the overhead is one atomic load per operation.
 type watchers struct {
-	mu  sync.Mutex // held to replace the list
+	mu  sync.Mutex // held while the list of watchers is replaced
 	all atomic.Pointer[[]*func(wrote bool)]
 }
 
@@ -36,9 +36,9 @@ func (w *watchers) replace(next func(all []*func(bool)) []*func(bool)) {
 	w.all.Store(&all)
 }
 
-// Watch registers the function changed, which is called after every operation on a shard, once the operation's
-// responses are delivered. Calling stop unregisters it. wrote is true if the operation wrote records. changed is called
-// with no lock held, must return quickly, and must tolerate spurious calls.
+// Watch registers a callback that is called after every operation on a shard, once the operation's responses are
+// delivered. Its argument is true if the operation wrote records. The callback runs with no lock held, must return
+// quickly, and must tolerate spurious calls. Calling the returned function unregisters it.
 func (r *Runtime[M]) Watch(changed func(wrote bool)) (stop func()) {
 	r.watchers.replace(func(all []*func(bool)) []*func(bool) { return append(all, &changed) })
 	return func() {

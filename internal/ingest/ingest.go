@@ -44,7 +44,7 @@ type Gate struct {
 // CheckTopic returns ErrInternalTopic if the client may not write to the topic at all. The topic need not exist.
 func CheckTopic(topic, clientID string) error {
 	if metadata.IsInternalTopic(topic) && clientID != adminClientID {
-		return ErrInternalTopic // rule PROD-30 in kafka-rules.md
+		return ErrInternalTopic // see rule PROD-30 in kafka-rules.md
 	}
 	return nil
 }

@@ -12,15 +12,15 @@ type Strategy uint8
 
 // The subject name strategies of Confluent's serializers.
 const (
-	TopicName       Strategy = iota // TOPIC-key or TOPIC-value
-	RecordName                      // the record's full name
-	TopicRecordName                 // TOPIC-NAME
+	TopicName       Strategy = iota // the subject is TOPIC-key or TOPIC-value
+	RecordName                      // the subject is the record's full name
+	TopicRecordName                 // the subject is TOPIC-NAME, where NAME is the record's full name
 )
 
 // SchemaRule is a topic's schema validation rule for its keys or its values. A null key or value is always valid.
 type SchemaRule struct {
-	// ID requires the data to carry the ID of a schema that is registered under the subject. Payload, which implies ID,
-	// also requires that the data can be decoded with that schema.
+	// If the field ID is set, the data must carry the ID of a schema that is registered under the subject. If Payload is
+	// set, the data must also be decodable with that schema. Payload implies ID.
 	ID, Payload bool
 	Strategy    Strategy
 }

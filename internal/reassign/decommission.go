@@ -206,7 +206,8 @@ func (r *run) unregister(ctx context.Context, brokers []int32) error {
 		if err == nil {
 			err = kafkaError(resp.ErrorCode, resp.ErrorMessage)
 		}
-		if err != nil && !errors.Is(err, kerr.BrokerIDNotRegistered) { // expected if the request was retried
+		// BROKER_ID_NOT_REGISTERED is expected if the request was retried after it had succeeded.
+		if err != nil && !errors.Is(err, kerr.BrokerIDNotRegistered) {
 			return fmt.Errorf("cannot unregister broker %d: %w", id, err)
 		}
 		r.printf("Unregistered broker %d. Waiting for it to leave the metadata quorum.\n", id)
@@ -224,7 +225,8 @@ func (r *run) awaitVoterRemoval(ctx context.Context, brokers []int32) error {
 		if err := r.checkUnregistered(ctx, brokers); err != nil {
 			return err
 		}
-		voters, _, err := r.describeQuorum(ctx) // fails during a controller failover
+		// This request fails during a controller failover, so an error doesn't end the wait.
+		voters, _, err := r.describeQuorum(ctx)
 		if err == nil && len(without(voters, brokers)) == len(voters) {
 			return nil
 		}

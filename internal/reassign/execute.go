@@ -121,7 +121,8 @@ func (r *run) executePlan(ctx context.Context, moves []balance.Move) (made int, 
 			if err := rejected[idOf(m.Partition)]; err != nil {
 				return made, fmt.Errorf("cannot reassign %s: %w", idOf(m.Partition), err)
 			}
-			if d := st.details[idOf(m.Partition)]; slices.Equal(d.replicas, m.To) { // false if the reassignment was canceled
+			// The replicas differ from the target if the reassignment was canceled.
+			if d := st.details[idOf(m.Partition)]; slices.Equal(d.replicas, m.To) {
 				made++
 				if d.leader != m.To[0] {
 					elect = append(elect, idOf(m.Partition))

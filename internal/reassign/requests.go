@@ -43,7 +43,7 @@ type state struct {
 }
 
 type partitionDetail struct {
-	replicas []int32 // as in state.partitions
+	replicas []int32 // the target replicas, if the partition is being reassigned
 	leader   int32
 	inSync   int
 }
@@ -165,8 +165,8 @@ func (r *run) describeLogs(ctx context.Context, st *state) error {
 	return nil
 }
 
-// logSizes returns the sizes of a broker's replicas. If the parameter named "only" is not nil, the result is limited to
-// those partitions. cordoned reports whether all of the broker's log directories are cordoned.
+// logSizes returns the sizes of a broker's replicas of the given partitions, or of all its replicas if the list is nil.
+// cordoned reports whether all of the broker's log directories are cordoned.
 func (r *run) logSizes(ctx context.Context, broker int32, only []partitionID) (sizes map[partitionID]int64,
 	cordoned bool, err error) {
 	req := kmsg.NewPtrDescribeLogDirsRequest()
@@ -200,7 +200,7 @@ func without(ids, others []int32) []int32 {
 	return slices.DeleteFunc(slices.Clone(ids), func(id int32) bool { return slices.Contains(others, id) })
 }
 
-// topicConfig is the value of a topic config. own is true if the topic overrides the default.
+// topicConfig is the value of a topic config. isOverride is true if the topic overrides the default.
 type topicConfig struct {
 	value      string
 	isOverride bool

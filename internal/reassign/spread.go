@@ -88,7 +88,8 @@ func (s *spreader) readDefaults(ctx context.Context) error {
 		s.replicas = int(row.ReplicationFactor)
 		for _, c := range row.Configs {
 			if c.Name == minISRKey && c.Value != nil {
-				s.minISR, _ = strconv.Atoi(strings.TrimSpace(*c.Value)) // checked below
+				// An invalid value gives 0, which is rejected below.
+				s.minISR, _ = strconv.Atoi(strings.TrimSpace(*c.Value))
 			}
 		}
 	}

@@ -51,7 +51,9 @@ func (r *run) throttle(ctx context.Context, moves []balance.Move) error {
 			case r.Throttle > 0:
 				changes = append(changes, change{topic, key, strings.Join(lists[topic][key], ",")})
 			case is.isOverride:
-				r.throttled = true // so that removeThrottles also removes the earlier run's rate
+				// An earlier run has set a throttle. Mark this run as throttled, so that removeThrottles also removes the earlier
+				// run's rate.
+				r.throttled = true
 				changes = append(changes, change{resource: topic, key: key})
 			}
 		}

@@ -188,7 +188,9 @@ func (p *Partition) onWriteDone(ok bool) (more bool) {
 				case ok:
 					r.setState(r.next)
 					more = more || r.state == Available
-				case r.state != Acquired: // dead-lettered, or its last lock expired; retry with the next write
+				// These records can't be rolled back, because they were dead-lettered or the lock of their last delivery attempt
+				// has expired. The next write retries their change.
+				case r.state != Acquired:
 					r.writing = false
 				default:
 					r.next, r.writing, r.rejected = unchanged, false, false

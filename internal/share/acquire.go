@@ -57,7 +57,7 @@ func (p *Partition) acquire(a Acquisition) []Delivery {
 		return nil
 	}
 	limit, last := min(a.MaxRecords, a.Rules.MaxInFlight-(p.end-p.start)), a.Batches[n-1].Last
-	if limit <= 0 { // the in-flight limit is reached; only redeliver
+	if limit <= 0 { // the in-flight limit is reached, so records can only be redelivered
 		if a.Offset >= p.end {
 			return nil
 		}
@@ -94,8 +94,8 @@ func (p *Partition) archiveMissing(from, to int64) {
 	})
 }
 
-// reacquire reacquires records that were in flight before. It returns false if no other records may be delivered with
-// them.
+// reacquire acquires records that have been delivered before. It returns false if the fetch must not deliver any other
+// records together with them.
 func (w *acquirer) reacquire(from, last, limit int64) bool {
 	p := w.p
 	if from >= p.end {
@@ -106,7 +106,7 @@ func (w *acquirer) reacquire(from, last, limit int64) bool {
 		switch {
 		case !r.available() || r.last < from:
 			i++
-		case r.size == 0: // never acquired
+		case r.size == 0: // these records have never been acquired
 			w.acquireNew(max(r.first, from), min(r.last, last), limit-w.count)
 			i++
 		default:
@@ -185,8 +185,8 @@ func (w *acquirer) acquireUnit(i, j int, from, last, limit int64) (got int64) {
 	return got
 }
 
-// deliver adds a range to the deliveries. It merges the range into the last delivery if possible, unless the index of
-// that delivery is lower than begin.
+// deliver adds a range to the deliveries. It merges the range into the last delivery if possible, but never into one of
+// w.deliveries[:begin].
 func (w *acquirer) deliver(first, last int64, deliveries int16, begin int) {
 	w.count += last - first + 1
 	if n := len(w.deliveries); n > begin {
@@ -231,8 +231,8 @@ func (w *acquirer) acquireNew(first, last, limit int64) {
 	w.acquireFirstTime(begin, last, last)
 }
 
-// acquireFirstTime acquires the records from first to last, which were never acquired before. For redelivery, they are
-// treated as acquired together with all records up to end.
+// acquireFirstTime acquires the records in the offset range [first, last], which were never acquired before. For
+// redelivery, all records in [first, end] are treated as acquired together. Those in (last, end] remain available.
 func (w *acquirer) acquireFirstTime(first, end, last int64) {
 	r := run{first: first, last: last, next: unchanged, deliveries: 1, batch: first, size: size32(first, end)}
 	w.modified = append(w.modified, w.locked(r))

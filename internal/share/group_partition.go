@@ -36,8 +36,8 @@ type GroupPartition struct {
 	// epoch is the leader epoch in which the state was loaded. The state is discarded when that epoch ends.
 	epoch int32
 
-	// reading is held while a fetch reads the log and acquires the records, so that concurrent fetches don't read the same
-	// data. It is acquired before mu.
+	// The mutex "reading" is held while a fetch reads the log and acquires the records, so that concurrent fetches don't
+	// read the same data. It is locked before mu.
 	reading sync.Mutex
 
 	mu         sync.Mutex
@@ -201,7 +201,7 @@ type FetchRequest struct {
 	MaxRecords int64
 	Exact      bool
 	BatchSize  int64
-	// Acknowledged has the same meaning as in replica.ReadRequest.
+	// Acknowledged is passed on to the log read; see replica.ReadRequest.
 	Acknowledged bool
 }
 
@@ -261,7 +261,8 @@ func (p *GroupPartition) Fetch(f FetchRequest) (Fetched, error) {
 				Release: r.Records.Release}
 			return got, nil
 		}
-		r.Records.Release() // nothing acquired: all records were aborted, or earlier ones became available
+		// Nothing was acquired, because all records were aborted or earlier records have become available in the meantime.
+		r.Records.Release()
 	}
 }
 

@@ -28,10 +28,10 @@ func (s State) isComplete() bool { return s == Acknowledged || s == Archived }
 type run struct {
 	first, last int64
 	state       State
-	// next is the state that the records move to once the change is persisted, or the constant unchanged if no change is
-	// pending. It equals state for records whose lock expired on their last delivery attempt.
+	// next is the state that the records move to once the change is persisted. If no change is pending, it has the special
+	// value "unchanged". For records whose lock expired on their last delivery attempt, next is equal to the field state.
 	next State
-	// writing is set while the share coordinator is persisting next.
+	// writing is set while the share coordinator is persisting the change to the next state.
 	writing bool
 	// unsaved is set if the records have become available again, and that has not been persisted yet.
 	unsaved bool

@@ -156,7 +156,8 @@ func (s *Service) Partition(groupID string, key Key, log Log) *GroupPartition {
 	p.mu.Lock()
 	ended := p.failed != nil
 	p.mu.Unlock()
-	if ended { // if p failed before log.Watch was called, its Unwatch call had no effect
+	// If p has already failed, its Unwatch call may have come before log.Watch and had no effect, so unwatch it again.
+	if ended {
 		log.Unwatch(p)
 	}
 	p.load(0)
@@ -193,7 +194,8 @@ func (s *Service) evictGroup(g *group) {
 // evictIfUnused drops a partition whose group has no sessions left, once all changes are persisted. The cached state
 // could otherwise become stale, because an administrator can alter the offsets of an empty group.
 func (s *Service) evictIfUnused(p *GroupPartition) {
-	if p.group.members.Load() > 0 { // the usual case; this is called again when the last session ends
+	// The group usually still has sessions. This method is called again when the last one ends.
+	if p.group.members.Load() > 0 {
 		return
 	}
 	s.mu.Lock()

@@ -92,7 +92,8 @@ func (s *Service) remove(x *session) {
 	s.sessions--
 	s.partitions -= len(x.partitions)
 	if x.cancelOnClose != nil {
-		s.start(x.cancelOnClose) // in a goroutine, because it takes the connection's lock
+		// Call cancelOnClose in a goroutine, because it takes the connection's lock.
+		s.start(x.cancelOnClose)
 	}
 }
 
@@ -230,10 +231,12 @@ func (s *Service) end(x *session) {
 	s.remove(x)
 	held := make([]*GroupPartition, 0, len(x.partitions))
 	if len(x.group.sessions) == 0 {
-		for _, p := range x.group.partitions { // including partitions that were removed from the session
+		// This was the group's last session, so also include partitions that were removed from the session earlier.
+		for _, p := range x.group.partitions {
 			held = append(held, p)
 		}
-		slices.SortFunc(held, func(p, q *GroupPartition) int { return p.key.compare(q.key) }) // for a deterministic order
+		// Sort the partitions, so that the order doesn't depend on map iteration.
+		slices.SortFunc(held, func(p, q *GroupPartition) int { return p.key.compare(q.key) })
 	} else {
 		for _, p := range x.partitions {
 			if gp := x.group.partitions[p.Key]; gp != nil {

@@ -84,7 +84,8 @@ func (p *GroupPartition) save() {
 	req.Version, req.GroupID = 1, p.group.id
 	req.Topics = []kmsg.WriteShareGroupStateRequestTopic{{TopicID: p.key.Topic,
 		Partitions: []kmsg.WriteShareGroupStateRequestTopicPartition{row}}}
-	hold := p.svc.host.Hold() // advancing the test clock may have expired a lock and caused this write
+	// A test that advanced the clock may have expired a lock and caused this write, so make that test wait for it.
+	hold := p.svc.host.Hold()
 	p.svc.persister.Write(req, func(resp *kmsg.WriteShareGroupStateResponse) {
 		defer hold.Release()
 		err := kerr.UnknownServerError
@@ -118,14 +119,16 @@ func (p *GroupPartition) onWriteDone(err *kerr.Error) {
 	case err == nil:
 	case isStaleState(err):
 		p.fail(err)
-	case usable: // no client retries state changes that didn't come from an acknowledgement
+	// Retry the write here, because no client retries state changes that didn't come from an acknowledgement.
+	case usable:
 		p.svc.host.AfterReal(saveRetryBackoff, p.save)
 	}
 	completeAll(done, err)
 	p.writeDeadLetters(dead)
 	if again {
 		hold := p.svc.host.Hold()
-		p.svc.start(func() { // in a goroutine, because a synchronous response would recurse
+		// Start the next write in a goroutine. Otherwise a synchronous response would call onWriteDone recursively.
+		p.svc.start(func() {
 			defer hold.Release()
 			p.save()
 		})

@@ -55,7 +55,8 @@ func (s *Shard) adopt(out *coord.Output, o Owner, done func(code int16)) {
 	case t.isPrepared():
 		s.delay(out, t, s.cfg.Limits.MaxDelayMillis, again, respond)
 		return
-	case t.state == Ongoing: // abort without bumping the epoch, which would fence the producer
+	// Abort the transaction without bumping the epoch, because a bump would fence the producer.
+	case t.state == Ongoing:
 		aborted := t.txnMetadata
 		aborted.state, aborted.version = PrepareAbort, 0
 		s.writeDecision(out, t, aborted, noProducerEpoch, func(out *coord.Output, err error) {

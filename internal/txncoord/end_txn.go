@@ -167,8 +167,8 @@ func (s *Shard) abortTimedOut(out *coord.Output, t *transaction) {
 	})
 }
 
-// writeDecision writes a PrepareCommit or PrepareAbort record, and sends the markers once it is committed. done is
-// called when the record is committed or the write has failed.
+// writeDecision writes a PrepareCommit or PrepareAbort record (the decision), and sends the markers once it is
+// committed. done is called when the record is committed or the write has failed.
 func (s *Shard) writeDecision(out *coord.Output, t *transaction, next txnMetadata, last int16,
 	done func(out *coord.Output, err error)) {
 	s.write(out, t, next, func(out *coord.Output) {
@@ -252,8 +252,8 @@ func (s *Shard) awaitsMarkers(id string, decision uint64) bool {
 	return t != nil && t.decision == decision && t.isPrepared()
 }
 
-// complete records that all markers of a decision are written. If the next transaction has already started, it becomes
-// Ongoing and its timeout restarts.
+// complete records that all markers of a decision are written. If the producer's next transaction has already started,
+// the state becomes Ongoing and the transaction timeout restarts.
 func (s *Shard) complete(out *coord.Output, t *transaction) {
 	if s.deferIfWriting(out, t, func(out *coord.Output) { s.complete(out, t) }, func(*coord.Output, int16) {}) ||
 		!t.isPrepared() {

@@ -55,7 +55,7 @@ func (s *Shard) initProducerID(out *coord.Output, r *InitProducerID) {
 		s.delayInit(out, t, r)
 	case r.Expected != noProducer && r.Expected.ID != t.producerID &&
 		!(r.Expected.ID == t.previousProducerID && r.Expected.Epoch >= epochLimit):
-		// TXN-05
+		// The client's producer ID doesn't belong to this transactional ID (TXN-05).
 		r.respond(out, noProducer, kerr.ProducerFenced.Code)
 	case t.isPrepared():
 		s.delayInit(out, t, r)
@@ -109,8 +109,8 @@ func (s *Shard) initNew(out *coord.Output, r *InitProducerID) {
 func (s *Shard) initIdle(out *coord.Output, t *transaction, r *InitProducerID) {
 	next, last := t.txnMetadata, noProducerEpoch
 	expected := r.Expected != noProducer
-	// again is true if the client is retrying a request whose response was lost. No other client can have sent a request
-	// since, because that would have set lastProducerEpoch to -1.
+	// The variable "again" is true if the client is retrying a request whose response was lost. No other client can have
+	// sent a request since, because that would have set lastProducerEpoch to -1.
 	again := expected && r.Expected.Epoch != t.producerEpoch && r.Expected.Epoch == t.lastProducerEpoch
 	switch {
 	case t.epochExhausted() && (!expected || r.Expected.Epoch == t.producerEpoch), again && t.producerEpoch > epochLimit:

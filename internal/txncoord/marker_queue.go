@@ -42,8 +42,8 @@ type markerQueue struct {
 // write writes the markers of a decision. Partitions that succeed in the same attempt are reported together.
 func (q *markerQueue) write(m Markers) { q.attempt(m, markerRetryMin, q.s.deps.Host.Hold()) }
 
-// attempt writes markers once. wait is the backoff before the next attempt. hold makes the test clock wait for the
-// result.
+// attempt makes one attempt to write markers. wait is the backoff before the next attempt. The hold argument makes a
+// test that advances the clock wait for the result.
 func (q *markerQueue) attempt(m Markers, wait time.Duration, hold clock.Hold) {
 	marker := coord.Marker{
 		ProducerID: m.ProducerID, Epoch: m.Epoch, Commit: m.Commit, CoordinatorEpoch: m.CoordinatorEpoch,

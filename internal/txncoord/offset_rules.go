@@ -17,15 +17,15 @@ type OffsetRules struct {
 // rather than verify that the client has added it (TXN-16).
 func (r OffsetRules) Adds() bool { return r.Version >= 5 }
 
-// Verification returns the Verification for the request. Offset commits have no sequence numbers, so there is no
-// first-sequence check.
+// Verification returns the Verification for the request. Offset commits have no sequence numbers. Unlike for Produce,
+// the log therefore doesn't check that an unknown producer starts at sequence number 0.
 func (r OffsetRules) Verification() Verification { return Verification{needed: r.Adds() || r.Verify} }
 
 // ErrorCode maps the transaction coordinator's error code to the error code for the client. It returns 0 if the offsets
 // may be appended.
 func (r OffsetRules) ErrorCode(code int16) int16 {
 	switch code {
-	case kerr.ProducerFenced.Code: // TXN-07
+	case kerr.ProducerFenced.Code: // see rule TXN-07 in kafka-rules.md
 		return kerr.InvalidProducerEpoch.Code
 	case kerr.TransactionAbortable.Code:
 		if r.Version < 4 {

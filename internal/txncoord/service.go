@@ -96,7 +96,7 @@ func (s *Service) Runtime() *coord.Runtime[*Shard] { return s.runtime }
 // Close fails all delayed requests and stops writing markers. Later requests fail with NOT_COORDINATOR.
 func (s *Service) Close() {
 	for _, partition := range s.runtime.Partitions() {
-		// A shard that is still loading is skipped; the next coordinator recovers its unwritten state.
+		// A shard that is still loading is skipped. The next coordinator recovers any state that was not written to the log.
 		_ = s.runtime.DoLoaded(partition, func(m *Shard, out *coord.Output) { m.Flush(out) })
 	}
 	s.cancel()
@@ -125,8 +125,8 @@ func (s *Service) do(id string, op func(m *Shard, out *coord.Output)) error {
 // producerIDTimeout is how long to wait for the controller when a new block of producer IDs is needed.
 const producerIDTimeout = 3 * time.Second
 
-// withNewProducerID allocates a producer ID and passes it to the callback named "then". If the allocation fails, it
-// calls fail with the error code for the client.
+// withNewProducerID allocates a producer ID and passes it to the first callback. If the allocation fails, it calls the
+// second callback with the error code for the client.
 func (s *Service) withNewProducerID(then func(id int64), fail func(code int16)) {
 	s.mu.Lock()
 	closed := s.closed

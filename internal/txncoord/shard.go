@@ -262,8 +262,8 @@ func (s *Shard) armRetryTimer(t *transaction) {
 	s.timers.SetReal(t.retryTimer, next)
 }
 
-// onRetryTimer fails delayed requests that have timed out, retries a decision that could not be completed, and flushes
-// unwritten state.
+// onRetryTimer fails delayed requests that have timed out, retries a commit or abort that could not be completed, and
+// writes any state that so far exists only in memory (see unwritten.go).
 func (s *Shard) onRetryTimer(out *coord.Output, t *transaction) {
 	waiting := t.delayed
 	t.delayed = nil

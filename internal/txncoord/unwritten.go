@@ -7,15 +7,17 @@ import (
 )
 
 // unwritten describes transaction state that exists only in memory. The transactional ID's last record in the log is
-// still its last decision (PrepareCommit or PrepareAbort). Two records can be omitted after a decision: its completion,
-// and the start of the next transaction, provided that all partitions of that transaction received markers for the
+// still its last decision (PrepareCommit or PrepareAbort).
+//
+// Two records can be omitted after a decision. The first is its CompleteCommit or CompleteAbort record. The second is
+// the Ongoing record of the next transaction, provided that all partitions of that transaction received markers for the
 // decision. After a restart, the coordinator finds the decision and writes its markers again. A partition where the
 // next transaction has started rejects its marker, which tells the coordinator about that transaction
 // (ErrNextTxnStarted).
 //
-// This requires transaction version 2, in which the next transaction's records have the same epoch as those markers. A
-// partition that the client added with an explicit AddPartitionsToTxn request is always persisted, because the client
-// may rely on the partition being part of the transaction without ever writing to that partition.
+// Omitting these records requires transaction version 2, in which the next transaction's records have the same epoch as
+// those markers. A partition that the client added with an explicit AddPartitionsToTxn request is always persisted,
+// because the client may rely on the partition being part of the transaction without ever writing to that partition.
 type unwritten struct {
 	// partitions are the partitions that received markers for the decision.
 	partitions []TopicPartition
@@ -34,8 +36,8 @@ func (s *Shard) canDeferWrite(t *transaction) bool {
 	return t.version == ProtocolV2 && t.nextProducerID == noProducerID && s.effects.Standalone()
 }
 
-// deferWrite makes next the current state without writing a record. The markers of the transaction's decision must
-// already have been appended.
+// deferWrite applies a transaction's next state in memory, without writing a record. The markers of the transaction's
+// decision must already have been appended.
 func (s *Shard) deferWrite(out *coord.Output, t *transaction, next txnMetadata) {
 	next.updateWall = out.Wall
 	t.unwritten = &unwritten{partitions: t.partitions, writeAt: out.Real + unwrittenMillis}

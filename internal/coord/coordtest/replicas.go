@@ -132,7 +132,7 @@ func (r *Replicas) Leader(node int32, tp storage.TopicPartition) (leader int32, 
 	return info.Leader, true
 }
 
-// Subscribe calls the function follow for each metadata change on a broker. The first call contains the broker's entire
+// Subscribe registers a callback for each metadata change on a broker. The first call contains the broker's entire
 // metadata.
 func (r *Replicas) Subscribe(node int32, follow func(d metadata.Delta)) {
 	n := r.nodes[node]

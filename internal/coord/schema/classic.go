@@ -10,15 +10,16 @@ import (
 
 // The record types that kmsg can decode. A record's type is the version of its key.
 const (
-	// In __consumer_offsets.
+	// These types occur in __consumer_offsets.
 	KindOffsetCommitV0 int16 = 0
 	KindOffsetCommit   int16 = 1
 	KindGroupMetadata  int16 = 2
-	// In __transaction_state.
+	// This type occurs in __transaction_state.
 	KindTxnMetadata int16 = 0
 )
 
-// The latest versions of these records' values. kmsg would decode a later version without an error, but incorrectly.
+// The latest known versions of these records' values. Later versions must be rejected, because kmsg would decode them
+// incorrectly without reporting an error.
 const (
 	maxOffsetCommitVersion  = 4
 	maxGroupMetadataVersion = 4

@@ -15,7 +15,7 @@ import (
 type Broker struct {
 	ID   int32
 	Rack string
-	// Unavailable brokers are fenced or cordoned. They keep their replicas but get no new ones.
+	// Unavailable is set if the broker is fenced or cordoned. Such a broker keeps its replicas but gets no new ones.
 	Unavailable bool
 }
 

@@ -54,10 +54,9 @@ type handover struct {
 	to        int32
 }
 
-// leaderChain returns the shortest chain of handovers that takes one leadership away from the broker start and gives
-// one to a broker that leads at least two fewer partitions than start. It returns nil if there is no such chain. The
-// leader counts of the intermediate brokers don't change. Among equally short chains, it picks the one that ends at the
-// broker with the fewest leaders.
+// leaderChain returns the shortest chain of handovers that moves one leadership from the given broker to a broker that
+// leads at least two fewer partitions. It returns nil if there is no such chain. The leader counts of the intermediate
+// brokers don't change. Among equally short chains, it picks the one that ends at the broker with the fewest leaders.
 func (l *layout) leaderChain(start int32, count map[int32]int, led map[int32][]*plannedPartition) (chain []handover) {
 	via := map[int32]*plannedPartition{start: nil}
 	for level := []int32{start}; len(level) > 0; {

@@ -154,7 +154,7 @@ func (p *batchWriter) add(l pendingRange) {
 		var key, value []byte
 		if p.topic.CopyRecords {
 			if key, value = read.record(offset); batch.HeaderSize+size+len(key)+len(value) > p.topic.MaxBatchBytes {
-				key, value = nil, nil // too large for the topic
+				key, value = nil, nil // the record would be too large for the topic, so write only its headers
 			}
 		}
 		if p.builder.Len() > 0 && p.builder.Size()+size+len(key)+len(value) > p.topic.MaxBatchBytes {

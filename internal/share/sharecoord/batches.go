@@ -24,10 +24,10 @@ func compareState(a, b Batch) int {
 	return cmp.Or(cmp.Compare(a.Count, b.Count), cmp.Compare(a.State, b.State))
 }
 
-// combine merges newer batches into the batches of a share partition, and drops all offsets below start (-1 drops
+// combine merges newer batches into the known batches of a share partition, and drops all offsets below start (-1 drops
 // nothing). Where batches overlap, the more recent state wins. The result is sorted and has no overlaps, and adjacent
-// batches with the same state are merged (Kafka's PersisterStateBatchCombiner). The parameter known must already have
-// that form, and its memory is reused. newer may be in any order and may overlap.
+// batches with the same state are merged (Kafka's PersisterStateBatchCombiner). The known batches must already have
+// that form, and their memory is reused. The newer batches may be in any order and may overlap.
 //
 // The operation is commutative and idempotent, so a write can safely be retried if its outcome is unknown.
 func combine(known, newer []Batch, start int64) []Batch {

@@ -119,9 +119,9 @@ func (st *state) result() Result {
 }
 
 // used reports whether a partition leader has read or written the state since it was initialized. Leaders do so only
-// while the group has members. Offsets can be reset only after the members have left, which bumps the group epoch. An
-// Initialize that has the same epoch as a used state must therefore be a delayed duplicate. Unlike in Kafka, such a
-// duplicate doesn't overwrite the later writes.
+// while the group has members. Offsets can be reset only after the members have left, which bumps the group epoch. If
+// the state has been used, an Initialize with the same epoch must therefore be a delayed duplicate. Unlike in Kafka,
+// such a duplicate doesn't overwrite the later writes.
 func (st *state) used() bool {
 	return st.updates > 0 || st.leaderEpoch > 0 || len(st.batches) > 0 || st.completeCount > 0
 }
@@ -137,7 +137,8 @@ func (s *Shard) initialize(out *coord.Output, op *Operation, st *state) (Result,
 		}
 		next.snapshotEpoch = st.snapshotEpoch + 1
 	} else if len(op.Key.Group) > math.MaxInt16 {
-		return errorResult(kerr.InvalidRequest, "The group ID is too long."), nil // it must fit in a record key
+		// The group ID must fit in a record key.
+		return errorResult(kerr.InvalidRequest, "The group ID is too long."), nil
 	} else if len(s.states) >= s.cfg.Limits.PartitionsPerShard {
 		return errorResult(kerr.PolicyViolation, "The share coordinator has reached its limit on share partitions."), nil
 	}
@@ -166,7 +167,7 @@ func (s *Shard) write(out *coord.Output, op *Operation, st *state) (Result, *coo
 	switch {
 	case op.StartOffset == st.startOffset:
 		u.completeCount = max(u.completeCount, st.completeCount)
-	case op.StartOffset < st.startOffset: // a stale write
+	case op.StartOffset < st.startOffset: // the write is stale, so keep the stored count
 		u.completeCount = st.completeCount
 	}
 	return Result{}, new(s.changeRecord(out, op.Key, st, u))

@@ -61,9 +61,9 @@ func operations[T, P any](group string, topics []T, partitions func(*T) ([16]byt
 	return ops
 }
 
-// forEachResult walks the results to build a response. It calls the function topic at the start of each topic, and the
-// function row for each of the topic's partitions. A partition that appears twice in the request is reported once, with
-// the last result.
+// forEachResult walks the results to build a response. It calls the first callback at the start of each topic, and the
+// second for each of the topic's partitions. A partition that appears twice in the request is reported once, with the
+// last result.
 func forEachResult(ops []*Operation, results []Result, topic func(id [16]byte), row func(partition int32, a *Result)) {
 	last := make(map[Key]int, len(results))
 	for i := range results {

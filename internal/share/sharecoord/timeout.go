@@ -13,8 +13,8 @@ import (
 // others on the same connection.
 const RemoteTimeout = time.Second
 
-// WithTimeout returns a function that executes operations by calling do, and fails those that exceed the timeout. An
-// operation that has timed out may still take effect.
+// WithTimeout wraps a function that executes operations. The returned function fails any operation that exceeds the
+// timeout. An operation that has timed out may still take effect.
 func WithTimeout(timeout time.Duration, host coord.Host, do func(ops []*Operation)) func(ops []*Operation) {
 	host = host.OrDefault()
 	return func(ops []*Operation) {
