@@ -17,7 +17,7 @@ import (
 
 // lifecycleDeps holds the node functions that brokerLifecycle depends on.
 type lifecycleDeps struct {
-	// register registers the broker; again is set if this process has registered before.
+	// register registers the broker. The again parameter is true if this process has registered before.
 	register func(ctx context.Context, again bool) (epoch int64, err error)
 	// heartbeat sends a heartbeat to the active controller, which may be this node. ctx has a deadline.
 	heartbeat func(ctx context.Context, h quorum.Heartbeat) (quorum.HeartbeatResponse, error)
@@ -28,13 +28,13 @@ type lifecycleDeps struct {
 	leaseChanged func(held bool)
 }
 
-// brokerLifecycle drives the quorum.Lifecycle state machine, which is in the field core. One goroutine executes its
-// steps. Each request runs in its own goroutine. Few of those exist at a time, because a heartbeat times out after half
-// the session timeout.
+// brokerLifecycle drives the quorum.Lifecycle state machine, which is in the field core. One goroutine executes the
+// state machine's steps, and starts another goroutine for each request to the controller. Only a few requests are in
+// flight at a time, because a heartbeat times out after half the session timeout.
 type brokerLifecycle struct {
 	deps  lifecycleDeps
 	log   *slog.Logger
-	start time.Time // origin of the monotonic times
+	start time.Time // the time from which the now method counts
 
 	// mu guards core, changed and loggedState.
 	mu   sync.Mutex
@@ -46,9 +46,9 @@ type brokerLifecycle struct {
 	// loggedError is the most recently logged registration error.
 	loggedError string
 
-	// wake makes the goroutine call the core again immediately.
+	// wake makes the goroutine of run ask the state machine for its next step immediately.
 	wake     chan struct{}
-	leaseEnd atomic.Int64 // in milliseconds since start; 0 means no lease
+	leaseEnd atomic.Int64 // when the lease expires, in milliseconds since start; 0 means no lease
 	requests sync.WaitGroup
 }
 
@@ -63,7 +63,7 @@ func newBrokerLifecycle(nodeID int32, heartbeatMillis, sessionMillis int64, deps
 // now returns the milliseconds since start. It adds one, because 0 is reserved for "not set".
 func (b *brokerLifecycle) now() int64 { return time.Since(b.start).Milliseconds() + 1 }
 
-// update passes an event to the core, and wakes the goroutine to act on it.
+// update calls fn to pass an event to the state machine, and wakes the goroutine of run to act on the event.
 func (b *brokerLifecycle) update(fn func(now int64, core *quorum.Lifecycle)) {
 	b.mu.Lock()
 	fn(b.now(), b.core)
@@ -151,7 +151,8 @@ func (b *brokerLifecycle) sendHeartbeat(ctx context.Context, h quorum.Heartbeat,
 	})
 }
 
-// mayLead reports whether the broker currently has a lease. It is as cheap as reading the clock.
+// mayLead reports whether the broker currently has a lease: the controller's promise not to fence it for missed
+// heartbeats until a certain time. It is as cheap as reading the clock.
 func (b *brokerLifecycle) mayLead() bool { return b.now() < b.leaseEnd.Load() }
 
 // await waits until the broker has reached the given state (want) or a later one.
@@ -221,8 +222,8 @@ func (n *Node) Drain(ctx context.Context) error {
 	defer cancel()
 	var calls sync.WaitGroup
 	for _, other := range n.Image().Brokers() {
-		// Also notify brokers that are already stopping: when they notified this broker, it may not have been stopping yet,
-		// and they receive no more metadata updates.
+		// Also notify brokers that are already stopping. When they notified this broker, it may not have been stopping yet.
+		// They can't learn of its shutdown from the metadata either, because they receive no more updates.
 		if other.ID != n.cfg.NodeID {
 			calls.Go(func() { n.notifyStopping(notifying, other.ID) })
 		}

@@ -21,7 +21,7 @@ type cleanQueue struct {
 	postponed map[storage.TopicPartition]postponedLog
 }
 
-// logStart is a log start offset together with the topic ID, which reveals whether the topic was deleted and
+// logStart is a log start offset together with the topic ID. A different topic ID shows that the topic was deleted and
 // re-created.
 type logStart struct {
 	topicID storage.TopicID
@@ -30,8 +30,8 @@ type logStart struct {
 
 func logStartOf(l *storage.Log) logStart { return logStart{l.TopicID(), l.LogStartOffset()} }
 
-// sameAs reports whether s is unchanged from before, which means that no records were deleted from the start of the log
-// in between.
+// sameAs reports whether s equals an earlier logStart. If so, no records were deleted from the start of the log in
+// between.
 func (s logStart) sameAs(before logStart) bool {
 	return s.topicID == before.topicID && s.offset <= before.offset
 }

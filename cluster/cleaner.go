@@ -221,7 +221,8 @@ func (c *cleaner) next() (storage.TopicPartition, bool) {
 	c.logs(func(l *storage.Log) {
 		state, err := l.CleanState(now)
 		if err != nil {
-			return // readers of the log get the same error
+			// Skip this log without reporting the error, because the log's readers get the same error.
+			return
 		}
 		cfg := l.Config()
 		dirtiest = max(dirtiest, state.DirtyRatio())
@@ -307,7 +308,8 @@ func (c *cleaner) cleanLog(ctx context.Context, s cleanerSettings, l *storage.Lo
 		}
 		return cleanDone, nil
 	case ctx.Err() != nil, errors.Is(err, storage.ErrCleaningAborted), errors.Is(err, storage.ErrClosed), l.Err() != nil:
-		return cleanDone, nil // the log has reported its own error
+		// The compaction was aborted, or the log has failed and has already reported the error.
+		return cleanDone, nil
 	case errors.Is(err, storage.ErrCorruptMessage):
 		return cleanCorrupt, err
 	}
@@ -335,8 +337,8 @@ func (p *cleanerThrottler) setRate(bytesPerSecond float64) {
 	p.rate = max(bytesPerSecond, 1)
 }
 
-// wait blocks until the rate allows n more bytes, but for no longer than maxThrottleWait. If it returns more = true,
-// the wait isn't over, and the caller must call it again with n = 0.
+// wait blocks until the rate allows n more bytes, but for no longer than maxThrottleWait. The result more is true if
+// further waiting is needed. The caller must then call wait again with n = 0.
 func (p *cleanerThrottler) wait(ctx context.Context, n int) (more bool, err error) {
 	if err := ctx.Err(); err != nil {
 		return false, err

@@ -9,9 +9,9 @@ import (
 // maxCleanerPauses is the maximum number of concurrent compaction pauses. Further requests are ignored.
 const maxCleanerPauses = 64
 
-// PauseCompaction prevents the cleaner from starting new compactions until the lease expires or the holder calls
-// ResumeCompaction. A compaction that is already running continues. Backups use PauseCompaction so that compacted logs
-// don't change while they are being read.
+// PauseCompaction prevents the cleaner from starting new compactions until the lease duration has elapsed, or until
+// ResumeCompaction is called with the same holder name. A compaction that is already running continues. Backups use
+// PauseCompaction so that compacted logs don't change while they are being read.
 func (n *Node) PauseCompaction(holder string, lease time.Duration) {
 	n.cleaner.pauses.add(holder, time.Now(), lease)
 }
@@ -19,11 +19,12 @@ func (n *Node) PauseCompaction(holder string, lease time.Duration) {
 // ResumeCompaction ends the pause that holder requested.
 func (n *Node) ResumeCompaction(holder string) {
 	if n.cleaner.pauses.remove(holder) {
-		n.cleaner.settingsChanged() // wake the workers, so that frequent backups can't starve them
+		// Wake the workers now. Otherwise the next backup could pause them again before they run.
+		n.cleaner.settingsChanged()
 	}
 }
 
-// cleanerPauses are the leases that pause the cleaner.
+// cleanerPauses tracks the pauses that were requested with PauseCompaction, and when each one expires.
 type cleanerPauses struct {
 	mu      sync.Mutex
 	expires map[string]time.Time

@@ -101,7 +101,8 @@ func (n *Node) register(ctx context.Context, incarnation metadata.TopicID, again
 		return 0, err
 	}
 	if found.Changed {
-		n.cfg.Manager.AwaitStartupSyncs() // a directory ID that is registered must survive a crash
+		// Make new directory IDs durable before they are registered, so that they survive a crash.
+		n.cfg.Manager.AwaitStartupSyncs()
 	}
 	op.Broker.LogDirs = convertIDs[metadata.TopicID](found.Dirs)
 	op.Lost, op.Missing, op.Returned = found.Unreadable, found.Missing, found.Returned

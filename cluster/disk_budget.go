@@ -92,7 +92,8 @@ func (d *diskBudget) Admit(origin storage.Origin, bytes int) error {
 	if used <= d.limitFor(origin) {
 		return nil
 	}
-	d.rejected.Add(1) // increment first: monitorDiskUsage reads this counter when it wakes
+	// Count the rejection before waking monitorDiskUsage, which reads this counter.
+	d.rejected.Add(1)
 	d.requestCheck()
 	return fmt.Errorf("%w: %w (%d bytes)", storage.ErrNoSpace, errBudgetExhausted, d.hard)
 }
@@ -285,7 +286,7 @@ type earlyCandidate struct {
 }
 
 // next advances to the first segment that isn't selected yet. Segments are deleted in offset order, so a segment is
-// ranked by the largest timestamp that occurs in it or in any earlier segment.
+// ranked for deletion by the largest timestamp that occurs in it or in any earlier segment.
 func (c *earlyCandidate) next(n *Node) bool {
 	maxTimestamp, bytes, ok, err := c.l.ClosedSegment(c.taken, c.below)
 	if err != nil {

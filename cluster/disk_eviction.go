@@ -8,8 +8,9 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
-// evictionPercent is the percentage of the disk budget above which local copies of tiered segments are deleted, unless
-// the soft limit is lower. The rest of the budget holds the records that arrive while segments are being uploaded.
+// evictionPercent is the percentage of the disk budget above which local copies of tiered segments are deleted. If the
+// soft limit is lower, deletion starts there instead. The rest of the budget holds the records that arrive while
+// segments are being uploaded.
 const evictionPercent = 60
 
 // evictTiered deletes approximately the given number of bytes of local segments that are already in the object store,
@@ -43,8 +44,8 @@ func (n *Node) evictTiered(ctx context.Context, bytes, limit int64) (evicted, so
 	return evicted, soon
 }
 
-// maxEvictionRoll is the size at which a tiered partition's active segment is rolled when disk space is low, however
-// large the budget is.
+// maxEvictionRoll caps the size at which a tiered partition's active segment is rolled when disk space is low. Without
+// the cap, that size would keep growing with the disk budget.
 const maxEvictionRoll = 32 << 20
 
 // EvictTiered deletes all local segments that are already in the object store, and triggers the upload of the others.

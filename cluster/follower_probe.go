@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// followerProbeTimeout is how long a leader waits for the response to a probe.
+// followerProbeTimeout is how long a leader waits for the response to a followerProbe.
 const followerProbeTimeout = 2 * time.Second
 
 // followerProbe asks a broker whether its replica fetcher is connected to the given leader. The response is a bool.

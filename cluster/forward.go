@@ -92,7 +92,7 @@ func (n *Node) Do(ctx context.Context, op metadata.Operation) (any, error) {
 }
 
 // atController calls the function local if this node is the controller, and the function remote otherwise. It retries
-// if the node that it reached wasn't the controller, but never if the attempt may have taken effect.
+// if the attempt reached a node that wasn't the controller. It never retries an attempt that may have taken effect.
 func (n *Node) atController(ctx context.Context, local func(context.Context) error,
 	remote func(ctx context.Context, controller int32) error) error {
 	if _, bounded := ctx.Deadline(); !bounded {
@@ -147,7 +147,7 @@ func (n *Node) decide(p *quorum.Proposal) error {
 		_, _, err := p.Outcome()
 		return err
 	case <-ctx.Done():
-		return ctx.Err() // the result is discarded
+		return ctx.Err() // the operation may still complete, but nobody reads its result
 	}
 }
 

@@ -211,8 +211,8 @@ func (n *Node) openLog(p *replica.Partition) (*storage.Log, error) {
 	return l, err
 }
 
-// logConfig returns the log config of a topic. A mirror topic has no retention of its own: it follows the source's log
-// start offset.
+// logConfig returns the log config of a topic. A mirror topic (one that a cluster link copies from another cluster) has
+// no retention of its own: it follows the source topic's log start offset.
 func logConfig(img *metadata.Image, topic string, layers config.Layers) storage.LogConfig {
 	c := metadata.LogConfig(layers)
 	if state, _ := img.MirrorState(topic); state.IsMirror() {
@@ -269,7 +269,7 @@ func (n *Node) configureTopic(img *metadata.Image, name string, t *hostedTopic) 
 // openFailed implements replica.Host.OnOpenFailure.
 func (n *Node) openFailed(p *replica.Partition, err error) {
 	if errors.Is(err, dirs.ErrDirOffline) {
-		return // already logged once for the whole directory
+		return // the failure was already logged once for the whole directory
 	}
 	n.log.Error("cannot open log; the partition is offline until the broker is restarted", "partition", p.Name().String(),
 		"error", err)

@@ -47,7 +47,8 @@ func FindKafkaDirs(fsys vfs.FS, dataDirs []string, metadataDir string, nodeID in
 		}
 		inv.Partitions = slices.DeleteFunc(inv.Partitions,
 			func(p dirs.StoredLog) bool { return p.TP.Topic == quorum.MetadataTopic })
-		if !theirs { // without a Kafka metadata log, the partitions determine the owner
+		// If there is no Kafka metadata log, use the partitions to decide whether the directory belongs to Kafka.
+		if !theirs {
 			if len(inv.Partitions) == 0 {
 				continue
 			}

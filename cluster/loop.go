@@ -72,7 +72,8 @@ func (n *Node) registration(img *metadata.Image) (metadata.Operation, error) {
 		op.Missing = found.Missing
 	}
 	if op.NewDirs {
-		n.cfg.Manager.AwaitStartupSyncs() // a directory ID that is registered must survive a crash
+		// Make new directory IDs durable before they are registered, so that they survive a crash.
+		n.cfg.Manager.AwaitStartupSyncs()
 	}
 	return op, nil
 }
@@ -82,7 +83,8 @@ func (n *Node) loadImage(img *metadata.Image) error {
 	if err := n.cfg.Manager.SetClusterID(img.ClusterID); err != nil {
 		return err
 	}
-	if n.cfg.Transport != nil { // a standalone node compared its directories before it registered
+	// A standalone node skips this step, because it already compared its directories before it registered.
+	if n.cfg.Transport != nil {
 		if _, err := n.compareDirs(img); err != nil {
 			return err
 		}
@@ -121,7 +123,8 @@ func (n *Node) loop(ctx context.Context, m *quorum.Member, fatal <-chan error) e
 		if m.Busy() {
 			ops = nil
 		}
-		if n.applyQueue.full() { // apply the queued changes first
+		// Accept no operations or Raft messages until some of the queued changes have been applied.
+		if n.applyQueue.full() {
 			ops, inbox = nil, nil
 		}
 		if n.cfg.Transport != nil {

@@ -12,8 +12,8 @@ import (
 	"github.com/kbroker/kbroker/storage/dirs"
 )
 
-// moveStepBytes is the number of bytes that one step copies to another data directory. Between steps, other I/O can
-// proceed, and throttling or cancellation takes effect.
+// moveStepBytes is the number of bytes that one step of a replica move copies to the new data directory. Between steps,
+// other I/O can proceed, and throttling or cancellation takes effect.
 const (
 	moveStepBytes = 1 << 20
 	// moveRetry is the backoff after a step that has failed (for example for lack of space) or has to wait for a
@@ -23,8 +23,8 @@ const (
 	moveTick = 100 * time.Millisecond
 )
 
-// moveReplicas moves partitions between data directories, at most num.replica.alter.log.dirs.threads at a time. The
-// default is the number of directories.
+// moveReplicas moves partitions between data directories, at most num.replica.alter.log.dirs.threads at a time. That
+// config defaults to the number of data directories.
 func (n *Node) moveReplicas(ctx context.Context) {
 	threads := len(n.cfg.Manager.Dirs())
 	if set := n.cfg.Static.Int("num.replica.alter.log.dirs.threads"); set > 0 {
@@ -105,7 +105,7 @@ type moveThrottle struct {
 
 	mu    sync.Mutex
 	since time.Time
-	debt  float64 // bytes
+	debt  float64 // copied bytes in excess of the allowed rate
 }
 
 // record adds copied bytes to the debt.

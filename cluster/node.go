@@ -139,8 +139,8 @@ type Node struct {
 	latestReads *quorum.ReadIndexQueue
 
 	image atomic.Pointer[metadata.Image]
-	// latest includes all committed changes, so it is ahead of the image field until those changes are applied. Logs take
-	// their configs from latest.
+	// latest is the image that includes all committed changes. It is ahead of the image field until those changes are
+	// applied. Logs take their configs from latest.
 	latest atomic.Pointer[metadata.Image]
 	// applying is the image that is being applied to the partitions, or was applied last.
 	applying atomic.Pointer[metadata.Image]
@@ -281,7 +281,8 @@ func (n *Node) Partition(topic string, partition int32) (*replica.Partition, err
 	if ok && partition >= 0 && int(partition) < len(t.partitions) && t.partitions[partition] != nil {
 		return t.partitions[partition], nil
 	}
-	if n.latest.Load().Partition(topic, partition) != nil { // another node hosts it, or it is being added or removed
+	// The partition exists, but another node hosts it, or this node is still adding or removing its replica.
+	if n.latest.Load().Partition(topic, partition) != nil {
 		return nil, replica.ErrNotLeader
 	}
 	return nil, replica.ErrUnknownTopicOrPartition

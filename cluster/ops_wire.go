@@ -19,8 +19,8 @@ import (
 
 // operationKind describes a type of operation that nodes send to the controller, and the type of its result.
 type operationKind struct {
-	// name must be the same in all versions. The operation's fields are serialized under their Go names, so a renamed
-	// field must keep its old name in its tag.
+	// name identifies the operation on the wire, and must be the same in all versions. The operation's fields are
+	// serialized under their Go names, so a renamed field must keep its old name in its JSON tag.
 	name string
 	// op is the operation's zero value.
 	op metadata.Operation

@@ -10,8 +10,8 @@ import (
 // producerIDs allocates producer IDs from one block at a time. The rest of the block is discarded when the process
 // exits.
 type producerIDs struct {
-	// turn is a lock whose acquisition a context can cancel. The holder of its single token may access the fields next and
-	// left.
+	// turn is a channel that is used as a lock, so that a context can cancel the wait for it. The lock guards the fields
+	// next and left.
 	turn       chan struct{}
 	next, left int64
 }
@@ -37,7 +37,8 @@ func (n *Node) NextProducerID(ctx context.Context) (int64, error) {
 		if err != nil {
 			return -1, fmt.Errorf("cannot allocate producer IDs: %w", err)
 		}
-		n.cfg.Manager.AwaitStartupSyncs() // the metadata log is synced, but its directory may be new
+		// The allocation is fsynced in the metadata log, but a newly created metadata directory may not be durable yet.
+		n.cfg.Manager.AwaitStartupSyncs()
 		p.next, p.left = result.(int64), metadata.ProducerIDBlock
 	}
 	id := p.next

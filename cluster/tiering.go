@@ -48,7 +48,7 @@ func (n *Node) startTiering(ctx context.Context) {
 // announceTiering keeps this process registered as supporting tiered storage, until ctx is done.
 func (n *Node) announceTiering(ctx context.Context) {
 	op := metadata.AnnounceTiering{NodeID: n.cfg.NodeID}
-	op.Incarnation, _ = n.Image().Incarnation(op.NodeID) // the node has just registered
+	op.Incarnation, _ = n.Image().Incarnation(op.NodeID) // the node has just registered, so the lookup succeeds
 	for {
 		err := n.AwaitImage(ctx, func(img *metadata.Image) bool {
 			registered, ok := img.Incarnation(op.NodeID)

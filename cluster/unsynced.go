@@ -53,9 +53,9 @@ func afterStart(before string, known, clean, fsync bool, boot string) (unclean b
 // detectUncleanStart determines whether acknowledged records may have been lost before this startup. It must run before
 // anything is written.
 //
-// A standalone node needs no unsyncedFile, because it uses new leader epochs after every unclean shutdown. That costs
-// nothing, since no other node could lead. It removes any old unsyncedFile, because the node's own writes would make
-// the file's content wrong.
+// A standalone node needs no unsyncedFile, because it uses new leader epochs after every unclean shutdown. New epochs
+// cost it nothing, since no other node could take over its partitions. A standalone node also removes any old
+// unsyncedFile, because the node's own writes would make the file's content wrong.
 func (n *Node) detectUncleanStart() (err error) {
 	if n.cfg.Transport != nil {
 		n.unclean, err = updateUnsyncedFile(n.cfg.FS, n.cfg.MetadataDir, n.cfg.Manager.CleanStart(), n.host.Fsync,

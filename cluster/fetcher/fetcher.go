@@ -30,13 +30,13 @@ type Fetcher struct {
 	cfg Config
 
 	partitions map[Key]*followedPartition
-	changed    []*followedPartition // to be listed in the next request, in this order
-	waiting    []*followedPartition // to be tried again later
-	lookups    []*followedPartition // their offset was out of range, so the leader's range must be looked up
-	forgotten  []Key                // still in the leader's session, but not followed any more
+	changed    []*followedPartition // partitions to list in the next request, in this order
+	waiting    []*followedPartition // partitions that are backing off or throttled
+	lookups    []*followedPartition // partitions that need a ListOffsets lookup after an out-of-range fetch
+	forgotten  []Key                // partitions that are no longer followed, but still in the fetch session
 
 	connected bool
-	retryAt   int64 // no request before this time, in milliseconds
+	retryAt   int64 // earliest time of the next request, in milliseconds
 	failures  int   // consecutive failures
 	session   int32 // fetch session ID, or 0
 	epoch     int32 // session epoch of the next request
@@ -49,7 +49,7 @@ type Fetcher struct {
 	fetches  int   // fetches in flight
 	inFlight []sentRequest
 
-	request      kmsg.FetchRequest // reused across fetches, as is response
+	request      kmsg.FetchRequest // request and response are reused across fetches
 	response     kmsg.FetchResponse
 	topicIndexes map[metadata.TopicID]int // index of each topic in a large request
 }
@@ -99,7 +99,7 @@ type position struct {
 	leaderEpoch      int32
 	offset, logStart int64
 	lastFetchedEpoch int32 // -1 if the log is empty
-	skipsRemote      bool  // the log should start at the end of the remote log
+	skipsRemote      bool  // the local log should restart at the end of the remote (tiered) log
 }
 
 // followedState is a partition's state in the fetch cycle: it is listed in a request, gets a response, and has its
@@ -107,13 +107,13 @@ type position struct {
 type followedState int8
 
 const (
-	followedIdle      followedState = iota // between two steps
+	followedIdle      followedState = iota // not in any of the states below
 	followedChanged                        // to be listed in the next request
 	followedRequested                      // listed in a request; awaiting the leader's response
 	followedBusy                           // its response is being processed
 	followedWaiting                        // to be tried again later
 	followedLookup                         // the leader's offset range is being looked up
-	followedFailed                         // failed permanently, until follow is called again
+	followedFailed                         // failed with a non-retriable error; not fetched until Follow is called again
 )
 
 // followedPartition is a partition that this node follows.
@@ -124,7 +124,7 @@ type followedPartition struct {
 	throttled bool
 
 	state     followedState
-	inSession bool  // it is in the leader's session
+	inSession bool  // the partition is in the leader's fetch session
 	listedIn  int64 // sequence number of the fetch that listed the current position
 	since     int64 // sequence number of the first fetch in this leader epoch, or 0
 	// generation is incremented to invalidate pending responses and work in progress.
@@ -133,10 +133,12 @@ type followedPartition struct {
 	failures    int
 	errorLogged bool // the current error was logged; reset by the next success
 
-	// The leader's log start and end offsets, from the lookups.
+	// leaderStart and leaderEnd are the leader's log start offset and log end offset, as returned by ListOffsets.
 	leaderStart, leaderEnd int64
 	leaderEndEpoch         int32
-	lookupsDone            int // number of completed lookups, out of two; bitwise inverted while one is in flight
+	// lookupsDone is how many of the two offset lookups (log start and log end) have completed. While a lookup is in
+	// flight, the value is bitwise inverted, and therefore negative.
+	lookupsDone int
 }
 
 // sentRequest is a request in flight.
@@ -310,7 +312,7 @@ func (f *Fetcher) discardInFlight() {
 	f.inFlight, f.fetches, f.opening, f.urgent = f.inFlight[:0], 0, false, false
 	f.resetSession()
 	for _, p := range f.sorted() {
-		if p.state == followedLookup { // its response is lost
+		if p.state == followedLookup { // the response to the lookup will never arrive
 			f.markChanged(p)
 		}
 	}
@@ -494,7 +496,7 @@ func (f *Fetcher) oldest() (sentRequest, error) {
 // a backoff.
 func (f *Fetcher) handleRequestError(now int64, sent sentRequest, code int16) {
 	if sent.session != f.session {
-		return // its session was already discarded
+		return // the request belongs to a fetch session that was already discarded
 	}
 	switch code {
 	case kerr.FetchSessionIDNotFound.Code, kerr.InvalidFetchSessionEpoch.Code, kerr.FetchSessionTopicIDError.Code:
@@ -518,7 +520,9 @@ func (f *Fetcher) handlePartitionResponse(now, serial int64, p *followedPartitio
 			row.DivergingEpoch.EndOffset >= 0 {
 			return work
 		}
-		w.generation = -1 // the high watermark is still valid, and the leader won't repeat it
+		// Apply the response's high watermark anyway: it is still valid, and the leader won't send it again. The invalid
+		// generation keeps this work from changing the partition's fetch state.
+		w.generation = -1
 		return append(work, w)
 	}
 	switch {
@@ -552,8 +556,8 @@ func (f *Fetcher) handlePartitionResponse(now, serial int64, p *followedPartitio
 	return append(work, w)
 }
 
-// done records the result of a Work: the partition's new position, or an error. final means that the error isn't
-// retriable. It returns false if the work was outdated.
+// done records the result of a Work: the partition's new position, or an error. The final parameter is true if the
+// error isn't retriable. done returns false if the work was outdated.
 func (f *Fetcher) done(now int64, w *Work, at position, err error, final bool) bool {
 	p := f.partitions[w.key]
 	if p == nil || p.generation != w.generation {
@@ -567,12 +571,14 @@ func (f *Fetcher) done(now int64, w *Work, at position, err error, final bool) b
 		f.take(p)
 		p.state = followedFailed
 	case err != nil:
-		p.at.skipsRemote = at.skipsRemote // the disk may be full
+		// If the error was a full disk, the follower may now have to skip to the end of the remote log.
+		p.at.skipsRemote = at.skipsRemote
 		f.delayPartition(now, p)
 	case p.state == followedBusy:
 		p.at, p.failures, p.errorLogged = at, 0, false
 		f.markChanged(p)
-	// While records are being deleted, the leader waits until followers report the new log start offset.
+	// Send the new log start offset to the leader, because a DeleteRecords request waits until the followers have reported
+	// it.
 	case p.state == followedRequested && at.logStart != p.at.logStart:
 		p.at = at
 		f.markChanged(p)

@@ -17,7 +17,7 @@ func (f *Fetcher) nextLookup() *kmsg.ListOffsetsRequest {
 	var timestamp int64
 	var requested []lookupOf
 	for _, p := range f.lookups {
-		if p.lookupsDone < 0 { // in flight
+		if p.lookupsDone < 0 { // a lookup for this partition is already in flight
 			continue
 		}
 		if len(requested) == 0 {

@@ -25,7 +25,8 @@ func (f *Fetcher) nextFetch() *kmsg.FetchRequest {
 	clear(f.changed)
 	f.changed = f.changed[:0]
 	if f.session == 0 {
-		r.MaxWaitMillis = 0 // get the session ID without delay
+		// Ask for an immediate response, because further fetches need the session ID that it contains.
+		r.MaxWaitMillis = 0
 		f.opening = true
 	} else {
 		for _, k := range f.forgotten {
@@ -69,7 +70,8 @@ func (f *Fetcher) addToRequest(p *followedPartition) {
 	if i < 0 {
 		i = len(r.Topics)
 		if i < cap(r.Topics) {
-			r.Topics = r.Topics[:i+1] // reuses the memory of its partitions
+			// Reslice instead of appending, to reuse the Partitions slice of an earlier request.
+			r.Topics = r.Topics[:i+1]
 		} else {
 			r.Topics = append(r.Topics, kmsg.FetchRequestTopic{})
 		}

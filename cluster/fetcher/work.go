@@ -48,7 +48,8 @@ func (w *Work) Prepare(ctx context.Context, p *replica.Partition) (err error) {
 		w.remoteEnd, err = p.LoadRemoteEnd(ctx, w.startAt)
 	}
 	if w.kind == fetchedSkipRemote {
-		return nil // on failure, fetch the records from the leader, which still has them
+		// If the object store can't be read, fetch the records from the leader, which still has them.
+		return nil
 	}
 	return err
 }

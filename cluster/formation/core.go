@@ -8,12 +8,12 @@ import (
 
 // Timeouts and intervals of the state machine, in milliseconds.
 const (
-	// settleMillis is how long the set of candidates must be stable before it is proposed, so that a node that starts
-	// slightly later is included.
+	// settleMillis is how long the set of candidates (the new nodes that want to bootstrap a cluster) must stay unchanged
+	// before this node proposes a cluster, so that a node that starts slightly later is included.
 	settleMillis = 400
-	// listenMillis is how long a node that is about to bootstrap a cluster, but may have lost its data, waits to be
-	// contacted by its previous cluster. Members of that cluster retry their seed addresses several times within this
-	// period.
+	// listenMillis is how long a node waits before it bootstraps a cluster if it may have lost its data. The wait gives
+	// the node's previous cluster time to contact it: members of that cluster retry their seed addresses several times
+	// within this period.
 	listenMillis = 1_200
 	// retryMillis is how long to wait after a response or a timeout before the next request to the same node.
 	retryMillis = 300
@@ -71,8 +71,8 @@ type coreConfig struct {
 	clusterID string // configured cluster ID, or empty for any
 	internal  string
 	expect    int
-	// withData is set if the node has data. It then resumes with the identity in state.Formed, unless another running
-	// process has that identity.
+	// withData is set if the node has data from an existing cluster. The node then resumes with the identity in
+	// state.Formed, unless another running process has that identity.
 	withData bool
 	// listens is set if the node waits for listenMillis before it proposes a cluster.
 	listens bool
@@ -181,8 +181,8 @@ func (c *core) logWaiting(now int64, format string, args ...any) {
 	c.logThrottled(now, text, text)
 }
 
-// logThrottled logs a message, unless the previous one had the same subject and was logged less than logIntervalMillis
-// ago.
+// logThrottled logs a message, unless the previous message had the same subject (the about parameter) and was logged
+// less than logIntervalMillis ago.
 func (c *core) logThrottled(now int64, about, text string) {
 	if about != c.lastLogged || now >= c.loggedAt+logIntervalMillis {
 		c.lastLogged, c.loggedAt = about, now
@@ -197,7 +197,8 @@ func (c *core) wake(at int64) {
 	}
 }
 
-// setMembers updates the nodes that are known from gossip. tried is true if every seed address has been tried once.
+// setMembers updates the nodes that are known from gossip. The tried parameter is true if every seed address has been
+// tried once.
 func (c *core) setMembers(now int64, peers []peer, tried bool) {
 	c.peers = slices.Clone(peers)
 	slices.SortStableFunc(c.peers, func(a, b peer) int { return cmp.Compare(a.Directory, b.Directory) })

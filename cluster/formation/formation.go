@@ -163,7 +163,8 @@ func (f *Formation) loadCoreConfig() (coreConfig, error) {
 		if c.nodeID < 0 {
 			c.nodeID = defaultNodeID(c.state.Formed, quorum)
 		}
-		// The log records the voters, but their initial addresses may still be useful.
+		// The metadata log lists the voters. Keep the stored initial voters anyway, because their addresses may still be
+		// useful.
 		formed := &Formed{ClusterID: c.clusterID, NodeID: c.nodeID}
 		if before := c.state.Formed; before != nil {
 			formed.InitialVoters = before.InitialVoters
@@ -237,7 +238,8 @@ func (f *Formation) identity() (dirs.Identity, error) {
 		id, err := dirs.ReadIdentity(f.cfg.FS, dir)
 		if err != nil {
 			if dir != f.cfg.MetadataDir {
-				continue // the error is reported when the data directories are opened
+				// Skip this data directory. The error is reported later, when the data directories are opened.
+				continue
 			}
 			return all, fmt.Errorf("data directory %s: %w", dir, err)
 		}
@@ -388,7 +390,8 @@ func (f *Formation) Run(ctx context.Context, members Members) (*Formed, error) {
 // writeIdentity writes the node's identity into the metadata directory.
 func (f *Formation) writeIdentity(formed *Formed) error {
 	if formed.ClusterID == "" {
-		return nil // the node has data, and its cluster ID is only recorded in the metadata log
+		// There is nothing to write: the node has existing data whose cluster ID is recorded only in the metadata log.
+		return nil
 	}
 	want := dirs.Identity{ClusterID: formed.ClusterID, NodeID: formed.NodeID, DirectoryID: f.Directory()}
 	if now, err := dirs.ReadIdentity(f.cfg.FS, f.cfg.MetadataDir); err == nil && now == want {
@@ -522,9 +525,9 @@ func (f *Formation) HasData() bool {
 	return f.core.cfg.withData
 }
 
-// Identity returns the node ID and cluster ID to present to other nodes. They are -1 and "" until both are confirmed,
-// because a node with data must first query any other process that has the same identity, and that process would reject
-// a connection from a peer that presents the same node ID.
+// Identity returns the node ID and cluster ID to present to other nodes. They are -1 and "" until both are confirmed.
+// The reason is that a node with data must first query any other process that has the same identity, and that process
+// would reject a connection from a peer that presents the same node ID.
 func (f *Formation) Identity() (nodeID int32, clusterID string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

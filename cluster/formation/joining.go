@@ -54,7 +54,9 @@ func (c *core) onJoinResponse(now int64, s pendingRequest, a response, failed bo
 		c.form(a.Joined)
 		return
 	case !failed && a.Result == resultRejected && c.rejectedSince == 0:
-		c.rejectedSince = now // the current owner of the node ID may have just stopped
+		// Don't give up at the first rejection. The node that had this ID may have just stopped, and the cluster may not know
+		// that yet.
+		c.rejectedSince = now
 	case !failed && a.Result == resultRejected && now >= c.rejectedSince+rejectedRetryMillis:
 		c.reject("cluster %s rejected this broker: %s", s.to.ClusterID, a.Reason)
 		return

@@ -115,7 +115,7 @@ const (
 // request is a formation request from one node to another.
 type request struct {
 	kind     Kind
-	Proposal *Proposal `json:"proposal,omitempty"` // for promise, commit and query
+	Proposal *Proposal `json:"proposal,omitempty"` // set for kindPromise, kindCommit and kindQuery
 	// Release asks the receiver to reject the proposal permanently if the receiver can't reach the proposer either.
 	Release bool `json:"release,omitempty"`
 	// Join describes the joining node. If ClusterID isn't empty, the node may join only that cluster.
@@ -133,12 +133,12 @@ type joinRequest struct {
 type verdict string
 
 const (
-	resultPromised   verdict = "promised" // the node has promised, or its promise still holds
+	resultPromised   verdict = "promised" // the node has just promised, or had already promised
 	resultBusy       verdict = "busy"     // the node has promised to support another proposal (Held)
 	resultNever      verdict = "never"    // the node hasn't accepted this proposal and never will
 	resultNoPromise  verdict = "gone"     // the node has made no promise for this proposal and never will
 	resultIneligible verdict = "unfit"    // like resultNever, with a Reason for the operator
-	resultFormed     verdict = "formed"   // the node is in a cluster; for commit and query, the proposed one
+	resultFormed     verdict = "formed"   // the node is in a cluster (for kindCommit and kindQuery: the proposed one)
 	resultJoined     verdict = "joined"   // the join succeeded; Joined is the new node's identity
 	resultRetry      verdict = "later"    // the join should be retried; see Reason
 	resultRejected   verdict = "refused"  // the join was rejected; see Reason

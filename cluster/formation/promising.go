@@ -2,8 +2,8 @@ package formation
 
 import "fmt"
 
-// handleRequest handles another node's request. If the output requires it, the state must be stored before the response
-// is sent.
+// handleRequest handles another node's request. If that changes the persistent state, the caller must store the state
+// before it sends the response.
 func (c *core) handleRequest(now int64, r request) response {
 	var a response
 	switch p := r.Proposal; r.kind {
@@ -48,7 +48,8 @@ func (c *core) handlePromise(now int64, p *Proposal) response {
 	if held != nil {
 		own := held.Ballot.Proposer == c.self() && !c.state.Decided
 		if !own || p.Ballot.Proposer > c.self() {
-			c.nextRequestAt[held.Ballot.Proposer] = 0 // check soon whether that proposal is still active
+			// Query the other proposer soon, to find out whether it has abandoned its proposal.
+			c.nextRequestAt[held.Ballot.Proposer] = 0
 			c.lastHeardAt = min(c.lastHeardAt, now-decisionTimeoutMillis)
 			return response{Result: resultBusy, Held: held, Seen: c.state.Seen}
 		}
@@ -152,7 +153,9 @@ func (c *core) awaitDecision(now int64) {
 	if c.state.Released {
 		for _, other := range c.peers {
 			if other.Formed && other.ClusterID == p.ClusterID {
-				c.join(now) // the cluster may exist anyway; if it answers the join request, it has a quorum
+				// This node has rejected the proposal, but the others may have formed the cluster anyway. Try to join: a cluster
+				// that answers a join request has a majority.
+				c.join(now)
 				return
 			}
 		}

@@ -56,7 +56,7 @@ func (l *link) inFlight() int {
 // run connects, and sends requests until the connection closes. Then it fails the remaining calls.
 func (l *link) run() {
 	err := l.serve()
-	l.c.removeLink(l) // so that no more calls are added
+	l.c.removeLink(l) // remove the link first, so that no more calls are added to it
 	if l.c.ctx.Err() != nil {
 		err = errClosed
 	}
@@ -87,7 +87,7 @@ func (l *link) serve() error {
 	ended := make(chan error, 1)
 	go func() {
 		err := l.read(conn)
-		conn.Close() // unblocks a write
+		conn.Close() // closing the connection interrupts a blocked write
 		ended <- err
 	}()
 	err = l.write(conn, ended)
@@ -120,7 +120,8 @@ func (l *link) write(conn *Conn, ended chan error) error {
 		}
 		l.mu.Lock()
 		rejected := l.removeUnsupported()
-		calls := slices.Clone(l.calls[l.written:]) // the reader removes the completed ones
+		// Copy the calls, because the reader goroutine removes completed calls from l.calls.
+		calls := slices.Clone(l.calls[l.written:])
 		l.written = len(l.calls)
 		l.updateReadDeadline(conn)
 		l.mu.Unlock()
@@ -163,7 +164,8 @@ func (l *link) read(conn *Conn) error {
 		x := l.calls[0]
 		l.mu.Unlock()
 		resp := x.request.ResponseKind()
-		if err := resp.ReadFrom(slices.Clone(body)); err != nil { // the decoded response may reference the bytes
+		// Copy the body: the decoded response may point into it, and the connection reuses its buffer.
+		if err := resp.ReadFrom(slices.Clone(body)); err != nil {
 			return fmt.Errorf("decoding the %s response: %w", kmsg.NameForKey(x.request.Key()), err)
 		}
 		l.mu.Lock()

@@ -44,8 +44,8 @@ type Queue[T any] struct {
 	Peers Requester
 	// MaxWaiting is the maximum number of waiting queries per lane. Above it, Enqueue rejects queries.
 	MaxWaiting int
-	// Request builds a request from the first n queries, where it chooses n. It is called with at least one query, and
-	// must return n >= 1.
+	// Request builds a request from a prefix of the queries, and returns the length n of that prefix. It is called with at
+	// least one query, and must return n >= 1.
 	Request func(queries []T) (r kmsg.Request, n int)
 	// OnResponse is called with the queries of a request, and with either the response or an error. No lock is held.
 	OnResponse func(queries []T, resp kmsg.Response, err error)
@@ -88,7 +88,8 @@ func (q *Queue[T]) send(to Lane, waiting *[]T) {
 		return
 	}
 	q.mu.Unlock()
-	r, n := q.Request(queries) // safe without the lock: other goroutines only append
+	// The queries can be read without the lock, because other goroutines only append to the slice.
+	r, n := q.Request(queries)
 	q.mu.Lock()
 	*waiting = (*waiting)[n:]
 	q.mu.Unlock()

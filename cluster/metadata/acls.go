@@ -8,8 +8,9 @@ import (
 	"strings"
 )
 
-// ACLs are stored as configs of a private resource type, so that older brokers preserve them. The resource name is the
-// ACL's resource pattern, the config key is the access control entry, and the value is empty:
+// ACLs are stored as configs of a private resource type (one that Kafka doesn't define), so that older brokers preserve
+// them. The resource name is the ACL's resource pattern, the config key is the access control entry, and the value is
+// empty:
 //
 //	resource  TYPE PATTERN NAME                     TOPIC PREFIXED orders-
 //	setting   PERMISSION OPERATION "HOST" PRINCIPAL  ALLOW READ "10.0.0.0/8" User:alice

@@ -2,8 +2,8 @@ package metadata
 
 import "github.com/twmb/franz-go/pkg/kerr"
 
-// The CA that brokers with --tls share is stored as configs of a private resource type, so that older brokers keep it.
-// Its configs are
+// Brokers that run with --tls share one CA. It is stored as configs of a private resource type, so that older brokers
+// keep it. Its configs are
 //
 //	certificate  the CA certificate, in PEM
 //	key          its private key, which the brokers have encrypted with the cluster's key

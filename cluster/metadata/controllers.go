@@ -73,7 +73,8 @@ func parseController(name, value string) *ControllerInfo {
 		return nil
 	}
 	c := &ControllerInfo{ID: int32(id)}
-	fields := append(strings.Fields(value), "") // the last one may be empty
+	// Append an empty field, so that fields[4] exists even if the value has no rack.
+	fields := append(strings.Fields(value), "")
 	if len(fields) < 4 {
 		return nil
 	}
@@ -101,7 +102,8 @@ func (e *imageEdit) setController(r ConfigRecord) {
 			e.controllers = map[int32]*ControllerInfo{}
 		}
 	}
-	id, _ := strconv.ParseInt(r.Resource.Name, 10, 32) // the name was written by this package
+	// The name always parses, because only this package writes it.
+	id, _ := strconv.ParseInt(r.Resource.Name, 10, 32)
 	delete(e.controllers, int32(id))
 	if r.Value == nil {
 		return

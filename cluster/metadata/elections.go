@@ -109,7 +109,8 @@ func (e *elections) resolve(t *TopicInfo, old *PartitionInfo, next PartitionInfo
 	e.keepEligible(old, &next, lost)
 	e.elect(old, &next, kind)
 	if next.LeaderEpoch == old.LeaderEpoch && !containsIDs(next.Replicas, old.Replicas) {
-		next.LeaderEpoch++ // notifies the removed replicas, and lets the leader reject their fetches
+		// Replicas were removed. The new leader epoch notifies them, and lets the leader reject their fetches.
+		next.LeaderEpoch++
 	}
 	e.rememberLastLeader(old, &next, lost)
 	if samePartition(old, &next) {
@@ -195,11 +196,12 @@ func (e *elections) elect(old, next *PartitionInfo, kind electionKind) {
 	}
 	if leader == noBroker && e.eligible && len(next.ISR)+len(next.ELR) == 0 && len(old.LastKnownELR) == 1 &&
 		live(old.LastKnownELR[0]) {
-		leader, unclean = old.LastKnownELR[0], true // no replica has more records than the last leader
+		// Elect the last known leader, because no other replica has more records.
+		leader, unclean = old.LastKnownELR[0], true
 	}
 	if leader == noBroker && (kind == electUnclean || kind == electAny && e.unclean) {
 		for _, ids := range [][]int32{next.ELR, old.LastKnownELR, next.originalReplicas(), next.Replicas} {
-			// replicas that are being added come last: they may have no records yet
+			// Replicas that a reassignment is adding are tried last, because they may have no records yet.
 			if leader = first(ids, live); leader != noBroker {
 				unclean = true
 				break
@@ -299,9 +301,9 @@ func (e *elections) leaderless() (records []Record) {
 	return records
 }
 
-// electionsAfter returns the partition records that result from changes to configs or features that affect elections.
-// For example, an unclean election may now be allowed for a leaderless partition, or former ISR members may stop being
-// eligible leaders.
+// electionsAfter returns the partition records that must accompany a change to a config or feature that affects
+// elections. For example, an unclean election may now be allowed for a leaderless partition, or former ISR members may
+// stop being eligible leaders.
 func electionsAfter(img *Image, env Env, records []Record) []Record {
 	matters, everywhere := false, false
 	topics := map[string]bool{}

@@ -10,8 +10,8 @@ import (
 // until the topic is imported too, with the same ID.
 type ExpectedTopic struct {
 	ID TopicID
-	// TakenMillis is when the offsets were imported, in Unix milliseconds. Offsets committed before that without a topic
-	// ID belong to this topic.
+	// TakenMillis is when the offsets were imported, in Unix milliseconds. An offset that has no topic ID is taken to
+	// belong to this topic if it was committed before that time.
 	TakenMillis int64
 }
 

@@ -1,6 +1,6 @@
 package metadata
 
-// Former is the metadata that running clients may still have cached from before a cluster was reset.
+// Former is the metadata that running clients may still have cached from before a test cluster was reset.
 type Former struct {
 	// NextProducerID is the first producer ID that wasn't allocated.
 	NextProducerID int64

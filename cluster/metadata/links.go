@@ -42,8 +42,8 @@ type Link struct {
 	// Groups enables mirroring of committed offsets. Rights enables mirroring of ACLs and quotas.
 	Groups bool `json:"groups,omitempty"`
 	Rights bool `json:"rights,omitempty"`
-	// If Writable is set, the first local write to a topic ends its mirroring. If Forward is set, writes are sent to the
-	// source.
+	// If Writable is set, the first local write to a topic ends its mirroring. If Forward is set, this cluster forwards
+	// producers' writes to the source.
 	Writable bool `json:"writable,omitempty"`
 	Forward  bool `json:"forward,omitempty"`
 	Paused   bool `json:"paused,omitempty"`
@@ -63,8 +63,8 @@ const (
 	// Promoting is the state of a topic that is still mirrored during a promotion. Producers get retriable errors. The
 	// topic may return to Following.
 	Promoting MirrorState = "promoting"
-	// Sealed is the state of a topic that will never be mirrored again. It accepts only the markers that end open
-	// transactions.
+	// Sealed is the state of a topic that will never be mirrored again. It accepts only the transaction markers that end
+	// its open transactions.
 	Sealed MirrorState = "sealed"
 	// Promoted is the state of a topic whose promotion is complete. It is an ordinary topic.
 	Promoted MirrorState = "promoted"

@@ -86,7 +86,8 @@ func (t *TopicSetting[T]) readTopics(d Delta, img *Image) {
 		}
 	}
 	for _, topic := range d.DeletedTopics {
-		read(topic.Name) // a new topic with the same name may already exist
+		// Read the config again instead of dropping it, because a new topic with the same name may already exist.
+		read(topic.Name)
 	}
 	for _, r := range d.Configs {
 		if r.Type == ResourceTopic {

@@ -76,7 +76,8 @@ func (op RegisterBroker) Decide(img *Image, env Env) (Decision, error) {
 			return Decision{}, NewAPIError(kerr.DuplicateBrokerRegistration, "Another broker is registered with that broker id.")
 		}
 		b.Epoch = max(b.Epoch, old.Epoch+1)
-		if len(op.Lost) > 0 { // an unreadable directory may come back
+		// Keep the IDs of the old directories, because an unreadable directory may become readable again.
+		if len(op.Lost) > 0 {
 			b.LogDirs = unionIDs(b.LogDirs, old.LogDirs)
 		}
 	}
@@ -103,7 +104,9 @@ func (op RegisterBroker) Decide(img *Image, env Env) (Decision, error) {
 		lost.wiped = id
 	}
 	offline, returned, emptied := partitionSet(op.Lost), partitionSet(op.Returned), map[storage.TopicPartition]bool{}
-	if old == nil || !containsIDs(b.LogDirs, old.LogDirs) { // an unregistered broker may have been replaced since
+	// Missing partitions count as lost data if a directory is gone. They also do if there is no earlier registration,
+	// because the broker may have been replaced after it was unregistered.
+	if old == nil || !containsIDs(b.LogDirs, old.LogDirs) {
 		emptied = partitionSet(op.Missing)
 	}
 	for t, n := range img.partitionsWhere(func(p *PartitionInfo) bool { return slices.Contains(p.Replicas, id) }) {

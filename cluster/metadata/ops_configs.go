@@ -226,7 +226,8 @@ func (a *alteration) checkShape(changes []ConfigChange) *APIError {
 	}
 	for _, c := range changes {
 		if a.op.Incremental && (c.Op < ConfigSet || c.Op > ConfigSubtract) {
-			if a.resource.Type != ResourceBroker { // Kafka fails here with an internal error and no message
+			// For resources other than brokers, Kafka fails with an internal error that has no message.
+			if a.resource.Type != ResourceBroker {
 				return &APIError{Kafka: kerr.InvalidRequest}
 			}
 			return NewAPIError(kerr.InvalidRequest, "Unknown operations type %d", c.Op)
@@ -275,7 +276,7 @@ func (a *alteration) checkResource() *APIError {
 	}
 	switch a.resource.Type {
 	case ResourceTopic, ResourceGroup, ResourceClientMetrics:
-		// Their names are checked after the configs, as in Kafka.
+		// The names of these resources are checked later, after their configs, as in Kafka.
 	case ResourceBroker:
 		if name == "" {
 			return nil
@@ -344,7 +345,7 @@ func (a *alteration) changeList(c ConfigChange) (string, *APIError) {
 		return "", NewAPIError(kerr.InvalidConfig, "Config value %s is not allowed for config key: %s",
 			strings.ToLower(configOpNames[c.Op]), c.Key)
 	case !known || key.Type != config.TypeList || a.resource.Type == ResourceClientMetrics:
-		// Kafka gives this message for unknown keys, too
+		// Kafka returns this message for unknown keys too.
 		return "", NewAPIError(kerr.InvalidConfig, "Can't %s to key %s because its type is not LIST.", configOpNames[c.Op],
 			c.Key)
 	}

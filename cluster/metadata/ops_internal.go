@@ -74,10 +74,10 @@ func (op GrowInternalTopics) Decide(img *Image, env Env) (Decision, error) {
 	return d, nil
 }
 
-// raisedMinISR returns the records that raise min.insync.replicas for an internal topic when the given changes complete
-// the increase of its replication factor. The value is raised to at most the configured one, and always stays low
-// enough for one replica to be down. Topics that haven't gained replicas are left unchanged, since an operator may have
-// lowered the value.
+// raisedMinISR returns the records that raise an internal topic's min.insync.replicas. It does so when the given
+// changes finish increasing the topic's replication factor. The new value never exceeds the configured one, and is
+// always low enough for one replica to be down. Topics that haven't gained replicas are left unchanged, since an
+// operator may have lowered their min.insync.replicas.
 func raisedMinISR(img *Image, env Env, changes []Record) (records []Record) {
 	for _, internal := range internalTopics() {
 		t := img.Topic(internal.name)

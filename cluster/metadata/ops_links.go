@@ -14,7 +14,8 @@ const (
 	maxLinks = 32
 	// maxLinkBytes limits the encoded size of a link, whose properties may include certificates.
 	maxLinkBytes = 256 << 10
-	// maxLinkNotes limits the total number of notes. A link has a few for each ACL, quota, group and topic.
+	// maxLinkNotes limits the total number of notes (see Image.LinkNote). A link stores a few notes for each ACL, quota,
+	// group and topic that it mirrors.
 	maxLinkNotes = 500_000
 )
 
@@ -144,7 +145,8 @@ func (op FollowTopics) Decide(img *Image, env Env) (Decision, error) {
 	if l, ok := img.Link(op.Link); !ok || l.Ending {
 		return Decision{}, noLink(op.Link)
 	}
-	for _, b := range img.Brokers() { // fenced brokers are checked when they register again
+	// Every unfenced broker must support cluster links. Fenced brokers are checked when they register again.
+	for _, b := range img.Brokers() {
 		if _, knows := img.LinkNote(op.Link, BrokerNote(b.ID)); !knows && !b.Fenced {
 			return Decision{}, NewAPIError(kerr.UnsupportedVersion,
 				"broker %d has not confirmed that it supports cluster links; "+

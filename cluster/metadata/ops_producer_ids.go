@@ -17,7 +17,7 @@ var errNoProducerIDs = errors.New("producer IDs are exhausted")
 // AllocateProducerIDs reserves the next block of producer IDs. Its result is the block's first ID.
 //
 // With in-memory storage or after a restore from backup, the cluster can lose track of the allocated IDs while
-// producers keep running. If it allocated such an ID again, the second producer's records would be dropped as
+// producers keep running. If it allocated an ID that is still in use, the second producer's records would be dropped as
 // duplicates. To prevent that, IDs increase with time, by one block per Unix millisecond. They stay below 2^53, so that
 // JSON parsers represent them exactly.
 type AllocateProducerIDs struct{}

@@ -100,8 +100,8 @@ func (e *elections) reassigned(p *PartitionInfo, target []int32) PartitionInfo {
 	next.ISR, next.ELR, next.Offline = withinIDs(p.ISR, next.Replicas), withinIDs(p.ELR, next.Replicas),
 		withinIDs(p.Offline, next.Replicas)
 	if e.losesAllCopies(p, &next) {
-		// The only live replicas with the records were added by the previous reassignment. Keep them until others have caught
-		// up.
+		// The only live replicas that have the records are those that the previous reassignment added. Keep them until other
+		// replicas have caught up.
 		next.Replicas = unionIDs(next.Replicas, p.Replicas)
 		next.Removing = keepIDs(next.Replicas, func(id int32) bool { return !slices.Contains(target, id) })
 		next.ISR, next.ELR, next.Offline = p.ISR, p.ELR, p.Offline

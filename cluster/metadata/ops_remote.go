@@ -66,8 +66,8 @@ func (i *Image) RemoteStoreClaims() []string {
 	return strings.Fields(i.Configs(remoteStoreResource)[remoteClaimsKey])
 }
 
-// recentClaims is the number of recent tokens that are kept even if their objects were not found, since those objects
-// may still be uploading.
+// recentClaims is how many of the latest claim tokens are kept even if their claim objects were not found in the store.
+// The upload of those objects may still be in progress.
 const recentClaims = 16
 
 // ClaimRemoteStore adds a token to Image.RemoteStoreClaims. It has no result.
@@ -136,7 +136,7 @@ func (i *Image) CheckTieringAvailable(env Env) *APIError {
 		"log storage."
 	var unsupported []int32
 	brokers := i.Brokers()
-	if len(brokers) == 0 || len(brokers) == 1 && brokers[0].Incarnation == (TopicID{}) { // standalone
+	if len(brokers) == 0 || len(brokers) == 1 && brokers[0].Incarnation == (TopicID{}) { // the broker is standalone
 		if env.Static != nil && env.Static.Bool("remote.log.storage.system.enable") {
 			return nil
 		}
@@ -199,7 +199,8 @@ type AppendRemoteSegments struct {
 	Segments []RemoteSegment `json:"Segments"`
 }
 
-// NeedsSync returns true: replicas delete their local copies of these segments.
+// NeedsSync returns true: once the operation has succeeded, replicas may delete their local copies of these segments,
+// so it must survive a power loss.
 func (AppendRemoteSegments) NeedsSync() bool { return true }
 
 // Decide returns the record that appends the segments.
@@ -246,7 +247,8 @@ type AdvanceRemoteLogStart struct {
 	Start int64 `json:"Start"`
 }
 
-// NeedsSync returns true: the objects below the new log start offset will be deleted.
+// NeedsSync returns true: the objects below the new log start offset will be deleted, so a power loss must not bring
+// back the old offset.
 func (AdvanceRemoteLogStart) NeedsSync() bool { return true }
 
 // Decide returns the record for the new log start offset, or none if the offset would not increase.

@@ -24,7 +24,7 @@ type FormatCluster struct {
 	// MinInSyncReplicas is the initial value of the cluster-wide dynamic min.insync.replicas, which Kafka also sets when
 	// it formats a cluster. It is the static config if that is set, and otherwise the default for the number of brokers.
 	MinInSyncReplicas string
-	// Formation is the formation ID (see Image.Formation).
+	// Formation is an ID that distinguishes this cluster from others with the same cluster ID (see Image.Formation).
 	Formation string
 }
 
@@ -94,7 +94,8 @@ func (s StartNode) Decide(img *Image, env Env) (Decision, error) {
 	b.Epoch = int64(img.Index) + 1
 	if old := img.Broker(b.ID); old != nil {
 		b.Epoch = max(b.Epoch, old.Epoch+1)
-		if len(s.Lost) > 0 { // an unreadable directory may come back
+		// Keep the IDs of the old directories, because an unreadable directory may become readable again.
+		if len(s.Lost) > 0 {
 			b.LogDirs = unionIDs(b.LogDirs, old.LogDirs)
 		}
 	}
@@ -131,7 +132,9 @@ func (s StartNode) started(e *elections, t *TopicInfo, old *PartitionInfo, next 
 	lost losses) (_ PartitionInfo, changed bool) {
 	next, changed = e.resolve(t, old, next, electAny, lost)
 	if id := s.Broker.ID; (s.Unclean || lost.wiped == id) && old.Leader == id && next.Leader == id {
-		if lost.wiped == id { // the topic allows unclean elections, so the partition is re-created immediately
+		// The broker has lost the partition's data but is still its leader, which only an unclean election allows. So the
+		// partition is re-created immediately, with this broker as the only in-sync replica.
+		if lost.wiped == id {
 			next.ISR, next.ELR = []int32{id}, nil
 		}
 		next.LeaderEpoch++

@@ -376,7 +376,8 @@ func (op DeleteTopics) Decide(img *Image, _ Env) (Decision, error) {
 	var results []DeletedTopic
 	remove := func(t *TopicInfo) {
 		name := t.Name
-		if state, link := img.MirrorState(name); state.IsMirror() && state != Stopped { // the link would re-create it
+		// An active mirror topic can't be deleted, because its cluster link would re-create it.
+		if state, link := img.MirrorState(name); state.IsMirror() && state != Stopped {
 			results = append(results, DeletedTopic{Name: &name, ID: t.ID, Err: ReadOnlyMirrorError(name, link)})
 			return
 		}
@@ -396,7 +397,7 @@ func (op DeleteTopics) Decide(img *Image, _ Env) (Decision, error) {
 			n, topic := ids[t.ID], img.TopicByID(t.ID)
 			ids[t.ID] = 0
 			switch {
-			case n == 0: // reported already
+			case n == 0: // an earlier entry has already reported this ID
 			case n > 1:
 				reject(t, kerr.InvalidRequest, "Duplicate topic id.")
 			case topic == nil:
@@ -409,7 +410,7 @@ func (op DeleteTopics) Decide(img *Image, _ Env) (Decision, error) {
 		default:
 			n, topic := names[*t.Name], img.Topic(*t.Name)
 			switch {
-			case n == 0: // reported already
+			case n == 0: // an earlier entry has already reported this name
 			case n > 1:
 				names[*t.Name] = 0
 				reject(t, kerr.InvalidRequest, "Duplicate topic name.")
@@ -462,7 +463,7 @@ func (op CreatePartitions) Decide(img *Image, env Env) (Decision, error) {
 	additional := 0
 	for _, t := range op.Topics {
 		switch count[t.Topic] {
-		case 0: // reported already
+		case 0: // an earlier entry has already reported this topic
 		case 1:
 			records, r := growTopic(img, t, additional, cordoned)
 			if r = cmp.Or(img.checkNotMirror(t.Topic), r); r == nil {

@@ -100,7 +100,7 @@ func QuotaEntityOf(r ConfigResource) (e QuotaEntity, ok bool) {
 		name, err := url.QueryUnescape(name)
 		p := e.part(kind)
 		if p == nil || err != nil {
-			return QuotaEntity{}, false // written by a later version
+			return QuotaEntity{}, false // a later version of kbroker wrote this entity
 		}
 		*p = QuotaPart{Given: true, Name: name}
 	}

@@ -29,8 +29,8 @@ func (op MarkRebalanced) Decide(img *Image, _ Env) (d Decision, err error) {
 	return d, nil
 }
 
-// clearNodeMarks returns the records that remove a node's voter pin and rebalance mark when the node is unregistered,
-// so that they do not apply to the next node with the same ID.
+// clearNodeMarks returns the records that remove a node's VoterPin and its Rebalanced flag when the node is
+// unregistered, so that they do not apply to the next node with the same ID.
 func clearNodeMarks(img *Image, id int32) []Record {
 	records := pinRecords(img, id, VoterAutomatic)
 	if img.Rebalanced(id) {
@@ -39,7 +39,7 @@ func clearNodeMarks(img *Image, id int32) []Record {
 	return records
 }
 
-// IsNodeMark reports whether the record is a voter pin, or marks a broker as rebalanced or decommissioned. These
+// IsNodeMark reports whether the record stores a VoterPin, or marks a broker as rebalanced or decommissioned. These
 // describe the nodes of one cluster and must not be carried into a restored one.
 func (r ConfigRecord) IsNodeMark() bool {
 	return r.Resource == voterPins || r.Resource == rebalancedBrokers ||

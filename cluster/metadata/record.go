@@ -90,6 +90,6 @@ type Env struct {
 	NodeID int32
 	// Static is the configuration that this node was started with.
 	Static *config.Static
-	// Former is the metadata that clients may still have cached from before a reset, or nil.
+	// Former is the metadata that clients may still have cached from before a test cluster was reset, or nil.
 	Former *Former
 }

@@ -64,7 +64,8 @@ func (i *Image) Token(id string) (t Token, ok bool) {
 	number := func(key string) int64 {
 		n, err := strconv.ParseInt(settings[key], 10, 64)
 		if err != nil {
-			return 0 // a time in the past, so the token counts as expired
+			// 0 is a time in the past, so a token with a malformed expiry time counts as expired.
+			return 0
 		}
 		return n
 	}

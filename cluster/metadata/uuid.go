@@ -12,7 +12,7 @@ func RandomUUIDs(random io.Reader) func() TopicID {
 			}
 			id[6] = id[6]&0x0f | 0x40
 			id[8] = id[8]&0x3f | 0x80
-			if id[0]>>2 != 0x3e { // the text form would begin with '-'
+			if id[0]>>2 != 0x3e { // skip IDs whose text form would begin with '-'
 				return id
 			}
 		}

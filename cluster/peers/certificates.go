@@ -31,8 +31,8 @@ var (
 
 // verifyPeer verifies the certificate of another node. The certificate must chain to one of the root CAs; host names
 // aren't verified. A certificate that allows only server authentication is accepted, because public CAs issue no other
-// kind. Since public CAs issue certificates to anyone, such a certificate must be for the same registered domain as
-// this node's own.
+// kind. However, public CAs issue certificates to anyone, so a server-only certificate must be for the same registered
+// domain (such as example.com) as this node's own certificate.
 func verifyPeer(state tls.ConnectionState, own *x509.Certificate, roots *x509.CertPool) error {
 	if len(state.PeerCertificates) == 0 {
 		return errors.New("no certificate")

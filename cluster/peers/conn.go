@@ -41,13 +41,15 @@ type conn struct {
 	directory [16]byte
 	service   service
 	dialed    bool
-	kept      bool            // close the connection when its node no longer has an address
+	kept      bool            // if set, the connection is closed when its node no longer has an address
 	number    uint64          // sequence number, in order of creation
 	calls     *pendingCalls   // calls awaiting a response; only for an outbound Control connection
 	serving   context.Context // context of inbound Control requests; canceled when the connection closes
 	stop      context.CancelFunc
 
-	lastRead, lastWrite atomic.Int64 // in Peers.nanos; lastRead is busy while a frame is being handled
+	// lastRead and lastWrite are times from Peers.nanos. While a frame is being handled, lastRead holds the constant busy
+	// instead.
+	lastRead, lastWrite atomic.Int64
 
 	wake   chan struct{} // signals that frames are queued
 	closed chan struct{}

@@ -69,7 +69,8 @@ func (p *Peers) evictCallers() {
 }
 
 func (c *caller) call(ctx context.Context, request []byte) ([]byte, error) {
-	const attempts = 3 // a connection may close before it is first used
+	// Several attempts may be needed, because a new connection can close before the request is sent on it.
+	const attempts = 3
 	for n := 1; ; n++ {
 		conn, err := c.connection(ctx)
 		if err != nil {

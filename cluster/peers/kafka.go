@@ -13,7 +13,7 @@ type kafkaListener struct {
 	conns chan net.Conn
 	done  chan struct{}
 	once  sync.Once
-	taken atomic.Bool // Listener was called, so Accept will be called
+	taken atomic.Bool // set once Peers.Listener was called, which means that someone will call Accept
 	addr  atomic.Pointer[addrBox]
 }
 
@@ -46,7 +46,8 @@ func (l *kafkaListener) deliver(ctx context.Context, nc net.Conn) {
 	select {
 	case l.conns <- nc:
 		select {
-		case <-l.done: // Close may have drained the channel before this connection got in
+		// If the listener is closed, drain the channel again: Close may have drained it before this connection was added.
+		case <-l.done:
 			l.drain()
 		default:
 		}

@@ -66,7 +66,8 @@ type Handler interface {
 // Exit identifies a process that has exited.
 type Exit struct {
 	Node int32
-	// Instance is the Peers.Instance of the process that exited. The report can arrive long after the node was restarted.
+	// Instance is the Peers.Instance of the process that exited. The exit may be reported long after the node was
+	// restarted.
 	Instance uint64
 	// Replaced is set if the only evidence of the exit is that another process now has the node's ID or address.
 	Replaced bool
@@ -108,8 +109,8 @@ type Peers struct {
 	handler    atomic.Pointer[Handler]
 	kafka      *kafkaListener
 	rejections rejectionLog
-	writers    sync.Pool // of *bufio.Writer
-	readers    sync.Pool // of *bufio.Reader
+	writers    sync.Pool // pool of *bufio.Writer
+	readers    sync.Pool // pool of *bufio.Reader
 	work       sync.WaitGroup
 	sweepOnce  sync.Once
 	connCount  atomic.Uint64 // number of connections created so far
@@ -121,7 +122,7 @@ type Peers struct {
 	links      map[int32]*link
 	callers    map[int32]*caller
 	conns      map[*conn]struct{}
-	handshakes []*handshake // oldest first
+	handshakes []*handshake // inbound handshakes in progress, oldest first
 }
 
 // New creates a Peers that doesn't connect or listen yet. It fails if the key or the certificates are invalid.

@@ -18,7 +18,7 @@ type link struct {
 	conn        *conn
 	queue       [][]byte // messages that wait for a connection
 	bytes       int
-	paused      bool // messages are dropped: the node can't be reached
+	paused      bool // set while the node is unreachable; new messages are then dropped
 	lastError   string
 	lastErrorAt time.Time
 }

@@ -105,7 +105,8 @@ func (p *Peers) handleIncoming(h *handshake) {
 		_ = h.raw.Close()
 		return
 	}
-	go serve() // not started with Peers.background, because Close must not wait for the handler
+	// Don't use Peers.background here, because Close must not wait for the handler.
+	go serve()
 }
 
 // acceptHandshake does the handshake of an incoming connection. It returns the function that serves the connection, or
@@ -168,7 +169,7 @@ func (p *Peers) acceptHandshake(h *handshake) (serve func()) {
 		}
 		_ = raw.SetDeadline(time.Time{})
 		return func() { p.kafka.deliver(p.ctx, nc) }
-	default: // a probe needs only the response
+	default: // a probe only checks which process answers, so the hello response is all that it needs
 		p.respond(nc, accepted, "")
 		return nil
 	}

@@ -189,7 +189,8 @@ func (c *controller) campaign() error {
 // Image returns the latest metadata, with everything that this node knows to be committed.
 func (c *controller) Image() *metadata.Image { return c.image }
 
-// firstFormation returns the formation ID in the log's first entries, or "" if they have none.
+// firstFormation returns the formation ID (see metadata.Image.Formation) in the log's first entries, or "" if they have
+// none.
 func (c *controller) firstFormation() string {
 	first, err := c.storage.FirstIndex()
 	last, e := c.storage.LastIndex()
@@ -213,8 +214,8 @@ func (c *controller) firstFormation() string {
 	return ""
 }
 
-// formationEntries is how many entries firstFormation searches. A small number is enough, because formatting is the
-// first thing that happens to a cluster.
+// formationEntries is how many entries firstFormation searches. A small number is enough, because the formation ID is
+// written by metadata.FormatCluster, which is a cluster's first operation.
 const formationEntries = 16
 
 // markCaughtUp records that the node has caught up with the cluster and may vote.
@@ -251,7 +252,7 @@ func (c *controller) step(m *raftpb.Message) error {
 			return err
 		}
 		if m.GetCommit() > last && c.joining {
-			return nil // a delayed heartbeat for the previous node with this ID
+			return nil // the heartbeat is delayed, and was meant for the previous node with this ID
 		}
 		if m.GetCommit() > last {
 			return fmt.Errorf("%w: the node acknowledged entry %d, but the log ends with entry %d", ErrLogBehind, m.GetCommit(),
@@ -271,7 +272,7 @@ func (c *controller) step(m *raftpb.Message) error {
 		}
 	case raftpb.MsgReadIndex:
 		if c.commitIndexIsStale() {
-			return nil // the sender retries
+			return nil // drop the request; the sender will retry it
 		}
 	}
 	return c.raft.Step(m)
@@ -279,9 +280,9 @@ func (c *controller) step(m *raftpb.Message) error {
 
 // isFromPreviousNode reports whether a response is a delayed message from a previous node with the sender's ID.
 // Counting such a response would credit the new node with entries that it doesn't have. The leader starts by sending
-// its latest entries to a new node. The new node either rejects them, because it is missing earlier ones, or has
-// everything up to the entry that added the node. So a response that acknowledges a lower index must come from the
-// previous node.
+// its latest entries to a new node. The new node either rejects them, because it is missing earlier ones, or
+// acknowledges at least the entry that added it to the quorum. So a response that acknowledges a lower index must come
+// from the previous node.
 func (c *controller) isFromPreviousNode(m *raftpb.Message) bool {
 	entry, unheard := c.awaitingResponse[m.GetFrom()]
 	if !unheard {

@@ -101,14 +101,15 @@ func (m *Member) advanceDisk(stop <-chan struct{}) (bool, error) {
 	if run == nil {
 		w := combineWrites(job.jobs)
 		run, needsIO = func() error { return m.store(stop, w) }, !w.empty()
-		if d.background && !needsIO { // nothing to write: the responses only had to wait for earlier writes
+		// An empty write needs no I/O. It was queued only so that its Raft responses are sent after the earlier writes.
+		if d.background && !needsIO {
 			run = func() error { return nil }
 		}
 	}
 	job.run = runOnce(run)
 	job.finished = !d.background || !needsIO
 	if !job.finished {
-		m.cfg.Disk(func() { _ = job.run() }) // completeDiskJob reads the error
+		m.cfg.Disk(func() { _ = job.run() }) // completeDiskJob gets the error by calling run again
 	}
 	return true, nil
 }

@@ -58,7 +58,7 @@ type lastContact struct{ at, epoch int64 }
 type reportedExit struct {
 	exit  ProcessExit
 	at    int64
-	index uint64 // metadata index at that time; a broker that registered later is a new process
+	index uint64 // metadata index when the exit was reported; a later registration is from a new process
 }
 
 // fastElection is an election that does not wait for Raft's timers.

@@ -8,8 +8,8 @@ import (
 
 // Timing of preferred leader election, in milliseconds.
 const (
-	// balanceSettleMillis is how long all brokers must have been stable before an early preferred leader election. It
-	// doubles with each further time that a broker was fenced recently.
+	// balanceSettleMillis is how long all brokers must have been stable before an early preferred leader election. If a
+	// broker was fenced several times recently, the delay doubles for each fencing after the first.
 	balanceSettleMillis = 2_000
 	// balanceCheckMillis is the interval at which all partitions are checked while a preferred leader election is pending.
 	balanceCheckMillis = 1_000
@@ -33,7 +33,8 @@ type leaderBalance struct {
 
 func (l *leaderBalance) begin(at, interval int64) {
 	l.interval, l.at = interval, at+interval
-	l.onBrokerReturned(at) // the previous controller may have had an election pending
+	// Treat an election as pending, because the previous controller may not have run one that was due.
+	l.onBrokerReturned(at)
 }
 
 // onBrokerReturned records that a broker may lead again.
@@ -64,7 +65,8 @@ func (l *leaderBalance) due(s *supervisor, img *metadata.Image) bool {
 		l.pending = false
 		return false
 	}
-	// Elect all preferred leaders at once if that will be possible soon. Otherwise elect those that are ready.
+	// If some preferred replicas are still catching up, wait for them, so that one election covers all partitions. After
+	// balanceMaxWaitMillis, run the election for the partitions that are ready.
 	return ready > 0 && (waiting == 0 || s.at-l.since >= balanceMaxWaitMillis)
 }
 

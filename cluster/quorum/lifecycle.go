@@ -79,7 +79,7 @@ type Lifecycle struct {
 
 	// epoch is the broker epoch, or -1 if the broker isn't registered.
 	epoch           int64
-	again           bool // this process has registered the broker before
+	again           bool // set if this process has registered the broker before
 	registering     bool
 	registerAt      int64 // when to register next
 	registerBackoff int64
@@ -88,7 +88,7 @@ type Lifecycle struct {
 
 	sent     int64 // when the latest heartbeat was sent
 	waiting  bool  // the latest heartbeat has no response yet
-	nextAt   int64 // when to send the next one
+	nextAt   int64 // when to send the next heartbeat
 	heardAt  int64 // when the latest heartbeat with a response was sent
 	heard    bool
 	leaseEnd int64 // when the lease expires; 0 if there is no lease
@@ -217,7 +217,8 @@ func (l *Lifecycle) Next(now int64) (step lifecycleStep) {
 	}
 	if now >= due {
 		step.Heartbeat, step.Sent = l.nextHeartbeat(now), now
-		step.TimeoutMillis = max(l.session, l.leased) / 2 // a later response would not extend the session
+		// A response that takes longer than half the session timeout would no longer extend the session.
+		step.TimeoutMillis = max(l.session, l.leased) / 2
 		step.TimeoutMillis = max(step.TimeoutMillis, 2*HeartbeatTimeoutMillis)
 		l.sent, l.waiting, l.nextAt = now, true, now+l.interval()
 		due = now + HeartbeatTimeoutMillis
@@ -258,7 +259,8 @@ func (l *Lifecycle) Registered(now, epoch int64, err error) {
 	if err == nil {
 		l.epoch, l.again, l.registerBackoff, l.rejectedAt = epoch, true, registerBackoffMillis, 0
 		l.heard, l.waiting, l.leaseEnd, l.unfenced, l.nextAt = false, false, 0, false, now
-		l.MetadataApplied(now, l.applied, l.info) // the image may have the registration already
+		// Check the metadata again, because this node may have applied the registration before the response arrived.
+		l.MetadataApplied(now, l.applied, l.info)
 		return
 	}
 	l.registerAt = now + l.registerBackoff
@@ -299,8 +301,8 @@ func (l *Lifecycle) OnHeartbeatResponse(now, sent, epoch int64, a HeartbeatRespo
 	if l.heard && sent < l.heardAt {
 		return // a later heartbeat got its response first
 	}
-	// The controller ignores a heartbeat whose HeardMillis exceeds half the session timeout. This heartbeat may have been
-	// ignored for that reason, so send another.
+	// The controller ignores a heartbeat whose HeardMillis exceeds half the session timeout. If that may have happened to
+	// this heartbeat, another one must be sent.
 	late := l.heard && now-l.heardAt > l.session/2
 	l.heard, l.heardAt = true, sent
 	l.knownFenced = a.Fenced && l.leased > 0
@@ -416,6 +418,7 @@ func (l *Lifecycle) AllOthersStopping() bool {
 func (l *Lifecycle) Stop(now int64) {
 	if !l.drain {
 		l.drain, l.drainAt, l.lastResponseAt = true, now, now
-		l.waiting, l.nextAt = false, now // the heartbeat in flight does not request the shutdown yet
+		// Send a new heartbeat immediately, because the one in flight does not request the shutdown.
+		l.waiting, l.nextAt = false, now
 	}
 }

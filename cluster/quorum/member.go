@@ -81,7 +81,7 @@ type MemberConfig struct {
 	Logger *slog.Logger
 	// Random is the source of randomness for UUIDs.
 	Random io.Reader
-	// Former is the metadata that clients may still have cached from before a reset, or nil.
+	// Former is the metadata that clients may still have cached from before a test cluster was reset, or nil.
 	Former *metadata.Former
 	// SimultaneousStart is set if all voters start at the same moment, so that none will find an existing leader.
 	SimultaneousStart bool
@@ -249,7 +249,8 @@ func (m *Member) finishReplay() error {
 	m.core.markCaughtUp()
 	m.sessions.observe(m.cfg.NowMillis(), m.core.Image())
 	m.disk.queued = append(m.disk.queued, diskJob{run: m.log.markCaughtUp, done: func(err error) error {
-		if err != nil { // harmless: after a restart, the node catches up again before it votes
+		// A failure is harmless: after a restart, the node just catches up again before it votes.
+		if err != nil {
 			m.cfg.Logger.Warn("cannot store the state of the metadata quorum", "error", err)
 		}
 		return nil
@@ -270,7 +271,8 @@ func (m *Member) Receive(from int32, b []byte) {
 			message.GetType().String())
 		return
 	}
-	if m.core.Leads() && !m.core.Member(from) { // a leader knows all members, so the sender belongs to another cluster
+	// A leader knows all members of its quorum, so an unknown sender must belong to another cluster.
+	if m.core.Leads() && !m.core.Member(from) {
 		if m.secondCluster(message) {
 			m.failed = fmt.Errorf("%w: node %d belongs to the original cluster, whose quorum state is missing from this "+
 				"node's data directory. Restart with the original directory, or with an empty one while the other nodes are "+

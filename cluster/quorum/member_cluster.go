@@ -44,7 +44,8 @@ func (m *Member) Tick() {
 	for id, since := range m.snapshotsTo {
 		if now-since > snapshotTimeout.Milliseconds() {
 			delete(m.snapshotsTo, id)
-			m.core.unreachable(id) // harmless if the snapshot arrived: the follower's next response shows that
+			// Treat the snapshot as lost. If it did arrive, the follower's next response corrects that.
+			m.core.unreachable(id)
 		}
 	}
 }
@@ -205,7 +206,8 @@ func (m *Member) supervise(ctx context.Context) error {
 		cfg := newSupervisorConfig(m.cfg.NodeID, m.cfg.Static)
 		cfg.SessionMillis = m.sessions.sessionMillis(now)
 		brokers := len(m.cfg.Voters)
-		if m.cfg.Static.ControllerOnly() { // min.insync.replicas is raised later, when brokers register
+		// Dedicated controllers don't count as brokers. min.insync.replicas is raised later, when brokers register.
+		if m.cfg.Static.ControllerOnly() {
 			brokers = 0
 		}
 		cfg.Format = metadata.FormatCluster{ClusterID: m.cfg.ClusterID,
@@ -235,7 +237,7 @@ func (m *Member) supervise(ctx context.Context) error {
 		}
 		m.wakeAt = 0
 		m.sup.logAction(m.cfg.Logger, op, change)
-		p := NewProposal(context.Background(), op) // never cancelled
+		p := NewProposal(context.Background(), op) // the supervisor's proposals are never cancelled
 		p.change, m.supervised = change, p
 		m.Propose(p)
 		if err := m.Drive(ctx); err != nil {
@@ -254,7 +256,7 @@ func (m *Member) checkSupervised(now int64) {
 	m.supervised = nil
 	select {
 	case <-p.done:
-	default: // committed, and being applied
+	default: // the proposal is committed, but the node is still applying it
 		return
 	}
 	if p.err == nil {
@@ -289,8 +291,8 @@ func (m *Member) JoinStep(r JoinRequest) (change *VoterChange, a JoinResponse, e
 	if !known || r.NodeID >= 0 {
 		id = m.nodeIDFor(r)
 	}
-	// The variable other is set if the ID belongs to another node, and running is set if that node isn't fenced. The
-	// variable at holds that node's address.
+	// The following variables describe the node that is registered with this ID. other is true if that isn't the
+	// requesting node, running is true if it is still alive, and at is its address.
 	other, running, at, epoch := false, false, "", int64(-1)
 	if b := img.Broker(id); b != nil {
 		other, running, at, epoch = b.Directory != r.Directory, !b.Fenced, b.Internal, b.Epoch
@@ -352,7 +354,7 @@ func (m *Member) nodeIDFor(r JoinRequest) int32 {
 			return c.ID
 		}
 	}
-	promised := map[int32]bool{} // assigned to other nodes that aren't members yet
+	promised := map[int32]bool{} // IDs that were assigned to other nodes which aren't members yet
 	for directory, a := range m.assignedIDs {
 		promised[a.id] = promised[a.id] || directory != r.Directory
 	}
@@ -363,7 +365,8 @@ func (m *Member) nodeIDFor(r JoinRequest) int32 {
 	return id
 }
 
-// Formation returns the formation ID of the stored metadata, even if no entry is known to be committed yet.
+// Formation returns the formation ID of the stored metadata (see metadata.Image.Formation), even if no entry is known
+// to be committed yet.
 func (m *Member) Formation() string {
 	if f := m.core.Image().Formation(); f != "" {
 		return f
@@ -397,7 +400,9 @@ func (m *Member) Heartbeat(h Heartbeat) HeartbeatResponse {
 	}
 	m.wakeAt = 0
 	now := m.cfg.NowMillis()
-	if m.current != nil { // the supervisor doesn't run during a commit, and a slow commit must not shorten the lease
+	// The supervisor isn't called while a proposal is being committed, so update its last contact with a majority of the
+	// voters here. Otherwise a slow commit would shorten the lease that the response grants.
+	if m.current != nil {
 		q := m.core.quorum()
 		q.Progress = m.core.progress(m.heard)
 		m.sup.observeQuorum(now, q)

@@ -154,7 +154,7 @@ func (s *corruptionSearch) classify(i int, b []byte, bad int) error {
 	case !last && s.bases[i+1] <= s.covered:
 		return s.beginAt(s.bases[i+1], nil)
 	case last && good == len(b) && s.next < s.covered && s.closed <= s.covered:
-		return nil // the log continues after the snapshot
+		return nil // the snapshot contains every entry that is lost, and the log continues after it
 	case s.next < s.closed:
 		return s.corruptionError(i, bad, "it had been completely written to disk")
 	case !last:
@@ -169,8 +169,8 @@ func (s *corruptionSearch) classify(i int, b []byte, bad int) error {
 	return nil
 }
 
-// neverWritten reports whether b[from:to] contains zeros in a pattern that a power loss causes: either zeros from the
-// previous end of the file to the end of that sector or write, or a whole sector of zeros.
+// neverWritten reports whether b[from:to] contains zeros in a pattern that is typical of a power loss: either zeros
+// from the previous end of the file to the end of that sector or write, or a whole sector of zeros.
 func neverWritten(b []byte, from, to int) bool {
 	zeros := func(b []byte) bool { return len(bytes.TrimLeft(b, "\x00")) == 0 }
 	sector := from - from%sectorBytes + sectorBytes

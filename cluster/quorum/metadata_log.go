@@ -31,7 +31,8 @@ const (
 	CheckpointSuffix = ".checkpoint"
 	// metadataReadBytes is the size of one read from the log.
 	metadataReadBytes = 1 << 20
-	// metadataSegmentBytes is small, since only whole segments are removed after a snapshot.
+	// metadataSegmentBytes is the segment size of the metadata log. It is small, because only whole segments can be
+	// removed after a snapshot.
 	metadataSegmentBytes = 8 << 20
 	// MaxStoredFileBytes is the largest file that is read into memory.
 	MaxStoredFileBytes = 1 << 30
@@ -90,8 +91,8 @@ type quorumState struct {
 }
 
 // openMetadataLog opens the directory, creating it if necessary, and returns the state that the controller starts from.
-// self is this node's Raft ID. The voters and joining parameters matter only for a new log. The former lists the
-// initial voters; if it is empty, this node is the only voter. The latter is set if the node joins an existing cluster.
+// self is this node's Raft ID. Two parameters matter only for a new log. The voters parameter lists the initial voters;
+// if it is empty, this node is the only voter. The joining parameter is true if the node joins an existing cluster.
 func openMetadataLog(fsys vfs.FS, dir string, self uint64, voters []uint64, joining, sync bool, now func() int64,
 	out *slog.Logger) (*MetadataLog, controllerState, error) {
 	cfg := storage.DefaultLogConfig()
@@ -210,7 +211,7 @@ func (m *MetadataLog) readQuorumState(s *controllerState, self uint64, voters []
 	if len(voters) > 0 || !wasOnlyVoter(self, s) && !(missing && m.nothingCommitted(s)) {
 		return fmt.Errorf("%s: %w: %w", QuorumStateFile, err, errVoteLost)
 	}
-	if !missing { // see maySkipStateFile
+	if !missing { // a missing file is normal (see maySkipStateFile), so warn only about a corrupt one
 		m.out.Warn("cannot read the quorum state; this node is the only voter, so it continues from its log", "file",
 			QuorumStateFile, "error", err)
 	}
@@ -414,16 +415,17 @@ func decodeEntry(h batch.Header, b []byte) (*raftpb.Entry, error) {
 	return e, nil
 }
 
-// trim is called once a new snapshot is stored. The snapshot parameter is that snapshot's index. trim deletes older
-// snapshots, and the entries up to and including the index parameter. However, it always keeps the previous snapshot
-// and the entries that follow it.
+// trim is called once a new snapshot is stored, with that snapshot's index in the snapshot parameter. It deletes older
+// snapshots, and the entries up to and including the given index. However, it always keeps the previous snapshot and
+// the entries that follow it.
 func (m *MetadataLog) trim(index, snapshot uint64) error {
 	if snapshot <= m.checkpoint { // the leader has sent a newer snapshot meanwhile
 		return nil
 	}
 	older := m.checkpoint
 	m.checkpoint = snapshot
-	if err := m.log.Sync(); err != nil { // the entries are the fallback for a corrupt snapshot, so they must be durable
+	// If the new snapshot gets corrupted, the node recovers from the log entries, so they must be durable.
+	if err := m.log.Sync(); err != nil {
 		return ignoreOutOfSpace(err)
 	}
 	if start := int64(min(index, older)); start > m.log.LogStartOffset() && start <= m.log.LogEndOffset() {

@@ -34,7 +34,7 @@ type metadataSpace struct {
 	dir string
 	// reserved is set if the reserve exists.
 	reserved bool
-	filler   []byte // incompressible, since some file systems store zeros without using space
+	filler   []byte // data for the fill method; random, because some file systems store zeros without using space
 }
 
 // newMetadataSpace returns a metadataSpace that reuses the reserve file of an earlier process, if there is one.

@@ -10,7 +10,7 @@ import (
 type Proposal struct {
 	ctx    context.Context
 	op     metadata.Operation
-	change *VoterChange // set instead of op
+	change *VoterChange // set for a voter change, in which case op is nil
 	result any
 	err    error
 	index  uint64
@@ -52,6 +52,6 @@ func (p *Proposal) Context() context.Context { return p.ctx }
 // Done returns a channel that is closed when the proposal is finished.
 func (p *Proposal) Done() <-chan struct{} { return p.done }
 
-// Outcome returns the outcome of a finished proposal. The index result is the index of a metadata image that includes
-// the proposal's effect.
+// Outcome returns the outcome of a finished proposal. The returned index is a Raft log index: a node that has applied
+// the metadata log up to that index sees the proposal's effect.
 func (p *Proposal) Outcome() (result any, index uint64, err error) { return p.result, p.index, p.err }

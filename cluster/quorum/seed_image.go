@@ -20,7 +20,8 @@ func SeedImage(fsys vfs.FS, metadataDir string, img *metadata.Image, voters ...i
 	if err := vfs.MakeDurableDir(fsys, m.dir); err != nil {
 		return err
 	}
-	m.fs, _ = vfs.MakePrivate(fsys, m.dir) // on failure, opening the log tries again and logs a warning
+	// Ignore a failure to restrict the permissions. Opening the log tries again, and logs a warning if that fails too.
+	m.fs, _ = vfs.MakePrivate(fsys, m.dir)
 	for _, v := range voters {
 		m.voters = append(m.voters, raftID(v))
 	}

@@ -68,7 +68,8 @@ func (m *Member) resignIfStalled(now int64) bool {
 		m.cfg.Logger.Warn("transferring the active controller role because the disk is stalled", "successor", id)
 		m.core.transferLeadership(id)
 		m.resignAgainAt = now + m.stallMillis/2
-		m.pausedTo = now + supervisorBackoff.Milliseconds() // Raft drops proposals during the transfer
+		// Pause the supervisor, because Raft drops proposals during a leadership transfer.
+		m.pausedTo = now + supervisorBackoff.Milliseconds()
 		return true
 	}
 	return false

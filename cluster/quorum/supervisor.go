@@ -126,7 +126,7 @@ type brokerSession struct {
 	// fenced and full are the image's values at the last check.
 	fenced bool
 	full   bool
-	since  int64 // when the fenced state last changed
+	since  int64 // when the broker was last fenced or unfenced
 	// contact is the time of the broker's last valid heartbeat.
 	contact int64
 	// grantedMillis is the length of the session that the last valid heartbeat started.
@@ -137,12 +137,12 @@ type brokerSession struct {
 	// heard is set once the broker has sent a heartbeat to this controller in this epoch.
 	heard bool
 
-	lost   bool // its process is reported to have exited
+	lost   bool // set if the broker's process is reported to have exited
 	lostAt int64
-	alarms []int64 // times of the last falseAlarms false exit reports
+	alarms []int64 // when the broker's exit was falsely reported, up to falseAlarms times
 
 	wantDrain bool
-	drainedAt uint64 // image index at which it first led no partition, or 0
+	drainedAt uint64 // metadata index at which the stopping broker first led no partition, or 0
 	drainFrom int64  // when its controlled shutdown started, or 0
 
 	// stalled is set while the broker reports a stalled disk. stalledAt is the time of its last such report, or 0.
@@ -156,7 +156,7 @@ type brokerSession struct {
 
 	fencings      recentTimes // times of recent fencings, except for controlled shutdowns
 	diskFullTimes recentTimes // times at which its disk recently became full
-	proposedAt    int64       // when the last operation for it was proposed
+	proposedAt    int64       // when an operation for this broker was last proposed
 	proposed      metadata.Operation
 }
 
@@ -225,7 +225,7 @@ func (s *supervisor) syncBrokers(img *metadata.Image) {
 			}
 		}
 	}
-	for id := range s.brokers { // the order doesn't matter
+	for id := range s.brokers { // the random map order doesn't affect the result
 		if img.Broker(id) == nil {
 			delete(s.brokers, id)
 		}
@@ -307,7 +307,7 @@ func (s *supervisor) heartbeat(now int64, img *metadata.Image, h Heartbeat) Hear
 	b := s.brokers[h.BrokerID]
 	a := HeartbeatResponse{Fenced: info.Fenced, Overdue: s.overdueBrokers(h.BrokerID)}
 	if b.lost && s.at-b.lostAt < lostGuardMillis {
-		return a // the heartbeat may have been sent before the process exited
+		return a // the process is reported to have exited, and may have sent this heartbeat before that
 	}
 	if b.lost {
 		b.lost = false
@@ -388,7 +388,9 @@ func (s *supervisor) mayStop(img *metadata.Image, info *metadata.BrokerInfo, b *
 	if !s.drained(img, info.ID, b) {
 		return false
 	}
-	return info.ID != s.cfg.NodeID || !s.voters.canTransferLeader // otherwise the next controller approves the shutdown
+	// If the broker is this controller and another voter can take over, it must hand over first. The next controller then
+	// approves the shutdown.
+	return info.ID != s.cfg.NodeID || !s.voters.canTransferLeader
 }
 
 // drained reports whether a broker in controlled shutdown no longer leads any partition, and all active brokers have

@@ -101,7 +101,7 @@ func (c voterChoice) applyPins() (VoterChange, bool) {
 }
 
 // makeOdd returns the next change when the number of voters is even. The overdue parameter is set if the number has
-// been even for too long.
+// been even for at least evenVotersMillis.
 func (c voterChoice) makeOdd(overdue bool) (VoterChange, bool) {
 	next, ok := c.bestLearner()
 	switch {
@@ -170,8 +170,8 @@ func (c voterChoice) spreadsBetter(next quorumMember) bool {
 	return ok && grown.without(change.Node).exposure() < c.exposure()
 }
 
-// worseWith reports whether promoting the given learner would give a rack a majority, while demoting a voter instead
-// would not.
+// worseWith reports whether the given learner is a bad choice for making the number of voters odd: promoting it would
+// give one rack a majority of the voters, and demoting a voter would avoid that.
 func (c voterChoice) worseWith(next quorumMember) bool {
 	change, ok := c.demote(isUnpinned)
 	return ok && c.with(next).exposure() > 0 && c.without(change.Node).exposure() == 0 && len(c.voters) > 2

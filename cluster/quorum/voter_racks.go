@@ -100,7 +100,8 @@ func MajorityRack(img *metadata.Image, voters []int32) (rack string, avoidable b
 	}
 	eligible, dedicated := eligibleVoters(img, registeredNodes(img))
 	if len(dedicated) < votersBesideControllers {
-		if shared, n := criticalRack(img, dedicated); shared != "" && n > 1 { // dedicated controllers always vote
+		// These dedicated controllers always vote, so no choice of voters helps if too many of them share a rack.
+		if shared, n := criticalRack(img, dedicated); shared != "" && n > 1 {
 			return rack, false
 		}
 	}

@@ -42,7 +42,7 @@ const (
 type voterWatch struct {
 	members    map[int32]*memberWatch
 	evenSince  int64       // when the number of voters became even, or 0 while it is odd
-	proposed   VoterChange // the last change that was proposed, at proposedAt
+	proposed   VoterChange // the last change that was proposed; proposedAt is when
 	proposedAt int64
 	// canTransferLeader is set if another voter could become the controller.
 	canTransferLeader bool
@@ -50,11 +50,11 @@ type voterWatch struct {
 
 // memberWatch is the observed state of a voter or learner.
 type memberWatch struct {
-	contact      int64  // time of the member's last message while it was keeping up
-	match        uint64 // its progress at the last update
+	contact      int64  // time of the member's last message while it was caught up or making progress
+	match        uint64 // the last log index that the member had at the previous update
 	steadySince  int64  // when the member became live and caught up, or 0 while it isn't
 	missingSince int64  // when its broker became unregistered, or 0 while it is registered
-	seen         bool   // this controller has seen its broker registered
+	seen         bool   // set once this controller has seen the member's broker registered
 }
 
 func (w *voterWatch) begin(at int64) {
@@ -130,7 +130,7 @@ type quorumMember struct {
 	self       bool
 	live       bool
 	steady     bool // live and caught up for steadyMillis
-	serves     bool // it is an active broker or a dedicated controller
+	serves     bool // the member is an active broker or a dedicated controller
 	idleMillis int64
 	match      uint64
 	draining   bool

@@ -44,11 +44,12 @@ type AppendRequest struct {
 	// Verified and BumpedEpoch are as in storage.LeaderAppend.
 	Verified    *storage.TxnPoint
 	BumpedEpoch bool
-	// Lazy indicates that the caller doesn't wait for the commit. The append doesn't start a sync: the batch is synced
-	// with the next append, by the first AwaitCommitted, or after LazySyncMillis.
+	// Lazy indicates that the caller doesn't wait for the commit, so the append doesn't start an fsync. The batch is
+	// fsynced together with the next append, when AwaitCommitted is first called, or after LazySyncMillis, whichever comes
+	// first.
 	Lazy bool
-	// SinglePartition indicates that the request appends to no other partition, so watchers may complete their fetches
-	// within this call.
+	// SinglePartition indicates that the request appends to no other partition. Watchers may then complete their delayed
+	// fetches synchronously, inside the append.
 	SinglePartition bool
 }
 
@@ -65,8 +66,8 @@ type ReadRequest struct {
 	ToLogEnd bool
 	// FromFollower allows a follower to serve the read, up to its own high watermark (KIP-392).
 	FromFollower bool
-	// Acknowledged indicates that the reader won't wait for records, and must see all acknowledged ones. Records that were
-	// acknowledged but not yet synced are synced first, so that the read returns them.
+	// Acknowledged indicates that the reader won't wait for new records, and must see all records that were acknowledged
+	// to producers. Acknowledged records that aren't fsynced yet are fsynced first, so that the read returns them.
 	Acknowledged bool
 	// Enough, if positive, is the last offset that the reader needs. A read from tiered storage stops after the batch that
 	// contains this offset.

@@ -17,9 +17,11 @@ func truncationOffset(leaderEnd storage.EpochEnd, end int64, local func(epoch in
 	}
 	own := local(leaderEnd.Epoch)
 	switch {
-	case own.Epoch < 0 || own.EndOffset < 0: // the follower's epochs are all newer
+	case own.Epoch < 0 || own.EndOffset < 0: // all epochs in the follower's log are newer than the leader's epoch
 		return min(leaderEnd.EndOffset, end)
-	case own.Epoch != leaderEnd.Epoch: // the next fetch sends an older epoch, which both logs may have
+	// The follower doesn't have the leader's epoch, so truncate to the end of its closest older epoch. The next fetch
+	// then checks whether the leader has that epoch.
+	case own.Epoch != leaderEnd.Epoch:
 		return min(own.EndOffset, end)
 	default:
 		return min(own.EndOffset, leaderEnd.EndOffset, end)

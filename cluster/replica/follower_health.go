@@ -98,7 +98,7 @@ func (l *leader) unavailable(m *member) bool { return l.full(m) || l.unreachable
 // removeUnavailable marks followers for removal from the ISR if they are unavailable and behind, as long as enough
 // other replicas remain. It reports whether it marked any.
 func (l *leader) removeUnavailable() (changed bool) {
-	remaining := 1 // this node
+	remaining := 1 // start at 1 to count the leader itself
 	for i := range l.members {
 		if m := &l.members[i]; m.inISR && !m.leaving {
 			remaining++

@@ -202,7 +202,8 @@ func (p *Partition) Tick(now int64) {
 		}
 		w.readable = p.leader.tick(now, p.host.eligible)
 		p.publishLeaderChanges(l, before, &w)
-		p.startsMoved(&w) // the low watermark doesn't wait for dead replicas
+		// Wake the watchers of the low watermark: a broker may have died, and the low watermark ignores dead replicas.
+		p.startsMoved(&w)
 	}
 	p.mu.Unlock()
 	p.wake(&w)

@@ -16,9 +16,9 @@ type isrChange struct {
 	// partitionEpoch is the partition epoch that the change is based on.
 	partitionEpoch int32
 	recovered      bool
-	// reverting is set once the controller has rejected the change for a transient reason. The leader then requests the
-	// unchanged ISR. Once that is accepted, the controller rejects any attempt of the original request that is still in
-	// flight.
+	// reverting is set once the controller has rejected the change for a transient reason. The leader then sends a request
+	// with the unchanged ISR, which bumps the partition epoch. After that, the controller rejects any copy of the original
+	// request that is still in flight.
 	reverting bool
 	// retryMillis is when the change may be sent again. If no change is pending, it is when the next change may be
 	// proposed.
@@ -29,7 +29,7 @@ type changeState int8
 
 const (
 	changeNone    changeState = iota
-	changeDue                 // to be sent
+	changeDue                 // the change is ready to be sent
 	changeSent                // sent, no response yet
 	changeAwaited             // response received; waiting for the metadata to show the outcome
 )

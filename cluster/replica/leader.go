@@ -135,7 +135,8 @@ func (l *leader) updateMetadata(info *metadata.PartitionInfo, minISR int, eligib
 		}
 		m.inISR = slices.Contains(info.ISR, id)
 		if i < 0 && m.inISR {
-			m.caughtUpMillis = l.nowMillis // it has replica.lag.time.max.ms to catch up
+			// A new ISR member gets the full replica.lag.time.max.ms to catch up.
+			m.caughtUpMillis = l.nowMillis
 		}
 		m.offline = slices.Contains(info.Offline, id)
 		m.eligible = !m.offline && eligible(id, m.brokerEpoch)
@@ -165,7 +166,9 @@ func (l *leader) fetched(now int64, id int32, brokerEpoch, offset, start int64, 
 	case offset >= l.end:
 		m.caughtUpMillis = max(m.caughtUpMillis, l.nowMillis)
 	case m.fetchEnd >= 0 && offset >= m.fetchEnd:
-		m.caughtUpMillis = max(m.caughtUpMillis, m.fetchMillis) // it has reached the log end offset as of its previous fetch
+		// The follower has reached the log end offset that the leader had at the previous fetch, so it counts as caught up at
+		// the time of that fetch.
+		m.caughtUpMillis = max(m.caughtUpMillis, m.fetchMillis)
 	}
 	m.end, m.start, m.brokerEpoch = offset, start, brokerEpoch
 	m.fetchMillis, m.fetchEnd, m.idleMillis = l.nowMillis, l.end, 0
@@ -183,9 +186,9 @@ func (l *leader) tick(now int64, eligible eligibility) (readable int64) {
 	return l.advance()
 }
 
-// appended records that the log grew by the given number of bytes, and that its end offset is now at least the given
-// one. It returns the number of bytes that became readable. If the bytes parameter or the result is 0, all readers must
-// check the partition, regardless of how many bytes they are waiting for.
+// appended records that the log grew by the given number of bytes, and now ends at or after the given offset. It
+// returns the number of bytes that became readable. If the bytes parameter or the result is 0, all readers must check
+// the partition, regardless of how many bytes they are waiting for.
 func (l *leader) appended(end, bytes int64) (readable int64) {
 	l.end = max(l.end, end)
 	if len(l.unread) == 0 && l.committable() >= end {

@@ -37,8 +37,8 @@ type Partition struct {
 	state      atomic.Pointer[partitionState]
 
 	openMu           sync.Mutex
-	openErr          error // why the log can't be opened; permanent
-	retriableOpenErr error // the last open failed for lack of memory or disk space, or a missing directory
+	openErr          error // permanent error from opening the log
+	retriableOpenErr error // error from opening the log that may go away: no memory, disk or directory
 	activateMu       sync.Mutex
 	opened           atomic.Pointer[storage.Log]
 	pendingSettings  *LogSettings // settings that arrived while the log was being opened
@@ -136,7 +136,8 @@ func (p *Partition) leading(allowed bool) (*partitionState, error) {
 	case s.err != nil:
 		return nil, s.err
 	case s.info.Leader != p.host.NodeID || !allowed:
-		if off := p.offline.Load(); off != nil { // report why the node lost the leadership
+		// If the node lost the leadership because its data directory failed, return the storage error.
+		if off := p.offline.Load(); off != nil {
 			return nil, *off
 		}
 		return nil, ErrNotLeader
@@ -307,11 +308,13 @@ func (p *Partition) AwaitCommitted(offset int64, leaderEpoch int32, done func(er
 	} else if err == nil && (!s.ledSince(leaderEpoch) || !p.host.mayLead()) {
 		err = ErrNotLeader
 	} else if err == nil {
-		err = p.afterCommit() // the high watermark does not advance while the ISR is too small
+		// Fail now if the ISR is too small, because the high watermark would not advance.
+		err = p.afterCommit()
 	}
 	if err == nil && p.highWatermark.Load() <= offset {
 		p.waiters.add(w)
-		p.startSync(l) // a lazy append hasn't started a sync
+		// Start an fsync, in case the record was appended with AppendRequest.Lazy and none has been started.
+		p.startSync(l)
 		p.mu.Unlock()
 		return false, func() {
 			p.mu.Lock()

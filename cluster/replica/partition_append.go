@@ -72,7 +72,7 @@ func (p *Partition) append(l *storage.Log, rs []AppendRequest, done []storage.Ap
 		return
 	}
 	w.epoch = s.info.LeaderEpoch
-	var few [storage.MaxBatchesPerAppend]storage.LeaderAppend // on the stack
+	var few [storage.MaxBatchesPerAppend]storage.LeaderAppend // a fixed-size array avoids a heap allocation
 	batches, now := few[:len(rs)], p.host.wallMillis()
 	for i := range rs {
 		batches[i] = storage.LeaderAppend{NowMillis: now, LeaderEpoch: s.info.LeaderEpoch, Origin: r.Origin,
@@ -150,7 +150,10 @@ func (p *Partition) appended(l *storage.Log, r *AppendRequest, info storage.Appe
 	bytes := int64(info.Bytes)
 	rolled := info.FirstOffset > info.LogStartOffset && l.SegmentBaseOf(info.LastOffset) >= info.FirstOffset
 	if r.Origin != storage.OriginClient || rolled {
-		bytes = 0 // a marker can make more than its own bytes readable, and a new segment completes every fetch (FETCH-10)
+		// 0 makes every delayed fetch check the partition, regardless of fetch.min.bytes. A transaction marker can advance
+		// the last stable offset past earlier records, and a segment roll completes all delayed fetches (rule FETCH-10 in
+		// docs/contributing/kafka-rules.md).
+		bytes = 0
 	}
 	w.readable = p.leader.appended(info.LastOffset+1, bytes)
 	if !r.Lazy {

@@ -180,9 +180,11 @@ func (p *Partition) open(w *wakeups) (*storage.Log, error) {
 // openAndActivate opens the log, including any recovery, and activates it. openMu is held.
 func (p *Partition) openAndActivate(w *wakeups) (*storage.Log, error) {
 	p.activateMu.Lock()
-	p.pendingSettings = nil // Host.Open uses the latest settings
+	// Discard the pending settings, because Host.Open reads the latest ones itself.
+	p.pendingSettings = nil
 	p.activateMu.Unlock()
-	if p.IsNew { // there is nothing to recover, so a slow open counts as a disk stall
+	// A new log has nothing to recover, so if opening it takes long, that counts as a disk stall.
+	if p.IsNew {
 		p.writes.Begin(p.host.NowMillis)
 		defer p.writes.End(p.host.NowMillis)
 	}
@@ -214,7 +216,8 @@ func (p *Partition) activate(l *storage.Log, w *wakeups) error {
 	checked.checkTier(l)
 	if checked.behindTier {
 		if !p.state.CompareAndSwap(s, &checked) {
-			return p.state.Load().err // only Stop changes the state without activateMu
+			// Only Stop changes the state without holding activateMu, so the partition has been stopped. Return its error.
+			return p.state.Load().err
 		}
 		s = &checked
 	}

@@ -75,7 +75,8 @@ func noRecords(next int64) storage.Records { return storage.Records{Next: next, 
 // in the result are valid.
 func (p *Partition) Read(r ReadRequest) (ReadResult, error) {
 	open := p.logForClient
-	if r.ToLogEnd { // a coordinator that loads its state can wait
+	// Such reads wait until the log is recovered. They usually come from a coordinator that is loading its state.
+	if r.ToLogEnd {
 		open = p.Log
 	}
 	l, err := open()
@@ -186,7 +187,7 @@ func (p *Partition) LogRange() (start, end int64, err error) {
 	if err != nil {
 		return 0, 0, err
 	}
-	start = p.logStart(l) // loaded first, so that it can't exceed the end offset
+	start = p.logStart(l) // load the start offset first, so that it can't exceed the end offset
 	return start, max(start, l.LogEndOffset()), nil
 }
 

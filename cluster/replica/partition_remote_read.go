@@ -114,7 +114,7 @@ func (p *Partition) maxTimestamp(l *storage.Log, v view) (storage.TimestampOffse
 	return found, err
 }
 
-// Watchable is a partition that wakes watchers (*Partition).
+// Watchable is a source of records that wakes watchers when there may be more to read. *Partition implements it.
 type Watchable interface {
 	Watch(w Watcher)
 	Unwatch(w Watcher)

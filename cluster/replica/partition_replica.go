@@ -31,7 +31,8 @@ type ReplicaRead struct {
 	// Again is set if the replica was already sent the records from Offset on, and fetches them again because it could not
 	// append them.
 	Again bool
-	// SinglePartition is set if the fetch has no other partition, so watchers may complete their fetches within this call.
+	// SinglePartition is set if the fetch has no other partition. Watchers may then complete their delayed fetches
+	// synchronously, inside ReadAsReplica.
 	SinglePartition bool
 }
 

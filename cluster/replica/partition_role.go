@@ -94,7 +94,8 @@ func (p *Partition) applyRole(l *storage.Log, s *partitionState, w *wakeups) {
 	p.startSync(l)
 	p.publishLeaderChanges(l, p.highWatermark.Load(), w)
 	if p.leader.belowMinISR() {
-		w.waiters = p.waiters.takeAll(w.waiters) // wake fails them with ErrNotEnoughReplicasAfterAppend
+		// Collect all commit waiters. Partition.wake fails them with ErrNotEnoughReplicasAfterAppend.
+		w.waiters = p.waiters.takeAll(w.waiters)
 	}
 }
 

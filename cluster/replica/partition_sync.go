@@ -7,9 +7,9 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
-// With fsync durability, readers see only synced records, and concurrent appends share one sync. A record with acks=0
-// or acks=1 is acknowledged before it is synced. So requests that must see all acknowledged records sync the log first:
-// requests for the end offset, reads that don't wait, and DeleteRecords.
+// With fsync durability, readers see only records that were synced to disk, and concurrent appends share one sync. A
+// record with acks=0 or acks=1 is acknowledged before it is synced. So requests that must see all acknowledged records
+// sync the log first: requests for the end offset, reads that don't wait for new records, and DeleteRecords.
 
 // startSync starts a background sync if fsync durability is used, the log has unsynced records, and no sync is running.
 // mu is held.
@@ -21,7 +21,7 @@ func (p *Partition) startSync(l *storage.Log) {
 	}
 }
 
-// LazySyncMillis is how long a lazy append may stay unsynced.
+// LazySyncMillis is how long a batch that was appended with AppendRequest.Lazy may stay unsynced.
 const LazySyncMillis = 1000
 
 // sync syncs the log until nothing is left to sync. All appends that arrive during one sync share the next one.

@@ -104,7 +104,7 @@ func (p *Partition) CopiedEnd() int64 {
 func (p *Partition) followRemoteStart(l *storage.Log, remote *metadata.RemoteLog) error {
 	err := l.AdvanceLogStart(min(remote.Start, p.highWatermark.Load()))
 	if errors.Is(err, storage.ErrOffsetOutOfRange) {
-		return nil // a follower has truncated its log meanwhile
+		return nil // this replica is a follower, and its log was truncated concurrently
 	}
 	l.ForgetEpochsBefore(remote.Start)
 	return err
@@ -250,7 +250,8 @@ func (p *Partition) leadFrom(l *storage.Log, before *partitionState, end *Remote
 		end = &RemoteEnd{Offset: max(s.remote().Start, s.remote().End)}
 	}
 	if end.Offset != max(s.remote().Start, s.remote().End) {
-		return nil // newer metadata is about to be applied
+		// The end offset was loaded from newer metadata, which this partition is about to apply. Wait for that.
+		return nil
 	}
 	if err := p.resetTo(l, end, w); err != nil {
 		return err

@@ -23,7 +23,7 @@ import (
 // fetchers. Follow only queues a partition, so that applying metadata never waits for a log or a connection.
 type Replicator struct {
 	cfg          Config
-	syncs        chan struct{} // limits how many logs are synced or truncated concurrently
+	syncs        chan struct{} // limits how many logs are fsynced or truncated concurrently
 	queueChanged chan struct{} // signals that partitions are queued
 	quota        replica.ReplicationQuota
 
@@ -32,7 +32,7 @@ type Replicator struct {
 	replicas map[fetcher.Key]*replica.Partition // replica of each queued partition; nil if removed from this node
 	placed   map[fetcher.Key]placedReplica
 	fetchers map[int32]*leaderFetcher
-	syncing  map[fetcher.Key]bool // partitions whose log is being synced before fetching starts
+	syncing  map[fetcher.Key]bool // partitions whose log is being fsynced before fetching starts
 	// truncating holds the partitions whose log is being truncated. If the value isn't nil, the partition is queued again
 	// afterwards.
 	truncating map[fetcher.Key]*replica.Partition
@@ -72,10 +72,10 @@ const (
 	maxResponseDelay = 5 * time.Second
 	// replicaLinger is how long a fetcher without partitions keeps its connection.
 	replicaLinger = 3 * time.Second
-	// replicaSyncs is how many follower logs are synced concurrently.
+	// replicaSyncs is how many follower logs are fsynced concurrently.
 	replicaSyncs = 16
-	// keepBufferResponses is the number of consecutive small responses after which a fetcher frees its large read buffer
-	// (16 s when idle).
+	// keepBufferResponses is the number of consecutive small responses after which a fetcher frees its large read buffer.
+	// On an idle connection, that many responses take 16 s.
 	keepBufferResponses = 32
 	// maxResponseOverheadBytes is the maximum size of a response, excluding its records.
 	maxResponseOverheadBytes = 32 << 20
@@ -104,7 +104,8 @@ func (r *Replicator) Unfollow(topic metadata.TopicID, partition int32) {
 
 func (r *Replicator) enqueue(key fetcher.Key, p *replica.Partition) {
 	r.mu.Lock()
-	if p != nil && p.Stopped() { // the partition may have been re-created with the same name
+	// Ignore a stopped replica, so that it can't replace a re-created partition with the same name.
+	if p != nil && p.Stopped() {
 		r.mu.Unlock()
 		return
 	}
@@ -155,7 +156,8 @@ func (r *Replicator) Run(ctx context.Context) {
 			r.place(ctx, key, replicas[key], touched)
 		}
 		for f := range touched {
-			r.running.Go(f.send) // in the background: a leader that accepts no requests must not delay the others
+			// Send in the background, so that a leader that doesn't read its requests can't delay the other fetchers.
+			r.running.Go(f.send)
 		}
 	}
 }
@@ -209,8 +211,8 @@ func (r *Replicator) follows(key fetcher.Key, p *replica.Partition, at replica.F
 	return known && old.p == p && old.f.leader == at.Leader && old.f.follows(key, at.LeaderEpoch)
 }
 
-// syncFirst syncs a log and then queues its partition again. The sync is needed because a fetch from the log end offset
-// acknowledges all earlier records as synced.
+// syncFirst fsyncs a log and then queues its partition again. The fsync is needed because a fetch from the log end
+// offset tells the leader that all earlier records are durable.
 func (r *Replicator) syncFirst(ctx context.Context, key fetcher.Key, p *replica.Partition) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -267,8 +269,8 @@ type leaderFetcher struct {
 	mu         sync.Mutex
 	core       *fetcher.Fetcher
 	partitions map[fetcher.Key]*replica.Partition
-	conn       *interbroker.Conn // nil while there is none
-	sending    bool              // a goroutine is running the send method, and will notice new requests
+	conn       *interbroker.Conn // nil while the fetcher is disconnected
+	sending    bool              // set while a goroutine runs the send method; that goroutine also sends new requests
 	timer      *time.Timer
 
 	// The fields below are used only by the goroutine of run.
@@ -397,7 +399,7 @@ func (f *leaderFetcher) responsesDue() bool {
 	return f.core.HasInFlight()
 }
 
-// do applies one Work. Truncations and syncs run in the background.
+// do applies one Work. Truncations and fsyncs run in the background.
 func (f *leaderFetcher) do(ctx context.Context, w *fetcher.Work) {
 	f.mu.Lock()
 	p := f.partitions[w.Key()]
@@ -457,7 +459,7 @@ func (f *leaderFetcher) send() {
 		c.Add(req)
 		err := c.Flush(f.responseTimeout())
 		if err != nil {
-			c.Close() // the reader notices and connects again
+			c.Close() // the reader goroutine notices the closed connection and reconnects
 		}
 		f.mu.Lock()
 		if err != nil && f.conn == c {

@@ -103,7 +103,7 @@ func (m *Manager) startCopier(p *replica.Partition) bool {
 	c := m.copiers[p]
 	if !due || m.closed {
 		if c != nil && c.done == nil {
-			delete(m.copiers, p) // the error of an earlier attempt is obsolete
+			delete(m.copiers, p) // nothing is left to copy, so forget the error of any earlier attempt
 		}
 		return false
 	}
@@ -267,8 +267,9 @@ func (m *Manager) copyNext(ctx context.Context, p *replica.Partition) (copied bo
 		u.discard(ctx)
 		return false, err
 	}
-	// From here on the objects may become part of the remote log, even if the operation returns an error. Only the sweeper
-	// may delete them.
+	// From here on the objects may become part of the remote log, even if the operation returns an error. So this upload
+	// must not delete them. If they end up unused, the sweeper (the broker that deletes the cluster's unused objects)
+	// does.
 	err = m.do(ctx, metadata.AppendRemoteSegments{RemoteLogChange: changeOf(p, v.LeaderEpoch), StoreID: u.storeID,
 		Segments: u.sent})
 	return err == nil, err
@@ -304,7 +305,7 @@ func (u *upload) send(ctx context.Context) error {
 }
 
 // build reads batches from the log into an object. It starts at the given base offset, and reads about limit bytes. The
-// parameter left is the number of bytes in the segment from the base offset on.
+// parameter named left is the number of bytes that the segment has from the base offset to its end.
 func (u *upload) build(ctx context.Context, base, limit, left int64) (s metadata.RemoteSegment, data []byte,
 	err error) {
 	l, w := u.leader.Log, object.NewWriter(u.object.Bytes)
@@ -419,8 +420,8 @@ func (u *upload) put(ctx context.Context, s metadata.RemoteSegment, data []byte)
 	}
 }
 
-// discard deletes the objects of an upload that was never reported to the controller. If that fails, the sweeper
-// deletes them.
+// discard deletes the objects of an upload that was never reported to the controller. If that fails, a later listing of
+// the store finds them, and they are deleted then (see sweeper.go).
 func (u *upload) discard(ctx context.Context) {
 	for _, s := range u.sent {
 		if u.m.deleteObject(ctx, u.key(s)) != nil {

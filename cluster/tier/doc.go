@@ -1,9 +1,9 @@
 // Package tier copies the closed segments of tiered topics to an object store, and deletes them there when they expire
 // (KIP-405). Package object defines the format of the objects and reads them.
 //
-// Each broker has one Manager. It runs the uploads, and a round once per remote.log.manager.task.interval.ms that
-// applies retention and starts uploads. On one broker of the cluster, the sweeper, it also deletes objects. plan.go
-// decides what to copy, where the log starts and which objects can be deleted, without I/O.
+// Each broker has one Manager. Once per remote.log.manager.task.interval.ms it runs a round, which applies retention
+// and starts uploads. One broker of the cluster, called the sweeper, also deletes the objects that are no longer
+// needed. The pure functions in plan.go decide what to copy, where the log starts and which objects can be deleted.
 //
 // # Invariants
 //

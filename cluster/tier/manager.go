@@ -23,7 +23,7 @@ const (
 	// operation.
 	requestTimeout    = 30 * time.Second
 	controllerTimeout = 15 * time.Second
-	// retryInterval is the backoff for work that can't wait for the next round.
+	// retryInterval is the retry backoff for work that can't wait for the next run of the periodic tasks.
 	retryInterval = time.Second
 )
 
@@ -164,7 +164,7 @@ func leaderSnapshot(p *replica.Partition) (replica.LeaderView, *snapshot, bool) 
 	return v, s, err == nil && s.config.Tiering.Enabled
 }
 
-// due reports whether a round at the given time would have anything to do.
+// due reports whether the round method would have anything to do at the given time.
 func (m *Manager) due(now int64) (due bool) {
 	m.eachTiered(func(p *replica.Partition) bool {
 		due = p.RetentionDue(now)
@@ -248,7 +248,8 @@ func (m *Manager) AdvanceLogStart(p *replica.Partition, leaderEpoch int32, offse
 	return err
 }
 
-// Settle immediately does the next round's work for a partition, and waits for the partition's uploads.
+// Settle immediately applies retention to a partition and starts its uploads, as the round method does. It then waits
+// for the uploads.
 func (m *Manager) Settle(p *replica.Partition) error {
 	if _, err := m.expire(m.stopped, p); err != nil && !superseded(err) {
 		return err

@@ -21,7 +21,8 @@ type Status struct {
 	DeleteRequests, DeleteErrors        int64
 	StateRequests, StateErrors          int64
 	// DeleteLagBytes and DeleteLagSegments describe the objects that are queued for deletion. MissingSegments counts the
-	// segments, of all partitions, that the last listing of the store didn't find. Only the sweeper sets these fields.
+	// segments, of all partitions, that the last listing of the store didn't find. These fields are set only on the one
+	// broker that deletes the cluster's objects (the sweeper).
 	DeleteLagBytes, DeleteLagSegments int64
 	MissingSegments                   int
 	// Missing breaks MissingSegments down by partition, including partitions that this broker doesn't host.

@@ -33,9 +33,10 @@ const (
 	unfinishedAge = 24 * time.Hour
 )
 
-// sweeper holds the queue of objects to delete. Most objects are queued when a metadata change removes them. Listings
-// of the store find the rest: uploads that were never appended to a remote log, and objects that a previous sweeper
-// didn't delete.
+// sweeper holds the queue of objects to delete. Only one broker of a cluster deletes objects, and that broker is also
+// called the sweeper (see sweeperOf). Most objects are queued when a metadata change removes them. Listings of the
+// store find the rest: uploads that were never appended to a remote log, and objects that a previous sweeper didn't
+// delete.
 type sweeper struct {
 	// active is set while this broker is the cluster's sweeper.
 	active atomic.Bool
@@ -116,7 +117,7 @@ func (m *Manager) deletionTime(img *metadata.Image, topic metadata.TopicID) int6
 	}
 	now, delay := m.cfg.Clock.NowMillis(), img.Layers(m.cfg.Static, m.node.NodeID(), name).Long(config.Topic,
 		"file.delete.delay.ms")
-	return max(now+delay, delay) // the sum may overflow
+	return max(now+delay, delay) // max guards against an overflow of the sum
 }
 
 // queueRemovals queues the objects that a metadata change has removed from remote logs, if this broker is the sweeper.
@@ -156,7 +157,9 @@ func (m *Manager) queueRemovals(d metadata.Delta, img *metadata.Image) {
 // and all of them were deleted. Objects that could not be deleted stay queued.
 func (m *Manager) deleteDue(ctx context.Context) bool {
 	if !m.sweeper.active.Load() {
-		m.sweeper.clearGarbage() // the new sweeper lists the store; two sweepers would keep replacing each other's claim
+		// Another broker is the sweeper now, and will find these objects when it lists the store. If this broker kept
+		// deleting, the two would keep replacing each other's claim on the store (see claims.go).
+		m.sweeper.clearGarbage()
 	}
 	keys := m.sweeper.dueKeys(m.cfg.Clock.NowMillis())
 	if len(keys) == 0 {
@@ -249,7 +252,8 @@ func (m *Manager) sweepLoop(ctx context.Context) {
 func (m *Manager) sweep(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, listTimeout)
 	defer cancel()
-	_, _ = m.mayDelete(ctx) // a new sweeper claims the store immediately
+	// Call mayDelete for its side effect: a new sweeper claims the store now, instead of at its first deletion.
+	_, _ = m.mayDelete(ctx)
 	before := m.node.Image()
 	storeID := before.RemoteStoreID()
 	objects, err := m.cfg.Store.List(ctx, storeID)
@@ -291,7 +295,9 @@ type differences struct {
 func compare(storeID string, objects []objectstore.Object, before, after *metadata.Image, now time.Time) differences {
 	var d differences
 	sizes := make(map[string]int64, len(objects))
-	shared := map[string]bool{} // directories with foreign objects; unlisted objects there may be another cluster's
+	// shared holds the directories that contain objects of another cluster. An object in such a directory that isn't in
+	// the metadata may belong to that cluster too.
+	shared := map[string]bool{}
 	var unlisted []objectstore.Object
 	for _, o := range objects {
 		sizes[o.Name] = o.Bytes

@@ -63,15 +63,15 @@ type entry struct {
 	// demanded is set once a reader needs the entry. Until then, the entry is only being read ahead.
 	demanded bool
 	waiters  []Waiter
-	// window is how many blocks are read ahead of this one. It quadruples if a reader had to wait for the entry, in which
-	// case stalled is set.
+	// window is how many of the following blocks are downloaded in advance. If a reader had to wait for this entry, the
+	// window is quadrupled and stalled is set.
 	window  int
 	stalled bool
 	// consumed is set if the most recent reader has read the entry to its end.
 	consumed bool
 
 	finishedAt, usedAt time.Duration
-	element            *list.Element // in cache.recent, if the state is ready or failed
+	element            *list.Element // position in cache.recent; set only if the state is ready or failed
 }
 
 // cache decides which entries stay in memory. It has no lock and no clock.
@@ -94,7 +94,7 @@ func (c *cache) reserve(e *entry, now time.Duration) bool {
 		if old.consumed || e.demanded && now-old.finishedAt >= demandGrace || now-old.usedAt >= aheadIdle {
 			victims, excess = append(victims, old), excess-old.bytes
 		} else if !e.demanded {
-			break // the rest were used more recently
+			break // all later entries were used more recently, so read-ahead can't evict them either
 		}
 	}
 	if excess > 0 {

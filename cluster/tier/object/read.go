@@ -83,7 +83,8 @@ func (r *Reader) read(l *Log, q Request, records *storage.Records) (*index, erro
 			r.quota.charge(records.Bytes, r.cfg.Now(), &r.settings)
 			r.stats.FetchedBytes += records.Bytes
 		}
-		r.startQueued() // a consumed block can now be evicted
+		// The read may have consumed a block, which can now be evicted to make space for a queued download.
+		r.startQueued()
 		return x, nil
 	}
 	return nil, nil
@@ -171,7 +172,8 @@ func (r *Reader) OffsetForTimestamp(l *Log, timestampMillis, from int64) (storag
 		if e == nil {
 			return noRecord, err
 		}
-		found, err := e.block.firstAtOrAfter(timestampMillis, from) // may decompress, so r.mu isn't held
+		// This call may decompress batches, so it runs without holding r.mu.
+		found, err := e.block.firstAtOrAfter(timestampMillis, from)
 		e.block.buffer.release()
 		if err != nil {
 			return noRecord, fmt.Errorf("%w: %s: %s", ErrUnavailable, e.source.key, err.Error())
