@@ -24,8 +24,8 @@ var errCorrupt = errors.New("corrupt")
 // chunk is a file that holds consecutive record batches of one partition.
 type chunk struct {
 	SHA256 string `json:"sha256"`
-	// Suffix is appended to the file name if the plain name was marked for deletion by a pruner when the chunk was
-	// written.
+	// Suffix makes the file name unique. It is set if, when the chunk was written, a concurrent command that prunes old
+	// backups had marked the name without a suffix for deletion.
 	Suffix string `json:"suffix,omitempty"`
 	Bytes  int64  `json:"bytes"`
 	// First is the base offset of the chunk's first batch. End is the offset that follows its last batch.
@@ -41,7 +41,8 @@ type chunk struct {
 	MaxMillis    int64 `json:"max_millis"`
 	MarkerMillis int64 `json:"marker_millis,omitempty"`
 
-	// from, if set, makes load skip the batches below this offset. A restore sets it when it combines two backups.
+	// If from is not 0, the load method skips the batches below this offset. A restore sets it when it combines two
+	// backups.
 	from int64
 }
 

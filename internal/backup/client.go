@@ -40,8 +40,8 @@ type Client struct {
 
 	// reached is set once a broker has responded. Until then requests are not retried, because the address may be wrong.
 	reached atomic.Bool
-	// waited is set once Wait has expired. Later requests are retried only briefly; otherwise each offline partition would
-	// delay the backup by another Wait.
+	// waited is set once a request has been retried for the whole of Wait. Later requests are retried only briefly;
+	// otherwise each offline partition would add the same delay to the backup.
 	waited atomic.Bool
 }
 
@@ -154,7 +154,7 @@ func (c *Client) decode(status int, body []byte) (service.Response, error) {
 		return resp, nil
 	case status == http.StatusServiceUnavailable && resp.Error != "":
 		return resp, &UnavailableError{Reason: resp.Error}
-	case status >= http.StatusInternalServerError: // from a proxy
+	case status >= http.StatusInternalServerError: // such a status comes from a proxy, not from the broker
 		return resp, fmt.Errorf("%s responded with status %d", c.URL, status)
 	case status == http.StatusUnauthorized:
 		err = errors.New("authentication failed. Pass one of the broker's users with --user NAME:PASSWORD or --user-file")

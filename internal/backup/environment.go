@@ -35,7 +35,7 @@ func (e environment) uniqueID() string {
 		return e.newID()
 	}
 	var id [8]byte
-	_, _ = rand.Read(id[:]) // it never fails
+	_, _ = rand.Read(id[:]) // rand.Read never fails
 	return hex.EncodeToString(id[:])
 }
 

@@ -26,7 +26,7 @@ const (
 )
 
 // logConfig returns a topic's log config, based on the static configs that were passed to the restore. It ignores
-// per-broker dynamic configs, so that all brokers compute the same plan.
+// per-broker dynamic configs, so that the restores of all brokers of a cluster compute the same plan.
 func (pl *planner) logConfig(topic string) storage.LogConfig {
 	return metadata.LogConfig(pl.source.Layers(pl.Static, -1, topic))
 }

@@ -35,8 +35,9 @@ type join struct {
 	// end is the offset up to which the earlier backup is used, and chunks is how many chunks it contributes.
 	end    int64
 	chunks int
-	// undecided holds, by producer ID, the first offsets of the transactions that are open at end and whose marker may be
-	// lost. Their batches below end are omitted; otherwise the producer's next marker would commit or abort them.
+	// undecided holds, by producer ID, the first offset of each transaction that is still open at the join's end offset
+	// and whose marker may be in neither backup. The earlier backup's batches of these transactions are omitted; otherwise
+	// the marker of the producer's next transaction would commit or abort them.
 	undecided map[int64]int64
 }
 
@@ -125,8 +126,8 @@ func (h *history) recoverRemoved(run scanner) bool {
 func (h *history) removalScans(r *removal) (scans []*scan) {
 	p := r.partition
 	if p.Start != r.earlierStart {
-		// If the first remaining batch had already expired at the target time, so had the deleted records before it, and they
-		// don't need to be restored.
+		// If the first remaining batch had already expired at the target time, then the deleted records before it had expired
+		// too, and don't need to be restored.
 		retention := h.retentionMillis(p)
 		r.deleted = true
 		scans = append(scans, &scan{chunks: p.Chunks, visit: func(b batch.Header, _ []byte) bool {
@@ -173,11 +174,12 @@ func (h *history) joinRemoved(r *removal) {
 type compactionScan struct {
 	partition storage.TopicPartition
 	revoked   map[position]bool
-	// end is the planned end offset, covered is the end offset of the earlier backup, and next is the offset after the
-	// last batch that was scanned.
+	// end is the offset at which the restored partition will end, covered is the end offset of the earlier backup, and
+	// next is the offset after the last batch that was scanned.
 	end, covered, next int64
-	// open holds the first offsets of the open transactions, by producer ID. firstRevoked is the first offset of any
-	// transaction whose commit is revoked (see plan.revoked), or end if there is none.
+	// open holds the first offsets of the open transactions, by producer ID. firstRevoked is the lowest first offset of
+	// the committed transactions that will be restored as aborted (see plan.revoked). If there are none, it equals the end
+	// field.
 	open         map[int64]int64
 	firstRevoked int64
 

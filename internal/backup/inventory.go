@@ -20,8 +20,9 @@ type inventory struct {
 	verified map[string]bool
 }
 
-// refresh lists the store's deletion marks and then its chunks. The order matters: if a mark is removed between the two
-// listings, its chunk is then either missing or safe to use.
+// refresh lists the store's deletion marks (the lock files with which a pruner announces that it may delete a chunk),
+// and then the chunks. The order matters: if a mark is removed between the two listings, its chunk is either missing or
+// safe to use.
 func (v *inventory) refresh(ctx context.Context) error {
 	locks, err := v.store.List(ctx, lockDir)
 	if err != nil {

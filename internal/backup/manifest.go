@@ -68,8 +68,8 @@ func (p *partition) nextOffset() int64 {
 	return max(p.Start, p.Chunks[len(p.Chunks)-1].End)
 }
 
-// mayBeCompacted reports whether the partition might be a compacted one. It also checks Cleaned, because older brokers
-// don't report the cleanup policy.
+// mayBeCompacted reports whether the partition may belong to a compacted topic. Older brokers don't report the cleanup
+// policy, so a partition also counts as compacted if the log cleaner has processed it (Cleaned).
 func (p *partition) mayBeCompacted() bool { return p.Compact || p.Cleaned > 0 }
 
 func totalBytes(chunks []chunk) (n int64) {

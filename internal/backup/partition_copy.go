@@ -86,7 +86,8 @@ func (c *partitionCopy) apply(r service.Response) outcome {
 	}
 	c.uniform, c.compactedBelow = c.uniform && r.CleanerState == c.cleaner, min(c.compactedBelow, r.Cleaned)
 	if scan.Gap || scan.MissingRecords {
-		// A restore aborts transactions that were open at the consistent point, even if the cleaner has seen them commit.
+		// Compare with the last stable offset, not the end offset: a restore aborts transactions that were open at the
+		// consistent point, even if the cleaner has since seen them commit and removed older records in their favor.
 		if r.Reach() > c.LastStable() {
 			return outcome{verdict: compactedPastPoint}
 		}
@@ -123,7 +124,7 @@ func reusableChunks(previous *partition, now service.Extent, smallBytes int64) (
 	switch {
 	case now.Cleaned > last.End:
 		return nil
-	case now.Cleaned > 0 && totalBytes(chunks) > 2*now.Bytes: // most of these records were compacted away
+	case now.Cleaned > 0 && totalBytes(chunks) > 2*now.Bytes: // compaction has since removed most of the chunks' data
 		return nil
 	case last.Bytes < smallBytes && last.End < now.End && last.First >= now.Cleaned:
 		return chunks[:len(chunks)-1]

@@ -85,7 +85,8 @@ type decisionScan struct {
 	until     int64
 	// pending holds the transactions whose latest record is PrepareCommit, by transactional ID.
 	pending map[string]kmsg.TxnMetadataValue
-	// splits are derived from all PrepareCommit records, including those of completed transactions.
+	// splits holds the boundaries between each producer's transactions (see splitPoints). They are derived from all
+	// PrepareCommit records, including those of completed transactions.
 	splits splitPoints
 	// loss describes the first batch that can't be decoded.
 	loss string

@@ -29,7 +29,7 @@ type RestoreRequest struct {
 	Expired    ExpiredPolicy
 	// NodeID is the broker to restore, or -1 if the backup has only one broker.
 	NodeID int32
-	// Alone restores all partitions of a cluster to a standalone broker.
+	// Alone restores all partitions of a cluster's backup to a single standalone broker.
 	Alone bool
 	// Static is the configuration of the broker that will be started.
 	Static *config.Static
@@ -52,8 +52,8 @@ func (r RestoreRequest) firstCandidate(names []string) (int, error) {
 	return min(len(names)-1, after), nil
 }
 
-// prefersLater reports whether a candidate is too old, so that a later backup should be used. A backup's name can be
-// later than its actual time if a clock was set back.
+// prefersLater reports whether a candidate backup is too old for the request, so that a later backup should be used.
+// The names alone don't show this, because a backup's name can be later than its actual time if a clock was set back.
 func (r RestoreRequest) prefersLater(m *Manifest) bool {
 	return r.Name == "" && m.Time.Before(r.Until.Truncate(time.Millisecond))
 }

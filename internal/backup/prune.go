@@ -30,7 +30,8 @@ const (
 	corrupted
 )
 
-// retention decides which backups expire. The caller passes the backups to expires from the latest to the oldest.
+// retention decides which backups expire. The caller calls the expires method once for each backup, from the latest to
+// the oldest.
 type retention struct {
 	keep int
 	// complete and restorable count the backups that have been seen so far.
@@ -61,8 +62,8 @@ type pruner struct {
 	env   environment
 	keep  int
 	warn  func(format string, args ...any)
-	// reclaim makes the pruner delete unused files regardless of their age, except the chunks of inUse, which may be nil.
-	// A concurrent backup then has to copy its files again.
+	// If reclaim is set, the pruner deletes unused files regardless of their age, to free space. It spares the chunks of
+	// the inUse manifest, which may be nil. A concurrent backup whose files are deleted has to copy them again.
 	reclaim bool
 	inUse   *Manifest
 }
@@ -129,7 +130,7 @@ func (p pruner) plan(ctx context.Context, marked map[string]bool) (expired, unus
 	if err != nil {
 		return nil, nil, err
 	}
-	files, err := listChunks(ctx, p.store) // after the manifests, so that the listing includes all their chunks
+	files, err := listChunks(ctx, p.store) // listed after the manifests, so that none of their chunks is missed
 	if err != nil {
 		return nil, nil, err
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// spoolDir holds the files of a stream during a restore.
+// spoolDir is the temporary directory into which a restore unpacks a backup that it reads from a stream.
 const spoolDir = "kbroker-restoring.stream"
 
 // targetDirs are the directories that a restore fills.

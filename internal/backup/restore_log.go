@@ -22,7 +22,8 @@ type logWriter struct {
 	started bool
 	// open holds the epochs of the producers that have an open transaction, by producer ID.
 	open map[int64]int16
-	// offsets is nil unless the partition belongs to __consumer_offsets.
+	// offsets finds the committed offsets that need a correction. It is nil unless the partition belongs to
+	// __consumer_offsets.
 	offsets *offsetCorrector
 }
 

@@ -16,7 +16,7 @@ import (
 // Stream writes one backup as a tar archive. Unpacking the archive yields an ordinary backup directory. Only Take can
 // use a Stream.
 type Stream struct {
-	objectstore.Store // nil, because Take calls only Put
+	objectstore.Store // always nil: Take calls only Put, which Stream implements itself
 	mu                sync.Mutex
 	archive           *tar.Writer
 }

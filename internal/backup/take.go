@@ -295,7 +295,7 @@ func (t *taker) point(ctx context.Context) (*Manifest, error) {
 func (t *taker) inherit(p, previous *partition, compactionChecked bool) {
 	switch {
 	case previous == nil:
-	case p.Unavailable != "": // keep the previous backup's data rather than nothing
+	case p.Unavailable != "": // the partition can't be read, so keep the previous backup's data
 		reason := p.Unavailable
 		p.Extent, p.Chunks = previous.Extent, slices.Clone(previous.Chunks)
 		p.Unavailable = reason

@@ -157,9 +157,10 @@ func (t *taker) copyRecords(ctx context.Context, p *partition, round int) error 
 		case appendBatches:
 		case startMoved:
 			p.Chunks, buffer = nil, nil
-			// A new consistent point would make the backup exact again. With short retention, however, records would be deleted
-			// during every round, so later rounds accept the loss of the deleted records. Share group state always needs a new
-			// point, because its deleted records were replaced by newer ones beyond the current point.
+			// Records below the consistent point were deleted during the copy. In the first round, start another round with a
+			// new point. With short retention, records would be deleted during every round, so later rounds accept their loss.
+			// Share group state always needs a new point, because its deleted records were replaced by newer ones beyond the
+			// current point.
 			if round == 1 || p.Topic == metadata.ShareGroupStateTopic {
 				t.needNewPoint("records of %v were deleted during the copy", p)
 			} else {

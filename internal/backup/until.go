@@ -57,8 +57,9 @@ func (h *history) truncate(run scanner) bool {
 	if !run(scans) {
 		return false
 	}
-	commits := map[int64][]commitMarker{}  // by producer ID
-	for id, d := range h.decidedAtBackup { // the missing markers of these transactions were written after the backup
+	commits := map[int64][]commitMarker{} // the commit markers by producer ID
+	// These commits were in progress at the backup. Their missing markers count as written at the backup's time.
+	for id, d := range h.decidedAtBackup {
 		commits[id] = []commitMarker{{millis: h.backupMillis, epoch: d.ProducerEpoch,
 			bumped: d.ClientTransactionVersion >= 2}}
 	}
@@ -125,7 +126,7 @@ func (s *endScan) skip(c chunk) bool {
 
 func (s *endScan) visit(h batch.Header, b []byte) bool {
 	if !s.found && h.MaxTimestamp > s.until && h.NextOffset() > s.known {
-		s.found, s.end = true, s.previousEnd // compaction gaps can put this below the batch's base offset
+		s.found, s.end = true, s.previousEnd // after compaction, previousEnd can be below the batch's base offset
 	}
 	s.previousEnd = h.NextOffset()
 	if !h.IsControl() {
@@ -161,7 +162,7 @@ func countKeptMarkers(markers []commitMarker, until int64, splits []int64) int {
 	if slices.ContainsFunc(markers[first:], func(c commitMarker) bool { return c.epoch == epoch && c.bumped }) {
 		return first
 	}
-	// With transaction version 1, transactions share an epoch.
+	// With transaction version 1, consecutive transactions have the same epoch, so only their times can separate them.
 	splits = slices.DeleteFunc(slices.Clone(splits), func(millis int64) bool { return millis >= markers[late].millis })
 	if len(splits) > 0 {
 		last := slices.Max(splits)

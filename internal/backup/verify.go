@@ -65,7 +65,7 @@ func Verify(ctx context.Context, o VerifyOptions) (results []Verified, err error
 	}
 	for _, name := range names {
 		result, err := v.verify(ctx, name)
-		if errors.Is(err, objectstore.ErrNotFound) { // it was pruned in the meantime
+		if errors.Is(err, objectstore.ErrNotFound) { // the backup was pruned in the meantime
 			continue
 		}
 		if err != nil {

@@ -32,7 +32,8 @@ func isPermanent(err error) bool {
 	return responded && !kafka.Retriable || errors.Is(err, errUnsupported) || errors.Is(err, errRejected)
 }
 
-// orUnsupported returns errUnsupported if the source does not support the API of a failed request, and otherwise err.
+// orUnsupported explains a failed request. It returns errUnsupported if the source does not support the request's API,
+// and err otherwise.
 func (l *link) orUnsupported(ctx context.Context, key kmsg.Key, err error) error {
 	if supported, unknown := l.source.supports(ctx, key); !supported && unknown == nil {
 		return errUnsupported
@@ -164,9 +165,9 @@ func (l *link) doEach(ctx context.Context, op metadata.Operation, keys [][]strin
 	return rejected, nil
 }
 
-// reconcile compares the source's entries (wanted) with the notes that record what was copied. It passes the
-// differences to apply, and updates the notes. In those differences, an empty value means that the entry must be
-// deleted.
+// reconcile compares the source's entries (wanted) with the link's notes (see notes.go), which record the entries that
+// were already copied. It passes the entries that differ to the apply callback, and then updates the notes. An entry
+// that is passed with an empty value must be deleted.
 func (l *link) reconcile(ctx context.Context, prefix string, wanted map[string]string,
 	apply func(changes map[string]string) (rejected map[string]error, err error)) (first error) {
 	copied := l.Node.Image().LinkNotes(l.Name, prefix)

@@ -125,7 +125,7 @@ var errNoLink = errors.New("there is no link")
 func (s *Service) linkNamed(ctx context.Context, name string) (metadata.Link, error) {
 	limited, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	_ = s.Node.CatchUp(limited) // if there is no controller, use this broker's metadata
+	_ = s.Node.CatchUp(limited) // if this fails, the lookup uses this broker's metadata
 	img := s.Node.Image()
 	l, exists := img.Link(name)
 	if exists {
@@ -233,7 +233,7 @@ type Stop struct {
 	AcceptLoss bool `json:"acceptLoss,omitempty"`
 }
 
-// Stopped is the result of Stop.
+// Stopped is the response to a request to remove a link.
 type Stopped struct {
 	// NotCompared are the topics that had not been promoted. They may be missing records.
 	NotCompared []string `json:"notCompared,omitempty"`
@@ -326,7 +326,7 @@ func (s *Service) promote(ctx context.Context, name string, a Promote) error {
 	if err := rejectDifferences(p, differences); err != nil {
 		return fmt.Errorf("%w: %w", errNotPromoted, err)
 	}
-	p, _ = a.promotion(spec, time.Now()) // the comparison does not count toward the timeout
+	p, _ = a.promotion(spec, time.Now()) // restart the timeout, so that it excludes the comparison
 	if err := l.startPromotion(ctx, a, p); err != nil {
 		return err
 	}
@@ -397,7 +397,7 @@ func (l *link) promoteStopped(ctx context.Context, a Promote, p metadata.Promoti
 			f.Reason)
 	}
 	if p.All && !a.Force && len(differences) > 0 || len(stopped) > 0 {
-		if l.note(acceptedNote+fmt.Sprint(p.BegunMillis)) == "" { // no active mirror was promoted
+		if l.note(acceptedNote+fmt.Sprint(p.BegunMillis)) == "" { // the note exists if active mirrors were promoted
 			if err := l.recordAccepted(ctx, p.BegunMillis, differences); err != nil {
 				return err
 			}

@@ -45,7 +45,8 @@ func requiredParts(l metadata.Link) []string {
 	return parts
 }
 
-// coordinate syncs everything except records while this broker is the link's coordinator.
+// coordinate periodically syncs all parts of the link while this broker is the link's coordinator. Records are not a
+// part: the partition leaders mirror them.
 func (l *link) coordinate(ctx context.Context) {
 	var due, renewedAt time.Time
 	var backoff time.Duration
@@ -91,7 +92,7 @@ func (l *link) syncAll(ctx context.Context, renewOffsets bool) (complete bool) {
 		if !errors.Is(err, kerr.UnsupportedVersion) {
 			notes[unreachableNote] = "true"
 		}
-		_ = l.writeNotes(ctx, notes) // retried with the next sync
+		_ = l.writeNotes(ctx, notes) // if the write fails, the next sync repeats it
 		record(partTopics, nil, err)
 		return false
 	}
@@ -134,7 +135,7 @@ func (l *link) recordPart(ctx context.Context, part string, differences []string
 	if result != partOK && !errors.Is(err, kerr.UnsupportedVersion) {
 		l.log.Warn("part of the cluster link is not in sync", "part", part, "reason", result)
 	}
-	_ = l.writeNotes(ctx, map[string]string{partNote + part: result}) // retried with the next sync
+	_ = l.writeNotes(ctx, map[string]string{partNote + part: result}) // if this fails, the next sync repeats it
 }
 
 // knownUnreachable reports whether the latest sync failed to reach the source, in which case client requests don't wait
@@ -147,7 +148,7 @@ var errUnreachable = errors.New("the source is unreachable")
 func (s *Service) awaitFirstSync(ctx context.Context, link string, parts []string) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	_ = s.Node.AwaitImage(ctx, func(img *metadata.Image) bool { // the status shows what is still missing
+	_ = s.Node.AwaitImage(ctx, func(img *metadata.Image) bool { // after a timeout, the status shows the unsynced parts
 		if result, _ := img.LinkNote(link, partNote+partTopics); strings.Contains(result, kerr.UnsupportedVersion.Message) {
 			return false // keep waiting: not all brokers have confirmed the link yet
 		}

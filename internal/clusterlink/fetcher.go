@@ -168,7 +168,7 @@ func (f *fetcher) fetch(ctx context.Context, mirrors []*mirror) (bytes int) {
 	}
 	if err != nil {
 		f.endSession()
-		if r.SessionEpoch == 0 { // an incremental fetch may just have lost its session
+		if r.SessionEpoch == 0 { // a failed incremental fetch may only mean that the session has expired
 			for _, m := range mirrors {
 				f.backOffOnError(ctx, m, err)
 			}

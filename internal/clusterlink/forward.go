@@ -77,7 +77,7 @@ func (s *Service) awaitWritable(ctx context.Context, topic string) {
 
 // awaitPromotion waits until the topic's promotion has finished, but no longer than maxHold after the promotion
 // started. It returns the topic's state. Failing the write immediately would delay producers more than this wait does,
-// because some of them back off for five seconds before they retry.
+// because some producers back off for five seconds before they retry.
 func (l *link) awaitPromotion(ctx context.Context, topic string, state metadata.MirrorState) metadata.MirrorState {
 	if !state.InPromotion() {
 		return state
@@ -154,7 +154,8 @@ func (l *link) prepareBatch(b *forwardedBatch, records []byte) (address string, 
 	return address, nil
 }
 
-// reportDrained keeps this broker's drainReports up to date.
+// reportDrained updates the notes in which this broker tells the coordinator that it has no forwarded writes in flight
+// for a promotion's topics (see drainReport).
 func (l *link) reportDrained(ctx context.Context) {
 	for {
 		changed, img := l.changed.Wait(), l.Node.Image()
@@ -166,7 +167,8 @@ func (l *link) reportDrained(ctx context.Context) {
 				reports[strconv.FormatInt(p.BegunMillis, 10)] = asJSON(l.drainReportOf(topics))
 			}
 		}
-		_ = l.writeNotes(ctx, replaceNotes(img, l.Name, l.ownNote(drainedNote), reports)) // retried with the next step
+		// If the write fails, the next iteration repeats it.
+		_ = l.writeNotes(ctx, replaceNotes(img, l.Name, l.ownNote(drainedNote), reports))
 		if !sleep(ctx, wait, changed) {
 			return
 		}

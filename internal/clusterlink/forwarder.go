@@ -28,7 +28,8 @@ const (
 	forwardTimeout = 30 * time.Second
 	// forwardConnIdleTimeout is the time after which an unused connection is closed.
 	forwardConnIdleTimeout = 30 * time.Second
-	// closeTimeout is how long a link that is being replaced waits for its batches in flight.
+	// closeTimeout is how long a link waits for its in-flight batches when it is stopped, for example because its settings
+	// have changed.
 	closeTimeout = 5 * time.Second
 	// maxFingerprints limits the number of forwarded batches that are tracked until they have been mirrored back.
 	maxFingerprints = 100_000
@@ -49,8 +50,8 @@ type forwarder struct {
 	// inFlight counts the in-flight batches by topic. bytes is their total size.
 	inFlight map[string]int
 	bytes    int
-	// forwarded counts the batches that were sent but not mirrored yet. Losing an entry is safe: it only makes a promotion
-	// wait longer.
+	// forwarded counts, by fingerprint, the batches that were sent to the source but not mirrored back yet. Losing an
+	// entry is safe: the batch then looks like a direct write to the source, which only makes a promotion wait longer.
 	forwarded map[fingerprint]int
 }
 
@@ -139,7 +140,8 @@ func (r *forwardRequest) fail(err error) {
 func (f *forwarder) enqueue(r *forwardRequest) (queued bool, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	// Read the metadata under the mutex, so that idle sees every batch that passes the state check below.
+	// Read the metadata while holding the mutex, so that forwarder.idle sees every batch that passes the check of the
+	// topic's state below.
 	img := f.link.Node.Image()
 	for _, b := range r.batches {
 		if state, _ := img.MirrorState(b.tp.Topic); state != metadata.Following || f.closed {
@@ -268,7 +270,7 @@ func (f *forwarder) next(ctx context.Context, l *forwardConn) (r *forwardRequest
 	return nil, idle
 }
 
-// retire removes a connection, and fails its unsent requests.
+// retire removes a connection from the forwarder, and fails the requests that have not been sent on it.
 func (f *forwarder) retire(l *forwardConn) {
 	f.mu.Lock()
 	unsent := l.unsent
@@ -354,8 +356,8 @@ func (f *forwarder) resultOf(b forwardedBatch, row *kmsg.ProduceResponseTopicPar
 		LogAppendTimeMillis: row.LogAppendTime, LogStartOffset: row.LogStartOffset}, nil
 }
 
-// isLedBy reports whether a broker is the partition's leader according to the metadata. A broker that is the leader but
-// cannot serve the partition has lost its leadership lease.
+// isLedBy reports whether a broker is the partition's leader according to the metadata. If the metadata names a broker
+// as the leader but that broker cannot serve the partition, its leadership lease has expired.
 func (b forwardedBatch) isLedBy(img *metadata.Image, broker int32) bool {
 	p := img.Partition(b.tp.Topic, b.tp.Partition)
 	return p != nil && p.Leader == broker

@@ -31,8 +31,8 @@ type groupMoves struct {
 	joining map[string]time.Time
 	// committing holds the groups whose first commit is being recorded.
 	committing map[string]bool
-	// local caches the groups that don't exist at the source, and therefore need no note. The value is true once members
-	// may join.
+	// local caches the groups that don't exist at the source, so that their move doesn't have to be recorded in the link's
+	// notes. The value is true once members may join the group.
 	local map[string]bool
 }
 
@@ -80,7 +80,7 @@ func (l *link) holdsJoin(group string) bool {
 	if m.joining == nil {
 		m.joining = map[string]time.Time{}
 	}
-	group = strings.Clone(group) // the string points into the request's buffer
+	group = strings.Clone(group) // copy the name, because it points into the request's buffer
 	m.joining[group] = time.Now()
 	if !moving {
 		l.spawn(func(ctx context.Context) { l.moveGroup(ctx, group) })
@@ -231,7 +231,7 @@ func (l *link) startRecordingCommit(group string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.committing[group] || len(m.committing) == maxMoves {
-		return // the next commit tries again
+		return // the group's next offset commit causes another attempt
 	}
 	if m.committing == nil {
 		m.committing = map[string]bool{}

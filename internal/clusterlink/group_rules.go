@@ -129,7 +129,7 @@ func (v groupView) status() GroupStatus {
 			ahead = GroupStatus{State: groupAhead, Detail: fmt.Sprintf("the committed offset for %v is %d here and %d at the "+
 				"source. If the group was rewound at the source, reset its offsets in this cluster too", tp, local, offset)}
 		}
-		if r.sealed { // late records are reported with their topic
+		if r.sealed { // offsets past a sealed end are reported as the topic's late records
 			offset = min(offset, r.end)
 		}
 		sums[tp.Topic] += offset

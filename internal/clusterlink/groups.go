@@ -36,7 +36,7 @@ type groupSyncOptions struct {
 
 // groupSync is the result of syncing all groups.
 type groupSync struct {
-	// states holds the groups that have, or may have, offsets in the topics.
+	// states holds the status of each group that has, or may have, committed offsets in the synced topics.
 	states map[string]GroupStatus
 	// hidden is set if the source may have groups that the link's user cannot list.
 	hidden bool
@@ -185,7 +185,8 @@ func (l *link) copyGroup(ctx context.Context, name string, g *copiedGroup, topic
 	return l.swapNote(ctx, joinedNote+name, "", asJSON(g.baseline))
 }
 
-// baselineOf reports whether a group has been used in this cluster, and returns its baseline from that time.
+// baselineOf reports whether a group has moved, that is, has been used in this cluster. It also returns the sums of the
+// group's offsets at the time of the move (see baseline).
 func (l *link) baselineOf(group string) (moved bool, b baseline) {
 	text := cmp.Or(l.note(committedNote+group), l.note(joinedNote+group))
 	_ = json.Unmarshal([]byte(text), &b) // older versions stored no baseline

@@ -19,17 +19,18 @@ import (
 // maxBodyBytes limits the size of a request body, whose client properties may include certificates.
 const maxBodyBytes = 1 << 20
 
-// Handler serves /follow and the paths below it. The service callback returns nil while the broker is not ready.
+// Handler serves /follow and the paths below it. The service callback returns nil while the broker is not ready. PUT,
+// PATCH and POST respond with the link's Status.
 //
-//	GET    /follow                 the Status of each link
-//	GET    /follow/NAME            one Status, which is also the response to PUT, PATCH and POST
-//	PUT    /follow/NAME            Start
-//	PATCH  /follow/NAME            Update
-//	POST   /follow/NAME/pause
-//	POST   /follow/NAME/resume
-//	POST   /follow/NAME/promote    Promote
-//	POST   /follow/NAME/recover
-//	DELETE /follow/NAME            Stop; responds with Stopped
+//	GET    /follow                 returns the Status of each link
+//	GET    /follow/NAME            returns the link's Status
+//	PUT    /follow/NAME            creates the link (request body: Start)
+//	PATCH  /follow/NAME            changes the link (request body: Update)
+//	POST   /follow/NAME/pause      pauses mirroring
+//	POST   /follow/NAME/resume     resumes mirroring
+//	POST   /follow/NAME/promote    promotes topics (request body: Promote)
+//	POST   /follow/NAME/recover    copies records that were written to the source after the promotion
+//	DELETE /follow/NAME            removes the link (request body: Stop, response: Stopped)
 func Handler(service func() *Service) http.Handler {
 	mux := http.NewServeMux()
 	route := func(pattern string, do func(*Service, *http.Request) (any, error)) {

@@ -21,13 +21,14 @@ import (
 
 const (
 	// lateWatchTime is how long after a promotion the coordinator keeps checking the source for late records, which are
-	// records that producers wrote to the source after the promotion. A status request always checks.
+	// records that producers wrote to the source after the promotion. A status request checks for them even after this
+	// time.
 	lateWatchTime = time.Hour
 	// recoveryLockTime is how long the recovery lock stays valid without being extended. A stalled recovery blocks other
 	// recoveries for this long.
 	recoveryLockTime = time.Minute
-	// maxEmptyFetchTime is how long a source may return empty fetch responses below its end offset. It is well below
-	// recoveryLockTime.
+	// maxEmptyFetchTime is how long a recovery tolerates empty fetch responses although the source has more records. It is
+	// well below recoveryLockTime, so that the lock doesn't expire during the wait.
 	maxEmptyFetchTime = 30 * time.Second
 	// recoveredBatchBytes is the size at which a batch of recovered records is written. It is below the max.message.bytes
 	// of most topics.
@@ -101,7 +102,7 @@ func (l *link) findLateRecords(ctx context.Context, sinceMillis int64) (map[stri
 // watchLateRecords detects and records late records, which show that producers are still writing to the source.
 func (l *link) watchLateRecords(ctx context.Context) {
 	topics, err := l.findLateRecords(ctx, l.Node.WallMillis()-lateWatchTime.Milliseconds())
-	_ = l.recordLateRecords(ctx, topics, err == nil) // retried with the next sync
+	_ = l.recordLateRecords(ctx, topics, err == nil) // if the write fails, the next sync repeats it
 }
 
 // lateRecords returns the late records of each promoted topic. It queries the source, and falls back to the last
@@ -125,8 +126,8 @@ func (l *link) lateRecords(ctx context.Context) map[string]lateTopic {
 	return all
 }
 
-// recordLateRecords stores the result of findLateRecords. A topic's existing lateNote is cleared only if the result is
-// complete. If the source no longer has the topic, only Recover clears the note.
+// recordLateRecords stores the result of findLateRecords in each topic's lateNote. An existing note is cleared only if
+// findLateRecords succeeded (complete is set). If the source no longer has the topic, only Recover clears the note.
 func (l *link) recordLateRecords(ctx context.Context, topics map[string]*lateTopic, complete bool) error {
 	notes := map[string]string{}
 	for name, t := range topics {
@@ -189,7 +190,7 @@ func (s *Service) Recover(ctx context.Context, name string) error {
 // recovery is one run of Recover.
 type recovery struct {
 	*link
-	// lock is the text of the recoveryLockNote.
+	// lock is the text of the recoveryLockNote as this recovery last read or wrote it: the lock's expiration time.
 	lock string
 	// lost describes the late records that the source had deleted.
 	lost []string

@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	// unverified is the verifiedEpoch of a mirror that has to be compared with the source.
+	// unverified is the value of mirror.verifiedEpoch while the mirror still has to be compared with the source.
 	unverified = -2
 	// minInitialCopyTime is the time that the initial copy of a compacted partition is allowed to take, even if
 	// delete.retention.ms is shorter. The log cleaner needs two passes to remove a tombstone, and without this minimum no
@@ -61,13 +61,16 @@ type mirror struct {
 	// initialized is set once the log's start offset has been determined. outOfRange is set if the mirror's end offset is
 	// out of range at the source.
 	initialized, outOfRange bool
-	// targetStart is the value to which the local log start offset must advance. It is applied once the records below it
-	// are committed.
+	// targetStart is the offset to which the local log start offset must advance. The log start offset is advanced once
+	// the records below targetStart are committed.
 	targetStart int64
 
-	// syncedAt is a lower bound for when the source wrote, or first cleaned, any tombstone that the mirror has not fetched
-	// yet. The source therefore keeps those tombstones until at least syncedAt plus deleteRetention. syncedAt advances to
-	// checkpoint.at when the log reaches checkpoint.end, which was the source's end offset at that time.
+	// syncedAt is used to detect missed tombstones. Any tombstone that the mirror has not fetched yet was written, or
+	// first cleaned, by the source no earlier than syncedAt. The source therefore keeps such a tombstone until at least
+	// syncedAt plus deleteRetention.
+	//
+	// checkpoint holds an end offset of the source and the time at which it was observed. When the local log reaches that
+	// offset, syncedAt advances to that time.
 	syncedAt   time.Time
 	checkpoint struct {
 		at  time.Time
@@ -104,7 +107,8 @@ type report struct {
 func newMirror(local *replica.Partition, now time.Time) *mirror {
 	m := &mirror{tp: local.Name(), local: local, verifiedEpoch: unverified, syncedAt: now, report: report{caughtUpAt: now}}
 	if found, err := local.MaxTimestamp(); err == nil && found.Offset >= 0 {
-		m.syncedAt = time.UnixMilli(min(found.TimestampMillis, now.UnixMilli())) // the best estimate after a restart
+		// After a restart, the latest record timestamp is the best estimate of when the mirror was last in sync.
+		m.syncedAt = time.UnixMilli(min(found.TimestampMillis, now.UnixMilli()))
 		m.report.directWriteAt = m.syncedAt
 	}
 	return m
@@ -146,7 +150,7 @@ func (m *mirror) ready(now time.Time) bool {
 		}
 	}
 	if m.at.LastEpoch < 0 || m.epoch < 0 {
-		m.verifiedEpoch = m.epoch // there is nothing to compare
+		m.verifiedEpoch = m.epoch // without a leader epoch on both sides, there is nothing to compare
 	}
 	return true
 }
@@ -165,7 +169,7 @@ func (m *mirror) fail(now time.Time, err error) {
 			m.retryAt = now.Add(minBackoff)
 		case errors.Is(err, replica.ErrEpochAhead), kerr.IsRetriable(err):
 			r.staleMetadata = true
-			if m.backoff == maxBackoff { // most of these errors are transient
+			if m.backoff == maxBackoff { // most errors are transient, so report only those that persist
 				r.problem = describe(err)
 			}
 		default:

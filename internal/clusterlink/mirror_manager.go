@@ -24,7 +24,7 @@ const (
 	// delay is needed because a source broker may have stale metadata.
 	deletionGrace = 5 * time.Second
 
-	// The texts of a tombstonesNote.
+	// The possible values of a tombstonesNote: the partition may have missed tombstones, or it must be copied again.
 	tombstonesMissedText, recopyText = "missed", "recopy"
 )
 
@@ -39,7 +39,7 @@ type mirrorManager struct {
 	// unknownSince holds, by topic, the time at which the source started to report the topic as unknown.
 	unknownSince map[string]time.Time
 	limiter      rateLimiter
-	// shared is replaced, never modified.
+	// shared is the state that other goroutines read. To update it, store a new mirrorView; never modify the current one.
 	shared atomic.Pointer[mirrorView]
 }
 
@@ -168,14 +168,15 @@ func (c *mirrorManager) readReports(ctx context.Context) (stale bool) {
 	for topic, problem := range problems {
 		notes[own+topic] = problem
 	}
-	_ = c.writeNotes(ctx, notes) // retried with the next reports
+	_ = c.writeNotes(ctx, notes) // if the write fails, the next call repeats it
 	for topic, reason := range stops {
 		c.stopTopic(ctx, topic, reason)
 	}
 	return stale
 }
 
-// reconcileTombstones returns a mirror's next state and tombstonesNote.
+// reconcileTombstones compares a mirror's in-memory tombstoneState with its stored tombstonesNote, and returns the new
+// value of each.
 func reconcileTombstones(state tombstoneState, note string) (tombstoneState, string) {
 	switch {
 	case state == recopyStarted && note == "":
@@ -273,7 +274,7 @@ func (c *mirrorManager) origins(img *metadata.Image) map[string]map[*mirror]orig
 	return all
 }
 
-// deleteRetention returns the value of origin.deleteRetention for a topic with these configs.
+// deleteRetention returns a topic's delete.retention.ms, or a negative duration if the topic is not compacted.
 func deleteRetention(settings config.Layers) time.Duration {
 	if !slices.Contains(settings.List(config.Topic, "cleanup.policy"), "compact") {
 		return -1

@@ -12,8 +12,11 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 )
 
-// The notes of a link: key-value pairs in the cluster metadata, through which brokers share the link's state. Their
-// names are stored, so they must not change. A broker ignores notes that it does not know.
+// The notes of a link: key-value pairs in the cluster metadata, through which brokers share the link's state. The names
+// are persisted, so they must not change. A broker ignores notes that it does not know.
+//
+// Below, "xNote + TOPIC" stands for the note whose name is the prefix xNote followed by a topic name, and the sentence
+// describes that note's value.
 const (
 	// partNote + PART is the result of the latest sync of a part: partOK, or a description of the problem.
 	partNote = "part/"
@@ -27,7 +30,8 @@ const (
 	problemNote = "trouble/"
 	// eventNote + TOPIC is the latest event that the operator should know about.
 	eventNote = "event/"
-	// tombstonesNote + TOPIC/PARTITION is tombstonesMissedText or recopyText.
+	// tombstonesNote + TOPIC/PARTITION is tombstonesMissedText if the mirror may have missed tombstones, or recopyText if
+	// the partition must be copied again.
 	tombstonesNote = "tombstones/"
 	// lateNote + TOPIC describes what was written at the source after the promotion.
 	lateNote = "late/"
@@ -60,8 +64,8 @@ const (
 	// localSchemasNote is set if a schema was registered in this cluster before the source's schemas topic was mirrored.
 	localSchemasNote = "localschemas"
 
-	// confirmedWithDrain is the metadata.BrokerNote with which a broker confirms the link and announces that it writes
-	// drain reports.
+	// confirmedWithDrain is the value of the metadata.BrokerNote with which a broker confirms that it has seen the link.
+	// This value also announces that the broker writes a drainReport for each promotion.
 	confirmedWithDrain = "confirmed, drains"
 )
 
@@ -148,7 +152,7 @@ func firstOf(items []string, limit int) []string {
 	return append(items[:limit:limit], fmt.Sprintf("and %d more", len(items)-limit))
 }
 
-// summary joins the first few items.
+// summary joins at most maxListed items for a message, and says how many were omitted.
 func summary(items []string, separator string) string {
 	return strings.Join(firstOf(items, maxListed), separator)
 }

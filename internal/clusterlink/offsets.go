@@ -120,7 +120,7 @@ func sortedPartitions[V any](partitions map[partition]V) []partition {
 	return slices.SortedFunc(maps.Keys(partitions), comparePartitions)
 }
 
-// partitionsOf returns all partitions that the topics have in this cluster, for listOffsets.
+// partitionsOf returns all partitions that the topics have in this cluster, in the format of listOffsets.partitions.
 func partitionsOf(img *metadata.Image, topics []string) map[partition]int32 {
 	all := map[partition]int32{}
 	for _, name := range topics {

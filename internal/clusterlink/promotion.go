@@ -28,8 +28,8 @@ const (
 	notPromoted = "not promoted: "
 )
 
-// runPromotions takes topics from Promoting to Promoted while this broker is the coordinator, and removes the link if
-// it is being stopped.
+// runPromotions carries out promotions while this broker is the coordinator: it moves topics from the Promoting state
+// to the Promoted state. It also removes a link whose removal has been requested.
 func (l *link) runPromotions(ctx context.Context) {
 	attempts := map[metadata.Promotion]*attempt{}
 	for {
@@ -101,8 +101,9 @@ func withReason(topics []string, reason string) []metadata.MovedTopic {
 	return moved
 }
 
-// advance seals the topics if it is safe to do so, or if the promotion is forced. It abandons the promotion when the
-// deadline passes, or as soon as it finds differences from the source.
+// advance runs one step of a promotion. It seals the topics, which fixes their end offsets, if that is safe or if the
+// promotion is forced. It abandons the promotion when the deadline passes, or as soon as it finds differences from the
+// source.
 func (l *link) advance(ctx context.Context, a *attempt, topics []string) error {
 	move := metadata.MoveFollowed{Link: l.Name, From: []metadata.MirrorState{metadata.Promoting}, To: metadata.Sealed,
 		Promotion: a.Promotion}
@@ -127,7 +128,7 @@ func (l *link) advance(ctx context.Context, a *attempt, topics []string) error {
 		limited, cancel := context.WithDeadline(ctx, deadline)
 		defer cancel()
 		move.Topics, accepted, err = l.prepare(limited, a, topics)
-		if err != nil && (limited.Err() == nil || a.waitsFor == "") { // ignore the error of an interrupted step
+		if err != nil && (limited.Err() == nil || a.waitsFor == "") { // if the step timed out, keep the earlier reason
 			a.waitsFor = err.Error()
 		}
 	}
@@ -346,7 +347,8 @@ func (l *link) makeWritable(ctx context.Context, img *metadata.Image, topics []s
 			partitions[partition{Topic: name, Partition: int32(n)}] = p.LeaderEpoch
 		}
 	}
-	// The request carries the leader epochs of the seal, so a response proves that the leader has stopped mirroring.
+	// The request carries the leader epochs that were assigned when the topics were sealed, so a successful response
+	// proves that the leader has stopped mirroring.
 	ends := l.listLocal(ctx, partitions, latest)
 	if err := firstError(ends, "in this cluster"); err != nil {
 		return err

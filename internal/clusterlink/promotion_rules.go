@@ -16,7 +16,8 @@ type attempt struct {
 	// ends are the end offsets that were last observed. They have not changed since unchangedSince.
 	ends           map[partition]listed
 	unchangedSince time.Time
-	// writer is the partition whose end offset changed most recently.
+	// writer names the partition whose end offset changed most recently, to show the operator where producers are still
+	// writing.
 	writer string
 	// waitsFor is the reason why the latest step did not seal the topics.
 	waitsFor string
@@ -84,9 +85,9 @@ type drainReport struct {
 	DirectWriteMillis int64 `json:"directWriteMillis"`
 }
 
-// checkNoDirectWrites returns nil if the source has received only forwarded writes for DirectQuietMillis. The drain
-// reports cover the time before the promotion started, so forwarded writes don't have to be paused for that whole
-// period.
+// checkNoDirectWrites returns nil if no producer has written directly to the source for DirectQuietMillis. Writes that
+// the link forwarded don't count. The drain reports tell when the last direct write was mirrored, even if that was
+// before the promotion started, so forwarding doesn't have to be paused for the whole period.
 func (a *attempt) checkNoDirectWrites(now time.Time, reports []drainReport) error {
 	unreported, since := int64(0), time.Time{}
 	for _, end := range a.ends {

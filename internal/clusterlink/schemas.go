@@ -16,9 +16,12 @@ import (
 	"github.com/kbroker/kbroker/internal/registry/catalog"
 )
 
-// The source's schemas reach the local registry in one of three ways. By default _schemas is mirrored like any other
-// topic. The first local change to the registry promotes that topic, and from then on the link imports the source's new
-// records. With a registry URL, the link imports through the registry's REST API instead (schemas_url.go).
+// The source's schemas reach the local registry in one of three ways:
+//
+//   - By default, _schemas is mirrored like any other topic.
+//   - The first local change to the registry promotes _schemas. From then on, the link imports the new records of the
+//     source's _schemas topic.
+//   - If the link has a registry URL, it imports the schemas through that registry's REST API (schemas_url.go).
 
 const (
 	// firstLocalSchemaID is the lowest ID for schemas that are registered locally while the source may still assign IDs.

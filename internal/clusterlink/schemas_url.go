@@ -51,8 +51,9 @@ func newRegistryClient(properties map[string]string) (*sr.Client, func(), error)
 	return client, transport.CloseIdleConnections, err
 }
 
-// importFromURL imports the versions that are new or newly deleted in the source's registry. It reads the compatibility
-// level of a subject if the subject has such a version, or if allSettings is set.
+// importFromURL imports the schema versions that were added to or deleted from the source's registry since the last
+// import. It also imports the compatibility level of each subject that has such a version, or of all subjects if
+// allSettings is set.
 func (l *link) importFromURL(ctx context.Context, allSettings bool) error {
 	client, closeClient, err := newRegistryClient(l.Properties)
 	if err != nil {
@@ -101,7 +102,7 @@ func (l *link) changedVersions(ctx context.Context, client *sr.Client, subject s
 	}
 	local := map[int]catalog.Version{}
 	err = l.Schemas.Read(ctx, func(c *catalog.Catalog) error {
-		versions, _ := c.Versions(subject, catalog.All) // the error means that there are none
+		versions, _ := c.Versions(subject, catalog.All) // an error means that there are no versions
 		for _, v := range versions {
 			local[int(v.Version)] = v
 		}
@@ -133,8 +134,8 @@ func (l *link) changedVersions(ctx context.Context, client *sr.Client, subject s
 	return records, nil
 }
 
-// changedLevel returns the record that sets the source's compatibility level for a subject, or the global level. The
-// record is needed only if the local level differs.
+// changedLevel returns a record that sets the local compatibility level of a subject, or the global level, to the
+// source's. The caller needs to write the record only if the two levels differ.
 func (l *link) changedLevel(ctx context.Context, client *sr.Client, subject string) ([]catalog.Record, error) {
 	result := client.Compatibility(ctx, subject)[0]
 	if isNotFound(result.Err) || result.Err == nil && result.Level.String() == "" {

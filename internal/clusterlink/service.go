@@ -136,7 +136,7 @@ type link struct {
 // on the one that Run manages. The caller must stop the returned link.
 func (s *Service) newLink(ctx context.Context, spec metadata.Link) *link {
 	l := &link{Link: spec, Service: s, log: s.Log.With("link", spec.Name), source: s.newSource(spec)}
-	l.selection, _ = newSelection(spec) // validated before it was stored
+	l.selection, _ = newSelection(spec) // the patterns were validated before the link was stored
 	l.mirrors, l.forwarder = newMirrorManager(l), newForwarder(l)
 	l.ctx, l.cancel = context.WithCancel(ctx)
 	return l
@@ -174,8 +174,9 @@ func (l *link) stop() {
 	l.source.close()
 }
 
-// confirm acknowledges that this broker treats mirror topics as read-only. Mirroring starts only after all brokers have
-// acknowledged. confirm also clears any waitingNotes that an earlier run of this broker left behind.
+// confirm records in the metadata that this broker has seen the link, and therefore treats its mirror topics as
+// read-only. Mirroring starts only after all brokers have confirmed. confirm also clears any waitingNotes that this
+// broker left behind before a restart.
 func (l *link) confirm(ctx context.Context) {
 	notes := replaceNotes(l.Node.Image(), l.Name, l.ownNote(waitingNote), nil)
 	notes[metadata.BrokerNote(l.Node.NodeID())] = confirmedWithDrain

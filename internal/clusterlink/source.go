@@ -32,8 +32,8 @@ const (
 	// down.
 	requestRetries = 3
 
-	// The highest request versions that identify topics by name. A source may advertise higher versions even though its
-	// topics have no IDs.
+	// The highest request versions that identify topics by name rather than by ID. They are needed because a source may
+	// advertise higher versions even though its topics have no IDs.
 	fetchByName, produceByName, offsetFetchByName = 12, 12, 9
 )
 
@@ -88,7 +88,7 @@ type source struct {
 	network  network
 	settings kafkaclient.Settings
 	clientID string
-	// stored returns the link's brokersNote.
+	// stored returns the broker addresses that were saved in the link's brokersNote, as JSON.
 	stored func() string
 	// connecting is a lock that is held while a connection is being established.
 	connecting chan struct{}

@@ -77,7 +77,7 @@ type TopicStatus struct {
 	// Trouble is the reason why mirroring of the topic makes no progress. After a promotion, it describes the topic's late
 	// records.
 	Trouble string `json:"trouble,omitempty"`
-	// Note is the latest event.
+	// Note describes the topic's latest event that the operator should know about.
 	Note string `json:"note,omitempty"`
 }
 
@@ -201,7 +201,7 @@ func (l *link) topicStatuses(ctx context.Context, img *metadata.Image, paused bo
 	for _, name := range img.MirrorTopics(l.Name) {
 		f, _ := img.MirrorTopic(name)
 		event := l.note(eventNote + name)
-		reason, _, _ := strings.Cut(f.Reason, firstDifference) // Parts shows the current differences
+		reason, _, _ := strings.Cut(f.Reason, firstDifference) // omit the old list; Parts has the current one
 		t := TopicStatus{Name: name, State: string(f.State), Partitions: len(img.Topic(name).Partitions),
 			Note: cmp.Or(reason, event)}
 		switch f.State {
@@ -243,7 +243,7 @@ type lagView struct {
 	source, local, latest map[partition]listed
 }
 
-// measure sets a topic's lag, or returns why it is unknown.
+// measure sets the lag fields of t. If the lag can't be determined, it returns the reason.
 func (v lagView) measure(now time.Time, t *TopicStatus) (problem string) {
 	records, age := int64(0), time.Duration(0)
 	for n := range int32(t.Partitions) {
@@ -263,12 +263,13 @@ func (v lagView) measure(now time.Time, t *TopicStatus) (problem string) {
 	return ""
 }
 
-// Measure holds a broker's metrics for a topic of a link.
+// Measure holds the metrics that this broker reports for one topic of a link.
 type Measure struct {
 	Link, Topic string
 	// State is empty unless this broker is the coordinator, so that only one broker of the cluster reports the state.
 	State string
-	// Late reports that the source has received records since the promotion. It is set only with State.
+	// Late reports that the source has received records since the promotion. Like State, it is set only on the
+	// coordinator.
 	Late bool
 	// Leads is set if this broker leads partitions of the topic. The following fields cover only those partitions.
 	Leads         bool

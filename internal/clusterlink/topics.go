@@ -139,7 +139,7 @@ func wasRecreated(f metadata.MirrorTopic, t sourceTopic) bool {
 func (l *link) stopTopic(ctx context.Context, topic, reason string) {
 	img := l.Node.Image()
 	if state, _ := img.MirrorState(topic); isMirrored(img, topic) {
-		_ = l.moveTopic(ctx, topic, state, metadata.Stopped, reason) // retried with the next report
+		_ = l.moveTopic(ctx, topic, state, metadata.Stopped, reason) // if this fails, the next refresh repeats it
 	}
 }
 

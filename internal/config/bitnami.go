@@ -48,7 +48,7 @@ func bitnamiUsers(environ map[string]string) (map[string]Secret, error) {
 		switch {
 		case len(passwords) == 0 && (i > 0 || environ[l.users] == ""):
 			continue
-		case i > 0: // a single user, whose password may have commas
+		case i > 0: // these variables hold one user, so a comma in the password is not a separator
 			users, passwords = []string{unquote(cmp.Or(environ[l.users], bitnamiUser))}, []string{unquote(environ[l.passwords])}
 		case len(users) != len(passwords):
 			return nil, fmt.Errorf("environment %s: found %d passwords for %d users. Specify one for each user in %s, separated by "+

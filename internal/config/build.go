@@ -45,7 +45,7 @@ func New(g Given) (*Config, error) {
 // builder collects settings from all sources, by precedence, and creates a Config from them.
 type builder struct {
 	own       map[string]ownValue
-	users     users // parsed from own, once
+	users     users // parsed once, from --user and --user-file
 	kafka     map[string]Setting
 	clusterID ownValue
 	release   KafkaVersion
@@ -53,7 +53,7 @@ type builder struct {
 	unknown []string
 	// unknownProperties holds the unknown properties, which Kafka would ignore.
 	unknownProperties []Setting
-	// provided holds the variables that a config provider has read.
+	// provided holds the names of the environment variables that a config provider (see providers.go) has read.
 	provided map[string]bool
 	warnings []Warning
 	// votersFrom is the property that lists the cluster's other nodes, or empty if there is none.
@@ -128,7 +128,7 @@ func (b *builder) build() (*Config, error) {
 	}
 	c.users = b.users
 	if roles, _ := b.get("process.roles"); controllerOnly(roles.Value) {
-		c.Control, c.AdvertisedAtRunTime = false, false // a dedicated controller has neither
+		c.Control, c.AdvertisedAtRunTime = false, false // a dedicated controller supports neither feature
 		b.own[ownControl] = ownValue{values: []string{"off"}, origin: roles.Origin}
 	} else if c.Listeners, err = b.resolveListeners(); err != nil {
 		return nil, err
@@ -421,7 +421,8 @@ func (b *builder) static(c *Config) error {
 	return cmp.Or(c.Static.crossValidate(), c.Static.checkLocalRetention())
 }
 
-// withoutDefault removes the default listener's NAME:// prefix from a list of NAME://HOST:PORT.
+// withoutDefault takes a list of NAME://HOST:PORT endpoints, and removes the NAME:// prefix from those that belong to
+// the default listener.
 func withoutDefault(endpoints string) string {
 	list := strings.Split(endpoints, ",")
 	for i := range list {

@@ -52,8 +52,8 @@ type rule struct {
 	orElse         string // a number that is allowed outside the bounds
 	oneOf          []string
 	ignoreCase     bool
-	nonEmpty       bool // for strings and lists
-	throttled      bool // a list of replicas, each as PARTITION:BROKER
+	nonEmpty       bool // set if an empty string or list is invalid
+	throttled      bool // set if the value lists replicas as PARTITION:BROKER
 	durationPrefix string
 }
 
@@ -178,7 +178,7 @@ func (r rule) checkList(k *Key, p parsed) *valueError {
 		}
 		return nil
 	}
-	if k.Name == configProviders { // Kafka doesn't check it
+	if k.Name == configProviders { // Kafka doesn't check the entries of this list
 		return nil
 	}
 	if k.Scope == Broker && len(p.list) != len(k.distinct(p.list)) {

@@ -11,8 +11,8 @@ import (
 	"github.com/kbroker/kbroker/internal/base/text"
 )
 
-// The names of the settings for clusters. If any of join, gossip, internal and bootstrap-expect is set, the node is
-// part of a cluster.
+// The names of the settings for clusters. If any of --join, --gossip, --internal and --bootstrap-expect is set, the
+// node is part of a cluster.
 const (
 	ownJoin             = "join"
 	ownGossip           = "gossip"
@@ -249,7 +249,8 @@ func (b *builder) certificates(c *Cluster) error {
 	return nil
 }
 
-// checkKeyless rejects non-loopback cluster listeners without a cluster key, unless they are explicitly allowed.
+// checkKeyless rejects a gossip or internal listener that other machines can reach if there is no cluster key, unless
+// the operator has explicitly allowed that.
 func (b *builder) checkKeyless(c *Cluster) error {
 	insecure, err := strconv.ParseBool(b.own[ownInsecureCluster].joined())
 	if err != nil {
@@ -352,8 +353,8 @@ func (b *builder) clusterKey() (secret Secret, note string, err error) {
 	return Secret(key), note, nil
 }
 
-// readKeyFile returns the key, and a warning if the file is UTF-16 or has a byte-order mark. The bytes are not decoded,
-// so that brokers that already run with such a file keep their key.
+// readKeyFile returns the cluster key in a file, and a warning if the file is UTF-16 or has a byte-order mark. Such a
+// file is not decoded, because that would change the key of brokers that already run with it.
 func readKeyFile(path string) (key, note string, err error) {
 	info, err := os.Stat(path)
 	if err != nil {
@@ -390,8 +391,8 @@ func (c *Config) WithNodeID(id int32) (*Config, error) {
 	return &next, err
 }
 
-// sizeDefault describes the default of a setting that depends on the number of brokers. ok is false for other settings,
-// for settings that are set, and for a standalone broker.
+// sizeDefault describes the default of a setting whose default depends on the number of brokers. ok is false for other
+// settings, for settings with an explicit value, and for a standalone broker.
 func (c *Config) sizeDefault(name string) (text string, ok bool) {
 	if c.Cluster == nil || c.Static.IsSet(name) {
 		return "", false

@@ -25,7 +25,8 @@ func (b *builder) console(c *Config) (UI, error) {
 	v, given := b.own[ownUI]
 	switch {
 	case len(c.Listeners) == 0, given && normalizeBool(v.joined()) == "false":
-		// The console is off on a dedicated controller, and for a false value, which is how YAML parses an unquoted off.
+		// The console is off on a dedicated controller. The value false also turns it off, because YAML parses an unquoted
+		// "off" as false.
 		v.values = []string{string(UIOff)}
 	case !given:
 		v = ownValue{values: []string{string(UIOff)}, origin: b.own[ownControl].origin}

@@ -36,8 +36,8 @@ func isScriptVariable(name string) bool {
 		strings.HasPrefix(name, "KAFKA_TLS_") && strings.HasSuffix(name, "_CLIENT_AUTH")
 }
 
-// kubernetesLink reports whether Kubernetes set the variable for a service such as kafka, kbroker or kbroker-http. name
-// is the part after KAFKA_ or KBROKER_.
+// kubernetesLink reports whether a variable is a service link, which Kubernetes sets automatically for a Service named,
+// for example, kafka, kbroker or kbroker-http. name is the part of the variable's name after KAFKA_ or KBROKER_.
 func kubernetesLink(name, value string) bool {
 	if strings.HasPrefix(name, "SERVICE_") || (name == "PORT" || strings.HasPrefix(name, "PORT_")) && !isNumber(value) {
 		return true

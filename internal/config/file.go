@@ -218,8 +218,8 @@ func linesOf(lines map[string]int, n *yaml.Node, prefix string) {
 	}
 }
 
-// flatten joins nested names with dots, so that log.retention.ms may be written as three levels. place is the prefix of
-// the names in the lines map.
+// flatten joins nested names with dots, so that log.retention.ms may be written as three nested YAML keys. place is the
+// prefix under which the names' line numbers are stored (see linesOf).
 func flatten(list []Setting, place, prefix string, settings map[string]any, origin Origin,
 	lines map[string]int) []Setting {
 	for _, name := range sortedKeys(settings) {

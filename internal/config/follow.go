@@ -19,10 +19,11 @@ var followSettings = []ownSetting{
 	{name: ownFollow, argument: "HOST:PORT", repeatable: true, separator: ",",
 		doc: "Mirror topics from the Kafka cluster at this address. The copies are read-only and keep their offsets."},
 	{name: ownFollowTopic, argument: "REGEXP", repeatable: true, separator: ";",
-		doc: "Topics that --follow mirrors, such as 'orders.*'. By default, it mirrors all topics whose names do not start " +
-			"with an underscore. Repeatable."},
+		doc: "Topics that --follow mirrors, such as 'orders.*'. By default, it mirrors _schemas and all topics whose " +
+			"names do not start with an underscore. Repeatable."},
 	{name: ownFollowExclude, argument: "REGEXP", repeatable: true, separator: ";",
-		doc: "Topics that --follow does not mirror. The _schemas topic is mirrored unless it is excluded here. Repeatable."},
+		doc: "Topics that --follow does not mirror. Takes precedence over --follow-topic, and is the only way to " +
+			"skip the _schemas topic. Repeatable."},
 	{name: ownFollowSince, argument: "TIME",
 		doc: "When --follow creates a mirror topic, skip records older than this duration, such as 1h or 7d. Compacted " +
 			"topics are always mirrored in full."},

@@ -25,7 +25,7 @@ func ISODuration(s string) (d time.Duration, ok bool) {
 	seconds := 0.0
 	for i, length := range []float64{86400, 3600, 60, 1} {
 		if n := m[i+1]; n != "" {
-			v, _ := strconv.ParseFloat(strings.Replace(n, ",", ".", 1), 64) // infinite if it is too large
+			v, _ := strconv.ParseFloat(strings.Replace(n, ",", ".", 1), 64) // an overflow returns infinity
 			seconds += v * length
 		}
 	}

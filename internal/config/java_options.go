@@ -51,7 +51,7 @@ func jaasFile(environ map[string]string) JAASFile {
 			}
 		}
 	}
-	// A second equals sign tells Java to ignore its default files.
+	// In -Dproperty==FILE, the second equals sign tells Java to ignore its default JAAS files. It is not part of the path.
 	named := strings.TrimPrefix(string(f.Properties[jaasProperty]), "=")
 	if named == "" {
 		return f

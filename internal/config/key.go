@@ -91,9 +91,9 @@ func (t Type) String() string {
 type UpdateMode int8
 
 const (
-	ReadOnly    UpdateMode = iota // only by a restart
-	PerBroker                     // per broker, but not cluster-wide
-	ClusterWide                   // per broker or cluster-wide
+	ReadOnly    UpdateMode = iota // changed only by a restart
+	PerBroker                     // can be changed per broker, but not cluster-wide
+	ClusterWide                   // can be changed per broker or cluster-wide
 )
 
 // String returns the mode's name as in Kafka's documentation.
@@ -129,8 +129,9 @@ type Key struct {
 	Doc string
 	// Sensitive values are never returned to clients.
 	Sensitive bool
-	// Effect is set if the setting changes kbroker's behavior. Otherwise it is only stored and returned by
-	// DescribeConfigs. AtStart is set if only the value at startup has an effect, although the setting is dynamic.
+	// Effect is set if the setting changes kbroker's behavior. Otherwise the setting is only stored and returned by
+	// DescribeConfigs. AtStart is set if the setting can be changed dynamically, but kbroker uses only the value that it
+	// had at startup.
 	Effect, AtStart bool
 	// Hidden configs are returned by DescribeConfigs only if they are set. These are the throttles and Kafka's internal
 	// configs.

@@ -40,11 +40,11 @@ type Entry struct {
 // Layers holds all layers of settings, from which the effective values are resolved. Maps may be nil. They are never
 // modified.
 type Layers struct {
-	Topic   map[string]string // of one topic
-	Group   map[string]string // of one group
-	Metrics map[string]string // of one client metrics subscription
-	Broker  map[string]string // set at run time for this broker
-	Cluster map[string]string // set at run time for all brokers
+	Topic   map[string]string // the overrides of one topic
+	Group   map[string]string // the overrides of one group
+	Metrics map[string]string // the configs of one client metrics subscription
+	Broker  map[string]string // the dynamic configs of this broker
+	Cluster map[string]string // the cluster-wide dynamic defaults
 	Static  *Static
 }
 
@@ -103,7 +103,8 @@ func (l Layers) value(k *Key) (string, bool) {
 		}
 		return l.Static.defaultOf(k), k.HasDefault
 	}
-	// Synonym order takes precedence over layer order, so a setting in hours never overrides its counterpart in ms.
+	// The order of the synonyms matters more than the order of the layers: a setting in hours never overrides its
+	// counterpart in milliseconds, even if it is set in a higher layer.
 	for _, name := range k.Synonyms {
 		if v, ok := l.brokerValue(name); ok {
 			return convert(name, k, v), true
@@ -246,9 +247,9 @@ func brokerNames(k *Key) []string {
 	return []string{k.Name}
 }
 
-// brokerFamilies lists groups of broker settings that configure the same thing in different units. names holds a
-// group's settings in order of precedence. A setting that is listed in members has all of names as its synonyms. Any
-// other setting is its own only synonym.
+// brokerFamilies lists groups of broker settings that configure the same thing in different units. The names field
+// holds a group's settings in order of precedence. A setting that is listed in the members field reports the whole
+// group as its synonyms. Any other setting reports only itself.
 var brokerFamilies = []struct{ names, members []string }{
 	{[]string{"log.roll.ms", "log.roll.hours"}, []string{"log.roll.ms", "log.roll.hours"}},
 	{[]string{"log.roll.jitter.ms", "log.roll.jitter.hours"}, []string{"log.roll.jitter.ms", "log.roll.jitter.hours"}},

@@ -9,7 +9,8 @@ import (
 // listener in lower case.
 const listenerPrefix = "listener.name."
 
-// mechanismKeys are listener settings whose name may also contain a SASL mechanism before the setting.
+// mechanismKeys are the listener settings that can be set per SASL mechanism, as
+// listener.name.LISTENER.MECHANISM.SETTING.
 var mechanismKeys = []string{
 	"sasl.jaas.config", "sasl.login.callback.handler.class", "sasl.login.class", "sasl.server.callback.handler.class",
 	"connections.max.reauth.ms",

@@ -103,7 +103,8 @@ func (b *builder) warnOfOverridden(listeners []Listener) {
 	}
 }
 
-// listenersWithout returns the names of the listeners for whose protocol the has callback returns false.
+// listenersWithout returns the names of the listeners whose protocol lacks a feature, such as TLS. The has callback
+// tests a protocol for that feature.
 func listenersWithout(listeners []Listener, has func(Protocol) bool) (names []string) {
 	for _, l := range listeners {
 		if !has(l.Protocol) {
@@ -239,7 +240,7 @@ func (b *builder) resolveAdvertised(listeners []Listener, index map[string]int, 
 			}
 			if e.host == "" && e.port != 0 { // Kafka would use the machine's host name
 				if _, port, _ := net.SplitHostPort(listeners[i].Addresses[0]); port == strconv.Itoa(e.port) {
-					continue // use auto instead, which works for more clients
+					continue // advertise the address that each client connected to, which works for more clients
 				}
 				e.host, _ = os.Hostname() // if it fails, advertisable rejects the empty host
 			}

@@ -75,7 +75,7 @@ func readSources(flags *pflag.FlagSet, variables []string) (*builder, error) {
 	if err := b.readEnvironment(environ); err != nil {
 		return nil, err
 	}
-	v := viper.NewWithOptions(viper.KeyDelimiter("\x00")) // Kafka's property names contain dots
+	v := viper.NewWithOptions(viper.KeyDelimiter("\x00")) // not ".", which Kafka's property names contain
 	for _, o := range ownSettings {
 		if err := v.BindPFlag(o.name, flags.Lookup(o.name)); err != nil {
 			return nil, err

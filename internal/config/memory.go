@@ -34,7 +34,7 @@ func memoryUnder(root string) (limit int64, contained bool) {
 		if err != nil {
 			continue
 		}
-		if n, err := strconv.ParseInt(strings.TrimSpace(string(b)), 10, 64); err == nil && n > 0 { // "max": no limit
+		if n, err := strconv.ParseInt(strings.TrimSpace(string(b)), 10, 64); err == nil && n > 0 { // "max" means no limit
 			least = min(least, n)
 		}
 	}

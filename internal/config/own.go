@@ -16,15 +16,15 @@ import (
 type ownSetting struct {
 	name     string
 	argument string // the placeholder in the help
-	fallback string // the default; empty if it is computed
+	fallback string // the default value; empty if the default is computed
 	// repeatable is set if the setting may be given more than once.
 	repeatable bool
-	// separator separates several values in the environment.
+	// separator is the delimiter between the values of a repeatable setting in an environment variable.
 	separator string
 	doc       string
-	hidden    bool // excluded from YAML keys and from kbroker config
-	secret    bool // never shown
-	boolean   bool // needs no argument
+	hidden    bool // not accepted in YAML files, and not shown by "kbroker config"
+	secret    bool // the value is never shown
+	boolean   bool // the flag needs no argument
 }
 
 // The names of kbroker's own settings.
@@ -138,8 +138,8 @@ var storageSettings = []ownSetting{
 
 var nodeSettings = []ownSetting{
 	{name: ownNodeID, argument: "N", fallback: "1",
-		doc: "Node ID of this broker. The default applies only to a standalone broker; a broker in a cluster is assigned " +
-			"an ID automatically if this flag is omitted."},
+		doc: "Node ID of this broker. If omitted, a standalone broker uses ID 1, and a broker in a cluster is " +
+			"assigned an ID automatically."},
 }
 
 var httpListenerSettings = []ownSetting{

@@ -78,7 +78,7 @@ type Config struct {
 	DiskSoftPercent int
 	LogLevel        slog.Level
 	LogFormat       LogFormat
-	// ReadyText is printed on standard output as soon as the broker is ready; empty for nothing.
+	// ReadyText is printed on standard output as soon as the broker is ready. If it is empty, nothing is printed.
 	ReadyText string
 	// ClampReplicas reduces a topic's number of replicas to the number of brokers if more are requested.
 	ClampReplicas bool
@@ -86,7 +86,7 @@ type Config struct {
 	Control bool
 	// Follow describes the cluster link that --follow configures, and whether links can be managed over HTTP.
 	Follow Follow
-	// Backups lets kbroker backup read all data over HTTP.
+	// Backups enables the HTTP API through which the "kbroker backup" command reads all data.
 	Backups bool
 	// UI is the access level of the console.
 	UI UI
@@ -96,9 +96,10 @@ type Config struct {
 	HTTPHosts []string
 	// NoHTTPLogin is set if Kafka clients are authenticated or authorized, but HTTP has no users.
 	NoHTTPLogin bool
-	// AdvertisedAtRunTime allows PUT /advertised.
+	// AdvertisedAtRunTime allows the advertised address to be changed while the broker runs, with the HTTP request PUT
+	// /advertised.
 	AdvertisedAtRunTime bool
-	// Cluster is nil for a node that isn't part of a cluster.
+	// Cluster configures how the node finds the other nodes. It is nil for a standalone broker.
 	Cluster *Cluster
 	// Static holds Kafka's broker properties, including those that the fields above were derived from.
 	Static *Static
@@ -109,7 +110,7 @@ type Config struct {
 	Warnings []Warning
 
 	own   map[string]ownValue
-	users users // of --user and --user-file
+	users users // the users from --user and --user-file
 	jaas  JAASFile
 	// imageUsers holds the users from Bitnami's variables.
 	imageUsers map[string]Secret

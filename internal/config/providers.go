@@ -84,8 +84,9 @@ func (b *builder) resolveProviders(environ map[string]string) error {
 	return nil
 }
 
-// commonProviderNames lists the names that providers are usually given. If no provider is configured, text that looks
-// like a reference but uses any other name is left unchanged, because it may be part of a password.
+// commonProviderNames lists the names that providers are usually given. If no provider is configured, only a reference
+// with one of these names is an error. Other text that looks like a reference is left unchanged, because it may be part
+// of a password.
 var commonProviderNames = []string{"file", "dir", "directory", "env"}
 
 // resolve replaces the references in a value. It doesn't resolve references in the results.

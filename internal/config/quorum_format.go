@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// quorumFormatFile holds a QuorumFormat, in the metadata directory.
+	// quorumFormatFile is the file in the metadata directory that stores a QuorumFormat.
 	quorumFormatFile = "quorum-format.json"
 	maxQuorumFormat  = 1 << 16
 	// initialControllersVariable is how Bitnami's image passes --initial-controllers to kafka-storage.
@@ -32,7 +32,7 @@ type QuorumFormat struct {
 	NoInitialControllers bool `json:"noInitialControllers,omitempty"`
 }
 
-// formatted is a QuorumFormat with its source.
+// formatted is a QuorumFormat together with the file or environment variable that it was read from.
 type formatted struct {
 	QuorumFormat
 	origin Origin

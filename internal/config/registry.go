@@ -42,7 +42,8 @@ type Registry struct {
 	On bool
 	// Address is the HOST:PORT of a dedicated port; empty for none.
 	Address string
-	// IfFree lists optional dedicated ports. The broker starts even if they are in use.
+	// IfFree lists additional dedicated addresses at which the registry listens if their ports are free. The broker starts
+	// even if the ports are in use.
 	IfFree []string
 	// Topic stores the schemas. Level is the default compatibility level.
 	Topic, Level string
@@ -56,7 +57,7 @@ func (b *builder) registry(c *Config) (r Registry, err error) {
 		return r, err
 	}
 	listen := b.own[ownRegistryListen]
-	encrypted, _ := tlsOf(b.own) // its errors are reported elsewhere
+	encrypted, _ := tlsOf(b.own) // checkTLS reports invalid TLS flags
 	for _, given := range listen.values {
 		address := withoutScheme(given)
 		// Other registries configure listeners as SCHEME://HOST:PORT.

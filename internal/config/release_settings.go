@@ -37,9 +37,9 @@ func (s *Static) defaultOf(k *Key) string {
 	return k.Default
 }
 
-// isELRDefault reports whether a cluster-wide min.insync.replicas must be ignored when an older release is emulated.
-// Eligible leader replicas (ELR) require a cluster-wide value, which is a copy of the broker's static value. Releases
-// before 4.1 don't create that copy.
+// isELRDefault reports whether a cluster-wide min.insync.replicas must be ignored because an older release is emulated.
+// Since Kafka 4.1, the broker's static value is copied to a cluster-wide default, which eligible leader replicas (ELR)
+// require. Earlier releases don't create that copy.
 func (s *Static) isELRDefault(name, value string) bool {
 	if name != "min.insync.replicas" || s.KafkaVersion() >= Kafka41 {
 		return false
@@ -110,8 +110,8 @@ func (v KafkaVersion) RemovedBrokerKeys() []*Key {
 	}
 }
 
-// Key returns a setting with the valid values that it has in the release. Before 4.1, segments could be tiny, which
-// tests of retention and compaction rely on.
+// Key returns k with the range of valid values that k has in this release. Before 4.1, Kafka allowed tiny segments,
+// which tests of retention and compaction rely on.
 func (v KafkaVersion) Key(k *Key) *Key {
 	if v >= Kafka41 || k.Name != "segment.bytes" && k.Name != "log.segment.bytes" {
 		return k

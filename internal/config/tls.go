@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// The names of the settings for encryption without Kafka's key stores.
+// The names of kbroker's own TLS settings, which are an alternative to Kafka's key store properties.
 const (
 	ownTLS     = "tls"
 	ownTLSCert = "tls-cert"
@@ -65,7 +65,7 @@ func (b *builder) checkTLS(c *Config) error {
 		return err
 	}
 	v, name := b.own[ownTLS], ownTLS
-	requested, _ := strconv.ParseBool(v.joined()) // checked by tlsOf
+	requested, _ := strconv.ParseBool(v.joined()) // tlsOf has already validated the value
 	if !requested && t.On && !t.HTTP {            // with --http-tls, the certificate may be meant only for HTTP
 		v, name, requested = b.own[ownTLSCert], ownTLSCert, true
 	}
@@ -113,7 +113,7 @@ func (s *Static) ListenerProblem(listener, name string, err error) error {
 	if !s.IsSet(full) {
 		full = name
 	}
-	if _, known := Lookup(Broker, name); !known { // a kbroker flag
+	if _, known := Lookup(Broker, name); !known { // the name is a kbroker flag, not a Kafka property
 		return fmt.Errorf("--%s: %w", name, err)
 	}
 	if !s.IsSet(full) {

@@ -17,7 +17,7 @@ func (b *builder) addFromKafka(s Setting) {
 		b.unknownProperties = append(b.unknownProperties, s)
 		return
 	}
-	if s.Name == quorumVoters && trim(s.Value) == "" { // files that use bootstrap servers may leave it empty
+	if s.Name == quorumVoters && trim(s.Value) == "" { // it may be empty if bootstrap servers are used
 		delete(b.kafka, s.Name)
 		return
 	}
@@ -56,8 +56,9 @@ func looksLikeName(s string) bool {
 	return isName(s, len(s), "._-") && (strings.Contains(s, ".") || len(s) <= maxWord)
 }
 
-// checkPropertiesFile rejects a properties file that can't have been written for a Kafka broker: one with kbroker's own
-// settings, or, if nothing else configures the broker, one without any broker property.
+// checkPropertiesFile rejects a properties file that can't have been written for a Kafka broker. A file is rejected if
+// it contains kbroker's own settings. It is also rejected if it contains no broker property and is the broker's only
+// configuration (alone is set).
 func checkPropertiesFile(lines []Setting, alone bool) error {
 	for _, s := range lines {
 		// Only hyphenated flag names and tls count: single words such as topic and user also appear in other programs' files.

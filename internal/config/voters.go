@@ -79,9 +79,9 @@ func (b *builder) clusterOfVoters() (bool, error) {
 	return true, nil
 }
 
-// checkSecuredControllers rejects a controller listener with TLS or SASL if the cluster would be open to anyone:
-// Kafka's keys and credentials do not apply between kbroker nodes, and every client can read the cluster ID, from which
-// the default cluster key is derived.
+// checkSecuredControllers rejects a controller listener with TLS or SASL if, despite those settings, anyone could join
+// the cluster. kbroker nodes don't use Kafka's key stores and credentials among themselves; they use the cluster key.
+// By default, that key is derived from the cluster ID, which every client can read.
 func (b *builder) checkSecuredControllers() error {
 	if b.hasKey() || b.own[ownInternalCert].joined() != "" || b.insecureCluster() {
 		return nil

@@ -31,7 +31,7 @@ type Conn struct {
 	versions map[int16]int16
 	// renewAt is a time shortly before the SASL session expires, or zero if the session never expires.
 	renewAt time.Time
-	// sent and received are the latest correlation IDs.
+	// sent is the correlation ID of the latest request, and received is that of the latest response.
 	sent, received int32
 	out, in        []byte
 }

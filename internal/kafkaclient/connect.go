@@ -60,7 +60,7 @@ type Settings struct {
 func Addresses(list string) (addresses []string, err error) {
 	for a := range strings.SplitSeq(list, ",") {
 		a = strings.TrimSpace(a)
-		if _, rest, named := strings.Cut(a, "://"); named { // often pasted from the listeners setting
+		if _, rest, named := strings.Cut(a, "://"); named { // users often paste NAME://HOST:PORT from the listeners setting
 			a = rest
 		}
 		if a == "" {
@@ -146,7 +146,8 @@ func (s Settings) Property(name string) string {
 type dialer struct {
 	bootstrap []string
 	tls       func(host string) *tls.Config // nil for plaintext
-	// reached is the bootstrap address that was last connected to. While single is set, it is used for all connections.
+	// reached is the bootstrap address that was last connected to. While the cluster has a single broker (dialer.single),
+	// this address is used for all connections.
 	reached atomic.Pointer[string]
 	single  atomic.Bool
 }

@@ -87,7 +87,7 @@ func unsecuredToken(options map[string]string, now time.Time) string {
 	for name, value := range withPrefix(options, "unsecuredLoginStringClaim_") {
 		claims[name] = value
 	}
-	payload, _ := json.Marshal(claims) // strings and integers always encode
+	payload, _ := json.Marshal(claims) // cannot fail for strings and integers
 	encode := base64.RawURLEncoding.EncodeToString
 	return encode([]byte(`{"alg":"none"}`)) + "." + encode(payload) + "."
 }
@@ -164,7 +164,7 @@ func (c *clientCredentials) request(ctx context.Context) (token string, lifetime
 		ExpiresIn json.Number `json:"expires_in"`
 		Error     string      `json:"error"`
 	}
-	_ = json.NewDecoder(io.LimitReader(resp.Body, maxTokenBytes)).Decode(&body) // checked below
+	_ = json.NewDecoder(io.LimitReader(resp.Body, maxTokenBytes)).Decode(&body) // the fields are checked below
 	if resp.StatusCode != http.StatusOK {
 		return "", 0, fmt.Errorf("HTTP %d %.100q", resp.StatusCode, body.Error)
 	}

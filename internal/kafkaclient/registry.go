@@ -52,8 +52,9 @@ func LocalRegistryURL() (string, *tls.Config) {
 	return "http://" + net.JoinHostPort(host, port) + path, nil
 }
 
-// LocalRegistry returns a client for the local broker's schema registry, if that registry belongs to admin's cluster.
-// Schema IDs are not globally unique, so another cluster's registry would silently return the wrong schemas.
+// LocalRegistry returns a client for the local broker's schema registry, if that registry belongs to the cluster that
+// the admin client is connected to. Schema IDs are not globally unique, so another cluster's registry would silently
+// return the wrong schemas.
 func LocalRegistry(ctx context.Context, admin *kadm.Client, o client.Options) (*client.Client, error) {
 	url, encryption := LocalRegistryURL()
 	o.TLS = cmp.Or(o.TLS, encryption)

@@ -155,7 +155,7 @@ func (d Directory) appendObjects(objects []Object, dir, prefix string) ([]Object
 		}
 		info, err := os.Stat(d.path(dir + "/" + name))
 		switch {
-		case errors.Is(err, fs.ErrNotExist): // deleted meanwhile
+		case errors.Is(err, fs.ErrNotExist): // the file was deleted during the listing
 		case err != nil:
 			return nil, err
 		case len(objects) == MaxListed:

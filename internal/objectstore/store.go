@@ -63,7 +63,7 @@ const MaxListed = 20_000_000
 // ErrTooManyObjects is returned for a listing that exceeds MaxListed.
 var ErrTooManyObjects = fmt.Errorf("the directory has more than %d objects", MaxListed)
 
-// CheckName validates the name of an object or a directory. It and the following functions are helpers for Store
+// CheckName validates the name of an object or a directory. Like the functions below, it is a helper for Store
 // implementations.
 func CheckName(name string) error {
 	if !fs.ValidPath(name) || name == "." || strings.Contains(name, `\`) {

@@ -12,14 +12,14 @@ import (
 )
 
 // callKind is the first byte of the registry's inter-broker requests and responses, and is followed by JSON. Values
-// below 64 belong to the controller, and those from 64 to 127 to cluster formation. A release without a schema registry
-// responds with a JSON error.
+// below 64 identify requests to the controller, and those from 64 to 127 identify cluster bootstrap messages. A broker
+// of a release without a schema registry responds with a JSON error.
 const callKind = 128
 
 // readTimeout is the timeout of one read from the leader. A read that times out is retried with the current leader.
 const readTimeout = 2 * time.Second
 
-// call is a request to the topic's leader. Exactly one of Read and Change is set.
+// call is a request to the broker that leads the schemas topic. Exactly one of Read and Change is set.
 type call struct {
 	Topic  string          `json:"topic"`
 	Read   *position       `json:"read,omitempty"`

@@ -7,8 +7,8 @@ import (
 	"github.com/kbroker/kbroker/internal/registry/catalog"
 )
 
-// IDHistory remembers, in memory, the schema IDs that test resets have removed from the topic. The brokers of an
-// in-process cluster share one IDHistory. The zero value is empty and ready to use.
+// IDHistory remembers, in memory, the schema IDs that were removed from the schemas topic when a test reset the
+// brokers. The brokers of an in-process cluster share one IDHistory. The zero value is empty and ready to use.
 type IDHistory struct {
 	mu      sync.Mutex
 	archive *catalog.Archive

@@ -15,8 +15,8 @@ var errResetting = errors.New("the broker is being reset")
 
 type clientKey struct{}
 
-// ForClient marks the context of a client's request. Such requests wait during a reset, so that a new schema cannot be
-// assigned the ID of a schema that is being restored.
+// ForClient marks a context as belonging to a client's request. Such requests wait while the broker is being reset, so
+// that a new schema cannot be assigned the ID of a schema that is being restored.
 func ForClient(ctx context.Context) context.Context { return context.WithValue(ctx, clientKey{}, true) }
 
 // mustWait reports whether a request must wait for a reset to finish.

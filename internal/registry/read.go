@@ -65,7 +65,7 @@ func (r *Registry) catchUp(ctx context.Context, b Broker) error {
 		return err
 	}
 	defer r.readLock.unlock()
-	// A read that started after this call has already finished, so the catalog is up to date.
+	// Another read, which started after this call did, has already finished. The catalog is therefore up to date.
 	if r.readDone > startedBefore && r.known.isOf(b.Node) {
 		return nil
 	}
@@ -121,8 +121,8 @@ func (r *Registry) restartScan(b Broker, at position) *scan {
 	return g
 }
 
-// apply applies a chunk's records to a scan. The whole result is false if log compaction has passed the scan's position
-// and may have removed a tombstone that the scan needs. This is not checked during the initial load, which is brief.
+// apply applies a chunk's records to a scan. It returns false if log compaction has passed the scan's position and may
+// have removed a tombstone that the scan needs. This is not checked during the initial load, which is brief.
 func (r *Registry) apply(g *scan, p chunk) (whole bool, err error) {
 	if len(p.Batches) == 0 && g.at.Next >= p.End {
 		return true, nil

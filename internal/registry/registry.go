@@ -44,7 +44,8 @@ import (
 const (
 	// requestTimeout bounds a query or a change, including the wait for a new leader.
 	requestTimeout = 15 * time.Second
-	// cachedQueryTimeout is how long a query waits for the leader if the cached catalog is sufficient.
+	// cachedQueryTimeout is how long a query waits for the topic's leader if the query can fall back to the cached
+	// catalog.
 	cachedQueryTimeout = 300 * time.Millisecond
 	// minBackoff and maxBackoff bound the delay between two attempts.
 	minBackoff, maxBackoff = time.Millisecond, 50 * time.Millisecond
@@ -81,19 +82,20 @@ type Config struct {
 // Registry serves queries about schemas and applies changes. It is safe for concurrent use.
 type Registry struct {
 	cfg Config
-	// forwardLock ensures that changes are forwarded one at a time, so that they never starve requests to the controller.
+	// readLock and writeLock are described in the package comment. forwardLock ensures that changes are forwarded to the
+	// leader one at a time, so that they never starve this broker's requests to the controller.
 	readLock, writeLock, forwardLock ctxLock
 	// readsStarted counts the calls that started to read the topic. readDone is the sequence number of the last such call
 	// that reached the end of the topic.
 	readsStarted atomic.Uint64
 	readDone     uint64
-	// loading is the scan in progress, or nil. It replaces the known field once it reaches the end of the topic.
+	// loading is the scan in progress, or nil. Once it reaches the end of the topic, it becomes Registry.known.
 	loading *scan
 	// keepsInProgress counts the calls of Keep in progress.
 	keepsInProgress atomic.Int32
 
 	mu    sync.RWMutex
-	known *scan // nil until the first query
+	known *scan // the last complete scan; nil until the first query
 
 	created    time.Time
 	validation validationState

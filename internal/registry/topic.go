@@ -14,17 +14,17 @@ import (
 )
 
 const (
-	// replicas is the topic's replication factor, if there are enough brokers.
+	// replicas is the replication factor of the schemas topic, if there are enough brokers.
 	replicas      = 3
 	topicResource = int8(kmsg.ConfigResourceTypeTopic)
-	// ourFormHeader marks records that have catalog.Record.OurForm set. If the canonical form ever changes, the header's
-	// name must change too.
+	// ourFormHeader is the record header that marks a schema as being in kbroker's canonical form
+	// (catalog.Record.OurForm). If the canonical form ever changes, the header's name must change too.
 	ourFormHeader = "kbroker.form.2"
 )
 
 var errNoLeader = errors.New("the partition has no leader")
 
-// topic returns the topic, or nil if it does not exist.
+// topic returns the schemas topic, or nil if it does not exist.
 func (b Broker) topic(ctx context.Context) (*metadata.TopicInfo, error) {
 	if t := b.Node.Image().Topic(b.Topic); t != nil || b.Call == nil {
 		return t, nil

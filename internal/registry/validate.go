@@ -145,7 +145,7 @@ type partValidator struct {
 	accepted bool
 	ref      schemaRef
 	subject  string
-	schema   *schema.Schema // nil if the rule does not need it
+	schema   *schema.Schema // nil if the topic's validation rule doesn't need the parsed schema
 }
 
 // schemaRef identifies a schema by its GUID, or by its ID if the GUID is empty.
@@ -222,8 +222,9 @@ func (v *validator) check(p *partValidator, data []byte, headers batch.Headers) 
 	return nil
 }
 
-// resolve looks up p.ref, and sets p.schema if the rule needs it. With the topic name strategy it also checks the
-// subject. The other strategies need the record name to determine the subject.
+// resolve looks up the schema that p.ref identifies, and sets p.schema if the topic's validation rule needs it. With
+// the topic name strategy, it also checks that the schema is registered under the topic's subject. The other strategies
+// derive the subject from the record name, so resolve can't check it.
 func (v *validator) resolve(p *partValidator) error {
 	p.schema, p.subject = nil, ""
 	if p.rule.Strategy == ingest.TopicName {
@@ -242,7 +243,7 @@ func (v *validator) resolve(p *partValidator) error {
 
 func (r schemaRef) parsedGUID() (guid catalog.GUID) {
 	if r.guid != "" {
-		_ = guid.UnmarshalText([]byte(r.guid)) // serde has formatted it
+		_ = guid.UnmarshalText([]byte(r.guid)) // cannot fail: package serde formatted the GUID
 	}
 	return guid
 }
@@ -309,7 +310,8 @@ func (v *validator) query(fn func(*catalog.Catalog) error) error {
 	return ingest.ErrRegistryUnavailable // the broker was reset meanwhile
 }
 
-// queryCached runs fn on the catalog as last read. cached is false if there is none for the broker's current state.
+// queryCached runs fn on the cached catalog, without reading the topic. cached is false if the topic has not been read
+// since the broker was started or reset.
 func (r *Registry) queryCached(fn func(*catalog.Catalog) error) (cached bool, err error) {
 	node := r.cfg.Broker().Node
 	r.mu.RLock()

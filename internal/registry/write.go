@@ -156,7 +156,8 @@ func (r *Registry) changeAsLeader(ctx context.Context, b Broker, change catalog.
 	if err := r.write(ctx, b, p, epoch, next); err != nil {
 		return o, err
 	}
-	// Read the new ID into the cache before it can be deleted. If this fails, the next query retries.
+	// Read the new records into the cached catalog now, so that this broker has seen the new ID even if the schema is
+	// deleted right away. If the read fails, the next query repeats it.
 	_ = r.catchUp(ctx, b)
 	return next.Outcome, nil
 }

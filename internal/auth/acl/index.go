@@ -9,7 +9,7 @@ import (
 	"github.com/kbroker/kbroker/internal/auth"
 )
 
-// numKinds is greater than every resource type code.
+// numKinds is the length of an array that is indexed by Kafka's resource type codes.
 const numKinds = int(kmsg.ACLResourceTypeUser) + 1
 
 // index holds all ACLs. It is immutable.

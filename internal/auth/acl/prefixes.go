@@ -39,7 +39,8 @@ func (p *prefixes) longestOf(name string) int {
 	if len(p.list) == 0 {
 		return -1
 	}
-	// Every entry that sorts between name's longest prefix and name itself also starts with that prefix.
+	// The entry that sorts last before name is not necessarily a prefix of name. However, it starts with name's longest
+	// prefix, if there is one, so that prefix can be found through the entry's prefix.shorter links.
 	head := headOf(name)
 	low, high := 0, len(p.heads)
 	for low < high {

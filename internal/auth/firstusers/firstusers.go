@@ -25,7 +25,7 @@ const fileName = "first-users.json"
 // maxFile limits the size of the file, in bytes.
 const maxFile = 1 << 20
 
-// Kafka's bounds for the number of iterations.
+// minIterations and maxIterations are Kafka's bounds for the SCRAM iteration count.
 const minIterations, maxIterations = 4096, 16384
 
 // User is a user's credential for one SCRAM mechanism.

@@ -58,7 +58,7 @@ type Keys struct {
 
 	mu      sync.Mutex
 	keys    []jose.JSONWebKey
-	unknown map[string]time.Time // when an unknown key was last requested
+	unknown map[string]time.Time // when each unknown key ID last triggered a fetch
 }
 
 // NewKeys checks the configuration. If the keys are in a file, it reads them.

@@ -101,8 +101,8 @@ func errorJSON(err error) string {
 	return text + "}"
 }
 
-// The initial client response is n,a=AUTHORIZATION ID,^A followed by KEY=VALUE^A for each key, and a final ^A. The
-// token is the value of the key "auth".
+// The initial client response is "n,a=AUTHORIZATION ID,^A", followed by "KEY=VALUE^A" for each key, and a final "^A",
+// where ^A is the byte 0x01. The token is the value of the key "auth".
 var (
 	responsePattern = sync.OnceValue(func() *regexp.Regexp {
 		return regexp.MustCompile("^n,(?:a=((?:[\x01-\x2b\x2d-\x3c\x3e-\x7f]|=2C|=3D)+))?,\x01" +

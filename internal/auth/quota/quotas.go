@@ -48,7 +48,7 @@ func (q *Quotas) set(e metadata.QuotaEntity, quotas map[string]float64) {
 	q.limited.Store(bits)
 }
 
-// Limits reports whether any quota of one of these types is configured.
+// Limits reports whether a quota of any of the given types is configured.
 func (q *Quotas) Limits(of ...Kind) bool {
 	if q == nil {
 		return false

@@ -26,7 +26,7 @@ func (c *tokenBucket) refill(w rate.Windows, perSecond float64, now time.Duratio
 	c.refilledAt = now
 }
 
-// wait returns how long it takes until the balance is no longer negative.
+// wait returns how long it takes until an overdrawn bucket has refilled to zero tokens.
 func (c *tokenBucket) wait(perSecond float64) time.Duration {
 	return rate.Seconds(max(0, -c.tokens/perSecond))
 }

@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// Server is the SASL configuration of one listener. It is immutable apart from its counters.
+// Server is the SASL configuration of one listener, with its authentication counters. Only the counters change after it
+// is created.
 type Server struct {
 	// Mechanisms are the enabled mechanisms.
 	Mechanisms []Mechanism

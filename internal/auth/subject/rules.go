@@ -14,10 +14,10 @@ import (
 type Rules struct{ rules []rule }
 
 type rule struct {
-	whole, part *regexp.Regexp // nil for DEFAULT
+	whole, part *regexp.Regexp // both are nil for the DEFAULT rule
 	replacement []replacementPart
-	// matchesEmptySuffix is set if the pattern also matches the empty string at the end of a name, which Java then
-	// replaces too.
+	// matchesEmptySuffix is set if the pattern also matches the empty string at the end of a name. Java treats that as a
+	// further match, and so appends the replacement once more.
 	matchesEmptySuffix bool
 	convert            func(string) string
 }

@@ -11,8 +11,8 @@ import (
 
 // Brokers distinguishes the certificates of a cluster's brokers from other certificates issued by the same CA.
 type Brokers struct {
-	// Names are patterns for broker names, in which * matches any characters except a dot. If Names is not empty, no other
-	// rule applies.
+	// Names are patterns for the names in a broker's certificate, in which * matches any characters except a dot. If Names
+	// is not empty, it alone decides whether a certificate is a broker's.
 	Names []string
 	// Hosts, if not empty, lists the hosts for which a broker's certificate may be issued.
 	Hosts []string

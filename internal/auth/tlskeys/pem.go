@@ -26,10 +26,10 @@ const (
 	keyBlock         = "PRIVATE KEY"
 )
 
-// pemBlocks parses PEM text. Like Kafka, it ignores line breaks, because config values often have everything on one
-// line, separated by spaces or the two characters backslash and n.
+// pemBlocks parses PEM text. Like Kafka, it ignores line breaks, because a config value is often on a single line, with
+// each line break replaced by a space or by the escape sequence for a newline.
 func pemBlocks(text string) (blocks []pemBlock, err error) {
-	if decoded, err := saved.Decode([]byte(text)); err == nil { // on failure, no block will be found
+	if decoded, err := saved.Decode([]byte(text)); err == nil { // if decoding fails, the text yields no PEM blocks
 		text = decoded
 	}
 	text = strings.NewReplacer(`\r`, "\n", `\n`, "\n").Replace(text)

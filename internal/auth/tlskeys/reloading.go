@@ -97,8 +97,8 @@ func (k *Reloader) replace(s Settings, files map[string]os.FileInfo) error {
 	return nil
 }
 
-// next builds the configuration that replaces the current one. Like Kafka, it rejects a certificate with a different
-// identity, because that is usually a mistake.
+// next builds the configuration that replaces the current one. Like Kafka, it rejects by default a certificate that has
+// a different subject than the current one or lacks one of its alternative names, because that is usually a mistake.
 func (k *Reloader) next(s Settings) (*tls.Config, error) {
 	cfg, err := Server(s)
 	if err != nil {

@@ -120,10 +120,10 @@ func caPool(trusted []*x509.Certificate) *x509.CertPool {
 	return pool
 }
 
-// ExpiredCAs returns the subjects of the expired certificates in the truststore. Non-Java clients reject certificates
-// issued by them.
+// ExpiredCAs returns the subjects of the expired certificates in the truststore. Java clients accept the certificates
+// that these CAs have issued, but other clients reject them.
 func ExpiredCAs(s Settings, now time.Time) (subjects []string) {
-	trusted, _ := trustStore(s) // Server reports the error
+	trusted, _ := trustStore(s) // the Server function reports any error
 	for _, c := range trusted {
 		if now.After(c.NotAfter) {
 			subjects = append(subjects, c.Subject.String())

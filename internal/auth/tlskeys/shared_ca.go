@@ -64,7 +64,8 @@ func (m Generated) Share(clusterKey string) (Shared, error) {
 		SealedKey: base64.StdEncoding.EncodeToString(aead.Seal(nil, nil, der, nil))}, nil
 }
 
-// Has reports whether the shared CA is this CA. It compares keys, which renewals don't change.
+// Has reports whether s is the same CA as the one in m's directory. It compares the keys, because renewing a CA changes
+// its certificate but not its key.
 func (m Generated) Has(s Shared) bool {
 	own, err := Certificates("", m.CAFile)
 	shared, err2 := pemCertificates("", s.Certificate)

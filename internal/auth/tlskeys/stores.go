@@ -125,8 +125,8 @@ func pkcs12Pairs(content []byte, path, password, keyPassword string) (pairs []tl
 	return pairs, nil
 }
 
-// mixedStore parses a PKCS#12 file that the library has rejected, in case the file was rejected only because it has
-// several entries.
+// mixedStore parses a PKCS#12 file that the PKCS#12 library has rejected. The library rejects valid files that have
+// several keys, or both keys and trusted certificates.
 func mixedStore(content []byte, password string, rejection error) (contents, error) {
 	if errors.Is(rejection, pkcs12.ErrIncorrectPassword) {
 		return contents{}, rejection

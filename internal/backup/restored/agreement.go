@@ -11,7 +11,8 @@ import (
 // that looks healthy but loses records. A restored broker therefore starts only once a majority of the restored brokers
 // have the same restore ID. Any two majorities overlap, so only the brokers of one restore can ever start.
 
-// request has the format of a backup service call, so that older brokers respond without an ID and log no error.
+// request asks another broker for its restore ID. It has the format of a call to the backup service, so that older
+// brokers log no error and simply respond without an ID.
 const request = "\xb0" + `{"restore_id":true}`
 
 // Request returns the request for another broker's restore ID.

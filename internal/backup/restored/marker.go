@@ -36,7 +36,7 @@ func Unfinished(fsys vfs.FS, metadataDir string) bool {
 // Identity identifies the restore that a broker's data comes from.
 type Identity struct {
 	// ID is equal on two brokers if they were restored from the same backup with the same options. It is also stored in
-	// the restored metadata, as the cluster's formation record.
+	// the restored metadata, in the record that identifies how the cluster was bootstrapped.
 	ID string `json:"id"`
 	// Brokers are all brokers of the restored cluster.
 	Brokers []int32 `json:"brokers"`

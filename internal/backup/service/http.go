@@ -67,6 +67,6 @@ func WriteResponse(w http.ResponseWriter, status int, resp Response) {
 	w.Header().Set("Cache-Control", "no-store")
 	w.Header().Set("Content-Length", strconv.Itoa(len(header)+len(resp.Batches)))
 	w.WriteHeader(status)
-	_, _ = w.Write(header) // the client detects a short response
+	_, _ = w.Write(header) // write errors are ignored: the client detects a truncated response
 	_, _ = w.Write(resp.Batches)
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 )
 
-// maxHold is the maximum time that one search delays EndTxn requests.
+// maxHold is the maximum time for which one search for a consistent point delays EndTxn requests.
 const maxHold = time.Second
 
 var errBusy = errors.New("could not find a consistent point for the backup: the transaction state changed during " +
@@ -26,7 +26,7 @@ const (
 	rereadTransactions
 	// holdTransactions delays EndTxn on the coordinators.
 	holdTransactions
-	// backOff gives transactions that have already been decided a moment to complete.
+	// backOff waits briefly, so that transactions that are already being committed or aborted can complete.
 	backOff
 	found
 	gaveUp

@@ -54,7 +54,8 @@ type Extent struct {
 	Compact bool `json:"compact,omitempty"`
 	// RetentionMillis is the effective retention.ms, or -1 if records don't expire. Older brokers don't set it.
 	RetentionMillis *int64 `json:"retention_ms,omitempty"`
-	// Unavailable is the reason why the offsets are unknown. It is set only for PointRequest.SkipUnavailable.
+	// Unavailable is the reason why the partition's offsets are unknown. It is set only if the request had
+	// PointRequest.SkipUnavailable set.
 	Unavailable string `json:"unavailable,omitempty"`
 }
 
@@ -72,7 +73,7 @@ type ReadRequest struct {
 	PartitionID
 	Offset int64 `json:"offset"`
 	End    int64 `json:"end"`
-	// One requests a single batch. Skip is the number of its bytes that earlier responses have already returned.
+	// One requests a single batch. Skip is the number of bytes of that batch that earlier responses have already returned.
 	One  bool `json:"one,omitempty"`
 	Skip int  `json:"skip,omitempty"`
 }
@@ -93,7 +94,8 @@ type DoneRequest struct {
 type Response struct {
 	Error string `json:"error,omitempty"`
 
-	// Millis, Metadata and Extents are a consistent point. Metadata is an encoded metadata.Image.
+	// Millis, Metadata and Extents describe a consistent point: its time, the cluster metadata as an encoded
+	// metadata.Image, and the offsets of each partition.
 	Millis   int64    `json:"millis,omitempty"`
 	Metadata []byte   `json:"metadata,omitempty"`
 	Extents  []Extent `json:"extents,omitempty"`

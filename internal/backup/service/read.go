@@ -31,8 +31,9 @@ func cleanerStateOf(l *storage.Log, broker int32) CleanerState {
 	return s
 }
 
-// ReadLog serves a read from a broker's replica, with about maxBytes of batches. The caller has checked that r.End is
-// committed. An error is temporary; corruption is reported in the response.
+// ReadLog serves a read from a broker's replica, and returns approximately maxBytes of batches. The caller must have
+// checked that r.End is not above the high watermark. A returned error is always temporary; corruption is reported in
+// the response instead.
 func ReadLog(l *storage.Log, broker int32, r ReadRequest, maxBytes int64) (Response, error) {
 	resp := Response{Start: l.LogStartOffset(), CleanerState: cleanerStateOf(l, broker)}
 	if r.Offset < resp.Start {

@@ -319,7 +319,7 @@ func (s *Service) pause(ctx context.Context, r PauseRequest) (Response, error) {
 
 func (s *Service) done(ctx context.Context, r DoneRequest) (Response, error) {
 	_, err := s.Node.Do(ctx, metadata.RecordBackup{Millis: r.Millis})
-	if refusal, ok := errors.AsType[*metadata.APIError](err); ok { // rejected by an older controller, so don't retry
+	if refusal, ok := errors.AsType[*metadata.APIError](err); ok { // an older controller rejects it; don't retry
 		return Response{Error: refusal.Error()}, nil
 	}
 	return Response{}, err

@@ -154,6 +154,6 @@ func (c idleConn) Read(b []byte) (int, error) {
 }
 
 func (c idleConn) Write(b []byte) (int, error) {
-	_ = c.SetDeadline(time.Now().Add(c.timeout)) // also extends the pending read of the response
+	_ = c.SetDeadline(time.Now().Add(c.timeout)) // this also extends the deadline of the pending read of the response
 	return c.Conn.Write(b)
 }

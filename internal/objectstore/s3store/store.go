@@ -65,7 +65,7 @@ func (s *Store) upload(ctx context.Context, name string, data []byte, ifNoneMatc
 	if err := objectstore.CheckName(name); err != nil {
 		return err
 	}
-	sum := md5.Sum(data) // the server checks it, and buckets with Object Lock require it
+	sum := md5.Sum(data) // the server verifies the MD5, and buckets with Object Lock require it
 	in := &s3.PutObjectInput{Bucket: &s.bucket, Key: new(s.key(name)), Body: bytes.NewReader(data),
 		ContentMD5: new(base64.StdEncoding.EncodeToString(sum[:])), IfNoneMatch: ifNoneMatch,
 		ServerSideEncryption: types.ServerSideEncryption(s.options.Encryption)}

@@ -42,7 +42,8 @@ type Faulty struct {
 	Before func(Call) Fault
 }
 
-// run executes a call. f is told whether it has to flip a bit.
+// run performs a call by running f, and injects the fault that Before returns. The argument of f is true if f must flip
+// a bit of the data.
 func (s Faulty) run(method, name string, f func(flip bool) error) error {
 	fault := s.Before(Call{Method: method, Name: name})
 	if fault == Fail {

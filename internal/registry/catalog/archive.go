@@ -19,13 +19,13 @@ const (
 	maxArchiveBytes = 64 << 20
 )
 
-// Archive holds the schema IDs of catalogs that a test reset has discarded. Clients cache IDs, so a catalog with an
-// Archive keeps serving these IDs, reuses each ID if its schema is registered again, and never assigns it to a
-// different schema. An Archive is immutable, and a nil Archive is empty.
+// Archive holds the schema IDs of catalogs that were discarded when a test reset the broker. Clients cache IDs, so a
+// catalog with an Archive keeps serving these IDs, reuses each ID if its schema is registered again, and never assigns
+// it to a different schema. An Archive is immutable, and a nil Archive is empty.
 type Archive struct {
-	all       []*archived // the index is part of the archive subject's name
+	all       []*archived // a schema's index here is part of its archive subject's name
 	ids       map[contextID]*archived
-	highestID map[string]int32 // by context
+	highestID map[string]int32 // the highest ID of each context
 	bytes     int
 }
 
@@ -75,7 +75,7 @@ func (a *Archive) add(c *Catalog, e *entry, added map[*entry]*archived) *archive
 	if known, seen := added[e]; seen {
 		return known
 	}
-	added[e] = nil // in case the references form a cycle
+	added[e] = nil // stops the recursion if the references form a cycle
 	s := &archived{Version: e.anyVersion().public(), index: len(a.all), digest: e.digest}
 	for _, r := range e.References {
 		target := c.versionAt(r.target(e.context.name))
@@ -140,7 +140,8 @@ func (c *Catalog) findArchived(matches func(context string, s *archived) bool) (
 	return found
 }
 
-// archivedVersion returns the version of an archive subject.
+// archivedVersion returns a version of one of the subjects under which archived schemas are served (see
+// archiveSubject).
 func (c *Catalog) archivedVersion(name string, number int32) (Version, bool) {
 	_, subject := Split(name)
 	digits, ok := strings.CutPrefix(subject, archiveSubject)

@@ -10,7 +10,8 @@ import (
 	"slices"
 )
 
-// Catalog is the state that results from applying the topic's records.
+// Catalog holds the registry's subjects, versions, IDs and configs. It is built by applying the records of the schemas
+// topic in order.
 type Catalog struct {
 	contexts map[string]*context
 	subjects map[string]*subject
@@ -53,7 +54,8 @@ type entry struct {
 	uses []*version
 	// canonical is set if the text was produced by this kbroker version, and is therefore known to be in canonical form.
 	canonical bool
-	// forms is nil until the text is first compared. It is guarded by parsedSchemas.mu.
+	// forms holds the digests by which the schema is compared with others. It is nil until the first comparison, and is
+	// guarded by parsedSchemas.mu.
 	forms *forms
 }
 
@@ -67,9 +69,10 @@ type version struct {
 	*entry
 	number  int32
 	deleted bool
-	size    int32 // size of its record
+	size    int32 // the size of the version's record, in bytes
 	millis  int64
-	// unknownFields is the record's value without the schema text, if it has unknown fields; otherwise nil.
+	// unknownFields preserves the fields that kbroker doesn't know. If the version's record has any, it holds the record's
+	// value without the schema text. Otherwise it is nil.
 	unknownFields []byte
 }
 

@@ -62,7 +62,7 @@ type Outcome struct {
 	Version *Version `json:"version,omitempty"`
 	// Deleted are the numbers of deleted versions.
 	Deleted []int32 `json:"deleted,omitempty"`
-	// Taken holds the request fields that were applied.
+	// Taken holds the fields of a SetSettings request that were applied.
 	Taken map[string]json.RawMessage `json:"taken,omitempty"`
 	// Settings holds the settings that were deleted.
 	Settings *Settings `json:"settings,omitempty"`
@@ -70,8 +70,8 @@ type Outcome struct {
 	Mode Mode `json:"mode,omitempty"`
 }
 
-// Decision holds the records that must be written for a Change, if any. Outcome is valid only after Records have been
-// appended to the topic, with no other write between them and the last record that the catalog applied.
+// Decision holds the records that must be written for a Change, if any. Outcome is valid only once Records have been
+// appended to the topic directly after the last record that the catalog applied, with no other write in between.
 type Decision struct {
 	Records []Record
 	Outcome Outcome

@@ -159,7 +159,7 @@ func compact(v any) []byte {
 	e := json.NewEncoder(&b)
 	e.SetEscapeHTML(false)
 	if err := e.Encode(v); err != nil {
-		panic(err) // only this package's types are passed
+		panic(err) // callers pass only this package's types, which always encode
 	}
 	return b.Bytes()[:b.Len()-1]
 }

@@ -14,7 +14,8 @@ import (
 
 var errNotObject = errors.New("not a JSON object")
 
-// decodeKey parses a key. The ours result is true if the key is known to be encoded exactly as kbroker would encode it.
+// decodeKey parses a record key. The second result is true if the key is known to be encoded exactly as kbroker would
+// encode it.
 func decodeKey(b []byte) (k key, ours bool, err error) {
 	rest, begins := bytes.CutPrefix(b, []byte(`{"keytype":"SCHEMA","subject":"`))
 	rest, ends := bytes.CutSuffix(rest, []byte(`,"magic":1}`))
@@ -66,7 +67,7 @@ func decodeSchema(b []byte) (v schemaValue, unknownFields []byte, err error) {
 			err = nested(&v.RuleSet)
 		case "guid":
 			if json.Unmarshal(raw, &v.guid) != nil {
-				v.guid = GUID{} // it will be computed instead
+				v.guid = GUID{} // ignore an invalid GUID; the right one is computed from the content
 			}
 			fallthrough
 		default:
@@ -166,7 +167,7 @@ func unquote(raw []byte) (string, error) {
 	inner := raw[1 : len(raw)-1]
 	var s strings.Builder
 	s.Grow(len(inner) - bytes.Count(inner, []byte{'\\'}))
-	plain := 0 // start of the bytes that are not copied yet
+	plain := 0 // the index of the first byte that has not been copied yet
 	for i := 0; i < len(inner); i++ {
 		switch c := inner[i]; {
 		case c < ' ' || c == '"' || c == '\\' && i+1 == len(inner):

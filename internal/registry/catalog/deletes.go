@@ -82,7 +82,7 @@ func (c *Catalog) decideDeletion(s *subject, toDelete []*version, permanent bool
 }
 
 // checkUnreferenced returns an error if one of the versions to delete is referenced by a version that is not being
-// deleted. Only referrers that match the blocking filter count.
+// deleted. Only referring versions that match the given Filter prevent the deletion.
 func (c *Catalog) checkUnreferenced(toDelete []*version, blocking Filter) error {
 	goes := make(map[*version]bool, len(toDelete))
 	for _, v := range toDelete {

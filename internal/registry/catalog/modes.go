@@ -15,9 +15,9 @@ type Mode string
 const (
 	ReadWrite Mode = "READWRITE"
 	ReadOnly  Mode = "READONLY"
-	// ReadOnlyOverride is ReadOnly and overrides the modes of narrower scopes.
+	// ReadOnlyOverride is like ReadOnly, but also overrides the modes that are set on narrower scopes, such as a subject.
 	ReadOnlyOverride Mode = "READONLY_OVERRIDE"
-	// Import takes IDs and versions from requests and skips compatibility checks.
+	// Import lets requests specify schema IDs and version numbers, and skips compatibility checks.
 	Import Mode = "IMPORT"
 	// Forwarding means that changes are forwarded to another registry. In kbroker it behaves like ReadOnly.
 	Forwarding Mode = "FORWARD"

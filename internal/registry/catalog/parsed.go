@@ -22,8 +22,8 @@ type forms struct {
 	canonical digest
 	// identity is the digest that determines whether two schemas in a subject are the same.
 	identity digest
-	// normalized is set only for Protobuf schemas written by another registry or an older release, whose normalized form
-	// may differ from ours.
+	// normalized is the digest of the normalized form. It is set only for Protobuf schemas written by another registry or
+	// an older release, whose normalized form may differ from the one that this release produces.
 	normalized digest
 }
 
@@ -167,7 +167,8 @@ func (c *Catalog) formsOf(e *entry) *forms {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.markScanned(e)
-	if e.forms == nil && (err == nil || len(e.References) == 0) { // missing references may still be registered later
+	// Don't cache a failure if the schema has references, because a missing one may still be registered later.
+	if e.forms == nil && (err == nil || len(e.References) == 0) {
 		e.forms = f
 		if err == nil && f.canonical != e.digest {
 			p.nonCanonical[f.canonical] = append(p.nonCanonical[f.canonical], e)

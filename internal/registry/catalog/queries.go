@@ -158,8 +158,8 @@ func (c *Catalog) entry(context string, id int32) *entry {
 	return nil
 }
 
-// versionWithID returns a version that has an ID, preferring the subject given in hint. hint also selects the context
-// of the ID. If hint is an unqualified subject, all contexts are searched.
+// versionWithID returns a version that uses the given schema ID, preferably one of the subject given in hint. hint also
+// selects the context of the ID. If hint is an unqualified subject, all contexts are searched.
 func (c *Catalog) versionWithID(id int32, hint string) (*version, error) {
 	context, bare := Split(hint)
 	e := c.entry(context, id)

@@ -7,7 +7,7 @@ import (
 	"slices"
 )
 
-// Record is a record of the topic. A nil Value is a tombstone.
+// Record is a record of the schemas topic. A nil Value is a tombstone.
 type Record struct {
 	Key   []byte `json:"key"`
 	Value []byte `json:"value"`
@@ -94,7 +94,8 @@ type keyEncodings map[key][]string
 // maxKeyEncodings is the number of encodings remembered per key. Redpanda uses a new one for each write.
 const maxKeyEncodings = 256
 
-// observe is called before each record is applied. The had argument reports whether the key currently has a value.
+// observe remembers the encoding of a record's key. It is called before each record is applied. The had argument
+// reports whether the key currently has a value.
 func (s keyEncodings) observe(k key, r Record, had bool) {
 	if r.Value == nil {
 		delete(s, k)

@@ -20,7 +20,8 @@ type candidate struct {
 	normalize bool
 	// ownMetadata and ownRules are set if the request has metadata or rules, even empty ones.
 	ownMetadata, ownRules bool
-	// parsed is nil until parse has put Text into canonical form. identity has the same meaning as forms.identity.
+	// parsed is nil until Catalog.parse has parsed the schema and put Text into canonical form. identity is the digest
+	// that determines whether two schemas in a subject are the same.
 	parsed   *schema.Schema
 	identity digest
 	// strictErr is set if the schema passes only the lenient validation for stored schemas. It is the error to return if
@@ -133,7 +134,7 @@ func (c *Catalog) findExisting(n *candidate, among Filter) (*version, error) {
 			return v.Text == n.Text || c.formsOf(v.entry).identity == n.identity ||
 				n.normalize && c.formsOf(v.entry).normalized == n.identity
 		}
-		// The request may have the referenced types inlined.
+		// The request may define types inline that the stored schema takes from its references.
 		return n.Type == schema.Avro && len(n.References) == 0 && c.formsOf(v.entry).identity == n.identity
 	}), nil
 }

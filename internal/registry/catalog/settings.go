@@ -37,7 +37,7 @@ func (l Level) forward() bool    { return l != None && l != Backward && l != Bac
 // Settings is what the REST API calls a config: the configuration of a subject, a context or the whole registry. Empty
 // fields are unset.
 type Settings struct {
-	// Alias is the subject to which requests for this one are redirected.
+	// Alias is another subject, to which requests for this subject are redirected.
 	Alias              string `json:"alias,omitempty"`
 	Normalize          *bool  `json:"normalize,omitempty"`
 	ValidateFields     *bool  `json:"validateFields,omitempty"`

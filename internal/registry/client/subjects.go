@@ -151,7 +151,8 @@ func (c *Client) Register(ctx context.Context, subject string, d Definition) (Ve
 // CompatibilityResult is the result of a compatibility check.
 type CompatibilityResult struct {
 	Compatible bool
-	// Reasons have no control characters. Confluent's registry adds the old schema and the level to them.
+	// Reasons explain why the schema is incompatible. Control characters are removed from them. Confluent's registry also
+	// includes the old schema and the compatibility level in this list.
 	Reasons []string
 }
 
@@ -163,7 +164,7 @@ const allVersions = -2
 func (c *Client) Check(ctx context.Context, subject string, d Definition) (CompatibilityResult, error) {
 	v, err := c.check(ctx, subject, allVersions, d)
 	if hasStatus(err, http.StatusNotFound) || hasStatus(err, http.StatusMethodNotAllowed) {
-		v, err = c.check(ctx, subject, Latest, d) // older registries have only this route
+		v, err = c.check(ctx, subject, Latest, d) // older registries can check only against a single version
 	}
 	if errors.Is(err, serde.ErrNotFound) {
 		_, err = c.Parse(ctx, subject, d)

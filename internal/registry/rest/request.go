@@ -13,7 +13,7 @@ import (
 	"github.com/kbroker/kbroker/internal/registry/catalog"
 )
 
-// request is a routed request.
+// request is an HTTP request together with the values that routing has extracted from its path.
 type request struct {
 	*Handler
 	http  *http.Request

@@ -90,7 +90,7 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	id := r.Header.Get("X-Request-ID")
 	if id == "" || len(id) > maxRequestID {
 		var random catalog.GUID
-		_, _ = rand.Read(random[:]) // never fails
+		_, _ = rand.Read(random[:]) // rand.Read never fails
 		id = random.String()
 	}
 	w.Header().Set("X-Request-ID", id)

@@ -41,7 +41,8 @@ type schemaObject struct {
 	MaxID int32 `json:"maxId,omitempty"`
 }
 
-// findImmutable finds a schema whose text never changes.
+// findImmutable looks up a schema by ID or GUID. The result of such a lookup never changes, so it may come from the
+// cached catalog if the topic can't be read.
 func (q *request) findImmutable(find func(*catalog.Catalog) (catalog.Version, error)) (s schemaObject, err error) {
 	err = q.cfg.Registry.QueryImmutable(q.http.Context(), func(c *catalog.Catalog) error {
 		v, err := find(c)

@@ -24,7 +24,7 @@ type frame struct {
 	id   int
 	guid string
 	// rest holds the bytes after the ID or GUID: the message indexes (for Protobuf), followed by the payload. If a header
-	// identifies the schema, the payload is in the payload field instead.
+	// identifies the schema, rest holds only the indexes, and frame.payload holds the payload.
 	rest []byte
 	// payload is set only if a header identifies the schema.
 	payload []byte

@@ -77,8 +77,8 @@ func (u *Usage) Wait(w Windows, perSecond float64, now time.Duration) time.Durat
 		since = min(since, c.start)
 	}
 	elapsed := now - since
-	// Assume a minimum period; otherwise the rate of a new client would be far too high. As in Kafka, only the fraction of
-	// the current window is added, so the period shrinks at the end of each window.
+	// Measure over a minimum period; otherwise the rate of a new client would be far too high. As in Kafka, the elapsed
+	// time is padded with whole windows, so the period becomes shorter each time a window ends.
 	if full := int(elapsed / w.Size); full < w.Number-1 {
 		elapsed += time.Duration(w.Number-1-full) * w.Size
 	}

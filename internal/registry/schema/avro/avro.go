@@ -11,7 +11,7 @@ import (
 // Schema is a parsed schema.
 type Schema struct {
 	root *node
-	// defined are the named types that this schema defines, excluding those of its references.
+	// defined lists the named types that this schema defines, excluding those of its references.
 	defined   []*node
 	canonical string
 }
@@ -120,7 +120,7 @@ type field struct {
 	name    string
 	typ     *node
 	aliases []string
-	// order is empty for ascending.
+	// order is the field's sort order. It is empty for the default, ascending.
 	order string
 	// defaultValue is the field's default, or nil.
 	defaultValue *jsontree.Value

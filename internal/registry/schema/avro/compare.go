@@ -66,8 +66,9 @@ func promotes(reader, writer kind) bool {
 	return reader == writer
 }
 
-// applyRules calls the needs callback for each pair of nested types that must be compatible, and the fails callback for
-// each rule that r and w themselves violate. A reason's text is built only when it is reported.
+// applyRules applies Avro's resolution rules to the reader type r and the writer type w. It calls the needs callback
+// for each pair of nested types that must be compatible, and the fails callback for each rule that r and w themselves
+// violate. A reason's text is built only when it is reported.
 func (c *comparison) applyRules(r, w *node, at *verdict.Path, needs func(r, w *node, at *verdict.Path),
 	fails func(reason func() (name, description, info string))) {
 	reader, writer := c.report.Reader, c.report.Writer

@@ -46,7 +46,8 @@ func (s *Schema) FromJSON(text []byte, style Style) ([]byte, error) {
 type encoder struct {
 	out   []byte
 	style Style
-	// inDefault is set inside a default, where unions are never wrapped.
+	// inDefault is set while a field's default value is encoded. In a default, a union's value is never wrapped in an
+	// object that names its branch.
 	inDefault bool
 	limit     int
 	// steps is the remaining work budget.
@@ -293,7 +294,8 @@ func (e *encoder) union(n *node, v *jsontree.Value, depth int) error {
 		e.count(i)
 		return e.value(n.branches[i], v, depth)
 	}
-	// intendedErr is the error of the intended branch, if that is unambiguous.
+	// intendedErr is the error from the branch that the value was evidently meant for, if there is exactly one such
+	// branch.
 	var intendedErr error
 	if len(v.Keys) == 1 && !e.inDefault {
 		if i, ok := n.branchNamed(v.Keys[0], &e.steps); ok {
@@ -346,7 +348,8 @@ func (n *node) branchNamed(label string, steps *int64) (int, bool) {
 	*steps -= int64(len(n.branches) / 8)
 	found, count := 0, 0
 	for i, branch := range n.branches {
-		// A record with a field of that name is more likely an unwrapped value.
+		// If a record branch has a field with this name, the object is more likely a value of that record than a wrapper that
+		// names a branch.
 		if _, isField := branch.position[label]; branch.kind == kindMap || branch.kind == kindRecord && isField {
 			return 0, false
 		}

@@ -31,11 +31,11 @@ func ParseStored(text string, others []*Schema) (*Schema, error) { return parse(
 type parser struct {
 	strict bool
 	types  map[name]*node
-	// defined are the types that the text defines. redefined are those that it defines more than once.
+	// defined lists the types that the text defines. redefined lists those that it defines more than once.
 	defined, redefined []*node
-	// used are the names that were used before their definition.
+	// used lists the names that were used before their definition.
 	used []*node
-	// unions are checked when all names are known.
+	// unions lists the union types, which can be validated only after all names are defined.
 	unions       []*node
 	defaultSteps int
 	namesBytes   int

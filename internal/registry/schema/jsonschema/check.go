@@ -63,7 +63,7 @@ func (s *Schema) check(v *jsontree.Value, bytes int) error {
 type failure struct {
 	at    *verdict.Path
 	value *jsontree.Value
-	// rule is the message text that follows the value. detail replaces its %s.
+	// rule is the part of the error message that follows the offending value. If it contains %s, detail is inserted there.
 	rule, detail string
 }
 
@@ -376,8 +376,8 @@ func (c *checker) combined(n *node, v *jsontree.Value, at *verdict.Path, seen ev
 	return c.check(n.otherwise, v, at, seen)
 }
 
-// branches counts the branches that v matches, and stops once the count reaches the enough argument. If only one branch
-// has v's type, that branch's failure is also returned.
+// branches counts the branches that v matches, up to the maximum given by enough. If only one branch has v's type, that
+// branch's failure is also returned.
 func (c *checker) branches(all []*node, enough int, v *jsontree.Value, at *verdict.Path,
 	seen evaluated) (fitting int, intended *failure) {
 	candidates := 0

@@ -65,7 +65,8 @@ func (c *comparison) reportReasons(r, w *shape, at *verdict.Path) {
 	j.rules(r, w, at)
 }
 
-// rulePass is one pass through the rules for one pair.
+// rulePass applies the compatibility rules once to a pair of shapes, either to decide compatibility or to collect the
+// reasons.
 type rulePass struct {
 	*comparison
 	// reporting is set in the pass that collects reasons.
@@ -84,7 +85,7 @@ func (j *rulePass) fail(name string, at *verdict.Path, description string) {
 	}
 }
 
-// need records that r must accept w.
+// need requires that r accepts w. If it doesn't, the pass fails.
 func (j *rulePass) need(r, w *shape, at *verdict.Path) {
 	if !j.done() && !j.accepts(r, w) {
 		j.failed = true

@@ -56,8 +56,8 @@ func (j *rulePass) others(reason string, r, w *node, at *verdict.Path) {
 	}
 }
 
-// standsAlone reports whether no other schema evaluates n's members. Then unevaluatedProperties and unevaluatedItems
-// mean the same as additionalProperties and items.
+// standsAlone reports whether no other schema evaluates the properties or items of the values that n describes. In that
+// case, unevaluatedProperties and unevaluatedItems mean the same as additionalProperties and items.
 func (n *node) standsAlone() bool {
 	return n.ref == nil && n.condition == nil && len(n.allOf)+len(n.anyOf)+len(n.oneOf) == 0
 }
@@ -214,7 +214,8 @@ func (j *rulePass) dependencies(r, w *objectRules, at *verdict.Path) {
 		property string
 		isSchema bool
 	}
-	// A property may have several dependencies: draft 2019-09 added keywords alongside the old one.
+	// A property may have several dependencies, because draft 2019-09 added "dependentRequired" and "dependentSchemas"
+	// alongside "dependencies".
 	written := make(map[key][]dependency, len(w.dependencies))
 	for _, d := range w.dependencies {
 		j.report.Spend(1 + len(d.property)/64)

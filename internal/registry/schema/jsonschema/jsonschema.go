@@ -130,7 +130,8 @@ type node struct {
 	// never is set for the boolean schema false.
 	never bool
 	ref   *node
-	// dynamicAnchor is set if the same anchor in an outer resource overrides ref.
+	// dynamicAnchor names the anchor of a dynamic reference. If an outer resource declares the same anchor, that
+	// declaration is used instead of the ref field.
 	dynamicAnchor string
 
 	types []jsonType
@@ -157,7 +158,7 @@ type arrayRules struct {
 }
 
 type objectRules struct {
-	// names are the keys of properties, in their order.
+	// names holds the keys of the "properties" keyword, in the order in which they were written.
 	names      []string
 	properties map[string]*node
 	patterns   []patternProperty

@@ -76,9 +76,9 @@ func isUnusualSpace(r rune) bool {
 	return r == '\r' || r == '\v' || r > unicode.MaxASCII && (unicode.IsSpace(r) || r == '\uFEFF')
 }
 
-// compileBacktracking tries ECMAScript's Unicode mode, which JSON Schema asks for, then its more tolerant legacy mode.
-// A mode with Java's extensions, which Confluent's serializers accept, is tried last, unless the legacy mode would
-// misread the pattern.
+// compileBacktracking compiles a pattern for the backtracking engine. It tries ECMAScript's Unicode mode, which JSON
+// Schema asks for, and then ECMAScript's more tolerant legacy mode. The last resort is a mode with Java's extensions,
+// which Confluent's serializers accept. The legacy mode is skipped if it would misread the pattern.
 func compileBacktracking(text string) (engine *regexp2.Regexp, err error) {
 	if len(text) > maxPatternBytes || len(text) > maxFoldingPatternBytes && foldsWideRanges(translate(text)) {
 		return nil, errPatternTooLarge

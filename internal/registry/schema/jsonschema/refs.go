@@ -125,7 +125,7 @@ func (k keywords) references() {
 }
 
 func (p *parser) resolveAll() {
-	for i := 0; i < len(p.unresolved) && p.err == nil; i++ { // resolving a reference may append more of them
+	for i := 0; i < len(p.unresolved) && p.err == nil; i++ { // resolving a $ref may append to p.unresolved
 		u := p.unresolved[i]
 		if _, isMetaSchema := draftOf(u.ref); isMetaSchema {
 			continue
@@ -137,7 +137,7 @@ func (p *parser) resolveAll() {
 			u.n.dynamicAnchor = u.dynamicAnchor
 		}
 	}
-	// A cycle of only $refs has no meaning, and a check would never terminate.
+	// A cycle that consists only of $refs has no meaning, and validating a record against it would never terminate.
 	const onTheWay, ends = 1, 2
 	state := map[*node]int{}
 	for _, u := range p.unresolved {

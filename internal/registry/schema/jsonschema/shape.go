@@ -21,8 +21,8 @@ const (
 	shapeConditional
 )
 
-// shape is a schema in the form used for comparison, with one constraint at a time. A node with several constraints is
-// an allOf of them, a list of types is an anyOf, and a $ref is replaced by its target.
+// shape is a schema in the form that is used for comparison. Each shape expresses a single constraint: a node with
+// several constraints becomes an allOf of them, a list of types becomes an anyOf, and a $ref is replaced by its target.
 type shape struct {
 	kind shapeKind
 	n    *node
@@ -49,7 +49,7 @@ func (s *shape) String() string {
 	return [...]string{"anything", "nothing", "", "enum", "not", "allOf", "anyOf", "oneOf", "if"}[s.kind]
 }
 
-// shapes builds each node's shape once. A missing schema, nil, allows anything.
+// shapes caches the shape of each node. A nil node stands for an absent schema, which allows any value.
 type shapes map[*node]*shape
 
 func (all shapes) ofPart(p part) *shape {
@@ -62,7 +62,7 @@ func (all shapes) ofPart(p part) *shape {
 func (all shapes) of(n *node) *shape {
 	var aliases []*node
 	s := all[n]
-	for s == nil { // the parser has broken cycles of $refs
+	for s == nil { // this terminates, because the parser has broken all cycles of $refs
 		aliases = append(aliases, n)
 		switch constraints := constraintsOf(n); {
 		case len(constraints) == 0:

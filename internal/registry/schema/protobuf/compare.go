@@ -28,8 +28,8 @@ func Compare(reader, writer *Schema, report *verdict.Report) {
 type comparison struct {
 	report         *verdict.Report
 	reader, writer protoreflect.FileDescriptor
-	// imported are the pairs of imported messages, used by fields of the reader and the writer, that remain to be
-	// compared.
+	// imported holds the pairs of imported messages that remain to be compared. Each pair has the type of a reader's field
+	// and the type of the corresponding writer's field.
 	imported [][2]protoreflect.MessageDescriptor
 	seen     map[[2]protoreflect.FullName]bool
 }
@@ -121,8 +121,8 @@ func realOneof(f protoreflect.FieldDescriptor) protoreflect.OneofDescriptor {
 // oneof reports an incompatibility if the writer could set two of the oneof's fields at the same time, since the reader
 // would lose one of the values.
 func (c *comparison) oneof(r protoreflect.OneofDescriptor, w protoreflect.MessageDescriptor) {
-	// Count where the oneof's fields were in the writer: each field outside a oneof counts once, and so does each of the
-	// writer's oneofs.
+	// Count how many of the oneof's fields the writer could set at the same time: each field that the writer has outside a
+	// oneof counts once, and so does each of the writer's oneofs.
 	origins, fromOneof := map[protoreflect.Descriptor]bool{}, false
 	for i := range r.Fields().Len() {
 		switch written := w.Fields().ByNumber(r.Fields().Get(i).Number()); {

@@ -162,7 +162,8 @@ func (n *names) message(scope, user fullName, written string) *string {
 	return found
 }
 
-// find resolves a type name in a scope to its full name with a leading dot. The innermost match wins.
+// find resolves a type name, as written in a scope, to its full name with a leading dot. If several enclosing scopes
+// declare the name, the innermost one wins.
 func (n *names) find(scope, user fullName, written string) (*string, fieldType) {
 	n.uses++
 	name, absolute := strings.CutPrefix(written, ".")

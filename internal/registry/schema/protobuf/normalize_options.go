@@ -86,7 +86,8 @@ func merged(parts []value) value {
 	return whole
 }
 
-// normalizedOptions adds the options that no import defines to those that are interpreted, and normalizes all values.
+// normalizedOptions returns all options of a declaration with their values normalized: the interpreted options, and
+// those that no imported file defines.
 func (w writtenValues) normalizedOptions(all []option, undefined []*descriptorpb.UninterpretedOption) []option {
 	var names []string
 	parts := map[string][]value{}

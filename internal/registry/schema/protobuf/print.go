@@ -40,8 +40,8 @@ const maxPrintBytes = 16 << 20
 type lines struct {
 	text   []byte
 	indent int
-	// blank is set if a blank line is due before the next line. fresh is set if nothing follows the last opening brace
-	// yet.
+	// blank is set if a blank line must be written before the next line. fresh is set if nothing has been written since
+	// the last opening brace.
 	blank, fresh bool
 }
 
@@ -203,7 +203,7 @@ func (p printer) messageBody(m *messageProto) {
 
 func (p printer) fields(s scope, m *messageProto) {
 	members := make([][]*fieldProto, len(m.OneofDecl))
-	var oneofs []int32 // in the order of their first fields
+	var oneofs []int32 // the indexes of the oneofs, in the order of their first fields
 	for _, f := range sorted(p, m.Field, byNumber) {
 		if f.OneofIndex == nil || f.GetProto3Optional() {
 			p.field(s, f)
@@ -278,7 +278,7 @@ func (p printer) fieldOptions(f *fieldProto) []option {
 		case descriptorpb.FieldDescriptorProto_TYPE_STRING:
 			text = quote(text)
 		case descriptorpb.FieldDescriptorProto_TYPE_BYTES:
-			text = `"` + text + `"` // a descriptor stores bytes escaped
+			text = `"` + text + `"` // a descriptor stores a bytes default already escaped
 		}
 		all = append(all, option{"default", value{text: text}})
 	}

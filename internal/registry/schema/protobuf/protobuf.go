@@ -70,7 +70,8 @@ func parse(text string, from importer) (s *Schema, err error) {
 	if err != nil {
 		return nil, err
 	}
-	// The registry stores the canonical form, so everything else is derived from it.
+	// The registry stores the canonical form, so the rest of the Schema is derived from that form rather than from the
+	// input.
 	canonical, err := printer{source: src}.file(src.file)
 	if err != nil {
 		return nil, err

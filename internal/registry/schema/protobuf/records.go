@@ -113,7 +113,7 @@ func (s *Schema) ToJSON(data []byte, indexes []int, names Names) (_ []byte, err 
 	if err != nil || in.softErr != nil && string(text) == "{}" {
 		return nil, cmp.Or(in.softErr, wrapLibraryError(err))
 	}
-	var compact bytes.Buffer // the library adds spaces at random
+	var compact bytes.Buffer // protojson deliberately adds spaces at random, so remove them
 	if err := json.Compact(&compact, text); err != nil {
 		return nil, err
 	}
@@ -156,7 +156,8 @@ func (r anyResolver) FindMessageByURL(url string) (protoreflect.MessageType, err
 // nothing can be shown.
 type inspection struct {
 	types *dynamicpb.Types
-	// bytes estimates how much the schema's field names and default values add to the JSON.
+	// bytes estimates how much the schema's field names and default values add to the JSON. limit is the maximum for
+	// bytes.
 	bytes, limit int
 	// softErr describes the first invalid part. unknownTypeErr describes the first part that is valid but has an unknown
 	// type.

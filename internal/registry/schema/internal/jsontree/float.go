@@ -9,9 +9,9 @@ import (
 // prints that many.
 const doubleDigits = 17
 
-// CheckFloat returns an error if storing a number as a float of 32 or 64 bits would change it. The literal must equal
-// one of the usual renderings of the stored value: in its shortest form, as a double, or with all the digits of a
-// double.
+// CheckFloat returns an error if storing a number as a float of 32 or 64 bits would change it. The number counts as
+// unchanged if it equals the stored value printed in one of three usual ways: in its shortest form, in the shortest
+// form of a double, or with doubleDigits digits.
 func CheckFloat(literal string, bits int) error {
 	name := map[int]string{32: "float", 64: "double"}[bits]
 	f, err := strconv.ParseFloat(literal, bits)

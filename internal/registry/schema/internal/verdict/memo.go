@@ -6,7 +6,8 @@ const stepsPerPair = 4
 type outcome uint8
 
 const (
-	// A pair is pending while it is being compared. It becomes assumed if a cycle reaches it again during that comparison.
+	// A pair of types is pending while it is being compared. If a cycle reaches the pair again during that comparison, the
+	// pair is assumed to be compatible, and its outcome becomes "assumed".
 	pending outcome = iota + 1
 	assumed
 	yes
