@@ -7,7 +7,8 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// Errors of a log. Callers test for them with errors.Is, because they are usually wrapped with details.
+// These errors are returned by the methods of Log. Test for them with errors.Is, because they are usually wrapped with
+// details.
 var (
 	ErrOffsetOutOfRange     = errors.New("offset out of range")
 	ErrCorruptMessage       = errors.New("corrupt message")
@@ -51,9 +52,9 @@ type TopicPartition struct {
 type Origin int8
 
 const (
-	// OriginClient is a produce request: all rules apply.
+	// OriginClient marks a batch from a Produce request. Such a batch must pass all validation checks.
 	OriginClient Origin = iota
-	// OriginCoordinator is a coordinator that writes to its internal topic: control batches are allowed.
+	// OriginCoordinator marks a batch that a coordinator writes to its internal topic. It may be a control batch.
 	OriginCoordinator
 )
 
@@ -66,8 +67,8 @@ type LeaderAppend struct {
 	// VerificationGuard. A batch that would open a transaction is rejected if a marker has been written for the producer
 	// since then. If Verified is nil, this check is skipped.
 	Verified *TxnPoint
-	// BumpedEpoch applies to markers. It requires the marker's producer epoch to be higher than that of the transaction's
-	// records (transaction.version 2).
+	// BumpedEpoch is only used for transaction markers. If it is set, the marker's producer epoch must be higher than that
+	// of the transaction's records, as with transaction.version 2.
 	BumpedEpoch bool
 	// Batch is updated in place with its base offset and leader epoch. The log doesn't retain its bytes.
 	Batch batch.Batch
@@ -102,10 +103,12 @@ type RecordError struct {
 
 // AppendError describes a rejected batch. Unwrap returns one of the errors above.
 type AppendError struct {
-	Err            error
-	Message        string
-	RecordErrors   []RecordError
-	LogStartOffset int64 // -1 in the cases where Kafka returns -1 (PROD-16, see Log.appendError)
+	Err          error
+	Message      string
+	RecordErrors []RecordError
+	// LogStartOffset is the log start offset for the Produce response. As in Kafka, it is -1 if the batch was rejected as
+	// too large or corrupt (PROD-16, see Log.appendError).
+	LogStartOffset int64
 }
 
 func (e *AppendError) Error() string { return e.Err.Error() + ": " + e.Message }
@@ -116,7 +119,7 @@ func (e *AppendError) Unwrap() error { return e.Err }
 type Records struct {
 	Chunks []vfs.Chunk
 	Bytes  int64
-	// Next is the offset at which to continue reading; the requested offset if nothing was read.
+	// Next is the offset at which to continue reading. If nothing was read, it is the requested offset.
 	Next    int64
 	Release func()
 }

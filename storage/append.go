@@ -19,12 +19,13 @@ func (l *Log) AppendAsLeader(r LeaderAppend) (AppendInfo, error) {
 	return done[0].Info, done[0].Err
 }
 
-// AppendBatches appends up to MaxBatchesPerAppend batches with the same origin and leader epoch, in order. It sets
-// done[i] to the result of rs[i], as if AppendAsLeader had been called for each in turn. Consecutive batches are
-// written with one system call.
+// AppendBatches appends up to MaxBatchesPerAppend batches with the same origin and leader epoch, in order. It stores
+// the result of appending rs[i] in done[i], as if AppendAsLeader had been called for each in turn. Consecutive batches
+// are written with one system call.
 func (l *Log) AppendBatches(rs []LeaderAppend, done []Appended) {
 	cfg := l.cfg.Load()
-	var few [MaxBatchesPerAppend]validatedBatch // avoids a heap allocation
+	// A fixed-size array can stay on the stack, which avoids a heap allocation.
+	var few [MaxBatchesPerAppend]validatedBatch
 	batches := few[:len(rs)]
 	for i := range rs {
 		done[i] = Appended{Err: l.validateBatch(&rs[i], cfg, &batches[i])}
@@ -128,7 +129,8 @@ func (l *Log) write(parts [][]byte) error {
 		return nil
 	}
 	err = l.fail("appending", err)
-	size, serr := h.log.Size() // after a partial write, os.File may report that nothing was written
+	// Check the file's size too, because after a partial write os.File may report that nothing was written.
+	size, serr := h.log.Size()
 	l.needsTruncation = l.needsTruncation || n > 0 || serr != nil || size > v.size
 	if l.Err() == nil {
 		if cerr := l.repairBeforeAppend(); cerr != nil && !errors.Is(cerr, ErrNoSpace) {

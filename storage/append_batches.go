@@ -56,8 +56,8 @@ func (l *Log) validateBatch(r *LeaderAppend, cfg *LogConfig, out *validatedBatch
 	return nil
 }
 
-// continues reports whether b can skip the producer state check because it directly follows a, which has passed that
-// check. This is the case if neither batch has a producer ID, or if both have the same producer ID, epoch and
+// continues reports whether b directly follows the batch a. If so, and a has passed the producer state check, b can
+// skip that check. b follows a if neither batch has a producer ID, or if both have the same producer ID, epoch and
 // transactional flag, and consecutive sequence numbers.
 func (b *validatedBatch) continues(a *validatedBatch) bool {
 	if b.ProducerID != a.ProducerID || b.ProducerEpoch != a.ProducerEpoch || b.IsControl() || a.IsControl() ||
@@ -67,8 +67,9 @@ func (b *validatedBatch) continues(a *validatedBatch) bool {
 	return !b.HasProducerID() || isNextSequence(a.LastSequence(), b.BaseSequence)
 }
 
-// appendRun appends the first batch and, in the same write, all following batches that continue it and fit into the
-// segment. It returns the number of results that it has stored in done. The caller holds mu.
+// appendRun appends the first of the batches. The same write includes the following batches, as long as each directly
+// follows the previous one (see continues) and fits into the segment. appendRun stores one result per batch in the done
+// slice, and returns the number of results. The caller holds mu.
 func (l *Log) appendRun(r *LeaderAppend, cfg *LogConfig, batches []validatedBatch, done []Appended) int {
 	held.Check(&l.mu)
 	info, err := l.prepareLeaderAppend(r, cfg, &batches[0])
@@ -78,7 +79,8 @@ func (l *Log) appendRun(r *LeaderAppend, cfg *LogConfig, batches []validatedBatc
 	}
 	v := l.view.Load()
 	run := batches[:l.runLength(v, cfg, r.NowMillis, batches, done)]
-	var few [MaxBatchesPerAppend][]byte // avoids a heap allocation
+	// A fixed-size array can stay on the stack, which avoids a heap allocation.
+	var few [MaxBatchesPerAppend][]byte
 	parts := few[:0]
 	next, size := v.leo, 0
 	for i := range run {
@@ -109,7 +111,7 @@ func (l *Log) appendRun(r *LeaderAppend, cfg *LogConfig, batches []validatedBatc
 }
 
 // prepareLeaderAppend checks whether a batch may be appended, and performs all other steps that can fail before the
-// write. For a duplicate batch, it returns the final result.
+// write. For a duplicate batch, which isn't written again, it returns the result for the producer.
 func (l *Log) prepareLeaderAppend(r *LeaderAppend, cfg *LogConfig, b *validatedBatch) (AppendInfo, error) {
 	if err := l.writable(); err != nil {
 		return AppendInfo{}, err
@@ -142,7 +144,8 @@ func (l *Log) prepareLeaderAppend(r *LeaderAppend, cfg *LogConfig, b *validatedB
 
 // runLength returns how many of the batches can be appended in one write. v is the current view.
 func (l *Log) runLength(v *view, cfg *LogConfig, now int64, batches []validatedBatch, done []Appended) int {
-	if v.size == 0 { // the first batch's timestamp determines when the segment is rolled
+	// The first batch of a segment is appended alone, because its timestamp determines when the segment is rolled.
+	if v.size == 0 {
 		return 1
 	}
 	last, size := v.leo+int64(batches[0].LastOffsetDelta), len(batches[0].bytes)

@@ -22,7 +22,7 @@ type batchReader struct {
 	// throttle is called with the number of bytes before each read. If it returns an error, the reader stops.
 	throttle func(bytes int) error
 
-	buf    []byte // grows for a large batch; start shrinks it again
+	buf    []byte // grows to hold a large batch; the start method shrinks it again
 	size   int    // normal size of buf
 	data   []byte // buffered bytes of the file, starting at pos
 	readAt int64  // position of the next read

@@ -32,11 +32,13 @@ func (noCheckpoints) SaveFirstDirty() error          { return nil }
 func (noCheckpoints) LowerRecoveryPoint(int64) error { return nil }
 func (noCheckpoints) LowerHighWatermark(int64) error { return nil }
 
-// OffsetsToSave returns the offsets to write to the checkpoint files. The log start offset may be one that readers
-// don't see yet. It takes no lock.
+// OffsetsToSave returns the offsets to write to the checkpoint files. While the log start offset is being changed, the
+// result has the new offset, although readers don't see it yet. OffsetsToSave takes no lock.
 func (l *Log) OffsetsToSave() Offsets {
 	o := Offsets{RecoveryPoint: l.DurableEndOffset(), HighWatermark: l.HighWatermark(), FirstDirty: l.FirstDirtyOffset()}
-	ceiling := l.startCeiling.Load() // load before the view: startCeiling is reset after the view is updated
+	// Load startCeiling before the view. A writer updates the view first and then clears startCeiling, so in this order at
+	// least one of the two has the lowered log start offset.
+	ceiling := l.startCeiling.Load()
 	start := max(l.view.Load().start, l.startFloor.Load())
 	if ceiling != noCeiling {
 		start = min(start, ceiling)

@@ -18,7 +18,7 @@ type CleanRequest struct {
 	NowMillis int64
 	// Keys is the offset map to use. The caller must not use it during the call.
 	Keys *OffsetMap
-	// BufferBytes is the size of the read buffer and of the write buffer; 0 means the default.
+	// BufferBytes is the size of the read buffer and of the write buffer. If it is 0, a default size is used.
 	BufferBytes int
 	// Throttle, if set, is called before bytes are read or written. It may block, and an error from it aborts the
 	// compaction. Instead of blocking for a long time, it should return with more set to true. Clean then checks that the
@@ -177,7 +177,7 @@ func (c *cleaning) run() error {
 	}
 	c.result.SegmentsRead = last - first
 	for first < last {
-		if v.segments[first].deleted.Load() { // retention has deleted it
+		if v.segments[first].deleted.Load() { // retention has deleted this segment in the meantime
 			first++
 			continue
 		}
@@ -379,7 +379,7 @@ func (c *cleaning) cleanInto(w *cleanedWriter, v *view, first int, old []*segmen
 		}
 		if i == 0 {
 			w.source = h.log
-			defer h.unref() // the writer reads from this segment until cleanInto returns
+			defer h.unref() // keep the segment open until cleanInto returns, because w may still copy from it
 		}
 		left -= s.size.Load()
 		err = c.cleanSegment(w, h, s, i, lastFull, left)

@@ -40,7 +40,7 @@ type lastBatch struct {
 
 type keptRecord struct {
 	batch.KeyedRecord
-	delta int32 // the correct offset delta, see offsetDeltaOf
+	delta int32 // the record's offset delta, as corrected by offsetDeltaOf
 }
 
 // apply filters a batch. It returns b itself if nothing changes, nil if nothing is left, or else a new batch that is
@@ -48,7 +48,7 @@ type keptRecord struct {
 // ErrCorruptMessage if the batch is corrupt.
 func (f *recordFilter) apply(b []byte, h *batch.Header, last bool) ([]byte, error) {
 	if !(h.BaseOffset >= f.from && h.LastOffset() < f.to) && !batch.ValidCRC(b) {
-		// Batches within [from, to) were verified when the offset map was built.
+		// Only batches outside [from, to) are verified here. The others were verified when the offset map was built.
 		return nil, fmt.Errorf("%w: wrong checksum", ErrCorruptMessage)
 	}
 	f.recordsRead += int64(h.NumRecords)
@@ -104,8 +104,8 @@ func (f *recordFilter) emptyBatch(b []byte, h *batch.Header, keep bool) ([]byte,
 	return out, err
 }
 
-// rewrite returns a batch with only the retained records. It adds a delete horizon if stamp is set, or if a tombstone
-// is retained and the batch has no delete horizon yet.
+// rewrite returns a batch with only the retained records. It adds a delete horizon if setHorizon is true, or if a
+// tombstone is retained and the batch has no delete horizon yet.
 func (f *recordFilter) rewrite(b []byte, h *batch.Header, last, setHorizon bool) ([]byte, error) {
 	records := b[batch.HeaderSize:]
 	if c := h.Codec(); c != batch.None {
@@ -150,7 +150,7 @@ func (f *recordFilter) rewrite(b []byte, h *batch.Header, last, setHorizon bool)
 			switch {
 			case offset >= f.to:
 				keep = true
-			case r.Key == nil: // written before the topic was compacted
+			case r.Key == nil: // drop a record without a key; it predates the compact cleanup policy
 			case f.keys.latest(f.hashes[i]) > offset:
 			case r.Tombstone:
 				keep = !hasHorizon || f.now < horizon
@@ -193,8 +193,8 @@ func (f *recordFilter) rewrite(b []byte, h *batch.Header, last, setHorizon bool)
 const maxDeleteHorizon = 1 << 61
 
 // offsetDeltaOf returns a record's correct offset delta. The stored delta may be wrong, because leaders store
-// uncompressed batches with the deltas that the producer sent. If the batch still has all its records (whole), the
-// correct delta is the record's index.
+// uncompressed batches with the deltas that the producer sent. The parameter whole is true if the batch still has all
+// its records; the correct delta is then the record's index in the batch.
 func offsetDeltaOf(stored, index int32, whole bool, lastDelta int32) int32 {
 	if whole {
 		return index
@@ -235,8 +235,8 @@ func (f *recordFilter) level(c batch.Codec) int {
 	return batch.DefaultLevel
 }
 
-// mapKeys puts the keys of a batch's records into the map, ignoring offsets below from. full is the offset of the first
-// record that didn't fit into the map, or -1.
+// mapKeys puts the keys of a batch's records into the map, ignoring records whose offset is lower than the parameter
+// from. The result full is the offset of the first record that didn't fit into the map, or -1.
 func (f *recordFilter) mapKeys(b []byte, h *batch.Header, from int64) (full int64, err error) {
 	records := b[batch.HeaderSize:]
 	if c := h.Codec(); c != batch.None && h.NumRecords > 0 {

@@ -77,7 +77,8 @@ func (l *Log) cleanState(v *view, now int64) (CleanState, error) {
 			}
 		}
 	}
-	if s.FirstUncleanable <= s.FirstDirty { // FirstDirty is in a gap at the end of a segment
+	// Nothing can be compacted. This can happen if FirstDirty lies in an offset gap at the end of a segment.
+	if s.FirstUncleanable <= s.FirstDirty {
 		s.FirstUncleanable, s.CleanableBytes = s.FirstDirty, 0
 	}
 	if oldest < math.MaxInt64 && s.CleanableBytes > 0 {
@@ -95,7 +96,7 @@ func (l *Log) lastStable(v *view) int64 {
 	return limit
 }
 
-// firstMillisOf returns the segment's firstMillis, reading it if necessary.
+// firstMillisOf returns the timestamp of the segment's first batch, reading it from the file if it isn't cached.
 func (l *Log) firstMillisOf(s *segment) int64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()

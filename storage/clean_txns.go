@@ -81,7 +81,7 @@ func (c *cleanedTxns) onControlBatch(h *batch.Header, b []byte) bool {
 	}
 	m, ok := parseMarker(b)
 	if !ok {
-		return false // another kind of control record
+		return false // the control record isn't a transaction marker, so keep it
 	}
 	if m.abort {
 		t := c.aborted[h.ProducerID]

@@ -147,7 +147,7 @@ func (w *cleanedWriter) finish(txns []AbortedTxn, withTxns bool) (*segment, erro
 		case suffixTimes:
 			h.times = f
 		default:
-			_ = f.Close() // already synced, so no data can be lost
+			_ = f.Close() // the file is already synced, so a failed Close loses no data
 		}
 		if err != nil {
 			return nil, err
@@ -172,11 +172,12 @@ func (w *cleanedWriter) discard(s *segment) {
 		}
 	}
 	if w.file != nil {
-		_ = w.file.Close() // the file is being discarded
+		_ = w.file.Close() // an error doesn't matter, because the file is about to be removed
 	}
 	for _, suffix := range []string{suffixLog, suffixIndex, suffixTimes, suffixTxns} {
 		for _, end := range []string{suffixCleaned, suffixSwap} {
-			_ = w.log.fs.Remove(w.dir + "/" + offsetFile(w.base, suffix) + end) // startup removes any leftovers
+			// If the removal fails, the next startup removes the file.
+			_ = w.log.fs.Remove(w.dir + "/" + offsetFile(w.base, suffix) + end)
 		}
 	}
 }

@@ -18,7 +18,7 @@ type LogConfig struct {
 	Delete, Compact     bool  // cleanup.policy
 	MaxMessageBytes     int   // max.message.bytes
 
-	// Compaction configs.
+	// The following configs control compaction.
 	MinCleanableRatio      float64 // min.cleanable.dirty.ratio
 	DeleteRetentionMillis  int64   // delete.retention.ms
 	MinCompactionLagMillis int64   // min.compaction.lag.ms

@@ -121,8 +121,9 @@ func (c *Copy) Open(dir string, o OpenOptions) error {
 	return nil
 }
 
-// Advance copies up to about maxBytes into the open future log. near is true if the future log has caught up and is
-// almost completely durable, so that Finish would hold the source's locks only briefly.
+// Advance copies batches into the open future log, until it has copied approximately maxBytes. The result near is true
+// if the future log has caught up and little of it remains to be synced, so that Finish would hold the source's locks
+// only briefly.
 func (c *Copy) Advance(now, maxBytes int64) (copied int64, near bool, err error) {
 	if copied, err = c.catchUp(now, maxBytes); err != nil || copied >= maxBytes {
 		return copied, false, err
@@ -141,7 +142,7 @@ func (c *Copy) matchingEndOffset(f *Log) (end int64, err error) {
 	l := c.source
 	v, fv := l.view.Load(), f.view.Load()
 	first := v.segments[v.floor(v.start)].base
-	if first < fv.segments[0].base { // the source begins before the copy
+	if first < fv.segments[0].base { // the future log lacks the source's first records, so it can't be reused
 		return 0, nil
 	}
 	next, stop := iter.Pull(headers(l, v, first))
@@ -199,7 +200,8 @@ func (c *Copy) copyProducerSnapshot(f *Log) error {
 	return nil
 }
 
-// catchUp copies up to about limit bytes. It returns 0 if the future log has caught up.
+// catchUp copies batches until it has copied approximately limit bytes. It returns the number of bytes copied, which is
+// 0 if the future log has caught up.
 func (c *Copy) catchUp(now, limit int64) (copied int64, err error) {
 	for copied < limit {
 		n, err := c.copyBatches(now, limit-copied)
@@ -275,8 +277,8 @@ func (c *Copy) matchLogStart(now, base int64) error {
 	return nil
 }
 
-// readSegment reads about limit bytes of batches, starting with the first batch whose last offset is at least next. It
-// returns nil if s has no such batch.
+// readSegment reads whole batches with a total size of approximately limit bytes. It starts with the first batch that
+// ends at or after the offset given by next, and returns nil if s has no such batch.
 func (c *Copy) readSegment(s *segment, size, next, limit int64) ([]byte, error) {
 	if size == 0 {
 		return nil, nil

@@ -55,7 +55,7 @@ func (s Swap) SwitchTo(name string, rename func(Offsets) error) error {
 		o.LogStart = v.start
 	}
 	for _, segment := range fv.segments {
-		segment.release() // some systems can't rename a directory with open files
+		segment.release() // close the files, because Windows can't rename a directory with open files
 	}
 	if err := rename(o); err != nil {
 		return f.fail("renaming the future replica's directory", err)

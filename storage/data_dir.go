@@ -14,7 +14,8 @@ type DataDir struct {
 	files *FileCache
 	// bytes tracks the total size of the logs' files.
 	bytes *atomic.Int64
-	// failed is called with errors for which DiskFailed is true. The caller may hold any of a log's locks.
+	// failed is called with each error that indicates a disk failure (see DiskFailed). It may be called with any of a
+	// log's locks held.
 	failed func(cause error)
 	// lastConfig is the config of the most recently opened log.
 	lastConfig atomic.Pointer[LogConfig]
@@ -24,7 +25,9 @@ type DataDir struct {
 	// mu is held while dir is synced.
 	mu     sync.Mutex
 	synced int64 // sequence number of the last change that is durable
-	err    error // error of the first failed sync; kept because a retry could falsely succeed
+	// err is the error of the first failed sync. It is returned from then on, because a second sync could report success
+	// although the change was lost.
+	err error
 }
 
 // NewDataDir returns the shared state for the logs in dir. Several data directories may share the same file cache and

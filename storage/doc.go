@@ -1,6 +1,7 @@
 // Package storage implements Log, the segmented log of one partition. Package dirs owns the data directories and opens
 // the logs in them. A log accesses its data directory only through a DataDir, which it shares with the other logs
-// there, and a Checkpointer, which persists its Offsets.
+// there, and a Checkpointer, which persists its Offsets. IDs such as PROD-16 in comments refer to the rules in
+// docs/contributing/kafka-rules.md.
 //
 // # Files
 //

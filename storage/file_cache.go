@@ -6,8 +6,8 @@ import "sync"
 // algorithm. Segments with unsynced bytes are evicted last. Closing their files is still safe: a later sync reopens the
 // file, and the operating system then reports any write that failed in the meantime.
 type FileCache struct {
-	// At softLimit open segments, the cache evicts segments without unsynced bytes. At hardLimit, it evicts any idle
-	// segment.
+	// softLimit and hardLimit are numbers of open segments. Once softLimit is reached, the cache closes idle segments that
+	// have no unsynced bytes. Once hardLimit is reached, it closes any idle segment.
 	softLimit, hardLimit int
 	mu                   sync.Mutex
 	open                 []*segment
@@ -58,8 +58,9 @@ func (c *FileCache) add(s *segment, descriptor int) {
 	}
 }
 
-// evict closes files until fewer than limit are open, but looks at no more than steps segments. It closes files with
-// unsynced bytes only if unsynced is true. It reports whether it closed any.
+// evict closes files until the number of open files is below limit. The parameter steps is the maximum number of
+// segments to examine, and the parameter unsynced allows closing files with unsynced bytes. evict reports whether it
+// closed any file.
 func (c *FileCache) evict(limit, steps int, unsynced bool) (closed bool) {
 	for range steps {
 		if len(c.open) < limit {

@@ -21,7 +21,7 @@ import (
 // directory.
 type FileKind string
 
-// File types. For a segment's files, the value is the file name extension.
+// These are the file types in a partition directory. For a segment's files, the value is the file name extension.
 const (
 	FileLog               FileKind = "log"
 	FileIndex             FileKind = "index"
@@ -113,10 +113,10 @@ func (b *Batches) ValidCRC() (bool, error) {
 	return ok, err
 }
 
-// Close releases the memory.
+// Close releases the iterator's read buffer. It doesn't close the file.
 func (b *Batches) Close() { b.w.close() }
 
-// The sizes of the entries of index files in bytes.
+// These constants are the entry sizes of the index files, in bytes.
 const (
 	OffsetIndexEntrySize = offsetEntrySize
 	TimeIndexEntrySize   = timeEntrySize

@@ -44,13 +44,13 @@ type segmentIndex struct {
 	offTail  []offsetEntry
 	timeTail []timeEntry
 	lastTime int64 // timestamp of the last time entry, or noTimestamp
-	onDisk   bool  // both files exist
+	onDisk   bool  // the .index and .timeindex files both exist
 }
 
 func (x *segmentIndex) numOffsets() int { return x.offsets + len(x.offTail) }
 func (x *segmentIndex) numTimes() int   { return x.times + len(x.timeTail) }
 
-// written returns the view after all entries have been written to the files.
+// written returns the index as it will be once its in-memory entries have been written to the files.
 func (x *segmentIndex) written() *segmentIndex {
 	return &segmentIndex{offsets: x.numOffsets(), times: x.numTimes(), lastTime: x.lastTime, onDisk: true}
 }
@@ -229,7 +229,8 @@ func (s *segment) loadIndex(h *handle) (*segmentIndex, error) {
 	if err != nil {
 		return nil, err
 	}
-	s.closeIndexFiles() // appends don't need them, and no reader can be using them yet
+	// Close the index files to save descriptors. Appends don't need them, and no reader can be using them yet.
+	s.closeIndexFiles()
 	s.index.Store(x)
 	return x, nil
 }
@@ -275,7 +276,8 @@ func (s *segment) statIndexes(h *handle) (*segmentIndex, error) {
 			continue
 		}
 		e := decodeTimeEntry(b[:])
-		if n > entry && e.timestamp <= 0 && e.rel == 0 { // preallocated zeros that were never truncated
+		// Such an entry is left over from an index file that was preallocated with zeros and never truncated.
+		if n > entry && e.timestamp <= 0 && e.rel == 0 {
 			return nil, fmt.Errorf("%w: invalid last time index entry in segment %d", errIndexCorrupt, s.base)
 		}
 		x.times, x.lastTime, largest = int(n/entry), e.timestamp, e
@@ -289,10 +291,11 @@ func (s *segment) statIndexes(h *handle) (*segmentIndex, error) {
 	return x, nil
 }
 
-// checkLastTime returns errIndexCorrupt if a batch from position from on is later than the last time index entry. Index
-// files aren't synced, so a power loss can drop their last entries, and retention would delete the segment too early.
-// Callers pass the last indexed position, so that little is read; if timestamps are out of order, that can miss a loss.
-// An invalid batch is left for a read to report.
+// checkLastTime returns errIndexCorrupt if a batch has a larger timestamp than the last time index entry. This detects
+// lost entries: index files aren't synced, so a power loss can drop their last entries, and retention would then delete
+// the segment too early. The check starts at the file position given by from. Callers pass the position of the last
+// indexed batch, so that only a few batches are read; if timestamps are out of order, a lost entry can therefore go
+// unnoticed. An invalid batch isn't reported here, but by the read that reaches it.
 func (s *segment) checkLastTime(h *handle, from, lastTime int64) error {
 	w := newWalker(h.log, from, s.size.Load())
 	defer w.close()
@@ -411,8 +414,8 @@ func (s *segment) indexBatch(lastOffset, maxTimestamp int64, pos int64, size, in
 	s.sinceIndex += size
 }
 
-// flushIndexes writes the index entries that are only in memory. With seal, it first adds the final time entry of a
-// closed segment. The caller holds the log's mu.
+// flushIndexes writes the index entries that are only in memory. If seal is true, it first adds the final time entry of
+// a closed segment. The caller holds the log's mu.
 func (s *segment) flushIndexes(seal bool) error {
 	x := s.index.Load()
 	if x == nil {

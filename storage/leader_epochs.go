@@ -152,7 +152,8 @@ func (c *leaderEpochs) assign(epoch int32, start int64) bool {
 	for keep > 0 && (entries[keep-1].epoch > epoch || entries[keep-1].start >= start) {
 		keep--
 	}
-	if keep > 0 && entries[keep-1].epoch == epoch { // the removed epochs had no records, so this epoch continues
+	// The conflicting epochs that were removed had no records, so the existing entry for this epoch is still valid.
+	if keep > 0 && entries[keep-1].epoch == epoch {
 		c.set(slices.Clone(entries[:keep]))
 		return true
 	}

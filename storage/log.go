@@ -25,7 +25,7 @@ type Log struct {
 	dir          string
 	publishedDir atomic.Pointer[string] // a copy of dir, readable without a lock
 	tp           TopicPartition
-	id           TopicID // the topic's ID, or zero if there is none
+	id           TopicID // the topic ID, or zero if the topic has none
 	name         string  // tp as text, for messages
 	logger       *slog.Logger
 	// dataDir is the data directory that holds dir. It changes with dir.
@@ -34,7 +34,7 @@ type Log struct {
 	// onTruncation is called for each truncation during recovery. It may be nil.
 	onTruncation func(Truncation)
 
-	// cfg is replaced as a whole by SetConfig.
+	// cfg is the log's current config. SetConfig replaces it as a whole; it is never modified in place.
 	cfg    atomic.Pointer[LogConfig]
 	view   atomic.Pointer[view]
 	epochs leaderEpochs
@@ -51,7 +51,7 @@ type Log struct {
 	// copy is the Copy that is moving the log to another data directory, or nil.
 	copy atomic.Pointer[Copy]
 
-	// canceled is OpenOptions.Canceled while the log is being opened, nil afterwards.
+	// canceled holds the OpenOptions.Canceled function while the log is being opened, and is nil afterwards.
 	canceled func() bool
 
 	// cleanMu is held for the duration of a compaction, so that only one runs at a time. It is taken before all other
@@ -59,10 +59,10 @@ type Log struct {
 	cleanMu sync.Mutex
 	// cleaning holds a channel that is closed when the latest compaction ends. It is nil before the first compaction.
 	cleaning atomic.Pointer[chan struct{}]
-	// firstDirty is the offset up to which the log is clean. If it is out of range, compaction starts at the log start
-	// offset.
+	// firstDirty is the offset up to which the log is compacted. If it lies outside the log's offset range, compaction
+	// starts at the log start offset.
 	firstDirty atomic.Int64
-	// compactionReach is the value of CompactionReach.
+	// compactionReach is an upper bound on the offsets that compaction has processed (see CompactionReach).
 	compactionReach atomic.Int64
 	// truncationSeq is incremented when a truncation starts and again when it ends. While it is odd, the view may
 	// reference files that are being removed.
@@ -71,9 +71,11 @@ type Log struct {
 	// startMu serializes changes of the log start offset and segment deletions. It is taken before syncMu and mu, and is
 	// held until the change is durable.
 	startMu sync.Mutex
-	// startFloor is a higher log start offset that is being persisted and isn't visible to readers yet, or 0.
+	// startFloor holds the new log start offset while an increase of that offset is being persisted and isn't visible to
+	// readers yet. At other times it is 0.
 	startFloor atomic.Int64
-	// startCeiling is a lower log start offset that is being persisted and isn't visible to readers yet, or noCeiling.
+	// startCeiling holds the new log start offset while a decrease of that offset is being persisted and isn't visible to
+	// readers yet. At other times it is noCeiling.
 	startCeiling atomic.Int64
 	// durableFirstBase is the base offset of the first segment as of the last directory sync, or -1 if unknown. A log
 	// start offset above it is recorded only in log-start-offset-checkpoint.
@@ -97,7 +99,7 @@ type Log struct {
 	// dirCreatedChange is the sequence number that DataDir.changed returned when the log's directory was created. It must
 	// be passed to DataDir.sync, and is 0 once the directory is durable.
 	dirCreatedChange int64
-	// views, maxTimes and indexes are slab allocators for the values that each append publishes.
+	// views, maxTimes and indexes allocate, in groups, the values that each append publishes to readers (see slab).
 	views    slab[view]
 	maxTimes slab[timeEntry]
 	indexes  slab[segmentIndex]
@@ -115,7 +117,7 @@ type pendingDeletion struct {
 
 // view is an immutable snapshot of the log for readers. Every change publishes a new one.
 type view struct {
-	segments []*segment // by base offset, never empty; the last one is active
+	segments []*segment // sorted by base offset and never empty; the last one is the active segment
 	start    int64      // log start offset
 	leo      int64      // log end offset
 	size     int64      // size of the active segment in bytes
@@ -163,10 +165,10 @@ type OpenOptions struct {
 	// Gaps allows offset gaps between segments after the recovery point. Kafka's logs can have them, because Kafka may
 	// compact segments that haven't been flushed.
 	Gaps bool
-	// ProducerExpiryMillis is producer.id.expiration.ms; 0 means the default.
+	// ProducerExpiryMillis is producer.id.expiration.ms. If it is 0, Kafka's default of one day is used.
 	ProducerExpiryMillis int64
 	// MaxProducers is the number of idle producers that the log keeps. Beyond that number, idle producers can be evicted
-	// before they expire. 0 means the default.
+	// before they expire. If it is 0, defaultMaxProducers is used.
 	MaxProducers int
 	// FirstDirty is the offset up to which the log is clean, or 0 if unknown.
 	FirstDirty int64
@@ -177,7 +179,7 @@ type OpenOptions struct {
 
 	// DataDir is the log's data directory. If it is nil, the log shares no state with others.
 	DataDir *DataDir
-	// Checkpointer may be nil if RecoveryPoint is always 0, or if the log is never truncated.
+	// Checkpointer saves the log's offsets. It may be nil if RecoveryPoint is always 0, or if the log is never truncated.
 	Checkpointer Checkpointer
 	Logger       *slog.Logger
 
@@ -290,9 +292,9 @@ func (l *Log) Producers() []ProducerInfo {
 // TxnPoint reports whether the producer has an open transaction with that epoch in this log. The caller must pass the
 // returned point as LeaderAppend.Verified when it appends the transactional batch.
 //
-// sequence is the batch's base sequence, or batch.NoSequence. If the log has no state for the producer, the log records
-// the lowest sequence that it has seen. If the batch with that sequence is then rejected with a retriable error, the
-// producer's later batches can't be appended ahead of it.
+// sequence is the batch's base sequence, or batch.NoSequence. For a producer without state in the log, TxnPoint
+// remembers the lowest sequence number that it was given. This keeps the producer's batches in order: if the first
+// batch is rejected with a retriable error, later batches can't be appended ahead of it.
 func (l *Log) TxnPoint(producerID int64, epoch int16, sequence int32) (point TxnPoint, ongoing bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -310,7 +312,7 @@ func (l *Log) jitter(base, limit int64) int64 {
 		return 0
 	}
 	h := fnv.New64a()
-	_, _ = fmt.Fprintf(h, "%v/%d", l.tp, base) // a hash never fails
+	_, _ = fmt.Fprintf(h, "%v/%d", l.tp, base) // writing to a hash never fails
 	return int64(h.Sum64()>>1) % limit
 }
 
@@ -348,7 +350,7 @@ func (l *Log) age(s *segment, now, timestamp int64) int64 {
 	return now - s.createdMillis
 }
 
-// readFirstMillis sets firstMillis from the segment's first batch.
+// readFirstMillis reads the timestamp of the segment's first batch, and caches it in firstMillis.
 func (s *segment) readFirstMillis() {
 	h, err := s.acquire()
 	if err != nil {

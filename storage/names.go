@@ -8,7 +8,7 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// Suffixes of the file names in a partition's directory. The name begins with the base offset, in 20 digits.
+// These are the suffixes of the file names in a partition's directory. Each name begins with a 20-digit base offset.
 const (
 	suffixLog      = ".log"
 	suffixIndex    = ".index"

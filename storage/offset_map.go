@@ -51,7 +51,7 @@ func NewOffsetMap(maxBytes int64, loadFactor float64) *OffsetMap {
 		first /= 2
 	}
 	slots = first << doublings
-	if !(loadFactor > 0.1) { // also true for NaN
+	if !(loadFactor > 0.1) { // the negated comparison also catches NaN
 		loadFactor = 0.1
 	}
 	loadFactor = min(loadFactor, 0.99)
@@ -113,8 +113,8 @@ func (m *OffsetMap) hash(key []byte) keyHash {
 	return keyHash{maphash.Bytes(m.seedLow, key), maphash.Bytes(m.seedHigh, key) &^ offsetMask}
 }
 
-// put records that the key is at offset, which must not be below the map's base. It returns false if offset is too far
-// above the base, or if the map is full and doesn't have the key.
+// put records that the key is at offset, which must not be below the map's base. It returns false in two cases: offset
+// is more than maxMapSpan above the base, or the key is new and the map is full.
 func (m *OffsetMap) put(h keyHash, offset int64) bool {
 	rel := offset - m.base
 	if rel > maxMapSpan {

@@ -11,7 +11,8 @@ import (
 )
 
 // checkTopicID compares the topic ID in partition.metadata with id, and rewrites the file if it is missing or corrupt.
-// known is the ID in the file if the caller has already read it, and zero otherwise.
+// If the caller has already read the file, it passes the ID from the file as the parameter known; otherwise it passes
+// zero.
 func (l *Log) checkTopicID(id, known TopicID, has bool) error {
 	if has && known != (TopicID{}) && (id == known || id == (TopicID{})) {
 		return nil

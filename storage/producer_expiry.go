@@ -2,8 +2,9 @@ package storage
 
 // A log retains a producer's state for producer.id.expiration.ms after its last batch (IDEM-11). If there are many
 // producers, for example because an application creates a new producer for each record, the log evicts the least
-// recently active ones sooner, because their state is only needed while they may still retry a batch. Eviction never
-// causes a producer to be rejected, on the leader or on a follower. Leaders and followers both evict in log order.
+// recently active ones sooner, because their state is only needed while they may still retry a batch. Neither the
+// leader nor a follower rejects a batch because its producer was evicted. Both evict producers in the order of their
+// last batches in the log.
 
 const (
 	// retryMillis is how long a producer may retry a batch that wasn't acknowledged: 2 minutes in the Java client and 5 in
@@ -106,8 +107,8 @@ func (l *Log) ProducersExpired(now int64) bool {
 	return l.producers.expires(now)
 }
 
-// SetProducerExpiry changes producer.id.expiration.ms for an open log; 0 means the default. It takes effect at the next
-// expiration check.
+// SetProducerExpiry changes producer.id.expiration.ms for an open log. A value of 0 selects Kafka's default of one day.
+// The change takes effect at the next expiration check.
 func (l *Log) SetProducerExpiry(millis int64) {
 	if millis <= 0 {
 		millis = defaultProducerExpiryMillis

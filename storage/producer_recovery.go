@@ -42,7 +42,9 @@ func (l *Log) loadProducers(clean bool, recoveryPoint, now int64) error {
 	})
 	for _, s := range v.segments[:len(v.segments)-1] {
 		if err == nil {
-			err = s.flushTxns() // readers look for unwritten entries in the active segment only
+			// Write the buffered transaction index entries of the closed segments, because readers look for buffered entries
+			// only in the active segment.
+			err = s.flushTxns()
 		}
 	}
 	return err
@@ -121,7 +123,9 @@ func (l *Log) trimTxnIndexes(v *view, end int64) error {
 // transactions, because recovery doesn't reread batches below the recovery point.
 func (s *segment) replaceTxns(txns []AbortedTxn) error {
 	s.txns = nil
-	s.txnsUnsynced = len(txns) > 0 // the file is synced below, but its directory entry isn't
+	// The file is synced below, but its directory isn't. Mark the index as unsynced, so that the next sync of the log also
+	// syncs the directory.
+	s.txnsUnsynced = len(txns) > 0
 	if len(txns) == 0 {
 		err := s.log.fs.Remove(s.path(suffixTxns))
 		if errors.Is(err, fs.ErrNotExist) {

@@ -114,7 +114,8 @@ func (s *producerState) decode(b []byte, end, now int64) error {
 	}
 	s.reset(end)
 	s.producers = producers
-	slices.SortStableFunc(inOrder, func(a, b *producer) int { // Kafka's snapshots are unordered
+	// Sort the producers by their last offset, because Kafka writes snapshot entries in no particular order.
+	slices.SortStableFunc(inOrder, func(a, b *producer) int {
 		lastOfA, _ := a.last()
 		lastOfB, _ := b.last()
 		return cmp.Compare(lastOfA.lastOffset, lastOfB.lastOffset)

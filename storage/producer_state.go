@@ -56,12 +56,14 @@ type producer struct {
 	id               int64
 	epoch            int16
 	coordinatorEpoch int32
-	lastTimestamp    int64           // timestamp of the last batch or marker
-	seenMillis       int64           // time of the last append or snapshot load; used for expiration
-	txnFirstOffset   int64           // -1 if there is no open transaction
-	afterMarker      int64           // the offset after the producer's last marker
-	batches          []batchMetadata // oldest first, at most dedupWindow; many producers only send one
-	older, newer     *producer       // neighbours in the list of idle producers
+	lastTimestamp    int64 // timestamp of the last batch or marker
+	seenMillis       int64 // time of the last append or snapshot load; used for expiration
+	txnFirstOffset   int64 // -1 if there is no open transaction
+	afterMarker      int64 // the offset after the producer's last marker
+	// batches are the producer's latest batches, oldest first, at most dedupWindow of them. This is a slice rather than an
+	// array to save memory, because many producers send only one batch.
+	batches      []batchMetadata
+	older, newer *producer // neighbours in the list of idle producers
 }
 
 func (p *producer) last() (batchMetadata, bool) {
@@ -189,7 +191,8 @@ func (s *producerState) check(r *LeaderAppend, h *batch.Header, m *marker, offse
 		if h.IsControl() {
 			return nil // always accept a marker; apply evicts another producer if necessary
 		}
-		if r.Verified != nil && r.Verified.FromZero && h.IsTransactional() && h.BaseSequence != 0 { // IDEM-07
+		// A producer that bumps its epoch for each transaction must start at sequence 0 (IDEM-07).
+		if r.Verified != nil && r.Verified.FromZero && h.IsTransactional() && h.BaseSequence != 0 {
 			return fmt.Errorf(
 				"%w: Invalid sequence number for producer %d at offset %d in partition %v: %d (incoming seq. number). Expected "+
 					"sequence 0 from a producer with no state in this partition",
@@ -215,7 +218,7 @@ func (s *producerState) check(r *LeaderAppend, h *batch.Header, m *marker, offse
 		if r.BumpedEpoch && p.txnFirstOffset >= 0 && h.ProducerEpoch <= p.epoch {
 			return fmt.Errorf(
 				"%w: Epoch of producer %d at offset %d in %v is %d, which is not larger than the last seen epoch %d",
-				ErrInvalidProducerEpoch, h.ProducerID, offset, s.tp, h.ProducerEpoch, p.epoch) // TXN-33
+				ErrInvalidProducerEpoch, h.ProducerID, offset, s.tp, h.ProducerEpoch, p.epoch) // required by rule TXN-33
 		}
 		if m != nil && m.coordinatorEpoch < p.coordinatorEpoch {
 			return fmt.Errorf(
@@ -262,8 +265,8 @@ func isNextSequence(last, next int32) bool {
 }
 
 // apply updates the state for a batch that is in the log. m is the batch's transaction marker, or nil. If the batch
-// completed a transaction, ok is true, done is that transaction, and lastStable is the last stable offset to store in
-// its transaction index entry.
+// completed a transaction, ok is true and the other two results are that transaction and the last stable offset to
+// store in its transaction index entry.
 func (s *producerState) apply(now int64, h *batch.Header, m *marker) (done completedTxn, lastStable int64, ok bool) {
 	s.end = h.NextOffset()
 	if !h.HasProducerID() || h.IsControl() && m == nil {

@@ -189,9 +189,9 @@ func (s *segment) position(h *handle, size, offset int64) (int64, error) {
 	return found, err
 }
 
-// lastWithin finds the last batch that ends within maxBytes of pos, and not beyond the file position given by limit.
-// end is the file position after that batch. next is the offset at which to continue reading: it is greater than that
-// batch's last offset, and at most the base offset of the following batch.
+// lastWithin finds the last batch that ends within maxBytes of pos, and not beyond the file position given by limit. It
+// returns the file position after that batch (end), and the offset at which to continue reading (next). That offset is
+// greater than the batch's last offset, and at most the base offset of the following batch.
 func (s *segment) lastWithin(h *handle, size, pos, limit, maxBytes int64, atLeastOne bool) (end, next int64,
 	err error) {
 	bound := min(pos+maxBytes, limit)

@@ -11,8 +11,8 @@ import (
 const recoverBuffer = 256 << 10
 
 // recoverSegment verifies a segment's batches from the recovery point on, or all of them if the indexes can't locate
-// the recovery point. first is the offset at which reading started, and next is the offset after the last valid batch.
-// truncated is true if bytes were removed from the segment.
+// the recovery point. It returns the offset after the last valid batch (next), the offset at which reading started
+// (first), and whether bytes were removed from the segment.
 func (l *Log) recoverSegment(s *segment, recoveryPoint int64, last bool) (next, first int64, truncated bool,
 	err error) {
 	h, err := s.acquire()
@@ -79,7 +79,7 @@ func (l *Log) recoverSegment(s *segment, recoveryPoint int64, last bool) (next, 
 		size = w.pos
 		s.size.Store(size)
 	}
-	s.dirty.Store(true) // the bytes may be in the page cache only
+	s.dirty.Store(true) // the previous process may not have synced these bytes
 	s.unconfirmedRange = [2]int64{from, size}
 	s.maxTime.Store(&b.maxTime)
 	s.sinceIndex = b.sinceIndex
@@ -130,7 +130,7 @@ func (l *Log) trustedStart(s *segment, h *handle, size, recoveryPoint int64, b *
 	if m > 0 {
 		b.maxTime = times[m-1]
 	}
-	// The scan re-adds the batch at e, so force an index entry for it.
+	// Recovery reads the batch that entry e points to again. Make sure that the batch gets its index entry back.
 	b.sinceIndex = b.interval + 1
 	return int64(e.pos), w.header.BaseOffset
 }

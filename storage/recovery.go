@@ -61,7 +61,8 @@ func OpenLog(fsys vfs.FS, dir string, tp TopicPartition, id TopicID, cfg LogConf
 		}
 		return nil, fmt.Errorf("opening the log of %v in %s: %w", tp, dir, err)
 	}
-	l.compactionReach.Store(l.SegmentBaseOf(l.LogEndOffset())) // the previous process's compaction progress is unknown
+	// It is unknown how far the previous process had compacted the log, so assume that it reached the active segment.
+	l.compactionReach.Store(l.SegmentBaseOf(l.LogEndOffset()))
 	return l, nil
 }
 
@@ -198,12 +199,13 @@ func (l *Log) load(id TopicID, o *OpenOptions) error {
 		} else {
 			recoveryPoint = v.leo
 			l.durableFirstBase.Store(v.segments[0].base)
-			if v.leo == 0 { // an empty log's directory was never synced, see sync
+			if v.leo == 0 { // the directory of an empty log is never synced (see Log.sync)
 				l.dirUnsynced, l.dirCreatedChange = true, l.dataDir.Load().changed()
 			}
 		}
 	}
-	replayFrom := int64(-1) // read leader epochs from the batches from this offset on, or -1 for none
+	// replayFrom is the offset from which leader epochs must be read from the batches, or -1 if that isn't necessary.
+	replayFrom := int64(-1)
 	if !clean {
 		if replayFrom, err = l.recover(v, recoveryPoint, f.indexed, o.Gaps); err != nil {
 			return err
@@ -337,7 +339,7 @@ func (l *Log) recover(v *view, recoveryPoint int64, indexed []int64, gaps bool) 
 		var next, first int64
 		var truncated bool
 		if s.size.Load() == 0 && !slices.Contains(indexed, s.base) {
-			next, first = s.base, s.base // a new segment: nothing to read or repair
+			next, first = s.base, s.base // the segment is new and empty, so there is nothing to read or repair
 			s.setEmpty()
 		} else if next, first, truncated, err = l.recoverSegment(s, recoveryPoint, last); err != nil {
 			return 0, err
@@ -368,7 +370,8 @@ func (l *Log) recover(v *view, recoveryPoint int64, indexed []int64, gaps bool) 
 			"first", v.segments[i+1].base)
 		l.reportTruncation(Truncation{Segment: s.base, Position: s.size.Load(), Offset: next,
 			Segments: len(v.segments) - i - 1})
-		for _, lost := range slices.Backward(v.segments[i+1:]) { // remove the last one first, so that a crash leaves no gap
+		// Remove the segments from newest to oldest, so that a crash leaves no gap in the log.
+		for _, lost := range slices.Backward(v.segments[i+1:]) {
 			if err := l.removeFiles(lost); err != nil {
 				return 0, err
 			}
@@ -441,7 +444,8 @@ func (l *Log) loadEpochs(has bool, from int64) error {
 	l.epochs.truncateLoaded(v.leo)
 	l.trimEpochs(v.start)
 	if from >= 0 && l.epochs.stored != nil && !l.epochs.unsaved {
-		l.epochs.unsynced, l.epochs.idle = true, len(l.epochs.load()) == 0 // the file may be in the page cache only
+		// The previous process may not have synced the file.
+		l.epochs.unsynced, l.epochs.idle = true, len(l.epochs.load()) == 0
 	}
 	if l.epochs.unsaved && !l.epochs.idle {
 		// Save now. Otherwise, after another crash, the file's stale epochs would be attributed to newly appended batches.
@@ -455,7 +459,8 @@ func (l *Log) loadEpochs(has bool, from int64) error {
 	}
 	return l.walk(v, from, func(w *walker) error {
 		h := &w.header
-		// The file may have epochs whose records were truncated, or that never had any.
+		// Correct the epochs wherever they disagree with the batch. The checkpoint file may list epochs whose records were
+		// truncated, and epochs that never had any records.
 		if base := max(h.BaseOffset, v.start); h.LastOffset() >= base && h.LeaderEpoch >= 0 &&
 			(l.epochs.of(base) != h.LeaderEpoch || l.epochs.of(h.LastOffset()) != h.LeaderEpoch) {
 			l.epochs.assign(h.LeaderEpoch, base)

@@ -199,8 +199,8 @@ func (l *Log) dropOldest(n int, dueMillis int64) (segments int, bytes int64, err
 	return segments, bytes, nil
 }
 
-// publishStart makes a durable log start offset visible to readers. It also removes from the log all segments that lie
-// entirely below the offset given by kept. The caller holds mu.
+// publishStart makes a durable log start offset visible to readers. It also removes from the log all segments before
+// the first one to keep, whose base offset is given by kept. The caller holds mu.
 func (l *Log) publishStart(start, kept, dueMillis int64) (segments int, bytes int64, err error) {
 	held.Check(&l.mu)
 	v := l.view.Load()

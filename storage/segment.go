@@ -32,8 +32,8 @@ type segment struct {
 	// dirty is true if the .log file has unsynced bytes.
 	dirty atomic.Bool
 	// unconfirmedRange is a byte range that must be rewritten before the next sync, because the kernel may have marked its
-	// pages as clean although they never reached the disk. This can happen if an earlier process wrote the range, or if a
-	// sync ran out of space. Guarded by syncMu.
+	// pages as clean although they never reached the disk. Such pages can exist if an earlier process wrote the range, or
+	// if a sync ran out of space. Guarded by syncMu.
 	unconfirmedRange [2]int64
 	// synced is the position up to which this process has made the file durable. Guarded by syncMu.
 	synced int64
@@ -48,7 +48,8 @@ type segment struct {
 	// renamingForDeletion means that the files are being renamed for removal while the segment is still in the log's view.
 	// Readers look for them under both names.
 	renamingForDeletion atomic.Bool
-	// indexBytesPlusOne is the size of a closed segment's index files, plus one, or 0 if unknown.
+	// indexBytesPlusOne caches the total size of a closed segment's index files. It holds the size plus one, so that 0 can
+	// mean that the size is unknown.
 	indexBytesPlusOne atomic.Int64
 	// swapTxns is the transaction index of a segment that compaction is swapping in. If it is nil, the index is read from
 	// its file.
@@ -87,7 +88,8 @@ func (s *segment) path(suffix string) string { return s.dir + "/" + offsetFile(s
 type handle struct {
 	log  vfs.File
 	refs atomic.Int32
-	// used is set by ref and cleared by the file cache, which doesn't evict recently used files.
+	// used is set whenever a reference is taken, and cleared by the file cache. The cache doesn't close files that have
+	// been used since it last cleared the flag.
 	used atomic.Bool
 
 	mu           sync.Mutex
@@ -116,7 +118,7 @@ func (h *handle) unref() {
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	_ = h.log.Close() // a sync has already reported any write error
+	_ = h.log.Close() // the error can be ignored, because write errors are reported by syncs
 	if h.index != nil {
 		_ = h.index.Close()
 	}
@@ -235,9 +237,9 @@ type hints struct {
 	next atomic.Uint32
 }
 
-// hint records the result of one read. pos is the position of the first batch at or after offset. The read was limited
-// to maxBytes and stopped at position end, where the first batch at or after nextOffset starts. bounded is true if the
-// read stopped because of maxBytes, and false if it ran out of data.
+// hint records the result of one read. The read started at offset, whose batch is at file position pos, and was limited
+// to maxBytes. It stopped at file position end, where the first batch at or after nextOffset starts. bounded is true if
+// the read stopped because of maxBytes, and false if it ran out of data.
 type hint struct {
 	offset, pos     int64
 	nextOffset, end int64

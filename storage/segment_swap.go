@@ -83,7 +83,8 @@ func indexOfSegments(v *view, old []*segment) int {
 	return at
 }
 
-// finishSwap publishes the new segment to readers and does steps 3 and 4. The caller holds startMu and syncMu.
+// finishSwap publishes the new segment to readers, and performs steps 3 and 4 of the procedure at the top of this file.
+// The caller holds startMu and syncMu.
 func (l *Log) finishSwap(s *segment, old []*segment, txns []AbortedTxn, now int64, at int) error {
 	// Until the files have their final names, the segment is read through the handle that it was written with.
 	h := s.handle.Load()
@@ -152,7 +153,8 @@ func (l *Log) renameIndexes(base int64, from, to string) error {
 	return nil
 }
 
-// finishSwaps completes, at startup, swaps that a crash interrupted after step 2. It reports whether there were any.
+// finishSwaps runs at startup, and completes the swaps that a crash interrupted after step 2 (see the top of this
+// file). It reports whether there were any.
 func (l *Log) finishSwaps(entries []fs.DirEntry) (bool, error) {
 	bases := map[int64]bool{}
 	var swaps []int64

@@ -43,7 +43,8 @@ func (l *Log) sync(all bool) error {
 	}
 	dir, dirCreated := l.dirUnsynced, l.dirCreatedChange
 	err := l.syncSmallFiles(segments, &dir)
-	if err != nil { // nothing is marked as synced yet, so the next sync retries if the disk was full
+	// Nothing has been marked as synced yet, so if the disk was only full, the next sync tries again.
+	if err != nil {
 		l.dirUnsynced = dir
 		l.mu.Unlock()
 		return l.fail("syncing", err)
@@ -126,9 +127,9 @@ func syncSegments(dirty []*segment) (rest []*segment, err error) {
 // append after it retries the sync.
 const unsyncedRetryMillis = 1000
 
-// syncError returns the error to report for a failed sync; rest are the segments that weren't synced. If the cause was
-// a lack of space, the log stays online, but rejects appends until a sync succeeds, so that no batch follows bytes that
-// may be lost. The caller holds mu.
+// syncError returns the error to report for a failed sync. The parameter rest lists the segments that weren't synced.
+// If the cause was a lack of space, the log stays online, but rejects appends until a sync succeeds, so that no batch
+// follows bytes that may be lost. The caller holds mu.
 func (l *Log) syncError(rest []*segment, err error) error {
 	held.Check(&l.mu)
 	if !vfs.NoSpaceToSync(err) && !vfs.NoSpace(err) {

@@ -18,7 +18,7 @@ func SyncLogs(logs []*Log, syncAll func() bool) {
 			return nil
 		})
 	}
-	_ = g.Wait() // the functions return no errors
+	_ = g.Wait() // the goroutines always return nil
 	done := syncAll()
 	for _, p := range begun {
 		if p != nil {
@@ -94,8 +94,8 @@ func (p *pendingSync) write() bool {
 	return true
 }
 
-// end finishes the sync. If done is true, it marks the pending data as durable; otherwise the data stays marked as
-// unsynced.
+// end finishes the sync. The argument says whether the file system was synced successfully. If so, end marks the
+// pending data as durable; otherwise the data stays marked as unsynced.
 func (p *pendingSync) end(done bool) {
 	l := p.log
 	defer l.syncMu.Unlock()

@@ -64,9 +64,10 @@ func (l *Log) segmentInfo(v *view, i int, from int64) (info SegmentInfo, err err
 }
 
 // RetainLocal is the equivalent of ApplyRetention for a tiered log. It applies local.retention.ms and
-// local.retention.bytes, but deletes a segment only if it ends at or below the log start offset, or at or below copied,
-// the offset up to which the log is in remote storage. If all closed segments can be deleted and the active segment
-// also exceeds the local retention, RetainLocal rolls the active segment so that it can be copied.
+// local.retention.bytes, but deletes a segment only if all its records are in remote storage or below the log start
+// offset. The parameter copied is the offset up to which the log is in remote storage. If all closed segments can be
+// deleted and the active segment also exceeds the local retention, RetainLocal rolls the active segment so that it can
+// be copied.
 func (l *Log) RetainLocal(now, highWatermark, copied int64) (deletedSegments int, err error) {
 	l.startMu.Lock()
 	defer l.startMu.Unlock()
@@ -111,7 +112,7 @@ func (l *Log) OutlivedLocal(now, highWatermark, copied int64) bool {
 // segment.
 func (l *Log) deletableLocalSegments(now, highWatermark, copied int64) (n int, roll bool, err error) {
 	v, cfg := l.view.Load(), l.cfg.Load().Tiering
-	if !cfg.Enabled { // the topic's config hasn't been applied yet
+	if !cfg.Enabled { // the log hasn't received the topic's tiered storage config yet
 		return 0, false, nil
 	}
 	due, err := l.segmentsBeyond(now, highWatermark, cfg.LocalRetentionMillis, cfg.LocalRetentionBytes)
@@ -289,8 +290,8 @@ func (l *Log) ResetTo(offset int64, state ResumeState) error {
 }
 
 // restartKeepingState empties the log. If a tiered log restarts at its first segment's base offset, it keeps the leader
-// epochs and producer state at that offset, so that it doesn't have to fetch them from the object store. This happens
-// when a follower truncates the first local record of an idle topic.
+// epochs and producer state at that offset, so that it doesn't have to fetch them from the object store. Such a restart
+// happens, for example, when a follower of an idle topic truncates its log to its first local offset.
 func (l *Log) restartKeepingState(offset int64) error {
 	if !l.cfg.Load().Tiering.Enabled || offset != l.view.Load().segments[0].base {
 		return l.restartAndCheckpoint(offset)

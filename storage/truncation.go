@@ -35,17 +35,19 @@ func (l *Log) TruncateTo(offset int64) error {
 	if err != nil {
 		return l.fail("truncating", err)
 	}
-	if offset <= v.start { // the batch is the first one, or contains the log start offset
+	if offset <= v.start { // no readable record would remain, so empty the log
 		return l.restartKeepingState(v.start)
 	}
 	if err := l.lowerOffsets(offset); err != nil {
 		return l.fail("truncating", err)
 	}
 	if err := l.truncate(v, offset); err != nil {
-		return l.failStop("truncating", err) // partially applied, so fatal even if the disk was only full
+		// The truncation is partially applied, so the log must go offline even if the only problem was a full disk.
+		return l.failStop("truncating", err)
 	}
 	l.needsTruncation = false
-	if l.view.Load().leo < v.start { // there was a gap before offset
+	// Because of an offset gap before the truncated batch, the log now ends below its log start offset.
+	if l.view.Load().leo < v.start {
 		return l.restartAndCheckpoint(v.start)
 	}
 	return nil
@@ -162,9 +164,10 @@ func (l *Log) truncate(v *view, offset int64) error {
 	defer l.truncationSeq.Add(1)
 	i := v.floor(offset)
 	if v.segments[i].base == offset {
-		i-- // the whole segment is removed
+		i-- // segment i is removed entirely, so the previous one becomes the active segment
 	}
-	for _, s := range slices.Backward(v.segments[i+1:]) { // remove the last one first, so that a crash leaves no gap
+	// Remove the segments from newest to oldest, so that a crash leaves no gap in the log.
+	for _, s := range slices.Backward(v.segments[i+1:]) {
 		if err := l.removeFiles(s); err != nil {
 			return err
 		}
@@ -219,7 +222,7 @@ func (l *Log) truncate(v *view, offset int64) error {
 	s.txns, s.txnsUnsynced = old.txns, old.txnsUnsynced
 	old.deleted.Store(true)
 	old.release()
-	if leo < offset { // there was a gap before offset
+	if leo < offset { // the log ends before offset, because there was an offset gap before the truncated batch
 		if err := l.lowerOffsets(leo); err != nil {
 			return err
 		}
@@ -231,7 +234,8 @@ func (l *Log) truncate(v *view, offset int64) error {
 		next.closed += c.size.Load()
 	}
 	l.view.Store(next)
-	// This must come after the new view is published. Otherwise a Copy could read from the old view again.
+	// Notify a running move to another directory only after the new view is published. Otherwise the Copy could read the
+	// truncated records from the old view again.
 	l.copy.Load().truncatedTo(offset)
 	l.dirUnsynced = true
 	l.epochs.truncateEnd(leo)
@@ -256,7 +260,7 @@ func (l *Log) truncateProducers(v *view, now int64) error {
 		}
 	}
 	// Readers keep the old last stable offset until the new one is known. Otherwise consumers that fetch from this
-	// follower could read open transactions. After an error the log is offline, and rebuilding stays true.
+	// follower could read open transactions. After an error the log is offline, and the rebuilding flag stays set.
 	l.producers.rebuilding = true
 	l.producers.load(l.fs, l.dir, v.segments[0].base, v.leo, now, func(offset int64, err error) {
 		l.logger.Warn("ignoring an unusable producer snapshot", "partition", l.name, "offset", offset, "cause", err)
@@ -303,7 +307,8 @@ func (l *Log) restartAndCheckpoint(offset int64) error {
 		return l.fail("writing the cleaner checkpoint", err)
 	}
 	if err := l.restartAt(offset, l.nowMillis); err != nil {
-		return l.failStop("resetting the log", err) // partially applied, so fatal even if the disk was only full
+		// The reset is partially applied, so the log must go offline even if the only problem was a full disk.
+		return l.failStop("resetting the log", err)
 	}
 	l.highWatermark.Store(offset)
 	l.needsTruncation = false
@@ -318,7 +323,8 @@ func (l *Log) restartAt(offset, now int64) error {
 	}
 	l.truncationSeq.Add(1)
 	defer l.truncationSeq.Add(1)
-	for _, s := range slices.Backward(l.view.Load().segments) { // remove the last one first, so that a crash leaves no gap
+	// Remove the segments from newest to oldest, so that a crash leaves no gap in the log.
+	for _, s := range slices.Backward(l.view.Load().segments) {
 		if err := l.removeFiles(s); err != nil {
 			return err
 		}
@@ -335,7 +341,7 @@ func (l *Log) restartAt(offset, now int64) error {
 	}
 	l.durableFirstBase.Store(-1)
 	l.view.Store(&view{segments: []*segment{s}, start: offset, leo: offset})
-	l.copy.Load().truncatedTo(0) // see truncate
+	l.copy.Load().truncatedTo(0) // as in truncate, this must follow the publication of the new view
 	l.producers.reset(offset)
 	l.durable.Store(min(l.durable.Load(), offset))
 	l.hasAborted.Store(false)

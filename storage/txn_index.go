@@ -166,7 +166,8 @@ func (l *Log) collectAborted(from, upTo int64) (found []AbortedTxn, changed bool
 			return nil, false, err
 		}
 		if s == active {
-			for _, t := range tail { // some may have been written to the file in the meantime
+			// Add the buffered entries, except those that were written to the file in the meantime.
+			for _, t := range tail {
 				if n := len(txns); n == 0 || txns[n-1].LastOffset < t.LastOffset {
 					txns = append(txns, t)
 				}

@@ -12,7 +12,7 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// Errors for data that isn't a valid batch. Recovery truncates the log at the first such error, and logs it.
+// These errors describe data that isn't a valid batch. Recovery truncates the log at the first such error, and logs it.
 var (
 	ErrTornBatch    = errors.New("torn batch: the file ends in the middle of a batch")
 	ErrZeroedBatch  = errors.New("zeroed batch: the file has zeros where a batch should begin")
@@ -159,7 +159,7 @@ func (w *walker) batch() ([]byte, error) {
 	return b, nil
 }
 
-// castagnoli is read-only.
+// castagnoli is the CRC-32C table for batch checksums.
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // attributesAt is the position in a batch at which the checksummed part starts.

@@ -33,8 +33,8 @@ var zeros [maxZeroPadding]byte
 type zeroPadding struct {
 	syncs atomic.Int64 // number of times the file was synced
 	end   int64        // position where the padding ends, or 0 if there is no padding
-	// The current counting window started at sinceMillis, when the sync count was sinceSyncs. often is true if the
-	// previous window had frequent syncs.
+	// Syncs are counted in time windows. The current window started at sinceMillis, when the sync count was sinceSyncs.
+	// The field often is true if the file was synced frequently in the previous window.
 	sinceMillis, sinceSyncs int64
 	often                   bool
 	noSpace                 bool // padding failed for lack of space

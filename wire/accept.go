@@ -150,7 +150,7 @@ func (s *Server) register(l Listener, nc net.Conn) *Conn {
 	}
 	if !l.Internal && s.perIP[c.ip] >= limit {
 		s.mu.Unlock()
-		s.rejected.Add(1) // count it before the client can observe the close
+		s.rejected.Add(1) // count the rejection before the client can see the connection close
 		c.reportClose(fmt.Errorf("%s already has %d connections (max.connections.per.ip)", c.ip, limit))
 		_ = nc.Close()
 		return nil
@@ -185,7 +185,7 @@ const maxDelayedRejections = 1000
 
 // rejectAfter closes a connection after a delay, without responding, to slow down a client that keeps reconnecting.
 func (s *Server) rejectAfter(nc net.Conn, after time.Duration) {
-	s.rejected.Add(1) // count it before the client can observe the close
+	s.rejected.Add(1) // count the rejection before the client can see the connection close
 	if s.delayedRejections.Add(1) > maxDelayedRejections {
 		s.delayedRejections.Add(-1)
 		abort(nc)
@@ -228,7 +228,7 @@ type creationRate struct{ used rate.Usage }
 // record records a new connection and returns its throttle time, which is at most one quota window, as in Kafka. There
 // is no limit if perSecond <= 0.
 func (r *creationRate) record(now time.Time, w rate.Windows, perSecond int) time.Duration {
-	if perSecond <= 0 || perSecond == math.MaxInt32 { // Kafka's default
+	if perSecond <= 0 || perSecond == math.MaxInt32 { // MaxInt32, Kafka's default, also means no limit
 		return 0
 	}
 	since := time.Duration(now.UnixMilli()) * time.Millisecond

@@ -5,17 +5,17 @@ import (
 	"sync"
 )
 
-// budget is a memory limit that all connections share. When it is exhausted, allocations wait in a FIFO queue, so that
-// small frames can't starve a large one. A holder is a user of the memory, such as a read buffer. Holders that already
-// have memory take priority over those that have none yet. A partially read frame therefore completes or times out
-// before other frames start, and doesn't go to the back of the queue each time it grows. One holder at a time may
-// exceed the budget (the overdraft). Otherwise, partially read frames that are all waiting for more memory would
-// deadlock.
+// budget is a memory limit that all connections share. A user of the memory, such as a read buffer, is called a holder.
+// When the budget is exhausted, allocations wait in a FIFO queue, so that small frames can't starve a large one.
+// Holders that already have memory take priority over those that have none yet. A partially read frame therefore
+// doesn't go to the back of the queue each time it grows, but completes or times out before other frames start. One
+// holder at a time may exceed the budget; the excess is called the overdraft. Without it, partially read frames that
+// are all waiting for more memory would deadlock.
 type budget struct {
 	mu        sync.Mutex
 	max       int64
 	used      int64 // bytes in use, excluding the overdraft
-	overdraft int64 // bytes of the overdraft
+	overdraft int64 // bytes that one holder was granted beyond the budget
 	// fullSince is the time (Server.nanos) at which used exceeded max, or 0 while used is within max.
 	fullSince int64
 	growing   []*budgetWaiter // waiters that already hold memory
@@ -36,7 +36,7 @@ type budgetWaiter struct {
 // reservation is the part of a budget that is reserved by one holder, such as a buffer.
 type reservation struct {
 	n            int64
-	hasOverdraft bool // this holder has the overdraft
+	hasOverdraft bool // this holder is the one that may exceed the budget
 }
 
 func newBudget(maxBytes int64) *budget { return &budget{max: maxBytes} }
@@ -68,8 +68,8 @@ func (b *budget) grant(s *reservation, n int64, overdraw bool) bool {
 	return true
 }
 
-// reserveOrWait adds n bytes to s and returns nil, or returns a waiter whose channel receives the outcome. now is in
-// Server.nanos.
+// reserveOrWait adds n bytes to s and returns nil if the memory is available. Otherwise it queues the request, and
+// returns a waiter whose channel receives the outcome. now is the current time, as Server.nanos returns it.
 func (b *budget) reserveOrWait(s *reservation, n, now int64) *budgetWaiter {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -103,7 +103,7 @@ func (w *budgetWaiter) cancel() {
 }
 
 // charge adds n bytes to s for memory that has already been allocated, even if that exceeds the budget. Other holders
-// then wait until memory is free again. now is in Server.nanos.
+// then wait until memory is free again. now is the current time, as Server.nanos returns it.
 func (b *budget) charge(s *reservation, n, now int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

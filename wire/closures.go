@@ -25,8 +25,8 @@ const (
 	maxClosureLines    = 100
 )
 
-// Closure describes connections that the server closed for the same reason, with the same listener and client ID.
-// Connections closed by the peer or by a shutdown aren't included.
+// Closure describes a group of connections that have the same listener and client ID, and that the server closed for
+// the same reason. Connections closed by the peer or by a shutdown aren't included.
 type Closure struct {
 	Listener string
 	// ClientID is the client ID of the connection's last request, or empty.

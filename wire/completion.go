@@ -15,7 +15,7 @@ import (
 type Outcome int
 
 const (
-	// Replied means that there is a response.
+	// Replied means that the request has a response to send.
 	Replied Outcome = iota
 	// NoReplyExpected means that the client expects no response (Produce with acks=0).
 	NoReplyExpected
@@ -144,7 +144,8 @@ func (a *Completion) decode(keep int64) (kmsg.Response, error) {
 			}
 		case !follow || n <= keep:
 			buf = append(buf, chunk.Bytes...)
-		default: // the chunk ends with the length of the records
+		// The chunk ends with the length of a large records field. Replace the length and the records with a placeholder.
+		default:
 			const size = 16
 			if resp.IsFlexible() {
 				buf = append(buf, chunk.Bytes[:len(chunk.Bytes)-len(binary.AppendUvarint(nil, uint64(n+1)))]...)

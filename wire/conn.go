@@ -27,7 +27,7 @@ type Conn struct {
 	// socketless is true for a simulated connection, which must not start goroutines (socketless.go).
 	socketless bool
 	ip         netip.Addr
-	session    atomic.Pointer[auth.Session] // only the reader replaces it
+	session    atomic.Pointer[auth.Session] // only the reader goroutine changes the session
 
 	in              input
 	clientID        string // client ID of the last request, reused to avoid an allocation
@@ -38,14 +38,15 @@ type Conn struct {
 	readErr         error       // why readFn stopped reading
 	throttlePending bool        // the next reader goroutine must first wait until the throttle time is over
 
-	// The fields below are read by the timeout sweeper (sweep.go). Times are in Server.nanos; 0 means not set.
+	// The fields below are read by the goroutine that checks all connections for timeouts (sweep.go). Times are values of
+	// Server.nanos; 0 means not set.
 	lastRead         atomic.Int64
 	frameSince       atomic.Int64 // when the incomplete frame in the buffer started to arrive
 	frameProgressAt  atomic.Int64 // when that frame started, or last grew by minProgressBytes
 	writeSince       atomic.Int64 // when the current write started waiting for the peer
-	idle             atomic.Bool  // the sweeper has already woken the idle reader
+	idle             atomic.Bool  // the timeout check has already woken the reader for being idle
 	readerBlocked    atomic.Bool  // the reader is waiting for capacity in the queue or the output
-	holdsReservation atomic.Bool  // the incomplete frame holds memory from the budget
+	holdsReservation atomic.Bool  // the incomplete frame's buffer counts towards the memory budget
 
 	responseBytesHeld atomic.Int64 // bytes of the budget held by responses that are waiting for the peer
 	responseSince     atomic.Int64 // when writing those responses started
@@ -54,12 +55,12 @@ type Conn struct {
 
 	// outputLarge is set when more than flushBytes of responses are ready.
 	outputLarge atomic.Bool
-	// discardInput is set when all further input is to be discarded.
+	// discardInput is set when the reader must discard all further input instead of handling it.
 	discardInput atomic.Bool
 
 	mu      sync.Mutex
 	changed sync.Cond // uses mu; signaled when the queue or output shrinks, a handler returns, or dead is set
-	// The queue of requests, in the order of arrival.
+	// head and tail are the ends of the request queue, which is in order of arrival.
 	head, tail       *Request
 	current          *Request       // the request that the reader handled last, until the next flush
 	call             uint32         // counts handler calls, each of which may handle several requests
@@ -76,7 +77,7 @@ type Conn struct {
 	dead             bool
 	watchers         int // goroutines waiting for the connection's handlers and responses
 	cause            error
-	waiter           *budgetWaiter // the reader's wait for memory, which killLocked cancels
+	waiter           *budgetWaiter // the reader's pending request for memory; killLocked cancels it
 	onClose          map[uint64]func()
 	onCloseNext      uint64
 
@@ -86,7 +87,7 @@ type Conn struct {
 	writeErr   error
 }
 
-// Reasons for closing a connection.
+// These errors are the reasons for closing a connection.
 var (
 	errIdle         = errors.New("idle for longer than connections.max.idle.ms")
 	errSlowFrame    = errors.New("timed out reading a request")
@@ -97,7 +98,7 @@ var (
 	errConnectionClosed   = errors.New("the connection is closed")
 	errPeerDisconnected   = errors.New("the peer has disconnected")
 	errClosedByHandler    = errors.New("closed by the request handler")
-	errWithheld           = fmt.Errorf("a response was withheld: %w", ErrInjected)
+	errWithheld           = fmt.Errorf("closed the connection without sending a response: %w", ErrInjected)
 	errTooManyConnections = errors.New("max.connections was lowered, and this connection has been idle the longest")
 )
 
@@ -249,7 +250,7 @@ func (c *Conn) onBytesRead(n int, full bool) bool {
 	case !partial:
 		c.frameCompleted()
 	case handled || c.frameSince.Load() == 0:
-		c.frameStarted(c.srv.nanos()) // now is stale, because handlers have run since
+		c.frameStarted(c.srv.nanos()) // read the clock again, because handlers may have run since it was last read
 	default:
 		if in.w-in.r-in.bytesAtProgress >= minProgressBytes {
 			in.bytesAtProgress = in.w - in.r
@@ -333,7 +334,7 @@ func (c *Conn) drain() {
 	defer c.mu.Unlock()
 	c.draining = true
 	c.discardInput.Store(true)
-	c.changed.Broadcast() // wakes Request.hold
+	c.changed.Broadcast() // wake a request that is blocked in Request.hold
 	c.releaseHeld()
 	c.closeIfDone()
 }
@@ -366,7 +367,7 @@ func abort(nc net.Conn) {
 	}
 	if t, ok := tcp.(interface{ SetLinger(seconds int) error }); ok {
 		_ = t.SetLinger(0)
-		_ = tcp.Close() // close TCP first, because TLS would send close_notify
+		_ = tcp.Close() // close the TCP connection first, so that TLS can't send close_notify
 	}
 	_ = nc.Close()
 }
@@ -397,7 +398,7 @@ func (c *Conn) teardown() {
 	}
 	c.mu.Lock()
 	c.readerBlocked.Store(true)
-	for c.writing { // the deadline has woken the writer
+	for c.writing { // wait for the writer to stop; the expired deadline has already woken it
 		c.changed.Wait()
 	}
 	c.mu.Unlock()

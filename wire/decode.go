@@ -229,7 +229,8 @@ func (c *Conn) handleRequest(frame []byte, now time.Time, handler func(*Request)
 		return s.unsupportedError(r.Key, r.Version)
 	}
 	work := int64(size.Bytes) + int64(size.Elements)*int64(a.BytesPerElement)
-	light := work <= freeWorkBytes || c.internal // client load must not delay requests between brokers
+	// Requests from other brokers never wait for working memory, so that client load can't delay them.
+	light := work <= freeWorkBytes || c.internal
 	if !light {
 		if work > max(maxRequestWork, workFactor*int64(len(frame))) {
 			s.budget.release(&r.state.reservation)
@@ -291,7 +292,8 @@ func (c *Conn) retainRequest(r *Request, a *servedAPI, frame, body []byte, size 
 			return nil, err
 		}
 		r.state.reservation, r.state.retainedBytes = s, int64(len(kept))
-		if &body[len(body)-1] == &frame[len(frame)-1] { // otherwise guard.Check has copied it
+		// The body points into the frame unless guard.Check has copied it. Make it point into the retained frame.
+		if &body[len(body)-1] == &frame[len(frame)-1] {
 			body = kept[len(frame)-len(body):]
 		}
 	}

@@ -7,8 +7,8 @@ import (
 
 var errDiskStalled = errors.New("the broker's disk is stalled")
 
-// DisconnectAll closes all current connections because their requests may be blocked on a stalled disk. The server
-// continues to accept new connections.
+// DisconnectAll closes all current connections. It is meant for a stalled disk, on which their requests may be blocked.
+// The server continues to accept new connections.
 func (s *Server) DisconnectAll() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -29,8 +29,8 @@ func shutDownSocket(nc net.Conn) {
 		nc = wrapper.NetConn()
 	}
 	if socket, ok := nc.(interface{ CloseWrite() error }); ok {
-		_ = socket.CloseWrite() // the connection is already marked dead
+		_ = socket.CloseWrite() // an error doesn't matter, because the connection is already marked dead
 		return
 	}
-	go func() { _ = nc.Close() }() // Close may wait for the reader
+	go func() { _ = nc.Close() }() // use a goroutine, because Close may block until the reader returns
 }

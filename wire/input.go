@@ -10,8 +10,8 @@ import (
 
 // bufferClasses are the sizes of pooled read buffers. The sizes double up to 64 KiB, so that a frame in that range
 // fills at least half of its buffer; thousands of such frames may be waiting to be handled. Larger buffers hold several
-// frames, which saves reads. Buffers up to freeBufferBytes don't count towards the budget, so small requests are never
-// blocked.
+// frames, which saves reads. Buffers up to freeBufferBytes don't count towards the server's memory budget, so small
+// requests are never blocked.
 var bufferClasses = [...]int{4 << 10, 8 << 10, 16 << 10, 32 << 10, 64 << 10, 256 << 10, 1 << 20}
 
 const (
@@ -68,17 +68,17 @@ type input struct {
 	// need is the size of the frame at r, including its size prefix, if that size is known and the frame isn't
 	// complete; otherwise 0.
 	need int
-	// class is the size class of the initial buffer. It adapts to the frames that were actually received, and never to a
-	// declared size.
+	// class is the size class with which the next buffer starts. It adapts to the sizes of the frames that were actually
+	// received, and never to the size that a frame only declares.
 	class int
-	// reservation is the budget memory that buf holds.
+	// reservation is the part of the server's memory budget that is reserved for buf.
 	reservation reservation
 	// bytesAtProgress is the number of bytes of the frame at r that had arrived at Conn.frameProgressAt.
 	bytesAtProgress int
 	// reads counts the reads since the connection was last idle.
 	reads int
-	// sasl handles the frames until the client has authenticated, and afterwards if its session expires. Otherwise it is
-	// nil.
+	// sasl handles all frames until the client has authenticated. After that it is nil, unless the session has an expiry
+	// time and the client must re-authenticate.
 	sasl *saslSession
 }
 
@@ -187,12 +187,13 @@ func (c *Conn) awaitMemory(b *budget, s *reservation, n int64) error {
 		}
 		now := c.srv.nanos()
 		c.lastRead.Store(now)
-		if s == &c.in.reservation { // for any other reservation, the frame is already complete
+		// Restart the frame timeouts if the memory is for the read buffer. In all other cases the frame is already complete.
+		if s == &c.in.reservation {
 			c.frameStarted(now)
 		}
 	}
 	if s == &c.in.reservation {
-		c.holdsReservation.Store(true) // onBytesRead would not set it unless more bytes arrive
+		c.holdsReservation.Store(true) // set it here, because onBytesRead runs only if more bytes arrive
 	}
 	return nil
 }

@@ -104,7 +104,7 @@ type interception struct {
 // interceptors may call OnCompletion, before they call handle.
 func (r *Request) OnCompletion(f func(*Completion)) {
 	if r.state.interception == nil {
-		r.Conn.mu.Lock() // the request is already visible in the queue
+		r.Conn.mu.Lock() // lock, because other goroutines can already see the request in the queue
 		r.state.interception = new(interception)
 		r.Conn.mu.Unlock()
 	}
@@ -131,7 +131,7 @@ func (r *Request) hold(ctx context.Context) bool {
 	c.lastRead.Store(c.srv.nanos())
 	ends := c.dead || c.draining
 	if !ends {
-		c.current = r // flush has cleared c.current, which Drain uses to wait for handlers
+		c.current = r // flush has cleared c.current; restore it, so that Drain waits for this handler
 	}
 	c.mu.Unlock()
 	if ends {
@@ -181,8 +181,8 @@ func (r *Request) intercept(a *Completion) {
 	c.mu.Unlock()
 }
 
-// stopWaiting stops the timer and unregisters the context callback, either of which would release the response. Conn.mu
-// must be held.
+// stopWaiting cancels the two triggers that would release a held response: the delay timer and the context callback.
+// Conn.mu must be held.
 func (ic *interception) stopWaiting() {
 	if ic.timer != nil {
 		ic.timer.Stop()
@@ -246,7 +246,7 @@ func (r *Request) isHeld() bool {
 	return r.state.interception != nil && r.state.interception.held || r.Conn.srv.suspended.Load()
 }
 
-// drop releases a response that won't be sent.
+// drop frees the resources of a response that won't be sent.
 func (a *Completion) drop() {
 	if a.body.Release != nil {
 		a.body.Release()

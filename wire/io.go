@@ -15,7 +15,9 @@ func (c *Conn) attach() {
 		return
 	}
 	s.conn = c
-	c.idle.Store(true) // otherwise the sweeper would interrupt the handshake
+	// The periodic timeout check (sweep.go) interrupts the read of a connection that has become idle, unless the
+	// connection is already marked as idle. Mark it now, so that a slow TLS handshake isn't interrupted.
+	c.idle.Store(true)
 }
 
 // writePlain writes queued responses through net.Conn, without zero-copy. Files are read into a buffer first.
@@ -67,7 +69,7 @@ func (c *Conn) writeAll(p []byte) error {
 	return nil
 }
 
-// load reads a small file range of the batch into memory.
+// load reads a small file-backed chunk of the pending responses into memory.
 func (b *responseBatch) load(run *vfs.Chunk) error {
 	n := int(run.N)
 	if cap(b.scratch)-len(b.scratch) < n {
@@ -102,7 +104,7 @@ func (b *responseBatch) advance(n int) {
 	}
 }
 
-// pending estimates the number of unsent bytes. b may be nil.
+// pending estimates the number of response bytes that haven't been sent yet. It may be called on a nil receiver.
 func (b *responseBatch) pending() int {
 	if b == nil {
 		return 0

@@ -26,8 +26,8 @@ func (c *Conn) attachSocket() {
 // readable reads and handles the available input, and reports whether reading has stopped. RawConn.Read calls it
 // whenever there is input, and never misses a readiness event. After a short read there is therefore no need for
 // another read that would only return EAGAIN, and skipping that read saves a tenth of the cost of a small request. The
-// drawback is that if the peer closes the connection right after sending those bytes, this isn't noticed until the
-// sweeper wakes the reader, so the read is only skipped on busy connections.
+// drawback is that if the peer closes the connection right after sending those bytes, the close isn't noticed until the
+// periodic timeout check (sweep.go) wakes the reader. The extra read is therefore skipped only on busy connections.
 func (c *Conn) readable(fd uintptr) bool {
 	for {
 		space, err := c.readSpace()
@@ -112,13 +112,13 @@ func (c *Conn) writable(fd uintptr) bool {
 // maxVectors is the maximum number of memory chunks per system call.
 const maxVectors = 64
 
-// sendSome makes one system call for the next chunks of the batch, and returns how many bytes it sent.
+// sendSome sends the next chunks of the responses with one system call, and returns how many bytes it sent.
 func (b *responseBatch) sendSome(fd int) (int, error) {
 	if run := b.chunks[b.sent]; run.Bytes == nil && run.N > smallFileBytes {
 		off := run.Off
 		n, err := unix.Sendfile(fd, int(run.File.Fd()), &off, int(min(run.N, 1<<30)))
 		if n == 0 && err == nil {
-			err = unix.EIO // the file was truncated
+			err = unix.EIO // sendfile found no bytes, so the file must have been truncated
 		}
 		return n, err
 	}

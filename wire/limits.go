@@ -18,10 +18,10 @@ const None = -1
 type Limits struct {
 	// MaxRequestBytes is the maximum frame size (socket.request.max.bytes).
 	MaxRequestBytes int
-	// FrameMemory is the total memory for frames that are being read or are retained for a parked request
-	// (queued.max.request.bytes). The server stops reading from a connection until its frame fits. Buffers up to
-	// freeBufferBytes don't count. One frame at a time may exceed the limit, so that at least one frame can always
-	// complete.
+	// FrameMemory is the total memory for frames that are being read or are retained for a request that is still waiting
+	// for its response (queued.max.request.bytes). The server stops reading from a connection until its frame fits.
+	// Buffers up to freeBufferBytes don't count. One frame at a time may exceed the limit, so that at least one frame can
+	// always complete.
 	FrameMemory int64
 	// FrameTimeout is the time within which the next minProgressBytes of a frame must arrive. If other connections are
 	// waiting for the memory that the frame holds, the whole frame must arrive within this time. Time spent waiting for
@@ -49,8 +49,8 @@ type Limits struct {
 	// MaxParked is the maximum number of queued requests per connection, including completed requests whose responses wait
 	// behind an incomplete one. At the limit, the server stops reading from the connection.
 	MaxParked int
-	// MaxQueuedBytes is the maximum size of a connection's queued requests and ready responses, excluding file ranges. At
-	// the limit, the server stops reading from the connection.
+	// MaxQueuedBytes is the maximum size of a connection's queued requests and ready responses. Records that are sent
+	// directly from files don't count. At the limit, the server stops reading from the connection.
 	MaxQueuedBytes int64
 }
 
@@ -98,8 +98,8 @@ func (l Limits) normalized() *Limits {
 	return &l
 }
 
-// queueMemory returns the total memory that long request queues may use (see longQueues). Above it, each queue is
-// limited to shortQueueBytes.
+// queueMemory returns the total memory that all request queues larger than shortQueueBytes may use (see longQueues).
+// Once they exceed this total, each queue is limited to shortQueueBytes.
 func (l *Limits) queueMemory() int64 { return min(max(l.FrameMemory/queueShare, minQueues), maxQueues) }
 
 func (l *Limits) workMemory() int64 { return min(max(l.FrameMemory/workShare, minWork), maxWork) }
@@ -149,7 +149,8 @@ const (
 	// minProgressBytes is the number of bytes of a frame that must arrive within each FrameTimeout. Any usable network is
 	// faster than that.
 	minProgressBytes = 1 << 10
-	// freeWorkBytes is the estimated working memory up to which a request is handled without a reservation.
+	// freeWorkBytes is the largest estimated working memory for which a request doesn't have to reserve memory. Working
+	// memory is the memory for decoding and handling a request.
 	freeWorkBytes = 128 << 10
 	// The working memory of all large requests is limited to 1/workShare of FrameMemory, but at least minWork and at most
 	// maxWork bytes. This is in addition to FrameMemory.
@@ -159,8 +160,8 @@ const (
 	// limit instead.
 	maxRequestWork = 64 << 20
 	workFactor     = 8
-	// The long queues of all connections may take 1/queueShare of FrameMemory, but at least minQueues and at most
-	// maxQueues bytes. This is in addition to FrameMemory.
+	// All request queues larger than shortQueueBytes may together take 1/queueShare of FrameMemory, but at least minQueues
+	// and at most maxQueues bytes. This is in addition to FrameMemory.
 	queueShare           = 8
 	minQueues, maxQueues = 4 << 20, 32 << 20
 	// queuedRequestBytes is the approximate overhead of a queued request, excluding its frame, decoded body and response.

@@ -10,11 +10,11 @@ import (
 )
 
 // longQueues tracks the total memory of all long request queues, which are those that exceed shortQueueBytes. Small
-// requests that are queued behind a parked one can use many times their own size in memory, because their responses are
-// ready but can't be sent yet. When the total exceeds Limits.queueMemory, the server stops reading from each connection
-// whose queue is long, or would become long with the next response, until that queue is short or empty. This hardly
-// affects clients, because further responses would have to wait for the earlier ones anyway. Kafka itself reads only
-// one request at a time.
+// requests that are queued behind a slow one, such as a long-polling Fetch, can use many times their own size in
+// memory, because their responses are ready but can't be sent yet. When the total exceeds Limits.queueMemory, the
+// server stops reading from each connection whose queue is long, or would become long with the next response, until
+// that queue is short or empty. This hardly affects clients, because further responses would have to wait for the
+// earlier ones anyway. Kafka itself reads only one request at a time.
 type longQueues struct {
 	mu     sync.Mutex
 	total  int64

@@ -12,10 +12,11 @@ import (
 )
 
 // A client that exceeds a quota gets its response immediately. The response contains the throttle time (KIP-219),
-// during which the connection is muted and its requests aren't handled. A client that honors the throttle time uses no
-// resources. If a client sends requests anyway, the reader keeps the buffered input and waits in a new goroutine, which
-// has a small stack. The sweeper checks that the peer is still connected, and unmutes the connection early if other
-// connections are waiting for the memory that it holds. Requests that are handled early still count towards the quota.
+// during which the connection is muted and its requests aren't handled. A client that honors the throttle time costs
+// the server nothing while it waits. If a client sends requests anyway, the reader keeps the buffered input and waits
+// in a new goroutine, which has a small stack. The periodic timeout check (sweep.go) verifies that the peer is still
+// connected, and unmutes the connection early if other connections are waiting for the memory that it holds. Requests
+// that are handled early still count towards the quota.
 
 var errMuted = errors.New("the client is throttled")
 
@@ -34,8 +35,8 @@ func (r *Request) Throttle(d time.Duration) { r.state.throttle = max(r.state.thr
 // called.
 func (r *Request) Charged() { r.state.quota = nil }
 
-// Charge calls handle to handle the request, and measures how long the call takes. q determines the throttle time of
-// the response.
+// Charge handles the request by calling the given function, and measures how long the call takes. When the request is
+// completed, q is called to determine the throttle time of the response.
 func (r *Request) Charge(q Quota, handle func()) {
 	s := r.Conn.srv
 	r.state.quota = q

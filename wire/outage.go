@@ -14,7 +14,7 @@ func (s *Server) SetSuspended(suspended bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for c := range s.conns {
-		s.goroutines.Go(func() { // sending may wait for the peer
+		s.goroutines.Go(func() { // use a goroutine, because sending may block on a slow peer
 			c.mu.Lock()
 			c.changed.Broadcast()
 			if c.head == nil || c.dead {

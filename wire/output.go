@@ -7,7 +7,7 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// output returns the batch that responses are added to. c.mu must be held.
+// output returns the responseBatch that collects the responses for the next write. c.mu must be held.
 func (c *Conn) output() *responseBatch {
 	held.Check(&c.mu)
 	if c.out == nil {
@@ -20,7 +20,7 @@ func (c *Conn) output() *responseBatch {
 // chunk is either a byte slice, which may be a part of buf, or a file range.
 type responseBatch struct {
 	buf            []byte
-	marked         int // the prefix of buf that chunks already covers
+	marked         int // length of the prefix of buf that is already in chunks
 	chunks         []vfs.Chunk
 	sent           int // number of chunks that were sent completely
 	releases       []func()
@@ -73,7 +73,7 @@ func (b *responseBatch) mark() {
 	}
 }
 
-// release frees what a batch holds, whether it was sent or not.
+// release frees the resources that the responses hold, whether or not they were sent.
 func (b *responseBatch) release(c *Conn) {
 	if b.reservation.n > 0 {
 		c.responseBytesHeld.Add(-b.reservation.n)

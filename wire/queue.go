@@ -16,7 +16,7 @@ import (
 // replyState is a request's place in its connection's queue, and its response. Conn.mu guards it.
 type replyState struct {
 	next         *Request
-	call         uint32 // Conn.call when it was queued
+	call         uint32 // the value of Conn.call when the request was queued
 	completed    bool
 	flexible     bool // the response header has tagged fields
 	closes       bool // the connection closes instead of responding
@@ -36,8 +36,8 @@ type replyState struct {
 	interception *interception
 	// throttle is the throttle time that the handler has requested.
 	throttle time.Duration
-	// handling is the time (Server.nanos) at which the handler was called. After the handler returns, the field holds the
-	// negated duration of the call. It is 0 if the request isn't measured.
+	// handling measures the handler's run time. While the handler runs, it holds the time (Server.nanos) at which the
+	// handler was called. Afterwards it holds the negated duration of the call. It is 0 if the request isn't measured.
 	handling atomic.Int64
 }
 
@@ -100,7 +100,7 @@ func (r *Request) Close(err error) {
 	r.closeConn(err, true)
 }
 
-// closeConn closes the connection in place of a response. With discardInput, further input is discarded.
+// closeConn closes the connection instead of responding. If discardInput is true, further input is discarded.
 func (r *Request) closeConn(err error, discardInput bool) {
 	c := r.Conn
 	c.mu.Lock()
@@ -187,7 +187,7 @@ func (r *Request) respond(resp kmsg.Response, b Body) {
 		c.discardInput.Store(true)
 	} else {
 		binary.BigEndian.PutUint32(head, uint32(len(head)-4))
-		if cap(head) > len(head)+len(head)/8 { // it may be queued for a long time
+		if cap(head) > len(head)+len(head)/8 { // drop unused capacity, because the response may be queued for a long time
 			head = bytes.Clone(head)
 		}
 		r.state.head = head
@@ -210,8 +210,8 @@ func (r *Request) trackResponse(bytes int) {
 	}
 }
 
-// chargeOutput counts the responses that are waiting for the peer towards the budget, if they are large. c.mu must be
-// held.
+// chargeOutput adds the responses that are waiting to be read by the peer to the server's memory budget, if they are
+// large. c.mu must be held.
 func (c *Conn) chargeOutput() {
 	held.Check(&c.mu)
 	if c.out == nil {
@@ -384,7 +384,9 @@ func (c *Conn) advanceQueue(r *Request) {
 		c.mu.Unlock()
 		return
 	}
-	if c.head != nil && !c.socketless { // commits complete in groups, so more responses may be ready shortly
+	// More requests are pending. Requests that wait for a commit tend to complete together, so send from a new goroutine,
+	// whose write can include the responses that become ready in the meantime.
+	if c.head != nil && !c.socketless {
 		if !c.sendScheduled {
 			c.sendScheduled = true
 			go c.sendSoon()
@@ -449,7 +451,7 @@ func (c *Conn) send(wait bool) {
 		var done bool
 		var err error
 		if !wait && c.raw == nil && !c.socketless {
-			done = false // another goroutine has to wait for the peer
+			done = false // a write to net.Conn may block, so leave it to another goroutine
 		} else {
 			done, err = c.write(b, wait)
 		}

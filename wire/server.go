@@ -30,9 +30,9 @@
 // # Closing
 //
 // Only the reader closes a connection. Other goroutines mark it dead and wake the reader with an expired deadline.
-// After a protocol error, Request.Close or Shutdown, the responses to earlier requests are still sent. One goroutine,
-// the sweeper, checks all timeouts, so requests need no timers. Whenever the server closes a connection, it logs the
-// reason (closures.go).
+// After a protocol error, Request.Close or Shutdown, the responses to earlier requests are still sent. A single
+// goroutine periodically checks the timeouts of all connections (sweep.go), so requests need no timers. Whenever the
+// server closes a connection, it logs the reason (closures.go).
 //
 // No input from a peer can crash the process: wire/guard checks bodies before they are decoded, and a panic in a
 // handler closes only its connection.
@@ -93,7 +93,7 @@ type Server struct {
 	flexible     func(key, version int16) bool
 	// interceptors is nil if there are none. It is replaced with mu held.
 	interceptors atomic.Pointer[[numPositions]filteredInterceptor]
-	ctx          context.Context // for the logger
+	ctx          context.Context // the context that is passed to the logger
 
 	mu          sync.Mutex
 	changed     sync.Cond // uses mu; signals a closed connection, new limits, or shutdown
@@ -112,7 +112,7 @@ type Server struct {
 	accepted, rejected atomic.Uint64
 	delayedRejections  atomic.Int32  // connections that are waiting to be closed (rejectAfter)
 	stop               chan struct{} // closed when stopping is set
-	firstConn          chan struct{} // wakes the sweeper when the first connection arrives; capacity 1
+	firstConn          chan struct{} // wakes the sweep goroutine when the first connection arrives; capacity 1
 	goroutines         sync.WaitGroup
 }
 

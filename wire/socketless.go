@@ -2,9 +2,9 @@ package wire
 
 import "net"
 
-// Socketless is a connection without a goroutine, for simulations. Its owner acts as the reader, and each response is
-// written by the goroutine that completes the request. It has no timeouts, so Receive would block forever on a full
-// queue or an exhausted budget.
+// Socketless is a connection without a goroutine, for simulations. The caller supplies the input by calling Receive,
+// and each response is written by the goroutine that completes the request. It has no timeouts, so Receive would block
+// forever on a full queue or an exhausted budget.
 type Socketless struct{ c *Conn }
 
 // Attach adds a connection to a server on which Serve isn't called. Nothing is read from nc, and its Write must not

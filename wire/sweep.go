@@ -38,7 +38,8 @@ func (s *Server) sweep(done <-chan struct{}) {
 func (s *Server) sweepOnce() bool {
 	limits := s.limits.Load()
 	now := s.nanos()
-	allowed := stallLimits{math.MaxInt64, math.MaxInt64} // memory may be held indefinitely while nothing waits for it
+	// As long as no connection is waiting for memory, other connections may hold theirs indefinitely.
+	allowed := stallLimits{math.MaxInt64, math.MaxInt64}
 	if waited, contended := s.budget.longestWait(now); contended {
 		allowed = stallLimitsAfter(time.Duration(waited), limits)
 	}
@@ -52,8 +53,8 @@ func (s *Server) sweepOnce() bool {
 	return len(s.conns) > 0
 }
 
-// stallLimits apply to a frame or response that holds memory: how long it may make no progress, and how long it may
-// take in total.
+// stallLimits are the time limits for a frame or response that holds memory. stall is how long its transfer may make no
+// progress, and total is how long the whole transfer may take.
 type stallLimits struct{ stall, total time.Duration }
 
 // stallLimitsAfter returns the limits that apply once some connection has been waiting for memory for the given time.
@@ -66,8 +67,8 @@ func stallLimitsAfter(waited time.Duration, limits *Limits) stallLimits {
 }
 
 // stallLimitFor returns how long a frame that holds memory may stall, given how long another connection has been
-// waiting for memory. The limit shrinks as the wait grows. With a fixed limit, stalled frames would be granted memory
-// one group after another, each group would get the full time, and the last waiter would have to wait for the sum.
+// waiting for memory. The limit shrinks as the wait grows. With a fixed limit, each successive group of stalled frames
+// could hold the memory for the full limit, so the last connection in the queue would wait for a multiple of the limit.
 func stallLimitFor(waited time.Duration) time.Duration {
 	return max(stalledAfter-waited, minStallTime)
 }
@@ -98,7 +99,7 @@ func (c *Conn) sweep(now int64, limits *Limits, allowed stallLimits) {
 		if c.peerDisconnected() {
 			c.kill(errPeerDisconnected)
 		} else if allowed.stall != math.MaxInt64 && c.holdsReservation.Load() && c.muted() {
-			c.unmute() // other connections are waiting for its memory
+			c.unmute() // other connections are waiting for the memory that this connection holds
 		}
 		return
 	}
@@ -119,5 +120,6 @@ func (c *Conn) isIdle() bool {
 	return c.head == nil && c.out == nil && !c.writing
 }
 
-// wakeReader interrupts the reader's wait. It must not clear the deadline of a dead connection.
+// wakeReader interrupts the reader's wait by setting a read deadline in the past. It must never clear the deadline,
+// because a dead connection relies on its expired deadline.
 func (c *Conn) wakeReader() { _ = c.nc.SetReadDeadline(expiredDeadline) }

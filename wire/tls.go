@@ -37,7 +37,7 @@ type TLS struct {
 	// Principal maps a client certificate to a principal. If it is nil, clients are anonymous until they authenticate
 	// with SASL.
 	Principal func(*x509.Certificate) (auth.Principal, error)
-	// HandshakeTime is the timeout of the TLS handshake; 0 selects the default.
+	// HandshakeTime is the timeout of the TLS handshake. If it is 0, the timeout is 10 seconds.
 	HandshakeTime time.Duration
 }
 
@@ -142,7 +142,7 @@ func (s *secureConn) awaitAlert(err error) {
 func (s *secureConn) Write(p []byte) (int, error) {
 	session := s.session.Load()
 	if session == nil {
-		return 0, errNotTLS // unreachable: responses follow requests
+		return 0, errNotTLS // unreachable: a response is only written after a request was read
 	}
 	return session.Write(p)
 }
@@ -176,7 +176,8 @@ func (s *secureConn) writeBatch(b *responseBatch) error {
 	defer s.conn.writeSince.Store(0)
 	for _, run := range b.chunks[b.sent:] {
 		for run.N > 0 || len(run.Bytes) > 0 {
-			if n == 0 && len(run.Bytes) >= tlsRecordBytes { // no need to copy whole records
+			// Data that fills whole TLS records is written directly, without being copied into the buffer.
+			if n == 0 && len(run.Bytes) >= tlsRecordBytes {
 				direct := min(len(run.Bytes)/tlsRecordBytes*tlsRecordBytes, responseBuffer)
 				if err := write(run.Bytes[:direct]); err != nil {
 					return err
@@ -186,7 +187,8 @@ func (s *secureConn) writeBatch(b *responseBatch) error {
 			}
 			free := out[n:]
 			if run.Bytes != nil {
-				if len(run.Bytes) >= tlsRecordBytes { // fill the current record; the next ones are written directly
+				// Copy only enough to fill the current TLS record. The following records are written directly.
+				if len(run.Bytes) >= tlsRecordBytes {
 					free = out[n : (n/tlsRecordBytes+1)*tlsRecordBytes]
 				}
 				copied := copy(free, run.Bytes)
@@ -235,7 +237,7 @@ type recordCoalescer struct {
 	n        int                  // bytes in gathered
 }
 
-// gatheredBytes is enough for the records of one responseBuffer.
+// gatheredBytes is the size of a buffer that can hold the TLS records for responseBuffer bytes of responses.
 const gatheredBytes = responseBuffer + responseBuffer/tlsRecordBytes*128
 
 var gatheredBuffers = sync.Pool{New: func() any { return new([gatheredBytes]byte) }}

@@ -9,13 +9,14 @@ import (
 type KeyedRecord struct {
 	// Start and End are the record's position in the bytes that it was read from.
 	Start, End     int
-	TimestampDelta int64 // ms, from the batch's base timestamp
+	TimestampDelta int64 // milliseconds since the batch's base timestamp
 	OffsetDelta    int32
 	// Key is nil if the record's key is null.
 	Key []byte
 	// Tombstone means that the value is null.
 	Tombstone bool
-	// key is the position of the key length. The record's bytes from there on don't depend on the batch header.
+	// key is the position of the record's key length field. The bytes from that field to the end of the record don't
+	// depend on the batch header, so they can be copied unchanged into a rewritten batch.
 	key int
 }
 
@@ -37,7 +38,7 @@ func (r *KeyedRecord) Next(records []byte, pos int) error {
 	end := pos + int(size)
 	b := records[:end]
 	r.End = end
-	pos++ // the attributes
+	pos++ // skip the attributes byte
 	if pos >= end {
 		return errRecordStructure
 	}

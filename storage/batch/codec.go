@@ -121,8 +121,8 @@ func Decompress(dst, src []byte, codec Codec, maxBytes int) ([]byte, error) {
 	}
 	for {
 		if len(dst) == cap(dst) {
-			// Doubling keeps the buffer proportional to the output. The extra byte lets Read return io.EOF without another
-			// doubling.
+			// Double the buffer, so that its size stays proportional to the output. One extra byte is added so that, if the
+			// output fills the buffer exactly, Read can return io.EOF without the buffer being doubled again.
 			grown := make([]byte, len(dst), base+min(maxBytes, 2*(len(dst)-base)+minGrow)+1)
 			copy(grown, dst)
 			dst = grown

@@ -19,16 +19,16 @@ type compressor interface {
 	release()
 }
 
-// Kafka's default levels (CompressionType).
+// These are Kafka's default compression levels (see Kafka's CompressionType).
 const (
 	defaultGzipLevel = gzip.DefaultCompression
 	defaultLZ4Level  = 9
 	defaultZstdLevel = 3
 )
 
-// Pools of compressors, one for each compression level.
+// These pools hold reusable compressors. There is one pool for each compression level.
 var (
-	gzipWriters   [gzip.BestCompression + 2]sync.Pool // index: level+1, because levels begin at -1
+	gzipWriters   [gzip.BestCompression + 2]sync.Pool // indexed by level+1, because the lowest level is -1
 	lz4Writers    [len(lz4Levels)]sync.Pool
 	zstdWriters   [zstd.SpeedBestCompression + 1]sync.Pool
 	snappyWriters = sync.Pool{New: func() any { return new(snappyWriter) }}

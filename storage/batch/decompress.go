@@ -21,7 +21,8 @@ type decompressor interface {
 	release()
 }
 
-// Pools of decompressors. Objects are reset before use, so all brokers in the process can share them.
+// These pools hold reusable decompressors. A decompressor is reset before each use, so all brokers in the process can
+// share the pools.
 var (
 	gzipReaders   = sync.Pool{New: func() any { return new(gzipReader) }}
 	snappyReaders = sync.Pool{New: func() any { return new(snappyReader) }}
@@ -112,7 +113,7 @@ type snappyReader struct {
 	src     []byte
 	framed  bool
 	started bool
-	left    int // remaining limit for decompressed bytes
+	left    int // how many more bytes may be decompressed
 	limit   int
 	buf     []byte
 	out     []byte // the part of buf that wasn't read yet
@@ -149,7 +150,7 @@ func (r *snappyReader) nextBlock() ([]byte, error) {
 		r.started = true
 		return r.src, nil
 	}
-	// Streams may be concatenated: there may be another header in place of a length.
+	// Several streams may be concatenated, so skip any stream header that appears where a block length is expected.
 	for len(r.src) >= xerialHeaderSize && string(r.src[:len(xerialMagic)]) == xerialMagic {
 		r.src = r.src[xerialHeaderSize:]
 	}
@@ -222,7 +223,7 @@ func newZstdReader() *zstdReader {
 	z, err := zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecoderLowmem(true),
 		zstd.WithDecoderMaxWindow(pooledZstdWindow), zstd.WithDecodeBuffersBelow(0))
 	if err != nil {
-		panic("batch: zstd options: " + err.Error()) // the options are constants
+		panic("batch: zstd options: " + err.Error()) // unreachable, because the options are valid constants
 	}
 	return &zstdReader{z: z}
 }

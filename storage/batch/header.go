@@ -57,9 +57,9 @@ var ErrShort = errors.New("batch: too few bytes")
 type TimestampType int8
 
 const (
-	// CreateTime is the producer's clock.
+	// CreateTime means that the producer set the timestamps.
 	CreateTime TimestampType = iota
-	// LogAppendTime is the broker's clock: all records of the batch have its max timestamp.
+	// LogAppendTime means that the broker set the timestamp. All records of the batch then have the batch's max timestamp.
 	LogAppendTime
 )
 
@@ -70,7 +70,7 @@ func (t TimestampType) String() string {
 	return "CreateTime"
 }
 
-// Header is a batch's header. Timestamps are milliseconds.
+// Header is a batch's header. Timestamps are in milliseconds.
 type Header struct {
 	BaseOffset      int64
 	Length          int32
@@ -201,7 +201,7 @@ func SetLeaderEpoch(b []byte, epoch int32) {
 	binary.BigEndian.PutUint32(b[offLeaderEpoch:], uint32(epoch))
 }
 
-// castagnoli is read-only.
+// castagnoli is the CRC-32C table for batch checksums.
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // checksum computes the CRC-32C of b, which must be exactly one batch of at least HeaderSize bytes.

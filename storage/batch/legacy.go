@@ -55,7 +55,7 @@ func parseLegacy(b []byte) (legacyMessage, error) {
 	}
 	m.attributes = int8(b[offLegacyAttributes])
 	rest := b[offLegacyAttributes+1:]
-	if m.magic == 1 { // Split has checked that these bytes exist
+	if m.magic == 1 { // Split has checked that the message is long enough to hold the timestamp
 		m.timestamp, rest = int64(binary.BigEndian.Uint64(rest)), rest[8:]
 	}
 	for _, field := range []*[]byte{&m.key, &m.value} {
@@ -192,7 +192,8 @@ func AppendLegacy(set, batch []byte, magic int8, firstOffset int64) ([]byte, err
 	if codec > LZ4 {
 		return set, fmt.Errorf("%w: %s is not supported in message format %d", ErrUnsupportedCodec, codec, magic)
 	}
-	if !ValidCRC(batch) { // the conversion computes new checksums, which would hide corruption
+	// Verify the checksum first, because the conversion computes new checksums, which would hide any corruption.
+	if !ValidCRC(batch) {
 		return set, fmt.Errorf("%w: checksum mismatch in the batch at offset %d", ErrCorrupt, h.BaseOffset)
 	}
 	m := legacyMessage{magic: magic}
@@ -220,7 +221,8 @@ func AppendLegacy(set, batch []byte, magic int8, firstOffset int64) ([]byte, err
 		return nil
 	})
 	switch {
-	case err != nil || wrapper.offset < firstOffset: // compaction may have removed the last records
+	// The batch may have no record at or after firstOffset, because compaction may have removed its last records.
+	case err != nil || wrapper.offset < firstOffset:
 		return set, err
 	case codec == None:
 		return messages, nil

@@ -59,7 +59,7 @@ func (r *lz4Reader) reset(src []byte) error {
 		bd&lz4BlockReserved != 0:
 		return errLZ4Frame
 	}
-	size := int(bd >> 4) // 4: 64 KiB, 5: 256 KiB, 6: 1 MiB, 7: 4 MiB
+	size := int(bd >> 4) // maximum block size: 4 means 64 KiB, 5 is 256 KiB, 6 is 1 MiB and 7 is 4 MiB
 	if size < 4 {
 		return errLZ4Frame
 	}

@@ -48,8 +48,8 @@ func CommonPrefix(b Batch, ofKeys bool, header string) (prefix []byte, ok bool) 
 	return prefix, pos == len(records)
 }
 
-// countWithPrefix counts up to n consecutive records after the record at pos that have the same layout as that record,
-// and the same prefix at prefixAt.
+// countWithPrefix counts the consecutive records after the record at pos that have the same field lengths as that
+// record, and the same prefix. prefixAt locates that record's prefix. It stops counting at n.
 func countWithPrefix(b []byte, pos, prefixAt int, n int32) (found int32) {
 	a, ok := layoutOf(b, pos)
 	if !ok {

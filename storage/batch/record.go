@@ -10,7 +10,7 @@ import (
 // from. A nil key or value represents Kafka's null, which is distinct from an empty key or value.
 type Record struct {
 	Attributes     int8
-	TimestampDelta int64 // ms, from the batch's base timestamp
+	TimestampDelta int64 // milliseconds since the batch's base timestamp
 	OffsetDelta    int32
 	Key, Value     []byte
 	Headers        []RecordHeader

@@ -78,7 +78,7 @@ func skimRecord(b []byte, pos int) (timestampDelta int64, next int, keyed bool) 
 	if size&1 != 0 || end > len(b) {
 		return 0, -1, false
 	}
-	x >>= 16 // the attributes are skipped
+	x >>= 16 // skip the attributes byte
 	p += 2
 
 	d := x & 0x7f
@@ -99,7 +99,7 @@ func skimRecord(b []byte, pos int) (timestampDelta int64, next int, keyed bool) 
 	p++
 	timestampDelta = int64(d>>1) ^ -int64(d&1)
 
-	if x&0x80 != 0 { // the offset delta
+	if x&0x80 != 0 { // the offset delta takes more than one byte
 		if x&0x8000 != 0 {
 			return 0, -1, false
 		}

@@ -15,11 +15,14 @@ const (
 
 // recordLayout is the byte layout shared by records that have the same field lengths and no headers.
 type recordLayout struct {
-	size                 int
-	headBits, head       uint64 // mask and value of the first 8 bytes: the lengths, and the size of each delta
-	valueAt              int    // position of the value length
-	valueBits, value     uint16 // mask and value of the encoded value length
-	timeShift, timeBytes int    // bit offset of the timestamp delta in the first 8 bytes, and its size in bytes
+	size int
+	// The first 8 bytes of a record, masked with headBits, must equal head. The mask selects the length fields and the
+	// bits that determine the size of each delta.
+	headBits, head uint64
+	valueAt        int // position of the value length
+	// The two bytes at valueAt, masked with valueBits, must equal the field value, which is the encoded value length.
+	valueBits, value     uint16
+	timeShift, timeBytes int // bit offset of the timestamp delta in the first 8 bytes, and its size in bytes
 }
 
 // layoutOf returns the layout of the record at pos. It returns false if the record is malformed, or if a recordLayout
@@ -32,7 +35,8 @@ func layoutOf(b []byte, pos int) (a recordLayout, ok bool) {
 	a.size = s.end - pos
 	b = b[pos:s.end]
 	at := 0
-	// number skips a varint. bits selects the bits of each byte that must match.
+	// number skips a varint and returns its size. bits is the mask of the bits in each byte of the varint that must be the
+	// same in all records with this layout.
 	number := func(bits uint64) (size int) {
 		for more := true; more && at < skimHead; at++ {
 			a.headBits |= bits << (8 * at)
@@ -42,7 +46,7 @@ func layoutOf(b []byte, pos int) (a recordLayout, ok bool) {
 		return size
 	}
 	number(0xff)
-	at++ // attributes
+	at++ // skip the attributes byte
 	a.timeShift = 8 * at
 	a.timeBytes = number(0x80)
 	number(0x80)

@@ -67,8 +67,8 @@ func (s *recordStream) window(n int) []byte {
 	return s.buf[s.start:min(s.end, s.start+n)]
 }
 
-// cause returns the decompressor's error. If the stream ended without an error, it returns the argument missing
-// instead.
+// cause returns the decompressor's error. If the stream ended without an error, it returns the error that the caller
+// passed in.
 func (s *recordStream) cause(missing error) error {
 	if s.err == nil || errors.Is(s.err, io.EOF) {
 		return missing

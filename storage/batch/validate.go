@@ -29,8 +29,9 @@ type Rules struct {
 	// MaxDecompressedBytes is the topic's max.decompressed.message.bytes. As in Kafka it limits each individual record of
 	// a compressed batch; it can also raise decompressedLimit. 0 means DefaultMaxDecompressedBytes.
 	MaxDecompressedBytes int
-	// AllowControl is set for coordinators. It skips the client-only checks: base offset 0, record count, no control
-	// batches and a valid base sequence.
+	// AllowControl is set for batches that a coordinator writes. It turns off the checks that apply only to clients: that
+	// the base offset is 0, that the record count and the base sequence are valid, and that the batch isn't a control
+	// batch.
 	AllowControl bool
 	// NowMillis is the broker's time.
 	NowMillis int64
@@ -50,7 +51,7 @@ type Validated struct {
 	// in Kafka, this is the offset of the batch's last record.
 	OffsetOfMaxTimestampDelta int32
 	NumRecords                int32
-	// Recompressed means that Batch is a new slice.
+	// Recompressed is true if the batch was converted to another codec. Batch is then a new slice.
 	Recompressed bool
 }
 
@@ -68,7 +69,7 @@ type Error struct {
 	// RecordErrors describes up to maxRecordErrors of the rejected records. Kafka sends Message to the client only if
 	// RecordErrors isn't empty.
 	RecordErrors []RecordError
-	// InRecords means that the batch itself is intact but its records can't be read.
+	// InRecords is true if the batch's header and checksum are valid, but its records can't be read.
 	InRecords bool
 }
 
@@ -123,7 +124,8 @@ func Validate(sent Batch, r Rules) (Validated, error) {
 	if err := checkHeader(b, &h, &r); err != nil {
 		return Validated{}, err
 	}
-	c := checker{rules: r, h: h, maxTimestamp: NoTimestamp} // pass by value, because pointers would escape to the heap
+	// The checker gets copies of r and h, because pointers would make them escape to the heap.
+	c := checker{rules: r, h: h, maxTimestamp: NoTimestamp}
 	source, target := h.Codec(), r.TargetCodec
 	var err error
 	if target == Producer || source == None && h.IsControl() {

@@ -9,8 +9,9 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
-// This file handles directory changes between two startups. A has the metadata log, B is another data directory.
-// docs/running/storage.md has the same table for operators.
+// This file decides what happens at startup if the directories have changed since the previous startup. In the table, A
+// is the directory with the metadata log, and B is another data directory. docs/running/storage.md has the same table
+// for operators.
 //
 //	change                                        startup                                         rule
 //	--------------------------------------------  ----------------------------------------------  ------------------
@@ -36,7 +37,8 @@ import (
 // ErrMismatch means that the data directories are inconsistent with the metadata. The message explains what to do.
 var ErrMismatch = errors.New("the data directories don't match the metadata")
 
-// Role determines whether a node can get its metadata from other nodes.
+// Role says whether a node is standalone or in a cluster, and therefore whether it can get the metadata from other
+// nodes.
 type Role int8
 
 const (
@@ -51,7 +53,7 @@ const (
 func Check(l Layout, role Role) error {
 	own, err := readMetadataLog(l.FS, l.Metadata)
 	if err != nil || own.entries && l.Single() {
-		return nil // opening the metadata log reports the error
+		return nil // a read error is reported later, when the metadata log is opened
 	}
 	all := l.scan()
 	if slices.ContainsFunc(all, func(c contents) bool { return c.log.writtenByKafka }) {
@@ -185,7 +187,9 @@ func Compare(dirs []DirState, logs []StoredLog, want Expected) (Findings, error)
 			unexpected[d.Path] = d
 		}
 		if d.New && d.Path == want.MetadataDir {
-			explained = 1 // the directory has the metadata, so only its meta.properties was lost or never written
+			// The metadata directory has a new ID, but it still has the metadata, so only its meta.properties was lost or never
+			// written. Its previous ID therefore doesn't count as a missing directory.
+			explained = 1
 		}
 	}
 	gone := len(want.Dirs) - (len(f.Dirs) - len(unexpected))
@@ -206,8 +210,9 @@ func Compare(dirs []DirState, logs []StoredLog, want Expected) (Findings, error)
 		if returned {
 			f.Returned = append(f.Returned, l.TP)
 		}
-		// The replica may have received more records in the missing directory. If the directory is new, assume that its data
-		// was copied from the missing one.
+		// If this directory has returned while another one is missing, its log may be outdated, because the replica may have
+		// received more records in the missing directory. A new directory is an exception: its data is assumed to have been
+		// copied from the missing one.
 		if outdated := returned && f.Gone && !d.New; !outdated {
 			current[l.TP] = true
 		}

@@ -28,7 +28,7 @@ const (
 var checkpointFiles = [...]string{recoveryPoints: RecoveryPointCheckpoint, logStarts: LogStartCheckpoint,
 	highWatermarks: HighWatermarkCheckpoint, firstDirty: CleanerCheckpoint}
 
-// offsets are the contents of a checkpoint file.
+// offsets is the contents of a checkpoint file: one offset per partition.
 type offsets = map[storage.TopicPartition]int64
 
 // checkpoints are the contents of all checkpoint files of a directory.

@@ -63,7 +63,7 @@ func readPartitionDir(fsys vfs.FS, dir, dirPath string, limit *int64, files []St
 	if err != nil {
 		return nil, err
 	}
-	latest := "" // latest producer snapshot; the names sort by offset
+	latest := "" // name of the latest producer snapshot; file names sort in offset order
 	for _, e := range entries {
 		if strings.HasSuffix(e.Name(), "."+string(storage.FileSnapshot)) {
 			latest = max(latest, e.Name())
@@ -99,7 +99,8 @@ func WriteContents(fsys vfs.FS, dirs []string, files []StoredFile) error {
 	for _, f := range files {
 		dirPath, _, inPartitionDir := strings.Cut(f.Name, "/")
 		if !inPartitionDir {
-			for _, dir := range dirs { // entries for partitions in other directories are harmless
+			// Write the whole checkpoint file to every directory. Entries for partitions that are stored elsewhere do no harm.
+			for _, dir := range dirs {
 				if err := vfs.WriteFile(fsys, dir+"/"+f.Name, f.Bytes, true); err != nil {
 					return err
 				}

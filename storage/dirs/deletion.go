@@ -107,7 +107,7 @@ func (m *Manager) RemoveDeleted(now int64) error {
 	kept := m.deleted[:0]
 	for _, d := range m.deleted {
 		if d.in.err != nil {
-			continue // the next startup that can read the directory removes it
+			continue // the next startup that can read the data directory removes the deleted partition
 		}
 		if now >= d.dueMillis {
 			due = append(due, d)

@@ -38,7 +38,8 @@ func renameDir(fsys vfs.FS, from, to string) error {
 		if mkdirErr == nil {
 			err = fsys.Rename(from+"/"+name, to+"/"+name)
 		}
-		if mkdirErr != nil || vfs.OutOfSpace(err) { // no space for the rename: remove the file to free some
+		// If there is no space to move the file, remove it instead, which also frees space.
+		if mkdirErr != nil || vfs.OutOfSpace(err) {
 			err = fsys.Remove(from + "/" + name)
 		}
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {

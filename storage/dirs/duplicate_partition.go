@@ -19,7 +19,8 @@ func (m *Manager) otherDirsWith(tp storage.TopicPartition, d *dataDir) []*dataDi
 	return others
 }
 
-// resolveDuplicate chooses between two directories of the same partition. There are three cases:
+// resolveDuplicate chooses between two directories of the same partition. A partition can have two directories for
+// three reasons:
 //
 //   - A crash at the end of a move left two directories with the same records. The new one, which has the move marker,
 //     is used, and the old one is removed.

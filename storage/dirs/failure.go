@@ -118,7 +118,7 @@ func (m *Manager) AbandonDir(dir string) {
 		l.Discard()
 	}
 	if lock != nil {
-		_ = lock.Close() // the directory has failed anyway
+		_ = lock.Close() // an error doesn't matter, because the directory has already failed
 	}
 }
 

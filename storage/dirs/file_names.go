@@ -28,7 +28,7 @@ const FormationFile = "cluster-formation"
 // records in a power failure (see package cluster). The node writes the file once it has a metadata log.
 const UnsyncedFile = "unsynced"
 
-// Types of the files at the top level of a data directory.
+// These constants identify the types of the files at the top level of a data directory.
 const (
 	FileMeta          storage.FileKind = metaFile
 	FileCleanShutdown storage.FileKind = cleanShutdownFile

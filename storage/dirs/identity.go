@@ -79,7 +79,8 @@ func ParseIdentity(b []byte) (Identity, error) {
 	return meta, nil
 }
 
-// metaHeader is the start of a meta.properties file that kbroker wrote. Kafka writes the date in the second line.
+// metaHeader is the start of a meta.properties file that kbroker wrote: two empty comment lines. Kafka writes the date
+// in the second line, so the header shows which program wrote the file.
 const metaHeader = "#\n#\n"
 
 // HasOwnIdentity reports whether the directory has a meta.properties file that was written by kbroker rather than

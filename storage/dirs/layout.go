@@ -66,7 +66,8 @@ func readMetadataLog(fsys vfs.FS, dir string) (m metadataLog, err error) {
 	for _, f := range files {
 		switch name := f.Name(); {
 		case name == "quorum-state":
-			state, _ := vfs.ReadFile(fsys, path.Join(logDir, name), maxSmallFile) // opening the log reports errors
+			// A read error is ignored here. It is reported later, when the metadata log is opened.
+			state, _ := vfs.ReadFile(fsys, path.Join(logDir, name), maxSmallFile)
 			m.state, m.writtenByKafka = true, bytes.Contains(state, []byte(`"data_version"`))
 		case path.Ext(name) == ".checkpoint" && name != formattedCheckpoint:
 			m.entries = true
@@ -76,7 +77,7 @@ func readMetadataLog(fsys vfs.FS, dir string) (m metadataLog, err error) {
 				return m, err
 			}
 			if info.Size() > 0 {
-				m.entries, m.written = true, info.ModTime() // the latest segment comes last
+				m.entries, m.written = true, info.ModTime() // files are listed in offset order, so the latest segment wins
 			}
 		}
 	}
@@ -152,7 +153,8 @@ func (l Layout) CountStart() error {
 	line := append(strconv.AppendInt(nil, last+1, 10), '\n')
 	err := vfs.ReplaceFile(l.FS, all[0], StartsFile, line)
 	if err != nil {
-		return err // no other directory may have a higher count than the metadata directory
+		// Stop here, because no other directory may get a higher count than the metadata directory.
+		return err
 	}
 	for _, dir := range all[1:] {
 		err = errors.Join(err, vfs.ReplaceFile(l.FS, dir, StartsFile, line))

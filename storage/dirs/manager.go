@@ -17,7 +17,7 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// Errors that prevent the use of a data directory.
+// These errors mean that a data directory can't be used.
 var (
 	ErrDirLocked      = errors.New("data directory is in use by another process")
 	ErrForeignCluster = errors.New("data directory belongs to another cluster")
@@ -53,15 +53,15 @@ type ManagerConfig struct {
 	RecoveryThreads int
 	// MaxOpenFiles limits the number of idle .log files that are kept open.
 	MaxOpenFiles int
-	// MaxUnsyncedFiles is a second, higher limit, above which files with unsynced bytes are closed too. Segment files are
-	// also closed while the process as a whole has more than this many descriptors open. The limit can be exceeded if all
-	// files are in use.
+	// MaxUnsyncedFiles is a second limit on open .log files, higher than MaxOpenFiles. Above it, even files with unsynced
+	// bytes are closed. Segment files are also closed while the process as a whole has more than this many descriptors
+	// open. The limit can be exceeded if all files are in use.
 	MaxUnsyncedFiles int
 	// LazyDirs defers creating a new partition's directory until the first write. A cluster node can't use it, because in
 	// a cluster a missing directory means that the replica has lost its data. LazyDirs has no effect with several data
 	// directories, because the location of the partition directory is what records the partition's placement.
 	LazyDirs bool
-	// ProducerExpiryMillis is producer.id.expiration.ms; 0 selects the default.
+	// ProducerExpiryMillis is producer.id.expiration.ms. If it is 0, Kafka's default of one day is used.
 	ProducerExpiryMillis int64
 	// MaxProducers limits the number of producer IDs in one log; 0 selects the default.
 	MaxProducers int
@@ -86,7 +86,7 @@ type Manager struct {
 	preferred map[storage.TopicPartition]*dataDir
 	// cordoned directories get no new partitions.
 	cordoned map[*dataDir]bool
-	// avoidEmpty is set by SpareEmptyDirs.
+	// avoidEmpty makes new partitions go to non-empty directories in preference to empty ones (see SpareEmptyDirs).
 	avoidEmpty bool
 	// dirFailed is called when a directory fails.
 	dirFailed func(path string, cause error)
@@ -225,7 +225,7 @@ func (m *Manager) CheckpointedHighWatermark(tp storage.TopicPartition) (int64, b
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, d := range m.dirs {
-		_, stored := d.stored[tp] // the file may still list removed partitions
+		_, stored := d.stored[tp] // the checkpoint file may still list partitions that were removed
 		if hw, ok := d.saved[highWatermarks][tp]; ok && stored && d.err == nil {
 			return hw, true
 		}
@@ -270,7 +270,7 @@ func (m *Manager) Close() error {
 			return nil
 		})
 	}
-	_ = g.Wait() // the functions return no errors
+	_ = g.Wait() // the goroutines always return nil
 	err := joinFirstErrors(append(errs, m.writeCheckpoints())...)
 	for _, d := range m.dirs {
 		if err == nil {
@@ -294,8 +294,8 @@ func (m *Manager) Abandon() {
 	m.unlock()
 }
 
-// stopOpening prevents the Manager from opening further logs, and returns the open ones. first is false if stopOpening
-// has been called before.
+// stopOpening prevents the Manager from opening further logs, and returns the open ones. The result first is true only
+// for the first call.
 func (m *Manager) stopOpening() (logs []*storage.Log, first bool) {
 	m.mu.Lock()
 	if m.closed {

@@ -72,7 +72,7 @@ func (m *Manager) Move(tp storage.TopicPartition, dir string) error {
 		return nil
 	}
 	if err := m.anyOffline(); err != nil {
-		// The offline directory may hold an unfinished copy of the partition.
+		// No move starts while a directory is offline, because that directory may hold an unfinished copy of the partition.
 		return fmt.Errorf("cannot move replicas: %w", err)
 	}
 	name, err := futureName(tp)
@@ -102,7 +102,7 @@ func (m *Manager) cancelMove(tp storage.TopicPartition) {
 		return
 	}
 	mv.cancel()
-	if mv.stepMu.TryLock() { // otherwise the running Step cleans up
+	if mv.stepMu.TryLock() { // if a Step is running, that Step removes the copy instead
 		defer mv.stepMu.Unlock()
 		mv.abandon()
 	}

@@ -34,7 +34,8 @@ func (mv *Move) swap(s storage.Swap) (done bool, err error) {
 	case err == nil:
 		s.Unmark()
 	case storage.DiskFailed(err):
-		m.failDir(mv.from, err) // keep the marker: the next startup may see both partition directories
+		// Leave the move marker in place. The next startup may find both partition directories, and needs it to choose.
+		m.failDir(mv.from, err)
 	}
 	return true, nil
 }

@@ -11,12 +11,12 @@ type managedLog struct {
 	m   *Manager
 	tp  storage.TopicPartition
 	dir *dataDir
-	log *storage.Log // nil while it is being opened
-	// ready is closed once the log is open or has failed to open. It is then replaced by Manager.opened, to save memory.
-	// Guarded by Manager.mu.
+	log *storage.Log // nil while the log is being opened
+	// ready is closed once the log is open or has failed to open. To save memory, the field is then set to Manager.opened,
+	// a closed channel that all logs share. Guarded by Manager.mu.
 	ready chan struct{}
 	err   error
-	// canceled is Opening.Canceled while the log is being opened.
+	// canceled holds the caller's Opening.Canceled function while the log is being opened.
 	canceled func() bool
 }
 
@@ -43,7 +43,8 @@ type Opening struct {
 	Canceled func() bool
 }
 
-// OpenAs works like Open or like OpenKnown, depending on how.New.
+// OpenAs opens a partition's log with the given options. It works like Open if the option New is set, and otherwise
+// like OpenKnown.
 func (m *Manager) OpenAs(tp storage.TopicPartition, id storage.TopicID, cfg storage.LogConfig,
 	how Opening) (*storage.Log, error) {
 	for {

@@ -4,7 +4,7 @@ package vfs
 // is false if the file system doesn't support this; the caller must then write the bytes itself.
 func Allocate(f File, n int64) (ok bool, err error) {
 	m, inMemory := f.(*memFile)
-	if !inMemory || m.fs.opts.TrackSync { // with TrackSync, Mem simulates a disk
+	if !inMemory || m.fs.opts.TrackSync { // with TrackSync, Mem simulates a disk, so the caller must write the bytes
 		return false, nil
 	}
 	return true, m.allocate(n)

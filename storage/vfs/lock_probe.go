@@ -25,7 +25,7 @@ func (osFS) locked(name string) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	defer func() { _ = f.Close() }() // also releases the lock that the probe took
+	defer func() { _ = f.Close() }() // closing the file also releases the lock that probeLock took
 	switch err := probeLock(f); {
 	case errors.Is(err, ErrLocked):
 		return true, nil

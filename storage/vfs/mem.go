@@ -30,7 +30,7 @@ type MemOptions struct {
 	OnRejected func()
 	// TrackSync records what was synced, which Crash needs. It keeps a second copy of everything.
 	TrackSync bool
-	// Fault is called before each operation; see SetFault.
+	// Fault is a fault injection hook that is called before each operation; see SetFault.
 	Fault Fault
 	// Now is the clock for modification times; nil means time.Now.
 	Now func() time.Time
@@ -67,10 +67,10 @@ type memNode struct {
 
 	// The fields below are guarded by the file system's mutex.
 	children        map[string]*memNode // a directory's entries; nil for a file
-	durableChildren map[string]*memNode // the entries that SyncDir covered; nil if syncs aren't tracked
+	durableChildren map[string]*memNode // the entries as of the last SyncDir; nil if syncs aren't tracked
 	// handles is the number of open handles to the file.
 	handles int
-	// linked means that the node is in the tree.
+	// linked is true while the node is in the directory tree, and false once it has been removed.
 	linked bool
 }
 
@@ -145,7 +145,7 @@ func (m *Mem) find(name string) (*memNode, error) {
 	return n, nil
 }
 
-// parent returns the directory that contains name, which must be clean.
+// parent returns the directory that contains name. The name must be a result of the function clean.
 func (m *Mem) parent(name string) (dir *memNode, base string, err error) {
 	if name == "/" {
 		return nil, "", fs.ErrInvalid
@@ -520,7 +520,7 @@ func (n *memNode) syncFiles() {
 	n.pending = nil
 }
 
-// Usage returns the budget and how much of it is left, or -1 if there is no budget.
+// Usage returns the memory budget and how much of it is left, in bytes. Both are -1 if there is no budget.
 func (m *Mem) Usage(string) (total, free int64) {
 	if m.budget.limit <= 0 {
 		return -1, -1

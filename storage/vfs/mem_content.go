@@ -18,11 +18,11 @@ const (
 	memFileCost = 512
 )
 
-// zeroes provides the contents of holes. It is read-only.
+// zeroes provides the bytes that are read from the holes of sparse files. It must never be modified.
 var zeroes [64 << 10]byte
 
-// memBlock never moves once it is in a table. Bytes below the file's published size change only if WriteAt overwrites
-// them.
+// memBlock is one block of a file's bytes. Its memory never moves once the block is in the file's block table. Bytes
+// below the file's published size change only if WriteAt overwrites them.
 type memBlock struct{ b []byte }
 
 type memTable = []atomic.Pointer[memBlock]
@@ -40,7 +40,7 @@ func blockAt(off int64) (index int, start, length int64) {
 		return 0, 0, memFirstBlock
 	}
 	if off < memBlockMax {
-		n := bits.Len64(uint64(off) / memFirstBlock) // 1 to memDoublings
+		n := bits.Len64(uint64(off) / memFirstBlock) // n is between 1 and memDoublings
 		start = memFirstBlock << (n - 1)
 		return n, start, start
 	}
@@ -260,7 +260,7 @@ func (c *memContent) clone() *memContent {
 type memBudget struct {
 	limit      int64 // 0 means no limit
 	used       atomic.Int64
-	onRejected func() // called after a take that failed; may be nil
+	onRejected func() // called when a write is rejected for exceeding the limit; may be nil
 }
 
 func (b *memBudget) take(n int64) error {

@@ -27,7 +27,7 @@ const (
 	OpRename
 	OpMkdir
 	OpSyncDir
-	// OpRead is ReadAt or Chunks. It isn't counted.
+	// OpRead is a call to ReadAt or Chunks. Mem.Ops doesn't count reads.
 	OpRead
 )
 
@@ -287,7 +287,7 @@ func (w memWrite) apply(c *memContent) {
 		return
 	}
 	if len(w.data) > 0 {
-		_ = c.writeAt(w.data, w.off, &none) // without a limit it can't fail
+		_ = c.writeAt(w.data, w.off, &none) // the write can't fail, because this budget has no limit
 	}
 }
 

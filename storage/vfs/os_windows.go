@@ -113,7 +113,7 @@ func verbatimPath(name string) (string, error) {
 	if strings.HasPrefix(p, `\\?\`) || strings.HasPrefix(p, `\\.\`) {
 		return p, nil
 	}
-	if !filepath.IsAbs(p) { // not filepath.Abs, because Windows would resolve device names
+	if !filepath.IsAbs(p) { // filepath.Abs isn't used, because Windows would resolve device names
 		if filepath.VolumeName(p) != "" || strings.HasPrefix(p, `\`) {
 			return filepath.Abs(p)
 		}

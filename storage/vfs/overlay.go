@@ -27,7 +27,7 @@ type Overlay struct {
 	base FS
 
 	mu    sync.Mutex
-	nodes map[string]*overlayNode // by clean path: all files that were opened or changed
+	nodes map[string]*overlayNode // all files that were opened or changed, keyed by their cleaned path
 	// left is the remaining budget in bytes.
 	left int64
 	// now is the modification time that is reported for changed files.
@@ -56,7 +56,8 @@ func NewOverlay(base FS, budget int64, modified time.Time) *Overlay {
 type Change struct {
 	Path string
 	Kind ChangeKind
-	// Was is the file's size in the base, and Is is its size in the overlay. A size is -1 if the file doesn't exist there.
+	// Was and Is are the file's sizes in the base and in the overlay, respectively. A size is -1 if the file doesn't exist
+	// there.
 	Was, Is int64
 }
 
@@ -88,7 +89,7 @@ func (o *Overlay) node(key string) (*overlayNode, error) {
 	}
 	for dir := path.Dir(key); ; dir = path.Dir(dir) {
 		if n := o.nodes[dir]; n != nil && n.removed {
-			return nil, nil // it was in a directory that was removed
+			return nil, nil // one of the file's parent directories was removed
 		}
 		if dir == path.Dir(dir) {
 			break
@@ -458,7 +459,7 @@ type overlayFile struct {
 	o    *Overlay
 	n    *overlayNode
 	name string
-	base File // the base's file n.from at the time of opening; nil if there was none
+	base File // the backing file (n.from) when this file was opened; nil if there was none
 }
 
 func (f *overlayFile) Name() string { return f.name }

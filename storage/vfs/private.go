@@ -31,7 +31,7 @@ type privateFS struct{ osFS }
 func (p privateFS) Open(name string, flag int) (File, error) {
 	f, err := p.osFS.Open(name, flag)
 	if err == nil && flag&os.O_CREATE != 0 {
-		_ = restrict(name) // until this succeeds, the directory's permissions protect the file
+		_ = restrict(name) // an error is ignored, because the directory's permissions still protect the file
 	}
 	return f, err
 }

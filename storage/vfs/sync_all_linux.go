@@ -21,7 +21,7 @@ func syncFileSystem(file io.Closer) bool {
 	if unix.Fstatfs(fd, &at) != nil {
 		return false
 	}
-	kind := uint32(at.Type) // int64 or int32, depending on the architecture
+	kind := uint32(at.Type) // at.Type is an int64 or an int32, depending on the architecture
 	if !slices.Contains([]uint32{unix.EXT4_SUPER_MAGIC, unix.XFS_SUPER_MAGIC, unix.BTRFS_SUPER_MAGIC}, kind) {
 		return false
 	}

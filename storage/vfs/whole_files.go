@@ -65,7 +65,7 @@ func WriteFile(fsys FS, name string, b []byte, sync bool) error {
 		_, err = f.WriteAt(b, 0)
 	}
 	if err == nil && sync {
-		err = PlainNoSpace(f.Sync()) // a failure affects only the temporary file
+		err = PlainNoSpace(f.Sync()) // if the sync fails, only the temporary file can have lost data
 	}
 	if cerr := f.Close(); err == nil {
 		err = cerr

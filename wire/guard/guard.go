@@ -41,7 +41,7 @@ const (
 	firstTagCost, nextTagCost = 400, 80
 )
 
-// Reasons for rejecting a body. The errors of Check wrap one of them.
+// These errors are the reasons for rejecting a body. Each error from Check wraps one of them.
 var (
 	errShort     = errors.New("the request body is truncated")
 	errNull      = errors.New("null in a field that is not nullable")
@@ -75,7 +75,7 @@ type field struct {
 	object   *object
 }
 
-// object describes a struct or, if bare is set, an array element that isn't a struct.
+// object describes a struct. If the field bare is true, it instead describes an array element that isn't a struct.
 type object struct {
 	size   uint32 // size of the Go value in bytes
 	bare   bool
@@ -95,7 +95,7 @@ type walker struct {
 	at       int
 	version  int16
 	flexible bool
-	nested   int // depth of enclosing tagged fields, whose sizes must not change
+	nested   int // number of enclosing tagged fields; nothing may be dropped inside one
 	cost     int // bytes of memory that the decoded body takes, so far
 	elements int
 	limit    int // maximum cost

@@ -61,7 +61,8 @@ func (c *Clock) Advance(ctx context.Context, d time.Duration) (Due, error) {
 
 // advanceTo fires the timers up to target, in deadline order.
 func (c *Clock) advanceTo(ctx context.Context, target time.Duration) error {
-	planned, fired := -1, false // c.changes at the last planRounds call; whether a timer has fired
+	// planned is the value of c.changes at the last planRounds call. fired is true once a timer has fired.
+	planned, fired := -1, false
 	for {
 		if err := c.holds.settle(ctx); err != nil {
 			return err
@@ -101,8 +102,8 @@ func (c *Clock) next(target time.Duration) (firing, bool) {
 	return firing{t, c.Hold()}, true
 }
 
-// planRounds schedules each periodic task for its next round that has work. It is called again whenever c.changes has
-// increased, and at the end of an advance.
+// planRounds schedules each periodic task for its next run (round) that has work to do. It is called at the start of an
+// advance, whenever c.changes has increased, and at the end of the advance.
 func (c *Clock) planRounds(target time.Duration) {
 	type planned struct {
 		t  *Timer

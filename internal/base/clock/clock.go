@@ -16,11 +16,11 @@ type Clock struct {
 	mu sync.Mutex
 	// frozen is true after Freeze. The clock is also stopped during an advance.
 	frozen bool
-	// advancing is true during an advance; due counts the events that it has triggered so far.
+	// advancing is true while Advance is running. The field due counts the events that this advance has triggered so far.
 	advancing bool
 	due       Due
 	// changes is incremented by events that may give a periodic task new work, such as those that RecordDue reports. An
-	// advance that sees a new value plans the tasks' rounds again.
+	// advance that sees a new value reschedules the periodic tasks.
 	changes int
 	timers  timerHeap
 	rounds  timerHeap
@@ -59,7 +59,7 @@ func (c *Clock) Now() time.Time {
 	if s == nil {
 		return time.Now()
 	}
-	return s.systemTime().Round(0).Add(s.wall) // Round strips the monotonic reading
+	return s.systemTime().Round(0).Add(s.wall) // Round(0) strips the monotonic clock reading
 }
 
 // NowMillis returns the wall-clock time in Unix milliseconds.

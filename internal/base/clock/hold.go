@@ -5,7 +5,7 @@ import (
 	"sync"
 )
 
-// Hold represents work that an advance waits for. The zero value holds nothing.
+// Hold represents work in progress that Clock.Advance waits for. The zero value represents no work.
 type Hold struct {
 	of   *holds
 	wave uint64
@@ -89,8 +89,8 @@ func (h *holds) settle(ctx context.Context) error {
 	return nil
 }
 
-// pending returns how many waves have open holds: all counts every such wave, and earlier counts only those numbered
-// last or lower. ended is closed when a wave completes.
+// pending returns two counts: the number of waves that have open holds, and how many of those have a wave number of at
+// most last. The returned channel is closed when a wave completes.
 func (h *holds) pending(last uint64) (all, earlier int, ended <-chan struct{}) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

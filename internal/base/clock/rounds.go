@@ -19,9 +19,9 @@ type Rounds struct {
 	mu      sync.Mutex
 	stopped bool
 	first   time.Duration // when the next round starts, unless an advance skips it
-	hold    Hold          // held until EndRound
-	// wasIdle is true if the last round ran but found no work. An advance then doesn't repeat the round before its target
-	// time.
+	hold    Hold          // makes an advance wait for the running round; EndRound releases it
+	// wasIdle is true if the last round ran but found no work. An advance then runs no further round until it reaches its
+	// target time.
 	wasIdle bool
 }
 
@@ -29,8 +29,9 @@ type Rounds struct {
 // between the end of a round and the start of the next.
 //
 // An advance skips the rounds that have no work, and ends with one extra round if work has become due since the last
-// round. due reports whether a round would have work at a given wall-clock time. Once due returns true, it must keep
-// doing so until that work is done. It is called with no lock held. If due is nil, no round is skipped.
+// round. The due callback reports whether a round would have work at a given wall-clock time. Once the callback returns
+// true, it must keep doing so until that work is done. It is called with no lock held. If it is nil, no round is
+// skipped.
 func (c *Clock) Rounds(first, interval time.Duration, due func(wallMillis int64) bool) *Rounds {
 	r := &Rounds{c: make(chan struct{}, 1), interval: max(interval, time.Millisecond), due: due}
 	r.C = r.c
@@ -75,7 +76,7 @@ func (r *Rounds) SetInterval(d time.Duration) {
 	r.interval = max(d, time.Millisecond)
 }
 
-// EndRound ends a round. worked is true if the round had work.
+// EndRound ends a round. The argument says whether the round found any work to do.
 func (r *Rounds) EndRound(worked bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -128,7 +129,8 @@ func (r *Rounds) next(now, target time.Duration, wallMillis func(time.Duration) 
 	if wasIdle || at > target {
 		return target
 	}
-	low, high := time.Duration(-1), (target-at)/interval+1 // round low has no work; round high does
+	// Binary search for the first round with work. The round with index low has no work; the one with index high does.
+	low, high := time.Duration(-1), (target-at)/interval+1
 	for high-low > 1 {
 		if middle := low + (high-low)/2; due(wallMillis(at + middle*interval)) {
 			high = middle

@@ -14,7 +14,7 @@ type Timer struct {
 	// at is the time at which the timer fires, in the clock's monotonic time.
 	at    time.Duration
 	entry timeheap.Entry[*Timer]
-	// rounds is nil for an ordinary timer.
+	// rounds is the periodic task that the timer belongs to, or nil for an ordinary timer.
 	rounds *Rounds
 }
 

@@ -17,7 +17,7 @@ import (
 // Root is the name of the logger whose level applies to all loggers without one of their own.
 const Root = "root"
 
-// Kafka's levels that slog doesn't define. They use the same spacing as slog's own levels.
+// These are the Kafka log levels that slog doesn't define. They use the same spacing as slog's own levels.
 const (
 	LevelTrace = slog.LevelDebug - 4
 	LevelFatal = slog.LevelError + 4
@@ -68,7 +68,8 @@ type Set struct {
 	loggers map[string]*entry // the map never changes after New
 }
 
-// entry is the level of one logger. own is true if it was set for this logger rather than inherited from root.
+// entry is the level of one logger. The field own is true if the level was set for this logger rather than inherited
+// from root.
 type entry struct {
 	effective slog.LevelVar
 	own       bool

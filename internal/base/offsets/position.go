@@ -12,7 +12,8 @@ import (
 // Position is a user-specified position in a partition. The zero value is the log start offset.
 type Position struct {
 	kind positionKind
-	// value is the offset, the negative distance from the end, or the timestamp in milliseconds.
+	// value depends on the kind of position: it is an offset, a negative distance from the end offset, or a timestamp in
+	// milliseconds.
 	value int64
 }
 

@@ -100,7 +100,7 @@ func (f *DurationFlag) Set(s string) error {
 func (f *DurationFlag) String() string {
 	s := time.Duration(*f).String()
 	if s == "0s" {
-		return "0" // pflag omits this default from the help
+		return "0" // pflag doesn't print a default of "0" in the help, but would print "0s"
 	}
 	if strings.HasSuffix(s, "m0s") {
 		s = strings.TrimSuffix(s, "0s")

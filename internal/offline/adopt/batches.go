@@ -74,7 +74,7 @@ func eachBatch(fsys vfs.FS, name string, fn func(h batch.Header, b []byte) error
 
 // eachBatchIn calls fn for the valid batches of a partition's directory, in the order of their offsets.
 func eachBatchIn(fsys vfs.FS, dir string, fn func(h batch.Header, b []byte) error) error {
-	entries, err := fsys.ReadDir(dir) // sorted by name, which starts with the offset
+	entries, err := fsys.ReadDir(dir) // the entries are sorted by name, and therefore by base offset
 	if err != nil {
 		return err
 	}

@@ -26,7 +26,7 @@ func (r *run) chooseConfigs(t *topic) error {
 			t.configs[c.Key] = *c.Value
 		}
 		if _, set := t.configs["min.insync.replicas"]; set {
-			t.configs["min.insync.replicas"] = "1" // there is only one replica
+			t.configs["min.insync.replicas"] = "1" // an imported partition has only one replica
 		}
 	case !known:
 		t.configsUnknown = true

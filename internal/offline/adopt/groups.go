@@ -19,7 +19,8 @@ type groupState struct {
 
 // read adds the groups and topics that it finds in one partition of __consumer_offsets to g.
 func (g *groupState) read(fsys vfs.FS, dir string) error {
-	live := map[string]storage.TopicID{} // all keys that have a value, with the topic ID in that value
+	// live maps each record key that hasn't been deleted by a tombstone to the topic ID in its latest value.
+	live := map[string]storage.TopicID{}
 	err := eachBatchIn(fsys, dir, func(h batch.Header, b []byte) error {
 		if h.IsControl() {
 			return nil
@@ -61,7 +62,7 @@ func offsetTopicID(r batch.Record) storage.TopicID {
 }
 
 // expectedTopics returns the topics that have committed offsets or share group state, but that this run doesn't import.
-// If a later run imports such a topic, the groups that read it resume from that state.
+// If a later run imports such a topic, its groups resume from the imported offsets or share group state.
 func (r *run) expectedTopics(offsets map[string]storage.TopicID,
 	shared map[storage.TopicID]bool) map[string]metadata.ExpectedTopic {
 	ids := map[string]storage.TopicID{}

@@ -19,8 +19,8 @@ import (
 // files are unchanged, so the user can go back to Kafka.
 const KeptDir = "kafka-data"
 
-// Temporary names of KeptDir during the import. As long as movingDir exists, all other files in the data directory
-// still belong to Kafka.
+// These are the temporary names of KeptDir during the import. As long as movingDir exists, all other files in the data
+// directory still belong to Kafka.
 const (
 	movingDir   = KeptDir + ".moving"
 	adoptingDir = KeptDir + ".adopting"
@@ -65,7 +65,8 @@ func InPlace(ctx context.Context, o Options) (done bool, err error) {
 	if o.From, err = keptDirs(o.FS, paths); err != nil {
 		return false, err
 	}
-	o.LockSource = nil // Kafka can't be using these directories, because they aren't in its log.dirs
+	// No lock is needed: Kafka can't be using the subdirectories, because they aren't in its log.dirs.
+	o.LockSource = nil
 	o.Link, o.CopyWithoutLinks = true, true
 	for _, dir := range o.From {
 		// Reuse Kafka's node ID; otherwise the cluster would assign a new one.

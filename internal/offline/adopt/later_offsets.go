@@ -128,7 +128,7 @@ func (r *run) eachAdoptedPartition(topic string, f func(p *partition) error) err
 
 // eachSourceBatch calls f with the valid batches of a partition in Kafka's directory, in the order of their offsets.
 func (r *run) eachSourceBatch(p *partition, f func(h batch.Header, b []byte) error) error {
-	for _, file := range p.sourceFiles.files { // sorted by offset
+	for _, file := range p.sourceFiles.files { // the files are sorted by base offset
 		if !strings.HasSuffix(file.targetName, suffixLog) {
 			continue
 		}

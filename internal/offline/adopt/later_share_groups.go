@@ -14,7 +14,7 @@ import (
 	"github.com/kbroker/kbroker/storage/batch"
 )
 
-// Types of the group-level records in __consumer_offsets.
+// These are the types of the group-level records in __consumer_offsets.
 const (
 	classicGroup  = 2
 	consumerGroup = 3
@@ -79,9 +79,9 @@ func (g groupRecords) batch(h batch.Header, b []byte) error {
 	})
 }
 
-// adoptLaterShareGroups updates the share groups' metadata so that they resume from their previous position in newly
-// imported topics. It applies if an earlier run has already imported __consumer_offsets. It also imports share groups
-// that were created since that run.
+// adoptLaterShareGroups updates the metadata of share groups, so that the groups resume from their previous position in
+// newly imported topics. It does so only if an earlier run has already imported __consumer_offsets. It also imports
+// share groups that were created since that run.
 func (r *run) adoptLaterShareGroups(ctx context.Context, node *cluster.Node) error {
 	fresh := r.newTopicIDs()
 	if len(fresh) == 0 {

@@ -9,7 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kbin"
 )
 
-// Types of the records in Kafka's metadata log that are imported. The numbers are the records' apiKey.
+// These are the types of the records that are imported from Kafka's metadata log. Each number is the apiKey in Kafka's
+// definition of the record.
 const (
 	kindTopic           = 2
 	kindPartition       = 3
@@ -78,12 +79,12 @@ func decodeMetadataRecord(b []byte) (metadataRecord, error) {
 	case kindPartition:
 		r.partition, r.id = d.Int32(), d.Uuid()
 		r.replicas, r.isr = d.int32s(), d.int32s()
-		d.int32s() // replicas being removed
-		d.int32s() // replicas being added
+		d.int32s() // skip the replicas being removed
+		d.int32s() // skip the replicas being added
 		r.leader, r.leaderEpoch = d.Int32(), d.Int32()
-		d.Int32() // the partition epoch
+		d.Int32() // skip the partition epoch
 		if version >= 1 {
-			d.Span(max(int(d.CompactArrayLen()), 0) * len(r.id)) // the IDs of directories
+			d.Span(max(int(d.CompactArrayLen()), 0) * len(r.id)) // skip the directory IDs
 		}
 		d.tags(func(tag uint32, v *decoder) {
 			if tag == 1 {
@@ -109,7 +110,7 @@ func decodeMetadataRecord(b []byte) (metadataRecord, error) {
 	case kindRemoveTopic:
 		r.id = d.Uuid()
 	case kindProducerIDs:
-		d.Int32() // the broker that owns the block of IDs
+		d.Int32() // skip the ID of the broker that owns the block of producer IDs
 		d.Int64()
 		r.nextProducer = d.Int64()
 	case kindACL:
@@ -123,10 +124,10 @@ func decodeMetadataRecord(b []byte) (metadataRecord, error) {
 	case kindRemoveScram:
 		r.user = d.scramUser()
 	case kindToken:
-		d.string() // the owner
-		d.string() // the requester
+		d.string() // skip the token's owner
+		d.string() // skip the token's requester
 		d.skipStrings()
-		d.Span(3 * 8) // the issue, maximum and expiry timestamps
+		d.Span(3 * 8) // skip the issue, maximum and expiry timestamps
 		r.name = d.string()
 	case kindRemoveToken:
 		r.name = d.string()
@@ -163,7 +164,7 @@ func (d *decoder) tags(fn func(tag uint32, v *decoder)) {
 		v := decoder{kbin.Reader{Src: d.Span(int(size))}}
 		fn(tag, &v)
 		if !v.Ok() {
-			d.Reader = v.Reader // propagate the error
+			d.Reader = v.Reader // make the outer decoder fail too
 		}
 	}
 }

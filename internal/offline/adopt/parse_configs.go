@@ -10,7 +10,8 @@ import (
 
 // TopicSettings are topic configs that the user provides, in addition to those in Kafka's metadata log.
 type TopicSettings struct {
-	// Given holds individual configs, by topic. They override all other sources.
+	// Given holds the configs that were specified individually as NAME:KEY=VALUE, by topic. They override all other
+	// sources.
 	Given map[string]map[string]string
 	// Described holds the complete configs of topics, parsed from the output of Kafka's tools. A config that isn't listed
 	// has its default value.
@@ -37,7 +38,7 @@ var (
 // Read parses text and adds the configs in it. It accepts lines of the form NAME:KEY=VALUE, and the output of
 // kafka-configs --describe and kafka-topics --describe. It ignores empty lines and lines that start with #.
 func (s *TopicSettings) Read(text string) error {
-	of, number := "", 0 // the topic that the following lines belong to; the line number
+	of, number := "", 0 // the topic that the following lines describe, and the current line number
 	for line := range strings.Lines(text) {
 		number++
 		indented := strings.HasPrefix(line, " ")
@@ -121,8 +122,8 @@ func parseConfigList(list string) map[string]string {
 	return settings
 }
 
-// parseDescribedConfig parses KEY=VALUE sensitive=false synonyms={SOURCE:KEY=VALUE, ...}. set is false if the value is
-// Kafka's default.
+// parseDescribedConfig parses KEY=VALUE sensitive=false synonyms={SOURCE:KEY=VALUE, ...}. The result set is false if
+// the value is Kafka's default.
 func parseDescribedConfig(line string) (key, value string, set bool) {
 	key, value, _ = strings.Cut(line, "=")
 	if i := strings.LastIndex(value, " sensitive="); i >= 0 {

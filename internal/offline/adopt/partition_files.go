@@ -14,7 +14,7 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// Suffixes of Kafka's files in a partition's directory.
+// These are the suffixes of Kafka's files in a partition's directory.
 const (
 	suffixLog     = ".log"
 	suffixCleaned = ".cleaned"
@@ -163,7 +163,7 @@ func lastEpoch(fsys vfs.FS, dir string) int32 {
 
 // epochEntries returns the "EPOCH OFFSET" lines of a partition's leader epoch checkpoint; nil if it cannot be read.
 func epochEntries(fsys vfs.FS, dir string) []string {
-	const limit, headerLines = 16 << 20, 2 // the version and the number of entries
+	const limit, headerLines = 16 << 20, 2 // the header lines hold the version and the number of entries
 	b, err := vfs.ReadFile(fsys, dir+"/"+leaderEpochFile, limit)
 	if err != nil {
 		return nil

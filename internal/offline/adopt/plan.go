@@ -20,7 +20,8 @@ type topic struct {
 	id         storage.TopicID
 	configs    map[string]string
 	partitions []*partition
-	// configsUnknown is true if the topic's configs aren't known, so none of its records may be deleted.
+	// configsUnknown is true if the topic's configs aren't known. The topic then gets unlimited retention, so that none of
+	// its records are deleted.
 	configsUnknown bool
 	// tiered is true if the topic has remote.storage.enable=true in Kafka.
 	tiered bool
@@ -323,7 +324,7 @@ func (r *run) conflict(t *topic, err error) error {
 	return err
 }
 
-// adopted converts the topic to the form in which it is registered in the metadata.
+// adopted returns the topic as a metadata.AdoptedTopic, for registration in the metadata.
 func (t *topic) adopted() metadata.AdoptedTopic {
 	a := metadata.AdoptedTopic{Name: t.name, ID: metadata.TopicID(t.id), Configs: t.configs}
 	for _, p := range t.partitions {

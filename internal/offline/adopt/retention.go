@@ -75,7 +75,7 @@ func (r *run) preserveRetention() error {
 func (r *run) hadOlderSegment(p *partition, age time.Duration) (bool, error) {
 	if p.from == nil || len(p.sourceFiles.bases) == 0 || !p.from.Clean &&
 		!p.sourceFiles.closedBelow(p.sourceFiles.bases[0], p.from.recoveryPoint(p.tp)) {
-		return false, nil // the segment's time index isn't reliable
+		return false, nil // there is no segment, or a crash may have left its time index incomplete
 	}
 	stopped, err := r.o.FS.Stat(p.from.dir + "/" + dirs.RecoveryPointCheckpoint)
 	if err != nil {

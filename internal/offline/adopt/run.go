@@ -29,7 +29,7 @@ type Options struct {
 	// MetadataDir is kbroker's directory for the metadata log.
 	MetadataDir string
 	NodeID      int32
-	// ClusterID is the cluster ID for new directories; empty uses Kafka's.
+	// ClusterID is the cluster ID for new directories. If it is empty, Kafka's cluster ID is used.
 	ClusterID string
 	Static    *config.Static
 	// Topics selects the topics whose whole name matches; nil selects all.
@@ -79,7 +79,8 @@ type run struct {
 	topics      []*topic
 	// maxProducerID is the largest producer ID in Kafka's directories; -1 if there is none.
 	maxProducerID int64
-	// expected are the topics that aren't imported, although their committed offsets or share group state are.
+	// expected holds the topics whose committed offsets or share group state this run imports, without importing the
+	// topics themselves.
 	expected map[string]metadata.ExpectedTopic
 	// notes are messages for the user.
 	notes []string
@@ -140,7 +141,8 @@ func (r *run) checkTargetDirs() error {
 		return fmt.Errorf("data-dir: %w", err)
 	}
 	for _, k := range kafkaDirs {
-		started, err := exists(r.o.FS, k.Dir+"/"+stagingDir) // an earlier run may have moved partitions here
+		// Directories that look like Kafka's are accepted if an earlier, interrupted run may have moved partitions into them.
+		started, err := exists(r.o.FS, k.Dir+"/"+stagingDir)
 		if err != nil {
 			return fmt.Errorf("data-dir: %w", err)
 		}

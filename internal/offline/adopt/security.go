@@ -91,7 +91,7 @@ func (d *decoder) quota() (q kafkaQuota) {
 	}
 	q.change.Key = d.string()
 	value := math.Float64frombits(uint64(d.Int64()))
-	if d.Int8() == 0 { // otherwise the record removes the quota
+	if d.Int8() == 0 { // the record's Remove flag is false, so the record sets the quota
 		q.change.Value = &value
 	}
 	return q

@@ -66,7 +66,8 @@ func (r *run) openSources() error {
 		if err != nil {
 			return fmt.Errorf("source directory %s: Kafka's metadata cannot be read: %w", dir, err)
 		}
-		if metadata != nil && metadata.newer(r.metadata) { // each node of a cluster has a metadata log
+		// The directories may come from several nodes, each with its own metadata log. Use the most recent one.
+		if metadata != nil && metadata.newer(r.metadata) {
 			r.metadata, r.metadataDir = metadata, dir
 		}
 	}
@@ -76,7 +77,7 @@ func (r *run) openSources() error {
 func (r *run) closeSources() {
 	for _, s := range r.sources {
 		if s.lock != nil {
-			_ = s.lock.Close() // exiting releases the lock anyway
+			_ = s.lock.Close() // if this fails, the lock is released when the process exits
 		}
 	}
 }
@@ -97,7 +98,7 @@ func (s *source) recoveryPoint(tp storage.TopicPartition) int64 { return s.Recov
 func derivedTopicID(clusterID, topic string) (id storage.TopicID) {
 	sum := sha256.Sum256([]byte(clusterID + "/" + topic))
 	copy(id[:], sum[:])
-	id[0] &= 0x7f // so that the ID's text doesn't start with a dash
+	id[0] &= 0x7f // clear the top bit, so that the base64 form of the ID doesn't start with a dash
 	id[6] = id[6]&0x0f | 0x40
 	id[8] = id[8]&0x3f | 0x80
 	return id

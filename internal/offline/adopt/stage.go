@@ -291,7 +291,7 @@ func (r *run) stage(ctx context.Context, p *partition) error {
 func (r *run) openLog(p *partition, dir string, o storage.OpenOptions) error {
 	o.NowMillis, o.Logger = r.o.Now().UnixMilli(), r.o.Logger
 	cfg := storage.DefaultLogConfig()
-	cfg.Compact = true // see OpenOptions.Gaps
+	cfg.Compact = true // Kafka's compaction can leave gaps between segments (see storage.OpenOptions.Gaps)
 	l, err := storage.OpenLog(r.o.FS, dir, p.tp, p.id, cfg, o)
 	if err != nil {
 		return err

@@ -115,7 +115,7 @@ func (d *dumper) dumpDir(dir string, depth int) error {
 			continue
 		}
 		switch err := d.file(path.Join(dir, e.Name()), parsed, false); {
-		case errors.Is(err, fs.ErrNotExist): // deleted in the meantime
+		case errors.Is(err, fs.ErrNotExist): // the file was deleted after the directory was listed
 		case errors.Is(err, errFile):
 			d.unread = append(d.unread, err)
 		case err != nil:
@@ -192,7 +192,7 @@ func orderFiles(entries []fs.DirEntry) []fs.DirEntry {
 // errFile means that a file couldn't be read.
 var errFile = errors.New("can't be read")
 
-// file dumps one file. named is true if the user specified this file explicitly.
+// file dumps one file. The parameter named is true if the user specified this file rather than its directory.
 func (d *dumper) file(name string, in directory, named bool) error {
 	n, known := dirs.ParseFileName(path.Base(name))
 	f, size, err := openFile(d.fs, name)

@@ -70,7 +70,7 @@ func (d *fileDump) batch(b *scanned) error {
 		return d.bad(b.pos, err.Error())
 	}
 	h := &b.header
-	var failed error // a write error, or errLimit
+	var failed error // the error that stopped the output: a write error or errLimit
 	err = batch.ScanRecords(whole, d.o.MaxDecompressedBytes, func(_ int, r batch.Record, headers batch.Headers) error {
 		failed = d.record(b, h, r, headers)
 		return failed

@@ -21,8 +21,8 @@ type item struct {
 	fields []field
 }
 
-// field is a named value: a string, bool, number, or something that marshals to JSON. In text output, it is padded to
-// width.
+// field is a named value: a string, bool, number, or something that marshals to JSON. width is its minimum column width
+// in text output.
 type field struct {
 	name  string
 	value any
@@ -31,7 +31,7 @@ type field struct {
 
 func newItem(kind string) *item { return &item{kind: kind} }
 
-// add appends a value. In text output, it is padded to width.
+// add appends a value. width is its minimum column width in text output.
 func (it *item) add(name string, value any, width int) *item {
 	it.fields = append(it.fields, field{name, value, width})
 	return it

@@ -9,7 +9,7 @@ type Limits struct {
 	MaxDecompressedBytes int
 }
 
-// Default values for Limits.
+// These are the default values of Limits.
 const (
 	DefaultMaxBatchBytes        = 64 << 20
 	DefaultMaxDecompressedBytes = 128 << 20

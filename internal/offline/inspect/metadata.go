@@ -112,7 +112,7 @@ func parseMetadataCheckpoint(name string) (index uint64, ok bool) {
 	return index, err == nil && n == 2 && name == fmt.Sprintf("%020d-%010d%s", index, term, metadataCheckpointSuffix)
 }
 
-// castagnoli is read-only.
+// castagnoli is the CRC-32C table for the checksums of metadata snapshots.
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // decodeMetadataCheckpoint decodes a metadata snapshot: checksum, voters and image.

@@ -14,7 +14,7 @@ import (
 	"github.com/kbroker/kbroker/storage/batch"
 )
 
-// Internal topics whose records are decoded.
+// These are the internal topics whose records are decoded.
 const (
 	offsetsTopic = "__consumer_offsets"
 	txnTopic     = "__transaction_state"

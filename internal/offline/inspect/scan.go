@@ -128,8 +128,9 @@ func (s *logScan) scanValid(ctx context.Context, pos int64, fn func(b *scanned) 
 	return b.resume, fn(b)
 }
 
-// findNext sets b.resume to the position of the next valid batch after an invalid one. It first tries declared, which
-// is the end of the invalid batch according to its length field, or -1 if unknown.
+// findNext sets b.resume to the position of the next valid batch after an invalid one. It first tries the position at
+// which the invalid batch ends according to its length field. The parameter declared is that position, or -1 if it is
+// unknown.
 func (s *logScan) findNext(ctx context.Context, b *scanned, declared int64) error {
 	if declared == s.size {
 		b.resume, b.foundBy = s.size, "the end of the file"

@@ -88,7 +88,8 @@ func (p *partition) reportTruncation(c storage.Truncation) error {
 	name := storage.SegmentFileName(c.Segment, storage.FileLog)
 	s := Corruption
 	if p.report.Running && c.Segments == 0 {
-		s = Note // data that is currently being written looks incomplete
+		// A running broker may be in the middle of a write, which looks like an incomplete batch.
+		s = Note
 	}
 	if c.Segments > 0 {
 		return p.reportFile(name, s, "start-drops", c.Position, c.Offset,
@@ -109,9 +110,9 @@ func (p *partition) reportChanges(overlay *vfs.Overlay, truncations []storage.Tr
 		name, ok := dirs.ParseFileName(path.Base(c.Path))
 		switch {
 		case !ok || name.Leftover != "":
-			continue // leftovers are already reported
+			continue // temporary and unknown files have already been reported
 		case name.Kind == storage.FileSnapshot && p.tp.Topic == quorum.MetadataTopic:
-			continue // the metadata log has no producers
+			continue // producer snapshots don't matter for the metadata log, which has no producers
 		case name.Kind == storage.FileLog && c.Kind != vfs.Created:
 			if len(truncations) == 0 {
 				removed = append(removed, path.Base(c.Path))
@@ -153,7 +154,8 @@ func (w *warnings) Handle(_ context.Context, r slog.Record) error {
 		if a.Key != "partition" {
 			text += fmt.Sprintf(" %s=%v", a.Key, a.Value)
 		}
-		isTruncation = isTruncation || a.Key == "bytes" || a.Key == "segments" // already reported by reportTruncation
+		// A warning with one of these attributes is about a truncation, which reportTruncation already reports.
+		isTruncation = isTruncation || a.Key == "bytes" || a.Key == "segments"
 		return true
 	})
 	if !isTruncation {

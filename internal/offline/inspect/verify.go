@@ -210,7 +210,7 @@ func (v *verifier) dirFile(p, name string) error {
 // checkMissingDirs reports partitions that are in the metadata or the checkpoints but have no directory.
 func (v *verifier) checkMissingDirs(dir string, seen map[storage.TopicPartition]bool) error {
 	if v.report.Running {
-		return nil // partitions are being created and deleted
+		return nil // a running broker may be creating or deleting partitions, so the check would be unreliable
 	}
 	for tp, point := range v.dir.recoveryPoints {
 		if seen[tp] || point == 0 {

@@ -14,7 +14,7 @@ import (
 // openTxns tracks the open transactions of a log.
 type openTxns struct {
 	first map[int64]int64 // first offset of each open transaction, by producer ID
-	full  bool            // there are more transactions than can be tracked
+	full  bool            // more transactions are open than can be tracked (maxOpenTxns)
 	ended *abortedTxn     // the transaction that the last batch aborted
 	empty bool            // the last batch is an abort marker of a transaction without records
 }
@@ -58,7 +58,7 @@ type indexes struct {
 	stopped     bool // true after an invalid batch, which ends the comparison
 	files       []vfs.File
 	offsets     *entryReader
-	offset      *storage.OffsetIndexEntry // the next entry
+	offset      *storage.OffsetIndexEntry // the next entry of the offset index
 	lastOffset  storage.OffsetIndexEntry
 	times       *entryReader
 	time        *storage.TimeIndexEntry
@@ -84,7 +84,7 @@ func (p *partition) openIndexes(base, size int64, active bool) (*indexes, error)
 	} {
 		f, n, err := openFile(p.fs, x.path(c.kind))
 		if errors.Is(err, fs.ErrNotExist) {
-			// If this is only a note, the simulated startup reports it.
+			// The index file is missing. If that is only worth a note, leave it to the simulated startup to report.
 			if c.kind != storage.FileTxnIndex && size > 0 && x.severity() != Note {
 				if err := x.report(c.kind, x.severity(), -1, "missing; it is rebuilt from the log"); err != nil {
 					return x, err
@@ -168,7 +168,7 @@ func (x *indexes) nextAborted() {
 	if b := x.aborted.next(); b != nil {
 		t, version := storage.DecodeTxnIndexEntry(b)
 		if version != 0 {
-			t.LastOffset = -1 // the comparison reports such an entry as wrong
+			t.LastOffset = -1 // an unknown version: make compareAborted report the entry as invalid
 		}
 		x.abortedTxn = &t
 	}
@@ -286,7 +286,7 @@ func (x *indexes) compareAborted(b *scanned) error {
 	if s == Repairable {
 		s = Corruption
 		if x.aborted == nil && x.p.files[storage.SegmentFileName(x.base, storage.FileTxnIndex)] {
-			return nil // already reported as unusable; the next reader rebuilds it
+			return nil // the index file was already reported as unusable, and the broker rebuilds it on the next read
 		}
 	}
 	return x.p.reportFile(storage.SegmentFileName(x.base, storage.FileTxnIndex), s, "txnindex-missing", -1, h.LastOffset(),

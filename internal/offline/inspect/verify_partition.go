@@ -36,7 +36,7 @@ type partition struct {
 	txns       openTxns
 	next       int64 // the offset after the last good batch
 	epoch      int32 // leader epoch of the last batch
-	corrupt    bool  // there was a bad batch
+	corrupt    bool  // an invalid batch was found
 }
 
 // partition verifies one partition.
@@ -260,7 +260,7 @@ func (p *partition) reportGap(base int64) error {
 		return p.reportFile(name, Corruption, "overlap", -1, base,
 			"the segment starts at offset %d, but the previous one extends to %d", base, p.next-1)
 	case p.corrupt:
-		return nil // already reported
+		return nil // the gap follows an invalid batch, which was already reported
 	case p.compacted:
 		return p.reportFile(name, Note, "gap", -1, base, "offsets %d to %d are missing, as expected after compaction",
 			p.next, base-1)

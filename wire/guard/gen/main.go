@@ -212,7 +212,7 @@ func (g *generator) object(list []ast.Stmt) error {
 	for i, c := range tagged.Body.List {
 		c := c.(*ast.CaseClause)
 		if c.List == nil {
-			continue // unknown tags
+			continue // the default case handles unknown tags, which have no schema
 		}
 		if key := g.text(c.List[0]); key != strconv.Itoa(i-1) {
 			return fmt.Errorf("tag %s at %d", key, i-1)
@@ -255,7 +255,7 @@ var fixed = map[string]int{"Bool": 1, "Int8": 1, "Int16": 2, "Uint16": 2, "Int32
 var goSizes = map[string]int{"bool": 1, "int8": 1, "int16": 2, "uint16": 2, "int32": 4, "uint32": 4, "int64": 8,
 	"float64": 8, "[16]byte": 16, "string": 16, "*string": 8, "[]byte": 24}
 
-// Patterns of the statements that read one value.
+// These patterns match the decoder statements that read one value.
 var (
 	readsFixed  = regexp.MustCompile(`^(?:s\.\w+|a\[i\]) = (?:\w+\()?(?:read(\w+)\(&b\)|b\.(\w+)\(\))\)?$`)
 	readsLength = regexp.MustCompile(`^read(Nullable)?(String|Bytes)\(&b, &(?:s\.\w+|a\[i\]), `)
@@ -370,7 +370,7 @@ func (g *generator) array(list []ast.Stmt, versions string) error {
 	size, ok := goSizes[elem]
 	if !ok {
 		if size, ok = map[string]int{"ConfigResourceType": 1}[elem]; !ok {
-			return fmt.Errorf("array of %s", elem)
+			return fmt.Errorf("unsupported array element type %s", elem)
 		}
 	}
 	fmt.Fprintf(&g.out, "{kind: array, nullFrom: %s, %s object: &object{size: %d, bare: true, fields: []field{", nullFrom,
