@@ -11,14 +11,14 @@ import (
 	"github.com/kbroker/kbroker/internal/control/rest"
 )
 
-// Clock is the time that a broker or cluster uses for all configurable timeouts: sessions,
-// transactions, retention, compaction lag, expiry, timestamps. It follows the system time until a test moves it.
+// Clock is the time source of a broker or cluster. It drives timestamps, session and transaction timeouts, retention,
+// compaction lag and other configurable expiration times. It follows the system time until a test moves it.
 //
-// Clients have their own timers, which don't move. A running consumer can't send heartbeats during an advance, so it
-// rejoins if the advance exceeds its session timeout.
+// Clients have their own timers, which this clock doesn't affect. A running consumer can't send heartbeats during a
+// call of Advance, so it has to rejoin its group if the clock advances by more than its session timeout.
 type Clock struct{ c *control.Control }
 
-// Due counts the events that occurred during an advance.
+// Due counts the scheduled events that became due during a call of Advance.
 type Due = clock.Due
 
 // Clock returns the clock that all brokers of a cluster share.
@@ -46,13 +46,14 @@ func (c *Clock) Frozen(t testing.TB) (putBack func()) {
 	t.Helper()
 	c.Freeze(t)
 	putBack = sync.OnceFunc(func() {
-		_, _ = c.c.MoveClock(context.Background(), control.ClockMove{Reset: true}) // fails only if no broker is running
+		// The error is ignored: this call fails only if no broker is running.
+		_, _ = c.c.MoveClock(context.Background(), control.ClockMove{Reset: true})
 	})
 	t.Cleanup(putBack)
 	return putBack
 }
 
-// Resume restarts a frozen clock at its current time.
+// Resume lets a frozen clock run again, from the time that it currently shows.
 func (c *Clock) Resume(t testing.TB) {
 	t.Helper()
 	c.move(t, control.ClockMove{Resume: true})
@@ -69,7 +70,7 @@ func (c *Clock) Now(t testing.TB) time.Time {
 	t.Helper()
 	s, err := c.c.ShowClock(t.Context(), rest.Nothing{})
 	if err != nil {
-		t.Fatalf("kbrokertest: the clock: %v", err)
+		t.Fatalf("kbrokertest: failed to read the clock: %v", err)
 	}
 	return s.Now
 }
@@ -78,7 +79,7 @@ func (c *Clock) move(t testing.TB, m control.ClockMove) control.ClockState {
 	t.Helper()
 	s, err := c.c.MoveClock(t.Context(), m)
 	if err != nil {
-		t.Fatalf("kbrokertest: the clock: %v", err)
+		t.Fatalf("kbrokertest: failed to change the clock: %v", err)
 	}
 	return s
 }

@@ -28,9 +28,10 @@ const (
 
 // reassignHelp is appended to the help of all commands that reassign partitions.
 const reassignHelp = "\n\nThe command prints its plan first. It can be interrupted at any time; run it again to " +
-	"continue. It connects to a broker's HTTP listener, given as the HOST:PORT argument or with --http. If clients " +
-	"must authenticate, it uses SCRAM with the credentials from --user or --user-file, or the client properties in " +
-	"--command-config.\n\nThe exit code is 0 if the cluster has reached the requested state, and 1 otherwise."
+	"continue. It connects to a broker's HTTP listener, given as the HOST:PORT argument or with --http. The command " +
+	"also connects to the Kafka listener. If that listener requires authentication, pass SCRAM credentials with " +
+	"--user or --user-file, or pass a client properties file with --command-config." +
+	"\n\nThe exit code is 0 if the cluster has reached the requested state, and 1 otherwise."
 
 func (p program) clusterSpreadCommand() *cobra.Command {
 	var topics string
@@ -178,7 +179,8 @@ func (p program) reassign(cmd *cobra.Command, args []string, f *reassignFlags, l
 		return err
 	}
 	dial := func(ctx context.Context, broker int32) (net.Conn, error) {
-		current, err := readStatus(ctx) // brokers may join, or restart at another address
+		// Read the status again, because brokers may have joined, or restarted at another address.
+		current, err := readStatus(ctx)
 		if err != nil {
 			current = status
 		}

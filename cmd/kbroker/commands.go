@@ -180,8 +180,8 @@ func (p program) configCommand() *cobra.Command {
 		Use: "config", Short: "Print the effective configuration, or manage dynamic configs", Args: noArguments,
 		Long: "Print the configuration that a broker would have with the same flags and environment, and the source of " +
 			"each value. If kbroker was installed from a deb or rpm package and no flags or environment variables are set, " +
-			"print the configuration of its systemd service.\n\nThe subcommands describe and change the dynamic " +
-			"configuration of a running cluster.",
+			"print the configuration of its systemd service.\n\nTo view or change the dynamic configuration of a " +
+			"running cluster, use the subcommands.",
 		Example: "  kbroker config --config server.properties\n  kbroker config --running --all\n" +
 			"  kbroker config set topic orders retention.ms=3600000",
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -240,7 +240,7 @@ func (p program) healthCommand() *cobra.Command {
 			ctx, cancel := context.WithTimeout(cmd.Context(), timeout)
 			defer cancel()
 			if cfg.HTTP == "" && len(args) == 0 && len(cfg.Listeners) > 0 {
-				// The Kafka port opens only when the broker is ready.
+				// The Kafka port opens only when the broker is ready, so a response on that port proves readiness.
 				return checkKafkaListener(ctx, cfg, cfg.Listeners[0])
 			}
 			address, err := brokerURL(cfg, args)

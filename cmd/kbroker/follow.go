@@ -147,9 +147,8 @@ func (p program) followPromoteCommand() *cobra.Command {
 	f.StringSliceVar(&a.Topics, "topic", nil, "Promote only the topic `NAME`. Repeatable.")
 	f.StringVar(&a.Wait, "wait", clusterlink.DefaultWait.String(), "Give up after `DURATION`.")
 	f.StringVar(&a.Quiet, "quiet", "", "Promote only after the source has received no writes for `DURATION`. On a "+
-		"link with --forward, forwarding is paused for DURATION. If this flag is omitted, forwarding is paused for "+
-		"only 1s, and the default applies only to writes sent directly to the source. Default: "+
-		clusterlink.DefaultQuiet.String())
+		"link with --forward, forwarding is paused for DURATION. By default, promotion requires "+
+		clusterlink.DefaultQuiet.String()+" without direct writes to the source, and pauses forwarding for only 1s.")
 	f.BoolVar(&a.Force, "force", false, "Promote without waiting to catch up, for example if the source is down, "+
 		"and list the data that is missing.")
 	f.BoolVar(&a.AcceptLoss, "accept-loss", false, "Promote even if this cluster differs from the source, and list "+

@@ -29,8 +29,8 @@ func (p program) logVerifyCommand() *cobra.Command {
 		Long: "Check the batches, records, offsets, epochs, indexes, transactions, snapshots and checkpoints of a data " +
 			"directory or a partition directory for corruption and inconsistencies. Nothing is modified: recovery is " +
 			"simulated in memory, to report what the next startup would truncate.\n\nEach finding has a severity:\n  damage  " +
-			"records are lost or unreadable, or would be after a restart\n  mend    the broker will rebuild the " +
-			"file at startup or when it next reads it\n  note    no action is needed\n\nThe exit code is 1 if " +
+			"records are lost or unreadable, or would be after a restart\n  mend    repairable: the broker " +
+			"rebuilds the file at startup or on next read\n  note    no action is needed\n\nThe exit code is 1 if " +
 			"there are findings other than notes, and 0 otherwise.",
 		Example: "  kbroker log verify kbroker-data\n  kbroker log verify --quick --json kbroker-data/orders-0",
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -96,7 +96,8 @@ func openExistingStore(ctx context.Context, location string, s3 objectstore.S3Op
 
 // logBytes returns the size of the .log files in a directory and its subdirectories, ignoring errors.
 func logBytes(dir string) (n int64) {
-	_ = fs.WalkDir(os.DirFS(dir), ".", func(name string, e fs.DirEntry, err error) error { // Verify reports errors
+	// Errors are ignored here, because the verification itself reports them.
+	_ = fs.WalkDir(os.DirFS(dir), ".", func(name string, e fs.DirEntry, err error) error {
 		switch {
 		case err != nil:
 		case e.IsDir() && path.Dir(name) != ".":

@@ -57,8 +57,8 @@ func (p program) restoreCommand() *cobra.Command {
 	acceptFormerName(flags, "alone", "standalone")
 	flags.BoolVar(&f.keepExpired, "keep-expired", false, "Keep records that are older than retention.ms, by "+
 		"setting retention.ms=-1 on the restored topics.")
-	flags.BoolVar(&f.dropExpired, "drop-expired", false, "Restore even though the broker will delete the records "+
-		"that are older than retention.ms when it starts.")
+	flags.BoolVar(&f.dropExpired, "drop-expired", false, "Restore even if some records are older than "+
+		"retention.ms. The broker deletes those records at startup.")
 	flags.BoolVar(&f.options.AcceptLoss, "accept-loss", false, "Restore even if some of the requested records are "+
 		"missing from the backups.")
 	addS3AddressingFlag(flags, &f.s3)
@@ -76,7 +76,8 @@ func (f restoreFlags) parse(cmd *cobra.Command) (o backup.RestoreOptions, err er
 			return o, fmt.Errorf("--until must be after 1970, but is %q", f.until)
 		}
 	}
-	// An empty value usually comes from an unset variable, and must not select everything.
+	// An empty flag value usually comes from an unset shell variable, so it must not be treated like an omitted flag,
+	// which selects everything.
 	switch {
 	case cmd.Flags().Changed("only-topic") && (len(o.Topics) == 0 || slices.Contains(o.Topics, "")):
 		return o, errors.New("--only-topic must not be empty")
