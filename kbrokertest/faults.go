@@ -8,15 +8,17 @@ import (
 	"github.com/kbroker/kbroker/internal/control/faults"
 )
 
-// Fault selects requests and describes how they fail. A zero field matches every request. A fault hits one request
-// unless Times is set.
+// Fault is a fault injection rule: it selects requests and describes how they fail. A field with its zero value matches
+// every request. When the fault is applied to a request, it "hits" that request. A fault hits only one request unless
+// Times is set.
 //
 // Set at most one of Error, Close, NoAnswer and Observe. Delay, Jitter, Bandwidth and Throttle work on their own or
 // with Error.
 type Fault struct {
-	API             string `json:"api,omitempty"`       // name or key of an API, such as OffsetCommit
-	Version         *int16 `json:"version,omitempty"`   // request version
-	Topic           string `json:"topic,omitempty"`     // also matches requests by topic ID; need not exist yet
+	API     string `json:"api,omitempty"`     // name or key of an API, such as OffsetCommit
+	Version *int16 `json:"version,omitempty"` // request version
+	// topic name; also matches the topic's ID, and need not exist yet.
+	Topic           string `json:"topic,omitempty"`
 	Partition       *int32 `json:"partition,omitempty"` // requires Topic
 	Group           string `json:"group,omitempty"`
 	TransactionalID string `json:"transactionalId,omitempty"`
@@ -38,14 +40,15 @@ type Fault struct {
 
 	// Error is the name or code of a Kafka error, such as NOT_LEADER_OR_FOLLOWER. Only the topics, partitions and
 	// groups that the fault names fail; the rest of the request is processed.
-	Error     string        `json:"error,omitempty"`
-	Delay     time.Duration `json:"delay,omitempty"`     // delays the response; the request is processed immediately
-	Jitter    time.Duration `json:"jitter,omitempty"`    // upper bound of an additional random delay
-	Bandwidth int64         `json:"bandwidth,omitempty"` // bytes per second, shared by all hits and their responses
-	Throttle  time.Duration `json:"throttle,omitempty"`  // throttle time in the response
-	Close     Moment        `json:"close,omitempty"`     // closes the connection Before or After processing
-	NoAnswer  bool          `json:"noAnswer,omitempty"`  // processes the request and never responds
-	Observe   bool          `json:"observe,omitempty"`   // only counts requests; later faults still apply
+	Error  string        `json:"error,omitempty"`
+	Delay  time.Duration `json:"delay,omitempty"`  // delays the response; the request is processed immediately
+	Jitter time.Duration `json:"jitter,omitempty"` // upper bound of an additional random delay
+	// limit in bytes per second, shared by all requests that are hit.
+	Bandwidth int64         `json:"bandwidth,omitempty"`
+	Throttle  time.Duration `json:"throttle,omitempty"` // throttle time in the response
+	Close     Moment        `json:"close,omitempty"`    // closes the connection Before or After processing
+	NoAnswer  bool          `json:"noAnswer,omitempty"` // processes the request and never responds
+	Observe   bool          `json:"observe,omitempty"`  // only counts requests; later faults still apply
 }
 
 type (
@@ -130,10 +133,12 @@ func (f *Failure) Hits() int {
 	return int(f.hits.Load())
 }
 
-// Remove removes the fault. Delayed responses are sent, and connections with a withheld response are closed.
+// Remove removes the fault. Responses that the fault is delaying are sent immediately, and connections that are waiting
+// for a response because of NoAnswer are closed.
 func (f *Failure) Remove() {
 	f.faults.Remove(f.id)
-	f.Hits() // cache the count; the History may evict the fault
+	// Cache the hit count now, because the broker retains only the most recently removed faults.
+	f.Hits()
 }
 
 // RemoveFaults removes all faults.

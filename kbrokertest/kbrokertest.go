@@ -125,7 +125,7 @@ func start(t testing.TB, opts ...Option) (*Broker, error) {
 // warnings selects the log levels that are shown by default.
 var warnings = &slog.HandlerOptions{Level: slog.LevelWarn}
 
-// specOf converts options to a Spec. Log output goes to the given handler unless the Logger option is set.
+// specOf converts options to a localcluster.Spec. Log output goes to the given handler unless the Logger option is set.
 func specOf(lines slog.Handler, opts []Option) localcluster.Spec {
 	o := options{given: config.Given{Own: map[string][]string{}, Kafka: map[string]string{}}, log: slog.New(lines)}
 	for _, opt := range opts {
@@ -142,7 +142,8 @@ func (b *Broker) Addr() string { return b.b.Addrs()[0] }
 func (b *Broker) Port() int {
 	_, port, err := net.SplitHostPort(b.Addr())
 	if err != nil {
-		panic(fmt.Sprintf("kbrokertest: %v", err)) // Addr always has a port
+		// This is unreachable, because Addr always includes a port.
+		panic(fmt.Sprintf("kbrokertest: %v", err))
 	}
 	n, _ := strconv.Atoi(port)
 	return n

@@ -23,7 +23,8 @@ func Main(m interface{ Run() int }, b **Broker, opts ...Option) {
 	c := startMain(spec)
 	defer stopMain(c)
 	*b = &Broker{newControl(c), c.Broker(1), c, 1}
-	m.Run() // the testing package exits with this result
+	// When TestMain returns, the testing package exits with the result of Run.
+	m.Run()
 }
 
 // MainCluster is like Main, with a cluster of n brokers.

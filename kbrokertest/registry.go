@@ -63,7 +63,8 @@ func languageOf(content string) schema.Type {
 	case object["$schema"] != nil, !named, slices.Contains([]string{"object", "integer", "number"}, kind):
 		return schema.JSON
 	case kind == "array" && items != nil:
-		inner, _ := json.Marshal(items) // cannot fail: it was decoded from JSON
+		// This can't fail, because items was decoded from JSON.
+		inner, _ := json.Marshal(items)
 		return languageOf(string(inner))
 	}
 	return schema.Avro

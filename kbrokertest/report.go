@@ -9,7 +9,7 @@ import (
 
 // Report describes the current state: topics, consumer lag, closed connections, faults and the last 20 requests.
 func (c *Control) Report() string {
-	r, _ := c.c.Report(context.Background(), rest.Nothing{}) // never fails
+	r, _ := c.c.Report(context.Background(), rest.Nothing{}) // Report never returns an error
 	return r.Text
 }
 

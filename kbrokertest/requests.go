@@ -15,17 +15,17 @@ type RequestFilter = journal.Filter
 // Request is a client request and its outcome.
 type Request = journal.Request
 
-// ClearRequests clears the request log, so that counts start at 0. Call it before Produce and Fetch requests that you
-// want to count: recording them is expensive, so the broker starts recording them only at the first call that uses the
-// request log.
+// ClearRequests clears the request log, so that counts start at 0. To count Produce or Fetch requests, call it before
+// they are sent. Recording these requests is expensive, so the broker starts to record them only when the request log
+// is first used.
 func (c *Control) ClearRequests(t testing.TB) {
 	t.Helper()
 	_, err := c.c.ClearRequests(t.Context(), rest.Nothing{})
 	check(t, err)
 }
 
-// Requests returns the latest matching requests, oldest first. A request is included by the time its client has
-// received the response.
+// Requests returns the latest matching requests, oldest first. Once a client has received a response, its request is
+// guaranteed to be in the request log.
 func (c *Control) Requests(t testing.TB, f RequestFilter) []Request {
 	t.Helper()
 	list, err := c.c.ListRequests(t.Context(), control.RequestQuery{Filter: f, Limit: 1 << 30})

@@ -12,8 +12,9 @@ const (
 	KeepFaults = control.KeepFaults
 	// KeepSchemas keeps the registry's subjects. Schema IDs that clients have cached stay valid even without this option.
 	KeepSchemas = control.KeepSchemas
-	// KeepConsumers is an option for ResetWith; Reset always applies it. The topics of long-lived consumers are kept, and
-	// members of classic groups need not rejoin. Their partitions are emptied, but continue at their old end offsets.
+	// KeepConsumers is an option for ResetWith; Reset always applies it. It keeps the topics of consumers that run across
+	// several tests, and members of classic groups need not rejoin. The partitions of these topics are emptied, and new
+	// records continue at the old end offsets.
 	KeepConsumers = control.KeepConsumers
 )
 

@@ -29,8 +29,8 @@ type (
 	Decoded = control.Decoded
 	// Written is the Partition and Offset of a produced record.
 	Written = control.Written
-	// RecordFilter selects records of a Topic by From, Partition, Key and Contains. Limit caps the result; Count and
-	// Timeout wait for records.
+	// RecordFilter selects records of a Topic by From, Partition, Key and Contains. Limit is the maximum number of records
+	// to return. If Count is set, the call waits for up to Timeout until that many records match.
 	RecordFilter = control.RecordFilter
 )
 

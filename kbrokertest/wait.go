@@ -19,7 +19,8 @@ type Control struct {
 	c  *control.Control
 	in *localcluster.Cluster
 	// reporting holds the names of the tests that get a report if they fail.
-	reporting *sync.Map // a pointer keeps Control comparable
+	// It is a pointer so that Control values stay comparable.
+	reporting *sync.Map
 	// baseline is the snapshot that resets return to, or nil.
 	baseline *atomic.Pointer[[]byte]
 }

@@ -31,8 +31,8 @@ const (
 type access struct {
 	// listeners are the listeners that the command's own flags and configuration file define.
 	listeners []config.Listener
-	// listenersUnknown is set if --http was given without --listen, in which case listeners may describe a different
-	// broker.
+	// listenersUnknown is set if --http was given without --listen. The listeners field may then describe a different
+	// broker than the one at --http.
 	listenersUnknown bool
 	// protocol is the security.protocol of --command-config, or nil without that file.
 	protocol    *config.Protocol
@@ -111,7 +111,8 @@ type endpoint struct {
 }
 
 // endpoints returns the cluster's listeners that match these settings, starting with those of the broker that reported
-// the status. A standalone broker doesn't report its address, so the command's own --listen is used for it.
+// the status. The status of a standalone broker doesn't include its Kafka address, so the command's own --listen is
+// used instead.
 func (a access) endpoints(status httpapi.ClusterStatus) ([]endpoint, error) {
 	var all []endpoint
 	for _, own := range []bool{true, false} {
@@ -251,7 +252,8 @@ func authenticate(conn net.Conn, p sasl.Password, mechanism string) error {
 			return nil
 		}
 		request := kmsg.NewPtrSASLAuthenticateRequest()
-		request.Version, request.SASLAuthBytes = 1, token // version 2 has a different header
+		// Use version 1, because version 2 has a flexible response header, which exchange can't read.
+		request.Version, request.SASLAuthBytes = 1, token
 		response, err := exchange(conn, reassignClientID, request)
 		if err != nil {
 			return err

@@ -232,5 +232,6 @@ func orDash(s string) string {
 	if s == "" {
 		return "-"
 	}
-	return text.Printable(s) // s comes from another machine, so it may contain anything
+	// The text comes from another machine, so it may contain terminal control characters.
+	return text.Printable(s)
 }

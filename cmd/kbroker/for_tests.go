@@ -56,7 +56,8 @@ func (p program) forTestsCommand(in io.Reader) *cobra.Command {
 		"and the SASL user are generated.")
 	reject := func(err error) error {
 		if err != nil {
-			_ = json.NewEncoder(p.out).Encode(testBrokerInfo{Error: oneLine(err)}) // also printed to standard error
+			// The error is also returned, so it is printed to standard error too.
+			_ = json.NewEncoder(p.out).Encode(testBrokerInfo{Error: oneLine(err)})
 		}
 		return err
 	}
@@ -71,7 +72,8 @@ func (p program) forTestsCommand(in io.Reader) *cobra.Command {
 		if err != nil {
 			return reject(err)
 		}
-		defer func() { _ = security.Close() }() // removes temporary files; the process exits anyway
+		// Close only removes temporary files, so its error is ignored.
+		defer func() { _ = security.Close() }()
 		cfg.Version = p.version
 		limitMemory()
 		ctx, stop := whileOpen(cmd.Context(), in)
@@ -103,7 +105,8 @@ func (p program) forTestsCommand(in io.Reader) *cobra.Command {
 		select {
 		case <-ctx.Done():
 			if cfg.InMemory() {
-				return nil // there is no data to save, and a graceful shutdown would wait for clients
+				// Exit without stopping the broker: there is no data to save, and a graceful shutdown would wait for clients.
+				return nil
 			}
 		case <-b.Failed():
 		}
@@ -152,7 +155,8 @@ func testConfig(flags *pflag.FlagSet) (*config.Config, error) {
 
 // secureTestConfig adds the certificate and the user that --security-protocol or --tls need.
 func secureTestConfig(cfg *config.Config, flags *pflag.FlagSet) (*config.Config, *localcluster.Security, error) {
-	protocol, _ := flags.GetString(securityFlag) // the flag exists
+	// This can't fail, because the command defines the flag.
+	protocol, _ := flags.GetString(securityFlag)
 	security, err := localcluster.NewSecurity(protocol, cfg)
 	if err != nil || len(security.Flags) == 0 {
 		return cfg, security, err

@@ -50,7 +50,8 @@ func reachable(address string) string {
 		return address
 	}
 	if a, err := netip.ParseAddr(host); host == "" || (err == nil && a.IsUnspecified()) {
-		host = "127.0.0.1" // not localhost: some containers can't resolve names
+		// Use the IP address rather than "localhost", because some containers can't resolve names.
+		host = "127.0.0.1"
 	}
 	return net.JoinHostPort(host, port)
 }

@@ -57,7 +57,7 @@ func printHelp(cmd *cobra.Command, _ []string) {
 func helpWidth(out io.Writer) int {
 	width, _ := strconv.Atoi(os.Getenv("COLUMNS"))
 	if f, ok := out.(*os.File); ok {
-		columns, _, _ := term.GetSize(int(f.Fd())) // 0 if it isn't a terminal
+		columns, _, _ := term.GetSize(int(f.Fd())) // columns is 0 if f isn't a terminal
 		width = cmp.Or(columns, width)
 	}
 	return min(max(cmp.Or(width, defaultHelpWidth), minHelpWidth), maxHelpWidth)

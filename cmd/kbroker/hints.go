@@ -46,7 +46,8 @@ func noArguments(cmd *cobra.Command, args []string) error {
 		return nil
 	}
 	word, hint := args[0], ""
-	cmd.SuggestionsMinimumDistance = 2 // otherwise nothing is suggested
+	// Unless this distance is set, cobra suggests no similar commands.
+	cmd.SuggestionsMinimumDistance = 2
 	switch {
 	case cmd.HasParent():
 		if near := cmd.SuggestionsFor(word); len(near) > 0 {

@@ -35,7 +35,7 @@ func onePath(cmd *cobra.Command, args []string) error {
 	return nil
 }
 
-// checkLimits validates the flags that addLimits defines.
+// checkLimits validates the values of the flags that addLimits adds.
 func checkLimits(l inspect.Limits) error {
 	if l.MaxBatchBytes < 1 || l.MaxDecompressedBytes < 1 {
 		return usageError{errors.New("--max-batch and --max-decompressed must be at least 1")}
@@ -43,7 +43,7 @@ func checkLimits(l inspect.Limits) error {
 	return nil
 }
 
-// addLimits adds the flags of inspect.Limits.
+// addLimits adds the command-line flags that set the fields of l.
 func addLimits(cmd *cobra.Command, l *inspect.Limits) {
 	cmd.Flags().IntVar(&l.MaxBatchBytes, "max-batch", inspect.DefaultMaxBatchBytes,
 		"For batches larger than `BYTES`, read only the header and checksum, not the records.")

@@ -52,14 +52,16 @@ func main() {
 				defer notifySystemdAfter(log, clusterStartTimeout)()
 				ballast := make([]byte, ballastBytes)
 				defer runtime.KeepAlive(ballast)
-				go whenIdle(ctx, debug.FreeOSMemory) // heartbeats create garbage even without clients
+				// Heartbeats allocate memory even without clients, so an idle broker periodically returns memory to the OS.
+				go whenIdle(ctx, debug.FreeOSMemory)
 			}
 			bucket, err := openTieredBucket(ctx, cfg)
 			if err != nil {
 				return err
 			}
 			clusters := &localcluster.Host{Address: hostOf(cfg), Logger: log}
-			defer func() { _ = clusters.CloseAll() }() // the process is about to exit
+			// The error is ignored, because the process is about to exit.
+			defer func() { _ = clusters.CloseAll() }()
 			ready := func(b *broker.Broker) { announceReady(cfg, b, log, os.Stdout) }
 			return broker.Run(ctx, cfg, log, broker.Options{Ready: ready,
 				Deps: broker.Deps{Clusters: clusters, TieredStore: bucket}})

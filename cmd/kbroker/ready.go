@@ -46,14 +46,15 @@ func notifySystemd(log *slog.Logger) {
 	}
 }
 
-// notify sends a state to the socket of a service manager, as sd_notify does. Package net handles abstract names,
-// which start with @.
+// notify sends a status message, such as READY=1, to the socket of a service manager, as sd_notify does. The socket
+// name may start with @ (a Linux abstract socket); package net supports such names.
 func notify(socket, state string) error {
 	conn, err := net.DialUnix("unixgram", nil, &net.UnixAddr{Name: socket, Net: "unixgram"})
 	if err != nil {
 		return err
 	}
-	defer func() { _ = conn.Close() }() // the write reports any error
+	// The result of Close is ignored, because the write below reports any failure.
+	defer func() { _ = conn.Close() }()
 	_, err = conn.Write([]byte(state))
 	return err
 }

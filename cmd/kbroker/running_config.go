@@ -19,9 +19,9 @@ import (
 // settingsTimeout is the timeout for fetching the configuration of a running broker.
 const settingsTimeout = 5 * time.Second
 
-// settingsToShow returns the configuration that kbroker config prints. If the command refers to the systemd service, it
-// returns the service's configuration. If running is set, the configuration is fetched from the broker at --http.
-// Otherwise the configuration is computed from the command line.
+// settingsToShow returns the configuration that kbroker config prints. On a packaged installation with no broker flags
+// or environment variables set, that is the configuration of the systemd service. Otherwise the configuration is
+// fetched from the broker at --http if running is true, and computed from the command line if it is false.
 func (p program) settingsToShow(cmd *cobra.Command, running, all bool) (httpapi.Settings, error) {
 	if !targetsService(cmd) {
 		cfg, err := config.Load(cmd.Flags())
@@ -34,7 +34,8 @@ func (p program) settingsToShow(cmd *cobra.Command, running, all bool) (httpapi.
 		return settingsOf(cfg, all), nil
 	}
 	cfg, unreadable := serviceConfig()
-	if unreadable != nil { // the service may be running anyway, at the default address
+	// Even if its files can't be read, the service may be running at the default address.
+	if unreadable != nil {
 		var err error
 		if cfg, err = config.New(config.Given{}); err != nil {
 			return httpapi.Settings{}, err
@@ -81,7 +82,8 @@ func fetchSettings(ctx context.Context, cfg *config.Config, all bool) (s httpapi
 	}
 	code, body, err := get(ctx, cfg, u.String(), maxStatusBytes)
 	if user, password := cfg.FirstUser(); err == nil && code == http.StatusUnauthorized && user != "" {
-		u.User = url.UserPassword(user, string(password)) // net/http omits the password from errors
+		// The password is safe in the URL, because net/http omits it from error messages.
+		u.User = url.UserPassword(user, string(password))
 		code, body, err = get(ctx, cfg, u.String(), maxStatusBytes)
 	}
 	switch {

@@ -22,9 +22,8 @@ var serviceDir = "/etc/kbroker"
 // serviceEnvironment holds the variables that packaging/kbroker.service sets before systemd reads the EnvironmentFile.
 var serviceEnvironment = []string{"KBROKER_PROFILE=production"}
 
-// targetsService reports whether a command refers to the systemd service.
-//
-// That is the case if kbroker is installed from an OS package, and no broker flag or environment variable is set.
+// targetsService reports whether a command should use the configuration of the systemd service. That is the case if
+// kbroker is installed from an OS package, and no broker flag or environment variable is set.
 func targetsService(cmd *cobra.Command) bool {
 	if _, err := os.Stat(filepath.Join(serviceDir, "server.properties")); errors.Is(err, fs.ErrNotExist) {
 		return false

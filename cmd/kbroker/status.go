@@ -102,7 +102,8 @@ func (r *report) collect(ctx context.Context, cfg *config.Config, address string
 		}
 		return
 	}
-	cluster, _, err := fetchClusterStatus(ctx, cfg, address) // older versions serve only this endpoint
+	// Request /cluster in any case, because older brokers serve it but not /status.
+	cluster, _, err := fetchClusterStatus(ctx, cfg, address)
 	if known {
 		r.ofBroker(self, nodeName(cluster, cluster.Node))
 	}
@@ -173,7 +174,7 @@ func (r *report) ofCluster(s httpapi.ClusterStatus) {
 	for _, warning := range s.Warnings {
 		r.fact("warning", "%s", warning)
 	}
-	// Causes come before their consequences.
+	// Order the problems so that causes are listed before their consequences.
 	problems := slices.Clone(s.Problems)
 	rank := func(problem string) int {
 		for i, a := range clusterAdvice {
@@ -278,7 +279,8 @@ func (r *report) print(out io.Writer) (verdict error) {
 		}
 	}
 	for _, line := range lines {
-		if _, err := fmt.Fprintln(out, text.Printable(line)); err != nil { // the text comes from another machine
+		// Escape control characters, because the text comes from another machine.
+		if _, err := fmt.Fprintln(out, text.Printable(line)); err != nil {
 			return err
 		}
 	}

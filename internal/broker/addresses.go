@@ -100,7 +100,8 @@ func ownAddress(ctx context.Context, join []string) netip.Addr {
 	ctx, cancel := context.WithTimeout(ctx, routeLookupTimeout)
 	defer cancel()
 	for _, name := range join {
-		c, err := (&net.Dialer{}).DialContext(ctx, "udp", name) // UDP: no packet is sent
+		// Dialing UDP only selects a route and a local address; it sends no packet.
+		c, err := (&net.Dialer{}).DialContext(ctx, "udp", name)
 		if err != nil {
 			continue
 		}
@@ -111,7 +112,8 @@ func ownAddress(ctx context.Context, join []string) netip.Addr {
 		}
 	}
 	best := netip.AddrFrom4([4]byte{127, 0, 0, 1})
-	addresses, _ := net.InterfaceAddrs() // on an error, best stays loopback
+	// If this fails, the list is empty and the loopback address is returned.
+	addresses, _ := net.InterfaceAddrs()
 	for _, a := range addresses {
 		p, err := netip.ParsePrefix(a.String())
 		if err != nil {

@@ -14,7 +14,8 @@ func (b *state) newAuthorizer() handlers.Authorizer {
 	}
 	cfg := acl.Config{OpenWithoutACL: set.OpenWithoutACL}
 	for _, name := range set.SuperUsers {
-		if p, err := auth.ParsePrincipal(name); err == nil { // already validated by package config
+		// Parsing can't fail here, because package config has already validated the names.
+		if p, err := auth.ParsePrincipal(name); err == nil {
 			cfg.SuperUsers = append(cfg.SuperUsers, p)
 		}
 	}

@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// restoreQueryInterval is how often a restored broker queries the other brokers for their restore IDs.
-	// restoreQueryTimeout is the timeout of each query.
+	// restoreQueryInterval is how often a restored broker asks the other brokers for their restore IDs, which show whether
+	// they were restored with the same data. restoreQueryTimeout is the timeout of each query.
 	restoreQueryInterval = 100 * time.Millisecond
 	restoreQueryTimeout  = time.Second
 	// restoreWarnInterval is how often a restored broker logs that it is still waiting for the others.
@@ -105,7 +105,8 @@ func (m *membership) queryRestoreIDs(ctx context.Context, brokers []int32, ids m
 			continue
 		}
 		queries.Go(func() {
-			response, _ := m.peers.Call(ctx, broker, restored.Request()) // the caller retries
+			// The error is ignored, because the caller repeats the query.
+			response, _ := m.peers.Call(ctx, broker, restored.Request())
 			if id, ok := restored.ParseResponse(response); ok {
 				mu.Lock()
 				defer mu.Unlock()

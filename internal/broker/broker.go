@@ -84,7 +84,7 @@ type Broker struct {
 	handler atomic.Pointer[func(*wire.Request)]
 	// stateLock is held while the state is being replaced or stopped.
 	stateLock chan struct{}
-	up        atomic.Bool // all components exist, so metrics may read them
+	up        atomic.Bool // set once all components exist, so that metrics may read them
 	ready     atomic.Bool
 
 	startErr   error           // why Start failed
@@ -244,7 +244,7 @@ func (b *Broker) startServingClients(ctx context.Context, s *state) (err error) 
 	return b.startWire(ctx)
 }
 
-// live returns the current state, or nil until all of the state's components have been created.
+// live returns the broker's current state object, or nil until all of that state's components have been created.
 func (b *Broker) live() *state {
 	if !b.up.Load() {
 		return nil
@@ -305,7 +305,8 @@ func (b *Broker) Stop() error {
 func (b *Broker) stop() error {
 	b.operator.leave()
 	b.ready.Store(false)
-	b.stateLock <- struct{}{} // never released, so the state cannot be replaced again
+	// The lock is never released, so that no reset can replace the state after this point.
+	b.stateLock <- struct{}{}
 	release(b.reserved)
 	s := b.current.Load()
 	if b.server != nil && b.failed.Err() == nil {
@@ -329,7 +330,8 @@ func (b *Broker) stop() error {
 	b.stopWire()
 	b.stopHTTP()
 	s.end()
-	if e := b.components.Wait(); !errors.Is(b.startErr, e) { // otherwise Start returns it
+	// Skip the error if it is the one that Start returns, so that it isn't reported twice.
+	if e := b.components.Wait(); !errors.Is(b.startErr, e) {
 		err = errors.Join(err, e)
 	}
 	b.encryption.close()

@@ -45,12 +45,14 @@ func joinHosts(c *config.Cluster) (hosts []string) {
 	for _, address := range c.Join {
 		host, _, _ := net.SplitHostPort(address)
 		hosts = append(hosts, host)
-		if host == "127.0.0.1" { // localhost resolves to this
+		// Also accept a certificate for localhost, which resolves to this address.
+		if host == "127.0.0.1" {
 			hosts = append(hosts, "localhost")
 		}
 	}
 	if len(hosts) == 0 {
-		return []string{""} // a host that matches no certificate
+		// Return a placeholder host that matches no certificate.
+		return []string{""}
 	}
 	return hosts
 }

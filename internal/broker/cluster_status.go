@@ -122,7 +122,7 @@ func (m statusBuilder) status() httpapi.ClusterStatus {
 	}
 	s.Problems = append(s.Problems, m.problems(&s)...)
 	for _, id := range m.nonMembers() {
-		// If this cluster has a single node, the two were most likely meant to form one cluster.
+		// If this cluster has only one node, the non-member was most likely meant to form a cluster with it.
 		finding := fmt.Sprintf("node %d is running with this cluster's ID, but is not a member", id)
 		if len(s.Nodes) == 1 {
 			s.Problems = append(s.Problems, finding+" and has separate data")

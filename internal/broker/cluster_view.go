@@ -24,9 +24,10 @@ type clusterView struct {
 	// versions returns the program versions of the other nodes that are up. It is nil if there is no cluster, or gossip
 	// hasn't started yet.
 	versions atomic.Pointer[func() map[int32]string]
-	// memoryExhausted is Broker.memoryExhausted.
+	// memoryExhausted reports whether an in-memory broker has used up its memory budget.
 	memoryExhausted func() bool
-	// formation determines this broker's node identity. It is nil if there is no cluster, or formation hasn't started yet.
+	// formation runs the cluster bootstrap, which determines this broker's cluster and node ID. It is nil for a standalone
+	// broker, and before the bootstrap has started.
 	formation atomic.Pointer[formation.Formation]
 }
 
@@ -97,11 +98,13 @@ func (v *clusterView) Status(ctx context.Context, most int) (httpapi.ClusterStat
 			s.quorum = q
 		}
 	}
-	// A standalone broker has no controller to report its stalled disk to.
+	// Add this broker's own stalled disk if the quorum state doesn't list it. A standalone broker has no controller to
+	// report the stall to.
 	if v.diskStall() > 0 && !slices.Contains(s.quorum.StalledDisks, s.self) {
 		s.quorum.StalledDisks = append(slices.Clone(s.quorum.StalledDisks), s.self)
 	}
-	s.img = n.Image() // read after the quorum state, so that the image is at least as recent
+	// Read the metadata image after the quorum state, so that the image is at least as recent.
+	s.img = n.Image()
 	if versions := v.versions.Load(); versions != nil {
 		s.versions = (*versions)()
 	}

@@ -124,7 +124,8 @@ func (b *state) startCoordinators() {
 	c := &b.coordinators
 	c.maxBatchBytes = metadata.NewTopicSetting(b.node.Settings(), "max.message.bytes", config.Layers.Int)
 	offsets, transactions := b.coordinatorTopic(groupcoord.OffsetsTopic), b.coordinatorTopic(txncoord.StateTopic)
-	fresh := false // the first delta contains all existing partitions
+	// fresh is false for the first metadata delta, which lists all partitions that already exist.
+	fresh := false
 	b.node.Subscribe(func(d metadata.Delta, _ *metadata.Image) {
 		coord.ApplyDelta(c.groups.Runtime(), offsets, d, fresh)
 		coord.ApplyDelta(c.transactions.Runtime(), transactions, d, fresh)

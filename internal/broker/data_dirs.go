@@ -33,7 +33,8 @@ const memoryDir = "/data"
 func (b *state) resolveDataDirs() error {
 	b.fs = vfs.OS()
 	for _, d := range b.cfg.DataDirs {
-		abs, err := filepath.Abs(d) // clients see the absolute path
+		// Use the absolute path, because clients see it in DescribeLogDirs responses.
+		abs, err := filepath.Abs(d)
 		if err != nil {
 			return fmt.Errorf("data-dir: %w", err)
 		}
@@ -73,10 +74,12 @@ func (b *state) layout() dirs.Layout {
 
 // checkDirs rejects directories that don't match the metadata, before anything is written.
 func (b *state) checkDirs() error {
-	if b.cfg.InMemory() || b.replaces { // a reset or restore reuses the directories, possibly emptied
+	// Skip the check after a reset or restore, which reuses the directories and may have emptied them.
+	if b.cfg.InMemory() || b.replaces {
 		return nil
 	}
-	// adoptKafkaDirs resumes an interrupted import, and reports any errors.
+	// Skip the check if an import of Kafka's directories was interrupted. adoptKafkaDirs resumes the import and reports
+	// any errors.
 	if unfinished, _ := adopt.Unfinished(b.fs, b.layout().All()); unfinished {
 		return nil
 	}

@@ -11,7 +11,8 @@ const scarceFileShare = 8
 
 // shareDescriptors makes the client listeners close segment files when file descriptors run low.
 func (b *state) shareDescriptors() {
-	for i := range b.reserved { // empty after a reset, since the listeners stay open
+	// After a reset b.reserved is empty, because the listeners are already open.
+	for i := range b.reserved {
 		b.reserved[i].shared = func() {
 			if s := b.current.Load(); s.manager != nil {
 				s.manager.ReleaseDescriptors()
@@ -23,7 +24,9 @@ func (b *state) shareDescriptors() {
 // sharingListener calls releaseFiles when a new connection leaves few descriptors free.
 type sharingListener struct {
 	net.Listener
-	scarce       int // threshold: the OS assigns the lowest free descriptor, so one this high means that few remain
+	// scarce is the descriptor number that triggers releaseFiles. The OS always assigns the lowest free number, so a
+	// connection with a number this high means that few descriptors are free.
+	scarce       int
 	releaseFiles func()
 }
 

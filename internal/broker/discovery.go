@@ -23,7 +23,7 @@ type discovery interface {
 	locate(ctx context.Context, c *formation.Config) error
 	// start announces this broker to the others until ctx is done.
 	start(ctx context.Context, b *state)
-	// form determines this broker's cluster and node ID.
+	// form joins or bootstraps a cluster, which determines this broker's cluster ID and node ID.
 	form(ctx context.Context, b *state) (*formation.Formed, error)
 	// members returns what the other live brokers report about themselves.
 	members() []gossip.Member
@@ -153,4 +153,6 @@ func (d *gossipDiscovery) reportLoad(ctx context.Context, n *cluster.Node) error
 
 func (d *gossipDiscovery) members() []gossip.Member { return d.gossip.Members() }
 func (d *gossipDiscovery) skipLeaveBroadcast()      { d.gossip.SkipLeaveBroadcast() }
-func (d *gossipDiscovery) close()                   { _ = d.sockets.Close() } // already closed if gossip was started
+
+// close closes the gossip sockets. The error is ignored, because they are already closed if gossip was started.
+func (d *gossipDiscovery) close() { _ = d.sockets.Close() }

@@ -147,7 +147,8 @@ func (e *encryption) settings(listener string, layers config.Layers) tlskeys.Set
 			return layers.ClientAuth(e.listener(listener))
 		case name != tlskeys.CertificateFile && name != tlskeys.KeyFile:
 			return layers.OfListener(listener, name)
-		case !e.own.On: // the files are only for HTTP
+		case !e.own.On:
+			// The configured certificate and key files apply only to the HTTP listener.
 			return ""
 		case name == tlskeys.CertificateFile:
 			return e.own.CertFile
@@ -176,7 +177,8 @@ func (e *encryption) encrypt(name string, l net.Listener) net.Listener {
 		return l
 	}
 	t := &wire.TLS{Config: reloader.Config}
-	if !e.listener(name).Protocol.SASL() { // otherwise SASL determines the principal
+	// Derive the principal from the client certificate only if the listener doesn't use SASL.
+	if !e.listener(name).Protocol.SASL() {
 		rules := e.rules[name]
 		t.Principal = func(c *x509.Certificate) (auth.Principal, error) { return principal(rules, c) }
 	}

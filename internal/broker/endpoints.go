@@ -55,7 +55,8 @@ func newEndpoints(cfg *config.Config) *endpoints {
 // Endpoint returns the address at which the client of c can reach broker b.
 func (e *endpoints) Endpoint(c *wire.Conn, b *metadata.BrokerInfo) (host string, port int32, ok bool) {
 	if b.ID != e.nodeID && c.Listener() == internalListener && !slices.Contains(e.listeners, internalListener) {
-		// The request comes from a broker, and the internal port is not among the registered endpoints.
+		// The request comes from another broker. Return the address of the inter-broker port, which is not among the
+		// registered endpoints.
 		address, port, err := net.SplitHostPort(b.Internal)
 		number, _ := strconv.Atoi(port)
 		return address, int32(number), err == nil
@@ -93,7 +94,8 @@ func registeredEndpoint(b *metadata.BrokerInfo, listener string) (host string, p
 func (e *endpoints) auto(localAddr, remoteAddr net.Addr) (string, int32, bool) {
 	local, err := netip.ParseAddrPort(localAddr.String())
 	if err != nil {
-		return "localhost", 9092, true // not TCP: an in-process pipe
+		// The connection is an in-process pipe rather than TCP, so it has no address.
+		return "localhost", 9092, true
 	}
 	address := plain(local.Addr())
 	remote, err := netip.ParseAddrPort(remoteAddr.String())

@@ -17,7 +17,8 @@ func (e *encryption) generateCertificate() error {
 	if e.own.CertFile != "" || !e.own.On && !(e.own.HTTP && !e.hasStore()) {
 		return nil
 	}
-	if e.cfg.InMemory() && !e.own.HTTP && e.cfg.Static.IsSet(tlskeys.KeystoreKey) { // no listener would use it
+	// Don't generate a certificate that no listener would use.
+	if e.cfg.InMemory() && !e.own.HTTP && e.cfg.Static.IsSet(tlskeys.KeystoreKey) {
 		return nil
 	}
 	dir := e.cfg.DataDirs[0]
@@ -28,7 +29,8 @@ func (e *encryption) generateCertificate() error {
 		}
 		e.temp = dir
 	}
-	dir, err := filepath.Abs(dir) // client configurations will refer to this path
+	// Use an absolute path, because users copy it into their client configurations.
+	dir, err := filepath.Abs(dir)
 	if err != nil {
 		return err
 	}
@@ -101,7 +103,8 @@ func ownNames(cfg *config.Config) []string {
 
 // machineAddresses returns the addresses of this machine that others may reach.
 func machineAddresses() (names []string) {
-	addresses, _ := net.InterfaceAddrs() // on error, the certificate has only the host name
+	// If this fails, the certificate is issued without the machine's IP addresses.
+	addresses, _ := net.InterfaceAddrs()
 	for _, a := range addresses {
 		if p, err := netip.ParsePrefix(a.String()); err == nil && p.Addr().IsGlobalUnicast() {
 			names = append(names, p.Addr().WithZone("").String())

@@ -19,14 +19,16 @@ func (b *Broker) Kill() error {
 func (b *Broker) kill() {
 	b.operator.leave()
 	b.ready.Store(false)
-	b.stateLock <- struct{}{} // never released, so the state cannot be replaced again
+	// The lock is never released, so that no reset can replace the state after this point.
+	b.stateLock <- struct{}{}
 	release(b.reserved)
 	s := b.current.Load()
 	b.stopWire()
 	s.stopBrokers()
 	s.membership.disconnect()
 	b.stopHTTP()
-	s.completeParked() // these responses reach no client
+	// The connections are already closed, so the responses to parked requests reach no client.
+	s.completeParked()
 	s.end()
 	_ = b.components.Wait() // errors don't matter for a killed broker
 	b.encryption.close()
@@ -39,7 +41,8 @@ func (b *state) abandon() {
 		b.manager.Abandon()
 	}
 	if b.metadata != nil {
-		_ = b.metadata.Close() // only releases a lock, as a process exit would
+		// Closing only releases the directory lock, which a process exit would do too.
+		_ = b.metadata.Close()
 	}
 }
 

@@ -51,8 +51,8 @@ type reservation struct {
 	listenerSpec
 	address string
 	socket  boundSocket
-	// given is the listener from Deps.Listen, if any, which is used instead of a socket. Clients that connect early are
-	// queued.
+	// given is the listener from Deps.Listen, if any, which is used instead of a socket. It queues the connections of
+	// clients that connect before the broker is ready.
 	given net.Listener
 	// shared, if set, is called to close segment files when connections need their file descriptors.
 	shared func()
@@ -153,7 +153,8 @@ func addressesOf(ctx context.Context, host string) ([]netip.Addr, error) {
 	switch host {
 	case "":
 		return []netip.Addr{{}}, nil
-	case "localhost": // both addresses, regardless of the hosts file
+	case "localhost":
+		// Use both the IPv4 and the IPv6 loopback address, regardless of the hosts file.
 		return []netip.Addr{netip.AddrFrom4([4]byte{127, 0, 0, 1}), netip.IPv6Loopback()}, nil
 	}
 	if a, err := netip.ParseAddr(host); err == nil {
@@ -195,7 +196,8 @@ func bindOnce(addrs []netip.Addr, port int) (sockets []boundSocket, err error) {
 			port = s.port()
 		case addressInUse(err):
 			return sockets, err
-		case notHere == nil: // an address of another machine, or of a family that this machine doesn't support
+		case notHere == nil:
+			// The address belongs to another machine, or this machine doesn't support its address family.
 			notHere = err
 		}
 	}

@@ -31,8 +31,9 @@ const (
 // before the data directories are opened, because they record the node ID and cluster ID. It stops after the node has
 // stopped, ending discovery first and then closing the connections.
 //
-// membership receives requests from other brokers and dispatches them to cluster formation or to the node. Until the
-// node exists, requests for the node get an empty response, and Raft messages wait for up to nodeWait.
+// membership receives requests from other brokers and dispatches them to the cluster bootstrap (package formation) or
+// to the node. Until the node exists, requests for the node get an empty response, and Raft messages wait for up to
+// nodeWait.
 type membership struct {
 	cfg       *config.Cluster
 	log       *slog.Logger
@@ -98,14 +99,16 @@ func (b *state) startMembership(ctx context.Context) error {
 			"remote clients can't connect because this broker listens on loopback only; pass --listen 0.0.0.0:PORT",
 			"listeners", names, "brokers_come_to", m.host)
 	}
-	// Formation reads and writes the metadata directory before the Manager locks it.
+	// Lock the metadata directory here, because the cluster bootstrap reads and writes it before dirs.Manager takes its
+	// own lock.
 	lock, err := b.lockMetadata()
 	if err != nil {
 		return err
 	}
 	unlock := func() {
 		if lock != nil {
-			_ = lock.Close() // process exit releases the lock anyway
+			// The error is ignored, because the lock is released at process exit anyway.
+			_ = lock.Close()
 			lock = nil
 		}
 	}
@@ -138,7 +141,8 @@ func (b *state) startMembership(ctx context.Context) error {
 		return err
 	}
 	unlock()
-	if b.replaces { // the broker already knows its identity
+	// After a reset, the broker already knows its node ID and cluster ID.
+	if b.replaces {
 		return nil
 	}
 	if b.cfg, err = b.cfg.WithNodeID(m.formed.NodeID); err != nil {

@@ -22,8 +22,8 @@ const (
 	// memoryRecoveryTime is how long the broker must go without rejecting a write before the budget counts as available
 	// again.
 	memoryRecoveryTime = time.Second
-	// recoveryThresholdPercent is the percentage of the budget below which usage must also fall before the budget counts
-	// as available again.
+	// recoveryThresholdPercent is the second condition for the budget to count as available again: memory usage must fall
+	// below this percentage of the budget.
 	recoveryThresholdPercent = 95
 )
 
@@ -110,7 +110,8 @@ func (k *memoryMonitor) freeUntilAvailable(ctx context.Context, node *cluster.No
 			if k.fs.Used() < k.budget/100*recoveryThresholdPercent {
 				return true
 			}
-			quiet.Reset(memoryRecoveryTime) // retention may free memory as time passes
+			// Check again later, because time-based retention may free more memory.
+			quiet.Reset(memoryRecoveryTime)
 		}
 	}
 }

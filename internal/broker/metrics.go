@@ -49,7 +49,8 @@ func (m topicMetrics) EachPartition(fn func(httpapi.Partition)) {
 
 func (m topicMetrics) Brokers() []httpapi.Broker {
 	node, known := m.b.view.known()
-	if !known || m.b.live() == nil && len(m.b.cfg.Listeners) > 0 { // a dedicated controller has no live state
+	// A dedicated controller (a node without client listeners) never has a live state, so none is required there.
+	if !known || m.b.live() == nil && len(m.b.cfg.Listeners) > 0 {
 		return nil
 	}
 	var all []httpapi.Broker

@@ -22,8 +22,8 @@ type operator struct {
 	exiting     bool    // the process is exiting
 }
 
-// outage is a period during which the broker is down: its old state has stopped, and the new one hasn't started. The
-// new state starts when wake is signaled.
+// outage is a period during which the broker is down: its old state object (see type state) has stopped, and the new
+// one hasn't started. The new one starts when wake is signaled.
 type outage struct {
 	wake      chan struct{}
 	restarted chan error
@@ -194,5 +194,6 @@ func (o *operator) leave() {
 	if o.paused {
 		o.b.Disturb(false, o.cut)
 	}
-	_ = o.start() // on an error the broker has failed, and Stop reports it
+	// If start returns an error, the broker has failed, and Stop reports that failure.
+	_ = o.start()
 }

@@ -49,7 +49,8 @@ func (b *Broker) forRegistry() registry.Broker {
 		return registry.Broker{Topic: b.registry.topic}
 	}
 	found := registry.Broker{Node: s.node, Static: s.cfg.Static, Topic: b.registry.topic}
-	found.Resetting = len(b.stateLock) > 0 && b.ready.Load() // a stopping broker also holds the lock
+	// stateLock is held during a reset, but also during shutdown. The ready flag tells the two apart.
+	found.Resetting = len(b.stateLock) > 0 && b.ready.Load()
 	found.BeforeChange = s.links.BeforeSchemaChange
 	if s.membership != nil {
 		found.Call = s.membership.peers.Call
@@ -57,8 +58,8 @@ func (b *Broker) forRegistry() registry.Broker {
 	return found
 }
 
-// ingest returns the validation gate for client records. It validates against the schemas topic even if the registry's
-// HTTP API is off, since another registry may write that topic.
+// ingest returns the component that validates client records before they are appended. It validates against the schemas
+// topic even if the registry's HTTP API is off, since another registry may write that topic.
 func (b *Broker) ingest() ingest.Gate { return ingest.Gate{Schemas: b.registry.service} }
 
 func (s controlledState) Ingest() ingest.Gate { return s.ingest() }

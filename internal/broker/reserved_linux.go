@@ -17,8 +17,8 @@ import (
 func keepAddresses(reserved []reservation) error {
 	for _, r := range reserved {
 		if _, port, err := net.SplitHostPort(r.address); err != nil || port == "0" || r.given != nil {
-			// A port that the kernel chose would be released when the socket stops listening. No other program expects to use
-			// that port anyway.
+			// Skip a port that the kernel chose. It would be released when the socket stops listening, and no other program
+			// expects to use that port anyway.
 			continue
 		}
 		if err := keepAddress(r.socket.fd); err != nil {
@@ -32,7 +32,8 @@ func keepAddress(fd int) error {
 	drop := unix.SockFilter{Code: unix.BPF_RET | unix.BPF_K}
 	if err := unix.SetsockoptSockFprog(fd, unix.SOL_SOCKET, unix.SO_ATTACH_FILTER,
 		&unix.SockFprog{Len: 1, Filter: &drop}); err != nil {
-		return nil // an emulated Linux; the address stays unprotected
+		// This fails under Linux emulation. The address is then left unprotected.
+		return nil
 	}
 	return errors.Join(
 		unix.Listen(fd, 0),
@@ -48,6 +49,7 @@ func allowReuse(reserved []reservation) {
 		if r.given != nil {
 			continue
 		}
-		_ = unix.SetsockoptInt(r.socket.fd, unix.SOL_SOCKET, unix.SO_REUSEADDR, 1) // listen reports any problem
+		// The error is ignored, because any resulting problem is reported when the socket starts to listen.
+		_ = unix.SetsockoptInt(r.socket.fd, unix.SOL_SOCKET, unix.SO_REUSEADDR, 1)
 	}
 }

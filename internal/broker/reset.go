@@ -153,8 +153,8 @@ type swap struct {
 	old, next  *state
 	endOffsets map[storage.TopicPartition]int64
 	stash      reset.Stash // holds the old state's files while the new state starts in empty directories
-	// inherited is the old state's reset.History.Inherited. emptied is set if the new state starts without the old state's
-	// data.
+	// inherited is the value that reset.History.Inherited had for the old state. emptied is set if the new state starts
+	// without the old state's data.
 	inherited, emptied bool
 }
 
@@ -186,11 +186,14 @@ func (s *swap) End() {
 func (s *swap) EndOffsets() map[storage.TopicPartition]int64 { return s.endOffsets }
 
 func (s *swap) Close(next reset.Location, crash bool) {
-	if crash || next == reset.NoData && !s.b.cfg.InMemory() { // only a rollback would read the files
+	// Skip flushing when simulating a crash, and when the files on disk are about to be discarded. In the latter case,
+	// only a rollback would read them again.
+	if crash || next == reset.NoData && !s.b.cfg.InMemory() {
 		s.old.abandon()
 		return
 	}
-	if err := s.old.close(); err != nil { // a full disk, for example
+	// Closing can fail, for example if the disk is full.
+	if err := s.old.close(); err != nil {
 		s.b.log.Warn("failed to close the logs cleanly; they will be recovered", "error", err)
 	}
 }

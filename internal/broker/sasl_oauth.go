@@ -108,7 +108,8 @@ func (l saslSettings) providerTLS(url string, entry sasl.JAAS) (*tls.Config, err
 	}
 	ownStore := entry.Options[tlskeys.TruststoreLocation]+entry.Options[tlskeys.TruststoreCerts] != ""
 	return tlskeys.Client(func(name string) string {
-		if name == tlskeys.EndpointIdentification { // Java's HTTPS client always verifies the host name
+		// Ignore this setting, because Java's HTTPS client always verifies the host name.
+		if name == tlskeys.EndpointIdentification {
 			return "https"
 		}
 		if property, ok := javaTrustStore[name]; ok && !ownStore {

@@ -26,7 +26,8 @@ func (b *state) awaitSeedBrokers(ctx context.Context) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, seedBrokersTimeout)
 	defer cancel()
-	_ = b.node.AwaitImage(ctx, b.enoughSeedBrokers) // on timeout, the topics get fewer replicas
+	// If the wait times out, the topics are created with fewer replicas.
+	_ = b.node.AwaitImage(ctx, b.enoughSeedBrokers)
 }
 
 func (b *state) enoughSeedBrokers(img *metadata.Image) bool {

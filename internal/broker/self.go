@@ -53,16 +53,19 @@ func (s self) Status() httpapi.BrokerStatus {
 func (s self) Certificates() []httpapi.Certificate {
 	all := []httpapi.Certificate{}
 	if c := s.b.cfg.Cluster; c != nil && c.CertFile != "" {
-		if chain, err := tlskeys.Certificates("", c.CertFile); err == nil { // otherwise the internal port logs a warning
+		// The error is ignored here, because the inter-broker listener logs a warning about an unreadable certificate.
+		if chain, err := tlskeys.Certificates("", c.CertFile); err == nil {
 			all = append(all, httpapi.Certificate{Listener: "internal", Ends: chain[0].NotAfter})
 		}
 	}
-	if !s.b.ready.Load() || s.b.encryption == nil { // startup may still replace b.encryption
+	// Don't read b.encryption before the broker is ready, because startup may still replace it.
+	if !s.b.ready.Load() || s.b.encryption == nil {
 		return all
 	}
 	keepers := maps.Clone(s.b.encryption.reloaders)
 	if k := s.b.encryption.http; k != nil {
-		keepers["http"] = k // listener names are upper case
+		// This key can't collide with a listener's name, because those are upper case.
+		keepers["http"] = k
 	}
 	for _, name := range slices.Sorted(maps.Keys(keepers)) {
 		if c := keepers[name].Certificate(); c != nil {

@@ -145,7 +145,8 @@ func (b *state) pruneShareStates(partition int32, before int64) {
 func (b *state) startShareStates() {
 	s := &b.shareStates
 	topic := b.coordinatorTopic(sharecoord.StateTopic)
-	fresh := false // the first delta contains all existing partitions
+	// fresh is false for the first metadata delta, which lists all partitions that already exist.
+	fresh := false
 	b.node.Subscribe(func(d metadata.Delta, _ *metadata.Image) {
 		coord.ApplyDelta(s.coordinator.Runtime(), topic, d, fresh)
 		if len(d.DeletedTopics) > 0 {

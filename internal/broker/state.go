@@ -136,7 +136,8 @@ func (b *state) awaitUnfenced(ctx context.Context) error {
 }
 
 func (b *state) startNode(ctx context.Context) (err error) {
-	if !slices.Contains(b.dirs, b.metadataDir) { // otherwise the directory Manager holds the lock
+	// If the metadata directory is also a data directory, dirs.Manager already holds its lock.
+	if !slices.Contains(b.dirs, b.metadataDir) {
 		if b.metadata, err = b.lockMetadata(); err != nil {
 			return err
 		}

@@ -16,7 +16,8 @@ func saltKey(img *metadata.Image) []byte {
 	var id metadata.TopicID
 	if brokers := img.Brokers(); len(brokers) > 0 {
 		id = brokers[0].Directory
-		if id == (metadata.TopicID{}) && len(brokers[0].LogDirs) > 0 { // a standalone broker
+		// A standalone broker registers no such ID, so use the ID of its first log directory.
+		if id == (metadata.TopicID{}) && len(brokers[0].LogDirs) > 0 {
 			id = brokers[0].LogDirs[0]
 		}
 	}

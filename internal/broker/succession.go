@@ -19,12 +19,13 @@ import (
 
 var errClusterRestore = errors.New("a member of a cluster can't start from a snapshot. Use a standalone broker")
 
-// succession is what a new state inherits from the earlier states of the same broker, for example after a reset.
+// succession holds what a new state object (see type state) inherits from the earlier ones of the same broker, for
+// example after a reset.
 type succession struct {
 	carryover     *reset.Carryover     // nil before the first reset
 	clientHandler *reset.ClientHandler // nil before the first reset
 	replaces      bool                 // this state replaces an earlier one
-	resumes       bool                 // the state starts with data, so no topics are seeded
+	resumes       bool                 // the state starts with existing data, so --topic creates no topics
 	// restoredAtStart is set if the broker's first state starts from a snapshot.
 	restoredAtStart bool
 	// incarnation is the broker's incarnation ID in the state's initial metadata, so that the broker keeps its
@@ -71,7 +72,8 @@ func (b *state) resumeClients(h *handlers.Handlers) {
 
 // requestHandler returns the handler for client requests. It is called once, after the coordinators have started.
 func (b *state) requestHandler() func(*wire.Request) {
-	if b.options.Control != nil { // the broker may be stopped or killed before a reset
+	// The control API may stop or kill this broker before the next reset.
+	if b.options.Control != nil {
 		b.watchShards()
 	}
 	handle := b.handlers.Handle
@@ -92,7 +94,8 @@ func (b *state) newStash(sync bool) reset.Stash {
 
 // recoverStash completes or rolls back a reset that was interrupted by a crash of the previous process.
 func (b *state) recoverStash() error {
-	if b.cfg.InMemory() || b.replaces { // within a running process, swap handles this
+	// An interrupted reset within the running process is handled by type swap instead.
+	if b.cfg.InMemory() || b.replaces {
 		return nil
 	}
 	s, err := b.newStash(true).Readable()

@@ -44,7 +44,8 @@ func (b *state) removeExpiredTokens(ctx context.Context) error {
 					b.log.Warn("failed to remove expired delegation tokens", "error", err)
 				}
 			}
-			if b.node.Quorum().LeaderID == b.cfg.NodeID { // only the controller counts tokens, to avoid duplicates
+			// Only the active controller reports the expired tokens to the shared clock, so that each is counted once.
+			if b.node.Quorum().LeaderID == b.cfg.NodeID {
 				b.options.Clock.RecordDue(clock.Due{TokensExpired: expired})
 			}
 			rounds.EndRound(expired > 0)

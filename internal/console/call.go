@@ -65,7 +65,7 @@ func invalid(format string, args ...any) error {
 // errNotReady makes the page wait and retry.
 var errNotReady = errors.New("the broker is not ready")
 
-// written is the result of a call that has written its own response.
+// written is the result type of a call that has written the HTTP response itself.
 type written struct{}
 
 // done is the result of a call without a response body.
@@ -111,13 +111,15 @@ func statusOf(err error) int {
 	return http.StatusBadGateway // a broker did not respond
 }
 
-// requireWrites wraps the calls that change something.
+// requireWrites wraps a call that makes changes. It rejects the call unless the console is allowed to write and the
+// request is JSON.
 func (c *Console) requireWrites(f func(*call) (any, error)) func(*call) (any, error) {
 	return func(call *call) (any, error) {
 		if !c.cfg.Writes {
 			return nil, statusErrorf(http.StatusForbidden, "the console is read-only; start the broker with --ui write to allow changes")
 		}
-		// A cross-site form cannot send this type, and a cross-site script needs a CORS preflight.
+		// Requiring JSON prevents CSRF: a cross-site form cannot send this content type, and a cross-site script would need a
+		// CORS preflight.
 		if kind, _, _ := mime.ParseMediaType(call.r.Header.Get("Content-Type")); kind != "application/json" {
 			return nil, statusErrorf(http.StatusUnsupportedMediaType, "changes require Content-Type: application/json")
 		}
@@ -126,7 +128,7 @@ func (c *Console) requireWrites(f func(*call) (any, error)) func(*call) (any, er
 	}
 }
 
-// limitReaders wraps the calls that hold record batches in memory.
+// limitReaders wraps a call that holds record batches in memory, so that at most maxReaders such calls run at a time.
 func limitReaders(f func(*call) (any, error)) func(*call) (any, error) {
 	return func(c *call) (any, error) {
 		wait, cancel := context.WithTimeout(c.ctx, readerWait)

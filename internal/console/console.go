@@ -106,7 +106,7 @@ func (c *Console) routes() http.Handler {
 	changes("POST /ui/api/topic/partitions", (*call).addPartitions)
 	changes("POST /ui/api/topic/empty", (*call).emptyTopic)
 
-	// POST, because the positions do not fit into a URL.
+	// This search uses POST, because the offsets of all partitions may not fit into a URL.
 	shows("POST /ui/api/records/search", limitReaders((*call).searchRecords))
 	shows("GET /ui/api/records/download", limitReaders((*call).downloadRecords))
 	shows("GET /ui/api/record", limitReaders((*call).showRecord))
@@ -151,7 +151,8 @@ func (c *Console) currentSession() *session {
 		k := newKafka(cluster, c.cfg.NodeID)
 		s := &session{kafka: k, id: rand.Text(), groups: newGroupSampler(k)}
 		c.cfg.Go(func() {
-			defer context.AfterFunc(cluster.Context(), k.client.Close)() // interrupts the sampler's requests
+			// Closing the client interrupts the pending requests of the group sampler.
+			defer context.AfterFunc(cluster.Context(), k.client.Close)()
 			s.groups.run(cluster.Context())
 			k.client.Close()
 		})

@@ -15,7 +15,7 @@ const (
 	asHex    = "hex"
 	asBase64 = "base64"
 	asSchema = "schema"
-	// asBefore reuses the original bytes of a record that is being resent.
+	// asBefore means that the original bytes are reused when the user produces an existing record again.
 	asBefore = "before"
 )
 

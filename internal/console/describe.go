@@ -28,8 +28,8 @@ const (
 // larger than its encoded size, which happens with many short names.
 const groupsPerRequest = 100
 
-// maxUnreadPartitions limits how many unread partitions are added to one listing of groups. A partition is unread if it
-// has neither a committed offset nor an assigned member.
+// maxUnreadPartitions limits how many unread partitions are included in one listing of groups. An unread partition
+// belongs to a topic that the group consumes, but has neither a committed offset nor an assigned member.
 const maxUnreadPartitions = 100_000
 
 // group is a group of any type, as its coordinator describes it.
@@ -244,7 +244,7 @@ func (d groupDescriber) streamsMembers(names []string) error {
 		return err
 	}
 	for _, is := range resp.Groups {
-		sources := map[string][]string{} // by subtopology
+		sources := map[string][]string{} // source topics, by subtopology
 		if is.Topology != nil {
 			for _, sub := range is.Topology.Subtopologies {
 				topics := sub.SourceTopics
@@ -256,7 +256,8 @@ func (d groupDescriber) streamsMembers(names []string) error {
 		}
 		for _, m := range is.Members {
 			has := d.byName[is.Group].addMember(m.MemberID, m.InstanceID, m.ClientID, m.ClientHost)
-			for _, task := range m.Assignment.ActiveTasks { // task n reads partition n of each source
+			// Task n reads partition n of each source topic of its subtopology.
+			for _, task := range m.Assignment.ActiveTasks {
 				for _, topic := range sources[task.SubtopologyID] {
 					has[topic] = append(has[topic], task.Partitions...)
 				}
@@ -378,7 +379,9 @@ func (g *group) addAssigned(img *metadata.Image) {
 // Their lag is measured from the log start offset. It returns the number of partitions added.
 func (g *group) addUnreadPartitions(img *metadata.Image, most int) (added int) {
 	if g.Type == shareGroup {
-		return 0 // the start offset depends on share.auto.offset.reset
+		// The lag of an unread partition is unknown for a share group, because its start offset depends on
+		// share.auto.offset.reset.
+		return 0
 	}
 	has, topics := make(map[partitionID]bool, len(g.Progress)), map[string]bool{}
 	for _, p := range g.Progress {

@@ -78,7 +78,8 @@ func (c *call) downloadRecords() (any, error) {
 			return err
 		})
 		if err != nil {
-			panic(http.ErrAbortHandler) // the browser must not mistake a partial file for a complete one
+			// Abort the connection, so that the browser doesn't mistake a partial file for a complete one.
+			panic(http.ErrAbortHandler)
 		}
 	}
 	_ = out.Flush()
@@ -90,7 +91,7 @@ type deadlineWriter struct{ w http.ResponseWriter }
 
 func (p deadlineWriter) Write(b []byte) (sent int, err error) {
 	for sent < len(b) && err == nil {
-		// Not every server supports deadlines.
+		// The error is ignored, because not every ResponseWriter supports deadlines.
 		_ = http.NewResponseController(p.w).SetWriteDeadline(time.Now().Add(downloadChunkTimeout))
 		var n int
 		n, err = p.w.Write(b[sent:min(len(b), sent+downloadChunk)])

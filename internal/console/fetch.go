@@ -26,7 +26,7 @@ const (
 const (
 	committed = "committed"
 	aborted   = "aborted"
-	// pending records follow the start of an open transaction, so read_committed consumers do not receive them yet.
+	// pending marks records at or above the last stable offset. read_committed consumers do not receive them yet.
 	pending = "pending"
 )
 
@@ -72,7 +72,8 @@ func (k *kafka) scan(ctx context.Context, id partitionID, s span, each func(*rec
 			return fmt.Errorf("%s: %w", id, err)
 		case next > s.start:
 			s.start = next
-		case stable: // compaction has left nothing before the open transaction
+		case stable:
+			// Compaction has removed all records before the first open transaction, so continue at the last stable offset.
 			s.start = p.LastStableOffset
 		default:
 			return nil
@@ -115,7 +116,7 @@ func eachRecord(id partitionID, p *kmsg.FetchResponseTopicPartition, s span, sta
 	slices.SortFunc(coming, func(a, b kmsg.FetchResponseTopicPartitionAbortedTransaction) int {
 		return cmp.Compare(a.FirstOffset, b.FirstOffset)
 	})
-	aborting := map[int64]bool{} // by producer
+	aborting := map[int64]bool{} // keyed by producer ID
 	for rest := p.RecordBatches; next < s.end; {
 		one, after, whole, err := batch.Split(rest)
 		if err != nil || !whole {

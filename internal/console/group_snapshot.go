@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	// snapshotMaxAge is how long lists reuse the same snapshot.
+	// snapshotMaxAge is how long the same groupSnapshot is used to serve the console's lists.
 	snapshotMaxAge = 1500 * time.Millisecond
 	// Lag is sampled every sampleInterval, until watchTimeout has passed since the page's last request. At most maxSamples
 	// samples are kept per group.
@@ -19,8 +19,8 @@ const (
 	// stalledAfter is how long a group must stay at one offset to count as stalled. By default, clients commit every 5
 	// seconds.
 	stalledAfter = 12 * time.Second
-	// A lag of up to maxMarkers offsets may consist only of transaction markers. Each snapshot checks up to maxPeeks
-	// partitions with such a lag.
+	// A lag of up to maxMarkers offsets may consist only of transaction markers. To find out, each snapshot reads those
+	// offsets in up to maxPeeks such partitions.
 	maxMarkers = 8
 	maxPeeks   = 50
 )
@@ -151,7 +151,8 @@ func (s *groupSampler) recent(ctx context.Context) *groupSnapshot {
 // consumers.
 func (s *groupSnapshot) next(now time.Time, groups []*group,
 	nothingIn func(partitionID, span) bool) *groupSnapshot {
-	if now.Sub(s.startedAt) > watchTimeout { // the state in between is unknown
+	// Too much time has passed since the previous snapshot to know what happened in between, so its history isn't used.
+	if now.Sub(s.startedAt) > watchTimeout {
 		s = &groupSnapshot{}
 	}
 	snapshot := &groupSnapshot{startedAt: now, groups: groups, readers: map[string][]*group{},

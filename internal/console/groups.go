@@ -92,7 +92,9 @@ func (c *call) groupList(s *groupSnapshot, groups []*group, counts func(topic st
 	for i := range page.Rows {
 		row := &page.Rows[i]
 		row.Topics = row.Topics[:min(len(row.Topics), rowTopics)]
-		if samples := s.samples[row.Name]; row.whole { // the samples cover all topics
+		// The samples are the lag over all of the group's topics, so they are shown only if no topic was omitted from the
+		// row.
+		if samples := s.samples[row.Name]; row.whole {
 			row.Samples = samples[max(0, len(samples)-trendSamples):]
 		}
 	}

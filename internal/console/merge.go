@@ -42,8 +42,9 @@ type lane struct {
 	window       int64
 }
 
-// step is either a matching record or a marker for the end of a window. The marker keeps the other lanes from running
-// ahead of this one.
+// step is an entry in a lane's queue: either a matching record, or a marker for the end of a window of offsets. The
+// marker has a timestamp too, so the merge doesn't return later records from other lanes before it has read this lane's
+// next window.
 type step struct {
 	millis int64
 	// edge is the offset at which the lane continues after this step.

@@ -103,7 +103,8 @@ func (c *call) moveOffsets() (any, error) {
 		Moves []move
 		// Evict removes the members first. Their clients then rejoin and fetch the new offsets.
 		Evict bool
-		// Relative is set if the plan is valid only while the group's offsets are unchanged.
+		// Relative is set if the new offsets were computed from the committed ones. The plan is then valid only as long as
+		// the committed offsets are unchanged.
 		Relative bool
 	}
 	if err := c.body(&in); err != nil {

@@ -37,8 +37,9 @@ type page struct {
 
 func newPage() *page {
 	read := func(name string) string {
-		content, _ := files.ReadFile("page/" + name)             // embedded files can always be read
-		return strings.ReplaceAll(string(content), "\r\n", "\n") // browsers do this before hashing an element
+		content, _ := files.ReadFile("page/" + name) // embedded files can always be read
+		// Normalize line endings, as browsers do before they hash an inline script or style for the Content-Security-Policy.
+		return strings.ReplaceAll(string(content), "\r\n", "\n")
 	}
 	all := sha256.New()
 	entries, _ := files.ReadDir("page")
@@ -69,10 +70,12 @@ func hashSource(text string) string {
 func (c *Console) servePage(mux *http.ServeMux, p *page) {
 	mux.HandleFunc("GET /ui", func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Type", "text/html; charset=utf-8")
-		// Writing fails only if the browser has disconnected. The browser parses the page while the responses are computed.
+		// Send the page first, so that the browser can parse it while the API responses are computed. Write errors are
+		// ignored, because they only mean that the browser has disconnected.
 		fmt.Fprint(w, p.html)
 		_ = http.NewResponseController(w).Flush()
-		responses, _ := json.Marshal(c.initialResponses(r)) // Marshal escapes <, so no text can close the element
+		// Marshal escapes "<", so no text in the responses can close the enclosing HTML element.
+		responses, _ := json.Marshal(c.initialResponses(r))
 		fmt.Fprintf(w, "<script type=\"application/json\" id=\"answers\">%s</script>\n", responses)
 	})
 	mux.HandleFunc("GET /ui/{$}", func(w http.ResponseWriter, _ *http.Request) {

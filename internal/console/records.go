@@ -112,8 +112,8 @@ type foundRecords struct {
 // searchRecords returns a page of records: latest first, or oldest first if the "from" parameter is set.
 func (c *call) searchRecords() (any, error) {
 	var in struct {
-		// Rest continues a search with the Rest of an earlier response. After takes the Ranges of an earlier response, and
-		// searches only newer records.
+		// To continue a search, the page sets Rest to the Rest field of the previous response. To search only newer records,
+		// it sets After to the Ranges field of a previous response.
 		Rest, After offsetRanges
 	}
 	if err := c.body(&in); err != nil {

@@ -65,7 +65,7 @@ func describeRequest(e journal.Entry, records int) requestRow {
 	return row
 }
 
-// polls reports whether clients send a request continuously, even when idle.
+// polls reports whether a request is of a kind that clients send continuously, even when they are idle.
 func polls(e journal.Entry) bool {
 	return e.Frequent && e.Key != int16(kmsg.Produce) && e.Key != int16(kmsg.ShareAcknowledge)
 }
@@ -133,7 +133,7 @@ func (c *call) showRequest() (any, error) {
 		return struct {
 			requestRow
 			Explained []errorDescription `json:"explained"`
-			// About lists the fields by which a fault can select requests of this API.
+			// About lists the fields that a fault injection rule can match on for this API.
 			About []string `json:"about"`
 		}{row, explained, append([]string{}, message.About(kmsg.RequestForKey(e.Key))...)}, nil
 	}
@@ -151,7 +151,7 @@ func (c *call) listClients() (any, error) {
 	})), nil
 }
 
-// formChoices lists the APIs and errors that forms offer.
+// formChoices returns the API names and errors that the user can choose from in the console's forms.
 func (c *call) formChoices() (any, error) {
 	var errors []errorDescription
 	for _, name := range message.ErrorNames() {

@@ -30,14 +30,16 @@ func (c *call) decode(r *record, part serde.Part, raw []byte) content {
 	var headers []serde.Header
 	for name, value := range r.headers.All() {
 		if string(name) == part.HeaderKey() {
-			headers = append(headers[:0], serde.Header{Key: part.HeaderKey(), Value: value}) // the last one wins
+			// If the header is repeated, use its last value.
+			headers = append(headers[:0], serde.Header{Key: part.HeaderKey(), Value: value})
 		}
 	}
 	d, err := c.codec.Decode(c.ctx, r.Topic, part, raw, headers)
 	switch {
 	case err == nil:
 		return content{raw: raw, decoded: d.JSON, schema: &schemaRef{d.ID, string(d.Type), d.Name}}
-	case errors.Is(err, serde.ErrNoSchema), d.ID == 0 && headers == nil: // small numbers also start with zeros
+	case errors.Is(err, serde.ErrNoSchema), d.ID == 0 && headers == nil:
+		// Treat schema ID 0 as data without a schema, because small binary numbers also start with zero bytes.
 		return content{raw: raw}
 	case errors.Is(err, serde.ErrNotFound):
 		return content{raw: raw, note: "It appears to start with a schema ID, but cannot be decoded: " + err.Error()}

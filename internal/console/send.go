@@ -103,7 +103,8 @@ func (c *call) sendRecord() (any, error) {
 		n = *in.Partition
 	case key == nil:
 		n = int32(c.keyless.Add(1) % uint32(len(t.Partitions)))
-	default: // the same partitioning as the Java client
+	default:
+		// Choose the partition from the key, as the Java client does.
 		n = int32(kgo.StickyKeyPartitioner(nil).ForTopic(t.Name).Partition(&kgo.Record{Key: key}, len(t.Partitions)))
 	}
 	id, err := partitionOf(t, n)

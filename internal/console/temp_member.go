@@ -43,7 +43,9 @@ type tempMember struct {
 func (c *call) commitAsTempMember(g *group, moves []move) (code int16, absent int, err error) {
 	s := &tempMember{call: c, group: g, generation: noGeneration}
 	absent = s.takePartitions()
-	if s.generation == noGeneration { // the group's configs reject the temporary member
+	// If the temporary member could not join, for example because the group's configs don't allow it, commit as a
+	// non-member.
+	if s.generation == noGeneration {
 		s.leaveGroup()
 		code, err = c.commitOffsets(g, "", noGeneration, moves)
 		return code, absent, err
@@ -103,7 +105,8 @@ func (s *tempMember) lead(wait context.Context) ([]kmsg.JoinGroupResponseMember,
 			continue
 		case joined.ErrorCode != 0:
 			return nil, brokerError(joined.ErrorCode, nil)
-		case joined.LeaderID != s.id: // a member rejoined first
+		case joined.LeaderID != s.id:
+			// An evicted member rejoined first, and became the group leader.
 			if err := s.evict(s.group, []*member{{ID: joined.LeaderID}}); err != nil {
 				return nil, err
 			}

@@ -24,7 +24,7 @@ const maxNameBytes = 249
 // earliestLocal is the ListOffsets timestamp for the local log start offset.
 const earliestLocal = -4
 
-// unknown represents a value that a broker did not report.
+// unknown is the placeholder for an offset, size or count that a broker did not report.
 const unknown = -1
 
 // add adds two values, either of which may be unknown.
@@ -253,7 +253,7 @@ func (c *call) showConsumers() (any, error) {
 func (c *call) createTopic() (any, error) {
 	var in struct {
 		Name                 string
-		Partitions, Replicas int16 // 0: the broker's default
+		Partitions, Replicas int16 // 0 means the broker's default
 		Settings             map[string]string
 	}
 	if err := c.body(&in); err != nil {

@@ -24,14 +24,14 @@ const (
 	shareRejoinTimeout = 7 * time.Second
 )
 
-// Comeback specifies the groups that a reset or restore waits for.
+// Comeback specifies the groups that a reset or restore waits for until their members have rejoined.
 type Comeback struct {
 	Await   bool          `json:"await,omitempty" jsonschema:"wait until every group that had members is stable again with the same number of members"`
 	Groups  []string      `json:"groups,omitempty" jsonschema:"wait only for these groups; each must have at least one member, even if it had none before"`
 	Timeout time.Duration `json:"timeout,omitempty" jsonschema:"how long to wait; 10s by default"`
 }
 
-// Includes reports whether a group that had members is waited for.
+// Includes reports whether the reset waits for the given group, assuming that the group had members before the reset.
 func (b Comeback) Includes(group string) bool {
 	return slices.Contains(b.Groups, group) || b.Await && len(b.Groups) == 0
 }
@@ -74,7 +74,8 @@ func (c *Control) expectedMembers(b Comeback) (awaited, share map[string]int) {
 
 // replaceAndAwait calls replace and then waits for the groups that b specifies. If shareGroups is set, it also gives
 // all share groups time to rejoin, because a share group starts at the end of a partition and would miss records
-// produced before it rejoins. done describes the replacement, for error messages.
+// produced before it rejoins. The parameter done is a text that describes the completed reset or restore in error
+// messages.
 func (c *Control) replaceAndAwait(ctx context.Context, b Comeback, shareGroups bool, done string,
 	replace func() error) ([]Group, error) {
 	var positions *journal.Positions
@@ -86,10 +87,12 @@ func (c *Control) replaceAndAwait(ctx context.Context, b Comeback, shareGroups b
 	if err := replace(); err != nil {
 		return nil, err
 	}
-	c.BrokersChanged() // waiters must reevaluate against the new state
+	// Wake the waiting calls, so that they check their conditions against the new data.
+	c.BrokersChanged()
 	awaited, share := c.expectedMembers(b)
 	if shareGroups {
-		_, _ = c.awaitMembers(ctx, share, shareRejoinTimeout, new(journal.Positions), done) // the members may never return
+		// A timeout is not an error here, because the members of these groups may never rejoin.
+		_, _ = c.awaitMembers(ctx, share, shareRejoinTimeout, new(journal.Positions), done)
 	}
 	return c.awaitMembers(ctx, awaited, b.Timeout, positions, done)
 }
@@ -156,7 +159,9 @@ func havePositions(groups []Group, joined map[string]time.Time, img *metadata.Im
 				}
 				for _, p := range partitions {
 					q := journal.ClientPartition{ClientID: m.ClientID, Topic: topic, TopicID: t.ID, Partition: p}
-					if g.Type != modern.Share { // share members send no such requests, and get a start offset quickly
+					// Members of share groups send neither Fetch nor ListOffsets. For them, the check below waits for the partition's
+					// start offset, which is set soon after they join.
+					if g.Type != modern.Share {
 						readers[q] = append(readers[q], joined[g.ID])
 					}
 					if !committed[journal.ClientPartition{Topic: topic, Partition: p}] {

@@ -19,7 +19,8 @@ func (c *Control) clockRoutes() []rest.Route {
 	}
 }
 
-// advanceTimeout is how long an advance waits by default for the events that became due.
+// advanceTimeout is the default time for which a call that advances the clock waits for the scheduled tasks that became
+// due.
 const advanceTimeout = 30 * time.Second
 
 // ClockMove is the argument of MoveClock. Its fields are applied in order.
@@ -40,7 +41,7 @@ type ClockState struct {
 	Due *ClockDue `json:"due,omitempty" jsonschema:"the tasks that became due and ran"`
 }
 
-// ClockDue counts the events that occurred during an advance.
+// ClockDue counts the scheduled events that became due when the clock was advanced.
 type ClockDue struct {
 	Summary string `json:"summary" jsonschema:"a human-readable summary of the counts"`
 	clock.Due
@@ -60,7 +61,8 @@ func clockState(k *clock.Clock) ClockState {
 	return ClockState{Now: s.Now, Ahead: s.Ahead, Frozen: s.Frozen}
 }
 
-// MoveClock advances, freezes, resumes or resets the clock. An advance returns when all tasks that became due have run.
+// MoveClock advances, freezes, resumes or resets the clock. If it advances the clock, it returns only when all
+// scheduled tasks that became due have run.
 func (c *Control) MoveClock(ctx context.Context, m ClockMove) (ClockState, error) {
 	k, err := c.clock()
 	switch {

@@ -17,7 +17,8 @@ type Clusters interface {
 	List() []ClusterInfo
 	// Close stops a cluster and discards its data.
 	Close(id string) error
-	// CloseWith blocks until a cluster stops. If ctx is done first, it stops the cluster.
+	// CloseWith ties a cluster's lifetime to ctx: it stops the cluster when ctx is done. It blocks until the cluster has
+	// stopped, for that or any other reason.
 	CloseWith(ctx context.Context, id string)
 	// Handler returns the control API of a cluster, or nil for an unknown ID.
 	Handler(id string) http.Handler
@@ -116,7 +117,8 @@ func (c *Control) deleteCluster(_ context.Context, r ClusterRef) (rest.Nothing, 
 	return rest.Nothing{}, c.cfg.Clusters.Close(r.ID)
 }
 
-// holdCluster stops a cluster when the caller disconnects. It also returns if the cluster stops first.
+// holdCluster keeps the HTTP request open, and stops the cluster when the caller disconnects. The request ends early if
+// the cluster is stopped in another way.
 func (c *Control) holdCluster(w http.ResponseWriter, r *http.Request, in ClusterRef) error {
 	if _, err := c.showCluster(r.Context(), in); err != nil {
 		return err
@@ -140,7 +142,8 @@ func (c *Control) withClusters(own http.Handler) http.Handler {
 					http.StripPrefix("/clusters/"+id, h).ServeHTTP(w, r)
 					return
 				}
-				r = r.Clone(r.Context()) // the response to GET /clusters/{id} lists the existing clusters
+				// The cluster doesn't exist. Rewrite the request to GET /clusters/{id}, whose error lists the existing clusters.
+				r = r.Clone(r.Context())
 				r.Method, r.URL.Path, r.URL.RawPath, r.URL.RawQuery = http.MethodGet, "/clusters/"+id, "", ""
 			}
 		}

@@ -42,7 +42,7 @@ type Broker interface {
 	// disabled.
 	Registry() *registry.Registry
 	Schemas() serde.Source
-	// Ingest returns the gate that validates and appends client records.
+	// Ingest returns the component that validates and appends client records.
 	Ingest() ingest.Gate
 	// Addrs returns the addresses of the client listeners.
 	Addrs() []string

@@ -124,13 +124,15 @@ func (e *events) watchBrokers(brokers []Broker) {
 			}
 			n = &watched{}
 			e.nodes[b.Node()] = n
-			b.Node().Subscribe(func(metadata.Delta, *metadata.Image) { e.wakeAll() }) // cheap, so never canceled
+			// This subscription is never canceled, because it costs almost nothing.
+			b.Node().Subscribe(func(metadata.Delta, *metadata.Image) { e.wakeAll() })
 			b.Node().OnServing(e.wakeAll)
 		}
 		if n.groups == nil {
 			n.groups = []func(){
 				b.Groups().Runtime().Watch(func(bool) { e.wakeAll() }),
-				b.ShareStates().Runtime().Watch(func(wrote bool) { // share group lag depends on this state
+				// Also watch the share coordinator, because the lag of share groups depends on its state.
+				b.ShareStates().Runtime().Watch(func(wrote bool) {
 					if wrote {
 						e.wakeAll()
 					}

@@ -138,7 +138,8 @@ func groupIn(s *groupcoord.Shard, img *metadata.Image, id string) (g Group, offs
 		}
 		s.SharePartitions(id, func(topic [16]byte, partitions []int32) {
 			if t := img.TopicByID(topic); t != nil {
-				for _, p := range partitions { // the share coordinator stores the offsets
+				// The offsets are unknown (-1) here, because the share coordinator stores them. addShareOffsets fills them in.
+				for _, p := range partitions {
 					offsets = append(offsets, groupcoord.CommittedOffset{Topic: t.Name, Partition: p, Offset: -1})
 				}
 			}
@@ -204,12 +205,12 @@ func taskPartitions(img *metadata.Image, topology *kmsg.StreamsGroupDescribeResp
 	return has
 }
 
-// countedLag is the lag up to which a group's unread records are counted exactly.
+// countedLag is the largest lag for which a group's unread records are counted exactly, by reading the log.
 const countedLag = 1000
 
-// addPartitions adds all partitions of the topics that a group consumes. The parameter enough is a threshold: a lag up
-// to that value is exact, and a larger lag may be overestimated. If w is not nil, it is woken when a partition gets new
-// records. If topic is not empty, it is included even if the group hasn't consumed it yet.
+// addPartitions adds all partitions of the topics that a group consumes. Lag values up to the threshold in the
+// parameter "enough" are exact, and larger ones may be overestimated. If w is not nil, it is woken when a partition
+// gets new records. If topic is not empty, that topic is included even if the group hasn't consumed it yet.
 func (g *Group) addPartitions(ctx context.Context, brokers []Broker, b Broker, offsets []groupcoord.CommittedOffset,
 	topic string, enough int64, w *waiter) {
 	if len(brokers) == 0 {
@@ -237,7 +238,9 @@ func (g *Group) addPartitions(ctx context.Context, brokers []Broker, b Broker, o
 		}
 	}
 	whole := []string{topic}
-	if g.Type != modern.Share { // a share group starts at the end of a partition that it hasn't read
+	// Include all partitions of the topics with committed offsets. Share groups are exempt, because they start at
+	// the end of a partition that they haven't read before.
+	if g.Type != modern.Share {
 		whole = slices.AppendSeq(whole, maps.Keys(committed))
 	}
 	for _, name := range whole {

@@ -37,7 +37,8 @@ func (c *Control) ListGroups(ctx context.Context, _ rest.Nothing) ([]Group, erro
 		runtime := b.Groups().Runtime()
 		for _, p := range runtime.Partitions() {
 			var ids []string
-			_ = runtime.Inspect(p, func(s *groupcoord.Shard) { // a shard that this broker no longer leads has no groups
+			// The error is ignored: it means that this broker no longer leads the shard, so it has no groups to list.
+			_ = runtime.Inspect(p, func(s *groupcoord.Shard) {
 				for _, g := range s.List(nil, nil) {
 					ids = append(ids, g.Group)
 				}

@@ -106,7 +106,8 @@ func nextLeader(topic string, partition int32, p *metadata.PartitionInfo, wanted
 	after := int32(-1)
 	for _, id := range slices.Sorted(slices.Values(p.ISR)) {
 		inSync = append(inSync, strconv.Itoa(int(id)))
-		if id != p.Leader && (after < 0 || after < p.Leader && id > p.Leader) { // rotate leadership
+		// Choose the next higher broker ID in the ISR, wrapping around, so that repeated calls rotate leadership.
+		if id != p.Leader && (after < 0 || after < p.Leader && id > p.Leader) {
 			after = id
 		}
 	}
@@ -186,7 +187,8 @@ func (c *Control) MoveCoordinator(ctx context.Context, m CoordinatorMove) (Moved
 		return Moved{}, rest.BadRequest("specify either group or transactionalId")
 	}
 	if m.Group != "" {
-		if err := c.ensureCoordinator(ctx, m.Group); err != nil { // the group may be created later
+		// Create the coordinator's topic if necessary, because the group need not exist yet.
+		if err := c.ensureCoordinator(ctx, m.Group); err != nil {
 			return Moved{}, err
 		}
 	}

@@ -263,7 +263,9 @@ func (c *Control) awaitCommitted(ctx context.Context, p *replica.Partition, info
 			return false, err
 		}
 		w.watch(leader)
-		epoch := leader.LeaderEpoch() // if leadership is lost after this point, Committed is false
+		// Read the leader epoch first. If the broker loses leadership after this point, Committed returns false for that
+		// epoch.
+		epoch := leader.LeaderEpoch()
 		end := leader.EndOffsetForEpoch(info.LeaderEpoch)
 		kept = end.Epoch == info.LeaderEpoch && end.EndOffset > info.LastOffset
 		return !kept || leader.Committed(info.LastOffset, epoch), nil

@@ -17,7 +17,7 @@ import (
 	"github.com/kbroker/kbroker/wire"
 )
 
-// States replaces the data of a cluster's brokers while their clients stay connected.
+// States resets, snapshots and restores the data of a cluster's brokers while their clients stay connected.
 type States interface {
 	// Reset replaces all data. If the snapshot is unusable, nothing changes.
 	Reset(ctx context.Context, r Replacement) error
@@ -118,7 +118,8 @@ func (c *Control) ResetTo(ctx context.Context, snapshot []byte, r ResetRequest) 
 	}
 	result, err := reset(ctx, snapshot, &r)
 	if err != nil {
-		return ResetResult{}, err // keep the request log, which helps to diagnose the failure
+		// Return without clearing the request log, which helps to diagnose the failure.
+		return ResetResult{}, err
 	}
 	c.cfg.Journal.Clear()
 	result.Took, result.Millis = since(started)
@@ -172,9 +173,10 @@ func (c *Control) resetWithoutData(ctx context.Context, _ []byte, r *ResetReques
 	return result, err
 }
 
-// keepSchemas calls reset, and then restores the registry with the same IDs.
+// keepSchemas calls the given reset function, and then restores the schemas in the registry with their previous IDs.
 func (c *Control) keepSchemas(ctx context.Context, reset func() error) error {
-	if err := c.recoverBrokers(ctx); err != nil { // the schemas may be on an unreachable broker
+	// First make all brokers reachable, because the schemas may be stored on one that is stopped, paused or cut off.
+	if err := c.recoverBrokers(ctx); err != nil {
 		return err
 	}
 	err := registry.Keep(ctx, c.registries(), reset)

@@ -82,8 +82,8 @@ var errMoved = errors.New("the leader has changed")
 // leaderTimeout is how long to wait for a partition to get a leader.
 const leaderTimeout = 15 * time.Second
 
-// retryTransient calls do with the running brokers, and retries it after each change for as long as its error is
-// transient. After leaderTimeout, it returns that error.
+// retryTransient calls the given function with the running brokers. As long as the function returns a transient error,
+// it is retried after each change in the cluster. After leaderTimeout, retryTransient returns that error.
 func (c *Control) retryTransient(ctx context.Context, do func([]Broker) error) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, leaderTimeout)
 	defer cancel()
@@ -163,7 +163,8 @@ func problemFor(what string, err error) error {
 		return rest.BadRequest("%s: %s", what, apiErr.Message)
 	case errors.As(err, &kafka):
 		return rest.BadRequest("%s: %s", what, kafka.Description)
-	case errors.Is(err, replica.ErrShuttingDown): // also while its data is being replaced
+	case errors.Is(err, replica.ErrShuttingDown):
+		// The broker also returns this error while a reset is replacing its data.
 		return leaderChanging{&rest.Problem{Status: http.StatusServiceUnavailable,
 			Text: what + ": the broker is being reset or stopped"}}
 	case errors.Is(err, quorum.ErrNoController):

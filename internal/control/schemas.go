@@ -146,7 +146,7 @@ func encodeJSONOrText(encoder *serde.Encoder, given Data, isString bool) ([]byte
 	if !utf8.Valid(given) {
 		return encoder.Encode(given)
 	}
-	quoted, _ := rest.Marshal(string(given)) // a string always has a JSON form
+	quoted, _ := rest.Marshal(string(given)) // encoding a string can't fail
 	asText, textErr := encoder.Encode(quoted)
 	trimmed := bytes.TrimSpace(given)
 	isDocument := bytes.HasPrefix(trimmed, []byte("{")) || bytes.HasPrefix(trimmed, []byte("["))

@@ -106,8 +106,8 @@ func (c *Control) find(ctx context.Context, f RecordFilter, similar func(key []b
 type search struct {
 	filter RecordFilter
 	from   position
-	// similar, if not nil, selects other keys that match. exact is set once a record has the exact key, which disables
-	// similar.
+	// similar, if not nil, selects fallback keys that also count as matches. exact is set once a record with the exact key
+	// is found; from then on, fallback keys no longer match.
 	similar   func(key []byte) bool
 	exact     bool
 	positions map[int32]*readPosition
@@ -163,7 +163,8 @@ func (s *search) scan(ctx context.Context, brokers []Broker, w *waiter) error {
 		}
 		p, err := leaderOf(brokers, t.Name, i)
 		if err != nil {
-			if w != nil { // the partition will get a leader again
+			// If the call is waiting, skip the partition for now. It is scanned again once it has a leader.
+			if w != nil {
 				continue
 			}
 			return err

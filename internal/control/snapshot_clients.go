@@ -35,7 +35,9 @@ func (c *Control) ClearClientState(ctx context.Context, inUse func(transactional
 		anyLives = anyLives || live
 		return live
 	})
-	if err != nil || !anyLives { // a snapshot has sequence numbers only for open transactions
+	// A snapshot has sequence numbers only for open transactions, so there is no producer state to expire unless one of
+	// their transactional IDs is in use.
+	if err != nil || !anyLives {
 		return err
 	}
 	for _, b := range c.cfg.Brokers() {
@@ -44,8 +46,8 @@ func (c *Control) ClearClientState(ctx context.Context, inUse func(transactional
 	return nil
 }
 
-// eachShard waits until each shard of a coordinator is loaded, and passes the shard to the look function. It then calls
-// the function that look returned, with the shard's broker.
+// eachShard waits until each shard of a coordinator is loaded, and then calls the given callback with the shard. The
+// callback returns a second function, which eachShard calls afterwards with the broker that hosts the shard.
 func eachShard[M coord.Machine](ctx context.Context, c *Control, t *metadata.TopicInfo,
 	runtimeOf func(Broker) *coord.Runtime[M], look func(M) (then func(Broker) error)) error {
 	if t == nil {
@@ -121,7 +123,8 @@ func expireProducers(b Broker, img *metadata.Image) {
 		}
 		for i := range int32(len(t.Partitions)) {
 			p, err := b.Node().Partition(t.Name, i)
-			if err != nil { // hosted by another broker
+			// An error means that another broker hosts the partition.
+			if err != nil {
 				continue
 			}
 			if l, err := p.Log(); err == nil { // if the log is unavailable, producers get an error anyway

@@ -16,7 +16,7 @@ import (
 const (
 	// maxSnapshots is the maximum number of named snapshots.
 	maxSnapshots = 100
-	// maxSnapshotBytes limits their total size in memory.
+	// maxSnapshotBytes limits the total size of the named snapshots, which are kept in memory.
 	maxSnapshotBytes = 256 << 20
 	// snapshotMedia is the media type of a snapshot file.
 	snapshotMedia = "application/x-tar"
@@ -181,7 +181,8 @@ func (c *Control) Restore(ctx context.Context, file []byte, b Comeback) ([]Group
 	if err := b.check(); err != nil {
 		return nil, err
 	}
-	if len(file) == 0 { // without a snapshot, Reset would restore the initial state
+	// Reject an empty file, because Reset would take it to mean the initial state.
+	if len(file) == 0 {
 		return nil, c.cfg.States.CheckSnapshot(file)
 	}
 	return c.replaceAndAwait(ctx, b, false, "the snapshot is restored", func() error {

@@ -273,7 +273,8 @@ func (c *Control) runMaintenance(ctx context.Context, n TopicName,
 	if err != nil {
 		return u, err
 	}
-	for _, p := range t.Partitions { // only leaders count the removed records
+	// Wait until each partition has a leader, because only leaders count the removed records.
+	for _, p := range t.Partitions {
 		err := c.onLeader(ctx, t.Name, p.Partition, func(*replica.Partition) error { return nil })
 		if err != nil && c.cfg.Operator != nil {
 			return u, err

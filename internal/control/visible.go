@@ -73,7 +73,7 @@ func aborted(txns []storage.AbortedTxn, h *batch.Header) bool {
 	})
 }
 
-// bytesOf returns the bytes of a read. They are valid until the caller releases the read.
+// bytesOf returns the record batches in r as bytes, which are valid until the caller releases r.
 func bytesOf(r storage.Records) ([]byte, error) {
 	if len(r.Chunks) == 1 && r.Chunks[0].Bytes != nil {
 		return r.Chunks[0].Bytes, nil
@@ -104,8 +104,8 @@ type recordCount struct {
 	start, next, records int64
 }
 
-// count returns the number of readable records in a partition. The parameter enough is a threshold at which it may stop
-// counting.
+// count returns the number of readable records in a partition. It may stop counting once it reaches the threshold in
+// the parameter "enough".
 func (w *waiter) count(ctx context.Context, p *replica.Partition, enough int64) (int64, error) {
 	start, _, _ := p.Offsets()
 	c := w.counts[p]
@@ -127,8 +127,9 @@ func (w *waiter) count(ctx context.Context, p *replica.Partition, enough int64) 
 }
 
 // unread returns the number of records that a group with a committed offset has yet to read in a partition. Transaction
-// markers and aborted records don't count, but records of open transactions do. The parameter enough is a threshold:
-// above it, unread returns the offset difference instead of the count, which may be larger.
+// markers and aborted records don't count, but records of open transactions do. If the count exceeds the threshold in
+// the parameter "enough", unread returns the difference between the end offset and the committed offset instead, which
+// may be larger.
 func unread(ctx context.Context, p *replica.Partition, committed, enough int64) (int64, error) {
 	start, end, stable := p.Offsets()
 	lag := offsets.Range{Start: start, End: end}.Lag(committed)
@@ -137,13 +138,15 @@ func unread(ctx context.Context, p *replica.Partition, committed, enough int64) 
 		return 0, nil
 	}
 	open := end - max(stable, from)
-	farInTier := lag-enough > countedLag && from < p.LocalLogStartOffset() // avoid a download
+	// Don't download segments from tiered storage just to count a lag that is far above the threshold.
+	farInTier := lag-enough > countedLag && from < p.LocalLogStartOffset()
 	if open > enough || from >= stable || farInTier {
 		return lag, nil
 	}
 	var n int64
 	_, err := scanVisible(ctx, p, from, func(h batch.Header, b []byte) (bool, error) {
-		if h.BaseOffset >= stable { // appended in the meantime
+		// Stop at batches that became readable after the last stable offset was read above.
+		if h.BaseOffset >= stable {
 			return false, nil
 		}
 		more, err := recordsFrom(&h, b, from)

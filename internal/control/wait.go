@@ -240,7 +240,8 @@ func (m *Condition) evaluateGroup(ctx context.Context, brokers []Broker, w *wait
 		m.compareOffsets(&g, now)
 	}
 	if (m.Lag != nil || m.Committed != nil) && len(now.Missing) == missing && b != nil && g.Type != modern.Share {
-		if err := awaitCoordinatorCommit(ctx, b, g.ID); err != nil { // unreplicated offset commits could still be lost
+		// Wait until the coordinator's writes are replicated, because the offset commits could otherwise still be lost.
+		if err := awaitCoordinatorCommit(ctx, b, g.ID); err != nil {
 			now.addUnmet("the offsets of group %s aren't replicated: %v", g.ID, err)
 		}
 	}

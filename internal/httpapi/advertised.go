@@ -25,7 +25,8 @@ type advertisedChange struct {
 	Listener string `json:"listener"`
 }
 
-// change is a new advertised address for a listener, or for all if listener is empty. An empty host means auto.
+// change is a new advertised address for a listener, or for all listeners if listener is empty. An empty host stands
+// for "auto", which derives the address from each client's connection.
 type change struct {
 	listener, host string
 	port           int32
@@ -100,7 +101,7 @@ func (s *Server) change(c change) error {
 	return nil
 }
 
-// parseChange parses the body. An empty host means auto.
+// parseChange parses the body of PUT /advertised. For "auto", it returns an empty host.
 func parseChange(body []byte) (c change, err error) {
 	decoded, err := text.Decode(body)
 	if err != nil {

@@ -17,7 +17,7 @@ const maxPartitionsShown = 100_000
 // kafka_exporter's metric names where they exist.
 type stateCollector struct {
 	deps Deps
-	// limit is maxPartitionsShown.
+	// limit is the maximum number of partitions and of committed offsets to export, normally maxPartitionsShown.
 	limit int
 }
 
@@ -249,7 +249,8 @@ func (c *stateCollector) collectGroups(m metricWriter, groups []Group, ends map[
 	for _, g := range groups {
 		states[g.State]++
 		name := label(g.Name)
-		if labels[name] { // two different names can have the same label
+		// Skip a group whose label is already in use. Two different group names can be converted to the same label.
+		if labels[name] {
 			left++
 			continue
 		}

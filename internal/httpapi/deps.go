@@ -129,7 +129,7 @@ type DiskStats struct {
 	OfflineDirs int
 	// Full is true if produce requests are rejected for lack of space.
 	Full bool
-	// InMemory is true if the limit is the memory budget.
+	// InMemory is true if the logs are stored in memory, so that the memory budget is what limits their size.
 	InMemory bool
 }
 

@@ -34,7 +34,7 @@ type requestStats struct {
 
 // apiStats counts the requests of one API.
 type apiStats struct {
-	results  [maxErrorCode + 2]atomic.Uint64 // index: error code + 1
+	results  [maxErrorCode + 2]atomic.Uint64 // indexed by error code + 1
 	buckets  [len(durationBounds) + 1]atomic.Uint64
 	nanos    atomic.Int64
 	bytesIn  atomic.Int64

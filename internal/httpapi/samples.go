@@ -20,12 +20,13 @@ func (s metricWriter) gauge(name, help string, v float64) { s.gauges(name, help)
 // counter adds a counter without labels.
 func (s metricWriter) counter(name, help string, v float64) { s.counters(name, help)(v) }
 
-// gauges describes a gauge with labels. It appears in the output once it has a sample.
+// gauges declares a gauge with labels, and returns a function that adds its samples. A gauge without samples is omitted
+// from the output.
 func (s metricWriter) gauges(name, help string, labels ...string) sample {
 	return samples(s.page.Gauge, prom.New(name, help, labels...))
 }
 
-// counters describes a counter with labels. It appears in the output once it has a sample.
+// counters is like gauges, for a counter.
 func (s metricWriter) counters(name, help string, labels ...string) sample {
 	return samples(s.page.Counter, prom.New(name, help, labels...))
 }

@@ -157,7 +157,7 @@ func (s *Server) ready(w http.ResponseWriter, _ *http.Request) {
 		writeText(w, http.StatusServiceUnavailable, "not ready"+s.waiting())
 		return
 	}
-	// The broker is still ready: a restart would not free space, and consumers can still read.
+	// A broker whose disk is full still counts as ready: a restart would not free space, and consumers can still read.
 	var disk DiskStats
 	if s.deps.Disk != nil {
 		disk = s.deps.Disk.Disk()

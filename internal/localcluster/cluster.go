@@ -29,7 +29,7 @@ import (
 type Cluster struct {
 	id       string
 	members  []*member
-	clients  memnet.Network // the network of in-process clients
+	clients  memnet.Network // in-memory network for in-process clients
 	brokers  memnet.Network // the inter-broker network
 	founders []formation.InitialVoter
 	control  *control.Control
@@ -54,12 +54,12 @@ type member struct {
 	forClients, forBrokers gate
 
 	turn sync.Mutex // held while the broker starts or stops
-	// links holds the inter-broker listener. All listeners are opened before the first broker starts, because that broker
-	// connects to the others immediately.
+	// links holds this broker's inter-broker listener. The listeners of all brokers are opened before the first broker
+	// starts, because that broker connects to the others immediately.
 	links   broker.Cluster
 	mu      sync.Mutex // guards the fields below
 	running *broker.Broker
-	// stopping is set during a controlled shutdown, while the broker still participates in the cluster.
+	// stopping holds the broker during its controlled shutdown, while it still participates in the cluster.
 	stopping *broker.Broker
 	address  string // the client address; empty before the first start
 }
@@ -149,7 +149,8 @@ func (c *Cluster) each(members []*member, do func(*member) error) error {
 // of a broker had failed earlier.
 func (c *Cluster) Close() error {
 	c.CloseRegistry()
-	for _, m := range c.members { // disconnect all first, to avoid leader elections
+	// Disconnect all brokers first, so that stopping one of them doesn't trigger leader elections.
+	for _, m := range c.members {
 		m.forBrokers.close()
 	}
 	err := c.each(c.members, func(m *member) error {
@@ -317,7 +318,8 @@ func (m *member) start(ctx context.Context) error {
 	b, err := broker.StartWith(ctx, m.cfg, m.spec.logger(m.id, len(m.cluster.members)), options)
 	if err != nil {
 		if options.Cluster != nil {
-			_ = m.links.Listener.Close() // the broker may have failed before it closed the listener
+			// Close the listener here, because the broker may have failed before closing it.
+			_ = m.links.Listener.Close()
 		}
 		return err
 	}
@@ -404,7 +406,8 @@ func (m *member) kill() error {
 	}
 	cut := [2]bool{m.forClients.isCut(), m.forBrokers.isCut()}
 	for _, g := range []*gate{&m.forClients, &m.forBrokers} {
-		g.close() // close before resuming, so that no suspended I/O completes
+		// Close the connections before ending a pause, so that no suspended read or write completes.
+		g.close()
 		g.resume()
 	}
 	err := b.Kill()

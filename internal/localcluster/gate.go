@@ -10,7 +10,8 @@ import (
 // gate intercepts either the client connections or the inter-broker connections of a broker. It can suspend their
 // traffic, as if the process were stopped, or close them.
 type gate struct {
-	paused atomic.Bool // mirrors resumed != nil, so that it can be read without the lock
+	// paused is true whenever resumed is not nil. Unlike resumed, it can be read without the lock.
+	paused atomic.Bool
 
 	mu      sync.Mutex
 	resumed chan struct{} // closed when the pause ends; nil if not paused

@@ -225,7 +225,8 @@ func (h *Host) Close(id string) error {
 	return nil
 }
 
-// CloseWith blocks until a cluster stops. If ctx is canceled first, it stops the cluster.
+// CloseWith ties a cluster's lifetime to ctx: it stops the cluster when ctx is canceled. It blocks until the cluster
+// has stopped, for that or any other reason.
 func (h *Host) CloseWith(ctx context.Context, id string) {
 	c := h.find(id)
 	if c == nil {

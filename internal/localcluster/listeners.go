@@ -61,7 +61,7 @@ func (d *clientListeners) open(address string) (net.Listener, error) {
 	return newTwoListeners(port, inside), nil
 }
 
-// twoListeners accepts connections from two listeners. It reports the address of the first.
+// twoListeners merges the connections of two listeners. Its Addr method returns the address of the first listener.
 type twoListeners struct {
 	net.Listener
 	other  net.Listener

@@ -24,12 +24,14 @@ func (s *Security) openRegistryPort(host string, handler http.Handler) (addr *ne
 	server := httpapi.New(httpapi.Deps{Registry: &httpapi.Registry{Handler: handler, Reject: rejectRegistryRequest}})
 	ctx, cancel := context.WithCancel(context.Background())
 	var served sync.WaitGroup
-	served.Go(func() { _ = server.ServeRegistry(ctx, l) }) // clients will notice a failure
+	// The error is ignored, because a failure shows up in the clients' requests.
+	served.Go(func() { _ = server.ServeRegistry(ctx, l) })
 	return l.Addr().(*net.TCPAddr), func() { cancel(); served.Wait() }, nil
 }
 
-// ServeRegistry serves a schema registry over HTTPS until Close, if the security protocol is SSL or SASL_SSL. It needs
-// its own port because the control API stays on plain HTTP. ForClients reports the port. handler may be nil.
+// ServeRegistry serves a schema registry over HTTPS until Close, if the security protocol is SSL or SASL_SSL. The
+// registry needs its own port because the control API stays on plain HTTP. The port is included in the result of
+// ForClients. handler may be nil.
 func (s *Security) ServeRegistry(host string, handler http.Handler) error {
 	if s.registryTLS == nil || handler == nil {
 		return nil

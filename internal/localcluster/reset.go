@@ -37,7 +37,9 @@ func (c *Cluster) replace(ctx context.Context, do func(*reset.Cluster) error) er
 		t.Running = append(t.Running, b.Resettable())
 		t.SkipCommitWait = t.SkipCommitWait || m.unreachable()
 	}
-	if len(t.Running) == 0 { // the stored state is needed to keep clients working
+	// If no broker is running, start them all first. The reset has to read their stored state, so that existing clients
+	// keep working afterwards.
+	if len(t.Running) == 0 {
 		if err := c.startAll(ctx); err != nil {
 			return err
 		}
@@ -86,8 +88,8 @@ func (m *member) connect() {
 	m.applyGateState()
 }
 
-// applyGateState tells the broker itself to pause or cut off its clients to match the gate. This is needed with
-// Spec.Plain, because client connections then bypass the gate.
+// applyGateState passes the state of the client gate (paused or closed) on to the broker, which then pauses or resets
+// its client connections itself. This is needed with Spec.Plain, because client connections then bypass the gate.
 func (m *member) applyGateState() {
 	if b := m.cluster.Broker(m.id); b != nil && m.spec.Plain {
 		b.Disturb(m.forClients.paused.Load(), m.forClients.isCut())

@@ -52,7 +52,8 @@ func NewSecurity(protocol string, cfg *config.Config) (*Security, error) {
 	s.Flags["tls"] = "true"
 	hasKey := cfg.TLS().CertFile != "" || cfg.Static.IsSet(tlskeys.KeystoreLocation) ||
 		cfg.Static.IsSet(tlskeys.KeystoreKey)
-	if hasKey || cfg.TLS().On && (!cfg.InMemory() || cfg.TLS().HTTP) { // the broker creates its own files
+	// In these cases no certificate is generated here: a key is configured, or the broker generates its own files.
+	if hasKey || cfg.TLS().On && (!cfg.InMemory() || cfg.TLS().HTTP) {
 		return s, nil
 	}
 	if err := s.createCertificate(broker.CertificateNames(cfg)); err != nil {
@@ -98,7 +99,8 @@ func (s *Security) ForClients(cfg *config.Config) *control.Security {
 		c.CAFile, c.CA = tlskeys.CAFileIn(s.dir), s.caPEM
 	} else if protocol.TLS() && !cfg.InMemory() {
 		file := tlskeys.CAFileIn(cfg.DataDirs[0])
-		if ca, err := os.ReadFile(file); err == nil { // absent if the user supplied the certificate
+		// The CA file doesn't exist if the user supplied the certificate.
+		if ca, err := os.ReadFile(file); err == nil {
 			c.CAFile, c.CA = file, string(ca)
 		}
 	}

@@ -42,8 +42,8 @@ type Spec struct {
 	// InProcess restricts access to clients that use Dial. No port is used, and no goroutine waits for anything outside
 	// the process, so a testing/synctest bubble can contain the cluster and its clients.
 	InProcess bool
-	// Plain makes client connections bypass the gate, so that they are as fast as with a standalone broker. During a
-	// pause, the broker then suspends these connections itself.
+	// Plain makes client connections bypass the gate (see gate.go), so that they are as fast as with a standalone broker.
+	// To simulate a pause, the broker suspends these connections itself.
 	Plain bool
 	// Logger, if not nil, receives the log output of all brokers. With several brokers, each line has the node ID.
 	Logger *slog.Logger
@@ -60,9 +60,11 @@ func (s *Spec) config(id, n int) (*config.Config, error) {
 	}
 	settings := map[string]string{}
 	if n > 1 {
-		settings["broker.session.timeout.ms"] = "2000" // the default is adaptive, and would grow with repeated pauses
+		// Use a fixed session timeout. The default is adaptive, and would grow if a test paused brokers repeatedly.
+		settings["broker.session.timeout.ms"] = "2000"
 		own["node-id"], own["bootstrap-expect"] = []string{strconv.Itoa(id)}, []string{strconv.Itoa(n)}
-		for _, unused := range []string{"gossip", "internal"} { // the brokers are connected in memory
+		// These ports aren't needed, because the brokers are connected in memory.
+		for _, unused := range []string{"gossip", "internal"} {
 			own[unused] = []string{"127.0.0.1:0"}
 		}
 	}

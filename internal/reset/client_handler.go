@@ -25,7 +25,8 @@ const (
 )
 
 // ClientHandler handles a broker's requests after a reset, and adjusts them so that clients that connected before the
-// reset can continue. Each state has its own ClientHandler.
+// reset can continue. Each reset gives the broker a new state (logs, metadata and coordinators), and each state has its
+// own ClientHandler.
 type ClientHandler struct {
 	history   *History
 	carryover *Carryover
@@ -60,7 +61,8 @@ func (rt *ClientHandler) Install(h *handlers.Handlers, groups *groupcoord.Servic
 
 // Handler returns the request handler. It must be called once, after the coordinators have started.
 func (rt *ClientHandler) Handler() func(*wire.Request) {
-	rt.node.Subscribe(rt.loaded.note) // after the coordinators' subscriptions
+	// Subscribe after the coordinators, so that they have applied a metadata change before this callback sees it.
+	rt.node.Subscribe(rt.loaded.note)
 	return rt.handle
 }
 
@@ -84,7 +86,8 @@ func (rt *ClientHandler) handle(r *wire.Request) {
 	case *kmsg.OffsetCommitRequest:
 		rt.keepCoordinator(r)
 		absent.recordOldID(r.Conn, req.Group, req.MemberID)
-		// After UNKNOWN_MEMBER_ID, aiokafka commits its old positions without a member ID.
+		// Put the member's old ID into a commit that has none. After UNKNOWN_MEMBER_ID, aiokafka commits its old positions
+		// without a member ID.
 		if member := absent.formerID(r.Conn, req.Group); member != "" && req.Generation < 0 {
 			req.MemberID, req.Generation = member, 0
 		}

@@ -25,7 +25,8 @@ const (
 	startTimeout = 30 * time.Second
 )
 
-// Broker is a running broker whose state can be replaced.
+// Broker is a running broker whose state can be replaced. A broker's state is everything that clients can change: logs,
+// metadata and coordinators.
 type Broker interface {
 	Shared() Shared
 	// Lock waits until no other replacement is in progress. It fails if the state can't be replaced now.
@@ -116,9 +117,9 @@ func (c *Cluster) Restart(ctx context.Context, whileDown func()) error {
 	return c.replace(ctx, SameData, func(swaps, *Carryover) error { whileDown(); return nil }, nil)
 }
 
-// replace stops the current states and starts new ones. prepare runs in between, and receives what the new states will
-// inherit. If the new states can't start, the brokers continue with their old data. finish, if not nil, runs before
-// clients are served.
+// replace stops the current states and starts new ones. The prepare callback runs in between, and receives what the new
+// states will inherit. If the new states can't start, the brokers continue with their old data. The finish callback, if
+// not nil, runs before clients are served.
 func (c *Cluster) replace(ctx context.Context, where Location, prepare func(all swaps, next *Carryover) error,
 	finish func(context.Context) error) error {
 	for _, b := range c.Running {
@@ -128,7 +129,8 @@ func (c *Cluster) replace(ctx context.Context, where Location, prepare func(all 
 		}
 		defer unlock()
 	}
-	ctx = context.WithoutCancel(ctx) // a replacement that has started must complete
+	// Ignore cancellation from here on, because a replacement that has started must complete.
+	ctx = context.WithoutCancel(ctx)
 	all := make(swaps, 0, len(c.Running))
 	for _, b := range c.Running {
 		s := b.Pause()
@@ -218,7 +220,8 @@ func (c *Cluster) start(ctx context.Context, all swaps, where Location) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
-	starts, ctx := errgroup.WithContext(ctx) // if one fails, the others needn't wait for it
+	// If one broker fails to start, cancel the others, so that they don't wait for it.
+	starts, ctx := errgroup.WithContext(ctx)
 	for i, s := range all {
 		starts.Go(func() error {
 			err := s.Start(ctx, where)

@@ -155,7 +155,9 @@ func (p *Carryover) inherit(before *Carryover) {
 			p.topics[name] = t
 		}
 	}
-	for _, producer := range before.producers { // the coordinator knows these at most from an older snapshot
+	// Carry these producers over too. The coordinator either doesn't know them, or has only outdated entries from a
+	// snapshot.
+	for _, producer := range before.producers {
 		p.addProducer(producer.Owner)
 	}
 }
@@ -167,7 +169,8 @@ func (p *Carryover) addProducer(o txncoord.Owner) {
 	}
 }
 
-// Metadata returns the former metadata that the new metadata must stay consistent with, or nil.
+// Metadata returns information about the metadata from before the reset, such as the former topics. The new metadata
+// must stay consistent with it. The result is nil if p is nil.
 func (p *Carryover) Metadata() *metadata.Former {
 	if p == nil {
 		return nil

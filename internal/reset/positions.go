@@ -22,8 +22,8 @@ type logStarts struct {
 	// offsets holds each partition's log start offset, unless it is 0. It is -1 for a partition that already had records
 	// after the reset.
 	offsets map[storage.TopicPartition]int64
-	// continued maps each topic in which consumer positions from before the reset are still valid to the topic's first
-	// leader epoch.
+	// continued lists the topics in which consumer positions from before the reset are still valid. The value is the
+	// topic's first leader epoch.
 	continued map[string]int32
 }
 
@@ -52,7 +52,8 @@ func (rt *ClientHandler) adjustFetch(r *wire.Request, req *kmsg.FetchRequest) {
 		r.OnCompletion(keepPosition)
 	}
 	oldConn := rt.history.conns.isOld(rt.history.conns.entryOf(r.Conn))
-	// Decide this on arrival: the fetch has the old position even if the member rejoins while the fetch is delayed.
+	// Decide whether to withhold records when the request arrives. The fetch carries the old position even if the member
+	// rejoins before the response is sent.
 	if withheld := rt.history.removed.withholding(r.ClientID, oldConn, time.Now()); len(withheld) > 0 {
 		r.OnCompletion(func(a *wire.Completion) { rt.withholdRecords(a, withheld) })
 	}
@@ -73,7 +74,8 @@ func (rt *ClientHandler) adjustPositions(r *wire.Request, req *kmsg.FetchRequest
 			if p.FetchOffset >= 0 {
 				p.FetchOffset = max(p.FetchOffset, starts.offset(name, p.Partition))
 			}
-			// Returning FENCED_LEADER_EPOCH would only cause a needless backoff and metadata refresh.
+			// Accept the consumer's outdated leader epoch. Returning FENCED_LEADER_EPOCH would only cause a needless backoff and
+			// metadata refresh.
 			if starts != nil && p.CurrentLeaderEpoch < starts.continued[name] {
 				p.CurrentLeaderEpoch = -1
 			}
@@ -82,7 +84,8 @@ func (rt *ClientHandler) adjustPositions(r *wire.Request, req *kmsg.FetchRequest
 			}
 		}
 	}
-	if fenced { // franz-go retries immediately until it has new metadata
+	// Delay the error response, because franz-go would otherwise retry in a busy loop until it has new metadata.
+	if fenced {
 		r.OnCompletion(func(a *wire.Completion) { a.Delay(fencedFetchDelay) })
 	}
 }

@@ -92,7 +92,8 @@ func (rm *removedMembers) contacted(c *connection, oldConn bool, group, clientID
 				m.notified, m.withholdUntil, m.expires = true, now.Add(notifiedWithholdTime), now.Add(rejoinTimeout)
 			}
 		case m.notified && m.group == group && m.conn.closed.Load():
-			// Some clients, such as kafka-go, open a new connection for each generation.
+			// Treat the new connection as the removed member's, because some clients, such as kafka-go, open a new connection
+			// for each generation.
 			c.era.Store(m.conn.era.Load())
 			m.conn = c
 			return

@@ -135,7 +135,8 @@ func (c *Cluster) Snapshot(ctx context.Context) (file []byte, err error) {
 	failed := c.replace(ctx, SameData, func(all swaps, _ *Carryover) error {
 		file, err = c.encodeSnapshot(all)
 		c.shared().History.conns.era.Add(1)
-		return nil // the brokers keep running even if the snapshot fails
+		// Return nil even if the snapshot failed, so that the brokers are restarted. err is reported below.
+		return nil
 	}, nil)
 	return file, errors.Join(err, failed)
 }

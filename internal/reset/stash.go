@@ -62,7 +62,8 @@ func (s Stash) syncDir(dir string) error {
 
 // Put moves all contents into the stash. No log may be open.
 func (s Stash) Put() error {
-	if s.Interrupted() { // leftovers of an earlier commit must not be mistaken for these contents
+	// Clean up first, so that the leftovers of an earlier commit aren't mistaken for the contents that are stashed now.
+	if s.Interrupted() {
 		if err := s.Recover(); err != nil {
 			return err
 		}

@@ -30,7 +30,7 @@ func init() {
 	}
 	if _, err := os.Stdout.WriteString(Report(Linked)); err == nil {
 		os.Exit(0)
-	} // otherwise the command itself reports the error
+	} // if the write failed, the regular version command runs and reports the error
 }
 
 // isVersionCommand reports whether a command line is "kbroker version". If the program is invoked under another name,

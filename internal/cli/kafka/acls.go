@@ -156,7 +156,8 @@ func (c *call) aclEntriesFor(who, where string, operations []kmsg.ACLOperation,
 	if len(hosts) == 0 {
 		hosts = []string{"*"}
 	}
-	for _, principal := range c.arguments[who] { // already validated
+	// The principals have already been validated.
+	for _, principal := range c.arguments[who] {
 		for _, host := range hosts {
 			for _, operation := range operations {
 				all = append(all, aclEntry{strings.TrimSpace(principal), strings.TrimSpace(host), operation, p})
@@ -201,7 +202,8 @@ func (c *call) operationsOn(kind kmsg.ACLResourceType) ([]kmsg.ACLOperation, err
 }
 
 func (c *call) addACLs(acls map[resource][]aclEntry) error {
-	if _, err := c.currentACLs(acls); err != nil { // fails early if there is no authorizer
+	// List the ACLs first, to fail early if the broker has no authorizer.
+	if _, err := c.currentACLs(acls); err != nil {
 		return err
 	}
 	request := kmsg.NewPtrCreateACLsRequest()

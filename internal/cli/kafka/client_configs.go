@@ -149,7 +149,8 @@ func (c *call) describeClients(entities []entity) error {
 	var lines []string
 	for _, q := range quotas {
 		var who, what []string
-		slices.SortFunc(q.Entity, func(a, b kadm.ClientQuotaEntityComponent) int { // users before clients
+		// Sort the entity's components so that the user comes before the client.
+		slices.SortFunc(q.Entity, func(a, b kadm.ClientQuotaEntityComponent) int {
 			return strings.Compare(b.Type, a.Type)
 		})
 		for _, part := range q.Entity {

@@ -127,7 +127,8 @@ func (c *call) consume() error {
 
 // checkGroupIDs returns an error if --group, the client properties and the config file specify different group IDs.
 func (c *call) checkGroupIDs() error {
-	ofFile, _ := c.clientProperties([]string{"consumer.config", "command-config"}, nil) // already validated
+	// The error is ignored, because the file has already been validated.
+	ofFile, _ := c.clientProperties([]string{"consumer.config", "command-config"}, nil)
 	ofLine, _ := c.clientProperties(nil, []string{"consumer-property", "command-property"})
 	names := slices.DeleteFunc([]string{c.text("group"), ofLine["group.id"], ofFile["group.id"]},
 		func(name string) bool { return name == "" })
@@ -235,7 +236,8 @@ func (c *call) consumerOptions(props map[string]string) (opts []kgo.Opt, group b
 		if err != nil {
 			return nil, false, err
 		}
-		opts = append(opts, kgo.ConsumeResetOffset(begin)) // for out-of-range offsets
+		// This position is used when an offset is out of range.
+		opts = append(opts, kgo.ConsumeResetOffset(begin))
 		if begin, err = parseStartOffset(c.text("offset"), begin); err != nil {
 			return nil, false, err
 		}

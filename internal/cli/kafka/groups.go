@@ -156,7 +156,7 @@ func (c *call) listGroups() error {
 	for _, g := range found {
 		width = max(width, len(g.Group))
 	}
-	width += 10 // same as Kafka's tool
+	width += 10 // the same padding as in Kafka's tool
 	switch {
 	case c.has("type") && c.has("state"):
 		c.printf("%-*s %-20s %-20s\n", width, "GROUP", "TYPE", "STATE")

@@ -124,7 +124,8 @@ func run(ctx context.Context, name string, args []string, io IO) int {
 		c.client.Close()
 	}
 	if several := (*kadm.ShardErrors)(nil); errors.As(err, &several) && len(several.Errs) > 0 {
-		err = several.Errs[0].Err // drops the client library's prefix
+		// Unwrap the error to drop the prefix that the client library adds to its message.
+		err = several.Errs[0].Err
 	}
 	u := usage{}
 	switch {
@@ -200,8 +201,8 @@ var connection = []option{
 	{"command-config", "<FILE>", "Client properties file (security.protocol, sasl.*, ssl.*)."},
 }
 
-// clientProperties returns the client's properties. files lists the options whose value is a properties file. lines
-// lists the options that set a single property; these override the files.
+// clientProperties returns the client's properties. The first argument lists the options whose value is a properties
+// file. The second lists the options that set a single property; these override the files.
 func (c *call) clientProperties(files, lines []string) (map[string]string, error) {
 	all := map[string]string{}
 	for _, name := range files {
@@ -241,7 +242,7 @@ func (c *call) connect(props map[string]string, opts ...kgo.Opt) (err error) {
 	return err
 }
 
-// connectAdmin creates the admin client. former lists the tool's deprecated aliases of --command-config.
+// connectAdmin creates the admin client. The arguments are the tool's deprecated aliases of --command-config.
 func (c *call) connectAdmin(former ...string) error {
 	props, err := c.clientProperties(append(former, "command-config"), nil)
 	if err != nil {

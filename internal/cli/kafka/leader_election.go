@@ -45,7 +45,8 @@ func (c *call) elect() error {
 		if err != nil {
 			return err
 		}
-		request.Topics = []kmsg.ElectLeadersRequestTopic{} // nil would mean all partitions
+		// Use an empty list, because nil would request an election for all partitions.
+		request.Topics = []kmsg.ElectLeadersRequestTopic{}
 		for topic, partitions := range byTopic(selected) {
 			request.Topics = append(request.Topics, kmsg.ElectLeadersRequestTopic{Topic: topic, Partitions: partitions})
 		}

@@ -55,7 +55,8 @@ func (c *call) initPositions(ctx context.Context, client *kgo.Client, group stri
 	}
 	committed, err := admin.FetchOffsets(ctx, group)
 	if err != nil {
-		return // the offsets of consumed records are still committed
+		// Give up silently. The offsets of partitions that deliver records are committed anyway.
+		return
 	}
 	list := admin.ListEndOffsets
 	switch {

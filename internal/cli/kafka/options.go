@@ -77,7 +77,8 @@ func parse(known []option, args []string) (arguments, error) {
 			return nil, usageErrorf("Option %s requires an argument", name)
 		}
 		found[o.name] = append(found[o.name], value)
-		if o.name == "entity-default" { // its position among the entity names determines its type
+		// Record --entity-default among the entity names, because its position determines which --entity-type it belongs to.
+		if o.name == "entity-default" {
 			found["entity-name"] = append(found["entity-name"], "")
 		}
 		for o.several() && len(args) > 0 && !strings.HasPrefix(args[0], "-") {

@@ -60,7 +60,7 @@ func (a assignments) json(dirs map[replica]replicaDir) string {
 // plan is the target assignment of partitions.
 type plan struct {
 	replicas assignments
-	dirs     map[replica]string // only those that aren't anyDir
+	dirs     map[replica]string // target log directories, omitting anyDir
 	named    []topicPartition   // in file order
 }
 

@@ -14,7 +14,8 @@ func watchSignals() (exitCode func(int) int) {
 	signals := make(chan os.Signal, 1)
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
 	return func(code int) int {
-		signal.Stop(signals) // pending signals have been delivered when this returns
+		// When Stop returns, all pending signals have been delivered to the channel.
+		signal.Stop(signals)
 		select {
 		case s := <-signals:
 			if n, ok := s.(syscall.Signal); ok {

@@ -83,7 +83,8 @@ func (c *call) members(name string) (all []kmsg.LeaveGroupRequestMember, err err
 	for _, m := range g.Members {
 		leaving := kmsg.LeaveGroupRequestMember{MemberID: m.ID}
 		if m.Instance != "" {
-			leaving = kmsg.LeaveGroupRequestMember{InstanceID: &m.Instance} // matches any member ID
+			// Identify a static member by its instance ID alone, which matches whatever member ID it currently has.
+			leaving = kmsg.LeaveGroupRequestMember{InstanceID: &m.Instance}
 		}
 		all = append(all, leaving)
 	}
@@ -116,7 +117,8 @@ func (c *call) ensureNoMembers(name string) error {
 	}
 	err = exception(response.ErrorCode, nil)
 	for _, m := range response.Members {
-		if m.ErrorCode != kerr.UnknownMemberID.Code { // otherwise the member had already left
+		// UNKNOWN_MEMBER_ID is not a failure: it means that the member had already left.
+		if m.ErrorCode != kerr.UnknownMemberID.Code {
 			err = cmp.Or(err, exception(m.ErrorCode, nil))
 		}
 	}

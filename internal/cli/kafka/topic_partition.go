@@ -100,7 +100,8 @@ func jsonText(value any) string {
 	var b strings.Builder
 	encoder := json.NewEncoder(&b)
 	encoder.SetEscapeHTML(false)
-	_ = encoder.Encode(value) // the tools' values always encode
+	// Encoding can't fail for the types that the tools pass.
+	_ = encoder.Encode(value)
 	return strings.TrimSuffix(b.String(), "\n")
 }
 

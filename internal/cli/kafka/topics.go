@@ -244,7 +244,8 @@ func (c *call) listTopics() error {
 	for _, t := range found {
 		names = append(names, t.Topic)
 	}
-	c.printf("%s\n", strings.Join(names, "\n")) // an empty line if there is none, like Kafka's tool
+	// Like Kafka's tool, print an empty line if there are no topics.
+	c.printf("%s\n", strings.Join(names, "\n"))
 	return nil
 }
 

@@ -96,7 +96,8 @@ func (c *call) produceVerifiably() error {
 	e, start, rate := &events{c: c}, time.Now(), numbers["throughput"]
 	var sent, acked int64
 	var open sync.WaitGroup
-	done := func(r *kgo.Record, err error) { // never called concurrently
+	// The client never calls this callback concurrently.
+	done := func(r *kgo.Record, err error) {
 		defer open.Done()
 		if err != nil {
 			class := "org.apache.kafka.common.errors.TimeoutException"
@@ -124,10 +125,12 @@ func (c *call) produceVerifiably() error {
 			r.Key = strconv.AppendInt(nil, sent%keys, 10)
 		}
 		if first := numbers["message-create-time"]; first >= 0 {
-			r.Timestamp = time.UnixMilli(first + sent).Add(time.Since(start)) // strictly increasing
+			// Adding the number of sent records makes the timestamps strictly increasing.
+			r.Timestamp = time.UnixMilli(first + sent).Add(time.Since(start))
 		}
 		open.Add(1)
-		// The client measures its own delivery timeout from the record's timestamp, which may be far in the past.
+		// Enforce the delivery timeout with a context. The client's own timeout is measured from the record's timestamp,
+		// which may be far in the past.
 		delivery, delivered := context.WithTimeout(ctx, deliveryTimeout)
 		c.client.Produce(delivery, r, func(r *kgo.Record, err error) { delivered(); done(r, err) })
 		if rate == 0 {
@@ -137,7 +140,8 @@ func (c *call) produceVerifiably() error {
 		}
 	}
 	if kafkaclient.Flush(ctx, c.client, c.Err) != nil {
-		c.client.Close() // fails the unacknowledged records
+		// Closing the client fails all records that are still unacknowledged.
+		c.client.Close()
 	}
 	open.Wait()
 	e.print("shutdown_complete")
@@ -187,7 +191,8 @@ func (c *call) verifiableMember(props map[string]string, e *events) ([]kgo.Opt, 
 				return
 			}
 			if name == "partitions_revoked" && c.has("enable-autocommit") {
-				_ = client.CommitMarkedOffsets(ctx) // otherwise the next owner would get duplicates
+				// Commit before giving up the partitions. Otherwise their next owner would get duplicates.
+				_ = client.CommitMarkedOffsets(ctx)
 			}
 			e.print(name, "partitions", partitions)
 		}
@@ -229,7 +234,8 @@ func (c *call) consumeVerifiably() error {
 	if err != nil {
 		return err
 	}
-	e.print("startup_complete") // the client joins as soon as it has connected
+	// Print this event before connecting, because the client joins the group as soon as it has connected.
+	e.print("startup_complete")
 	if err := c.connect(props, opts...); err != nil {
 		return err
 	}
@@ -240,7 +246,8 @@ func (c *call) consumeVerifiably() error {
 			left -= c.reportAndCommit(e, fetches, left)
 		}
 		if c.text("reset-policy") == "none" && c.ctx.Err() == nil {
-			err = cmp.Or(err, fetches.Err()) // a partition without an offset is never read
+			// Without a reset policy, a partition that has no valid offset would never be read, so fail on fetch errors.
+			err = cmp.Or(err, fetches.Err())
 		}
 		c.client.AllowRebalance()
 	}

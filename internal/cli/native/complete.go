@@ -20,7 +20,8 @@ func (s *Session) complete(cmd *cobra.Command) {
 	}
 	for flag, kind := range map[string]string{"group": "GROUP", "from": "POSITION", "to": "POSITION",
 		"schema": "SUBJECT", "key-schema": "SUBJECT"} {
-		if f := cmd.Flags().Lookup(flag); f != nil && f.DefValue != "*" { // for ACLs, --from is an IP address
+		// Skip the --from flag of the ACL commands, which takes an IP address and has the default "*".
+		if f := cmd.Flags().Lookup(flag); f != nil && f.DefValue != "*" {
 			_ = cmd.RegisterFlagCompletionFunc(flag, // it fails only for an unknown flag
 				func(c *cobra.Command, _ []string, _ string) ([]string, cobra.ShellCompDirective) {
 					return s.names(c.Context(), kind), cobra.ShellCompDirectiveNoFileComp

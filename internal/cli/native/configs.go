@@ -46,7 +46,7 @@ func (s *Session) topicOverrides(ctx context.Context, topic string) ([]kadm.Conf
 	return filterConfigs(found, kmsg.ConfigSourceDynamicTopicConfig, false)
 }
 
-// filterConfigs returns the configs that come from source, or all of them.
+// filterConfigs returns the configs that come from the given config source. If all is true, it returns every config.
 func filterConfigs(found kadm.ResourceConfigs, source kmsg.ConfigSource, all bool) (configs []kadm.Config, err error) {
 	for _, r := range found {
 		if r.Err != nil {

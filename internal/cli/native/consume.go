@@ -124,7 +124,8 @@ func (r *consumeRun) run(ctx context.Context) (err error) {
 	}
 	defer r.leave()
 	if r.group != "" {
-		signal.Ignore(syscall.SIGPIPE) // exiting without LeaveGroup would delay the next rebalance
+		// Ignore SIGPIPE, which would end the process without a LeaveGroup request and so delay the group's next rebalance.
+		signal.Ignore(syscall.SIGPIPE)
 	}
 	if err = r.read(ctx); errors.Is(err, syscall.EPIPE) {
 		err = nil // standard output was closed, for example by head
@@ -145,7 +146,8 @@ func (r *consumeRun) prepare(ctx context.Context) (opts []kgo.Opt, err error) {
 	}
 	if !r.follow {
 		r.timeout = cmp.Or(r.timeout, defaultTimeout)
-		opts = append(opts, kgo.ConsumeResetOffset(kgo.NoResetOffset())) // fail if unread records are deleted
+		// Disable the offset reset, so that the command fails if records are deleted before it has read them.
+		opts = append(opts, kgo.ConsumeResetOffset(kgo.NoResetOffset()))
 	}
 	r.assigned = map[int32]bool{}
 	if r.group != "" {
@@ -269,7 +271,8 @@ func (r *consumeRun) check(fetches kgo.Fetches) error {
 		case errors.Is(e.Err, kerr.OffsetOutOfRange):
 			return r.unfinished(fmt.Errorf("records of partition %d were deleted before they were read", e.Partition))
 		case ofGroup && (!isKafkaErr || kafkaErr.Retriable || errors.Is(kafkaErr, kerr.UnknownMemberID)):
-			r.lastErr = e.Err // the member will rejoin
+			// This error isn't fatal, because the member will rejoin its group.
+			r.lastErr = e.Err
 		case r.follow:
 			return e.Err
 		default:

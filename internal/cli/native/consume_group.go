@@ -27,9 +27,11 @@ func (r *consumeRun) membership() []kgo.Opt {
 			"offset. To change the offsets, use kbroker group reset-offsets.", r.group)
 	})
 	return []kgo.Opt{kgo.ConsumeTopics(r.topic), kgo.ConsumerGroup(r.group), kgo.AutoCommitMarks(),
-		kgo.Balancers(kgo.RangeBalancer(), kgo.CooperativeStickyBalancer()), // most clients support one of these
+		// Most other clients support one of these assignors, so the command can share a group with them.
+		kgo.Balancers(kgo.RangeBalancer(), kgo.CooperativeStickyBalancer()),
 		kgo.OnPartitionsRevoked(func(ctx context.Context, client *kgo.Client, partitions map[string][]int32) {
-			_ = client.CommitMarkedOffsets(ctx) // otherwise the next owner would print some records again
+			// Commit before giving up the partitions. Otherwise their next owner would print some records again.
+			_ = client.CommitMarkedOffsets(ctx)
 			unassign(partitions)
 		}),
 		kgo.OnPartitionsLost(func(_ context.Context, _ *kgo.Client, partitions map[string][]int32) { unassign(partitions) }),
@@ -86,7 +88,8 @@ func (r *consumeRun) restAssignedToOthers(ctx context.Context) bool {
 		switch {
 		case row.Topic != r.topic || row.member == "":
 		case row.member == me && !r.isAssigned(row.Partition):
-			return false // its offset is still being fetched
+			// The partition is assigned to this member, which is still fetching its committed offset.
+			return false
 		case row.member != me && wanted:
 			others++
 		}
@@ -134,6 +137,7 @@ func (r *consumeRun) commit() (err error) {
 func (r *consumeRun) leave() {
 	ctx, cancel := context.WithTimeout(context.Background(), requestTimeout)
 	defer cancel()
-	_ = r.consumer.LeaveGroupContext(ctx) // on failure, the session times out
+	// The error is ignored: if leaving fails, the member is removed when its session times out.
+	_ = r.consumer.LeaveGroupContext(ctx)
 	r.consumer.Close()
 }

@@ -70,7 +70,8 @@ func (s *Session) resetOffsetsCommand() *cobra.Command {
 			"  kbroker group reset-offsets billing orders --to '2026-03-01 14:30'",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if !cmd.Flags().Changed("to") {
-				if cmd.CalledAs() != "move" { // under the alias "move", --to has a default
+				// --to is required, except under the alias "move", where it defaults to start.
+				if cmd.CalledAs() != "move" {
 					return errors.New("--to is required, for example --to start, --to end or --to 2h")
 				}
 				to = "start"
@@ -144,7 +145,8 @@ func (s *Session) describe(ctx context.Context, name string) (group, error) {
 type noGroup struct{ error }
 
 func (s *Session) missingGroup(ctx context.Context, name string) error {
-	existing, _ := s.admin.ListGroupsByType(ctx, groupTypes) // only used for suggestions
+	// The error is ignored, because the list is only used to suggest a similar name.
+	existing, _ := s.admin.ListGroupsByType(ctx, groupTypes)
 	return noGroup{missing("group", name, existing.Groups(), "group")}
 }
 

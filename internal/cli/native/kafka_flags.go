@@ -68,7 +68,7 @@ func (s shorthand) Set(given string) error {
 
 // argumentsAsFlags makes a command also accept its leading GROUP and TOPIC arguments as the flags --group and --topic.
 func argumentsAsFlags(cmd *cobra.Command) {
-	var named []*[]string // by position
+	var named []*[]string // the flags' values, by argument position
 	for _, word := range strings.Fields(cmd.Use)[1:] {
 		if word = strings.TrimSuffix(word, "..."); word != "GROUP" && word != "TOPIC" {
 			break

@@ -23,7 +23,8 @@ func lines(in io.Reader, do func(string) error) error {
 		if first {
 			line = strings.TrimPrefix(line, byteOrderMark)
 		}
-		if line != "" && !errors.Is(err, context.Canceled) { // Ctrl-C may have interrupted a line
+		// Drop an incomplete line if reading was interrupted by Ctrl-C.
+		if line != "" && !errors.Is(err, context.Canceled) {
 			if err := do(strings.TrimSuffix(strings.TrimSuffix(line, "\n"), "\r")); err != nil {
 				return err
 			}
@@ -37,7 +38,8 @@ func lines(in io.Reader, do func(string) error) error {
 
 // asUTF8 decodes input with a UTF-16 byte-order mark, as Windows PowerShell writes it. Other input is unchanged.
 func asUTF8(r *bufio.Reader) (*bufio.Reader, error) {
-	if first, err := r.Peek(1); err != nil || first[0] < 0xfe { // don't block on a second byte
+	// Check the first byte on its own, so that reading doesn't block on a second byte unless a mark is possible.
+	if first, err := r.Peek(1); err != nil || first[0] < 0xfe {
 		return r, err
 	}
 	// An error here recurs when the first line is read.

@@ -101,7 +101,8 @@ func (s *Session) produceCommand() *cobra.Command {
 				}
 				template.Headers = append(template.Headers, kgo.RecordHeader{Key: name, Value: []byte(value)})
 			}
-			template.Headers = slices.Clip(template.Headers) // each record appends its own headers
+			// Clip the slice, so that records that append their own headers don't share its backing array.
+			template.Headers = slices.Clip(template.Headers)
 			if cmd.Flags().Changed("key") {
 				template.Key = []byte(key)
 			}
@@ -140,7 +141,8 @@ func (s *Session) produce(ctx context.Context, template kgo.Record, values []str
 		}
 		return r, err
 	}
-	given := make([]*kgo.Record, len(values)) // nothing is produced if a value is invalid
+	// Convert all values first, so that nothing is produced if one of them is invalid.
+	given := make([]*kgo.Record, len(values))
 	for i, v := range values {
 		var err error
 		if given[i], err = recordOf(v); err != nil {
@@ -190,7 +192,8 @@ func (s *Session) produce(ctx context.Context, template kgo.Record, values []str
 		return err
 	}
 	switch rejection, n := failed.Load(), written.Load(); {
-	case rejection != nil && n > 0: // later records may already have been in flight
+	case rejection != nil && n > 0:
+		// Later records may have been in flight when the error occurred, so report how many were produced.
 		return fmt.Errorf("%w (produced %s)", *rejection, text.Counted(int(n), "other record"))
 	case rejection != nil:
 		return *rejection

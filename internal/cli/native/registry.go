@@ -104,7 +104,8 @@ func (d *recordDecoder) SchemaByGUID(ctx context.Context, guid string) (serde.Re
 }
 
 func (d *recordDecoder) LatestSchema(context.Context, string) (serde.Registered, error) {
-	return serde.Registered{}, errors.ErrUnsupported // only needed for encoding
+	// This method is only needed for encoding, which recordDecoder never does.
+	return serde.Registered{}, errors.ErrUnsupported
 }
 
 func (d *recordDecoder) close() {
@@ -190,7 +191,8 @@ func explainSubject(ctx context.Context, registry *client.Client, subject string
 	if rejection, ok := errors.AsType[*client.Error](err); !ok || rejection.Code != client.CodeSubjectNotFound {
 		return err
 	}
-	there, _ := registry.Subjects(ctx) // only used for suggestions
+	// The error is ignored, because the list is only used to suggest a similar name.
+	there, _ := registry.Subjects(ctx)
 	if ofTopic := serde.Value.Subject(subject); slices.Contains(there, ofTopic) {
 		return fmt.Errorf("subject %s does not exist; did you mean %s?", subject, ofTopic)
 	}

@@ -189,7 +189,8 @@ func (s *Session) definition(ctx context.Context, registry *client.Client, path 
 	}
 	kind := f.kind
 	if body, ok := catalog.ParseRequestBody(d.Text); ok {
-		encoded, _ := json.Marshal(body) // it was parsed from JSON
+		// This can't fail, because body was parsed from JSON.
+		encoded, _ := json.Marshal(body)
 		if err := json.Unmarshal(encoded, &d); err != nil {
 			return d, fmt.Errorf("%s looks like a registry request body, but cannot be parsed: %w", path, err)
 		}
@@ -230,7 +231,8 @@ func typeOf(path, content string) schema.Type {
 		return schema.Protobuf
 	}
 	var top map[string]any
-	_ = json.Unmarshal([]byte(content), &top) // the registry reports the error
+	// Invalid JSON is ignored here; the registry reports it later.
+	_ = json.Unmarshal([]byte(content), &top)
 	kind, _ := top["type"].(string)
 	if top["fields"] != nil || top["logicalType"] != nil ||
 		slices.Contains([]string{"record", "enum", "fixed", "map", "int", "long", "float", "double", "bytes"}, kind) {

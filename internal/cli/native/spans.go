@@ -18,8 +18,8 @@ type span struct{ start, at, end int64 }
 // offsetLister lists one offset for each partition of the topics.
 type offsetLister func(ctx context.Context, topics ...string) (kadm.ListedOffsets, error)
 
-// spans resolves a position in the given partitions of a topic, or in all if only is empty. It fails if the offsets of
-// any of them are unavailable.
+// spans resolves a position in the given partitions of a topic, or in all of its partitions if the list is empty. It
+// fails if the offsets of any of these partitions are unavailable.
 func (s *Session) spans(ctx context.Context, topic string, only []int32, at offsets.Position,
 	listEnds offsetLister) (map[int32]*span, error) {
 	t, err := s.lookupTopic(ctx, topic)
@@ -40,9 +40,10 @@ func (s *Session) spans(ctx context.Context, topic string, only []int32, at offs
 			return s.admin.ListOffsetsAfterMilli(ctx, millis, topics...)
 		})
 	}
-	found := map[int32][3]int64{} // the result of each lister
+	found := map[int32][3]int64{} // for each partition, the offset from each offsetLister
 	for i, list := range listers {
-		listed, listErr := list(ctx, topic) // the error may concern only partitions that weren't requested
+		// Don't fail on listErr yet, because it may concern only partitions that weren't requested.
+		listed, listErr := list(ctx, topic)
 		for _, p := range only {
 			if _, ok := listed.Lookup(topic, p); !ok && listErr != nil {
 				return nil, fmt.Errorf("cannot list the offsets of partition %d of %s: %w", p, topic, listErr)

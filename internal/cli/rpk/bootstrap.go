@@ -54,7 +54,8 @@ func (c *call) bootstrapCommand() *cobra.Command {
 func (c *call) bootstrapProperties(directory string, options []string) map[string]any {
 	properties := map[string]any{}
 	for property, node := range entries(entries(c.readYAML(filepath.Join(directory, "redpanda.yaml")))["redpanda"]) {
-		if _, known := redpanda.Setting(property); known { // most other entries are node properties
+		// Take only known cluster properties from redpanda.yaml. Most of its other entries are node properties.
+		if _, known := redpanda.Setting(property); known {
 			properties[property] = valueOf(node)
 		}
 	}

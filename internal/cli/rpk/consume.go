@@ -113,7 +113,8 @@ func (r *consumeRun) run(topics []string) (err error) {
 	if err := r.connect(opts...); err != nil {
 		return err
 	}
-	signal.Ignore(syscall.SIGPIPE) // exiting without LeaveGroup would delay the next rebalance
+	// Ignore SIGPIPE, which would end the process without a LeaveGroup request and so delay the group's next rebalance.
+	signal.Ignore(syscall.SIGPIPE)
 	for err == nil && !r.done() && r.ctx.Err() == nil {
 		wait, cancel := context.WithTimeout(r.ctx, idleTime)
 		fetches := r.client.PollFetches(wait)
@@ -234,6 +235,6 @@ func (r *consumeRun) appendRecord(out []byte, p *kgo.FetchPartition, record *kgo
 	if r.pretty {
 		encoder.SetIndent("", "  ")
 	}
-	_ = encoder.Encode(s) // strings and numbers always encode
+	_ = encoder.Encode(s) // encoding strings and numbers can't fail
 	return b.Bytes()
 }

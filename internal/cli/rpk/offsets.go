@@ -25,7 +25,7 @@ type boundKind int
 
 const (
 	afterStart boundKind = iota
-	afterEnd             // before the end, if n is negative
+	afterEnd             // n offsets after the end, or before it if n is negative
 	atOffset
 	atTime
 	never
@@ -112,7 +112,8 @@ type topicPartition struct {
 // span is the offset range that remains to be consumed in a partition.
 type span struct{ at, end int64 }
 
-// spans returns the offsets between two bounds in the given partitions of topics, or in all if only is empty.
+// spans returns the offset range between two bounds for the given partitions of each topic, or for all partitions if
+// the list is empty.
 func (c *call) spans(topics []string, only []int32, from, to bound, committed bool) (map[topicPartition]*span, error) {
 	listEnds := c.admin.ListEndOffsets
 	if committed {

@@ -89,7 +89,8 @@ func (c *call) produce(topic string, p produceRun) error {
 	ctx, cancel := kafkaclient.WithGracePeriod(c.ctx)
 	defer cancel()
 	var failed atomic.Pointer[error]
-	done := func(r *kgo.Record, err error) { // the client never calls it concurrently
+	// The client never calls this callback concurrently.
+	done := func(r *kgo.Record, err error) {
 		if err != nil {
 			failed.CompareAndSwap(nil, &err)
 		} else {

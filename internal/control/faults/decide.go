@@ -131,7 +131,8 @@ func (c *checkedRule) matches(q *request) bool {
 	})
 }
 
-// matchesRow reports whether the rule selects a row. The row's topic name must be resolved.
+// matchesRow reports whether the rule selects a row, which is the part of a request that concerns one topic, partition
+// or group. The row's topic name must already be resolved.
 func (c *checkedRule) matchesRow(r message.Row) bool {
 	return (c.Topic == "" || c.Topic == r.Topic) && (c.Partition == nil || *c.Partition == r.Partition) &&
 		(c.Group == "" || c.Group == r.Group) && (c.TransactionalID == "" || c.TransactionalID == r.TransactionalID) &&

@@ -14,7 +14,9 @@ import (
 // injectedErrorMessage is the error message of an injected error, in responses that have a message field.
 const injectedErrorMessage = "error injected by a kbroker fault rule"
 
-// rowLevelErrors holds the errors that Kafka reports per topic, partition or resource, rather than for a whole request.
+// rowLevelErrors holds the errors that Kafka reports per topic, partition or other resource, rather than for a whole
+// request. In this file, the part of a request or response that concerns one such resource is called a row (see
+// message.Row).
 var rowLevelErrors = codes(
 	kerr.OffsetOutOfRange, kerr.CorruptMessage, kerr.UnknownTopicOrPartition, kerr.InvalidFetchSize,
 	kerr.LeaderNotAvailable, kerr.NotLeaderForPartition, kerr.ReplicaNotAvailable, kerr.MessageTooLarge,
@@ -74,7 +76,8 @@ func (c *checkedRule) placement(q *request) placement {
 		return nowhere
 	}
 	f := c.rejection(q)
-	dirs := q.api == int16(kmsg.DescribeLogDirs) // the response always lists all directories
+	// DescribeLogDirs is a special case, because its response always lists all directories.
+	dirs := q.api == int16(kmsg.DescribeLogDirs)
 	switch {
 	case isFetch(q.api) && !f.Whole:
 		if slices.ContainsFunc(q.rows, func(r message.Row) bool { return r.Partition >= 0 }) {
@@ -132,11 +135,13 @@ func (c *checkedRule) injectError(q *request, r *wire.Request, handle func(*wire
 			r.Reply(rejected)
 			return
 		}
-		rejected = message.Clone(rejected) // the request's buffer is reused before the response is ready
+		// Copy the rejected rows, because the request's buffer is reused before the response is ready.
+		rejected = message.Clone(rejected)
 		change(func(resp kmsg.Response) { message.Merge(resp, rejected) })
 	case marked:
 		f.Match = func(row message.Row) bool {
-			row.Group = cmp.Or(row.Group, c.Group) // older response versions don't repeat the group ID
+			// Fill in the group ID from the rule, because older response versions don't include it.
+			row.Group = cmp.Or(row.Group, c.Group)
 			return q.api == int16(kmsg.DescribeLogDirs) || c.matchesRow(withTopicName(row, q.topics))
 		}
 		change(f.Mark)

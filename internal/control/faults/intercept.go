@@ -24,8 +24,9 @@ type server struct {
 	wants       func(api int16) bool
 }
 
-// Attach applies the rules to a broker's requests until detach is called. The broker function is called for each
-// request, since a reset replaces the broker. While there are no faults, no interceptor is installed.
+// Attach applies the rules to a broker's requests until detach is called. The function passed as broker is called for
+// each request, because a reset replaces the Broker that it returns. While there are no faults, no interceptor is
+// installed.
 func (l *List) Attach(s *wire.Server, id int32, broker func() Broker) (detach func()) {
 	return l.attach(&server{s, l.interceptor(id, broker), func(api int16) bool { return l.mayHit(api, false) }})
 }
@@ -99,7 +100,7 @@ func newRequest(r *wire.Request, id int32, broker Broker) *request {
 	return q
 }
 
-// rowsOf lists the resources that a request covers.
+// rowsOf lists the topics, partitions and groups that a request covers.
 func rowsOf(req kmsg.Request, broker Broker) []message.Row {
 	var named, forgotten []message.Row
 	switch req := req.(type) {

@@ -65,7 +65,7 @@ type fault struct {
 	id        int
 	skipped   int // matching requests that weren't hit because of Skip
 	hits      int
-	left      int // -1 means no limit
+	left      int // remaining hits; -1 means no limit
 	last      []Hit
 	random    *rand.Rand
 	bandwidth *sharedBandwidth
@@ -95,7 +95,8 @@ func (l *List) Add(r Rule) (Fault, error) {
 		l.remove(exhausted, exhausted+1)
 	}
 	if (c.Probability > 0 && c.Probability < 1 || c.Jitter > 0) && c.Seed == 0 {
-		c.Seed = uint64(rand.Uint32()) + 1 // the seed is reported, so the run can be reproduced
+		// Choose a random seed. It is returned to the caller with the fault, so that the run can be reproduced.
+		c.Seed = uint64(rand.Uint32()) + 1
 	}
 	l.lastID++
 	f := &fault{checkedRule: c, id: l.lastID, left: int(c.Times), random: rand.New(rand.NewPCG(c.Seed, 0))}
@@ -205,7 +206,8 @@ func (l *List) wakeWatchers() {
 	}
 }
 
-// Watch signals woken after each hit and each removal, until stop is called. woken must have a buffer of one.
+// Watch sends a signal on the given channel after each hit and each removal of a fault, until stop is called. The
+// channel must have a buffer of one.
 func (l *List) Watch(woken chan struct{}) (stop func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

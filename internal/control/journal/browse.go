@@ -45,7 +45,7 @@ func (e Entry) Failed() bool {
 	return e.e.end == wire.Closed || len(errorsOf(e.e.decodeResponse())) > 0
 }
 
-// Rows lists the resources of the request and response, with topic names.
+// Rows lists the topics, partitions and groups that the request and response refer to. Topic IDs are resolved to names.
 func (e Entry) Rows() []message.Row {
 	rows := append(rowsOf(e.e.decodeRequest()), rowsOf(e.e.decodeResponse())...)
 	for i, r := range rows {

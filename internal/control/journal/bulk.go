@@ -10,7 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// bulkAPIs are the APIs that carry records. Recording their requests takes about as long as handling them.
+// bulkAPIs are the APIs that carry record batches. Adding one of their requests to the journal takes about as long as
+// handling it.
 var bulkAPIs = [...]int16{int16(kmsg.Produce), int16(kmsg.Fetch), int16(kmsg.ShareFetch), int16(kmsg.ShareAcknowledge)}
 
 // bulk tracks whether requests of the bulkAPIs are being recorded.
@@ -20,7 +21,7 @@ type bulk struct {
 	missed atomic.Uint32
 }
 
-// RecordAll makes the journal also record the requests that carry Kafka records, such as Produce and Fetch.
+// RecordAll makes the journal also log the requests of bulkAPIs, such as Produce and Fetch.
 func (j *Journal) RecordAll() { j.bulk.recorded.Store(true) }
 
 // Wants reports whether requests of an API are to be recorded.

@@ -66,7 +66,8 @@ func (f *filter) matches(e *entry) bool {
 	if f.Topic != "" || f.Partition != nil || f.Group != "" || f.TransactionalID != "" {
 		rows := rowsOf(e.decodeRequest())
 		switch e.key {
-		case int16(kmsg.Fetch), int16(kmsg.ShareFetch): // an incremental fetch lists only changed partitions
+		case int16(kmsg.Fetch), int16(kmsg.ShareFetch):
+			// An incremental fetch request lists only the partitions that changed, so also check those in the response.
 			rows = append(rows, rowsOf(e.decodeResponse())...)
 		}
 		if !slices.ContainsFunc(rows, f.matchesRow) {

@@ -33,8 +33,8 @@ const (
 	maxMessageBytes = 64 << 10
 	// keptRecordBytes is the size up to which record batches are kept unchanged.
 	keptRecordBytes = 4 << 10
-	// outlineBytes limits the cost of recording a response: the batch headers are read, to get the offsets, only if the
-	// batches total at most this size.
+	// outlineBytes limits the cost of logging a response. The journal reads the batch headers to get their offsets only if
+	// the total size of the batches is at most outlineBytes.
 	outlineBytes = 64 << 10
 )
 
@@ -131,7 +131,8 @@ func (j *Journal) wakeWatchers() {
 	}
 }
 
-// Watch signals woken after each request and each disconnect, until stop is called. woken must have a buffer of one.
+// Watch sends a signal on the given channel after each request and each disconnect, until stop is called. The channel
+// must have a buffer of one.
 func (j *Journal) Watch(woken chan struct{}) (stop func()) {
 	j.mu.Lock()
 	defer j.mu.Unlock()

@@ -30,7 +30,8 @@ type Positions struct {
 	n     int
 }
 
-// shown records the last request with which a connection showed that it has a position.
+// shown describes a connection's latest Fetch or ListOffsets request for a partition, which shows that the client has a
+// position there.
 type shown struct {
 	time time.Time
 	// fetch is set if the request was a fetch. sessionless is set if it used no fetch session, so that the next fetch
@@ -45,13 +46,14 @@ func (j *Journal) WatchPositions() (p *Positions, stop func()) {
 		return nil, func() {}
 	}
 	p = &Positions{known: map[ClientPartition]map[*wire.Conn]shown{}}
-	j.positions.Store(p) // a later reset supersedes the wait of an earlier one
+	// If an earlier reset is still waiting, its Positions are replaced and no longer updated.
+	j.positions.Store(p)
 	return p, func() { j.positions.CompareAndSwap(p, nil) }
 }
 
-// Shown reports whether the members that are assigned the partition and have q's client ID have all determined their
-// positions since they joined. Members with the same client ID can be told apart only by their connections, so each
-// member must have its own connection that fetches, unless there is only one member.
+// Shown reports whether all members with q's client ID that are assigned q's partition have determined their positions
+// since they joined. Members with the same client ID can be told apart only by their connections. If there are several
+// members, Shown therefore requires a separate fetching connection for each.
 func (p *Positions) Shown(q ClientPartition, joined []time.Time) bool {
 	byName, byID := q, q
 	byName.TopicID, byID.Topic = [16]byte{}, ""
@@ -69,7 +71,7 @@ func (p *Positions) Shown(q ClientPartition, joined []time.Time) bool {
 	return n >= len(joined)
 }
 
-// notePositions records the positions that an incoming request shows.
+// notePositions records the partitions that an incoming Fetch or ListOffsets request covers.
 func (j *Journal) notePositions(p *Positions, r *wire.Request) {
 	var requested []ClientPartition
 	now := shown{time: r.Received}

@@ -112,10 +112,10 @@ func (c *Counter) Await(ctx context.Context, n int) bool {
 	return true
 }
 
-// Follow calls each for every matching request that completes from now on, until ctx is done or each returns an error.
-// begin is called first, once the subscription is in place and no later request can be missed. If requests arrive
-// faster than the callback handles them, old ones are evicted. gone is then the number of requests of any API that were
-// skipped before r.
+// Follow calls the function "each" for every matching request that completes from now on, until ctx is done or that
+// function returns an error. It calls the function "begin" first, once the subscription is in place and no later
+// request can be missed. If requests arrive faster than the callback handles them, old ones are evicted. The callback's
+// argument "gone" is then the number of requests of any API that were skipped before r.
 func (j *Journal) Follow(ctx context.Context, f Filter, v View, begin func() error,
 	each func(r *Request, evicted uint64) error) error {
 	checked, err := f.check(j.names(v))

@@ -11,11 +11,13 @@ import (
 func About(req kmsg.Request) []string {
 	found := map[role]bool{}
 	collectRoles(reflect.TypeOf(req).Elem(), found)
-	if hasPartitionErrors(reflect.TypeOf(req.ResponseKind()).Elem()) { // only in Metadata's response
+	// This check is needed for Metadata, which has partitions in its response but not in its request.
+	if hasPartitionErrors(reflect.TypeOf(req.ResponseKind()).Elem()) {
 		found[partition] = true
 	}
 	switch req.(type) {
-	case *kmsg.CreateACLsRequest, *kmsg.DeleteACLsRequest: // the rows of their responses don't identify a resource
+	case *kmsg.CreateACLsRequest, *kmsg.DeleteACLsRequest:
+		// The results in the responses of these APIs don't identify a resource.
 		return nil
 	}
 	resources := found[resourceName]

@@ -55,7 +55,7 @@ type field struct {
 	json  string
 	index int
 	role  role
-	rows  bool // the field contains structs, which may be rows
+	rows  bool // the field holds structs that may each describe a resource
 }
 
 var tagsType = reflect.TypeFor[kmsg.Tags]()

@@ -143,7 +143,7 @@ func (w *writer) value(v reflect.Value) {
 	case reflect.Float64:
 		if number, err := json.Marshal(v.Float()); err == nil {
 			w.b = append(w.b, number...)
-		} else { // JSON has neither infinity nor NaN
+		} else { // JSON numbers can't represent infinity or NaN
 			w.text(strconv.FormatFloat(v.Float(), 'g', -1, 64))
 		}
 	case reflect.Uint8, reflect.Uint16, reflect.Uint32:

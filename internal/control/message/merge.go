@@ -6,8 +6,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Merge adds the rejected rows to response, which is the handler's response to the rest of the request. A rejected row
-// replaces an existing row for the same resource.
+// Merge adds the rejected rows to response, which is the handler's response to the rest of the request. A row is the
+// part of a message that concerns one resource (see [Row]). A rejected row replaces an existing row for the same
+// resource.
 func Merge(response, rejected kmsg.Response) {
 	merge(reflect.ValueOf(response).Elem(), reflect.ValueOf(rejected).Elem())
 }
@@ -112,7 +113,8 @@ func (f Rejection) mark(v reflect.Value, in Row) {
 func Clone(resp kmsg.Response) kmsg.Response {
 	c := reflect.New(reflect.TypeOf(resp).Elem()).Interface().(kmsg.Response)
 	c.SetVersion(resp.GetVersion())
-	if c.ReadFrom(resp.AppendTo(nil)) != nil { // cannot happen: kmsg decodes what it encodes
+	// Decoding can't fail, because kmsg has just encoded these bytes.
+	if c.ReadFrom(resp.AppendTo(nil)) != nil {
 		return resp
 	}
 	return c

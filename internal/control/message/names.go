@@ -28,7 +28,8 @@ func APIKey(name string) (key int16, ok bool) {
 
 // APIName returns Kafka's name of an API.
 func APIName(key int16) string {
-	if key == int16(kmsg.AlterPartitionAssignments) { // the only one that kmsg names differently
+	// This is the only API whose name in kmsg differs from Kafka's.
+	if key == int16(kmsg.AlterPartitionAssignments) {
 		return "AlterPartitionReassignments"
 	}
 	return kmsg.NameForKey(key)
@@ -50,7 +51,8 @@ func ErrorName(code int16) string {
 	switch code {
 	case 0:
 		return "NONE"
-	case kerr.NotLeaderForPartition.Code: // the only one that kerr names differently
+	case kerr.NotLeaderForPartition.Code:
+		// This is the only error whose name in kerr differs from Kafka's.
 		return "NOT_LEADER_OR_FOLLOWER"
 	}
 	if e := kerr.TypedErrorForCode(code); e.Code == code {

@@ -7,7 +7,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Rejection is an error to return for a whole request or for some of its rows.
+// Rejection is an error to return for a whole request or for some of its rows. A row is the part of a request or
+// response that concerns one resource, such as a topic, partition or group (see [Row]).
 type Rejection struct {
 	Code int16
 	// Message is the error message, for responses that have such a field.
@@ -64,8 +65,9 @@ type division struct {
 	requestFields, responseFields versionFields // the fields of this request and response version
 }
 
-// part splits one struct of the request. The last argument is the enclosing row. resp is the corresponding struct of
-// the response. hit reports whether any part of the struct is rejected, and rest whether any part is not.
+// part splits one struct of the request into rejected and remaining rows. resp is the corresponding struct of the
+// response, and the last argument is the enclosing row. The result "hit" reports whether any part of the struct is
+// rejected, and the result "rest" whether any part is not.
 func (d *division) part(req, resp reflect.Value, in Row) (hit, rest bool) {
 	for _, f := range fieldsOf(req.Type()) {
 		if f.role != noRole {
@@ -105,7 +107,9 @@ func (d *division) lists(req, resp reflect.Value) (all []list) {
 		if of.Kind() != reflect.Slice || of.Type() == bytesType || !d.requestFields.has(req.Type(), f.name) {
 			continue
 		}
-		if f.name == "Dirs" { // AlterReplicaLogDirs responds by topic
+		// An AlterReplicaLogDirs request is grouped by directory, but its response is grouped by topic, so Dirs has no
+		// corresponding list.
+		if f.name == "Dirs" {
 			all = append(all, list{f, ""})
 			continue
 		}

@@ -89,7 +89,8 @@ func clearSecrets(v reflect.Value) {
 	for _, f := range fieldsOf(v.Type()) {
 		switch of := v.Field(f.index); {
 		case isSecret(v, f) && of.Kind() == reflect.Pointer:
-			of.Set(reflect.New(of.Type().Elem())) // not nil, so that it is still shown as a secret
+			// Use an empty value rather than nil, so that the field is still shown as a redacted secret.
+			of.Set(reflect.New(of.Type().Elem()))
 		case isSecret(v, f):
 			of.SetZero()
 		case f.rows:

@@ -6,7 +6,8 @@ import "reflect"
 // stops counting at the limit.
 func LargerThan(m Message, bytes int) bool { return spend(reflect.ValueOf(m).Elem(), bytes) < 0 }
 
-// spend subtracts the size of v from left, and stops early once the result is negative.
+// spend subtracts the size of v from a byte budget, and returns the remaining budget. It stops early once the budget is
+// negative.
 func spend(v reflect.Value, left int) int {
 	switch v.Kind() {
 	case reflect.Struct:

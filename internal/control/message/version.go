@@ -25,7 +25,8 @@ func versionFieldsOf(m Message) versionFields {
 		return k.(versionFields)
 	}
 	has := versionFields{}
-	for _, yes := range []bool{true, false} { // an absent boolean field may default to either value
+	// Try both true and false, because a boolean field that the version lacks may be decoded as either default.
+	for _, yes := range []bool{true, false} {
 		written, read := reflect.New(v.of), reflect.New(v.of)
 		fill(written.Elem(), yes)
 		written.Interface().(Message).SetVersion(v.number)

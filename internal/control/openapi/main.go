@@ -78,7 +78,8 @@ func (c *components) operation(r rest.Route) (object, error) {
 	if whole || r.Method == "GET" || r.Method == "DELETE" {
 		for _, name := range in.PropertyOrder {
 			schema := in.Properties[name]
-			if schema != nil && (schema.Items == nil || schema.Items.Ref == "") { // a query can't have lists of objects
+			// Omit lists of objects, which can't be passed as query parameters.
+			if schema != nil && (schema.Items == nil || schema.Items.Ref == "") {
 				parameters = append(parameters, object{"name": name, "in": "query",
 					"required": slices.Contains(in.Required, name), "schema": schema})
 			}

@@ -30,15 +30,16 @@ var simple = map[reflect.Type]*jsonschema.Schema{
 	reflect.TypeFor[json.RawMessage](): {Description: "any JSON"},
 	reflect.TypeFor[int16]():           {Type: "integer", Format: "int32"},
 	reflect.TypeFor[int32]():           {Type: "integer", Format: "int32"},
-	reflect.TypeFor[int]():             {Type: "integer", Format: "int32"}, // counts and IDs, all far below 2^31
-	reflect.TypeFor[int64]():           {Type: "integer", Format: "int64"},
-	reflect.TypeFor[uint64]():          {Type: "integer", Format: "int64"},
-	reflect.TypeFor[float64]():         {Type: "number", Format: "double"},
-	reflect.TypeFor[faults.Times]():    {Type: "integer", Format: "int32"},
-	reflect.TypeFor[faults.Chance]():   {Type: "number", Format: "double"},
-	reflect.TypeFor[faults.Moment]():   ref("CloseMoment"),
-	reflect.TypeFor[faults.Sender]():   ref("Sender"),
-	reflect.TypeFor[control.Side]():    ref("Side"),
+	// The int fields hold counts and IDs, which all fit into 32 bits.
+	reflect.TypeFor[int]():           {Type: "integer", Format: "int32"},
+	reflect.TypeFor[int64]():         {Type: "integer", Format: "int64"},
+	reflect.TypeFor[uint64]():        {Type: "integer", Format: "int64"},
+	reflect.TypeFor[float64]():       {Type: "number", Format: "double"},
+	reflect.TypeFor[faults.Times]():  {Type: "integer", Format: "int32"},
+	reflect.TypeFor[faults.Chance](): {Type: "number", Format: "double"},
+	reflect.TypeFor[faults.Moment](): ref("CloseMoment"),
+	reflect.TypeFor[faults.Sender](): ref("Sender"),
+	reflect.TypeFor[control.Side]():  ref("Side"),
 }
 
 // renamed gives schema names to the types whose Go names are either unclear without the package name or reserved words
@@ -130,7 +131,8 @@ func (c *components) unnamed(t reflect.Type, isResponse bool) (*jsonschema.Schem
 	}
 	withoutNull(s)
 	if t.Kind() == reflect.Struct {
-		s.AdditionalProperties = nil // generated clients would reject the fields of later versions
+		// Allow unknown properties. Otherwise generated clients would reject fields that later versions add.
+		s.AdditionalProperties = nil
 	}
 	return s, nil
 }

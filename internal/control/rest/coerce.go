@@ -46,7 +46,7 @@ func coerce(given json.RawMessage, t reflect.Type, at string) (any, error) {
 		t = t.Elem()
 	}
 	if reflect.PointerTo(t).Implements(reflect.TypeFor[json.Unmarshaler]()) && t.Kind() != reflect.Struct {
-		return given, nil // keep it as it was written
+		return given, nil // return the value unchanged
 	}
 	if string(given) == "null" {
 		return nil, nil

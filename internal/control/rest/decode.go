@@ -46,7 +46,8 @@ func argument[In any](w http.ResponseWriter, r *http.Request) (in In, err error)
 // single element of that list.
 func withParameters(given json.RawMessage, t reflect.Type, r *http.Request) (json.RawMessage, error) {
 	query, err := url.ParseQuery(r.URL.RawQuery)
-	if err != nil { // unparsable parameters would be dropped
+	// Reject a malformed query, because its unparsable parameters would otherwise be dropped silently.
+	if err != nil {
 		return nil, BadRequest("malformed query: %v; escape %% as %%25 and ; as %%3B", err)
 	}
 	if t.Kind() == reflect.Slice {
@@ -60,7 +61,8 @@ func withParameters(given json.RawMessage, t reflect.Type, r *http.Request) (jso
 	}
 	all := map[string]json.RawMessage{}
 	if t.Kind() != reflect.Struct || given != nil && json.Unmarshal(given, &all) != nil {
-		return given, nil // coerce reports the error
+		// The parameters can't be merged. Return the body unchanged; coerce reports any error in it.
+		return given, nil
 	}
 	for name, values := range query {
 		f, err := fieldByName(t, name)
@@ -103,7 +105,8 @@ func isJSON(r *http.Request) bool {
 // readBody reads a body of up to maxBytes.
 func readBody(w http.ResponseWriter, r *http.Request, maxBytes int64) ([]byte, error) {
 	content, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxBytes))
-	_ = http.NewResponseController(w).SetReadDeadline(time.Time{}) // expiry would cancel the request's context
+	// Clear the read deadline. If it expired during a long call, net/http would cancel the request's context.
+	_ = http.NewResponseController(w).SetReadDeadline(time.Time{})
 	if tooLarge := (*http.MaxBytesError)(nil); errors.As(err, &tooLarge) {
 		return nil, &Problem{Status: http.StatusRequestEntityTooLarge,
 			Text: fmt.Sprintf("the body is larger than %d bytes", maxBytes)}
@@ -119,7 +122,8 @@ func body(w http.ResponseWriter, r *http.Request) (json.RawMessage, error) {
 	if err != nil || len(bytes.TrimSpace(content)) == 0 {
 		return nil, err
 	}
-	if !isJSON(r) { // CSRF protection: any web page can send the other content types
+	// Require JSON to prevent CSRF: any web page can send a cross-site request with a form or text content type.
+	if !isJSON(r) {
 		return nil, &Problem{Status: http.StatusUnsupportedMediaType,
 			Text: "the body's content type must be application/json: use curl --json '...' or -H 'Content-Type: " +
 				"application/json'"}

@@ -21,8 +21,8 @@ const (
 type Send func(name string, data any) error
 
 // WithEvents returns a Route that responds with server-sent events if the client accepts text/event-stream, and
-// otherwise behaves like route. follow must send events until its context is done, and must not treat the cancellation
-// as an error.
+// otherwise behaves like the given route. The follow function must send events until its context is done, and must not
+// treat the cancellation as an error.
 func WithEvents[In any](route Route, follow func(ctx context.Context, in In, send Send) error) Route {
 	once := route.serve
 	route.Events = true
@@ -77,7 +77,8 @@ type stream struct {
 	started bool
 }
 
-// write sends events until followed receives a value. If the client stops reading, it calls stop.
+// write sends events until a value arrives on the channel "followed". If the client stops reading, write calls the stop
+// function.
 func (s *stream) write(followed <-chan error, stop context.CancelCauseFunc) error {
 	quiet := time.NewTicker(keepAliveInterval)
 	defer quiet.Stop()

@@ -47,7 +47,8 @@ func (g *Guard) ownOrigin(origin string, r *http.Request) bool {
 		return false
 	case strings.EqualFold(u.Host, r.Host):
 		return true
-	case r.Header.Get("Sec-Fetch-Site") == "same-origin": // behind a proxy that changes Host
+	case r.Header.Get("Sec-Fetch-Site") == "same-origin":
+		// The browser vouches for the origin. This case is needed behind a proxy that rewrites the Host header.
 		return true
 	}
 	return hostOf(u.Host) == "localhost" && loopback(hostOf(r.Host))

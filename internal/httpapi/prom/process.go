@@ -3,7 +3,7 @@ package prom
 // process is what the system reports about this process. A field is -1 if it is not available.
 type process struct {
 	cpuSeconds, openFiles, maxFiles   float64
-	virtual, maxVirtual, resident     float64 // bytes
+	virtual, maxVirtual, resident     float64 // in bytes
 	startSeconds                      float64 // Unix time
 	networkReceived, networkSentBytes float64
 }

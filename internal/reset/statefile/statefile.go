@@ -92,7 +92,8 @@ func Encode(brokers []Broker, program string) ([]byte, error) {
 			size += int64(len(f.Bytes)) + 2*512
 		}
 		for _, f := range b.Objects {
-			size, format = size+int64(len(f.Bytes))+4*512, version // a long name needs an extended header
+			// The size estimate includes the extended tar header that a long file name needs.
+			size, format = size+int64(len(f.Bytes))+4*512, version
 		}
 	}
 	if size > MaxBytes {
