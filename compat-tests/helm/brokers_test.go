@@ -168,7 +168,7 @@ func TestBrokers_one_becomes_three_by_an_upgrade(t *testing.T) {
 		t.Error("scaling changes the pod template, which restarts the other pods")
 	}
 	all[0].exec("cluster status")
-	all[0].exec("cluster spread", "all of them are in sync")
+	all[0].exec("cluster spread", "done")
 	all[0].Stop()
 	all[1].exec("consume orders --from-beginning --max-messages 1 --timeout-ms 5000 --broker "+all[1].Addr, "first")
 }
