@@ -82,6 +82,8 @@ func scramLogins(l *diff.List) {
 	} {
 		l.AddSecure("SASL/scram/"+name, "SASL-06 SASL-07", func(t *diff.T) {
 			made := kit.NewUser(t, "scram") // so that the test's set-up needs no users of its own
+			// Kafka's broker learns of a new user a moment after the controller has responded. Dial waits for that.
+			made.Dial().Close()
 			if user.User == "alice" {
 				user.User = made.Name
 			}
