@@ -66,7 +66,7 @@ func (s *spreader) spread(ctx context.Context) error {
 		return err
 	}
 	if changed > 0 {
-		s.printf("done: all new replicas are in sync\n")
+		s.printf("done: all of them are in sync\n")
 	}
 	return s.finish(ctx)
 }
