@@ -52,7 +52,7 @@ func TestAuthentication_SASL_07_salts_do_not_reveal_which_users_exist(t *testing
 		return strings.Join(all, "\n")
 	}
 	var want string
-	// Brokers that have just formed a cluster may still be rehashing passwords.
+	// A broker that has just joined may not have the registration of broker 1 yet, from which salts are derived.
 	testkit.Eventually(t, time.Minute, func() error {
 		want = salts()
 		if len(slices.Compact(strings.Split(want, "\n"))) > 1 {

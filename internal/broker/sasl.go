@@ -37,7 +37,7 @@ type saslSettings struct {
 
 // newSASLServers returns the SASL server of each listener that requires authentication, by listener name.
 func (b *Broker) newSASLServers() (map[string]*sasl.Server, error) {
-	own, err := newStaticUsers(b.cfg.Users(), b.current.Load().node.Image(), b.components.Go)
+	own, err := newStaticUsers(b.cfg.Users(), b.current.Load().node.Image())
 	if err != nil {
 		return nil, err
 	}

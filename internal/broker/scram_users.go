@@ -19,7 +19,11 @@ func (u scramUsers) image() *metadata.Image { return u.state().node.Image() }
 
 func (u scramUsers) User(mechanism, name string) (sasl.Credential, bool) {
 	if u.static != nil {
-		if c, ok := u.static.current(u.image()).credentials[mechanism][name]; ok {
+		credentials, err := u.static.credentialsFor(u.SaltKey())
+		if err != nil { // the same passwords were hashed at startup, so this is not expected
+			return sasl.Credential{}, false
+		}
+		if c, ok := credentials[mechanism][name]; ok {
 			return c, true
 		}
 	}
@@ -50,9 +54,4 @@ func (u scramUsers) Token(mechanism, id string) (c sasl.Credential, l sasl.Login
 
 // SaltKey returns the key from which the salts of unknown users are derived. The same key is used for the users defined
 // with --user.
-func (u scramUsers) SaltKey() []byte {
-	if u.static != nil {
-		return u.static.current(u.image()).key
-	}
-	return saltKey(u.image())
-}
+func (u scramUsers) SaltKey() []byte { return saltKey(u.image()) }

@@ -2,7 +2,7 @@ package broker
 
 import (
 	"bytes"
-	"sync/atomic"
+	"sync"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/internal/auth/sasl"
@@ -27,55 +27,46 @@ func saltKey(img *metadata.Image) []byte {
 // staticUsers are the users defined by --user, who can also authenticate with SCRAM.
 type staticUsers struct {
 	passwords map[string]config.Secret
-	// run runs a function in the background.
-	run func(func() error)
-	// hashed holds the credentials, derived from the current salt key or the previous one.
-	hashed  atomic.Pointer[hashedUsers]
-	hashing atomic.Bool
+
+	mu sync.Mutex
+	// credentials were derived from key.
+	key         []byte
+	credentials scramCredentials
 }
 
-type hashedUsers struct {
-	key         []byte
-	credentials map[string]map[string]sasl.Credential // by mechanism and user
-}
+// scramCredentials holds credentials by mechanism and user.
+type scramCredentials map[string]map[string]sasl.Credential
 
 // newStaticUsers returns nil if --user defines no users.
-func newStaticUsers(passwords map[string]config.Secret, img *metadata.Image, run func(func() error)) (*staticUsers,
-	error) {
+func newStaticUsers(passwords map[string]config.Secret, img *metadata.Image) (*staticUsers, error) {
 	if len(passwords) == 0 {
 		return nil, nil
 	}
-	o := &staticUsers{passwords: passwords, run: run}
-	return o, o.hash(saltKey(img))
+	u := &staticUsers{passwords: passwords}
+	_, err := u.credentialsFor(saltKey(img))
+	return u, err
 }
 
-// hash derives the credentials. That takes about a millisecond for each user and mechanism.
-func (o *staticUsers) hash(key []byte) error {
-	h := &hashedUsers{key: key, credentials: map[string]map[string]sasl.Credential{}}
+// credentialsFor returns the credentials whose salts are derived from key. The key changes when a cluster forms. The
+// next authentication then hashes all passwords again, which takes about a millisecond for each user and mechanism. It
+// does so whichever user it names, so neither the salt nor the delay reveals which users exist.
+func (u *staticUsers) credentialsFor(key []byte) (scramCredentials, error) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if bytes.Equal(key, u.key) {
+		return u.credentials, nil
+	}
+	credentials := scramCredentials{}
 	for _, mechanism := range []string{sasl.ScramSHA256, sasl.ScramSHA512} {
-		h.credentials[mechanism] = map[string]sasl.Credential{}
-		for user, password := range o.passwords {
+		credentials[mechanism] = map[string]sasl.Credential{}
+		for user, password := range u.passwords {
 			c, err := sasl.PasswordCredential(mechanism, string(password), sasl.NewSalt(key, user))
 			if err != nil {
-				return err
+				return nil, err
 			}
-			h.credentials[mechanism][user] = c
+			credentials[mechanism][user] = c
 		}
 	}
-	o.hashed.Store(h)
-	return nil
-}
-
-// current returns the credentials and their salt key. If the key has changed, new credentials are derived in the
-// background. Until they are ready, the old credentials and the old key are used, so that salts don't reveal which
-// users exist.
-func (o *staticUsers) current(img *metadata.Image) *hashedUsers {
-	h := o.hashed.Load()
-	if key := saltKey(img); !bytes.Equal(key, h.key) && o.hashing.CompareAndSwap(false, true) {
-		o.run(func() error {
-			defer o.hashing.Store(false)
-			return o.hash(key)
-		})
-	}
-	return h
+	u.key, u.credentials = key, credentials
+	return credentials, nil
 }

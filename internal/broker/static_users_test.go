@@ -33,25 +33,16 @@ func TestSaltKey_is_derived_from_data_that_clients_cannot_read(t *testing.T) {
 	}
 }
 
-func TestStaticUsers_have_salts_like_those_that_are_not_there(t *testing.T) {
-	var later []func() error
-	o, err := newStaticUsers(map[string]config.Secret{"alice": "xyzzy"}, imageWith(t, 7), func(f func() error) {
-		later = append(later, f)
-	})
+func TestStaticUsers_never_have_salts_of_a_previous_key(t *testing.T) {
+	// A broker that forms a cluster starts with an empty image.
+	u, err := newStaticUsers(map[string]config.Secret{"alice": "xyzzy"}, new(metadata.Image))
 	testkit.Check(t, err)
-	next := imageWith(t, 9)
-	for i, want := range [][]byte{saltKey(imageWith(t, 7)), saltKey(next)} {
-		h := o.current(next)
-		if c := h.credentials[sasl.ScramSHA256]["alice"]; !bytes.Equal(h.key, want) ||
-			!bytes.Equal(c.Salt, sasl.NewSalt(want, "alice")) {
-			t.Errorf("round %d: alice has another salt than an unknown user would have", i)
-		}
-		o.current(next)
-		if len(later) != 1 {
-			t.Fatalf("%d functions hash passwords", len(later))
-		}
-		if i == 0 {
-			testkit.Check(t, later[0]())
+	for _, directory := range []byte{7, 7, 9} {
+		key := saltKey(imageWith(t, directory))
+		credentials, err := u.credentialsFor(key)
+		testkit.Check(t, err)
+		if !bytes.Equal(credentials[sasl.ScramSHA256]["alice"].Salt, sasl.NewSalt(key, "alice")) {
+			t.Errorf("directory %d: alice's salt differs from the one that an unknown user would get", directory)
 		}
 	}
 }
