@@ -22,7 +22,7 @@ var (
 	ErrInvalidTxnState      = errors.New("invalid transaction state")
 	// ErrStaleVerification means that a transaction marker for the producer was appended after the transaction coordinator
 	// verified the partition. The caller must repeat the verification.
-	ErrStaleVerification = errors.New("the producer's transaction ended concurrently")
+	ErrStaleVerification = errors.New("the producer's transaction ended between verification and append")
 	ErrTooManyProducers  = errors.New("too many producers with an open transaction")
 	// ErrCoordinatorFenced means that a marker came from a transaction coordinator that a newer one has replaced.
 	ErrCoordinatorFenced = errors.New("transaction coordinator fenced")

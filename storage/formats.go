@@ -272,7 +272,7 @@ func CheckpointLines(b []byte, limit int) ([][]byte, error) {
 	}
 	lines := bytes.Split(b[:len(b)-1], []byte("\n"))
 	if len(lines) < 2 || string(lines[0]) != "0" {
-		return nil, fmt.Errorf("%w: unknown version", ErrBadCheckpoint)
+		return nil, fmt.Errorf("%w: unknown version: the first line must be 0", ErrBadCheckpoint)
 	}
 	n, err := strconv.Atoi(string(lines[1]))
 	if err != nil || n != len(lines)-2 || n > limit {

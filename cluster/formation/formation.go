@@ -125,7 +125,7 @@ func (f *Formation) loadCoreConfig() (coreConfig, error) {
 		if c.nodeID >= 0 && c.nodeID != found.NodeID {
 			return c,
 				fmt.Errorf(
-					"%w: the data belongs to node %d, not %d. Use --node-id %d, omit it, or use another data directory",
+					"%w: the data belongs to node %d, not %d. Use --node-id %d, omit the flag, or use another data directory",
 					ErrRejected, found.NodeID, c.nodeID, found.NodeID)
 		}
 		c.nodeID = found.NodeID
@@ -184,7 +184,7 @@ func (f *Formation) loadCoreConfig() (coreConfig, error) {
 		if c.nodeID >= 0 && c.nodeID != c.state.Formed.NodeID {
 			return c,
 				fmt.Errorf(
-					"%w: the data belongs to node %d, not %d. Use --node-id %d, omit it, or use another data directory",
+					"%w: the data belongs to node %d, not %d. Use --node-id %d, omit the flag, or use another data directory",
 					ErrRejected, c.state.Formed.NodeID, c.nodeID, c.state.Formed.NodeID)
 		}
 		if c.clusterID != "" && c.clusterID != c.state.Formed.ClusterID {
@@ -264,7 +264,7 @@ func (f *Formation) readState() (state, error) {
 	}
 	if err == nil {
 		if err = json.Unmarshal(contents, &s); err == nil && s.Version != stateVersion {
-			err = fmt.Errorf("unsupported version %d", s.Version)
+			err = fmt.Errorf("unsupported format version %d", s.Version)
 		}
 	}
 	if err != nil {
@@ -432,7 +432,7 @@ func (f *Formation) call(ctx context.Context, c call) {
 		return
 	}
 	if err != nil {
-		f.log.Debug("formation request failed", "address", c.address, "error", err)
+		f.log.Debug("cluster bootstrap or join request failed", "address", c.address, "error", err)
 	}
 	f.mu.Lock()
 	f.core.onResponse(nowMillis(), c.id, a, err != nil)
@@ -470,7 +470,7 @@ func (f *Formation) HandleRequest(ctx context.Context, b []byte) []byte {
 	f.mu.Unlock()
 	wake.Signal(f.wake)
 	if err != nil {
-		f.log.Error("cannot respond to a formation request", "error", err)
+		f.log.Error("cannot store the cluster bootstrap state, so a request gets no response", "error", err)
 		return nil
 	}
 	return a.encode()

@@ -160,7 +160,7 @@ type response struct {
 // maxMessageBytes is the largest size of a request or a response.
 const maxMessageBytes = 64 << 10
 
-var errBadMessage = errors.New("malformed formation message")
+var errBadMessage = errors.New("malformed cluster bootstrap or join message")
 
 func (r request) encode() []byte {
 	b, err := json.Marshal(r)

@@ -214,7 +214,7 @@ func (c *core) sendDecision(now int64) {
 		c.form(p.formed(c.self()))
 		return
 	case len(c.vetoed) >= p.veto():
-		c.logf("the proposal for cluster %s expired: its members have abandoned it", p.ClusterID)
+		c.logf("the proposal for cluster %s expired: the other brokers have abandoned it", p.ClusterID)
 		c.dropPromise()
 		c.notBefore = now + proposalBackoffMillis
 		c.joinOrPropose(now)

@@ -141,7 +141,7 @@ func (g *Gossip) Run(ctx context.Context) error {
 		return list.Shutdown()
 	}
 	if err := list.Leave(leaveTimeout); err != nil {
-		g.log.Debug("leave message not yet acknowledged", "error", err)
+		g.log.Debug("timed out announcing that this node is leaving", "error", err)
 	}
 	return list.Shutdown()
 }
@@ -194,7 +194,7 @@ func (g *Gossip) broadcastUpdates(ctx context.Context, list *memberlist.Memberli
 		case <-g.updated:
 		}
 		if err := list.UpdateNode(updateTimeout); err != nil {
-			g.log.Debug("member update not yet acknowledged", "error", err)
+			g.log.Debug("timed out announcing this node's updated gossip metadata", "error", err)
 		}
 	}
 }

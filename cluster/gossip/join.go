@@ -195,13 +195,12 @@ func (j *joiner) logJoinFailure(address string, err error) {
 	text := strings.Join(strings.Fields(strings.ReplaceAll(err.Error(), "*", "")), " ")
 	if isUnreadable(text) || strings.Contains(text, "EOF") {
 		if j.shouldLog(address) {
-			j.g.log.Warn("cannot join through a broker: its cluster key is different or missing, or the address is not a "+
-				"kbroker gossip port", "address",
-				address, "error", text)
+			j.g.log.Warn("cannot join the cluster through this address: the broker's cluster key is different or missing, "+
+				"or the address is not a kbroker gossip port", "address", address, "error", text)
 		}
 		return
 	}
-	j.g.log.Debug("cannot join through a broker; retrying", "address", address, "error", text)
+	j.g.log.Debug("cannot contact a broker to join the cluster; retrying", "address", address, "error", text)
 }
 
 // shouldLog reports whether to log an error for a name or address. It returns true at most once per logInterval for the

@@ -29,7 +29,7 @@ func newStream(conn net.Conn, among *openStreams) *stream {
 
 func (s *stream) Read(b []byte) (int, error) {
 	if s.left == 0 {
-		return 0, fmt.Errorf("invalid stream: longer than %d bytes", maxStreamBytes)
+		return 0, fmt.Errorf("invalid stream: the gossip message is longer than %d bytes", maxStreamBytes)
 	}
 	n, err := s.Conn.Read(b[:min(len(b), s.left)])
 	s.left -= n

@@ -66,7 +66,8 @@ func (op RemoveLink) Decide(img *Image, _ Env) (Decision, error) {
 	d := Decision{Records: []Record{ConfigRecord{Resource: allLinks, Key: op.Name}}}
 	for _, topic := range img.MirrorTopics(op.Name) {
 		if state, _ := img.MirrorState(topic); state != Promoted {
-			return Decision{}, NewAPIError(kerr.InvalidRequest, "topic %s is still in state %s", topic, state)
+			return Decision{}, NewAPIError(kerr.InvalidRequest, "cannot remove the link: topic %s is still in state %s",
+				topic, state)
 		}
 		d.Records = append(d.Records, unlinkTopicRecords(img, topic)...)
 	}

@@ -178,7 +178,8 @@ func (e *imageEdit) applyRemoteLog(r RemoteLogRecord) error {
 		next = *old
 	}
 	if r.Version < next.Version || r.Start < next.Start || r.End < next.End || !next.Enabled && len(r.Added) > 0 {
-		return fmt.Errorf("cannot update the remote log of %s-%d: it is disabled, or its version or offsets would decrease",
+		return fmt.Errorf("cannot update the remote log of %s-%d: tiered storage is disabled for the topic, "+
+			"or the update would decrease the log's version or offsets",
 			t.Name, r.Partition)
 	}
 	next.Version, next.Start, next.End = r.Version, r.Start, r.End

@@ -18,7 +18,7 @@ import (
 
 var (
 	errIdle               = errors.New("idle timeout")
-	errUnknownNode        = errors.New("the node is no longer known")
+	errUnknownNode        = errors.New("the peer is no longer in the list of known nodes")
 	errMalformedFrame     = errors.New("the peer sent a malformed frame")
 	errReplaced           = errors.New("replaced by newer connections from the same node")
 	errTooManyConnections = errors.New("too many connections")

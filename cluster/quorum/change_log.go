@@ -122,7 +122,7 @@ func (s *supervisor) logAction(log *slog.Logger, op metadata.Operation, change *
 			log.Info("broker has free disk space again and may lead partitions", "broker", op.BrokerID)
 		}
 	case metadata.FormatCluster:
-		log.Info("formatting the cluster")
+		log.Info("bootstrapping metadata for a new cluster")
 	}
 }
 

@@ -63,7 +63,7 @@ func (m *MetadataLog) latestSnapshot() (_ *raftpb.Snapshot, corrupt snapshotPoin
 		if corrupt.Index == 0 {
 			corrupt, _ = parseCheckpointName(name)
 		}
-		m.out.Warn("cannot use metadata snapshot", "file", name, "error", err)
+		m.out.Warn("skipping an unreadable metadata snapshot", "file", name, "error", err)
 	}
 	return nil, corrupt, nil
 }

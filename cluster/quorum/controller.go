@@ -29,7 +29,7 @@ var (
 	ErrNotController = errors.New("not the active controller")
 	// ErrControllerMoved means that this node stopped being the active controller while an operation was in flight. The
 	// operation may or may not take effect.
-	ErrControllerMoved = errors.New("the controller moved; the operation may or may not have taken effect")
+	ErrControllerMoved = errors.New("the active controller changed; the operation may or may not have taken effect")
 	// ErrNoController means that no controller could be reached in time. The operation did not take effect.
 	ErrNoController = errors.New("no controller is reachable")
 	// ErrLogBehind means that this node's metadata log has lost entries that the node had acknowledged.

@@ -144,7 +144,7 @@ func (m *Member) Poll(ctx context.Context) error {
 	}
 	if !m.core.Leads() {
 		if m.sup != nil {
-			m.cfg.Logger.Info("this node is no longer the controller")
+			m.cfg.Logger.Info("this node is no longer the active controller")
 			m.sup = nil
 		}
 		return nil
@@ -202,7 +202,7 @@ func (m *Member) catchUp(ctx context.Context, now int64) error {
 func (m *Member) supervise(ctx context.Context) error {
 	if m.sup == nil {
 		now := m.cfg.NowMillis()
-		m.cfg.Logger.Info("this node is the controller", "epoch", m.core.quorum().LeaderEpoch)
+		m.cfg.Logger.Info("this node is the active controller", "epoch", m.core.quorum().LeaderEpoch)
 		cfg := newSupervisorConfig(m.cfg.NodeID, m.cfg.Static)
 		cfg.SessionMillis = m.sessions.sessionMillis(now)
 		brokers := len(m.cfg.Voters)

@@ -156,7 +156,7 @@ func (s *corruptionSearch) classify(i int, b []byte, bad int) error {
 	case last && good == len(b) && s.next < s.covered && s.closed <= s.covered:
 		return nil // the snapshot contains every entry that is lost, and the log continues after it
 	case s.next < s.closed:
-		return s.corruptionError(i, bad, "it had been completely written to disk")
+		return s.corruptionError(i, bad, "an interrupted write is not the cause, because the entry was already on disk")
 	case !last:
 		return s.corruptionError(i, bad, "later segments follow it")
 	case neverWritten(b, bad, good):
@@ -218,8 +218,8 @@ func (s *corruptionSearch) corruptionError(i, pos int, why string) error {
 	}
 	return fmt.Errorf("%w: entry %d, at byte %d of %s, is corrupt, and %s; nothing was changed. To recover: "+
 		recoveryAdvice+
-		". Alternatively, discard that entry and all later ones, which leaves the topics created since then as "+
-		"stray directories: %s",
+		". Alternatively, discard that entry and all later ones (the partitions of topics created since "+
+		"then become stray directories) by running: %s",
 		ErrMetadataCorrupt, s.next+1,
 		pos, file, why, s.dir, command)
 }

@@ -195,7 +195,8 @@ func (m *MetadataLog) readQuorumState(s *controllerState, self uint64, voters []
 	var q quorumState
 	if err == nil {
 		if err = json.Unmarshal(contents, &q); err == nil && (q.Version != 1 || len(q.Voters) == 0) {
-			err = fmt.Errorf("invalid contents: version %d with %d voters", q.Version, len(q.Voters))
+			err = fmt.Errorf("invalid contents: expected format version 1 and at least one voter, "+
+				"found version %d with %d voters", q.Version, len(q.Voters))
 		}
 	}
 	m.joining = false

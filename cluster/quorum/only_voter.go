@@ -17,6 +17,7 @@ import (
 // time in a term, the cluster could have two controllers.
 var errVoteLost = errors.New(
 	"this node's vote is lost, and its log does not show that it was the only voter. " +
+		"Without the file, the node could vote twice in one election. " +
 		"Restore the file as it was when the node stopped, or start with an empty data directory and --join to " +
 		"rejoin the cluster")
 

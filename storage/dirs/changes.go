@@ -81,11 +81,11 @@ func metadataElsewhere(all []contents) error {
 		case !c.log.exists():
 		case !own.log.exists():
 			return fmt.Errorf("%w: the metadata log is in %s, but is configured to be in %s; nothing was changed. Make %[2]s "+
-				"the first data directory or metadata.log.dir, or move %[4]s to %[3]s",
+				"the first data directory or set it as metadata.log.dir, or move %[4]s to %[3]s",
 				ErrMismatch, c.path, own.path, path.Join(c.path, metadataDirName))
 		case c.log.written.After(own.log.written):
 			return fmt.Errorf("%w: %s has a newer metadata log than %s, the configured location; nothing was changed. Make "+
-				"%[2]s the first data directory or metadata.log.dir, or remove %[4]s if you don't need it",
+				"%[2]s the first data directory or set it as metadata.log.dir, or remove %[4]s if you don't need it",
 				ErrMismatch, c.path, own.path, path.Join(c.path, metadataDirName))
 		}
 	}

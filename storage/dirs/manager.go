@@ -112,7 +112,7 @@ type StoredLog struct {
 // ErrForeignNode are wrapped with the directory's path. After an error, no directory stays locked.
 func OpenManager(ctx context.Context, cfg ManagerConfig) (*Manager, error) {
 	if len(cfg.Dirs) == 0 {
-		return nil, errors.New("no data directory")
+		return nil, errors.New("no data directory is configured")
 	}
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)

@@ -152,7 +152,7 @@ func (m *Manager) discardDir(d *dataDir, dir string, tp storage.TopicPartition) 
 		if storage.DiskFailed(err) {
 			m.failDir(d, err)
 		}
-		m.cfg.Logger.Error("failed to remove directory", "dir", dir, "error", err)
+		m.cfg.Logger.Error("failed to mark a partition directory for deletion", "dir", dir, "error", err)
 		return
 	}
 	m.mu.Lock()

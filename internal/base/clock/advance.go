@@ -24,8 +24,8 @@ var ErrMove = errors.New("invalid clock advance")
 // at the time that it has reached.
 func (c *Clock) Advance(ctx context.Context, d time.Duration) (Due, error) {
 	if d < 0 {
-		return Due{}, fmt.Errorf("%w: %v is negative; the clock only moves forward, and a reset returns it to the system "+
-			"time", ErrMove, d)
+		return Due{}, fmt.Errorf("%w: %v is negative; the clock only moves forward. To return to the system time, "+
+			"reset the broker", ErrMove, d)
 	}
 	select {
 	case c.advanceSem <- struct{}{}:

@@ -83,8 +83,8 @@ func (r *run) printUnknownConfigs() {
 	}
 	r.printf("note: the Kafka configs of %d topics are unknown: %s\n", len(names), joinNames(names))
 	r.printf(
-		"      None of their records is deleted or compacted until you set retention.ms, retention.bytes and cleanup.policy " +
-			"(kafka-configs --alter).\n")
+		"      These topics are not subject to retention or compaction until you set retention.ms, retention.bytes and " +
+			"cleanup.policy (kafka-configs --alter).\n")
 	r.printf(
 		"      To import Kafka's configs, also pass its metadata.log.dir with --from, or give --topic-config a " +
 			"file with the output of\n" +

@@ -118,8 +118,8 @@ func checkInPlace(ctx context.Context, o Options, paths []string, kafkaDirs []cl
 		if slices.ContainsFunc(entries,
 			func(e fs.DirEntry) bool { _, ok := storage.ParsePartitionDir(e.Name()); return ok }) {
 			return fmt.Errorf(
-				"data-dir: %s is a Kafka directory and %s is not. Import Kafka's data into the other directories with "+
-					"'kbroker adopt --from %s'",
+				"data-dir: %s is a Kafka directory and %s is not. To import Kafka's data into the other data directories, "+
+					"run 'kbroker adopt --from %s'",
 				o.From[0], dir, o.From[0])
 		}
 	}

@@ -307,8 +307,8 @@ func (r *run) checkConflicts() error {
 			}
 			if r.stagedFingerprint(is.Dir, p.tp) == "" {
 				errs = append(errs, fmt.Errorf(
-					"%s/%v exists but is not in the metadata. Start the broker once, so that it renames the directory with the "+
-						"suffix -stray", is.Dir, p.tp))
+					"%s/%v exists but is not in the metadata. Start and stop the broker once, which adds the suffix -stray to "+
+						"the directory's name, and then run the import again", is.Dir, p.tp))
 				continue
 			}
 			p.inPlace, p.dir = true, is.Dir

@@ -74,7 +74,8 @@ func (r *run) printSummary() {
 	}
 	if len(r.expected) > 0 {
 		r.printf("note: groups have offsets in %d topics that are not imported: %s. "+
-			"These offsets are kept for a later run.\n", len(r.expected), joinNames(slices.Sorted(maps.Keys(r.expected))))
+			"These offsets are kept in case you import the topics later.\n",
+			len(r.expected), joinNames(slices.Sorted(maps.Keys(r.expected))))
 	}
 	r.printf("adopted: %d topics, %d partitions, %s (%s of it linked)\n", r.summary.Topics, r.summary.Partitions,
 		progress.Bytes(r.summary.Bytes), progress.Bytes(r.summary.Linked))

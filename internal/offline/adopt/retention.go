@@ -64,8 +64,9 @@ func (r *run) preserveRetention() error {
 	}
 	if len(names) > 0 {
 		r.note(
-			"Kafka kept records longer than this broker's default retention (log.retention.*) in these topics: %s. They keep "+
-				"their records until you set retention.ms. To use Kafka's retention, pass its server.properties with --config",
+			"Kafka kept records longer than this broker's default retention (log.retention.*) in these topics: %s. "+
+				"These topics keep all their records until you set retention.ms. "+
+				"To use Kafka's retention, pass its server.properties with --config",
 			joinNames(names))
 	}
 	return nil

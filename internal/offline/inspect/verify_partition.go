@@ -490,7 +490,7 @@ func (p *partition) checkSnapshots() error {
 		if err == nil {
 			err = storage.ReadProducerSnapshot(f, func(e storage.ProducerSnapshotEntry) error {
 				if e.LastOffset >= offset || e.TxnFirstOffset >= offset {
-					beyond = fmt.Sprintf("producer %d has offset %d, beyond the snapshot's offset", e.ProducerID,
+					beyond = fmt.Sprintf("the entry of producer %d refers to offset %d, beyond the snapshot's offset", e.ProducerID,
 						max(e.LastOffset, e.TxnFirstOffset))
 				}
 				return nil
