@@ -18,7 +18,7 @@ import (
 // lifecycleDeps holds the node functions that brokerLifecycle depends on.
 type lifecycleDeps struct {
 	// register registers the broker. The again parameter is true if this process has registered before.
-	register func(ctx context.Context, again bool) (epoch int64, err error)
+	register func(ctx context.Context, reregister bool) (epoch int64, err error)
 	// heartbeat sends a heartbeat to the active controller, which may be this node. ctx has a deadline.
 	heartbeat func(ctx context.Context, h quorum.Heartbeat) (quorum.HeartbeatResponse, error)
 	// controllerMoves returns a channel that is closed when another node becomes the controller. If the function is nil,
@@ -124,10 +124,10 @@ func (b *brokerLifecycle) run(ctx context.Context) error {
 	}
 }
 
-func (b *brokerLifecycle) register(ctx context.Context, again bool) {
+func (b *brokerLifecycle) register(ctx context.Context, reregister bool) {
 	ctx, cancel := context.WithTimeout(ctx, registerTimeout)
 	defer cancel()
-	epoch, err := b.deps.register(ctx, again)
+	epoch, err := b.deps.register(ctx, reregister)
 	if err != nil && ctx.Err() == nil && err.Error() != b.loggedError {
 		b.loggedError = err.Error() // no lock needed: registrations don't overlap
 		b.log.Warn("cannot register broker; retrying", "error", err)
@@ -312,7 +312,9 @@ func (n *Node) newLifecycle() *brokerLifecycle {
 	}
 	incarnation := n.newIncarnation()
 	deps := lifecycleDeps{heartbeat: n.heartbeat, controllerMoves: n.leaderChanged.Wait, leaseChanged: n.leaseChanged}
-	deps.register = func(ctx context.Context, again bool) (int64, error) { return n.register(ctx, incarnation, again) }
+	deps.register = func(ctx context.Context, reregister bool) (int64, error) {
+		return n.register(ctx, incarnation, reregister)
+	}
 	return newBrokerLifecycle(n.cfg.NodeID, quorum.HeartbeatMillis(n.cfg.Static), quorum.SessionMillis(n.cfg.Static), deps,
 		n.log)
 }

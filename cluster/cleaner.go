@@ -361,7 +361,7 @@ func (p *cleanerThrottler) wait(ctx context.Context, n int) (more bool, err erro
 func (p *cleanerThrottler) take(n float64) time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.repay(time.Now())
+	p.reduceDebt(time.Now())
 	p.debt += n
 	if p.rate >= unthrottledRate {
 		p.debt = 0
@@ -369,9 +369,9 @@ func (p *cleanerThrottler) take(n float64) time.Duration {
 	return time.Duration(min(p.debt/p.rate, 1e6) * float64(time.Second))
 }
 
-// repay reduces the debt by the bytes that the rate allows for the time since the last call. Idle time doesn't
+// reduceDebt reduces the debt by the bytes that the rate allows for the time since the last call. Idle time doesn't
 // accumulate credit.
-func (p *cleanerThrottler) repay(now time.Time) {
+func (p *cleanerThrottler) reduceDebt(now time.Time) {
 	if !p.last.IsZero() {
 		p.debt = max(p.debt-now.Sub(p.last).Seconds()*p.rate, 0)
 	}

@@ -87,11 +87,11 @@ func (n *Node) anyDirLeft() bool {
 // register registers this node's broker. again is set if this process has registered before. Missing logs are created
 // only after the first registration: if they were created and the process then exited, the next process would mistake
 // the empty logs for the partitions' data.
-func (n *Node) register(ctx context.Context, incarnation metadata.TopicID, again bool) (epoch int64, err error) {
+func (n *Node) register(ctx context.Context, incarnation metadata.TopicID, reregister bool) (epoch int64, err error) {
 	if id := n.cfg.Succession.Incarnation; id != (metadata.TopicID{}) {
 		incarnation = id
 	}
-	op := metadata.RegisterBroker{Unclean: n.unclean && !again, KnowsLinks: true, Broker: metadata.BrokerInfo{
+	op := metadata.RegisterBroker{Unclean: n.unclean && !reregister, KnowsLinks: true, Broker: metadata.BrokerInfo{
 		ID: n.cfg.NodeID, Rack: n.cfg.Rack, Endpoints: n.cfg.Endpoints, Internal: n.cfg.Internal, Directory: n.cfg.Directory,
 		Incarnation: incarnation,
 	}}
@@ -110,7 +110,7 @@ func (n *Node) register(ctx context.Context, incarnation metadata.TopicID, again
 	if err != nil {
 		return 0, err
 	}
-	if !again {
+	if !reregister {
 		close(n.registered)
 	}
 	return result.(metadata.BrokerRegistration).Epoch, nil

@@ -162,8 +162,8 @@ func (n *Node) DiskStats() DiskStats {
 // monitorDiskUsage keeps the logs within the disk budget, and frees as much space as possible if a file system is full.
 func (n *Node) monitorDiskUsage(ctx context.Context) {
 	d := n.disk
-	again := time.NewTimer(math.MaxInt64) // without a budget, only a rejected write triggers a check
-	defer again.Stop()
+	checkTimer := time.NewTimer(math.MaxInt64) // without a budget, only a rejected write triggers a check
+	defer checkTimer.Stop()
 	pause := time.NewTimer(0)
 	defer pause.Stop()
 	rejections := int64(0)
@@ -171,12 +171,12 @@ func (n *Node) monitorDiskUsage(ctx context.Context) {
 	full := false
 	for {
 		if d.hard > 0 || d.exhausted.Load() || full {
-			again.Reset(diskInterval)
+			checkTimer.Reset(diskInterval)
 		}
 		select {
 		case <-ctx.Done():
 			return
-		case <-again.C:
+		case <-checkTimer.C:
 		case <-d.checkRequested:
 		}
 		diskFull := d.full.Swap(false)

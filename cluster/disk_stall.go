@@ -47,7 +47,7 @@ func (n *Node) watchDisks(ctx context.Context) {
 			reported, disconnected = stalled, false
 			n.reportStall(ctx, stalled, millis, log)
 		}
-		if stalled && !disconnected && n.Standing() == quorum.StandingFenced && n.cfg.DisconnectClients != nil {
+		if stalled && !disconnected && n.LeaseStatus() == quorum.LeaseFenced && n.cfg.DisconnectClients != nil {
 			disconnected = true
 			n.cfg.DisconnectClients()
 		}
@@ -64,13 +64,13 @@ func (n *Node) reportStall(ctx context.Context, stalled bool, millis int64, log 
 	_ = n.inLoop(ctx, func(m *quorum.Member) { m.SetDiskStalled(stalled) }) // fails only if the node is stopping
 }
 
-// Standing returns this broker's own view of whether it may lead partitions. That view can be more recent than the
+// LeaseStatus returns this broker's own view of whether it may lead partitions. That view can be more recent than the
 // broker's metadata.
-func (n *Node) Standing() quorum.Standing {
+func (n *Node) LeaseStatus() quorum.LeaseStatus {
 	if n.mayLead() {
-		return quorum.StandingCurrent
+		return quorum.LeaseCurrent
 	}
 	n.lifecycle.mu.Lock()
 	defer n.lifecycle.mu.Unlock()
-	return n.lifecycle.core.Standing(n.lifecycle.now())
+	return n.lifecycle.core.LeaseStatus(n.lifecycle.now())
 }

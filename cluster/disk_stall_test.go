@@ -89,9 +89,9 @@ func TestDiskStall_a_hanging_disk_is_failed_over_and_comes_back(t *testing.T) {
 				testkit.Check(t, err)
 				_, stalled := victim.DiskStall()
 				if !stalled || !other.Image().Broker(id).Fenced || !slices.Equal(q.StalledDisks, []int32{id}) ||
-					q.LeaderID == id || victim.Standing() != quorum.StandingFenced || disconnects.Load() != 1 {
+					q.LeaderID == id || victim.LeaseStatus() != quorum.LeaseFenced || disconnects.Load() != 1 {
 					t.Errorf("after 9 s: stalled %v, broker %+v, quorum %+v, standing %v, %d disconnects", stalled,
-						other.Image().Broker(id), q, victim.Standing(), disconnects.Load())
+						other.Image().Broker(id), q, victim.LeaseStatus(), disconnects.Load())
 				}
 				time.Sleep(4 * time.Second)
 				if _, stalled := victim.DiskStall(); stalled || other.Image().Broker(id).Fenced {
@@ -173,8 +173,8 @@ func TestLease_without_one_a_leader_rejects_producers_and_serves_followers(t *te
 		net.mu.Unlock()
 		time.Sleep(3 * time.Second)
 		if _, err := p.Append(replica.AppendRequest{Batch: testBatch("b"), Acks: 1}); err == nil ||
-			leader.Standing() != quorum.StandingLeaseExpired {
-			t.Errorf("append: %v, standing %v", err, leader.Standing())
+			leader.LeaseStatus() != quorum.LeaseExpired {
+			t.Errorf("append: %v, standing %v", err, leader.LeaseStatus())
 		}
 		r, err := p.ReadAsReplica(replica.ReplicaRead{ReplicaID: 2, ReplicaEpoch: -1, MaxBytes: 1 << 20,
 			LastFetchedEpoch: -1})

@@ -55,7 +55,7 @@ func (n *Node) maintain(ctx context.Context, started func()) {
 			if err := n.cfg.Manager.Checkpoint(); err != nil {
 				n.log.Error("cannot write recovery points; recovery after a crash will take longer", "error", err)
 			}
-			checkpoint.again()
+			checkpoint.reschedule()
 		case <-producers.C:
 			now, expired := n.cfg.Clock.NowMillis(), 0
 			n.eachOpen(ctx, func(p *replica.Partition) { expired += p.OpenedLog().ExpireProducers(now) })
@@ -67,7 +67,7 @@ func (n *Node) maintain(ctx context.Context, started func()) {
 					n.log.Error("cannot write high watermarks", "error", err)
 				}
 			}
-			committed.again()
+			committed.reschedule()
 		case <-deleted.C:
 			err := n.cfg.Manager.RemoveDeleted(n.cfg.Clock.NowMillis())
 			if err != nil {
@@ -99,7 +99,7 @@ func newTask(first, interval time.Duration) task {
 	return task{time.NewTimer(min(first, interval)), interval}
 }
 
-func (t task) again() { t.timer.Reset(t.interval) }
+func (t task) reschedule() { t.timer.Reset(t.interval) }
 
 // eachOpen calls fn for each partition whose log is open, until ctx is done.
 func (n *Node) eachOpen(ctx context.Context, fn func(*replica.Partition)) {

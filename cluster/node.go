@@ -432,7 +432,7 @@ func (n *Node) Raft(from int32, message []byte) {
 
 // Lost handles the exit of another node's process.
 func (n *Node) Lost(exit quorum.ProcessExit) {
-	if n.lifecycle != nil && exit.Concerns(n.latest.Load()) {
+	if n.lifecycle != nil && exit.MatchesRegistration(n.latest.Load()) {
 		n.lifecycle.update(func(_ int64, core *quorum.Lifecycle) { core.OnBrokerExited(exit.Node) })
 	}
 	select {

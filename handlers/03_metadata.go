@@ -60,11 +60,11 @@ func (h *Handlers) metadata(r *wire.Request) {
 // metadataStatus reports whether the partition leaders in this broker's metadata image can be assumed to be up to date.
 // They may be stale if the broker is disconnected from the controller or its disk is stalled, because the broker may
 // then have been fenced without knowing it.
-func (h *Handlers) metadataStatus() quorum.Standing {
-	if node, ok := h.Metadata.(interface{ Standing() quorum.Standing }); ok {
-		return node.Standing()
+func (h *Handlers) metadataStatus() quorum.LeaseStatus {
+	if node, ok := h.Metadata.(interface{ LeaseStatus() quorum.LeaseStatus }); ok {
+		return node.LeaseStatus()
 	}
-	return quorum.StandingCurrent
+	return quorum.LeaseCurrent
 }
 
 // clusterOperations returns the client's authorized operations on the cluster. It returns none if the client isn't
@@ -111,13 +111,13 @@ type metadataView struct {
 	resp                *kmsg.MetadataResponse
 	withTopicOperations bool
 	reachable           reachableBrokers
-	status              quorum.Standing
+	status              quorum.LeaseStatus
 }
 
 func (v *metadataView) brokers() {
 	for _, b := range v.img.Brokers() {
 		host, port, ok := v.h.endpointIn(v.img, v.r, b.ID)
-		if !ok || b.ID == v.h.NodeID && v.status == quorum.StandingFenced && len(v.img.Brokers()) > 1 {
+		if !ok || b.ID == v.h.NodeID && v.status == quorum.LeaseFenced && len(v.img.Brokers()) > 1 {
 			continue
 		}
 		row := kmsg.NewMetadataResponseBroker()
@@ -233,7 +233,7 @@ func (v *metadataView) partition(row *kmsg.MetadataResponseTopicPartition, n int
 		if v.r.Version >= 6 && v.img.Broker(p.Leader) != nil {
 			row.ErrorCode = kerr.ListenerNotFound.Code
 		}
-	} else if p.Leader == v.h.NodeID && v.status != quorum.StandingCurrent {
+	} else if p.Leader == v.h.NodeID && v.status != quorum.LeaseCurrent {
 		row.Leader, row.ErrorCode = -1, kerr.LeaderNotAvailable.Code
 	}
 	if v.r.Version == 0 { // v0 clients fail on replicas that aren't in the broker list

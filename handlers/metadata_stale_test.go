@@ -21,14 +21,14 @@ func (anyEndpoint) Endpoint(*wire.Conn, *metadata.BrokerInfo) (string, int32, bo
 
 func TestMetadata_a_broker_that_may_have_been_replaced_does_not_name_itself_leader(t *testing.T) {
 	for _, c := range []struct {
-		standing quorum.Standing
+		standing quorum.LeaseStatus
 		leader   int32
 		code     int16
 		brokers  int
 	}{
-		{quorum.StandingCurrent, 1, 0, 3},
-		{quorum.StandingLeaseExpired, -1, kerr.LeaderNotAvailable.Code, 3},
-		{quorum.StandingFenced, -1, kerr.LeaderNotAvailable.Code, 2},
+		{quorum.LeaseCurrent, 1, 0, 3},
+		{quorum.LeaseExpired, -1, kerr.LeaderNotAvailable.Code, 3},
+		{quorum.LeaseFenced, -1, kerr.LeaderNotAvailable.Code, 2},
 	} {
 		v := metadataView{h: &Handlers{NodeID: 1, Endpoints: anyEndpoint{}}, r: &wire.Request{}, status: c.standing,
 			img: metadatatest.Image(t, 3), resp: kmsg.NewPtrMetadataResponse()}

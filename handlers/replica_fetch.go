@@ -328,7 +328,7 @@ func (s *replicaSession) onWakeLocked() {
 func (s *replicaSession) tryComplete(f *replicaFetch, now time.Time) {
 	s.parked = nil
 	for {
-		rows, enough, again := s.readQueue(f, now)
+		rows, enough, rereadAt := s.readQueue(f, now)
 		if enough || !now.Before(f.deadline) {
 			if s.timer != nil {
 				s.timer.Stop()
@@ -341,7 +341,7 @@ func (s *replicaSession) tryComplete(f *replicaFetch, now time.Time) {
 			rows[i].release()
 			s.deferred = append(s.deferred, p)
 		}
-		if s.park(f, now, again) {
+		if s.park(f, now, rereadAt) {
 			return
 		}
 	}
@@ -349,7 +349,7 @@ func (s *replicaSession) tryComplete(f *replicaFetch, now time.Time) {
 
 // park parks a request until a partition changes or the request times out. If the second time argument is not zero, the
 // request is woken no later than that time. park returns false if a partition has already changed. s.mu is held.
-func (s *replicaSession) park(f *replicaFetch, now, again time.Time) bool {
+func (s *replicaSession) park(f *replicaFetch, now, rereadAt time.Time) bool {
 	s.queueMu.Lock()
 	s.awake = len(s.queue) > 0
 	awake := s.awake
@@ -359,8 +359,8 @@ func (s *replicaSession) park(f *replicaFetch, now, again time.Time) bool {
 	}
 	s.parked = f
 	wait := f.deadline.Sub(now)
-	if !again.IsZero() {
-		wait = max(min(wait, again.Sub(now)), 0)
+	if !rereadAt.IsZero() {
+		wait = max(min(wait, rereadAt.Sub(now)), 0)
 	}
 	if s.timer == nil {
 		s.timer = s.h.Host.AfterFunc(wait, s.onWake)
@@ -373,7 +373,7 @@ func (s *replicaSession) park(f *replicaFetch, now, again time.Time) bool {
 // readQueue reads the queued partitions. It returns the response entries, and whether they contain enough to respond
 // immediately. If they don't, it also returns when to read again; zero means after the next change. The partition of
 // each entry is in s.rowPartitions. s.mu is held.
-func (s *replicaSession) readQueue(f *replicaFetch, now time.Time) (rows []fetchRow, enough bool, again time.Time) {
+func (s *replicaSession) readQueue(f *replicaFetch, now time.Time) (rows []fetchRow, enough bool, rereadAt time.Time) {
 	s.queueMu.Lock()
 	queue := s.queue
 	s.queue = s.spare[:0]
@@ -399,22 +399,22 @@ func (s *replicaSession) readQueue(f *replicaFetch, now time.Time) (rows []fetch
 	clear(queue)
 	s.spare = queue[:0]
 	if l.throttled {
-		again = time.UnixMilli(l.throttledUntil)
+		rereadAt = time.UnixMilli(l.throttledUntil)
 	}
 	switch {
 	case l.urgent || l.bytes > 0 && l.bytes >= f.minBytes:
-		return rows, true, again
+		return rows, true, rereadAt
 	case len(rows) == 0:
-		return nil, false, again
+		return nil, false, rereadAt
 	case s.lingerUntil.IsZero():
 		s.lingerUntil = now.Add(highWatermarkLinger)
 	case !now.Before(s.lingerUntil):
-		return rows, true, again
+		return rows, true, rereadAt
 	}
-	if again.IsZero() || s.lingerUntil.Before(again) {
-		again = s.lingerUntil
+	if rereadAt.IsZero() || s.lingerUntil.Before(rereadAt) {
+		rereadAt = s.lingerUntil
 	}
-	return rows, false, again
+	return rows, false, rereadAt
 }
 
 // replicaReadPass is the state of one pass over the queue.

@@ -301,7 +301,8 @@ func (s *segment) checkLastTime(h *handle, from, lastTime int64) error {
 	defer w.close()
 	for w.next() {
 		if indexedTime(&w.header) > lastTime {
-			return fmt.Errorf("%w: the time index of segment %d ends before the segment's largest timestamp", errIndexCorrupt, s.base)
+			return fmt.Errorf("%w: the time index of segment %d ends before the segment's largest timestamp",
+				errIndexCorrupt, s.base)
 		}
 	}
 	if isInvalidBatch(w.err) {

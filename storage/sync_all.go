@@ -11,16 +11,16 @@ const concurrentSyncs = 16
 func SyncLogs(logs []*Log, syncAll func() bool) {
 	var g errgroup.Group
 	g.SetLimit(concurrentSyncs)
-	begun := make([]*pendingSync, len(logs))
+	started := make([]*pendingSync, len(logs))
 	for i, l := range logs {
 		g.Go(func() error {
-			begun[i] = beginSync(l)
+			started[i] = beginSync(l)
 			return nil
 		})
 	}
 	_ = g.Wait() // the goroutines always return nil
 	done := syncAll()
-	for _, p := range begun {
+	for _, p := range started {
 		if p != nil {
 			p.end(done)
 		}

@@ -47,7 +47,7 @@ var ErrRejected = errors.New("this broker cannot start")
 type Members interface {
 	All() []gossip.Member
 	Changed() <-chan struct{}
-	Tried() <-chan struct{}
+	SeedsTried() <-chan struct{}
 }
 
 // Config configures a Formation.
@@ -352,7 +352,7 @@ func (f *Formation) Run(ctx context.Context, members Members) (*Formed, error) {
 	defer stop()
 	timer := time.NewTimer(0)
 	defer timer.Stop()
-	tried := members.Tried()
+	tried := members.SeedsTried()
 	isTried := false
 	for {
 		f.mu.Lock()

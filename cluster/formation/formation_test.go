@@ -43,8 +43,8 @@ func (m *fakeMembers) All() []gossip.Member {
 	defer m.mu.Unlock()
 	return m.all
 }
-func (m *fakeMembers) Changed() <-chan struct{} { return m.changed }
-func (m *fakeMembers) Tried() <-chan struct{}   { return m.tried }
+func (m *fakeMembers) Changed() <-chan struct{}    { return m.changed }
+func (m *fakeMembers) SeedsTried() <-chan struct{} { return m.tried }
 
 func (m *fakeMembers) set(all ...gossip.Member) {
 	m.mu.Lock()

@@ -153,8 +153,8 @@ func (g *Gossip) SkipLeaveBroadcast() { g.skipLeave.Store(true) }
 // Changed returns a channel that is signaled when the member list or this member's metadata changes.
 func (g *Gossip) Changed() <-chan struct{} { return g.changed }
 
-// Tried returns a channel that is closed once every seed address has been tried.
-func (g *Gossip) Tried() <-chan struct{} { return g.tried }
+// SeedsTried returns a channel that is closed once every seed address has been tried.
+func (g *Gossip) SeedsTried() <-chan struct{} { return g.tried }
 
 // Members returns the other live members, one per directory ID and sorted by that ID. Members of other clusters are
 // excluded.

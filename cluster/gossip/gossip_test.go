@@ -149,7 +149,7 @@ func TestGossip_names_resolve_to_all_addresses_or_are_retried(t *testing.T) {
 	_, port, _ := net.SplitHostPort(a.addr)
 	n := &names{of: map[string][]string{}}
 	b := run(t, "b", join("brokers.test:"+port), func(c *Config) { c.Resolver = n })
-	<-b.Tried()
+	<-b.SeedsTried()
 	if !b.sees() {
 		t.Fatal("it found somebody without an address")
 	}
@@ -169,7 +169,7 @@ func TestGossip_a_node_with_another_key_is_ignored_and_logged_once(t *testing.T)
 		t.Run(tc.name, func(t *testing.T) {
 			a := run(t, "a", key(tc.ours))
 			b := run(t, "b", key(tc.theirs), join(a.addr))
-			<-b.Tried()
+			<-b.SeedsTried()
 			conn, err := net.Dial("udp", a.addr)
 			testkit.Check(t, err)
 			defer conn.Close()

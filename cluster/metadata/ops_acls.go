@@ -30,22 +30,22 @@ type CreateACLs struct{ ACLs []ACL }
 func (op CreateACLs) Decide(img *Image, _ Env) (Decision, error) {
 	results := make([]*APIError, len(op.ACLs))
 	d := Decision{Result: results}
-	made := map[ACL]bool{}
+	added := map[ACL]bool{}
 	for i, a := range op.ACLs {
 		if results[i] = a.check(img); results[i] != nil {
 			continue
 		}
-		if _, exists := img.Configs(a.resource())[a.key()]; exists || made[a] {
+		if _, exists := img.Configs(a.resource())[a.key()]; exists || added[a] {
 			continue
 		}
-		if img.NumACLs()+len(made) >= maxACLs {
+		if img.NumACLs()+len(added) >= maxACLs {
 			results[i] = NewAPIError(kerr.PolicyViolation, "The cluster would exceed the limit of %d ACLs.", maxACLs)
 			continue
 		}
-		made[a] = true
+		added[a] = true
 		d.Records = append(d.Records, ConfigRecord{Resource: a.resource(), Key: a.key(), Value: new(string)})
 	}
-	if len(made) > maxACLsPerRequest {
+	if len(added) > maxACLsPerRequest {
 		for i := range results {
 			results[i] = NewAPIError(kerr.PolicyViolation, "Unable to perform excessively large batch operation.")
 		}

@@ -33,7 +33,7 @@ func (op AdoptTopics) NeedsSync() bool { return true }
 // Decide returns the topics' records.
 func (op AdoptTopics) Decide(img *Image, env Env) (Decision, error) {
 	var d Decision
-	made, total := 0, img.NumPartitions()
+	added, total := 0, img.NumPartitions()
 	names, collisions := map[string]bool{}, map[string]string{}
 	for _, t := range op.Topics {
 		known, r := t.check(img)
@@ -61,7 +61,7 @@ func (op AdoptTopics) Decide(img *Image, env Env) (Decision, error) {
 			total -= len(t.LeaderEpochs)
 			continue
 		}
-		made++
+		added++
 		d.Records = append(d.Records, t.records(env.NodeID)...)
 		if _, expected := img.ExpectedTopic(t.Name); expected {
 			d.Records = append(d.Records, removeExpectedTopic(t.Name))
@@ -82,7 +82,7 @@ func (op AdoptTopics) Decide(img *Image, env Env) (Decision, error) {
 	if op.NextProducerID > img.NextProducerID {
 		d.Records = append(d.Records, ProducerIDsRecord{Next: op.NextProducerID})
 	}
-	d.Result = made
+	d.Result = added
 	return d, nil
 }
 

@@ -66,10 +66,11 @@ type conn struct {
 const busy = math.MaxInt64
 
 // newConn returns a conn, which must be passed to register.
-func (p *Peers) newConn(made *establishedConn, service service, dialed bool) *conn {
+func (p *Peers) newConn(established *establishedConn, service service, dialed bool) *conn {
 	c := &conn{
-		p: p, raw: made.raw, nc: made.nc, node: made.node, instance: made.instance, directory: made.directory,
-		service: service, dialed: dialed, number: p.connCount.Add(1),
+		p: p, raw: established.raw, nc: established.nc, node: established.node, instance: established.instance,
+		directory: established.directory,
+		service:   service, dialed: dialed, number: p.connCount.Add(1),
 		wake: make(chan struct{}, 1), closed: make(chan struct{}),
 	}
 	c.serving, c.stop = context.WithCancel(p.ctx)

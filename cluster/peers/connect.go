@@ -55,10 +55,10 @@ func (p *Peers) connect(ctx context.Context, address string, service service, to
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(p.ctx, cancel)()
-	made, err := p.tryConnect(ctx, address, service, to)
+	established, err := p.tryConnect(ctx, address, service, to)
 	switch rejected := (*rejectedError)(nil); {
 	case err == nil:
-		return made, nil
+		return established, nil
 	case p.ctx.Err() != nil:
 		return nil, errClosed
 	case errors.As(err, &rejected) && rejected.response.Status == sameProcess:

@@ -138,11 +138,11 @@ func (c *caller) dial() (*conn, error) {
 	if address == "" {
 		return nil, errUnknownAddress
 	}
-	made, err := c.p.connect(c.p.ctx, address, control, c.to)
+	established, err := c.p.connect(c.p.ctx, address, control, c.to)
 	if err != nil {
 		return nil, err
 	}
-	conn := c.p.newConn(made, control, true)
+	conn := c.p.newConn(established, control, true)
 	conn.kept, conn.calls = true, newPendingCalls()
 	if err := c.p.register(conn, func() { c.p.readResponses(conn) }); err != nil {
 		_ = conn.raw.Close()

@@ -162,9 +162,9 @@ func (p *Peers) probe(id int32, n *node) {
 			if done || wait > 0 && !p.sleep(wait, nil) {
 				break
 			}
-			made, err := p.connect(p.ctx, address, probe, id)
+			established, err := p.connect(p.ctx, address, probe, id)
 			if err == nil {
-				_ = made.raw.Close()
+				_ = established.raw.Close()
 			}
 			done = !inconclusive(err)
 		}

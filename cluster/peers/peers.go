@@ -258,11 +258,11 @@ func (p *Peers) CallAddress(ctx context.Context, address string, request []byte)
 	if len(request) > maxControlMessage-requestHead {
 		return nil, errTooLarge
 	}
-	made, err := p.connect(ctx, address, control, -1)
+	established, err := p.connect(ctx, address, control, -1)
 	if err != nil {
 		return nil, err
 	}
-	c := p.newConn(made, control, true)
+	c := p.newConn(established, control, true)
 	c.calls = newPendingCalls()
 	if err := p.register(c, func() { p.readResponses(c) }); err != nil {
 		_ = c.raw.Close()
@@ -281,11 +281,11 @@ func (p *Peers) Dial(ctx context.Context, to int32) (net.Conn, error) {
 	if address == "" {
 		return nil, errUnknownAddress
 	}
-	made, err := p.connect(ctx, address, kafka, to)
+	established, err := p.connect(ctx, address, kafka, to)
 	if err != nil {
 		return nil, err
 	}
-	return made.nc, nil
+	return established.nc, nil
 }
 
 // Listener returns the listener for Kafka connections from other nodes. It only receives connections while Serve is

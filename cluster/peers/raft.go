@@ -111,11 +111,11 @@ func (l *link) run() {
 
 // connect opens the connection and sends the queued messages.
 func (l *link) connect(address string) (*conn, error) {
-	made, err := l.p.connect(l.p.ctx, address, raft, l.to)
+	established, err := l.p.connect(l.p.ctx, address, raft, l.to)
 	if err != nil {
 		return nil, err
 	}
-	c := l.p.newConn(made, raft, true)
+	c := l.p.newConn(established, raft, true)
 	c.kept = true
 	l.mu.Lock()
 	l.conn = c

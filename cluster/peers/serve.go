@@ -143,10 +143,10 @@ func (p *Peers) acceptHandshake(h *handshake) (serve func()) {
 		p.respond(nc, st, text)
 		return nil
 	}
-	made := &establishedConn{raw: raw, nc: nc, node: hi.From, instance: hi.Instance, directory: hi.Directory}
+	established := &establishedConn{raw: raw, nc: nc, node: hi.From, instance: hi.Instance, directory: hi.Directory}
 	switch hi.Service {
 	case raft, control:
-		c := p.newConn(made, hi.Service, false)
+		c := p.newConn(established, hi.Service, false)
 		serve := func() { p.readRaft(c) }
 		if hi.Service == control {
 			serve = func() { p.readRequests(c) }

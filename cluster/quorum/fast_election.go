@@ -114,7 +114,7 @@ func (p *peerTracker) recordOverdue(now int64, list []OverdueBroker) {
 func (p *peerTracker) hasExited(node int32, img *metadata.Image) bool {
 	l, lost := p.exits[node]
 	b := img.Broker(node)
-	return lost && l.exit.Concerns(img) && (b == nil || uint64(b.Epoch) <= l.index)
+	return lost && l.exit.MatchesRegistration(img) && (b == nil || uint64(b.Epoch) <= l.index)
 }
 
 // onLost handles the exit of a node's process. img and q are this node's view of the metadata and the quorum.
@@ -125,15 +125,15 @@ func (p *peerTracker) onLost(now int64, exit ProcessExit, img *metadata.Image, q
 	}
 	p.exits[node] = reportedExit{exit: exit, at: now, index: img.Index}
 	if node == q.LeaderID && slices.Contains(q.Voters, p.self) && (p.election == nil || p.election.lost != node) {
-		turn := p.turn(img, q)
+		turn := p.campaignRank(img, q)
 		p.election = &fastElection{lost: node, since: now, turn: turn,
 			next: now + fastElectionDelayMillis + turn*electionTurnMillis}
 	}
 	return p.Due(now, q, false)
 }
 
-// turn returns how many voters campaign before this one.
-func (p *peerTracker) turn(img *metadata.Image, q Quorum) (turn int64) {
+// campaignRank returns how many voters campaign before this one.
+func (p *peerTracker) campaignRank(img *metadata.Image, q Quorum) (turn int64) {
 	for _, id := range q.Voters {
 		if id < p.self && !p.hasExited(id, img) {
 			turn++
@@ -149,7 +149,7 @@ func (p *peerTracker) onCandidacy(now int64, img *metadata.Image, q Quorum) elec
 	if p.election != nil || now-p.abandonedAt < fastElectionCooldownMillis {
 		return electionStep{}
 	}
-	turn := p.turn(img, q)
+	turn := p.campaignRank(img, q)
 	p.election = &fastElection{lost: -1, since: now, turn: turn, split: true, tries: maxFastElectionTries - 1,
 		next: now + electionRetryMillis + turn*electionTurnMillis}
 	return electionStep{WakeAt: p.election.next}
@@ -165,7 +165,7 @@ func (p *peerTracker) voteStored(now, took int64) {
 
 // onStart is called when all voters start at the same moment. It returns when to call Due.
 func (p *peerTracker) onStart(now int64, img *metadata.Image, q Quorum) (at int64) {
-	turn := p.turn(img, q)
+	turn := p.campaignRank(img, q)
 	p.election = &fastElection{lost: -1, since: now, turn: turn, next: now + turn*electionTurnMillis}
 	return max(p.election.next, 1)
 }

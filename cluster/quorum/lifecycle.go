@@ -79,7 +79,7 @@ type Lifecycle struct {
 
 	// epoch is the broker epoch, or -1 if the broker isn't registered.
 	epoch           int64
-	again           bool // set if this process has registered the broker before
+	registeredOnce  bool // set if this process has registered the broker before
 	registering     bool
 	registerAt      int64 // when to register next
 	registerBackoff int64
@@ -163,27 +163,27 @@ func (l *Lifecycle) LeaseEnd() int64 { return l.leaseEnd }
 // to it.
 func (l *Lifecycle) MayLead(now int64) bool { return now < l.leaseEnd }
 
-// Standing is a broker's own view of whether it may lead, which can be more recent than its metadata.
-type Standing int8
+// LeaseStatus is a broker's own view of whether it may lead, which can be more recent than its metadata.
+type LeaseStatus int8
 
 const (
-	// StandingCurrent means that the broker has a lease, or has not had its first one yet.
-	StandingCurrent Standing = iota
-	// StandingLeaseExpired means that the broker's lease has expired, so other brokers may have taken over its partitions.
-	StandingLeaseExpired
-	// StandingFenced means that the controller has fenced the broker and elected new leaders for its partitions.
-	StandingFenced
+	// LeaseCurrent means that the broker has a lease, or has not had its first one yet.
+	LeaseCurrent LeaseStatus = iota
+	// LeaseExpired means that the broker's lease has expired, so other brokers may have taken over its partitions.
+	LeaseExpired
+	// LeaseFenced means that the controller has fenced the broker and elected new leaders for its partitions.
+	LeaseFenced
 )
 
-// Standing returns the state of the broker's lease.
-func (l *Lifecycle) Standing(now int64) Standing {
+// LeaseStatus returns the state of the broker's lease.
+func (l *Lifecycle) LeaseStatus(now int64) LeaseStatus {
 	switch {
 	case l.leased == 0 || l.MayLead(now):
-		return StandingCurrent
+		return LeaseCurrent
 	case l.knownFenced:
-		return StandingFenced
+		return LeaseFenced
 	default:
-		return StandingLeaseExpired
+		return LeaseExpired
 	}
 }
 
@@ -205,7 +205,7 @@ func (l *Lifecycle) Next(now int64) (step lifecycleStep) {
 		case l.registering:
 		case now >= l.registerAt:
 			l.registering = true
-			step.Register, step.Again = true, l.again
+			step.Register, step.Again = true, l.registeredOnce
 		default:
 			step.WakeAt = l.registerAt
 		}
@@ -257,7 +257,7 @@ func (l *Lifecycle) sendSoon(now int64) { l.nextAt = min(l.nextAt, now) }
 func (l *Lifecycle) Registered(now, epoch int64, err error) {
 	l.registering = false
 	if err == nil {
-		l.epoch, l.again, l.registerBackoff, l.rejectedAt = epoch, true, registerBackoffMillis, 0
+		l.epoch, l.registeredOnce, l.registerBackoff, l.rejectedAt = epoch, true, registerBackoffMillis, 0
 		l.heard, l.waiting, l.leaseEnd, l.unfenced, l.nextAt = false, false, 0, false, now
 		// Check the metadata again, because this node may have applied the registration before the response arrived.
 		l.MetadataApplied(now, l.applied, l.info)

@@ -44,15 +44,15 @@ func TestLifecycle_StandingFollowsTheLease(t *testing.T) {
 	l := NewLifecycle(2, 250, 2500)
 	l.Registered(10, 0, nil)
 	l.OnHeartbeatResponse(10, l.Next(10).Sent, 0, HeartbeatResponse{Fenced: true})
-	if l.Standing(10) != StandingCurrent || l.State() != BrokerFenced {
-		t.Errorf("before its first lease, the broker is %v with standing %v", l.State(), l.Standing(10))
+	if l.LeaseStatus(10) != LeaseCurrent || l.State() != BrokerFenced {
+		t.Errorf("before its first lease, the broker is %v with standing %v", l.State(), l.LeaseStatus(10))
 	}
 	l = aliveBroker(t)
-	if l.Standing(3549) != StandingCurrent || l.Standing(3550) != StandingLeaseExpired {
+	if l.LeaseStatus(3549) != LeaseCurrent || l.LeaseStatus(3550) != LeaseExpired {
 		t.Error("the standing doesn't change when the lease ends")
 	}
 	l.OnHeartbeatResponse(3600, l.Next(3600).Sent, 7, HeartbeatResponse{Fenced: true})
-	if l.Standing(3600) != StandingFenced {
-		t.Errorf("a fenced broker's standing is %v", l.Standing(3600))
+	if l.LeaseStatus(3600) != LeaseFenced {
+		t.Errorf("a fenced broker's standing is %v", l.LeaseStatus(3600))
 	}
 }

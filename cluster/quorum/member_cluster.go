@@ -73,7 +73,7 @@ func (m *Member) Lost(exit ProcessExit) {
 	now, node := m.cfg.NowMillis(), exit.Node
 	m.core.unreachable(raftID(node))
 	delete(m.snapshotsTo, raftID(node))
-	if m.sup != nil && exit.Concerns(m.core.Image()) {
+	if m.sup != nil && exit.MatchesRegistration(m.core.Image()) {
 		m.sup.lost(now, node)
 		m.wakeAt = 0
 	}

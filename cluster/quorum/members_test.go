@@ -114,8 +114,8 @@ func TestAnIsolatedControllerLosesItsLeaseBeforeItIsFenced(t *testing.T) {
 	old.isolated = true
 	p := old.propose(quorum.NewProposal(t.Context(), createTopic("lost")))
 	took := c.await("it is fenced", patience, func() bool { return c.nodes[1].fences(0) })
-	if took < 1900*time.Millisecond || old.life.Standing(c.now) != quorum.StandingLeaseExpired {
-		t.Errorf("it is fenced after %v, with standing %v", took, old.life.Standing(c.now))
+	if took < 1900*time.Millisecond || old.life.LeaseStatus(c.now) != quorum.LeaseExpired {
+		t.Errorf("it is fenced after %v, with standing %v", took, old.life.LeaseStatus(c.now))
 	}
 	wantErr(t, "its proposal", c.outcome(p), quorum.ErrControllerMoved)
 	testkit.Check(t, c.controller().do(createTopic("orders")))
@@ -194,7 +194,7 @@ func TestStalledBrokersAreFencedOnlyWhileTheyAreAMinority(t *testing.T) {
 	}
 	stall(false, 2)
 	c.run(3 * time.Second)
-	if got := c.nodes[1].life.Standing(c.now); got != quorum.StandingFenced {
+	if got := c.nodes[1].life.LeaseStatus(c.now); got != quorum.LeaseFenced {
 		t.Errorf("the stalled broker's standing is %v", got)
 	}
 	stall(false, 1)

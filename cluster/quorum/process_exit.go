@@ -36,10 +36,10 @@ func InstanceOf(incarnation metadata.TopicID) uint64 {
 	return binary.BigEndian.Uint64(incarnation[:])
 }
 
-// Concerns reports whether the process that exited is the one that is registered in img. If either instance ID is
-// unknown, it returns false for an exit that was only inferred from a replacement process. That is safe, because the
-// registration of the replacement fences the old process anyway.
-func (e ProcessExit) Concerns(img *metadata.Image) bool {
+// MatchesRegistration reports whether the process that exited is the one that is registered in img. If either instance
+// ID is unknown, it returns false for an exit that was only inferred from a replacement process. That is safe, because
+// the registration of the replacement fences the old process anyway.
+func (e ProcessExit) MatchesRegistration(img *metadata.Image) bool {
 	var registered uint64
 	if b := img.Broker(e.Node); b != nil {
 		registered = InstanceOf(b.Incarnation)

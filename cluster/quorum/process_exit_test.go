@@ -21,7 +21,7 @@ func TestProcessExit_concerns_only_the_registered_process(t *testing.T) {
 		{Node: 2, Instance: 55}:                 true,
 		{Node: 2, Instance: 55, Replaced: true}: false,
 	} {
-		if got := exit.Concerns(img); got != want {
+		if got := exit.MatchesRegistration(img); got != want {
 			t.Errorf("%+v: %v, want %v", exit, got, want)
 		}
 	}

@@ -366,7 +366,7 @@ func TestLifecycle_LeaseAndRegistrationAtTheirLimits(t *testing.T) {
 	l.Registered(10, 0, nil)
 	l.OnHeartbeatResponse(20, l.Next(10).Sent, 0, HeartbeatResponse{Fenced: true})
 	l.OnHeartbeatResponse(300, l.Next(260).Sent, 0, HeartbeatResponse{LeaseMillis: 100})
-	wantEqual(t, "standing after its first lease", l.Standing(360), StandingLeaseExpired)
+	wantEqual(t, "standing after its first lease", l.LeaseStatus(360), LeaseExpired)
 	for name, c := range map[string]struct{ respondedAt, mayStopAt int64 }{
 		"an unresponsive controller": {2000, 2000 + drainUnresponsiveMillis}, "a slow drain": {9000, 1100 + drainMillis},
 	} {

@@ -491,8 +491,8 @@ func (s *supervisor) forBroker(img *metadata.Image, info *metadata.BrokerInfo) (
 	default:
 		return nil, wake
 	}
-	if again := b.proposedAt + proposalRetryMillis; op == b.proposed && s.at < again {
-		return nil, min(wake, again)
+	if retryAt := b.proposedAt + proposalRetryMillis; op == b.proposed && s.at < retryAt {
+		return nil, min(wake, retryAt)
 	}
 	b.proposed, b.proposedAt = op, s.at
 	return op, s.at

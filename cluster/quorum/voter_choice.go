@@ -150,7 +150,7 @@ func (c voterChoice) downFor(millis int64) (n int) {
 func (c voterChoice) canGrow(next quorumMember) bool {
 	grown := c.with(next)
 	second, ok := grown.bestLearner()
-	return len(c.voters) < c.wanted && ok && (c.exposure() > 0 || grown.with(second).exposure() == 0)
+	return len(c.voters) < c.wanted && ok && (c.criticalVoters() > 0 || grown.with(second).criticalVoters() == 0)
 }
 
 // replacesStandIn reports whether the given learner is a dedicated controller that can replace a broker as a voter.
@@ -167,18 +167,19 @@ func (c voterChoice) spreadsBetter(next quorumMember) bool {
 	}
 	grown := c.with(next)
 	change, ok := grown.demote(isUnpinned)
-	return ok && grown.without(change.Node).exposure() < c.exposure()
+	return ok && grown.without(change.Node).criticalVoters() < c.criticalVoters()
 }
 
 // worseWith reports whether the given learner is a bad choice for making the number of voters odd: promoting it would
 // give one rack a majority of the voters, and demoting a voter would avoid that.
 func (c voterChoice) worseWith(next quorumMember) bool {
 	change, ok := c.demote(isUnpinned)
-	return ok && c.with(next).exposure() > 0 && c.without(change.Node).exposure() == 0 && len(c.voters) > 2
+	return ok && c.with(next).criticalVoters() > 0 && c.without(change.Node).criticalVoters() == 0 && len(c.voters) > 2
 }
 
-// exposure returns the number of voters in the rack whose loss would stop the quorum, or 0 if there is no such rack.
-func (c voterChoice) exposure() int {
+// criticalVoters returns the number of voters in the rack whose loss would stop the quorum, or 0 if there is no such
+// rack.
+func (c voterChoice) criticalVoters() int {
 	_, count := criticalRack(c.img, c.voterIDs())
 	return count
 }

@@ -116,8 +116,8 @@ func (w *voterWatch) next(s *supervisor, img *metadata.Image, q Quorum) (change 
 	if !ok {
 		return nil, 0
 	}
-	if again := w.proposedAt + changeRetryMillis; c == w.proposed && s.at < again {
-		return nil, again
+	if retryAt := w.proposedAt + changeRetryMillis; c == w.proposed && s.at < retryAt {
+		return nil, retryAt
 	}
 	w.proposed, w.proposedAt = c, s.at
 	return &c, 0

@@ -110,7 +110,7 @@ func (w *acquirer) reacquire(from, last, limit int64) bool {
 			w.acquireNew(max(r.first, from), min(r.last, last), limit-w.count)
 			i++
 		default:
-			j, most := p.acquiredTogether(i, from, last)
+			j, most := p.acquisitionUnit(i, from, last)
 			throttled := most >= w.Rules.throttledFrom()
 			if throttled && w.count > 0 {
 				return false
@@ -125,9 +125,9 @@ func (w *acquirer) reacquire(from, last, limit int64) bool {
 	return true
 }
 
-// acquiredTogether finds the runs that were originally acquired together with run i. It returns the index after the
+// acquisitionUnit finds the runs that were originally acquired together with run i. It returns the index after the
 // last of those runs, and the highest delivery count among their available records within the given offset range.
-func (p *Partition) acquiredTogether(i int, from, last int64) (end int, limit int16) {
+func (p *Partition) acquisitionUnit(i int, from, last int64) (end int, limit int16) {
 	for end = i; end < len(p.runs); end++ {
 		r := &p.runs[end]
 		if !r.state.isComplete() && r.batch != p.runs[i].batch {

@@ -42,8 +42,8 @@ func (s *Shard) adopt(out *coord.Output, o Owner, done func(code int16)) {
 	id, p := o.TransactionalID, o.Producer
 	t := s.transactions[id]
 	respond := func(out *coord.Output, code int16) { out.Reply(func() { done(code) }) }
-	again := func(out *coord.Output) { s.adopt(out, o, done) }
-	if s.deferIfWriting(out, t, again, respond) || s.waitForMarkerSync(out, t, again, respond) {
+	rerun := func(out *coord.Output) { s.adopt(out, o, done) }
+	if s.deferIfWriting(out, t, rerun, respond) || s.waitForMarkerSync(out, t, rerun, respond) {
 		return
 	}
 	switch {
@@ -53,7 +53,7 @@ func (s *Shard) adopt(out *coord.Output, o Owner, done func(code int16)) {
 	case t == nil:
 		t = s.newTransaction(id, txnMetadata{})
 	case t.isPrepared():
-		s.delay(out, t, s.cfg.Limits.MaxDelayMillis, again, respond)
+		s.delay(out, t, s.cfg.Limits.MaxDelayMillis, rerun, respond)
 		return
 	// Abort the transaction without bumping the epoch, because a bump would fence the producer.
 	case t.state == Ongoing:
@@ -64,7 +64,7 @@ func (s *Shard) adopt(out *coord.Output, o Owner, done func(code int16)) {
 				respond(out, coord.ResponseCode(err))
 				return
 			}
-			again(out)
+			rerun(out)
 		})
 		return
 	}

@@ -38,8 +38,8 @@ func (s *Shard) endTxn(out *coord.Output, r *EndTxn) {
 	}
 	t := s.transactions[r.ID]
 	rejectWith := func(out *coord.Output, code int16) { r.respond(out, noProducer, code) }
-	again := func(out *coord.Output) { s.endTxn(out, r) }
-	if s.deferIfWriting(out, t, again, rejectWith) || s.waitForMarkerSync(out, t, again, rejectWith) {
+	rerun := func(out *coord.Output) { s.endTxn(out, r) }
+	if s.deferIfWriting(out, t, rerun, rejectWith) || s.waitForMarkerSync(out, t, rerun, rejectWith) {
 		return
 	}
 	// In transaction version 2, the epoch distinguishes a retry from a request to end the next transaction.
@@ -47,7 +47,7 @@ func (s *Shard) endTxn(out *coord.Output, r *EndTxn) {
 		t.previousProducerID == r.Producer.ID && r.Producer.Epoch == epochLimit && t.producerEpoch == 0)
 	switch {
 	case t != nil && t.isSuccessor(r.Producer): // this request ends the next transaction
-		s.delay(out, t, s.cfg.Limits.MaxDelayMillis, again, rejectWith)
+		s.delay(out, t, s.cfg.Limits.MaxDelayMillis, rerun, rejectWith)
 	case t == nil, t.producerID != r.Producer.ID && !repeated:
 		r.respond(out, noProducer, kerr.InvalidProducerIDMapping.Code)
 	case r.V2 && !s.validEpoch(t, r, repeated), !r.V2 && t.producerEpoch != r.Producer.Epoch:
@@ -57,7 +57,7 @@ func (s *Shard) endTxn(out *coord.Output, r *EndTxn) {
 	case t.state == Ongoing:
 		s.prepareEnd(out, t, r)
 	case t.isPrepared() && (t.state == PrepareCommit) == r.Commit:
-		s.delay(out, t, s.cfg.Limits.MaxDelayMillis, again, rejectWith)
+		s.delay(out, t, s.cfg.Limits.MaxDelayMillis, rerun, rejectWith)
 	case !t.isPrepared() && t.state != Empty && (t.state == CompleteCommit) == r.Commit && (!r.V2 || repeated):
 		s.handleEndRetry(out, t, r)
 	case r.V2 && !r.Commit && !t.isPrepared() && !repeated:
@@ -89,15 +89,15 @@ func (s *Shard) handleEndRetry(out *coord.Output, t *transaction, r *EndTxn) {
 
 // validEpoch reports whether the epoch of a version 2 EndTxn request is valid: it must be the current epoch, or the
 // previous one if the request is a retry.
-func (s *Shard) validEpoch(t *transaction, r *EndTxn, again bool) bool {
+func (s *Shard) validEpoch(t *transaction, r *EndTxn, isRetry bool) bool {
 	current := t.producerID == r.Producer.ID && t.producerEpoch == r.Producer.Epoch
 	switch t.state {
 	case Ongoing, Empty:
 		return current
 	case PrepareCommit, PrepareAbort:
-		return again
+		return isRetry
 	default:
-		return current || again
+		return current || isRetry
 	}
 }
 
@@ -147,10 +147,10 @@ func (s *Shard) fence(out *coord.Output, t *transaction, done func(out *coord.Ou
 
 // abortTimedOut aborts a transaction that has exceeded its timeout (TXN-25).
 func (s *Shard) abortTimedOut(out *coord.Output, t *transaction) {
-	again := func(out *coord.Output) { s.abortTimedOut(out, t) }
+	rerun := func(out *coord.Output) { s.abortTimedOut(out, t) }
 	later := func(out *coord.Output, _ int16) { s.timers.SetReal(t.timeout, out.Real+s.cfg.Limits.AbortRetryMillis) }
-	if s.deferIfWriting(out, t, again, func(*coord.Output, int16) {}) || t.state != Ongoing ||
-		s.waitForMarkerSync(out, t, again, later) {
+	if s.deferIfWriting(out, t, rerun, func(*coord.Output, int16) {}) || t.state != Ongoing ||
+		s.waitForMarkerSync(out, t, rerun, later) {
 		return
 	}
 	id, producer := t.id, t.producer()

@@ -44,8 +44,8 @@ func replyWithProducer(out *coord.Output, reply func(p Producer, code int16), p 
 func (s *Shard) initProducerID(out *coord.Output, r *InitProducerID) {
 	t := s.transactions[r.ID]
 	rejectWith := func(out *coord.Output, code int16) { r.respond(out, noProducer, code) }
-	again := func(out *coord.Output) { s.initProducerID(out, r) }
-	if s.deferIfWriting(out, t, again, rejectWith) || s.waitForMarkerSync(out, t, again, rejectWith) {
+	rerun := func(out *coord.Output) { s.initProducerID(out, r) }
+	if s.deferIfWriting(out, t, rerun, rejectWith) || s.waitForMarkerSync(out, t, rerun, rejectWith) {
 		return
 	}
 	switch {
@@ -73,12 +73,12 @@ func (s *Shard) initProducerID(out *coord.Output, r *InitProducerID) {
 }
 
 func (s *Shard) delayInit(out *coord.Output, t *transaction, r *InitProducerID) {
-	again := func(out *coord.Output) { s.initProducerID(out, r) }
+	rerun := func(out *coord.Output) { s.initProducerID(out, r) }
 	if !t.isPrepared() { // the markers are already written
-		again(out)
+		rerun(out)
 		return
 	}
-	s.delay(out, t, s.cfg.Limits.MaxDelayMillis, again, func(out *coord.Output, code int16) {
+	s.delay(out, t, s.cfg.Limits.MaxDelayMillis, rerun, func(out *coord.Output, code int16) {
 		r.respond(out, noProducer,
 			code)
 	})
@@ -109,11 +109,11 @@ func (s *Shard) initNew(out *coord.Output, r *InitProducerID) {
 func (s *Shard) initIdle(out *coord.Output, t *transaction, r *InitProducerID) {
 	next, last := t.txnMetadata, noProducerEpoch
 	expected := r.Expected != noProducer
-	// The variable "again" is true if the client is retrying a request whose response was lost. No other client can have
+	// isRetry is true if the client is retrying a request whose response was lost. No other client can have
 	// sent a request since, because that would have set lastProducerEpoch to -1.
-	again := expected && r.Expected.Epoch != t.producerEpoch && r.Expected.Epoch == t.lastProducerEpoch
+	isRetry := expected && r.Expected.Epoch != t.producerEpoch && r.Expected.Epoch == t.lastProducerEpoch
 	switch {
-	case t.epochExhausted() && (!expected || r.Expected.Epoch == t.producerEpoch), again && t.producerEpoch > epochLimit:
+	case t.epochExhausted() && (!expected || r.Expected.Epoch == t.producerEpoch), isRetry && t.producerEpoch > epochLimit:
 		if r.NewProducerID < 0 {
 			out.Reply(r.OnNeedsID)
 			return
@@ -126,7 +126,7 @@ func (s *Shard) initIdle(out *coord.Output, t *transaction, r *InitProducerID) {
 		next.producerEpoch++
 	case r.Expected.Epoch == t.producerEpoch:
 		next.producerEpoch, last = t.producerEpoch+1, t.producerEpoch
-	case again:
+	case isRetry:
 		last = t.lastProducerEpoch
 	default:
 		r.respond(out, noProducer, kerr.ProducerFenced.Code)

@@ -48,8 +48,8 @@ func (s *Shard) addPartitions(out *coord.Output, r *AddPartitions) {
 		return
 	}
 	t := s.transactions[r.ID]
-	again := func(out *coord.Output) { s.addPartitions(out, r) }
-	if s.deferIfWriting(out, t, again, r.respond) {
+	rerun := func(out *coord.Output) { s.addPartitions(out, r) }
+	if s.deferIfWriting(out, t, rerun, r.respond) {
 		return
 	}
 	if code := validateProducer(t, r.Producer); code != 0 {
@@ -61,7 +61,7 @@ func (s *Shard) addPartitions(out *coord.Output, r *AddPartitions) {
 			r.respond(out, kerr.ConcurrentTransactions.Code)
 			return
 		}
-		s.delay(out, t, s.cfg.Limits.MaxDelayMillis, again, r.respond)
+		s.delay(out, t, s.cfg.Limits.MaxDelayMillis, rerun, r.respond)
 		return
 	}
 	done := func(out *coord.Output, err error) { r.respond(out, addPartitionsErrorCode(err)) }
@@ -92,7 +92,7 @@ func (s *Shard) addPartitions(out *coord.Output, r *AddPartitions) {
 		r.respond(out, 0)
 		return
 	}
-	if !s.waitForMarkerSync(out, t, again, r.respond) {
+	if !s.waitForMarkerSync(out, t, rerun, r.respond) {
 		s.write(out, t, next, added, done)
 	}
 }

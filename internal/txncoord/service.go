@@ -165,9 +165,9 @@ func (s *Service) InitProducerID(r InitProducerID) {
 func (s *Service) initProducerID(r *InitProducerID) {
 	r.OnNeedsID = func() {
 		s.withNewProducerID(func(id int64) {
-			again := *r
-			again.NewProducerID = id
-			s.initProducerID(&again)
+			withID := *r
+			withID.NewProducerID = id
+			s.initProducerID(&withID)
 		}, func(code int16) { r.Reply(noProducer, code) })
 	}
 	if err := s.do(r.ID, func(m *Shard, out *coord.Output) { m.initProducerID(out, r) }); err != nil {
@@ -200,9 +200,9 @@ func (s *Service) EndTxn(r EndTxn) {
 func (s *Service) endTxn(r *EndTxn) {
 	r.OnNeedsID = func() {
 		s.withNewProducerID(func(id int64) {
-			again := *r
-			again.NewProducerID = id
-			s.endTxn(&again)
+			withID := *r
+			withID.NewProducerID = id
+			s.endTxn(&withID)
 		}, func(code int16) { r.Reply(noProducer, code) })
 	}
 	if err := s.do(r.ID, func(m *Shard, out *coord.Output) { m.endTxn(out, r) }); err != nil {

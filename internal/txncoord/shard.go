@@ -195,9 +195,9 @@ func (s *Shard) write(out *coord.Output, t *transaction, next txnMetadata, then 
 const endReserveBytes = 64
 
 // deferIfWriting defers an operation if an earlier operation has requested a state transition that is not appended yet.
-// After that append, the callback "again" reruns the operation. If the operation cannot be rerun, the callback "end"
+// After that append, the callback rerun repeats the operation. If the operation cannot be rerun, the callback "end"
 // receives the error code instead. If no write is pending, deferIfWriting calls neither and returns false.
-func (s *Shard) deferIfWriting(out *coord.Output, t *transaction, again func(out *coord.Output),
+func (s *Shard) deferIfWriting(out *coord.Output, t *transaction, rerun func(out *coord.Output),
 	end func(out *coord.Output, code int16)) bool {
 	if t == nil || !t.writing {
 		return false
@@ -206,7 +206,7 @@ func (s *Shard) deferIfWriting(out *coord.Output, t *transaction, again func(out
 	out.Write(coord.Write{
 		Appended: func(out *coord.Output) {
 			ran = true
-			again(out)
+			rerun(out)
 		},
 		Done: func(out *coord.Output, err error) {
 			if !ran {

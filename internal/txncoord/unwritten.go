@@ -62,14 +62,14 @@ func (s *Shard) hasUnsyncedMarkers(t *transaction) bool {
 }
 
 // waitForMarkerSync delays an operation that may write a record while the transaction has unflushed markers. The
-// callback "again" reruns the operation once they are flushed. If that takes too long, the callback "end" receives an
+// callback rerun repeats the operation once they are flushed. If that takes too long, the callback "end" receives an
 // error code instead. If there is nothing to wait for, waitForMarkerSync calls neither and returns false.
-func (s *Shard) waitForMarkerSync(out *coord.Output, t *transaction, again func(out *coord.Output),
+func (s *Shard) waitForMarkerSync(out *coord.Output, t *transaction, rerun func(out *coord.Output),
 	end func(out *coord.Output, code int16)) bool {
 	if t == nil || !s.hasUnsyncedMarkers(t) {
 		return false
 	}
-	s.delay(out, t, s.cfg.Limits.MaxDelayMillis, again, end)
+	s.delay(out, t, s.cfg.Limits.MaxDelayMillis, rerun, end)
 	if !t.unwritten.awaited {
 		t.unwritten.awaited = true
 		m := s.markers(t, t.unwritten.partitions)
@@ -102,8 +102,8 @@ func (s *Shard) flushUnwritten(out *coord.Output, t *transaction) {
 			s.armRetryTimer(t)
 		}
 	}
-	again := func(out *coord.Output) { s.flushUnwritten(out, t) }
-	if s.deferIfWriting(out, t, again, later) || s.waitForMarkerSync(out, t, again, later) {
+	rerun := func(out *coord.Output) { s.flushUnwritten(out, t) }
+	if s.deferIfWriting(out, t, rerun, later) || s.waitForMarkerSync(out, t, rerun, later) {
 		return
 	}
 	s.write(out, t, t.txnMetadata, nil, func(out *coord.Output, err error) {

@@ -326,8 +326,8 @@ func (r *run) adoptClusterConfigs(ctx context.Context, node *cluster.Node) error
 			if err != nil {
 				return fmt.Errorf("importing the cluster config %s=%s: %w", key, value, err)
 			}
-			if refusals, ok := result.([]*metadata.APIError); ok && len(refusals) == 1 && refusals[0] != nil {
-				r.printf("note: the cluster config %s=%s is not imported: %s\n", key, value, refusals[0].Error())
+			if rejections, ok := result.([]*metadata.APIError); ok && len(rejections) == 1 && rejections[0] != nil {
+				r.printf("note: the cluster config %s=%s is not imported: %s\n", key, value, rejections[0].Error())
 			}
 		}
 	}
