@@ -146,7 +146,8 @@ func (a access) endpoints(status httpapi.ClusterStatus) ([]endpoint, error) {
 	case len(usable) > 0:
 		return usable, nil
 	case a.protocol != nil:
-		return nil, fmt.Errorf("the cluster has no listener with %s. Set security.protocol=%s in --command-config",
+		return nil, fmt.Errorf("the cluster has no listener with %s as its security protocol. Set security.protocol=%s in "+
+			"--command-config",
 			a.protocol, all[0].protocol)
 	case a.credentials != nil:
 		return nil, errors.New("no listener of the cluster uses SASL authentication. Omit --user")

@@ -151,7 +151,8 @@ func (p program) backup(cmd *cobra.Command, location string, f backupFlags) erro
 			return err
 		}
 	case keep:
-		return usageError{errors.New("--keep needs a directory or a bucket, because a stream has only one backup")}
+		return usageError{errors.New("--keep needs a directory or a bucket, because an archive on standard output holds " +
+			"only one backup")}
 	case rejectS3Flags(f.s3) != nil:
 		return usageError{rejectS3Flags(f.s3)}
 	case kafkaclient.IsTerminal(p.out):

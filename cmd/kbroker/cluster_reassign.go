@@ -131,8 +131,7 @@ type reassignFlags struct {
 func addReassignFlags(cmd *cobra.Command, throttle string) *reassignFlags {
 	f := &reassignFlags{}
 	cmd.Flags().StringVar(&f.throttle, "throttle", throttle,
-		"Replication throttle: the maximum `SIZE` that each broker copies per second, such as 50MiB or a number of bytes; "+
-			"0 for no limit.")
+		"Replication throttle per broker, as a `SIZE` per second, such as 50MiB. 0 means no limit.")
 	cmd.Flags().StringVar(&f.commandConfig, "command-config", "",
 		"Kafka client properties `FILE`, with settings such as security.protocol and sasl.jaas.config.")
 	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "Print the plan and change nothing.")

@@ -28,7 +28,7 @@ func (p program) followCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "follow", Short: "Manage cluster links, which mirror topics from a running Kafka cluster",
 		Long: "Manage the cluster links of the broker at --http. A cluster link continuously mirrors a source Kafka " +
-			"cluster. It copies records with their offsets, topic configs, consumer group offsets, ACLs, quotas and schemas.",
+			"cluster. It copies records (preserving offsets), topic configs, consumer group offsets, ACLs, quotas and schemas.",
 		Example: "  kbroker follow start prod --from kafka-1:9092 --forward\n  kbroker follow status prod\n" +
 			"  kbroker follow promote prod",
 		Args: noArguments, RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
@@ -74,7 +74,7 @@ func (a *linkFlags) register(cmd *cobra.Command, interval string) {
 	f.StringVar(&a.Rate, "rate", "", "Mirror at most `SIZE` per second, such as 50MiB; 0 for no limit.")
 	f.StringVar(&a.Interval, "interval", interval, "Synchronize topics, configs, group offsets and ACLs every `DURATION`.")
 	f.BoolVar(&a.NoGroups, "no-groups", false, "Do not copy consumer group offsets.")
-	f.BoolVar(&a.NoRights, "no-acls", false, "Do not copy ACLs or quotas.")
+	f.BoolVar(&a.NoACLs, "no-acls", false, "Do not copy ACLs or quotas.")
 	acceptFormerName(f, "no-rights", "no-acls")
 	f.BoolVar(&a.Forward, "forward", false, "Forward produce requests for mirror topics to the source cluster until the "+
 		"topics are promoted.")
@@ -121,7 +121,7 @@ func (p program) followUpdateCommand() *cobra.Command {
 				Registry: ifChanged(cmd, "from-registry", &a.Registry), Topics: ifChanged(cmd, "topic", &a.Topics),
 				Exclude: ifChanged(cmd, "exclude", &a.Exclude), Since: ifChanged(cmd, "since", &a.Since),
 				Rate: ifChanged(cmd, "rate", &a.Rate), Interval: ifChanged(cmd, "interval", &a.Interval),
-				NoGroups: ifChanged(cmd, "no-groups", &a.NoGroups), NoRights: ifChanged(cmd, "no-acls", &a.NoRights),
+				NoGroups: ifChanged(cmd, "no-groups", &a.NoGroups), NoACLs: ifChanged(cmd, "no-acls", &a.NoACLs),
 				Writable: ifChanged(cmd, "writable", &a.Writable), Forward: ifChanged(cmd, "forward", &a.Forward),
 			}, a.readProperties()
 		})
@@ -327,7 +327,7 @@ func printLink(out io.Writer, s clusterlink.Status) error {
 		if t.RecordsBehind != nil && t.SecondsBehind != nil {
 			records, seconds = strconv.FormatInt(*t.RecordsBehind, 10), strconv.FormatFloat(*t.SecondsBehind, 'f', -1, 64)
 		}
-		line(t.Name, t.State, strconv.Itoa(t.Partitions), records, seconds, cmp.Or(t.Trouble, t.Note, "-"))
+		line(t.Name, t.State, strconv.Itoa(t.Partitions), records, seconds, cmp.Or(t.Problem, t.Note, "-"))
 	}
 	for _, name := range slices.Sorted(maps.Keys(s.NotCopied)) {
 		line(name, "not copied", "-", "-", "-", s.NotCopied[name])

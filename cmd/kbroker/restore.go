@@ -101,7 +101,8 @@ func (p program) restore(cmd *cobra.Command, location string, f restoreFlags) er
 		return usageError{err}
 	}
 	if f.list && location == streamLocation {
-		return usageError{errors.New("--list needs a directory or a bucket. For a stream, use kbroker backup verify -")}
+		return usageError{errors.New("--list needs a directory or a bucket. For an archive on standard input, use kbroker " +
+			"backup verify -")}
 	}
 	if o.From, err = openBackups(cmd.Context(), location, f.s3); err != nil {
 		return err

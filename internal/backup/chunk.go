@@ -85,7 +85,7 @@ func isChunkName(name string) bool {
 func (c chunk) load(ctx context.Context, s objectstore.Store) ([]byte, error) {
 	batches, err := s.Get(ctx, c.path(), c.Bytes)
 	if errors.Is(err, objectstore.ErrTooLarge) || err == nil && checksum(batches) != c.SHA256 {
-		return nil, fmt.Errorf("%s is %w: its checksum doesn't match", c.path(), errCorrupt)
+		return nil, fmt.Errorf("backup file %s is %w: its checksum doesn't match", c.path(), errCorrupt)
 	}
 	if err != nil {
 		return nil, err

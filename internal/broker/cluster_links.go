@@ -59,7 +59,7 @@ func (b *state) newLinks(ctx context.Context) {
 	b.links = clusterlink.New(clusterlink.Deps{Node: b.node, Static: b.cfg.Static, Log: b.loggers.Logger("cluster"),
 		Coordinator: b.coordinatorOf, Adopt: b.adoptProducer,
 		SchemasTopic: b.cfg.Registry.Topic, Schemas: linkSchemas{b.Broker},
-		Ask: func(ctx context.Context, broker int32, r kmsg.Request) (kmsg.Response, error) {
+		Request: func(ctx context.Context, broker int32, r kmsg.Request) (kmsg.Response, error) {
 			type outcome struct {
 				resp kmsg.Response
 				err  error
@@ -142,7 +142,7 @@ func (b *state) startLinks(ctx context.Context) error {
 		return nil
 	}
 	start := clusterlink.Start{From: f.From, Topics: f.Topics, Exclude: f.Exclude, Since: f.Since, Writable: f.Writable,
-		NoGroups: true, NoRights: true}
+		NoGroups: true, NoACLs: true}
 	var err error
 	if f.File != "" {
 		if start.Properties, err = kafkaclient.ReadProperties(f.File); err != nil {
@@ -165,7 +165,7 @@ func (b *Broker) linksForHTTP(guard *httpauth.Guard) *httpapi.Links {
 		return nil
 	}
 	calls := sync.OnceValue(func() http.Handler {
-		return guard.RequireAdmin(clusterlink.Handler(service), clusterlink.Refuse)
+		return guard.RequireAdmin(clusterlink.Handler(service), clusterlink.WriteError)
 	})
 	links := &httpapi.Links{Topics: func() (all []httpapi.FollowedTopic) {
 		if s := service(); s != nil {
@@ -177,8 +177,8 @@ func (b *Broker) linksForHTTP(guard *httpauth.Guard) *httpapi.Links {
 	}}
 	links.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if !b.cfg.Follow.Control {
-			clusterlink.Refuse(w, http.StatusForbidden, "managing cluster links over HTTP is disabled. Start the broker with "+
-				"--follow-control on, or with --user")
+			clusterlink.WriteError(w, http.StatusForbidden, "managing cluster links over HTTP is disabled. Start the "+
+				"broker with --follow-control on, or with --user")
 			return
 		}
 		calls().ServeHTTP(w, r)

@@ -274,17 +274,17 @@ func (m statusBuilder) members(ids []int32) []httpapi.QuorumReplica {
 	all := make([]httpapi.QuorumReplica, 0, len(ids))
 	for _, id := range slices.Sorted(slices.Values(ids)) {
 		r := httpapi.QuorumReplica{ID: id}
-		lag, silent := int64(0), int64(0)
+		lag, idleMillis := int64(0), int64(0)
 		p, known := m.quorum.Progress[id]
 		switch {
 		case id == m.quorum.LeaderID && m.quorum.Progress != nil:
-			r.Lag, r.SilentMillis = &lag, &silent
+			r.Lag, r.SilentMillis = &lag, &idleMillis
 		case known:
 			lag = max(0, m.quorum.LogEndOffset-int64(p.Match))
 			r.Lag = &lag
 			if p.LastContactMillis > 0 {
-				silent = max(0, m.nowMillis-p.LastContactMillis)
-				r.SilentMillis = &silent
+				idleMillis = max(0, m.nowMillis-p.LastContactMillis)
+				r.SilentMillis = &idleMillis
 			}
 		}
 		all = append(all, r)

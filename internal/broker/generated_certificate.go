@@ -34,12 +34,12 @@ func (e *encryption) generateCertificate() error {
 	if err != nil {
 		return err
 	}
-	made, err := tlskeys.Generate(dir, ownNames(e.cfg), time.Now())
+	generated, err := tlskeys.Generate(dir, ownNames(e.cfg), time.Now())
 	if err != nil {
 		return err
 	}
-	e.own.CertFile, e.own.KeyFile, e.generated, e.renewed = made.Certificate, made.Key, &made, time.Now()
-	e.log.Info("clients must trust this broker's generated CA", "file", made.CAFile)
+	e.own.CertFile, e.own.KeyFile, e.generated, e.renewed = generated.Certificate, generated.Key, &generated, time.Now()
+	e.log.Info("clients must trust this broker's generated CA", "file", generated.CAFile)
 	return nil
 }
 

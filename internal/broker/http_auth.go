@@ -52,9 +52,9 @@ func httpUsers(cfg *config.Config) func(user, password string) bool {
 	for user, password := range cfg.Users() {
 		passwords[user] = string(password)
 	}
-	logins := sasl.NewPlain(passwords)
+	plain := sasl.NewPlain(passwords)
 	return func(user, password string) bool {
-		_, login, err := logins.Begin().Next([]byte("\x00"+user+"\x00"+password), time.Time{})
+		_, login, err := plain.Begin().Next([]byte("\x00"+user+"\x00"+password), time.Time{})
 		return err == nil && login != nil
 	}
 }

@@ -33,8 +33,8 @@ func (b *state) adoptKafkaDirs(ctx context.Context) error {
 	case b.cfg.Adopt && b.cfg.Cluster != nil && b.cfg.Cluster.BootstrapExpect > 0:
 		// Otherwise each node would form a separate cluster from its own directories.
 		return fmt.Errorf(
-			"adopt: --adopt conflicts with --bootstrap-expect; adopt on one broker, then let the others join it with empty " +
-				"directories")
+			"adopt: --adopt conflicts with --bootstrap-expect; use --adopt on one broker only, then start the others with " +
+				"empty directories and --join")
 	case b.cfg.Adopt:
 	case unfinished:
 		return fmt.Errorf(

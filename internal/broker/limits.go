@@ -136,7 +136,7 @@ func (b *Broker) changeLimits(layers config.Layers) {
 	b.limitedBy = values
 	limits, err := b.wireLimits(context.Background(), layers)
 	if err != nil {
-		b.log.Warn("connection limit can't be enforced", "error", err)
+		b.log.Warn("failed to apply a per-host connection limit", "error", err)
 	}
 	b.server.SetLimits(limits)
 	b.log.Debug("connection limits set", "connections", limits.MaxConnections, "per_address", limits.MaxConnectionsPerIP,

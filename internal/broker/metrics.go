@@ -130,11 +130,11 @@ func (m connectionMetrics) Connections() httpapi.ConnectionStats {
 		return httpapi.ConnectionStats{}
 	}
 	s := m.b.server.Stats()
-	logins := map[string]httpapi.LoginStats{}
+	logins := map[string]httpapi.AuthenticationStats{}
 	for listener, l := range m.b.saslServers {
-		logins[listener] = httpapi.LoginStats{Succeeded: l.Succeeded.Load(), Failed: l.Failed.Load(),
+		logins[listener] = httpapi.AuthenticationStats{Succeeded: l.Succeeded.Load(), Failed: l.Failed.Load(),
 			Expired: l.Expired.Load()}
 	}
-	return httpapi.ConnectionStats{Open: s.Connections, Accepted: s.ConnectionsTotal, Refused: s.ConnectionsRejected,
-		ParkedRequests: s.Parked, Logins: logins}
+	return httpapi.ConnectionStats{Open: s.Connections, Accepted: s.ConnectionsTotal, Rejected: s.ConnectionsRejected,
+		ParkedRequests: s.Parked, Authentications: logins}
 }

@@ -194,7 +194,7 @@ func (s *swap) Close(next reset.Location, crash bool) {
 	}
 	// Closing can fail, for example if the disk is full.
 	if err := s.old.close(); err != nil {
-		s.b.log.Warn("failed to close the logs cleanly; they will be recovered", "error", err)
+		s.b.log.Warn("failed to close the logs cleanly; they will be recovered when they are next opened", "error", err)
 	}
 }
 
@@ -283,7 +283,7 @@ func (s *swap) removeOldObjects() {
 	switch {
 	case id == "" || b.options.TieredStore == nil:
 	case s.inherited:
-		b.log.Warn("the reset keeps the previous objects in tiered storage, because a copy of the data directory may "+
+		b.log.Warn("the objects from before the reset are kept in tiered storage, because a copy of the data directory may "+
 			"still use them; delete them manually if no such copy exists", "directory", id)
 	default:
 		b.components.Go(func() error {

@@ -64,7 +64,7 @@ func checkSASL(cfg *config.Config) error {
 // saslServersOf creates the SASL servers of all listeners. It returns an error for unsupported settings. Errors contain
 // no secrets.
 func saslServersOf(cfg *config.Config, c sasl.Credentials, log *slog.Logger) (map[string]*sasl.Server, error) {
-	logins := map[string]*sasl.Server{}
+	servers := map[string]*sasl.Server{}
 	for _, l := range cfg.Listeners {
 		if !l.Protocol.SASL() {
 			continue
@@ -73,9 +73,9 @@ func saslServersOf(cfg *config.Config, c sasl.Credentials, log *slog.Logger) (ma
 		if err != nil {
 			return nil, err
 		}
-		logins[l.Name] = s
+		servers[l.Name] = s
 	}
-	return logins, nil
+	return servers, nil
 }
 
 func (l saslSettings) server() (*sasl.Server, error) {

@@ -62,13 +62,13 @@ func (s self) Certificates() []httpapi.Certificate {
 	if !s.b.ready.Load() || s.b.encryption == nil {
 		return all
 	}
-	keepers := maps.Clone(s.b.encryption.reloaders)
+	reloaders := maps.Clone(s.b.encryption.reloaders)
 	if k := s.b.encryption.http; k != nil {
 		// This key can't collide with a listener's name, because those are upper case.
-		keepers["http"] = k
+		reloaders["http"] = k
 	}
-	for _, name := range slices.Sorted(maps.Keys(keepers)) {
-		if c := keepers[name].Certificate(); c != nil {
+	for _, name := range slices.Sorted(maps.Keys(reloaders)) {
+		if c := reloaders[name].Certificate(); c != nil {
 			all = append(all, httpapi.Certificate{Listener: name, Ends: c.NotAfter})
 		}
 	}
@@ -76,7 +76,7 @@ func (s self) Certificates() []httpapi.Certificate {
 }
 
 func (s self) Settings(defaults bool) (httpapi.Settings, bool) {
-	if s.b.cfg.NoHTTPLogin {
+	if s.b.cfg.NoHTTPUsers {
 		return httpapi.Settings{}, false
 	}
 	settings := httpapi.Settings{Settings: s.b.cfg.Effective(defaults), Warnings: []string{}}

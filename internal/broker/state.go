@@ -173,7 +173,7 @@ func (b *state) startNode(ctx context.Context) (err error) {
 	case <-b.node.Ready():
 	case err := <-stopped:
 		if err == nil {
-			err = errors.New("the controller stopped")
+			err = errors.New("the controller stopped before the broker was ready")
 		} else if errors.Is(err, dirs.ErrForeignCluster) || errors.Is(err, dirs.ErrMismatch) {
 			err = dataDirProblem(err)
 		}

@@ -15,14 +15,14 @@ func (b *state) newTokens() *tokens.Index {
 	if key == "" {
 		return nil
 	}
-	book := tokens.NewIndex(key)
-	b.node.Subscribe(book.ApplyDelta)
+	index := tokens.NewIndex(key)
+	b.node.Subscribe(index.ApplyDelta)
 	interval := b.cfg.Static.Long("delegation.token.expiry.check.interval.ms")
 	every := time.Duration(min(interval, maxTokenInterval)) * time.Millisecond
 	b.tokenRounds = b.options.Clock.Rounds(every, every, func(wallMillis int64) bool {
 		return b.node.Image().ExpiredTokens(wallMillis) > 0
 	})
-	return book
+	return index
 }
 
 // maxTokenInterval is the longest interval between checks for expired tokens, in milliseconds.

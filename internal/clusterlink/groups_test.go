@@ -146,7 +146,7 @@ func TestGroup_offsets_are_renewed_and_otherwise_committed_only_when_they_change
 func TestGroups_are_visible_with_describe_on_all_groups(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.source.denyCluster = true
-		w.start(Start{NoRights: true})
+		w.start(Start{NoACLs: true})
 		w.wantStatus(true, "groups ok")
 		w.source.change(func() { w.source.denyOtherGroups = true })
 		w.settle()

@@ -37,14 +37,14 @@ func Handler(service func() *Service) http.Handler {
 		mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
 			s := service()
 			if s == nil {
-				Refuse(w, http.StatusServiceUnavailable, "the broker is not ready")
+				WriteError(w, http.StatusServiceUnavailable, "the broker is not ready")
 				return
 			}
 			_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(maxWait + time.Minute))
 			r.Body = http.MaxBytesReader(w, r.Body, maxBodyBytes)
 			result, err := do(s, r)
 			if err != nil {
-				Refuse(w, statusOf(err), reasonOf(err))
+				WriteError(w, statusOf(err), reasonOf(err))
 				return
 			}
 			respond(w, http.StatusOK, result)
@@ -128,8 +128,8 @@ func statusOf(err error) int {
 
 // reasonOf returns an error's message without a Kafka error code.
 func reasonOf(err error) string {
-	if refusal, ok := errors.AsType[*metadata.APIError](err); ok {
-		return refusal.Message
+	if rejection, ok := errors.AsType[*metadata.APIError](err); ok {
+		return rejection.Message
 	}
 	return err.Error()
 }
@@ -139,8 +139,10 @@ type Problem struct {
 	Error string `json:"error"`
 }
 
-// Refuse responds with an error.
-func Refuse(w http.ResponseWriter, status int, reason string) { respond(w, status, Problem{reason}) }
+// WriteError responds with an error.
+func WriteError(w http.ResponseWriter, status int, reason string) {
+	respond(w, status, Problem{reason})
+}
 
 func respond(w http.ResponseWriter, status int, result any) {
 	w.Header().Set("Content-Type", "application/json")

@@ -311,7 +311,8 @@ func (l *link) readSource(ctx context.Context, tp partition, address string, off
 		return err
 	}
 	if offset < start.offset {
-		l.log.Warn("the source deleted records before they were recovered", "partition", tp.String(), "from", offset,
+		l.log.Warn("the source cluster deleted late records before 'kbroker follow recover' could copy them",
+			"partition", tp.String(), "from", offset,
 			"to", start.offset-1)
 		deleted(offset, start.offset)
 		offset = start.offset

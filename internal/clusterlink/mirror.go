@@ -249,7 +249,8 @@ func (m *mirror) truncate(end storage.EpochEnd) error {
 		return err
 	}
 	if m.at.End == before {
-		return fmt.Errorf("the source reports that epoch %d ends at offset %d, which does not match the mirror", end.Epoch,
+		return fmt.Errorf("the source reports that leader epoch %d ends at offset %d, which does not match the mirror",
+			end.Epoch,
 			end.EndOffset)
 	}
 	m.targetStart = min(m.targetStart, m.at.Start)

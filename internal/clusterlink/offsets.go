@@ -155,7 +155,7 @@ func (b localBroker) Request(ctx context.Context, r kmsg.Request) (kmsg.Response
 	if b.id < 0 {
 		return nil, kerr.LeaderNotAvailable
 	}
-	return b.service.Ask(ctx, b.id, r)
+	return b.service.Request(ctx, b.id, r)
 }
 
 func (s *Service) leaderOf(tp partition) localBroker {

@@ -48,7 +48,7 @@ type Start struct {
 	Rate     string `json:"rate,omitempty"`
 	Interval string `json:"interval,omitempty"`
 	NoGroups bool   `json:"noGroups,omitempty"`
-	NoRights bool   `json:"noRights,omitempty"`
+	NoACLs   bool   `json:"noRights,omitempty"`
 	Writable bool   `json:"writable,omitempty"`
 	Forward  bool   `json:"forward,omitempty"`
 }
@@ -65,7 +65,7 @@ type Update struct {
 	Rate       *string            `json:"rate,omitempty"`
 	Interval   *string            `json:"interval,omitempty"`
 	NoGroups   *bool              `json:"noGroups,omitempty"`
-	NoRights   *bool              `json:"noRights,omitempty"`
+	NoACLs     *bool              `json:"noRights,omitempty"`
 	Writable   *bool              `json:"writable,omitempty"`
 	Forward    *bool              `json:"forward,omitempty"`
 }
@@ -101,12 +101,12 @@ func (a Start) link(name string, now time.Time) (metadata.Link, error) {
 		a.From = []string{a.Properties["bootstrap.servers"]}
 	}
 	return Update{&a.From, &a.Properties, &a.Registry, &a.Topics, &a.Exclude, &a.Since, &a.Rate, &a.Interval, &a.NoGroups,
-		&a.NoRights, &a.Writable, &a.Forward}.apply(metadata.Link{Name: name}, now)
+		&a.NoACLs, &a.Writable, &a.Forward}.apply(metadata.Link{Name: name}, now)
 }
 
 // apply validates the update and returns the changed link.
 func (u Update) apply(l metadata.Link, now time.Time) (_ metadata.Link, err error) {
-	l.Groups, l.Rights = !*cmp.Or(u.NoGroups, new(!l.Groups)), !*cmp.Or(u.NoRights, new(!l.Rights))
+	l.Groups, l.Rights = !*cmp.Or(u.NoGroups, new(!l.Groups)), !*cmp.Or(u.NoACLs, new(!l.Rights))
 	l.Writable, l.Forward = *cmp.Or(u.Writable, &l.Writable), *cmp.Or(u.Forward, &l.Forward)
 	l.Topics, l.Exclude = nonEmpty(*cmp.Or(u.Topics, &l.Topics)), nonEmpty(*cmp.Or(u.Exclude, &l.Exclude))
 	l.Properties = u.properties(l.Properties)

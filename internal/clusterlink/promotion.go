@@ -295,7 +295,7 @@ func (l *link) prepareForced(ctx context.Context, a *attempt,
 		return nil, nil, err
 	}
 	if !a.observe(time.Now(), local) || time.Since(a.unchangedSince) < promotionInterval {
-		return nil, nil, errors.New("the fetchers may still be running")
+		return nil, nil, errors.New("the mirror's end offsets are not stable yet: the fetchers may still be running")
 	}
 	moved := withEnds(topics, local)
 	if a.Why != "" {

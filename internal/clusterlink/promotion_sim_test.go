@@ -55,7 +55,7 @@ func TestSimulation_promotion_succeeds_only_if_nothing_is_missing(t *testing.T) 
 }
 
 func (m *migration) run() {
-	a := Start{Forward: m.forward, Interval: []string{"1s", "1h"}[m.rng.IntN(2)], NoRights: true}
+	a := Start{Forward: m.forward, Interval: []string{"1s", "1h"}[m.rng.IntN(2)], NoACLs: true}
 	m.source.write("orders", 0, "old", "old")
 	if m.rng.IntN(3) == 0 {
 		time.Sleep(time.Hour)

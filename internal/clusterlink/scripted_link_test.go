@@ -91,7 +91,7 @@ func withScriptedLink(t *testing.T, a Start, test func(t *testing.T, l *scripted
 		deps := w.brokers[0].service.Load().Deps
 		deps.Node = scriptedNode{deps.Node, l}
 		deps.Log = slog.New(slog.NewTextHandler(&l.logged, &slog.HandlerOptions{Level: slog.LevelWarn}))
-		deps.Ask = func(ctx context.Context, broker int32, r kmsg.Request) (kmsg.Response, error) {
+		deps.Request = func(ctx context.Context, broker int32, r kmsg.Request) (kmsg.Response, error) {
 			resp, err := w.ask(ctx, broker, r)
 			if err == nil && l.fromCluster != nil {
 				err = l.fromCluster(resp)

@@ -41,8 +41,8 @@ type Deps struct {
 	Node   Node
 	Static *config.Static
 	Log    *slog.Logger
-	// Ask sends a request to a broker of this cluster, with all permissions. The caller sets the version.
-	Ask func(ctx context.Context, broker int32, r kmsg.Request) (kmsg.Response, error)
+	// Request sends a request to a broker of this cluster, with all permissions. The caller sets the version.
+	Request func(ctx context.Context, broker int32, r kmsg.Request) (kmsg.Response, error)
 	// Coordinator returns the coordinator for a key, such as a group ID, of an internal topic. It creates the topic if
 	// necessary.
 	Coordinator func(ctx context.Context, topic, key string) (int32, error)

@@ -61,7 +61,7 @@ type Settings struct {
 	BytesPerSecond int64    `json:"bytesPerSecond,omitempty"`
 	Interval       string   `json:"interval"`
 	NoGroups       bool     `json:"noGroups,omitempty"`
-	NoRights       bool     `json:"noRights,omitempty"`
+	NoACLs         bool     `json:"noRights,omitempty"`
 }
 
 // TopicStatus describes a topic of a link.
@@ -74,9 +74,9 @@ type TopicStatus struct {
 	// the age of the latest local record. Both are omitted if either cluster does not respond.
 	RecordsBehind *int64   `json:"recordsBehind,omitempty"`
 	SecondsBehind *float64 `json:"secondsBehind,omitempty"`
-	// Trouble is the reason why mirroring of the topic makes no progress. After a promotion, it describes the topic's late
+	// Problem is the reason why mirroring of the topic makes no progress. After a promotion, it describes the topic's late
 	// records.
-	Trouble string `json:"trouble,omitempty"`
+	Problem string `json:"trouble,omitempty"`
 	// Note describes the topic's latest event that the operator should know about.
 	Note string `json:"note,omitempty"`
 }
@@ -141,7 +141,7 @@ func (s *Service) status(ctx context.Context, spec metadata.Link) Status {
 func (st Status) isHealthy() bool {
 	promoted := len(st.Topics) > 0
 	for _, t := range st.Topics {
-		if t.Trouble != "" {
+		if t.Problem != "" {
 			return false
 		}
 		promoted = promoted && t.State == string(metadata.Promoted)
@@ -206,29 +206,29 @@ func (l *link) topicStatuses(ctx context.Context, img *metadata.Image, paused bo
 			Note: cmp.Or(reason, event)}
 		switch f.State {
 		case metadata.Stopped:
-			t.Trouble, t.Note = f.Reason, event
+			t.Problem, t.Note = f.Reason, event
 		case metadata.Sealed:
 			t.State = string(metadata.Promoting)
 		case metadata.Promoted:
 			switch found := late[name]; {
 			case found.late != "" && found.gone != "":
-				t.Trouble = found.late + ", where the topic was " + found.gone + ". Run 'kbroker follow recover' to clear " +
+				t.Problem = found.late + ", where the topic was " + found.gone + ". Run 'kbroker follow recover' to clear " +
 					"this problem"
 			case found.late != "":
-				t.Trouble = found.late + ". Run 'kbroker follow recover' to copy them"
+				t.Problem = found.late + ". Run 'kbroker follow recover' to copy them"
 			case found.gone == "re-created":
 				t.Note = "the topic was re-created at the source, and its new records are not copied"
 			case l.note(recoveredNote+name) != "":
 				t.Note = cmp.Or(event, reason)
 			}
 		default:
-			t.Trouble = cmp.Or(problems[name], lag.measure(time.Now(), &t), missed[name])
+			t.Problem = cmp.Or(problems[name], lag.measure(time.Now(), &t), missed[name])
 			switch {
 			case f.State != metadata.Following:
 			case missed[name] != "":
 				t.State = stateUnverified
 			case paused:
-				t.State, t.Trouble = statePaused, ""
+				t.State, t.Problem = statePaused, ""
 			case t.SecondsBehind != nil && *t.SecondsBehind > copyingAge.Seconds():
 				t.State = stateCopying
 			}

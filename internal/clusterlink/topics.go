@@ -184,8 +184,8 @@ func (l *link) mirrorTopics(ctx context.Context, topics map[string]sourceTopic) 
 			changed = append(changed, t)
 		}
 	}
-	refused, err := l.applyTopics(ctx, changed)
-	maps.Copy(rejected, refused)
+	failed, err := l.applyTopics(ctx, changed)
+	maps.Copy(rejected, failed)
 	return topicSync{rejected: rejected, settings: differences}, err
 }
 

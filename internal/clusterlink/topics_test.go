@@ -189,7 +189,7 @@ func TestACLs_and_quotas_are_reconciled(t *testing.T) {
 		w.settle()
 		w.want(copied(), "User:b map[producer_byte_rate:5]")
 		w.wantStatus(false, "acls the link's user is not authorized", "settings ok")
-		testkit.Check(t, w.update(Update{NoRights: new(true)}))
+		testkit.Check(t, w.update(Update{NoACLs: new(true)}))
 		w.wantStatus(true, "users \n")
 	})
 }

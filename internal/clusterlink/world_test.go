@@ -98,7 +98,7 @@ func (w *world) newBroker(id int32) *fakeBroker {
 }
 
 func (b *fakeBroker) start() {
-	s := New(Deps{Node: b, Static: b.env.Static, Log: slog.New(slog.DiscardHandler), Ask: b.ask, Schemas: b.world,
+	s := New(Deps{Node: b, Static: b.env.Static, Log: slog.New(slog.DiscardHandler), Request: b.ask, Schemas: b.world,
 		SchemasTopic: schemasTopic, Coordinator: func(context.Context, string, string) (int32, error) { return 2, nil },
 		Adopt: func(_ context.Context, id string, producerID int64, epoch int16, timeoutMillis int32) int16 {
 			b.locked(func() { b.adopted[id] = movedProducer{producerID, epoch, timeoutMillis} })
@@ -336,7 +336,7 @@ func (w *world) wantStatus(healthy bool, texts ...string) {
 		lines = append(lines, part+" "+st.Parts[part])
 	}
 	for _, t := range st.Topics {
-		lines = append(lines, fmt.Sprintf("%s %s %s %s", t.Name, t.State, asJSON(t.RecordsBehind), cmp.Or(t.Trouble, t.Note)))
+		lines = append(lines, fmt.Sprintf("%s %s %s %s", t.Name, t.State, asJSON(t.RecordsBehind), cmp.Or(t.Problem, t.Note)))
 	}
 	for _, g := range st.Groups {
 		lines = append(lines, g.Name+" "+g.String())

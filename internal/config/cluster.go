@@ -147,7 +147,7 @@ func (b *builder) clusterOf() (*Cluster, error) {
 			ownInternalNames} {
 			if v, given := b.own[name]; given && v.origin.Kind == FromFlag {
 				return nil, v.problem(name,
-					"it has no effect on a standalone broker. Use it with --%s, --%s, --%s or --%s", ownJoin, ownGossip,
+					"this setting has no effect on a standalone broker. Use it with --%s, --%s, --%s or --%s", ownJoin, ownGossip,
 					ownInternal, ownBootstrapExpect)
 			}
 		}
@@ -297,7 +297,7 @@ func (v ownValue) listenAddress(name string) (string, error) {
 
 func (v ownValue) joinNames() ([]string, error) {
 	if len(v.values) > maxJoinNames {
-		return nil, v.problem(ownJoin, "it has %d addresses, but at most %d are supported", len(v.values), maxJoinNames)
+		return nil, v.problem(ownJoin, "the list has %d addresses, but at most %d are supported", len(v.values), maxJoinNames)
 	}
 	var names []string
 	for _, address := range v.values {

@@ -50,7 +50,8 @@ func (s *Static) crossValidate() error {
 	}
 	if n := s.Long("log.cleaner.dedupe.buffer.size") / max(1, s.Long("log.cleaner.threads")); n <= 1<<20 {
 		return s.invalid("log.cleaner.dedupe.buffer.size",
-			"only %d bytes per thread: must be more than 1 MiB for each of log.cleaner.threads", n)
+			"only %d bytes per cleaner thread, but each thread needs more than 1 MiB. Increase this value, or lower "+
+				"log.cleaner.threads", n)
 	}
 	if n := s.Int("offsets.topic.compression.codec"); n < 0 || n > 4 {
 		return s.invalid("offsets.topic.compression.codec",

@@ -19,8 +19,8 @@ var followSettings = []ownSetting{
 	{name: ownFollow, argument: "HOST:PORT", repeatable: true, separator: ",",
 		doc: "Mirror topics from the Kafka cluster at this address. The copies are read-only and keep their offsets."},
 	{name: ownFollowTopic, argument: "REGEXP", repeatable: true, separator: ";",
-		doc: "Topics that --follow mirrors, such as 'orders.*'. By default, it mirrors _schemas and all topics whose " +
-			"names do not start with an underscore. Repeatable."},
+		doc: "Topics that --follow mirrors, such as 'orders.*'. The default is _schemas and all topics whose names do not " +
+			"start with an underscore. Repeatable."},
 	{name: ownFollowExclude, argument: "REGEXP", repeatable: true, separator: ";",
 		doc: "Topics that --follow does not mirror. Takes precedence over --follow-topic, and is the only way to " +
 			"skip the _schemas topic. Repeatable."},
@@ -56,7 +56,7 @@ func (b *builder) follow(c *Config) (f Follow, err error) {
 		Control: c.Control || len(c.Users()) > 0}
 	for _, name := range []string{ownFollowTopic, ownFollowExclude, ownFollowSince, ownFollowConfig, ownFollowWritable} {
 		if v, given := b.own[name]; given && len(f.From) == 0 {
-			return f, v.problem(name, "it requires --%s with the address of a Kafka cluster", ownFollow)
+			return f, v.problem(name, "this setting requires --%s with the address of a Kafka cluster", ownFollow)
 		}
 	}
 	if d, err := text.ParseDuration(f.Since); f.Since != "" && (err != nil || d < 0) {

@@ -30,8 +30,8 @@ func (b *builder) httpPaths(c *Config) (err error) {
 		}
 	}
 	c.HTTPHosts = hosts.values
-	c.NoHTTPLogin = b.restrictsClients(c) && len(c.Users()) == 0
-	if v := b.own[ownControl]; c.Control && c.NoHTTPLogin && v.origin.Kind == FromProfile {
+	c.NoHTTPUsers = b.restrictsClients(c) && len(c.Users()) == 0
+	if v := b.own[ownControl]; c.Control && c.NoHTTPUsers && v.origin.Kind == FromProfile {
 		c.Control, b.own[ownControl] = false, ownValue{values: []string{"off"}, origin: v.origin}
 	}
 	c.AdvertisedAtRunTime = c.AdvertisedAtRunTime && c.Control

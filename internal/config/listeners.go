@@ -274,7 +274,7 @@ func (b *builder) resolveAdvertised(listeners []Listener, index map[string]int, 
 			return problem(err)
 		}
 		if _, ok := index[e.name]; named && !ok {
-			return problem(fmt.Errorf("there is no listener %s", e.name))
+			return problem(fmt.Errorf("there is no listener %s. Use the name of a configured listener", e.name))
 		}
 		for i := range listeners {
 			if !named || listeners[i].Name == e.name {

@@ -155,9 +155,9 @@ var adoptSettings = []ownSetting{
 
 var testingSettings = []ownSetting{
 	{name: ownControl, argument: "on|off",
-		doc: "Enable the HTTP control API, which tests use to reset the broker, inject faults and advance its clock. On by " +
-			"default in the dev profile, unless authentication or ACLs are configured with Kafka properties instead of " +
-			"--user. Off by default in production."},
+		doc: "Enable the HTTP control API, which tests use to reset the broker, inject faults and advance its clock. The " +
+			"default is on in the dev profile and off in production. The default is also off if the broker has " +
+			"authentication or an authorizer, but no --user."},
 	{name: ownRestore, argument: "FILE",
 		doc: "If the broker has no data, load this snapshot file at startup. Snapshot files can be downloaded from a " +
 			"running broker at /v1/snapshots/NAME. Existing data is never replaced."},

@@ -94,8 +94,8 @@ type Config struct {
 	Registry Registry
 	// HTTPHosts are additional host names that browsers may use to reach the HTTP listener.
 	HTTPHosts []string
-	// NoHTTPLogin is set if Kafka clients are authenticated or authorized, but HTTP has no users.
-	NoHTTPLogin bool
+	// NoHTTPUsers is set if Kafka clients are authenticated or authorized, but HTTP has no users.
+	NoHTTPUsers bool
 	// AdvertisedAtRunTime allows the advertised address to be changed while the broker runs, with the HTTP request PUT
 	// /advertised.
 	AdvertisedAtRunTime bool

@@ -162,7 +162,7 @@ func (p *providers) fromEnvironment(provider, path, name string) (string, error)
 			return "", fmt.Errorf("%s: %w", setting, err)
 		}
 		if !allowed.MatchString(name) {
-			return "", fmt.Errorf("%s doesn't allow this variable", setting)
+			return "", fmt.Errorf("the environment variable doesn't match %s", setting)
 		}
 	}
 	value, set := p.variable(name)
@@ -182,7 +182,7 @@ func (p *providers) checkPath(provider, path string) error {
 	}) {
 		return nil
 	}
-	return fmt.Errorf("%s doesn't allow this path", setting)
+	return fmt.Errorf("the path is outside the directories in %s", setting)
 }
 
 // fromFile returns a property of a file.
@@ -206,7 +206,7 @@ func (p *providers) fromFile(path, key string) (string, error) {
 	}
 	value, set := p.files[path][key]
 	if !set {
-		return "", errors.New("the file has no such key")
+		return "", errors.New("the properties file has no such key")
 	}
 	return value, nil
 }

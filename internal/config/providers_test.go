@@ -58,9 +58,9 @@ func TestProviders_reject_unresolvable_references(t *testing.T) {
 		"${fiel:a:b}":                           `"fiel" isn't in config.providers`,
 		"${file:a:b}\nconfig.providers=":        `"file" isn't in config.providers`,
 		strings.Repeat("${dir:{dir}:large}", 5): "larger than 4 MiB",
-		"${env:KAFKA_SECRET}\nconfig.providers.env.param.allowlist.pattern=KAFKA":           "doesn't allow this variable",
-		"${file:{dir}/a/../secrets:key}\nconfig.providers.file.param.allowed.paths={dir}/a": "doesn't allow this path",
-		"${file:{dir}/secrets:key}\nconfig.providers.file.param.allowed.paths={dir}/secret": "doesn't allow this path",
+		"${env:KAFKA_SECRET}\nconfig.providers.env.param.allowlist.pattern=KAFKA":           "the environment variable doesn't match",
+		"${file:{dir}/a/../secrets:key}\nconfig.providers.file.param.allowed.paths={dir}/a": "the path is outside the directories in",
+		"${file:{dir}/secrets:key}\nconfig.providers.file.param.allowed.paths={dir}/secret": "the path is outside the directories in",
 	} {
 		_, err := load(t, withProviders(t, "ssl.key.password="+value))
 		if err == nil || !strings.Contains(err.Error(), want) || !strings.Contains(err.Error(), "line 8: ssl.key.password") ||

@@ -125,7 +125,7 @@ func initialControllers(list string) ([]voter, error) {
 		}
 	}
 	if len(entries) == 0 {
-		return nil, errors.New("the list is empty")
+		return nil, errors.New("the list of initial controllers is empty")
 	}
 	return votersOf(entries)
 }

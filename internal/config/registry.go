@@ -18,8 +18,8 @@ const (
 var registrySettings = []ownSetting{
 	{name: ownRegistry, argument: "HOST:PORT|on|off",
 		doc: "Enable the schema registry. With on, it is served under /registry on the --http port. With an address such " +
-			"as localhost:8081, it is also served on that port. On by default in the dev profile, unless authentication is " +
-			"configured with Kafka properties instead of --user. Off by default in production."},
+			"as localhost:8081, it is also served on that port. The default is on in the dev profile and off in production. " +
+			"The default is also off if the broker has authentication or an authorizer, but no --user."},
 	{name: ownRegistryListen, argument: "HOST:PORT|off", repeatable: true, separator: ",",
 		doc: "Additional address for the schema registry to listen on. Ignored if the registry is off or --registry " +
 			"specifies an address. An address that is already in use is skipped with a warning. The container images set this " +
@@ -125,7 +125,7 @@ func (b *builder) registryChoice(c *Config) (on bool, address string, err error)
 	switch {
 	case len(c.Listeners) == 0: // a dedicated controller
 	case !given:
-		on = c.Profile == ProfileDev && !c.NoHTTPLogin
+		on = c.Profile == ProfileDev && !c.NoHTTPUsers
 		v.origin = Origin{Kind: FromProfile, Name: string(c.Profile)}
 	case strings.EqualFold(choice, "on") || normalizeBool(choice) == "true":
 		on = true

@@ -21,8 +21,8 @@ var brokerClusterKeys = []Key{
 		Doc: "Whether topics are created automatically on first use."},
 	{Scope: Broker, Name: "auto.leader.rebalance.enable", Type: TypeBoolean, Default: "true", HasDefault: true,
 		Effect: true,
-		Doc: "Whether leadership returns to preferred replicas automatically: soon after a broker is back in sync, " +
-			"and otherwise at the check interval."},
+		Doc: "Whether leadership returns to preferred replicas automatically. This happens soon after a broker is back in " +
+			"sync, and at every leader.imbalance.check.interval.seconds."},
 	{Scope: Broker, Name: "broker.heartbeat.interval.ms", Type: TypeInt, Default: "250", HasDefault: true, Effect: true,
 		Doc: "Interval between a broker's heartbeats to the controller; at least 10 ms, and at most a quarter of the " +
 			"session timeout. Kafka's default is 2000."},
@@ -42,7 +42,7 @@ var brokerClusterKeys = []Key{
 	{Scope: Broker, Name: "controlled.shutdown.enable", Type: TypeBoolean, Default: "true", HasDefault: true, Effect: true,
 		Doc: "Whether a broker transfers its partition leadership before it shuts down."},
 	{Scope: Broker, Name: "controller.listener.names", Type: TypeList, Effect: true,
-		Doc: "Names of the controller listeners; a node with both the broker and controller roles does not open them."},
+		Doc: "Names of the controller listeners. A node with both the broker and controller roles does not listen on them."},
 	{Scope: Broker, Name: "controller.quorum.append.linger.ms", Type: TypeInt, Default: "25", HasDefault: true,
 		Valid: "[0,...]",
 		Doc:   "How long the quorum leader accumulates records before it appends them."},
@@ -141,7 +141,7 @@ var brokerClusterKeys = []Key{
 		UpdateMode: ClusterWide, Effect: true,
 		Doc: "Minimum number of in-sync replicas for a write with acks=all to succeed."},
 	{Scope: Broker, Name: "node.id", Type: TypeInt, Valid: "[0,...]", Effect: true,
-		Doc: "The node's ID; --node-id is its short form."},
+		Doc: "The node's ID. Can also be set with --node-id."},
 	{Scope: Broker, Name: "num.partitions", Type: TypeInt, Default: "1", HasDefault: true, Valid: "[1,...]", Effect: true,
 		Doc: "Default number of partitions of new topics."},
 	{Scope: Broker, Name: "num.replica.alter.log.dirs.threads", Type: TypeInt, Effect: true,
@@ -192,7 +192,7 @@ var brokerClusterKeys = []Key{
 		Doc: "Maximum size of the metrics in one push from a client."},
 	{Scope: Broker, Name: "transaction.abort.timed.out.transaction.cleanup.interval.ms", Type: TypeInt, Default: "10000",
 		HasDefault: true, Valid: "[1,...]",
-		Doc: "Interval between checks for timed-out transactions. kbroker aborts each one when it times out."},
+		Doc: "Interval between checks for timed-out transactions. kbroker aborts each transaction as soon as it times out."},
 	{Scope: Broker, Name: "transaction.max.timeout.ms", Type: TypeInt, Default: "900000", HasDefault: true,
 		Valid: "[1,...]", Effect: true,
 		Doc: "Maximum timeout that a transaction may request."},

@@ -58,7 +58,7 @@ var brokerLogKeys = []Key{
 		Valid: "[1,...]",
 		Doc:   "How long a broker may be unable to report a failed log directory before it stops."},
 	{Scope: Broker, Name: "log.dirs", Type: TypeList, Effect: true,
-		Doc: "Data directories; --data-dir is its short form."},
+		Doc: "Data directories. Can also be set with --data-dir."},
 	{Scope: Broker, Name: "log.flush.interval.messages", Type: TypeLong, Default: "9223372036854775807", HasDefault: true,
 		Valid: "[1,...]", UpdateMode: ClusterWide, Effect: true,
 		Doc: "Number of records after which a log is synced to disk (default for topics)."},
@@ -67,7 +67,8 @@ var brokerLogKeys = []Key{
 			"log.flush.scheduler.interval.ms applies."},
 	{Scope: Broker, Name: "log.flush.offset.checkpoint.interval.ms", Type: TypeInt, Default: "60000", HasDefault: true,
 		Valid: "[0,...]", Effect: true,
-		Doc: "Interval between checkpoints of the recovery points, which limit recovery after a crash."},
+		Doc: "Interval between checkpoints of the recovery points, which are the offsets at which log recovery starts " +
+			"after a crash."},
 	{Scope: Broker, Name: "log.flush.scheduler.interval.ms", Type: TypeLong, Default: "9223372036854775807",
 		HasDefault: true, Effect: true,
 		Doc: "Interval between checks for logs that need to be flushed."},
@@ -129,8 +130,8 @@ var brokerLogKeys = []Key{
 		Doc: "Maximum size of a record batch (default for topics)."},
 	{Scope: Broker, Name: "num.recovery.threads.per.data.dir", Type: TypeInt, Default: "2", HasDefault: true,
 		Valid: "[1,...]", UpdateMode: ClusterWide, Effect: true, AtStart: true,
-		Doc: "Number of logs that are opened, recovered and closed concurrently; kbroker uses at least 4 for opening and " +
-			"16 for closing."},
+		Doc: "Number of logs that are opened, recovered and closed concurrently. kbroker always allows at least 4 at " +
+			"startup and 16 at shutdown."},
 	{Scope: Broker, Name: "producer.id.expiration.ms", Type: TypeInt, Default: "86400000", HasDefault: true,
 		Valid: "[1,...]", UpdateMode: ClusterWide, Effect: true,
 		Doc: "How long a producer's state is kept after its last batch."},

@@ -22,7 +22,7 @@ var brokerNetworkKeys = []Key{
 		Doc: "Security protocol of each listener, as NAME:PROTOCOL."},
 	{Scope: Broker, Name: "listeners", Type: TypeList, Default: "PLAINTEXT://:9092", HasDefault: true,
 		UpdateMode: PerBroker, Effect: true, AtStart: true,
-		Doc: "Addresses to listen on, as NAME://HOST:PORT; --listen is its short form."},
+		Doc: "Addresses to listen on, as NAME://HOST:PORT. Can also be set with --listen."},
 	{Scope: Broker, Name: "max.connection.creation.rate", Type: TypeInt, Default: "2147483647", HasDefault: true,
 		Valid: "[0,...]", UpdateMode: ClusterWide, Effect: true,
 		Doc: "Maximum number of new connections per second."},

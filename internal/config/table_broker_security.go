@@ -26,7 +26,7 @@ var brokerSecurityKeys = []Key{
 		Doc:    "Maximum lifetime of a delegation token."},
 	{Scope: Broker, Name: "delegation.token.secret.key", Type: TypePassword, Sensitive: true,
 		Effect: true,
-		Doc:    "Secret that delegation tokens are signed with, the same on all brokers."},
+		Doc:    "Secret that delegation tokens are signed with. It must be the same on all brokers."},
 	{Scope: Broker, Name: "principal.builder.class", Type: TypeClass,
 		Default: "org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder", HasDefault: true,
 		UpdateMode: PerBroker,

@@ -137,11 +137,11 @@ func (b *builder) checkEmptyUserFile(c *Config) error {
 }
 
 // protocolOf returns the security protocol for --listen addresses without a NAME:// prefix.
-func protocolOf(encrypted, login bool) Protocol {
+func protocolOf(encrypted, sasl bool) Protocol {
 	switch {
-	case encrypted && login:
+	case encrypted && sasl:
 		return SASLSSL
-	case login:
+	case sasl:
 		return SASLPlaintext
 	case encrypted:
 		return SSL

@@ -66,8 +66,8 @@ func (b *builder) clusterOfVoters() (bool, error) {
 	case len(q.controllers):
 		err = b.joinOnOneMachine(s, q.controllers)
 	default:
-		err = fmt.Errorf("localhost is mixed with other hosts, but it refers to a different machine on each node. Use "+
-			"names that all nodes can reach, use localhost for all controllers, or use --%s", ownJoin)
+		err = fmt.Errorf("some controllers use localhost and others don't, but localhost is a different machine on each "+
+			"node. Use names that all nodes can reach, use localhost for all controllers, or use --%s", ownJoin)
 	}
 	if err != nil {
 		return false, propertyProblem(s)("%v", err)
@@ -113,8 +113,8 @@ func (b *builder) joinMachines(s Setting, voters []voter) error {
 	join := ownValue{origin: s.Origin}
 	for i, v := range voters {
 		if slices.ContainsFunc(voters[:i], func(o voter) bool { return o.host == v.host }) {
-			return fmt.Errorf("%s is listed twice. Run each controller on its own machine, use localhost for all "+
-				"controllers, or use --%s",
+			return fmt.Errorf("the host %s is listed twice, but controllers can share a host only if all of them use "+
+				"localhost. Give each controller its own host, or use --%s",
 				v.host, ownJoin)
 		}
 		join.values = append(join.values, net.JoinHostPort(v.host, gossipPort))
@@ -133,8 +133,9 @@ func (b *builder) joinOnOneMachine(s Setting, voters []voter) error {
 	join := ownValue{origin: s.Origin}
 	for _, v := range voters {
 		if v.port <= gossipPortOffset {
-			return fmt.Errorf("port %d is too low to derive --%s from it. Use a port from %d to 65535, or --%s", v.port,
-				ownGossip, gossipPortOffset+1, ownJoin)
+			return fmt.Errorf("the default --%s port is derived from the controller port, and port %d is too low for that. "+
+				"Use a controller port from %d to 65535, or form the cluster with --%s",
+				ownGossip, v.port, gossipPortOffset+1, ownJoin)
 		}
 		join.values = append(join.values, v.gossip())
 		if b.hasNodeID(v.id) || v.id == "" && v.port == self.port {
@@ -232,8 +233,8 @@ func (b *builder) keyOfClusterID(s Setting) error {
 const derivedKeyPrefix = quorumVoters + " "
 
 // derivedKeyWarning is the warning that is logged if the key is derived from the cluster ID.
-const derivedKeyWarning = "it is derived from CLUSTER_ID, so anyone who knows that ID and can reach the cluster ports " +
-	"can join the cluster; set a secret key with --cluster-key"
+const derivedKeyWarning = "the key is derived from CLUSTER_ID, so anyone who knows that ID and can reach the cluster " +
+	"ports can join the cluster; set a secret key with --cluster-key"
 
 // deriveHTTPPort gives a node its own HTTP port if the whole cluster runs on one machine. The port is that of its first
 // listener plus httpPortOffset, which maps the default listener port to the default HTTP port.

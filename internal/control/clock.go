@@ -73,7 +73,7 @@ func (c *Control) MoveClock(ctx context.Context, m ClockMove) (ClockState, error
 			Allowed: []string{`{"advance":"45s"}`, `{"freeze":true}`, `{"resume":true}`, `{"reset":true}`}}
 	case m.Freeze && m.Resume && m.Advance == nil:
 		return ClockState{}, rest.BadRequest(
-			"freeze conflicts with resume; pass one of them, or both with advance")
+			"freeze conflicts with resume; they can be combined only if advance is also set")
 	}
 	if m.Reset {
 		k.Reset()

@@ -288,22 +288,22 @@ func (g *Group) addPartitions(ctx context.Context, brokers []Broker, b Broker, o
 
 // addShareOffsets gets a share group's offsets and lag from the share coordinator.
 func (g *Group) addShareOffsets(b Broker) {
-	ask := kmsg.NewDescribeShareGroupOffsetsRequestGroup()
-	ask.GroupID, ask.Topics = g.ID, []kmsg.DescribeShareGroupOffsetsRequestGroupTopic{}
+	query := kmsg.NewDescribeShareGroupOffsetsRequestGroup()
+	query.GroupID, query.Topics = g.ID, []kmsg.DescribeShareGroupOffsetsRequestGroupTopic{}
 	for _, p := range g.Partitions {
-		if last := len(ask.Topics) - 1; last >= 0 && ask.Topics[last].Topic == p.Topic {
-			ask.Topics[last].Partitions = append(ask.Topics[last].Partitions, p.Partition)
+		if last := len(query.Topics) - 1; last >= 0 && query.Topics[last].Topic == p.Topic {
+			query.Topics[last].Partitions = append(query.Topics[last].Partitions, p.Partition)
 			continue
 		}
 		t := kmsg.NewDescribeShareGroupOffsetsRequestGroupTopic()
 		t.Topic, t.Partitions = p.Topic, []int32{p.Partition}
-		ask.Topics = append(ask.Topics, t)
+		query.Topics = append(query.Topics, t)
 	}
-	if len(ask.Topics) == 0 {
+	if len(query.Topics) == 0 {
 		return
 	}
 	req := kmsg.NewPtrDescribeShareGroupOffsetsRequest()
-	req.Version, req.Groups = req.MaxVersion(), append(req.Groups, ask)
+	req.Version, req.Groups = req.MaxVersion(), append(req.Groups, query)
 	respCh := make(chan *kmsg.DescribeShareGroupOffsetsResponse, 1)
 	b.Groups().DescribeShareGroupOffsets(req, func(r *kmsg.DescribeShareGroupOffsetsResponse) { respCh <- r })
 	for _, group := range (<-respCh).Groups {

@@ -36,7 +36,7 @@ const maxShownRecords = 1000
 type RequestQuery struct {
 	journal.Filter
 	Limit   int `json:"limit,omitempty" jsonschema:"returns only the latest requests; 1000 by default"`
-	Records int `json:"records,omitempty" jsonschema:"number of records to show per request and response, at most 1000; records of large batches aren't kept"`
+	Records int `json:"records,omitempty" jsonschema:"number of records to show per request and response, at most 1000; the records of large batches are omitted"`
 }
 
 // RequestCount is the result of CountRequests.

@@ -58,11 +58,11 @@ func (s ConnectionStats) collect(m metricWriter) {
 	m.gauge("kbroker_parked_requests", "Requests that are waiting for data or for a commit.", float64(s.ParkedRequests))
 	m.counter("kbroker_connections_accepted_total", "Kafka connections that were accepted.", float64(s.Accepted))
 	m.counter("kbroker_connections_refused_total", "Kafka connections that were rejected because of a connection limit.",
-		float64(s.Refused))
+		float64(s.Rejected))
 	logins := m.counters("kbroker_logins_total",
 		"Client authentications. result is succeeded, failed, or expired for a client that did not reauthenticate in time.",
 		"listener", "result")
-	for listener, l := range s.Logins {
+	for listener, l := range s.Authentications {
 		logins(float64(l.Succeeded), listener, "succeeded")
 		logins(float64(l.Failed), listener, "failed")
 		logins(float64(l.Expired), listener, "expired")

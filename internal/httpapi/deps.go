@@ -94,17 +94,17 @@ type Connections interface {
 
 // ConnectionStats are the metrics of the Kafka connections.
 type ConnectionStats struct {
-	Open              int
-	Accepted, Refused uint64
+	Open               int
+	Accepted, Rejected uint64
 	// ParkedRequests is the number of requests that are waiting for data or for a commit.
 	ParkedRequests int
-	// Logins counts authentications on the SASL listeners, by listener.
-	Logins map[string]LoginStats
+	// Authentications counts authentications on the SASL listeners, by listener.
+	Authentications map[string]AuthenticationStats
 }
 
-// LoginStats counts the authentications on a listener. Expired counts connections that were closed because the client
-// did not reauthenticate in time.
-type LoginStats struct{ Succeeded, Failed, Expired uint64 }
+// AuthenticationStats counts the authentications on a listener. Expired counts connections that were closed because the
+// client did not reauthenticate in time.
+type AuthenticationStats struct{ Succeeded, Failed, Expired uint64 }
 
 // Budget is a limit on memory.
 type Budget struct {

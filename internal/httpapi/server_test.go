@@ -184,8 +184,8 @@ func (cluster) EachGroup(fn func(Group)) {
 }
 
 func (cluster) Connections() ConnectionStats {
-	return ConnectionStats{Open: 4, Accepted: 9, Refused: 2, ParkedRequests: 3,
-		Logins: map[string]LoginStats{"SASL_SSL": {Succeeded: 7, Failed: 8, Expired: 9}}}
+	return ConnectionStats{Open: 4, Accepted: 9, Rejected: 2, ParkedRequests: 3,
+		Authentications: map[string]AuthenticationStats{"SASL_SSL": {Succeeded: 7, Failed: 8, Expired: 9}}}
 }
 
 func (cluster) Cleaner() CleanerStats {

@@ -27,19 +27,19 @@ import (
 // Cluster is a cluster of one or more brokers in this process. Its methods are safe for concurrent use and idempotent.
 // Calls that change the state of a broker are serialized.
 type Cluster struct {
-	id       string
-	members  []*member
-	clients  memnet.Network // in-memory network for in-process clients
-	brokers  memnet.Network // the inter-broker network
-	founders []formation.InitialVoter
-	control  *control.Control
-	clock    *clock.Clock // shared by all brokers
-	history  reset.History
-	tier     objectstore.Store // shared by all brokers; nil without tiered storage
-	filled   []control.NewTopic
-	schemas  []Schema
-	registry registryPort
-	security *Security
+	id            string
+	members       []*member
+	clients       memnet.Network // in-memory network for in-process clients
+	brokers       memnet.Network // the inter-broker network
+	initialVoters []formation.InitialVoter
+	control       *control.Control
+	clock         *clock.Clock // shared by all brokers
+	history       reset.History
+	tier          objectstore.Store // shared by all brokers; nil without tiered storage
+	filled        []control.NewTopic
+	schemas       []Schema
+	registry      registryPort
+	security      *Security
 }
 
 // member is one of the brokers, running or not.
@@ -92,7 +92,7 @@ func StartWithStore(ctx context.Context, spec Spec, store objectstore.Store) (*C
 			m.listeners.gate = &m.forClients
 		}
 		c.members = append(c.members, m)
-		c.founders = append(c.founders, formation.InitialVoter{NodeID: int32(id), Internal: internalAddress(id),
+		c.initialVoters = append(c.initialVoters, formation.InitialVoter{NodeID: int32(id), Internal: internalAddress(id),
 			Directory: formation.DirectoryText(dirs.NewDirectoryID())})
 	}
 	if c.tier, err = broker.OpenTieredStore(c.members[0].cfg); err != nil {
@@ -303,7 +303,7 @@ func (m *member) listen() error {
 	if err != nil {
 		return err
 	}
-	m.links = broker.Cluster{ID: m.cluster.id, Founders: m.cluster.founders, Dial: m.dialBroker,
+	m.links = broker.Cluster{ID: m.cluster.id, Founders: m.cluster.initialVoters, Dial: m.dialBroker,
 		Listener: gatedListener{l, &m.forBrokers}}
 	return nil
 }
@@ -340,7 +340,7 @@ func (c *Cluster) Stop(id int) error {
 	}
 	m.turn.Lock()
 	defer m.turn.Unlock()
-	if c.lacksQuorum() {
+	if c.hasNoQuorum() {
 		return m.kill()
 	}
 	m.forClients.resume()
@@ -360,9 +360,9 @@ func (m *member) setStopping(b *broker.Broker) {
 	m.stopping = b
 }
 
-// lacksQuorum reports whether several brokers are running, but too few to elect a controller. Leadership can't be
+// hasNoQuorum reports whether several brokers are running, but too few to elect a controller. Leadership can't be
 // transferred then, so a controlled shutdown would block until its timeout.
-func (c *Cluster) lacksQuorum() bool {
+func (c *Cluster) hasNoQuorum() bool {
 	var voters []int32
 	var running []control.Broker
 	voting := 0

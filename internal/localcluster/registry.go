@@ -14,7 +14,7 @@ import (
 	"github.com/kbroker/kbroker/internal/registry/catalog"
 )
 
-var errRegistryOff = errors.New("the schema registry is disabled. Enable it with the flag registry=on")
+var errRegistryOff = errors.New("the schema registry is disabled. Enable it with --registry=on")
 
 // Schema is a subject version that a cluster starts with.
 type Schema struct {

@@ -69,20 +69,20 @@ func (s *Security) createCertificate(names []string) (err error) {
 	if s.dir, err = os.MkdirTemp("", "kbroker-tls-"); err != nil {
 		return err
 	}
-	made, err := tlskeys.Generate(s.dir, names, time.Now())
+	generated, err := tlskeys.Generate(s.dir, names, time.Now())
 	if err != nil {
 		return err
 	}
-	ca, errCA := os.ReadFile(made.CAFile)
-	certificate, errCertificate := os.ReadFile(made.Certificate)
-	key, errKey := os.ReadFile(made.Key)
+	ca, errCA := os.ReadFile(generated.CAFile)
+	certificate, errCertificate := os.ReadFile(generated.Certificate)
+	key, errKey := os.ReadFile(generated.Key)
 	pair, errPair := tls.X509KeyPair(certificate, key)
 	s.caPEM = string(ca)
 	s.registryTLS = &tls.Config{Certificates: []tls.Certificate{pair}, MinVersion: tls.VersionTLS12}
 	s.Settings = map[string]string{"ssl.keystore.type": "PEM", "ssl.keystore.certificate.chain": string(certificate),
 		tlskeys.KeystoreKey: string(key)}
 	return errors.Join(errCA, errCertificate, errKey, errPair, os.RemoveAll(s.dir), os.Mkdir(s.dir, 0o700),
-		os.WriteFile(made.CAFile, ca, 0o600))
+		os.WriteFile(generated.CAFile, ca, 0o600))
 }
 
 // ForClients returns the client security settings for a broker's first listener, or nil for PLAINTEXT.

@@ -63,12 +63,12 @@ func (r *run) execute(ctx context.Context, st *state, moves []balance.Move, plan
 		}
 	}
 	for range maxPlans {
-		made, err := r.executePlan(ctx, moves)
-		changed += made
+		moved, err := r.executePlan(ctx, moves)
+		changed += moved
 		if err != nil {
 			return changed, err
 		}
-		if made == len(moves) {
+		if moved == len(moves) {
 			return changed, r.removeThrottles(ctx)
 		}
 		r.printf("The cluster has changed in the meantime. Planning again.\n")
@@ -87,55 +87,55 @@ func (r *run) execute(ctx context.Context, st *state, moves []balance.Move, plan
 }
 
 // executePlan executes the moves in batches, and returns the number of partitions that reached their target assignment.
-func (r *run) executePlan(ctx context.Context, moves []balance.Move) (made int, err error) {
+func (r *run) executePlan(ctx context.Context, moves []balance.Move) (moved int, err error) {
 	for rest := moves; len(rest) > 0; {
 		var batch []balance.Move
 		batch, rest = nextBatch(rest)
 		st, err := r.describe(ctx)
 		if err != nil {
-			return made, err
+			return moved, err
 		}
 		cordoned, err := r.cordonedTargets(ctx, st, batch)
 		if err != nil {
-			return made, err
+			return moved, err
 		}
 		batch = slices.DeleteFunc(slices.Clone(batch), func(m balance.Move) bool { return !st.allows(m, cordoned) })
 		if len(batch) == 0 {
 			continue
 		}
 		if err := r.throttle(ctx, batch); err != nil {
-			return made, err
+			return moved, err
 		}
 		rejected, err := r.reassign(ctx, batch)
 		if err != nil {
-			return made, err
+			return moved, err
 		}
 		if err := r.await(ctx, batch); err != nil {
-			return made, err
+			return moved, err
 		}
 		if st, err = r.describe(ctx); err != nil {
-			return made, err
+			return moved, err
 		}
 		var elect []partitionID
 		for _, m := range batch {
 			if err := rejected[idOf(m.Partition)]; err != nil {
-				return made, fmt.Errorf("cannot reassign %s: %w", idOf(m.Partition), err)
+				return moved, fmt.Errorf("cannot reassign %s: %w", idOf(m.Partition), err)
 			}
 			// The replicas differ from the target if the reassignment was canceled.
 			if d := st.details[idOf(m.Partition)]; slices.Equal(d.replicas, m.To) {
-				made++
+				moved++
 				if d.leader != m.To[0] {
 					elect = append(elect, idOf(m.Partition))
 				}
 			}
 		}
 		if err := r.electPreferred(ctx, elect); err != nil {
-			return made, err
+			return moved, err
 		}
-		r.printf("Reassigned %d of %s (%s of %s copied).\n", made, text.Counted(len(moves), "partition"),
+		r.printf("Reassigned %d of %s (%s of %s copied).\n", moved, text.Counted(len(moves), "partition"),
 			progress.Bytes(r.copied), progress.Bytes(r.total))
 	}
-	return made, nil
+	return moved, nil
 }
 
 func nextBatch(moves []balance.Move) (batch, rest []balance.Move) {

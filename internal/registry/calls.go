@@ -37,7 +37,8 @@ type response struct {
 	Uncertain bool           `json:"uncertain,omitempty"`
 }
 
-var errNoRegistry = errors.New("the partition leader is starting, or runs a version without a schema registry")
+var errNoRegistry = errors.New("the broker that leads the schemas topic is still starting, or runs a kbroker version " +
+	"without a schema registry")
 
 func encode(message any) ([]byte, error) {
 	b, err := json.Marshal(message)
@@ -64,7 +65,7 @@ func (r *Registry) HandleCall(ctx context.Context, request []byte) []byte {
 	case c.Change != nil:
 		a.Outcome, err = r.changeAsLeader(ctx, b, *c.Change, plan{})
 	default:
-		err = errors.New("the partition leader does not support the request")
+		err = errors.New("the broker that leads the schemas topic does not support the request")
 	}
 	if rejection, ok := errors.AsType[*catalog.Error](err); ok {
 		a = response{Rejection: rejection}

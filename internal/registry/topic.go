@@ -22,7 +22,7 @@ const (
 	ourFormHeader = "kbroker.form.2"
 )
 
-var errNoLeader = errors.New("the partition has no leader")
+var errNoLeader = errors.New("the schemas topic has no leader")
 
 // topic returns the schemas topic, or nil if it does not exist.
 func (b Broker) topic(ctx context.Context) (*metadata.TopicInfo, error) {
@@ -60,7 +60,7 @@ func (r *Registry) writableTopic(ctx context.Context, b Broker) (*metadata.Topic
 	}
 	t := img.Topic(b.Topic)
 	if t == nil {
-		return nil, errors.New("the topic was deleted")
+		return nil, errors.New("the schemas topic was deleted")
 	}
 	was := img.Layers(b.Static, b.Node.NodeID(), b.Topic).Effective(config.Topic, "cleanup.policy")
 	if was == policy {

@@ -20,7 +20,7 @@ const recordOverhead = 64
 var (
 	// errUncertain is wrapped in the error of an attempt that may have written its records.
 	errUncertain        = errors.New("the change may or may not have been applied")
-	errConcurrentWriter = errors.New("another registry is writing to the topic concurrently")
+	errConcurrentWriter = errors.New("another registry is writing to the schemas topic concurrently")
 )
 
 // Permissions reports whether a caller has the Write permission on a topic. Write on _schemas allows every change.

@@ -71,7 +71,7 @@ func (t Target) read(file []byte) (s snapshot, err error) {
 			LeaderEpoch: func(string) int32 { return 0 }})
 	}
 	if err == nil && len(s.brokers) != t.Brokers {
-		err = fmt.Errorf("it has the data of %d brokers instead of %d", len(s.brokers), t.Brokers)
+		err = fmt.Errorf("the snapshot has the data of %d brokers instead of %d", len(s.brokers), t.Brokers)
 	}
 	if err == nil && s.image.NumTieredPartitions() > 0 && t.Config.TieredStorage.Location == "" {
 		err = errNeedsTier
@@ -81,7 +81,7 @@ func (t Target) read(file []byte) (s snapshot, err error) {
 	}
 	for _, b := range s.brokers {
 		if size := b.Size(); err == nil && t.Config.InMemory() && size > t.MemoryBudget {
-			err = fmt.Errorf("it has %d bytes, but --memory-budget allows only %d", size, t.MemoryBudget)
+			err = fmt.Errorf("the snapshot has %d bytes, but --memory-budget allows only %d", size, t.MemoryBudget)
 		}
 	}
 	if err != nil {

@@ -21,7 +21,7 @@ import (
 // objectsTimeout limits the download or upload of a snapshot's objects.
 const objectsTimeout = 5 * time.Minute
 
-var errNeedsTier = errors.New("it has tiered topics, so the broker needs --tiered-storage")
+var errNeedsTier = errors.New("the snapshot has tiered topics, so the broker needs --tiered-storage")
 
 // remoteObject is an object that a metadata image lists. name is relative to the directory of the store ID.
 type remoteObject struct {

@@ -68,9 +68,9 @@ func (k *Kafka) Fail(t testing.TB, which Requests, how Failure) *Fault {
 	}
 	maps.Copy(rule, which.fields())
 	maps.Copy(rule, how.More)
-	var made struct{ ID int }
-	k.Call(t, "POST", "/faults", rule, &made)
-	f := &Fault{kafka: k, id: made.ID}
+	var created struct{ ID int }
+	k.Call(t, "POST", "/faults", rule, &created)
+	f := &Fault{kafka: k, id: created.ID}
 	t.Cleanup(func() { f.Remove(t) })
 	return f
 }

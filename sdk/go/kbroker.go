@@ -125,7 +125,7 @@ func connect(address string, o options) (*Kafka, error) {
 	if err != nil {
 		return nil, err
 	}
-	made, err := newTopics(o.topics)
+	specs, err := newTopics(o.topics)
 	if err != nil {
 		return nil, err
 	}
@@ -134,12 +134,12 @@ func connect(address string, o options) (*Kafka, error) {
 		return nil, err
 	}
 	if o.security != "" || o.kafkaVersion != "" || namedInUse.Swap(true) { // a running broker can't change its options
-		return s.startCluster(1, made, o)
+		return s.startCluster(1, specs, o)
 	}
-	k := &Kafka{server: s, root: "/v1", bootstrap: cmp.Or(os.Getenv("KBROKER_BOOTSTRAP"), listening), topics: made,
+	k := &Kafka{server: s, root: "/v1", bootstrap: cmp.Or(os.Getenv("KBROKER_BOOTSTRAP"), listening), topics: specs,
 		baselines: new(baselines), stop: sync.OnceFunc(func() { namedInUse.Store(false) })}
-	if len(made) > 0 {
-		if err := s.call("POST", "/v1/topics", made, nil); err != nil {
+	if len(specs) > 0 {
+		if err := s.call("POST", "/v1/topics", specs, nil); err != nil {
 			k.Close()
 			return nil, err
 		}
@@ -212,9 +212,9 @@ func (k *Kafka) Within(timeout time.Duration) *Kafka {
 // Cluster starts a separate cluster with k's security protocol and Kafka version. It stops when the test ends.
 func (k *Kafka) Cluster(t testing.TB, brokers int, topics ...string) *Kafka {
 	t.Helper()
-	made, err := newTopics(topics)
+	specs, err := newTopics(topics)
 	check(t, err)
-	cluster, err := k.server.startCluster(brokers, made, k.options)
+	cluster, err := k.server.startCluster(brokers, specs, k.options)
 	check(t, err)
 	t.Cleanup(cluster.Close)
 	cluster.reportOnFailure(t)

@@ -143,10 +143,10 @@ const (
 // RegisterSchema registers a schema, and returns its ID.
 func (k *Kafka) RegisterSchema(t testing.TB, subject string, kind SchemaType, schema string) int {
 	t.Helper()
-	var made struct{ ID int }
+	var created struct{ ID int }
 	path := k.registryPath() + "/subjects/" + url.PathEscape(subject) + "/versions"
-	check(t, k.server.call("POST", path, object{"schemaType": kind, "schema": schema}, &made))
-	return made.ID
+	check(t, k.server.call("POST", path, object{"schemaType": kind, "schema": schema}, &created))
+	return created.ID
 }
 
 func topicPath(topic string) string { return "/topics/" + url.PathEscape(topic) }

@@ -46,7 +46,7 @@ func ParseRules(s string) (Rules, error) {
 			replacement, after, replaced := cutSlash(after)
 			if !ended || !replaced {
 				return Rules{}, fmt.Errorf(
-					"%q is incomplete; write RULE:PATTERN/REPLACEMENT/ with an optional L or U, or DEFAULT",
+					"the rule %q is incomplete; expected DEFAULT or RULE:PATTERN/REPLACEMENT/[L|U]",
 					rest)
 			}
 			r, err := newRule(pattern, replacement)
@@ -64,7 +64,7 @@ func ParseRules(s string) (Rules, error) {
 			all.rules = append(all.rules, r)
 			rest = after
 		} else if !strings.HasPrefix(rest, ",") {
-			return Rules{}, fmt.Errorf("%q is not a rule; write RULE:PATTERN/REPLACEMENT/ with an optional L or U, or DEFAULT",
+			return Rules{}, fmt.Errorf("%q is not a rule; expected DEFAULT or RULE:PATTERN/REPLACEMENT/[L|U]",
 				rest)
 		}
 		rest = strings.TrimSpace(rest)
@@ -109,14 +109,14 @@ func newRule(pattern, replacement string) (r rule, err error) {
 
 // parseReplacement parses a replacement as Java does: $1 is the first group, ${name} is a named group, and a backslash
 // escapes the next character. A reference to a group number that doesn't exist is literal text.
-func parseReplacement(s string, pattern *regexp.Regexp) (pieces []replacementPart, err error) {
+func parseReplacement(s string, pattern *regexp.Regexp) (parts []replacementPart, err error) {
 	text := strings.Builder{}
 	add := func(group int) {
 		if text.Len() > 0 {
-			pieces = append(pieces, replacementPart{text.String(), -1})
+			parts = append(parts, replacementPart{text.String(), -1})
 			text.Reset()
 		}
-		pieces = append(pieces, replacementPart{"", group})
+		parts = append(parts, replacementPart{"", group})
 	}
 	for i := 0; i < len(s); i++ {
 		switch {
@@ -162,9 +162,9 @@ func parseReplacement(s string, pattern *regexp.Regexp) (pieces []replacementPar
 		}
 	}
 	if text.Len() > 0 {
-		pieces = append(pieces, replacementPart{text.String(), -1})
+		parts = append(parts, replacementPart{text.String(), -1})
 	}
-	return pieces, nil
+	return parts, nil
 }
 
 func isDigit(s string, i int) bool { return i < len(s) && '0' <= s[i] && s[i] <= '9' }

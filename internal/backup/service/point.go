@@ -12,8 +12,8 @@ import (
 // maxHold is the maximum time for which one search for a consistent point delays EndTxn requests.
 const maxHold = time.Second
 
-var errBusy = errors.New("could not find a consistent point for the backup: the transaction state changed during " +
-	"every attempt")
+var errBusy = errors.New("could not find transactionally consistent end offsets for the backup: the transaction " +
+	"state changed during every attempt")
 
 // step is the next action that a pointSearch requires.
 type step int

@@ -29,7 +29,7 @@ const (
 
 var (
 	errNotReady      = errors.New("the broker is not ready")
-	errTopicsChanged = errors.New("topics were created or deleted during the search for a consistent point")
+	errTopicsChanged = errors.New("topics were created or deleted while the backup was determining its end offsets")
 )
 
 // Service is the broker side of backups. It has no state of its own.
@@ -319,8 +319,8 @@ func (s *Service) pause(ctx context.Context, r PauseRequest) (Response, error) {
 
 func (s *Service) done(ctx context.Context, r DoneRequest) (Response, error) {
 	_, err := s.Node.Do(ctx, metadata.RecordBackup{Millis: r.Millis})
-	if refusal, ok := errors.AsType[*metadata.APIError](err); ok { // an older controller rejects it; don't retry
-		return Response{Error: refusal.Error()}, nil
+	if rejection, ok := errors.AsType[*metadata.APIError](err); ok { // an older controller rejects it; don't retry
+		return Response{Error: rejection.Error()}, nil
 	}
 	return Response{}, err
 }

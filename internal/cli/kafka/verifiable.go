@@ -181,7 +181,7 @@ func (c *call) verifiableMember(props map[string]string, e *events) ([]kgo.Opt, 
 	if !known {
 		return nil, usageErrorf("Invalid value %s for reset-policy: must be earliest, latest or none", c.text("reset-policy"))
 	}
-	tell := func(name string) func(context.Context, *kgo.Client, map[string][]int32) {
+	onRebalance := func(name string) func(context.Context, *kgo.Client, map[string][]int32) {
 		return func(ctx context.Context, client *kgo.Client, changed map[string][]int32) {
 			partitions := []any{}
 			for _, p := range slices.Sorted(slices.Values(changed[c.text("topic")])) {
@@ -199,8 +199,9 @@ func (c *call) verifiableMember(props map[string]string, e *events) ([]kgo.Opt, 
 	}
 	opts := append(memberSettings(props), kgo.ConsumerGroup(c.text("group-id")), kgo.ConsumeTopics(c.text("topic")),
 		kgo.AllowAutoTopicCreation(), kgo.ConsumeResetOffset(begin), kgo.BlockRebalanceOnPoll(),
-		kgo.OnPartitionsAssigned(tell("partitions_assigned")), kgo.OnPartitionsRevoked(tell("partitions_revoked")),
-		kgo.OnPartitionsLost(tell("partitions_revoked")))
+		kgo.OnPartitionsAssigned(onRebalance("partitions_assigned")),
+		kgo.OnPartitionsRevoked(onRebalance("partitions_revoked")),
+		kgo.OnPartitionsLost(onRebalance("partitions_revoked")))
 	if props["group.protocol"] != "consumer" {
 		balancer := map[string]kgo.GroupBalancer{"": kgo.RangeBalancer(), "RangeAssignor": kgo.RangeBalancer(),
 			"RoundRobinAssignor": kgo.RoundRobinBalancer(), "StickyAssignor": kgo.StickyBalancer(),

@@ -49,8 +49,8 @@ func (a *connectionFlags) addFlags(f *pflag.FlagSet) {
 		brokersVariable+" or "+defaultBroker+".")
 	f.StringVar(&a.mechanism, "mechanism", "", "SASL `MECHANISM` for --user: SCRAM-SHA-256, SCRAM-SHA-512 or PLAIN. The "+
 		"default is the first SCRAM mechanism that the broker supports.")
-	f.BoolVar(&a.encrypted, "tls", false, "Connect with TLS. The broker's certificate is verified against the "+
-		"system's CAs, unless the broker is at a loopback address.")
+	f.BoolVar(&a.encrypted, "tls", false, "Connect with TLS. The broker's certificate is verified against the system's "+
+		"CAs. Verification is skipped for loopback addresses.")
 	a.addAuthFlags(f)
 }
 

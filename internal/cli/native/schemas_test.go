@@ -92,7 +92,8 @@ func TestConsume_shows_bytes_with_the_reason_where_a_schema_does_not_fit(t *test
 	s, b := withRegistry(t, kbrokertest.Topic("orders", 1))
 	s.want(orderAvro, "schema add orders-value -")
 	b.ProduceText(t, "orders", "\x00\x00\x00\x00\x01\x80", "\x00\x00\x00\x00\x09\x80", "plain", "\x00\x00\x00\x00\x01\x02")
-	s.want("", "consume orders", `{"id":"<undecodable>"} (it does not match schema 1: `, "base64:AAAAAAmA (schema 9: ",
+	s.want("", "consume orders", `{"id":"<undecodable>"} (the data does not match schema 1: `,
+		"base64:AAAAAAmA (schema 9: ",
 		")\nplain\n{\"id\":1}\n")
 	s.want("", "consume orders --json", `"valueBase64":"AAAAAAGA","valueDecoded":{"schemaId":1,`, `"error":"it does not`)
 	s.prints("consume orders --bytes -n 1", "base64:AAAAAAGA\n")

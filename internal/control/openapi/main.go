@@ -64,7 +64,7 @@ func (c *components) operation(r rest.Route) (object, error) {
 	for _, m := range pathPart.FindAllStringSubmatch(r.Path, -1) {
 		schema := in.Properties[m[1]]
 		if schema == nil {
-			return nil, fmt.Errorf("the argument has no field %s", m[1])
+			return nil, fmt.Errorf("the request type has no field for the path parameter %s", m[1])
 		}
 		delete(in.Properties, m[1])
 		in.Required = slices.DeleteFunc(in.Required, func(name string) bool { return name == m[1] })

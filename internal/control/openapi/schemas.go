@@ -160,7 +160,7 @@ func (c *components) named(t reflect.Type, isResponse bool) (*jsonschema.Schema,
 // add registers the schema of a type under a name.
 func (c *components) add(name string, t reflect.Type, s *jsonschema.Schema) (*jsonschema.Schema, error) {
 	if c.schemas[name] != nil && c.types[name] != t {
-		return nil, fmt.Errorf("%v and %v have the same name", t, c.types[name])
+		return nil, fmt.Errorf("the types %v and %v have the same OpenAPI schema name", t, c.types[name])
 	}
 	c.schemas[name], c.types[name] = s, t
 	return ref(name), nil

@@ -101,16 +101,16 @@ func (c *Catalog) checkUnreferenced(toDelete []*version, blocking Filter) error 
 
 // removalRecords returns the records that permanently delete versions of one context.
 func (c *Catalog) removalRecords(toDelete []*version) []Record {
-	var keeper, tombstones []Record
+	var kept, tombstones []Record
 	for _, v := range toDelete {
 		if x := v.context; v.id == x.highestID {
 			name := join(x.name, highestIDSubject)
-			keeper = []Record{c.keyEncodings.put(key{Type: deleteSubjectKey, Subject: name},
+			kept = []Record{c.keyEncodings.put(key{Type: deleteSubjectKey, Subject: name},
 				deleteSubjectValue{Subject: name, HighestID: v.id})}
 		}
 		tombstones = append(tombstones, c.keyEncodings.remove(v.key())...)
 	}
-	return append(keeper, tombstones...)
+	return append(kept, tombstones...)
 }
 
 func (c *Catalog) deleteContext(name string) (d Decision, err error) {

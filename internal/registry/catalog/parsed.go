@@ -108,7 +108,7 @@ func (p parser) stored(e *entry) (*schema.Schema, error) {
 	case seen:
 		return s, nil
 	case len(p.seen) > schema.MaxReferences:
-		return nil, fmt.Errorf("it refers to more than %d schemas", schema.MaxReferences)
+		return nil, fmt.Errorf("the schema refers to more than %d schemas", schema.MaxReferences)
 	}
 	if s = p.catalog.parsed.get(e); s == nil {
 		p.seen[e] = nil

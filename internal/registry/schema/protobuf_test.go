@@ -189,7 +189,7 @@ func TestProtobuf_RejectsInvalidSchemas(t *testing.T) {
 		proto3 + "message M { reserved 1; int32 a = 1; }":                                  "reserved",
 		proto3 + "message M { required int32 a = 1; }":                                     "required",
 		proto3 + "enum E { A = 1; }":                                                       "zero",
-		proto3 + "import 'a.proto'; message M { A a = 1; }":                                "neither among its references",
+		proto3 + "import 'a.proto'; message M { A a = 1; }":                                "schema's references nor built",
 		proto2 + "message M { optional int32 a = 1 [default = 'x']; }":                     "default",
 		"message M { int32 a = 1; }":                                                       "needs optional, required",
 		"syntax = 'proto4';":                                                               "syntax value",

@@ -19,7 +19,7 @@ import (
 var ErrNotFound = errors.New("not found in the registry")
 
 // ErrNoSchema is returned by Decode for a key or value that has no schema ID, such as plain text, raw bytes or nil.
-var ErrNoSchema = errors.New("it has no schema ID")
+var ErrNoSchema = errors.New("the data has no schema ID")
 
 // Registered is a schema in a registry.
 type Registered struct {
@@ -127,7 +127,7 @@ func (c *Codec) Decode(ctx context.Context, topic string, part Part, data []byte
 		d.JSON, err = s.ToJSON(payload, indexes, c.style)
 	}
 	if err != nil {
-		return d, fmt.Errorf("it does not match %s: %w", key, err)
+		return d, fmt.Errorf("the data does not match %s: %w", key, err)
 	}
 	return d, nil
 }
@@ -177,7 +177,7 @@ func newEncoder(r Registered, message string, style schema.Style) (*Encoder, err
 func (e *Encoder) Encode(json []byte) ([]byte, error) {
 	data, err := e.Schema.FromJSON(json, e.indexes, e.style)
 	if err != nil {
-		return nil, fmt.Errorf("it does not match schema %d: %w", e.ID, err)
+		return nil, fmt.Errorf("the data does not match schema %d: %w", e.ID, err)
 	}
 	return append(e.appendIndexes(appendID(make([]byte, 0, len(data)+8), e.ID)), data...), nil
 }

@@ -126,11 +126,11 @@ func TestDecode_GivesAReason(t *testing.T) {
 	partial := map[string]string{"0000000001 0206": `{"name":"<undecodable>"}`, "0000000003 7b7d": "{}"}
 	for data, want := range map[string]string{
 		"0000000009 00":     "schema 9: not found in the registry",
-		"0000000001 0206":   "it does not match schema 1: at /name: the data is truncated",
-		"0000000002":        "it does not match schema 2: the Protobuf message indexes are missing or malformed",
-		"0000000002 feff07": "it does not match schema 2: the Protobuf message indexes are missing or malformed",
-		"0000000002 020a":   "it does not match schema 2: the schema has no message with the message indexes [5]",
-		"0000000003 7b7d":   "it does not match schema 3: an object is not of type integer",
+		"0000000001 0206":   "the data does not match schema 1: at /name: the data is truncated",
+		"0000000002":        "the data does not match schema 2: the Protobuf message indexes are missing or malformed",
+		"0000000002 feff07": "the data does not match schema 2: the Protobuf message indexes are missing or malformed",
+		"0000000002 020a":   "the data does not match schema 2: the schema has no message with the message indexes [5]",
+		"0000000003 7b7d":   "the data does not match schema 3: an object is not of type integer",
 	} {
 		d, err := codec.Decode(t.Context(), "t", Value, unhex(data), nil)
 		if err == nil || err.Error() != want || d.ID != int(unhex(data)[4]) || string(d.JSON) != partial[data] {

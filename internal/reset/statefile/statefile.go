@@ -153,7 +153,7 @@ func Decode(file []byte) ([]Broker, error) {
 		return nil, errTooLarge
 	}
 	if len(file) < bodyStart {
-		return nil, fmt.Errorf("%w: it has %d bytes", ErrNotSnapshot, len(file))
+		return nil, fmt.Errorf("%w: the file has only %d bytes", ErrNotSnapshot, len(file))
 	}
 	first, err := tar.NewReader(bytes.NewReader(file)).Next()
 	if err != nil || first.Name != headerName || first.Size != headerBytes {
@@ -168,7 +168,7 @@ func Decode(file []byte) ([]Broker, error) {
 		return nil, fmt.Errorf("%w: version %q wrote format %d, but this version supports up to %d", ErrNewer, a.Program,
 			a.Version, version)
 	case a.Version < baseVersion:
-		return nil, fmt.Errorf("%w: it has format %d", ErrCorrupt, a.Version)
+		return nil, fmt.Errorf("%w: its format version %d is invalid", ErrCorrupt, a.Version)
 	case a.Bytes != int64(len(file)):
 		return nil, fmt.Errorf("%w: it has %d bytes instead of %d", ErrCorrupt, len(file), a.Bytes)
 	case a.CRC != crc32.Checksum(file[bodyStart:], castagnoli):

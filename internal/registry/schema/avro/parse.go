@@ -342,7 +342,7 @@ func (p *parser) attributes(f *field) (err error) {
 		return err
 	}
 	if f.source.Get("type") == nil {
-		return errors.New(`it needs a "type"`)
+		return errors.New(`the field needs a "type"`)
 	}
 	if order := f.source.Get("order"); order != nil {
 		switch lower := strings.ToLower(order.Text); lower {
@@ -438,7 +438,8 @@ func (p *parser) finish() error {
 				continue
 			}
 			if p.defaultSteps > maxDefaultSteps {
-				return fmt.Errorf("the default of the field %s.%s cannot be checked within %d steps and %d levels",
+				return fmt.Errorf("the default of the field %s.%s is too complex to check: the limits are %d steps and %d levels "+
+					"of nesting",
 					n.name, f.name, maxDefaultSteps, jsontree.MaxDepth)
 			}
 			return fmt.Errorf("the default of the field %s.%s, %s, does not match its type %s",

@@ -62,7 +62,7 @@ func (p *printer) node(n *node, space string, depth int) {
 	switch {
 	case p.err != nil:
 	case len(p.out) > maxPrintBytes:
-		p.err = fmt.Errorf("its canonical form is longer than %d bytes", maxPrintBytes)
+		p.err = fmt.Errorf("the schema's canonical form is longer than %d bytes", maxPrintBytes)
 	case n.kind.named() && (p.done[n.name] || !p.resolve && !p.pending[n.name]):
 		p.out = jsontree.AppendString(p.out, n.name.within(space))
 	case n.kind.primitive() && len(p.ownAttributes(n.source, n.reserves)) == 0:

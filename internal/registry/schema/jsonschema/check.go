@@ -50,8 +50,8 @@ func (s *Schema) check(v *jsontree.Value, bytes int) error {
 	case c.undecided != nil:
 		return c.undecided
 	case c.steps < 0:
-		return fmt.Errorf("it is too complex to validate: it needs more than %d levels of nesting, or more steps than are "+
-			"allowed for an input of this size",
+		return fmt.Errorf("the value is too complex to validate: it exceeds %d levels of nesting, or the work limit for an "+
+			"input of this size",
 			maxCheckDepth)
 	case f != nil:
 		return f

@@ -97,7 +97,7 @@ func compileBacktracking(text string) (engine *regexp2.Regexp, err error) {
 	return engine, err
 }
 
-var errPatternTooLarge = fmt.Errorf("it is longer than %d bytes (%d bytes for a pattern that ignores the case of "+
+var errPatternTooLarge = fmt.Errorf("the pattern is longer than %d bytes (%d bytes if it ignores the case of "+
 	"non-ASCII letters)", maxPatternBytes, maxFoldingPatternBytes)
 
 // hasEscape reports whether a pattern has a backslash before one of the letters.
@@ -145,7 +145,7 @@ func (p *parser) pattern(text string, at *verdict.Path) *pattern {
 	set.size += max(result.size, len(text)) + 200*strings.Count(strings.ToLower(text), `\p`)
 	switch {
 	case set.size > maxPatternSize:
-		p.fail(at, "its patterns are too large: they compile to more than %d instructions in total", maxPatternSize)
+		p.fail(at, "the schema's patterns are too large: they compile to more than %d instructions in total", maxPatternSize)
 	case linear:
 		result.linear, _ = regexp.Compile(translated) // cannot fail: the pattern has been parsed
 	case p.strict && !hasEscape(text, "pP"): // Java has classes that are unknown here, such as \p{javaLowerCase}

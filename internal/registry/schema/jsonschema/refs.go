@@ -51,7 +51,7 @@ func resolve(base *url.URL, written string) (*url.URL, string) {
 func (p *parser) countURI(uri string, at *verdict.Path) string {
 	p.uriBytes += len(uri)
 	if p.uriBytes > maxAllURIsBytes {
-		p.fail(at, "its URIs exceed %d bytes in total", maxAllURIsBytes)
+		p.fail(at, "the schema's URIs exceed %d bytes in total", maxAllURIsBytes)
 	}
 	return uri
 }

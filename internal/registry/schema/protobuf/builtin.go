@@ -40,23 +40,23 @@ func builtIn(path string) (protoreflect.FileDescriptor, error) {
 // "" if the path is not that of a built-in file.
 func builtInText(path string) string {
 	name, isProto := strings.CutSuffix(path, ".proto")
-	folder, name := name[:max(strings.LastIndexByte(name, '/'), 0)], name[strings.LastIndexByte(name, '/')+1:]
+	dir, name := name[:max(strings.LastIndexByte(name, '/'), 0)], name[strings.LastIndexByte(name, '/')+1:]
 	var body string
 	switch {
 	case !isProto:
-	case folder == "google/protobuf" && strings.HasSuffix(name, "_features"):
+	case dir == "google/protobuf" && strings.HasSuffix(name, "_features"):
 		return featuresText(name)
-	case folder == "google/protobuf":
+	case dir == "google/protobuf":
 		body = wellKnownText(name)
-	case folder == "google/type":
+	case dir == "google/type":
 		body = commonText(name)
 	default:
-		body = confluentText(folder + "/" + name)
+		body = confluentText(dir + "/" + name)
 	}
 	if body == "" {
 		return ""
 	}
-	return `syntax = "proto3"; package ` + strings.ReplaceAll(folder, "/", ".") + ";\n" + body
+	return `syntax = "proto3"; package ` + strings.ReplaceAll(dir, "/", ".") + ";\n" + body
 }
 
 // enumText declares an enum whose values start at 0.

@@ -30,7 +30,7 @@ type sizeCheck struct {
 
 func checkSize(file *descriptorpb.FileDescriptorProto) error {
 	if strings.Count(file.GetPackage(), ".") >= maxScopes {
-		return fmt.Errorf("its package name has more than %d parts", maxScopes)
+		return fmt.Errorf("the package name has more than %d parts", maxScopes)
 	}
 	if file.GetSyntax() == "editions" && file.GetEdition() != descriptorpb.Edition_EDITION_2023 {
 		return fmt.Errorf("the edition %v is not supported; only edition 2023 is", file.GetEdition())
@@ -56,7 +56,7 @@ func (c *sizeCheck) name(scopeBytes int, name string) int {
 	case scopeBytes+len(name) > maxNameBytes:
 		c.err = fmt.Errorf("the full name of %.200q is longer than %d bytes", name, maxNameBytes)
 	case c.declarations > maxDeclarations:
-		c.err = fmt.Errorf("it has more than %d declarations", maxDeclarations)
+		c.err = fmt.Errorf("the schema has more than %d declarations", maxDeclarations)
 	}
 	return scopeBytes + len(name) + 1
 }

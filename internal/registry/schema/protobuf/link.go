@@ -36,7 +36,8 @@ func link(file *descriptorpb.FileDescriptorProto, from importer) (*Schema, error
 	s.outside.types, err = resolveNames(file, imports, from.strict)
 	missing := slices.IndexFunc(s.imports, func(path string) bool { return s.outside.files[path] == nil })
 	if err != nil && missing >= 0 {
-		return nil, fmt.Errorf("%w; the import %.200q is neither among its references nor built in", err, s.imports[missing])
+		return nil, fmt.Errorf("%w; the import %.200q is neither among the schema's references nor built in",
+			err, s.imports[missing])
 	}
 	if err != nil {
 		return nil, err
@@ -149,7 +150,7 @@ func (externalDeclarations) RegisterFile(protoreflect.FileDescriptor) error { re
 func (s *Schema) build(path string) (_ protoreflect.FileDescriptor, err error) {
 	defer func() {
 		if cause := recover(); cause != nil {
-			err = fmt.Errorf("a default or a feature is invalid: %w", wrapLibraryError(fmt.Errorf("%v", cause)))
+			err = fmt.Errorf("a default value or an edition feature is invalid: %w", wrapLibraryError(fmt.Errorf("%v", cause)))
 		}
 	}()
 	r := s.resolved

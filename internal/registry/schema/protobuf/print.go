@@ -104,7 +104,7 @@ func (p printer) file(file *descriptorpb.FileDescriptorProto) (string, error) {
 		p.service(service)
 	}
 	if len(p.out.text) > maxPrintBytes {
-		return "", fmt.Errorf("its canonical form is longer than %d bytes", maxPrintBytes)
+		return "", fmt.Errorf("the schema's canonical form is longer than %d bytes", maxPrintBytes)
 	}
 	return string(p.out.text), nil
 }

@@ -81,7 +81,7 @@ func parse(text string, from importer) (s *Schema, err error) {
 	}
 	if canonical != text {
 		if src, err = parseSource(canonical, from.strict); err != nil {
-			return nil, fmt.Errorf("in its canonical form: %w", err)
+			return nil, fmt.Errorf("failed to parse the schema's canonical form: %w", err)
 		}
 	}
 	src.putMapEntriesLast()
@@ -115,7 +115,8 @@ func textOf(descriptor []byte, from importer) (string, error) {
 	file := new(descriptorpb.FileDescriptorProto)
 	options := proto.UnmarshalOptions{RecursionLimit: maxDepth, Resolver: new(protoregistry.Types)}
 	if err := options.Unmarshal(descriptor, file); err != nil {
-		return "", fmt.Errorf("it is neither .proto text nor a FileDescriptorProto in base64: %w", wrapLibraryError(err))
+		return "", fmt.Errorf("the schema is neither .proto text nor a FileDescriptorProto in base64: %w",
+			wrapLibraryError(err))
 	}
 	file.SourceCodeInfo = nil
 	s, err := link(file, from)

@@ -184,7 +184,7 @@ func (in *inspection) add(bytes int) error {
 
 func (in *inspection) message(m protoreflect.Message, depth int) (err error) {
 	if depth > maxDepth {
-		return fmt.Errorf("it is nested deeper than %d messages", maxDepth)
+		return fmt.Errorf("the data is nested deeper than %d messages", maxDepth)
 	}
 	fields := m.Descriptor().Fields()
 	for i := range fields.Len() {

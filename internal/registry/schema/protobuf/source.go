@@ -36,7 +36,7 @@ type source struct {
 // parseSource parses text. Unless strict is set, it accepts what is well-formed but breaks protoc's rules.
 func parseSource(text string, strict bool) (*source, error) {
 	if countTokens(text) > maxTokens {
-		return nil, fmt.Errorf("it has more than %d tokens", maxTokens)
+		return nil, fmt.Errorf("the schema has more than %d tokens", maxTokens)
 	}
 	handler := reporter.NewHandler(nil)
 	tree, err := parser.Parse(ownPath, strings.NewReader(text), handler)
@@ -117,7 +117,7 @@ func checkTree(tree *ast.FileNode, text string, strict bool) error {
 	var visit func(n, parent ast.Node, depth int) error
 	visit = func(n, parent ast.Node, depth int) error {
 		if depth > maxSyntaxDepth {
-			return fmt.Errorf("line %d: it is nested deeper than %d levels", tree.NodeInfo(n).Start().Line, maxDepth)
+			return fmt.Errorf("line %d: the schema is nested deeper than %d levels", tree.NodeInfo(n).Start().Line, maxDepth)
 		}
 		if f, ok := n.(*ast.FieldNode); ok {
 			_, inOneof := parent.(*ast.OneofNode)
@@ -134,7 +134,8 @@ func checkTree(tree *ast.FileNode, text string, strict bool) error {
 		}
 		rescanned += int64(columnLookups(n)) * int64(longestLine)
 		if rescanned > maxRescannedBytes {
-			return errors.New("it has too many reserved names, imports or map entries on very long lines; split these lines")
+			return errors.New("the schema has too many reserved names, imports or map entries on very long lines; split these " +
+				"lines")
 		}
 		if composite, ok := n.(ast.CompositeNode); ok {
 			for _, child := range composite.Children() {

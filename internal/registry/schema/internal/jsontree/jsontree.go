@@ -20,7 +20,7 @@ const (
 )
 
 // ErrTooDeep is the error for nesting deeper than MaxDepth.
-var ErrTooDeep = fmt.Errorf("it is nested deeper than %d levels", MaxDepth)
+var ErrTooDeep = fmt.Errorf("the input is nested deeper than %d levels", MaxDepth)
 
 // Kind is one of JSON's six types.
 type Kind uint8
@@ -128,7 +128,7 @@ func IsNumber(text string) bool {
 
 func parse(text string, exact bool) (*Value, error) {
 	if !utf8.ValidString(text) {
-		return nil, errors.New("it is not valid UTF-8")
+		return nil, errors.New("the input is not valid UTF-8")
 	}
 	if data := []byte(text); !json.Valid(data) {
 		return nil, syntaxError(data)
@@ -141,14 +141,15 @@ func syntaxError(data []byte) error {
 	err := json.Unmarshal(data, new(json.RawMessage))
 	var syntax *json.SyntaxError
 	if !errors.As(err, &syntax) {
-		return fmt.Errorf("it is not valid JSON: %w", err)
+		return fmt.Errorf("the input is not valid JSON: %w", err)
 	}
 	if strings.HasSuffix(err.Error(), "exceeded max depth") {
 		return ErrTooDeep
 	}
 	before := string(data[:min(int(syntax.Offset), len(data))])
 	column := utf8.RuneCountInString(before[strings.LastIndexByte(before, '\n')+1:])
-	return fmt.Errorf("it is not valid JSON: line %d, column %d: %w", 1+strings.Count(before, "\n"), max(column, 1), err)
+	return fmt.Errorf("the input is not valid JSON: line %d, column %d: %w",
+		1+strings.Count(before, "\n"), max(column, 1), err)
 }
 
 // reader builds the tree of a text that is known to be valid JSON.
