@@ -17,7 +17,7 @@ import (
 
 // lifecycleDeps holds the node functions that brokerLifecycle depends on.
 type lifecycleDeps struct {
-	// register registers the broker. The again parameter is true if this process has registered before.
+	// register registers the broker. reregister is true if this process has registered before.
 	register func(ctx context.Context, reregister bool) (epoch int64, err error)
 	// heartbeat sends a heartbeat to the active controller, which may be this node. ctx has a deadline.
 	heartbeat func(ctx context.Context, h quorum.Heartbeat) (quorum.HeartbeatResponse, error)
@@ -34,7 +34,7 @@ type lifecycleDeps struct {
 type brokerLifecycle struct {
 	deps  lifecycleDeps
 	log   *slog.Logger
-	start time.Time // the time from which the now method counts
+	start time.Time // the origin of the times that now returns
 
 	// mu guards core, changed and loggedState.
 	mu   sync.Mutex
@@ -46,7 +46,7 @@ type brokerLifecycle struct {
 	// loggedError is the most recently logged registration error.
 	loggedError string
 
-	// wake makes the goroutine of run ask the state machine for its next step immediately.
+	// wake signals the run goroutine to request the state machine's next step immediately.
 	wake     chan struct{}
 	leaseEnd atomic.Int64 // when the lease expires, in milliseconds since start; 0 means no lease
 	requests sync.WaitGroup
@@ -97,7 +97,8 @@ func (b *brokerLifecycle) run(ctx context.Context) error {
 		if had != 0 && leaseEnd == 0 && state == quorum.BrokerUnfenced {
 			b.log.Warn("broker lease expired; rejecting clients until the controller responds")
 		}
-		// If the lease expired before it was renewed, report a new lease, even though this loop did not observe the expiry.
+		// got is also true if the old lease ran out just before this renewal, without this loop noticing. Requests may have
+		// been rejected in that gap, so the renewal is reported as a new lease.
 		if lost, got := had != 0 && leaseEnd == 0, leaseEnd > had && had <= b.now(); (lost || got) &&
 			b.deps.leaseChanged != nil {
 			b.deps.leaseChanged(got)
@@ -222,8 +223,8 @@ func (n *Node) Drain(ctx context.Context) error {
 	defer cancel()
 	var calls sync.WaitGroup
 	for _, other := range n.Image().Brokers() {
-		// Also notify brokers that are already stopping. When they notified this broker, it may not have been stopping yet.
-		// They can't learn of its shutdown from the metadata either, because they receive no more updates.
+		// Also notify brokers that are already stopping. They may be waiting to learn that this broker is stopping too: it
+		// may not have been stopping yet when they sent their own notification, and they receive no more metadata updates.
 		if other.ID != n.cfg.NodeID {
 			calls.Go(func() { n.notifyStopping(notifying, other.ID) })
 		}

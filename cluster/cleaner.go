@@ -40,7 +40,8 @@ type cleaner struct {
 	runs, read, written atomic.Int64
 	// uncleanable is the number of logs that are skipped because they are corrupt.
 	uncleanable atomic.Int64
-	// lastMillis is when the last compaction finished. dirtyParts is the highest dirty ratio, in parts per million.
+	// lastMillis is when the last compaction finished. dirtyParts is the highest dirty ratio of any log, in parts per
+	// million.
 	lastMillis, dirtyParts atomic.Int64
 }
 
@@ -337,8 +338,8 @@ func (p *cleanerThrottler) setRate(bytesPerSecond float64) {
 	p.rate = max(bytesPerSecond, 1)
 }
 
-// wait blocks until the rate allows n more bytes, but for no longer than maxThrottleWait. The result more is true if
-// further waiting is needed. The caller must then call wait again with n = 0.
+// wait blocks until the rate allows n more bytes, but for no longer than maxThrottleWait. If that wasn't long enough,
+// it returns true, and the caller must call wait again with n = 0.
 func (p *cleanerThrottler) wait(ctx context.Context, n int) (more bool, err error) {
 	if err := ctx.Err(); err != nil {
 		return false, err

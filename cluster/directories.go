@@ -84,9 +84,10 @@ func (n *Node) anyDirLeft() bool {
 	return slices.ContainsFunc(n.cfg.Manager.Dirs(), func(d dirs.DirState) bool { return d.Err == nil })
 }
 
-// register registers this node's broker. again is set if this process has registered before. Missing logs are created
-// only after the first registration: if they were created and the process then exited, the next process would mistake
-// the empty logs for the partitions' data.
+// register registers this node's broker. reregister is set if this process has registered before.
+//
+// Missing logs must not be created until the first registration has reported them to the controller. Otherwise, if the
+// process exited in between, the next one would mistake the empty logs for the partitions' data.
 func (n *Node) register(ctx context.Context, incarnation metadata.TopicID, reregister bool) (epoch int64, err error) {
 	if id := n.cfg.Succession.Incarnation; id != (metadata.TopicID{}) {
 		incarnation = id

@@ -167,7 +167,8 @@ func (n *Node) monitorDiskUsage(ctx context.Context) {
 	pause := time.NewTimer(0)
 	defer pause.Stop()
 	rejections := int64(0)
-	// full is set while this broker asks the controller to move its partition leadership to other brokers.
+	// full is set while this broker reports a full disk to the controller, which then moves its partition leadership to
+	// other brokers.
 	full := false
 	for {
 		if d.hard > 0 || d.exhausted.Load() || full {
@@ -234,8 +235,8 @@ func (n *Node) lowOnDiskSpace() bool {
 }
 
 // freeDiskSpace applies retention, and immediately removes all files that are pending deletion. If there is a budget,
-// it then deletes records of topics without a retention override, until usage is down to the soft limit. The parameter
-// soon is the number of bytes that tiered storage is about to free; they are treated as free already.
+// it then deletes records of topics without a retention override, until usage is down to the soft limit. soon is the
+// number of bytes that pending uploads to tiered storage will free; they count as free already.
 //
 // freeDiskSpace reports whether anything was deleted. The caller can't tell that from the total size, since more may
 // have been written meanwhile.

@@ -14,8 +14,8 @@ import (
 const evictionPercent = 60
 
 // evictTiered deletes approximately the given number of bytes of local segments that are already in the object store,
-// oldest first and regardless of local retention. If that isn't enough, it triggers more uploads, and the result soon
-// is the number of bytes that those uploads will free. limit is the allowed total size of all logs.
+// oldest first and regardless of local retention. If that isn't enough, it triggers more uploads. It returns the bytes
+// that it deleted, and the bytes that those uploads will free. limit is the allowed total size of all logs.
 func (n *Node) evictTiered(ctx context.Context, bytes, limit int64) (evicted, soon int64) {
 	if n.tier == nil || n.Image().NumTieredPartitions() == 0 {
 		return 0, 0

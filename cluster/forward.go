@@ -352,7 +352,8 @@ func (n *Node) handleJoin(ctx context.Context, r JoinRequest) (JoinResponse, err
 			return a, err
 		}
 		if c := n.latest.Load().Controller(change.Node); c != nil && c.Directory != r.Directory {
-			// Assign the node ID to the new node, so that peers accept the new node and reject the ID's previous owner.
+			// The new node replaces a dedicated controller. Register it under that controller's ID now, so that the other nodes
+			// accept its connections and reject those of the previous owner.
 			c := metadata.ControllerInfo{ID: c.ID, Directory: r.Directory, Internal: r.Internal}
 			if err := n.decide(quorum.NewProposal(ctx,
 				metadata.RegisterController{Controller: c, TakesOver: true})); err != nil {

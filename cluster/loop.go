@@ -89,8 +89,8 @@ func (n *Node) loadImage(img *metadata.Image) error {
 			return err
 		}
 	}
-	// Make sure that the directories are durable: clients may rely on the first metadata change, and the next startup
-	// relies on the directory IDs.
+	// Wait until newly created directories are fsynced. With fsync durability, the first metadata change must survive a
+	// power loss. With several directories, the next startup needs their IDs.
 	if n.host.Fsync || !n.singleDir() {
 		n.cfg.Manager.AwaitStartupSyncs()
 	}

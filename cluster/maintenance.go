@@ -150,8 +150,8 @@ func (q *flushQueue) add(p *replica.Partition, afterMillis int64) {
 	}
 }
 
-// due removes and returns the partitions whose flush is due. The result next is the deadline of the earliest remaining
-// flush; the result any is false if none remains.
+// due removes and returns the partitions whose flush is due. It also returns the deadline of the earliest remaining
+// flush, and whether there is one.
 func (q *flushQueue) due(now int64) (ps []*replica.Partition, next int64, any bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()

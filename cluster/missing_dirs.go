@@ -44,8 +44,8 @@ func (n *Node) singleDir() bool {
 	return len(all) == 1 && n.holdsMetadata(all[0].Path)
 }
 
-// awaitsDir reports whether a partition's records are missing from all directories of this node, and no other broker
-// has them.
+// awaitsDir reports whether a partition must wait for a missing data directory: it is assigned to this node, is in none
+// of the node's directories, and no other replica has its records.
 func (n *Node) awaitsDir(tp storage.TopicPartition, info *metadata.PartitionInfo) bool {
 	return info != nil && info.Abandoned() && hosts(info, n.cfg.NodeID) && !n.cfg.Manager.Holds(tp)
 }
@@ -78,8 +78,8 @@ func (n *Node) updateAwaited(d metadata.Delta, img *metadata.Image) (recreated [
 			"broker once with that setting",
 			"partitions", len(lost), "first", lost[0].String())
 	}
-	// An empty directory may be the mount point of the missing disk. Mounting the disk would hide any partitions created
-	// there.
+	// While partitions are waiting, create no new ones in empty directories. Such a directory may be the mount point of
+	// the missing disk, and mounting the disk would hide them.
 	n.cfg.Manager.SpareEmptyDirs(len(n.awaited) > 0)
 	return recreated
 }

@@ -112,8 +112,7 @@ type Node struct {
 	working chan struct{} // closed once the background tasks have registered with the clock
 	started time.Time
 
-	// inbox queues Raft messages for the loop. This field and the following ones, up to and including registered, are used
-	// only in a cluster.
+	// inbox queues Raft messages for the loop. The fields from inbox to registered are used only in a cluster.
 	inbox chan raftMessage
 	// lost receives an event when another node's process exits.
 	lost chan quorum.ProcessExit

@@ -10,8 +10,7 @@ import (
 // producerIDs allocates producer IDs from one block at a time. The rest of the block is discarded when the process
 // exits.
 type producerIDs struct {
-	// turn is a channel that is used as a lock, so that a context can cancel the wait for it. The lock guards the fields
-	// next and left.
+	// turn guards next and left. It is a channel rather than a mutex, so that a context can cancel the wait for it.
 	turn       chan struct{}
 	next, left int64
 }

@@ -78,9 +78,9 @@ const (
 	newMemberJoinTimeoutMillis = 5 * 60 * 1000
 
 	// shortInitialDelayMillis is the minimum initial rebalance delay, measured from the arrival of the latest member. It
-	// applies if group.initial.rebalance.delay.ms is shorter, so that members that start at the same time share the first
-	// generation. Otherwise the first member would form a generation alone, and would learn of the others only from its
-	// next heartbeat, seconds later.
+	// applies even if group.initial.rebalance.delay.ms is shorter, so that members that start at the same time share the
+	// first generation. Without it, the first member would form a generation alone, and would learn of the others only
+	// from its next heartbeat, seconds later.
 	shortInitialDelayMillis = 20
 	// maxShortInitialDelayMillis caps the total initial delay. Each new member restarts the shortInitialDelayMillis delay,
 	// so it could otherwise last indefinitely.

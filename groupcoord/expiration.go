@@ -54,8 +54,8 @@ func (s *Shard) expire(out *coord.Output) {
 	}
 }
 
-// expiredOffsets returns tombstones for a group's expired offsets. The result all is true if the group has no other
-// offsets.
+// expiredOffsets returns tombstones for a group's expired offsets. It also reports whether all of the group's offsets
+// have expired.
 func (s *Shard) expiredOffsets(g *group, wall int64) (records []coord.Record, all bool) {
 	if !s.offsets.has(g.id) {
 		return nil, true
@@ -112,9 +112,9 @@ func (s *Shard) deleteTopics(out *coord.Output, topics []string) {
 	s.deleteShareTopics(out)
 }
 
-// deleteMissedTopics deletes the offsets of deleted topics that deleteTopics missed, because the shard wasn't loaded at
-// the time or the coordinator stopped or failed first. It keeps the offsets of topics that don't exist yet but are
-// about to be imported (metadata.ExpectedTopic).
+// deleteMissedTopics deletes the offsets of deleted topics that deleteTopics missed: the shard wasn't loaded when the
+// topic was deleted, or the coordinator stopped before it wrote the tombstones. It keeps the offsets of topics that
+// don't exist yet but are about to be imported (metadata.ExpectedTopic).
 func (s *Shard) deleteMissedTopics(out *coord.Output) {
 	type topicStatus struct {
 		id               [16]byte

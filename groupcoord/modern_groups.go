@@ -108,8 +108,8 @@ func (s *Shard) replayModern(key, value []byte) error {
 		return err
 	}
 	if !g.IsDeleted() {
-		// An empty classic group with this ID is dropped, unless the record is a tombstone: tombstones are written during a
-		// downgrade, and the classic group may be the result of that downgrade.
+		// The modern group replaces an empty classic group with the same ID. A tombstone doesn't: a downgrade writes
+		// tombstones for the modern group, and the classic group may be the result of that downgrade.
 		if c := s.groups[id]; c != nil && c.hasNoMembers() && value != nil {
 			s.drop(c)
 		}

@@ -132,7 +132,8 @@ func (s *Shard) completeJoin(out *coord.Output, g *group) {
 			stateSinceWall: g.stateSinceWall})
 		s.writeGroup(out, g, record, nil, func(_ *coord.Output, err error) {
 			if err != nil {
-				// The members of the last persisted generation are all gone, so the failed write loses nothing.
+				// The write only records that the group is empty. If it is lost, a new coordinator loads the old members and
+				// removes them when their sessions expire.
 				s.log.Warn("failed to write the metadata of an empty group", "group", g.id, "error", err)
 			}
 		})

@@ -54,7 +54,7 @@ func (s *Service) ShareGroupHeartbeat(c Caller, r *kmsg.ShareGroupHeartbeatReque
 			done(resp)
 			return
 		}
-		// The response is sent exactly once: by the timer if it fires, and otherwise by the callback that stops the timer.
+		// The response is sent exactly once: either by the timer, or by the callback if that manages to stop the timer.
 		timer := s.share.Host.AfterReal(firstAssignmentTimeout, func() { done(resp) })
 		again := func() {
 			if !timer.Stop() {

@@ -101,9 +101,9 @@ func keyOf(t metadata.TopicRef) topicKey {
 	return topicKey{topic: *t.Name, id: t.ID}
 }
 
-// checkDeleteTopic returns an error entry if the client isn't authorized to delete a topic. It also rejects an unknown
-// topic ID, and an unknown name that the client may not delete. Neither can be left to the controller to reject,
-// because the topic could be created before the controller processes the request.
+// checkDeleteTopic returns an error entry if the client isn't authorized to delete a topic, or if the topic ID is
+// unknown. An unknown topic can't just be passed on for the controller to reject: it could be created in the meantime,
+// and would then be deleted without an ACL check.
 func (h *Handlers) checkDeleteTopic(r *wire.Request, img *metadata.Image, t metadata.TopicRef) metadata.DeletedTopic {
 	row := metadata.DeletedTopic{Name: t.Name, ID: t.ID}
 	var topic *metadata.TopicInfo

@@ -50,8 +50,8 @@ func (h *Handlers) incrementalAlterConfigs(r *wire.Request) {
 	r.Reply(resp)
 }
 
-// alterLoggers changes the levels of this broker's loggers atomically (KIP-412). The changes are not persisted, and
-// last until the broker stops.
+// alterLoggers changes the levels of this broker's loggers (KIP-412): all of them, or none if one change is invalid.
+// The changes are not persisted, and last until the broker stops.
 func (h *Handlers) alterLoggers(r *wire.Request, res kmsg.IncrementalAlterConfigsRequestResource,
 	validateOnly bool) *metadata.APIError {
 	rejected := func(kafka *kerr.Error, message string) *metadata.APIError {

@@ -75,7 +75,7 @@ func quotaAlterations(req *kmsg.AlterClientQuotasRequest) metadata.AlterClientQu
 			if !o.Remove {
 				v := min(o.Value, math.MaxFloat64)
 				if math.IsNaN(v) || math.IsInf(v, 0) {
-					v = -1 // NaN and infinity are invalid; a negative value makes validation reject them
+					v = -1 // replace NaN and -Inf with a value that validation rejects
 				}
 				change.Value = &v
 			}

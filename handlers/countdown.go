@@ -2,8 +2,8 @@ package handlers
 
 import "sync/atomic"
 
-// countdown runs a callback after its done method has been called n+1 times: once for each of the n asynchronous parts
-// of a response, and once by the caller after it has started all of them.
+// countdown runs a callback when all n asynchronous parts of a response are complete. Its done method must be called
+// n+1 times: once by each part, and once by the caller after it has started all of them.
 type countdown struct {
 	remaining atomic.Int64
 	onZero    func()

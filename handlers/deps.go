@@ -38,8 +38,8 @@ type Partition interface {
 	AppendBatches(rs []replica.AppendRequest, done []storage.Appended)
 	// AwaitCommitted calls done with nil when the high watermark has passed offset, or with an error when that can no
 	// longer happen, for example because leaderEpoch has ended. leaderEpoch is the LeaderEpoch that the append returned.
-	// If the record is already committed, AwaitCommitted returns true and doesn't call done. Otherwise the caller can
-	// cancel the wait by calling the returned function withdraw.
+	// If the record is already committed, AwaitCommitted returns true and doesn't call done. Otherwise the returned
+	// function cancels the wait.
 	AwaitCommitted(offset int64, leaderEpoch int32, done func(error)) (already bool, withdraw func())
 	Committed(offset int64, leaderEpoch int32) bool
 	// Read, OffsetForTimestamp and MaxTimestamp never wait for tiered storage. They return ErrRemotePending, and the

@@ -25,9 +25,9 @@ type packedRow struct {
 	code               int16 // error code of an unknown or unauthorized partition
 }
 
-// pack replaces the entries with a packedFetch after a poll that found too little data, provided that they can be
-// rebuilt from the packed form. A fetch with few partitions isn't packed, because it uses little memory and must be
-// fast.
+// pack replaces the response entries with a packedFetch after a poll that found too little data, provided that the
+// entries can be rebuilt from it. A fetch with few partitions isn't packed, because that would add latency and save
+// little memory.
 func (p *parkedFetch) pack() {
 	if len(p.all) <= maxLinearSearch {
 		return

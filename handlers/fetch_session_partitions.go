@@ -112,7 +112,7 @@ func (s *sessionPartitions) moveToEnd(at int) {
 	s.order = append(s.order, moved)
 }
 
-// compact drops the removed partitions from s.order, once there are about half as many of them as remaining ones.
+// compact drops the removed partitions from s.order once they make up about a third of it.
 func (s *sessionPartitions) compact() {
 	if len(s.order) < len(s.partitions)*3/2+16 {
 		return

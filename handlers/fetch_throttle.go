@@ -8,7 +8,7 @@ import (
 )
 
 // maxFetchBytes caps maxBytes at the total that the client's quota allows over all quota windows. A larger response
-// would always cause the client to be throttled (rule QUOTA-06 in kafka-rules.md).
+// could never be sent without exceeding the quota (rule QUOTA-06 in kafka-rules.md).
 func (h *Handlers) maxFetchBytes(r *wire.Request, maxBytes int64) int64 {
 	if !h.quotas.Limits(quota.Fetched) || r.Internal() {
 		return maxBytes

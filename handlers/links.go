@@ -106,10 +106,10 @@ func (h *Handlers) linkedCommit(r *wire.Request, req *kmsg.OffsetCommitRequest,
 	}
 }
 
-// refreshOffsets refreshes the requested groups' offsets from the source, for consumers that never join because they
-// use assign(). If the refresh fails and the client requires stable offsets, as consumers do, refreshOffsets responds
-// with a retriable error and returns false. Clients that don't require stable offsets, such as monitoring tools, get
-// the local offsets.
+// refreshOffsets copies the requested groups' offsets from the source cluster. This is needed for consumers that use
+// assign(), and therefore never join a group. If the refresh fails and the client requires stable offsets, as consumers
+// do, refreshOffsets responds with a retriable error and returns false. Clients that don't require stable offsets, such
+// as monitoring tools, get the local offsets.
 func (h *Handlers) refreshOffsets(r *wire.Request, req *kmsg.OffsetFetchRequest,
 	reply func(*kmsg.OffsetFetchResponse)) bool {
 	var groups []string

@@ -147,7 +147,7 @@ func (m *mutationQuota) remove(op metadata.DeleteTopics, do func(metadata.Delete
 }
 
 // executeRemaining executes an operation for the topics that are within the quota, and merges their results with the
-// entries of the rejected topics. The argument "left" must be the number of topics that are within the quota.
+// entries of the rejected topics. left is the number of topics that are within the quota.
 func executeRemaining[R any](rows []R, rejected func(R) bool, left int, do func() (any, error)) (any, error) {
 	if left == 0 {
 		return rows, nil

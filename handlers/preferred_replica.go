@@ -20,8 +20,8 @@ func (f *fetchCall) selectsReplica() bool {
 
 // preferred chooses the replica from which the consumer should read a partition, like Kafka's RackAwareReplicaSelector.
 // ok is false if the consumer should keep reading from the leader, either because the leader is in the consumer's rack
-// or because no replica is in that rack. Otherwise the result is the replica in that rack with the highest log end
-// offset, among those that are in sync, have the requested offset, and are reachable by the consumer.
+// or because that rack has no suitable follower. A follower is suitable if it is in sync, has the requested offset, and
+// is reachable by the consumer. The one with the highest log end offset is chosen.
 func (f *fetchCall) preferred(row *fetchRow, img *metadata.Image) (id int32, ok bool) {
 	rackOf := func(id int32) string {
 		if b := img.Broker(id); b != nil && b.Rack != nil {

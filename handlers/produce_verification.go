@@ -63,8 +63,8 @@ func (p *produceCall) verifyBatches(req *kmsg.ProduceRequest, batches []parsedBa
 			if err == nil {
 				err = part.Serving()
 			}
-			// Fail the batch now. Otherwise this broker could become the leader before the append, and would then append the
-			// batch without verification.
+			// This broker can't verify the batch, for example because it isn't the leader. Fail the batch now: if the broker
+			// became the leader before the append, the batch would otherwise be appended unverified.
 			if err != nil {
 				a.err = err
 				continue

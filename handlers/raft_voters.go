@@ -84,7 +84,7 @@ func (h *Handlers) changeVoter(id int32, directory [16]byte, pin metadata.VoterP
 // checkVoterChange rejects two changes: adding a voter that is not running, and removing a voter unless a majority of
 // the remaining voters is running.
 func checkVoterChange(q quorum.Quorum, id int32, pin metadata.VoterPin) error {
-	var latest int64 // the latest contact time approximates the controller's clock
+	var latest int64 // the most recent contact stands in for "now" on the controller's clock
 	for _, p := range q.Progress {
 		latest = max(latest, p.LastContactMillis)
 	}

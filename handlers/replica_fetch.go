@@ -347,8 +347,8 @@ func (s *replicaSession) tryComplete(f *replicaFetch, now time.Time) {
 	}
 }
 
-// park parks a request until a partition changes or the request times out. If the second time argument is not zero, the
-// request is woken no later than that time. park returns false if a partition has already changed. s.mu is held.
+// park parks a request until a partition changes or the request times out. If rereadAt is not zero, the request is
+// woken no later than that. park returns false if a partition has already changed. s.mu is held.
 func (s *replicaSession) park(f *replicaFetch, now, rereadAt time.Time) bool {
 	s.queueMu.Lock()
 	s.awake = len(s.queue) > 0

@@ -180,8 +180,8 @@ type shareLeaders struct {
 	ids []int32
 }
 
-// The method "of" looks up the current leader of a partition, adds the leader's ID to l.ids, and returns the leader. As
-// in Kafka, it returns zeros if the error isn't about leadership or there is no leader.
+// of returns the current leader of a partition and its leader epoch, and adds the leader's ID to l.ids. As in Kafka, it
+// returns zeros if the error isn't about leadership or there is no leader.
 func (l *shareLeaders) of(h *Handlers, code int16, k share.Key) (leader, epoch int32) {
 	info := h.leaderHint(l.img, code, "", k.Topic, k.Partition)
 	if info == nil {

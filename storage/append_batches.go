@@ -56,9 +56,9 @@ func (l *Log) validateBatch(r *LeaderAppend, cfg *LogConfig, out *validatedBatch
 	return nil
 }
 
-// continues reports whether b directly follows the batch a. If so, and a has passed the producer state check, b can
-// skip that check. b follows a if neither batch has a producer ID, or if both have the same producer ID, epoch and
-// transactional flag, and consecutive sequence numbers.
+// continues reports whether the second batch directly follows the first. That is the case if neither has a producer ID,
+// or if both have the same producer ID, epoch and transactional flag, and consecutive sequence numbers. The second
+// batch can then skip the producer state check that the first has passed.
 func (b *validatedBatch) continues(a *validatedBatch) bool {
 	if b.ProducerID != a.ProducerID || b.ProducerEpoch != a.ProducerEpoch || b.IsControl() || a.IsControl() ||
 		b.IsTransactional() != a.IsTransactional() {

@@ -83,9 +83,9 @@ func (l *Log) Clean(r CleanRequest) (CleanResult, error) {
 	return c.result, err
 }
 
-// CompactionReach returns an upper bound on the offsets that compaction has processed. No record at or above this
-// offset has caused an earlier record to be removed, even in a compaction that is still running or was interrupted. The
-// bound is raised before any record is removed.
+// CompactionReach returns an upper bound on the offsets that compaction has processed: if compaction has removed a
+// record, the newer record that superseded it is below this offset. The bound is raised before any record is removed,
+// so it also covers a compaction that is still running or was interrupted.
 func (l *Log) CompactionReach() int64 {
 	return min(l.compactionReach.Load(), l.lastStable(l.view.Load()))
 }
@@ -417,8 +417,8 @@ func (c *cleaning) cleanSegment(w *cleanedWriter, h *handle, s *segment, i, last
 		switch {
 		case len(b) == 0:
 			continue
-		// Either the batch is unchanged, or the original must be kept: adding a delete horizon enlarges the records, and
-		// could push the new segment over the maximum file size.
+		// Write the original batch if the filter left it unchanged. Also write the original if the rewritten batch would push
+		// the new segment over the maximum file size, which is possible because a delete horizon enlarges the records.
 		case &b[0] == &r.batch[0], w.end+int64(len(b))+size-end+left > math.MaxInt32:
 			if i == 0 {
 				err = w.addUnchanged(r.batch, &r.header, r.pos)

@@ -193,8 +193,8 @@ func (f *recordFilter) rewrite(b []byte, h *batch.Header, last, setHorizon bool)
 const maxDeleteHorizon = 1 << 61
 
 // offsetDeltaOf returns a record's correct offset delta. The stored delta may be wrong, because leaders store
-// uncompressed batches with the deltas that the producer sent. The parameter whole is true if the batch still has all
-// its records; the correct delta is then the record's index in the batch.
+// uncompressed batches with the deltas that the producer sent. If the batch still has all its records, the correct
+// delta is the record's index. Otherwise the stored delta is clamped to the batch's range.
 func offsetDeltaOf(stored, index int32, whole bool, lastDelta int32) int32 {
 	if whole {
 		return index
@@ -235,8 +235,8 @@ func (f *recordFilter) level(c batch.Codec) int {
 	return batch.DefaultLevel
 }
 
-// mapKeys puts the keys of a batch's records into the map, ignoring records whose offset is lower than the parameter
-// from. The result full is the offset of the first record that didn't fit into the map, or -1.
+// mapKeys puts the keys of a batch's records into the map, starting at the given offset. It returns the offset of the
+// first record that didn't fit into the map, or -1.
 func (f *recordFilter) mapKeys(b []byte, h *batch.Header, from int64) (full int64, err error) {
 	records := b[batch.HeaderSize:]
 	if c := h.Codec(); c != batch.None && h.NumRecords > 0 {

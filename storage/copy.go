@@ -25,8 +25,8 @@ type Copy struct {
 	source *Log
 	// future is nil while the future log isn't open.
 	future atomic.Pointer[Log]
-	// truncation is the offset to which the future log must still be truncated because the source was. After several
-	// truncations of the source it is the lowest offset, and it is MaxInt64 if no truncation is pending.
+	// truncation is the lowest offset to which the source has been truncated since the future log was last brought in line
+	// with it. It is MaxInt64 if no truncation is pending.
 	truncation atomic.Int64
 	// resumed means that the directory may already hold a future log.
 	resumed bool
@@ -121,9 +121,9 @@ func (c *Copy) Open(dir string, o OpenOptions) error {
 	return nil
 }
 
-// Advance copies batches into the open future log, until it has copied approximately maxBytes. The result near is true
-// if the future log has caught up and little of it remains to be synced, so that Finish would hold the source's locks
-// only briefly.
+// Advance copies batches into the open future log, until it has copied approximately maxBytes. It also reports whether
+// the future log has caught up and little of it remains to be synced, so that Finish would hold the source's locks only
+// briefly.
 func (c *Copy) Advance(now, maxBytes int64) (copied int64, near bool, err error) {
 	if copied, err = c.catchUp(now, maxBytes); err != nil || copied >= maxBytes {
 		return copied, false, err
@@ -161,7 +161,7 @@ func (c *Copy) matchingEndOffset(f *Log) (end int64, err error) {
 	return end, err
 }
 
-// headers iterates over a log's batch headers, starting with the batch that contains the offset given by from. It stops
+// headers iterates over a log's batch headers, starting with the batch that contains the given offset. It stops
 // silently at the first unreadable header; the error is reported later, when that batch is copied.
 func headers(l *Log, v *view, from int64) iter.Seq[batch.Header] {
 	return func(yield func(batch.Header) bool) {

@@ -41,8 +41,8 @@ type Swap struct {
 }
 
 // SwitchTo writes the source's remaining state and FileMoveMark to the future log's directory, and makes the directory
-// durable. It then calls rename, which must durably save the offsets and rename the directory to name. From then on the
-// source uses the new directory. After an error, the source is unchanged.
+// durable. It then calls the rename callback, which must durably save the offsets and give the directory the given
+// name. From then on the source uses the new directory. After an error, the source is unchanged.
 func (s Swap) SwitchTo(name string, rename func(Offsets) error) error {
 	c := s.copy
 	if err := c.complete(s.nowMillis); err != nil {

@@ -293,9 +293,11 @@ func (s *segment) statIndexes(h *handle) (*segmentIndex, error) {
 
 // checkLastTime returns errIndexCorrupt if a batch has a larger timestamp than the last time index entry. This detects
 // lost entries: index files aren't synced, so a power loss can drop their last entries, and retention would then delete
-// the segment too early. The check starts at the file position given by from. Callers pass the position of the last
-// indexed batch, so that only a few batches are read; if timestamps are out of order, a lost entry can therefore go
-// unnoticed. An invalid batch isn't reported here, but by the read that reaches it.
+// the segment too early.
+//
+// Only the batches from the given file position on are checked. Callers pass the position of the last indexed batch, so
+// that few batches are read. If timestamps are out of order, a lost entry can therefore go unnoticed. An invalid batch
+// isn't reported here, but by the read that reaches it.
 func (s *segment) checkLastTime(h *handle, from, lastTime int64) error {
 	w := newWalker(h.log, from, s.size.Load())
 	defer w.close()

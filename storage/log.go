@@ -99,7 +99,7 @@ type Log struct {
 	// dirCreatedChange is the sequence number that DataDir.changed returned when the log's directory was created. It must
 	// be passed to DataDir.sync, and is 0 once the directory is durable.
 	dirCreatedChange int64
-	// views, maxTimes and indexes allocate, in groups, the values that each append publishes to readers (see slab).
+	// Each append publishes a new view, largest timestamp and index to readers. These slabs allocate them in groups.
 	views    slab[view]
 	maxTimes slab[timeEntry]
 	indexes  slab[segmentIndex]

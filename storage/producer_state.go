@@ -126,7 +126,8 @@ type producerState struct {
 	// firstUnstable is the smallest first offset in open and unreplicated, or -1 if both are empty.
 	firstUnstable atomic.Int64
 	hasUnstable   atomic.Bool // whether unreplicated has entries
-	// rebuilding prevents firstUnstable and hasUnstable from changing while the state is rebuilt.
+	// rebuilding is set while the state is being rebuilt. Until it is cleared, firstUnstable and hasUnstable keep their
+	// old values.
 	rebuilding bool
 	// snapshots are the offsets of the existing snapshot files, ascending.
 	snapshots []int64

@@ -45,7 +45,7 @@ func (l *Log) withView(fn func(v *view) error) error {
 			// A truncation ran during fn, so fn's error is irrelevant. Wait for the truncation, which holds mu until it has
 			// completed or taken the log offline.
 			l.mu.Lock()
-			l.mu.Unlock() //nolint:staticcheck // to wait is all that is wanted
+			l.mu.Unlock() //nolint:staticcheck // the lock is taken only to wait for its holder
 			continue
 		}
 		if v != l.view.Load() && (errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrClosed)) {

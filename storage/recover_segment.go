@@ -130,7 +130,7 @@ func (l *Log) trustedStart(s *segment, h *handle, size, recoveryPoint int64, b *
 	if m > 0 {
 		b.maxTime = times[m-1]
 	}
-	// Recovery reads the batch that entry e points to again. Make sure that the batch gets its index entry back.
+	// The entry e was dropped above, because recovery reads its batch again. Force a new index entry for that batch.
 	b.sinceIndex = b.interval + 1
 	return int64(e.pos), w.header.BaseOffset
 }

@@ -351,9 +351,9 @@ func (l *Log) recover(v *view, recoveryPoint int64, indexed []int64, gaps bool) 
 		if last {
 			break
 		}
-		// A gap between segments normally means data loss, with two exceptions. First, Kafka's compaction leaves gaps
-		// (kbroker's doesn't), so a gap in the clean section is accepted if the recovery point is unknown. Second, an append
-		// whose offsets would overflow a relative offset always starts a new segment after a gap.
+		// A gap between segments normally means data loss. There are two exceptions. Kafka's compaction leaves gaps
+		// (kbroker's doesn't), so if the recovery point is unknown, a gap in the compacted section is accepted. And if a
+		// batch's offsets were too large for the previous segment's index, the append started a new segment at that batch.
 		compacted := !known && l.cfg.Load().Compact && v.segments[i+1].base <= l.firstDirty.Load()
 		gap := next != v.segments[i+1].base && !gaps && !compacted && v.segments[i+1].base-s.base <= MaxRelativeOffset
 		if gap && !truncated {
@@ -386,9 +386,9 @@ func (l *Log) recover(v *view, recoveryPoint int64, indexed []int64, gaps bool) 
 	return from, nil
 }
 
-// fitsRelativeOffsets reports whether a segment that begins at offset could hold the batches of s without overflowing a
-// relative offset. If it could, prepareAppend would have created s with that base offset, so a gap before s means that
-// records were lost.
+// fitsRelativeOffsets reports whether the batches of s would fit into a segment with the given base offset, without
+// overflowing a relative offset. If so, prepareAppend had no reason to skip offsets when it created s, and a gap before
+// s means that records were lost.
 func (l *Log) fitsRelativeOffsets(offset int64, s *segment) (bool, error) {
 	end, err := l.endOfFile(s.path(suffixLog), s.base)
 	if err != nil && !isInvalidBatch(err) {
@@ -469,8 +469,8 @@ func (l *Log) loadEpochs(has bool, from int64) error {
 	})
 }
 
-// walk calls fn for each batch, beginning with the batch that contains the offset given by from. fn accesses the batch
-// through the walker.
+// walk calls fn for each batch, beginning with the batch that contains the given offset. fn accesses the batch through
+// the walker.
 func (l *Log) walk(v *view, from int64, fn func(w *walker) error) error {
 	for i := v.floor(from); i < len(v.segments); i++ {
 		if err := l.walkSegment(v, i, from, fn); err != nil {

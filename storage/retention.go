@@ -200,7 +200,7 @@ func (l *Log) dropOldest(n int, dueMillis int64) (segments int, bytes int64, err
 }
 
 // publishStart makes a durable log start offset visible to readers. It also removes from the log all segments before
-// the first one to keep, whose base offset is given by kept. The caller holds mu.
+// the one whose base offset is kept. The caller holds mu.
 func (l *Log) publishStart(start, kept, dueMillis int64) (segments int, bytes int64, err error) {
 	held.Check(&l.mu)
 	v := l.view.Load()

@@ -189,7 +189,8 @@ func (l *Log) truncate(v *view, offset int64) error {
 	if err != nil {
 		return err
 	}
-	// Readers may still use the old segment and its hints. Continue with a new segment over the same files.
+	// Readers may still be using the old segment value, whose cached positions (hints) may lie in the truncated part.
+	// Continue with a new segment value for the same files.
 	s := newSegment(l, old.base)
 	s.createdMillis = old.createdMillis
 	s.size.Store(pos)

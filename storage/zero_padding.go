@@ -34,7 +34,7 @@ type zeroPadding struct {
 	syncs atomic.Int64 // number of times the file was synced
 	end   int64        // position where the padding ends, or 0 if there is no padding
 	// Syncs are counted in time windows. The current window started at sinceMillis, when the sync count was sinceSyncs.
-	// The field often is true if the file was synced frequently in the previous window.
+	// often records whether the file was synced frequently in the previous window.
 	sinceMillis, sinceSyncs int64
 	often                   bool
 	noSpace                 bool // padding failed for lack of space

@@ -6,11 +6,13 @@ import (
 )
 
 // budget is a memory limit that all connections share. A user of the memory, such as a read buffer, is called a holder.
+//
 // When the budget is exhausted, allocations wait in a FIFO queue, so that small frames can't starve a large one.
 // Holders that already have memory take priority over those that have none yet. A partially read frame therefore
-// doesn't go to the back of the queue each time it grows, but completes or times out before other frames start. One
-// holder at a time may exceed the budget; the excess is called the overdraft. Without it, partially read frames that
-// are all waiting for more memory would deadlock.
+// completes or times out before other frames start, instead of going to the back of the queue each time it grows.
+//
+// One holder at a time may exceed the budget; the excess is called the overdraft. Without it, partially read frames
+// that are all waiting for more memory would deadlock.
 type budget struct {
 	mu        sync.Mutex
 	max       int64

@@ -36,7 +36,7 @@ type Conn struct {
 	workReservation reservation // memory reserved from workBudget while a large request is handled
 	workBudget      *budget     // Server.work or Server.blockingWork
 	readErr         error       // why readFn stopped reading
-	throttlePending bool        // the next reader goroutine must first wait until the throttle time is over
+	throttlePending bool        // the next reader goroutine must wait out the throttle time before it reads
 
 	// The fields below are read by the goroutine that checks all connections for timeouts (sweep.go). Times are values of
 	// Server.nanos; 0 means not set.
@@ -53,13 +53,13 @@ type Conn struct {
 
 	mutedUntil atomic.Int64 // end of the throttle time
 
-	// outputLarge is set when more than flushBytes of responses are ready.
+	// outputLarge is set while the responses that are ready to send exceed flushBytes.
 	outputLarge atomic.Bool
 	// discardInput is set when the reader must discard all further input instead of handling it.
 	discardInput atomic.Bool
 
 	mu      sync.Mutex
-	changed sync.Cond // uses mu; signaled when the queue or output shrinks, a handler returns, or dead is set
+	changed sync.Cond // a condition on mu: the queue or output shrank, a handler returned, or dead was set
 	// head and tail are the ends of the request queue, which is in order of arrival.
 	head, tail       *Request
 	current          *Request       // the request that the reader handled last, until the next flush

@@ -7,8 +7,8 @@ import (
 
 var errDiskStalled = errors.New("the broker's disk is stalled")
 
-// DisconnectAll closes all current connections. It is meant for a stalled disk, on which their requests may be blocked.
-// The server continues to accept new connections.
+// DisconnectAll closes all current connections. It is called when the disk has stalled, so that clients don't keep
+// waiting for requests that are blocked on it. The server continues to accept new connections.
 func (s *Server) DisconnectAll() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

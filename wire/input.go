@@ -8,10 +8,10 @@ import (
 	"sync"
 )
 
-// bufferClasses are the sizes of pooled read buffers. The sizes double up to 64 KiB, so that a frame in that range
-// fills at least half of its buffer; thousands of such frames may be waiting to be handled. Larger buffers hold several
-// frames, which saves reads. Buffers up to freeBufferBytes don't count towards the server's memory budget, so small
-// requests are never blocked.
+// bufferClasses are the sizes of pooled read buffers. Up to 64 KiB, each size is twice the previous one, so a frame
+// wastes at most half of its buffer. That matters because thousands of small frames may be waiting to be handled.
+// Larger buffers hold several frames, which saves reads. Buffers up to freeBufferBytes don't count towards the server's
+// memory budget, so small requests are never blocked.
 var bufferClasses = [...]int{4 << 10, 8 << 10, 16 << 10, 32 << 10, 64 << 10, 256 << 10, 1 << 20}
 
 const (
@@ -73,7 +73,7 @@ type input struct {
 	class int
 	// reservation is the part of the server's memory budget that is reserved for buf.
 	reservation reservation
-	// bytesAtProgress is the number of bytes of the frame at r that had arrived at Conn.frameProgressAt.
+	// bytesAtProgress is how many bytes of the current frame had arrived at the time Conn.frameProgressAt.
 	bytesAtProgress int
 	// reads counts the reads since the connection was last idle.
 	reads int

@@ -24,10 +24,12 @@ func (c *Conn) attachSocket() {
 }
 
 // readable reads and handles the available input, and reports whether reading has stopped. RawConn.Read calls it
-// whenever there is input, and never misses a readiness event. After a short read there is therefore no need for
-// another read that would only return EAGAIN, and skipping that read saves a tenth of the cost of a small request. The
-// drawback is that if the peer closes the connection right after sending those bytes, the close isn't noticed until the
-// periodic timeout check (sweep.go) wakes the reader. The extra read is therefore skipped only on busy connections.
+// whenever there is input, and never misses a readiness event.
+//
+// On a busy connection, readable returns after a short read, instead of reading again until it gets EAGAIN. That saves
+// a tenth of the cost of a small request. Other connections do read again, because the shortcut has a drawback: if the
+// peer closes right after sending, the close isn't noticed until the periodic timeout check (sweep.go) wakes the
+// reader.
 func (c *Conn) readable(fd uintptr) bool {
 	for {
 		space, err := c.readSpace()
@@ -181,7 +183,8 @@ func (c *Conn) peerDisconnected() bool {
 	return gone
 }
 
-// hasUnreadInput reports whether the socket has unread input. If so, a stall is the server's fault, not the peer's.
+// hasUnreadInput reports whether the socket has unread input. If so, the connection is waiting for the server to read,
+// and the peer must not be disconnected as stalled.
 func (c *Conn) hasUnreadInput() bool {
 	socket := c.socket()
 	if socket == nil {

@@ -156,8 +156,8 @@ const (
 	// maxWork bytes. This is in addition to FrameMemory.
 	workShare        = 8
 	minWork, maxWork = 4 << 20, 16 << 20
-	// maxRequestWork limits the working memory of one request. If workFactor times the request size is larger, that is the
-	// limit instead.
+	// The working memory of one request is limited to maxRequestWork or to workFactor times the request's size, whichever
+	// is larger.
 	maxRequestWork = 64 << 20
 	workFactor     = 8
 	// All request queues larger than shortQueueBytes may together take 1/queueShare of FrameMemory, but at least minQueues

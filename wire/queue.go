@@ -36,8 +36,8 @@ type replyState struct {
 	interception *interception
 	// throttle is the throttle time that the handler has requested.
 	throttle time.Duration
-	// handling measures the handler's run time. While the handler runs, it holds the time (Server.nanos) at which the
-	// handler was called. Afterwards it holds the negated duration of the call. It is 0 if the request isn't measured.
+	// handling measures the handler's run time. It is positive while the handler runs: the time of the call
+	// (Server.nanos). It is negative afterwards: minus the duration of the call. It is 0 if the request isn't measured.
 	handling atomic.Int64
 }
 

@@ -96,7 +96,7 @@ type Server struct {
 	ctx          context.Context // the context that is passed to the logger
 
 	mu          sync.Mutex
-	changed     sync.Cond // uses mu; signals a closed connection, new limits, or shutdown
+	changed     sync.Cond // a condition on mu: a connection closed, the limits changed, or the server is stopping
 	conns       map[*Conn]struct{}
 	perIP       map[netip.Addr]int
 	perListener map[string]int // open connections by listener

@@ -38,7 +38,7 @@ func (s *Server) sweep(done <-chan struct{}) {
 func (s *Server) sweepOnce() bool {
 	limits := s.limits.Load()
 	now := s.nanos()
-	// As long as no connection is waiting for memory, other connections may hold theirs indefinitely.
+	// The time for which a connection may hold memory is limited only while other connections are waiting for memory.
 	allowed := stallLimits{math.MaxInt64, math.MaxInt64}
 	if waited, contended := s.budget.longestWait(now); contended {
 		allowed = stallLimitsAfter(time.Duration(waited), limits)

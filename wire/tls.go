@@ -22,7 +22,8 @@ const (
 	// alertLinger is how long a connection stays half open after a failed handshake. Closing the connection immediately,
 	// with unread input, would make the kernel discard the TLS alert that tells the client why the handshake failed.
 	alertLinger = time.Second
-	// alertInput is the maximum number of input bytes to discard during alertLinger.
+	// alertInput is the maximum number of input bytes that are read and discarded while the connection stays half open
+	// (alertLinger).
 	alertInput = 64 << 10
 	// closeNotifyTimeout is how long closing a TLS connection may wait for a peer that isn't reading.
 	closeNotifyTimeout = 100 * time.Millisecond

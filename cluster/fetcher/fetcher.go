@@ -137,7 +137,7 @@ type followedPartition struct {
 	leaderStart, leaderEnd int64
 	leaderEndEpoch         int32
 	// lookupsDone is how many of the two offset lookups (log start and log end) have completed. While a lookup is in
-	// flight, the value is bitwise inverted, and therefore negative.
+	// flight, it holds the bitwise complement of that count, which is negative.
 	lookupsDone int
 }
 
@@ -556,8 +556,8 @@ func (f *Fetcher) handlePartitionResponse(now, serial int64, p *followedPartitio
 	return append(work, w)
 }
 
-// done records the result of a Work: the partition's new position, or an error. The final parameter is true if the
-// error isn't retriable. done returns false if the work was outdated.
+// done records the result of a Work: the partition's new position, or an error. The last parameter is true if the error
+// isn't retriable. done returns false if the work was outdated.
 func (f *Fetcher) done(now int64, w *Work, at position, err error, final bool) bool {
 	p := f.partitions[w.key]
 	if p == nil || p.generation != w.generation {

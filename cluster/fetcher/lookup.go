@@ -99,10 +99,13 @@ func lookupRow(resp *kmsg.ListOffsetsResponse, tp storage.TopicPartition) *kmsg.
 	return nil
 }
 
-// reconcileRange handles a partition whose fetch offset was out of the leader's range. If the leader's log starts after
-// the fetch offset, the follower's log is reset to the leader's log start offset. If the leader's log ends before the
-// follower's log start offset, the follower's log is reset to the leader's log end offset. If it ends later than that,
-// but before the fetch offset, the follower's log is truncated. If the offset is in range by now, the fetch is retried.
+// reconcileRange handles a partition whose fetch offset was out of the leader's range. The first case that applies
+// decides:
+//
+//   - The leader's log starts after the fetch offset: reset the follower's log to the leader's log start offset.
+//   - The leader's log ends before the follower's log starts: reset the follower's log to the leader's log end offset.
+//   - The leader's log ends before the fetch offset: truncate the follower's log.
+//   - The offset is in range by now: retry the fetch.
 func (f *Fetcher) reconcileRange(now int64, p *followedPartition, work []Work) []Work {
 	w := Work{key: p.key, leaderEpoch: p.at.leaderEpoch, highWatermark: -1, logStart: -1}
 	switch {

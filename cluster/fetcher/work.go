@@ -87,9 +87,11 @@ func (w *Work) Truncates() bool { return w.kind != fetchedRecords }
 // Moves reports whether the work changes the log end offset.
 func (w *Work) Moves() bool { return w.kind != fetchedRecords || len(w.records) > 0 }
 
-// Report passes the result of a Work to the fetcher. The parameter at is the follower's position afterwards, and
-// following is false if this node is no longer a follower. Report returns the error if the caller should log it. Failed
-// work is retried, so when it fails repeatedly, only the first error is returned.
+// Report passes the result of a Work to the fetcher. It also takes the follower's position after the work, and whether
+// this node is still a follower.
+//
+// Report returns the error if the caller should log it. Failed work is retried, and only the first of consecutive
+// errors is returned.
 func (f *Fetcher) Report(now int64, w *Work, at replica.FollowerPosition, following bool, err error) error {
 	if err == nil && !following {
 		err = replica.ErrFencedLeaderEpoch

@@ -11,9 +11,9 @@ const (
 	// settleMillis is how long the set of candidates (the new nodes that want to bootstrap a cluster) must stay unchanged
 	// before this node proposes a cluster, so that a node that starts slightly later is included.
 	settleMillis = 400
-	// listenMillis is how long a node waits before it bootstraps a cluster if it may have lost its data. The wait gives
-	// the node's previous cluster time to contact it: members of that cluster retry their seed addresses several times
-	// within this period.
+	// listenMillis is how long a node that may have lost its data waits before it bootstraps a cluster. The wait gives the
+	// node's previous cluster time to contact it: members of that cluster retry their seed addresses several times within
+	// this period.
 	listenMillis = 1_200
 	// retryMillis is how long to wait after a response or a timeout before the next request to the same node.
 	retryMillis = 300
@@ -54,7 +54,7 @@ type peer struct {
 type state struct {
 	Version   int         `json:"version"`
 	Directory DirectoryID `json:"directory"`
-	// Seen is the highest ballot that this node has either promised to support or rejected.
+	// Seen is the highest ballot that this node has rejected or promised to support.
 	Seen     Ballot    `json:"seen"`
 	Promised *Proposal `json:"promised,omitempty"`
 	// Decided is set if this node made the proposal in Promised, and all members have promised to support it. Released is
@@ -114,8 +114,8 @@ type core struct {
 	loggedAt            int64
 	lastLogged          string
 	ownSince            int64 // when a node with data first discovered its own cluster, or 0
-	// checked holds the members that have this node's identity according to gossip, but that turned out not to be running
-	// duplicates of this node.
+	// checked holds the gossip members that claim this node's identity, but that a direct query has shown not to be
+	// running duplicates of this node.
 	checked map[DirectoryID]bool
 }
 

@@ -62,7 +62,7 @@ type Config struct {
 	// Expect is the number of new nodes that bootstrap a cluster. If it is 0, this node only joins an existing cluster.
 	Expect int
 	// Controller is true for a dedicated controller. Such a node may have lost its data while the brokers still have
-	// theirs.
+	// theirs, so empty directories don't prove that the cluster is new.
 	Controller bool
 	// Internal is this node's inter-broker address, as HOST:PORT.
 	Internal string
@@ -179,8 +179,8 @@ func (f *Formation) loadCoreConfig() (coreConfig, error) {
 		c.state = state{Version: stateVersion, Directory: c.state.Directory, Seen: c.state.Seen}
 		c.expect, c.lostLog = 0, true
 	case c.state.Formed != nil:
-		// The node belongs to a cluster but has no metadata log yet. It creates one, unless a different node ID is
-		// configured.
+		// The node belongs to a cluster but has no metadata log yet. It goes on to create one, provided that the configured
+		// node ID and cluster ID match the stored ones.
 		if c.nodeID >= 0 && c.nodeID != c.state.Formed.NodeID {
 			return c,
 				fmt.Errorf(
@@ -219,8 +219,8 @@ func or(a, b string) string {
 	return b
 }
 
-// defaultNodeID returns the node ID to use if the data directories don't record one. A standalone node is the only
-// voter in its metadata log.
+// defaultNodeID returns the node ID to use if the data directories don't record one. If the metadata log has a single
+// voter, the node is standalone, and that voter's ID is its own.
 func defaultNodeID(formed *Formed, quorum quorum.StoredQuorum) int32 {
 	switch {
 	case formed != nil:
@@ -525,9 +525,9 @@ func (f *Formation) HasData() bool {
 	return f.core.cfg.withData
 }
 
-// Identity returns the node ID and cluster ID to present to other nodes. They are -1 and "" until both are confirmed.
-// The reason is that a node with data must first query any other process that has the same identity, and that process
-// would reject a connection from a peer that presents the same node ID.
+// Identity returns the node ID and cluster ID to present to other nodes. They are -1 and "" until both are confirmed,
+// even if they are stored on disk. Before that, the node has to query any other process that claims the same identity,
+// and such a process would reject a connection that presents its own node ID.
 func (f *Formation) Identity() (nodeID int32, clusterID string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

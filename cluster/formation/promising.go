@@ -153,8 +153,8 @@ func (c *core) awaitDecision(now int64) {
 	if c.state.Released {
 		for _, other := range c.peers {
 			if other.Formed && other.ClusterID == p.ClusterID {
-				// This node has rejected the proposal, but the others may have formed the cluster anyway. Try to join: a cluster
-				// that answers a join request has a majority.
+				// This node has rejected the proposal, but the others may have formed the cluster anyway. Try to join it. That is
+				// safe, because only a cluster with a working majority accepts a join request.
 				c.join(now)
 				return
 			}

@@ -96,7 +96,7 @@ func (g *Gossip) size() int {
 	return len(g.members)
 }
 
-// round makes one join attempt at every target address. The result missing is true if any attempt failed.
+// round makes one join attempt at every target address. It reports whether any attempt failed.
 func (j *joiner) round(ctx context.Context) (missing bool) {
 	targets, unresolved := j.targets(ctx)
 	var (

@@ -7,7 +7,7 @@ import "github.com/twmb/franz-go/pkg/kerr"
 //
 //	certificate  the CA certificate, in PEM
 //	key          its private key, which the brokers have encrypted with the cluster's key
-//	restored     set by a restore, until a broker has shared this CA or another one
+//	restored     set by a restore; cleared by the next ShareAuthority operation
 const (
 	resourceAuthority    int8 = -8
 	authorityRestoredKey      = "restored"

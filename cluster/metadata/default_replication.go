@@ -37,10 +37,12 @@ const resourceChoices int8 = 1
 
 var clusterChoices, clusterDefaults = ConfigResource{Type: resourceChoices}, ConfigResource{Type: ResourceBroker}
 
-// unmatchedMinISR returns the value that the cluster's min.insync.replicas should be changed to: this broker's static
-// config if set, and otherwise the default for the number of brokers. ok is false if the cluster already has that
-// value, or if an operator set the current value. A cluster that is formatted with fewer than three brokers starts with
-// the value 1, so any other value is assumed to have been set by an operator.
+// unmatchedMinISR returns the value to which the cluster-wide min.insync.replicas should be raised once the cluster has
+// three brokers: this broker's static config if set, and otherwise the default for the number of brokers. ok is false
+// if no change is needed, or if an operator set the current value.
+//
+// Only the value 1 is ever raised. A cluster that is bootstrapped with fewer than three brokers starts with 1, so any
+// other value is taken to be an operator's choice.
 func unmatchedMinISR(img *Image, static *config.Static) (want string, ok bool) {
 	_, chosen := img.Configs(clusterChoices)[MinInsyncReplicas]
 	if chosen || len(img.brokers) < maxDefaultReplicas || img.Configs(clusterDefaults)[MinInsyncReplicas] != "1" {

@@ -1,7 +1,7 @@
 // Package metadata defines the replicated state of a cluster: brokers, topics, partitions with their replicas and
 // leaders, configs, features, and the allocated producer IDs.
 //
-//	Image       the whole state at one index of the metadata log: an immutable value that shares what did not change
+//	Image       the immutable state at one index of the metadata log; unchanged parts are shared between images
 //	Record      one entry of the log; a batch of records yields the next Image, and a Delta of what changed
 //	Operation   a change requested from the controller: a pure function of the latest image that returns
 //	            records, or an APIError with a Kafka error code
@@ -19,7 +19,7 @@
 // # Elections
 //
 // A new leader comes from the ISR; if that is empty, from the eligible leader replicas (KIP-966); and from any other
-// replica only if unclean.leader.election.enable allows it. A broker that lost a data directory reports that when it
-// registers, before it re-creates a log, and leads no partition from that directory until it has caught up. Leader
-// epochs and partition epochs never decrease.
+// replica only if unclean.leader.election.enable allows it. A broker reports a lost data directory when it registers,
+// before it re-creates any log. It can't lead the affected partitions until it has caught up. Leader epochs and
+// partition epochs never decrease.
 package metadata

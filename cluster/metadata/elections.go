@@ -27,8 +27,8 @@ type elections struct {
 	img      *Image
 	env      Env
 	eligible bool // the ELR feature is enabled
-	// Regardless of the image, the broker whose ID is in joins is treated as live, and the broker whose ID is in leaves is
-	// treated as not live. Either field may be noBroker.
+	// joins is a broker that counts as live regardless of the image, and leaves is one that counts as not live. Either may
+	// be noBroker.
 	joins, leaves int32
 
 	topic   *TopicInfo // the topic for which minISR and unclean were loaded
@@ -101,7 +101,7 @@ func noLosses() losses { return losses{unclean: noBroker, wiped: noBroker} }
 
 // resolve returns the final state of a partition, given its old state and the proposed state, next. In next, the caller
 // has changed Replicas, ISR, Offline, Adding, Removing or Recovering. resolve completes a reassignment if possible,
-// elects a leader, and sets all other fields. If the result changed is false, the returned state equals the old one.
+// elects a leader, and sets all other fields. It also reports whether the final state differs from the old one.
 func (e *elections) resolve(t *TopicInfo, old *PartitionInfo, next PartitionInfo, kind electionKind,
 	lost losses) (settled PartitionInfo, changed bool) {
 	e.loadTopicConfig(t)

@@ -13,8 +13,8 @@ const FeatureEligibleLeaderReplicas = "eligible.leader.replicas.version"
 // FeatureMetadataVersion is the name of the metadata.version feature.
 const FeatureMetadataVersion = "metadata.version"
 
-// featureKRaftVersion is the feature that lets the voters of the metadata quorum change (KIP-853). Its level is
-// informational: the voters of a cluster can always change, and a standalone broker always stays the only voter.
+// featureKRaftVersion is the feature that lets the voters of the metadata quorum change (KIP-853). In kbroker its level
+// has no effect: the voters of a cluster can always change, and a standalone broker always stays the only voter.
 const featureKRaftVersion = "kraft.version"
 
 // Feature is a feature flag with the range of levels that this broker supports. The ranges match Kafka 4.4.

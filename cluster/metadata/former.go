@@ -25,7 +25,7 @@ func (f *Former) topic(name string) FormerTopic {
 	return f.Topic(name)
 }
 
-// nextProducerID returns the first producer ID that was allocated neither before nor after the reset.
+// nextProducerID returns the first producer ID that is above all IDs allocated before and after the reset.
 func (f *Former) nextProducerID(img *Image) int64 {
 	if f == nil {
 		return img.NextProducerID

@@ -88,8 +88,8 @@ type TopicInfo struct {
 	Partitions []*PartitionInfo
 }
 
-// Image is the cluster's metadata at one moment. It is immutable: every applied batch of records produces a new image
-// that shares what did not change. The zero Image is empty.
+// Image is the cluster's metadata at one moment. It is immutable: every applied batch of records produces a new image,
+// which shares its unchanged parts with the previous one. The zero Image is empty.
 type Image struct {
 	// Index is the Raft index of the last record applied.
 	Index uint64

@@ -104,8 +104,8 @@ func (op RegisterBroker) Decide(img *Image, env Env) (Decision, error) {
 		lost.wiped = id
 	}
 	offline, returned, emptied := partitionSet(op.Lost), partitionSet(op.Returned), map[storage.TopicPartition]bool{}
-	// Missing partitions count as lost data if a directory is gone. They also do if there is no earlier registration,
-	// because the broker may have been replaced after it was unregistered.
+	// The data of missing partitions counts as lost if a previously registered directory is gone. It also counts as lost
+	// if there is no earlier registration, because the broker may have been replaced after it was unregistered.
 	if old == nil || !containsIDs(b.LogDirs, old.LogDirs) {
 		emptied = partitionSet(op.Missing)
 	}

@@ -85,7 +85,7 @@ func (a *alteration) checkBroker(next map[string]string) *APIError {
 var listenerKeys = []string{"listeners", "listener.security.protocol.map"}
 
 // saslKeys are the SASL configs of a listener. Kafka accepts new values for them, but keeps authenticating against the
-// old list of users.
+// old list of users. kbroker rejects such a change instead.
 var saslKeys = []string{"sasl.enabled.mechanisms", "sasl.jaas.config"}
 
 // requiresRestart reports whether a config only takes effect at startup.

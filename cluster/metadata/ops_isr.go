@@ -69,8 +69,8 @@ func (op AlterPartitions) Decide(img *Image, env Env) (Decision, error) {
 			next.Recovering = next.Recovering && !a.Recovered
 			settled, changed := e.resolve(t, p, next, electAny, noLosses())
 			if !changed {
-				// The leader has withdrawn an earlier request. Bumping the partition epoch ensures that a delayed copy of that
-				// request is rejected.
+				// A request that changes nothing means that the leader is withdrawing an earlier request. Bumping the partition
+				// epoch ensures that a delayed copy of that request is rejected.
 				settled.PartitionEpoch++
 			}
 			d.Records = append(d.Records, PartitionRecord{TopicID: a.TopicID, Partition: a.Partition, PartitionInfo: settled})

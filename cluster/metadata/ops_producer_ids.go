@@ -18,8 +18,8 @@ var errNoProducerIDs = errors.New("producer IDs are exhausted")
 //
 // With in-memory storage or after a restore from backup, the cluster can lose track of the allocated IDs while
 // producers keep running. If it allocated an ID that is still in use, the second producer's records would be dropped as
-// duplicates. To prevent that, IDs increase with time, by one block per Unix millisecond. They stay below 2^53, so that
-// JSON parsers represent them exactly.
+// duplicates. To prevent that, a block never starts below the current Unix time in milliseconds multiplied by
+// ProducerIDBlock. IDs stay below 2^53, so that JSON parsers represent them exactly.
 type AllocateProducerIDs struct{}
 
 // NeedsSync returns true: an ID must not be allocated twice, even after a power loss with --durability os.

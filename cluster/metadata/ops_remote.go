@@ -23,8 +23,8 @@ var (
 	tieringNodes = ConfigResource{Type: resourceTiering, Name: "nodes"}
 )
 
-// MaxRemoteSegments is the maximum number of remote segments in a cluster. If all of them are full, that is about 60
-// TiB. Each segment takes 72 bytes of memory on every node, and about 45 bytes in a metadata snapshot.
+// MaxRemoteSegments is the maximum number of remote segments in a cluster. With segments of the full size, that is
+// about 60 TiB. Each segment takes 72 bytes of memory on every node, and about 45 bytes in a metadata snapshot.
 const MaxRemoteSegments = 2_000_000
 
 // RemoteStoreID returns the random name of the directory that holds this cluster's objects, or "" if no topic has been

@@ -35,10 +35,9 @@ func (i *Image) VoterPin(id int32) VoterPin {
 	return VoterPin(i.Configs(voterPins)[strconv.Itoa(int(id))])
 }
 
-// PinVoter adds a node to the voters of the metadata quorum, or removes it from them. The other voters are pinned too,
-// so that the controller does not compensate for the change by demoting one of them. The exception is brokers that are
-// voters only because there are too few dedicated controllers. A pin lasts until its node is unregistered. The
-// operation has no result.
+// PinVoter adds a node to the voters of the metadata quorum, or removes it from them. It also pins the other voters, so
+// that the controller does not demote one of them to compensate. If the cluster has dedicated controllers, the brokers
+// among those other voters stay unpinned. A pin lasts until its node is unregistered. The operation has no result.
 type PinVoter struct {
 	NodeID int32    `json:"NodeID"`
 	Pin    VoterPin `json:"Pin"`

@@ -30,9 +30,9 @@ var (
 )
 
 // verifyPeer verifies the certificate of another node. The certificate must chain to one of the root CAs; host names
-// aren't verified. A certificate that allows only server authentication is accepted, because public CAs issue no other
-// kind. However, public CAs issue certificates to anyone, so a server-only certificate must be for the same registered
-// domain (such as example.com) as this node's own certificate.
+// aren't verified. A certificate whose extended key usage allows only server authentication is accepted from clients
+// too, because public CAs issue no other kind. However, public CAs issue certificates to anyone, so a server-only
+// certificate must be for the same registered domain (such as example.com) as this node's own certificate.
 func verifyPeer(state tls.ConnectionState, own *x509.Certificate, roots *x509.CertPool) error {
 	if len(state.PeerCertificates) == 0 {
 		return errors.New("no certificate")

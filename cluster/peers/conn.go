@@ -272,7 +272,7 @@ func (c *conn) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// readFrames passes each non-empty frame to the take callback, which may retain the frame. readFrames returns when the
+// readFrames passes each non-empty frame to a callback, which may retain the frame. readFrames returns when the
 // connection closes. An error from the callback closes the connection.
 func (c *conn) readFrames(maxBytes int, take func([]byte) error) {
 	r := c.p.readers.Get().(*bufio.Reader)

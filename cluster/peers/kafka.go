@@ -13,7 +13,7 @@ type kafkaListener struct {
 	conns chan net.Conn
 	done  chan struct{}
 	once  sync.Once
-	taken atomic.Bool // set once Peers.Listener was called, which means that someone will call Accept
+	taken atomic.Bool // set once Peers.Listener was called; until then, nothing calls Accept
 	addr  atomic.Pointer[addrBox]
 }
 

@@ -45,7 +45,7 @@ const (
 	handshakeTimeout = 3 * time.Second
 	// keepaliveInterval is the idle time after which a keepalive (an empty frame) is sent.
 	keepaliveInterval = 500 * time.Millisecond
-	// idleTimeout is the idle timeout of a connection.
+	// idleTimeout is how long a connection may receive nothing, not even a keepalive, before it is closed.
 	idleTimeout = 3 * time.Second
 	// sweepInterval is the interval at which connections are checked for timeouts.
 	sweepInterval = 250 * time.Millisecond
@@ -54,7 +54,7 @@ const (
 	maxBackoff = 500 * time.Millisecond
 	// backoffResetAfter is how long a connection must stay open before the reconnect backoff is reset.
 	backoffResetAfter = time.Second
-	// linkExpiry is how long a link is kept after its node's address has become unknown.
+	// linkExpiry is how long the Raft link to a node (see type link) is kept after the node's address has become unknown.
 	linkExpiry = time.Minute
 	// maxCallTimeout is the maximum timeout of a call and of its handler.
 	maxCallTimeout = time.Minute

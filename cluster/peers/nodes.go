@@ -49,10 +49,11 @@ func (p *Peers) nodeLocked(id int32) *node {
 	return n
 }
 
-// recordInstance records that a node's process is alive. If it is a new process, the old one has presumably exited.
-// recordInstance waits up to replacedWait for the old connections to close, and then notifies the handler, before any
-// message from the new process is accepted. If old connections remain, two processes have the same node ID, and both
-// stay connected. It returns false if there are too many nodes.
+// recordInstance records that a node's process is alive. It returns false if there are too many nodes.
+//
+// If the process is new, the node's previous process has presumably exited. recordInstance waits up to replacedWait for
+// the old connections to close, and reports the exit before any message from the new process is accepted. If the old
+// connections stay open, two processes have the same node ID. That is logged, and both stay connected.
 func (p *Peers) recordInstance(id int32, instance uint64) bool {
 	for waited := time.Duration(0); ; waited += time.Millisecond {
 		p.mu.Lock()

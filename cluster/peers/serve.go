@@ -169,7 +169,7 @@ func (p *Peers) acceptHandshake(h *handshake) (serve func()) {
 		}
 		_ = raw.SetDeadline(time.Time{})
 		return func() { p.kafka.deliver(p.ctx, nc) }
-	default: // a probe only checks which process answers, so the hello response is all that it needs
+	default: // a probe only identifies the process, so it needs nothing after the hello response
 		p.respond(nc, accepted, "")
 		return nil
 	}

@@ -164,9 +164,9 @@ func newController(nodeID int32, s controllerState, electionTicks int, log *slog
 	return c, nil
 }
 
-// committedChange returns the index of the second-to-last membership change. That change must be committed, since a
-// change is proposed only after the previous one was applied. It is safe for a node not to know about the last change,
-// because the majorities before and after a single change overlap.
+// committedChange returns the index of the second-to-last membership change in entries, or 0. That change is known to
+// be committed, since a change is proposed only after the previous one was applied. A node may safely start without the
+// last change, because the majorities before and after a single change overlap.
 func committedChange(entries []*raftpb.Entry) (index uint64) {
 	latest := uint64(0)
 	for _, e := range entries {
@@ -227,9 +227,9 @@ func (c *controller) Tick() {
 	if !c.joining {
 		c.raft.Tick()
 	}
-	// In Raft, a learner never times out waiting for its leader. But the leader may have removed this node from the
-	// quorum, in which case the leader sends it no more messages. So clear the leader when it is unresponsive, which makes
-	// this node send a new join request.
+	// If the leader has removed this learner from the quorum, it sends the learner no more messages. Raft doesn't notice
+	// that, because learners have no election timeout. So clear an unresponsive leader here, which makes this node send a
+	// new join request.
 	c.ticksSinceLeader++
 	if c.ticksSinceLeader >= 2*c.electionTicks && c.Leader() != 0 && c.Leader() != c.id {
 		_ = c.forgetLeader() // after an error the next tick tries again
@@ -279,10 +279,11 @@ func (c *controller) step(m *raftpb.Message) error {
 }
 
 // isFromPreviousNode reports whether a response is a delayed message from a previous node with the sender's ID.
-// Counting such a response would credit the new node with entries that it doesn't have. The leader starts by sending
-// its latest entries to a new node. The new node either rejects them, because it is missing earlier ones, or
-// acknowledges at least the entry that added it to the quorum. So a response that acknowledges a lower index must come
-// from the previous node.
+// Counting such a response would credit the new node with entries that it doesn't have.
+//
+// The leader starts by sending its latest entries to a new node. The new node either rejects them, because it is
+// missing earlier ones, or acknowledges at least the entry that added it to the quorum. So a response that acknowledges
+// a lower index must come from the previous node.
 func (c *controller) isFromPreviousNode(m *raftpb.Message) bool {
 	entry, unheard := c.awaitingResponse[m.GetFrom()]
 	if !unheard {

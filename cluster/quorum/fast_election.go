@@ -170,9 +170,11 @@ func (p *peerTracker) onStart(now int64, img *metadata.Image, q Quorum) (at int6
 	return max(p.election.next, 1)
 }
 
-// Due returns the Raft calls that are due. candidate is set if this node has already won the pre-vote
-// (raft.StateCandidate). In that case one attempt is skipped, since votes may be in flight. If the node is still a
-// candidate at the next attempt, the vote is split, and the node campaigns one last time when it is its turn.
+// Due returns the Raft calls that are due.
+//
+// candidate is set if this node has already won the pre-vote (raft.StateCandidate). In that case one attempt is
+// skipped, since votes may be in flight, and the next one is scheduled by the node's rank among the voters. If the node
+// is still a candidate then, the vote is probably split, and it campaigns one last time.
 func (p *peerTracker) Due(now int64, q Quorum, candidate bool) electionStep {
 	h := p.election
 	if h == nil {
@@ -183,7 +185,7 @@ func (p *peerTracker) Due(now int64, q Quorum, candidate bool) electionStep {
 		p.election = nil
 		return electionStep{}
 	}
-	// A message that the leader sent before it exited makes Raft follow that leader again. So keep forgetting the leader
+	// A message that the leader sent before it exited makes Raft follow that leader again. So keep calling ForgetLeader
 	// until no such message can arrive any more.
 	step := electionStep{Forget: led && (h.forgotAt == 0 || now-h.since <= staleMessageMillis || now >= h.next)}
 	if step.Forget {

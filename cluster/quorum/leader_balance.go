@@ -8,8 +8,8 @@ import (
 
 // Timing of preferred leader election, in milliseconds.
 const (
-	// balanceSettleMillis is how long all brokers must have been stable before an early preferred leader election. If a
-	// broker was fenced several times recently, the delay doubles for each fencing after the first.
+	// balanceSettleMillis is how long all brokers must have been stable before a preferred leader election runs ahead of
+	// its interval. If a broker was fenced several times recently, the delay doubles for each fencing after the first.
 	balanceSettleMillis = 2_000
 	// balanceCheckMillis is the interval at which all partitions are checked while a preferred leader election is pending.
 	balanceCheckMillis = 1_000

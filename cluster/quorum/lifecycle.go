@@ -301,8 +301,8 @@ func (l *Lifecycle) OnHeartbeatResponse(now, sent, epoch int64, a HeartbeatRespo
 	if l.heard && sent < l.heardAt {
 		return // a later heartbeat got its response first
 	}
-	// The controller ignores a heartbeat whose HeardMillis exceeds half the session timeout. If that may have happened to
-	// this heartbeat, another one must be sent.
+	// The controller ignores a heartbeat whose HeardMillis exceeds half the session timeout. If this heartbeat may have
+	// been ignored, send another one.
 	late := l.heard && now-l.heardAt > l.session/2
 	l.heard, l.heardAt = true, sent
 	l.knownFenced = a.Fenced && l.leased > 0

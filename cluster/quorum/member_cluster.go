@@ -185,7 +185,7 @@ func (m *Member) catchUp(ctx context.Context, now int64) error {
 		return nil
 	}
 	img := m.core.Image()
-	if img.ClusterID == "" { // the first controller is about to format the cluster
+	if img.ClusterID == "" { // the first controller is about to bootstrap the cluster's metadata
 		return nil
 	}
 	if id := m.cfg.ClusterID; id != "" && id != img.ClusterID {
@@ -315,7 +315,7 @@ func (m *Member) JoinStep(r JoinRequest) (change *VoterChange, a JoinResponse, e
 	switch member := m.core.Member(id); {
 	case member && other && !r.New: // the requesting node has been replaced
 		return nil, a, fmt.Errorf("%w: node ID %d belongs to the broker that was last seen at %s", ErrNodeIDTaken, id, at)
-	case member && other: // the member has lost its data, including its votes
+	case member && other: // the node with this ID has lost its data, including its votes
 		return &VoterChange{Kind: removeVoter, Node: id}, a, nil
 	case !member:
 		if len(m.assignedIDs) >= maxAssignedIDs {
@@ -400,8 +400,8 @@ func (m *Member) Heartbeat(h Heartbeat) HeartbeatResponse {
 	}
 	m.wakeAt = 0
 	now := m.cfg.NowMillis()
-	// The supervisor isn't called while a proposal is being committed, so update its last contact with a majority of the
-	// voters here. Otherwise a slow commit would shorten the lease that the response grants.
+	// The supervisor isn't called while a proposal is being committed, so record here when a majority of the voters was
+	// last in contact. Otherwise a slow commit would shorten the lease that the response grants.
 	if m.current != nil {
 		q := m.core.quorum()
 		q.Progress = m.core.progress(m.heard)

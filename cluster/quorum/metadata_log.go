@@ -416,9 +416,9 @@ func decodeEntry(h batch.Header, b []byte) (*raftpb.Entry, error) {
 	return e, nil
 }
 
-// trim is called once a new snapshot is stored, with that snapshot's index in the snapshot parameter. It deletes older
-// snapshots, and the entries up to and including the given index. However, it always keeps the previous snapshot and
-// the entries that follow it.
+// trim is called once a new snapshot is stored; the second parameter is that snapshot's index. It deletes old
+// snapshots, and the log entries up to and including index. It always keeps the previous snapshot and the entries that
+// follow it, as a fallback if the new snapshot is corrupted.
 func (m *MetadataLog) trim(index, snapshot uint64) error {
 	if snapshot <= m.checkpoint { // the leader has sent a newer snapshot meanwhile
 		return nil

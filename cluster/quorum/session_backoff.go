@@ -32,8 +32,8 @@ type sessionBackoff struct {
 type fencingState struct {
 	epoch  int64
 	fenced bool
-	// suspended is set if the broker was fenced while active, at fencedAt. overlaps is set if another broker was fenced at
-	// the same time.
+	// suspended is set if the broker was fenced, at fencedAt, other than during a controlled shutdown. overlaps is set if
+	// another broker had been fenced in that way shortly before.
 	suspended, overlaps bool
 	fencedAt            int64
 }

@@ -348,8 +348,8 @@ func (s *supervisor) overdueBrokers(requester int32) (list []OverdueBroker) {
 	return list
 }
 
-// quorumAge returns how long ago a majority of the voters was last known to follow this controller. No other controller
-// can have been elected before that contact.
+// quorumAge returns how long ago a majority of the voters was last known to follow this controller. Up to that moment,
+// no other controller can have been elected.
 func (s *supervisor) quorumAge(now int64) int64 {
 	return s.quorumAgeMillis + max(now-s.quorumSeen, 0)
 }

@@ -90,9 +90,9 @@ func WantedVotersOf(img *metadata.Image, nodes []int32) int {
 	return wanted
 }
 
-// MajorityRack returns the rack whose loss would leave the voters without a majority, or "" if there is none. The
-// result avoidable reports whether the registered nodes allow a better choice of voters. The controller makes that
-// choice once those nodes are up.
+// MajorityRack returns the rack whose loss would leave the voters without a majority, or "" if there is none. It also
+// reports whether the registered nodes allow a better choice of voters. The controller makes that choice once those
+// nodes are up.
 func MajorityRack(img *metadata.Image, voters []int32) (rack string, avoidable bool) {
 	rack, _ = criticalRack(img, voters)
 	if rack == "" {

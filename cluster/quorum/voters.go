@@ -42,7 +42,7 @@ const (
 type voterWatch struct {
 	members    map[int32]*memberWatch
 	evenSince  int64       // when the number of voters became even, or 0 while it is odd
-	proposed   VoterChange // the last change that was proposed; proposedAt is when
+	proposed   VoterChange // the last change that was proposed, at the time proposedAt
 	proposedAt int64
 	// canTransferLeader is set if another voter could become the controller.
 	canTransferLeader bool

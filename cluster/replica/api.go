@@ -66,8 +66,9 @@ type ReadRequest struct {
 	ToLogEnd bool
 	// FromFollower allows a follower to serve the read, up to its own high watermark (KIP-392).
 	FromFollower bool
-	// Acknowledged indicates that the reader won't wait for new records, and must see all records that were acknowledged
-	// to producers. Acknowledged records that aren't fsynced yet are fsynced first, so that the read returns them.
+	// Acknowledged makes the read include all records that were acknowledged to producers. With fsync durability, acks=1
+	// records become readable only after an fsync, so the read performs that fsync first. It is for readers that won't
+	// wait for new records.
 	Acknowledged bool
 	// Enough, if positive, is the last offset that the reader needs. A read from tiered storage stops after the batch that
 	// contains this offset.

@@ -81,8 +81,9 @@ func (l *leader) recordRepeatedFetch(now int64, id int32, offset int64, full boo
 	}
 }
 
-// full reports whether a follower has no space for the records that it is missing. A follower outside the ISR also
-// counts as full for fullMillis after its disk was last full, provided that enough other replicas are in sync.
+// full reports whether a follower is out of disk space, which shows as repeated fetches of the same offset. A follower
+// outside the ISR still counts as full for fullMillis after its last repeated fetch, so that it doesn't rejoin too
+// soon. That delay doesn't apply if too few other replicas are in sync.
 func (l *leader) full(m *member) bool {
 	return l.nowMillis < m.fullUntilMillis &&
 		(m.end == m.repeatedOffset || !m.inISR && l.isrSize >= max(l.minISR, minISRAfterEarlyRemoval))

@@ -187,8 +187,8 @@ func (l *leader) tick(now int64, eligible eligibility) (readable int64) {
 }
 
 // appended records that the log grew by the given number of bytes, and now ends at or after the given offset. It
-// returns the number of bytes that became readable. If the bytes parameter or the result is 0, all readers must check
-// the partition, regardless of how many bytes they are waiting for.
+// returns the number of bytes that became readable. A byte count of 0, as argument or as result, means "unknown": all
+// readers must then check the partition, regardless of how many bytes they are waiting for.
 func (l *leader) appended(end, bytes int64) (readable int64) {
 	l.end = max(l.end, end)
 	if len(l.unread) == 0 && l.committable() >= end {

@@ -74,7 +74,8 @@ type Partition struct {
 
 	flushMillis atomic.Int64 // flush.ms; maxFlushMillis means never
 	flushQueued atomic.Bool
-	// noSkipBefore is the first leader epoch in which a follower tries to start at the end of the remote log.
+	// noSkipBefore is the first leader epoch in which this follower may again skip to the end of the remote log. See
+	// FetchRemoteRecords.
 	noSkipBefore atomic.Int32
 }
 
@@ -276,7 +277,8 @@ func (p *Partition) failWaiters(err error) {
 // Committed reports whether a record is committed, and enough replicas are in sync now. leaderEpoch is the epoch in
 // which the record was appended (see AppendInfo) or found in the log.
 func (p *Partition) Committed(offset int64, leaderEpoch int32) bool {
-	// Load the high watermark first: if this node has led without interruption, it was also the leader during that load.
+	// Load the high watermark before the state. If the state then shows uninterrupted leadership, the high watermark was
+	// this leader's.
 	return p.highWatermark.Load() > offset && p.state.Load().ledSince(leaderEpoch) && p.afterCommit() == nil
 }
 

@@ -159,7 +159,7 @@ func (p *Partition) appended(l *storage.Log, r *AppendRequest, info storage.Appe
 	if !r.Lazy {
 		p.startSync(l)
 	}
-	// The high watermark may already be above the batch, if a later append reached this point first.
+	// A concurrent append of a later batch may have got here first, and already moved the high watermark past this batch.
 	if p.leader.highWatermark != before || info.LastOffset < before {
 		p.committed(l, w)
 		return

@@ -39,7 +39,7 @@ func (p *Partition) DeleteRecords(before int64) (DeletedRecords, error) {
 
 // advanceLogStart validates the offset and makes it the log start offset. For a tiered partition, only the controller
 // can advance the log start offset. In that case advanceLogStart changes nothing, and returns the partition state
-// against which the offset was validated, in the result named tiered.
+// against which the offset was validated, for the caller's request to the controller.
 func (p *Partition) advanceLogStart(l *storage.Log, before int64) (d DeletedRecords, tiered *partitionState, moved bool,
 	err error) {
 	p.leadership.RLock()

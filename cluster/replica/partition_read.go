@@ -75,7 +75,7 @@ func noRecords(next int64) storage.Records { return storage.Records{Next: next, 
 // in the result are valid.
 func (p *Partition) Read(r ReadRequest) (ReadResult, error) {
 	open := p.logForClient
-	// Such reads wait until the log is recovered. They usually come from a coordinator that is loading its state.
+	// ToLogEnd reads wait until the log is recovered. They usually come from a coordinator that is loading its state.
 	if r.ToLogEnd {
 		open = p.Log
 	}

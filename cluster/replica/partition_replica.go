@@ -136,7 +136,7 @@ func divergence(l *storage.Log, v view, offset int64, lastFetchedEpoch int32) (*
 	if offset < v.start || offset > v.end {
 		return nil, storage.ErrOffsetOutOfRange
 	}
-	return nil, nil //nolint:nilnil // all is well
+	return nil, nil //nolint:nilnil // the logs have not diverged
 }
 
 // WatchEnd registers w to be woken when a follower's fetch may have a new result, for example because the log has grown
@@ -250,7 +250,7 @@ func (p *Partition) Replicated(leaderEpoch int32, records []byte, highWatermark,
 func (p *Partition) startBefore(l *storage.Log, records []byte, w *wakeups) error {
 	h, err := batch.ParseHeader(records)
 	if end := l.LogEndOffset(); err != nil || h.BaseOffset >= end || h.BaseOffset < 0 || l.LogStartOffset() < end {
-		return nil //nolint:nilerr // the append says what is wrong
+		return nil //nolint:nilerr // the append reports the error
 	}
 	p.lowerHighWatermark(l, h.BaseOffset, w)
 	return l.Reset(h.BaseOffset)

@@ -123,7 +123,7 @@ func (p *Partition) Stop(err error) {
 	}
 	p.leadership.Unlock()
 	p.openMu.Lock()   // wait until a concurrent open has returned
-	p.openMu.Unlock() //nolint:staticcheck // waiting is all that is wanted
+	p.openMu.Unlock() //nolint:staticcheck // the lock is taken only to wait for its holder
 	p.host.notifyRoleChange(p)
 	p.failWaiters(err)
 }

@@ -198,7 +198,8 @@ func contradicts(l *storage.Log, remote *metadata.RemoteLog) bool {
 }
 
 // skipsRemote reports whether a follower should discard its log and continue at the end of the remote log. A follower
-// with records does that only if its disk is full, because it could not catch up otherwise.
+// with an empty log does so if it is behind that offset. A follower with records does so only if it is behind and its
+// disk is full, because it could not catch up otherwise.
 func (p *Partition) skipsRemote(l *storage.Log, s *partitionState) bool {
 	remote := s.remote()
 	return !remote.Empty() && s.info.LeaderEpoch >= p.noSkipBefore.Load() &&

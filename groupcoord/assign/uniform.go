@@ -56,7 +56,7 @@ func (o *ownership) assignHomogeneous(topics [][16]byte) {
 		switch {
 		case extras == 0:
 		case capacity[i] > 0 && len(o.members)-i > extras:
-			capacity[i]-- // leave the extra partitions to members that may already own them
+			capacity[i]-- // give the extra partition to a later member, which may already own it
 		default:
 			extras--
 		}

@@ -39,8 +39,9 @@ type Group struct {
 	// hasTopicsRecord is set if the log has a partition metadata record, which only Kafka before 4.1 wrote.
 	hasTopicsRecord bool
 
-	// The resolved regular expressions are up to date as long as Topics.TopicsVersion equals matchedVersion and the wall
-	// clock is before matchedUntil. nextMatchAt is the earliest time (Output.Real) at which they may be resolved again.
+	// The topics that the group's regular expressions match must be looked up again when Topics.TopicsVersion differs from
+	// matchedVersion, or the wall clock reaches matchedUntil. nextMatchAt is the earliest time (Output.Real) for that
+	// lookup.
 	matchedVersion, matchedUntil, nextMatchAt int64
 }
 

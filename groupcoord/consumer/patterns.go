@@ -33,9 +33,9 @@ type Matches struct {
 // in Kafka, the result includes only the topics that the requesting client is authorized to describe (all topics if
 // canDescribe is nil), and it applies to all members with the same expression.
 //
-// The argument requested points to the expression in the client's own request, and may be nil. Match returns an error
-// only if that expression is invalid. The group's other expressions may have been accepted by a broker that has a
-// different regular expression syntax or different limits. If they are invalid on this broker, they match nothing.
+// requested is the expression in the client's own request, or nil. Match returns an error only if that expression is
+// invalid. The group's other expressions may have been accepted by a broker that has a different regular expression
+// syntax or different limits. If they are invalid on this broker, they match nothing.
 func Match(patterns []string, requested *string, topics modern.Topics, canDescribe func(topic string) bool,
 	wall int64) (map[string]*Matches, error) {
 	// Read the version before the topics, so that a concurrent topic change causes the expressions to be matched again.

@@ -119,8 +119,8 @@ func (r *BaseGroup[M]) MemberRemovalRecords(memberID string) []coord.Record {
 		r.Record(r.info.member, memberID, nil)}
 }
 
-// RemovalRecords returns the records that remove members, followed by the caller's records (changes). The caller's
-// records must set the group epoch to the given epoch.
+// RemovalRecords returns the records that remove members, followed by changes. One of those changes must set the group
+// epoch to the given epoch.
 func (r *BaseGroup[M]) RemovalRecords(members []M, epoch int32, changes ...coord.Record) (records []coord.Record) {
 	for _, m := range members {
 		records = append(records, r.MemberRemovalRecords(m.base().ID)...)

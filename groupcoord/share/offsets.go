@@ -97,7 +97,7 @@ func (g *Group) DeleteOffsets(out *coord.Output, names []string,
 			deleteReq.add(id, name, slices.Concat(next.ready[id].partitions, next.initializing[id].partitions))
 			next.deleting[id] = name
 			delete(next.ready, id)
-			// Otherwise, a late InitializeShareGroupState response would mark the topic's partitions as ready.
+			// Also cancel any initialization in progress, so that a late response doesn't mark the partitions as ready.
 			delete(next.initializing, id)
 		// Retry the deletion: an earlier request got no response, or the coordinator failed over.
 		case ok && deleting:

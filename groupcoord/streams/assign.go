@@ -82,8 +82,8 @@ func (c stateCopy) compare(d stateCopy) int {
 	return 1
 }
 
-// taskQuota is a member's quota of tasks: the number of remaining tasks divided by the number of members that are below
-// their quota.
+// taskQuota computes how many tasks a member may get: the remaining tasks divided by the members that are below their
+// quota, rounded up.
 type taskQuota struct{ tasks, members, perMember int }
 
 func newTaskQuota(tasks, members int) taskQuota {

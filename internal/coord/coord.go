@@ -98,10 +98,11 @@ type Log interface {
 // Batch is an encoded record batch and the options for appending it.
 type Batch struct {
 	Bytes []byte
-	// Verified and RaisedEpoch are passed on to storage.LeaderAppend. See Transaction.Verified and Marker.RaisedEpoch.
+	// Verified and RaisedEpoch are passed on to storage.LeaderAppend. For their meaning, see Transaction.Verified and
+	// Marker.RaisedEpoch.
 	Verified    *storage.TxnPoint
 	RaisedEpoch bool
-	// Lazy is set if no caller waits for the batch to be committed.
+	// Lazy is set if no caller waits for the batch to be committed, so the append doesn't have to trigger an fsync.
 	Lazy bool
 }
 
@@ -109,8 +110,8 @@ type Batch struct {
 type Transaction struct {
 	ProducerID int64
 	Epoch      int16
-	// Verified is the producer's state in the shard's log at the time of the verification with the transaction
-	// coordinator. It is nil if no verification is required.
+	// Verified is the producer's state in the shard's log when the transaction coordinator was asked to verify the
+	// transaction. The append fails if that state has changed since. Verified is nil if no verification is required.
 	Verified *storage.TxnPoint
 }
 
@@ -141,10 +142,11 @@ type Write struct {
 	// Lazy marks records that are not required for recovery. Done is called as soon as they are appended; they are
 	// committed together with later records.
 	Lazy bool
-	// NoReplay marks records whose changes the state machine has already applied. They are replayed only during a load.
+	// NoReplay marks records whose changes the state machine has already applied. The runtime doesn't replay them after
+	// the append, only when it loads the shard.
 	NoReplay bool
-	// ReserveBytes is the headroom that must remain in the batch, so that a later, larger record for the same key is
-	// guaranteed to fit. Without that headroom, the write fails with ErrTooLarge.
+	// ReserveBytes is how far the batch must stay below the maximum batch size, so that a later, larger record for the
+	// same key is guaranteed to fit. Without that headroom, the write fails with ErrTooLarge.
 	ReserveBytes int
 	// Appended is called right after the append and the replay, before the next operation. May be nil.
 	Appended func(out *Output)
@@ -161,7 +163,8 @@ type Output struct {
 	Wall int64
 	// Real is a monotonic time in milliseconds that tests cannot advance or stop, used for internal waits and retries.
 	Real int64
-	// Due counts the time-triggered events of the operation, such as expired sessions.
+	// Due counts the timer events that the operation has handled, such as expired sessions. They are reported to a test
+	// that advances the clock.
 	Due clock.Due
 
 	writes  []Write

@@ -20,8 +20,8 @@ type Host struct {
 	AfterReal  func(d time.Duration, f func()) Alarm
 	// Go runs f in a goroutine that is tracked by the given WaitGroup. A simulation runs f immediately.
 	Go func(group *sync.WaitGroup, f func())
-	// Clock is the clock that tests can advance. Advancing it waits for the work that becomes due, and reports how many
-	// events were triggered. Clock is nil if time cannot be controlled.
+	// Clock is the clock that tests can advance. A call that advances it blocks until the work that becomes due has
+	// finished, and reports how many events were triggered. Clock is nil if time cannot be controlled.
 	Clock *clock.Clock
 }
 
@@ -49,8 +49,8 @@ func HostOf(c *clock.Clock) Host {
 	return h
 }
 
-// alarm fires exactly when NowMillis reaches its deadline, rather than up to a millisecond later. A test that advances
-// the clock by a session timeout expects the session to have expired.
+// alarm starts a timer that fires exactly when NowMillis reaches its deadline, rather than up to a millisecond later. A
+// test that advances the clock by a session timeout expects the session to have expired.
 type alarm struct {
 	clock *clock.Clock
 	*clock.Timer

@@ -29,8 +29,8 @@ func newLoadQueues(parallel int) *loadQueues {
 		long: longLoadQueue{free: parallelLongLoads}}
 }
 
-// acquire opens a log and waits until the log may be loaded. The caller must call release after the load. If the
-// canceled channel is closed first, acquire returns nil. For a large log, acquire calls isLong before it waits.
+// acquire opens a log, and waits for a slot in the queue for logs of its size. The caller must call release after the
+// load. If canceled is closed first, acquire returns nil. For a large log, acquire calls isLong before it waits.
 func (l *loadQueues) acquire(log Log, canceled <-chan struct{}, isLong func()) (release func()) {
 	if !acquireSlot(l.openings, canceled) {
 		return nil

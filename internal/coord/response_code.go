@@ -8,8 +8,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// ResponseCode maps the error of a coordinator write to the error code for the client. The client then retries on this
-// coordinator or its successor (see Kafka's CoordinatorRuntime and TransactionStateManager).
+// ResponseCode maps the error of a coordinator write to the error code for the client. Most of these codes make the
+// client retry, on this coordinator or the next one (see Kafka's CoordinatorRuntime and TransactionStateManager).
 func ResponseCode(err error) int16 {
 	if err == nil {
 		return 0

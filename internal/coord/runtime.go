@@ -102,7 +102,7 @@ func (r *Runtime[M]) Load(partition, leaderEpoch int32, log Log) {
 		}
 		defer release()
 		s.load()
-		// Keep this load's place in the concurrency limit until the load ends, even if a request started it.
+		// If a request has already started the load, s.load returns immediately. Hold the slot until that load has finished.
 		<-s.loaded
 	})
 }

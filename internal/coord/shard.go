@@ -36,7 +36,7 @@ type shard[M Machine] struct {
 	// loaded is closed when the first load has finished, successfully or not, or the shard is unloaded.
 	loaded      chan struct{}
 	closeLoaded sync.Once
-	// hold makes a test that advances the clock wait for the load, because timers in the loaded state may be overdue.
+	// hold makes Clock.Advance wait for the load, because the loaded state may have overdue timers.
 	hold clock.Hold
 
 	// unloading is set by unload before it acquires mu, so that a running load stops early.
@@ -89,7 +89,7 @@ type pendingWrite struct {
 	done       func(*Output, error)
 	cancelWait func()
 	failure    atomic.Pointer[error]
-	// hold makes a test that advances the clock wait until the responses of this write are delivered.
+	// hold makes Clock.Advance wait until the responses of this write are delivered.
 	hold clock.Hold
 }
 
@@ -123,7 +123,7 @@ func (s *shard[M]) do(op func(M, *Output), fromClient bool) error {
 	out := s.runtime.output()
 	panics := true
 	defer func() {
-		if panics { // the server recovers from the panic, so the shard must not stay locked
+		if panics { // the server recovers from a panic in op, so the shard must not stay locked
 			s.mu.Unlock()
 		}
 	}()
@@ -292,8 +292,9 @@ func recordSize(r Record) int {
 	return len(r.Key) + len(r.Value) + overhead
 }
 
-// onCommit completes the writes that have been committed. An append can advance the high watermark, so the calling
-// goroutine may already hold the mutex. In that case, finish calls onCommit again after it has released the mutex.
+// onCommit completes the writes that have been committed. If the mutex is locked, it only sets commitSignaled, and the
+// holder of the mutex calls onCommit again after unlocking. It can't wait for the mutex, because the calling goroutine
+// may be the holder: an append can advance the high watermark.
 func (s *shard[M]) onCommit() {
 	s.commitSignaled.Store(true)
 	for s.commitSignaled.Load() && s.mu.TryLock() {

@@ -29,8 +29,8 @@ func (a *Acknowledgement) kind(offset int64) int8 {
 	return a.Types[offset-a.First]
 }
 
-// sameKind finds the run of consecutive offsets that starts at offset and has a single acknowledgement type. It returns
-// the end of that run, which is no later than last.
+// sameKind returns the last offset of the run that starts at offset and has a single acknowledgement type. The result
+// is at most last.
 func (a *Acknowledgement) sameKind(offset, last int64) int64 {
 	if len(a.Types) == 1 {
 		return last

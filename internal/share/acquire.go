@@ -21,7 +21,8 @@ type Acquisition struct {
 	// is set (KIP-1206).
 	MaxRecords int64
 	Exact      bool
-	// BatchSize is the preferred number of new records that are acquired, and later released, as a unit.
+	// BatchSize is the preferred size of an acquisition unit: the records that are first acquired together, and are later
+	// redelivered together.
 	BatchSize int64
 	// Offset is the offset that Partition.Next returned.
 	Offset int64
@@ -39,8 +40,8 @@ type Delivery struct {
 type acquirer struct {
 	*Acquisition
 	p *Partition
-	// modified are the modified ranges, in offset order. If Exact splits a batch, they include the part that remains
-	// available.
+	// modified are the ranges of records whose state this acquisition changes, in offset order. If Exact splits a batch,
+	// they include the part that remains available.
 	modified []run
 	// deliveries are the ranges that the member acquires.
 	deliveries []Delivery
@@ -94,8 +95,9 @@ func (p *Partition) archiveMissing(from, to int64) {
 	})
 }
 
-// reacquire acquires records that have been delivered before. It returns false if the fetch must not deliver any other
-// records together with them.
+// reacquire acquires records that have been delivered before. It returns false if it has reached records whose delivery
+// is throttled (see throttledFrom). Those are never delivered together with other records, so the acquisition ends
+// there.
 func (w *acquirer) reacquire(from, last, limit int64) bool {
 	p := w.p
 	if from >= p.end {
@@ -140,11 +142,11 @@ func (p *Partition) acquisitionUnit(i int, from, last int64) (end int, limit int
 	return end, limit
 }
 
-// throttledFrom returns the delivery count at which throttling starts. From then on, each further attempt delivers the
-// record in a smaller group of records.
+// throttledFrom returns the delivery count at which throttling starts. From then on, each attempt halves the number of
+// records that are delivered together.
 func (r *Rules) throttledFrom() int16 { return max(2, (r.DeliveryLimit+1)/2) }
 
-// acquireUnit acquires the available records of runs i to j, which were originally acquired together.
+// acquireUnit acquires the available records of p.runs[i:j], which were originally acquired together.
 func (w *acquirer) acquireUnit(i, j int, from, last, limit int64) (got int64) {
 	most := int64(-1) // limit on the acquired records if delivery is throttled
 	rules := w.Rules
@@ -205,8 +207,8 @@ func (w *acquirer) locked(r run) run {
 	return r
 }
 
-// acquireNew acquires records between first and last that were never acquired before. It acquires limit records,
-// rounded up to the end of a batch.
+// acquireNew acquires records between first and last that were never acquired before. It acquires at most limit
+// records, but rounds up to the end of a batch unless Exact is set.
 func (w *acquirer) acquireNew(first, last, limit int64) {
 	if limit < last-first+1 {
 		at := first + limit - 1
@@ -287,7 +289,8 @@ func (p *Partition) replaceRuns(taken []run) {
 	}
 }
 
-// dropAborted archives the records of aborted transactions among the acquired ones (SHARE-09).
+// dropAborted archives the acquired records that belong to aborted transactions, so that they aren't delivered
+// (SHARE-09).
 func (w *acquirer) dropAborted() {
 	if !slices.ContainsFunc(w.Batches, func(b Batch) bool { return b.Aborted }) {
 		return

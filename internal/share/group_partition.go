@@ -36,8 +36,8 @@ type GroupPartition struct {
 	// epoch is the leader epoch in which the state was loaded. The state is discarded when that epoch ends.
 	epoch int32
 
-	// The mutex "reading" is held while a fetch reads the log and acquires the records, so that concurrent fetches don't
-	// read the same data. It is locked before mu.
+	// reading is held while a fetch reads the log and acquires the records, so that concurrent fetches don't read the same
+	// data. It must be locked before mu.
 	reading sync.Mutex
 
 	mu         sync.Mutex
@@ -127,7 +127,8 @@ func (p *GroupPartition) fail(err *kerr.Error) {
 	p.serve(false)
 }
 
-// serve makes the delayed fetches check for records. If now is set, it does so on the calling goroutine.
+// serve makes the delayed fetches try to acquire records: on the calling goroutine if now is set, and otherwise in the
+// background.
 func (p *GroupPartition) serve(now bool) {
 	p.mu.Lock()
 	p.serveAgain = true
@@ -363,9 +364,8 @@ func (p *GroupPartition) expire() {
 	}
 }
 
-// Available returns how many bytes a member could acquire. The arguments are the fetch size limits. If waiting would
-// not yield more data soon, or if there is an error to report, it returns the fetch's minimum size, so that the fetch
-// completes.
+// Available returns how many bytes a member could acquire, reading up to maxBytes. To make a delayed fetch complete, it
+// returns minBytes if there is an error to report, or if the log has more records than one read returns.
 func (p *GroupPartition) Available(minBytes, maxBytes int64) int64 {
 	p.mu.Lock()
 	if p.failed != nil || p.state == nil {

@@ -97,8 +97,7 @@ func (p *Partition) add(r run) {
 	p.end = r.last + 1
 }
 
-// fill appends a run of never-acquired records in state s. The run starts at the end offset, and stops just before the
-// given offset.
+// fill extends the partition from p.end up to the given offset (exclusive), with never-acquired records in state s.
 func (p *Partition) fill(to int64, s State) {
 	if to > p.end {
 		p.add(run{first: p.end, last: to - 1, state: s, next: unchanged})

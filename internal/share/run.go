@@ -28,8 +28,9 @@ func (s State) isComplete() bool { return s == Acknowledged || s == Archived }
 type run struct {
 	first, last int64
 	state       State
-	// next is the state that the records move to once the change is persisted. If no change is pending, it has the special
-	// value "unchanged". For records whose lock expired on their last delivery attempt, next is equal to the field state.
+	// next is the state that the records move to once the change is persisted, or the constant unchanged if no change is
+	// pending. If a lock expires on the last delivery attempt, state changes immediately, and next is set to the same
+	// value until it is persisted.
 	next State
 	// writing is set while the share coordinator is persisting the change to the next state.
 	writing bool

@@ -156,7 +156,7 @@ func (s *Service) Partition(groupID string, key Key, log Log) *GroupPartition {
 	p.mu.Lock()
 	ended := p.failed != nil
 	p.mu.Unlock()
-	// If p has already failed, its Unwatch call may have come before log.Watch and had no effect, so unwatch it again.
+	// If p failed before log.Watch was called, the Unwatch call in p.fail had no effect. Repeat it.
 	if ended {
 		log.Unwatch(p)
 	}

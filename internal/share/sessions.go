@@ -10,7 +10,7 @@ import (
 const (
 	// maxSessionPartitions limits the total number of partitions in all sessions.
 	maxSessionPartitions = 300_000
-	// maxGroupID is the maximum length of a group ID in bytes. It is the limit that applies in Kafka's other requests.
+	// maxGroupID is the maximum length of a group ID in bytes. Kafka's other requests have the same limit.
 	maxGroupID = math.MaxInt16
 
 	// OpenEpoch opens a session, FinalEpoch closes it.
@@ -154,7 +154,7 @@ func (s *Service) Session(groupID, member string) (keys []Key) {
 	return keys
 }
 
-// change adds the partitions that a request adds to the session, and then removes those that it forgets.
+// change adds the partitions in add to the session, and then removes those in forget (the request's forgotten topics).
 func (x *session) change(add, forget []Key) {
 	if len(add) > 0 {
 		has := make(map[Key]bool, len(x.partitions)+len(add))
@@ -231,7 +231,8 @@ func (s *Service) end(x *session) {
 	s.remove(x)
 	held := make([]*GroupPartition, 0, len(x.partitions))
 	if len(x.group.sessions) == 0 {
-		// This was the group's last session, so also include partitions that were removed from the session earlier.
+		// This was the group's last session, so release records in all of the group's partitions, including those that were
+		// removed from the session earlier.
 		for _, p := range x.group.partitions {
 			held = append(held, p)
 		}

@@ -84,7 +84,8 @@ func (p *GroupPartition) save() {
 	req.Version, req.GroupID = 1, p.group.id
 	req.Topics = []kmsg.WriteShareGroupStateRequestTopic{{TopicID: p.key.Topic,
 		Partitions: []kmsg.WriteShareGroupStateRequestTopicPartition{row}}}
-	// A test that advanced the clock may have expired a lock and caused this write, so make that test wait for it.
+	// An expired lock may have caused this write. If a test triggered that by advancing the clock, make it wait for the
+	// write.
 	hold := p.svc.host.Hold()
 	p.svc.persister.Write(req, func(resp *kmsg.WriteShareGroupStateResponse) {
 		defer hold.Release()
@@ -119,7 +120,8 @@ func (p *GroupPartition) onWriteDone(err *kerr.Error) {
 	case err == nil:
 	case isStaleState(err):
 		p.fail(err)
-	// Retry the write here, because no client retries state changes that didn't come from an acknowledgement.
+	// Retry the write after a backoff. A client retries only its acknowledgements, not other state changes such as expired
+	// locks.
 	case usable:
 		p.svc.host.AfterReal(saveRetryBackoff, p.save)
 	}

@@ -27,9 +27,9 @@ func (s *Shard) Owners() []Owner {
 	return all
 }
 
-// Adopt registers a running producer that was initialized by another coordinator, for example before a test broker was
-// reset or on the source cluster of a cluster link. Its last transaction is treated as aborted. done receives an error
-// code.
+// Adopt registers a running producer that another coordinator has initialized: the coordinator of a cluster link's
+// source cluster, or this broker's own before a test reset. The producer's last transaction is treated as aborted. done
+// receives an error code.
 func (s *Service) Adopt(o Owner, done func(code int16)) {
 	if err := s.do(o.TransactionalID, func(m *Shard, out *coord.Output) { m.adopt(out, o, done) }); err != nil {
 		done(coord.ResponseCode(err))

@@ -252,8 +252,8 @@ func (s *Shard) awaitsMarkers(id string, decision uint64) bool {
 	return t != nil && t.decision == decision && t.isPrepared()
 }
 
-// complete records that all markers of a decision are written. If the producer's next transaction has already started,
-// the state becomes Ongoing and the transaction timeout restarts.
+// complete moves a transaction to CompleteCommit or CompleteAbort once all its markers are written. If the producer's
+// next transaction has already started, the state becomes Ongoing instead, and the transaction timeout restarts.
 func (s *Shard) complete(out *coord.Output, t *transaction) {
 	if s.deferIfWriting(out, t, func(out *coord.Output) { s.complete(out, t) }, func(*coord.Output, int16) {}) ||
 		!t.isPrepared() {

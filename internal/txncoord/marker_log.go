@@ -71,8 +71,9 @@ func (l *LocalMarkers) WriteMarker(tp TopicPartition, m coord.Marker, done func(
 	}
 }
 
-// detectNextTxn wraps the callback of a marker write. The wrapper replaces the log's error with ErrNextTxnStarted if
-// the producer's next transaction has started, which is the case if that transaction's records have the marker's epoch.
+// detectNextTxn wraps the callback of a marker write. If the log rejects the marker's epoch because the producer has an
+// ongoing transaction in that epoch, the wrapper passes ErrNextTxnStarted instead. That transaction is the one after
+// the marker's.
 func detectNextTxn(done func(error), p MarkerPartition, m coord.Marker) func(error) {
 	return func(err error) {
 		if errors.Is(err, storage.ErrInvalidProducerEpoch) {

@@ -42,8 +42,8 @@ type markerQueue struct {
 // write writes the markers of a decision. Partitions that succeed in the same attempt are reported together.
 func (q *markerQueue) write(m Markers) { q.attempt(m, markerRetryMin, q.s.deps.Host.Hold()) }
 
-// attempt makes one attempt to write markers. wait is the backoff before the next attempt. The hold argument makes a
-// test that advances the clock wait for the result.
+// attempt makes one attempt to write markers. wait is the backoff before the next attempt. hold makes Clock.Advance
+// wait for the result.
 func (q *markerQueue) attempt(m Markers, wait time.Duration, hold clock.Hold) {
 	marker := coord.Marker{
 		ProducerID: m.ProducerID, Epoch: m.Epoch, Commit: m.Commit, CoordinatorEpoch: m.CoordinatorEpoch,
@@ -106,9 +106,9 @@ type writtenMarker struct {
 	offset int64
 }
 
-// syncLater schedules an fsync of lazy markers, unless a later append flushes them first. It skips partitions in which
-// the producer has written a newer marker by then. That marker has its own deadline, and flushing it early could delay
-// the next transaction's records.
+// syncLater schedules an fsync of lazy markers, unless a later append flushes them first. When the delay expires,
+// partitions with a newer marker from the same producer are skipped. The newer marker has its own delay, and flushing
+// it early could delay the next transaction's records.
 func (q *markerQueue) syncLater(m Markers, written []TopicPartition) {
 	own := q.s.deps.Own
 	var read, unread []writtenMarker

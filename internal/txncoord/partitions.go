@@ -13,8 +13,8 @@ type AddPartitions struct {
 	ID         string
 	Producer   Producer
 	Partitions []TopicPartition
-	// Implicit is set if the partition leader sends the request just before it appends a transactional record. If that
-	// append never happens, the partition need not be part of the transaction.
+	// Implicit is set if the request comes from a partition leader that is about to append a transactional record, rather
+	// than from the client. If that append never happens, the partition need not be part of the transaction.
 	Implicit bool
 	// NoWait makes the request fail immediately with CONCURRENT_TRANSACTIONS while the previous transaction's markers are
 	// being written. It is set for inter-broker requests that batch several transactions, so that one cannot delay the

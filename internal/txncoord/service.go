@@ -47,8 +47,8 @@ type Deps struct {
 	Partitions  func() int32
 	ProducerIDs ProducerIDs
 	Markers     MarkersWriter
-	// Own gives access to the local partitions if the broker is standalone, and is nil in a cluster. If it is set, the
-	// coordinator omits the records and fsyncs that only other brokers would need.
+	// Own reports on the markers in this broker's partitions. It is set on a standalone broker, and nil in a cluster. If
+	// it is set, the coordinator omits the records and fsyncs that only other brokers would need.
 	Own OwnMarkers
 	// Host defaults to the system clock and real goroutines.
 	Host coord.Host

@@ -153,9 +153,8 @@ func (s *Shard) startTimeout(out *coord.Output, t *transaction) {
 	s.timers.Set(t.timeout, out.Now+max(left, 0))
 }
 
-// write writes a transaction's next state, which becomes current as soon as it is appended. The callback "then" is
-// called right after the append. The callback "done" is called once the record is committed or the write has failed.
-// Both may be nil.
+// write writes a transaction's next state, which becomes current as soon as it is appended. It calls then right after
+// the append, and done once the record is committed or the write has failed. Both callbacks may be nil.
 func (s *Shard) write(out *coord.Output, t *transaction, next txnMetadata, then func(out *coord.Output),
 	done func(out *coord.Output, err error)) {
 	next.updateWall = out.Wall
@@ -262,8 +261,8 @@ func (s *Shard) armRetryTimer(t *transaction) {
 	s.timers.SetReal(t.retryTimer, next)
 }
 
-// onRetryTimer fails delayed requests that have timed out, retries a commit or abort that could not be completed, and
-// writes any state that so far exists only in memory (see unwritten.go).
+// onRetryTimer fails delayed requests that have timed out, sends the markers of a prepared transaction again if a retry
+// is due, and writes any state that so far exists only in memory (see unwritten.go).
 func (s *Shard) onRetryTimer(out *coord.Output, t *transaction) {
 	waiting := t.delayed
 	t.delayed = nil

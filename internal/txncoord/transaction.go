@@ -81,21 +81,23 @@ type transaction struct {
 	delayed  []delayedRequest
 	// writing is set while a state transition has been requested but not yet appended to the log.
 	writing bool
-	// timeout aborts an ongoing transaction. retryTimer times out delayed requests, and retries a decision at retryAt.
+	// timeout aborts an ongoing transaction. retryTimer expires delayed requests, resends the markers at retryAt, and
+	// flushes unwritten state.
 	timeout, retryTimer *coord.Timer
-	retryAt             int64 // when to retry the decision (Output.Real); 0 if no retry is due
+	retryAt             int64 // when to resend the markers, on the clock of Output.Real; 0 if no retry is due
 
-	// lazy is set if markers of the decision may have been appended without being committed.
+	// lazy is set if the coordinator didn't wait for the decision's markers to be fsynced, so they may still be above the
+	// high watermark (see Markers.Lazy).
 	lazy bool
 	// nextTxnPartitions holds the partitions where a marker write found that the next transaction has already started.
 	nextTxnPartitions []TopicPartition
-	// unwritten is nil if the current state has been written to the log.
+	// unwritten describes state that is in memory but not in __transaction_state yet. It is nil if there is no such state.
 	unwritten *unwritten
 }
 
 // delayedRequest is a request that is waiting for a transaction's markers.
 type delayedRequest struct {
-	deadline int64 // Output.Real at which the request times out
+	deadline int64 // when the request times out, on the clock of Output.Real
 	// resume continues the request once the markers are written.
 	resume func(out *coord.Output)
 	// fail is called instead of resume if the request fails.

@@ -23,7 +23,7 @@ type unwritten struct {
 	partitions []TopicPartition
 	// writeAt is the time (Output.Real) at which the state is written.
 	writeAt int64
-	// awaited is set if the shard will be notified when the decision's markers are committed.
+	// awaited is set once effects.AwaitMarkers has been called for the decision's markers.
 	awaited bool
 }
 

@@ -2,8 +2,8 @@ package batch
 
 import "encoding/binary"
 
-// Records of the same type often have keys and values of the same size. After two records of the same size, skim
-// therefore looks for further records with the same layout, which can be checked in a fifth of the time.
+// Records that an application produces often have keys and values of the same size. After two records of the same size,
+// skim therefore looks for further records with the same layout, which can be checked in a fifth of the time.
 
 const (
 	// maxLayoutMisses is the number of unsuccessful searches for records with the same layout after which skim stops

@@ -103,9 +103,8 @@ func (s *recordStream) head(maxRecord int, sp *span) (left int, err error) {
 	return n + int(size) - pos, nil
 }
 
-// body reads the remaining bytes of a record (the parameter left is their number), and writes them to w unless w is
-// nil. It sets the key and value ranges in sp. Only the lengths of these ranges are meaningful; a start of -1 means
-// null.
+// body reads the rest of a record, which is left bytes long, and writes it to w unless w is nil. It sets the key and
+// value ranges in sp. Only the lengths of these ranges are meaningful; a start of -1 means null.
 func (s *recordStream) body(left int, sp *span, w io.Writer) error {
 	if left <= streamWindow {
 		b := s.window(left)

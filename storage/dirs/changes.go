@@ -210,9 +210,9 @@ func Compare(dirs []DirState, logs []StoredLog, want Expected) (Findings, error)
 		if returned {
 			f.Returned = append(f.Returned, l.TP)
 		}
-		// If this directory has returned while another one is missing, its log may be outdated, because the replica may have
-		// received more records in the missing directory. A new directory is an exception: its data is assumed to have been
-		// copied from the missing one.
+		// A directory that has returned while another one is missing may hold an outdated log: in the meantime, the replica
+		// may have received more records in the directory that is now missing. A directory with a new ID is an exception,
+		// because its data is assumed to have been copied from the missing one.
 		if outdated := returned && f.Gone && !d.New; !outdated {
 			current[l.TP] = true
 		}

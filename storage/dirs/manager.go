@@ -54,8 +54,8 @@ type ManagerConfig struct {
 	// MaxOpenFiles limits the number of idle .log files that are kept open.
 	MaxOpenFiles int
 	// MaxUnsyncedFiles is a second limit on open .log files, higher than MaxOpenFiles. Above it, even files with unsynced
-	// bytes are closed. Segment files are also closed while the process as a whole has more than this many descriptors
-	// open. The limit can be exceeded if all files are in use.
+	// bytes are closed. The limit also applies to the descriptors of the process as a whole: above it, segment files are
+	// closed. The limit can be exceeded if all files are in use.
 	MaxUnsyncedFiles int
 	// LazyDirs defers creating a new partition's directory until the first write. A cluster node can't use it, because in
 	// a cluster a missing directory means that the replica has lost its data. LazyDirs has no effect with several data
@@ -294,8 +294,8 @@ func (m *Manager) Abandon() {
 	m.unlock()
 }
 
-// stopOpening prevents the Manager from opening further logs, and returns the open ones. The result first is true only
-// for the first call.
+// stopOpening prevents the Manager from opening further logs, and returns the open ones. It also reports whether this
+// is the first call.
 func (m *Manager) stopOpening() (logs []*storage.Log, first bool) {
 	m.mu.Lock()
 	if m.closed {

@@ -16,7 +16,7 @@ func (m *Manager) CleanStart() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, d := range m.dirs {
-		if d.err == nil && !d.clean && len(d.stored) > 0 { // the metadata log counts as a log here, too
+		if d.err == nil && !d.clean && len(d.stored) > 0 { // d.stored includes the metadata log
 			return false
 		}
 	}

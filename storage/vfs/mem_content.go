@@ -172,8 +172,8 @@ func (c *memContent) writeAt(p []byte, off int64, budget *memBudget) error {
 	}
 	end, size := off+int64(len(p)), c.size.Load()
 	c.each(off, int64(len(p)), func(b []byte, n int64) {
-		// After a failed sync, the log rewrites bytes that readers may be reading. Skip identical bytes, to avoid a data
-		// race.
+		// After a failed sync, the log rewrites bytes that readers may be reading. Those bytes don't change, so skip
+		// identical ones to avoid a data race.
 		if off >= size || !bytes.Equal(b, p[:n]) {
 			copy(b, p[:n])
 		}

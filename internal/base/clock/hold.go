@@ -89,8 +89,8 @@ func (h *holds) settle(ctx context.Context) error {
 	return nil
 }
 
-// pending returns two counts: the number of waves that have open holds, and how many of those have a wave number of at
-// most last. The returned channel is closed when a wave completes.
+// pending returns the number of waves that have open holds, and how many of those are no newer than the given wave. The
+// returned channel is closed when a wave completes.
 func (h *holds) pending(last uint64) (all, earlier int, ended <-chan struct{}) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

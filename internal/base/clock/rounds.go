@@ -25,8 +25,8 @@ type Rounds struct {
 	wasIdle bool
 }
 
-// Rounds starts a periodic task. The parameter first is the delay before the first round, and interval is the delay
-// between the end of a round and the start of the next.
+// Rounds starts a periodic task. It takes the delay before the first round, and the interval between the end of a round
+// and the start of the next.
 //
 // An advance skips the rounds that have no work, and ends with one extra round if work has become due since the last
 // round. The due callback reports whether a round would have work at a given wall-clock time. Once the callback returns

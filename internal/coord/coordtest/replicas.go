@@ -212,7 +212,7 @@ func (r *Replicas) setIsolated(node int32, isolated bool) {
 		return
 	}
 	r.copying.Lock()   // waits until the current replication ends
-	r.copying.Unlock() //nolint:staticcheck // waiting is all that is wanted
+	r.copying.Unlock() //nolint:staticcheck // the lock is taken only to wait for its holder
 }
 
 func (r *Replicas) isIsolated(node int32) bool {

@@ -19,8 +19,8 @@ const (
 	classicGroup  = 2
 	consumerGroup = 3
 	shareGroup    = 11
-	// sharedTopics is the type of the record that lists the partitions for which a share group has state in
-	// __share_group_state. The group coordinator initializes the state of any partition that isn't listed.
+	// sharedTopics is the record type ShareGroupStatePartitionMetadata, which lists the partitions for which a share group
+	// has state in __share_group_state. The group coordinator initializes the state of any partition that isn't listed.
 	sharedTopics = 15
 	streamsGroup = 17
 )

@@ -122,8 +122,8 @@ func parseConfigList(list string) map[string]string {
 	return settings
 }
 
-// parseDescribedConfig parses KEY=VALUE sensitive=false synonyms={SOURCE:KEY=VALUE, ...}. The result set is false if
-// the value is Kafka's default.
+// parseDescribedConfig parses KEY=VALUE sensitive=false synonyms={SOURCE:KEY=VALUE, ...}. It also reports whether the
+// config was set explicitly, rather than having Kafka's default value.
 func parseDescribedConfig(line string) (key, value string, set bool) {
 	key, value, _ = strings.Cut(line, "=")
 	if i := strings.LastIndex(value, " sensitive="); i >= 0 {

@@ -17,9 +17,9 @@ import (
 )
 
 // producerIDGap is the distance between Kafka's largest producer ID and the first one that kbroker assigns. The gap
-// covers IDs that Kafka has assigned but that appear in no file yet. It also covers IDs that Kafka will assign if it
-// continues to serve other topics, which may be imported later. Two producers must never have the same ID, because the
-// records of one would be discarded as duplicates.
+// covers IDs that Kafka has assigned but that appear in no file yet. It also covers the IDs that Kafka will assign if
+// it keeps running for topics that are imported later. Two producers must never have the same ID, because the records
+// of one would be discarded as duplicates.
 const producerIDGap = 1 << 30
 
 // findProducerIDs finds the largest producer ID in Kafka's directories. Kafka's metadata log covers all IDs that were

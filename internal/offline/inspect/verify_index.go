@@ -84,7 +84,8 @@ func (p *partition) openIndexes(base, size int64, active bool) (*indexes, error)
 	} {
 		f, n, err := openFile(p.fs, x.path(c.kind))
 		if errors.Is(err, fs.ErrNotExist) {
-			// The index file is missing. If that is only worth a note, leave it to the simulated startup to report.
+			// The index file is missing. Report that here only if it is more serious than a note. Otherwise the simulated
+			// startup reports it.
 			if c.kind != storage.FileTxnIndex && size > 0 && x.severity() != Note {
 				if err := x.report(c.kind, x.severity(), -1, "missing; it is rebuilt from the log"); err != nil {
 					return x, err

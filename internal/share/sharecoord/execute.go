@@ -118,10 +118,10 @@ func (st *state) result() Result {
 		CompleteCount: st.completeCount}
 }
 
-// used reports whether a partition leader has read or written the state since it was initialized. Leaders do so only
-// while the group has members. Offsets can be reset only after the members have left, which bumps the group epoch. If
-// the state has been used, an Initialize with the same epoch must therefore be a delayed duplicate. Unlike in Kafka,
-// such a duplicate doesn't overwrite the later writes.
+// used reports whether a partition leader has read or written the state since it was initialized. If so, an Initialize
+// with the same state epoch is a delayed duplicate, and is ignored so that it doesn't overwrite later writes (Kafka
+// applies it). It can't be an offset reset: leaders use the state only while the group has members, a reset requires
+// them to leave, and leaving bumps the group epoch.
 func (st *state) used() bool {
 	return st.updates > 0 || st.leaderEpoch > 0 || len(st.batches) > 0 || st.completeCount > 0
 }

@@ -52,9 +52,9 @@ func (s *Shard) runMaintenance(out *coord.Output) {
 	}})
 }
 
-// removeMissingTopics deletes the state of topics that were deleted while the shard was not loaded on any broker. It
-// isn't called right after a load, because a broker that has just started may not know the latest topics yet. It keeps
-// the state of topics that are about to be imported from Kafka by kbroker adopt.
+// removeMissingTopics deletes the state of topics that were deleted while no broker had the shard loaded. It keeps the
+// state of topics that kbroker adopt has yet to import. It must not run right after a load, because a broker that has
+// just started may not know the latest topics yet.
 func (s *Shard) removeMissingTopics(out *coord.Output) {
 	deleted := map[[16]byte]bool{}
 	for id := range s.countByTopic {

@@ -60,7 +60,7 @@ type routedOp struct {
 	backoff   time.Duration // how long to wait before the next attempt
 }
 
-// NewRouter returns a Router for the broker nodeID, whose own share coordinator is passed as the second argument. peers
+// NewRouter returns a Router for the broker nodeID. The second argument is that broker's own share coordinator. peers
 // must reject requests that the remote broker doesn't support, because older kbroker versions have no share groups. A
 // zero Host uses the system clock and real goroutines.
 func NewRouter(nodeID int32, local *Service, cluster Cluster, peers interbroker.Requester, host coord.Host) *Router {
