@@ -67,8 +67,8 @@ type group struct {
 
 	// newMemberAdded is set if a member joined during a new group's initial rebalance delay.
 	newMemberAdded bool
-	// initialDelayLimit is the latest time (Output.Real) to which new members can extend the initial delay (see
-	// shortInitialDelayMillis).
+	// initialDelayLimit is the time on the system clock (Output.Real) beyond which new members can't extend the initial
+	// delay. See shortInitialDelayMillis.
 	initialDelayLimit int64
 
 	joinTimer, syncTimer *coord.Timer

@@ -16,7 +16,7 @@ import (
 //	v7  topic IDs
 //
 // The response omits the v5 fields if the client is authorized to create the topic but not to describe its configs
-// (ACL-08, META-31).
+// (rules ACL-08, META-31 in kafka-rules.md).
 func (h *Handlers) createTopics(r *wire.Request) {
 	req := r.Body.(*kmsg.CreateTopicsRequest)
 	resp := req.ResponseKind().(*kmsg.CreateTopicsResponse)

@@ -6,7 +6,7 @@ import "github.com/kbroker/kbroker/cluster/replica"
 const futureReplica = -3
 
 // readMovedToTier handles a fetch of a future replica below the local log start offset. Like a follower, a future
-// replica never reads from tiered storage (FETCH-36).
+// replica never reads from tiered storage (rule FETCH-36 in kafka-rules.md).
 func readMovedToTier(p Partition, r replica.ReadRequest) (replica.ReadResult, error) {
 	// A read of zero bytes validates the request and returns the offsets, without downloading anything.
 	r.MaxBytes, r.AtLeastOne = 0, false

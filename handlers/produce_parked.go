@@ -7,8 +7,8 @@ import (
 )
 
 // parkedProduce is a produce request with acks=-1 whose appends aren't all committed yet. It responds exactly once:
-// after the last commit, when its timeout expires (the records stay in the log, PROD-25), or when the broker stops. If
-// its connection closes, it is dropped.
+// after the last commit, when its timeout expires (the records stay in the log; rule PROD-25 in kafka-rules.md), or
+// when the broker stops. If its connection closes, it is dropped.
 type parkedProduce struct {
 	produceCall
 

@@ -107,7 +107,7 @@ type AppendError struct {
 	Message      string
 	RecordErrors []RecordError
 	// LogStartOffset is the log start offset for the Produce response. As in Kafka, it is -1 if the batch was rejected as
-	// too large or corrupt (PROD-16, see Log.appendError).
+	// too large or corrupt (rule PROD-16 in kafka-rules.md; see Log.appendError).
 	LogStartOffset int64
 }
 

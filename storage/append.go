@@ -171,8 +171,8 @@ func (l *Log) publish(v *view, leo int64, written int) {
 }
 
 // appendError converts err to an AppendError. Kafka returns the real log start offset for batches that the log itself
-// rejects, and -1 for those that are rejected earlier because they are too large or corrupt (PROD-16;
-// ReplicaManager.appendToLocalLog).
+// rejects, and -1 for those that are rejected earlier because they are too large or corrupt (rule PROD-16 in
+// kafka-rules.md; Kafka's ReplicaManager.appendToLocalLog).
 func (l *Log) appendError(err error) *AppendError {
 	e := &AppendError{Err: err, Message: err.Error(), LogStartOffset: l.LogStartOffset()}
 	for sentinel, ours := range map[error]error{

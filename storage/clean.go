@@ -47,10 +47,10 @@ const (
 	minCleanBuffer     = 4 << 10
 )
 
-// Clean compacts the log: up to CleanResult.CleanedTo, only the latest record of each key is retained (COMPACT-01;
-// Kafka's Cleaner.doClean). It first builds the offset map from the dirty section. It then rewrites all segments below
-// the last offset in the map, merges small ones, and swaps in the new segments. Appends and reads continue
-// concurrently. At most one compaction runs per log.
+// Clean compacts the log: up to CleanResult.CleanedTo, only the latest record of each key is retained (rule COMPACT-01
+// in kafka-rules.md; Kafka's Cleaner.doClean). It first builds the offset map from the dirty section. It then rewrites
+// all segments below the last offset in the map, merges small ones, and swaps in the new segments. Appends and reads
+// continue concurrently. At most one compaction runs per log.
 //
 // ErrCorruptMessage means that a batch is corrupt, so a retry would also fail. After ErrStorage or another I/O error,
 // the log is still usable unless Log.Err returns an error.

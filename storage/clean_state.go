@@ -22,7 +22,7 @@ func (s CleanState) DirtyRatio() float64 {
 	return float64(s.CleanableBytes) / float64(s.CleanBytes+s.CleanableBytes)
 }
 
-// Due reports whether the log should be cleaned now (COMPACT-03).
+// Due reports whether the log should be cleaned now (rule COMPACT-03 in kafka-rules.md).
 func (s CleanState) Due(cfg *LogConfig) bool {
 	return s.CleanableBytes > 0 && (s.OverdueMillis > 0 || s.DirtyRatio() > cfg.MinCleanableRatio)
 }

@@ -6,7 +6,7 @@ import (
 	"github.com/kbroker/kbroker/storage/batch"
 )
 
-// LogConfig has the topic configs that apply to a log. It can be replaced at any time (LOG-15).
+// LogConfig has the topic configs that apply to a log. It can be replaced at any time (rule LOG-15 in kafka-rules.md).
 type LogConfig struct {
 	SegmentBytes        int   // segment.bytes
 	SegmentMillis       int64 // segment.ms

@@ -221,7 +221,7 @@ func (c *leaderEpochs) of(offset int64) int32 {
 }
 
 // endOffset returns the largest epoch that isn't above the given one, and its end offset (Kafka's
-// LeaderEpochFileCache.endOffsetFor; LOFF-13, LOFF-14, KIP-279).
+// LeaderEpochFileCache.endOffsetFor; KIP-279; rules LOFF-13, LOFF-14 in kafka-rules.md).
 func (c *leaderEpochs) endOffset(epoch int32, leo int64) EpochEnd {
 	unknown := EpochEnd{Epoch: -1, EndOffset: -1}
 	entries := c.load()

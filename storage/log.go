@@ -229,7 +229,7 @@ func (l *Log) Size() int64 {
 	return v.closed + v.size
 }
 
-// SegmentBaseOf returns the base offset of the segment that holds offset (FETCH-10).
+// SegmentBaseOf returns the base offset of the segment that holds offset (for rule FETCH-10 in kafka-rules.md).
 func (l *Log) SegmentBaseOf(offset int64) int64 {
 	v := l.view.Load()
 	return v.segments[v.floor(offset)].base

@@ -1,10 +1,10 @@
 package storage
 
-// A log retains a producer's state for producer.id.expiration.ms after its last batch (IDEM-11). If there are many
-// producers, for example because an application creates a new producer for each record, the log evicts the least
-// recently active ones sooner, because their state is only needed while they may still retry a batch. Neither the
-// leader nor a follower rejects a batch because its producer was evicted. Both evict producers in the order of their
-// last batches in the log.
+// A log retains a producer's state for producer.id.expiration.ms after its last batch (rule IDEM-11 in kafka-rules.md).
+// If there are many producers, for example because an application creates a new producer for each record, the log
+// evicts the least recently active ones sooner, because their state is only needed while they may still retry a batch.
+// Neither the leader nor a follower rejects a batch because its producer was evicted. Both evict producers in the order
+// of their last batches in the log.
 
 const (
 	// retryMillis is how long a producer may retry a batch that wasn't acknowledged: 2 minutes in the Java client and 5 in

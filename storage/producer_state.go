@@ -11,7 +11,8 @@ import (
 )
 
 // dedupWindow is the number of batches whose metadata is cached for each producer. If a producer retries one of these
-// batches, the retry is acknowledged but not appended (IDEM-03). Clients have at most this many batches in flight.
+// batches, the retry is acknowledged but not appended (rule IDEM-03 in kafka-rules.md). Clients have at most this many
+// batches in flight.
 const dedupWindow = 5
 
 // batchMetadata is the cached metadata of a producer's batch (Kafka's BatchMetadata).

@@ -14,8 +14,8 @@ func noRelease() {}
 // Read returns whole batches from one segment, starting with the first batch that ends at or after offset, and ending
 // before upTo. Their total size is at most maxBytes, but with atLeastOne the first batch is returned even if it is
 // larger. The chunks reference the stored bytes without copying them, and stay valid until Release. An empty result has
-// no chunks. ErrOffsetOutOfRange means that offset is below the log start offset or beyond the log end offset
-// (FETCH-01, 03 to 06, 13, 33).
+// no chunks. ErrOffsetOutOfRange means that offset is below the log start offset or beyond the log end offset (rules
+// FETCH-01, FETCH-03 to FETCH-06, FETCH-13 and FETCH-33 in kafka-rules.md).
 //
 // To continue without skipping records, read at Records.Next. If upTo lies within a batch, that batch isn't returned
 // and Next is upTo; a read at that offset returns the whole batch.

@@ -11,9 +11,10 @@ import (
 )
 
 // ApplyRetention deletes the oldest segments if they exceed retention.ms or retention.bytes, or are entirely below the
-// log start offset (LOG-08 to -11, -14). It deletes nothing above the high watermark. If the whole log has expired, it
-// also rolls and deletes the active segment, so that an idle topic becomes empty. It also removes the files of
-// previously deleted segments once file.delete.delay.ms has elapsed. It returns the number of deleted segments.
+// log start offset (rules LOG-08 to LOG-11 and LOG-14 in kafka-rules.md). It deletes nothing above the high watermark.
+// If the whole log has expired, it also rolls and deletes the active segment, so that an idle topic becomes empty. It
+// also removes the files of previously deleted segments once file.delete.delay.ms has elapsed. It returns the number of
+// deleted segments.
 func (l *Log) ApplyRetention(now, highWatermark int64) (deletedSegments int, err error) {
 	l.startMu.Lock()
 	defer l.startMu.Unlock()

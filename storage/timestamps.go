@@ -14,7 +14,7 @@ var errFound = errors.New("found")
 
 // OffsetForTimestamp returns the first record at or after the log start offset whose timestamp is at least
 // timestampMillis. It also searches within compressed batches. Timestamps need not be monotonic. If there is no such
-// record below upTo, Offset is -1 (LOFF-03, LOFF-04).
+// record below upTo, Offset is -1 (rules LOFF-03, LOFF-04 in kafka-rules.md).
 func (l *Log) OffsetForTimestamp(timestampMillis, upTo int64) (found TimestampOffset, err error) {
 	err = l.withView(func(v *view) error {
 		found, err = l.offsetForTimestamp(v, timestampMillis, upTo)

@@ -18,7 +18,7 @@ type budget struct {
 	max       int64
 	used      int64 // bytes in use, excluding the overdraft
 	overdraft int64 // bytes that one holder was granted beyond the budget
-	// fullSince is the time (Server.nanos) at which used exceeded max, or 0 while used is within max.
+	// fullSince is when used exceeded max, on the clock of Server.nanos. It is 0 while used is within max.
 	fullSince int64
 	growing   []*budgetWaiter // waiters that already hold memory
 	starting  []*budgetWaiter // waiters that hold no memory yet

@@ -514,8 +514,8 @@ func (c *Conn) callRecovering(f func()) (ok bool) {
 }
 
 // checkStrings returns an error if a response has a string that is too long for a non-compact encoding, whose 16-bit
-// length would overflow (CONN-23). size is the size of the encoded response. Small responses and flexible versions
-// aren't affected.
+// length would overflow (rule CONN-23 in kafka-rules.md). size is the size of the encoded response. Small responses and
+// flexible versions aren't affected.
 func checkStrings(resp kmsg.Response, size int) error {
 	if size <= maxNonCompactString || resp.IsFlexible() {
 		return nil

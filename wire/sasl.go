@@ -45,7 +45,7 @@ type saslSession struct {
 	sasl  *sasl.Server
 	state saslState
 	// hasVersions is set after a successful ApiVersions request. Only one such request is allowed before authentication
-	// (SASL-01).
+	// (rule SASL-01 in kafka-rules.md).
 	hasVersions bool
 	// rawTokens is set if tokens aren't wrapped in SaslAuthenticate requests, which is the case after SaslHandshake
 	// version 0.

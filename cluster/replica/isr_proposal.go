@@ -43,8 +43,8 @@ const isrRetryMillis = 100
 // change (KIP-497; Kafka's Partition.maybeExpandIsr and maybeShrinkIsr).
 //
 //   - A follower joins if it has reached the high watermark and the start of the leader epoch, unless it is fenced or
-//     stopping (KIP-841) or would be removed again immediately. That last case is a follower that disconnected while
-//     the high watermark stood at its log end offset.
+//     stopping (KIP-841) or would be removed again immediately. (A disconnected follower can be at the high watermark,
+//     if the high watermark isn't advancing.)
 //   - A follower leaves if it hasn't caught up for lagMillis.
 //   - A follower leaves sooner if it is missing records and unavailable, as long as enough other replicas remain.
 func (l *leader) propose() bool {

@@ -40,8 +40,8 @@ type Group struct {
 	hasTopicsRecord bool
 
 	// The topics that the group's regular expressions match must be looked up again when Topics.TopicsVersion differs from
-	// matchedVersion, or the wall clock reaches matchedUntil. nextMatchAt is the earliest time (Output.Real) for that
-	// lookup.
+	// matchedVersion, or the wall clock reaches matchedUntil. nextMatchAt is the earliest time for that lookup, on the
+	// system clock (Output.Real).
 	matchedVersion, matchedUntil, nextMatchAt int64
 }
 

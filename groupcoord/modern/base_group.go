@@ -83,8 +83,8 @@ type BaseGroup[M Member] struct {
 
 	hooks Hooks[M]
 	info  *typeInfo
-	// lastAssignedAt is the time (Output.Real) at which this coordinator last computed an assignment. It is stored plus 1,
-	// so that 0 can mean never.
+	// lastAssignedAt is when this coordinator last computed an assignment, on the system clock (Output.Real). It is stored
+	// plus 1, so that 0 can mean never.
 	lastAssignedAt int64
 	// expired are the IDs of members that are about to be removed.
 	expired []string

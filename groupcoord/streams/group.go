@@ -39,7 +39,7 @@ type Group struct {
 	// it is modern.Topics.TopicsVersion plus 1.
 	plan        *plan
 	planVersion uint64
-	// delayedUntil is the time (Output.Real) at which the initial rebalance delay ends.
+	// delayedUntil is when the initial rebalance delay ends, on the system clock (Output.Real).
 	delayedUntil int64
 	// endpointsEpoch counts changes of the mapping from partitions to endpoints.
 	endpointsEpoch int32

@@ -30,7 +30,7 @@ type shard[M Machine] struct {
 	leaderEpoch int32
 	log         Log
 
-	loadRequestedAt int64 // when Load or LoadEmpty was called (Host.RealMillis)
+	loadRequestedAt int64 // when Load or LoadEmpty was called, on the clock of Host.RealMillis
 	// claimed is set once a goroutine has started the load.
 	claimed atomic.Bool
 	// loaded is closed when the first load has finished, successfully or not, or the shard is unloaded.
@@ -85,7 +85,7 @@ func (b *shardTimer) stop() {
 // pendingWrite is a write that has been appended but is not committed yet.
 type pendingWrite struct {
 	offset     int64
-	deadline   int64 // when the write times out (Output.Real)
+	deadline   int64 // when the write times out, on the clock of Output.Real
 	done       func(*Output, error)
 	cancelWait func()
 	failure    atomic.Pointer[error]

@@ -64,7 +64,7 @@ type coordinatorQuery struct {
 	// add is set if the partitions are to be added to the transaction rather than only verified.
 	add       bool
 	reply     func(codes []int16)
-	startedAt int64         // when the query was first sent (Host.RealMillis)
+	startedAt int64         // when the query was first sent, on the clock of Host.RealMillis
 	backoff   time.Duration // how long to wait before the next attempt
 }
 

@@ -64,7 +64,8 @@ type Shard struct {
 	timers       coord.Timers
 	// cleanup is the timer that periodically removes expired IDs.
 	cleanup *coord.Timer
-	// fullUntil is the time (Output.Real) until which a full shard rejects new IDs without looking for idle ones.
+	// Until fullUntil, a full shard rejects new IDs without looking for idle ones. It is a time on the system clock
+	// (Output.Real).
 	fullUntil int64
 }
 
@@ -194,7 +195,7 @@ func (s *Shard) write(out *coord.Output, t *transaction, next txnMetadata, then 
 const endReserveBytes = 64
 
 // deferIfWriting defers an operation if an earlier operation has requested a state transition that is not appended yet.
-// After that append, the callback rerun repeats the operation. If the operation cannot be rerun, the callback "end"
+// After that append, the callback rerun repeats the operation. If the operation cannot be rerun, the end callback
 // receives the error code instead. If no write is pending, deferIfWriting calls neither and returns false.
 func (s *Shard) deferIfWriting(out *coord.Output, t *transaction, rerun func(out *coord.Output),
 	end func(out *coord.Output, code int16)) bool {
@@ -222,7 +223,7 @@ func (s *Shard) awaitCommitted(out *coord.Output, done func(out *coord.Output, e
 }
 
 // delay holds a request until the transaction's markers are written, then calls resume. If that takes longer than
-// waitMillis, it calls the callback "end" with CONCURRENT_TRANSACTIONS.
+// waitMillis, it calls the end callback with CONCURRENT_TRANSACTIONS.
 func (s *Shard) delay(out *coord.Output, t *transaction, waitMillis int64, resume func(out *coord.Output),
 	end func(out *coord.Output, code int16)) {
 	if len(t.delayed) >= s.cfg.Limits.DelayedPerTransaction {

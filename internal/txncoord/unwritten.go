@@ -21,7 +21,7 @@ import (
 type unwritten struct {
 	// partitions are the partitions that received markers for the decision.
 	partitions []TopicPartition
-	// writeAt is the time (Output.Real) at which the state is written.
+	// writeAt is when the state is due to be written, on the system clock (Output.Real).
 	writeAt int64
 	// awaited is set once effects.AwaitMarkers has been called for the decision's markers.
 	awaited bool
@@ -62,7 +62,7 @@ func (s *Shard) hasUnsyncedMarkers(t *transaction) bool {
 }
 
 // waitForMarkerSync delays an operation that may write a record while the transaction has unflushed markers. The
-// callback rerun repeats the operation once they are flushed. If that takes too long, the callback "end" receives an
+// callback rerun repeats the operation once they are flushed. If that takes too long, the end callback receives an
 // error code instead. If there is nothing to wait for, waitForMarkerSync calls neither and returns false.
 func (s *Shard) waitForMarkerSync(out *coord.Output, t *transaction, rerun func(out *coord.Output),
 	end func(out *coord.Output, code int16)) bool {

@@ -19,7 +19,7 @@ func fatalAtStart(err error) bool {
 		errors.Is(err, errBadMeta)
 }
 
-// failDir takes a directory, with all its logs, offline until the next startup (LOG-16, Kafka's
+// failDir takes a directory, with all its logs, offline until the next startup (rule LOG-16 in kafka-rules.md; Kafka's
 // LogManager.handleLogDirFailure). The caller may hold any lock except the Manager's mu.
 func (m *Manager) failDir(d *dataDir, cause error) {
 	m.mu.Lock()

@@ -56,7 +56,7 @@ type Router struct {
 type routedOp struct {
 	Operation
 	done      func(Result)
-	startedAt int64         // when it was first sent (Host.RealMillis)
+	startedAt int64         // when it was first sent, on the clock of Host.RealMillis
 	backoff   time.Duration // how long to wait before the next attempt
 }
 
