@@ -24,7 +24,7 @@ func (p *partition) checkRemote() error {
 	if p.o.Store == nil {
 		p.report.RemoteUnchecked += int64(len(remote.Segments))
 		return p.reportFile("", Note, "remote-unchecked", -1, remote.Start,
-			"offsets %d to %d are in tiered storage (%s). Pass "+
+			"offsets %d to %d are in %s in tiered storage. Pass "+
 				"--tiered-storage to check them", remote.Start, remote.End-1, text.Counted(len(remote.Segments), "segment"))
 	}
 	for _, s := range remote.Segments {
