@@ -17,7 +17,7 @@ import (
 type Fault struct {
 	API     string `json:"api,omitempty"`     // name or key of an API, such as OffsetCommit
 	Version *int16 `json:"version,omitempty"` // request version
-	// topic name; also matches the topic's ID, and need not exist yet.
+	// Topic is a topic name. It also matches requests that use the topic's ID. The topic need not exist yet.
 	Topic           string `json:"topic,omitempty"`
 	Partition       *int32 `json:"partition,omitempty"` // requires Topic
 	Group           string `json:"group,omitempty"`
@@ -43,7 +43,7 @@ type Fault struct {
 	Error  string        `json:"error,omitempty"`
 	Delay  time.Duration `json:"delay,omitempty"`  // delays the response; the request is processed immediately
 	Jitter time.Duration `json:"jitter,omitempty"` // upper bound of an additional random delay
-	// limit in bytes per second, shared by all requests that are hit.
+	// Bandwidth is a limit in bytes per second, shared by all requests that the fault hits.
 	Bandwidth int64         `json:"bandwidth,omitempty"`
 	Throttle  time.Duration `json:"throttle,omitempty"` // throttle time in the response
 	Close     Moment        `json:"close,omitempty"`    // closes the connection Before or After processing

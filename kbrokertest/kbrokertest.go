@@ -122,7 +122,7 @@ func start(t testing.TB, opts ...Option) (*Broker, error) {
 	return &Broker{newControl(c), c.Broker(1), c, 1}, nil
 }
 
-// warnings selects the log levels that are shown by default.
+// warnings limits the log to warnings and errors, which is the default.
 var warnings = &slog.HandlerOptions{Level: slog.LevelWarn}
 
 // specOf converts options to a localcluster.Spec. Log output goes to the given handler unless the Logger option is set.

@@ -31,8 +31,8 @@ const (
 type access struct {
 	// listeners are the listeners that the command's own flags and configuration file define.
 	listeners []config.Listener
-	// listenersUnknown is set if --http was given without --listen. The listeners field may then describe a different
-	// broker than the one at --http.
+	// listenersUnknown is set if the broker's HTTP address was given without --listen. The listeners field may then
+	// describe a different broker than the one at that address.
 	listenersUnknown bool
 	// protocol is the security.protocol of --command-config, or nil without that file.
 	protocol    *config.Protocol

@@ -110,7 +110,7 @@ func get(ctx context.Context, cfg *config.Config, url string, limit int64) (stat
 
 // send sends an HTTP request and reads at most limit bytes of the response body.
 func send(cfg *config.Config, request *http.Request, limit int64) (status int, body []byte, err error) {
-	// No proxy: the broker is on this machine or in its network.
+	// Ignore any HTTP proxy in the environment, because the broker is expected to be on this machine or in its network.
 	client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true,
 		TLSClientConfig: clientTLS(cfg, request.URL.Host)}}
 	response, err := client.Do(request)

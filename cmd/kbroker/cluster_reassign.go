@@ -138,8 +138,8 @@ func addReassignFlags(cmd *cobra.Command, throttle string) *reassignFlags {
 	return f
 }
 
-// reassign connects to the cluster and calls run. Requests that any broker can serve are not sent to brokers that are
-// being decommissioned.
+// reassign connects to the cluster and calls run. leaving lists the brokers that are being decommissioned; a request is
+// sent to one of them only if no other broker can serve it.
 func (p program) reassign(cmd *cobra.Command, args []string, f *reassignFlags, leaving []int32,
 	run func(context.Context, reassign.Options) error) error {
 	cfg, err := config.Load(cmd.Flags())
@@ -201,7 +201,8 @@ func (p program) reassign(cmd *cobra.Command, args []string, f *reassignFlags, l
 	return run(cmd.Context(), o)
 }
 
-// withBrokers returns a copy of status that lists only the nodes that can serve a request addressed to broker.
+// withBrokers returns a copy of status that lists only the given broker. For reassign.AnyBroker, it lists the brokers
+// that are neither fenced nor leaving, or all nodes if there are no such brokers.
 func withBrokers(status httpapi.ClusterStatus, broker int32, leaving []int32) httpapi.ClusterStatus {
 	nodes := slices.DeleteFunc(slices.Clone(status.Nodes), func(n httpapi.NodeStatus) bool {
 		if broker != reassign.AnyBroker {

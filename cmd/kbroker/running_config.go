@@ -34,7 +34,7 @@ func (p program) settingsToShow(cmd *cobra.Command, running, all bool) (httpapi.
 		return settingsOf(cfg, all), nil
 	}
 	cfg, unreadable := serviceConfig()
-	// Even if its files can't be read, the service may be running at the default address.
+	// If the service's files can't be read, try the default HTTP address, where the service may be running anyway.
 	if unreadable != nil {
 		var err error
 		if cfg, err = config.New(config.Given{}); err != nil {

@@ -35,8 +35,8 @@ func reexecWithTimerSlack() {
 	if err != nil || unix.Prctl(unix.PR_SET_TIMERSLACK, uintptr(timerSlack), 0, 0, 0) != nil {
 		return
 	}
-	// Exec could interrupt the Go runtime's signal handler, and the signal would be lost. The kernel's default action
-	// can't be interrupted.
+	// Restore the default action for SIGINT and SIGTERM during Exec. Otherwise Exec could interrupt the Go runtime's
+	// signal handler, and the signal would be lost.
 	defaultAction := new([64]byte) // as large as any system's struct sigaction
 	handlers := map[syscall.Signal]*[64]byte{syscall.SIGINT: {}, syscall.SIGTERM: {}}
 	for s, handler := range handlers {

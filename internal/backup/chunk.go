@@ -24,8 +24,8 @@ var errCorrupt = errors.New("corrupt")
 // chunk is a file that holds consecutive record batches of one partition.
 type chunk struct {
 	SHA256 string `json:"sha256"`
-	// Suffix makes the file name unique. It is set if, when the chunk was written, a concurrent command that prunes old
-	// backups had marked the name without a suffix for deletion.
+	// Suffix is appended to the file name if the plain name was marked for deletion when the chunk was written. This
+	// happens if a concurrent command is pruning old backups.
 	Suffix string `json:"suffix,omitempty"`
 	Bytes  int64  `json:"bytes"`
 	// First is the base offset of the chunk's first batch. End is the offset that follows its last batch.

@@ -21,7 +21,8 @@ type environment struct {
 	sequential bool
 }
 
-// now returns the wall clock time. It strips the monotonic reading, which stops while a machine is suspended.
+// now returns the wall clock time. It strips the monotonic clock reading, so that durations include any time for which
+// the machine was suspended.
 func (e environment) now() time.Time {
 	if e.clock != nil {
 		return e.clock()

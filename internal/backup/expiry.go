@@ -31,9 +31,9 @@ func (pl *planner) logConfig(topic string) storage.LogConfig {
 	return metadata.LogConfig(pl.source.Layers(pl.Static, -1, topic))
 }
 
-// retentionMillis returns the retention.ms that a partition will have after the restore, or -1. The restored broker may
-// or may not be started with the original broker's configuration, so the shorter of the two values is used, unless a
-// retention config was passed to the restore.
+// retentionMillis returns the retention.ms that a partition will have after the restore, or -1. If no retention config
+// was passed to the restore, the broker may later be started with either the defaults or the original broker's
+// configuration, so the shorter of these two retention times is returned.
 func (pl *planner) retentionMillis(p *partition) int64 {
 	millis := int64(-1)
 	if cfg := pl.logConfig(p.Topic); cfg.Delete {

@@ -190,7 +190,8 @@ type compactionScan struct {
 }
 
 func (s *compactionScan) visit(h batch.Header, _ []byte) bool {
-	// A gap directly after the planned end counts too, because the timestamps of the missing records are unknown.
+	// A gap directly after the planned end offset counts too, because the missing records may have been written before the
+	// target time.
 	if h.BaseOffset > s.next {
 		s.addGap(s.next, h.BaseOffset)
 	}
@@ -219,7 +220,8 @@ func (s *compactionScan) addGap(from, end int64) {
 	s.gapEnd = end
 }
 
-// lastStable returns the first offset that is not restored, or that belongs to a transaction that is not restored.
+// lastStable returns the last stable offset of the restored partition: the first offset of any transaction that is open
+// or will be restored as aborted. If there is no such transaction, it returns the end offset.
 func (s *compactionScan) lastStable() int64 {
 	offset := s.firstRevoked
 	for _, first := range s.open {

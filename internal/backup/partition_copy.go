@@ -91,7 +91,8 @@ func (c *partitionCopy) apply(r service.Response) outcome {
 		if r.Reach() > c.LastStable() {
 			return outcome{verdict: compactedPastPoint}
 		}
-		// Removing a tombstone or a marker takes two compactions; the first removes the records that it applies to.
+		// The log was compacted between two reads, so tombstones or abort markers for the prefix may be gone. That is
+		// impossible below compactedBelow, where an earlier compaction had already removed the records that they apply to.
 		if !c.uniform && scan.Next > c.compactedBelow {
 			c.next = c.Start
 			return outcome{verdict: restart}
@@ -106,8 +107,8 @@ func (c *partitionCopy) apply(r service.Response) outcome {
 }
 
 // reusableChunks returns the chunks from a partition's previous backup that may still match the start of the
-// partition's current log. If the last chunk is smaller than smallBytes, it is copied again together with the new
-// records; otherwise each backup would add a file for each partition.
+// partition's current log. A last chunk that is smaller than smallBytes is omitted, so that it is merged with the new
+// records; otherwise each backup would add a small file for each partition.
 func reusableChunks(previous *partition, now service.Extent, smallBytes int64) (chunks []chunk) {
 	if previous.Start > now.Start { // the log start offset went back, so the cluster was restored
 		return nil

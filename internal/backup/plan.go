@@ -58,8 +58,8 @@ func newPlan(m *Manifest, wanted func(topic string) bool) *plan {
 // commits reports whether the coordinator had decided to commit a transaction that is open at the end of a partition.
 func (pl *plan) commits(tp storage.TopicPartition, producerID int64, epoch int16) bool {
 	d, ok := pl.decided[producerID]
-	// With transaction version 2, the commit decision bumps the producer epoch, and the next transaction may begin without
-	// a new record in __transaction_state.
+	// With transaction version 2, the commit decision bumps the producer epoch. Records that already have the bumped epoch
+	// belong to the next transaction, which may not appear in __transaction_state yet.
 	if !ok || d.ClientTransactionVersion >= 2 && epoch >= d.ProducerEpoch {
 		return false
 	}

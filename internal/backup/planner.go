@@ -52,8 +52,8 @@ func (r RestoreRequest) firstCandidate(names []string) (int, error) {
 	return min(len(names)-1, after), nil
 }
 
-// prefersLater reports whether a candidate backup is too old for the request, so that a later backup should be used.
-// The names alone don't show this, because a backup's name can be later than its actual time if a clock was set back.
+// prefersLater reports whether a candidate backup was taken before the target time, so that a later backup should be
+// used. It checks the manifest's time, because the time in a backup's name can be too late if a clock was set back.
 func (r RestoreRequest) prefersLater(m *Manifest) bool {
 	return r.Name == "" && m.Time.Before(r.Until.Truncate(time.Millisecond))
 }

@@ -71,8 +71,8 @@ func restoredPartition(old metadata.PartitionInfo, brokers []int32) metadata.Par
 	return p
 }
 
-// restoreID returns restored.Identity.ID: the backup's name, and a digest of everything that the brokers of a cluster
-// must agree on.
+// restoreID returns the ID by which the brokers of a cluster check that they were restored identically. It consists of
+// the backup's name and a digest of the restored metadata, offsets and chunks.
 func (pl *planner) restoreID(img *metadata.Image) string {
 	digest := sha256.New()
 	digest.Write(img.EncodeSnapshot())

@@ -49,7 +49,8 @@ func (t *taker) dropDivergedChunks(ctx context.Context, p *partition) error {
 		}
 		h, err := batch.ParseHeader(r.Batches)
 		switch {
-		case r.Corrupt != "": // the chunk may be the only intact copy
+		// The source is corrupt here, so keep the chunk: it may be the only intact copy.
+		case r.Corrupt != "":
 			return nil
 		case err == nil && h.NextOffset() == last.End && h.CRC == last.LastCRC && h.LeaderEpoch == last.LastEpoch:
 			return nil

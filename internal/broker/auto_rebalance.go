@@ -67,7 +67,8 @@ func (b *state) autoRebalance(ctx context.Context, log *slog.Logger, client *int
 	}
 }
 
-// brokersToRebalance returns the IDs of all brokers if one of them is new, all are active, and self has the lowest ID.
+// brokersToRebalance returns the IDs of all brokers if the broker self should start a rebalance, and nil otherwise. It
+// should if all brokers are active, one of them has never been included in a rebalance, and self is the lowest ID.
 func brokersToRebalance(img *metadata.Image, self int32) (ids []int32) {
 	joined := false
 	for _, b := range img.Brokers() {

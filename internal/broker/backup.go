@@ -62,7 +62,7 @@ func (b *state) checkRestored() error {
 }
 
 // confirmRestore waits, at the first startup after a restore, until a majority of the cluster's brokers are known to
-// have the same data. Package restored explains why.
+// have been restored from the same backup. Brokers with different data would form a cluster that loses records.
 func (b *state) confirmRestore(ctx context.Context) error {
 	m := b.membership
 	if m == nil || b.replaces {

@@ -58,8 +58,8 @@ const (
 )
 
 // Broker is a running broker. It directly owns the resources that last as long as the process: addresses, connections,
-// TLS keys and the HTTP server. Data, metadata and coordinators belong to its state (see type state), which a reset
-// replaces.
+// TLS keys and the HTTP server. Data, metadata and coordinators belong to its current [state], which the control API
+// replaces when a test resets the broker.
 type Broker struct {
 	cfg         *config.Config
 	options     Options
@@ -113,8 +113,9 @@ var componentLoggers = []string{"broker", "cluster", "groupcoord", "handlers", "
 	"storage",
 	"txncoord", "wire"}
 
-// Run runs a broker until ctx is done or a component fails. Cancellation isn't an error, even during startup. log must
-// enable all levels, because the broker filters by the configured level, which can change at run time.
+// Run runs a broker until ctx is done or a component fails. Cancellation isn't an error, even during startup. The log
+// argument must have all levels enabled, because the broker does its own filtering, with a level that can change at run
+// time.
 func Run(ctx context.Context, cfg *config.Config, log *slog.Logger, options Options) error {
 	b, err := StartWith(ctx, cfg, log, options)
 	if err != nil {
@@ -244,7 +245,7 @@ func (b *Broker) startServingClients(ctx context.Context, s *state) (err error) 
 	return b.startWire(ctx)
 }
 
-// live returns the broker's current state object, or nil until all of that state's components have been created.
+// live returns the broker's current [state], or nil while that state's components are still being created.
 func (b *Broker) live() *state {
 	if !b.up.Load() {
 		return nil

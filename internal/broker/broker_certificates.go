@@ -45,7 +45,7 @@ func joinHosts(c *config.Cluster) (hosts []string) {
 	for _, address := range c.Join {
 		host, _, _ := net.SplitHostPort(address)
 		hosts = append(hosts, host)
-		// Also accept a certificate for localhost, which resolves to this address.
+		// For 127.0.0.1, also accept a certificate that was issued for localhost.
 		if host == "127.0.0.1" {
 			hosts = append(hosts, "localhost")
 		}
@@ -58,7 +58,8 @@ func joinHosts(c *config.Cluster) (hosts []string) {
 }
 
 // sharedWithClients reports whether clients may present certificates from the CA that signed this broker's certificate.
-// A dedicated controller has no client listeners, but often uses the same configuration as the brokers.
+// A dedicated controller has no client listeners, so it checks the settings for a listener named SSL, which it often
+// shares with the brokers.
 func sharedWithClients(cfg *config.Config, chain []*x509.Certificate) bool {
 	listeners := cfg.Listeners
 	if len(listeners) == 0 {

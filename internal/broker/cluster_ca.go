@@ -59,7 +59,8 @@ func (e *encryption) agreeOnCA(ctx context.Context, node *cluster.Node) error {
 		return s
 	}
 	clusterKey := string(e.cfg.Cluster.Key)
-	// offer stores this broker's CA key, with the cluster's stored certificate if there is one.
+	// offer proposes this broker's CA as the cluster's CA. If certificate is not empty, it is stored in place of this
+	// broker's CA certificate.
 	offer := func(certificate string) error {
 		own, err := e.generated.Share(clusterKey)
 		if err != nil {
@@ -77,8 +78,8 @@ func (e *encryption) agreeOnCA(ctx context.Context, node *cluster.Node) error {
 		}
 	}
 	if restored := stored(); node.Image().AuthorityRestored() {
-		// Keep the CA from the backup if this broker can use it. Otherwise the first broker that reaches this point replaces
-		// that CA with its own.
+		// The stored CA comes from a backup. Keep it if this broker can decrypt or already has its key. Otherwise, the first
+		// broker to get here replaces it with its own CA.
 		certificate := restored.Certificate
 		replaced, err := e.generated.Adopt(restored, clusterKey)
 		switch {

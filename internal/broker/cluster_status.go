@@ -24,8 +24,8 @@ type statusBuilder struct {
 	quorum quorum.Quorum
 	static *config.Static
 	self   int32
-	// full is true if this broker's disk is full. The metadata records a full disk only for brokers that can transfer
-	// their partitions to another broker.
+	// full is true if this broker's disk is full. This can't be read from img, because the metadata records a full disk
+	// only if another broker can take over the partitions.
 	full bool
 	// memorySpent is true if this in-memory broker has exhausted its memory budget.
 	memorySpent bool
@@ -244,9 +244,9 @@ func kindOf(n httpapi.NodeStatus) string {
 	return "broker"
 }
 
-// wantedVoters returns how many voters the quorum should have, given the nodes that are up. A node that restarted
-// without its data becomes a voter again only after a delay. Until then, the quorum may lose its majority if one more
-// node fails.
+// wantedVoters returns how many voters the quorum should have, given the nodes that are up. The actual number can be
+// lower, because a node that restarted without its data becomes a voter again only after a delay. Until then, one more
+// failure may cost the quorum its majority.
 func (m statusBuilder) wantedVoters(nodes []httpapi.NodeStatus) int {
 	var up []int32
 	for _, n := range nodes {

@@ -98,8 +98,7 @@ func (v *clusterView) Status(ctx context.Context, most int) (httpapi.ClusterStat
 			s.quorum = q
 		}
 	}
-	// Add this broker's own stalled disk if the quorum state doesn't list it. A standalone broker has no controller to
-	// report the stall to.
+	// Report a stall of this broker's own disk even if the quorum state doesn't list it, as on a standalone broker.
 	if v.diskStall() > 0 && !slices.Contains(s.quorum.StalledDisks, s.self) {
 		s.quorum.StalledDisks = append(slices.Clone(s.quorum.StalledDisks), s.self)
 	}

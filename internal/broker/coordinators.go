@@ -26,7 +26,8 @@ type coordinators struct {
 	markers txncoord.MarkersWriter
 	// local writes markers only into partitions that this broker leads.
 	local *txncoord.LocalMarkers
-	// admission sends requests to a transaction's coordinator, which may be on another broker.
+	// admission adds partitions to a transaction, or verifies that they were added, before records are appended. It calls
+	// the transaction's coordinator, which may be on another broker.
 	admission *txncoord.Admission
 	// queries sends the requests that other brokers respond to immediately, without waiting for a commit.
 	queries interbroker.Requester
@@ -63,9 +64,9 @@ func (b *state) newCoordinators(dial func(ctx context.Context, node int32) (net.
 	}
 	c.markers = txncoord.NewClusterMarkers(b.cfg.NodeID, c.local, b.leaderOf, b.newPeerClient(interbroker.Config{}))
 	var own txncoord.OwnMarkers
-	// The transaction coordinator can skip writing some transaction state records, but the first kbroker release can't
-	// reconstruct them after a crash. Skipping saves little on a disk without fsync, so in that case all records are
-	// written.
+	// If own is set, the transaction coordinator omits some records from __transaction_state, which saves syncs. The first
+	// kbroker release can't reconstruct these records after a crash, so own stays nil on a disk without fsync, where it
+	// would save little.
 	if dial == nil && (b.cfg.InMemory() || b.cfg.Durability == config.DurabilityFsync) {
 		own = c.local
 	}
@@ -124,7 +125,8 @@ func (b *state) startCoordinators() {
 	c := &b.coordinators
 	c.maxBatchBytes = metadata.NewTopicSetting(b.node.Settings(), "max.message.bytes", config.Layers.Int)
 	offsets, transactions := b.coordinatorTopic(groupcoord.OffsetsTopic), b.coordinatorTopic(txncoord.StateTopic)
-	// fresh is false for the first metadata delta, which lists all partitions that already exist.
+	// fresh is false for the first metadata delta, because that delta lists existing partitions instead of newly created
+	// ones.
 	fresh := false
 	b.node.Subscribe(func(d metadata.Delta, _ *metadata.Image) {
 		coord.ApplyDelta(c.groups.Runtime(), offsets, d, fresh)

@@ -9,7 +9,7 @@ import (
 // When only 1/scarceFileShare of the file descriptors are free, segment files are closed to make room for connections.
 const scarceFileShare = 8
 
-// shareDescriptors makes the client listeners close segment files when file descriptors run low.
+// shareDescriptors makes the client listeners free file descriptors when few are left, by closing segment files.
 func (b *state) shareDescriptors() {
 	// After a reset b.reserved is empty, because the listeners are already open.
 	for i := range b.reserved {

@@ -87,7 +87,9 @@ func (b *Broker) finishEncryption(img *metadata.Image) (err error) {
 		awaitControllerCA(b.failed, e.node())
 		e.shareCA(b.failed, e.node())
 	}
-	if b.cfg.Cluster != nil { // the keys can still be configured through another broker
+	// In a cluster, start even if no listener has a key, because keys can be configured dynamically through another
+	// broker.
+	if b.cfg.Cluster != nil {
 		return nil
 	}
 	return b.encryption.reachable()
@@ -148,7 +150,7 @@ func (e *encryption) settings(listener string, layers config.Layers) tlskeys.Set
 		case name != tlskeys.CertificateFile && name != tlskeys.KeyFile:
 			return layers.OfListener(listener, name)
 		case !e.own.On:
-			// The configured certificate and key files apply only to the HTTP listener.
+			// Without --tls, a certificate that is generated or configured is for the HTTP listener only.
 			return ""
 		case name == tlskeys.CertificateFile:
 			return e.own.CertFile

@@ -17,7 +17,7 @@ func (e *encryption) generateCertificate() error {
 	if e.own.CertFile != "" || !e.own.On && !(e.own.HTTP && !e.hasStore()) {
 		return nil
 	}
-	// Don't generate a certificate that no listener would use.
+	// An inline key takes precedence on the Kafka listeners, so a generated certificate would be unused.
 	if e.cfg.InMemory() && !e.own.HTTP && e.cfg.Static.IsSet(tlskeys.KeystoreKey) {
 		return nil
 	}

@@ -77,8 +77,8 @@ func (b *Broker) wireLimits(ctx context.Context, l config.Layers) (wire.Limits, 
 // maxIdleTimeout is long enough to mean never.
 const maxIdleTimeout = 100 * 365 * 24 * time.Hour
 
-// count converts Kafka's connection limit to the convention of wire.Limits. In Kafka, a limit of 0 allows no
-// connections.
+// count converts one of Kafka's connection limits to a value for wire.Limits. In Kafka, 0 allows no connections, which
+// wire.Limits expresses as wire.None.
 func count(n int) int {
 	if n <= 0 {
 		return wire.None

@@ -54,7 +54,7 @@ type reservation struct {
 	// given is the listener from Deps.Listen, if any, which is used instead of a socket. It queues the connections of
 	// clients that connect before the broker is ready.
 	given net.Listener
-	// shared, if set, is called to close segment files when connections need their file descriptors.
+	// shared, if set, closes segment files. It is called when file descriptors for connections run low.
 	shared func()
 }
 

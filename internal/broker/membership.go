@@ -319,8 +319,8 @@ func (m *membership) registered(node int32) (*metadata.BrokerInfo, *metadata.Con
 	return nil, nil
 }
 
-// replaced reports whether the node ID now belongs to an active broker or a dedicated controller with a different
-// directory ID.
+// replaced reports whether another node has taken over a node ID: that is, whether an unfenced broker or a dedicated
+// controller is registered under this node ID with a different directory ID.
 func (m *membership) replaced(node int32, directory [16]byte) bool {
 	info, controller := m.registered(node)
 	if controller != nil {

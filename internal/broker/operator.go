@@ -22,8 +22,8 @@ type operator struct {
 	exiting     bool    // the process is exiting
 }
 
-// outage is a period during which the broker is down: its old state object (see type state) has stopped, and the new
-// one hasn't started. The new one starts when wake is signaled.
+// outage is a period during which the broker is down: its old [state] has stopped, and the new one hasn't started. The
+// new state starts when wake is signaled.
 type outage struct {
 	wake      chan struct{}
 	restarted chan error
@@ -38,8 +38,8 @@ func (b *Broker) ownOperator() control.Operator {
 	return b.operator
 }
 
-// Disturb makes a ready broker stop responding to clients if paused is true, and reset their connections if cut is
-// true. Passing false reverts the respective effect.
+// Disturb simulates a failure of a ready broker. While paused is true, the broker doesn't respond to clients. While cut
+// is true, it resets their connections.
 func (b *Broker) Disturb(paused, cut bool) {
 	if b.server != nil { // a dedicated controller has no client server
 		b.server.SetIsolated(cut)
@@ -66,7 +66,8 @@ func (o *operator) States() []control.BrokerState {
 	return []control.BrokerState{s}
 }
 
-// change calls do to change the broker's run state, and then updates the broker's server to match.
+// change calls do, which stops, starts, pauses or isolates the broker. It then suspends or resets client connections
+// accordingly.
 func (o *operator) change(do func() error) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()

@@ -49,7 +49,8 @@ func (b *Broker) forRegistry() registry.Broker {
 		return registry.Broker{Topic: b.registry.topic}
 	}
 	found := registry.Broker{Node: s.node, Static: s.cfg.Static, Topic: b.registry.topic}
-	// stateLock is held during a reset, but also during shutdown. The ready flag tells the two apart.
+	// A reset is in progress if stateLock is held and the broker is ready. A shutdown also holds the lock, but clears the
+	// ready flag first.
 	found.Resetting = len(b.stateLock) > 0 && b.ready.Load()
 	found.BeforeChange = s.links.BeforeSchemaChange
 	if s.membership != nil {

@@ -31,8 +31,8 @@ var (
 			"standalone broker, or an in-process cluster (POST /v1/clusters)"})
 )
 
-// standalone describes the broker to package reset as a single-node cluster. A stopped, paused or disconnected broker
-// is resumed first.
+// standalone returns this broker as a single-node reset.Cluster. If the control API has stopped, paused or isolated the
+// broker, that is undone first.
 func (b *Broker) standalone() (*reset.Cluster, error) {
 	if b.cfg.Cluster != nil {
 		return nil, errSeveralProcesses

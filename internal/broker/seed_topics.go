@@ -38,7 +38,8 @@ func (b *state) enoughSeedBrokers(img *metadata.Image) bool {
 		}
 	}
 	formed := b.membership.formed
-	if len(formed.InitialVoters) > 0 && active < len(formed.Voters) { // Voters is empty if there is already a metadata log
+	// In a new cluster, wait for all initial voters. Voters is empty if there is already a metadata log.
+	if len(formed.InitialVoters) > 0 && active < len(formed.Voters) {
 		return false
 	}
 	missing := slices.ContainsFunc(b.cfg.Topics, func(t config.SeedTopic) bool { return img.Topic(t.Name) == nil })

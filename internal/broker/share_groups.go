@@ -6,7 +6,8 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
-// serveShareGroups connects the group coordinator to the dependencies of share groups.
+// serveShareGroups enables share groups in the group coordinator, by giving it access to the share coordinator and to
+// log end offsets.
 func (b *state) serveShareGroups() {
 	b.groups.ServeShareGroups(groupcoord.ShareDeps{States: &b.shareStates, EndOffsets: b.endOffsets})
 }

@@ -62,7 +62,7 @@ func (b *state) shareSettings(group string) *share.Settings {
 	return s
 }
 
-// startSharePartitions subscribes to config changes. Share partitions are notified of leader changes directly.
+// startSharePartitions notifies the share partitions of changes to broker and group configs.
 func (b *state) startSharePartitions() {
 	service := b.sharePartitions.service
 	b.node.Settings().OnChange(func(config.Layers) { service.SettingsChanged("") })

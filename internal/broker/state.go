@@ -28,7 +28,7 @@ type state struct {
 	dirs     []string
 	memory   *memoryMonitor // nil if the data is on disk
 	manager  *dirs.Manager
-	metadata io.Closer // lock of a metadata directory that isn't a data directory
+	metadata io.Closer // holds the metadata directory's lock, unless it is also a data directory
 	// metadataFS and metadataDir locate the metadata log.
 	metadataFS  vfs.FS
 	metadataDir string
@@ -57,8 +57,8 @@ func newState(b *Broker) *state {
 	return s
 }
 
-// propagateFailure makes the Broker fail if a component of the state fails. For a state that replaces another, it is
-// called only after the new state has started successfully.
+// propagateFailure makes the Broker fail if a component of this state fails. After a reset, it is called only once the
+// new state has started, so that a failed start can be rolled back.
 func (b *state) propagateFailure() {
 	b.components.Go(func() error {
 		<-b.broken.Done()

@@ -16,7 +16,7 @@ func saltKey(img *metadata.Image) []byte {
 	var id metadata.TopicID
 	if brokers := img.Brokers(); len(brokers) > 0 {
 		id = brokers[0].Directory
-		// A standalone broker registers no such ID, so use the ID of its first log directory.
+		// A standalone broker registers without a Directory, so use the ID of its first log directory.
 		if id == (metadata.TopicID{}) && len(brokers[0].LogDirs) > 0 {
 			id = brokers[0].LogDirs[0]
 		}
@@ -29,7 +29,7 @@ type staticUsers struct {
 	passwords map[string]config.Secret
 
 	mu sync.Mutex
-	// credentials were derived from key.
+	// key is the salt key from which credentials were derived.
 	key         []byte
 	credentials scramCredentials
 }
@@ -48,8 +48,8 @@ func newStaticUsers(passwords map[string]config.Secret, img *metadata.Image) (*s
 }
 
 // credentialsFor returns the credentials whose salts are derived from key. The key changes when a cluster forms. The
-// next authentication then hashes all passwords again, which takes about a millisecond for each user and mechanism. It
-// does so whichever user it names, so neither the salt nor the delay reveals which users exist.
+// next authentication then hashes all passwords again, which takes about a millisecond for each user and mechanism.
+// This happens for unknown users too, so neither the salt nor the delay reveals which users exist.
 func (u *staticUsers) credentialsFor(key []byte) (scramCredentials, error) {
 	u.mu.Lock()
 	defer u.mu.Unlock()

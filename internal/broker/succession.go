@@ -19,8 +19,8 @@ import (
 
 var errClusterRestore = errors.New("a member of a cluster can't start from a snapshot. Use a standalone broker")
 
-// succession holds what a new state object (see type state) inherits from the earlier ones of the same broker, for
-// example after a reset.
+// succession holds what a broker carries over when it is restarted in-process with a new [state], for example by a
+// reset through the control API.
 type succession struct {
 	carryover     *reset.Carryover     // nil before the first reset
 	clientHandler *reset.ClientHandler // nil before the first reset
@@ -28,8 +28,8 @@ type succession struct {
 	resumes       bool                 // the state starts with existing data, so --topic creates no topics
 	// restoredAtStart is set if the broker's first state starts from a snapshot.
 	restoredAtStart bool
-	// incarnation is the broker's incarnation ID in the state's initial metadata, so that the broker keeps its
-	// leaderships. It is zero if the broker registers again or is standalone.
+	// incarnation is the incarnation ID found in the initial metadata. The broker reuses it, so that it remains the leader
+	// of its partitions. It is zero if the broker is standalone or has to register again.
 	incarnation metadata.TopicID
 	// retired is set when the state is being replaced.
 	retired atomic.Bool
@@ -38,7 +38,7 @@ type succession struct {
 // failsBroker reports whether the error that stopped the state's components should fail the broker. Errors of a state
 // that is being replaced don't fail the broker, because the next state either recovers the logs or discards them.
 func (b *state) failsBroker(cause error) bool {
-	// Canceled means that all components exited without an error.
+	// The cause is context.Canceled if all components exited without an error.
 	return !errors.Is(cause, context.Canceled) && !b.retired.Load()
 }
 
@@ -54,8 +54,8 @@ func (b *state) takeIncarnation(img *metadata.Image) {
 	}
 }
 
-// nodeSuccession returns the cluster.Succession for the state's node. In-process brokers either start at the same time,
-// or receive a message from the Raft leader shortly after they start.
+// nodeSuccession returns what the node takes over from before a reset. SimultaneousStart is safe for an in-process
+// cluster: its brokers start together, and a broker that starts later soon hears from the Raft leader.
 func (b *state) nodeSuccession() cluster.Succession {
 	return cluster.Succession{Former: b.carryover.Metadata(), Incarnation: b.incarnation,
 		SimultaneousStart: b.options.Cluster != nil}
@@ -72,7 +72,8 @@ func (b *state) resumeClients(h *handlers.Handlers) {
 
 // requestHandler returns the handler for client requests. It is called once, after the coordinators have started.
 func (b *state) requestHandler() func(*wire.Request) {
-	// The control API may stop or kill this broker before the next reset.
+	// Start tracking group members and producers now. The next reset needs them even if the control API has stopped or
+	// killed this broker by then.
 	if b.options.Control != nil {
 		b.watchShards()
 	}
@@ -94,7 +95,7 @@ func (b *state) newStash(sync bool) reset.Stash {
 
 // recoverStash completes or rolls back a reset that was interrupted by a crash of the previous process.
 func (b *state) recoverStash() error {
-	// An interrupted reset within the running process is handled by type swap instead.
+	// If a reset fails while the process keeps running, [swap] rolls it back instead.
 	if b.cfg.InMemory() || b.replaces {
 		return nil
 	}
@@ -135,7 +136,8 @@ func (b *state) putContents() error {
 	return c.Write(b.fs, b.dirs, b.metadataFS, b.metadataDir)
 }
 
-// noteInheritedData sets reset.History.Inherited for a broker with tiered storage that starts with data on disk.
+// noteInheritedData records that the broker started with data on disk, which may be a copy of another broker's data.
+// The objects in tiered storage may then belong to that other broker, so a reset must not delete them.
 func (b *state) noteInheritedData() {
 	if b.options.TieredStore == nil || b.cfg.InMemory() {
 		return

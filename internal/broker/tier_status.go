@@ -50,7 +50,8 @@ func summarizeTier(img *metadata.Image, s tier.Status, reads object.Stats) *http
 			tp := storage.TopicPartition{Topic: name, Partition: int32(n)}
 			p := replicas[tp]
 			status.Bytes += info.Remote.Bytes
-			// The background check and a fetch may have found the same segments, so don't add the two counts.
+			// The background check and client fetches may have found the same unreadable segments, so use the larger count
+			// instead of the sum.
 			t.UnreadableSegments += max(unreadable[tp], s.Missing[tp])
 			if p.Leader {
 				t.RemoteBytes, t.RemoteSegments = t.RemoteBytes+p.RemoteBytes, t.RemoteSegments+p.RemoteSegments

@@ -44,7 +44,8 @@ func (b *state) removeExpiredTokens(ctx context.Context) error {
 					b.log.Warn("failed to remove expired delegation tokens", "error", err)
 				}
 			}
-			// Only the active controller reports the expired tokens to the shared clock, so that each is counted once.
+			// Only the active controller adds to the count that the control API reports when it advances the clock. Otherwise
+			// each broker would count the same tokens.
 			if b.node.Quorum().LeaderID == b.cfg.NodeID {
 				b.options.Clock.RecordDue(clock.Due{TokensExpired: expired})
 			}

@@ -32,8 +32,8 @@ func isPermanent(err error) bool {
 	return responded && !kafka.Retriable || errors.Is(err, errUnsupported) || errors.Is(err, errRejected)
 }
 
-// orUnsupported explains a failed request. It returns errUnsupported if the source does not support the request's API,
-// and err otherwise.
+// orUnsupported returns errUnsupported if the source does not support the API of a failed request. Otherwise it returns
+// err.
 func (l *link) orUnsupported(ctx context.Context, key kmsg.Key, err error) error {
 	if supported, unknown := l.source.supports(ctx, key); !supported && unknown == nil {
 		return errUnsupported

@@ -397,7 +397,8 @@ func (l *link) promoteStopped(ctx context.Context, a Promote, p metadata.Promoti
 			f.Reason)
 	}
 	if p.All && !a.Force && len(differences) > 0 || len(stopped) > 0 {
-		if l.note(acceptedNote+fmt.Sprint(p.BegunMillis)) == "" { // the note exists if active mirrors were promoted
+		// If topics that were still being mirrored were promoted too, their promotion has already recorded the differences.
+		if l.note(acceptedNote+fmt.Sprint(p.BegunMillis)) == "" {
 			if err := l.recordAccepted(ctx, p.BegunMillis, differences); err != nil {
 				return err
 			}

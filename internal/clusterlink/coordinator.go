@@ -88,7 +88,8 @@ func (l *link) syncAll(ctx context.Context, renewOffsets bool) (complete bool) {
 		for _, part := range requiredParts(l.Link)[1:] {
 			notes[partNote+part] = notChecked + ": the topics could not be synced"
 		}
-		// UNSUPPORTED_VERSION comes from this cluster's controller, until all brokers have confirmed that they support links.
+		// UNSUPPORTED_VERSION doesn't mean that the source is unreachable. This cluster's controller returns it until all
+		// brokers have confirmed that they support links.
 		if !errors.Is(err, kerr.UnsupportedVersion) {
 			notes[unreachableNote] = "true"
 		}
@@ -112,7 +113,8 @@ func (l *link) syncAll(ctx context.Context, renewOffsets bool) (complete bool) {
 		record(partSchemas, conflicts, err)
 	} else if _, owner := l.Node.Image().MirrorState(l.SchemasTopic); owner == l.Name &&
 		slices.Contains(requiredParts(l.Link), partSchemas) {
-		record(partSchemas, nil, nil) // the topic was mirrored before the link had a registry URL
+		// There is nothing to import: the link already mirrored the schemas topic when it was given a registry URL.
+		record(partSchemas, nil, nil)
 	}
 	if l.Rights {
 		l.recordPart(ctx, partUsers, nil, l.syncUsers(ctx))

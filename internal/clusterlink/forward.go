@@ -35,7 +35,7 @@ func (s *Service) Route(ctx context.Context, topic string) (forward bool, err er
 		return false, s.rejectShadowingTopic(topic)
 	case state == metadata.Promoted:
 	case l == nil:
-		return false, replica.ErrNotLeader // the link is about to start
+		return false, replica.ErrNotLeader // the link hasn't started on this broker yet, so make the client retry
 	case l.Writable:
 		l.promoteOnWrite(ctx, topic, state)
 	case l.Link.Forward:
@@ -83,7 +83,8 @@ func (l *link) awaitPromotion(ctx context.Context, topic string, state metadata.
 		return state
 	}
 	f, _ := l.Node.Image().MirrorTopic(topic)
-	age := max(time.Since(time.UnixMilli(f.Promotion.BegunMillis)), 0) // BegunMillis comes from another broker's clock
+	// The age can be negative, because BegunMillis comes from another broker's clock.
+	age := max(time.Since(time.UnixMilli(f.Promotion.BegunMillis)), 0)
 	ctx, cancel := context.WithTimeout(ctx, maxHold-age)
 	defer cancel()
 	// After a timeout, the returned state shows that the promotion is still in progress.

@@ -356,8 +356,8 @@ func (f *forwarder) resultOf(b forwardedBatch, row *kmsg.ProduceResponseTopicPar
 		LogAppendTimeMillis: row.LogAppendTime, LogStartOffset: row.LogStartOffset}, nil
 }
 
-// isLedBy reports whether a broker is the partition's leader according to the metadata. If the metadata names a broker
-// as the leader but that broker cannot serve the partition, its leadership lease has expired.
+// isLedBy reports whether a broker is the partition's leader according to the metadata. This can be true even if the
+// broker can't serve the partition because its leadership lease has expired.
 func (b forwardedBatch) isLedBy(img *metadata.Image, broker int32) bool {
 	p := img.Partition(b.tp.Topic, b.tp.Partition)
 	return p != nil && p.Leader == broker

@@ -109,7 +109,8 @@ func (l *link) moveGroup(ctx context.Context, group string) {
 			return
 		}
 	}
-	_ = l.writeNotes(ctx, map[string]string{waiting: ""}) // the status ignores the note once the group has joined
+	// A failed write is harmless, because the status ignores this note once the group has joined.
+	_ = l.writeNotes(ctx, map[string]string{waiting: ""})
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	delete(m.joining, group)

@@ -85,7 +85,7 @@ func (l *link) stepPromotions(ctx context.Context, img *metadata.Image, attempts
 	return busy || l.Ending
 }
 
-// detach starts a forced promotion that does not contact the source.
+// detach starts a forced promotion of topics, without contacting the source. why is recorded as the reason.
 func (l *link) detach(ctx context.Context, topics []string, why string) error {
 	_, err := l.do(ctx, metadata.MoveFollowed{Link: l.Name, Topics: withReason(topics, ""), To: metadata.Promoting,
 		From:      []metadata.MirrorState{metadata.Following, metadata.Stopped},

@@ -117,7 +117,8 @@ func (l *link) importSchemasTopic(ctx context.Context) error {
 	}
 	progress := l.recoveredOf(l.SchemasTopic, 1)
 	tp := partition{Topic: l.SchemasTopic}
-	deleted := func(int64, int64) {} // the source's own registry would not see deleted records either
+	// Deleted records are ignored, because the source's own registry would not see them either.
+	deleted := func(int64, int64) {}
 	return l.readSource(ctx, tp, t.leader(0), progress.Next[0], deleted, func(fetched []*kgo.Record, next int64) error {
 		records := make([]catalog.Record, len(fetched))
 		for i, r := range fetched {

@@ -93,7 +93,8 @@ type source struct {
 	// connecting is a lock that is held while a connection is being established.
 	connecting chan struct{}
 	client     atomic.Pointer[clusterClient]
-	// single is set while the source has a single broker, which is reached at the bootstrap address.
+	// single is set while the source has only one broker. That broker is reached at the bootstrap address instead of its
+	// advertised address.
 	single atomic.Bool
 	closed atomic.Bool
 	seen   atomic.Pointer[knownBrokers]

@@ -201,7 +201,8 @@ func (l *link) topicStatuses(ctx context.Context, img *metadata.Image, paused bo
 	for _, name := range img.MirrorTopics(l.Name) {
 		f, _ := img.MirrorTopic(name)
 		event := l.note(eventNote + name)
-		reason, _, _ := strings.Cut(f.Reason, firstDifference) // omit the old list; Parts has the current one
+		// Omit the differences that the failed promotion listed, because Status.Parts has the current ones.
+		reason, _, _ := strings.Cut(f.Reason, firstDifference)
 		t := TopicStatus{Name: name, State: string(f.State), Partitions: len(img.Topic(name).Partitions),
 			Note: cmp.Or(reason, event)}
 		switch f.State {

@@ -175,9 +175,11 @@ func (l *link) mirrorTopics(ctx context.Context, topics map[string]sourceTopic) 
 	for _, name := range names {
 		t := metadata.SourceTopic{Name: name, ID: topics[name].id, LeaderEpochs: topics[name].epochs, Configs: settings[name]}
 		if f, followed := img.MirrorTopic(name); followed && !wasRecreated(f, topics[name]) {
-			t.ID = f.SourceID // a source gets topic IDs when it is upgraded
+			// Keep the stored ID, even if the source has since been upgraded and has given the topic an ID.
+			t.ID = f.SourceID
 		}
-		if img.Topic(name) == nil && t.Configs == nil { // the source's configs are unknown, so disable retention
+		// If the source's configs are unknown, disable retention, so that the mirror deletes no records.
+		if img.Topic(name) == nil && t.Configs == nil {
 			t.Configs = map[string]string{"retention.ms": "-1", "retention.bytes": "-1", "cleanup.policy": "delete"}
 		}
 		if differs(img, l.Name, t) {

@@ -128,7 +128,8 @@ func (b *builder) build() (*Config, error) {
 	}
 	c.users = b.users
 	if roles, _ := b.get("process.roles"); controllerOnly(roles.Value) {
-		c.Control, c.AdvertisedAtRunTime = false, false // a dedicated controller supports neither feature
+		// A dedicated controller has no control API and advertises no address.
+		c.Control, c.AdvertisedAtRunTime = false, false
 		b.own[ownControl] = ownValue{values: []string{"off"}, origin: roles.Origin}
 	} else if c.Listeners, err = b.resolveListeners(); err != nil {
 		return nil, err
@@ -224,7 +225,8 @@ func (b *builder) checkProperties() error {
 			delete(b.kafka, name)
 		default:
 			if k.Type == TypeList && !slices.Contains(pathProperties, name) {
-				// Kafka treats quotes as part of an entry. No valid entry contains quotes, so they are removed.
+				// Remove quotes and empty entries from the list. Kafka would treat quotes as part of an entry, but no valid entry
+				// contains them.
 				s.Value = strings.Join(listEntries(unquote(s.Value), nil), ",")
 			}
 			k = b.release.Key(k)
@@ -374,7 +376,7 @@ func (b *builder) cluster() (string, error) {
 func (b *builder) static(c *Config) error {
 	_, restricted := b.get("authorizer.class.name")
 	for name := range b.kafka {
-		if strings.HasPrefix(name, configProviders+".") { // provider settings are no longer needed
+		if strings.HasPrefix(name, configProviders+".") { // all references to providers have been resolved
 			delete(b.kafka, name)
 			continue
 		}

@@ -11,7 +11,7 @@ func (s *Static) crossValidate() error {
 		if v, set := s.Get(name); set && trim(v) == "0" {
 			return s.invalid(name, "invalid value 0: must be at least 1, or -1 for unlimited")
 		} else if set {
-			break // only the first of these settings that is set takes effect
+			break // the first one that is set takes precedence over the others
 		}
 	}
 	if s.IsSet("log.roll.ms") && s.Long("log.roll.ms") < 1 {

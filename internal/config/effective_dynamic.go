@@ -16,7 +16,8 @@ func WithChanges(list []EffectiveSetting, layers Layers) []EffectiveSetting {
 				s.Value = hiddenSecret
 			}
 			i := slices.IndexFunc(list, func(e EffectiveSetting) bool { return e.Kafka && e.Name == name })
-			if i < 0 || s.Ignored && !list[i].Ignored { // the value from startup still applies
+			// If kbroker ignores the dynamic value but uses the value from startup, list both.
+			if i < 0 || s.Ignored && !list[i].Ignored {
 				list = append(list, s)
 			} else {
 				list[i] = s

@@ -58,7 +58,8 @@ func isNumber(s string) bool { return s != "" && strings.Trim(s, "0123456789") =
 func propertyOfVariable(name string) string {
 	property := strings.ToLower(strings.TrimPrefix(strings.TrimPrefix(name, "KAFKA_"), "CFG_"))
 	property = strings.NewReplacer("___", "-", "__", "_", "_", ".").Replace(property)
-	if strings.HasPrefix(name, bitnamiPrefix+"LISTENER_NAME_SASL_") { // Bitnami's image special-cases these two listeners
+	// Bitnami's image keeps the underscore in the listener names SASL_SSL and SASL_PLAINTEXT.
+	if strings.HasPrefix(name, bitnamiPrefix+"LISTENER_NAME_SASL_") {
 		return strings.NewReplacer("name.sasl.ssl.", "name.sasl_ssl.", "name.sasl.plaintext.", "name.sasl_plaintext.").
 			Replace(property)
 	}

@@ -41,7 +41,8 @@ func (c *Config) JAAS() JAASFile { return c.jaas }
 func jaasFile(environ map[string]string) JAASFile {
 	f, variable := JAASFile{Properties: map[string]Secret{}}, ""
 	for _, options := range javaOptions {
-		for _, option := range strings.Fields(unquote(environ[options])) { // Kafka's scripts ignore inner quotes
+		// Split at all spaces, even those between quotes, as Kafka's scripts do.
+		for _, option := range strings.Fields(unquote(environ[options])) {
 			if definition, ok := strings.CutPrefix(unquote(option), "-D"); ok {
 				name, value, _ := strings.Cut(definition, "=")
 				f.Properties[name] = Secret(unquote(value))

@@ -103,8 +103,8 @@ func (l Layers) value(k *Key) (string, bool) {
 		}
 		return l.Static.defaultOf(k), k.HasDefault
 	}
-	// The order of the synonyms matters more than the order of the layers: a setting in hours never overrides its
-	// counterpart in milliseconds, even if it is set in a higher layer.
+	// A synonym with higher precedence wins even if it is set in a lower layer. For example, log.retention.hours never
+	// overrides log.retention.ms.
 	for _, name := range k.Synonyms {
 		if v, ok := l.brokerValue(name); ok {
 			return convert(name, k, v), true
@@ -193,10 +193,10 @@ func synonym(k *Key, name, value string, source Source) Synonym {
 	return s
 }
 
-// chain lists the values of a setting in the broker's layers, in Kafka's order. As in Kafka, the list starts at the
-// first value that is set under the setting's own name; for topic and group settings, that name is the first broker
-// synonym. Earlier values are omitted. For example, a topic's retention.ms that comes from log.retention.hours has no
-// synonyms.
+// chain returns the synonyms that DescribeConfigs reports for a setting: its values in the broker's layers, in Kafka's
+// order. As in Kafka, values are omitted until the first one that is set under the setting's own name. For a topic or
+// group setting, the name of its first broker synonym counts as its own. For example, a topic's retention.ms has no
+// synonyms if its value comes from log.retention.hours.
 func (l Layers) chain(k *Key) []Synonym {
 	names := brokerNames(k)
 	if len(names) == 0 {
@@ -247,9 +247,9 @@ func brokerNames(k *Key) []string {
 	return []string{k.Name}
 }
 
-// brokerFamilies lists groups of broker settings that configure the same thing in different units. The names field
-// holds a group's settings in order of precedence. A setting that is listed in the members field reports the whole
-// group as its synonyms. Any other setting reports only itself.
+// brokerFamilies lists groups of broker settings that configure the same thing in different units. names holds a
+// group's settings in order of precedence. members holds those for which DescribeConfigs reports the whole group as
+// synonyms. For any other broker setting, it reports only the setting itself.
 var brokerFamilies = []struct{ names, members []string }{
 	{[]string{"log.roll.ms", "log.roll.hours"}, []string{"log.roll.ms", "log.roll.hours"}},
 	{[]string{"log.roll.jitter.ms", "log.roll.jitter.hours"}, []string{"log.roll.jitter.ms", "log.roll.jitter.hours"}},

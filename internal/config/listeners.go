@@ -88,7 +88,7 @@ func (b *builder) resolveListeners() ([]Listener, error) {
 // imageListen is the container images' default for --listen.
 const imageListen = "0.0.0.0:9092"
 
-// warnOfOverridden warns if --listen is set but the property listeners overrides it.
+// warnOfOverridden warns if --listen is set, but Kafka's "listeners" property overrides it.
 func (b *builder) warnOfOverridden(listeners []Listener) {
 	listen := b.own[ownListen]
 	if listen.origin.Kind == FromDefault || listen.origin == b.listenFrom {
@@ -238,9 +238,11 @@ func (b *builder) resolveAdvertised(listeners []Listener, index map[string]int, 
 			if !ok {
 				return problem("there is no listener %s. Use a name from listeners", e.name)
 			}
-			if e.host == "" && e.port != 0 { // Kafka would use the machine's host name
+			// For an empty host, Kafka advertises the machine's host name. If the port is the listener's own, kbroker instead
+			// advertises the address that each client connected to, which more clients can reach.
+			if e.host == "" && e.port != 0 {
 				if _, port, _ := net.SplitHostPort(listeners[i].Addresses[0]); port == strconv.Itoa(e.port) {
-					continue // advertise the address that each client connected to, which works for more clients
+					continue
 				}
 				e.host, _ = os.Hostname() // if it fails, advertisable rejects the empty host
 			}

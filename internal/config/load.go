@@ -75,7 +75,8 @@ func readSources(flags *pflag.FlagSet, variables []string) (*builder, error) {
 	if err := b.readEnvironment(environ); err != nil {
 		return nil, err
 	}
-	v := viper.NewWithOptions(viper.KeyDelimiter("\x00")) // not ".", which Kafka's property names contain
+	// Change the key delimiter, because the default "." would split Kafka's property names into nested keys.
+	v := viper.NewWithOptions(viper.KeyDelimiter("\x00"))
 	for _, o := range ownSettings {
 		if err := v.BindPFlag(o.name, flags.Lookup(o.name)); err != nil {
 			return nil, err
@@ -95,7 +96,7 @@ func readSources(flags *pflag.FlagSet, variables []string) (*builder, error) {
 		}
 		own := map[string]any{}
 		for name, value := range file.own {
-			own[name] = texts(value) // viper would turn the names in a map to lower case
+			own[name] = texts(value) // convert to text first, because viper lowercases the keys of a map
 		}
 		if err := v.MergeConfigMap(own); err != nil {
 			return nil, fmt.Errorf("file %s: %w", path, err)

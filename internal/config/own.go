@@ -267,7 +267,8 @@ func (b *builder) level() (slog.Level, error) {
 }
 
 // isName reports whether s consists of 1 to maxLen characters, each of which is an ASCII letter, a digit, or listed in
-// the others argument. A regular expression with such a repeat count would be slow to compile at every start.
+// the others argument. It doesn't use a regular expression, because one with a large repeat count would be slow to
+// compile at every startup.
 func isName(s string, maxLen int, others string) bool {
 	return s != "" && len(s) <= maxLen && !strings.ContainsFunc(s, func(r rune) bool {
 		return (r < 'a' || r > 'z') && (r < 'A' || r > 'Z') && (r < '0' || r > '9') && !strings.ContainsRune(others, r)

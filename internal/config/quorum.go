@@ -68,7 +68,8 @@ func (b *builder) staticQuorum(s Setting) (*quorum, error) {
 	return q, nil
 }
 
-// mayBeOwnController reports whether the single voter could be this node although its ID does not match node.id.
+// mayBeOwnController reports whether the only voter, v, may be this node even though the IDs differ. That is the case
+// if no node ID is configured, or if the voter's host is this machine.
 func (b *builder) mayBeOwnController(v voter) bool {
 	return b.givenNodeID().origin.Kind == FromDefault || IsLoopback(v.host) || b.isThisMachine(v.host)
 }
@@ -102,8 +103,8 @@ func (b *builder) dynamicQuorum(f formatted) (*quorum, error) {
 	case len(servers) == 1 && roles.broker && IsLoopback(servers[0].host), b.isBootstrapServer(servers):
 		q.bootstrapNodes = len(servers)
 	}
-	// Kafka's default server.properties describes a single-voter quorum on localhost. Such a node runs standalone, without
-	// the gossip and internal listeners. The same applies to a single voter without a usable cluster key.
+	// Run standalone, without the gossip and internal listeners, if this node is a broker and the only voter, and either
+	// its address is localhost, as in Kafka's default server.properties, or it has no usable cluster key.
 	if roles.broker && q.bootstrapNodes == 1 && len(q.controllers) == 1 &&
 		(IsLoopback(q.controllers[0].host) || !b.knowsSecret() && !b.insecureCluster() || b.hasSecuredControllers()) {
 		return nil, nil
@@ -129,7 +130,8 @@ func (b *builder) addInitialControllers(q *quorum, f formatted) error {
 	if b.roles().controller && slices.ContainsFunc(initial, func(v voter) bool { return b.hasNodeID(v.id) }) {
 		q.bootstrapNodes = len(initial)
 	}
-	// A bootstrap server may be a load balancer, or localhost on each machine.
+	// Also contact the bootstrap servers, which may be load balancers. Omit those that repeat an initial controller, and
+	// those that are on loopback if the initial controllers aren't, or vice versa.
 	others := slices.DeleteFunc(q.controllers, func(server voter) bool {
 		return IsLoopback(server.host) != IsLoopback(initial[0].host) || slices.ContainsFunc(initial, func(v voter) bool {
 			return v.host == server.host && (v.port == server.port || !IsLoopback(v.host))

@@ -60,7 +60,7 @@ func (b *builder) registry(c *Config) (r Registry, err error) {
 	encrypted, _ := tlsOf(b.own) // checkTLS reports invalid TLS flags
 	for _, given := range listen.values {
 		address := withoutScheme(given)
-		// Other registries configure listeners as SCHEME://HOST:PORT.
+		// Accept SCHEME://HOST:PORT, which is how other schema registries configure their listeners.
 		if name, rest, named := strings.Cut(address, "://"); named {
 			address = rest
 			if strings.EqualFold(name, "https") && !encrypted.HTTP {

@@ -66,7 +66,8 @@ func (b *builder) checkTLS(c *Config) error {
 	}
 	v, name := b.own[ownTLS], ownTLS
 	requested, _ := strconv.ParseBool(v.joined()) // tlsOf has already validated the value
-	if !requested && t.On && !t.HTTP {            // with --http-tls, the certificate may be meant only for HTTP
+	// --tls-cert implies --tls. This isn't checked with --http-tls, because the certificate may then be for HTTP only.
+	if !requested && t.On && !t.HTTP {
 		v, name, requested = b.own[ownTLSCert], ownTLSCert, true
 	}
 	switch plain := listenersWithout(c.Listeners, Protocol.TLS); {

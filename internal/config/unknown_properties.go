@@ -17,7 +17,8 @@ func (b *builder) addFromKafka(s Setting) {
 		b.unknownProperties = append(b.unknownProperties, s)
 		return
 	}
-	if s.Name == quorumVoters && trim(s.Value) == "" { // it may be empty if bootstrap servers are used
+	// An empty controller.quorum.voters counts as not set. Kafka allows it if bootstrap servers are used instead.
+	if s.Name == quorumVoters && trim(s.Value) == "" {
 		delete(b.kafka, s.Name)
 		return
 	}
@@ -36,7 +37,7 @@ func (b *builder) warnOfUnknown() {
 	for _, s := range b.unknownProperties[:min(len(b.unknownProperties), maxWarnings+1)] {
 		switch k, ok := Lookup(Broker, s.Name); {
 		case s.Origin.Kind == FromEnvironment && b.provided[s.Origin.Name]:
-			// The variable was read by a config provider, and is not a property.
+			// No warning: a config provider has read this variable, so it wasn't meant as a property.
 		case ok && k.DynamicOnly:
 			b.warn(s.Origin, "%s is ignored at startup. Set it on a running broker with kafka-configs", s.Name)
 		case s.Origin.Kind == FromFile && !looksLikeName(s.Name):

@@ -195,8 +195,8 @@ func votersOf(entries []string) (voters []voter, err error) {
 	return voters, nil
 }
 
-// avoidClientPort moves --internal to another port if a client listener uses the default --internal port. A Kafka node
-// with only the broker role has no controller listener, so its configuration may legitimately use that port.
+// avoidClientPort moves --internal to another port if a client listener uses the default --internal port. A valid Kafka
+// configuration can do that, for example on a node that has only the broker role and thus no controller listener.
 func (b *builder) avoidClientPort() {
 	endpoints, _, err := b.listenEndpoints()
 	if err != nil || b.own[ownInternal].joined() != "" {

@@ -24,8 +24,8 @@ import (
 	"github.com/kbroker/kbroker/internal/registry"
 )
 
-// Cluster is one broker's view of the cluster, valid until that broker stops or is reset. Two Cluster values that
-// represent the same view are equal under ==.
+// Cluster is one broker's view of the cluster, valid until that broker stops or is reset. Values must be comparable
+// with ==, which is how the console detects that the view was replaced.
 type Cluster interface {
 	Image() *metadata.Image
 	// Connect returns a dialer for Kafka connections to any broker, including this one. Connect is called only once. The

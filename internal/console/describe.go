@@ -24,8 +24,8 @@ const (
 	streamsGroup  = "streams"
 )
 
-// groupsPerRequest is the maximum number of groups per request. Brokers reject a request whose decoded size is much
-// larger than its encoded size, which happens with many short names.
+// groupsPerRequest is the maximum number of groups per request. The limit is needed because a request with many short
+// names takes far more memory when decoded than on the wire, and brokers reject such requests.
 const groupsPerRequest = 100
 
 // maxUnreadPartitions limits how many unread partitions are included in one listing of groups. An unread partition

@@ -19,8 +19,8 @@ const (
 	// stalledAfter is how long a group must stay at one offset to count as stalled. By default, clients commit every 5
 	// seconds.
 	stalledAfter = 12 * time.Second
-	// A lag of up to maxMarkers offsets may consist only of transaction markers. To find out, each snapshot reads those
-	// offsets in up to maxPeeks such partitions.
+	// A lag of up to maxMarkers offsets may consist only of transaction markers, in which case the group has nothing to
+	// read. Each snapshot checks this by fetching those offsets, in at most maxPeeks partitions.
 	maxMarkers = 8
 	maxPeeks   = 50
 )

@@ -42,9 +42,9 @@ type lane struct {
 	window       int64
 }
 
-// step is an entry in a lane's queue: either a matching record, or a marker for the end of a window of offsets. The
-// marker has a timestamp too, so the merge doesn't return later records from other lanes before it has read this lane's
-// next window.
+// step is an entry in a lane's queue: either a matching record, or a placeholder for the end of a window of offsets
+// that has been read. The placeholder has a timestamp too, so that the merge reads this lane's next window before it
+// returns later records from other lanes.
 type step struct {
 	millis int64
 	// edge is the offset at which the lane continues after this step.

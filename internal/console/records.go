@@ -71,7 +71,8 @@ type selection struct {
 	ids []partitionID
 	// spans omits the partitions whose leader doesn't respond.
 	spans map[partitionID]span
-	// epoch changes whenever the same offsets may refer to different records.
+	// epoch changes whenever the same offsets may refer to different records, so that the page can discard those it has
+	// loaded.
 	epoch string
 }
 

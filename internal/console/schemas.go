@@ -39,7 +39,8 @@ func (c *call) decode(r *record, part serde.Part, raw []byte) content {
 	case err == nil:
 		return content{raw: raw, decoded: d.JSON, schema: &schemaRef{d.ID, string(d.Type), d.Name}}
 	case errors.Is(err, serde.ErrNoSchema), d.ID == 0 && headers == nil:
-		// Treat schema ID 0 as data without a schema, because small binary numbers also start with zero bytes.
+		// Treat schema ID 0 as data without a schema, because a small big-endian number looks like a magic byte followed by
+		// that ID.
 		return content{raw: raw}
 	case errors.Is(err, serde.ErrNotFound):
 		return content{raw: raw, note: "It appears to start with a schema ID, but cannot be decoded: " + err.Error()}

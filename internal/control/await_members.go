@@ -24,7 +24,7 @@ const (
 	shareRejoinTimeout = 7 * time.Second
 )
 
-// Comeback specifies the groups that a reset or restore waits for until their members have rejoined.
+// Comeback specifies the groups whose members must rejoin before a reset or restore returns.
 type Comeback struct {
 	Await   bool          `json:"await,omitempty" jsonschema:"wait until every group that had members is stable again with the same number of members"`
 	Groups  []string      `json:"groups,omitempty" jsonschema:"wait only for these groups; each must have at least one member, even if it had none before"`
@@ -46,9 +46,9 @@ func (b Comeback) check() error {
 // BrokerDisconnected records that a broker's connections were closed. Its clients may still be running.
 func (c *Control) BrokerDisconnected() { c.disconnected.Store(true) }
 
-// expectedMembers returns the expected member counts in two maps: one for the awaited groups, and one for the share
-// groups that are not awaited. Members whose clients are no longer connected are assumed to have been killed, and
-// aren't counted.
+// expectedMembers returns how many members are expected to rejoin each group after a reset. The first map has the
+// groups that b selects, and the second has all other share groups. Members whose clients are no longer connected are
+// assumed to have been killed, and aren't counted.
 func (c *Control) expectedMembers(b Comeback) (awaited, share map[string]int) {
 	connected := c.cfg.Journal.ClientIDs()
 	if c.disconnected.Swap(false) {
@@ -72,10 +72,10 @@ func (c *Control) expectedMembers(b Comeback) (awaited, share map[string]int) {
 	return awaited, share
 }
 
-// replaceAndAwait calls replace and then waits for the groups that b specifies. If shareGroups is set, it also gives
-// all share groups time to rejoin, because a share group starts at the end of a partition and would miss records
-// produced before it rejoins. The parameter done is a text that describes the completed reset or restore in error
-// messages.
+// replaceAndAwait calls replace, which resets or restores the brokers, and then waits for the members of the groups
+// that b selects to rejoin. If shareGroups is set, it also gives all share groups time to rejoin, because a share group
+// starts at the end of a partition and would miss records produced before it rejoins. The parameter done, such as "the
+// reset is done", is included in timeout errors.
 func (c *Control) replaceAndAwait(ctx context.Context, b Comeback, shareGroups bool, done string,
 	replace func() error) ([]Group, error) {
 	var positions *journal.Positions

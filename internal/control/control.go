@@ -70,7 +70,7 @@ type Control struct {
 	events events
 	// snapshots holds the named snapshots.
 	snapshots snapshots
-	// keyless counts the records without a key, which are distributed round-robin.
+	// keyless counts the produced records that have no key, in order to distribute them round-robin across partitions.
 	keyless atomic.Uint32
 	// disconnected is set if a broker's connections have been closed since the last reset.
 	disconnected atomic.Bool

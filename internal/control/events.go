@@ -15,7 +15,7 @@ import (
 // events wakes waiting calls whenever a condition that they can wait for may have changed. Brokers are watched only
 // while a call is waiting.
 type events struct {
-	// waiters is replaced whenever one is added or removed. It is nil if there are none.
+	// waiters is a copy-on-write list of the waiting calls. It is nil if there are none.
 	waiters atomic.Pointer[[]*waiter]
 
 	mu sync.Mutex // guards the fields below and updates of waiters; wakeAll doesn't take it
@@ -106,7 +106,8 @@ func (n *watched) unwatch() {
 	n.groups = nil
 }
 
-// watchBrokers replaces the set of watched brokers. It is called while a call is waiting.
+// watchBrokers subscribes to the events of these brokers, and unsubscribes from all others. It must be called only
+// while there are waiters.
 func (e *events) watchBrokers(brokers []Broker) {
 	e.mu.Lock()
 	defer e.mu.Unlock()

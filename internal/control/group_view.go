@@ -208,9 +208,9 @@ func taskPartitions(img *metadata.Image, topology *kmsg.StreamsGroupDescribeResp
 // countedLag is the largest lag for which a group's unread records are counted exactly, by reading the log.
 const countedLag = 1000
 
-// addPartitions adds all partitions of the topics that a group consumes. Lag values up to the threshold in the
-// parameter "enough" are exact, and larger ones may be overestimated. If w is not nil, it is woken when a partition
-// gets new records. If topic is not empty, that topic is included even if the group hasn't consumed it yet.
+// addPartitions fills in g.Partitions and the lag, for all partitions of the topics that the group consumes. A lag that
+// is at most "enough" is exact; a larger one may be overestimated. If w is not nil, it is woken when a partition gets
+// new records. If topic is not empty, that topic is included even if the group hasn't consumed it yet.
 func (g *Group) addPartitions(ctx context.Context, brokers []Broker, b Broker, offsets []groupcoord.CommittedOffset,
 	topic string, enough int64, w *waiter) {
 	if len(brokers) == 0 {
@@ -238,8 +238,8 @@ func (g *Group) addPartitions(ctx context.Context, brokers []Broker, b Broker, o
 		}
 	}
 	whole := []string{topic}
-	// Include all partitions of the topics with committed offsets. Share groups are exempt, because they start at
-	// the end of a partition that they haven't read before.
+	// Include all partitions of the topics that the group consumes, so that unread partitions count towards the lag. That
+	// doesn't apply to share groups, which start at the end of a partition that they haven't read before.
 	if g.Type != modern.Share {
 		whole = slices.AppendSeq(whole, maps.Keys(committed))
 	}

@@ -50,9 +50,9 @@ func (g *EndedGroup) topics(img *metadata.Image) []string {
 	return slices.DeleteFunc(slices.Compact(names), func(name string) bool { return img.Topic(name) == nil })
 }
 
-// keepConsumers carries long-lived groups over to the new state, and returns the IDs of those that need not rejoin. The
-// awaited groups always rejoin, and expect offsets to start at 0, so any group that shares a topic with an awaited
-// group must rejoin too.
+// keepConsumers re-creates the long-lived groups after a reset, and returns the IDs of those whose members need not
+// rejoin. The awaited groups always rejoin, and expect offsets to start at 0, so any group that shares a topic with an
+// awaited group must rejoin too.
 func (c *Control) keepConsumers(ctx context.Context, ended EndedState, awaited []string) (kept []string, err error) {
 	var rewound []string
 	for _, g := range ended.Groups {

@@ -11,7 +11,8 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
-// position is a partition-independent position, such as the start, the end or a timestamp.
+// position is a symbolic position in a log, such as the start, the end or a timestamp. It resolves to an offset for
+// each partition.
 type position struct{ offsets.Position }
 
 // parsePosition parses a position. The default is the log start offset, and a time without a zone is in UTC.

@@ -56,7 +56,8 @@ func (c *Control) Records(ctx context.Context, f RecordFilter) ([]Record, error)
 	return c.find(ctx, f, nil)
 }
 
-// typedRecords is like Records, for a key from a query parameter, which may be JSON as in a request body.
+// typedRecords is like Records, for a key that was typed into a URL. If no record has exactly that key, it also tries
+// the key as JSON, such as a quoted string or {"base64": "..."}.
 func (c *Control) typedRecords(ctx context.Context, f RecordFilter) ([]Record, error) {
 	var meant Data
 	if f.Key == nil {

@@ -16,9 +16,9 @@ import (
 	"github.com/kbroker/kbroker/internal/txncoord"
 )
 
-// ClearClientState removes the outdated client state from a restored snapshot: group members and producer sequence
-// numbers. inUse reports which transactional IDs were in use before the restore; their open transactions are aborted.
-// Client requests must still be paused.
+// ClearClientState removes outdated client state after a snapshot was restored: group members and producer sequence
+// numbers. It also aborts the snapshot's open transactions, but only for the transactional IDs that clients were using
+// before the restore, as reported by inUse. Client requests must still be paused.
 func (c *Control) ClearClientState(ctx context.Context, inUse func(transactionalID string) bool) error {
 	_, img, err := c.view()
 	if err != nil {
@@ -46,8 +46,8 @@ func (c *Control) ClearClientState(ctx context.Context, inUse func(transactional
 	return nil
 }
 
-// eachShard waits until each shard of a coordinator is loaded, and then calls the given callback with the shard. The
-// callback returns a second function, which eachShard calls afterwards with the broker that hosts the shard.
+// eachShard waits until each shard of a coordinator is loaded, and calls look with the shard. look returns a function
+// to run once the shard has been released, which is called with the broker that hosts the shard.
 func eachShard[M coord.Machine](ctx context.Context, c *Control, t *metadata.TopicInfo,
 	runtimeOf func(Broker) *coord.Runtime[M], look func(M) (then func(Broker) error)) error {
 	if t == nil {
@@ -101,7 +101,8 @@ func (c *Control) abortOpen(ctx context.Context, img *metadata.Image, inUse func
 					if !inUse(o.TransactionalID) {
 						continue
 					}
-					// Adopt also waits for the markers of a transaction that was being committed or aborted.
+					// Adopt aborts an open transaction. If the transaction was already being committed or aborted, it waits for the
+					// markers.
 					code := make(chan int16, 1)
 					b.Transactions().Adopt(o, func(c int16) { code <- c })
 					if err := kerr.ErrorForCode(<-code); err != nil {

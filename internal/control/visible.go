@@ -104,8 +104,7 @@ type recordCount struct {
 	start, next, records int64
 }
 
-// count returns the number of readable records in a partition. It may stop counting once it reaches the threshold in
-// the parameter "enough".
+// count returns the number of readable records in a partition. It may stop counting once it has found "enough" records.
 func (w *waiter) count(ctx context.Context, p *replica.Partition, enough int64) (int64, error) {
 	start, _, _ := p.Offsets()
 	c := w.counts[p]
@@ -127,9 +126,8 @@ func (w *waiter) count(ctx context.Context, p *replica.Partition, enough int64) 
 }
 
 // unread returns the number of records that a group with a committed offset has yet to read in a partition. Transaction
-// markers and aborted records don't count, but records of open transactions do. If the count exceeds the threshold in
-// the parameter "enough", unread returns the difference between the end offset and the committed offset instead, which
-// may be larger.
+// markers and aborted records don't count, but records of open transactions do. Counting stops once the result exceeds
+// "enough". In that case, unread returns the end offset minus the committed offset, which may be an overestimate.
 func unread(ctx context.Context, p *replica.Partition, committed, enough int64) (int64, error) {
 	start, end, stable := p.Offsets()
 	lag := offsets.Range{Start: start, End: end}.Lag(committed)

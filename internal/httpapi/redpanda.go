@@ -6,7 +6,8 @@ import (
 	"github.com/kbroker/kbroker/internal/redpanda"
 )
 
-// RedpandaAdmin serves the parts of Redpanda's Admin API that compose files use (*admin.API).
+// RedpandaAdmin serves the Redpanda Admin API endpoints that Docker Compose files commonly call. *admin.API implements
+// it.
 type RedpandaAdmin interface {
 	Status(http.ResponseWriter, *http.Request)
 	Health(http.ResponseWriter, *http.Request)

@@ -51,7 +51,8 @@ func NextRecord(ctx context.Context, client *kgo.Client, t kadm.TopicDetail, par
 	if end <= at {
 		return at, nil
 	}
-	// A read from tiered storage is also empty if the store is slow or its quota is exceeded.
+	// The fetch was empty. That proves a gap only in the local log, because a read from tiered storage is also empty if
+	// the store is slow or its quota is exceeded.
 	localStart, err := localLogStart(ctx, leader, t.Topic, partition)
 	if err != nil || at < localStart {
 		return at, err

@@ -318,7 +318,7 @@ func (m *member) start(ctx context.Context) error {
 	b, err := broker.StartWith(ctx, m.cfg, m.spec.logger(m.id, len(m.cluster.members)), options)
 	if err != nil {
 		if options.Cluster != nil {
-			// Close the listener here, because the broker may have failed before closing it.
+			// Close the listener, because a broker that fails early in its startup doesn't close it.
 			_ = m.links.Listener.Close()
 		}
 		return err

@@ -28,7 +28,8 @@ type Security struct {
 	Settings map[string]string
 
 	dir, caPEM string
-	// registryTLS is nil unless the security protocol uses TLS. The flag --tls doesn't apply to the registry.
+	// registryTLS is the TLS configuration of the schema registry's port, which --tls doesn't cover. It is nil unless the
+	// security protocol uses TLS.
 	registryTLS  *tls.Config
 	registryPort int
 	stopRegistry func()
@@ -52,7 +53,7 @@ func NewSecurity(protocol string, cfg *config.Config) (*Security, error) {
 	s.Flags["tls"] = "true"
 	hasKey := cfg.TLS().CertFile != "" || cfg.Static.IsSet(tlskeys.KeystoreLocation) ||
 		cfg.Static.IsSet(tlskeys.KeystoreKey)
-	// In these cases no certificate is generated here: a key is configured, or the broker generates its own files.
+	// No certificate is needed if a key is already configured, or if the broker generates its own.
 	if hasKey || cfg.TLS().On && (!cfg.InMemory() || cfg.TLS().HTTP) {
 		return s, nil
 	}

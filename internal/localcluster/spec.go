@@ -56,7 +56,7 @@ func (s *Spec) config(id, n int) (*config.Config, error) {
 		"http":          {"off"},
 		"data-dir":      {config.MemoryDataDir},
 		"memory-budget": {strconv.Itoa(DefaultMemoryBudget)},
-		"log-level":     {"debug"}, // the logger does the filtering
+		"log-level":     {"debug"}, // Spec.Logger applies its own level
 	}
 	settings := map[string]string{}
 	if n > 1 {

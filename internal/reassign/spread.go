@@ -155,7 +155,7 @@ func (s *spreader) toRaise(ctx context.Context, st *state) ([]string, error) {
 	return slices.DeleteFunc(names, func(name string) bool {
 		is := settings[name][minISRKey]
 		n, err := strconv.Atoi(strings.TrimSpace(is.value))
-		// For __consumer_offsets, the topic-level value was set by the controller, not by the user.
+		// Raise the topic-level value of __consumer_offsets too, because it was set by the controller, not by the user.
 		return err != nil || n >= s.minISR || is.isOverride && name != consumerOffsets
 	}), nil
 }

@@ -1,5 +1,6 @@
-// Package redpanda translates Redpanda's cluster properties to Kafka's broker settings, for compose files in which
-// kbroker replaces Redpanda. Package admin serves the parts of Redpanda's Admin API that such files use.
+// Package redpanda translates Redpanda's cluster properties to Kafka's broker settings, so that kbroker can replace
+// Redpanda in a Docker Compose file. Package admin serves the Redpanda Admin API endpoints that such files commonly
+// call.
 package redpanda
 
 import (

@@ -11,9 +11,9 @@ import (
 	"github.com/kbroker/kbroker/internal/registry/catalog"
 )
 
-// callKind is the first byte of the registry's inter-broker requests and responses, and is followed by JSON. Values
-// below 64 identify requests to the controller, and those from 64 to 127 identify cluster bootstrap messages. A broker
-// of a release without a schema registry responds with a JSON error.
+// callKind is the first byte of the registry's inter-broker requests and responses. The rest is JSON. Smaller values
+// are taken: those below 64 by requests to the controller, and those from 64 to 127 by cluster bootstrap messages. A
+// broker whose version has no schema registry responds with a JSON error.
 const callKind = 128
 
 // readTimeout is the timeout of one read from the leader. A read that times out is retried with the current leader.

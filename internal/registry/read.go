@@ -121,8 +121,9 @@ func (r *Registry) restartScan(b Broker, at position) *scan {
 	return g
 }
 
-// apply applies a chunk's records to a scan. It returns false if log compaction has passed the scan's position and may
-// have removed a tombstone that the scan needs. This is not checked during the initial load, which is brief.
+// apply applies a chunk's records to a scan. It returns false if offsets are missing, which means that compaction has
+// overtaken the scan and may have removed a tombstone that the scan needs. Gaps are accepted during the initial load,
+// which is brief.
 func (r *Registry) apply(g *scan, p chunk) (whole bool, err error) {
 	if len(p.Batches) == 0 && g.at.Next >= p.End {
 		return true, nil

@@ -9,8 +9,8 @@ import (
 )
 
 // absentMembers tracks, by client ID and member ID, the members of classic groups that haven't rejoined since a reset.
-// Unlike removedMembers, it includes members that have lost their connections. Clients of the newer group protocols
-// aren't tracked, because they all use leader epochs to detect that a log was truncated.
+// Unlike removedMembers, it includes members that have lost their connections. Members of other group types aren't
+// tracked, because their clients all use leader epochs to detect that a log was truncated.
 type absentMembers struct {
 	until time.Time
 

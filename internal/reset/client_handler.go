@@ -86,8 +86,8 @@ func (rt *ClientHandler) handle(r *wire.Request) {
 	case *kmsg.OffsetCommitRequest:
 		rt.keepCoordinator(r)
 		absent.recordOldID(r.Conn, req.Group, req.MemberID)
-		// Put the member's old ID into a commit that has none. After UNKNOWN_MEMBER_ID, aiokafka commits its old positions
-		// without a member ID.
+		// After UNKNOWN_MEMBER_ID, aiokafka commits its old positions without a member ID. Fill in its old member ID, so that
+		// the commit is rejected.
 		if member := absent.formerID(r.Conn, req.Group); member != "" && req.Generation < 0 {
 			req.MemberID, req.Generation = member, 0
 		}
@@ -128,7 +128,8 @@ func acknowledgeOldCommit(a *wire.Completion) {
 	}
 }
 
-// memberRequest records a request whose response makes a removed member rejoin.
+// memberRequest handles a heartbeat or join request. If the sender is a member that the reset removed, the response
+// will make it rejoin, which is recorded here.
 func (rt *ClientHandler) memberRequest(r *wire.Request, group string) {
 	rt.keepCoordinator(r)
 	c := rt.history.conns.entryOf(r.Conn)

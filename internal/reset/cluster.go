@@ -93,8 +93,8 @@ const (
 type Cluster struct {
 	// Running lists the running brokers by node ID. There is at least one.
 	Running []Broker
-	// SkipCommitWait is set if some brokers were unreachable, in which case records may take a long time to commit.
-	// Waiting producers then get a retriable error.
+	// SkipCommitWait is set if some brokers were unreachable, in which case pending records may take a long time to
+	// commit. The replacement then doesn't wait for them, and their producers get a retriable error.
 	SkipCommitWait bool
 	// Crash leaves the data as a killed process would.
 	Crash bool
@@ -102,8 +102,9 @@ type Cluster struct {
 	// slightly earlier than the others. Reconnect allows connections again, and gives each starting broker a new listener.
 	Disconnect func()
 	Reconnect  func() error
-	// StartOthers starts the brokers that were stopped, with empty data, concurrently with the new states. If one of them
-	// fails, it stops them all. StopOthers stops them if a new state has failed.
+	// StartOthers starts the brokers that are not in Running, with empty data. It runs while the running brokers start
+	// their new states. If one of these other brokers fails to start, StartOthers stops them all. StopOthers stops them if
+	// a running broker's new state fails.
 	StartOthers func(context.Context) error
 	StopOthers  func() error
 	// Fill creates any initial data that doesn't come from --topic or --restore. Reset calls it before clients are served.

@@ -169,8 +169,8 @@ func (p *Carryover) addProducer(o txncoord.Owner) {
 	}
 }
 
-// Metadata returns information about the metadata from before the reset, such as the former topics. The new metadata
-// must stay consistent with it. The result is nil if p is nil.
+// Metadata returns the next producer ID and the topics from before the reset, which the new metadata must stay
+// consistent with. The result is nil if p is nil.
 func (p *Carryover) Metadata() *metadata.Former {
 	if p == nil {
 		return nil

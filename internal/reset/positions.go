@@ -19,8 +19,8 @@ const (
 
 // logStarts describes where the logs start after a reset.
 type logStarts struct {
-	// offsets holds each partition's log start offset, unless it is 0. It is -1 for a partition that already had records
-	// after the reset.
+	// offsets holds the log start offset of each partition that is empty after the reset, unless that offset is 0. For a
+	// partition that has records after the reset, it holds -1.
 	offsets map[storage.TopicPartition]int64
 	// continued lists the topics in which consumer positions from before the reset are still valid. The value is the
 	// topic's first leader epoch.

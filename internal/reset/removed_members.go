@@ -33,7 +33,7 @@ type removedMember struct {
 	conn            *connection // the connection to its coordinator
 	// streamsID is its member ID if it was in a streams group.
 	streamsID string
-	// awaited is set if the reset waits for the member.
+	// awaited is set if the reset call waits for this member to rejoin.
 	awaited bool
 	// notified is set once the member has learned that it was removed.
 	notified bool
@@ -71,7 +71,8 @@ func (rm *removedMembers) withholding(clientID string, oldConn bool, now time.Ti
 	return partitions
 }
 
-// hasOnlyOldOffsets reports whether a removed member of a streams group has received no records since the reset.
+// hasOnlyOldOffsets reports whether a member of a streams group was removed by a reset and has received no records
+// since. Any offsets that it commits are then from before the reset.
 func (rm *removedMembers) hasOnlyOldOffsets(group, memberID string, now time.Time) bool {
 	rm.mu.Lock()
 	defer rm.mu.Unlock()

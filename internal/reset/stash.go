@@ -156,7 +156,8 @@ func (s Stash) Recover() error {
 		case !back:
 			err = errors.Join(s.FS.RemoveAll(dir+"/"+stashDir), s.FS.RemoveAll(dir+"/"+stashMoving), s.syncDir(dir))
 		case replaced && moving:
-			// An older version left kbroker-replaced behind after the previous reset. No new files exist yet.
+			// Both subdirectories exist, so kbroker-replaced is a leftover from the previous reset, which an older version
+			// didn't remove. No new files exist yet.
 			if err = errors.Join(s.FS.RemoveAll(dir+"/"+stashDir), s.syncDir(dir)); err == nil {
 				err = s.rollBack(dir, false)
 			}

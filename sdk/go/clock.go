@@ -19,8 +19,8 @@ func (k *Kafka) Advance(t testing.TB, by time.Duration) Due {
 	return clock.Due
 }
 
-// Freeze stops the broker's clock, so that only Advance moves it. After resume, or the end of the test, it returns to
-// the system time.
+// Freeze stops the broker's clock, so that only Advance moves it. The clock returns to the system time when resume is
+// called or the test ends.
 func (k *Kafka) Freeze(t testing.TB) (resume func()) {
 	t.Helper()
 	k.Call(t, "POST", "/clock", object{"freeze": true}, nil)

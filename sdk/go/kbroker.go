@@ -42,12 +42,12 @@ type options struct {
 	security, kafkaVersion string
 }
 
-// Topics exist at the start and after each Clean, such as "orders" or "orders:3".
+// Topics creates topics, given as "orders" or "orders:3", at startup and again after each Clean.
 func Topics(topics ...string) Option {
 	return func(o *options) { o.topics = append(o.topics, topics...) }
 }
 
-// Flags are passed to kbroker, such as "--set=num.partitions=3". They don't affect the broker at KBROKER_URL.
+// Flags passes flags such as "--set=num.partitions=3" to kbroker. They don't affect the broker at KBROKER_URL.
 func Flags(flags ...string) Option { return func(o *options) { o.flags = append(o.flags, flags...) } }
 
 // SecurityProtocol enables TLS, SASL or both, with a generated certificate and user: "SSL", "SASL_PLAINTEXT" or
@@ -83,12 +83,13 @@ func Main(m *testing.M, kafka **Kafka, with ...Option) {
 	m.Run() // the test binary exits with its result
 }
 
-// namedInUse is set while a Kafka of this process represents the broker at KBROKER_URL.
+// namedInUse is set while Open has handed out the broker at KBROKER_URL, until that Kafka value is closed.
 var namedInUse atomic.Bool
 
-// Open starts an in-memory broker on free ports. It stops with Close, or when this process exits.
+// Open starts an in-memory broker on free ports. The broker stops when Close is called or this process exits.
 //
-// With KBROKER_URL, it returns that broker. While it is in use, further calls start clusters inside it.
+// If KBROKER_URL is set, Open returns the running broker at that URL instead. Until that broker is closed, each further
+// call starts a separate single-broker cluster in its process.
 func Open(with ...Option) (*Kafka, error) {
 	var o options
 	for _, option := range with {
@@ -133,7 +134,8 @@ func connect(address string, o options) (*Kafka, error) {
 	if err != nil {
 		return nil, err
 	}
-	if o.security != "" || o.kafkaVersion != "" || namedInUse.Swap(true) { // a running broker can't change its options
+	// Start a separate cluster if the running broker is in use, or if options are given that it can't change.
+	if o.security != "" || o.kafkaVersion != "" || namedInUse.Swap(true) {
 		return s.startCluster(1, specs, o)
 	}
 	k := &Kafka{server: s, root: "/v1", bootstrap: cmp.Or(os.Getenv("KBROKER_BOOTSTRAP"), listening), topics: specs,
@@ -249,7 +251,7 @@ func (k *Kafka) Call(t testing.TB, method, path string, body, result any) {
 // object is a JSON object.
 type object = map[string]any
 
-// timed adds the timeout of Within.
+// timed adds the timeout that was set with Within to a request.
 func (k *Kafka) timed(fields object) object {
 	if k.timeout > 0 {
 		fields["timeout"] = k.timeout.String()

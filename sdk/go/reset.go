@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-// baselines counts the snapshots that Clean returns to. They are named by their depth, and the deepest one applies.
+// baselines is the depth of the stack of snapshots that Baseline has taken. Each snapshot is named after its depth, and
+// Clean returns to the latest one.
 type baselines struct {
 	mu    sync.Mutex
 	depth int

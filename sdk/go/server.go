@@ -38,7 +38,7 @@ func newServer(given string) (*server, error) {
 	if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
 		return nil, errors.New("the broker URL must point to its HTTP port, such as http://localhost:9644")
 	}
-	// Use no proxy, which couldn't reach local ports. Keep no idle connections, which tests would count as leaks.
+	// Don't use a proxy, which couldn't reach local ports. Don't keep idle connections, which tests would count as leaks.
 	transport := &http.Transport{DialContext: (&net.Dialer{Timeout: connectTimeout}).DialContext, DisableKeepAlives: true,
 		ResponseHeaderTimeout: responseTimeout}
 	return &server{url: u.Scheme + "://" + u.Host + strings.TrimSuffix(strings.TrimRight(u.EscapedPath(), "/"), "/v1"),

@@ -65,6 +65,7 @@ func (a *Authorizer) Allowed(s *auth.Session, op kmsg.ACLOperation, kind kmsg.AC
 // AllowedOnAny reports whether a client may perform op on at least one resource of a type, like Kafka's
 // authorizeByResourceType. The resource need not exist.
 func (a *Authorizer) AllowedOnAny(s *auth.Session, op kmsg.ACLOperation, kind kmsg.ACLResourceType) bool {
-	// Only wildcard ACLs match the empty resource name.
+	// The first check covers super users and wildcard ACLs, which are the only ACLs that match an empty resource name. The
+	// second covers ACLs for specific names and prefixes.
 	return a.Allowed(s, op, kind, "") || a.index.Load().allowsAny(newAccessCheck(s, op), kind)
 }

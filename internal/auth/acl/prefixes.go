@@ -39,8 +39,8 @@ func (p *prefixes) longestOf(name string) int {
 	if len(p.list) == 0 {
 		return -1
 	}
-	// The entry that sorts last before name is not necessarily a prefix of name. However, it starts with name's longest
-	// prefix, if there is one, so that prefix can be found through the entry's prefix.shorter links.
+	// Find the last entry that doesn't sort after name. It need not be a prefix of name, but it starts with the longest
+	// entry that is, so the prefix.shorter links lead from it to the result.
 	head := headOf(name)
 	low, high := 0, len(p.heads)
 	for low < high {

@@ -10,7 +10,7 @@ type Kind uint8
 const (
 	// Produced is producer_byte_rate: the bytes of produce requests.
 	Produced Kind = iota
-	// Fetched is consumer_byte_rate: the bytes of responses with records.
+	// Fetched is consumer_byte_rate: the bytes of fetch responses.
 	Fetched
 	// Time is request_percentage: the request processing time, in percent of one thread.
 	Time
@@ -56,7 +56,8 @@ var sharedBy = [scopes]struct{ user, id, address bool }{
 	ofID:          {id: true}, ofDefaultID: {id: true}, ofAddress: {address: true}, ofDefaultAddress: {address: true},
 }
 
-// entityFields defines, for each scope, the fields that identify an entity.
+// entityFields defines, for each scope, the fields under which its quotas are configured. A part that is <default> has
+// no field.
 var entityFields = [scopes]struct{ user, id, address bool }{
 	ofUserAndID: {user: true, id: true}, ofUserAndDefaultID: {user: true}, ofUser: {user: true},
 	ofDefaultUserAndID: {id: true}, ofID: {id: true}, ofAddress: {address: true},

@@ -19,8 +19,8 @@ type Brokers struct {
 }
 
 // Check returns an error if peer is not a broker's certificate. If Names is empty, peer is compared with this broker's
-// own certificate: if the broker's certificate allows server authentication or has a host name, the same must be true
-// of peer.
+// own certificate. If that certificate allows server authentication, peer must too. If it has a host name, peer must
+// have one too.
 func (b Brokers) Check(own, peer *x509.Certificate) error {
 	var problem string
 	switch {

@@ -254,7 +254,7 @@ func protocols(cfg *tls.Config, s Settings) error {
 			version = tls.VersionTLS12
 		case "TLSv1.3":
 			version = tls.VersionTLS13
-		case "TLSv1", "TLSv1.1", "SSLv3", "SSLv2Hello": // Java 17 rejects them too
+		case "TLSv1", "TLSv1.1", "SSLv3", "SSLv2Hello": // skip these obsolete versions, as Java 17 does
 			continue
 		default:
 			return settingErrorf(EnabledProtocols, "unknown value %q; it %s", name, allowedProtocols)

@@ -105,7 +105,8 @@ func pkcs12Pairs(content []byte, path, password, keyPassword string) (pairs []tl
 	}
 	for i, encrypted := range all.keys {
 		key, err := decryptKey(encrypted, keyPassword)
-		if err != nil && keyPassword != password { // keytool encrypts these keys with the store password
+		// Also try the store password, because keytool encrypts the keys of a PKCS#12 store with it.
+		if err != nil && keyPassword != password {
 			key, err = decryptKey(encrypted, password)
 		}
 		if errors.Is(err, errPassword) {

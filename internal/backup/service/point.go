@@ -113,5 +113,5 @@ func (s *pointSearch) afterAttempt(transactions []Extent, now time.Time) step {
 	return gaveUp
 }
 
-// result returns the extents of all partitions at the consistent point, once it has been found.
+// result returns the offset ranges of all partitions at the consistent point, once that point has been found.
 func (s *pointSearch) result() []Extent { return slices.Concat(s.transactions, s.others, s.leaderless) }

@@ -38,7 +38,8 @@ func (p PartitionID) TopicPartition() storage.TopicPartition {
 	return storage.TopicPartition{Topic: p.Topic, Partition: p.Partition}
 }
 
-// Extent describes a partition at the consistent point. Manifests store it.
+// Extent holds a partition's offset range, size and cleanup settings at the backup's consistent point. It is stored in
+// the backup's manifest.
 type Extent struct {
 	PartitionID
 	// Start is the log start offset, and End the high watermark.

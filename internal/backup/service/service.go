@@ -20,10 +20,10 @@ import (
 const (
 	// callKind is the first byte of a request for another broker's Service.
 	callKind = 176
-	// callTimeout limits a request to another broker. A pause is best effort, so it has a shorter timeout.
+	// callTimeout limits a request to another broker. Pausing compaction is best effort, so pauseTimeout is shorter.
 	callTimeout  = 10 * time.Second
 	pauseTimeout = 2 * time.Second
-	// searchBackoff is the time between two attempts to find a consistent point.
+	// searchBackoff is the time between two attempts to find transactionally consistent end offsets.
 	searchBackoff = time.Millisecond
 )
 
@@ -104,7 +104,7 @@ func (s *Service) send(ctx context.Context, broker int32, c call) (Response, err
 	return resp, nil
 }
 
-// sendToAll sends calls concurrently, and concatenates the extents of the responses.
+// sendToAll sends a call to each broker concurrently, and returns the partition offset ranges from all responses.
 func (s *Service) sendToAll(ctx context.Context, to byLeader, callFor func([]PartitionID) call) ([]Extent, error) {
 	var all []Extent
 	var mu sync.Mutex
@@ -164,7 +164,7 @@ func (s *Service) extent(id PartitionID) (Extent, error) {
 	start, end, lastStable := p.Offsets()
 	e := ExtentOf(id, l, start, end, lastStable)
 	e.Bytes += remoteOnlyBytes(p.RemoteLog(), l)
-	// The leadership is checked again, because a follower's high watermark may be behind.
+	// Check the leadership again: if this broker has become a follower meanwhile, the high watermark may be stale.
 	return e, checkLeader(p)
 }
 
@@ -251,7 +251,7 @@ func (s *Service) read(ctx context.Context, r ReadRequest) (Response, error) {
 	return resp, err
 }
 
-// point returns the metadata and the extents of all partitions at a consistent point.
+// point returns the cluster metadata and each partition's offset range at a transactionally consistent point in time.
 func (s *Service) point(ctx context.Context, r PointRequest) (resp Response, err error) {
 	if err := s.Node.CatchUp(ctx); err != nil {
 		return resp, err
@@ -286,7 +286,7 @@ func (s *Service) runSearch(ctx context.Context, search *pointSearch, r PointReq
 		case gaveUp:
 			return 0, errBusy
 		case holdTransactions:
-			// The delay also expires by itself, so a failed release is harmless.
+			// The hold on EndTxn requests expires after maxHold, so a failed release is harmless.
 			defer func() { _ = s.broadcast(context.WithoutCancel(ctx), coordinators, call{Release: true}) }()
 			err = s.broadcast(ctx, coordinators, call{Hold: true})
 		case backOff:
@@ -319,7 +319,8 @@ func (s *Service) pause(ctx context.Context, r PauseRequest) (Response, error) {
 
 func (s *Service) done(ctx context.Context, r DoneRequest) (Response, error) {
 	_, err := s.Node.Do(ctx, metadata.RecordBackup{Millis: r.Millis})
-	if rejection, ok := errors.AsType[*metadata.APIError](err); ok { // an older controller rejects it; don't retry
+	// An older controller rejects this operation. Report that in the response, so that the client doesn't retry.
+	if rejection, ok := errors.AsType[*metadata.APIError](err); ok {
 		return Response{Error: rejection.Error()}, nil
 	}
 	return Response{}, err

@@ -236,7 +236,7 @@ func (c *call) consumerOptions(props map[string]string) (opts []kgo.Opt, group b
 		if err != nil {
 			return nil, false, err
 		}
-		// This position is used when an offset is out of range.
+		// If --offset is out of range, fall back to the position that applies without --offset.
 		opts = append(opts, kgo.ConsumeResetOffset(begin))
 		if begin, err = parseStartOffset(c.text("offset"), begin); err != nil {
 			return nil, false, err

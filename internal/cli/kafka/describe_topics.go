@@ -87,7 +87,8 @@ func (c *call) matchesHealthFilter(p kadm.PartitionDetail, minimum int) bool {
 // eligibleLeaders returns the ELR columns (KIP-966). Older brokers do not report them.
 func (c *call) eligibleLeaders(topics []string) map[topicPartition]string {
 	columns := map[topicPartition]string{}
-	if c.has("topic-id") { // Kafka's tool uses Metadata in this case, which has no ELR
+	// With --topic-id, Kafka's tool sends a Metadata request, whose response has no ELR.
+	if c.has("topic-id") {
 		return columns
 	}
 	request := kmsg.NewPtrDescribeTopicPartitionsRequest()

@@ -75,7 +75,7 @@ func groupsTool() tool {
 			return err
 		}
 		c.printf("\nError: Executing consumer group command failed due to %v\n", err)
-		return nil // Kafka's tool also exits with 0 here
+		return nil // Kafka's tool exits with 0 after this error too
 	}}
 }
 

@@ -162,7 +162,7 @@ func (t tool) start(c *call, args []string) (err error) {
 	for _, word := range c.arguments[stray] {
 		if i := indexOf(known, word); i >= 0 && !known[i].takes() && slices.Contains(lastValueWins, c.name) {
 			c.arguments[word] = []string{""} // these tools take their subcommand after the connection options
-		} else if word != "" { // "" comes from an empty shell variable
+		} else if word != "" { // an empty argument usually comes from an unset shell variable, so don't warn
 			fmt.Fprintf(c.Err, "%q is ignored: it is not the argument of an option\n", word)
 		}
 	}

@@ -21,7 +21,8 @@ import (
 // languages maps the class name prefixes of Confluent's formatters and readers to schema types.
 var languages = map[string]schema.Type{"Avro": schema.Avro, "Protobuf": schema.Protobuf, "JsonSchema": schema.JSON}
 
-// withClass returns the console consumer or producer with a different default formatter or reader class.
+// withClass returns a copy of the console consumer or producer in which the given option, which selects the formatter
+// or line reader, defaults to class.
 func withClass(t tool, option, class string) tool {
 	run := t.run
 	t.run = func(c *call) error {
@@ -36,8 +37,9 @@ func withClass(t tool, option, class string) tool {
 // defaultRegistryURL is the default schema.registry.url of Confluent's tools.
 const defaultRegistryURL = "http://localhost:8081"
 
-// registry returns a client for the schema registry in the properties of a formatter or reader. The default is the
-// local broker's registry, if it belongs to the same cluster. The client must have connected.
+// registry returns a client for the schema.registry.url in the properties of a formatter or reader. Without that
+// property, it uses the local broker's registry if that belongs to the same cluster, and otherwise defaultRegistryURL.
+// The Kafka client must already be connected.
 func (c *call) registry(props map[string]string) (*client.Client, error) {
 	o, err := kafkaclient.RegistryOptions(props)
 	if err != nil {

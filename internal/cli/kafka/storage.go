@@ -60,8 +60,8 @@ func (c *call) format() error {
 	}
 	flags := pflag.NewFlagSet("", pflag.ContinueOnError)
 	config.AddFlags(flags)
-	// The config file may not exist: scripts for Kafka's images pass a file that the image would have generated from the
-	// environment.
+	// Ignore a missing config file unless there are users to add. Scripts written for Kafka's container images pass the
+	// path of a file that only those images generate.
 	if _, err := os.Stat(file); err == nil || len(users) > 0 {
 		if err := flags.Set("config", file); err != nil {
 			return err

@@ -132,7 +132,7 @@ func (a *connectionFlags) settings() (s kafkaclient.Settings, err error) {
 	if s.Credentials, err = a.credentials(); err != nil {
 		return s, err
 	}
-	// A properties file that enables TLS also specifies the trust store.
+	// If the properties file enables TLS, its trust store applies unless --tls-ca is given.
 	if a.caFile != "" || a.encrypted && !strings.Contains(strings.ToUpper(s.Properties["security.protocol"]), "SSL") {
 		s.TLS, err = a.tlsConfig()
 	}

@@ -87,7 +87,8 @@ func argumentsAsFlags(cmd *cobra.Command) {
 	}
 	accepts, run := cmd.Args, cmd.RunE
 	cmd.Args = func(c *cobra.Command, args []string) error {
-		// A second name would be mistaken for the next argument: a value or a topic.
+		// Reject a repeated flag unless its argument is repeatable. Otherwise the second name would be mistaken for the
+		// command's next argument.
 		if len(*named[0]) > 1 && !strings.HasSuffix(strings.Fields(c.Use)[1], "...") {
 			return cobra.ExactArgs(1)(c, *named[0])
 		}

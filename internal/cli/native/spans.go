@@ -12,7 +12,7 @@ import (
 	"github.com/kbroker/kbroker/internal/kafkaclient"
 )
 
-// span is a snapshot of a partition's start and end offsets, with a position between them.
+// span holds a partition's start and end offsets at one moment. at is a read position between them.
 type span struct{ start, at, end int64 }
 
 // offsetLister lists one offset for each partition of the topics.

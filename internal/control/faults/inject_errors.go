@@ -39,8 +39,8 @@ func codes(errs ...*kerr.Error) map[int16]bool {
 	return all
 }
 
-// topLevelError maps APIs to the only error that they report at the top level. All of their other errors are reported
-// per row.
+// topLevelError lists the APIs that report exactly one error at the top level of the response, and that error. They
+// report all other errors per row.
 var topLevelError = map[int16]*kerr.Error{int16(kmsg.Metadata): kerr.RebootstrapRequired,
 	int16(kmsg.AddPartitionsToTxn): kerr.ClusterAuthorizationFailed}
 
@@ -76,7 +76,7 @@ func (c *checkedRule) placement(q *request) placement {
 		return nowhere
 	}
 	f := c.rejection(q)
-	// DescribeLogDirs is a special case, because its response always lists all directories.
+	// DescribeLogDirs is a special case: its response always lists all directories, whatever the request names.
 	dirs := q.api == int16(kmsg.DescribeLogDirs)
 	switch {
 	case isFetch(q.api) && !f.Whole:
@@ -166,8 +166,8 @@ func failed(fetched kmsg.Response) bool {
 	return false
 }
 
-// failingFetch returns a fetch request for the partitions that fail. It also stops the original fetch from waiting for
-// records, since errors are returned immediately.
+// failingFetch returns a fetch request that lists only the partitions that get the injected error. It also sets the
+// maximum wait time of the original fetch to 0, because a fetch with an error is completed immediately.
 func (c *checkedRule) failingFetch(q *request) kmsg.Request {
 	var rows []message.Row
 	for _, r := range q.rows {

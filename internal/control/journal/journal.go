@@ -33,8 +33,8 @@ const (
 	maxMessageBytes = 64 << 10
 	// keptRecordBytes is the size up to which record batches are kept unchanged.
 	keptRecordBytes = 4 << 10
-	// outlineBytes limits the cost of logging a response. The journal reads the batch headers to get their offsets only if
-	// the total size of the batches is at most outlineBytes.
+	// outlineBytes is the total size of a response's batches up to which the journal reads their headers to record the
+	// offsets. For larger responses, that would be too expensive.
 	outlineBytes = 64 << 10
 )
 

@@ -30,8 +30,8 @@ type Positions struct {
 	n     int
 }
 
-// shown describes a connection's latest Fetch or ListOffsets request for a partition, which shows that the client has a
-// position there.
+// shown describes a connection's latest Fetch or ListOffsets request for a partition. Such a request is evidence that
+// the client has determined its position in the partition.
 type shown struct {
 	time time.Time
 	// fetch is set if the request was a fetch. sessionless is set if it used no fetch session, so that the next fetch
@@ -51,9 +51,9 @@ func (j *Journal) WatchPositions() (p *Positions, stop func()) {
 	return p, func() { j.positions.CompareAndSwap(p, nil) }
 }
 
-// Shown reports whether all members with q's client ID that are assigned q's partition have determined their positions
-// since they joined. Members with the same client ID can be told apart only by their connections. If there are several
-// members, Shown therefore requires a separate fetching connection for each.
+// Shown reports whether the members that have q's client ID and are assigned q's partition have all determined their
+// positions. joined holds the time at which each of them joined the group. Members with the same client ID can be told
+// apart only by their connections, so if there are several, each must have fetched on a separate connection.
 func (p *Positions) Shown(q ClientPartition, joined []time.Time) bool {
 	byName, byID := q, q
 	byName.TopicID, byID.Topic = [16]byte{}, ""

@@ -58,9 +58,9 @@ func summarize(records []byte) summary {
 	}
 }
 
-// Condense returns m, or a copy in which record batches are replaced by a summary if their size in bytes exceeds the
-// parameter "keep". If only the size of a response's records is known, the summary has only that size too. The copy
-// shares memory with m, which is not modified.
+// Condense returns a copy of m in which record batches that are larger than keep bytes are replaced by a summary. If
+// there are none, it returns m itself. If only the size of a response's records is known, the summary has only that
+// size. The copy shares memory with m, which is not modified.
 func Condense(m Message, keep int) Message {
 	switch m := m.(type) {
 	case *kmsg.ProduceRequest:

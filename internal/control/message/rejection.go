@@ -65,9 +65,9 @@ type division struct {
 	requestFields, responseFields versionFields // the fields of this request and response version
 }
 
-// part splits one struct of the request into rejected and remaining rows. resp is the corresponding struct of the
-// response, and the last argument is the enclosing row. The result "hit" reports whether any part of the struct is
-// rejected, and the result "rest" whether any part is not.
+// part splits one struct of the request, req, into rejected and remaining rows. resp is the corresponding struct of the
+// response, and "in" is the enclosing row. hit reports whether anything in req is rejected, and rest whether anything
+// remains.
 func (d *division) part(req, resp reflect.Value, in Row) (hit, rest bool) {
 	for _, f := range fieldsOf(req.Type()) {
 		if f.role != noRole {
@@ -78,7 +78,7 @@ func (d *division) part(req, resp reflect.Value, in Row) (hit, rest bool) {
 	hasCode := d.responseFields.has(resp.Type(), "ErrorCode")
 	match := d.Match
 	if whole, is := req.Addr().Interface().(kmsg.Request); is && len(lists) == 0 {
-		// The resource may be named in a nested struct.
+		// The response has no per-resource results, so reject the whole request if any resource that it names matches.
 		match = func(Row) bool { return slices.ContainsFunc(Rows(whole), d.Match) }
 	}
 	if (len(lists) == 0 || d.Whole) && hasCode && match(in) {

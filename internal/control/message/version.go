@@ -25,7 +25,8 @@ func versionFieldsOf(m Message) versionFields {
 		return k.(versionFields)
 	}
 	has := versionFields{}
-	// Try both true and false, because a boolean field that the version lacks may be decoded as either default.
+	// Test boolean fields with both values. A field that the version doesn't have is decoded as its default, which may be
+	// true or false.
 	for _, yes := range []bool{true, false} {
 		written, read := reflect.New(v.of), reflect.New(v.of)
 		fill(written.Elem(), yes)

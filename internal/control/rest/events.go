@@ -77,8 +77,8 @@ type stream struct {
 	started bool
 }
 
-// write sends events until a value arrives on the channel "followed". If the client stops reading, write calls the stop
-// function.
+// write sends events to the client until the goroutine that produces them has finished and sent its result on followed.
+// If a write fails, it stops that goroutine by calling stop.
 func (s *stream) write(followed <-chan error, stop context.CancelCauseFunc) error {
 	quiet := time.NewTicker(keepAliveInterval)
 	defer quiet.Stop()

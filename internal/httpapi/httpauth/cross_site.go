@@ -48,7 +48,8 @@ func (g *Guard) ownOrigin(origin string, r *http.Request) bool {
 	case strings.EqualFold(u.Host, r.Host):
 		return true
 	case r.Header.Get("Sec-Fetch-Site") == "same-origin":
-		// The browser vouches for the origin. This case is needed behind a proxy that rewrites the Host header.
+		// The browser confirms that the request is same-origin. Behind a proxy that rewrites the Host header, the previous
+		// case doesn't match.
 		return true
 	}
 	return hostOf(u.Host) == "localhost" && loopback(hostOf(r.Host))

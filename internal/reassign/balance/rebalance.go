@@ -115,7 +115,8 @@ func (l *layout) moveForCount(from, to *node) bool {
 	}
 	ideal := max(from.bytes-to.bytes, 0) / int64(surplus)
 	similar := max(ideal/4, 1<<20)
-	// If the plan already moves a replica, changing its destination copies no additional data.
+	// Prefer moves that copy no additional data (original is false): those that redirect a replica that the plan already
+	// moves, and those whose target had the replica before the plan.
 	original := func(p *plannedPartition) bool {
 		return slices.Contains(p.Replicas, from.ID) && !slices.Contains(p.Replicas, to.ID)
 	}
@@ -158,7 +159,8 @@ func (l *layout) moveForBytes(from, to *node) bool {
 			return cmp.Compare(p.Bytes, n)
 		})
 		for _, large := range out[max(at-1, 0):min(at+1, len(out))] {
-			// The gain is the reduction of the gap, minus half of the bytes that must be copied.
+			// The gain is the reduction of the gap, minus half of the bytes that must be copied. The penalty avoids large copies
+			// for a small improvement.
 			gain := gap - abs(gap-2*(large.Bytes-smallBytes)) - (large.Bytes+smallBytes)/2
 			if gain > bestGain {
 				bestOut, bestBack, bestGain = large, small, gain

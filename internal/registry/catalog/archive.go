@@ -11,8 +11,9 @@ import (
 )
 
 const (
-	// archiveSubject is the prefix of the subjects under which archived schemas are served when other schemas reference
-	// them. The original subject may no longer exist, or may have a different schema under that version.
+	// archiveSubject is the prefix of the synthetic subjects under which archived schemas are served, so that references
+	// to them still resolve. The original subject can't be used, because it may no longer exist or may now have a
+	// different schema under that version.
 	archiveSubject = "__archived_schema_"
 	// maxArchiveBytes limits the total size of the text of the schemas in an Archive. Beyond this limit, IDs are still
 	// reserved, but their schemas are not kept.
@@ -155,7 +156,8 @@ func (c *Catalog) archivedVersion(name string, number int32) (Version, bool) {
 	return v, true
 }
 
-// archivedID returns the ID that the content had before a reset, or 0. The IDs of its references must be unchanged too.
+// archivedID returns the ID that this schema had before a reset, or 0 if it had none. A schema counts as the same only
+// if its references also resolve to the same IDs as before.
 func (c *Catalog) archivedID(context string, content *Content) int32 {
 	wanted := content.digestWith(content.Text)
 	found := c.findArchived(func(in string, s *archived) bool {

@@ -230,8 +230,8 @@ func (c *Catalog) remove(v *version) {
 			delete(c.referrers, target)
 		}
 	}
-	// Only another writer of the topic can remove a version that is still referenced. References then resolve differently,
-	// so the parsed schemas are stale.
+	// kbroker never removes a version that is still referenced, but another writer of the topic may. The references then
+	// resolve differently, so discard the cached parsed schemas.
 	if len(c.referrers[v.key()]) > 0 {
 		c.parsed.clearSchemas()
 	}

@@ -38,7 +38,8 @@ func (c *Catalog) newCandidate(name string, d Draft, normalize bool) (*candidate
 		return nil, err
 	}
 	if latest := c.subjects[name].latest(Live); d.Text == "" && latest != nil && (n.ownMetadata || n.ownRules) {
-		n.Type, n.Text, n.References = latest.Type, latest.Text, latest.References // only the metadata and rules change
+		// The request has only metadata or rules, so reuse the schema of the latest version.
+		n.Type, n.Text, n.References = latest.Type, latest.Text, latest.References
 	}
 	switch n.normalizeEmptyFields(); {
 	case n.Type != schema.Avro && n.Type != schema.Protobuf && n.Type != schema.JSON:
@@ -134,7 +135,7 @@ func (c *Catalog) findExisting(n *candidate, among Filter) (*version, error) {
 			return v.Text == n.Text || c.formsOf(v.entry).identity == n.identity ||
 				n.normalize && c.formsOf(v.entry).normalized == n.identity
 		}
-		// The request may define types inline that the stored schema takes from its references.
+		// An Avro request without references can match a stored schema that has some, if it defines the same types inline.
 		return n.Type == schema.Avro && len(n.References) == 0 && c.formsOf(v.entry).identity == n.identity
 	}), nil
 }
@@ -308,7 +309,8 @@ func (c *Catalog) decideAddition(name string, number int32, e *entry) Decision {
 	}
 	value := schemaValue{Subject: name, Version: number, ID: e.id, Content: e.Content}
 	r := c.keyEncodings.put(versionKey(name, number), value)
-	r.OurForm = e.context == nil // only a new entry is known to be in canonical form
+	// An existing entry may have been written by another registry, so only a new entry is known to be in canonical form.
+	r.OurForm = e.context == nil
 	d.Records = append(d.Records, r)
 	return d
 }

@@ -80,7 +80,8 @@ func (c *Client) ByID(ctx context.Context, id int, subject string) (Version, err
 		return s, err
 	}
 	v, err := c.callForVersion(sr.WithParams(ctx, sr.Subject(subject)), get)
-	// Some registries find an ID only under a subject that it is registered in, but a topic's records may use any ID.
+	// Retry without the subject. Some registries find an ID only if it is registered under the given subject, but a
+	// topic's records may use any ID.
 	if subject != "" && errors.Is(err, serde.ErrNotFound) && contextOf(subject) == "" {
 		v, err = c.callForVersion(ctx, get)
 	}

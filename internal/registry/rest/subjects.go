@@ -111,7 +111,8 @@ func (q *request) register() (any, error) {
 			return q.formatted(c, stored, err)
 		})
 	} else if v.Type == schema.Protobuf {
-		v.Text = "" // Python's client would cache this text, and its deserializer would treat it as base64
+		// Omit the .proto text, because the Python client would cache it and its deserializer would then decode it as base64.
+		v.Text = ""
 	}
 	return registerResponse{ID: v.ID, Version: v.Version, GUID: v.GUID, Content: v.Content}, err
 }

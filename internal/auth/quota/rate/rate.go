@@ -77,8 +77,8 @@ func (u *Usage) Wait(w Windows, perSecond float64, now time.Duration) time.Durat
 		since = min(since, c.start)
 	}
 	elapsed := now - since
-	// Measure over a minimum period; otherwise the rate of a new client would be far too high. As in Kafka, the elapsed
-	// time is padded with whole windows, so the period becomes shorter each time a window ends.
+	// Measure over at least w.Number-1 windows; otherwise the rate of a new client would be far too high. As in Kafka, a
+	// shorter elapsed time is padded by adding whole windows.
 	if full := int(elapsed / w.Size); full < w.Number-1 {
 		elapsed += time.Duration(w.Number-1-full) * w.Size
 	}

@@ -10,7 +10,8 @@ import (
 	"github.com/kbroker/kbroker/internal/registry/schema/internal/jsontree"
 )
 
-// Finding a union's branch for an unwrapped value means trying the branches, so the work must be bounded.
+// These constants limit the work of encoding a record. If a union's value doesn't name its branch, each branch is
+// tried, which can take very long for nested unions.
 const (
 	baseEncodeSteps    = 1 << 20
 	encodeStepsPerByte = 32

@@ -350,7 +350,8 @@ func (c *checker) combined(n *node, v *jsontree.Value, at *verdict.Path, seen ev
 	}
 	if n.anyOf != nil {
 		enough := 1
-		if seen != nil { // every matching branch contributes to what is evaluated
+		// Try all branches if the evaluated properties and items are tracked, because each matching branch adds to them.
+		if seen != nil {
 			enough = len(n.anyOf)
 		}
 		if fitting, intended := c.branches(n.anyOf, enough, v, at, seen); fitting == 0 {

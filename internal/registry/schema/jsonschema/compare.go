@@ -176,9 +176,9 @@ func (j *rulePass) anyBranchAccepts(r, w *shape) bool {
 	return slices.ContainsFunc(r.parts, func(p part) bool { return j.accepts(j.shapes.ofPart(p), w) })
 }
 
-// productToUnion compares a writer that has several conditions, such as a type and an enum, with a reader that has
-// several branches. Confluent's registry pairs the conditions with the branches, so it reports an incompatibility even
-// if one of the reader's branches is identical to the entire writer schema.
+// productToUnion compares a writer that has several constraints, such as a type and an enum, with a reader that is a
+// union. Like Confluent's registry, it matches each constraint with a branch of the union. It can therefore report an
+// incompatibility even if one branch is identical to the entire writer schema.
 func (j *rulePass) productToUnion(r, w *shape, at *verdict.Path) {
 	for _, p := range w.parts {
 		if union := j.shapes.ofPart(p); union.isUnion() && j.accepts(r, union) {

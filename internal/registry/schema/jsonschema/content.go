@@ -124,7 +124,8 @@ func (j *rulePass) unnamed(o *objectRules, name string) *node {
 		}
 		matched, err := p.pattern.match(name, &j.backtracking)
 		if err != nil {
-			j.report.Spend(verdict.MaxSteps + 1) // an undecided comparison is never compatible
+			// The pattern can't be evaluated. Exhaust the step budget, so that the schemas are reported as incompatible.
+			j.report.Spend(verdict.MaxSteps + 1)
 		}
 		if matched {
 			return p.schema

@@ -148,7 +148,8 @@ func (p *parser) pattern(text string, at *verdict.Path) *pattern {
 		p.fail(at, "the schema's patterns are too large: they compile to more than %d instructions in total", maxPatternSize)
 	case linear:
 		result.linear, _ = regexp.Compile(translated) // cannot fail: the pattern has been parsed
-	case p.strict && !hasEscape(text, "pP"): // Java has classes that are unknown here, such as \p{javaLowerCase}
+	// Don't validate a pattern with \p or \P, because Java has classes that are unknown here, such as \p{javaLowerCase}.
+	case p.strict && !hasEscape(text, "pP"):
 		if _, err := result.backtracking(); err != nil {
 			p.failIfNew(at, "%q is not a valid regular expression: %s", jsontree.Excerpt(text), jsontree.Excerpt(err.Error()))
 		}

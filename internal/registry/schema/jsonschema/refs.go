@@ -41,7 +41,8 @@ func resolve(base *url.URL, written string) (*url.URL, string) {
 		return base, fragment
 	}
 	u, err := url.Parse(written)
-	if err != nil { // schema generators write names with arbitrary characters
+	// Treat an invalid URI as a path, because schema generators write names with arbitrary characters.
+	if err != nil {
 		u = &url.URL{Path: written}
 	}
 	return base.ResolveReference(u), fragment
@@ -59,7 +60,8 @@ func (p *parser) countURI(uri string, at *verdict.Path) string {
 // identifiers records the URIs that a node declares.
 func (k keywords) identifiers() {
 	n, named := k.n, k.schema.named
-	// The node is in a referenced document that doesn't itself treat the node as a schema, so its URIs are not recorded.
+	// If the node belongs to a referenced document, discard its URIs. That document has been parsed already, and didn't
+	// treat this value as a schema.
 	if n.document != k.schema {
 		named = map[string]*node{}
 	}
@@ -92,7 +94,8 @@ func (k keywords) identifiers() {
 	if n.source.Get("$recursiveAnchor").IsTrue() {
 		anchor = recursiveAnchor
 	}
-	if anchor != "" && n.draft >= draft2019 && n.document == k.schema { // other documents are immutable
+	// Record the anchor only for this schema's own nodes, because referenced documents are immutable.
+	if anchor != "" && n.draft >= draft2019 && n.document == k.schema {
 		if n.resource.dynamicAnchors == nil {
 			n.resource.dynamicAnchors = map[string]*node{}
 		}
@@ -191,7 +194,8 @@ func (p *parser) resolveRef(u unresolved) *node {
 	if n := start.document.nodes[v]; n != nil {
 		return n
 	}
-	return p.node(v, in, u.at) // under an unknown keyword, such as OpenAPI's "components"
+	// The target hasn't been parsed yet, because it is under an unknown keyword such as OpenAPI's "components".
+	return p.node(v, in, u.at)
 }
 
 // findByID returns the referenced schema whose name is the URI, or else the subschema of a referenced schema whose $id

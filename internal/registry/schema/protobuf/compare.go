@@ -49,7 +49,7 @@ func nameInPackage(m protoreflect.MessageDescriptor) string {
 	if file := m.ParentFile(); file != nil {
 		return strings.TrimPrefix(string(m.FullName()), string(file.Package())+".")
 	}
-	return string(m.Name()) // a placeholder descriptor
+	return string(m.Name()) // a placeholder for an undefined type has no file
 }
 
 // fail adds an incompatibility to the report. In its description, %[1]s is the path, %[2]s the reader and %[3]s the

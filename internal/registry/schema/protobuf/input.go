@@ -109,7 +109,8 @@ func (in *input) any(v *jsontree.Value, at *verdict.Path) error {
 	if m.FullName().Parent() != "google.protobuf" {
 		return in.message(m, v, at)
 	}
-	if wrapped := v.Get("value"); wrapped != nil { // well-known types have their own JSON form
+	// In an Any, the JSON form of a well-known type is under the key "value".
+	if wrapped := v.Get("value"); wrapped != nil {
 		return in.message(m, wrapped, at.To("value"))
 	}
 	return nil

@@ -37,8 +37,8 @@ func (s *Schema) message(indexes []int) (protoreflect.MessageDescriptor, error) 
 	}
 	found, all := s.file.Messages().Get(0), s.file.Messages()
 	for _, i := range indexes {
-		// Clients that use protoc's descriptors include map entries in the index. protoc usually puts them first, while this
-		// package puts them last.
+		// An index that points to a map entry comes from a client that uses protoc's descriptors. protoc usually puts map
+		// entries before the other nested messages, while this package puts them last, so subtract their number.
 		if i >= 0 && i < all.Len() && all.Get(i).IsMapEntry() {
 			for last := all.Len() - 1; last >= 0 && all.Get(last).IsMapEntry(); last-- {
 				i--
@@ -74,7 +74,8 @@ func (s *Schema) Indexes(name string) ([]int, error) {
 	if path := s.pathTo(local); path != nil {
 		return path, nil
 	}
-	if path := s.pathTo(name); hasPackage && path != nil { // a message may have the name of its package
+	// The prefix that was removed may be the name of a message that is named like its package, so try the whole name too.
+	if path := s.pathTo(name); hasPackage && path != nil {
 		return path, nil
 	}
 	var names []string
@@ -166,7 +167,8 @@ type inspection struct {
 
 func (in *inspection) read(descriptor protoreflect.MessageDescriptor, data []byte, depth int) (proto.Message, error) {
 	m := dynamicpb.NewMessage(descriptor)
-	// The check for required fields visits all fields of each message, so it is deferred until the limits are checked.
+	// AllowPartial skips the library's check for required fields, which would visit all fields of each message without a
+	// limit. in.message performs that check instead.
 	format := proto.UnmarshalOptions{Resolver: in.types, RecursionLimit: maxDepth, AllowPartial: true}
 	if err := format.Unmarshal(data, m); err != nil {
 		in.softErr = cmp.Or(in.softErr, wrapLibraryError(err)) // m still has the fields that precede the error
@@ -330,7 +332,8 @@ func (s *Schema) FromJSON(text []byte, indexes []int, exact bool) (_ []byte, err
 	if err := format.Unmarshal(text, m); err != nil {
 		return nil, wrapLibraryError(err)
 	}
-	// Marshaling visits all fields of each message, so that work must be bounded, and the result must be readable.
+	// Apply the same limits as when decoding. This bounds the work of Marshal, and ensures that the record can be decoded
+	// again.
 	in := inspection{types: s.types(), limit: jsontree.OutputLimit(len(text))}
 	if err := in.message(m, 0); err != nil {
 		return nil, err

@@ -21,7 +21,7 @@ const (
 	// maxCopiedTokens limits the total size of the options in statements that declare several extension ranges, because
 	// each range gets its own copy of the options.
 	maxCopiedTokens = 10_000
-	// maxRescannedBytes limits a product: the number of reserved names, imports and map entries, times the length of the
+	// maxRescannedBytes limits the number of reserved names, imports and map entries multiplied by the length of the
 	// longest line. The parser rescans the line to find the column of each such item.
 	maxRescannedBytes = 1 << 27
 )
@@ -54,7 +54,7 @@ func parseSource(text string, strict bool) (*source, error) {
 	if err := checkSize(file); err != nil {
 		return nil, err
 	}
-	// Keep only explicit json_name options.
+	// Clear the JSON names that the parser has derived, so that only explicit json_name options remain.
 	eachField(file, func(f *descriptorpb.FieldDescriptorProto) { f.JsonName = nil })
 	return &source{file, result}, nil
 }

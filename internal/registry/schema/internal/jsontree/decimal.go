@@ -91,11 +91,12 @@ func (d Decimal) IsMultipleOf(e Decimal) bool {
 	if d.Digits == "" {
 		return true
 	}
-	if d.Exponent < e.Exponent { // d's digits do not end in zero, so they are not divisible by ten
+	// With a lower exponent, d could be a multiple of e only if its digits ended in 0, and Digits has no trailing zeros.
+	if d.Exponent < e.Exponent {
 		return false
 	}
-	// Each trailing zero contributes one factor of 2 and one of 5. e has fewer than four such factors per digit, so
-	// further zeros don't change the result.
+	// Limit the zeros that are appended to d's digits. Each zero adds one factor of 2 and one of 5, and e's digits have
+	// fewer than four of either factor per digit, so further zeros don't change the result.
 	zeros := min(d.Exponent-e.Exponent, 4*int64(len(e.Digits)))
 	a, _ := new(big.Int).SetString(d.Digits+strings.Repeat("0", int(zeros)), 10)
 	b, _ := new(big.Int).SetString(e.Digits, 10)
