@@ -313,7 +313,8 @@ func (w *world) settled() string {
 			return t.Name + " isn't done"
 		}
 	}
-	if w.cfg.Lossy { // a marker that is lost leaves its transaction open
+	// Don't wait for transactions to end, because one whose marker was lost stays open.
+	if w.cfg.Lossy {
 		return ""
 	}
 	for _, t := range w.topics {

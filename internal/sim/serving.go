@@ -60,7 +60,8 @@ func (p checkedPartition) Read(r replica.ReadRequest) (replica.ReadResult, error
 	}
 	r.Isolation = replica.ReadUncommitted
 	result, err := p.Partition.Read(r)
-	if err == nil { // this bug concerns the list of aborted transactions
+	// Still return the aborted transactions, so that the injected bug affects only the last stable offset.
+	if err == nil {
 		result.Aborted, _ = p.b.logs[p.Name()].AbortedTxns(r.Offset, result.Records.Next)
 	}
 	return result, err

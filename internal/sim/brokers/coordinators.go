@@ -22,9 +22,11 @@ type coordinators struct {
 	// local writes markers into this broker's partitions. WriteTxnMarkers requests use it.
 	local     *txncoord.LocalMarkers
 	admission *txncoord.Admission
-	// transactions and offsets are the topics whose leaders the shards follow.
+	// transactions and offsets are the two coordinators' internal topics. A shard is loaded while this broker leads its
+	// partition.
 	transactions, offsets *coord.Topic
-	// following is set while the shards are notified of a change. Loads that start now take some time.
+	// following is set while the shards are notified of a metadata change. A load that starts during the notification is
+	// delayed.
 	following bool
 	// known is set after the first change, which contains the whole metadata.
 	known bool
@@ -88,7 +90,7 @@ func (l *life) coordinatorTopic(name string) *coord.Topic {
 	}
 }
 
-// follow makes the coordinators' shards follow a change of the metadata.
+// follow loads and unloads the coordinators' shards after a metadata change.
 func (t *coordinators) follow(d metadata.Delta) {
 	t.following = true
 	coord.ApplyDelta(t.groups.Runtime(), t.offsets, d, t.known)

@@ -10,8 +10,8 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// disk is the timing of a node's disk, in µs. The file system itself is synchronous, so the simulation delays the work
-// that would wait for it.
+// disk holds the timing of a node's disk, in µs. The file system itself is synchronous, so the simulation instead
+// delays the work that would wait for the disk.
 type disk struct {
 	// fsyncTime is added to every fsync until slowUntil.
 	fsyncTime, slowUntil int64
@@ -37,7 +37,8 @@ func (w *world) hangDisk(n *node, duration int64) {
 	n.disk.hangsUntil = w.Now + duration
 }
 
-// onDisk calls f once the disk responds. Calls keep their order.
+// onDisk calls f immediately or, if the disk is hanging, once it has recovered. Callbacks run in the order of the
+// calls.
 func (l *life) onDisk(f func()) {
 	if len(l.blocked) == 0 && l.n.disk.hangsUntil <= l.w.Now {
 		f()
@@ -46,7 +47,8 @@ func (l *life) onDisk(f func()) {
 	l.blocked = append(l.blocked, f)
 }
 
-// watchDisk replaces the node's stall detection, and resumes the work that a hanging disk has blocked.
+// watchDisk stands in for the node's disk stall detection. It also runs the blocked work once a hanging disk has
+// recovered.
 func (l *life) watchDisk() {
 	l.Later(l.Virtual(250), "disk", l.watchDisk)
 	d, now := &l.n.disk, l.w.Now
@@ -92,7 +94,8 @@ func (l *life) afterSync(what string, f func()) {
 	l.Later(l.w.Between(100, l.w.syncTime)+l.n.disk.fsyncDelay(l.w.Now), what, func() { l.onDisk(f) })
 }
 
-// diskBoundSocket holds back the requests for a broker whose disk hangs, as its blocked handlers would.
+// diskBoundSocket delays the requests for a broker while its disk hangs, because the broker's real handlers would be
+// blocked.
 type diskBoundSocket struct {
 	clients.Socket
 	l *life

@@ -10,13 +10,13 @@ import (
 	"github.com/kbroker/kbroker/internal/sim/events"
 )
 
-// link is a follower's connection to a leader. It drives a fetcher, in place of package replication.
+// link is a follower's connection to a leader. It drives a fetcher, as package replication does in a real broker.
 type link struct {
 	l          *life
 	leader     int32
 	f          *fetcher.Fetcher
 	partitions map[fetcher.Key]*replica.Partition
-	syncing    map[fetcher.Key]bool // are synced before they are followed
+	syncing    map[fetcher.Key]bool // partitions whose log must be synced before fetching starts
 	conn       *clients.Conn        // nil while there is none
 	wake       *events.Event
 	// busyUntil is when the responses received so far will have arrived completely.
@@ -27,13 +27,13 @@ const (
 	// fetchTimeout is how long a follower waits for the start of a response.
 	fetchTimeout    = 5 * events.Second
 	fetchWaitMillis = 200
-	// maxTransferTime is how long a response with records takes at most over a narrow link.
+	// maxTransferTime is the longest time that a response with records takes over a low-bandwidth link.
 	maxTransferTime = 7 * events.Second
 )
 
 func (l *life) leaders() []int32 { return slices.Sorted(maps.Keys(l.fetchers)) }
 
-// follow makes a replica follow the leader that the metadata name.
+// follow makes a replica fetch from the partition's leader in the metadata.
 func (l *life) follow(r *hostedReplica) {
 	if at, ok := r.p.Following(); ok && at.Leader >= 0 && at.Leader != l.n.id && l.fetchers[at.Leader] == nil {
 		k := &link{l: l, leader: at.Leader, partitions: map[fetcher.Key]*replica.Partition{}, syncing: map[fetcher.Key]bool{}}
@@ -93,7 +93,7 @@ func (k *link) pump() {
 	}
 }
 
-// receive calls f once a response has passed the link, and the disk is ready for its records.
+// receive calls f once a response has been transferred and the disk is ready for its records.
 func (k *link) receive(body []byte, f func()) {
 	l, w := k.l, k.l.w
 	if w.Now < l.n.narrowUntil && hasRecords(body) {
@@ -111,7 +111,8 @@ func hasRecords(body []byte) bool {
 	return len(body) > largestWithoutRecords
 }
 
-// follow makes the link's fetcher follow a partition if the link's leader leads it, and otherwise stop.
+// follow adds a partition to the link's fetcher if the link connects to the partition's leader, and removes it
+// otherwise.
 func (k *link) follow(p *replica.Partition) {
 	key := fetcher.KeyOf(p.TopicID(), p.Name().Partition)
 	at, ok := p.Following()
@@ -135,7 +136,8 @@ func (k *link) unfollow(p *replica.Partition) {
 	k.f.Unfollow(key)
 }
 
-// syncFirst syncs a log and then tries again to follow: a fetch from the log's end acknowledges everything before it.
+// syncFirst syncs a follower's log, and then calls follow again. The log must be synced first, because a fetch from the
+// log end offset acknowledges all records below that offset.
 func (k *link) syncFirst(key fetcher.Key, p *replica.Partition) {
 	if k.syncing[key] {
 		return

@@ -8,7 +8,7 @@ import (
 // internalTopics are the repartition and changelog topics of the Kafka Streams application.
 var internalTopics = []string{clients.Repartition(readGroup), clients.Changelog(readGroup)}
 
-// reads says whether the run has a group that only reads.
+// reads reports whether the run has a group that only reads.
 func (w *world) reads() bool { return w.cfg.Groups || w.cfg.Streams }
 
 // read returns the partitions that the group reads.

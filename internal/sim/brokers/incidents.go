@@ -10,8 +10,8 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
-// Incident is one scripted fault in an otherwise healthy cluster with default timeouts. Random faults show that nothing
-// is lost; an incident also bounds the harm to availability.
+// Incident is one scripted fault in an otherwise healthy cluster with default timeouts. Random faults check only that
+// nothing is lost; an incident also checks how long the cluster is unavailable.
 type Incident string
 
 const (
@@ -27,7 +27,7 @@ const (
 	BriefStall Incident = "brief stall"
 	// NarrowLinks makes each fetch response with records take seconds. No broker may be fenced or leave an ISR.
 	NarrowLinks Incident = "narrow links"
-	// Starvation pauses nodes for up to 3.5 s again and again. The fencings must stop.
+	// Starvation repeatedly pauses nodes for up to 3.5 s. The controller must eventually stop fencing them.
 	Starvation Incident = "starvation"
 )
 
@@ -46,7 +46,7 @@ func (w *world) awaitIncident() {
 	}[w.cfg.Incident])
 }
 
-// unhealthy returns what keeps an incident from starting, or "".
+// unhealthy returns the reason why an incident can't start yet, or "" if it can.
 func (w *world) unhealthy() string {
 	if slices.ContainsFunc(w.nodes, func(n *node) bool { return !n.ready() }) || w.controller() == nil {
 		return "a node is not ready"
@@ -104,8 +104,8 @@ func (w *world) expectWrites(within int64) {
 	w.length = w.Now + within + events.Second
 }
 
-// expectStability makes every fencing of a running broker from now on a violation, and with isr every ISR shrink
-// and every expired lease.
+// expectStability reports a violation from now on if a running broker is fenced. If isr is set, an ISR shrink or an
+// expired lease is a violation too.
 func (w *world) expectStability(duration int64, isr bool) {
 	w.noFencing, w.noShrinks, w.length = true, isr, w.Now+duration
 }
@@ -144,7 +144,8 @@ func (w *world) loseRack() {
 }
 
 func (w *world) rollingRestart() {
-	for _, n := range w.nodes { // they have all been connected at some time
+	// Treat all nodes as having been connected to each other before.
+	for _, n := range w.nodes {
 		for _, other := range w.nodes {
 			n.life.peers[other.id] = other.life
 		}
@@ -183,7 +184,8 @@ func (w *world) slowElection() {
 	c.n.away = 17 * events.Second
 	c.Die(false)
 	c.onExit()
-	// The leases run out first. Only then do writes depend on the election.
+	// Writes continue until the leaders' leases expire, so start checking after that. Only then do writes depend on the
+	// election.
 	w.After(2*events.Second, "count", func() { w.expectWrites(13 * events.Second) })
 }
 
@@ -233,5 +235,6 @@ func (w *world) starve() {
 	w.limitFencings, w.length = true, w.Now+90*events.Second
 }
 
-// maxFencings is how often running brokers may be fenced in total during Starvation, while the session timeout grows.
+// maxFencings is the total number of times that running brokers may be fenced during Starvation, while the session
+// timeout grows.
 const maxFencings = 7

@@ -43,8 +43,8 @@ func (l *life) checkReplica(r *hostedReplica) {
 	w.committed[r.tp] = known
 }
 
-// checkOnAllISR checks that a record that was just committed is on every member of the ISR that the leader knows. Disks
-// of nodes that are down count.
+// checkOnAllISR checks that a record that was just committed is on every replica in the leader's ISR. For a node that
+// is down, it checks the node's disk.
 func (w *world) checkOnAllISR(l *life, r *hostedReplica, offset int64, value string) {
 	info := l.img.Partition(r.tp.Topic, r.tp.Partition)
 	if info == nil || info.Leader != l.n.id {
@@ -109,7 +109,7 @@ func (w *world) contents(l *life, r *hostedReplica, from, to int64) (values []st
 	return values
 }
 
-// settled returns what has not recovered after the last fault, or "" if everything has.
+// settled describes what has not yet recovered from the last fault, or returns "" if everything has.
 func (w *world) settled() string {
 	nodes := w.present()
 	for _, n := range w.nodes {
@@ -157,7 +157,7 @@ func (w *world) settled() string {
 	return w.done()
 }
 
-// done returns what the group hasn't copied or read yet, or "" if it has done everything.
+// done describes what the group has yet to copy or read, or returns "" if the group has caught up.
 func (w *world) done() (left string) {
 	group := copyGroup
 	if w.reads() {
@@ -177,7 +177,7 @@ func (w *world) done() (left string) {
 	return left
 }
 
-// serving returns the node that leads a partition and knows it.
+// serving returns the node that leads a partition and has learned that it does.
 func (w *world) serving(tp storage.TopicPartition) *life {
 	for _, n := range w.present() {
 		if r := n.life.replicas[tp]; r != nil && r.p.Serving() == nil {
@@ -187,7 +187,7 @@ func (w *world) serving(tp storage.TopicPartition) *life {
 	return nil
 }
 
-// oneImage checks that nodes with the same index of the metadata log have the same metadata.
+// oneImage checks that nodes at the same index of the metadata log have identical metadata.
 func (w *world) oneImage() {
 	images := map[uint64][]byte{}
 	for _, n := range w.present() {
@@ -200,7 +200,7 @@ func (w *world) oneImage() {
 	}
 }
 
-// final reads a whole partition from its leader, and checks that every replica has the same.
+// final reads a whole partition from its leader, and checks that every replica has the same records.
 func (w *world) final(tp storage.TopicPartition) {
 	l := w.serving(tp)
 	r := l.replicas[tp]

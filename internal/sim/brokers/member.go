@@ -12,8 +12,9 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// member wraps a node's quorum member and broker lifecycle for the simulation. The simulation passes it messages and
-// the time, and gets messages, images and the broker's requests. An error stops the node, as it would stop the process.
+// member wraps a node's quorum member and broker lifecycle for the simulation. Its inputs are messages and the time;
+// its outputs are messages, metadata images and the broker's requests to the controller. An error stops the node, as it
+// would stop a real process.
 type member struct {
 	cfg   memberConfig
 	q     *quorum.Member
@@ -25,7 +26,7 @@ type member struct {
 
 	// background is the work that a node does concurrently, in the order in which it was started.
 	background []backgroundWork
-	turns      int // the calls of turn
+	turns      int // how many times turn has been called
 }
 
 type memberConfig struct {
@@ -99,7 +100,7 @@ func (m *member) close() error {
 	return m.q.Close(replica.ErrShuttingDown)
 }
 
-// backgroundWork is done once turns has reached turn.
+// backgroundWork is a task that runs once member.turns has reached its turn field.
 type backgroundWork struct {
 	do   func()
 	turn int
@@ -113,8 +114,8 @@ func (m *member) doBackground() {
 	}
 }
 
-// turn does all work that is due, and returns after how many milliseconds to call it again at the latest. It is also
-// called after each other method.
+// turn does all work that is due, and returns the maximum number of milliseconds until it must be called again. It must
+// also be called after each of the other methods.
 func (m *member) turn() (withinMillis int64, err error) {
 	before := m.leader
 	if err := m.q.Drive(m.ctx); err != nil {
@@ -139,9 +140,9 @@ func (m *member) turn() (withinMillis int64, err error) {
 	return m.q.UntilWake().Milliseconds(), nil
 }
 
-// propose lets this node decide an operation. done is called once with the outcome, maybe before propose returns.
-// quorum.ErrNotController means that the operation had no effect. index is the metadata's index that includes the
-// effect.
+// propose submits an operation to this node as the controller. done is called once with the outcome, possibly before
+// propose returns. quorum.ErrNotController means that the operation had no effect. index is a metadata log index at
+// which the operation has been applied.
 func (m *member) propose(op metadata.Operation, done func(result any, index uint64, err error)) {
 	p := quorum.NewProposal(context.Background(), op)
 	p.Then(func() { done(p.Outcome()) })
@@ -152,8 +153,8 @@ func (m *member) propose(op metadata.Operation, done func(result any, index uint
 	m.q.Propose(p)
 }
 
-// join takes the next step to admit another node to the cluster. It is repeated, at whichever node is the controller,
-// until in is true: then the other node can start with the response.
+// join takes the next step to admit another node to the cluster. The caller repeats it on the current controller until
+// the result "in" is true. The other node can then start with the response.
 func (m *member) join(r quorum.JoinRequest) (a quorum.JoinResponse, in bool, err error) {
 	if m.q.Busy() {
 		return a, false, quorum.ErrNotController
@@ -171,9 +172,9 @@ type lifeStep struct {
 	register  bool
 	heartbeat *quorum.Heartbeat
 	sent      int64
-	// withinMillis is after how many milliseconds to call nextStep again at the latest.
+	// withinMillis is the maximum time until nextStep must be called again.
 	withinMillis  int64
-	timeoutMillis int64 // of the heartbeat
+	timeoutMillis int64 // the heartbeat's timeout
 }
 
 func (m *member) nextStep() lifeStep {

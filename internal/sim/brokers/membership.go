@@ -11,7 +11,7 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// newNode makes a machine with an empty disk. voters are the first voters of its metadata log.
+// newNode creates a machine with an empty disk. voters are the initial voters of its metadata log.
 func (w *world) newNode(id int32, voters []int32) *node {
 	n := &node{w: w, id: id, voters: voters, rate: 0.95 + 0.1*w.Rand.Float64(), jump: w.Rand.Int64N(2000)}
 	n.install()
@@ -25,7 +25,7 @@ func (n *node) install() {
 	n.fs = vfs.NewMem(vfs.MemOptions{TrackSync: true, Now: func() time.Time { return time.UnixMilli(n.wall()) }})
 }
 
-// begin starts the first brokers: three that form a cluster, or one that the others join.
+// begin starts the first brokers: either three that bootstrap a cluster together, or one that the others then join.
 func (w *world) begin() {
 	first := []int32{1, 2, 3}
 	if w.Chance(0.3) {
@@ -192,7 +192,7 @@ func (w *world) replace(l *life) {
 	w.After(w.Between(0, 3*events.Second), "join", n.join)
 }
 
-// unregister removes the registration of a broker, mostly while it is down. The broker comes back with its data.
+// unregister removes the registration of a broker, usually while it is down. The broker later restarts with its data.
 func (w *world) unregister(l *life) {
 	if !w.changeable(l.n) {
 		return
@@ -221,7 +221,7 @@ func (w *world) dismiss(l *life) {
 	}
 }
 
-// findMissing finds the replicas that the node has in its first image, but not on its disk.
+// findMissing finds the replicas that the node's first metadata image assigns to it, but that are not on its disk.
 func (l *life) findMissing() {
 	l.missing = map[storage.TopicPartition]bool{}
 	for _, tp := range l.w.partitions() {
@@ -258,7 +258,8 @@ func (w *world) leave() {
 	var l *life
 	asked := 0
 	for _, other := range w.nodes {
-		// Ask the node with the newest image in a majority: older images may list replicas that have moved since.
+		// Use the latest metadata image among a majority of the nodes, because older images may list replicas that have since
+		// moved.
 		if o := other.life; o != nil && o.member.q.CaughtUp() {
 			asked++
 			if l == nil || o.img.Index > l.img.Index {
@@ -320,8 +321,8 @@ func (w *world) someReplicas() []int32 {
 	return replicas
 }
 
-// checkVoters returns what is wrong with the voters, or "". There must be as many as the present nodes allow. A node
-// that has left may remain a learner for a while.
+// checkVoters describes what is wrong with the voters, or returns "". There must be as many voters as the present nodes
+// allow. A node that has left may remain a learner for a while.
 func (w *world) checkVoters() string {
 	if w.leaving != nil && !w.left {
 		return "a node is still about to leave"

@@ -118,8 +118,8 @@ func (w *world) nemesis() {
 	w.After(w.Between(0, w.calm), "nemesis", next)
 }
 
-// handOver isolates the group coordinator and reports its exit to the controller. So it does not learn that another
-// coordinator takes its place. Clients still reach it.
+// handOver isolates the group coordinator from the other nodes, and tells the controller that its process has exited.
+// Another broker then takes over, but the old coordinator doesn't learn that, and clients can still reach it.
 func (w *world) handOver(l *life) {
 	p := l.img.Partition(clients.OffsetsPartition.Topic, clients.OffsetsPartition.Partition)
 	controller := l.member.q.Quorum().LeaderID
@@ -138,8 +138,8 @@ func (w *world) handOver(l *life) {
 	}
 }
 
-// election makes two nodes campaign that cannot reach each other. A third one, whose vote both need, is killed several
-// times meanwhile, and restarts immediately.
+// election makes two nodes that cannot reach each other start an election. Both need the vote of a third node, which is
+// killed and restarted several times meanwhile.
 func (w *world) election(l *life) {
 	leader, between := l.member.q.Quorum().LeaderID, w.nodes[w.Rand.IntN(numNodes)]
 	for _, n := range w.nodes {
@@ -164,8 +164,8 @@ func (w *world) election(l *life) {
 	}
 }
 
-// fullDisk makes appends fail for a while, some of them after a partial write. The metadata have their reserve, and the
-// files that a log rewrites at startup still fit.
+// fullDisk makes appends fail for a while, some of them after a partial write. The metadata log has reserved space, and
+// the files that a log rewrites at startup still fit.
 func (w *world) fullDisk(l *life) {
 	w.stats.FullDisks++
 	full := map[string]bool{}

@@ -53,8 +53,8 @@ func (w *world) reply(from, to *life, what string, f func()) {
 	})
 }
 
-// snapshotFor reports whether a Raft message is a snapshot, and whether to ignore it because it doesn't name its
-// receiver.
+// snapshotFor reports whether a Raft message is a snapshot, and whether the receiver ignores it. With
+// Faulty.IgnoreOlderSnapshots, a node ignores snapshots that don't list it as a member.
 func (w *world) snapshotFor(to int32, message []byte) (is, ignored bool) {
 	m := &raftpb.Message{}
 	if proto.Unmarshal(message, m) != nil || m.GetType() != raftpb.MsgSnap {
@@ -141,7 +141,8 @@ func (l *life) Decide(op metadata.Operation, then func(result any, err error)) {
 func (l *life) dial(to int32, loss float64) *clients.Conn {
 	w, from := l.w, l.n.id
 	name := fmt.Sprintf("broker-%d", from)
-	if w.cfg.Faulty.LateMarkers { // the receiver can't tell that the connection replaces an earlier one
+	// Use a new client ID, so that the receiver can't tell that this connection replaces an earlier one.
+	if w.cfg.Faulty.LateMarkers {
 		name += fmt.Sprintf("-%d", len(l.conns))
 	}
 	cn := w.NewConn(name, clients.Route{Loss: loss, Do: l.Do,

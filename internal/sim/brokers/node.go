@@ -31,14 +31,14 @@ type node struct {
 	fs    *vfs.Mem
 	life  *life // nil while it is down
 	lives int
-	// rate is the speed of its clock. jump is the error of its time of day in ms.
+	// rate is the speed of the node's clock. jump is the offset of its wall clock, in ms.
 	rate float64
 	jump int64
 	// voters are the initial voters of its metadata log. It is nil until the node has joined.
 	voters []int32
 	// newcomer is set if it has joined an existing cluster.
 	newcomer bool
-	// directory is the id of its disk.
+	// directory is the directory ID of its disk.
 	directory metadata.TopicID
 	// joining is set if it has joined and has not been ready since. waited is how long it has been unready without any
 	// fault.
@@ -51,7 +51,7 @@ type node struct {
 	controllerOnly bool
 	rack           string
 	disk           disk
-	// narrowUntil is until when the fetch responses that it receives are slow.
+	// narrowUntil is the time until which this node receives fetch responses slowly.
 	narrowUntil int64
 }
 
@@ -76,17 +76,17 @@ type life struct {
 	// registering is set while a dedicated controller waits for its registration.
 	registering bool
 
-	// blocked is the work that waits for a hanging disk. stalled is set while that is reported.
+	// blocked is the work that waits for a hanging disk. stalled is set while the node reports its disk as stalled.
 	blocked []func()
 	stalled bool
-	fsyncs  int // of the metadata log
+	fsyncs  int // the number of fsyncs of the metadata log
 
 	// missing are the replicas that the disk doesn't have. They are created only after the broker is registered.
 	missing map[storage.TopicPartition]bool
 
 	isr     []*replica.Partition
 	isrBusy bool
-	waiting []func() bool // called with each new image until they return true
+	waiting []func() bool // callbacks that run after each new image, until they return true
 
 	coordinators *coordinators
 	server       *server.Server  // nil until the broker has its metadata
@@ -97,7 +97,7 @@ type hostedReplica struct {
 	tp  storage.TopicPartition
 	p   *replica.Partition
 	log *storage.Log
-	// leader and epoch are those of the last change that the replica was told of.
+	// leader and epoch are the leader and leader epoch that were last applied to the replica.
 	leader, epoch int32
 	highWatermark int64
 }
@@ -292,7 +292,7 @@ func (l *life) tickPartitions() {
 		l.checkReplica(r)
 	}
 	if l.w.Chance(0.1) {
-		_ = l.manager.Checkpoint() // it is tried again
+		_ = l.manager.Checkpoint() // a failed checkpoint is repeated at a later tick
 	}
 	l.Later(l.Virtual(200), "partitions", l.tickPartitions)
 }
@@ -320,7 +320,8 @@ func (l *life) onExit() {
 		w.stats.Kills++
 	}
 	for _, other := range w.nodes {
-		// Only the controller has a connection to every node.
+		// Other nodes notice the exit only if they had a connection to this one. Only the controller is connected to every
+		// node.
 		o := other.life
 		connected := o != nil && (o.member.leader == o.n.id || o.member.leader == n.id)
 		if w.cfg.Incident == "" {
@@ -374,7 +375,7 @@ func forgetVotes(fs *vfs.Mem) {
 	name := path.Join(dataDir, quorum.MetadataTopic+"-0", "quorum-state")
 	f, err := fs.Open(name, os.O_RDWR)
 	if err != nil {
-		return // there is none yet
+		return // the node hasn't voted yet
 	}
 	defer func() { _ = f.Close() }()
 	size, err := f.Size()
@@ -516,7 +517,7 @@ func (l *life) host(tp storage.TopicPartition, c metadata.PartitionChange, known
 	}
 }
 
-// isrChanged schedules the leaders' pending ISR changes to be sent in one request.
+// isrChanged schedules one request with all of the leaders' pending ISR changes.
 func (l *life) isrChanged(p *replica.Partition) {
 	l.isr = append(l.isr, p)
 	if len(l.isr) == 1 && !l.isrBusy {

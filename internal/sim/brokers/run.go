@@ -24,12 +24,12 @@ const (
 	readGroup = "readers"
 )
 
-// recoveryTimeout is how long after the last fault the cluster must have recovered. A voter that is not known to be a
-// broker is kept for 120 s.
+// recoveryTimeout is how soon after the last fault the cluster must have recovered. It allows for the 120 s that the
+// controller waits before it removes a voter that is not a registered broker.
 const recoveryTimeout = 150 * events.Second
 
-// Run runs one seed. Raft draws its election timeouts from crypto/rand's Reader, which Run replaces by the run's own
-// generator. So a process can only execute one run at a time.
+// Run runs one seed. Raft draws its election timeouts from crypto/rand's Reader, which Run replaces with the run's own
+// generator, so a process can execute only one run at a time.
 func Run(cfg Config) Result {
 	w := &world{
 		World: clients.World{Queue: events.New(cfg.Seed, 0xb0b, cfg.Trace), Timeout: 3 * events.Second, OneAtFirst: true},
@@ -104,7 +104,8 @@ func (w *world) choose() {
 	if w.cfg.Incident != "" {
 		w.length, w.lagMillis, w.Timeout = 150*events.Second, 30_000, 2*events.Second
 		w.Loss, w.Slow, w.syncTime = 0, min(w.Slow, 20*events.Millisecond), min(w.syncTime, 20*events.Millisecond)
-		// The time limit applies to the election, not to each acknowledgement.
+		// Don't sync records during SlowElection. Its time limit is meant to test the election, and slow fsyncs would also
+		// delay every acknowledgement.
 		w.fsync = w.fsync && w.cfg.Incident != SlowElection
 	}
 	settings := []config.Setting{
@@ -131,7 +132,8 @@ func (w *world) createTopics() {
 		if l == nil || !l.member.q.CaughtUp() {
 			continue
 		}
-		if w.Now < 8*events.Second && len(l.img.Brokers()) < w.cfg.Topology.Brokers { // use the late brokers, too
+		// Wait for the brokers that start later, so that they get replicas too.
+		if w.Now < 8*events.Second && len(l.img.Brokers()) < w.cfg.Topology.Brokers {
 			break
 		}
 		var missing []metadata.NewTopic

@@ -35,8 +35,8 @@ func (l *life) serve() {
 	}
 }
 
-// catchUp waits for the newest metadata with the same timeout as a produce request. The context's deadline is on the
-// machine's clock.
+// catchUp waits for the latest metadata, with the same timeout as a produce request. It can't rely on the context's
+// deadline, which is in real time.
 func (l *life) catchUp(ctx context.Context) (err error) {
 	if !l.Await(ctx, 200*time.Millisecond,
 		func(done func()) { l.awaitLatestMetadata(func(e error) { err = e; done() }) }) {
@@ -48,10 +48,11 @@ func (l *life) catchUp(ctx context.Context) (err error) {
 // Image is part of server.Broker.
 func (l *life) Image() *metadata.Image { return l.img }
 
-// fetched notes what a consumer is told about a partition.
+// fetched records the offsets that a fetch response reports to a consumer.
 func (l *life) fetched(tp storage.TopicPartition, row *kmsg.FetchResponseTopicPartition) {
 	p := l.replicas[tp].p
-	// A new leader may know a lower high watermark than the previous leader, which may still respond for a while.
+	// Record only the offsets of the latest leader. The previous leader may still respond for a while, with a higher high
+	// watermark than the new leader knows.
 	if p.Serving() == nil && p.OffsetsKnown() == nil && p.LeaderEpoch() == l.w.newest[tp] {
 		l.w.Marks(tp, row)
 	}

@@ -9,15 +9,16 @@ import (
 	"github.com/kbroker/kbroker/internal/sim/events"
 )
 
-// Topology is a cluster with fixed members. The zero value means three to five brokers that an operator changes.
+// Topology describes a cluster with fixed members. With the zero value, the cluster has three to five brokers, which a
+// simulated operator adds and removes.
 type Topology struct {
 	// Controllers is the number of dedicated controllers: 0 or 3.
 	Controllers int
 	Brokers     int
 }
 
-// racks are the racks of the nodes, in the order in which they start. The fourth and fifth make it easy for the
-// controller to wrongly give one rack a majority of the voters.
+// racks holds the rack of each node, in the order in which the nodes start. The fourth and fifth node share the first
+// node's rack, so a controller that ignores racks gives that rack a majority of the voters.
 var racks = []string{"a", "b", "c", "a", "a", "b", "c", "b", "c", "a"}
 
 func (t Topology) fixed() bool { return t.Brokers > 0 }
@@ -78,7 +79,7 @@ func (l *life) registerController() {
 		func(any, error) { l.registering = false })
 }
 
-// wantedVoters is how many nodes should vote.
+// wantedVoters returns the number of voters that the quorum should have.
 func (w *world) wantedVoters() int {
 	if t := w.cfg.Topology; t.Controllers > 0 {
 		return t.Controllers
@@ -114,8 +115,8 @@ func (w *world) killRack(rack string, away int64) {
 // instance identifies the process, as on the inter-broker port.
 func (l *life) instance() uint64 { return uint64(l.n.id)<<32 | uint64(l.number) }
 
-// meet is called for each Raft message from another process. A node that had no connection to the sender's previous
-// process learns only now that it has exited.
+// meet is called for each Raft message from another node. If the sender has restarted, it reports the exit of the
+// sender's previous process, which this node can have missed if it had no connection to that process.
 func (l *life) meet(from *life) {
 	if previous := l.peers[from.n.id]; previous != nil && previous.number < from.number {
 		l.reportExit(previous, true)

@@ -47,7 +47,7 @@ type Faulty struct {
 	NewLeadersSkipVerification bool
 	// LateMarkers accepts markers from a connection that the sending broker has already replaced.
 	LateMarkers bool
-	// ForgetVotes makes nodes lose their vote at each restart. They restart while the election is still in progress.
+	// ForgetVotes makes nodes lose their vote at each restart, and restarts them while an election is in progress.
 	ForgetVotes bool
 	// IgnoreOlderSnapshots makes brokers ignore snapshots of the metadata that don't name them as members, as Raft does.
 	IgnoreOlderSnapshots bool
@@ -55,13 +55,13 @@ type Faulty struct {
 	OldOffsets bool
 	// IgnoreRacks hides the racks from the controller.
 	IgnoreRacks bool
-	// AnonymousExits omits from the report of an exit which process it was.
+	// AnonymousExits reports the exit of a node's process without identifying the process.
 	AnonymousExits bool
 	// IgnoreStalls stops brokers from reporting a stalled disk.
 	IgnoreStalls bool
 	// BlockingMetadataIO makes a node do nothing else while it waits for the metadata log.
 	BlockingMetadataIO bool
-	// NoProbes makes leaders judge followers by their fetches alone.
+	// NoProbes makes leaders decide whether a follower is in sync from its fetches alone, without probing it.
 	NoProbes bool
 	// FixedSession disables the backoff of the broker session.
 	FixedSession bool
@@ -78,9 +78,9 @@ type Stats struct {
 	Copied, Rebalances, OffsetReads, FullDisks                                             int
 	Joins, Replacements, Unregistrations, SnapshotsSent                                    int
 	SlowDisks, HangingDisks, NarrowLinks                                                   int
-	// Fencings counts those of running brokers.
+	// Fencings counts how often a running broker was fenced.
 	Fencings int
-	// Together counts batches that were appended together with an earlier one.
+	// Together counts the batches that were written in the same append as an earlier batch.
 	Together int
 }
 
@@ -95,23 +95,24 @@ type world struct {
 	txnTimeoutMillis         int64
 	lagMillis                int64
 	static, controllerStatic *config.Static
-	// copying is set if a group copies the log, instead of producers that write transactions.
+	// copying is set if the run has a group that copies the log. Otherwise it has producers that write transactions.
 	copying bool
 	// looking is set while the simulation itself reads committed offsets. The coordinator then responds immediately.
 	looking     bool
 	topics      []clients.Topic
-	nodes       []*node // by id-1
+	nodes       []*node // indexed by node ID - 1
 	cut         map[[2]int32]int64
-	leaving     *node // is being removed from the cluster; left is set once that is done
+	leaving     *node // the node being removed; left is set once it is gone
 	left        bool
-	machines    int // how many there have been
+	machines    int // the number of machines created so far
 	nextPID     int64
 	leaders     map[leadership]int32                // the node that appended in each leader epoch
-	newest      map[storage.TopicPartition]int32    // leader epochs
+	newest      map[storage.TopicPartition]int32    // the latest leader epoch of each partition
 	committed   map[storage.TopicPartition][]string // the committed values, by offset
 	controllers map[int32]int32                     // the controller of each term
 
-	// What the incident expects, once it has begun. checkedIndex is the last metadata index checked against that.
+	// These flags say whether the incident has begun, and what it forbids. checkedIndex is the last metadata index that
+	// was checked against them.
 	incidentBegun, noFencing, noShrinks, limitFencings bool
 	checkedIndex                                       uint64
 }
@@ -122,8 +123,7 @@ type leadership struct {
 }
 
 const (
-	// numNodes is how many brokers there are at first, and the replicas of a partition; maxNodes how many there are at
-	// most.
+	// numNodes is the initial number of brokers, and the replication factor. maxNodes is the maximum number of brokers.
 	numNodes   = 3
 	maxNodes   = 5
 	topicName  = "log"
@@ -134,7 +134,7 @@ const (
 // reachable reports whether messages currently pass from one node to another.
 func (w *world) reachable(from, to int32) bool { return w.cut[[2]int32{from, to}] <= w.Now }
 
-// seeded is a reader of the run's own randomness.
+// seeded is an io.Reader that returns bytes from the run's random number generator.
 type seeded struct{ r *rand.Rand }
 
 func (s seeded) Read(b []byte) (int, error) {
@@ -146,7 +146,7 @@ func (s seeded) Read(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// partitions are those of all topics, or of one, in order.
+// partitions returns the partitions of all topics, or of one topic, in order.
 func (w *world) partitions(of ...string) (all []storage.TopicPartition) {
 	for _, t := range w.topics {
 		if len(of) > 0 && !slices.Contains(of, t.Name) {

@@ -32,8 +32,9 @@ type World struct {
 	Slow int64
 	// Healing is set once fault injection has ended. Over is set when all clients must stop.
 	Healing, Over bool
-	// OneAtFirst makes a producer wait for its first acknowledgement before it sends more to a partition. A log accepts
-	// any first batch from an unknown producer. That may be the second batch, if the first went to another leader.
+	// OneAtFirst makes a producer wait for its first acknowledgement before it sends more batches to a partition. A log
+	// accepts any sequence number from an unknown producer, so if the first batch went to another leader, the second could
+	// otherwise overtake it.
 	OneAtFirst bool
 	// Timeout is how long clients wait for a response, in µs.
 	Timeout int64
@@ -59,7 +60,8 @@ type Cluster interface {
 	Dial(cn *Conn, id int32) bool
 	// WallMillis returns the wall-clock time.
 	WallMillis() int64
-	// Recorded reports whether a topic holds clients' values, Compacted whether compaction may remove them.
+	// Recorded reports whether a topic holds values that clients wrote. Compacted reports whether compaction may remove
+	// them.
 	Recorded(topic string) bool
 	Compacted(topic string) bool
 }

@@ -24,7 +24,7 @@ type consumer struct {
 type cursor struct {
 	tp          storage.TopicPartition
 	start, next int64
-	// broker is where it reads, 0 if it doesn't know. follower means that this needn't be the leader.
+	// broker is the broker to fetch from, or 0 if it is unknown. If follower is set, that broker need not be the leader.
 	broker   int32
 	follower bool
 }

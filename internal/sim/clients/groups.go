@@ -88,8 +88,7 @@ func offsetIn(resp *kmsg.OffsetFetchResponse) (offset int64, code int16) {
 	return g.Topics[0].Partitions[0].Offset, g.Topics[0].Partitions[0].ErrorCode
 }
 
-// Undone describes a group's progress if it hasn't committed up to a partition's high watermark, and otherwise returns
-// "".
+// Undone describes how far a group is behind a partition's high watermark, or returns "" if the group has caught up.
 func Undone(groups *groupcoord.Service, group string, p *replica.Partition) (left string) {
 	_, highWatermark, _ := p.Offsets()
 	groups.OffsetFetch(groupcoord.Caller{}, offsetRequest(group, p.Name(), true), func(resp *kmsg.OffsetFetchResponse) {

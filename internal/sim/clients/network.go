@@ -19,7 +19,7 @@ type Socket interface {
 
 // Route describes the network between a client and a broker. The zero value is for a client that is always reachable.
 type Route struct {
-	// Loss is the probability that a request breaks its connection, beside World.Loss.
+	// Loss is the probability that a request breaks its connection, in addition to World.Loss.
 	Loss float64
 	// Prompt means that no request arrives after the connection has broken.
 	Prompt bool
@@ -37,7 +37,7 @@ type Conn struct {
 	// Socket is set by the broker that accepts the connection.
 	Socket Socket
 	route  Route
-	// broken is set if the connection is broken, and noticed once the client knows that.
+	// broken is set if the connection is broken. noticed is set once the client has detected that.
 	broken, noticed   bool
 	requests, answers stream
 	partial           []byte      // an incomplete response
@@ -46,7 +46,7 @@ type Conn struct {
 
 // exchange is a request that waits for its response.
 type exchange struct {
-	headerBytes int // of the response
+	headerBytes int // the size of the response header
 	done        func(body []byte, err error)
 }
 
@@ -168,7 +168,7 @@ type stream struct {
 	heldUntil func() int64
 	queue     []message
 	notBefore int64
-	planned   bool // an event will look at the queue
+	planned   bool // an event is scheduled to deliver the queued messages
 }
 
 type message struct {
@@ -197,7 +197,8 @@ func (s *stream) plan() {
 
 func (s *stream) deliver() {
 	w := s.w
-	if s.heldUntil != nil && s.heldUntil() > w.Now { // TCP retransmits it with backoff
+	// While the link is blocked, retry with a backoff, as TCP does.
+	if s.heldUntil != nil && s.heldUntil() > w.Now {
 		s.notBefore = max(s.notBefore, min(s.heldUntil(), w.Now+second)+w.Between(0, second))
 	}
 	for len(s.queue) > 0 && max(s.queue[0].due, s.notBefore) <= w.Now {

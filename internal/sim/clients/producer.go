@@ -17,7 +17,7 @@ const maxInFlight = 5
 // outgoing is a batch that isn't acknowledged yet.
 type outgoing struct {
 	tp       storage.TopicPartition
-	number   int // of the partition's batches
+	number   int // the batch's position among the partition's batches
 	records  []byte
 	writes   []*history.Write
 	attempts int
@@ -34,11 +34,11 @@ type sender struct {
 	v2       bool
 	producer txncoord.Producer
 	sequence map[storage.TopicPartition]int32
-	written  map[storage.TopicPartition]int // numbers the writes of the history
+	written  map[storage.TopicPartition]int // the number of history writes per partition
 	queue    []*outgoing                    // unacknowledged batches, in order
 	batches  map[storage.TopicPartition]int
 	known    map[storage.TopicPartition]bool // partitions that have acknowledged a batch of this producer
-	// last is the batch that was acknowledged last, while its sequence is the partition's newest.
+	// last is the most recently acknowledged batch, as long as the partition has no batch with a later sequence number.
 	last   *outgoing
 	failed error // why nothing more can be sent
 }
@@ -103,7 +103,7 @@ func (s *sender) pump() {
 			continue
 		}
 		if o.notUntil > s.c.w.Now {
-			waits[o.tp] = true // later ones wait for it
+			waits[o.tp] = true // the partition's later batches must wait for this one
 			continue
 		}
 		s.send(o)

@@ -16,7 +16,7 @@ import (
 type reader struct {
 	member
 	protocol protocol
-	// has are the partitions that the member believes it owns.
+	// has holds the partitions that the member believes it owns.
 	has map[storage.TopicPartition]*held
 }
 
@@ -70,7 +70,8 @@ func read(t *Task, group string, topic Topic, next func() protocol) {
 	for life := 0; !w.Over; life++ {
 		r := &reader{member: member{Client: c, group: group, topic: topic, instance: instance}, protocol: next(),
 			has: map[storage.TopicPartition]*held{}}
-		if r.protocol != (classicProtocol{}) { // whose members get their ID from the coordinator
+		// Members choose their own ID, except with the classic protocol, where the coordinator assigns it.
+		if r.protocol != (classicProtocol{}) {
 			r.id = fmt.Sprintf("%s-%d", t.Name, life)
 			w.readers[r.id] = r
 		}
@@ -105,7 +106,7 @@ func (r *reader) live() {
 	}
 }
 
-// held returns the partitions that the reader has, in order.
+// held returns the partitions that the reader owns, in order.
 func (r *reader) held() []storage.TopicPartition {
 	return slices.SortedFunc(maps.Keys(r.has), comparePartitions)
 }
@@ -114,7 +115,7 @@ func comparePartitions(a, b storage.TopicPartition) int {
 	return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
 }
 
-// numbers are the partitions of the reader's only topic that it has.
+// numbers returns the numbers of the partitions that the reader owns, for a reader with only one topic.
 func (r *reader) numbers() []int32 {
 	var numbers []int32
 	for _, tp := range r.held() {

@@ -27,7 +27,7 @@ func Changelog(application string) string { return application + "-sums-changelo
 // that watches one of their committed offsets.
 func Streams(w *World, application string, topic Topic) {
 	for i := range 2 + w.Rand.IntN(4) {
-		process := fmt.Sprintf("process-%d", i-i%(1+w.Rand.IntN(2))) // sometimes two members share one
+		process := fmt.Sprintf("process-%d", i-i%(1+w.Rand.IntN(2))) // two members may share a process
 		w.Spawn(fmt.Sprintf("reader-%d", i), func(t *Task) {
 			read(t, application, topic, func() protocol {
 				return &streamsProtocol{process: process, reached: map[int32]int64{}}
@@ -49,7 +49,7 @@ type streamsProtocol struct {
 	// reached is the member's changelog offset for each task of the second subtopology. It keeps the state of tasks that
 	// it no longer owns.
 	reached map[int32]int64
-	// endpoints is the epoch of what the member knows about endpoints.
+	// endpoints is the endpoint information epoch that the member last received.
 	endpoints int32
 }
 

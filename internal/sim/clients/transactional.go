@@ -199,7 +199,8 @@ func (p *transactional) abortNothing() {
 		p.setProducer(txncoord.Producer{ID: r.ProducerID, Epoch: r.ProducerEpoch})
 		return
 	}
-	if responded && r.ErrorCode == kerr.ProducerFenced.Code && !p.doubted { // another error: the ID has expired meanwhile
+	// Other errors are acceptable, because the transactional ID may have expired meanwhile.
+	if responded && r.ErrorCode == kerr.ProducerFenced.Code && !p.doubted {
 		p.Client.w.Broken("Fencing", "%s can't abort nothing as producer %d epoch %d", p.Name, p.producer.ID,
 			p.producer.Epoch)
 	}

@@ -173,7 +173,8 @@ func (w *world) leaveOut(s *settings) string {
 }
 
 func (w *world) unmount(s *settings) string {
-	if len(s.all()) == 1 { // nothing would be left to reveal the mistake
+	// Skip a broker with one disk: no other disk would be left to reveal the mistake.
+	if len(s.all()) == 1 {
 		return ""
 	}
 	w.exchange(s, s.all()[w.rand.IntN(len(s.all()))], w.newDisk())
@@ -194,7 +195,8 @@ func (w *world) restoreMetadata(s *settings) string {
 		return ""
 	}
 	if _, err := w.fs.Stat(path.Join(string(w.backup.metadata), dirs.StartsFile)); err != nil {
-		return "" // it was the only disk, and is indistinguishable from one that the metadata was moved to
+		// The backup is of a broker with a single disk, which looks like a disk that the metadata was moved to.
+		return ""
 	}
 	if slices.Contains(w.backup.data, w.backup.metadata) && !slices.Contains(w.data, w.metadata) {
 		return "" // the metadata has moved since, so that disk would be mounted twice

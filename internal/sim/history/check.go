@@ -334,7 +334,8 @@ func (c *checker) atomic() {
 				continue
 			}
 			if c.h.Compacted[w.Partition] && t.Outcome != Done {
-				continue // mayBeGone can't judge such a record
+				// A transaction that may have been aborted can lose its records to compaction, which mayBeGone doesn't account for.
+				continue
 			}
 			if c.stable[place{w.Partition, w.Offset}] != w.Value {
 				c.fail("Atomic", "%s was seen, and its %q at %s@%d isn't", t.Name, w.Value, w.Partition, w.Offset)

@@ -22,7 +22,8 @@ func (c *checker) registers() map[[2]string][]*register {
 		if k.Outcome == Done {
 			r.end = k.End
 		}
-		if t := k.Transaction; t != nil { // it takes effect with its transaction
+		// A transactional offset commit takes effect when its transaction is committed.
+		if t := k.Transaction; t != nil {
 			r.begin, r.end = t.CommitRequestedAt, Never
 			r.may = k.Outcome != Rejected && t.Outcome != Rejected && t.CommitRequestedAt != Never
 			if k.Outcome == Done {
@@ -70,7 +71,8 @@ func (c *checker) commitRegister() {
 			}
 			switch {
 			case pass == 0:
-				if len(fits) == 1 && read.Stable { // it has taken effect by now
+				// If only one commit can explain a stable read, that commit took effect before the read ended.
+				if len(fits) == 1 && read.Stable {
 					fits[0].end = min(fits[0].end, read.End)
 				}
 			case len(fits) > 0:

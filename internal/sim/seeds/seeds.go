@@ -27,7 +27,8 @@ var (
 const (
 	// maxFailed is the number of failed seeds after which a test stops.
 	maxFailed = 10
-	// raceSeeds is enough under the race detector, which finds little where only one goroutine runs at a time.
+	// raceSeeds is the number of seeds to run under the race detector. It is small, because the detector finds little if
+	// only one goroutine runs at a time.
 	raceSeeds = 8
 	// maxSearched is the number of seeds within which an injected bug must be detected.
 	maxSearched = 1000
@@ -76,7 +77,8 @@ func (s Simulation[Stats]) Check(t *testing.T, n int) (total Stats) {
 	return total
 }
 
-// Often checks that each of the counts of n seeds is at least n/one. The check needs at least 100 seeds.
+// Often checks that each counter in total, which is summed over n seeds, is at least n/one. With fewer than 100 seeds,
+// it checks nothing.
 func Often(t *testing.T, total any, n, one int) {
 	t.Helper()
 	for f, v := range reflect.ValueOf(total).Fields() {

@@ -15,7 +15,8 @@ type conn struct {
 	client   *clients.Conn
 	reader   *wire.Socketless
 	unread   []byte
-	// reading is set while a goroutine reads, or is about to. hungUp is set if no input follows unread.
+	// reading is set while a goroutine is reading or about to read. hungUp is set once the client has closed the
+	// connection, so that no input follows the unread bytes.
 	reading, hungUp bool
 }
 
@@ -65,7 +66,7 @@ func (c *conn) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// SetDeadline closes the connection, which wire does by setting an expired deadline.
+// SetDeadline closes the connection, because wire closes connections by setting an expired deadline.
 func (c *conn) SetDeadline(time.Time) error {
 	if !c.hungUp && !c.s.p.Dead {
 		c.s.w.Broken("Answers", "the broker closes the connection of %s", c.client.Client)

@@ -23,7 +23,7 @@ type member struct {
 // session is a member's share session at a broker. It ends with its connection.
 type session struct {
 	conn  *clients.Conn
-	epoch int32 // of the next request
+	epoch int32 // the share session epoch of the next request
 }
 
 // nextEpoch returns the epoch for a request.

@@ -81,7 +81,7 @@ func (k partitionKey) String() string {
 // topicID is the ID of the topic that groups read.
 var topicID = [16]byte{1}
 
-// shared names the partition for a group's members.
+// shared returns the partition's key as package share uses it.
 func (k partitionKey) shared() share.Key {
 	return share.Key{Topic: topicID, Partition: int32(k.partition)}
 }

@@ -33,7 +33,7 @@ func (b *broker) Partition(tp storage.TopicPartition) (handlers.Partition, error
 	return b.logs[tp.Partition], nil
 }
 
-// sees records a member's request in the expected state, and its response at the moment when that is decided.
+// sees updates the expected state for a member's request, and again when the broker has decided on the response.
 func (b *broker) sees(r *wire.Request) {
 	switch req := r.Body.(type) {
 	case *kmsg.ShareFetchRequest:
@@ -49,7 +49,8 @@ func (b *broker) sees(r *wire.Request) {
 func (b *broker) seesFetch(r *wire.Request, k partitionKey, req *kmsg.ShareFetchRequest) {
 	w := b.w
 	var next *events.Event
-	// Records that have just arrived are gone by one of the next checks.
+	// Check repeatedly whether records are available for the parked fetch. Records that have just arrived are acquired
+	// within a few checks, unless the fetch was not woken.
 	var look func(looks int)
 	look = func(looks int) {
 		p := b.shares.Loaded(*req.GroupID, k.shared())

@@ -33,9 +33,10 @@ type record struct {
 	holding
 	// deliveries counts all deliveries, including those that no leader remembers.
 	deliveries int16
-	// tried is set once a member has sent a final acknowledgement for the record, and told once it got the response.
+	// tried is set once a member has sent a final acknowledgement for the record. told is set once the member has received
+	// the response.
 	tried, told bool
-	// accepted is set once a member has accepted the record, and buried once the dead-letter topic has it.
+	// accepted is set once a member has accepted the record. buried is set once the record is in the dead-letter topic.
 	accepted, buried bool
 }
 
@@ -95,7 +96,8 @@ func (t *truth) acknowledged(a share.Acknowledgement, member string, epoch int32
 	}
 }
 
-// stored records what the coordinator has stored, or returns: the start offset, and how many records are finished.
+// stored records the start offset and the number of finished records that the share coordinator has stored or returned.
+// It checks that the start offset never decreases.
 func (t *truth) stored(start, finished int64, by string) {
 	if start < t.start {
 		t.w.Broken("Start offset", "%v: %s has %d after %d", t.key, by, start, t.start)
