@@ -6,6 +6,7 @@ import (
 	"os/exec"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -33,11 +34,22 @@ func reportOwn(t *testing.T, sc script, theirs, own *jvm, results [][]result, ex
 			continue
 		}
 		results[0][i].Err, results[1][i].Err = "", ""
+		results[0][i].Out = numberedStates(results[0][i].Out)
 		d := difference(sortedSettings(theirs.normal(st, results[0][i])), sortedSettings(own.normal(st, results[1][i])))
 		if d = excuses.unexplained(sc.area+": "+st.line, d); len(d) > 0 {
 			t.Errorf("kbroker's own %s\n%s", st.line, strings.Join(d, "\n"))
 		}
 	}
+}
+
+// numberedStates replaces the state names that Kafka's TransactionLogMessageFormatter prints by the stored numbers,
+// which kbroker's prints.
+func numberedStates(out string) string {
+	const key = `"transactionStatus":`
+	for id, name := range []string{"Empty", "Ongoing", "PrepareCommit", "PrepareAbort", "CompleteCommit"} {
+		out = strings.ReplaceAll(out, key+strconv.Quote(name), key+strconv.Itoa(id))
+	}
+	return out
 }
 
 // sortedSettings sorts the settings that kafka-topics lists, which Java has in the order of a hash map.

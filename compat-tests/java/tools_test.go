@@ -177,6 +177,7 @@ func startKafka(t *testing.T) (addr, logDir string, up func()) {
 	port := strconv.Itoa(freePort(t))
 	var out bytes.Buffer
 	start := exec.CommandContext(context.WithoutCancel(t.Context()), "../kafka.sh", "start", dir, "1", port)
+	start.Env = append(os.Environ(), "JAVA_TOOL_OPTIONS=-XX:TieredStopAtLevel=1") // C2 would cost more than it saves
 	start.Stdout, start.Stderr = &out, &out
 	if err := start.Start(); err != nil {
 		t.Fatal(err)
