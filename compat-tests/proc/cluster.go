@@ -225,8 +225,30 @@ const (
 	statusInterval = 20 * time.Millisecond
 )
 
-// AwaitWell waits until every running node knows all nodes and reports no problem.
+// AwaitMetadata waits until every running node has applied the metadata that any of them had at the time of the call.
+// A change is acknowledged once the node that received it has applied it, so the others may not have it yet.
+func (c *Cluster) AwaitMetadata(ctx context.Context, limit time.Duration) error {
+	var latest int64
+	err := c.Await(ctx, limit, func(s httpapi.ClusterStatus) error {
+		latest = max(latest, s.Quorum.AppliedOffset)
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	return c.Await(ctx, limit, func(s httpapi.ClusterStatus) error {
+		if s.Quorum.AppliedOffset < latest {
+			return fmt.Errorf("the metadata is applied up to offset %d of %d", s.Quorum.AppliedOffset, latest)
+		}
+		return nil
+	})
+}
+
+// AwaitWell waits until every running node has the earlier metadata changes, knows all nodes and reports no problem.
 func (c *Cluster) AwaitWell(ctx context.Context, limit time.Duration) error {
+	if err := c.AwaitMetadata(ctx, limit); err != nil {
+		return err
+	}
 	return c.Await(ctx, limit, func(s httpapi.ClusterStatus) error {
 		if len(s.Nodes) < len(c.Nodes) {
 			return fmt.Errorf("%d of %d brokers are registered", len(s.Nodes), len(c.Nodes))
