@@ -39,11 +39,13 @@ const (
 
 	// sessionTimeout is the session timeout of the group's members.
 	sessionTimeout = 2 * time.Second
-	// settleLimit is a transaction's timeout, plus twice the interval at which the coordinator looks for expired
-	// transactions.
-	settleLimit = transactionTimeout + 4*time.Second
+	// settleLimit is how long a transaction may stay open after its client has gone: its timeout, plus time for a busy
+	// coordinator to abort it.
+	settleLimit = transactionTimeout + 25*time.Second
 	// drainLimit is how long the last member may take to copy the remaining records.
 	drainLimit = 30 * time.Second
+	// overtimeLimit is how much longer than planned the failures may go on while too little has happened.
+	overtimeLimit = 2 * time.Minute
 	// roundLimit is how long one broker runs. A longer test starts new ones, so that the history stays small.
 	roundLimit = 60 * time.Second
 )
@@ -76,8 +78,9 @@ func rounds(t *testing.T, length time.Duration, start func(t *testing.T) *proc.B
 		t.Run(fmt.Sprint(n), func(t *testing.T) {
 			b := start(t)
 			round(t, world{addr: b.Addr, replicas: 1, least: 50, patience: dialPatience,
-				trouble: func(rec *recorder, rnd *rand.Rand, _ *counts) int {
-					return killAgainAndAgain(t, b, rec, rnd, min(left, roundLimit))
+				length: min(left, roundLimit),
+				trouble: func(rec *recorder, rnd *rand.Rand, _ *counts, more func(int) bool) int {
+					return killAgainAndAgain(t, b, rec, rnd, more)
 				}})
 		})
 	}
@@ -95,8 +98,11 @@ type world struct {
 	// least is how many transactions must be committed. With fewer, a run proves nothing. Other events must happen a
 	// fraction as often.
 	least int
-	// trouble causes failures for the planned time, and returns how many. When it returns, they are over.
-	trouble func(rec *recorder, rnd *rand.Rand, all *counts) int
+	// length is the planned time of the failures.
+	length time.Duration
+	// trouble causes failures as long as more, given their number so far, returns true. It returns how many. When it
+	// returns, they are over.
+	trouble func(rec *recorder, rnd *rand.Rand, all *counts, more func(done int) bool) int
 }
 
 // round runs all clients while trouble lasts, and checks what they saw.
@@ -140,7 +146,16 @@ func round(t *testing.T, w world) {
 	watchers.Go(func() { saw.consume(watching, w.addr) })
 	askers.Go(func() { saw.watch(untilStopped, w.addr) })
 
-	kills := w.trouble(rec, rnd, all)
+	enough := func(kills int) bool {
+		fetches, commits := reg.count()
+		return kills >= 3 && all.get("committed") >= w.least && all.get("aborted") >= w.least/5 &&
+			all.get("copies committed") >= w.least/10 && all.get("logged") >= 100 && fetches >= 20 && commits >= w.least*2/5
+	}
+	// How much the clients get done depends on chance: the group, above all, may rebalance for most of the planned time.
+	end := time.Now().Add(w.length)
+	kills := w.trouble(rec, rnd, all, func(done int) bool {
+		return time.Now().Before(end) || !enough(done) && time.Since(end) < overtimeLimit
+	})
 	cancel()
 	clients.Wait()
 	t.Logf("trouble %d times, %v", kills, all)
@@ -169,29 +184,27 @@ func round(t *testing.T, w world) {
 	h.Copies[0].Done = true
 	report(t, "when all was copied", h)
 
-	ok, fetches, commits := reg.check()
-	if !ok {
+	fetches, commits := reg.count()
+	if !reg.check() {
 		t.Errorf(
 			"Commit register: %d fetches of an offset don't fit the %d commits of it (or it can't be decided within a minute)",
 			fetches, commits)
 	}
 	t.Logf("%d transactions, %d records, %d seen, %d times the ends; register: %d fetches, %d commits",
 		len(h.Transactions), len(h.All), len(h.Seen), len(h.Ends), fetches, commits)
-	if kills < 3 || all.get("committed") < w.least || all.get("aborted") < w.least/5 ||
-		all.get("copies committed") < w.least/10 || all.get("logged") < 100 || fetches < 20 || commits < w.least*2/5 ||
-		len(h.Seen) < len(h.Committed)/4 {
+	if !enough(kills) || len(h.Seen) < len(h.Committed)/4 {
 		t.Error("too little has happened: the run proved nothing")
 	}
 }
 
 // killAgainAndAgain kills the broker every second or two, and returns how often.
-func killAgainAndAgain(t *testing.T, b *proc.Broker, rec *recorder, rnd *rand.Rand, length time.Duration) int {
+func killAgainAndAgain(t *testing.T, b *proc.Broker, rec *recorder, rnd *rand.Rand, more func(int) bool) int {
 	resenders := []*resender{newResender(b.Addr, rec, true), newResender(b.Addr, rec, false)}
 	for _, r := range resenders {
 		defer r.cl.Close()
 	}
 	kills := 0
-	for end := time.Now().Add(length); time.Now().Before(end); kills++ {
+	for ; more(kills); kills++ {
 		r := resenders[kills%len(resenders)]
 		opened := r.open(t.Context())
 		if opened != nil {

@@ -123,9 +123,9 @@ func TestClusterUnderTrouble_REPL_14_IDEM_10_PROD_22_TXN_27_CGRP_40_LOFF_12(t *t
 				"--set", "default.replication.factor=3", "--set",
 				"transaction.abort.timed.out.transaction.cleanup.interval.ms=1000",
 			}})
-			round(t, world{addr: c.Addrs(), replicas: 3, least: 10,
-				trouble: func(rec *recorder, rnd *rand.Rand, all *counts) int {
-					return troubleOneAfterTheOther(t, c, deck, rec, rnd, all, min(left, each))
+			round(t, world{addr: c.Addrs(), replicas: 3, least: 10, length: min(left, each),
+				trouble: func(rec *recorder, rnd *rand.Rand, all *counts, more func(int) bool) int {
+					return troubleOneAfterTheOther(t, c, deck, rec, rnd, all, more)
 				}})
 		})
 	}
@@ -146,10 +146,10 @@ func (d *deck) next(rnd *rand.Rand) trouble {
 	return kind
 }
 
-// troubleOneAfterTheOther causes failures until its time is over, and returns how many. The cluster recovers before the
-// next one.
+// troubleOneAfterTheOther causes failures as long as more returns true, and returns how many. The cluster recovers
+// before the next one.
 func troubleOneAfterTheOther(t *testing.T, c *proc.Cluster, kinds *deck, rec *recorder, rnd *rand.Rand, all *counts,
-	length time.Duration) int {
+	more func(int) bool) int {
 	ctx, stop := context.WithCancel(t.Context())
 	progress := make(chan struct{})
 	go func() {
@@ -166,7 +166,7 @@ func troubleOneAfterTheOther(t *testing.T, c *proc.Cluster, kinds *deck, rec *re
 		defer r.cl.Close()
 	}
 	done := 0
-	for end := time.Now().Add(length); time.Now().Before(end) && !t.Failed(); done++ {
+	for ; more(done) && !t.Failed(); done++ {
 		kind, node := kinds.next(rnd), rnd.IntN(len(c.Nodes))
 		r := resenders[done%len(resenders)]
 		opened := r.open(ctx)

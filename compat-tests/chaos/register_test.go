@@ -189,7 +189,8 @@ func (t *registerTxn) init(ctx context.Context) bool {
 	return true
 }
 
-func (r *register) check() (ok bool, fetches, commits int) {
+// count returns how many fetches and commits were answered.
+func (r *register) count() (fetches, commits int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, o := range r.h.Operations {
@@ -199,5 +200,11 @@ func (r *register) check() (ok bool, fetches, commits int) {
 			commits++
 		}
 	}
-	return r.h.Check(time.Minute), fetches, commits
+	return fetches, commits
+}
+
+func (r *register) check() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.h.Check(time.Minute)
 }

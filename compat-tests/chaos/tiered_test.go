@@ -56,11 +56,11 @@ func TestTieredClusterUnderTrouble(t *testing.T) {
 				"--set", "min.insync.replicas=2", "--set", "default.replication.factor=3",
 				"--set", "transaction.abort.timed.out.transaction.cleanup.interval.ms=1000",
 			}})
-			round(t, world{addr: c.Addrs(), replicas: 3, least: 10,
+			round(t, world{addr: c.Addrs(), replicas: 3, least: 10, length: min(left, roundLimit),
 				settings: map[string]*string{"remote.storage.enable": new("true"), "local.retention.bytes": new("1"),
 					"internal.segment.bytes": new("16384")},
-				trouble: func(rec *recorder, rnd *rand.Rand, all *counts) int {
-					return troubleOneAfterTheOther(t, c, deck, rec, rnd, all, min(left, roundLimit))
+				trouble: func(rec *recorder, rnd *rand.Rand, all *counts, more func(int) bool) int {
+					return troubleOneAfterTheOther(t, c, deck, rec, rnd, all, more)
 				}})
 			checkBucket(t, c, testkit.Must(s3store.Open(t.Context(), "s3://tier", objectstore.S3Options{})), fmt.Sprint(n))
 		})
