@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/netip"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 )
@@ -32,6 +33,7 @@ type Front struct {
 	backend   string
 	addr      string
 	free      chan struct{} // a token for each connection that may be there
+	dropped   atomic.Int64  // how many packets a link has not let pass
 
 	mu       sync.Mutex
 	listener net.Listener // nil while the backend is down
@@ -165,7 +167,7 @@ func (f *Front) accept(l net.Listener) {
 func (f *Front) serve(c net.Conn) {
 	caller := f.n.placeOf(addrOf(c.RemoteAddr()), f.otherwise)
 	s := &stream{caller: caller, place: f.place, near: c, there: f.n.link(caller, f.place),
-		back: f.n.link(f.place, caller), over: make(chan struct{})}
+		back: f.n.link(f.place, caller), over: make(chan struct{}), ended: make(chan struct{})}
 	f.n.mu.Lock()
 	f.n.streams[s] = struct{}{}
 	f.n.mu.Unlock()
@@ -204,6 +206,7 @@ func (f *Front) forward(c net.PacketConn, backend net.Addr) {
 		}
 		rule, _ := f.n.link(f.n.placeOf(addrOf(from), f.otherwise), f.place).now()
 		if rule.Mode != Pass {
+			f.dropped.Add(1)
 			continue
 		}
 		if rule.Delay == 0 {

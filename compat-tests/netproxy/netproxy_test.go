@@ -216,6 +216,18 @@ func TestLink_a_call_over_a_silent_link_is_put_through_when_it_is_healed_if_some
 	gone, waiting := testkit.Dial(t, f.Addr()), testkit.Dial(t, f.Addr())
 	send(t, waiting, "hello")
 	abort(gone)
+	testkit.Await(t, patience, "the front notices the end", func() bool {
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		for s := range n.streams {
+			select {
+			case <-s.ended:
+				return true
+			default:
+			}
+		}
+		return false
+	})
 	b.none()
 	n.Heal()
 	far := b.next()
@@ -370,6 +382,7 @@ func TestFront_leads_packets_on_or_loses_them(t *testing.T) {
 	}
 	n.Set("a", "b", Rule{Mode: Silent})
 	send(t, near, "two")
+	testkit.Await(t, patience, "the front drops the packet", func() bool { return f.dropped.Load() == 1 })
 	if got := read(moment); got != "" {
 		t.Fatalf("got %q over a silent link", got)
 	}

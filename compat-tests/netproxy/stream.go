@@ -28,6 +28,7 @@ type stream struct {
 	near          net.Conn // the caller's
 	there, back   *link    // from the caller's place to the front's, and back
 	over          chan struct{}
+	ended         chan struct{} // closed when the caller's side has been read to its end
 	once          sync.Once
 
 	mu  sync.Mutex
@@ -59,16 +60,16 @@ func (s *stream) run(dial func() (net.Conn, error)) {
 	var readers sync.WaitGroup
 	defer readers.Wait()
 	defer s.reset()
-	request, ended := make(chan chunk, maxChunks), make(chan struct{})
+	request := make(chan chunk, maxChunks)
 	readers.Go(func() {
-		defer close(ended)
+		defer close(s.ended)
 		s.read(s.near, request)
 	})
 	if !s.there.pass(s.over, time.Now(), 0) {
 		return
 	}
 	select {
-	case <-ended: // nobody waits for it any more
+	case <-s.ended: // nobody waits for it any more
 		return
 	default:
 	}
