@@ -193,6 +193,7 @@ func TestUntil(t *testing.T) {
 		moments = append(moments, time.Now())
 	}
 	l.advance(t)
+	l.awaitEachWriter(t)
 	middle := l.now()
 	l.advance(t)
 	l.stop()

@@ -68,7 +68,22 @@ func (l *load) advance(t testing.TB) {
 	})
 }
 
-const tableKeys = 20
+// awaitEachWriter waits until each writer has committed another transaction. The promises then include every
+// transaction that the brokers had committed before the call.
+func (l *load) awaitEachWriter(t testing.TB) {
+	was := l.now()
+	testkit.Await(t, patience, "a commit of each writer", func() bool {
+		advanced := map[string]bool{}
+		for value := range l.now().committed {
+			if writer, _, _ := strings.Cut(value, "-"); !was.committed[value] {
+				advanced[writer] = true
+			}
+		}
+		return len(advanced) == writers
+	})
+}
+
+const tableKeys, writers = 20, 4
 
 func startLoad(t *testing.T, addrs string, replicas int16) *load {
 	c := client(t, addrs)
@@ -97,7 +112,7 @@ func startLoad(t *testing.T, addrs string, replicas int16) *load {
 			}
 		}
 	})
-	for i := range 4 {
+	for i := range writers {
 		options := []kgo.Opt{kgo.TransactionalID(fmt.Sprint("writer-", i))}
 		if i%2 == 1 { // the first protocol, as librdkafka has it
 			options = append(options, kgo.MaxVersions(kversion.V3_5_0()))
@@ -188,7 +203,7 @@ func check(t testing.TB, addrs string, want promises) map[string]int {
 			t.Fatalf("the acknowledged record %s is there %d times", value, plain[value])
 		}
 	}
-	records, _ = readAll(t, addrs, "txn")
+	records, txnEnds := readAll(t, addrs, "txn")
 	committed := counts(records)
 	for value, n := range committed {
 		if n != partitions || strings.HasSuffix(value, "aborted") {
@@ -231,5 +246,11 @@ func check(t testing.TB, addrs string, want promises) map[string]int {
 		}
 	}
 	testkit.Transact(t, c, kgo.TryAbort, &kgo.Record{Topic: "txn", Value: []byte("afterwards")})
+	// The marker is written after the response, and a later check would take the transaction for a restored open one.
+	testkit.Await(t, patience, "the abort marker", func() bool {
+		stable, _ := kadm.NewClient(c).ListCommittedOffsets(t.Context(), "txn")
+		o, ok := stable.Lookup("txn", 0)
+		return ok && o.Err == nil && o.Offset > txnEnds[0]
+	})
 	return committed
 }

@@ -379,6 +379,7 @@ func TestGrow_REPL_08_a_single_broker_becomes_a_cluster(t *testing.T) {
 	}
 	spread := func(says string, ok bool, args ...string) {
 		t.Helper()
+		testkit.Check(t, c.AwaitMetadata(t.Context(), patience)) // the command may ask any broker
 		out, err := alone.Command(t, append([]string{"cluster", "spread", "--http", c.Nodes[2].HTTP}, args...)...)
 		if !strings.Contains(out, says) || ok != (err == nil) {
 			t.Fatalf("%v: %v\n%s", args, err, out)
@@ -409,6 +410,7 @@ func TestGrow_REPL_08_a_single_broker_becomes_a_cluster(t *testing.T) {
 	})
 	c.Nodes = c.Nodes[1:]
 	testkit.CreateTopic(t, client(t, c), "one", 1, 1)
+	testkit.Check(t, c.AwaitMetadata(t.Context(), patience))
 	if out, err := alone.Command(t, "cluster", "spread", "--http", c.Nodes[0].HTTP); err == nil ||
 		!strings.Contains(out, "replicas of 1 partition are missing because brokers [1] are down") {
 		t.Errorf("spread without a broker: %v\n%s", err, out)

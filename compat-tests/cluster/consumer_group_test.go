@@ -53,11 +53,18 @@ func TestConsumerGroup_NGRP_31_goes_on_at_another_coordinator(t *testing.T) {
 			lost <- p
 		}
 	}
+	assigned, noteAssigned := context.WithCancel(t.Context())
+	defer noteAssigned()
+	got := func(_ context.Context, _ *kgo.Client, p map[string][]int32) {
+		if len(p) > 0 {
+			noteAssigned()
+		}
+	}
 	member := func() heartbeats {
 		h := make(heartbeats)
 		cl := client(t, c, kgo.ConsumerGroup("g"), kgo.ConsumeTopics("t"), kgo.ServerSideBalancer(),
 			kgo.OnPartitionsRevoked(moved), kgo.OnPartitionsLost(moved), kgo.AutoCommitInterval(100*time.Millisecond),
-			kgo.WithHooks(h))
+			kgo.OnPartitionsAssigned(got), kgo.WithHooks(h))
 		go func() {
 			for !cl.PollFetches(context.Background()).IsClientClosed() {
 			}
@@ -79,6 +86,8 @@ func TestConsumerGroup_NGRP_31_goes_on_at_another_coordinator(t *testing.T) {
 	}
 	first := member()
 	settled(1)
+	// The group is stable before the client has taken its assignment. Until then, it has nothing to give up.
+	testkit.Await(t, patience, "the first assignment", func() bool { return assigned.Err() != nil })
 	second := member()
 	before := settled(2)
 	<-lost // what the first one gave to the second

@@ -126,7 +126,7 @@ func TestRebalance_and_decommission_while_a_client_writes(t *testing.T) {
 func TestAutoRebalance_fills_a_new_broker_and_a_dead_one_is_decommissioned(t *testing.T) {
 	c := start(t, "--auto-rebalance", "on")
 	testkit.CreateTopic(t, client(t, c), "t", 12, 3)
-	l := startLoad(t, c, "t")
+	l := startLoad(t, c, "t", kgo.AlwaysRetryEOF()) // the new broker is killed while the client connects to it
 	added := c.Add(t, "--node-id", "4")
 	added.Restart(t)
 	await(t, c, hosting("1:9/3 2:9/3 3:9/3 4:9/3"))

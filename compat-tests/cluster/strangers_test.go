@@ -119,7 +119,7 @@ func noise(rnd *rand.Rand) []byte {
 // knock sends bytes and doesn't wait for an answer.
 func knock(t *testing.T, network, addr string, b []byte) {
 	t.Helper()
-	conn, err := net.DialTimeout(network, addr, time.Second)
+	conn, err := net.DialTimeout(network, addr, patience)
 	if err != nil {
 		t.Errorf("nobody listens on %s %s any more: %v", network, addr, err)
 		return

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/kbroker/kbroker/compat-tests/proc"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
@@ -23,11 +24,15 @@ func rounds() int {
 	return 4
 }
 
+// atKilled is at for a cluster whose brokers are killed. A kill can end a new connection before its first response,
+// which the client otherwise reports as a wrong TLS or SASL configuration.
+func atKilled(t *testing.T, c *proc.Cluster) side { return at(t, c.Addrs(), kgo.AlwaysRetryEOF()) }
+
 // Brokers of both sides are killed and paused while records are copied, and those here while they are promoted.
 func TestCluster_follows_and_is_promoted_while_brokers_die(t *testing.T) {
 	t.Parallel()
 	source, own := proc.StartCluster(t, proc.ClusterConfig{Nodes: 3}), proc.StartCluster(t, proc.ClusterConfig{Nodes: 3})
-	from, here := at(t, source.Addrs()), at(t, own.Addrs())
+	from, here := atKilled(t, source), atKilled(t, own)
 	from.create("orders", 6)
 	b := steered{t, own.Nodes[2]}
 	b.follow("start", "prod", "--from", source.Addrs(), "--interval", "500ms", "--forward")
@@ -62,7 +67,7 @@ func TestCluster_follows_and_is_promoted_while_brokers_die(t *testing.T) {
 	stopHere()
 	l.check(here, "orders")
 	for n, end := range from.ends("orders") {
-		want, got := testkit.Must(from.bytes("orders", int32(n), 0)), testkit.Must(here.bytes("orders", int32(n), 0))
+		want, got := from.allBytes("orders", int32(n)), here.allBytes("orders", int32(n))
 		if !strings.HasPrefix(string(got), string(want)) {
 			t.Errorf("partition %d doesn't begin with the source's %d records", n, end)
 		}
@@ -76,13 +81,14 @@ func TestCluster_follows_and_is_promoted_while_brokers_die(t *testing.T) {
 func TestCluster_is_cut_back_after_an_unclean_election(t *testing.T) {
 	t.Parallel()
 	source, own := proc.StartCluster(t, proc.ClusterConfig{Nodes: 3}), proc.StartCluster(t, proc.ClusterConfig{Nodes: 3})
-	from, here := at(t, source.Addrs()), at(t, own.Addrs())
+	from, here := atKilled(t, source), atKilled(t, own)
 	others := map[string]int{"shorter": 2, "equal": 5, "longer": 8}
 	for topic := range others {
 		from.create(topic, 1, "unclean.leader.election.enable=true", "min.insync.replicas=1")
 		var move kadm.AlterPartitionAssignmentsReq
 		move.Assign(topic, 0, []int32{1, 2})
 		testkit.Must(from.AlterPartitionAssignments(t.Context(), move))
+		testkit.Check(t, source.AwaitMetadata(t.Context(), patience))
 		testkit.Eventually(t, patience, func() error {
 			return same(fmt.Sprint(testkit.Must(from.ListTopics(t.Context(), topic))[topic].Partitions[0].Replicas), "[1 2]")
 		})
@@ -114,7 +120,7 @@ func TestCluster_is_cut_back_after_an_unclean_election(t *testing.T) {
 	}
 	want := map[string][]byte{}
 	for topic := range others {
-		want[topic] = testkit.Must(here.bytes(topic, 0, 0))
+		want[topic] = here.allBytes(topic, 0)
 	}
 	for _, node := range own.Nodes { // each replica here has the new history
 		if err := own.AwaitWell(t.Context(), patience); err != nil {

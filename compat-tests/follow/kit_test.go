@@ -151,6 +151,16 @@ func (s side) bytes(topic string, partition int32, from int64) (all []byte, err 
 	}
 }
 
+// allBytes returns all batches of a partition. It retries, because leaders move for some seconds after a restart.
+func (s side) allBytes(topic string, partition int32) (all []byte) {
+	s.t.Helper()
+	testkit.Eventually(s.t, patience, func() (err error) {
+		all, err = s.bytes(topic, partition, 0)
+		return err
+	})
+	return all
+}
+
 // awaitSame waits until a copy has the source's partitions, starts and bytes.
 func awaitSame(source, copied side, topics ...string) {
 	source.t.Helper()
@@ -290,6 +300,21 @@ func (l *ledger) awaitMore(t *testing.T, n int) {
 			return fmt.Errorf("%d records are acknowledged, not %d", got, want)
 		}
 		return nil
+	})
+}
+
+// awaitProducer waits until a record of the named producer is acknowledged.
+func (l *ledger) awaitProducer(t *testing.T, name string) {
+	t.Helper()
+	testkit.Await(t, patience, "a record of the producer "+name, func() bool {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		for _, value := range l.acked {
+			if strings.HasPrefix(value, name+" ") {
+				return true
+			}
+		}
+		return false
 	})
 }
 

@@ -123,6 +123,7 @@ func producersAreForwarded(t *testing.T, s source) {
 	stopOld := l.produce(t, from.client(), "forwarded", "old")
 	stopNew := l.produce(t, testkit.ClientOf(t, b.Addr), "forwarded", "new") // with the default pauses after errors
 	l.awaitMore(t, 500)
+	l.awaitProducer(t, "new") // it pauses for seconds if the link doesn't know the source's leaders yet
 	stopOld()
 	if !slices.ContainsFunc(from.read("forwarded"), func(r *kgo.Record) bool { return string(r.Value[:3]) == "new" }) {
 		t.Error("the source has no record that was written here")

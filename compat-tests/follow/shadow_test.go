@@ -95,6 +95,8 @@ func shadowHasTheBytes(t *testing.T, s source) {
 	from.create("bytes.new", 1)
 	from.write("bytes.new", 0, 1)
 	testkit.Must(from.CreatePartitions(ctx, 1, "bytes.stamped"))
+	// Kafka's controller responds before its broker has the new partition.
+	testkit.Eventually(t, patience, func() error { return same(len(from.ends("bytes.stamped")), 2) })
 	from.write("bytes.stamped", 1, 3)
 	testkit.Must(from.AlterTopicConfigs(ctx, []kadm.AlterConfig{{Name: "retention.ms", Value: new("172800000")}},
 		"bytes.codecs"))

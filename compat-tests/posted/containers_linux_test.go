@@ -255,5 +255,8 @@ func writeFile(name string, content []byte) error {
 		return err
 	}
 	_ = os.Remove(name) // if it is there
+	// A process that is forked meanwhile would hold the file open for writing, and executing it would fail with ETXTBSY.
+	syscall.ForkLock.RLock()
+	defer syscall.ForkLock.RUnlock()
 	return os.WriteFile(name, content, 0o755)
 }
