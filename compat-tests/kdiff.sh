@@ -18,7 +18,7 @@ port=${KDIFF_KAFKA_PORT:-21192} # Kafka's controller takes the one a thousand ab
 until free "$port" && free $((port + 1000)); do port=$((port + 1)); done
 kafka=127.0.0.1:$port
 cleanup() {
-  [ -z "${pid:-}" ] || kill "$pid" 2>/dev/null || true
+  [ -z "${pid:-}" ] || { kill -KILL "$pid" && wait "$pid"; } 2>/dev/null || true
   compat-tests/kafka.sh stop "$work/kafka" KILL >/dev/null 2>&1 || true
   rm -rf "$work"
 }
