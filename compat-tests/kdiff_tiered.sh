@@ -6,7 +6,7 @@ cd "$(dirname "$0")/.."
 for c in java mvn; do
   command -v $c >/dev/null || { echo "kdiff of tiered storage skipped: no $c on this machine"; exit 0; }
 done
-plugins=${KAFKA_ORACLE_HOME:-$HOME/.cache/kafka-oracle}/plugins
+plugins=${KAFKA_ORACLE_HOME:-$HOME/.cache/kbroker-kafka}/plugins
 plugin=$plugins/kafka-storage-4.4.0-test-fixtures.jar
 [ -f "$plugin" ] ||
   mvn -q -B dependency:copy -Dartifact=org.apache.kafka:kafka-storage:4.4.0:jar:test-fixtures -DoutputDirectory="$plugins"

@@ -47,7 +47,7 @@ func connections(l *diff.List) {
 	l.Add("CONN/bytes_after_the_body", "CONN-07", func(t *diff.T) {
 		c := t.Dial()
 		c.SendHead(3, 1, false, 0, 0, 0, 0, 'x', 'y', 'z')
-		c.Silent("the answer", time.Second)
+		c.Silent("the answer", 10*time.Second)
 	})
 	l.Add("CONN/array_of_a_million_in_few_bytes", "CONN-13", func(t *diff.T) {
 		c := t.Dial()
@@ -123,7 +123,7 @@ func connections(l *diff.List) {
 		for i := range frame {
 			c.SendRaw(frame[i : i+1])
 		}
-		c.Silent("the answer", 2*time.Second)
+		c.Silent("the answer", 10*time.Second)
 	})
 	l.Add("CONN/acks_0_is_silent", "CONN-17", func(t *diff.T) {
 		c := t.Dial()

@@ -20,7 +20,7 @@ func oddRequests(l *diff.List) {
 			req := quota(keys[0], 1e9, false, "user", user)
 			req.Entries = append(req.Entries, quota(keys[1], 2e9, false, "user", user).Entries...)
 			diff.Do(c, "alter", 1, req)
-			t.Sleep(time.Second)
+			t.Settle(time.Second)
 			diff.Do(c, "describe", 1, describeQuotas(true, "user", user))
 		})
 	}

@@ -238,7 +238,13 @@ func tieredFetches(l *diff.List) {
 		c := t.Dial()
 		req := kmsg.NewPtrDescribeLogDirsRequest()
 		req.Topics = []kmsg.DescribeLogDirsRequestTopic{{Topic: inTier(t, c).Name, Partitions: []int32{0}}}
-		t.Quiet(func() { t.Note("bytes", diff.Do(c, "describe", 4, req).Dirs[0].Topics[0].Partitions[0].Size) })
+		var size int64
+		// Kafka advances the local log start offset before it removes the segments.
+		t.Until("one segment", tierTimeout, func() bool {
+			size = diff.Do(c, "describe", 4, req).Dirs[0].Topics[0].Partitions[0].Size
+			return size <= 200
+		})
+		t.Note("bytes", size)
 	})
 	l.Cases = append(l.Cases, diff.Case{Name: "TIER/fetch/quota", IDs: []string{"FETCH-37"}, Tiered: true,
 		Exclusive: true, Run: func(t *diff.T) {
@@ -293,6 +299,10 @@ func tieredDeletion(l *diff.List) {
 		awaitOffset(t, c, topic, 0, earliestLocal, 2)
 		setTopic(t, c, topic, "retention.ms=172800000")
 		awaitOffset(t, c, topic, 0, earliest, 2)
+		// Both brokers advance the log start offset before they trim the leader epochs.
+		t.Until("epochs trimmed", tierTimeout, func() bool {
+			return diff.Do(c, "list", 11, kit.ListOffsets(topic, 0, latestTiered)).Topics[0].Partitions[0].LeaderEpoch < 0
+		})
 		listSpecial(c, "list", 11, topic)
 	})
 	l.AddTiered("TIER/copying_paused", "CFGT-22", func(t *diff.T) {

@@ -1,24 +1,39 @@
 package diff
 
 import (
+	"crypto/rand"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Settle waits for changes that the controller has answered. A single Kafka is first asked until its broker has them,
-// however busy it is. The pause is for what follows from them, which no request shows.
+// Settle waits for changes that the controller has acknowledged, and for at least pause. With a single Kafka node,
+// it waits until the broker has applied them, however busy the broker is.
 func (t *T) Settle(pause time.Duration) {
+	end := time.Now().Add(pause)
 	if t.side.Oracle && !t.side.cluster() {
 		// With a T of its own, so that these answers use up none of the case's symbols.
-		newT(t.side, "settle", "", t.timeout, time.Now()).run(Case{Run: awaitMetadata})
+		newT(t.side, "settle", "", t.timeout, time.Now()).run(Case{Run: awaitPublished})
 	}
-	t.Sleep(pause)
+	t.Sleep(time.Until(end))
 }
 
-// awaitMetadata waits until the broker has all that is committed. The epoch of its features is its offset.
-func awaitMetadata(t *T) {
-	c, ask, versions := t.Dial(), kmsg.NewPtrDescribeQuorumRequest(), kmsg.NewPtrApiVersionsRequest()
+// awaitPublished waits until every component of Kafka's broker has the committed metadata. The broker updates its
+// metadata cache first, and logs, quotas and coordinators afterwards on the same thread. So an update is complete
+// once the cache shows a later one.
+func awaitPublished(t *T) {
+	c, later := t.Dial(), kmsg.NewPtrAlterUserSCRAMCredentialsRequest()
+	awaitCached(t, c)
+	// An upsertion writes a metadata record even if it changes nothing.
+	later.Upsertions = []kmsg.AlterUserSCRAMCredentialsRequestUpsertion{{Name: "kdiff-barrier", Mechanism: 1,
+		Iterations: 4096, Salt: []byte("salt"), SaltedPassword: []byte(rand.Text())}}
+	Do(c, "later update", 0, later)
+	awaitCached(t, c)
+}
+
+// awaitCached waits until the broker's metadata cache has all that is committed. The features epoch is its offset.
+func awaitCached(t *T, c *Conn) {
+	ask, versions := kmsg.NewPtrDescribeQuorumRequest(), kmsg.NewPtrApiVersionsRequest()
 	ask.Topics = []kmsg.DescribeQuorumRequestTopic{
 		{Topic: "__cluster_metadata", Partitions: []kmsg.DescribeQuorumRequestTopicPartition{{}}}}
 	versions.ClientSoftwareName, versions.ClientSoftwareVersion = "kdiff", "1"

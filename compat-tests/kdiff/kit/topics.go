@@ -40,11 +40,10 @@ func NewTopic(t *diff.T, c *diff.Conn, name string, partitions int32, configs ..
 }
 
 // SettledTopic is NewTopic for cases whose group coordinator must know the topic
-// at once. No request shows when a coordinator has seen the newest metadata, so
-// it waits a little.
+// at once. Coordinators receive new metadata after the partitions do.
 func SettledTopic(t *diff.T, c *diff.Conn, name string, partitions int32, configs ...string) Topic {
 	topic := NewTopic(t, c, name, partitions, configs...)
-	t.Sleep(250 * time.Millisecond)
+	t.Settle(250 * time.Millisecond)
 	return topic
 }
 
