@@ -128,16 +128,14 @@ func TestGossip_members_hear_of_one_another_and_of_what_changes(t *testing.T) {
 	})
 	b.stop()
 	a.eventually("a hears that b left", func() bool { return a.sees("c") })
-	if !strings.Contains(a.log.String(), "member left") {
-		t.Errorf("a logged:\n%s", a.log)
-	}
+	a.eventually("a logs that b left", func() bool { return strings.Contains(a.log.String(), "member left") })
 }
 
 func TestGossip_a_member_that_comes_back_is_found_again_by_those_whom_it_doesnt_know(t *testing.T) {
-	a := run(t, "a")
+	port := netip.MustParseAddrPort(testkit.FreeAddr(t)).Port() // no other program gets it while a is stopped
+	a := run(t, "a", at(int(port)))
 	b := run(t, "b", join(a.addr))
 	b.eventually("b hears of a", func() bool { return b.sees("a") })
-	port := netip.MustParseAddrPort(a.addr).Port()
 	a.stop()
 	b.eventually("b hears that a left", func() bool { return b.sees() })
 	again := run(t, "a", at(int(port)))

@@ -189,7 +189,8 @@ func TestTracker_tracks_a_bounded_number_of_clients(t *testing.T) {
 
 func TestQuotas_have_no_overhead_when_none_is_set(t *testing.T) {
 	w := rate.Windows{Number: 11, Size: time.Second}
-	q := New(w, w, time.Now)
+	now := time.Now()
+	q := New(w, w, func() time.Time { return now })
 	n := testing.AllocsPerRun(100, func() { q.Use(Produced, Client{ID: "app"}, 1) })
 	if n != 0 || q.Limits(Produced, Time) {
 		t.Errorf("%v allocations", n)
