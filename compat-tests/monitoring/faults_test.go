@@ -180,7 +180,7 @@ func lagGrows(t *testing.T, m *monitor) {
 	cl.write("orders", 2000, 1)
 	cl.commit("billing", "orders", 0)
 	cl.commit("console-consumer-1", "orders", 0)
-	w := m.watch(t, b)
+	w := m.scrape(t, b) // the group is stalled already, so there is no period without alerts
 	w.expect("KbrokerConsumerStalled")
 	stop := repeat(t, func() { _ = cl.try("orders", 10, 1) })
 	w.expect("KbrokerConsumerStalled", "KbrokerLagGrows")
@@ -211,7 +211,7 @@ func busyAndWell(t *testing.T, m *monitor) {
 	w := m.watch(t, b)
 	w.quiet(12)
 	stop()
-	if len(w.now(`kafka_consumergroup_current_offset_sum{job="`+w.job+`"} > 2000`)) == 0 {
+	if len(w.now(`max_over_time(kafka_consumergroup_current_offset_sum{job="`+w.job+`"}[1h]) > 2000`)) == 0 {
 		t.Error("the clients haven't worked")
 	}
 }

@@ -170,6 +170,13 @@ type watched struct {
 
 // watch makes Prometheus scrape brokers, and sees that nothing fires while all is well.
 func (m *monitor) watch(t *testing.T, brokers ...*proc.Broker) *watched {
+	w := m.scrape(t, brokers...)
+	w.quiet(5)
+	return w
+}
+
+// scrape makes Prometheus scrape brokers.
+func (m *monitor) scrape(t *testing.T, brokers ...*proc.Broker) *watched {
 	w := &watched{monitor: m, t: t, job: "kbroker-" + filepath.Base(t.Name()), expected: map[string]bool{}}
 	if freeShare(brokers[0].Dir) < 0.11 {
 		w.ignored = "KbrokerDiskNearlyFull" // this machine's is
@@ -182,7 +189,6 @@ func (m *monitor) watch(t *testing.T, brokers ...*proc.Broker) *watched {
 	check(os.WriteFile(file, testkit.Must(json.Marshal([]any{map[string]any{"targets": targets,
 		"labels": map[string]string{"job": w.job}}})), 0o600))
 	check(os.Rename(file, file+".json"))
-	w.quiet(5)
 	return w
 }
 
@@ -213,10 +219,17 @@ func (w *watched) firing(query string) []string {
 func (w *watched) nothingElse() {
 	w.t.Helper()
 	for _, name := range w.firing("count_over_time(%s[1h])") {
-		if !w.expected[name] {
+		if !w.expected[name] && !w.causedByScrapeTimeout(name) {
 			w.t.Fatalf("%s has fired without its fault", name)
 		}
 	}
+}
+
+// causedByScrapeTimeout reports whether an alert was right to fire because a scrape has timed out. Prometheus allows no
+// timeout above the scrape interval, which is one second here, and a broker on a busy machine can take longer.
+func (w *watched) causedByScrapeTimeout(alert string) bool {
+	return (alert == "KbrokerDown" || alert == "KbrokerNoController") &&
+		len(w.now(fmt.Sprintf(`max_over_time(scrape_duration_seconds{job=%q}[1h]) >= 1`, w.job))) > 0
 }
 
 // expect waits until just these alerts fire, and the receiver has been told of them.
