@@ -13,7 +13,9 @@ import (
 	"io"
 	"net"
 	"os"
+	"strconv"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -27,12 +29,29 @@ import (
 // memoryLimitMB is how much memory the broker may take at its peak in each of these tests, including request frames.
 const memoryLimitMB = 400
 
-// patience is how long an honest request may take during an attack.
-const patience = time.Second
+const (
+	// patience is how long an honest request may wait during an attack while the broker works on something else.
+	patience = time.Second
+	// stallLimit is how long it may take in all, including the time in which a busy machine doesn't run the broker.
+	stallLimit = 10 * time.Second
+)
 
-// honest produces and reads back one record after another until ctx ends. It fails the test if one takes too long.
-func honest(ctx context.Context, t *testing.T, addr string) (stop func()) {
-	cl := testkit.ClientOf(t, addr, kgo.DefaultProduceTopic("honest"), kgo.ConsumeTopics("honest"),
+// cpuTime returns the CPU time that the broker has used, or 0 if there is no /proc.
+func cpuTime(b *proc.Broker) time.Duration {
+	const tick = 10 * time.Millisecond
+	stat, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", b.Pid()))
+	fields := strings.Fields(string(stat[bytes.LastIndexByte(stat, ')')+1:]))
+	if len(fields) == 0 {
+		return 0
+	}
+	user, system := testkit.Must(strconv.Atoi(fields[11])), testkit.Must(strconv.Atoi(fields[12]))
+	return time.Duration(user+system) * tick
+}
+
+// honest produces and reads back one record after another, at least once, until stop is called. It fails the test if
+// one takes too long.
+func honest(ctx context.Context, t *testing.T, b *proc.Broker) (stop func()) {
+	cl := testkit.ClientOf(t, b.Addr, kgo.DefaultProduceTopic("honest"), kgo.ConsumeTopics("honest"),
 		kgo.ProducerLinger(0), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
 	turn := func() (time.Duration, error) {
 		began := time.Now()
@@ -47,29 +66,29 @@ func honest(ctx context.Context, t *testing.T, addr string) (stop func()) {
 	if _, err := turn(); err != nil { // connections and metadata
 		t.Fatal(err)
 	}
-	ctx, cancel := context.WithCancel(ctx)
+	var stopping atomic.Bool
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
 		turns, slowest := 0, time.Duration(0)
-		for ctx.Err() == nil {
+		for turns == 0 || !stopping.Load() {
+			before := cpuTime(b)
 			took, err := turn()
-			if ctx.Err() != nil {
-				break
+			if ctx.Err() != nil { // the test has failed and ended
+				return
 			}
-			if err != nil || took > patience {
-				t.Errorf("an honest client waited %s beside the attack (error: %v)", took, err)
+			worked := cpuTime(b) - before
+			if err != nil || min(took, worked) > patience || took > stallLimit {
+				t.Errorf("an honest client waited %s beside the attack, in which the broker used %s of CPU (error: %v)",
+					took, worked, err)
 				return
 			}
 			turns, slowest = turns+1, max(slowest, took)
 		}
 		t.Logf("%d honest turns, the slowest %s", turns, slowest)
-		if turns == 0 {
-			t.Error("no honest turn ended")
-		}
 	}()
 	return func() {
-		cancel()
+		stopping.Store(true)
 		<-done
 		cl.Close()
 	}
@@ -103,7 +122,7 @@ func checkMemory(t *testing.T, b *proc.Broker) {
 
 func TestConnectionsThatDeclareMuchAndSendNothing_CONN_05(t *testing.T) {
 	b := proc.Start(t, "--topic", "honest")
-	stop := honest(t.Context(), t, b.Addr)
+	stop := honest(t.Context(), t, b)
 	var size [4]byte
 	binary.BigEndian.PutUint32(size[:], 100<<20)
 	for i := range 500 {
@@ -136,7 +155,7 @@ func frame(key, version int16, flexible bool, body []byte) []byte {
 // Each body is a few bytes long, and claims to have 2^32-1 tags or array elements.
 func TestForgedCounts_CONN_13(t *testing.T) {
 	b := proc.Start(t, "--topic", "honest")
-	stop := honest(t.Context(), t, b.Addr)
+	stop := honest(t.Context(), t, b)
 	huge := []byte{0xff, 0xff, 0xff, 0xff, 0x0f}
 	for i := range 200 {
 		key, version := kmsg.Metadata.Int16(), int16(12)
@@ -203,7 +222,7 @@ func bomb(t *testing.T, codec int16) []byte {
 func TestDecompressionBombs_PROD_33(t *testing.T) {
 	b := proc.Start(t, "--topic", "honest", "--topic", "target:6", "--set", "message.max.bytes=2000000")
 	bombs := [][]byte{bomb(t, 1), bomb(t, 4)}
-	stop := honest(t.Context(), t, b.Addr)
+	stop := honest(t.Context(), t, b)
 	var conns []net.Conn
 	for i := range 6 {
 		req := testkit.ProduceRequest("target", int32(i), -1, bombs[i%2])

@@ -69,7 +69,7 @@ func TestRequestsOfManyPartitions_CONN_22(t *testing.T) {
 	for name, wide := range wideRequests {
 		t.Run(name, func(t *testing.T) {
 			b := proc.Start(t, "--topic", "honest")
-			stop := honest(t.Context(), t, b.Addr)
+			stop := honest(t.Context(), t, b)
 			before := peakMB(t, b)
 			req := wide(rows)
 			f := frame(req.Key(), req.GetVersion(), req.IsFlexible(), req.AppendTo(nil))
