@@ -18,10 +18,13 @@ func TestReady_the_first_connection_can_produce(t *testing.T) {
 		i.args = append(i.args, "--topic", fmt.Sprintf("other%d:10", n))
 	}
 	for _, life := range []string{"a new cluster", "after kill -9", "after kill -9 again"} {
+		if c, err := new(net.Dialer).DialContext(t.Context(), "tcp", addr); err == nil {
+			c.Close()
+			t.Fatalf("%s: the port is open before the process has started", life)
+		}
 		p := i.launch(t)
-		refusals := 0
 		var c net.Conn
-		for deadline := time.Now().Add(patience); ; refusals++ {
+		for deadline := time.Now().Add(patience); ; {
 			var err error
 			if c, err = new(net.Dialer).DialContext(t.Context(), "tcp", addr); err == nil {
 				break
@@ -33,9 +36,6 @@ func TestReady_the_first_connection_can_produce(t *testing.T) {
 		r := produceOf("t", -1, []byte(life))
 		if code := errorOf(over(t, c).ask(r)); code != 0 {
 			t.Errorf("%s: the first produce got error %d", life, code)
-		}
-		if refusals == 0 {
-			t.Errorf("%s: the port was open before the process was there", life)
 		}
 		p.end(t, syscall.SIGKILL)
 	}

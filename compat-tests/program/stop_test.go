@@ -40,17 +40,20 @@ func TestStop_SIGTERM_answers_what_waits_and_leaves_a_clean_directory(t *testing
 			if r := parked.receive(fetch).(*kmsg.FetchResponse); r.ErrorCode != 0 || r.Topics[0].Partitions[0].ErrorCode != 0 {
 				t.Errorf("the fetch that waited got %+v", r)
 			}
+			for _, c := range []*conn{parked, producer} {
+				if _, err := c.read(fetch); err == nil {
+					t.Error("the connection is still answered")
+				}
+			}
+			// The broker must not wait for its drain timeout. The time for syncing the directory depends on the disk.
+			if took := time.Since(began); took > 4*time.Second {
+				t.Errorf("closing the connections took %s", took)
+			}
 			if code := p.await(t); code != 0 {
 				t.Errorf("exit code %d", code)
 			}
-			if took := time.Since(began); took > 4*time.Second {
-				t.Errorf("it took %s", took)
-			}
 			if _, err := os.Stat(filepath.Join(dir, ".kafka_cleanshutdown")); err != nil {
 				t.Error(err)
-			}
-			if _, err := parked.read(fetch); err == nil {
-				t.Error("the connection is still answered")
 			}
 			out, err := exec.CommandContext(t.Context(), proc.Binary(t), "log", "verify", dir).CombinedOutput()
 			if err != nil || !strings.Contains(string(out), "damage=0 mend=0 note=0") {
