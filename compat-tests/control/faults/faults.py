@@ -81,8 +81,8 @@ expect("a commit fails twice", hits(fault), 2)
 committed = c.committed([TopicPartition("orders", 0)])[0].offset
 expect("the offset is committed all the same", committed, 2)
 
-fault = fail(api="Fetch", topic="orders", partition=1, noAnswer=True)
-other = consumer("mailing", **{"socket.timeout.ms": 1000, "fetch.wait.max.ms": 100})
+fault = fail(api="Fetch", topic="orders", partition=0, clientId="mailer", noAnswer=True)
+other = consumer("mailing", **{"client.id": "mailer", "socket.timeout.ms": 1000, "fetch.wait.max.ms": 100})
 other.subscribe(["orders"])
 expect("a fetch without an answer is given up", read(other, 2), ["one", "two"])
 expect("that fetch was hit", hits(fault), 1)
