@@ -18,7 +18,13 @@ import org.apache.kafka.common.serialization.StringSerializer;
  * It prints "works", or the class of the error.
  */
 public final class Client {
-    private static final Duration STAY = Duration.ofSeconds(7);
+    /**
+     * A session lasts 5 seconds, and the client re-authenticates after at most 4.75. It sends nothing until then, because a delayed
+     * request could arrive after the session has expired, and the broker would be right to close the connection.
+     */
+    private static final Duration SILENCE = Duration.ofMillis(4800);
+    /** How long it sends records after that. */
+    private static final Duration STAY = Duration.ofMillis(2200);
     private static final Duration PATIENCE = Duration.ofSeconds(60);
 
     public static void main(String[] args) throws Exception {
@@ -55,8 +61,10 @@ public final class Client {
             case "stay" -> {
                 settings.put("enable.idempotence", "false");
                 settings.put("retries", 0);
-                long end = System.nanoTime() + STAY.toNanos();
                 try (KafkaProducer<String, String> producer = new KafkaProducer<>(settings, new StringSerializer(), new StringSerializer())) {
+                    producer.send(new ProducerRecord<>(args[2], "from Java")).get();
+                    Thread.sleep(SILENCE.toMillis());
+                    long end = System.nanoTime() + STAY.toNanos();
                     while (System.nanoTime() < end) {
                         producer.send(new ProducerRecord<>(args[2], "from Java")).get();
                         Thread.sleep(100);

@@ -138,10 +138,12 @@ func (p *place) prepare(t *testing.T, b *broker) {
 		}
 	}
 	// Kafka makes the topic with all groups' offsets when it is asked for the first group.
-	until(t, "the groups' coordinator", func() error {
-		_, err := admin.FetchOffsets(ctx, "readers")
-		return err
-	})
+	for _, group := range []string{"readers", "readers-go"} { // franz-go's consumer doesn't retry while its group loads
+		until(t, "the coordinator of "+group, func() error {
+			_, err := admin.FetchOffsets(ctx, group)
+			return err
+		})
+	}
 	alice := kadm.NewClient(p.client(t, b, login{listener: "SASL_SSL", mechanism: "PLAIN", user: "alice",
 		password: "alice-secret"}))
 	for _, name := range []string{"good", "ended"} {
@@ -152,6 +154,11 @@ func (p *place) prepare(t *testing.T, b *broker) {
 	until(t, "the end of a token", func() error { // Kafka knows a token a moment after it has made it
 		_, err := alice.ExpireDelegationToken(ctx, b.tokens["ended"].HMAC, -time.Millisecond)
 		return err
+	})
+	// Kafka's controller responds before its broker has applied the change. All earlier changes are applied before it.
+	testkit.Await(t, patience, b.name+" lists only the valid token", func() bool {
+		listed, err := alice.DescribeDelegationTokens(ctx)
+		return err == nil && len(listed) == 1 && listed[0].TokenID == b.tokens["good"].TokenID
 	})
 }
 

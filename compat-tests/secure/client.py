@@ -12,7 +12,9 @@ from concurrent.futures import ThreadPoolExecutor
 from confluent_kafka import Consumer, KafkaException, Producer
 
 PATIENCE = 60
-STAY = 7
+# A session lasts 5 seconds, and librdkafka re-authenticates after 4.5. "stay" sends nothing between its first record and then,
+# because a delayed request could arrive after the session has expired, and the broker would be right to close the connection.
+STAY_PAUSES = [4.8] + [0.1] * 20
 
 
 def use(config, what, topic, group):
@@ -41,14 +43,13 @@ def use(config, what, topic, group):
                 config["retries"] = 0
             producer = Producer(config)
             if what in ("write", "stay"):
-                stay = time.time() + (STAY if what == "stay" else 0)
-                while True:
+                for pause in [0] + (STAY_PAUSES if what == "stay" else []):
+                    time.sleep(pause)
                     producer.produce(topic, "from Python", on_delivery=lambda error, _: errors.append(error) if error else None)
                     while len(producer) and not errors and time.time() < end:
                         producer.poll(0.1)
-                    if errors or time.time() >= stay:
+                    if errors:
                         break
-                    time.sleep(0.1)
             else:
                 while not errors and time.time() < end:
                     producer.poll(0.05)  # for errors that come before the topics
