@@ -146,15 +146,16 @@ func round(t *testing.T, w world) {
 	watchers.Go(func() { saw.consume(watching, w.addr) })
 	askers.Go(func() { saw.watch(untilStopped, w.addr) })
 
-	enough := func(kills int) bool {
+	enough := func(kills, copies int) bool {
 		fetches, commits := reg.count()
 		return kills >= 3 && all.get("committed") >= w.least && all.get("aborted") >= w.least/5 &&
-			all.get("copies committed") >= w.least/10 && all.get("logged") >= 100 && fetches >= 20 && commits >= w.least*2/5
+			copies >= w.least/10 && all.get("logged") >= 100 && fetches >= 20 && commits >= w.least*2/5
 	}
 	// How much the clients get done depends on chance: the group, above all, may rebalance for most of the planned time.
 	end := time.Now().Add(w.length)
 	kills := w.trouble(rec, rnd, all, func(done int) bool {
-		return time.Now().Before(end) || !enough(done) && time.Since(end) < overtimeLimit
+		copies := all.get("copies committed") + 1 // the last member commits at least once
+		return time.Now().Before(end) || !enough(done, copies) && time.Since(end) < overtimeLimit
 	})
 	cancel()
 	clients.Wait()
@@ -192,7 +193,7 @@ func round(t *testing.T, w world) {
 	}
 	t.Logf("%d transactions, %d records, %d seen, %d times the ends; register: %d fetches, %d commits",
 		len(h.Transactions), len(h.All), len(h.Seen), len(h.Ends), fetches, commits)
-	if !enough(kills) || len(h.Seen) < len(h.Committed)/4 {
+	if !enough(kills, all.get("copies committed")) || len(h.Seen) < len(h.Committed)/4 {
 		t.Error("too little has happened: the run proved nothing")
 	}
 }
