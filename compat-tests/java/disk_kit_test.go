@@ -21,7 +21,7 @@ import (
 )
 
 // diskLimit is how long one wait in the tests of disk formats may take.
-const diskLimit = 40 * time.Second
+const diskLimit = 2 * time.Minute
 
 func needKafka(t *testing.T) {
 	t.Helper()

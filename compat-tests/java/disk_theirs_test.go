@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -82,7 +83,8 @@ func groupName(next bool) string {
 // theirTransactions commits some transactions and aborts others. If open is set, it leaves one open.
 func theirTransactions(t *testing.T, ctx context.Context, k *kafkaNode, leaveOpen bool) {
 	t.Helper()
-	cl := diskClient(t, k.addr, kgo.TransactionalID("tx"))
+	// The open transaction must not time out before it is adopted.
+	cl := diskClient(t, k.addr, kgo.TransactionalID("tx"), kgo.TransactionTimeout(10*time.Minute))
 	one := func(topic string, n int, end *kgo.TransactionEndTry) {
 		if err := cl.BeginTransaction(); err != nil {
 			t.Fatal(err)

@@ -24,6 +24,10 @@ func keepStreamsGroups(t *testing.T, addr string) {
 	if _, err := adm.CreateTopics(ctx, 2, 1, nil, "words"); err != nil {
 		t.Fatal(err)
 	}
+	// Kafka rejects offset commits until its broker knows the topic.
+	if err := newSettler(t, addr).awaitLed(ctx, "words"); err != nil {
+		t.Fatal(err)
+	}
 	broker := cl.SeedBrokers()[0] // the client doesn't know that these requests are for a coordinator
 	join := func(group string) *kmsg.StreamsGroupHeartbeatRequest {
 		var o kadm.Offsets

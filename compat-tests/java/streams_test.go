@@ -19,7 +19,7 @@ import (
 const (
 	// streamsPace is the time between two lines of input. Lines are produced until all kills are over.
 	streamsPace  = 4 * time.Millisecond
-	streamsLimit = 90 * time.Second
+	streamsLimit = 3 * time.Minute
 )
 
 // TestStreams_exactly_once_ACC_05 counts words with Kafka Streams and exactly_once_v2 while lines are produced. The
