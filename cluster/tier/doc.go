@@ -13,21 +13,23 @@
 //   - Only records below the last stable offset are copied. The remote log therefore takes precedence over any replica
 //     whose log conflicts with it.
 //   - An object's name is never used twice, so no conditional write is needed.
-//   - A replica deletes a local segment only if the remote log covers it or the log start offset has passed it, and
-//     only after the broker has found the cluster's marker in its own store.
+//   - A replica deletes a local segment only if the remote log covers it or the log start offset has passed it. The
+//     broker must also have found the object STORE/marker, which proves that it uses the cluster's object store.
 //   - The log start offset advances in the metadata before any object is deleted.
-//   - An object is deleted only if no remote log lists it and none ever can. Several sweepers at once would be safe.
+//   - An object is deleted only if no remote log lists it and it can no longer be added to one. Several sweepers at
+//     once would therefore be safe.
 //
 // # Objects
 //
 //	STORE/marker                                                   proves that a broker uses the cluster's store
-//	STORE/claims/TOKEN                                             detects a copy of the cluster; see claims.go
+//	STORE/claims/TOKEN                                             detects a cloned cluster; see claims.go
 //	STORE/TOPIC-ID/PARTITION/BASE-END-EPOCH-VERSION-NONCE.segment  one metadata.RemoteSegment
 //
 // STORE is metadata.Image.RemoteStoreID, so several clusters can share a location.
 //
 // # Clocks
 //
-// Rounds and the delay before a deletion use the clock that tests can advance. Advancing it waits for the uploads that
-// become due. Timeouts, retries, the copy quota and listings use the system clock.
+// Rounds and the delay before a deletion use the clock that tests can advance. A call that advances this clock blocks
+// until the uploads that it triggers have finished. Timeouts, retries, the copy quota and listings use the system
+// clock.
 package tier
