@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -37,7 +38,10 @@ func TestNoPort_a_session_that_times_out(t *testing.T) {
 				kgo.DisableAutoCommit(), kgo.SessionTimeout(45*time.Second), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
 		}
 		var conns []conn
+		var mu sync.Mutex // guards alive and conns; the client dials from several goroutines
 		first := member(func(ctx context.Context, network, address string) (conn, error) {
+			mu.Lock()
+			defer mu.Unlock()
 			if !alive {
 				return nil, errors.New("the machine is gone")
 			}
@@ -50,7 +54,9 @@ func TestNoPort_a_session_that_times_out(t *testing.T) {
 		if got := first.PollFetches(t.Context()).Records(); len(got) != 1 {
 			t.Fatalf("the first member read %d records", len(got))
 		}
+		mu.Lock()
 		alive = false
+		mu.Unlock()
 		for _, c := range conns {
 			_ = c.Close()
 		}

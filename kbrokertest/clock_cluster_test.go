@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/kbrokertest"
@@ -66,7 +67,11 @@ func TestClock_TXN_27_of_a_cluster_whose_coordinator_moves(t *testing.T) {
 	testkit.Produce(t, cl, &kgo.Record{Topic: "t", Value: []byte("v")})
 	c.Clock().Advance(t, 40*time.Second)
 	c.Stop(coordinatorOf(t, other, 1, "x"))
-	coordinatorOf(t, other, 1, "x") // there is another one
+	until(t, "another coordinator has loaded the transaction", func() bool {
+		describe := &kmsg.DescribeTransactionsRequest{TransactionalIDs: []string{"x"}}
+		resp, err := describe.RequestWith(t.Context(), other.Broker(coordinatorOf(t, other, 1, "x")))
+		return err == nil && resp.TransactionStates[0].State == "Ongoing"
+	})
 	if due := c.Clock().Advance(t, 20*time.Second); due.TransactionsAborted != 1 {
 		t.Errorf("due: %v", due)
 	}

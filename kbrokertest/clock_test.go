@@ -26,6 +26,7 @@ func silentMember(t *testing.T, b *kbrokertest.Broker, group, topic string) *kgo
 	assigned := make(chan struct{}, 1)
 	cl := client(t, b, kgo.ConsumerGroup(group), kgo.ConsumeTopics(topic), kgo.SessionTimeout(45*time.Second),
 		kgo.HeartbeatInterval(40*time.Second), kgo.DisableAutoCommit(),
+		kgo.Balancers(kgo.RangeBalancer()), // a cooperative member sends an extra heartbeat after 500 ms
 		kgo.OnPartitionsAssigned(func(_ context.Context, _ *kgo.Client, p map[string][]int32) {
 			if len(p) > 0 {
 				assigned <- struct{}{}
@@ -42,6 +43,7 @@ func silentMember(t *testing.T, b *kbrokertest.Broker, group, topic string) *kgo
 func TestClock_CGRP_22_unresponsive_member_times_out(t *testing.T) {
 	t.Parallel()
 	b := kbrokertest.Start(t, kbrokertest.Topic("t", 3))
+	b.Clock().Freeze(t)
 	silentMember(t, b, "g", "t")
 	admin := kadm.NewClient(client(t, b))
 	state := func() (string, int) {

@@ -91,8 +91,9 @@ func TestFail_fetch_without_a_response(t *testing.T) {
 
 func TestFail_reset_releases_withheld_responses(t *testing.T) {
 	b := kbrokertest.Start(t, kbrokertest.Topic("orders", 1))
+	f := b.Fail(t, kbrokertest.Fault{API: "Fetch", NoAnswer: true})
 	cl := client(t, b, kgo.ConsumeTopics("orders"), kgo.FetchMaxWait(time.Minute))
-	b.Fail(t, kbrokertest.Fault{API: "Fetch", NoAnswer: true}).Wait(t, 1) // it waits for records
+	f.Wait(t, 1) // the fetch waits for records
 	b.Reset(t)
 	produce(t, b, "orders", "one")
 	if got := testkit.Poll(t, cl, 1); got[0] != "one" {

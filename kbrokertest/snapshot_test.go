@@ -113,7 +113,7 @@ func checkSnapshot(t *testing.T, addrs ...string) {
 	t.Helper()
 	ctx := testContext(t)
 	cl := testkit.ClientOf(t, addrs[0], kgo.SeedBrokers(addrs...), kgo.ConsumeTopics("orders"),
-		kgo.FetchIsolationLevel(kgo.ReadCommitted()))
+		kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.MaxVersions(byName()))
 	var got []string
 	for len(got) < 6 {
 		fetches := cl.PollFetches(ctx)
@@ -130,8 +130,8 @@ func checkSnapshot(t *testing.T, addrs ...string) {
 	if err != nil || len(topics) != 2 || len(topics["made"].Partitions) != 4 {
 		t.Errorf("topics %v, %v", topics, err)
 	}
-	committed, err := admin.FetchOffsets(ctx, "billing")
-	if o, ok := committed.Lookup("orders", 0); err != nil || !ok || o.At != 2 {
-		t.Errorf("committed %v, %v", committed, err)
+	// admin.FetchOffsets would fail if its coordinator lookup happened to go to a stopped broker.
+	if committed := committedSum(t, cl, "billing", "orders", 1); committed != 2 {
+		t.Errorf("the committed offset is %d, want 2", committed)
 	}
 }

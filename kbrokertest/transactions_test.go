@@ -285,9 +285,12 @@ func TestTransactions_TXN_25_TXN_10_timed_out_transaction_is_aborted_and_its_pro
 	k := secondProtocol(t, b)
 	testkit.CreateTopic(t, k.cl, "t", 1, 1)
 	w := k.init("x", 50)
+	b.Clock().Freeze(t) // the transaction must not time out before it has a record
 	testkit.Check(t, k.send(&w, "t", 0, "a"))
+	b.Clock().Resume(t)
 	until(t, "the last stable offset has moved on",
 		func() bool { stable, high := k.ends("t", 0); return high == 2 && stable == 2 })
+	until(t, "the abort is complete", func() bool { return k.describe("x").State == "CompleteAbort" })
 	if state := k.describe("x"); state.ProducerEpoch != w.epoch+1 {
 		t.Fatalf("epoch %d", state.ProducerEpoch)
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/kbroker/kbroker/internal/httpapi"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
 // serveCluster starts a server that serves /cluster, and returns the --http flag for it.
@@ -121,9 +122,7 @@ func TestClusterStatus_reports_problems_and_fails(t *testing.T) {
 }
 
 func TestClusterStatus_errors(t *testing.T) {
-	server := httptest.NewServer(http.NotFoundHandler())
-	gone := "--http=" + server.Listener.Addr().String()
-	server.Close()
+	gone := "--http=" + testkit.FreeAddr(t)
 	other := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		_, _ = w.Write([]byte("hello"))
 	}))

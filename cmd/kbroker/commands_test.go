@@ -120,12 +120,12 @@ func TestRun_limits_the_heap_to_the_available_memory(t *testing.T) {
 	before := debug.SetMemoryLimit(-1)
 	defer debug.SetMemoryLimit(before)
 	t.Setenv("GOMEMLIMIT", "")
-	if code := p.main(t.Context(), nil); code != 0 || during >= limit || during <= limit/2 {
+	if code := p.main(t.Context(), []string{}); code != 0 || during >= limit || during <= limit/2 {
 		t.Errorf("exit code %d, limit %d of %d", code, during, limit)
 	}
 	debug.SetMemoryLimit(before)
 	t.Setenv("GOMEMLIMIT", "1GiB")
-	if p.main(t.Context(), nil); during != before {
+	if p.main(t.Context(), []string{}); during != before {
 		t.Errorf("GOMEMLIMIT doesn't win: the limit is %d", during)
 	}
 }

@@ -217,5 +217,6 @@ func TestLimits_QUOTA_01_of_new_connections_from_an_address(t *testing.T) {
 			return
 		}
 	}
-	t.Error("1000 connections were admitted")
+	// The connections may all still be in the listener's backlog.
+	testkit.Await(t, time.Minute, "a rejected connection", func() bool { return b.server.Stats().ConnectionsRejected > 0 })
 }
