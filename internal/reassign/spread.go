@@ -111,7 +111,9 @@ func (s *spreader) printTopics(st *state, moves []balance.Move, raised []string)
 	names := slices.Sorted(maps.Keys(byTopic))
 	s.printf("New topics get %s and min.insync.replicas %d.\n", text.Counted(s.replicas, "replica"), s.minISR)
 	if len(names) == 0 {
-		if len(st.moving) == 0 {
+		// Ignore reassignments of other topics, such as those with which the controller grows the internal topics.
+		selected := func(id partitionID) bool { return s.selected(id.topic) }
+		if !slices.ContainsFunc(slices.Collect(maps.Keys(st.moving)), selected) {
 			s.printf("Existing topics need no change.\n")
 		}
 		return nil
