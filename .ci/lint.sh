@@ -30,8 +30,9 @@ else
 fi
 
 if command -v npx >/dev/null; then
-  git ls-files -z '*.js' '*.mjs' | xargs -0 npx --yes oxlint@1 --quiet
-  git ls-files -z 'sdk/*.ts' 'sdk/*.cts' | xargs -0 npx --yes oxlint@1 --deny-warnings
+  oxlint=oxlint@1.99.0
+  git ls-files -z '*.js' '*.mjs' | xargs -0 npx --yes "$oxlint" --quiet
+  git ls-files -z 'sdk/*.ts' 'sdk/*.cts' | xargs -0 npx --yes "$oxlint" --deny-warnings
   sdk/setup.sh node # tsc
   compat-tests/console/check.sh
 else
