@@ -31,6 +31,9 @@ type Deps struct {
 	TieredStore objectstore.Store
 	// Clusters runs additional clusters in this process. It may be nil.
 	Clusters control.Clusters
+	// DelayFailedFetches applies reset.DelayFailedFetches even before the first reset. A broker that may run in a
+	// testing/synctest bubble needs it.
+	DelayFailedFetches bool
 }
 
 // ControlledBrokers returns this broker for the control API. The result is empty until the broker is up.

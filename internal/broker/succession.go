@@ -80,6 +80,8 @@ func (b *state) requestHandler() func(*wire.Request) {
 	handle := b.handlers.Handle
 	if b.clientHandler != nil {
 		handle = b.clientHandler.Handler()
+	} else if b.options.DelayFailedFetches {
+		handle = reset.DelayFailedFetches(handle)
 	}
 	if b.cfg.Control || b.options.Control != nil { // without the control API, there are no resets
 		handle = b.options.History.Track(handle)

@@ -311,7 +311,7 @@ func (m *member) listen() error {
 func (m *member) start(ctx context.Context) error {
 	options := broker.Options{Clock: m.cluster.clock, Deps: broker.Deps{
 		Listen: m.listeners.listen, Memory: &m.memory, History: &m.cluster.history, Control: m.cluster.control,
-		TieredStore: m.cluster.tier}}
+		TieredStore: m.cluster.tier, DelayFailedFetches: m.spec.InProcess}}
 	if len(m.cluster.members) > 1 {
 		options.Cluster = &m.links
 	}

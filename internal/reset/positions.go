@@ -11,11 +11,8 @@ import (
 	"github.com/kbroker/kbroker/wire"
 )
 
-// These constants delay the response to a member that must retry its fetch, to prevent a busy loop.
-const (
-	staleFetchDelay  = 50 * time.Millisecond
-	fencedFetchDelay = 5 * time.Millisecond
-)
+// staleFetchDelay delays the response to a member that must retry its fetch, to prevent a busy loop.
+const staleFetchDelay = 50 * time.Millisecond
 
 // logStarts describes where the logs start after a reset.
 type logStarts struct {
@@ -48,6 +45,7 @@ func (rt *ClientHandler) topicName(name string, id [16]byte) string {
 
 // adjustFetch corrects the fetch of a consumer whose position is from before the reset.
 func (rt *ClientHandler) adjustFetch(r *wire.Request, req *kmsg.FetchRequest) {
+	r.OnCompletion(delayFailedFetch)
 	if rt.carryover.absent.has(r.ClientID) {
 		r.OnCompletion(keepPosition)
 	}
@@ -58,13 +56,13 @@ func (rt *ClientHandler) adjustFetch(r *wire.Request, req *kmsg.FetchRequest) {
 		r.OnCompletion(func(a *wire.Completion) { rt.withholdRecords(a, withheld) })
 	}
 	if oldConn {
-		rt.adjustPositions(r, req)
+		rt.adjustPositions(req)
 	}
 }
 
 // adjustPositions corrects the offsets and leader epochs of a fetch on a connection from before the reset.
-func (rt *ClientHandler) adjustPositions(r *wire.Request, req *kmsg.FetchRequest) {
-	starts, img, fenced := rt.carryover.starts.Load(), rt.node.Image(), false
+func (rt *ClientHandler) adjustPositions(req *kmsg.FetchRequest) {
+	starts := rt.carryover.starts.Load()
 	for _, t := range req.Topics {
 		name := rt.topicName(t.Topic, t.TopicID)
 		for i := range t.Partitions {
@@ -79,14 +77,7 @@ func (rt *ClientHandler) adjustPositions(r *wire.Request, req *kmsg.FetchRequest
 			if starts != nil && p.CurrentLeaderEpoch < starts.continued[name] {
 				p.CurrentLeaderEpoch = -1
 			}
-			if info := img.Partition(name, p.Partition); info != nil && p.CurrentLeaderEpoch >= 0 {
-				fenced = fenced || p.CurrentLeaderEpoch < info.LeaderEpoch
-			}
 		}
-	}
-	// Delay the error response, because franz-go would otherwise retry in a busy loop until it has new metadata.
-	if fenced {
-		r.OnCompletion(func(a *wire.Completion) { a.Delay(fencedFetchDelay) })
 	}
 }
 
