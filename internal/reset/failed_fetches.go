@@ -33,4 +33,6 @@ func delayFailedFetch(a *wire.Completion) {
 	}
 }
 
-func hasError(_ *kmsg.FetchResponseTopic, p *kmsg.FetchResponseTopicPartition) bool { return p.ErrorCode != 0 }
+func hasError(_ *kmsg.FetchResponseTopic, p *kmsg.FetchResponseTopicPartition) bool {
+	return p.ErrorCode != 0
+}
