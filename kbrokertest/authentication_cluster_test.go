@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
@@ -17,38 +18,41 @@ func TestCluster_SASL_09_a_new_password(t *testing.T) {
 	ctx := testContext(t)
 	c := kbrokertest.StartCluster(t, 2, kbrokertest.Set("listeners", "SASL_PLAINTEXT://127.0.0.1:0"),
 		kbrokertest.Flag("user", "admin:secret"), kbrokertest.Set("connection.failed.authentication.delay.ms", "0"))
-	dial := func(id int, user, password string) *kadm.Client {
-		cl := testkit.Client(t, kgo.SeedBrokers(c.Addr(id)), kgo.RequestRetries(0), kgo.RetryTimeout(time.Second),
+	dial := func(id int, user, password string) *kgo.Client {
+		return testkit.Client(t, kgo.SeedBrokers(c.Addr(id)), kgo.RequestRetries(0), kgo.RetryTimeout(time.Second),
 			kgo.SASL(scram.Auth{User: user, Pass: password}.AsSha512Mechanism()))
-		return kadm.NewClient(cl)
+	}
+	// request uses the connection to the client's seed broker, and no cache.
+	request := func(cl *kgo.Client) error {
+		_, err := cl.SeedBrokers()[0].Request(ctx, kmsg.NewPtrDescribeClusterRequest())
+		return err
 	}
 	set := func(password string) {
 		t.Helper()
-		done, err := dial(1, "admin", "secret").AlterUserSCRAMs(ctx, nil, []kadm.UpsertSCRAM{{User: "alice",
-			Mechanism: kadm.ScramSha512, Iterations: 4096, Password: password}})
+		done, err := kadm.NewClient(dial(1, "admin", "secret")).AlterUserSCRAMs(ctx, nil,
+			[]kadm.UpsertSCRAM{{User: "alice", Mechanism: kadm.ScramSha512, Iterations: 4096, Password: password}})
 		if err != nil || done.Error() != nil {
 			t.Fatal(err, done.Error())
 		}
 	}
 	set("old")
 	// The broker that handled the request has the new password when it responds; the other one has it shortly afterwards.
-	known := func(id int, password string) (cl *kadm.Client) {
+	known := func(id int, password string) (cl *kgo.Client) {
 		t.Helper()
 		until(t, "the password "+password, func() bool {
 			cl = dial(id, "alice", password)
-			_, err := cl.BrokerMetadata(ctx)
-			return err == nil
+			return request(cl) == nil
 		})
 		return cl
 	}
-	connected := []*kadm.Client{known(1, "old"), known(2, "old")}
+	connected := []*kgo.Client{known(1, "old"), known(2, "old")}
 	set("new")
 	for id := 1; id <= 2; id++ {
 		known(id, "new")
-		if _, err := dial(id, "alice", "old").BrokerMetadata(ctx); err == nil {
+		if request(dial(id, "alice", "old")) == nil {
 			t.Errorf("broker %d: the old password is good", id)
 		}
-		if _, err := connected[id-1].BrokerMetadata(ctx); err != nil {
+		if err := request(connected[id-1]); err != nil {
 			t.Errorf("broker %d, a connection that is open: %v", id, err)
 		}
 	}
