@@ -95,7 +95,7 @@ func (b *brokerLifecycle) run(ctx context.Context) error {
 		b.mu.Unlock()
 		had := b.leaseEnd.Swap(leaseEnd)
 		if had != 0 && leaseEnd == 0 && state == quorum.BrokerUnfenced {
-			b.log.Warn("broker lease expired; rejecting clients until the controller responds")
+			b.log.Warn("broker lease expired; rejecting client requests until the controller responds to a heartbeat")
 		}
 		// got is also true if the old lease ran out just before this renewal, without this loop noticing. Requests may have
 		// been rejected in that gap, so the renewal is reported as a new lease.

@@ -291,7 +291,8 @@ type earlyCandidate struct {
 func (c *earlyCandidate) next(n *Node) bool {
 	maxTimestamp, bytes, ok, err := c.l.ClosedSegment(c.taken, c.below)
 	if err != nil {
-		n.log.Warn("cannot read a segment's largest timestamp, so it is not deleted early for the disk budget",
+		n.log.Warn("cannot read a segment's largest timestamp; skipping the partition when deleting old segments to "+
+			"stay within the disk budget",
 			"partition", c.p.Name().String(), "error", err)
 	}
 	if err != nil || !ok {

@@ -83,7 +83,7 @@ func (l *Log) repairBeforeAppend() error {
 		return nil
 	}
 	if l.nowMillis < due || !l.syncMu.TryLock() {
-		return fmt.Errorf("%w: %v: waiting for a successful fsync", ErrNoSpace, l.tp)
+		return fmt.Errorf("%w: %v: writes are rejected until an fsync succeeds", ErrNoSpace, l.tp)
 	}
 	defer l.syncMu.Unlock()
 	if due > 0 {

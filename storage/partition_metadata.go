@@ -23,7 +23,8 @@ func (l *Log) checkTopicID(id, known TopicID, has bool) error {
 			return nil
 		}
 		if err == nil {
-			return fmt.Errorf("%w: the directory has ID %s, but the topic has ID %s", ErrInconsistentTopicID, FormatID(stored),
+			return fmt.Errorf("%w: partition.metadata has topic ID %s, but the topic's ID is %s",
+				ErrInconsistentTopicID, FormatID(stored),
 				FormatID(id))
 		}
 		if !errors.Is(err, ErrBadCheckpoint) {

@@ -17,7 +17,7 @@ import (
 	"github.com/kbroker/kbroker/internal/base/wake"
 )
 
-var errConnectionRate = errors.New("the address exceeds its connection_creation_rate quota")
+var errConnectionRate = errors.New("the client's IP address exceeds its connection_creation_rate quota")
 
 // accept accepts the connections of a listener until the server stops. If file descriptors or memory run out, it
 // retries with backoff.

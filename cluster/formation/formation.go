@@ -470,7 +470,8 @@ func (f *Formation) HandleRequest(ctx context.Context, b []byte) []byte {
 	f.mu.Unlock()
 	wake.Signal(f.wake)
 	if err != nil {
-		f.log.Error("cannot store the cluster bootstrap state, so a request gets no response", "error", err)
+		f.log.Error("cannot store the cluster bootstrap state; not responding to another broker's bootstrap request",
+			"error", err)
 		return nil
 	}
 	return a.encode()

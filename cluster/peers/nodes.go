@@ -129,7 +129,7 @@ func (p *Peers) maybeReportExit(id int32, address string, instance uint64, reaso
 }
 
 func (p *Peers) reportLost(exit Exit, reason string) {
-	p.log.Info("broker process has exited", "node", exit.Node, "reason", reason)
+	p.log.Info("another broker process has exited", "node", exit.Node, "reason", reason)
 	if h := p.handler.Load(); h != nil && p.ctx.Err() == nil {
 		(*h).Lost(exit)
 	}

@@ -255,7 +255,8 @@ func (c *controller) step(m *raftpb.Message) error {
 			return nil // the heartbeat is delayed, and was meant for the previous node with this ID
 		}
 		if m.GetCommit() > last {
-			return fmt.Errorf("%w: the node acknowledged entry %d, but the log ends with entry %d", ErrLogBehind, m.GetCommit(),
+			return fmt.Errorf("%w: the node acknowledged entry %d earlier, but its log now ends with entry %d",
+				ErrLogBehind, m.GetCommit(),
 				last)
 		}
 	}

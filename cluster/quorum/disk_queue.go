@@ -164,7 +164,7 @@ func (m *Member) store(stop <-chan struct{}, w logWrite) error {
 			return err
 		}
 		if !warned {
-			m.cfg.Logger.Warn("cannot store metadata until the disk has free space", "error", err)
+			m.cfg.Logger.Warn("cannot write to the metadata log; waiting until the disk has free space", "error", err)
 		}
 		select {
 		case <-stop:

@@ -217,7 +217,8 @@ func (m *Member) supervise(ctx context.Context) error {
 		m.sup, m.wakeAt, m.pausedTo = newSupervisor(cfg, now, m.core.Image()), 0, 0
 	}
 	if session := m.sessions.sessionMillis(m.cfg.NowMillis()); session != m.sup.cfg.SessionMillis {
-		m.cfg.Logger.Warn("adjusting the broker session timeout, based on how often running brokers were fenced recently", "session_ms",
+		m.cfg.Logger.Warn("adjusting the broker session timeout; it is raised while brokers are being fenced even "+
+			"though they are still running", "session_ms",
 			session, "previous_ms", m.sup.cfg.SessionMillis)
 		m.sup.cfg.SessionMillis = session
 	}
@@ -314,7 +315,8 @@ func (m *Member) JoinStep(r JoinRequest) (change *VoterChange, a JoinResponse, e
 	other = (other || r.New) && (!known || assigned != assignedID{id, epoch})
 	switch member := m.core.Member(id); {
 	case member && other && !r.New: // the requesting node has been replaced
-		return nil, a, fmt.Errorf("%w: node ID %d belongs to the broker that was last seen at %s", ErrNodeIDTaken, id, at)
+		return nil, a, fmt.Errorf("%w: node ID %d now belongs to another broker, last seen at %s",
+			ErrNodeIDTaken, id, at)
 	case member && other: // the node with this ID has lost its data, including its votes
 		return &VoterChange{Kind: removeVoter, Node: id}, a, nil
 	case !member:

@@ -16,10 +16,9 @@ import (
 // errVoteLost means that quorum-state, which stores this node's vote, is missing or corrupt. If the node voted a second
 // time in a term, the cluster could have two controllers.
 var errVoteLost = errors.New(
-	"this node's vote is lost, and its log does not show that it was the only voter. " +
-		"Without the file, the node could vote twice in one election. " +
-		"Restore the file as it was when the node stopped, or start with an empty data directory and --join to " +
-		"rejoin the cluster")
+	"the file that records this node's vote in controller elections is missing or corrupt, and the node may not be " +
+		"the only voter. Without the file, the node could vote twice in one election. Restore the file as it was " +
+		"when the node stopped, or start with an empty data directory and --join to rejoin the cluster")
 
 // wasOnlyVoter reports whether the metadata log proves that this node (self) has been the only voter since the latest
 // snapshot, or since the beginning if there is no snapshot. The log doesn't list the initial voters. However, every

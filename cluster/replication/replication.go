@@ -433,7 +433,8 @@ func (f *leaderFetcher) done(w *fetcher.Work, p *replica.Partition, err error) {
 	err = f.core.Report(f.r.cfg.Now(), w, at, following, err)
 	f.mu.Unlock()
 	if err != nil && !errors.Is(err, replica.ErrShuttingDown) {
-		f.r.cfg.Log.Warn("follower cannot apply the leader's response", "partition", p.Name().String(), "leader",
+		f.r.cfg.Log.Warn("follower cannot apply the leader's fetch response to its log",
+			"partition", p.Name().String(), "leader",
 			f.leader, "error", err)
 	}
 }

@@ -32,9 +32,11 @@ func (f *leaderFetcher) truncate(w *fetcher.Work, p *replica.Partition) error {
 		log.Info("truncating follower log to match the leader", "epoch", end.Epoch, "end", end.EndOffset)
 	}
 	if offset, ok := w.RemoteEnd(); ok {
-		log.Info("resetting follower log to the end of the remote log", "offset", offset)
+		log.Info("discarding the follower's local log and resuming replication from the remote log end offset",
+			"offset", offset)
 	} else if offset, ok := w.StartAt(); ok {
-		log.Info("follower offset is out of the leader's range; resetting the log", "offset", offset)
+		log.Info("follower's fetch offset is out of range on the leader; discarding the local log and resuming from "+
+			"a new offset", "offset", offset)
 	}
 	r.syncs <- struct{}{}
 	defer func() { <-r.syncs }()

@@ -107,7 +107,8 @@ func (m *Manager) checkClaims(ctx context.Context) error {
 		}
 	}
 	if len(foreign) > 0 {
-		return fmt.Errorf("%w, or its data directory was rolled back. Stop the copy, then delete the objects in %s/",
+		return fmt.Errorf("%w, or this cluster's data directory was rolled back to an earlier state. Stop the copy "+
+			"if one is running, then delete the objects in %s/",
 			ErrSharedStore, dir)
 	}
 	return nil

@@ -113,7 +113,8 @@ func (m *Manager) takeoverLoop(ctx context.Context) {
 		if err := g.Wait(); err == nil {
 			m.counts.takeoverFailure.clear()
 		} else if ctx.Err() == nil && m.counts.takeoverFailure.set(err) {
-			m.log.Error("cannot start a new leader at the end of the remote log; the partition is offline", "error", err)
+			m.log.Error("this broker became a partition's leader but cannot continue from the remote log end offset; "+
+				"the partition is offline", "error", err)
 		}
 		select {
 		case <-ctx.Done():
@@ -130,7 +131,8 @@ func (m *Manager) takeOver(ctx context.Context, p *replica.Partition) error {
 		return fmt.Errorf("partition %v: %w", p.Name(), err)
 	}
 	if v, ok := p.TieredLeader(); ok {
-		m.log.Warn("the new leader's log conflicted with tiered storage and was reset to the end of the remote log",
+		m.log.Warn("this broker became leader with a local log that conflicts with tiered storage; discarded the "+
+			"local log and continuing from the remote log end offset",
 			"partition", p.Name().String(), "old_end", before, "new_end", v.Log.LogStartOffset())
 	}
 	return nil

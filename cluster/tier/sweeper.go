@@ -232,7 +232,7 @@ func (m *Manager) sweepLoop(ctx context.Context) {
 			} else if ctx.Err() == nil {
 				next = time.After(m.interval)
 				if m.counts.listFailure.set(err) {
-					m.log.Warn("cannot list tiered storage; retrying", "error", err)
+					m.log.Warn("cannot list the objects in tiered storage; retrying", "error", err)
 				}
 			}
 		} else {
@@ -271,7 +271,8 @@ func (m *Manager) sweep(ctx context.Context) error {
 		m.sweeper.add(o.Name, garbage{m.deletionTime(after, k.Topic), o.Bytes})
 	}
 	if len(found.foreign) > 0 {
-		m.log.Warn("tiered storage has objects that this cluster did not write; is a copy of its data directory running?",
+		m.log.Warn("tiered storage has objects that this cluster did not write; check whether another broker is "+
+			"running on a copy of this cluster's data directory",
 			"objects", len(found.foreign), "first", found.foreign[0])
 	}
 	if known := m.sweeper.setMissing(found.missing); len(found.missing) > known {

@@ -127,8 +127,8 @@ func (g *Group) JoinClassic(out *coord.Output, c modern.Caller, j *ClassicJoin,
 }
 
 // findClassic finds a classic member or creates one. Any member ID is accepted, unless the client is a static member.
-// An unknown client that reports owned partitions must have been removed from the group earlier. It gets
-// UNKNOWN_MEMBER_ID, because other members may own those partitions now.
+// The other exception is an unknown member ID that reports owned partitions: that client was removed from the group
+// earlier. It gets UNKNOWN_MEMBER_ID, because other members may own those partitions now.
 func (h *heartbeat) findClassic(isNew bool) *kerr.Error {
 	g, r := h.g, h.r
 	known, static := g.Members[r.MemberID], g.StaticMember(r.InstanceID)
@@ -214,8 +214,8 @@ func (g *Group) HeartbeatClassic(out *coord.Output, r *kmsg.HeartbeatRequest) *k
 }
 
 // needsClassicRejoin reports whether a new assignment is due while all members use the classic protocol. In that case
-// only a rejoin can trigger the assignment. A consumer group has only classic members if the migration policy forbids a
-// downgrade, or if the group is too large to be downgraded.
+// only a rejoin can trigger the assignment. A consumer group is normally downgraded when only classic members remain.
+// It stays a consumer group if the migration policy forbids the downgrade or the group is too large.
 func (g *Group) needsClassicRejoin(out *coord.Output) bool {
 	return g.classic.members == len(g.Members) && g.MayAssign(out) &&
 		(g.epoch > g.Target.Epoch || g.topicsVersion != g.Host.Topics.TopicsVersion()+1)

@@ -103,7 +103,8 @@ func (l *link) moveGroup(ctx context.Context, group string) {
 			break
 		}
 		if l.note(waiting) != reason && l.writeNotes(ctx, map[string]string{waiting: reason}) == nil {
-			l.log.Info("delaying a consumer's join until its group can move to this cluster", "group", group, "reason", reason)
+			l.log.Info("delaying a consumer's join until its group can be migrated from the source cluster",
+				"group", group, "reason", reason)
 		}
 		if !sleep(ctx, moveInterval, nil) {
 			return

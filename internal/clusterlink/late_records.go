@@ -180,8 +180,9 @@ func (s *Service) Recover(ctx context.Context, name string) error {
 	}
 	for _, name := range sortedKeys(topics) {
 		if late := topics[name].late; late != "" {
-			return r.withLosses(metadata.NewAPIError(kerr.PolicyViolation, "topic %s: %s. A producer is still writing to the "+
-				"source, or has an open transaction there. Stop the producer and recover again", name, late))
+			return r.withLosses(metadata.NewAPIError(kerr.PolicyViolation, "topic %s: %s. A producer is still writing "+
+				"to the source, or has an open transaction there. Stop the producer and run 'kbroker follow recover' "+
+				"again", name, late))
 		}
 	}
 	return r.withLosses(nil)
@@ -294,7 +295,8 @@ func (l *link) appendRecords(ctx context.Context, tp partition, records []*kgo.R
 	err = kerr.ErrorForCode(resp.Topics[0].Partitions[0].ErrorCode)
 	if errors.Is(err, kerr.MessageTooLarge) {
 		err = fmt.Errorf("the records from offset %d of partition %d need %d bytes uncompressed. Raise the topic's "+
-			"max.message.bytes in this cluster, and recover again", records[0].Offset, tp.Partition, size)
+			"max.message.bytes in this cluster, and run 'kbroker follow recover' again",
+			records[0].Offset, tp.Partition, size)
 	}
 	return count, err
 }

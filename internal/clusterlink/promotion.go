@@ -179,7 +179,7 @@ func (l *link) prepare(ctx context.Context, a *attempt, topics []string) ([]meta
 		return nil, nil, err
 	}
 	if err := l.recordTransactions(ctx, partitions); err != nil {
-		return nil, nil, fmt.Errorf("transactional IDs: %s", describe(err))
+		return nil, nil, fmt.Errorf("copying the source's transactional IDs: %s", describe(err))
 	}
 	// Check again: the comparison took time, and may have found new topics.
 	if err := l.includeNewTopics(ctx, a); err != nil {
@@ -200,7 +200,8 @@ func (l *link) includeNewTopics(ctx context.Context, a *attempt) error {
 	}
 	_, err := l.do(ctx, metadata.MoveFollowed{Link: l.Name, Topics: withReason(added, ""), To: metadata.Promoting,
 		From: []metadata.MirrorState{metadata.Following}, Promotion: a.Promotion})
-	return errors.Join(err, fmt.Errorf("topic %s has just appeared at the source", added[0]))
+	return errors.Join(err, fmt.Errorf("topic %s has just appeared at the source and must be mirrored before the "+
+		"promotion can finish", added[0]))
 }
 
 func (l *link) checkQuiet(ctx context.Context, a *attempt, partitions map[partition]int32) error {

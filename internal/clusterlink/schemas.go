@@ -68,8 +68,9 @@ func (s *Service) BeforeSchemaChange(ctx context.Context, subject string) (minID
 		for _, suffix := range []string{"-key", "-value"} {
 			topic, found := strings.CutSuffix(unqualified, suffix)
 			if state, owner := img.MirrorState(topic); found && owner == l.Name && state.IsMirror() && !l.Writable {
-				return 0, fmt.Errorf("subject %s belongs to topic %s, which link %s mirrors. Until the topic is promoted, "+
-					"make the change in the source's registry; the link copies it", subject, topic, l.Name)
+				return 0, fmt.Errorf("subject %s belongs to topic %s, which link %s mirrors. Until the topic is "+
+					"promoted, make the change in the source's registry, and the link will copy the change to this "+
+					"cluster", subject, topic, l.Name)
 			}
 		}
 		minID = firstLocalSchemaID

@@ -111,9 +111,10 @@ func metadataMissing(all []contents) error {
 	if from != "" {
 		ifLost = "run kbroker adopt" + from + " --data-dir NEW_DIR to recover the records"
 	}
-	return fmt.Errorf("%w: a broker has used %s, but there is no metadata log in %s; nothing was changed. Check for an "+
-		"unmounted disk or an omitted directory. The directory that contains %s must be listed first, or set as "+
-		"metadata.log.dir. If the metadata is permanently lost, %s", ErrMismatch, all[used].path, own.path, metadataDirName,
+	return fmt.Errorf("%w: a broker has used %s before, but there is no metadata log in %s; nothing was changed. "+
+		"Check whether a disk is unmounted or a data directory is missing from the configuration. The directory that "+
+		"contains %s must be listed first, or set as metadata.log.dir. If the metadata is permanently lost, %s",
+		ErrMismatch, all[used].path, own.path, metadataDirName,
 		ifLost)
 }
 
@@ -126,9 +127,10 @@ func metadataDirMissing(all []contents) error {
 	if own.log.dirExists || own.ofCluster || used < 0 {
 		return nil
 	}
-	return fmt.Errorf("%w: a broker has used %s, but there is no metadata log in %s; nothing was changed. Check for an "+
-		"unmounted disk or an omitted directory. The directory that contains %s must be listed first, or set as "+
-		"metadata.log.dir. If the metadata is permanently lost, run mkdir -p %s to let this node rejoin its cluster",
+	return fmt.Errorf("%w: a broker has used %s before, but there is no metadata log in %s; nothing was changed. "+
+		"Check whether a disk is unmounted or a data directory is missing from the configuration. The directory that "+
+		"contains %s must be listed first, or set as metadata.log.dir. If the metadata is permanently lost, run "+
+		"mkdir -p %s to let this node rejoin its cluster",
 		ErrMismatch, all[used].path, own.path, metadataDirName, path.Join(own.path, metadataDirName))
 }
 
@@ -238,9 +240,9 @@ func checkForeignDir(dirs []DirState, unexpected map[string]DirState, logs []Sto
 			continue
 		}
 		if example, known := findKnownTopics(d.Path, logs, want); example != "" && !known {
-			return fmt.Errorf("%w: %s wasn't a data directory at the previous startup, and the metadata in %s has none of the "+
-				"partitions in that directory, such as %s. The directory belongs to another broker, or its topics were deleted. "+
-				"Remove it from the data directories, or empty it",
+			return fmt.Errorf("%w: %s wasn't a data directory at the previous startup, and it contains only "+
+				"partitions that the metadata in %s doesn't list, such as %s. Either %[2]s belongs to another broker, "+
+				"or its topics were deleted. Remove %[2]s from the list of data directories, or empty it",
 				ErrMismatch, d.Path, want.MetadataDir, example)
 		}
 	}

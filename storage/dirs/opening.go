@@ -61,7 +61,8 @@ func (m *Manager) OpenAs(tp storage.TopicPartition, id storage.TopicID, cfg stor
 				return nil, ml.err
 			}
 			if stored := ml.log.TopicID(); id != stored && id != (storage.TopicID{}) && stored != (storage.TopicID{}) {
-				return nil, fmt.Errorf("%w: the open log has ID %s, but the topic has ID %s", storage.ErrInconsistentTopicID,
+				return nil, fmt.Errorf("%w: the partition's log is already open with topic ID %s, but the topic's ID "+
+					"is now %s", storage.ErrInconsistentTopicID,
 					storage.FormatID(stored), storage.FormatID(id))
 			}
 			return ml.log, nil

@@ -89,7 +89,7 @@ func validate(o objectstore.S3Options) error {
 	case !slices.Contains([]string{"", "AES256", "aws:kms", "aws:kms:dsse"}, o.Encryption):
 		return fmt.Errorf("server-side encryption must be AES256, aws:kms or aws:kms:dsse, not %q", o.Encryption)
 	case o.KMSKeyID != "" && o.Encryption == "AES256":
-		return errors.New("a KMS key needs the server-side encryption aws:kms or aws:kms:dsse, not AES256")
+		return errors.New("a KMS key requires server-side encryption to be aws:kms or aws:kms:dsse, not AES256")
 	}
 	return nil
 }

@@ -129,7 +129,8 @@ func (r *run) chooseTopics() error {
 			}
 			if t := found[name]; t != nil {
 				if id != (storage.TopicID{}) && t.id != (storage.TopicID{}) && t.id != id {
-					return fmt.Errorf("topic %s has two IDs: the partition directories in %s are from different topics", name, s.dir)
+					return fmt.Errorf("topic %s has two IDs: its partition directories in %s have a different topic ID "+
+						"than those found before. The topic may have been deleted and re-created", name, s.dir)
 				}
 				if t.id == (storage.TopicID{}) {
 					t.id = id

@@ -198,7 +198,7 @@ func (r *run) applyEntries(ctx context.Context, node *cluster.Node, op metadata.
 	name func(row int) string) error {
 	result, err := node.Do(ctx, op)
 	if err != nil {
-		return fmt.Errorf("importing %s and the following entries: %w", name(0), err)
+		return fmt.Errorf("importing a batch of entries that starts with %s: %w", name(0), err)
 	}
 	rejections, _ := result.([]*metadata.APIError)
 	for i, rejection := range rejections {

@@ -275,7 +275,8 @@ func (r *run) stage(ctx context.Context, p *partition) error {
 			storage.ErrCorruptMessage, point, p.log.end)
 	}
 	if now, err := readPartitionFiles(fsys, p.sourceDir()); err != nil || now.fingerprint != p.sourceFiles.fingerprint {
-		return errors.Join(errors.New("the source changed while it was being copied"), err)
+		return errors.Join(errors.New("the source changed while it was being copied. Make sure that Kafka is "+
+			"stopped, and run the import again"), err)
 	}
 	if err := vfs.ReplaceFile(fsys, p.dir+"/"+stagingDir, partitionName(p.tp)+sourceSuffix,
 		[]byte(p.sourceFiles.fingerprint)); err != nil {

@@ -87,7 +87,8 @@ func decodeInternal(topic string, key, value []byte) *decoded {
 			return &decoded{kind: "record", err: fmt.Errorf("exceeds the %s size limit for decoding", sizeText(maxTypedBytes))}
 		}
 		if len(key) < 2 {
-			return &decoded{kind: "record", err: fmt.Errorf("the key has only %d bytes", len(key))}
+			return &decoded{kind: "record", err: fmt.Errorf("the key has only %d bytes, too few for a record type",
+				len(key))}
 		}
 		if topic == txnTopic {
 			return decodeTxn(key, value)

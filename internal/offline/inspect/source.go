@@ -34,7 +34,7 @@ func readSmall(fsys vfs.FS, name string, limit int64) ([]byte, error) {
 	}
 	defer f.Close()
 	if size > limit {
-		return nil, fmt.Errorf("the file size of %s exceeds the read limit of %s", sizeText(size), sizeText(limit))
+		return nil, fmt.Errorf("the file's size (%s) exceeds the read limit of %s", sizeText(size), sizeText(limit))
 	}
 	b := make([]byte, size)
 	n, err := f.ReadAt(b, 0)

@@ -109,7 +109,8 @@ func (w *Writer) run(group string) {
 func (w *Writer) write(group string, all []pendingRange) {
 	topic, err := w.cluster.Topic(w.ctx, group)
 	if err != nil {
-		w.log.Error("dead-letter topic is unavailable; archiving share group records without dead-lettering them",
+		w.log.Error("dead-letter topic is unavailable; the share group's undeliverable records are archived without "+
+			"being copied to that topic",
 			"group", group, "error", err)
 	}
 	byPartition := map[int32][]pendingRange{}
