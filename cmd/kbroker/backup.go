@@ -59,8 +59,8 @@ func (p program) backupCommand() *cobra.Command {
 		"contain.")
 	flags.BoolVar(&f.options.SkipVerify, "skip-verify", false, "Reuse the files of earlier backups without verifying "+
 		"their checksums. Faster, but corruption goes unnoticed until you run 'kbroker backup verify'.")
-	flags.BoolVar(&f.options.AcceptLoss, "accept-loss", false, "Store the backup even if some partitions are offline "+
-		"or corrupt.")
+	flags.BoolVar(&f.options.AcceptLoss, "accept-loss", false, "Create the backup even if some partitions are "+
+		"offline or corrupt.")
 	flags.StringVar(&f.rate, "rate", "", "Maximum read rate from the brokers, as a `SIZE` per second, such as 50MiB.")
 	flags.Var(text.NewDurationFlag(&f.wait, 2*time.Minute), "wait", "How long to wait for a broker to restart or "+
 		"for a partition to get a leader.")

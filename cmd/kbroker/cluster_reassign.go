@@ -28,8 +28,8 @@ const (
 
 // reassignHelp is appended to the help of all commands that reassign partitions.
 const reassignHelp = "\n\nThe command prints its plan first. It can be interrupted at any time; run it again to " +
-	"continue. It connects to a broker's HTTP listener, given as the HOST:PORT argument or with --http. The command " +
-	"also connects to the Kafka listener. If that listener requires authentication, pass SCRAM credentials with " +
+	"continue. It connects to a broker's HTTP listener (the HOST:PORT argument or --http) and to its Kafka " +
+	"listener. If the Kafka listener requires authentication, pass SCRAM credentials with " +
 	"--user or --user-file, or pass a client properties file with --command-config." +
 	"\n\nThe exit code is 0 if the cluster has reached the requested state, and 1 otherwise."
 
@@ -38,7 +38,8 @@ func (p program) clusterSpreadCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "spread [HOST:PORT]", Short: "Raise the replication factor of existing topics to the default", Args: oneAddress,
 		Long: "Raise the replication factor of topics that are below the cluster's default, and wait until the new " +
-			"replicas are in sync. min.insync.replicas is also raised to the default, unless the topic overrides it. " +
+			"replicas are in sync. If a topic's min.insync.replicas is lower than the value that new topics get, that " +
+			"value is then set as a topic config, unless the topic already has one. " +
 			"Existing replicas are not moved or removed." + reassignHelp,
 		Example: "  kbroker cluster spread --dry-run\n  kbroker cluster spread --topic 'orders.*' --throttle 50MiB",
 	}

@@ -65,10 +65,11 @@ func (a *linkFlags) register(cmd *cobra.Command, interval string) {
 	f.StringSliceVar(&a.From, "from", nil, "Bootstrap servers of the source cluster, as `HOST:PORT`.")
 	f.StringVar(&a.file, "from-config", "", "Java client properties `FILE` with the TLS and SASL settings for the source.")
 	f.StringVar(&a.Registry, "from-registry", "",
-		"Import schemas from the schema registry at this `URL`. Use this if the source's _schemas topic cannot be read.")
+		"Import schemas from the source's schema registry at this `URL`. Use this if the source's _schemas topic "+
+			"cannot be read.")
 	f.StringArrayVar(&a.Topics, "topic", nil,
-		"Mirror topics whose whole name matches `REGEXP`. By default, all topics are mirrored except those whose "+
-			"names start with an underscore. Repeatable.")
+		"Mirror topics whose whole name matches `REGEXP`. The default is all topics whose names do not start with an "+
+			"underscore. _schemas is always mirrored, unless --exclude matches it. Repeatable.")
 	f.StringArrayVar(&a.Exclude, "exclude", nil, "Do not mirror topics whose whole name matches `REGEXP`. Repeatable.")
 	f.StringVar(&a.Since, "since", "", "Skip records older than `DURATION`, such as 24h or 7d; by default none are skipped.")
 	f.StringVar(&a.Rate, "rate", "", "Mirror at most `SIZE` per second, such as 50MiB; 0 for no limit.")
@@ -140,15 +141,17 @@ func (p program) followPromoteCommand() *cobra.Command {
 	cmd := p.linkCommand("promote", "Catch up with the source, then make the mirror topics writable", http.MethodPost,
 		"/promote", func() (any, error) { return a, nil })
 	cmd.Long = "Wait until writes to the source have stopped and the mirror topics have caught up. Then compare " +
-		"topics, configs, group offsets, ACLs and schemas with the source, and make the topics writable. During the " +
-		"promotion, producers on this cluster get a retriable error.\n\nIf the wait times out or there are differences, " +
+		"topics, configs, group offsets, ACLs and schemas with the source, and make the topics writable. During that " +
+		"last step, writes to these topics on this cluster are delayed, usually by about a second. After 5s, " +
+		"producers get a retriable error.\n\nIf the wait times out or there are differences, " +
 		"nothing is promoted and the exit code is 1."
 	f := cmd.Flags()
 	f.StringSliceVar(&a.Topics, "topic", nil, "Promote only the topic `NAME`. Repeatable.")
 	f.StringVar(&a.Wait, "wait", clusterlink.DefaultWait.String(), "Give up after `DURATION`.")
-	f.StringVar(&a.Quiet, "quiet", "", "Promote only after the source has received no writes for `DURATION`. On a "+
-		"link with --forward, forwarding is paused for DURATION. By default, promotion requires "+
-		clusterlink.DefaultQuiet.String()+" without direct writes to the source, and pauses forwarding for only 1s.")
+	f.StringVar(&a.Quiet, "quiet", "", "Promote only after the topics have received no writes on the source "+
+		"cluster for `DURATION`. The default is "+
+		clusterlink.DefaultQuiet.String()+". On a link with --forward, setting this flag also pauses forwarding for "+
+		"DURATION; otherwise the pause is 1s.")
 	f.BoolVar(&a.Force, "force", false, "Promote without waiting to catch up, for example if the source is down, "+
 		"and list the data that is missing.")
 	f.BoolVar(&a.AcceptLoss, "accept-loss", false, "Promote even if this cluster differs from the source, and list "+

@@ -148,7 +148,8 @@ func testConfig(flags *pflag.FlagSet) (*config.Config, error) {
 	case cfg.HTTP == "" || !cfg.Control || cfg.TLS().HTTP:
 		return nil, errors.New("a test broker needs the control API over plain HTTP. Remove --http off, --control off or --http-tls")
 	case cfg.Cluster != nil || len(cfg.Listeners) == 0:
-		return nil, errors.New("a test broker can't join a cluster. Start a whole cluster with POST /v1/clusters")
+		return nil, errors.New("a test broker can't join a cluster. To get a test cluster, start a test broker and " +
+			"send it POST /v1/clusters")
 	}
 	return cfg, nil
 }

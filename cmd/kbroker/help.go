@@ -210,7 +210,8 @@ func flagEntry(f *pflag.Flag) helpEntry {
 		e.name += " " + cmp.Or(placeholders[placeholder], placeholder)
 	}
 	// These values stand for "not set". The description explains the default behavior.
-	if !slices.Contains([]string{"", "false", "0", "0s", "-1", "[]"}, f.DefValue) {
+	unset := slices.Contains([]string{"", "false", "0", "0s", "-1", "[]"}, f.DefValue)
+	if !unset && !strings.Contains(usage, "The default is") {
 		e.description += " Default: " + f.DefValue
 	}
 	return e

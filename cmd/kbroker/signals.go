@@ -26,8 +26,8 @@ func signalContext() (ctx context.Context, reexec func()) {
 		select {
 		case <-signals:
 		case <-reexecs:
-			// Only this goroutine handles signals, so no signal is lost during the re-exec. A signal that arrives while no
-			// handler is installed terminates the process.
+			// Stop catching signals first, and skip the re-exec if a signal is already queued, because exec would discard
+			// it. A signal that arrives while no handler is installed terminates the process.
 			signal.Stop(signals)
 			if len(signals) == 0 {
 				reexecWithTimerSlack()

@@ -70,7 +70,7 @@ func (d *gossipDiscovery) hostIP(ctx context.Context, host string) (netip.Addr, 
 			return ip, nil
 		}
 		if err == nil {
-			err = fmt.Errorf("%s has no address", host)
+			err = fmt.Errorf("%s resolves to no IP address", host)
 		}
 		if time.Since(started) >= nameResolveTimeout {
 			return netip.Addr{}, err

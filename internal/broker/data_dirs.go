@@ -100,7 +100,8 @@ func (b *state) countStart() {
 		return
 	}
 	if err := b.layout().CountStart(); err != nil {
-		b.log.Warn("failed to update the startup counter in one or more data directories", "error", err)
+		b.log.Warn("failed to record this startup in one or more data directories, so an outdated copy of a directory "+
+			"may go undetected; check that they are writable", "error", err)
 	}
 }
 

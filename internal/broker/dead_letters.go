@@ -43,7 +43,8 @@ func (t deadLetterTopics) Topic(ctx context.Context, group string) (deadletter.T
 	case strings.HasPrefix(name, "__"):
 		return deadletter.Topic{}, fmt.Errorf("topic %s is internal", name)
 	case !strings.HasPrefix(name, prefix):
-		return deadletter.Topic{}, fmt.Errorf("the name of topic %s doesn't start with %s", name, prefix)
+		return deadletter.Topic{}, fmt.Errorf("the name of topic %s doesn't start with %s "+
+			"(errors.deadletterqueue.topic.name.prefix)", name, prefix)
 	}
 	if img.Topic(name) == nil {
 		if !l.Bool(config.Broker, "errors.deadletterqueue.auto.create.topics.enable") {
@@ -56,7 +57,8 @@ func (t deadLetterTopics) Topic(ctx context.Context, group string) (deadletter.T
 	}
 	topic, of := img.Topic(name), img.Layers(t.b.cfg.Static, t.b.cfg.NodeID, name)
 	if topic == nil || !of.Bool(config.Topic, "errors.deadletterqueue.group.enable") {
-		return deadletter.Topic{}, fmt.Errorf("topic %s is not enabled as a dead-letter topic", name)
+		return deadletter.Topic{}, fmt.Errorf("topic %s is not enabled as a dead-letter topic; set "+
+			"errors.deadletterqueue.group.enable=true on it", name)
 	}
 	return deadletter.Topic{Name: name, Partitions: int32(len(topic.Partitions)),
 		MaxBatchBytes: of.Int(config.Topic, "max.message.bytes"),

@@ -104,7 +104,7 @@ func (e *encryption) reachable() error {
 		}
 	}
 	l := e.cfg.Listeners[0]
-	return fmt.Errorf("%s: listener %s uses %s, but has no key; set %s, pass --%s, or use PLAINTEXT",
+	return fmt.Errorf("%s: listener %s uses %s, but has no key store or certificate; set %s, pass --%s, or use PLAINTEXT",
 		e.cfg.Static.Origin("listeners"), l.Name, l.Protocol, tlskeys.KeystoreLocation, tlskeys.CertificateFile)
 }
 

@@ -32,7 +32,7 @@ func (e *encryption) applyConfigs(layers config.Layers) {
 				"one", "listener", listener, "error", err)
 			continue
 		}
-		e.log.Info("TLS keys replaced", "listener", listener, "subject", e.reloaders[listener].Certificate().Subject)
+		e.log.Info("TLS certificate reloaded", "listener", listener, "subject", e.reloaders[listener].Certificate().Subject)
 	}
 }
 
@@ -87,13 +87,13 @@ func (e *encryption) refresh(now time.Time) {
 			}
 			continue
 		} else if changed {
-			e.log.Info("TLS keys replaced", "listener", listener, "subject", k.Certificate().Subject)
+			e.log.Info("TLS certificate reloaded", "listener", listener, "subject", k.Certificate().Subject)
 			delete(e.warned, listener)
 		}
 		if k.Certificate() == nil {
 			if now.Sub(e.warned[listener]) >= expiryWarningInterval {
-				e.log.Warn("TLS listener has no key and rejects all connections", "listener", listener, "missing",
-					config.ListenerName(listener, tlskeys.KeystoreLocation))
+				e.log.Warn("TLS listener has no key store or certificate, so it rejects all connections",
+					"listener", listener, "missing", config.ListenerName(listener, tlskeys.KeystoreLocation))
 				e.warned[listener] = now
 			}
 			continue

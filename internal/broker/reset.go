@@ -283,8 +283,8 @@ func (s *swap) removeOldObjects() {
 	switch {
 	case id == "" || b.options.TieredStore == nil:
 	case s.inherited:
-		b.log.Warn("the objects from before the reset are kept in tiered storage, because a copy of the data directory may "+
-			"still use them; delete them manually if no such copy exists", "directory", id)
+		b.log.Warn("the objects from before the reset are kept in tiered storage, because a copy of the data "+
+			"directory may still use them; if there is no such copy, delete the objects manually", "directory", id)
 	default:
 		b.components.Go(func() error {
 			ctx, cancel := context.WithTimeout(context.Background(), removeObjectsTimeout)

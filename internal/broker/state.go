@@ -199,7 +199,7 @@ func (b *state) startNode(ctx context.Context) (err error) {
 // controlledShutdown transfers the leadership of this broker's partitions to other brokers.
 func (b *state) controlledShutdown() {
 	if err := b.node.Drain(context.Background()); err != nil {
-		b.log.Warn("failed to transfer partition leadership", "error", err)
+		b.log.Warn("failed to transfer partition leadership during controlled shutdown", "error", err)
 	}
 }
 

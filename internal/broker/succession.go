@@ -17,7 +17,8 @@ import (
 	"github.com/kbroker/kbroker/wire"
 )
 
-var errClusterRestore = errors.New("a member of a cluster can't start from a snapshot. Use a standalone broker")
+var errClusterRestore = errors.New("a member of a cluster can't start from a snapshot. Use --restore only on a " +
+	"standalone broker")
 
 // succession holds what a broker carries over when it is restarted in-process with a new [state], for example by a
 // reset through the control API.

@@ -17,7 +17,8 @@ const (
 
 var followSettings = []ownSetting{
 	{name: ownFollow, argument: "HOST:PORT", repeatable: true, separator: ",",
-		doc: "Mirror topics from the Kafka cluster at this address. The copies are read-only and keep their offsets."},
+		doc: "Mirror topics from the Kafka cluster at this address. The mirror topics are read-only, and records keep " +
+			"their offsets."},
 	{name: ownFollowTopic, argument: "REGEXP", repeatable: true, separator: ";",
 		doc: "Topics that --follow mirrors, such as 'orders.*'. The default is _schemas and all topics whose names do not " +
 			"start with an underscore. Repeatable."},

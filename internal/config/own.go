@@ -138,8 +138,8 @@ var storageSettings = []ownSetting{
 
 var nodeSettings = []ownSetting{
 	{name: ownNodeID, argument: "N", fallback: "1",
-		doc: "Node ID of this broker. If omitted, a standalone broker uses ID 1, and a broker in a cluster is " +
-			"assigned an ID automatically."},
+		doc: "Node ID of this broker. The default is 1 for a standalone broker. In a cluster, an unused ID is " +
+			"assigned automatically."},
 }
 
 var httpListenerSettings = []ownSetting{
@@ -149,18 +149,19 @@ var httpListenerSettings = []ownSetting{
 
 var adoptSettings = []ownSetting{
 	{name: ownAdopt, argument: "BOOL", fallback: "false", boolean: true,
-		doc: "If --data-dir belongs to a stopped Kafka broker, import its topics in place before starting. Kafka's files " +
-			"are kept."},
+		doc: "If --data-dir belongs to a stopped Kafka broker, import its topics in place before starting. Kafka's " +
+			"files are moved, unmodified, to the subdirectory kafka-data, so that you can roll back."},
 }
 
 var testingSettings = []ownSetting{
 	{name: ownControl, argument: "on|off",
 		doc: "Enable the HTTP control API, which tests use to reset the broker, inject faults and advance its clock. The " +
-			"default is on in the dev profile and off in production. The default is also off if the broker has " +
-			"authentication or an authorizer, but no --user."},
+			"default is on in the dev profile and off in production. If Kafka properties enable authentication or an " +
+			"authorizer, it is off by default in dev too, unless --user defines a user for HTTP logins."},
 	{name: ownRestore, argument: "FILE",
-		doc: "If the broker has no data, load this snapshot file at startup. Snapshot files can be downloaded from a " +
-			"running broker at /v1/snapshots/NAME. Existing data is never replaced."},
+		doc: "If the broker has no data, load this snapshot file at startup. A snapshot is a copy of a test broker's " +
+			"whole state. Save one under a NAME with the control API, and download it from /v1/snapshots/NAME. For " +
+			"backups, use 'kbroker restore' instead."},
 }
 
 var loggingSettings = []ownSetting{

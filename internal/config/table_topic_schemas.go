@@ -27,6 +27,6 @@ func schemaKeysOf(part string) []Key {
 			"Like "+validation+", and also reject records whose "+part+" does not decode with its schema."),
 		strategy(subject, strategyPackage+"TopicNameStrategy", "How schema validation derives the "+part+"'s subject."),
 		strategy("redpanda."+part+".subject.name.strategy", "TopicNameStrategy",
-			"Redpanda's name for "+subject+", which takes precedence."),
+			"Redpanda's name for "+subject+". Ignored if that config is also set."),
 	}
 }

@@ -17,7 +17,7 @@ const (
 
 var tlsSettings = []ownSetting{
 	{name: ownTLS, argument: "BOOL", fallback: "false", boolean: true,
-		doc: "Enable TLS on each --listen address without a NAME:// prefix. Without --tls-cert, a CA and a certificate " +
+		doc: "Enable TLS on each --listen address that has no listener name. Without --tls-cert, a CA and a certificate " +
 			"are generated in the data directory."},
 	{name: ownTLSCert, argument: "FILE", doc: "PEM file with the broker's certificate chain. Implies --tls."},
 	{name: ownTLSKey, argument: "FILE", doc: "PEM file with the private key of --tls-cert."},

@@ -17,9 +17,9 @@ const (
 
 var userSettings = []ownSetting{
 	{name: ownUser, argument: "NAME:PASSWORD", repeatable: true, separator: "\n", secret: true,
-		doc: "Create a user for SASL/PLAIN and SASL/SCRAM, and require authentication on each --listen address without a " +
-			"NAME:// prefix. Repeatable; in the environment variable, one user per line. Command lines are visible to other " +
-			"local users, so prefer --" + ownUserFile + " on shared machines."},
+		doc: "Create a user for SASL/PLAIN and SASL/SCRAM, and require authentication on each --listen address that " +
+			"has no listener name. Repeatable; in the environment variable, put one user on each line. Command lines are " +
+			"visible to other local users, so prefer --" + ownUserFile + " on shared machines."},
 	{name: ownUserFile, argument: "FILE", doc: "Like --user, but read the users from this file, one NAME:PASSWORD per " +
 		"line."},
 }

@@ -299,8 +299,8 @@ func (r *run) electLeaders(ctx context.Context) error {
 		case len(pending) == 0:
 			return nil
 		case waited > electionTimeout:
-			return fmt.Errorf("the preferred replica of %s, such as %s, cannot become the leader. Wait until that "+
-				"replica is in sync, then %w", text.Counted(len(pending), "partition"), pending[0], errRunAgain)
+			return fmt.Errorf("the preferred replica cannot become the leader for %s, such as %s. Wait until the "+
+				"preferred replicas are in sync, then %w", text.Counted(len(pending), "partition"), pending[0], errRunAgain)
 		case waited > 0 && !r.sleep(ctx, pollInterval):
 			return ctx.Err()
 		}

@@ -65,7 +65,8 @@ func (r *Registry) HandleCall(ctx context.Context, request []byte) []byte {
 	case c.Change != nil:
 		a.Outcome, err = r.changeAsLeader(ctx, b, *c.Change, plan{})
 	default:
-		err = errors.New("the broker that leads the schemas topic does not support the request")
+		err = errors.New("the leader of the schemas topic does not support this forwarded registry request; check " +
+			"that all brokers run the same kbroker version")
 	}
 	if rejection, ok := errors.AsType[*catalog.Error](err); ok {
 		a = response{Rejection: rejection}
@@ -122,7 +123,7 @@ func (b Broker) call(ctx context.Context, t *metadata.TopicInfo, c call) (a resp
 	case a.Rejection != nil:
 		return a, a.Rejection
 	case a.Uncertain:
-		return a, fmt.Errorf("%w: broker %d could not confirm the write", errUncertain, leader)
+		return a, fmt.Errorf("%w: broker %d could not confirm the write to the schemas topic", errUncertain, leader)
 	case a.Failure != "":
 		return a, fmt.Errorf("broker %d: %s", leader, a.Failure)
 	}

@@ -48,7 +48,8 @@ func downloadObjects(store objectstore.Store, img *metadata.Image, maxBytes int6
 		maxBytes -= o.bytes
 	}
 	if maxBytes < 0 {
-		return nil, fmt.Errorf("with its tiered records, the snapshot would be larger than %d bytes", statefile.MaxBytes)
+		return nil, fmt.Errorf("including the records in tiered storage, the snapshot would be larger than "+
+			"%d bytes", statefile.MaxBytes)
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), objectsTimeout)
 	defer cancel()

@@ -50,11 +50,12 @@ func (s *Signed) Check(token string, now time.Time) (string, time.Time, error) {
 		return "", time.Time{}, errors.New("the token has no issue time (iat)")
 	}
 	if issuer, _ := c["iss"].(string); s.Issuer != "" && issuer != s.Issuer {
-		return "", time.Time{}, fmt.Errorf("the token has the unexpected issuer %q", issuer)
+		return "", time.Time{}, fmt.Errorf("the token's issuer %q doesn't match sasl.oauthbearer.expected.issuer", issuer)
 	}
 	if audiences := c.list("aud"); len(s.Audiences) > 0 &&
 		!slices.ContainsFunc(audiences, func(a string) bool { return slices.Contains(s.Audiences, a) }) {
-		return "", time.Time{}, fmt.Errorf("the token has the unexpected audience %q", audiences)
+		return "", time.Time{}, fmt.Errorf("the token's audience %q doesn't match "+
+			"sasl.oauthbearer.expected.audience", audiences)
 	}
 	if err := c.checkScope(s.ScopeClaim); err != nil {
 		return "", time.Time{}, err

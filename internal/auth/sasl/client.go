@@ -43,7 +43,7 @@ func ClientPassword(e JAAS, mechanism string) (Password, error) {
 	case p.User == "" || p.Password == "":
 		return p, errors.New(`the user name or password is missing; add username="NAME" password="PASSWORD"`)
 	case strings.EqualFold(e.Options["tokenauth"], "true"):
-		return p, errors.New("delegation tokens aren't supported here; use a user name and password")
+		return p, errors.New("delegation tokens aren't supported by this client; use a user name and password")
 	}
 	return p, nil
 }

@@ -88,7 +88,8 @@ func expand(value string, property func(string) (string, bool)) (string, error) 
 		default:
 			is, set := property(name)
 			if !set {
-				return "", errors.New("a value refers to ${NAME}, but no such Java system property is set")
+				return "", errors.New("a value contains a ${NAME} placeholder, but no such Java system property is set; " +
+					"define it with -DNAME=VALUE in KAFKA_OPTS")
 			}
 			b.WriteString(before + is)
 		}

@@ -33,7 +33,7 @@ func checkPattern(p string) error {
 			class = -1
 		case class < 0 && strings.HasPrefix(rest, "(?"):
 			if flags := rest[2:]; strings.Contains(flags[:len(flags)-len(strings.TrimLeft(flags, "imsU-"))], "U") {
-				return errors.New("the flag U isn't supported; use classes such as \\p{L}")
+				return errors.New("the regular expression flag (?U) isn't supported; use Unicode classes such as \\p{L}")
 			}
 		}
 	}

@@ -49,8 +49,8 @@ func (b Brokers) CheckOwn(own *x509.Certificate) error {
 	}
 	if len(b.Hosts) > 0 && !slices.ContainsFunc(b.Hosts, func(host string) bool { return isFor(own, host) }) {
 		return errors.New("broker certificates can't be distinguished from client certificates: the same CA issues both, " +
-			"so brokers are identified by the host names in --join, but this broker's certificate matches no host in --join; " +
-			"set --internal-names to the names in the brokers' certificates")
+			"and this broker's certificate matches no host in --join. Set --internal-names to the names in the brokers' " +
+			"certificates")
 	}
 	return nil
 }

@@ -142,8 +142,8 @@ func openPart(part tagged, password string) ([]byte, error) {
 	return encryptedKey{encrypted.Info.Algorithm, encrypted.Info.Data}.decrypt(password)
 }
 
-var errOldEncryption = errors.New("the store has several types of entries and uses legacy encryption, which is not " +
-	"supported; convert it with keytool -importkeystore from Java 17 or later")
+var errOldEncryption = errors.New("legacy encryption is not supported in a PKCS12 store that has several types " +
+	"of entries; convert it with keytool -importkeystore from Java 17 or later")
 
 // pbes2 decrypts data that is encrypted with AES under a PBKDF2-derived key (RFC 8018).
 func (e encryptedKey) pbes2(password string) ([]byte, error) {

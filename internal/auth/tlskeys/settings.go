@@ -276,8 +276,8 @@ func protocols(cfg *tls.Config, s Settings) error {
 // errSuites13 is returned if only some of the TLS 1.3 cipher suites are configured, because Go always enables all
 // three.
 var errSuites13 = errors.New(
-	"a subset of the TLS 1.3 cipher suites is not supported. List all three or none. If you also list TLS 1.2 suites, " +
-		"the subset is accepted, but only TLS 1.2 is used")
+	"TLS 1.3 cipher suites can't be enabled individually. List all three or none, or add a TLS 1.2 suite to use " +
+		"only TLS 1.2")
 
 func suites(cfg *tls.Config, setting string) error {
 	names := list(setting)

@@ -66,7 +66,7 @@ func parseResource(args []string) (topic string, brokers []int32, rest []string,
 	switch strings.ToLower(args[0]) {
 	case "topic", "topics":
 		if len(args) < 2 {
-			return "", nil, nil, errors.New("the topic name is missing: use topic NAME")
+			return "", nil, nil, errors.New("the topic name is missing after the word 'topic'")
 		}
 		return args[1], nil, args[2:], nil
 	case "broker", "brokers":
@@ -94,7 +94,7 @@ func (s *Session) describeConfigs(ctx context.Context, args []string, all bool) 
 		found, err = s.admin.DescribeTopicConfigs(ctx, topic)
 	} else {
 		if all && len(brokers) == 0 {
-			return errors.New("--all requires a single broker: use broker ID")
+			return errors.New("--all requires a single broker: use broker ID, as in 'kbroker config describe broker 1 --all'")
 		}
 		found, err = s.admin.DescribeBrokerConfigs(ctx, brokers...)
 		source = kmsg.ConfigSourceDynamicDefaultBrokerConfig

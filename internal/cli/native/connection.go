@@ -51,13 +51,12 @@ func (a *connectionFlags) addFlags(f *pflag.FlagSet) {
 		"default is the first SCRAM mechanism that the broker supports.")
 	f.BoolVar(&a.encrypted, "tls", false, "Connect with TLS. The broker's certificate is verified against the system's "+
 		"CAs. Verification is skipped for loopback addresses.")
-	a.addAuthFlags(f)
+	a.addAuthFlags(f, "Java client properties `FILE` with security.protocol, sasl.* and ssl.* settings.")
 }
 
 // addAuthFlags adds the flags that also apply to a schema registry.
-func (a *connectionFlags) addAuthFlags(f *pflag.FlagSet) {
-	f.StringVar(&a.clientConfig, "client-config", "",
-		"Java client properties `FILE` from which to read security.protocol, sasl.* and ssl.* settings.")
+func (a *connectionFlags) addAuthFlags(f *pflag.FlagSet, clientConfigUsage string) {
+	f.StringVar(&a.clientConfig, "client-config", "", clientConfigUsage)
 	f.StringVar(&a.user, "user", "", "Authenticate as `NAME:PASSWORD`.")
 	f.StringVar(&a.userFile, "user-file", "",
 		"Authenticate as the first user in this `FILE`, which has one NAME:PASSWORD per line.")

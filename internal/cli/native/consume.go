@@ -75,7 +75,7 @@ func (s *Session) consumeCommand() *cobra.Command {
 		"Exit if no record arrives for this long. The default is 1m, or no limit with --follow.")
 	f.StringVar(&isolation, "isolation-level", "read_uncommitted",
 		"Isolation `LEVEL`. read_committed skips the records of open and aborted transactions.")
-	f.BoolVar(&asBytes, "bytes", false, "Don't decode keys and values with their schemas.")
+	f.BoolVar(&asBytes, "bytes", false, "Print keys and values as stored, without decoding them with their schemas.")
 	s.addRegistryFlag(f)
 	cmd.MarkFlagsMutuallyExclusive("bytes", "registry-url")
 	return cmd

@@ -84,7 +84,7 @@ func (s *Session) resetOffsetsCommand() *cobra.Command {
 				return s.resetOffsets(ctx, args[0], args[1:], at, create)
 			})(cmd, args)
 		}}
-	cmd.Flags().StringVar(&to, "to", "", "The new `POSITION`: "+positionUsage+" Required.")
+	cmd.Flags().StringVar(&to, "to", "", "The `POSITION` to reset the offsets to: "+positionUsage+" Required.")
 	cmd.Flags().BoolVar(&create, "create", false, "Create the group if it doesn't exist.")
 	return cmd
 }

@@ -59,7 +59,8 @@ func (s *Session) schemaCommand() *cobra.Command {
 			"A schema reference, as `NAME=SUBJECT[:VERSION]`. Repeatable.")
 	}
 	cmd.AddCommand(list, show, add, check)
-	s.connectionFlags.addAuthFlags(cmd.PersistentFlags())
+	s.connectionFlags.addAuthFlags(cmd.PersistentFlags(), "Java client properties `FILE` with the registry's settings: "+
+		"schema.registry.url, basic.auth.user.info, bearer.auth.token and schema.registry.ssl.*.")
 	s.connectionFlags.addRegistryFlag(cmd.PersistentFlags())
 	return cmd
 }

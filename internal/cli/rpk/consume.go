@@ -70,7 +70,8 @@ func (r *consumeRun) options(topics []string) ([]kgo.Opt, error) {
 		return opts, nil
 	}
 	if r.group != "" || r.expressions {
-		return nil, errors.New("--group and --regex can't be used with --partitions, or with an --offset that has an end")
+		return nil, errors.New("--group and --regex can't be used with --partitions, or with an --offset range that " +
+			"has an end, such as 2:5")
 	}
 	if err := r.connect(); err != nil {
 		return nil, err

@@ -23,8 +23,8 @@ func sequenceOf(key []byte) (offset int64, ok bool) {
 
 func (r Record) checkSequence() error {
 	if seq, ok := sequenceOf(r.Key); ok && r.Value != nil && seq != r.Offset {
-		return fmt.Errorf("the seq field of its key (%d) differs from its offset: either the record lost a write race in "+
-			"Redpanda, or the topic was copied without preserving offsets", seq)
+		return fmt.Errorf("the seq field of the record's key (%d) differs from its offset: either Redpanda discarded "+
+			"the record after a concurrent write, or the topic was copied without preserving offsets", seq)
 	}
 	return nil
 }

@@ -32,8 +32,8 @@ type Registered struct {
 
 // Source is a registry. Its methods may be called concurrently.
 type Source interface {
-	// SchemaByID returns a schema even if it was soft-deleted. subject, which may be empty, only selects the context to
-	// search first.
+	// SchemaByID returns a schema even if it was soft-deleted. subject is optional. It only selects which
+	// schema registry context (namespace) is searched first.
 	SchemaByID(ctx context.Context, id int, subject string) (Registered, error)
 	// SchemaByGUID expects a lowercase UUID with hyphens.
 	SchemaByGUID(ctx context.Context, guid string) (Registered, error)

@@ -38,7 +38,8 @@ func (s *Schema) message(indexes []int) (protoreflect.MessageDescriptor, error) 
 	found, all := s.file.Messages().Get(0), s.file.Messages()
 	for _, i := range indexes {
 		// An index that points to a map entry comes from a client that uses protoc's descriptors. protoc usually puts map
-		// entries before the other nested messages, while this package puts them last, so subtract their number.
+		// entries before the other nested messages, but this package puts them last, so reduce i by the count of
+		// map entries.
 		if i >= 0 && i < all.Len() && all.Get(i).IsMapEntry() {
 			for last := all.Len() - 1; last >= 0 && all.Get(last).IsMapEntry(); last-- {
 				i--
@@ -74,7 +75,8 @@ func (s *Schema) Indexes(name string) ([]int, error) {
 	if path := s.pathTo(local); path != nil {
 		return path, nil
 	}
-	// The prefix that was removed may be the name of a message that is named like its package, so try the whole name too.
+	// A message can have the same name as its package: in package a, "a.B" may mean message B nested in message a. So
+	// also try the name with its prefix.
 	if path := s.pathTo(name); hasPackage && path != nil {
 		return path, nil
 	}
@@ -190,7 +192,8 @@ func (in *inspection) message(m protoreflect.Message, depth int) (err error) {
 	}
 	fields := m.Descriptor().Fields()
 	for i := range fields.Len() {
-		size := 1 // an unset field costs time, even if it is not printed
+		// Count at least one byte per field, so that the limit also bounds the work spent on fields that aren't printed.
+		size := 1
 		if f := fields.Get(i); !f.HasPresence() {
 			size = nameBytes(f)
 			if f.Enum() != nil {

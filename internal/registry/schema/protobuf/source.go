@@ -129,7 +129,8 @@ func checkTree(tree *ast.FileNode, text string, strict bool) error {
 			tokens := int(r.Options.End() - r.Options.Start())
 			copied += min(len(r.Ranges)-1, maxCopiedTokens) * min(tokens, maxCopiedTokens)
 			if copied > maxCopiedTokens {
-				return fmt.Errorf("line %d: too many extension ranges share their options", tree.NodeInfo(n).Start().Line)
+				return fmt.Errorf("line %d: too many extension ranges share their options; declare fewer ranges or options "+
+					"in each extensions statement", tree.NodeInfo(n).Start().Line)
 			}
 		}
 		rescanned += int64(columnLookups(n)) * int64(longestLine)
