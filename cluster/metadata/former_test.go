@@ -15,7 +15,8 @@ import (
 func TestFormer(t *testing.T) {
 	env := metadatatest.Env()
 	env.Static = metadatatest.Static(t)
-	env.Former = &metadata.Former{NextProducerID: 7000, Topic: func(name string) (f metadata.FormerTopic) {
+	const formerID = 1 << 53 // above all IDs that are derived from the time
+	env.Former = &metadata.Former{NextProducerID: formerID, Topic: func(name string) (f metadata.FormerTopic) {
 		if name == "known" {
 			f = metadata.FormerTopic{ID: metadatatest.ID(5), LeaderEpoch: 3}
 		}
@@ -35,7 +36,7 @@ func TestFormer(t *testing.T) {
 	if known.ID != metadatatest.ID(5) || known.Partitions[1].LeaderEpoch != 3 || fresh.Partitions[0].LeaderEpoch != 0 {
 		t.Errorf("%+v, %+v", known, fresh)
 	}
-	for _, want := range []int64{7000, 7000 + metadata.ProducerIDBlock} {
+	for _, want := range []int64{formerID, formerID + metadata.ProducerIDBlock} {
 		if first := decide(metadata.AllocateProducerIDs{}); first != want {
 			t.Errorf("producer ids from %v on, want %d", first, want)
 		}
@@ -89,5 +90,21 @@ func TestAllocateProducerIDs_IDEM_02_no_id_is_reused_after_metadata_loss(t *test
 			img, _ = metadatatest.Apply(t, img, d.Records...)
 		}
 		env.NowMillis += 10
+	}
+}
+
+// A forwarding link writes the batches of two clusters' producers to one log.
+func TestAllocateProducerIDs_clusters_that_allocate_at_the_same_time_get_different_IDs(t *testing.T) {
+	env, given := metadatatest.Env(), map[int64]bool{}
+	for _, clusterID := range []string{"source", "target", "target2"} {
+		img, _ := metadatatest.Apply(t, new(metadata.Image), metadata.ClusterRecord{ClusterID: clusterID})
+		for millis := range int64(1000) {
+			env.NowMillis = 1_800_000_000_000 + millis
+			first := testkit.Must(metadata.AllocateProducerIDs{}.Decide(img, env)).Result.(int64)
+			if given[first] || first >= 1<<53 {
+				t.Fatalf("cluster %s got the block that starts at %d", clusterID, first)
+			}
+			given[first] = true
+		}
 	}
 }

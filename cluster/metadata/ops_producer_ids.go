@@ -1,6 +1,8 @@
 package metadata
 
 import (
+	"crypto/sha256"
+	"encoding/binary"
 	"errors"
 	"math"
 )
@@ -18,17 +20,25 @@ var errNoProducerIDs = errors.New("producer IDs are exhausted")
 //
 // With in-memory storage or after a restore from backup, the cluster can lose track of the allocated IDs while
 // producers keep running. If it allocated an ID that is still in use, the second producer's records would be dropped as
-// duplicates. To prevent that, a block never starts below the current Unix time in milliseconds multiplied by
-// ProducerIDBlock. IDs stay below 2^53, so that JSON parsers represent them exactly.
+// duplicates. To prevent that, the number of a block is at least the current Unix time in milliseconds plus
+// clusterBlockOffset. IDs stay below 2^53, so that JSON parsers represent them exactly.
 type AllocateProducerIDs struct{}
 
 // NeedsSync returns true: an ID must not be allocated twice, even after a power loss with --durability os.
 func (AllocateProducerIDs) NeedsSync() bool { return true }
 
 func (AllocateProducerIDs) Decide(img *Image, env Env) (Decision, error) {
-	first := max(env.Former.nextProducerID(img), min(env.NowMillis, maxBlockMillis)*ProducerIDBlock)
+	block := min(env.NowMillis, maxBlockMillis) + clusterBlockOffset(img.ClusterID)
+	first := max(env.Former.nextProducerID(img), block*ProducerIDBlock)
 	if first > math.MaxInt64-ProducerIDBlock {
 		return Decision{}, errNoProducerIDs
 	}
 	return Decision{Records: []Record{ProducerIDsRecord{Next: first + ProducerIDBlock}}, Result: first}, nil
+}
+
+// clusterBlockOffset keeps two clusters from allocating the same block when they allocate in the same millisecond. A
+// forwarding link writes the batches of both clusters' producers to one log, where equal IDs would lose records.
+func clusterBlockOffset(clusterID string) int64 {
+	sum := sha256.Sum256([]byte(clusterID))
+	return int64(binary.BigEndian.Uint64(sum[:]) % maxBlockMillis)
 }
