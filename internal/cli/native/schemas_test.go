@@ -95,7 +95,8 @@ func TestConsume_shows_bytes_with_the_reason_where_a_schema_does_not_fit(t *test
 	s.want("", "consume orders", `{"id":"<undecodable>"} (the data does not match schema 1: `,
 		"base64:AAAAAAmA (schema 9: ",
 		")\nplain\n{\"id\":1}\n")
-	s.want("", "consume orders --json", `"valueBase64":"AAAAAAGA","valueDecoded":{"schemaId":1,`, `"error":"it does not`)
+	s.want("", "consume orders --json", `"valueBase64":"AAAAAAGA","valueDecoded":{"schemaId":1,`,
+		`"error":"the data does not match`)
 	s.prints("consume orders --bytes -n 1", "base64:AAAAAAGA\n")
 }
 
