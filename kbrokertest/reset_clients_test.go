@@ -69,7 +69,9 @@ func TestReset_a_long_lived_consumer_gets_each_record_once(t *testing.T) {
 			t.Run(fmt.Sprintf("%s, %d brokers", name, brokers), func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					c := kbrokertest.StartCluster(t, brokers, kbrokertest.NoPort(), kbrokertest.Topic("orders", 2))
-					service := startLongLived(t, c, append(opts, kgo.MetadataMinAge(10*time.Millisecond))...)
+					// franz-go's first fetch after a rejoin may lack one of the partitions, which then waits for the next fetch.
+					shortFetches := kgo.FetchMaxWait(500 * time.Millisecond)
+					service := startLongLived(t, c, append(opts, kgo.MetadataMinAge(10*time.Millisecond), shortFetches)...)
 					for i := range 6 {
 						started := time.Now()
 						c.Reset(t)
