@@ -8,8 +8,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// AlterUserScramCredentials (key 51) sets and removes SCRAM credentials. This broker accepts the new credentials by the
-// time it responds. Clients send salted passwords; only the keys derived from them are stored.
+// AlterUserScramCredentials (key 51) sets and removes SCRAM credentials. When the response is sent, clients can already
+// log in to this broker with the new credentials. Clients send salted passwords; only the keys derived from them are
+// stored.
 func (h *Handlers) alterUserScramCredentials(r *wire.Request) {
 	req := r.Body.(*kmsg.AlterUserSCRAMCredentialsRequest)
 	resp := req.ResponseKind().(*kmsg.AlterUserSCRAMCredentialsResponse)

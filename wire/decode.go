@@ -40,7 +40,7 @@ const neverFlexible = 1<<15 - 1
 func newServedAPI(a API) (*servedAPI, error) {
 	req := kmsg.RequestForKey(a.Key)
 	if req == nil {
-		return nil, fmt.Errorf("API %d has no request type", a.Key)
+		return nil, fmt.Errorf("cannot serve API key %d: package kmsg has no request type for it", a.Key)
 	}
 	if a.MinVersion < 0 || a.MinVersion > a.MaxVersion || a.MaxVersion > req.MaxVersion() {
 		return nil, fmt.Errorf("API %d: versions %d to %d are not supported by kmsg", a.Key, a.MinVersion, a.MaxVersion)

@@ -199,7 +199,7 @@ func (f *Fetcher) String() string {
 	var s strings.Builder
 	fmt.Fprintf(&s, "session %d, %d in flight", f.session, len(f.inFlight))
 	for _, p := range f.sorted() {
-		fmt.Fprintf(&s, "; %v: state %d at %d of epoch %d", p.tp, p.state, p.at.offset, p.at.leaderEpoch)
+		fmt.Fprintf(&s, "; %v: state %d, fetch offset %d, leader epoch %d", p.tp, p.state, p.at.offset, p.at.leaderEpoch)
 	}
 	return s.String()
 }
@@ -571,7 +571,9 @@ func (f *Fetcher) done(now int64, w *Work, at position, err error, final bool) b
 		f.take(p)
 		p.state = followedFailed
 	case err != nil:
-		// If the error was a full disk, the follower may now have to skip to the end of the remote log.
+		// A follower whose disk is full can't catch up on records that are already in tiered storage, so it discards its
+		// local log and restarts at the end of the remote log. The failed write may have led to that decision: keep it for
+		// the retry.
 		p.at.skipsRemote = at.skipsRemote
 		f.delayPartition(now, p)
 	case p.state == followedBusy:

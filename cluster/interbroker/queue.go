@@ -26,7 +26,7 @@ func (NoPeers) Request(_ int32, _ kmsg.Request, done func(kmsg.Response, error))
 }
 
 // ErrQueueFull means that too many queries are already waiting for a broker.
-var ErrQueueFull = errors.New("the queue for the broker is full")
+var ErrQueueFull = errors.New("too many requests are waiting to be sent to the destination broker")
 
 // Lane identifies an ordered sequence of requests to a broker. A lane has at most one request in flight. Different
 // lanes are independent.

@@ -370,7 +370,7 @@ func (m *MetadataLog) entries(after uint64) ([]*raftpb.Entry, error) {
 			return nil, err
 		}
 		if len(b) == 0 {
-			return nil, fmt.Errorf("entry %d is missing", next+1)
+			return nil, fmt.Errorf("metadata log entry at index %d is missing", next+1)
 		}
 		for len(b) > 0 {
 			h, err := batch.ParseHeader(b)
@@ -383,7 +383,7 @@ func (m *MetadataLog) entries(after uint64) ([]*raftpb.Entry, error) {
 					return nil, err
 				}
 				if h.BaseOffset != next {
-					return nil, fmt.Errorf("entry %d is missing", next+1)
+					return nil, fmt.Errorf("metadata log entry at index %d is missing", next+1)
 				}
 				entries = append(entries, e)
 				next++

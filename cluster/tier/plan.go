@@ -111,7 +111,8 @@ const (
 	// objectGarbage means that the object isn't part of a remote log and never will be.
 	objectGarbage
 	// objectForeign means that the object has a version or leader epoch that this cluster has not reached. It was written
-	// by a copy of the cluster, or before the metadata was rolled back.
+	// by another cluster that started from a copy of this cluster's data directories, or before the metadata was rolled
+	// back.
 	objectForeign
 )
 

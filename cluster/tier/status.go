@@ -11,8 +11,9 @@ import (
 
 // Status is the state of tiered storage on one broker. The statistics of reads are in object.Stats.
 type Status struct {
-	// Err is the current error of a tiered storage task, or nil. It wraps ErrWrongStore if the broker's store is not the
-	// cluster's, and ErrSharedStore if a copy of the cluster is using the same objects.
+	// Err is the current error of a tiered storage task, or nil. It wraps ErrWrongStore if this broker is configured with
+	// a different object store than the one that the cluster uses. It wraps ErrSharedStore if another cluster, started
+	// from a copy of this cluster's data directories, uses the same objects.
 	Err error
 	// The counters are totals since the broker started. CopyErrors counts segments whose copy failed; the other error
 	// counters count requests. A state request is a download of the producer state, which a replica needs in order to

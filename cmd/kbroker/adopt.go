@@ -44,7 +44,8 @@ func (p program) adoptCommand() *cobra.Command {
 		"Import only topics whose whole name matches `REGEXP`, and their committed offsets.")
 	flags.BoolVar(&f.noGroups, "no-groups", false, "Skip group offsets (__consumer_offsets).")
 	flags.BoolVar(&f.noTransactions, "no-transactions", false,
-		"Skip transactional IDs (__transaction_state). Open transactions then stay open.")
+		"Skip transactional IDs (__transaction_state). Transactions that were open in Kafka then never time out. "+
+			"They block read_committed consumers until you abort them with kafka-transactions.")
 	flags.BoolVar(&f.copy, "copy", false, "Copy all files (the default).")
 	flags.BoolVar(&f.link, "link", false, "Hard-link inactive segments instead of copying them. Source and target must "+
 		"be on the same file system.")

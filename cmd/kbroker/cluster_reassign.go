@@ -38,9 +38,10 @@ func (p program) clusterSpreadCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "spread [HOST:PORT]", Short: "Raise the replication factor of existing topics to the default", Args: oneAddress,
 		Long: "Raise the replication factor of topics that are below the cluster's default, and wait until the new " +
-			"replicas are in sync. If a topic's min.insync.replicas is lower than the value that new topics get, that " +
-			"value is then set as a topic config, unless the topic already has one. " +
-			"Existing replicas are not moved or removed." + reassignHelp,
+			"replicas are in sync. Existing replicas are not moved or removed.\n\nAfter a cluster has grown, its older " +
+			"topics can also have a lower min.insync.replicas than new topics get. Once the new replicas are in sync, the " +
+			"command raises min.insync.replicas on those topics too. A topic that already overrides min.insync.replicas " +
+			"keeps its value." + reassignHelp,
 		Example: "  kbroker cluster spread --dry-run\n  kbroker cluster spread --topic 'orders.*' --throttle 50MiB",
 	}
 	flags := addReassignFlags(cmd, "0")

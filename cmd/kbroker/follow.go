@@ -141,17 +141,19 @@ func (p program) followPromoteCommand() *cobra.Command {
 	cmd := p.linkCommand("promote", "Catch up with the source, then make the mirror topics writable", http.MethodPost,
 		"/promote", func() (any, error) { return a, nil })
 	cmd.Long = "Wait until writes to the source have stopped and the mirror topics have caught up. Then compare " +
-		"topics, configs, group offsets, ACLs and schemas with the source, and make the topics writable. During that " +
-		"last step, writes to these topics on this cluster are delayed, usually by about a second. After 5s, " +
-		"producers get a retriable error.\n\nIf the wait times out or there are differences, " +
-		"nothing is promoted and the exit code is 1."
+		"topics, configs, group offsets, ACLs and schemas with the source, and make the topics writable." +
+		"\n\nOn a link with --forward, producers may already be writing to this cluster. Their requests are held " +
+		"during the promotion, usually for about a second. If the promotion takes longer than 5s, these requests fail " +
+		"with a retriable error.\n\nIf the wait times out or there are differences, nothing is promoted and the exit " +
+		"code is 1."
 	f := cmd.Flags()
 	f.StringSliceVar(&a.Topics, "topic", nil, "Promote only the topic `NAME`. Repeatable.")
 	f.StringVar(&a.Wait, "wait", clusterlink.DefaultWait.String(), "Give up after `DURATION`.")
 	f.StringVar(&a.Quiet, "quiet", "", "Promote only after the topics have received no writes on the source "+
-		"cluster for `DURATION`. The default is "+
-		clusterlink.DefaultQuiet.String()+". On a link with --forward, setting this flag also pauses forwarding for "+
-		"DURATION; otherwise the pause is 1s.")
+		"cluster for `DURATION`. The default is "+clusterlink.DefaultQuiet.String()+". A link with --forward must "+
+		"pause forwarding during this wait. To keep the pause short, the link by default pauses for only 1s, and "+
+		"applies the full period only to producers that write directly to the source. If you pass --quiet, forwarding "+
+		"is paused for the whole DURATION.")
 	f.BoolVar(&a.Force, "force", false, "Promote without waiting to catch up, for example if the source is down, "+
 		"and list the data that is missing.")
 	f.BoolVar(&a.AcceptLoss, "accept-loss", false, "Promote even if this cluster differs from the source, and list "+

@@ -47,7 +47,9 @@ func (p program) forTestsCommand(in io.Reader) *cobra.Command {
 			"pipe as standard input, the broker exits together with that program, even if the program is killed.\n\nThe " +
 			`command prints one line of JSON: {"bootstrap": ..., "url": ...} when it is ready, or {"error": ...}. With TLS ` +
 			`or SASL, the "security" field contains the CA certificate, its path and the credentials.` +
-			"\n\nAll broker flags are accepted. " +
+			"\n\nAll broker flags are accepted. This command replaces some of the defaults that are shown below: " +
+			"--listen and --http use free ports on 127.0.0.1, --data-dir is in memory, --control is on, and --log-level " +
+			"is warn. " +
 			"KAFKA_ and KBROKER_ environment variables other than KBROKER_KAFKA_VERSION are ignored, because they are " +
 			"usually intended for the application under test or for a broker with real data.",
 		Example: "  kbroker for-tests --topic orders:3 --security-protocol SASL_SSL",

@@ -29,8 +29,8 @@ func (p program) logVerifyCommand() *cobra.Command {
 		Long: "Check the batches, records, offsets, epochs, indexes, transactions, snapshots and checkpoints of a data " +
 			"directory or a partition directory for corruption and inconsistencies. Nothing is modified: recovery is " +
 			"simulated in memory, to report what the next startup would truncate.\n\nEach finding has a severity:\n  damage  " +
-			"records are lost or unreadable, or would be after a restart\n  mend    the broker will repair this by " +
-			"itself, at startup or on the next read\n  note    no action is needed\n\nThe exit code is 1 if " +
+			"records are lost or unreadable, or would be after a restart\n  mend    repairable: the broker fixes " +
+			"this at startup or on the next read\n  note    no action is needed\n\nThe exit code is 1 if " +
 			"there are findings other than notes, and 0 otherwise.",
 		Example: "  kbroker log verify kbroker-data\n  kbroker log verify --quick --json kbroker-data/orders-0",
 		RunE: func(cmd *cobra.Command, args []string) error {

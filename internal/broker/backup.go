@@ -57,8 +57,8 @@ func (b *state) checkRestored() error {
 	if b.replaces || !restored.Unfinished(b.metadataFS, b.metadataDir) {
 		return nil
 	}
-	return fmt.Errorf("data-dir: kbroker restore has not finished in %s. Run it again, or empty the directories",
-		b.metadataDir)
+	return fmt.Errorf("data-dir: %s contains an incomplete restore. Run kbroker restore again, or empty the data "+
+		"directories", b.metadataDir)
 }
 
 // confirmRestore waits, at the first startup after a restore, until a majority of the cluster's brokers are known to

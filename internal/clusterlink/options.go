@@ -18,7 +18,8 @@ const (
 	// DefaultInterval is how often a link syncs topics, topic configs, groups and ACLs.
 	DefaultInterval = 30 * time.Second
 	minInterval     = 100 * time.Millisecond
-	// DefaultWait is how long a promotion may take. The Java producer retries for two minutes.
+	// DefaultWait is how long a promotion may take. It is shorter than the Java producer's default delivery.timeout.ms
+	// (two minutes), so producers that moved to this cluster during the promotion are still retrying when it ends.
 	DefaultWait = 100 * time.Second
 	maxWait     = time.Hour
 	// DefaultQuiet is the default quiet period: how long the source must have received no writes before a promotion.

@@ -155,9 +155,10 @@ var adoptSettings = []ownSetting{
 
 var testingSettings = []ownSetting{
 	{name: ownControl, argument: "on|off",
-		doc: "Enable the HTTP control API, which tests use to reset the broker, inject faults and advance its clock. The " +
-			"default is on in the dev profile and off in production. If Kafka properties enable authentication or an " +
-			"authorizer, it is off by default in dev too, unless --user defines a user for HTTP logins."},
+		doc: "Enable the HTTP control API, which tests use to reset the broker, inject faults and advance its clock. " +
+			"The default is on in the dev profile and off in production. The default is also off if the control API would " +
+			"let anyone bypass the broker's authentication or ACLs. That is the case if you configure those with Kafka " +
+			"properties and set neither --user nor --user-file, because only these two flags make HTTP clients log in."},
 	{name: ownRestore, argument: "FILE",
 		doc: "If the broker has no data, load this snapshot file at startup. A snapshot is a copy of a test broker's " +
 			"whole state. Save one under a NAME with the control API, and download it from /v1/snapshots/NAME. For " +

@@ -17,10 +17,11 @@ const (
 
 var registrySettings = []ownSetting{
 	{name: ownRegistry, argument: "HOST:PORT|on|off",
-		doc: "Enable the schema registry. With on, it is served under /registry on the --http port. With an address such " +
-			"as localhost:8081, it is also served on that port. The default is on in the dev profile and off in production. " +
-			"If Kafka properties enable authentication or an authorizer, it is off by default in dev too, unless " +
-			"--user defines a user for HTTP logins."},
+		doc: "Enable the schema registry. With on, it is served under /registry on the --http port. With an address " +
+			"such as localhost:8081, it is also served on that port. The default is on in the dev profile and off in " +
+			"production. The default is also off if the registry would let anyone bypass the broker's authentication or " +
+			"ACLs. That is the case if you configure those with Kafka properties and set neither --user nor --user-file, " +
+			"because only these two flags make HTTP clients log in."},
 	{name: ownRegistryListen, argument: "HOST:PORT|off", repeatable: true, separator: ",",
 		doc: "Additional address for the schema registry to listen on. Ignored if the registry is off or --registry " +
 			"specifies an address. An address that is already in use is skipped with a warning. The container images set this " +

@@ -25,8 +25,8 @@ const (
 )
 
 // ClientHandler handles a broker's requests after a reset, and adjusts them so that clients that connected before the
-// reset can continue. Each reset gives the broker a new state (logs, metadata and coordinators), and each state has its
-// own ClientHandler.
+// reset can continue. Each reset restarts the broker's logs, metadata and coordinators, and creates a new ClientHandler
+// for them.
 type ClientHandler struct {
 	history   *History
 	carryover *Carryover
@@ -37,7 +37,7 @@ type ClientHandler struct {
 	loaded    loadedCoordinators
 }
 
-// NewClientHandler returns the ClientHandler for a new state that inherits the Carryover p. Install must be called
+// NewClientHandler returns the ClientHandler for a broker that starts with the Carryover p. Install must be called
 // before the handler is used.
 func NewClientHandler(p *Carryover, node *cluster.Node, transactions *txncoord.Service,
 	log *slog.Logger) *ClientHandler {

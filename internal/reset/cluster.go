@@ -18,18 +18,18 @@ import (
 )
 
 const (
-	// responseTimeout is how long the old state may take to respond to its pending requests. Connections that are still
+	// responseTimeout is how long a paused broker may take to respond to its pending requests. Connections that are still
 	// waiting after that are closed.
 	responseTimeout = time.Second
-	// startTimeout is how long the new states may take to start.
+	// startTimeout is how long the brokers may take to start again.
 	startTimeout = 30 * time.Second
 )
 
-// Broker is a running broker whose state can be replaced. A broker's state is everything that clients can change: logs,
-// metadata and coordinators.
+// Broker is a running broker that can be restarted in place. Its client connections stay open, while its logs, metadata
+// and coordinators (together called an instance) are stopped and new ones are started.
 type Broker interface {
 	Shared() Shared
-	// Lock waits until no other replacement is in progress. It fails if the state can't be replaced now.
+	// Lock waits until no other reset, restore or restart is in progress. It fails if the broker can't be restarted now.
 	Lock(ctx context.Context) (unlock func(), err error)
 	// Pause suspends the handling of new requests until Swap.Resume.
 	Pause() Swap
@@ -47,54 +47,57 @@ type Shared struct {
 	NodeIDs []int32
 }
 
-// Swap replaces the state of one broker. The methods are listed in the order in which they are called.
+// Swap replaces one broker's instance (its logs, metadata and coordinators) with a new one. The methods are listed in
+// the order in which they are called.
 type Swap interface {
-	// AwaitHandlers, AwaitCommits and FailParked complete the old state's requests. End stops the old state, but leaves
-	// its logs open.
+	// AwaitHandlers, AwaitCommits and FailParked complete the old instance's requests. End stops the old instance, but
+	// leaves its logs open.
 	AwaitHandlers(context.Context)
 	AwaitCommits(context.Context)
 	FailParked(context.Context)
 	End()
-	// Close closes the old state's logs. If crash is set, it leaves them as a killed process would.
+	// Close closes the old instance's logs. If crash is set, it leaves them as a killed process would.
 	Close(next Location, crash bool)
-	// Image, EndOffsets and ReadFiles return the old state's metadata, log end offsets and files.
+	// Image, EndOffsets and ReadFiles return the old instance's metadata, log end offsets and files.
 	Image() *metadata.Image
 	EndOffsets() map[storage.TopicPartition]int64
 	ReadFiles(maxBytes int64) ([]dirs.StoredFile, error)
 	ResetLoggers()
-	// Start starts a new state. Commit makes the new state's data permanent. Discard stops the new state instead, after
-	// which Start may be called again.
+	// Start starts a new instance. Commit makes the new instance's data permanent. Discard stops the new instance instead,
+	// after which Start may be called again.
 	Start(context.Context, Location) error
 	Commit() error
 	Discard()
-	// Activate makes the new state the current one, and Serve routes requests to it. Fail stops a broker that is left
-	// without a state.
+	// Activate makes the new instance the current one, and Serve routes requests to it. Fail stops the broker if no
+	// instance could be started.
 	Activate()
 	Serve()
 	Fail(error)
 	Resume()
 }
 
-// Location selects the data that a new state starts with.
+// Location selects the data that a broker restarts with.
 type Location int8
 
 const (
-	// SameData is the old state's data. If a start with NoData has failed, that data is moved back into place first.
+	// SameData is the data that the broker had before it stopped. If a start with NoData has failed, that data is moved
+	// back into place first.
 	SameData Location = iota
 	// NoData starts with empty directories.
 	NoData
 )
 
-// Cluster replaces the states of all brokers of an in-process cluster at the same time. A standalone broker is treated
-// as a single-node cluster, and needs only the field Running.
+// Cluster resets, restores or restarts all brokers of an in-process cluster at the same time. A standalone broker is
+// treated as a single-node cluster, and needs only the field Running.
 //
-// Clients stay connected. Pending requests fail with retriable errors, and requests that arrive during the replacement
-// are handled by the new states. Once a method has returned, no request from before the replacement is acknowledged.
+// Clients stay connected. Pending requests fail with retriable errors, and requests that arrive while the brokers are
+// stopped are handled after the restart. Once a method has returned, no request that was pending when the brokers
+// stopped is acknowledged.
 type Cluster struct {
 	// Running lists the running brokers by node ID. There is at least one.
 	Running []Broker
 	// SkipCommitWait is set if some brokers were unreachable, in which case pending records may take a long time to
-	// commit. The replacement then doesn't wait for them, and their producers get a retriable error.
+	// commit. The brokers then stop without waiting for these records, and their producers get a retriable error.
 	SkipCommitWait bool
 	// Crash leaves the data as a killed process would.
 	Crash bool
@@ -102,9 +105,9 @@ type Cluster struct {
 	// slightly earlier than the others. Reconnect allows connections again, and gives each starting broker a new listener.
 	Disconnect func()
 	Reconnect  func() error
-	// StartOthers starts the brokers that are not in Running, with empty data. It runs while the running brokers start
-	// their new states. If one of these other brokers fails to start, StartOthers stops them all. StopOthers stops them if
-	// a running broker's new state fails.
+	// StartOthers starts the brokers that are not in Running, with empty data. It runs while the brokers in Running
+	// restart. If one of the other brokers fails to start, StartOthers stops them all. StopOthers stops them if a broker
+	// in Running fails to restart.
 	StartOthers func(context.Context) error
 	StopOthers  func() error
 	// Fill creates any initial data that doesn't come from --topic or --restore. Reset calls it before clients are served.
@@ -113,14 +116,14 @@ type Cluster struct {
 
 func (c *Cluster) shared() Shared { return c.Running[0].Shared() }
 
-// Restart stops the current states, calls whileDown, and starts new states with the same data.
+// Restart stops the brokers, calls whileDown, and starts them again with the same data.
 func (c *Cluster) Restart(ctx context.Context, whileDown func()) error {
 	return c.replace(ctx, SameData, func(swaps, *Carryover) error { whileDown(); return nil }, nil)
 }
 
-// replace stops the current states and starts new ones. The prepare callback runs in between, and receives what the new
-// states will inherit. If the new states can't start, the brokers continue with their old data. The finish callback, if
-// not nil, runs before clients are served.
+// replace stops the brokers and starts them again with the data that where selects. The prepare callback runs in
+// between, and receives the Carryover that the brokers will start with. If they can't start, they continue with their
+// old data. The finish callback, if not nil, runs before clients are served.
 func (c *Cluster) replace(ctx context.Context, where Location, prepare func(all swaps, next *Carryover) error,
 	finish func(context.Context) error) error {
 	for _, b := range c.Running {
@@ -130,7 +133,7 @@ func (c *Cluster) replace(ctx context.Context, where Location, prepare func(all 
 		}
 		defer unlock()
 	}
-	// Ignore cancellation from here on, because a replacement that has started must complete.
+	// Ignore cancellation from here on, because brokers that have been stopped must be started again.
 	ctx = context.WithoutCancel(ctx)
 	all := make(swaps, 0, len(c.Running))
 	for _, b := range c.Running {
@@ -172,8 +175,8 @@ func (c *Cluster) replace(ctx context.Context, where Location, prepare func(all 
 	return c.rollBack(ctx, all, err)
 }
 
-// rollBack starts new states with the old data, and returns the error that caused the rollback. If the rollback fails
-// too, the brokers stop.
+// rollBack starts the brokers again with their old data, and returns the error that caused the rollback. If the
+// rollback fails too, the brokers stop.
 func (c *Cluster) rollBack(ctx context.Context, all swaps, cause error) error {
 	running := Cluster{Running: c.Running, Reconnect: c.Reconnect}
 	if err := running.start(ctx, all, SameData); err != nil {
@@ -187,7 +190,7 @@ func (c *Cluster) rollBack(ctx context.Context, all swaps, cause error) error {
 	return cause
 }
 
-// retire stops the current states. Their logs stay open.
+// retire stops each broker's current instance. The logs stay open.
 func (c *Cluster) retire(all swaps) {
 	ctx, cancel := context.WithTimeout(context.Background(), responseTimeout)
 	defer cancel()
@@ -200,7 +203,7 @@ func (c *Cluster) retire(all swaps) {
 	all.do(Swap.End)
 }
 
-// discard stops new states that no client has used.
+// discard stops the new instances before any client has used them.
 func (c *Cluster) discard(all swaps) {
 	c.disconnect()
 	all.do(Swap.Discard)
@@ -212,7 +215,7 @@ func (c *Cluster) disconnect() {
 	}
 }
 
-// start starts the new states.
+// start starts a new instance of each broker.
 func (c *Cluster) start(ctx context.Context, all swaps, where Location) error {
 	if c.Reconnect != nil {
 		if err := c.Reconnect(); err != nil {
@@ -262,7 +265,7 @@ func (all swaps) inOrder(f func(Swap)) {
 	}
 }
 
-// latestImage returns the latest metadata that any of the old states has applied.
+// latestImage returns the latest metadata that any of the brokers had applied when it stopped.
 func (all swaps) latestImage() *metadata.Image {
 	latest := &metadata.Image{}
 	for _, s := range all {

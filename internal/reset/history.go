@@ -31,18 +31,18 @@ type History struct {
 	SchemaIDs registry.IDHistory
 
 	latest atomic.Pointer[Carryover]
-	// groups and producers hold the groups and transactional IDs that the coordinators have had since the last
-	// replacement.
+	// groups and producers hold the groups and transactional IDs that the coordinators have known since the last reset or
+	// restore.
 	groups    unloaded[control.EndedGroup]
 	producers unloaded[txncoord.Owner]
 	conns     connections
 	removed   removedMembers
 }
 
-// Latest returns the Carryover for a starting state, or nil if no state was ever replaced.
+// Latest returns the Carryover from the last reset or restore, or nil if there was none.
 func (h *History) Latest() *Carryover { return h.latest.Load() }
 
-// Groups lists the groups that had members at the last replacement.
+// Groups lists the groups that had members just before the last reset or restore.
 func (h *History) Groups() []control.Group {
 	var groups []control.Group
 	if p := h.Latest(); p != nil {
@@ -80,7 +80,8 @@ func (h *History) clearShards() {
 	h.producers.clear()
 }
 
-// Carryover is the information that new states inherit from the states that they replace. A nil Carryover is empty.
+// Carryover is the information that the brokers keep across a reset or restore, so that running clients can continue. A
+// nil Carryover is empty.
 type Carryover struct {
 	history *History
 	// clusterID is kept across resets, because clients send it with ApiVersions to detect that they have reached the wrong
@@ -93,7 +94,7 @@ type Carryover struct {
 	hadGroups bool
 	groups    []control.EndedGroup
 	absent    *absentMembers
-	// starts is nil until the reset is complete.
+	// starts holds the offsets at which the logs start after the reset. It is nil until the reset is complete.
 	starts atomic.Pointer[logStarts]
 
 	mu sync.Mutex // guards the fields below
@@ -105,8 +106,8 @@ type Carryover struct {
 	contents map[int32]*Contents
 }
 
-// next builds the Carryover from the states that have just stopped. img is their final metadata image. Their
-// coordinator shards must have been unloaded.
+// next builds the Carryover after the brokers have been stopped for a reset or restore. img is their final metadata
+// image. Their coordinator shards must have been unloaded.
 func (h *History) next(img *metadata.Image) *Carryover {
 	p := &Carryover{history: h, clusterID: img.ClusterID, nextProducerID: img.NextProducerID, groups: h.groups.all(),
 		topics: map[string]metadata.FormerTopic{}, producers: map[string]*formerProducer{}}
@@ -145,7 +146,8 @@ func (p *Carryover) ClusterID() string {
 	return p.clusterID
 }
 
-// inherit adds the topics and producers that haven't been re-created since an earlier replacement.
+// inherit copies from the previous Carryover the topics and producers that haven't been re-created since the previous
+// reset or restore.
 func (p *Carryover) inherit(before *Carryover) {
 	before.mu.Lock()
 	defer before.mu.Unlock()
@@ -184,7 +186,8 @@ func (p *Carryover) topic(name string) metadata.FormerTopic {
 	return p.topics[name]
 }
 
-// dropRecreated drops topics that exist again: if they are deleted and re-created later, they get new IDs, as in Kafka.
+// dropRecreated forgets a topic's former ID once the topic exists again, so that deleting and re-creating the topic
+// later gives it a new ID, as in Kafka.
 func (p *Carryover) dropRecreated(d metadata.Delta, _ *metadata.Image) {
 	if len(d.CreatedTopics) == 0 {
 		return

@@ -51,8 +51,7 @@ func (c *Cluster) Reset(ctx context.Context, r control.Replacement) error {
 	})
 }
 
-// handOverClients lets the caller carry groups over to the new state, and tracks the members of all other groups as
-// removed.
+// handOverClients lets the caller keep groups across the reset, and tracks the members of all other groups as removed.
 func (c *Cluster) handOverClients(ctx context.Context, r control.Replacement, ended control.EndedState) error {
 	h := c.shared().History
 	carryover, conns := h.Latest(), h.conns.byMember()
@@ -114,7 +113,7 @@ func startOffsetsOf(topics []control.Topic) map[storage.TopicPartition]int64 {
 	return starts
 }
 
-// endOffsets returns the highest log end offset of each partition in the old states.
+// endOffsets returns the highest log end offset that each partition had on any broker before the reset.
 func (all swaps) endOffsets() map[storage.TopicPartition]int64 {
 	ends := map[storage.TopicPartition]int64{}
 	for _, s := range all {

@@ -9,9 +9,9 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// Stash keeps the previous contents of the data directories until a new state has replaced them. A crash leaves either
-// the old or the new contents, and Recover determines which of the two applies. Each data directory can have these
-// subdirectories:
+// Stash keeps the previous contents of the data directories until a reset or restore has committed the new contents. A
+// crash leaves either the old or the new contents, and Recover determines which of the two applies. Each data directory
+// can have these subdirectories:
 //
 //	kbroker-replaced.moving   Files are being moved into it, or back. No new files exist yet.
 //	kbroker-replaced          It has all previous files. All files outside it are new.
@@ -136,7 +136,7 @@ func (s Stash) Clean() (err error) {
 	return err
 }
 
-// Recover completes or rolls back a replacement that was interrupted by a crash or an error.
+// Recover completes or rolls back a reset or restore that was interrupted by a crash or an error.
 func (s Stash) Recover() error {
 	if len(s.Dirs) == 0 {
 		return nil

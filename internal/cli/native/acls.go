@@ -28,8 +28,11 @@ func (s *Session) aclCommand() *cobra.Command {
 	const arguments = " USER OPERATION[,OPERATION] RESOURCE"
 	const syntax = "\n\nUSER is a user name or a principal such as User:alice. OPERATION is read, write, create, delete, " +
 		"alter, describe, describe_configs, alter_configs, idempotent_write, cluster_action or all. RESOURCE is " +
-		"topic:NAME, group:NAME, txn:ID, token:ID, user:NAME or cluster. A resource name that ends with * matches by " +
-		"prefix."
+		"topic:NAME, group:NAME, txn:ID, token:ID, user:NAME or cluster."
+	const createPrefix = " A name that ends with *, such as topic:orders*, creates a prefixed ACL, which applies to all " +
+		"resources whose names start with that prefix."
+	const deletePrefix = " A name that ends with *, such as topic:orders*, selects only the prefixed ACLs that were " +
+		"created with exactly that prefix. ACLs for individual resources, such as topic:orders-eu, are kept."
 	cmd := &cobra.Command{Use: "acl", Short: "List, create and delete ACLs", Args: cobra.NoArgs,
 		RunE:    s.withClient(s.listACLs),
 		Long:    "List, create and delete ACLs. Without a subcommand, list them. The cluster must have an authorizer.",
@@ -38,7 +41,8 @@ func (s *Session) aclCommand() *cobra.Command {
 		RunE: cmd.RunE}
 	create := func(permission, short string) *cobra.Command {
 		var from string
-		c := &cobra.Command{Use: permission + arguments, Short: short, Long: short + "." + syntax, Args: cobra.ExactArgs(3),
+		c := &cobra.Command{Use: permission + arguments, Short: short, Args: cobra.ExactArgs(3),
+			Long: short + "." + syntax + createPrefix,
 			Example: "  kbroker acl " + permission + " alice read,write topic:orders\n" +
 				"  kbroker acl " + permission + " alice read 'group:billing-*'",
 			RunE: s.withClient(func(ctx context.Context, args []string) error {
@@ -48,7 +52,7 @@ func (s *Session) aclCommand() *cobra.Command {
 		return c
 	}
 	remove := &cobra.Command{Use: "delete" + arguments, Aliases: []string{"remove"}, Short: "Delete ACLs",
-		Long:    "Delete the ACLs that allow or deny these operations, for any client address." + syntax,
+		Long:    "Delete the ACLs that allow or deny these operations, for any client address." + syntax + deletePrefix,
 		Example: "  kbroker acl delete alice write topic:orders", Args: cobra.ExactArgs(3), RunE: s.withClient(s.deleteACLs)}
 	cmd.AddCommand(list, create("allow", "Create ACLs that allow operations"),
 		create("deny", "Create ACLs that deny operations"), remove)

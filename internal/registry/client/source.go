@@ -112,8 +112,8 @@ func (r *resolution) fetch(ctx context.Context, at subjectVersion) (*schema.Sche
 		return s, nil
 	}
 	if len(r.parsed) >= schema.MaxReferences || r.bytes > schema.MaxTotalBytes {
-		return nil, fmt.Errorf("%w: it refers to more than %d schemas or %d bytes", schema.ErrTooLarge,
-			schema.MaxReferences, schema.MaxTotalBytes)
+		return nil, fmt.Errorf("%w: it refers to more than %d schemas, or the referenced schemas exceed %d bytes in total",
+			schema.ErrTooLarge, schema.MaxReferences, schema.MaxTotalBytes)
 	}
 	r.parsed[at] = nil
 	v, err := r.client.Version(sr.WithParams(ctx, sr.ShowDeleted), at.subject, at.version)

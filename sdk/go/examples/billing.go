@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// Service adds up the orders' sums. Invalid orders go to orders.dlq.
+// Service totals the order amounts. Invalid orders go to orders.dlq.
 type Service struct {
 	Total  atomic.Int64
 	client *kgo.Client
@@ -41,12 +41,13 @@ func (s *Service) run(ctx context.Context) {
 			sum, err := strconv.Atoi(string(order.Value))
 			s.Total.Add(int64(sum))
 			if err != nil {
-				reason := kgo.RecordHeader{Key: "reason", Value: []byte("no number")}
+				reason := kgo.RecordHeader{Key: "reason", Value: []byte("the value is not an integer")}
 				s.client.ProduceSync(ctx, &kgo.Record{Topic: "orders.dlq", Value: order.Value,
 					Headers: []kgo.RecordHeader{reason}})
 			}
 		})
-		_ = s.client.CommitUncommittedOffsets(ctx) // after a rebalance, the new owner reads the orders again
+		// If a rebalance makes the commit fail, the partitions' new owner reads these orders again.
+		_ = s.client.CommitUncommittedOffsets(ctx)
 	}
 }
 

@@ -86,7 +86,7 @@ func TestAPoisonedRecordGoesToTheDeadLetterTopic(t *testing.T) {
 	kafka.ProduceText(t, "orders", "5", "five")
 	rejected := kafka.Records(t, "orders.dlq", 1)
 	wantValues(t, rejected, "five")
-	if reason := rejected[0].Headers[0].Value; string(reason) != "no number" {
+	if reason := rejected[0].Headers[0].Value; string(reason) != "the value is not an integer" {
 		t.Errorf("the reason is %q", reason)
 	}
 }

@@ -16,7 +16,7 @@ export interface Billing extends AsyncDisposable {
   total: number;
 }
 
-/** Adds up the orders' sums. Invalid orders go to orders.dlq. */
+/** Totals the order amounts. Invalid orders go to orders.dlq. */
 export async function startBilling(brokers: string[]): Promise<Billing> {
   const kafka = client(brokers, "billing");
   const rejects = await producer(kafka);
@@ -40,7 +40,7 @@ export async function startBilling(brokers: string[]): Promise<Billing> {
         await rejects.send({ topic: "orders.dlq", messages: [{ value, headers: { reason: (error as Error).name } }] });
       }
       await orders.commitOffsets([{ topic, partition, offset: String(Number(offset) + 1) }]).catch(() => {
-        // After a rebalance, the partition's new owner reads the order again.
+        // If a rebalance made the commit fail, the partition's new owner reads the order again.
       });
     },
   });

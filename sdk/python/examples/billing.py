@@ -8,7 +8,7 @@ from confluent_kafka import Consumer, KafkaException, Message, Producer
 
 
 class Billing:
-    """Adds up the orders' sums. Invalid orders go to orders.dlq."""
+    """Totals the order amounts. Invalid orders go to orders.dlq."""
 
     def __init__(self, bootstrap: str) -> None:
         self.total = 0
@@ -40,7 +40,8 @@ class Billing:
             order = self._orders.poll(0.05)
             if order is not None and not order.error():
                 self._bill(order)
-                with suppress(KafkaException):  # after a rebalance, the partition's new owner reads the order again
+                # If a rebalance makes the commit fail, the partition's new owner reads the order again.
+                with suppress(KafkaException):
                     self._orders.commit(message=order, asynchronous=False)
         self._orders.close()
 

@@ -311,7 +311,7 @@ func (g *generator) field(list []ast.Stmt, versions string) error {
 		made := g.text(body[0])
 		_, typ, ok := strings.Cut(made, " = new(")
 		if !ok || g.text(body[3]) != "s := v" || g.text(body[2]) != "v.Default()" {
-			return fmt.Errorf("nullable struct: %s", made)
+			return fmt.Errorf("unrecognized kmsg code for reading a nullable struct: %s", made)
 		}
 		fmt.Fprintf(&g.out, "{kind: optional, %s object: &object{size: uint32(unsafe.Sizeof(kmsg.%s{})), ", versions,
 			strings.TrimSuffix(typ, ")"))

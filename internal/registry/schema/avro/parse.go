@@ -152,7 +152,7 @@ func (p *parser) count(n name) error {
 	}
 	p.namesBytes += length
 	if p.namesBytes > maxAllNamesBytes {
-		return fmt.Errorf("the schema's full names exceed %d bytes in total", maxAllNamesBytes)
+		return fmt.Errorf("the names in the schema, including their namespaces, exceed %d bytes in total", maxAllNamesBytes)
 	}
 	return nil
 }

@@ -18,7 +18,7 @@ import org.apache.kafka.common.errors.WakeupException;
 import org.apache.kafka.common.serialization.StringDeserializer;
 import org.apache.kafka.common.serialization.StringSerializer;
 
-/** The service that the examples test. It adds up the orders' sums; invalid orders go to orders.dlq. */
+/** The service that the examples test. It totals the order amounts; invalid orders go to orders.dlq. */
 final class Billing implements AutoCloseable {
   final AtomicInteger total = new AtomicInteger();
   private final Consumer<String, String> orders;
@@ -62,7 +62,7 @@ final class Billing implements AutoCloseable {
     try {
       orders.commitSync();
     } catch (CommitFailedException | RebalanceInProgressException e) {
-      // The partitions' new owner reads these orders again.
+      // A rebalance made the commit fail, so the partitions' new owner reads these orders again.
     }
   }
 
