@@ -69,9 +69,11 @@ api: ## compare the public Go API with that of each released commit; needs the g
 mutate: ## how many of MUTANTS (60) one-line faults each package's own tests find, for MUTATE (directories); about 12 CPU minutes for all
 	$(GO) run ./internal/testutil/mutate -n $(MUTANTS) -seed $(MUTATESEED) $(MUTATE)
 
+# The tests of storage/vfs are the same on all systems. Leaving them out saves compiling their libraries for each.
 cross: ## check the program for SYSTEMS: the types of all of it, and go vet of the file system's code
 	$(GO) run ./internal/testutil/cross $(SYSTEMS) ./cmd/kbroker
-	@set -e; for s in $(SYSTEMS); do echo "go vet ./storage/vfs for $$s"; CGO_ENABLED=0 GOOS=$${s%/*} GOARCH=$${s#*/} $(GO) vet ./storage/vfs; done
+	@set -e; for s in $(SYSTEMS); do echo "go vet ./storage/vfs for $$s"; export CGO_ENABLED=0 GOOS=$${s%/*} GOARCH=$${s#*/}; \
+	$(GO) vet $$($(GO) list -f '{{range .GoFiles}}storage/vfs/{{.}} {{end}}' ./storage/vfs); done
 
 race: ## the unit tests under the race detector
 	$(GO) test -race -timeout 30m $(UNIT)
