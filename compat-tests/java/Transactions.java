@@ -192,10 +192,11 @@ public final class Transactions {
             for (int i = 0; i < 50; i++) {
                 p.beginTransaction();
                 send(p, "plain", 0, "n" + i);
+                // Without a flush, the Java client occasionally sends the commit while the record is still in its buffer.
+                p.flush();
                 if (i % 2 == 0) {
                     p.commitTransaction();
                 } else {
-                    p.flush();
                     p.abortTransaction();
                 }
             }
