@@ -13,7 +13,6 @@ import (
 	"io"
 	"net"
 	"os"
-	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -29,24 +28,8 @@ import (
 // memoryLimitMB is how much memory the broker may take at its peak in each of these tests, including request frames.
 const memoryLimitMB = 400
 
-const (
-	// patience is how long an honest request may wait during an attack while the broker works on something else.
-	patience = time.Second
-	// stallLimit is how long it may take in all, including the time in which a busy machine doesn't run the broker.
-	stallLimit = 10 * time.Second
-)
-
-// cpuTime returns the CPU time that the broker has used, or 0 if there is no /proc.
-func cpuTime(b *proc.Broker) time.Duration {
-	const tick = 10 * time.Millisecond
-	stat, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", b.Pid()))
-	fields := strings.Fields(string(stat[bytes.LastIndexByte(stat, ')')+1:]))
-	if len(fields) == 0 {
-		return 0
-	}
-	user, system := testkit.Must(strconv.Atoi(fields[11])), testkit.Must(strconv.Atoi(fields[12]))
-	return time.Duration(user+system) * tick
-}
+// patience is how long an honest request may take during an attack.
+const patience = time.Second
 
 // honest produces and reads back one record after another, at least once, until stop is called. It fails the test if
 // one takes too long.
@@ -72,15 +55,12 @@ func honest(ctx context.Context, t *testing.T, b *proc.Broker) (stop func()) {
 		defer close(done)
 		turns, slowest := 0, time.Duration(0)
 		for turns == 0 || !stopping.Load() {
-			before := cpuTime(b)
 			took, err := turn()
 			if ctx.Err() != nil { // the test has failed and ended
 				return
 			}
-			worked := cpuTime(b) - before
-			if err != nil || min(took, worked) > patience || took > stallLimit {
-				t.Errorf("an honest client waited %s beside the attack, in which the broker used %s of CPU (error: %v)",
-					took, worked, err)
+			if err != nil || took > patience {
+				t.Errorf("an honest client waited %s beside the attack (error: %v)", took, err)
 				return
 			}
 			turns, slowest = turns+1, max(slowest, took)
