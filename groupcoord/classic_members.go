@@ -14,9 +14,9 @@ func (s *Shard) consumerGroup(id string) *consumer.Group {
 	return g
 }
 
-// joinModern handles a JoinGroup request whose group ID belongs to a consumer, share or streams group. It returns
-// false, and the caller treats the request as joining a classic group, if no such group exists or if the group is empty
-// and may be replaced (rule MIGR-01 in kafka-rules.md).
+// joinModern handles a JoinGroup request whose group ID belongs to a consumer, share or streams group. It returns false
+// if there is no such group, or if the group is empty and a classic group may replace it (rule MIGR-01 in
+// kafka-rules.md). The caller then handles the request as a join of a classic group.
 func (s *Shard) joinModern(out *coord.Output, id string, j *joinContext) bool {
 	g := s.modernGroup(id)
 	switch {

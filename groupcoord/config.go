@@ -73,16 +73,18 @@ func DefaultConfig() Config {
 }
 
 const (
-	// newMemberJoinTimeoutMillis is how long a new member may wait for its first join to complete. The member sends no
-	// heartbeats while it waits, so without this timeout the coordinator would not notice that the client has died.
+	// newMemberJoinTimeoutMillis is how long a new member may wait for its first JoinGroup response before it is removed.
+	// The member sends no heartbeats while it waits, so without this timeout the coordinator would not notice that the
+	// client has died.
 	newMemberJoinTimeoutMillis = 5 * 60 * 1000
 
 	// shortInitialDelayMillis is the minimum initial rebalance delay, measured from the arrival of the latest member. It
 	// applies even if group.initial.rebalance.delay.ms is shorter, so that members that start at the same time share the
-	// first generation. Without it, the first member would form a generation alone, and would learn of the others only
-	// from its next heartbeat, seconds later.
+	// first generation. Otherwise the first member would be the only one in the first generation, and would learn of the
+	// next rebalance only with its next heartbeat, seconds later.
 	shortInitialDelayMillis = 20
-	// maxShortInitialDelayMillis caps the total initial delay. Each new member restarts the shortInitialDelayMillis delay,
-	// so it could otherwise last indefinitely.
+	// maxShortInitialDelayMillis caps the total initial delay if group.initial.rebalance.delay.ms is below
+	// shortInitialDelayMillis. Each new member restarts the short delay, so without a cap the first rebalance could be
+	// postponed indefinitely.
 	maxShortInitialDelayMillis = 60
 )

@@ -12,8 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// ConsumerGroupHeartbeat handles a heartbeat of a consumer group member. Regular expressions are matched on the
-// caller's goroutine, without the shard's lock.
+// ConsumerGroupHeartbeat handles a heartbeat of a consumer group member. Subscribed regular expressions are matched
+// against the topic names on the caller's goroutine, without holding the shard's lock.
 func (s *Service) ConsumerGroupHeartbeat(c Caller, r *kmsg.ConsumerGroupHeartbeatRequest,
 	done func(*kmsg.ConsumerGroupHeartbeatResponse)) {
 	fail := func(code int16, message string) { done(consumer.ErrorResponse(r.Version, code, message)) }
@@ -112,8 +112,8 @@ func consumerDescribeError(group string, code int16) kmsg.ConsumerGroupDescribeR
 	return d
 }
 
-// DescribeConsumerGroup describes a group. Other types of groups are reported as not found, so that clients fall back
-// to DescribeGroups (NGRP-27).
+// DescribeConsumerGroup describes a consumer group. Groups of other types are reported as not found, so that clients
+// fall back to DescribeGroups (NGRP-27).
 func (s *Shard) DescribeConsumerGroup(id string) kmsg.ConsumerGroupDescribeResponseGroup {
 	if id == "" {
 		return consumerDescribeError(id, kerr.InvalidGroupID.Code)

@@ -12,7 +12,7 @@ import (
 const typeClassic = "classic"
 
 // Describe describes a classic group. The protocol and the member metadata are returned only for a stable group (rule
-// CGRP-43 in kafka-rules.md). The assignments are the group's most recent ones.
+// CGRP-43 in kafka-rules.md). The members' latest assignments are returned in every state.
 func (s *Shard) Describe(id string, version int16) kmsg.DescribeGroupsResponseGroup {
 	d := kmsg.NewDescribeGroupsResponseGroup()
 	d.Group = id

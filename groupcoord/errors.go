@@ -12,7 +12,7 @@ import (
 func responseCode(err error) int16 {
 	switch {
 	case errors.Is(err, storage.ErrInvalidProducerEpoch):
-		// A fenced producer gets this code instead of PRODUCER_FENCED (rule TXN-07 in kafka-rules.md).
+		// A fenced producer gets INVALID_PRODUCER_EPOCH rather than PRODUCER_FENCED (rule TXN-07 in kafka-rules.md).
 		return kerr.InvalidProducerEpoch.Code
 	case errors.Is(err, storage.ErrInvalidTxnState):
 		return kerr.InvalidTxnState.Code

@@ -42,7 +42,7 @@ func (s *Shard) expire(out *coord.Output) {
 	if len(records) > 0 {
 		out.Write(coord.Write{Records: records, AllowSplit: true, Done: func(out *coord.Output, err error) {
 			if err != nil {
-				s.log.Warn("failed to delete expired offsets; retrying", "error", err)
+				s.log.Warn("failed to delete expired offsets; retrying at the next retention check", "error", err)
 			} else {
 				out.Due.OffsetsExpired, out.Due.GroupsExpired = out.Due.OffsetsExpired+offsets, out.Due.GroupsExpired+groups
 				s.log.Info("deleted expired offsets and groups", "tombstones", len(records))
@@ -112,13 +112,13 @@ func (s *Shard) deleteTopics(out *coord.Output, topics []string) {
 	s.deleteShareTopics(out)
 }
 
-// deleteMissedTopics deletes the offsets of deleted topics that deleteTopics missed: the shard wasn't loaded when the
-// topic was deleted, or the coordinator stopped before it wrote the tombstones. It keeps the offsets of topics that
-// don't exist yet but are about to be imported (metadata.ExpectedTopic).
+// deleteMissedTopics deletes the offsets of deleted topics that deleteTopics didn't handle. That happens if the shard
+// wasn't loaded when the topic was deleted, or if the coordinator stopped before it wrote the tombstones. The offsets
+// of a topic that has yet to be imported from another cluster (metadata.ExpectedTopic) are kept.
 func (s *Shard) deleteMissedTopics(out *coord.Output) {
 	type topicStatus struct {
 		id               [16]byte
-		exists, expected bool // whether the topic exists, and whether it is about to be created
+		exists, expected bool // whether the topic exists, and whether it has yet to be imported
 	}
 	known := map[string]topicStatus{}
 	s.tombstoneDeletedTopics(out, func(topic string, o *offset) bool {
@@ -139,7 +139,8 @@ func (s *Shard) deleteMissedTopics(out *coord.Output) {
 	s.deleteShareTopics(out)
 }
 
-// tombstoneDeletedTopics writes tombstones for the offsets of deleted topics, including those of open transactions.
+// tombstoneDeletedTopics writes tombstones for the offsets of deleted topics, including the pending offsets of open
+// transactions.
 func (s *Shard) tombstoneDeletedTopics(out *coord.Output, isDeleted func(topic string, o *offset) bool) {
 	type row struct {
 		group, topic string
@@ -169,8 +170,8 @@ func (s *Shard) tombstoneDeletedTopics(out *coord.Output, isDeleted func(topic s
 	}
 	out.Write(coord.Write{Records: records, AllowSplit: true, Done: func(_ *coord.Output, err error) {
 		if err != nil {
-			s.log.Warn("failed to delete offsets of deleted topics; retrying", "offsets", len(records), "error",
-				err)
+			s.log.Warn("failed to delete offsets of deleted topics; retrying at the next retention check",
+				"offsets", len(records), "error", err)
 		}
 	}})
 }

@@ -41,7 +41,8 @@ const protocolTypeConsumer = "consumer"
 type group struct {
 	id              string
 	state, previous state
-	// stateSinceWall is when the group entered its state, in Unix milliseconds; -1 if unknown (old records).
+	// stateSinceWall is when the group entered its state, in Unix milliseconds. It is -1 if that is unknown, for example
+	// because the group was loaded from a record version without this timestamp.
 	stateSinceWall int64
 	// protocolType is "" until the first member joins.
 	protocolType string
@@ -170,7 +171,7 @@ func (g *group) setSyncPending(m *member, pending bool) {
 }
 
 // delayJoin holds a JoinGroup request until the join phase completes. If the member already has a delayed JoinGroup
-// request, the client has abandoned that earlier request, so delayJoin fails it.
+// request, the client must have abandoned it, so that earlier request fails with REBALANCE_IN_PROGRESS.
 func (g *group) delayJoin(out *coord.Output, m *member, j *delayedJoin) {
 	if m.join != nil {
 		m.join.fail(out, m.id, kerr.RebalanceInProgress)
@@ -311,8 +312,8 @@ func selectProtocol(members []*member) (string, bool) {
 	return best, true
 }
 
-// subscribesTo reports whether the group is subscribed to a topic. A consumer group whose subscriptions cannot be
-// parsed is treated as subscribed to all topics.
+// subscribesTo reports whether the group is subscribed to a topic. If the protocol type is "consumer" but the
+// subscriptions can't be parsed, the group is treated as subscribed to all topics.
 func (g *group) subscribesTo(topic string) bool {
 	if g.subscribed != nil {
 		_, ok := g.subscribed[topic]

@@ -63,8 +63,8 @@ func (s *Shard) Join(out *coord.Output, c Caller, r *kmsg.JoinGroupRequest, done
 	}
 }
 
-// maxIDPrefix is the maximum length of the client ID or instance ID with which a member ID starts. It ensures that the
-// member ID still fits into a record after "-" and a UUID are appended.
+// maxIDPrefix is the maximum length of a client ID or instance ID. A member ID consists of that ID, "-" and a UUID, and
+// must fit into a string field of the group's metadata record.
 const maxIDPrefix = math.MaxInt16 - 37
 
 // joinContext holds the state of a JoinGroup request while it is being processed.
@@ -125,14 +125,14 @@ func (s *Shard) joinNew(out *coord.Output, g *group, j *joinContext) {
 		s.addMember(out, g, id, j) // see rule CGRP-04 in kafka-rules.md
 		return
 	}
-	// The client must rejoin with this ID to become a member (KIP-394), so a client that never receives the response does
-	// not leave a stale member behind.
+	// As in Kafka, the client becomes a member only when it rejoins with this ID (KIP-394). A client that never receives
+	// the response therefore doesn't leave a stale member behind.
 	if len(g.pending) >= s.cfg.Limits.PendingMembersPerGroup {
 		j.response.fail(out, "", kerr.GroupMaxSizeReached)
 		return
 	}
 	t := coord.NewTimer(func(out *coord.Output) {
-		s.log.Debug("pending member timed out", "group", g.id, "member", id)
+		s.log.Debug("pending member did not rejoin with its member ID in time", "group", g.id, "member", id)
 		delete(g.pending, id)
 		s.maybeCompleteAfterLeave(out, g)
 	})
@@ -232,8 +232,8 @@ func (s *Shard) addMember(out *coord.Output, g *group, id string, j *joinContext
 		g.newMemberAdded = true
 	}
 	g.add(m, j.protocolType)
-	// A new member can't send heartbeats: it is still waiting for its first response, or doesn't know its ID. The
-	// coordinator can't detect that its client is gone, so a separate timeout removes it (CGRP-24).
+	// A new member can't send heartbeats until it has received its first JoinGroup response. If its client dies before
+	// that, newMemberJoinTimeoutMillis removes the member (CGRP-24).
 	s.startSession(out, g, m, newMemberJoinTimeoutMillis)
 	s.rebalance(out, g, "new member joined", "member", id, "client_reason", j.reason)
 	s.extendInitialDelay(out, g)
@@ -300,7 +300,7 @@ func (s *Shard) replaceStatic(out *coord.Output, g *group, old *member, id strin
 			j.response.reply(out, resp)
 		})
 	case completingRebalance:
-		// The leader may already be assigning partitions to the old member ID (CGRP-30).
+		// The leader may already be assigning partitions to the old member ID, so start a new rebalance (CGRP-30).
 		takeOver(out)
 		s.prepareRebalance(out, g, "static member rejoined while the group was awaiting its assignment")
 	default:

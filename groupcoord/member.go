@@ -54,7 +54,7 @@ func (m *member) matches(protocols []protocol) bool {
 	})
 }
 
-// size estimates the bytes of client data that the member retains.
+// size estimates the memory, in bytes, used by the data that the member's client has sent and by its assignment.
 func (m *member) size() int {
 	return protocolsSize(m.protocols) + len(m.assignment) + len(m.id) + len(m.clientID)
 }
@@ -88,8 +88,8 @@ func (p *delayedJoin) reply(out *coord.Output, resp *kmsg.JoinGroupResponse) {
 	out.Reply(func() { p.done(forVersion(resp, p.version)) })
 }
 
-// forVersion adapts a response to the request's version. If the response has no protocol name, the field must be an
-// empty string up to version 6, and null from version 7 on.
+// forVersion adapts a response to the request's version. A missing protocol name must be an empty string up to version
+// 6, and null from version 7 on.
 func forVersion(resp *kmsg.JoinGroupResponse, version int16) *kmsg.JoinGroupResponse {
 	resp.Version = version
 	if version < 7 && resp.Protocol == nil {

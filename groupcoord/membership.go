@@ -7,7 +7,7 @@ import (
 )
 
 // startSession (re)starts the member's session timer. The member is removed if the timer isn't restarted within
-// timeoutMillis.
+// timeoutMillis, unless it is an existing member that is waiting for a JoinGroup or SyncGroup response.
 func (s *Shard) startSession(out *coord.Output, g *group, m *member, timeoutMillis int64) {
 	if m.session == nil {
 		m.session = coord.NewTimer(func(out *coord.Output) {

@@ -32,7 +32,8 @@ func (s *Shard) checkUpgrade(g *group, r *kmsg.ConsumerGroupHeartbeatRequest) (k
 	return nil, ""
 }
 
-// upgrade converts an active classic group to a consumer group, and then calls the given callback.
+// upgrade converts a classic group that has members to a consumer group. It then calls joined with the new group, or
+// fail if the upgrade is not possible.
 func (s *Shard) upgrade(out *coord.Output, g *group, r *kmsg.ConsumerGroupHeartbeatRequest,
 	fail func(out *coord.Output, code int16, message string), joined func(*coord.Output, *consumer.Group)) {
 	if kafkaErr, message := s.checkUpgrade(g, r); kafkaErr != nil {

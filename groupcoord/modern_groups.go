@@ -36,7 +36,8 @@ func (s *Shard) modernGroup(id string) modern.Group {
 }
 
 // getOrCreateModern returns the group with this ID and type. If create is set, it creates the group if the ID is unused
-// or belongs to an empty classic group (rule MIGR-01 in kafka-rules.md). A new group is persisted by its first record.
+// or belongs to an empty classic group (rule MIGR-01 in kafka-rules.md). A new group exists only in memory until its
+// first record is written.
 func (s *Shard) getOrCreateModern(out *coord.Output, groupType, id string, create bool) (modern.Group, *kerr.Error) {
 	if g := s.modernGroup(id); g != nil {
 		if g.Type() != groupType {
@@ -108,8 +109,8 @@ func (s *Shard) replayModern(key, value []byte) error {
 		return err
 	}
 	if !g.IsDeleted() {
-		// The modern group replaces an empty classic group with the same ID. A tombstone doesn't: a downgrade writes
-		// tombstones for the modern group, and the classic group may be the result of that downgrade.
+		// The modern group replaces an empty classic group with the same ID, unless this record is a tombstone. A downgrade
+		// writes tombstones for the modern group, and those must not drop the classic group that the downgrade creates.
 		if c := s.groups[id]; c != nil && c.hasNoMembers() && value != nil {
 			s.drop(c)
 		}

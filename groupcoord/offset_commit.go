@@ -21,7 +21,7 @@ func (s *Shard) validateCommit(r *kmsg.OffsetCommitRequest) (*group, *kerr.Error
 	g := s.groups[r.Group]
 	switch {
 	case g == nil && r.Generation < 0:
-		return nil, nil // a commit from a non-member; its record creates the group
+		return nil, nil // the client isn't a member; replaying its offset record creates the group
 	case g == nil && r.Version >= 9:
 		return nil, kerr.GroupIDNotFound
 	case g == nil:
@@ -152,7 +152,7 @@ func (s *Shard) offsetRecords(out *coord.Output, group string, rows []partitionC
 }
 
 // validateTxnCommit checks whether the client may commit in a transaction (TXN-28). A request without a generation and
-// member ID is not validated, because producers older than KIP-447 don't send them.
+// member ID is not validated, because producers that predate KIP-447 don't send these fields.
 func (s *Shard) validateTxnCommit(r *kmsg.TxnOffsetCommitRequest) (*group, *kerr.Error) {
 	g := s.groups[r.Group]
 	switch {
@@ -175,8 +175,8 @@ func (s *Shard) validateTxnCommit(r *kmsg.TxnOffsetCommitRequest) (*group, *kerr
 }
 
 // commitTxnOffsets writes offsets that take effect once their transaction commits (OFFS-12). verified is the producer's
-// state in the shard's log at the time of the verification with the transaction coordinator, or nil if no verification
-// was required. done receives one error code per partition, in the same order as the partitions.
+// state in the shard's log when the transaction coordinator was asked to verify the transaction (KIP-890). It is nil if
+// no verification was required. done receives one error code per partition, in the same order as the partitions.
 func (s *Shard) commitTxnOffsets(out *coord.Output, r *kmsg.TxnOffsetCommitRequest, rows []partitionCommit,
 	verified *storage.TxnPoint, done func(codes []int16)) {
 	a := commitCodes{codes: make([]int16, len(rows)), done: done}
@@ -221,8 +221,8 @@ func (s *Shard) endTxnOffsets(out *coord.Output, m coord.Marker, done func(error
 	out.Write(coord.Write{Marker: &m, Done: func(out *coord.Output, err error) { out.Reply(func() { done(err) }) }})
 }
 
-// replayOffset applies an offset commit record. If the group does not exist, it creates a simple group, which has no
-// members (CGRP-45).
+// replayOffset applies an offset commit record. If the group doesn't exist, replayOffset creates a classic group
+// without members, which Kafka calls a simple group (CGRP-45).
 func (s *Shard) replayOffset(at coord.Position, r *replayedOffset) {
 	if r.value == nil {
 		s.offsets.remove(r.group, r.topic, r.partition)

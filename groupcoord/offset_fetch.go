@@ -82,8 +82,9 @@ func (s *Shard) fetchOffsets(out *coord.Output, group string, topics []fetchTopi
 	}})
 }
 
-// committedTopicID returns the ID of the topic that an offset was committed for. It is zero if unknown: older versions
-// of Kafka don't write it.
+// committedTopicID returns the ID of the topic that an offset was committed for. Older Kafka versions don't store this
+// ID. In that case the result is zero, unless the offset was imported for a topic that has yet to be imported
+// (metadata.ExpectedTopic).
 func (s *Shard) committedTopicID(topic string, o *offset) (id [16]byte) {
 	if o.topicID != id {
 		return o.topicID

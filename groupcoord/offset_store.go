@@ -92,7 +92,7 @@ func (s *offsetStore) has(group string) bool {
 	return s.committed[group] != nil || s.open[group] != nil
 }
 
-// remove removes an offset, including pending ones.
+// remove removes a partition's committed offset, and its pending offsets in open transactions.
 func (s *offsetStore) remove(group, topic string, partition int32) {
 	s.committed.remove(group, topic, partition)
 	for producerID := range s.open[group] {

@@ -42,7 +42,7 @@ func (s *Shard) completeJoinAt(g *group, at int64) {
 
 // awaitFirstJoins applies the initial rebalance delay of a new group (rule CGRP-08 in kafka-rules.md). It waits for
 // group.initial.rebalance.delay.ms, and repeats the wait if a member joined in the meantime, up to the rebalance
-// timeout. It uses the system clock, because otherwise no member could join while a test has stopped the broker's
+// timeout. The wait uses the system clock, because it would otherwise never end while a test has frozen the broker's
 // clock.
 func (s *Shard) awaitFirstJoins(out *coord.Output, g *group) {
 	g.newMemberAdded = false
@@ -86,16 +86,16 @@ func (s *Shard) extendInitialDelay(out *coord.Output, g *group) {
 	}
 }
 
-// maybeCompleteJoin ends the join phase if all members have joined. The first join phase of a new group is ended by its
-// timer instead.
+// maybeCompleteJoin ends the join phase if all members have joined. It doesn't end the first join phase of a new group,
+// which lasts for the initial rebalance delay.
 func (s *Shard) maybeCompleteJoin(out *coord.Output, g *group) {
 	if g.state == preparingRebalance && g.previous != empty && g.allJoined() {
 		s.completeJoin(out, g)
 	}
 }
 
-// maybeCompleteAfterLeave is like maybeCompleteJoin, but is called after a member has left. It can also end the first
-// join phase of a new group.
+// maybeCompleteAfterLeave is like maybeCompleteJoin, but is called after a member has left. Unlike maybeCompleteJoin,
+// it can also end the first join phase of a new group.
 func (s *Shard) maybeCompleteAfterLeave(out *coord.Output, g *group) {
 	if g.state == preparingRebalance && g.allJoined() {
 		s.completeJoin(out, g)
@@ -134,7 +134,7 @@ func (s *Shard) completeJoin(out *coord.Output, g *group) {
 			if err != nil {
 				// The write only records that the group is empty. If it is lost, a new coordinator loads the old members and
 				// removes them when their sessions expire.
-				s.log.Warn("failed to write the metadata of an empty group", "group", g.id, "error", err)
+				s.log.Warn("failed to write the metadata of an empty group to __consumer_offsets", "group", g.id, "error", err)
 			}
 		})
 		return

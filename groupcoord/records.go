@@ -57,21 +57,21 @@ type groupMetadata struct {
 	assignment func(*member) []byte
 }
 
-func groupRecord(group string, img groupMetadata) coord.Record {
+func groupRecord(group string, meta groupMetadata) coord.Record {
 	v := kmsg.NewGroupMetadataValue()
 	v.Version = valueGroup
-	v.ProtocolType, v.Generation, v.Protocol, v.CurrentStateTimestamp = img.protocolType, img.generation, img.protocol,
-		img.stateSinceWall
-	if img.leader != "" {
-		v.Leader = &img.leader
+	v.ProtocolType, v.Generation, v.Protocol, v.CurrentStateTimestamp = meta.protocolType, meta.generation, meta.protocol,
+		meta.stateSinceWall
+	if meta.leader != "" {
+		v.Leader = &meta.leader
 	}
-	for _, m := range img.members {
+	for _, m := range meta.members {
 		w := kmsg.NewGroupMetadataValueMember()
 		w.MemberID, w.InstanceID, w.ClientID, w.ClientHost = m.id, m.instanceID, m.clientID, m.clientHost
 		w.RebalanceTimeoutMillis, w.SessionTimeoutMillis = m.rebalanceTimeoutMillis, m.sessionTimeoutMillis
-		w.Subscription, w.Assignment = []byte{}, img.assignment(m)
-		if img.protocol != nil {
-			if s := m.metadata(*img.protocol); s != nil {
+		w.Subscription, w.Assignment = []byte{}, meta.assignment(m)
+		if meta.protocol != nil {
+			if s := m.metadata(*meta.protocol); s != nil {
 				w.Subscription = s
 			}
 		}

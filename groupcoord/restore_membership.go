@@ -13,7 +13,8 @@ type Membership struct {
 	record coord.Record
 }
 
-// Membership returns the membership of a group, or nil unless it is a stable classic consumer group.
+// Membership returns the membership of a group. It returns nil unless the group is a stable classic group with the
+// protocol type "consumer".
 func (s *Shard) Membership(id string) *Membership {
 	g := s.groups[id]
 	if g == nil || !g.in(stable) || !g.usesConsumerProtocol() {

@@ -22,8 +22,8 @@ const OffsetsTopic = "__consumer_offsets"
 // Topics looks up the cluster's topics.
 type Topics interface {
 	modern.Topics
-	// Expected looks up a topic that is about to be imported. Such a topic doesn't exist yet, but may already have
-	// committed offsets.
+	// Expected looks up a topic that has yet to be imported from another cluster. The topic doesn't exist here, but its
+	// committed offsets may already have been imported.
 	Expected(name string) (metadata.ExpectedTopic, bool)
 	// GroupSettings returns the config layers that apply to a group.
 	GroupSettings(group string) config.Layers
@@ -63,7 +63,7 @@ func NewHosted(host coord.Host, newID func() string, cfg Config, log *slog.Logge
 // done once this broker has applied every leadership change made before the call. This guarantees that offsets are
 // never served by a coordinator that had already been replaced when the request arrived.
 //
-// It must be called before the first request. A standalone broker does not need a barrier.
+// SetReadBarrier must be called before the first request. A standalone broker does not need a barrier.
 func (s *Service) SetReadBarrier(barrier func(done func(error))) { s.readBarrier = barrier }
 
 func (s *Service) topicID(name string) (id [16]byte, ok bool) {
@@ -76,8 +76,8 @@ func (s *Service) topicID(name string) (id [16]byte, ok bool) {
 func (s *Service) Runtime() *coord.Runtime[*Shard] { return s.runtime }
 
 // LeaseEnded fails all delayed JoinGroup and SyncGroup requests with NOT_COORDINATOR. It is called when the broker's
-// session with the controller (its lease) expires. From then on, the controller may have fenced the broker and moved
-// its partition leaderships without the broker knowing.
+// session with the controller (its lease) expires, because the broker may then no longer be the coordinator: the
+// controller may have fenced it and moved its partition leaderships.
 func (s *Service) LeaseEnded() {
 	for _, p := range s.runtime.Partitions() {
 		_ = s.runtime.DoLoaded(p, func(m *Shard, out *coord.Output) { m.failDelayedRequests(out) })
@@ -148,8 +148,8 @@ func (s *Service) SyncGroup(_ Caller, r *kmsg.SyncGroupRequest, done func(*kmsg.
 	}
 }
 
-// Heartbeat renews a member's session. While the shard is loading, it reports no error, so that no member rejoins
-// needlessly.
+// Heartbeat renews a member's session. While the shard is loading, the response has no error instead of
+// COORDINATOR_LOAD_IN_PROGRESS, so that no member rejoins needlessly.
 func (s *Service) Heartbeat(_ Caller, r *kmsg.HeartbeatRequest, done func(*kmsg.HeartbeatResponse)) {
 	resp := kmsg.NewPtrHeartbeatResponse()
 	resp.Version = r.Version
@@ -214,8 +214,8 @@ func (g *resultCollector) add(f func()) {
 	}
 }
 
-// byPartition maps each __consumer_offsets partition to the indexes of the groups that it owns. partitions lists those
-// partitions in order of first occurrence.
+// byPartition maps each __consumer_offsets partition to the groups that it owns, as indexes into groups. partitions
+// lists the keys of that map in order of first occurrence.
 func (s *Service) byPartition(groups []string) (partitions []int32, indexes map[int32][]int) {
 	indexes = map[int32][]int{}
 	for i, g := range groups {
@@ -336,9 +336,9 @@ func (s *Service) DeletedTopics(names []string) {
 	}
 }
 
-// deleteMissedTopics deletes the offsets of topics that were deleted while the shard wasn't loaded. The metadata image
-// is at least as recent as the leader epoch in which the shard was loaded, so a topic that appears in a replayed offset
-// commit but not in the image has really been deleted.
+// deleteMissedTopics deletes the offsets of topics that were deleted while the shard wasn't loaded. A topic that has
+// offsets but is missing from the metadata image has really been deleted. It can't be a new topic that this broker
+// hasn't heard of, because the image is at least as recent as the leader change that loaded the shard.
 func (s *Service) deleteMissedTopics(partition int32) {
 	_ = s.runtime.DoLoaded(partition, func(m *Shard, out *coord.Output) { m.deleteMissedTopics(out) })
 }

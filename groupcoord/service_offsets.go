@@ -73,8 +73,8 @@ func sameCodes(rows []partitionCommit, code int16) []int16 {
 	return codes
 }
 
-// partitionCommits returns the partitions of an OffsetCommit request that exist. It adds an error to the response for
-// each of the others (OFFS-06).
+// partitionCommits returns the existing partitions that an OffsetCommit request names. For each partition that doesn't
+// exist, it adds an error to the response (OFFS-06).
 func (s *Service) partitionCommits(result *commitResponse, topics []kmsg.OffsetCommitRequestTopic) []partitionCommit {
 	var rows []partitionCommit
 	byID := result.resp.Version >= offsetCommitByID
@@ -153,9 +153,9 @@ func (s *Service) TxnOffsetCommit(r *kmsg.TxnOffsetCommitRequest, verified *stor
 	}
 }
 
-// EndTransaction writes a transaction marker to a partition of __consumer_offsets. If the transaction is committed, its
-// offsets take effect. done is called once: with nil when the marker is committed, and otherwise with the error.
-// coord.ErrNotCoordinator and coord.ErrLoading are reported immediately, before anything is written.
+// EndTransaction writes a transaction marker to a partition of __consumer_offsets. A commit marker makes the
+// transaction's offsets take effect. done is called once: with nil when the marker has been replicated, or with the
+// error. coord.ErrNotCoordinator and coord.ErrLoading are reported immediately, before anything is written.
 func (s *Service) EndTransaction(partition int32, marker coord.Marker, done func(error)) {
 	if err := s.runtime.DoLoaded(partition,
 		func(m *Shard, out *coord.Output) { m.endTxnOffsets(out, marker, done) }); err != nil {

@@ -21,16 +21,16 @@ type Shard struct {
 	newID func() string
 	// topic returns the current ID of a topic; ok is false if no topic has that name.
 	topic func(name string) (id [16]byte, ok bool)
-	// expected looks up a topic that is about to be imported. Such a topic doesn't exist yet, but may already have
-	// committed offsets.
+	// expected looks up a topic that has yet to be imported from another cluster. The topic doesn't exist here, but its
+	// committed offsets may already have been imported.
 	expected func(name string) (metadata.ExpectedTopic, bool)
 
 	// groups are the classic groups. Some have no members and exist only to hold committed offsets.
 	groups map[string]*group
 	// modern holds the consumer, share and streams groups. A group ID is in at most one of the two maps.
 	modern map[string]modern.Group
-	// lastCreated is the ID of the most recently created modern group. It is the only modern group that may not be
-	// persisted in __consumer_offsets yet.
+	// lastCreated is the ID of the most recently created modern group. That group may have no records in
+	// __consumer_offsets yet; all other modern groups do.
 	lastCreated string
 	host        modern.Host
 	offsets     offsetStore
@@ -154,8 +154,8 @@ func (s *Shard) Replay(at coord.Position, key, value []byte) error {
 	return nil
 }
 
-// replayGroup restores a group from its metadata record. After the shard has loaded, only tombstones take effect here,
-// because the shard applies all other changes to a classic group before it writes the record.
+// replayGroup restores a group from its metadata record. After the shard has loaded, it is called only for tombstones,
+// downgrades and RestoreMembership, because writeGroup doesn't replay the records that it writes.
 func (s *Shard) replayGroup(r *replayedGroup) {
 	if r.value == nil {
 		if g := s.groups[r.group]; g != nil {
@@ -164,7 +164,8 @@ func (s *Shard) replayGroup(r *replayedGroup) {
 		return
 	}
 	v := r.value
-	// An older kbroker version that supported only classic groups has reused this group ID.
+	// If a modern group has the same ID, the classic group replaces it. This happens if an older kbroker version, which
+	// supported only classic groups, reused the group ID.
 	if m := s.modern[r.group]; m != nil {
 		m.Close()
 		delete(s.modern, r.group)
@@ -233,9 +234,9 @@ func (s *Shard) Unloaded(out *coord.Output) {
 	s.groups, s.modern = nil, nil
 }
 
-// failDelayedRequests fails all delayed requests with NOT_COORDINATOR. The clients then look up the coordinator, which
-// may still be this broker, so the groups are kept. A member that doesn't come back is removed when its session
-// expires.
+// failDelayedRequests fails all delayed requests with NOT_COORDINATOR. The groups are kept, because this broker may
+// still be the coordinator when the clients look it up again. A member that doesn't come back is removed when its
+// session expires.
 func (s *Shard) failDelayedRequests(out *coord.Output) {
 	for _, id := range s.groupIDs() {
 		g := s.groups[id]
@@ -251,8 +252,8 @@ func (s *Shard) failDelayedRequests(out *coord.Output) {
 
 func (s *Shard) maxSize() int { return min(int(s.cfg.MaxSize), s.cfg.Limits.MembersPerGroup) }
 
-// writeGroup writes a group metadata record. The record may describe the group's current state, or a state that the
-// caller applies in one of the two callbacks.
+// writeGroup writes a group metadata record. The record is not replayed, so it must describe either the group's current
+// state or a state that the caller applies in appended or done.
 func (s *Shard) writeGroup(out *coord.Output, g *group, record coord.Record, appended func(*coord.Output),
 	done func(*coord.Output, error)) {
 	out.Write(coord.Write{

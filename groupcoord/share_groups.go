@@ -54,7 +54,8 @@ func (s *Service) ShareGroupHeartbeat(c Caller, r *kmsg.ShareGroupHeartbeatReque
 			done(resp)
 			return
 		}
-		// The response is sent exactly once: either by the timer, or by the callback if that manages to stop the timer.
+		// The timer sends the original response, unless the function below stops the timer first and sends a newer one.
+		// Either way, done is called exactly once.
 		timer := s.share.Host.AfterReal(firstAssignmentTimeout, func() { done(resp) })
 		again := func() {
 			if !timer.Stop() {
@@ -180,7 +181,7 @@ func shareDescribeError(group string, code int16) kmsg.ShareGroupDescribeRespons
 	return d
 }
 
-// DescribeShareGroup describes a group. Groups of other types are reported as not found.
+// DescribeShareGroup describes a share group. Groups of other types are reported as not found.
 func (s *Shard) DescribeShareGroup(id string) kmsg.ShareGroupDescribeResponseGroup {
 	if id == "" {
 		return shareDescribeError(id, kerr.InvalidGroupID.Code)

@@ -210,7 +210,7 @@ func addFailures(rows []kmsg.AlterShareGroupOffsetsResponseTopic, result *kmsg.I
 // errorMessage returns the description of the error code responseCode(err).
 func errorMessage(err error) *string { return &kerr.TypedErrorForCode(responseCode(err)).Description }
 
-// DeleteShareGroupOffsets deletes an empty share group's state for topics.
+// DeleteShareGroupOffsets deletes an empty share group's offsets for the requested topics.
 func (s *Service) DeleteShareGroupOffsets(r *kmsg.DeleteShareGroupOffsetsRequest,
 	done func(*kmsg.DeleteShareGroupOffsetsResponse)) {
 	resp := kmsg.NewPtrDeleteShareGroupOffsetsResponse()
@@ -346,7 +346,7 @@ func (s *Service) deleteGroups(partition int32, ids []string, done func([]kmsg.D
 	})
 }
 
-// deleteRemainingGroups deletes the groups that have no error yet.
+// deleteRemainingGroups deletes the groups in ids, except those that have an error code in failed.
 func (s *Service) deleteRemainingGroups(partition int32, ids []string, failed map[string]int16,
 	done func([]kmsg.DeleteGroupsResponseGroup)) {
 	var others []string

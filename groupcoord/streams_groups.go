@@ -51,7 +51,7 @@ func streamsDescribeError(group string, code int16) kmsg.StreamsGroupDescribeRes
 	return d
 }
 
-// DescribeStreamsGroup describes a group. Groups of other types are reported as not found.
+// DescribeStreamsGroup describes a streams group. Groups of other types are reported as not found.
 func (s *Shard) DescribeStreamsGroup(id string) kmsg.StreamsGroupDescribeResponseGroup {
 	if id == "" {
 		return streamsDescribeError(id, kerr.InvalidGroupID.Code)

@@ -77,7 +77,8 @@ func (s *Shard) assign(out *coord.Output, g *group, r *kmsg.SyncGroupRequest) {
 			return // the group has changed state or generation
 		}
 		if err != nil {
-			s.log.Warn("failed to write the group assignment", "group", g.id, "generation", generation, "error", err)
+			s.log.Warn("failed to write the group assignment to __consumer_offsets; the group will rebalance",
+				"group", g.id, "generation", generation, "error", err)
 			s.resetAssignments(out, g, responseCode(err))
 			s.rebalance(out, g, "failed to write the assignment")
 			return

@@ -53,8 +53,8 @@ type Group struct {
 	// NumPartitions holds the partition count of every subscribed topic.
 	NumPartitions map[[16]byte]int32
 	// Heterogeneous is set if the members' subscriptions differ in ways that Member.Topics doesn't show, for example
-	// because they name different nonexistent topics, or because some members subscribe by name and others by pattern. It
-	// need not be set if the members' Topics differ.
+	// because they name different nonexistent topics, or because some members subscribe by name and others by pattern. If
+	// the members' Topics already differ, the group is heterogeneous even without this flag.
 	Heterogeneous bool
 	// Ready lists the partitions that may be assigned; nil means all partitions. Only Simple uses it: a share group can
 	// read a partition once the share coordinator has initialized its state.

@@ -52,8 +52,9 @@ func (o *ownership) balance() {
 
 // balancer orders a topic's subscribers by load, which is the number of partitions that a member owns. It tracks two
 // ranges of that list that grow towards each other: the least loaded members at the front, and the most loaded members
-// at the back. The fields low and high hold the load of each range. A member that has already been picked from the
-// front range has a load of low+1, and a member picked from the back range has a load of high-1.
+// at the back. The fields low and high hold the load of each range. A member of the front range that has already
+// received a partition has a load of low+1. A member of the back range that has already given one up has a load of
+// high-1.
 type balancer struct {
 	*ownership
 	// subscribers are sorted by load.

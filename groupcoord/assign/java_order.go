@@ -15,11 +15,12 @@ import (
 // grownTableSize returns the number of buckets of a java.util.HashMap after n keys were inserted one by one.
 func grownTableSize(n int) int { return powerOfTwo((max(n, 12)*4 + 2) / 3) }
 
-// copiedTableSize returns the number of buckets of a java.util.HashSet that was copied from n keys, in Java 17.
+// copiedTableSize returns the number of buckets of a java.util.HashSet that Java 17 creates as a copy of a collection
+// with n keys.
 func copiedTableSize(n int) int { return powerOfTwo(max(int(float32(n)/0.75)+1, 16)) }
 
-// presizedTableSize returns the number of buckets of a hash table that Kafka created with room for n keys. The table
-// may have grown since, depending on how many keys were actually inserted.
+// presizedTableSize returns the number of buckets of a hash table that Kafka created with capacity for n keys, after
+// the given number of keys were inserted. Those insertions may have made the table grow.
 func presizedTableSize(n, inserted int) int {
 	buckets := powerOfTwo(int(float32(n+1)/0.75 + 1))
 	for inserted*4 > buckets*3 {
@@ -67,8 +68,8 @@ func compareIDs(a, b [16]byte) int {
 }
 
 // memberOrder returns the members in the order in which Kafka's assignors iterate over them. Kafka copies them into a
-// java.util.HashMap from the coordinator's timeline hash table, which uses multiplicative hashing. The members are
-// assumed to have joined in the order of their IDs.
+// java.util.HashMap from the coordinator's timeline hash table, which uses multiplicative hashing. Kafka's order also
+// depends on the join order; memberOrder assumes that the members joined in the order of their IDs.
 func memberOrder(members []Member) []*Member {
 	type entry struct {
 		member *Member

@@ -6,7 +6,7 @@ import "slices"
 type ownership struct {
 	// members are ordered by memberOrder. Members are identified by their index in this slice.
 	members []*Member
-	// owners holds member indexes, or noOwner, by topic and partition.
+	// owners maps a topic ID to the owner of each of its partitions: an index into members, or noOwner.
 	owners map[[16]byte][]int32
 	// load is the number of partitions that each member owns.
 	load []int
@@ -17,7 +17,7 @@ type ownership struct {
 const noOwner int32 = -1
 
 // newOwnership starts from the current assignment. A member loses a partition if the partition no longer exists, if the
-// member no longer subscribes to the topic, or if an earlier member also has the partition.
+// member no longer subscribes to the topic, or if a member earlier in memberOrder also has the partition.
 func newOwnership(g *Group) *ownership {
 	o := &ownership{
 		members: memberOrder(g.Members), owners: make(map[[16]byte][]int32, len(g.NumPartitions)),

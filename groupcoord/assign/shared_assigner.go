@@ -11,8 +11,8 @@ type sharedAssigner struct {
 	// subscribers are the indexes of the participating members, in ascending order. All other members lose their
 	// assignment.
 	subscribers []int32
-	// assignable lists the partitions to assign. indexOf maps each of them to its index in s.partitions, or to -1 if it
-	// isn't in that slice.
+	// assignable lists the partitions to assign. indexOf maps each of them to its index in the partitions field, or to -1
+	// until intern has added it there.
 	assignable []topicPartition
 	indexOf    map[topicPartition]int32
 	// partitions lists the partitions in the order in which the assigner first saw them. previousHolders counts, for each
@@ -97,7 +97,8 @@ func (s *sharedAssigner) assign(hash func(topicPartition) uint32) {
 		}
 	}
 	t.belowQuota = len(t.members)
-	// The partitions are listed in reverse order, because Java's computeIfAbsent inserts at the front of a bucket.
+	// The partitions are listed in reverse order to match Kafka, which adds them to a hash table with computeIfAbsent.
+	// That method inserts at the front of a bucket.
 	numbers := make([]int32, len(s.partitions))
 	for i := range numbers {
 		numbers[i] = int32(len(numbers) - 1 - i)
@@ -133,11 +134,11 @@ func (s *sharedAssigner) appendTo(members []Partitions) {
 // roundRobin assigns partitions in turn to the members that are below their quota.
 type roundRobin struct {
 	load, quota []int
-	// members lists the members that were below their quota when the round started. next is the index of the member whose
-	// turn it is.
+	// members lists the members that were below their quota at the start of the current pass over this list. next is the
+	// index of the member whose turn it is.
 	members []int32
 	next    int
-	// assignedAny is set if this round has assigned a partition.
+	// assignedAny is set if the current pass over members has assigned a partition.
 	assignedAny bool
 	// belowQuota is the number of members that are still below their quota.
 	belowQuota int

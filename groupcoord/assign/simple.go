@@ -2,9 +2,9 @@ package assign
 
 import "slices"
 
-// Simple is the assignor of share groups, in which a partition may have many members. If there are more members than
-// partitions, all partitions get the same number of members, give or take one. Otherwise each member gets an equal
-// share of the partitions. Members keep their partitions where possible.
+// Simple is the assignor of share groups, in which a partition may be assigned to several members. If there are more
+// members than partitions, all partitions get the same number of members, give or take one. Otherwise each member gets
+// an equal share of the partitions. Members keep their partitions where possible.
 func Simple(g Group) map[string]Partitions {
 	if len(g.Members) == 0 {
 		return nil

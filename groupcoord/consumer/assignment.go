@@ -10,12 +10,12 @@ import (
 
 // Assignors lists the assignors that clients may request. The first one is the default.
 func Assignors(settings config.Layers) []string {
-	served := settings.List(config.Broker, "group.consumer.assignors")
-	served = slices.DeleteFunc(served, func(name string) bool { return assign.ByName(name) == nil })
-	if len(served) == 0 {
+	supported := settings.List(config.Broker, "group.consumer.assignors")
+	supported = slices.DeleteFunc(supported, func(name string) bool { return assign.ByName(name) == nil })
+	if len(supported) == 0 {
 		return []string{"uniform"}
 	}
-	return served
+	return supported
 }
 
 // assignor returns the name of the assignor that most members request (rule NGRP-16 in kafka-rules.md), taking into
@@ -31,9 +31,9 @@ func (g *Group) assignor(before, after *string) string {
 		}
 		return n
 	}
-	served := Assignors(g.Settings())
-	best, most := served[0], 0
-	for _, name := range slices.Sorted(slices.Values(served)) {
+	supported := Assignors(g.Settings())
+	best, most := supported[0], 0
+	for _, name := range slices.Sorted(slices.Values(supported)) {
 		if n := votes(name); n > most {
 			best, most = name, n
 		}
@@ -41,7 +41,8 @@ func (g *Group) assignor(before, after *string) string {
 	return best
 }
 
-// assign computes the target assignment for the new group epoch. It adds the records, and returns this member's target.
+// assign computes the target assignment for the new group epoch and appends its records to h.records. It returns the
+// target assignment of the member that sent the heartbeat.
 func (h *heartbeat) assign(epoch int32) assign.Partitions {
 	g := h.g
 	in := assign.Group{Members: make([]assign.Member, 0, len(g.Members)+1), NumPartitions: map[[16]byte]int32{}}
@@ -79,7 +80,7 @@ func (h *heartbeat) assign(epoch int32) assign.Partitions {
 	return targets[h.after.ID]
 }
 
-// topicIDs returns the sorted IDs of a subscription's topics, and records their partition counts.
+// topicIDs returns the sorted IDs of a subscription's topics, and stores their partition counts in numPartitions.
 func (h *heartbeat) topicIDs(sub *subscription, numPartitions map[[16]byte]int32) [][16]byte {
 	names := sub.topics
 	matches := h.matched[sub.pattern]

@@ -126,9 +126,10 @@ func (g *Group) JoinClassic(out *coord.Output, c modern.Caller, j *ClassicJoin,
 	h.writeClassic(j, done)
 }
 
-// findClassic finds a classic member or creates one. Any member ID is accepted, unless the client is a static member.
-// The other exception is an unknown member ID that reports owned partitions: that client was removed from the group
-// earlier. It gets UNKNOWN_MEMBER_ID, because other members may own those partitions now.
+// findClassic finds the member that sent a JoinGroup request, or creates it. An unknown member ID is accepted, with two
+// exceptions. A static member must use the member ID that belongs to its instance ID. A client that reports owned
+// partitions must have been removed from the group earlier; it gets UNKNOWN_MEMBER_ID, because other members may own
+// those partitions now.
 func (h *heartbeat) findClassic(isNew bool) *kerr.Error {
 	g, r := h.g, h.r
 	known, static := g.Members[r.MemberID], g.StaticMember(r.InstanceID)
@@ -213,9 +214,9 @@ func (g *Group) HeartbeatClassic(out *coord.Output, r *kmsg.HeartbeatRequest) *k
 	return nil
 }
 
-// needsClassicRejoin reports whether a new assignment is due while all members use the classic protocol. In that case
-// only a rejoin can trigger the assignment. A consumer group is normally downgraded when only classic members remain.
-// It stays a consumer group if the migration policy forbids the downgrade or the group is too large.
+// needsClassicRejoin reports whether a new assignment is due while all members use the classic protocol. A classic
+// Heartbeat request doesn't compute an assignment, so a member must rejoin to trigger one. This case is rare: such a
+// group is downgraded to a classic group, unless the migration policy forbids that or the group is too large.
 func (g *Group) needsClassicRejoin(out *coord.Output) bool {
 	return g.classic.members == len(g.Members) && g.MayAssign(out) &&
 		(g.epoch > g.Target.Epoch || g.topicsVersion != g.Host.Topics.TopicsVersion()+1)

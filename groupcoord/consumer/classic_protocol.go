@@ -9,8 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Classic members embed the consumer protocol in JoinGroup and SyncGroup: ConsumerProtocolSubscription and
-// ConsumerProtocolAssignment. New versions only append fields.
+// The JoinGroup and SyncGroup requests of classic members contain Kafka's ConsumerProtocolSubscription and
+// ConsumerProtocolAssignment. Newer versions of these messages only append fields, so unknown versions can be decoded.
 
 var errMalformed = errors.New("a classic protocol member has a malformed subscription or assignment")
 
@@ -86,7 +86,7 @@ func readAssignment(b []byte) (all []topicPartitions, hasUserData bool, err erro
 	return all, hasUserData, nil
 }
 
-// classicAssignment encodes partitions for a classic member, in the version that the member itself uses.
+// classicAssignment encodes partitions for a classic member, in the same version as the member's subscription.
 func (g *Group) classicAssignment(c *ClassicMember, p assign.Partitions) []byte {
 	var a kmsg.ConsumerMemberAssignment
 	s, _ := readSubscription(c.Protocols[0].Metadata)

@@ -13,7 +13,7 @@ import (
 type Group struct {
 	modern.BaseGroup[*member]
 	// Downgrade writes the records that convert the group to a classic one, and calls done once the write is committed or
-	// has failed. It returns false, and writes nothing, if the group can't be converted. If the field is nil, the group is
+	// has failed. It returns false, and writes nothing, if the group can't be converted. If Downgrade is nil, the group is
 	// never downgraded.
 	Downgrade func(out *coord.Output, c ClassicGroup, done func(*coord.Output, error)) bool
 
@@ -39,9 +39,9 @@ type Group struct {
 	// hasTopicsRecord is set if the log has a partition metadata record, which only Kafka before 4.1 wrote.
 	hasTopicsRecord bool
 
-	// The topics that the group's regular expressions match must be looked up again when Topics.TopicsVersion differs from
-	// matchedVersion, or the wall clock reaches matchedUntil. nextMatchAt is the earliest time for that lookup, on the
-	// system clock (Output.Real).
+	// The group's regular expressions must be resolved again when Topics.TopicsVersion differs from matchedVersion, or
+	// when the broker's clock (Output.Wall) reaches matchedUntil. nextMatchAt limits how often that happens: it is the
+	// earliest time for the next resolution, on the system clock (Output.Real).
 	matchedVersion, matchedUntil, nextMatchAt int64
 }
 

@@ -11,8 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// heartbeat holds the state of one heartbeat request while it is being processed. It collects records; the group itself
-// changes only when they are replayed.
+// heartbeat holds the state of one heartbeat request while it is being processed. Processing only collects the records
+// to write. The group changes later, when the shard replays those records.
 type heartbeat struct {
 	g       *Group
 	out     *coord.Output
@@ -84,7 +84,8 @@ func (h *heartbeat) findMember() *kerr.Error {
 	m, replaces, kafkaErr := g.Find(r.MemberID, r.InstanceID, r.MemberEpoch)
 	switch {
 	case kafkaErr == kerr.UnknownMemberID && g.Members[r.MemberID] == nil && g.IsFull():
-		// As in Kafka, the size limit applies whichever epoch the request has (rule NGRP-25 in kafka-rules.md).
+		// As in Kafka, an unknown member of a full group gets this error even if its epoch isn't 0 (rule NGRP-25 in
+		// kafka-rules.md).
 		return kerr.GroupMaxSizeReached
 	case kafkaErr != nil:
 		return kafkaErr
@@ -146,7 +147,8 @@ func (h *heartbeat) update(c modern.Caller) {
 	h.after = &m
 }
 
-// bumpEpoch records the member's changes, and bumps the group epoch if partitions may have to move (NGRP-18).
+// bumpEpoch appends the records for the member's changes to h.records, and bumps the group epoch if partitions may have
+// to move (NGRP-18). It returns the resulting group epoch.
 func (h *heartbeat) bumpEpoch() (epoch int32) {
 	g, before, after := h.g, h.before, h.after
 	if h.isNew || !before.sameMetadata(after) {
@@ -230,8 +232,8 @@ func (h *heartbeat) write(done func(*kmsg.ConsumerGroupHeartbeatResponse)) {
 	resp.HeartbeatIntervalMillis = g.HeartbeatIntervalMillis(g.Settings())
 	full := r.RebalanceTimeoutMillis != -1 && (r.SubscribedTopicNames != nil || r.SubscribedTopicRegex != nil) &&
 		r.Topics != nil
-	// The response includes the assignment only on a join, on a full heartbeat, or if the assignment has changed
-	// (NGRP-04).
+	// The response includes the assignment only if the member is joining, if the request has all optional fields set (a
+	// full heartbeat), or if the assignment has changed (NGRP-04).
 	if r.MemberEpoch == modern.JoinEpoch || full || !h.before.assigned.equal(after.assigned) {
 		resp.Assignment = after.assigned.toResponse()
 	}

@@ -6,7 +6,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// leave removes a member. A static member may leave temporarily (rules NGRP-13, NGRP-14 in kafka-rules.md).
+// leave removes a member. A static member that leaves temporarily (epoch -2) stays in the group and keeps its
+// assignment (rules NGRP-13, NGRP-14 in kafka-rules.md).
 func (g *Group) leave(out *coord.Output, r *kmsg.ConsumerGroupHeartbeatRequest,
 	done func(*kmsg.ConsumerGroupHeartbeatResponse)) {
 	m, kafkaErr := g.ValidateMember(r.MemberID, r.InstanceID)

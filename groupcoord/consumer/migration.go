@@ -33,14 +33,16 @@ type ClassicGroupMember struct {
 
 var (
 	errUserData  = errors.New("the members use a custom assignor whose user data would be lost in the upgrade")
-	errTwoOwners = errors.New("a partition is assigned to two members")
+	errTwoOwners = errors.New("a partition is assigned to two members of the classic group")
 )
 
 // Upgrade returns the records of a consumer group that takes over the members and assignments of a classic group (rule
-// MIGR-02 in kafka-rules.md). The generation becomes the epoch. A member may still own the partitions that it reported
-// in its last JoinGroup request, even if its new assignment omits them. It must revoke those partitions before another
-// member gets them. During a rebalance, some partitions may be unassigned. In that case the topics hash is left unset,
-// so that the next heartbeat bumps the epoch.
+// MIGR-02 in kafka-rules.md). The generation ID becomes the group epoch and every member's epoch.
+//
+// A member may still own the partitions that it reported in its last JoinGroup request, even if its new assignment
+// omits them. It must revoke those partitions before another member gets them. If the classic group was rebalancing,
+// some partitions may be unassigned. In that case Upgrade writes 0 as the metadata hash, so that the next heartbeat
+// bumps the epoch and computes a new assignment.
 func Upgrade(id string, host modern.Host, c ClassicGroup) ([]coord.Record, error) {
 	g := New(id, host)
 	var members, targets, assignments []coord.Record
@@ -137,7 +139,7 @@ func (g *Group) remove(out *coord.Output, members []*member, done func(*coord.Ou
 }
 
 // downgrade converts the group to a classic group without the leaving members, provided that all remaining members are
-// classic (MIGR-06). It reports whether it did.
+// classic (MIGR-06). It reports whether it started the conversion.
 func (g *Group) downgrade(out *coord.Output, leaving []*member, done func(*coord.Output, error)) bool {
 	if g.Downgrade == nil || len(g.Members) == len(leaving) {
 		return false

@@ -29,7 +29,7 @@ func (t *ownedTopic) epoch(partition int32) (int32, bool) {
 	return t.epochs[i], true
 }
 
-// owned holds a member's partitions, sorted by topic ID. It is never modified in place.
+// owned holds a member's partitions, sorted by topic ID. A value of this type is never modified in place.
 type owned []ownedTopic
 
 // topic returns the partitions of one topic, which may be none.

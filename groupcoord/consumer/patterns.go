@@ -15,8 +15,8 @@ const (
 	// maxPatternInstructions limits the size of a regular expression, in instructions of its compiled program. An
 	// expression that lists 300 topics compiles to about 10,000 instructions.
 	maxPatternInstructions = 10_000
-	// matchIntervalMillis limits how often topic creations and deletions cause a group's regular expressions to be
-	// resolved again. It is the minimum interval between two such resolutions.
+	// matchIntervalMillis is the minimum interval between two resolutions of a group's regular expressions. It limits the
+	// work caused by frequent topic creations and deletions.
 	matchIntervalMillis = 1000
 )
 
@@ -31,11 +31,11 @@ type Matches struct {
 
 // Match resolves RE2 regular expressions to the topics whose entire name matches (rule NGRP-19 in kafka-rules.md). As
 // in Kafka, the result includes only the topics that the requesting client is authorized to describe (all topics if
-// canDescribe is nil), and it applies to all members with the same expression.
+// canDescribe is nil). The result then applies to all members with the same expression.
 //
 // requested is the expression in the client's own request, or nil. Match returns an error only if that expression is
-// invalid. The group's other expressions may have been accepted by a broker that has a different regular expression
-// syntax or different limits. If they are invalid on this broker, they match nothing.
+// invalid. Any other invalid expression matches no topics. A group can have such an expression if it was accepted by a
+// broker with a different regular expression syntax or different limits.
 func Match(patterns []string, requested *string, topics modern.Topics, canDescribe func(topic string) bool,
 	wall int64) (map[string]*Matches, error) {
 	// Read the version before the topics, so that a concurrent topic change causes the expressions to be matched again.
@@ -72,8 +72,8 @@ func compile(pattern string) (*regexp.Regexp, error) {
 		return nil, err
 	}
 	if len(program.Inst) > maxPatternInstructions {
-		return nil, fmt.Errorf("the expression is too complex: it compiles to %d instructions; the limit is %d",
-			len(program.Inst), maxPatternInstructions)
+		return nil, fmt.Errorf("the expression is too complex: it compiles to %d regex instructions, and the limit is %d. "+
+			"Use a shorter expression, or subscribe to topics by name", len(program.Inst), maxPatternInstructions)
 	}
 	re, err := regexp.Compile(pattern)
 	if err != nil {

@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// reconcile moves the member as close to its target as is currently possible.
+// reconcile moves the member as close to its target assignment as is currently possible.
 func (h *heartbeat) reconcile(target assign.Partitions, targetEpoch int32) *kerr.Error {
 	m, has := h.after, reportedPartitions(h.r.Topics)
 	resubscribed := h.before.subscription != m.subscription &&
@@ -33,26 +33,26 @@ func (h *heartbeat) reconcile(target assign.Partitions, targetEpoch int32) *kerr
 	return nil
 }
 
-// setEpoch sets the member's epoch, which may be unchanged.
+// setEpoch copies the member's epoch to PreviousEpoch, and then sets Epoch. The new epoch may equal the old one.
 func (m *member) setEpoch(epoch int32) { m.PreviousEpoch, m.Epoch = m.Epoch, epoch }
 
 // revokeUnsubscribed revokes the partitions of topics that the member no longer subscribes to, without waiting for the
 // next target assignment.
 func (h *heartbeat) revokeUnsubscribed(has reportedPartitions) {
 	m := h.after
-	var kept, unread owned
+	var kept, unsubscribed owned
 	for _, t := range m.assigned {
 		if h.subscribesTo(t.id) {
 			kept = append(kept, t)
 		} else {
-			unread = append(unread, t)
+			unsubscribed = append(unsubscribed, t)
 		}
 	}
-	if len(unread) == 0 {
+	if len(unsubscribed) == 0 {
 		return
 	}
 	m.assigned = kept
-	if all := m.revoking.with(unread); has.ownsAnyOf(all) {
+	if all := m.revoking.with(unsubscribed); has.ownsAnyOf(all) {
 		m.state, m.revoking = unrevokedPartitions, all
 	}
 	m.setEpoch(m.Epoch)
@@ -106,7 +106,7 @@ func (h *heartbeat) moveToTarget(target assign.Partitions, targetEpoch int32, ha
 	m.setEpoch(targetEpoch)
 }
 
-// topicsOf lists the topics of a target and of the member's assignment, sorted.
+// topicsOf returns the sorted IDs of the topics that are in target or in the member's current assignment.
 func (h *heartbeat) topicsOf(target assign.Partitions) [][16]byte {
 	ids := assign.SortedIDs(target)
 	for _, t := range h.after.assigned {

@@ -134,8 +134,9 @@ func (g *Group) targetRecord(memberID string, target assign.Partitions) coord.Re
 	return g.Record(modern.ConsumerMemberTarget, memberID, v)
 }
 
-// sortOwned sorts partitions that were read from a record. Kafka writes them in any order, and omits the assignment
-// epochs if they all equal the member epoch. Older versions never write them.
+// sortOwned sorts partitions that were read from a record, because Kafka writes them in any order. It also fills in
+// missing assignment epochs with the member epoch: Kafka omits them if they all equal the member epoch, and older Kafka
+// versions never write them.
 func sortOwned(topics []ownedTopic, memberEpoch int32) owned {
 	for i := range topics {
 		t := &topics[i]

@@ -4,7 +4,7 @@ import (
 	"github.com/kbroker/kbroker/groupcoord/modern"
 )
 
-// Replay implements modern.Group. After compaction the records of a member may come in any order.
+// Replay implements modern.Group. After log compaction, a member's records may be replayed in any order.
 func (g *Group) Replay(kind int16, subkey string, value []byte) (err error) {
 	if value == nil {
 		g.replayTombstone(kind, subkey)

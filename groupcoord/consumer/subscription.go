@@ -8,7 +8,7 @@ import (
 	"github.com/kbroker/kbroker/groupcoord/modern"
 )
 
-// subscription is a set of subscribed topics. Members with equal subscriptions share the same instance.
+// subscription is a set of subscribed topics. Members with equal subscriptions point to the same value.
 type subscription struct {
 	topics []string // sorted, without duplicates
 	// pattern is the subscribed regular expression, or "".
@@ -52,7 +52,7 @@ func (s *subscriptions) find(topics []string, pattern string) *subscription {
 	return n
 }
 
-// add records that one more member has the subscription.
+// add records that one more member uses the subscription.
 func (s *subscriptions) add(sub *subscription) {
 	sub.members++
 	if sub.members > 1 {

@@ -26,8 +26,8 @@ type BaseMember struct {
 	// Epoch is the target epoch that the member has reached. PreviousEpoch is its epoch before that. The member may still
 	// send PreviousEpoch if it missed the response that contained the new epoch.
 	Epoch, PreviousEpoch int32
-	// session fires if the member stops sending heartbeats. deadline fires if the member doesn't complete a required
-	// action, such as a revocation, in time. Either timer removes the member.
+	// The session timer fires if the member stops sending heartbeats. The deadline timer fires if the member doesn't
+	// complete a required action, such as a revocation, in time. Either timer removes the member.
 	session, deadline *coord.Timer
 }
 
@@ -40,7 +40,7 @@ func (s *BaseMember) base() *BaseMember { return s }
 func (s *BaseMember) HasDeadline() bool { return s.deadline.Pending() }
 
 // ClassicSession returns the session timeout of a member that uses the classic protocol. Only consumer groups have such
-// members, and they override this method.
+// members, and their member type overrides this method.
 func (s *BaseMember) ClassicSession() (millis int32, isClassic bool) { return 0, false }
 
 // Member is a pointer to a struct that embeds BaseMember.
@@ -58,7 +58,7 @@ func isClassic[M Member](m M) bool {
 // Hooks holds the behavior that a BaseGroup delegates to the concrete group type.
 type Hooks[M Member] struct {
 	Type string
-	// AddMember creates an empty member and adds it to the group's counts.
+	// AddMember creates an empty member and includes it in the group's statistics, such as its memory usage.
 	AddMember func(id string) M
 	// Remove writes the records that remove members, and calls done once the write is committed or has failed.
 	Remove func(out *coord.Output, members []M, done func(*coord.Output, error))
@@ -78,13 +78,13 @@ type BaseGroup[M Member] struct {
 	Members map[string]M
 	// Instances maps the instance ID of each static member to its member ID.
 	Instances map[string]string
-	// Target is the epoch and time of the last assignment.
+	// Target holds the epoch of the latest target assignment, and the time at which it was computed.
 	Target Target
 
 	hooks Hooks[M]
 	info  *typeInfo
-	// lastAssignedAt is when this coordinator last computed an assignment, on the system clock (Output.Real). It is stored
-	// plus 1, so that 0 can mean never.
+	// lastAssignedAt is 1 plus the time at which this coordinator last computed an assignment, on the system clock
+	// (Output.Real). It is 0 if this coordinator hasn't computed any.
 	lastAssignedAt int64
 	// expired are the IDs of members that are about to be removed.
 	expired []string
@@ -119,15 +119,15 @@ func (r *BaseGroup[M]) MemberRemovalRecords(memberID string) []coord.Record {
 		r.Record(r.info.member, memberID, nil)}
 }
 
-// RemovalRecords returns the records that remove members, followed by changes. One of those changes must set the group
-// epoch to the given epoch.
+// RemovalRecords returns the records that remove members, followed by the records in changes. One of the records in
+// changes must set the group epoch to epoch.
 func (r *BaseGroup[M]) RemovalRecords(members []M, epoch int32, changes ...coord.Record) (records []coord.Record) {
 	for _, m := range members {
 		records = append(records, r.MemberRemovalRecords(m.base().ID)...)
 	}
 	records = append(records, changes...)
 	if len(members) == len(r.Members) {
-		records = append(records, r.TargetRecord(epoch, 0)) // nothing is left to assign
+		records = append(records, r.TargetRecord(epoch, 0)) // the group is now empty, so its assignment is up to date
 	}
 	return records
 }
@@ -213,8 +213,8 @@ func (r *BaseGroup[M]) Loaded(out *coord.Output) {
 	}
 }
 
-// Renew implements Group. It affects only classic members. Other members can renew their sessions only by sending
-// heartbeats.
+// Renew implements Group. It affects only members that use the classic protocol. Other members can renew their sessions
+// only by sending heartbeats.
 func (r *BaseGroup[M]) Renew(out *coord.Output, memberID string) {
 	if m, known := r.Members[memberID]; known && isClassic(m) {
 		r.StartSession(out, m)

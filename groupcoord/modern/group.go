@@ -25,8 +25,9 @@ type Group interface {
 	// Subscribes reports whether any member subscribes to the topic. Committed offsets of such topics don't expire, and
 	// can't be deleted.
 	Subscribes(topic string) bool
-	// CheckCommit validates an offset commit. If the request is valid, it returns a per-partition validator, or nil if all
-	// partitions are allowed. If any partition fails validation, the whole request is rejected.
+	// CheckCommit validates an offset commit. If the request is valid, it returns a function that the caller must call to
+	// validate each partition, or nil if all partitions are allowed. If any partition is invalid, the caller rejects the
+	// whole request.
 	CheckCommit(c Commit) (partition func(topic [16]byte, partition int32) *kerr.Error, kafkaErr *kerr.Error)
 	// CheckFetch validates an offset fetch by a client that identifies itself as a member.
 	CheckFetch(memberID string, epoch int32) *kerr.Error
@@ -35,7 +36,8 @@ type Group interface {
 	// Replay applies one record. subkey is the member ID or regular expression in the record's key, if any. value is nil
 	// for a tombstone.
 	Replay(kind int16, subkey string, value []byte) error
-	// IsDeleted reports whether all of the group's records are deleted. The shard then drops it.
+	// IsDeleted reports whether the group has no records in __consumer_offsets, because they were deleted or never
+	// written. The shard drops such a group.
 	IsDeleted() bool
 	// Loaded is called once a new coordinator has replayed the log. It starts the timers.
 	Loaded(out *coord.Output)
@@ -80,7 +82,7 @@ type Topics interface {
 	TopicsVersion() uint64
 }
 
-// Host is what a shard provides to its groups.
+// Host holds the dependencies and limits that a shard passes to its groups.
 type Host struct {
 	Log    *slog.Logger
 	Timers *coord.Timers

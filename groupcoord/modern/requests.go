@@ -30,20 +30,20 @@ func ValidateHeartbeat(group string, instanceID, rackID *string, epoch, rebalanc
 // Blank reports whether an ID is empty or consists only of white space.
 func Blank(id string) bool { return strings.TrimSpace(id) == "" }
 
-// Find returns the member that sent a heartbeat, or nil if the sender is not a member yet. replaces is set if m is a
-// static member that the sender replaces (rule NGRP-14 in kafka-rules.md). If the error concerns the instance ID, m is
-// the member that currently owns that ID.
+// Find returns the member that sent a heartbeat, or nil if the sender is not a member yet. If the sender takes over the
+// instance ID of a static member, m is that static member and replaces is true (rule NGRP-14 in kafka-rules.md). If the
+// error is FENCED_INSTANCE_ID or UNRELEASED_INSTANCE_ID, m is the member that currently owns that ID.
 func (r *BaseGroup[M]) Find(memberID string, instanceID *string,
 	epoch int32) (m M, replaces bool, kafkaErr *kerr.Error) {
 	if epoch != JoinEpoch {
 		m, kafkaErr = r.ValidateMember(memberID, instanceID)
 		return m, false, kafkaErr
 	}
-	var anonymous M
+	var none M
 	switch known, static := r.Members[memberID], r.StaticMember(instanceID); {
 	case r.IsFullFor(memberID, instanceID):
-		return anonymous, false, kerr.GroupMaxSizeReached
-	case static == anonymous:
+		return none, false, kerr.GroupMaxSizeReached
+	case static == none:
 		return known, false, nil
 	case !isClassic(static) && static.base().Epoch != StaticLeaveEpoch:
 		return static, false, kerr.UnreleasedInstanceID // see rule NGRP-15 in kafka-rules.md
@@ -67,7 +67,8 @@ func (r *BaseGroup[M]) WriteHeartbeat(out *coord.Output, memberID string, record
 		},
 		Done: func(out *coord.Output, err error) {
 			if m, known := r.Members[memberID]; known && !inLog {
-				// Even a failed write may have created the member, and the heartbeat shows that it is alive, so start its session.
+				// The write failed, but some of its records may have been appended and created the member. The heartbeat shows that
+				// the member is alive, so start its session.
 				r.StartSession(out, m)
 			}
 			done(out, err)

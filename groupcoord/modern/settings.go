@@ -20,8 +20,8 @@ func (s setting) valueIn(group config.Layers) int64 {
 	return min(max(value, group.Long(config.Broker, s.minName)), group.Long(config.Broker, s.maxName))
 }
 
-// typeInfo holds the record types and config names that one group type (consumer, share or streams) uses for the
-// features that all three have in common (rules NGRP-29, CFGG-02 in kafka-rules.md).
+// typeInfo holds the record types and configs that exist for all three group types (consumer, share and streams). There
+// is one typeInfo for each group type (rules NGRP-29, CFGG-02 in kafka-rules.md).
 type typeInfo struct {
 	member, assignment, memberTarget, target              int16
 	sessionTimeout, heartbeatInterval, assignmentInterval setting

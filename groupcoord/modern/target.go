@@ -32,8 +32,8 @@ func (r *BaseGroup[M]) NewAssignmentRecord(out *coord.Output, epoch int32, wall 
 }
 
 // MayAssign reports whether the assignment interval has elapsed since the last assignment (rule NGRP-28 in
-// kafka-rules.md). It checks both the broker's clock (Output.Wall) and the system clock (Output.Real), because a test
-// may have stopped the broker's clock.
+// kafka-rules.md). It is enough that the interval has elapsed on either the broker's clock (Output.Wall) or the system
+// clock (Output.Real), because a test may have frozen the broker's clock.
 func (r *BaseGroup[M]) MayAssign(out *coord.Output) bool {
 	interval := r.info.assignmentInterval.valueIn(r.Settings())
 	return assignmentDue(r.Target.Wall, out.Wall, interval) ||
@@ -41,7 +41,8 @@ func (r *BaseGroup[M]) MayAssign(out *coord.Output) bool {
 }
 
 // assignmentDue reports whether the assignment interval has elapsed on the broker's clock. lastWall is 0 if there was
-// no assignment. It also returns true if the clock has gone backwards, so that the group is not blocked.
+// no assignment. The result is also true if the clock has gone backwards, because the next assignment would otherwise
+// be delayed until the clock has caught up.
 func assignmentDue(lastWall, wall, intervalMillis int64) bool {
 	return lastWall == 0 || wall < lastWall || wall-lastWall >= intervalMillis
 }

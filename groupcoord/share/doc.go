@@ -4,14 +4,15 @@
 // # Epochs
 //
 // The group epoch is bumped by every change that may affect the assignment: members, subscriptions, topics, and
-// partitions that become ready. A target assignment is computed for an epoch, at most once per
+// partitions that become ready (see below). A target assignment is computed for an epoch, at most once per
 // share.assignment.interval.ms. A member receives its target assignment with its next heartbeat.
 //
 // # Ready partitions
 //
 // The share coordinator stores a group's progress in each partition, and must initialize that state before a member may
 // read the partition. A Group does no I/O: its methods return a request, which the caller sends to the share
-// coordinator. The caller then passes the result to Initialized or Deleted. The record modern.ShareInitialized lists
-// which partitions are initializing, ready or being deleted. After a crash at any point, a new coordinator repeats the
-// request for the partitions that are still initializing.
+// coordinator. The caller then passes the result to Initialized or Deleted. A partition is ready once its state is
+// initialized. A record of type modern.ShareInitialized lists which partitions are initializing, ready or being
+// deleted. After a crash at any point, a new coordinator repeats the request for the partitions that are still
+// initializing.
 package share

@@ -19,7 +19,7 @@ type Group struct {
 	epoch int32
 	// subscribers counts the members that subscribe to each topic, by topic name.
 	subscribers map[string]int
-	// bytes is the total size of the members' data.
+	// bytes estimates the memory used by the members' metadata.
 	bytes  int
 	states states
 
@@ -28,8 +28,9 @@ type Group struct {
 
 	// topicsHash is the metadata hash of the subscribed topics. A change of the hash bumps the group epoch.
 	topicsHash int64
-	// upToDateVersion identifies the topic metadata with which all subscribed partitions were last found to be initialized
-	// and assigned. It is modern.Topics.TopicsVersion plus 1. Any change to the group resets it to 0.
+	// upToDateVersion lets a heartbeat skip the search for uninitialized and unassigned partitions. It is
+	// modern.Topics.TopicsVersion plus 1, as of the last search that found none. Any change to the group, except to a
+	// member's current assignment, resets it to 0.
 	upToDateVersion uint64
 	// pending are the partitions for which a response from the share coordinator is outstanding.
 	pending assign.Partitions

@@ -12,14 +12,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// HeartbeatCallback receives a heartbeat response. If initialize is not nil, the callback must send it to the share
-// coordinator and pass the response to Initialized. early is set if the member has no assignment yet, but will have one
-// once the share coordinator has responded (see Await).
+// HeartbeatCallback receives a heartbeat response. If initialize is not nil, the callback must send that request to the
+// share coordinator and pass its response to Group.Initialized. early is set if the member has no partitions while the
+// share coordinator is still initializing some. The callback may then wait for those partitions with Group.Await.
 type HeartbeatCallback func(resp *kmsg.ShareGroupHeartbeatResponse, initialize *kmsg.InitializeShareGroupStateRequest,
 	early bool)
 
-// heartbeat holds the state of one heartbeat request while it is being processed. It collects records; the group itself
-// changes only when they are replayed.
+// heartbeat holds the state of one heartbeat request while it is being processed. Processing only collects the records
+// to write. The group changes later, when the shard replays those records.
 type heartbeat struct {
 	g       *Group
 	out     *coord.Output
@@ -132,7 +132,8 @@ func (h *heartbeat) bumpEpoch() {
 	}
 }
 
-// hasUnassigned reports whether a subscribed partition is ready but not assigned.
+// hasUnassigned reports whether a subscribed partition has initialized state in the share coordinator, but isn't
+// assigned to any member.
 func (g *Group) hasUnassigned() bool {
 	if len(g.Members) == 0 || len(g.states.ready) == 0 {
 		return false
@@ -166,7 +167,8 @@ func (h *heartbeat) target() (assign.Partitions, int32) {
 	return h.assign(), h.epoch
 }
 
-// assign computes the target assignment for the new group epoch. It adds the records, and returns this member's target.
+// assign computes the target assignment for the new group epoch and appends its records to h.records. It returns the
+// target assignment of the member that sent the heartbeat.
 func (h *heartbeat) assign() assign.Partitions {
 	g := h.g
 	in := assign.Group{
@@ -234,8 +236,8 @@ func (h *heartbeat) reconcile(target assign.Partitions, targetEpoch int32) {
 	h.records = append(h.records, h.g.assignmentRecord(m))
 }
 
-// initialize builds the InitializeShareGroupState request for the subscribed partitions that are neither ready nor
-// pending. It returns nil if there are no such partitions.
+// initialize builds the InitializeShareGroupState request for the subscribed partitions that are not initialized and
+// have no such request in flight. It returns nil if there are no such partitions.
 func (h *heartbeat) initialize() *kmsg.InitializeShareGroupStateRequest {
 	g := h.g
 	next := g.states.clone()
@@ -244,7 +246,7 @@ func (h *heartbeat) initialize() *kmsg.InitializeShareGroupStateRequest {
 	recorded := true
 	for _, name := range slices.Sorted(maps.Keys(h.subscribers)) {
 		id, n, ok := g.Host.Topics.TopicByName(name)
-		ready, joining := next.ready[id].partitions, next.initializing[id].partitions
+		ready, initializing := next.ready[id].partitions, next.initializing[id].partitions
 		if !ok || len(ready) >= int(n) {
 			continue
 		}
@@ -255,14 +257,14 @@ func (h *heartbeat) initialize() *kmsg.InitializeShareGroupStateRequest {
 		t := kmsg.NewInitializeShareGroupStateRequestTopic()
 		t.TopicID = id
 		for _, p := range missing {
-			_, again := slices.BinarySearch(joining, p)
+			_, isRetry := slices.BinarySearch(initializing, p)
 			row := kmsg.NewInitializeShareGroupStateRequestTopicPartition()
 			row.Partition, row.StateEpoch, row.StartOffset = p, h.epoch, -1
-			if len(ready) > 0 || len(joining) > 0 && !again {
+			if len(ready) > 0 || len(initializing) > 0 && !isRetry {
 				row.StartOffset = 0 // a partition that was added to the topic is read from its start
 			}
 			t.Partitions = append(t.Partitions, row)
-			recorded = recorded && again
+			recorded = recorded && isRetry
 		}
 		r.Topics = append(r.Topics, t)
 		next.markInitializing(id, name, missing)

@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// topicNameBytes is the memory overhead of a topic name.
+// topicNameBytes is the memory that a subscribed topic name uses in addition to its characters.
 const topicNameBytes = 16
 
 // member is a member of a group.
@@ -27,7 +27,7 @@ type member struct {
 // newMember returns an empty member that isn't part of the group yet.
 func newMember(id string) *member { return &member{BaseMember: modern.NewBaseMember(id)} }
 
-// size returns the bytes of client data that the member retains.
+// size estimates the memory, in bytes, used by the data that the member's client has sent.
 func (m *member) size() int {
 	n := len(m.ID) + len(m.clientID) + len(m.clientHost)
 	if m.rackID != nil {
@@ -56,11 +56,11 @@ func (g *Group) leave(out *coord.Output, r *kmsg.ShareGroupHeartbeatRequest, don
 
 // removalRecords returns the records that remove members and bump the group epoch.
 func (g *Group) removalRecords(members ...*member) []coord.Record {
-	readers := maps.Clone(g.subscribers)
+	subscribers := maps.Clone(g.subscribers)
 	for _, m := range members {
-		modern.AddCounts(readers, -1, m.topics...)
+		modern.AddCounts(subscribers, -1, m.topics...)
 	}
-	now := groupValue{g.epoch + 1, modern.MetadataHash(g.Host.Topics, slices.Sorted(maps.Keys(readers)))}
+	now := groupValue{g.epoch + 1, modern.MetadataHash(g.Host.Topics, slices.Sorted(maps.Keys(subscribers)))}
 	return g.RemovalRecords(members, now.epoch, g.Record(modern.ShareMetadata, "", &now))
 }
 

@@ -99,7 +99,8 @@ func (g *Group) DeleteOffsets(out *coord.Output, names []string,
 			delete(next.ready, id)
 			// Also cancel any initialization in progress, so that a late response doesn't mark the partitions as ready.
 			delete(next.initializing, id)
-		// Retry the deletion: an earlier request got no response, or the coordinator failed over.
+		// The topic is already marked for deletion: an earlier request got no response, or the coordinator failed over. Retry
+		// the deletion.
 		case ok && deleting:
 			deleteReq.add(id, name, partitionsUpTo(n))
 		default:
@@ -162,7 +163,7 @@ func (g *Group) markDeleting(out *coord.Output, next states, topics topics,
 	}})
 }
 
-// Deleted records the topics whose state the share coordinator has deleted.
+// Deleted records that the share coordinator has deleted the group's state for the given topics.
 func (g *Group) Deleted(out *coord.Output, ids [][16]byte, done func(error)) {
 	next := g.states.clone()
 	for _, id := range ids {

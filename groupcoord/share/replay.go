@@ -4,7 +4,7 @@ import (
 	"github.com/kbroker/kbroker/groupcoord/modern"
 )
 
-// Replay implements modern.Group. After compaction the records of a member may come in any order.
+// Replay implements modern.Group. After log compaction, a member's records may be replayed in any order.
 func (g *Group) Replay(kind int16, subkey string, value []byte) (err error) {
 	if kind != modern.ShareAssignment {
 		g.upToDateVersion = 0
@@ -70,7 +70,7 @@ func (g *Group) addMember(id string) *member {
 	return m
 }
 
-// count updates the group's subscriber counts and total size for a member. The last argument is 1 to add the member, or
+// count updates the group's subscriber counts and total size for a member. The argument by is 1 to add the member, or
 // -1 to subtract it.
 func (g *Group) count(m *member, by int) {
 	modern.AddCounts(g.subscribers, by, m.topics...)

@@ -18,7 +18,7 @@ type states struct {
 	ready topics
 	// initializing holds the partitions that the share coordinator has been asked to initialize.
 	initializing topics
-	// deleting holds the names, by ID, of topics whose deletion was requested from the share coordinator.
+	// deleting maps topic IDs to names, for the topics whose state the share coordinator has been asked to delete.
 	deleting map[[16]byte]string
 }
 
@@ -58,7 +58,7 @@ func (t topics) sorted() iter.Seq2[[16]byte, topicPartitions] {
 	}
 }
 
-// without returns the partitions that aren't in the second slice. Both slices must be in ascending order.
+// without returns the elements of partitions that aren't in removed. Both slices must be in ascending order.
 func without(partitions, removed []int32) []int32 {
 	var left []int32
 	for _, p := range partitions {

@@ -6,9 +6,10 @@ import (
 	"strings"
 )
 
-// assigner assigns tasks as Kafka's sticky assignor does: a task stays where it is active, or else goes to a member
-// with a copy of its state, or else to the least loaded process. A standby task never goes to the process that runs the
-// active task, and preferably goes to a process that already has the state. It runs in O(tasks * log(processes)) time.
+// assigner assigns tasks as Kafka's sticky assignor does: an active task preferably stays on its current member. The
+// second choice is a member with a copy of the task's state, and the last is the least loaded process. A standby task
+// never goes to the process that runs the active task, and preferably goes to a process that already has the state. The
+// assigner runs in O(tasks * log(processes)) time.
 type assigner struct {
 	workers   []*worker // sorted by member ID
 	processes []*process
@@ -26,7 +27,8 @@ type taskState struct {
 	task
 	stateful bool
 	// previousActive is the member on which the task is currently active. copies lists the members that have the task's
-	// state. Standby members come first, and the list is otherwise ordered by changelog offset.
+	// state. Members that run it as a standby come first. Within each kind, the members with the highest changelog offsets
+	// come first.
 	previousActive *worker
 	copies         []stateCopy
 	// assignees are the members that the task is assigned to: first the active one, then the standbys.
@@ -53,7 +55,7 @@ type worker struct {
 	numActive int
 }
 
-// process is the combined state of the members in one process.
+// process is a Kafka Streams instance. Each of its stream threads is a member of the group.
 type process struct {
 	id            string
 	workers       []*worker
@@ -90,7 +92,7 @@ func newTaskQuota(tasks, members int) taskQuota {
 	return taskQuota{tasks, members, (tasks + members - 1) / max(members, 1)}
 }
 
-// update updates the quota after a member was assigned a task.
+// update recomputes the quota if a member has just reached it. count is that member's number of tasks.
 func (s *taskQuota) update(count int) {
 	if count == s.perMember {
 		*s = newTaskQuota(s.tasks-count, s.members-1)
@@ -100,7 +102,7 @@ func (s *taskQuota) update(count int) {
 // assignTasks assigns the topology's tasks to members, which are sorted by ID. The result is in the same order.
 func assignTasks(members []*member, t *topology, numTasks map[string]int32, numStandbys int) []*worker {
 	a := &assigner{}
-	spans := a.list(t, numTasks, numStandbys)
+	spans := a.listTasks(t, numTasks, numStandbys)
 	stateful := 0
 	for i := range a.tasks {
 		if a.tasks[i].stateful {
@@ -123,8 +125,8 @@ type span struct {
 	n     int32
 }
 
-// list builds the list of tasks, and returns the range that each subtopology occupies in it.
-func (a *assigner) list(t *topology, numTasks map[string]int32, numStandbys int) map[string]span {
+// listTasks builds the list of tasks, and returns the range that each subtopology occupies in it.
+func (a *assigner) listTasks(t *topology, numTasks map[string]int32, numStandbys int) map[string]span {
 	subtopologies := slices.Clone(t.subtopologies)
 	slices.SortFunc(subtopologies, func(s, u subtopology) int { return strings.Compare(s.SubtopologyID, u.SubtopologyID) })
 	spans, places := make([]span, 0, len(subtopologies)), make(map[string]span, len(subtopologies))
@@ -273,7 +275,8 @@ func (a *assigner) assignActive() {
 	}
 }
 
-// assignStandby distributes standby tasks. If there are fewer processes than replicas, some replicas are omitted.
+// assignStandby distributes standby tasks. A process holds at most one copy of a task, so a task gets fewer standbys
+// than requested if there are too few processes.
 func (a *assigner) assignStandby(numStandbys int) {
 	for _, t := range slices.Backward(a.byPartition) {
 		if !t.stateful {
@@ -291,22 +294,22 @@ func (a *assigner) assignStandby(numStandbys int) {
 		}
 	}
 	idle := a.processesByLoad()
-	// passed collects the processes that are skipped because they already have the task.
-	var passed queue
+	// skipped collects the processes that are passed over because they already have the task.
+	var skipped queue
 	for i := len(a.tasks) - 1; i >= 0; i-- {
 		t := &a.tasks[i]
 		for t.missing > 0 && len(idle) > 0 {
 			if t.isAssignedTo(a.processes[idle[0].index]) {
-				passed = append(passed, idle.pop())
+				skipped = append(skipped, idle.pop())
 				continue
 			}
 			a.assignToLeastLoaded(t, idle)
 			t.missing--
 		}
-		for _, p := range passed {
+		for _, p := range skipped {
 			idle.push(p)
 		}
-		passed = passed[:0]
+		skipped = skipped[:0]
 	}
 }
 

@@ -20,6 +20,6 @@
 // # State that is not persisted
 //
 // The log has everything that a new coordinator needs to resume. It omits task offsets, which members soon report
-// again, and state that matters only to the current members: the endpoint information epoch and a request to shut down
-// the application.
+// again, and two values that matter only to the current members: the endpoint information epoch, and whether a member
+// has requested a shutdown of the application.
 package streams

@@ -13,8 +13,8 @@ type (
 	standbyPartition   = kmsg.StreamsGroupHeartbeatResponsePartitionsByUserEndpointStandbyPartition
 )
 
-// endpointCache caches the partitions that can be queried at a member's endpoint. It is valid for one resolved topology
-// (plan).
+// endpointCache caches the partitions that can be queried at a member's endpoint. It is valid only while the group's
+// resolved topology is the one in the plan field.
 type endpointCache struct {
 	plan       *plan
 	partitions endpointPartitions

@@ -41,13 +41,14 @@ type Group struct {
 	planVersion uint64
 	// delayedUntil is when the initial rebalance delay ends, on the system clock (Output.Real).
 	delayedUntil int64
-	// endpointsEpoch counts changes of the mapping from partitions to endpoints.
+	// endpointsEpoch is the endpoint information epoch. It is bumped whenever the mapping from partitions to user
+	// endpoints changes.
 	endpointsEpoch int32
 	// shutdownMember is the member that requested the shutdown of the whole application, or "".
 	shutdownMember string
 }
 
-// processTask identifies a task that a process owns in a role.
+// processTask identifies a task, the process that owns it, and its role there (active, standby or warm-up).
 type processTask struct {
 	task
 	role    role

@@ -17,8 +17,8 @@ import (
 // HeartbeatCallback receives a heartbeat response and the application's missing internal topics.
 type HeartbeatCallback func(resp *kmsg.StreamsGroupHeartbeatResponse, missing []metadata.NewTopic)
 
-// heartbeat holds the state of one heartbeat request while it is being processed. It collects records; the group itself
-// changes only when they are replayed.
+// heartbeat holds the state of one heartbeat request while it is being processed. Processing only collects the records
+// to write. The group changes later, when the shard replays those records.
 type heartbeat struct {
 	g       *Group
 	out     *coord.Output
@@ -126,7 +126,8 @@ func (g *Group) memberError(kafkaErr *kerr.Error, r *kmsg.StreamsGroupHeartbeatR
 	case kerr.GroupMaxSizeReached:
 		return metadata.NewAPIError(kafkaErr, "The streams group has reached its maximum size of %d members.", len(g.Members))
 	case kerr.UnreleasedInstanceID:
-		return metadata.NewAPIError(kafkaErr, "Static member %s still owns instance ID %s.", m.ID, *r.InstanceID)
+		return metadata.NewAPIError(kafkaErr, "Static member %s still owns instance ID %s. "+
+			"That member must leave the group before another member can use the instance ID.", m.ID, *r.InstanceID)
 	case kerr.FencedInstanceID:
 		return metadata.NewAPIError(kafkaErr, "The member was fenced by member %s, which now owns instance ID %s.", m.ID,
 			*r.InstanceID)
@@ -176,7 +177,7 @@ func (h *heartbeat) update(c modern.Caller) *metadata.APIError {
 		slices.SortFunc(m.tags, func(a, b pair) int { return cmp.Compare(a.key, b.key) })
 	}
 	if !m.offsets.update(r) {
-		return metadata.NewAPIError(kerr.InvalidRequest, "The task offsets contain a duplicate task.")
+		return metadata.NewAPIError(kerr.InvalidRequest, "TaskOffsets or TaskEndOffsets lists the same task twice.")
 	}
 	added := m.size()
 	switch {
@@ -187,7 +188,8 @@ func (h *heartbeat) update(c modern.Caller) *metadata.APIError {
 	}
 	h.after = &m
 	if added > 0 && h.g.bytes+added > h.g.Host.MaxBytes {
-		return metadata.NewAPIError(kerr.GroupMaxSizeReached, "The group has reached its size limit for member metadata.")
+		return metadata.NewAPIError(kerr.GroupMaxSizeReached,
+			"The metadata of the streams group's members would exceed the limit of %d bytes.", h.g.Host.MaxBytes)
 	}
 	return nil
 }
@@ -206,11 +208,12 @@ func (h *heartbeat) resolveTopology() *metadata.APIError {
 		}
 	}
 	if h.topology == nil {
-		return metadata.NewAPIError(kerr.InvalidRequest, "The group has no topology.")
+		return metadata.NewAPIError(kerr.InvalidRequest, "The streams group has no topology. Rejoin with a topology.")
 	}
 	if h.after.topologyEpoch < h.topology.epoch {
 		h.statuses = append(h.statuses, staleTopology.withDetail(fmt.Sprintf(
-			"the member has topology epoch %d, but the group has %d", h.after.topologyEpoch, h.topology.epoch)))
+			"the member's topology epoch %d is older than the group's topology epoch %d",
+			h.after.topologyEpoch, h.topology.epoch)))
 	}
 	h.planVersion = g.Host.Topics.TopicsVersion() + 1
 	if h.plan == nil || h.planVersion != g.planVersion {
@@ -234,7 +237,8 @@ func (h *heartbeat) resolveTopology() *metadata.APIError {
 	return nil
 }
 
-// bumpEpoch records the changes, and bumps the group epoch if tasks may have to move.
+// bumpEpoch appends the records for the member's and the topology's changes to h.records, and bumps the group epoch if
+// tasks may have to move. It returns the resulting group epoch.
 func (h *heartbeat) bumpEpoch() (epoch int32) {
 	g, before, after := h.g, h.before, h.after
 	bump := h.isNew || !before.sameAssignmentInputs(&after.memberValue)
@@ -348,8 +352,8 @@ func (h *heartbeat) write(done HeartbeatCallback) {
 	if endpointsEpoch != r.EndpointInformationEpoch {
 		resp.PartitionsByUserEndpoint = h.endpoints()
 	}
-	// As in Kafka, the heartbeat that creates a group doesn't change the group's in-memory state; only its records take
-	// effect.
+	// As in Kafka, the heartbeat that creates a group changes only what its records contain. It doesn't update unpersisted
+	// state, such as the endpoint information epoch.
 	isFirst := !g.InLog
 	if !isFirst {
 		resp.EndpointInformationEpoch = endpointsEpoch
@@ -392,8 +396,8 @@ func (h *heartbeat) addStatuses(shutdownMember string) {
 		}
 	}
 	if len(missing) > 0 {
-		h.statuses = append(h.statuses, missingTags.withDetail("the member has no client.tag."+
-			strings.Join(missing, ", client.tag.")))
+		h.statuses = append(h.statuses, missingClientTags.withDetail("rack-aware assignment requires client.tag."+
+			strings.Join(missing, ", client.tag.")+" on this member"))
 	}
 }
 

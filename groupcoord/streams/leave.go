@@ -6,7 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// leave removes a member. A static member may leave temporarily.
+// leave removes a member. A static member that leaves temporarily (epoch -2) stays in the group and keeps its tasks.
 func (g *Group) leave(out *coord.Output, r *kmsg.StreamsGroupHeartbeatRequest, done HeartbeatCallback) {
 	m, kafkaErr := g.ValidateMember(r.MemberID, r.InstanceID)
 	if kafkaErr != nil {

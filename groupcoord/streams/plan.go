@@ -17,20 +17,21 @@ import (
 type status int8
 
 const (
-	staleTopology       status = 0
-	missingSources      status = 1
-	wrongPartitions     status = 2
-	missingInternal     status = 3
-	shutdownApplication status = 4
-	assignmentDelayed   status = 5
-	missingTags         status = 6 // since v1
+	staleTopology          status = 0
+	missingSourceTopics    status = 1
+	incorrectlyPartitioned status = 2
+	missingInternalTopics  status = 3
+	shutdownApplication    status = 4
+	assignmentDelayed      status = 5
+	missingClientTags      status = 6 // since v1
 )
 
 func (s status) withDetail(detail string) kmsg.StreamsGroupHeartbeatResponseStatus {
 	return kmsg.StreamsGroupHeartbeatResponseStatus{StatusCode: int8(s), StatusDetail: detail}
 }
 
-// plan is a topology resolved against the existing topics.
+// plan is the result of resolving a topology against the existing topics: the number of tasks, and the internal topics
+// to create.
 type plan struct {
 	// problem is the status that explains why there are no tasks yet, or nil if the topology is ready.
 	problem *kmsg.StreamsGroupHeartbeatResponseStatus
@@ -53,8 +54,8 @@ type topologyResolver struct {
 	counts map[string]int32
 }
 
-// resolveTopology computes the plan for a topology. It returns an error if the topology could never become ready,
-// whichever topics are created.
+// resolveTopology computes the plan for a topology. It returns an error if the topology is invalid, so that creating
+// topics can't make it ready.
 func resolveTopology(t *topology, topics modern.Topics) (*plan, *metadata.APIError) {
 	a := topologyResolver{t, topics, map[string]int32{}}
 	problem := a.checkSources()
@@ -90,7 +91,8 @@ func (a *topologyResolver) checkSources() *kmsg.StreamsGroupHeartbeatResponseSta
 	if len(missing) == 0 {
 		return nil
 	}
-	return new(missingSources.withDetail("source topics are missing: " + summarize(slices.Sorted(maps.Keys(missing)))))
+	return new(missingSourceTopics.withDetail("source topics are missing: " +
+		summarize(slices.Sorted(maps.Keys(missing)))))
 }
 
 // resolveRepartition determines the partition count of each repartition topic. It uses the count that the application
@@ -161,10 +163,10 @@ func (a *topologyResolver) largestInput(s *subtopology) int32 {
 	return n
 }
 
-// copartition gives copartitioned topics the same partition count. The partition count of the source topics takes
-// precedence. If there are no source topics, the repartition topics with a fixed partition count determine it; as in
-// Kafka, all such topics in the entire topology are considered. If there are none of those either, the largest
-// partition count is used.
+// copartition gives copartitioned topics the same partition count, which is that of the source topics in their
+// copartition group. If that group has no source topics, the count is that of the repartition topics for which the
+// application has fixed one. As in Kafka, these may be anywhere in the topology. If there are no such topics either,
+// the largest partition count in the copartition group is used.
 func (a *topologyResolver) copartition() *kmsg.StreamsGroupHeartbeatResponseStatus {
 	var fixed []string
 	for i := range a.t.subtopologies {
@@ -187,7 +189,7 @@ func (a *topologyResolver) copartition() *kmsg.StreamsGroupHeartbeatResponseStat
 				n, same, sources = fixedCount, fixedSame, fixed
 			}
 			if !same {
-				return new(wrongPartitions.withDetail("these topics must have the same number of partitions: " +
+				return new(incorrectlyPartitioned.withDetail("these topics must have the same number of partitions: " +
 					summarize(sources)))
 			}
 			for _, i := range g.RepartitionSourceTopics {
@@ -198,7 +200,8 @@ func (a *topologyResolver) copartition() *kmsg.StreamsGroupHeartbeatResponseStat
 			for _, i := range g.RepartitionSourceTopics {
 				r := s.RepartitionSourceTopics[i]
 				if r.NumPartitions != 0 && a.count(r.Topic) != n {
-					return new(wrongPartitions.withDetail(fmt.Sprintf("repartition topic %s must have %d partitions", r.Topic, n)))
+					return new(incorrectlyPartitioned.withDetail(fmt.Sprintf(
+						"repartition topic %s must have %d partitions, like the topics that it is copartitioned with", r.Topic, n)))
 				}
 				a.counts[r.Topic] = n
 			}
@@ -255,8 +258,8 @@ func (a *topologyResolver) plan() (*plan, *metadata.APIError) {
 		case !exists:
 			missing[info.Topic] = newTopic(info, wants)
 		case has != wants:
-			return &plan{problem: new(wrongPartitions.withDetail(
-				fmt.Sprintf("topic %s has %d partitions, but needs %d", info.Topic, has, wants)))}, nil
+			return &plan{problem: new(incorrectlyPartitioned.withDetail(
+				fmt.Sprintf("internal topic %s has %d partitions, but the topology requires %d", info.Topic, has, wants)))}, nil
 		}
 	}
 	if len(missing) > 0 {
@@ -264,7 +267,7 @@ func (a *topologyResolver) plan() (*plan, *metadata.APIError) {
 		for _, name := range names {
 			p.missing = append(p.missing, missing[name])
 		}
-		p.problem = new(missingInternal.withDetail("internal topics are missing: " + summarize(names)))
+		p.problem = new(missingInternalTopics.withDetail("internal topics are missing: " + summarize(names)))
 	}
 	return p, nil
 }

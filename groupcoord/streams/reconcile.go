@@ -4,8 +4,8 @@ import (
 	"maps"
 )
 
-// reconcile returns the member's next state on the way to its target assignment. It also takes the tasks that the
-// member reports owning, which are valid only if known is set. It returns false if the member must rejoin.
+// reconcile returns the member's next state on the way to its target assignment. has holds the tasks that the member
+// reports owning, and is valid only if known is set. ok is false if the member must rejoin.
 func (g *Group) reconcile(m *member, target tasksByRole, targetEpoch int32, has tasksByRole,
 	known bool) (_ *member, ok bool) {
 	hasRevoked := func(d tasksByRole) bool { return known && !has.intersects(d) }

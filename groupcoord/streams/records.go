@@ -18,7 +18,8 @@ type (
 		readyTopology int32
 		// settings are the configs with which the last assignment was computed.
 		settings []pair
-		// These epochs belong to Kafka's Java topology plug-ins, which kbroker doesn't run. They are preserved unchanged.
+		// These epochs are used by Kafka's Java topology plug-ins, which kbroker doesn't run. kbroker writes back the values
+		// that it has read.
 		storedTopologyEpoch, failedTopologyEpoch int32
 	}
 	// topologyValue is StreamsGroupTopologyValue.
@@ -37,7 +38,7 @@ type (
 		endpoint  *endpoint
 		tags      []pair // sorted by key
 	}
-	// endpoint is where other instances can query the member's state.
+	// endpoint is the address (application.server) at which other instances can query the member's state.
 	endpoint struct {
 		host string
 		port uint16

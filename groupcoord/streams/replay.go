@@ -5,7 +5,7 @@ import (
 	"github.com/kbroker/kbroker/internal/coord/schema"
 )
 
-// Replay implements modern.Group. After compaction the records of a member may come in any order.
+// Replay implements modern.Group. After log compaction, a member's records may be replayed in any order.
 func (g *Group) Replay(kind int16, subkey string, value []byte) (err error) {
 	if value == nil {
 		g.replayTombstone(kind, subkey)
@@ -94,12 +94,12 @@ func (g *Group) removeFromCounts(m *member) {
 
 // setAssignment replaces a member's tasks.
 func (g *Group) setAssignment(m *member, assigned, revoking tasksByRole) {
-	g.count(m.processID, -1, m.assigned, m.revoking)
+	g.countOwners(m.processID, -1, m.assigned, m.revoking)
 	m.assigned, m.revoking, m.endpointCache = assigned, revoking, nil
-	g.count(m.processID, 1, assigned, revoking)
+	g.countOwners(m.processID, 1, assigned, revoking)
 }
 
-func (g *Group) count(process string, by int, has ...tasksByRole) {
+func (g *Group) countOwners(process string, by int, has ...tasksByRole) {
 	for _, d := range has {
 		for r := range numRoles {
 			for t := range d[r] {

@@ -103,8 +103,8 @@ func (t tasks) bySubtopology() []taskIDs {
 	return groupBySubtopology(all, t)
 }
 
-// groupBySubtopology sorts tasks and groups them by subtopology. The second argument provides the epoch of each task. A
-// task that isn't in it gets epoch 0.
+// groupBySubtopology sorts tasks and groups them by subtopology. The map since holds the epoch at which each task was
+// assigned. A task that isn't in the map gets epoch 0.
 func groupBySubtopology(all []task, since tasks) []taskIDs {
 	slices.SortFunc(all, compareTasks)
 	ids, numbers := []taskIDs{}, make([]int32, 2*len(all))

@@ -120,7 +120,7 @@ func checkSubtopology(s *subtopology) string {
 	for _, g := range s.CopartitionGroups {
 		if !within(g.SourceTopics, len(s.SourceTopics)) ||
 			!within(g.RepartitionSourceTopics, len(s.RepartitionSourceTopics)) {
-			return "a copartition group refers to an unknown topic"
+			return "a copartition group refers to an unknown topic (a topic index is out of range)"
 		}
 	}
 	return ""

@@ -1,8 +1,7 @@
 // Package ingest is the single path by which a client's records enter a topic, whether they arrive in a Produce
 // request, through the control API or as a change to the schema registry. It applies the rules that depend on the
-// topic: clients cannot write to internal topics, and topics can require registered schemas. The rules for the batch
-// itself (format, size, timestamps, sequence numbers) are enforced by the log, and leadership is checked by the
-// partition.
+// topic: clients cannot write to internal topics, and topics can require registered schemas. The batch itself (format,
+// size, timestamps, sequence numbers) is validated by package storage, and leadership is checked by replica.Partition.
 //
 // The package has no state. It reads a topic's configs from the metadata image that it is given.
 package ingest
@@ -25,7 +24,8 @@ const adminClientID = "__admin_client"
 // ErrInternalTopic is the error for a write to a topic that only coordinators may write to.
 var ErrInternalTopic = fmt.Errorf("clients cannot write to an internal topic: %w", kerr.InvalidTopicException)
 
-// ErrRegistryUnavailable means that a batch could not be validated. Nothing was written, and the client may retry.
+// ErrRegistryUnavailable means that a batch could not be validated because the schema registry is unavailable. Nothing
+// was written, and the client may retry.
 var ErrRegistryUnavailable = fmt.Errorf("the schema registry is unavailable: %w", kerr.LeaderNotAvailable)
 
 // SchemaValidator checks records against the schema registry (*registry.Registry).
@@ -64,8 +64,9 @@ func (g Gate) Check(ctx context.Context, img *metadata.Image, topic, clientID st
 	return g.Schemas.Validate(ctx, topic, rules, b)
 }
 
-// Append checks b and appends it, in the same way as a produce request with acks=all. It does not wait for the commit.
-// If leaderEpoch is not nil, the append fails unless that is the partition's leader epoch.
+// Append checks b and appends it, in the same way as a produce request with acks=all. Unlike such a request, it doesn't
+// wait for the batch to be replicated. If leaderEpoch is not nil, the append fails unless that is the partition's
+// leader epoch.
 func (g Gate) Append(ctx context.Context, img *metadata.Image, p *replica.Partition, b batch.Batch,
 	leaderEpoch *int32) (storage.AppendInfo, error) {
 	if err := g.Check(ctx, img, p.Name().Topic, "", b); err != nil {

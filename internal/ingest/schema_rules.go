@@ -19,8 +19,8 @@ const (
 
 // SchemaRule is a topic's schema validation rule for its keys or its values. A null key or value is always valid.
 type SchemaRule struct {
-	// If ID is set, a key or value must carry the ID of a schema that is registered under the subject. If Payload is set,
-	// it must also be decodable with that schema. Payload implies ID.
+	// If ID is set, a key or value must carry the ID of a schema that is registered under the subject that Strategy
+	// derives. If Payload is set, it must also be decodable with that schema. Payload implies ID.
 	ID, Payload bool
 	Strategy    Strategy
 }

@@ -137,9 +137,8 @@ func (d *Driver[G]) ShowLog(kinds map[int16]string) {
 	}
 }
 
-// RoundTrip checks that decoding a record written by Kafka with the function read, and encoding it again, gives the
-// same bytes. Each line of the file has a key and a value in hex. kinds is the expected number of distinct record
-// types.
+// RoundTrip checks that records written by Kafka yield the same bytes when they are decoded with read and encoded
+// again. Each line of the file has a key and a value in hex. kinds is the expected number of distinct record types.
 func RoundTrip(t *testing.T, file string, kinds int,
 	read func(kind int16, subkey string, value []byte) (schema.Record, error)) {
 	text, err := os.ReadFile(file)

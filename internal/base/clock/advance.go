@@ -11,17 +11,17 @@ const (
 	year = 365 * 24 * time.Hour
 	// maxAhead is how far a clock may be ahead of the system clock. The limit keeps timestamps from overflowing.
 	maxAhead = 100 * year
-	// maxElapsed limits the sum of all advances, including those before a reset, because a time.Duration overflows at
-	// about 292 years.
+	// maxElapsed limits the sum of all advances since the clock was created, even across Reset, because a time.Duration
+	// overflows at about 292 years.
 	maxElapsed = 290 * year
 )
 
-// ErrMove is returned for an invalid advance.
+// ErrMove is the error that Advance wraps if the duration is negative or too large.
 var ErrMove = errors.New("invalid clock advance")
 
-// Advance moves the clock forward by d, waits for all work that this triggers, and returns a summary of that work. The
-// clock is stopped during the advance, and resumes afterwards unless it is frozen. If ctx is cancelled, the clock stays
-// at the time that it has reached.
+// Advance moves the clock forward by d, waits for all work that this triggers, and returns a summary of that work.
+// During the advance, the clock doesn't follow the system clock. Afterwards it runs again, unless it is frozen. If ctx
+// is cancelled, the clock stays at the time that it has reached.
 func (c *Clock) Advance(ctx context.Context, d time.Duration) (Due, error) {
 	if d < 0 {
 		return Due{}, fmt.Errorf("%w: %v is negative; the clock only moves forward. To return to the system time, "+
@@ -49,8 +49,8 @@ func (c *Clock) Advance(ctx context.Context, d time.Duration) (Due, error) {
 	if err == nil {
 		c.moveTo(from + d)
 	} else {
-		err = fmt.Errorf("the clock advanced by %v of the requested %v, because a task that became due hasn't completed: %w",
-			c.Elapsed()-from, d, err)
+		err = fmt.Errorf("the clock advanced by only %v of the requested %v, because work triggered by a timer "+
+			"did not complete in time: %w", c.Elapsed()-from, d, err)
 	}
 	c.advancing = false
 	if !c.frozen {
@@ -102,8 +102,8 @@ func (c *Clock) next(target time.Duration) (firing, bool) {
 	return firing{t, c.Hold()}, true
 }
 
-// planRounds schedules each periodic task for its next run (round) that has work to do. It is called at the start of an
-// advance, whenever c.changes has increased, and at the end of the advance.
+// planRounds sets the timer of each periodic task to the task's next round that has work to do. planRounds is called at
+// the start of an advance, whenever c.changes has increased, and at the end of the advance.
 func (c *Clock) planRounds(target time.Duration) {
 	type planned struct {
 		t  *Timer

@@ -16,11 +16,11 @@ type Clock struct {
 	mu sync.Mutex
 	// frozen is true after Freeze. The clock is also stopped during an advance.
 	frozen bool
-	// advancing is true while Advance is running. The field due counts the events that this advance has triggered so far.
+	// advancing is true while Advance is running. due counts the events that the running advance has triggered so far.
 	advancing bool
 	due       Due
-	// changes is incremented by events that may give a periodic task new work, such as those that RecordDue reports. An
-	// advance that sees a new value reschedules the periodic tasks.
+	// changes is incremented whenever a periodic task may have new work, for example when RecordDue is called. Advance
+	// reschedules the periodic tasks when it sees a new value.
 	changes int
 	timers  timerHeap
 	rounds  timerHeap
@@ -118,7 +118,7 @@ func (c *Clock) Reset() {
 // State is a snapshot of a clock.
 type State struct {
 	Now time.Time `json:"now" jsonschema:"the broker's current time"`
-	// Ahead is the offset from the system clock. It is negative after the clock has been frozen for a while.
+	// Ahead is how far the clock is ahead of the system clock. It can be negative, because a frozen clock falls behind.
 	Ahead  time.Duration `json:"-"`
 	Frozen bool          `json:"frozen" jsonschema:"whether the clock is frozen"`
 }

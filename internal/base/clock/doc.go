@@ -1,8 +1,8 @@
-// Package clock provides the time that users of a broker can observe: group sessions, transactions, retention, expiry
-// and record timestamps. Tests can freeze and advance it. Several brokers may share a clock.
+// Package clock provides the broker's clock, which is used for session and transaction timeouts, retention, expiration
+// and record timestamps. Tests can freeze it and move it forward (an "advance"). Several brokers may share a clock.
 //
-// Until it is advanced or frozen, a Clock behaves like the system clock: Now costs one atomic load more than time.Now,
-// and timers are ordinary runtime timers. All methods are safe for concurrent use.
+// Until it is advanced or frozen, a Clock behaves like the system clock: Now adds only one atomic load to the cost of
+// time.Now, and timers are ordinary runtime timers. All methods are safe for concurrent use.
 //
 // # Advance
 //
@@ -11,8 +11,8 @@
 // until the timer's function has returned, and until any work that the function started elsewhere and marked with Hold
 // has completed.
 //
-// A periodic task (Rounds) reports when it has work. An advance skips the rounds in which it has none, so that
-// advancing by a week takes milliseconds.
+// Each run of a periodic task is called a round (see Rounds). An advance skips the rounds in which the task would have
+// nothing to do, so that advancing by a week takes milliseconds.
 //
 // # What uses the system clock
 //

@@ -20,7 +20,8 @@ type Due struct {
 	TokensExpired       int `json:"tokensExpired" jsonschema:"delegation tokens that expired"`
 }
 
-// RecordDue counts time-triggered events. They are reported only if they occur during an advance.
+// RecordDue counts events that timers have triggered, so that Advance can return them. Outside an advance, it does
+// nothing.
 func (c *Clock) RecordDue(d Due) {
 	if d == (Due{}) {
 		return

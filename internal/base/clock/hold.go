@@ -11,9 +11,9 @@ type Hold struct {
 	wave uint64
 }
 
-// Hold marks the start of work that an advance must wait for because a timer may have triggered it, such as an
-// uncommitted write or the markers of a transaction. Release marks the end of the work. If the work continues in
-// another goroutine or component, the new owner must take its own Hold before the first one is released.
+// Hold makes Advance wait until the returned hold is released. Take a hold for work that a timer may have started, such
+// as committing a write or writing transaction markers. If the work continues in another goroutine or component, that
+// code must take its own hold before the first one is released.
 func (c *Clock) Hold() Hold { return c.holds.add() }
 
 // Release ends a hold. Call it once.
@@ -24,17 +24,19 @@ func (h Hold) Release() {
 }
 
 // maxHoldChain is the maximum number of consecutive holds in one operation, each taken before the previous one is
-// released. The longest chain is a transaction timeout: the timer, the PrepareAbort record, the write barrier, the
-// markers, the markers' coordinator shard, and the CompleteAbort record.
+// released. The longest chain, a transaction timeout, has six: the timer fires, PrepareAbort is written, the
+// transaction coordinator waits for its earlier writes, the markers are written, the group coordinator writes its
+// marker, and CompleteAbort is written. The value 8 leaves a margin.
 const maxHoldChain = 8
 
 // holds counts the work that an advance waits for. Clients keep starting new work, so the total may never reach zero.
-// Holds are therefore grouped into generations, called waves. An advance starts a new wave and waits for all earlier
-// ones to finish, and repeats this up to maxHoldChain times.
+// Holds are therefore grouped into generations, called waves. An advance starts a new wave and waits until the holds of
+// all earlier waves are released. That work may have taken new holds, so the advance repeats this up to maxHoldChain
+// times.
 type holds struct {
 	mu   sync.Mutex
 	wave uint64
-	// open counts the holds of each wave that has any.
+	// open is the number of unreleased holds in each wave. Waves without any have no entry.
 	open map[uint64]int
 	// completed is closed when a wave has completed. It is nil if no advance is waiting.
 	completed chan struct{}
@@ -89,8 +91,8 @@ func (h *holds) settle(ctx context.Context) error {
 	return nil
 }
 
-// pending returns the number of waves that have open holds, and how many of those are no newer than the given wave. The
-// returned channel is closed when a wave completes.
+// pending returns the number of waves that have unreleased holds: in total, and among the waves up to and including
+// last. The returned channel is closed when a wave completes.
 func (h *holds) pending(last uint64) (all, earlier int, ended <-chan struct{}) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

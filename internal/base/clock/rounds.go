@@ -25,13 +25,13 @@ type Rounds struct {
 	wasIdle bool
 }
 
-// Rounds starts a periodic task. It takes the delay before the first round, and the interval between the end of a round
-// and the start of the next.
+// Rounds starts a periodic task. first is the delay before the first round, and interval is the time between the end of
+// a round and the start of the next.
 //
 // An advance skips the rounds that have no work, and ends with one extra round if work has become due since the last
 // round. The due callback reports whether a round would have work at a given wall-clock time. Once the callback returns
-// true, it must keep doing so until that work is done. It is called with no lock held. If it is nil, no round is
-// skipped.
+// true, it must keep doing so until that work is done. The callback is called with no lock held. If due is nil, no
+// round is skipped.
 func (c *Clock) Rounds(first, interval time.Duration, due func(wallMillis int64) bool) *Rounds {
 	r := &Rounds{c: make(chan struct{}, 1), interval: max(interval, time.Millisecond), due: due}
 	r.C = r.c
@@ -59,7 +59,8 @@ func (r *Rounds) begin(h Hold) {
 	r.c <- struct{}{} // never blocks: EndRound has drained the channel
 }
 
-// Begin starts an unscheduled round. It does nothing if a round is running.
+// Begin marks the start of a round that the task runs on its own initiative, so that an advance waits for it. It does
+// nothing if a round is already running.
 func (r *Rounds) Begin() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -76,7 +77,7 @@ func (r *Rounds) SetInterval(d time.Duration) {
 	r.interval = max(d, time.Millisecond)
 }
 
-// EndRound ends a round. The argument says whether the round found any work to do.
+// EndRound ends a round and schedules the next one. worked is whether the round found any work to do.
 func (r *Rounds) EndRound(worked bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -106,9 +107,9 @@ func (r *Rounds) Stop() {
 	r.hold = Hold{}
 }
 
-// next returns the time of the next round that has work. Work that becomes due only at target gets a final round at
-// that time. If there is no work up to target, next returns the first round after target. wallMillis converts the
-// clock's monotonic time to wall-clock time.
+// next returns the time of the next round that has work, during an advance to target. If work becomes due between the
+// last regular round and target, next returns target, for one extra round. If there is no work up to target, next
+// returns the first round after target. wallMillis converts the clock's monotonic time to wall-clock time.
 func (r *Rounds) next(now, target time.Duration, wallMillis func(time.Duration) int64) time.Duration {
 	r.mu.Lock()
 	at, interval, due, wasIdle := r.first, r.interval, r.due, r.wasIdle

@@ -80,8 +80,8 @@ func (c *Clock) earliest() *Timer {
 	}
 }
 
-// arm sets the system timer for the earliest deadline. If that deadline has moved to a later time, the alarm is kept
-// and fires once without effect. The caller holds mu.
+// arm sets the system timer for the earliest deadline. If that deadline has moved to a later time, the system timer is
+// left unchanged, and fires once without effect. The caller holds mu.
 func (c *Clock) arm() {
 	t := c.earliest()
 	if s := c.shift.Load(); t == nil || s != nil && !s.stopped.IsZero() {

@@ -13,6 +13,6 @@ const Checked = true
 func Check(mu sync.Locker) {
 	if l, ok := mu.(interface{ TryLock() bool }); ok && l.TryLock() {
 		mu.Unlock()
-		panic("held: the mutex isn't locked")
+		panic("held.Check: a function was called without holding the mutex that it requires")
 	}
 }

@@ -68,8 +68,7 @@ type Set struct {
 	loggers map[string]*entry // the map never changes after New
 }
 
-// entry is the level of one logger. The field own is true if the level was set for this logger rather than inherited
-// from root.
+// entry is the level of one logger. If own is false, the level is inherited from the root logger.
 type entry struct {
 	effective slog.LevelVar
 	own       bool

@@ -1,6 +1,6 @@
 // Package offsets implements the rules for consumer lag and for resetting offsets. The commands, the console, the
-// control API and the metrics all use them, so that their results are consistent. It does no I/O: callers list the
-// offsets and pass them in.
+// control API and the metrics all use them, so that their results are consistent. The package does no I/O: callers
+// fetch the partitions' offsets and pass them in.
 package offsets
 
 import "math"

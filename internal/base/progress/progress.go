@@ -29,8 +29,8 @@ const (
 	lines
 )
 
-// styleOf chooses the style from the output's file type. A container's log is a pipe, and a systemd unit's log is a
-// socket.
+// styleOf chooses the style from the output's file type. A pipe or socket usually leads to another program, and shows
+// no progress. The exceptions are a container, whose log is a pipe, and a systemd unit, whose log is a socket.
 func styleOf(mode fs.FileMode, getenv func(string) string, pid int) style {
 	switch {
 	case mode&fs.ModeCharDevice != 0 && getenv("TERM") != "dumb":
@@ -104,8 +104,8 @@ func (m *Meter) Close() {
 	})
 }
 
-// LineWriter returns a writer for complete lines that may go to the same terminal as the bar. It erases the bar before
-// each write.
+// LineWriter wraps w, which may be the terminal that shows the bar, so that the bar is erased before each write. Each
+// write must consist of complete lines.
 func (m *Meter) LineWriter(w io.Writer) io.Writer {
 	if m == nil {
 		return w

@@ -12,8 +12,8 @@ import (
 	"golang.org/x/text/encoding/unicode"
 )
 
-// Decode decodes a text file saved on any operating system: UTF-8 or UTF-16, with or without a byte-order mark. Bytes
-// that are valid in neither encoding are left unchanged; use CheckUTF8 to detect them.
+// Decode decodes a text file saved on any operating system: UTF-8 or UTF-16, with or without a byte-order mark. Invalid
+// UTF-8 is left unchanged; use CheckUTF8 to detect it.
 func Decode(content []byte) (string, error) {
 	if order, ok := utf16Order(content); ok {
 		decoded, err := unicode.UTF16(order, unicode.UseBOM).NewDecoder().Bytes(content)

@@ -10,8 +10,9 @@ import (
 	"unicode/utf8"
 )
 
-// Printable makes untrusted text safe to show on one line of a web page or terminal. It escapes invalid UTF-8 and
-// control characters, which could be terminal commands, using Go's escape syntax. Other text is unchanged.
+// Printable makes untrusted text safe to show on one line of a web page or terminal. It replaces invalid UTF-8 and
+// control characters with Go escape sequences, because a terminal could interpret them as commands. Other text is
+// unchanged.
 func Printable(s string) string {
 	if strings.IndexFunc(s, isNotPrintableASCII) < 0 || utf8.ValidString(s) && strings.IndexFunc(s, isHidden) < 0 {
 		return s
@@ -43,8 +44,8 @@ func isHidden(r rune) bool {
 	return !unicode.IsGraphic(r) && r != nonJoiner && r != joiner
 }
 
-// PrintableJSON replaces hidden characters (those that Printable would escape) with JSON escapes. JSON encoders escape
-// only some control characters.
+// PrintableJSON replaces hidden characters (those that Printable would escape) with JSON escapes. This is needed
+// because JSON encoders escape only some control characters.
 func PrintableJSON(document []byte) []byte {
 	needsEscape := func(r rune) bool { return r != '\n' && isHidden(r) } // keep the newlines between values
 	if bytes.IndexFunc(document, needsEscape) < 0 {

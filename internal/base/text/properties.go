@@ -82,7 +82,8 @@ func cutProperty(line string) (key, value string) {
 	return key, value
 }
 
-var errEscape = errors.New(`\u needs four hexadecimal digits. Write a backslash as \\, or use / in a path`)
+var errEscape = errors.New(`invalid escape: \u must be followed by four hexadecimal digits. ` +
+	`Write a backslash as \\, or use / in a path`)
 
 // unescape replaces Java's escapes. A backslash before any other character is dropped.
 func unescape(s string) (string, error) {

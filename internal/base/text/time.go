@@ -61,9 +61,8 @@ func parseDuration(s string) (time.Duration, bool) {
 var timeLayouts = [...]string{time.RFC3339, "2006-01-02T15:04Z07:00", "2006-01-02T15:04:05", "2006-01-02T15:04",
 	time.DateOnly}
 
-// ParseTime parses an RFC 3339 timestamp, in which a space may replace the T, and the zone, the seconds or the whole
-// time of day may be omitted. It ignores case. A timestamp without a zone is in loc, and a date without a time means
-// midnight.
+// ParseTime parses an RFC 3339 timestamp, ignoring case. A space may replace the T. The zone, the seconds or the whole
+// time of day may be omitted. A timestamp without a zone is in loc, and a date without a time means midnight.
 func ParseTime(s string, loc *time.Location) (time.Time, error) {
 	normalized := strings.Replace(strings.Join(strings.Fields(strings.ToUpper(s)), " "), " ", "T", 1)
 	for _, layout := range timeLayouts {

@@ -3,7 +3,7 @@ package timeheap
 
 import "container/heap"
 
-// Entry is an item with a deadline, in a unit that its owner chooses. It is in at most one Heap.
+// Entry is an item with a deadline. The caller chooses the unit of the deadline. An entry is in at most one Heap.
 type Entry[T any] struct {
 	// At is the deadline, and Order breaks ties. Both may change while the entry is in a heap, provided that Put is called
 	// afterwards.
