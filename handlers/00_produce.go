@@ -17,11 +17,11 @@ import (
 // AV-03 in kafka-rules.md).
 //
 // The request has one batch for each partition. Batches are appended immediately, in arrival order. With acks=-1, the
-// response waits until the high watermark has passed all of them. With acks=0 there is no response, and an error closes
-// the connection.
+// response waits until every batch is committed (below its partition's high watermark). With acks=0 there is no
+// response, and an error closes the connection.
 //
 //	v5   log start offset              v8   record errors and error message
-//	v9   flexible                      v10  current leader, if it is another broker (KIP-951)
+//	v9   flexible                      v10  current leader, if another broker leads (KIP-951)
 //	v13  topic IDs instead of names
 
 // produceZstdSince is the first version that supports zstd (KIP-110).
@@ -46,7 +46,7 @@ type produceTopic struct {
 	rows []produceRow
 }
 
-// setError sets the entry's error. Its offsets and times become -1 (PROD-16).
+// setError sets the entry's error. The entry's offsets and log append time become -1 (PROD-16).
 func (row *produceRow) setError(code int16) {
 	row.code = code
 	row.info = storage.AppendInfo{FirstOffset: -1, LastOffset: -1, LogAppendTimeMillis: -1, LogStartOffset: -1}
@@ -58,7 +58,8 @@ type produceCall struct {
 	r       *wire.Request
 	topics  []produceTopic
 	pending []pendingAppend
-	// verifications holds the transaction verification result of each partition, in request order. It may be empty.
+	// verifications holds the transaction verification result of each partition, in request order. It is empty if the
+	// request needs no verification.
 	verifications []batchVerification
 	hasErrors     bool // at least one partition has failed
 	plain         bool // no entry has an error message or record errors, so plainProduceBody can encode the response
@@ -79,8 +80,8 @@ func (h *Handlers) produce(r *wire.Request) {
 	}
 }
 
-// prepare creates the response entries and validates the batches. It adds the valid batches to the given slice, and
-// returns the extended slice.
+// prepare creates the response entries and validates the batches. It returns appends, extended with the valid batches
+// that this broker must write to its logs.
 func (p *produceCall) prepare(appends []rowAppend) []rowAppend {
 	h, r, req := p.h, p.r, p.r.Body.(*kmsg.ProduceRequest)
 	p.topics, p.plain = make([]produceTopic, len(req.Topics)), true
@@ -167,8 +168,8 @@ func (p *produceCall) finish() {
 	}
 }
 
-// firstError returns an error that describes the first failed partition. It is used as the reason for closing the
-// connection.
+// firstError returns an error that describes the first failed partition. With acks=0, that error is the reason for
+// closing the connection.
 func (p *produceCall) firstError() error {
 	for _, t := range p.topics {
 		for _, row := range t.rows {
@@ -179,15 +180,15 @@ func (p *produceCall) firstError() error {
 			if topic := p.h.Metadata.Image().TopicByID(t.id); topic != nil {
 				name = topic.Name
 			}
-			return fmt.Errorf("a produce request with acks=0 failed for %s-%d: %w", name, row.partition,
+			return fmt.Errorf("a produce request with acks=0 failed for partition %s-%d: %w", name, row.partition,
 				kerr.ErrorForCode(row.code))
 		}
 	}
 	return nil
 }
 
-// rejectsTransaction reports whether the request must be rejected because it has transactional batches, and its
-// transactional ID is either missing or not authorized for this client (TXN-18).
+// rejectsTransaction reports whether the request must be rejected as a whole (TXN-18). That is the case if it has
+// transactional batches but no transactional ID, or an ID that the client isn't authorized to use.
 func (h *Handlers) rejectsTransaction(r *wire.Request, req *kmsg.ProduceRequest, batches []parsedBatch) bool {
 	if req.TransactionID == nil {
 		return transactional(batches)
@@ -239,14 +240,14 @@ func (p *produceCall) check(req *kmsg.ProduceRequest, topic string, i, j int, se
 	return part, verification.Point(), nil
 }
 
-// rowError is an error with a message that is sent to the client along with the error code.
-type rowError struct {
+// errorWithMessage is an error with a message that is sent to the client along with the error code.
+type errorWithMessage struct {
 	err     error
 	message string
 }
 
-func (e *rowError) Error() string { return e.err.Error() + ": " + e.message }
-func (e *rowError) Unwrap() error { return e.err }
+func (e *errorWithMessage) Error() string { return e.err.Error() + ": " + e.message }
+func (e *errorWithMessage) Unwrap() error { return e.err }
 
 func (p *produceCall) fail(row *produceRow, err error) {
 	row.setError(p.h.code(err))
@@ -258,7 +259,7 @@ func (p *produceCall) fail(row *produceRow, err error) {
 			row.message = &rejected.Message
 		}
 	}
-	var withMessage *rowError
+	var withMessage *errorWithMessage
 	if errors.As(err, &withMessage) {
 		row.message = &withMessage.message
 	}

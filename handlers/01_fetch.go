@@ -19,20 +19,20 @@ import (
 // error, the fetch is parked for up to max_wait (fetch_parked.go). A parked fetch uses no goroutine; it is woken when
 // one of its partitions changes. Records are sent as they are stored (fetch_response.go).
 //
-// A partition returns nothing while its records are being downloaded from tiered storage. Unless the other partitions
-// satisfy min_bytes, the fetch waits for the download, for up to remote.fetch.max.wait.ms instead of max_wait (rule
-// FETCH-36 in kafka-rules.md).
+// A partition returns no records while they are being downloaded from tiered storage. Unless the other partitions
+// satisfy min_bytes, the fetch waits for the download. The timeout is then remote.fetch.max.wait.ms instead of max_wait
+// (rule FETCH-36 in kafka-rules.md).
 //
 //	v7   sessions (KIP-227, fetch_session.go)   v11  rack ID
 //	v12  flexible; diverging epochs             v13  topic IDs
-//	v15  the replica ID is a tagged field       v16  current leader, if it is another broker
+//	v15  the replica ID is a tagged field       v16  current leader, if another broker leads
 
 // fetchPartition is one partition of a fetch, as it appears in the request.
 type fetchPartition struct {
 	topic     string // empty from v13 on, which uses topic IDs
 	id        metadata.TopicID
 	partition int32
-	resolved  string // the topic name that the session has cached for the ID; "" if the topic never existed
+	resolved  string // the topic name for id, which a session caches; "" if no lookup has found it
 
 	offset             int64
 	maxBytes           int32
@@ -48,7 +48,7 @@ type fetchRow struct {
 	read    replica.ReadResult
 
 	preferred    int32 // the replica from which the consumer should read instead
-	hasPreferred bool  // true if the field preferred is valid
+	hasPreferred bool  // true if preferred is set
 
 	wasRead    bool  // the partition has been read at least once without an error
 	endSegment int64 // the segment that held the last readable offset when the partition was first read
@@ -65,15 +65,15 @@ type fetchCall struct {
 
 	minBytes, maxBytes int64
 	maxWait            time.Duration
-	last               bool // if set, respond after the next read, even if it returns less than min_bytes
+	finalRead          bool // if set, respond after the next read, even if it returns less than min_bytes
 	downloading        bool // in the last read, a partition was waiting for tiered storage
 	isolation          replica.Isolation
 	replicaID          int32
 	rack               string // the consumer's rack
 
 	// all holds every response entry, in response order. It starts with the readable partitions (f.rows), followed by the
-	// partitions that don't exist or that the client isn't authorized to read. Errors in the second group don't end the
-	// wait for min_bytes (FETCH-07).
+	// partitions that don't exist or that the client isn't authorized to read. The errors of these remaining partitions
+	// don't end the wait for min_bytes (FETCH-07).
 	all  []fetchRow
 	rows []fetchRow // partitions that exist and may be read, in the order of the request
 }
@@ -109,7 +109,7 @@ func (h *Handlers) fetch(r *wire.Request) {
 		f.respondError(kerr.InvalidRequest.Code, errorRows(req, kerr.InvalidRequest.Code))
 		return
 	}
-	f.last = f.maxWait <= 0
+	f.finalRead = f.maxWait <= 0
 	f.read()
 	if f.downloading {
 		f.maxWait, f.minBytes = time.Duration(h.settings.remoteFetchMaxWait.Load()), max(f.minBytes, 1)
@@ -202,7 +202,7 @@ func (f *fetchCall) read() {
 			CurrentLeaderEpoch: row.request.currentLeaderEpoch, LastFetchedEpoch: row.request.lastFetchedEpoch,
 			ToLogEnd:     f.replicaID == debugReplica && f.isolation == replica.ReadUncommitted,
 			FromFollower: f.replicaID == consumerReplica && f.r.Version >= followerFetchSince, // see rule FETCH-28
-			Acknowledged: f.last,
+			Acknowledged: f.finalRead,
 		}
 		if image != nil {
 			if row.preferred, row.hasPreferred = f.preferred(row, image); row.hasPreferred {
@@ -241,8 +241,8 @@ func (f *fetchCall) read() {
 // NOT_LEADER_OR_FOLLOWER.
 const storageErrorSince = 6
 
-// replicaFetchSince is the oldest version that followers use. It is the first that has the follower's broker epoch
-// (KIP-903).
+// replicaFetchSince is the oldest version that followers use. It is the first version that includes the follower's
+// broker epoch (KIP-903).
 const replicaFetchSince = 15
 
 // debugReplica is the replica ID of a debugging consumer, which may read up to the log end offset.
@@ -335,8 +335,8 @@ func errorRows(req *kmsg.FetchRequest, code int16) []kmsg.FetchResponseTopic {
 	return topics
 }
 
-// respond sends the records that were read. If the fetch has a session, partitions without changes are omitted, and the
-// request fails if a newer request has arrived for the same session.
+// respond sends the records that were read. An incremental fetch omits the partitions without changes. It fails if a
+// newer request has arrived for the same session.
 func (f *fetchCall) respond() {
 	if f.throttled() {
 		return

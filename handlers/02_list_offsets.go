@@ -8,9 +8,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// ListOffsets, v1 to v11, and v0 if --kafka-version is older than 4.0. v2 added the isolation level, v4 leader epochs,
-// and v6 is flexible. minVersionOfTimestamp returns the version that introduced each special timestamp. v10 added a
-// timeout, which applies only to lookups in tiered storage (list_offsets_parked.go).
+// ListOffsets, v1 to v11, and v0 if --kafka-version is older than 4.0. v2 added the isolation level, and v4 added
+// leader epochs. v6 is flexible. v10 added a timeout, which applies only to lookups in tiered storage
+// (list_offsets_parked.go).
 
 // These special timestamps request a particular offset, such as the earliest or the latest, instead of a lookup by
 // time.
@@ -29,7 +29,8 @@ const offsetNotAvailableSince = 5
 // listOffsetsTimeoutSince is the first version that has a timeout (KIP-1075).
 const listOffsetsTimeoutSince = 10
 
-// consumerReplica is the replica ID of a consumer. Clients with other replica IDs see offsets up to the log end offset.
+// consumerReplica is the replica ID of a consumer. For any other replica ID, the latest offset is the log end offset
+// instead of the high watermark.
 const consumerReplica = -1
 
 // minVersionOfTimestamp returns the first version that supports a special timestamp (rule LOFF-07 in kafka-rules.md).
@@ -214,8 +215,8 @@ func tierBoundary(part Partition, timestamp, logStart int64) int64 {
 	}
 }
 
-// checkEpoch validates the client's current leader epoch. Only -1 skips the check, whereas Fetch skips it for any
-// negative value.
+// checkEpoch validates the client's current leader epoch. An epoch of -1 is not checked, and lower values get
+// FENCED_LEADER_EPOCH. (Fetch, in contrast, accepts any negative epoch.)
 func checkEpoch(part Partition, currentLeaderEpoch int32) error {
 	if currentLeaderEpoch < -1 {
 		return replica.ErrFencedLeaderEpoch

@@ -10,8 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Metadata (key 3) returns the brokers, the topics and their leaders, with the addresses of the listener on which the
-// request arrived.
+// Metadata (key 3) returns the brokers, the topics and their partition leaders. It lists each broker with its address
+// for the listener on which the request arrived.
 //
 //	v1   a null list means all topics and an empty list means none (in v0, an empty list means all);
 //	     controller ID, racks, is_internal
@@ -58,8 +58,8 @@ func (h *Handlers) metadata(r *wire.Request) {
 }
 
 // metadataStatus reports whether the partition leaders in this broker's metadata image can be assumed to be up to date.
-// They may be stale if the broker is disconnected from the controller or its disk is stalled, because the broker may
-// then have been fenced without knowing it.
+// They may be stale if the broker is disconnected from the controller or its disk is stalled, because the controller
+// may have fenced the broker in the meantime.
 func (h *Handlers) metadataStatus() quorum.LeaseStatus {
 	if node, ok := h.Metadata.(interface{ LeaseStatus() quorum.LeaseStatus }); ok {
 		return node.LeaseStatus()
@@ -67,7 +67,7 @@ func (h *Handlers) metadataStatus() quorum.LeaseStatus {
 	return quorum.LeaseCurrent
 }
 
-// clusterOperations returns the client's authorized operations on the cluster. It returns none if the client isn't
+// clusterOperations returns the client's authorized operations on the cluster. It returns 0 if the client isn't
 // authorized to describe the cluster.
 func (h *Handlers) clusterOperations(r *wire.Request) int32 {
 	if !h.mayCluster(r, kmsg.ACLOperationDescribe) {
@@ -103,7 +103,7 @@ func distinctNames(topics []kmsg.MetadataRequestTopic) []string {
 	return names
 }
 
-// metadataView builds a Metadata response from one image.
+// metadataView builds a Metadata response from a single metadata image.
 type metadataView struct {
 	h                   *Handlers
 	r                   *wire.Request
@@ -124,8 +124,8 @@ func (v *metadataView) brokers() {
 		row.NodeID, row.Host, row.Port, row.Rack = b.ID, host, port, b.Rack
 		v.resp.Brokers = append(v.resp.Brokers, row)
 		if v.resp.ControllerID == noController || b.ID == v.h.NodeID {
-			// Any broker can handle admin requests. Reporting this broker as the controller saves the client a
-			// connection.
+			// Any broker can handle admin requests. This broker reports itself as the controller, so that the client needs no
+			// second connection.
 			v.resp.ControllerID = b.ID
 		}
 	}
@@ -247,8 +247,8 @@ func (v *metadataView) partition(row *kmsg.MetadataResponseTopicPartition, n int
 
 func (v *metadataView) isReachable(id int32) bool { return v.reachable.has(v.h, v.img, v.r, id) }
 
-// reachableBrokers caches which brokers the client of a request can reach: those that are alive and have the request's
-// listener. It is valid for one image.
+// reachableBrokers caches which brokers the client of a request can reach: those that aren't fenced and have the
+// listener on which the request arrived. The cache is valid for one metadata image.
 type reachableBrokers struct{ known map[int32]bool }
 
 func (b *reachableBrokers) has(h *Handlers, img *metadata.Image, r *wire.Request, id int32) bool {
@@ -339,7 +339,8 @@ func (h *Handlers) newTopic(name string, img *metadata.Image) metadata.NewTopic 
 	return t
 }
 
-// logCreated logs whether a topic was created, or why not.
+// logCreated logs the result of a topic creation, unless the topic already existed. how describes what triggered the
+// creation.
 func (h *Handlers) logCreated(t metadata.CreatedTopic, how string) {
 	switch {
 	case t.Err != nil && t.Err.Kafka == kerr.TopicAlreadyExists:

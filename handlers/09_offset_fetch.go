@@ -57,9 +57,9 @@ func offsetFetchErrors(topics []kmsg.OffsetFetchRequestTopic, code int16) []kmsg
 	return rows
 }
 
-// visibleGroupOffsets removes the topics that the client isn't authorized to describe from a request older than version
-// 8. It returns the callback that sends the response. If the client requested all topics, the callback omits the
-// unauthorized ones. Otherwise it adds error entries for them.
+// visibleGroupOffsets authorizes a request of version 7 or earlier. It removes the topics that the client isn't
+// authorized to describe, and returns the callback that sends the response. If the client requested all topics, the
+// callback omits the unauthorized ones. Otherwise it adds error entries for them.
 func (h *Handlers) visibleGroupOffsets(r *wire.Request, req *kmsg.OffsetFetchRequest,
 ) func(*kmsg.OffsetFetchResponse) {
 	allowed, rejected := permitted(h, req.Topics, func(t *kmsg.OffsetFetchRequestTopic) bool {
@@ -78,8 +78,8 @@ func (h *Handlers) visibleGroupOffsets(r *wire.Request, req *kmsg.OffsetFetchReq
 	}
 }
 
-// visibleOffsets is like visibleGroupOffsets for version 8 and later, which request several groups. It also removes
-// unauthorized groups.
+// visibleOffsets is like visibleGroupOffsets for version 8 and later, in which a request can list several groups. It
+// also removes unauthorized groups.
 func (h *Handlers) visibleOffsets(r *wire.Request, req *kmsg.OffsetFetchRequest) func(*kmsg.OffsetFetchResponse) {
 	groups, rejectedGroups := permitted(h, req.Groups, func(g *kmsg.OffsetFetchRequestGroup) bool {
 		return h.mayGroup(r, kmsg.ACLOperationDescribe, g.Group)

@@ -114,7 +114,7 @@ func (f *coordinatorFinder) topic() *metadata.TopicInfo {
 }
 
 // checkKey returns an error if the key is invalid or the client isn't authorized to look up its coordinator. message is
-// nil for the errors that have no message in version 4 and later.
+// nil if Kafka sends the error without a message in version 4 and later.
 func (f *coordinatorFinder) checkKey(key string) (rejected *kerr.Error, message *string) {
 	switch f.kind {
 	case coordinatorGroup:

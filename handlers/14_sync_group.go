@@ -11,8 +11,8 @@ import (
 //	v3  instance ID (KIP-345)   v4  flexible   v5  protocol type and name, in request and response (KIP-559)
 func (h *Handlers) syncGroup(r *wire.Request) {
 	req := r.Body.(*kmsg.SyncGroupRequest)
-	// The coordinator rejects a request without a protocol, and that error takes precedence over an authorization error
-	// (rule CGRP-36 in kafka-rules.md).
+	// From v5 on, the coordinator rejects a request without a protocol type and name. That error takes precedence over an
+	// authorization error, so the ACL check is skipped (rule CGRP-36 in kafka-rules.md).
 	hasProtocol := r.Version < 5 || req.ProtocolType != nil && req.Protocol != nil
 	if hasProtocol && !h.mayGroup(r, kmsg.ACLOperationRead, req.Group) {
 		resp := req.ResponseKind().(*kmsg.SyncGroupResponse)

@@ -88,7 +88,8 @@ func (h *Handlers) checkApiVersions(r *wire.Request, req *kmsg.ApiVersionsReques
 	if r.Version < 5 {
 		return 0
 	}
-	// The client must send both IDs or neither, and they must match this broker's (AV-16).
+	// The client must send both the cluster ID and the node ID, or neither. IDs that it sends must match this broker's
+	// (AV-16).
 	id, node := req.ClusterID, req.NodeID
 	switch {
 	case id == nil && node == -1:

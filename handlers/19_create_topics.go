@@ -12,7 +12,7 @@ import (
 //
 //	v4  a partition count or replication factor of -1 selects the broker's default
 //	v5  the response has the topic's partition count, replication factor and effective configs. The configs are never
-//	    null, since that breaks the Java client
+//	    null, because the Java client fails on a null list
 //	v7  topic IDs
 //
 // The response omits the v5 fields if the client is authorized to create the topic but not to describe its configs

@@ -72,7 +72,8 @@ func (h *Handlers) deletable(r *wire.Request, requested []metadata.TopicRef, tim
 		return t.Name == nil &&
 			img.TopicByID(t.ID) == nil
 	}) {
-		// The topic may not be in this broker's metadata yet. Submitting an empty operation brings the metadata up to date.
+		// The topic may not be in this broker's metadata yet. Submitting an empty operation makes this broker catch up with
+		// the controller.
 		if _, err := h.submit(timeoutMillis, metadata.DeleteTopics{}); err != nil {
 			return nil, nil, err
 		}
@@ -80,10 +81,10 @@ func (h *Handlers) deletable(r *wire.Request, requested []metadata.TopicRef, tim
 	}
 	times := make(map[topicKey]int, len(requested))
 	for _, t := range requested {
-		times[keyOf(t)]++
+		times[topicRefKey(t)]++
 	}
 	for _, t := range requested {
-		if named := t.Name != nil; times[keyOf(t)] > 1 || named == (t.ID != metadata.TopicID{}) {
+		if named := t.Name != nil; times[topicRefKey(t)] > 1 || named == (t.ID != metadata.TopicID{}) {
 			allowed = append(allowed, t) // a duplicate or malformed entry, which the controller rejects regardless of ACLs
 		} else if row := h.checkDeleteTopic(r, img, t); row.Err != nil {
 			rejected = append(rejected, row)
@@ -94,7 +95,7 @@ func (h *Handlers) deletable(r *wire.Request, requested []metadata.TopicRef, tim
 	return allowed, rejected, nil
 }
 
-func keyOf(t metadata.TopicRef) topicKey {
+func topicRefKey(t metadata.TopicRef) topicKey {
 	if t.Name == nil {
 		return topicKey{id: t.ID}
 	}
@@ -102,8 +103,8 @@ func keyOf(t metadata.TopicRef) topicKey {
 }
 
 // checkDeleteTopic returns an error entry if the client isn't authorized to delete a topic, or if the topic ID is
-// unknown. An unknown topic can't just be passed on for the controller to reject: it could be created in the meantime,
-// and would then be deleted without an ACL check.
+// unknown. An unknown ID must be rejected here, not by the controller. Otherwise a topic that is created in the
+// meantime could be deleted without an ACL check.
 func (h *Handlers) checkDeleteTopic(r *wire.Request, img *metadata.Image, t metadata.TopicRef) metadata.DeletedTopic {
 	row := metadata.DeletedTopic{Name: t.Name, ID: t.ID}
 	var topic *metadata.TopicInfo

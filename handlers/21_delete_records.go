@@ -15,10 +15,10 @@ import (
 // highWatermark is the special DeleteRecords offset that deletes all committed records.
 const highWatermark = -1
 
-// DeleteRecords (key 21) advances the log start offset of partitions (KIP-107). v2 is flexible; nothing else changed.
-// As in Kafka, if a partition is listed twice, its last offset applies. The response has one entry per topic, and omits
-// topics that were listed without partitions. The response is sent when all live replicas have deleted the records, or
-// the timeout expires.
+// DeleteRecords (key 21) advances the log start offset of partitions (KIP-107). v2 is flexible. The fields are the same
+// in all versions. As in Kafka, if a partition is listed twice, the offset in its last entry is used. The response has
+// one entry per topic, and omits topics that were listed without partitions. The response is sent when all live
+// replicas have deleted the records, or the timeout expires.
 func (h *Handlers) deleteRecords(r *wire.Request) {
 	req := r.Body.(*kmsg.DeleteRecordsRequest)
 	resp := req.ResponseKind().(*kmsg.DeleteRecordsResponse)

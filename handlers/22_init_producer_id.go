@@ -11,7 +11,7 @@ import (
 )
 
 // InitProducerId (key 22), versions 0 to 5. Without a transactional ID, any broker allocates a new producer ID with
-// epoch 0 (rule IDEM-01 in kafka-rules.md). With one, the transaction coordinator handles the request.
+// epoch 0 (rule IDEM-01 in kafka-rules.md). With a transactional ID, the transaction coordinator handles the request.
 //
 //	v2  flexible           v3  the producer's previous ID and epoch (KIP-360)
 //	v4  PRODUCER_FENCED    v5  TRANSACTION_ABORTABLE
@@ -74,7 +74,8 @@ func (h *Handlers) authorizeInitProducerID(r *wire.Request, req *kmsg.InitProduc
 // producerIDTimeout is how long to wait for the controller when this broker needs a new block of producer IDs.
 const producerIDTimeout = 3 * time.Second
 
-// nextProducerID returns a new producer ID. If no controller is reachable, it fails quickly and the client retries.
+// nextProducerID returns a new producer ID. If no controller is reachable, it fails after producerIDTimeout, and the
+// client retries.
 func (h *Handlers) nextProducerID() (int64, error) {
 	ctx, cancel := context.WithTimeout(h.Context, producerIDTimeout)
 	defer cancel()

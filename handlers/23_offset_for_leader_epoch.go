@@ -6,8 +6,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// OffsetForLeaderEpoch, v2 to v4, returns the end offset of a leader epoch (KIP-101, KIP-279, KIP-320). librdkafka uses
-// exactly v2. v3 added the replica ID, and v4 is flexible.
+// OffsetForLeaderEpoch, v2 to v4, returns the end offset of a leader epoch (KIP-101, KIP-279, KIP-320). librdkafka
+// supports only v2. v3 added the replica ID, and v4 is flexible.
 func (h *Handlers) offsetForLeaderEpoch(r *wire.Request) {
 	req := r.Body.(*kmsg.OffsetForLeaderEpochRequest)
 	resp := kmsg.NewPtrOffsetForLeaderEpochResponse()

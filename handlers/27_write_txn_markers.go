@@ -14,8 +14,8 @@ import (
 )
 
 // WriteTxnMarkers (key 27), versions 1 and 2. A transaction coordinator sends it to the leaders of a transaction's
-// partitions, and an operator sends it to abort a hanging transaction (rule TXN-32 in kafka-rules.md). A partition's
-// entry is complete when its marker is committed.
+// partitions, and an operator sends it to abort a hanging transaction (rule TXN-32 in kafka-rules.md). Success is
+// reported for a partition only after its marker is committed.
 //
 //	v2  the transaction version (KIP-1228)
 func (h *Handlers) writeTxnMarkers(r *wire.Request) {
@@ -54,7 +54,7 @@ func (h *Handlers) writeTxnMarkers(r *wire.Request) {
 	}
 	response.timeout = h.Host.AfterFunc(markersTimeout, response.expire)
 	if !h.markerOrder.Write(r.ClientID, r.Conn.ID(), func() { h.writeMarkers(req, resp, response) }) {
-		response.expire() // the coordinator has switched to a newer connection
+		response.expire() // skip the markers: the coordinator has since used a newer connection
 	}
 }
 
@@ -81,8 +81,9 @@ func (h *Handlers) writeMarkers(req *kmsg.WriteTxnMarkersRequest, resp *kmsg.Wri
 	}
 }
 
-// markersTimeout is how long an inter-broker request waits for its markers to be committed. The coordinator retries the
-// uncommitted markers, so one slow partition doesn't block transactions in other partitions.
+// markersTimeout is how long an inter-broker request waits for its markers to be committed. The response is then sent
+// with the results so far, and the coordinator retries the remaining markers. This keeps one slow partition from
+// blocking transactions in other partitions.
 const markersTimeout = time.Second
 
 // markersResponse collects the per-partition results of a WriteTxnMarkers request.
@@ -95,7 +96,7 @@ type markersResponse struct {
 	responded bool
 }
 
-// done records the result for one partition, and sends the response if it was the last one outstanding.
+// done records the result for one partition, and sends the response if all partitions now have a result.
 func (a *markersResponse) done(row *int16, code int16) {
 	a.mu.Lock()
 	if a.responded {

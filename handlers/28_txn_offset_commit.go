@@ -9,7 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// TxnOffsetCommit (key 28), versions 0 to 6, commits offsets that take effect once the transaction is committed.
+// TxnOffsetCommit (key 28), versions 0 to 6, stores a group's offsets as part of a transaction. They take effect when
+// the transaction commits.
 //
 //	v2  leader epoch   v3  flexible; generation and member are checked (KIP-447)   v4  TRANSACTION_ABORTABLE
 //	v5  also adds the group's partition of __consumer_offsets to the transaction (KIP-890)   v6  topic IDs

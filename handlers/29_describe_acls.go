@@ -12,15 +12,16 @@ import (
 
 // errUnknownACL is the reason for closing a connection whose request has the value 0 (UNKNOWN) in an ACL field. Kafka
 // can't parse such a request (rule ACL-14 in kafka-rules.md).
-var errUnknownACL = errors.New("the ACL request contains UNKNOWN elements")
+var errUnknownACL = errors.New(
+	"invalid ACL request: a resource type, pattern type, operation or permission type is UNKNOWN (0)")
 
 func unknownACL(resource kmsg.ACLResourceType, pattern kmsg.ACLResourcePatternType, operation kmsg.ACLOperation,
 	permission kmsg.ACLPermissionType) bool {
 	return resource == 0 || pattern == 0 || operation == 0 || permission == 0
 }
 
-// DescribeACLs (key 29) lists the ACLs that match a filter. Without an authorizer it returns SECURITY_DISABLED, which
-// MirrorMaker relies on.
+// DescribeACLs (key 29) lists the ACLs that match a filter. Without an authorizer it returns SECURITY_DISABLED.
+// MirrorMaker relies on that error code.
 func (h *Handlers) describeACLs(r *wire.Request) {
 	req := r.Body.(*kmsg.DescribeACLsRequest)
 	if unknownACL(req.ResourceType, req.ResourcePatternType, req.Operation, req.PermissionType) {

@@ -44,7 +44,7 @@ func (h *Handlers) describeConfigs(r *wire.Request) {
 			err = rejected
 		case described > maxDescribedConfigs:
 			err = &metadata.APIError{Kafka: kerr.PolicyViolation,
-				Message: "The response would be too large. Request fewer resources at a time."}
+				Message: "The response would contain too many configs. Describe fewer resources in each request."}
 		default:
 			row.Configs, err = d.resource(int8(res.ResourceType), res.ResourceName, res.ConfigNames)
 			described += len(row.Configs)
@@ -206,8 +206,9 @@ func (d *configDescription) broker(name string, want keyFilter) ([]configRow, er
 	return rows, nil
 }
 
-// defaultReplication returns the broker's static configuration. If default.replication.factor isn't set, it adds the
-// value derived from the number of brokers, because Kafka's tools would otherwise assume 1.
+// defaultReplication returns the broker's static configuration. If default.replication.factor isn't set, the result
+// includes kbroker's default, which depends on the number of brokers. This is needed because Kafka's tools would
+// otherwise assume 1.
 func (d *configDescription) defaultReplication() (*config.Static, error) {
 	const name = "default.replication.factor"
 	static := d.img.WithOverrides(d.h.Static)

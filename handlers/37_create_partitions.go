@@ -17,7 +17,7 @@ func (h *Handlers) createPartitions(r *wire.Request) {
 	op := metadata.CreatePartitions{ValidateOnly: req.ValidateOnly}
 	var names map[string]bool // topics that the client isn't authorized to alter
 	if h.Authorizer != nil {
-		names = h.unauthorizedTopics(r, kmsg.ACLOperationAlter, namesOf(req.Topics))
+		names = h.unauthorizedTopics(r, kmsg.ACLOperationAlter, createPartitionsTopicNames(req.Topics))
 	}
 	var rejected []metadata.GrownTopic
 	for _, t := range req.Topics {
@@ -59,7 +59,7 @@ func (h *Handlers) createPartitions(r *wire.Request) {
 	r.Reply(resp)
 }
 
-func namesOf(topics []kmsg.CreatePartitionsRequestTopic) []string {
+func createPartitionsTopicNames(topics []kmsg.CreatePartitionsRequestTopic) []string {
 	names := make([]string, 0, len(topics))
 	for i := range topics {
 		names = append(names, topics[i].Topic)

@@ -28,7 +28,7 @@ func (h *Handlers) describeDelegationToken(r *wire.Request) {
 }
 
 // tokensFor returns the tokens that the client is authorized to describe, sorted by ID. If owners isn't nil, it returns
-// only tokens that one of those principals owns or may renew.
+// only the tokens whose owner or renewers include a principal in owners.
 func (h *Handlers) tokensFor(r *wire.Request,
 	owners []kmsg.DescribeDelegationTokenRequestOwner) (list []metadata.Token) {
 	if owners != nil && len(owners) == 0 {

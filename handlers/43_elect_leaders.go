@@ -6,8 +6,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// ElectLeaders (key 43). A null topic list means all topics, in which case the response lists every topic, but only the
-// partitions that needed an election.
+// ElectLeaders (key 43). A null topic list means all topics. The response then has an entry for every topic, but omits
+// the partitions that needed no election.
 //
 //	v1  election type, top-level error
 func (h *Handlers) electLeaders(r *wire.Request) {

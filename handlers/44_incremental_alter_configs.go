@@ -50,8 +50,8 @@ func (h *Handlers) incrementalAlterConfigs(r *wire.Request) {
 	r.Reply(resp)
 }
 
-// alterLoggers changes the levels of this broker's loggers (KIP-412): all of them, or none if one change is invalid.
-// The changes are not persisted, and last until the broker stops.
+// alterLoggers changes the levels of this broker's loggers (KIP-412). If any of the requested changes is invalid, it
+// applies none of them. The changes are not persisted, and last until the broker stops.
 func (h *Handlers) alterLoggers(r *wire.Request, res kmsg.IncrementalAlterConfigsRequestResource,
 	validateOnly bool) *metadata.APIError {
 	rejected := func(kafka *kerr.Error, message string) *metadata.APIError {
@@ -97,7 +97,7 @@ func (h *Handlers) alterLoggers(r *wire.Request, res kmsg.IncrementalAlterConfig
 		}
 		if level, _ := h.Loggers.Level(c.Name); level != was {
 			// Log the new level, so that operators can see why the log volume has changed.
-			h.Log.Warn("log level changed", "name", c.Name, "to", logger.LevelName(level))
+			h.Log.Warn("log level changed by an admin request", "name", c.Name, "to", logger.LevelName(level))
 		}
 	}
 	return nil

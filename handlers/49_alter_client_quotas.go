@@ -12,8 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// AlterClientQuotas (key 49) sets and removes quotas, atomically for each entity. This broker enforces the new quotas
-// by the time it responds. v1 is flexible.
+// AlterClientQuotas (key 49) sets and removes quotas, atomically for each entity. When the response is sent, the new
+// quotas are already in effect on this broker. v1 is flexible.
 func (h *Handlers) alterClientQuotas(r *wire.Request) {
 	req := r.Body.(*kmsg.AlterClientQuotasRequest)
 	resp := req.ResponseKind().(*kmsg.AlterClientQuotasResponse)

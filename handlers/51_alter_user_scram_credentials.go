@@ -54,8 +54,8 @@ func (h *Handlers) alterUserScramCredentials(r *wire.Request) {
 	r.Reply(resp)
 }
 
-// withoutStaticUsers removes the users defined by --user from an operation, and returns an error for each of them.
-// Otherwise the change would be stored while their old passwords kept working.
+// withoutStaticUsers removes the users defined by --user from an operation, and returns an error for each of them. A
+// change to such a user would be stored, but the old password would keep working.
 func (h *Handlers) withoutStaticUsers(op metadata.AlterScramCredentials) (others metadata.AlterScramCredentials,
 	rejected []metadata.ScramResult) {
 	seen := map[string]bool{}

@@ -16,8 +16,8 @@ const controllerListener = "CONTROLLER"
 
 // DescribeQuorum (key 55) describes the metadata quorum (KIP-595). The leader epoch is the Raft term, and the offsets
 // refer to the metadata log. If the request lists any partition other than __cluster_metadata-0, every partition in the
-// request gets UNKNOWN_TOPIC_OR_PARTITION. A standalone broker reports no directory ID, like Kafka with a static
-// quorum.
+// request gets UNKNOWN_TOPIC_OR_PARTITION. A standalone broker reports no directory ID for its voter, as Kafka does
+// with a static quorum.
 //
 //	v1  last fetch timestamps   v2  error messages; voter endpoints
 func (h *Handlers) describeQuorum(r *wire.Request) {

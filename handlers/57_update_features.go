@@ -7,7 +7,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// UpdateFeatures (key 57) changes feature levels, atomically since Kafka 4.0.
+// UpdateFeatures (key 57) changes feature levels. The updates of a request are applied atomically, unless
+// --kafka-version is older than 4.0.
 //
 //	v0  allow_downgrade flag, which current Kafka controllers ignore
 //	v1  upgrade type instead of the flag; validate-only

@@ -6,8 +6,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// UnregisterBroker (key 64) removes a broker's registration. As in Kafka, this also works for a running broker, which
-// is then not advertised to clients until it registers again.
+// UnregisterBroker (key 64) removes a broker's registration. As in Kafka, a running broker can be unregistered too. It
+// is then omitted from Metadata responses until it registers again.
 func (h *Handlers) unregisterBroker(r *wire.Request) {
 	req := r.Body.(*kmsg.UnregisterBrokerRequest)
 	resp := req.ResponseKind().(*kmsg.UnregisterBrokerResponse)

@@ -8,8 +8,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// GetTelemetrySubscriptions (key 71, KIP-714) responds that no client metrics are requested. The API isn't advertised,
-// so only clients that ignore ApiVersions send it.
+// GetTelemetrySubscriptions (key 71, KIP-714) tells the client that the broker wants no client metrics. The API isn't
+// advertised, so only clients that ignore ApiVersions send it.
 func (h *Handlers) getTelemetrySubscriptions(r *wire.Request) {
 	const pushIntervalMillis, maxBytes = 300_000, 1 << 20
 	req := r.Body.(*kmsg.GetTelemetrySubscriptionsRequest)

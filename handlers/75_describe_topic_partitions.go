@@ -33,7 +33,7 @@ func (h *Handlers) describeTopicPartitions(r *wire.Request) {
 		cursor = *req.Cursor
 		at, found := slices.BinarySearch(names, cursor.Topic)
 		if cursor.Partition < 0 || !found && !all {
-			v.addError(req.Topics)
+			v.rejectRequest(req.Topics)
 			return
 		}
 		names = names[at:]
@@ -67,8 +67,8 @@ type topicPages struct {
 	reachable reachableBrokers
 }
 
-// rejectTopics adds error entries for topics that the client isn't authorized to describe. As in Kafka, every page
-// repeats the entries for all such topics at or after the cursor.
+// rejectTopics adds error entries for topics that the client isn't authorized to describe. As in Kafka, a page includes
+// all such topics at or after the cursor, so later pages may repeat them.
 func (v *topicPages) rejectTopics(names []string) {
 	for _, name := range names {
 		row := kmsg.NewDescribeTopicPartitionsResponseTopic()
@@ -77,7 +77,7 @@ func (v *topicPages) rejectTopics(names []string) {
 	}
 }
 
-func (v *topicPages) addError(topics []kmsg.DescribeTopicPartitionsRequestTopic) {
+func (v *topicPages) rejectRequest(topics []kmsg.DescribeTopicPartitionsRequestTopic) {
 	for _, t := range topics {
 		row := kmsg.NewDescribeTopicPartitionsResponseTopic()
 		row.Topic, row.ErrorCode, row.AuthorizedOperations = &t.Topic, kerr.InvalidRequest.Code, operationsOmitted
@@ -138,7 +138,7 @@ func (v *topicPages) partition(n int32, p *metadata.PartitionInfo) kmsg.Describe
 	return row
 }
 
-// notNull returns an empty list instead of nil, because Java clients break on null.
+// notNull returns an empty list instead of nil, because the Java client fails on a null list.
 func notNull(ids []int32) []int32 {
 	if ids == nil {
 		return []int32{}

@@ -16,9 +16,9 @@ import (
 // ShareFetch (key 78), versions 1 and 2: a member of a share group acquires records and acknowledges earlier ones
 // (KIP-932).
 //
-// The fetch reads the partitions in the member's share session, starting with a different partition each time. If there
-// is too little data, the fetch is parked (share_fetch_parked.go). Records are sent as stored, in whole batches,
-// together with the offset ranges that the member has acquired.
+// The fetch reads the partitions in the member's share session. For fairness, each request starts with a different
+// partition. If there is too little data, the fetch is parked (share_fetch_parked.go). Records are sent as stored, in
+// whole batches, together with the offset ranges that the member has acquired.
 //
 //	v1  max_records   v2  strict record limit (KIP-1206); lock renewal (KIP-1222)
 

@@ -14,7 +14,7 @@ import (
 
 // AddRaftVoter (key 80, KIP-853) adds a running node to the voters of the metadata quorum, and responds once the change
 // has taken effect. Unlike in Kafka, adding an existing voter succeeds, because the controller may have promoted the
-// node automatically. A standalone broker responds like Kafka with a static quorum.
+// node automatically. A standalone broker returns UNSUPPORTED_VERSION, as Kafka does with a static quorum.
 //
 //	v1  ack_when_committed; it is ignored, and the response is always sent after the commit
 func (h *Handlers) addRaftVoter(r *wire.Request) {

@@ -48,8 +48,8 @@ func (h *Handlers) streamsGroupHeartbeat(r *wire.Request) {
 }
 
 // mayDescribeTopology reports whether the client is authorized to describe all topics of a topology. It also returns
-// true if the topology has an invalid topic name or a Kafka internal topic, because the coordinator rejects such a
-// topology anyway.
+// true if the topology has an invalid topic name or a Kafka internal topic, so that the client gets the coordinator's
+// error for the invalid topology.
 func (h *Handlers) mayDescribeTopology(r *wire.Request, t *kmsg.StreamsGroupHeartbeatRequestTopology) bool {
 	var topics []string
 	for i := range t.Subtopologies {

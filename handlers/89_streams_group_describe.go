@@ -8,7 +8,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// topologyNotStored is the status of a topology description when no plugin stores descriptions.
+// topologyNotStored is the TopologyDescriptionStatus that reports that no description is stored. Storing descriptions
+// requires a Java plugin, which kbroker can't load.
 const topologyNotStored = 1
 
 // StreamsGroupDescribe (key 89), versions 0 and 1 (KIP-1071).

@@ -9,9 +9,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// UnregisterController (key 94, KIP-1312) removes the registration of a dedicated controller. The controller is then
-// removed from the metadata quorum, unless it is still running and registers again. Brokers aren't registered as
-// controllers.
+// UnregisterController (key 94, KIP-1312) removes the registration of a dedicated controller. The node is then removed
+// from the metadata quorum, unless it is still running and registers again. The ID of a broker gets
+// CONTROLLER_ID_NOT_REGISTERED, even if the broker is a voter.
 func (h *Handlers) unregisterController(r *wire.Request) {
 	req := r.Body.(*kmsg.UnregisterControllerRequest)
 	resp := req.ResponseKind().(*kmsg.UnregisterControllerResponse)

@@ -17,7 +17,8 @@ const maxAdminWait = 2 * time.Minute
 // field.
 const (
 	topicOperations int32 = 3576 // Read, Write, Create, Delete, Alter, Describe, DescribeConfigs, AlterConfigs
-	// The bits are Create, Alter, Describe, ClusterAction, DescribeConfigs, AlterConfigs and IdempotentWrite.
+	// The cluster operations are Create, Alter, Describe, ClusterAction, DescribeConfigs, AlterConfigs and
+	// IdempotentWrite.
 	clusterOperations      int32 = 8096
 	operationsOmitted      int32 = -2147483648
 	noController           int32 = -1
@@ -26,8 +27,8 @@ const (
 	invalidLowWatermark    int64 = -1
 )
 
-// submit submits an operation to the controller, and waits up to the request's timeout. With a timeout of zero, it
-// returns a timeout error and changes nothing.
+// submit submits an operation to the controller, and waits up to the request's timeout. If the timeout is zero or
+// negative, it returns a timeout error and changes nothing.
 func (h *Handlers) submit(timeoutMillis int32, op metadata.Operation) (any, error) {
 	if timeoutMillis <= 0 {
 		return nil, kerr.RequestTimedOut

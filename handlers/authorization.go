@@ -62,8 +62,8 @@ func (t *topicPermissions) may(topic string) bool {
 	return allowed
 }
 
-// unauthorizedTopics returns the topics on which the client may not perform op. It skips names that occur more than
-// once, because those are rejected as invalid regardless of ACLs.
+// unauthorizedTopics returns the topics on which the client may not perform op. It doesn't check a name that occurs
+// more than once, because the controller rejects duplicates regardless of ACLs.
 func (h *Handlers) unauthorizedTopics(r *wire.Request, op kmsg.ACLOperation, names []string) map[string]bool {
 	times := make(map[string]int, len(names))
 	for _, name := range names {

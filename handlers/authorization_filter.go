@@ -6,8 +6,7 @@ import (
 )
 
 // permitted splits the entries of a request into authorized and unauthorized ones. It reuses the memory of the input
-// slice. The list of authorized entries is nil only if the input is nil, because a null list means "all" in many
-// requests.
+// slice. If all entries are rejected, allowed is empty but not nil, because a null list means "all" in many requests.
 func permitted[T any](h *Handlers, rows []T, may func(row *T) bool) (allowed, rejected []T) {
 	if h.Authorizer == nil {
 		return rows, nil
@@ -23,8 +22,8 @@ func permitted[T any](h *Handlers, rows []T, may func(row *T) bool) (allowed, re
 	return allowed, rejected
 }
 
-// mayTopicOrID is like mayTopic, for a topic that newer versions identify by ID. It returns true for an unknown ID.
-// This reveals nothing to the client, and the unknown ID is rejected later.
+// mayTopicOrID is like mayTopic, for a topic that newer versions identify by ID. It returns true for an unknown ID,
+// which is safe because the coordinator rejects that ID later.
 func (h *Handlers) mayTopicOrID(r *wire.Request, op kmsg.ACLOperation, topic string, id [16]byte) bool {
 	if topic == "" {
 		info := h.Metadata.Image().TopicByID(id)

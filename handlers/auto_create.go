@@ -8,7 +8,8 @@ import (
 	"github.com/kbroker/kbroker/internal/auth/quota"
 )
 
-// autoCreateFor auto-creates topics for a client. It skips topics whose names are reserved by a cluster link.
+// autoCreateFor auto-creates topics for a client. It skips the topics that a cluster link mirrors or may mirror (see
+// withoutLinkedTopics).
 func (h *Handlers) autoCreateFor(client quota.Client, timeout time.Duration, op metadata.CreateTopics) (any, error) {
 	if op.Topics = h.withoutLinkedTopics(op.Topics); len(op.Topics) == 0 {
 		return []metadata.CreatedTopic(nil), nil

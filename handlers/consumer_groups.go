@@ -24,7 +24,8 @@ func consumerGroupAPIs() []API {
 }
 
 // protocolDisabled reports whether a group protocol is disabled by a cluster feature or by
-// group.coordinator.rebalance.protocols. Its requests then get UNSUPPORTED_VERSION (rule AV-12 in kafka-rules.md).
+// group.coordinator.rebalance.protocols. The requests of a disabled protocol get UNSUPPORTED_VERSION (rule AV-12 in
+// kafka-rules.md).
 func (h *Handlers) protocolDisabled(feature, protocol string) bool {
 	return h.Metadata.Image().Features()[feature] < 1 ||
 		!slices.Contains(h.Static.List("group.coordinator.rebalance.protocols"), protocol)

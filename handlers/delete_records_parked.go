@@ -14,14 +14,14 @@ import (
 type pendingDeletion struct {
 	part       Partition // nil once the entry is done
 	before     int64
-	topic, row int // indexes in the response
+	topic, row int // indexes of the topic and the partition in the response
 }
 
 // parkedDeletion is a DeleteRecords request that is waiting for followers. An entry is complete when its low watermark
 // has reached the requested offset, or this broker no longer leads the partition. The response is sent once: when all
-// entries are complete, the timeout expires, or the broker stops. Incomplete entries then get REQUEST_TIMED_OUT,
-// although the leader has deleted the records and the followers will eventually do so too. If the connection closes,
-// the request is dropped.
+// entries are complete, the timeout expires, or the broker stops. Incomplete entries get REQUEST_TIMED_OUT. That error
+// doesn't undo the deletion: the leader has already deleted the records, and the followers will do so later. If the
+// connection closes, the request is dropped.
 type parkedDeletion struct {
 	h    *Handlers
 	r    *wire.Request

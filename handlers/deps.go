@@ -14,8 +14,8 @@ import (
 // Metadata provides the latest metadata image, notifies subscribers of changes, and sends operations to the controller.
 type Metadata interface {
 	Image() *metadata.Image
-	// Subscribe registers fn to be called with every metadata change, in order. fn sees a change before the Do call that
-	// caused it returns. The first call of fn receives the complete metadata.
+	// Subscribe registers fn to be called with every metadata change, in order. If a call of Do causes a change, fn is
+	// called before Do returns. The first call of fn receives the complete metadata.
 	Subscribe(fn func(metadata.Delta, *metadata.Image))
 	// Do submits an operation to the controller. It returns once this node has applied the resulting changes, so any
 	// partitions that the operation created are already open.
@@ -25,7 +25,7 @@ type Metadata interface {
 // Partitions finds the partitions that this broker hosts.
 type Partitions interface {
 	// Partition returns a partition that this broker hosts. It returns ErrUnknownTopicOrPartition if the cluster has no
-	// such partition, and ErrNotLeader if another broker hosts it.
+	// such partition, and ErrNotLeader if this broker has no replica of it.
 	Partition(topic string, partition int32) (Partition, error)
 }
 
@@ -37,13 +37,13 @@ type Partition interface {
 	// one at a time. With Acks -1, a batch is committed only when Committed returns true for its last offset.
 	AppendBatches(rs []replica.AppendRequest, done []storage.Appended)
 	// AwaitCommitted calls done with nil when the high watermark has passed offset, or with an error when that can no
-	// longer happen, for example because leaderEpoch has ended. leaderEpoch is the LeaderEpoch that the append returned.
+	// longer happen, for example because the leader has changed. leaderEpoch is the LeaderEpoch that the append returned.
 	// If the record is already committed, AwaitCommitted returns true and doesn't call done. Otherwise the returned
 	// function cancels the wait.
 	AwaitCommitted(offset int64, leaderEpoch int32, done func(error)) (already bool, withdraw func())
 	Committed(offset int64, leaderEpoch int32) bool
-	// Read, OffsetForTimestamp and MaxTimestamp never wait for tiered storage. They return ErrRemotePending, and the
-	// partition wakes its watchers when the call should be retried.
+	// Read, OffsetForTimestamp and MaxTimestamp never wait for tiered storage. If they need remote data, they return
+	// ErrRemotePending. The partition wakes its watchers when the call should be retried.
 	Read(r replica.ReadRequest) (replica.ReadResult, error)
 	// SyncFollowers lists the followers that can serve a consumer's fetch at the given offset.
 	SyncFollowers(offset int64) []replica.SyncFollower
@@ -61,8 +61,9 @@ type Partition interface {
 	// WatchEnd registers w to be woken whenever there may be new data for a follower. UnwatchEnd unregisters it.
 	WatchEnd(w replica.Watcher)
 	UnwatchEnd(w replica.Watcher)
-	// Offsets returns a consistent snapshot of the log start offset, the high watermark and the last stable offset. A
-	// record that was acknowledged before the call is either below the high watermark or still being replicated.
+	// Offsets returns a consistent snapshot of the log start offset, the high watermark and the last stable offset. If a
+	// record was acknowledged before the call, it is below the returned high watermark, unless followers have yet to
+	// replicate it.
 	Offsets() (logStart, highWatermark, lastStable int64)
 	LogEndOffset() int64
 	// LocalLogStartOffset is the first offset on this broker's disk.
@@ -94,7 +95,7 @@ type Partition interface {
 	UnwatchStarts(w replica.Watcher)
 	Producers() []storage.ProducerInfo
 	// TxnPoint reports whether a producer has an open transaction with the given epoch in the partition. point is a
-	// snapshot of the producer's state, which must be passed along when a transactional record is appended.
+	// snapshot of the producer's state. The caller must pass it to the append of a transactional batch.
 	TxnPoint(producerID int64, epoch int16, sequence int32) (point storage.TxnPoint, ongoing bool)
 	// Size is the local log's size in bytes.
 	Size() int64
@@ -128,7 +129,7 @@ type ProducerIDs interface {
 type GroupCaller = groupcoord.Caller
 
 // Groups is the group coordinator. Each method calls done exactly once, from any goroutine, possibly before the method
-// returns. Groups may retain byte slices of requests.
+// returns. The coordinator may keep references to a request's byte slices after the call.
 type Groups interface {
 	// PartitionFor returns the partition of __consumer_offsets that is responsible for a group.
 	PartitionFor(group string) int32

@@ -26,8 +26,8 @@ const (
 	// maxLegacyFetchBytes limits the size of a down-converted response. Unlike record batches, message sets have to be
 	// built in memory.
 	maxLegacyFetchBytes = 8 << 20
-	// maxSkippedReads is the maximum number of additional reads after a read that found only transaction markers or empty
-	// batches.
+	// maxSkippedReads is how many times a fetch retries at a later offset when a read finds only transaction markers or
+	// empty batches.
 	maxSkippedReads = 100
 )
 
@@ -48,7 +48,8 @@ func (f *fetchCall) readLegacy(row *fetchRow, readReq replica.ReadRequest) (repl
 	if f.r.Version >= fetchTimestampsSince {
 		magic = 1
 	}
-	// Older clients detect that a message exceeds their fetch size when the response contains only part of it.
+	// Before v3, an oversized message is truncated to the fetch size. The partial message tells the client that its fetch
+	// size is too small.
 	truncate := f.r.Version < fetchProgressSince
 	if truncate {
 		readReq.AtLeastOne = readReq.MaxBytes > 0
@@ -66,8 +67,8 @@ func (f *fetchCall) readLegacy(row *fetchRow, readReq replica.ReadRequest) (repl
 		if truncate && stored.Bytes > readReq.MaxBytes && int64(len(set)) > int64(row.request.maxBytes) {
 			set = set[:row.request.maxBytes]
 		}
-		// The batches contained no messages. A client advances its position only when it receives a message, so without
-		// skipping them it would fetch the same transaction markers forever.
+		// The batches contained no messages. A client advances its position only when it receives a message, so the broker
+		// must skip these batches. Otherwise the client would fetch the same transaction markers forever.
 		if len(set) == 0 && skipped < maxSkippedReads {
 			readReq.Offset = next
 			continue

@@ -10,7 +10,7 @@ type packedFetch struct {
 	// of the run.
 	topics []fetchPartition
 	rows   []packedRow
-	found  int // number of entries, at the start of the list, whose partition exists and is authorized
+	found  int // rows[:found] are the partitions that exist and that the client may read
 }
 
 type packedRow struct {
@@ -25,9 +25,9 @@ type packedRow struct {
 	code               int16 // error code of an unknown or unauthorized partition
 }
 
-// pack replaces the response entries with a packedFetch after a poll that found too little data, provided that the
-// entries can be rebuilt from it. A fetch with few partitions isn't packed, because that would add latency and save
-// little memory.
+// pack replaces the response entries with a packedFetch, to save memory until the next poll. It is called after a poll
+// that found too little data. A fetch with few partitions isn't packed, because that would add latency and save little
+// memory.
 func (p *parkedFetch) pack() {
 	if len(p.all) <= maxLinearSearch {
 		return

@@ -75,7 +75,7 @@ func (p *parkedFetch) pollLocked(last bool) {
 		p.release()
 		// Bytes that arrive during the read may be counted twice. That can cause an extra poll, but never a missed one.
 		p.missing.Store(p.minBytes)
-		p.last = last
+		p.finalRead = last
 		p.read()
 		if last || p.satisfied() {
 			p.endWait()

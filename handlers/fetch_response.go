@@ -222,8 +222,8 @@ func (f *fetchCall) nodeEndpoints(out *fetchEncoder, img *metadata.Image, leader
 	out.buf = append(out.buf, list.buf...)
 }
 
-// finish returns the response body, whose Release function releases the records in rows. The body holds no other
-// reference to rows, because the response may be queued for a long time.
+// finish returns the response body, whose Release function releases the records in rows. The body doesn't reference
+// rows itself, so that rows can be garbage-collected while the response waits to be sent.
 func (e *fetchEncoder) finish(rows []fetchRow) wire.Body {
 	e.appendRecords(nil, 0)
 	var held []func()

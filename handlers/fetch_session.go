@@ -14,8 +14,8 @@ import (
 )
 
 // Fetch sessions (KIP-227): the broker caches the partitions that a client fetches. A request then lists only the
-// partitions that changed, and the response lists only the partitions that have updates. Sessions belong to the broker,
-// not to a connection (rule SESS-14 in kafka-rules.md).
+// partitions that changed, and the response lists only the partitions that have updates. A session isn't tied to a
+// connection, so a client can continue it after reconnecting (rule SESS-14 in kafka-rules.md).
 
 const (
 	finalEpoch   int32 = -1 // the request has no session, or closes it
@@ -52,7 +52,7 @@ type fetchSession struct {
 	created time.Time
 
 	// fetchSessionCache.mu guards the fields in this block.
-	size      int // the partition count that is included in fetchSessionCache.partitions
+	size      int // this session's share of the total in fetchSessionCache.partitions
 	lastUsed  time.Time
 	used      *list.Element
 	evictable bool // the session was older than sessionEvictionAge when last used, so a larger session may evict it
@@ -117,7 +117,7 @@ func (f *fetchCall) open(req *kmsg.FetchRequest, img *metadata.Image) (requested
 	s.epoch = nextEpoch(s.epoch)
 	f.ctx.session, f.ctx.epoch = s, s.epoch
 	if s.parked != nil {
-		// Reject the session's earlier request in a goroutine, because the session's mutex is held here.
+		// Reject the session's earlier request. This needs a goroutine, because superseded locks s.mu, which is held here.
 		f.h.Host.Go(s.parked.superseded)
 		s.parked = nil
 	}
@@ -167,8 +167,7 @@ func fullFetch(req *kmsg.FetchRequest) []fetchPartition {
 	return requested
 }
 
-// indexOfPartition returns the index of p in requested, or -1. It uses the map of indexes if that isn't nil, and
-// otherwise a linear search.
+// indexOfPartition returns the index of p in requested, or -1. If indexes is nil, it searches linearly.
 func indexOfPartition(requested []fetchPartition, indexes map[sessionKey]int, p *fetchPartition) int {
 	if indexes != nil {
 		if at, ok := indexes[p.key()]; ok {
@@ -309,8 +308,8 @@ func (c *fetchSessionCache) drop(s *fetchSession) {
 	c.partitions -= s.size
 }
 
-// touch updates the last-used time and the size of a session. It returns false if the session was already evicted, or
-// if it has grown beyond the cache's partition limit, in which case touch evicts it.
+// touch updates the last-used time and the size of a session. If the session's growth would exceed
+// maxSessionPartitions, touch evicts the session. It returns false if the session is no longer in the cache.
 func (c *fetchSessionCache) touch(s *fetchSession, size int, now time.Time) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()

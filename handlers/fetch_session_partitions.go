@@ -3,7 +3,7 @@ package handlers
 import "github.com/kbroker/kbroker/cluster/metadata"
 
 // sessionPartitions holds the partitions of a session. A fetch session can hold thousands of partitions for the
-// client's lifetime, so entries use slice indexes instead of pointers and topic names, which more than halves the
+// client's lifetime, so entries use slice indexes instead of pointers and topic names. This saves more than half of the
 // memory.
 type sessionPartitions struct {
 	// order lists the partitions in the order in which they are read. Removed partitions stay in the list until compact is
@@ -17,7 +17,8 @@ type sessionPartitions struct {
 	lastTopic int32              // last topic looked up; consecutive partitions usually belong to the same topic
 }
 
-// sessionPartition is a partition of a session, with the state that was last sent to the client.
+// sessionPartition is a partition of a session, with the client's fetch parameters and the offsets that were last sent
+// to the client.
 type sessionPartition struct {
 	offset                  int64
 	highWatermark, logStart int64
@@ -141,8 +142,8 @@ func (p *sessionPartition) toFetchPartition(t *sessionTopic) fetchPartition {
 	}
 }
 
-// recordSent stores the state that is sent to the client, and reports whether it has changed (rules SESS-08, SESS-09 in
-// kafka-rules.md).
+// recordSent stores the offsets of a response entry. It reports whether an incremental response must include the entry,
+// because the entry has records, an error or another change (rules SESS-08, SESS-09 in kafka-rules.md).
 func (p *sessionPartition) recordSent(row *fetchRow) bool {
 	if row.code != 0 {
 		// Reset the cached high watermark, so that the next response without an error includes the partition.

@@ -7,8 +7,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// maxFetchBytes caps maxBytes at the total that the client's quota allows over all quota windows. A larger response
-// could never be sent without exceeding the quota (rule QUOTA-06 in kafka-rules.md).
+// maxFetchBytes caps maxBytes at the client's burst size, which is roughly its byte rate quota times the total length
+// of the quota windows. A larger response could never be sent without exceeding the quota (rule QUOTA-06 in
+// kafka-rules.md).
 func (h *Handlers) maxFetchBytes(r *wire.Request, maxBytes int64) int64 {
 	if !h.quotas.Limits(quota.Fetched) || r.Internal() {
 		return maxBytes
@@ -23,9 +24,9 @@ func (h *Handlers) maxFetchBytes(r *wire.Request, maxBytes int64) int64 {
 // returns true. The records that were read aren't charged to the quota (QUOTA-04), because the client fetches them
 // again later.
 //
-// There is one exception. A batch can be larger than the total that the quota allows over all quota windows, and
-// throttling would then prevent the client from ever fetching it. Such a batch is sent if the client is currently
-// within its quota, and is charged afterwards.
+// There is one exception. If a batch is larger than the client's burst size (see maxFetchBytes), throttling would
+// prevent the client from ever fetching it. Such a batch is sent if the client is currently within its quota, and is
+// charged afterwards.
 func (f *fetchCall) throttled() bool {
 	if !f.h.quotas.Limits(quota.Fetched, quota.Time) || f.r.Internal() {
 		return false

@@ -1,7 +1,7 @@
-// Package handlers implements the Kafka APIs: one file per API, NN_name.go, listed in table.go. Handlers run on the
-// connection's goroutine, in request order. They respond immediately, or later when a condition is met (records have
-// arrived, a commit or a rebalance has completed). They use lower layers only through the interfaces in deps.go, and
-// get their timers and goroutines from a Host.
+// Package handlers implements the Kafka APIs. Each API has its own file, named after its API key and name, and table.go
+// lists them all. Handlers run on the connection's goroutine, in request order. They respond either immediately or
+// after an event, such as the arrival of records or the end of a rebalance. They use lower layers only through the
+// interfaces in deps.go, and get their timers and goroutines from the Host interface, which simulation tests replace.
 //
 // If a handler rejects part of a request, that part changes no state. The error is reported in the corresponding
 // response entry, and the other entries are processed normally.
@@ -44,8 +44,8 @@ type Handlers struct {
 	ShareGroups     ShareGroups
 	SharePartitions SharePartitions
 	StreamsGroups   StreamsGroups
-	// ShareStates routes requests to the share coordinator on any broker. ShareCoordinator is the local one, which serves
-	// only the share partitions that this broker coordinates.
+	// ShareStates routes requests to the share coordinator on any broker. ShareCoordinator is this broker's own share
+	// coordinator, which serves only the share partitions that this broker coordinates.
 	ShareStates, ShareCoordinator ShareStates
 
 	// Admission verifies a transaction with its coordinator before the transaction's records are appended. If the field is
@@ -57,7 +57,7 @@ type Handlers struct {
 	Ingest ingest.Gate
 	// Authorizer authorizes client requests. If it is nil, everything is allowed.
 	Authorizer Authorizer
-	// StaticUsers are the users defined by --user. Their passwords can only be changed by a restart.
+	// StaticUsers are the users defined by --user. Changing their passwords requires a restart.
 	StaticUsers map[string]config.Secret
 	// Links is nil if the broker doesn't support cluster links.
 	Links Links
@@ -67,8 +67,9 @@ type Handlers struct {
 	Static    *config.Static
 	Log       *slog.Logger
 	Loggers   Loggers
-	// Now returns the system time, which is used for quotas and connections. WallMillis returns the wall-clock time that
-	// users see, which tests can advance. If WallMillis is nil, Now is used in its place.
+	// Now returns the system time, which is used for quotas and connections. WallMillis returns the time for timestamps
+	// that clients see, in Unix milliseconds. Tests can move that second clock forward. If WallMillis is nil, Now is used
+	// in its place.
 	Now        func() time.Time
 	WallMillis func() int64
 	// Host provides timers and goroutines. If it is nil, the handlers use real timers and goroutines.
@@ -88,11 +89,12 @@ type Handlers struct {
 	settings settings
 	fetches  fetchSessionCache
 	replicas replicaSessions
-	// markerOrder orders the transaction markers that arrive from coordinators on other brokers.
-	markerOrder txncoord.MarkerOrder
-	internal    sync.Mutex // held while an internal topic is created
-	streams     streamsTopics
-	table       [maxAPIKey + 1]*API
+	// markerOrder keeps the transaction markers from other brokers in order. It drops markers that arrive on an old
+	// connection after their sender has used a newer one.
+	markerOrder     txncoord.MarkerOrder
+	internalTopicMu sync.Mutex // held while an internal topic is created
+	streams         streamsTopics
+	table           [maxAPIKey + 1]*API
 }
 
 // maxAPIKey is the largest API key that exists.
@@ -140,8 +142,8 @@ type Endpoints interface {
 	Endpoint(c *wire.Conn, broker *metadata.BrokerInfo) (host string, port int32, ok bool)
 }
 
-// endpoint returns the address at which the client of r reaches a broker. ok is false if that broker is unknown, or has
-// no such listener (CONN-15, CONN-16).
+// endpoint returns the address at which the client of r reaches a broker. ok is false if that broker is unknown or
+// fenced, or doesn't have the listener on which r arrived (CONN-15, CONN-16).
 func (h *Handlers) endpoint(r *wire.Request, nodeID int32) (host string, port int32, ok bool) {
 	return h.endpointIn(h.Metadata.Image(), r, nodeID)
 }

@@ -15,8 +15,8 @@ func (h *Handlers) ensureInternalTopic(ctx context.Context, name string) (*metad
 	if t := h.Metadata.Image().Topic(name); t != nil {
 		return t, nil
 	}
-	h.internal.Lock()
-	defer h.internal.Unlock()
+	h.internalTopicMu.Lock()
+	defer h.internalTopicMu.Unlock()
 	img := h.Metadata.Image()
 	if t := img.Topic(name); t != nil {
 		return t, nil

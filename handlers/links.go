@@ -13,24 +13,27 @@ import (
 )
 
 // Links is what handlers need from cluster links (*clusterlink.Service). A cluster link mirrors topics from a source
-// cluster, until a promotion makes this cluster their owner.
+// cluster, until they are promoted. A promotion ends the mirroring and makes them ordinary, writable topics of this
+// cluster.
 type Links interface {
 	// Route reports whether a write to a topic must be forwarded to the source cluster. It returns an error if the write
 	// is rejected. It may block until a promotion of the topic completes; the write itself can trigger that promotion.
 	Route(ctx context.Context, topic string) (forward bool, err error)
-	// Forward sends one batch per partition to the source cluster, in order with earlier batches of the same client. It
+	// Forward sends one batch per partition to the source cluster, after any earlier batches of the same client. It
 	// doesn't retain the bytes, and calls done once for each batch, possibly before it returns.
 	Forward(ctx context.Context, client any, partitions []storage.TopicPartition, batches [][]byte,
 		done func(i int, info storage.AppendInfo, err error))
-	// ClaimTopics starts mirroring each of the given topics that exists in a source cluster, and returns the names that
-	// may be used for local topics.
+	// ClaimTopics starts mirroring each of the given topics that exists in a source cluster, and returns the remaining
+	// names that may be used for local topics. If autoCreate is set, a link that forwards writes first creates the missing
+	// topics in its source cluster.
 	ClaimTopics(ctx context.Context, names []string, autoCreate bool) (free []string)
 	// HoldsJoin reports whether a new member has to wait because its group is still migrating from a source cluster.
 	HoldsJoin(group string) bool
 	// RefreshOffsets copies the groups' current offsets from the source clusters, and reports whether the local offsets
 	// are now up to date.
 	RefreshOffsets(ctx context.Context, groups []string) (current bool)
-	// OffsetsCommitted records that a client is committing offsets of a group in this cluster. It does not block.
+	// OffsetsCommitted records that a client is committing a group's offsets in this cluster, so that the links stop
+	// copying that group's offsets. It does not block.
 	OffsetsCommitted(group string)
 	// Promoting reports whether a promotion is in progress.
 	Promoting() bool
@@ -67,7 +70,7 @@ func newTopicNames(topics []metadata.NewTopic) []string {
 }
 
 // rejoinIfMoved replaces GROUP_ID_NOT_FOUND with UNKNOWN_MEMBER_ID if there are cluster links. A member that has just
-// switched over from the source cluster treats the first error as fatal, but rejoins after the second.
+// switched over from the source cluster treats GROUP_ID_NOT_FOUND as fatal, but rejoins after UNKNOWN_MEMBER_ID.
 func (h *Handlers) rejoinIfMoved(isMember bool, code int16) int16 {
 	if code == kerr.GroupIDNotFound.Code && isMember && h.hasLinks() {
 		return kerr.UnknownMemberID.Code
@@ -75,8 +78,8 @@ func (h *Handlers) rejoinIfMoved(isMember bool, code int16) int16 {
 	return code
 }
 
-// retriableDuringPromotion replaces INVALID_PRODUCER_ID_MAPPING, which is fatal to a producer, with a retriable error
-// during a promotion, because the transactional ID may not have been imported from the source cluster yet.
+// retriableDuringPromotion replaces the fatal error INVALID_PRODUCER_ID_MAPPING with a retriable one while a cluster
+// link is being promoted. At that time, the transactional ID may not have been imported from the source cluster yet.
 func (h *Handlers) retriableDuringPromotion(code int16) int16 {
 	if code == kerr.InvalidProducerIDMapping.Code && h.hasLinks() && h.Links.Promoting() {
 		return kerr.ConcurrentTransactions.Code

@@ -7,8 +7,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// listOffsetsV0 serves ListOffsets v0, which returns a list of offsets in descending order: the log end offset and the
-// base offsets of the segments that were last written before the timestamp. kbroker treats the log as a single segment.
+// listOffsetsV0 serves ListOffsets v0, which returns a list of offsets in descending order. In Kafka, these are the log
+// end offset and the base offsets of the segments that were last modified before the timestamp. kbroker treats the log
+// as a single segment, so it returns at most two offsets.
 func (h *Handlers) listOffsetsV0(r *wire.Request, req *kmsg.ListOffsetsRequest) {
 	resp := kmsg.NewPtrListOffsetsResponse()
 	permissions := topicPermissions{h: h, r: r, op: kmsg.ACLOperationDescribe}

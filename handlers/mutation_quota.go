@@ -12,8 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// strictQuotaSince holds the first version of each API that supports THROTTLING_QUOTA_EXCEEDED (KIP-599). Requests of
-// older versions are executed, and their clients are throttled afterwards.
+// strictQuotaSince holds the first version of each API that supports THROTTLING_QUOTA_EXCEEDED (KIP-599). A request of
+// an older version is executed even if it exceeds the quota, and the client is throttled afterwards.
 var strictQuotaSince = map[kmsg.Key]int16{kmsg.CreateTopics: 6, kmsg.CreatePartitions: 3, kmsg.DeleteTopics: 5}
 
 // submitWithQuota is like submit, but also enforces the controller mutation quota (rule QUOTA-09 in kafka-rules.md) on
@@ -54,7 +54,8 @@ type mutationQuota struct {
 	wait   time.Duration // the throttle time
 }
 
-// charge charges a number of partitions to the quota. In strict mode, it returns an error if the quota is exhausted.
+// charge charges a number of partitions to the quota. If the quota is exhausted and m.strict is set (see
+// strictQuotaSince), it returns an error.
 func (m *mutationQuota) charge(partitions int) *metadata.APIError {
 	if !m.strict {
 		m.wait = max(m.wait, m.quotas.Use(quota.Mutations, m.client, float64(partitions)))

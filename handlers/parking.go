@@ -37,8 +37,8 @@ func (p *parking) endWait() bool {
 	return true
 }
 
-// abortWait is like endWait, for callers that don't hold mu. If this call is the one that ends the wait, it runs the
-// callback with mu held.
+// abortWait is like endWait, for callers that don't hold mu. If this call is the one that ends the wait, it calls ended
+// with mu held.
 func (p *parking) abortWait(ended func()) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -5,9 +5,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// Fetching from followers (KIP-392). With replica.selector.class, a leader directs a consumer to a replica in the
-// consumer's rack. A follower serves records up to its own high watermark, to any consumer whose Fetch version supports
-// follower fetching.
+// Fetching from followers (KIP-392). If replica.selector.class selects the rack-aware selector, a leader directs a
+// consumer to a replica in the consumer's rack. A follower serves records up to its own high watermark, to any consumer
+// whose Fetch version supports follower fetching.
 
 // followerFetchSince is the first version in which consumers read from followers.
 const followerFetchSince = 11
@@ -21,7 +21,7 @@ func (f *fetchCall) selectsReplica() bool {
 // preferred chooses the replica from which the consumer should read a partition, like Kafka's RackAwareReplicaSelector.
 // ok is false if the consumer should keep reading from the leader, either because the leader is in the consumer's rack
 // or because that rack has no suitable follower. A follower is suitable if it is in sync, has the requested offset, and
-// is reachable by the consumer. The one with the highest log end offset is chosen.
+// is reachable by the consumer. Of the suitable followers, the one with the highest log end offset is chosen.
 func (f *fetchCall) preferred(row *fetchRow, img *metadata.Image) (id int32, ok bool) {
 	rackOf := func(id int32) string {
 		if b := img.Broker(id); b != nil && b.Rack != nil {
@@ -45,7 +45,8 @@ func (f *fetchCall) preferred(row *fetchRow, img *metadata.Image) (id int32, ok 
 }
 
 // leaderHint returns the current leader for a client that sent its request to the wrong broker (KIP-951). It returns
-// nil if this broker knows no other leader, because a stale hint makes the client retry in a loop.
+// nil if code isn't a leadership error or no leader is known. It also returns nil if NOT_LEADER_OR_FOLLOWER would name
+// this broker as the leader, because the client would then retry in a loop.
 func (h *Handlers) leaderHint(img *metadata.Image, code int16, name string, id metadata.TopicID,
 	partition int32) *metadata.PartitionInfo {
 	if code != kerr.NotLeaderForPartition.Code && code != kerr.FencedLeaderEpoch.Code {

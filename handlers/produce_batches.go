@@ -25,7 +25,7 @@ func (h *Handlers) parseBatches(batches []parsedBatch, req *kmsg.ProduceRequest)
 		for j := range t.Partitions {
 			b, err := h.parseBatch(req.Version, t.Partitions[j].Records)
 			if err != nil {
-				err = malformed(err)
+				err = wrapParseError(err)
 			}
 			if b.Codec() == batch.Zstd && req.Version < produceZstdSince {
 				err = storage.ErrUnsupportedCodec // see rule PROD-11 in kafka-rules.md
@@ -53,12 +53,12 @@ func (h *Handlers) parseBatch(version int16, records []byte) (batch.Batch, error
 	return batch.Parse(converted)
 }
 
-// malformed wraps a parse error so that the error message, if there is one, is sent to the client along with the error
-// code.
-func malformed(err error) error {
+// wrapParseError wraps a parse error in an errorWithMessage, so that the client receives the error's message along with
+// the code. An error without a message is returned unchanged.
+func wrapParseError(err error) error {
 	var rejected *batch.Error
 	if errors.As(err, &rejected) && rejected.Message != "" {
-		return &rowError{err, strings.ToUpper(rejected.Message[:1]) + rejected.Message[1:]}
+		return &errorWithMessage{err, strings.ToUpper(rejected.Message[:1]) + rejected.Message[1:]}
 	}
 	return err
 }

@@ -6,8 +6,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// maxLinearSearch is the threshold for finding duplicates: a request with at most this many topics or partitions is
-// searched linearly, and a larger one with a map.
+// maxLinearSearch is the largest number of topics or partitions for which a request is checked for duplicates by linear
+// search. Larger requests use a map.
 const maxLinearSearch = 16
 
 // dedupPartitions normalizes a request as Kafka does, so that each topic and partition occurs once. A repeated

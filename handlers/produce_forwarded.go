@@ -16,9 +16,8 @@ import (
 const maxForwardWait = 30 * time.Second
 
 // forward sends batches to the source cluster if their topics are mirrored by a cluster link with --forward. It returns
-// the remaining batches, which must be appended locally. The response is delayed until the source cluster responds, in
-// the same way as a response with acks=all is delayed until replication. The connection's next requests are processed
-// in the meantime.
+// the remaining batches, which must be appended locally. The request is parked until the source cluster responds, like
+// a request with acks=-1 that waits for replication. The connection's next requests are processed in the meantime.
 func (p *produceCall) forward(img *metadata.Image, appends []rowAppend, nameOf func(int) string) []rowAppend {
 	timeout := time.Duration(p.r.Body.(*kmsg.ProduceRequest).TimeoutMillis) * time.Millisecond
 	ctx, cancel := context.WithTimeout(p.h.Context, min(max(timeout, time.Second), maxForwardWait))

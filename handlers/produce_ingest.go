@@ -14,13 +14,13 @@ func (p *produceCall) checkRecords(part Partition, topic string, sent *parsedBat
 	if err == nil || !errors.Is(err, ingest.ErrRegistryUnavailable) {
 		return err
 	}
-	// The client will retry. Until then, the log must reject batches with higher sequence numbers, even if it has no state
-	// for this producer.
+	// The client will retry this batch. To keep the order, the log must reject the producer's later batches until then,
+	// even if it has no state for this producer yet.
 	if stored, ok := part.(interface{ Log() (*storage.Log, error) }); ok {
 		if log, offline := stored.Log(); offline == nil {
 			header := sent.Header
 			log.RecordRejectedBatch(&header)
 		}
 	}
-	return &rowError{err, "The topic requires schema validation, but the schema registry is unavailable."}
+	return &errorWithMessage{err, "The topic requires schema validation, but the schema registry is unavailable."}
 }

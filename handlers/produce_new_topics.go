@@ -13,9 +13,9 @@ import (
 const newTopicTimeout = 200 * time.Millisecond
 
 // produceImage returns the metadata image to use for a produce request. In a cluster, a client can learn of a new
-// partition from another broker before this broker does. If this broker rejected a producer's first batch and accepted
-// the second, every retry of the first would be out of sequence. A request for an unknown partition therefore waits for
-// the latest metadata.
+// partition from another broker before this broker does. This broker could then reject a producer's first batch, learn
+// of the partition, and accept the second batch. Every retry of the first batch would fail as out of sequence. A
+// request for an unknown partition therefore waits for the latest metadata.
 func (h *Handlers) produceImage(r *wire.Request) *metadata.Image {
 	img := h.Metadata.Image()
 	if h.CatchUp == nil || hasAllPartitions(img, r) {

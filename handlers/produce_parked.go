@@ -20,7 +20,7 @@ type parkedProduce struct {
 
 // minCommitWait is the minimum time to wait for commits, regardless of the request's timeout. Kafka checks the timeout
 // only after the local append and flush, so the time spent on the local disk never makes a request with a short timeout
-// fail. This minimum approximates that behavior.
+// fail. In kbroker, the wait for the commit can include the flush, so this minimum keeps such requests from timing out.
 const minCommitWait = time.Second
 
 // park parks the request until all its appends are committed. A commit may be reported while park is still registering

@@ -23,8 +23,8 @@ type rowAppend struct {
 	batch      batch.Batch
 }
 
-// produceGroup holds the state of a group of pipelined requests until they are completed or parked. These structs are
-// pooled, because one of them takes more memory than all the other allocations of a small request.
+// produceGroup holds the state of a group of pipelined requests until they are completed or parked. It is pooled,
+// because it is larger than all other allocations of a small request combined.
 type produceGroup struct {
 	calls    [storage.MaxBatchesPerAppend]produceCall
 	appends  [storage.MaxBatchesPerAppend]rowAppend
@@ -41,9 +41,9 @@ func (h *Handlers) producePipelined(r *wire.Request) (later *wire.Request) {
 	round := produceGroups.Get().(*produceGroup)
 	calls, appends, n := &round.calls, round.appends[:0], 0
 	for r != nil {
-		// Two kinds of requests are never grouped. A transactional request is handled alone, because it can be verified only
-		// after the earlier batches have been appended. So is a request with acks=0, because an error closes the connection,
-		// and the requests after it must then have no effect.
+		// Two kinds of requests are never grouped. A transactional request is handled on its own, because it can be verified
+		// only after the earlier batches have been appended. A request with acks=0 is handled on its own, because an error
+		// closes the connection, and later requests must then have no effect.
 		req := r.Body.(*kmsg.ProduceRequest)
 		ungrouped := req.TransactionID != nil || req.Acks == 0
 		if ungrouped && n > 0 {

@@ -16,8 +16,8 @@ type batchVerification struct {
 	txncoord.Verification
 }
 
-// unverifiedBatch describes a batch that is awaiting verification. It doesn't point to the batch itself, because that
-// would move the batch from the stack to the heap.
+// unverifiedBatch describes a batch that is awaiting verification. It copies the fields that it needs, because a
+// pointer to the batch would make the batch escape to the heap.
 type unverifiedBatch struct {
 	*batchVerification
 	part     Partition
@@ -30,9 +30,9 @@ func (u unverifiedBatch) needsVerification() bool {
 	return u.Decide(u.part.TxnPoint(u.producer.ID, u.producer.Epoch, u.sequence))
 }
 
-// verifyBatches verifies the batches of a transactional produce according to txncoord.ProduceRules, with one
-// coordinator call for all partitions that need it. The result has one entry per partition in request order, or is nil
-// if nothing needs verification.
+// verifyBatches verifies the batches of a transactional produce according to txncoord.ProduceRules, with a single
+// coordinator call for all partitions that need verification. The result has one entry per partition in request order,
+// or is nil if verification is disabled.
 //
 // It blocks until the coordinator responds. The connection's later requests wait too, because they may be for the same
 // partition and must stay in order.
@@ -63,8 +63,8 @@ func (p *produceCall) verifyBatches(req *kmsg.ProduceRequest, batches []parsedBa
 			if err == nil {
 				err = part.Serving()
 			}
-			// This broker can't verify the batch, for example because it isn't the leader. Fail the batch now: if the broker
-			// became the leader before the append, the batch would otherwise be appended unverified.
+			// This broker can't verify the batch, for example because it isn't the leader. Fail the batch now. Otherwise the
+			// broker could become the leader before the append, and would append an unverified batch.
 			if err != nil {
 				a.err = err
 				continue
@@ -85,7 +85,7 @@ func (p *produceCall) verifyBatches(req *kmsg.ProduceRequest, batches []parsedBa
 	p.r.FlushResponses()
 	id, deadline := strings.Clone(*req.TransactionID), p.h.Now().Add(coordinatorTimeout)
 	for len(requested) > 0 {
-		// All batches of a request have the same producer (rule PROD-08 in kafka-rules.md).
+		// A request is expected to come from a single producer, so the first batch's producer is used for all partitions.
 		codes := p.h.addOrVerifySync(id, open[0].producer, requested, rules.V2, deadline)
 		// Use a new slice, because the coordinator may still reference the old one.
 		var retried []storage.TopicPartition
@@ -93,7 +93,7 @@ func (p *produceCall) verifyBatches(req *kmsg.ProduceRequest, batches []parsedBa
 		for i, u := range open {
 			message, err := rules.BatchError(codes[i])
 			if message != "" {
-				err = &rowError{err, message}
+				err = &errorWithMessage{err, message}
 			}
 			if p.h.retriableDuringPromotion(codes[i]) != codes[i] {
 				err = kerr.NotLeaderForPartition

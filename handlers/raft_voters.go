@@ -15,12 +15,12 @@ import (
 )
 
 const (
-	// removeVoterTimeout is the timeout for RemoveRaftVoter, whose request has no timeout field. Kafka's clients wait for
-	// 30 s.
+	// removeVoterTimeout is the timeout for RemoveRaftVoter, whose request has no timeout field. It is below the 30 s
+	// after which Kafka's clients give up.
 	removeVoterTimeout = 20 * time.Second
 	// voterPollInterval is how often changeVoter checks whether a change has taken effect.
 	voterPollInterval = 50 * time.Millisecond
-	// voterContactMillis is how recently the controller must have heard from a node for it to count as running.
+	// voterContactMillis is how long a node counts as running after its last contact with the controller.
 	voterContactMillis = 5_000
 )
 
@@ -46,8 +46,8 @@ func voterDirectory(img *metadata.Image, id int32) (actual, shown [16]byte, ok b
 	return b.Directory, [16]byte(sum[:16]), true
 }
 
-// changeVoter pins a node's role as voter or observer, which overrides the controller's automatic choice, and waits
-// until the quorum reflects the change.
+// changeVoter makes a node a voter or an observer, and waits until the change has taken effect. The role is pinned: the
+// controller, which otherwise chooses the voters automatically, won't change it.
 func (h *Handlers) changeVoter(id int32, directory [16]byte, pin metadata.VoterPin, timeout time.Duration) error {
 	ctx, cancel := context.WithTimeout(h.Context, min(timeout, maxAdminWait))
 	defer cancel()
@@ -75,16 +75,16 @@ func (h *Handlers) changeVoter(id int32, directory [16]byte, pin metadata.VoterP
 			return nil
 		}
 		if !wake.Sleep(ctx, voterPollInterval) {
-			return metadata.NewAPIError(kerr.RequestTimedOut, "The voter change for node %d is stored but has not taken effect "+
-				"yet. It will take effect once the node has caught up and a majority of the voters is running.", id)
+			return metadata.NewAPIError(kerr.RequestTimedOut, "Timed out waiting for the voter change for node %d. The "+
+				"change is saved, and will take effect once the node has caught up and a majority of the voters is running.", id)
 		}
 	}
 }
 
-// checkVoterChange rejects two changes: adding a voter that is not running, and removing a voter unless a majority of
-// the remaining voters is running.
+// checkVoterChange returns an error if a node to add is not running, or if a removal would leave the quorum without a
+// majority of running voters.
 func checkVoterChange(q quorum.Quorum, id int32, pin metadata.VoterPin) error {
-	var latest int64 // the most recent contact stands in for "now" on the controller's clock
+	var latest int64 // approximates the current time on the controller's clock
 	for _, p := range q.Progress {
 		latest = max(latest, p.LastContactMillis)
 	}

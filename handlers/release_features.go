@@ -73,9 +73,9 @@ func storedUpdates(release config.KafkaVersion, stored map[string]int16, updates
 			updates[i].Level = stored[u.Name]
 			continue
 		case (u.Level > current) != (u.Type == metadata.Upgrade):
-			problem = "The upgrade type does not match the direction of the change."
+			problem = "Use the upgrade type UPGRADE to raise a level, and a downgrade type to lower it."
 		case visibleLevel(release, u.Name, u.Level) != u.Level:
-			problem = "This level cannot be set with --kafka-version " + release.String() + "."
+			problem = "This level cannot be set while the broker runs with --kafka-version " + release.String() + "."
 		}
 		if problem != "" {
 			return nil, metadata.NewAPIError(kerr.InvalidUpdateVersion, "Invalid update version %d for feature %s. %s", u.Level,

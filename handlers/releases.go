@@ -17,10 +17,11 @@ type maxVersionChange struct {
 // absent is used as the highest version of an API that a release doesn't support.
 const absent = -1
 
-// maxVersionChanges lists the changes of each API since Kafka 2.8, oldest first. A listed API does not exist in
-// releases before its first entry. An API that isn't listed has the same highest version in all releases. The versions
-// are those that a broker listener advertises with the default configuration, in ZooKeeper mode up to 3.2 and in KRaft
-// mode from 3.3 on. compat-tests/kafkaversion compares them with recorded responses of those releases.
+// maxVersionChanges lists how the highest version of each API has changed since Kafka 2.8, oldest change first. If an
+// API is listed, releases before its first entry don't support it. An API that isn't listed has the same highest
+// version in all releases. The versions are those that a broker listener advertises with the default configuration, in
+// ZooKeeper mode up to 3.2 and in KRaft mode from 3.3 on. compat-tests/kafkaversion compares them with recorded
+// responses of those releases.
 var maxVersionChanges = map[kmsg.Key][]maxVersionChange{
 	kmsg.Produce:                               {{208, 9}, {307, 10}, {308, 11}, {400, 12}, {401, 13}},
 	kmsg.Fetch:                                 {{208, 12}, {301, 13}, {305, 15}, {307, 16}, {309, 17}, {401, 18}},
@@ -101,8 +102,8 @@ func (a API) forRelease(release config.KafkaVersion) (_ API, ok bool) {
 	return a, a.Max != absent
 }
 
-// APIsOf lists the APIs and versions that are served under --kafka-version. It omits the APIs that only ZooKeeper-mode
-// brokers sent to each other.
+// APIsOf lists the APIs and versions that are served when --kafka-version is the given release. It omits the APIs that
+// only ZooKeeper-mode brokers sent to each other.
 func APIsOf(release config.KafkaVersion) []API {
 	var apis []API
 	for _, latest := range APIs() {

@@ -30,22 +30,22 @@ import (
 // many the follower replicates. All partitions are still read periodically, so that the leader records that the
 // follower is caught up.
 //
-// A parked fetch is released when its connection closes, not when the broker stops, because the follower would only
-// fetch again immediately.
+// Unlike a consumer's fetch, a parked follower fetch isn't completed early when the broker starts to shut down, because
+// the follower would immediately send another one. It ends when its connection closes.
 //
 // The follower's position is always recorded for every partition that a request lists, even if the request's size limit
 // leaves no space for the partition's records.
 
 const (
-	// highWatermarkLinger is how long a high watermark update waits to be piggybacked on records before it is sent on its
-	// own.
+	// highWatermarkLinger is how long the leader delays a response that has only a new high watermark, in case records
+	// arrive that can be sent with it.
 	highWatermarkLinger = 5 * time.Millisecond
 	// maxReplicaWait caps the max_wait of a follower fetch.
 	maxReplicaWait = 10 * time.Second
 	// maxReplicaPartitions is the maximum number of partitions in a follower's session.
 	maxReplicaPartitions = 1_000_000
-	// maxRefresh is the maximum interval between two reads of an idle partition.
-	maxRefresh = 3 * time.Second
+	// maxIdleReadInterval is the maximum interval between two reads of an idle partition.
+	maxIdleReadInterval = 3 * time.Second
 )
 
 // replicaSessions holds the fetch sessions of followers, one per broker.
@@ -57,12 +57,12 @@ type replicaSessions struct {
 }
 
 // replicaSession is the fetch session of one follower. mu guards its fields, except for those that queueMu guards. mu
-// is locked before queueMu. Watchers may block only on queueMu.
+// is locked before queueMu. Wake may wait for queueMu, but never for mu.
 type replicaSession struct {
-	h       *Handlers
-	replica int32
-	id      int32
-	refresh time.Duration
+	h                *Handlers
+	replica          int32
+	id               int32
+	idleReadInterval time.Duration
 
 	mu            sync.Mutex
 	closed        bool
@@ -170,8 +170,8 @@ func (c *replicaSessions) open(h *Handlers, r *wire.Request, req *kmsg.FetchRequ
 	}
 	s = &replicaSession{h: h, replica: replica, id: rand.Int32N(math.MaxInt32-1) + 1,
 		partitions: map[sessionKey]*replicaPartition{}, awake: true}
-	s.refresh = min(maxRefresh, h.settings.replicaLagMax/4)
-	s.refreshAt = h.Now().Add(s.refresh)
+	s.idleReadInterval = min(maxIdleReadInterval, h.settings.replicaLagMax/4)
+	s.refreshAt = h.Now().Add(s.idleReadInterval)
 	c.mu.Lock()
 	old := c.byReplica[replica]
 	if c.byReplica == nil {
@@ -236,8 +236,8 @@ func (p *replicaPartition) drop() {
 	}
 }
 
-// handle handles a request. It responds to the previous request, records the follower's positions from the new request,
-// and then either responds to the new request or parks it.
+// handle handles a request. It responds to the previous request, records the follower's fetch offsets from the new
+// request, and then either responds to the new request or parks it.
 func (s *replicaSession) handle(f *replicaFetch, req *kmsg.FetchRequest, brokerEpoch int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -260,7 +260,7 @@ func (s *replicaSession) handle(f *replicaFetch, req *kmsg.FetchRequest, brokerE
 	}
 	now := s.h.Now()
 	if registered || !now.Before(s.refreshAt) {
-		s.refreshAt = now.Add(s.refresh)
+		s.refreshAt = now.Add(s.idleReadInterval)
 		for _, p := range s.all {
 			if !p.awaitingRequest.Load() {
 				p.listed = true
@@ -289,8 +289,8 @@ func (s *replicaSession) recordListed(req *kmsg.FetchRequest) bool {
 			} else if p.currentLeaderEpoch != fp.currentLeaderEpoch {
 				p.highWatermark, p.leaderStart = -1, -1
 			}
-			// A follower that asks for the same offset again normally failed to append the records that were sent. If its log
-			// start offset has changed, however, it may have sent this request before it received those records.
+			// If a follower requests the same offset again, it has usually failed to append the records that were sent. If its
+			// log start offset has changed, however, it may have sent this request before it received those records.
 			logStart := t.Partitions[j].LogStartOffset
 			p.refetching = p.sent && p.offset == fp.offset && p.logStart == logStart &&
 				p.currentLeaderEpoch == fp.currentLeaderEpoch
@@ -370,9 +370,9 @@ func (s *replicaSession) park(f *replicaFetch, now, rereadAt time.Time) bool {
 	return true
 }
 
-// readQueue reads the queued partitions. It returns the response entries, and whether they contain enough to respond
-// immediately. If they don't, it also returns when to read again; zero means after the next change. The partition of
-// each entry is in s.rowPartitions. s.mu is held.
+// readQueue reads the queued partitions. It returns the response entries. enough reports whether the response should be
+// sent now. If not, rereadAt is when to read again, or zero if the next read can wait until a partition changes. The
+// partition of each entry is in s.rowPartitions. s.mu is held.
 func (s *replicaSession) readQueue(f *replicaFetch, now time.Time) (rows []fetchRow, enough bool, rereadAt time.Time) {
 	s.queueMu.Lock()
 	queue := s.queue

@@ -21,7 +21,7 @@ type settings struct {
 	// remoteFetchMaxWait and remoteListOffsetsTimeout are how long requests wait for tiered storage. They hold
 	// time.Duration values.
 	remoteFetchMaxWait, remoteListOffsetsTimeout atomic.Int64
-	// rackAware directs consumers to replicas in their rack.
+	// rackAware is set if leaders direct consumers to a replica in the consumer's rack.
 	rackAware     bool
 	replicaLagMax time.Duration
 

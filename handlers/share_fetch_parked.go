@@ -5,8 +5,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// parkedShareFetch is a share fetch that is waiting for records. It implements share.Waiter: a share partition that may
-// have records available wakes its parked fetches one at a time. The fetch responds exactly once.
+// parkedShareFetch is a share fetch that is waiting for records. It implements share.Waiter. When records may have
+// become available, a share partition wakes its parked fetches one at a time. The fetch responds exactly once.
 type parkedShareFetch struct {
 	*shareFetchCall
 	parking

@@ -159,8 +159,8 @@ func (f *shareFetchCall) shareEndpoints(out *fetchEncoder, leaders *shareLeaders
 	out.buf = append(out.buf, nodes.buf...)
 }
 
-// shareRecordsReleaser returns a function that releases the records in rows. The function holds no other reference to
-// rows.
+// shareRecordsReleaser returns a function that releases the records in rows. That function doesn't reference rows
+// itself, so that rows can be garbage-collected while the response waits to be sent.
 func shareRecordsReleaser(rows []shareRow) func() {
 	var held []func()
 	for i := range rows {

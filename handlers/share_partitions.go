@@ -23,8 +23,8 @@ func sharePartitionAPIs() []API {
 	}
 }
 
-// maxShareMemberID is the maximum length of a share group member ID in UTF-16 code units. It is the length of a UUID in
-// text form.
+// maxShareMemberID is the maximum length of a share group member ID in UTF-16 code units. The limit equals the length
+// of a UUID in text form.
 const maxShareMemberID = 36
 
 // validShareMember reports whether id is a valid share group member ID.
@@ -89,8 +89,8 @@ func (p *shareAckPartition) message() *string {
 	return nil
 }
 
-// valid reports whether the ranges of a partition are in order and have valid acknowledge types (rule SHARE-14 in
-// kafka-rules.md).
+// valid reports whether the acknowledged offset ranges of a partition are in order and have valid acknowledge types
+// (rule SHARE-14 in kafka-rules.md).
 func (a *shareAcks) valid(p *shareAckPartition) bool {
 	before := int64(-1)
 	for _, r := range p.acks {

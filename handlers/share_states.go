@@ -7,8 +7,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// ShareStates is the share coordinator, which stores the progress of share groups in partitions. Each method calls done
-// exactly once, from any goroutine, possibly before the method returns.
+// ShareStates is the share coordinator, which stores each share group's delivery state for each partition that the
+// group reads. Each method calls done exactly once, from any goroutine, possibly before the method returns.
 type ShareStates interface {
 	Initialize(r *kmsg.InitializeShareGroupStateRequest, done func(*kmsg.InitializeShareGroupStateResponse))
 	Read(r *kmsg.ReadShareGroupStateRequest, done func(*kmsg.ReadShareGroupStateResponse))

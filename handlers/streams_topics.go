@@ -15,15 +15,15 @@ import (
 )
 
 const (
-	// maxStreamsCreations is the maximum number of heartbeats that create topics concurrently. Other members retry with
-	// their next heartbeat.
+	// maxStreamsCreations limits how many heartbeat requests may be creating topics at the same time. A heartbeat beyond
+	// the limit creates nothing, and the member's next heartbeat tries again.
 	maxStreamsCreations = 16
 	// maxStreamsFailures is the maximum number of failed topic creations that are remembered.
 	maxStreamsFailures = 1000
 	// streamsRetryBackoff is the backoff before a failed topic creation is retried. In the meantime, heartbeat responses
 	// report the cause of the failure.
 	streamsRetryBackoff = 10 * time.Second
-	// maxNamedFailures is the maximum number of failed topics that one status lists.
+	// maxNamedFailures is the maximum number of failed topics that are named in the status of a heartbeat response.
 	maxNamedFailures = 3
 	// statusMissingInternalTopics is the status of a streams group whose internal topics don't exist yet.
 	statusMissingInternalTopics = 3

@@ -17,8 +17,8 @@ type API struct {
 	Min, Max int16
 	// AdvertisedMin is lower than Min only for Produce (rule AV-03 in kafka-rules.md).
 	AdvertisedMin int16
-	// Unadvertised APIs are served but not listed in the ApiVersions response. Kafka does this for client metrics unless a
-	// plugin receives them (TELE-06).
+	// Unadvertised APIs are served but not listed in the ApiVersions response. Kafka treats the client metrics APIs this
+	// way if it has no metrics plugin (TELE-06).
 	Unadvertised bool
 
 	// elementBytes is the maximum memory that the handler and its response need for each element of the request's arrays,
@@ -31,7 +31,7 @@ type API struct {
 }
 
 // defaultElementBytes is enough for most APIs, which need 200 to 500 bytes for each element. A test in kbrokertest
-// measures the actual usage.
+// measures the actual memory usage.
 const defaultElementBytes = 512
 
 func api(key kmsg.Key, minVersion, maxVersion int16, handle func(*Handlers, *wire.Request)) API {
@@ -129,7 +129,8 @@ func APIs() []API {
 		streamsGroupAPIs())
 }
 
-// WireAPIs returns the APIs of the latest release, which brokers use among themselves, converted to wire.API.
+// WireAPIs returns the APIs of the latest Kafka release, converted to wire.API. Inter-broker requests always use these
+// versions.
 func WireAPIs() []wire.API { return WireAPIsOf(config.LatestKafka) }
 
 // WireAPIsOf returns the APIs of a Kafka release, converted to wire.API.

@@ -63,8 +63,8 @@ func splitPrincipal(s string) (kind, name string) {
 	return kind, name
 }
 
-// mayDescribeToken reports whether ACLs allow the client to describe a token of which the client is neither the owner
-// nor a renewer.
+// mayDescribeToken reports whether ACLs allow the client to describe a token. The token's owner and renewers don't need
+// this permission.
 func (h *Handlers) mayDescribeToken(r *wire.Request, t *metadata.Token) bool {
 	return h.may(r, kmsg.ACLOperationDescribe, kmsg.ACLResourceTypeDelegationToken, t.ID) ||
 		h.may(r, kmsg.ACLOperationDescribeTokens, kmsg.ACLResourceTypeUser, t.Owner)

@@ -40,8 +40,7 @@ type Markers interface {
 const coordinatorTimeout = 10 * time.Second
 
 // downgradeProducerFenced replaces PRODUCER_FENCED (KIP-588) with INVALID_PRODUCER_EPOCH for clients that don't know
-// the newer code (rule TXN-07 in kafka-rules.md). The last argument is the first version of the API that supports
-// PRODUCER_FENCED.
+// the newer code (rule TXN-07 in kafka-rules.md). since is the first version of the API that supports PRODUCER_FENCED.
 func downgradeProducerFenced(code, version, since int16) int16 {
 	if code == kerr.ProducerFenced.Code && version < since {
 		return kerr.InvalidProducerEpoch.Code
@@ -49,7 +48,8 @@ func downgradeProducerFenced(code, version, since int16) int16 {
 	return code
 }
 
-// The first versions that use transaction protocol V2 (KIP-890), or that support TRANSACTION_ABORTABLE.
+// The first versions of Produce and EndTxn that use transaction protocol V2 (KIP-890), and the first version of Produce
+// that supports TRANSACTION_ABORTABLE.
 const (
 	produceTxnV2Since     = 12
 	abortableProduceSince = 11

@@ -12,13 +12,13 @@ import (
 )
 
 // Clock is the time source of a broker or cluster. It drives timestamps, session and transaction timeouts, retention,
-// compaction lag and other configurable expiration times. It follows the system time until a test moves it.
+// compaction lag and other configurable expiration times. It shows the system time until a test advances or freezes it.
 //
 // Clients have their own timers, which this clock doesn't affect. A running consumer can't send heartbeats during a
 // call of Advance, so it has to rejoin its group if the clock advances by more than its session timeout.
 type Clock struct{ c *control.Control }
 
-// Due counts the scheduled events that became due during a call of Advance.
+// Due counts the events that a call of Advance triggered, such as expired sessions and aborted transactions.
 type Due = clock.Due
 
 // Clock returns the clock that all brokers of a cluster share.
@@ -34,7 +34,8 @@ func (c *Clock) Advance(t testing.TB, d time.Duration) Due {
 	return Due{}
 }
 
-// Freeze stops the clock, so that only Advance moves it and no session expires while you are in a debugger.
+// Freeze stops the clock, so that only Advance moves it. This also keeps sessions from expiring while you are in a
+// debugger.
 func (c *Clock) Freeze(t testing.TB) {
 	t.Helper()
 	c.move(t, control.ClockMove{Freeze: true})
@@ -59,7 +60,7 @@ func (c *Clock) Resume(t testing.TB) {
 	c.move(t, control.ClockMove{Resume: true})
 }
 
-// Reset restarts the clock at the system time.
+// Reset sets the clock to the system time, and resumes it if it is frozen.
 func (c *Clock) Reset(t testing.TB) {
 	t.Helper()
 	c.move(t, control.ClockMove{Reset: true})

@@ -27,8 +27,8 @@ type Cluster struct {
 
 // StartCluster starts a cluster of n brokers and returns when all are ready. Each broker keeps its data until the test
 // ends, so that it can be stopped and started again. The options apply to all brokers. By default, new topics have as
-// many replicas as there are brokers, up to three. With acks=all, a write then needs at least two of three replicas to
-// be in sync.
+// many replicas as there are brokers, up to three. If a topic has three replicas, a write with acks=all needs at least
+// two of them to be in sync.
 func StartCluster(t testing.TB, n int, opts ...Option) *Cluster {
 	t.Helper()
 	c := &Cluster{t: t, brokers: make([]*Broker, n)}
@@ -43,7 +43,7 @@ func StartCluster(t testing.TB, n int, opts ...Option) *Cluster {
 	c.Control = newControl(c.c)
 	t.Cleanup(func() {
 		if err := c.c.Close(); err != nil {
-			t.Errorf("kbrokertest: stopping the cluster: %v", err)
+			t.Errorf("kbrokertest: failed to stop the cluster: %v", err)
 		}
 	})
 	c.ReportOnFailure(t)
@@ -97,7 +97,7 @@ func (c *Cluster) Start(id int) *Broker {
 	ctx, cancel := context.WithTimeout(context.Background(), clusterStartTimeout)
 	defer cancel()
 	if err := c.c.Start(ctx, id); err != nil {
-		c.t.Fatalf("kbrokertest: starting broker %d: %v", id, err)
+		c.t.Fatalf("kbrokertest: failed to start broker %d: %v", id, err)
 	}
 	return c.Broker(id)
 }
@@ -106,57 +106,58 @@ func (c *Cluster) Start(id int) *Broker {
 // does nothing.
 func (c *Cluster) Stop(id int) {
 	c.t.Helper()
-	c.do("stopping", id, c.c.Stop)
+	c.do("stop", id, c.c.Stop)
 }
 
 // Kill stops a broker as kill -9 does: it doesn't transfer leadership, send further responses or flush anything, and
 // its connections are closed. Acknowledged records are still there after a restart.
 func (c *Cluster) Kill(id int) {
 	c.t.Helper()
-	c.do("killing", id, c.c.Kill)
+	c.do("kill", id, c.c.Kill)
 }
 
 // Pause suspends a broker as SIGSTOP does: it doesn't respond, and its connections stay open. Its partitions get new
 // leaders after broker.session.timeout.ms.
 func (c *Cluster) Pause(id int) {
 	c.t.Helper()
-	c.do("pausing", id, c.c.Pause)
+	c.do("pause", id, c.c.Pause)
 }
 
 // Resume resumes a paused broker, which then handles the requests that arrived in the meantime.
 func (c *Cluster) Resume(id int) {
 	c.t.Helper()
-	c.do("resuming", id, c.c.Resume)
+	c.do("resume", id, c.c.Resume)
 }
 
-// CutOff partitions a broker from clients and from the other brokers until Connect is called. The broker keeps running.
+// CutOff simulates a network partition that isolates a broker from clients and from the other brokers, until Connect is
+// called. The broker keeps running.
 func (c *Cluster) CutOff(id int) {
 	c.t.Helper()
-	c.do("cutting off", id, func(id int) error { return c.c.CutOff(id, control.FromAll) })
+	c.do("isolate", id, func(id int) error { return c.c.CutOff(id, control.FromAll) })
 }
 
 // CutOffFromClients is like CutOff, but affects only connections to clients.
 func (c *Cluster) CutOffFromClients(id int) {
 	c.t.Helper()
-	c.do("cutting off", id, func(id int) error { return c.c.CutOff(id, control.FromClients) })
+	c.do("isolate", id, func(id int) error { return c.c.CutOff(id, control.FromClients) })
 }
 
 // CutOffFromBrokers is like CutOff, but affects only connections to the other brokers.
 func (c *Cluster) CutOffFromBrokers(id int) {
 	c.t.Helper()
-	c.do("cutting off", id, func(id int) error { return c.c.CutOff(id, control.FromBrokers) })
+	c.do("isolate", id, func(id int) error { return c.c.CutOff(id, control.FromBrokers) })
 }
 
-// Connect heals the network partition of a broker.
+// Connect ends a network partition that CutOff, CutOffFromClients or CutOffFromBrokers started.
 func (c *Cluster) Connect(id int) {
 	c.t.Helper()
-	c.do("connecting", id, c.c.Connect)
+	c.do("reconnect", id, c.c.Connect)
 }
 
 func (c *Cluster) do(what string, id int, change func(id int) error) {
 	c.t.Helper()
 	c.check(id)
 	if err := change(id); err != nil {
-		c.t.Errorf("kbrokertest: %s broker %d: %v", what, id, err)
+		c.t.Errorf("kbrokertest: failed to %s broker %d: %v", what, id, err)
 	}
 }

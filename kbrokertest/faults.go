@@ -8,9 +8,9 @@ import (
 	"github.com/kbroker/kbroker/internal/control/faults"
 )
 
-// Fault is a fault injection rule: it selects requests and describes how they fail. A field with its zero value matches
-// every request. When the fault is applied to a request, it "hits" that request. A fault hits only one request unless
-// Times is set.
+// Fault is a fault injection rule: it selects requests and describes how they fail. A filter field, such as API or
+// Topic, matches every request if it is left at its zero value. When the fault is applied to a request, it "hits" that
+// request. A fault hits only one request unless Times is set.
 //
 // Set at most one of Error, Close, NoAnswer and Observe. Delay, Jitter, Bandwidth and Throttle work on their own or
 // with Error.
@@ -26,7 +26,7 @@ type Fault struct {
 	Broker          *int32 `json:"broker,omitempty"` // node ID of the broker that receives the request
 	From            Sender `json:"from,omitempty"`   // FromClients (the default) or FromBrokers
 
-	// Key, Value, Contains and Headers match Produce requests by their records. The whole batch of a matching record
+	// Key, Value, Contains and Headers match Produce requests by their records. If one record matches, its whole batch
 	// fails.
 	Key      Data     `json:"key,omitempty"`
 	Value    Data     `json:"value,omitempty"`
@@ -34,8 +34,8 @@ type Fault struct {
 	Headers  []Header `json:"headers,omitempty"`  // a header without a value matches any value
 
 	Times       Times  `json:"times,omitempty"`       // number of requests to hit: 0 means one, Always means all
-	Skip        int    `json:"skip,omitempty"`        // number of matching requests that pass before the first hit
-	Probability Chance `json:"probability,omitempty"` // probability of a hit, at most 1; 0 means 1
+	Skip        int    `json:"skip,omitempty"`        // number of matching requests to ignore before the first hit
+	Probability Chance `json:"probability,omitempty"` // probability of a hit, up to 1; the default is 1
 	Seed        uint64 `json:"seed,omitempty"`        // makes Probability and Jitter repeatable
 
 	// Error is the name or code of a Kafka error, such as NOT_LEADER_OR_FOLLOWER. Only the topics, partitions and
@@ -48,7 +48,7 @@ type Fault struct {
 	Throttle  time.Duration `json:"throttle,omitempty"` // throttle time in the response
 	Close     Moment        `json:"close,omitempty"`    // closes the connection Before or After processing
 	NoAnswer  bool          `json:"noAnswer,omitempty"` // processes the request and never responds
-	Observe   bool          `json:"observe,omitempty"`  // only counts requests; later faults still apply
+	Observe   bool          `json:"observe,omitempty"`  // only counts requests; other faults can still hit them
 }
 
 type (
@@ -66,7 +66,7 @@ type (
 	FaultHit = faults.Hit
 )
 
-// Always, as Fault.Times, makes a fault hit all requests.
+// Always is the value of Fault.Times that makes a fault hit every matching request.
 const Always = faults.Always
 
 // Values of Fault.Close: the connection closes before or after the broker processes the request.
@@ -94,7 +94,7 @@ func faultState(f faults.Fault) FaultState {
 	return FaultState{ID: f.ID, Rule: Fault(f.Rule), Hits: f.Hits, Left: f.Left, Requests: f.Requests}
 }
 
-// Failure is an active fault.
+// Failure is a handle to a fault that Fail has injected.
 type Failure struct {
 	faults *faults.List
 	id     int
@@ -137,7 +137,7 @@ func (f *Failure) Hits() int {
 // for a response because of NoAnswer are closed.
 func (f *Failure) Remove() {
 	f.faults.Remove(f.id)
-	// Cache the hit count now, because the broker retains only the most recently removed faults.
+	// Cache the hit count now, because the broker remembers only a limited number of removed faults.
 	f.Hits()
 }
 

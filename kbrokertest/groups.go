@@ -14,7 +14,8 @@ type (
 	GroupMember = control.Member
 	// GroupPartition holds a group's Committed offset, EndOffset and Lag in one Partition of a Topic.
 	GroupPartition = control.GroupPartition
-	// NewOffset is an Offset to commit for a Topic, or for one Partition of it: start, end, a number or a time.
+	// NewOffset is an Offset to commit for one Partition of a Topic, or for all its partitions. Offset is "start", "end",
+	// a number or a time.
 	NewOffset = control.NewOffset
 )
 
@@ -41,7 +42,8 @@ func (c *Control) DeleteGroup(t testing.TB, group string) {
 	check(t, err)
 }
 
-// Rebalance makes all members of a classic group rejoin. Wait for Group(group).Stable() to see the result.
+// Rebalance makes all members of a classic group rejoin. It doesn't wait for the rebalance; to do so, call Wait with
+// Group(group).Stable().
 func (c *Control) Rebalance(t testing.TB, group string) {
 	t.Helper()
 	_, err := c.c.Rebalance(t.Context(), control.GroupName{Group: group})
@@ -72,8 +74,8 @@ func (c *Control) SetShareOffsets(t testing.TB, group string, offsets ...NewOffs
 	check(t, err)
 }
 
-// MoveLeader makes another broker lead a partition, and returns that broker's ID once it serves clients. If broker is
-// 0, any in-sync replica is chosen.
+// MoveLeader makes another broker lead a partition, waits until the new leader is serving clients, and returns its ID.
+// If broker is 0, any in-sync replica is chosen.
 func (c *Control) MoveLeader(t testing.TB, topic string, partition, broker int32) int32 {
 	t.Helper()
 	moved, err := c.c.MoveLeader(t.Context(),
@@ -82,8 +84,8 @@ func (c *Control) MoveLeader(t testing.TB, topic string, partition, broker int32
 	return moved[0].After
 }
 
-// MoveCoordinator makes another broker the coordinator of a group, and returns that broker's ID once it serves the
-// group. If broker is 0, any in-sync replica is chosen.
+// MoveCoordinator makes another broker the coordinator of a group, waits until the new coordinator is serving the
+// group, and returns its ID. If broker is 0, any in-sync replica of the group's __consumer_offsets partition is chosen.
 func (c *Control) MoveCoordinator(t testing.TB, group string, broker int32) int32 {
 	t.Helper()
 	moved, err := c.c.MoveCoordinator(t.Context(), control.CoordinatorMove{Group: group, Broker: brokerOrAny(broker)})

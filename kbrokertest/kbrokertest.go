@@ -1,12 +1,13 @@
-// Package kbrokertest starts a broker for a Go test: in the test's process, in memory, on a free port of 127.0.0.1,
-// within milliseconds. Any number of brokers can run side by side. These brokers read neither the environment nor
-// configuration files. When the test ends, the broker stops and leaves nothing behind: no goroutine and no file.
+// Package kbrokertest starts a broker for a Go test within milliseconds. The broker runs in the test's process, keeps
+// its data in memory, and listens on a free port of 127.0.0.1. Any number of brokers can run side by side. These
+// brokers read neither the environment nor configuration files. When the test ends, the broker stops and leaves no
+// goroutines or files behind.
 //
 //	b := kbrokertest.Start(t, kbrokertest.Topic("orders", 3))
 //	cl, err := kgo.NewClient(kgo.SeedBrokers(b.Addr()))
 //
-// StartCluster starts several brokers, and Main starts one broker for all tests of a package. With NoPort, broker and
-// clients run inside a testing/synctest bubble, where time is simulated.
+// StartCluster starts several brokers, and Main starts one broker for all tests of a package. With NoPort, the broker
+// and its clients can run inside a testing/synctest bubble, where time is simulated.
 package kbrokertest
 
 import (
@@ -23,8 +24,8 @@ import (
 	"github.com/kbroker/kbroker/internal/localcluster"
 )
 
-// DefaultMemoryBudget is how much memory a broker's records may take, in bytes. In-flight requests may use an
-// additional 25%.
+// DefaultMemoryBudget is how much memory a broker's records may take, in bytes. In-flight requests may use another 25%
+// of this amount.
 const DefaultMemoryBudget = localcluster.DefaultMemoryBudget
 
 // Broker is a running broker.
@@ -59,8 +60,8 @@ func Set(property, value string) Option {
 	return func(o *options) { o.given.Kafka[property] = value }
 }
 
-// Flag sets one of kbroker's own settings, by the name of its flag without the leading dashes. A later Flag overrides
-// an earlier one. Use Topic for topics, and Set for Kafka's properties.
+// Flag sets one of kbroker's own settings, by the name of its flag without the leading dashes. If a name is set twice,
+// the last call wins. Use Topic for topics, and Set for Kafka's properties.
 func Flag(name string, values ...string) Option {
 	return func(o *options) { o.given.Own[name] = values }
 }
@@ -77,18 +78,18 @@ func MemoryBudget(bytes int64) Option { return Flag("memory-budget", strconv.For
 func Dir(path string) Option { return Flag("data-dir", path) }
 
 // TieredStorage lets topics set remote.storage.enable=true. The object store is in memory, and all brokers of a cluster
-// share it. With Dir, use Flag("tiered-storage", directory) instead.
+// share it. If you use Dir, pass Flag("tiered-storage", directory) instead of this option.
 func TieredStorage() Option { return Flag("tiered-storage", config.MemoryDataDir) }
 
 // Port makes the broker listen on this port of 127.0.0.1, so that it can be restarted at the same address.
 func Port(port int) Option { return Flag("listen", net.JoinHostPort("127.0.0.1", strconv.Itoa(port))) }
 
-// NoPort makes the broker listen in memory only, so clients must use its Dial method. No goroutine then blocks on
-// anything outside the process, so the broker and its clients can run in a testing/synctest bubble.
+// NoPort makes the broker accept only in-memory connections, so clients must use its Dial method. No goroutine then
+// blocks on anything outside the process, so the broker and its clients can run in a testing/synctest bubble.
 func NoPort() Option { return func(o *options) { o.noPort = true } }
 
-// Logger sends the broker's log to the given logger, at every level that the logger accepts, unless Flag("log-level")
-// sets a higher level. Without Logger, only warnings and errors are logged, to the test's log.
+// Logger sends the broker's log to the given logger. The logger's own level applies, unless Flag("log-level") sets a
+// higher one. By default, warnings and errors go to the test's log, and other messages are dropped.
 func Logger(log *slog.Logger) Option { return func(o *options) { o.log = log } }
 
 // Start starts a broker and returns when it is ready. The broker stops when the test ends. If it can't start, the test
@@ -102,7 +103,7 @@ func Start(t testing.TB, opts ...Option) *Broker {
 	t.Cleanup(func() {
 		b.in.CloseRegistry()
 		if err := b.Stop(); err != nil {
-			t.Errorf("kbrokertest: stopping the broker: %v", err)
+			t.Errorf("kbrokertest: failed to stop the broker: %v", err)
 		}
 		if err := b.in.Close(); err != nil {
 			t.Errorf("kbrokertest: %v", err)

@@ -15,9 +15,9 @@ type RequestFilter = journal.Filter
 // Request is a client request and its outcome.
 type Request = journal.Request
 
-// ClearRequests clears the request log, so that counts start at 0. To count Produce or Fetch requests, call it before
-// they are sent. Recording these requests is expensive, so the broker starts to record them only when the request log
-// is first used.
+// ClearRequests clears the request log, so that counts start at 0. To count Produce or Fetch requests, call
+// ClearRequests before they are sent. Because recording them is expensive, the broker starts to do so only when a test
+// first clears or reads the request log.
 func (c *Control) ClearRequests(t testing.TB) {
 	t.Helper()
 	_, err := c.c.ClearRequests(t.Context(), rest.Nothing{})
@@ -42,12 +42,14 @@ func (c *Control) CountRequests(t testing.TB, f RequestFilter) int {
 	count, err := c.c.CountRequests(t.Context(), control.CountQuery{Filter: f})
 	check(t, err)
 	if count.Gone > 0 {
-		t.Fatalf("kbrokertest: %d older requests were evicted from the request log; call ClearRequests before the requests that you count", count.Gone)
+		t.Fatalf("kbrokertest: cannot count requests, because %d older requests were evicted from the request log. "+
+			"Call ClearRequests just before the requests that you want to count", count.Gone)
 	}
 	return count.Count
 }
 
-// AwaitRequests waits until n requests match, including earlier ones. After 10 seconds, the test fails.
+// AwaitRequests waits until at least n requests match. Requests from before the call count too. If the wait takes more
+// than 10 seconds, the test fails.
 func (c *Control) AwaitRequests(t testing.TB, f RequestFilter, n int) {
 	t.Helper()
 	_, err := c.c.CountRequests(t.Context(), control.CountQuery{Filter: f, AtLeast: n})

@@ -12,15 +12,15 @@ const (
 	KeepFaults = control.KeepFaults
 	// KeepSchemas keeps the registry's subjects. Schema IDs that clients have cached stay valid even without this option.
 	KeepSchemas = control.KeepSchemas
-	// KeepConsumers is an option for ResetWith; Reset always applies it. It keeps the topics of consumers that run across
-	// several tests, and members of classic groups need not rejoin. The partitions of these topics are emptied, and new
-	// records continue at the old end offsets.
+	// KeepConsumers lets consumers keep running across several tests. Their topics are emptied instead of deleted, so new
+	// records continue at the old end offsets, and members of classic groups need not rejoin. Reset always applies this
+	// option; with ResetWith you must pass it.
 	KeepConsumers = control.KeepConsumers
 )
 
-// Reset returns the broker or cluster to its initial state, or to the current Baseline, within milliseconds. Records,
-// topics, groups, transactions, users, ACLs, quotas and dynamic configs are replaced, and brokers that were stopped,
-// paused or cut off run again. keep lists the kinds of state to keep.
+// Reset returns the broker or cluster to its initial state, or to the current Baseline, within milliseconds. This
+// covers records, topics, groups, transactions, users, ACLs, quotas and dynamic configs. Brokers that were stopped,
+// paused or cut off are restarted, resumed or reconnected. keep lists the kinds of state to keep.
 //
 // Clients stay connected. A consumer that keeps running across the reset receives each new record once; see
 // KeepConsumers.
@@ -30,9 +30,9 @@ func (c *Control) Reset(t testing.TB, keep ...string) {
 }
 
 // ResetAndWait resets the broker and waits until groups have rejoined and are ready for records. Offsets start at 0
-// again. If no groups are given, it waits for all groups that had members. For each group that is passed explicitly, it
-// waits for at least one member, so it can be called while the service under test is still starting. The test fails
-// after 10 seconds.
+// again. If no groups are given, it waits for all groups that had members. A group that is passed explicitly must get
+// at least one member, so you can call ResetAndWait while the service under test is still starting. If the wait takes
+// more than 10 seconds, the test fails.
 func (c *Control) ResetAndWait(t testing.TB, groups ...string) {
 	t.Helper()
 	c.ResetWith(t, ResetRequest{Comeback: Comeback{Await: true, Groups: groups}})
@@ -46,7 +46,7 @@ type (
 	Comeback = control.Comeback
 )
 
-// ResetWith is like Reset, with all options.
+// ResetWith is like Reset, but takes a ResetRequest, which offers more options.
 func (c *Control) ResetWith(t testing.TB, r ResetRequest) {
 	t.Helper()
 	c.ReportOnFailure(t)
@@ -74,7 +74,7 @@ func (c *Control) Snapshot(t testing.TB) []byte {
 	t.Helper()
 	file, err := c.in.Snapshot(t.Context())
 	if err != nil {
-		t.Fatalf("kbrokertest: taking a snapshot: %v", err)
+		t.Fatalf("kbrokertest: failed to take a snapshot: %v", err)
 	}
 	return file
 }
@@ -95,6 +95,6 @@ func (c *Control) restore(t testing.TB, snapshot []byte, back control.Comeback) 
 	t.Helper()
 	c.ReportOnFailure(t)
 	if _, err := c.c.Restore(t.Context(), snapshot, back); err != nil {
-		t.Fatalf("kbrokertest: restoring a snapshot: %v", err)
+		t.Fatalf("kbrokertest: failed to restore the snapshot: %v", err)
 	}
 }

@@ -11,8 +11,9 @@ import (
 // Mechanism, Username and Password.
 type Security = control.Security
 
-// SecurityProtocol enables TLS, SASL or both: "SSL", "SASL_PLAINTEXT" or "SASL_SSL". The certificate and the user are
-// generated. RegistryURL includes the credentials, and uses HTTPS if the protocol uses TLS.
+// SecurityProtocol enables TLS, SASL or both: "SSL", "SASL_PLAINTEXT" or "SASL_SSL". The broker generates a certificate
+// and a user; see Control.Security. The URL that RegistryURL returns then includes the credentials, and uses HTTPS if
+// the protocol uses TLS.
 //
 //	s := b.Security()
 //	kgo.NewClient(kgo.SeedBrokers(b.Addr()), kgo.DialTLSConfig(b.TLSConfig()),

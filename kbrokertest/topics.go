@@ -18,7 +18,7 @@ type (
 	NewRecord = control.NewRecord
 	// Record is a stored record: its Partition, Offset, Timestamp, Key, Value, Headers, DecodedKey and DecodedValue.
 	Record = control.Record
-	// Data is the bytes of a key or value; nil is null.
+	// Data holds the bytes of a key or value. nil represents a null key or value.
 	Data = control.Data
 	// Header is the Key and Value of a record header.
 	Header = control.Header
@@ -78,7 +78,8 @@ func (c *Control) CompactTopic(t testing.TB, topic string) (removed int64) {
 	return u.Removed
 }
 
-// RetainTopic applies retention.ms and retention.bytes, and returns how many records were removed.
+// RetainTopic immediately enforces a topic's retention.ms and retention.bytes, and returns how many records were
+// removed.
 func (c *Control) RetainTopic(t testing.TB, topic string) (removed int64) {
 	t.Helper()
 	u, err := c.c.RetainTopic(t.Context(), control.TopicName{Topic: topic})
@@ -135,8 +136,8 @@ func (c *Control) ProduceEncoded(t testing.TB, topic, subject string, values ...
 	return c.Produce(t, topic, records...)
 }
 
-// Records waits until a topic has n records, and returns all of them, up to 1000. The topic need not exist yet.
-// Keys and values that identify a registry schema are also decoded.
+// Records waits until a topic has at least n records, and returns the topic's records, at most 1000. The topic need not
+// exist yet. Keys and values that were serialized with a schema from the registry are also decoded.
 //
 //	rejected := b.Records(t, "orders.dlq", 3)
 func (c *Control) Records(t testing.TB, topic string, n int) []Record {

@@ -13,8 +13,8 @@ import (
 	"github.com/kbroker/kbroker/internal/localcluster"
 )
 
-// Control controls a broker or all brokers of a cluster. Broker and Cluster both embed it. If a method fails, it fails
-// the test that was passed to the method.
+// Control controls a broker or all brokers of a cluster. Broker and Cluster both embed it. Its methods don't return
+// errors: they fail the test that is passed to them.
 type Control struct {
 	c  *control.Control
 	in *localcluster.Cluster
@@ -79,10 +79,12 @@ func Hits(fault, n int) Condition { return Condition{of: control.Condition{Fault
 // Connected expects that a client with this client ID is connected.
 func Connected(clientID string) Condition { return Condition{of: control.Condition{Client: clientID}} }
 
-// Within sets the timeout of Wait, which is 10 seconds by default. With 0, the conditions must already hold.
+// Within sets the timeout of Wait, which is 10 seconds by default. Pass it along with the conditions. If d is 0, Wait
+// checks the conditions only once.
 func Within(d time.Duration) Condition { return Condition{within: max(d, rest.AtOnce)} }
 
-// Reached is the state of the topics, groups and faults in a wait's conditions, at the moment when the wait completed.
+// Reached is the result of Wait. It describes the topics, groups and faults that the conditions name, as they were when
+// the wait completed.
 type Reached struct {
 	Topics  []TopicState `json:"topics,omitempty"`
 	Groups  []GroupInfo  `json:"groups,omitempty"`

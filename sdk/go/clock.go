@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-// Due counts the events that a clock advance triggered. Summary also covers events that have no field here.
+// Due counts the events that a clock advance triggered. Summary describes all of them as text, including kinds of
+// events that have no counter here.
 type Due struct {
 	Summary                                                          string
 	MembersExpired, Rebalances, TransactionsAborted, SegmentsDeleted int

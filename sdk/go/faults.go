@@ -10,18 +10,18 @@ import (
 	"time"
 )
 
-// Requests selects requests. A zero field matches all.
+// Requests is a filter for client requests. A field that is left at its zero value matches every request.
 type Requests struct {
 	API, Topic, Group, TransactionalID, ClientID string
 	Broker                                       int
 }
 
 func (r Requests) fields() object {
-	return given(object{"api": r.API, "topic": r.Topic, "group": r.Group, "transactionalId": r.TransactionalID,
+	return omitZeroFields(object{"api": r.API, "topic": r.Topic, "group": r.Group, "transactionalId": r.TransactionalID,
 		"clientId": r.ClientID, "broker": r.Broker})
 }
 
-// CountRequests counts the requests since Clean or ClearRequests.
+// CountRequests counts the matching requests since the last call of Clean or ClearRequests.
 func (k *Kafka) CountRequests(t testing.TB, which Requests) int {
 	t.Helper()
 	var counted struct{ Count int }
@@ -51,7 +51,7 @@ type Failure struct {
 	More map[string]any
 }
 
-// Fault is a rule that makes requests fail.
+// Fault is an active rule that makes requests fail. It "hits" a request each time that it is applied.
 type Fault struct {
 	kafka     *Kafka
 	id        int
@@ -61,7 +61,7 @@ type Fault struct {
 // Fail makes requests fail from now on, until the test ends.
 func (k *Kafka) Fail(t testing.TB, which Requests, how Failure) *Fault {
 	t.Helper()
-	rule := given(object{"error": how.Error, "delay": how.Delay, "throttle": how.Throttle, "close": how.Close,
+	rule := omitZeroFields(object{"error": how.Error, "delay": how.Delay, "throttle": how.Throttle, "close": how.Close,
 		"noAnswer": how.NoAnswer, "times": how.Times, "skip": how.Skip})
 	if how.Times == Always {
 		rule["times"] = 0
@@ -136,8 +136,8 @@ func (k *Kafka) Leader(t testing.TB, topic string, partition int) int {
 	return info.Partitions[partition].Leader
 }
 
-// given omits zero fields, and writes durations as text.
-func given(fields object) object {
+// omitZeroFields removes the fields that have their zero value, and converts durations to strings.
+func omitZeroFields(fields object) object {
 	for name, value := range fields {
 		if value == "" || value == 0 || value == false || value == time.Duration(0) {
 			delete(fields, name)

@@ -1,8 +1,8 @@
-// Package kbroker gives tests a Kafka-compatible broker, and needs nothing but the standard library.
+// Package kbroker gives tests a Kafka-compatible broker. The package depends only on the standard library.
 //
-// It starts the kbroker binary, from KBROKER_BIN or PATH, or uses the running broker at the HTTP URL in KBROKER_URL. A
-// rejected call or a wait that times out fails the test with the broker's message. A failed test logs the broker's
-// Report.
+// It starts the kbroker binary that KBROKER_BIN names, or the one in PATH. If KBROKER_URL is set, it uses the running
+// broker at that HTTP URL instead. If the broker rejects a call or a wait times out, the test fails with the broker's
+// error message. When a test fails, the broker's state is added to its log (see Kafka.Report).
 //
 // Package github.com/kbroker/kbroker/kbrokertest runs the broker in the test's process instead.
 package kbroker
@@ -29,7 +29,7 @@ type Kafka struct {
 	topics    []NewTopic    // to create again after each reset
 	timeout   time.Duration // timeout of waits; 0 for the broker's default
 	stop      func()
-	options   options // the start options; clusters inherit the security protocol and the Kafka version
+	options   options // the start options; Cluster reuses the security protocol and Kafka version
 	security  Security
 	baselines *baselines
 }
@@ -47,7 +47,7 @@ func Topics(topics ...string) Option {
 	return func(o *options) { o.topics = append(o.topics, topics...) }
 }
 
-// Flags passes flags such as "--set=num.partitions=3" to kbroker. They don't affect the broker at KBROKER_URL.
+// Flags passes flags such as "--set=num.partitions=3" to kbroker. They are ignored if KBROKER_URL is set.
 func Flags(flags ...string) Option { return func(o *options) { o.flags = append(o.flags, flags...) } }
 
 // SecurityProtocol enables TLS, SASL or both, with a generated certificate and user: "SSL", "SASL_PLAINTEXT" or
@@ -67,7 +67,7 @@ func Start(t testing.TB, with ...Option) *Kafka {
 	return k
 }
 
-// Main is for TestMain. It starts a broker that all tests of a package share, and runs them.
+// Main is for TestMain. It starts a broker that all tests of a package share, and runs the tests.
 //
 //	var kafka *kbroker.Kafka
 //
@@ -83,13 +83,14 @@ func Main(m *testing.M, kafka **Kafka, with ...Option) {
 	m.Run() // the test binary exits with its result
 }
 
-// namedInUse is set while Open has handed out the broker at KBROKER_URL, until that Kafka value is closed.
-var namedInUse atomic.Bool
+// urlBrokerInUse is set from when Open returns the broker at KBROKER_URL until the caller closes it.
+var urlBrokerInUse atomic.Bool
 
 // Open starts an in-memory broker on free ports. The broker stops when Close is called or this process exits.
 //
-// If KBROKER_URL is set, Open returns the running broker at that URL instead. Until that broker is closed, each further
-// call starts a separate single-broker cluster in its process.
+// If KBROKER_URL is set, Open returns the running broker at that URL instead. Only one caller can use that broker at a
+// time. Until that caller calls Close, each further call of Open gets a separate single-broker cluster, which runs in
+// the same kbroker process.
 func Open(with ...Option) (*Kafka, error) {
 	var o options
 	for _, option := range with {
@@ -134,12 +135,13 @@ func connect(address string, o options) (*Kafka, error) {
 	if err != nil {
 		return nil, err
 	}
-	// Start a separate cluster if the running broker is in use, or if options are given that it can't change.
-	if o.security != "" || o.kafkaVersion != "" || namedInUse.Swap(true) {
+	// Start a separate cluster if the running broker is in use, or if the options set a security protocol or Kafka
+	// version, which a running broker can't change.
+	if o.security != "" || o.kafkaVersion != "" || urlBrokerInUse.Swap(true) {
 		return s.startCluster(1, specs, o)
 	}
 	k := &Kafka{server: s, root: "/v1", bootstrap: cmp.Or(os.Getenv("KBROKER_BOOTSTRAP"), listening), topics: specs,
-		baselines: new(baselines), stop: sync.OnceFunc(func() { namedInUse.Store(false) })}
+		baselines: new(baselines), stop: sync.OnceFunc(func() { urlBrokerInUse.Store(false) })}
 	if len(specs) > 0 {
 		if err := s.call("POST", "/v1/topics", specs, nil); err != nil {
 			k.Close()
@@ -176,7 +178,7 @@ func (k *Kafka) Bootstrap() string { return k.bootstrap }
 // Addrs returns the bootstrap servers as a list.
 func (k *Kafka) Addrs() []string { return strings.Split(k.bootstrap, ",") }
 
-// URL returns the URL of the HTTP port.
+// URL returns the base URL of the broker's HTTP API.
 func (k *Kafka) URL() string { return k.server.url }
 
 // RegistryURL returns the URL of the schema registry. With SecurityProtocol, it includes the credentials. If that
@@ -227,7 +229,7 @@ func (k *Kafka) Cluster(t testing.TB, brokers int, topics ...string) *Kafka {
 func (k *Kafka) Report() string {
 	var report struct{ Text string }
 	if err := k.server.call("GET", k.root+"/report", nil, &report); err != nil {
-		return "no report: " + err.Error()
+		return "failed to get the broker's report: " + err.Error()
 	}
 	return report.Text
 }

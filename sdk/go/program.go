@@ -14,14 +14,15 @@ import (
 // stopTimeout is how long kbroker may take to exit before it is killed.
 const stopTimeout = 10 * time.Second
 
-// greeting is the line that kbroker prints when it is ready.
-type greeting struct {
+// readyLine is the line that kbroker prints when it is ready.
+type readyLine struct {
 	Bootstrap, URL, Error string
 	Security              Security
 }
 
-// startProgram starts kbroker. kbroker exits when its standard input closes, as it does if this process dies.
-func startProgram(flags []string) (hello greeting, stop func(), err error) {
+// startProgram starts kbroker as a child process. The child exits when its standard input closes, so it doesn't outlive
+// this process.
+func startProgram(flags []string) (hello readyLine, stop func(), err error) {
 	path := cmp.Or(os.Getenv("KBROKER_BIN"), "kbroker")
 	ctx, cancel := context.WithCancel(context.Background())
 	defer func() {
@@ -40,8 +41,8 @@ func startProgram(flags []string) (hello greeting, stop func(), err error) {
 	}
 	cmd.Stderr, cmd.Cancel, cmd.WaitDelay = os.Stderr, in.Close, stopTimeout
 	if err := cmd.Start(); err != nil {
-		return hello, nil, fmt.Errorf("%w. Run go install ./cmd/kbroker in a clone of kbroker, or set KBROKER_BIN or "+
-			"KBROKER_URL", err)
+		return hello, nil, fmt.Errorf("failed to run the kbroker binary: %w. Run go install ./cmd/kbroker in a clone of "+
+			"the kbroker repository, or set KBROKER_BIN or KBROKER_URL", err)
 	}
 	stop = sync.OnceFunc(func() {
 		cancel()

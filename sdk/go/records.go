@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// NewTopic is a topic to create. 0 means the broker's default.
+// NewTopic is a topic to create. If Partitions or Replicas is 0, the broker's default applies.
 type NewTopic struct {
 	Name       string            `json:"name"`
 	Partitions int               `json:"partitions,omitempty"`
@@ -24,7 +24,7 @@ func (k *Kafka) CreateTopics(t testing.TB, topics ...NewTopic) {
 	}
 }
 
-// Data is the key or value of a record or header; nil is null.
+// Data is a record key, record value or header value. nil represents null.
 type Data []byte
 
 type binary struct {
@@ -66,7 +66,7 @@ type NewRecord struct {
 	Key     Data     `json:"key"`
 	Value   Data     `json:"value"`
 	Headers []Header `json:"headers,omitempty"`
-	// Partition is chosen by the key if it is nil.
+	// If Partition is nil, the key determines the partition.
 	Partition *int32 `json:"partition,omitempty"`
 	// Schema is a subject name. If it is set, Value must be JSON, and is encoded with the subject's latest schema.
 	Schema string `json:"valueSchema,omitempty"`
@@ -101,7 +101,8 @@ type Record struct {
 	DecodedValue *Decoded
 }
 
-// Decoded is a value as JSON, or the reason why it can't be decoded.
+// Decoded holds a record value that was decoded with its schema and converted to JSON. If decoding failed, Error has
+// the reason.
 type Decoded struct {
 	JSON     json.RawMessage
 	SchemaID int
@@ -122,7 +123,7 @@ func (r Record) Decode(v any) error {
 // maxRecords is the maximum number of records that the broker returns in one response.
 const maxRecords = 10_000
 
-// Records waits until there are this many committed records, and returns all of them, up to 10,000.
+// Records waits until a topic has at least count committed records, and returns the topic's records, at most 10,000.
 func (k *Kafka) Records(t testing.TB, topic string, count int) (records []Record) {
 	t.Helper()
 	wanted := k.timed(object{"count": count, "limit": maxRecords})

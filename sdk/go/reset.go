@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// baselines is the depth of the stack of snapshots that Baseline has taken. Each snapshot is named after its depth, and
-// Clean returns to the latest one.
+// baselines counts the nested snapshots that Baseline has taken. Each snapshot is named after its nesting depth, and
+// Clean restores the latest one.
 type baselines struct {
 	mu    sync.Mutex
 	depth int
@@ -15,8 +15,9 @@ type baselines struct {
 
 func (b *baselines) name() string { return fmt.Sprint("baseline-", b.depth) }
 
-// Clean resets the broker to its initial state, or to the latest baseline. Running consumers get each new record once.
-// It also waits for the members of groups to rejoin. If the test fails, it logs the broker's Report.
+// Clean resets the broker to its initial state, or to the latest baseline. Consumers that keep running across the reset
+// receive each new record once. If groups are given, Clean also waits until their members have rejoined. If the test
+// fails later, the broker's Report is added to its log.
 func (k *Kafka) Clean(t testing.TB, groups ...string) {
 	t.Helper()
 	k.reportOnFailure(t)
@@ -36,7 +37,8 @@ func (k *Kafka) Clean(t testing.TB, groups ...string) {
 	k.ClearRequests(t)
 }
 
-// Baseline makes Clean return to the current data until t ends. Call it after the setup that subtests share.
+// Baseline takes a snapshot of the current data. Until t ends, Clean restores that snapshot. Call it after the setup
+// that subtests share.
 func (k *Kafka) Baseline(t testing.TB) {
 	t.Helper()
 	check(t, k.SaveBaseline())
@@ -48,7 +50,7 @@ func (k *Kafka) Baseline(t testing.TB) {
 	})
 }
 
-// SaveBaseline is Baseline for TestMain: Clean returns to the current data from now on.
+// SaveBaseline is like Baseline, for use in TestMain. Clean restores the snapshot for all later tests.
 func (k *Kafka) SaveBaseline() error {
 	k.baselines.mu.Lock()
 	defer k.baselines.mu.Unlock()

@@ -19,11 +19,11 @@ import (
 
 const (
 	connectTimeout = 10 * time.Second
-	// responseTimeout is how long a response may take. The broker itself times out each wait, after at most an hour.
+	// responseTimeout is how long a response may take. It exceeds the broker's longest wait, which is one hour.
 	responseTimeout = 61 * time.Minute
 )
 
-// server is a broker's HTTP port.
+// server is a client for a broker's HTTP API.
 type server struct {
 	url, host string
 	login     *url.Userinfo
@@ -89,7 +89,8 @@ func (s *server) call(method, path string, body, result any) error {
 		}
 		return json.Unmarshal(content, result)
 	case json.Unmarshal(content, &rejection) != nil || rejection.Error+rejection.Message == "":
-		return fmt.Errorf("%s %s%s: %d %.300s", method, s.url, path, status, bytes.TrimSpace(content))
+		return fmt.Errorf("unexpected response to %s %s%s: %d %.300s", method, s.url, path, status,
+			bytes.TrimSpace(content))
 	case len(rejection.Allowed) > 0:
 		return fmt.Errorf("%s (valid values: %s)", rejection.Error, strings.Join(rejection.Allowed, ", "))
 	}

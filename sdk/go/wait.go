@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-// Condition is what to wait for: Group("billing").Stable().Members(2). Each method returns a new one.
+// Condition is something that Wait waits for. Each method returns a new Condition, so that calls can be chained:
+// Group("billing").Stable().Members(2).
 type Condition struct{ fields object }
 
 // Group starts a condition about a group.
@@ -77,7 +78,8 @@ func (k *Kafka) GroupInfo(t testing.TB, group string) (info GroupInfo) {
 	return info
 }
 
-// Evict removes a member, by member ID or client ID, as if its session had timed out; all members if it is "".
+// Evict removes a member from a group, as if its session had timed out. member is a member ID or a client ID, or "" for
+// all members.
 func (k *Kafka) Evict(t testing.TB, group, member string) {
 	t.Helper()
 	k.Call(t, "POST", "/groups/"+url.PathEscape(group)+"/evict", object{"member": member}, nil)
