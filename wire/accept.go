@@ -151,7 +151,8 @@ func (s *Server) register(l Listener, nc net.Conn) *Conn {
 	if !l.Internal && s.perIP[c.ip] >= limit {
 		s.mu.Unlock()
 		s.rejected.Add(1) // count the rejection before the client can see the connection close
-		c.reportClose(fmt.Errorf("%s already has %d connections (max.connections.per.ip)", c.ip, limit))
+		c.reportClose(fmt.Errorf("IP address %s has reached its limit of %d connections (max.connections.per.ip)",
+			c.ip, limit))
 		_ = nc.Close()
 		return nil
 	}
@@ -161,7 +162,7 @@ func (s *Server) register(l Listener, nc net.Conn) *Conn {
 	if len(s.conns) == 1 {
 		wake.Signal(s.firstConn)
 	}
-	s.count(c, 1)
+	s.addToCounts(c, 1)
 	s.goroutines.Add(1)
 	s.mu.Unlock()
 	s.accepted.Add(1)
@@ -180,7 +181,7 @@ func addressOf(nc net.Conn) netip.Addr {
 }
 
 // maxDelayedRejections limits the number of connections that are waiting to be closed because their address has
-// exceeded its connection rate quota. Further connections are closed immediately.
+// exceeded its connection rate quota. Beyond this number, such connections are closed without a delay.
 const maxDelayedRejections = 1000
 
 // rejectAfter closes a connection after a delay, without responding, to slow down a client that keeps reconnecting.

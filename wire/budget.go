@@ -5,20 +5,22 @@ import (
 	"sync"
 )
 
-// budget is a memory limit that all connections share. A user of the memory, such as a read buffer, is called a holder.
+// budget is a memory limit that all connections share. Anything that reserves some of this memory, such as a read
+// buffer, is called a holder.
 //
 // When the budget is exhausted, allocations wait in a FIFO queue, so that small frames can't starve a large one.
 // Holders that already have memory take priority over those that have none yet. A partially read frame therefore
 // completes or times out before other frames start, instead of going to the back of the queue each time it grows.
 //
-// One holder at a time may exceed the budget; the excess is called the overdraft. Without it, partially read frames
-// that are all waiting for more memory would deadlock.
+// One holder at a time may exceed the budget; the excess is called the overdraft. Without the overdraft, partially read
+// frames could fill the budget and then all wait forever for more memory.
 type budget struct {
 	mu        sync.Mutex
 	max       int64
 	used      int64 // bytes in use, excluding the overdraft
 	overdraft int64 // bytes that one holder was granted beyond the budget
-	// fullSince is when used exceeded max, on the clock of Server.nanos. It is 0 while used is within max.
+	// fullSince is the time (Server.nanos) at which the bytes in use first exceeded the limit. It is 0 while they are
+	// within the limit.
 	fullSince int64
 	growing   []*budgetWaiter // waiters that already hold memory
 	starting  []*budgetWaiter // waiters that hold no memory yet
@@ -43,7 +45,7 @@ type reservation struct {
 
 func newBudget(maxBytes int64) *budget { return &budget{max: maxBytes} }
 
-// tryReserve adds n bytes to s if they fit and there are no waiters.
+// tryReserve adds n bytes to the reservation s if they fit in the budget and there are no waiters.
 func (b *budget) tryReserve(s *reservation, n int64) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -120,7 +122,7 @@ func (b *budget) charge(s *reservation, n, now int64) {
 	}
 }
 
-// release returns all of s to the budget.
+// release returns all bytes of the reservation s to the budget.
 func (b *budget) release(s *reservation) {
 	if s.n == 0 {
 		return

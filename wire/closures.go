@@ -18,21 +18,21 @@ const (
 	// maxClosureText is the length in bytes at which a client ID or reason is truncated for storage and logging.
 	maxClosureText = 512
 
-	// Clients that reconnect in a loop must not flood the log. In each closureLogWindow, at most maxLinesPerClosure
-	// lines are logged for the same client ID and reason, and maxClosureLines in total.
+	// Clients that reconnect in a loop must not flood the log. In each closureLogWindow, the server logs at most
+	// maxClosureLines closed connections, and at most maxLinesPerClosure of them for the same client ID and reason.
 	closureLogWindow   = 10 * time.Second
 	maxLinesPerClosure = 3
 	maxClosureLines    = 100
 )
 
-// Closure describes a group of connections that have the same listener and client ID, and that the server closed for
-// the same reason. Connections closed by the peer or by a shutdown aren't included.
+// Closure summarizes the connections that the server closed for one reason, on one listener and with one client ID.
+// Connections closed by the peer or by a shutdown aren't included.
 type Closure struct {
 	Listener string
 	// ClientID is the client ID of the connection's last request, or empty.
 	ClientID string
-	// Reason is the reason for the most recent close. The reasons for earlier closes have the same text, but may contain
-	// different numbers.
+	// Reason is the reason for the most recent close. Reasons that differ only in the numbers that they contain count as
+	// the same reason.
 	Reason string
 	// Count is the number of connections.
 	Count int
@@ -65,7 +65,7 @@ type closureHistory struct {
 	entries     []closureEntry // oldest first
 	windowStart time.Time
 	lines       int // lines logged in this window
-	suppressed  int // closures since the last line that weren't logged
+	suppressed  int // connections that were closed without being logged since the last log line
 }
 
 type closureEntry struct {

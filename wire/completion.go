@@ -19,7 +19,7 @@ const (
 	Replied Outcome = iota
 	// NoReplyExpected means that the client expects no response (Produce with acks=0).
 	NoReplyExpected
-	// Closed means that the connection is closed instead of responding. The Err field may hold the reason.
+	// Closed means that the server closes the connection instead of responding. The Err field may hold the reason.
 	Closed
 	// Disconnected means that the connection closed before there was a response. Interceptors can't change this outcome.
 	Disconnected
@@ -40,8 +40,8 @@ type Completion struct {
 }
 
 // Response returns the response, or nil if there is none. Changes to it are sent to the client. Responses to Produce,
-// Fetch and ShareFetch are usually already encoded, and decoding them reads all records into memory. Callers that only
-// read should use Outline.
+// Fetch and ShareFetch are usually already encoded, and decoding them reads all records into memory. Callers that don't
+// modify the response should use Outline instead.
 func (a *Completion) Response() (kmsg.Response, error) {
 	if a.resp != nil || a.body.Chunks == nil {
 		return a.resp, nil
@@ -54,9 +54,9 @@ func (a *Completion) Response() (kmsg.Response, error) {
 	return resp, nil
 }
 
-// Outline returns the response for read-only use, or nil if there is none. It avoids loading records: a records field
-// larger than keep bytes may hold a placeholder that contains only its size (see RecordBytes). The response must not be
-// modified or retained.
+// Outline returns the response for read-only use, or nil if there is none. To avoid loading records, it may replace a
+// records field with a placeholder that holds only the field's size (see RecordBytes). The parameter keep is the size
+// in bytes up to which a field is never replaced. The response must not be modified or retained.
 func (a *Completion) Outline(keep int64) (kmsg.Response, error) {
 	if a.resp != nil || a.body.Chunks == nil {
 		return a.resp, nil
@@ -88,7 +88,8 @@ func (a *Completion) Withhold() { a.withheld = true }
 // delay early.
 func (a *Completion) Delay(d time.Duration) { a.delay += d }
 
-// ReleaseWhenDone ends a delay when ctx is done. If the response is withheld, the connection is closed at that point.
+// ReleaseWhenDone sends a delayed response early, as soon as ctx is done. If Withhold was called, it closes the
+// connection at that point instead.
 func (a *Completion) ReleaseWhenDone(ctx context.Context) { a.until = ctx }
 
 // Size returns the size of the response body in bytes.
@@ -109,20 +110,20 @@ func (a *Completion) version() int16 {
 	return a.r.Version
 }
 
-// outlineMark is the prefix of a placeholder that stands in for the contents of a records field and holds only their
-// size. No record batch starts with these bytes, because its base offset would be negative.
-const outlineMark = -0x6f75746c696e6500
+// placeholderPrefix is the prefix of a placeholder that stands in for the contents of a records field and holds only
+// their size. No record batch starts with these bytes, because its base offset would be negative.
+const placeholderPrefix = -0x6f75746c696e6500
 
 // RecordBytes returns the size of a records field of a request or response. For a placeholder from Outline, it returns
 // the size of the omitted records.
 func RecordBytes(field []byte) int64 {
-	if len(field) == 16 && int64(binary.BigEndian.Uint64(field)) == outlineMark {
+	if len(field) == 16 && int64(binary.BigEndian.Uint64(field)) == placeholderPrefix {
 		return int64(binary.BigEndian.Uint64(field[8:]))
 	}
 	return int64(len(field))
 }
 
-// decode decodes an encoded response body. Records fields larger than keep bytes are replaced by a size placeholder.
+// decode decodes an encoded response body. The parameter keep has the same meaning as in Outline.
 func (a *Completion) decode(keep int64) (kmsg.Response, error) {
 	resp := kmsg.ResponseForKey(a.r.Key)
 	resp.SetVersion(a.version())
@@ -154,7 +155,7 @@ func (a *Completion) decode(keep int64) (kmsg.Response, error) {
 				buf = append(buf, chunk.Bytes[:len(chunk.Bytes)-4]...)
 				buf = binary.BigEndian.AppendUint32(buf, size)
 			}
-			mark := int64(outlineMark)
+			mark := int64(placeholderPrefix)
 			buf = binary.BigEndian.AppendUint64(buf, uint64(mark))
 			buf = binary.BigEndian.AppendUint64(buf, uint64(n))
 			skip = n

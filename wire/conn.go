@@ -24,7 +24,7 @@ type Conn struct {
 	raw      syscall.RawConn // nil if the connection can only be accessed through nc
 	listener string
 	internal bool
-	// socketless is true for a simulated connection, which must not start goroutines (socketless.go).
+	// socketless is true for a connection in a simulation. The server must not start goroutines for it (socketless.go).
 	socketless bool
 	ip         netip.Addr
 	session    atomic.Pointer[auth.Session] // only the reader goroutine changes the session
@@ -44,7 +44,7 @@ type Conn struct {
 	frameSince       atomic.Int64 // when the incomplete frame in the buffer started to arrive
 	frameProgressAt  atomic.Int64 // when that frame started, or last grew by minProgressBytes
 	writeSince       atomic.Int64 // when the current write started waiting for the peer
-	idle             atomic.Bool  // the timeout check has already woken the reader for being idle
+	idle             atomic.Bool  // the timeout check has found the connection idle and has woken its reader
 	readerBlocked    atomic.Bool  // the reader is waiting for capacity in the queue or the output
 	holdsReservation atomic.Bool  // the incomplete frame's buffer counts towards the memory budget
 
@@ -59,7 +59,7 @@ type Conn struct {
 	discardInput atomic.Bool
 
 	mu      sync.Mutex
-	changed sync.Cond // a condition on mu: the queue or output shrank, a handler returned, or dead was set
+	changed sync.Cond // signaled when the queue or output shrinks, a handler returns, or dead is set
 	// head and tail are the ends of the request queue, which is in order of arrival.
 	head, tail       *Request
 	current          *Request       // the request that the reader handled last, until the next flush
@@ -70,10 +70,10 @@ type Conn struct {
 	out              *responseBatch // responses to be sent next
 	writing          bool           // a goroutine is sending responses
 	sendScheduled    bool           // sendSoon is about to run
-	served           bool           // a response other than ApiVersions was added to out
+	served           bool           // a response other than ApiVersions has been queued for sending
 	sent             bool           // the server has started to send a response other than ApiVersions
 	draining         bool           // close the connection once all queued requests have been responded to
-	closeAfterOutput bool           // accept no more responses, and close the connection once out is sent
+	closeAfterOutput bool           // accept no more responses, and close the connection once the output is sent
 	dead             bool
 	watchers         int // goroutines waiting for the connection's handlers and responses
 	cause            error
@@ -90,16 +90,16 @@ type Conn struct {
 // These errors are the reasons for closing a connection.
 var (
 	errIdle         = errors.New("idle for longer than connections.max.idle.ms")
-	errSlowFrame    = errors.New("timed out reading a request")
+	errSlowFrame    = errors.New("timed out reading a request: the client is sending it too slowly")
 	errStalledFrame = errors.New("the client stopped sending in the middle of a request while other connections " +
 		"were waiting for memory")
 	errSlowPeer           = errors.New("timed out writing a response: the client isn't reading")
 	errShutdown           = errors.New("the server is shutting down")
 	errConnectionClosed   = errors.New("the connection is closed")
 	errPeerDisconnected   = errors.New("the peer has disconnected")
-	errClosedByHandler    = errors.New("closed by the request handler")
-	errWithheld           = fmt.Errorf("closed the connection without sending a response: %w", ErrInjected)
-	errTooManyConnections = errors.New("max.connections was lowered, and this connection has been idle the longest")
+	errClosedByHandler    = errors.New("the request handler closed the connection without a response and gave no reason")
+	errWithheld           = fmt.Errorf("the response was withheld: %w", ErrInjected)
+	errTooManyConnections = errors.New("closed one of the longest-idle connections because max.connections was lowered")
 )
 
 // ID returns an ID that is unique among the server's connections.
@@ -140,8 +140,8 @@ func (c *Conn) OnClose(f func()) (cancel func()) {
 	}
 }
 
-// run reads until the connection closes. After an idle period it continues in a new goroutine, to release the old
-// goroutine's stack, which handlers may have made large.
+// run is the reader: it reads requests until the connection closes. When the connection becomes idle, run restarts
+// itself in a new goroutine. That frees the old goroutine's stack, which may have grown while handlers ran.
 func (c *Conn) run() {
 	err := c.resume()
 	switch {
@@ -203,9 +203,9 @@ func (c *Conn) readPlain() error {
 	}
 }
 
-// onBytesRead is called after n bytes were read. It handles all complete frames, and sends the ready responses. full
-// indicates that the read filled its buffer. onBytesRead returns false if reading must stop, with the reason in
-// readErr.
+// onBytesRead is called after n bytes were read. It handles all complete frames, and sends the ready responses. The
+// parameter full is true if the read filled its buffer. onBytesRead returns false if reading must stop, with the reason
+// in readErr.
 func (c *Conn) onBytesRead(n int, full bool) bool {
 	in := &c.in
 	in.w += n
@@ -340,7 +340,8 @@ func (c *Conn) drain() {
 }
 
 // awaitHandled waits until no handler is running on the connection, or until stop returns true. It doesn't wait for
-// handlers of APIs with MayBlock. The caller must signal c.changed when the result of stop changes.
+// handlers that may block (API.MayBlock). The caller must signal c.changed when the function stop starts to return
+// true.
 func (c *Conn) awaitHandled(stop func() bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -357,9 +358,9 @@ func (c *Conn) closeIfDone() {
 	}
 }
 
-// abort closes a connection with a TCP reset, as if it had never been accepted. Clients interpret an orderly close
-// before the first response (other than ApiVersions) as an authentication or TLS failure, and some then fail their
-// requests instead of retrying. A broker shutdown must not look like an authentication or TLS failure.
+// abort closes a connection with a TCP reset, as if it had never been accepted. An orderly close would mislead a client
+// that has received no response yet, or only ApiVersions. The client would take it for an authentication or TLS
+// failure, and some clients then fail their requests instead of retrying.
 func abort(nc net.Conn) {
 	tcp := nc
 	if t, ok := nc.(interface{ NetConn() net.Conn }); ok {

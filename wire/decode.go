@@ -13,14 +13,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// apiVersionsKey is the key of ApiVersions, the only API that responds to unknown versions. Its response header never
-// has tagged fields.
+// apiVersionsKey is the key of ApiVersions, the only API for which a request of an unknown version gets a response. Its
+// response header never has tagged fields.
 const apiVersionsKey = 18
 
 var (
 	errHeader           = errors.New("malformed request header")
 	errUnsupported      = errors.New("unsupported request")
-	errResponseTooLarge = errors.New("the response would need too much memory")
+	errResponseTooLarge = errors.New("the response would need too much memory; split the request into smaller ones")
 	errPanic            = errors.New("the request handler panicked")
 )
 
@@ -43,7 +43,8 @@ func newServedAPI(a API) (*servedAPI, error) {
 		return nil, fmt.Errorf("cannot serve API key %d: package kmsg has no request type for it", a.Key)
 	}
 	if a.MinVersion < 0 || a.MinVersion > a.MaxVersion || a.MaxVersion > req.MaxVersion() {
-		return nil, fmt.Errorf("API %d: versions %d to %d are not supported by kmsg", a.Key, a.MinVersion, a.MaxVersion)
+		return nil, fmt.Errorf("cannot serve API key %d: package kmsg doesn't support the version range %d to %d",
+			a.Key, a.MinVersion, a.MaxVersion)
 	}
 	s := &servedAPI{API: a, requestFlexibleFrom: neverFlexible, responseFlexibleFrom: neverFlexible}
 	resp := req.ResponseKind()
@@ -91,8 +92,8 @@ type header struct {
 	clientID      []byte // nil if the client ID is null
 }
 
-// parseHeader parses a request header and returns the body after it. The header has version 2 if flexible returns true
-// for the request's key and version, and otherwise version 1.
+// parseHeader parses a request header and returns the body after it. The function flexible reports whether an API
+// version uses header version 2, which has tagged fields. Other API versions use header version 1.
 func parseHeader(frame []byte, flexible func(key, version int16) bool) (h header, body []byte, err error) {
 	if len(frame) < 10 {
 		return h, nil, errHeader
@@ -175,7 +176,8 @@ func (s *Server) flexibleRequest(key, version int16) bool {
 	return a != nil && version >= a.requestFlexibleFrom
 }
 
-// handleFrame handles a frame. An error is a protocol error, and closes the connection.
+// handleFrame handles a frame. If it returns an error, the client has violated the protocol, and the caller closes the
+// connection.
 func (c *Conn) handleFrame(frame []byte, now time.Time) error {
 	if c.in.sasl != nil {
 		return c.in.sasl.handle(frame, now)
@@ -183,7 +185,8 @@ func (c *Conn) handleFrame(frame []byte, now time.Time) error {
 	return c.handleRequest(frame, now, c.srv.handler)
 }
 
-// parseRequest parses the header of a frame. It returns the request without its body, the API, and the encoded body.
+// parseRequest parses the header of a frame. It returns a Request whose Body isn't set yet, the request's API, and the
+// body that remains to be decoded.
 func (c *Conn) parseRequest(frame []byte, now time.Time) (*Request, *servedAPI, []byte, error) {
 	h, body, err := parseHeader(frame, c.srv.flexible)
 	if err != nil {
@@ -283,8 +286,8 @@ func (c *Conn) handleRequest(frame []byte, now time.Time, handler func(*Request)
 }
 
 // retainRequest reserves memory for the parts of a request that the handler may retain: the decoded body, and the frame
-// if the body references it. A connection's retained bytes beyond freeRetainedBytes count towards the budget. It
-// returns the body to decode.
+// if the body references it. This memory counts towards the budget only once the connection retains more than
+// freeRetainedBytes. retainRequest returns the body to decode.
 func (c *Conn) retainRequest(r *Request, a *servedAPI, frame, body []byte, size guard.Size) ([]byte, error) {
 	if a.hasBytes && len(body) > 0 {
 		kept, s, err := c.retainFrame(frame)

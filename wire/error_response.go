@@ -24,7 +24,8 @@ func errorResponse(req kmsg.Request, e *kerr.Error) kmsg.Response {
 }
 
 // fillError fills in a response or response entry: it sets the error code and copies the fields of the same name from
-// the request. If the request entry is a string, it is copied to the first field.
+// the request. If the request entry is a plain string, such as a group ID, it is copied to the first field of the
+// response entry.
 func fillError(req, resp reflect.Value, code int16) {
 	if d, ok := resp.Addr().Interface().(interface{ Default() }); ok {
 		d.Default()

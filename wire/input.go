@@ -20,8 +20,8 @@ const (
 	busyBufferBytes = 64 << 10
 )
 
-// freeRetainedBytes is how many bytes of parked requests each connection may hold without counting towards the budget.
-// A request is parked if its handler has returned but it has no response yet.
+// freeRetainedBytes is how much memory a connection's parked requests may use before it counts towards the budget. A
+// request is parked if its handler has returned but it has no response yet.
 const freeRetainedBytes = 64 << 10
 
 // buffers are pools of read buffers, one per class.
@@ -61,15 +61,15 @@ func classFor(n int) int {
 // input is the read side of a connection: the bytes that have arrived but haven't been handled yet. Only the reader
 // uses it.
 type input struct {
-	// buf is nil while there is no unhandled input, except on connections that are read through net.Conn, which keep their
-	// buffer.
+	// buf is nil while there is no unhandled input. The exception is a connection that is read through net.Conn, such as a
+	// TLS connection, which needs a buffer while it waits for input.
 	buf  *buffer
 	r, w int // buf.b[r:w] is the unhandled input
-	// need is the size of the frame at r, including its size prefix, if that size is known and the frame isn't
-	// complete; otherwise 0.
+	// need is the size of the incomplete frame that starts at index r, including its size prefix. It is 0 if there is no
+	// such frame, or if its size isn't known yet.
 	need int
-	// class is the size class with which the next buffer starts. It adapts to the sizes of the frames that were actually
-	// received, and never to the size that a frame only declares.
+	// class is the size class with which the next buffer starts. It adapts to the sizes of completely received frames. A
+	// size prefix alone doesn't change it.
 	class int
 	// reservation is the part of the server's memory budget that is reserved for buf.
 	reservation reservation
@@ -83,9 +83,9 @@ type input struct {
 }
 
 var (
-	errFrameSize    = errors.New("invalid request size")
-	errWaitCanceled = errors.New("the connection closed while it was waiting for memory")
-	errNoProgress   = errors.New("no progress")
+	errFrameSize        = errors.New("invalid request size")
+	errWaitCanceled     = errors.New("the connection closed while it was waiting for memory")
+	errBufferCannotGrow = errors.New("internal error: the read buffer is full and cannot grow")
 
 	errUnexpectedTLS  = errors.New("the client started a TLS handshake, but the listener doesn't use TLS")
 	errUnexpectedHTTP = errors.New("the client sent an HTTP request to a Kafka listener")
@@ -140,7 +140,7 @@ func (c *Conn) growBuffer() error {
 		class, size = -1, min(in.need, 2*len(old.b))
 	}
 	if size <= len(old.b) {
-		return errNoProgress // unreachable: the buffer is only full if the frame is larger
+		return errBufferCannotGrow // unreachable: the buffer is only full if the frame is larger
 	}
 	had := in.reservation.n
 	if size > freeBufferBytes {
@@ -164,7 +164,7 @@ func (c *Conn) growBuffer() error {
 	return nil
 }
 
-// awaitMemory reserves n bytes of budget b for the reservation s. If it has to wait for the memory, it first sends the
+// awaitMemory reserves n bytes of budget b for the reservation s. Before it waits for that memory, it sends the
 // responses that are ready.
 func (c *Conn) awaitMemory(b *budget, s *reservation, n int64) error {
 	w := b.reserveOrWait(s, n, c.srv.nanos())
@@ -289,16 +289,16 @@ func (c *Conn) nextFrame() ([]byte, error) {
 }
 
 // cannotBeRequest reports whether an incomplete frame can't be a valid request, so that the reader needn't wait for the
-// rest. That is the case if its API key isn't supported, or if it is a TLS ClientHello (record type 22, version 3.x, a
-// length, and handshake type 1). A ClientHello parses as a Fetch request of 352 MiB, which socket.request.max.bytes may
-// allow, but no real Fetch request is that large.
+// rest. That is the case if the API key isn't supported, or if the bytes are a TLS ClientHello (record type 22, version
+// 3.x, a length, and handshake type 1). A ClientHello parses as a Fetch request of 352 MiB, which
+// socket.request.max.bytes may allow, but no real Fetch request is that large.
 func (s *Server) cannotBeRequest(b []byte) bool {
 	return len(b) >= 6 && (s.api(int16(binary.BigEndian.Uint16(b[4:]))) == nil || b[0] == 22 && b[1] == 3 && b[5] == 1)
 }
 
 // retainFrame makes the frame that nextFrame last returned safe for the handler to retain, and returns it. If the frame
 // is large and fills most of the buffer, the buffer and its reservation are handed over to the request. Otherwise the
-// frame is copied. A connection's retained bytes beyond freeRetainedBytes count towards the budget.
+// frame is copied. The copy counts towards the budget only once the connection retains more than freeRetainedBytes.
 func (c *Conn) retainFrame(frame []byte) (kept []byte, s reservation, err error) {
 	in := &c.in
 	if len(frame) < retainFrameBytes || 2*len(frame) < len(in.buf.b) {

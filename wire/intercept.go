@@ -25,13 +25,14 @@ import (
 // Request.ClientID and the numeric fields of Request may be retained. Body is nil if UnsupportedVersion is set.
 type Interceptor func(r *Request, handle func(*Request))
 
-// InterceptorPosition is the position of an interceptor between the client and the handler.
+// InterceptorPosition selects one of the server's two interceptors. A request passes through the ClientSide
+// interceptor, then the HandlerSide interceptor, and then reaches the handler.
 type InterceptorPosition int
 
 const (
 	// ClientSide sees requests as the client sent them, and responses as the client receives them.
 	ClientSide InterceptorPosition = iota
-	// HandlerSide is between ClientSide and the handler.
+	// HandlerSide sees requests after the ClientSide interceptor, and responses before it.
 	HandlerSide
 	numPositions
 )
@@ -42,12 +43,13 @@ type filteredInterceptor struct {
 	matches func(key int16) bool // nil matches all APIs
 }
 
-// SetInterceptor replaces the interceptor at a position; nil removes it. It applies to requests that arrive afterwards.
-// Without interceptors, the cost is one atomic load per request.
+// SetInterceptor replaces the interceptor at a position; nil removes it. The change applies to requests that arrive
+// afterwards. Without interceptors, the cost is one atomic load per request.
 func (s *Server) SetInterceptor(at InterceptorPosition, i Interceptor) { s.Intercept(at, i, nil) }
 
-// Intercept is like SetInterceptor, but the interceptor is only called for the APIs for which matches returns true. The
-// overhead for other requests is negligible. The result of matches may change at any time.
+// Intercept is like SetInterceptor, but takes a filter function, matches, that selects the API keys to intercept. The
+// overhead for other requests is negligible. The filter is called for every request, so its result may change over
+// time.
 func (s *Server) Intercept(at InterceptorPosition, i Interceptor, matches func(key int16) bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -100,8 +102,8 @@ type interception struct {
 }
 
 // OnCompletion calls f once, on the responding goroutine, before the response is encoded. f is also called if the
-// connection closes first (Disconnected). Functions are called in reverse order of registration. f must not block. Only
-// interceptors may call OnCompletion, before they call handle.
+// connection closes first (Disconnected). If several functions are registered, they are called in reverse order. f must
+// not block. Only interceptors may call OnCompletion, before they call handle.
 func (r *Request) OnCompletion(f func(*Completion)) {
 	if r.state.interception == nil {
 		r.Conn.mu.Lock() // lock, because other goroutines can already see the request in the queue
@@ -112,7 +114,7 @@ func (r *Request) OnCompletion(f func(*Completion)) {
 }
 
 // hold blocks the request, and the connection's reader, until ctx is done. If the connection closes first, hold
-// completes the request and returns false. It must be called before the request is handled.
+// completes the request and returns false. hold must be called before the request is handled.
 func (r *Request) hold(ctx context.Context) bool {
 	c := r.Conn
 	c.flush()

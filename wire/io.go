@@ -22,7 +22,7 @@ func (c *Conn) attach() {
 
 // writePlain writes queued responses through net.Conn, without zero-copy. Files are read into a buffer first.
 func (c *Conn) writePlain(b *responseBatch) error {
-	b.mark()
+	b.addBufferedChunk()
 	if s, encrypted := c.nc.(*secureConn); encrypted {
 		return s.writeBatch(b)
 	}
@@ -39,7 +39,7 @@ func (c *Conn) writePlain(b *responseBatch) error {
 		for run.N > 0 {
 			p := b.scratch[:min(run.N, maxPooledBatchBytes)]
 			if n, err := run.File.ReadAt(p, run.Off); n < len(p) {
-				return fmt.Errorf("reading %d bytes of a response: %w", len(p), err)
+				return fmt.Errorf("reading %d bytes from a log file for a response: %w", len(p), err)
 			}
 			if err := c.writeAll(p); err != nil {
 				return err
@@ -78,7 +78,7 @@ func (b *responseBatch) load(run *vfs.Chunk) error {
 	at := len(b.scratch)
 	p := b.scratch[at : at+n : at+n]
 	if got, err := run.File.ReadAt(p, run.Off); got < n {
-		return fmt.Errorf("reading %d bytes of a response: %w", n, err)
+		return fmt.Errorf("reading %d bytes from a log file for a response: %w", n, err)
 	}
 	b.scratch = b.scratch[:at+n]
 	run.Bytes = p

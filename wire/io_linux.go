@@ -23,8 +23,8 @@ func (c *Conn) attachSocket() {
 	c.raw, c.readFn, c.writeFn = raw, c.readable, c.writable
 }
 
-// readable reads and handles the available input, and reports whether reading has stopped. RawConn.Read calls it
-// whenever there is input, and never misses a readiness event.
+// readable reads and handles the available input, and returns true if reading must stop. It is the callback of
+// RawConn.Read, which calls it again whenever new input arrives, without missing any.
 //
 // On a busy connection, readable returns after a short read, instead of reading again until it gets EAGAIN. That saves
 // a tenth of the cost of a small request. Other connections do read again, because the shortcut has a drawback: if the
@@ -68,7 +68,7 @@ func (c *Conn) write(b *responseBatch, wait bool) (done bool, err error) {
 	if c.raw == nil {
 		return true, c.writePlain(b)
 	}
-	b.mark()
+	b.addBufferedChunk()
 	c.writeBatch, c.writeWaits, c.writeErr = b, wait, nil
 	err = c.raw.Write(c.writeFn)
 	c.writeBatch = nil

@@ -8,24 +8,23 @@ import (
 	"github.com/kbroker/kbroker/internal/auth/quota/rate"
 )
 
-// None is the value for a connection limit that allows no connections at all. 0 can't be used for this, because it
-// means unlimited.
+// None, as the value of a connection limit, allows no connections at all. A limit of 0 means unlimited.
 const None = -1
 
-// Limits bounds the resources that peers can use. SetLimits changes them at run time. Zero or less means unlimited,
-// except that MaxRequestBytes, FrameMemory, MaxParked and MaxQueuedBytes fall back to their defaults. Connection limits
-// may be None.
+// Limits bounds the resources that peers can use. SetLimits changes the limits at run time. For MaxRequestBytes,
+// FrameMemory, MaxParked and MaxQueuedBytes, zero or less selects the default. For the other fields it means unlimited,
+// except that a connection limit of None allows no connections.
 type Limits struct {
 	// MaxRequestBytes is the maximum frame size (socket.request.max.bytes).
 	MaxRequestBytes int
 	// FrameMemory is the total memory for frames that are being read or are retained for a request that is still waiting
-	// for its response (queued.max.request.bytes). The server stops reading from a connection until its frame fits.
-	// Buffers up to freeBufferBytes don't count. One frame at a time may exceed the limit, so that at least one frame can
-	// always complete.
+	// for its response (queued.max.request.bytes). If a frame doesn't fit, the server stops reading from its connection
+	// until enough memory is free. Buffers up to freeBufferBytes don't count. One frame at a time may exceed the limit, so
+	// that at least one frame can always complete.
 	FrameMemory int64
-	// FrameTimeout is the time within which the next minProgressBytes of a frame must arrive. If other connections are
-	// waiting for the memory that the frame holds, the whole frame must arrive within this time. Time spent waiting for
-	// memory doesn't count.
+	// FrameTimeout limits how slowly a client may send a frame: at least minProgressBytes must arrive in each period of
+	// this length. If other connections are waiting for the memory that the frame holds, the whole frame must arrive
+	// within one period. Time spent waiting for memory doesn't count.
 	FrameTimeout time.Duration
 	// IdleTimeout is how long a connection may go without a request before it is closed (connections.max.idle.ms).
 	IdleTimeout time.Duration
@@ -62,8 +61,8 @@ type ListenerLimits struct {
 	ConnectionsPerSecond int
 }
 
-// DefaultLimits returns the default limits. They are Kafka's defaults where Kafka has the same limit, so connections
-// are unlimited. Unlike in Kafka, frame memory is bounded.
+// DefaultLimits returns the default limits. Limits that also exist in Kafka have Kafka's defaults; in particular, the
+// number of connections is unlimited. Unlike in Kafka, frame memory is bounded.
 func DefaultLimits() Limits {
 	return Limits{
 		MaxRequestBytes: 100 << 20,
@@ -98,9 +97,11 @@ func (l Limits) normalized() *Limits {
 	return &l
 }
 
-// queueMemory returns the total memory that all request queues larger than shortQueueBytes may use (see longQueues).
-// Once they exceed this total, each queue is limited to shortQueueBytes.
-func (l *Limits) queueMemory() int64 { return min(max(l.FrameMemory/queueShare, minQueues), maxQueues) }
+// queueMemory returns the total memory that long request queues may use. A queue is long if it takes more than
+// shortQueueBytes (see longQueues). Once the long queues exceed this total, each queue is limited to shortQueueBytes.
+func (l *Limits) queueMemory() int64 {
+	return min(max(l.FrameMemory/queueShare, minQueueMemory), maxQueueMemory)
+}
 
 func (l *Limits) workMemory() int64 { return min(max(l.FrameMemory/workShare, minWork), maxWork) }
 
@@ -113,8 +114,8 @@ func normalizeConnectionLimit(n *int) {
 	}
 }
 
-// hasCapacity reports whether a listener may accept another connection. ofListener is the listener's connection count,
-// and all is the total over all listeners.
+// hasCapacity reports whether a listener may accept another connection. The second and third arguments are the current
+// connection counts of that listener and of all listeners.
 func (l *Limits) hasCapacity(listener string, ofListener, all int) bool {
 	if own, ok := l.Listeners[listener]; ok && ofListener >= own.MaxConnections {
 		return false
@@ -135,22 +136,23 @@ func (l *Limits) sweepInterval() time.Duration {
 }
 
 const (
-	// shrinkAfterIdle is how long a connection must be idle before it releases its stack and the unused part of its
-	// buffer. It is also the longest delay in noticing that a peer closed right after its last bytes (see readable).
+	// shrinkAfterIdle is how long a connection must be idle before its reader frees its goroutine stack and the unused
+	// part of its buffer. If a peer closes the connection right after sending, the server may also take this long to
+	// notice (see Conn.readable).
 	shrinkAfterIdle = time.Second
 	// busyReads is the number of consecutive reads, with no idle period between them, after which a connection counts as
 	// busy.
 	busyReads = 8
-	// stalledAfter is how long a frame that holds memory may stall while other connections wait for memory. The limit is
-	// reduced by the time that those connections have already waited. It never drops below minStallTime, because a TCP
-	// retransmission or an overloaded machine can stall a frame for that long.
+	// stalledAfter is how long a client may pause in the middle of a frame while that frame holds memory that other
+	// connections are waiting for. The limit is reduced by the time that those connections have already waited. It never
+	// drops below minStallTime, because a TCP retransmission or an overloaded machine can stall a frame for that long.
 	stalledAfter = 2 * time.Second
 	minStallTime = time.Second
 	// minProgressBytes is the number of bytes of a frame that must arrive within each FrameTimeout. Any usable network is
 	// faster than that.
 	minProgressBytes = 1 << 10
-	// freeWorkBytes is the largest estimated working memory for which a request doesn't have to reserve memory. Working
-	// memory is the memory for decoding and handling a request.
+	// freeWorkBytes is how much working memory a request may use without reserving it first. Working memory is the
+	// estimated memory for decoding and handling a request.
 	freeWorkBytes = 128 << 10
 	// The working memory of all large requests is limited to 1/workShare of FrameMemory, but at least minWork and at most
 	// maxWork bytes. This is in addition to FrameMemory.
@@ -160,16 +162,16 @@ const (
 	// is larger.
 	maxRequestWork = 64 << 20
 	workFactor     = 8
-	// All request queues larger than shortQueueBytes may together take 1/queueShare of FrameMemory, but at least minQueues
-	// and at most maxQueues bytes. This is in addition to FrameMemory.
-	queueShare           = 8
-	minQueues, maxQueues = 4 << 20, 32 << 20
+	// All request queues larger than shortQueueBytes may together take 1/queueShare of FrameMemory, but at least
+	// minQueueMemory and at most maxQueueMemory bytes. This is in addition to FrameMemory.
+	queueShare                     = 8
+	minQueueMemory, maxQueueMemory = 4 << 20, 32 << 20
 	// queuedRequestBytes is the approximate overhead of a queued request, excluding its frame, decoded body and response.
 	queuedRequestBytes = 1 << 10
 	// shortQueueBytes is the memory that a connection's queue may always use. It is enough for at least five small
 	// requests.
 	shortQueueBytes = 6 << 10
-	// freeResponseBytes is how many bytes of a connection's responses may wait without counting towards the budget.
+	// freeResponseBytes is how much memory a connection's unsent responses may use before it counts towards the budget.
 	freeResponseBytes = 32 << 10
 	// flushBytes is the size at which ready responses are sent even though more requests are in the read buffer.
 	flushBytes = 64 << 10

@@ -9,12 +9,12 @@ import (
 	"github.com/kbroker/kbroker/internal/base/held"
 )
 
-// longQueues tracks the total memory of all long request queues, which are those that exceed shortQueueBytes. Small
-// requests that are queued behind a slow one, such as a long-polling Fetch, can use many times their own size in
-// memory, because their responses are ready but can't be sent yet. When the total exceeds Limits.queueMemory, the
-// server stops reading from each connection whose queue is long, or would become long with the next response, until
-// that queue is short or empty. This hardly affects clients, because further responses would have to wait for the
-// earlier ones anyway. Kafka itself reads only one request at a time.
+// longQueues tracks the total memory of all long request queues, which are those that exceed shortQueueBytes. A queue
+// grows behind a slow request, such as a long-polling Fetch, because the responses to later requests are ready but
+// can't be sent yet. Those responses can be many times larger than their requests. When the total exceeds
+// Limits.queueMemory, the server stops reading from each connection whose queue is long, or would become long with the
+// next response. Reading resumes once that queue is short or empty. This hardly affects clients, because further
+// responses would have to wait for the earlier ones anyway. Kafka itself reads only one request at a time.
 type longQueues struct {
 	mu     sync.Mutex
 	total  int64
@@ -44,7 +44,7 @@ func (q *longQueues) refresh() {
 	q.mu.Unlock()
 	for _, c := range conns {
 		c.mu.Lock()
-		q.set(c, c.longQueue(0))
+		q.set(c, c.longQueueBytes(0))
 		if c.readerBlocked.Load() {
 			c.changed.Broadcast()
 		}
@@ -52,9 +52,9 @@ func (q *longQueues) refresh() {
 	}
 }
 
-// longQueue returns the memory of the connection's queue plus the given number of additional bytes, or 0 if the queue
-// is short. c.mu must be held.
-func (c *Conn) longQueue(more int64) int64 {
+// longQueueBytes returns the memory of the connection's queue plus the given number of additional bytes, or 0 if the
+// queue is short. c.mu must be held.
+func (c *Conn) longQueueBytes(more int64) int64 {
 	held.Check(&c.mu)
 	bytes := int64(c.queued)*queuedRequestBytes + c.queuedBytes + more
 	if c.queued == 0 || bytes <= shortQueueBytes || c.dead {
@@ -63,7 +63,7 @@ func (c *Conn) longQueue(more int64) int64 {
 	return bytes
 }
 
-// awaitQueueMemory waits until this connection's queue is short or empty, if the long queues exceed their limit. It is
+// awaitQueueMemory blocks while this connection's queue is long and all long queues together exceed their limit. It is
 // called before the request in frame is handled.
 func (c *Conn) awaitQueueMemory(frame []byte) {
 	c.mu.Lock()
@@ -72,7 +72,7 @@ func (c *Conn) awaitQueueMemory(frame []byte) {
 		return
 	}
 	more := c.srv.expectedResponseBytes(frame)
-	if c.longQueue(more) == 0 || c.mayQueue(more) {
+	if c.longQueueBytes(more) == 0 || c.mayQueue(more) {
 		return
 	}
 	c.frameCompleted() // stop the frame timeouts: the frame is complete
@@ -93,7 +93,7 @@ func (c *Conn) awaitQueueMemory(frame []byte) {
 // mayQueue reports whether another request may be queued: either the queue would stay short with the next response, or
 // the long queues are within their total limit. c.mu must be held.
 func (c *Conn) mayQueue(more int64) bool {
-	bytes := c.longQueue(more)
+	bytes := c.longQueueBytes(more)
 	return c.srv.budget.queues.set(c, bytes) <= c.srv.limits.Load().queueMemory() || bytes == 0
 }
 

@@ -11,12 +11,13 @@ import (
 	"github.com/kbroker/kbroker/internal/base/held"
 )
 
-// A client that exceeds a quota gets its response immediately. The response contains the throttle time (KIP-219),
-// during which the connection is muted and its requests aren't handled. A client that honors the throttle time costs
-// the server nothing while it waits. If a client sends requests anyway, the reader keeps the buffered input and waits
-// in a new goroutine, which has a small stack. The periodic timeout check (sweep.go) verifies that the peer is still
-// connected, and unmutes the connection early if other connections are waiting for the memory that it holds. Requests
-// that are handled early still count towards the quota.
+// errMuted stops the reader while its client is throttled. A client that exceeds a quota gets its response immediately.
+// The response contains the throttle time (KIP-219), during which the connection is muted and its requests aren't
+// handled. A client that honors the throttle time costs the server nothing while it waits. If a client sends requests
+// anyway, the reader keeps the buffered input and waits in a new goroutine, which has a small stack. The periodic
+// timeout check (sweep.go) verifies that the peer is still connected, and unmutes the connection early if other
+// connections are waiting for the memory that it holds. Requests that are handled after such an early unmute still
+// count towards the quota.
 
 var errMuted = errors.New("the client is throttled")
 

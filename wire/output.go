@@ -45,7 +45,7 @@ func (b *responseBatch) add(body Body) {
 			if chunk.Bytes != nil {
 				chunk.N = 0
 			}
-			b.mark()
+			b.addBufferedChunk()
 			b.chunks = append(b.chunks, chunk)
 		}
 	}
@@ -60,13 +60,13 @@ func (b *responseBatch) addBytes(p []byte) {
 		b.buf = append(b.buf, p...)
 		return
 	}
-	b.mark()
+	b.addBufferedChunk()
 	b.chunks = append(b.chunks, vfs.Chunk{Bytes: p})
 	b.allocatedBytes += len(p)
 }
 
-// mark adds a chunk for the bytes that were appended to buf since the last chunk.
-func (b *responseBatch) mark() {
+// addBufferedChunk adds a chunk for the bytes that were appended to buf since the last chunk.
+func (b *responseBatch) addBufferedChunk() {
 	if len(b.buf) > b.marked {
 		b.chunks = append(b.chunks, vfs.Chunk{Bytes: b.buf[b.marked:len(b.buf):len(b.buf)]})
 		b.marked = len(b.buf)

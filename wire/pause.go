@@ -13,8 +13,8 @@ import (
 //
 //	p := server.Pause()
 //	// from here on, the handler must call p.Hold first for each request
-//	p.AwaitHandlers(ctx)  // earlier requests have now been appended or parked
-//	p.AwaitResponses(ctx) // the caller must let the parked requests complete
+//	p.AwaitHandlers(ctx)  // all earlier handlers have now returned, except those that may block
+//	p.AwaitResponses(ctx) // the caller must ensure that the parked requests complete
 //	p.End()               // Hold returns
 type Pause struct {
 	server *Server
@@ -25,7 +25,7 @@ type Pause struct {
 	held map[*Request]struct{}
 }
 
-var errPendingAtReset = errors.New("a request was still pending when the broker was reset")
+var errPendingAtReset = errors.New("the broker was reset while a request on this connection was still pending")
 
 // Pause starts a pause. It has no effect until the handler calls Hold.
 func (s *Server) Pause() *Pause {
@@ -45,14 +45,15 @@ func (p *Pause) Hold(r *Request) bool {
 // End resumes the held requests.
 func (p *Pause) End() { p.end() }
 
-// AwaitHandlers waits until no handler is running, or until ctx is done. It doesn't wait for handlers of APIs with
-// MayBlock.
+// AwaitHandlers waits until no handler is running, or until ctx is done. It doesn't wait for handlers that may block
+// (API.MayBlock).
 func (p *Pause) AwaitHandlers(ctx context.Context) {
 	p.await(ctx, func(c *Conn) bool { return c.current == nil })
 }
 
-// AwaitResponses waits until the responses to all requests except the held ones are passed to the kernel. If ctx is
-// done first, it closes the remaining connections, so that no request from before the pause gets a response after it.
+// AwaitResponses waits until the responses to all requests from before the pause have been written to their sockets. If
+// ctx is done first, it closes the connections that still have such requests, so that no request from before the pause
+// gets a response after it.
 func (p *Pause) AwaitResponses(ctx context.Context) {
 	completed := func(c *Conn) bool {
 		if c.writing || c.out != nil {

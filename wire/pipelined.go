@@ -7,9 +7,9 @@ import (
 )
 
 // NextPipelined returns the connection's next request if it has already arrived, is for the same API as r, and can be
-// handled immediately. Otherwise it returns nil. A handler that can batch requests calls NextPipelined on the last
-// request that it received, and must then also respond to the returned request. NextPipelined works only for APIs with
-// ReusesBody.
+// handled immediately. Otherwise it returns nil. To collect a batch, a handler calls NextPipelined on its own request,
+// and then on each request that is returned. The handler must respond to all of them. NextPipelined works only if
+// API.ReusesBody is set.
 func (r *Request) NextPipelined() *Request {
 	c, in := r.Conn, &r.Conn.in
 	if in.sasl != nil || r.state.quota != nil || c.discardInput.Load() || c.muted() || c.interceptor(r.Key) != nil {
@@ -20,7 +20,7 @@ func (r *Request) NextPipelined() *Request {
 	if err != nil || frame == nil {
 		return nil
 	}
-	if next := r.decodePipelined(frame); next != nil && c.enqueueNow(next) {
+	if next := r.decodePipelined(frame); next != nil && c.tryEnqueueBatched(next) {
 		r.pipelined = next
 		return next
 	}

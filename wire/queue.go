@@ -22,7 +22,7 @@ type replyState struct {
 	closes       bool // the connection closes instead of responding
 	noResponse   bool // no response is sent
 	err          error
-	result       int16  // the error code, for the metrics
+	result       int16  // the response's error code, for metrics
 	head         []byte // size, header and body of an encoded response that is waiting for earlier ones
 	body         Body
 	hasBody      bool
@@ -36,8 +36,8 @@ type replyState struct {
 	interception *interception
 	// throttle is the throttle time that the handler has requested.
 	throttle time.Duration
-	// handling measures the handler's run time. It is positive while the handler runs: the time of the call
-	// (Server.nanos). It is negative afterwards: minus the duration of the call. It is 0 if the request isn't measured.
+	// handling measures the handler's run time. While the handler runs, it holds the start time (Server.nanos). After the
+	// handler has returned, it holds the negated duration. It is 0 if the request isn't measured.
 	handling atomic.Int64
 }
 
@@ -118,8 +118,8 @@ func (r *Request) closeConn(err error, discardInput bool) {
 // SetResult sets the error code that the metrics show for the request. It must be called before responding.
 func (r *Request) SetResult(code int16) { r.state.result = code }
 
-// OnDisconnect calls f once if the connection closes before the request has a response, or immediately if it is already
-// closed. Responding unregisters f, so callbacks don't accumulate on a long-lived connection.
+// OnDisconnect calls f once if the connection closes before the request has a response. If the connection is already
+// closed, f is called immediately. Responding unregisters f, so callbacks don't accumulate on a long-lived connection.
 func (r *Request) OnDisconnect(f func()) {
 	c := r.Conn
 	c.mu.Lock()
@@ -262,9 +262,9 @@ func (c *Conn) enqueue(r *Request) bool {
 	return true
 }
 
-// enqueueNow appends a request that is handled in one batch with the previous one. It returns false if the queue is
-// full or the connection is closing.
-func (c *Conn) enqueueNow(r *Request) bool {
+// tryEnqueueBatched appends a request that is handled in one batch with the previous one. It returns false if the queue
+// is full or the connection is closing.
+func (c *Conn) tryEnqueueBatched(r *Request) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.dead || c.draining || c.queueFull() {
@@ -462,7 +462,7 @@ func (c *Conn) send(wait bool) {
 		b.release(c)
 		c.mu.Lock()
 		if err != nil {
-			c.killLocked(fmt.Errorf("writing: %w", err))
+			c.killLocked(fmt.Errorf("writing a response: %w", err))
 		}
 	}
 	c.writing = false
@@ -479,7 +479,7 @@ func (c *Conn) sendRest(b *responseBatch) {
 	b.release(c)
 	c.mu.Lock()
 	if err != nil {
-		c.killLocked(fmt.Errorf("writing: %w", err))
+		c.killLocked(fmt.Errorf("writing a response: %w", err))
 	}
 	c.send(true)
 }
@@ -521,7 +521,8 @@ func checkStrings(resp kmsg.Response, size int) error {
 		return nil
 	}
 	if n := longestString(reflect.ValueOf(resp)); n > maxNonCompactString {
-		return fmt.Errorf("the response has a string of %d bytes, which is too long for API version %d", n, resp.GetVersion())
+		return fmt.Errorf("cannot encode the response: it has a string of %d bytes, which is too long for API version %d",
+			n, resp.GetVersion())
 	}
 	return nil
 }

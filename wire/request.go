@@ -32,7 +32,7 @@ type API struct {
 }
 
 // Request is a decoded request. Exactly one of Reply, ReplyBody, NoReply and Close must be called, from any goroutine,
-// during Handle or later; further calls do nothing. Responses are sent in request order.
+// during Config.Handle or later; further calls do nothing. Responses are sent in request order.
 type Request struct {
 	Conn          *Conn
 	Key, Version  int16
@@ -41,8 +41,8 @@ type Request struct {
 	HasClientID   bool
 	Received      time.Time
 	Bytes         int // size of the frame
-	// Body is the decoded request. It is nil for an ApiVersions request of an unknown version, which has
-	// UnsupportedVersion set and gets a response of version 0.
+	// Body is the decoded request. It is nil for an ApiVersions request of an unknown version. Such a request has
+	// UnsupportedVersion set, and gets a version 0 response.
 	Body               kmsg.Request
 	UnsupportedVersion bool
 
@@ -52,16 +52,17 @@ type Request struct {
 
 // Body is an encoded response body, without size and header.
 type Body struct {
-	// Chunks are the parts of the body, in order. If an in-memory chunk ends with the length prefix of a records field
-	// whose bytes are in the following chunks, the chunk's N field is set to that length. This lets interceptors skip the
-	// records.
+	// Chunks are the parts of the body, in order. An in-memory chunk may end with the length prefix of a records field,
+	// with the records in the following chunks. The N field of such a chunk is set to that length, so that interceptors
+	// can skip the records.
 	Chunks []vfs.Chunk
 	// Release, if set, is called once after the body was sent or dropped.
 	Release func()
 	// AllocatedBytes is the number of bytes of Chunks that were allocated for this response only.
 	AllocatedBytes int
-	// ThrottleMillis points to the 4 bytes of the throttle time field within one of the chunks, which the server fills in.
-	// It is nil if the handler has already set the field, or if the version has no such field.
+	// ThrottleMillis points to the 4 bytes of the throttle time field within one of the chunks, so that the server can
+	// fill in that field. ThrottleMillis is nil if the handler has already set the field, or if the version has no such
+	// field.
 	ThrottleMillis []byte
 }
 

@@ -44,9 +44,9 @@ type saslSession struct {
 	conn  *Conn
 	sasl  *sasl.Server
 	state saslState
-	// hasVersions is set after a successful ApiVersions request. Only one such request is allowed before authentication
-	// (rule SASL-01 in kafka-rules.md).
-	hasVersions bool
+	// apiVersionsDone is set after a successful ApiVersions request. Only one such request is allowed before
+	// authentication (rule SASL-01 in kafka-rules.md).
+	apiVersionsDone bool
 	// rawTokens is set if tokens aren't wrapped in SaslAuthenticate requests, which is the case after SaslHandshake
 	// version 0.
 	rawTokens bool
@@ -79,14 +79,15 @@ func (l *saslSession) tooLong(bytes int) bool {
 }
 
 func (l *saslSession) frameTooLarge(bytes int) error {
-	return fmt.Errorf("%w: %d bytes before SASL authentication; sasl.server.max.receive.size is %d", errFrameSize, bytes,
-		l.sasl.MaxFrameBytes)
+	return fmt.Errorf("%w: %d bytes; before SASL authentication, the limit is %d (sasl.server.max.receive.size)",
+		errFrameSize, bytes, l.sasl.MaxFrameBytes)
 }
 
-// handle handles a frame. An error closes the connection immediately.
+// handle handles a frame. If it returns an error, the caller closes the connection without the delay that follows a
+// failed authentication.
 func (l *saslSession) handle(frame []byte, now time.Time) error {
 	if l.state == authenticated {
-		return l.request(frame, now)
+		return l.handleAuthenticated(frame, now)
 	}
 	if err := l.step(frame, now); err != nil {
 		l.fail(nil, nil, err)
@@ -94,8 +95,8 @@ func (l *saslSession) handle(frame []byte, now time.Time) error {
 	return nil
 }
 
-// request handles a frame of an authenticated client.
-func (l *saslSession) request(frame []byte, now time.Time) error {
+// handleAuthenticated handles a frame of an authenticated client.
+func (l *saslSession) handleAuthenticated(frame []byte, now time.Time) error {
 	c := l.conn
 	if frameAPIKey(frame) == saslHandshakeKey &&
 		(l.reauthenticatedAt.IsZero() || now.Sub(l.reauthenticatedAt) >= minReauthenticationInterval) {
@@ -127,10 +128,10 @@ func (l *saslSession) step(frame []byte, now time.Time) error {
 		})
 	case key == saslHandshakeKey:
 		return c.handleRequest(frame, now, l.handshake)
-	case key == apiVersionsKey && !l.hasVersions:
+	case key == apiVersionsKey && !l.apiVersionsDone:
 		return c.handleRequest(frame, now, func(r *Request) {
 			c.srv.handler(r)
-			l.hasVersions = !r.UnsupportedVersion && r.state.result == 0
+			l.apiVersionsDone = !r.UnsupportedVersion && r.state.result == 0
 		})
 	}
 	return fmt.Errorf("%w (%s)", errUnauthenticated, apiName(key))
@@ -170,7 +171,7 @@ func (l *saslSession) handshake(r *Request) {
 // authenticate handles a token in a SaslAuthenticate request.
 func (l *saslSession) authenticate(r *Request) {
 	resp := kmsg.NewPtrSASLAuthenticateResponse()
-	challenge, lifetime, err := l.token(r.Body.(*kmsg.SASLAuthenticateRequest).SASLAuthBytes, r.Received)
+	challenge, lifetime, err := l.evaluateToken(r.Body.(*kmsg.SASLAuthenticateRequest).SASLAuthBytes, r.Received)
 	if err != nil {
 		message := sasl.ClientText(err, l.mechanism, l.conn.Session().Mechanism != "")
 		resp.ErrorCode, resp.ErrorMessage = kerr.SaslAuthenticationFailed.Code, &message
@@ -186,7 +187,7 @@ func (l *saslSession) authenticate(r *Request) {
 
 // rawToken handles a frame that contains only a token.
 func (l *saslSession) rawToken(token []byte, now time.Time) error {
-	challenge, _, err := l.token(token, now)
+	challenge, _, err := l.evaluateToken(token, now)
 	if err != nil {
 		return l.authenticationFailed(err)
 	}
@@ -202,9 +203,9 @@ func (l *saslSession) rawToken(token []byte, now time.Time) error {
 	return nil
 }
 
-// token passes the next token to the exchange. If that completes authentication, lifetime is the session's lifetime, or
-// 0 if the session doesn't expire.
-func (l *saslSession) token(token []byte, now time.Time) (challenge []byte, lifetime time.Duration, err error) {
+// evaluateToken passes the next token to the exchange. If that completes authentication, lifetime is the session's
+// lifetime, or 0 if the session doesn't expire.
+func (l *saslSession) evaluateToken(token []byte, now time.Time) (challenge []byte, lifetime time.Duration, err error) {
 	c := l.conn
 	challenge, done, err := l.exchange.Next(token, now)
 	if err != nil || done == nil {

@@ -1,21 +1,21 @@
 // Package wire implements Kafka's framing. It accepts connections, reads frames, decodes requests with kmsg, passes
-// them to a single handler, and sends the responses in request order. It interprets only the request header, and
-// rejects unsupported versions, except that ApiVersions requests of unknown versions are passed to the handler.
+// them to a single handler, and sends the responses in request order. It interprets only the request header. Requests
+// of unsupported versions are rejected, except for ApiVersions requests, which always reach the handler.
 //
 // # Reading
 //
 // Each connection has one goroutine, its reader. The reader takes a buffer from a pool and calls the handler for each
 // complete frame in it, in order. Frames point into that buffer. If the reader has the file descriptor (TCP on Linux),
 // it holds no buffer while it waits for input. When no complete frame is left, all ready responses are sent in one
-// write. The buffer of a large frame grows as its bytes arrive, not to the declared size up front, and counts towards a
-// budget that all connections share; small frames don't count. After a second without input, the reader continues in a
-// new goroutine, which has a small stack.
+// write. The buffer for a large frame grows as the bytes arrive; the declared size isn't allocated up front. Large
+// buffers count towards a memory budget that all connections share. After a second without input, the reader moves to a
+// new goroutine, so that an idle connection keeps only a small stack.
 //
 // # Responding
 //
 // Any goroutine may respond at any time without waiting for the peer: a new goroutine writes whatever can't be written
-// immediately. A connection's request queue is bounded in length and bytes. While it is full, the server doesn't read
-// from the connection.
+// immediately. A connection's request queue is bounded in length and bytes. While the queue is full, the server doesn't
+// read from the connection.
 //
 // # Throttling
 //
@@ -23,16 +23,16 @@
 //
 // # Intercepting
 //
-// SetInterceptor installs a function between the server and its handler, at any time. It sees each decoded request and
-// each response, and can change, delay, drop or replace them (intercept.go). Tests can also suspend or isolate a server
-// (outage.go).
+// SetInterceptor installs a function between the server and its handler, even while the server is running. That
+// function sees each decoded request and each response, and can change, delay, drop or replace them (intercept.go).
+// Tests can also suspend or isolate a server (outage.go).
 //
 // # Closing
 //
-// Only the reader closes a connection. Other goroutines mark it dead and wake the reader with an expired deadline.
-// After a protocol error, Request.Close or Shutdown, the responses to earlier requests are still sent. A single
-// goroutine periodically checks the timeouts of all connections (sweep.go), so requests need no timers. Whenever the
-// server closes a connection, it logs the reason (closures.go).
+// Only the reader closes a connection. Other goroutines mark the connection as dead, and wake the reader by setting a
+// deadline in the past. After a protocol error, Request.Close or Shutdown, the responses to earlier requests are still
+// sent. A single goroutine periodically checks the timeouts of all connections (sweep.go), so requests need no timers.
+// Whenever the server closes a connection, it logs the reason (closures.go).
 //
 // No input from a peer can crash the process: wire/guard checks bodies before they are decoded, and a panic in a
 // handler closes only its connection.
@@ -96,7 +96,7 @@ type Server struct {
 	ctx          context.Context // the context that is passed to the logger
 
 	mu          sync.Mutex
-	changed     sync.Cond // a condition on mu: a connection closed, the limits changed, or the server is stopping
+	changed     sync.Cond // signaled when a connection closes, the limits change, or the server stops
 	conns       map[*Conn]struct{}
 	perIP       map[netip.Addr]int
 	perListener map[string]int // open connections by listener
@@ -117,9 +117,9 @@ type Server struct {
 }
 
 // ErrServed is returned by Serve if it was already called, or the server was already stopped.
-var ErrServed = errors.New("the server was already started")
+var ErrServed = errors.New("cannot start the server: it was already started or stopped")
 
-// New creates a server without starting it. It panics if kmsg has no types for an API or version in the table, which is
+// New creates a server without starting it. It panics if kmsg has no types for an API or version in cfg.APIs, which is
 // a programming error.
 func New(cfg Config) *Server {
 	s := &Server{
@@ -155,7 +155,7 @@ func New(cfg Config) *Server {
 	return s
 }
 
-// SetLimits changes the limits. Open connections stay open, except for those beyond MaxConnections.
+// SetLimits changes the limits. Open connections stay open, unless there are more of them than the new MaxConnections.
 func (s *Server) SetLimits(l Limits) {
 	limits := l.normalized()
 	s.limits.Store(limits)
@@ -203,8 +203,8 @@ func (s *Server) ConnectionsOf(listener string) int {
 }
 
 // Serve accepts and serves connections until Shutdown is called, or until ctx is done, which closes all connections
-// immediately. It closes the listeners. It returns once all of the server's goroutines have exited, with nil or a
-// listener's error.
+// immediately. It closes the listeners. It returns once all of the server's goroutines have exited. The error is nil
+// unless a listener has failed.
 func (s *Server) Serve(ctx context.Context, listeners []Listener) error {
 	s.mu.Lock()
 	if s.served || s.stopping {
@@ -272,8 +272,8 @@ func (s *Server) killAll() {
 }
 
 // Drain permanently stops accepting connections and reading requests. It returns when ctx is done or no handler is
-// running; all records that handlers have appended are then in the log. It doesn't wait for handlers that may block
-// (API.MayBlock) or for responses; Shutdown waits for both.
+// running. In the latter case, the handlers have finished appending their records to the log. It doesn't wait for
+// handlers that may block (API.MayBlock) or for responses; Shutdown waits for both.
 func (s *Server) Drain(ctx context.Context) {
 	s.stopAccepting()
 	s.mu.Lock()
@@ -335,14 +335,14 @@ func (s *Server) nanosOf(t time.Time) int64 { return int64(t.Sub(s.start)) + 1 }
 func (s *Server) remove(c *Conn) {
 	s.mu.Lock()
 	delete(s.conns, c)
-	s.count(c, -1)
+	s.addToCounts(c, -1)
 	s.changed.Broadcast()
 	s.mu.Unlock()
 	s.goroutines.Done()
 }
 
-// count adds n, which is 1 or -1, to the connection counts that include c. s.mu must be held.
-func (s *Server) count(c *Conn, n int) {
+// addToCounts adds n, which is 1 or -1, to the connection counts that include c. s.mu must be held.
+func (s *Server) addToCounts(c *Conn, n int) {
 	held.Check(&s.mu)
 	s.perListener[c.listener] += n
 	if c.internal {

@@ -2,14 +2,14 @@ package wire
 
 import "net"
 
-// Socketless is a connection without a goroutine, for simulations. The caller supplies the input by calling Receive,
-// and each response is written by the goroutine that completes the request. It has no timeouts, so Receive would block
-// forever on a full queue or an exhausted budget.
+// Socketless is a connection without a socket or a reader goroutine, for simulations. The caller supplies the input by
+// calling Receive, and each response is written by the goroutine that completes the request. The connection has no
+// timeouts, so Receive would block forever on a full queue or an exhausted budget.
 type Socketless struct{ c *Conn }
 
-// Attach adds a connection to a server on which Serve isn't called. Nothing is read from nc, and its Write must not
-// block. To close the connection, the server sets an expired deadline on nc; the owner must then call Close. Attach
-// returns nil if the connection is rejected.
+// Attach adds a Socketless connection to the server. It is used instead of Serve. Nothing is read from nc, and its
+// Write must not block. To close the connection, the server sets an expired deadline on nc; the caller must then call
+// Socketless.Close. Attach returns nil if the connection is rejected.
 func (s *Server) Attach(l Listener, nc net.Conn) *Socketless {
 	c := s.register(l, nc)
 	if c == nil {

@@ -53,8 +53,8 @@ func (s *Server) sweepOnce() bool {
 	return len(s.conns) > 0
 }
 
-// stallLimits are the time limits for a frame or response that holds memory. stall is how long its transfer may make no
-// progress, and total is how long the whole transfer may take.
+// stallLimits are the time limits for a frame or response that holds memory. The field stall limits how long the
+// transfer may go without progress, and the field total limits the whole transfer.
 type stallLimits struct{ stall, total time.Duration }
 
 // stallLimitsAfter returns the limits that apply once some connection has been waiting for memory for the given time.
@@ -67,8 +67,8 @@ func stallLimitsAfter(waited time.Duration, limits *Limits) stallLimits {
 }
 
 // stallLimitFor returns how long a frame that holds memory may stall, given how long another connection has been
-// waiting for memory. The limit shrinks as the wait grows. With a fixed limit, each successive group of stalled frames
-// could hold the memory for the full limit, so the last connection in the queue would wait for a multiple of the limit.
+// waiting for memory. The limit shrinks as the wait grows. With a fixed limit, stalled clients could take turns holding
+// the memory, each for the full limit, and a connection that is queued behind them would wait many times as long.
 func stallLimitFor(waited time.Duration) time.Duration {
 	return max(stalledAfter-waited, minStallTime)
 }

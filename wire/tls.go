@@ -22,10 +22,10 @@ const (
 	// alertLinger is how long a connection stays half open after a failed handshake. Closing the connection immediately,
 	// with unread input, would make the kernel discard the TLS alert that tells the client why the handshake failed.
 	alertLinger = time.Second
-	// alertInput is the maximum number of input bytes that are read and discarded while the connection stays half open
-	// (alertLinger).
-	alertInput = 64 << 10
-	// closeNotifyTimeout is how long closing a TLS connection may wait for a peer that isn't reading.
+	// maxDiscardAfterAlert is the maximum number of input bytes that are read and discarded while the connection stays
+	// half open (alertLinger).
+	maxDiscardAfterAlert = 64 << 10
+	// closeNotifyTimeout limits how long Close waits to send the TLS close_notify alert to a peer that isn't reading.
 	closeNotifyTimeout = 100 * time.Millisecond
 	// tlsRecordBytes is the maximum payload of a TLS record.
 	tlsRecordBytes = 16 << 10
@@ -112,7 +112,7 @@ func (s *secureConn) handshake() (*tls.Conn, error) {
 			return nil, errHandshakeTimeout
 		}
 		s.awaitAlert(err)
-		return nil, fmt.Errorf("TLS handshake: %w", err)
+		return nil, fmt.Errorf("TLS handshake failed: %w", err)
 	}
 	identity := *s.conn.Session()
 	identity.TLS = true
@@ -136,7 +136,7 @@ func (s *secureConn) awaitAlert(err error) {
 	if !ok || errors.Is(err, io.EOF) || half.CloseWrite() != nil || s.SetReadDeadline(time.Now().Add(alertLinger)) != nil {
 		return
 	}
-	_, _ = io.CopyN(io.Discard, s.Conn, alertInput)
+	_, _ = io.CopyN(io.Discard, s.Conn, maxDiscardAfterAlert)
 }
 
 // Write encrypts p and writes it.
@@ -161,7 +161,7 @@ func (s *secureConn) NetConn() net.Conn { return s.Conn }
 
 // writeBatch sends responses in full-size TLS records, several records per system call.
 func (s *secureConn) writeBatch(b *responseBatch) error {
-	out := responseBuffers.Get().(*[responseBuffer]byte)
+	out := responseBuffers.Get().(*[tlsWriteBytes]byte)
 	defer responseBuffers.Put(out)
 	n := 0 // bytes used in out
 	write := func(p []byte) error {
@@ -179,7 +179,7 @@ func (s *secureConn) writeBatch(b *responseBatch) error {
 		for run.N > 0 || len(run.Bytes) > 0 {
 			// Data that fills whole TLS records is written directly, without being copied into the buffer.
 			if n == 0 && len(run.Bytes) >= tlsRecordBytes {
-				direct := min(len(run.Bytes)/tlsRecordBytes*tlsRecordBytes, responseBuffer)
+				direct := min(len(run.Bytes)/tlsRecordBytes*tlsRecordBytes, tlsWriteBytes)
 				if err := write(run.Bytes[:direct]); err != nil {
 					return err
 				}
@@ -195,18 +195,18 @@ func (s *secureConn) writeBatch(b *responseBatch) error {
 				copied := copy(free, run.Bytes)
 				run.Bytes = run.Bytes[copied:]
 				n += copied
-				if len(run.Bytes) < tlsRecordBytes && n < responseBuffer {
+				if len(run.Bytes) < tlsRecordBytes && n < tlsWriteBytes {
 					continue
 				}
 			} else {
 				free = free[:min(int64(len(free)), run.N)]
 				if got, err := run.File.ReadAt(free, run.Off); got < len(free) {
-					return fmt.Errorf("reading %d bytes of a response: %w", len(free), err)
+					return fmt.Errorf("reading %d bytes from a log file for a response: %w", len(free), err)
 				}
 				run.Off += int64(len(free))
 				run.N -= int64(len(free))
 				n += len(free)
-				if n < responseBuffer {
+				if n < tlsWriteBytes {
 					continue
 				}
 			}
@@ -223,11 +223,11 @@ func (s *secureConn) writeBatch(b *responseBatch) error {
 	return write(out[:n])
 }
 
-// responseBuffer is the number of response bytes that are encrypted and sent at a time.
-const responseBuffer = 4 * tlsRecordBytes
+// tlsWriteBytes is the number of response bytes that are encrypted and sent at a time.
+const tlsWriteBytes = 4 * tlsRecordBytes
 
 // responseBuffers pools the buffers in which responses are assembled. An idle connection holds none.
-var responseBuffers = sync.Pool{New: func() any { return new([responseBuffer]byte) }}
+var responseBuffers = sync.Pool{New: func() any { return new([tlsWriteBytes]byte) }}
 
 // recordCoalescer is the connection that a tls.Conn writes to. It coalesces the TLS records of a response, each of
 // which would otherwise need a system call.
@@ -238,8 +238,8 @@ type recordCoalescer struct {
 	n        int                  // bytes in gathered
 }
 
-// gatheredBytes is the size of a buffer that can hold the TLS records for responseBuffer bytes of responses.
-const gatheredBytes = responseBuffer + responseBuffer/tlsRecordBytes*128
+// gatheredBytes is the size of a buffer that can hold the TLS records for tlsWriteBytes bytes of responses.
+const gatheredBytes = tlsWriteBytes + tlsWriteBytes/tlsRecordBytes*128
 
 var gatheredBuffers = sync.Pool{New: func() any { return new([gatheredBytes]byte) }}
 

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Alarms is a set of scheduled callbacks. The zero value is ready to use.
+// Alarms is a set of scheduled callbacks, which Close can run early. The zero value is ready to use.
 type Alarms struct {
 	mu     sync.Mutex
 	closed bool

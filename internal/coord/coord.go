@@ -4,8 +4,8 @@
 //
 // An operation is a function that receives the state machine and an Output, to which it adds the records to write and
 // the responses to send. The runtime appends the records, replays them into the state machine, and calls the write's
-// Done callback once the high watermark has passed them. A failed append therefore needs no rollback, and clients never
-// see a change that could still be lost.
+// Done callback once the high watermark has passed them. Because records are replayed only after the append, a failed
+// append needs no rollback. Because responses wait for Done, clients never see a change that could still be lost.
 //
 // Invariants:
 //   - Calls into a state machine are serialized by its shard's mutex. An idle shard has no goroutine. Responses are
@@ -20,8 +20,8 @@
 // A shard is tied to one leader epoch of its partition. ApplyDelta loads the shard when this broker becomes the leader
 // in that epoch, and unloads it when the metadata shows that the epoch has ended. The partition may learn of the leader
 // change before the shard does. In that window, the partition rejects the shard's appends, and the shard rejects new
-// requests. Requests that are already running get a response only after a barrier (a Write without records) has
-// confirmed that the epoch is still current.
+// requests. A request that is already running gets its response only after its Write has confirmed that the epoch is
+// still current. A read-only request uses a Write without records for this, which is called a barrier.
 //
 // Requests to a loading shard fail with ErrLoading. If the log cannot be read, the load is retried and requests keep
 // failing with ErrLoading. Requests to a shard that this broker does not host, or has unloaded, fail with
@@ -37,13 +37,13 @@ import (
 
 var (
 	// ErrNotCoordinator reports that this broker doesn't coordinate the shard, or no longer does.
-	ErrNotCoordinator = errors.New("not the coordinator")
+	ErrNotCoordinator = errors.New("this broker is not the coordinator")
 	// ErrLoading reports that the shard's log is still being replayed.
-	ErrLoading = errors.New("the coordinator is loading")
+	ErrLoading = errors.New("the coordinator is still loading its state")
 	// ErrTimeout reports that a write wasn't committed in time. It may still be committed later.
-	ErrTimeout = errors.New("the write was not committed in time")
+	ErrTimeout = errors.New("timed out waiting for the coordinator's records to be committed")
 	// ErrTooLarge reports that the records of one write don't fit into a batch.
-	ErrTooLarge = errors.New("the records are too large for one batch")
+	ErrTooLarge = errors.New("the coordinator's records are too large for one batch")
 )
 
 // Record is one record for a shard's log. A nil Value is a tombstone.
@@ -81,13 +81,14 @@ type Log interface {
 	LogStartOffset() (int64, error)
 	LogEndOffset() (int64, error)
 	HighWatermark() int64
-	// Read returns complete batches, from the one that contains offset up to the log end offset. It returns as many as fit
-	// in maxBytes, but always at least one if any exists.
+	// Read returns complete batches, starting with the one that contains offset. It includes uncommitted batches. It
+	// returns as many as fit in maxBytes, but always at least one if any exists.
 	Read(offset int64, maxBytes int) ([]byte, error)
 	// Append appends a batch and returns the offset of its last record.
 	Append(b Batch) (lastOffset int64, err error)
 	// AwaitCommitted calls done once the high watermark has passed offset, or with an error if that can no longer happen.
-	// If offset is already committed, AwaitCommitted returns true and does not call done. cancel stops the wait.
+	// If offset is already committed, AwaitCommitted returns true and does not call done. The returned cancel function
+	// stops the wait.
 	AwaitCommitted(offset int64, done func(error)) (already bool, cancel func())
 	// CheckLeader returns nil while this broker leads the partition under the leader epoch that this Log was created for.
 	CheckLeader() error
@@ -110,8 +111,9 @@ type Batch struct {
 type Transaction struct {
 	ProducerID int64
 	Epoch      int16
-	// Verified is the producer's state in the shard's log when the transaction coordinator was asked to verify the
-	// transaction. The append fails if that state has changed since. Verified is nil if no verification is required.
+	// Verified is a snapshot of the producer's state in the shard's log, taken before the transaction coordinator was
+	// asked to verify the transaction. The append fails if that state has changed since. Verified is nil if no
+	// verification is required.
 	Verified *storage.TxnPoint
 }
 
@@ -121,7 +123,8 @@ type Marker struct {
 	Epoch            int16
 	Commit           bool
 	CoordinatorEpoch int32
-	// RaisedEpoch is set if the epoch was bumped, so that Epoch is higher than the epoch of the transaction's records.
+	// RaisedEpoch is set if ending the transaction bumped the producer epoch. Epoch is then higher than the epoch of the
+	// transaction's records.
 	RaisedEpoch bool
 	// Lazy makes the write complete as soon as the marker is appended. The marker is committed together with later
 	// records.
@@ -145,8 +148,8 @@ type Write struct {
 	// NoReplay marks records whose changes the state machine has already applied. The runtime doesn't replay them after
 	// the append, only when it loads the shard.
 	NoReplay bool
-	// ReserveBytes is how far the batch must stay below the maximum batch size, so that a later, larger record for the
-	// same key is guaranteed to fit. Without that headroom, the write fails with ErrTooLarge.
+	// ReserveBytes is the headroom that the batch must leave below the maximum batch size. It guarantees that a later,
+	// larger record for the same key will fit. If the batch leaves less, the write fails with ErrTooLarge.
 	ReserveBytes int
 	// Appended is called right after the append and the replay, before the next operation. May be nil.
 	Appended func(out *Output)

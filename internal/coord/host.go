@@ -20,8 +20,8 @@ type Host struct {
 	AfterReal  func(d time.Duration, f func()) Alarm
 	// Go runs f in a goroutine that is tracked by the given WaitGroup. A simulation runs f immediately.
 	Go func(group *sync.WaitGroup, f func())
-	// Clock is the clock that tests can advance. A call that advances it blocks until the work that becomes due has
-	// finished, and reports how many events were triggered. Clock is nil if time cannot be controlled.
+	// Clock is the clock that tests can advance. Clock.Advance blocks until the work that becomes due has finished, and
+	// reports how many events were triggered. Clock is nil if time cannot be controlled.
 	Clock *clock.Clock
 }
 
@@ -49,8 +49,8 @@ func HostOf(c *clock.Clock) Host {
 	return h
 }
 
-// alarm starts a timer that fires exactly when NowMillis reaches its deadline, rather than up to a millisecond later. A
-// test that advances the clock by a session timeout expects the session to have expired.
+// alarm is a timer that fires exactly when NowMillis reaches its deadline, rather than up to a millisecond later. This
+// matters to a test that advances the clock by exactly the session timeout and expects the session to have expired.
 type alarm struct {
 	clock *clock.Clock
 	*clock.Timer
@@ -69,8 +69,8 @@ func defaultHost() Host {
 		Go: func(group *sync.WaitGroup, f func()) { group.Go(f) }}
 }
 
-// Hold registers work that a timer may have triggered, so that a call that advances the test clock waits for that work
-// to finish.
+// Hold makes Clock.Advance wait until the returned hold is released. Take a hold for work that a timer may have
+// started, such as committing a write.
 func (h *Host) Hold() clock.Hold {
 	if h.Clock == nil {
 		return clock.Hold{}

@@ -13,12 +13,12 @@ const (
 	// parallelLongLoads limits the concurrent loads of logs larger than shortLogBytes. Such loads do not count towards
 	// Config.ParallelLoads.
 	parallelLongLoads = 2
-	// shortLogBytes is the size of the largest log that is expected to load within 100 ms.
+	// shortLogBytes is the size above which a log counts as large. A log of this size is expected to load within 100 ms.
 	shortLogBytes = 16 << 20
 )
 
-// loadQueues schedules shard loads. Large logs have a separate queue, ordered by size, so that most groups do not have
-// to wait for the few shards that take seconds to load.
+// loadQueues schedules shard loads. Large logs have a separate queue, ordered by size, so that the many small shards
+// don't have to wait for the few that take seconds to load.
 type loadQueues struct {
 	openings, short chan struct{}
 	long            longLoadQueue
@@ -30,7 +30,8 @@ func newLoadQueues(parallel int) *loadQueues {
 }
 
 // acquire opens a log, and waits for a slot in the queue for logs of its size. The caller must call release after the
-// load. If canceled is closed first, acquire returns nil. For a large log, acquire calls isLong before it waits.
+// load. If the channel canceled is closed before a slot is free, acquire returns nil. For a large log, acquire calls
+// isLong before it waits.
 func (l *loadQueues) acquire(log Log, canceled <-chan struct{}, isLong func()) (release func()) {
 	if !acquireSlot(l.openings, canceled) {
 		return nil

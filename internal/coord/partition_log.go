@@ -52,9 +52,9 @@ func (l *partitionLog) Size() int64 {
 	return l.p.Size()
 }
 
-// HighWatermark returns 0 if this broker is no longer the leader in this epoch, because the high watermark of a later
-// epoch does not show which of this epoch's records are committed. It never triggers an fsync; callers that wait for a
-// commit use AwaitCommitted.
+// HighWatermark returns the partition's high watermark. It returns 0 if this broker is no longer the leader in this
+// epoch, because the high watermark of a later epoch does not show which of this epoch's records are committed. It
+// never triggers an fsync; callers that wait for a commit use AwaitCommitted.
 func (l *partitionLog) HighWatermark() int64 {
 	_, highWatermark, _ := l.p.OffsetsNoSync()
 	// Check the leadership after the read, to be sure that the high watermark is from this leader epoch.

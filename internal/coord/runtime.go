@@ -29,12 +29,12 @@ type Config struct {
 
 const (
 	defaultParallelLoads = 4
-	// loadWaitTimeout is how long requests wait for a load, measured from when this broker became the leader. After that
-	// they fail with a retriable error. Waiting is worthwhile because most loads finish before a client would have
-	// retried.
+	// loadWaitTimeout is how long requests wait for their shard to load, measured from when this broker became the leader.
+	// After that they fail with a retriable error. Waiting is worthwhile because most loads finish before a client would
+	// have retried.
 	loadWaitTimeout = 200 * time.Millisecond
-	// noSpaceLoadRetry is the backoff after a load could not open the log for lack of memory or disk space. Such retries
-	// are cheap.
+	// noSpaceLoadRetry is the backoff after a load could not open the log for lack of memory or disk space. It is short,
+	// because such retries are cheap.
 	noSpaceLoadRetry = time.Second
 	// failedLoadRetry is the backoff after a load failed for any other reason.
 	failedLoadRetry = time.Minute
@@ -158,8 +158,8 @@ func (r *Runtime[M]) Close() {
 	r.loads.Wait()
 }
 
-// AwaitLoads waits for all running loads, except those of large logs: waiting for them would delay the groups on other
-// shards.
+// AwaitLoads waits for all running loads, except those of large logs. Large logs can take seconds, and the caller would
+// meanwhile keep the clients of all other shards waiting.
 func (r *Runtime[M]) AwaitLoads() { r.shortLoads.Wait() }
 
 // Partitions lists the partitions that have a shard, including loading ones, in order.
@@ -194,7 +194,7 @@ func (r *Runtime[M]) DoLoaded(partition int32, op func(m M, out *Output)) error 
 
 // Do runs a client request on a shard. If this broker may have lost the partition's leadership, Do returns
 // ErrNotCoordinator without running op, because another coordinator may have newer state. If the shard is loading, Do
-// waits until loadWaitTimeout after the load was requested, then returns ErrLoading.
+// waits for the load. It returns ErrLoading if the load hasn't finished within loadWaitTimeout of the call to Load.
 func (r *Runtime[M]) Do(partition int32, op func(m M, out *Output)) error {
 	r.mu.RLock()
 	s := r.shards[partition]

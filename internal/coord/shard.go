@@ -33,7 +33,7 @@ type shard[M Machine] struct {
 	loadRequestedAt int64 // when Load or LoadEmpty was called, on the clock of Host.RealMillis
 	// claimed is set once a goroutine has started the load.
 	claimed atomic.Bool
-	// loaded is closed when the first load has finished, successfully or not, or the shard is unloaded.
+	// loaded is closed when the first load attempt has succeeded or failed, or when the shard is unloaded.
 	loaded      chan struct{}
 	closeLoaded sync.Once
 	// hold makes Clock.Advance wait for the load, because the loaded state may have overdue timers.
@@ -51,7 +51,8 @@ type shard[M Machine] struct {
 	// lastOffset is the log's last offset, known from the load and the shard's own appends; -1 if the log is empty.
 	lastOffset int64
 	pending    []*pendingWrite // in offset order
-	// deadline and realDeadline fire for the state machine's timers. realDeadline also times out pending writes.
+	// deadline and realDeadline fire at the times that Machine.Deadline and Machine.RealDeadline return. realDeadline also
+	// times out pending writes.
 	deadline, realDeadline shardTimer
 }
 
@@ -61,8 +62,8 @@ type shardTimer struct {
 	at    int64 // when it fires; MaxInt64 means never
 }
 
-// set schedules the timer. If the timer is already set for an earlier time, set leaves it unchanged, and the timer
-// fires once too early, which is harmless.
+// set schedules the timer. If the timer is already set for an earlier time, set leaves it unchanged. Firing early is
+// harmless, because the timer is then scheduled again.
 func (b *shardTimer) set(after func(time.Duration, func()) Alarm, now, at int64, fire func()) {
 	if at >= b.at {
 		return
@@ -260,8 +261,8 @@ func (s *shard[M]) append(w *Write, out *Output) error {
 			for i, r := range rest[:n] {
 				at := Position{Offset: last - int64(n-1-i), ProducerID: producerID}
 				if err := s.machine.Replay(at, r.Key, r.Value); err != nil {
-					s.runtime.cfg.Logger.Error("coordinator failed to replay its own record", "partition", s.partition, "offset",
-						at.Offset, "error", err)
+					s.runtime.cfg.Logger.Error("coordinator failed to apply a record that it has just written",
+						"partition", s.partition, "offset", at.Offset, "error", err)
 				}
 			}
 		}
@@ -293,8 +294,8 @@ func recordSize(r Record) int {
 }
 
 // onCommit completes the writes that have been committed. If the mutex is locked, it only sets commitSignaled, and the
-// holder of the mutex calls onCommit again after unlocking. It can't wait for the mutex, because the calling goroutine
-// may be the holder: an append can advance the high watermark.
+// holder of the mutex calls onCommit again after unlocking. onCommit can't wait for the mutex, because the calling
+// goroutine may be the holder: an append can advance the high watermark.
 func (s *shard[M]) onCommit() {
 	s.commitSignaled.Store(true)
 	for s.commitSignaled.Load() && s.mu.TryLock() {
@@ -483,7 +484,8 @@ func (s *shard[M]) retryLoad(err error) {
 	})
 }
 
-// replayAll replays the log up to its current end. Only this shard appends to it.
+// replayAll replays the log up to its current end. The end can't move during the replay, because only this shard
+// appends to the log.
 func (s *shard[M]) replayAll(m M) (records int, end int64, err error) {
 	end, err = s.log.LogEndOffset()
 	if err != nil {

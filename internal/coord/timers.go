@@ -2,11 +2,11 @@ package coord
 
 import "github.com/kbroker/kbroker/internal/base/timeheap"
 
-// Timer is one deadline of a state machine. Every heartbeat postpones a timer, so postponing is O(1): the heap entry
-// keeps its old deadline, and is reinserted with the new one only when it reaches the top of the heap.
+// Timer is one deadline of a state machine. Postponing a timer must be cheap, because every heartbeat does it. The heap
+// entry therefore keeps its old deadline, and is reinserted with the new one only when the old one expires.
 type Timer struct {
 	at int64 // when the timer fires, in terms of Output.Now or Output.Real
-	// entry is the timer's heap entry. The entry's time is never later than the field at.
+	// entry is the timer's heap entry. The entry's time may be earlier than the timer's actual deadline, but never later.
 	entry timeheap.Entry[*Timer]
 	in    *timerHeap // the heap that contains, or last contained, the timer
 	fire  func(out *Output)

@@ -42,10 +42,10 @@ func (a *Acknowledgement) sameKind(offset, last int64) int64 {
 	return offset
 }
 
-// acknowledge applies a member's acknowledgements, which must be in offset order. Either all are applied or none (rule
-// SHARE-15 in kafka-rules.md). It reports whether there are changes to persist. It fails with INVALID_REQUEST for
-// records that were never acquired, and with INVALID_RECORD_STATE for records that the member doesn't hold (SHARE-14).
-// Acknowledging records before the start offset is not an error.
+// acknowledge applies a member's acknowledgements, which must be in offset order. It applies either all of them or none
+// (rule SHARE-15 in kafka-rules.md), and reports whether there are changes to persist. It fails with INVALID_REQUEST
+// for records that were never acquired, and with INVALID_RECORD_STATE for records that the member doesn't hold
+// (SHARE-14). Acknowledging records before the start offset is not an error.
 func (p *Partition) acknowledge(member string, acks []Acknowledgement, now time.Duration, rules *Rules) (save bool,
 	err *kerr.Error) {
 	before := int64(-1)
@@ -57,7 +57,7 @@ func (p *Partition) acknowledge(member string, acks []Acknowledgement, now time.
 		if a.First <= before {
 			return false, kerr.InvalidRecordState
 		}
-		if err := p.check(member, a, rules); err != nil {
+		if err := p.checkHeldBy(member, a, rules); err != nil {
 			return false, err
 		}
 		before = a.Last
@@ -84,8 +84,8 @@ func (p *Partition) acknowledge(member string, acks []Acknowledgement, now time.
 	return save, nil
 }
 
-// check returns an error unless the member holds all of the records.
-func (p *Partition) check(member string, a *Acknowledgement, rules *Rules) *kerr.Error {
+// checkHeldBy returns an error unless the member holds all of the records.
+func (p *Partition) checkHeldBy(member string, a *Acknowledgement, rules *Rules) *kerr.Error {
 	if a.Last >= p.end {
 		if len(p.runs) == 0 {
 			return kerr.InvalidRecordState
@@ -134,7 +134,8 @@ func (p *Partition) releaseAll(member string, rules *Rules) (save bool) {
 // stateWrite is a state change to be persisted by the share coordinator.
 type stateWrite struct {
 	Start int64
-	// Complete is the number of records from Start on that are complete once this write is persisted (KIP-1226).
+	// Complete is the number of records at or after Start that will be acknowledged or archived once this write is
+	// persisted (KIP-1226).
 	Complete int32
 	Ranges   []StateBatch
 }
@@ -169,8 +170,8 @@ func (p *Partition) takeWrite() (w stateWrite, ok bool) {
 }
 
 // onWriteDone applies the result of the last write. If the write failed, its records are rolled back to their state
-// before the acknowledgement. It reports whether more records can now be acquired, because they became available or the
-// start offset advanced.
+// before the acknowledgement. onWriteDone reports whether more records can now be acquired, either because some became
+// available or because the start offset advanced.
 func (p *Partition) onWriteDone(ok bool) (more bool) {
 	first, last := int64(-1), int64(-1)
 	for i := range p.runs {

@@ -21,8 +21,8 @@ type Acquisition struct {
 	// is set (KIP-1206).
 	MaxRecords int64
 	Exact      bool
-	// BatchSize is the preferred size of an acquisition unit: the records that are first acquired together, and are later
-	// redelivered together.
+	// BatchSize is the preferred number of records in an acquisition unit. An acquisition unit is a range of records that
+	// are first acquired together, and are later redelivered together.
 	BatchSize int64
 	// Offset is the offset that Partition.Next returned.
 	Offset int64
@@ -40,8 +40,8 @@ type Delivery struct {
 type acquirer struct {
 	*Acquisition
 	p *Partition
-	// modified are the ranges of records whose state this acquisition changes, in offset order. If Exact splits a batch,
-	// they include the part that remains available.
+	// modified are the ranges of records whose state this acquisition changes, in offset order. If only part of a batch is
+	// acquired because Exact is set, they also include the part that remains available.
 	modified []run
 	// deliveries are the ranges that the member acquires.
 	deliveries []Delivery
@@ -49,8 +49,8 @@ type acquirer struct {
 }
 
 // acquire acquires records for a member, starting with previously released ones, and returns them in offset order
-// (rules SHARE-05, SHARE-16 in kafka-rules.md). A record with a high delivery count is delivered in smaller groups of
-// records, and on its last attempt it is delivered alone, so that a poison record doesn't cause other records to fail
+// (rules SHARE-05, SHARE-16 in kafka-rules.md). As their delivery count rises, fewer records are delivered at a time,
+// and on the last attempt each record is delivered alone. This keeps a poison record from making other records fail
 // too.
 func (p *Partition) acquire(a Acquisition) []Delivery {
 	n := len(a.Batches)
@@ -81,7 +81,8 @@ func (p *Partition) acquire(a Acquisition) []Delivery {
 	return w.deliveries
 }
 
-// archiveMissing archives the available records in the offset range [from, to), which log compaction has removed.
+// archiveMissing archives the available records in the offset range [from, to). It is called for offsets that log
+// compaction has removed.
 func (p *Partition) archiveMissing(from, to int64) {
 	from, to = max(from, p.start), min(to, p.end)
 	if from >= to {
@@ -108,7 +109,7 @@ func (w *acquirer) reacquire(from, last, limit int64) bool {
 		switch {
 		case !r.available() || r.last < from:
 			i++
-		case r.size == 0: // these records have never been acquired
+		case r.unitSize == 0: // these records have never been acquired
 			w.acquireNew(max(r.first, from), min(r.last, last), limit-w.count)
 			i++
 		default:
@@ -132,7 +133,7 @@ func (w *acquirer) reacquire(from, last, limit int64) bool {
 func (p *Partition) acquisitionUnit(i int, from, last int64) (end int, limit int16) {
 	for end = i; end < len(p.runs); end++ {
 		r := &p.runs[end]
-		if !r.state.isComplete() && r.batch != p.runs[i].batch {
+		if !r.state.isComplete() && r.unitFirst != p.runs[i].unitFirst {
 			break
 		}
 		if r.available() && r.last >= from && r.first <= last {
@@ -164,7 +165,7 @@ func (w *acquirer) acquireUnit(i, j int, from, last, limit int64) (got int64) {
 			n = 1
 		}
 		if by := r.deliveries - rules.throttledFrom(); by >= 0 && most < 0 {
-			most = max(1, int64(r.size)>>(by+1))
+			most = max(1, int64(r.unitSize)>>(by+1))
 		}
 		if most >= 0 {
 			n = min(n, most-got)
@@ -207,8 +208,8 @@ func (w *acquirer) locked(r run) run {
 	return r
 }
 
-// acquireNew acquires records between first and last that were never acquired before. It acquires at most limit
-// records, but rounds up to the end of a batch unless Exact is set.
+// acquireNew acquires records in the offset range [first, last], which were never acquired before. If Exact is set, it
+// stops after limit records. Otherwise it continues to the end of the batch in which it reaches the limit.
 func (w *acquirer) acquireNew(first, last, limit int64) {
 	if limit < last-first+1 {
 		at := first + limit - 1
@@ -236,7 +237,7 @@ func (w *acquirer) acquireNew(first, last, limit int64) {
 // acquireFirstTime acquires the records in the offset range [first, last], which were never acquired before. For
 // redelivery, all records in [first, end] are treated as acquired together. Those in (last, end] remain available.
 func (w *acquirer) acquireFirstTime(first, end, last int64) {
-	r := run{first: first, last: last, next: unchanged, deliveries: 1, batch: first, size: size32(first, end)}
+	r := run{first: first, last: last, next: unchanged, deliveries: 1, unitFirst: first, unitSize: size32(first, end)}
 	w.modified = append(w.modified, w.locked(r))
 	w.deliver(first, last, 1, len(w.deliveries))
 	if last < end {

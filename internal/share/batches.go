@@ -16,7 +16,7 @@ const scanBuffer = 8 << 10
 
 var scanBuffers = sync.Pool{New: func() any { return new([scanBuffer]byte) }}
 
-var errIncompleteBatch = errors.New("incomplete record batch")
+var errIncompleteBatch = errors.New("a record batch that was read from the log is incomplete")
 
 // foundBatch is a batch with its byte range in the fetched data.
 type foundBatch struct {
@@ -82,7 +82,7 @@ func (t abortedTxns) contains(h *batch.Header) bool {
 	return i < len(of) && of[i].FirstOffset <= h.BaseOffset
 }
 
-// ReadChunks fills b with the bytes of chunks from pos on.
+// ReadChunks fills b from the concatenated chunks, starting at byte position pos.
 func ReadChunks(chunks []vfs.Chunk, b []byte, pos int64) error {
 	for i := range chunks {
 		c := &chunks[i]

@@ -5,7 +5,7 @@ package share
 type DeadLetterRange struct {
 	First, Last int64
 	Deliveries  int16
-	// Rejected is set if a member has rejected the records. Otherwise they have reached the delivery count limit.
+	// Rejected is set if a member has rejected the records. If it is false, they have reached the delivery count limit.
 	Rejected bool
 }
 

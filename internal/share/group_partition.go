@@ -27,7 +27,8 @@ type Log interface {
 	Unwatch(w replica.Watcher)
 }
 
-// GroupPartition is one share group's state for a partition, on the partition's leader.
+// GroupPartition is one share group's state for a partition, on the partition's leader. It wraps a Partition with
+// locking, log reads, timers and writes to the share coordinator.
 type GroupPartition struct {
 	svc   *Service
 	group *group
@@ -62,15 +63,15 @@ type GroupPartition struct {
 	// waiters holds the delayed fetches (Waiter), oldest first.
 	waiters list.List
 	waiting atomic.Int32 // the length of waiters
-	// serving is set while a goroutine is serving the waiters. serveAgain is set if more records may have arrived for
-	// them.
+	// serving is set while a goroutine is trying to complete the delayed fetches. serveAgain is set if more records may
+	// have arrived since that goroutine last tried.
 	serving, serveAgain bool
 }
 
 // Waiter is a delayed fetch that is waiting for records.
 type Waiter interface {
-	// TryComplete makes the fetch try to acquire records again. If that completes the fetch, it calls EndWait on its
-	// partitions.
+	// TryComplete makes the fetch try to acquire records again. If the fetch completes, it must call EndWait on each
+	// partition that it was waiting for.
 	TryComplete()
 }
 
@@ -91,10 +92,10 @@ func (p *GroupPartition) EndWait(e *list.Element) {
 	p.waiting.Add(-1)
 }
 
-// Wake is called when the log has changed (replica.Watcher).
+// Wake implements replica.Watcher. It is called when the log has new records or its leadership may have changed.
 func (p *GroupPartition) Wake(more int64, now bool) {
 	if more == 0 {
-		p.svc.start(p.checkLeadership)
+		p.svc.runInBackground(p.checkLeadership)
 		return
 	}
 	if p.waiting.Load() > 0 {
@@ -127,8 +128,8 @@ func (p *GroupPartition) fail(err *kerr.Error) {
 	p.serve(false)
 }
 
-// serve makes the delayed fetches try to acquire records: on the calling goroutine if now is set, and otherwise in the
-// background.
+// serve makes the delayed fetches try to acquire records. They run on the calling goroutine if the parameter now is
+// true, and otherwise in the background.
 func (p *GroupPartition) serve(now bool) {
 	p.mu.Lock()
 	p.serveAgain = true
@@ -141,7 +142,7 @@ func (p *GroupPartition) serve(now bool) {
 	if now {
 		p.serveWaiters()
 	} else {
-		p.svc.start(p.serveWaiters)
+		p.svc.runInBackground(p.serveWaiters)
 	}
 }
 
@@ -202,7 +203,8 @@ type FetchRequest struct {
 	MaxRecords int64
 	Exact      bool
 	BatchSize  int64
-	// Acknowledged is passed on to the log read; see replica.ReadRequest.
+	// Acknowledged makes the read include all records that were acknowledged to producers (see replica.ReadRequest). It is
+	// unrelated to the acknowledgements of share consumers.
 	Acknowledged bool
 }
 
@@ -267,7 +269,8 @@ func (p *GroupPartition) Fetch(f FetchRequest) (Fetched, error) {
 	}
 }
 
-// failure returns the error that has made the partition unusable, or nil if there is none, as during the load.
+// failure returns the error that has made the partition unusable, or nil if there is none. A partition that is still
+// loading has no error.
 func (p *GroupPartition) failure() error {
 	if p.failed != nil {
 		return p.failed
@@ -364,8 +367,9 @@ func (p *GroupPartition) expire() {
 	}
 }
 
-// Available returns how many bytes a member could acquire, reading up to maxBytes. To make a delayed fetch complete, it
-// returns minBytes if there is an error to report, or if the log has more records than one read returns.
+// Available returns how many bytes a member could acquire, reading up to maxBytes. If there is an error to report, or
+// if the log has more records than one read returns, the fetch must not wait any longer. Available then returns
+// minBytes.
 func (p *GroupPartition) Available(minBytes, maxBytes int64) int64 {
 	p.mu.Lock()
 	if p.failed != nil || p.state == nil {

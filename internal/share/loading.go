@@ -45,8 +45,8 @@ func (p *GroupPartition) load(tries int) {
 	})
 }
 
-// onLoaded installs the state that the share coordinator returned. OffsetNotAvailable means that the load must be
-// retried.
+// onLoaded installs the state that the share coordinator returned. It returns kerr.OffsetNotAvailable if the load must
+// be retried.
 func (p *GroupPartition) onLoaded(row *kmsg.ReadShareGroupStateResponseTopicPartition) *kerr.Error {
 	start := row.StartOffset
 	if start < 0 {

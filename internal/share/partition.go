@@ -14,8 +14,8 @@ type Rules struct {
 	LockDuration time.Duration
 	// DeliveryLimit is the maximum number of delivery attempts for a record (share.delivery.count.limit).
 	DeliveryLimit int16
-	// MaxInFlight is the maximum number of records between the start offset and the last acquired record
-	// (share.partition.max.record.locks).
+	// MaxInFlight is the maximum number of in-flight records, which are those between the start offset and the last
+	// acquired record (share.partition.max.record.locks).
 	MaxInFlight int64
 	// Renewals is set if members may renew their locks (share.renew.acknowledge.enable).
 	Renewals bool
@@ -45,7 +45,7 @@ type Partition struct {
 	// runs cover the offsets from start to end, in order.
 	runs       []run
 	start, end int64
-	// mayHaveAvailable is set if there may be available records before end. If it is false, there are none.
+	// mayHaveAvailable is false only if none of the runs has available records.
 	mayHaveAvailable bool
 	spare            []run // buffer for rewrite
 }
@@ -75,8 +75,8 @@ func New(start int64, stored []StateBatch) (*Partition, error) {
 		}
 		s.First = max(s.First, start)
 		p.fill(s.First, Available)
-		r := run{first: s.First, last: s.Last, state: s.State, next: unchanged, deliveries: s.Deliveries, batch: s.First,
-			size: size32(s.First, s.Last)}
+		r := run{first: s.First, last: s.Last, state: s.State, next: unchanged, deliveries: s.Deliveries, unitFirst: s.First,
+			unitSize: size32(s.First, s.Last)}
 		if s.State.isComplete() {
 			r.setState(s.State)
 		}
@@ -97,7 +97,8 @@ func (p *Partition) add(r run) {
 	p.end = r.last + 1
 }
 
-// fill extends the partition from p.end up to the given offset (exclusive), with never-acquired records in state s.
+// fill appends a run in state s that reaches from p.end up to the given offset (exclusive). Its records count as never
+// acquired.
 func (p *Partition) fill(to int64, s State) {
 	if to > p.end {
 		p.add(run{first: p.end, last: to - 1, state: s, next: unchanged})
@@ -131,7 +132,7 @@ func (p *Partition) Next(limit int64, rules *Rules) (offset, upTo int64, ok bool
 			}
 			n := r.last - r.first + 1
 			if n >= left { // records acquired together are redelivered together
-				return offset, max(r.first+left-1, r.batch+int64(r.size)-1), true
+				return offset, max(r.first+left-1, r.unitFirst+int64(r.unitSize)-1), true
 			}
 			left -= n
 		}

@@ -28,9 +28,9 @@ func (s State) isComplete() bool { return s == Acknowledged || s == Archived }
 type run struct {
 	first, last int64
 	state       State
-	// next is the state that the records move to once the change is persisted, or the constant unchanged if no change is
-	// pending. If a lock expires on the last delivery attempt, state changes immediately, and next is set to the same
-	// value until it is persisted.
+	// next is the pending state, which the records move to once the share coordinator has persisted it. If no change is
+	// pending, the field holds the constant unchanged. If a lock expires on the last delivery attempt, the records change
+	// state immediately, and both fields hold the new state until it is persisted.
 	next State
 	// writing is set while the share coordinator is persisting the change to the next state.
 	writing bool
@@ -40,10 +40,11 @@ type run struct {
 	// dead-letter topic.
 	rejected, deadLettering bool
 	deliveries              int16
-	// batch and size identify the records that were originally acquired together, and are therefore redelivered together:
-	// batch is their first offset, and size is their number. size is 0 if the records were never acquired.
-	size  int32
-	batch int64
+	// unitFirst and unitSize are the first offset and the record count of the run's acquisition unit: the records that
+	// were originally acquired together, and are therefore redelivered together. unitSize is 0 if the records were never
+	// acquired.
+	unitSize  int32
+	unitFirst int64
 	// While the records are Acquired, member is the member that holds their lock, and deadline is when the lock expires.
 	member   string
 	deadline time.Duration
@@ -61,7 +62,7 @@ func (r *run) setState(s State) {
 		r.rejected, r.deadLettering = false, false
 	}
 	if s.isComplete() {
-		r.deliveries, r.batch, r.size = 0, 0, 0
+		r.deliveries, r.unitFirst, r.unitSize = 0, 0, 0
 	}
 }
 
@@ -71,13 +72,13 @@ func (r run) sameState(o run) bool {
 	return r == o
 }
 
-// find returns the index of the run that contains offset, which must lie between start and end.
+// find returns the index of the run that contains offset, which must lie within [p.start, p.end).
 func (p *Partition) find(offset int64) int {
 	return sort.Search(len(p.runs), func(i int) bool { return p.runs[i].first > offset }) - 1
 }
 
-// rewrite replaces the records from first to last, which must lie between start and end. It calls fn for each of their
-// runs, and fn adds the replacement runs. It makes a single pass, regardless of the number of runs.
+// rewrite replaces the runs of the offset range [first, last], which must lie within [p.start, p.end). It calls fn for
+// each run in that range, and fn passes the replacement runs to add. All runs are replaced in a single pass.
 func (p *Partition) rewrite(first, last int64, fn func(r run, add func(run))) {
 	i, j := max(p.find(first)-1, 0), min(p.find(last)+2, len(p.runs)) // include the neighbors, which may be merged
 	changed := p.spare[:0]
@@ -119,7 +120,7 @@ func (p *Partition) rewrite(first, last int64, fn func(r run, add func(run))) {
 const maxSpareRuns = 256
 
 // advance moves the start offset past complete records. It stops at records whose completion may not be persisted yet,
-// because the next leader would deliver them again.
+// because after a failover the new leader would deliver those records again.
 func (p *Partition) advance() {
 	n := 0
 	for n < len(p.runs) && p.runs[n].state.isComplete() && p.runs[n].idle() {

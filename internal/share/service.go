@@ -85,7 +85,7 @@ type group struct {
 	partitions map[Key]*GroupPartition
 }
 
-// NewService returns the service. settings returns a group's current configs. maxSessions is
+// NewService returns the service. The function settings returns a group's current configs. maxSessions is
 // group.share.max.share.sessions.
 func NewService(states Persister, deadLetters DeadLetterTopics, settings func(group string) *Settings,
 	maxSessions int) *Service {
@@ -103,8 +103,8 @@ func NewHosted(host coord.Host, states Persister, deadLetters DeadLetterTopics, 
 // now returns the monotonic time.
 func (s *Service) now() time.Duration { return time.Duration(s.host.NowMillis()) * time.Millisecond }
 
-// start runs a function in the background.
-func (s *Service) start(f func()) { s.host.Go(&s.background, f) }
+// runInBackground runs a function in the background.
+func (s *Service) runInBackground(f func()) { s.host.Go(&s.background, f) }
 
 // Settings returns the configs of a group.
 func (s *Service) Settings(id string) *Settings {
@@ -191,8 +191,8 @@ func (s *Service) evictGroup(g *group) {
 	}
 }
 
-// evictIfUnused drops a partition whose group has no sessions left, once all changes are persisted. The cached state
-// could otherwise become stale, because an administrator can alter the offsets of an empty group.
+// evictIfUnused drops a partition whose group has no sessions left, once all changes are persisted. Keeping the
+// partition in memory would be unsafe, because an administrator can alter the offsets of an empty group.
 func (s *Service) evictIfUnused(p *GroupPartition) {
 	// The group usually still has sessions. This method is called again when the last one ends.
 	if p.group.members.Load() > 0 {

@@ -13,7 +13,7 @@ const (
 	// maxGroupID is the maximum length of a group ID in bytes. Kafka's other requests have the same limit.
 	maxGroupID = math.MaxInt16
 
-	// OpenEpoch opens a session, FinalEpoch closes it.
+	// OpenEpoch and FinalEpoch are the share session epochs with which a request opens and closes a session.
 	OpenEpoch, FinalEpoch int32 = 0, -1
 )
 
@@ -74,7 +74,7 @@ func (s *Service) Open(groupID, member string, keys []Key, onClose func(func()) 
 	s.partitions += len(x.partitions)
 	s.mu.Unlock()
 
-	withdraw := onClose(func() { s.end(x) })
+	withdraw := onClose(func() { s.endSession(x) })
 	s.mu.Lock()
 	x.cancelOnClose = withdraw
 	ended := g.sessions[member] != x
@@ -93,7 +93,7 @@ func (s *Service) remove(x *session) {
 	s.partitions -= len(x.partitions)
 	if x.cancelOnClose != nil {
 		// Call cancelOnClose in a goroutine, because it takes the connection's lock.
-		s.start(x.cancelOnClose)
+		s.runInBackground(x.cancelOnClose)
 	}
 }
 
@@ -112,15 +112,16 @@ func (s *Service) find(groupID, member string, epoch int32) (*session, *kerr.Err
 	return x, nil
 }
 
-func (x *session) next() {
+func (x *session) incrementEpoch() {
 	if x.epoch == math.MaxInt32 {
 		x.epoch = 0
 	}
 	x.epoch++
 }
 
-// Continue advances a session: it adds and removes partitions, and returns all partitions of the session. With
-// FinalEpoch, it returns none.
+// Continue applies a ShareFetch request to an existing session: it checks and increments the session epoch, adds and
+// removes partitions, and returns all partitions of the session. If epoch is FinalEpoch, it changes nothing and returns
+// no partitions.
 func (s *Service) Continue(groupID, member string, epoch int32, add, forget []Key) ([]SessionPartition, *kerr.Error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -134,7 +135,7 @@ func (s *Service) Continue(groupID, member string, epoch int32, add, forget []Ke
 	before := len(x.partitions)
 	x.change(add, forget)
 	s.partitions += len(x.partitions) - before
-	x.next()
+	x.incrementEpoch()
 	all := slices.Clone(x.partitions)
 	for i := range x.partitions {
 		x.partitions[i].Added = false
@@ -154,7 +155,7 @@ func (s *Service) Session(groupID, member string) (keys []Key) {
 	return keys
 }
 
-// change adds the partitions in add to the session, and then removes those in forget (the request's forgotten topics).
+// change adds a request's partitions to the session, and then removes the request's forgotten partitions.
 func (x *session) change(add, forget []Key) {
 	if len(add) > 0 {
 		has := make(map[Key]bool, len(x.partitions)+len(add))
@@ -194,7 +195,7 @@ func (s *Service) MarkFailed(groupID, member string, failed []Key) {
 	}
 }
 
-// ContinueForAcknowledge advances a session for a ShareAcknowledge request.
+// ContinueForAcknowledge checks and increments the session epoch for a ShareAcknowledge request.
 func (s *Service) ContinueForAcknowledge(groupID, member string, epoch int32) *kerr.Error {
 	if epoch == OpenEpoch {
 		return kerr.InvalidShareSessionEpoch
@@ -203,7 +204,7 @@ func (s *Service) ContinueForAcknowledge(groupID, member string, epoch int32) *k
 	defer s.mu.Unlock()
 	x, err := s.find(groupID, member, epoch)
 	if err == nil && epoch != FinalEpoch {
-		x.next()
+		x.incrementEpoch()
 	}
 	return err
 }
@@ -217,12 +218,12 @@ func (s *Service) CloseSession(groupID, member string) {
 	}
 	s.mu.Unlock()
 	if x != nil {
-		s.end(x)
+		s.endSession(x)
 	}
 }
 
-// end closes a session, unless another one has replaced it.
-func (s *Service) end(x *session) {
+// endSession closes a session, unless another one has replaced it.
+func (s *Service) endSession(x *session) {
 	s.mu.Lock()
 	if x.group.sessions[x.member] != x {
 		s.mu.Unlock()

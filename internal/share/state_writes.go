@@ -84,8 +84,8 @@ func (p *GroupPartition) save() {
 	req.Version, req.GroupID = 1, p.group.id
 	req.Topics = []kmsg.WriteShareGroupStateRequestTopic{{TopicID: p.key.Topic,
 		Partitions: []kmsg.WriteShareGroupStateRequestTopicPartition{row}}}
-	// An expired lock may have caused this write. If a test triggered that by advancing the clock, make it wait for the
-	// write.
+	// An expired lock may have caused this write. If a test expired the lock by advancing the clock, make Clock.Advance
+	// wait for the write.
 	hold := p.svc.host.Hold()
 	p.svc.persister.Write(req, func(resp *kmsg.WriteShareGroupStateResponse) {
 		defer hold.Release()
@@ -130,7 +130,7 @@ func (p *GroupPartition) onWriteDone(err *kerr.Error) {
 	if again {
 		hold := p.svc.host.Hold()
 		// Start the next write in a goroutine. Otherwise a synchronous response would call onWriteDone recursively.
-		p.svc.start(func() {
+		p.svc.runInBackground(func() {
 			defer hold.Release()
 			p.save()
 		})

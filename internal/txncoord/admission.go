@@ -15,8 +15,8 @@ const (
 	// admissionTimeoutMillis is how long an Admission retries while the coordinator is unavailable. It is shorter than the
 	// producer's request timeout.
 	admissionTimeoutMillis = 5_000
-	// concurrentTimeoutMillis is how long an Admission waits for the previous transaction's markers. A local coordinator
-	// waits just as long (Limits.MaxDelayMillis).
+	// concurrentTimeoutMillis is how long an Admission waits for the previous transaction's markers. It equals the default
+	// of Limits.MaxDelayMillis, which limits the same wait if the coordinator is on this broker.
 	concurrentTimeoutMillis = 1_000
 	// admissionRetryMin is the initial retry backoff, which doubles with each retry. It matches the default of Kafka's
 	// add.partitions.to.txn.retry.backoff.ms.
@@ -39,8 +39,8 @@ type Coordinator interface {
 }
 
 // Admission contacts the transaction coordinator before this broker appends a transactional record to a partition
-// (KIP-890), like Kafka's AddPartitionsToTxnManager. It either adds the partition to the transaction or verifies that
-// it has been added. The coordinator may be on any broker.
+// (KIP-890), like Kafka's AddPartitionsToTxnManager. It asks the coordinator either to add the partition to the
+// transaction, or to verify that the client has added it. The coordinator may be on any broker.
 //
 // Queries for the same remote broker are batched into one AddPartitionsToTxn request. Admission retries during a
 // coordinator failover, and while the coordinator is still writing the previous transaction's markers. After a timeout,

@@ -27,9 +27,9 @@ func (s *Shard) Owners() []Owner {
 	return all
 }
 
-// Adopt registers a running producer that another coordinator has initialized: the coordinator of a cluster link's
-// source cluster, or this broker's own before a test reset. The producer's last transaction is treated as aborted. done
-// receives an error code.
+// Adopt registers a running producer that this coordinator doesn't know, so that the producer can keep its ID and
+// epoch. The producer was initialized either by the source cluster of a cluster link, or by this broker before a test
+// reset the broker. The producer's last transaction is treated as aborted. done receives an error code.
 func (s *Service) Adopt(o Owner, done func(code int16)) {
 	if err := s.do(o.TransactionalID, func(m *Shard, out *coord.Output) { m.adopt(out, o, done) }); err != nil {
 		done(coord.ResponseCode(err))

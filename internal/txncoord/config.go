@@ -1,6 +1,6 @@
 package txncoord
 
-// Config holds the coordinator's configuration. Each comment names the Kafka property.
+// Config holds the coordinator's configuration. Most fields correspond to Kafka properties.
 type Config struct {
 	// NumPartitions is transaction.state.log.num.partitions. It is used only until the topic exists.
 	NumPartitions int32
@@ -24,7 +24,7 @@ type Limits struct {
 	DelayedPerTransaction int
 	// MaxDelayMillis is how long a request waits for markers before it fails with CONCURRENT_TRANSACTIONS.
 	MaxDelayMillis int64
-	// EndTxnWaitMillis is how long the EndTxn response is delayed while the markers are written.
+	// EndTxnWaitMillis is the maximum time that an EndTxn response waits for the markers to be written.
 	EndTxnWaitMillis int64
 	// RetryMillis is how long the coordinator waits before it retries a failed write.
 	RetryMillis int64

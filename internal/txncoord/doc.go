@@ -15,12 +15,13 @@
 //
 // A standalone broker omits some of these records and performs fewer fsyncs; see unwritten.go. With transaction version
 // 2, back-to-back small transactions then need only one __transaction_state record each. Such a transaction waits for
-// two fsyncs: one for its data records, which also covers the previous transaction's marker, and one for its decision.
+// two fsyncs. The first covers its data records and the previous transaction's marker, and the second covers its
+// decision.
 //
 // The request version determines the transaction protocol. In transaction version 1 (EndTxn below v5), many
-// transactions share a producer epoch, so the partition leader verifies with the coordinator that the first write
-// belongs to the current transaction. In transaction version 2 (KIP-890), every commit or abort bumps the epoch, so
-// that a late request cannot affect a later transaction.
+// transactions share a producer epoch, so the partition leader asks the coordinator to verify that a producer's first
+// write to the partition belongs to the current transaction. In transaction version 2 (KIP-890), every commit or abort
+// bumps the epoch, so that a late request cannot affect a later transaction.
 //
 // ProduceRules, OffsetRules and Verification hold the partition leader's logic, without I/O: they decide which batches
 // and offset commits must be verified, and what the coordinator's response means for the append. Admission sends the
@@ -30,7 +31,7 @@
 //
 // A request may arrive while the transaction's markers are still being written. Kafka returns CONCURRENT_TRANSACTIONS
 // immediately. This coordinator delays the request until the markers are written, for at most Limits.MaxDelayMillis. On
-// a single node, that takes microseconds.
+// a standalone broker, writing the markers takes microseconds.
 //
 // EndTxn responds once the markers are written, but no later than Limits.EndTxnWaitMillis after the decision was
 // committed. Unless that timeout expires, read_committed consumers see the records as soon as the commit is

@@ -18,7 +18,8 @@ type EndTxn struct {
 	Commit   bool
 	// V2 is set if the client uses transaction version 2 (rule TXN-14 in kafka-rules.md).
 	V2 bool
-	// NewProducerID is an unused producer ID, in case the client needs a new one; -1 for none.
+	// NewProducerID is a newly allocated producer ID, or -1 if none was allocated. It is used only if the client needs a
+	// new one.
 	NewProducerID int64
 	// Reply is called once, with the producer ID and epoch that the client must use from now on.
 	Reply func(p Producer, code int16)
@@ -67,10 +68,10 @@ func (s *Shard) endTxn(out *coord.Output, r *EndTxn) {
 	}
 }
 
-// handleEndRetry responds to a retried EndTxn request whose result is already recorded. In transaction version 1, the
-// request might instead end a later transaction that only a newer coordinator knows about. The coordinator therefore
-// writes the current state again before it responds. That write succeeds only if all in-sync replicas confirm that this
-// broker is still the leader.
+// handleEndRetry responds to a retried EndTxn request whose result is already recorded. In transaction version 1, a
+// retry looks the same as a request to end the next transaction. If another broker has taken over as coordinator, that
+// next transaction may exist without this broker knowing of it. This broker therefore writes the current state again
+// before it responds. That write succeeds only if all in-sync replicas confirm that this broker is still the leader.
 func (s *Shard) handleEndRetry(out *coord.Output, t *transaction, r *EndTxn) {
 	p := t.producer()
 	if r.V2 {
@@ -222,7 +223,7 @@ func (s *Shard) markers(t *transaction, partitions []TopicPartition) Markers {
 }
 
 // onNextTxnStarted handles partitions that rejected their marker because the producer's next transaction has already
-// started there. This means that an earlier coordinator has written the marker.
+// started there. The next transaction can have started only if an earlier coordinator already wrote the marker.
 func (s *Shard) onNextTxnStarted(out *coord.Output, id string, decision uint64, partitions []TopicPartition) {
 	if s.awaitsMarkers(id, decision) {
 		t := s.transactions[id]

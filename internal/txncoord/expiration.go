@@ -17,7 +17,7 @@ func (s *Shard) scheduleCleanup(out *coord.Output) {
 
 // expireIDs removes IDs that were idle for transactional.id.expiration.ms (rule TXN-26 in kafka-rules.md).
 func (s *Shard) expireIDs(out *coord.Output) {
-	expired := s.idleFor(out, s.cfg.IDExpirationMillis)
+	expired := s.idleTransactions(out, s.cfg.IDExpirationMillis)
 	s.removeIdleIDs(out, expired)
 	out.Due.IDsExpired += len(expired)
 	if len(s.transactions) > len(expired) {
@@ -26,8 +26,9 @@ func (s *Shard) expireIDs(out *coord.Output) {
 }
 
 const (
-	// earlyIdleMillis is how long an ID must have been idle before it may be removed early.
-	earlyIdleMillis = 3600 * 1000
+	// minIdleForEvictionMillis is how long a transactional ID must have been idle before a full shard may remove it to
+	// make space for new IDs.
+	minIdleForEvictionMillis = 3600 * 1000
 	// fullRecheckMillis is how long a full shard rejects new IDs before it looks for idle IDs to remove again.
 	fullRecheckMillis = 1000
 )
@@ -42,7 +43,7 @@ func (s *Shard) ensureCapacity(out *coord.Output) bool {
 	if out.Real < s.fullUntil {
 		return false
 	}
-	idle := s.idleFor(out, earlyIdleMillis)
+	idle := s.idleTransactions(out, minIdleForEvictionMillis)
 	if len(idle) == 0 {
 		s.fullUntil = out.Real + fullRecheckMillis
 		return false
@@ -51,8 +52,8 @@ func (s *Shard) ensureCapacity(out *coord.Output) bool {
 	return true
 }
 
-// idleFor returns the transactions that have been idle for at least millis, the longest idle ones first.
-func (s *Shard) idleFor(out *coord.Output, millis int64) (idle []*transaction) {
+// idleTransactions returns the transactions that have been idle for at least millis, the longest idle ones first.
+func (s *Shard) idleTransactions(out *coord.Output, millis int64) (idle []*transaction) {
 	for _, t := range s.transactions {
 		if t.idle() && !t.writing && !s.hasUnsyncedMarkers(t) && out.Wall-t.updateWall >= millis {
 			idle = append(idle, t)

@@ -18,7 +18,8 @@ type endTxnHold struct {
 }
 
 // HoldEnds delays EndTxn requests until ReleaseEnds is called or limit elapses. A backup uses it to briefly stop the
-// coordinator's logs from growing. This is best effort: timeouts and InitProducerId requests still end transactions.
+// coordinator's logs from growing. This is best effort: a transaction can still be aborted by its timeout or by an
+// InitProducerId request.
 func (s *Service) HoldEnds(limit time.Duration) {
 	h := &s.hold
 	h.mu.Lock()

@@ -19,7 +19,8 @@ type InitProducerID struct {
 	TimeoutMillis int32
 	// Expected is the producer ID and epoch that the client already has (KIP-360), or noProducer if it has none.
 	Expected Producer
-	// NewProducerID is an unused producer ID, in case a new one is needed; -1 for none.
+	// NewProducerID is a newly allocated producer ID, or -1 if none was allocated. It is used only if the client needs a
+	// new one.
 	NewProducerID int64
 	// Reply is called once.
 	Reply func(p Producer, code int16)

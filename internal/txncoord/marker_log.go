@@ -72,8 +72,8 @@ func (l *LocalMarkers) WriteMarker(tp TopicPartition, m coord.Marker, done func(
 }
 
 // detectNextTxn wraps the callback of a marker write. If the log rejects the marker's epoch because the producer has an
-// ongoing transaction in that epoch, the wrapper passes ErrNextTxnStarted instead. That transaction is the one after
-// the marker's.
+// ongoing transaction in that epoch, the wrapper passes ErrNextTxnStarted instead. Such a transaction can only have
+// started after the one that the marker ends.
 func detectNextTxn(done func(error), p MarkerPartition, m coord.Marker) func(error) {
 	return func(err error) {
 		if errors.Is(err, storage.ErrInvalidProducerEpoch) {

@@ -12,7 +12,8 @@ import (
 )
 
 // ErrMarkerNotNeeded means that the partition was deleted, or that the producer already has a later epoch there.
-var ErrMarkerNotNeeded = errors.New("the partition does not need the transaction marker")
+var ErrMarkerNotNeeded = errors.New("no transaction marker is needed: the partition was deleted, or the producer " +
+	"already has a later epoch")
 
 // ErrNextTxnStarted means that the partition already has the marker, and that the producer's next transaction has
 // started there.
@@ -27,13 +28,13 @@ const (
 	// lazyMarkerSyncDelay is how long the fsync of a lazy marker is delayed, so that a later append can share it. A marker
 	// is lazy if the coordinator doesn't wait for it to be committed (Markers.Lazy).
 	lazyMarkerSyncDelay = time.Millisecond
-	// unreadMarkerSyncDelay replaces lazyMarkerSyncDelay in partitions where no consumer is waiting for the transaction's
-	// records.
-	unreadMarkerSyncDelay = 10 * time.Millisecond
+	// offsetsMarkerSyncDelay is used instead of lazyMarkerSyncDelay for __consumer_offsets, where no consumer is waiting
+	// to read the transaction's records (see OwnMarkers.HasReaders).
+	offsetsMarkerSyncDelay = 10 * time.Millisecond
 )
 
-// markerQueue writes markers, retrying until they are written, and reports them to their shards. Its size is bounded by
-// the number of transactions in the shards, since a transaction has only one decision (to commit or abort) at a time.
+// markerQueue writes transaction markers, retries until the writes succeed, and reports the results to the shards. It
+// needs no size limit of its own, because each transactional ID has at most one commit or abort in progress.
 type markerQueue struct {
 	s       *Service
 	retries coord.Alarms
@@ -42,8 +43,8 @@ type markerQueue struct {
 // write writes the markers of a decision. Partitions that succeed in the same attempt are reported together.
 func (q *markerQueue) write(m Markers) { q.attempt(m, markerRetryMin, q.s.deps.Host.Hold()) }
 
-// attempt makes one attempt to write markers. wait is the backoff before the next attempt. hold makes Clock.Advance
-// wait for the result.
+// attempt makes one attempt to write markers. The parameter wait is the backoff before the next attempt, and the
+// parameter hold makes Clock.Advance wait for the result.
 func (q *markerQueue) attempt(m Markers, wait time.Duration, hold clock.Hold) {
 	marker := coord.Marker{
 		ProducerID: m.ProducerID, Epoch: m.Epoch, Commit: m.Commit, CoordinatorEpoch: m.CoordinatorEpoch,
@@ -133,11 +134,11 @@ func (q *markerQueue) syncLater(m Markers, written []TopicPartition) {
 		})
 	}
 	after(lazyMarkerSyncDelay, read)
-	after(unreadMarkerSyncDelay, unread)
+	after(offsetsMarkerSyncDelay, unread)
 }
 
-// await notifies the shard once all markers are committed. If some can't be committed, the shard retries after a
-// backoff.
+// await notifies the shard once all markers are committed. If some can't be committed, it notifies the shard after a
+// backoff, and the shard starts waiting again.
 func (q *markerQueue) await(m Markers) {
 	var mu sync.Mutex
 	left, failed := len(m.Partitions), false

@@ -59,6 +59,6 @@ func TestLazyMarkersAreSyncedUnlessThereIsALaterOne(t *testing.T) {
 		s.markers.syncLater(Markers{ProducerID: 3}, []TopicPartition{t0})
 		after(lazyMarkerSyncDelay * 3 / 4)
 		after(lazyMarkerSyncDelay, t0)
-		after(unreadMarkerSyncDelay, t0, t1)
+		after(offsetsMarkerSyncDelay, t0, t1)
 	})
 }

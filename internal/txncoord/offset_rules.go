@@ -17,8 +17,8 @@ type OffsetRules struct {
 // rather than verify that the client has added it (TXN-16).
 func (r OffsetRules) Adds() bool { return r.Version >= 5 }
 
-// Verification returns the Verification for the request. Offset commits have no sequence numbers. Unlike for Produce,
-// the log therefore doesn't check that an unknown producer starts at sequence number 0.
+// Verification returns the Verification for the request. Unlike the one for Produce, it doesn't require an unknown
+// producer to start at sequence number 0, because offset commits have no sequence numbers.
 func (r OffsetRules) Verification() Verification { return Verification{needed: r.Adds() || r.Verify} }
 
 // ErrorCode maps the transaction coordinator's error code to the error code for the client. It returns 0 if the offsets

@@ -97,8 +97,8 @@ func (s *Shard) addPartitions(out *coord.Output, r *AddPartitions) {
 	}
 }
 
-// addPartitionsErrorCode returns the error code of a failed AddPartitions. If the transaction doesn't fit into a record
-// of __transaction_state, it has too many partitions.
+// addPartitionsErrorCode returns the error code of a failed AddPartitions. A transaction with too many partitions to
+// fit into one __transaction_state record gets POLICY_VIOLATION.
 func addPartitionsErrorCode(err error) int16 {
 	if errors.Is(err, coord.ErrTooLarge) {
 		return kerr.PolicyViolation.Code

@@ -28,7 +28,7 @@ func (r ProduceRules) Verification() Verification {
 }
 
 // BatchError maps the coordinator's error code to the Produce error for the batch, with an optional message for the
-// client (TXN-17; ReplicaManager.handleProduceAppend). The error is nil if the batch may be appended.
+// client (see TXN-17, and ReplicaManager.handleProduceAppend in Kafka). The error is nil if the batch may be appended.
 func (r ProduceRules) BatchError(code int16) (message string, err error) {
 	if code == 0 {
 		return "", nil

@@ -8,8 +8,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// valueVersion is the version that Kafka writes with transaction.version 1 and above. It is flexible and has the
-// previous and next producer IDs (KIP-915).
+// valueVersion is the version of the __transaction_state record values that Kafka writes with transaction.version 1 and
+// above. It is flexible and has the previous and next producer IDs (KIP-915).
 const valueVersion = 1
 
 func recordKey(id string) []byte {

@@ -178,9 +178,9 @@ func markerCodes(resp *kmsg.WriteTxnMarkersResponse) map[markerKey]int16 {
 	return codes
 }
 
-// markerError converts a leader's error code. It never returns ErrMarkerNotNeeded, because a partition that the leader
-// doesn't know may be newer than the leader's metadata. Only this broker's own metadata can show that a partition was
-// deleted.
+// markerError converts the error code in a partition leader's WriteTxnMarkers response to an error. It never returns
+// ErrMarkerNotNeeded, because a leader that doesn't know a partition may just have stale metadata. Only this broker's
+// own metadata can show that a partition was deleted.
 func markerError(code int16) error {
 	switch code {
 	case 0:

@@ -47,8 +47,8 @@ type Deps struct {
 	Partitions  func() int32
 	ProducerIDs ProducerIDs
 	Markers     MarkersWriter
-	// Own reports on the markers in this broker's partitions. It is set on a standalone broker, and nil in a cluster. If
-	// it is set, the coordinator omits the records and fsyncs that only other brokers would need.
+	// Own reports whether the markers in this broker's partitions are committed. It is set on a standalone broker, and nil
+	// in a cluster. If it is set, the coordinator omits some records and fsyncs (see unwritten.go).
 	Own OwnMarkers
 	// Host defaults to the system clock and real goroutines.
 	Host coord.Host

@@ -64,8 +64,8 @@ type Shard struct {
 	timers       coord.Timers
 	// cleanup is the timer that periodically removes expired IDs.
 	cleanup *coord.Timer
-	// Until fullUntil, a full shard rejects new IDs without looking for idle ones. It is a time on the system clock
-	// (Output.Real).
+	// fullUntil is the time (Output.Real) until which a full shard rejects new IDs without looking for idle ones to
+	// remove.
 	fullUntil int64
 }
 
@@ -154,9 +154,10 @@ func (s *Shard) startTimeout(out *coord.Output, t *transaction) {
 	s.timers.Set(t.timeout, out.Now+max(left, 0))
 }
 
-// write writes a transaction's next state, which becomes current as soon as it is appended. It calls then right after
-// the append, and done once the record is committed or the write has failed. Both callbacks may be nil.
-func (s *Shard) write(out *coord.Output, t *transaction, next txnMetadata, then func(out *coord.Output),
+// write writes a transaction's next state, which becomes current as soon as it is appended. The callback onAppended
+// runs right after the append. The callback done runs once the record is committed or the write has failed. Both
+// callbacks may be nil.
+func (s *Shard) write(out *coord.Output, t *transaction, next txnMetadata, onAppended func(out *coord.Output),
 	done func(out *coord.Output, err error)) {
 	next.updateWall = out.Wall
 	t.writing = true
@@ -175,8 +176,8 @@ func (s *Shard) write(out *coord.Output, t *transaction, next txnMetadata, then 
 			if next.state != Ongoing {
 				s.timers.Cancel(t.timeout)
 			}
-			if then != nil {
-				then(out)
+			if onAppended != nil {
+				onAppended(out)
 			}
 		},
 		Done: func(out *coord.Output, err error) {
@@ -195,10 +196,10 @@ func (s *Shard) write(out *coord.Output, t *transaction, next txnMetadata, then 
 const endReserveBytes = 64
 
 // deferIfWriting defers an operation if an earlier operation has requested a state transition that is not appended yet.
-// After that append, the callback rerun repeats the operation. If the operation cannot be rerun, the end callback
+// After that append, the callback rerun repeats the operation. If the operation cannot be rerun, the callback fail
 // receives the error code instead. If no write is pending, deferIfWriting calls neither and returns false.
 func (s *Shard) deferIfWriting(out *coord.Output, t *transaction, rerun func(out *coord.Output),
-	end func(out *coord.Output, code int16)) bool {
+	fail func(out *coord.Output, code int16)) bool {
 	if t == nil || !t.writing {
 		return false
 	}
@@ -210,7 +211,7 @@ func (s *Shard) deferIfWriting(out *coord.Output, t *transaction, rerun func(out
 		},
 		Done: func(out *coord.Output, err error) {
 			if !ran {
-				end(out, coord.ResponseCode(err))
+				fail(out, coord.ResponseCode(err))
 			}
 		},
 	})
@@ -223,14 +224,14 @@ func (s *Shard) awaitCommitted(out *coord.Output, done func(out *coord.Output, e
 }
 
 // delay holds a request until the transaction's markers are written, then calls resume. If that takes longer than
-// waitMillis, it calls the end callback with CONCURRENT_TRANSACTIONS.
+// waitMillis, it calls the callback fail with CONCURRENT_TRANSACTIONS.
 func (s *Shard) delay(out *coord.Output, t *transaction, waitMillis int64, resume func(out *coord.Output),
-	end func(out *coord.Output, code int16)) {
+	fail func(out *coord.Output, code int16)) {
 	if len(t.delayed) >= s.cfg.Limits.DelayedPerTransaction {
-		end(out, kerr.ConcurrentTransactions.Code)
+		fail(out, kerr.ConcurrentTransactions.Code)
 		return
 	}
-	t.delayed = append(t.delayed, delayedRequest{deadline: out.Real + waitMillis, resume: resume, fail: end})
+	t.delayed = append(t.delayed, delayedRequest{deadline: out.Real + waitMillis, resume: resume, fail: fail})
 	s.armRetryTimer(t)
 }
 

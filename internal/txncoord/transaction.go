@@ -39,7 +39,8 @@ func KnownState(name string) bool { return slices.Contains(stateNames[:], name) 
 const (
 	noProducerID    = int64(-1)
 	noProducerEpoch = int16(-1)
-	// epochLimit is the highest epoch that a client is given. The next higher epoch is reserved for fencing that client.
+	// epochLimit is the highest epoch that a client is given. The epoch above it, math.MaxInt16, is reserved for fencing
+	// that client.
 	epochLimit = math.MaxInt16 - 1
 )
 
@@ -119,7 +120,7 @@ func (m *txnMetadata) successor() Producer {
 }
 
 // isSuccessor reports whether p becomes the transaction's producer once its markers are written. In transaction version
-// 2, the EndTxn response has already returned p.
+// 2, the client may already use p before then, because the EndTxn response has returned it.
 func (t *transaction) isSuccessor(p Producer) bool {
 	return t.isPrepared() && t.version == ProtocolV2 && p == t.successor()
 }

@@ -6,13 +6,13 @@ import (
 	"github.com/kbroker/kbroker/internal/coord"
 )
 
-// unwritten describes transaction state that exists only in memory. The transactional ID's last record in the log is
-// still its last decision (PrepareCommit or PrepareAbort).
+// unwritten describes transaction state that exists only in memory. While it exists, the transactional ID's last record
+// in the log is a decision, that is, a PrepareCommit or PrepareAbort record.
 //
 // Two records can be omitted after a decision. The first is its CompleteCommit or CompleteAbort record. The second is
-// the Ongoing record of the next transaction, provided that all partitions of that transaction received markers for the
-// decision. After a restart, the coordinator finds the decision and writes its markers again. A partition where the
-// next transaction has started rejects its marker, which tells the coordinator about that transaction
+// the Ongoing record of the next transaction, provided that the next transaction uses only partitions that the decided
+// transaction also used. After a restart, the coordinator finds the decision and writes its markers again. A partition
+// where the next transaction has started rejects its marker, which tells the coordinator about that transaction
 // (ErrNextTxnStarted).
 //
 // Omitting these records requires transaction version 2, in which the next transaction's records have the same epoch as
@@ -31,7 +31,8 @@ type unwritten struct {
 const unwrittenMillis = 1000
 
 // canDeferWrite reports whether the records that follow a transaction's decision may be omitted. That is never the case
-// in a cluster, where an older broker could become the coordinator and would not be able to recover the omitted state.
+// in a cluster, where a broker with an older kbroker version could become the coordinator and would not be able to
+// recover the omitted state.
 func (s *Shard) canDeferWrite(t *transaction) bool {
 	return t.version == ProtocolV2 && t.nextProducerID == noProducerID && s.effects.Standalone()
 }
@@ -61,15 +62,16 @@ func (s *Shard) hasUnsyncedMarkers(t *transaction) bool {
 	return t.unwritten != nil && !s.effects.MarkersCommitted(t.producerID, t.unwritten.partitions)
 }
 
-// waitForMarkerSync delays an operation that may write a record while the transaction has unflushed markers. The
-// callback rerun repeats the operation once they are flushed. If that takes too long, the end callback receives an
-// error code instead. If there is nothing to wait for, waitForMarkerSync calls neither and returns false.
+// waitForMarkerSync delays an operation until the transaction's markers are flushed. It is for operations that may
+// write a record (see hasUnsyncedMarkers). The callback rerun repeats the operation after the flush. If the flush takes
+// too long, the callback fail receives an error code instead. If there is nothing to wait for, waitForMarkerSync calls
+// neither and returns false.
 func (s *Shard) waitForMarkerSync(out *coord.Output, t *transaction, rerun func(out *coord.Output),
-	end func(out *coord.Output, code int16)) bool {
+	fail func(out *coord.Output, code int16)) bool {
 	if t == nil || !s.hasUnsyncedMarkers(t) {
 		return false
 	}
-	s.delay(out, t, s.cfg.Limits.MaxDelayMillis, rerun, end)
+	s.delay(out, t, s.cfg.Limits.MaxDelayMillis, rerun, fail)
 	if !t.unwritten.awaited {
 		t.unwritten.awaited = true
 		m := s.markers(t, t.unwritten.partitions)

@@ -3,7 +3,8 @@ package txncoord
 import "github.com/kbroker/kbroker/storage"
 
 // maxQueries is the maximum number of coordinator queries for one append. The first query may wait for the previous
-// transaction's markers, which change the producer's TxnPoint. The second query returns immediately.
+// transaction's markers. Those markers change the producer's TxnPoint, which makes a second query necessary. The second
+// query has nothing to wait for.
 const maxQueries = 2
 
 // Verification decides when the transaction coordinator must be queried before an append, and which TxnPoint guards the
@@ -24,9 +25,9 @@ type Verification struct {
 // If the producer has an ongoing transaction in the partition, no query is needed. The TxnPoint still guards the
 // append, so that the record cannot start a new transaction if the ongoing one ends first. Otherwise, the coordinator's
 // confirmation is valid only for a TxnPoint that was read before the query, because a marker that arrived later may
-// have ended this very transaction (rule TXN-20 in kafka-rules.md). If the TxnPoint has changed, the coordinator is
-// therefore queried again. After the last query, the TxnPoint is final, and the log rejects the append if the
-// producer's state has changed once more (storage.ErrStaleVerification).
+// have ended the transaction that the coordinator confirmed (rule TXN-20 in kafka-rules.md). If the TxnPoint has
+// changed, the coordinator is therefore queried again. After the last query, the TxnPoint is final, and the log rejects
+// the append if the producer's state has changed once more (storage.ErrStaleVerification).
 func (v *Verification) Decide(point storage.TxnPoint, ongoing bool) (query bool) {
 	if !v.needed || v.queries == maxQueries {
 		return false

@@ -1,7 +1,7 @@
-// Package guard checks an encoded request body before it is decoded. kmsg trusts the counts in a body: seven bytes that
-// declare 2^32-1 tagged fields cost a minute of CPU time, and an array of small structs can take sixty times its
-// encoded size in memory. The guard walks through the body using kmsg's own schema (schema_gen.go, which is generated
-// from kmsg's decoders) and rejects
+// Package guard checks an encoded request body before it is decoded. The decoder, franz-go's package kmsg, trusts the
+// counts in a body. A seven-byte body that declares 2^32-1 tagged fields would cost it a minute of CPU time, and an
+// array of small structs can take sixty times its encoded size in memory. The guard walks through the body using kmsg's
+// own schema (schema_gen.go, which is generated from kmsg's decoders) and rejects
 //
 //   - a truncated body, and null where the protocol doesn't allow it (Kafka rejects both);
 //   - an array with more than maxElements elements, or a struct with more than maxTags tagged fields;
@@ -32,24 +32,26 @@ const (
 	maxTextBytes = 1<<15 - 1
 	// Factor limits the memory of a decoded body, as a multiple of its encoded size.
 	Factor = 8
-	// FreeBytes is the additional memory that any decoded body may use. It lets a client list about ten thousand groups or
-	// topics with short names, which take more than Factor times their encoded size.
+	// FreeBytes is the memory that a decoded body may use in addition to Factor times its encoded size. Short names exceed
+	// that factor, so without this allowance a request could not name many groups or topics. It is enough for about ten
+	// thousand.
 	FreeBytes = 512 << 10
 
-	// firstTagCost and nextTagCost are the bytes that kmsg allocates for unknown tagged fields. The first field in a
-	// struct allocates a map. The cost of each further field includes the map's amortized growth.
+	// firstTagCost and nextTagCost are the bytes that kmsg allocates for unknown tagged fields. The first such field in a
+	// struct costs more, because kmsg creates a map for it. The cost of each further field includes the map's amortized
+	// growth.
 	firstTagCost, nextTagCost = 400, 80
 )
 
 // These errors are the reasons for rejecting a body. Each error from Check wraps one of them.
 var (
 	errShort     = errors.New("the request body is truncated")
-	errNull      = errors.New("null in a field that is not nullable")
-	errTooMany   = errors.New("too many array elements or tagged fields")
-	errTooLong   = errors.New("a string is longer than 32767 bytes")
+	errNull      = errors.New("a non-nullable field of the request is null")
+	errTooMany   = errors.New("the request has too many array elements or tagged fields")
+	errTooLong   = errors.New("a string in the request is longer than 32767 bytes")
 	errTooCostly = errors.New("the decoded request would need too much memory")
 	errTagSize   = errors.New("a tagged field's declared size does not match its contents")
-	errNoSchema  = errors.New("unsupported API key or request layout")
+	errNoSchema  = errors.New("cannot validate the request: its API key or one of its field types is unknown")
 )
 
 type kind uint8
@@ -327,8 +329,8 @@ func (w *walker) tags(o *object) error {
 	return nil
 }
 
-// length reads the length of a string, byte field or array, and returns -1 for null. Flexible versions use the compact
-// encoding. In other versions, the length field has the given size of 2 or 4 bytes.
+// length reads the length of a string, byte field or array, and returns -1 for null. Flexible versions encode the
+// length as a varint. For other versions, the parameter bytes is the size of the length field: 2 or 4.
 func (w *walker) length(bytes int) (int, error) {
 	if w.flexible {
 		n, err := w.uvarint()

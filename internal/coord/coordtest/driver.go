@@ -15,8 +15,8 @@ type Logged struct {
 	Marker     *coord.Marker
 }
 
-// Driver runs a state machine as the runtime does, but the test controls time, commits and failures. It collects events
-// until Take is called.
+// Driver runs a state machine as the runtime does, but the test controls time, commits and failures. The test records
+// what happens with Event, and retrieves those events with Take.
 type Driver[M coord.Machine] struct {
 	Machine M
 	// NewMachine returns an empty state machine. It is used by Restart.

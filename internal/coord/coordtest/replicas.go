@@ -134,7 +134,7 @@ func (r *Replicas) Leader(node int32, tp storage.TopicPartition) (leader int32, 
 
 // Subscribe registers a callback for each metadata change on a broker. The first call contains the broker's entire
 // metadata.
-func (r *Replicas) Subscribe(node int32, follow func(d metadata.Delta)) {
+func (r *Replicas) Subscribe(node int32, onChange func(d metadata.Delta)) {
 	n := r.nodes[node]
 	var d metadata.Delta
 	for _, t := range r.topic {
@@ -143,8 +143,8 @@ func (r *Replicas) Subscribe(node int32, follow func(d metadata.Delta)) {
 			d.Partitions = append(d.Partitions, metadata.PartitionChange{Topic: t, Partition: int32(i), New: info})
 		}
 	}
-	n.subscribers = append(n.subscribers, follow)
-	follow(d)
+	n.subscribers = append(n.subscribers, onChange)
+	onChange(d)
 }
 
 // SetLeader makes a broker the leader of a partition, and returns the new leader epoch. If node is -1, the partition
@@ -190,8 +190,8 @@ func (r *Replicas) PublishMetadata(nodes ...int32) {
 				r.mu.Unlock()
 			}
 		}
-		for _, follow := range n.subscribers {
-			follow(d)
+		for _, onChange := range n.subscribers {
+			onChange(d)
 		}
 	}
 	r.Wake(0, false)
@@ -233,7 +233,7 @@ func (r *Replicas) replicate() {
 			r.copying.Lock()
 			if f, ok := p.Following(); ok && !r.isIsolated(node.id) && !r.isIsolated(f.Leader) {
 				if err := replicateOne(node.id, p, r.nodes[f.Leader].parts[tp], f); err != nil {
-					r.t.Errorf("replicating %v to %d: %v", tp, node.id, err)
+					r.t.Errorf("replicating %v to broker %d: %v", tp, node.id, err)
 				}
 			}
 			r.copying.Unlock()

@@ -26,14 +26,15 @@ const (
 	maxTxnMetadataVersion   = 1
 )
 
-// ReadOffsetCommitKey decodes a key of __consumer_offsets. ok is false on an error, and if the record is not a
+// ReadOffsetCommitKey decodes a key of __consumer_offsets. ok is false if there is an error or the record is not a
 // committed offset.
 func ReadOffsetCommitKey(b []byte) (k kmsg.OffsetCommitKey, ok bool, err error) {
 	ok, err = readKey(b, k.ReadFrom, KindOffsetCommitV0, KindOffsetCommit)
 	return k, ok, err
 }
 
-// ReadTxnMetadataKey decodes a key of __transaction_state. ok is false on an error, and for an unknown record type.
+// ReadTxnMetadataKey decodes a key of __transaction_state. ok is false if there is an error or the record type is
+// unknown.
 func ReadTxnMetadataKey(b []byte) (k kmsg.TxnMetadataKey, ok bool, err error) {
 	ok, err = readKey(b, k.ReadFrom, KindTxnMetadata)
 	return k, ok, err
@@ -81,7 +82,7 @@ func ReadTxnMetadata(b []byte) (v kmsg.TxnMetadataValue, err error) {
 	return v, err
 }
 
-// checkVersion rejects a value whose version is missing or later than latest.
+// checkVersion rejects a value whose version is missing, or is higher than the latest version that the caller supports.
 func checkVersion(value []byte, latest int16) error {
 	if len(value) < 2 {
 		return fmt.Errorf("%w: the value has only %d bytes, too few for a version", ErrMalformed, len(value))

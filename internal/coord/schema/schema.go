@@ -314,7 +314,8 @@ func Nullable[T any](c *Codec, v **T, fields func(c *Codec, v *T)) {
 	fields(c, *v)
 }
 
-// NullableTag is like Nullable, for a tagged field. Such a field may be present in the record even if it is null.
+// NullableTag is like Nullable, for a tagged field. A record may contain such a field with a null value, instead of
+// omitting it.
 func NullableTag[T any](c *Codec, v **T, fields func(c *Codec, v *T)) {
 	present := uint64(0)
 	if *v != nil {

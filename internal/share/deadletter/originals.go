@@ -13,8 +13,8 @@ import (
 type originals struct {
 	ctx context.Context // cancels reads from tiered storage
 	log share.Log
-	// maxBytes limits the compressed and decompressed size of a batch. Larger records don't fit into the dead-letter
-	// topic.
+	// maxBytes limits the compressed and decompressed size of a batch. It is the dead-letter topic's max.message.bytes.
+	// The keys and values of a larger batch aren't copied.
 	maxBytes    int
 	first, last int64 // offset range of the cached batch
 	records     map[int64]batch.Record

@@ -6,8 +6,9 @@
 // All dead-letter records from one partition go to the same partition of the dead-letter topic.
 //
 // Each group with pending records has its own goroutine, so a problem with one group's topic doesn't block other
-// groups. The number of pending records is bounded by the group's in-flight record limit. A record may be written twice
-// if the broker crashes before the share coordinator has persisted the result, and is dropped if the topic rejects it.
+// groups. The number of pending records is bounded by the group's in-flight record limit. A dead-letter record may be
+// written twice if the broker crashes before the share coordinator has persisted that the original is archived. If the
+// dead-letter topic rejects a record, that record is dropped.
 package deadletter
 
 import (
@@ -47,7 +48,7 @@ type Cluster interface {
 	// Topic returns the dead-letter topic of a group, and creates the topic if it is missing and auto-creation is allowed.
 	// It returns an error if the group has no usable dead-letter topic.
 	Topic(ctx context.Context, group string) (Topic, error)
-	// TopicName returns the name of a topic, or its ID if it was deleted.
+	// TopicName returns the name of a topic. For a deleted topic, it returns the topic ID as a string.
 	TopicName(id [16]byte) string
 	// Append appends a batch to a partition, whichever broker leads it, and waits until it is committed. ErrTryAgain means
 	// that the append can be retried.
@@ -55,7 +56,7 @@ type Cluster interface {
 }
 
 // ErrTryAgain means that a partition is temporarily unable to accept records.
-var ErrTryAgain = errors.New("the dead-letter partition has no leader")
+var ErrTryAgain = errors.New("the partition of the dead-letter topic has no leader")
 
 // Writer writes dead-letter records. It implements share.DeadLetterTopics.
 type Writer struct {
@@ -109,9 +110,8 @@ func (w *Writer) run(group string) {
 func (w *Writer) write(group string, all []pendingRange) {
 	topic, err := w.cluster.Topic(w.ctx, group)
 	if err != nil {
-		w.log.Error("dead-letter topic is unavailable; the share group's undeliverable records are archived without "+
-			"being copied to that topic",
-			"group", group, "error", err)
+		w.log.Error("dead-letter topic is unavailable; archiving the share group's failed records without writing "+
+			"them to it", "group", group, "error", err)
 	}
 	byPartition := map[int32][]pendingRange{}
 	for _, l := range all {

@@ -18,16 +18,18 @@ type Batch struct {
 	Count int16
 }
 
-// compareState compares the states of two batches. The greater state is the more recent one, because a record's
-// delivery count never decreases, and its state only increases within one delivery.
+// compareState compares the states of two batches. It compares the delivery count first, and then the state's numeric
+// value. The greater batch is the more recent one, because a record's delivery count never decreases, and within one
+// delivery attempt its state value only increases.
 func compareState(a, b Batch) int {
 	return cmp.Or(cmp.Compare(a.Count, b.Count), cmp.Compare(a.State, b.State))
 }
 
-// combine merges newer batches into the known batches of a share partition, and drops all offsets below start (-1 drops
-// nothing). Where batches overlap, the more recent state wins. The result is sorted and has no overlaps, and adjacent
-// batches with the same state are merged (Kafka's PersisterStateBatchCombiner). The known batches must already have
-// that form, and their memory is reused. The newer batches may be in any order and may overlap.
+// combine merges newer batches into the known batches of a share partition, and drops all offsets below start. If start
+// is -1, nothing is dropped. Where batches overlap, the more recent state wins. The result is sorted and has no
+// overlaps, and adjacent batches with the same state are merged (Kafka's PersisterStateBatchCombiner). The known
+// batches must already have that form, and their memory is reused. The newer batches may be in any order and may
+// overlap.
 //
 // The operation is commutative and idempotent, so a write can safely be retried if its outcome is unknown.
 func combine(known, newer []Batch, start int64) []Batch {

@@ -4,13 +4,13 @@ import (
 	"github.com/kbroker/kbroker/storage/batch"
 )
 
-// Config holds the coordinator's configuration. Each comment names the Kafka property.
+// Config holds the coordinator's configuration. Most fields correspond to Kafka properties.
 type Config struct {
 	// NumPartitions is share.coordinator.state.topic.num.partitions. It is used only until the topic exists.
 	NumPartitions int32
 	// UpdatesPerSnapshot is share.coordinator.snapshot.update.records.per.snapshot.
 	UpdatesPerSnapshot int
-	// ColdSnapshotMillis is share.coordinator.cold.partition.snapshot.interval.ms, PruneMillis is
+	// ColdSnapshotMillis is share.coordinator.cold.partition.snapshot.interval.ms. PruneMillis is
 	// share.coordinator.state.topic.prune.interval.ms. Both are internal configs in Kafka.
 	ColdSnapshotMillis, PruneMillis int64
 	// WriteTimeoutMillis is share.coordinator.write.timeout.ms.

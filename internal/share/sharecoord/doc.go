@@ -10,14 +10,14 @@
 // manages the records' states, and persists changes before it responds to consumers. The group coordinator initializes,
 // resets, describes and deletes share partitions.
 //
-// Two epochs fence stale writers. The leader epoch is that of the topic partition: a new leader first reads the state,
-// after which earlier leaders can neither read nor write it. The state epoch increases when a group's offsets are
-// reset.
+// Two epochs fence stale writers. The first is the leader epoch of the topic partition: once a new leader has read the
+// state, earlier leaders can neither read nor write it. The second is the state epoch, which increases when a group's
+// offsets are reset.
 //
 // # Batching
 //
-// Operations that arrive during a write share the next record batch, and operations for the same remote broker share
-// the next request. There is no linger time.
+// Operations that arrive during a write are combined into the next record batch. Operations for the same remote broker
+// are combined into the next request. There is no linger time.
 //
 // # The log
 //
@@ -25,6 +25,6 @@
 // share.coordinator.snapshot.update.records.per.snapshot updates, and then by the next snapshot. An update contains
 // only the changes, and is safe to apply twice or out of order; see the function combine.
 //
-// The topic isn't compacted. Instead, records before the oldest live snapshot are pruned periodically. The snapshots of
-// idle share partitions are rewritten so that they don't block pruning.
+// The topic isn't compacted. Instead, the coordinator periodically deletes (prunes) all records before the oldest
+// snapshot that is still needed. Idle share partitions get new snapshots, so that their old ones don't block pruning.
 package sharecoord

@@ -12,7 +12,7 @@ const (
 	// maxSnapshotsPerWrite is the maximum number of idle share partitions that are snapshotted in one write. It bounds how
 	// long that write delays requests.
 	maxSnapshotsPerWrite = 2_000
-	// maintenanceIntervalMillis is the time between two such writes.
+	// maintenanceIntervalMillis is the time until the next snapshot write if idle share partitions are left over.
 	maintenanceIntervalMillis = 1_000
 )
 
@@ -23,8 +23,8 @@ func (s *Shard) scheduleMaintenance(out *coord.Output) {
 	}
 }
 
-// runMaintenance prunes all records before the oldest snapshot. An idle share partition would block pruning, so its
-// snapshot is rewritten if most of the log is obsolete.
+// runMaintenance prunes all records before the oldest snapshot that is still needed. The old snapshot of an idle share
+// partition would block pruning, so such partitions first get new snapshots if most of the log is obsolete.
 func (s *Shard) runMaintenance(out *coord.Output) {
 	s.removeMissingTopics(out)
 	var records []coord.Record
@@ -53,8 +53,8 @@ func (s *Shard) runMaintenance(out *coord.Output) {
 }
 
 // removeMissingTopics deletes the state of topics that were deleted while no broker had the shard loaded. It keeps the
-// state of topics that kbroker adopt has yet to import. It must not run right after a load, because a broker that has
-// just started may not know the latest topics yet.
+// state of topics that the command "kbroker adopt" has yet to import. It must not run right after a load, because a
+// broker that has just started may not know the latest topics yet.
 func (s *Shard) removeMissingTopics(out *coord.Output) {
 	deleted := map[[16]byte]bool{}
 	for id := range s.countByTopic {
@@ -81,8 +81,8 @@ func (s *Shard) oldestNeededOffset() int64 {
 // mostlyObsolete reports whether more than half of the records since the oldest snapshot are obsolete.
 func (s *Shard) mostlyObsolete() bool { return s.end-s.oldestNeededOffset() > 2*int64(len(s.states)) }
 
-// coldSnapshots returns new snapshots for the share partitions whose last snapshot is old, oldest first. more is true
-// if further partitions need one.
+// coldSnapshots returns new snapshots for the share partitions whose last snapshot is old, oldest first. The second
+// result is true if some were left over because of maxSnapshotsPerWrite.
 func (s *Shard) coldSnapshots(out *coord.Output) (records []coord.Record, more bool) {
 	type idle struct {
 		key Key

@@ -13,7 +13,7 @@ const (
 	updateRecord int16 = 1
 )
 
-// noCount is the delivery-complete count of a request or record that doesn't have one.
+// noCount is the value of DeliveryCompleteCount (KIP-1226) if a request or record doesn't have that field.
 const noCount = -1
 
 // Key identifies a share partition by group, topic ID and partition.

@@ -21,8 +21,8 @@ const (
 	routeRetryMax = 320 * time.Millisecond
 	// maxRouted is the maximum number of operations waiting for a coordinator.
 	maxRouted = 100_000
-	// Lanes is the maximum number of in-flight requests per remote broker. Each lane is a queue with at most one request
-	// in flight. A request covers one group, and a group always uses the same lane, so its operations stay in order.
+	// Lanes is the number of request queues, called lanes, per remote broker. Each lane has at most one request in flight,
+	// and each request covers one group. A group always uses the same lane, so its operations stay in order.
 	Lanes = 256
 )
 
@@ -38,9 +38,9 @@ type Cluster interface {
 // Router executes operations on any share partition, whichever broker coordinates it. The first operation creates the
 // state topic.
 //
-// The Router retries during a coordinator failover, and returns the last response after a timeout. Retrying a Write is
-// safe even if the original request also arrives, possibly later. That is not true of Initialize and Delete, so they
-// are not retried if their outcome is unknown.
+// The Router retries during a coordinator failover. If it still has no success after routeTimeoutMillis, it returns the
+// last error. Retrying a Write is safe even if the original request also arrives, possibly later. That is not true of
+// Initialize and Delete, so they are not retried if their outcome is unknown.
 type Router struct {
 	nodeID  int32
 	local   *Service

@@ -44,7 +44,8 @@ type Service struct {
 	drains sync.WaitGroup
 }
 
-// shardQueue holds the operations that wait for a shard. Operations that arrive during a write share the next batch.
+// shardQueue holds the operations that wait for a shard. Operations that arrive during a write are combined into the
+// next batch.
 type shardQueue struct {
 	waiting []*Operation
 	// busy is set while a goroutine is draining the queue.

@@ -41,7 +41,7 @@ type Shard struct {
 type state struct {
 	snapshot
 	// fencingEpoch is the highest leader epoch that was ever recorded, and is used to fence older leaders. It can be
-	// higher than leaderEpoch, which an Initialize resets.
+	// higher than leaderEpoch, because an Initialize operation resets only leaderEpoch.
 	fencingEpoch int32
 	// updates is how many updates were written since the last snapshot.
 	updates int

@@ -39,7 +39,7 @@ func main() {
 func run(out string) error {
 	list, err := exec.Command("go", "list", "-m", "-f", "{{.Dir}} {{.Version}}", module).Output()
 	if err != nil {
-		return fmt.Errorf("finding kmsg: %w", err)
+		return fmt.Errorf("locating the kmsg module: %w", err)
 	}
 	dir, version, _ := strings.Cut(strings.TrimSpace(string(list)), " ")
 	fset := token.NewFileSet()
@@ -65,7 +65,7 @@ func run(out string) error {
 		case "Key":
 			key, err := strconv.Atoi(g.text(f.Body.List[0].(*ast.ReturnStmt).Results[0]))
 			if err != nil {
-				return fmt.Errorf("%s: key: %w", name, err)
+				return fmt.Errorf("parsing the API key of %s: %w", name, err)
 			}
 			g.keys[name] = key
 			names = append(names, name)
@@ -80,7 +80,7 @@ func run(out string) error {
 	for _, name := range names {
 		reader := readers[name]
 		if reader == nil {
-			return fmt.Errorf("%s has no readFrom", name)
+			return fmt.Errorf("kmsg type %s has no readFrom method", name)
 		}
 		if err := g.request(name, reader); err != nil {
 			return fmt.Errorf("%s: %w", name, err)
@@ -89,7 +89,7 @@ func run(out string) error {
 	g.out.WriteString("}\n")
 	src, err := format.Source(g.out.Bytes())
 	if err != nil {
-		return fmt.Errorf("%w in\n%s", err, g.out.Bytes())
+		return fmt.Errorf("formatting the generated code: %w\n%s", err, g.out.Bytes())
 	}
 	if src, err = format.Source(src); err != nil { // code that was on a single line needs a second formatting pass
 		return err
@@ -138,10 +138,10 @@ func (g *generator) request(name string, f *ast.FuncDecl) error {
 			return err
 		}
 	} else if flexible != "" {
-		return fmt.Errorf("flexible %q", flexible)
+		return fmt.Errorf("unrecognized kmsg condition for flexible versions: %q", flexible)
 	}
 	if last, ok := rest[len(rest)-1].(*ast.ReturnStmt); !ok || g.text(last) != "return b.Complete()" {
-		return errors.New("does not end in return b.Complete()")
+		return errors.New(`unrecognized kmsg decoder: its last statement is not "return b.Complete()"`)
 	}
 	fmt.Fprintf(&g.out, "%d: {flexibleFrom: %d, body: object{size: uint32(unsafe.Sizeof(kmsg.%s{})), ", g.keys[name],
 		from, name)
@@ -160,7 +160,7 @@ func (g *generator) object(list []ast.Stmt) error {
 	end := false
 	for _, st := range list {
 		if end {
-			return fmt.Errorf("something follows the tags: %s", g.text(st))
+			return fmt.Errorf("unexpected kmsg code after the tagged fields: %s", g.text(st))
 		}
 		minVersion, maxVersion := 0, math.MaxInt16
 		body := []ast.Stmt(nil)
@@ -169,23 +169,23 @@ func (g *generator) object(list []ast.Stmt) error {
 			body = st.List
 		case *ast.IfStmt:
 			if st.Init != nil || st.Else != nil {
-				return fmt.Errorf("field: %s", g.text(st))
+				return fmt.Errorf("unrecognized kmsg code for reading a field: %s", g.text(st))
 			}
 			cond := g.text(st.Cond)
 			if cond == "isFlexible" {
 				end = true
 				if len(st.Body.List) != 1 {
-					return fmt.Errorf("tags: %s", g.text(st))
+					return fmt.Errorf("unrecognized kmsg code for reading tagged fields: %s", g.text(st))
 				}
 				if g.text(st.Body.List[0]) == "internalReadTags(&b, &s.UnknownTags)" {
 					continue
 				}
 				loop, ok := st.Body.List[0].(*ast.ForStmt)
 				if !ok || g.text(loop.Init) != "i := b.Uvarint()" || len(loop.Body.List) != 1 {
-					return fmt.Errorf("tags: %s", g.text(st))
+					return fmt.Errorf("unrecognized kmsg code for reading tagged fields: %s", g.text(st))
 				}
 				if tagged, ok = loop.Body.List[0].(*ast.SwitchStmt); !ok {
-					return fmt.Errorf("tags: %s", g.text(st))
+					return fmt.Errorf("unrecognized kmsg code for reading tagged fields: %s", g.text(st))
 				}
 				continue
 			}
@@ -195,7 +195,7 @@ func (g *generator) object(list []ast.Stmt) error {
 			}
 			body = st.Body.List
 		default:
-			return fmt.Errorf("field: %s", g.text(st))
+			return fmt.Errorf("unrecognized kmsg code for reading a field: %s", g.text(st))
 		}
 		if err := g.field(body, fmt.Sprintf("min: %d, max: %d, ", minVersion, maxVersion)); err != nil {
 			return err
@@ -215,14 +215,14 @@ func (g *generator) object(list []ast.Stmt) error {
 			continue // the default case handles unknown tags, which have no schema
 		}
 		if key := g.text(c.List[0]); key != strconv.Itoa(i-1) {
-			return fmt.Errorf("tag %s at %d", key, i-1)
+			return fmt.Errorf("tags must be numbered consecutively: found tag %s, expected %d", key, i-1)
 		}
 		list := c.Body
 		if g.text(list[0]) != "b := kbin.Reader{Src: b.Span(int(b.Uvarint()))}" {
-			return fmt.Errorf("tag: %s", g.text(list[0]))
+			return fmt.Errorf("unrecognized kmsg code for reading a tagged field: %s", g.text(list[0]))
 		}
 		if !strings.HasPrefix(g.text(list[len(list)-1]), "if err := b.Complete(); err != nil {") {
-			return fmt.Errorf("tag: %s", g.text(list[len(list)-1]))
+			return fmt.Errorf("unrecognized kmsg code for reading a tagged field: %s", g.text(list[len(list)-1]))
 		}
 		if err := g.field(list[1:len(list)-1], fmt.Sprintf("min: 0, max: %d, ", math.MaxInt16)); err != nil {
 			return err
@@ -242,7 +242,7 @@ func versions(cond string) (minVersion, maxVersion int, err error) {
 		} else if _, err := fmt.Sscanf(part, "version <= %d", &n); err == nil {
 			maxVersion = n
 		} else {
-			return 0, 0, fmt.Errorf("condition %q", cond)
+			return 0, 0, fmt.Errorf("unrecognized version condition in kmsg: %q", cond)
 		}
 	}
 	return minVersion, maxVersion, nil
@@ -296,7 +296,7 @@ func (g *generator) field(list []ast.Stmt, versions string) error {
 	switch {
 	case strings.HasPrefix(first, "v := &"):
 		if g.text(list[1]) != "v.Default()" || g.text(list[2]) != "s := v" {
-			return fmt.Errorf("struct: %s", first)
+			return fmt.Errorf("unrecognized kmsg code for reading a struct: %s", first)
 		}
 		fmt.Fprintf(&g.out, "{kind: inline, %s object: &object{", versions)
 		if err := g.object(list[3:]); err != nil {
@@ -321,7 +321,7 @@ func (g *generator) field(list []ast.Stmt, versions string) error {
 		g.out.WriteString("}},\n")
 		return nil
 	}
-	return fmt.Errorf("field: %s", first)
+	return fmt.Errorf("unrecognized kmsg code for reading a field: %s", first)
 }
 
 // array writes the schema of an array field, whose decoder has the form "v := s.X; a := v; var l int32; ...".
@@ -336,28 +336,28 @@ func (g *generator) array(list []ast.Stmt, versions string) error {
 		case strings.HasPrefix(s, "if version < "):
 			var n int
 			if _, err := fmt.Sscanf(s, "if version < %d || l == 0 {", &n); err != nil {
-				return fmt.Errorf("array: %s", s)
+				return fmt.Errorf("unrecognized kmsg code for reading an array: %s", s)
 			}
 			nullFrom = strconv.Itoa(n)
 		case strings.HasPrefix(s, "if l > 0 {"):
 			_, after, ok := strings.Cut(s, "make([]")
 			if !ok {
-				return fmt.Errorf("array: %s", s)
+				return fmt.Errorf("unrecognized kmsg code for reading an array: %s", s)
 			}
 			elem, _, _ = strings.Cut(after, ", l)")
 		case strings.HasPrefix(s, "for i := range a {"):
 			loop = st.(*ast.RangeStmt)
 		default:
-			return fmt.Errorf("array, statement %d: %s", i, s)
+			return fmt.Errorf("unrecognized kmsg code for reading an array, in statement %d: %s", i, s)
 		}
 	}
 	if elem == "" || loop == nil {
-		return errors.New("array without elements")
+		return errors.New("unrecognized kmsg code for reading an array: found no element type or no loop")
 	}
 	body := loop.Body.List
 	if g.text(body[0]) == "v := &a[i]" {
 		if g.text(body[1]) != "v.Default()" || g.text(body[2]) != "s := v" {
-			return fmt.Errorf("array of structs: %s", g.text(loop))
+			return fmt.Errorf("unrecognized kmsg code for reading an array of structs: %s", g.text(loop))
 		}
 		fmt.Fprintf(&g.out, "{kind: array, nullFrom: %s, %s object: &object{size: uint32(unsafe.Sizeof(kmsg.%s{})), ",
 			nullFrom, versions, elem)
