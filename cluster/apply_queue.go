@@ -57,7 +57,7 @@ func (n *Node) enqueueChange(item quorum.Committed) {
 }
 
 // superseded reports whether the latest committed metadata shows that this node no longer leads p in leaderEpoch. Other
-// nodes may already act on that metadata before this node has applied it.
+// nodes may be acting on that metadata even though this node hasn't applied it yet.
 func (n *Node) superseded(p *replica.Partition, leaderEpoch int32) bool {
 	img := n.latest.Load()
 	info := img.Partition(p.Name().Topic, p.Name().Partition)

@@ -11,7 +11,7 @@ import (
 // returns ctx's error if ctx is done first, or ErrShuttingDown if the node has stopped.
 func (n *Node) AwaitImage(ctx context.Context, ok func(*metadata.Image) bool) error {
 	for {
-		changed := n.imageAt.Wait()
+		changed := n.imageChanged.Wait()
 		if ok(n.Image()) {
 			return nil
 		}

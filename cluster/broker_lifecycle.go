@@ -63,7 +63,7 @@ func newBrokerLifecycle(nodeID int32, heartbeatMillis, sessionMillis int64, deps
 // now returns the milliseconds since start. It adds one, because 0 is reserved for "not set".
 func (b *brokerLifecycle) now() int64 { return time.Since(b.start).Milliseconds() + 1 }
 
-// update calls fn to pass an event to the state machine, and wakes the goroutine of run to act on the event.
+// update calls fn to pass an event to the state machine. It then wakes the run goroutine, which acts on the event.
 func (b *brokerLifecycle) update(fn func(now int64, core *quorum.Lifecycle)) {
 	b.mu.Lock()
 	fn(b.now(), b.core)
@@ -86,7 +86,7 @@ func (b *brokerLifecycle) run(ctx context.Context) error {
 		now := b.now()
 		step, state, err := b.core.Next(now), b.core.State(), b.core.Err()
 		if state != b.loggedState || err != nil {
-			b.log.Info("broker", "state", state.String(), "epoch", b.core.Epoch())
+			b.log.Info("broker state changed", "state", state.String(), "epoch", b.core.Epoch())
 			b.loggedState = state
 			close(b.changed)
 			b.changed = make(chan struct{})
@@ -97,14 +97,14 @@ func (b *brokerLifecycle) run(ctx context.Context) error {
 		if had != 0 && leaseEnd == 0 && state == quorum.BrokerUnfenced {
 			b.log.Warn("broker lease expired; rejecting client requests until the controller responds to a heartbeat")
 		}
-		// got is also true if the old lease ran out just before this renewal, without this loop noticing. Requests may have
+		// got is also true if the old lease expired just before this renewal and this loop didn't notice. Requests may have
 		// been rejected in that gap, so the renewal is reported as a new lease.
 		if lost, got := had != 0 && leaseEnd == 0, leaseEnd > had && had <= b.now(); (lost || got) &&
 			b.deps.leaseChanged != nil {
 			b.deps.leaseChanged(got)
 		}
 		if err != nil {
-			return fmt.Errorf("cannot register broker: %w", err)
+			return fmt.Errorf("cannot register broker with the controller: %w", err)
 		}
 		if step.Register {
 			b.requests.Go(func() { b.register(ctx, step.Again) })
@@ -164,7 +164,7 @@ func (b *brokerLifecycle) await(ctx context.Context, want quorum.BrokerState) er
 		b.mu.Unlock()
 		switch {
 		case err != nil:
-			return fmt.Errorf("cannot register broker: %w", err)
+			return fmt.Errorf("cannot register broker with the controller: %w", err)
 		case state >= want:
 			return nil
 		}
@@ -195,7 +195,7 @@ func (n *Node) AwaitUnfenced(ctx context.Context) error {
 		}
 	}
 	select {
-	case <-n.working:
+	case <-n.tasksStarted:
 		return nil
 	case <-n.stopped:
 		return replica.ErrShuttingDown
@@ -204,10 +204,10 @@ func (n *Node) AwaitUnfenced(ctx context.Context) error {
 	}
 }
 
-// Drain performs a controlled shutdown: it asks the controller to move partition leadership to other brokers. It waits
-// until all brokers have applied that change, for at most 8 s, or 3 s if no controller responds. It also notifies the
-// other brokers of the shutdown, because there is no need to wait if all of them are stopping. The node keeps serving
-// requests meanwhile.
+// Drain performs a controlled shutdown: it asks the controller to move partition leadership to other brokers, and waits
+// until all brokers have applied that change. It waits for at most 8 s, or 3 s if no controller responds. The node
+// keeps serving requests meanwhile. Drain also notifies the other brokers, so that none of them waits for a leadership
+// transfer when the whole cluster is shutting down.
 //
 // Drain does nothing on a standalone node, or if controlled.shutdown.enable is false. On a dedicated controller, it
 // only transfers the active controller role.
@@ -223,8 +223,8 @@ func (n *Node) Drain(ctx context.Context) error {
 	defer cancel()
 	var calls sync.WaitGroup
 	for _, other := range n.Image().Brokers() {
-		// Also notify brokers that are already stopping. They may be waiting to learn that this broker is stopping too: it
-		// may not have been stopping yet when they sent their own notification, and they receive no more metadata updates.
+		// Also notify brokers that are already stopping. They receive no more metadata updates, so if this broker was still
+		// running when they sent their own notification, they have no other way to learn that it is stopping too.
 		if other.ID != n.cfg.NodeID {
 			calls.Go(func() { n.notifyStopping(notifying, other.ID) })
 		}
@@ -284,8 +284,8 @@ func (n *Node) notifyStopping(ctx context.Context, other int32) {
 	}
 }
 
-// mayLead reports whether this broker may act as the leader of the partitions for which its metadata lists it as
-// leader. In a cluster, this requires a lease.
+// mayLead reports whether this broker may serve the partitions that its metadata says it leads. In a cluster, this
+// requires a lease.
 func (n *Node) mayLead() bool { return n.lifecycle == nil || n.lifecycle.mayLead() }
 
 // brokerState returns this broker's lifecycle state. A standalone node is always unfenced.
@@ -358,7 +358,7 @@ func fail(fatal chan<- error, err error) {
 // new leader. When the node acquires a lease, leaseChanged calls the OnServing callbacks.
 func (n *Node) leaseChanged(held bool) {
 	if held {
-		n.serving()
+		n.notifyServing()
 		return
 	}
 	n.Partitions(func(p *replica.Partition) bool {

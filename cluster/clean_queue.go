@@ -30,8 +30,8 @@ type logStart struct {
 
 func logStartOf(l *storage.Log) logStart { return logStart{l.TopicID(), l.LogStartOffset()} }
 
-// sameAs reports whether s equals an earlier logStart. If so, no records were deleted from the start of the log in
-// between.
+// sameAs reports whether the topic ID is unchanged and the log start offset hasn't advanced since an earlier logStart.
+// If so, no records were deleted from the start of the log in between.
 func (s logStart) sameAs(before logStart) bool {
 	return s.topicID == before.topicID && s.offset <= before.offset
 }
@@ -117,8 +117,8 @@ const (
 	cleanCorrupt                     // failed because the log is corrupt
 )
 
-// done records the result of compacting a log. It reports whether this is the log's first failure, so that the caller
-// logs it only once.
+// done records the result of compacting a log. It reports whether this is the first of consecutive failures, so that
+// the caller logs only that one.
 func (q *cleanQueue) done(now int64, tp storage.TopicPartition, o cleanOutcome, start logStart) (first bool) {
 	delete(q.busy, tp)
 	if o == cleanDone {

@@ -40,9 +40,9 @@ type cleaner struct {
 	runs, read, written atomic.Int64
 	// uncleanable is the number of logs that are skipped because they are corrupt.
 	uncleanable atomic.Int64
-	// lastMillis is when the last compaction finished. dirtyParts is the highest dirty ratio of any log, in parts per
+	// lastMillis is when the last compaction finished. maxDirtyPPM is the highest dirty ratio of any log, in parts per
 	// million.
-	lastMillis, dirtyParts atomic.Int64
+	lastMillis, maxDirtyPPM atomic.Int64
 }
 
 // cleanerSettings holds the log.cleaner.* configs.
@@ -94,7 +94,7 @@ func (n *Node) CleanerStats() CleanerStats { return n.cleaner.stats() }
 func (c *cleaner) stats() CleanerStats {
 	return CleanerStats{Runs: c.runs.Load(), BytesRead: c.read.Load(), BytesWritten: c.written.Load(),
 		UncleanablePartitions: c.uncleanable.Load(),
-		LastRunMillis:         c.lastMillis.Load(), MaxDirtyRatio: float64(c.dirtyParts.Load()) / 1e6}
+		LastRunMillis:         c.lastMillis.Load(), MaxDirtyRatio: float64(c.maxDirtyPPM.Load()) / 1e6}
 }
 
 // newCleaner returns the cleaner of a node.
@@ -200,7 +200,7 @@ func (c *cleaner) shouldExit(i, threads int) bool {
 	}
 	c.workers--
 	if c.workers > threads {
-		close(c.changed) // wake the previous worker, which must exit too
+		close(c.changed) // wake the worker with the next lower index, which must exit too
 		c.changed = make(chan struct{})
 	}
 	return true
@@ -230,7 +230,7 @@ func (c *cleaner) next() (storage.TopicPartition, bool) {
 		candidates = append(candidates, cleanCandidate{tp: l.Partition(), due: state.Due(&cfg), ratio: state.DirtyRatio(),
 			start: logStartOf(l)})
 	})
-	c.dirtyParts.Store(int64(dirtiest * 1e6))
+	c.maxDirtyPPM.Store(int64(dirtiest * 1e6))
 	c.queue.plan(now, candidates)
 	c.uncleanable.Store(int64(c.queue.uncleanable()))
 	return c.queue.next()
@@ -305,7 +305,7 @@ func (c *cleaner) cleanLog(ctx context.Context, s cleanerSettings, l *storage.Lo
 			"recordsRead", r.RecordsRead, "recordsKept", r.RecordsKept, "bytesRead", r.BytesRead, "bytesWritten", r.BytesWritten,
 			"segments", r.SegmentsRead, "segmentsKept", r.SegmentsKept, "mapFull", r.MapFull, "took", time.Since(began))
 		if r.MapFull && r.CleanedTo <= r.FirstDirty {
-			return cleanFailed, errors.New("log.cleaner.dedupe.buffer.size is too small for a single key")
+			return cleanFailed, errors.New("log.cleaner.dedupe.buffer.size is too small for a single key; increase it")
 		}
 		return cleanDone, nil
 	case ctx.Err() != nil, errors.Is(err, storage.ErrCleaningAborted), errors.Is(err, storage.ErrClosed), l.Err() != nil:

@@ -9,9 +9,9 @@ import (
 // maxCleanerPauses is the maximum number of concurrent compaction pauses. Further requests are ignored.
 const maxCleanerPauses = 64
 
-// PauseCompaction prevents the cleaner from starting new compactions until the lease duration has elapsed, or until
-// ResumeCompaction is called with the same holder name. A compaction that is already running continues. Backups use
-// PauseCompaction so that compacted logs don't change while they are being read.
+// PauseCompaction prevents the cleaner from starting new compactions until the given duration has elapsed, or until
+// ResumeCompaction is called with the same holder, a name that identifies the caller. A compaction that is already
+// running continues. Backups use PauseCompaction so that compacted logs don't change while they are being read.
 func (n *Node) PauseCompaction(holder string, lease time.Duration) {
 	n.cleaner.pauses.add(holder, time.Now(), lease)
 }
@@ -44,7 +44,7 @@ func (p *cleanerPauses) add(holder string, now time.Time, lease time.Duration) {
 	}
 }
 
-// remove ends a pause, and reports whether the cleaner was delayed.
+// remove ends a pause. It returns and resets the delayed field.
 func (p *cleanerPauses) remove(holder string) (delayed bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -11,8 +11,9 @@ import (
 	"github.com/kbroker/kbroker/internal/base/wake"
 )
 
-// A node with process.roles=controller takes part in the metadata quorum and does nothing else: it has no partitions,
-// no heartbeats and no lease. It registers, so that it remains a voter and other nodes know its address.
+// A dedicated controller (process.roles=controller) takes part in the metadata quorum and does nothing else: it has no
+// partitions, no heartbeats and no lease. It still registers with the active controller, so that it remains a voter and
+// other nodes know its address.
 
 const (
 	// controllerRegisterBackoff is the backoff after a failed registration.

@@ -24,7 +24,8 @@ type dirFailure struct {
 // that case (ReplicaManager.handleLogDirFailure).
 var errMetadataDir = errors.New("the metadata directory has failed")
 
-// watchDirs subscribes to directory failures. Each directory fails at most once, so the channel is never full.
+// watchDirs subscribes to directory failures. Each directory fails at most once and n.dirFailures has one slot per
+// directory, so the callback never blocks.
 func (n *Node) watchDirs() error {
 	for _, d := range n.cfg.Manager.Dirs() {
 		if d.Err != nil && n.holdsMetadata(d.Path) {
@@ -38,9 +39,9 @@ func (n *Node) watchDirs() error {
 // holdsMetadata reports whether dir contains the metadata log.
 func (n *Node) holdsMetadata(dir string) bool { return path.Clean(n.cfg.MetadataDir) == dir }
 
-// takeOffline handles failures of data directories: it takes the affected partitions offline and reports the failure to
-// the controller. If the node can't continue, it sends an error on the fatal channel.
-func (n *Node) takeOffline(ctx context.Context, fatal chan<- error) {
+// handleDirFailures handles failures of data directories: it takes the affected partitions offline and reports the
+// failure to the controller. If the node can't continue, it sends an error on the fatal channel.
+func (n *Node) handleDirFailures(ctx context.Context, fatal chan<- error) {
 	for {
 		var f dirFailure
 		select {
@@ -86,8 +87,9 @@ func (n *Node) anyDirLeft() bool {
 
 // register registers this node's broker. reregister is set if this process has registered before.
 //
-// Missing logs must not be created until the first registration has reported them to the controller. Otherwise, if the
-// process exited in between, the next one would mistake the empty logs for the partitions' data.
+// Logs that are missing from the disk must not be re-created until the first registration has reported them to the
+// controller. If the process exited after creating them but before reporting them, the next startup would mistake the
+// empty logs for the partitions' data.
 func (n *Node) register(ctx context.Context, incarnation metadata.TopicID, reregister bool) (epoch int64, err error) {
 	if id := n.cfg.Succession.Incarnation; id != (metadata.TopicID{}) {
 		incarnation = id

@@ -28,8 +28,8 @@ const (
 	// The part of the budget that is reserved for coordinator writes is min(budget/diskReserveDivisor, maxDiskReserve).
 	diskReserveDivisor = 16
 	maxDiskReserve     = 256 << 20
-	// An active segment is rolled, so that it can be deleted early, when it is larger than max(soft
-	// limit/earlyRollDivisor, minEarlyRoll).
+	// An active segment that is larger than max(softLimit/earlyRollDivisor, minEarlyRoll) is rolled, so that it can be
+	// deleted before its retention expires.
 	earlyRollDivisor = 64
 	minEarlyRoll     = 1 << 20
 	// A data directory's file system is nearly full when its free space is below min(size/freeDivisor, maxFree).
@@ -37,11 +37,11 @@ const (
 	maxFree     = 64 << 20
 )
 
-// diskBudget decides whether records may be appended, and counts rejected writes. Its methods are safe for concurrent
-// use, and accept a nil receiver.
+// diskBudget enforces --disk-budget, the limit on the total size of this node's logs. It decides whether records may be
+// appended, and counts rejected writes. Its methods are safe for concurrent use, and accept a nil receiver.
 type diskBudget struct {
-	// hard is the budget, or 0 if there is none. soft is the usage above which records are deleted before their retention
-	// expires. reserve is the part of the budget that only coordinators may use. All are in bytes.
+	// hard is the budget, or 0 if there is none. soft is the usage above which records are deleted "early", that is,
+	// before their retention expires. reserve is the part of the budget that only coordinators may use. All are in bytes.
 	hard, soft, reserve int64
 	// evict is the usage above which local copies of tiered segments are deleted. Without an object store it equals soft.
 	evict          int64
@@ -167,8 +167,8 @@ func (n *Node) monitorDiskUsage(ctx context.Context) {
 	pause := time.NewTimer(0)
 	defer pause.Stop()
 	rejections := int64(0)
-	// full is set while this broker reports a full disk to the controller, which then moves its partition leadership to
-	// other brokers.
+	// full is set while this broker tells the controller that its disk is full. The controller then moves partition
+	// leadership away from this broker.
 	full := false
 	for {
 		if d.hard > 0 || d.exhausted.Load() || full {
@@ -235,8 +235,9 @@ func (n *Node) lowOnDiskSpace() bool {
 }
 
 // freeDiskSpace applies retention, and immediately removes all files that are pending deletion. If there is a budget,
-// it then deletes records of topics without a retention override, until usage is down to the soft limit. soon is the
-// number of bytes that pending uploads to tiered storage will free; they count as free already.
+// it then deletes records of topics without a retention override, until usage is down to the soft limit. The parameter
+// soon is the number of bytes that pending uploads to tiered storage will free. Those bytes are treated as already
+// free.
 //
 // freeDiskSpace reports whether anything was deleted. The caller can't tell that from the total size, since more may
 // have been written meanwhile.

@@ -64,8 +64,8 @@ func (n *Node) reportStall(ctx context.Context, stalled bool, millis int64, log 
 	_ = n.inLoop(ctx, func(m *quorum.Member) { m.SetDiskStalled(stalled) }) // fails only if the node is stopping
 }
 
-// LeaseStatus returns this broker's own view of whether it may lead partitions. That view can be more recent than the
-// broker's metadata.
+// LeaseStatus returns the state of this broker's lease, which it needs in order to lead partitions. The state comes
+// from heartbeat responses, so it can be more recent than the broker's metadata.
 func (n *Node) LeaseStatus() quorum.LeaseStatus {
 	if n.mayLead() {
 		return quorum.LeaseCurrent

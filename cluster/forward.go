@@ -53,8 +53,8 @@ type controllerResponse struct {
 }
 
 // Do submits an operation to the controller, and returns the result once this node has applied the resulting changes.
-// If Do returns ctx's error or ErrControllerMoved, the operation may still take effect, unless ctx was done before the
-// call. Other errors include ErrShuttingDown if this node stops and ErrNoController if no controller could be reached.
+// If Do returns ErrControllerMoved, or ctx expires during the call, the operation may still take effect. Other errors
+// include ErrShuttingDown if this node stops and ErrNoController if no controller could be reached.
 func (n *Node) Do(ctx context.Context, op metadata.Operation) (any, error) {
 	if n.cfg.Transport == nil {
 		p := quorum.NewProposal(ctx, op)
@@ -62,7 +62,7 @@ func (n *Node) Do(ctx context.Context, op metadata.Operation) (any, error) {
 			return nil, err
 		}
 		result, index, _ := p.Outcome()
-		// Wait even if the operation changed nothing: it may rely on changes that are not applied yet.
+		// Wait even if the operation changed nothing: its result may depend on earlier changes that are not applied yet.
 		return result, n.awaitIndex(ctx, index)
 	}
 	var result any
@@ -165,7 +165,8 @@ func (n *Node) inLoop(ctx context.Context, fn func(*quorum.Member)) error {
 	}
 }
 
-// call sends a request to the controller. ErrNotController means that the request didn't arrive or had no effect.
+// call sends a request to another node, usually the controller. ErrNotController means that the request didn't arrive
+// or had no effect.
 func (n *Node) call(ctx context.Context, controller int32, kind byte, body any) (a controllerResponse, err error) {
 	b, err := json.Marshal(body)
 	if err != nil {
@@ -207,7 +208,7 @@ func (n *Node) Call(ctx context.Context, from int32, request []byte) []byte {
 	return b
 }
 
-// The text of errBadCall must not change: orUnsupported matches it in the errors of other versions.
+// The text of errBadCall must not change: orUnsupported looks for it in errors from nodes that run other versions.
 var errBadCall = errors.New("a request of another node can't be understood")
 
 // handleCall dispatches a request according to its kind.
@@ -352,8 +353,8 @@ func (n *Node) handleJoin(ctx context.Context, r JoinRequest) (JoinResponse, err
 			return a, err
 		}
 		if c := n.latest.Load().Controller(change.Node); c != nil && c.Directory != r.Directory {
-			// The new node replaces a dedicated controller. Register it under that controller's ID now, so that the other nodes
-			// accept its connections and reject those of the previous owner.
+			// The new node takes over the ID of a dedicated controller. Register the new node under that ID now, so that the
+			// other nodes accept its connections and reject those of the old controller.
 			c := metadata.ControllerInfo{ID: c.ID, Directory: r.Directory, Internal: r.Internal}
 			if err := n.decide(quorum.NewProposal(ctx,
 				metadata.RegisterController{Controller: c, TakesOver: true})); err != nil {

@@ -35,9 +35,9 @@ func (n *Node) createInitialPartitions(img *metadata.Image) {
 	d := img.FullDelta()
 	n.cordon(img)
 	n.reconcilePartitions(d, img, false)
-	n.updateAwaited(d, img)
+	n.updateAwaitingDir(d, img)
 	n.image.Store(img)
-	n.imageAt.Broadcast()
+	n.imageChanged.Broadcast()
 	n.subscribeMu.Lock()
 	defer n.subscribeMu.Unlock()
 	n.imageLoaded = true
@@ -53,7 +53,7 @@ func (n *Node) applyChange(d metadata.Delta, img *metadata.Image) {
 		n.removeTopic(t)
 	}
 	added := n.reconcilePartitions(d, img, true)
-	for _, tp := range n.updateAwaited(d, img) {
+	for _, tp := range n.updateAwaitingDir(d, img) {
 		if p, err := n.Partition(tp.Topic, tp.Partition); err == nil {
 			added = append(added, p)
 		}
@@ -64,7 +64,7 @@ func (n *Node) applyChange(d metadata.Delta, img *metadata.Image) {
 	}
 	n.configure(d, img)
 	n.image.Store(img)
-	n.imageAt.Broadcast()
+	n.imageChanged.Broadcast()
 	n.subscribeMu.Lock()
 	defer n.subscribeMu.Unlock()
 	for _, fn := range n.subscribers {
@@ -284,8 +284,8 @@ func (n *Node) stopPartitions() {
 }
 
 // moveStrays renames the directories of partitions that the metadata does not assign to this node. Such directories
-// exist if a crash interrupted their deletion, or if their metadata was lost. They are never opened or deleted, and
-// their old and new names are logged.
+// exist if a crash interrupted their deletion, or if their metadata was lost. The node never opens or deletes them. It
+// logs their old and new names.
 func (n *Node) moveStrays(img *metadata.Image) {
 	n.cfg.Manager.RenameOrphanedFutures(func(tp storage.TopicPartition, id storage.TopicID) bool {
 		t, info := img.Topic(tp.Topic), img.Partition(tp.Topic, tp.Partition)

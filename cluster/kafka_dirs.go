@@ -65,9 +65,9 @@ func FindKafkaDirs(fsys vfs.FS, dataDirs []string, metadataDir string, nodeID in
 }
 
 // holdsKbrokerPartitions reports whether a directory's partitions belong to kbroker. They do if kbroker's metadata log
-// is in the same directory. They also do if kbroker's metadata contains the topic of one of the partitions, and no
-// other directory has that partition. A partition that also exists in another directory proves nothing, since that copy
-// may have been imported from this directory.
+// is in the same directory. They also do if one of the partitions belongs to a topic in kbroker's metadata and exists
+// in no other directory. If it does exist in another directory, that may be kbroker's imported copy, and this directory
+// may hold Kafka's original.
 func holdsKbrokerPartitions(fsys vfs.FS, paths []string, metadataDir string, nodeID int32,
 	partitions []dirs.StoredLog) (bool,
 	error) {

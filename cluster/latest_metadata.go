@@ -6,11 +6,12 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 )
 
-// Holding a lease does not guarantee that a broker is still the leader. The controller doesn't wait for the lease to
-// expire if it moves leadership on request, or because it was told (perhaps wrongly) that the leader's process has
-// exited. Another broker then leads as soon as the change is committed, and the old leader may be the last to learn of
-// it. The old leader may also have left the ISR, in which case the new leader doesn't wait for it. Records that the old
-// leader still appends are never committed, but its responses may be stale.
+// A lease is the controller's promise not to fence a broker for missed heartbeats until a certain time. It doesn't
+// guarantee that the broker still leads its partitions. The controller moves leadership before the lease expires if it
+// is asked to, or if another node reports (perhaps wrongly) that the leader's process has exited. The new leader takes
+// over as soon as that change is committed, and the old leader may be the last to learn of it. If the old leader has
+// also left the ISR, the new leader commits records without waiting for it. Records that the old leader still appends
+// are never committed, but its responses may be stale.
 //
 // A handler whose response must reflect the latest state therefore first calls AwaitLatestMetadata, which gets the
 // commit index from the quorum (a Raft ReadIndex request). Concurrent callers share one request.

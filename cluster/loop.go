@@ -13,8 +13,8 @@ import (
 const (
 	// inboxMessages is the capacity of the Raft message queue. When it is full, the senders' connections block.
 	inboxMessages = 64
-	// messageBatch is the maximum number of queued messages that the loop handles before it processes the resulting
-	// output.
+	// messageBatch is the maximum number of queued Raft messages that the loop handles before it stores and sends the
+	// entries and messages that Raft has produced.
 	messageBatch = 64
 )
 
@@ -147,7 +147,7 @@ func (n *Node) loop(ctx context.Context, m *quorum.Member, fatal <-chan error) e
 			m.DiskJobDone()
 		case <-ticks:
 			m.Tick()
-		case exit := <-n.lost:
+		case exit := <-n.processExits:
 			m.Lost(exit)
 		case fn := <-n.onLoop:
 			fn(m)

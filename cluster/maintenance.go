@@ -62,9 +62,9 @@ func (n *Node) maintain(ctx context.Context, started func()) {
 			n.cfg.Clock.RecordDue(clock.Due{ProducersExpired: expired})
 			producers.EndRound(expired > 0)
 		case <-committed.timer.C:
-			if n.host.Replicated() { // a single replica needs no high watermark checkpoint
+			if n.host.Replicated() { // unreplicated partitions need no high watermark checkpoint
 				if err := n.cfg.Manager.CheckpointHighWatermarks(); err != nil {
-					n.log.Error("cannot write high watermarks", "error", err)
+					n.log.Error("cannot write the high watermark checkpoint file", "error", err)
 				}
 			}
 			committed.reschedule()

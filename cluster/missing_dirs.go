@@ -50,24 +50,24 @@ func (n *Node) awaitsDir(tp storage.TopicPartition, info *metadata.PartitionInfo
 	return info != nil && info.Abandoned() && hosts(info, n.cfg.NodeID) && !n.cfg.Manager.Holds(tp)
 }
 
-// updateAwaited updates Node.awaited. It returns the partitions for which a leader was elected although their directory
-// is still missing. The caller re-creates them with empty logs.
-func (n *Node) updateAwaited(d metadata.Delta, img *metadata.Image) (recreated []storage.TopicPartition) {
+// updateAwaitingDir updates Node.awaitingDir. It returns the partitions for which a leader was elected although their
+// directory is still missing. The caller re-creates them with empty logs.
+func (n *Node) updateAwaitingDir(d metadata.Delta, img *metadata.Image) (recreated []storage.TopicPartition) {
 	if len(d.DeletedTopics) > 0 {
-		for tp := range n.awaited {
+		for tp := range n.awaitingDir {
 			if !n.awaitsDir(tp, img.Partition(tp.Topic, tp.Partition)) {
-				delete(n.awaited, tp)
+				delete(n.awaitingDir, tp)
 			}
 		}
 	}
 	var lost []storage.TopicPartition
 	for _, c := range d.Partitions {
 		tp := storage.TopicPartition{Topic: c.Topic.Name, Partition: c.Partition}
-		switch was, is := n.awaited[tp], n.awaitsDir(tp, c.New); {
+		switch was, is := n.awaitingDir[tp], n.awaitsDir(tp, c.New); {
 		case is && !was:
-			n.awaited[tp], lost = true, append(lost, tp)
+			n.awaitingDir[tp], lost = true, append(lost, tp)
 		case was && !is:
-			delete(n.awaited, tp)
+			delete(n.awaitingDir, tp)
 			recreated = append(recreated, tp)
 		}
 	}
@@ -78,8 +78,8 @@ func (n *Node) updateAwaited(d metadata.Delta, img *metadata.Image) (recreated [
 			"broker once with that setting",
 			"partitions", len(lost), "first", lost[0].String())
 	}
-	// While partitions are waiting, create no new ones in empty directories. Such a directory may be the mount point of
-	// the missing disk, and mounting the disk would hide them.
-	n.cfg.Manager.SpareEmptyDirs(len(n.awaited) > 0)
+	// While any partition is waiting for its directory, don't place new partitions in empty data directories. An empty
+	// directory may be the mount point of the missing disk, and mounting the disk would hide the new partitions.
+	n.cfg.Manager.SpareEmptyDirs(len(n.awaitingDir) > 0)
 	return recreated
 }

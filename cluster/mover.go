@@ -79,13 +79,14 @@ func (n *Node) move(ctx context.Context, mv *dirs.Move, throttle *moveThrottle) 
 			n.log.Info("moved partition to another data directory", "partition", name, "to", to)
 			return
 		case ended:
-			n.log.Info("partition move cancelled", "partition", name, "to", to)
+			n.log.Info("cancelled moving partition to another data directory", "partition", name, "to", to)
 			return
 		case errors.Is(err, storage.ErrClosed):
 			return
 		case err != nil && !warned:
 			warned = true
-			n.log.Warn("partition move cannot proceed; retrying", "partition", name, "to", to, "error", err)
+			n.log.Warn("cannot copy partition to another data directory; retrying",
+				"partition", name, "to", to, "error", err)
 		}
 		if (err != nil || idle) && !wake.Sleep(ctx, moveRetry) {
 			return

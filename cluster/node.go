@@ -28,11 +28,11 @@ import (
 type Durability int8
 
 const (
-	// With DurabilityOS, a record is written once it is in the page cache. It survives a process exit, but not a power
-	// loss.
+	// With DurabilityOS, a record counts as written once it is in the page cache. It survives a process exit, but not a
+	// power loss.
 	DurabilityOS Durability = iota
-	// With DurabilityFsync, a record is written once it is fsynced, so it survives a power loss. Many appends share one
-	// fsync.
+	// With DurabilityFsync, a record counts as written once it is fsynced, so it survives a power loss. Many appends share
+	// one fsync.
 	DurabilityFsync
 )
 
@@ -42,11 +42,11 @@ type Config struct {
 	// ClusterID is the ID of a new cluster, or the expected ID of an existing one. If it is empty, a new cluster gets a
 	// random ID, and any existing ID is accepted.
 	ClusterID string
-	// Manager manages the partitions' logs. The caller closes it after Run has returned, which marks the directories as
-	// cleanly closed.
+	// Manager manages the partitions' logs. The caller must close it after Run has returned. Closing it marks the
+	// directories as cleanly shut down.
 	Manager *dirs.Manager
-	// FS is the file system of the metadata log. It may differ from the Manager's, because metadata writes must not fail
-	// when records have used up the memory budget.
+	// FS is the file system of the metadata log. It may differ from the Manager's, so that metadata writes on an in-memory
+	// broker still succeed when records have used up the memory budget.
 	FS vfs.FS
 	// MetadataDir is the parent directory of the metadata log, __cluster_metadata-0.
 	MetadataDir string
@@ -57,7 +57,7 @@ type Config struct {
 	Rack       *string
 	Durability Durability
 	// DiskBudget limits the total size of all logs in bytes; 0 means unlimited. Above DiskSoftBytes, the oldest records
-	// are deleted early.
+	// are deleted before their retention expires.
 	DiskBudget, DiskSoftBytes int64
 	// TieredStore is the object store of tiered topics; nil if there is none.
 	TieredStore objectstore.Store
@@ -66,7 +66,8 @@ type Config struct {
 	KeepStrays bool
 	// Transport connects the node to the other nodes of its cluster. It is nil for a standalone node.
 	Transport Transport
-	// Instance identifies this process in the ProcessExit events of other nodes. It is 0 if unknown.
+	// Instance is the number by which other nodes identify this process when they report its exit (quorum.ProcessExit). It
+	// is 0 if unknown.
 	Instance uint64
 	// DialReplica connects to the brokers from which this node replicates partitions.
 	DialReplica replication.Dial
@@ -106,16 +107,16 @@ type Node struct {
 	cfg Config
 	log *slog.Logger
 
-	ops     chan *quorum.Proposal
-	ready   chan struct{}
-	stopped chan struct{} // closed when the node accepts no more operations
-	working chan struct{} // closed once the background tasks have registered with the clock
-	started time.Time
+	ops          chan *quorum.Proposal
+	ready        chan struct{}
+	stopped      chan struct{} // closed when the node accepts no more operations
+	tasksStarted chan struct{} // closed once the background tasks have started
+	started      time.Time
 
 	// inbox queues Raft messages for the loop. The fields from inbox to registered are used only in a cluster.
 	inbox chan raftMessage
-	// lost receives an event when another node's process exits.
-	lost chan quorum.ProcessExit
+	// processExits receives an event when another node's process exits.
+	processExits chan quorum.ProcessExit
 	// diskJobDone is signaled when an I/O job on the metadata log completes. metadataIO tracks the pending job.
 	diskJobDone chan struct{}
 	metadataIO  replica.PendingIO
@@ -124,7 +125,8 @@ type Node struct {
 	leaderChanged *wake.Broadcaster
 	// caughtUp is closed when the node has created the partitions that the metadata assigns to it.
 	caughtUp chan struct{}
-	// registered is closed when this broker is registered. Missing logs are created only after that.
+	// registered is closed when this broker is registered. Logs that are missing from the disk are re-created only after
+	// that.
 	registered chan struct{}
 	// controllerOnly is set for a dedicated controller.
 	controllerOnly bool
@@ -133,9 +135,9 @@ type Node struct {
 	// committed is called on the loop with each committed change. It is set to enqueueChange, except in tests that delay
 	// changes.
 	committed func(quorum.Committed)
-	// imageAt is broadcast whenever a new image is published.
-	imageAt     *wake.Broadcaster
-	latestReads *quorum.ReadIndexQueue
+	// imageChanged is broadcast whenever a new image is published.
+	imageChanged *wake.Broadcaster
+	latestReads  *quorum.ReadIndexQueue
 
 	image atomic.Pointer[metadata.Image]
 	// latest is the image that includes all committed changes. It is ahead of the image field until those changes are
@@ -167,9 +169,9 @@ type Node struct {
 	counts      controllerCounts
 	background  sync.WaitGroup
 	dirFailures chan dirFailure
-	// awaited are the partitions that are waiting for a missing data directory. The goroutine that applies changes owns
-	// it.
-	awaited map[storage.TopicPartition]bool
+	// awaitingDir holds the partitions that are waiting for a missing data directory. Only the goroutine that applies
+	// changes uses this map.
+	awaitingDir map[storage.TopicPartition]bool
 }
 
 // hostedTopic holds the partitions of a topic that this node hosts. It is immutable: a change replaces it.
@@ -190,13 +192,13 @@ func New(cfg Config) *Node {
 	n := &Node{
 		cfg: cfg, log: cfg.Logger,
 		ops: make(chan *quorum.Proposal), ready: make(chan struct{}), stopped: make(chan struct{}),
-		working: make(chan struct{}), started: time.Now(),
-		inbox: make(chan raftMessage, inboxMessages), lost: make(chan quorum.ProcessExit),
+		tasksStarted: make(chan struct{}), started: time.Now(),
+		inbox: make(chan raftMessage, inboxMessages), processExits: make(chan quorum.ProcessExit),
 		diskJobDone: make(chan struct{}, 1), onLoop: make(chan func(*quorum.Member)),
 		leaderChanged: wake.NewBroadcaster(), caughtUp: make(chan struct{}), registered: make(chan struct{}),
-		applyQueue: newApplyQueue(), imageAt: wake.NewBroadcaster(),
+		applyQueue: newApplyQueue(), imageChanged: wake.NewBroadcaster(),
 		producerIDs: newProducerIDs(), latestReads: quorum.NewReadIndexQueue(),
-		controllerOnly: cfg.Static.ControllerOnly(), awaited: map[storage.TopicPartition]bool{},
+		controllerOnly: cfg.Static.ControllerOnly(), awaitingDir: map[storage.TopicPartition]bool{},
 	}
 	n.committed = n.enqueueChange
 	n.image.Store(&metadata.Image{})
@@ -226,7 +228,7 @@ func New(cfg Config) *Node {
 	n.host.Remote = n.newRemoteReader()
 	n.isr = replica.NewISRChanges(n.host.LagMillis, n.nowMillis, n.alterPartitions)
 	n.isr.Log = n.log
-	n.host.OnISRChange, n.host.OnRoleChange, n.host.OnOpen = n.isr.Add, n.isr.Track, n.opened
+	n.host.OnISRChange, n.host.OnRoleChange, n.host.OnOpen = n.isr.Add, n.isr.Track, n.onLogOpened
 	if cfg.Manager != nil {
 		if !cfg.Manager.CleanStart() {
 			n.host.Recover(maxConcurrentOpens)
@@ -393,7 +395,7 @@ func (n *Node) Run(ctx context.Context) (err error) {
 
 // startTasks starts the background goroutines that work on the hosted partitions.
 func (n *Node) startTasks(ctx context.Context, fatal chan<- error) {
-	n.background.Go(func() { n.takeOffline(ctx, fatal) })
+	n.background.Go(func() { n.handleDirFailures(ctx, fatal) })
 	n.background.Go(func() { n.moveReplicas(ctx) })
 	n.background.Go(func() { n.openAll(ctx) })
 	n.background.Go(func() {
@@ -402,7 +404,7 @@ func (n *Node) startTasks(ctx context.Context, fatal chan<- error) {
 	})
 	maintaining, cleaning := n.cfg.Clock.Hold(), n.cfg.Clock.Hold()
 	n.startTiering(ctx)
-	close(n.working)
+	close(n.tasksStarted)
 	n.background.Go(func() { n.maintain(ctx, maintaining.Release) })
 	n.background.Go(func() { n.cleaner.run(ctx, cleaning.Release) })
 	n.background.Go(func() { n.monitorDiskUsage(ctx) })
@@ -435,7 +437,7 @@ func (n *Node) Lost(exit quorum.ProcessExit) {
 		n.lifecycle.update(func(_ int64, core *quorum.Lifecycle) { core.OnBrokerExited(exit.Node) })
 	}
 	select {
-	case n.lost <- exit:
+	case n.processExits <- exit:
 	case <-n.stopped:
 	}
 }

@@ -75,7 +75,7 @@ func kindOf(op metadata.Operation) (operationKind, error) {
 			return k, nil
 		}
 	}
-	return operationKind{}, fmt.Errorf("%T can't be sent to another node", op)
+	return operationKind{}, fmt.Errorf("internal error: operation %T can't be forwarded to the controller", op)
 }
 
 func encodeOperation(ctx context.Context, op metadata.Operation) (operationCall, error) {
@@ -108,8 +108,8 @@ func decodeOperation(c operationCall) (metadata.Operation, error) {
 	return nil, fmt.Errorf("%w: %s", errBadCall, unknownOperation(c.Name))
 }
 
-// unknownOperation returns the suffix of the error that a controller returns for an operation that it doesn't know. It
-// is the same in all versions.
+// unknownOperation returns the text that ends a controller's error for an unknown operation. The text must be the same
+// in all versions.
 func unknownOperation(name string) string { return fmt.Sprintf("operation %q", name) }
 
 // orUnsupported returns UNSUPPORTED_VERSION if err indicates that the controller doesn't know op. During an upgrade,

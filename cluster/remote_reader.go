@@ -7,7 +7,8 @@ import (
 	"github.com/kbroker/kbroker/internal/config"
 )
 
-// newRemoteReader returns the reader for tiered storage, or nil if the node has no object store. Run closes it.
+// newRemoteReader returns the reader for tiered storage, or nil if the node has no object store. Node.Run closes the
+// reader.
 func (n *Node) newRemoteReader() *object.Reader {
 	if n.cfg.TieredStore == nil {
 		return nil

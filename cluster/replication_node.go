@@ -91,7 +91,7 @@ func (n *Node) alterPartitions(ctx context.Context, changes []metadata.AlterPart
 	return rows, nil
 }
 
-var errNotRegistered = errors.New("this broker isn't registered")
+var errNotRegistered = errors.New("this broker isn't registered with the controller")
 
 // RecordReplicaFetch records that another broker is fetching from this one.
 func (n *Node) RecordReplicaFetch(broker int32) { n.contacts.Add(broker) }

@@ -22,7 +22,7 @@ func (n *Node) OnServing(fn func()) {
 	n.onServing.all = append(n.onServing.all, fn)
 }
 
-func (n *Node) serving() {
+func (n *Node) notifyServing() {
 	n.onServing.mu.Lock()
 	all := slices.Clone(n.onServing.all)
 	n.onServing.mu.Unlock()
@@ -31,10 +31,10 @@ func (n *Node) serving() {
 	}
 }
 
-// opened is called for each log that was opened after a crash.
-func (n *Node) opened(p *replica.Partition) {
+// onLogOpened is called for each log that was opened after a crash.
+func (n *Node) onLogOpened(p *replica.Partition) {
 	if n.replication != nil {
 		n.replication.Follow(p)
 	}
-	n.serving()
+	n.notifyServing()
 }

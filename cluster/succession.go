@@ -2,8 +2,9 @@ package cluster
 
 import "github.com/kbroker/kbroker/cluster/metadata"
 
-// Succession is the state that a node inherits when it replaces an earlier node in the same process, for example in a
-// test broker's reset, while clients keep running. The zero value means that there is no earlier node.
+// Succession is the state that a node inherits when it replaces an earlier node in the same process while clients keep
+// running. That happens, for example, when a test resets its broker. The zero value means that there is no earlier
+// node.
 type Succession struct {
 	// Former is the metadata that clients may still have cached from before a reset, or nil.
 	Former *metadata.Former

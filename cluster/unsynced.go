@@ -41,8 +41,8 @@ func afterStart(before string, known, clean, fsync bool, boot string) (unclean b
 	synced := clean || known && before == allSynced
 	still := known && !synced && before != "" && before == boot // no reboot, so the page cache still has the records
 	unclean = !synced && !still
-	// Records that an earlier process left in the page cache stay at risk, even if this process fsyncs its own. So the
-	// file may contain "synced" only if there were none, or the machine has restarted since.
+	// Records that an earlier process left in the page cache stay at risk, even if this process fsyncs its own. So write
+	// "synced" only if no such records were left, or the machine has rebooted since.
 	rebooted := known && !synced && before != "" && boot != "" && before != boot
 	if fsync && (synced || rebooted) {
 		return unclean, allSynced
@@ -53,9 +53,9 @@ func afterStart(before string, known, clean, fsync bool, boot string) (unclean b
 // detectUncleanStart determines whether acknowledged records may have been lost before this startup. It must run before
 // anything is written.
 //
-// A standalone node needs no unsyncedFile, because it uses new leader epochs after every unclean shutdown. New epochs
-// cost it nothing, since no other node could take over its partitions. A standalone node also removes any old
-// unsyncedFile, because the node's own writes would make the file's content wrong.
+// A standalone node needs no unsyncedFile: it assumes that records were lost after every unclean shutdown, and bumps
+// its leader epochs. That costs nothing, since no other node could take over its partitions. A standalone node also
+// removes any old unsyncedFile, which its own writes would make out of date.
 func (n *Node) detectUncleanStart() (err error) {
 	if n.cfg.Transport != nil {
 		n.unclean, err = updateUnsyncedFile(n.cfg.FS, n.cfg.MetadataDir, n.cfg.Manager.CleanStart(), n.host.Fsync,

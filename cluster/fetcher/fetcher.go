@@ -23,9 +23,10 @@ import (
 // appended (and synced, with fsync durability).
 //
 // Unlike in Kafka, the leader sends no more records for a partition until the partition is listed again. This makes the
-// partitions of a session independent: while one is being appended to, the others continue. When a second request
-// arrives, the leader completes the fetch that is waiting there for records (the parked fetch), so a long poll doesn't
-// delay other partitions. Up to fetchesInFlight requests are in flight.
+// partitions of a session independent: while one is being appended to, the others continue.
+//
+// Up to fetchesInFlight requests are in flight. A fetch that is waiting on the leader for new records is called parked.
+// The leader completes a parked fetch as soon as the next fetch arrives, so a long poll doesn't delay other partitions.
 type Fetcher struct {
 	cfg Config
 
@@ -126,7 +127,7 @@ type followedPartition struct {
 	state     followedState
 	inSession bool  // the partition is in the leader's fetch session
 	listedIn  int64 // sequence number of the fetch that listed the current position
-	since     int64 // sequence number of the first fetch in this leader epoch, or 0
+	since     int64 // sequence number of the first fetch that listed it in this leader epoch, or 0
 	// generation is incremented to invalidate pending responses and work in progress.
 	generation  int64
 	retryAt     int64
@@ -137,7 +138,7 @@ type followedPartition struct {
 	leaderStart, leaderEnd int64
 	leaderEndEpoch         int32
 	// lookupsDone is how many of the two offset lookups (log start and log end) have completed. While a lookup is in
-	// flight, it holds the bitwise complement of that count, which is negative.
+	// flight, the field holds the bitwise complement of that count, which is negative.
 	lookupsDone int
 }
 
@@ -238,15 +239,15 @@ func (f *Fetcher) Unfollow(key Key) {
 	if p == nil {
 		return
 	}
-	f.take(p)
+	f.dequeue(p)
 	delete(f.partitions, key)
 	if p.inSession && f.session != 0 {
 		f.forgotten = append(f.forgotten, key)
 	}
 }
 
-// take removes a partition from the list for its current state, and invalidates its work in progress.
-func (f *Fetcher) take(p *followedPartition) {
+// dequeue removes a partition from the list for its current state, and invalidates its work in progress.
+func (f *Fetcher) dequeue(p *followedPartition) {
 	p.generation++
 	switch p.state {
 	case followedChanged:
@@ -273,14 +274,14 @@ func (f *Fetcher) markChanged(p *followedPartition) {
 		p.generation++
 		return
 	}
-	f.take(p)
+	f.dequeue(p)
 	p.state = followedChanged
 	f.changed = append(f.changed, p)
 }
 
 // delayPartition delays a partition's next fetch, with exponential backoff.
 func (f *Fetcher) delayPartition(now int64, p *followedPartition) {
-	f.take(p)
+	f.dequeue(p)
 	p.failures++
 	p.state, p.retryAt = followedWaiting, now+f.backoff(p.failures)
 	f.waiting = append(f.waiting, p)
@@ -348,7 +349,7 @@ func (f *Fetcher) sorted() []*followedPartition {
 // Next returns the request to send now, or nil if there is none. wakeAt is when to call Next again if no other event
 // occurs, or 0 for never. The request is valid until the next call.
 func (f *Fetcher) Next(now int64) (req kmsg.Request, wakeAt int64) {
-	f.due(now)
+	f.requeueAfterBackoff(now)
 	f.throttle(now)
 	if f.connected && now < f.retryAt {
 		return nil, f.retryAt
@@ -369,8 +370,8 @@ func (f *Fetcher) Next(now int64) (req kmsg.Request, wakeAt int64) {
 	return nil, wakeAt
 }
 
-// due queues the waiting partitions whose backoff has elapsed.
-func (f *Fetcher) due(now int64) {
+// requeueAfterBackoff queues the waiting partitions whose backoff has elapsed.
+func (f *Fetcher) requeueAfterBackoff(now int64) {
 	left := f.waiting[:0]
 	for _, p := range f.waiting {
 		if p.retryAt > now {
@@ -405,8 +406,8 @@ func (f *Fetcher) throttle(now int64) {
 	f.changed = left
 }
 
-// mayFetch reports whether to send a fetch now. One fetch is always parked at the leader. A second one is sent when a
-// partition's position has changed or a partition was removed.
+// mayFetch reports whether to send a fetch now. The fetcher always keeps one fetch waiting on the leader. It sends a
+// second one when a partition's position has changed or a partition was removed.
 func (f *Fetcher) mayFetch() bool {
 	switch {
 	case f.opening || f.fetches >= fetchesInFlight:
@@ -422,7 +423,7 @@ func (f *Fetcher) mayFetch() bool {
 // HandleResponse processes the body of the response to the oldest request in flight, and appends the resulting actions
 // to the work slice. The records in those actions point into body. After an error the connection must be closed.
 func (f *Fetcher) HandleResponse(now int64, body []byte, work []Work) ([]Work, error) {
-	if f.lookupDue() {
+	if f.awaitsLookupResponse() {
 		resp := kmsg.NewPtrListOffsetsResponse()
 		resp.SetVersion(listOffsetsVersion)
 		if err := resp.ReadFrom(body); err != nil {
@@ -439,7 +440,7 @@ func (f *Fetcher) HandleResponse(now int64, body []byte, work []Work) ([]Work, e
 
 // handleFetchResponse is like HandleResponse, for a decoded Fetch response. The records in the actions point into resp.
 func (f *Fetcher) handleFetchResponse(now int64, resp *kmsg.FetchResponse, work []Work) ([]Work, error) {
-	sent, err := f.oldest()
+	sent, err := f.popInFlight()
 	if err != nil {
 		return work, err
 	}
@@ -481,8 +482,8 @@ var (
 	errNoSession          = errors.New("the leader did not create a fetch session")
 )
 
-// oldest removes and returns the oldest request in flight.
-func (f *Fetcher) oldest() (sentRequest, error) {
+// popInFlight removes and returns the oldest request in flight.
+func (f *Fetcher) popInFlight() (sentRequest, error) {
 	if len(f.inFlight) == 0 {
 		return sentRequest{}, errUnexpectedResponse
 	}
@@ -520,14 +521,14 @@ func (f *Fetcher) handlePartitionResponse(now, serial int64, p *followedPartitio
 			row.DivergingEpoch.EndOffset >= 0 {
 			return work
 		}
-		// Apply the response's high watermark anyway: it is still valid, and the leader won't send it again. The invalid
-		// generation keeps this work from changing the partition's fetch state.
+		// Apply the response's high watermark anyway: it is still valid, and the leader won't send it again. Generation -1
+		// never matches the partition's, so this work won't change the partition's fetch state.
 		w.generation = -1
 		return append(work, w)
 	}
 	switch {
 	case row.ErrorCode == kerr.OffsetOutOfRange.Code || row.ErrorCode == kerr.OffsetMovedToTieredStorage.Code:
-		f.take(p)
+		f.dequeue(p)
 		p.state, p.lookupsDone = followedLookup, 0
 		f.lookups = append(f.lookups, p)
 		return work
@@ -568,12 +569,12 @@ func (f *Fetcher) done(now int64, w *Work, at position, err error, final bool) b
 		if p.inSession && f.session != 0 {
 			f.forgotten, p.inSession = append(f.forgotten, p.key), false
 		}
-		f.take(p)
+		f.dequeue(p)
 		p.state = followedFailed
 	case err != nil:
-		// A follower whose disk is full can't catch up on records that are already in tiered storage, so it discards its
-		// local log and restarts at the end of the remote log. The failed write may have led to that decision: keep it for
-		// the retry.
+		// The failed write may have set skipsRemote: a follower whose disk is full can't fetch the records that are already
+		// in tiered storage, so it discards its local log and restarts at the end of the remote log. Keep the flag for the
+		// retry.
 		p.at.skipsRemote = at.skipsRemote
 		f.delayPartition(now, p)
 	case p.state == followedBusy:

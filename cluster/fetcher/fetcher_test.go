@@ -110,7 +110,7 @@ func (d *driver) command(c scenario.Command, rows []string) {
 		resp := &kmsg.ListOffsetsResponse{Version: listOffsetsVersion, Topics: []kmsg.ListOffsetsResponseTopic{{
 			Topic: tp.Topic, Partitions: []kmsg.ListOffsetsResponseTopicPartition{{Partition: tp.Partition,
 				ErrorCode: d.errorCode(c), Offset: offset, LeaderEpoch: int32(c.Int("epoch", 1))}}}}}
-		if d.f.lookupDue() {
+		if d.f.awaitsLookupResponse() {
 			d.answered(d.f.HandleResponse(d.now, resp.AppendTo(nil), nil))
 		} else {
 			d.answered(d.f.handleLookupResponse(d.now, resp, nil))

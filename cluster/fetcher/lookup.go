@@ -8,8 +8,10 @@ import (
 
 // This file looks up the leader's log start and end offsets after a fetch has failed with OFFSET_OUT_OF_RANGE.
 
-// lookupDue reports whether the next response belongs to a lookup.
-func (f *Fetcher) lookupDue() bool { return len(f.inFlight) > 0 && f.inFlight[0].serial == 0 }
+// awaitsLookupResponse reports whether the next response belongs to a lookup.
+func (f *Fetcher) awaitsLookupResponse() bool {
+	return len(f.inFlight) > 0 && f.inFlight[0].serial == 0
+}
 
 // nextLookup returns a ListOffsets request for the leader's log start offset or log end offset, for all partitions that
 // need it. It returns nil if none does.
@@ -57,7 +59,7 @@ var lookupTimestamps = [...]int64{-4, -1}
 
 // handleLookupResponse processes the response to the oldest request in flight, which must be a lookup.
 func (f *Fetcher) handleLookupResponse(now int64, resp *kmsg.ListOffsetsResponse, work []Work) ([]Work, error) {
-	sent, err := f.oldest()
+	sent, err := f.popInFlight()
 	if err != nil {
 		return work, err
 	}
@@ -119,7 +121,7 @@ func (f *Fetcher) reconcileRange(now int64, p *followedPartition, work []Work) [
 		f.delayPartition(now, p)
 		return work
 	}
-	f.take(p)
+	f.dequeue(p)
 	p.state, w.generation = followedBusy, p.generation
 	return append(work, w)
 }

@@ -80,8 +80,8 @@ func (w *Work) Apply(p *replica.Partition) error {
 	return p.Replicated(w.leaderEpoch, w.records, w.highWatermark, w.logStart)
 }
 
-// Truncates reports whether the work removes records. That requires fsyncs, so the caller should not let it block other
-// partitions.
+// Truncates reports whether the work removes records. Removing records requires fsyncs, so the caller should run such
+// work in the background, where it doesn't block other partitions.
 func (w *Work) Truncates() bool { return w.kind != fetchedRecords }
 
 // Moves reports whether the work changes the log end offset.

@@ -12,18 +12,19 @@ const (
 	// before this node proposes a cluster, so that a node that starts slightly later is included.
 	settleMillis = 400
 	// listenMillis is how long a node that may have lost its data waits before it bootstraps a cluster. The wait gives the
-	// node's previous cluster time to contact it: members of that cluster retry their seed addresses several times within
+	// node's previous cluster time to contact it: nodes of that cluster retry their --join addresses several times within
 	// this period.
 	listenMillis = 1_200
 	// retryMillis is how long to wait after a response or a timeout before the next request to the same node.
 	retryMillis = 300
-	// collectMillis is how long a proposer waits for promises before it abandons its proposal.
+	// collectMillis is how long a proposer (the node that proposes a new cluster) waits for the other members to promise
+	// their support before it abandons the proposal.
 	collectMillis = 5_000
 	// proposalBackoffMillis is how long a proposer waits between abandoning a proposal and making the next one.
 	proposalBackoffMillis = 1_000
 	// decisionTimeoutMillis is how long a member waits for its proposer's decision before it queries the proposer.
 	decisionTimeoutMillis = 1_500
-	// proposerLostMillis is how long the proposer must have been unreachable before members may drop their promises.
+	// proposerLostMillis is how long the proposer must have been unreachable before members may withdraw their promises.
 	proposerLostMillis = 10_000
 	// joinMillis is the backoff between two join requests; it doubles up to maxJoinMillis.
 	joinMillis    = 200
@@ -54,11 +55,11 @@ type peer struct {
 type state struct {
 	Version   int         `json:"version"`
 	Directory DirectoryID `json:"directory"`
-	// Seen is the highest ballot that this node has rejected or promised to support.
+	// Seen is the highest ballot (proposal number) among the proposals that this node has rejected or promised to support.
 	Seen     Ballot    `json:"seen"`
 	Promised *Proposal `json:"promised,omitempty"`
 	// Decided is set if this node made the proposal in Promised, and all members have promised to support it. Released is
-	// set if this node has permanently rejected that proposal.
+	// set if this node has permanently rejected that proposal because the proposer was unreachable.
 	Decided  bool    `json:"decided,omitempty"`
 	Released bool    `json:"released,omitempty"`
 	Formed   *Formed `json:"formed,omitempty"`
@@ -100,7 +101,8 @@ type core struct {
 	notBefore       int64 // earliest time of this node's next proposal
 	candidates      []DirectoryID
 	candidatesSince int64
-	// Member state: when this node last heard from the proposer, and which members will never accept the proposal.
+	// State of a member other than the proposer: when this node last heard from the proposer, and which members will never
+	// accept the proposal.
 	lastHeardAt int64
 	never       map[DirectoryID]bool
 	// nextRequestAt is the earliest time of the next request to each node.
@@ -114,8 +116,8 @@ type core struct {
 	loggedAt            int64
 	lastLogged          string
 	ownSince            int64 // when a node with data first discovered its own cluster, or 0
-	// checked holds the gossip members that claim this node's identity, but that a direct query has shown not to be
-	// running duplicates of this node.
+	// checked holds the nodes that have this node's identity according to gossip, and that have been queried directly to
+	// find out whether they are still running.
 	checked map[DirectoryID]bool
 }
 

@@ -27,7 +27,7 @@ import (
 )
 
 const (
-	// stateFile is the file with the core's state, in the metadata directory.
+	// stateFile is the file in the metadata directory that holds the persistent formation state.
 	stateFile    = dirs.FormationFile
 	stateVersion = 1
 	maxStateFile = 1 << 20
@@ -66,8 +66,8 @@ type Config struct {
 	Controller bool
 	// Internal is this node's inter-broker address, as HOST:PORT.
 	Internal string
-	// InitialVoters are the initial voters of cluster ClusterID, including this node. Set it only if the voters are known
-	// in advance and no other process can have this node's identity. If it is nil, the nodes discover each other.
+	// InitialVoters are the initial voters of cluster ClusterID, including this node. Set the field only if the voters are
+	// known in advance and no other process can have this node's identity. If it is nil, the nodes discover each other.
 	InitialVoters []InitialVoter
 	// Call sends a request to an address and waits for the response. It is peers.Peers.CallAddress.
 	Call   func(ctx context.Context, address string, request []byte) ([]byte, error)
@@ -144,7 +144,7 @@ func (f *Formation) loadCoreConfig() (coreConfig, error) {
 	}
 	quorum, err := quorum.ReadStoredQuorum(f.cfg.FS, f.cfg.MetadataDir)
 	if err != nil {
-		return c, fmt.Errorf("metadata log: %w", err)
+		return c, fmt.Errorf("cannot read the metadata log: %w", err)
 	}
 	f.hasLog = quorum.Exists
 	voters := f.cfg.InitialVoters
@@ -172,7 +172,8 @@ func (f *Formation) loadCoreConfig() (coreConfig, error) {
 		}
 		c.state.Formed, c.withData = formed, true
 	case len(voters) == 0 && f.hadLog():
-		// The node has lost its votes and acknowledged entries, so it must not resume as the same voter.
+		// The node has lost its metadata log, and with it the record of its Raft votes and of the entries that it
+		// acknowledged. It must not resume as the same voter.
 		if before := c.state.Formed; before != nil && c.nodeID < 0 {
 			c.nodeID = before.NodeID
 		}
@@ -264,7 +265,7 @@ func (f *Formation) readState() (state, error) {
 	}
 	if err == nil {
 		if err = json.Unmarshal(contents, &s); err == nil && s.Version != stateVersion {
-			err = fmt.Errorf("unsupported format version %d", s.Version)
+			err = fmt.Errorf("unsupported format version %d; this kbroker reads only version %d", s.Version, stateVersion)
 		}
 	}
 	if err != nil {
@@ -526,9 +527,9 @@ func (f *Formation) HasData() bool {
 	return f.core.cfg.withData
 }
 
-// Identity returns the node ID and cluster ID to present to other nodes. They are -1 and "" until both are confirmed,
-// even if they are stored on disk. Before that, the node has to query any other process that claims the same identity,
-// and such a process would reject a connection that presents its own node ID.
+// Identity returns the node ID and cluster ID that this node presents when it connects to other nodes. They are -1 and
+// "" until formation has finished, even if they are stored on disk. During formation, the node has to query any other
+// process that claims the same node ID, and that process would reject a connection that presented the ID.
 func (f *Formation) Identity() (nodeID int32, clusterID string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

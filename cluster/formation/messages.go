@@ -27,7 +27,7 @@ func (d DirectoryID) Bytes() (id metadata.TopicID) {
 	return id
 }
 
-// Ballot orders proposals.
+// Ballot is the number of a proposal. Ballots are ordered by round, and then by the proposer's directory ID.
 type Ballot struct {
 	Round    uint64      `json:"round"`
 	Proposer DirectoryID `json:"proposer"`
@@ -116,7 +116,7 @@ const (
 type request struct {
 	kind     Kind
 	Proposal *Proposal `json:"proposal,omitempty"` // set for kindPromise, kindCommit and kindQuery
-	// Release asks the receiver to reject the proposal permanently if the receiver can't reach the proposer either.
+	// Release asks the receiver to reject the proposal permanently if it, like the sender, can't reach the proposer.
 	Release bool `json:"release,omitempty"`
 	// Join describes the joining node. If ClusterID isn't empty, the node may join only that cluster.
 	Join      *joinRequest `json:"join,omitempty"`
@@ -136,7 +136,7 @@ const (
 	resultPromised   verdict = "promised" // the node has just promised, or had already promised
 	resultBusy       verdict = "busy"     // the node has promised to support another proposal (Held)
 	resultNever      verdict = "never"    // the node hasn't accepted this proposal and never will
-	resultNoPromise  verdict = "gone"     // the node has made no promise for this proposal and never will
+	resultNoPromise  verdict = "gone"     // the node has no promise for this proposal and will never make one
 	resultIneligible verdict = "unfit"    // like resultNever, with a Reason for the operator
 	resultFormed     verdict = "formed"   // the node is in a cluster (for kindCommit and kindQuery: the proposed one)
 	resultJoined     verdict = "joined"   // the join succeeded; Joined is the new node's identity

@@ -59,7 +59,7 @@ func (c *core) handlePromise(now int64, p *Proposal) response {
 	return response{Result: resultPromised}
 }
 
-// recordBallot remembers a ballot, so that this node never makes a promise for it or an earlier ballot.
+// recordBallot remembers a ballot, so that this node never supports a proposal with that ballot or an earlier one.
 func (c *core) recordBallot(b Ballot) {
 	if c.state.Seen.compare(b) < 0 {
 		c.state.Seen, c.out.store = b, true

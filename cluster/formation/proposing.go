@@ -188,8 +188,8 @@ func (c *core) onProposalResponse(now int64, s pendingRequest, a response) {
 	case s.kind == kindQuery && a.Result == resultFormed && !c.state.Released:
 		c.form(p.formed(c.self()))
 	case s.kind == kindQuery && a.Result == resultNoPromise:
-		// The member never promised, or has legitimately withdrawn its promise. So the proposal isn't decided and never will
-		// be.
+		// The member never promised, or it withdrew its promise because the proposal had failed. Either way, the proposal
+		// can't form a cluster.
 		c.dropPromise()
 	case s.kind == kindQuery && a.Result == resultNever:
 		// This response is final: a member that might still accept the proposal would respond with resultPromised.

@@ -3,13 +3,14 @@
 // membership.
 //
 // With a cluster key, every packet and stream is encrypted and authenticated (AES-256-GCM, with a key derived from the
-// cluster key). Messages without that key are dropped and logged at most once a minute.
+// cluster key). Messages that aren't encrypted with that key are dropped, with a warning at most once a minute.
 //
 // Each process is a new member with a random name, so a broker that restarts at another address doesn't conflict with
-// its previous process. If two members have the same directory ID, the one that started last takes precedence.
+// its previous process. A broker is identified by the ID of its metadata directory. If two members have the same
+// directory ID, the one that started last takes precedence.
 //
-// Memberlist's goroutines call the delegate, which maintains the member list under a mutex. One goroutine joins other
-// members: it periodically resolves the --join addresses, and retries missing members indefinitely with exponential
+// Memberlist's goroutines call the delegate, which maintains the member list under a mutex. One goroutine contacts the
+// other members: it periodically resolves the --join addresses, and keeps retrying unreachable members with exponential
 // backoff. This lets a cluster recover from a network partition.
 package gossip
 
@@ -283,7 +284,7 @@ func (d delegate) updateMember(n *memberlist.Node, joined bool) {
 	g.logForeignCluster(m)
 	g.mu.Unlock()
 	if joined {
-		g.log.Info("member joined", "address", m.Gossip, "node", m.NodeID, "cluster", m.ClusterID)
+		g.log.Info("gossip member joined", "address", m.Gossip, "node", m.NodeID, "cluster", m.ClusterID)
 	}
 	wake.Signal(g.changed)
 }

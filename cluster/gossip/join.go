@@ -16,15 +16,15 @@ import (
 )
 
 const (
-	// Backoff of join attempts. While no other member is known, it starts at initialBackoff and doubles up to maxBackoff.
-	// While a known member is missing, it starts at missingBackoff. When no member is missing, the seed addresses are
+	// The backoff between join attempts doubles up to maxBackoff. It starts at initialBackoff if no other member is known,
+	// and at missingBackoff if a known member is missing. When no member is missing, the seed (--join) addresses are
 	// resolved again every resolveInterval.
 	initialBackoff  = 200 * time.Millisecond
 	missingBackoff  = 2 * time.Second
 	maxBackoff      = 10 * time.Second
 	resolveInterval = 30 * time.Second
-	// maxSeedBackoff is the maximum backoff while a cluster member can't reach any seed address. It is short because an
-	// empty node that starts at a seed address must discover the existing cluster before it bootstraps a new one.
+	// maxSeedBackoff is the maximum backoff while a cluster member can't reach any seed address. It is short so that, if a
+	// node without data starts at a seed address, this member contacts it before it bootstraps a second cluster.
 	maxSeedBackoff = 400 * time.Millisecond
 	// resolveTimeout is the timeout of a DNS lookup.
 	resolveTimeout = 3 * time.Second
@@ -185,7 +185,7 @@ func (j *joiner) resolve(ctx context.Context, name string) ([]string, error) {
 		addresses = append(addresses, net.JoinHostPort(a.IP.String(), port))
 	}
 	if len(addresses) == 0 {
-		return nil, errors.New("no addresses")
+		return nil, errors.New("the DNS lookup returned no addresses")
 	}
 	return addresses, nil
 }

@@ -43,7 +43,7 @@ const (
 	maxVersionBytes  = 32
 )
 
-var errBadMember = errors.New("malformed member metadata")
+var errBadMember = errors.New("another node sent malformed gossip metadata")
 
 func (m Member) encode() []byte {
 	b := append(make([]byte, 0, 256), memberFormat)

@@ -12,7 +12,7 @@ const (
 	maxStreams = 64
 	// maxStreamBytes is the maximum number of bytes read from a stream. memberlist itself would accept 20 MiB, and would
 	// buffer all of it before checking the key. The largest valid message is a full member list, with less than 512 bytes
-	// per member. The limit is doubled because that list temporarily includes departed members.
+	// per member. The limit is twice that size, because the list temporarily includes departed members.
 	maxStreamBytes = 2 * maxMembers * 512
 )
 

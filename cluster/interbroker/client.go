@@ -21,7 +21,7 @@ var (
 	// earlier release. The request was not sent.
 	ErrUnsupportedVersion = errors.New("the broker does not support this version of the request")
 	// errClosed means that the client was closed.
-	errClosed = errors.New("the client is closed")
+	errClosed = errors.New("the inter-broker client is closed")
 )
 
 const (
@@ -48,9 +48,9 @@ type Config struct {
 	// possible, because a broker responds to each connection's requests in order and a slow request blocks those behind
 	// it.
 	Connections int
-	// ChecksVersions makes the client send ApiVersions when it connects, and fail requests that the broker doesn't support
-	// with ErrUnsupportedVersion. Otherwise the broker would close the connection on such a request, which would fail the
-	// other in-flight requests. Set it if requests may go to a broker that runs an earlier release.
+	// ChecksVersions makes the client send ApiVersions when it connects. A request that the broker doesn't support then
+	// fails with ErrUnsupportedVersion and isn't sent. If it were sent, the broker would close the connection, which would
+	// fail the other in-flight requests. Set the field if requests may go to a broker that runs an earlier release.
 	ChecksVersions bool
 }
 

@@ -96,7 +96,7 @@ func (c *Conn) Next() ([]byte, error) {
 	}
 	size := int(int32(binary.BigEndian.Uint32(c.in)))
 	if size < 5 || size > c.maxResponseBytes {
-		return nil, fmt.Errorf("%w: %d bytes", errFrame, size)
+		return nil, fmt.Errorf("%w: invalid size of %d bytes", errFrame, size)
 	}
 	if err := c.fill(4 + size); err != nil {
 		return nil, fmt.Errorf("reading a response: %w", err)

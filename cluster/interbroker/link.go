@@ -159,7 +159,7 @@ func (l *link) read(conn *Conn) error {
 		l.mu.Lock()
 		if l.written == 0 {
 			l.mu.Unlock()
-			return errors.New("unexpected response")
+			return errors.New("the broker sent a response although no request was in flight")
 		}
 		x := l.calls[0]
 		l.mu.Unlock()

@@ -15,7 +15,7 @@ type Requester interface {
 }
 
 // errNoPeers is the error for requests to other brokers when there are none.
-var errNoPeers = errors.New("there are no other brokers")
+var errNoPeers = errors.New("cannot send an inter-broker request: this broker is standalone")
 
 // NoPeers is the Requester of a broker that is the only one in its cluster.
 type NoPeers struct{}
@@ -44,8 +44,8 @@ type Queue[T any] struct {
 	Peers Requester
 	// MaxWaiting is the maximum number of waiting queries per lane. Above it, Enqueue rejects queries.
 	MaxWaiting int
-	// Request builds a request from a prefix of the queries, and returns the length n of that prefix. It is called with at
-	// least one query, and must return n >= 1.
+	// Request builds a request from the first n queries, and returns the request and n. It is called with at least one
+	// query, and must return n >= 1.
 	Request func(queries []T) (r kmsg.Request, n int)
 	// OnResponse is called with the queries of a request, and with either the response or an error. No lock is held.
 	OnResponse func(queries []T, resp kmsg.Response, err error)

@@ -25,17 +25,19 @@ const (
 )
 
 var (
-	errForeignDomain       = errors.New("the certificate was issued by a public CA for a different domain")
+	errForeignDomain = errors.New("the peer's server-only certificate is for a different domain than this broker's " +
+		"certificate. Use certificates from one domain, or certificates that also allow client authentication")
 	errCertificateRejected = errors.New("the peer rejected this broker's certificate")
 )
 
 // verifyPeer verifies the certificate of another node. The certificate must chain to one of the root CAs; host names
-// aren't verified. A certificate whose extended key usage allows only server authentication is accepted from clients
-// too, because public CAs issue no other kind. However, public CAs issue certificates to anyone, so a server-only
-// certificate must be for the same registered domain (such as example.com) as this node's own certificate.
+// aren't verified. A server-only certificate, whose extended key usage doesn't allow client authentication, is accepted
+// from clients too, because public CAs issue no other kind. However, public CAs issue certificates to anyone. So if a
+// server-only certificate has public names, one of them must be in the same registered domain (such as example.com) as
+// a name in this node's own certificate.
 func verifyPeer(state tls.ConnectionState, own *x509.Certificate, roots *x509.CertPool) error {
 	if len(state.PeerCertificates) == 0 {
-		return errors.New("no certificate")
+		return errors.New("the peer presented no certificate")
 	}
 	leaf, intermediates := state.PeerCertificates[0], x509.NewCertPool()
 	for _, c := range state.PeerCertificates[1:] {
@@ -90,7 +92,7 @@ func certificateProblem(err error) string {
 	case errors.As(err, &unknown):
 		return "the certificate was not issued by this cluster's CA; check that the cluster key and --internal-ca match"
 	case errors.As(err, &notABrokerError{}):
-		return "the certificate does not identify a broker"
+		return "the certificate does not identify a broker; check its names against --internal-names"
 	case errors.Is(err, errForeignDomain):
 		return errForeignDomain.Error()
 	case errors.As(err, &invalid) && invalid.Reason == x509.Expired:

@@ -17,10 +17,10 @@ import (
 )
 
 var (
-	errIdle               = errors.New("idle timeout")
-	errUnknownNode        = errors.New("the peer is no longer in the list of known nodes")
+	errIdle               = errors.New("idle timeout: the peer has stopped sending keepalives")
+	errUnknownNode        = errors.New("the peer's address is no longer known")
 	errMalformedFrame     = errors.New("the peer sent a malformed frame")
-	errReplaced           = errors.New("replaced by newer connections from the same node")
+	errReplaced           = errors.New("the peer has opened too many connections, and this was its oldest")
 	errTooManyConnections = errors.New("too many connections")
 )
 
@@ -34,18 +34,18 @@ func isEOF(err error) bool { return errors.Is(err, io.EOF) || errors.Is(err, io.
 
 // conn is a connection that carries frames. One goroutine reads, another one writes.
 type conn struct {
-	p         *Peers
-	raw, nc   net.Conn
-	node      int32
-	instance  uint64
-	directory [16]byte
-	service   service
-	dialed    bool
-	kept      bool            // if set, the connection is closed when its node no longer has an address
-	number    uint64          // sequence number, in order of creation
-	calls     *pendingCalls   // calls awaiting a response; only for an outbound Control connection
-	serving   context.Context // context of inbound Control requests; canceled when the connection closes
-	stop      context.CancelFunc
+	p            *Peers
+	raw, nc      net.Conn
+	node         int32
+	instance     uint64
+	directory    [16]byte
+	service      service
+	dialed       bool
+	needsAddress bool            // if set, the connection is closed once Config.Address returns "" for its node
+	number       uint64          // sequence number, in order of creation
+	calls        *pendingCalls   // calls awaiting a response; only for an outbound Control connection
+	serving      context.Context // context of inbound Control requests; canceled when the connection closes
+	stop         context.CancelFunc
 
 	// lastRead and lastWrite are times from Peers.nanos. While a frame is being handled, lastRead holds the constant busy
 	// instead.
@@ -142,8 +142,8 @@ func (p *Peers) excessLocked(c *conn) (oldest *conn) {
 	return oldest
 }
 
-// close closes the connection. byUs is true if this node initiated the close, and false if the peer or the network
-// caused it.
+// close closes the connection. byUs is true if this node decided to close it, and false if the peer or the network is
+// the cause.
 func (c *conn) close(cause error, byUs bool) {
 	c.mu.Lock()
 	if c.done {
@@ -325,7 +325,7 @@ func (c *conn) sweep(now int64) {
 		c.close(errReplacedNode(c.node), true)
 		return
 	}
-	if c.kept && c.p.cfg.Address(c.node) == "" {
+	if c.needsAddress && c.p.cfg.Address(c.node) == "" {
 		c.close(errUnknownNode, true)
 		return
 	}

@@ -110,7 +110,7 @@ func (p *Peers) tryConnect(ctx context.Context, address string, service service,
 		return nil, &rejectedError{response: a}
 	}
 	if to >= 0 && a.Node != to {
-		return nil, fmt.Errorf("reached node %d instead of node %d", a.Node, to)
+		return nil, fmt.Errorf("the address belongs to node %d, not node %d", a.Node, to)
 	}
 	if a.Node >= 0 && p.cfg.Replaced(a.Node, a.Directory) {
 		if to >= 0 {

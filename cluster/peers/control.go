@@ -51,7 +51,7 @@ func (p *Peers) callerOf(to int32) (*caller, error) {
 	return c, nil
 }
 
-// evictCallers removes each caller that has no connection, if its node no longer has an address.
+// evictCallers removes the callers that have no connection and whose node no longer has a known address.
 func (p *Peers) evictCallers() {
 	p.mu.Lock()
 	callers := slices.Collect(maps.Values(p.callers))
@@ -143,7 +143,7 @@ func (c *caller) dial() (*conn, error) {
 		return nil, err
 	}
 	conn := c.p.newConn(established, control, true)
-	conn.kept, conn.calls = true, newPendingCalls()
+	conn.needsAddress, conn.calls = true, newPendingCalls()
 	if err := c.p.register(conn, func() { c.p.readResponses(conn) }); err != nil {
 		_ = conn.raw.Close()
 		return nil, err
@@ -293,7 +293,8 @@ func (p *Peers) serveCall(c *conn, b []byte) {
 	defer cancel()
 	response := (*p.handler.Load()).Call(ctx, c.node, b[requestHead:])
 	if len(response) > maxControlMessage-responseHead {
-		p.log.Error("response to another broker is too large", "node", c.node, "bytes", len(response))
+		p.log.Error("response to another broker is too large; closing the connection",
+			"node", c.node, "bytes", len(response))
 		c.close(errTooLarge, true)
 		return
 	}

@@ -36,7 +36,8 @@ func newCredentials(cfg Config) (*credentials, error) {
 	switch {
 	case given:
 		if cfg.CertFile == "" || cfg.KeyFile == "" || cfg.CAFile == "" {
-			return nil, errors.New("inter-broker TLS requires a certificate, its private key and the CA certificate")
+			return nil, errors.New("inter-broker TLS requires a certificate, its private key and the CA certificate. " +
+				"Set --internal-cert, --internal-cert-key and --internal-ca")
 		}
 		certificate, err := loadKeyPair(cfg.CertFile, cfg.KeyFile)
 		if err != nil {
@@ -44,11 +45,11 @@ func newCredentials(cfg Config) (*credentials, error) {
 		}
 		pem, err := readPEM(cfg.CAFile)
 		if err != nil {
-			return nil, fmt.Errorf("inter-broker CA: %w", err)
+			return nil, fmt.Errorf("cannot read --internal-ca: %w", err)
 		}
 		roots := x509.NewCertPool()
 		if !roots.AppendCertsFromPEM(pem) {
-			return nil, fmt.Errorf("%s contains no certificate", cfg.CAFile)
+			return nil, fmt.Errorf("the --internal-ca file %s contains no certificate in PEM format", cfg.CAFile)
 		}
 		return mutualTLS(certificate, roots).onlyBrokers(cfg.IsBroker), nil
 	case len(cfg.Key) > 0:
@@ -152,7 +153,8 @@ func mutualTLS(certificate tls.Certificate, roots *x509.CertPool) *credentials {
 // notABrokerError is the error for a certificate that is signed by the CA but doesn't identify a broker.
 type notABrokerError struct{ error }
 
-// onlyBrokers makes both sides reject the certificates that isBroker rejects.
+// onlyBrokers adds a check to the server and client configurations: the handshake fails if isBroker returns an error
+// for the peer's certificate.
 func (c *credentials) onlyBrokers(isBroker func(own, peer *x509.Certificate) error) *credentials {
 	signed := c.server.VerifyConnection
 	c.server.VerifyConnection = func(state tls.ConnectionState) error {

@@ -5,13 +5,19 @@
 //
 // # Connections
 //
-// Each connection serves one service. The requesting node opens it. With a cluster key or with certificates, it uses
-// TLS 1.3, both sides present a certificate, and the ALPN protocol is "kbroker-peers/1". With a key, each node creates
-// its own certificate when it starts, signed by the cluster's CA. The CA is an Ed25519 key that HKDF-SHA256 derives
-// from the cluster key, so exactly the nodes that have the key can sign certificates. The cluster key itself is never
-// sent, but a short key could be brute-forced from a signature, so it must have at least minKeyBytes. Configured
-// certificates have to chain to the configured CA. Their host names aren't verified, since nodes are reached at
-// whatever address gossip reports. With neither key nor certificates, connections are plain TCP.
+// A connection carries one of three services: Raft messages, Control (requests and responses of the control plane), or
+// the Kafka protocol. The node that sends the messages or requests opens the connection, and is called the dialer.
+//
+// If a cluster key or certificates are configured, connections use TLS 1.3, both sides present a certificate, and the
+// ALPN protocol is "kbroker-peers/1". Otherwise they are plain TCP.
+//
+// With a cluster key, each node creates its own certificate when it starts, signed by the cluster's CA. The CA's
+// Ed25519 key is derived from the cluster key with HKDF-SHA256, so only nodes that have the cluster key can sign
+// certificates. The cluster key itself is never sent, but a short key could be brute-forced from a signature, so it
+// must have at least minKeyBytes.
+//
+// Configured certificates have to chain to the configured CA. Their host names aren't verified, since nodes are reached
+// at whatever address gossip reports.
 //
 // # Hello
 //
@@ -41,9 +47,9 @@
 // A dialer that doesn't send the magic bytes gets no response. The whole handshake, TLS included, has to be done within
 // handshakeTimeout.
 //
-// If a process is suspended for a long time, another broker may take over its node ID. From then on, the process may
-// not act as that node; Config.Replaced distinguishes the two by their directory IDs. Its Raft and Kafka connections
-// are rejected and closed. It can still use Control, like a node without an ID, to find out why it is rejected.
+// If a process is suspended for a long time, another broker may take over its node ID. Config.Replaced tells the two
+// apart by their directory IDs. The old process's Raft and Kafka connections are then rejected and closed. It can still
+// use Control, like a node without an ID, to find out why it is rejected.
 //
 // # Frames
 //

@@ -7,7 +7,7 @@ import (
 	"io"
 )
 
-var errFrameSize = errors.New("frame exceeds the size limit")
+var errFrameSize = errors.New("the peer sent a frame that exceeds the size limit")
 
 // frame is a frame to send: its length, a header for requests and responses, and the body, which isn't copied.
 type frame struct {

@@ -76,7 +76,7 @@ type helloResponse struct {
 
 var (
 	errNoMagic = errors.New("the peer does not use kbroker's inter-broker protocol")
-	errHello   = errors.New("malformed hello")
+	errHello   = errors.New("the peer sent a malformed handshake message")
 	errVersion = errors.New("the peer uses a different version of the inter-broker protocol")
 )
 

@@ -5,12 +5,13 @@ import "time"
 const (
 	// minKeyBytes is the minimum length of a cluster key. The key must be random; see the package documentation.
 	minKeyBytes = 16
-	// maxRaftMessage is the largest message that Send accepts. A snapshot has to fit into it.
+	// maxRaftMessage is the largest message that Send accepts. A metadata snapshot must fit into one message.
 	maxRaftMessage = 256 << 20
-	// maxControlMessage is the largest request or response of a Call.
+	// maxControlMessage is the maximum size of a request or response in Peers.Call.
 	maxControlMessage = 64 << 20
 
-	// maxHelloBytes is the maximum size of a hello or its response, excluding the prefix.
+	// maxHelloBytes is the maximum size of a hello (the first message on a connection) or its response, excluding the
+	// magic, version and length fields.
 	maxHelloBytes = 1 << 10
 	// maxClusterID is the maximum length of a cluster ID in bytes.
 	maxClusterID = 255
@@ -58,8 +59,8 @@ const (
 	linkExpiry = time.Minute
 	// maxCallTimeout is the maximum timeout of a call and of its handler.
 	maxCallTimeout = time.Minute
-	// replacedWait is how long to wait for the connections of a node's previous process to close when its new process
-	// connects.
+	// replacedWait applies when a restarted node connects. It is how long to wait for the connections of the node's
+	// previous process to close.
 	replacedWait = 200 * time.Millisecond
 	// rejectionLogInterval is the minimum interval between log messages about rejected connections, per reason.
 	rejectionLogInterval = time.Minute

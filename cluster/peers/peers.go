@@ -22,7 +22,7 @@ import (
 type Config struct {
 	// NodeID returns this node's ID, or -1 while it has none.
 	NodeID func() int32
-	// ClusterID returns this node's cluster ID, or "" while it is unknown. Two nodes reject each other if both know their
+	// ClusterID returns this node's cluster ID, or "" while it is unknown. Two nodes reject each other if both have a
 	// cluster ID and the IDs differ.
 	ClusterID func() string
 	// Directory is the ID of this node's metadata directory. It distinguishes this node from another broker that took over
@@ -237,7 +237,7 @@ func (p *Peers) Send(to int32, message []byte) {
 
 // Call sends a request to a node's Handler and returns the response. It waits until ctx is done, but no longer than
 // maxCallTimeout. The caller must not modify the request until Call returns. If Call returns errInterrupted or a
-// context error, the request must never be modified again.
+// context error, the request may still be queued for sending, so it must not be modified afterwards either.
 func (p *Peers) Call(ctx context.Context, to int32, request []byte) ([]byte, error) {
 	if to < 0 || to == p.cfg.NodeID() {
 		return nil, errSelf

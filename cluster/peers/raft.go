@@ -116,7 +116,7 @@ func (l *link) connect(address string) (*conn, error) {
 		return nil, err
 	}
 	c := l.p.newConn(established, raft, true)
-	c.kept = true
+	c.needsAddress = true
 	l.mu.Lock()
 	l.conn = c
 	for _, message := range l.queue {

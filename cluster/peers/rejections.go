@@ -77,7 +77,7 @@ func (r *rejectionLog) record(k rejectionKind, remote net.Addr, detail error) {
 	r.log.Warn("rejected a connection on the internal port", args...)
 }
 
-// kindOf classifies an error that occurred in the TLS handshake or before the hello. ok is false if the peer just
+// kindOf classifies an error from the TLS handshake or from reading the hello. ok is false if the peer simply
 // disconnected.
 func kindOf(err error) (k rejectionKind, ok bool) {
 	var record tls.RecordHeaderError

@@ -38,8 +38,7 @@ type AppendRequest struct {
 	Acks   int16 // -1, 0 or 1
 	Origin storage.Origin
 	// LeaderEpoch, if set, is the only leader epoch in which the batch may be appended; in any other epoch, the append
-	// fails with ErrFencedLeaderEpoch. It is for callers that decided on the append based on what the log contained in
-	// that epoch.
+	// fails with ErrFencedLeaderEpoch. Set it if the batch depends on what the caller read from the log in that epoch.
 	LeaderEpoch *int32
 	// Verified and BumpedEpoch are as in storage.LeaderAppend.
 	Verified    *storage.TxnPoint
@@ -67,8 +66,8 @@ type ReadRequest struct {
 	// FromFollower allows a follower to serve the read, up to its own high watermark (KIP-392).
 	FromFollower bool
 	// Acknowledged makes the read include all records that were acknowledged to producers. With fsync durability, acks=1
-	// records become readable only after an fsync, so the read performs that fsync first. It is for readers that won't
-	// wait for new records.
+	// records become readable only after an fsync, so the read performs that fsync first. Set the field for reads that
+	// won't wait for new records.
 	Acknowledged bool
 	// Enough, if positive, is the last offset that the reader needs. A read from tiered storage stops after the batch that
 	// contains this offset.
@@ -96,11 +95,12 @@ type ReadResult struct {
 // Watcher is notified when a partition may have new data for a reader. Wake is called without any partition lock held.
 // It must be fast and must not block. Spurious calls are possible.
 //
-// The parameter more is the number of bytes that became readable. 0 means that something else happened (an error, a
-// deletion, or a change of the leader or log start offset), and the watcher must check the partition.
+// The parameter more is the number of bytes that became readable. 0 means that the number is unknown or that something
+// else happened (an error, a deletion, or a change of the leader or log start offset), and the watcher must check the
+// partition.
 //
-// The parameter mayServe indicates that the watcher may complete its fetch synchronously, inside Wake. It is set if
-// only a few watchers are woken, all for this partition.
+// The parameter mayServe indicates that the watcher may complete its fetch synchronously, inside Wake. It is set if the
+// request that caused the wakeup covers only this partition, and only a few watchers are being woken.
 type Watcher interface {
 	Wake(more int64, mayServe bool)
 }

@@ -19,8 +19,8 @@ func truncationOffset(leaderEnd storage.EpochEnd, end int64, local func(epoch in
 	switch {
 	case own.Epoch < 0 || own.EndOffset < 0: // all epochs in the follower's log are newer than the leader's epoch
 		return min(leaderEnd.EndOffset, end)
-	// The follower doesn't have the leader's epoch, so truncate to the end of its closest older epoch. The next fetch
-	// then checks whether the leader has that epoch.
+	// The follower's log has no records of the epoch that the leader returned, so truncate to the end of the follower's
+	// closest older epoch. The next fetch then checks whether the leader has that older epoch.
 	case own.Epoch != leaderEnd.Epoch:
 		return min(own.EndOffset, end)
 	default:

@@ -5,16 +5,18 @@ import "sync"
 // A follower has replica.lag.time.max.ms to catch up, and acks=all requests wait for it during that time. In two cases
 // waiting is pointless, and the follower is removed from the ISR sooner, provided that enough replicas remain.
 //
-// The follower is unreachable. A leader and its follower may both reach the controller while the network between them
-// is broken, so neither is fenced. A follower normally sends a fetch at least every replica.fetch.wait.max.ms, but not
-// while it receives a large response over a slow network or waits for its disk. So if a broker's fetches have stopped,
-// the leader probes it over another connection. A broker that neither fetches nor confirms that it is still connected
-// for Host.UnreachableMillis is unreachable.
+// Case 1: the follower is unreachable. A leader and its follower may both reach the controller while the network
+// between them is broken, so neither is fenced. A follower normally sends a fetch at least every
+// replica.fetch.wait.max.ms, but not while it receives a large response over a slow network or waits for its disk. So
+// if a broker's fetches have stopped, the leader probes it over another connection, and asks whether its fetcher is
+// still connected. The broker counts as unreachable after Host.UnreachableMillis with neither a fetch nor a successful
+// probe.
 //
-// The follower's disk is full. It then repeatedly fetches records that it has already received. It gets fullGraceMillis
-// to free space, or no grace period if the controller already knows that its disk is full. It rejoins the ISR once it
-// has caught up and has had free space for fullMillis, or immediately if too few other replicas are in sync. Without
-// that delay, a follower whose disk keeps filling up would stall all producers each time.
+// Case 2: the follower's disk is full. It can't append the records that it receives, so it fetches the same offset
+// repeatedly. It gets fullGraceMillis to free space, or no grace period if the controller already knows that its disk
+// is full. To rejoin the ISR, it must catch up and have had free space for fullMillis. Without that delay, a follower
+// whose disk keeps filling up would stall all producers each time. The delay is skipped if too few other replicas are
+// in sync.
 
 const (
 	// maxIdleStepMillis is the maximum that one check adds to a follower's idle time. A longer gap between checks means
@@ -33,7 +35,8 @@ const (
 
 // Contacts reports to partition leaders which brokers are reachable.
 type Contacts interface {
-	// Count returns a number that grows with each fetch of a broker, for any partition, and each successful probe.
+	// Count returns a counter that increases with each fetch from the given broker, for any partition, and with each
+	// successful probe of that broker.
 	Count(broker int32) uint64
 	// Probe asks a broker whether it is still fetching from this broker. It must not block.
 	Probe(broker int32)
@@ -49,8 +52,8 @@ func (l *leader) checkContacts(now int64, contacts Contacts) {
 	l.checkedMillis = now
 	for i := range l.members {
 		m := &l.members[i]
-		// A follower that is caught up is not probed. Cap its idle time, so that when it falls behind, it can still be probed
-		// before it counts as unreachable.
+		// A follower that is caught up is not probed. Cap its idle time, so that if it falls behind later, there is time to
+		// probe it before it counts as unreachable.
 		switch count := contacts.Count(m.id); {
 		case count != m.contacts:
 			m.contacts, m.idleMillis = count, 0

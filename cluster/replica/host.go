@@ -18,7 +18,7 @@ type Host struct {
 	WallMillis func() int64
 	// Open opens the partition's log, or creates it.
 	Open func(p *Partition) (*storage.Log, error)
-	// Background runs f, which syncs or opens a log, asynchronously.
+	// Background runs f asynchronously. It is used to sync and open logs.
 	Background func(f func())
 	// FlushLater schedules a call of Partition.Flush after a delay.
 	FlushLater func(p *Partition, afterMillis int64)
@@ -31,8 +31,8 @@ type Host struct {
 	Disk DiskSpace
 	// OnOpen, if set, is called for each log that was opened after a crash. No lock is held.
 	OnOpen func(p *Partition)
-	// OnOpenFailure, if set, is called when a log can't be opened for a reason other than lack of memory or disk space.
-	// The log itself reports later failures.
+	// OnOpenFailure, if set, is called when a log can't be opened for a reason other than lack of memory or disk space. It
+	// is not called for failures of a log that is already open, which the log reports itself.
 	OnOpenFailure func(p *Partition, err error)
 	// LagMillis is replica.lag.time.max.ms.
 	LagMillis int64
@@ -51,8 +51,8 @@ type Host struct {
 	// OnRoleChange, if set, is called when this node may have gained or lost the leadership of the partition, or the set
 	// of followers may have changed. No lock is held.
 	OnRoleChange func(p *Partition)
-	// HasLease reports whether the controller still guarantees that no other broker leads this node's partitions. It is
-	// nil for a standalone node.
+	// HasLease reports whether this node holds a lease: the controller's promise not to fence it for missed heartbeats
+	// yet. Without a lease, the node doesn't serve clients as a leader. HasLease is nil for a standalone node.
 	HasLease func() bool
 	// Superseded reports whether this node's leadership in leaderEpoch has ended according to metadata that is committed
 	// but not applied yet. It is nil if metadata is applied to partitions without delay.

@@ -73,10 +73,11 @@ func (c *ISRChanges) Track(p *Partition) {
 	}
 }
 
-// BrokersChanged makes every leader check immediately which replicas are eligible for the ISR.
+// BrokersChanged makes every partition that this node leads recheck immediately which replicas are eligible for the
+// ISR.
 func (c *ISRChanges) BrokersChanged() { wake.Signal(c.tickNow) }
 
-// Tick periodically calls Partition.Tick on all leaders until ctx is done.
+// Tick periodically calls Partition.Tick on the partitions that this node leads, until ctx is done.
 func (c *ISRChanges) Tick(ctx context.Context) {
 	timer := time.NewTimer(c.interval)
 	defer timer.Stop()
@@ -186,8 +187,8 @@ func changeOutcomeOf(row *metadata.AlteredPartition) changeOutcome {
 	}
 }
 
-// Tick advances the leader's time, in milliseconds. Replicas that lag for too long leave the ISR, and overdue changes
-// are sent again.
+// Tick runs the leader's periodic checks: it proposes to remove replicas from the ISR if they have lagged for too long,
+// and resends ISR changes whose backoff has elapsed. The parameter now is in milliseconds.
 func (p *Partition) Tick(now int64) {
 	l := p.opened.Load()
 	if l == nil {
@@ -203,7 +204,7 @@ func (p *Partition) Tick(now int64) {
 		w.readable = p.leader.tick(now, p.host.eligible)
 		p.publishLeaderChanges(l, before, &w)
 		// Wake the watchers of the low watermark: a broker may have died, and the low watermark ignores dead replicas.
-		p.startsMoved(&w)
+		p.collectStartWatchers(&w)
 	}
 	p.mu.Unlock()
 	p.wake(&w)
@@ -235,8 +236,8 @@ func (p *Partition) ISRChange() (metadata.AlterPartition, bool) {
 	return a, true
 }
 
-// OnISRResponse passes the outcome of a change to the leader. The response is nil if none was received. If the change
-// was accepted, Update should be called first.
+// OnISRResponse passes the controller's response to an ISR change to the leader state machine. The response is nil if
+// none was received. If the change was accepted, call Update with the new metadata before OnISRResponse.
 func (p *Partition) OnISRResponse(now int64, a metadata.AlterPartition, response *metadata.AlteredPartition) {
 	l := p.opened.Load()
 	if l == nil {

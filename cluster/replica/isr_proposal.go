@@ -7,10 +7,10 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 )
 
-// isrChange is a leader's request to the controller to change the ISR, or to record that the leader has recovered. A
-// partition has at most one pending change. The outcome of the change is known once the partition epoch advances. Until
-// then, joining replicas count as in sync regardless of the response, because the controller may have accepted an
-// earlier attempt.
+// isrChange is a leader's request to the controller to change the ISR, or to record that the leader has recovered from
+// an unclean election (KIP-704). A partition has at most one pending change. The outcome of the change is known once
+// the partition epoch advances. Until then, the replicas that are being added count as in sync even if the response is
+// an error, because the controller may have accepted an earlier attempt.
 type isrChange struct {
 	state changeState
 	// partitionEpoch is the partition epoch that the change is based on.
@@ -104,8 +104,8 @@ const (
 	// changeStale means that the controller has a newer leader epoch or partition epoch. It rejected this request, but may
 	// have accepted an earlier attempt.
 	changeStale
-	// changeIneligible means that the controller currently rejects one of the members. It has not accepted an earlier
-	// attempt.
+	// changeIneligible means that the controller currently rejects one of the replicas in the proposed ISR. The controller
+	// has not accepted an earlier attempt either.
 	changeIneligible
 	// changeUnknown means that there was no response, or that the response doesn't show the outcome.
 	changeUnknown

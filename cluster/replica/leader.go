@@ -8,18 +8,19 @@ import (
 )
 
 // leader is the state machine of a partition leader. It decides which replicas are in sync, which ISR change to
-// request, and the high watermark. It has no I/O, lock or clock; its Partition owns it and passes the time with each
-// input that needs it.
+// request, and the high watermark. It has no I/O, lock or clock: a Partition owns it, and passes the current time to
+// the methods that need it.
 //
-// The leader's own log end offset advances when records are appended, or when they are synced if fsync durability is
-// used. A follower's log end offset is the offset of its latest fetch. An ISR member that has not fetched yet prevents
-// the high watermark from advancing.
+// For the high watermark, the leader's own records count as soon as they are appended or, with fsync durability, once
+// they are synced. A follower's log end offset is the offset of its latest fetch. An ISR member that has not fetched
+// yet prevents the high watermark from advancing.
 //
-// The high watermark is the smallest log end offset in the maximal ISR: the committed ISR plus the replicas whose
-// addition the leader has requested. The controller may have added those replicas before the leader learns of it. If
-// the leader did not wait for them and one of them became the leader, acknowledged records would be lost (KIP-497).
-// While the ISR is smaller than min.insync.replicas, the high watermark does not advance (KIP-966). The leader also
-// waits for replicas that are caught up but not yet in the ISR, since they might otherwise never join it.
+// The high watermark is the smallest log end offset in the maximal ISR: the committed ISR plus the replicas that the
+// leader has asked to add. The controller may have added those replicas before the leader learns of it. If the leader
+// did not wait for them and one of them became the leader, acknowledged records would be lost (KIP-497). While the ISR
+// is smaller than min.insync.replicas, the high watermark does not advance (KIP-966). The leader also waits for
+// replicas that are caught up but not yet in the ISR, since they might otherwise never reach the high watermark and
+// join.
 type leader struct {
 	self  int32
 	fsync bool
@@ -58,8 +59,8 @@ type member struct {
 	inISR bool
 	// joining and leaving are set while a request to add the replica to the ISR, or to remove it, is pending.
 	joining, leaving bool
-	// eligible is set if the metadata allows the replica in the ISR: its broker isn't fenced or stopping, hasn't restarted
-	// since the fetch, and its data directory works. offline is set if its data directory has failed.
+	// eligible is set if the metadata allows the replica in the ISR: its broker isn't fenced or stopping and hasn't
+	// restarted since its last fetch, and its data directory works. offline is set if its data directory has failed.
 	eligible, offline bool
 	// end is the follower's log end offset, or -1 before its first fetch in this epoch. start is its log start offset, or
 	// -1 while that is unknown.
@@ -71,8 +72,8 @@ type member struct {
 	// fetchMillis is the time of its last fetch. fetchEnd is the leader's log end at that time, -1 before the first
 	// fetch.
 	fetchMillis, fetchEnd int64
-	// contacts is the value of Contacts.Count for its broker at the last check. idleMillis is how long that value has been
-	// unchanged.
+	// contacts is the value of Contacts.Count for the follower's broker at the last check. idleMillis is how long that
+	// value has been unchanged.
 	contacts   uint64
 	idleMillis int64
 	// repeatedOffset is the last offset that the follower fetched again although the records had already been sent.
@@ -187,8 +188,8 @@ func (l *leader) tick(now int64, eligible eligibility) (readable int64) {
 }
 
 // appended records that the log grew by the given number of bytes, and now ends at or after the given offset. It
-// returns the number of bytes that became readable. A byte count of 0, as argument or as result, means "unknown": all
-// readers must then check the partition, regardless of how many bytes they are waiting for.
+// returns the number of bytes that became readable. In both the argument and the result, 0 bytes means "unknown": every
+// waiting reader must then check the partition, regardless of its fetch.min.bytes.
 func (l *leader) appended(end, bytes int64) (readable int64) {
 	l.end = max(l.end, end)
 	if len(l.unread) == 0 && l.committable() >= end {
@@ -217,8 +218,8 @@ func (l *leader) committable() int64 {
 	return l.minReplicatedOffset(l.end)
 }
 
-// needsSyncBelow reports whether syncing this log would commit any records below the given offset. It is used for
-// records that were acknowledged before they were synced.
+// needsSyncBelow reports whether syncing this log would commit any records below the given offset. The caller passes
+// the end offset of the records that were acknowledged before they were synced.
 func (l *leader) needsSyncBelow(offset int64) bool {
 	return l.fsync && l.highWatermark < offset && l.highWatermark < l.minReplicatedOffset(l.end)
 }
@@ -262,8 +263,8 @@ func (l *leader) unsynced() bool { return l.durable < l.end }
 // belowMinISR reports whether too few replicas are in sync, in which case nothing is committed.
 func (l *leader) belowMinISR() bool { return l.isrSize < l.minISR }
 
-// behind reports whether the high watermark may still be lower than the previous leader's (KIP-207).
-func (l *leader) behind() bool { return l.highWatermark < l.epochStart }
+// highWatermarkUncertain reports whether the high watermark may still be lower than the previous leader's (KIP-207).
+func (l *leader) highWatermarkUncertain() bool { return l.highWatermark < l.epochStart }
 
 // lowWatermark returns the smallest log start offset among this log (start) and all live replicas (KIP-107), or -1 if a
 // replica has not reported its log start offset. It ignores replicas whose data directory has failed, since they have

@@ -110,8 +110,8 @@ func (d *leaderDriver) run(line string) []string {
 				id)
 		}))
 	case "show":
-		d.events.Add("high watermark %d, behind %t, unsynced %t, lags %v", l.highWatermark, l.behind(), l.unsynced(),
-			d.p.FollowerLags())
+		d.events.Add("high watermark %d, behind %t, unsynced %t, lags %v", l.highWatermark,
+			l.highWatermarkUncertain(), l.unsynced(), d.p.FollowerLags())
 	default:
 		d.t.Fatalf("unknown command %q", line)
 	}

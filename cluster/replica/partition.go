@@ -12,21 +12,22 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
-// Partition is a replica that this node hosts, as leader or follower. All methods are safe for concurrent use; the log
-// orders the appends of its partition.
+// Partition is a replica that this node hosts, as leader or follower. All methods are safe for concurrent use;
+// concurrent appends are serialized by the log.
 //
-// The log may be opened only when it is first used: after startup, thousands of partitions may be idle.
+// The log isn't necessarily open: a broker may start with thousands of idle partitions, so a log can stay closed until
+// it is first used.
 //
-// Locks, in this order:
+// Locks are acquired in this order:
 //
 //   - leadership is held for reading by every append and for writing by every change of state, so nothing is appended
 //     under an old leader epoch or to a deleted log.
-//   - openMu is held while the log is opened, which may take minutes after a crash.
-//   - activateMu is held while an opened log receives the latest metadata and configs.
+//   - openMu is held while the log is being opened, which may take minutes after a crash.
+//   - activateMu is held while the latest metadata and configs are applied to the log.
 //   - mu guards the leader state machine, the commit waiters and the watchers.
 //
-// No lock is held while a watcher or waiter is called. Applying metadata doesn't take openMu, except to stop the
-// partition, which also aborts the opening.
+// No lock is held while a watcher or waiter is called. Applying metadata takes openMu only to stop the partition. That
+// doesn't block for long, because stopping the partition aborts an open that is in progress.
 type Partition struct {
 	tp      storage.TopicPartition
 	topicID metadata.TopicID
@@ -38,7 +39,7 @@ type Partition struct {
 
 	openMu           sync.Mutex
 	openErr          error // permanent error from opening the log
-	retriableOpenErr error // error from opening the log that may go away: no memory, disk or directory
+	retriableOpenErr error // last transient error from opening the log, such as a full disk
 	activateMu       sync.Mutex
 	opened           atomic.Pointer[storage.Log]
 	pendingSettings  *LogSettings // settings that arrived while the log was being opened
@@ -66,7 +67,8 @@ type Partition struct {
 	// startWatchers wait until the log start offset of a follower changes.
 	startWatchers *watcherSet
 	syncing       bool
-	// isrQueued is set from the call of OnISRChange until ISRChange is called. It only prevents duplicate calls.
+	// isrQueued is set between the call of Host.OnISRChange and the call of ISRChange. Its only purpose is to prevent
+	// duplicate calls of OnISRChange.
 	isrQueued bool
 
 	// writes, syncs and reads track the disk operations that clients or followers wait for.
@@ -88,7 +90,8 @@ type partitionState struct {
 	// mirrorState and link are set if the partition is mirrored from another cluster.
 	mirrorState metadata.MirrorState
 	link        string
-	// behindTier is set, and since is -1, while this node is the elected leader but its log contradicts the remote log.
+	// behindTier is set while this node is the elected leader but its log conflicts with the remote log. During that time,
+	// the since field is -1.
 	behindTier bool
 	// err is set once the partition has been stopped permanently; all methods then return it.
 	err error
@@ -171,8 +174,9 @@ func (w *wakeups) add(x Watcher) {
 	w.more = append(w.more, x)
 }
 
-// committed publishes the leader's high watermark and collects the waiters whose records are now committed. mu is held.
-func (p *Partition) committed(l *storage.Log, w *wakeups) {
+// publishHighWatermark publishes the leader's high watermark and collects the waiters whose records are now committed.
+// mu is held.
+func (p *Partition) publishHighWatermark(l *storage.Log, w *wakeups) {
 	held.Check(&p.mu)
 	p.highWatermark.Store(p.leader.highWatermark)
 	l.SetHighWatermark(p.leader.highWatermark)
@@ -187,7 +191,7 @@ func (p *Partition) collectWatchers(w *wakeups) {
 	held.Check(&p.mu)
 	p.watchers.collect(w)
 	p.endWatchers.collect(w)
-	p.startsMoved(w)
+	p.collectStartWatchers(w)
 }
 
 // wake calls the collected waiters and watchers. No lock is held.
@@ -222,8 +226,8 @@ func (p *Partition) afterCommit() error {
 	return nil
 }
 
-// Reason returns the error to report after an operation on the log l failed with err. If the log was closed, it returns
-// the error that caused the log to be closed. Otherwise it calls HandleLogError and returns err.
+// Reason returns the error to report after an operation on the log l failed with err. If the log was closed because the
+// partition was stopped or went offline, Reason returns that cause. Otherwise it calls HandleLogError and returns err.
 func (p *Partition) Reason(l *storage.Log, err error) error {
 	if errors.Is(err, storage.ErrClosed) {
 		if s := p.state.Load(); s.err != nil {
@@ -277,8 +281,8 @@ func (p *Partition) failWaiters(err error) {
 // Committed reports whether a record is committed, and enough replicas are in sync now. leaderEpoch is the epoch in
 // which the record was appended (see AppendInfo) or found in the log.
 func (p *Partition) Committed(offset int64, leaderEpoch int32) bool {
-	// Load the high watermark before the state. If the state then shows uninterrupted leadership, the high watermark was
-	// this leader's.
+	// Load the high watermark before the state. If the state then shows that this node has led without interruption, the
+	// high watermark can't have come from another leader.
 	return p.highWatermark.Load() > offset && p.state.Load().ledSince(leaderEpoch) && p.afterCommit() == nil
 }
 

@@ -14,7 +14,7 @@ func (p *Partition) Append(r AppendRequest) (storage.AppendInfo, error) {
 }
 
 // AppendBatches appends up to storage.MaxBatchesPerAppend batches in order. It sets done[i] to the result of rs[i], as
-// if Append had been called for each in turn. The requests differ only in Batch and Verified.
+// if Append had been called for each in turn. The requests may differ only in Batch and Verified.
 func (p *Partition) AppendBatches(rs []AppendRequest, done []storage.Appended) {
 	l, err := p.logFor(rs[0].Origin)
 	if err != nil {
@@ -32,7 +32,8 @@ func (p *Partition) AppendBatches(rs []AppendRequest, done []storage.Appended) {
 	}
 }
 
-// recordRejected records that these batches were rejected, which means that their producers will retry them.
+// recordRejected tells the log that these batches were rejected, so that it doesn't let later batches of the same
+// producers overtake the retries.
 func recordRejected(l *storage.Log, rs []AppendRequest) {
 	for i := range rs {
 		if rs[i].Origin == storage.OriginClient {
@@ -150,9 +151,9 @@ func (p *Partition) appended(l *storage.Log, r *AppendRequest, info storage.Appe
 	bytes := int64(info.Bytes)
 	rolled := info.FirstOffset > info.LogStartOffset && l.SegmentBaseOf(info.LastOffset) >= info.FirstOffset
 	if r.Origin != storage.OriginClient || rolled {
-		// 0 makes every delayed fetch check the partition, regardless of fetch.min.bytes. A transaction marker can advance
-		// the last stable offset past earlier records, and a segment roll completes all delayed fetches (rule FETCH-10 in
-		// docs/contributing/kafka-rules.md).
+		// Report 0 bytes, which makes every delayed fetch check the partition regardless of fetch.min.bytes. That is needed
+		// because a transaction marker can advance the last stable offset past earlier records, and because a segment roll
+		// completes all delayed fetches (rule FETCH-10 in docs/contributing/kafka-rules.md).
 		bytes = 0
 	}
 	w.readable = p.leader.appended(info.LastOffset+1, bytes)
@@ -161,7 +162,7 @@ func (p *Partition) appended(l *storage.Log, r *AppendRequest, info storage.Appe
 	}
 	// A concurrent append of a later batch may have got here first, and already moved the high watermark past this batch.
 	if p.leader.highWatermark != before || info.LastOffset < before {
-		p.committed(l, w)
+		p.publishHighWatermark(l, w)
 		return
 	}
 	p.endWatchers.collect(w)

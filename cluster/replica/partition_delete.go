@@ -38,8 +38,8 @@ func (p *Partition) DeleteRecords(before int64) (DeletedRecords, error) {
 }
 
 // advanceLogStart validates the offset and makes it the log start offset. For a tiered partition, only the controller
-// can advance the log start offset. In that case advanceLogStart changes nothing, and returns the partition state
-// against which the offset was validated, for the caller's request to the controller.
+// can advance the log start offset. In that case advanceLogStart changes nothing and returns the partition state in
+// tiered. The caller sends the request to the controller with that state's leader epoch.
 func (p *Partition) advanceLogStart(l *storage.Log, before int64) (d DeletedRecords, tiered *partitionState, moved bool,
 	err error) {
 	p.leadership.RLock()
@@ -110,8 +110,8 @@ func (p *Partition) UnwatchStarts(w Watcher) {
 	p.mu.Unlock()
 }
 
-// startsMoved collects the watchers of the low watermark. mu is held.
-func (p *Partition) startsMoved(w *wakeups) {
+// collectStartWatchers collects the watchers of the low watermark. mu is held.
+func (p *Partition) collectStartWatchers(w *wakeups) {
 	held.Check(&p.mu)
 	p.startWatchers.collect(w)
 }

@@ -9,17 +9,17 @@ import (
 	"github.com/kbroker/kbroker/storage/batch"
 )
 
-// A partition can be a mirror of a partition in another cluster. Its leader then appends the batches that it has
-// fetched from the source, with their original offsets and leader epochs, and local followers replicate as usual. This
-// cluster's own leader epochs are not written to the log until mirroring has ended (metadata.Sealed), so the source's
-// epochs and offsets identify the same records on every replica.
+// A partition can be a mirror of a partition in another cluster, the source. The mirror's leader appends the batches
+// that it has fetched from the source, with their original offsets and leader epochs, and local followers replicate as
+// usual. This cluster's own leader epochs are not written to the log until mirroring has ended (metadata.Sealed). As a
+// result, the source's epochs and offsets identify the same records on every replica.
 
 var (
 	// ErrEpochAhead is the error for batches whose leader epoch is higher than the partition's. The controller must raise
 	// the partition's epoch first.
 	ErrEpochAhead = errors.New("the source's leader epoch is higher than the mirror partition's")
 	// ErrMirrorMoved means that the log no longer ends at the position that the caller expects.
-	ErrMirrorMoved = errors.New("the mirror partition's log end offset has changed unexpectedly")
+	ErrMirrorMoved = errors.New("the mirror partition's log changed during a fetch from the source cluster")
 	// errNoMarker wraps the error that coordinators interpret as "this partition needs no marker".
 	errNoMarker = fmt.Errorf("%w: a mirror partition does not accept this cluster's transaction markers", storage.ErrInvalidProducerEpoch)
 )
@@ -60,9 +60,9 @@ func (p *Partition) leadsMirror() (*partitionState, error) {
 	return s, err
 }
 
-// continues returns the partition's state if this node leads a mirror partition whose log ends at the given position.
-// The leadership lock is held.
-func (p *Partition) continues(l *storage.Log, from MirrorPosition) (*partitionState, error) {
+// checkMirrorPosition returns the partition's state if this node leads a mirror partition whose log ends at the given
+// position. The leadership lock is held.
+func (p *Partition) checkMirrorPosition(l *storage.Log, from MirrorPosition) (*partitionState, error) {
 	s, err := p.leadsMirror()
 	if at := positionOf(l); err == nil && (at.End != from.End || at.LastEpoch != from.LastEpoch && at.LastEpoch >= 0) {
 		err = ErrMirrorMoved
@@ -86,7 +86,7 @@ func (p *Partition) AppendMirrored(from MirrorPosition, records []byte) error {
 func (p *Partition) appendMirrored(l *storage.Log, from MirrorPosition, records []byte, w *wakeups) error {
 	p.leadership.RLock()
 	defer p.leadership.RUnlock()
-	s, err := p.continues(l, from)
+	s, err := p.checkMirrorPosition(l, from)
 	if err != nil {
 		return err
 	}
@@ -111,8 +111,8 @@ func (p *Partition) appendMirrored(l *storage.Log, from MirrorPosition, records 
 	return nil
 }
 
-// TruncateMirror truncates the mirror to the point where it diverges from the source. The source parameter is the end
-// of the mirror's last epoch in the source's log.
+// TruncateMirror truncates the mirror to the point where it diverges from the source. The parameter source is the
+// result of looking up the mirror's last leader epoch in the source's log.
 func (p *Partition) TruncateMirror(from MirrorPosition, source storage.EpochEnd) error {
 	return p.rewindMirror(from, func(l *storage.Log) error {
 		return l.TruncateTo(max(truncationOffset(source, from.End, l.EndOffsetForEpoch), 0))
@@ -133,7 +133,7 @@ func (p *Partition) rewindMirror(from MirrorPosition, remove func(*storage.Log) 
 	}
 	w := wakeups{err: ErrNotLeader}
 	p.leadership.Lock()
-	s, err := p.continues(l, from)
+	s, err := p.checkMirrorPosition(l, from)
 	if err == nil {
 		err = remove(l)
 		p.mu.Lock()
@@ -141,7 +141,7 @@ func (p *Partition) rewindMirror(from MirrorPosition, remove func(*storage.Log) 
 		p.highWatermark.Store(max(min(p.highWatermark.Load(), l.LogEndOffset()), l.LogStartOffset()))
 		p.leads = false
 		p.applyRole(l, s, &w)
-		p.committed(l, &w)
+		p.publishHighWatermark(l, &w)
 		p.mu.Unlock()
 	}
 	p.leadership.Unlock()
@@ -185,9 +185,9 @@ func (s *partitionState) checkMirrorAppend(topic string, origin storage.Origin) 
 	return metadata.ReadOnlyMirrorError(topic, s.link)
 }
 
-// mirrorDivergence is like divergence, for a follower of a mirror partition. The follower may have been the leader
-// before, and may have records with source epochs that this leader's log hasn't reached. The follower must truncate
-// those records, because the source's log may have diverged since they were fetched.
+// mirrorDivergence is like divergence, for a follower of a mirror partition. If the follower used to be the leader, it
+// may have mirrored records from a newer source epoch than any in this leader's log. The follower must truncate those
+// records, because the source may have truncated them since.
 func mirrorDivergence(l *storage.Log, v view, offset int64, lastFetchedEpoch int32) (*storage.EpochEnd, error) {
 	switch latest := l.LatestEpoch(); {
 	case latest < 0:

@@ -9,28 +9,29 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
-// After a crash, everything after a log's recovery point has to be read again, which can take minutes. Only callers
-// that work on this single partition wait for the recovery. Callers that also work on other partitions get
-// ErrRecovering and retry. Metadata that arrives during the recovery is applied once the log is open (see activate).
+// After a crash, everything after a log's recovery point has to be read again, which can take minutes. A caller that
+// needs only this partition waits for the recovery. A caller that handles several partitions gets ErrRecovering and
+// retries, so that its other partitions aren't delayed. Metadata that arrives during the recovery is applied once the
+// log is open (see activate).
 
 // recovery is the state of log recovery after a crash, shared by all partitions of a node.
 type recovery struct {
-	slots       chan struct{}     // limits how many logs are opened in the background
-	clientsGone chan struct{}     // closed once client requests no longer wait for recovery
-	opened      *wake.Broadcaster // broadcast after each attempt to open a log
+	slots           chan struct{}     // limits how many logs are opened in the background
+	clientWaitEnded chan struct{}     // closed once client requests no longer wait for recovery
+	opened          *wake.Broadcaster // broadcast after each attempt to open a log
 }
 
 // Recover tells the Host that the previous process crashed, so opening a log may take minutes. The parameter limits how
 // many logs are opened in the background at a time.
 func (h *Host) Recover(parallel int) {
-	h.recovery = &recovery{slots: make(chan struct{}, parallel), clientsGone: make(chan struct{}),
+	h.recovery = &recovery{slots: make(chan struct{}, parallel), clientWaitEnded: make(chan struct{}),
 		opened: wake.NewBroadcaster()}
 }
 
 // EndRecoveryWait ends the period in which client requests wait for logs that are being recovered; see RecoveryWait.
 func (h *Host) EndRecoveryWait() {
 	if h.recovery != nil {
-		close(h.recovery.clientsGone)
+		close(h.recovery.clientWaitEnded)
 	}
 }
 
@@ -54,7 +55,7 @@ func (p *Partition) Log() (*storage.Log, error) {
 	if p.BehindTier() {
 		p.host.notifyRoleChange(p)
 	}
-	if p.recovers() {
+	if p.needsRecovery() {
 		p.host.recovery.opened.Broadcast()
 		if err == nil && p.host.OnOpen != nil {
 			p.host.OnOpen(p)
@@ -63,8 +64,8 @@ func (p *Partition) Log() (*storage.Log, error) {
 	return l, err
 }
 
-// recovers reports whether opening the log may take minutes.
-func (p *Partition) recovers() bool { return p.host.recovery != nil && !p.IsNew }
+// needsRecovery reports whether opening the log may take minutes.
+func (p *Partition) needsRecovery() bool { return p.host.recovery != nil && !p.IsNew }
 
 // ErrRecovering is returned to callers that don't wait for a log that is being recovered.
 var ErrRecovering = fmt.Errorf("%w: its log is still being recovered", ErrNotLeader)
@@ -77,7 +78,7 @@ var ErrDirMissing = fmt.Errorf("%w: its data directory is missing", ErrNotLeader
 // minutes, logNoWait starts opening it in the background, and returns either ErrRecovering or the reason why the last
 // attempt failed.
 func (p *Partition) logNoWait() (*storage.Log, error) {
-	if !p.recovers() || p.opened.Load() != nil || p.offline.Load() != nil {
+	if !p.needsRecovery() || p.opened.Load() != nil || p.offline.Load() != nil {
 		return p.Log()
 	}
 	if err := p.state.Load().err; err != nil {
@@ -120,7 +121,7 @@ func (p *Partition) logForClient() (*storage.Log, error) {
 		}
 		select {
 		case <-changed:
-		case <-p.host.recovery.clientsGone:
+		case <-p.host.recovery.clientWaitEnded:
 			return nil, err
 		}
 	}
@@ -209,7 +210,7 @@ func (p *Partition) activate(l *storage.Log, w *wakeups) error {
 		return s.err
 	}
 	if p.pendingSettings != nil {
-		p.setUp(l, p.pendingSettings)
+		p.applySettings(l, p.pendingSettings)
 		p.pendingSettings = nil
 	}
 	checked := *s
@@ -246,13 +247,13 @@ func (p *Partition) Configure(s *LogSettings) {
 	p.activateMu.Lock()
 	defer p.activateMu.Unlock()
 	if l := p.opened.Load(); l != nil {
-		p.setUp(l, s)
+		p.applySettings(l, s)
 	} else {
 		p.pendingSettings = s
 	}
 }
 
-func (p *Partition) setUp(l *storage.Log, s *LogSettings) {
+func (p *Partition) applySettings(l *storage.Log, s *LogSettings) {
 	p.SetFlush(s.Log)
 	l.SetConfig(s.Log)
 	l.SetProducerExpiry(s.ProducerExpiryMillis)

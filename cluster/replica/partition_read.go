@@ -43,9 +43,10 @@ type view struct {
 
 // view loads each offset once. The order of the loads makes the offsets consistent:
 //
-//   - The log start never passes a high watermark that is loaded after it.
-//   - A transaction that begins after the high watermark was loaded starts at a higher offset. One that ends between
-//     the two loads is already committed or aborted. So no transaction is open below the smaller of the two offsets.
+//   - The log start offset is loaded before the high watermark, so it can't be the larger of the two.
+//   - The high watermark is loaded before the first unstable offset. A transaction that begins between these two loads
+//     starts at or above the high watermark, and one that ends between them is already committed or aborted. So no
+//     transaction is open below the smaller of the two offsets.
 func (p *Partition) view(l *storage.Log) view {
 	var v view
 	v.start, v.localStart, v.remote = p.starts(l)
@@ -158,7 +159,7 @@ func (p *Partition) read(l *storage.Log, v view, r *ReadRequest) (result ReadRes
 }
 
 // CountSent adds to the metric of bytes sent to readers. The Read method can't count those bytes, because a long poll
-// calls it more than once.
+// calls Read several times and sends only the last result.
 func (p *Partition) CountSent(bytes int64) { p.stats.BytesOut.Add(bytes) }
 
 // Offsets returns a consistent snapshot of the log start offset, high watermark and last stable offset, or zeros if the
@@ -208,7 +209,7 @@ var noTimestampOffset = storage.TimestampOffset{Offset: -1, TimestampMillis: -1,
 func (p *Partition) OffsetsKnown() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.leads && p.leader.behind() {
+	if p.leads && p.leader.highWatermarkUncertain() {
 		return ErrOffsetNotAvailable
 	}
 	return nil
@@ -281,7 +282,8 @@ func (p *Partition) Producers() []storage.ProducerInfo {
 }
 
 // TxnPoint reports whether a producer has an open transaction with the given producer epoch in this partition. It also
-// returns the producer's state in the log, which must be passed to the append of the next transactional record.
+// returns the producer's current state in the log. Pass that state as AppendRequest.Verified when appending the
+// producer's next transactional batch.
 func (p *Partition) TxnPoint(producerID int64, epoch int16, sequence int32) (point storage.TxnPoint, ongoing bool) {
 	l, err := p.Log()
 	if err != nil {

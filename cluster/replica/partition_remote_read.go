@@ -12,8 +12,8 @@ import (
 
 // Errors of reads from tiered storage.
 var (
-	// ErrRemotePending means that the data is being downloaded. The partition then wakes its watchers, and the call has
-	// to be repeated. Callers that may block use AwaitRemote.
+	// ErrRemotePending means that the data is being downloaded. When the download completes, the partition wakes its
+	// watchers, and the caller must repeat the call. Callers that can block may use AwaitRemote instead.
 	ErrRemotePending = object.ErrPending
 	// ErrRemoteThrottled is a special case of ErrRemotePending: the download is delayed because the broker's fetch quota
 	// is exceeded.

@@ -10,8 +10,8 @@ import (
 )
 
 // ErrOffsetMovedToTieredStorage means that a follower has requested an offset that is only in tiered storage. The
-// leader never sends such records to followers. The result that comes with the error has the high watermark and the log
-// start offset.
+// leader never sends such records to followers. The ReadResult that is returned with this error has a valid high
+// watermark and log start offset.
 var ErrOffsetMovedToTieredStorage = errors.New("offset moved to tiered storage")
 
 // ReplicaRead is a follower's fetch request for one partition.
@@ -106,7 +106,7 @@ func (p *Partition) replicaFetched(l *storage.Log, r ReplicaRead, w *wakeups) (R
 	if diverging == nil {
 		before := p.leader.highWatermark
 		if member.start != r.LogStart {
-			p.startsMoved(w)
+			p.collectStartWatchers(w)
 		}
 		if r.Again {
 			p.leader.recordRepeatedFetch(p.host.NowMillis(), r.ReplicaID, r.Offset, p.host.full(r.ReplicaID))
@@ -230,7 +230,7 @@ func (p *Partition) Replicated(leaderEpoch int32, records []byte, highWatermark,
 			if err := p.host.admit(storage.OriginCoordinator, len(records)); err != nil {
 				return err
 			}
-			if err := p.startBefore(l, records, &w); err != nil {
+			if err := p.resetToBatchStart(l, records, &w); err != nil {
 				return err
 			}
 			if _, err := l.AppendAsFollower(p.host.wallMillis(), records); err != nil {
@@ -244,10 +244,10 @@ func (p *Partition) Replicated(leaderEpoch int32, records []byte, highWatermark,
 	return err
 }
 
-// startBefore handles an empty log whose start offset is in the middle of the first batch in records, which can happen
-// after DeleteRecords on the leader. It resets the log to the base offset of that batch. The leader's log start offset
-// is applied after the batch is appended.
-func (p *Partition) startBefore(l *storage.Log, records []byte, w *wakeups) error {
+// resetToBatchStart handles an empty log whose start offset is in the middle of the first batch in records, which can
+// happen after DeleteRecords on the leader. It resets the log to the base offset of that batch. The leader's log start
+// offset is applied after the batch is appended.
+func (p *Partition) resetToBatchStart(l *storage.Log, records []byte, w *wakeups) error {
 	h, err := batch.ParseHeader(records)
 	if end := l.LogEndOffset(); err != nil || h.BaseOffset >= end || h.BaseOffset < 0 || l.LogStartOffset() < end {
 		return nil //nolint:nilerr // the append reports the error
@@ -331,8 +331,9 @@ func (p *Partition) StartAt(leaderEpoch int32, offset int64) error {
 	return err
 }
 
-// lowerHighWatermark lowers the high watermark before the log is truncated below it: readers must not see offsets of
-// removed records. This only happens when committed records are lost anyway.
+// lowerHighWatermark lowers the high watermark before the log is truncated below it, so that readers don't see the
+// offsets of removed records. A log is truncated below its high watermark only when committed records have been lost,
+// for example in an unclean election.
 func (p *Partition) lowerHighWatermark(l *storage.Log, end int64, w *wakeups) {
 	if p.highWatermark.Load() > end {
 		p.setFollowerHighWatermark(l, end, w)

@@ -30,12 +30,12 @@ func (p *Partition) nextState(old *partitionState, info *metadata.PartitionInfo,
 // epoch and the log cannot store that epoch, the log fails and accepts no more appends.
 func (p *Partition) Update(info *metadata.PartitionInfo, minInSyncReplicas int) {
 	var w wakeups
-	p.take(info, minInSyncReplicas, &w)
+	p.applyMetadata(info, minInSyncReplicas, &w)
 	p.wake(&w)
 	p.host.notifyRoleChange(p)
 }
 
-func (p *Partition) take(info *metadata.PartitionInfo, minInSyncReplicas int, w *wakeups) {
+func (p *Partition) applyMetadata(info *metadata.PartitionInfo, minInSyncReplicas int, w *wakeups) {
 	p.leadership.Lock()
 	defer p.leadership.Unlock()
 	p.activateMu.Lock()
@@ -104,7 +104,7 @@ func (p *Partition) applyRole(l *storage.Log, s *partitionState, w *wakeups) {
 func (p *Partition) publishLeaderChanges(l *storage.Log, before int64, w *wakeups) {
 	held.Check(&p.mu)
 	if p.leader.highWatermark != before {
-		p.committed(l, w)
+		p.publishHighWatermark(l, w)
 	}
 	if !p.isrQueued && p.leader.propose() {
 		p.isrQueued, w.propose = true, true

@@ -19,7 +19,7 @@ func (p *Partition) SkipTo(offset int64) error {
 		p.highWatermark.Store(l.LogStartOffset())
 		p.leads = false // the positions that the followers have reported are no longer valid
 		p.applyRole(l, s, &w)
-		p.committed(l, &w)
+		p.publishHighWatermark(l, &w)
 		p.mu.Unlock()
 	}
 	p.leadership.Unlock()

@@ -58,7 +58,7 @@ func (p *Partition) synced(l *storage.Log, w *wakeups) (more bool) {
 	before := p.leader.highWatermark
 	w.readable = p.leader.synced(l.DurableEndOffset())
 	if p.leader.highWatermark != before {
-		p.committed(l, w)
+		p.publishHighWatermark(l, w)
 	}
 	return p.leader.unsynced()
 }

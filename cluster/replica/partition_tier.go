@@ -45,7 +45,7 @@ func (s *partitionState) remote() *metadata.RemoteLog {
 func (p *Partition) RemoteLog() *metadata.RemoteLog { return p.state.Load().remote() }
 
 // starts returns the log start offset, the local log start offset and the remote log. The local log start offset is
-// loaded first, which guarantees that the remote log has everything that was deleted locally.
+// loaded first, which guarantees that the returned remote log includes every segment that was deleted locally.
 func (p *Partition) starts(l *storage.Log) (start, localStart int64, remote *metadata.RemoteLog) {
 	localStart = l.LogStartOffset()
 	remote = p.RemoteLog()
@@ -82,8 +82,8 @@ func reportLogStart(remote *metadata.RemoteLog, done []storage.Appended) {
 }
 
 // CopiedEnd returns the offset below which the local log may be deleted, because the object store has the same records.
-// After an unclean election a follower may have different records at those offsets. It keeps them until it has
-// truncated its log.
+// After an unclean election, a follower may have different records at those offsets than the object store. CopiedEnd
+// then returns 0 until the follower has truncated its log.
 func (p *Partition) CopiedEnd() int64 {
 	l, remote := p.opened.Load(), p.RemoteLog()
 	if l == nil || remote == nil || p.host.Tier == nil || !p.host.Tier.Verified() {
@@ -165,9 +165,9 @@ func (p *Partition) TieredLeader() (LeaderView, bool) {
 		LastStable: v.lastStable}, true
 }
 
-// lacksRemoteEnd reports whether a log is empty and must be reset to the end of the remote log, either because it ends
-// before the remote log does, or because a crash interrupted an earlier reset.
-func lacksRemoteEnd(l *storage.Log, remote *metadata.RemoteLog) bool {
+// needsResetToRemoteEnd reports whether a log is empty and must be reset to the end of the remote log, either because
+// it ends before the remote log does, or because a crash interrupted an earlier reset.
+func needsResetToRemoteEnd(l *storage.Log, remote *metadata.RemoteLog) bool {
 	if remote.Empty() || l.LogStartOffset() < l.LogEndOffset() {
 		return false
 	}
@@ -175,14 +175,14 @@ func lacksRemoteEnd(l *storage.Log, remote *metadata.RemoteLog) bool {
 	return end < last.End || end == last.End && last.LastEpoch >= 0 && l.EpochOf(end-1) < 0
 }
 
-// contradicts reports whether a local log is inconsistent with the remote log: it is shorter, or has different records
-// at the remote log's end. That happens after an unclean election or a power failure. The remote log takes precedence,
-// because it has only committed records.
-func contradicts(l *storage.Log, remote *metadata.RemoteLog) bool {
+// conflictsWithRemote reports whether a local log is inconsistent with the remote log: it is shorter, or has different
+// records at the remote log's end. That happens after an unclean election or a power failure. The remote log takes
+// precedence, because it has only committed records.
+func conflictsWithRemote(l *storage.Log, remote *metadata.RemoteLog) bool {
 	switch {
 	case remote == nil:
 		return false
-	case l.LogEndOffset() < max(remote.Start, remote.End), lacksRemoteEnd(l, remote):
+	case l.LogEndOffset() < max(remote.Start, remote.End), needsResetToRemoteEnd(l, remote):
 		return true
 	case remote.Empty() || l.LogStartOffset() >= remote.End:
 		return false
@@ -203,13 +203,13 @@ func contradicts(l *storage.Log, remote *metadata.RemoteLog) bool {
 func (p *Partition) skipsRemote(l *storage.Log, s *partitionState) bool {
 	remote := s.remote()
 	return !remote.Empty() && s.info.LeaderEpoch >= p.noSkipBefore.Load() &&
-		(lacksRemoteEnd(l, remote) || l.LogEndOffset() < remote.End && p.host.full(p.host.NodeID))
+		(needsResetToRemoteEnd(l, remote) || l.LogEndOffset() < remote.End && p.host.full(p.host.NodeID))
 }
 
 // checkTier prevents a newly elected leader from leading if its log contradicts the remote log. It must be called
 // before s is published.
 func (s *partitionState) checkTier(l *storage.Log) {
-	if s.since >= 0 && contradicts(l, s.remote()) {
+	if s.since >= 0 && conflictsWithRemote(l, s.remote()) {
 		s.since, s.behindTier = -1, true
 	}
 }
@@ -243,7 +243,7 @@ func (p *Partition) leadFrom(l *storage.Log, before *partitionState, end *Remote
 	p.activateMu.Lock()
 	defer p.activateMu.Unlock()
 	s := *p.state.Load()
-	// Only this node changes the remote log in its leader epoch, except that tiering may be disabled.
+	// During its leader epoch, only this node can change the remote log. The exception is that tiering may be disabled.
 	if !s.behindTier || s.info.LeaderEpoch != before.info.LeaderEpoch || s.remote() != before.remote() {
 		return nil
 	}
@@ -251,7 +251,7 @@ func (p *Partition) leadFrom(l *storage.Log, before *partitionState, end *Remote
 		end = &RemoteEnd{Offset: max(s.remote().Start, s.remote().End)}
 	}
 	if end.Offset != max(s.remote().Start, s.remote().End) {
-		// The end offset was loaded from newer metadata, which this partition is about to apply. Wait for that.
+		// The end offset comes from newer metadata than this partition has applied. Do nothing now; the caller retries.
 		return nil
 	}
 	if err := p.resetTo(l, end, w); err != nil {

@@ -14,7 +14,7 @@ type ReplicationQuota struct {
 	mu             sync.Mutex
 	limited        bool
 	bytesPerSecond int64
-	paidMicros     int64 // the time at which all bytes recorded so far are within the allowed rate
+	paidMicros     int64 // when the bytes recorded so far will no longer exceed the rate
 }
 
 // unthrottled is the default rate, which means no limit.

@@ -16,7 +16,7 @@ type watcherSet struct {
 	many map[Watcher]struct{} // replaces few while there are too many watchers for a slice
 }
 
-// with adds a watcher, unless the set has it already. As with append, the result replaces the set.
+// with adds a watcher, unless the set has it already. As with append, the caller must store the returned set.
 func (s *watcherSet) with(w Watcher) *watcherSet {
 	if s == nil {
 		s = &watcherSet{}

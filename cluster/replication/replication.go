@@ -33,8 +33,8 @@ type Replicator struct {
 	placed   map[fetcher.Key]placedReplica
 	fetchers map[int32]*leaderFetcher
 	syncing  map[fetcher.Key]bool // partitions whose log is being fsynced before fetching starts
-	// truncating holds the partitions whose log is being truncated. If the value isn't nil, the partition is queued again
-	// afterwards.
+	// truncating holds the partitions whose log is being truncated. If an entry's value isn't nil, that partition is
+	// queued again once the truncation has finished.
 	truncating map[fetcher.Key]*replica.Partition
 	running    sync.WaitGroup
 }
@@ -75,7 +75,7 @@ const (
 	// replicaSyncs is how many follower logs are fsynced concurrently.
 	replicaSyncs = 16
 	// keepBufferResponses is the number of consecutive small responses after which a fetcher frees its large read buffer.
-	// On an idle connection, that many responses take 16 s.
+	// On an idle connection with the default replica.fetch.wait.max.ms, that takes 16 s.
 	keepBufferResponses = 32
 	// maxResponseOverheadBytes is the maximum size of a response, excluding its records.
 	maxResponseOverheadBytes = 32 << 20

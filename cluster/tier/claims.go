@@ -14,18 +14,20 @@ import (
 	"github.com/kbroker/kbroker/internal/objectstore"
 )
 
-// A copy of a data directory has the same store ID as the original, so retention in the copy would delete objects that
-// the original still lists. To detect this, each sweeper (the broker that deletes a cluster's objects) claims the
-// store: it commits a random token to the metadata, and then writes an object named after the token. A sweeper that
-// finds a token which is not in its metadata stops deleting and writes a new token, which stops the other cluster's
-// sweeper too. A new sweeper allows time for such a response before its first deletion.
+// A cluster that is started from a copy of another cluster's data directories has the same store ID, and so uses the
+// same objects. Its retention would delete objects that the original cluster still needs. To detect this, each sweeper
+// (the broker that deletes a cluster's objects) claims the store: it commits a random token to the metadata, and then
+// writes an object named after the token. If a sweeper finds a token that is not in its own metadata, it stops
+// deleting. It also writes a new token, so that the other cluster's sweeper finds an unknown token and stops too. A new
+// sweeper delays its first deletion, to give another cluster time to write that token.
 //
-// This protects an original that is running, or that has been restarted since it was copied. If the original has been
-// down ever since, the copy is indistinguishable from a data directory that was moved.
+// This protects the original cluster if it is running, or has been restarted since it was copied. If it has been down
+// ever since, the copy can't be told apart from a data directory that was moved.
 
 const (
 	claimsDir = "claims"
-	// claimGraceRounds is how long a new sweeper waits for another cluster to respond to its claim, in task intervals.
+	// claimGraceRounds is how long a new sweeper waits for another cluster to respond to its claim, in multiples of
+	// remote.log.manager.task.interval.ms.
 	claimGraceRounds = 3
 )
 

@@ -19,20 +19,21 @@ import (
 
 const (
 	// objectBytes is the size of the objects into which a local segment is split. The last object may have up to
-	// maxLastObjectBytes, so that a small remainder doesn't need a request of its own.
+	// maxLastObjectBytes, so that a small remainder doesn't need an upload of its own.
 	objectBytes        = 32 << 20
 	maxLastObjectBytes = 48 << 20
 	// readBytes is how much is read from the log at a time, and the unit of the copy quota.
 	readBytes = 1 << 20
-	// putAttempts is the number of attempts to upload an object. After that, the whole segment is retried in the next
-	// round.
+	// putAttempts is the number of attempts to upload an object. If all fail, the whole segment is retried later, normally
+	// after remote.log.manager.task.interval.ms.
 	putAttempts = 3
 	putBackoff  = 50 * time.Millisecond
-	// minUploadRate, in bytes per second, determines the deadline of an upload.
+	// minUploadRate is the slowest tolerated upload rate, in bytes per second. An upload's timeout is derived from it.
 	minUploadRate = 64 << 10
 	// urgentTime is how long remote.copy.lag.* is ignored after a call of CopyUrgently.
 	urgentTime = 5 * time.Second
-	// minFollowerRollBytes is the minimum size of an active segment that is rolled because a follower's disk is full.
+	// minFollowerRollBytes is the size that the leader's active segment must have before a follower's full disk causes it
+	// to be rolled.
 	minFollowerRollBytes = 1 << 20
 )
 
@@ -268,8 +269,7 @@ func (m *Manager) copyNext(ctx context.Context, p *replica.Partition) (copied bo
 		return false, err
 	}
 	// From here on the objects may become part of the remote log, even if the operation returns an error. So this upload
-	// must not delete them. If they end up unused, the sweeper (the broker that deletes the cluster's unused objects)
-	// does.
+	// must not delete them. If they end up unused, they are deleted later (see sweeper.go).
 	err = m.do(ctx, metadata.AppendRemoteSegments{RemoteLogChange: changeOf(p, v.LeaderEpoch), StoreID: u.storeID,
 		Segments: u.sent})
 	return err == nil, err
@@ -305,14 +305,14 @@ func (u *upload) send(ctx context.Context) error {
 }
 
 // build reads batches from the log into an object. It starts at the given base offset, and reads about limit bytes. The
-// parameter named left is the number of bytes that the segment has from the base offset to its end.
+// parameter left is the number of bytes from the base offset to the end of the segment.
 func (u *upload) build(ctx context.Context, base, limit, left int64) (s metadata.RemoteSegment, data []byte,
 	err error) {
 	l, w := u.leader.Log, object.NewWriter(u.object.Bytes)
 	s = metadata.RemoteSegment{Base: base, End: base, LeaderEpoch: u.leader.LeaderEpoch, Version: u.leader.Remote.Version,
 		Nonce: rand.Uint64(), CopiedMillis: u.m.cfg.Clock.NowMillis()}
-	// After the last expected byte, the loop continues to the segment's end offset: compaction may have left a gap there,
-	// which can only be detected by a read that returns nothing.
+	// Once all of the segment's bytes have been read, keep looping until its end offset is reached. Compaction may have
+	// left an offset gap at the end, which shows only as a read that returns nothing.
 	for s.End < u.segment.End && (s.Bytes < limit || s.Bytes >= left) {
 		if err := u.awaitQuota(ctx); err != nil {
 			return s, nil, err

@@ -54,7 +54,7 @@ type Manager struct {
 	log      *slog.Logger
 	interval time.Duration // remote.log.manager.task.interval.ms
 	started  time.Time
-	// stopped is canceled when Run's context is canceled. It is used by work that runs outside Run's goroutines.
+	// stopped is canceled when Run's context is canceled. It is the context for work that runs outside Run's goroutines.
 	stopped context.Context //nolint:containedctx // the Manager's lifetime
 	stop    context.CancelFunc
 
@@ -65,9 +65,10 @@ type Manager struct {
 	counts  counters
 	// uploads and stateLoads are semaphores that limit concurrent uploads and downloads of producer state.
 	uploads, stateLoads chan struct{}
-	// urgentUntil is the time until which remote.copy.lag.* is ignored, as a duration since the time in the started field.
+	// urgentUntil is the time until which remote.copy.lag.* is ignored, in nanoseconds since Manager.started.
 	urgentUntil atomic.Int64
-	// elected signals that a partition may be waiting for LeadFromRemoteEnd.
+	// elected signals that this broker may have been elected leader of a partition whose log must first be reset (see
+	// takeoverLoop).
 	elected chan struct{}
 	running sync.WaitGroup
 

@@ -14,9 +14,10 @@ import (
 	"github.com/kbroker/kbroker/internal/objectstore"
 )
 
-// A broker that was started with a different location than the other brokers, such as a directory on its own disk, must
-// neither upload segments nor assume that it can read the segments that they uploaded. To detect this, a cluster writes
-// a marker object when it first needs the store, and each broker checks that it can read the marker.
+// A broker may be started with a different --tiered-storage location than the other brokers, such as a directory on its
+// own disk. That broker must not upload segments, or assume that it can read the segments that the others uploaded. To
+// detect this, a cluster writes a marker object when it first needs the store, and each broker checks that it can read
+// the marker.
 
 const (
 	markerName = "marker"
@@ -37,8 +38,8 @@ type marker struct {
 	// busy is a lock that is held during a check. It guards the fields below.
 	busy chan struct{}
 	// proposed is the store ID for which this process has written a marker. settled is set once the controller has decided
-	// whether to use that ID. A process proposes only one ID, so that brokers with different stores don't replace each
-	// other's IDs forever.
+	// whether to use that ID. A process proposes only one ID. Otherwise, brokers with different stores would keep
+	// replacing each other's IDs.
 	proposed string
 	settled  bool
 }

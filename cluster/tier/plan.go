@@ -110,9 +110,9 @@ const (
 	objectPending
 	// objectGarbage means that the object isn't part of a remote log and never will be.
 	objectGarbage
-	// objectForeign means that the object has a version or leader epoch that this cluster has not reached. It was written
-	// by another cluster that started from a copy of this cluster's data directories, or before the metadata was rolled
-	// back.
+	// objectForeign means that the object has a version or leader epoch that this cluster has not reached. Either another
+	// cluster wrote it after starting from a copy of this cluster's data directories, or this cluster wrote it and its
+	// metadata was later rolled back.
 	objectForeign
 )
 
@@ -143,8 +143,8 @@ func sameObject(a, b metadata.RemoteSegment) bool {
 		a.Nonce == b.Nonce
 }
 
-// removedSegments returns the segments that the first remote log has and the second one doesn't. Segments are only ever
-// removed from the start of a remote log.
+// removedSegments returns the segments that a change removed from a remote log, given the log before and after the
+// change. Segments are only ever removed from the start of a remote log.
 func removedSegments(before, after *metadata.RemoteLog) []metadata.RemoteSegment {
 	if before.Empty() {
 		return nil

@@ -67,7 +67,7 @@ func (m *Manager) loadState(ctx context.Context, p *replica.Partition,
 			break
 		}
 		m.counts.stateErrors.Add(1)
-		if !lost(err) {
+		if !isMissingOrCorrupt(err) {
 			return state, err
 		}
 	}
@@ -84,7 +84,7 @@ func (m *Manager) loadState(ctx context.Context, p *replica.Partition,
 	return state, nil
 }
 
-func lost(err error) bool {
+func isMissingOrCorrupt(err error) bool {
 	return errors.Is(err, objectstore.ErrNotFound) || errors.Is(err, objectstore.ErrRange) ||
 		errors.Is(err, object.ErrCorrupt) || errors.Is(err, storage.ErrBadResumeState)
 }
@@ -113,8 +113,8 @@ func (m *Manager) takeoverLoop(ctx context.Context) {
 		if err := g.Wait(); err == nil {
 			m.counts.takeoverFailure.clear()
 		} else if ctx.Err() == nil && m.counts.takeoverFailure.set(err) {
-			m.log.Error("this broker became a partition's leader but cannot continue from the remote log end offset; "+
-				"the partition is offline", "error", err)
+			m.log.Error("this broker became a partition's leader but cannot reset its log to the remote log end "+
+				"offset; the partition is offline until a retry succeeds", "error", err)
 		}
 		select {
 		case <-ctx.Done():
@@ -132,7 +132,7 @@ func (m *Manager) takeOver(ctx context.Context, p *replica.Partition) error {
 	}
 	if v, ok := p.TieredLeader(); ok {
 		m.log.Warn("this broker became leader with a local log that conflicts with tiered storage; discarded the "+
-			"local log and continuing from the remote log end offset",
+			"local log and continued from the remote log end offset",
 			"partition", p.Name().String(), "old_end", before, "new_end", v.Log.LogStartOffset())
 	}
 	return nil

@@ -16,8 +16,8 @@ type Status struct {
 	// from a copy of this cluster's data directories, uses the same objects.
 	Err error
 	// The counters are totals since the broker started. CopyErrors counts segments whose copy failed; the other error
-	// counters count requests. A state request is a download of the producer state, which a replica needs in order to
-	// start at the end of the remote log.
+	// counters count requests. StateRequests counts downloads of producer state, which a replica needs in order to start
+	// at the end of the remote log.
 	CopyBytes, CopyRequests, CopyErrors int64
 	DeleteRequests, DeleteErrors        int64
 	StateRequests, StateErrors          int64
@@ -38,7 +38,7 @@ type PartitionStatus struct {
 	Leader    bool
 	// RemoteEndOffset is the offset after the last copied record, or 0.
 	LogStartOffset, LocalLogStartOffset, RemoteEndOffset int64
-	// LocalBytes and RemoteBytes both include the records that are in both tiers.
+	// Records that are in both tiers count toward both LocalBytes and RemoteBytes.
 	LocalBytes, RemoteBytes int64
 	RemoteSegments          int
 	// CopyLagBytes and CopyLagSegments describe the closed segments that are due but not copied yet. Only the leader sets

@@ -20,7 +20,8 @@ import (
 )
 
 const (
-	// listingRounds is the time between two listings of the store, in task intervals: an hour by default.
+	// listingRounds is the time between two listings of the store, in multiples of remote.log.manager.task.interval.ms.
+	// With the default interval, that is an hour.
 	listingRounds = 120
 	// listTimeout is the deadline of a listing, which can take thousands of requests.
 	listTimeout = 30 * time.Minute
@@ -34,9 +35,9 @@ const (
 )
 
 // sweeper holds the queue of objects to delete. Only one broker of a cluster deletes objects, and that broker is also
-// called the sweeper (see sweeperOf). Most objects are queued when a metadata change removes them. Listings of the
-// store find the rest: uploads that were never appended to a remote log, and objects that a previous sweeper didn't
-// delete.
+// called the sweeper (see sweeperOf). Most objects are queued when a metadata change removes them from a remote log.
+// The sweeper finds the rest by listing the store periodically: uploads that were never appended to a remote log, and
+// objects that a previous sweeper didn't delete.
 type sweeper struct {
 	// active is set while this broker is the cluster's sweeper.
 	active atomic.Bool

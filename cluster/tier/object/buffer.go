@@ -8,13 +8,13 @@ import (
 const (
 	// minMappedBytes is the size from which a buffer is allocated outside the Go heap.
 	minMappedBytes = 256 << 10
-	// maxSpareBuffers is how many block buffers are kept for reuse. A download starts right after the eviction that makes
-	// space for it, so a few are enough.
+	// maxSpareBuffers is how many block buffers are kept for reuse. A few are enough, because a buffer is usually freed by
+	// an eviction just before the next download needs one.
 	maxSpareBuffers = 2
 )
 
-// Buffer is memory for an object or a block. Large buffers are outside the Go heap, because the garbage collector lets
-// the heap grow to twice its live size: on the heap, the cache and the uploads would cost twice their size.
+// Buffer is memory for an object or a block. Large buffers are allocated outside the Go heap. The garbage collector
+// lets the heap grow to twice its live size, so on the heap, the cache and the uploads would use twice as much memory.
 type Buffer struct {
 	// Bytes must not be accessed after Free.
 	Bytes   []byte

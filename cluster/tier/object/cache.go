@@ -9,16 +9,16 @@ import (
 )
 
 const (
-	// demandGrace is how long a newly downloaded entry is protected from eviction, even if its space is needed for an
-	// entry that a reader is waiting for. Without this protection, when more partitions are being read than the cache has
-	// blocks, the readers would evict each other's downloads and never get a record.
+	// demandGrace is how long a newly downloaded cache entry is protected from eviction, even if a waiting reader needs
+	// its space. The protection matters when more partitions are being read than the cache has blocks: without it, the
+	// readers would evict each other's downloads and never get a record.
 	demandGrace = time.Second
 	// aheadIdle is how long an entry must have been unused before read-ahead may evict it.
 	aheadIdle = 5 * time.Second
 	// maxIdle is how long an unused entry is kept, so that an idle broker frees the memory.
 	maxIdle = time.Minute
-	// minEntryBytes is the minimum size that an entry is charged for. It covers the entry's overhead and limits the number
-	// of entries.
+	// minEntryBytes is the minimum size that an entry counts toward the cache's limit. It covers the entry's overhead and
+	// bounds the number of entries.
 	minEntryBytes = 4 << 10
 )
 
@@ -63,8 +63,8 @@ type entry struct {
 	// demanded is set once a reader needs the entry. Until then, the entry is only being read ahead.
 	demanded bool
 	waiters  []Waiter
-	// window is how many of the following blocks are downloaded in advance. If a reader had to wait for this entry, the
-	// window is quadrupled and stalled is set.
+	// window is how many of the following blocks are read ahead. stalled is set if a reader had to wait for this entry.
+	// The next read of the entry then quadruples the window.
 	window  int
 	stalled bool
 	// consumed is set if the most recent reader has read the entry to its end.
@@ -84,8 +84,9 @@ type cache struct {
 	recent list.List
 }
 
-// reserve charges an entry to the cache before its download starts, and evicts other entries to make space. It returns
-// false if not enough entries can be evicted yet. An entry that is larger than the cache requires an empty cache.
+// reserve adds an entry's size to the cache's usage before its download starts, and evicts other entries to make space.
+// It returns false if not enough entries can be evicted yet. An entry that is larger than the cache is admitted only
+// once the cache is empty.
 func (c *cache) reserve(e *entry, now time.Duration) bool {
 	var victims []*entry
 	excess := c.bytes + min(e.bytes, c.maxBytes) - c.maxBytes
@@ -107,7 +108,7 @@ func (c *cache) reserve(e *entry, now time.Duration) bool {
 	return true
 }
 
-// finish makes an entry evictable, and corrects its size.
+// finish makes a downloaded entry evictable, and replaces its estimated size with the actual size.
 func (c *cache) finish(e *entry, bytes int64, now time.Duration) {
 	bytes = max(bytes, minEntryBytes)
 	c.bytes += bytes - e.bytes

@@ -86,12 +86,12 @@ func (t trailer) appendTo(b []byte) []byte {
 // parseTrailer parses the trailer from the last bytes of a segment's object.
 func parseTrailer(tail []byte, seg metadata.RemoteSegment) (trailer, error) {
 	if int64(len(tail)) < trailerBytes || string(tail[len(tail)-len(magic):]) != magic {
-		return trailer{}, corrupt("it doesn't end with %q", magic)
+		return trailer{}, corrupt("the object doesn't end with the magic bytes %q", magic)
 	}
 	b, be := tail[int64(len(tail))-trailerBytes:], binary.BigEndian
 	t := trailer{be.Uint32(b), be.Uint32(b[4:]), be.Uint32(b[8:]), be.Uint32(b[12:])}
 	if size := seg.Bytes + int64(t.stateBytes) + int64(t.indexBytes) + trailerBytes; size != seg.ObjectBytes {
-		return trailer{}, corrupt("its sections add up to %d bytes instead of %d", size, seg.ObjectBytes)
+		return trailer{}, corrupt("the object's sections add up to %d bytes instead of %d", size, seg.ObjectBytes)
 	}
 	return t, nil
 }
@@ -121,7 +121,7 @@ func parseIndex(tail []byte, t trailer, seg metadata.RemoteSegment) (*index, err
 		position, next = position+block.bytes, block.nextOffset
 	}
 	if position != seg.Bytes {
-		return nil, corrupt("its blocks have %d bytes instead of %d", position, seg.Bytes)
+		return nil, corrupt("the object's blocks have %d bytes instead of %d", position, seg.Bytes)
 	}
 	for i := range x.aborted {
 		x.aborted[i] = storage.AbortedTxn{ProducerID: int64At(b, 0), FirstOffset: int64At(b, 8),

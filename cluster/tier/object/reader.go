@@ -15,12 +15,12 @@ import (
 
 // Errors of a Reader.
 var (
-	// ErrPending means that the read has to be repeated after the log's Waiter has been notified.
+	// ErrPending means that the data isn't available yet. Repeat the read once Log.Waiter has been notified.
 	ErrPending = errors.New("waiting for tiered storage")
 	// ErrThrottled wraps ErrPending, and means that the fetch quota is exceeded.
 	ErrThrottled = fmt.Errorf("%w: remote.log.manager.fetch.max.bytes.per.second is exceeded", ErrPending)
-	// ErrUnavailable is returned for every failed download, including corrupt and missing objects. The records are still
-	// part of the log, and the local disk has not failed.
+	// ErrUnavailable is returned for every failed download, including corrupt and missing objects. It doesn't mean that
+	// the offset is out of range or that the local disk has failed.
 	ErrUnavailable = errors.New("reading from tiered storage failed")
 )
 
@@ -66,7 +66,7 @@ type Config struct {
 	Go func(f func())
 }
 
-// Settings are Kafka's settings for reads from the tier. All must be positive.
+// Settings holds Kafka's configs for reads from tiered storage. All values must be positive.
 type Settings struct {
 	// Downloads is the maximum number of concurrent block downloads, and also of concurrent index downloads. MaxQueued is
 	// how many further downloads may be queued.

@@ -7,8 +7,8 @@ import (
 	"github.com/kbroker/kbroker/storage/batch"
 )
 
-// maxBlockBytes is the maximum size of a block that has more than one batch. Transferring this much from a cloud store
-// takes about as long as the request's latency.
+// maxBlockBytes is the maximum size of a block that has more than one batch. At this size, the transfer time from a
+// cloud store is about equal to the request's latency.
 const maxBlockBytes = 4 << 20
 
 // Writer builds one object in memory.
@@ -33,7 +33,7 @@ func NewWriter(buf []byte) *Writer { return &Writer{data: buf[:0], blockBytes: m
 func (w *Writer) Bytes() int64 { return int64(len(w.data)) }
 
 // Append copies whole batches, whose offsets must be increasing. It returns storage.ErrCorruptMessage for an invalid
-// batch, so that a corrupt local segment never replaces the intact copies on other replicas.
+// batch. If a corrupt segment were uploaded, the other replicas would delete their intact copies.
 func (w *Writer) Append(batches []byte) error {
 	for len(batches) > 0 {
 		h, err := firstBatch(batches)
