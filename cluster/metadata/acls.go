@@ -169,8 +169,8 @@ func (f *ACLFilter) matchesEntry(e ACLEntry) bool {
 		(f.Operation == aclAny || f.Operation == e.Operation) && (f.Permission == aclAny || f.Permission == e.Permission)
 }
 
-// exact returns the resource patterns that the filter can match, if they can be looked up directly. ok is false if the
-// filter must be compared with every pattern.
+// exact returns the resource patterns that the filter can match, if the filter is specific enough to look them up by
+// key. ok is false if the filter must be compared with every pattern.
 func (f *ACLFilter) exact() (patterns []ACLPattern, ok bool) {
 	if f.Name == nil || f.ResourceType == aclAny || f.PatternType == aclPatternMatch {
 		return nil, false

@@ -30,7 +30,7 @@ const (
 // the user.
 type APIError struct {
 	Kafka *kerr.Error
-	// Message is sent to the client. If it is empty, the client gets null, as it does from Kafka for some errors.
+	// Message is sent to the client. If it is empty, the client gets null, which is what Kafka sends for some errors.
 	Message string
 }
 

@@ -3,7 +3,7 @@ package metadata
 import "github.com/twmb/franz-go/pkg/kerr"
 
 // Brokers that run with --tls share one CA. It is stored as configs of a private resource type, so that older brokers
-// keep it. Its configs are
+// preserve it. Its configs are
 //
 //	certificate  the CA certificate, in PEM
 //	key          its private key, which the brokers have encrypted with the cluster's key
@@ -22,8 +22,8 @@ func (i *Image) Authority() (certificate, sealedKey string) {
 	return settings["certificate"], settings["key"]
 }
 
-// AuthorityRestored reports whether the CA comes from a backup and no broker has used it yet. The restored cluster may
-// have a different cluster key, which can't decrypt the CA's private key.
+// AuthorityRestored reports whether the CA comes from a backup and no broker has used it yet. If the restored cluster
+// has a different cluster key than the original, it can't decrypt the CA's private key.
 func (i *Image) AuthorityRestored() bool {
 	return i.Configs(ConfigResource{Type: resourceAuthority})[authorityRestoredKey] != ""
 }
@@ -40,8 +40,8 @@ type ShareAuthority struct {
 func (op ShareAuthority) Decide(img *Image, _ Env) (d Decision, err error) {
 	if min(len(op.Certificate), len(op.SealedKey)) == 0 ||
 		max(len(op.Certificate), len(op.SealedKey)) > maxAuthorityBytes {
-		return d, NewAPIError(kerr.InvalidRequest, "A CA requires a certificate and a key of at most %d bytes each.",
-			maxAuthorityBytes)
+		return d, NewAPIError(kerr.InvalidRequest,
+			"Cannot store the cluster's CA: its certificate or key is empty, or longer than %d bytes.", maxAuthorityBytes)
 	}
 	r := ConfigResource{Type: resourceAuthority}
 	if stored, _ := img.Authority(); stored == "" || stored == op.Certificate || img.AuthorityRestored() {

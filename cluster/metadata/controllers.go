@@ -13,12 +13,12 @@ import (
 )
 
 // ControllerInfo is a registered dedicated controller (process.roles=controller): it votes in the metadata quorum, and
-// has no partitions and no clients. A combined node is registered only as a broker.
+// has no partitions and no clients. A combined node (process.roles=broker,controller) is registered only as a broker.
 type ControllerInfo struct {
 	ID int32
 	// Epoch is the metadata index of the registration. It increases with each restart.
 	Epoch int64
-	// Internal is the address for other nodes, HOST:PORT.
+	// Internal is the address at which other nodes reach the controller, HOST:PORT.
 	Internal string
 	// Directory is the ID of the controller's metadata directory. It distinguishes controllers that have the same node ID.
 	Directory TopicID
@@ -118,13 +118,13 @@ func (e *imageEdit) setController(r ConfigRecord) {
 type RegisterController struct {
 	// Controller is the new registration; Epoch is ignored.
 	Controller ControllerInfo
-	// TakesOver is set if the node has joined as a replacement for an earlier node with the same ID. Otherwise an ID that
-	// belongs to another controller is rejected (DUPLICATE_BROKER_REGISTRATION).
+	// TakesOver is set if the node has joined as a replacement for an earlier node with the same ID. If it isn't set, an
+	// ID that belongs to another controller is rejected (DUPLICATE_BROKER_REGISTRATION).
 	TakesOver bool
 }
 
-// NeedsSync returns true: an epoch that other nodes have seen must not be reused, even after a power loss with
-// --durability os.
+// NeedsSync returns true: a controller epoch that other nodes have seen must not be reused, even after a power loss
+// with --durability os.
 func (op RegisterController) NeedsSync() bool { return true }
 
 // Decide returns the records for the registration.
@@ -134,11 +134,13 @@ func (op RegisterController) Decide(img *Image, _ Env) (Decision, error) {
 	old := img.Controller(c.ID)
 	switch {
 	case old != nil && old.Directory != c.Directory && !op.TakesOver:
-		return Decision{}, NewAPIError(kerr.DuplicateBrokerRegistration, "Another controller is registered with that ID.")
+		return Decision{}, NewAPIError(kerr.DuplicateBrokerRegistration,
+			"Another controller is already registered with node ID %d. Choose a different node.id.", c.ID)
 	case old != nil && old.Incarnation == c.Incarnation && old.Internal == c.Internal && old.Directory == c.Directory:
 		return Decision{}, nil
 	case old == nil && len(img.controllers) >= maxControllers:
-		return Decision{}, NewAPIError(kerr.InvalidRegistration, "The cluster already has %d controllers; the limit is %d.",
+		return Decision{}, NewAPIError(kerr.InvalidRegistration,
+			"Cannot register another controller: the cluster already has %d, and the limit is %d.",
 			len(img.controllers), maxControllers)
 	}
 	d := Decision{Records: []Record{c.record()}}
@@ -147,7 +149,8 @@ func (op RegisterController) Decide(img *Image, _ Env) (Decision, error) {
 		return d, nil
 	}
 	if b.Directory != c.Directory && !b.Fenced {
-		return Decision{}, NewAPIError(kerr.DuplicateBrokerRegistration, "A broker is registered with that ID.")
+		return Decision{}, NewAPIError(kerr.DuplicateBrokerRegistration,
+			"A running broker is already registered with node ID %d. Choose a different node.id for the controller.", c.ID)
 	}
 	for range img.partitionsWhere(func(p *PartitionInfo) bool { return slices.Contains(p.Replicas, c.ID) }) {
 		return Decision{}, NewAPIError(kerr.InvalidRegistration,

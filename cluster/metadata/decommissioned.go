@@ -7,9 +7,9 @@ import (
 	"github.com/kbroker/kbroker/storage/dirs"
 )
 
-// A broker is decommissioned by unregistering it while all its log directories are cordoned. A running or restarted
-// broker normally registers again immediately, but the registration of a decommissioned broker is rejected as long as
-// the broker keeps its old metadata directory.
+// A broker is decommissioned by unregistering it while all its log directories are cordoned. An unregistered broker
+// normally registers again immediately if it is running, or else when it restarts. A decommissioned broker's
+// registration is rejected as long as the broker keeps its old metadata directory.
 //
 // This state is stored as a config of a private resource type, which older brokers preserve and ignore. The key is the
 // broker ID, and the value is the ID of its metadata directory in hexadecimal. The config is removed when another node

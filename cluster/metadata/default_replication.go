@@ -22,28 +22,28 @@ func DefaultReplicas(img *Image, static *config.Static) int {
 	return min(max(len(img.brokers), 1), maxDefaultReplicas)
 }
 
-// matchingMinISR returns the default min.insync.replicas for a replication factor. It is 2 for three or more replicas:
+// defaultMinISR returns the default min.insync.replicas for a replication factor. It is 2 for three or more replicas:
 // every acknowledged record is then on two replicas, and one replica may be down.
-func matchingMinISR(replicas int) int {
+func defaultMinISR(replicas int) int {
 	if replicas >= maxDefaultReplicas {
 		return 2
 	}
 	return 1
 }
 
-// resourceChoices is the private resource type that records which configs an operator set explicitly. Kafka doesn't use
-// this number, and clients don't see it. Older kbroker versions preserve these records.
+// resourceChoices is the private resource type that records which configs were set explicitly by an operator. Kafka
+// doesn't use this number, and clients don't see it. Older kbroker versions preserve these records.
 const resourceChoices int8 = 1
 
 var clusterChoices, clusterDefaults = ConfigResource{Type: resourceChoices}, ConfigResource{Type: ResourceBroker}
 
-// unmatchedMinISR returns the value to which the cluster-wide min.insync.replicas should be raised once the cluster has
-// three brokers: this broker's static config if set, and otherwise the default for the number of brokers. ok is false
-// if no change is needed, or if an operator set the current value.
+// pendingClusterMinISR returns the value to which the cluster-wide min.insync.replicas should be raised once the
+// cluster has three brokers. That value is this broker's static config if it is set, and otherwise the default for the
+// number of brokers. ok is false if no change is needed, or if an operator set the current value.
 //
-// Only the value 1 is ever raised. A cluster that is bootstrapped with fewer than three brokers starts with 1, so any
-// other value is taken to be an operator's choice.
-func unmatchedMinISR(img *Image, static *config.Static) (want string, ok bool) {
+// Only the value 1 is ever raised. kbroker itself sets 1 when it bootstraps a cluster with fewer than three brokers, so
+// any other value is assumed to be an operator's choice.
+func pendingClusterMinISR(img *Image, static *config.Static) (want string, ok bool) {
 	_, chosen := img.Configs(clusterChoices)[MinInsyncReplicas]
 	if chosen || len(img.brokers) < maxDefaultReplicas || img.Configs(clusterDefaults)[MinInsyncReplicas] != "1" {
 		return "", false
@@ -57,7 +57,7 @@ func InitialMinISR(brokers int, static *config.Static) int {
 	if static.IsSet(MinInsyncReplicas) {
 		return static.Int(MinInsyncReplicas)
 	}
-	return matchingMinISR(brokers)
+	return defaultMinISR(brokers)
 }
 
 // recordMinISRChoice records that an operator dynamically set the cluster's min.insync.replicas to 1.
@@ -78,7 +78,7 @@ func (a *alteration) recordMinISRChoice(next map[string]string) []Record {
 // with the old value. If any other topic would be affected, the cluster-wide value is left unchanged, and each new
 // topic gets a topic-level override instead (topicCreation.matchMinISR).
 func matchMinISR(img *Image, env Env) []Record {
-	want, ok := unmatchedMinISR(img, env.Static)
+	want, ok := pendingClusterMinISR(img, env.Static)
 	if !ok {
 		return nil
 	}

@@ -2,24 +2,30 @@
 // leaders, configs, features, and the allocated producer IDs.
 //
 //	Image       the immutable state at one index of the metadata log; unchanged parts are shared between images
-//	Record      one entry of the log; a batch of records yields the next Image, and a Delta of what changed
+//	Record      one change to the state; applying a batch of records yields the next Image and a Delta
 //	Operation   a change requested from the controller: a pure function of the latest image that returns
 //	            records, or an APIError with a Kafka error code
-//	elections   decides a partition's leader, ISR and ELR after any change; every operation uses it
+//	elections   decides a partition's leader, ISR and ELR after any change; all operations share it
 //	RemoteLog   the segments of a tiered partition that are in the object store, and its log start offset
 //
-// Nothing here has a goroutine, a clock or I/O. A decision depends only on the image, the operation and Env.
+// This package starts no goroutines, reads no clock and does no I/O. The outcome of an operation depends only on the
+// image, the operation and Env.
 //
 // # Formats
 //
 // Records and images are stored, and sent between brokers: record_codec.go and image_codec.go define the formats.
-// Record kinds never change their numbers, and fields never change their order. A record may get more fields at its
-// end, written only if they are set, so that older brokers can read the metadata of a cluster that does not use them.
+// Record kinds never change their numbers, and fields never change their order. New fields are added at the end of a
+// record and are written only if they are set, so that older brokers can read the metadata of a cluster that does not
+// use them.
+//
+// State that has no record kind of its own, such as ACLs, quotas and cluster links, is stored in ConfigRecords of
+// private resource types: type codes that Kafka doesn't use and that clients can't see. The reason is that a broker of
+// an older version can't decode a new kind of record, but it preserves configs that it doesn't understand.
 //
 // # Elections
 //
-// A new leader comes from the ISR; if that is empty, from the eligible leader replicas (KIP-966); and from any other
-// replica only if unclean.leader.election.enable allows it. A broker reports a lost data directory when it registers,
-// before it re-creates any log. It can't lead the affected partitions until it has caught up. Leader epochs and
-// partition epochs never decrease.
+// A new leader is chosen from the ISR or, if the ISR is empty, from the eligible leader replicas (ELR, KIP-966). Any
+// other replica is chosen only if unclean.leader.election.enable allows it. A broker reports a lost data directory when
+// it registers, before it re-creates any log. That broker can't lead the affected partitions until it has caught up.
+// Leader epochs and partition epochs never decrease.
 package metadata

@@ -10,15 +10,15 @@ const uncleanElection = "unclean.leader.election.enable"
 
 // elections determines the leader, ISR and eligible leader replicas (ELR) of an image's partitions. Every partition
 // change goes through resolve: a broker that starts, fails, stops or loses a data directory, an ISR change, a
-// reassignment, or a config change. So these rules are implemented in one place:
+// reassignment, or a config change. The following rules are therefore implemented in one place:
 //
 //   - A leader is in the ISR, and its broker is live: registered, not fenced, not in controlled shutdown, and with a
 //     readable data directory for the replica.
-//   - A broker whose disk is full leads a partition only if no eligible broker has free space.
+//   - A broker whose disk is full leads a partition only if no other broker that could lead it has free space.
 //   - The ISR and the ELR are disjoint subsets of the partition's replicas.
 //   - If ELR is enabled (KIP-966), a replica joins the ELR if it is the last to leave the ISR, or leaves while the ISR
-//     is too small for the high watermark to advance. Otherwise the last member stays in the ISR. Either way, only an
-//     unclean election can lose acknowledged records.
+//     is too small for the high watermark to advance. If ELR is disabled, the last member stays in the ISR. Either way,
+//     only an unclean election can lose acknowledged records.
 //   - Epochs never decrease. The leader epoch increases with every leader change, including a change to no leader, and
 //     when a replica is removed. The partition epoch increases with any change.
 //
@@ -27,8 +27,8 @@ type elections struct {
 	img      *Image
 	env      Env
 	eligible bool // the ELR feature is enabled
-	// joins is a broker that counts as live regardless of the image, and leaves is one that counts as not live. Either may
-	// be noBroker.
+	// joins and leaves override the image for a broker whose state the current operation changes: joins counts as live,
+	// and leaves counts as not live. Either may be noBroker.
 	joins, leaves int32
 
 	topic   *TopicInfo // the topic for which minISR and unclean were loaded
@@ -106,10 +106,11 @@ func (e *elections) resolve(t *TopicInfo, old *PartitionInfo, next PartitionInfo
 	lost losses) (settled PartitionInfo, changed bool) {
 	e.loadTopicConfig(t)
 	completeReassignment(&next)
-	e.keepEligible(old, &next, lost)
+	e.updateELR(old, &next, lost)
 	e.elect(old, &next, kind)
 	if next.LeaderEpoch == old.LeaderEpoch && !containsIDs(next.Replicas, old.Replicas) {
-		// Replicas were removed. The new leader epoch notifies them, and lets the leader reject their fetches.
+		// Replicas were removed. The new leader epoch tells the removed replicas about the change, and lets the leader reject
+		// their fetches.
 		next.LeaderEpoch++
 	}
 	e.rememberLastLeader(old, &next, lost)
@@ -120,9 +121,9 @@ func (e *elections) resolve(t *TopicInfo, old *PartitionInfo, next PartitionInfo
 	return next, true
 }
 
-// keepEligible keeps the former members of an ISR eligible to lead when the ISR has become too small or empty. It moves
+// updateELR keeps the former members of an ISR eligible to lead when the ISR has become too small or empty. It moves
 // them to the ELR, or keeps them in the ISR if ELR is disabled.
-func (e *elections) keepEligible(old, next *PartitionInfo, lost losses) {
+func (e *elections) updateELR(old, next *PartitionInfo, lost losses) {
 	if !e.eligible {
 		if len(next.ISR) == 0 {
 			next.ISR = withoutID(withinIDs(unionIDs(old.ISR, old.ELR), next.Replicas), lost.wiped)
@@ -164,7 +165,7 @@ func (e *elections) mayLeadWithSpace(p *PartitionInfo, id int32) bool {
 }
 
 // losesAllCopies reports whether the change from old to next would remove every replica that has the partition's
-// records, or every live one among them.
+// records, or every live replica that has them.
 func (e *elections) losesAllCopies(old, next *PartitionInfo) bool {
 	return len(next.ISR)+len(next.ELR) == 0 ||
 		old.Leader != noBroker && !slices.ContainsFunc(next.Replicas, func(id int32) bool { return e.mayLead(next, id) })
@@ -227,7 +228,7 @@ func (e *elections) elect(old, next *PartitionInfo, kind electionKind) {
 	}
 }
 
-// rememberLastLeader records in LastKnownELR which broker was the leader when the ISR became empty. That replica is the
+// rememberLastLeader stores in LastKnownELR which broker was the leader when the ISR became empty. That replica is the
 // best candidate for an unclean election, even if it has lost some records. As in Kafka, LastKnownELR holds no other
 // broker.
 func (e *elections) rememberLastLeader(old, next *PartitionInfo, lost losses) {

@@ -10,7 +10,7 @@ import (
 // until the topic is imported too, with the same ID.
 type ExpectedTopic struct {
 	ID TopicID
-	// TakenMillis is when the offsets were imported, in Unix milliseconds. An offset that has no topic ID is taken to
+	// TakenMillis is when the offsets were imported, in Unix milliseconds. An offset that has no topic ID is assumed to
 	// belong to this topic if it was committed before that time.
 	TakenMillis int64
 }
@@ -22,7 +22,7 @@ const (
 	expectedTopicKey           = "topic"
 )
 
-// maxExpectedTopics is how many topics may be expected.
+// maxExpectedTopics is the maximum number of ExpectedTopic entries in a cluster.
 const maxExpectedTopics = 100_000
 
 // ExpectedTopic returns an expected topic by name. ok is false if the topic isn't expected.

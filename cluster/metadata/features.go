@@ -70,7 +70,7 @@ func (op UpdateFeatures) Decide(img *Image, env Env) (Decision, error) {
 		if img.Features()[u.Name] != u.Level && !op.ValidateOnly {
 			d.Records = append(d.Records, FeatureRecord{Name: u.Name, Level: u.Level})
 			if u.Name == FeatureEligibleLeaderReplicas && img.Features()[u.Name] == 0 {
-				d.Records = append(d.Records, oneMinInsyncReplicas(img, env)...)
+				d.Records = append(d.Records, unifyMinISR(img, env)...)
 			}
 		}
 	}
@@ -78,9 +78,9 @@ func (op UpdateFeatures) Decide(img *Image, env Env) (Decision, error) {
 	return d, nil
 }
 
-// oneMinInsyncReplicas returns the records that make a single min.insync.replicas apply to all brokers, as ELR requires
+// unifyMinISR returns the records that make a single min.insync.replicas apply to all brokers, as ELR requires
 // (KIP-966): they set a cluster-wide dynamic value and remove the per-broker values.
-func oneMinInsyncReplicas(img *Image, env Env) (records []Record) {
+func unifyMinISR(img *Image, env Env) (records []Record) {
 	whole := ConfigResource{Type: ResourceBroker}
 	if _, set := img.Configs(whole)[MinInsyncReplicas]; !set {
 		value := strconv.Itoa(env.Static.Int(MinInsyncReplicas))

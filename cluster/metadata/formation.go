@@ -1,8 +1,9 @@
 package metadata
 
-// Two clusters can have the same cluster ID: if all controllers lose their data, they bootstrap a new cluster. So the
-// first records of a cluster include a formation ID, which is unique to each bootstrap. It is stored as a config of a
-// private resource type, so that older brokers preserve it. Clusters bootstrapped by older versions have none.
+// Two clusters can have the same cluster ID: if all controllers lose their data, they bootstrap a new cluster with the
+// configured ID. To tell such clusters apart, the first records of a cluster include a formation ID, which is unique to
+// each bootstrap. It is stored as a config of a private resource type, so that older brokers preserve it. Clusters
+// bootstrapped by older versions have none.
 const (
 	resourceFormation int8 = -7
 	formationKey           = "formation"

@@ -41,7 +41,7 @@ type BrokerInfo struct {
 	Rack      *string
 	Fenced    bool
 	Endpoints []Endpoint
-	// Internal is the address for other brokers, HOST:PORT; empty for a standalone node.
+	// Internal is the address at which other brokers reach this one, HOST:PORT. It is empty for a standalone node.
 	Internal string
 	// Directory is the ID of the broker's metadata directory. If a broker registers with a different directory ID, it has
 	// lost its data or is a different broker. The ID must not be exposed to clients, because SCRAM salts are derived from
@@ -51,7 +51,7 @@ type BrokerInfo struct {
 	Incarnation TopicID
 	// Draining is set during a controlled shutdown: the broker is not elected leader, and is removed from the ISRs.
 	Draining bool
-	// Full is set while the broker's disk is full. The broker then leads only partitions for which no in-sync replica has
+	// Full is set while the broker's disk is full. The broker then leads a partition only if no other in-sync replica has
 	// free space.
 	Full bool
 	// LogDirs are the IDs of the broker's data directories (KIP-858). If a directory is missing at the next registration,

@@ -45,8 +45,8 @@ type imageEdit struct {
 	acls           int
 	remote         remoteCounts
 
-	fresh          map[TopicID]*TopicInfo               // topics that this edit owns and may change
-	freshConfigs   map[ConfigResource]map[string]string // configs that this edit owns and may change
+	fresh          map[TopicID]*TopicInfo               // topics copied by this edit, which it may change
+	freshConfigs   map[ConfigResource]map[string]string // configs copied by this edit
 	changed        []changedPartition
 	created        []TopicID
 	deleted        []*TopicInfo
@@ -70,7 +70,8 @@ func (i *Image) Apply(index uint64, records []Record) (*Image, Delta, error) {
 	}
 	for n, r := range records {
 		if err := e.apply(r); err != nil {
-			return nil, Delta{}, fmt.Errorf("metadata record %d of %d at index %d: %w", n+1, len(records), index, err)
+			return nil, Delta{}, fmt.Errorf("cannot apply metadata record %d of %d at index %d: %w", n+1, len(records),
+				index, err)
 		}
 	}
 	img := &Image{
@@ -102,7 +103,7 @@ func (e *imageEdit) apply(r Record) error {
 	switch r := r.(type) {
 	case ClusterRecord:
 		if e.clusterID != "" && e.clusterID != r.ClusterID {
-			return fmt.Errorf("cluster ID mismatch: expected %s, got %s", e.clusterID, r.ClusterID)
+			return fmt.Errorf("the record would change the cluster ID from %s to %s", e.clusterID, r.ClusterID)
 		}
 		e.clusterID = r.ClusterID
 	case TopicRecord:
@@ -131,7 +132,7 @@ func (e *imageEdit) apply(r Record) error {
 	case RemoveBrokerRecord:
 		e.ownBrokers()
 		if e.brokers[r.BrokerID] == nil {
-			return fmt.Errorf("broker %d isn't registered", r.BrokerID)
+			return fmt.Errorf("cannot unregister broker %d: it is not registered", r.BrokerID)
 		}
 		delete(e.brokers, r.BrokerID)
 		e.changedBrokers = append(e.changedBrokers, r.BrokerID)
@@ -148,7 +149,7 @@ func (e *imageEdit) apply(r Record) error {
 			e.features[r.Name] = r.Level
 		}
 	default:
-		return fmt.Errorf("unknown record %T", r)
+		return fmt.Errorf("unknown metadata record type %T", r)
 	}
 	return nil
 }
@@ -180,7 +181,7 @@ func (e *imageEdit) addTopic(r TopicRecord) error {
 	return nil
 }
 
-// putTopic stores a topic that this edit owns.
+// putTopic stores a topic that this edit has created or copied, and may therefore change.
 func (e *imageEdit) putTopic(t *TopicInfo) {
 	if e.fresh == nil {
 		e.fresh = map[TopicID]*TopicInfo{}

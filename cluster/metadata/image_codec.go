@@ -30,7 +30,7 @@ func (i *Image) EncodeSnapshot() []byte {
 func DecodeSnapshot(b []byte) (*Image, error) {
 	header := len(SnapshotMagic) + 4
 	if len(b) < header || string(b[:len(SnapshotMagic)]) != SnapshotMagic {
-		return nil, fmt.Errorf("%w: bad magic bytes", ErrBadSnapshot)
+		return nil, fmt.Errorf("%w: it does not start with the expected magic bytes", ErrBadSnapshot)
 	}
 	body := b[header:]
 	if crc32.Checksum(body, Castagnoli) != binary.BigEndian.Uint32(b[header-4:]) {

@@ -20,12 +20,13 @@ type Renewal struct {
 	LeaderEpoch func(topic string) int32
 }
 
-// Renewed returns the initial image of a new metadata log. The result is deterministic.
+// Renewed applies a Renewal to this image, and returns the initial image of the new metadata log. The result is
+// deterministic.
 func (i *Image) Renewed(r Renewal) (*Image, error) {
 	old := i.Brokers()
 	if len(old) != len(r.Brokers) {
-		return nil, fmt.Errorf("the snapshot was taken from %s, but this is %s", describeClusterSize(len(old)),
-			describeClusterSize(len(r.Brokers)))
+		return nil, fmt.Errorf("the snapshot was taken from %s, but this is %s",
+			describeClusterSize(len(old)), describeClusterSize(len(r.Brokers)))
 	}
 	successor := map[int32]int32{}
 	for n, b := range old {
@@ -75,8 +76,9 @@ func describeClusterSize(brokers int) string {
 	return fmt.Sprintf("a cluster of %d brokers", brokers)
 }
 
-// withSuccessors returns the partition with each broker replaced by its successor. Brokers without a successor are
-// dropped. If no replica is left, the partition is assigned to broker fallbackID.
+// withSuccessors returns the partition with each broker ID replaced by the ID of the new broker that takes its place
+// (see Renewal.Brokers). Brokers without a successor are dropped. If no replica is left, the partition is assigned to
+// broker fallbackID.
 func (p PartitionInfo) withSuccessors(successor map[int32]int32, fallbackID int32) PartitionInfo {
 	to := func(ids []int32) (others []int32) {
 		for _, id := range ids {

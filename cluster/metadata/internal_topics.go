@@ -17,7 +17,8 @@ func InternalTopic(name string, static *config.Static, img *Image) (t NewTopic, 
 		t.ReplicationFactor = int16(static.Int(prefix + ".replication.factor"))
 		set("segment.bytes", strconv.Itoa(static.Int(prefix+".segment.bytes")))
 	}
-	// A topic whose replication factor was capped must still be writable while one replica is down.
+	// A topic whose replication factor was capped must still be writable while one replica is down, so its
+	// min.insync.replicas is capped too.
 	minISR := func(key string) {
 		n := min(static.Int(key), int(t.ReplicationFactor))
 		if brokers := len(img.brokers); brokers > 0 && brokers < int(t.ReplicationFactor) {

@@ -30,7 +30,8 @@ type Link struct {
 	// include a password.
 	From       []string          `json:"from"`
 	Properties map[string]string `json:"properties,omitempty"`
-	// Topics and Exclude are regular expressions that match whole names.
+	// Topics selects the topics to mirror, and Exclude the topics to skip. Both are regular expressions that must match
+	// the whole topic name.
 	Topics  []string `json:"topics,omitempty"`
 	Exclude []string `json:"exclude,omitempty"`
 	// SinceMillis is the timestamp from which records are mirrored, in Unix milliseconds; 0 mirrors all records.
@@ -51,8 +52,8 @@ type Link struct {
 	Ending bool `json:"ending,omitempty"`
 }
 
-// MirrorState is the state of a mirror topic, from mirroring to promotion. It is empty for topics that don't belong to
-// a link.
+// MirrorState is the stage that a mirror topic has reached on its way to promotion, which makes it an ordinary,
+// writable topic. It is empty for topics that don't belong to a link.
 type MirrorState string
 
 const (
@@ -60,8 +61,8 @@ const (
 	Following MirrorState = "following"
 	// Stopped is the state of a mirror topic that receives no more records. MirrorTopic.Reason has the cause.
 	Stopped MirrorState = "stopped"
-	// Promoting is the state of a topic that is still mirrored during a promotion. Producers get retriable errors. The
-	// topic may return to Following.
+	// Promoting is the state of a topic whose promotion has started, but which is still being mirrored. Producers get
+	// retriable errors. If the promotion fails, the topic returns to Following.
 	Promoting MirrorState = "promoting"
 	// Sealed is the state of a topic that will never be mirrored again. It accepts only the transaction markers that end
 	// its open transactions.
@@ -82,7 +83,7 @@ type MirrorTopic struct {
 	State MirrorState `json:"-"`
 	// SourceID is the topic's ID at the source; zero if the source has no topic IDs.
 	SourceID TopicID `json:"sourceId"`
-	// Reason is why the topic is stopped, why a promotion failed, or what a promotion did not copy.
+	// Reason is why the topic is stopped, why a promotion failed, or what was not copied before the promotion.
 	Reason string `json:"reason,omitempty"`
 	// Promotion is the current or completed promotion.
 	Promotion Promotion `json:"promotion,omitzero"`
@@ -101,13 +102,13 @@ type Promotion struct {
 	QuietMillis int64 `json:"quietMillis"`
 	// Force promotes the topics as they are, regardless of the state of the source.
 	Force bool `json:"force,omitempty"`
-	// Why is the reason for the promotion, if the operator did not request it.
+	// The Why field holds the reason for the promotion, if the operator did not request it.
 	Why string `json:"why,omitempty"`
 
 	// The fields below are new in format version 8. Older brokers drop them.
 
-	// Topics is the number of topics that the promotion started with. The promotion fails if any of these topics is no
-	// longer included.
+	// Topics is the number of topics that the promotion started with. The promotion fails if any of those topics is no
+	// longer part of it.
 	Topics int `json:"topics,omitempty"`
 	// All is set if the promotion covers every topic that the link selects, including topics that are created at the
 	// source during the promotion.
@@ -209,7 +210,7 @@ func (i *Image) checkNotMirror(topic string) *APIError {
 // ReadOnlyMirrorError returns the error for a write to a mirror. It explains how to make the topic writable.
 func ReadOnlyMirrorError(topic, link string) *APIError {
 	return NewAPIError(kerr.PolicyViolation, "Topic %s is a read-only mirror of cluster link %s. "+
-		"'kbroker follow promote %s --topic %s' makes it writable.", topic, link, link, topic)
+		"To make it writable, run 'kbroker follow promote %s --topic %s'.", topic, link, link, topic)
 }
 
 func noteResource(link, name string) ConfigResource {

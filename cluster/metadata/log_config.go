@@ -64,7 +64,8 @@ func LogConfig(l config.Layers) storage.LogConfig {
 	}
 	policies := l.List(config.Topic, "cleanup.policy")
 	c.Delete, c.Compact = slices.Contains(policies, "delete"), slices.Contains(policies, "compact")
-	// The broker's default cleanup policy may change after a topic was tiered, and remote segments can't be compacted.
+	// A tiered topic is never compacted, because remote segments can't be. This check is needed because the broker's
+	// default cleanup policy may change after the topic was tiered.
 	c.Compact = c.Compact && !c.Tiering.Enabled
 	if l.Effective(config.Topic, "message.timestamp.type") == "LogAppendTime" {
 		c.TimestampType = batch.LogAppendTime

@@ -76,7 +76,8 @@ func (a ACL) check(img *Image) *APIError {
 		return NewAPIError(kerr.InvalidRequest, "Could not parse principal from `%s` (no colon is present separating the "+
 			"principal type from the principal name)", a.Principal)
 	case len(a.Name)+len(a.Principal)+len(a.Host) > maxACLLength:
-		return NewAPIError(kerr.InvalidRequest, "The ACL is longer than %d bytes.", maxACLLength)
+		return NewAPIError(kerr.InvalidRequest,
+			"The ACL's resource name, principal and host are longer than %d bytes in total.", maxACLLength)
 	case a.Host == "":
 		return NewAPIError(kerr.InvalidRequest, "Host pattern cannot be null or empty")
 	case strings.Contains(a.Host, "/"):
@@ -121,7 +122,8 @@ func (op DeleteACLs) Decide(img *Image, _ Env) (Decision, error) {
 			searches++
 			if searches > maxACLSearches {
 				results[i].Err = NewAPIError(kerr.PolicyViolation,
-					"At most %d filters per request may omit the resource name.", maxACLSearches)
+					"A request may have at most %d ACL filters that use MATCH or omit the resource name or type. "+
+						"Split the request.", maxACLSearches)
 				continue
 			}
 		}

@@ -6,7 +6,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// AdoptedTopic is a topic that is imported from another broker. Its logs are already in this node's data directories.
+// AdoptedTopic is a topic that is imported from another broker's data directory (kbroker adopt). Its logs are already
+// in this node's data directories.
 type AdoptedTopic struct {
 	Name string
 	ID   TopicID
@@ -51,7 +52,7 @@ func (op AdoptTopics) Decide(img *Image, env Env) (Decision, error) {
 		names[t.Name] = true
 		total += len(t.LeaderEpochs)
 		if r == nil && !known && total > MaxPartitionsPerCluster {
-			r = NewAPIError(kerr.InvalidPartitions, "The cluster would have %d partitions; this broker supports %d.", total,
+			r = NewAPIError(kerr.InvalidPartitions, "The cluster would have %d partitions; the limit is %d.", total,
 				MaxPartitionsPerCluster)
 		}
 		if r != nil {
@@ -86,7 +87,7 @@ func (op AdoptTopics) Decide(img *Image, env Env) (Decision, error) {
 	return d, nil
 }
 
-// check reports whether the topic already exists. It returns an error if the topic can't be imported.
+// check reports whether the topic was already imported. It returns an error if the topic can't be imported.
 func (t AdoptedTopic) check(img *Image) (known bool, r *APIError) {
 	if t.Name == ClusterMetadataTopic {
 		return false, NewAPIError(kerr.InvalidRequest, "%s is the metadata log and cannot be imported as a topic.", t.Name)

@@ -9,8 +9,8 @@ type RecordBackup struct {
 }
 
 // Decide keeps the later of the stored time and the new one, because concurrent backups finish in any order. However,
-// if a wrong clock has left a stored time in the future, that time is replaced. Otherwise the latest backup would still
-// look recent after backups had stopped.
+// if the stored time is in the future because a clock was wrong, it is always replaced. Otherwise the latest backup
+// would still look recent after backups had stopped.
 func (op RecordBackup) Decide(img *Image, env Env) (Decision, error) {
 	millis := min(op.Millis, env.NowMillis)
 	if last, ok := img.LastBackupMillis(); ok && millis <= last && last <= env.NowMillis {

@@ -9,8 +9,8 @@ import (
 )
 
 // RegisterBroker registers a broker when its process starts, with a higher broker epoch than any before (KIP-631). The
-// broker is fenced until UnfenceBroker. Its earlier process is removed from all ISRs, and other ISR members take over
-// the partitions that it led. If the same process registers again, it keeps its epoch. The result is a
+// broker is fenced until UnfenceBroker. It is removed from all ISRs, and other ISR members take over the partitions
+// that its previous process led. If the same process registers again, it keeps its epoch. The result is a
 // BrokerRegistration.
 //
 // The operation rejects:
@@ -29,7 +29,8 @@ type RegisterBroker struct {
 	// Missing are the partitions that aren't in any data directory, although all directories are readable. Either they are
 	// new to the broker, or a directory was replaced.
 	Missing []storage.TopicPartition
-	// Returned are the partitions in data directories that the broker didn't have at its previous startup.
+	// Returned are the partitions in data directories that were missing at the broker's previous startup and are now
+	// present.
 	Returned []storage.TopicPartition `json:",omitempty"`
 	// KnowsLinks is set if the broker supports cluster links. An older broker doesn't, and would accept writes to mirror
 	// topics.
@@ -45,7 +46,7 @@ type BrokerRegistration struct{ Epoch int64 }
 // --durability os.
 func (op RegisterBroker) NeedsSync() bool { return true }
 
-// Decide returns the records for the registration and for the partitions of the previous process.
+// Decide returns the records for the registration and for the partitions that have a replica on the broker.
 func (op RegisterBroker) Decide(img *Image, env Env) (Decision, error) {
 	b := op.Broker
 	id, old := b.ID, img.Broker(b.ID)
@@ -65,7 +66,8 @@ func (op RegisterBroker) Decide(img *Image, env Env) (Decision, error) {
 	for _, other := range img.Brokers() {
 		if other.ID != id && other.Directory == b.Directory && b.Directory != (TopicID{}) {
 			return Decision{}, NewAPIError(kerr.InvalidRegistration,
-				"Broker %d is already registered with the data directory that broker %d is using.", other.ID, id)
+				"Broker %d is already registered with the data directory that broker %d is using. "+
+					"Each broker needs its own directory, which must not be a copy of another broker's.", other.ID, id)
 		}
 	}
 	b.Epoch, b.Fenced, b.Draining, b.Full = int64(img.Index)+1, true, false, false
@@ -91,7 +93,8 @@ func (op RegisterBroker) Decide(img *Image, env Env) (Decision, error) {
 	}
 	if c := img.Controller(id); c != nil {
 		if c.Directory != b.Directory {
-			return Decision{}, NewAPIError(kerr.DuplicateBrokerRegistration, "A controller is registered with that ID.")
+			return Decision{}, NewAPIError(kerr.DuplicateBrokerRegistration,
+				"A dedicated controller is already registered with node ID %d. Choose a different node.id for the broker.", id)
 		}
 		d.Records = append(d.Records, removeController(id)) // the dedicated controller becomes a combined node
 	}
@@ -221,8 +224,8 @@ func registered(img *Image, id int32, epoch int64) (*BrokerInfo, *APIError) {
 }
 
 // UnregisterBroker removes a broker's registration, even if the broker is running, as Kafka does. Its replicas and log
-// directories are kept. The broker leads no partition and is not advertised to clients until it registers again. It
-// then becomes the leader of its partitions that have no other leader.
+// directories are kept. The broker leads no partition and is not advertised to clients until it registers again. After
+// that, it becomes the leader of those of its partitions that have no leader.
 //
 // A running broker in a cluster registers again immediately, unless it is cordoned, in which case it is decommissioned.
 // A dedicated controller is unregistered in the same way, and soon leaves the metadata quorum.

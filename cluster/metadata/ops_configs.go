@@ -42,7 +42,8 @@ type ConfigAlteration struct {
 // in request order, and nil for a resource that was changed. Logger configs aren't cluster metadata and are rejected.
 //
 // The controller knows neither the static configuration of the broker that received the request nor the client's
-// principal. So that broker adds its own errors first, with ValidatedLocally and Authorized.
+// principal. The receiving broker therefore runs the checks that need them (ValidatedLocally and Authorized), and sends
+// the errors to the controller in LocalErrors.
 type AlterConfigs struct {
 	Resources    []ConfigAlteration
 	Incremental  bool
@@ -165,8 +166,8 @@ func (c *resourceCounts) add(resourceType int8) *APIError {
 		c.counts[resourceType] = n
 	}
 	if n >= limit {
-		return NewAPIError(kerr.PolicyViolation, "At most %d resources of this type can have dynamic configs.",
-			limit)
+		return NewAPIError(kerr.PolicyViolation,
+			"At most %d resources of this type can have dynamic configs. Delete the configs of unused ones first.", limit)
 	}
 	c.counts[resourceType]++
 	return nil
@@ -219,7 +220,7 @@ func (a *alteration) has(key, value string) bool {
 	return ok && v == value
 }
 
-// checkShape rejects changes that are invalid for any resource type.
+// checkShape rejects changes that are invalid regardless of the resource type.
 func (a *alteration) checkShape(changes []ConfigChange) *APIError {
 	if r := a.checkKeys(changes); r != nil {
 		return r

@@ -84,8 +84,8 @@ func (a *alteration) checkBroker(next map[string]string) *APIError {
 // that, so these configs keep the values that the broker was started with.
 var listenerKeys = []string{"listeners", "listener.security.protocol.map"}
 
-// saslKeys are the SASL configs of a listener. Kafka accepts new values for them, but keeps authenticating against the
-// old list of users. kbroker rejects such a change instead.
+// saslKeys are the SASL configs of a listener. Kafka accepts a dynamic change to them, but keeps authenticating against
+// the old list of users. kbroker rejects the change instead.
 var saslKeys = []string{"sasl.enabled.mechanisms", "sasl.jaas.config"}
 
 // requiresRestart reports whether a config only takes effect at startup.

@@ -113,8 +113,8 @@ func (c brokerChange) checkConnections() *APIError {
 	return nil
 }
 
-// checkClasses rejects class names, since kbroker cannot load Java classes. Kafka's built-in classes are accepted,
-// because kbroker behaves the same without loading them.
+// checkClasses rejects configs that name a custom class, since kbroker cannot load Java classes. Kafka's built-in
+// classes are accepted, because kbroker already behaves as they do.
 func (c brokerChange) checkClasses() *APIError {
 	for _, k := range classKeys {
 		before, was := c.before.Get(k.key)

@@ -26,8 +26,9 @@ func enablesTiering(set map[string]string) bool {
 	return strings.EqualFold(strings.TrimSpace(set[RemoteStorageEnable]), "true")
 }
 
-// checkTopicTiering checks a topic's already validated configs against the rules of tiered storage, with Kafka's error
-// messages. current holds the configs before the change, and is nil for a new topic.
+// checkTopicTiering checks a topic's configs against the rules of tiered storage, with Kafka's error messages. Each
+// value must already have been validated by itself. current holds the configs before the change, and is nil for a new
+// topic.
 func checkTopicTiering(img *Image, env Env, current, set map[string]string) *APIError {
 	l := img.Layers(env.Static, env.NodeID, "")
 	l.Topic = set

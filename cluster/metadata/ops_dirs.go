@@ -7,7 +7,8 @@ import (
 )
 
 // DirectoryFailed reports which partitions of a broker are in a failed data directory (KIP-858). Their leadership moves
-// to other replicas, or they go offline. The operation changes nothing if the broker has restarted since.
+// to other replicas, or they go offline. The operation changes nothing if the broker has restarted since it sent the
+// report.
 type DirectoryFailed struct {
 	BrokerID    int32
 	BrokerEpoch int64

@@ -9,11 +9,11 @@ const maxPartitionsGrownAtATime = 200
 // requires a manual reassignment.
 const maxInternalReplicas = 3
 
-// GrowInternalTopics raises the replication factor of internal topics as brokers join, up to the configured value but
-// at most three. This is needed because internal topics are created with no more replicas than there are brokers.
-// Replicas are added by reassignment, and the preferred leaders are balanced. Once the new replicas of all partitions
-// are in sync, the topic's min.insync.replicas is raised too (raisedMinISR). The cluster-wide min.insync.replicas is
-// raised as the number of brokers grows (matchMinISR). The result is a topicGrowth.
+// GrowInternalTopics raises the replication factor of internal topics as brokers join, up to the configured value or
+// three, whichever is lower. This is needed because internal topics are created with no more replicas than there are
+// brokers. Replicas are added by reassignment, and the preferred leaders are balanced. Once the new replicas of all
+// partitions are in sync, the topic's min.insync.replicas is raised too (raisedMinISR). The cluster-wide
+// min.insync.replicas is raised as the number of brokers grows (matchMinISR). The result is a topicGrowth.
 type GrowInternalTopics struct{}
 
 // topicGrowth is the result of GrowInternalTopics.
@@ -76,7 +76,7 @@ func (op GrowInternalTopics) Decide(img *Image, env Env) (Decision, error) {
 
 // raisedMinISR returns the records that raise an internal topic's min.insync.replicas. It does so when the given
 // changes finish increasing the topic's replication factor. The new value never exceeds the configured one, and is
-// always low enough for one replica to be down. Topics that haven't gained replicas are left unchanged, since an
+// always low enough for one replica to be down. Topics that haven't gained replicas are left unchanged, because an
 // operator may have lowered their min.insync.replicas.
 func raisedMinISR(img *Image, env Env, changes []Record) (records []Record) {
 	for _, internal := range internalTopics() {
@@ -95,8 +95,8 @@ func raisedMinISR(img *Image, env Env, changes []Record) (records []Record) {
 		if !grown {
 			continue
 		}
-		before, after := settledReplicas(t, nil), settledReplicas(t, next)
-		want := matchingMinISR(after)
+		before, after := minReplicationFactor(t, nil), minReplicationFactor(t, next)
+		want := defaultMinISR(after)
 		if internal.minISR != "" {
 			want = min(env.Static.Int(internal.minISR), after-1)
 		}
@@ -111,9 +111,9 @@ func raisedMinISR(img *Image, env Env, changes []Record) (records []Record) {
 	return records
 }
 
-// settledReplicas returns the smallest replica count among a topic's partitions, excluding replicas that are being
+// minReplicationFactor returns the smallest replica count among a topic's partitions, excluding replicas that are being
 // added. next holds the partitions that are about to change.
-func settledReplicas(t *TopicInfo, next map[int32]PartitionInfo) (smallest int) {
+func minReplicationFactor(t *TopicInfo, next map[int32]PartitionInfo) (smallest int) {
 	for n, p := range t.Partitions {
 		if changed, ok := next[int32(n)]; ok {
 			p = &changed

@@ -101,15 +101,17 @@ func (op AlterPartitions) check(img *Image, a AlterPartition) (*TopicInfo, *Part
 	p := t.Partitions[a.Partition]
 	switch {
 	case a.LeaderEpoch > p.LeaderEpoch || a.PartitionEpoch > p.PartitionEpoch:
-		return nil, nil, NewAPIError(kerr.NotController, "The leader has a newer epoch than this controller.")
+		return nil, nil, NewAPIError(kerr.NotController,
+			"The request has a newer leader epoch or partition epoch for %s-%d than this controller knows.", t.Name, a.Partition)
 	case a.LeaderEpoch < p.LeaderEpoch:
-		return nil, nil, NewAPIError(kerr.FencedLeaderEpoch, "The leader epoch of %s-%d is %d, not %d", t.Name, a.Partition,
-			p.LeaderEpoch, a.LeaderEpoch)
+		return nil, nil, NewAPIError(kerr.FencedLeaderEpoch, "The leader epoch of %s-%d is %d, but the request has %d",
+			t.Name, a.Partition, p.LeaderEpoch, a.LeaderEpoch)
 	case op.BrokerID != p.Leader:
-		return nil, nil, NewAPIError(kerr.InvalidRequest, "The leader of %s-%d is broker %d", t.Name, a.Partition, p.Leader)
+		return nil, nil, NewAPIError(kerr.InvalidRequest, "Only the leader of %s-%d, broker %d, may change its ISR", t.Name,
+			a.Partition, p.Leader)
 	case a.PartitionEpoch < p.PartitionEpoch:
-		return nil, nil, NewAPIError(kerr.InvalidUpdateVersion, "The partition epoch of %s-%d is %d, not %d", t.Name,
-			a.Partition,
+		return nil, nil, NewAPIError(kerr.InvalidUpdateVersion,
+			"The partition epoch of %s-%d is %d, but the request has %d", t.Name, a.Partition,
 			p.PartitionEpoch, a.PartitionEpoch)
 	}
 	leads := false
@@ -117,13 +119,15 @@ func (op AlterPartitions) check(img *Image, a AlterPartition) (*TopicInfo, *Part
 		twice := slices.ContainsFunc(a.ISR[:i], func(other ISRMember) bool { return other.BrokerID == m.BrokerID })
 		if twice || !slices.Contains(p.Replicas, m.BrokerID) {
 			return nil, nil, NewAPIError(kerr.InvalidRequest,
-				"The ISR of %s-%d contains broker %d, which is a duplicate or not a replica", t.Name, a.Partition, m.BrokerID)
+				"The proposed ISR of %s-%d contains broker %d, which is listed twice or is not a replica", t.Name,
+				a.Partition, m.BrokerID)
 		}
 		leads = leads || m.BrokerID == p.Leader
 	}
 	switch {
 	case !leads:
-		return nil, nil, NewAPIError(kerr.InvalidRequest, "The ISR of %s-%d does not contain its leader", t.Name, a.Partition)
+		return nil, nil, NewAPIError(kerr.InvalidRequest, "The proposed ISR of %s-%d does not contain the leader", t.Name,
+			a.Partition)
 	case p.Recovering && !a.Recovered && len(a.ISR) > 1:
 		return nil, nil, NewAPIError(kerr.InvalidRequest, "The ISR of %s-%d must contain only the leader while it recovers",
 			t.Name, a.Partition)
@@ -131,14 +135,15 @@ func (op AlterPartitions) check(img *Image, a AlterPartition) (*TopicInfo, *Part
 	for _, m := range a.ISR {
 		switch b := img.Broker(m.BrokerID); {
 		case b == nil || !b.Active():
-			return nil, nil, NewAPIError(kerr.IneligibleReplica, "Broker %d isn't registered, is fenced or is shutting down",
-				m.BrokerID)
+			return nil, nil, NewAPIError(kerr.IneligibleReplica,
+				"Broker %d cannot be in the ISR: it is unregistered, fenced or shutting down", m.BrokerID)
 		case slices.Contains(p.Offline, m.BrokerID):
 			return nil, nil, NewAPIError(kerr.IneligibleReplica, "The replica of %s-%d on broker %d is offline", t.Name,
 				a.Partition,
 				m.BrokerID)
 		case m.BrokerEpoch != -1 && m.BrokerEpoch != b.Epoch:
-			return nil, nil, NewAPIError(kerr.IneligibleReplica, "Broker %d is registered with epoch %d, not %d", m.BrokerID,
+			return nil, nil, NewAPIError(kerr.IneligibleReplica,
+				"Broker %d cannot be in the ISR: its broker epoch is %d, but the request has %d", m.BrokerID,
 				b.Epoch, m.BrokerEpoch)
 		}
 	}

@@ -24,7 +24,8 @@ type SetLink struct {
 	Link Link
 	// If New is set, the link must not exist yet. Otherwise it must exist.
 	New bool
-	// Previous, if not nil, must equal the current link. This prevents concurrent changes from overwriting each other.
+	// If Previous isn't nil, the operation fails unless the stored link equals it. This prevents concurrent changes from
+	// overwriting each other.
 	Previous *Link `json:",omitempty"`
 }
 
@@ -39,7 +40,7 @@ func (op SetLink) Decide(img *Image, _ Env) (Decision, error) {
 	case err != nil:
 		return Decision{}, err
 	case exists && is.Ending && !op.Link.Ending:
-		return Decision{}, NewAPIError(kerr.InvalidRequest, "link %s is being stopped", is.Name)
+		return Decision{}, NewAPIError(kerr.InvalidRequest, "link %s is being stopped and cannot be changed", is.Name)
 	case exists && op.New:
 		return Decision{}, NewAPIError(kerr.InvalidRequest, "link %s already exists", is.Name)
 	case !exists && !op.New:
@@ -113,7 +114,8 @@ func (op SetLinkNotes) Decide(img *Image, _ Env) (d Decision, _ error) {
 		d.Records = append(d.Records, r)
 	}
 	if added > 0 && img.configs.n+added > maxLinkNotes && len(img.ConfigResources(resourceLinkNote))+added > maxLinkNotes {
-		return Decision{}, NewAPIError(kerr.PolicyViolation, "the cluster links would exceed the limit of %d metadata entries",
+		return Decision{}, NewAPIError(kerr.PolicyViolation,
+			"the cluster links would exceed their limit of %d metadata entries. Mirror fewer topics, groups, ACLs or quotas",
 			maxLinkNotes)
 	}
 	return d, nil
@@ -159,7 +161,8 @@ func (op FollowTopics) Decide(img *Image, env Env) (Decision, error) {
 	for i, t := range op.Topics {
 		key, _ := collisionKey(t.Name)
 		if other, taken := keys[key]; taken && key != "" {
-			rejections[i] = NewAPIError(kerr.InvalidTopicException, "its name collides with topic %s", other)
+			rejections[i] = NewAPIError(kerr.InvalidTopicException,
+				"the topic's name collides with topic %s: the names differ only in '.' and '_'", other)
 			continue
 		}
 		keys[key] = t.Name
@@ -174,10 +177,10 @@ func (op FollowTopics) Decide(img *Image, env Env) (Decision, error) {
 
 func (c *topicCreation) createMirror(link string, t SourceTopic) *APIError {
 	if other := c.img.TopicByID(t.ID); other != nil {
-		return NewAPIError(kerr.TopicAlreadyExists, "local topic %s has the same topic ID", other.Name)
+		return NewAPIError(kerr.TopicAlreadyExists, "local topic %s has the same topic ID as the source topic", other.Name)
 	}
 	if IsInternalTopic(t.Name) {
-		return NewAPIError(kerr.InvalidTopicException, "it is an internal topic")
+		return NewAPIError(kerr.InvalidTopicException, "internal topics cannot be mirrored")
 	}
 	wanted := NewTopic{Name: t.Name, Partitions: int32(len(t.LeaderEpochs)), ReplicationFactor: -1, ClampReplicas: true}
 	for _, key := range sortedKeys(t.Configs) {
@@ -269,7 +272,8 @@ func withLeaderEpoch(t *TopicInfo, partition int, epoch int32) Record {
 }
 
 // MoveFollowed atomically changes the MirrorState of a link's topics. It has no result. Each topic must be in one of
-// the states in From, so if two brokers both act as the link coordinator, only one of them succeeds.
+// the states in From. So if two brokers both believe that they coordinate the link and attempt the same change, only
+// one of them succeeds.
 type MoveFollowed struct {
 	Link   string
 	Topics []MovedTopic
@@ -302,9 +306,12 @@ func (op MoveFollowed) Decide(img *Image, env Env) (d Decision, _ error) {
 		case !ok || f.Link != op.Link || topic == nil:
 			return Decision{}, NewAPIError(kerr.UnknownTopicOrPartition, "link %s does not mirror topic %s", op.Link, t.Name)
 		case !slices.Contains(op.From, f.State), ends && !f.Promotion.same(op.Promotion):
-			return Decision{}, NewAPIError(kerr.InvalidRequest, "topic %s is in state %s", t.Name, f.State)
+			return Decision{}, NewAPIError(kerr.InvalidRequest,
+				"cannot change mirror topic %s to state %s: it is in state %s, or belongs to another promotion", t.Name, op.To,
+				f.State)
 		case op.To == Sealed && len(t.Ends) != len(topic.Partitions):
-			return Decision{}, NewAPIError(kerr.InvalidRequest, "the partition count of topic %s has increased", t.Name)
+			return Decision{}, NewAPIError(kerr.InvalidRequest,
+				"cannot promote topic %s: its partition count increased during the promotion", t.Name)
 		}
 		f.State = op.To
 		if op.To != Promoted {

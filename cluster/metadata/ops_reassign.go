@@ -28,7 +28,7 @@ type TopicReassignment struct {
 type AlterReassignments struct {
 	Topics []TopicReassignment
 	// KeepReplicationFactor rejects a change of the replication factor (KIP-860). If a reassignment is in progress, the
-	// new replica count is compared with the target count of that reassignment.
+	// number of its target replicas counts as the current replication factor.
 	KeepReplicationFactor bool
 }
 

@@ -19,15 +19,15 @@ const (
 
 var (
 	remoteStoreResource = ConfigResource{Type: resourceTiering, Name: "store"}
-	// tieringNodes maps a node's ID to the incarnation that has announced its support for tiered storage.
+	// tieringNodes maps a node's ID to the incarnation ID of its process that announced support for tiered storage.
 	tieringNodes = ConfigResource{Type: resourceTiering, Name: "nodes"}
 )
 
-// MaxRemoteSegments is the maximum number of remote segments in a cluster. With segments of the full size, that is
+// MaxRemoteSegments is the maximum number of remote segments in a cluster. If all segments have the full size, that is
 // about 60 TiB. Each segment takes 72 bytes of memory on every node, and about 45 bytes in a metadata snapshot.
 const MaxRemoteSegments = 2_000_000
 
-// RemoteStoreID returns the random name of the directory that holds this cluster's objects, or "" if no topic has been
+// RemoteStoreID returns the random name of this cluster's directory in the object store, or "" if no topic has been
 // tiered yet. The cluster ID can't serve as that name, because a restored cluster has the same ID as the original, and
 // many test clusters share one ID.
 func (i *Image) RemoteStoreID() string { return i.Configs(remoteStoreResource)[remoteStoreKey] }
@@ -67,13 +67,13 @@ func (i *Image) RemoteStoreClaims() []string {
 }
 
 // recentClaims is how many of the latest claim tokens are kept even if their claim objects were not found in the store.
-// The upload of those objects may still be in progress.
+// They are kept because the upload of those objects may still be in progress.
 const recentClaims = 16
 
 // ClaimRemoteStore adds a token to Image.RemoteStoreClaims. It has no result.
 type ClaimRemoteStore struct {
 	Token string `json:"Token"`
-	// Keep are the earlier tokens whose objects still exist.
+	// Keep lists the earlier tokens whose claim objects still exist.
 	Keep []string `json:"Keep"`
 }
 
@@ -103,7 +103,8 @@ func tieringSupportRecord(node int32, incarnation TopicID) Record {
 }
 
 // AnnounceTiering records that a broker has an object store, or that a dedicated controller can decode RemoteLogRecord.
-// RegisterBroker carries the same information, but an older controller ignores it. The operation has no result.
+// RegisterBroker carries the same information, but an older controller drops it, so a separate operation is needed. The
+// operation has no result.
 type AnnounceTiering struct {
 	NodeID      int32   `json:"NodeID"`
 	Incarnation TopicID `json:"Incarnation"`
@@ -175,11 +176,13 @@ type RemoteLogChange struct {
 func (c RemoteLogChange) record(img *Image) (RemoteLogRecord, *RemoteLog, error) {
 	t := img.TopicByID(c.TopicID)
 	if t == nil || c.Partition < 0 || int(c.Partition) >= len(t.Partitions) {
-		return RemoteLogRecord{}, nil, NewAPIError(kerr.UnknownTopicOrPartition, "The partition does not exist.")
+		return RemoteLogRecord{}, nil, NewAPIError(kerr.UnknownTopicOrPartition,
+			"Partition %d of the topic with ID %x does not exist.", c.Partition, c.TopicID)
 	}
 	p := t.Partitions[c.Partition]
 	if p.LeaderEpoch != c.LeaderEpoch {
-		return RemoteLogRecord{}, nil, NewAPIError(kerr.FencedLeaderEpoch, "The leader epoch of %s-%d is %d, not %d.", t.Name,
+		return RemoteLogRecord{}, nil, NewAPIError(kerr.FencedLeaderEpoch,
+			"The leader epoch of %s-%d is %d, but the request has %d.", t.Name,
 			c.Partition, p.LeaderEpoch, c.LeaderEpoch)
 	}
 	if state, _ := img.MirrorState(t.Name); !p.Remote.Active() || state.IsMirror() {
@@ -200,7 +203,7 @@ type AppendRemoteSegments struct {
 }
 
 // NeedsSync returns true: once the operation has succeeded, replicas may delete their local copies of these segments,
-// so it must survive a power loss.
+// so the operation must survive a power loss.
 func (AppendRemoteSegments) NeedsSync() bool { return true }
 
 // Decide returns the record that appends the segments.
@@ -213,15 +216,17 @@ func (op AppendRemoteSegments) Decide(img *Image, _ Env) (Decision, error) {
 		return Decision{}, ErrTooManyRemoteSegments()
 	}
 	if len(op.Segments) == 0 || op.StoreID == "" {
-		return Decision{}, NewAPIError(kerr.InvalidRequest, "The request has no segments or no store ID.")
+		return Decision{}, NewAPIError(kerr.InvalidRequest,
+			"The request to add remote segments has no segments or no object store ID.")
 	}
 	for _, s := range op.Segments {
 		if s.Version != old.Version || s.LeaderEpoch != op.LeaderEpoch || op.StoreID != img.RemoteStoreID() {
 			return Decision{}, NewAPIError(kerr.InvalidUpdateVersion, "The remote log has changed since the upload began.")
 		}
 		if s.Base < r.End || s.End <= s.Base || s.Bytes <= 0 || s.ObjectBytes < s.Bytes {
-			return Decision{}, NewAPIError(kerr.InvalidRequest, "Segment [%d, %d) does not continue the remote log, which ends "+
-				"at %d.", s.Base, s.End, r.End)
+			return Decision{}, NewAPIError(kerr.InvalidRequest,
+				"Cannot add segment [%d, %d) to the remote log, which ends at offset %d: the segment overlaps the log "+
+					"or has an invalid size.", s.Base, s.End, r.End)
 		}
 		r.End = s.End
 	}

@@ -35,8 +35,8 @@ func (op FormatCluster) NeedsSync() bool { return true }
 func (op FormatCluster) Decide(img *Image, env Env) (Decision, error) {
 	if img.ClusterID != "" {
 		if op.ClusterID != "" && op.ClusterID != img.ClusterID {
-			return Decision{}, NewAPIError(kerr.InconsistentClusterID, "The cluster ID is %s, not %s", img.ClusterID,
-				op.ClusterID)
+			return Decision{}, NewAPIError(kerr.InconsistentClusterID,
+				"The metadata belongs to cluster %s, but cluster %s is configured.", img.ClusterID, op.ClusterID)
 		}
 		return Decision{Result: img.ClusterID}, nil
 	}
@@ -58,15 +58,15 @@ func (op FormatCluster) Decide(img *Image, env Env) (Decision, error) {
 	return d, nil
 }
 
-// StartNode is the first operation after each start of a standalone node. It formats a new cluster and registers the
-// node, unfenced and with a higher broker epoch than any before.
+// StartNode is the first operation after each start of a standalone node. It formats the cluster if it is new, and
+// registers the node, unfenced and with a higher broker epoch than any before.
 //
 // After a clean shutdown, the node continues in the same leader epochs: nothing was lost and no other node led
-// meanwhile. After an unclean one, every partition that it leads gets the next epoch. Acknowledged records may be gone
-// (after a power loss with --durability os), and new records at the same offsets must not be mistaken for them. The new
-// epoch lets clients that have read beyond the end of the old epoch detect the loss (KIP-320). The node also becomes
-// leader again of the partitions that lost their leader when it was unregistered, or while their data directory was
-// missing.
+// meanwhile. After an unclean shutdown, every partition that the node leads gets the next leader epoch. The reason is
+// that acknowledged records may be gone (after a power loss with --durability os), and new records at the same offsets
+// must not be mistaken for them. The new epoch lets clients that have read beyond the end of the old epoch detect the
+// loss (KIP-320). The node also becomes leader again of the partitions that lost their leader when it was unregistered,
+// or while their data directory was missing.
 type StartNode struct {
 	Format  FormatCluster
 	Broker  BrokerInfo
@@ -103,7 +103,7 @@ func (s StartNode) Decide(img *Image, env Env) (Decision, error) {
 	e := newElections(img, env)
 	e.joins = b.ID
 	lost, missing, returned := partitionSet(s.Lost), partitionSet(s.Missing), partitionSet(s.Returned)
-	for t, n := range img.partitionsWhere(s.concerns) {
+	for t, n := range img.partitionsWhere(s.mayAffect) {
 		tp, old := storage.TopicPartition{Topic: t.Name, Partition: n}, t.Partitions[n]
 		next, losses := *old, noLosses()
 		next.Offline = withoutID(old.Offline, b.ID)
@@ -115,20 +115,20 @@ func (s StartNode) Decide(img *Image, env Env) (Decision, error) {
 		case missing[tp]:
 			next.ISR, losses.wiped = withoutID(old.ISR, b.ID), b.ID
 		}
-		if next, changed := s.started(e, t, old, next, losses); changed {
+		if next, changed := s.partitionAfterStart(e, t, old, next, losses); changed {
 			d.Records = append(d.Records, PartitionRecord{TopicID: t.ID, Partition: n, PartitionInfo: next})
 		}
 	}
 	return d, nil
 }
 
-// concerns reports whether this broker's startup may change the partition.
-func (s StartNode) concerns(p *PartitionInfo) bool {
+// mayAffect reports whether this broker's startup may change the partition.
+func (s StartNode) mayAffect(p *PartitionInfo) bool {
 	return len(s.Lost)+len(s.Missing) > 0 || s.Unclean || p.Leader < 0 || len(p.Offline) > 0
 }
 
-// started returns the state of a partition after this broker's startup.
-func (s StartNode) started(e *elections, t *TopicInfo, old *PartitionInfo, next PartitionInfo,
+// partitionAfterStart returns the state of a partition after this broker's startup.
+func (s StartNode) partitionAfterStart(e *elections, t *TopicInfo, old *PartitionInfo, next PartitionInfo,
 	lost losses) (_ PartitionInfo, changed bool) {
 	next, changed = e.resolve(t, old, next, electAny, lost)
 	if id := s.Broker.ID; (s.Unclean || lost.wiped == id) && old.Leader == id && next.Leader == id {

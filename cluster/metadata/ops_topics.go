@@ -148,7 +148,7 @@ func (c *topicCreation) create(t NewTopic, result *CreatedTopic) *APIError {
 		return r
 	}
 	if len(partitions) > MaxPartitionsPerCluster-c.total {
-		return NewAPIError(kerr.InvalidPartitions, "The cluster would have %d partitions; this broker supports %d.",
+		return NewAPIError(kerr.InvalidPartitions, "The cluster would have %d partitions; the limit is %d.",
 			c.total+len(partitions), MaxPartitionsPerCluster)
 	}
 	c.total += len(partitions)
@@ -172,7 +172,7 @@ func (c *topicCreation) create(t NewTopic, result *CreatedTopic) *APIError {
 // matchMinISR applies the default min.insync.replicas to a new topic with three or more replicas. It raises the
 // cluster-wide value, or sets a topic-level override if existing topics prevent that.
 func (c *topicCreation) matchMinISR(name string, configs map[string]string, replicas int) {
-	want, unmatched := unmatchedMinISR(c.img, c.env.Static)
+	want, unmatched := pendingClusterMinISR(c.img, c.env.Static)
 	if _, own := configs[MinInsyncReplicas]; own || !unmatched || c.matched || replicas < maxDefaultReplicas ||
 		IsInternalTopic(name) {
 		return
@@ -251,8 +251,8 @@ func (c *topicCreation) partitions(t NewTopic, id TopicID, result *CreatedTopic)
 	return partitions, nil
 }
 
-// placementStart is the topic's random starting point on the ring of brokers, so that topics with one partition don't
-// all have the same leader.
+// placementStart is the topic's random starting point in the round-robin order of brokers (placement.ring), so that
+// topics with one partition don't all have the same leader.
 func placementStart(id TopicID) int { return int(binary.BigEndian.Uint16(id[2:])) }
 
 func usableBrokers(img *Image) int {
@@ -503,7 +503,7 @@ func growTopic(img *Image, t MorePartitions, before int, cordoned func(int32) bo
 	case total-existing > MaxPartitionsPerRequest-before:
 		return nil, NewAPIError(kerr.PolicyViolation, "Excessively large number of additional partitions per request.")
 	case total-existing > MaxPartitionsPerCluster-img.NumPartitions()-before:
-		return nil, NewAPIError(kerr.InvalidPartitions, "The cluster would have %d partitions; this broker supports %d.",
+		return nil, NewAPIError(kerr.InvalidPartitions, "The cluster would have %d partitions; the limit is %d.",
 			img.NumPartitions()+before+total-existing, MaxPartitionsPerCluster)
 	}
 	additional := int(t.Total) - existing

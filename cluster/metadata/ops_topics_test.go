@@ -195,7 +195,7 @@ func TestCreateTopics_META_35_bounds(t *testing.T) {
 		partitions: MaxPartitionsPerCluster}
 	got, _ = decide[[]CreatedTopic](t, &full, CreateTopics{Topics: []NewTopic{newTopic("more", 1, 1)}})
 	wantAPIError(t, got[0].Err, kerr.InvalidPartitions,
-		"The cluster would have 200001 partitions; this broker supports 200000.")
+		"The cluster would have 200001 partitions; the limit is 200000.")
 	grown, _ := decide[[]GrownTopic](t, &full,
 		CreatePartitions{Topics: []MorePartitions{{Topic: "t1", Total: MaxPartitionsPerRequest + 1}}})
 	wantAPIError(t, grown[0].Err, kerr.InvalidPartitions, "")

@@ -12,8 +12,8 @@ import (
 
 // placement assigns the replicas of new partitions to brokers (KIP-36). Leaders are assigned round-robin among the
 // active brokers. The replicas of a partition go to as many racks as possible, including racks whose brokers are all
-// down. Otherwise a topic created during an outage would never have a replica in that rack. The followers of each
-// leader are spread evenly over the other brokers.
+// down. If such racks were skipped, a topic created during an outage would never have a replica in that rack. The
+// followers of each leader are spread evenly over the other brokers.
 //
 // A placement tracks its own assignments, so it must be used for only one topic. Its results depend only on its inputs.
 type placement struct {
@@ -70,8 +70,8 @@ func newPlacement(img *Image, replicas int, cordoned func(brokerID int32) bool) 
 }
 
 // cordonedBrokers returns a function that reports whether all data directories of a broker are cordoned. This node
-// doesn't know the directories of other brokers, so another broker counts as cordoned only if its config cordons all
-// directories.
+// doesn't know the directories of other brokers, so another broker counts as cordoned only if its cordoned.log.dirs is
+// "*".
 func cordonedBrokers(img *Image, env Env) func(int32) bool {
 	return func(id int32) bool {
 		layers := img.Layers(env.Static, id, "")

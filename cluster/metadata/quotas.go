@@ -222,7 +222,8 @@ func quotaEntity(parts []QuotaEntityPart) (e QuotaEntity, _ *APIError) {
 		case part.Name != nil && *part.Name == "":
 			return e, NewAPIError(kerr.InvalidRequest, "Empty %s not supported", part.Type)
 		case part.Name != nil && len(*part.Name) > maxQuotaName:
-			return e, NewAPIError(kerr.InvalidRequest, "The name of the %s is longer than %d bytes", part.Type, maxQuotaName)
+			return e, NewAPIError(kerr.InvalidRequest, "The %s name in the quota entity is longer than %d bytes", part.Type,
+				maxQuotaName)
 		}
 		p.Given = true
 		if part.Name != nil {
@@ -248,9 +249,9 @@ var quotaLimits = map[string]float64{
 	ConnectionCreationRate: math.MaxInt32,
 }
 
-// wholeTolerance is how much the value of an integer quota may deviate from an integer, since clients send floating
+// integerTolerance is how much the value of an integer quota may deviate from an integer, since clients send floating
 // point numbers.
-const wholeTolerance = 1e-6
+const integerTolerance = 1e-6
 
 func quotaRecords(r ConfigResource, current map[string]string, ofIP bool, changes []QuotaChange) ([]Record, *APIError) {
 	var records []Record
@@ -290,7 +291,7 @@ func checkQuota(key string, value float64, ofIP bool) *APIError {
 			kind = "an INT"
 		}
 		return NewAPIError(kerr.InvalidRequest, "Proposed value for %s is too large for %s.", key, kind)
-	case most > 0 && math.Mod(value, 1) > wholeTolerance:
+	case most > 0 && math.Mod(value, 1) > integerTolerance:
 		return NewAPIError(kerr.InvalidRequest, "%s cannot be a fractional value.", key)
 	}
 	return nil

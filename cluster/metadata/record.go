@@ -74,9 +74,9 @@ type Decision struct {
 	Result  any
 }
 
-// Operation is a change requested from the controller. Decide is a pure function of its arguments. The active
-// controller calls it with the latest image, for one operation at a time: its records are committed before the next
-// operation is decided.
+// Operation is a change requested from the controller. Decide validates the operation and returns the records that
+// implement it. It is a pure function of its arguments. The active controller calls it with the latest image, and
+// commits one operation's records before it calls Decide for the next.
 type Operation interface {
 	Decide(img *Image, env Env) (Decision, error)
 }

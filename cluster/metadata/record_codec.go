@@ -76,7 +76,7 @@ func appendRecord(b []byte, r Record) []byte {
 }
 
 // appendPartitionTail appends the fields that were added after the first version of the record, but only if at least
-// one of them is set. Without them, the record stays readable by older brokers.
+// one of them is set. A record without those fields stays readable by older brokers.
 func appendPartitionTail(b []byte, p *PartitionInfo) []byte {
 	more := len(p.Adding)+len(p.Removing)+len(p.ELR)+len(p.LastKnownELR) > 0 || p.Recovering
 	if len(p.Offline) > 0 || more {
@@ -227,7 +227,7 @@ func (d *RecordDecoder) length() int {
 	}
 	v, n := binary.Uvarint(d.B)
 	if n <= 0 {
-		d.fail("invalid length")
+		d.fail("invalid varint in a length field")
 		return 0
 	}
 	d.B = d.B[n:]

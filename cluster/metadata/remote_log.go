@@ -18,8 +18,8 @@ const RemoteStorageEnable = "remote.storage.enable"
 type RemoteLog struct {
 	// Enabled reflects the topic-level remote.storage.enable. Disabling it resets all fields except Version.
 	Enabled bool
-	// Version increases with each append, and each time tiering is disabled. An upload is valid for one version only, so
-	// it can't be added to Segments after the version has changed.
+	// Version increases with each append, and each time tiering is disabled. An uploaded segment can be added to Segments
+	// only if Version hasn't changed since its upload began.
 	Version int64
 	// Start is the log start offset. It may lie inside the first segment, or beyond End.
 	Start int64
@@ -205,7 +205,7 @@ func (e *imageEdit) applyRemoteLog(r RemoteLogRecord) error {
 	return nil
 }
 
-// setRemoteLog replaces a partition's remote log. This edit must own the topic.
+// setRemoteLog replaces a partition's remote log. The topic must come from ownTopic.
 func (e *imageEdit) setRemoteLog(t *TopicInfo, partition int32, r *RemoteLog) {
 	p := *t.Partitions[partition]
 	e.remote.add(p.Remote, -1)

@@ -201,7 +201,8 @@ func (u ScramUpsertion) decide(img *Image, remaining *int) (Record, *APIError) {
 	case c.Iterations > maxScramIterations:
 		return nil, NewAPIError(kerr.UnacceptableCredential, "Too many iterations")
 	case len(u.User) > maxScramBytes || len(c.Salt) > maxScramBytes:
-		return nil, NewAPIError(kerr.UnacceptableCredential, "The name or the salt is longer than %d bytes", maxScramBytes)
+		return nil, NewAPIError(kerr.UnacceptableCredential, "The user name or the SCRAM salt is longer than %d bytes",
+			maxScramBytes)
 	}
 	if len(img.Configs(resource)) == 0 {
 		if *remaining == 0 {

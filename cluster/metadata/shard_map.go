@@ -3,7 +3,7 @@ package metadata
 import "iter"
 
 // numShards is the number of shards in a ShardMap. A change copies one shard and the shard table. With 10,000 topics,
-// that is about 40 entries plus 2 KB.
+// a shard has about 40 entries; the table takes 2 KB.
 const numShards = 256
 
 // ShardMap is an immutable map. A changed copy (EditShards) shares every shard that didn't change, so that a new image

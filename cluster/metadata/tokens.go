@@ -134,7 +134,9 @@ func (op CreateToken) Decide(img *Image, env Env) (Decision, error) {
 	}
 	switch {
 	case len(op.Renewers) > maxRenewers || bytes > maxTokenPrincipals:
-		return Decision{}, NewAPIError(kerr.InvalidRequest, "The token has too many renewers, or their names are too long.")
+		return Decision{}, NewAPIError(kerr.InvalidRequest,
+			"A delegation token may have at most %d renewers, and its principals may be at most %d bytes long in total.",
+			maxRenewers, maxTokenPrincipals)
 	case slices.ContainsFunc(op.Renewers, func(p string) bool { return strings.Contains(p, "\n") }):
 		return Decision{}, NewAPIError(kerr.InvalidRequest, "A renewer's name must not contain a line break.")
 	case len(img.ConfigResources(resourceToken)) >= maxTokens:

@@ -3,7 +3,8 @@ package metadata
 import "github.com/kbroker/kbroker/internal/config"
 
 // OverridePrefix is the prefix of the cluster-wide dynamic configs that override the static configs listed in
-// overridable. Kafka needs a restart to change those, but Redpanda's setup scripts change them on a running cluster.
+// overridable. Kafka needs a restart to change those configs. kbroker doesn't, because setup scripts written for
+// Redpanda change them on a running cluster.
 const OverridePrefix = "kbroker."
 
 const autoCreateTopics = "auto.create.topics.enable"
@@ -17,7 +18,7 @@ func (i *Image) WithOverrides(static *config.Static) *config.Static {
 		if !set {
 			continue
 		}
-		// An older controller doesn't validate these configs. An invalid one is ignored.
+		// Ignore an invalid value. It may have been stored by an older controller, which doesn't validate these configs.
 		if overridden, err := static.With(config.Setting{Name: name, Value: value}); err == nil {
 			static = overridden
 		}

@@ -36,8 +36,9 @@ func (i *Image) VoterPin(id int32) VoterPin {
 }
 
 // PinVoter adds a node to the voters of the metadata quorum, or removes it from them. It also pins the other voters, so
-// that the controller does not demote one of them to compensate. If the cluster has dedicated controllers, the brokers
-// among those other voters stay unpinned. A pin lasts until its node is unregistered. The operation has no result.
+// that the controller does not demote one of them to keep the number of voters odd. If the cluster has dedicated
+// controllers, the brokers among those other voters stay unpinned. A pin lasts until its node is unregistered. The
+// operation has no result.
 type PinVoter struct {
 	NodeID int32    `json:"NodeID"`
 	Pin    VoterPin `json:"Pin"`
@@ -60,8 +61,8 @@ func (op PinVoter) Decide(img *Image, _ Env) (Decision, error) {
 		return Decision{}, NewAPIError(kerr.InvalidRequest, "Node %d is the only voter. Add another controller first.",
 			op.NodeID)
 	case op.Pin == VoterAdded && len(others) >= maxPinnedVoters:
-		return Decision{}, NewAPIError(kerr.InvalidRequest, "The quorum already has %d voters. Remove one first.",
-			len(others))
+		return Decision{}, NewAPIError(kerr.InvalidRequest,
+			"The metadata quorum already has %d voters and cannot have more. Remove one first.", len(others))
 	}
 	var d Decision
 	if len(img.controllers) > 0 {

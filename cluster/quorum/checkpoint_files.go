@@ -76,8 +76,8 @@ func (m *MetadataLog) checkLogCovers(corrupt snapshotPoint) error {
 		return nil
 	}
 	return fmt.Errorf("%w: metadata snapshot %s cannot be read, and cannot be rebuilt from an older snapshot or "+
-		"the metadata log. To recover: "+
-		recoveryAdvice+", or you can recover its topic data with kbroker adopt --from DATA_DIR --data-dir NEW_DIR",
+		"the metadata log. "+recoveryAdvice+
+		", or recover its topic data with 'kbroker adopt --from DATA_DIR --data-dir NEW_DIR'",
 		ErrMetadataCorrupt,
 		checkpointName(corrupt.Index, corrupt.term), m.dir)
 }

@@ -25,7 +25,7 @@ const (
 )
 
 var (
-	// ErrNotController means that this node is not the Raft leader, or not ready to lead yet.
+	// ErrNotController means that this node is not the Raft leader, or has not yet applied the entries of earlier leaders.
 	ErrNotController = errors.New("not the active controller")
 	// ErrControllerMoved means that this node stopped being the active controller while an operation was in flight. The
 	// operation may or may not take effect.
@@ -54,7 +54,7 @@ type controller struct {
 	// lastIndex is the index of the last entry that Raft has appended in this process, durable or not.
 	lastIndex uint64
 	conf      *raftpb.ConfState
-	// votedTerm and votedFor are the term and vote of the latest write.
+	// votedTerm and votedFor are the term and vote that were most recently handed to the owner to be stored.
 	votedTerm, votedFor uint64
 	// electionTicks is Raft's election timeout.
 	electionTicks int
@@ -65,8 +65,8 @@ type controller struct {
 	lastReadState raft.ReadState
 
 	// joining is set while a node that joined an existing cluster catches up. During that time the node neither votes nor
-	// campaigns, because a former node with the same ID may have voted, or acknowledged entries that this node is missing.
-	// The log's initial configuration may even list that former node as the only voter.
+	// campaigns, because a former node with the same ID may have voted, or acknowledged entries that this node doesn't
+	// have. The log's initial configuration may even list that former node as the only voter.
 	joining bool
 	// ticksSinceLeader counts the ticks since a leader last sent a heartbeat, entries or a snapshot.
 	ticksSinceLeader int
@@ -228,8 +228,8 @@ func (c *controller) Tick() {
 		c.raft.Tick()
 	}
 	// If the leader has removed this learner from the quorum, it sends the learner no more messages. Raft doesn't notice
-	// that, because learners have no election timeout. So clear an unresponsive leader here, which makes this node send a
-	// new join request.
+	// that, because learners have no election timeout. So forget an unresponsive leader here. Without a leader, this node
+	// sends a new join request.
 	c.ticksSinceLeader++
 	if c.ticksSinceLeader >= 2*c.electionTicks && c.Leader() != 0 && c.Leader() != c.id {
 		_ = c.forgetLeader() // after an error the next tick tries again
@@ -240,12 +240,12 @@ func (c *controller) Tick() {
 // on entries that it has lost.
 func (c *controller) step(m *raftpb.Message) error {
 	switch m.GetType() {
-	// ReadIndex responses do not count: a leader also responds to nodes that it has removed.
+	// ReadIndex responses do not reset ticksSinceLeader, because a leader also responds to nodes that it has removed.
 	case raftpb.MsgHeartbeat, raftpb.MsgApp, raftpb.MsgSnap:
 		c.ticksSinceLeader = 0
 	}
-	// The commit index in a leader's heartbeat never exceeds what this node has acknowledged. Raft panics if the log ends
-	// before that index.
+	// The commit index in a leader's heartbeat never exceeds what this node has acknowledged. If the log ends before that
+	// index, entries were lost. Check for that here, because Raft would panic.
 	if m.GetType() == raftpb.MsgHeartbeat && m.GetTerm() >= c.raft.BasicStatus().GetTerm() {
 		last, err := c.storage.LastIndex()
 		if err != nil {
@@ -262,7 +262,7 @@ func (c *controller) step(m *raftpb.Message) error {
 	}
 	switch m.GetType() {
 	case raftpb.MsgSnap:
-		c.joinSnapshot(m.GetSnapshot().GetMetadata().GetConfState())
+		c.addSelfToSnapshot(m.GetSnapshot().GetMetadata().GetConfState())
 	case raftpb.MsgAppResp:
 		if c.isFromPreviousNode(m) {
 			return nil
@@ -297,10 +297,10 @@ func (c *controller) isFromPreviousNode(m *raftpb.Message) bool {
 	return false
 }
 
-// joinSnapshot adds this node to a snapshot's learners if the snapshot doesn't list it. Raft ignores a snapshot that
-// doesn't list its receiver, and the leader's snapshot may have been taken before this node joined. Acting as a learner
-// is safe: learners don't count towards a majority, and the entry that adds this node comes after the snapshot.
-func (c *controller) joinSnapshot(conf *raftpb.ConfState) {
+// addSelfToSnapshot adds this node to a snapshot's learners if the snapshot doesn't list it. Raft ignores a snapshot
+// that doesn't list its receiver, and the leader's snapshot may have been taken before this node joined. Acting as a
+// learner is safe: learners don't count towards a majority, and the entry that adds this node comes after the snapshot.
+func (c *controller) addSelfToSnapshot(conf *raftpb.ConfState) {
 	if conf != nil && !slices.Contains(conf.GetVoters(), c.id) && !slices.Contains(conf.GetLearners(), c.id) {
 		conf.Learners = append(conf.Learners, c.id)
 	}
@@ -354,7 +354,7 @@ func (c *controller) candidate() bool { return c.raft.BasicStatus().RaftState ==
 // Leader returns the Raft ID of the current leader, which may be this node, or 0 if it is unknown.
 func (c *controller) Leader() uint64 { return c.raft.BasicStatus().Lead }
 
-// Leads reports whether this node can decide operations: it is the leader and has applied all entries of earlier
+// Leads reports whether this node is the active controller: it is the leader and has applied all entries of earlier
 // leaders.
 func (c *controller) Leads() bool {
 	s := c.raft.BasicStatus()

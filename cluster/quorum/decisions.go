@@ -23,7 +23,7 @@ type inFlight struct {
 // busy reports whether an operation is in flight.
 func (c *controller) busy() bool { return c.inFlight != nil }
 
-// decision is an operation that has been decided and not yet submitted to Raft.
+// decision is the outcome of an operation's Decide method, before it is submitted to Raft.
 type decision struct {
 	inFlight
 	result any
@@ -99,7 +99,7 @@ func (c *controller) proposeChange(v VoterChange) error {
 }
 
 // notProposed translates the error for a proposal that Raft did not accept. Raft drops proposals during a leadership
-// transfer. That error becomes ErrNotController, so that the caller retries with the next leader.
+// transfer. Raft's error for that case becomes ErrNotController, so that the caller retries with the next leader.
 func notProposed(err error) error {
 	if errors.Is(err, raft.ErrProposalDropped) {
 		return ErrNotController

@@ -9,7 +9,7 @@ import (
 
 const (
 	// maxQueuedDiskJobs is the maximum number of queued disk jobs. At the limit, the node drops Raft messages that would
-	// add more, and their senders retransmit them.
+	// add more jobs, and their senders retransmit them.
 	maxQueuedDiskJobs = 1024
 	// storageRetry is the backoff between attempts to store metadata on a full disk.
 	storageRetry = 100 * time.Millisecond
@@ -20,7 +20,8 @@ const (
 type diskQueue struct {
 	queued  []diskJob
 	running *runningJob
-	// background is set once the node has started in a cluster. Until then jobs run on the owner's goroutine.
+	// background is set once the node has started in a cluster. Until then, jobs run on the goroutine of the Member's
+	// owner.
 	background bool
 	// closing is closed to abort the wait for free space.
 	closing chan struct{}
@@ -114,8 +115,8 @@ func (m *Member) advanceDisk(stop <-chan struct{}) (bool, error) {
 	return true, nil
 }
 
-// runOnce is like sync.OnceValue, except that a second caller waits on a channel, which lets virtual time advance in
-// tests.
+// runOnce is like sync.OnceValue, except that a second caller waits on a channel instead of a mutex. A goroutine that
+// waits on a mutex would keep the fake clock of testing/synctest from advancing.
 func runOnce(f func() error) func() error {
 	var started atomic.Bool
 	var err error
@@ -156,7 +157,7 @@ func (m *Member) completeDiskJob(job *runningJob) error {
 }
 
 // store writes to the metadata log. If the disk is full it waits for free space, since Raft cannot roll back a write.
-// The space reserved for metadata makes that rare.
+// The space reserved for metadata (see metadataSpace) makes that wait rare.
 func (m *Member) store(stop <-chan struct{}, w logWrite) error {
 	for warned := false; ; warned = true {
 		err := m.log.Write(&w)

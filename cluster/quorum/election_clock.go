@@ -5,8 +5,9 @@ import "github.com/kbroker/kbroker/internal/config"
 const (
 	// maxElectionBackoff is the largest factor by which failed elections lengthen the election timeout.
 	maxElectionBackoff = 8
-	// maxClockSlowdown is the largest factor by which Raft's clock slows down while broker session timeouts are extended.
-	// The leader's heartbeats must still reach older brokers within their fixed timeout of one second.
+	// maxClockSlowdown is the largest factor by which Raft's clock slows down while broker session timeouts are extended
+	// (see sessionBackoff). The limit exists because brokers of older versions have a fixed election timeout of one
+	// second, within which the leader's heartbeats must reach them.
 	maxClockSlowdown = 4
 	// minElectionTicks is the shortest election timeout, in ticks, that tolerates a late heartbeat.
 	minElectionTicks = 3
@@ -21,9 +22,10 @@ func electionTicksOf(static *config.Static) int {
 // electionClock adapts Raft's election timeout. The timeout is a fixed number of ticks, so electionClock lengthens it
 // by withholding ticks:
 //
-//   - A non-leader doesn't time out while it waits for its own disk, since it can neither vote nor win in that time.
+//   - A non-leader doesn't time out while it waits for its own disk, since it can neither vote nor win an election in
+//     that time.
 //   - While an election is in progress the timeout is controller.quorum.election.timeout.ms, doubled after each term
-//     without a winner, which leaves time for the disks of the other voters.
+//     without a winner. That gives voters with slow disks time to store their votes.
 //   - When the cluster is overloaded, all timeouts grow with the broker session timeout.
 type electionClock struct {
 	// raftMillis is Raft's own election timeout. electionMillis is the configured timeout for an election in progress.

@@ -12,7 +12,7 @@ const (
 	// fastElectionDelayMillis is how long the first voter waits before it campaigns, so that the other voters also detect
 	// that the controller's process has exited.
 	fastElectionDelayMillis = 10
-	// electionTurnMillis is how long each further voter waits for the one before it.
+	// electionTurnMillis is the additional delay of each further voter, so that the voters campaign one after another.
 	electionTurnMillis = 60
 	// electionRetryMillis is the interval between a voter's attempts.
 	electionRetryMillis = 150
@@ -22,8 +22,8 @@ const (
 	fastElectionCooldownMillis = 2_000
 	// staleMessageMillis is how long messages from a process may still arrive after its exit was reported.
 	staleMessageMillis = 100
-	// exitMemoryMillis is how recent a process exit must be for a new controller to act on it. The previous controller has
-	// handled older exits.
+	// exitMemoryMillis is how recent a process exit must be for a new controller to act on it. Older exits are assumed to
+	// have been handled by the previous controller.
 	exitMemoryMillis = 2_000
 )
 
@@ -45,7 +45,7 @@ type peerTracker struct {
 	// overdue holds the brokers whose heartbeats the controller reports as overdue.
 	overdue  map[int32]lastContact
 	election *fastElection // nil if no fast election is in progress
-	// holdUntil is the earliest time to campaign again. It is set when storing a vote was slow.
+	// holdUntil is the earliest time to campaign again. It is set after this node's disk was slow to store a vote.
 	holdUntil   int64
 	abandonedAt int64 // when a fast election was last abandoned
 }
@@ -174,7 +174,7 @@ func (p *peerTracker) onStart(now int64, img *metadata.Image, q Quorum) (at int6
 //
 // candidate is set if this node has already won the pre-vote (raft.StateCandidate). In that case one attempt is
 // skipped, since votes may be in flight, and the next one is scheduled by the node's rank among the voters. If the node
-// is still a candidate then, the vote is probably split, and it campaigns one last time.
+// is still a candidate then, the vote is probably split, and the node campaigns one last time.
 func (p *peerTracker) Due(now int64, q Quorum, candidate bool) electionStep {
 	h := p.election
 	if h == nil {

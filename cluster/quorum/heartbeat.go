@@ -13,8 +13,8 @@ type Heartbeat struct {
 	WantDrain bool
 	// Full is set while the broker's disk has no space for the partitions that it leads.
 	Full bool
-	// HeardMillis is the age of the broker's latest heartbeat that got a response, or -1 if none has had a response in
-	// this broker epoch. The controller uses it to detect that its responses are being lost.
+	// HeardMillis is how long ago the broker sent its most recent heartbeat that got a response. It is -1 if no heartbeat
+	// has had a response in this broker epoch. The controller uses it to detect that its responses are being lost.
 	HeardMillis int64
 	// Stalled is set while an operation on one of the broker's disks hangs. Older controllers ignore it.
 	Stalled bool `json:",omitempty"`

@@ -13,14 +13,16 @@ var ErrNodeIDTaken = errors.New("the node ID is already in use")
 type JoinRequest struct {
 	// NodeID is the requested node ID, or -1 for any.
 	NodeID int32
-	// Directory is the ID of the node's metadata directory. It identifies the node if it repeats the request.
+	// Directory is the ID of the node's metadata directory. It lets the controller recognize a repeated request from the
+	// same node.
 	Directory metadata.TopicID
 	// Internal is the address at which other nodes reach the joining node, HOST:PORT.
 	Internal string
-	// New is set if the node has no metadata yet, in which case it cannot be the voter that previously had this node ID.
+	// New is set if the node has no metadata yet, in which case it must not be treated as the voter that previously had
+	// this node ID.
 	New bool
-	// Formation is the formation ID of the node's metadata (see metadata.Image.Formation). It is empty if there is none or
-	// it is unknown.
+	// Formation is the formation ID of the node's metadata (see metadata.Image.Formation). It is empty if the metadata has
+	// no formation ID or the ID is unknown.
 	Formation string `json:",omitempty"`
 }
 

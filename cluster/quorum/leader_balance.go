@@ -8,8 +8,9 @@ import (
 
 // Timing of preferred leader election, in milliseconds.
 const (
-	// balanceSettleMillis is how long all brokers must have been stable before a preferred leader election runs ahead of
-	// its interval. If a broker was fenced several times recently, the delay doubles for each fencing after the first.
+	// balanceSettleMillis is how long all brokers must have been stable before a preferred leader election runs early,
+	// ahead of leader.imbalance.check.interval.seconds. If a broker was fenced several times recently, the delay doubles
+	// for each fencing after the first.
 	balanceSettleMillis = 2_000
 	// balanceCheckMillis is the interval at which all partitions are checked while a preferred leader election is pending.
 	balanceCheckMillis = 1_000
@@ -21,7 +22,7 @@ const (
 // leaderBalance decides when to run an automatic preferred leader election. Kafka runs one every
 // leader.imbalance.check.interval.seconds; kbroker uses that as the maximum interval. kbroker also runs an election as
 // soon as all brokers are back and have been in sync for a short time, so that a rolling restart ends with the original
-// leaders. A flapping broker must be stable for longer each time.
+// leaders. A broker that is fenced repeatedly must stay up for longer each time before it gets its leaderships back.
 type leaderBalance struct {
 	interval int64
 	at       int64 // end of the current interval

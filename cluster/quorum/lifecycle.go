@@ -17,8 +17,8 @@ const (
 	// registerBackoffMillis is the backoff after a failed registration. It doubles up to maxRegisterBackoffMillis.
 	registerBackoffMillis    = 100
 	maxRegisterBackoffMillis = 2_000
-	// RegisterRejectedMillis is how long a broker retries a rejected registration, since the broker that it replaces may
-	// not be fenced yet.
+	// RegisterRejectedMillis is how long a broker retries a rejected registration before it gives up. A rejection may be
+	// temporary, because the broker that it replaces may not be fenced yet.
 	RegisterRejectedMillis = 15_000
 	// drainMillis is the maximum duration of a controlled shutdown.
 	drainMillis = 8_000
@@ -65,11 +65,11 @@ func (s BrokerState) String() string {
 // shutdown. It has no goroutine, clock or I/O: its owner reports events and performs the actions that Next returns.
 //
 // A heartbeat response grants a lease: for LeaseMillis after the heartbeat was sent, the controller does not fence this
-// broker for missing heartbeats. Without a lease, a broker must not act as a leader for clients, because its partitions
-// may have new leaders without its knowledge. So an isolated broker rejects client requests instead of letting them
-// wait for replication that cannot complete. The lease is measured on the broker's own clock, which keeps running while
-// the process is paused. The lease does not protect partitions whose leadership is moved deliberately or after a
-// reported exit: see AwaitLatestMetadata.
+// broker for missing heartbeats. A broker without a lease must not serve clients as a leader, because its partitions
+// may have new leaders that it doesn't know about. So an isolated broker rejects client requests instead of letting
+// them wait for replication that cannot complete. The lease is measured on the broker's own clock, which keeps running
+// while the process is paused. Even during a lease, a partition can get a new leader through a planned leader change or
+// after a reported process exit. To rule that out, see ReadIndexQueue.AwaitLatestMetadata.
 type Lifecycle struct {
 	nodeID int32
 	// heartbeat is the interval between heartbeats.
@@ -109,7 +109,7 @@ type Lifecycle struct {
 	drain          bool
 	lastResponseAt int64 // when the latest response arrived
 	// others are the other active brokers according to this node's metadata. stopping are the brokers that have announced
-	// their shutdown. Both map IDs to epochs.
+	// their shutdown or have exited. Both map IDs to epochs.
 	others, stopping map[int32]int64
 	reportedIndex    uint64 // the value of applied in the latest heartbeat
 }
@@ -301,8 +301,8 @@ func (l *Lifecycle) OnHeartbeatResponse(now, sent, epoch int64, a HeartbeatRespo
 	if l.heard && sent < l.heardAt {
 		return // a later heartbeat got its response first
 	}
-	// The controller ignores a heartbeat whose HeardMillis exceeds half the session timeout. If this heartbeat may have
-	// been ignored, send another one.
+	// A heartbeat whose HeardMillis exceeds half the session timeout doesn't extend the session. If that may have been
+	// true of this heartbeat, send another one.
 	late := l.heard && now-l.heardAt > l.session/2
 	l.heard, l.heardAt = true, sent
 	l.knownFenced = a.Fenced && l.leased > 0

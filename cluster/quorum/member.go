@@ -24,18 +24,18 @@ const (
 	// RaftTick is one tick of Raft's clock. A leader sends a heartbeat every heartbeatTicks. For the election timeout see
 	// electionClock.
 	RaftTick = 100 * time.Millisecond
-	// supervisorBackoff is the supervisor's backoff after one of its operations has failed.
+	// supervisorBackoff is how long the supervisor pauses after one of its operations has failed.
 	supervisorBackoff = 100 * time.Millisecond
-	// readIndexRetry is the interval at which a ReadIndex request is repeated.
+	// readIndexRetry is how long a ReadIndex request waits for a response before it is sent again.
 	readIndexRetry = 200 * time.Millisecond
 	// snapshotTimeout is the time without a response after which a snapshot sent to a follower counts as lost.
 	snapshotTimeout = 10 * time.Second
 )
 
 // Member is one node in the metadata quorum. It runs Raft, the metadata log, and, while this node is the controller,
-// the supervision of the brokers. Its owner passes it messages, proposals and the time, and calls Drive after each of
-// them. It is not safe for concurrent use, except for MemberConfig.Reads. An error from any method is fatal for the
-// node.
+// the supervision of the brokers. Its owner (a cluster.Node or a simulation) passes it messages, proposals and the
+// time, and calls Drive after each of them. It is not safe for concurrent use, except for MemberConfig.Reads. An error
+// from any method is fatal for the node.
 type Member struct {
 	cfg  MemberConfig
 	core *controller
@@ -62,11 +62,12 @@ type Member struct {
 // MemberConfig configures a Member.
 type MemberConfig struct {
 	NodeID int32
-	// ClusterID is the ID of a new cluster, or the expected ID of an existing one. If it is empty, any ID is accepted.
+	// ClusterID is the ID of a new cluster, or the expected ID of an existing one. If it is empty, any cluster ID is
+	// accepted.
 	ClusterID string
 	// Voters are the initial voters of a new metadata log. If it is nil, this node is the only voter.
 	Voters []int32
-	// JoinedExisting is set if the node has joined an existing cluster. It does not vote until it has caught up.
+	// JoinedExisting is set if the node has joined an existing cluster. Such a node does not vote until it has caught up.
 	JoinedExisting bool
 	// Directory is the ID of the node's metadata directory. Internal is the address at which other nodes reach it.
 	Directory metadata.TopicID
@@ -139,7 +140,8 @@ type clusterState struct {
 	// contestedTerm is the last term in which another node requested a vote or denied one.
 	contestedTerm uint64
 	sessions      *sessionBackoff
-	// diskStalled is set while the node reports a stalled disk. stallMillis is the threshold for that.
+	// diskStalled is set while the node reports a stalled disk. stallMillis is how long one disk operation must hang for
+	// the disk to count as stalled.
 	diskStalled bool
 	stallMillis int64
 	// resignAgainAt is the earliest time for the next attempt to transfer leadership because of a stalled disk.
@@ -218,7 +220,8 @@ func (m *Member) StartStandalone(ctx context.Context, register func(*metadata.Im
 		return err
 	}
 	if !m.core.Leads() {
-		return fmt.Errorf("this node cannot start as a standalone broker: its metadata belongs to a cluster with voters %v",
+		return fmt.Errorf("this node cannot start as a standalone broker: its metadata belongs to a cluster whose "+
+			"voters are nodes %v. Start it as a member of that cluster, or use an empty data directory",
 			m.core.quorum().Voters)
 	}
 	if id := m.core.Image().ClusterID; id != "" && m.cfg.ClusterID != "" && id != m.cfg.ClusterID {
@@ -235,10 +238,10 @@ func (m *Member) StartStandalone(ctx context.Context, register func(*metadata.Im
 		return err
 	}
 	if m.current != nil {
-		return fmt.Errorf("cannot register node: %w", ErrNotController)
+		return fmt.Errorf("cannot register this broker in the metadata log: %w", ErrNotController)
 	}
 	if p.err != nil {
-		return fmt.Errorf("cannot register node: %w", p.err)
+		return fmt.Errorf("cannot register this broker in the metadata log: %w", p.err)
 	}
 	return m.finishReplay()
 }
@@ -251,7 +254,8 @@ func (m *Member) finishReplay() error {
 	m.disk.queued = append(m.disk.queued, diskJob{run: m.log.markCaughtUp, done: func(err error) error {
 		// A failure is harmless: after a restart, the node just catches up again before it votes.
 		if err != nil {
-			m.cfg.Logger.Warn("cannot store the state of the metadata quorum", "error", err)
+			m.cfg.Logger.Warn("cannot record in the quorum-state file that this node has caught up; after a restart, it will "+
+				"catch up again before it votes", "error", err)
 		}
 		return nil
 	}})
@@ -274,9 +278,9 @@ func (m *Member) Receive(from int32, b []byte) {
 	// A leader knows all members of its quorum, so an unknown sender must belong to another cluster.
 	if m.core.Leads() && !m.core.Member(from) {
 		if m.secondCluster(message) {
-			m.failed = fmt.Errorf("%w: node %d belongs to the original cluster, whose quorum state is missing from this "+
-				"node's data directory. Restart with the original directory, or with an empty one while the other nodes are "+
-				"running", ErrSecondCluster, from)
+			m.failed = fmt.Errorf("%w: node %d belongs to the original cluster, but this node's data directory no "+
+				"longer has that cluster's metadata. Restart this node with its original data directory, or with an empty one "+
+				"while the other nodes are running", ErrSecondCluster, from)
 		}
 		return
 	}
@@ -293,7 +297,7 @@ func (m *Member) Receive(from int32, b []byte) {
 	if errors.Is(err, ErrLogBehind) {
 		m.failed = fmt.Errorf(
 			"%w; the node's disk lost synced data, or an older copy of the directory was restored. Remove "+
-				"the node with kafka-cluster unregister --id %d, and start it again once kbroker cluster status "+
+				"the node with 'kafka-cluster unregister --id %d', and start it again once 'kbroker cluster status' "+
 				"no longer lists it", err, m.cfg.NodeID)
 		return
 	}

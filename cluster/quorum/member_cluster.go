@@ -13,7 +13,8 @@ import (
 	"github.com/kbroker/kbroker/storage/dirs"
 )
 
-// maxSupervisedPerTurn is how many of the supervisor's operations are committed before the owner handles other events.
+// maxSupervisedPerTurn is the maximum number of supervisor operations that one call of Poll proposes, so that the owner
+// can handle other events in between.
 const maxSupervisedPerTurn = 16
 
 // firstAssignedID is the lowest node ID that is assigned to a joining node.
@@ -152,9 +153,9 @@ func (m *Member) Poll(ctx context.Context) error {
 	return m.supervise(ctx)
 }
 
-// votesPending reports whether the current term may still produce a winner, no matter how slow the voters' disks are.
-// That is the case if this node is storing a vote, or is a candidate without a known competitor. Starting a new term
-// would invalidate the pending votes.
+// votesPending reports whether the election in the current term may still produce a winner, in which case this node
+// waits for it even if the voters' disks are slow. It returns true if this node is storing a vote, or is a candidate
+// without a known competitor. Starting a new term would invalidate the pending votes.
 func (m *Member) votesPending() bool {
 	return m.disk.storesVote() || m.core.candidate() && m.contestedTerm != m.core.currentTerm()
 }
@@ -217,8 +218,8 @@ func (m *Member) supervise(ctx context.Context) error {
 		m.sup, m.wakeAt, m.pausedTo = newSupervisor(cfg, now, m.core.Image()), 0, 0
 	}
 	if session := m.sessions.sessionMillis(m.cfg.NowMillis()); session != m.sup.cfg.SessionMillis {
-		m.cfg.Logger.Warn("adjusting the broker session timeout; it is raised while brokers are being fenced even "+
-			"though they are still running", "session_ms",
+		m.cfg.Logger.Warn("adjusting the broker session timeout; it is raised when running brokers are fenced "+
+			"repeatedly, and lowered again once that stops", "session_ms",
 			session, "previous_ms", m.sup.cfg.SessionMillis)
 		m.sup.cfg.SessionMillis = session
 	}
@@ -280,8 +281,8 @@ func (m *Member) JoinStep(r JoinRequest) (change *VoterChange, a JoinResponse, e
 	if f := img.Formation(); f != "" && r.Formation != "" && f != r.Formation {
 		return nil, a, fmt.Errorf(
 			"%w: the data of node %d belongs to an earlier cluster with ID %s, whose controllers have lost their data. "+
-				"Restore those controllers' data, or start with an empty data directory", ErrNodeIDTaken, r.NodeID,
-			img.ClusterID)
+				"Restore those controllers' data, or start this node with an empty data directory",
+			ErrNodeIDTaken, r.NodeID, img.ClusterID)
 	}
 	if img.Decommissioned(r.NodeID, r.Directory) {
 		return nil, a, fmt.Errorf("%w: broker %d was decommissioned. To add it again, start it with empty data directories",
@@ -307,11 +308,12 @@ func (m *Member) JoinStep(r JoinRequest) (change *VoterChange, a JoinResponse, e
 		other, running, at = r.New || m.cfg.Directory != r.Directory, true, m.cfg.Internal
 	}
 	if other && running {
-		return nil, a, fmt.Errorf("%w: node ID %d belongs to a broker that is running at %s", ErrNodeIDTaken, id, at)
+		return nil, a, fmt.Errorf("%w: node ID %d belongs to a broker that is running at %s. Choose a different node ID, "+
+			"or stop that broker first", ErrNodeIDTaken, id, at)
 	}
 	// A node without metadata must not be treated as the voter that previously had its node ID, even if it has the same
-	// directory ID. The exception is a node that was just assigned the node ID and has not registered yet, since it may be
-	// repeating its request.
+	// directory ID. The exception is a node that was just assigned the node ID and has not registered yet: such a node may
+	// only be repeating its join request.
 	other = (other || r.New) && (!known || assigned != assignedID{id, epoch})
 	switch member := m.core.Member(id); {
 	case member && other && !r.New: // the requesting node has been replaced

@@ -437,7 +437,7 @@ func TestController_IgnoresWhatIsMeantForAPreviousNode(t *testing.T) {
 		wantEqual(t, fmt.Sprint(c), []bool{previous, len(leader.awaitingResponse) == 1}, []bool{c.previous, c.previous})
 	}
 	for _, conf := range []*raftpb.ConfState{{Voters: []uint64{1}}, {Learners: []uint64{1}}, {}} {
-		(&controller{id: 1}).joinSnapshot(conf)
+		(&controller{id: 1}).addSelfToSnapshot(conf)
 		wantEqual(t, "members of a snapshot", slices.Concat(conf.Voters, conf.Learners), []uint64{1})
 	}
 	flipsAt(t, "a silent leader is forgotten", 2*electionTicks, func(ticks int64) bool {

@@ -13,12 +13,12 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// Opening a log truncates it at its first bad batch. That is right for a tail torn by a crash, but after
+// Opening a log truncates it at its first bad batch. That is correct for a partial write left by a crash, but after
 // corruption it would silently drop topics, users and ACLs. So the metadata log is checked before it is opened:
 //
 //	the bad batch                                    action at startup
 //	-----------------------------------------------  --------------------------------------------------
-//	is followed by all entries after the snapshot    drop the start of the log; nothing is lost
+//	lies in the part that the snapshot covers        drop the start of the log; nothing is lost
 //	was present at a clean shutdown                  fail
 //	is in a segment before the last                  fail: those segments were synced
 //	has zeros where a write didn't reach the disk    truncate there: it was a power loss
@@ -29,8 +29,9 @@ import (
 var ErrMetadataCorrupt = errors.New("the metadata log is corrupt")
 
 // recoveryAdvice is the remedy that applies to any corruption.
-const recoveryAdvice = "in a cluster, move the directory %s away and restart; the other nodes have the metadata. " +
-	"A standalone broker must be restored from a backup"
+const recoveryAdvice = "To recover a node in a cluster, move the directory %s out of the data directory and " +
+	"restart; the node then copies the metadata from the other nodes. " +
+	"To recover a standalone broker, restore it from a backup"
 
 // sectorBytes is the smallest unit that a disk writes or loses.
 const sectorBytes = 512
@@ -40,7 +41,7 @@ type corruptionSearch struct {
 	fs  vfs.FS
 	dir string
 	out *slog.Logger
-	// covered is the offset below which the snapshot contains all entries.
+	// covered is the offset at which the snapshot ends: it contains the effect of all entries below that offset.
 	covered int64
 	// closed is the log end offset at the last clean shutdown or the last segment roll, or 0 if neither has happened.
 	closed int64
@@ -73,7 +74,7 @@ func findCorruption(fsys vfs.FS, dir string, covered int64, out *slog.Logger) er
 	for i, base := range s.bases {
 		if base != s.next {
 			if base <= covered {
-				return s.beginAt(base, nil)
+				return s.dropBefore(base, nil)
 			}
 			return s.corruptionError(i, 0, "the previous segment does not end at this segment's base offset")
 		}
@@ -150,13 +151,13 @@ func (s *corruptionSearch) classify(i int, b []byte, bad int) error {
 	_, whole := wholeBatch(b[bad:])
 	switch {
 	case good < len(b) && offset <= s.covered:
-		return s.beginAt(offset, b[good:])
+		return s.dropBefore(offset, b[good:])
 	case !last && s.bases[i+1] <= s.covered:
-		return s.beginAt(s.bases[i+1], nil)
+		return s.dropBefore(s.bases[i+1], nil)
 	case last && good == len(b) && s.next < s.covered && s.closed <= s.covered:
 		return nil // the snapshot contains every entry that is lost, and the log continues after it
 	case s.next < s.closed:
-		return s.corruptionError(i, bad, "an interrupted write is not the cause, because the entry was already on disk")
+		return s.corruptionError(i, bad, "the entry was on disk before the last clean shutdown or segment roll")
 	case !last:
 		return s.corruptionError(i, bad, "later segments follow it")
 	case neverWritten(b, bad, good):
@@ -169,8 +170,9 @@ func (s *corruptionSearch) classify(i int, b []byte, bad int) error {
 	return nil
 }
 
-// neverWritten reports whether b[from:to] contains zeros in a pattern that is typical of a power loss: either zeros
-// from the previous end of the file to the end of that sector or write, or a whole sector of zeros.
+// neverWritten reports whether b[from:to] contains zeros in a pattern that is typical of a power loss. Either the zeros
+// start where the last good batch ends and extend to the end of that sector or of the batch header, or they fill a
+// whole sector.
 func neverWritten(b []byte, from, to int) bool {
 	zeros := func(b []byte) bool { return len(bytes.TrimLeft(b, "\x00")) == 0 }
 	sector := from - from%sectorBytes + sectorBytes
@@ -186,10 +188,10 @@ func neverWritten(b []byte, from, to int) bool {
 	return false
 }
 
-// beginAt deletes the part of the log before the given offset, and checks the remainder. The rest parameter holds the
-// batches from that offset to the end of their segment, or is nil if a segment starts at that offset. If a crash
-// interrupts beginAt, the next startup calls it again.
-func (s *corruptionSearch) beginAt(offset int64, rest []byte) error {
+// dropBefore deletes the part of the log before the given offset, and checks the remainder. The rest parameter holds
+// the batches from that offset to the end of their segment, or is nil if a segment starts at that offset. If a crash
+// interrupts dropBefore, the next startup calls it again.
+func (s *corruptionSearch) dropBefore(offset int64, rest []byte) error {
 	s.out.Warn("dropping a corrupt part of the metadata log; a snapshot contains its entries", "dir", s.dir,
 		"entry", s.next+1)
 	if rest != nil {
@@ -216,10 +218,10 @@ func (s *corruptionSearch) corruptionError(i, pos int, why string) error {
 	} else if len(later) > 0 {
 		command += " && rm" + s.segments(later)
 	}
-	return fmt.Errorf("%w: entry %d, at byte %d of %s, is corrupt, and %s; nothing was changed. To recover: "+
-		recoveryAdvice+
-		". Alternatively, discard that entry and all later ones (the partitions of topics created since "+
-		"then become stray directories) by running: %s",
+	return fmt.Errorf("%w: entry %d, at byte %d of %s, is invalid. A crash cannot explain this, because %s. "+
+		"The log was not truncated. "+recoveryAdvice+
+		". Alternatively, discard that entry and all later ones. Topics that those entries created are then lost from "+
+		"the metadata, and their partitions become stray directories. To discard the entries, run: %s",
 		ErrMetadataCorrupt, s.next+1,
 		pos, file, why, s.dir, command)
 }

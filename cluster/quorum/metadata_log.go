@@ -48,10 +48,10 @@ const (
 //     voters (uvarints), the same for the learners if there are any, then the image (Image.EncodeSnapshot). The
 //     previous snapshot is kept, with the entries that follow it, in case the latest one is corrupted.
 //
-// The commit index is stored only for voter changes, because a leader re-establishes it. quorum-state and snapshots are
-// always fsynced, because a trimmed log is unusable without the preceding snapshot. If sync is set, entries are fsynced
-// before Write returns, since other nodes rely on them. Otherwise the operating system flushes them, and a restart
-// continues from whatever is on disk.
+// The commit index is stored only when a voter change is committed. Otherwise that isn't necessary, because a leader
+// determines the commit index again after a restart. quorum-state and snapshots are always fsynced, because a trimmed
+// log is unusable without the preceding snapshot. If sync is set, entries are fsynced before Write returns, since other
+// nodes rely on them. Otherwise the operating system flushes them, and a restart continues from whatever is on disk.
 type MetadataLog struct {
 	fs  vfs.FS
 	dir string
@@ -66,7 +66,7 @@ type MetadataLog struct {
 	self uint64 // this node's Raft ID
 	// checkpoint is the index of the latest snapshot that is known to be intact, or 0.
 	checkpoint uint64
-	// fresh is set if this process created the log, for a standalone node.
+	// fresh is set if this process created the log and the node is standalone.
 	fresh bool
 	// maybeUnsynced is set while the log may hold entries that an earlier process wrote and did not fsync.
 	maybeUnsynced bool
@@ -149,7 +149,8 @@ func (m *MetadataLog) createDir() error {
 		return err
 	}
 	if m.fs, err = vfs.MakePrivate(m.fs, m.dir); err != nil {
-		m.out.Warn("other users may be able to read the metadata log, which contains keys and secrets", "error", err)
+		m.out.Warn("cannot restrict the permissions of the metadata directory; other users may be able to read the keys and "+
+			"secrets in it", "error", err)
 	}
 	return nil
 }
@@ -213,8 +214,8 @@ func (m *MetadataLog) readQuorumState(s *controllerState, self uint64, voters []
 		return fmt.Errorf("%s: %w: %w", QuorumStateFile, err, errVoteLost)
 	}
 	if !missing { // a missing file is normal (see maySkipStateFile), so warn only about a corrupt one
-		m.out.Warn("cannot read the quorum state; this node is the only voter, so it continues from its log", "file",
-			QuorumStateFile, "error", err)
+		m.out.Warn("cannot read the quorum state; ignoring the file, which is safe because this node is the only voter",
+			"file", QuorumStateFile, "error", err)
 	}
 	s.term, s.voters = lastTerm, []uint64{self}
 	return nil
@@ -250,14 +251,14 @@ func (m *MetadataLog) writeQuorumState(term, vote, committed uint64) error {
 // Voters returns the log's initial voters.
 func (m *MetadataLog) Voters() []int32 { return nodesOfRaftIDs(m.voters) }
 
-// Admit returns an error if the disk has no space for a change whose records have the given size and create the given
-// number of partitions.
+// Admit returns an error if the disk has no space for a change of the given size in bytes that creates the given number
+// of partitions.
 func (m *MetadataLog) Admit(bytes, newPartitions int) error {
 	return m.space.admit(bytes, newPartitions)
 }
 
-// Write stores w. If the disk is full, it uses the reserved space (MetadataReserveFile). It removes the parts that it
-// has stored from w, so after an error it may be called again with the same w.
+// Write stores w. If the disk is full, it uses the reserved space (MetadataReserveFile). It clears each part of w once
+// that part is stored, so after an error it may be called again with the same w.
 func (m *MetadataLog) Write(w *logWrite) error {
 	err := m.write(w)
 	if isOutOfSpace(err) && m.space.releaseReserve() {
@@ -351,8 +352,8 @@ func (m *MetadataLog) entries(after uint64) ([]*raftpb.Entry, error) {
 	end := m.log.LogEndOffset()
 	next := int64(after)
 	if next < m.log.LogStartOffset() {
-		return nil, fmt.Errorf("the log starts with entry %d, but the latest readable snapshot ends with entry %d",
-			m.log.LogStartOffset()+1, after)
+		return nil, fmt.Errorf("entries are missing: the log starts with entry %d, but the latest readable snapshot ends "+
+			"with entry %d", m.log.LogStartOffset()+1, after)
 	}
 	if end < next {
 		// A power loss removed entries that the snapshot includes, which happens if they weren't fsynced. Continue after the
@@ -375,7 +376,8 @@ func (m *MetadataLog) entries(after uint64) ([]*raftpb.Entry, error) {
 		for len(b) > 0 {
 			h, err := batch.ParseHeader(b)
 			if err != nil || h.Size() > len(b) {
-				return nil, fmt.Errorf("entry %d: invalid batch: %w", next+1, errors.Join(err, storage.ErrCorruptMessage))
+				return nil, fmt.Errorf("the record batch of metadata log entry %d is invalid: %w", next+1,
+					errors.Join(err, storage.ErrCorruptMessage))
 			}
 			if h.BaseOffset >= next {
 				e, err := decodeEntry(h, b[:h.Size()])

@@ -17,8 +17,9 @@ const (
 	MetadataReserveFile = "reserve"
 	// ProbeFile is written to test for free space.
 	ProbeFile = "probe.tmp"
-	// metadataReserve is the size of MetadataReserveFile in bytes. The reserve makes space for the metadata changes that
-	// free up a full disk, such as deleting a topic or lowering its retention. Each of those takes a few hundred bytes.
+	// metadataReserve is the size of MetadataReserveFile in bytes. Deleting the reserve makes space for the metadata
+	// changes that free up a full disk, such as deleting a topic or lowering its retention. Each of those takes a few
+	// hundred bytes.
 	metadataReserve = 256 << 10
 	// metadataSlack is the estimated overhead of a change in bytes, in addition to its records.
 	metadataSlack = 16 << 10

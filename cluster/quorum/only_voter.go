@@ -21,8 +21,9 @@ var errVoteLost = errors.New(
 		"when the node stopped, or start with an empty data directory and --join to rejoin the cluster")
 
 // wasOnlyVoter reports whether the metadata log proves that this node (self) has been the only voter since the latest
-// snapshot, or since the beginning if there is no snapshot. The log doesn't list the initial voters. However, every
-// other node is added to the quorum by a log entry before its broker registers.
+// snapshot, or since the beginning if there is no snapshot. The log doesn't list the initial voters. However, a node
+// that joins later is added to the quorum by a log entry before its broker registers. So a broker that registers
+// without such an entry must have been an initial voter.
 func wasOnlyVoter(self uint64, s *controllerState) bool {
 	member := map[uint64]bool{self: true}
 	registered := false
@@ -63,7 +64,7 @@ func wasOnlyVoter(self uint64, s *controllerState) bool {
 }
 
 // nothingCommitted reports whether the previous process was a standalone node that exited before it committed anything.
-// A cluster node would have written the cluster formation file first.
+// A cluster node would have written dirs.FormationFile first.
 func (m *MetadataLog) nothingCommitted(s *controllerState) bool {
 	_, err := m.fs.Stat(path.Join(path.Dir(m.dir), dirs.FormationFile))
 	return errors.Is(err, fs.ErrNotExist) && s.Snapshot == nil &&

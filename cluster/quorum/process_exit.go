@@ -11,9 +11,10 @@ import (
 // restarted broker learns of the exit only when it connects to the next process, which may have been serving for hours.
 type ProcessExit struct {
 	Node int32
-	// Instance is the exited process's instance ID on the inter-broker port, or 0 if it is unknown.
+	// Instance is the ID by which the exited process identified itself on inter-broker connections, or 0 if that ID is
+	// unknown.
 	Instance uint64
-	// Replaced is set if the only evidence is that another process now uses the node ID.
+	// Replaced is set if the only evidence of the exit is that another process now uses the node ID.
 	Replaced bool
 }
 

@@ -98,7 +98,7 @@ func (m *Member) read(ctx context.Context, now int64) error {
 			if q.waiters = m.cfg.Reads.take(); len(q.waiters) == 0 {
 				return nil
 			}
-			if err := q.rename(m.cfg.Random); err != nil {
+			if err := q.assignNewName(m.cfg.Random); err != nil {
 				return err
 			}
 			q.since = now
@@ -119,8 +119,8 @@ func (m *Member) read(ctx context.Context, now int64) error {
 	}
 }
 
-// rename assigns a new unique name to the next request: a random prefix for this process, then a serial number.
-func (q *readIndexRequest) rename(random io.Reader) error {
+// assignNewName assigns a new unique name to the next request: a random prefix for this process, then a serial number.
+func (q *readIndexRequest) assignNewName(random io.Reader) error {
 	const prefixBytes = 16
 	if q.name == nil {
 		q.name = make([]byte, prefixBytes)

@@ -18,10 +18,10 @@ const (
 // sessionBackoff extends the session timeout of all brokers when running brokers are fenced repeatedly. Fencing an
 // overloaded broker moves its partitions and adds load to the other brokers, which may then be fenced in turn.
 //
-// A fencing counts as premature if the same process was unfenced again soon afterwards. It also counts if the process
-// was unfenced later than that, but other brokers were fenced at the same time. Within recentWindowMillis, the second
-// premature fencing and each further one doubles the timeout. Every node derives this from the metadata log, so a new
-// controller continues with the same timeout. A timeout that the operator has configured is never extended.
+// A fencing counts as premature if the same process was unfenced again soon afterwards. If other brokers were fenced at
+// about the same time, it counts no matter how late the process was unfenced. Within recentWindowMillis, the second
+// premature fencing and each further one doubles the timeout. Every node derives the timeout from the metadata log, so
+// a new controller continues with the same timeout. A timeout that the operator has configured is never extended.
 type sessionBackoff struct {
 	baseMillis, maxMillis int64
 	brokers               map[int32]fencingState
@@ -32,8 +32,8 @@ type sessionBackoff struct {
 type fencingState struct {
 	epoch  int64
 	fenced bool
-	// suspended is set if the broker was fenced, at fencedAt, other than during a controlled shutdown. overlaps is set if
-	// another broker had been fenced in that way shortly before.
+	// suspended is set if the broker was fenced for a reason other than a controlled shutdown; fencedAt is the time of
+	// that fencing. overlaps is set if another broker had been fenced in that way shortly before.
 	suspended, overlaps bool
 	fencedAt            int64
 }

@@ -253,7 +253,7 @@ func TestSupervisor_WaitsLongerAfterEachStallOfADisk(t *testing.T) {
 	})
 	s, alone := reporting(true).after(1500), withBrokers(t, img, metadata.BrokerInfo{ID: 1, Fenced: true})
 	wantEqual(t, "recovered while stalled, and as the last broker; fenced as the last",
-		[]bool{s.diskRecovered(img, 2), s.diskRecovered(alone, 2), s.fencesStall(alone, 2)}, []bool{false, true, false})
+		[]bool{s.diskRecovered(img, 2), s.diskRecovered(alone, 2), s.mustFenceForStall(alone, 2)}, []bool{false, true, false})
 	s.markExited(2)
 	wantEqual(t, "stalled after its exit", s.stalledBrokers(), nil)
 }

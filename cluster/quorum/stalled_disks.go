@@ -8,8 +8,8 @@ import (
 )
 
 const (
-	// stallSessions is the number of session timeouts for which one disk operation must hang before the disk counts as
-	// stalled.
+	// stallSessions is how long one disk operation must hang before the disk counts as stalled, as a multiple of the
+	// session timeout.
 	stallSessions = 3
 	// stallSettleMillis is how long a stalled disk must have been responsive again before its broker is unfenced. It
 	// doubles with each further stall within recentWindowMillis, up to maxStallSettleMillis.
@@ -31,9 +31,9 @@ func (s *supervisor) stalledBrokers() (ids []int32) {
 	return ids
 }
 
-// fencesStall reports whether a broker must be fenced because its disk is stalled. It returns false if most brokers
-// have a stalled disk, as on shared storage, because the remaining brokers could not take over.
-func (s *supervisor) fencesStall(img *metadata.Image, id int32) bool {
+// mustFenceForStall reports whether a broker must be fenced because its disk is stalled. It returns false if most
+// brokers have a stalled disk, as on shared storage, because the remaining brokers could not take over.
+func (s *supervisor) mustFenceForStall(img *metadata.Image, id int32) bool {
 	return s.brokers[id].stalled && s.othersCanLead(img, id) && 2*len(s.stalledBrokers()) <= len(s.brokers)
 }
 
@@ -65,7 +65,8 @@ func (m *Member) resignIfStalled(now int64) bool {
 			now-p.LastContactMillis >= voterLiveMillis {
 			continue
 		}
-		m.cfg.Logger.Warn("transferring the active controller role because the disk is stalled", "successor", id)
+		m.cfg.Logger.Warn("transferring the active controller role to another voter because this node's disk is stalled",
+			"successor", id)
 		m.core.transferLeadership(id)
 		m.resignAgainAt = now + m.stallMillis/2
 		// Pause the supervisor, because Raft drops proposals during a leadership transfer.

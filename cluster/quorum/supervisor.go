@@ -11,8 +11,9 @@ import (
 const (
 	// minSessionMillis is the lower bound for broker.session.timeout.ms.
 	minSessionMillis = 500
-	// maxClockStepMillis caps the time that is counted between two checks. If more time has passed, this controller was
-	// paused and could not receive heartbeats.
+	// maxClockStepMillis is the most that the supervisor's clock advances between two checks of the brokers. If more time
+	// has passed, this controller was paused and could not receive heartbeats, so the excess doesn't count against the
+	// brokers' sessions.
 	maxClockStepMillis = 500
 	// checkIntervalMillis is the longest time between two checks of the brokers.
 	checkIntervalMillis = 250
@@ -29,10 +30,11 @@ const (
 	// proposalRetryMillis is how long the supervisor waits for a change to take effect before it proposes the change
 	// again.
 	proposalRetryMillis = 250
-	// drainTimeoutMillis is the maximum time that a broker in controlled shutdown waits until it leads no partition and
-	// all other brokers have applied that change.
+	// drainTimeoutMillis limits how long a broker in controlled shutdown waits for its leaderships to move and for all
+	// other brokers to apply those moves.
 	drainTimeoutMillis = 5_000
-	// growSettleMillis is the delay between the last broker becoming active and adding replicas to internal topics.
+	// growSettleMillis is how long the supervisor waits after a broker becomes active before it adds replicas to internal
+	// topics.
 	growSettleMillis = 2_000
 	// growCheckMillis is the interval at which the supervisor checks whether internal topics can get more replicas.
 	growCheckMillis = 5_000
@@ -82,15 +84,15 @@ func HeartbeatMillis(static *config.Static) int64 {
 
 // supervisor is the state machine with which the active controller decides which brokers are alive, which may lead and
 // which vote. A node creates a new one each time it becomes the controller. It has no goroutine, clock or I/O: it takes
-// heartbeats, process exits and the time, and returns the next operation or voter change to commit. It uses the image
-// to find out what was committed.
+// heartbeats, process exits and the time, and returns the next operation or voter change to commit. It learns from the
+// image whether an operation was committed.
 //
 // Rules:
 //
 //   - A broker whose process has exited is fenced immediately, and an unresponsive one after a session timeout. Time in
 //     which this controller was paused does not count.
-//   - A heartbeat does not extend the session of a broker that isn't receiving the responses, because that broker's
-//     lease has expired.
+//   - If a broker's heartbeats arrive but the responses don't reach it, those heartbeats do not extend its session.
+//     Such a broker loses its lease and can't serve clients, so it must be fenced.
 //   - A broker with a stalled disk is fenced until the disk has worked for a while.
 //   - A broker is unfenced once it is ready and has applied its own registration.
 //   - A broker in controlled shutdown loses its leaderships. It may stop once it leads no partition and all other
@@ -232,14 +234,14 @@ func (s *supervisor) syncBrokers(img *metadata.Image) {
 	}
 }
 
-// onBrokerReturned records that another broker has become eligible to lead. This postpones preferred leader election
-// and the expansion of internal topics until the brokers are stable.
+// onBrokerReturned records that a broker has become eligible to lead. This postpones preferred leader election and the
+// expansion of internal topics until the brokers are stable.
 func (s *supervisor) onBrokerReturned() {
 	s.balance.onBrokerReturned(s.at)
 	s.growAt = s.at + growSettleMillis
 }
 
-// maxRecentEvents limits the length of a recentTimes.
+// maxRecentEvents is the maximum number of times that a recentTimes list keeps.
 const (
 	maxRecentEvents = 8
 	// recentWindowMillis is how long an event counts as recent.
@@ -427,9 +429,9 @@ func leadsAnything(img *metadata.Image, id int32) bool {
 	return false
 }
 
-// next returns what to commit next: an operation, a voter change, or nothing. If there is something, the caller
-// proposes it immediately and calls next again. Otherwise the caller calls next whenever something has changed, and no
-// later than wakeAt, which is on the same clock as now.
+// next returns what to commit next: an operation, a voter change, or nothing. The caller proposes an operation or voter
+// change immediately, and calls next again. If there is nothing to commit, the caller calls next whenever something has
+// changed, and no later than wakeAt, which is on the same clock as now.
 func (s *supervisor) next(now int64, img *metadata.Image, q Quorum) (op metadata.Operation, change *VoterChange,
 	wakeAt int64) {
 	s.advance(now)
@@ -472,7 +474,7 @@ func (s *supervisor) forBroker(img *metadata.Image, info *metadata.BrokerInfo) (
 	expires := s.expiry(b)
 	wake = s.at + checkIntervalMillis
 	switch {
-	case !info.Fenced && (b.lost || s.at >= expires || s.fencesStall(img, info.ID)):
+	case !info.Fenced && (b.lost || s.at >= expires || s.mustFenceForStall(img, info.ID)):
 		op = metadata.FenceBroker{BrokerID: info.ID, BrokerEpoch: info.Epoch}
 	case !info.Fenced && !info.Draining && b.wantDrain && s.othersCanLead(img, info.ID):
 		op = metadata.DrainBroker{BrokerID: info.ID, BrokerEpoch: info.Epoch}
@@ -498,8 +500,8 @@ func (s *supervisor) forBroker(img *metadata.Image, info *metadata.BrokerInfo) (
 	return op, s.at
 }
 
-// expiry returns when a broker's session expires. Even if the session timeout has been lowered, it never expires before
-// the last lease that was granted.
+// expiry returns when a broker's session expires. Even if the session timeout has been lowered, the session never
+// expires before the last lease that was granted.
 func (s *supervisor) expiry(b *brokerSession) int64 {
 	return b.contact + max(s.cfg.SessionMillis, b.grantedMillis)
 }

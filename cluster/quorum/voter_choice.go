@@ -20,14 +20,15 @@ type voterChoice struct {
 //
 //   - The number of voters is odd, at most maxVoters, and otherwise as large as the registered nodes allow. In a
 //     two-node cluster only one node votes, because with two voters the loss of either would stop the quorum.
-//   - No rack holds a majority of the voters, if the racks allow it. That takes precedence over having five voters.
-//   - Dedicated controllers are preferred. Brokers are added only up to a total of votersBesideControllers, and are
-//     replaced by controllers that register later.
+//   - No rack holds a majority of the voters, if the racks allow it. Three voters that meet this rule are preferred to
+//     five that don't.
+//   - Dedicated controllers are preferred. Brokers vote only to bring the number of voters up to
+//     minVotersWithControllers, and are replaced by controllers that register later.
 //   - An operator's decision to add or remove a voter (metadata.VoterPin) overrides the three rules above.
 //   - A learner is promoted once it is caught up and stable. If that makes the number of voters even, a second learner
 //     must also be ready for promotion.
-//   - A voter that is down for deadVoterMillis is replaced by a learner. Two of five voters that are down for
-//     deadVotersMillis are demoted even without a replacement.
+//   - A voter that is down for deadVoterMillis is replaced by a learner. If two of five voters are down for
+//     deadVotersMillis, they are demoted even without a replacement.
 //   - A voter that was unregistered is removed.
 //   - No change leaves fewer live voters than a majority.
 //   - An active controller that is shutting down, unregistered or about to be demoted transfers leadership to another
@@ -51,8 +52,8 @@ func (w *voterWatch) choose(s *supervisor, img *metadata.Image, q Quorum) (Voter
 	if change, ok := c.improve(); ok {
 		return change, true
 	}
-	// This node is a broker that a waiting dedicated controller could replace as a voter. The leader cannot demote itself,
-	// so it first transfers leadership to another voter.
+	// If this node is a broker and a dedicated controller is ready to replace it as a voter, this node must be demoted.
+	// The leader cannot demote itself, so it first transfers leadership to another voter.
 	if next, ok := c.bestLearner(); ok && !next.standIn && w.member(s, img, q, s.cfg.NodeID).standIn {
 		if successor := w.successor(s, img, q); successor >= 0 && img.Broker(successor) == nil {
 			return VoterChange{Kind: transferLeader, Node: successor}, true
@@ -125,7 +126,7 @@ func (c voterChoice) improve() (VoterChange, bool) {
 		}
 	}
 	switch {
-	case ok && (c.canGrow(next) || c.downFor(deadVoterMillis) > 0 || c.replacesStandIn(next) || c.spreadsBetter(next)):
+	case ok && (c.canGrow(next) || c.downFor(deadVoterMillis) > 0 || c.replacesBrokerVoter(next) || c.spreadsBetter(next)):
 		return c.promote(next)
 	case len(c.voters) >= maxVoters && c.downFor(deadVotersMillis) > 1:
 		return c.demote(isDead)
@@ -153,8 +154,8 @@ func (c voterChoice) canGrow(next quorumMember) bool {
 	return len(c.voters) < c.wanted && ok && (c.criticalVoters() > 0 || grown.with(second).criticalVoters() == 0)
 }
 
-// replacesStandIn reports whether the given learner is a dedicated controller that can replace a broker as a voter.
-func (c voterChoice) replacesStandIn(next quorumMember) bool {
+// replacesBrokerVoter reports whether the given learner is a dedicated controller that can replace a broker as a voter.
+func (c voterChoice) replacesBrokerVoter(next quorumMember) bool {
 	return !next.standIn &&
 		slices.ContainsFunc(c.voters, func(m quorumMember) bool { return m.standIn && !m.self && isUnpinned(m) })
 }

@@ -62,7 +62,7 @@ func eligibleVoters(img *metadata.Image, nodes []int32) (eligible, dedicated []i
 			dedicated = append(dedicated, id)
 		}
 	}
-	if len(dedicated) >= votersBesideControllers {
+	if len(dedicated) >= minVotersWithControllers {
 		return dedicated, dedicated
 	}
 	return eligible, dedicated
@@ -91,15 +91,15 @@ func WantedVotersOf(img *metadata.Image, nodes []int32) int {
 }
 
 // MajorityRack returns the rack whose loss would leave the voters without a majority, or "" if there is none. It also
-// reports whether the registered nodes allow a better choice of voters. The controller makes that choice once those
-// nodes are up.
+// reports whether another choice of voters among the registered nodes would avoid that. The controller changes the
+// voters accordingly once those nodes are up.
 func MajorityRack(img *metadata.Image, voters []int32) (rack string, avoidable bool) {
 	rack, _ = criticalRack(img, voters)
 	if rack == "" {
 		return "", false
 	}
 	eligible, dedicated := eligibleVoters(img, registeredNodes(img))
-	if len(dedicated) < votersBesideControllers {
+	if len(dedicated) < minVotersWithControllers {
 		// These dedicated controllers always vote, so no choice of voters helps if too many of them share a rack.
 		if shared, n := criticalRack(img, dedicated); shared != "" && n > 1 {
 			return rack, false

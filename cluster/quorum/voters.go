@@ -10,14 +10,14 @@ import (
 const (
 	// maxVoters is the maximum number of voters. All other nodes replicate the metadata log as learners.
 	maxVoters = 5
-	// votersBesideControllers is the minimum number of voters in a cluster with dedicated controllers. If there are fewer
-	// dedicated controllers than that, brokers fill the remaining places. Three voters tolerate one failure, whereas with
-	// only one voter, its failure would stop the cluster.
-	votersBesideControllers = 3
+	// minVotersWithControllers is the minimum number of voters in a cluster with dedicated controllers. If there are fewer
+	// dedicated controllers than that, brokers fill the remaining places. Three voters tolerate one failure; a single
+	// voter tolerates none.
+	minVotersWithControllers = 3
 	// voterLiveMillis is how long a member counts as live after its last message. A live member sends a message every 100
 	// ms, in response to Raft's heartbeats.
 	voterLiveMillis = 1_500
-	// caughtUpEntries is the maximum lag of a learner that can be promoted.
+	// caughtUpEntries is how many entries a learner may be behind the leader and still be promoted.
 	caughtUpEntries = 64
 	// steadyMillis is how long a learner must have been live and caught up before it is promoted.
 	steadyMillis = 2_000
@@ -31,8 +31,8 @@ const (
 	evenVotersMillis = 10_000
 	// unregisteredMillis is how long a voter or learner stays in the quorum after its broker was unregistered.
 	unregisteredMillis = 10_000
-	// unknownMillis is like unregisteredMillis, for a node that this controller has never seen registered. It is longer
-	// because the node may be about to register.
+	// unknownMillis is used instead of unregisteredMillis if this controller has never seen a registration for the node.
+	// It is longer because the node may be about to register.
 	unknownMillis = 120_000
 	// changeRetryMillis is how long the controller waits for a change to take effect before it proposes the change again.
 	changeRetryMillis = 2_000
@@ -144,7 +144,7 @@ type quorumMember struct {
 // nodes are dedicated controllers.
 func WantedVoters(nodes, controllers int) int {
 	if controllers > 0 {
-		nodes = min(nodes, max(controllers, votersBesideControllers))
+		nodes = min(nodes, max(controllers, minVotersWithControllers))
 	}
 	voters := min(nodes, maxVoters)
 	return voters - (1 - voters%2)
