@@ -15,8 +15,7 @@
 //   - With Config.ChecksVersions, a broker gets only requests that it supports. This matters because brokers of earlier
 //     releases close the connection when they get an unsupported request.
 //   - The number of requests in flight to each broker, the size of a response and the time for each request are
-//     limited.
-//     Idle connections stay open.
+//     limited. Idle connections stay open.
 //
 // A link is the connection to one broker. It owns two goroutines: one connects and writes, the other reads. Both exit
 // when the connection closes.
