@@ -18,6 +18,8 @@ func brokerFlags() *pflag.FlagSet {
 			setFlagGroup(flags.Lookup(name), g.Title)
 		}
 	}
+	// "Default: 1" would be wrong for a broker in a cluster.
+	flags.Lookup("node-id").Annotations[defaultInUsageAnnotation] = nil
 	return flags
 }
 

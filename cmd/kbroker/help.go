@@ -27,6 +27,10 @@ const maxNameColumn = 32
 // groupAnnotation is the key of the flag annotation that holds the title of the flag's help section.
 const groupAnnotation = "group"
 
+// defaultInUsageAnnotation marks a flag whose description already explains its default. The help doesn't append
+// "Default: VALUE" to such a description.
+const defaultInUsageAnnotation = "default-in-usage"
+
 // Titles of flag sections. The titles for the broker's flags come from config.FlagGroups.
 const (
 	ownFlagsTitle        = "Flags"
@@ -34,7 +38,7 @@ const (
 	targetFlagsTitle     = "Broker flags"
 )
 
-// setFlagGroup puts a flag into the help section with this title.
+// setFlagGroup puts a flag into the help section with this title. It replaces all of the flag's annotations.
 func setFlagGroup(f *pflag.Flag, title string) {
 	f.Annotations = map[string][]string{groupAnnotation: {title}}
 }
@@ -211,7 +215,8 @@ func flagEntry(f *pflag.Flag) helpEntry {
 	}
 	// These values stand for "not set". The description explains the default behavior.
 	unset := slices.Contains([]string{"", "false", "0", "0s", "-1", "[]"}, f.DefValue)
-	if !unset && !strings.Contains(usage, "The default is") {
+	_, inUsage := f.Annotations[defaultInUsageAnnotation]
+	if !unset && !inUsage {
 		e.description += " Default: " + f.DefValue
 	}
 	return e

@@ -69,6 +69,24 @@ func TestHelp_groups_the_flags_of_the_broker(t *testing.T) {
 	}
 }
 
+func TestHelp_appends_the_default_unless_the_description_explains_it(t *testing.T) {
+	root := newRoot()
+	if got := flagEntry(root.Flag("log-level")).description; !strings.HasSuffix(got, " Default: info") {
+		t.Errorf("--log-level: %s", got)
+	}
+	if got := flagEntry(root.Flag("node-id")).description; strings.Contains(got, "Default:") {
+		t.Errorf("--node-id: %s", got)
+	}
+	// A command that replaces the description gets the default appended again.
+	adopt, _, err := root.Find([]string{"adopt"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := flagEntry(adopt.Flag("node-id")).description; !strings.HasSuffix(got, " Default: 1") {
+		t.Errorf("adopt --node-id: %s", got)
+	}
+}
+
 func TestHelp_of_a_client_does_not_describe_flags_as_the_server_does(t *testing.T) {
 	server := brokerFlags()
 	eachCommand(newRoot(), func(cmd *cobra.Command) {
