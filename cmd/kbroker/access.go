@@ -31,8 +31,8 @@ const (
 type access struct {
 	// listeners are the listeners that the command's own flags and configuration file define.
 	listeners []config.Listener
-	// listenersUnknown is set if the broker's HTTP address was given without --listen. The listeners field may then
-	// describe a different broker than the one at that address.
+	// listenersUnknown is set if the user passed the broker's HTTP address but not --listen. The listeners field then
+	// holds defaults, which may not match that broker.
 	listenersUnknown bool
 	// protocol is the security.protocol of --command-config, or nil without that file.
 	protocol    *config.Protocol
@@ -40,8 +40,8 @@ type access struct {
 	tls         func(address string) *tls.Config
 }
 
-// newAccess builds the connection settings from the Kafka client properties in file. Without a file, it uses the first
-// user of --user and --user-file.
+// newAccess builds the connection settings from the Kafka client properties in file. If file is "", the command
+// authenticates as the first user from --user or --user-file.
 func newAccess(cfg *config.Config, file string) (access, error) {
 	a := access{listeners: cfg.Listeners, listenersUnknown: isDefault(cfg, "listen") && !isDefault(cfg, "http"),
 		tls: func(address string) *tls.Config { return clientTLS(cfg, address) }}
@@ -110,8 +110,8 @@ type endpoint struct {
 	protocol config.Protocol
 }
 
-// endpoints returns the cluster's listeners that match these settings, starting with those of the broker that reported
-// the status. The status of a standalone broker doesn't include its Kafka address, so the command's own --listen is
+// endpoints returns the cluster's listeners that match these settings, starting with the listeners of the broker that
+// sent status. The status of a standalone broker doesn't include its Kafka address, so the command's own --listen is
 // used instead.
 func (a access) endpoints(status httpapi.ClusterStatus) ([]endpoint, error) {
 	var all []endpoint
@@ -126,7 +126,7 @@ func (a access) endpoints(status httpapi.ClusterStatus) ([]endpoint, error) {
 	}
 	if len(all) == 0 {
 		if a.listenersUnknown {
-			return nil, errors.New("the broker doesn't report its Kafka address. Pass it as --listen HOST:PORT")
+			return nil, errors.New("the broker doesn't report its Kafka address. Pass that address as --listen HOST:PORT")
 		}
 		first := a.listeners[0]
 		e := endpoint{reachable(first.Addresses[0]), first.Protocol}
@@ -177,7 +177,8 @@ type permanentError struct{ error }
 
 func (r permanentError) Unwrap() error { return r.error }
 
-// dialer returns a function that connects to any of the endpoints, and authenticates.
+// dialer returns a function that tries the endpoints in order, and returns the first connection that it can open and
+// authenticate.
 func (a access) dialer(endpoints []endpoint) func(context.Context, int32) (net.Conn, error) {
 	return func(ctx context.Context, _ int32) (_ net.Conn, err error) {
 		for _, e := range endpoints {
@@ -212,8 +213,8 @@ func (a access) connect(ctx context.Context, e endpoint, mechanism string) (net.
 			err = fmt.Errorf("TLS handshake with %s failed: %w", e.address, err)
 		}
 		if _, untrusted := errors.AsType[*tls.CertificateVerificationError](err); untrusted {
-			err = permanentError{fmt.Errorf("%w. To trust the broker's CA, set ssl.truststore.location in "+
-				"--command-config, or SSL_CERT_FILE", err)}
+			err = permanentError{fmt.Errorf("%w. To trust the broker's CA, set ssl.truststore.location in --command-config, or "+
+				"set the environment variable SSL_CERT_FILE", err)}
 		}
 		conn = session
 	}
@@ -239,7 +240,8 @@ func authenticate(conn net.Conn, p sasl.Password, mechanism string) error {
 		return err
 	}
 	if h := response.(*kmsg.SASLHandshakeResponse); h.ErrorCode != 0 {
-		return permanentError{fmt.Errorf("%s doesn't support %s. Set sasl.mechanism in --command-config to one of: %s",
+		return permanentError{fmt.Errorf("the broker at %s doesn't support the SASL mechanism %s. Set sasl.mechanism in "+
+			"--command-config to one of: %s",
 			conn.RemoteAddr(), mechanism, strings.Join(h.SupportedMechanisms, ", "))}
 	}
 	next := p.Begin(mechanism)

@@ -39,21 +39,22 @@ func (p program) adoptCommand() *cobra.Command {
 		RunE:    func(cmd *cobra.Command, _ []string) error { return p.adopt(cmd, &f) },
 	}
 	flags := cmd.Flags()
-	flags.StringArrayVar(&f.from, "from", nil, "A log directory (log.dirs) of a stopped Kafka broker. Repeatable.")
+	flags.StringArrayVar(&f.from, "from", nil,
+		"Import from `DIR`, a log directory (log.dirs) of a stopped Kafka broker. Repeatable.")
 	flags.StringVar(&f.topics, "topic", "",
-		"Import only topics whose whole name matches `REGEXP`, and their committed offsets.")
+		"Import only the topics whose whole name matches `REGEXP`. Committed offsets of other topics are skipped too.")
 	flags.BoolVar(&f.noGroups, "no-groups", false, "Skip group offsets (__consumer_offsets).")
 	flags.BoolVar(&f.noTransactions, "no-transactions", false,
 		"Skip transactional IDs (__transaction_state). Transactions that were open in Kafka then never time out. "+
 			"They block read_committed consumers until you abort them with kafka-transactions.")
-	flags.BoolVar(&f.copy, "copy", false, "Copy all files (the default).")
+	flags.BoolVar(&f.copy, "copy", false, "Copy all files instead of hard-linking them. This is the default.")
 	flags.BoolVar(&f.link, "link", false, "Hard-link inactive segments instead of copying them. Source and target must "+
 		"be on the same file system.")
 	flags.StringArrayVar(&f.topicConfigs, "topic-config", nil,
-		"A topic config as TOPIC:KEY=VALUE, or the path of a file. The file contains one such config per line, or the "+
-			"output of 'kafka-configs --describe --entity-type topics'. Overrides the configs in Kafka's metadata. "+
+		"Override a topic config from Kafka's metadata, as `TOPIC:KEY=VALUE`. The flag also accepts the path of a file, "+
+			"which contains either one such config per line or the output of 'kafka-configs --describe --entity-type topics'. "+
 			"Repeatable.")
-	flags.StringVar(&f.clusterID, "cluster-id", "", "Cluster ID for a new --data-dir. The default is the Kafka "+
+	flags.StringVar(&f.clusterID, "cluster-id", "", "Cluster `ID` for a new --data-dir. The default is the Kafka "+
 		"cluster's ID.")
 	flags.BoolVar(&f.missingEmpty, "missing-as-empty", false,
 		"Create an empty partition for each partition that is not found in any --from directory.")
@@ -88,7 +89,7 @@ func (p program) adopt(cmd *cobra.Command, f *adoptFlags) error {
 	}
 	if f.topics != "" {
 		if o.Topics, err = regexp.Compile("^(?:" + f.topics + ")$"); err != nil {
-			return usageError{fmt.Errorf("topic: not a regular expression: %w", err)}
+			return usageError{fmt.Errorf("--topic: not a regular expression: %w", err)}
 		}
 	}
 	if o.TopicSettings, err = topicSettings(f.topicConfigs); err != nil {
@@ -113,8 +114,8 @@ func (p program) adopt(cmd *cobra.Command, f *adoptFlags) error {
 	return err
 }
 
-// adoptLogger returns the logger for storage and the controller. By default it shows only warnings and errors, because
-// the command itself prints what it does.
+// adoptLogger returns the logger for the storage and controller code that kbroker adopt and kbroker restore run. By
+// default it shows only warnings and errors, because the command itself prints what it does.
 func adoptLogger(cfg *config.Config, w io.Writer) *slog.Logger {
 	level := cfg.LogLevel
 	if level == slog.LevelInfo {
@@ -126,8 +127,8 @@ func adoptLogger(cfg *config.Config, w io.Writer) *slog.Logger {
 // maxTopicConfigFile is the maximum size of a topic config file, in bytes.
 const maxTopicConfigFile = 4 << 20
 
-// topicSettings parses the --topic-config arguments. Each is NAME:KEY=VALUE, or a file in the format of
-// adopt.TopicSettings.
+// topicSettings parses the --topic-config arguments. Each is TOPIC:KEY=VALUE, or the path of a file in a format that
+// adopt.TopicSettings.Read accepts.
 func topicSettings(given []string) (adopt.TopicSettings, error) {
 	var all adopt.TopicSettings
 	for _, g := range given {
@@ -150,7 +151,7 @@ func topicSettings(given []string) (adopt.TopicSettings, error) {
 			b, err = os.ReadFile(file)
 		}
 		if err != nil {
-			return all, fmt.Errorf("topic-config: %q is neither NAME:KEY=VALUE nor a file: %w", g, err)
+			return all, fmt.Errorf("topic-config: %q is neither NAME:KEY=VALUE nor a file that can be read: %w", g, err)
 		}
 		content, err := text.Decode(b)
 		if err == nil {

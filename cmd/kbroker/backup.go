@@ -44,9 +44,10 @@ func (p program) backupCommand() *cobra.Command {
 		Use: "backup DIR|-|s3://BUCKET/PATH", Short: "Back up a running broker or cluster", Args: oneLocation,
 		Long: "Take a consistent point-in-time backup of the cluster that the broker at --http belongs to. It includes " +
 			"topics, configs, users, ACLs, quotas, records, committed offsets and schemas. Backups must be enabled on the " +
-			"broker (--backups=on, the default if --user is set).\n\nBackups in the same directory or S3 path share " +
-			"files, so only new records are copied. If the location is -, a tar archive is written to standard output. " +
-			"The exit code is 0 only if the backup is complete.\n\n" + s3Help,
+			"broker with --backups=on, which is the default if the broker runs with --user or with --control=on.\n\nBackups " +
+			"in the same directory or S3 path share files, so each backup copies only the records that are new since the " +
+			"previous one. If the location is -, a tar archive is written to standard output. The exit code is 0 only if the " +
+			"backup is complete.\n\n" + s3Help,
 		Example: "  kbroker backup /var/backups/kbroker --keep 7\n" +
 			"  kbroker backup s3://my-bucket/kbroker --http broker-1:9644 --user-file users.txt\n" +
 			"  kbroker backup - | gzip > kbroker.tar.gz",
@@ -80,7 +81,8 @@ func addS3AddressingFlag(flags *pflag.FlagSet, o *objectstore.S3Options) {
 // oneLocation accepts exactly one argument, the backup location.
 func oneLocation(_ *cobra.Command, args []string) error {
 	if len(args) == 0 || strings.TrimSpace(args[0]) == "" {
-		return usageError{errors.New("the backup location is missing. Pass a directory, s3://BUCKET/PATH, or - for a stream")}
+		return usageError{errors.New("the backup location is missing. Pass a directory, s3://BUCKET/PATH, or - for a tar " +
+			"archive on standard input or output")}
 	}
 	if len(args) > 1 {
 		return usageError{fmt.Errorf("unexpected argument %q after the backup location %q", args[1], args[0])}
@@ -105,7 +107,8 @@ func openStore(ctx context.Context, location string, s3 objectstore.S3Options) (
 		return nil, usageError{err}
 	}
 	if info, err := os.Stat(dir); err == nil && !info.IsDir() {
-		return nil, usageError{fmt.Errorf("%s is not a directory. For an archive, pass - as the location and use shell redirection", dir)}
+		return nil, usageError{fmt.Errorf("%s is not a directory. To read or write a tar archive, pass - as the location "+
+			"and redirect standard input or output", dir)}
 	}
 	return objectstore.Directory(dir), nil
 }
@@ -125,7 +128,8 @@ func openBackups(ctx context.Context, location string, s3 objectstore.S3Options)
 		return openStore(ctx, location, s3)
 	}
 	if kafkaclient.IsTerminal(os.Stdin) {
-		return nil, usageError{errors.New("standard input is a terminal. Redirect it from a file or a pipe")}
+		return nil, usageError{errors.New("cannot read the backup archive: standard input is a terminal. Redirect it from " +
+			"a file or a pipe")}
 	}
 	return nil, nil
 }
@@ -156,7 +160,8 @@ func (p program) backup(cmd *cobra.Command, location string, f backupFlags) erro
 	case rejectS3Flags(f.s3) != nil:
 		return usageError{rejectS3Flags(f.s3)}
 	case kafkaclient.IsTerminal(p.out):
-		return usageError{errors.New("standard output is a terminal. Redirect it to a file or a pipe")}
+		return usageError{errors.New("cannot write the backup archive: standard output is a terminal. Redirect it to a " +
+			"file or a pipe")}
 	default:
 		o.To, report = backup.NewStream(p.out), p.errOut
 	}
@@ -182,7 +187,7 @@ func (p program) reportBackup(out io.Writer, taken backup.Taken, err error) erro
 		fmt.Fprintf(out, "Older backups removed: %d.\n", len(taken.Pruned))
 	}
 	if m != nil && slices.Contains(taken.Pruned, m.Name) {
-		fmt.Fprintln(out, "This backup was also removed, because a concurrent command created a newer one.")
+		fmt.Fprintln(out, "This backup was also removed by --keep, because a concurrent command created a newer one.")
 	}
 	for _, warning := range taken.Warnings {
 		fmt.Fprintln(p.errOut, "warning:", text.Printable(warning))
@@ -200,7 +205,7 @@ func (p program) reportBackup(out io.Writer, taken backup.Taken, err error) erro
 // printDifferences prints the details of a *backup.LossError.
 func (p program) printDifferences(err error) {
 	if loss, ok := errors.AsType[*backup.LossError](err); ok {
-		printList(p.errOut, "The result would differ from what was requested:", loss.Differences)
+		printList(p.errOut, "This data would be lost:", loss.Differences)
 	}
 }
 

@@ -48,8 +48,8 @@ func (p program) reportVerified(results []backup.Verified) error {
 		}
 	}
 	if failed > 0 {
-		return fmt.Errorf("%d of %s failed the check. Take a new backup to the same location: it rewrites the corrupt "+
-			"files, if the brokers still have those records",
+		return fmt.Errorf("%d of %s failed the check. To repair the corrupt files, take a new backup to the same location. "+
+			"That works only if the brokers still have the affected records",
 			failed, text.Counted(len(results), "backup"))
 	}
 	return nil

@@ -48,8 +48,9 @@ func (p program) clusterStatusCommand() *cobra.Command {
 		Short: "Show the brokers, the controller and unhealthy partitions",
 		Args:  oneAddress,
 		Long: "Show the brokers, the controller, the metadata quorum, and the partitions that are under-replicated, under " +
-			"min.insync.replicas or offline, as seen by the broker at the HTTP address HOST:PORT or --http.\n\nThe exit code " +
-			"is 0 if the cluster is healthy. Otherwise it is 1, and the problems are printed to standard error.",
+			"min.insync.replicas or offline. The command queries one broker, at the HTTP address HOST:PORT or --http, and " +
+			"shows that broker's view of the cluster.\n\nThe exit code is 0 if the cluster is healthy. Otherwise it is 1, and " +
+			"the problems are printed to standard error.",
 		Example: "  kbroker cluster status\n  kbroker cluster status broker-2:9644 --json",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			cfg, err := config.Load(cmd.Flags())
@@ -91,7 +92,7 @@ func fetchClusterStatus(ctx context.Context, cfg *config.Config, broker string) 
 		return status, nil, err
 	}
 	if code != http.StatusOK {
-		return status, nil, fmt.Errorf("%s responded with %d: %.200s", url, code, strings.TrimSpace(string(raw)))
+		return status, nil, fmt.Errorf("%s responded with HTTP %d: %.200s", url, code, strings.TrimSpace(string(raw)))
 	}
 	if err := json.Unmarshal(raw, &status); err != nil {
 		return status, nil, fmt.Errorf("%s is not a kbroker HTTP listener: %w", url, err)
@@ -115,11 +116,11 @@ func send(cfg *config.Config, request *http.Request, limit int64) (status int, b
 		TLSClientConfig: clientTLS(cfg, request.URL.Host)}}
 	response, err := client.Do(request)
 	if errors.Is(err, io.EOF) {
-		return 0, nil, fmt.Errorf("%s closed the connection without a response. Either the broker has exited, or this "+
-			"is its Kafka port. Use the broker's HTTP port, 9644 by default", request.URL.Host)
+		return 0, nil, fmt.Errorf("%s closed the connection without a response. Check that the broker is running, and that "+
+			"this address is not its Kafka port. Use the broker's HTTP port, 9644 by default", request.URL.Host)
 	}
 	if _, untrusted := errors.AsType[*tls.CertificateVerificationError](err); untrusted {
-		return 0, nil, fmt.Errorf("%w. To trust the broker's CA, set SSL_CERT_FILE to its certificate file", err)
+		return 0, nil, fmt.Errorf("%w. To trust the broker's CA, set SSL_CERT_FILE to the path of the CA certificate", err)
 	}
 	if err != nil {
 		return 0, nil, fmt.Errorf("no response from the broker: %w", err)

@@ -28,24 +28,24 @@ const (
 
 // reassignHelp is appended to the help of all commands that reassign partitions.
 const reassignHelp = "\n\nThe command prints its plan first. It can be interrupted at any time; run it again to " +
-	"continue. It connects to a broker's HTTP listener (the HOST:PORT argument or --http) and to its Kafka " +
-	"listener. If the Kafka listener requires authentication, pass SCRAM credentials with " +
-	"--user or --user-file, or pass a client properties file with --command-config." +
-	"\n\nThe exit code is 0 if the cluster has reached the requested state, and 1 otherwise."
+	"continue. The command connects to a broker's HTTP listener (the HOST:PORT argument or --http) and to the brokers' " +
+	"Kafka listeners. If the Kafka listeners require authentication, pass SCRAM credentials with --user or --user-file, " +
+	"or pass a client properties file with --command-config.\n\nThe exit code is 0 if the cluster has reached the " +
+	"requested state, and 1 otherwise."
 
 func (p program) clusterSpreadCommand() *cobra.Command {
 	var topics string
 	cmd := &cobra.Command{
 		Use: "spread [HOST:PORT]", Short: "Raise the replication factor of existing topics to the default", Args: oneAddress,
 		Long: "Raise the replication factor of topics that are below the cluster's default, and wait until the new " +
-			"replicas are in sync. Existing replicas are not moved or removed.\n\nAfter a cluster has grown, its older " +
-			"topics can also have a lower min.insync.replicas than new topics get. Once the new replicas are in sync, the " +
-			"command raises min.insync.replicas on those topics too. A topic that already overrides min.insync.replicas " +
-			"keeps its value." + reassignHelp,
+			"replicas are in sync. Existing replicas are not moved or removed.\n\nThe command also raises " +
+			"min.insync.replicas. New topics get min.insync.replicas=2 by default once a cluster has three brokers, but " +
+			"topics that were created earlier may still use 1. When the new replicas are in sync, the command sets the higher " +
+			"value on those topics, except on topics that have their own min.insync.replicas config." + reassignHelp,
 		Example: "  kbroker cluster spread --dry-run\n  kbroker cluster spread --topic 'orders.*' --throttle 50MiB",
 	}
 	flags := addReassignFlags(cmd, "0")
-	cmd.Flags().StringVar(&topics, "topic", "", "Change only topics whose whole name matches this regular expression.")
+	cmd.Flags().StringVar(&topics, "topic", "", "Change only topics whose whole name matches `REGEXP`.")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		var selected func(string) bool
 		if topics != "" {
@@ -67,9 +67,10 @@ func (p program) clusterRebalanceCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "rebalance [HOST:PORT]", Short: "Balance replicas, disk usage and leaders across brokers and racks",
 		Args: oneAddress,
-		Long: "Spread each partition's replicas across racks and balance the load across brokers, moving as few " +
-			"replicas as possible. Then elect the preferred leaders. No partition ends up with fewer replicas or spans " +
-			"fewer racks. All brokers must be running; cordoned brokers are skipped." + reassignHelp,
+		Long: "Reassign partitions so that the load is balanced across brokers and each partition's replicas are in " +
+			"different racks where possible. The command moves as few replicas as it can. It then elects the preferred " +
+			"leaders. No partition ends up with fewer replicas or spans fewer racks. All brokers must be running; cordoned " +
+			"brokers are skipped." + reassignHelp,
 		Example: "  kbroker cluster rebalance --dry-run\n  kbroker cluster rebalance broker-1:9644 --throttle 200MiB",
 	}
 	flags := addReassignFlags(cmd, defaultThrottle())
@@ -82,14 +83,15 @@ func (p program) clusterRebalanceCommand() *cobra.Command {
 func (p program) clusterDecommissionCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "decommission ID[,ID]... [HOST:PORT]", Short: "Move all replicas off a broker and unregister it",
-		Long: "Cordon the broker so that it gets no new replicas, move its replicas to other brokers, unregister it, " +
-			"and wait until it has left the metadata quorum. You can then shut it down. The command also works for a " +
-			"broker that is already down. If a partition would end up with fewer replicas or span fewer racks, the " +
-			"command changes nothing." + reassignHelp,
+		Long: "Cordon the broker so that it gets no new replicas, move its replicas to other brokers, unregister it, and " +
+			"wait until it has left the metadata quorum. The broker's process then exits with an error, because it can't " +
+			"register again; stop its service so that it isn't restarted. The command also works for a broker that is already " +
+			"down. If a partition would end up with fewer replicas or span fewer racks, the command changes " +
+			"nothing." + reassignHelp,
 		Example: "  kbroker cluster decommission 4 --dry-run\n  kbroker cluster decommission 4,5 broker-1:9644",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 {
-				return usageError{errors.New("the broker ID is missing, as in: kbroker cluster decommission 4")}
+				return usageError{errors.New("the broker ID is missing. Pass it as in 'kbroker cluster decommission 4'")}
 			}
 			return oneAddress(cmd, args[1:])
 		},

@@ -138,7 +138,7 @@ func TestClusterStatus_errors(t *testing.T) {
 	}{
 		{"the port of Kafka's clients", kafka.Listener.Addr().String(), "9644 by default", 1},
 		{"a TLS port without --http-tls", secure.Listener.Addr().String(), "requires TLS. Pass --http-tls", 1},
-		{"not up yet", serveCluster(t, http.StatusServiceUnavailable, httpapi.ClusterStatus{}), "responded with 503", 1},
+		{"not up yet", serveCluster(t, http.StatusServiceUnavailable, httpapi.ClusterStatus{}), "responded with HTTP 503", 1},
 		{"nobody there", gone, "no response", 1},
 		{"something else", "--http=" + other.Listener.Addr().String(), "is not a kbroker", 1},
 		{"an argument", strings.TrimPrefix(gone, "--http="), "no response", 1},

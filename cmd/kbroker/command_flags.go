@@ -40,13 +40,13 @@ func (s sharedFlags) with(usage map[string]string) sharedFlags {
 
 // sharedFlagsByCommand lists the commands that read a broker's configuration. They accept all broker flags, so that a
 // script can pass the same flags to the broker and to the command, but help and completion offer only the relevant
-// ones. All other commands reject the broker's flags. A * stands for any subcommand.
+// ones. All other commands reject the broker's flags. In a key, * stands for any subcommand.
 func sharedFlagsByCommand() map[string]sharedFlags {
 	overHTTP := sharedFlags{connectionFlagsTitle, map[string]string{
 		"http":     "`HOST:PORT` of the broker's HTTP listener.",
 		"http-tls": "Connect to --http with TLS.",
 		"config":   "The broker's configuration file, from which the connection settings are read.",
-		"data-dir": "With TLS, trust the CA that the broker generated in this data directory.",
+		"data-dir": "The broker's data directory. If the broker generated a CA there, the command trusts that CA for TLS.",
 	}}
 	authenticated := overHTTP.with(map[string]string{
 		"user":      "Authenticate as this user.",
@@ -94,8 +94,8 @@ func shareBrokerFlags(cmd *cobra.Command, broker *pflag.FlagSet, byCommand map[s
 		if cmd.Flags().Lookup(f.Name) == nil {
 			cmd.Flags().AddFlag(shared.describe(*f))
 		}
-		// Boolean flags must also be registered on the parent command. Otherwise the parent would parse the subcommand as the
-		// flag's value, as in "cluster --tls status".
+		// Boolean flags must also be registered on the parent command. Otherwise, in "cluster --tls status", the parent would
+		// take "status" as the value of --tls.
 		if parent := cmd.Parent().Flags(); f.NoOptDefVal != "" && parent.Lookup(f.Name) == nil {
 			hidden := *f
 			hidden.Hidden = true

@@ -38,9 +38,9 @@ func oneLine(err error) string {
 }
 
 const rootDescription = "kbroker is a small, fast broker that implements the Kafka protocol. Without a command, it " +
-	"runs the broker.\n\nEvery flag and every Kafka broker property can also be set as an environment variable, such " +
-	"as KBROKER_DATA_DIR for --data-dir or KAFKA_LOG_RETENTION_MS for log.retention.ms. Flags override environment " +
-	"variables, which override --config."
+	"runs the broker.\n\nEvery flag and every Kafka broker property can also be set as an environment variable, such as " +
+	"KBROKER_DATA_DIR for --data-dir or KAFKA_LOG_RETENTION_MS for log.retention.ms. Flags override environment " +
+	"variables, which override the --config file."
 
 const rootExample = `  # Run a broker on localhost:9092, with its data in ./kbroker-data
   kbroker
@@ -153,7 +153,8 @@ func limitMemory() {
 }
 
 func newLogger(cfg *config.Config, w io.Writer) *slog.Logger {
-	// The broker filters by the configured level, which can change at run time. This handler therefore accepts all levels.
+	// The broker's own loggers apply the log level, because it can change at run time. The handler therefore accepts all
+	// levels.
 	options := &slog.HandlerOptions{Level: logger.LevelTrace}
 	if cfg.LogFormat == config.LogJSON {
 		return slog.New(slog.NewJSONHandler(w, options))
@@ -164,9 +165,9 @@ func newLogger(cfg *config.Config, w io.Writer) *slog.Logger {
 func (p program) versionCommand() *cobra.Command {
 	return &cobra.Command{
 		Use: "version", Short: "Print the kbroker version and its data format version", Args: noArguments,
-		Long: "Print the kbroker version and, on a second line, the format version of the data that it stores and " +
-			"exchanges with other brokers. The upgrade steps in the documentation are listed by format version. kbroker " +
-			"--version prints only the first line.",
+		Long: "Print the kbroker version and, on a second line, the format version. The format version identifies the " +
+			"format of the data on disk and of the messages between brokers. The upgrade steps in the documentation are " +
+			"listed by format version. To print only the first line, run 'kbroker --version'.",
 		RunE: func(*cobra.Command, []string) error {
 			_, err := io.WriteString(p.out, version.Report(p.version))
 			return err
@@ -178,10 +179,10 @@ func (p program) configCommand() *cobra.Command {
 	var asJSON, all, running bool
 	cmd := &cobra.Command{
 		Use: "config", Short: "Print the effective configuration, or manage dynamic configs", Args: noArguments,
-		Long: "Print the configuration that a broker would have with the same flags and environment, and the source of " +
-			"each value. If kbroker was installed from a deb or rpm package and no flags or environment variables are set, " +
-			"print the configuration of its systemd service.\n\nTo view or change the dynamic configuration of a " +
-			"running cluster, use the subcommands.",
+		Long: "Print the configuration that a broker would use if you started it with the same flags and environment " +
+			"variables as this command. Each value is shown with its source. If kbroker was installed from a deb or rpm " +
+			"package and no flags or environment variables are set, print the configuration of its systemd service.\n\nTo " +
+			"view or change the dynamic configuration of a running cluster, use the subcommands.",
 		Example: "  kbroker config --config server.properties\n  kbroker config --running --all\n" +
 			"  kbroker config set topic orders retention.ms=3600000",
 		RunE: func(cmd *cobra.Command, _ []string) error {

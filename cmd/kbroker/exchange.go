@@ -13,7 +13,8 @@ import (
 // maxResponseBytes is the largest response that exchange accepts.
 const maxResponseBytes = 64 << 10
 
-// exchange sends a request and waits for its response, whose header must not have tagged fields.
+// exchange sends a request and waits for its response. It can't parse a flexible response header, so the request must
+// have a version whose response header has no tagged fields.
 func exchange(conn net.Conn, clientID string, request kmsg.Request) (kmsg.Response, error) {
 	const correlationID = 1
 	frame := kmsg.NewRequestFormatter(kmsg.FormatterClientID(clientID)).AppendRequest(nil, request, correlationID)

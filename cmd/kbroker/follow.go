@@ -65,8 +65,8 @@ func (a *linkFlags) register(cmd *cobra.Command, interval string) {
 	f.StringSliceVar(&a.From, "from", nil, "Bootstrap servers of the source cluster, as `HOST:PORT`.")
 	f.StringVar(&a.file, "from-config", "", "Java client properties `FILE` with the TLS and SASL settings for the source.")
 	f.StringVar(&a.Registry, "from-registry", "",
-		"Import schemas from the source's schema registry at this `URL`. Use this if the source's _schemas topic "+
-			"cannot be read.")
+		"Import schemas from the source's schema registry at this `URL`. Use this flag if the link can't read the source's "+
+			"_schemas topic.")
 	f.StringArrayVar(&a.Topics, "topic", nil,
 		"Mirror topics whose whole name matches `REGEXP`. The default is all topics whose names do not start with an "+
 			"underscore. _schemas is always mirrored, unless --exclude matches it. Repeatable.")
@@ -79,8 +79,8 @@ func (a *linkFlags) register(cmd *cobra.Command, interval string) {
 	acceptFormerName(f, "no-rights", "no-acls")
 	f.BoolVar(&a.Forward, "forward", false, "Forward produce requests for mirror topics to the source cluster until the "+
 		"topics are promoted.")
-	f.BoolVar(&a.Writable, "writable", false, "Allow writes to mirror topics. The first write to a topic stops its "+
-		"mirroring.")
+	f.BoolVar(&a.Writable, "writable", false, "Allow writes to mirror topics. Mirroring of a topic stops when a client "+
+		"first produces to it.")
 }
 
 func (a *linkFlags) readProperties() (err error) {
@@ -127,9 +127,9 @@ func (p program) followUpdateCommand() *cobra.Command {
 			}, a.readProperties()
 		})
 	cmd.Long = "Change the specified settings of a link and keep the others. New addresses and credentials are " +
-		"validated before the change is applied. --topic and --exclude replace the link's existing patterns. An empty " +
-		"value restores the default. To disable a boolean option, pass =false, as in --forward=false. --since applies " +
-		"only to mirror partitions that are still empty."
+		"validated before the change is applied. --topic and --exclude replace the link's existing patterns. To reset a " +
+		"setting to its default, pass an empty value. To disable a boolean option, pass =false, as in --forward=false. " +
+		"--since applies only to mirror partitions that are still empty."
 	cmd.Example = "  kbroker follow update prod --from-config new-password.properties\n" +
 		"  kbroker follow update prod --rate 200MiB"
 	a.register(cmd, "")
@@ -140,20 +140,18 @@ func (p program) followPromoteCommand() *cobra.Command {
 	var a clusterlink.Promote
 	cmd := p.linkCommand("promote", "Catch up with the source, then make the mirror topics writable", http.MethodPost,
 		"/promote", func() (any, error) { return a, nil })
-	cmd.Long = "Wait until writes to the source have stopped and the mirror topics have caught up. Then compare " +
-		"topics, configs, group offsets, ACLs and schemas with the source, and make the topics writable." +
-		"\n\nOn a link with --forward, producers may already be writing to this cluster. Their requests are held " +
-		"during the promotion, usually for about a second. If the promotion takes longer than 5s, these requests fail " +
-		"with a retriable error.\n\nIf the wait times out or there are differences, nothing is promoted and the exit " +
-		"code is 1."
+	cmd.Long = "Wait until writes to the source have stopped and the mirror topics have caught up. Then compare topics, " +
+		"configs, group offsets, ACLs and schemas with the source, and make the topics writable.\n\nOn a link with " +
+		"--forward, producers may already be writing to this cluster. Their requests are held during the promotion, " +
+		"usually for about a second. A request that is held for more than 5s fails with a retriable error.\n\nIf the wait " +
+		"times out, or if the comparison finds differences between the clusters, nothing is promoted and the exit code is 1."
 	f := cmd.Flags()
 	f.StringSliceVar(&a.Topics, "topic", nil, "Promote only the topic `NAME`. Repeatable.")
 	f.StringVar(&a.Wait, "wait", clusterlink.DefaultWait.String(), "Give up after `DURATION`.")
-	f.StringVar(&a.Quiet, "quiet", "", "Promote only after the topics have received no writes on the source "+
-		"cluster for `DURATION`. The default is "+clusterlink.DefaultQuiet.String()+". A link with --forward must "+
-		"pause forwarding during this wait. To keep the pause short, the link by default pauses for only 1s, and "+
-		"applies the full period only to producers that write directly to the source. If you pass --quiet, forwarding "+
-		"is paused for the whole DURATION.")
+	f.StringVar(&a.Quiet, "quiet", "", "Quiet period: promote only after the topics have received no writes on the "+
+		"source cluster for `DURATION`. The default is "+clusterlink.DefaultQuiet.String()+". A link with --forward pauses "+
+		"forwarding for the last 1s of the quiet period; writes that it forwards before then don't count. If you pass "+
+		"--quiet explicitly, forwarding is paused for the whole period.")
 	f.BoolVar(&a.Force, "force", false, "Promote without waiting to catch up, for example if the source is down, "+
 		"and list the data that is missing.")
 	f.BoolVar(&a.AcceptLoss, "accept-loss", false, "Promote even if this cluster differs from the source, and list "+
@@ -168,7 +166,7 @@ func (p program) linkCommand(name, short, method, path string, body func() (any,
 		Use: name + " LINK", Short: short, Example: "  kbroker follow " + name + " prod",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 {
-				return usageError{fmt.Errorf("the link name is missing, as in 'kbroker follow %s prod'", name)}
+				return usageError{fmt.Errorf("the link name is missing. Pass it as in 'kbroker follow %s prod'", name)}
 			}
 			return noArguments(cmd, args[1:])
 		},
@@ -223,7 +221,7 @@ func (p program) followStatusCommand() *cobra.Command {
 				}
 				_ = printLink(&out, s) // writing to a buffer cannot fail
 				if !s.Healthy {
-					err = fmt.Errorf("link %s is not healthy", s.Name)
+					err = fmt.Errorf("cluster link %s is not healthy", s.Name)
 				}
 			}
 			if !asJSON {

@@ -37,25 +37,24 @@ type testBrokerInfo struct {
 	Error    string            `json:"error,omitempty"`
 }
 
-// forTestsCommand returns the command that runs a broker as a child process of a test run. Every operating system
-// closes a pipe when its writer dies, so EOF on the reader (normally standard input) means that the parent process has
-// exited.
+// forTestsCommand returns the command that runs a broker as a child process of a test run. The broker exits at EOF on
+// the reader, which is normally a pipe on standard input. Every operating system closes a pipe when its writer dies, so
+// the broker can't outlive its parent process.
 func (p program) forTestsCommand(in io.Reader) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "for-tests", Short: "Run a temporary broker for tests until standard input closes",
 		Long: "Run an in-memory broker on free ports until standard input closes. If a program starts the broker with a " +
 			"pipe as standard input, the broker exits together with that program, even if the program is killed.\n\nThe " +
 			`command prints one line of JSON: {"bootstrap": ..., "url": ...} when it is ready, or {"error": ...}. With TLS ` +
-			`or SASL, the "security" field contains the CA certificate, its path and the credentials.` +
-			"\n\nAll broker flags are accepted. This command replaces some of the defaults that are shown below: " +
-			"--listen and --http use free ports on 127.0.0.1, --data-dir is in memory, --control is on, and --log-level " +
-			"is warn. " +
-			"KAFKA_ and KBROKER_ environment variables other than KBROKER_KAFKA_VERSION are ignored, because they are " +
-			"usually intended for the application under test or for a broker with real data.",
+			`or SASL, the "security" field contains the CA certificate, the path of its file, and the SASL credentials.` +
+			"\n\nAll broker flags are accepted. Five defaults differ from those shown below: --listen and --http use free " +
+			"ports on 127.0.0.1, data is kept in memory, --control is on, and --log-level is warn. KAFKA_ and KBROKER_ " +
+			"environment variables other than KBROKER_KAFKA_VERSION are ignored, because they are usually intended for the " +
+			"application under test or for a broker with real data.",
 		Example: "  kbroker for-tests --topic orders:3 --security-protocol SASL_SSL",
 	}
-	cmd.Flags().String(securityFlag, "", "Security protocol: SSL, SASL_PLAINTEXT or SASL_SSL. The TLS certificate "+
-		"and the SASL user are generated.")
+	cmd.Flags().String(securityFlag, "", "Security `PROTOCOL`: SSL, SASL_PLAINTEXT or SASL_SSL. The command generates "+
+		"the TLS certificate and the SASL user that the protocol needs.")
 	reject := func(err error) error {
 		if err != nil {
 			// The error is also returned, so it is printed to standard error too.
@@ -117,8 +116,8 @@ func (p program) forTestsCommand(in io.Reader) *cobra.Command {
 	return cmd
 }
 
-// testConfig returns the configuration of a test broker. The test defaults are passed in place of the environment
-// variables, so flags override them.
+// testConfig returns the configuration of a test broker. It removes the broker's variables from the environment, and
+// sets the test defaults as environment variables instead, so that flags override them.
 func testConfig(flags *pflag.FlagSet) (*config.Config, error) {
 	var errs []error
 	for _, entry := range os.Environ() {
@@ -134,7 +133,8 @@ func testConfig(flags *pflag.FlagSet) (*config.Config, error) {
 		"data-dir": config.MemoryDataDir, "log-level": "warn"} {
 		errs = append(errs, os.Setenv(config.Environment(flag), value))
 	}
-	// Group members detect a reset at their next heartbeat, so shorten the default interval of 5 seconds.
+	// When a test resets the broker, group members notice only at their next heartbeat, so shorten the default interval of
+	// 5 seconds.
 	for _, group := range []string{"CONSUMER", "SHARE", "STREAMS"} {
 		errs = append(errs, os.Setenv("KAFKA_GROUP_"+group+"_HEARTBEAT_INTERVAL_MS", "100"),
 			os.Setenv("KAFKA_GROUP_"+group+"_MIN_HEARTBEAT_INTERVAL_MS", "1"))
@@ -179,8 +179,8 @@ func secureTestConfig(cfg *config.Config, flags *pflag.FlagSet) (*config.Config,
 	return cfg, security, nil
 }
 
-// quietHandler drops all warnings except those about connections that the broker closed, because the client sees only
-// EOF and not the reason. Other warnings would report events that tests cause on purpose, such as killed brokers.
+// quietHandler drops warnings, because most of them report events that tests cause on purpose, such as killed brokers.
+// It keeps the warnings about connections that the broker closed, because the client sees only EOF and not the reason.
 type quietHandler struct{ slog.Handler }
 
 func (h quietHandler) Handle(ctx context.Context, r slog.Record) error {
@@ -200,7 +200,8 @@ func (h quietHandler) WithGroup(name string) slog.Handler {
 // whileOpen returns a context that is canceled when the reader reaches EOF.
 //
 // Ctrl-C is delivered to a terminal's whole process group. If the reader is a pipe, the broker ignores the signal and
-// leaves it to the parent process, whose tests still need the broker while they clean up or pause in a debugger.
+// runs until the parent process exits. The parent's tests still need the broker while they clean up or pause in a
+// debugger.
 func whileOpen(ctx context.Context, in io.Reader) (context.Context, context.CancelFunc) {
 	if file, ok := in.(*os.File); ok {
 		if info, err := file.Stat(); err == nil && info.Mode()&os.ModeCharDevice == 0 {

@@ -56,8 +56,8 @@ func reachable(address string) string {
 	return net.JoinHostPort(host, port)
 }
 
-// checkReady returns an error if the broker isn't ready. If the broker is ready but reports a problem, the problem is
-// printed.
+// checkReady returns an error if the broker isn't ready. If the broker is ready but reports a problem, checkReady
+// prints the problem and returns nil.
 func checkReady(ctx context.Context, cfg *config.Config, broker string, out io.Writer) error {
 	url := broker + "/ready"
 	status, body, err := get(ctx, cfg, url, 200)
@@ -65,7 +65,7 @@ func checkReady(ctx context.Context, cfg *config.Config, broker string, out io.W
 		return err
 	}
 	if status != http.StatusOK {
-		return fmt.Errorf("%s returned status %d: %s", url, status, strings.TrimSpace(string(body)))
+		return fmt.Errorf("%s returned HTTP status %d: %s", url, status, strings.TrimSpace(string(body)))
 	}
 	if message := strings.TrimSpace(string(body)); strings.HasPrefix(message, "ready, ") {
 		fmt.Fprintln(out, text.Printable(message))

@@ -199,8 +199,8 @@ func flagSections(cmd *cobra.Command) (sections []helpSection) {
 	return sections
 }
 
-// placeholders maps Go type names to help placeholders. pflag shows the type name if a flag's description has no
-// backquoted placeholder.
+// placeholders maps Go type names to help placeholders. pflag returns the type name as the placeholder if a flag's
+// description has no word in backquotes.
 var placeholders = map[string]string{"string": "TEXT", "strings": "LIST", "stringArray": "TEXT", "int": "N",
 	"int16": "N", "int32": "N", "int32Slice": "N,...", "duration": "DURATION"}
 
@@ -213,7 +213,7 @@ func flagEntry(f *pflag.Flag) helpEntry {
 	if f.NoOptDefVal == "" {
 		e.name += " " + cmp.Or(placeholders[placeholder], placeholder)
 	}
-	// These values stand for "not set". The description explains the default behavior.
+	// These default values mean "not set", so they aren't shown. The flag's description explains what happens then.
 	unset := slices.Contains([]string{"", "false", "0", "0s", "-1", "[]"}, f.DefValue)
 	_, inUsage := f.Annotations[defaultInUsageAnnotation]
 	if !unset && !inUsage {

@@ -15,7 +15,8 @@ import (
 	"github.com/kbroker/kbroker/internal/config"
 )
 
-// commandHints are suggestions for commands of Kafka, Redpanda, Docker or kcat that kbroker doesn't have.
+// commandHints holds the hints for users who type a command that Kafka, Redpanda, Docker or kcat has, but kbroker
+// doesn't.
 var commandHints = []struct {
 	words []string
 	hint  string
@@ -141,7 +142,7 @@ func flagHint(cmd *cobra.Command, name string) string {
 	case name == "listen" && cmd.Flags().Lookup("broker") != nil:
 		return "did you mean --broker?"
 	case cmd.Root().Flags().Lookup(name) != nil:
-		return "it configures the broker and has no effect on " + cmd.CommandPath()
+		return "this flag configures the broker and has no effect on " + cmd.CommandPath()
 	case kafka.HasOption(tool, name):
 		return fmt.Sprintf("it is a flag of %s, so use kbroker %s", tool, tool)
 	case near != "":

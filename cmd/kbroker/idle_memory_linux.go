@@ -9,8 +9,8 @@ import (
 const (
 	// idleInterval is how often a broker in a cluster checks whether it was idle.
 	idleInterval = 20 * time.Second
-	// idleShare is the CPU usage, as a fraction of one core, below which a broker counts as idle. Heartbeats alone use 20%
-	// to 50% of this threshold.
+	// idleShare is the CPU usage, as a fraction of one core, below which a broker counts as idle. A broker that only
+	// exchanges heartbeats uses 0.4% to 1% of a core, which is well below the threshold.
 	idleShare = 0.02
 )
 

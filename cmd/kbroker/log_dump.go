@@ -15,10 +15,10 @@ func (p program) logDumpCommand() *cobra.Command {
 	var key string
 	cmd := &cobra.Command{
 		Use: "dump FILE|DIR", Short: "Print the contents of log files", Args: onePath,
-		Long: "Print the contents of a file, a partition directory or a whole data directory: batches, records, " +
-			"indexes, producer snapshots and checkpoints. Control records and the records of __consumer_offsets, " +
-			"__transaction_state and __cluster_metadata are decoded.\n\n" +
-			"Corrupt data is marked BAD, with its position and the reason. The output continues at the next valid batch.",
+		Long: "Print the contents of a file, a partition directory or a whole data directory: batches, records, indexes, " +
+			"producer snapshots and checkpoints. Control records and the records of __consumer_offsets, __transaction_state " +
+			"and __cluster_metadata are decoded.\n\nCorrupt data is marked BAD, with its position in the file and a " +
+			"description of the corruption. The output continues at the next valid batch.",
 		Example: "  kbroker log dump --records --from-offset 1200 --limit 10 kbroker-data/orders-0\n" +
 			"  kbroker log dump --key billing kbroker-data/__consumer_offsets-12\n" +
 			"  kbroker log dump --json kbroker-data/orders-0 | jq 'select(.kind == \"BAD\")'",

@@ -27,11 +27,13 @@ func (p program) logVerifyCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "verify DIR", Short: "Check a data directory for corruption", Args: onePath,
 		Long: "Check the batches, records, offsets, epochs, indexes, transactions, snapshots and checkpoints of a data " +
-			"directory or a partition directory for corruption and inconsistencies. Nothing is modified: recovery is " +
-			"simulated in memory, to report what the next startup would truncate.\n\nEach finding has a severity:\n  damage  " +
-			"records are lost or unreadable, or would be after a restart\n  mend    repairable: the broker fixes " +
-			"this at startup or on the next read\n  note    no action is needed\n\nThe exit code is 1 if " +
-			"there are findings other than notes, and 0 otherwise.",
+			"directory or a partition directory for corruption and inconsistencies. The command modifies nothing. It " +
+			"simulates log recovery in memory, and reports what the broker would truncate at its next startup.\n\nEach " +
+			"finding has one of these labels:\n" +
+			"  damage  records are lost or unreadable, or would be after a restart\n" +
+			"  mend    the broker repairs this by itself, at startup or on the next read\n" +
+			"  note    no action is needed\n\n" +
+			"The exit code is 1 if there are findings other than notes, and 0 otherwise.",
 		Example: "  kbroker log verify kbroker-data\n  kbroker log verify --quick --json kbroker-data/orders-0",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := checkLimits(o.Limits); err != nil {
@@ -71,7 +73,7 @@ func (p program) logVerifyCommand() *cobra.Command {
 	}
 	cmd.Flags().BoolVar(&asJSON, "json", false, "Print one JSON object per line.")
 	cmd.Flags().BoolVar(&quick, "quick", false, "Check batches and their checksums, but not their records.")
-	cmd.Flags().BoolVar(&quiet, "quiet", false, "Don't print notes.")
+	cmd.Flags().BoolVar(&quiet, "quiet", false, "Don't print findings with the label \"note\".")
 	cmd.Flags().StringVar(&tiered, "tiered-storage", "", "Also download and check the remote log segments in "+
 		"tiered storage at `LOCATION` (s3://BUCKET/PATH or a directory).")
 	addS3AddressingFlag(cmd.Flags(), &s3)

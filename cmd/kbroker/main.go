@@ -69,8 +69,8 @@ func main() {
 	os.Exit(p.main(ctx, os.Args[1:]))
 }
 
-// kafkaTool returns the name of the Kafka tool that the program was invoked as, through a symbolic link or as its first
-// argument, or "" if there is none.
+// kafkaTool returns the name of the Kafka tool to run, such as kafka-topics, or "" if there is none. The name is either
+// the program's own name, through a symbolic link, or its first argument.
 func kafkaTool(args []string) (tool string, rest []string) {
 	if tool = kafka.Named(args[0]); tool == "" && len(args) > 1 {
 		args = args[1:]
@@ -89,10 +89,10 @@ func hostOf(cfg *config.Config) string {
 	return cmp.Or(host, "0.0.0.0")
 }
 
-// ballastBytes is the size of a heap ballast: an allocation that a broker in a cluster never accesses, so that it uses
-// no physical memory. The garbage collector runs when the heap has doubled. With the ballast, that happens after 5 MB
-// of garbage instead of 3 MB, so collections are less frequent. This matters because a replicated write waits for three
-// brokers, and a collection on any of them can delay it by milliseconds.
+// ballastBytes is the size of a heap ballast: an allocation whose only purpose is to enlarge the heap of a broker in a
+// cluster. It is never accessed, so it uses no physical memory. The garbage collector runs when the heap has doubled.
+// With the ballast, that happens after 5 MB of garbage instead of 3 MB, so collections are less frequent. This matters
+// because a replicated write waits for three brokers, and a collection on any of them can delay it by milliseconds.
 const ballastBytes = 4 << 20
 
 // main runs the command line and returns the exit code.

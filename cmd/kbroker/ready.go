@@ -27,12 +27,13 @@ func announceReady(cfg *config.Config, at addresses, log *slog.Logger, out io.Wr
 	notifySystemd(log)
 }
 
-// clusterStartTimeout is how long a broker delays its systemd notification while it waits for the rest of its cluster.
+// clusterStartTimeout is how long a broker waits for the rest of its cluster before it tells systemd that it has
+// started, even though it isn't ready yet.
 const clusterStartTimeout = 10 * time.Second
 
-// notifySystemdAfter notifies systemd that the broker has started once delay has passed, even if the broker isn't
-// ready. Otherwise an operator who starts the brokers of a new cluster one by one would be blocked on the first broker
-// forever.
+// notifySystemdAfter waits for delay and then notifies systemd that the broker has started, even if the broker isn't
+// ready. The first broker of a new cluster isn't ready until the others run. Without this notification, "systemctl
+// start" would block, and an operator who starts the brokers one by one would never get to the second.
 func notifySystemdAfter(log *slog.Logger, delay time.Duration) (cancel func() bool) {
 	return time.AfterFunc(delay, func() { notifySystemd(log) }).Stop
 }

@@ -34,11 +34,12 @@ func (p program) restoreCommand() *cobra.Command {
 	var f restoreFlags
 	cmd := &cobra.Command{
 		Use: "restore DIR|-|s3://BUCKET/PATH", Short: "Create a broker's data directory from a backup", Args: oneLocation,
-		Long: "Restore the latest backup from the given directory, S3 path or archive into an empty --data-dir. You " +
-			"can then start a broker with that directory. For a cluster, stop all brokers and restore each one with its " +
-			"--node-id, the same backup and the same options.\n\nIf records would be missing, or would expire when the " +
-			"broker starts, the command lists them, restores nothing and exits with code 1. If the command is " +
-			"interrupted, run it again.\n\n" + s3Help,
+		Long: "Restore the latest backup from the given directory, S3 path or archive into an empty --data-dir. You can " +
+			"then start a broker with that directory. For a cluster, stop all brokers and run this command for each broker, " +
+			"with that broker's --node-id. Use the same backup and the same options for all of them.\n\nIf some of the " +
+			"requested records are missing from the backups, or if retention would delete restored records when the broker " +
+			"starts, the command lists those records, restores nothing and exits with code 1. To restore anyway, see " +
+			"--accept-loss, --keep-expired and --drop-expired. If the command is interrupted, run it again.\n\n" + s3Help,
 		Example: "  kbroker restore /var/backups/kbroker --list\n" +
 			"  kbroker restore /var/backups/kbroker --data-dir /var/lib/kbroker --drop-expired\n" +
 			"  kbroker restore /var/backups/kbroker --data-dir old --standalone --only-topic orders --keep-expired\n" +
@@ -139,7 +140,7 @@ func (p program) restore(cmd *cobra.Command, location string, f restoreFlags) er
 func (p program) reportRestore(o backup.RestoreOptions, r backup.Restored) {
 	fmt.Fprintf(p.out, "Restored backup %s as broker %d, with %s, in %s.\n", r.Backup.Name, r.NodeID,
 		text.Counted(r.Partitions, "partition"), text.Printable(strings.Join(o.DataDirs, ", ")))
-	printList(p.out, "Accepted differences:", r.Accepted)
+	printList(p.out, "Restored although these records are missing or will expire:", r.Accepted)
 	for _, note := range r.Notes {
 		fmt.Fprintln(p.out, text.Printable(note))
 	}

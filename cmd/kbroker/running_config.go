@@ -20,8 +20,8 @@ import (
 const settingsTimeout = 5 * time.Second
 
 // settingsToShow returns the configuration that kbroker config prints. On a packaged installation with no broker flags
-// or environment variables set, that is the configuration of the systemd service. Otherwise the configuration is
-// fetched from the broker at --http if running is true, and computed from the command line if it is false.
+// or environment variables set, that is the configuration of the systemd service. Otherwise, if running is true, it is
+// the configuration of the broker at --http. If running is false, it is computed from the command line.
 func (p program) settingsToShow(cmd *cobra.Command, running, all bool) (httpapi.Settings, error) {
 	if !targetsService(cmd) {
 		cfg, err := config.Load(cmd.Flags())
@@ -34,7 +34,7 @@ func (p program) settingsToShow(cmd *cobra.Command, running, all bool) (httpapi.
 		return settingsOf(cfg, all), nil
 	}
 	cfg, unreadable := serviceConfig()
-	// If the service's files can't be read, try the default HTTP address, where the service may be running anyway.
+	// If the service's files can't be read, query the default HTTP address, because the service probably listens there.
 	if unreadable != nil {
 		var err error
 		if cfg, err = config.New(config.Given{}); err != nil {
@@ -92,7 +92,7 @@ func fetchSettings(ctx context.Context, cfg *config.Config, all bool) (s httpapi
 	case code == http.StatusUnauthorized:
 		return s, fmt.Errorf("%s requires authentication. Pass --user or --user-file", address)
 	case code != http.StatusOK:
-		return s, fmt.Errorf("%s/config returned status %d: %.200s", address, code, strings.TrimSpace(string(body)))
+		return s, fmt.Errorf("%s/config returned HTTP status %d: %.200s", address, code, strings.TrimSpace(string(body)))
 	}
 	if err := json.Unmarshal(body, &s); err != nil {
 		return s, fmt.Errorf("the server at %s is not kbroker: %w", address, err)

@@ -14,9 +14,9 @@ import (
 // and make(1). On a busy machine the duplicate may be late.
 const duplicateSignalWindow = time.Second
 
-// signalContext returns a context that is canceled by SIGINT or SIGTERM. A second signal after duplicateSignalWindow
-// exits the process immediately. The returned reexec function calls reexecWithTimerSlack, which re-executes the
-// program, so it must be called before the program has started anything.
+// signalContext returns a context that is canceled by SIGINT or SIGTERM. If a second signal arrives after
+// duplicateSignalWindow, the process exits immediately. The returned reexec function calls reexecWithTimerSlack, which
+// restarts the program from main. Call reexec before the program opens files or listeners.
 func signalContext() (ctx context.Context, reexec func()) {
 	ctx, stop := context.WithCancel(context.Background())
 	signals := make(chan os.Signal, 2)

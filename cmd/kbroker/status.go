@@ -102,7 +102,7 @@ func (r *report) collect(ctx context.Context, cfg *config.Config, address string
 		}
 		return
 	}
-	// Request /cluster in any case, because older brokers serve it but not /status.
+	// Request /cluster even if /status failed, because older brokers serve only /cluster.
 	cluster, _, err := fetchClusterStatus(ctx, cfg, address)
 	if known {
 		r.ofBroker(self, nodeName(cluster, cluster.Node))
@@ -139,8 +139,8 @@ func (r *report) ofBroker(s httpapi.BrokerStatus, name string) {
 // clusterAdvice maps a substring of a cluster problem's message to the suggested remedy.
 var clusterAdvice = []struct{ words, advice string }{
 	{"no controller", "start a majority of the voters; kbroker cluster status lists them"},
-	{"not a member", "keep the data of one node, and restart the others with empty directories"},
-	{"stalled", "check its disk; the broker recovers when the disk responds"},
+	{"not a member", "to form one cluster, keep the data of one node, and restart the others with empty directories"},
+	{"stalled", "check the broker's disk; the broker recovers when the disk responds"},
 	{"is fenced", "start the node, or check its log if it is running"},
 	{"is missing", "start the node, or check its log if it is running"},
 	{"unresponsive", "start the node, or check the network"},
@@ -189,7 +189,7 @@ func (r *report) ofCluster(s httpapi.ClusterStatus) {
 		if i := rank(problem); i < len(clusterAdvice) {
 			r.problem(problem, clusterAdvice[i].advice)
 		} else {
-			r.problem(problem, "kbroker cluster status shows more")
+			r.problem(problem, "run kbroker cluster status for details")
 		}
 	}
 }
@@ -203,7 +203,7 @@ func (r *report) ofDisks(capacities []httpapi.Capacity) {
 		switch capacity := &capacities[i]; {
 		case capacity.Failed:
 			r.problem("the data directory "+capacity.Name+" has failed",
-				"see "+r.log+"; repair or replace its disk, and restart")
+				"see "+r.log+"; repair or replace the disk, and restart the broker")
 		case capacity.TotalBytes > 0 && capacity.FreeBytes >= 0:
 			if fullest == nil || used(capacity) > used(fullest) {
 				fullest = capacity
@@ -237,8 +237,9 @@ func (r *report) ofTier(s *httpapi.TierStatus) {
 	r.fact("tier", "%s of %s in the object store, %s to copy from this broker", inUnits(s.Bytes),
 		text.Counted(s.Partitions, "partition"), inUnits(lag))
 	if len(unreadable) > 0 {
-		r.problem("objects of "+text.Some(unreadable, 3)+" are missing or corrupt", "their records cannot be read; "+r.log+
-			" lists the objects. Restore the objects, or delete those records")
+		r.problem("tiered storage objects of "+text.Some(unreadable, 3)+" are missing or corrupt",
+			"the records in those objects cannot be read; "+r.log+
+				" lists the objects. Restore the objects, or delete those records")
 	}
 	if s.Error != "" {
 		r.problem("tiered storage is failing ("+s.Error+")", "records stay on disk until they are copied; see "+r.log)
@@ -253,18 +254,19 @@ func (r *report) ofCertificates(s httpapi.BrokerStatus) {
 	}
 	for _, c := range s.Certificates {
 		if left := c.Ends.Sub(s.Now); left <= 0 {
-			r.problem("the certificate of listener "+c.Listener+" has expired", "replace its file; no restart is needed")
+			r.problem("the certificate of listener "+c.Listener+" has expired",
+				"replace the certificate file; no restart is needed")
 		} else if left < expiryWarning {
 			r.problem("the certificate of listener "+c.Listener+" expires in "+roughly(left),
-				"replace its file; no restart is needed")
+				"replace the certificate file; no restart is needed")
 		}
 	}
 	first := slices.MinFunc(s.Certificates, func(a, b httpapi.Certificate) int { return a.Ends.Compare(b.Ends) })
 	r.fact("certificates", "valid until %s (%s)", first.Ends.UTC().Format(time.DateOnly), first.Listener)
 }
 
-// print prints the report, and returns an error if there are problems. Together with that error, the output has at most
-// statusLines lines.
+// print prints the report, and returns an error if there are problems. The report and the error's message together take
+// at most statusLines lines.
 func (r *report) print(out io.Writer) (verdict error) {
 	lines := slices.Concat(r.facts, r.problems)
 	if len(r.problems) == 0 {

@@ -10,8 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// timerSlack is how much the kernel may delay sleeps and timeouts of this process, so that the process wakes up less
-// often.
+// timerSlack is how long the kernel may delay the end of a sleep or timeout in this process. With a larger slack, the
+// process wakes up less often.
 const timerSlack = 4 * time.Millisecond
 
 // reexecWithTimerSlack re-executes the program with a larger timer slack.
@@ -19,7 +19,7 @@ const timerSlack = 4 * time.Millisecond
 // A broker in a cluster switches between idle and busy thousands of times a second, as records and follower fetches
 // arrive. Each time, the Go runtime's monitor thread (sysmon) wakes up and polls every 20 microseconds for blocked
 // threads. With the default slack, this polling takes 20% of the broker's CPU time. The larger slack doesn't slow down
-// fsync: three brokers with fsync durability even had 20% more throughput.
+// fsync: in a benchmark, three brokers with --durability fsync had 20% more throughput with it.
 //
 // A thread inherits its slack from the thread that created it, and the Go runtime creates the monitor thread before any
 // code of this program runs. The program therefore sets the slack and executes itself again in the same process. If

@@ -14,8 +14,9 @@ import (
 const plainHTTP, encryptedHTTP = "http://", "https://"
 
 // clientTLS returns the TLS configuration with which commands connect to a broker. On loopback any certificate is
-// accepted, because the broker's CA is often known only to its clients. Elsewhere the certificate is verified against
-// the system's CAs (or those in $SSL_CERT_FILE) and the CA that --tls generated in the data directory.
+// accepted, because the broker's machine often doesn't have the CA certificate; only the clients do. Elsewhere the
+// certificate is verified against the system's CAs (or those in $SSL_CERT_FILE) and the CA that --tls generated in the
+// data directory.
 func clientTLS(cfg *config.Config, address string) *tls.Config {
 	host, _, _ := net.SplitHostPort(address)
 	client := &tls.Config{ServerName: host, InsecureSkipVerify: config.IsLoopback(host)}

@@ -8,7 +8,7 @@ import (
 // standardAuthorizer is Kafka 4's only built-in value for authorizer.class.name.
 const standardAuthorizer = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
 
-// oldAuthorizers are the authorizers of ZooKeeper-based Kafka, which apply the same rules.
+// oldAuthorizers are the authorizers of ZooKeeper-based Kafka, which apply the same rules as standardAuthorizer.
 var oldAuthorizers = []string{"kafka.security.authorizer.AclAuthorizer", "kafka.security.auth.SimpleAclAuthorizer"}
 
 // The configs of Kafka's authorizer. They are not in Kafka's broker ConfigDef, so DescribeConfigs shows neither their
@@ -60,8 +60,8 @@ func (b *builder) checkAuthorizer() error {
 		b.kafka[s.Name] = s
 	}
 	if trim(s.Value) != standardAuthorizer {
-		return propertyProblem(s)("Java classes can't be loaded. Use %s, or leave it empty",
-			standardAuthorizer)
+		return propertyProblem(s)("custom authorizers are not supported, because Java classes can't be loaded. Use %s, or "+
+			"leave the property empty", standardAuthorizer)
 	}
 	if s, set := b.get(superUsers); set {
 		for _, p := range splitPrincipals(s.Value) {

@@ -13,7 +13,8 @@ const bitnamiPrefix = "KAFKA_CFG_"
 const bitnamiUser = "user"
 
 // bitnamiCredentials lists the user and password variables of current and older versions of Bitnami's image. The first
-// pair holds comma-separated lists. If a user appears in several pairs, the first one applies.
+// pair holds comma-separated lists. If a user appears in several pairs, the password from the first of those pairs
+// applies.
 var bitnamiCredentials = []struct{ users, passwords string }{
 	{"KAFKA_CLIENT_USERS", "KAFKA_CLIENT_PASSWORDS"},
 	{"KAFKA_CLIENT_USER", "KAFKA_CLIENT_PASSWORD"},
@@ -51,8 +52,8 @@ func bitnamiUsers(environ map[string]string) (map[string]Secret, error) {
 		case i > 0: // these variables hold one user, so a comma in the password is not a separator
 			users, passwords = []string{unquote(cmp.Or(environ[l.users], bitnamiUser))}, []string{unquote(environ[l.passwords])}
 		case len(users) != len(passwords):
-			return nil, fmt.Errorf("environment %s: found %d passwords for %d users. Specify one for each user in %s, separated by "+
-				"commas", l.passwords, len(passwords), len(users), l.users)
+			return nil, fmt.Errorf("environment %s: found %d passwords for %d users. Specify one password for each user in %s, "+
+				"separated by commas", l.passwords, len(passwords), len(users), l.users)
 		case len(users) > maxUsers:
 			return nil, fmt.Errorf("environment %s: there are more than %d users. Create the rest with kafka-configs", l.users,
 				maxUsers)

@@ -49,7 +49,7 @@ type builder struct {
 	kafka     map[string]Setting
 	clusterID ownValue
 	release   KafkaVersion
-	// unknown holds the variables that begin with KBROKER_ and aren't settings.
+	// unknown holds the environment variables that start with KBROKER_ but don't match any setting.
 	unknown []string
 	// unknownProperties holds the unknown properties, which Kafka would ignore.
 	unknownProperties []Setting
@@ -60,7 +60,7 @@ type builder struct {
 	votersFrom string
 	// oneMachine is set if all nodes of the cluster run on this machine.
 	oneMachine bool
-	// environ is the environment, or nil if it is ignored.
+	// environ is the environment. It is nil if the Config is created by New, which ignores the environment.
 	environ map[string]string
 	// listenFrom is the source of the listeners.
 	// advertiseFrom is the source of the advertised addresses.
@@ -211,8 +211,8 @@ func (b *builder) ownFields(c *Config) (err error) {
 	return nil
 }
 
-// checkProperties checks that all properties exist and have allowed values. An empty value counts as not set if Kafka's
-// default is null.
+// checkProperties checks that all properties exist and have allowed values. A property with an empty value is treated
+// as unset if its default in Kafka is null.
 func (b *builder) checkProperties() error {
 	for _, name := range sortedKeys(b.kafka) {
 		s := b.kafka[name]
@@ -250,7 +250,8 @@ func (b *builder) rejectUnsupported() error {
 	}
 	for _, policy := range []string{"create.topic.policy.class.name", "alter.config.policy.class.name"} {
 		if s, set := b.get(policy); set && trim(s.Value) != "" {
-			return propertyProblem(s)("kbroker can't load Java classes, so the policy would not be enforced. Remove it")
+			return propertyProblem(s)("kbroker can't load Java classes, so the policy would not be enforced. " +
+				"Remove the property")
 		}
 	}
 	return nil
@@ -276,7 +277,8 @@ func (b *builder) nodeID(c *Config) error {
 			continue
 		}
 		if s.Origin.Kind == v.origin.Kind && trim(s.Value) != trim(v.joined()) {
-			return propertyProblem(s)("is %s, but %s is %s. They must be the same", s.Value, v.origin, v.joined())
+			return propertyProblem(s)("is %s, but %s is %s. Both set the node ID, so they must be the same",
+				s.Value, v.origin, v.joined())
 		}
 	}
 	n, err := strconv.ParseInt(trim(v.joined()), 10, 32)
@@ -372,7 +374,8 @@ func (b *builder) cluster() (string, error) {
 	return id, nil
 }
 
-// static creates the broker's static properties, cross-validates them, and finds those that kbroker ignores.
+// static sets c.Static to the broker's static properties, and cross-validates them. It lists the properties that
+// kbroker ignores in c.Ignored.
 func (b *builder) static(c *Config) error {
 	_, restricted := b.get("authorizer.class.name")
 	for name := range b.kafka {
@@ -433,8 +436,8 @@ func withoutDefault(endpoints string) string {
 	return strings.Join(list, ",")
 }
 
-// ownsProperty reports whether a property is used only while the Config is built. Such a property is not reported as
-// ignored.
+// ownsProperty reports whether a property is used only while the Config is built. The table marks such a property as
+// having no effect, but it must not be reported as ignored.
 func (c *Config) ownsProperty(name string) bool { return name == "inter.broker.listener.name" }
 
 // profileSettings returns the properties whose defaults the profile changes.

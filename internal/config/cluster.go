@@ -47,23 +47,23 @@ var clusterSettings = []ownSetting{
 			"characters."},
 	{name: ownClusterKeyFile, argument: "FILE", doc: "Read the cluster key from this file."},
 	{name: ownBootstrapExpect, argument: "N",
-		doc: "Number of brokers that must discover each other to bootstrap a new cluster. Without it, a broker with no " +
-			"data waits until it can join an existing cluster."},
+		doc: "Number of brokers that must discover each other to bootstrap a new cluster. Without this flag, a broker with " +
+			"no data waits until it can join an existing cluster."},
 	{name: ownInternalCert, argument: "FILE",
 		doc: "PEM certificate for the --internal listener. By default, a certificate is derived from the cluster key."},
 	{name: ownInternalCertKey, argument: "FILE", doc: "PEM private key of --internal-cert."},
 	{name: ownInternalCA, argument: "FILE",
 		doc: "PEM file with the CA certificates that are used to verify other brokers."},
 	{name: ownInternalNames, argument: "NAME[,NAME]...", repeatable: true, separator: ",",
-		doc: "Host names, IP addresses or common names that identify broker certificates; the wildcard * matches any " +
-			"characters except a dot. Certificates with other names are rejected, even if --internal-ca issued them. " +
-			"Repeatable."},
+		doc: "Accept another broker's certificate only if it contains one of these host names, IP addresses or common " +
+			"names. Other certificates are rejected, even if --internal-ca issued them. The wildcard * matches any characters " +
+			"except a dot. Repeatable."},
 	{name: ownInsecureCluster, argument: "BOOL", fallback: "false", boolean: true,
 		doc: "Allow a cluster without a cluster key to listen on non-loopback addresses. Anyone who can reach the cluster " +
 			"ports can join the cluster."},
 	{name: ownAutoRebalance, argument: "off|on|SIZE", fallback: "off",
-		doc: "Rebalance partitions whenever a broker joins the cluster. SIZE is the replication throttle per broker, in " +
-			"bytes per second; on means 50MiB. Set it on all brokers."},
+		doc: "Rebalance partitions whenever a broker joins the cluster. With on, replication is throttled to 50MiB per " +
+			"second per broker. To use another throttle, pass a SIZE instead of on. Set this flag on all brokers."},
 }
 
 const (
@@ -105,7 +105,7 @@ func (s Secret) MarshalText() ([]byte, error) { return []byte(s.String()), nil }
 
 // Cluster configures how a node discovers and connects to the other nodes of its cluster.
 type Cluster struct {
-	// Join holds gossip addresses of other nodes as HOST:PORT. A host may have several addresses.
+	// Join holds gossip addresses of other nodes as HOST:PORT. A host name may resolve to several IP addresses.
 	Join []string
 	// Gossip and Internal are the addresses at which this node listens for other nodes, as HOST:PORT. An empty host
 	// stands for all interfaces.
@@ -123,7 +123,7 @@ type Cluster struct {
 	BrokerNames []string
 	// BootstrapExpect is the number of new nodes that bootstrap a cluster together, or 0 if this node only joins one.
 	BootstrapExpect int
-	// AssignNodeID is true if the node was given no ID, so the cluster assigns one.
+	// AssignNodeID is true if no node ID is configured, so the cluster assigns one.
 	AssignNodeID bool
 	// AutoRebalance enables a partition rebalance whenever a broker joins. The rebalance is throttled to
 	// AutoRebalanceThrottle bytes per second per broker.
@@ -369,8 +369,8 @@ func readKeyFile(path string) (key, note string, err error) {
 	}
 	key = strings.TrimSpace(string(content))
 	if plain, err := text.Decode(content); err == nil && strings.TrimSpace(plain) != key {
-		note = path + " is saved as UTF-16 or with a byte-order mark, which becomes part of the key: brokers whose file " +
-			"has the same text in plain UTF-8 get a different key"
+		note = path + " is saved as UTF-16 or with a byte-order mark, and the extra bytes become part of the key. A broker " +
+			"whose file has the same text in plain UTF-8 gets a different key"
 	}
 	return key, note, nil
 }
@@ -391,8 +391,8 @@ func (c *Config) WithNodeID(id int32) (*Config, error) {
 	return &next, err
 }
 
-// sizeDefault describes the default of a setting whose default depends on the number of brokers. ok is false for other
-// settings, for settings with an explicit value, and for a standalone broker.
+// sizeDefault returns the text that kbroker config shows for a default that depends on the number of brokers. ok is
+// false for other settings, for settings with an explicit value, and for a standalone broker.
 func (c *Config) sizeDefault(name string) (text string, ok bool) {
 	if c.Cluster == nil || c.Static.IsSet(name) {
 		return "", false

@@ -19,8 +19,8 @@ func (b *builder) metadataDir() (string, error) {
 // checkDataLocation rejects a URL in place of a directory, and warns about data directory settings that have no effect.
 // It must run before dataDir, which overwrites log.dirs.
 func (b *builder) checkDataLocation() error {
-	const notLocal = "%q is a URL, but logs are stored only in local directories. Specify a path; --tiered-storage " +
-		"and kbroker backup copy records to S3"
+	const notLocal = "%q is a URL, but logs are stored only in local directories. Specify a path. To copy records to " +
+		"S3, use --tiered-storage or kbroker backup"
 	dataDir := b.own[ownDataDir]
 	dirs := SplitList(dataDir.joined())
 	if i := slices.IndexFunc(dirs, isURL); i >= 0 {

@@ -13,8 +13,8 @@ import (
 // clusterIDs lists the environment variables that can hold the cluster ID.
 var clusterIDs = []string{"CLUSTER_ID", "KAFKA_CLUSTER_ID", "KAFKA_KRAFT_CLUSTER_ID"}
 
-// containerOnly holds variables of Kafka's container images that are meant for their scripts and the Java virtual
-// machine.
+// containerOnly holds the variables that Kafka's container images use for their startup scripts and for the JVM. They
+// aren't Kafka properties.
 var containerOnly = map[string]bool{
 	"KAFKA_HOME": true, "KAFKA_VERSION": true, "KAFKA_JMX_PORT": true, "KAFKA_JMX_HOSTNAME": true,
 	"KAFKA_LOG4J_ROOT_LOGLEVEL": true, "KAFKA_LOG4J_LOGGERS": true, "KAFKA_TOOLS_LOG4J_LOGLEVEL": true,
@@ -36,8 +36,9 @@ func isScriptVariable(name string) bool {
 		strings.HasPrefix(name, "KAFKA_TLS_") && strings.HasSuffix(name, "_CLIENT_AUTH")
 }
 
-// kubernetesLink reports whether a variable is a service link, which Kubernetes sets automatically for a Service named,
-// for example, kafka, kbroker or kbroker-http. name is the part of the variable's name after KAFKA_ or KBROKER_.
+// kubernetesLink reports whether a variable is a service link, such as KAFKA_SERVICE_HOST. Kubernetes sets these
+// variables for every Service, so a Service named kafka or kbroker-http produces variables that look like settings.
+// name is the part of the variable's name after KAFKA_ or KBROKER_.
 func kubernetesLink(name, value string) bool {
 	if strings.HasPrefix(name, "SERVICE_") || (name == "PORT" || strings.HasPrefix(name, "PORT_")) && !isNumber(value) {
 		return true
@@ -101,9 +102,9 @@ func (b *builder) readEnvironment(environ map[string]string) error {
 var continuation = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`\\[ \t]*\r?\n[ \t]*`) })
 
 // valueOfVariable returns a property's value. Kafka's images write variables into a properties file, where a backslash
-// continues a line or escapes the next character. Line continuations are therefore resolved in all values. Other
-// backslashes are kept, as in C:\data, unless the value contains escapes that show it was written for a properties
-// file.
+// continues a line or escapes the next character. valueOfVariable therefore joins continued lines in all values. It
+// keeps other backslashes, as in C:\data. The exception is a JAAS config or principal mapping rule that was evidently
+// escaped for a properties file: such a value is unescaped.
 func valueOfVariable(property, value string) string {
 	if !strings.Contains(value, `\`) {
 		return value
@@ -129,9 +130,10 @@ func valueOfVariable(property, value string) string {
 // maxTypos is the maximum edit distance at which an unknown environment variable counts as a misspelled setting.
 const maxTypos = 2
 
-// unknownVariable returns the name of a KBROKER_ variable that isn't a setting, with a hint at the setting that was
-// probably meant. It returns "" for valid settings. A likely misspelling is an error. Other unknown variables are not
-// errors, because they may be meant for another program.
+// unknownVariable checks a KBROKER_ variable. It returns "" if the variable is a valid setting. Otherwise it returns
+// the variable's name, followed by the setting that was probably meant, if there is one. It also returns an error if
+// the name looks like a misspelled setting. Other unknown variables are not errors, because they may be meant for
+// another program.
 func unknownVariable(name, own string) (hint string, err error) {
 	for _, o := range ownSettings {
 		switch d := editDistance(name, Environment(o.name), maxTypos+1); {

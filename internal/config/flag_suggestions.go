@@ -82,10 +82,11 @@ func FlagHint(name string) string {
 // unknownOwn returns the error for an unknown setting in a YAML file. The error suggests the setting that was probably
 // meant.
 func unknownOwn(at Origin, name string) error {
-	hint := fmt.Sprintf(". Keys must be flag names without --, Kafka properties, or %s for a map of them", kafkaMap)
+	hint := fmt.Sprintf(". Keys must be flag names without --, Kafka properties, or the key %s with a map of Kafka "+
+		"properties", kafkaMap)
 	switch o, found := suggestSetting(name); {
 	case found && o.name == ownConfig:
-		hint = ". A configuration file can't include another"
+		hint = ". A configuration file can't include another file"
 	case found && o.hidden, slices.ContainsFunc(table(Broker),
 		func(k *Key) bool { return strings.HasPrefix(k.Name, name+".") }):
 		hint = fmt.Sprintf(". Put Kafka properties under the key %s", kafkaMap)

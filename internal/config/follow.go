@@ -20,12 +20,13 @@ var followSettings = []ownSetting{
 		doc: "Mirror topics from the Kafka cluster at this address. The mirror topics are read-only, and records keep " +
 			"their offsets."},
 	{name: ownFollowTopic, argument: "REGEXP", repeatable: true, separator: ";",
-		doc: "Topics that --follow mirrors, such as 'orders.*'. The default is _schemas and all topics whose names do not " +
-			"start with an underscore. Repeatable."},
+		doc: "With --follow, mirror the topics whose whole name matches REGEXP, such as 'orders.*'. The default is all " +
+			"topics whose names do not start with an underscore. _schemas is always mirrored, unless --follow-exclude matches " +
+			"it. Repeatable."},
 	{name: ownFollowExclude, argument: "REGEXP", repeatable: true, separator: ";",
-		doc: "Topics that --follow does not mirror. Takes precedence over --follow-topic, and is the only way to " +
-			"skip the _schemas topic. Repeatable."},
-	{name: ownFollowSince, argument: "TIME",
+		doc: "With --follow, do not mirror the topics whose whole name matches REGEXP. Takes precedence over " +
+			"--follow-topic. Repeatable."},
+	{name: ownFollowSince, argument: "DURATION",
 		doc: "When --follow creates a mirror topic, skip records older than this duration, such as 1h or 7d. Compacted " +
 			"topics are always mirrored in full."},
 	{name: ownFollowConfig, argument: "FILE", doc: "Java client properties file with the TLS and SASL settings " +

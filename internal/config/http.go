@@ -12,16 +12,16 @@ const (
 
 var httpSettings = []ownSetting{
 	{name: ownHTTPHost, argument: "NAME", repeatable: true, separator: ",",
-		doc: "Host name, or *.DOMAIN, that browsers may use to reach the --http listener. IP addresses, names without a " +
-			"dot and advertised listener hosts are always allowed. Repeatable."},
+		doc: "Host name that browsers may use to reach the --http listener. *.DOMAIN allows all names in that domain. IP " +
+			"addresses, names without a dot and advertised listener hosts are always allowed. Repeatable."},
 	{name: ownBackups, argument: "on|off",
 		doc: "Allow 'kbroker backup' to read all records and metadata over HTTP. On by default if --control is on or " +
 			"--user is set."},
 }
 
-// httpPaths decides which HTTP APIs are enabled besides health checks and metrics. If Kafka clients are authenticated
-// or authorized but HTTP has no users, none of these APIs is enabled by default, because they would bypass Kafka's
-// authentication and ACLs.
+// httpPaths decides which HTTP APIs are enabled besides health checks and metrics. HTTP clients have to authenticate
+// only if --user or --user-file defines users. If there are no such users but Kafka clients are authenticated or
+// authorized, these APIs are off by default, because they would bypass Kafka's authentication and ACLs.
 func (b *builder) httpPaths(c *Config) (err error) {
 	hosts := b.own[ownHTTPHost]
 	for _, name := range hosts.values {

@@ -24,7 +24,8 @@ const maxJAASFile = 1 << 20
 
 // JAASFile is the JAAS file that the JVM options specify, as Kafka would read it.
 type JAASFile struct {
-	// Place identifies the variable and the file in errors. It is "" if no file is specified.
+	// Place is the prefix for error messages. It names the environment variable and the file. It is "" if no file is
+	// specified.
 	Place string
 	Text  Secret
 	// Err is the error from reading the file. It matters only if the file is needed.

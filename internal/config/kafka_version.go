@@ -58,7 +58,7 @@ var kafkaVersionPattern = sync.OnceValue(func() *regexp.Regexp {
 })
 
 // ParseKafkaVersion parses MAJOR.MINOR. A patch version is accepted and ignored. A major version alone means MAJOR.0,
-// because YAML parses an unquoted 3.0 or 4.0 as a number.
+// because YAML tools parse an unquoted 4.0 as a number and may pass it on as 4.
 func ParseKafkaVersion(s string) (KafkaVersion, error) {
 	s = strings.TrimSpace(s)
 	if strings.EqualFold(s, "latest") {

@@ -1,15 +1,17 @@
 // Package config holds the table of all settings and the program's configuration.
 //
-// The table (table_*.go) lists every public setting of Kafka 4.4 by scope, with its type, default, valid values and
-// update mode, and the broker settings that a topic or group setting falls back to. DescribeConfigs, the validation of
-// dynamic changes, the validation at startup and the reference page all read this table; no other package knows a
-// setting's default. A key with Effect set changes kbroker's behavior; effect_test.go verifies this against the source
-// code. The other keys are accepted, stored and returned by DescribeConfigs, so that tools can copy settings from one
+// The table (table_*.go) lists every public setting of Kafka 4.4, by scope: topic, broker, group or client metrics.
+// Each entry is a Key, with the setting's type, default, valid values and update mode. The Key of a topic or group
+// setting also names the broker settings that provide its default. DescribeConfigs, the validation of dynamic changes,
+// the validation at startup and the reference page all read this table. No other package hard-codes a setting's
+// default. A key with Effect set changes kbroker's behavior; effect_test.go checks these marks against the source code.
+// Keys without Effect are accepted, stored and returned by DescribeConfigs, so that tools can copy settings from one
 // cluster to another. Settings that Kafka doesn't have are in the same table, marked as Own.
 //
-// Static holds the settings that the program was started with. Layers applies a cluster's dynamic configs on top of
-// them, as Kafka does (KIP-226). Load reads the flags, the environment and the file into a Config, which is everything
-// that the broker needs to start.
+// Static holds the Kafka properties that the program was started with. Layers applies a cluster's dynamic configs on
+// top of them, as Kafka does (KIP-226). In this package, the "own" settings of ownSetting are kbroker's flags, such as
+// --data-dir, as opposed to Kafka properties. Load reads the flags, the environment and the file into a Config, which
+// is everything that the broker needs to start.
 //
 // The tables, Static and Config are immutable, so they are safe for concurrent use. The package imports no other
 // package of kbroker except internal/base/text.
@@ -133,8 +135,8 @@ type Key struct {
 	// DescribeConfigs. AtStart is set if the setting can be changed dynamically, but kbroker uses only the value that it
 	// had at startup.
 	Effect, AtStart bool
-	// Hidden configs are returned by DescribeConfigs only if they are set. These are the throttles and Kafka's internal
-	// configs.
+	// Hidden configs are returned by DescribeConfigs only if they are set. The hidden configs are the replication
+	// throttles and the configs that Kafka marks as internal.
 	Hidden bool
 	// Own is set if Apache Kafka doesn't have the setting. Its name starts with "kbroker.", "confluent." or "redpanda.".
 	// DescribeConfigs returns it only if it is set, so that tools don't copy it to a Kafka cluster.
@@ -170,8 +172,8 @@ func Shown(scope Scope, set map[string]string) []*Key {
 	})
 }
 
-// UnknownBrokerKey returns a Key for a broker's dynamic setting that isn't in the table. Like Kafka, DescribeConfigs
-// shows neither its value nor its type.
+// UnknownBrokerKey returns a Key for a broker's dynamic setting that isn't in the table. As in Kafka, DescribeConfigs
+// shows neither the value nor the type of such a setting.
 func UnknownBrokerKey(name string) *Key {
 	return &Key{Scope: Broker, Name: name, Sensitive: true, Hidden: true, DynamicOnly: true}
 }

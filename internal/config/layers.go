@@ -22,7 +22,7 @@ const (
 	SourceGroup                Source = 8
 )
 
-// Synonym is one of the values that a setting could have. The first synonym of an Entry is the effective one.
+// Synonym is a setting's value in one layer, such as the topic override or the broker's default (KIP-226).
 type Synonym struct {
 	Name   string
 	Value  *string // nil if null or sensitive
@@ -33,7 +33,7 @@ type Synonym struct {
 type Entry struct {
 	Value  *string // nil if null or sensitive
 	Source Source
-	// Synonyms are all values that the setting could have, the effective one first (KIP-226).
+	// Synonyms lists the setting's values in all layers, in order of precedence. The first one is in effect.
 	Synonyms []Synonym
 }
 
@@ -79,7 +79,7 @@ func (l Layers) override(k *Key) (string, Source, bool) {
 	return "", 0, false
 }
 
-// brokerValue returns the broker's value for exactly this name.
+// brokerValue returns the dynamic or static value of the broker setting with this name. It doesn't consult synonyms.
 func (l Layers) brokerValue(name string) (string, bool) {
 	if v, ok := l.Broker[name]; ok {
 		return v, true
@@ -194,9 +194,10 @@ func synonym(k *Key, name, value string, source Source) Synonym {
 }
 
 // chain returns the synonyms that DescribeConfigs reports for a setting: its values in the broker's layers, in Kafka's
-// order. As in Kafka, values are omitted until the first one that is set under the setting's own name. For a topic or
-// group setting, the name of its first broker synonym counts as its own. For example, a topic's retention.ms has no
-// synonyms if its value comes from log.retention.hours.
+// order. As in Kafka, the list starts at the first value that has the setting's own name, and is empty if there is no
+// such value. For a topic or group setting, "own name" means the name of its first broker synonym. For example, the
+// first broker synonym of retention.ms is log.retention.ms, so a topic's retention.ms has no synonyms if its value
+// comes from log.retention.hours.
 func (l Layers) chain(k *Key) []Synonym {
 	names := brokerNames(k)
 	if len(names) == 0 {
@@ -248,8 +249,8 @@ func brokerNames(k *Key) []string {
 }
 
 // brokerFamilies lists groups of broker settings that configure the same thing in different units. names holds a
-// group's settings in order of precedence. members holds those for which DescribeConfigs reports the whole group as
-// synonyms. For any other broker setting, it reports only the setting itself.
+// group's settings in order of precedence. members holds the settings for which DescribeConfigs reports all of names as
+// synonyms. For any other broker setting, DescribeConfigs reports only the setting itself.
 var brokerFamilies = []struct{ names, members []string }{
 	{[]string{"log.roll.ms", "log.roll.hours"}, []string{"log.roll.ms", "log.roll.hours"}},
 	{[]string{"log.roll.jitter.ms", "log.roll.jitter.hours"}, []string{"log.roll.jitter.ms", "log.roll.jitter.hours"}},

@@ -33,8 +33,8 @@ func parseEndpoint(s string) (endpoint, error) {
 }
 
 // resolveListeners builds the listeners, either from --listen and --advertise or from Kafka's listeners and
-// advertised.listeners. Kafka's properties are more detailed, so they take precedence, except when --listen or
-// --advertise is given on the command line and the corresponding property is not.
+// advertised.listeners. Kafka's properties are more detailed, so they take precedence. The exception is a --listen or
+// --advertise on the command line, which overrides a property from the environment or a file.
 func (b *builder) resolveListeners() ([]Listener, error) {
 	endpoints, problem, err := b.listenEndpoints()
 	if err != nil {
@@ -78,8 +78,8 @@ func (b *builder) resolveListeners() ([]Listener, error) {
 	}
 	if name, set := b.get("inter.broker.listener.name"); set {
 		if _, ok := index[strings.ToUpper(trim(name.Value))]; !ok {
-			return nil, fmt.Errorf("%s: inter.broker.listener.name: there is no listener %s. Use a name from listeners",
-				name.Origin.place(), name.Value)
+			return nil, fmt.Errorf("%s: inter.broker.listener.name: there is no listener %s. Use a name from the listeners "+
+				"property", name.Origin.place(), name.Value)
 		}
 	}
 	return listeners, nil
@@ -236,10 +236,10 @@ func (b *builder) resolveAdvertised(listeners []Listener, index map[string]int, 
 			}
 			i, ok := index[e.name]
 			if !ok {
-				return problem("there is no listener %s. Use a name from listeners", e.name)
+				return problem("there is no listener %s. Use a name from the listeners property", e.name)
 			}
 			// For an empty host, Kafka advertises the machine's host name. If the port is the listener's own, kbroker instead
-			// advertises the address that each client connected to, which more clients can reach.
+			// advertises the address that each client connected to, because clients often can't resolve the machine's host name.
 			if e.host == "" && e.port != 0 {
 				if _, port, _ := net.SplitHostPort(listeners[i].Addresses[0]); port == strconv.Itoa(e.port) {
 					continue
@@ -293,7 +293,7 @@ func advertisable(e endpoint) error {
 		return fmt.Errorf("clients can't connect to the host %q. Advertise an address that they can reach", e.host)
 	}
 	if e.port == 0 {
-		return fmt.Errorf("clients can't connect to port 0")
+		return fmt.Errorf("clients can't connect to port 0. Advertise the port that they can reach")
 	}
 	return nil
 }

@@ -99,15 +99,16 @@ var configurationSettings = []ownSetting{
 		doc: "Configuration file: either a Kafka server.properties file or a YAML file. In YAML, the keys are flag names, " +
 			"and Kafka properties go under the key \"kafka\"."},
 	{name: ownProfile, argument: "dev|production", fallback: "dev",
-		doc: "Configuration profile, which selects a set of defaults. With production, writes are synced to disk, topics " +
-			"aren't created automatically, and the HTTP control API for tests (--control) is disabled."},
+		doc: "Configuration profile, which selects a set of defaults. In the production profile, writes are synced to " +
+			"disk, topics aren't created automatically, and the HTTP control API for tests (--control) is disabled."},
 	{name: ownSet, argument: "PROPERTY=VALUE", repeatable: true, separator: ";", hidden: true,
-		doc: "Set a Kafka broker property. Repeatable; in the environment variable, separate properties with semicolons."},
+		doc: "Set a Kafka broker property. Repeatable. In KBROKER_SET, separate the properties with semicolons."},
 	{name: ownOverride, argument: "PROPERTY=VALUE", repeatable: true, separator: ";", hidden: true,
 		doc: "Like --set, but an unknown property is ignored with a warning, as with kafka-server-start."},
 	{name: ownTopic, argument: "NAME[:PARTITIONS]", repeatable: true, separator: ",",
-		doc: "Create this topic at startup if it doesn't exist. The full form is NAME:PARTITIONS:REPLICAS:compact. " +
-			"Repeatable. " + createTopics + " is accepted as an alternative to this flag."},
+		doc: "Create this topic at startup if it doesn't exist. To also set the replication factor and the cleanup policy, " +
+			"use NAME:PARTITIONS:REPLICAS:POLICY, such as orders:3:1:compact. Repeatable. The environment " +
+			"variable " + createTopics + " is accepted as an alternative to this flag."},
 }
 
 var listenerSettings = []ownSetting{
@@ -130,7 +131,8 @@ var storageSettings = []ownSetting{
 			"with KAFKA_STORAGE_ERROR. Unlimited by default."},
 	{name: ownDiskSoft, argument: "PERCENT", fallback: "85",
 		doc: "When disk usage exceeds this percentage of --disk-budget, delete the oldest segments of topics that have no " +
-			"topic-level retention config. Set it to 100 to disable this early deletion."},
+			"topic-level retention config. These segments are deleted even if their retention time has not passed. To disable " +
+			"this, set the flag to 100."},
 	{name: ownMemoryBudget, argument: "SIZE",
 		doc: "Memory limit for in-flight requests, such as 512MiB or 1.5GiB. On an in-memory broker, it also covers the " +
 			"stored records. The default is half of the container's or machine's memory."},
@@ -155,14 +157,14 @@ var adoptSettings = []ownSetting{
 
 var testingSettings = []ownSetting{
 	{name: ownControl, argument: "on|off",
-		doc: "Enable the HTTP control API, which tests use to reset the broker, inject faults and advance its clock. " +
-			"The default is on in the dev profile and off in production. The default is also off if the control API would " +
-			"let anyone bypass the broker's authentication or ACLs. That is the case if you configure those with Kafka " +
-			"properties and set neither --user nor --user-file, because only these two flags make HTTP clients log in."},
+		doc: "Enable the HTTP control API, which tests use to reset the broker, inject faults and advance its clock. The " +
+			"default is on in the dev profile and off in production. HTTP clients have to log in only if --user or " +
+			"--user-file is set. If you configure authentication or ACLs through Kafka properties alone, the default is " +
+			"therefore off, so that the control API can't be used to bypass them."},
 	{name: ownRestore, argument: "FILE",
-		doc: "If the broker has no data, load this snapshot file at startup. A snapshot is a copy of a test broker's " +
-			"whole state. Save one under a NAME with the control API, and download it from /v1/snapshots/NAME. For " +
-			"backups, use 'kbroker restore' instead."},
+		doc: "If the broker has no data, load this snapshot file at startup. A snapshot is a copy of a test broker's whole " +
+			"state. Create one with PUT /v1/snapshots/NAME in the control API, and download it with a GET of the same path. " +
+			"To restore a backup, use 'kbroker restore' instead."},
 }
 
 var loggingSettings = []ownSetting{
@@ -206,7 +208,7 @@ func (b *builder) oneOf(name string, allowed ...string) (string, error) {
 	return "", v.problem(name, "invalid value %q: must be one of %s", v.joined(), strings.Join(allowed, ", "))
 }
 
-// httpAddress parses the address for HTTP; empty means off.
+// httpAddress parses --http. It returns "" if HTTP is off.
 func (b *builder) httpAddress() (string, error) {
 	v := b.own[ownHTTP]
 	address := strings.TrimSuffix(strings.TrimPrefix(v.joined(), "http://"), "/")
@@ -293,7 +295,7 @@ func parseSize(s string) (int64, error) {
 	shift := map[string]int{"": 0, "k": 10, "m": 20, "g": 30, "t": 40}[strings.ToLower(m[3])]
 	n, err := strconv.ParseInt(m[1], 10, 64)
 	if err != nil || n > (1<<62)>>shift {
-		return 0, fmt.Errorf("%q is too large", s)
+		return 0, fmt.Errorf("the size %q is too large", s)
 	}
 	part, _ := strconv.ParseFloat("0."+m[2], 64)
 	return n<<shift + int64(part*float64(int64(1)<<shift)), nil
@@ -310,8 +312,8 @@ func (v ownValue) memoryBudget() (int64, error) {
 	return n, nil
 }
 
-// minDiskBudget is the smallest disk budget, in bytes, that leaves space for records in addition to the space that is
-// reserved for internal topics.
+// minDiskBudget is the smallest allowed disk budget, in bytes. Part of the budget is reserved for internal topics, and
+// a smaller budget would leave no space for other records.
 const minDiskBudget = 16 << 20
 
 func (v ownValue) diskBudget() (int64, error) {

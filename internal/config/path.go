@@ -7,8 +7,9 @@ import (
 	"strings"
 )
 
-// Path expands a path that no shell has processed: one in a file, in a container's environment, or after "--name=". It
-// removes surrounding quotes, and expands ~ and variables as a shell does, unless a file with exactly that name exists.
+// Path expands a path that no shell has processed: one in a file, in a container's environment, or after "--name=".
+// Like a shell, it removes surrounding quotes and expands ~ and variables. If a file with the unexpanded name exists,
+// Path returns that name unchanged.
 func Path(typed string) (string, error) {
 	path := unquote(typed)
 	if path == typed && !strings.Contains(path, "$") && !strings.HasPrefix(path, "~") {
@@ -50,7 +51,7 @@ func unquote(s string) string {
 }
 
 // pathSettings are kbroker's own settings that name files or directories.
-// pathProperties are the Kafka properties that do.
+// pathProperties are the Kafka properties that name directories.
 var (
 	pathSettings = []string{ownDataDir, ownClusterKeyFile, ownInternalCert, ownInternalCertKey, ownInternalCA, ownTLSCert,
 		ownTLSKey, ownUserFile}

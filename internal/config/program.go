@@ -63,7 +63,7 @@ type Config struct {
 	Adopt bool
 	// Listeners are the listeners for clients, at least one. Listeners for controllers aren't included.
 	Listeners []Listener
-	// HTTP is the address for health checks, metrics and control as HOST:PORT; empty means off.
+	// HTTP is the HOST:PORT of the listener for health checks, metrics and the HTTP APIs. It is empty if HTTP is off.
 	HTTP       string
 	Durability Durability
 	// Topics are created before the broker is ready, if they don't exist.
@@ -80,7 +80,7 @@ type Config struct {
 	LogFormat       LogFormat
 	// ReadyText is printed on standard output as soon as the broker is ready. If it is empty, nothing is printed.
 	ReadyText string
-	// ClampReplicas reduces a topic's number of replicas to the number of brokers if more are requested.
+	// ClampReplicas caps the replication factor of a new topic at the number of brokers, instead of rejecting the topic.
 	ClampReplicas bool
 	// Control enables the control API.
 	Control bool
@@ -94,14 +94,15 @@ type Config struct {
 	Registry Registry
 	// HTTPHosts are additional host names that browsers may use to reach the HTTP listener.
 	HTTPHosts []string
-	// NoHTTPUsers is set if Kafka clients are authenticated or authorized, but HTTP has no users.
+	// NoHTTPUsers is set if Kafka clients are authenticated or authorized, but HTTP clients aren't, because neither --user
+	// nor --user-file defines a user.
 	NoHTTPUsers bool
 	// AdvertisedAtRunTime allows the advertised address to be changed while the broker runs, with the HTTP request PUT
 	// /advertised.
 	AdvertisedAtRunTime bool
 	// Cluster configures how the node finds the other nodes. It is nil for a standalone broker.
 	Cluster *Cluster
-	// Static holds Kafka's broker properties, including those that the fields above were derived from.
+	// Static holds Kafka's broker properties, including the properties that the fields above were derived from.
 	Static *Static
 	// Ignored names the properties that were set but have no effect in kbroker, and environment variables that have
 	// kbroker's prefix but aren't settings. The broker logs them in one line.

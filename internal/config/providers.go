@@ -41,7 +41,8 @@ type providers struct {
 	files map[string]map[string]string
 }
 
-// ResolveProviders replaces the references in the properties of a client with the values from config.providers.
+// ResolveProviders resolves the ${PROVIDER:...} references in a client's properties, in place. It uses the providers
+// that the client's config.providers property lists.
 func ResolveProviders(properties map[string]string) error {
 	p := providers{property: func(name string) string { return trim(properties[name]) }, variable: os.LookupEnv}
 	for _, name := range sortedKeys(properties) {
@@ -75,8 +76,8 @@ func (b *builder) resolveProviders(environ map[string]string) error {
 			return propertyProblem(s)("%v", err)
 		}
 		if value == s.Value && reference().MatchString(value) {
-			b.warn(s.Origin, "%s contains ${NAME:KEY}, which is used literally because %s isn't set", name,
-				configProviders)
+			b.warn(s.Origin, "%s contains what looks like a config provider reference, ${NAME:KEY}, but the text is used "+
+				"literally because %s isn't set", name, configProviders)
 		}
 		s.Value = value
 		b.kafka[name] = s
@@ -89,7 +90,8 @@ func (b *builder) resolveProviders(environ map[string]string) error {
 // of a password.
 var commonProviderNames = []string{"file", "dir", "directory", "env"}
 
-// resolve replaces the references in a value. It doesn't resolve references in the results.
+// resolve replaces the references in a value. If a replacement itself contains a reference, that reference is left as
+// it is.
 func (p *providers) resolve(value string) (string, error) {
 	if !strings.Contains(value, "${") {
 		return value, nil
@@ -106,7 +108,7 @@ func (p *providers) resolve(value string) (string, error) {
 			if len(declared) == 0 && !slices.Contains(commonProviderNames, name) && p.property(classOf(name)) == "" {
 				continue
 			}
-			return "", fmt.Errorf("the provider %.40q isn't in %s. Add it there, and set %s", name, configProviders,
+			return "", fmt.Errorf("the config provider %.40q isn't in %s. Add it there, and set %s", name, configProviders,
 				classOf("NAME"))
 		}
 		found, err := p.lookup(name, path, key)
@@ -148,8 +150,8 @@ func (p *providers) lookup(provider, path, key string) (string, error) {
 		return "", fmt.Errorf("%s isn't set. Set it to %s, %s or %s", classOf(provider), fileProvider, directoryProvider,
 			environmentProvider)
 	}
-	return "", fmt.Errorf("%s: Java classes can't be loaded. Use %s, %s or %s", classOf(provider), fileProvider,
-		directoryProvider, environmentProvider)
+	return "", fmt.Errorf("%s: custom config providers are not supported, because Java classes can't be loaded. Use %s, "+
+		"%s or %s", classOf(provider), fileProvider, directoryProvider, environmentProvider)
 }
 
 func (p *providers) fromEnvironment(provider, path, name string) (string, error) {

@@ -103,8 +103,8 @@ func (b *builder) dynamicQuorum(f formatted) (*quorum, error) {
 	case len(servers) == 1 && roles.broker && IsLoopback(servers[0].host), b.isBootstrapServer(servers):
 		q.bootstrapNodes = len(servers)
 	}
-	// Run standalone, without the gossip and internal listeners, if this node is a broker and the only voter, and either
-	// its address is localhost, as in Kafka's default server.properties, or it has no usable cluster key.
+	// A broker that is the only voter runs standalone, without the gossip and internal listeners, in two cases: if its
+	// address is localhost, as in Kafka's default server.properties, or if it has no usable cluster key.
 	if roles.broker && q.bootstrapNodes == 1 && len(q.controllers) == 1 &&
 		(IsLoopback(q.controllers[0].host) || !b.knowsSecret() && !b.insecureCluster() || b.hasSecuredControllers()) {
 		return nil, nil
@@ -125,13 +125,15 @@ func (b *builder) addInitialControllers(q *quorum, f formatted) error {
 		q.setting = s
 	}
 	if b.roles().controller && b.givenNodeID().origin.Kind == FromDefault {
-		return propertyProblem(s)("node.id is not set, so it is unknown whether this node is an initial controller. Set node.id")
+		return propertyProblem(s)("node.id is not set, so kbroker can't tell whether this node is an initial controller. " +
+			"Set node.id")
 	}
 	if b.roles().controller && slices.ContainsFunc(initial, func(v voter) bool { return b.hasNodeID(v.id) }) {
 		q.bootstrapNodes = len(initial)
 	}
-	// Also contact the bootstrap servers, which may be load balancers. Omit those that repeat an initial controller, and
-	// those that are on loopback if the initial controllers aren't, or vice versa.
+	// Also contact the bootstrap servers, which may be load balancers. Omit a server if it is also an initial controller.
+	// Loopback and other addresses can't be mixed, so also omit a server that differs from the initial controllers in that
+	// respect.
 	others := slices.DeleteFunc(q.controllers, func(server voter) bool {
 		return IsLoopback(server.host) != IsLoopback(initial[0].host) || slices.ContainsFunc(initial, func(v voter) bool {
 			return v.host == server.host && (v.port == server.port || !IsLoopback(v.host))
@@ -156,8 +158,8 @@ func (b *builder) hasNodeID(id string) bool {
 	return given.origin.Kind != FromDefault && trim(given.joined()) == id
 }
 
-// isThisMachine reports whether host is in this node's listeners, is the machine's name, or resolves to one of its
-// addresses.
+// isThisMachine reports whether host is in this node's listeners, is the machine's name, or resolves to one of the
+// machine's addresses.
 func (b *builder) isThisMachine(host string) bool {
 	machine, _ := os.Hostname()
 	if label, _, _ := strings.Cut(host, "."); strings.EqualFold(machine, host) || strings.EqualFold(machine, label) {
@@ -178,7 +180,7 @@ func (b *builder) isThisMachine(host string) bool {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), resolveTimeout)
 	defer cancel()
-	// A name that does not resolve belongs to another machine.
+	// If the name doesn't resolve, assume that it belongs to another machine.
 	resolved, _ := net.DefaultResolver.LookupNetIP(ctx, "ip", host)
 	local, _ := net.InterfaceAddrs()
 	return slices.ContainsFunc(local, func(a net.Addr) bool {

@@ -60,14 +60,16 @@ var referenceScopes = []struct {
 	scope             Scope
 	title, text, last string
 }{
-	{Topic, "Topics", "If a topic doesn't set a property, the broker property in the last column or the default applies.",
+	{Topic, "Topics", "If a topic doesn't set a property, it inherits the broker property in the last column. If that " +
+		"isn't set either, the default applies.",
 		"Broker property"},
 	{Broker, "Brokers",
 		"The last column is the update mode: cluster-wide, per-broker, or read-only if a change needs a restart.\n\n" +
 			"`max.connections` and `max.connection.creation.rate` can also be set for one listener, in addition to the\n" +
 			"broker-wide limit: `listener.name.LISTENER.max.connections`, with the listener's name in lower case.",
 		"Update mode"},
-	{Group, "Groups", "If a group doesn't set a property, the broker property in the last column or the default applies.",
+	{Group, "Groups", "If a group doesn't set a property, it inherits the broker property in the last column. If that " +
+		"isn't set either, the default applies.",
 		"Broker property"},
 	{ClientMetrics, "Client metrics subscriptions", "", ""},
 }

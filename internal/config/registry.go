@@ -17,15 +17,14 @@ const (
 
 var registrySettings = []ownSetting{
 	{name: ownRegistry, argument: "HOST:PORT|on|off",
-		doc: "Enable the schema registry. With on, it is served under /registry on the --http port. With an address " +
-			"such as localhost:8081, it is also served on that port. The default is on in the dev profile and off in " +
-			"production. The default is also off if the registry would let anyone bypass the broker's authentication or " +
-			"ACLs. That is the case if you configure those with Kafka properties and set neither --user nor --user-file, " +
-			"because only these two flags make HTTP clients log in."},
+		doc: "Enable the schema registry. With on, it is served under /registry on the --http port. With an address such " +
+			"as localhost:8081, it is also served on that port. The default is on in the dev profile and off in production. " +
+			"HTTP clients have to log in only if --user or --user-file is set. If you configure authentication or ACLs " +
+			"through Kafka properties alone, the default is therefore off, so that the registry can't be used to bypass them."},
 	{name: ownRegistryListen, argument: "HOST:PORT|off", repeatable: true, separator: ",",
-		doc: "Additional address for the schema registry to listen on. Ignored if the registry is off or --registry " +
-			"specifies an address. An address that is already in use is skipped with a warning. The container images set this " +
-			"to 0.0.0.0:8081. Repeatable."},
+		doc: "Additional address for the schema registry to listen on. This flag is ignored if the registry is off, or if " +
+			"--registry specifies an address. An address that is already in use is skipped with a warning. kbroker's " +
+			"container images set this flag to 0.0.0.0:8081. Repeatable."},
 	{name: ownRegistryTopic, argument: "NAME", fallback: "_schemas",
 		doc: "Topic that stores the schemas. It must be the same on all brokers of a cluster."},
 	{name: ownRegistryCompatibility, argument: "LEVEL", fallback: "BACKWARD",
@@ -145,7 +144,7 @@ func (b *builder) registryChoice(c *Config) (on bool, address string, err error)
 	return on, address, nil
 }
 
-// withoutScheme returns the address of a URL such as http://localhost:8081/.
+// withoutScheme returns the HOST:PORT of a URL such as http://localhost:8081/.
 func withoutScheme(url string) string {
 	return strings.TrimSuffix(strings.TrimPrefix(url, "http://"), "/")
 }

@@ -7,7 +7,7 @@ import (
 
 // This file lists the settings that differ between Kafka releases in ways that clients notice.
 
-// noLimitMillis is Kafka's default for limits that are off.
+// noLimitMillis is Long.MAX_VALUE, which Kafka uses as the default of a time limit to mean "no limit".
 const noLimitMillis = "9223372036854775807"
 
 // formerDefault is the default that a setting had before a release.
@@ -38,8 +38,8 @@ func (s *Static) defaultOf(k *Key) string {
 }
 
 // isELRDefault reports whether a cluster-wide min.insync.replicas must be ignored because an older release is emulated.
-// Since Kafka 4.1, the broker's static value is copied to a cluster-wide default, which eligible leader replicas (ELR)
-// require. Earlier releases don't create that copy.
+// Eligible leader replicas (ELR) require a cluster-wide value, so Kafka 4.1 and later copy the broker's static value to
+// a cluster-wide default. Earlier releases don't create that copy, so it is hidden when they are emulated.
 func (s *Static) isELRDefault(name, value string) bool {
 	if name != "min.insync.replicas" || s.KafkaVersion() >= Kafka41 {
 		return false
@@ -148,8 +148,9 @@ func (v KafkaVersion) Shown(scope Scope, set map[string]string) []*Key {
 	return keys
 }
 
-// timestampLimit returns the effective value of a topic's setting, given its resolved value. Before Kafka 4.0, the two
-// limits for timestamps fall back to message.timestamp.difference.max.ms.
+// timestampLimit returns the effective value of a topic's setting, given its resolved value. It changes only
+// message.timestamp.before.max.ms and message.timestamp.after.max.ms: before Kafka 4.0, they fall back to
+// message.timestamp.difference.max.ms.
 func (l Layers) timestampLimit(name, resolved string) string {
 	if resolved != noLimitMillis || l.Static.KafkaVersion() >= Kafka40 ||
 		name != "message.timestamp.after.max.ms" && name != "message.timestamp.before.max.ms" {

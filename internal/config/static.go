@@ -30,7 +30,7 @@ func (o Origin) place() string {
 	return o.String()
 }
 
-// OriginKind is the kind of a setting's source. Higher ones override lower ones.
+// OriginKind is the kind of a setting's source. A source with a higher value overrides one with a lower value.
 type OriginKind int8
 
 const (

@@ -32,7 +32,8 @@ var brokerClusterKeys = []Key{
 		Doc: "The broker's rack or availability zone."},
 	{Scope: Broker, Name: "broker.session.timeout.ms", Type: TypeInt, Default: "2000", HasDefault: true, Effect: true,
 		Doc: "Time without a heartbeat after which the controller fences a broker; at least 500 ms. If it is not set, the " +
-			"controller increases it, up to 16000 ms, when live brokers are fenced repeatedly. Kafka's default is 9000."},
+			"controller increases the timeout, up to 16000 ms, when live brokers are fenced repeatedly. Kafka's default " +
+			"is 9000."},
 	{Scope: Broker, Name: "client.quota.callback.class", Type: TypeClass,
 		Doc: "Java class that determines client quotas."},
 	{Scope: Broker, Name: "config.providers", Type: TypeList, HasDefault: true, UpdateMode: ClusterWide,

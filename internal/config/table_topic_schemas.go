@@ -21,8 +21,10 @@ func schemaKeysOf(part string) []Key {
 	}
 	validation, subject := "confluent."+part+".schema.validation", "confluent."+part+".subject.name.strategy"
 	return []Key{
-		flag(validation, "Reject records whose "+part+" has no schema ID that is registered under the subject."),
-		flag("redpanda."+part+".schema.id.validation", "Redpanda's name for "+validation+". Either one enables it."),
+		flag(validation, "Reject records whose "+part+" doesn't have the ID of a schema that is registered under the "+
+			"topic's subject."),
+		flag("redpanda."+part+".schema.id.validation", "Redpanda's name for "+validation+". Either config enables "+
+			"validation."),
 		flag("kbroker."+part+".schema.payload.validation",
 			"Like "+validation+", and also reject records whose "+part+" does not decode with its schema."),
 		strategy(subject, strategyPackage+"TopicNameStrategy", "How schema validation derives the "+part+"'s subject."),

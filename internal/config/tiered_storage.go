@@ -16,11 +16,12 @@ const (
 	TieredByDefault = "kbroker.log.remote.storage.enable"
 	// RemoteCacheBytes is the setting that limits the memory for reads from tiered storage.
 	RemoteCacheBytes = "kbroker.remote.log.cache.bytes"
-	// minRemoteCacheBytes is enough for the block that a consumer is reading and for the blocks after it.
+	// minRemoteCacheBytes is the minimum size of the read cache. It has room for the block of a remote segment that one
+	// consumer is reading, and for the blocks that are read ahead.
 	minRemoteCacheBytes = 16 << 20
 )
 
-// The properties of remote storage plug-ins that kbroker understands: Kafka's LocalTieredStorage and Aiven's.
+// kbroker reads these properties of two remote storage plug-ins: Kafka's LocalTieredStorage and Aiven's plug-in.
 const (
 	rsmDir        = "rsm.config.dir"
 	rsmBackend    = "rsm.config.storage.backend.class"
@@ -103,7 +104,7 @@ func (b *builder) take(name string) Setting {
 }
 
 // pluginLocation returns the store that a plug-in's properties describe. If kbroker can't use that store, the broker
-// starts without tiered storage, so that any Kafka server.properties can be used.
+// starts without tiered storage, so that an existing Kafka server.properties doesn't prevent startup.
 func (b *builder) pluginLocation(c *Config, enable Setting) ownValue {
 	const consequence = "so tiered storage is disabled, and topics with remote.storage.enable=true are rejected"
 	backend, hasBackend := b.get(rsmBackend)
@@ -174,7 +175,8 @@ func tieredLocation(c *Config, v ownValue) (string, error) {
 	}
 	for _, data := range c.DataDirs {
 		if !c.InMemory() && isWithin(dir, data) {
-			return "", v.problem(ownTieredStorage, "%s is in the data directory %s. Use a directory outside of it", dir, data)
+			return "", v.problem(ownTieredStorage, "%s is in the data directory %s. Use a directory outside the data "+
+				"directory", dir, data)
 		}
 	}
 	return dir, nil
@@ -215,7 +217,7 @@ func (b *builder) s3Properties(t *TieredStorage) error {
 	return nil
 }
 
-// fitRemoteCache lowers the default size of the read cache to a quarter of the memory budget.
+// fitRemoteCache caps the default size of the read cache at a quarter of the memory budget.
 func (b *builder) fitRemoteCache(c *Config) {
 	if _, set := b.get(RemoteCacheBytes); set || c.MemoryBudget == 0 {
 		return

@@ -17,7 +17,7 @@ const (
 
 var tlsSettings = []ownSetting{
 	{name: ownTLS, argument: "BOOL", fallback: "false", boolean: true,
-		doc: "Enable TLS on each --listen address that has no listener name. Without --tls-cert, a CA and a certificate " +
+		doc: "Enable TLS on each --listen address that has no NAME:// prefix. Without --tls-cert, a CA and a certificate " +
 			"are generated in the data directory."},
 	{name: ownTLSCert, argument: "FILE", doc: "PEM file with the broker's certificate chain. Implies --tls."},
 	{name: ownTLSKey, argument: "FILE", doc: "PEM file with the private key of --tls-cert."},
@@ -66,7 +66,8 @@ func (b *builder) checkTLS(c *Config) error {
 	}
 	v, name := b.own[ownTLS], ownTLS
 	requested, _ := strconv.ParseBool(v.joined()) // tlsOf has already validated the value
-	// --tls-cert implies --tls. This isn't checked with --http-tls, because the certificate may then be for HTTP only.
+	// --tls-cert implies --tls, so it gets the same check. With --http-tls the check is skipped, because the certificate
+	// may then be meant for HTTP only.
 	if !requested && t.On && !t.HTTP {
 		v, name, requested = b.own[ownTLSCert], ownTLSCert, true
 	}

@@ -81,7 +81,7 @@ func parseSeedTopic(given string) (SeedTopic, error) {
 	return SeedTopic{Name: name, Partitions: int32(partitions), Replicas: int16(replicas), Cleanup: cleanup}, nil
 }
 
-// seedCount parses a number of partitions or replicas; 0 if there is none.
+// seedCount parses a number of partitions or replicas. It returns 0 if s is empty.
 func seedCount(s string, maxCount int) (n int, ok bool) {
 	if s = strings.TrimSpace(s); s == "" {
 		return 0, true

@@ -48,8 +48,8 @@ func (b *builder) warnOfUnknown() {
 	}
 }
 
-// maxWord is the maximum length of a dotless property name that may be shown in a warning. Longer names may actually be
-// lines of a private key.
+// maxWord is the maximum length of a property name without dots that may be shown in a warning. A longer name may
+// really be a line of a multi-line private key, which must not be logged.
 const maxWord = 40
 
 // looksLikeName reports whether the start of a line is safe to show as a property name.
@@ -58,11 +58,12 @@ func looksLikeName(s string) bool {
 }
 
 // checkPropertiesFile rejects a properties file that can't have been written for a Kafka broker. A file is rejected if
-// it contains kbroker's own settings. It is also rejected if it contains no broker property and is the broker's only
-// configuration (alone is set).
+// it contains kbroker's own settings. It is also rejected if it contains no broker property and alone is true, which
+// means that no other source has set a property so far.
 func checkPropertiesFile(lines []Setting, alone bool) error {
 	for _, s := range lines {
-		// Only hyphenated flag names and tls count: single words such as topic and user also appear in other programs' files.
+		// Reject only hyphenated flag names and "tls". Flag names such as "topic" and "user" are common words, which other
+		// programs also use as keys in their properties files.
 		if isOwn(s.Name) && (strings.Contains(s.Name, "-") || s.Name == ownTLS) {
 			return fmt.Errorf("%s: %s is a kbroker flag, but a properties file can contain only Kafka properties. "+
 				"Set it as %s, as --%s, or in a YAML file", s.Origin.place(), s.Name, Environment(s.Name), s.Name)

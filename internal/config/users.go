@@ -17,9 +17,9 @@ const (
 
 var userSettings = []ownSetting{
 	{name: ownUser, argument: "NAME:PASSWORD", repeatable: true, separator: "\n", secret: true,
-		doc: "Create a user for SASL/PLAIN and SASL/SCRAM, and require authentication on each --listen address that " +
-			"has no listener name. Repeatable; in the environment variable, put one user on each line. Command lines are " +
-			"visible to other local users, so prefer --" + ownUserFile + " on shared machines."},
+		doc: "Create a user for SASL/PLAIN and SASL/SCRAM, and require authentication on each --listen address that has no " +
+			"NAME:// prefix. Repeatable. In KBROKER_USER, put one user on each line. Command lines are visible to other local " +
+			"users, so prefer --" + ownUserFile + " on shared machines."},
 	{name: ownUserFile, argument: "FILE", doc: "Like --user, but read the users from this file, one NAME:PASSWORD per " +
 		"line."},
 }
@@ -113,7 +113,8 @@ func (b *builder) checkUsers(c *Config) error {
 	}
 	switch open := listenersWithout(c.Listeners, Protocol.SASL); len(open) {
 	case len(c.Listeners):
-		return v.problem(name, "no listener requires authentication. Add a %s or %s listener, or pass --%s as HOST:PORT without NAME://",
+		return v.problem(name, "users are defined, but no listener requires authentication. Add a %s or %s listener, or "+
+			"pass --%s as HOST:PORT without NAME://",
 			SASLPlaintext, SASLSSL, ownListen)
 	case 0:
 	default:

@@ -8,9 +8,9 @@ import (
 	"strings"
 )
 
-// Kafka's configs list the controllers of a cluster (quorum.go). This file converts them to kbroker's own settings. If
-// the nodes run on different machines, the listed controller ports are not used, and the nodes discover each other on
-// gossipPort.
+// Kafka's configs list the controllers of a cluster, and quorum.go parses that list. This file converts the list to
+// kbroker's own settings, such as --join. If the nodes run on different machines, the listed controller ports are not
+// used, and the nodes discover each other on gossipPort.
 //
 // If all nodes run on one machine, each needs its own ports. In that case, a controller's port becomes its --internal
 // port, and its --gossip port is lower by gossipPortOffset, so that the other nodes can derive it. Brokers without the
@@ -39,8 +39,9 @@ type voter struct {
 // clusterOfVoters makes the node part of the cluster that Kafka's settings describe, and reports whether the settings
 // describe a cluster at all. An explicit --gossip or --internal is kept.
 //
-// Kafka's settings contain no secret, so the cluster key is derived from the cluster ID, with a warning. Kafka does not
-// protect a PLAINTEXT controller port either.
+// Kafka's settings contain no shared secret. Unless a cluster key is set, the key is derived from the cluster ID, and
+// the broker logs a warning. Such a key is weak, but no worse than Kafka's PLAINTEXT controller port, which has no
+// protection at all.
 func (b *builder) clusterOfVoters() (bool, error) {
 	f, err := b.readFormat()
 	if err != nil {
@@ -79,9 +80,10 @@ func (b *builder) clusterOfVoters() (bool, error) {
 	return true, nil
 }
 
-// checkSecuredControllers rejects a controller listener with TLS or SASL if, despite those settings, anyone could join
-// the cluster. kbroker nodes don't use Kafka's key stores and credentials among themselves; they use the cluster key.
-// By default, that key is derived from the cluster ID, which every client can read.
+// checkSecuredControllers returns an error if the controller listener uses TLS or SASL, but no cluster key or
+// inter-broker certificate is set. kbroker nodes authenticate each other with the cluster key, not with Kafka's key
+// stores and credentials. The default key is derived from the cluster ID, which every client can read, so anyone could
+// join a cluster that the operator meant to secure.
 func (b *builder) checkSecuredControllers() error {
 	if b.hasKey() || b.own[ownInternalCert].joined() != "" || b.insecureCluster() {
 		return nil
@@ -233,11 +235,11 @@ func (b *builder) keyOfClusterID(s Setting) error {
 const derivedKeyPrefix = quorumVoters + " "
 
 // derivedKeyWarning is the warning that is logged if the key is derived from the cluster ID.
-const derivedKeyWarning = "the key is derived from CLUSTER_ID, so anyone who knows that ID and can reach the cluster " +
-	"ports can join the cluster; set a secret key with --cluster-key"
+const derivedKeyWarning = "the cluster key is derived from CLUSTER_ID, so anyone who knows that ID and can reach the " +
+	"cluster ports can join the cluster; set a secret key with --cluster-key"
 
-// deriveHTTPPort gives a node its own HTTP port if the whole cluster runs on one machine. The port is that of its first
-// listener plus httpPortOffset, which maps the default listener port to the default HTTP port.
+// deriveHTTPPort gives a node its own HTTP port if the whole cluster runs on one machine. The HTTP port is the port of
+// the node's first listener plus httpPortOffset, so the default listener port 9092 gives the default HTTP port 9644.
 func (b *builder) deriveHTTPPort(c *Config) {
 	v := b.own[ownHTTP]
 	if !b.oneMachine || v.origin.Kind != FromDefault {

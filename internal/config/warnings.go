@@ -49,7 +49,7 @@ func (b *builder) warnOfIneffective(c *Config) {
 	}
 }
 
-// pluginSettings lists the settings that name Java classes that determine a client's identity or quota.
+// pluginSettings lists the settings for Java plug-ins that determine a client's identity or quota.
 var pluginSettings = []string{"client.quota.callback.class", "principal.builder.class",
 	"sasl.oauthbearer.jwt.validator.class", "sasl.server.callback.handler.class"}
 

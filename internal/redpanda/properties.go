@@ -47,7 +47,7 @@ var tuning = []string{"core_balancing_continuous", "core_balancing_on_core_count
 // fixed maps each property that can't be configured in kbroker to the value that matches kbroker's behavior.
 var fixed = map[string]string{"enable_idempotence": "true", "enable_transactions": "true"}
 
-// Setting returns the broker setting for a property.
+// Setting returns the Kafka broker setting that corresponds to a Redpanda property.
 func Setting(property string) (*config.Key, bool) {
 	return config.Lookup(config.Broker, settings[property])
 }
@@ -77,7 +77,7 @@ func Format(value any) (s string, ok bool) {
 	return fmt.Sprint(value), true
 }
 
-// ParseValue parses a property's value on a command line, which is YAML.
+// ParseValue parses a property value from a command line. As in rpk, the value is YAML.
 func ParseValue(s string) any {
 	var value any
 	if err := yaml.Unmarshal([]byte(s), &value); err != nil {

@@ -1,6 +1,6 @@
-// Package version implements "kbroker version" before the rest of the program is initialized, because initialization
-// would take more than half of the command's run time. Go initializes a package as soon as its imports are initialized,
-// so this package imports only basic standard library packages.
+// Package version runs the command "kbroker version" from an init function, before the program's other packages are
+// initialized. Initializing them would take more than half of the command's run time. Go initializes a package only
+// after its imports, so this package imports nothing but a few basic standard library packages.
 package version
 
 import (
@@ -12,8 +12,8 @@ import (
 // in Go's build information.
 var Linked = ""
 
-// Format is the format version of stored data and of the messages between brokers. It is raised whenever a release
-// changes one of them.
+// Format is the format version of stored data and of the messages between brokers. It is incremented whenever a release
+// changes either format.
 const Format = "8"
 
 // Report returns the command's output.
@@ -33,8 +33,8 @@ func init() {
 	} // if the write failed, the regular version command runs and reports the error
 }
 
-// isVersionCommand reports whether a command line is "kbroker version". If the program is invoked under another name,
-// it acts as one of Kafka's tools.
+// isVersionCommand reports whether a command line is "kbroker version". The program's name is checked too, because
+// under another name the program acts as one of Kafka's tools.
 func isVersionCommand(args []string) bool {
 	const program = "kbroker"
 	return len(args) == 2 && args[1] == "version" && len(args[0]) >= len(program) &&

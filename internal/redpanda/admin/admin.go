@@ -29,7 +29,7 @@ type Node interface {
 	Do(ctx context.Context, op metadata.Operation) (any, error)
 }
 
-// API provides the HTTP handlers. The caller routes and authorizes requests.
+// API provides the HTTP handlers. The caller is responsible for routing and authorizing requests.
 type API struct {
 	Static *config.Static
 	// Ready returns the node, its ID and the controller's ID. node is nil unless the broker is ready.
