@@ -77,7 +77,7 @@ func (p program) forTestsCommand(in io.Reader) *cobra.Command {
 		defer func() { _ = security.Close() }()
 		cfg.Version = p.version
 		limitMemory()
-		ctx, stop := whileOpen(cmd.Context(), in)
+		ctx, stop := cancelAtEOF(cmd.Context(), in)
 		defer stop()
 		log := newLogger(cfg, p.errOut)
 		if !cmd.Flags().Changed("log-level") {
@@ -197,12 +197,12 @@ func (h quietHandler) WithGroup(name string) slog.Handler {
 	return quietHandler{h.Handler.WithGroup(name)}
 }
 
-// whileOpen returns a context that is canceled when the reader reaches EOF.
+// cancelAtEOF returns a context that is canceled when the reader reaches EOF.
 //
 // Ctrl-C is delivered to a terminal's whole process group. If the reader is a pipe, the broker ignores the signal and
 // runs until the parent process exits. The parent's tests still need the broker while they clean up or pause in a
 // debugger.
-func whileOpen(ctx context.Context, in io.Reader) (context.Context, context.CancelFunc) {
+func cancelAtEOF(ctx context.Context, in io.Reader) (context.Context, context.CancelFunc) {
 	if file, ok := in.(*os.File); ok {
 		if info, err := file.Stat(); err == nil && info.Mode()&os.ModeCharDevice == 0 {
 			signal.Ignore(os.Interrupt)

@@ -90,7 +90,7 @@ func (r *report) collect(ctx context.Context, cfg *config.Config, address string
 	var self httpapi.BrokerStatus
 	known := code == http.StatusOK && json.Unmarshal(body, &self) == nil && !self.Started.IsZero()
 	if known && !self.Ready {
-		r.ofBroker(self, "broker")
+		r.addBroker(self, "broker")
 		if self.Waiting == "" {
 			r.problem("the broker is still starting", "after a crash it recovers its logs first; see "+r.log)
 		} else {
@@ -105,31 +105,31 @@ func (r *report) collect(ctx context.Context, cfg *config.Config, address string
 	// Request /cluster even if /status failed, because older brokers serve only /cluster.
 	cluster, _, err := fetchClusterStatus(ctx, cfg, address)
 	if known {
-		r.ofBroker(self, nodeName(cluster, cluster.Node))
+		r.addBroker(self, nodeName(cluster, cluster.Node))
 	}
 	if err != nil {
 		r.problem(oneLine(err), "see "+r.log)
 		return
 	}
-	r.ofCluster(cluster)
-	r.ofDisks(self.Capacities)
-	r.ofTier(self.Tier)
+	r.addCluster(cluster)
+	r.addDisks(self.Capacities)
+	r.addTier(self.Tier)
 	if !cluster.LastBackup.IsZero() && known {
-		r.fact("backup", "%s ago (%s)", roughly(max(self.Now.Sub(cluster.LastBackup), 0)),
+		r.fact("backup", "%s ago (%s)", approximateDuration(max(self.Now.Sub(cluster.LastBackup), 0)),
 			cluster.LastBackup.Format(time.RFC3339))
 	} else if self.Profile == string(config.ProfileProduction) {
 		r.fact("backup", "none recorded")
 	}
-	r.ofCertificates(self)
+	r.addCertificates(self)
 }
 
-func (r *report) ofBroker(s httpapi.BrokerStatus, name string) {
+func (r *report) addBroker(s httpapi.BrokerStatus, name string) {
 	warnings := ""
 	if s.Warnings > 0 {
 		warnings = fmt.Sprintf("; kbroker config --running shows %s about the configuration",
 			text.Counted(s.Warnings, "warning"))
 	}
-	r.fact("process", "%s, up %s, version %s, profile %s%s", name, roughly(s.Now.Sub(s.Started)), s.Version,
+	r.fact("process", "%s, up %s, version %s, profile %s%s", name, approximateDuration(s.Now.Sub(s.Started)), s.Version,
 		s.Profile, warnings)
 	if len(s.Listeners) > 0 {
 		r.fact("clients", "%s at %s", text.Counted(s.Connections, "connection"), strings.Join(s.Listeners, ", "))
@@ -152,7 +152,7 @@ var clusterAdvice = []struct{ words, advice string }{
 	{"under-replicated", "this resolves when all brokers are running and have caught up"},
 }
 
-func (r *report) ofCluster(s httpapi.ClusterStatus) {
+func (r *report) addCluster(s httpapi.ClusterStatus) {
 	brokers, up := 0, 0
 	for _, n := range s.Nodes {
 		if !n.ControllerOnly {
@@ -194,7 +194,7 @@ func (r *report) ofCluster(s httpapi.ClusterStatus) {
 	}
 }
 
-func (r *report) ofDisks(capacities []httpapi.Capacity) {
+func (r *report) addDisks(capacities []httpapi.Capacity) {
 	var fullest *httpapi.Capacity
 	used := func(capacity *httpapi.Capacity) int {
 		return int(100 - 100*float64(capacity.FreeBytes)/float64(capacity.TotalBytes))
@@ -215,11 +215,11 @@ func (r *report) ofDisks(capacities []httpapi.Capacity) {
 		}
 	}
 	if fullest != nil {
-		r.fact("disk", "%s: %d%% used, %s free", fullest.Name, used(fullest), inUnits(fullest.FreeBytes))
+		r.fact("disk", "%s: %d%% used, %s free", fullest.Name, used(fullest), formatBytes(fullest.FreeBytes))
 	}
 }
 
-func (r *report) ofTier(s *httpapi.TierStatus) {
+func (r *report) addTier(s *httpapi.TierStatus) {
 	if s == nil {
 		return
 	}
@@ -234,8 +234,8 @@ func (r *report) ofTier(s *httpapi.TierStatus) {
 			failing = append(failing, t.Name+" ("+t.Error+")")
 		}
 	}
-	r.fact("tier", "%s of %s in the object store, %s to copy from this broker", inUnits(s.Bytes),
-		text.Counted(s.Partitions, "partition"), inUnits(lag))
+	r.fact("tier", "%s of %s in the object store, %s to copy from this broker", formatBytes(s.Bytes),
+		text.Counted(s.Partitions, "partition"), formatBytes(lag))
 	if len(unreadable) > 0 {
 		r.problem("tiered storage objects of "+text.Some(unreadable, 3)+" are missing or corrupt",
 			"the records in those objects cannot be read; "+r.log+
@@ -248,7 +248,7 @@ func (r *report) ofTier(s *httpapi.TierStatus) {
 	}
 }
 
-func (r *report) ofCertificates(s httpapi.BrokerStatus) {
+func (r *report) addCertificates(s httpapi.BrokerStatus) {
 	if len(s.Certificates) == 0 {
 		return
 	}
@@ -257,7 +257,7 @@ func (r *report) ofCertificates(s httpapi.BrokerStatus) {
 			r.problem("the certificate of listener "+c.Listener+" has expired",
 				"replace the certificate file; no restart is needed")
 		} else if left < expiryWarning {
-			r.problem("the certificate of listener "+c.Listener+" expires in "+roughly(left),
+			r.problem("the certificate of listener "+c.Listener+" expires in "+approximateDuration(left),
 				"replace the certificate file; no restart is needed")
 		}
 	}
@@ -289,8 +289,9 @@ func (r *report) print(out io.Writer) (verdict error) {
 	return verdict
 }
 
-// roughly formats a duration in the largest unit that gives a value of at least 2, such as 90 minutes or 3 days.
-func roughly(d time.Duration) string {
+// approximateDuration formats a duration in the largest unit that gives a value of at least 2, such as 90 minutes or 3
+// days.
+func approximateDuration(d time.Duration) string {
 	for _, unit := range []struct {
 		size time.Duration
 		name string
@@ -302,7 +303,7 @@ func roughly(d time.Duration) string {
 	return text.Counted(int(d/time.Second), "second")
 }
 
-func inUnits(bytes int64) string {
+func formatBytes(bytes int64) string {
 	if bytes >= 1<<30 {
 		return fmt.Sprintf("%.1f GiB", float64(bytes)/(1<<30))
 	}

@@ -92,7 +92,7 @@ func (b *builder) get(name string) (Setting, bool) {
 
 func (b *builder) build() (*Config, error) {
 	c := &Config{own: b.own}
-	b.warnOfUnknown()
+	b.warnUnknownProperties()
 	profile, err := b.oneOf(ownProfile, string(ProfileDev), string(ProfileProduction))
 	if err != nil {
 		return nil, err
@@ -151,7 +151,7 @@ func (b *builder) build() (*Config, error) {
 	if err := b.httpPaths(c); err != nil {
 		return nil, err
 	}
-	if c.ClusterID, err = b.cluster(); err != nil {
+	if c.ClusterID, err = b.parseClusterID(); err != nil {
 		return nil, err
 	}
 	c.Warnings = b.warnings
@@ -361,7 +361,7 @@ func sameDirectory(a, b string) bool {
 // maxClusterID is the maximum length of a cluster ID in bytes. Kafka accepts any text as a cluster ID.
 const maxClusterID = 64
 
-func (b *builder) cluster() (string, error) {
+func (b *builder) parseClusterID() (string, error) {
 	if len(b.clusterID.values) == 0 {
 		return "", nil
 	}
@@ -383,7 +383,7 @@ func (b *builder) static(c *Config) error {
 			delete(b.kafka, name)
 			continue
 		}
-		if k, ok := LookupBroker(name); !ok || (!k.Effect && !c.ownsProperty(name)) ||
+		if k, ok := LookupBroker(name); !ok || (!k.Effect && !c.usedOnlyAtLoad(name)) ||
 			!restricted && (name == superUsers || name == openWithoutACL) ||
 			(name == quorumVoters || name == bootstrapServers) && name != b.votersFrom {
 			c.Ignored = append(c.Ignored, name)
@@ -436,9 +436,9 @@ func withoutDefault(endpoints string) string {
 	return strings.Join(list, ",")
 }
 
-// ownsProperty reports whether a property is used only while the Config is built. The table marks such a property as
+// usedOnlyAtLoad reports whether a property is used only while the Config is built. The table marks such a property as
 // having no effect, but it must not be reported as ignored.
-func (c *Config) ownsProperty(name string) bool { return name == "inter.broker.listener.name" }
+func (c *Config) usedOnlyAtLoad(name string) bool { return name == "inter.broker.listener.name" }
 
 // profileSettings returns the properties whose defaults the profile changes.
 func profileSettings(p Profile) []Setting {

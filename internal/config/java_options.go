@@ -65,23 +65,23 @@ func jaasFile(environ map[string]string) JAASFile {
 	}
 	var content string
 	if path, f.Err = Path(path); f.Err == nil {
-		content, f.Err = smallText(path)
+		content, f.Err = readSmallText(path)
 	}
 	f.Text = Secret(content)
 	return f
 }
 
-// smallText reads a small file in UTF-8 or UTF-16.
-func smallText(path string) (string, error) {
-	content, err := smallFile(path)
+// readSmallText reads a small file in UTF-8 or UTF-16.
+func readSmallText(path string) (string, error) {
+	content, err := readSmallFile(path)
 	if err != nil {
 		return "", err
 	}
 	return text.Decode(content)
 }
 
-// smallFile reads a file of at most maxJAASFile bytes.
-func smallFile(path string) ([]byte, error) {
+// readSmallFile reads a file of at most maxJAASFile bytes.
+func readSmallFile(path string) ([]byte, error) {
 	info, err := os.Stat(path)
 	if err != nil {
 		return nil, errors.Unwrap(err) // the caller adds the path

@@ -190,7 +190,7 @@ func (p *providers) checkPath(provider, path string) error {
 // fromFile returns a property of a file.
 func (p *providers) fromFile(path, key string) (string, error) {
 	if p.files[path] == nil {
-		content, err := smallText(path)
+		content, err := readSmallText(path)
 		if err != nil {
 			return "", err
 		}
@@ -218,6 +218,6 @@ func fromDirectory(dir, name string) (string, error) {
 	if name != filepath.Base(name) {
 		return "", errors.New("the key is not the name of a file in the directory")
 	}
-	content, err := smallText(filepath.Join(dir, name))
+	content, err := readSmallText(filepath.Join(dir, name))
 	return strings.TrimRight(content, "\r\n"), err
 }

@@ -35,7 +35,7 @@ func (b *builder) roles() nodeRoles {
 }
 
 // quorumOf returns the cluster that Kafka's settings describe, or nil if they describe a single node.
-func (b *builder) quorumOf(f formatted) (*quorum, error) {
+func (b *builder) quorumOf(f loadedFormat) (*quorum, error) {
 	b.useClusterID(f)
 	if s, static := b.get(quorumVoters); static {
 		return b.staticQuorum(s)
@@ -75,7 +75,7 @@ func (b *builder) mayBeOwnController(v voter) bool {
 }
 
 // dynamicQuorum reads controller.quorum.bootstrap.servers and the options of kafka-storage format (KIP-853).
-func (b *builder) dynamicQuorum(f formatted) (*quorum, error) {
+func (b *builder) dynamicQuorum(f loadedFormat) (*quorum, error) {
 	roles := b.roles()
 	s, given := b.get(bootstrapServers)
 	servers, err := votersOf(SplitList(s.Value))
@@ -106,7 +106,7 @@ func (b *builder) dynamicQuorum(f formatted) (*quorum, error) {
 	// A broker that is the only voter runs standalone, without the gossip and internal listeners, in two cases: if its
 	// address is localhost, as in Kafka's default server.properties, or if it has no usable cluster key.
 	if roles.broker && q.bootstrapNodes == 1 && len(q.controllers) == 1 &&
-		(IsLoopback(q.controllers[0].host) || !b.knowsSecret() && !b.insecureCluster() || b.hasSecuredControllers()) {
+		(IsLoopback(q.controllers[0].host) || !b.hasKeyOrClusterID() && !b.insecureCluster() || b.hasSecuredControllers()) {
 		return nil, nil
 	}
 	return q, nil
@@ -115,7 +115,7 @@ func (b *builder) dynamicQuorum(f formatted) (*quorum, error) {
 func (b *builder) hasSecuredControllers() bool { return b.checkSecuredControllers() != nil }
 
 // addInitialControllers adds the nodes that bootstrap the cluster to q.
-func (b *builder) addInitialControllers(q *quorum, f formatted) error {
+func (b *builder) addInitialControllers(q *quorum, f loadedFormat) error {
 	s := Setting{Name: "initial controllers", Value: f.InitialControllers, Origin: f.origin}
 	initial, err := initialControllers(s.Value)
 	if err != nil {

@@ -32,8 +32,8 @@ type QuorumFormat struct {
 	NoInitialControllers bool `json:"noInitialControllers,omitempty"`
 }
 
-// formatted is a QuorumFormat together with the file or environment variable that it was read from.
-type formatted struct {
+// loadedFormat is a QuorumFormat together with the file or environment variable that it was read from.
+type loadedFormat struct {
 	QuorumFormat
 	origin Origin
 }
@@ -52,7 +52,7 @@ func SaveQuorumFormat(flags *pflag.FlagSet, f QuorumFormat) error {
 	if _, err := os.Stat(filepath.Join(dir, "meta.properties")); err == nil {
 		return nil
 	}
-	q, err := b.quorumOf(formatted{f, Origin{Kind: FromFlag, Name: "kafka-storage format"}})
+	q, err := b.quorumOf(loadedFormat{f, Origin{Kind: FromFlag, Name: "kafka-storage format"}})
 	if q == nil || err != nil {
 		return err
 	}
@@ -72,8 +72,8 @@ func SaveQuorumFormat(flags *pflag.FlagSet, f QuorumFormat) error {
 
 // readFormat returns the QuorumFormat that is stored in the metadata directory, or else the one from Bitnami's
 // environment variable.
-func (b *builder) readFormat() (formatted, error) {
-	f := formatted{QuorumFormat{InitialControllers: unquote(b.environ[initialControllersVariable])},
+func (b *builder) readFormat() (loadedFormat, error) {
+	f := loadedFormat{QuorumFormat{InitialControllers: unquote(b.environ[initialControllersVariable])},
 		Origin{Kind: FromEnvironment, Name: initialControllersVariable}}
 	if b.environ == nil {
 		return f, nil
@@ -101,7 +101,7 @@ func (b *builder) readFormat() (formatted, error) {
 }
 
 // useClusterID uses the cluster ID from kafka-storage format, unless the environment specifies one.
-func (b *builder) useClusterID(f formatted) {
+func (b *builder) useClusterID(f loadedFormat) {
 	switch given := b.clusterID.joined(); {
 	case f.ClusterID == "" || f.ClusterID == given:
 	case given == "":

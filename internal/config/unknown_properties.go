@@ -32,8 +32,8 @@ func (b *builder) addFromKafka(s Setting) {
 	b.add(s)
 }
 
-// warnOfUnknown warns about each property that Kafka ignores.
-func (b *builder) warnOfUnknown() {
+// warnUnknownProperties warns about each property that Kafka ignores.
+func (b *builder) warnUnknownProperties() {
 	for _, s := range b.unknownProperties[:min(len(b.unknownProperties), maxWarnings+1)] {
 		switch k, ok := Lookup(Broker, s.Name); {
 		case s.Origin.Kind == FromEnvironment && b.provided[s.Origin.Name]:

@@ -26,7 +26,7 @@ func withFiles(environ []string) (map[string]string, error) {
 		if variables[setting] != "" {
 			return nil, fmt.Errorf("environment %s: %s is also set. Set only one of them", name, setting)
 		}
-		value, err := smallText(path)
+		value, err := readSmallText(path)
 		if err != nil {
 			return nil, fmt.Errorf("environment %s: %s: %w", name, path, err)
 		}

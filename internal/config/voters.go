@@ -123,7 +123,7 @@ func (b *builder) joinMachines(s Setting, voters []voter) error {
 	}
 	b.own[ownJoin] = join
 	b.avoidClientPort()
-	return b.keyOfClusterID(s)
+	return b.deriveClusterKey(s)
 }
 
 // joinOnOneMachine sets --join for controllers on this machine, and gives this node its own ports.
@@ -213,16 +213,16 @@ func (b *builder) avoidClientPort() {
 	b.own[ownInternal] = ownValue{values: []string{":" + strconv.Itoa(port)}}
 }
 
-// knowsSecret reports whether the node has a cluster key, or a cluster ID to derive one from.
-func (b *builder) knowsSecret() bool {
+// hasKeyOrClusterID reports whether the node has a cluster key, or a cluster ID to derive one from.
+func (b *builder) hasKeyOrClusterID() bool {
 	return b.hasKey() || len(b.clusterID.values) > 0
 }
 
-// keyOfClusterID derives the cluster key from the cluster ID, unless a key is set.
-func (b *builder) keyOfClusterID(s Setting) error {
+// deriveClusterKey derives the cluster key from the cluster ID, unless a key is set.
+func (b *builder) deriveClusterKey(s Setting) error {
 	switch {
 	case b.hasKey():
-	case b.knowsSecret():
+	case b.hasKeyOrClusterID():
 		b.own[ownClusterKey] = ownValue{values: []string{derivedKeyPrefix + b.clusterID.joined()}, origin: s.Origin}
 	case !b.insecureCluster():
 		return fmt.Errorf("a cluster is configured, but the nodes share no secret. Set the same CLUSTER_ID in the "+
