@@ -22,24 +22,24 @@ var (
 	ErrInvalidTxnState      = errors.New("invalid transaction state")
 	// ErrStaleVerification means that a transaction marker for the producer was appended after the transaction coordinator
 	// verified the partition. The caller must repeat the verification.
-	ErrStaleVerification = errors.New("the producer's transaction ended between verification and append")
+	ErrStaleVerification = errors.New("the transaction ended after the coordinator had verified the partition")
 	ErrTooManyProducers  = errors.New("too many producers with an open transaction")
 	// ErrCoordinatorFenced means that a marker came from a transaction coordinator that a newer one has replaced.
 	ErrCoordinatorFenced = errors.New("transaction coordinator fenced")
 	// errUnexpectedOffset is the error for a follower append whose offsets don't increase, or that starts before the log
 	// end offset.
 	errUnexpectedOffset = errors.New("unexpected append offset")
-	// ErrInconsistentTopicID means that the directory belongs to another topic with the same name.
+	// ErrInconsistentTopicID means that the partition's directory belongs to another topic with the same name.
 	ErrInconsistentTopicID = errors.New("inconsistent topic ID")
 	// ErrStorage means that an I/O operation failed for a reason other than lack of space. It wraps the cause. A failed
-	// write or sync usually takes the log offline permanently; Log.Err then also returns an error.
+	// write or sync usually takes the log offline until the next startup; Log.Err then also returns an error.
 	ErrStorage = errors.New("storage failure")
 	// ErrMemoryBudget means that the in-memory file system's budget is exhausted. The log stays online.
-	ErrMemoryBudget = errors.New("memory budget exceeded")
+	ErrMemoryBudget = errors.New("the memory budget for in-memory logs is exhausted")
 	// ErrNoSpace means that the disk is full, or that a disk quota or the node's disk budget is exhausted. The log stays
 	// online.
 	ErrNoSpace = errors.New("no space left on the disk")
-	ErrClosed  = errors.New("log closed")
+	ErrClosed  = errors.New("the partition's log is closed")
 )
 
 // TopicPartition identifies a partition.
@@ -54,7 +54,8 @@ type Origin int8
 const (
 	// OriginClient marks a batch from a Produce request. Such a batch must pass all validation checks.
 	OriginClient Origin = iota
-	// OriginCoordinator marks a batch that a coordinator writes to its internal topic. It may be a control batch.
+	// OriginCoordinator marks a batch that a coordinator writes to its internal topic. Unlike a client's batch, it may be
+	// a control batch.
 	OriginCoordinator
 )
 
@@ -65,7 +66,7 @@ type LeaderAppend struct {
 	Origin      Origin
 	// Verified is the value that Log.TxnPoint returned before the coordinator verified the transaction, like Kafka's
 	// VerificationGuard. A batch that would open a transaction is rejected if a marker has been written for the producer
-	// since then. If Verified is nil, this check is skipped.
+	// since that call. If Verified is nil, this check is skipped.
 	Verified *TxnPoint
 	// BumpedEpoch is only used for transaction markers. If it is set, the marker's producer epoch must be higher than that
 	// of the transaction's records, as with transaction.version 2.

@@ -10,9 +10,9 @@ import (
 )
 
 // AppendAsLeader validates a batch, sets its offsets and leader epoch in place, and writes it. It doesn't retain the
-// batch's bytes. If the batch is rejected, the log is unchanged and the error is an *AppendError. ErrClosed is
-// permanent. ErrStorage is permanent if Log.Err also returns an error. After ErrMemoryBudget or ErrNoSpace, later
-// appends may succeed.
+// batch's bytes. If the batch is rejected, the log is unchanged and the error is an *AppendError. After ErrClosed, all
+// later appends fail too. The same is true after ErrStorage if the log is offline (see Log.Err). After ErrMemoryBudget
+// or ErrNoSpace, later appends may succeed.
 func (l *Log) AppendAsLeader(r LeaderAppend) (AppendInfo, error) {
 	var done [1]Appended
 	l.AppendBatches([]LeaderAppend{r}, done[:])
@@ -113,7 +113,7 @@ func (l *Log) prepareAppend(cfg *LogConfig, now, timestamp, firstOffset, lastOff
 }
 
 // write appends parts to the active segment. If the write fails, the partially written bytes are truncated. If the
-// truncation also fails, it is retried before the next append, or at the next startup if the log is offline.
+// truncation also fails, it is retried before the next append, or, if the log is offline, at the next startup.
 func (l *Log) write(parts [][]byte) error {
 	v := l.view.Load()
 	s := v.active()
@@ -205,10 +205,10 @@ func (l *Log) appendError(err error) *AppendError {
 	return e
 }
 
-// AppendAsFollower appends whole batches and keeps their offsets and leader epochs. Followers use it for batches
-// fetched from the leader; other callers use it for logs whose offsets are assigned elsewhere. The first offset must
-// not be below the log end offset; gaps are allowed. An incomplete batch at the end of records is ignored, as in Kafka.
-// The slice isn't retained.
+// AppendAsFollower appends whole batches and keeps their offsets and leader epochs. It is for batches that already have
+// offsets, such as those that a follower has fetched from the leader. The first offset must not be below the log end
+// offset; gaps are allowed. An incomplete batch at the end of records is ignored, as in Kafka. The slice isn't
+// retained.
 func (l *Log) AppendAsFollower(now int64, records []byte) (AppendInfo, error) {
 	cfg := l.cfg.Load()
 	info := AppendInfo{FirstOffset: -1, LastOffset: -1, LogAppendTimeMillis: -1}

@@ -56,9 +56,9 @@ func (l *Log) validateBatch(r *LeaderAppend, cfg *LogConfig, out *validatedBatch
 	return nil
 }
 
-// continues reports whether the second batch directly follows the first. That is the case if neither has a producer ID,
-// or if both have the same producer ID, epoch and transactional flag, and consecutive sequence numbers. The second
-// batch can then skip the producer state check that the first has passed.
+// continues reports whether batch b directly follows batch a. That is the case if neither has a producer ID, or if both
+// have the same producer ID, epoch and transactional flag, and consecutive sequence numbers. If a has passed the checks
+// against the producer state, b then doesn't need them.
 func (b *validatedBatch) continues(a *validatedBatch) bool {
 	if b.ProducerID != a.ProducerID || b.ProducerEpoch != a.ProducerEpoch || b.IsControl() || a.IsControl() ||
 		b.IsTransactional() != a.IsTransactional() {
@@ -67,9 +67,9 @@ func (b *validatedBatch) continues(a *validatedBatch) bool {
 	return !b.HasProducerID() || isNextSequence(a.LastSequence(), b.BaseSequence)
 }
 
-// appendRun appends the first of the batches. The same write includes the following batches, as long as each directly
-// follows the previous one (see continues) and fits into the segment. appendRun stores one result per batch in the done
-// slice, and returns the number of results. The caller holds mu.
+// appendRun appends a run of batches with one write. The run starts with batches[0], and extends as long as each batch
+// directly follows the previous one (see continues) and fits into the segment. appendRun stores one result per batch in
+// the done slice, and returns the number of results. The caller holds mu.
 func (l *Log) appendRun(r *LeaderAppend, cfg *LogConfig, batches []validatedBatch, done []Appended) int {
 	held.Check(&l.mu)
 	info, err := l.prepareLeaderAppend(r, cfg, &batches[0])
@@ -111,7 +111,7 @@ func (l *Log) appendRun(r *LeaderAppend, cfg *LogConfig, batches []validatedBatc
 }
 
 // prepareLeaderAppend checks whether a batch may be appended, and performs all other steps that can fail before the
-// write. For a duplicate batch, which isn't written again, it returns the result for the producer.
+// write. For a duplicate batch, which isn't written again, it returns the offsets of the original batch.
 func (l *Log) prepareLeaderAppend(r *LeaderAppend, cfg *LogConfig, b *validatedBatch) (AppendInfo, error) {
 	if err := l.writable(); err != nil {
 		return AppendInfo{}, err

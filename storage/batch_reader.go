@@ -36,7 +36,8 @@ func (r *batchReader) start(f vfs.File, pos, end int64) {
 	r.batch, r.data, r.err = nil, nil, nil
 }
 
-// next advances to the next batch. It checks the batch's header against the file's size, but not its checksum.
+// next advances to the next batch. It checks that the header is valid and that the batch fits into the file. It doesn't
+// verify the checksum.
 func (r *batchReader) next() bool {
 	r.pos += int64(len(r.batch))
 	r.data = r.data[len(r.batch):]

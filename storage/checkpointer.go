@@ -4,21 +4,23 @@ package storage
 // and passes them to the next OpenLog.
 type Offsets struct {
 	RecoveryPoint, HighWatermark int64
-	// LogStart is 0 if the log start offset can be derived from the segment file names on disk.
+	// LogStart is the log start offset. It is 0 if the log start offset can be derived from the segment file names on
+	// disk.
 	LogStart int64
 	// FirstDirty is the offset up to which the log is compacted, or 0 if that is unknown or nothing is compacted.
 	FirstDirty int64
 }
 
-// Checkpointer persists a log's Offsets. It picks up most changes by calling OffsetsToSave periodically. For changes
-// that must be durable immediately, the log calls the methods below, possibly with its locks held, and waits for them
-// to return.
+// Checkpointer persists a log's Offsets. The implementation picks up most changes by calling OffsetsToSave
+// periodically. For changes that must be durable immediately, the log calls the methods below, possibly with its locks
+// held, and waits for them to return.
 type Checkpointer interface {
-	// SaveLogStart is called before readers see a new log start offset. Reset and TruncateTo may pass a lower offset.
+	// SaveLogStart is called before readers see a new log start offset. After Reset or TruncateTo, the new offset can be
+	// lower than the saved one.
 	SaveLogStart(offset int64) error
 	// SaveFirstDirty saves the value of FirstDirtyOffset, after a compaction and before a truncation.
 	SaveFirstDirty() error
-	// LowerRecoveryPoint is called before a truncation. It never raises the saved offset.
+	// LowerRecoveryPoint lowers the saved recovery point before a truncation. It never raises the saved offset.
 	LowerRecoveryPoint(offset int64) error
 	// LowerHighWatermark is like LowerRecoveryPoint, for the high watermark.
 	LowerHighWatermark(offset int64) error
@@ -36,8 +38,8 @@ func (noCheckpoints) LowerHighWatermark(int64) error { return nil }
 // result has the new offset, although readers don't see it yet. OffsetsToSave takes no lock.
 func (l *Log) OffsetsToSave() Offsets {
 	o := Offsets{RecoveryPoint: l.DurableEndOffset(), HighWatermark: l.HighWatermark(), FirstDirty: l.FirstDirtyOffset()}
-	// Load startCeiling before the view. A writer updates the view first and then clears startCeiling, so in this order at
-	// least one of the two has the lowered log start offset.
+	// Load startCeiling before the view. A writer updates the view first and then clears startCeiling, so with this order
+	// at least one of the two loads sees a log start offset that is being lowered.
 	ceiling := l.startCeiling.Load()
 	start := max(l.view.Load().start, l.startFloor.Load())
 	if ceiling != noCeiling {

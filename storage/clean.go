@@ -11,12 +11,12 @@ import (
 
 // ErrCleaningAborted means that a compaction ended early because the log was truncated, moved, deleted or closed, or
 // because retention deleted segments that were being compacted. The log is intact.
-var ErrCleaningAborted = errors.New("cleaning aborted")
+var ErrCleaningAborted = errors.New("log compaction was aborted")
 
 // CleanRequest has the parameters of Clean.
 type CleanRequest struct {
 	NowMillis int64
-	// Keys is the offset map to use. The caller must not use it during the call.
+	// Keys is the offset map to use. Nothing else may use the map while Clean runs.
 	Keys *OffsetMap
 	// BufferBytes is the size of the read buffer and of the write buffer. If it is 0, a default size is used.
 	BufferBytes int
@@ -28,7 +28,8 @@ type CleanRequest struct {
 
 // CleanResult holds the statistics of a compaction. It is valid even if Clean returns an error.
 type CleanResult struct {
-	// FirstDirty is the offset at which the compaction started. CleanedTo is the offset up to which the log is now clean.
+	// FirstDirty is the first dirty offset before the compaction. CleanedTo is the offset up to which the log is now
+	// clean.
 	FirstDirty, CleanedTo int64
 	// MapBytesRead is the number of bytes read to build the offset map, BytesRead the number read to copy the retained
 	// records, and BytesWritten the number written.
@@ -36,7 +37,7 @@ type CleanResult struct {
 	RecordsRead, RecordsKept              int64
 	// SegmentsRead is the number of input segments, and SegmentsKept the number of output segments.
 	SegmentsRead, SegmentsKept int
-	// Keys is the number of keys in the map.
+	// Keys is the number of keys in the offset map.
 	Keys int
 	// MapFull is true if not all keys fit into the offset map. The next compaction continues at CleanedTo.
 	MapFull bool
@@ -49,11 +50,11 @@ const (
 
 // Clean compacts the log: up to CleanResult.CleanedTo, only the latest record of each key is retained (rule COMPACT-01
 // in kafka-rules.md; Kafka's Cleaner.doClean). It first builds the offset map from the dirty section. It then rewrites
-// all segments below the last offset in the map, merges small ones, and swaps in the new segments. Appends and reads
-// continue concurrently. At most one compaction runs per log.
+// all segments below the last offset in the map, merges small segments, and swaps in the new segments. Appends and
+// reads continue concurrently. At most one compaction runs per log.
 //
-// ErrCorruptMessage means that a batch is corrupt, so a retry would also fail. After ErrStorage or another I/O error,
-// the log is still usable unless Log.Err returns an error.
+// If the error is ErrCorruptMessage, a batch is corrupt and a retry would also fail. After ErrStorage or another I/O
+// error, the log is still usable unless Log.Err returns an error.
 func (l *Log) Clean(r CleanRequest) (CleanResult, error) {
 	l.cleanMu.Lock()
 	defer l.cleanMu.Unlock()
@@ -181,7 +182,7 @@ func (c *cleaning) run() error {
 			first++
 			continue
 		}
-		n, err := c.group(v, first, last)
+		n, err := c.groupSize(v, first, last)
 		if err != nil {
 			return err
 		}
@@ -287,9 +288,9 @@ func (c *cleaning) addAborted(txns *cleanedTxns, from, to int64) error {
 	return err
 }
 
-// group returns how many segments, starting at first, can be merged into one without exceeding segment.bytes,
+// groupSize returns how many segments, starting at index first, can be merged into one without exceeding segment.bytes,
 // segment.index.bytes or the largest relative offset that an index can hold (Kafka's groupSegmentsBySize).
-func (c *cleaning) group(v *view, first, last int) (int, error) {
+func (c *cleaning) groupSize(v *view, first, last int) (int, error) {
 	var bytes, index, times int64
 	n := 0
 	for i := first; i < last; i++ {
@@ -316,7 +317,7 @@ func (c *cleaning) group(v *view, first, last int) (int, error) {
 	return n, nil
 }
 
-// cleanGroup rewrites the segments from first to last (exclusive) as a single one, which replaces them.
+// cleanGroup compacts the segments v.segments[first:last] into one new segment, which replaces them.
 func (c *cleaning) cleanGroup(v *view, first, last int) error {
 	l := c.log
 	old := v.segments[first:last]
@@ -337,7 +338,7 @@ func (c *cleaning) cleanGroup(v *view, first, last int) error {
 		}
 		if errors.Is(err, errSegmentsGone) && old[len(old)-1].deleted.Load() &&
 			l.truncationSeq.Load() == c.truncationSeq && !l.Moving() {
-			// Retention has deleted the whole group, including its transactions, so skip it. A group that was only partly
+			// Retention has deleted the whole group, including its transactions, so skip the group. A group that was only partly
 			// deleted can't be skipped, because its remaining segments would stay dirty.
 			c.filter.txns = cleanedTxns{}
 			return nil
@@ -350,8 +351,8 @@ func (c *cleaning) cleanGroup(v *view, first, last int) error {
 }
 
 // dropProducerSnapshotsUpTo removes the producer snapshots up to the offset of a marker that is about to be removed.
-// Those snapshots show the marker's transaction as open, so the transaction would hang forever if recovery loaded one
-// of them.
+// Those snapshots show the marker's transaction as open, so if recovery loaded one of them and found no marker after
+// it, the transaction would never end.
 func (l *Log) dropProducerSnapshotsUpTo(marker int64) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -418,7 +419,8 @@ func (c *cleaning) cleanSegment(w *cleanedWriter, h *handle, s *segment, i, last
 		case len(b) == 0:
 			continue
 		// Write the original batch if the filter left it unchanged. Also write the original if the rewritten batch would push
-		// the new segment over the maximum file size, which is possible because a delete horizon enlarges the records.
+		// the new segment over the maximum file size, which is possible because a delete horizon makes the records' timestamp
+		// deltas longer.
 		case &b[0] == &r.batch[0], w.end+int64(len(b))+size-end+left > math.MaxInt32:
 			if i == 0 {
 				err = w.addUnchanged(r.batch, &r.header, r.pos)

@@ -44,8 +44,8 @@ type keptRecord struct {
 }
 
 // apply filters a batch. It returns b itself if nothing changes, nil if nothing is left, or else a new batch that is
-// valid until the next call. If last is set, the batch is retained even if all its records are removed. The error is
-// ErrCorruptMessage if the batch is corrupt.
+// valid until the next call. If last is set, b is the last batch of the new segment, and is retained even if all its
+// records are removed. The error is ErrCorruptMessage if the batch is corrupt.
 func (f *recordFilter) apply(b []byte, h *batch.Header, last bool) ([]byte, error) {
 	if !(h.BaseOffset >= f.from && h.LastOffset() < f.to) && !batch.ValidCRC(b) {
 		// Only batches outside [from, to) are verified here. The others were verified when the offset map was built.
@@ -235,8 +235,8 @@ func (f *recordFilter) level(c batch.Codec) int {
 	return batch.DefaultLevel
 }
 
-// mapKeys puts the keys of a batch's records into the map, starting at the given offset. It returns the offset of the
-// first record that didn't fit into the map, or -1.
+// mapKeys puts the keys of a batch's records into the offset map. It skips the records before the offset given by from.
+// It returns the offset of the first record that didn't fit into the map, or -1.
 func (f *recordFilter) mapKeys(b []byte, h *batch.Header, from int64) (full int64, err error) {
 	records := b[batch.HeaderSize:]
 	if c := h.Codec(); c != batch.None && h.NumRecords > 0 {

@@ -4,13 +4,13 @@ import "math"
 
 // CleanState describes the clean and cleanable sections of a log (Kafka's LogToClean).
 type CleanState struct {
-	// FirstDirty is the offset up to which the log is clean. A compaction would cover the offsets up to FirstUncleanable,
-	// which is never below FirstDirty.
+	// FirstDirty is the offset up to which the log is clean. FirstUncleanable is the offset at which a compaction would
+	// stop. It is never below FirstDirty.
 	FirstDirty, FirstUncleanable int64
 	// CleanBytes is the size of the clean segments. CleanableBytes is the size of the dirty segments that can be compacted
 	// now.
 	CleanBytes, CleanableBytes int64
-	// OverdueMillis is how long ago the oldest dirty record's age exceeded max.compaction.lag.ms, or 0 if it hasn't.
+	// OverdueMillis is the oldest dirty record's age minus max.compaction.lag.ms, or 0 if that is negative.
 	OverdueMillis int64
 }
 
@@ -77,7 +77,8 @@ func (l *Log) cleanState(v *view, now int64) (CleanState, error) {
 			}
 		}
 	}
-	// Nothing can be compacted. This can happen if FirstDirty lies in an offset gap at the end of a segment.
+	// FirstUncleanable can be below FirstDirty, for example if FirstDirty lies in an offset gap at the end of a segment.
+	// Nothing can be compacted then.
 	if s.FirstUncleanable <= s.FirstDirty {
 		s.FirstUncleanable, s.CleanableBytes = s.FirstDirty, 0
 	}

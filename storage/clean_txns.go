@@ -15,7 +15,7 @@ type cleanedTxns struct {
 	// aborted are the aborted transactions that have begun and whose marker hasn't been read yet, by producer ID.
 	aborted map[int64]*abortedTxnState
 	// committed holds the IDs of the producers for which the scan has read a batch of a committed transaction, but not yet
-	// its marker.
+	// the transaction's marker.
 	committed map[int64]struct{}
 	// kept are the aborted transactions that still have at least one batch. They must stay in the transaction index of the
 	// segment that holds their marker, so that consumers can filter out those batches.
@@ -72,8 +72,8 @@ func (c *cleanedTxns) onDataBatch(h *batch.Header) bool {
 	return false
 }
 
-// onControlBatch must be called for each control batch. It reports whether the batch is no longer needed: it has no
-// records, or it is the marker of a transaction that has no batches left.
+// onControlBatch must be called for each control batch. It reports whether the batch is no longer needed, because the
+// batch has no records or is the marker of a transaction that has no batches left.
 func (c *cleanedTxns) onControlBatch(h *batch.Header, b []byte) bool {
 	c.advanceTo(h.LastOffset())
 	if h.NumRecords == 0 {

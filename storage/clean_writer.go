@@ -7,8 +7,8 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// cleanedWriter writes the .cleaned files of the segment that replaces a group of segments. It defers writing while the
-// output is identical to the start of the first input segment, so an unchanged segment is never rewritten.
+// cleanedWriter writes the .cleaned files of the segment that replaces a group of segments. It writes nothing as long
+// as the output is identical to the start of the first input segment, so an unchanged segment is never rewritten.
 type cleanedWriter struct {
 	log      *Log
 	dir      string // the log's directory
@@ -58,7 +58,8 @@ func (w *cleanedWriter) add(b []byte, h *batch.Header) error {
 	return nil
 }
 
-// createFile creates the .log file if it doesn't exist yet, and copies the deferred unchanged batches into it.
+// createFile creates the .log file if it doesn't exist yet, and copies into it the batches that addUnchanged has
+// accepted without writing them.
 func (w *cleanedWriter) createFile() error {
 	if w.file != nil {
 		return nil

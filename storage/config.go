@@ -6,7 +6,8 @@ import (
 	"github.com/kbroker/kbroker/storage/batch"
 )
 
-// LogConfig has the topic configs that apply to a log. It can be replaced at any time (rule LOG-15 in kafka-rules.md).
+// LogConfig has the topic configs that apply to a log. A log's config can be replaced while the log is open (rule
+// LOG-15 in kafka-rules.md).
 type LogConfig struct {
 	SegmentBytes        int   // segment.bytes
 	SegmentMillis       int64 // segment.ms
@@ -37,14 +38,14 @@ type LogConfig struct {
 	FlushMessages         int64               // flush.messages
 	FlushMillis           int64               // flush.ms
 	MaxDecompressedBytes  int                 // max.decompressed.message.bytes
-	// Preallocate is the preallocate config. It is reported to clients but has no effect: files only grow as they are
-	// written.
+	// Preallocate is the preallocate config. It is reported to clients but has no effect: a new segment always starts as
+	// an empty file.
 	Preallocate bool
 
 	Tiering TieringConfig
 }
 
-// TieringConfig has the configs of a topic with tiered storage. It is zero for other topics.
+// TieringConfig has the configs of a topic with tiered storage. For other topics it has the zero value.
 type TieringConfig struct {
 	// Enabled is remote.storage.enable. If it is set, the log keeps the leader epochs below its local log start offset.
 	Enabled bool
@@ -53,7 +54,8 @@ type TieringConfig struct {
 	// LocalRetentionMillis and LocalRetentionBytes are the effective local.retention.ms and .bytes; -1 means no limit.
 	LocalRetentionMillis, LocalRetentionBytes int64
 	// CopyLagMillis and CopyLagBytes are the effective remote.copy.lag.ms and remote.copy.lag.bytes. A segment is copied
-	// once it reaches that age, or once that many bytes have been appended after it. -1 disables the condition.
+	// once it reaches that age, or once that many bytes have been appended after it. A value of -1 disables that field's
+	// condition.
 	CopyLagMillis, CopyLagBytes int64
 }
 

@@ -11,22 +11,22 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// ErrStaleCopy means that the future log from before a restart can't be reused. The caller must start a new copy in
-// another directory.
-var ErrStaleCopy = errors.New("the existing future replica can't be reused")
+// ErrStaleCopy means that the future log from before a restart can't be reused. The caller must discard its directory
+// and start the copy again in a new one.
+var ErrStaleCopy = errors.New("the future replica from before the restart can't be reused")
 
 // Copy copies a log (the source) into another data directory (KIP-113, Kafka's ReplicaAlterLogDirsThread). The
 // destination is called the future log. It receives the source's batches, segment by segment, while clients continue to
-// write to the source. Once it has caught up, Finish switches the source to the new directory. The *Log stays the same,
-// so the switch is transparent to its users.
+// write to the source. Once the future log has caught up, Finish switches the source to the new directory. The *Log
+// stays the same, so the switch is transparent to its users.
 //
 // Progress and Cancel are safe for concurrent use. The other methods must be called by one goroutine at a time.
 type Copy struct {
 	source *Log
 	// future is nil while the future log isn't open.
 	future atomic.Pointer[Log]
-	// truncation is the lowest offset to which the source has been truncated since the future log was last brought in line
-	// with it. It is MaxInt64 if no truncation is pending.
+	// truncation is the lowest offset to which the source has been truncated since the last truncation of the future log.
+	// The value is MaxInt64 if no truncation is pending.
 	truncation atomic.Int64
 	// resumed means that the directory may already hold a future log.
 	resumed bool
@@ -47,7 +47,7 @@ func NewCopy(source *Log, resumed bool) *Copy {
 // already has the value that it deletes.
 func (l *Log) Moving() bool { return l.copy.Load() != nil }
 
-// Cancel marks the source as no longer moving. It takes no lock.
+// Cancel detaches the Copy from the source, so that Log.Moving returns false. It takes no lock.
 func (c *Copy) Cancel() { c.source.copy.CompareAndSwap(c, nil) }
 
 // Discard closes the future log without flushing it. Its directory isn't removed.
@@ -79,7 +79,7 @@ func (c *Copy) truncatedTo(offset int64) {
 }
 
 // Open opens or creates the future log in dir, unless it is already open. For a resumed copy, it keeps the prefix that
-// still matches the source. It overrides o.RecoveryPoint and o.LogStart.
+// still matches the source. The values of o.RecoveryPoint and o.LogStart are ignored.
 func (c *Copy) Open(dir string, o OpenOptions) error {
 	if c.future.Load() != nil {
 		return nil
@@ -121,9 +121,8 @@ func (c *Copy) Open(dir string, o OpenOptions) error {
 	return nil
 }
 
-// Advance copies batches into the open future log, until it has copied approximately maxBytes. It also reports whether
-// the future log has caught up and little of it remains to be synced, so that Finish would hold the source's locks only
-// briefly.
+// Advance copies batches into the open future log, until it has copied approximately maxBytes. The result near is true
+// if the future log has caught up and has few unsynced bytes. Finish would then hold the source's locks only briefly.
 func (c *Copy) Advance(now, maxBytes int64) (copied int64, near bool, err error) {
 	if copied, err = c.catchUp(now, maxBytes); err != nil || copied >= maxBytes {
 		return copied, false, err

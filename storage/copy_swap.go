@@ -34,15 +34,17 @@ func (c *Copy) Finish(now int64, swap func(Swap) error) (busy bool, err error) {
 	return false, swap(Swap{c, now})
 }
 
-// Swap is a Copy that has caught up and whose source is locked. It is only valid during the call to Finish.
+// Swap is a Copy that has caught up and whose source is locked. It is valid only inside the callback that Finish passes
+// it to.
 type Swap struct {
 	copy      *Copy
 	nowMillis int64
 }
 
-// SwitchTo writes the source's remaining state and FileMoveMark to the future log's directory, and makes the directory
-// durable. It then calls the rename callback, which must durably save the offsets and give the directory the given
-// name. From then on the source uses the new directory. After an error, the source is unchanged.
+// SwitchTo writes the source's leader epochs, transaction indexes and producer state, and the file FileMoveMark, to the
+// future log's directory, and makes the directory durable. It then calls the rename callback, which must write the
+// offsets to the checkpoint files and rename the directory to name, both durably. From then on the source uses the new
+// directory. After an error, the source is unchanged.
 func (s Swap) SwitchTo(name string, rename func(Offsets) error) error {
 	c := s.copy
 	if err := c.complete(s.nowMillis); err != nil {
@@ -64,8 +66,8 @@ func (s Swap) SwitchTo(name string, rename func(Offsets) error) error {
 	return nil
 }
 
-// Unmark removes FileMoveMark. It must be called after SwitchTo, once the removal of the old directory is durable. A
-// failure is handled like any other write error of the log.
+// Unmark removes the file FileMoveMark from the new directory. It must be called after SwitchTo, once the removal of
+// the old directory is durable. A failure is handled like any other write error of the log.
 func (s Swap) Unmark() {
 	l := s.copy.source
 	if err := l.fs.Remove(l.dir + "/" + moveMark); err != nil {
@@ -123,7 +125,7 @@ func (c *Copy) copyTxnIndexes(v *view) error {
 	for i := v.floor(v.start); i < len(v.segments); i++ {
 		s := v.segments[i]
 		if err := s.flushTxns(); err != nil {
-			return l.fail("reading a transaction index", err)
+			return l.fail("writing a transaction index", err)
 		}
 		txns, err := s.readTxns()
 		if err != nil {

@@ -17,10 +17,11 @@ type DataDir struct {
 	// failed is called with each error that indicates a disk failure (see DiskFailed). It may be called with any of a
 	// log's locks held.
 	failed func(cause error)
-	// lastConfig is the config of the most recently opened log.
+	// lastConfig is the config of the most recently opened log (see sharedConfig).
 	lastConfig atomic.Pointer[LogConfig]
 
-	// changes counts the directories that were created in dir.
+	// changes counts the partition directories that were created in dir. The count is the sequence number of the latest
+	// change.
 	changes atomic.Int64
 	// mu is held while dir is synced.
 	mu     sync.Mutex
@@ -51,7 +52,7 @@ func (h *DataDir) sharedConfig(cfg LogConfig) *LogConfig {
 	return &c
 }
 
-// changed must be called after a subdirectory was created. It returns a sequence number to pass to sync.
+// changed records that a partition directory was created. It returns a sequence number to pass to sync.
 func (h *DataDir) changed() int64 { return h.changes.Add(1) }
 
 // sync makes the change with the given sequence number durable, unless it already is. One sync covers all earlier

@@ -1,7 +1,7 @@
 // Package storage implements Log, the segmented log of one partition. Package dirs owns the data directories and opens
-// the logs in them. A log accesses its data directory only through a DataDir, which it shares with the other logs
-// there, and a Checkpointer, which persists its Offsets. IDs such as PROD-16 in comments refer to the rules in
-// docs/contributing/kafka-rules.md.
+// the logs in them. A log accesses its data directory only through two objects: a DataDir, which holds the state that
+// the directory's logs share, and a Checkpointer, which writes the log's offsets to the checkpoint files. IDs such as
+// PROD-16 in comments refer to the rules in docs/contributing/kafka-rules.md.
 //
 // # Files
 //
@@ -31,7 +31,7 @@
 //
 // # Ownership and locks
 //
-// The .log files are the source of truth. All other files are derived from them, and are rebuilt if they are missing,
+// The .log files are the source of truth. Every other file is derived from them, and is rebuilt if it is missing,
 // truncated or invalid. There are two exceptions: a log start offset that DeleteRecords advanced is stored only in
 // log-start-offset-checkpoint, and a missing .txnindex can't be distinguished from a segment without aborted
 // transactions.
@@ -39,27 +39,28 @@
 // A Log has no goroutine, no clock and no randomness: callers pass the time in. The mutex mu serializes appends and all
 // other changes to the log. The mutex syncMu, which is taken before mu, serializes syncs and truncations. A Sync holds
 // only syncMu during its fsync, so appends continue. A truncation holds both mutexes, because it must be durable before
-// anything is appended. Readers load an immutable view and take no lock; they only wait for a concurrent truncation of
-// the data that they read.
+// anything is appended. Readers take no lock: they use an immutable snapshot of the segment list and the offsets,
+// called a view. A reader waits only if the data that it reads is being truncated.
 //
 // Open files are reference-counted: if a segment is deleted while it is being read, its last reader closes the files.
-// Files are opened on demand, and their number is bounded across all logs, so an idle partition costs a few kilobytes
-// and no file descriptor.
+// Files are opened on demand, and one limit on open files applies to all logs together, so an idle partition costs a
+// few kilobytes and no file descriptor.
 //
 // # Appending
 //
 // Everything that can fail happens before the batch is written: validating it, rolling the segment, reserving memory
-// for index entries. A single write follows, and no later step can fail. The active segment's latest index entries are
-// kept in memory, a few hundred at most, and are written in bulk.
+// for index entries. The batch is then written with a single system call, and no step after that write can fail. The
+// active segment's latest index entries are kept in memory, a few hundred at most, and are written in bulk.
 //
 // The first failed write or sync takes the log offline until the next startup (ErrStorage), because only log recovery
-// can determine whether the data reached the disk. A lack of space is handled differently. An exhausted memory budget
-// (ErrMemoryBudget), a full disk or an exceeded quota (ErrNoSpace) leaves the log online and unchanged. The bytes of a
-// partial write are truncated, durably, before the next append; appends fail until that truncation succeeds.
+// can determine whether the data reached the disk. A lack of space is handled differently. If the in-memory file system
+// is full (ErrMemoryBudget), or if the disk is full or a disk quota is exceeded (ErrNoSpace), the log stays online and
+// unchanged. The bytes of a partial write are removed before the next append, by truncating and syncing the file.
+// Appends fail until that succeeds.
 //
 // Some file systems, such as NFS, report a lack of space only when a file is synced. By then they may have discarded
-// the unwritten data, so the log rejects appends until that data has been reread, verified, rewritten and synced. Any
-// other failed sync is fatal, and so is a truncation that failed halfway.
+// the unwritten data, so the log rejects appends until that data has been reread, verified, rewritten and synced. A
+// sync that fails for any other reason takes the log offline, and so does a truncation that fails halfway.
 //
 // Syncing a file that has grown also writes its new size, which costs a second write and often a journal commit. A log
 // that is synced after each small append therefore pads its active segment with zeros, about 64 KiB at a time, so that
@@ -72,13 +73,13 @@
 // Only TruncateTo and Reset lower the log start offset. A crash never does, because a new log start offset is durable
 // before any reader sees it:
 //
-//   - Retention renames the segments' files to .deleted, oldest first, and syncs the directory. Only then do the
-//     segments leave the log's view. In between, readers find the files under either name.
-//   - DeleteRecords writes log-start-offset-checkpoint first. The offset stays in that file until the names of the
-//     segments in the directory durably imply the same offset.
+//   - Retention renames the segments' files to .deleted, oldest first, and syncs the directory. Only then are the
+//     segments hidden from readers. In between, readers look for the files under both names.
+//   - DeleteRecords writes log-start-offset-checkpoint first. The offset stays in that file until the earlier segments
+//     are durably deleted and the first remaining segment starts at that offset or later.
 //
-// The leader epochs are trimmed to the log start offset. The exception is a tiered log: this package tracks only its
-// local log start offset, so the log also keeps the epochs of its remote records (tiering.go). The mutex startMu
+// Leader epochs below the log start offset are removed, except in a tiered log. There, this package knows only the
+// local log start offset, and the lower epochs are still needed for the remote records (tiering.go). The mutex startMu
 // serializes all changes of the log start offset, and is taken before syncMu and mu.
 //
 // # Startup
@@ -86,16 +87,16 @@
 // After a clean shutdown, a log reads its directory listing, the leader epochs, and the last producer snapshot. From
 // the active segment, it reads only the last index entry and the few batch headers after that entry.
 //
-// After a crash, it reads all batches after the recovery point and verifies their checksums, starting at the last
+// After a crash, a log reads all batches after the recovery point and verifies their checksums, starting at the last
 // indexed batch before that point. The log is truncated at the first bad batch; a warning reports whether that batch is
 // torn (the file ends within it), zeroed or invalid. Segments after a bad batch or after a gap are removed, so a prefix
-// of the log remains. Snapshots, index entries and aborted transactions from after the recovery point are rebuilt. If
-// the log doesn't start at offset 0, its directory is synced: readers will see the first remaining segment as the log
-// start offset, so deleted segments must not reappear after another crash.
+// of the log remains. The producer state, the index entries and the aborted transactions after the recovery point are
+// rebuilt. If the log doesn't start at offset 0, its directory is synced: readers will see the first remaining segment
+// as the log start offset, so deleted segments must not reappear after another crash.
 //
 // As in Kafka, the segment that holds the recovery point may be truncated below that point if its last durable batches
-// are corrupt. Earlier segments are never truncated, because everything after them would be lost, too: a startup or a
-// read that finds corruption in them fails with ErrCorruptMessage.
+// are corrupt. Earlier segments are never truncated, because everything after them would be lost, too. If startup or a
+// read finds corruption in such a segment, it fails with ErrCorruptMessage.
 //
 // The bytes that recovery has read are rewritten in place before the next sync of their file. This is necessary because
 // a sync by the previous process may have failed, in which case the kernel has marked pages as clean although they
@@ -104,28 +105,31 @@
 // A sync makes leader epochs and transaction indexes durable before it advances the recovery point, so they are
 // complete up to that point. A leader epoch without records needn't be durable, because after a crash the leader
 // assigns the same or a higher epoch again. A log's directory isn't synced until the log's first batch is synced; if a
-// crash loses the directory before then, it is re-created. A standalone broker with one data directory creates the
-// directory only when the first batch is written. A cluster node creates it immediately, because in a cluster a missing
-// directory means that the replica has lost its data. Shutdown has nothing to do for partitions without writes.
+// crash loses the directory before then, it is re-created. A standalone broker with one data directory creates a log's
+// directory only when the first batch is written. A cluster node creates it together with the log, because in a cluster
+// a missing directory means that the replica has lost its data. At shutdown, nothing is written or synced for a
+// partition that has never had a batch.
 //
 // # Moving
 //
 // A Copy copies a log into another directory while appends and reads continue, then switches the log to that directory
-// while holding all its locks; the Log object stays the same. The locks are taken in this order: cleanMu, startMu,
-// syncMu, mu, then those of the Checkpointer. An empty file named move-complete marks a directory as a complete copy.
+// while holding all of the log's locks. Callers keep using the same Log object. The locks are taken in this order:
+// cleanMu, startMu, syncMu, mu, then those of the Checkpointer. An empty file named move-complete marks a directory as
+// a complete copy.
 //
 // # Compacting
 //
-// Clean works on closed segments that are durable and entirely below the last stable offset. The rest of the log isn't
-// touched, and appends and reads continue. Clean first reads the dirty section, from FirstDirtyOffset on, and puts the
-// latest offset of each key into an OffsetMap, whose memory is bounded. If the map fills up, this compaction ends at
-// the first record that didn't fit, and the next compaction continues there. Then Clean reads all segments below the
-// offset that the map reached, and retains the following, by Kafka's rules (see recordFilter):
+// Clean compacts the closed segments that are durable and entirely below the last stable offset. The rest of the log
+// isn't touched, and appends and reads continue. Clean first reads the dirty section, from FirstDirtyOffset on, and
+// puts the latest offset of each key into an OffsetMap, whose memory is bounded. If the map fills up, this compaction
+// ends at the first record that didn't fit, and the next compaction continues there. Then Clean rewrites the segments
+// from the start of the log to the end of the section that it has mapped. It follows Kafka's rules (see recordFilter):
 //
-//   - the latest record of each key
-//   - tombstones, and markers of transactions without records, until the delete horizon stamped into their batch
-//   - no records of aborted transactions
-//   - the last batch of each active producer, emptied if none of its records are retained
+//   - The latest record of each key is retained.
+//   - Tombstones, and markers of transactions that have no records left, are retained until the delete horizon in their
+//     batch's header has passed.
+//   - Records of aborted transactions are removed.
+//   - The last batch of each active producer is retained, as an empty batch if all its records are removed.
 //
 // Batches keep their offsets, so compaction leaves gaps: a read at a missing offset returns the next existing batch,
 // even if that is in a later segment. Adjacent segments that fit into one are merged, and a segment in which nothing
@@ -137,10 +141,11 @@
 // a gap as data loss.
 //
 // cleaner-offset-checkpoint holds the offset up to which each log is clean. That offset is lowered, durably, before a
-// truncation. Truncating, moving or closing the log aborts a compaction before its next read or write. Segments that
-// retention deletes in the meantime are skipped if possible; otherwise the compaction is aborted.
+// truncation. Truncating, moving or closing the log aborts a compaction before its next read or write. If retention
+// deletes a whole group of segments that were to be merged, the compaction skips that group. If it deletes other
+// segments that the compaction still needs, the compaction is aborted.
 //
 // # Not supported
 //
-// Message formats v0 and v1 (magic 0 and 1).
+// A log can't store message formats v0 and v1 (magic 0 and 1). Package batch converts them for old clients.
 package storage

@@ -14,8 +14,8 @@ func (l *Log) ClosedSegment(i int, highWatermark int64) (newestMillis, bytes int
 	return latest, v.sizeOf(i) + v.segments[i].indexBytes(true), true, nil
 }
 
-// DropOldest deletes up to n of the oldest closed segments below the high watermark, even if the topic's retention
-// would keep them. The next RemoveDeleted removes their files.
+// DropOldest frees disk space: it deletes up to n of the oldest closed segments below the high watermark, even if the
+// topic's retention would keep them. The next RemoveDeleted removes their files.
 func (l *Log) DropOldest(now, highWatermark int64, n int) (segments int, bytes int64, err error) {
 	l.startMu.Lock()
 	defer l.startMu.Unlock()

@@ -30,8 +30,9 @@ func DiskFailed(err error) bool {
 		!errors.Is(err, syscall.EMFILE) && !errors.Is(err, syscall.ENFILE)
 }
 
-// fail takes the log offline after a failed operation, and returns the error to report. If the cause was a lack of
-// space, the log stays online; in that case the failed operation must have left the log unchanged.
+// fail handles a failed operation, and returns the error to report. It takes the log offline, unless the cause was a
+// lack of space. An operation that can run out of space must therefore leave the log unchanged, or call failStop
+// instead.
 func (l *Log) fail(op string, err error) error {
 	switch {
 	case errors.Is(err, ErrNoSpace):
@@ -71,8 +72,8 @@ func (l *Log) writable() error {
 
 // repairBeforeAppend must be called before each append, and must succeed for the append to proceed. It creates the
 // directory of a new log, retries a sync that ran out of space, and truncates the bytes that a failed append left after
-// the log end. It doesn't run concurrently with a sync, because the operating system would report a lack of space to
-// only one of the two. The caller holds mu.
+// the log end. If it needs to sync while another sync is running, it fails, because the operating system would report a
+// lack of space to only one of the two syncs. The caller holds mu.
 func (l *Log) repairBeforeAppend() error {
 	held.Check(&l.mu)
 	if err := l.createDir(); err != nil {
@@ -83,7 +84,7 @@ func (l *Log) repairBeforeAppend() error {
 		return nil
 	}
 	if l.nowMillis < due || !l.syncMu.TryLock() {
-		return fmt.Errorf("%w: %v: writes are rejected until an fsync succeeds", ErrNoSpace, l.tp)
+		return fmt.Errorf("%w: partition %v rejects writes until an fsync succeeds", ErrNoSpace, l.tp)
 	}
 	defer l.syncMu.Unlock()
 	if due > 0 {
@@ -95,7 +96,7 @@ func (l *Log) repairBeforeAppend() error {
 }
 
 // truncateFailedAppend durably truncates the bytes that a failed append left after the log end. Without a sync, a crash
-// could make those bytes reappear behind the next batch. The caller holds syncMu and mu.
+// could make those bytes reappear after the next batch. The caller holds syncMu and mu.
 func (l *Log) truncateFailedAppend() error {
 	if !l.needsTruncation {
 		return nil
@@ -110,7 +111,7 @@ func (l *Log) truncateFailedAppend() error {
 		return fmt.Errorf("%w: %v: rolling back a failed append: %w", ErrStorage, l.tp, err)
 	}
 	if err := h.log.Sync(); err != nil {
-		v.active().dropped = vfs.NoSpaceToSync(err)
+		v.active().syncDroppedData = vfs.NoSpaceToSync(err)
 		return l.syncError(v.segments[len(v.segments)-1:], err)
 	}
 	l.needsTruncation, v.active().padding.end = false, 0

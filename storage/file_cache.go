@@ -38,9 +38,9 @@ func NewFileCache(softLimit, hardLimit int) *FileCache {
 // add registers a segment that was just opened, and closes other segments if too many are open. If all open segments
 // are in use, the limit is exceeded.
 //
-// descriptor is the new file's descriptor number. The operating system assigns the lowest free number, so the process
-// has at least that many files and connections open. Once descriptor reaches hardLimit, add closes two files for each
-// new one, to free descriptors for the rest of the process.
+// descriptor is the new file's descriptor number, or -1 if unknown. The operating system assigns the lowest free
+// number, so the process has at least that many files and connections open. Once descriptor reaches hardLimit, add
+// closes two files for each new one, to free descriptors for the rest of the process.
 func (c *FileCache) add(s *segment, descriptor int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -60,8 +60,8 @@ func (c *FileCache) add(s *segment, descriptor int) {
 	}
 }
 
-// evict closes files until the number of open files is below limit. It examines at most steps segments, and closes
-// files with unsynced bytes only if unsynced is set. It reports whether it closed any file.
+// evict closes files until the number of open files is below limit. It examines at most steps segments, and skips files
+// with unsynced bytes unless the last argument is true. It reports whether it closed any file.
 func (c *FileCache) evict(limit, steps int, unsynced bool) (closed bool) {
 	for range steps {
 		if len(c.open) < limit {

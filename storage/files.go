@@ -20,7 +20,7 @@ func syncFile(fsys vfs.FS, path string) error {
 }
 
 // truncateDurably truncates a file and syncs it. Without the sync, a crash could make the truncated bytes reappear
-// behind the data that is written next.
+// after the data that is written next.
 func truncateDurably(f vfs.File, size int64) error {
 	if err := f.Truncate(size); err != nil {
 		return err

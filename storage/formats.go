@@ -15,7 +15,7 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// This file exports what tools need to read the files of a log without opening it.
+// This file exports the parsers with which tools read a log's files directly, without calling OpenLog.
 
 // FileKind is the type of a file in a partition directory. Package dirs defines the types of the files in a data
 // directory.
@@ -44,8 +44,8 @@ type FileName struct {
 	Leftover string
 }
 
-// ParseFileName parses the name of a file in a partition directory. It returns false for an unknown name, but still
-// sets Leftover.
+// ParseFileName parses the name of a file in a partition directory. For an unknown name it returns false, but the
+// result's Leftover field is still valid.
 func ParseFileName(name string) (FileName, bool) {
 	n := FileName{Base: -1}
 	for _, suffix := range []string{suffixDeleted, suffixCleaned, suffixSwap, suffixTemp} {
@@ -86,7 +86,7 @@ type Batches struct {
 	buf []byte
 }
 
-// NewBatches returns an iterator from pos, which must be the start of a batch, up to end.
+// NewBatches returns an iterator over the batches between the file positions pos and end. A batch must start at pos.
 func NewBatches(f vfs.File, pos, end int64) *Batches { return &Batches{w: newWalker(f, pos, end)} }
 
 // Next advances to the next batch. It returns false at the end or after an error.
@@ -144,7 +144,7 @@ func DecodeTimeIndexEntry(b []byte) TimeIndexEntry {
 	return TimeIndexEntry{TimestampMillis: e.timestamp, RelativeOffset: e.rel}
 }
 
-// DecodeTxnIndexEntry decodes TxnIndexEntrySize bytes. The only version is 0.
+// DecodeTxnIndexEntry decodes TxnIndexEntrySize bytes. A valid entry has version 0.
 func DecodeTxnIndexEntry(b []byte) (t AbortedTxn, version int16) {
 	be := binary.BigEndian
 	return AbortedTxn{
@@ -156,7 +156,8 @@ func DecodeTxnIndexEntry(b []byte) (t AbortedTxn, version int16) {
 }
 
 // ProducerSnapshotEntry is one entry of a producer snapshot. A producer has one entry for each of its cached batches,
-// oldest first. The per-producer fields are only valid in its last entry.
+// oldest first. The fields that describe the producer rather than a batch, such as TxnFirstOffset, are valid only in
+// the producer's last entry.
 type ProducerSnapshotEntry struct {
 	ProducerID       int64
 	ProducerEpoch    int16
@@ -193,7 +194,7 @@ func checkSnapshot(f vfs.File) (entries int64, err error) {
 		return 0, err
 	}
 	if size < snapshotHeaderSize || size > maxSnapshotFile {
-		return 0, fmt.Errorf("%w: invalid size of %d bytes", errBadSnapshot, size)
+		return 0, fmt.Errorf("%w: %d bytes is not a valid size for a snapshot", errBadSnapshot, size)
 	}
 	var header [snapshotHeaderSize]byte
 	if err := vfs.ReadFull(f, header[:], 0); err != nil {
@@ -268,7 +269,7 @@ var ErrBadCheckpoint = errors.New("malformed checkpoint file")
 // the number of entries. One line per entry follows.
 func CheckpointLines(b []byte, limit int) ([][]byte, error) {
 	if len(b) == 0 || b[len(b)-1] != '\n' {
-		return nil, fmt.Errorf("%w: missing final newline", ErrBadCheckpoint)
+		return nil, fmt.Errorf("%w: the file doesn't end with a newline", ErrBadCheckpoint)
 	}
 	lines := bytes.Split(b[:len(b)-1], []byte("\n"))
 	if len(lines) < 2 || string(lines[0]) != "0" {
@@ -300,10 +301,10 @@ func ParseLeaderEpochs(b []byte) ([]EpochStart, error) {
 		epoch, err1 := strconv.ParseInt(string(e), 10, 32)
 		start, err2 := strconv.ParseInt(string(s), 10, 64)
 		if !ok || err1 != nil || err2 != nil || epoch < 0 || start < 0 {
-			return nil, fmt.Errorf("%w: %q", ErrBadCheckpoint, line)
+			return nil, fmt.Errorf("%w: line %q is not a leader epoch and a start offset", ErrBadCheckpoint, line)
 		}
 		if n := len(entries); n > 0 && (entries[n-1].Epoch >= int32(epoch) || entries[n-1].StartOffset > start) {
-			return nil, fmt.Errorf("%w: leader epochs don't increase at line %q", ErrBadCheckpoint, line)
+			return nil, fmt.Errorf("%w: the leader epoch or offset in line %q is out of order", ErrBadCheckpoint, line)
 		}
 		entries = append(entries, EpochStart{Epoch: int32(epoch), StartOffset: start})
 	}
@@ -319,7 +320,7 @@ type Truncation struct {
 	// were removed.
 	Bytes    int64
 	Segments int
-	// Cause is the reason for truncating the segment. It is nil if whole segments were removed.
+	// Cause is the reason for the truncation of that segment. It is nil if whole segments were removed.
 	Cause error
 	// Padding is true if only the zero padding after the log end was truncated.
 	Padding bool

@@ -37,7 +37,8 @@ type timeEntry struct {
 }
 
 // segmentIndex is an immutable view of a segment's offset and time indexes. The older entries are in the files, and the
-// latest ones are still in memory, in offTail and timeTail. Later views may share a tail's array and append to it.
+// latest ones are still in memory, in offTail and timeTail. A later segmentIndex may append to the same underlying
+// arrays.
 type segmentIndex struct {
 	offsets  int // entries in the .index file
 	times    int // entries in the .timeindex file
@@ -58,9 +59,9 @@ func (x *segmentIndex) written() *segmentIndex {
 var indexBlocks = sync.Pool{
 	New: func() any { return new([indexBlock / offsetEntrySize / 3 * 3 * offsetEntrySize]byte) }}
 
-// searchFile binary-searches a file of n entries of size bytes each for the last entry for which ok returns true. ok
-// must be true for a prefix of the entries, and false for the rest. searchFile copies the entry to out and returns its
-// index, or -1 if there is no such entry.
+// searchFile does a binary search in an index file that has n entries, each size bytes long. It looks for the last
+// entry for which ok returns true. ok must be true for a prefix of the entries, and false for the rest. searchFile
+// copies the entry to out and returns its index, or -1 if there is no such entry.
 func searchFile(f vfs.File, n, size int, out []byte, ok func(entry []byte) bool) (int, error) {
 	lo, hi := 0, n // ok is true for all entries below lo, and false from hi on
 	perBlock := indexBlock / size / 2
@@ -235,7 +236,8 @@ func (s *segment) loadIndex(h *handle) (*segmentIndex, error) {
 	return x, nil
 }
 
-// statIndexes checks the index files by their sizes, their last entries and the last few batches.
+// statIndexes checks the index files without reading them completely. It looks only at their sizes, their last entries
+// and the segment's last few batches.
 func (s *segment) statIndexes(h *handle) (*segmentIndex, error) {
 	size := s.size.Load()
 	x := &segmentIndex{lastTime: noTimestamp, onDisk: true}
@@ -276,7 +278,7 @@ func (s *segment) statIndexes(h *handle) (*segmentIndex, error) {
 			continue
 		}
 		e := decodeTimeEntry(b[:])
-		// Such an entry is left over from an index file that was preallocated with zeros and never truncated.
+		// A last entry of all zeros is left over from an index file that was preallocated with zeros and never truncated.
 		if n > entry && e.timestamp <= 0 && e.rel == 0 {
 			return nil, fmt.Errorf("%w: invalid last time index entry in segment %d", errIndexCorrupt, s.base)
 		}
@@ -316,8 +318,8 @@ func (s *segment) checkLastTime(h *handle, from, lastTime int64) error {
 // rebuildIndexes rebuilds both indexes from the batch headers. If the files can't be written, the entries stay in
 // memory. The caller holds openMu, or the segment isn't shared yet.
 func (s *segment) rebuildIndexes(h *handle, cause error) (*segmentIndex, error) {
-	s.log.logger.Warn("rebuilding the index of a segment", "partition", s.log.tp.String(), "segment", s.base, "cause",
-		cause)
+	s.log.logger.Warn("a segment's index is missing or corrupt; rebuilding the index from the log",
+		"partition", s.log.tp.String(), "segment", s.base, "cause", cause)
 	b := indexBuilder{interval: s.log.cfg.Load().IndexIntervalBytes, base: s.base,
 		maxTime: timeEntry{timestamp: noTimestamp}}
 	w := newWalker(h.log, 0, s.size.Load())
@@ -335,7 +337,8 @@ func (s *segment) rebuildIndexes(h *handle, cause error) (*segmentIndex, error) 
 		s.maxTime.Store(&largest)
 	}
 	if err := s.writeIndexes(x); err != nil {
-		s.log.logger.Warn("failed to write the rebuilt index", "partition", s.log.tp.String(), "segment", s.base, "err", err)
+		s.log.logger.Warn("failed to write the rebuilt index of a segment; keeping the index in memory",
+			"partition", s.log.tp.String(), "segment", s.base, "err", err)
 		return x, nil
 	}
 	s.closeIndexFiles()
@@ -384,7 +387,7 @@ func (b *indexBuilder) addTime() {
 	}
 }
 
-// seal adds the final time entry, which a closed segment's time index always has.
+// seal adds the last time index entry of a closed segment, which holds the segment's largest timestamp.
 func (b *indexBuilder) seal() { b.addTime() }
 
 func (b *indexBuilder) index() *segmentIndex {
@@ -417,8 +420,8 @@ func (s *segment) indexBatch(lastOffset, maxTimestamp int64, pos int64, size, in
 	s.sinceIndex += size
 }
 
-// flushIndexes writes the index entries that are only in memory. If seal is true, it first adds the final time entry of
-// a closed segment. The caller holds the log's mu.
+// flushIndexes writes the index entries that are only in memory. If seal is true, the segment is being closed, and its
+// largest timestamp is first added to the time index. The caller holds the log's mu.
 func (s *segment) flushIndexes(seal bool) error {
 	x := s.index.Load()
 	if x == nil {

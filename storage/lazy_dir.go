@@ -6,8 +6,8 @@ import (
 	"github.com/kbroker/kbroker/internal/base/held"
 )
 
-// startWithoutDir starts an empty log whose directory doesn't exist. The first write creates it (createDir), so
-// thousands of new partitions cause no disk I/O until they are used.
+// startWithoutDir starts an empty log whose directory doesn't exist. The first write creates the directory (see
+// createDir), so thousands of new partitions cause no disk I/O until they are used.
 func (l *Log) startWithoutDir(now int64) {
 	s := newSegment(l, 0)
 	s.createdMillis = now

@@ -17,8 +17,8 @@ type epochEntry struct {
 
 // leaderEpochs is a log's leader epoch cache (KIP-101). Both epochs and offsets increase from entry to entry. Writers
 // hold the log's mu and replace the slice; readers load it without a lock. The checkpoint file is synced before the
-// recovery point passes an epoch's first record, so if a crash removes an epoch from the file, recovery finds that
-// epoch again in the batches that it reads.
+// recovery point passes an epoch's first record, so an epoch that a crash removes from the file is still in the batches
+// that recovery reads.
 type leaderEpochs struct {
 	entries atomic.Pointer[[]epochEntry]
 	path    string
@@ -58,7 +58,7 @@ func (c *leaderEpochs) moved(path string) {
 // needsSync reports whether the file has to be made durable before the recovery point may advance.
 func (c *leaderEpochs) needsSync() bool { return (c.unsaved || c.unsynced) && !c.idle }
 
-// assignIdle is like assign, for an epoch without records, which begins at the log end offset.
+// assignIdle is like assign, for a new epoch that begins at the log end offset and has no records yet (see idle).
 func (c *leaderEpochs) assignIdle(epoch int32, end int64) {
 	before, idle, unsynced := c.load(), c.idle, c.unsynced
 	clean := !c.unsaved && !c.unsynced
@@ -152,7 +152,8 @@ func (c *leaderEpochs) assign(epoch int32, start int64) bool {
 	for keep > 0 && (entries[keep-1].epoch > epoch || entries[keep-1].start >= start) {
 		keep--
 	}
-	// The conflicting epochs that were removed had no records, so the existing entry for this epoch is still valid.
+	// If this epoch already has an entry, keep it. The later epochs that were just removed had no records, so the entry is
+	// still valid.
 	if keep > 0 && entries[keep-1].epoch == epoch {
 		c.set(slices.Clone(entries[:keep]))
 		return true
@@ -211,7 +212,7 @@ func (c *leaderEpochs) latest() int32 {
 	return entries[len(entries)-1].epoch
 }
 
-func (c *leaderEpochs) of(offset int64) int32 {
+func (c *leaderEpochs) epochAt(offset int64) int32 {
 	entries := c.load()
 	i := sort.Search(len(entries), func(i int) bool { return entries[i].start > offset })
 	if i == 0 {

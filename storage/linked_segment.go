@@ -10,7 +10,7 @@ import (
 const copyBuffer = 1 << 20
 
 // truncateLogFile durably truncates a segment's .log file to size. If the file has other hard links, as after kbroker
-// adopt --link, it must not be modified. The file is then replaced by a copy of its first size bytes.
+// adopt --link, it must not be modified. The file is then replaced by a copy of the part that is kept.
 func (s *segment) truncateLogFile(h *handle, size int64) error {
 	fsys, name := s.log.fs, s.path(suffixLog)
 	shared, err := vfs.HasOtherNames(fsys, name)
@@ -32,7 +32,8 @@ func (s *segment) truncateLogFile(h *handle, size int64) error {
 	return fsys.SyncDir(s.dir)
 }
 
-// copyPart copies the first size bytes of from to a new file and syncs it, but not its directory.
+// copyPart copies the beginning of a file, up to the position given by size, to a new file. It syncs the new file, but
+// not the directory.
 func copyPart(fsys vfs.FS, from vfs.File, to string, size int64) error {
 	f, err := fsys.Open(to, os.O_RDWR|os.O_CREATE|os.O_TRUNC)
 	if err != nil {

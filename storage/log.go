@@ -20,8 +20,8 @@ import (
 // Log is the log of one partition. The package comment explains which goroutines and locks use it.
 type Log struct {
 	fs vfs.FS
-	// dir is the partition's directory. It changes when the log moves to another data directory, with cleanMu, startMu,
-	// syncMu and mu held, so holding any one of them is enough to read it.
+	// dir is the partition's directory. It changes when the log moves to another data directory. The move holds cleanMu,
+	// startMu, syncMu and mu, so holding any one of these locks is enough to read dir.
 	dir          string
 	publishedDir atomic.Pointer[string] // a copy of dir, readable without a lock
 	tp           TopicPartition
@@ -78,7 +78,8 @@ type Log struct {
 	// readers yet. At other times it is noCeiling.
 	startCeiling atomic.Int64
 	// durableFirstBase is the base offset of the first segment as of the last directory sync, or -1 if unknown. A log
-	// start offset above it is recorded only in log-start-offset-checkpoint.
+	// start offset above that base offset can't be derived from the file names, and must be stored in
+	// log-start-offset-checkpoint.
 	durableFirstBase atomic.Int64
 	// pendingDeletionBytes is the total size of the files in pendingDeletions.
 	pendingDeletionBytes atomic.Int64
@@ -96,10 +97,11 @@ type Log struct {
 	dirUnsynced bool
 	// dirMissing means that the partition's directory doesn't exist yet. Changed with mu held.
 	dirMissing atomic.Bool
-	// dirCreatedChange is the sequence number that DataDir.changed returned when the log's directory was created. It must
-	// be passed to DataDir.sync, and is 0 once the directory is durable.
+	// dirCreatedChange is the sequence number that DataDir.changed returned when the log's directory was created. The next
+	// sync passes it to DataDir.sync. It is 0 once the directory's creation is durable.
 	dirCreatedChange int64
-	// Each append publishes a new view, largest timestamp and index to readers. These slabs allocate them in groups.
+	// Each append publishes a new view, largest timestamp and index to readers. These slabs allocate several such values
+	// at a time.
 	views    slab[view]
 	maxTimes slab[timeEntry]
 	indexes  slab[segmentIndex]
@@ -174,7 +176,7 @@ type OpenOptions struct {
 	FirstDirty int64
 	// StoredID is the topic ID in partition.metadata, or zero if the caller hasn't read it.
 	StoredID TopicID
-	// LazyDir means that the log is new, and that its first write creates the directory.
+	// LazyDir defers creating the log's directory until the first write. It may only be set for a new log.
 	LazyDir bool
 
 	// DataDir is the log's data directory. If it is nil, the log shares no state with others.
@@ -188,7 +190,8 @@ type OpenOptions struct {
 	Canceled func() bool
 	// OnTruncation is called for each truncation during recovery. It may be nil.
 	OnTruncation func(Truncation)
-	// OnMoveMark is called if the directory has the file FileMoveMark. It may be nil.
+	// OnMoveMark is called if the directory has the file FileMoveMark, which marks the destination of a completed move. It
+	// may be nil.
 	OnMoveMark func()
 }
 
@@ -265,7 +268,7 @@ func (l *Log) LatestEpoch() int32 { return l.epochs.latest() }
 
 // EpochOf returns the leader epoch of the record at offset, or -1 if unknown. For the log end offset it is the latest
 // epoch.
-func (l *Log) EpochOf(offset int64) int32 { return l.epochs.of(offset) }
+func (l *Log) EpochOf(offset int64) int32 { return l.epochs.epochAt(offset) }
 
 // EndOffsetForEpoch returns the largest epoch that isn't above e, and its end offset (LOFF-13, LOFF-14).
 func (l *Log) EndOffsetForEpoch(e int32) EpochEnd { return l.epochs.endOffset(e, l.LogEndOffset()) }
@@ -289,8 +292,9 @@ func (l *Log) Producers() []ProducerInfo {
 	return l.producers.list()
 }
 
-// TxnPoint reports whether the producer has an open transaction with that epoch in this log. The caller must pass the
-// returned point as LeaderAppend.Verified when it appends the transactional batch.
+// TxnPoint reports whether the producer has an open transaction with that epoch in this log. It also returns the
+// producer's current state in the log, which the caller must pass as LeaderAppend.Verified when it appends the
+// transactional batch.
 //
 // sequence is the batch's base sequence, or batch.NoSequence. For a producer without state in the log, TxnPoint
 // remembers the lowest sequence number that it was given. This keeps the producer's batches in order: if the first
@@ -305,8 +309,8 @@ func (l *Log) TxnPoint(producerID int64, epoch int16, sequence int32) (point Txn
 	return p.point(), p != nil && p.epoch == epoch && p.txnFirstOffset >= 0
 }
 
-// jitter returns a deterministic per-segment delay below limit (segment.jitter.ms). It spreads out the rolls of logs
-// that were created at the same time.
+// jitter returns a deterministic per-segment delay below limit (segment.jitter.ms). It keeps logs that were created at
+// the same time from all rolling their segments at the same time.
 func (l *Log) jitter(base, limit int64) int64 {
 	if limit <= 0 {
 		return 0
@@ -364,8 +368,9 @@ func (s *segment) readFirstMillis() {
 	}
 }
 
-// roll closes the active segment and starts a new one at base. base is the log end offset, unless the next batch's
-// offsets would overflow a relative offset. After an error the log is unchanged. The caller holds mu.
+// roll closes the active segment and starts a new one at base. base is normally the log end offset. It is the next
+// batch's base offset if that batch is too far ahead for the 32-bit relative offsets of an index. After an error the
+// log is unchanged. The caller holds mu.
 func (l *Log) roll(now, base int64) error {
 	held.Check(&l.mu)
 	v := l.view.Load()
@@ -434,8 +439,8 @@ func (l *Log) indexOf(s *segment) (*segmentIndex, error) {
 	return s.loadIndex(h)
 }
 
-// Snapshot writes a producer snapshot, so that recovery after a crash has less to read. It does nothing unless the log
-// is durable up to its end.
+// Snapshot writes a producer snapshot, so that recovery after a crash has less to read. It does nothing if the log has
+// unsynced records.
 func (l *Log) Snapshot() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -462,9 +467,9 @@ func (l *Log) saveSnapshot() error {
 	})
 }
 
-// Close syncs the log, writes the state that is needed to start without recovery, and closes each file once its readers
-// have finished. If the log is offline, Close closes it and returns the error that took it offline. Further calls do
-// nothing.
+// Close syncs the log, and writes the indexes, leader epochs and producer snapshot that the next startup needs in order
+// to skip recovery. Each file is closed once its readers have finished. If the log is offline, Close closes it and
+// returns the error that took it offline. Further calls do nothing.
 func (l *Log) Close(now int64) error {
 	err := l.close(now)
 	l.awaitCleaning()
@@ -530,7 +535,8 @@ func (l *Log) closeFiles() {
 	}
 }
 
-// Discard closes the log without flushing it. Afterwards no file in the directory is written, so it can be renamed.
+// Discard closes the log without flushing it. After Discard returns, the log writes no more files, so its directory can
+// be renamed.
 func (l *Log) Discard() {
 	defer l.awaitCleaning()
 	l.startMu.Lock()

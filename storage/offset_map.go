@@ -7,9 +7,9 @@ import (
 
 // OffsetMap maps each key in a section of a log to its latest offset. It stores 88 bits of each key's hash, so its
 // memory use is bounded and independent of key length. With n keys, the probability of a collision is n²/2⁸⁹. For the
-// eight million keys that fit into the default log.cleaner.dedupe.buffer.size, that is one in 10¹³ compactions. Each
-// map has its own random seeds, so a client can't choose keys that collide. Kafka's SkimpyOffsetMap uses 24 bytes per
-// key; this map uses 16.
+// eight million keys that fit into the default log.cleaner.dedupe.buffer.size, that is one collision in 10¹³
+// compactions. Each map has its own random seeds, so a client can't choose keys that collide. Kafka's SkimpyOffsetMap
+// uses 24 bytes per key; this map uses 16.
 //
 // The map is an open-addressing hash table that starts small and doubles up to its maximum size, so small logs need
 // little memory. A third of the memory limit is reserved for the old table during a resize. A map isn't safe for
@@ -27,8 +27,9 @@ type OffsetMap struct {
 	max   int // capacity of the largest table
 }
 
-// mapSlot is one entry. low has the low 64 bits of the hash, which determine the slot. rest has 24 more bits of the
-// hash and, in its low 40 bits, the offset relative to the map's base, plus one. rest is 0 in an empty slot.
+// mapSlot is one entry. The field low has 64 bits of the hash, which determine the slot. The field rest has 24 more
+// bits of the hash in its high bits. Its low 40 bits are the offset minus the map's base, plus one, so that rest is 0
+// only in an empty slot.
 type mapSlot struct{ low, rest uint64 }
 
 const (
@@ -43,7 +44,7 @@ const (
 )
 
 // NewOffsetMap returns a map that uses at most maxBytes of memory, and is full when the fraction of used slots reaches
-// loadFactor. It holds at least a few hundred keys.
+// loadFactor. However small maxBytes is, the map has at least offsetMapMinSlots slots.
 func NewOffsetMap(maxBytes int64, loadFactor float64) *OffsetMap {
 	slots := max(maxBytes/offsetMapSlotBytes*2/3, offsetMapMinSlots)
 	first, doublings := slots, 0

@@ -11,8 +11,8 @@ import (
 )
 
 // checkTopicID compares the topic ID in partition.metadata with id, and rewrites the file if it is missing or corrupt.
-// If the caller has already read the file, it passes the ID from the file as the parameter known; otherwise it passes
-// zero.
+// The parameter known is the ID from the file if the caller has already read it, and zero otherwise. The parameter has
+// says whether the file exists.
 func (l *Log) checkTopicID(id, known TopicID, has bool) error {
 	if has && known != (TopicID{}) && (id == known || id == (TopicID{})) {
 		return nil
@@ -65,7 +65,7 @@ func ParsePartitionMetadata(b []byte) (TopicID, error) {
 	version, rest, _ := strings.Cut(strings.TrimRight(string(b), "\n"), "\n")
 	text, ok := strings.CutPrefix(rest, "topic_id: ")
 	if version != "version: 0" || !ok {
-		return TopicID{}, fmt.Errorf("%w: %q", ErrBadCheckpoint, b)
+		return TopicID{}, fmt.Errorf("%w: expected version 0 and a topic_id, but found %q", ErrBadCheckpoint, b)
 	}
 	return ParseID(text)
 }
@@ -73,11 +73,11 @@ func ParsePartitionMetadata(b []byte) (TopicID, error) {
 // FormatID formats the ID of a topic, directory or cluster as Kafka's files and tools do.
 func FormatID(id TopicID) string { return base64.RawURLEncoding.EncodeToString(id[:]) }
 
-// ParseID parses what FormatID returns.
+// ParseID parses an ID in the format of FormatID.
 func ParseID(s string) (id TopicID, err error) {
 	b, err := base64.RawURLEncoding.DecodeString(s)
 	if err != nil || len(b) != len(id) {
-		return id, fmt.Errorf("%w: %q is not a topic ID", ErrBadCheckpoint, s)
+		return id, fmt.Errorf("%w: %q is not a valid base64-encoded UUID", ErrBadCheckpoint, s)
 	}
 	copy(id[:], b)
 	return id, nil

@@ -1,17 +1,18 @@
 package storage
 
 // A log retains a producer's state for producer.id.expiration.ms after its last batch (rule IDEM-11 in kafka-rules.md).
-// If there are many producers, for example because an application creates a new producer for each record, the log
-// evicts the least recently active ones sooner, because their state is only needed while they may still retry a batch.
-// Neither the leader nor a follower rejects a batch because its producer was evicted. Both evict producers in the order
-// of their last batches in the log.
+// A log can have very many producers, for example if an application creates a new producer for each record. The log
+// then evicts the least recently active ones sooner. This is safe once they can no longer retry a batch. Neither the
+// leader nor a follower rejects a batch because its producer was evicted. Both evict producers in the order of their
+// last batches in the log.
 
 const (
-	// retryMillis is how long a producer may retry a batch that wasn't acknowledged: 2 minutes in the Java client and 5 in
-	// librdkafka (delivery.timeout.ms).
+	// retryMillis is how long a producer is assumed to retry a batch that wasn't acknowledged. The default
+	// delivery.timeout.ms is 2 minutes in the Java client and 5 minutes in librdkafka.
 	retryMillis = 5 * 60 * 1000
-	// hardLimitFactor times maxProducers is the hard limit on the number of producers in a log. Above it, the least
-	// recently active producers are evicted even if they were active within retryMillis.
+	// hardLimitFactor determines the hard limit on the number of producers in a log, which is hardLimitFactor *
+	// maxProducers. Above that limit, the least recently active producers are evicted even if they were active within
+	// retryMillis.
 	hardLimitFactor = 10
 	// evictionBatch is the maximum number of producers to evict while the append lock is held.
 	evictionBatch = 10_000
@@ -60,10 +61,11 @@ func (s *producerState) touch(p *producer, now int64) {
 	}
 }
 
-// expire evicts up to limit producers, least recently active first. It returns false if no more can be evicted.
+// expire evicts expired producers, least recently active first, and at most limit of them. It returns false if no more
+// can be evicted.
 func (s *producerState) expire(now int64, limit int) (more bool) {
 	for range limit {
-		if !s.expires(now) {
+		if !s.canEvictOldest(now) {
 			return false
 		}
 		p := s.idle.oldest
@@ -73,8 +75,8 @@ func (s *producerState) expire(now int64, limit int) (more bool) {
 	return true
 }
 
-// expires reports whether the least recently active producer can be evicted.
-func (s *producerState) expires(now int64) bool {
+// canEvictOldest reports whether the least recently active producer can be evicted.
+func (s *producerState) canEvictOldest(now int64) bool {
 	p := s.idle.oldest
 	if p == nil {
 		return false
@@ -104,7 +106,7 @@ func (l *Log) ExpireProducers(now int64) (evicted int) {
 func (l *Log) ProducersExpired(now int64) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.producers.expires(now)
+	return l.producers.canEvictOldest(now)
 }
 
 // SetProducerExpiry changes producer.id.expiration.ms for an open log. A value of 0 selects Kafka's default of one day.

@@ -21,7 +21,8 @@ func (l *Log) loadProducers(clean bool, recoveryPoint, now int64) error {
 		return err
 	}
 	l.producers.load(l.fs, l.dir, v.segments[0].base, v.leo, now, func(offset int64, err error) {
-		l.logger.Warn("ignoring an unusable producer snapshot", "partition", l.name, "offset", offset, "cause", err)
+		l.logger.Warn("ignoring an unusable producer snapshot; rebuilding the producer state from the log",
+			"partition", l.name, "offset", offset, "cause", err)
 	})
 	rebuilt := false
 	if !clean && l.hasAborted.Load() {
@@ -50,7 +51,8 @@ func (l *Log) loadProducers(clean bool, recoveryPoint, now int64) error {
 	return err
 }
 
-// replayProducers applies the batches from the offset that the producer state has reached up to the log end offset.
+// replayProducers brings the producer state up to the log end offset, by applying the batches that the state doesn't
+// include yet.
 func (l *Log) replayProducers(v *view, now int64, aborted func(s *segment, t AbortedTxn)) error {
 	p := &l.producers
 	if p.end >= v.leo {
@@ -136,8 +138,9 @@ func (s *segment) replaceTxns(txns []AbortedTxn) error {
 	return vfs.WriteFile(s.log.fs, s.path(suffixTxns), appendTxnEntries(nil, txns), true)
 }
 
-// rebuildTxnIndexes rebuilds all transaction indexes from the log. A corrupt index stays in place until it is replaced:
-// if it were removed first, a crash would leave no sign that it must be rebuilt. The caller holds mu.
+// rebuildTxnIndexes rebuilds all transaction indexes from the log. A corrupt index file stays in place until its
+// replacement is written. If it were removed first, it would look like a segment without aborted transactions after a
+// crash. The caller holds mu.
 func (l *Log) rebuildTxnIndexes(cause error) error {
 	held.Check(&l.mu)
 	l.logger.Warn("rebuilding the transaction indexes from the log", "partition", l.name, "cause", cause)

@@ -26,9 +26,9 @@ const (
 var errBadSnapshot = errors.New("malformed producer snapshot")
 
 // encode returns a snapshot in Kafka's format: version int16, CRC-32C uint32 of the rest, and an array of entries.
-// Kafka writes only a producer's last batch. kbroker also writes the older batches of the deduplication window, as
-// separate entries before that of the last batch. Kafka's reader uses the last entry of a producer. kbroker uses all of
-// them, so the window survives a restart.
+// Kafka writes only a producer's last batch. kbroker also writes the older cached batches (see dedupWindow), as
+// separate entries before the entry for the last batch. Kafka reads only a producer's last entry. kbroker reads all of
+// them, so it still detects duplicates of those batches after a restart.
 func (s *producerState) encode() []byte {
 	n := 0
 	for _, p := range s.producers {
@@ -76,7 +76,7 @@ func (p *producer) encode(b []byte) []byte {
 // timer of each producer restarts at now, because a snapshot contains only producers that hadn't expired.
 func (s *producerState) decode(b []byte, end, now int64) error {
 	if len(b) < snapshotHeaderSize {
-		return fmt.Errorf("%w: invalid size of %d bytes", errBadSnapshot, len(b))
+		return fmt.Errorf("%w: %d bytes is not a valid size for a snapshot", errBadSnapshot, len(b))
 	}
 	be := binary.BigEndian
 	if v := be.Uint16(b); v != snapshotVersion {
@@ -137,8 +137,9 @@ func (s *producerState) decode(b []byte, end, now int64) error {
 	return nil
 }
 
-// save writes a snapshot at the current end offset, unless one exists. It then removes older snapshots, except the
-// latest keptSnapshots and those at a segment's base offset (isBase), which truncation and recovery need.
+// save writes a snapshot at the current end offset, unless one exists. It then removes old snapshots. It keeps the most
+// recent ones (see keptSnapshots), and those at a segment's base offset (isBase), because truncation and recovery need
+// them.
 func (s *producerState) save(fsys vfs.FS, dir string, isBase func(offset int64) bool) error {
 	if s.end == 0 && len(s.producers) == 0 || slices.Contains(s.snapshots, s.end) {
 		return nil

@@ -10,9 +10,9 @@ import (
 	"github.com/kbroker/kbroker/storage/batch"
 )
 
-// dedupWindow is the number of batches whose metadata is cached for each producer. If a producer retries one of these
-// batches, the retry is acknowledged but not appended (rule IDEM-03 in kafka-rules.md). Clients have at most this many
-// batches in flight.
+// dedupWindow is the number of batches whose metadata is cached for each producer. If a producer resends one of these
+// batches, the duplicate is acknowledged but not appended (rule IDEM-03 in kafka-rules.md). An idempotent producer has
+// at most this many batches in flight per partition.
 const dedupWindow = 5
 
 // batchMetadata is the cached metadata of a producer's batch (Kafka's BatchMetadata).
@@ -31,9 +31,9 @@ func (b batchMetadata) firstSequence() int32 {
 	return math.MaxInt32 - (b.delta - b.lastSequence) + 1
 }
 
-// TxnPoint captures a producer's state in a log at the start of transaction verification. The subsequent append may
-// open a transaction in this log only if the state is unchanged, which proves that no marker was written in between
-// (TXN-20; Kafka's VerificationStateEntry).
+// TxnPoint captures a producer's state in a log before the broker asks the transaction coordinator to verify that the
+// partition is part of the transaction. The subsequent append may open a transaction in this log only if the state is
+// unchanged, which proves that no marker was written in between (TXN-20; Kafka's VerificationStateEntry).
 type TxnPoint struct {
 	epoch  int16
 	marker int64 // offset after the producer's last marker, or 0 if none since startup
@@ -116,11 +116,12 @@ type producerState struct {
 	expiryMillis int64
 	producers    map[int64]*producer
 	idle         idleProducers
-	// open are the transactions without a marker. unreplicated are those whose marker isn't below the high watermark yet.
-	// Both are sorted by first offset.
+	// The list open has the transactions without a marker. The list unreplicated has those whose marker isn't below the
+	// high watermark yet. Both are sorted by first offset.
 	open, unreplicated []openTxn
-	// expected has the lowest sequence seen for each producer that has no records in this log yet. The sequences come from
-	// batches that are being verified with the transaction coordinator, or that the client must retry.
+	// expected maps producer IDs to the lowest sequence number seen, for each producer that has no records in this log
+	// yet. These numbers come from batches that are being verified with the transaction coordinator, or that were rejected
+	// with a retriable error. Batches with higher numbers are rejected, so that they can't overtake the first batch.
 	expected map[int64]expectedSequence
 	// end is the offset after the last batch that was applied.
 	end int64
@@ -156,8 +157,8 @@ func (s *producerState) publish() {
 	s.hasUnstable.Store(len(s.unreplicated) > 0)
 }
 
-// expectedSequence is the lowest sequence that a producer has sent in a given epoch, while none of its batches has been
-// appended yet.
+// expectedSequence is the sequence number that a producer's first batch in the log must not exceed. It is the lowest
+// number that the producer has sent in that epoch.
 type expectedSequence struct {
 	epoch    int16
 	sequence int32
@@ -208,7 +209,8 @@ func (s *producerState) check(r *LeaderAppend, h *batch.Header, m *marker, offse
 				ErrOutOfOrderSequence, h.ProducerID, offset, s.tp, h.BaseSequence, e.sequence)
 		}
 		if h.IsTransactional() && s.atHardLimit(len(s.open)) {
-			return fmt.Errorf("%w: partition %v has %d open transactions", ErrTooManyProducers, s.tp, len(s.open))
+			return fmt.Errorf("%w: partition %v has %d open transactions, which is the limit", ErrTooManyProducers,
+				s.tp, len(s.open))
 		}
 		return nil
 	}

@@ -12,10 +12,10 @@ import (
 func noRelease() {}
 
 // Read returns whole batches from one segment, starting with the first batch that ends at or after offset, and ending
-// before upTo. Their total size is at most maxBytes, but with atLeastOne the first batch is returned even if it is
-// larger. The chunks reference the stored bytes without copying them, and stay valid until Release. An empty result has
-// no chunks. ErrOffsetOutOfRange means that offset is below the log start offset or beyond the log end offset (rules
-// FETCH-01, FETCH-03 to FETCH-06, FETCH-13 and FETCH-33 in kafka-rules.md).
+// before upTo. Their total size is at most maxBytes, except that if atLeastOne is set, the first batch is returned even
+// if it is larger. The chunks reference the stored bytes without copying them, and stay valid until Release. An empty
+// result has no chunks. ErrOffsetOutOfRange means that offset is below the log start offset or beyond the log end
+// offset (rules FETCH-01, FETCH-03 to FETCH-06, FETCH-13 and FETCH-33 in kafka-rules.md).
 //
 // To continue without skipping records, read at Records.Next. If upTo lies within a batch, that batch isn't returned
 // and Next is upTo; a read at that offset returns the whole batch.
@@ -51,8 +51,8 @@ func (l *Log) withView(fn func(v *view) error) error {
 		if v != l.view.Load() && (errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrClosed)) {
 			continue
 		}
-		// After a truncation that failed halfway, the view references removed files. That doesn't mean that the directory has
-		// failed.
+		// After a truncation that failed halfway, the view references removed files. The log is then already offline, and the
+		// read error must not be reported as a failure of the data directory.
 		if l.Err() == nil && errors.Is(err, ErrStorage) && DiskFailed(err) {
 			l.dataDir.Load().failed(err)
 		}
@@ -71,7 +71,7 @@ func (l *Log) read(v *view, offset, upTo, maxBytes int64, atLeastOne bool) (Reco
 	if offset >= upTo || maxBytes <= 0 && !atLeastOne {
 		return empty, nil
 	}
-	// If all batches of a segment are before offset, because of a gap at its end, continue with the next segment.
+	// The offset may lie in an offset gap at the end of a segment. In that case, continue with the next segment.
 	for i := v.floor(offset); i < len(v.segments) && v.segments[i].base < upTo; i++ {
 		r, err := l.readSegment(v, i, offset, upTo, max(maxBytes, 0), atLeastOne)
 		if err != nil {
@@ -137,7 +137,7 @@ func (l *Log) readFrom(s *segment, h *handle, size, end, offset, upTo, maxBytes 
 	}
 	bounded := limit-pos > maxBytes
 	if bounded {
-		if known := s.hints.bounded(pos, maxBytes); known != nil && known.end <= limit &&
+		if known := s.hints.findBounded(pos, maxBytes); known != nil && known.end <= limit &&
 			(atLeastOne || known.end-pos <= maxBytes) {
 			limit, next = known.end, known.nextOffset
 		} else if limit, next, err = s.lastWithin(h, size, pos, limit, maxBytes, atLeastOne); err != nil {
@@ -229,7 +229,7 @@ func (s *segment) lastWithin(h *handle, size, pos, limit, maxBytes int64, atLeas
 }
 
 // withIndex calls fn with the segment's index. If the index doesn't match the .log file, it calls fn again with a
-// rebuilt index. If that fails too, it calls fn with an empty index, so that fn walks every batch.
+// rebuilt index. If that fails too, it calls fn with an empty index, so that fn scans the segment from its start.
 func (s *segment) withIndex(h *handle, fn func(x *segmentIndex) error) error {
 	x, err := s.loadIndex(h)
 	if err != nil {

@@ -43,7 +43,7 @@ func (l *Log) recoverSegment(s *segment, recoveryPoint int64, last bool) (next, 
 		case !ok:
 			bad = fmt.Errorf("%w: wrong checksum", ErrInvalidBatch)
 		case w.header.BaseOffset < next:
-			bad = fmt.Errorf("%w: base offset %d is not greater than the previous offset %d", ErrInvalidBatch,
+			bad = fmt.Errorf("%w: base offset %d is not above the previous batch's last offset %d", ErrInvalidBatch,
 				w.header.BaseOffset, next-1)
 		case w.header.LastOffset()-s.base > MaxRelativeOffset:
 			bad = fmt.Errorf("%w: offset %d is too far from the segment's base offset", ErrInvalidBatch, w.header.LastOffset())
@@ -59,20 +59,20 @@ func (l *Log) recoverSegment(s *segment, recoveryPoint int64, last bool) (next, 
 		return 0, 0, false, err
 	}
 	if w.err != nil {
-		ahead := false
+		isPadding := false
 		if last && errors.Is(w.err, ErrZeroedBatch) {
-			if ahead, err = EndsWithZeroPadding(h.log, w.pos, size); err != nil {
+			if isPadding, err = EndsWithZeroPadding(h.log, w.pos, size); err != nil {
 				return 0, 0, false, err
 			}
 		}
-		truncated = !ahead
+		truncated = !isPadding
 		if truncated {
 			l.logger.Warn("truncating the log after its last valid batch", "partition", l.name, "segment", s.base,
 				"position", w.pos,
 				"offset", next, "bytes", size-w.pos, "cause", w.err)
 		}
 		l.reportTruncation(Truncation{Segment: s.base, Position: w.pos, Offset: next, Bytes: size - w.pos, Cause: w.err,
-			Padding: ahead})
+			Padding: isPadding})
 		if err := s.truncateLogFile(h, w.pos); err != nil {
 			return 0, 0, false, err
 		}
@@ -96,10 +96,10 @@ func (l *Log) recoverSegment(s *segment, recoveryPoint int64, last bool) (next, 
 // MaxRelativeOffset is the largest distance of an offset from its segment's base offset.
 const MaxRelativeOffset = 1<<31 - 1
 
-// trustedStart returns the byte position where recovery of a segment begins. That is the position of the last indexed
-// batch below the recovery point, provided that the indexes are intact and the batch is at the indexed position.
-// trustedStart copies the index entries before that batch into b. lastTrusted is the batch's base offset, or -1 if
-// recovery begins at the start of the segment.
+// trustedStart returns the file position at which recovery of a segment begins. That is the position of the last
+// indexed batch below the recovery point, provided that the indexes are intact and the batch is at the indexed
+// position. trustedStart copies the index entries before that batch into b. lastTrusted is the batch's base offset, or
+// -1 if recovery begins at the start of the segment.
 func (l *Log) trustedStart(s *segment, h *handle, size, recoveryPoint int64, b *indexBuilder) (from,
 	lastTrusted int64) {
 	if recoveryPoint <= s.base || size == 0 {

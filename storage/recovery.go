@@ -56,8 +56,10 @@ func OpenLog(fsys vfs.FS, dir string, tp TopicPartition, id TopicID, cfg LogConf
 			err = fmt.Errorf("%w: %w", ErrNoSpace, err)
 		}
 		if isInvalidBatch(err) {
-			// Truncating here would drop the durable records that follow, so leave that decision to the operator.
-			err = fmt.Errorf("%w: corruption below the recovery point: %w", ErrCorruptMessage, err)
+			// Truncating the log at the corrupt batch would also drop the durable records after it, so leave that decision to
+			// the operator.
+			err = fmt.Errorf("%w: corruption below the recovery point (run kbroker log verify for details): %w",
+				ErrCorruptMessage, err)
 		}
 		return nil, fmt.Errorf("opening the log of %v in %s: %w", tp, dir, err)
 	}
@@ -83,8 +85,8 @@ type dirListing struct {
 	marked                          bool // the directory contains moveMark
 }
 
-// list reads the directory, finishes interrupted swaps of segments, and removes leftover files.
-func (l *Log) list() (dirListing, error) {
+// listAndTidyDir reads the directory, finishes interrupted swaps of segments, and removes leftover files.
+func (l *Log) listAndTidyDir() (dirListing, error) {
 	var f dirListing
 	entries, err := l.fs.ReadDir(l.dir)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -162,7 +164,7 @@ func (l *Log) load(id TopicID, o *OpenOptions) error {
 		l.startWithoutDir(o.NowMillis)
 		return nil
 	}
-	f, err := l.list()
+	f, err := l.listAndTidyDir()
 	if err != nil {
 		return err
 	}
@@ -229,8 +231,8 @@ func (l *Log) load(id TopicID, o *OpenOptions) error {
 	v.size = v.active().size.Load()
 	v.start = max(o.LogStart, v.segments[0].base)
 	if v.start > v.leo {
-		// The log start offset was durable, but the records before it weren't. The offsets of those records must not be
-		// reused.
+		// The log start offset was durable, but some records before it weren't, and were lost in the crash. Restart the log
+		// at the log start offset, so that their offsets aren't reused.
 		l.logger.Warn("log end offset is below the log start offset; resetting the log", "partition", l.name, "end", v.leo,
 			"start",
 			v.start)
@@ -351,9 +353,10 @@ func (l *Log) recover(v *view, recoveryPoint int64, indexed []int64, gaps bool) 
 		if last {
 			break
 		}
-		// A gap between segments normally means data loss. There are two exceptions. Kafka's compaction leaves gaps
-		// (kbroker's doesn't), so if the recovery point is unknown, a gap in the compacted section is accepted. And if a
-		// batch's offsets were too large for the previous segment's index, the append started a new segment at that batch.
+		// A gap between segments normally means data loss. There are two exceptions. First, Kafka's compaction leaves gaps
+		// (kbroker's doesn't), so if the recovery point is unknown, a gap in the compacted section is accepted. Second, if a
+		// batch's offsets are too large for 32-bit relative offsets, prepareAppend starts a new segment at that batch's base
+		// offset, which also leaves a gap.
 		compacted := !known && l.cfg.Load().Compact && v.segments[i+1].base <= l.firstDirty.Load()
 		gap := next != v.segments[i+1].base && !gaps && !compacted && v.segments[i+1].base-s.base <= MaxRelativeOffset
 		if gap && !truncated {
@@ -425,7 +428,7 @@ func (l *Log) loadEpochs(has bool, from int64) error {
 	}
 	missing := errors.Is(err, fs.ErrNotExist)
 	if err == nil && len(l.epochs.load()) == 0 && v.leo > v.start {
-		missing, err = true, fmt.Errorf("%w: no entries", ErrBadCheckpoint)
+		missing, err = true, fmt.Errorf("%w: the file lists no leader epochs, but the log has records", ErrBadCheckpoint)
 	}
 	if err != nil {
 		if !errors.Is(err, ErrBadCheckpoint) && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, vfs.ErrTooLarge) {
@@ -434,7 +437,7 @@ func (l *Log) loadEpochs(has bool, from int64) error {
 		if v.leo == v.segments[0].base {
 			return nil
 		}
-		// If nothing in the log was durable, the file wasn't either, so its absence is normal.
+		// Don't warn about a missing file if the log was never synced, because the file wasn't durable then either.
 		if !missing || l.durable.Load() > v.segments[0].base {
 			l.logger.Warn("rebuilding the leader epoch checkpoint from the log", "partition", l.name, "cause", err)
 		}
@@ -462,7 +465,7 @@ func (l *Log) loadEpochs(has bool, from int64) error {
 		// Correct the epochs wherever they disagree with the batch. The checkpoint file may list epochs whose records were
 		// truncated, and epochs that never had any records.
 		if base := max(h.BaseOffset, v.start); h.LastOffset() >= base && h.LeaderEpoch >= 0 &&
-			(l.epochs.of(base) != h.LeaderEpoch || l.epochs.of(h.LastOffset()) != h.LeaderEpoch) {
+			(l.epochs.epochAt(base) != h.LeaderEpoch || l.epochs.epochAt(h.LastOffset()) != h.LeaderEpoch) {
 			l.epochs.assign(h.LeaderEpoch, base)
 		}
 		return nil

@@ -87,8 +87,8 @@ func (l *Log) segmentsBeyond(now, highWatermark, maxMillis, maxBytes int64) (int
 	if maxMillis >= 0 {
 		if err := next(func(i int) (bool, error) {
 			largest, err := l.maxTimestampMillis(v, i)
-			// Kafka deletes one millisecond later, but a test that advances the clock by exactly the retention time expects the
-			// records to be gone.
+			// Kafka compares with > and so deletes one millisecond later. kbroker uses >=, because a test that advances the
+			// clock by exactly the retention time expects the records to be gone.
 			return now-largest >= maxMillis, err
 		}); err != nil {
 			return 0, err
@@ -159,15 +159,15 @@ func (l *Log) maxTimeEntry(v *view, i int) (timeEntry, error) {
 	return largest, nil
 }
 
-// dropOldest deletes the n oldest segments; the log must have more than n. Their files are removed after dueMillis. The
-// log start offset advances only after the files have been renamed and the directory synced, so a log start offset that
-// a reader has seen survives a crash. Until then, readers look for the files under both names. The caller holds startMu
-// and mu; mu is released while the directory is synced.
+// dropOldest deletes the n oldest segments; at least one segment must remain. Their files are removed once the time
+// dueMillis is reached. The log start offset advances only after the files have been renamed and the directory synced,
+// so a log start offset that a reader has seen survives a crash. While the files are being renamed and synced, readers
+// look for the files under both names. The caller holds startMu and mu; mu is released while the directory is synced.
 func (l *Log) dropOldest(n int, dueMillis int64) (segments int, bytes int64, err error) {
 	v := l.view.Load()
 	first := v.segments[n].base
-	// After the deletion, the snapshot at the next segment's base offset is the only record of producers that appear only
-	// in the deleted segments, so it must be durable.
+	// After the deletion, the snapshot at the next segment's base offset is the only trace of producers whose batches were
+	// all in the deleted segments. That snapshot must therefore be durable.
 	if err := l.producers.syncSnapshot(l.fs, l.dir, first); err != nil {
 		return 0, 0, l.fail("deleting a segment", err)
 	}
@@ -200,8 +200,8 @@ func (l *Log) dropOldest(n int, dueMillis int64) (segments int, bytes int64, err
 	return segments, bytes, nil
 }
 
-// publishStart makes a durable log start offset visible to readers. It also removes from the log all segments before
-// the one whose base offset is kept. The caller holds mu.
+// publishStart makes a durable log start offset visible to readers. The parameter kept is the base offset of the first
+// segment to keep; all earlier segments are removed from the log. The caller holds mu.
 func (l *Log) publishStart(start, kept, dueMillis int64) (segments int, bytes int64, err error) {
 	held.Check(&l.mu)
 	v := l.view.Load()
@@ -311,10 +311,10 @@ func (l *Log) RemoveDeleted(now int64) error {
 	return l.removeScheduled(now)
 }
 
-// AdvanceLogStart advances the log start offset to offset (DREC-02, -04, -05). Readers see the new value once it is
-// durable. A lower offset changes nothing; an offset beyond the log end offset fails with ErrOffsetOutOfRange. Segments
-// below the new log start offset are deleted by the next retention run, or immediately if the disk is too full to write
-// the checkpoint.
+// AdvanceLogStart advances the log start offset to offset (rules DREC-02, DREC-04 and DREC-05). Readers see the new
+// value once it is durable. A lower offset changes nothing; an offset beyond the log end offset fails with
+// ErrOffsetOutOfRange. Segments below the new log start offset are deleted by the next retention run, or immediately if
+// the disk is too full to write the checkpoint.
 func (l *Log) AdvanceLogStart(offset int64) error {
 	l.startMu.Lock()
 	defer l.startMu.Unlock()

@@ -21,7 +21,7 @@ type segment struct {
 	// size is the number of bytes of batches in the .log file. It grows until the segment is closed. Readers of the active
 	// segment use the size in their view instead.
 	size atomic.Int64
-	// handle is the open .log file; nil while it is closed.
+	// handle holds the segment's open files. It is nil while the files aren't open.
 	handle atomic.Pointer[handle]
 	openMu sync.Mutex
 	// index is the part of the offset and time indexes that is in memory, or nil if it hasn't been loaded yet.
@@ -37,11 +37,11 @@ type segment struct {
 	unconfirmedRange [2]int64
 	// synced is the position up to which this process has made the file durable. Guarded by syncMu.
 	synced int64
-	// dropped means that the last sync ran out of space, so the operating system may have discarded the unwritten bytes.
-	// Guarded by syncMu.
-	dropped bool
+	// syncDroppedData means that the last sync ran out of space, so the operating system may have discarded the unwritten
+	// bytes. Guarded by syncMu.
+	syncDroppedData bool
 	// syncAgainMillis is the earliest time at which an append may retry a sync that ran out of space, or 0 if no retry is
-	// pending. It is only used in the active segment.
+	// pending. Only the active segment's value is used.
 	syncAgainMillis atomic.Int64
 	// deleted means that the files were renamed or removed.
 	deleted atomic.Bool
@@ -63,11 +63,11 @@ type segment struct {
 	// if the batch hasn't been read yet or has no timestamp.
 	firstMillis int64
 	// createdMillis is the segment's creation time or, after a restart, the modification time of its .log file. It
-	// determines the segment's age if there is no firstMillis.
+	// determines the segment's age if firstMillis is noTimestamp.
 	createdMillis int64
 	// sinceIndex is how many bytes were appended since the last entry of the offset index.
 	sinceIndex int
-	// txns are the transaction index entries that aren't written to the file yet.
+	// txns holds the transaction index entries that haven't been written to the file yet.
 	txns []AbortedTxn
 	// txnsUnsynced means that the transaction index file has entries that aren't synced yet.
 	txnsUnsynced bool
@@ -88,8 +88,8 @@ func (s *segment) path(suffix string) string { return s.dir + "/" + offsetFile(s
 type handle struct {
 	log  vfs.File
 	refs atomic.Int32
-	// used is set whenever a reference is taken, and cleared by the file cache. The cache doesn't close files that have
-	// been used since it last cleared the flag.
+	// used is the reference bit for FileCache's eviction. It is set whenever a reference is taken. If the cache finds it
+	// set, the cache clears it and leaves the files open.
 	used atomic.Bool
 
 	mu           sync.Mutex
@@ -264,7 +264,7 @@ func (hs *hints) position(offset int64) (int64, bool) {
 	return 0, false
 }
 
-func (hs *hints) bounded(pos, maxBytes int64) *hint {
+func (hs *hints) findBounded(pos, maxBytes int64) *hint {
 	for i := range hs.ring {
 		if h := hs.ring[i].Load(); h != nil && h.bounded && h.pos == pos && h.maxBytes == maxBytes {
 			return h

@@ -13,14 +13,17 @@ import (
 //
 //  1. All files of the new segment are durable and have the suffix .cleaned. After a crash the next startup removes
 //     them.
-//  2. The indexes get the suffix .swap instead, and the directory is synced; then the same for the .log. From here on
-//     the new segment is valid, and after a crash the next startup completes the steps below. If a crash left the
-//     indexes with .swap but not the .log, the next startup removes them like .cleaned files.
+//  2. The indexes are renamed from .cleaned to .swap, and the directory is synced. Then the .log is renamed in the same
+//     way, and the directory is synced again. From here on the new segment is valid, and after a crash the next startup
+//     completes the steps below. If a crash happens after the indexes are renamed but before the .log is, the next
+//     startup removes all of the new files.
 //  3. The old segments' files get the suffix .deleted, and the directory is synced.
-//  4. The indexes get their final names, and the directory is synced; then the .log does.
+//  4. The indexes get their final names, and the directory is synced. Then the .log gets its final name, and the
+//     directory is synced again.
 //
 // A .swap file replaces all segments whose base offset lies within the file's offset range. The new segment must
-// therefore end where the old segments did: the last batch of the old segments is always kept, empty if necessary.
+// therefore end where the old segments did: the last batch of the old segments is always kept, as an empty batch if all
+// its records were removed.
 
 // errSegmentsGone means that segments were deleted or truncated while they were being cleaned.
 var errSegmentsGone = fmt.Errorf("%w: segments were deleted or truncated during compaction", ErrCleaningAborted)
@@ -28,8 +31,9 @@ var errSegmentsGone = fmt.Errorf("%w: segments were deleted or truncated during 
 var indexSuffixes = [...]string{suffixIndex, suffixTimes, suffixTxns}
 
 // swapIn replaces the old segments with the cleaned segment s, whose files are open and have the suffix .cleaned. If
-// Log.truncationSeq no longer equals truncationSeq, it does nothing and returns errSegmentsGone. Any other error leaves
-// the log unchanged if it occurs before step 2 is complete, and takes the log offline if it occurs after that.
+// the log was truncated since the compaction started (see Log.truncationSeq), it does nothing and returns
+// errSegmentsGone. Any other error leaves the log unchanged if it occurs before step 2 is complete, and takes the log
+// offline if it occurs after that.
 func (l *Log) swapIn(s *segment, old []*segment, txns []AbortedTxn, now, truncationSeq int64) error {
 	l.startMu.Lock()
 	defer l.startMu.Unlock()
@@ -68,8 +72,8 @@ func (l *Log) swapIn(s *segment, old []*segment, txns []AbortedTxn, now, truncat
 	return nil
 }
 
-// indexOfSegments returns the index in the view at which old begins. It returns -1 if the view doesn't have these
-// segments consecutively, before the active one.
+// indexOfSegments returns the index of old[0] in the view's segments. It returns -1 unless all the old segments are
+// still in the view, consecutive and closed.
 func indexOfSegments(v *view, old []*segment) int {
 	at := v.floor(old[0].base)
 	if at+len(old) >= len(v.segments) {
@@ -86,7 +90,7 @@ func indexOfSegments(v *view, old []*segment) int {
 // finishSwap publishes the new segment to readers, and performs steps 3 and 4 of the procedure at the top of this file.
 // The caller holds startMu and syncMu.
 func (l *Log) finishSwap(s *segment, old []*segment, txns []AbortedTxn, now int64, at int) error {
-	// Until the files have their final names, the segment is read through the handle that it was written with.
+	// The segment's files can't be reopened until they have their final names. Hold a reference to keep them open.
 	h := s.handle.Load()
 	h.ref()
 	defer h.unref()

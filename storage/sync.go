@@ -17,7 +17,7 @@ func (l *Log) Sync() error {
 	return l.sync(true)
 }
 
-// SyncClosed makes the closed segments durable, as Kafka flushes a segment after a roll.
+// SyncClosed makes the closed segments durable. It corresponds to the flush that Kafka does after rolling a segment.
 func (l *Log) SyncClosed() error {
 	l.syncMu.Lock()
 	defer l.syncMu.Unlock()
@@ -103,7 +103,8 @@ func (l *Log) syncSmallFiles(segments []*segment, dir *bool) error {
 	return nil
 }
 
-// takeDirty returns the segments that have unsynced bytes, and marks them as synced.
+// takeDirty returns the segments that have unsynced bytes, and clears their dirty flags. The caller must sync them or
+// set the flags again.
 func takeDirty(segments []*segment) (dirty []*segment) {
 	for _, s := range segments {
 		if s.dirty.Swap(false) {
@@ -129,7 +130,7 @@ const unsyncedRetryMillis = 1000
 
 // syncError returns the error to report for a failed sync. The parameter rest lists the segments that weren't synced.
 // If the cause was a lack of space, the log stays online, but rejects appends until a sync succeeds, so that no batch
-// follows bytes that may be lost. The caller holds mu.
+// is written after bytes that the file system may have dropped. The caller holds mu.
 func (l *Log) syncError(rest []*segment, err error) error {
 	held.Check(&l.mu)
 	if !vfs.NoSpaceToSync(err) && !vfs.NoSpace(err) {
@@ -155,14 +156,15 @@ func (l *Log) retrySync() error {
 func (s *segment) sync() error {
 	h, err := s.acquire()
 	if err != nil {
-		// The segment was deleted. On a full disk, its files are removed without being renamed first.
+		// A deleted segment needs no sync. Its files may be gone before s.deleted is set, because on a full disk they are
+		// removed instead of renamed.
 		if s.deleted.Load() || s.wasRenamedForDeletion(err) {
 			return nil
 		}
 		return err
 	}
 	defer h.unref()
-	if s.dropped {
+	if s.syncDroppedData {
 		if s.unconfirmedRange[0] >= s.unconfirmedRange[1] {
 			s.unconfirmedRange[0] = s.synced
 		}
@@ -173,10 +175,10 @@ func (s *segment) sync() error {
 		err = h.log.Sync()
 	}
 	if err != nil {
-		s.dropped = vfs.NoSpaceToSync(err) || vfs.NoSpace(err)
+		s.syncDroppedData = vfs.NoSpaceToSync(err) || vfs.NoSpace(err)
 		return err
 	}
-	s.synced, s.unconfirmedRange, s.dropped = end, [2]int64{}, false
+	s.synced, s.unconfirmedRange, s.syncDroppedData = end, [2]int64{}, false
 	s.padding.syncs.Add(1)
 	return nil
 }
@@ -184,16 +186,17 @@ func (s *segment) sync() error {
 // errDropped means that the file system lost records after it had accepted the write.
 var errDropped = errors.New("the file system ran out of space and dropped records that were written but not yet synced")
 
-// rewriteUnconfirmed rewrites the segment's unconfirmed byte range. After a failed sync, the kernel marks pages as
-// clean even though they never reached the disk. These pages can usually still be read, but a later sync skips them. If
-// the kernel may have discarded some of them (s.dropped), all batches in the range are verified first.
+// rewriteUnconfirmed reads the bytes in s.unconfirmedRange and writes them back, so that the next sync includes them.
+// After a failed sync, the kernel marks pages as clean even though they never reached the disk. These pages can usually
+// still be read, but a later sync skips them. If the kernel may have discarded some of them (s.syncDroppedData), all
+// batches in the range are verified first.
 func (s *segment) rewriteUnconfirmed(h *handle) error {
 	from, end := s.unconfirmedRange[0], min(s.unconfirmedRange[1], s.size.Load())
 	if from >= end {
 		return nil
 	}
 	b := make([]byte, min(end-from, recoverBuffer))
-	if s.dropped {
+	if s.syncDroppedData {
 		w := newWalker(h.log, from, end)
 		defer w.close()
 		for w.next() {

@@ -6,8 +6,8 @@ import "golang.org/x/sync/errgroup"
 const concurrentSyncs = 16
 
 // SyncLogs makes logs durable with a single call to syncAll, which must sync their whole file system and report whether
-// it succeeded. SyncLogs first writes the state that Close would write, so that Close has nothing left to sync. Logs
-// that SyncLogs skips or fails to sync are synced by Close.
+// it succeeded. SyncLogs first writes the indexes, leader epochs and producer snapshots, so that Log.Close has nothing
+// left to write or sync. Logs that SyncLogs skips or fails to sync are synced by Close.
 func SyncLogs(logs []*Log, syncAll func() bool) {
 	var g errgroup.Group
 	g.SetLimit(concurrentSyncs)
@@ -40,8 +40,8 @@ type pendingSync struct {
 	dirCreated int64
 }
 
-// beginSync writes the state that is needed to start without recovery, and records what must be synced. It returns nil
-// if there is nothing to sync, or after an error, which Close reports later.
+// beginSync writes the files that Close would write, and records which files must be synced. It returns nil if there is
+// nothing to sync, or after an error, which Close reports later.
 func beginSync(l *Log) *pendingSync {
 	l.syncMu.Lock()
 	l.mu.Lock()
@@ -67,15 +67,16 @@ func beginSync(l *Log) *pendingSync {
 	return p
 }
 
-// write writes what Close would write, and rewrites the bytes that an earlier process may not have made durable (see
-// rewriteUnconfirmed). It returns false on failure. The caller holds the log's syncMu and mu.
+// write writes the log's indexes, leader epochs and producer snapshot. It also rewrites the bytes that an earlier
+// process may not have made durable (see rewriteUnconfirmed). It returns false on failure. The caller holds the log's
+// syncMu and mu.
 func (p *pendingSync) write() bool {
 	l := p.log
 	if p.view.active().flushIndexes(p.view.size > 0) != nil || l.epochs.save(l.fs) != nil || l.saveSnapshot() != nil {
 		return false
 	}
 	for _, s := range p.view.segments {
-		if s.renamingForDeletion.Load() || s.dropped || s.flushTxns() != nil {
+		if s.renamingForDeletion.Load() || s.syncDroppedData || s.flushTxns() != nil {
 			return false
 		}
 		if !s.dirty.Load() || s.unconfirmedRange[0] >= s.unconfirmedRange[1] {

@@ -17,7 +17,8 @@ type SegmentInfo struct {
 	// Base is the first offset, and End is the offset after the last record.
 	Base, End int64
 	Bytes     int64
-	// NewestMillis is the largest timestamp of the whole segment, or its creation time if it has none.
+	// NewestMillis is the largest timestamp of the whole segment, or the segment's creation time if its records have no
+	// timestamps.
 	NewestMillis int64
 	Active       bool
 }
@@ -66,8 +67,8 @@ func (l *Log) segmentInfo(v *view, i int, from int64) (info SegmentInfo, err err
 // RetainLocal is the equivalent of ApplyRetention for a tiered log. It applies local.retention.ms and
 // local.retention.bytes, but deletes a segment only if all its records are in remote storage or below the log start
 // offset. The parameter copied is the offset up to which the log is in remote storage. If all closed segments can be
-// deleted and the active segment also exceeds the local retention, RetainLocal rolls the active segment so that it can
-// be copied.
+// deleted and the active segment also exceeds the local retention, RetainLocal rolls the active segment so that its
+// records can be copied to remote storage.
 func (l *Log) RetainLocal(now, highWatermark, copied int64) (deletedSegments int, err error) {
 	l.startMu.Lock()
 	defer l.startMu.Unlock()
@@ -130,8 +131,8 @@ func (l *Log) trimEpochs(start int64) {
 	}
 }
 
-// ForgetEpochsBefore removes the leader epochs of a tiered log below start, which is the log start offset including the
-// remote segments.
+// ForgetEpochsBefore removes a tiered log's leader epochs below the given offset. The caller passes the log start
+// offset of the whole log, including its remote segments.
 func (l *Log) ForgetEpochsBefore(start int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -169,7 +170,7 @@ const resumeStateVersion = 1
 const resumeEpochSize = 4 + 8
 
 // ErrBadResumeState means that the bytes aren't a valid ResumeState.
-var ErrBadResumeState = errors.New("malformed producer and leader epoch state")
+var ErrBadResumeState = errors.New("the producer state or leader epochs of a remote segment are malformed")
 
 // Encode returns the state as bytes.
 func (s ResumeState) Encode() []byte {
@@ -192,7 +193,7 @@ func DecodeResumeState(b []byte) (ResumeState, error) {
 	for b = b[5:]; n > 0; n, b = n-1, b[resumeEpochSize:] {
 		e := EpochStart{Epoch: int32(binary.BigEndian.Uint32(b)), StartOffset: int64(binary.BigEndian.Uint64(b[4:]))}
 		if e.Epoch <= previous.Epoch || e.StartOffset <= previous.StartOffset {
-			return ResumeState{}, fmt.Errorf("%w: leader epochs out of order", ErrBadResumeState)
+			return ResumeState{}, fmt.Errorf("%w: the leader epochs are not in ascending order", ErrBadResumeState)
 		}
 		s.Epochs, previous = append(s.Epochs, e), e
 	}
@@ -259,8 +260,8 @@ func (l *Log) producersAt(v *view, offset int64) ([]byte, error) {
 	return b, nil
 }
 
-// keepSnapshot stores a rebuilt producer snapshot, so that the snapshot for the next segment can be rebuilt from that
-// segment alone. It does nothing if the log was truncated since truncationSeq was loaded.
+// keepSnapshot stores a rebuilt producer snapshot, so that rebuilding the next snapshot requires reading only one more
+// segment. It does nothing if the log was truncated since truncationSeq was loaded.
 func (l *Log) keepSnapshot(offset int64, snapshot []byte, truncationSeq int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -274,8 +275,8 @@ func (l *Log) keepSnapshot(offset int64, snapshot []byte, truncationSeq int64) {
 }
 
 // ResetTo is like Reset, for a log whose earlier records are in remote storage. It restores the leader epochs and
-// producer state of those records, and makes both durable before it returns. The leader epochs are written last, so if
-// they are missing after a crash, the producer state may also be missing.
+// producer state of those records, and makes both durable before it returns. The leader epochs are written last. If
+// they are present after a crash, the producer state is therefore present too.
 func (l *Log) ResetTo(offset int64, state ResumeState) error {
 	l.startMu.Lock()
 	defer l.startMu.Unlock()

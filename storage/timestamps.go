@@ -9,8 +9,8 @@ import (
 // timestampNotFound is the result if no record matches.
 var timestampNotFound = TimestampOffset{Offset: -1, TimestampMillis: -1, LeaderEpoch: -1}
 
-// errFound ends a walk early.
-var errFound = errors.New("found")
+// errFound is returned by a callback to stop iterating over batches or records. It isn't a failure.
+var errFound = errors.New("the search stopped at a match")
 
 // OffsetForTimestamp returns the first record at or after the log start offset whose timestamp is at least
 // timestampMillis. It also searches within compressed batches. Timestamps need not be monotonic. If there is no such
@@ -89,8 +89,8 @@ func (l *Log) firstAtOrAfter(v *view, i int, timestampMillis int64) (TimestampOf
 	return found, w.err
 }
 
-// firstRecord returns the first record of the walker's batch that matches. Its offset is derived from the record's
-// offset delta, which the client chose if the batch is uncompressed.
+// firstRecord returns the first record of the walker's batch that matches. The returned offset is computed from the
+// record's offset delta. As in Kafka, that delta is whatever the client sent if the batch is uncompressed.
 func (l *Log) firstRecord(w *walker, fits func(timestamp, offset int64) bool) (TimestampOffset, error) {
 	found := timestampNotFound
 	b, err := w.batch()
@@ -98,7 +98,7 @@ func (l *Log) firstRecord(w *walker, fits func(timestamp, offset int64) bool) (T
 		return found, err
 	}
 	h := &w.header
-	// A leader accepted the batch, so it may be decompressed regardless of the topic's current limits.
+	// The topic's current size limits don't apply to the decompression, because a leader has already accepted the batch.
 	err = batch.EachRecord(b, batch.DefaultMaxDecompressedBytes, func(i int, r batch.Record) error {
 		offset := h.BaseOffset + int64(r.OffsetDelta)
 		if ts := h.Timestamp(r); fits(ts, offset) {
@@ -114,8 +114,8 @@ func (l *Log) firstRecord(w *walker, fits func(timestamp, offset int64) bool) (T
 }
 
 // MaxTimestamp returns the first record with the log's largest timestamp. Offset is -1 if the log has no timestamps, or
-// if that record isn't below upTo (LOFF-05). As in Kafka, records below the log start offset are considered until their
-// segment is deleted.
+// if that record isn't below upTo (LOFF-05). As in Kafka, the result can be a record below the log start offset, if its
+// segment hasn't been deleted yet.
 func (l *Log) MaxTimestamp(upTo int64) (found TimestampOffset, err error) {
 	err = l.withView(func(v *view) error {
 		found, err = l.maxTimestamp(v, upTo)

@@ -10,9 +10,9 @@ import (
 )
 
 // TruncateTo removes all records from offset on, including the whole batch that contains offset. If offset is at or
-// beyond the log end offset, it only removes leader epochs without records. If no readable record would remain, the log
-// is emptied and restarts at its log start offset, or at offset if that is lower. The high watermark is lowered to the
-// new log end offset.
+// beyond the log end offset, it only removes leader epochs without records. If no record at or after the log start
+// offset would remain, the log is emptied and restarts at its log start offset, or at offset if that is lower. The high
+// watermark is lowered to the new log end offset.
 func (l *Log) TruncateTo(offset int64) error {
 	l.startMu.Lock()
 	defer l.startMu.Unlock()
@@ -46,7 +46,7 @@ func (l *Log) TruncateTo(offset int64) error {
 		return l.failStop("truncating", err)
 	}
 	l.needsTruncation = false
-	// Because of an offset gap before the truncated batch, the log now ends below its log start offset.
+	// If there was an offset gap before the first removed batch, the log may now end below its log start offset.
 	if l.view.Load().leo < v.start {
 		return l.restartAndCheckpoint(v.start)
 	}
@@ -92,7 +92,7 @@ func (l *Log) lowerOffsets(end int64) error {
 	if err := l.lowerHighWatermark(end); err != nil {
 		return fmt.Errorf("writing the high watermark: %w", err)
 	}
-	if err := l.lowerDurable(end); err != nil {
+	if err := l.lowerRecoveryPoint(end); err != nil {
 		return fmt.Errorf("writing the recovery point: %w", err)
 	}
 	if err := l.lowerFirstDirty(end); err != nil {
@@ -101,9 +101,9 @@ func (l *Log) lowerOffsets(end int64) error {
 	return nil
 }
 
-// lowerDurable lowers the recovery point, durably, before records above offset are replaced. Otherwise recovery after a
-// crash would trust the new records without checking them.
-func (l *Log) lowerDurable(offset int64) error {
+// lowerRecoveryPoint lowers the recovery point, durably, before records above offset are replaced. Otherwise recovery
+// after a crash would trust the new records without checking them.
+func (l *Log) lowerRecoveryPoint(offset int64) error {
 	if l.durable.Load() <= offset {
 		return nil
 	}
@@ -157,7 +157,7 @@ func (l *Log) syncRemovals() error {
 }
 
 // truncate removes all records from offset on, and aborts a running compaction. offset must be the base offset of a
-// batch other than the first. The caller holds mu.
+// batch, and that batch must not be the first of the log. The caller holds mu.
 func (l *Log) truncate(v *view, offset int64) error {
 	held.Check(&l.mu)
 	l.truncationSeq.Add(1)
@@ -189,14 +189,14 @@ func (l *Log) truncate(v *view, offset int64) error {
 	if err != nil {
 		return err
 	}
-	// Readers may still be using the old segment value, whose cached positions (hints) may lie in the truncated part.
-	// Continue with a new segment value for the same files.
+	// Readers may still be using the old segment struct, whose cached file positions (hints) may lie in the truncated
+	// part. Create a new struct for the same files.
 	s := newSegment(l, old.base)
 	s.createdMillis = old.createdMillis
 	s.size.Store(pos)
 	s.dirty.Store(true)
 	s.unconfirmedRange = [2]int64{min(old.unconfirmedRange[0], pos), min(old.unconfirmedRange[1], pos)}
-	s.synced, s.dropped = min(old.synced, pos), old.dropped
+	s.synced, s.syncDroppedData = min(old.synced, pos), old.syncDroppedData
 	s.syncAgainMillis.Store(v.active().syncAgainMillis.Load())
 	if err := old.truncateLogFile(h, pos); err != nil {
 		return err
@@ -261,10 +261,12 @@ func (l *Log) truncateProducers(v *view, now int64) error {
 		}
 	}
 	// Readers keep the old last stable offset until the new one is known. Otherwise consumers that fetch from this
-	// follower could read open transactions. After an error the log is offline, and the rebuilding flag stays set.
+	// follower could read records of open transactions. After an error the log is offline, and the rebuilding flag stays
+	// set.
 	l.producers.rebuilding = true
 	l.producers.load(l.fs, l.dir, v.segments[0].base, v.leo, now, func(offset int64, err error) {
-		l.logger.Warn("ignoring an unusable producer snapshot", "partition", l.name, "offset", offset, "cause", err)
+		l.logger.Warn("ignoring an unusable producer snapshot; rebuilding the producer state from the log",
+			"partition", l.name, "offset", offset, "cause", err)
 	})
 	if err := l.replayProducers(v, now, func(*segment, AbortedTxn) {}); err != nil {
 		return err
@@ -301,7 +303,7 @@ func (l *Log) restartAndCheckpoint(offset int64) error {
 	if err := l.saveResetOffset(offset); err != nil {
 		return l.fail("writing the log start offset", err)
 	}
-	if err := l.lowerDurable(min(offset, l.view.Load().segments[0].base)); err != nil {
+	if err := l.lowerRecoveryPoint(min(offset, l.view.Load().segments[0].base)); err != nil {
 		return l.fail("writing the recovery point", err)
 	}
 	if err := l.lowerFirstDirty(0); err != nil {

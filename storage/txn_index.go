@@ -37,8 +37,8 @@ func appendTxnEntries(dst []byte, txns []AbortedTxn) []byte {
 // txnBlock is how many entries of a transaction index are read at a time.
 const txnBlock = 1024
 
-// readTxns returns the entries of a segment's transaction index file, or nil if there is no file. It stops at the first
-// invalid entry, so memory is only allocated for valid entries.
+// readTxns returns the entries of a segment's transaction index file, or nil if there is no file. It fails at the first
+// invalid entry, so a large corrupt file doesn't cause a large allocation.
 func (s *segment) readTxns() ([]AbortedTxn, error) {
 	if now := s.swapTxns.Load(); now != nil {
 		return slices.Clone(*now), nil
@@ -103,7 +103,7 @@ func (s *segment) flushTxns() error {
 // AbortedTxns lists the aborted transactions that overlap the offset range [from, upTo), in the order of their markers,
 // like Kafka's UnifiedLog.collectAbortedTransactions. ErrOffsetOutOfRange means that the segment that held the start of
 // the range has been deleted, along with its transaction index. A caller that has read records from that segment must
-// not deliver them.
+// not deliver them, because it can't tell which of them were aborted.
 func (l *Log) AbortedTxns(from, upTo int64) ([]AbortedTxn, error) {
 	txns, err := l.abortedTxns(from, upTo)
 	if errors.Is(err, errTxnIndexCorrupt) {
@@ -148,7 +148,8 @@ func (l *Log) collectAborted(from, upTo int64) (found []AbortedTxn, changed bool
 	if !l.hasAborted.Load() {
 		return []AbortedTxn{}, false, nil
 	}
-	// Buffered entries are guarded by mu. Only logs with aborted transactions pay for this lock.
+	// Reading the buffered entries requires mu. Logs without aborted transactions have returned above, without taking the
+	// lock.
 	l.mu.Lock()
 	v := l.view.Load()
 	active := v.active()

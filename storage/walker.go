@@ -12,7 +12,8 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// These errors describe data that isn't a valid batch. Recovery truncates the log at the first such error, and logs it.
+// These errors describe data that isn't a valid batch. Recovery truncates the log at the first such data, and logs a
+// warning with the error.
 var (
 	ErrTornBatch    = errors.New("torn batch: the file ends in the middle of a batch")
 	ErrZeroedBatch  = errors.New("zeroed batch: the file has zeros where a batch should begin")
@@ -88,8 +89,8 @@ func (w *walker) next() bool {
 	return true
 }
 
-// retry rereads the file after next has found no valid batch, because a running broker may have written one since the
-// walker filled its buffer.
+// retry rereads the file after next has found no valid batch, because a running broker may have written a batch there
+// since the walker filled its buffer.
 func (w *walker) retry() bool {
 	if !isInvalidBatch(w.err) || w.bufPos == w.pos {
 		return false

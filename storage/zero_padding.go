@@ -15,8 +15,8 @@ const (
 	paddingStep = 64 << 10
 	// maxZeroPadding is the maximum number of zero bytes after a file's last batch.
 	maxZeroPadding = 2 * paddingStep
-	// maxPaddedAppend is the size of the largest append that triggers zero padding. Larger appends are slow to sync
-	// anyway.
+	// maxPaddedAppend is the size of the largest append that triggers zero padding. For larger appends, padding saves
+	// little, because the sync takes long anyway.
 	maxPaddedAppend = paddingStep / 4
 	// A segment is padded only if it is synced at least frequentSyncCount times within frequentSyncMillis.
 	frequentSyncCount  = 32
@@ -34,7 +34,7 @@ type zeroPadding struct {
 	syncs atomic.Int64 // number of times the file was synced
 	end   int64        // position where the padding ends, or 0 if there is no padding
 	// Syncs are counted in time windows. The current window started at sinceMillis, when the sync count was sinceSyncs.
-	// often records whether the file was synced frequently in the previous window.
+	// The field often records whether the file was synced frequently in the previous window.
 	sinceMillis, sinceSyncs int64
 	often                   bool
 	noSpace                 bool // padding failed for lack of space
@@ -80,8 +80,8 @@ func (l *Log) writeZeroPadding(s *segment, h *handle, parts [][]byte) {
 	a.end = end
 }
 
-// truncateZeroPadding removes the padding before the segment is rolled. The truncation is synced, because recovery may
-// trust the size of any segment but the last. The caller holds mu.
+// truncateZeroPadding removes the padding before the segment is rolled. The truncation is synced, because recovery
+// expects padding only in the last segment. The caller holds mu.
 func (l *Log) truncateZeroPadding(s *segment) error {
 	held.Check(&l.mu)
 	if s.padding.end == 0 {
@@ -101,8 +101,8 @@ func (l *Log) truncateZeroPadding(s *segment) error {
 }
 
 // EndsWithZeroPadding reports whether a .log file of size bytes contains only zero padding from pos on. The caller must
-// have found zeros at pos. A running broker may have overwritten some of the padding with batches since then; the
-// result is still true in that case.
+// have found zeros at pos. If a running broker has overwritten some of the padding with batches since then, the
+// function still returns true.
 func EndsWithZeroPadding(f vfs.File, pos, size int64) (bool, error) {
 	if size%diskPage != 0 || size-pos > maxZeroPadding {
 		return false, nil

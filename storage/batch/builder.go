@@ -55,8 +55,8 @@ func (b *Builder) SetTransactional() *Builder { b.h.Attributes |= attrTransactio
 // SetControl makes the batch a control batch.
 func (b *Builder) SetControl() *Builder { b.h.Attributes |= attrControl; return b }
 
-// SetCodec sets the compression codec and level. The codec must be Valid. DefaultLevel selects the codec's default
-// level.
+// SetCodec sets the compression codec and level. The codec must be one for which Codec.Valid is true. DefaultLevel
+// selects the codec's default level.
 func (b *Builder) SetCodec(codec Codec, level int) *Builder {
 	b.codec, b.level = codec, level
 	return b

@@ -4,8 +4,8 @@ import (
 	"encoding/binary"
 )
 
-// KeyedRecord holds the record fields that the log cleaner needs. Key points into the bytes that the record was read
-// from.
+// KeyedRecord holds those fields of a record that log compaction needs. Key points into the bytes that the record was
+// read from.
 type KeyedRecord struct {
 	// Start and End are the record's position in the bytes that it was read from.
 	Start, End     int
@@ -15,14 +15,14 @@ type KeyedRecord struct {
 	Key []byte
 	// Tombstone means that the value is null.
 	Tombstone bool
-	// key is the position of the record's key length field. The bytes from that field to the end of the record don't
-	// depend on the batch header, so they can be copied unchanged into a rewritten batch.
+	// The unexported field key is the position of the record's key length. The bytes from that position to the end of the
+	// record don't depend on the batch header, so they can be copied unchanged into a rewritten batch.
 	key int
 }
 
-// Next reads the record at position pos of records, which must be uncompressed and have a verified checksum. It
-// allocates nothing and skips fields that the cleaner doesn't need, such as headers. ErrInvalidRecord means that there
-// is no valid record at pos.
+// Next reads the record at position pos of records. The records must be uncompressed, and the caller must have verified
+// their batch's checksum. It allocates nothing and skips fields that the cleaner doesn't need, such as headers.
+// ErrInvalidRecord means that there is no valid record at pos.
 func (r *KeyedRecord) Next(records []byte, pos int) error {
 	r.Start = pos
 	size, n := varint32At(records, pos)

@@ -78,7 +78,8 @@ var (
 )
 
 const (
-	// DefaultMaxDecompressedBytes is Kafka's default of max.decompressed.message.bytes. It means no limit.
+	// DefaultMaxDecompressedBytes is Kafka's default of max.decompressed.message.bytes. In practice, this value means no
+	// limit.
 	DefaultMaxDecompressedBytes = 2147483639
 
 	// maxDecompressedRatio and minDecompressedBytes determine decompressedLimit.
@@ -87,10 +88,10 @@ const (
 )
 
 // decompressedLimit returns the maximum decompressed size of a batch's records during validation. The limit is the
-// largest of three values: maxDecompressedRatio times the batch's size, minDecompressedBytes, and twice the topic's
-// max.message.bytes. This accepts legitimate batches regardless of their compression ratio, and still bounds the work
-// per batch. If max.decompressed.message.bytes is set to a higher value, that value is the limit. Kafka has no
-// per-batch limit: it applies that config to individual records, and the default is unlimited.
+// largest of three values: the batch's size multiplied by maxDecompressedRatio, the constant minDecompressedBytes, and
+// twice the topic's max.message.bytes. This accepts legitimate batches regardless of their compression ratio, and still
+// bounds the work per batch. If the topic sets max.decompressed.message.bytes to a value above all three, that value is
+// the limit. Kafka has no per-batch limit: it applies that config to individual records, and the default is unlimited.
 func decompressedLimit(batchBytes, maxMessageBytes, maxDecompressedBytes int) int {
 	limit := max(maxDecompressedRatio*batchBytes, minDecompressedBytes, 2*maxMessageBytes)
 	if maxDecompressedBytes < DefaultMaxDecompressedBytes {

@@ -182,7 +182,8 @@ func (r *snappyReader) unpack(block []byte) error {
 		return tooManyBytes(r.limit)
 	}
 	r.left -= size
-	// Use the strict decoder, so that data that only this library can decode never gets into a log.
+	// Use the strict decoder. The lenient one also accepts this library's extensions of snappy, which consumers can't
+	// decode.
 	out, err := snappy.DecodeStrict(r.buf[:0], block)
 	if err != nil {
 		return err
@@ -214,7 +215,8 @@ type zstdReader struct {
 	z   *zstd.Decoder
 }
 
-// bytesReader is a bytes.Reader with no method but Read, so that the zstd decoder can't consume all bytes in one call.
+// bytesReader hides all methods of a bytes.Reader except Read. The zstd decoder then has to stream the input, and can't
+// decompress all of it in one step.
 type bytesReader struct{ r bytes.Reader }
 
 func (r *bytesReader) Read(p []byte) (int, error) { return r.r.Read(p) }
@@ -296,7 +298,7 @@ func openLargeZstd(src []byte, h *zstd.Header, limit int) (decompressor, error) 
 	if h.HasCheckSum {
 		flags |= zstdChecksumFlag
 	}
-	// A window as large as the limit is enough, because larger content is rejected anyway.
+	// The window needn't be larger than the limit on the decompressed size, because larger content is rejected anyway.
 	windowLog := min(max(bits.Len(uint(limit)), minZstdWindowLog), maxZstdWindowLog)
 	frame := append([]byte(zstdMagic), flags, byte(windowLog-minZstdWindowLog)<<3)
 	frame = append(frame, src[h.HeaderSize:]...)

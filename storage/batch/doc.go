@@ -20,17 +20,17 @@
 //	57  number of records      int32
 //	61  records                compressed as one block if there is a codec
 //
-// A record begins with a varint of its length. Then come attributes int8, timestamp delta varlong, offset delta varint,
-// key and value (each a varint of its length, -1 for null, and the bytes), a varint of the number of headers, and each
-// header's key and value in the same form. Varints are zig-zag encoded. The checksum doesn't cover base offset and
-// leader epoch, so a leader can set them in place.
+// A record begins with a varint of its length. It continues with the attributes (int8), the timestamp delta (varlong),
+// the offset delta (varint), the key, the value, the number of headers (varint), and each header's key and value. Each
+// key and value is a varint length, -1 for null, followed by the bytes. Varints are zig-zag encoded. The checksum
+// doesn't cover the base offset and the leader epoch, so a leader can set them in place.
 //
 // # Invariants
 //
 // The package has no state except pools of compressors, decompressors and buffers. All functions may be called from any
 // goroutine. They don't modify a batch unless that is documented. Memory and time are bounded: decompression stops at a
-// limit that the caller sets (see decompressedLimit), and memory grows with the bytes produced, not with the size that
-// a header declares.
+// limit that the caller sets (see decompressedLimit), and memory use grows with the bytes that are actually
+// decompressed, not with the size that a header declares.
 //
 // Message sets of magic 0 and 1 are never stored. legacy.go converts them for old clients.
 package batch

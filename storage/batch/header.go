@@ -51,7 +51,7 @@ const (
 )
 
 // ErrShort means that the data is shorter than a batch header, or shorter than the header's length field specifies.
-var ErrShort = errors.New("batch: too few bytes")
+var ErrShort = errors.New("the record batch is truncated")
 
 // TimestampType is the source of a batch's timestamps.
 type TimestampType int8

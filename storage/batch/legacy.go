@@ -7,8 +7,8 @@ import (
 	"slices"
 )
 
-// Clients from before Kafka 0.11 send and expect message sets of magic 0 or 1. These are converted by the request
-// handlers and never stored. A message set is a sequence of messages:
+// Clients from before Kafka 0.11 send and expect message sets of magic 0 or 1. The request handlers convert them to and
+// from batches, so message sets are never stored. A message set is a sequence of messages:
 //
 //	 0  offset      int64
 //	 8  length      int32   bytes that follow this field
@@ -60,7 +60,7 @@ func parseLegacy(b []byte) (legacyMessage, error) {
 	}
 	for _, field := range []*[]byte{&m.key, &m.value} {
 		if len(rest) < 4 {
-			return m, fmt.Errorf("%w: a message is too short", ErrCorrupt)
+			return m, fmt.Errorf("%w: a message ends before its key or value length", ErrCorrupt)
 		}
 		n := int(int32(binary.BigEndian.Uint32(rest)))
 		rest = rest[4:]
@@ -144,8 +144,8 @@ func appendWrapped(builder *Builder, wrapper legacyMessage) error {
 	})
 }
 
-// lz4DescriptorStart is the position of the first byte that the header checksum of an lz4 frame covers. With magic 0,
-// clients incorrectly compute the checksum from the frame's first byte (KIP-57).
+// lz4DescriptorStart is the position of the first byte that the header checksum of an lz4 frame covers. Clients that
+// use magic 0 have a bug: their checksum starts at the frame's first byte instead (KIP-57).
 const lz4DescriptorStart = 4
 
 // setLZ4Checksum recomputes a frame's header checksum over the header bytes from position start onward.

@@ -2,8 +2,8 @@ package batch
 
 import "fmt"
 
-// Batch is exactly one complete batch of magic 2, as the client sent it. Only Parse creates a Batch, so other code
-// doesn't have to check for truncation or for a second batch. Validate checks the header and the records.
+// Batch is exactly one complete batch of magic 2, as the client sent it. Only Parse creates a Batch, so code that
+// receives one can rely on that. Its header and records are unchecked until Validate is called.
 type Batch struct {
 	Header
 	bytes []byte // the encoded batch, starting with the header
@@ -12,10 +12,10 @@ type Batch struct {
 // Bytes returns the whole batch, as a subslice of the bytes passed to Parse.
 func (b Batch) Bytes() []byte { return b.bytes }
 
-// Parse returns the batch in records, which must contain exactly one (Kafka's ProduceRequest.validateRecords). If a
-// second batch follows, Parse returns the first batch together with the error; for any other error it returns an empty
-// Batch. A truncated second batch is ignored, as in Kafka. The error is an *Error only in the cases where Kafka sends
-// the error message to the client.
+// Parse returns the batch in records. It is an error if records doesn't contain exactly one batch (Kafka's
+// ProduceRequest.validateRecords). If a second batch follows, Parse returns the first batch together with the error;
+// for any other error it returns an empty Batch. A truncated second batch is ignored, as in Kafka. The error has the
+// type *Error if Kafka would send its message to the client, and is a plain error otherwise.
 func Parse(records []byte) (Batch, error) {
 	b, rest, ok, err := Split(records)
 	switch {

@@ -2,13 +2,14 @@ package batch
 
 import "encoding/binary"
 
-// PrefixSize is the length of the prefix that CommonPrefix compares: a magic byte and a schema ID.
+// PrefixSize is the length of the prefix that CommonPrefix compares: the magic byte and the schema ID of the schema
+// registry's wire format.
 const PrefixSize = 5
 
 // CommonPrefix returns the first PrefixSize bytes that all values of an uncompressed batch have in common. If ofKeys is
-// set, it compares the keys instead. Nulls are skipped; if all are null, the prefix is nil. ok is false if the prefixes
-// differ, if a key or value is too short, if a record has a header with the given name, or if the batch is compressed
-// or malformed.
+// set, it compares the keys instead. Null keys or values are skipped; if all are null, the prefix is nil. ok is false
+// if the prefixes differ, if a key or value is too short, if a record has a header with the given name, or if the batch
+// is compressed or malformed.
 func CommonPrefix(b Batch, ofKeys bool, header string) (prefix []byte, ok bool) {
 	if b.Codec() != None {
 		return nil, false
@@ -48,8 +49,8 @@ func CommonPrefix(b Batch, ofKeys bool, header string) (prefix []byte, ok bool) 
 	return prefix, pos == len(records)
 }
 
-// countWithPrefix counts the consecutive records after the record at pos that have the same field lengths as that
-// record, and the same prefix. prefixAt locates that record's prefix. It stops counting at n.
+// countWithPrefix counts how many consecutive records after the one at pos have the same field lengths and the same
+// prefix as that record. prefixAt is the position of the prefix within a record. The count is at most n.
 func countWithPrefix(b []byte, pos, prefixAt int, n int32) (found int32) {
 	a, ok := layoutOf(b, pos)
 	if !ok {

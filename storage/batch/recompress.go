@@ -5,8 +5,9 @@ import (
 	"io"
 )
 
-// recompress validates the batch b and returns it compressed with the target codec and with consecutive offset deltas.
-// It streams the records from the old codec to the new one, and buffers at most max.message.bytes of output.
+// recompress validates the batch b, renumbers its offset deltas consecutively, and returns it compressed with the
+// target codec. It streams the records from the old codec to the new one, and buffers at most max.message.bytes of
+// output.
 func recompress(b []byte, target Codec, c *checker) (Validated, error) {
 	r := &c.rules
 	limit := r.MaxMessageBytes

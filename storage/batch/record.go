@@ -152,8 +152,8 @@ func scanBytes(b []byte, pos int) (start, end, next int, ok bool) {
 	return pos, pos + int(l), pos + int(l), true
 }
 
-// part returns b[start:end]. The result is nil only for a null field. Its capacity is limited, so appending to it
-// doesn't change b.
+// part returns b[start:end], or nil if start is negative, which means a null field. Its capacity is limited, so
+// appending to it doesn't change b.
 func part(b []byte, start, end int) []byte {
 	if start < 0 {
 		return nil
@@ -215,9 +215,10 @@ func appendBytes(dst, b []byte) []byte {
 }
 
 // EachRecord calls fn for each record of batch, which must be exactly one batch, in order. If fn returns an error,
-// EachRecord stops and returns it. Key, value and header values are valid as long as batch isn't changed. The checksum
-// isn't verified. Other errors are ErrInvalidRecord for malformed records, ErrCorrupt if they can't be decompressed,
-// ErrUnsupportedCodec, and ErrTooLarge if they would take more than maxDecompressed bytes.
+// EachRecord stops and returns it. The records' keys, values and header values may point into batch, so they are valid
+// only while batch is unchanged. The checksum isn't verified. EachRecord's own errors are ErrInvalidRecord for
+// malformed records, ErrCorrupt if the records can't be decompressed, ErrUnsupportedCodec, and ErrTooLarge if the
+// records decompress to more than maxDecompressed bytes.
 func EachRecord(batch []byte, maxDecompressed int, fn func(i int, r Record) error) error {
 	return ScanRecords(batch, maxDecompressed, func(i int, r Record, headers Headers) error {
 		r.Headers = headers.collect()
@@ -225,8 +226,8 @@ func EachRecord(batch []byte, maxDecompressed int, fn func(i int, r Record) erro
 	})
 }
 
-// ScanRecords is like EachRecord, for untrusted bytes. Headers are only decoded during iteration, so a record with
-// millions of them takes no memory beyond its own bytes. Record.Headers is empty.
+// ScanRecords is like EachRecord, for untrusted bytes. It leaves the headers encoded until fn iterates over them, so a
+// record with millions of headers takes no memory beyond its own bytes. Record.Headers is empty.
 func ScanRecords(batch []byte, maxDecompressed int, fn func(i int, r Record, headers Headers) error) error {
 	h, err := ParseHeader(batch)
 	if err != nil {

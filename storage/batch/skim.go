@@ -59,8 +59,8 @@ func (c *checker) skim(b []byte) (maxTimestamp int64, ok bool) {
 	return max(NoTimestamp, base+highest), true
 }
 
-// skimRecord is a fast version of scan for typical records, whose lengths and deltas are short varints. next is the
-// position of the following record, or -1 if this record is malformed or needs the slow path. b must have at least
+// skimRecord is a fast version of scan for typical records, in which all lengths and deltas are short varints. next is
+// the position of the following record, or -1 if this record is malformed or needs the slow path. b must have at least
 // skimLeft bytes from pos on.
 func skimRecord(b []byte, pos int) (timestampDelta int64, next int, keyed bool) {
 	x := binary.LittleEndian.Uint64(b[pos:]) // invariant: the lowest byte of x is b[p]
@@ -155,8 +155,8 @@ func skimRecord(b []byte, pos int) (timestampDelta int64, next int, keyed bool) 
 	return timestampDelta, end, keyed
 }
 
-// skimHeaders returns the position after the headers that start at pos, or -1 in the same cases as skimRecord. number
-// is the zig-zag encoded header count.
+// skimHeaders returns the position after the headers that start at pos, or -1 if they are malformed or need the slow
+// path. number is the zig-zag encoded header count.
 func skimHeaders(b []byte, pos, number int) int {
 	if number >= 0x80 || number&1 != 0 {
 		return -1

@@ -2,12 +2,12 @@ package batch
 
 import "encoding/binary"
 
-// Records that an application produces often have keys and values of the same size. After two records of the same size,
-// skim therefore looks for further records with the same layout, which can be checked in a fifth of the time.
+// The records in a batch often have keys and values of the same size. After two records of the same size, skim
+// therefore looks for further records with the same layout, which can be checked in a fifth of the time.
 
 const (
-	// maxLayoutMisses is the number of unsuccessful searches for records with the same layout after which skim stops
-	// trying.
+	// maxLayoutMisses limits the searches for records with the same layout. After this many searches in a batch have found
+	// none, skim stops searching.
 	maxLayoutMisses = 3
 	// minRecordsForLayout is the minimum number of remaining records for such a search.
 	minRecordsForLayout = 16
@@ -20,7 +20,8 @@ type recordLayout struct {
 	// bits that determine the size of each delta.
 	headBits, head uint64
 	valueAt        int // position of the value length
-	// The two bytes at valueAt, masked with valueBits, must equal the field value, which is the encoded value length.
+	// The two bytes at valueAt, masked with valueBits, must equal recordLayout.value, which is the encoded length of the
+	// record's value.
 	valueBits, value     uint16
 	timeShift, timeBytes int // bit offset of the timestamp delta in the first 8 bytes, and its size in bytes
 }
@@ -35,8 +36,8 @@ func layoutOf(b []byte, pos int) (a recordLayout, ok bool) {
 	a.size = s.end - pos
 	b = b[pos:s.end]
 	at := 0
-	// number skips a varint and returns its size. bits is the mask of the bits in each byte of the varint that must be the
-	// same in all records with this layout.
+	// The function number skips a varint and returns its size. Its argument is a mask for each byte of the varint, and
+	// selects the bits that must be the same in all records with this layout.
 	number := func(bits uint64) (size int) {
 		for more := true; more && at < skimHead; at++ {
 			a.headBits |= bits << (8 * at)

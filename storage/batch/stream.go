@@ -9,8 +9,8 @@ import (
 // streamWindow is the number of decompressed bytes that are held in memory at a time during validation.
 const streamWindow = 64 << 10
 
-// recordStream reads records sequentially from a decompressor through a fixed-size window, regardless of their size.
-// For each record, call head and then body.
+// recordStream reads records sequentially from a decompressor. It holds only a fixed-size window of the data in memory,
+// however large the records are. For each record, call head and then body.
 type recordStream struct {
 	src   io.Reader
 	limit int // how many bytes src may return in total
@@ -67,8 +67,7 @@ func (s *recordStream) window(n int) []byte {
 	return s.buf[s.start:min(s.end, s.start+n)]
 }
 
-// cause returns the decompressor's error. If the stream ended without an error, it returns the error that the caller
-// passed in.
+// cause returns the decompressor's error, or, if the stream simply ended, the error that the caller passed in.
 func (s *recordStream) cause(missing error) error {
 	if s.err == nil || errors.Is(s.err, io.EOF) {
 		return missing
@@ -76,8 +75,8 @@ func (s *recordStream) cause(missing error) error {
 	return s.err
 }
 
-// head reads a record's length, which must not exceed maxRecord, and stores its attributes and deltas in sp. left is
-// the number of unread bytes in the record.
+// head reads the start of a record, and stores the record's attributes and deltas in sp. It fails if the record is
+// longer than maxRecord. left is the number of unread bytes in the record.
 func (s *recordStream) head(maxRecord int, sp *span) (left int, err error) {
 	b := s.window(maxHeadSize)
 	size, n := varint32(b)
@@ -136,7 +135,7 @@ func (s *recordStream) body(left int, sp *span, w io.Writer) error {
 	return c.err
 }
 
-// atEnd returns an error unless there are no more records.
+// atEnd returns an error if the stream has unread bytes or the decompressor has failed.
 func (s *recordStream) atEnd() error {
 	if len(s.window(1)) > 0 {
 		return errRecordsRemain

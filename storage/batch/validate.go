@@ -27,7 +27,8 @@ type Rules struct {
 	// means no limit.
 	MaxMessageBytes int
 	// MaxDecompressedBytes is the topic's max.decompressed.message.bytes. As in Kafka it limits each individual record of
-	// a compressed batch; it can also raise decompressedLimit. 0 means DefaultMaxDecompressedBytes.
+	// a compressed batch; it can also raise the limit for the whole batch (see decompressedLimit). 0 means
+	// DefaultMaxDecompressedBytes.
 	MaxDecompressedBytes int
 	// AllowControl is set for batches that a coordinator writes. It turns off the checks that apply only to clients: that
 	// the base offset is 0, that the record count and the base sequence are valid, and that the batch isn't a control
@@ -40,8 +41,8 @@ type Rules struct {
 // Validated is an accepted batch. It still has the sender's base offset and leader epoch (see SetBaseOffset,
 // SetLeaderEpoch).
 type Validated struct {
-	// Batch is the batch to append. It is part of the slice that was checked, with timestamps changed in place if
-	// necessary, or a new slice if the batch was recompressed.
+	// Batch is the batch to append. If the batch was recompressed, this is a new slice. Otherwise it shares memory with
+	// the original batch, whose timestamp fields may have been changed in place.
 	Batch []byte
 	// Header is the header of Batch.
 	Header Header
@@ -66,8 +67,8 @@ type RecordError struct {
 type Error struct {
 	Err     error
 	Message string
-	// RecordErrors describes up to maxRecordErrors of the rejected records. Kafka sends Message to the client only if
-	// RecordErrors isn't empty.
+	// RecordErrors describes up to maxRecordErrors of the rejected records. Kafka sends the field Message to the client
+	// only if RecordErrors isn't empty.
 	RecordErrors []RecordError
 	// InRecords is true if the batch's header and checksum are valid, but its records can't be read.
 	InRecords bool
@@ -79,7 +80,8 @@ func (e *Error) Unwrap() error { return e.Err }
 // ErrInvalidTimestamp marks a batch with a timestamp that the topic doesn't accept (INVALID_TIMESTAMP).
 var ErrInvalidTimestamp = errors.New("invalid timestamp")
 
-// maxRecordErrors limits how many rejected records of a batch are described. Message includes the total count.
+// maxRecordErrors limits how many rejected records of a batch are described. Error.Message still includes the total
+// count.
 const maxRecordErrors = 1000
 
 func rejectBatch(err error, format string, args ...any) error {
@@ -269,8 +271,8 @@ func (c *checker) checkEach(records []byte) error {
 	return nil
 }
 
-// checkCompressed checks the records of a compressed batch. The batch isn't rewritten, so its offset deltas must be in
-// order.
+// checkCompressed checks the records of a compressed batch. The batch is stored as sent, so it is rejected unless its
+// offset deltas count up from 0.
 func (c *checker) checkCompressed(payload []byte) error {
 	if c.h.NumRecords == 0 {
 		if len(payload) > 0 {
@@ -354,8 +356,8 @@ func (c *checker) timestampOf(s *span) int64 {
 	return c.h.BaseTimestamp + s.timestampDelta
 }
 
-// checkRecord checks a record's key and timestamp. kind is the record's class name in Kafka's error messages, which
-// depends on the iterator that Kafka uses.
+// checkRecord checks a record's key and timestamp. kind is the Java class name that Kafka's error message would show
+// for the record: DefaultRecord or PartialDefaultRecord.
 func (c *checker) checkRecord(s *span, kind string) {
 	ts := c.timestampOf(s)
 	index := c.index
@@ -385,8 +387,8 @@ func (c *checker) checkRecord(s *span, kind string) {
 	c.maxTimestamp = max(c.maxTimestamp, ts)
 }
 
-// printedSize returns a field's length as Kafka prints it. A null field prints as 0 for a fully deserialized record,
-// and as -1 for a partial one.
+// printedSize returns a field's length as Kafka prints it. Kafka prints a null field as 0 for a DefaultRecord, and as
+// -1 for a PartialDefaultRecord.
 func printedSize(kind string, start, end int) int {
 	if start < 0 {
 		if kind == "DefaultRecord" {

@@ -48,8 +48,9 @@ const (
 	InCluster
 )
 
-// Check returns ErrMismatch if startup would wrongly treat the partitions in the directories as strays. It changes
-// nothing and takes no lock. It skips the check if Apache Kafka wrote one of the directories.
+// Check returns ErrMismatch if the metadata log is missing, outdated or in another directory than configured. Startup
+// would then wrongly treat the existing partitions as strays. It changes nothing and takes no lock. It skips the check
+// if one of the directories has a metadata log that Apache Kafka wrote.
 func Check(l Layout, role Role) error {
 	own, err := readMetadataLog(l.FS, l.Metadata)
 	if err != nil || own.entries && l.Single() {
@@ -72,8 +73,8 @@ func Check(l Layout, role Role) error {
 }
 
 // metadataElsewhere rejects a startup that would ignore an existing metadata log. If there are two metadata logs, the
-// more recently written one is authoritative. The other is a copy, or was created by an earlier kbroker version after
-// the same misconfiguration.
+// more recently written one is authoritative. The other log is a copy, or was created when an earlier kbroker version
+// was started with the wrong directory.
 func metadataElsewhere(all []contents) error {
 	own := all[0]
 	for _, c := range all[1:] {
@@ -95,7 +96,8 @@ func metadataElsewhere(all []contents) error {
 // metadataMissing rejects a startup that would bootstrap a new cluster on directories that a broker has already used.
 func metadataMissing(all []contents) error {
 	own := all[0]
-	// A power loss during the very first run may leave partitions and an empty log, if nothing was synced.
+	// A power loss during the very first run may leave partition directories next to an empty metadata log, if nothing was
+	// synced.
 	firstRun := len(all) == 1 && own.log.dirExists && !own.log.state && !own.cleanShutdown && own.starts == 0
 	used := slices.IndexFunc(all, contents.used)
 	if own.log.entries || used < 0 || firstRun {
@@ -107,7 +109,7 @@ func metadataMissing(all []contents) error {
 			from += " --from " + c.path
 		}
 	}
-	ifLost := "empty all directories"
+	ifLost := "empty all data directories to start a new cluster"
 	if from != "" {
 		ifLost = "run kbroker adopt" + from + " --data-dir NEW_DIR to recover the records"
 	}
@@ -124,7 +126,7 @@ func metadataMissing(all []contents) error {
 func metadataDirMissing(all []contents) error {
 	own := all[0]
 	used := slices.IndexFunc(all, contents.used)
-	if own.log.dirExists || own.ofCluster || used < 0 {
+	if own.log.dirExists || own.wasClusterNode || used < 0 {
 		return nil
 	}
 	return fmt.Errorf("%w: a broker has used %s before, but there is no metadata log in %s; nothing was changed. "+
@@ -148,7 +150,7 @@ func metadataOlder(all []contents) error {
 	return nil
 }
 
-// Expected is a broker's state according to the cluster metadata.
+// Expected describes the data directories and replicas that a broker should have, according to the cluster metadata.
 type Expected struct {
 	// MetadataDir is the directory that the metadata was read from.
 	MetadataDir string
@@ -166,12 +168,12 @@ type Findings struct {
 	Dirs []storage.TopicID
 	// Changed is set if Dirs differs from the expected directories. Gone is set if an expected directory is missing.
 	Changed, Gone bool
-	// Unreadable are the replicas that may be in a directory that can't be read.
+	// Unreadable lists the replicas that weren't found, but may be in a directory that can't be read.
 	Unreadable []storage.TopicPartition
-	// Missing are the replicas that have no current log in any directory. If Gone is set, their records were lost with the
-	// missing directory. Otherwise these replicas never contained records.
+	// Missing lists the replicas that have no up-to-date log in any directory. If Gone is set, their records were lost
+	// with the missing directory. Otherwise these replicas never contained records.
 	Missing []storage.TopicPartition
-	// Returned are the replicas in directories that weren't there at the previous startup.
+	// Returned lists the replicas found in directories that were absent at the previous startup.
 	Returned []storage.TopicPartition
 }
 
@@ -213,8 +215,8 @@ func Compare(dirs []DirState, logs []StoredLog, want Expected) (Findings, error)
 			f.Returned = append(f.Returned, l.TP)
 		}
 		// A directory that has returned while another one is missing may hold an outdated log: in the meantime, the replica
-		// may have received more records in the directory that is now missing. A directory with a new ID is an exception,
-		// because its data is assumed to have been copied from the missing one.
+		// may have received more records in the directory that is now missing. A directory that got its ID at this startup is
+		// an exception: the operator is assumed to have copied its data from the missing directory.
 		if outdated := returned && f.Gone && !d.New; !outdated {
 			current[l.TP] = true
 		}

@@ -14,7 +14,7 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// checkpoint is one of the offset checkpoint files of a data directory.
+// checkpoint identifies one of the offset checkpoint files of a data directory.
 type checkpoint int8
 
 const (
@@ -70,12 +70,12 @@ func parseOffsets(b []byte) (offsets, error) {
 	for _, line := range lines {
 		fields := strings.Split(string(line), " ")
 		if len(fields) != 3 {
-			return nil, fmt.Errorf("%w: %q", storage.ErrBadCheckpoint, line)
+			return nil, fmt.Errorf("%w: line %q is not a topic, a partition and an offset", storage.ErrBadCheckpoint, line)
 		}
 		p, err1 := strconv.ParseInt(fields[1], 10, 32)
 		offset, err2 := strconv.ParseInt(fields[2], 10, 64)
 		if err1 != nil || err2 != nil || p < 0 || offset < 0 {
-			return nil, fmt.Errorf("%w: %q", storage.ErrBadCheckpoint, line)
+			return nil, fmt.Errorf("%w: line %q is not a topic, a partition and an offset", storage.ErrBadCheckpoint, line)
 		}
 		m[storage.TopicPartition{Topic: fields[0], Partition: int32(p)}] = offset
 	}

@@ -11,7 +11,7 @@ import (
 )
 
 // Checkpoint syncs closed segments, and writes producer snapshots and all checkpoint files that have changed. The
-// caller must call it periodically. Close does the same.
+// broker must call it periodically. No call is needed at shutdown, because Close writes the same files.
 func (m *Manager) Checkpoint() error {
 	var errs []error
 	for _, l := range m.Logs() {
@@ -130,7 +130,7 @@ func (m *Manager) writeInOrder(d *dataDir, next checkpoints, order ...checkpoint
 	return nil
 }
 
-// put makes one offset durable in a checkpoint file. The caller holds checkpointMu.
+// put sets one partition's offset in a checkpoint file, and makes the file durable. The caller holds checkpointMu.
 func (m *Manager) put(d *dataDir, c checkpoint, tp storage.TopicPartition, offset int64) error {
 	next := maps.Clone(d.saved[c])
 	next[tp] = offset

@@ -17,12 +17,12 @@ type StoredFile struct {
 	Bytes []byte
 }
 
-// ReadContents returns the partitions and checkpoints of cleanly closed data directories, merged as if they were one
-// directory. The total size of the files must not exceed limit.
+// ReadContents returns the partition files and checkpoint files of data directories that were shut down cleanly, merged
+// as if they were one directory. The total size of the files must not exceed limit.
 //
-// Idle producers are omitted from the producer snapshots. If such a producer is still running when the copy is
-// restored, its sequence number will have advanced since the copy was taken, and the log would reject its next batch as
-// out of order. A producer that the log doesn't know may start with any sequence number.
+// Producers without an open transaction are omitted from the producer snapshots. If such a producer is still running
+// when the copy is restored, its sequence number will have advanced since the copy was taken, and the log would reject
+// its next batch as out of order. A producer that the log doesn't know may start with any sequence number.
 func ReadContents(fsys vfs.FS, dirs []string, limit int64) ([]StoredFile, error) {
 	var files []StoredFile
 	merged := map[string]offsets{}
@@ -87,8 +87,9 @@ func readPartitionDir(fsys vfs.FS, dir, dirPath string, limit *int64, files []St
 	return files, nil
 }
 
-// WriteContents writes the result of ReadContents into empty data directories, and marks them as cleanly closed.
-// Partitions are spread evenly. The files become durable when the directories are next opened and synced.
+// WriteContents writes the result of ReadContents into empty data directories, and marks the directories as cleanly
+// shut down. Partitions are spread evenly over the directories. The files become durable when the directories are next
+// opened and synced.
 func WriteContents(fsys vfs.FS, dirs []string, files []StoredFile) error {
 	dirOf := map[string]string{} // data directory of each partition
 	for _, dir := range dirs {

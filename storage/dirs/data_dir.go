@@ -27,7 +27,8 @@ type dataDir struct {
 	saved checkpoints
 	// stored maps each partition in the directory to its topic ID.
 	stored map[storage.TopicPartition]storage.TopicID
-	// logs is the partition count that is used to balance new partitions across directories.
+	// logs counts the directory's partitions, including those that are being created in it or moved to it. New partitions
+	// go to the directory with the lowest count.
 	logs int
 	// futures are the future replica directories of moves that were unfinished at startup.
 	futures map[storage.TopicPartition]futureDir
@@ -88,11 +89,13 @@ func (m *Manager) openDir(p string) (*dataDir, error) {
 	}
 	d.isNew = d.meta.DirectoryID == storage.TopicID{}
 	if d.meta.NodeID >= 0 && d.meta.NodeID != m.cfg.NodeID {
-		return d, fmt.Errorf("%w: it belongs to node %d, but this is node %d", ErrForeignNode, d.meta.NodeID, m.cfg.NodeID)
+		return d, fmt.Errorf("%w: the directory belongs to node %d, but this is node %d", ErrForeignNode, d.meta.NodeID,
+			m.cfg.NodeID)
 	}
 	if c := d.meta.ClusterID; c != "" {
 		if m.clusterID != "" && m.clusterID != c {
-			return d, fmt.Errorf("%w: it belongs to cluster %s, but this is cluster %s", ErrForeignCluster, c, m.clusterID)
+			return d, fmt.Errorf("%w: the directory belongs to cluster %s, but this is cluster %s", ErrForeignCluster, c,
+				m.clusterID)
 		}
 		m.clusterID = c
 	}

@@ -22,8 +22,8 @@ type deletedDir struct {
 	dueMillis int64
 }
 
-// Delete closes a partition's log, if it is open, and renames its directory with the suffix -delete. The files are
-// removed by RemoveDeleted after file.delete.delay.ms, or at the next startup. It is not an error if the partition
+// Delete closes a partition's log, if it is open, and adds the suffix -delete to the name of its directory. The files
+// are removed by RemoveDeleted after file.delete.delay.ms, or at the next startup. It is not an error if the partition
 // doesn't exist.
 func (m *Manager) Delete(tp storage.TopicPartition) error {
 	m.cancelMove(tp)

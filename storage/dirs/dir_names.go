@@ -12,10 +12,10 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// renameDir renames a partition's directory to a name that isn't a valid partition name. A slow fetch may still have
-// files in it open, and Windows can't rename such a directory. In that case the files are moved to a new directory one
-// by one, which Windows allows. A crash while the files are being moved leaves either an empty directory, or a prefix
-// of the log together with its partition.metadata.
+// renameDir renames a partition's directory that is to be deleted. The new name must not be a valid partition name. A
+// slow fetch may still have files in it open, and Windows can't rename such a directory. In that case the files are
+// moved to a new directory one by one, which Windows allows. A crash while the files are being moved leaves either an
+// empty directory, or a prefix of the log together with its partition.metadata.
 func renameDir(fsys vfs.FS, from, to string) error {
 	err := fsys.Rename(from, to)
 	if !vfs.InUse(err) {
@@ -49,8 +49,8 @@ func renameDir(fsys vfs.FS, from, to string) error {
 	return fsys.Remove(from)
 }
 
-// removalOrder is a sort key: partition.metadata comes first, the files of the last segment last. Files are moved in
-// reverse order.
+// removalOrder returns the sort key of a file name. renameDir moves the files in descending order of this key: the
+// latest segment first, and partition.metadata last.
 func removalOrder(name string) string {
 	switch _, _, ok := storage.SplitFileName(name); {
 	case ok:

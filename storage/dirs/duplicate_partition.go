@@ -24,13 +24,14 @@ func (m *Manager) otherDirsWith(tp storage.TopicPartition, d *dataDir) []*dataDi
 //
 //   - A crash at the end of a move left two directories with the same records. The new one, which has the move marker,
 //     is used, and the old one is removed.
-//   - The old directory of a move has more records, because it was used while the new one was offline. The old
-//     directory is kept.
+//   - A crash left both directories of a move, and the old one then received more records while the new one was
+//     offline. The old directory is kept.
 //   - The partition was re-created while its data directory was missing. The re-created log is kept, because its leader
 //     epoch is higher.
 //
-// A directory that may hold records that the other lacks is renamed to -stray, never removed. resolveDuplicate returns
-// the chosen log and its data directory, or an error and the data directory in which it occurred.
+// If the directory that isn't chosen may have records that the chosen one doesn't, it gets the suffix -stray and isn't
+// removed. resolveDuplicate returns the chosen log and its data directory, or an error and the data directory in which
+// it occurred.
 func (m *Manager) resolveDuplicate(ml *managedLog, log openedLog, other *dataDir, id storage.TopicID,
 	cfg storage.LogConfig) (openedLog, *dataDir, error) {
 	tp := ml.tp
@@ -55,7 +56,7 @@ func (m *Manager) resolveDuplicate(ml *managedLog, log openedLog, other *dataDir
 	} else {
 		m.cfg.Logger.Error("partition is in two data directories; using the newer copy and marking the other as stray",
 			"partition", tp.String(),
-			"taken", winner.Dir(), "set aside", loser.Dir())
+			"kept", winner.Dir(), "stray", loser.Dir())
 		if err := m.renameDuplicateToStray(tp, from); err != nil {
 			winner.Discard()
 			return openedLog{}, from, err
@@ -75,7 +76,7 @@ func compareProgress(a, b openedLog) int {
 }
 
 // unmark removes the marker file of a completed move. It keeps the marker if any data directory is offline, because the
-// offline directory could still hold the partition's old directory.
+// old copy of the partition could still be in the offline directory.
 func (m *Manager) unmark(l openedLog) error {
 	m.mu.Lock()
 	offline := m.anyOffline() != nil

@@ -24,8 +24,9 @@ const (
 // cluster/formation).
 const FormationFile = "cluster-formation"
 
-// UnsyncedFile is the file in the metadata directory that records whether a cluster node could have lost acknowledged
-// records in a power failure (see package cluster). The node writes the file once it has a metadata log.
+// UnsyncedFile is the file in the metadata directory that records whether a cluster node may have acknowledged records
+// without syncing them, so that a power failure could have lost them (see package cluster). The node writes the file
+// once it has a metadata log.
 const UnsyncedFile = "unsynced"
 
 // These constants identify the types of the files at the top level of a data directory.

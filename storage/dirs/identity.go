@@ -74,7 +74,7 @@ func ParseIdentity(b []byte) (Identity, error) {
 		}
 	}
 	if version != "1" && version != "0" {
-		return meta, fmt.Errorf("%w: unknown version %q", errBadMeta, version)
+		return meta, fmt.Errorf("%w: version is %q, but must be 0 or 1", errBadMeta, version)
 	}
 	return meta, nil
 }
@@ -134,7 +134,8 @@ func (m *Manager) writeIdentities() (failed []failedDir, err error) {
 			continue
 		}
 		if other, twice := ids[d.meta.DirectoryID]; twice {
-			return nil, fmt.Errorf("data directories %s and %s both have the directory.id %s: one is a copy of the other",
+			return nil, fmt.Errorf("data directories %s and %s both have the directory.id %s, so one is a copy "+
+				"of the other. Remove the copy from the list of data directories",
 				other, d.path, storage.FormatID(d.meta.DirectoryID))
 		}
 		ids[d.meta.DirectoryID] = d.path

@@ -21,9 +21,9 @@ type ImportedLog struct {
 // errPartitionExists means that a data directory already has a partition with that name.
 var errPartitionExists = errors.New("the partition already exists")
 
-// Import durably turns directories of segments into partitions, which can then be opened. It writes their offsets to
-// the checkpoint files, and then renames each directory to its partition's name. If a crash interrupts it, call Import
-// again for the directories that weren't renamed.
+// Import adds prepared directories of segments to the data directories as partitions, which can then be opened. The
+// change is durable. It writes their offsets to the checkpoint files, and then renames each directory to its
+// partition's name. If a crash interrupts it, call Import again for the directories that weren't renamed.
 func (m *Manager) Import(list []ImportedLog) error {
 	byDir := map[*dataDir][]ImportedLog{}
 	m.mu.Lock()

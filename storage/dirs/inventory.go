@@ -25,8 +25,8 @@ type Inventory struct {
 }
 
 // ReadInventory reads the contents of a data directory. A missing directory is treated as empty. A corrupt checkpoint
-// file is also treated as empty if losing it only makes recovery slower. A corrupt log-start-offset-checkpoint is an
-// error, because deleted records would become readable again without it.
+// of recovery points or high watermarks is also treated as empty, because a broker can do without those offsets. A
+// corrupt log-start-offset-checkpoint is an error, because deleted records would become readable again without it.
 func ReadInventory(fsys vfs.FS, dir string) (Inventory, error) {
 	inv := Inventory{NodeID: -1}
 	entries, err := fsys.ReadDir(dir)

@@ -19,8 +19,8 @@ const (
 	StartsFile = "kbroker-starts"
 	// metadataDirName is the directory of the metadata log. Package quorum defines its formats.
 	metadataDirName = metadataTopic + "-0"
-	// formattedCheckpoint is a file that Kafka's kafka-storage tool may write into the metadata log's directory. It
-	// contains no kbroker metadata.
+	// formattedCheckpoint is the name of a snapshot file that Kafka's kafka-storage tool may write into the metadata log's
+	// directory. It contains no kbroker metadata.
 	formattedCheckpoint = "00000000000000000000-0000000000.checkpoint"
 	// maxSmallFile is the size limit in bytes for reading the quorum state and StartsFile.
 	maxSmallFile = 1 << 16
@@ -40,8 +40,8 @@ func (l Layout) All() []string {
 	return append([]string{l.Metadata}, others...)
 }
 
-// Single reports whether the data and the metadata log share a single directory. In that case neither can be missing
-// without the other.
+// Single reports whether the data and the metadata log share a single directory. In that case, a missing disk can't
+// separate the partitions from their metadata.
 func (l Layout) Single() bool { return len(l.All()) == 1 }
 
 // metadataLog describes the metadata log in a directory.
@@ -84,8 +84,8 @@ func readMetadataLog(fsys vfs.FS, dir string) (m metadataLog, err error) {
 	return m, err
 }
 
-// contents summarizes a directory. A directory that is missing or unreadable counts as empty, because the Manager
-// creates it or takes it offline.
+// contents summarizes a directory. A directory that is missing or unreadable counts as empty, because the Manager will
+// create a missing directory and take an unreadable one offline.
 type contents struct {
 	path string
 	log  metadataLog
@@ -95,8 +95,8 @@ type contents struct {
 	starts int64
 	// cleanShutdown is true if the directory has the clean shutdown marker.
 	cleanShutdown bool
-	// ofCluster is true if this has been the metadata directory of a cluster node.
-	ofCluster bool
+	// wasClusterNode is true if this has been the metadata directory of a cluster node.
+	wasClusterNode bool
 }
 
 // used reports whether a broker has already run on the directory.
@@ -113,7 +113,7 @@ func readContents(fsys vfs.FS, dir string) contents {
 			c.partitions++
 		}
 		c.cleanShutdown = c.cleanShutdown || e.Name() == cleanShutdownFile
-		c.ofCluster = c.ofCluster || e.Name() == FormationFile || e.Name() == UnsyncedFile
+		c.wasClusterNode = c.wasClusterNode || e.Name() == FormationFile || e.Name() == UnsyncedFile
 	}
 	return c
 }
@@ -140,8 +140,8 @@ func readStarts(fsys vfs.FS, dir string) int64 {
 	return int64(n)
 }
 
-// CountStart increments the startup count in each directory. Call it once the metadata log is durable. The broker can
-// continue after an error, which only makes the next Check less precise.
+// CountStart increments the startup count in each directory. Call it once the metadata log is durable. An error isn't
+// fatal: it only means that the next Check may not detect outdated metadata.
 func (l Layout) CountStart() error {
 	if l.Single() {
 		return nil

@@ -42,24 +42,24 @@ type ManagerConfig struct {
 	FS vfs.FS
 	// Dirs are the data directories (log.dirs), at least one. Missing ones are created.
 	Dirs []string
-	// ClusterID is the cluster's ID. If empty, the directories' own cluster ID is used, if they have one.
+	// ClusterID is the cluster's ID. If it is empty, the ID in the directories' meta.properties is used, if there is one.
 	ClusterID string
 	NodeID    int32
 	Logger    *slog.Logger
 	// NowMillis returns the current time in Unix milliseconds.
 	NowMillis func() int64
-	// RecoveryThreads is num.recovery.threads.per.data.dir. Close closes that many logs concurrently, but at least
-	// minCloseWorkers.
+	// RecoveryThreads is num.recovery.threads.per.data.dir. Close closes that many logs concurrently, or minCloseWorkers
+	// if that is more.
 	RecoveryThreads int
 	// MaxOpenFiles limits the number of idle .log files that are kept open.
 	MaxOpenFiles int
 	// MaxUnsyncedFiles is a second limit on open .log files, higher than MaxOpenFiles. Above it, even files with unsynced
-	// bytes are closed. The limit also applies to the descriptors of the process as a whole: above it, segment files are
-	// closed. The limit can be exceeded if all files are in use.
+	// bytes are closed. Segment files are also closed if the process as a whole, including its connections, has that many
+	// descriptors open. The limit can be exceeded if all files are in use.
 	MaxUnsyncedFiles int
 	// LazyDirs defers creating a new partition's directory until the first write. A cluster node can't use it, because in
 	// a cluster a missing directory means that the replica has lost its data. LazyDirs has no effect with several data
-	// directories, because the location of the partition directory is what records the partition's placement.
+	// directories, because only the partition's directory shows which data directory the partition was assigned to.
 	LazyDirs bool
 	// ProducerExpiryMillis is producer.id.expiration.ms. If it is 0, Kafka's default of one day is used.
 	ProducerExpiryMillis int64
@@ -94,9 +94,10 @@ type Manager struct {
 	moved   chan struct{}
 	deleted []deletedDir
 	closed  bool
-	// opened is a closed channel that all open logs share as their managedLog.ready.
+	// opened is a channel that is always closed. To save memory, it is the managedLog.ready of every log that is open.
 	opened chan struct{}
-	// syncFSThreshold is the number of logs with unsynced records at or above which Close syncs the whole file system.
+	// syncFSThreshold is a number of logs. If at least that many logs in a directory have unsynced records, Close syncs
+	// the whole file system instead of each log.
 	syncFSThreshold int
 }
 
@@ -192,7 +193,8 @@ func (m *Manager) SetClusterID(id string) error {
 	m.mu.Lock()
 	if m.clusterID != "" && m.clusterID != id {
 		defer m.mu.Unlock()
-		return fmt.Errorf("%w: it belongs to cluster %s, but this is cluster %s", ErrForeignCluster, m.clusterID, id)
+		return fmt.Errorf("%w: the directory belongs to cluster %s, but this is cluster %s", ErrForeignCluster,
+			m.clusterID, id)
 	}
 	m.clusterID = id
 	failed, err := m.writeIdentities()
@@ -253,8 +255,9 @@ func (m *Manager) openLogs(d *dataDir) []*storage.Log {
 	return logs
 }
 
-// Close closes all logs, writes the checkpoints and unlocks the directories. It writes the clean shutdown marker to
-// each directory whose logs all closed cleanly. The returned error includes the errors of logs that had failed earlier.
+// Close closes all logs, writes the checkpoints and unlocks the directories. If no error occurred, it writes the clean
+// shutdown marker to each directory in which no log needs recovery. The returned error includes the errors of logs that
+// had failed earlier.
 func (m *Manager) Close() error {
 	logs, first := m.stopOpening()
 	if !first {

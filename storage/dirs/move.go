@@ -12,9 +12,9 @@ import (
 // directory <topic>-<partition>.<ID>-future of the destination. Once the future log has caught up, that directory is
 // renamed to the partition's name under the log's locks, and the log switches to it.
 //
-// A crash leaves the old directory, the new one, or both with the same records. If both exist, the new one has the file
-// storage.FileMoveMark, and the next startup uses it (Manager.resolveDuplicate). A restarted broker resumes an
-// unfinished copy from the prefix that still matches the source.
+// A crash leaves the old directory, the new one, or both with the same records. If both exist, the next startup chooses
+// the new directory, which it recognizes by the file storage.FileMoveMark (Manager.resolveDuplicate). A restarted
+// broker resumes an unfinished copy from the prefix that still matches the source.
 type Move struct {
 	m        *Manager
 	ml       *managedLog
@@ -23,12 +23,13 @@ type Move struct {
 
 	// state is guarded by the Manager's mu.
 	state moveState
-	// cancelRequested means that the move is to be cancelled if the swap in progress fails. Guarded by the Manager's mu.
+	// cancelRequested means that a cancellation arrived while the directories were being swapped. It takes effect only if
+	// the swap fails. Guarded by the Manager's mu.
 	cancelRequested bool
 	// swapped is closed when the swap of the partition directories has succeeded or failed.
 	swapped chan struct{}
 
-	// stepMu is held during Step. It guards futurePath and serializes calls to copy.
+	// stepMu is held during Step. It guards futurePath and serializes the calls to the storage.Copy.
 	stepMu     sync.Mutex
 	futurePath string // path of the future log's directory
 }
@@ -59,9 +60,9 @@ func (mv *Move) Completed() bool {
 }
 
 // Step copies up to about maxBytes and, once the future log has caught up, swaps the partition directories. It returns
-// the number of bytes copied, whether the move has ended, and whether there is currently nothing to do. After an error,
-// the next Step retries, unless the log is corrupt or a directory has failed: in those cases the move ends, and ended
-// is true.
+// the number of bytes copied, and whether the move has ended. idle is true if the swap has to wait for a running
+// compaction. After an error, the next Step retries, unless the log is corrupt or a directory has failed: in those
+// cases the move ends, and ended is true.
 func (mv *Move) Step(maxBytes int64) (copied int64, ended, idle bool, err error) {
 	mv.stepMu.Lock()
 	defer mv.stepMu.Unlock()
@@ -70,7 +71,7 @@ func (mv *Move) Step(maxBytes int64) (copied int64, ended, idle bool, err error)
 		return 0, true, false, nil
 	}
 	if err := mv.open(); err != nil {
-		return 0, mv.failed(err), false, err
+		return 0, mv.endIfFatal(err), false, err
 	}
 	copied, near, err := mv.copy.Advance(mv.m.cfg.NowMillis(), maxBytes)
 	if near {
@@ -80,7 +81,7 @@ func (mv *Move) Step(maxBytes int64) (copied int64, ended, idle bool, err error)
 		})
 	}
 	if err != nil {
-		return copied, mv.failed(err), false, err
+		return copied, mv.endIfFatal(err), false, err
 	}
 	return copied, ended, idle, nil
 }
@@ -92,8 +93,8 @@ func (mv *Move) ended() bool {
 	return mv.state == moveCancelled || mv.state == moveDone
 }
 
-// failed ends the move if err means that the log is corrupt, and reports whether the move has ended.
-func (mv *Move) failed(err error) bool {
+// endIfFatal ends the move if err means that the log is corrupt, and reports whether the move has ended.
+func (mv *Move) endIfFatal(err error) bool {
 	if !errors.Is(err, storage.ErrCorruptMessage) && !mv.ended() {
 		return false
 	}

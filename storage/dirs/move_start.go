@@ -25,8 +25,9 @@ type futureDir struct {
 	id   storage.TopicID
 }
 
-// CheckMove returns an error if the partition can't be moved to, or created in, a directory: ErrDirNameTooLong,
-// ErrDirNotFound, ErrDirCordoned (even if the partition is already there), or ErrStorage if the directory is offline.
+// CheckMove returns an error if the partition can't be moved to a directory or created there. The error is
+// ErrDirNameTooLong, ErrDirNotFound, ErrDirCordoned (even if the partition is already there), or ErrStorage if the
+// directory is offline.
 func (m *Manager) CheckMove(tp storage.TopicPartition, dir string) error {
 	if _, err := futureName(tp); err != nil {
 		return err
@@ -73,7 +74,7 @@ func (m *Manager) Move(tp storage.TopicPartition, dir string) error {
 	}
 	if err := m.anyOffline(); err != nil {
 		// No move starts while a directory is offline, because that directory may hold an unfinished copy of the partition.
-		return fmt.Errorf("cannot move replicas: %w", err)
+		return fmt.Errorf("can't move replicas while any data directory is offline: %w", err)
 	}
 	name, err := futureName(tp)
 	if err != nil {
@@ -137,8 +138,8 @@ func (m *Manager) closeMoves() {
 	}
 }
 
-// discardDir durably renames a partition directory with the suffix -delete. RemoveDeleted or the next startup removes
-// it.
+// discardDir durably adds the suffix -delete to the name of a partition directory. RemoveDeleted or the next startup
+// removes it.
 func (m *Manager) discardDir(d *dataDir, dir string, tp storage.TopicPartition) {
 	to := d.path + "/" + uniqueDirName(tp, deleteSuffix)
 	err := renameDir(m.cfg.FS, dir, to)
@@ -180,7 +181,7 @@ func (m *Manager) discardExtraFutures() {
 }
 
 // RenameOrphanedFutures adds the suffix -stray to future directories whose partition isn't in the metadata. If all data
-// directories are online, it does the same to those whose partition has no current log.
+// directories are online, it does the same to future directories whose partition has no log to copy from.
 func (m *Manager) RenameOrphanedFutures(known func(tp storage.TopicPartition, id storage.TopicID) bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -197,11 +198,12 @@ func (m *Manager) RenameOrphanedFutures(known func(tp storage.TopicPartition, id
 			delete(d.futures, tp)
 			to := uniqueDirName(tp, straySuffix)
 			if err := m.cfg.FS.Rename(d.path+"/"+f.name, d.path+"/"+to); err != nil {
-				m.cfg.Logger.Error("failed to mark an orphaned future replica as stray",
-					"dir", d.path, "folder", f.name, "error", err)
+				m.cfg.Logger.Error("failed to mark a future replica as stray; its partition is no longer on this broker",
+					"dir", d.path, "name", f.name, "error", err)
 				continue
 			}
-			m.cfg.Logger.Warn("marked an orphaned future replica as stray", "dir", d.path, "folder", to)
+			m.cfg.Logger.Warn("marked a future replica as stray, because its partition is no longer on this broker",
+				"dir", d.path, "name", to)
 		}
 	}
 }

@@ -17,7 +17,7 @@ func (mv *Move) swap(s storage.Swap) (done bool, err error) {
 	oldDir, name := l.Dir(), mv.to.path+"/"+l.Partition().String()
 	old := deletedDir{in: mv.from, path: mv.from.path + "/" + uniqueDirName(l.Partition(), deleteSuffix),
 		bytes: l.DiskBytes(), dueMillis: m.cfg.NowMillis() + l.Config().FileDeleteDelayMillis}
-	// The log must switch before the old directory is renamed, because readers open files by path.
+	// The log must switch to the new directory before the old one is renamed, because readers open files by path.
 	if err := s.SwitchTo(name, func(o storage.Offsets) error { return mv.promote(name, o) }); err != nil {
 		mv.end(moveCopying)
 		return false, err
@@ -34,7 +34,8 @@ func (mv *Move) swap(s storage.Swap) (done bool, err error) {
 	case err == nil:
 		s.Unmark()
 	case storage.DiskFailed(err):
-		// Leave the move marker in place. The next startup may find both partition directories, and needs it to choose.
+		// Leave the move marker in place. The next startup may find both partition directories, and uses the marker to choose
+		// between them.
 		m.failDir(mv.from, err)
 	}
 	return true, nil

@@ -27,8 +27,8 @@ func (m *Manager) Open(tp storage.TopicPartition, id storage.TopicID, cfg storag
 	return m.OpenAs(tp, id, cfg, Opening{New: true})
 }
 
-// OpenKnown is like Open, for an existing partition. It doesn't create a missing log while a directory is offline,
-// because the partition may be in that directory.
+// OpenKnown is like Open, for a partition that the broker should already have. It doesn't create a missing log while a
+// directory is offline, because the partition may be in that directory.
 func (m *Manager) OpenKnown(tp storage.TopicPartition, id storage.TopicID,
 	cfg storage.LogConfig) (*storage.Log, error) {
 	return m.OpenAs(tp, id, cfg, Opening{})
@@ -43,8 +43,7 @@ type Opening struct {
 	Canceled func() bool
 }
 
-// OpenAs opens a partition's log with the given options. It works like Open if the option New is set, and otherwise
-// like OpenKnown.
+// OpenAs opens a partition's log with the given options. Open and OpenKnown are shorthands for it.
 func (m *Manager) OpenAs(tp storage.TopicPartition, id storage.TopicID, cfg storage.LogConfig,
 	how Opening) (*storage.Log, error) {
 	for {

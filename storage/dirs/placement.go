@@ -11,7 +11,7 @@ import (
 )
 
 // ErrDirNotFound means that a path isn't one of the configured data directories.
-var ErrDirNotFound = errors.New("no such data directory")
+var ErrDirNotFound = errors.New("the path is not one of the broker's data directories")
 
 // ErrDirCordoned means that a data directory doesn't accept new partitions (KIP-1066).
 var ErrDirCordoned = errors.New("the data directory is cordoned")
@@ -34,7 +34,8 @@ func (m *Manager) Cordon(dirs []string) {
 	}
 }
 
-// SpareEmptyDirs sets whether new partitions are placed in non-empty directories in preference to empty ones.
+// SpareEmptyDirs sets whether new partitions are placed in non-empty directories in preference to empty ones. An empty
+// directory may be the mount point of a missing disk, and mounting that disk would hide any partition created there.
 func (m *Manager) SpareEmptyDirs(spare bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -102,7 +103,7 @@ func (m *Manager) place(tp storage.TopicPartition, isNew bool) (*dataDir, error)
 		return nil, m.anyOffline()
 	}
 	if err := m.anyOffline(); err != nil && !isNew {
-		return nil, fmt.Errorf("%v is not in any readable data directory: %w", tp, err)
+		return nil, fmt.Errorf("partition %v is not in any readable data directory: %w", tp, err)
 	}
 	if d := m.preferred[tp]; d != nil && d.err == nil {
 		return d, nil

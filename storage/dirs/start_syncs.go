@@ -3,8 +3,8 @@ package dirs
 import "github.com/kbroker/kbroker/storage/vfs"
 
 // The changes that startup makes to a data directory, such as removing the clean shutdown marker, must be durable
-// before any log in that directory is opened, because the next startup relies on these changes to decide whether the
-// logs need recovery. On a disk these changes take several syncs, so they run concurrently with the rest of startup.
+// before any log in that directory is opened. The next startup relies on them to decide whether the logs need recovery.
+// On a disk, making them durable takes several syncs, so these syncs run concurrently with the rest of startup.
 
 // runInBackground runs a task for a directory, after all earlier tasks for that directory. If the file system is on a
 // disk, runInBackground returns immediately, and an error from the task takes the directory offline. Otherwise it runs

@@ -24,13 +24,13 @@ func (m *Manager) CleanStart() bool {
 }
 
 // RenameToStray adds the suffix -stray to the name of a partition's directory in dir. The broker neither opens nor
-// deletes such a directory, and is then free to re-create the partition. Kafka does the same with logs that aren't in
-// the metadata. The partition must not be open.
+// deletes such a directory, and can create the partition again under its normal name. Kafka does the same with logs
+// that aren't in the metadata. The partition must not be open.
 func (m *Manager) RenameToStray(tp storage.TopicPartition, dir string) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.logs[tp] != nil {
-		return fmt.Errorf("partition %v is open", tp)
+		return fmt.Errorf("can't mark partition %v as stray while its log is open", tp)
 	}
 	for _, d := range m.dirs {
 		if _, ok := d.stored[tp]; ok && d.path == dir {

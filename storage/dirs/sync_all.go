@@ -5,9 +5,9 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// defaultSyncFSThreshold is the default of Manager.syncFSThreshold. Syncing fewer logs than this individually takes at
-// most about a second. Syncing the whole file system can take just as long if other programs have a lot of unsynced
-// data on it.
+// defaultSyncFSThreshold is the default of Manager.syncFSThreshold. With fewer logs than this, syncing them one by one
+// takes at most about a second. Syncing the whole file system can take just as long if other programs have a lot of
+// unsynced data on it.
 const defaultSyncFSThreshold = 1000
 
 // syncFileSystems syncs the whole file system of each directory that has many unsynced logs, if the operating system

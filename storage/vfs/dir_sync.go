@@ -2,9 +2,9 @@ package vfs
 
 import "errors"
 
-// Some network and FUSE file systems can't sync a directory. SyncDir reports success on them, because there is no
-// alternative; SyncsDir detects them. On such a file system, a machine crash may undo creations, renames and removals,
-// and may lose a new file with all its contents.
+// Some network and FUSE file systems can't sync a directory. FS.SyncDir reports success on them, because there is no
+// other way to make the changes durable. The function SyncsDir detects such file systems. On such a file system, a
+// machine crash may undo creations, renames and removals, and may lose a new file with all its contents.
 
 // SyncsDir reports whether the directory's file system can make directory changes durable. It can fail with the same
 // errors as SyncDir.

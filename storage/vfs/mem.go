@@ -23,12 +23,12 @@ var ErrBudget = errors.New("in-memory storage is full")
 
 // MemOptions are the settings of an in-memory file system. The zero value has no limit and doesn't track syncs.
 type MemOptions struct {
-	// Budget limits the total size of all files in bytes; 0 means no limit. Holes don't count.
+	// Budget limits the total size of all files in bytes; 0 means no limit. Holes in sparse files don't count.
 	Budget int64
-	// OnRejected is called after a write that exceeded the budget. Locks are held, so it must return immediately and not
-	// use the file system.
+	// OnRejected is called when a write is rejected for exceeding the budget. The file system's locks are held during the
+	// call, so the function must return immediately and not use the file system.
 	OnRejected func()
-	// TrackSync records what was synced, which Crash needs. It keeps a second copy of everything.
+	// TrackSync makes the file system keep a second copy of all data, in its last synced state. Mem.Crash requires it.
 	TrackSync bool
 	// Fault is a fault injection hook that is called before each operation; see SetFault.
 	Fault Fault
@@ -39,9 +39,9 @@ type MemOptions struct {
 // Mem is an in-memory file system. A file is a list of blocks that never move, so Chunks returns them without copying,
 // and readers never wait for the file's writer. Mem is safe for concurrent use, as FS requires.
 //
-// With TrackSync, Mem simulates a disk that can lose power, and Crash returns the surviving state. A file's contents
-// are durable as of its last Sync, and its name as of the last SyncDir of its directory; POSIX guarantees no more.
-// Renames are atomic.
+// With TrackSync, Mem simulates a disk that can lose power, and Crash returns the surviving state. Only what POSIX
+// guarantees is certain to survive: a file's contents as of its last Sync, and its name as of the last SyncDir of its
+// directory. Renames are atomic.
 type Mem struct {
 	opts    MemOptions
 	budget  memBudget
@@ -60,7 +60,7 @@ type memNode struct {
 	content  *memContent  // nil for a directory
 	modified atomic.Int64 // Unix time in ns
 
-	// write is held while the file's bytes change. It guards durable and pending.
+	// The mutex write is held while the file's bytes change. It guards durable and pending.
 	write   sync.Mutex
 	durable *memContent // the synced content; nil if syncs aren't tracked
 	pending []memWrite  // changes since the last sync
@@ -83,7 +83,7 @@ type memWrite struct {
 // memMeta is an unsynced change of one or more directory entries, which takes effect atomically.
 type memMeta []memEntry
 
-// memEntry sets an entry of a directory; a nil node removes it.
+// memEntry is a change to one entry of a directory. If node is nil, the entry is removed.
 type memEntry struct {
 	dir  *memNode
 	name string

@@ -172,8 +172,8 @@ func (c *memContent) writeAt(p []byte, off int64, budget *memBudget) error {
 	}
 	end, size := off+int64(len(p)), c.size.Load()
 	c.each(off, int64(len(p)), func(b []byte, n int64) {
-		// After a failed sync, the log rewrites bytes that readers may be reading. Those bytes don't change, so skip
-		// identical ones to avoid a data race.
+		// After a failed sync, the log rewrites bytes that readers may be reading. The new bytes equal the old ones, so skip
+		// the copy in that case to avoid a data race.
 		if off >= size || !bytes.Equal(b, p[:n]) {
 			copy(b, p[:n])
 		}
@@ -185,8 +185,8 @@ func (c *memContent) writeAt(p []byte, off int64, budget *memBudget) error {
 	return nil
 }
 
-// truncate sets the size. Growing leaves a hole. Shrinking drops blocks. A partially truncated block is replaced with a
-// copy, so that later writes don't change the chunks that readers still hold.
+// truncate sets the size. Growing the file leaves a hole, and shrinking it frees blocks. A partially truncated block is
+// replaced with a copy, so that later writes don't change the chunks that readers still hold.
 func (c *memContent) truncate(size int64, budget *memBudget) {
 	old := c.size.Load()
 	if size >= old {

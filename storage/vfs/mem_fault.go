@@ -12,13 +12,13 @@ import (
 )
 
 // ErrCrashed is the error of every operation on a file system that has crashed.
-var ErrCrashed = errors.New("file system has crashed")
+var ErrCrashed = errors.New("the in-memory file system has simulated a crash")
 
 // OpKind is a kind of file-system operation.
 type OpKind int8
 
 const (
-	// OpWrite through OpSyncDir are the modifying operations, which Mem.Ops counts.
+	// The constants from OpWrite to OpSyncDir are the modifying operations, which Mem.Ops counts.
 	OpWrite OpKind = iota + 1
 	OpTruncate
 	OpSync
@@ -60,7 +60,8 @@ type Op struct {
 	// N is the sequence number among modifying operations, starting at 1. It is 0 for reads.
 	N    int64
 	Kind OpKind
-	// Name is the name by which the file was opened, or else the clean absolute name. To is the target of a rename.
+	// Name is the file's name: for an operation on an open file, the name that was passed to Open, and otherwise the
+	// absolute path. To is the target of a rename.
 	Name, To string
 	// Off and Len are the position and length of a read or write. For a truncation, Off is the new size.
 	Off, Len int64
@@ -170,10 +171,11 @@ type Survival int8
 const (
 	// LoseUnsynced discards all unsynced changes.
 	LoseUnsynced Survival = iota
-	// KeepPrefix keeps a random-length prefix of each file's writes, and of the directory changes.
+	// KeepPrefix keeps a random number of each file's earliest unsynced writes, and a random number of the earliest
+	// unsynced directory changes.
 	KeepPrefix
-	// KeepSubset keeps a random subset of each file's writes, in order. It keeps a prefix of the directory changes, as a
-	// journaling file system does.
+	// KeepSubset keeps a random subset of each file's unsynced writes, in order. Of the directory changes it keeps the
+	// earliest ones, as a journaling file system does.
 	KeepSubset
 	// KeepAll keeps everything, as if only the process died.
 	KeepAll

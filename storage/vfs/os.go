@@ -7,7 +7,7 @@ import (
 	"os"
 )
 
-// ErrLocked means that the lock is already held, by another process or within this one.
+// ErrLocked means that a file lock is already held, either by another process or by another caller in this process.
 var ErrLocked = errors.New("locked by another process")
 
 // filePerm and dirPerm are the permissions of new files and directories, before the process's umask.

@@ -106,8 +106,8 @@ func systemPath(name string) string {
 	return p
 }
 
-// verbatimPath returns a path that Windows doesn't interpret. Such a path may have up to 32,767 characters, and may
-// contain names that would otherwise refer to devices, like the directory con.orders-0.
+// verbatimPath adds the prefix \\?\ to a path, which turns off the path parsing of Windows. Such a path may have up to
+// 32,767 characters, and may contain names that would otherwise refer to devices, like the directory con.orders-0.
 func verbatimPath(name string) (string, error) {
 	p := filepath.FromSlash(name)
 	if strings.HasPrefix(p, `\\?\`) || strings.HasPrefix(p, `\\.\`) {

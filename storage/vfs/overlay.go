@@ -19,10 +19,10 @@ import (
 // overlayPage is the granularity, in bytes, at which changes to files are stored.
 const overlayPage = 4096
 
-// Overlay is a copy-on-write view of another file system, the base, that keeps all changes in memory. It allows dry
-// runs on files that must not be modified. It accesses the base only through read-only Open, Stat, ReadDir and Usage.
-// Syncs and locks have no effect. Directories can be created and removed but not renamed. Changes that exceed the
-// budget fail with ErrBudget.
+// Overlay is a copy-on-write view of another file system, called the base. All changes are kept in memory. It allows
+// dry runs on files that must not be modified. It accesses the base only through read-only Open, Stat, ReadDir and
+// Usage. Syncs and locks have no effect. Directories can be created and removed but not renamed. Changes that would
+// exceed the memory budget given to NewOverlay fail with ErrBudget.
 type Overlay struct {
 	base FS
 
@@ -37,8 +37,8 @@ type Overlay struct {
 // overlayNode is a file or directory as the overlay shows it.
 type overlayNode struct {
 	removed, dir bool
-	// from is the path of the backing file in the base, or "" if there is none. Its first baseBytes bytes are visible
-	// except where a changed page overrides them.
+	// The field from is the path of the backing file in the base, or "" if there is none. Reads below the position
+	// baseBytes come from that file, except where the overlay has a changed page.
 	from      string
 	baseBytes int64
 	size      int64
@@ -46,8 +46,8 @@ type overlayNode struct {
 	mod       time.Time
 }
 
-// NewOverlay returns an overlay that stores up to budget bytes of changed pages. Changed files report modified as their
-// modification time.
+// NewOverlay returns an overlay that stores up to budget bytes of changed pages. The parameter modified is the
+// modification time that changed files report.
 func NewOverlay(base FS, budget int64, modified time.Time) *Overlay {
 	return &Overlay{base: base, nodes: map[string]*overlayNode{}, left: budget, now: modified}
 }
@@ -548,7 +548,7 @@ func (f *overlayFile) Truncate(size int64) error {
 func (f *overlayFile) Chunks(dst []Chunk, off, n int64) ([]Chunk, error) {
 	const maxChunkBytes = 1 << 30
 	if size, _ := f.Size(); off < 0 || n < 0 || n > maxChunkBytes || off+n > size {
-		return dst, fmt.Errorf("chunks of %s: %w", f.name, fs.ErrInvalid)
+		return dst, fmt.Errorf("reading %d bytes at position %d of %s: %w", n, off, f.name, fs.ErrInvalid)
 	}
 	b := make([]byte, n)
 	if _, err := f.ReadAt(b, off); err != nil && !errors.Is(err, io.EOF) {

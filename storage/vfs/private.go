@@ -10,9 +10,9 @@ import (
 
 // MakePrivate clears the permission bits for group and others on a directory and its files. The group bits are kept if
 // the group has write access, because such access is granted deliberately, for example by Kubernetes for a volume's
-// fsGroup. MakePrivate returns a version of fsys that also creates new files as private; the result is usable even
-// after an error. It does nothing on an in-memory file system, or on Windows, where permissions are inherited from the
-// parent directory.
+// fsGroup. MakePrivate returns a version of fsys that also creates new files as private; that file system is usable
+// even if MakePrivate also returns an error. MakePrivate does nothing on an in-memory file system, or on Windows, where
+// permissions are inherited from the parent directory.
 func MakePrivate(fsys FS, dir string) (FS, error) {
 	if fsys != OS() && fsys != (privateFS{}) || runtime.GOOS == "windows" {
 		return fsys, nil

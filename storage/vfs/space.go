@@ -27,9 +27,9 @@ func NoSpace(err error) bool {
 	return !errors.As(err, &sync) && noSpace(err)
 }
 
-// NoSpaceToSync reports whether a sync failed for lack of space. Network file systems such as NFS report that only when
-// syncing. The file system hasn't failed, but it may have dropped the data that it couldn't write. That data has to be
-// read, checked and written again before another sync can be trusted.
+// NoSpaceToSync reports whether a sync failed for lack of space. Network file systems such as NFS report a lack of
+// space only at a sync, not at the write. The file system hasn't failed, but it may have dropped the data that it
+// couldn't write. That data has to be read, checked and written again before another sync can be trusted.
 func NoSpaceToSync(err error) bool {
 	sync := (*syncError)(nil)
 	return errors.As(err, &sync) && noSpace(err)

@@ -10,7 +10,7 @@ import (
 )
 
 // syncFileSystem calls syncfs. From Linux 5.8 on, syncfs reports any write that has failed since the file was opened.
-// Stacked and network file systems don't do so reliably, and are excluded.
+// Stacked and network file systems don't do so reliably, so syncfs is used only on ext4, XFS and Btrfs.
 func syncFileSystem(file io.Closer) bool {
 	f, ok := file.(*os.File)
 	if !ok || !reportsFailedWrites() {

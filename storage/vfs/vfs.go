@@ -1,10 +1,11 @@
 // Package vfs is the small file-system interface that storage uses. OS is the operating system's file system. Mem is an
-// in-memory file system that can also lose unsynced changes, tear a write and fail on demand. Overlay keeps changes to
-// another file system in memory. Paths are slash-separated, and absolute or relative to the process's working
-// directory.
+// in-memory file system; for tests, it can also simulate power losses, partial writes and I/O errors. Overlay reads
+// from another file system, but keeps all changes in memory. Paths are slash-separated, and absolute or relative to the
+// process's working directory.
 //
-// Writes are positional, so callers must serialize their own appends. Any number of goroutines may read a File while
-// one goroutine writes to it, provided that the writes lie beyond the part being read.
+// Every write names its file position. There is no append mode, so callers must serialize their own appends. Any number
+// of goroutines may read a File while one goroutine writes to it, provided that the writes lie beyond the part being
+// read.
 package vfs
 
 import (
@@ -47,8 +48,9 @@ type File interface {
 	Sync() error
 	Size() (int64, error)
 	Name() string
-	// Chunks appends to dst the n bytes that start at off, without copying them: each chunk is either a file range or the
-	// memory that holds the bytes. The range must lie within the file. The chunks stay valid until the file is closed.
+	// Chunks appends to dst references to the n bytes that start at off, without copying the bytes. Each chunk refers
+	// either to a range of a file or to memory. The range must lie within the file. The chunks stay valid until the file
+	// is closed.
 	Chunks(dst []Chunk, off, n int64) ([]Chunk, error)
 }
 

@@ -79,8 +79,9 @@ func WriteFile(fsys FS, name string, b []byte, sync bool) error {
 	return err
 }
 
-// PlainNoSpace converts an out-of-space error from a sync to the equivalent write error. Use it only for files that are
-// completely rewritten before their next sync, where it doesn't matter that the kernel may have dropped data.
+// PlainNoSpace converts an out-of-space error from a sync to the equivalent write error. Use it only for a file that is
+// completely rewritten before its next sync, because for such a file it doesn't matter that the kernel may have dropped
+// data.
 func PlainNoSpace(err error) error {
 	if failed := (*syncError)(nil); NoSpaceToSync(err) && errors.As(err, &failed) {
 		return failed.Err
