@@ -55,7 +55,7 @@ func TestBrokers_topologies(t *testing.T) {
 
 func TestBrokers_incidents(t *testing.T) {
 	for _, incident := range []Incident{RackLoss, RollingRestart, SlowElection, HangingDisk, BriefStall, NarrowLinks,
-		Starvation} {
+		Starvation, SlowTruncation, QuorumOutage, ClockJump} {
 		for _, c := range topologies {
 			t.Run(string(incident)+"/"+c.name, func(t *testing.T) {
 				Config{Topology: c.Topology, Incident: incident}.simulation().Check(t, seeds.Count(200)/100)

@@ -7,6 +7,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/quorum"
 	"github.com/kbroker/kbroker/internal/sim/clients"
 	"github.com/kbroker/kbroker/internal/sim/events"
+	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
@@ -17,6 +18,9 @@ type disk struct {
 	fsyncTime, slowUntil int64
 	// No operation completes between hangsFrom and hangsUntil.
 	hangsFrom, hangsUntil int64
+	// Truncating the log of slowLog takes truncationTime. truncatesUntil is when the last such truncation completes.
+	slowLog        storage.TopicPartition
+	truncatesUntil int64
 }
 
 func (d *disk) fsyncDelay(now int64) int64 {

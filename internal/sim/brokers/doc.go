@@ -35,7 +35,8 @@
 // unregistered, or leave for good. A broker that has joined must become ready.
 //
 // With Config.Incident a single scripted fault replaces all of these, and the run also checks how soon writes resume,
-// or that no running broker is fenced or leaves an ISR.
+// or that no running broker is fenced or leaves an ISR. Slow truncations and long outages of the quorum occur only as
+// incidents.
 //
 // # Invariants
 //
@@ -46,5 +47,7 @@
 //   - Clients get no UNKNOWN_SERVER_ERROR from the controller.
 //   - After the last fault, the cluster recovers completely. Then the run ends.
 //
-// Faulty injects bugs. For each bug, the tests list a seed that detects it.
+// Faulty injects bugs. For each bug, the tests list a seed that detects it. A bug in the node's goroutines or I/O, such
+// as Faulty.BlockingTruncation, is injected into this package's replacement for them. That shows what the real state
+// machines need from the node; the tests of packages cluster, peers and replication check that the node provides it.
 package brokers

@@ -68,6 +68,12 @@ func TestBrokers_finds_the_cause_of_each_incident(t *testing.T) {
 			Faulty{NoProbes: true}, 1, "Stable"},
 		{"the session does not back off", Config{Topology: seven, Incident: Starvation},
 			Faulty{FixedSession: true}, 1, "Stable"},
+		{"a truncation stops all fetches from a leader", Config{Topology: three, Incident: SlowTruncation},
+			Faulty{BlockingTruncation: true}, 1, "Available"},
+		{"a leader without a lease rejects its followers", Config{Topology: dedicated, Incident: QuorumOutage},
+			Faulty{FetchesNeedLease: true}, 1, "Stable"},
+		{"lag is measured on the wall clock", Config{Topology: three, Incident: ClockJump},
+			Faulty{WallClockLag: true}, 1, "Stable"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			broken := c.sound

@@ -182,11 +182,29 @@ func (k *link) onResponse(body []byte) bool {
 	return true
 }
 
+// do performs work from a response. A slow truncation completes in the background.
 func (k *link) do(w *fetcher.Work) {
 	p := k.partitions[w.Key()]
 	if p == nil {
 		return
 	}
+	l, d := k.l, &k.l.n.disk
+	if !w.Truncates() || p.Name() != d.slowLog {
+		k.apply(w, p)
+		return
+	}
+	d.truncatesUntil = l.w.Now + truncationTime
+	if l.w.cfg.Faulty.BlockingTruncation {
+		k.busyUntil = max(k.busyUntil, d.truncatesUntil)
+	}
+	l.Later(truncationTime, "truncated", func() {
+		k.apply(w, p)
+		k.pump()
+	})
+}
+
+// apply applies work to its partition, syncs the log if necessary, and reports the result to the fetcher.
+func (k *link) apply(w *fetcher.Work, p *replica.Partition) {
 	err := w.Apply(p)
 	if err != nil || !w.Moves() || !k.l.syncsFollowers() {
 		k.report(w, p, err)

@@ -1,11 +1,9 @@
 package brokers
 
 import (
-	"fmt"
 	"slices"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
-	"github.com/kbroker/kbroker/internal/sim/clients"
 	"github.com/kbroker/kbroker/internal/sim/events"
 	"github.com/kbroker/kbroker/storage"
 )
@@ -29,6 +27,14 @@ const (
 	NarrowLinks Incident = "narrow links"
 	// Starvation repeatedly pauses nodes for up to 3.5 s. The controller must eventually stop fencing them.
 	Starvation Incident = "starvation"
+	// SlowTruncation makes a follower take 3 s to truncate one log. Its other partitions must continue to commit records,
+	// and no broker may be fenced or leave an ISR.
+	SlowTruncation Incident = "slow truncation"
+	// QuorumOutage drops all Raft messages for 36 s, so that the leaders' leases expire. No broker may be fenced or leave
+	// an ISR.
+	QuorumOutage Incident = "quorum outage"
+	// ClockJump advances a leader's wall clock by a minute. No broker may be fenced or leave an ISR.
+	ClockJump Incident = "clock jump"
 )
 
 // awaitIncident starts the incident once the cluster is healthy.
@@ -43,6 +49,7 @@ func (w *world) awaitIncident() {
 	w.After(w.Rand.Int64N(events.Second), "incident", map[Incident]func(){
 		RackLoss: w.loseRack, RollingRestart: w.rollingRestart, SlowElection: w.slowElection,
 		HangingDisk: w.hangingDisk, BriefStall: w.briefStall, NarrowLinks: w.narrowLinks, Starvation: w.starve,
+		SlowTruncation: w.slowTruncation, QuorumOutage: w.quorumOutage, ClockJump: w.clockJump,
 	}[w.cfg.Incident])
 }
 
@@ -72,21 +79,24 @@ func (w *world) controller() *life {
 	return nil
 }
 
-// keepWriting starts a new producer for each partition every second.
+// keepWriting starts a new producer for each partition every second, except while the quorum is down.
 func (w *world) keepWriting() {
 	if w.Healing {
 		return
 	}
-	for _, tp := range w.partitions(topicName) {
-		w.Spawn(fmt.Sprintf("producer-%d", len(w.Tasks)), func(t *clients.Task) {
-			clients.IdempotentProducer(t, []storage.TopicPartition{tp}, 2)
-		})
+	if !w.quorumDown() {
+		for _, tp := range w.partitions(topicName) {
+			w.startProducer(tp)
+		}
 	}
 	w.After(events.Second, "write", w.keepWriting)
 }
 
 // expectWrites checks that every partition commits new records between half a second from now and the deadline.
-func (w *world) expectWrites(within int64) {
+func (w *world) expectWrites(within int64) { w.expectWritesTo(w.partitions(topicName), within) }
+
+// expectWritesTo is like expectWrites, for the given partitions.
+func (w *world) expectWritesTo(partitions []storage.TopicPartition, within int64) {
 	before := map[storage.TopicPartition]int{}
 	w.After(500*events.Millisecond, "count", func() {
 		for tp, values := range w.committed {
@@ -94,7 +104,7 @@ func (w *world) expectWrites(within int64) {
 		}
 	})
 	w.After(within, "count", func() {
-		for _, tp := range w.partitions(topicName) {
+		for _, tp := range partitions {
 			if len(w.committed[tp]) == before[tp] {
 				w.Broken("Available", "%v has committed nothing for %d ms after the %s", tp, within/events.Millisecond,
 					w.cfg.Incident)
@@ -104,8 +114,8 @@ func (w *world) expectWrites(within int64) {
 	w.length = w.Now + within + events.Second
 }
 
-// expectStability reports a violation from now on if a running broker is fenced. If isr is set, an ISR shrink or an
-// expired lease is a violation too.
+// expectStability reports a violation from now on if a running broker is fenced. If isr is set, an ISR shrink is a
+// violation too, and so is a lease that expires while the quorum is up.
 func (w *world) expectStability(duration int64, isr bool) {
 	w.noFencing, w.noShrinks, w.length = true, isr, w.Now+duration
 }

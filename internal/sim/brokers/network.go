@@ -67,6 +67,9 @@ func (w *world) snapshotFor(to int32, message []byte) (is, ignored bool) {
 }
 
 func (l *life) sendRaft(to int32, message []byte) {
+	if l.w.quorumDown() {
+		return
+	}
 	from := l.n.id
 	if snapshot, ignored := l.w.snapshotFor(to, message); ignored {
 		return

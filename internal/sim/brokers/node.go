@@ -104,8 +104,13 @@ type hostedReplica struct {
 
 func (n *node) wall() int64 { return wallMillis + n.jump + int64(float64(n.w.Now)*n.rate)/1000 }
 
-// now is the process's monotonic clock in milliseconds, which starts at 1.
-func (l *life) now() int64 { return l.Millis() + 1 }
+// now is the clock of the partitions: the process's monotonic clock in milliseconds, which starts at 1.
+func (l *life) now() int64 {
+	if l.w.cfg.Faulty.WallClockLag {
+		return l.n.wall()
+	}
+	return l.Millis() + 1
+}
 
 // brokerEpoch is the broker's epoch in its own metadata, or -1.
 func (l *life) brokerEpoch() int64 {
@@ -220,7 +225,7 @@ func (l *life) live() {
 	l.lifeWake = l.Later(l.Virtual(step.withinMillis), "life", l.live)
 	leased := l.member.life.MayLead(l.member.now())
 	if l.leased && !leased {
-		if l.w.noShrinks && !l.w.Healing {
+		if l.w.noShrinks && !l.w.Healing && !l.w.quorumDown() {
 			l.w.Broken("Stable", "broker %d rejects clients during the %s: its lease has expired", l.n.id, l.w.cfg.Incident)
 		}
 		for _, r := range l.sorted() {

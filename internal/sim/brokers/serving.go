@@ -101,6 +101,11 @@ func (p checkedPartition) AwaitCommitted(offset int64, leaderEpoch int32, done f
 }
 
 func (p checkedPartition) ReadAsReplica(r replica.ReplicaRead) (replica.ReadResult, error) {
+	if p.l.w.cfg.Faulty.FetchesNeedLease {
+		if err := p.Serving(); err != nil {
+			return replica.ReadResult{}, err
+		}
+	}
 	if p.l.w.cfg.Faulty.TruncateToHighWatermark {
 		r.LastFetchedEpoch = -1
 	}

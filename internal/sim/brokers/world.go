@@ -65,6 +65,13 @@ type Faulty struct {
 	NoProbes bool
 	// FixedSession disables the backoff of the broker session.
 	FixedSession bool
+	// BlockingTruncation makes a follower process no response from a leader while it truncates one of that leader's
+	// partitions.
+	BlockingTruncation bool
+	// FetchesNeedLease makes a leader without a lease reject its followers' fetches.
+	FetchesNeedLease bool
+	// WallClockLag makes leaders measure their followers' lag on the wall clock.
+	WallClockLag bool
 }
 
 // Result is the outcome of a run.
@@ -115,6 +122,8 @@ type world struct {
 	// was checked against them.
 	incidentBegun, noFencing, noShrinks, limitFencings bool
 	checkedIndex                                       uint64
+	// quorumDownUntil is the time until which all Raft messages are lost.
+	quorumDownUntil int64
 }
 
 type leadership struct {
@@ -133,6 +142,8 @@ const (
 
 // reachable reports whether messages currently pass from one node to another.
 func (w *world) reachable(from, to int32) bool { return w.cut[[2]int32{from, to}] <= w.Now }
+
+func (w *world) quorumDown() bool { return w.Now < w.quorumDownUntil }
 
 // seeded is an io.Reader that returns bytes from the run's random number generator.
 type seeded struct{ r *rand.Rand }
