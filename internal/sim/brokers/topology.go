@@ -18,7 +18,8 @@ type Topology struct {
 }
 
 // racks holds the rack of each node, in the order in which the nodes start. The fourth and fifth node share the first
-// node's rack, so a controller that ignores racks gives that rack a majority of the voters.
+// node's rack, so a controller that ignores racks gives that rack a majority of the voters. Dedicated controllers and
+// brokers each start at the beginning of the list, so that both span all racks.
 var racks = []string{"a", "b", "c", "a", "a", "b", "c", "b", "c", "a"}
 
 func (t Topology) fixed() bool { return t.Brokers > 0 }
@@ -29,6 +30,9 @@ func (w *world) beginFixed() {
 	for i := range t.Controllers + t.Brokers {
 		n := w.newNode(int32(i+1), nil)
 		n.controllerOnly, n.rack = i < t.Controllers, racks[i]
+		if !n.controllerOnly {
+			n.rack = racks[i-t.Controllers]
+		}
 		w.nodes = append(w.nodes, n)
 		switch {
 		case i < numNodes:
