@@ -74,6 +74,8 @@ func TestBrokers_finds_the_cause_of_each_incident(t *testing.T) {
 			Faulty{FetchesNeedLease: true}, 1, "Stable"},
 		{"lag is measured on the wall clock", Config{Topology: three, Incident: ClockJump},
 			Faulty{WallClockLag: true}, 1, "Stable"},
+		{"a new topic gets no replica in a rack that is down", Config{Topology: seven, Incident: RackLoss},
+			Faulty{PlaceOnActiveBrokers: true}, 1, "Placement"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			broken := c.sound

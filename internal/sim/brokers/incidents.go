@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/sim/clients"
 	"github.com/kbroker/kbroker/internal/sim/events"
 	"github.com/kbroker/kbroker/storage"
 )
@@ -13,7 +14,8 @@ import (
 type Incident string
 
 const (
-	// RackLoss kills every node of one rack. Writes must resume within 5 s.
+	// RackLoss kills every node of one rack. Writes must resume within 5 s, and a topic that is created during the
+	// outage must get replicas in that rack too.
 	RackLoss Incident = "rack loss"
 	// RollingRestart restarts every broker and then stops the controller. No running broker may be fenced.
 	RollingRestart Incident = "rolling restart"
@@ -151,6 +153,53 @@ func (w *world) loseRack() {
 	}
 	w.killRack(rack, 7*events.Second)
 	w.expectWrites(5 * events.Second)
+	w.After(5*events.Second, "topics", w.createTopicInAllRacks)
+}
+
+// createTopicInAllRacks creates a topic, and checks that each of its partitions has a replica in every rack.
+func (w *world) createTopicInAllRacks() {
+	const name, partitions = "late", 2
+	c := w.controller()
+	if c == nil { // expectWrites reports the outage
+		return
+	}
+	create := metadata.CreateTopics{Topics: []metadata.NewTopic{
+		{Name: name, Partitions: partitions, ReplicationFactor: numNodes}}}
+	var op metadata.Operation = create
+	if w.cfg.Faulty.PlaceOnActiveBrokers {
+		op = withoutInactiveBrokers{create}
+	}
+	c.Decide(op, func(any, error) {})
+	w.await("the topic is created", func() bool { return w.latestImage().Topic(name) != nil }, func() {
+		w.topics = append(w.topics, clients.Topic{Name: name, Partitions: partitions})
+		for _, tp := range w.partitions(name) {
+			used := map[string]bool{}
+			for _, id := range w.info(tp).Replicas {
+				used[w.nodes[id-1].rack] = true
+			}
+			if len(used) < numNodes {
+				w.Broken("Placement", "the replicas %v of %v are in only %d racks", w.info(tp).Replicas, tp, len(used))
+			}
+		}
+	})
+}
+
+// withoutInactiveBrokers decides an operation as if the fenced and stopping brokers weren't registered.
+type withoutInactiveBrokers struct{ metadata.Operation }
+
+// Decide implements metadata.Operation.
+func (op withoutInactiveBrokers) Decide(img *metadata.Image, env metadata.Env) (metadata.Decision, error) {
+	var removals []metadata.Record
+	for _, b := range img.Brokers() {
+		if !b.Active() {
+			removals = append(removals, metadata.RemoveBrokerRecord{BrokerID: b.ID})
+		}
+	}
+	active, _, err := img.Apply(img.Index+1, removals)
+	if err != nil {
+		return metadata.Decision{}, err
+	}
+	return op.Operation.Decide(active, env)
 }
 
 func (w *world) rollingRestart() {

@@ -72,6 +72,8 @@ type Faulty struct {
 	FetchesNeedLease bool
 	// WallClockLag makes leaders measure their followers' lag on the wall clock.
 	WallClockLag bool
+	// PlaceOnActiveBrokers makes the controller ignore racks whose brokers are all down when it creates a topic.
+	PlaceOnActiveBrokers bool
 }
 
 // Result is the outcome of a run.
