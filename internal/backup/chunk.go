@@ -24,8 +24,8 @@ var errCorrupt = errors.New("corrupt")
 // chunk is a file that holds consecutive record batches of one partition.
 type chunk struct {
 	SHA256 string `json:"sha256"`
-	// Suffix is appended to the file name if the plain name was marked for deletion when the chunk was written. This
-	// happens if a concurrent command is pruning old backups.
+	// Suffix is appended to the file name if, when the chunk was written, a concurrent command had marked the file without
+	// a suffix for deletion (see doc.go).
 	Suffix string `json:"suffix,omitempty"`
 	Bytes  int64  `json:"bytes"`
 	// First is the base offset of the chunk's first batch. End is the offset that follows its last batch.
@@ -41,8 +41,7 @@ type chunk struct {
 	MaxMillis    int64 `json:"max_millis"`
 	MarkerMillis int64 `json:"marker_millis,omitempty"`
 
-	// If from is not 0, the load method skips the batches below this offset. A restore sets it when it combines two
-	// backups.
+	// from is the offset below which load skips batches, or 0. A restore sets it when it combines two backups.
 	from int64
 }
 

@@ -25,7 +25,8 @@ const (
 	// renewInterval is how often the client renews the compaction pause. It is short because a broker that restarts
 	// forgets the pause and resumes compaction.
 	renewInterval = service.PauseLease / 6
-	// maxResponseBytes limits the size of a response, which may contain the entire cluster metadata.
+	// maxResponseBytes limits the size of a response. It is large because a response may contain the entire cluster
+	// metadata.
 	maxResponseBytes = 1 << 30
 )
 
@@ -38,7 +39,7 @@ type Client struct {
 	// Wait is how long a request is retried, for example while a broker restarts.
 	Wait time.Duration
 
-	// reached is set once a broker has responded. Until then requests are not retried, because the address may be wrong.
+	// reached is set once a broker has responded. Until then, requests are not retried, because the address may be wrong.
 	reached atomic.Bool
 	// waited is set once a request has been retried for the whole of Wait. Later requests are retried only briefly;
 	// otherwise each offline partition would add the same delay to the backup.
@@ -72,7 +73,8 @@ func (c *Client) Read(ctx context.Context, r service.ReadRequest) (service.Respo
 	return resp, err
 }
 
-// PauseCompaction implements Source. It ignores errors, because the backup detects concurrent compaction anyway.
+// PauseCompaction implements Source. It ignores errors, because the backup detects whether compaction ran during the
+// copy.
 func (c *Client) PauseCompaction(ctx context.Context, holder string) (resume func()) {
 	_, _ = c.post(ctx, "pause", service.PauseRequest{Holder: holder})
 	renewing, stop := context.WithCancel(ctx)

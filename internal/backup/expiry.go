@@ -47,7 +47,7 @@ func (pl *planner) retentionMillis(p *partition) int64 {
 	return millis
 }
 
-// expiryScan finds the offset up to which retention may delete a partition's records at the time given by now.
+// expiryScan finds the offset up to which retention may delete a partition's records at the time in the now field.
 type expiryScan struct {
 	partition            *partition
 	retentionMillis, now int64
@@ -60,8 +60,8 @@ func (s *expiryScan) expired(timestamp int64) bool {
 	return isExpired(timestamp, s.retentionMillis, s.now)
 }
 
-// skip reports whether a chunk can be skipped. Only the first chunk that hasn't expired completely has to be read, and
-// even that chunk is read only if part of it may have expired.
+// skip reports whether the scan can skip a chunk without reading it. At most one chunk is read: the first one that has
+// an unexpired batch, and only if it may also have expired batches.
 func (s *expiryScan) skip(c chunk) bool {
 	if s.found {
 		return true
@@ -113,7 +113,7 @@ func (pl *planner) findExpiring(run scanner) {
 	}
 }
 
-// oversizedTopics returns the topics that exceed retention.bytes because they combine records from two backups.
+// oversizedTopics returns the topics that are restored from two backups and together exceed retention.bytes.
 func (pl *planner) oversizedTopics() (topics []string) {
 	for _, p := range pl.plan.partitions {
 		if pl.plan.joins[p.TopicPartition()] == nil {

@@ -11,9 +11,9 @@ import (
 	"github.com/kbroker/kbroker/storage/batch"
 )
 
-// offsetCorrector scans a partition of __consumer_offsets for committed offsets that are beyond the restored end offset
-// of the partition that they refer to, or that belong to a topic that isn't restored. With such an offset, a consumer
-// would get an out-of-range error or skip new records.
+// offsetCorrector scans a partition of __consumer_offsets for committed offsets that the restore would make invalid:
+// those beyond the restored end of their partition, and those of topics that aren't restored. With such an offset, a
+// consumer would get an out-of-range error or skip new records.
 type offsetCorrector struct {
 	ends map[storage.TopicPartition]int64
 	// omitted are the topics that aren't restored.

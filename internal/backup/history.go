@@ -13,8 +13,8 @@ import (
 )
 
 // history rewinds a restore plan to an earlier point in time, the target time (until). Records that existed at the
-// target time may have been deleted or compacted before the backup was taken. history takes these records from the last
-// backup before the target time, and lists those that neither backup contains.
+// target time may have been deleted or compacted before the backup was taken. history takes these records from the
+// earlier backup, which is the last one before the target time, and lists those that neither backup contains.
 type history struct {
 	*plan
 	// rewound holds all of the plan's partitions except those of __transaction_state.
@@ -41,7 +41,8 @@ type join struct {
 	undecided map[int64]int64
 }
 
-// omits reports whether a batch is omitted from the restore. j may be nil.
+// omits reports whether a batch belongs to one of the undecided transactions, and is therefore not restored. j may be
+// nil.
 func (j *join) omits(h batch.Header) bool {
 	if j == nil || !h.IsTransactional() || h.BaseOffset >= j.end {
 		return false
@@ -66,7 +67,8 @@ func (h *history) rewind(run scanner) bool {
 // removal describes what was deleted or compacted in a partition between the target time and the backup.
 type removal struct {
 	partition *partition
-	// earlier is the same partition in the earlier backup, or nil. It covers the offsets from earlierStart to earlierEnd.
+	// earlier is the same partition in the earlier backup, or nil. That partition covers the offsets from earlierStart to
+	// earlierEnd.
 	earlier                  *partition
 	earlierStart, earlierEnd int64
 	// deleted is set if records at or after earlierStart may have been deleted after the target time.
@@ -174,12 +176,12 @@ func (h *history) joinRemoved(r *removal) {
 type compactionScan struct {
 	partition storage.TopicPartition
 	revoked   map[position]bool
-	// end is the offset at which the restored partition will end, covered is the end offset of the earlier backup, and
-	// next is the offset after the last batch that was scanned.
+	// end is the offset at which the restored partition will end. covered is the end offset of the earlier backup. next is
+	// the offset after the last batch that was scanned.
 	end, covered, next int64
 	// open holds the first offsets of the open transactions, by producer ID. firstRevoked is the lowest first offset of
-	// the committed transactions that will be restored as aborted (see plan.revoked). If there are none, it equals the end
-	// field.
+	// the committed transactions that will be restored as aborted (see plan.revoked). If there are no such transactions,
+	// firstRevoked equals end.
 	open         map[int64]int64
 	firstRevoked int64
 
@@ -270,8 +272,8 @@ func (h *history) joinEarlier(p, earlier *partition, extend bool) *join {
 	return j
 }
 
-// isExpired reports whether retention may delete a batch at the time given by now. Batches without a timestamp expire
-// by the age of their segment, which a restore resets.
+// isExpired reports whether retention may delete a batch at the time given by now. A batch without a timestamp never
+// counts as expired: retention uses the age of its segment file, and a restore creates new files.
 func isExpired(timestamp, retentionMillis, now int64) bool {
 	return retentionMillis >= 0 && timestamp > 0 && now-timestamp >= retentionMillis
 }

@@ -21,8 +21,8 @@ type inventory struct {
 }
 
 // refresh lists the store's deletion marks (the lock files with which a pruner announces that it may delete a chunk),
-// and then the chunks. The order matters: if a mark is removed between the two listings, its chunk is either missing or
-// safe to use.
+// and then the chunks. The order matters: a pruner removes a mark only after it has finished with the chunk, so a chunk
+// that has no mark in the first listing and exists in the second is safe to use.
 func (v *inventory) refresh(ctx context.Context) error {
 	locks, err := v.store.List(ctx, lockDir)
 	if err != nil {

@@ -27,7 +27,7 @@ const (
 )
 
 // errPruned means that a concurrent command has deleted chunks of a backup, or is about to.
-var errPruned = errors.New("a concurrent command pruned files that this backup needs")
+var errPruned = errors.New("another backup command pruned files that this backup needs")
 
 func markPath(chunkName, id string) string { return lockDir + "/" + chunkName + "." + id + markSuffix }
 

@@ -18,8 +18,8 @@ import (
 )
 
 const (
-	// A manifest is written with baseVersion, which all releases can read, unless it has incomplete partitions or chunks
-	// with a suffix.
+	// The manifest format versions. latestVersion is written only if a manifest has incomplete partitions or chunks with a
+	// suffix. Other manifests use baseVersion, which all releases can read.
 	baseVersion, latestVersion = 1, 2
 
 	manifestDir    = "backups"
@@ -27,7 +27,7 @@ const (
 	// nameLayout formats a backup's name. Names sort by time, and have no colon, which Windows rejects.
 	nameLayout = "2006-01-02T15-04-05.000Z"
 
-	// maxManifestBytes limits an uncompressed manifest. That is enough for 50 TB of records.
+	// maxManifestBytes limits the uncompressed size of a manifest. It is enough to list 50 TB of records.
 	maxManifestBytes = 1 << 30
 )
 
@@ -48,7 +48,8 @@ type Manifest struct {
 	// Metadata is an encoded metadata.Image.
 	Metadata   []byte       `json:"metadata"`
 	Partitions []*partition `json:"partitions"`
-	// CompactionChecked is false in backups taken by older versions, which could miss tombstones and abort markers.
+	// CompactionChecked is false in backups taken by older versions, which didn't detect that compaction had removed
+	// tombstones or abort markers during the copy.
 	CompactionChecked bool `json:"compaction_checked,omitempty"`
 }
 

@@ -7,8 +7,8 @@ import (
 	"github.com/kbroker/kbroker/internal/backup/service"
 )
 
-// partitionCopy checks that the batches read from a partition together represent the partition's state at the
-// consistent point, even though they are read at different times and possibly from different replicas. It does no I/O.
+// partitionCopy tracks the copy of one partition. The batches are read at different times and possibly from different
+// replicas, so it checks that they add up to the partition's state at the consistent point. It does no I/O.
 type partitionCopy struct {
 	service.Extent
 	// next is the offset of the next read. The batches from Start up to next, which are already copied, are called the

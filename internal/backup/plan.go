@@ -24,10 +24,11 @@ type plan struct {
 	millis int64
 	// ends are the offsets below which batches are restored.
 	ends map[storage.TopicPartition]int64
-	// decided holds, by producer ID, the transactions in state PrepareCommit, whose markers may be missing.
+	// decided holds, by producer ID, the transactions in state PrepareCommit. They are committed, but the backup may not
+	// contain all of their markers.
 	decided map[int64]kmsg.TxnMetadataValue
-	// revoked holds the commit markers of transactions that aren't restored completely. They are restored as abort
-	// markers.
+	// revoked holds the positions of the commit markers that are restored as abort markers, because part of their
+	// transaction is after the target time of the restore.
 	revoked map[position]bool
 	// joins holds the partitions that start with chunks of an earlier backup.
 	joins map[storage.TopicPartition]*join

@@ -16,8 +16,8 @@ import (
 
 // RestoreRequest describes what to restore.
 type RestoreRequest struct {
-	// Name is the backup to restore. If it is empty, the first backup after Until is used. If Until is not set or there is
-	// no such backup, the latest backup is used.
+	// Name is the backup to restore. If it is empty, the default is the first backup that was taken after Until, or the
+	// latest backup if there is none or Until is not set.
 	Name string
 	// Until is the target time of a point-in-time restore: later records are omitted. The zero value omits nothing.
 	Until time.Time
@@ -53,7 +53,8 @@ func (r RestoreRequest) firstCandidate(names []string) (int, error) {
 }
 
 // prefersLater reports whether a candidate backup was taken before the target time, so that a later backup should be
-// used. It checks the manifest's time, because the time in a backup's name can be too late if a clock was set back.
+// used. It checks the manifest's time, because a backup's name shows a later time than its manifest if a clock was set
+// back (see nameAfter).
 func (r RestoreRequest) prefersLater(m *Manifest) bool {
 	return r.Name == "" && m.Time.Before(r.Until.Truncate(time.Millisecond))
 }
@@ -78,7 +79,7 @@ type planner struct {
 	backup *Manifest
 	// earlier is the last backup before Until, or nil.
 	earlier *Manifest
-	// source is the backup's metadata.
+	// source is the cluster metadata that the backup contains.
 	source *metadata.Image
 	// brokers are the node IDs of the restored cluster.
 	brokers []int32
@@ -214,7 +215,8 @@ func (pl *planner) deletedTopics() (losses []string) {
 	return losses
 }
 
-// finish returns the metadata to write. The error is a *LossError unless the request accepts all differences.
+// finish returns the metadata to write. It returns a *LossError if records are missing or would expire, and the request
+// doesn't accept that.
 func (pl *planner) finish() (*metadata.Image, error) {
 	var rejected, remedies []string
 	if len(pl.losses) > 0 && !pl.AcceptLoss {

@@ -38,9 +38,9 @@ type retention struct {
 	complete, restorable int
 }
 
-// expires reports whether the next older backup should be deleted. A complete or corrupt backup expires only when there
-// are enough newer complete backups. Newer incomplete backups don't count, because the older backup may contain records
-// that they are missing.
+// expires reports whether the next older backup should be deleted. A complete or corrupt backup expires once there are
+// r.keep newer complete backups. Newer incomplete backups don't count, because the older backup may contain records
+// that they are missing. They count only toward the expiry of another incomplete backup.
 func (r *retention) expires(c backupState) bool {
 	later := r.complete
 	if c == incomplete {
@@ -62,8 +62,8 @@ type pruner struct {
 	env   environment
 	keep  int
 	warn  func(format string, args ...any)
-	// If reclaim is set, the pruner deletes unused files regardless of their age, to free space. It spares the chunks of
-	// the inUse manifest, which may be nil. A concurrent backup whose files are deleted has to copy them again.
+	// If reclaim is set, the pruner frees space by deleting unused files regardless of their age. A concurrent backup
+	// whose files are deleted has to copy them again. The chunks of inUse, if it is not nil, are kept.
 	reclaim bool
 	inUse   *Manifest
 }

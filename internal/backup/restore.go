@@ -45,7 +45,7 @@ type Restored struct {
 	// Brokers are the node IDs of the restored cluster.
 	Brokers    []int32
 	Partitions int
-	// Accepted are the differences from the request that the options allowed.
+	// Accepted describes the missing or expiring records that AcceptLoss and Expired allowed.
 	Accepted []string
 	// Notes are messages for the user, as complete sentences.
 	Notes []string
@@ -61,8 +61,8 @@ type restorer struct {
 }
 
 // Restore creates a broker's directories from a backup. The directories must be empty, or contain only the files of an
-// interrupted Restore. The error is a *LossError if the result would differ from the request; in that case nothing is
-// restored.
+// interrupted Restore. If requested records are missing or would expire, and the options don't accept that, Restore
+// returns a *LossError and restores nothing.
 func Restore(ctx context.Context, o RestoreOptions) (Restored, error) {
 	return (&restorer{RestoreOptions: o}).restore(ctx)
 }

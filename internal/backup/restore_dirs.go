@@ -65,7 +65,8 @@ func (t targetDirs) check() error {
 	return nil
 }
 
-// claim writes the marker file to each directory, and removes the files of an interrupted restore.
+// claim writes the marker file of an unfinished restore (restored.InProgressFile) to each directory, and removes the
+// files of an interrupted restore.
 func (t targetDirs) claim() (io.Closer, error) {
 	if err := vfs.MakeDurableDir(t.fs, t.metadata); err != nil {
 		return nil, err

@@ -95,7 +95,7 @@ func (w *logWriter) append(h batch.Header, b []byte) error {
 	return nil
 }
 
-// add appends a batch that the restore has created, at the log end offset.
+// add appends a batch that is not from the backup, such as a transaction marker, at the log end offset.
 func (w *logWriter) add(b []byte) error {
 	batch.SetBaseOffset(b, w.log.LogEndOffset())
 	batch.SetLeaderEpoch(b, max(w.log.LatestEpoch(), 0))

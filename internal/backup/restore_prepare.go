@@ -96,8 +96,8 @@ func (r *restorer) loadEarlier(ctx context.Context, older []string) (*Manifest, 
 	return nil, nil
 }
 
-// lastBackupWith returns a hint to append to an error message, which names the latest of the older backups that
-// contains the topic. It returns "" if none does.
+// lastBackupWith returns a sentence to append to an error message. The sentence names the latest of the older backups
+// that contains the topic. It returns "" if none does.
 func (r *restorer) lastBackupWith(ctx context.Context, topic string, older []string) string {
 	for _, name := range slices.Backward(older[max(len(older)-maxSearchedBackups, 0):]) {
 		m, err := Load(ctx, r.From, name)

@@ -7,8 +7,8 @@ import (
 )
 
 // noteTiering adds notes that explain what happens to tiered topics. A backup contains all their records. The restored
-// metadata has neither the lists of remote segments nor the store ID, so the restored cluster never reads or deletes
-// the original cluster's objects.
+// metadata has neither the lists of remote segments nor the ID of the cluster's directory in tiered storage, so the
+// restored cluster never reads or deletes the original cluster's objects.
 func (pl *planner) noteTiering() {
 	var topics []string
 	for _, p := range pl.plan.partitions {

@@ -18,8 +18,8 @@ import (
 )
 
 const (
-	// defaultChunkBytes is the size at which a chunk is full. A chunk below 1/smallChunkRatio of that size counts as
-	// small.
+	// defaultChunkBytes is the size at which a chunk is full. If a partition's last chunk is below 1/smallChunkRatio of
+	// that size, the next backup merges it with the new records.
 	defaultChunkBytes = 16 << 20
 	smallChunkRatio   = 64
 	// maxRounds is the maximum number of rounds per backup. A round is one attempt to copy the cluster, with its own
@@ -46,9 +46,9 @@ type TakeOptions struct {
 	To objectstore.Store
 	// Keep is the number of backups to keep after pruning; 0 keeps all.
 	Keep int
-	// Full reads and writes all records, including those that earlier backups already contain.
+	// Full makes the backup copy all records, including those that earlier backups already contain.
 	Full bool
-	// SkipVerify reuses the chunks of earlier backups without reading them.
+	// SkipVerify reuses the chunks of earlier backups without reading them to verify their checksums.
 	SkipVerify bool
 	// AcceptLoss stores the backup even if some partitions can't be copied completely.
 	AcceptLoss bool
@@ -73,7 +73,8 @@ type Taken struct {
 	Warnings []string
 }
 
-// LossError lists the differences between what was requested and what is possible.
+// LossError means that a backup or restore was rejected, because records would be missing or would expire. Differences
+// describes those records.
 type LossError struct {
 	Differences []string
 	// Summary is the error message. It names the flags that make the command proceed anyway.
@@ -154,8 +155,8 @@ func (t *taker) takeToStore(ctx context.Context, result *Taken) (*Manifest, erro
 	if t.Full {
 		previous = &Manifest{Cluster: previous.Cluster}
 	}
-	// Write a probe file. This fails early if the store is read-only, and creates lockDir, which pruning needs if the
-	// store fills up.
+	// Write a probe file. If the store is read-only, the backup then fails early. The write also creates lockDir, which
+	// pruning needs but could not create once the store is full.
 	probe := lockDir + "/" + t.env.uniqueID() + probeSuffix
 	if err := t.To.Put(ctx, probe, nil); err == nil {
 		t.removeLock(ctx, probe)

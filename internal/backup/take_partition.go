@@ -37,8 +37,8 @@ func (t *taker) copyPartition(ctx context.Context, p *partition, round int) erro
 	return t.copyPartition(ctx, p, round)
 }
 
-// dropDivergedChunks drops the trailing chunks whose last batch is no longer in the log, because the log was restored,
-// truncated or compacted.
+// dropDivergedChunks drops chunks from the end of p.Chunks until the last batch of the last chunk matches the broker's
+// log. The two can differ if the log was restored, truncated or compacted since the previous backup.
 func (t *taker) dropDivergedChunks(ctx context.Context, p *partition) error {
 	for len(p.Chunks) > 0 {
 		last := p.Chunks[len(p.Chunks)-1]
@@ -92,7 +92,7 @@ func (t *taker) checkChunks(ctx context.Context, p *partition) error {
 	return nil
 }
 
-// isIntact reports whether the store has a chunk that this backup can use.
+// isIntact reports whether the store already has a copy of c that this backup can use.
 func (t *taker) isIntact(ctx context.Context, c chunk) (bool, error) {
 	switch {
 	case !t.inventory.available(c):
@@ -159,9 +159,9 @@ func (t *taker) copyRecords(ctx context.Context, p *partition, round int) error 
 		case startMoved:
 			p.Chunks, buffer = nil, nil
 			// Records below the consistent point were deleted during the copy. In the first round, start another round with a
-			// new point. With short retention, records would be deleted during every round, so later rounds accept their loss.
-			// Share group state always needs a new point, because its deleted records were replaced by newer ones beyond the
-			// current point.
+			// new point. With short retention, records would be deleted during every round, so later rounds only warn. Share
+			// group state always needs a new point, because its deleted records were replaced by newer ones beyond the current
+			// point.
 			if round == 1 || p.Topic == metadata.ShareGroupStateTopic {
 				t.needNewPoint("records of %v were deleted during the copy", p)
 			} else {
@@ -176,7 +176,8 @@ func (t *taker) copyRecords(ctx context.Context, p *partition, round int) error 
 			fallthrough
 		case compactedPastPoint:
 			p.Chunks = nil
-			t.needNewPoint("%v was compacted during the copy. Brokers of older versions can't pause compaction", p)
+			t.needNewPoint("%v was compacted during the copy. If the brokers run an older version, which can't pause "+
+				"compaction for a backup, upgrade them", p)
 			return nil
 		case topicDeleted:
 			t.needNewPoint("topic %s was deleted during the copy", p.Topic)

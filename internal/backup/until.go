@@ -17,8 +17,8 @@ const (
 	// nearMillis is how far before and after the target time to search for the markers of a transaction whose commit spans
 	// the target time.
 	nearMillis = 120_000
-	// gapSearchMillis is how far back to search for a time gap between two transactions, if nothing else marks the
-	// boundary.
+	// gapSearchMillis is how far back to search for a time gap between two transactions, if neither producer epochs nor
+	// PrepareCommit records show where one ends and the next begins.
 	gapSearchMillis = 1000
 )
 
@@ -35,9 +35,10 @@ type commitMarker struct {
 // splitPoints holds, by producer ID, times that are known not to fall between two markers of the same transaction.
 type splitPoints map[int64][]int64
 
-// add derives a split point from a PrepareCommit record of transaction version 1. When the transaction began, all
-// markers of the previous one had been written, and its own markers are written after the PrepareCommit record. Using
-// the midpoint of these two times allows for clock skew between brokers.
+// add derives a split point from a PrepareCommit record of transaction version 1. All markers of the producer's
+// previous transaction were written before this transaction began, and all of this transaction's markers were written
+// after its PrepareCommit record. The split point is halfway between these two times, to allow for clock skew between
+// brokers.
 func (s splitPoints) add(d kmsg.TxnMetadataValue, until int64) {
 	began, decided := d.StartTimestamp, d.LastUpdateTimestamp
 	if d.ClientTransactionVersion < 2 && began < decided && began <= until+nearMillis && decided >= until-nearMillis {
@@ -58,7 +59,8 @@ func (h *history) truncate(run scanner) bool {
 		return false
 	}
 	commits := map[int64][]commitMarker{} // the commit markers by producer ID
-	// These commits were in progress at the backup. Their missing markers count as written at the backup's time.
+	// These transactions were being committed when the backup was taken. Treat their missing markers as if they had been
+	// written at that time.
 	for id, d := range h.decidedAtBackup {
 		commits[id] = []commitMarker{{millis: h.backupMillis, epoch: d.ProducerEpoch,
 			bumped: d.ClientTransactionVersion >= 2}}

@@ -36,7 +36,8 @@ type Verified struct {
 	Problems []string
 }
 
-// verifier remembers the chunks that it has read, because backups share them.
+// verifier is one run of Verify. Backups share chunks, so it remembers each chunk's result and reads the chunk only
+// once.
 type verifier struct {
 	VerifyOptions
 	mu sync.Mutex

@@ -16,7 +16,7 @@ import (
 	"github.com/kbroker/kbroker/internal/auth/sasl"
 )
 
-// maxUsersListed is the maximum number of user names in a usersNote.
+// maxUsersListed is the maximum number of user names that syncUsers records.
 const maxUsersListed = 50
 
 var (
@@ -201,7 +201,8 @@ func (l *link) reconcile(ctx context.Context, prefix string, wanted map[string]s
 // syncUsers records which of the source's SCRAM users have no credentials in this cluster. The credentials can't be
 // copied, because Kafka returns only user names.
 func (l *link) syncUsers(ctx context.Context) error {
-	// Use a separate connection, because Kafka 4.4 stops responding on a connection after it denies this request.
+	// Use a separate connection, because if Kafka 4.4 denies this request, it sends no further responses on that
+	// connection.
 	own := l.newSource(l.Link)
 	defer own.close()
 	resp, err := kmsg.NewPtrDescribeUserSCRAMCredentialsRequest().RequestWith(ctx, own)

@@ -41,7 +41,7 @@ func (s *Service) checkSource(ctx context.Context, l metadata.Link) error {
 		return nil
 	}
 	return errors.New("the cluster at this address has none of the link's topics, so it appears to be a different " +
-		"cluster. Start a new link for it")
+		"cluster. Check the address, or create a separate link for that cluster")
 }
 
 func unusableSource(err error) error { return invalid("the source cannot be used: %s", describe(err)) }
@@ -163,7 +163,7 @@ func (s *Service) modify(ctx context.Context, name string,
 // Update changes a link without affecting its mirrored data. New addresses and credentials are tested first.
 func (s *Service) Update(ctx context.Context, name string, u Update) error {
 	if u == (Update{}) {
-		return invalid("the update changes nothing. Specify at least one setting")
+		return invalid("the update changes nothing. Specify at least one setting to change")
 	}
 	l, err := s.modify(ctx, name, func(old metadata.Link) (metadata.Link, error) {
 		l, err := u.apply(old, time.Now())
@@ -204,8 +204,8 @@ func (s *Service) setPaused(ctx context.Context, name string, paused bool) error
 	return err
 }
 
-// Resume resumes a paused link and retries its stopped topics. Partitions that may have missed tombstones are copied
-// again.
+// Resume resumes a paused link and retries its stopped topics. Partitions that may be missing tombstones, because the
+// source removed them before they were mirrored, are copied again.
 func (s *Service) Resume(ctx context.Context, name string) error {
 	if err := s.setPaused(ctx, name, false); err != nil {
 		return err
@@ -256,10 +256,10 @@ func (s *Service) unrecovered(ctx context.Context, spec metadata.Link) (lines []
 	return lines
 }
 
-// Stop removes a link. Its topics keep their records and become writable. Stop rejects a link with late records,
-// because they can be recovered only through the link. A forwarding link first catches up with the source, because
-// writes that this cluster has acknowledged may not be mirrored yet. For other links, the source does not have to be
-// reachable.
+// Stop removes a link. Its topics keep their records and become writable. Unless AcceptLoss is set, Stop fails if the
+// source has late records, because they can be recovered only through the link. A forwarding link first catches up with
+// the source, because writes that this cluster has acknowledged may not be mirrored yet. For other links, the source
+// does not have to be reachable.
 func (s *Service) Stop(ctx context.Context, name string, a Stop) (Stopped, error) {
 	l, err := s.linkNamed(ctx, name)
 	if err != nil {

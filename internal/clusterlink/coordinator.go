@@ -24,9 +24,9 @@ const (
 	partUsers    = "users"
 	partSchemas  = "schemas"
 
-	// partOK is the result of a part that was compared with the source and found equal.
+	// partOK is the sync result of a part that is the same in both clusters.
 	partOK = "ok"
-	// notChecked is the prefix of the result of a part that was not compared.
+	// notChecked is the prefix of the sync result of a part that was not compared with the source.
 	notChecked = "not checked"
 )
 
@@ -113,7 +113,8 @@ func (l *link) syncAll(ctx context.Context, renewOffsets bool) (complete bool) {
 		record(partSchemas, conflicts, err)
 	} else if _, owner := l.Node.Image().MirrorState(l.SchemasTopic); owner == l.Name &&
 		slices.Contains(requiredParts(l.Link), partSchemas) {
-		// There is nothing to import: the link already mirrored the schemas topic when it was given a registry URL.
+		// There is nothing to import, because the link was mirroring the schemas topic before it got a registry URL, and
+		// still does.
 		record(partSchemas, nil, nil)
 	}
 	if l.Rights {
@@ -135,7 +136,7 @@ func (l *link) recordPart(ctx context.Context, part string, differences []string
 		return
 	}
 	if result != partOK && !errors.Is(err, kerr.UnsupportedVersion) {
-		l.log.Warn("part of the cluster link is not in sync", "part", part, "reason", result)
+		l.log.Warn("cluster link could not sync some metadata from the source cluster", "part", part, "reason", result)
 	}
 	_ = l.writeNotes(ctx, map[string]string{partNote + part: result}) // if this fails, the next sync repeats it
 }

@@ -2,33 +2,37 @@
 // to ordinary topics on request. docs/running/following.md describes it for users.
 //
 // A link (metadata.Link) specifies a source cluster and selects topics. In this package, "here" and "local" refer to
-// the destination cluster, and a mirror is the local copy of a topic or partition. All durable state is in the
-// metadata: the link, the state of each topic, and notes, which are small key-value pairs through which brokers share
-// the link's state (notes.go). Every broker runs every link, in these roles:
+// the destination cluster, and a mirror is the local copy of a topic or partition. All durable state is in the cluster
+// metadata: the link, the state of each topic, and notes. Notes are small key-value pairs through which brokers share
+// the link's state (notes.go). The brokers divide the work of a link as follows:
 //
-//	mirroring     the partitions that it leads, with one fetcher per source broker (mirror*.go, fetcher.go)
-//	forwarding    writes to those partitions, if the link forwards (forward*.go)
-//	coordinator   on the active broker with the lowest ID: topics, settings, group offsets, ACLs, quotas and schemas
-//	              (coordinator.go), and promotions (promotion.go)
+//   - Each broker mirrors the partitions that it leads, with one fetcher per source broker (mirror*.go, fetcher.go).
+//   - If the link has forwarding enabled, each broker also forwards produce requests for those partitions to the source
+//     (forward*.go).
+//   - The active broker with the lowest ID is the link's coordinator. It syncs topics, topic configs, group offsets,
+//     ACLs, quotas and schemas (coordinator.go), and runs promotions (promotion.go).
 //
-// Two brokers may briefly both act as the coordinator. Everything it does is therefore idempotent, and each change of a
-// topic's state is conditional on the previous state.
+// Two brokers may briefly both act as the coordinator. The coordinator's actions are therefore idempotent, and a
+// topic's state is changed only if it still has the expected value.
 //
-// The decisions are made by cores without a clock or network: mirror.go, promotion_rules.go, group_rules.go,
-// settings.go and the import plan in schemas.go. Tests also run the whole Service against a simulated source.
+// The decision logic uses no network and reads no clock. It is in mirror.go, promotion_rules.go, group_rules.go,
+// mirroredSettings (settings.go) and planImport (schemas.go). Tests also run the whole Service against a simulated
+// source.
 //
 // # Invariants
 //
-//   - A mirror is a prefix of a log that the source has had. Whenever the source's leader epoch changes, or the local
-//     log changes outside this package, the two are compared before the next fetch.
-//   - A partition's leader epoch is never below that of its records. A promotion raises it above all of the source's.
-//   - A copied group offset is never above the mirror's end, has no leader epoch, and never replaces a higher one.
-//   - A promotion succeeds only if it has compared both clusters and found them equal. Otherwise it lists the
-//     differences, and proceeds only with Force or AcceptLoss. Anything that could not be compared counts as a
-//     difference.
-//   - A promotion seals its topics, which fixes their end offsets, and then makes them writable. Before the seal it can
-//     fail, in which case mirroring continues. After the seal it is never rolled back.
+//   - A mirror is always a prefix of the source's log, either as it is now or as it was before the source truncated it.
+//     If the source's leader epoch changes, or the local log changes outside this package, the local log is checked for
+//     divergence from the source's log before the next fetch.
+//   - A mirror partition's leader epoch is never lower than the epochs in its batches. A promotion raises it above
+//     every leader epoch that the partition has had at the source.
+//   - A committed offset that is copied from the source is capped at the mirror's end offset, is stored without a
+//     leader epoch, and never replaces a higher committed offset.
+//   - Unless Force or AcceptLoss is set, a promotion succeeds only if it has compared the two clusters and found no
+//     differences. It lists any differences that it finds. Anything that could not be compared counts as a difference.
+//   - A promotion first seals its topics, which freezes their end offsets, and then makes them writable. If it fails
+//     before the topics are sealed, mirroring continues. Once they are sealed, it is never rolled back.
 //   - A forwarded batch is acknowledged when the source acknowledges it. A promotion waits until no broker has a
 //     forwarded batch in flight, so that every acknowledged batch is mirrored.
-//   - No topic is deleted because the source stops listing it.
+//   - A mirror topic is kept even if the topic disappears from the source.
 package clusterlink

@@ -20,7 +20,7 @@ const (
 	fetchMaxWait = 500 * time.Millisecond
 	// fetchBytes and partitionBytes are the size limits of a fetch request, in total and per partition.
 	fetchBytes, partitionBytes = 8 << 20, 1 << 20
-	// fetchTimeout limits a fetch, including throttling by the source.
+	// fetchTimeout limits the duration of a fetch, including any time for which the source throttles it.
 	fetchTimeout = time.Minute
 )
 
@@ -29,7 +29,7 @@ const (
 type fetcher struct {
 	broker  kmsg.Requestor
 	mirrors []*mirror
-	// sinceMillis is metadata.Link.SinceMillis.
+	// sinceMillis is the timestamp at which a new mirror starts (--since), or 0 to mirror all records.
 	sinceMillis int64
 	// maxBytes is the maximum size of a fetch response.
 	maxBytes int32

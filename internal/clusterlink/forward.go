@@ -26,8 +26,8 @@ const (
 )
 
 // Route reports whether a write to a topic must be forwarded to the source, or returns the error with which to reject
-// it. For a writable link, it first promotes the topic. For a forwarding link, it first waits for any promotion in
-// progress.
+// it. If the topic's link is writable (--writable), Route first promotes the topic. If the link forwards writes
+// (--forward), Route first waits for any promotion in progress.
 func (s *Service) Route(ctx context.Context, topic string) (forward bool, err error) {
 	state, name := s.Node.Image().MirrorState(topic)
 	switch l := s.runningLinks()[name]; {
@@ -45,7 +45,7 @@ func (s *Service) Route(ctx context.Context, topic string) (forward bool, err er
 }
 
 // rejectShadowingTopic returns an error if a local topic prevents a forwarding link from mirroring the source's topic
-// of the same name. Writes to the local topic are rejected because its producers expect their records to reach the
+// of the same name. Writes to the local topic must be rejected, because its producers expect their records to reach the
 // source.
 func (s *Service) rejectShadowingTopic(topic string) error {
 	for _, l := range s.runningLinks() {
@@ -62,7 +62,7 @@ func (s *Service) rejectShadowingTopic(topic string) error {
 // promoteOnWrite promotes a topic of a writable link because a client has produced to it.
 func (l *link) promoteOnWrite(ctx context.Context, topic string, state metadata.MirrorState) {
 	if !state.InPromotion() && l.detach(ctx, []string{topic}, reasonLocalWrite) == nil {
-		l.log.Warn("client produced to a mirror topic, so it is no longer mirrored", "topic", topic)
+		l.log.Warn("stopped mirroring a topic because a client produced to it in this cluster", "topic", topic)
 	}
 	l.awaitWritable(ctx, topic)
 }
@@ -187,9 +187,9 @@ func (l *link) drainReportOf(topics []string) (r drainReport) {
 	return r
 }
 
-// drainReports returns the brokers' reports for a promotion, or an error if any broker has not reported yet. Older
-// brokers write no reports and need none, because such a broker acknowledges a forwarded batch only after the batch has
-// been mirrored back.
+// drainReports returns the brokers' reports for a promotion, or an error if any broker has not reported yet. Brokers of
+// older versions write no reports. None are needed from them, because they acknowledge a forwarded batch only after it
+// has been mirrored from the source.
 func (l *link) drainReports(p metadata.Promotion) (reports []drainReport, err error) {
 	for _, b := range l.Node.Image().Brokers() {
 		if !l.Link.Forward || b.Fenced || l.note(metadata.BrokerNote(b.ID)) != confirmedWithDrain {
@@ -198,7 +198,7 @@ func (l *link) drainReports(p metadata.Promotion) (reports []drainReport, err er
 		var r drainReport
 		text := l.note(brokerPrefix(drainedNote, b.ID) + strconv.FormatInt(p.BegunMillis, 10))
 		if json.Unmarshal([]byte(text), &r) != nil {
-			return nil, fmt.Errorf("broker %d is still forwarding writes", b.ID)
+			return nil, fmt.Errorf("broker %d is still forwarding writes to the source", b.ID)
 		}
 		reports = append(reports, r)
 	}

@@ -31,13 +31,14 @@ const (
 	// closeTimeout is how long a link waits for its in-flight batches when it is stopped, for example because its settings
 	// have changed.
 	closeTimeout = 5 * time.Second
-	// maxFingerprints limits the number of forwarded batches that are tracked until they have been mirrored back.
+	// maxFingerprints limits the size of forwarder.forwarded, which remembers each forwarded batch until it has been
+	// mirrored from the source.
 	maxFingerprints = 100_000
 )
 
 // forwarder sends produce requests to a source. Kafka handles the requests of a connection one at a time, so each
 // client gets a dedicated connection for as long as it has requests in flight. That keeps the client's batches in
-// order, and gives it the same throughput as a direct connection.
+// order, and gives the client the same throughput as a direct connection.
 type forwarder struct {
 	link *link
 	// released is signaled whenever a request completes and frees capacity.
@@ -79,7 +80,7 @@ type forwardConn struct {
 	broken bool
 }
 
-func (l *forwardConn) usable() bool { return !l.broken && (l.conn == nil || !l.conn.Expiring()) }
+func (fc *forwardConn) usable() bool { return !fc.broken && (fc.conn == nil || !fc.conn.Expiring()) }
 
 type forwardRequest struct {
 	key     leaseKey
@@ -177,9 +178,9 @@ func (f *forwarder) enqueue(r *forwardRequest) (queued bool, err error) {
 // link has stopped.
 func (f *forwarder) newLease(address string) *lease {
 	var best *forwardConn
-	for _, l := range f.conns[address] {
-		if l.usable() && (best == nil || l.requests < best.requests) {
-			best = l
+	for _, fc := range f.conns[address] {
+		if fc.usable() && (best == nil || fc.requests < best.requests) {
+			best = fc
 		}
 	}
 	if best == nil || best.requests > 0 && len(f.conns[address]) < maxForwardConns {
@@ -210,26 +211,26 @@ func (f *forwarder) release(r *forwardRequest) {
 }
 
 // runConn connects, and writes requests until the connection fails or is idle.
-func (f *forwarder) runConn(ctx context.Context, l *forwardConn) {
-	defer f.retire(l)
-	conn, err := f.link.source.dial(ctx, l.address)
+func (f *forwarder) runConn(ctx context.Context, fc *forwardConn) {
+	defer f.retire(fc)
+	conn, err := f.link.source.dial(ctx, fc.address)
 	if err != nil {
 		return
 	}
 	conn.LimitVersion(kmsg.Produce, produceByName)
 	f.mu.Lock()
-	l.conn = conn
+	fc.conn = conn
 	f.mu.Unlock()
 	ctx, cancel := context.WithCancel(ctx)
 	context.AfterFunc(ctx, conn.Close)
 	sent := make(chan *forwardRequest, maxPipelined)
 	var reading sync.WaitGroup
-	reading.Go(func() { f.readResponses(l, conn, sent, cancel) })
+	reading.Go(func() { f.readResponses(fc, conn, sent, cancel) })
 	defer reading.Wait()
 	defer close(sent)
 	defer cancel()
 	for ctx.Err() == nil {
-		r, idle := f.next(ctx, l)
+		r, idle := f.next(ctx, fc)
 		switch {
 		case idle:
 			return
@@ -252,30 +253,30 @@ func (f *forwarder) runConn(ctx context.Context, l *forwardConn) {
 
 // next returns the connection's next request. If there is none, it waits and returns nil. It marks a connection that
 // has been idle for too long as broken.
-func (f *forwarder) next(ctx context.Context, l *forwardConn) (r *forwardRequest, idle bool) {
+func (f *forwarder) next(ctx context.Context, fc *forwardConn) (r *forwardRequest, idle bool) {
 	f.mu.Lock()
-	if len(l.unsent) > 0 {
-		r, l.unsent[0], l.unsent = l.unsent[0], nil, l.unsent[1:]
+	if len(fc.unsent) > 0 {
+		r, fc.unsent[0], fc.unsent = fc.unsent[0], nil, fc.unsent[1:]
 	}
 	f.mu.Unlock()
 	if r != nil {
 		return r, false
 	}
 	since := time.Now()
-	sleep(ctx, forwardConnIdleTimeout, l.queued)
+	sleep(ctx, forwardConnIdleTimeout, fc.queued)
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	idle = l.requests == 0 && time.Since(since) >= forwardConnIdleTimeout
-	l.broken = l.broken || idle
+	idle = fc.requests == 0 && time.Since(since) >= forwardConnIdleTimeout
+	fc.broken = fc.broken || idle
 	return nil, idle
 }
 
 // retire removes a connection from the forwarder, and fails the requests that have not been sent on it.
-func (f *forwarder) retire(l *forwardConn) {
+func (f *forwarder) retire(fc *forwardConn) {
 	f.mu.Lock()
-	unsent := l.unsent
-	l.broken, l.unsent = true, nil
-	f.conns[l.address] = slices.DeleteFunc(f.conns[l.address], func(other *forwardConn) bool { return other == l })
+	unsent := fc.unsent
+	fc.broken, fc.unsent = true, nil
+	f.conns[fc.address] = slices.DeleteFunc(f.conns[fc.address], func(other *forwardConn) bool { return other == fc })
 	f.mu.Unlock()
 	for _, r := range unsent {
 		r.fail(replica.ErrNotLeader)
@@ -283,8 +284,8 @@ func (f *forwarder) retire(l *forwardConn) {
 	}
 }
 
-// produceRequest builds a request with acks=all, regardless of the client's acks, because a promotion compares high
-// watermarks.
+// produceRequest builds a request with acks=all, regardless of the client's acks. A promotion waits only for the
+// records below the source's high watermark, so every acknowledged batch must be below it.
 func produceRequest(batches []forwardedBatch) *kmsg.ProduceRequest {
 	r := kmsg.NewPtrProduceRequest()
 	r.Acks, r.TimeoutMillis = -1, int32((forwardTimeout - closeTimeout).Milliseconds())
@@ -298,7 +299,7 @@ func produceRequest(batches []forwardedBatch) *kmsg.ProduceRequest {
 	return r
 }
 
-func (f *forwarder) readResponses(l *forwardConn, conn brokerConn, sent <-chan *forwardRequest, abort func()) {
+func (f *forwarder) readResponses(fc *forwardConn, conn brokerConn, sent <-chan *forwardRequest, abort func()) {
 	var err error
 	for r := range sent {
 		var resp kmsg.Response
@@ -309,7 +310,7 @@ func (f *forwarder) readResponses(l *forwardConn, conn brokerConn, sent <-chan *
 		}
 		if err != nil {
 			f.mu.Lock()
-			l.broken = true
+			fc.broken = true
 			f.mu.Unlock()
 			abort()
 			r.fail(kerr.RequestTimedOut) // the batches may have been written

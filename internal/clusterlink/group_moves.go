@@ -16,7 +16,7 @@ import (
 const (
 	// moveInterval is how often the source is polled while a group's first member is waiting to join in this cluster.
 	moveInterval = 250 * time.Millisecond
-	// abandonedAfter is how long a group's move continues after the last join attempt before it is abandoned.
+	// abandonedAfter is the time without a join attempt after which the broker stops trying to move a group.
 	abandonedAfter = 30 * time.Second
 	// maxMoves is the number of groups that a broker moves at a time; further groups wait. maxLocalGroups limits the size
 	// of groupMoves.local.
@@ -29,7 +29,7 @@ type groupMoves struct {
 	mu sync.Mutex
 	// joining holds, for each moving group, the time of the latest join attempt.
 	joining map[string]time.Time
-	// committing holds the groups whose first commit is being recorded.
+	// committing holds the groups whose first offset commit in this cluster is being recorded in the link's notes.
 	committing map[string]bool
 	// local caches the groups that don't exist at the source, so that their move doesn't have to be recorded in the link's
 	// notes. The value is true once members may join the group.
@@ -54,8 +54,9 @@ func (m *groupMoves) setLocal(group string, mayJoin bool) {
 
 func (l *link) copiesGroups() bool { return l.Groups && !l.Ending }
 
-// HoldsJoin reports whether a new member has to wait. A group's first member in this cluster waits until the group has
-// no members at the source and its final offsets have been copied, so that no record is processed in both clusters.
+// HoldsJoin reports whether a new member's join must be delayed. A group's first member in this cluster waits until the
+// group has no members at the source and its final offsets have been copied, so that no record is processed in both
+// clusters.
 func (s *Service) HoldsJoin(group string) (holds bool) {
 	for _, spec := range s.Node.Image().Links() {
 		if spec.Groups && !spec.Ending {
@@ -118,7 +119,8 @@ func (l *link) moveGroup(ctx context.Context, group string) {
 }
 
 // tryMove copies a group's offsets once more. It then either records the move, or returns the reason why the group has
-// to wait. It checks for members first, because offsets that are read after the last member has left are final.
+// to wait. It checks for members at the source before it reads the offsets, because the offsets are final only after
+// the last member has left.
 func (l *link) tryMove(ctx context.Context, group string) (waitsFor string) {
 	g, active := &copiedGroup{err: errUnreachable}, false
 	if !l.knownUnreachable() {

@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// The states of a consumer group.
+// The states of a source's consumer group, as shown in the link's status.
 const (
 	// groupSynced: the group has the same offsets in both clusters.
 	groupSynced = "synced"
@@ -16,11 +16,11 @@ const (
 	// groupMoved: the group has consumers in this cluster, so its offsets are no longer copied.
 	groupMoved = "moved"
 
-	// groupUnread: the group has not yet consumed some records that are below the mirror's start offset.
+	// groupUnread: the group still has to consume records that were not mirrored, because they are older than --since.
 	groupUnread = "unread"
 	// groupAhead: the group has higher offsets in this cluster than at the source, although it has not been used here.
 	groupAhead = "ahead"
-	// groupConflict: the group has made progress at the source since it moved.
+	// groupConflict: the group has made progress at the source since its consumers moved to this cluster.
 	groupConflict = "conflict"
 	// groupNotCopied: the group has offsets that cannot be copied.
 	groupNotCopied = "not copied"
@@ -55,7 +55,7 @@ type groupOffsets map[partition]committed
 type mirroredRange struct {
 	// sourceStart is the source's log start offset; start and end are the mirror's.
 	sourceStart, start, end int64
-	// sealed is set once a promotion has fixed the end offset.
+	// sealed is set once a promotion has frozen the end offset.
 	sealed bool
 }
 
@@ -85,9 +85,9 @@ func (v groupView) currentBaseline() baseline {
 	return sums
 }
 
-// offsetsToCommit returns the offsets to commit in this cluster. It caps each of the source's committed offsets at the
-// mirror's end offset, and keeps those that are higher than the local committed offset. If renew is set, it also
-// includes unchanged offsets, so that they don't expire.
+// offsetsToCommit returns the offsets to commit in this cluster. Each of the source's committed offsets is capped at
+// the mirror's end offset, and is included only if it is then higher than the local committed offset. If renew is set,
+// unchanged offsets are included too, so that they don't expire.
 func (v groupView) offsetsToCommit(renew bool) groupOffsets {
 	next := groupOffsets{}
 	for tp, o := range v.source {

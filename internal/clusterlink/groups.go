@@ -23,8 +23,8 @@ const (
 	offsetRenewalInterval = 12 * time.Hour
 	// maxGroupsPerRequest limits the number of groups in one OffsetFetch request.
 	maxGroupsPerRequest = 200
-	// probeGroup is a made-up group name that is used to test permissions. In practice, only an ACL for all groups matches
-	// it.
+	// probeGroup is a made-up group name that is used to test permissions. If the link's user may describe this group, it
+	// can be assumed to have a wildcard ACL for all groups.
 	probeGroup = "~kbroker-follow-probe"
 )
 
@@ -107,8 +107,8 @@ func (l *link) listSourceGroups(ctx context.Context) ([]kmsg.ListGroupsResponseG
 }
 
 // groupsAreHidden reports whether ListGroups may omit groups. Without Describe on the cluster, ListGroups silently
-// lists only the groups that the user may describe. DescribeAcls requires the same permission, so it is used to test
-// for that permission.
+// lists only the groups that the user may describe. DescribeAcls fails without Describe on the cluster, so it is used
+// as the test.
 func (l *link) groupsAreHidden(ctx context.Context) (bool, error) {
 	r := describeAllACLs()
 	r.ResourceType, r.ResourceName = kmsg.ACLResourceTypeGroup, new(probeGroup)
@@ -308,8 +308,9 @@ func (s *Service) localOffsets(ctx context.Context, group string) (localBroker, 
 	return coordinator, offsets, err
 }
 
-// commit commits offsets as a non-member, which fails if the group has members. It sends no leader epoch, because the
-// Java consumer would wait for a leader with at least that epoch.
+// commit commits offsets as a non-member, which fails if the group has members. It sends no leader epoch, because a
+// Java consumer that reads the source's epoch from a committed offset would wait until the local leader has at least
+// that epoch.
 func commit(ctx context.Context, coordinator localBroker, group string, offsets groupOffsets) error {
 	if len(offsets) == 0 {
 		return nil

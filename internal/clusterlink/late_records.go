@@ -20,15 +20,15 @@ import (
 )
 
 const (
-	// lateWatchTime is how long after a promotion the coordinator keeps checking the source for late records, which are
-	// records that producers wrote to the source after the promotion. A status request checks for them even after this
-	// time.
+	// Late records are records that producers wrote to the source after the promotion. lateWatchTime is how long after a
+	// promotion the coordinator keeps checking for them. After that, they are checked for only on request, for example for
+	// the link's status.
 	lateWatchTime = time.Hour
-	// recoveryLockTime is how long the recovery lock stays valid without being extended. A stalled recovery blocks other
-	// recoveries for this long.
+	// recoveryLockTime is how long the lock that a recovery (a run of Recover) holds stays valid unless it is extended. A
+	// stalled recovery blocks other recoveries for this long.
 	recoveryLockTime = time.Minute
-	// maxEmptyFetchTime is how long a recovery tolerates empty fetch responses although the source has more records. It is
-	// well below recoveryLockTime, so that the lock doesn't expire during the wait.
+	// maxEmptyFetchTime is how long a recovery keeps retrying if the source has more records but returns empty fetch
+	// responses. It is well below recoveryLockTime, so that the lock doesn't expire during the wait.
 	maxEmptyFetchTime = 30 * time.Second
 	// recoveredBatchBytes is the size at which a batch of recovered records is written. It is below the max.message.bytes
 	// of most topics.
@@ -157,8 +157,8 @@ func (s *Service) Recover(ctx context.Context, name string) error {
 	r.lock = r.note(recoveryLockNote)
 	if until, _ := strconv.ParseInt(r.lock, 10, 64); until > time.Now().UnixMilli() {
 		return metadata.NewAPIError(kerr.PolicyViolation,
-			"another recovery of link %s is running. If it has failed, try again "+
-				"in a minute", name)
+			"another recovery of link %s is running. Wait for it to finish. If it was interrupted, its lock expires "+
+				"within a minute", name)
 	}
 	if err := r.checkpoint(ctx, map[string]string{}); err != nil {
 		return err
@@ -191,7 +191,7 @@ func (s *Service) Recover(ctx context.Context, name string) error {
 // recovery is one run of Recover.
 type recovery struct {
 	*link
-	// lock is the text of the recoveryLockNote as this recovery last read or wrote it: the lock's expiration time.
+	// lock is the lock's expiration time, as this recovery last read it from or wrote it to recoveryLockNote.
 	lock string
 	// lost describes the late records that the source had deleted.
 	lost []string

@@ -18,9 +18,9 @@ import (
 const (
 	// unverified is the value of mirror.verifiedEpoch while the mirror still has to be compared with the source.
 	unverified = -2
-	// minInitialCopyTime is the time that the initial copy of a compacted partition is allowed to take, even if
-	// delete.retention.ms is shorter. The log cleaner needs two passes to remove a tombstone, and without this minimum no
-	// topic with a tiny delete.retention.ms could be promoted.
+	// The initial copy of a compacted partition may have missed tombstones if it takes longer than both
+	// delete.retention.ms and minInitialCopyTime. Without this minimum, no topic with a tiny delete.retention.ms could be
+	// promoted. The minimum relies on the fact that the log cleaner needs two passes to remove a tombstone.
 	minInitialCopyTime = 5 * time.Second
 )
 
@@ -38,11 +38,13 @@ type origin struct {
 type tombstoneState int8
 
 const (
+	// tombstonesSeen: the mirror has missed no tombstones.
 	tombstonesSeen tombstoneState = iota
 	// tombstonesMissed: the source may have removed tombstones before the initial copy reached them.
 	tombstonesMissed
+	// recopyRequested: the operator has resumed the link, so the partition must be copied again.
 	recopyRequested
-	// recopyStarted: the log was emptied, so any earlier tombstonesMissed no longer applies.
+	// recopyStarted: the log was emptied to copy it from the start, so any earlier tombstonesMissed no longer applies.
 	recopyStarted
 )
 
@@ -56,7 +58,7 @@ type mirror struct {
 	wasForwarded func(partition, batch.Header) bool
 	// at is the position of the local log when it was last checked.
 	at replica.MirrorPosition
-	// verifiedEpoch is the source's leader epoch in which the mirror was found to be a prefix of the source's log.
+	// verifiedEpoch is the leader epoch that the source had when the mirror last passed the check for divergence.
 	verifiedEpoch int32
 	// initialized is set once the log's start offset has been determined. outOfRange is set if the mirror's end offset is
 	// out of range at the source.
@@ -65,9 +67,9 @@ type mirror struct {
 	// the records below targetStart are committed.
 	targetStart int64
 
-	// syncedAt is used to detect missed tombstones. Any tombstone that the mirror has not fetched yet was written, or
-	// first cleaned, by the source no earlier than syncedAt. The source therefore keeps such a tombstone until at least
-	// syncedAt plus deleteRetention.
+	// syncedAt is used to detect missed tombstones. If the mirror has not fetched a tombstone yet, that tombstone's
+	// retention time at the source started no earlier than syncedAt. The source therefore keeps such a tombstone until at
+	// least syncedAt plus deleteRetention.
 	//
 	// checkpoint holds an end offset of the source and the time at which it was observed. When the local log reaches that
 	// offset, syncedAt advances to that time.
@@ -178,8 +180,9 @@ func (m *mirror) fail(now time.Time, err error) {
 	})
 }
 
-// initialize sets the start offset of an empty log to the first offset that must be mirrored. wanted is -1 if no record
-// is recent enough for --since.
+// initialize sets the start offset of an empty log to the first offset that must be mirrored. start and end are the
+// source's log start and end offsets. wanted is the offset of the first record that is recent enough for --since, or -1
+// if there is no such record.
 func (m *mirror) initialize(start, end, wanted int64) error {
 	if wanted < 0 {
 		wanted = end

@@ -34,7 +34,8 @@ type mirrorManager struct {
 	*link
 	active   map[partition]*mirror
 	fetchers map[string]*runningFetcher
-	// problems holds this broker's problemNotes, and tombstones holds all tombstonesNotes, as stored in the metadata.
+	// problems and tombstones cache notes from the metadata (see notes.go): this broker's problemNote entries, and all
+	// tombstonesNote entries.
 	problems, tombstones map[string]string
 	// unknownSince holds, by topic, the time at which the source started to report the topic as unknown.
 	unknownSince map[string]time.Time
@@ -145,7 +146,8 @@ func (c *mirrorManager) readReports(ctx context.Context) (stale bool) {
 	for tp, m := range c.active {
 		m.updateReport(func(r *report) {
 			if r.event != "" {
-				c.log.Warn("mirror partition was truncated or reset", "topic", tp.Topic, "change", r.event)
+				c.log.Warn("discarded local records of a mirror partition to match the source's log", "topic", tp.Topic,
+					"change", r.event)
 				notes[eventNote+tp.Topic] = time.Now().UTC().Format(time.RFC3339) + " " + r.event
 			}
 			if r.problem != "" {
@@ -308,7 +310,7 @@ func (c *mirrorManager) assign(ctx context.Context, wanted map[string]map[*mirro
 	}
 }
 
-// fetch mirrors partitions that have the same leader at the source until ctx is canceled.
+// fetch runs a fetcher for the given mirrors, which have the same leader at the source, until ctx is canceled.
 func (c *mirrorManager) fetch(ctx context.Context, address string, mirrors []*mirror) {
 	conn := &fetchConn{source: c.source, address: address,
 		byName: slices.ContainsFunc(mirrors, func(m *mirror) bool { return m.topicID == metadata.TopicID{} })}

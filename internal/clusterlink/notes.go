@@ -18,7 +18,8 @@ import (
 // Below, "xNote + TOPIC" stands for the note whose name is the prefix xNote followed by a topic name, and the sentence
 // describes that note's value.
 const (
-	// partNote + PART is the result of the latest sync of a part: partOK, or a description of the problem.
+	// partNote + PART is the result of the latest sync of a part, such as topics or ACLs (see coordinator.go): partOK, or
+	// a description of the problem.
 	partNote = "part/"
 	// unreachableNote is set while the source's metadata cannot be read.
 	unreachableNote = "unreachable"
@@ -37,7 +38,8 @@ const (
 	lateNote = "late/"
 	// recoveredNote + TOPIC holds a recoveredOffsets value as JSON.
 	recoveredNote = "recovered/"
-	// recoveryLockNote is the time, in Unix milliseconds, until which one command may recover late records.
+	// recoveryLockNote is the lock that allows only one Recover call at a time. Its value is its expiration time, in Unix
+	// milliseconds.
 	recoveryLockNote = "recovering"
 	// drainedNote + BROKER/BEGUN is that broker's drainReport for the promotion whose start time is BEGUN.
 	drainedNote = "drained/"
@@ -45,14 +47,15 @@ const (
 	acceptedNote = "accepted/"
 	// groupStateNote + GROUP is "STATE" or "STATE: DETAIL".
 	groupStateNote = "groupstate/"
-	// joinedNote + GROUP is the group's baseline at the time when its first member joined in this cluster, or "moved" if
-	// the baseline is unknown.
+	// joinedNote + GROUP is the group's baseline (the per-topic sums of its offsets) at the time when its first member
+	// joined in this cluster, or "moved" if the baseline is unknown.
 	joinedNote = "group/"
 	// committedNote + GROUP is the group's baseline at the time when a non-member first committed offsets in this cluster.
 	committedNote = "committed/"
 	// waitingNote + BROKER/GROUP is the reason why that broker is delaying the join of the group's first member.
 	waitingNote = "waiting/"
-	// transactionNote + ID is a movedProducer that the transaction coordinator has not imported yet.
+	// transactionNote + ID holds the movedProducer value, as JSON, of a transactional ID that this cluster's transaction
+	// coordinator has not imported yet.
 	transactionNote = "transaction/"
 	// aclNote + ACL and quotaNote + QUOTA mark the ACLs and quotas that were copied from the source. Only these are
 	// deleted when the source no longer has them.

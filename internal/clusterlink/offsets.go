@@ -81,7 +81,7 @@ func (l listOffsets) send(ctx context.Context, to kmsg.Requestor) map[partition]
 	return found
 }
 
-var errOmitted = errors.New("the response contains no result for the requested resource")
+var errOmitted = errors.New("the broker's response has no result for the requested topic, partition or group")
 
 // requestSharded sends a request and returns its results. If the target is a whole source cluster, there is one result
 // per broker, so that one failing broker or topic does not hide the results of the others.

@@ -18,14 +18,15 @@ const (
 	// DefaultInterval is how often a link syncs topics, topic configs, groups and ACLs.
 	DefaultInterval = 30 * time.Second
 	minInterval     = 100 * time.Millisecond
-	// DefaultWait is how long a promotion may take. It is shorter than the Java producer's default delivery.timeout.ms
-	// (two minutes), so producers that moved to this cluster during the promotion are still retrying when it ends.
+	// DefaultWait is the default timeout of a promotion. It is shorter than the Java producer's default
+	// delivery.timeout.ms (two minutes), so producers that moved to this cluster during the promotion are still retrying
+	// when it ends.
 	DefaultWait = 100 * time.Second
 	maxWait     = time.Hour
 	// DefaultQuiet is the default quiet period: how long the source must have received no writes before a promotion.
 	DefaultQuiet = 10 * time.Second
-	// forwardingQuiet is the final part of the quiet period, during which the link also pauses the writes that it
-	// forwards.
+	// forwardingQuiet is how long a forwarding link pauses its forwarded writes before a promotion, unless the request
+	// specifies a quiet period. Direct writes to the source must still have stopped for DefaultQuiet.
 	forwardingQuiet = time.Second
 
 	maxNameLength = 64
@@ -113,8 +114,8 @@ func (u Update) apply(l metadata.Link, now time.Time) (_ metadata.Link, err erro
 	l.Properties = u.properties(l.Properties)
 	switch {
 	case l.Writable && l.Forward:
-		return l, invalid("forward and writable are mutually exclusive: a write is either forwarded to the source or stops " +
-			"mirroring of its topic")
+		return l, invalid("forward and writable are mutually exclusive: forward sends writes to the source, whereas " +
+			"writable accepts them in this cluster and stops mirroring the topic")
 	case len(l.Topics)+len(l.Exclude) > maxPatterns:
 		return l, invalid("a link can have at most %d topic patterns", maxPatterns)
 	}
@@ -182,7 +183,8 @@ func nonEmpty(items []string) (kept []string) {
 type Promote struct {
 	// Topics are topic names. If it is empty, all of the link's topics are promoted.
 	Topics []string `json:"topics,omitempty"`
-	// Wait is how long the promotion may take. Quiet is how long the source must have received no writes.
+	// Wait is the timeout of the promotion. Quiet is the quiet period: how long the source must have received no writes
+	// before the topics are promoted.
 	Wait  string `json:"wait,omitempty"`
 	Quiet string `json:"quiet,omitempty"`
 	// Force promotes the topics without waiting for them to catch up, for example because the source is gone.
@@ -205,7 +207,8 @@ func (a Promote) promotion(l metadata.Link, now time.Time) (p metadata.Promotion
 	case wrongWait != nil || wrongQuiet != nil:
 		return p, cmp.Or(wrongWait, wrongQuiet)
 	case !a.Force && wait <= quiet:
-		return p, invalid("wait (%v) must be longer than quiet (%v)", wait, quiet)
+		return p, invalid("wait (%v) must be longer than quiet (%v), or the promotion would time out before the quiet "+
+			"period ends", wait, quiet)
 	case !a.Force && l.Paused:
 		return p, invalid("the link is paused, so its mirror topics cannot catch up. Resume it first")
 	}

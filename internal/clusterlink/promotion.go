@@ -20,16 +20,16 @@ const (
 	promotionInterval = 50 * time.Millisecond
 	// forcedTimeout is how long a forced promotion waits for a source that may be gone.
 	forcedTimeout = 8 * time.Second
-	// txnImportTimeout is how long sealed topics wait for the transaction coordinators to import the source's
-	// transactional IDs.
+	// txnImportTimeout is how long a promotion waits, after it has sealed its topics (frozen their end offsets), for the
+	// transaction coordinators to import the source's transactional IDs.
 	txnImportTimeout = 5 * time.Second
 
 	// notPromoted is the prefix of the reason that is recorded for a topic whose latest promotion failed.
 	notPromoted = "not promoted: "
 )
 
-// runPromotions carries out promotions while this broker is the coordinator: it moves topics from the Promoting state
-// to the Promoted state. It also removes a link whose removal has been requested.
+// runPromotions executes promotions while this broker is the coordinator: it moves topics from the Promoting state to
+// the Promoted state. It also removes a link whose removal has been requested.
 func (l *link) runPromotions(ctx context.Context) {
 	attempts := map[metadata.Promotion]*attempt{}
 	for {
@@ -101,7 +101,7 @@ func withReason(topics []string, reason string) []metadata.MovedTopic {
 	return moved
 }
 
-// advance runs one step of a promotion. It seals the topics, which fixes their end offsets, if that is safe or if the
+// advance runs one step of a promotion. It seals the topics, which freezes their end offsets, if that is safe or if the
 // promotion is forced. It abandons the promotion when the deadline passes, or as soon as it finds differences from the
 // source.
 func (l *link) advance(ctx context.Context, a *attempt, topics []string) error {
@@ -191,8 +191,8 @@ func (l *link) prepare(ctx context.Context, a *attempt, topics []string) ([]meta
 	return withEnds(topics, ends), differences, nil
 }
 
-// includeNewTopics adds newly created mirrors to a promotion that covers all topics. It returns an error if it found
-// any new mirrors.
+// includeNewTopics adds newly created mirrors to a promotion that covers all topics. If there are any, it returns an
+// error, so that the promotion waits for them to catch up.
 func (l *link) includeNewTopics(ctx context.Context, a *attempt) error {
 	added := topicsIn(l.Node.Image(), l.Name, metadata.Following)
 	if !a.All || len(added) == 0 {
@@ -223,8 +223,9 @@ func withEnds(topics []string, ends map[partition]listed) []metadata.MovedTopic 
 }
 
 // compare syncs everything except records once more, and returns how the topics would differ from the source if they
-// were promoted. If all is set, it includes the topics that have no active mirror. If final is set, it requires stable
-// group offsets and reads the compatibility levels of all subjects. A returned error may be transient.
+// were promoted. If all is set, the result also lists the link's topics that are stopped or not mirrored. If final is
+// set, compare fails while a transaction has pending offset commits, and it reads the compatibility levels of all
+// subjects. A returned error may be transient.
 func (l *link) compare(ctx context.Context, topics []string, all, final bool) (differences []string, err error) {
 	add := func(prefix string, items ...string) {
 		for _, item := range items {
@@ -286,8 +287,8 @@ func (l *link) compare(ctx context.Context, topics []string, all, final bool) (d
 }
 
 // prepareForced returns the topics with their local end offsets, and any differences from the source that can still be
-// determined. Force accepts all differences except a transaction that may be only partly mirrored, which also requires
-// AcceptLoss.
+// determined. Force accepts all differences, with one exception: a transaction that may be only partly mirrored also
+// requires AcceptLoss.
 func (l *link) prepareForced(ctx context.Context, a *attempt,
 	topics []string) ([]metadata.MovedTopic, []string, error) {
 	partitions := partitionsOf(l.Node.Image(), topics)
@@ -363,7 +364,7 @@ func (l *link) makeWritable(ctx context.Context, img *metadata.Image, topics []s
 		}
 	}
 	if recent && len(img.LinkNotes(l.Name, transactionNote)) > 0 {
-		return errors.New("transactional IDs are still being imported")
+		return errors.New("the source's transactional IDs are still being imported")
 	}
 	_, err := l.do(ctx, metadata.MoveFollowed{Link: l.Name, Topics: withReason(topics, ""),
 		From: []metadata.MirrorState{metadata.Sealed}, To: metadata.Promoted})

@@ -86,8 +86,9 @@ type drainReport struct {
 }
 
 // checkNoDirectWrites returns nil if no producer has written directly to the source for DirectQuietMillis. Writes that
-// the link forwarded don't count. The drain reports tell when the last direct write was mirrored, even if that was
-// before the promotion started, so forwarding doesn't have to be paused for the whole period.
+// the link forwarded don't count. The drain reports contain the time at which the last direct write was mirrored, even
+// if that was before the promotion started. Forwarding therefore doesn't have to be paused for all of
+// DirectQuietMillis.
 func (a *attempt) checkNoDirectWrites(now time.Time, reports []drainReport) error {
 	unreported, since := int64(0), time.Time{}
 	for _, end := range a.ends {
@@ -206,7 +207,7 @@ const maxDifferences = 50
 // differencesError lists the differences that make a promotion fail. Waiting would not resolve them.
 type differencesError []string
 
-// firstDifference marks the start of the list in the message of a differencesError.
+// firstDifference is the text with which the numbered list starts in the message of a differencesError.
 const firstDifference = ": (1) "
 
 func (e differencesError) Error() string {

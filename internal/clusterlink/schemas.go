@@ -19,12 +19,13 @@ import (
 // The source's schemas reach the local registry in one of three ways:
 //
 //   - By default, _schemas is mirrored like any other topic.
-//   - The first local change to the registry promotes _schemas. From then on, the link imports the new records of the
-//     source's _schemas topic.
+//   - If a client changes this cluster's registry, _schemas is promoted, so that it can be written to. From then on,
+//     the link imports the new records of the source's _schemas topic.
 //   - If the link has a registry URL, it imports the schemas through that registry's REST API (schemas_url.go).
 
 const (
 	// firstLocalSchemaID is the lowest ID for schemas that are registered locally while the source may still assign IDs.
+	// It is high so that the two ranges of IDs don't overlap.
 	firstLocalSchemaID = 1_000_000_000
 	// reasonLocalSchemas is the reason that is recorded when a local change promotes the schemas topic.
 	reasonLocalSchemas = "the topic also holds schemas that were registered locally, so the source's new schemas are " +

@@ -31,7 +31,7 @@ func newRegistryClient(properties map[string]string) (*sr.Client, func(), error)
 	for text := range strings.SplitSeq(properties[registryURLProperty], ",") {
 		u, err := url.Parse(strings.TrimSpace(text))
 		if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
-			return nil, nil, errors.New("the registry's URL must start with http:// or https://")
+			return nil, nil, errors.New("the schema registry's URL must start with http:// or https://")
 		}
 		if u.User != nil { // remove the credentials, because errors include the URL
 			o.User = u.User.Username()
@@ -135,7 +135,7 @@ func (l *link) changedVersions(ctx context.Context, client *sr.Client, subject s
 }
 
 // changedLevel returns a record that sets the local compatibility level of a subject, or the global level, to the
-// source's. The caller needs to write the record only if the two levels differ.
+// source's. It returns no record if the two levels are equal, or if the source has none.
 func (l *link) changedLevel(ctx context.Context, client *sr.Client, subject string) ([]catalog.Record, error) {
 	result := client.Compatibility(ctx, subject)[0]
 	if isNotFound(result.Err) || result.Err == nil && result.Level.String() == "" {

@@ -31,8 +31,8 @@ func compileAnchored(patterns []string) (all []*regexp.Regexp, err error) {
 	for _, p := range patterns {
 		anchored, wrong := regexp.Compile(`^(?:` + p + `)$`)
 		if _, err := regexp.Compile(p); err != nil || wrong != nil {
-			return nil, fmt.Errorf("%q is not a regular expression. To match all topics that start with orders, "+
-				"use 'orders.*'", p)
+			return nil, fmt.Errorf("%q is not a regular expression. For example, 'orders.*' matches all topics whose "+
+				"names start with orders", p)
 		}
 		all = append(all, anchored)
 	}

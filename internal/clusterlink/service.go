@@ -175,8 +175,8 @@ func (l *link) stop() {
 }
 
 // confirm records in the metadata that this broker has seen the link, and therefore treats its mirror topics as
-// read-only. Mirroring starts only after all brokers have confirmed. confirm also clears any waitingNotes that this
-// broker left behind before a restart.
+// read-only. Mirroring starts only after all brokers have confirmed. confirm also clears any notes about delayed group
+// joins (waitingNote) that this broker left behind before a restart.
 func (l *link) confirm(ctx context.Context) {
 	notes := replaceNotes(l.Node.Image(), l.Name, l.ownNote(waitingNote), nil)
 	notes[metadata.BrokerNote(l.Node.NodeID())] = confirmedWithDrain

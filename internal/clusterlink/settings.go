@@ -98,7 +98,8 @@ func isTieringSetting(name string) bool {
 }
 
 // keepDefaultTiering keeps tiered storage enabled for a mirror topic if it was enabled by config.TieredByDefault,
-// unless the topic has become compacted. mirror holds the topic's current configs.
+// unless the topic has become compacted. The mirror argument holds the topic's current configs, and settings is updated
+// in place.
 func keepDefaultTiering(settings map[string]string, mirror config.Layers) {
 	enable, has := mirror.Topic[metadata.RemoteStorageEnable]
 	if !has || !mirror.Bool(config.Broker, config.TieredByDefault) {

@@ -25,8 +25,8 @@ const (
 	connectRetryTime = 2 * time.Second
 	// idleTimeout keeps connections open from one sync to the next, which avoids authenticating again for each sync.
 	idleTimeout = 2 * DefaultInterval
-	// maxResponseBytes limits the size of a response from the source. A fetch returns at least one batch, whatever its
-	// size.
+	// maxResponseBytes limits the size of a response from the source. It is far above the fetch size, because a fetch
+	// returns at least one batch, however large.
 	maxResponseBytes = 256 << 20
 	// requestRetries is the number of retries per request. Retries let a request fail over to another broker when one is
 	// down.
@@ -76,8 +76,9 @@ func (kafkaNetwork) dial(ctx context.Context, s kafkaclient.Settings, address, c
 	return kafkaclient.Dial(ctx, s, address, clientID, maxResponseBytes)
 }
 
-// knownBrokers holds the broker addresses of a source that has had more than one broker. They are used as additional
-// bootstrap addresses for as long as the link's bootstrap addresses equal From.
+// knownBrokers holds the broker addresses that a source with several brokers has advertised. They are used as
+// additional bootstrap addresses. From holds the link's own bootstrap addresses at that time; if those change, the
+// stored addresses are ignored.
 type knownBrokers struct {
 	From      []string         `json:"from"`
 	Addresses map[int32]string `json:"addresses"`
@@ -151,7 +152,7 @@ func (s *source) connected(ctx context.Context) (clusterClient, error) {
 	s.client.Store(&c)
 	if s.closed.Load() {
 		s.disconnect()
-		return nil, errors.New("the link is being restarted")
+		return nil, errors.New("the link is being stopped or restarted on this broker")
 	}
 	return c, nil
 }

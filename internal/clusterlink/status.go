@@ -14,8 +14,8 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 )
 
-// statusTimeout is how long a status request waits for the source. It allows for two new connections over a slow
-// network.
+// statusTimeout is how long a status request waits for the source. It is long enough to open two connections over a
+// slow network.
 const statusTimeout = 8 * time.Second
 
 // The topic states that a status shows in addition to those in the metadata.
@@ -38,8 +38,8 @@ type Status struct {
 	Forward  bool     `json:"forward,omitempty"`
 	Writable bool     `json:"writable,omitempty"`
 	Settings Settings `json:"settings"`
-	// Healthy reports that every part was compared with the source and is in sync, that all topics make progress, and that
-	// the source has no late records.
+	// Healthy reports that the entries of Parts are in sync with the source, that all topics make progress, and that no
+	// records were written to the source after a promotion.
 	Healthy bool `json:"healthy"`
 	// Parts holds "ok" or a description of the problem for each part: topics, settings, groups, acls, quotas, users and
 	// schemas.
@@ -74,8 +74,8 @@ type TopicStatus struct {
 	// the age of the latest local record. Both are omitted if either cluster does not respond.
 	RecordsBehind *int64   `json:"recordsBehind,omitempty"`
 	SecondsBehind *float64 `json:"secondsBehind,omitempty"`
-	// Problem is the reason why mirroring of the topic makes no progress. After a promotion, it describes the topic's late
-	// records.
+	// Problem is the reason why mirroring of the topic makes no progress. After a promotion, it describes any records that
+	// were written to the source since then.
 	Problem string `json:"trouble,omitempty"`
 	// Note describes the topic's latest event that the operator should know about.
 	Note string `json:"note,omitempty"`
@@ -277,7 +277,8 @@ type Measure struct {
 	RecordsBehind int64
 	// SecondsBehind is the longest time since any of the partitions was last caught up with the source.
 	SecondsBehind float64
-	Cuts          int64
+	// Cuts is the number of times that the partitions were truncated because the source had lost records.
+	Cuts int64
 }
 
 // Measures returns the metrics of all links' topics. It sends no requests.

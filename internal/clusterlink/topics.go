@@ -231,9 +231,9 @@ func (l *link) applyTopics(ctx context.Context, topics []metadata.SourceTopic) (
 }
 
 // ClaimTopics is called before topics are created in this cluster. It creates mirrors for the topics that a link
-// selects and that exist at its source. It returns the names that may be used for local topics; a selected name is
-// excluded if its source cannot be queried. If autoCreate is set, a forwarding link auto-creates the topics at the
-// source, so that writes to them can be forwarded.
+// selects and that exist at its source. It returns the names that may be used for local topics. If a link selects a
+// name and its source cannot be queried, that name is not returned, because the topic may exist there. If autoCreate is
+// set, a forwarding link auto-creates the topics at the source, so that writes to them can be forwarded.
 func (s *Service) ClaimTopics(ctx context.Context, names []string, autoCreate bool) (free []string) {
 	img := s.Node.Image()
 	free = slices.DeleteFunc(slices.Clone(names), func(name string) bool { return img.Topic(name) != nil })

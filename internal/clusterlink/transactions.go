@@ -64,7 +64,8 @@ func (l *link) localProducers(ctx context.Context, partitions map[partition]int3
 	return states, err
 }
 
-// abortTransactions aborts the transactions that are open in sealed partitions. Their coordinators are at the source.
+// abortTransactions aborts the transactions that are open in sealed partitions. Nothing else would end them, because
+// their coordinators are at the source.
 func (l *link) abortTransactions(ctx context.Context, partitions map[partition]int32) error {
 	producers, err := l.describeProducers(ctx, partitions)
 	for _, p := range producers {

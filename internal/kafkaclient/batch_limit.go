@@ -25,8 +25,8 @@ func (l *BatchLimit) Option() kgo.Opt {
 	return kgo.ProducerBatchMaxBytesFn(func(string) int32 { return cmp.Or(l.bytes.Load(), DefaultBatchBytes) })
 }
 
-// SetFromTopic sets the limit to a topic's max.message.bytes, but not above the given maximum. It must be called before
-// producing. If the config cannot be read, the limit is unchanged.
+// SetFromTopic sets the maximum batch size to a topic's max.message.bytes, or to limit if that is lower. It must be
+// called before producing. If the config cannot be read, the batch size is unchanged.
 func (l *BatchLimit) SetFromTopic(ctx context.Context, admin *kadm.Client, topic string, limit int64) {
 	found, err := admin.DescribeTopicConfigs(ctx, topic)
 	if err != nil {

@@ -49,10 +49,10 @@ type Settings struct {
 	Credentials *sasl.Password
 	// ConnectTimeout is how long to wait for the first response; 0 for DefaultConnectTimeout.
 	ConnectTimeout time.Duration
-	// HandshakeTimeout is how long a broker may take to respond once it has accepted the connection. It applies only if it
-	// is longer than the connect timeout.
+	// HandshakeTimeout extends the wait for the first response if a broker has accepted the connection. It has no effect
+	// unless it is longer than ConnectTimeout.
 	HandshakeTimeout time.Duration
-	// Waiting, if not nil, is called once with the reason if the first response is delayed.
+	// Waiting, if not nil, is called once with the connection error if no broker has been reached after noticeDelay.
 	Waiting func(error)
 }
 
@@ -202,7 +202,7 @@ func (d *dialer) await(ctx context.Context, client *kgo.Client, s Settings) erro
 	}
 }
 
-// Merge returns a copy of properties with the entries of the second map added or overwritten.
+// Merge returns the entries of both maps. If both have a key, the value in the second map wins.
 func Merge(properties, over map[string]string) map[string]string {
 	all := maps.Clone(properties)
 	if all == nil {

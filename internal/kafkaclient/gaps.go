@@ -14,8 +14,8 @@ import (
 const probeBytes = 64 << 10
 
 // NextRecord returns the first offset, at or after the given one, that may hold a record. Compaction and aborted
-// transactions leave gaps, which a consumer skips silently. Without this check, the consumer can't tell that it has
-// reached the end offset.
+// transactions leave gaps, which a consumer skips silently. If a partition ends with such a gap, a consumer needs
+// NextRecord to tell that no more records will arrive before the end offset.
 func NextRecord(ctx context.Context, client *kgo.Client, t kadm.TopicDetail, partition int32, at int64,
 	committed bool) (int64, error) {
 	request, topic, p := kmsg.NewPtrFetchRequest(), kmsg.NewFetchRequestTopic(), kmsg.NewFetchRequestTopicPartition()
@@ -51,8 +51,8 @@ func NextRecord(ctx context.Context, client *kgo.Client, t kadm.TopicDetail, par
 	if end <= at {
 		return at, nil
 	}
-	// The fetch was empty. That proves a gap only in the local log, because a read from tiered storage is also empty if
-	// the store is slow or its quota is exceeded.
+	// The fetch was empty. That proves a gap only if the offset is in the broker's local log, because a read from tiered
+	// storage is also empty if the store is slow or its quota is exceeded.
 	localStart, err := localLogStart(ctx, leader, t.Topic, partition)
 	if err != nil || at < localStart {
 		return at, err

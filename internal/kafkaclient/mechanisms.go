@@ -21,8 +21,9 @@ const (
 	iamPackage = "software.amazon.msk.auth.iam."
 )
 
-// AWSCredentials returns the source of credentials for AWS_MSK_IAM, given the JAAS options. cmd/kbroker replaces it
-// once, before any client exists, with the AWS SDK's credential chain; tests that embed a broker do not link the SDK.
+// AWSCredentials returns the source of credentials for AWS_MSK_IAM, given the JAAS options. The default reads only
+// environment variables, so that tests that embed a broker don't depend on the AWS SDK. cmd/kbroker replaces it with
+// the SDK's credential chain before it creates any client.
 var AWSCredentials = environmentCredentials
 
 func environmentCredentials(map[string]string) func(context.Context) (aws.Auth, error) {

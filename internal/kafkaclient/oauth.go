@@ -166,10 +166,10 @@ func (c *clientCredentials) request(ctx context.Context) (token string, lifetime
 	}
 	_ = json.NewDecoder(io.LimitReader(resp.Body, maxTokenBytes)).Decode(&body) // the fields are checked below
 	if resp.StatusCode != http.StatusOK {
-		return "", 0, fmt.Errorf("HTTP %d %.100q", resp.StatusCode, body.Error)
+		return "", 0, fmt.Errorf("the token endpoint responded with HTTP %d %.100q", resp.StatusCode, body.Error)
 	}
 	if body.Token == "" {
-		return "", 0, errors.New("the response has no access_token")
+		return "", 0, errors.New("the token endpoint's response has no access_token")
 	}
 	seconds, _ := body.ExpiresIn.Int64() // without expires_in, the token is not reused
 	return body.Token, time.Duration(seconds) * time.Second, nil

@@ -69,7 +69,8 @@ func LocalRegistry(ctx context.Context, admin *kadm.Client, o client.Options) (*
 		return nil, fmt.Errorf("no schema registry responds at %s: %w", url, err)
 	}
 	if id != cluster.Cluster {
-		return nil, fmt.Errorf("the schema registry at %s belongs to another cluster", url)
+		return nil, fmt.Errorf("the schema registry at %s belongs to another cluster (ID %q, not %q)", url, id,
+			cluster.Cluster)
 	}
 	return client.New(url, o)
 }

@@ -24,7 +24,7 @@ type Store interface {
 	// Put stores an object, replacing any existing object with the same name.
 	Put(ctx context.Context, name string, data []byte) error
 	// Create is like Put, but returns ErrExists if an object with that name and different contents exists. Some S3 servers
-	// and file systems can't guarantee that, so Create guards against accidents and must not be used as a lock.
+	// and file systems can't make that check atomic, so Create guards against accidents and must not be used as a lock.
 	Create(ctx context.Context, name string, data []byte) error
 	// Get returns an object. It returns ErrTooLarge if the object is larger than maxBytes.
 	Get(ctx context.Context, name string, maxBytes int64) ([]byte, error)

@@ -9,7 +9,8 @@ import (
 
 // Every restored replica is considered in sync, so brokers that were restored with different data would form a cluster
 // that looks healthy but loses records. A restored broker therefore starts only once a majority of the restored brokers
-// have the same restore ID. Any two majorities overlap, so only the brokers of one restore can ever start.
+// have the same restore ID (Identity.ID) as it has. Any two majorities overlap, so brokers with different restore IDs
+// can never both start.
 
 // request asks another broker for its restore ID. It has the format of a call to the backup service, so that older
 // brokers log no error and simply respond without an ID.

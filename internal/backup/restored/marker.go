@@ -16,7 +16,8 @@ import (
 )
 
 const (
-	// InProgressFile marks a directory that was empty when a restore started. The restore removes it last.
+	// InProgressFile marks a directory that a restore has started to fill, and that holds no other broker data. The
+	// restore removes the file as its last step.
 	InProgressFile = "kbroker-restoring"
 	// IdentityFile stores the Identity.
 	IdentityFile = "kbroker-restored"

@@ -1,5 +1,6 @@
 // Package service is the broker side of backups: it finds a consistent point of the cluster, pauses compaction, and
-// serves batches. Package backup is its client. The two are separate so that brokers don't link the object store.
+// serves batches. Package backup is its client. The two are separate so that the broker's code doesn't have to import
+// package backup and its dependencies.
 //
 // # The consistent point
 //
@@ -11,20 +12,22 @@
 //  3. all other partitions;
 //  4. __transaction_state again.
 //
-// If steps 1 and 4 return the same offsets, no transaction was committed or aborted in between. Every decided
-// transaction then has all its records below the end offsets, and no other transaction has a marker below them. If the
-// offsets differ, the coordinators delay EndTxn and the broker tries again. Correctness depends only on the comparison,
-// so it is harmless if a coordinator moves to another broker or ignores the delay.
+// If steps 1 and 4 return the same offsets, no transaction was committed or aborted in between. Every committed or
+// aborted transaction then has all its records below the end offsets, and no other transaction has a marker below them.
+// If the offsets differ, the broker asks the transaction coordinators to delay EndTxn requests, and tries again. The
+// delay only makes success more likely: correctness depends on the comparison alone, so it is harmless if a coordinator
+// moves to another broker or ignores the delay.
 //
 // # Reading
 //
 // Batches are read below the high watermark and validated by the broker that reads them. If the leader replica is
-// corrupt, the other in-sync replicas are tried. Pausing compaction is best effort: each response describes the state
+// corrupt, the other in-sync replicas are tried. Pausing compaction is best effort. Each response describes the state
 // of the log's cleaner, and the client decides from that whether its copy is consistent.
 //
 // # Protocol
 //
-// Clients use POST /backup/{cut,read,pause,done}, and brokers call each other on the internal port. A request is JSON.
-// A response is one line of JSON, followed by batches. Older brokers ignore unknown fields, and support only the cut
-// and read routes.
+// Clients POST to /backup/cut (find a consistent point), /backup/read (read batches), /backup/pause (pause or resume
+// compaction) and /backup/done (record a finished backup). Brokers call each other on the internal port. A request is
+// JSON. A response is one line of JSON, followed by batches. Older brokers ignore unknown fields, and support only the
+// cut and read routes.
 package service

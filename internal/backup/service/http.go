@@ -40,7 +40,7 @@ func route[Request any](service func() *Service, slots chan struct{},
 		case slots <- struct{}{}:
 			defer func() { <-slots }()
 		case <-ctx.Done():
-			Reject(w, http.StatusServiceUnavailable, "too many backups are running")
+			Reject(w, http.StatusServiceUnavailable, "the broker is busy with too many backup requests")
 			return
 		}
 		resp, err := Response{}, errNotReady

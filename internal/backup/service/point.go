@@ -24,7 +24,7 @@ const (
 	readGroups
 	readOthers
 	rereadTransactions
-	// holdTransactions delays EndTxn on the coordinators.
+	// holdTransactions asks the transaction coordinators to delay EndTxn requests.
 	holdTransactions
 	// backOff waits briefly, so that transactions that are already being committed or aborted can complete.
 	backOff
@@ -36,7 +36,7 @@ const (
 type byLeader map[int32][]PartitionID
 
 // pointSearch is the state machine that finds a consistent point. It does no I/O: the caller executes the current step
-// and calls advance, until the state machine reaches one of its final steps, found or gaveUp.
+// and calls advance, until the step is one of the two final ones, found and gaveUp.
 type pointSearch struct {
 	step step
 	// partitions holds the partitions to read in each of the first four steps.

@@ -81,7 +81,7 @@ type ReadRequest struct {
 
 // PauseRequest pauses compaction on all brokers for PauseLease, or resumes it.
 type PauseRequest struct {
-	// Holder identifies the backup.
+	// Holder identifies the backup that requests the pause.
 	Holder string `json:"holder"`
 	Resume bool   `json:"resume,omitempty"`
 }
@@ -118,8 +118,8 @@ type Response struct {
 	Batches []byte `json:"-"`
 }
 
-// CleanerState describes how far a replica's log is compacted. As long as it is unchanged, no new compaction has
-// modified the log.
+// CleanerState describes how far a replica's log is compacted. If two reads return the same state, no new compaction
+// has modified the log between them.
 type CleanerState struct {
 	// Broker is the broker that hosts the replica. Older brokers don't set it.
 	Broker int32 `json:"broker,omitempty"`

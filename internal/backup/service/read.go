@@ -9,7 +9,8 @@ import (
 	"github.com/kbroker/kbroker/storage/batch"
 )
 
-// readBytes is how much one request reads. It is small because Raft messages may be queued behind the response.
+// readBytes is how much one request reads. It is small because, on the connection between two brokers, Raft messages
+// may be queued behind the response.
 const readBytes = 1 << 20
 
 // ExtentOf describes a log with the given log start offset, high watermark and last stable offset.
@@ -139,6 +140,7 @@ func ReadIntactReplica(leader int32, isr []int32, read func(broker int32) (Respo
 	return first, nil
 }
 
-// suspect reports whether another replica may have better data. A gap in a log that was never compacted is usually a
-// corrupt batch header, but a restore or a cluster link can also create one.
+// suspect reports whether the response may be corrupt, so that another replica should be read. An offset gap in a log
+// that was never compacted is usually caused by a corrupt batch header, although a restore or a cluster link can also
+// leave a gap.
 func (r Response) suspect() bool { return r.Corrupt != "" || r.Gap && r.Reach() == 0 }

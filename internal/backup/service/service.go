@@ -286,7 +286,7 @@ func (s *Service) runSearch(ctx context.Context, search *pointSearch, r PointReq
 		case gaveUp:
 			return 0, errBusy
 		case holdTransactions:
-			// The hold on EndTxn requests expires after maxHold, so a failed release is harmless.
+			// The coordinators stop delaying EndTxn after maxHold anyway, so a failed release is harmless.
 			defer func() { _ = s.broadcast(context.WithoutCancel(ctx), coordinators, call{Release: true}) }()
 			err = s.broadcast(ctx, coordinators, call{Hold: true})
 		case backOff:

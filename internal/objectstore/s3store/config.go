@@ -45,8 +45,8 @@ func Open(ctx context.Context, location string, o objectstore.S3Options) (*Store
 	_, rest, _ := strings.Cut(location, "://")
 	bucket, prefix, _ := strings.Cut(rest, "/")
 	if !regexp.MustCompile(`^[\w.~-]+$`).MatchString(bucket) {
-		return nil, errors.New("invalid bucket name. Use s3://BUCKET/PATH, and set AWS_ENDPOINT_URL for a server " +
-			"other than Amazon S3")
+		return nil, errors.New("invalid bucket name. Use s3://BUCKET/PATH. For a server other than Amazon S3, " +
+			"set AWS_ENDPOINT_URL to its address")
 	}
 	if o.KMSKeyID != "" {
 		o.Encryption = cmp.Or(o.Encryption, string(types.ServerSideEncryptionAwsKms))
@@ -141,8 +141,9 @@ func dialWithIdleTimeout(timeout time.Duration) func(context.Context, string, st
 	}
 }
 
-// idleConn fails when nothing is transferred in either direction for a while. Unlike a deadline for the whole request,
-// that detects an unresponsive server quickly without limiting large objects on slow networks.
+// idleConn is a connection whose reads and writes fail once nothing has been transferred for the timeout. Unlike a
+// deadline for the whole request, this detects an unresponsive server quickly and still allows slow transfers of large
+// objects.
 type idleConn struct {
 	net.Conn
 	timeout time.Duration
