@@ -19,8 +19,8 @@ const (
 	// positionTimeout limits the wait for members that have rejoined but neither fetch nor list offsets, for example
 	// because they have paused their partitions.
 	positionTimeout = 2 * time.Second
-	// shareRejoinTimeout limits the wait for share groups that the caller didn't list. It is longer than the default
-	// heartbeat interval of share groups.
+	// shareRejoinTimeout limits the wait for the members of share groups to rejoin, if the caller didn't ask to wait for
+	// those groups. It is longer than the default heartbeat interval of share groups.
 	shareRejoinTimeout = 7 * time.Second
 )
 
@@ -38,12 +38,13 @@ func (b Comeback) Includes(group string) bool {
 
 func (b Comeback) check() error {
 	if len(b.Groups) > maxConditions || slices.Contains(b.Groups, "") {
-		return rest.BadRequest("groups must have at most %d names, none of which may be empty", maxConditions)
+		return rest.BadRequest("invalid groups field: list at most %d group IDs, and no empty ones", maxConditions)
 	}
 	return nil
 }
 
-// BrokerDisconnected records that a broker's connections were closed. Its clients may still be running.
+// BrokerDisconnected records that a broker's connections were closed. The next reset then expects all group members to
+// rejoin, including those that aren't connected, because their clients may still be running.
 func (c *Control) BrokerDisconnected() { c.disconnected.Store(true) }
 
 // expectedMembers returns how many members are expected to rejoin each group after a reset. The first map has the
@@ -74,8 +75,8 @@ func (c *Control) expectedMembers(b Comeback) (awaited, share map[string]int) {
 
 // replaceAndAwait calls replace, which resets or restores the brokers, and then waits for the members of the groups
 // that b selects to rejoin. If shareGroups is set, it also gives all share groups time to rejoin, because a share group
-// starts at the end of a partition and would miss records produced before it rejoins. The parameter done, such as "the
-// reset is done", is included in timeout errors.
+// starts at the end of a partition and would miss records produced before it rejoins. The parameter done is the text
+// that a timeout error starts with, such as "the reset is done".
 func (c *Control) replaceAndAwait(ctx context.Context, b Comeback, shareGroups bool, done string,
 	replace func() error) ([]Group, error) {
 	var positions *journal.Positions
@@ -97,8 +98,9 @@ func (c *Control) replaceAndAwait(ctx context.Context, b Comeback, shareGroups b
 	return c.awaitMembers(ctx, awaited, b.Timeout, positions, done)
 }
 
-// awaitMembers waits until the groups have the expected numbers of members and those members know their positions, so
-// that a member that starts at the end of a topic gets the next record. positions may be nil.
+// awaitMembers waits until the groups have the expected numbers of members and those members know their positions in
+// their partitions. A member that starts at the end of a topic would otherwise miss the next record. positions may be
+// nil.
 func (c *Control) awaitMembers(ctx context.Context, expected map[string]int, timeout time.Duration,
 	positions *journal.Positions, done string) ([]Group, error) {
 	if len(expected) == 0 {
@@ -159,8 +161,8 @@ func havePositions(groups []Group, joined map[string]time.Time, img *metadata.Im
 				}
 				for _, p := range partitions {
 					q := journal.ClientPartition{ClientID: m.ClientID, Topic: topic, TopicID: t.ID, Partition: p}
-					// Members of share groups send neither Fetch nor ListOffsets. For them, the check below waits for the partition's
-					// start offset, which is set soon after they join.
+					// Members of share groups send neither Fetch nor ListOffsets. For them, the check below waits until the group has
+					// a start offset for the partition, which it gets soon after the members join.
 					if g.Type != modern.Share {
 						readers[q] = append(readers[q], joined[g.ID])
 					}

@@ -24,7 +24,7 @@ type Operator interface {
 	Connect(id int) error
 }
 
-// Side is the set of peers that a broker is partitioned from.
+// Side is the set of peers that a network partition separates a broker from.
 type Side string
 
 const (
@@ -127,17 +127,17 @@ func (c *Control) resumeBroker(_ context.Context, r BrokerRef) (BrokerInfo, erro
 	return c.operate(r.ID, func(o Operator) error { return o.Resume(r.ID) })
 }
 
-// CutOffRequest identifies a broker and the peers to partition it from.
+// CutOffRequest identifies a broker and the peers to cut it off from.
 type CutOffRequest struct {
 	ID   int  `json:"id" jsonschema:"the broker's node ID"`
 	From Side `json:"from,omitempty" jsonschema:"all (the default), clients or brokers"`
 }
 
-// cutOffBroker partitions a broker from the network until connectBroker is called.
+// cutOffBroker simulates a network partition around a broker until connectBroker is called.
 func (c *Control) cutOffBroker(_ context.Context, r CutOffRequest) (BrokerInfo, error) {
 	r.From = cmp.Or(r.From, FromAll)
 	if sides := []Side{FromAll, FromClients, FromBrokers}; !slices.Contains(sides, r.From) {
-		p := rest.BadRequest("a broker can't be cut off from %q", r.From)
+		p := rest.BadRequest("invalid value %q for from: a broker can be cut off from all, clients or brokers", r.From)
 		for _, s := range sides {
 			p.Allowed = append(p.Allowed, string(s))
 		}
@@ -151,11 +151,11 @@ func (c *Control) connectBroker(_ context.Context, r BrokerRef) (BrokerInfo, err
 	return c.operate(r.ID, func(o Operator) error { return o.Connect(r.ID) })
 }
 
-// operate applies an action to a broker, and returns its new state.
+// operate applies an action to a broker, and returns the broker's new state.
 func (c *Control) operate(id int, do func(Operator) error) (BrokerInfo, error) {
 	if c.cfg.Operator == nil {
 		return BrokerInfo{}, &rest.Problem{Status: http.StatusConflict,
-			Text: "this broker's cluster runs in several processes; send signals to the process, or use a cluster created by " +
+			Text: "can't control the broker, because its cluster runs in several processes. Send a signal to the broker's process, or use a cluster created by " +
 				"POST /v1/clusters"}
 	}
 	find := func() (BrokerInfo, error) {

@@ -19,11 +19,10 @@ func (c *Control) clockRoutes() []rest.Route {
 	}
 }
 
-// advanceTimeout is the default time for which a call that advances the clock waits for the scheduled tasks that became
-// due.
+// advanceTimeout is how long MoveClock waits by default for the scheduled tasks that an advance has made due.
 const advanceTimeout = 30 * time.Second
 
-// ClockMove is the argument of MoveClock. Its fields are applied in order.
+// ClockMove is the argument of MoveClock. Its fields are applied in the order in which they are declared.
 type ClockMove struct {
 	Reset   bool           `json:"reset,omitempty" jsonschema:"returns to the system time and unfreezes the clock"`
 	Freeze  bool           `json:"freeze,omitempty" jsonschema:"freezes the clock; only advance moves it"`
@@ -35,7 +34,7 @@ type ClockMove struct {
 // ClockState is the clock's current state.
 type ClockState struct {
 	Now    time.Time     `json:"now" jsonschema:"the brokers' current time"`
-	Ahead  time.Duration `json:"ahead" jsonschema:"offset from the system time"`
+	Ahead  time.Duration `json:"ahead" jsonschema:"how far the clock is ahead of the system time"`
 	Frozen bool          `json:"frozen"`
 	// Due is nil unless the clock was advanced.
 	Due *ClockDue `json:"due,omitempty" jsonschema:"the tasks that became due and ran"`
@@ -73,7 +72,7 @@ func (c *Control) MoveClock(ctx context.Context, m ClockMove) (ClockState, error
 			Allowed: []string{`{"advance":"45s"}`, `{"freeze":true}`, `{"resume":true}`, `{"reset":true}`}}
 	case m.Freeze && m.Resume && m.Advance == nil:
 		return ClockState{}, rest.BadRequest(
-			"freeze conflicts with resume; they can be combined only if advance is also set")
+			"freeze conflicts with resume; remove one of them, or set advance too")
 	}
 	if m.Reset {
 		k.Reset()

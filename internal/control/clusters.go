@@ -17,8 +17,8 @@ type Clusters interface {
 	List() []ClusterInfo
 	// Close stops a cluster and discards its data.
 	Close(id string) error
-	// CloseWith ties a cluster's lifetime to ctx: it stops the cluster when ctx is done. It blocks until the cluster has
-	// stopped, for that or any other reason.
+	// CloseWith ties a cluster's lifetime to ctx: it stops the cluster when ctx is done. It returns when the cluster has
+	// stopped, even if something else stopped it.
 	CloseWith(ctx context.Context, id string)
 	// Handler returns the control API of a cluster, or nil for an unknown ID.
 	Handler(id string) http.Handler
@@ -66,7 +66,7 @@ type Security struct {
 	Mechanism string `json:"mechanism,omitempty" jsonschema:"sasl.mechanism"`
 	Username  string `json:"username,omitempty"`
 	Password  string `json:"password,omitempty"`
-	// RegistryPort is 0 in kbrokertest, which opens the port only when RegistryURL is called.
+	// RegistryPort is 0 in kbrokertest, which opens the registry's port only when RegistryURL is called.
 	RegistryPort int `json:"registryPort,omitempty" jsonschema:"with TLS, the HTTPS port of the schema registry on the brokers' host"`
 }
 

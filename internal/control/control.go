@@ -1,6 +1,6 @@
 // Package control lets tests control running brokers: reset them, wait for conditions, inject faults, and advance their
-// clock. Each method of Control is one API call. kbrokertest exposes them to Go tests, and Handler serves them over
-// HTTP for other languages (routes.go lists them).
+// clock. Each API call is a method of Control. Package kbrokertest exposes the calls to Go tests, and Handler serves
+// them over HTTP for tests in other languages. routes.go lists the HTTP routes.
 //
 // Arguments and results are structs. Their json tags give the HTTP field names, and their jsonschema tags the field
 // descriptions. An error that the caller can fix is a *rest.Problem. Calls are idempotent: creating something that
@@ -38,8 +38,8 @@ type Broker interface {
 	Transactions() *txncoord.Service
 	// MakeOffsetsTopic creates __consumer_offsets if it doesn't exist.
 	MakeOffsetsTopic(context.Context) error
-	// Registry returns the schema registry, and Schemas returns it as a source for decoding. Both are nil if it is
-	// disabled.
+	// Registry returns the schema registry, and Schemas returns the same registry as a source of schemas for encoding and
+	// decoding records. Both are nil if the registry is disabled.
 	Registry() *registry.Registry
 	Schemas() serde.Source
 	// Ingest returns the component that validates and appends client records.
@@ -54,7 +54,7 @@ type Config struct {
 	Brokers func() []Broker
 	States  States
 	// Operator starts and stops the brokers; it is nil if the cluster runs in several processes. Clusters manages
-	// additional clusters; it is nil if they are not supported.
+	// additional clusters; it is nil if this cluster can't start others.
 	Operator Operator
 	Clusters Clusters
 	// Faults holds the fault injection rules. If it is nil, New creates an empty list.

@@ -19,7 +19,7 @@ type events struct {
 	waiters atomic.Pointer[[]*waiter]
 
 	mu sync.Mutex // guards the fields below and updates of waiters; wakeAll doesn't take it
-	// nodes holds the most recently watched brokers.
+	// nodes holds the brokers that were passed to the last call of watchBrokers.
 	nodes map[*cluster.Node]*watched
 }
 
@@ -38,8 +38,8 @@ type waiter struct {
 	others map[string]func()
 }
 
-// subscribe subscribes the waiter to an additional event source, unless it is already subscribed. watch creates the
-// subscription and returns its cancel function.
+// subscribe subscribes the waiter to the event source named what, unless it is already subscribed to that source. watch
+// creates the subscription and returns its cancel function.
 func (w *waiter) subscribe(what string, watch func() (stop func())) {
 	if w.others[what] == nil {
 		w.others[what] = watch()
@@ -163,6 +163,6 @@ func (c *Control) await(ctx context.Context, holds func(w *waiter, brokers []Bro
 	}
 }
 
-// BrokersChanged notifies waiters that Config.Brokers has changed: a broker has started or stopped, or its state was
-// replaced.
+// BrokersChanged notifies waiters that Config.Brokers has changed: a broker has started or stopped, or a reset or
+// restore has replaced its data.
 func (c *Control) BrokersChanged() { c.events.wakeAll() }

@@ -208,9 +208,9 @@ func taskPartitions(img *metadata.Image, topology *kmsg.StreamsGroupDescribeResp
 // countedLag is the largest lag for which a group's unread records are counted exactly, by reading the log.
 const countedLag = 1000
 
-// addPartitions fills in g.Partitions and the lag, for all partitions of the topics that the group consumes. A lag that
-// is at most "enough" is exact; a larger one may be overestimated. If w is not nil, it is woken when a partition gets
-// new records. If topic is not empty, that topic is included even if the group hasn't consumed it yet.
+// addPartitions fills in g.Partitions and the lag, for all partitions of the topics that the group consumes. A lag up
+// to the value of enough is exact. A larger lag may be overestimated. If w is not nil, it is woken when a partition
+// gets new records. If topic is not empty, that topic is included even if the group hasn't consumed it yet.
 func (g *Group) addPartitions(ctx context.Context, brokers []Broker, b Broker, offsets []groupcoord.CommittedOffset,
 	topic string, enough int64, w *waiter) {
 	if len(brokers) == 0 {
@@ -239,7 +239,7 @@ func (g *Group) addPartitions(ctx context.Context, brokers []Broker, b Broker, o
 	}
 	whole := []string{topic}
 	// Include all partitions of the topics that the group consumes, so that unread partitions count towards the lag. That
-	// doesn't apply to share groups, which start at the end of a partition that they haven't read before.
+	// doesn't apply to share groups, because they start reading a new partition at its end.
 	if g.Type != modern.Share {
 		whole = slices.AppendSeq(whole, maps.Keys(committed))
 	}
@@ -320,7 +320,7 @@ func (g *Group) addShareOffsets(b Broker) {
 	}
 }
 
-// assignedOf counts the assigned partitions. topic and partition restrict the count unless they are empty or nil.
+// assignedOf counts the assigned partitions. If topic or partition is set, only the matching partitions are counted.
 func (g *Group) assignedOf(topic string, partition *int32) (n int) {
 	for _, m := range g.Members {
 		for name, partitions := range m.Partitions {

@@ -82,7 +82,7 @@ func (c *Control) noGroup(ctx context.Context, id string) error {
 	return rest.NotFound("group "+id, ids)
 }
 
-// coordinatorOf returns the broker that coordinates a group.
+// coordinatorOf returns a group and the broker that coordinates it. It fails if the group doesn't exist.
 func (c *Control) coordinatorOf(ctx context.Context, group string) (Group, Broker, error) {
 	g, b, err := c.awaitGroupDescription(ctx, group)
 	if err == nil && (b == nil || g.State == dead) {
@@ -233,7 +233,7 @@ type NewOffsets struct {
 type NewOffset struct {
 	Topic     string `json:"topic"`
 	Partition *int32 `json:"partition,omitempty" jsonschema:"by default all partitions"`
-	Offset    string `json:"offset" jsonschema:"start, end, an offset, -5 for the last five, or a time"`
+	Offset    string `json:"offset" jsonschema:"start, end, an offset, a negative number such as -5 for the last five offsets, or a time"`
 }
 
 // SetOffsets sets the committed offsets of an inactive group, and creates the group if necessary.

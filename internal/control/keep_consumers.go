@@ -13,9 +13,10 @@ import (
 )
 
 // A member of a classic group detects a reset only at its next heartbeat, by default after up to 3 seconds, and the
-// broker can't make it send a heartbeat sooner. With KeepConsumers, the member doesn't need to detect the reset at all.
-// Its group keeps its generation, and its partitions are emptied but continue at their old end offsets. Everything that
-// the client has cached (assignment, positions, committed offsets) therefore stays valid.
+// broker can't make it send a heartbeat sooner. If a reset is requested with KeepConsumers, the member doesn't need to
+// detect the reset at all. Its group keeps its generation, and its partitions are emptied but keep their end offsets,
+// so new records continue the old numbering. Everything that the client has cached (assignment, positions, committed
+// offsets) therefore stays valid.
 
 // EndedState describes the cluster as it was just before a reset.
 type EndedState struct {
@@ -30,8 +31,9 @@ type EndedGroup struct {
 	Offsets []groupcoord.CommittedOffset
 	// Membership is nil unless the group was a stable classic consumer group.
 	Membership *groupcoord.Membership
-	// LongLived is set if all members are connected, and were already connected at the previous reset or snapshot. Other
-	// members may have been leaked by a test, and would block the rebalances of the next test.
+	// LongLived is set if all members are connected, and were already connected at the previous reset or snapshot. Any
+	// other member may be a consumer that a test failed to close, and keeping it would block the rebalances of the next
+	// test.
 	LongLived bool
 }
 
@@ -50,9 +52,9 @@ func (g *EndedGroup) topics(img *metadata.Image) []string {
 	return slices.DeleteFunc(slices.Compact(names), func(name string) bool { return img.Topic(name) == nil })
 }
 
-// keepConsumers re-creates the long-lived groups after a reset, and returns the IDs of those whose members need not
-// rejoin. The awaited groups always rejoin, and expect offsets to start at 0, so any group that shares a topic with an
-// awaited group must rejoin too.
+// keepConsumers re-creates the groups that have LongLived set, and their topics, after a reset. It returns the IDs of
+// the groups whose members need not rejoin. The groups that the reset waits for (awaited) always rejoin, and expect
+// offsets to start at 0. Any group that shares a topic with one of them must therefore rejoin too.
 func (c *Control) keepConsumers(ctx context.Context, ended EndedState, awaited []string) (kept []string, err error) {
 	var rewound []string
 	for _, g := range ended.Groups {
@@ -94,8 +96,8 @@ func definitionsOf(img *metadata.Image, names []string) (topics []NewTopic) {
 	return topics
 }
 
-// keepGroup carries one group over to the new state. It returns false and changes nothing if the members' positions
-// would become invalid.
+// keepGroup restores one group's members and offsets after a reset. It returns false and changes nothing if the
+// members' positions would become invalid.
 func (c *Control) keepGroup(ctx context.Context, ended EndedState, g *EndedGroup, topics []string) (bool, error) {
 	empty, ok, err := c.emptyPartitions(ctx, ended, topics)
 	if !ok {
@@ -132,7 +134,7 @@ func (c *Control) keepGroup(ctx context.Context, ended EndedState, g *EndedGroup
 	})
 }
 
-// emptyPartitions lists the partitions of these topics that have no records in the new state. ok is false if a topic's
+// emptyPartitions lists the partitions of these topics that have no records after the reset. ok is false if a topic's
 // partition count has changed, or if a partition has records and its end offset has changed.
 func (c *Control) emptyPartitions(ctx context.Context, ended EndedState, topics []string) (
 	empty []storage.TopicPartition, ok bool, err error) {

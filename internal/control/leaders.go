@@ -100,7 +100,7 @@ func (c *Control) plan(img *metadata.Image, m LeaderMove) ([]Moved, error) {
 	return moves, nil
 }
 
-// nextLeader returns the requested broker, or else the next in-sync replica.
+// nextLeader returns the requested broker, or the next in-sync replica if no broker was requested.
 func nextLeader(topic string, partition int32, p *metadata.PartitionInfo, wanted *int32) (int32, error) {
 	var inSync []string
 	after := int32(-1)
@@ -114,7 +114,8 @@ func nextLeader(topic string, partition int32, p *metadata.PartitionInfo, wanted
 	what := fmt.Sprintf("partition %d of topic %s", partition, topic)
 	switch {
 	case wanted == nil && after < 0:
-		return 0, &rest.Problem{Status: http.StatusConflict, Text: what + " has no other in-sync replica", Allowed: inSync}
+		return 0, &rest.Problem{Status: http.StatusConflict, Allowed: inSync,
+			Text: what + " has no other in-sync replica"}
 	case wanted == nil:
 		return after, nil
 	case !slices.Contains(p.ISR, *wanted):
@@ -154,7 +155,7 @@ func (c *Control) move(ctx context.Context, img *metadata.Image, moves []Moved) 
 		return !slices.ContainsFunc(moves, func(m Moved) bool { return !leads(brokers, m) }), nil
 	})
 	if err == nil && !moved {
-		return &rest.Problem{Status: http.StatusGatewayTimeout, Text: "the new leader hasn't taken over yet"}
+		return &rest.Problem{Status: http.StatusGatewayTimeout, Text: "timed out waiting for the new leader to take over"}
 	}
 	return err
 }
@@ -223,7 +224,7 @@ func (c *Control) MoveCoordinator(ctx context.Context, m CoordinatorMove) (Moved
 		}), nil
 	})
 	if err == nil && !ready {
-		err = &rest.Problem{Status: http.StatusGatewayTimeout, Text: "the new coordinator hasn't loaded its records yet"}
+		err = &rest.Problem{Status: http.StatusGatewayTimeout, Text: "timed out waiting for the new coordinator to load its partition"}
 	}
 	return moves[0], err
 }

@@ -25,7 +25,7 @@ import (
 func (c *Control) recordRoutes() []rest.Route {
 	return []rest.Route{
 		rest.Call("GET", "/topics/{topic}/records",
-			"Reads committed records. With count, waits until that many exist.", c.typedRecords),
+			"Reads committed records. If count is set, waits until that many match.", c.recordsForHTTP),
 		rest.Call("POST", "/topics/{topic}/records", "Produces one or more records. Creates the topic if needed.",
 			c.Produce),
 	}
@@ -64,7 +64,7 @@ func (r *NewRecord) UnmarshalJSON(b []byte) error {
 
 func (r *NewRecord) check() error {
 	if !r.Timestamp.IsZero() && r.Timestamp.UnixMilli() < 0 {
-		return rest.BadRequest("a record's timestamp is before 1970")
+		return rest.BadRequest("invalid record timestamp: it must not be before 1970")
 	}
 	return nil
 }
@@ -73,7 +73,7 @@ func (r *NewRecord) check() error {
 type Production struct {
 	Topic   string      `json:"topic"`
 	Records []NewRecord `json:"records" rest:"body"`
-	// Schemas apply to records that specify none.
+	// Schemas are the defaults for records that don't specify their own.
 	Schemas
 }
 
@@ -180,7 +180,8 @@ func ingestRecords(records []NewRecord, nowMillis int64) []ingest.Record {
 	return out
 }
 
-// checkSchemas validates all records of a request before any is written, so that an invalid one changes no partition.
+// checkSchemas validates all records of a request before any is written, so that no partition changes if one record is
+// invalid.
 func checkSchemas(ctx context.Context, b Broker, topic string, records []ingest.Record) error {
 	img := b.Node().Image()
 	if !ingest.SchemaRulesOf(img, topic).Enabled() {

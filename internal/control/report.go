@@ -55,7 +55,7 @@ func (c *Control) Report(ctx context.Context, _ rest.Nothing) (Report, error) {
 	return Report{b.String()}, nil
 }
 
-// topicLines describes the first topics by name.
+// topicLines describes the first reportLines topics, one per line.
 func topicLines(topics []Topic) (lines []string) {
 	for _, t := range topics[:min(len(topics), reportLines)] {
 		var offsets []string

@@ -17,7 +17,7 @@ func (c *Control) requestRoutes() []rest.Route {
 		rest.Call("GET", "/requests/count", "Counts recent client requests, or waits until the count reaches atLeast.",
 			c.CountRequests),
 		rest.Call("DELETE", "/requests",
-			"Clears the recorded requests. Requests that carry records are counted only after this call.",
+			"Clears the request log and starts recording all APIs. Call it before sending Produce or Fetch requests that you want to count.",
 			c.ClearRequests),
 		rest.Call("GET", "/clients", "Lists the connected clients.", c.listClients),
 	}
@@ -35,7 +35,7 @@ const maxShownRecords = 1000
 // RequestQuery selects requests, and how much of each to show.
 type RequestQuery struct {
 	journal.Filter
-	Limit   int `json:"limit,omitempty" jsonschema:"returns only the latest requests; 1000 by default"`
+	Limit   int `json:"limit,omitempty" jsonschema:"maximum number of requests to return, counting from the latest; 1000 by default"`
 	Records int `json:"records,omitempty" jsonschema:"number of records to show per request and response, at most 1000; the records of large batches are omitted"`
 }
 

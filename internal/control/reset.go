@@ -25,21 +25,22 @@ type States interface {
 	Snapshot(ctx context.Context) ([]byte, error)
 	// CheckSnapshot returns an error if a snapshot cannot be restored on these brokers.
 	CheckSnapshot(file []byte) error
-	// FormerGroups lists the groups that had members at the last Reset.
+	// FormerGroups lists the groups that had members just before the last Reset.
 	FormerGroups() []Group
 	// Closures lists the connections that the running brokers have closed since ClearClosures.
 	Closures() []wire.Closure
 	ClearClosures()
 }
 
-// Replacement describes the state that States.Reset creates.
+// Replacement is the argument of States.Reset. It describes the data that replaces the brokers' current data.
 type Replacement struct {
 	// Snapshot is the data to restore. nil means the data that the brokers started with.
 	Snapshot                 []byte
 	KeepClock, KeepLogLevels bool
 	// Awaited specifies the groups that the caller will wait for.
 	Awaited Comeback
-	// Finish, if not nil, runs before clients are served. It returns the groups whose members need not rejoin.
+	// Finish, if not nil, runs after the data is replaced and before clients are served again. It returns the groups whose
+	// members need not rejoin.
 	Finish func(context.Context, EndedState) (kept []string, err error)
 }
 
@@ -63,7 +64,7 @@ var keepable = []string{KeepClock, KeepConsumers, KeepData, KeepFaults, KeepSche
 
 // ResetRequest describes what a reset keeps, and which groups it waits for.
 type ResetRequest struct {
-	Keep []string `json:"keep,omitempty" jsonschema:"what to keep: clock, faults, schemas; consumers: long-lived consumers keep their topics and needn't rejoin; data: only the clock, faults and request log are reset"`
+	Keep []string `json:"keep,omitempty" jsonschema:"what to keep: any of clock, faults, schemas, consumers and data. With consumers, consumers that were already connected at the previous reset or snapshot keep their topics and needn't rejoin. With data, only the clock, faults and request log are reset"`
 	Comeback
 	Snapshot string     `json:"snapshot,omitempty" jsonschema:"the snapshot to return to, instead of the initial state"`
 	Topics   []NewTopic `json:"topics,omitempty" jsonschema:"topics to create before clients are served again; a topic that exists gets the missing partitions and configs"`
@@ -150,7 +151,8 @@ func (c *Control) resetData(ctx context.Context, snapshot []byte, r *ResetReques
 	return result, err
 }
 
-// resetWithoutData resets the clock, creates the topics and waits for the named groups.
+// resetWithoutData performs a reset that keeps the data (KeepData). It brings back all brokers, resets the clock,
+// creates the requested topics and waits for the named groups.
 func (c *Control) resetWithoutData(ctx context.Context, _ []byte, r *ResetRequest) (result ResetResult, err error) {
 	if err := c.recoverBrokers(ctx); err != nil {
 		return result, err

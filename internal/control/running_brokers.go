@@ -113,7 +113,7 @@ func (c *Control) onLeader(ctx context.Context, topic string, partition int32,
 	})
 }
 
-// isTransient reports whether an error is transient, because other brokers will take over or catch up.
+// isTransient reports whether an error will go away once another broker has taken over or caught up.
 func (c *Control) isTransient(err error) bool {
 	for _, transient := range []error{errMoved, replica.ErrNotEnoughReplicas, replica.ErrNotLeader,
 		replica.ErrOffsetNotAvailable, replica.ErrShuttingDown, coord.ErrNotCoordinator, coord.ErrLoading} {
@@ -122,8 +122,8 @@ func (c *Control) isTransient(err error) bool {
 		}
 	}
 	p := (*rest.Problem)(nil)
-	hasEnded := c.cfg.Operator != nil && errors.As(err, &p) && p.Status == http.StatusMisdirectedRequest
-	return hasEnded || errors.As(err, &leaderChanging{})
+	leaderStopped := c.cfg.Operator != nil && errors.As(err, &p) && p.Status == http.StatusMisdirectedRequest
+	return leaderStopped || errors.As(err, &leaderChanging{})
 }
 
 // inOtherProcess returns the error for a resource on a broker in another process.

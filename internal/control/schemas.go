@@ -17,7 +17,7 @@ import (
 	"github.com/kbroker/kbroker/storage/batch"
 )
 
-// Decoded is a key or value that has a schema ID.
+// Decoded is the result of decoding a key or value that has a schema ID.
 type Decoded struct {
 	JSON     json.RawMessage `json:"json,omitempty" jsonschema:"the decoded data; if there is an error, the part that could be read, if any"`
 	SchemaID int             `json:"schemaId,omitempty"`
@@ -26,7 +26,8 @@ type Decoded struct {
 	Error    string          `json:"error,omitempty" jsonschema:"why the data does not match the schema"`
 }
 
-// Unmarshal reads the JSON into v. It may be called on nil, as for a record without a schema.
+// Unmarshal reads the JSON into v. If d is nil, as it is for a record without a schema, Unmarshal returns
+// serde.ErrNoSchema.
 func (d *Decoded) Unmarshal(v any) error {
 	switch {
 	case d == nil:
@@ -54,8 +55,8 @@ func (d *Decoded) is(wanted Data) bool {
 		d.JSON[0] == '"' && json.Unmarshal(d.JSON, &text) == nil && string(text) == string(wanted)
 }
 
-// codecOf returns a codec for the brokers' registry, or nil if it is disabled. The codec caches schemas by ID, so it
-// must not outlive a reset.
+// codecOf returns a codec for the brokers' registry, or nil if the registry is disabled. The codec caches schemas by
+// ID, so it must not outlive a reset.
 func codecOf(brokers []Broker) *serde.Codec {
 	for _, b := range slices.Concat([]Broker{withLatestMetadata(brokers)}, brokers) {
 		if source := b.Schemas(); source != nil {
@@ -90,7 +91,8 @@ func decode(ctx context.Context, codec *serde.Codec, topic string, part serde.Pa
 	return out
 }
 
-// Schemas selects the schemas that encode keys and values, which are then given as JSON.
+// Schemas selects the schemas with which keys and values are encoded. A key or value that has a schema is passed as
+// JSON.
 type Schemas struct {
 	KeySchema    string `json:"keySchema,omitempty" jsonschema:"subject whose latest schema encodes the key, such as orders-key"`
 	ValueSchema  string `json:"valueSchema,omitempty" jsonschema:"subject whose latest schema encodes the value, such as orders-value"`
@@ -165,7 +167,7 @@ func (e *encoders) find(t serde.Target) (*serde.Encoder, error) {
 	case e.known[t] != nil:
 		return e.known[t], nil
 	case t.Subject == "":
-		return nil, rest.BadRequest("message %s needs a subject: set keySchema or valueSchema", t.Message)
+		return nil, rest.BadRequest("Protobuf message %s needs a subject: set keySchema or valueSchema", t.Message)
 	case e.codec == nil:
 		return nil, &rest.Problem{Status: http.StatusConflict,
 			Text: "the schema registry is disabled; start the broker with --registry=on, or send encoded bytes as base64"}
@@ -175,7 +177,7 @@ func (e *encoders) find(t serde.Target) (*serde.Encoder, error) {
 	case errors.Is(err, serde.ErrNotFound):
 		return nil, rest.NotFound(fmt.Sprintf("subject %s in the registry", t.Subject), nil)
 	case err != nil:
-		return nil, rest.BadRequest("subject %s: %v", t.Subject, err)
+		return nil, rest.BadRequest("can't encode records with the schema of subject %s: %v", t.Subject, err)
 	}
 	e.known[t] = encoder
 	return encoder, nil

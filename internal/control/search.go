@@ -56,9 +56,9 @@ func (c *Control) Records(ctx context.Context, f RecordFilter) ([]Record, error)
 	return c.find(ctx, f, nil)
 }
 
-// typedRecords is like Records, for a key that was typed into a URL. If no record has exactly that key, it also tries
+// recordsForHTTP is like Records, for a key that was typed into a URL. If no record has exactly that key, it also tries
 // the key as JSON, such as a quoted string or {"base64": "..."}.
-func (c *Control) typedRecords(ctx context.Context, f RecordFilter) ([]Record, error) {
+func (c *Control) recordsForHTTP(ctx context.Context, f RecordFilter) ([]Record, error) {
 	var meant Data
 	if f.Key == nil {
 		return c.find(ctx, f, nil)
@@ -69,8 +69,8 @@ func (c *Control) typedRecords(ctx context.Context, f RecordFilter) ([]Record, e
 	})
 }
 
-// find implements Records. If similar is not nil, it selects fallback keys, which count as matches only if no record
-// has the exact key.
+// find implements Records. If similar is not nil, records whose key it accepts also match, but only if no record has
+// the exact key.
 func (c *Control) find(ctx context.Context, f RecordFilter, similar func(key []byte) bool) ([]Record, error) {
 	s, err := newSearch(f)
 	if err != nil {
@@ -115,8 +115,8 @@ type search struct {
 	lists     map[int32][]Record
 	found     int
 	bytes     int
-	// partitions is the topic's partition count when the search started, or -1 until it is known. All records of
-	// partitions that are added later count as new.
+	// partitions is the topic's partition count when the search started, or -1 until it is known. Partitions that are
+	// added later are read from their start, regardless of From.
 	partitions int32
 }
 

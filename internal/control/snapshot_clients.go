@@ -16,9 +16,9 @@ import (
 	"github.com/kbroker/kbroker/internal/txncoord"
 )
 
-// ClearClientState removes outdated client state after a snapshot was restored: group members and producer sequence
-// numbers. It also aborts the snapshot's open transactions, but only for the transactional IDs that clients were using
-// before the restore, as reported by inUse. Client requests must still be paused.
+// ClearClientState removes the group members and producer sequence numbers that a restored snapshot contained, because
+// they are outdated. It also aborts the snapshot's open transactions, but only for the transactional IDs that clients
+// were using before the restore, as reported by inUse. It must be called before the brokers serve clients again.
 func (c *Control) ClearClientState(ctx context.Context, inUse func(transactionalID string) bool) error {
 	_, img, err := c.view()
 	if err != nil {
@@ -29,15 +29,15 @@ func (c *Control) ClearClientState(ctx context.Context, inUse func(transactional
 	if err := c.evictAll(ctx, img); err != nil {
 		return err
 	}
-	anyLives := false
+	anyInUse := false
 	err = c.abortOpen(ctx, img, func(id string) bool {
 		live := inUse(id)
-		anyLives = anyLives || live
+		anyInUse = anyInUse || live
 		return live
 	})
 	// A snapshot has sequence numbers only for open transactions, so there is no producer state to expire unless one of
 	// their transactional IDs is in use.
-	if err != nil || !anyLives {
+	if err != nil || !anyInUse {
 		return err
 	}
 	for _, b := range c.cfg.Brokers() {
@@ -46,8 +46,8 @@ func (c *Control) ClearClientState(ctx context.Context, inUse func(transactional
 	return nil
 }
 
-// eachShard waits until each shard of a coordinator is loaded, and calls look with the shard. look returns a function
-// to run once the shard has been released, which is called with the broker that hosts the shard.
+// eachShard waits until each shard of a coordinator is loaded, and calls look with the shard. look returns a function,
+// which eachShard calls after releasing the shard. That function's argument is the broker that hosts the shard.
 func eachShard[M coord.Machine](ctx context.Context, c *Control, t *metadata.TopicInfo,
 	runtimeOf func(Broker) *coord.Runtime[M], look func(M) (then func(Broker) error)) error {
 	if t == nil {
@@ -64,7 +64,7 @@ func eachShard[M coord.Machine](ctx context.Context, c *Control, t *metadata.Top
 		})
 		if !loaded {
 			return &rest.Problem{Status: http.StatusGatewayTimeout,
-				Text: "the snapshot is restored, but " + t.Name + " isn't loaded yet"}
+				Text: "the snapshot is restored, but the coordinators didn't load " + t.Name + " in time"}
 		}
 		if err := then(coordinator); err != nil {
 			return err

@@ -27,8 +27,8 @@ func (c *Control) topicRoutes() []rest.Route {
 		rest.Call("POST", "/topics/{topic}/compact",
 			"Compacts a topic with cleanup.policy=compact, keeping the latest record of each key.", c.CompactTopic),
 		rest.Call("POST", "/topics/{topic}/retain",
-			"Applies retention.ms and retention.bytes, as the broker does every few minutes.", c.RetainTopic),
-		rest.Call("POST", "/topics/{topic}/roll", "Rolls a new segment in each partition.", c.RollTopic),
+			"Applies a topic's retention.ms and retention.bytes now, instead of at the broker's next periodic check.", c.RetainTopic),
+		rest.Call("POST", "/topics/{topic}/roll", "Starts a new log segment in each partition of a topic.", c.RollTopic),
 	}
 }
 
@@ -106,10 +106,10 @@ func (c *Control) showTopic(_ context.Context, n TopicName) (Topic, error) {
 // NewTopic is a topic to create.
 type NewTopic struct {
 	Name       string            `json:"name"`
-	Partitions int32             `json:"partitions,omitempty" jsonschema:"0 uses num.partitions"`
-	Replicas   int16             `json:"replicas,omitempty" jsonschema:"0 uses default.replication.factor"`
+	Partitions int32             `json:"partitions,omitempty" jsonschema:"number of partitions; by default the broker's num.partitions"`
+	Replicas   int16             `json:"replicas,omitempty" jsonschema:"replication factor; by default the broker's default.replication.factor"`
 	Config     map[string]string `json:"config,omitempty" jsonschema:"topic configs such as cleanup.policy"`
-	Records    []NewRecord       `json:"records,omitempty" jsonschema:"written if the topic is new"`
+	Records    []NewRecord       `json:"records,omitempty" jsonschema:"records to produce, unless the topic already exists"`
 }
 
 // CreateTopics creates topics and produces their records. If any step fails, the new topics are not kept. An existing
@@ -175,7 +175,7 @@ func (c *Control) CreateTopics(ctx context.Context, topics []NewTopic) ([]Topic,
 }
 
 // deleteNewTopics deletes newly created topics after their records could not be produced. Otherwise a retry would find
-// the topics and produce nothing.
+// that the topics exist, and would not produce their records.
 func (c *Control) deleteNewTopics(ctx context.Context, fresh map[string]bool) {
 	for name, created := range fresh {
 		if created {

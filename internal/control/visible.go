@@ -104,7 +104,8 @@ type recordCount struct {
 	start, next, records int64
 }
 
-// count returns the number of readable records in a partition. It may stop counting once it has found "enough" records.
+// count returns the number of readable records in a partition. It may stop counting once the count reaches the value of
+// enough.
 func (w *waiter) count(ctx context.Context, p *replica.Partition, enough int64) (int64, error) {
 	start, _, _ := p.Offsets()
 	c := w.counts[p]
@@ -127,7 +128,8 @@ func (w *waiter) count(ctx context.Context, p *replica.Partition, enough int64) 
 
 // unread returns the number of records that a group with a committed offset has yet to read in a partition. Transaction
 // markers and aborted records don't count, but records of open transactions do. Counting stops once the result exceeds
-// "enough". In that case, unread returns the end offset minus the committed offset, which may be an overestimate.
+// the value of enough. In that case, unread returns the end offset minus the committed offset, which may be an
+// overestimate.
 func unread(ctx context.Context, p *replica.Partition, committed, enough int64) (int64, error) {
 	start, end, stable := p.Offsets()
 	lag := offsets.Range{Start: start, End: end}.Lag(committed)
@@ -137,8 +139,8 @@ func unread(ctx context.Context, p *replica.Partition, committed, enough int64) 
 	}
 	open := end - max(stable, from)
 	// Don't download segments from tiered storage just to count a lag that is far above the threshold.
-	farInTier := lag-enough > countedLag && from < p.LocalLogStartOffset()
-	if open > enough || from >= stable || farInTier {
+	largeRemoteLag := lag-enough > countedLag && from < p.LocalLogStartOffset()
+	if open > enough || from >= stable || largeRemoteLag {
 		return lag, nil
 	}
 	var n int64

@@ -56,7 +56,8 @@ type Awaited struct {
 	Timeout time.Duration `json:"timeout,omitempty" jsonschema:"10s by default; 0 checks once without waiting"`
 }
 
-// Reached describes the topics and groups of a wait at the time when the wait ends.
+// Reached is the result of Wait. It describes the topics, groups and faults that the conditions refer to, as they were
+// when the wait ended.
 type Reached struct {
 	Topics []TopicState   `json:"topics,omitempty"`
 	Groups []Group        `json:"groups,omitempty"`
@@ -69,7 +70,7 @@ type Reached struct {
 type TopicState struct {
 	Topic     string `json:"topic"`
 	Partition *int32 `json:"partition,omitempty"`
-	Records   int64  `json:"records" jsonschema:"counted only up to the requested number"`
+	Records   int64  `json:"records" jsonschema:"the number of readable records; counting stops at the number that the condition asks for"`
 	EndOffset int64  `json:"endOffset" jsonschema:"the sum of the partitions' end offsets"`
 }
 
@@ -118,15 +119,15 @@ func (m *Condition) check() error {
 	ofGroup := m.State != "" || m.Members != nil || m.Assigned != nil || m.Lag != nil || m.Committed != nil
 	switch {
 	case ofTopic && m.Topic == "":
-		return rest.BadRequest("records and endOffset need a topic")
+		return rest.BadRequest("invalid wait condition: records and endOffset need a topic")
 	case m.Partition != nil && (m.Topic == "" || *m.Partition < 0):
-		return rest.BadRequest("partition needs a topic and must not be negative")
+		return rest.BadRequest("invalid wait condition: partition needs a topic and must not be negative")
 	case ofGroup && m.Group == "":
-		return rest.BadRequest("state, members, assigned, lag and committed need a group")
+		return rest.BadRequest("invalid wait condition: state, members, assigned, lag and committed need a group")
 	case m.Group != "" && !ofGroup:
 		return rest.BadRequest("no condition for group %s; specify state, members, assigned, lag or committed", m.Group)
 	case m.Hits != nil && m.Fault == nil:
-		return rest.BadRequest("hits needs a fault")
+		return rest.BadRequest("invalid wait condition: hits needs a fault ID in the field fault")
 	case m.State != "" && !slices.ContainsFunc(groupStates, func(s string) bool { return strings.EqualFold(s, m.State) }):
 		return &rest.Problem{Status: http.StatusBadRequest, Text: "unknown group state " + m.State, Allowed: groupStates}
 	case negative(m.Records) || negative(m.EndOffset) || negative(m.Lag) || negative(m.Committed) || negative(m.Members) ||
@@ -206,7 +207,8 @@ func (m *Condition) evaluateTopic(ctx context.Context, brokers []Broker, w *wait
 	return nil
 }
 
-// isTransientPartitionError reports whether a partition's error is transient, caused by a leader change or a deletion.
+// isTransientPartitionError reports whether an error from a partition was caused by a leader change or a deletion, so
+// that a wait should continue.
 func isTransientPartitionError(err error) bool {
 	return errors.Is(err, replica.ErrNotLeader) || errors.Is(err, replica.ErrUnknownTopicOrPartition) ||
 		errors.Is(err, replica.ErrShuttingDown) || errors.Is(err, replica.ErrOffsetNotAvailable)
@@ -234,7 +236,7 @@ func (m *Condition) evaluateGroup(ctx context.Context, brokers []Broker, w *wait
 		now.addUnmet("group %s has %s, not %d", g.ID, text.Counted(len(g.Members), "member"), *m.Members)
 	}
 	if n := g.assignedOf(m.Topic, m.Partition); m.Assigned != nil && n != *m.Assigned {
-		now.addUnmet("the members of group %s have %s, not %d", g.ID, text.Counted(n, "partition"), *m.Assigned)
+		now.addUnmet("the members of group %s are assigned %s, not %d", g.ID, text.Counted(n, "partition"), *m.Assigned)
 	}
 	if m.Lag != nil || m.Committed != nil {
 		m.compareOffsets(&g, now)
@@ -263,7 +265,7 @@ func (m *Condition) compareOffsets(g *Group, now *Reached) {
 		}
 	}
 	if m.Committed != nil && committed < *m.Committed {
-		now.addUnmet("group %s has committed offset %d, not %d", g.ID, committed, *m.Committed)
+		now.addUnmet("group %s has committed offset %d, expected at least %d", g.ID, committed, *m.Committed)
 	}
 	switch {
 	case m.Lag == nil:

@@ -18,7 +18,7 @@ func (c *Control) evaluateFault(m *Condition, w *waiter, now *Reached) {
 	}
 	now.Faults = append(now.Faults, f)
 	if f.Hits < wanted {
-		now.addUnmet("fault %d has hit %s, not %d", f.ID, text.Counted(f.Hits, "request"), wanted)
+		now.addUnmet("fault %d has hit %s, expected at least %d", f.ID, text.Counted(f.Hits, "request"), wanted)
 	}
 }
 

@@ -21,7 +21,7 @@ type advertisedChange struct {
 	Host string `json:"host"`
 	// Port may also be a string, because scripts often copy it as text.
 	Port json.Number `json:"port"`
-	// Listener is empty for all listeners.
+	// If Listener is empty, the change applies to all listeners.
 	Listener string `json:"listener"`
 }
 
@@ -37,7 +37,7 @@ const auto = "auto"
 // getAdvertised responds with the address that each listener advertises.
 func (s *Server) getAdvertised(w http.ResponseWriter, _ *http.Request) {
 	if s.deps.Advertised == nil {
-		writeText(w, http.StatusNotFound, "there are no listeners")
+		writeText(w, http.StatusNotFound, "this node has no Kafka listeners, so it advertises no address")
 		return
 	}
 	advertised := map[string]string{}
@@ -53,13 +53,13 @@ func (s *Server) getAdvertised(w http.ResponseWriter, _ *http.Request) {
 func (s *Server) advertise() http.Handler {
 	if s.deps.Advertised == nil || !s.deps.AdvertisedAtRunTime {
 		return off("the advertised address can be changed at run time only in the dev profile with the control API " +
-			"enabled; use --advertise")
+			"enabled. To set it at startup, use --advertise")
 	}
 	return s.deps.Guard.RequireAdmin(http.HandlerFunc(s.putAdvertised), writeText)
 }
 
-// putAdvertised changes the advertised address. The body is HOST:PORT, auto, or JSON. Test harnesses need this if they
-// learn the published port only after startup.
+// putAdvertised changes the advertised address. The body is HOST:PORT, auto, or JSON. Test harnesses need this call if
+// they learn only after startup which host port a container's listener is mapped to.
 func (s *Server) putAdvertised(w http.ResponseWriter, r *http.Request) {
 	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxBodyBytes))
 	if err != nil {

@@ -12,7 +12,7 @@ import (
 type Cluster interface {
 	// Status describes the cluster. It lists at most maxPartitions unhealthy partitions.
 	Status(ctx context.Context, maxPartitions int) (ClusterStatus, bool)
-	// Stats returns the cluster's metrics.
+	// Stats returns the cluster-wide metrics and this broker's replication metrics.
 	Stats(ctx context.Context) (ClusterStats, bool)
 	// Waiting describes the cluster condition that keeps this broker from becoming ready, or returns "" if there is none.
 	Waiting() string
@@ -23,10 +23,11 @@ type Cluster interface {
 // maxPartitionsListed bounds how many unhealthy partitions a response to /cluster lists.
 const maxPartitionsListed = 1000
 
-// ClusterStatus is the response to GET /cluster. kbroker cluster status shows it.
+// ClusterStatus is the response to GET /cluster. The command "kbroker cluster status" prints it.
 type ClusterStatus struct {
 	ClusterID string `json:"clusterId"`
-	// Node is the broker that responds. The response is as recent as this broker's metadata.
+	// Node is the broker that responds. The response reflects that broker's copy of the metadata, which may lag behind the
+	// controller's.
 	Node int32 `json:"node"`
 	// Healthy is true if there are no Problems: there is a controller, all brokers are up, and all replicas are in sync.
 	Healthy  bool     `json:"healthy"`
@@ -41,7 +42,7 @@ type ClusterStatus struct {
 	UnhealthyOmitted int `json:"troubledPartitionsLeftOut"`
 	// Warnings are risks that do not make the cluster unhealthy.
 	Warnings []string `json:"warnings,omitempty"`
-	// LastBackup is the timestamp of the latest complete backup. It is absent if none is recorded.
+	// LastBackup is the timestamp of the latest complete backup. It is omitted if no backup is recorded.
 	LastBackup time.Time `json:"lastBackup,omitzero"`
 }
 
@@ -152,7 +153,7 @@ type ClusterStats struct {
 	// VoterLag is the lag of the quorum's other nodes, in entries. It is set only on the active controller.
 	VoterLag map[int32]int64
 	// MajorityRack is the rack whose loss would leave the voters without a majority, or "" if there is none.
-	// MajorityAvoidable is true if the racks of the registered nodes allow a better choice of voters.
+	// MajorityAvoidable is true if choosing other registered nodes as voters would remove that risk.
 	MajorityRack      string
 	MajorityAvoidable bool
 	// DiskStall is how long an operation on this broker's disks has been hanging, or 0.
@@ -171,7 +172,7 @@ type FollowerLag struct {
 // cluster serves GET /cluster.
 func (s *Server) cluster(w http.ResponseWriter, r *http.Request) {
 	if s.deps.Cluster == nil {
-		writeText(w, http.StatusNotFound, "there is no cluster")
+		writeText(w, http.StatusNotFound, "cluster status is not available on this broker")
 		return
 	}
 	status, ok := s.deps.Cluster.Status(r.Context(), maxPartitionsListed)

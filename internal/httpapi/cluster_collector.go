@@ -58,8 +58,8 @@ func collectCluster(page *prom.Page, cluster Cluster) {
 	m.gauge("kbroker_raft_voters", "Voters of the metadata quorum.", float64(s.Voters))
 	m.gauge("kbroker_raft_observers", "Observers of the metadata quorum: nodes that replicate the metadata log but don't vote.", float64(s.Observers))
 	majority := m.gauges("kbroker_raft_majority_rack",
-		"1 if the loss of this rack would leave the voters without a majority. avoidable is true if the racks of the "+
-			"registered nodes allow a better choice of voters.", "rack", "avoidable")
+		"1 if the loss of this rack would leave the voters without a majority. The label avoidable is true if choosing other "+
+			"registered nodes as voters would remove that risk.", "rack", "avoidable")
 	if s.MajorityRack != "" {
 		majority(1, s.MajorityRack, strconv.FormatBool(s.MajorityAvoidable))
 	}

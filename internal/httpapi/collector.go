@@ -60,7 +60,7 @@ func (s ConnectionStats) collect(m metricWriter) {
 	m.counter("kbroker_connections_refused_total", "Kafka connections that were rejected because of a connection limit.",
 		float64(s.Rejected))
 	logins := m.counters("kbroker_logins_total",
-		"Client authentications. result is succeeded, failed, or expired for a client that did not reauthenticate in time.",
+		"Client authentications by result: succeeded, failed, or expired (the client did not reauthenticate in time).",
 		"listener", "result")
 	for listener, l := range s.Authentications {
 		logins(float64(l.Succeeded), listener, "succeeded")
@@ -209,8 +209,8 @@ func (c *stateCollector) collectPartitions(m metricWriter, ends map[PartitionID]
 	return left
 }
 
-// addRemoteEnds adds the high watermarks of partitions on other brokers to the ends map, if a group has offsets for
-// them.
+// addRemoteEnds adds to the ends map the high watermarks of the partitions that are on other brokers and in which one
+// of the groups has a committed offset.
 func (c *stateCollector) addRemoteEnds(groups []Group, ends map[PartitionID]int64) {
 	if c.deps.EndsElsewhere == nil {
 		return

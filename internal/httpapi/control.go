@@ -4,7 +4,8 @@ import "net/http"
 
 const controlOff = "the control API for tests is disabled; enable it with --control=on"
 
-// control returns the handler of /v1. It bypasses all ACLs, so even reading is restricted to administrators.
+// control returns the handler of /v1. The control API bypasses all ACLs, so even reading is restricted to
+// administrators.
 func (s *Server) control() http.Handler {
 	if s.deps.Control == nil {
 		return off(controlOff)

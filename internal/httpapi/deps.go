@@ -28,8 +28,8 @@ type Partition struct {
 	Topic     string
 	Partition int32
 	// Elsewhere is true if another broker exports the partition's metrics. They are exported by the partition's leader or,
-	// if there is no leader, by the first active broker. This keeps sums over all brokers correct. This broker still
-	// exports the metrics of its own log.
+	// if there is no leader, by the first active broker. This keeps sums over all brokers correct. In either case, this
+	// broker exports the metrics of its own log.
 	Elsewhere        bool
 	Leader           int32 // -1 if there is none
 	PreferredLeader  int32
@@ -154,6 +154,7 @@ type Advertised interface {
 	Listeners() []string
 	// Advertised returns the address that a listener advertises; auto if it depends on the connection.
 	Advertised(listener string) string
-	// SetAdvertised changes the address that a listener advertises. An empty host undoes the change.
+	// SetAdvertised changes the address that a listener advertises. An empty host undoes any earlier call for that
+	// listener.
 	SetAdvertised(listener, host string, port int32)
 }

@@ -16,7 +16,7 @@ var pages = []page{
 	{"/caught-up", "whether all replicas of this broker are in sync, for rolling restarts"},
 	{"/metrics", "metrics for Prometheus"},
 	{"/status", "this broker's listeners, disk usage and certificates, as JSON"},
-	{"/config", "its effective settings and their sources, as JSON"},
+	{"/config", "this broker's effective settings and their sources, as JSON"},
 	{"/cluster", "brokers, controller and unhealthy partitions, as JSON"},
 	{"/ui", "the console: topics, records, groups and requests in a browser"},
 	{"/v1/openapi.json", "the control API for tests: reset, wait, inject faults, advance time"},

@@ -16,7 +16,8 @@ type Links struct {
 // FollowedTopic holds the metrics of a mirror topic.
 type FollowedTopic struct {
 	Link, Topic string
-	// State is empty if another broker exports the topic's state. In that case, Late is not set either.
+	// State is empty if another broker exports the topic's state. In that case, Late is not set either. Late means that
+	// the source topic received records after the mirror topic was promoted.
 	State string
 	Late  bool
 	// Leads is set if this broker leads partitions of the topic. The remaining fields cover those partitions.

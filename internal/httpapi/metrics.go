@@ -22,7 +22,7 @@ func (s *Server) metrics(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	page := &prom.Page{}
-	page.Gauge(prom.New("kbroker_build_info", "1, with the version of the broker as a label.", "version"), 1,
+	page.Gauge(prom.New("kbroker_build_info", "Always 1. The label holds the version of the broker.", "version"), 1,
 		s.deps.Version)
 	page.AddGo()
 	page.AddProcess()

@@ -15,8 +15,9 @@ type RedpandaAdmin interface {
 	PutConfig(http.ResponseWriter, *http.Request)
 }
 
-// handleRedpanda adds Redpanda's paths. Redpanda's health checks need no authentication, like /ready and /cluster. Its
-// cluster properties are protected like the control API, which can change the same settings.
+// handleRedpanda adds Redpanda's paths. Redpanda's health checks need no authentication, like /ready and /cluster. The
+// endpoints for Redpanda's cluster properties need the same permission as the control API, because both can change the
+// same settings.
 func (s *Server) handleRedpanda(mux *http.ServeMux) {
 	admin := s.deps.Redpanda
 	if admin == nil {

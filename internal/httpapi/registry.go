@@ -30,8 +30,9 @@ type Registry struct {
 
 // RegistryStats are the metrics of the schema registry.
 type RegistryStats struct {
-	// Schemas counts schema IDs by type. It is nil unless this broker leads the schemas topic, so that sums over all
-	// brokers are correct. Subjects and Versions exclude deleted ones, and are valid only if Schemas is not nil.
+	// Schemas counts schema IDs by type. Only the leader of the schemas topic reports these counts, so that sums over all
+	// brokers are correct. On other brokers, Schemas is nil. Subjects and Versions exclude deleted ones, and are valid
+	// only if Schemas is not nil.
 	Schemas            map[string]int
 	Subjects, Versions int
 	// Errors counts this broker's error responses by error code.

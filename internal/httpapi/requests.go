@@ -26,8 +26,8 @@ var durationBounds = [...]time.Duration{
 	5 * time.Second, 10 * time.Second, 30 * time.Second,
 }
 
-// requestStats counts requests. Counting one takes a few atomic additions and no lookup. Everything else happens when
-// the metrics are read.
+// requestStats counts requests. Counting a request takes a few atomic additions and no map lookup. Names and cumulative
+// buckets are computed only when the metrics are scraped.
 type requestStats struct {
 	apis [maxAPIKey + 1]atomic.Pointer[apiStats]
 }

@@ -32,7 +32,7 @@ const (
 	maxBodyBytes    = 4 << 10
 )
 
-// Deps holds the Server's data sources. Sources that are nil are omitted.
+// Deps holds the Server's data sources. If a source is nil, its metrics are omitted and its paths are disabled.
 type Deps struct {
 	Version string
 	// Ready reports whether a produce request would succeed.

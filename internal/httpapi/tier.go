@@ -46,7 +46,7 @@ func (s *TierStatus) collect(m metricWriter) {
 	m.gauge("kbroker_tier_store_failing", "1 while this broker can't copy to the object store or delete from it.",
 		boolValue(s.Error != ""))
 	requests := m.counters("kbroker_tier_requests_total",
-		"Requests to the object store. operation is copy, read, delete, or state for a new replica's producer state.",
+		"Requests to the object store by operation: copy, read, delete, or state (a new replica fetches producer state).",
 		"operation")
 	errors := m.counters("kbroker_tier_request_errors_total", "Requests to the object store that failed.", "operation")
 	byOperation := map[string]TierRequests{"copy": c.Copy, "read": c.Read, "delete": c.Delete, "state": c.State}

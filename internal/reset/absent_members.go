@@ -8,9 +8,10 @@ import (
 	"github.com/kbroker/kbroker/wire"
 )
 
-// absentMembers tracks, by client ID and member ID, the members of classic groups that haven't rejoined since a reset.
-// Unlike removedMembers, it includes members that have lost their connections. Members of other group types aren't
-// tracked, because their clients all use leader epochs to detect that a log was truncated.
+// absentMembers tracks the members of classic groups that haven't rejoined since a reset. It identifies them by client
+// ID and member ID. Unlike removedMembers, it includes members that have lost their connections. Members of other group
+// types aren't tracked, because their clients detect by themselves, from the leader epoch, that their positions are no
+// longer valid.
 type absentMembers struct {
 	until time.Time
 
@@ -94,7 +95,7 @@ func (a *absentMembers) joins(c *wire.Conn, group string) {
 	delete(a.oldIDs, groupConnection{c, group})
 }
 
-// drop removes a group whose members need not rejoin.
+// drop stops tracking the members of a group that the reset has kept, because they need not rejoin.
 func (a *absentMembers) drop(g *control.Group) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -25,8 +25,8 @@ const (
 )
 
 // ClientHandler handles a broker's requests after a reset, and adjusts them so that clients that connected before the
-// reset can continue. Each reset restarts the broker's logs, metadata and coordinators, and creates a new ClientHandler
-// for them.
+// reset can continue. Each reset restarts the broker's logs, metadata and coordinators, and creates a new
+// ClientHandler.
 type ClientHandler struct {
 	history   *History
 	carryover *Carryover
@@ -47,10 +47,11 @@ func NewClientHandler(p *Carryover, node *cluster.Node, transactions *txncoord.S
 	return rt
 }
 
-// Transactions returns the transaction coordinator that re-creates transactional IDs from before the reset on demand.
+// Transactions returns a wrapper of the transaction coordinator. The wrapper re-creates a transactional ID from before
+// the reset when its producer next uses it.
 func (rt *ClientHandler) Transactions() txncoord.Coordinator { return rt.producers }
 
-// Install wraps the coordinators of h.
+// Install replaces the coordinators in h with wrappers that support members and producers from before the reset.
 func (rt *ClientHandler) Install(h *handlers.Handlers, groups *groupcoord.Service, admission *txncoord.Admission) {
 	rt.handlers = h
 	rt.node.Subscribe(rt.carryover.dropRecreated)
@@ -100,7 +101,8 @@ func (rt *ClientHandler) handle(r *wire.Request) {
 		rt.modernHeartbeat(r, req.GroupID)
 	case *kmsg.StreamsGroupHeartbeatRequest:
 		// Keep the configured heartbeat interval. Frequent heartbeats would increase the risk of the race described at
-		// acknowledgeOldCommit. Transactional applications remain exposed to that race, because their commits must fail.
+		// acknowledgeOldCommit. Transactional applications remain exposed to that race, because their old commits can't be
+		// acknowledged and must fail.
 		rt.memberRequest(r, req.Group)
 	case *kmsg.LeaveGroupRequest, *kmsg.TxnOffsetCommitRequest, *kmsg.AddOffsetsToTxnRequest,
 		*kmsg.DescribeGroupsRequest, *kmsg.ConsumerGroupDescribeRequest, *kmsg.DeleteGroupsRequest:
@@ -109,10 +111,10 @@ func (rt *ClientHandler) handle(r *wire.Request) {
 	rt.handlers.Handle(r)
 }
 
-// acknowledgeOldCommit responds to the offset commit of a removed streams member with success, as if the commit had
-// arrived just before the reset and been erased by it. This avoids a race: after a rejected commit, Kafka Streams
-// leaves its group. If a heartbeat response fences the member at the same time, the member also loses its next
-// subscription, and the stream thread dies.
+// acknowledgeOldCommit returns success for an offset commit from a streams group member that the reset removed. To the
+// member, it looks as if the commit had arrived just before the reset, and the reset had then erased it. This avoids a
+// race: after a rejected commit, Kafka Streams leaves its group. If a heartbeat response fences the member at the same
+// time, the member also loses its next subscription, and the stream thread dies.
 func acknowledgeOldCommit(a *wire.Completion) {
 	resp, _ := a.Response()
 	committed, ok := resp.(*kmsg.OffsetCommitResponse)
@@ -129,7 +131,7 @@ func acknowledgeOldCommit(a *wire.Completion) {
 }
 
 // memberRequest handles a heartbeat or join request. If the sender is a member that the reset removed, the response
-// will make it rejoin, which is recorded here.
+// will make it rejoin, so memberRequest marks the member as notified.
 func (rt *ClientHandler) memberRequest(r *wire.Request, group string) {
 	rt.keepCoordinator(r)
 	c := rt.history.conns.entryOf(r.Conn)

@@ -18,8 +18,8 @@ import (
 )
 
 const (
-	// responseTimeout is how long a paused broker may take to respond to its pending requests. Connections that are still
-	// waiting after that are closed.
+	// responseTimeout is how long a broker that is being stopped for a reset may take to respond to its pending requests.
+	// Connections that are still waiting after that are closed.
 	responseTimeout = time.Second
 	// startTimeout is how long the brokers may take to start again.
 	startTimeout = 30 * time.Second
@@ -50,8 +50,9 @@ type Shared struct {
 // Swap replaces one broker's instance (its logs, metadata and coordinators) with a new one. The methods are listed in
 // the order in which they are called.
 type Swap interface {
-	// AwaitHandlers, AwaitCommits and FailParked complete the old instance's requests. End stops the old instance, but
-	// leaves its logs open.
+	// AwaitHandlers, AwaitCommits and FailParked complete the old instance's requests. They wait for running handlers,
+	// wait for appended records to be committed, and fail the requests that are still waiting. End stops the old instance,
+	// but leaves its logs open.
 	AwaitHandlers(context.Context)
 	AwaitCommits(context.Context)
 	FailParked(context.Context)
@@ -80,34 +81,34 @@ type Swap interface {
 type Location int8
 
 const (
-	// SameData is the data that the broker had before it stopped. If a start with NoData has failed, that data is moved
-	// back into place first.
+	// SameData is the data that the broker had before it stopped. If a start with NoData has moved the old data aside and
+	// then failed, the old data is moved back first.
 	SameData Location = iota
 	// NoData starts with empty directories.
 	NoData
 )
 
 // Cluster resets, restores or restarts all brokers of an in-process cluster at the same time. A standalone broker is
-// treated as a single-node cluster, and needs only the field Running.
+// treated as a single-node cluster, for which only the field Running must be set.
 //
 // Clients stay connected. Pending requests fail with retriable errors, and requests that arrive while the brokers are
-// stopped are handled after the restart. Once a method has returned, no request that was pending when the brokers
-// stopped is acknowledged.
+// stopped are handled after the restart. Once a method has returned, no late acknowledgment can follow for a request
+// that was pending when the brokers stopped.
 type Cluster struct {
 	// Running lists the running brokers by node ID. There is at least one.
 	Running []Broker
 	// SkipCommitWait is set if some brokers were unreachable, in which case pending records may take a long time to
 	// commit. The brokers then stop without waiting for these records, and their producers get a retriable error.
 	SkipCommitWait bool
-	// Crash leaves the data as a killed process would.
+	// If Crash is set, the brokers don't close their logs cleanly, but leave them as a killed process would.
 	Crash bool
 	// Disconnect closes the connections between the brokers, so that no leader election happens when one broker stops
 	// slightly earlier than the others. Reconnect allows connections again, and gives each starting broker a new listener.
 	Disconnect func()
 	Reconnect  func() error
 	// StartOthers starts the brokers that are not in Running, with empty data. It runs while the brokers in Running
-	// restart. If one of the other brokers fails to start, StartOthers stops them all. StopOthers stops them if a broker
-	// in Running fails to restart.
+	// restart. If one of the other brokers fails to start, StartOthers stops all brokers that it has started. StopOthers
+	// is called to stop those brokers if a broker in Running fails to restart.
 	StartOthers func(context.Context) error
 	StopOthers  func() error
 	// Fill creates any initial data that doesn't come from --topic or --restore. Reset calls it before clients are served.
@@ -121,9 +122,10 @@ func (c *Cluster) Restart(ctx context.Context, whileDown func()) error {
 	return c.replace(ctx, SameData, func(swaps, *Carryover) error { whileDown(); return nil }, nil)
 }
 
-// replace stops the brokers and starts them again with the data that where selects. The prepare callback runs in
-// between, and receives the Carryover that the brokers will start with. If they can't start, they continue with their
-// old data. The finish callback, if not nil, runs before clients are served.
+// replace stops the brokers and starts them again with their old data or with empty directories, depending on the
+// Location. The prepare callback runs in between, and receives the Carryover that the brokers will start with. If the
+// brokers can't start with the new data, they are restarted with their old data. The finish callback, if not nil, runs
+// before clients are served.
 func (c *Cluster) replace(ctx context.Context, where Location, prepare func(all swaps, next *Carryover) error,
 	finish func(context.Context) error) error {
 	for _, b := range c.Running {

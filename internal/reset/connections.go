@@ -10,8 +10,8 @@ import (
 	"github.com/kbroker/kbroker/wire"
 )
 
-// maxGroupsPerConnection is the maximum number of groups that are tracked for one connection. Members of further groups
-// aren't tracked, and simply rejoin.
+// maxGroupsPerConnection is the maximum number of groups that are tracked for one connection. Beyond this limit, the
+// connection's members get no special handling after a reset, and simply rejoin.
 const maxGroupsPerConnection = 1000
 
 // connections tracks the open client connections of a cluster: how old they are, and which group members use them.
@@ -52,8 +52,8 @@ func (cs *connections) observe(r *wire.Request) {
 	}
 }
 
-// entryOf returns the entry for a connection, and adds one if necessary. Only the connection's reader goroutine calls
-// it.
+// entryOf returns the entry for a connection, and adds one if necessary. Only the connection's reader goroutine may
+// call entryOf.
 func (cs *connections) entryOf(conn *wire.Conn) *connection {
 	if c, ok := cs.open.Load(conn); ok {
 		return c.(*connection)

@@ -8,6 +8,6 @@
 //	statefile       defines the snapshot file format
 //
 // A reset keeps a broker's client connections open, and restarts everything that clients can change: its logs, metadata
-// and coordinators. These parts together are called an instance. Package broker builds instances (its type state), and
-// this package accesses them only through Broker and Swap.
+// and coordinators. These parts together are called an instance. Package broker implements an instance as the type
+// broker.state. This package accesses instances only through the interfaces Broker and Swap.
 package reset

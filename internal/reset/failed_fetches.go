@@ -13,8 +13,8 @@ const failedFetchDelay = 5 * time.Millisecond
 
 // DelayFailedFetches returns a handler that delays the response to a Fetch request if one of its partitions has an
 // error, such as FENCED_LEADER_EPOCH. franz-go repeats such a request without a backoff until it has new metadata,
-// which it requests at most every 10 ms. In a testing/synctest bubble, that busy loop would stop the clock and
-// therefore never end. A ClientHandler applies the same delay.
+// which it requests at most every 10 ms. In a testing/synctest bubble, time advances only while all goroutines are
+// blocked, so that busy loop would never end. A ClientHandler applies the same delay.
 func DelayFailedFetches(handle func(*wire.Request)) func(*wire.Request) {
 	return func(r *wire.Request) {
 		if _, ok := r.Body.(*kmsg.FetchRequest); ok {
@@ -24,8 +24,8 @@ func DelayFailedFetches(handle func(*wire.Request)) func(*wire.Request) {
 	}
 }
 
-// delayFailedFetch checks the response, because the request of a fetch session lists only the partitions that have
-// changed.
+// delayFailedFetch delays a Fetch response that has a partition error. It checks the response rather than the request,
+// because an incremental fetch request lists only the partitions that have changed.
 func delayFailedFetch(a *wire.Completion) {
 	outline, _ := a.Outline(0)
 	if len(matching(outline, hasError)) > 0 {

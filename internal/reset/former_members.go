@@ -10,11 +10,12 @@ import (
 )
 
 // formerMembers responds to members of groups that a reset has removed. Kafka responds to a heartbeat for an unknown
-// group with GROUP_ID_NOT_FOUND, which is fatal for clients. UNKNOWN_MEMBER_ID makes them rejoin.
+// group with GROUP_ID_NOT_FOUND, which is fatal for clients. formerMembers returns UNKNOWN_MEMBER_ID instead, which
+// makes them rejoin.
 type formerMembers struct{ *groupcoord.Service }
 
-// askToRejoin replaces GROUP_ID_NOT_FOUND with UNKNOWN_MEMBER_ID if the sender is an existing member. A joining member
-// has epoch 0, and a leaving one a negative epoch.
+// askToRejoin replaces GROUP_ID_NOT_FOUND with UNKNOWN_MEMBER_ID if member is set, which means that the sender had
+// already joined the group. In a heartbeat, only a joining member has epoch 0.
 func askToRejoin(code *int16, member bool) {
 	if member && *code == kerr.GroupIDNotFound.Code {
 		*code = kerr.UnknownMemberID.Code

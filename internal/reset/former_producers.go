@@ -13,7 +13,7 @@ import (
 type formerProducer struct {
 	txncoord.Owner
 	// adopting is set while the coordinator re-creates the transactional ID. waiting holds the requests that arrived in
-	// the meantime, which are resumed with the resulting error code.
+	// the meantime. Each is resumed with the error code of the re-creation, which is 0 on success.
 	adopting bool
 	waiting  []func(code int16)
 }
@@ -28,7 +28,7 @@ type formerProducers struct {
 	createTopic func(context.Context, string) error
 }
 
-// adopt re-creates the transactional ID in the coordinator, and calls the continuation on success. It calls reject
+// adopt re-creates the transactional ID in the coordinator, and calls the function "then" on success. It calls reject
 // instead in two cases: if another broker is the coordinator, or if the ID had an open transaction before the reset and
 // the request does not abort it (aborts is false).
 func (f *formerProducers) adopt(id string, aborts bool, then func(), reject func(code int16)) {
@@ -60,8 +60,8 @@ func (f *formerProducers) adopt(id string, aborts bool, then func(), reject func
 	}
 }
 
-// adopted completes the re-creation of a transactional ID with an error code, and resumes the requests that waited for
-// it.
+// adopted is called when the re-creation of a transactional ID has ended. code is 0 on success. It resumes the requests
+// that were waiting for the result.
 func (f *formerProducers) adopted(id string, p *formerProducer, code int16, then func(), reject func(code int16)) {
 	f.carryover.mu.Lock()
 	waiting := p.waiting
@@ -87,7 +87,7 @@ func (p *Carryover) isPending(id string) bool {
 	return p.producers[id] != nil
 }
 
-// withTopic calls the continuation on another goroutine once __transaction_state exists.
+// withTopic calls the function "then" on another goroutine once __transaction_state exists.
 func (f *formerProducers) withTopic(then func(), reject func(code int16)) {
 	go func() {
 		if err := f.createTopic(context.Background(), txncoord.StateTopic); err != nil {
@@ -105,8 +105,8 @@ func (f *formerProducers) InitProducerID(r txncoord.InitProducerID) {
 }
 
 // EndTxn implements handlers.Transactions. If a commit is the producer's first request after the reset, the commit
-// belongs to a transaction from before the reset. That holds even if the transaction had completed and only the
-// response was lost.
+// belongs to a transaction from before the reset. EndTxn rejects such a commit with TRANSACTION_ABORTABLE, even if the
+// transaction had completed and only the response was lost.
 func (f *formerProducers) EndTxn(r txncoord.EndTxn) {
 	if r.Commit && f.carryover.isPending(r.ID) {
 		r.Reply(txncoord.Producer{ID: -1, Epoch: -1}, kerr.TransactionAbortable.Code)
@@ -126,7 +126,7 @@ func (f *formerProducers) VerifyPartitions(r *txncoord.VerifyPartitions) {
 	f.adopt(r.ID, false, func() { f.Service.VerifyPartitions(r) }, sameCode(r))
 }
 
-// sameCode responds with the same code for each partition.
+// sameCode returns a function that responds to r with the same error code for each partition.
 func sameCode(r *txncoord.VerifyPartitions) func(code int16) {
 	return func(code int16) { r.Reply(slices.Repeat([]int16{code}, len(r.Partitions))) }
 }
@@ -148,7 +148,7 @@ func (f formerAdmission) VerifyPartitions(r *txncoord.VerifyPartitions) {
 	f.whenCoordinatorKnown(r.ID, func() { f.Admission.VerifyPartitions(r) }, sameCode(r))
 }
 
-// whenCoordinatorKnown calls the continuation as soon as the transactional ID's coordinator can be found.
+// whenCoordinatorKnown calls the function "then" as soon as the transactional ID's coordinator can be found.
 func (f formerAdmission) whenCoordinatorKnown(id string, then func(), reject func(code int16)) {
 	if !f.producers.carryover.isPending(id) {
 		then()

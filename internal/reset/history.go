@@ -98,7 +98,7 @@ type Carryover struct {
 	starts atomic.Pointer[logStarts]
 
 	mu sync.Mutex // guards the fields below
-	// topics holds the topics that no longer exist, by name.
+	// topics holds the topics that a reset has removed and that haven't been re-created, by name.
 	topics map[string]metadata.FormerTopic
 	// producers holds the transactional IDs that haven't been used since the reset.
 	producers map[string]*formerProducer
@@ -138,7 +138,7 @@ func nextLeaderEpoch(t *metadata.TopicInfo) (epoch int32) {
 	return epoch
 }
 
-// ClusterID returns the ID that clients know, or "".
+// ClusterID returns the cluster ID from before the reset, or "" if p is nil.
 func (p *Carryover) ClusterID() string {
 	if p == nil {
 		return ""
@@ -171,8 +171,8 @@ func (p *Carryover) addProducer(o txncoord.Owner) {
 	}
 }
 
-// Metadata returns the next producer ID and the topics from before the reset, which the new metadata must stay
-// consistent with. The result is nil if p is nil.
+// Metadata returns the next producer ID and the topics from before the reset, so that the new metadata can stay
+// consistent with what clients have cached. The result is nil if p is nil.
 func (p *Carryover) Metadata() *metadata.Former {
 	if p == nil {
 		return nil
@@ -199,7 +199,8 @@ func (p *Carryover) dropRecreated(d metadata.Delta, _ *metadata.Image) {
 	}
 }
 
-// Take returns the data that a broker starts with, and removes it from p. nil means empty directories.
+// Take returns the data that a broker starts with, and removes it from p. It returns nil if the broker starts with
+// empty directories.
 func (p *Carryover) Take(node int32) *Contents {
 	if p == nil {
 		return nil

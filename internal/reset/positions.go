@@ -16,8 +16,9 @@ const staleFetchDelay = 50 * time.Millisecond
 
 // logStarts describes where the logs start after a reset.
 type logStarts struct {
-	// offsets holds the log start offset of each partition that is empty after the reset, unless that offset is 0. For a
-	// partition that has records after the reset, it holds -1.
+	// offsets holds, by partition, the offset at which consumers from before the reset continue. For a partition that is
+	// empty after the reset, the entry is its log start offset, and is omitted if that is 0. For a partition that has
+	// records after the reset, the entry is -1.
 	offsets map[storage.TopicPartition]int64
 	// continued lists the topics in which consumer positions from before the reset are still valid. The value is the
 	// topic's first leader epoch.
@@ -68,7 +69,8 @@ func (rt *ClientHandler) adjustPositions(req *kmsg.FetchRequest) {
 		for i := range t.Partitions {
 			p := &t.Partitions[i]
 			// If the consumer had not caught up before the reset, advance its position past the records that the reset removed.
-			// If it instead got OFFSET_OUT_OF_RANGE with auto.offset.reset=latest, it could also skip new records.
+			// Otherwise the consumer would get OFFSET_OUT_OF_RANGE, and with auto.offset.reset=latest it could skip new records
+			// too.
 			if p.FetchOffset >= 0 {
 				p.FetchOffset = max(p.FetchOffset, starts.offset(name, p.Partition))
 			}
@@ -93,9 +95,9 @@ func (rt *ClientHandler) withholdRecords(a *wire.Completion, withheld []map[stri
 	})
 }
 
-// keepPosition makes a member retry a fetch whose position is beyond the log end offset. If the member got
-// OFFSET_OUT_OF_RANGE, it would read the partition from the start. By retrying instead, it continues at the group's
-// committed offset after it has rejoined.
+// keepPosition makes a member retry a fetch whose position is beyond the log end offset. It replaces
+// OFFSET_OUT_OF_RANGE, which would make the member read the partition from the start, with NOT_LEADER_OR_FOLLOWER. The
+// member then retries until it has rejoined, and continues at the group's committed offset.
 func keepPosition(a *wire.Completion) {
 	outOfRange := func(_ *kmsg.FetchResponseTopic, p *kmsg.FetchResponseTopicPartition) bool {
 		return p.ErrorCode == kerr.OffsetOutOfRange.Code
@@ -105,8 +107,8 @@ func keepPosition(a *wire.Completion) {
 
 type partitionFilter func(*kmsg.FetchResponseTopic, *kmsg.FetchResponseTopicPartition) bool
 
-// changeFetch modifies the matching partitions of a fetch response and delays the response. If no partition matches, no
-// records are read.
+// changeFetch modifies the matching partitions of a fetch response and delays the response. If no partition matches, it
+// leaves the response unchanged and doesn't load its records.
 func changeFetch(a *wire.Completion, match partitionFilter, change func(*kmsg.FetchResponseTopicPartition)) {
 	outline, _ := a.Outline(0)
 	if len(matching(outline, match)) == 0 {

@@ -11,8 +11,8 @@ const (
 	// the default heartbeat intervals, 3 s for classic groups and 5 s for the others.
 	maxWithholdTime = 7 * time.Second
 	// notifiedWithholdTime is how long records are still withheld after a heartbeat response has notified the member that
-	// it was removed. By then the member has stopped fetching. This limit applies to members that never fetch committed
-	// offsets.
+	// it was removed. That is long enough for the member to stop fetching. Withholding ends earlier if the member fetches
+	// its committed offsets.
 	notifiedWithholdTime = time.Second
 	// rejoinTimeout is how long after a reset a member may take to rejoin its group.
 	rejoinTimeout = 15 * time.Second
@@ -58,7 +58,7 @@ func (rm *removedMembers) prune(now time.Time) {
 	rm.all = slices.DeleteFunc(rm.all, func(m *removedMember) bool { return m.notified || now.After(m.expires) })
 }
 
-// withholding returns the partitions, by topic, whose records a client must not get yet. oldConn reports whether it
+// withholding returns the partitions, by topic, whose records a client must not get yet. oldConn is set if the client
 // fetches on a connection from before the reset.
 func (rm *removedMembers) withholding(clientID string, oldConn bool, now time.Time) (partitions []map[string][]int32) {
 	rm.mu.Lock()
@@ -105,8 +105,8 @@ func (rm *removedMembers) contacted(c *connection, oldConn bool, group, clientID
 }
 
 // fetchesOffsets records that a client has requested a group's committed offsets, and has therefore discarded its old
-// positions. It reports whether the client is a rejoining member that the reset didn't wait for. Clients may send this
-// request on a different connection than their heartbeats.
+// positions. It reports whether the client is a rejoining member that the reset call doesn't wait for. Clients may send
+// this request on a different connection than their heartbeats.
 func (rm *removedMembers) fetchesOffsets(group, clientID string, now time.Time) (unawaited bool) {
 	rm.mu.Lock()
 	defer rm.mu.Unlock()

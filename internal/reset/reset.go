@@ -51,7 +51,8 @@ func (c *Cluster) Reset(ctx context.Context, r control.Replacement) error {
 	})
 }
 
-// handOverClients lets the caller keep groups across the reset, and tracks the members of all other groups as removed.
+// handOverClients calls r.Finish, which may keep some groups across the reset. It then tracks the members of all other
+// groups as removed.
 func (c *Cluster) handOverClients(ctx context.Context, r control.Replacement, ended control.EndedState) error {
 	h := c.shared().History
 	carryover, conns := h.Latest(), h.conns.byMember()

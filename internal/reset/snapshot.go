@@ -51,7 +51,7 @@ type snapshot struct {
 type Target struct {
 	Config  *config.Config
 	Brokers int
-	// MemoryBudget limits the data of each broker that runs in memory, in bytes.
+	// MemoryBudget limits the bytes that each broker can hold if it keeps its logs in memory.
 	MemoryBudget int64
 }
 
@@ -71,7 +71,7 @@ func (t Target) read(file []byte) (s snapshot, err error) {
 			LeaderEpoch: func(string) int32 { return 0 }})
 	}
 	if err == nil && len(s.brokers) != t.Brokers {
-		err = fmt.Errorf("the snapshot has the data of %d brokers instead of %d", len(s.brokers), t.Brokers)
+		err = fmt.Errorf("the snapshot has the data of %d brokers, but this cluster has %d", len(s.brokers), t.Brokers)
 	}
 	if err == nil && s.image.NumTieredPartitions() > 0 && t.Config.TieredStorage.Location == "" {
 		err = errNeedsTier

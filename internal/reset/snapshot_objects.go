@@ -15,8 +15,8 @@ import (
 )
 
 // A snapshot contains copies of the objects in tiered storage, because the brokers may delete the originals later. Each
-// restore uploads the copies under a new store ID, so that brokers that start from the same snapshot never share
-// objects.
+// restore uploads the copies under a new store ID (the prefix of a cluster's object keys), so that brokers that start
+// from the same snapshot never share objects.
 
 // objectsTimeout limits the download or upload of a snapshot's objects.
 const objectsTimeout = 5 * time.Minute

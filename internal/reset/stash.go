@@ -32,8 +32,8 @@ const (
 	stashDeleted = stashDir + "-delete"
 )
 
-// Readable returns the stash without the directories that can't be read, which the broker takes offline. It fails if
-// the first directory is unreadable.
+// Readable returns the stash without the data directories that can't be read. The broker takes those directories
+// offline. It fails if the first directory is unreadable.
 func (s Stash) Readable() (Stash, error) {
 	if _, _, err := s.has(s.Dirs[0]); err != nil {
 		return s, err
@@ -45,7 +45,7 @@ func (s Stash) Readable() (Stash, error) {
 	return s, nil
 }
 
-// Interrupted reports whether any directory still has previous contents.
+// Interrupted reports whether any directory still has stashed contents from a reset or restore that didn't finish.
 func (s Stash) Interrupted() bool {
 	return slices.ContainsFunc(s.Dirs, func(dir string) bool {
 		replaced, moving, _ := s.has(dir)

@@ -52,8 +52,8 @@ func (u *unloaded[T]) clear() {
 	u.shards = nil
 }
 
-// inheritLastEpochs copies the previous epochs that producers may still use. They are not persisted, so a newly loaded
-// coordinator doesn't have them.
+// inheritLastEpochs copies each producer's previous epoch (LastEpoch), which the producer may still use in a retry,
+// from earlier to later. LastEpoch is not persisted, so a newly loaded coordinator doesn't have it.
 func inheritLastEpochs(later, earlier []txncoord.Owner) {
 	last := make(map[txncoord.Producer]int16, len(earlier))
 	for _, o := range earlier {

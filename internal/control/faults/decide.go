@@ -51,13 +51,13 @@ func coversAllTopics(req kmsg.Request) bool {
 	return false
 }
 
-// mayHit reports whether any fault can still hit requests of an API. ofBroker selects requests from brokers instead of
-// clients.
-func (l *List) mayHit(api int16, ofBroker bool) bool {
+// mayHit reports whether any fault can still hit requests of an API. If fromBroker is set, it considers requests from
+// other brokers; otherwise it considers requests from clients.
+func (l *List) mayHit(api int16, fromBroker bool) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return slices.ContainsFunc(l.faults, func(f *fault) bool {
-		return f.left != 0 && (f.api < 0 || f.api == api) && (f.From == Brokers) == ofBroker
+		return f.left != 0 && (f.api < 0 || f.api == api) && (f.From == Brokers) == fromBroker
 	})
 }
 

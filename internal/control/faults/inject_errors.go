@@ -39,8 +39,8 @@ func codes(errs ...*kerr.Error) map[int16]bool {
 	return all
 }
 
-// topLevelError lists the APIs that report exactly one error at the top level of the response, and that error. They
-// report all other errors per row.
+// topLevelError holds the APIs for which only one particular error goes at the top level of the response, and maps each
+// of them to that error. All other errors of these APIs are reported per row.
 var topLevelError = map[int16]*kerr.Error{int16(kmsg.Metadata): kerr.RebootstrapRequired,
 	int16(kmsg.AddPartitionsToTxn): kerr.ClusterAuthorizationFailed}
 
@@ -66,8 +66,8 @@ const (
 	taken
 	// marked means that the request is handled, and the selected rows of its response are turned into errors.
 	marked
-	// added is like marked, but adds rows that the response omits. An incremental fetch response has only the partitions
-	// that changed.
+	// added is like marked, but also adds the selected rows that the response omits. This is needed because an incremental
+	// fetch response has only the partitions that changed.
 	added
 )
 
@@ -167,7 +167,7 @@ func failed(fetched kmsg.Response) bool {
 }
 
 // failingFetch returns a fetch request that lists only the partitions that get the injected error. It also sets the
-// maximum wait time of the original fetch to 0, because a fetch with an error is completed immediately.
+// maximum wait time of the original fetch to 0, because Kafka responds immediately to a fetch that has an error.
 func (c *checkedRule) failingFetch(q *request) kmsg.Request {
 	var rows []message.Row
 	for _, r := range q.rows {

@@ -24,9 +24,9 @@ type server struct {
 	wants       func(api int16) bool
 }
 
-// Attach applies the rules to a broker's requests until detach is called. The function passed as broker is called for
-// each request, because a reset replaces the Broker that it returns. While there are no faults, no interceptor is
-// installed.
+// Attach applies the rules to a broker's requests until detach is called. The broker function returns the current
+// Broker. It is called for each request, because a reset replaces the Broker. While there are no faults, no interceptor
+// is installed.
 func (l *List) Attach(s *wire.Server, id int32, broker func() Broker) (detach func()) {
 	return l.attach(&server{s, l.interceptor(id, broker), func(api int16) bool { return l.mayHit(api, false) }})
 }

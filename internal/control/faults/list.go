@@ -16,10 +16,10 @@ import (
 )
 
 const (
-	// maxFaults is the maximum number of faults in a List. Faults with no hits left are evicted to make space for new
-	// ones.
+	// maxFaults is the maximum number of faults in a List. When the List is full, a fault that has used up its Times is
+	// evicted to make space for a new one.
 	maxFaults = 500
-	// maxHits is the number of requests that are retained for each fault.
+	// maxHits is how many of its most recent hits each fault retains.
 	maxHits = 20
 	// maxRemoved is the number of removed faults that History retains.
 	maxRemoved = 20
@@ -27,12 +27,12 @@ const (
 	maxRequestBytes = 8 << 10
 )
 
-// Fault is a rule together with its hits.
+// Fault is a rule together with the requests that it has hit, that is, applied to.
 type Fault struct {
 	ID int `json:"id"`
 	Rule
 	Hits     int   `json:"hits" jsonschema:"how many requests it has hit"`
-	Left     int   `json:"left" jsonschema:"remaining hits; -1 is unlimited"`
+	Left     int   `json:"left" jsonschema:"how many more requests it will hit; -1 means no limit"`
 	Requests []Hit `json:"requests" jsonschema:"the last 20 requests that it has hit, the oldest first"`
 }
 
@@ -44,7 +44,7 @@ type Hit struct {
 	Version  int16     `json:"version"`
 	ClientID string    `json:"clientId"`
 	Address  string    `json:"address" jsonschema:"the client's address, as HOST:PORT"`
-	// Request is empty if it was too large to be kept.
+	// Request is empty if the request was too large to be kept.
 	Request json.RawMessage `json:"request,omitempty" jsonschema:"the request's fields by name, with sizes and offsets in place of record batches"`
 }
 
@@ -236,7 +236,7 @@ func (l *List) Wait(ctx context.Context, id, hits int) (Fault, error) {
 		case <-woken:
 		case <-ctx.Done():
 			return f, &rest.Problem{Status: http.StatusGatewayTimeout, State: f,
-				Text: fmt.Sprintf("fault %d has hit %d requests, not %d", id, f.Hits, hits)}
+				Text: fmt.Sprintf("fault %d has hit %d requests, expected at least %d", id, f.Hits, hits)}
 		}
 	}
 }

@@ -40,7 +40,8 @@ type partition struct {
 
 var errFound = errors.New("a record matches")
 
-// narrowed restricts the rule to the partitions of one request whose batch has a matching record.
+// narrowed returns the rule as it applies to one request. If the rule selects by record contents, the result covers
+// only the partitions whose batch has a matching record.
 func (c *checkedRule) narrowed(q *request) *checkedRule {
 	produce, ok := q.body.(*kmsg.ProduceRequest)
 	if !ok || !c.selectsByRecord() {

@@ -12,8 +12,9 @@ import (
 	"github.com/kbroker/kbroker/internal/control/rest"
 )
 
-// Rule selects requests and describes how they fail. A zero field matches every request. At most one of Error, Close,
-// NoAnswer and Observe may be set; Delay, Jitter, Bandwidth and Throttle work on their own or with Error.
+// Rule selects requests and describes how they fail. A filter field that isn't set matches every request. At most one
+// of Error, Close, NoAnswer and Observe may be set; Delay, Jitter, Bandwidth and Throttle work on their own or with
+// Error.
 type Rule struct {
 	API             string `json:"api,omitempty" jsonschema:"name or key of an API, such as OffsetCommit"`
 	Version         *int16 `json:"version,omitempty" jsonschema:"request version"`
@@ -30,9 +31,9 @@ type Rule struct {
 	Contains string          `json:"contains,omitempty" jsonschema:"like key, for a substring of the record's value"`
 	Headers  []record.Header `json:"headers,omitempty" jsonschema:"like key, for the record's headers; a header without a value matches any value"`
 
-	Times       Times  `json:"times,omitempty" jsonschema:"number of requests to hit: 1 by default; 0 is unlimited"`
+	Times       Times  `json:"times,omitempty" jsonschema:"number of matching requests to apply the fault to (its hits); 1 by default, 0 means no limit"`
 	Skip        int    `json:"skip,omitempty" jsonschema:"number of matching requests that pass before the first hit"`
-	Probability Chance `json:"probability,omitempty" jsonschema:"probability of a hit: more than 0 and at most 1"`
+	Probability Chance `json:"probability,omitempty" jsonschema:"probability that the fault hits a matching request: more than 0 and at most 1"`
 	Seed        uint64 `json:"seed,omitempty" jsonschema:"makes probability and jitter repeatable"`
 
 	Error     string        `json:"error,omitempty" jsonschema:"name or code of a Kafka error, such as NOT_LEADER_OR_FOLLOWER. Only the topics, partitions and groups that the rule names fail; the rest of the request is processed"`
@@ -45,8 +46,8 @@ type Rule struct {
 	Observe   bool          `json:"observe,omitempty" jsonschema:"only counts requests; later rules still apply"`
 }
 
-// Times is the number of requests that a rule hits. In Go, 0 means one and Always means unlimited. In JSON, 0 means
-// unlimited.
+// Times is the number of requests that a rule hits. In Go, the zero value means one request, and Always means no limit.
+// In JSON, an omitted field means one request, and 0 means no limit.
 type Times int
 
 // Always makes a rule hit all requests.
@@ -149,7 +150,7 @@ func (r Rule) check() (c checkedRule, err error) {
 	return c, r.checkAction()
 }
 
-// checkAction validates the rule's trigger and effect.
+// checkAction validates the rule's action, and the fields that aren't specific to an API.
 func (r Rule) checkAction() error {
 	ends := 0
 	for _, given := range []bool{r.Error != "", r.Close != "", r.NoAnswer, r.Observe} {
@@ -164,7 +165,7 @@ func (r Rule) checkAction() error {
 	}
 	switch {
 	case ends == 0 && !late:
-		return &rest.Problem{Status: 400, Text: "the rule has no action",
+		return &rest.Problem{Status: 400, Text: "the rule has no action; give the fault one, such as error or delay",
 			Allowed: []string{"error", "delay", "jitter", "bandwidth", "throttle", "close", "noAnswer", "observe"}}
 	case ends > 1 || late && ends > 0 && r.Error == "":
 		return rest.BadRequest("set only one of error, close, noAnswer and observe; delay, jitter, bandwidth and throttle can " +
@@ -178,15 +179,15 @@ func (r Rule) checkAction() error {
 	case min(r.Delay, r.Jitter, r.Throttle) < 0 || max(r.Delay, r.Jitter, r.Throttle) > maxDelay:
 		return rest.BadRequest("jitter, delay and throttle must be between 0s and %v", maxDelay)
 	case r.Bandwidth < 0:
-		return rest.BadRequest("bandwidth can't be negative")
+		return rest.BadRequest("the fault rule's bandwidth can't be negative")
 	case pattern > maxPatternBytes:
-		return rest.BadRequest("key, value, contains and headers total %d bytes; the limit is %d", pattern, maxPatternBytes)
+		return rest.BadRequest("the fault rule's key, value, contains and headers total %d bytes; the limit is %d", pattern, maxPatternBytes)
 	case r.Skip < 0 || r.Times < Always:
 		return rest.BadRequest("times and skip can't be negative")
 	case !(r.Probability >= 0 && r.Probability <= 1):
-		return rest.BadRequest("probability must be at most 1")
+		return rest.BadRequest("probability must be between 0 and 1")
 	case r.Partition != nil && r.Topic == "":
-		return rest.BadRequest("partition requires a topic")
+		return rest.BadRequest("invalid fault rule: partition requires a topic")
 	}
 	return nil
 }
@@ -199,7 +200,7 @@ func (r Rule) checkAPI(api int16) error {
 			request.MaxVersion())
 	}
 	if r.selectsByRecord() && api != int16(kmsg.Produce) {
-		return rest.BadRequest("key, value, contains and headers apply only to Produce, not to %s",
+		return rest.BadRequest("the fault filters key, value, contains and headers apply only to Produce, not to %s",
 			message.APIName(api))
 	}
 	about := message.About(request)
@@ -211,7 +212,7 @@ func (r Rule) checkAPI(api int16) error {
 		{r.TransactionalID != "", "transactionalId"},
 	} {
 		if one.given && !slices.Contains(about, one.name) {
-			return &rest.Problem{Status: 400, Text: message.APIName(api) + " has no " + one.name,
+			return &rest.Problem{Status: 400, Text: message.APIName(api) + " has no " + one.name + " to filter by",
 				Allowed: append([]string{"version", "clientId", "broker"}, about...)}
 		}
 	}

@@ -12,7 +12,7 @@ import (
 type Entry struct {
 	Number uint64
 	Key    int16
-	// Frequent is set for APIs that busy or waiting clients call continuously.
+	// Frequent is set for APIs that clients call continuously, such as Produce, Fetch and Heartbeat.
 	Frequent bool
 
 	e      *entry
@@ -40,7 +40,7 @@ func (j *Journal) LatestFirst(f Filter, v View) (iter.Seq[Entry], error) {
 // Matches reports whether the filter selects the request.
 func (e Entry) Matches() bool { return e.filter.matches(e.e) }
 
-// Failed reports whether the response has an error, or the broker closed the connection instead.
+// Failed reports whether the response has an error, or the broker closed the connection instead of responding.
 func (e Entry) Failed() bool {
 	return e.e.end == wire.Closed || len(errorsOf(e.e.decodeResponse())) > 0
 }

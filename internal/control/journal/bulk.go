@@ -11,7 +11,7 @@ import (
 )
 
 // bulkAPIs are the APIs that carry record batches. Adding one of their requests to the journal takes about as long as
-// handling it.
+// handling the request.
 var bulkAPIs = [...]int16{int16(kmsg.Produce), int16(kmsg.Fetch), int16(kmsg.ShareFetch), int16(kmsg.ShareAcknowledge)}
 
 // bulk tracks whether requests of the bulkAPIs are being recorded.

@@ -5,12 +5,12 @@
 // only when they are read. Secrets aren't stored, and large record batches are reduced to counts and sizes. A request
 // is added before its response is sent, so a client that has received the response always finds the request in the log.
 //
-// The log keeps at most maxRequests requests and maxBytes bytes. Produce, Fetch and heartbeat requests have a separate
-// buffer, so that they can't evict less frequent requests.
+// The log has two buffers: one for Produce, Fetch and heartbeat requests, and one for all others, so that frequent
+// requests can't evict rare ones. Each buffer keeps at most maxRequests requests and maxBytes bytes.
 //
-// Most APIs are always logged, so that a test can query them afterwards. APIs that carry record batches are logged only
-// after the first query, because logging slows them down. An attempt to count requests of these APIs fails if some of
-// them were not logged.
+// Most APIs are always logged, so that a test can query them afterwards. APIs that carry record batches, such as
+// Produce and Fetch, are logged only once the log has been queried or RecordAll has been called, because logging slows
+// them down. A query that counts such requests fails if some of them were not logged.
 package journal
 
 import (
@@ -33,8 +33,8 @@ const (
 	maxMessageBytes = 64 << 10
 	// keptRecordBytes is the size up to which record batches are kept unchanged.
 	keptRecordBytes = 4 << 10
-	// outlineBytes is the total size of a response's batches up to which the journal reads their headers to record the
-	// offsets. For larger responses, that would be too expensive.
+	// outlineBytes limits the work of logging a response. If its record batches total at most this many bytes, the journal
+	// reads the batch headers and logs the offsets. Otherwise it logs only the sizes.
 	outlineBytes = 64 << 10
 )
 
@@ -103,7 +103,7 @@ func (s *buffer) add(e *entry) {
 	}
 }
 
-// frequent lists the APIs that a busy or waiting client calls continuously.
+// frequent lists the APIs that clients call continuously.
 var frequent = map[int16]bool{
 	int16(kmsg.Produce): true, int16(kmsg.Fetch): true, int16(kmsg.Heartbeat): true,
 	int16(kmsg.ConsumerGroupHeartbeat): true, int16(kmsg.ShareGroupHeartbeat): true, int16(kmsg.ShareFetch): true,
@@ -163,7 +163,8 @@ func (j *Journal) Clear() {
 // reader is a read position in the journal.
 type reader struct{ next [2]uint64 }
 
-// read returns the requests since the last call, oldest first, and how many of them were already evicted.
+// read returns the requests that were added since the last call with r, oldest first. gone is the number of requests
+// that were evicted before r could read them.
 func (j *Journal) read(r *reader) (entries []*entry, gone uint64) {
 	j.mu.Lock()
 	for i := range j.buffers {

@@ -11,7 +11,7 @@ import (
 	"github.com/kbroker/kbroker/wire"
 )
 
-// maxTrackedPartitions limits the partitions that Positions tracks, counted once per connection.
+// maxTrackedPartitions limits how many pairs of partition and connection a Positions tracks.
 const maxTrackedPartitions = 100_000
 
 // ClientPartition identifies a partition in a client's request. Newer request versions carry the topic ID instead of
@@ -34,13 +34,13 @@ type Positions struct {
 // the client has determined its position in the partition.
 type shown struct {
 	time time.Time
-	// fetch is set if the request was a fetch. sessionless is set if it used no fetch session, so that the next fetch
-	// lists the partition again.
+	// fetch is set if the request was a fetch. sessionless is set if that fetch used no fetch session, which means that
+	// the client's next fetch will list the partition again.
 	fetch, sessionless bool
 }
 
-// WatchPositions records positions until stop is called, and wakes the watchers when it records one. It returns nil if
-// no broker records requests.
+// WatchPositions records positions until stop is called, and wakes the journal's watchers for each new position. It
+// returns nil if no broker records requests.
 func (j *Journal) WatchPositions() (p *Positions, stop func()) {
 	if !j.attached.Load() {
 		return nil, func() {}
@@ -51,9 +51,10 @@ func (j *Journal) WatchPositions() (p *Positions, stop func()) {
 	return p, func() { j.positions.CompareAndSwap(p, nil) }
 }
 
-// Shown reports whether the members that have q's client ID and are assigned q's partition have all determined their
-// positions. joined holds the time at which each of them joined the group. Members with the same client ID can be told
-// apart only by their connections, so if there are several, each must have fetched on a separate connection.
+// Shown reports whether group members have determined their positions in q's partition. It considers the members that
+// are assigned this partition and use q's client ID. joined holds the time at which each of them joined the group.
+// Members with the same client ID can be told apart only by their connections, so if there are several, each must have
+// fetched on a separate connection.
 func (p *Positions) Shown(q ClientPartition, joined []time.Time) bool {
 	byName, byID := q, q
 	byName.TopicID, byID.Topic = [16]byte{}, ""

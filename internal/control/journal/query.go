@@ -33,7 +33,7 @@ func (j *Journal) names(v View) TopicNames {
 type List struct {
 	Requests []Request `json:"requests"`
 	Gone     uint64    `json:"gone" jsonschema:"number of older requests, of any API, that were evicted from the request log"`
-	Missed   []string  `json:"missed,omitempty" jsonschema:"APIs that weren't recorded from the start: requests with records are recorded only after the first query"`
+	Missed   []string  `json:"missed,omitempty" jsonschema:"APIs whose earlier requests are missing from the list. Produce, Fetch, ShareFetch and ShareAcknowledge are recorded only after the request log is first queried or cleared"`
 }
 
 // List returns up to limit of the latest matching requests, oldest first.
@@ -114,8 +114,8 @@ func (c *Counter) Await(ctx context.Context, n int) bool {
 
 // Follow calls the function "each" for every matching request that completes from now on, until ctx is done or that
 // function returns an error. It calls the function "begin" first, once the subscription is in place and no later
-// request can be missed. If requests arrive faster than the callback handles them, old ones are evicted. The callback's
-// argument "gone" is then the number of requests of any API that were skipped before r.
+// request can be missed. If requests arrive faster than the callback handles them, old requests are evicted. In that
+// case, "each" is called with a nil request and the number of evicted requests, of any API.
 func (j *Journal) Follow(ctx context.Context, f Filter, v View, begin func() error,
 	each func(r *Request, evicted uint64) error) error {
 	checked, err := f.check(j.names(v))

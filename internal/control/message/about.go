@@ -17,7 +17,7 @@ func About(req kmsg.Request) []string {
 	}
 	switch req.(type) {
 	case *kmsg.CreateACLsRequest, *kmsg.DeleteACLsRequest:
-		// The results in the responses of these APIs don't identify a resource.
+		// A fault can't select by resource in these APIs, because their responses don't name the resources.
 		return nil
 	}
 	resources := found[resourceName]

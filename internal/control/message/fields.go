@@ -1,5 +1,6 @@
-// Package message inspects requests and responses of any API by their field names: the resources that they name (Rows),
-// and their readable JSON form (AppendJSON). Redact and Condense prepare them for storage.
+// Package message inspects the requests and responses of any Kafka API, going by their field names. Rows lists the
+// resources that a message names, and AppendJSON formats a message as readable JSON. Redact and Condense prepare a
+// message for storage in the request log.
 //
 // A "row" is the part of a message that concerns one resource, such as a topic, partition or group. The package
 // accesses kmsg's types only by reflection, so a new API needs no change here. Fields that a message's version doesn't

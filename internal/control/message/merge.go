@@ -35,7 +35,7 @@ func merge(to, from reflect.Value) {
 	}
 }
 
-// failed reports whether a row has its own error, ignoring nested rows.
+// failed reports whether a row has an error code of its own. Errors in nested rows don't count.
 func failed(row reflect.Value) bool {
 	code := row.FieldByName("ErrorCode")
 	return code.IsValid() && code.Int() != 0
@@ -75,7 +75,7 @@ func same(a, b reflect.Value) bool {
 var kept = map[string]bool{"IsInternal": true, "Replicas": true, "ISR": true, "OfflineReplicas": true,
 	"EligibleLeaderReplicas": true, "LastKnownELR": true}
 
-// Mark turns the response rows for a matching topic, partition or directory into errors.
+// Mark sets the error on each row of a response that concerns a matching topic, partition or log directory.
 func (f Rejection) Mark(response kmsg.Response) {
 	f.mark(reflect.ValueOf(response).Elem(), Row{Partition: -1})
 }
@@ -109,7 +109,7 @@ func (f Rejection) mark(v reflect.Value, in Row) {
 	}
 }
 
-// Clone returns a copy that shares no memory with resp, but has only the fields of its version.
+// Clone returns a copy that shares no memory with resp, and has only the fields that exist in resp's version.
 func Clone(resp kmsg.Response) kmsg.Response {
 	c := reflect.New(reflect.TypeOf(resp).Elem()).Interface().(kmsg.Response)
 	c.SetVersion(resp.GetVersion())

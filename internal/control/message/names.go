@@ -19,7 +19,7 @@ func APIKey(name string) (key int16, ok bool) {
 	}
 	for key := range int16(kmsg.MaxKey + 1) {
 		known := kmsg.RequestForKey(key) != nil
-		if known && (plain(APIName(key)) == plain(name) || plain(kmsg.NameForKey(key)) == plain(name)) {
+		if known && (normalizeName(APIName(key)) == normalizeName(name) || normalizeName(kmsg.NameForKey(key)) == normalizeName(name)) {
 			return key, true
 		}
 	}
@@ -67,11 +67,11 @@ func ErrorCode(name string) (code int16, ok bool) {
 		return int16(n), true
 	}
 	for code := int16(-1); code < lastErrorCode; code++ {
-		if plain(ErrorName(code)) == plain(name) {
+		if normalizeName(ErrorName(code)) == normalizeName(name) {
 			return code, true
 		}
 	}
-	if plain(name) == plain(kerr.NotLeaderForPartition.Message) {
+	if normalizeName(name) == normalizeName(kerr.NotLeaderForPartition.Message) {
 		return kerr.NotLeaderForPartition.Code, true
 	}
 	return 0, false
@@ -88,4 +88,4 @@ func ErrorNames() (all []string) {
 	return all
 }
 
-func plain(name string) string { return strings.ToLower(strings.ReplaceAll(name, "_", "")) }
+func normalizeName(name string) string { return strings.ToLower(strings.ReplaceAll(name, "_", "")) }

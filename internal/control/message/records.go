@@ -23,12 +23,12 @@ const maxShownHeaders = 100
 // summary describes the record batches in a field.
 type summary struct {
 	Bytes, Batches, Records int64
-	// FirstOffset and LastOffset are the offsets of the complete batches. In a request, they start at 0.
+	// FirstOffset and LastOffset are the first and last offset in the complete batches. In a request, they start at 0.
 	FirstOffset, LastOffset int64
 }
 
-// summaryMark is the prefix of a field that holds a summary instead of batches. Read as a batch header, it would be a
-// negative base offset, so it can't be confused with a real batch.
+// summaryMark is the prefix of a field that holds a summary instead of batches. A real batch can't start with these
+// bytes, because they would be a negative base offset.
 var summaryMark int64 = -0x73756d6d61727900
 
 // summarize reads the headers of record batches. The last batch of a response may be truncated.
@@ -101,7 +101,7 @@ func condense[T, P any](topics *[]T, keep int, partitions func(*T) *[]P, records
 		*all = slices.Clone(*all)
 		for j := range *all {
 			if field := records(&(*all)[j]); isLarge(*field, keep) {
-				*field = shorten(*field)
+				*field = encodeSummary(*field)
 			}
 		}
 	}
@@ -114,7 +114,7 @@ func isLarge(records []byte, keep int) bool {
 	return len(records) > keep || wire.RecordBytes(records) != int64(len(records))
 }
 
-func shorten(records []byte) []byte {
+func encodeSummary(records []byte) []byte {
 	of := summary{Bytes: wire.RecordBytes(records)}
 	if of.Bytes == int64(len(records)) {
 		of = summarize(records)

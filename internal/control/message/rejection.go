@@ -13,8 +13,8 @@ type Rejection struct {
 	Code int16
 	// Message is the error message, for responses that have such a field.
 	Message string
-	// Whole sets the code at the highest level that the response version supports. Otherwise it is set on each rejected
-	// row.
+	// If Whole is set, the error code goes into the outermost error field that the response version has. Otherwise it goes
+	// into each rejected row.
 	Whole bool
 	// Match selects the rows to reject.
 	Match func(Row) bool

@@ -15,7 +15,7 @@ type Row struct {
 	// Partition is -1 if the row has no partition.
 	Partition              int32
 	Group, TransactionalID string
-	// ErrorCode points into the response. It is nil if the row has none.
+	// ErrorCode points into the response. It is nil if the row has no error code field.
 	ErrorCode *int16
 }
 

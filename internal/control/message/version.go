@@ -11,14 +11,15 @@ type version struct {
 	number int16
 }
 
-// versionFields records which fields the structs of a version have, in the order of fieldsOf.
+// versionFields records, for each struct type in a message, which of its fields exist in one version of the message.
+// The flags are in the order of fieldsOf.
 type versionFields map[reflect.Type][]bool
 
 // versions caches versionFieldsOf.
 var versions sync.Map
 
-// versionFieldsOf determines which fields the version of m has: those that survive encoding and decoding a message with
-// all fields set.
+// versionFieldsOf determines which fields exist in the version of m. It sets all fields of a message, encodes and
+// decodes the message, and checks which values survive.
 func versionFieldsOf(m Message) versionFields {
 	v := version{reflect.TypeOf(m).Elem(), m.GetVersion()}
 	if k, ok := versions.Load(v); ok {

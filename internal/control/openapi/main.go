@@ -106,7 +106,7 @@ func (c *components) operation(r rest.Route) (object, error) {
 	return call, err
 }
 
-// responses describes the responses of a call. waits is set if it can time out.
+// responses describes the responses of a call. waits is set if the call can time out.
 func (c *components) responses(r rest.Route, waits bool) (object, error) {
 	failure := ref("Failure")
 	asJSON := func(schema any) object { return object{"application/json": object{"schema": schema}} }

@@ -21,7 +21,7 @@ func ref(name string) *jsonschema.Schema {
 	return &jsonschema.Schema{Ref: "#/components/schemas/" + name}
 }
 
-// simple holds the schemas of non-object types that the library would describe less precisely.
+// simple holds the schemas of non-object types that package jsonschema would describe less precisely.
 var simple = map[reflect.Type]*jsonschema.Schema{
 	reflect.TypeFor[time.Duration]():   ref("Duration"),
 	reflect.TypeFor[control.Data]():    ref("Data"),
@@ -166,7 +166,7 @@ func (c *components) add(name string, t reflect.Type, s *jsonschema.Schema) (*js
 	return ref(name), nil
 }
 
-// addDurations adds the fields that accompany each duration in a response.
+// addDurations adds the two fields that accompany each duration in a response, such as tookMillis and tookIso for took.
 func addDurations(s *jsonschema.Schema) {
 	var order []string
 	for _, name := range s.PropertyOrder {

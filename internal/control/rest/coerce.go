@@ -172,7 +172,7 @@ func typeError(at string, given json.RawMessage, t reflect.Type) error {
 	case given[0] == '[':
 		shown = "a list"
 	case len(given) > maxShown:
-		shown = "that"
+		shown = "the given value"
 	}
 	return BadRequest("%s can't be %s; it must be %s", cmp.Or(at, "the body"), shown, typeName(t))
 }
@@ -181,7 +181,7 @@ func typeError(at string, given json.RawMessage, t reflect.Type) error {
 func typeName(t reflect.Type) string {
 	switch t.Kind() {
 	case reflect.Bool:
-		return "true, false"
+		return "true or false"
 	case reflect.String, reflect.Slice:
 		return "text"
 	case reflect.Struct, reflect.Map:

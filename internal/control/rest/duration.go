@@ -9,8 +9,8 @@ import (
 	"github.com/kbroker/kbroker/internal/base/text"
 )
 
-// AtOnce stands for an explicit duration of 0 in a request, because a zero time.Duration in the request struct selects
-// the call's default.
+// AtOnce is the value that an explicit duration of 0 in a request is decoded to. A zero time.Duration can't be used,
+// because it means that the field was omitted and the call's default applies.
 const AtOnce = time.Nanosecond
 
 // The suffixes of the two fields that accompany each duration in a response.

@@ -13,7 +13,8 @@ import (
 const (
 	// eventWriteTimeout is how long a client may take to receive an event.
 	eventWriteTimeout = time.Minute
-	// keepAliveInterval is the keep-alive interval of a stream, so that neither end considers it dead.
+	// keepAliveInterval is how often a comment line is sent on an event stream, so that neither end closes the stream as
+	// idle.
 	keepAliveInterval = 15 * time.Second
 )
 

@@ -18,8 +18,8 @@ const (
 	bodyReadTimeout = time.Minute
 )
 
-// Handler serves the routes. They are built at the first request, so an unused Handler costs nothing. describe returns
-// the OpenAPI document, which is served at /openapi.json.
+// Handler returns an HTTP handler for the routes. The routes function is called at the first request, so an unused
+// Handler costs nothing. describe returns the OpenAPI document, which is served at /openapi.json.
 func Handler(routes func() []Route, describe func() []byte, log *slog.Logger) http.Handler {
 	mux := sync.OnceValue(func() *http.ServeMux {
 		m := http.NewServeMux()

@@ -7,7 +7,7 @@
 // object is accepted in place of a list. Unknown fields are rejected with a list of the valid ones. An error of type
 // Problem determines the HTTP status.
 //
-// Package openapi generates its description from the same functions, so the description always matches what is served.
+// Package openapi generates the OpenAPI document from the same routes, so the document always matches what is served.
 package rest
 
 import (
@@ -17,7 +17,7 @@ import (
 	"reflect"
 )
 
-// Route is one call.
+// Route is one HTTP endpoint.
 type Route struct {
 	// Method and Path use the syntax of http.ServeMux.
 	Method, Path string
@@ -50,8 +50,8 @@ func Call[In, Out any](method, path, summary string, do func(context.Context, In
 		}}
 }
 
-// Stream builds a Route from a function that writes the response itself, for example a file. An error after the first
-// write only ends the response.
+// Stream builds a Route from a function that writes the response itself, for example a file. Once the function has
+// started writing, an error can no longer change the response's status.
 func Stream[In any](method, path, summary, media string,
 	do func(w http.ResponseWriter, r *http.Request, in In) error) Route {
 	return Route{Method: method, Path: path, Summary: summary, In: reflect.TypeFor[In](), Media: media,
@@ -65,7 +65,7 @@ func Stream[In any](method, path, summary, media string,
 }
 
 // Upload builds a Route from a function that also takes a file of up to maxBytes. The file is the request body,
-// regardless of its content type. It is empty if there is no body, or if the body is JSON.
+// regardless of its content type. The file is empty if there is no body, or if the body is JSON.
 func Upload[In, Out any](method, path, summary, media string, maxBytes int64,
 	do func(ctx context.Context, in In, file []byte) (Out, error)) Route {
 	return Route{Method: method, Path: path, Summary: summary, In: reflect.TypeFor[In](), Out: reflect.TypeFor[Out](),
@@ -100,7 +100,8 @@ type Problem struct {
 	Text   string
 	// Allowed lists the valid values, if they can be listed.
 	Allowed []string
-	// State is the actual state, if that helps the caller. It may be nil.
+	// State describes what the call found instead of what was expected, such as the group that a wait timed out on. It may
+	// be nil.
 	State any
 }
 

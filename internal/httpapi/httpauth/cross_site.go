@@ -55,9 +55,10 @@ func (g *Guard) ownOrigin(origin string, r *http.Request) bool {
 	return hostOf(u.Host) == "localhost" && loopback(hostOf(r.Host))
 }
 
-// fromBrowser reports whether a request may come from a browser. A page's script can change some of these headers, but
-// cannot omit Accept-Language or add Sec-Fetch-Mode. Some non-browser clients look similar: Node's fetch sends both of
-// these headers but no Sec-Fetch-Site, and PowerShell's User-Agent starts with Mozilla.
+// fromBrowser reports whether a request may come from a browser. A script on a web page can change some of the headers
+// that are checked here, but it cannot omit Accept-Language or add Sec-Fetch-Mode. Some non-browser clients look
+// similar: Node's fetch sends both of these headers but no Sec-Fetch-Site, and PowerShell's User-Agent starts with
+// Mozilla.
 func fromBrowser(h http.Header) bool {
 	has := func(name string) bool { _, ok := h[name]; return ok }
 	agent := h.Get("User-Agent")

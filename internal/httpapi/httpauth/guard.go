@@ -58,7 +58,7 @@ func (g *Guard) Authenticate(next http.Handler, reject RejectFunc) http.Handler 
 			user, password, _ := r.BasicAuth()
 			if !g.cfg.Password(user, password) {
 				w.Header().Set("WWW-Authenticate", `Basic realm="kbroker", charset="UTF-8"`)
-				reject(w, http.StatusUnauthorized, "authentication required; pass one of the broker's users: curl --user "+
+				reject(w, http.StatusUnauthorized, "authentication required; log in as one of the broker's users, for example with curl --user "+
 					"NAME:PASSWORD")
 				return
 			}
@@ -69,7 +69,7 @@ func (g *Guard) Authenticate(next http.Handler, reject RejectFunc) http.Handler 
 }
 
 // RequireAdmin is like Authenticate, for paths that bypass all ACLs, such as the control API. The user needs the Alter
-// permission on the cluster, which would also allow them to grant themselves any other permission.
+// permission on the cluster. That permission is enough, because a user who has it can create any ACL anyway.
 func (g *Guard) RequireAdmin(next http.Handler, reject RejectFunc) http.Handler {
 	return g.Authenticate(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		c := CallerOf(r.Context())

@@ -25,7 +25,7 @@ var goMetrics = []struct {
 		[]string{"/memory/classes/profiling/buckets:bytes"}},
 	{"go_memstats_frees_total", "Heap objects freed since startup.", true,
 		[]string{"/gc/heap/frees:objects", "/gc/heap/tiny/allocs:objects"}},
-	{"go_memstats_gc_sys_bytes", "Memory of garbage collection metadata.", false,
+	{"go_memstats_gc_sys_bytes", "Memory used for garbage collection metadata.", false,
 		[]string{"/memory/classes/metadata/other:bytes"}},
 	{"go_memstats_heap_alloc_bytes", "Bytes of heap objects that are in use. Same as go_memstats_alloc_bytes.", false,
 		[]string{heapObjects}},

@@ -1,6 +1,6 @@
-// Package prom writes metrics in Prometheus' text format: those that its caller adds to a Page, and the standard
-// runtime and process metrics (AddGo, AddProcess). It has no registry and no state: a page is built for each request
-// and written once.
+// Package prom writes metrics in Prometheus' text format. The caller adds its own metrics to a Page. AddGo and
+// AddProcess add the standard runtime and process metrics. It has no registry and no state: a page is built for each
+// request and written once.
 //
 // docs/contributing/adr/0005-metrics-are-written-without-client-golang.md explains why client_golang is not used.
 package prom
@@ -53,7 +53,8 @@ type family struct {
 	samples []sample
 }
 
-// sample is a line for one set of labels, or the lines of a histogram or summary.
+// sample is a metric's output for one set of labels: one line for a gauge or counter, and several for a histogram or
+// summary.
 type sample struct {
 	labels string // in exposition format, without braces
 	value  float64
