@@ -19,7 +19,8 @@ func APIKey(name string) (key int16, ok bool) {
 	}
 	for key := range int16(kmsg.MaxKey + 1) {
 		known := kmsg.RequestForKey(key) != nil
-		if known && (normalizeName(APIName(key)) == normalizeName(name) || normalizeName(kmsg.NameForKey(key)) == normalizeName(name)) {
+		if known && (normalizeName(APIName(key)) == normalizeName(name) ||
+			normalizeName(kmsg.NameForKey(key)) == normalizeName(name)) {
 			return key, true
 		}
 	}
