@@ -16,15 +16,15 @@ import (
 
 const (
 	cordonKey = "cordoned.log.dirs"
-	// voterTimeout is how long an unregistered broker may take to leave the metadata quorum. If the controller changes in
-	// the meantime, the new controller waits two minutes before it removes the voter.
+	// voterTimeout is how long to wait for an unregistered broker to leave the metadata quorum. It allows for a controller
+	// failover, after which the new controller waits two minutes before it removes a voter.
 	voterTimeout = 3 * time.Minute
 	// minNodes is the smallest cluster that survives the failure of any one node.
 	minNodes = 3
 )
 
-// Decommission moves all replicas off the given brokers, which may be down, and unregisters them. It returns once they
-// are no longer voters in the metadata quorum, so that they can be stopped safely.
+// Decommission moves all replicas off the given brokers and unregisters the brokers. It also works for brokers that are
+// down. It returns once the brokers are no longer voters in the metadata quorum and can be stopped safely.
 func Decommission(ctx context.Context, o Options, brokers []int32) error {
 	return explainInterrupt(ctx, newRun(o).decommission(ctx, brokers))
 }
@@ -50,7 +50,7 @@ func (r *run) decommission(ctx context.Context, leaving []int32) error {
 	if err := r.printPlan(st, moves); err != nil || r.DryRun {
 		return err
 	}
-	// Cordon the brokers, so that they get no new replicas. This also keeps a broker from registering again after it has
+	// Cordon the brokers, so that they get no new replicas. A cordoned broker also doesn't register again after it has
 	// been unregistered.
 	for _, id := range without(leaving, st.fenced) {
 		if !st.registered(id) {
@@ -103,14 +103,16 @@ func (r *run) evacuate(ctx context.Context, plan planner) error {
 			return err
 		}
 		if len(moves)+len(st.moving) == 0 {
-			return r.electPreferred(ctx, st.notLedByPreferred()) // an interrupted run may have skipped the elections
+			return r.electPreferred(ctx, st.notLedByPreferred()) // an earlier run may have stopped before electing
 		}
 	}
-	return fmt.Errorf("another client keeps reassigning partitions: %w", errRunAgain)
+	return fmt.Errorf("gave up after several plans because another client keeps reassigning partitions. When it has "+
+		"finished, %w", errRunAgain)
 }
 
-// redirect replaces ongoing reassignments with the planned moves for the same partitions, and updates st. Such a
-// reassignment has a leaving broker among its targets, and would never complete if that broker is down.
+// redirect replaces ongoing reassignments with the planned moves for the same partitions, and updates st. The plan
+// moves such a partition only if the target replicas of its reassignment include a leaving broker. If that broker is
+// down, the reassignment would never complete.
 func (r *run) redirect(ctx context.Context, st *state, moves []balance.Move) error {
 	var redirected []balance.Move
 	for _, m := range moves {
@@ -231,8 +233,8 @@ func (r *run) awaitVoterRemoval(ctx context.Context, brokers []int32) error {
 			return nil
 		}
 	}
-	return fmt.Errorf("the broker is still a voter in the metadata quorum. Check kbroker cluster status, and %w",
-		errRunAgain)
+	return fmt.Errorf("timed out: the unregistered broker is still a voter in the metadata quorum. Check the quorum "+
+		"with 'kbroker cluster status', then %w", errRunAgain)
 }
 
 func (r *run) checkUnregistered(ctx context.Context, brokers []int32) error {

@@ -13,9 +13,9 @@ import (
 )
 
 const (
-	// A batch copies at most maxBatchPartitions partitions, and at most maxBatchBytes unless a single partition is larger.
-	// Until the batch completes, each moved replica takes up disk space on both its old and its new broker. Moves that
-	// only reorder replicas copy nothing, and count only towards maxBatchMoves.
+	// Moves are executed in batches, because a moving replica takes up disk space on both its old and its new broker. A
+	// batch copies at most maxBatchPartitions partitions and maxBatchBytes bytes, but always at least one partition. Moves
+	// that only reorder replicas copy nothing, and count only towards maxBatchMoves.
 	maxBatchPartitions = 100
 	maxBatchBytes      = 10 << 30
 	maxBatchMoves      = 2000
@@ -83,7 +83,8 @@ func (r *run) execute(ctx context.Context, st *state, moves []balance.Move, plan
 			return changed, err
 		}
 	}
-	return changed, fmt.Errorf("another client keeps reassigning partitions: %w", errRunAgain)
+	return changed, fmt.Errorf("gave up after several plans because another client keeps reassigning partitions. When "+
+		"it has finished, %w", errRunAgain)
 }
 
 // executePlan executes the moves in batches, and returns the number of partitions that reached their target assignment.
@@ -169,7 +170,7 @@ func (r *run) cordonedTargets(ctx context.Context, st *state, batch []balance.Mo
 }
 
 // allows reports whether a move is still valid: its partition's assignment hasn't changed since the plan was made, and
-// its targets are available.
+// the brokers that get new replicas are available.
 func (st *state) allows(m balance.Move, cordoned []int32) bool {
 	_, moving := st.moving[idOf(m.Partition)]
 	return !moving && slices.Equal(st.details[idOf(m.Partition)].replicas, m.Replicas) &&
@@ -222,8 +223,8 @@ func (r *run) await(ctx context.Context, batch []balance.Move) error {
 	}
 }
 
-// blockingBrokers returns the brokers that are down and that a move needs: a target broker, or all source brokers if
-// none of them is up.
+// blockingBrokers returns the brokers that block a move by being down. A move is blocked if any of its target brokers
+// is down, or if all of its source brokers are down.
 func blockingBrokers(st *state, moves []balance.Move) (ids []int32) {
 	up := func(id int32) bool { return st.registered(id) && !slices.Contains(st.fenced, id) }
 	for _, m := range moves {
@@ -299,7 +300,7 @@ func (r *run) electLeaders(ctx context.Context) error {
 		case len(pending) == 0:
 			return nil
 		case waited > electionTimeout:
-			return fmt.Errorf("the preferred replica cannot become the leader for %s, such as %s. Wait until the "+
+			return fmt.Errorf("preferred leader election timed out for %s, such as %s. Wait until the "+
 				"preferred replicas are in sync, then %w", text.Counted(len(pending), "partition"), pending[0], errRunAgain)
 		case waited > 0 && !r.sleep(ctx, pollInterval):
 			return ctx.Err()

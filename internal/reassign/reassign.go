@@ -27,8 +27,8 @@ import (
 const (
 	// AnyBroker is the destination for requests that any broker can handle.
 	AnyBroker int32 = -1
-	// RequestTimeout is how long a client should wait for a response. It is long because requests that change metadata
-	// wait for the controller.
+	// RequestTimeout is how long a client should wait for a response. The timeout is long because requests that change
+	// metadata wait for the controller.
 	RequestTimeout = 40 * time.Second
 
 	// maxAttempts is the maximum number of attempts per request. With retryBackoff between attempts, the retries last
@@ -37,7 +37,7 @@ const (
 	retryBackoff = time.Second
 )
 
-// Sender sends a request, whose version must be set, to a broker and returns the response.
+// Sender sends a request to a broker and returns the response. The caller must set the request's version.
 type Sender func(ctx context.Context, broker int32, r kmsg.Request) (kmsg.Response, error)
 
 // Options configure a run.
@@ -60,11 +60,11 @@ var errRunAgain = errors.New("run the command again to continue")
 // run is one call of Spread, Rebalance or Decommission.
 type run struct {
 	Options
-	// selected reports whether the run is responsible for a topic's reassignments.
+	// selected reports whether this run manages a topic, that is, waits for its reassignments and removes its throttles.
 	selected func(topic string) bool
 	// sleep waits between two polls, and reports whether ctx is still active. Tests replace it.
 	sleep func(ctx context.Context, d time.Duration) bool
-	// throttled is true while this run has set a throttle rate on the brokers.
+	// throttled is true if the brokers have a throttle rate that this run must remove.
 	throttled bool
 	// copied is the number of bytes that the finished batches have copied. total is the number of bytes that the whole run
 	// has to copy.

@@ -51,7 +51,8 @@ func (r *run) rebalance(ctx context.Context) error {
 }
 
 // checkHealthy returns an error if a broker other than the leaving ones is down, or if a partition that may have to
-// move is offline. If there are leaving brokers, only their partitions are checked.
+// move is offline. leaving lists the brokers that are being decommissioned. If it isn't empty, only partitions with a
+// replica on those brokers are checked.
 func (st *state) checkHealthy(leaving []int32) error {
 	if down := without(st.fenced, leaving); len(down) > 0 {
 		return fmt.Errorf("broker %d is down. Start it, or decommission it", down[0])

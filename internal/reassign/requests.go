@@ -62,7 +62,7 @@ func (st *state) registered(id int32) bool {
 }
 
 // describe returns the state of the cluster, except for partition sizes and which brokers are cordoned. describeLogs
-// adds those.
+// adds that information.
 func (r *run) describe(ctx context.Context) (*state, error) {
 	st := &state{details: map[partitionID]partitionDetail{}, internal: map[string]bool{},
 		moving: map[partitionID]balance.Move{}}

@@ -94,7 +94,8 @@ func (s *spreader) readDefaults(ctx context.Context) error {
 		}
 	}
 	if s.replicas < 1 || s.minISR < 1 {
-		return errors.New("the broker did not report a default replication factor and min.insync.replicas")
+		return errors.New("cannot read the defaults for new topics: the broker's CreateTopics response has no replication " +
+			"factor or no min.insync.replicas")
 	}
 	return nil
 }
@@ -111,7 +112,7 @@ func (s *spreader) printTopics(st *state, moves []balance.Move, raised []string)
 	names := slices.Sorted(maps.Keys(byTopic))
 	s.printf("New topics get %s and min.insync.replicas %d.\n", text.Counted(s.replicas, "replica"), s.minISR)
 	if len(names) == 0 {
-		// Ignore reassignments of other topics, such as those with which the controller grows the internal topics.
+		// Ignore reassignments of other topics, such as those that the controller starts to add replicas to internal topics.
 		selected := func(id partitionID) bool { return s.selected(id.topic) }
 		if !slices.ContainsFunc(slices.Collect(maps.Keys(st.moving)), selected) {
 			s.printf("Existing topics need no change.\n")
@@ -157,7 +158,7 @@ func (s *spreader) toRaise(ctx context.Context, st *state) ([]string, error) {
 	return slices.DeleteFunc(names, func(name string) bool {
 		is := settings[name][minISRKey]
 		n, err := strconv.Atoi(strings.TrimSpace(is.value))
-		// Raise the topic-level value of __consumer_offsets too, because it was set by the controller, not by the user.
+		// __consumer_offsets is an exception: its override is raised too, because the controller set it, not the user.
 		return err != nil || n >= s.minISR || is.isOverride && name != consumerOffsets
 	}), nil
 }
@@ -201,10 +202,10 @@ func (s *spreader) finish(ctx context.Context) error {
 	}
 	switch {
 	case missing > 0 && len(st.fenced) > 0:
-		return fmt.Errorf("replicas of %s are missing because brokers %v are down. Start them, then %w",
+		return fmt.Errorf("cannot raise the replication factor of %s because brokers %v are down. Start them, then %w",
 			text.Counted(missing, "partition"), st.fenced, errRunAgain)
 	case missing > 0:
-		return fmt.Errorf("replicas of %s are missing because too few brokers are available. Add a broker, "+
+		return fmt.Errorf("cannot raise the replication factor of %s because too few brokers are available. Add a broker, "+
 			"then %w", text.Counted(missing, "partition"), errRunAgain)
 	case len(late) > 0:
 		return fmt.Errorf("min.insync.replicas was not raised for %s, such as %s, because too few replicas are in sync. "+

@@ -21,8 +21,8 @@ const (
 )
 
 // throttle sets the replication throttle for these moves. If Options.Throttle is 0, it removes any throttle that an
-// earlier run set for them. A throttled replica list with the value * is kept, because an operator set it and it
-// already covers the moves.
+// earlier run set for them. A throttled.replicas config with the value * is left unchanged: an operator has set that
+// value, and it already covers all replicas.
 func (r *run) throttle(ctx context.Context, moves []balance.Move) error {
 	lists := map[string]map[string][]string{} // by topic and key
 	for _, m := range moves {
@@ -101,8 +101,8 @@ func (r *run) removeThrottles(ctx context.Context) error {
 			}
 		}
 	}
-	// Remove the rate first. If this run is interrupted, the remaining replica lists tell the next run that it has to
-	// clean up.
+	// Remove the rate first. If this run is interrupted, the next run sees from the topics' throttled.replicas configs
+	// that it has to clean up.
 	if (len(changes) > 0 || r.throttled) && !rateInUse {
 		if err := r.setRate(ctx, ""); err != nil {
 			return err

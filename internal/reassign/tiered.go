@@ -18,7 +18,8 @@ const (
 )
 
 // describeTiers sets TieredBytes for the partitions of tiered topics. Kafka's protocol doesn't report that size, so it
-// is estimated from offsets, as if all local records had the same size. It stays 0 if a broker rejects a request.
+// is estimated from offsets, as if all local records had the same size. TieredBytes stays 0 if a broker rejects a
+// request.
 func (r *run) describeTiers(ctx context.Context, st *state) error {
 	const enableKey = "remote.storage.enable"
 	configs, err := r.topicConfigs(ctx, slices.Sorted(maps.Keys(st.internal)), enableKey)

@@ -31,7 +31,8 @@ func (c *call) alterClients(entities []entity, added map[string]string, removed 
 				return err
 			}
 			if strings.Contains(user.Password, ",iterations=") {
-				fmt.Fprintln(c.Err, "everything after password= is part of the password; put iterations= before it")
+				fmt.Fprintln(c.Err, "warning: everything after password= is part of the password. To set the iterations, put "+
+					"iterations= before password=")
 			}
 			set = append(set, user)
 			continue
@@ -114,7 +115,7 @@ func parseScramCredential(name string, mechanism kadm.ScramMechanism, value stri
 		number, value, _ = strings.Cut(rest, ",")
 		n, err := strconv.ParseInt(number, 10, 32)
 		if err != nil {
-			return u, errors.New("the number of iterations isn't a number")
+			return u, errors.New("invalid SCRAM credential: the value of iterations= isn't a number")
 		}
 		if n != -1 {
 			u.Iterations = int32(n)
@@ -125,7 +126,7 @@ func parseScramCredential(name string, mechanism kadm.ScramMechanism, value stri
 		return u, errors.New("SCRAM credentials must have the form [iterations=N,password=PASSWORD]")
 	}
 	if u.Password == "" {
-		return u, errors.New("the password is missing")
+		return u, errors.New("invalid SCRAM credential: the password is missing after password=")
 	}
 	return u, nil
 }

@@ -21,7 +21,7 @@ func configsTool() tool {
 			{"all", "", "Include configs that have their default value."},
 			{"entity-type", "<TYPE>", "Entity type: topics, clients, users, brokers, broker-loggers, ips, client-metrics or " +
 				"groups. Repeatable."},
-			{"entity-name", "<NAME>", "Entity name. Names are matched with --entity-type options by position. Repeatable."},
+			{"entity-name", "<NAME>", "Entity name. The first name belongs to the first --entity-type, and so on. Repeatable."},
 			{"entity-default", "", "Use the default entity instead of a name."},
 			{"topic", "<NAME>", "A topic."}, {"client", "<ID>", "A client ID."}, {"user", "<NAME>", "A user."},
 			{"broker", "<ID>", "A broker."}, {"broker-logger", "<ID>", "A broker's loggers."}, {"ip", "<IP>", "An IP address."},
@@ -106,7 +106,8 @@ func (c *call) entities() ([]entity, error) {
 	return all, nil
 }
 
-// entitiesOfFlags parses shorthand options such as --user and --client-defaults. Names come before defaults.
+// entitiesOfFlags parses shorthand options such as --user and --client-defaults. In the result, named entities come
+// before default entities.
 func (c *call) entitiesOfFlags() (all []entity) {
 	var defaults []entity
 	for _, kind := range entityTypes {
@@ -249,8 +250,8 @@ func (c *call) describeConfigs(entities []entity) error {
 	return nil
 }
 
-// hasInvalidName reports whether the name is invalid for the entity's type. The request is then sent anyway, to get the
-// broker's error message.
+// hasInvalidName reports whether the name is invalid for the entity's type. For such a name, the caller sends the
+// request although the entity doesn't exist, so that the user sees the broker's error message.
 func hasInvalidName(e entity) bool {
 	switch e.kind {
 	case "topics":

@@ -206,8 +206,8 @@ func (c *call) writeRecords(write formatter, fetches kgo.Fetches, limit int64) (
 	return count, err
 }
 
-// consumerOptions converts command-line options and Java consumer properties to client options. group reports whether
-// offsets are committed for a consumer group.
+// consumerOptions converts command-line options and Java consumer properties to client options. The result group is
+// true if offsets are committed for a consumer group.
 func (c *call) consumerOptions(props map[string]string) (opts []kgo.Opt, group bool, err error) {
 	if id := props["client.id"]; id != "" {
 		opts = append(opts, kgo.ClientID(id))

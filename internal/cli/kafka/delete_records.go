@@ -36,7 +36,7 @@ func (c *call) deleteRecords() error {
 	offsets := kadm.Offsets{}
 	for _, p := range given.Partitions {
 		if p.Topic == nil || p.Partition == nil || p.Offset == nil {
-			return fmt.Errorf("%s: each partition needs topic, partition and offset", name)
+			return fmt.Errorf("%s: each entry of \"partitions\" needs the fields topic, partition and offset", name)
 		}
 		if _, repeated := offsets.Lookup(*p.Topic, *p.Partition); repeated {
 			return fmt.Errorf("Offset json file contains duplicate topic partitions: %s-%d", *p.Topic, *p.Partition)

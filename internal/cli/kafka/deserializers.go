@@ -14,8 +14,8 @@ import (
 // deserializer converts a record's key, value or header to text, like a Java deserializer followed by toString.
 type deserializer func(r *kgo.Record, b []byte) (string, error)
 
-// deserializerOf returns the deserializer whose class is set in a property. The deserializer's own configs have that
-// property's name as their prefix.
+// deserializerOf returns the deserializer whose class is set in a property. The names of the deserializer's own configs
+// start with that property's name, as in key.deserializer.window.size.ms.
 func deserializerOf(property string, props map[string]string) (deserializer, error) {
 	class := props[property]
 	name := strings.TrimSuffix(className(class), "Deserializer")
@@ -99,8 +99,8 @@ func plainDeserializer(class string) (deserializer, error) {
 	case "Double":
 		return sized(8, func(b []byte) string { return javaDouble(math.Float64frombits(binary.BigEndian.Uint64(b))) })
 	}
-	return nil, fmt.Errorf("%s: Java classes can't be loaded. Use one of Kafka's deserializers, such as "+
-		"LongDeserializer", class)
+	return nil, fmt.Errorf("unsupported deserializer %s: kbroker doesn't run Java classes. Use one of Kafka's built-in "+
+		"deserializers, such as LongDeserializer", class)
 }
 
 // escapedBytes escapes every byte other than printable ASCII as \xNN.

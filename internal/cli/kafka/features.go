@@ -62,7 +62,7 @@ var metadataVersions = []string{"3.3-IV3", "3.4-IV0", "3.5-IV0", "3.5-IV1", "3.5
 // feature describes a Kafka feature other than metadata.version.
 type feature struct {
 	name string
-	// since holds, for each feature level starting at 1, the metadata.version level of the release that introduced it.
+	// since[i] is the metadata.version level of the release that introduced level i+1 of the feature.
 	since []int16
 	// needs is the minimum metadata.version level for enabling the feature, or 0 if there is no minimum.
 	needs int16
@@ -225,7 +225,7 @@ func (c *call) targetLevels(action string) (levels map[string]int16, err error) 
 			return nil, fmt.Errorf("Feature %s was specified more than once.", name)
 		}
 		if level < 0 || level == 0 && action == "upgrade" {
-			return nil, fmt.Errorf("%s can't be %sd to %d", name, action, level)
+			return nil, fmt.Errorf("feature %s can't be %sd to level %d", name, action, level)
 		}
 		levels[name] = level
 	}

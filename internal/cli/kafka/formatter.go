@@ -28,7 +28,7 @@ func (c *call) formatter() (formatter, error) {
 	if kinds := internalRecords(name); kinds != nil {
 		return kinds.write, nil
 	}
-	if _, known := languages[strings.TrimSuffix(name, "MessageFormatter")]; known {
+	if _, known := schemaTypes[strings.TrimSuffix(name, "MessageFormatter")]; known {
 		return c.schemaFormatter(props)
 	}
 	switch name {
@@ -38,8 +38,8 @@ func (c *call) formatter() (formatter, error) {
 	case "NoOpMessageFormatter":
 		return func(*bytes.Buffer, *kgo.Record) error { return nil }, nil
 	}
-	return nil, fmt.Errorf("%s: Java classes can't be loaded. Use one of the formatters that --help lists",
-		c.text("formatter"))
+	return nil, fmt.Errorf("unsupported formatter %s: kbroker doesn't run Java classes. Use one of the formatters that "+
+		"--help lists", c.text("formatter"))
 }
 
 // format holds the configuration of Kafka's DefaultMessageFormatter.

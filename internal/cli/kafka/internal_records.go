@@ -15,7 +15,7 @@ import (
 type field struct {
 	name string
 	read reader
-	// first and last delimit the record versions that contain the field.
+	// first and last are the lowest and highest record version that contain the field.
 	first, last int16
 	// tag is the field's tag, or -1 if it is not a tagged field.
 	tag int
@@ -181,7 +181,8 @@ func shareStateRecords() recordKinds {
 	}
 }
 
-var errNotInternal = errors.New("the record is not from this formatter's internal topic")
+var errNotInternal = errors.New("cannot decode the record. Check that --topic is the internal topic that --formatter " +
+	"is meant for")
 
 // write prints a record as JSON if it has one of these types. Like Kafka's tool, it appends no newline.
 func (kinds recordKinds) write(out *bytes.Buffer, r *kgo.Record) error {
@@ -200,7 +201,7 @@ func (kinds recordKinds) write(out *bytes.Buffer, r *kgo.Record) error {
 	if d.Ok() && r.Value != nil {
 		d = &decoder{Reader: kbin.Reader{Src: r.Value}}
 		if d.version = d.Int16(); d.version < 0 || d.version > kind.latest {
-			return fmt.Errorf("unknown value version %d", d.version)
+			return fmt.Errorf("cannot decode the record: unknown value version %d", d.version)
 		}
 		d.flexible = d.version >= kind.flexible
 		value = object("version", d.version, "data", kind.value(d))

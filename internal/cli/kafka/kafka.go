@@ -1,5 +1,5 @@
 // Package kafka implements Kafka's command-line tools without a JVM, with the names, options, output and exit codes
-// that scripts rely on. Call runs one of them. They work with any Kafka cluster.
+// that scripts rely on. The tools work with any Kafka cluster. The entry point is [Call].
 //
 // Standard output matches that of the original tools. Error messages are shorter, and lists that Kafka's tools print in
 // arbitrary order are sorted.
@@ -23,7 +23,7 @@ import (
 	"github.com/kbroker/kbroker/internal/kafkaclient"
 )
 
-// kafkaVersion is the version of Kafka's tools that these imitate.
+// kafkaVersion is the Kafka version whose tools this package imitates.
 const kafkaVersion = "4.4.0"
 
 // IO holds a tool's standard streams.
@@ -140,7 +140,8 @@ func run(ctx context.Context, name string, args []string, io IO) int {
 	return 1
 }
 
-// lastValueWins are the tools that use the last value of a repeated option. The others reject it.
+// lastValueWins are the tools that use the last value of a repeated option. The other tools reject an option that is
+// repeated with different values.
 var lastValueWins = []string{"kafka-cluster", "kafka-storage", "kafka-metadata-quorum", "kafka-producer-perf-test",
 	"kafka-transactions", "kafka-features", "kafka-verifiable-producer", "kafka-verifiable-consumer"}
 
@@ -160,7 +161,7 @@ func (t tool) start(c *call, args []string) (err error) {
 		return err
 	}
 	for _, word := range c.arguments[stray] {
-		if i := indexOf(known, word); i >= 0 && !known[i].takes() && slices.Contains(lastValueWins, c.name) {
+		if i := indexOf(known, word); i >= 0 && !known[i].takesValue() && slices.Contains(lastValueWins, c.name) {
 			c.arguments[word] = []string{""} // these tools take their subcommand after the connection options
 		} else if word != "" { // an empty argument usually comes from an unset shell variable, so don't warn
 			fmt.Fprintf(c.Err, "%q is ignored: it is not the argument of an option\n", word)
@@ -176,7 +177,7 @@ func (t tool) start(c *call, args []string) (err error) {
 		return nil
 	}
 	if !slices.Contains(lastValueWins, c.name) {
-		if err := c.unambiguous(t.options); err != nil {
+		if err := c.checkConflicts(t.options); err != nil {
 			return err
 		}
 	}
@@ -188,7 +189,7 @@ func (t tool) help(w io.Writer) {
 	fmt.Fprintf(w, "%-40s Description\n%-40s -----------\n", "Option", "------")
 	for _, o := range t.options {
 		name := "--" + o.name
-		if o.takes() {
+		if o.takesValue() {
 			name += " " + o.argument
 		}
 		fmt.Fprintf(w, "%-40s %s\n", name, o.doc)
@@ -201,8 +202,8 @@ var connection = []option{
 	{"command-config", "<FILE>", "Client properties file (security.protocol, sasl.*, ssl.*)."},
 }
 
-// clientProperties returns the client's properties. The first argument lists the options whose value is a properties
-// file. The second lists the options that set a single property; these override the files.
+// clientProperties returns the client's properties. files names the options whose value is a properties file. lines
+// names the options whose value is one NAME=VALUE property. A single property overrides the same property in a file.
 func (c *call) clientProperties(files, lines []string) (map[string]string, error) {
 	all := map[string]string{}
 	for _, name := range files {

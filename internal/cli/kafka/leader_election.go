@@ -13,8 +13,8 @@ import (
 func electionTool() tool {
 	return tool{"This tool attempts to elect a new leader for a set of topic partitions.", slices.Concat(connection,
 		[]option{
-			{"election-type", "<TYPE>", "preferred: elect the first replica. unclean: elect an " +
-				"out-of-sync replica for a partition without a leader."},
+			{"election-type", "<TYPE>", "Election type: preferred elects the preferred replica; unclean elects an out-of-sync " +
+				"replica if the partition has no leader."},
 			{"topic", "<NAME>", "The topic."}, {"partition", "<N>", "The partition."},
 			{"all-topic-partitions", "", "All partitions that need an election."},
 			{"path-to-json-file", "<FILE>", `JSON file with the partitions, such as {"partitions": [{"topic": "orders", ` +

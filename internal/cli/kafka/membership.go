@@ -18,7 +18,7 @@ func (c *call) membership(group string, props map[string]string, fromStart bool)
 		}))
 }
 
-// memberSettings converts the Java consumer properties that affect other group members to client options.
+// memberSettings converts the Java consumer's group properties, such as session.timeout.ms, to client options.
 func memberSettings(props map[string]string) []kgo.Opt {
 	opts := []kgo.Opt{kgo.Balancers(kgo.RangeBalancer(), kgo.CooperativeStickyBalancer())} // Java's defaults
 	if props["group.protocol"] == "consumer" {
@@ -43,7 +43,7 @@ func memberSettings(props map[string]string) []kgo.Opt {
 }
 
 // initPositions sets the position of partitions that have no committed offset, so that the next commit includes them
-// even if they deliver no records. Java's consumer does the same, and it makes the lag of all partitions visible.
+// even if they deliver no records. The group's lag is then visible for all partitions, as with the Java consumer.
 func (c *call) initPositions(ctx context.Context, client *kgo.Client, group string, added map[string][]int32,
 	fromStart bool) {
 	admin, topics := kadm.NewClient(client), []string{}
@@ -67,7 +67,7 @@ func (c *call) initPositions(ctx context.Context, client *kgo.Client, group stri
 	}
 	selected, err := list(ctx, topics...)
 	if err != nil {
-		fmt.Fprintf(c.Err, "cannot list the start offsets: %v\n", err)
+		fmt.Fprintf(c.Err, "cannot look up the initial offsets of the assigned partitions: %v\n", err)
 		return
 	}
 	positions := map[string]map[int32]kgo.EpochOffset{}

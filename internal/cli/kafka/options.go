@@ -10,18 +10,18 @@ import (
 // option describes a command-line option.
 type option struct {
 	name string
-	// argument is the placeholder of the option's value in the usage text, or "" for a boolean option. Square brackets
-	// mark an optional value, and ... a repeatable one.
+	// argument is the placeholder of the option's value in the usage text, or "" for a boolean option. A placeholder in
+	// square brackets marks an optional value. One that ends with "..." takes several values.
 	argument string
 	doc      string
 }
 
-func (o option) takes() bool    { return o.argument != "" }
-func (o option) optional() bool { return strings.HasPrefix(o.argument, "[") }
-func (o option) several() bool  { return strings.HasSuffix(o.argument, "...") }
+func (o option) takesValue() bool  { return o.argument != "" }
+func (o option) optional() bool    { return strings.HasPrefix(o.argument, "[") }
+func (o option) multiValued() bool { return strings.HasSuffix(o.argument, "...") }
 
 // repeatable reports whether the option may have several values.
-func (o option) repeatable() bool { return o.several() || strings.HasSuffix(o.doc, "Repeatable.") }
+func (o option) repeatable() bool { return o.multiValued() || strings.HasSuffix(o.doc, "Repeatable.") }
 
 // usage is the error for an invalid command line. Its message is followed by the list of options.
 type usage struct{ text string }
@@ -37,7 +37,7 @@ type arguments map[string][]string
 var formerNames = map[string]string{"broker-list": "bootstrap-server", "whitelist": "include",
 	"messages": "num-records"}
 
-// stray is the key in arguments for positional arguments.
+// stray is the key under which the arguments map stores positional arguments.
 const stray = ""
 
 // parse parses options like Kafka's tools: --name VALUE or --name=VALUE, with one or two hyphens, in any order.
@@ -65,7 +65,7 @@ func parse(known []option, args []string) (arguments, error) {
 		}
 		o := known[i]
 		switch {
-		case !o.takes():
+		case !o.takesValue():
 			if assigned {
 				return nil, usageErrorf("Option %s takes no argument", name)
 			}
@@ -81,7 +81,7 @@ func parse(known []option, args []string) (arguments, error) {
 		if o.name == "entity-default" {
 			found["entity-name"] = append(found["entity-name"], "")
 		}
-		for o.several() && len(args) > 0 && !strings.HasPrefix(args[0], "-") {
+		for o.multiValued() && len(args) > 0 && !strings.HasPrefix(args[0], "-") {
 			found[o.name], args = append(found[o.name], args[0]), args[1:]
 		}
 	}
@@ -103,7 +103,7 @@ func (a arguments) text(name string) string {
 	return ""
 }
 
-// list returns the values of an option that are separated by commas or given several times.
+// list returns all values of an option. The values may be separated by commas, or given by repeating the option.
 func (a arguments) list(name string) (all []string) {
 	for _, v := range a[name] {
 		for part := range strings.SplitSeq(v, ",") {
@@ -136,8 +136,8 @@ func (a arguments) int32(name string, otherwise int32) (int32, error) {
 	return int32(n), err
 }
 
-// checkAction checks that an action has its required options, and that all other options are either valid for the
-// action or connection options.
+// checkAction returns an error if an option in needs is missing, or if an option is given that the action doesn't
+// accept. An action accepts the options in needs and takes, and the connection options.
 func (a arguments) checkAction(action string, needs, takes []string) error {
 	for _, name := range sortedKeys(a) {
 		if name != stray && name != action && indexOf(connection, name) < 0 && !slices.Contains(needs, name) &&
@@ -166,8 +166,8 @@ func (a arguments) needOne(name string) error {
 	return nil
 }
 
-// unambiguous rejects conflicting values of single-valued options.
-func (a arguments) unambiguous(known []option) error {
+// checkConflicts rejects conflicting values of single-valued options.
+func (a arguments) checkConflicts(known []option) error {
 	for _, o := range known {
 		if !o.repeatable() && o.doc != ignored && len(slices.Compact(slices.Clone(a[o.name]))) > 1 {
 			return a.needOne(o.name)

@@ -86,7 +86,7 @@ func TestCall_an_invalid_command_line_prints_usage_and_exits_with_1(t *testing.T
 
 func TestRunClass_calls_the_tool_of_a_Java_class(t *testing.T) {
 	for class, want := range map[string]string{"kafka.tools.GetOffsetShell": "--topic-partitions",
-		"org.apache.kafka.tools.TopicCommand": "--replication-factor", "kafka.tools.DumpLogSegments": "can't be run"} {
+		"org.apache.kafka.tools.TopicCommand": "--replication-factor", "kafka.tools.DumpLogSegments": "unsupported class"} {
 		var out bytes.Buffer
 		Call(context.Background(), "kafka-run-class", []string{class, "--help"}, IO{Out: &out, Err: &out})
 		if !strings.Contains(out.String(), want) {

@@ -137,7 +137,7 @@ func (c *call) payload() (func(int64) []byte, error) {
 			return nil, fmt.Errorf("File path %s is empty", c.text("payload-file"))
 		}
 		return func(int64) []byte { return lines[rand.IntN(len(lines))] }, nil
-	case size <= 0 || size > largestRecord:
+	case size <= 0 || size > maxRecordSize:
 		return nil, usageErrorf("one of the arguments --record-size --payload-file --payload-monotonic is required")
 	}
 	return func(int64) []byte {
@@ -150,7 +150,7 @@ func (c *call) payload() (func(int64) []byte, error) {
 }
 
 const (
-	largestRecord = 64 << 20
+	maxRecordSize = 64 << 20
 	// maxLatency is the upper bound of the latency histogram, in milliseconds.
 	maxLatency = 120_000
 )

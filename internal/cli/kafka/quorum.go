@@ -19,7 +19,7 @@ func quorumTool() tool {
 		{"status", "", "Show a summary of the quorum status."},
 		{"replication", "", "Show the replication state of each node."},
 		{"human-readable", "", "With --replication, print relative times instead of timestamps."},
-		{"add-controller", "", "Add the controller whose configuration is in --command-config as a voter."},
+		{"add-controller", "", "Add a controller to the voters. Pass its configuration file with --command-config."},
 		{"remove-controller", "", "Remove a node from the voters."},
 		{"controller-id", "<ID>", "ID of the controller to remove."}, {"i", "<ID>", "Alias of --controller-id."},
 		{"controller-directory-id", "<ID>", "Directory ID of the controller to remove, as shown by describe."},

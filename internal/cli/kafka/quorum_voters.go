@@ -114,14 +114,15 @@ func (c *call) removeController() error {
 		}
 		verb = "Removed "
 	}
-	c.printf("%s KRaft controller %d with directory id %s\n", verb, id, directory) // two spaces, as in Kafka
+	c.printf("%s KRaft controller %d with directory id %s\n", verb, id, directory) // prints two spaces, like Kafka
 	return nil
 }
 
 func directoryID(text string) ([16]byte, error) {
 	id, err := base64.RawURLEncoding.DecodeString(text)
 	if err != nil || len(id) != 16 {
-		return [16]byte{}, fmt.Errorf("%q is not a directory ID; describe --replication shows them", text)
+		return [16]byte{}, fmt.Errorf("%q is not a directory ID. Run 'kafka-metadata-quorum describe --replication' to "+
+			"list the directory IDs", text)
 	}
 	return [16]byte(id), nil
 }

@@ -17,8 +17,8 @@ import (
 // readyPollInterval is the interval between two checks of the broker count.
 const readyPollInterval = 100 * time.Millisecond
 
-// ready implements Confluent's cub kafka-ready (ub in later images). It waits until the given number of brokers is
-// live, and returns the exit code.
+// ready implements Confluent's cub kafka-ready (ub kafka-ready in newer Confluent images). It waits until the given
+// number of brokers is live, and returns the exit code.
 //
 //	cub kafka-ready -b HOST:PORT BROKERS SECONDS
 func ready(ctx context.Context, args []string, io IO) int {
@@ -67,7 +67,7 @@ func ready(ctx context.Context, args []string, io IO) int {
 		}
 	}
 	if len(numbers) != 2 || len(s.Brokers) == 0 {
-		return fail(usageErrorf("cub kafka-ready -b HOST:PORT BROKERS SECONDS"))
+		return fail(usageErrorf("usage: cub kafka-ready -b HOST:PORT BROKERS SECONDS"))
 	}
 	s.ConnectTimeout = time.Duration(numbers[1]) * time.Second
 	ctx, cancel := context.WithTimeout(ctx, s.ConnectTimeout)

@@ -26,8 +26,8 @@ func reassignTool() tool {
 		{"disable-rack-aware", "", "Ignore racks in the proposal."},
 		{"throttle", "<BYTES>", "Limit replication between brokers, in bytes per second."},
 		{"replica-alter-log-dirs-throttle", "<BYTES>", "Limit moves between log directories, in bytes per second."},
-		{"timeout", "<MS>", "How long to wait until a move between directories can start; 10000 by default."},
-		{"additional", "", "Execute even if reassignments are active; this also changes their throttle."},
+		{"timeout", "<MS>", "How long to wait for a move between log directories to start; 10000 by default."},
+		{"additional", "", "Execute even if other reassignments are active. A new --throttle also applies to them."},
 		{"preserve-throttles", "", "Do not modify broker or topic throttles."},
 		{"disallow-replication-factor-change", "", "Reject changes of the replication factor."},
 	}), func(c *call) error {
@@ -54,7 +54,7 @@ func reassignTool() tool {
 			return err
 		}
 		err = a.do()
-		if _, wrongly := errors.AsType[usage](err); err == nil || wrongly || errors.Is(err, errReported) {
+		if _, isUsage := errors.AsType[usage](err); err == nil || isUsage || errors.Is(err, errReported) {
 			return err
 		}
 		c.printf("Error: %s\n", formatException(err))

@@ -69,10 +69,10 @@ func (c *call) replicaDirs(brokers []int32, topics []string) (map[replica]replic
 }
 
 const (
-	// defaultMoveMillis is how long to wait by default for a broker to create a replica that is assigned to one of its
-	// directories.
+	// defaultMoveMillis is the default of --timeout. A replica can be moved to a log directory only after its broker has
+	// created it, and this is how long the tool waits for that.
 	defaultMoveMillis = 10_000
-	movePause         = 100 * time.Millisecond
+	moveRetryBackoff  = 100 * time.Millisecond
 )
 
 // moveToDirs moves replicas to log directories. It retries if a broker does not have the replica yet.
@@ -111,7 +111,7 @@ func (c *call) moveToDirs(wanted map[replica]string) error {
 				joined(sortedReplicas(waiting), ","))
 			return errReported
 		}
-		wake.Sleep(c.ctx, movePause)
+		wake.Sleep(c.ctx, moveRetryBackoff)
 	}
 }
 

@@ -79,7 +79,7 @@ func (c *call) plan() (plan, error) {
 		case err != nil:
 			return p, err
 		case given.Replicas == nil:
-			return p, fmt.Errorf("%s has no replicas in the file", at)
+			return p, fmt.Errorf("partition %s has no replicas field in --reassignment-json-file", at)
 		case given.Dirs != nil && len(given.Dirs) != len(given.Replicas):
 			return p, fmt.Errorf("Size of replicas list %s is different from size of log dirs list %s for partition %s",
 				javaList(given.Replicas), javaList(given.Dirs), at)
@@ -220,7 +220,8 @@ func propose(current assignments, racks map[int32]string) (assignments, error) {
 		for len(proposed[at]) < len(current[at]) {
 			best := int32(-1)
 			for step := range brokers {
-				// Each round starts at a different broker, so that a broker's partitions do not all fail over to the same broker.
+				// Vary the broker at which the search starts, so that partitions with the same leader do not all fail over to the
+				// same follower.
 				id := brokers[(i+1+i/len(brokers)+step)%len(brokers)]
 				if !slices.Contains(proposed[at], id) && (best < 0 || inRack[racks[id]] < inRack[racks[best]] ||
 					inRack[racks[id]] == inRack[racks[best]] && load[id] < load[best]) {

@@ -103,7 +103,7 @@ func (c *call) alterBrokers(ids []int32, added map[string]string, removed []stri
 	}
 	for _, id := range slices.Compact(slices.Sorted(slices.Values(ids))) {
 		if !slices.Contains(up, id) {
-			fmt.Fprintf(c.Err, "broker %d isn't up: its throttles were not changed\n", id)
+			fmt.Fprintf(c.Err, "broker %d is down, so its throttles were not changed\n", id)
 		} else if err := c.alterResource(kmsg.ConfigResourceTypeBroker, fmt.Sprint(id), added, removed); err != nil {
 			return err
 		}

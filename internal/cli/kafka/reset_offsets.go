@@ -290,7 +290,7 @@ func offsetsOfRows(rows [][]string, group string) (kadm.Offsets, error) {
 			row = row[1:]
 		}
 		if len(row) != 3 {
-			return nil, fmt.Errorf("line %d isn't TOPIC,PARTITION,OFFSET", i+1)
+			return nil, fmt.Errorf("--from-file: line %d isn't TOPIC,PARTITION,OFFSET", i+1)
 		}
 		p, err := strconv.ParseInt(strings.TrimSpace(row[1]), 10, 32)
 		at, err2 := strconv.ParseInt(strings.TrimSpace(row[2]), 10, 64)

@@ -8,7 +8,8 @@ import (
 	"github.com/kbroker/kbroker/internal/base/text"
 )
 
-// classes maps Java class names to tools. The package is ignored, because classes have moved between Kafka versions.
+// classes maps Java class names to tools. The Java package name is ignored, because classes have moved between Kafka
+// versions.
 var classes = map[string]string{"TopicCommand": "kafka-topics", "ConsoleProducer": "kafka-console-producer",
 	"ConsoleConsumer": "kafka-console-consumer", "ConsumerGroupCommand": "kafka-consumer-groups",
 	"ConfigCommand": "kafka-configs", "BrokerApiVersionsCommand": "kafka-broker-api-versions",
@@ -31,8 +32,8 @@ func runClass(ctx context.Context, args []string, io IO) int {
 	}
 	name := classes[className(args[0])]
 	if name == "" {
-		fmt.Fprintf(io.Err, "kafka-run-class: %s: Java classes can't be run. Only the classes of these tools are supported: %s\n",
-			text.Printable(args[0]), strings.Join(sortedKeys(tools()), ", "))
+		fmt.Fprintf(io.Err, "kafka-run-class: unsupported class %s. kbroker supports only the main classes of these "+
+			"tools: %s\n", text.Printable(args[0]), strings.Join(sortedKeys(tools()), ", "))
 		return 1
 	}
 	return run(ctx, name, args[1:], io)

@@ -18,11 +18,11 @@ import (
 	"github.com/kbroker/kbroker/internal/registry/serde"
 )
 
-// languages maps the class name prefixes of Confluent's formatters and readers to schema types.
-var languages = map[string]schema.Type{"Avro": schema.Avro, "Protobuf": schema.Protobuf, "JsonSchema": schema.JSON}
+// schemaTypes maps the class name prefixes of Confluent's formatters and readers to schema types.
+var schemaTypes = map[string]schema.Type{"Avro": schema.Avro, "Protobuf": schema.Protobuf, "JsonSchema": schema.JSON}
 
-// withClass returns a copy of the console consumer or producer in which the given option, which selects the formatter
-// or line reader, defaults to class.
+// withClass returns a copy of t in which option defaults to class. It derives tools such as kafka-avro-console-consumer
+// from the plain console consumer and producer, by presetting --formatter or --line-reader.
 func withClass(t tool, option, class string) tool {
 	run := t.run
 	t.run = func(c *call) error {
@@ -55,7 +55,8 @@ func (c *call) registry(props map[string]string) (*client.Client, error) {
 }
 
 // schemaFormatter returns a formatter that prints keys and values as JSON, using the schemas that their IDs refer to.
-// Each of the three formatters decodes Avro, Protobuf and JSON Schema.
+// It stands in for Confluent's Avro, Protobuf and JSON Schema formatters, and decodes all three schema types, whichever
+// formatter was selected.
 func (c *call) schemaFormatter(props map[string]string) (formatter, error) {
 	plainKeys := props["key.deserializer"] != "" && !strings.HasPrefix(props["key.deserializer"], "io.confluent.")
 	delete(props, "value.deserializer")
@@ -110,9 +111,9 @@ func (c *call) schemaFormatter(props map[string]string) (formatter, error) {
 type serializer func(text []byte) ([]byte, error)
 
 // schemaReader returns a function that encodes a record's key and value according to --line-reader and its properties.
-// With LineMessageReader, the function does nothing. The client must have connected.
+// With LineMessageReader, the function does nothing. The Kafka client must already be connected.
 func (c *call) schemaReader(props map[string]string) (func(*kgo.Record) error, error) {
-	language, known := languages[strings.TrimSuffix(className(c.text("line-reader")), "MessageReader")]
+	language, known := schemaTypes[strings.TrimSuffix(className(c.text("line-reader")), "MessageReader")]
 	if !known {
 		return func(*kgo.Record) error { return nil }, nil
 	}
@@ -149,8 +150,8 @@ func plainSerializer(class string) (serializer, error) {
 	size, known := map[string]int{"StringSerializer": 0, "ShortSerializer": 2, "IntegerSerializer": 4,
 		"LongSerializer": 8}[className(class)]
 	if !known {
-		return nil, fmt.Errorf("%s: Java classes can't be loaded. Use Kafka's serializers for String, Short, Integer "+
-			"and Long", class)
+		return nil, fmt.Errorf("unsupported key.serializer %s: use StringSerializer, ShortSerializer, IntegerSerializer or "+
+			"LongSerializer", class)
 	}
 	return func(text []byte) ([]byte, error) {
 		if size == 0 {
@@ -186,7 +187,8 @@ func (c *call) schemaSerializer(registry *client.Client, language schema.Type, p
 	case "TopicRecordNameStrategy":
 		subject = c.text("topic") + "-" + parsed.Name(indexes)
 	default:
-		return nil, fmt.Errorf("%s: Java classes can't be loaded. Use one of Confluent's own strategies", strategy)
+		return nil, fmt.Errorf("unsupported subject name strategy %s: use TopicNameStrategy, RecordNameStrategy or "+
+			"TopicRecordNameStrategy", strategy)
 	}
 	var v client.Version
 	switch register := isTrue(cmp.Or(props["auto.register.schemas"], props["auto.register"], "true")); {

@@ -15,12 +15,12 @@ import (
 var services = map[string]string{"sr-ready": "/config", "kr-ready": "/topics", "connect-ready": "/",
 	"ksql-server-ready": "/info"}
 
-// serviceReady waits until an HTTP service responds. Scripts call it in the same image, after kafka-ready:
+// serviceReady waits until an HTTP service responds. Startup scripts typically run this check after cub kafka-ready:
 //
 //	cub sr-ready HOST PORT SECONDS
 func serviceReady(ctx context.Context, name string, args []string) error {
 	if len(args) != 3 {
-		return usageErrorf("cub %s HOST PORT SECONDS", name)
+		return usageErrorf("usage: cub %s HOST PORT SECONDS", name)
 	}
 	seconds, err := strconv.ParseFloat(args[2], 64)
 	if err != nil {

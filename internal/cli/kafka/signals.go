@@ -6,9 +6,9 @@ import (
 	"syscall"
 )
 
-// watchSignals returns a function that maps a tool's exit code as the JVM does: to 130 after Ctrl-C and 143 after
-// SIGTERM, so that interrupting the tool also stops the calling script. A closed pipe, as in "kafka-topics --list |
-// grep -q orders", is not a failure.
+// watchSignals returns a function that adjusts a tool's exit code to match the JVM's: 130 after Ctrl-C, and 143 after
+// SIGTERM. With these codes, interrupting the tool also stops the calling script. A closed pipe, as in "kafka-topics
+// --list | grep -q orders", is not a failure.
 func watchSignals() (exitCode func(int) int) {
 	signal.Ignore(syscall.SIGPIPE)
 	signals := make(chan os.Signal, 1)

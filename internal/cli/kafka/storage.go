@@ -19,9 +19,9 @@ import (
 // its directories itself, so the format command stores only what the broker configuration doesn't contain: the initial
 // SCRAM users and the initial quorum options.
 func storageTool() tool {
-	const same = "The same."
+	const same = "Short form of the previous option."
 	return tool{"The Kafka storage tool.", []option{{"random-uuid", "", "Print a new cluster ID."},
-		{"format", "", "Store the options below, which the node applies at its first startup."},
+		{"format", "", "Save the initial users and quorum options. The node applies them at its first startup."},
 		{"info", "", "Has no effect."},
 		{"config", "<FILE>", "The node's configuration file."}, {"c", "<FILE>", same},
 		{"add-scram", "<USER>", "A user to create, as SCRAM-SHA-512=[name=alice,password=secret]."}, {"S", "<USER>", same},
@@ -85,8 +85,8 @@ func (c *call) addUsers(flags *pflag.FlagSet, texts []string) error {
 		dir = cfg.DataDirs[0]
 	}
 	if cfg.InMemory() {
-		return errors.New("cannot store users for a broker that keeps its data in memory. Start it with --user " +
-			"NAME:PASSWORD")
+		return errors.New("cannot store users for a broker that keeps its data in memory. Instead, start the broker with " +
+			"--user NAME:PASSWORD")
 	}
 	if _, err := os.Stat(dir + "/meta.properties"); err == nil {
 		if c.has("ignore-formatted") || c.has("g") {

@@ -125,8 +125,9 @@ func (c *call) ensureNoMembers(name string) error {
 	return err
 }
 
-// checkInactive returns an error if the group is active although no members were found, which is the case for streams
-// groups. Without this check, the internal topics of a running application would be deleted.
+// checkInactive returns an error if ListGroups shows the group as active. This detects a running streams group, whose
+// members DescribeGroup doesn't return. Without this check, the internal topics of a running application would be
+// deleted.
 func (c *call) checkInactive(name string) error {
 	groups, err := c.admin.ListGroups(c.ctx)
 	if g, there := groups[name]; there && !slices.Contains([]string{"", "Empty", "Dead"}, g.State) {
@@ -136,8 +137,8 @@ func (c *call) checkInactive(name string) error {
 	return err
 }
 
-// resetInput resets the group's offsets for the input and intermediate topics. complete reports whether all of these
-// topics exist.
+// resetInput resets the group's offsets for the input and intermediate topics. The result complete is true if all of
+// these topics exist.
 func (c *call) resetInput(topics kadm.TopicDetails) (complete bool, err error) {
 	input, between := c.list("input-topics"), c.list("intermediate-topics")
 	if len(between) > 0 {
@@ -231,7 +232,7 @@ func (c *call) inputOffsets(topics []string) (kadm.Offsets, error) {
 		o, named := wanted.Lookup(start.Topic, start.Partition)
 		switch {
 		case !named:
-			return nil, fmt.Errorf("there is no offset for %s", topicPartition{start.Topic, start.Partition})
+			return nil, fmt.Errorf("--from-file has no offset for %s", topicPartition{start.Topic, start.Partition})
 		case exact:
 		case o.At >= r.End:
 			c.printf("New offset (%d) is higher than latest offset. Value will be set to %d\n", o.At, r.End)
@@ -243,8 +244,8 @@ func (c *call) inputOffsets(topics []string) (kadm.Offsets, error) {
 	return offsets, nil
 }
 
-// targetInputOffsets returns the offsets for the selected reset scenario. exact reports whether they are known to be in
-// range.
+// targetInputOffsets returns the offsets for the selected reset scenario. The result exact is true if the offsets are
+// known to be in range.
 func (c *call) targetInputOffsets(topics []string, starts, ends kadm.ListedOffsets) (wanted kadm.Offsets, exact bool,
 	err error) {
 	switch {

@@ -148,7 +148,7 @@ func (c *call) changeExpiry(action, option string, send func(hmac []byte, millis
 	c.printf("Calling %[1]s token operation with hmac :%[2]s , %[1]s-time-period :%[3]d\n", action, c.text("hmac"), millis)
 	hmac, err := base64.RawStdEncoding.DecodeString(strings.TrimRight(c.text("hmac"), "="))
 	if err != nil {
-		return errors.New("the hmac isn't base64")
+		return errors.New("the value of --hmac isn't base64")
 	}
 	expires, err := send(hmac, millis)
 	if err == nil {

@@ -71,12 +71,12 @@ func duplicates[T comparable](things []T) (repeated []T) {
 	return repeated
 }
 
-// maxPlan is the maximum size of a JSON input file.
-const maxPlan = 16 << 20
+// maxInputFileBytes is the maximum size of a JSON input file.
+const maxInputFileBytes = 16 << 20
 
 // planText returns the content of the file specified by an option.
 func (c *call) planText(option string) (string, error) {
-	content, err := kafkaclient.ReadText(c.text(option), maxPlan)
+	content, err := kafkaclient.ReadText(c.text(option), maxInputFileBytes)
 	if _, unread := errors.AsType[*fs.PathError](err); unread {
 		return "", fmt.Errorf("Unable to read file %s", c.text(option))
 	}
@@ -156,7 +156,8 @@ type namedPartition struct {
 
 func (p namedPartition) topicPartition() (topicPartition, error) {
 	if p.Topic == nil || p.Partition == nil {
-		return topicPartition{}, errors.New("each partition in the file needs topic and partition")
+		return topicPartition{}, errors.New("each entry of \"partitions\" in the JSON file needs the fields topic and " +
+			"partition")
 	}
 	return topicPartition{*p.Topic, *p.Partition}, nil
 }

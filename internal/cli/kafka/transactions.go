@@ -29,7 +29,8 @@ func transactionsTool() tool {
 		{"transactionalId", "<ID>", "The transactional ID to terminate."},
 		{"topic", "<NAME>", "The topic."}, {"partition", "<N>", "The partition."},
 		{"broker-id", "<ID>", "Query this broker instead of the leader."},
-		{"max-transaction-timeout", "<MINUTES>", "Minutes of inactivity after which a transaction may be hanging; 15 by default."},
+		{"max-transaction-timeout", "<MINUTES>", "find-hanging checks only transactions idle for longer than this; 15 by " +
+			"default."},
 		{"start-offset", "<OFFSET>", "Start offset of the transaction to abort."},
 		{"producer-id", "<ID>", "Producer ID of the transaction, instead of --start-offset."},
 		{"producer-epoch", "<N>", "Producer epoch of the transaction."},

@@ -125,7 +125,7 @@ func (c *call) produceVerifiably() error {
 			r.Key = strconv.AppendInt(nil, sent%keys, 10)
 		}
 		if first := numbers["message-create-time"]; first >= 0 {
-			// Adding the number of sent records makes the timestamps strictly increasing.
+			// Adding one millisecond per sent record makes the timestamps strictly increasing.
 			r.Timestamp = time.UnixMilli(first + sent).Add(time.Since(start))
 		}
 		open.Add(1)
@@ -207,8 +207,8 @@ func (c *call) verifiableMember(props map[string]string, e *events) ([]kgo.Opt, 
 			"RoundRobinAssignor": kgo.RoundRobinBalancer(), "StickyAssignor": kgo.StickyBalancer(),
 			"CooperativeStickyAssignor": kgo.CooperativeStickyBalancer()}[className(c.text("assignment-strategy"))]
 		if balancer == nil {
-			return nil, fmt.Errorf("%s: Java classes can't be loaded. Use one of Kafka's own assignors",
-				c.text("assignment-strategy"))
+			return nil, fmt.Errorf("unsupported --assignment-strategy %s: use RangeAssignor, RoundRobinAssignor, "+
+				"StickyAssignor or CooperativeStickyAssignor", c.text("assignment-strategy"))
 		}
 		opts = append(opts, kgo.Balancers(balancer))
 	}

@@ -212,7 +212,7 @@ func (s *Session) deleteACLs(ctx context.Context, args []string) error {
 		removed += len(r.MatchingACLs)
 	}
 	if removed == 0 {
-		return errors.New("no matching ACL exists. Run 'kbroker acl' to list the ACLs")
+		return errors.New("nothing was deleted: no matching ACL exists. Run 'kbroker acl' to list the ACLs")
 	}
 	return nil
 }

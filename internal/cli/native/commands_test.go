@@ -133,7 +133,7 @@ func TestCommands_errors_suggest_a_fix(t *testing.T) {
 	s.rejected("consume orders --from yesterday", "use start, end")
 	s.rejected("consume orders -p 9", "its partitions are 0 to 0")
 	s.rejected("group show nobody", "Run 'kbroker group' to list the groups")
-	s.rejected("config show pizza", "must be topic NAME")
+	s.rejected("config show pizza", "must be 'topic NAME'")
 	s.rejected("config set topic orders no.such.setting=1", "no.such.setting")
 	for _, line := range []string{"acl", "acl allow alice read topic:a", "acl delete alice read topic:a"} {
 		s.rejected(line, "no authorizer", "--set authorizer.class.name=org.apache.kafka", "super.users")

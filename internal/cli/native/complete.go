@@ -12,8 +12,9 @@ import (
 // completionTimeout is how long shell completion waits for a broker. After the timeout, no names are suggested.
 var completionTimeout = 500 * time.Millisecond
 
-// complete registers shell completion of topic, group and subject names for a command and its subcommands. The kind of
-// each argument comes from the usage line, such as "reset-offsets GROUP TOPIC...".
+// complete registers shell completion of topic, group and subject names for a command and its subcommands. The
+// placeholders in a command's usage line determine what is completed for each argument, as in "reset-offsets GROUP
+// TOPIC...".
 func (s *Session) complete(cmd *cobra.Command) {
 	for _, c := range cmd.Commands() {
 		s.complete(c)
@@ -45,8 +46,9 @@ func (s *Session) complete(cmd *cobra.Command) {
 	}
 }
 
-// argumentKind returns the usage placeholder of the argument that follows args. If the last placeholder ends with
-// "...", it is repeatable. The config commands start with "topic NAME|broker [ID]".
+// argumentKind returns the usage placeholder of the argument that follows args. A last placeholder that ends with "..."
+// also applies to all further arguments. In the config commands, whose usage starts with "topic NAME|broker [ID]", the
+// argument after the word "topic" is a TOPIC.
 func argumentKind(kinds, args []string) string {
 	i, last := len(args), kinds[len(kinds)-1]
 	switch {

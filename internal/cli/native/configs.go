@@ -61,12 +61,13 @@ func filterConfigs(found kadm.ResourceConfigs, source kmsg.ConfigSource, all boo
 	return configs, nil
 }
 
-// parseResource parses "topic NAME", "broker ID", or "broker" for the whole cluster. rest are the remaining arguments.
+// parseResource parses "topic NAME", "broker ID", or just "broker", which selects the cluster-wide broker defaults. It
+// returns the remaining arguments in rest.
 func parseResource(args []string) (topic string, brokers []int32, rest []string, err error) {
 	switch strings.ToLower(args[0]) {
 	case "topic", "topics":
 		if len(args) < 2 {
-			return "", nil, nil, errors.New("the topic name is missing after the word 'topic'")
+			return "", nil, nil, errors.New("the topic name is missing. Specify it after the word 'topic', as in 'topic orders'")
 		}
 		return args[1], nil, args[2:], nil
 	case "broker", "brokers":
@@ -77,7 +78,8 @@ func parseResource(args []string) (topic string, brokers []int32, rest []string,
 		}
 		return "", nil, args[1:], nil
 	}
-	return "", nil, nil, fmt.Errorf("invalid resource %q: must be topic NAME, broker ID, or broker", args[0])
+	return "", nil, nil, fmt.Errorf("invalid resource %q: must be 'topic NAME', 'broker ID', or just 'broker' for the "+
+		"cluster-wide defaults", args[0])
 }
 
 func (s *Session) describeConfigs(ctx context.Context, args []string, all bool) error {
@@ -94,7 +96,7 @@ func (s *Session) describeConfigs(ctx context.Context, args []string, all bool) 
 		found, err = s.admin.DescribeTopicConfigs(ctx, topic)
 	} else {
 		if all && len(brokers) == 0 {
-			return errors.New("--all requires a single broker: use broker ID, as in 'kbroker config describe broker 1 --all'")
+			return errors.New("--all requires a single broker. Specify its ID, as in 'kbroker config describe broker 1 --all'")
 		}
 		found, err = s.admin.DescribeBrokerConfigs(ctx, brokers...)
 		source = kmsg.ConfigSourceDynamicDefaultBrokerConfig
@@ -127,7 +129,8 @@ func (s *Session) alterConfigs(ctx context.Context, args []string, set bool) err
 		return err
 	}
 	if len(rest) == 0 {
-		return errors.New("no configs were specified")
+		return errors.New("no configs were specified. List them after the topic or broker: CONFIG=VALUE for set, or CONFIG " +
+			"for unset")
 	}
 	var changes []kadm.AlterConfig
 	if set {

@@ -99,9 +99,9 @@ func (a *connectionFlags) credentials() (*sasl.Password, error) {
 	return p, nil
 }
 
-// tlsConfig returns the TLS configuration. Without --tls-ca, any certificate is accepted on loopback, as in the other
-// kbroker commands, because the CA that a broker generates is in its data directory, which other users may be unable to
-// read.
+// tlsConfig returns the TLS configuration. Without --tls-ca, certificates of loopback addresses are not verified, as in
+// the other kbroker commands. The reason is that a broker keeps its generated CA in its data directory, which the user
+// may have no permission to read.
 func (a *connectionFlags) tlsConfig() (func(host string) *tls.Config, error) {
 	if a.caFile == "" {
 		return func(host string) *tls.Config { return &tls.Config{InsecureSkipVerify: config.IsLoopback(host)} }, nil
@@ -131,7 +131,7 @@ func (a *connectionFlags) settings() (s kafkaclient.Settings, err error) {
 	if s.Credentials, err = a.credentials(); err != nil {
 		return s, err
 	}
-	// If the properties file enables TLS, its trust store applies unless --tls-ca is given.
+	// If the properties file enables TLS, the trust store from that file is used, unless --tls-ca is given.
 	if a.caFile != "" || a.encrypted && !strings.Contains(strings.ToUpper(s.Properties["security.protocol"]), "SSL") {
 		s.TLS, err = a.tlsConfig()
 	}
@@ -146,8 +146,8 @@ func (a *connectionFlags) dial(ctx context.Context, opts ...kgo.Opt) (*kgo.Clien
 	}
 	client, err := kafkaclient.New(ctx, settings, opts...)
 	if _, untrusted := errors.AsType[*tls.CertificateVerificationError](err); untrusted && settings.TLS != nil {
-		return nil, fmt.Errorf("%w. Pass the broker's CA with --tls-ca; kbroker generates it as tls-authority.pem in its "+
-			"data directory", err)
+		return nil, fmt.Errorf("%w. Pass the broker's CA certificate with --tls-ca. If the broker generated its own CA, "+
+			"the file is tls-authority.pem in the broker's data directory", err)
 	}
 	if errors.Is(err, kerr.UnsupportedSaslMechanism) && settings.Credentials != nil {
 		return nil, fmt.Errorf("%w. Try another --mechanism, such as PLAIN", err)

@@ -28,8 +28,9 @@ const (
 	outputBuffer = 64 << 10
 	// idleTime is how long the command waits for a record before it checks whether any records remain.
 	idleTime = 250 * time.Millisecond
-	// defaultTimeout is how long the command waits for records below the end offsets. It is longer than the default
-	// session timeout of 45 seconds, so that the group has time to evict a member that was killed.
+	// defaultTimeout is the default of --timeout: how long the command waits for the next record while some are still
+	// unread. It exceeds the default session timeout of 45 seconds, so that the group has time to evict a killed member
+	// and reassign its partitions.
 	defaultTimeout = time.Minute
 )
 
@@ -212,8 +213,8 @@ func (r *consumeRun) read(ctx context.Context) error {
 	return nil
 }
 
-// print prints the fetched records that are within the requested range. They count as consumed once the output has been
-// flushed.
+// print prints the fetched records that are within the requested range. The partitions' positions advance only after
+// the output has been flushed.
 func (r *consumeRun) print(ctx context.Context, out *bufio.Writer, fetches kgo.Fetches) error {
 	_, open := r.remaining()
 	reached := map[int32]int64{}
@@ -258,7 +259,8 @@ func (r *consumeRun) advance(reached map[int32]int64) {
 	r.consumer.MarkCommitOffsets(map[string]map[int32]kgo.EpochOffset{r.topic: marks})
 }
 
-// check returns the first error of a poll that concerns a requested partition and isn't retriable.
+// check returns the first fatal error in a poll's results. It ignores retriable errors, and errors of partitions that
+// no longer need to be read.
 func (r *consumeRun) check(fetches kgo.Fetches) error {
 	_, open := r.remaining()
 	for _, e := range fetches.Errors() {
@@ -282,7 +284,8 @@ func (r *consumeRun) check(fetches kgo.Fetches) error {
 	return nil
 }
 
-// skipGaps advances partitions whose next offsets have no records, and reports whether there was such a gap.
+// skipGaps advances each partition's position past offsets that have no record, such as those removed by compaction. It
+// reports whether any position moved.
 func (r *consumeRun) skipGaps(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, min(requestTimeout, r.timeout))
 	defer cancel()
@@ -311,8 +314,8 @@ func (r *consumeRun) skipGaps(ctx context.Context) bool {
 // maxListedPartitions is the maximum number of partitions that an error lists.
 const maxListedPartitions = 5
 
-// unfinished returns the error for stopping before the end offsets. It returns nil with --follow, or if the end offsets
-// were reached.
+// unfinished returns the error to report when the command stops before it has reached the end offsets. It returns nil
+// with --follow, or if the end offsets were reached.
 func (r *consumeRun) unfinished(why error) error {
 	left, open := r.remaining()
 	if r.follow || r.complete() {

@@ -45,7 +45,7 @@ func (r *consumeRun) membership() []kgo.Opt {
 }
 
 // onAssigned records the partitions assigned to this member, and starts those without a committed offset at --from.
-// It reports whether any had a committed offset.
+// It reports whether any partition had a committed offset.
 func (r *consumeRun) onAssigned(given map[int32]kgo.Offset) (committed bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -33,9 +33,9 @@ func TestCommands_reject_flags_that_would_have_no_effect(t *testing.T) {
 	s := shell{t, kbrokertest.Start(t, kbrokertest.Topic("orders", 1)).Addr()}
 	s.rejected("consume orders -g billing -p 0", "cannot be used with --group")
 	s.rejected("consume orders -n -5", "--from -N")
-	s.rejected("produce orders one --json", "Omit it")
+	s.rejected("produce orders one --json", "Omit --json")
 	s.rejected("produce orders --key k --key-separator =", "cannot be used with")
-	s.rejected("config show broker --all", "use broker ID")
+	s.rejected("config show broker --all", "Specify its ID")
 	s.rejected("topic --mechanism PLAIN", "requires --user")
 	s.rejected("topic --user alice", "NAME:PASSWORD")
 	s.want("", "produce orders k=v --key-separator = -H b=1 -H a=2 -H b=3")

@@ -29,7 +29,7 @@ type group struct {
 	Rows    []progress `json:"rows,omitempty"`
 }
 
-// progress is a group's position in a partition. Committed is -1 if it has no committed offset.
+// progress is a group's position in a partition. Committed is -1 if the group has no committed offset.
 type progress struct {
 	Topic     string `json:"topic"`
 	Partition int32  `json:"partition"`

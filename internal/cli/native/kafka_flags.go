@@ -15,15 +15,16 @@ var kafkaFlagNames = map[string]string{"bootstrap-server": "broker", "bootstrap-
 	"producer.config": "client-config", "replication-factor": "replicas", "config": "set", "max-messages": "count",
 	"schema-registry-url": "registry-url", "offset": "from", "to-offset": "to"}
 
-// shorthands lists the flags of Kafka's tools that set a kbroker flag to a given value. In that value, %s stands for
-// the argument of the Kafka flag. If there is no %s, the Kafka flag takes no argument.
+// shorthands lists the flags of Kafka's tools that translate to a kbroker flag with a value. For example,
+// --from-beginning becomes --from start. In the value, %s stands for the argument of the Kafka flag. Without %s, the
+// Kafka flag takes no argument.
 var shorthands = []struct{ command, name, ours, value string }{
 	{"consume", "from-beginning", "from", "start"}, {"consume", "timeout-ms", "timeout", "%sms"},
 	{"reset-offsets", "to-earliest", "to", "start"}, {"reset-offsets", "to-latest", "to", "end"},
 }
 
-// acceptKafkaFlags makes a command and its subcommands accept the flags of Kafka's tools that are equivalent to their
-// own flags or arguments. Help and completion don't list them.
+// acceptKafkaFlags makes a command and its subcommands also accept the equivalent flags of Kafka's tools, such as
+// --bootstrap-server for --broker. These aliases are hidden from help and completion.
 func acceptKafkaFlags(cmd *cobra.Command) {
 	for _, c := range cmd.Commands() {
 		acceptKafkaFlags(c)
@@ -61,7 +62,7 @@ func (s shorthand) Set(given string) error {
 		return fmt.Errorf("the flag takes no value; use --%s instead", s.ours)
 	}
 	if s.flags.Changed(s.ours) {
-		return fmt.Errorf("it conflicts with --%s", s.ours)
+		return fmt.Errorf("this flag conflicts with --%s", s.ours)
 	}
 	return s.flags.Set(s.ours, strings.ReplaceAll(s.value, "%s", given))
 }
@@ -87,8 +88,8 @@ func argumentsAsFlags(cmd *cobra.Command) {
 	}
 	accepts, run := cmd.Args, cmd.RunE
 	cmd.Args = func(c *cobra.Command, args []string) error {
-		// Reject a repeated flag unless its argument is repeatable. Otherwise the second name would be mistaken for the
-		// command's next argument.
+		// Reject a repeated --group or --topic if the command takes only one such name. Otherwise the second name would be
+		// mistaken for the command's next argument.
 		if len(*named[0]) > 1 && !strings.HasSuffix(strings.Fields(c.Use)[1], "...") {
 			return cobra.ExactArgs(1)(c, *named[0])
 		}

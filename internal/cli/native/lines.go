@@ -38,11 +38,11 @@ func lines(in io.Reader, do func(string) error) error {
 
 // asUTF8 decodes input with a UTF-16 byte-order mark, as Windows PowerShell writes it. Other input is unchanged.
 func asUTF8(r *bufio.Reader) (*bufio.Reader, error) {
-	// Check the first byte on its own, so that reading doesn't block on a second byte unless a mark is possible.
+	// Check the first byte on its own, and wait for a second byte only if the first could start a byte-order mark.
 	if first, err := r.Peek(1); err != nil || first[0] < 0xfe {
 		return r, err
 	}
-	// An error here recurs when the first line is read.
+	// The error can be ignored, because reading the first line returns it again.
 	if mark, _ := r.Peek(2); bytes.Equal(mark, []byte{0xff, 0xfe}) || bytes.Equal(mark, []byte{0xfe, 0xff}) {
 		return bufio.NewReader(unicode.UTF16(unicode.LittleEndian, unicode.ExpectBOM).NewDecoder().Reader(r)), nil
 	}

@@ -36,8 +36,8 @@ func (r *consumeRun) printRecord(ctx context.Context, out io.Writer, one *kgo.Re
 	return err
 }
 
-// readable returns JSON for data with a schema, text unchanged, and other bytes in base64. It escapes terminal control
-// characters.
+// readable formats a key or value for display: as JSON if it has a schema, as text if it is valid UTF-8, and otherwise
+// in base64. It escapes terminal control characters.
 func readable(b []byte, d *decoded) string {
 	switch {
 	case b == nil:

@@ -91,7 +91,7 @@ func (s *Session) produceCommand() *cobra.Command {
 			case s.registryURL != "" && e.valueSubject == "" && e.keySubject == "":
 				return errors.New("--registry-url requires --schema or --key-schema")
 			case s.asJSON && len(args) > 1:
-				return errors.New("--json reads whole records from standard input. Omit it to pass values as arguments")
+				return errors.New("--json reads whole records from standard input. Omit --json to pass values as arguments")
 			}
 			template := kgo.Record{Topic: args[0]}
 			for _, h := range headers {
@@ -121,7 +121,7 @@ func (s *Session) produceCommand() *cobra.Command {
 	return cmd
 }
 
-// progressInterval is how often progress is shown, in a terminal.
+// progressInterval is how often the count of produced records is updated in a terminal.
 const progressInterval = 500 * time.Millisecond
 
 func (s *Session) produce(ctx context.Context, template kgo.Record, values []string, separator string,
@@ -253,13 +253,14 @@ func (s *Session) recordOf(line string, template kgo.Record, separator string, e
 		return nil, fmt.Errorf("invalid JSON record %q: %w", line, err)
 	}
 	if d.More() {
-		return nil, fmt.Errorf("%q contains more than one record", line)
+		return nil, fmt.Errorf("the input line %q contains more than one record. Put each JSON record on its own line", line)
 	}
 	r.Value = asBytes(given.Value, given.ValueBase64)
 	if key := asBytes(given.Key, given.KeyBase64); key != nil {
 		r.Key = key
 	}
-	// Decoded data is re-encoded if a schema was given. Otherwise the original bytes are copied.
+	// An input line can have both the raw bytes and their decoded JSON. Use the JSON if it is to be encoded with a schema,
+	// or if there are no raw bytes.
 	if d := given.ValueDecoded; d != nil && d.JSON != nil && d.Error == "" && (e.value != nil || r.Value == nil) {
 		r.Value = d.JSON
 	}

@@ -37,7 +37,9 @@ func (s *Session) registry(ctx context.Context) (*client.Client, error) {
 		return nil, fmt.Errorf("client-config: %w", err)
 	}
 	url := cmp.Or(s.registryURL, os.Getenv(registryVariable), settings.Properties["schema.registry.url"])
-	// The password for the brokers must not be sent to a registry that doesn't belong to them.
+	// Use the SASL credentials for the registry only if it is the local broker's registry, or if the command talks to no
+	// broker, so that the credentials can only be meant for the registry. Any other registry must not see the password for
+	// the brokers.
 	if credentials, err := settings.Password(); err == nil && o.User == "" && (url == "" || s.admin == nil) {
 		o.User, o.Password = credentials.User, credentials.Password
 	}
@@ -75,7 +77,8 @@ func (s *Session) newDecoder() *recordDecoder {
 	return d
 }
 
-// source returns the registry. If there is none, it prints a notice once, and records are shown undecoded from then on.
+// source returns the registry. If no registry is available, source prints a notice once, and records are shown
+// undecoded from then on.
 func (d *recordDecoder) source(ctx context.Context) (_ *client.Client, err error) {
 	if d.found == nil {
 		if d.found, err = d.session.registry(ctx); err != nil {
@@ -178,7 +181,8 @@ func (e *recordEncoder) encode(r *kgo.Record) (err error) {
 		if *p.data, err = p.encoder.Encode(*p.data); err != nil {
 			return fmt.Errorf("the %s cannot be encoded for subject %s: %w", p.part, p.subject, err)
 		}
-		// A schema header would still refer to the schema of the source record, so it is dropped.
+		// Drop any schema ID header from the input, because it identifies the schema with which the record was encoded
+		// before.
 		r.Headers = slices.DeleteFunc(slices.Clone(r.Headers), func(h kgo.RecordHeader) bool {
 			return h.Key == p.part.HeaderKey()
 		})

@@ -206,8 +206,8 @@ func (s *Session) definition(ctx context.Context, registry *client.Client, path 
 	case "":
 		d.Type = typeOf(path, d.Text)
 		if d.Type == schema.JSON && hasNoKeywords(d.Text) {
-			return d, fmt.Errorf("%s is JSON without any schema keyword, so as a JSON Schema it would allow every record. "+
-				"Pass --type json if that is intended", path)
+			return d, fmt.Errorf("%s is JSON without any schema keyword, such as type or properties. As a JSON Schema, it "+
+				"would allow every record. Pass --type json if that is intended", path)
 		}
 	default:
 		return d, fmt.Errorf("unknown schema type %q: it must be avro, protobuf or json", kind)
@@ -215,7 +215,7 @@ func (s *Session) definition(ctx context.Context, registry *client.Client, path 
 	for _, given := range f.references {
 		r, err := reference(ctx, registry, given)
 		if err != nil {
-			return d, fmt.Errorf("reference: %w", err)
+			return d, fmt.Errorf("invalid --reference: %w", err)
 		}
 		d.References = append(d.References, r)
 	}
@@ -253,7 +253,7 @@ func hasNoKeywords(content string) bool {
 	return !slices.ContainsFunc(keywords, func(keyword string) bool { return top[keyword] != nil })
 }
 
-// reference parses NAME=SUBJECT:VERSION. The default is the subject's latest version.
+// reference parses NAME=SUBJECT:VERSION. Without :VERSION, it uses the subject's latest version.
 func reference(ctx context.Context, registry *client.Client, given string) (r client.Reference, err error) {
 	if r.Name, r.Subject, _ = strings.Cut(given, "="); r.Name == "" || r.Subject == "" {
 		return r, fmt.Errorf("%q must be NAME=SUBJECT or NAME=SUBJECT:VERSION", given)
@@ -324,7 +324,7 @@ func (s *Session) checkSchema(ctx context.Context, registry *client.Client, subj
 // incompatible prints why a subject rejects a schema, and returns the error.
 func (s *Session) incompatible(ctx context.Context, registry *client.Client, subject string,
 	v client.CompatibilityResult) error {
-	// Drop the previous schema and the compatibility settings, which registries append to the reasons.
+	// Drop the previous schema and the compatibility settings, which registries append to the list of incompatibilities.
 	reasons := slices.DeleteFunc(append([]string{}, v.Reasons...), func(reason string) bool {
 		return strings.HasPrefix(reason, "{oldSchema:") || strings.HasPrefix(reason, "{validateFields:") ||
 			strings.HasPrefix(reason, "{compatibility:")

@@ -121,7 +121,7 @@ func (s *Session) notice(format string, args ...any) {
 	fmt.Fprintln(s.Err, text.Printable(fmt.Sprintf(format, args...)))
 }
 
-// report prints, with --json, the names of the resources that were created or deleted.
+// report prints the names of the created or deleted resources as JSON. Without --json, it prints nothing.
 func (s *Session) report(what string, names []string) error {
 	if !s.asJSON {
 		return nil

@@ -18,8 +18,9 @@ type span struct{ start, at, end int64 }
 // offsetLister lists one offset for each partition of the topics.
 type offsetLister func(ctx context.Context, topics ...string) (kadm.ListedOffsets, error)
 
-// spans resolves a position in the given partitions of a topic, or in all of its partitions if the list is empty. It
-// fails if the offsets of any of these partitions are unavailable.
+// spans returns the span of each partition in only, or of all the topic's partitions if only is empty. The read
+// position of each span is the offset that at resolves to. It fails if the offsets of any of these partitions are
+// unavailable.
 func (s *Session) spans(ctx context.Context, topic string, only []int32, at offsets.Position,
 	listEnds offsetLister) (map[int32]*span, error) {
 	t, err := s.lookupTopic(ctx, topic)

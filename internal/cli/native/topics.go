@@ -129,8 +129,8 @@ func (s *Session) offsets(ctx context.Context, topics ...string) (starts, ends k
 	return starts, ends, err
 }
 
-// partitionOffsets returns a partition's start and end offset and their difference. All are unknown if the partition
-// is unavailable.
+// partitionOffsets returns a partition's start and end offset and their difference. All three are unknown (-1) if the
+// partition is unavailable.
 func partitionOffsets(starts, ends kadm.ListedOffsets, topic string, partition int32) (start, end, records int64) {
 	r, err := kafkaclient.OffsetRange(starts, ends, topic, partition)
 	if err != nil {

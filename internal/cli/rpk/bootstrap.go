@@ -20,11 +20,12 @@ import (
 // maxConfigFile is the maximum size of redpanda.yaml or .bootstrap.yaml.
 const maxConfigFile = 1 << 20
 
-// handledByScript lists the properties that the image's start script reads itself.
+// handledByScript lists the properties that the container image's start script reads itself.
 var handledByScript = []string{"enable_sasl"}
 
-// bootstrapCommand returns the command with which the image's start script translates Redpanda's cluster properties. It
-// prints one KAFKA_ variable per line. It prints a warning for each property that it can't translate, but doesn't fail.
+// bootstrapCommand returns the command that translates Redpanda's cluster properties to KAFKA_* environment variables,
+// one per line. The container image's start script calls it. A property that can't be translated causes a warning, not
+// an error.
 func (c *call) bootstrapCommand() *cobra.Command {
 	return &cobra.Command{Use: "bootstrap-variables DIRECTORY [PROPERTY=VALUE]...", Hidden: true,
 		Args: cobra.MinimumNArgs(1), Run: func(_ *cobra.Command, args []string) {
@@ -71,7 +72,7 @@ func (c *call) bootstrapProperties(directory string, options []string) map[strin
 	return properties
 }
 
-// readYAML returns the root of a file, or nil if it is missing, empty or invalid.
+// readYAML returns the root node of a YAML file, or nil if the file is missing, empty or invalid.
 func (c *call) readYAML(path string) *yaml.Node {
 	var document yaml.Node
 	content, err := kafkaclient.ReadText(path, maxConfigFile)

@@ -136,7 +136,7 @@ func (r *consumeRun) run(topics []string) (err error) {
 	return err
 }
 
-// check returns a poll's first error that isn't retriable, and prints the others.
+// check returns the first non-retriable error in a poll's results, and prints the retriable ones.
 func (r *consumeRun) check(fetches kgo.Fetches) error {
 	for _, e := range fetches.Errors() {
 		if kafkaErr, ok := errors.AsType[*kerr.Error](e.Err); ok && !kafkaErr.Retriable {
@@ -160,7 +160,8 @@ func (r *consumeRun) advance(at topicPartition, offset int64) {
 	}
 }
 
-// skipGaps advances partitions whose next offsets have no records. Failures are retried on the next call.
+// skipGaps advances each partition's position past offsets that have no record, such as those removed by compaction.
+// Failures are retried on the next call.
 func (r *consumeRun) skipGaps(topics []string) {
 	if len(r.left) == 0 {
 		return

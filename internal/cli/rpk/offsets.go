@@ -31,7 +31,7 @@ const (
 	never
 )
 
-// parseRange parses --offset: FROM or FROM:TO. After an @, both are times.
+// parseRange parses --offset: FROM or FROM:TO. If the value starts with @, FROM and TO are times instead of offsets.
 func parseRange(s string, now time.Time) (from, to bound, err error) {
 	half := `(start|oldest|end|newest|[+-]?\d+)?`
 	rest, times := strings.CutPrefix(s, "@")
@@ -58,7 +58,7 @@ func parseRange(s string, now time.Time) (from, to bound, err error) {
 			}
 			*b = bound{atTime, at.UnixMilli()}
 			if absolute {
-				now = at // a duration after a time is relative to that time
+				now = at // if TO is a duration, it counts from this time
 			}
 		default:
 			b.kind = map[byte]boundKind{'+': afterStart, '-': afterEnd}[word[0]]

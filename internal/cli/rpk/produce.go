@@ -56,7 +56,8 @@ func (p produceRun) options() ([]kgo.Opt, error) {
 	return opts, err
 }
 
-// template returns the initial value of each record.
+// template returns a record with the topic, partition, key and headers from the command line. Each input record starts
+// as a copy of it.
 func (p produceRun) template(topic string) (kgo.Record, error) {
 	r := kgo.Record{Topic: topic, Partition: p.partition}
 	if p.key != "" {
@@ -124,7 +125,7 @@ func (c *call) produce(topic string, p produceRun) error {
 	return fmt.Errorf("record read error: %w", unread)
 }
 
-// wholeLines adds the final newline that printf and some editors omit.
+// wholeLines is a reader that appends a newline if the input doesn't end with one.
 type wholeLines struct {
 	io.Reader
 	open bool // the last line is incomplete

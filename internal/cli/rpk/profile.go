@@ -34,8 +34,8 @@ var options = []option{
 	{name: "tls.insecure_skip_verify"},
 }
 
-// otherServices are the prefixes of rpk settings for services other than the Kafka API. These commands accept such
-// settings without an error.
+// otherServices are the prefixes of rpk settings for services other than the Kafka API. Unknown settings with these
+// prefixes are accepted and ignored.
 var otherServices = []string{"admin.", "registry.", "cloud.", "globals."}
 
 // profile has the connection flags.

@@ -1,5 +1,6 @@
-// Package rpk implements the commands of Redpanda's rpk that scripts and compose files use, with its flags, output and
-// exit codes. The topic and group commands and cluster info work with any Kafka. Call runs a command.
+// Package rpk implements the subset of Redpanda's rpk tool that scripts and Docker Compose files use, with the same
+// flags, output and exit codes. "rpk topic", "rpk group" and "rpk cluster info" work with any Kafka cluster. The entry
+// point is [Call].
 package rpk
 
 import (

@@ -1,5 +1,5 @@
-// Package balance plans the placement of existing partitions. It has no I/O, clock or randomness, and its plans depend
-// only on their arguments.
+// Package balance plans the placement of existing partitions. It does no I/O and uses no clock or randomness, so the
+// same input always gives the same plan.
 //
 // A plan changes each partition at most once. Rebalance and Evacuate never lower a partition's fault tolerance: the
 // partition keeps its replication factor, spans at least as many racks, and has no more replicas in one rack than
@@ -152,8 +152,8 @@ func (l *layout) inRack(p *plannedPartition, rack string) (count int) {
 	return count
 }
 
-// mayMove reports whether a replica of p can move without lowering the fault tolerance of p. That is the case for a
-// move within the same rack, or to a rack that has fewer replicas of p.
+// mayMove reports whether a replica of p can move without lowering the fault tolerance of p. The target must be in the
+// same rack as the source, or in a rack that has fewer replicas of p than the source's rack.
 func (l *layout) mayMove(p *plannedPartition, from int32, to *node) bool {
 	if slices.Contains(p.now, to.ID) {
 		return false
@@ -171,7 +171,7 @@ func (l *layout) moves() (moves []Move) {
 	return moves
 }
 
-// compareLoad orders brokers by their number of replicas, then by their bytes.
+// compareLoad orders brokers by their number of replicas, then by disk usage.
 func compareLoad(a, b *node) int {
 	return cmp.Or(cmp.Compare(len(a.hosted), len(b.hosted)), cmp.Compare(a.bytes, b.bytes), cmp.Compare(a.ID, b.ID))
 }

@@ -9,7 +9,8 @@ import (
 // NoTargetError reports a replica that cannot be moved off its broker without lowering its partition's fault tolerance.
 type NoTargetError struct {
 	Partition Partition
-	// LosesRack is true if target brokers exist, but moving the replica to any of them would reduce rack diversity.
+	// LosesRack is true if other brokers could host the replica, but each of those moves would concentrate the partition's
+	// replicas in fewer racks.
 	LosesRack bool
 }
 
@@ -23,8 +24,8 @@ func (e *NoTargetError) Error() string {
 		"broker first", p.Topic, p.Partition, len(p.Replicas))
 }
 
-// Evacuate returns the moves that remove all replicas from the leaving brokers, which need not be registered. It moves
-// no other replica. Any error is a *NoTargetError.
+// Evacuate returns the moves that remove all replicas from the brokers listed in leaving. Those brokers may already be
+// unregistered. No other replica is moved. Any error is a *NoTargetError.
 func Evacuate(brokers []Broker, partitions []Partition, leaving []int32) ([]Move, error) {
 	brokers = slices.Clone(brokers)
 	for i, b := range brokers {

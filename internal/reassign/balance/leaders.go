@@ -54,9 +54,10 @@ type handover struct {
 	to        int32
 }
 
-// leaderChain returns the shortest chain of handovers that moves one leadership from the given broker to a broker that
-// leads at least two fewer partitions. It returns nil if there is no such chain. The leader counts of the intermediate
-// brokers don't change. Among equally short chains, it picks the one that ends at the broker with the fewest leaders.
+// leaderChain returns the shortest chain of handovers from broker start to a broker that leads at least two fewer
+// partitions, or nil if there is none. Each broker in the chain hands the leadership of one partition to the next, so
+// only the first and the last broker's leader counts change. Of equally short chains, the one whose last broker leads
+// the fewest partitions is chosen.
 func (l *layout) leaderChain(start int32, count map[int32]int, led map[int32][]*plannedPartition) (chain []handover) {
 	via := map[int32]*plannedPartition{start: nil}
 	for level := []int32{start}; len(level) > 0; {

@@ -7,8 +7,8 @@ import (
 
 const (
 	// Two brokers count as balanced if their disk usage differs by less than byteTolerancePercent of the larger amount, or
-	// by less than minByteGap. The tolerance is needed because sizes change all the time, and a second rebalance should
-	// find nothing to do.
+	// by less than minByteGap. Partition sizes change all the time, so without this tolerance every repeated rebalance
+	// would move replicas.
 	byteTolerancePercent = 10
 	minByteGap           = 16 << 20
 	// maxCandidates limits how many of a broker's replicas are considered for one move. It keeps planning fast in clusters
@@ -27,8 +27,8 @@ const (
 func Rebalance(brokers []Broker, partitions []Partition) []Move {
 	l := newLayout(brokers, partitions)
 	l.spreadOverRacks()
-	// Each pass lowers the sum of the squared replica counts, or leaves it unchanged and lowers the sum of the squared
-	// sizes, so the loop terminates.
+	// The loop terminates because every move lowers the variance of the brokers' replica counts, or keeps that variance
+	// and lowers the variance of their disk usage.
 	for changed := true; changed; {
 		changed = l.balancePairs(compareLoad, l.moveForCount)
 		changed = l.balancePairs(fewerBytes, l.moveForBytes) || changed
@@ -37,7 +37,8 @@ func Rebalance(brokers []Broker, partitions []Partition) []Move {
 	return l.moves()
 }
 
-// spreadOverRacks moves replicas that share a rack to racks that have no replica of the partition.
+// spreadOverRacks finds partitions that have several replicas in one rack, and moves the extra replicas to racks that
+// have none.
 func (l *layout) spreadOverRacks() {
 	for _, p := range l.partitions {
 		for range p.now {
@@ -102,8 +103,8 @@ func (l *layout) movable(from, to *node) (found []*plannedPartition) {
 }
 
 // moveForCount moves a replica if one broker has at least two more replicas than the other. It prefers a replica whose
-// size also balances their disk usage. Among similar sizes, it prefers the topic that is most unevenly distributed
-// between the two.
+// move also evens out the brokers' disk usage. Among replicas of similar size, it prefers one of the topic that is most
+// unevenly distributed between the two brokers.
 func (l *layout) moveForCount(from, to *node) bool {
 	surplus := len(from.hosted) - len(to.hosted)
 	if surplus < 2 {
@@ -115,8 +116,8 @@ func (l *layout) moveForCount(from, to *node) bool {
 	}
 	ideal := max(from.bytes-to.bytes, 0) / int64(surplus)
 	similar := max(ideal/4, 1<<20)
-	// Prefer moves that copy no additional data (original is false): those that redirect a replica that the plan already
-	// moves, and those whose target had the replica before the plan.
+	// original reports whether moving p would add a copy to the plan. It would not if the plan already moves this replica,
+	// or if the target broker hosts the partition today. Moves that add no copy are preferred.
 	original := func(p *plannedPartition) bool {
 		return slices.Contains(p.Replicas, from.ID) && !slices.Contains(p.Replicas, to.ID)
 	}
@@ -136,8 +137,8 @@ func (l *layout) moveForBytes(from, to *node) bool {
 	if gap < max(from.bytes/100*byteTolerancePercent, minByteGap) {
 		return false
 	}
-	// The best candidates to move are the largest replicas that fit into the gap, and the best to swap back are the
-	// smallest, so both lists are sorted by size.
+	// Sort both brokers' replicas by size. The search below takes small replicas from the emptier broker, and pairs each
+	// with the replica on the fuller broker that best evens out their disk usage.
 	bySize := func(a, b *node) []*plannedPartition {
 		list := slices.DeleteFunc(slices.Clone(a.hosted), func(p *plannedPartition) bool { return !l.mayMove(p, a.ID, b) })
 		slices.SortStableFunc(list, func(p, q *plannedPartition) int { return cmp.Compare(p.Bytes, q.Bytes) })
@@ -159,8 +160,8 @@ func (l *layout) moveForBytes(from, to *node) bool {
 			return cmp.Compare(p.Bytes, n)
 		})
 		for _, large := range out[max(at-1, 0):min(at+1, len(out))] {
-			// The gain is the reduction of the gap, minus half of the bytes that must be copied. The penalty avoids large copies
-			// for a small improvement.
+			// The gain is how much the difference in disk usage shrinks, minus half of the bytes that must be copied.
+			// Subtracting those bytes avoids large copies for a small improvement.
 			gain := gap - abs(gap-2*(large.Bytes-smallBytes)) - (large.Bytes+smallBytes)/2
 			if gain > bestGain {
 				bestOut, bestBack, bestGain = large, small, gain
