@@ -90,7 +90,7 @@ func (s *Session) resetOffsetsCommand() *cobra.Command {
 }
 
 // positionUsage describes the values of --from and --to.
-const positionUsage = "start, end, an offset, -N (the last N offsets of each partition), a date or time, or a " +
+const positionUsage = "start, end, an offset, -N (N offsets before the end of each partition), a date or time, or a " +
 	"duration before now, such as 10m or 7d."
 
 // groupTypes lists the group types whose offsets this command can show.

@@ -21,8 +21,8 @@ import (
 const registryVariable = "KBROKER_REGISTRY_URL"
 
 func (a *connectionFlags) addRegistryFlag(f *pflag.FlagSet) {
-	f.StringVar(&a.registryURL, "registry-url", "", "Schema registry `URL`: http[s]://[USER:PASSWORD@]HOST:PORT[/PATH] "+
-		"(default: $"+registryVariable+", or the registry of the local broker).")
+	f.StringVar(&a.registryURL, "registry-url", "", "Schema registry `URL`: http[s]://[USER:PASSWORD@]HOST:PORT[/PATH]. "+
+		"The default is $"+registryVariable+", or the registry of the local broker.")
 }
 
 // registry returns a registry client, which must be closed. Without a URL, it uses the local broker's registry. If the

@@ -35,7 +35,7 @@ func (s *Session) schemaCommand() *cobra.Command {
 		RunE: s.withRegistry(func(ctx context.Context, registry *client.Client, args []string) error {
 			return s.showSchema(ctx, registry, args, version, id)
 		})}
-	show.Flags().IntVar(&version, "version", 0, "Print version `N` of the subject (default: the latest).")
+	show.Flags().IntVar(&version, "version", 0, "Print version `N` of the subject. The default is the latest version.")
 	show.Flags().IntVar(&id, "id", 0, "Print the schema with this `ID`.")
 	var file schemaFile
 	add := &cobra.Command{Use: "add SUBJECT FILE", Short: "Register a schema as a subject's next version",
@@ -54,7 +54,7 @@ func (s *Session) schemaCommand() *cobra.Command {
 		})}
 	for _, c := range []*cobra.Command{add, check} {
 		c.Flags().StringVar(&file.kind, "type", "",
-			"Schema `TYPE`: avro, protobuf or json (default: detected from the file's name and content).")
+			"Schema `TYPE`: avro, protobuf or json. By default, it is detected from the file's name and content.")
 		c.Flags().StringArrayVar(&file.references, "reference", nil,
 			"A schema reference, as `NAME=SUBJECT[:VERSION]`. Repeatable.")
 	}
