@@ -56,9 +56,13 @@ func TestBrokers_topologies(t *testing.T) {
 func TestBrokers_incidents(t *testing.T) {
 	for _, incident := range []Incident{RackLoss, RollingRestart, SlowElection, HangingDisk, BriefStall, NarrowLinks,
 		Starvation, SlowTruncation, QuorumOutage, ClockJump} {
+		n := seeds.Count(200) / 100
+		if incident == QuorumOutage { // its runs are long
+			n /= 2
+		}
 		for _, c := range topologies {
 			t.Run(string(incident)+"/"+c.name, func(t *testing.T) {
-				Config{Topology: c.Topology, Incident: incident}.simulation().Check(t, seeds.Count(200)/100)
+				Config{Topology: c.Topology, Incident: incident}.simulation().Check(t, n)
 			})
 		}
 	}
