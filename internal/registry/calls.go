@@ -11,9 +11,9 @@ import (
 	"github.com/kbroker/kbroker/internal/registry/catalog"
 )
 
-// callKind is the first byte of the registry's inter-broker requests and responses. The rest is JSON. Smaller values
-// are taken: those below 64 by requests to the controller, and those from 64 to 127 by cluster bootstrap messages. A
-// broker whose version has no schema registry responds with a JSON error.
+// callKind is the first byte of the registry's inter-broker requests and responses. The remaining bytes are JSON.
+// Requests to the controller use the values below 64, and cluster bootstrap messages use 64 to 127. A broker whose
+// version has no schema registry responds with a JSON error.
 const callKind = 128
 
 // readTimeout is the timeout of one read from the leader. A read that times out is retried with the current leader.
@@ -80,8 +80,8 @@ func (r *Registry) HandleCall(ctx context.Context, request []byte) []byte {
 	return encoded
 }
 
-// call sends a request to the topic's leader. For a change, it stops waiting once that broker has been fenced and a new
-// leader is elected.
+// call sends a request to the topic's leader. For a change, it stops waiting for the response once that broker has been
+// fenced and has lost the leadership.
 func (b Broker) call(ctx context.Context, t *metadata.TopicInfo, c call) (a response, err error) {
 	leader := t.Partitions[0].Leader
 	if leader < 0 || b.Call == nil {

@@ -26,12 +26,12 @@ func (h *IDHistory) add(c *catalog.Catalog) {
 	h.archive = h.archive.With(c)
 }
 
-// KeepIDs calls the replace callback, which resets the brokers of these registries or restores a snapshot. Subjects and
-// settings are discarded with the topic, but schema IDs are preserved, because clients cache them: an old ID still
-// resolves, is reused for the same schema, and is never assigned to a different one. IDs in a restored snapshot take
-// precedence.
+// KeepIDs records the current schema IDs and then calls replace, which must reset the brokers of the given registries
+// or restore a snapshot. Subjects and settings are discarded with the schemas topic, but schema IDs are preserved,
+// because clients cache them: an old ID still resolves, is reused for the same schema, and is never assigned to a
+// different one. IDs in a restored snapshot take precedence.
 //
-// If the topic's leader is down, the IDs that the running brokers have read are kept.
+// If the topic's leader is down, only the IDs that the running brokers have already read are kept.
 func KeepIDs(ctx context.Context, all []*Registry, replace func() error) error {
 	for _, r := range all {
 		r.keepsInProgress.Add(1)

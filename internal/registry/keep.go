@@ -24,8 +24,9 @@ func (r *Registry) mustWait(ctx context.Context, b Broker) bool {
 	return (b.Resetting || r.keepsInProgress.Load() > 0) && ctx.Value(clientKey{}) != nil
 }
 
-// Keep calls reset, which wipes the brokers of these registries, and then writes the topic's records back. Clients
-// cache schema IDs, so clients that keep running across a reset need the registry's contents to survive it.
+// Keep reads the records of the schemas topic, calls reset, which must wipe the brokers of the given registries, and
+// then writes the records back. Clients cache schema IDs, so clients that keep running across a reset need the
+// registry's contents to survive it.
 func Keep(ctx context.Context, all []*Registry, reset func() error) (err error) {
 	if len(all) == 0 {
 		return reset()
@@ -69,8 +70,8 @@ func (r *Registry) committedRecords(ctx context.Context, b Broker) (all []catalo
 			h, err := firstHeader(rest)
 			if err == nil {
 				err = eachRecord(&h, rest[:h.Size()], at.Next, func(_ int64, record catalog.Record) {
-					record, counts := record.Relocatable()
-					if !counts {
+					record, valid := record.Relocatable()
+					if !valid {
 						return
 					}
 					record.Key, record.Value = bytes.Clone(record.Key), bytes.Clone(record.Value)

@@ -24,7 +24,7 @@ const (
 	maxWarnings = 10
 )
 
-// position is a reader's position in the topic. The zero value is the position before any topic has been read.
+// position is a reader's position in the topic. The zero value means that the reader has not read anything yet.
 type position struct {
 	Topic metadata.TopicID `json:"topic"`
 	// Start is the log start offset at the time when the reader started.
@@ -65,7 +65,7 @@ func (r *Registry) catchUp(ctx context.Context, b Broker) error {
 		return err
 	}
 	defer r.readLock.unlock()
-	// Another read, which started after this call did, has already finished. The catalog is therefore up to date.
+	// If another read started after this call and has already finished, the catalog is up to date.
 	if r.readDone > startedBefore && r.known.isOf(b.Node) {
 		return nil
 	}
@@ -121,9 +121,9 @@ func (r *Registry) restartScan(b Broker, at position) *scan {
 	return g
 }
 
-// apply applies a chunk's records to a scan. It returns false if offsets are missing, which means that compaction has
-// overtaken the scan and may have removed a tombstone that the scan needs. Gaps are accepted during the initial load,
-// which is brief.
+// apply applies a chunk's records to a scan. It returns false if there is a gap in the offsets: compaction has then
+// removed records that the scan has not read, possibly including a tombstone that it needs. Gaps are accepted while a
+// new scan is still loading, because that takes only a short time.
 func (r *Registry) apply(g *scan, p chunk) (whole bool, err error) {
 	if len(p.Batches) == 0 && g.at.Next >= p.End {
 		return true, nil
@@ -168,8 +168,8 @@ func firstHeader(batches []byte) (batch.Header, error) {
 	return h, nil
 }
 
-// eachRecord calls fn for a batch's records, starting at an offset. Like other registries, it includes the records of
-// aborted transactions.
+// eachRecord calls fn for each record of a batch whose offset is at least from. Like other registries, it includes the
+// records of aborted transactions.
 func eachRecord(h *batch.Header, b []byte, from int64, fn func(offset int64, r catalog.Record)) error {
 	if h.IsControl() {
 		return nil
@@ -177,7 +177,7 @@ func eachRecord(h *batch.Header, b []byte, from int64, fn func(offset int64, r c
 	return batch.EachRecord(b, maxDecompressedBytes, func(_ int, r batch.Record) error {
 		if offset := h.BaseOffset + int64(r.OffsetDelta); offset >= from && r.Key != nil {
 			fn(offset, catalog.Record{Key: r.Key, Value: r.Value, Millis: h.Timestamp(r), Offset: offset,
-				OurForm: len(r.Headers) > 0 && r.Headers[0].Key == ourFormHeader})
+				OurForm: len(r.Headers) > 0 && r.Headers[0].Key == canonicalFormHeader})
 		}
 		return nil
 	})
@@ -218,7 +218,7 @@ func (b Broker) readAsLeader(from position) (chunk, error) {
 	}
 	batches, err := metadata.AppendRecords(nil, found.Records)
 	if err != nil {
-		return chunk{}, fmt.Errorf("reading the log: %w", err)
+		return chunk{}, fmt.Errorf("reading the log of the schemas topic: %w", err)
 	}
 	return chunk{From: from, Batches: batches, End: found.HighWatermark}, nil
 }

@@ -1,4 +1,5 @@
-// Package registry is a broker's schema registry. It performs the I/O for a catalog.Catalog.
+// Package registry is a broker's schema registry. It reads and writes the topic _schemas, and keeps an in-memory
+// catalog.Catalog up to date with that topic. Its subpackages are:
 //
 //	catalog   the state machine: applies the records of _schemas, and computes the records for a change
 //	rest      the HTTP routes
@@ -10,21 +11,22 @@
 //
 // # Reading
 //
-// A Registry has no goroutine and does nothing until it is queried. Each query first reads the newly committed records
-// of _schemas from the partition's leader. Every broker therefore sees everything that was acknowledged earlier, by any
-// broker or by another writer of the topic. Only lookups by ID or GUID fall back to the cached catalog when the leader
-// is unreachable, because their results never change.
+// A Registry has no background goroutine and does nothing until it is queried. Each query first reads the newly
+// committed records of _schemas from the partition's leader. Every broker therefore sees everything that was
+// acknowledged earlier, whether a broker or another program wrote it. Only lookups by ID or GUID fall back to the
+// cached catalog when the leader is unreachable, because their results never change.
 //
 // # Writing
 //
 // Only the partition's leader writes; other brokers forward changes to it (calls.go). The leader applies one change at
-// a time: it waits until its whole log is committed, computes the change from that state, appends in the same leader
-// epoch, and responds once the records are committed. The next leader has every committed record, so no ID or version
-// is assigned twice. The first change that needs a record creates the topic.
+// a time. It waits until its whole log is committed, computes the new records from the resulting catalog, appends them
+// if its leader epoch is unchanged, and responds once they are committed. The next leader has every committed record,
+// so no ID or version is assigned twice. The topic is created when the first record has to be written.
 //
 // # Locks
 //
-// The holder of readLock updates the cached catalog, with mu held. writeLock is acquired before readLock.
+// Only the goroutine that holds readLock updates the cached catalog, and it also holds mu while it does so. writeLock
+// is acquired before readLock.
 package registry
 
 import (
@@ -57,14 +59,14 @@ type Broker struct {
 	Node *cluster.Node
 	// Call sends a request to another broker's Registry.HandleCall. It is nil on a standalone broker.
 	Call func(ctx context.Context, to int32, request []byte) ([]byte, error)
-	// Static are the settings that the broker was started with.
+	// Static holds the settings that the broker was started with.
 	Static *config.Static
 	// Topic is where schemas are stored. Only partition 0 is used.
 	Topic string
 	// Resetting is set while Node is being replaced or its initial data is being written.
 	Resetting bool
-	// BeforeChange, if not nil, is called before a change other than a replay is written. It can reject the change, or
-	// return the lowest ID that a new schema may get.
+	// BeforeChange, if not nil, is called before a change is written, except for a catalog.Replay. It can reject the
+	// change, or return the lowest ID that a new schema may get.
 	BeforeChange func(ctx context.Context, subject string) (minID int32, err error)
 }
 
@@ -82,8 +84,9 @@ type Config struct {
 // Registry serves queries about schemas and applies changes. It is safe for concurrent use.
 type Registry struct {
 	cfg Config
-	// readLock and writeLock are described in the package comment. forwardLock ensures that changes are forwarded to the
-	// leader one at a time, so that they never starve this broker's requests to the controller.
+	// readLock lets one goroutine at a time read the topic, and writeLock lets the leader apply one change at a time.
+	// forwardLock ensures that changes are forwarded to the leader one at a time, so that they never starve this broker's
+	// requests to the controller.
 	readLock, writeLock, forwardLock ctxLock
 	// readsStarted counts the calls that started to read the topic. readDone is the sequence number of the last such call
 	// that reached the end of the topic.
@@ -91,7 +94,7 @@ type Registry struct {
 	readDone     uint64
 	// loading is the scan in progress, or nil. Once it reaches the end of the topic, it becomes Registry.known.
 	loading *scan
-	// keepsInProgress counts the calls of Keep in progress.
+	// keepsInProgress counts the calls of Keep and KeepIDs in progress.
 	keepsInProgress atomic.Int32
 
 	mu    sync.RWMutex
@@ -198,7 +201,7 @@ func (r *Registry) timeoutError(reason error) error {
 }
 
 // Counts returns the size of the registry. ok is false unless this broker leads the topic, so that only one broker of a
-// cluster reports it.
+// cluster reports these counts.
 func (r *Registry) Counts(ctx context.Context) (counts catalog.Counts, ok bool) {
 	b := r.cfg.Broker()
 	if b.Node == nil || !b.leads(b.Node.Image().Topic(b.Topic)) || r.retry(ctx, cachedQueryTimeout, r.catchUp) != nil {

@@ -17,9 +17,9 @@ const (
 	// replicas is the replication factor of the schemas topic, if there are enough brokers.
 	replicas      = 3
 	topicResource = int8(kmsg.ConfigResourceTypeTopic)
-	// ourFormHeader is the record header that marks a schema as being in kbroker's canonical form
+	// canonicalFormHeader is the record header that marks a schema as being in kbroker's canonical form
 	// (catalog.Record.OurForm). If the canonical form ever changes, the header's name must change too.
-	ourFormHeader = "kbroker.form.2"
+	canonicalFormHeader = "kbroker.form.2"
 )
 
 var errNoLeader = errors.New("the schemas topic has no leader")
@@ -39,8 +39,8 @@ func (b Broker) leads(t *metadata.TopicInfo) bool {
 	return t != nil && t.Partitions[0].Leader == b.Node.NodeID()
 }
 
-// writableTopic returns the topic, after creating it or making it compacted if needed. The schemas may have been copied
-// into a topic with default configs, where retention would delete them.
+// writableTopic returns the topic, after creating it or making it compacted if needed. An existing topic may not be
+// compacted if a user copied schemas into a topic with default configs. Retention would then delete the schemas.
 func (r *Registry) writableTopic(ctx context.Context, b Broker) (*metadata.TopicInfo, error) {
 	img, policy := b.Node.Image(), "compact"
 	if img.Topic(b.Topic) == nil {
@@ -60,7 +60,7 @@ func (r *Registry) writableTopic(ctx context.Context, b Broker) (*metadata.Topic
 	}
 	t := img.Topic(b.Topic)
 	if t == nil {
-		return nil, errors.New("the schemas topic was deleted")
+		return nil, errors.New("the schemas topic was deleted while the request was in progress")
 	}
 	was := img.Layers(b.Static, b.Node.NodeID(), b.Topic).Effective(config.Topic, "cleanup.policy")
 	if was == policy {
@@ -73,9 +73,9 @@ func (r *Registry) writableTopic(ctx context.Context, b Broker) (*metadata.Topic
 		return nil, err
 	}
 	if rejection := result.([]*metadata.APIError)[0]; rejection != nil {
-		return nil, fmt.Errorf("failed to set cleanup.policy=compact: %w", rejection)
+		return nil, fmt.Errorf("failed to set cleanup.policy=compact on the schemas topic: %w", rejection)
 	}
-	r.cfg.Logger.Warn("changed the cleanup policy of the schemas topic to compact", "topic", b.Topic,
-		"was", was)
+	r.cfg.Logger.Warn("changed the cleanup policy of the schemas topic to compact so that retention cannot "+
+		"delete schemas", "topic", b.Topic, "was", was)
 	return t, nil
 }

@@ -22,10 +22,10 @@ const (
 	// validationTimeout is how long a produce request waits for the registry if a record has a schema ID that this broker
 	// doesn't know yet.
 	validationTimeout = 3 * time.Second
-	// validationBackoff is how long such requests fail immediately after a lookup has timed out.
+	// validationBackoff is the period after a timed-out lookup during which such produce requests fail without waiting.
 	validationBackoff = time.Second
-	// validationRefresh is how often the topic is read even if all schema IDs are known. It bounds how long a broker keeps
-	// accepting an ID that was permanently deleted through another broker.
+	// validationRefresh is how often the schemas topic is read even if all schema IDs are known. It bounds how long a
+	// broker keeps accepting an ID that was permanently deleted through another broker.
 	validationRefresh = 5 * time.Second
 	// maxRecordErrors is the maximum number of invalid records reported per batch. Validation stops at this limit.
 	maxRecordErrors = 1000
@@ -86,15 +86,16 @@ func reject(reason, format string, args ...any) error {
 
 var errTooManyErrors = errors.New("too many invalid records")
 
-// Validate implements ingest.SchemaValidator. IDs that this broker knows are accepted without I/O. Before it rejects
-// an ID, it reads the topic to its end, so a schema can be used as soon as any broker has acknowledged it.
+// Validate implements ingest.SchemaValidator. IDs that this broker knows are accepted without I/O. Before rejecting an
+// ID, Validate reads the schemas topic to its end, so a schema can be used as soon as any broker has acknowledged its
+// registration.
 func (r *Registry) Validate(ctx context.Context, topic string, rules ingest.SchemaRules, b batch.Batch) error {
 	v := validator{registry: r, ctx: ctx, topic: topic}
 	key, value := partValidator{part: serde.Key, rule: rules.Key}, partValidator{part: serde.Value, rule: rules.Value}
 	if (!rules.Key.ID || v.acceptsAll(&key, b)) && (!rules.Value.ID || v.acceptsAll(&value, b)) {
 		return nil
 	}
-	if !batch.ValidCRC(b.Bytes()) { // corruption is retriable, so it must not be reported as an invalid record
+	if !batch.ValidCRC(b.Bytes()) { // producers retry after CORRUPT_MESSAGE, but not after INVALID_RECORD
 		return batch.ErrCorrupt
 	}
 	var failures []storage.RecordError
@@ -133,7 +134,7 @@ type validator struct {
 	registry *Registry
 	ctx      context.Context
 	topic    string
-	// fresh is set once the registry's topic has been read to its end for this batch.
+	// fresh is set once the schemas topic has been read to its end for this batch.
 	fresh bool
 }
 
@@ -224,7 +225,7 @@ func (v *validator) check(p *partValidator, data []byte, headers batch.Headers) 
 
 // resolve looks up the schema that p.ref identifies, and sets p.schema if the topic's validation rule needs it. With
 // the topic name strategy, it also checks that the schema is registered under the topic's subject. The other strategies
-// derive the subject from the record name, so resolve can't check it.
+// derive the subject from the record name, so checkRecordName checks the subject later.
 func (v *validator) resolve(p *partValidator) error {
 	p.schema, p.subject = nil, ""
 	if p.rule.Strategy == ingest.TopicName {

@@ -68,8 +68,8 @@ func (r *Registry) decide(change catalog.Change, earlier plan) (p plan, err erro
 	return p, err
 }
 
-// Change applies a change and returns once it is committed. Registering an existing schema changes nothing, and needs
-// neither permission nor the leader's write lock. The error is a *catalog.Error.
+// Change applies a change and returns once it is committed. Registering an existing schema changes nothing, so it
+// requires no permission and is not forwarded to the leader. The error is a *catalog.Error.
 func (r *Registry) Change(ctx context.Context, change catalog.Change,
 	permissions Permissions) (o catalog.Outcome, err error) {
 	schemas := r.cfg.Broker().Topic
@@ -190,7 +190,7 @@ func (r *Registry) write(ctx context.Context, broker Broker, p *replica.Partitio
 	}
 	err = awaitCommitted(ctx, p, info.LastOffset, epoch)
 	if err == nil && next.Outcome.Version != nil && info.LastOffset != next.at.Next+int64(len(next.Records))-1 {
-		err = errConcurrentWriter // the other writer may have taken the ID; the next attempt detects that
+		err = errConcurrentWriter // the other writer may have used the same ID; a retry detects that
 	}
 	if err != nil {
 		return fmt.Errorf("%w: %w", errUncertain, err)
@@ -205,7 +205,7 @@ func batchesOf(records []catalog.Record, maxBytes int, nowMillis int64) (batches
 	for i, r := range records {
 		left[i] = ingest.Record{TimestampMillis: nowMillis, Key: r.Key, Value: r.Value}
 		if r.OurForm {
-			left[i].Headers = []batch.RecordHeader{{Key: ourFormHeader, Value: []byte{}}}
+			left[i].Headers = []batch.RecordHeader{{Key: canonicalFormHeader, Value: []byte{}}}
 		}
 	}
 	for len(left) > 0 {
@@ -214,7 +214,7 @@ func batchesOf(records []catalog.Record, maxBytes int, nowMillis int64) (batches
 			return nil, err
 		}
 		if b.Size() > maxBytes {
-			return nil, catalog.Errorf(catalog.TooLarge, "The schema is too large: its record has %d bytes, and "+
+			return nil, catalog.Errorf(catalog.TooLarge, "The schema is too large: its record has %d bytes, but "+
 				"max.message.bytes of the schemas topic is %d", b.Size(), maxBytes)
 		}
 		batches, left = append(batches, b), left[n:]

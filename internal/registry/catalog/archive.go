@@ -12,8 +12,8 @@ import (
 
 const (
 	// archiveSubject is the prefix of the synthetic subjects under which archived schemas are served, so that references
-	// to them still resolve. The original subject can't be used, because it may no longer exist or may now have a
-	// different schema under that version.
+	// to them still resolve. The original subject can't be used, because it may no longer exist, or the referenced version
+	// number may now belong to a different schema.
 	archiveSubject = "__archived_schema_"
 	// maxArchiveBytes limits the total size of the text of the schemas in an Archive. Beyond this limit, IDs are still
 	// reserved, but their schemas are not kept.
@@ -24,7 +24,7 @@ const (
 // catalog with an Archive keeps serving these IDs, reuses each ID if its schema is registered again, and never assigns
 // it to a different schema. An Archive is immutable, and a nil Archive is empty.
 type Archive struct {
-	all       []*archived // a schema's index here is part of its archive subject's name
+	all       []*archived // a schema's index here is part of its subject name (see archiveSubject)
 	ids       map[contextID]*archived
 	highestID map[string]int32 // the highest ID of each context
 	bytes     int
@@ -47,7 +47,7 @@ type archived struct {
 // UseArchive makes a new catalog serve and reserve the IDs in an Archive. It must be called before Apply.
 func (c *Catalog) UseArchive(a *Archive) { c.archive = a }
 
-// With returns a new Archive that also contains the IDs of c. If both have an ID, c takes precedence.
+// With returns a new Archive that also contains the IDs of c. If a and c have the same ID, the schema in c is kept.
 func (a *Archive) With(c *Catalog) *Archive {
 	next := &Archive{ids: map[contextID]*archived{}, highestID: map[string]int32{}}
 	if a != nil {
@@ -120,7 +120,8 @@ func (s *archived) forClients() Version {
 	return v
 }
 
-// archivedByID returns the archived schema with an ID, unless c itself has already used that ID.
+// archivedByID returns the archived schema with the given ID. It returns nil if there is none, or if c itself has
+// already used that ID.
 func (c *Catalog) archivedByID(context string, id int32) *archived {
 	if x := c.contexts[context]; c.archive == nil || x != nil && (x.ids[id] != nil || x.purged[id]) {
 		return nil

@@ -31,7 +31,7 @@ type Catalog struct {
 	archive     *Archive
 }
 
-// context is a namespace of subjects and IDs.
+// context is a schema context: a namespace of subjects and IDs.
 type context struct {
 	name      string
 	declared  bool // set if the context has a CONTEXT record
@@ -54,8 +54,8 @@ type entry struct {
 	uses []*version
 	// canonical is set if the text was produced by this kbroker version, and is therefore known to be in canonical form.
 	canonical bool
-	// forms holds the digests by which the schema is compared with others. It is nil until the first comparison, and is
-	// guarded by parsedSchemas.mu.
+	// forms holds the digests that are used to find out whether another schema is equal to this one. It is nil until the
+	// first comparison, and is guarded by parsedSchemas.mu.
 	forms *forms
 }
 
@@ -71,8 +71,8 @@ type version struct {
 	deleted bool
 	size    int32 // the size of the version's record, in bytes
 	millis  int64
-	// unknownFields preserves the fields that kbroker doesn't know. If the version's record has any, it holds the record's
-	// value without the schema text. Otherwise it is nil.
+	// unknownFields preserves the fields that kbroker doesn't know. If the version's record has such fields, unknownFields
+	// holds the record's value without the schema text. Otherwise it is nil.
 	unknownFields []byte
 }
 
@@ -84,7 +84,7 @@ func New(defaultLevel Level) *Catalog {
 		byGUID: map[GUID][]*entry{}, keyEncodings: keyEncodings{}, defaultLevel: cmp.Or(defaultLevel, Backward)}
 }
 
-// Successor returns an empty catalog for rereading the same topic. It never assigns an ID that c has seen.
+// Successor returns an empty catalog for rereading the same topic. The new catalog never assigns an ID that c has seen.
 func (c *Catalog) Successor() *Catalog {
 	next := New(c.defaultLevel)
 	for name, x := range c.contexts {
@@ -93,7 +93,7 @@ func (c *Catalog) Successor() *Catalog {
 	return next
 }
 
-// context returns a context, creating it if needed.
+// context returns the schema context with the given name, creating it if needed.
 func (c *Catalog) context(name string) *context {
 	x := c.contexts[name]
 	if x == nil {
@@ -108,7 +108,7 @@ func (c *Catalog) context(name string) *context {
 func (c *Catalog) Apply(r Record) error {
 	k, ours, err := decodeKey(r.Key)
 	if err != nil {
-		return fmt.Errorf("invalid key: %w", err)
+		return fmt.Errorf("cannot parse the record's key: %w", err)
 	}
 	if !ours {
 		if err := r.checkSequence(); err != nil {
@@ -151,16 +151,16 @@ func (c *Catalog) applySchema(k key, ours bool, r Record) error {
 	}
 	value, unknownFields, err := decodeSchema(r.Value)
 	if err != nil {
-		return fmt.Errorf("invalid value: %w", err)
+		return fmt.Errorf("cannot parse the record's value: %w", err)
 	}
 	x := c.context(contextOf(k.Subject))
 	x.highestID = max(x.highestID, value.ID)
 	e := x.ids[value.ID]
 	switch {
 	case k.Subject == "" || k.Version < 1 || value.ID < 0 || value.Text == "":
-		return errors.New("the subject, version, ID or schema is missing")
+		return errors.New("the SCHEMA record is missing its subject, version, ID or schema text")
 	case e != nil && e.Text != value.Text:
-		return fmt.Errorf("ID %d already belongs to another schema", value.ID)
+		return fmt.Errorf("schema ID %d already belongs to another schema", value.ID)
 	}
 	if !ours || c.keyEncodings[k] != nil {
 		c.keyEncodings.observe(k, r, old != nil)
@@ -260,7 +260,7 @@ func (c *Catalog) applyDeleteSubject(name string, r Record) error {
 	}
 	value := deleteSubjectValue{Version: math.MaxInt32} // if the record has no version, all versions are deleted
 	if err := json.Unmarshal(r.Value, &value); err != nil {
-		return fmt.Errorf("invalid value: %w", err)
+		return fmt.Errorf("cannot parse the record's value: %w", err)
 	}
 	if value.HighestID > 0 {
 		x := c.context(contextOf(name))
@@ -272,7 +272,7 @@ func (c *Catalog) applyDeleteSubject(name string, r Record) error {
 	return nil
 }
 
-// versionsIn returns the versions of a subject, or of all subjects of a context; "" means the default context.
+// versionsIn returns all versions in scope, which names a subject or a context; "" means the default context.
 func (c *Catalog) versionsIn(scope string) (found []*version) {
 	if _, name := Split(scope); name != "" {
 		return slices.Clone(c.subjects[scope].all())
@@ -283,7 +283,7 @@ func (c *Catalog) versionsIn(scope string) (found []*version) {
 	return found
 }
 
-// subjectsWith returns the subjects that have a prefix, sorted by name.
+// subjectsWith returns the subjects whose names start with prefix, sorted by name.
 func (c *Catalog) subjectsWith(prefix string) (found []*subject) {
 	for name, s := range c.subjects {
 		if hasPrefix(name, prefix) {

@@ -2,7 +2,8 @@ package catalog
 
 import "encoding/json"
 
-// Limits on what clients may add. Records that other writers put into the topic are always applied.
+// Limits on what clients may add through the REST API. Records that other programs write directly to the schemas topic
+// are applied even beyond these limits.
 const (
 	// maxItems limits the total number of schema versions, configs and modes.
 	maxItems = 2_000_000
@@ -23,7 +24,8 @@ const (
 	SetMode        Kind = "setMode"
 	DeleteMode     Kind = "deleteMode"
 	DeleteContext  Kind = "deleteContext"
-	// Replay rewrites the records that the schemas topic held before a broker reset, even in READONLY mode.
+	// Replay writes back the records that the schemas topic held before a broker reset. It is allowed even in READONLY
+	// mode.
 	Replay Kind = "replay"
 )
 
@@ -100,7 +102,8 @@ func (c *Catalog) Decide(change Change) (Decision, error) {
 	case DeleteContext:
 		return c.deleteContext(contextOf(name))
 	}
-	return Decision{}, Errorf(ForwardingFailed, "This broker does not support the operation %q", change.Kind)
+	return Decision{}, Errorf(ForwardingFailed, "This broker does not support the operation %q. Check that all brokers "+
+		"run the same kbroker version", change.Kind)
 }
 
 func (c *Catalog) checkCapacity() error {

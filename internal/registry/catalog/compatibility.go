@@ -7,8 +7,8 @@ import (
 	"github.com/kbroker/kbroker/internal/registry/schema"
 )
 
-// ByLevel is a special version number that selects all versions against which the subject's compatibility level
-// requires a check.
+// ByLevel is a special version number that leaves the choice of versions to the subject's compatibility level: all
+// versions for a transitive level, and otherwise the latest one.
 const ByLevel = 0
 
 // Incompatibilities returns the reasons why a schema is incompatible with a version of a subject, if any. number may be
@@ -59,7 +59,8 @@ func (c *Catalog) predecessors(n *candidate) (found []*version) {
 	return found
 }
 
-// incompatibilities finds the first earlier version with which the candidate is incompatible, and returns the reasons.
+// incompatibilities checks the candidate against each version in earlier, and returns the reasons for the first one
+// that is incompatible.
 func (c *Catalog) incompatibilities(n *candidate, earlier []*version) (reasons []string) {
 	level, policy := n.settings.Level, schema.Strict
 	if level == None {

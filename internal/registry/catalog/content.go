@@ -58,7 +58,7 @@ type Version struct {
 	Millis  int64    `json:"ts,omitempty"`
 	Deleted bool     `json:"deleted"`
 	Aliases []string `json:"aliases,omitempty"`
-	// archived is nil unless the version is from before a reset.
+	// archived is nil unless the version is served from the Archive.
 	archived *archived
 }
 
@@ -83,7 +83,7 @@ func (g *GUID) UnmarshalText(text []byte) error {
 	return nil
 }
 
-// guid computes the GUID as clients do: the MD5 of the concatenated parts.
+// guid computes the GUID as clients do: the MD5 of the schema's text, references, metadata and rules.
 func (c *Content) guid() GUID {
 	h := md5.New()
 	writeAll(h, c.Text)

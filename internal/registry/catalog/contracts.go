@@ -10,7 +10,7 @@ import (
 // versionProperty is the metadata property that may hold a version's number.
 const versionProperty = "confluent:version"
 
-// Metadata describes a schema. The registry only stores it.
+// Metadata holds the tags and properties that a client attaches to a schema, as part of a data contract.
 type Metadata struct {
 	// Tags maps field paths to their tags.
 	Tags       map[string][]string `json:"tags,omitempty"`
@@ -35,7 +35,7 @@ func (p *Properties) UnmarshalJSON(b []byte) error {
 		case 'n':
 			continue
 		case '{', '[':
-			return errors.New("the value of a property must be a string")
+			return errors.New("a metadata property or rule parameter must be a string, not an object or array")
 		case '"':
 			if err := json.Unmarshal(value, &text); err != nil {
 				return err
@@ -88,7 +88,8 @@ func sortedSet(names []string) []string {
 	return slices.Compact(set)
 }
 
-// RuleSet holds the data contract rules that clients apply to records. The registry only stores them.
+// RuleSet holds the data contract rules that clients apply to records. The registry stores the rules but does not
+// execute them.
 type RuleSet struct {
 	Migration []Rule `json:"migrationRules,omitempty"`
 	Domain    []Rule `json:"domainRules,omitempty"`
@@ -96,7 +97,7 @@ type RuleSet struct {
 	EnableAt  string `json:"enableAt,omitempty"`
 }
 
-// Rule is a condition or a transformation.
+// Rule is a condition that a record must meet, or a transformation of the record.
 type Rule struct {
 	Name      string     `json:"name"`
 	Doc       string     `json:"doc,omitempty"`
@@ -172,9 +173,9 @@ func checkRules(rules []Rule, modes []string) error {
 		case r.Type == "":
 			return Errorf(InvalidRules, "Missing type of rule '%s'", r.Name)
 		case r.Kind != "" && r.Kind != "TRANSFORM" && r.Kind != "CONDITION":
-			return Errorf(InvalidRules, "Rule '%s' has the kind '%s', which must be TRANSFORM or CONDITION", r.Name, r.Kind)
+			return Errorf(InvalidRules, "Rule '%s' has the invalid kind '%s'. It must be TRANSFORM or CONDITION", r.Name, r.Kind)
 		case r.Mode != "" && !slices.Contains(modes, r.Mode):
-			return Errorf(InvalidRules, "Rule '%s' has the mode '%s', which must be one of %v", r.Name, r.Mode, modes)
+			return Errorf(InvalidRules, "Rule '%s' has the invalid mode '%s'. It must be one of %v", r.Name, r.Mode, modes)
 		}
 		names[r.Name] = true
 	}

@@ -9,10 +9,11 @@ import (
 	"unicode/utf8"
 )
 
-// Most of a large topic is escaped schema text, which encoding/json reads at less than half the speed of this code.
-// SCHEMA values are therefore split into fields here, and only nested or unusual values are left to that package.
+// Most of a large schemas topic is escaped schema text, which encoding/json reads at less than half the speed of this
+// code. SCHEMA values are therefore split into fields here, and only nested or unusual values are left to
+// encoding/json.
 
-var errNotObject = errors.New("not a JSON object")
+var errNotObject = errors.New("the data is not a JSON object")
 
 // decodeKey parses a record key. The second result is true if the key is known to be encoded exactly as kbroker would
 // encode it.
@@ -30,8 +31,8 @@ func decodeKey(b []byte) (k key, ours bool, err error) {
 	return k, false, err
 }
 
-// decodeSchema reads the value of a SCHEMA record. If it has fields that are missing from schemaValue, at any depth, it
-// also returns a copy of the value without the schema's text.
+// decodeSchema reads the value of a SCHEMA record. If the value has fields that schemaValue doesn't declare, at any
+// depth, decodeSchema also returns a copy of the value without the schema's text.
 func decodeSchema(b []byte) (v schemaValue, unknownFields []byte, err error) {
 	known, textAt, textEnd := true, 0, 0
 	err = eachField(b, func(name string, at, end int) (err error) {
@@ -87,7 +88,7 @@ func decodeSchema(b []byte) (v schemaValue, unknownFields []byte, err error) {
 // eachField calls fn with the name and the position of each field of a JSON object. fn must validate the value.
 func eachField(b []byte, fn func(name string, at, end int) error) error {
 	at := 0
-	// next skips white space and then one of these bytes. It returns that byte, or 0 if a different one follows.
+	// next skips white space and then one of the bytes in wanted. It returns that byte, or 0 if a different one follows.
 	next := func(wanted string) byte {
 		for at < len(b) && isSpace(b[at]) {
 			at++
@@ -156,13 +157,13 @@ func valueLength(b []byte) int {
 
 // unquote reads a JSON string, or null.
 func unquote(raw []byte) (string, error) {
-	slowly := func() (string, error) {
+	slowPath := func() (string, error) {
 		var s string
 		err := json.Unmarshal(raw, &s)
 		return s, err
 	}
 	if len(raw) < 2 || raw[0] != '"' || raw[len(raw)-1] != '"' || !utf8.Valid(raw) {
-		return slowly()
+		return slowPath()
 	}
 	inner := raw[1 : len(raw)-1]
 	var s strings.Builder
@@ -171,7 +172,7 @@ func unquote(raw []byte) (string, error) {
 	for i := 0; i < len(inner); i++ {
 		switch c := inner[i]; {
 		case c < ' ' || c == '"' || c == '\\' && i+1 == len(inner):
-			return slowly()
+			return slowPath()
 		case c == '\\':
 			s.Write(inner[plain:i])
 			i++
@@ -180,7 +181,7 @@ func unquote(raw []byte) (string, error) {
 				s.WriteByte('\n')
 				plain++
 			} else if inner[i] != '"' && inner[i] != '\\' {
-				return slowly()
+				return slowPath()
 			}
 		}
 	}

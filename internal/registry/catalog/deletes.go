@@ -82,15 +82,15 @@ func (c *Catalog) decideDeletion(s *subject, toDelete []*version, permanent bool
 }
 
 // checkUnreferenced returns an error if one of the versions to delete is referenced by a version that is not being
-// deleted. Only referring versions that match the given Filter prevent the deletion.
+// deleted. A referring version prevents the deletion only if it matches the blocking filter.
 func (c *Catalog) checkUnreferenced(toDelete []*version, blocking Filter) error {
-	goes := make(map[*version]bool, len(toDelete))
+	deleting := make(map[*version]bool, len(toDelete))
 	for _, v := range toDelete {
-		goes[v] = true
+		deleting[v] = true
 	}
 	for _, v := range toDelete {
 		for referrer := range c.referrers[v.key()] {
-			if blocking.matches(referrer) && !goes[referrer] {
+			if blocking.matches(referrer) && !deleting[referrer] {
 				return Errorf(Referenced, "One or more references exist to the schema {magic=1,keytype=SCHEMA,subject=%s,"+
 					"version=%d}.", v.subject.name, v.number)
 			}

@@ -19,7 +19,7 @@ const (
 	ReadOnlyOverride Mode = "READONLY_OVERRIDE"
 	// Import lets requests specify schema IDs and version numbers, and skips compatibility checks.
 	Import Mode = "IMPORT"
-	// Forwarding means that changes are forwarded to another registry. In kbroker it behaves like ReadOnly.
+	// Forwarding makes Confluent's registry forward changes to another registry. kbroker treats it like ReadOnly.
 	Forwarding Mode = "FORWARD"
 )
 
@@ -41,10 +41,10 @@ func (c *Catalog) applyMode(k key, r Record) error {
 	}
 	var value modeValue
 	if err := json.Unmarshal(r.Value, &value); err != nil {
-		return fmt.Errorf("invalid value: %w", err)
+		return fmt.Errorf("cannot parse the value of the MODE record: %w", err)
 	}
 	if !value.Mode.valid() {
-		return fmt.Errorf("unknown mode %q", value.Mode)
+		return fmt.Errorf("the MODE record has the unknown mode %q", value.Mode)
 	}
 	c.modes[k.Subject] = value.Mode
 	return nil
@@ -62,7 +62,8 @@ func (c *Catalog) EffectiveMode(name string) Mode {
 	return cmp.Or(nearest, ReadWrite)
 }
 
-// OwnMode returns the mode that is set for a subject or a context. The global mode is always set.
+// OwnMode returns the mode that is set directly on a subject or a context, or an error if there is none. If name is "",
+// it returns the global mode and never fails.
 func (c *Catalog) OwnMode(name string) (Mode, error) {
 	if name != "" && c.modes[name] == "" {
 		return "", Errorf(SubjectModeNotConfigured, "Subject '%s' does not have subject-level mode configured", name)

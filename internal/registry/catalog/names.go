@@ -13,7 +13,7 @@ const (
 	AllContexts = ":*:"
 	// globalContext holds the compatibility level and mode that apply if no other scope sets them.
 	globalContext = ":.__GLOBAL:"
-	// highestIDSubject is the subject of the record that keeps a context's highest ID.
+	// highestIDSubject is the subject of the record that preserves a context's highest ID (see the package comment).
 	highestIDSubject = "__highest_id"
 	// maxSubjectBytes is the maximum length of a subject name, including its context prefix.
 	maxSubjectBytes = 4096

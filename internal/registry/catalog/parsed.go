@@ -12,8 +12,8 @@ const (
 	// parsedBytes limits the total size of the schema text in one generation of parsedSchemas. Each schema counts as at
 	// least minParsedBytes, since even a short one takes some memory.
 	parsedBytes, minParsedBytes = 1 << 20, 1 << 10
-	// scanBytes bounds how much stored text one registration parses while searching for the same schema in a
-	// non-canonical form.
+	// scanBytes limits how much stored schema text is parsed per registration to find out whether the new schema is
+	// already stored in a non-canonical form.
 	scanBytes = 256 << 10
 )
 
@@ -23,18 +23,19 @@ type forms struct {
 	// identity is the digest that determines whether two schemas in a subject are the same.
 	identity digest
 	// normalized is the digest of the normalized form. It is set only for Protobuf schemas written by another registry or
-	// an older release, whose normalized form may differ from the one that this release produces.
+	// an older kbroker release, because those may have normalized the text differently.
 	normalized digest
 }
 
-// parsedSchemas caches the results of parsing stored texts. Queries fill it, so it has its own lock.
+// parsedSchemas caches the results of parsing stored texts. It has its own lock, because concurrent queries add to it.
 type parsedSchemas struct {
 	mu sync.Mutex
 	// young and old are two generations of recently used schemas. When the young generation is full, it replaces the old
 	// one.
 	young, old map[*entry]*schema.Schema
 	youngBytes int
-	// unscanned lists the entries that may be in a non-canonical form, oldest first; unscannedIndex indexes the list.
+	// unscanned lists the entries that have not been parsed yet and may be in a non-canonical form, oldest first.
+	// unscannedIndex maps each of them to its list element.
 	unscanned      list.List
 	unscannedIndex map[*entry]*list.Element
 	// nonCanonical holds the entries whose text is not canonical, keyed by the digest of their canonical form.
@@ -91,7 +92,7 @@ func (p *parsedSchemas) put(e *entry, s *schema.Schema) {
 	p.youngBytes += max(s.TotalBytes(), minParsedBytes)
 }
 
-// parser parses a schema and its references, each of them once.
+// parser parses a schema and its references. It parses each schema at most once.
 type parser struct {
 	catalog *Catalog
 	// seen holds the parsed entries. The value is nil while an entry is being parsed.
@@ -104,7 +105,7 @@ func (p parser) stored(e *entry) (*schema.Schema, error) {
 	s, seen := p.seen[e]
 	switch {
 	case seen && s == nil:
-		return nil, fmt.Errorf("schema %d refers to itself", e.id)
+		return nil, fmt.Errorf("schema %d refers to itself, directly or through other schemas", e.id)
 	case seen:
 		return s, nil
 	case len(p.seen) > schema.MaxReferences:
@@ -125,7 +126,7 @@ func (p parser) stored(e *entry) (*schema.Schema, error) {
 	return s, nil
 }
 
-// references parses the references of a schema in a context.
+// references parses the schemas that named refers to. Unqualified subjects are looked up in the given context.
 func (p parser) references(context string, named []Reference) (refs []schema.Reference, err error) {
 	for _, r := range named {
 		v := p.catalog.versionAt(r.target(context))
@@ -179,9 +180,10 @@ func (c *Catalog) formsOf(e *entry) *forms {
 
 // entryWith returns the entry of a context whose canonical form equals content, or nil.
 //
-// A schema that another registry stored may not be in canonical form, which only parsing reveals. Each call parses up
-// to scanBytes of the most recent unscanned schemas. In a large registry that was just loaded, such a schema may
-// therefore get a second ID under another subject, which is harmless.
+// A schema that another registry stored may not be in canonical form, and must be parsed before it can be compared.
+// Each call parses up to scanBytes of the most recent unscanned schemas. In a large registry that was just loaded, the
+// match may therefore be missed. Registering that schema under another subject then gives it a second ID, which is
+// harmless.
 func (c *Catalog) entryWith(context string, content *Content) *entry {
 	x, wanted, p := c.contexts[context], content.digestWith(content.Text), &c.parsed
 	if x == nil {

@@ -24,8 +24,8 @@ const (
 
 func (f Filter) matches(v *version) bool { return f == All || v.deleted == (f == OnlyDeleted) }
 
-// Subjects returns the sorted names of the subjects with a prefix. A subject counts as deleted if all of its versions
-// are deleted.
+// Subjects returns the sorted names of the subjects that start with prefix. A subject counts as deleted if all of its
+// versions are deleted.
 func (c *Catalog) Subjects(prefix string, f Filter) (names []string) {
 	for _, s := range c.subjectsWith(prefix) {
 		if deleted := s.latest(Live) == nil; f == All || deleted == (f == OnlyDeleted) {
@@ -106,7 +106,7 @@ func (c *Catalog) WithProperties(name string, wanted Properties, f Filter) (Vers
 	return Version{}, Errorf(SchemaNotFound, "Schema not found")
 }
 
-// Search selects versions of many subjects.
+// Search holds the criteria of a search for versions across subjects.
 type Search struct {
 	Prefix     string
 	Filter     Filter
@@ -119,7 +119,7 @@ type Search struct {
 	Offset, Limit int
 }
 
-// Search returns versions, sorted by subject and number.
+// Search returns the versions that match q, sorted by subject and version number.
 func (c *Catalog) Search(q Search) (found []Version) {
 	aliases := map[string][]string{}
 	for name := range c.settings {
@@ -158,8 +158,9 @@ func (c *Catalog) entry(context string, id int32) *entry {
 	return nil
 }
 
-// versionWithID returns a version that uses the given schema ID, preferably one of the subject given in hint. hint also
-// selects the context of the ID. If hint is an unqualified subject, all contexts are searched.
+// versionWithID returns a version that uses the given schema ID, preferably a version of the subject named by hint.
+// hint also selects the context in which the ID is looked up. If hint is an unqualified subject, all contexts are
+// searched.
 func (c *Catalog) versionWithID(id int32, hint string) (*version, error) {
 	context, bare := Split(hint)
 	e := c.entry(context, id)
@@ -249,7 +250,7 @@ func (c *Catalog) HighestID(name string) int32 {
 	return c.highestID(contextOf(name))
 }
 
-// Contexts returns the sorted names of the contexts with a prefix.
+// Contexts returns the sorted names of the contexts that start with prefix.
 func (c *Catalog) Contexts(prefix string) []string {
 	names := []string{DefaultContext}
 	for name, x := range c.contexts {
@@ -260,7 +261,7 @@ func (c *Catalog) Contexts(prefix string) []string {
 	return slices.DeleteFunc(sortedSet(names), func(name string) bool { return !strings.HasPrefix(name, prefix) })
 }
 
-// Parsed returns the schema of a version that this catalog has just returned.
+// Parsed returns the parsed schema of v. v must come from this catalog, with no call of Apply in between.
 func (c *Catalog) Parsed(v Version) (s *schema.Schema, err error) {
 	if v.archived != nil {
 		s, err = v.archived.parse()
@@ -303,8 +304,8 @@ func (c *Catalog) Counts() Counts {
 	return n
 }
 
-// Formatted returns the text of a version that this catalog has just returned, in one of the output formats of its
-// schema type. An unknown format returns the stored text.
+// Formatted returns the schema text of v in the given output format (see schema.Schema.Format). For an unknown format,
+// it returns the stored text. v must come from this catalog, with no call of Apply in between.
 func (c *Catalog) Formatted(v Version, format string) (string, error) {
 	format = strings.ToLower(format)
 	if !(v.Type == schema.Avro && format == "resolved" ||

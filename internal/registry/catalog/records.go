@@ -87,8 +87,9 @@ func (f fields) with(name string, value any) fields {
 	return changed
 }
 
-// keyEncodings remembers the exact bytes of each key that another writer serialized differently than kbroker would. An
-// entry is kept until the key is deleted. The latest encoding comes last.
+// keyEncodings remembers the exact bytes of each key that another registry serialized differently than kbroker would.
+// Compaction removes a record only if a later one has the same key bytes. An entry is kept until the key is deleted.
+// The latest encoding comes last.
 type keyEncodings map[key][]string
 
 // maxKeyEncodings is the number of encodings remembered per key. Redpanda uses a new one for each write.
@@ -115,7 +116,7 @@ func (s keyEncodings) observe(k key, r Record, had bool) {
 // put returns the record that sets a key to a value.
 func (s keyEncodings) put(k key, value any) Record {
 	for _, encoding := range slices.Backward(s[k]) {
-		if _, pinned := sequenceOf([]byte(encoding)); !pinned { // a key with a seq field can't be reused at another offset
+		if _, pinned := sequenceOf([]byte(encoding)); !pinned { // a key with a seq field is valid at only one offset
 			return Record{Key: []byte(encoding), Value: compact(value)}
 		}
 	}

@@ -24,12 +24,13 @@ type candidate struct {
 	// that determines whether two schemas in a subject are the same.
 	parsed   *schema.Schema
 	identity digest
-	// strictErr is set if the schema passes only the lenient validation for stored schemas. It is the error to return if
-	// the schema is registered.
+	// strictErr is set if the schema passes only the lenient validation for stored schemas. Such a schema can be looked up
+	// or imported, but an attempt to register it as a new version fails with this error.
 	strictErr error
 }
 
-// newCandidate runs the checks that need no parsing, and resolves the versions of references.
+// newCandidate runs the checks that need no parsing, and replaces the version Latest in references with the actual
+// version number.
 func (c *Catalog) newCandidate(name string, d Draft, normalize bool) (*candidate, error) {
 	n := &candidate{Draft: d, subject: name, settings: c.EffectiveSettings(name), ownMetadata: d.Metadata != nil,
 		ownRules: d.RuleSet != nil}
@@ -64,7 +65,7 @@ func (c *Catalog) newCandidate(name string, d Draft, normalize bool) (*candidate
 }
 
 // parse parses a candidate's schema, unless it is already parsed. The schema may reference only versions that match the
-// usable filter.
+// filter argument, usable.
 func (c *Catalog) parse(n *candidate, usable Filter) error {
 	if n.parsed != nil {
 		return nil
@@ -105,8 +106,8 @@ func (n *candidate) parseText(refs []schema.Reference) (err error) {
 	if err == nil || errors.Is(err, schema.ErrTooLarge) {
 		return err
 	}
-	lenient, broken := schema.ParseStored(n.Type, n.Text, refs)
-	if broken != nil {
+	lenient, lenientErr := schema.ParseStored(n.Type, n.Text, refs)
+	if lenientErr != nil {
 		return err
 	}
 	n.parsed = lenient
@@ -118,7 +119,7 @@ func (n *candidate) parseText(refs []schema.Reference) (err error) {
 }
 
 // findExisting returns the subject's latest version that equals the candidate, or nil. Serializers send the same text
-// repeatedly, so it first looks for an exact match.
+// repeatedly, so findExisting first looks for an identical text, which needs no parsing.
 func (c *Catalog) findExisting(n *candidate, among Filter) (*version, error) {
 	if n.parsed == nil && !n.normalize {
 		if v := c.findMatching(n, among, func(v *version) bool {
@@ -135,12 +136,14 @@ func (c *Catalog) findExisting(n *candidate, among Filter) (*version, error) {
 			return v.Text == n.Text || c.formsOf(v.entry).identity == n.identity ||
 				n.normalize && c.formsOf(v.entry).normalized == n.identity
 		}
-		// An Avro request without references can match a stored schema that has some, if it defines the same types inline.
+		// An Avro request without references can match a stored schema with references, if the request defines the referenced
+		// types inline.
 		return n.Type == schema.Avro && len(n.References) == 0 && c.formsOf(v.entry).identity == n.identity
 	}), nil
 }
 
-// findMatching returns the latest version whose schema satisfies sameSchema and that matches the rest of the request.
+// findMatching returns the latest version that satisfies sameSchema and has the requested type, metadata, rules and, if
+// one is given, version number.
 func (c *Catalog) findMatching(n *candidate, among Filter, sameSchema func(*version) bool) *version {
 	for _, v := range slices.Backward(c.subjects[n.subject].all()) {
 		if !among.matches(v) || v.Type != n.Type || n.Version > 0 && v.number != int32(n.Version) || !sameSchema(v) {
@@ -191,8 +194,8 @@ func (c *Catalog) register(name string, change Change) (Decision, error) {
 	}
 	switch {
 	case v != nil && (n.ID <= 0 || int32(n.ID) == v.id):
-		there := v.public()
-		return Decision{Outcome: Outcome{Version: &there}}, nil
+		existing := v.public()
+		return Decision{Outcome: Outcome{Version: &existing}}, nil
 	case mode == Import && n.ID <= 0:
 		return Decision{}, Errorf(NotPermitted, "Subject %s is in import mode, so the request must have an id", name)
 	case mode == ReadWrite && n.ID > 0:
@@ -220,7 +223,7 @@ func (c *Catalog) nextNumber(name string) (int32, error) {
 	case latest == nil:
 		return 1, nil
 	case latest.number == math.MaxInt32:
-		return 0, Errorf(NotPermitted, "Subject %s has no version numbers left", name)
+		return 0, Errorf(NotPermitted, "Subject %s has no version numbers left: it has reached version 2147483647", name)
 	}
 	return latest.number + 1, nil
 }
@@ -272,7 +275,7 @@ func (c *Catalog) entryFor(n *candidate, sent string, minID int32) (*entry, erro
 	}
 	highest := c.highestID(context)
 	if highest == math.MaxInt32 {
-		return nil, Errorf(NotPermitted, "Context %s has no IDs left", context)
+		return nil, Errorf(NotPermitted, "Context %s has no IDs left: it has reached schema ID 2147483647", context)
 	}
 	e.id = max(highest+1, minID)
 	return e, nil

@@ -8,9 +8,9 @@ import (
 	"github.com/kbroker/kbroker/internal/registry/schema"
 )
 
-// ParseRequestBody recognizes a file that holds a request or response of the registry's API, {"schema": "..."}, instead
-// of a schema. Parsed as a JSON Schema, such a file would accept any record. The result's Type is empty if the body has
-// no schemaType.
+// ParseRequestBody extracts the schema from a file that holds a request or response body of the registry's API,
+// {"schema": "..."}, instead of a plain schema. ok is false for any other text. Without this step, such a file would be
+// taken for a JSON Schema that accepts any record. The result's Type is empty if the body has no schemaType.
 func ParseRequestBody(text string) (c Content, ok bool) {
 	var body fields
 	if json.Unmarshal([]byte(text), &body) != nil || body["schema"] == nil {

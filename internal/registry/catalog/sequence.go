@@ -6,9 +6,9 @@ import (
 	"fmt"
 )
 
-// In Redpanda, every broker writes to the topic, and puts the offset that it expects into the key's "seq" field. A
-// record that ends up at a different offset has lost a write race and is ignored. Tombstones are exempt, because they
-// repeat the key of an earlier record.
+// In Redpanda, every broker writes to the topic, and puts the offset at which it expects the record to be appended into
+// the key's "seq" field. A record that ends up at a different offset has lost a write race and is ignored. Tombstones
+// are exempt, because they repeat the key of an earlier record.
 
 // sequenceOf returns the "seq" field of a key, if it has one.
 func sequenceOf(key []byte) (offset int64, ok bool) {
@@ -23,8 +23,8 @@ func sequenceOf(key []byte) (offset int64, ok bool) {
 
 func (r Record) checkSequence() error {
 	if seq, ok := sequenceOf(r.Key); ok && r.Value != nil && seq != r.Offset {
-		return fmt.Errorf("the seq field of the record's key (%d) differs from its offset: either Redpanda discarded "+
-			"the record after a concurrent write, or the topic was copied without preserving offsets", seq)
+		return fmt.Errorf("the seq field of the record's key (%d) differs from the record's offset: either Redpanda "+
+			"discarded the record after a concurrent write, or the topic was copied without preserving offsets", seq)
 	}
 	return nil
 }

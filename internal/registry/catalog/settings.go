@@ -55,7 +55,7 @@ type Settings struct {
 	OverrideRuleSet  *RuleSet  `json:"overrideRuleSet,omitempty"`
 }
 
-// settable lists the fields of Settings by their names in a request.
+// settable returns the JSON names of the settings that a PUT /config request can change.
 func settable() []string {
 	return []string{"alias", "normalize", "validateFields", "validateNewSchemas", "validateRules", "compatibility",
 		"compatibilityPolicy", "compatibilityGroup", "defaultMetadata", "overrideMetadata", "defaultRuleSet",
@@ -75,7 +75,7 @@ func (c *Catalog) applySettings(k key, r Record) error {
 	}
 	s := &storedSettings{}
 	if err := cmp.Or(json.Unmarshal(r.Value, &s.Settings), json.Unmarshal(r.Value, &s.fields)); err != nil {
-		return fmt.Errorf("invalid value: %w", err)
+		return fmt.Errorf("cannot parse the value of the CONFIG record: %w", err)
 	}
 	if s.Level != "" && !s.Level.valid() {
 		return fmt.Errorf("unknown compatibility level %q", s.Level)
@@ -118,8 +118,8 @@ func (c *Catalog) EffectiveSettings(name string) Settings {
 	return e
 }
 
-// OwnSettings returns the settings configured for a subject or a context, with the effective compatibility level. The
-// global settings always exist.
+// OwnSettings returns the settings configured for a subject or a context, with the effective compatibility level. It
+// returns an error if there are none. If name is "", it returns the global settings and never fails.
 func (c *Catalog) OwnSettings(name string) (Settings, error) {
 	own, effective := c.settings[name], c.EffectiveSettings(name)
 	switch {
@@ -133,7 +133,8 @@ func (c *Catalog) OwnSettings(name string) (Settings, error) {
 	return s, nil
 }
 
-// Unalias resolves an alias. It does not follow an alias of an alias.
+// Unalias returns the subject that name is an alias for, or name if it is not an alias. It does not follow an alias of
+// an alias.
 func (c *Catalog) Unalias(name string) string {
 	if s := c.settings[name]; s != nil && s.Alias != "" && name != "" {
 		return Qualify(contextOf(name), s.Alias)

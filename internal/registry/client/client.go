@@ -30,11 +30,11 @@ const (
 // Options holds the connection settings that are not part of the URL. The zero value is valid.
 type Options struct {
 	// User and Password are for basic authentication, unless the URL contains credentials. Token is a bearer token, which
-	// is used if there is no user.
+	// is used only if no user name is given.
 	User, Password, Token string
 	// TLS configures https connections. If it is nil, the system's CAs are trusted.
 	TLS *tls.Config
-	// Timeout limits each request.
+	// Timeout is the time limit for each request.
 	Timeout time.Duration
 }
 
@@ -63,7 +63,7 @@ func New(urls string, options Options) (*Client, error) {
 		if err != nil || u.Hostname() == "" || u.Scheme != "http" && u.Scheme != "https" || u.RawQuery != "" ||
 			strings.Contains(one, "#") || strings.Contains(u.Path, "@") {
 			return nil, errors.New("invalid registry URL: it must be http[s]://[USER:PASSWORD@]HOST[:PORT][/PATH], " +
-				"with %XX for special characters in the password")
+				"with special characters in the password percent-encoded")
 		}
 		if u.User != nil {
 			password, has := u.User.Password()

@@ -55,7 +55,8 @@ func (c *Client) resolve(ctx context.Context, v Version) (serde.Registered, erro
 	return serde.Registered{ID: v.ID, GUID: v.GUID, Schema: s}, nil
 }
 
-// Parse fetches the references of a schema for this subject, and parses it with all checks. It registers nothing.
+// Parse fetches the schemas that d references, and parses d as strictly as a registration under subject would. It
+// registers nothing.
 func (c *Client) Parse(ctx context.Context, subject string, d Definition) (*schema.Schema, error) {
 	r := resolution{client: c, parsed: map[subjectVersion]*schema.Schema{}}
 	return r.parse(ctx, subject, d, schema.Parse)
@@ -107,13 +108,13 @@ func (r *resolution) parse(ctx context.Context, subject string, d Definition, pa
 func (r *resolution) fetch(ctx context.Context, at subjectVersion) (*schema.Schema, error) {
 	if s, met := r.parsed[at]; met {
 		if s == nil {
-			return nil, fmt.Errorf("the references of version %d of %.200q form a cycle", at.version, at.subject)
+			return nil, fmt.Errorf("the references of version %d of subject %.200q form a cycle", at.version, at.subject)
 		}
 		return s, nil
 	}
 	if len(r.parsed) >= schema.MaxReferences || r.bytes > schema.MaxTotalBytes {
-		return nil, fmt.Errorf("%w: it refers to more than %d schemas, or the referenced schemas exceed %d bytes in total",
-			schema.ErrTooLarge, schema.MaxReferences, schema.MaxTotalBytes)
+		return nil, fmt.Errorf("%w: the schema refers to more than %d schemas, or the referenced schemas exceed %d bytes "+
+			"in total", schema.ErrTooLarge, schema.MaxReferences, schema.MaxTotalBytes)
 	}
 	r.parsed[at] = nil
 	v, err := r.client.Version(sr.WithParams(ctx, sr.ShowDeleted), at.subject, at.version)

@@ -65,14 +65,14 @@ func (c *Client) Versions(ctx context.Context, subject string) ([]int, error) {
 	})
 }
 
-// Version returns a version of a subject, which may be Latest.
+// Version returns a version of a subject. version may be Latest.
 func (c *Client) Version(ctx context.Context, subject string, version int) (Version, error) {
 	return c.callForVersion(ctx, func(ctx context.Context, cl *sr.Client) (sr.SubjectSchema, error) {
 		return cl.SchemaByVersion(ctx, subject, version)
 	})
 }
 
-// ByID returns the schema with an ID. subject, which may be empty, selects the context.
+// ByID returns the schema with the given ID. subject, which may be empty, selects the context.
 func (c *Client) ByID(ctx context.Context, id int, subject string) (Version, error) {
 	// sr.Client.SchemaByID can't be used, because it discards the subject, whose context is needed to resolve references.
 	get := func(ctx context.Context, cl *sr.Client) (s sr.SubjectSchema, err error) {
@@ -157,7 +157,8 @@ type CompatibilityResult struct {
 	Reasons []string
 }
 
-// allVersions is the version argument that makes package sr check against all versions that the subject's level covers.
+// allVersions is the version argument that makes package sr check against all versions that the subject's compatibility
+// level covers.
 const allVersions = -2
 
 // Check reports whether a subject would accept the schema as its next version. It changes nothing. A subject that does

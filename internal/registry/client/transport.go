@@ -26,7 +26,7 @@ func (t boundedTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	return resp, err
 }
 
-// redirectError is a redirect that is not followed.
+// redirectError reports a redirect that checkRedirect rejected.
 type redirectError struct{ location string }
 
 func (e *redirectError) Error() string { return "redirect to " + e.location }
@@ -79,14 +79,15 @@ func userError(base string, err error) error {
 			Message: printable(fmt.Sprintf("%s redirects to %s; use that URL if you trust it", base, redirect.location))}
 	}
 	if _, ok := errors.AsType[*http.MaxBytesError](err); ok {
-		return fmt.Errorf("the response from %s is longer than %d bytes", base, maxResponseBytes)
+		return fmt.Errorf("the response from %s is longer than %d bytes, the limit for a schema registry "+
+			"response", base, maxResponseBytes)
 	}
 	if transport, ok := errors.AsType[*url.Error](err); ok {
 		return fmt.Errorf("cannot reach the registry at %s: %w", base, transport.Err)
 	}
 	if cause := errors.Unwrap(err); cause != nil && !errors.Is(err, io.ErrUnexpectedEOF) &&
 		!errors.Is(err, context.Canceled) {
-		return fmt.Errorf("%s returned a response that is not from a schema registry: %w", base, cause)
+		return fmt.Errorf("%s returned a response that is not from a schema registry; check the URL: %w", base, cause)
 	}
 	return err
 }

@@ -5,14 +5,14 @@ import (
 	"strings"
 )
 
-// mediaType returns a type without its parameters, in lower case.
+// mediaType returns a media type without its parameters, in lower case.
 func mediaType(value string) string {
 	name, _, _ := strings.Cut(value, ";")
 	return strings.ToLower(strings.TrimSpace(name))
 }
 
-// negotiate chooses the response's media type from the Accept headers. If none is acceptable, it returns the type for
-// the error response.
+// negotiate chooses the response's media type from the Accept headers. If none is acceptable, ok is false and chosen is
+// the type to use for the error response.
 func negotiate(accept []string) (chosen string, ok bool) {
 	list := strings.Join(accept, ",")
 	if strings.TrimSpace(list) == "" {

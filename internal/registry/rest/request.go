@@ -91,7 +91,7 @@ func (q *request) window() (offset, limit int, err error) {
 	return max(values[0], 0), values[1], nil
 }
 
-// page returns the requested page of a list, or err if it is not nil.
+// page returns the requested page of a list. If err is not nil, it returns err instead.
 func page[T any](q *request, list []T, err error) (any, error) {
 	if err != nil {
 		return nil, err
@@ -118,7 +118,7 @@ func (q *request) body(into any) error {
 		err = text.CheckUTF8(document)
 	}
 	if document = strings.TrimSpace(document); err == nil && (document == "" || document == "null") {
-		return catalog.Errorf(http.StatusUnprocessableEntity, "The request needs a body")
+		return catalog.Errorf(http.StatusUnprocessableEntity, "The request needs a body that contains a JSON object")
 	}
 	if err == nil {
 		err = json.Unmarshal([]byte(document), into)
@@ -167,7 +167,7 @@ func (q *request) change(change catalog.Change) (catalog.Outcome, error) {
 	return q.cfg.Registry.Change(q.http.Context(), change, q.cfg.Permissions(q.http))
 }
 
-// formatted returns a version in the requested format, or err if it is not nil.
+// formatted returns v in the requested format. If err is not nil, it returns err instead.
 func (q *request) formatted(c *catalog.Catalog, v catalog.Version, err error) (catalog.Version, error) {
 	if err != nil {
 		return v, err

@@ -1,8 +1,9 @@
-// Package rest serves the schema registry over HTTP, with the routes, objects and codes of Confluent's registry.
+// Package rest serves the schema registry over HTTP, with the routes, JSON objects and error codes of Confluent's
+// registry.
 //
-// routes.go lists the routes. A subject may contain any character, so paths are split before they are decoded, and
-// never cleaned: do not put a Handler behind an http.ServeMux. Every error is a JSON object with error_code and
-// message.
+// routes.go lists the routes. A subject may contain any character, so a path is split at its slashes before it is
+// percent-decoded. Do not put a Handler behind an http.ServeMux, which would rewrite paths that contain "//" or "..".
+// Every error is a JSON object with error_code and message.
 package rest
 
 import (
@@ -29,9 +30,9 @@ const (
 	// bodyBudget bounds the total body size of all requests in progress. Each request counts as at least minBodyBytes,
 	// which bounds how many schemas are parsed concurrently.
 	bodyBudget, minBodyBytes = 128 << 20, 256 << 10
-	// budgetTimeout is how long a request waits for its share of the budget.
+	// budgetTimeout is how long a request waits for its share of bodyBudget.
 	budgetTimeout = 5 * time.Second
-	// maxRequestID is the longest X-Request-ID that is echoed.
+	// maxRequestID is the maximum length of an X-Request-ID header that is copied to the response.
 	maxRequestID = 256
 )
 
@@ -125,7 +126,7 @@ func (h *Handler) serve(header http.Header, r *http.Request, acceptable bool) (a
 	return found.handle(q)
 }
 
-// admitBody checks a body's type and size, and waits until there is memory for it.
+// admitBody checks a body's type and size, and waits until the body fits into bodyBudget.
 func (h *Handler) admitBody(r *http.Request) (release func(), err error) {
 	switch mediaType(r.Header.Get("Content-Type")) {
 	case "", versionedType, unversionedType, jsonType, bytesType:

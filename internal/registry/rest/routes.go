@@ -15,7 +15,7 @@ type route struct {
 	handle func(*request) (any, error)
 }
 
-// routes lists the routes. Each also exists below /contexts/{context}.
+// routes lists the routes. Each is also served under the prefix /contexts/{context}.
 func routes() []route {
 	at := func(pattern string, handle func(*request) (any, error)) route {
 		method, path, _ := strings.Cut(pattern, " ")

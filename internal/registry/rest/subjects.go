@@ -135,7 +135,7 @@ func (q *request) deleteVersion() (any, error) {
 	return o.Deleted[0], nil
 }
 
-// compatibilityResponse is the response to a compatibility check. Messages is nil unless they are requested.
+// compatibilityResponse is the response to a compatibility check. Messages is nil unless the request has verbose=true.
 type compatibilityResponse struct {
 	Compatible bool     `json:"is_compatible"`
 	Messages   []string `json:"messages,omitzero"`

@@ -13,7 +13,8 @@ import (
 type Policy uint8
 
 const (
-	// Strict assumes that an open object may have had any additional property.
+	// Strict assumes that existing records may contain any property that their schema doesn't forbid. Adding an optional
+	// property can therefore be incompatible.
 	Strict Policy = iota
 	// Lenient assumes that records have only the properties that their schema names, so that optional properties can be
 	// added and removed.
@@ -39,8 +40,8 @@ func Forward(newer, older *Schema, p Policy) []string {
 
 func compare(reader, writer *Schema, p Policy, report *verdict.Report) []string {
 	if reader.typ != writer.typ {
-		return []string{fmt.Sprintf("Incompatible because of different schema type: the %s schema is %s, the %s one %s",
-			report.Reader, reader.typ, report.Writer, writer.typ)}
+		return []string{fmt.Sprintf("Incompatible because of different schema type: the %s schema is %s, but the %s "+
+			"schema is %s", report.Reader, reader.typ, report.Writer, writer.typ)}
 	}
 	switch r := reader.parsed.(type) {
 	case *avro.Schema:

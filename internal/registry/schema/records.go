@@ -27,8 +27,9 @@ func (s Style) avro() avro.Style {
 	return avro.Readable
 }
 
-// ToJSON converts a record's data, without the schema ID prefix, to JSON on one line. indexes are the path to a
-// Protobuf message in its file; an empty path means the first message. The other languages ignore them.
+// ToJSON converts a record's data, without the schema ID prefix, to JSON on one line. indexes are the message indexes
+// that locate a Protobuf message in its file; an empty list means the first message. They are ignored for Avro and JSON
+// Schema.
 //
 // If part of the record cannot be decoded or violates the schema, ToJSON returns both an error and what it could read.
 func (s *Schema) ToJSON(data []byte, indexes []int, style Style) ([]byte, error) {
@@ -44,8 +45,8 @@ func (s *Schema) ToJSON(data []byte, indexes []int, style Style) ([]byte, error)
 	return s.parsed.(*jsonschema.Schema).ToJSON(data)
 }
 
-// FromJSON is the inverse of ToJSON. In the Readable style, each value must survive a round trip unchanged; otherwise
-// the error names its field. The Confluent style rounds floats as Confluent's tools do.
+// FromJSON is the inverse of ToJSON. In the Readable style, a value that cannot be stored exactly is rejected with an
+// error that names its field. The Confluent style rounds floats as Confluent's tools do.
 func (s *Schema) FromJSON(text []byte, indexes []int, style Style) ([]byte, error) {
 	text = bytes.TrimPrefix(text, []byte(byteOrderMark))
 	switch parsed := s.parsed.(type) {
@@ -69,8 +70,8 @@ func (s *Schema) Name(indexes []int) string {
 	return s.parsed.(*jsonschema.Schema).Title()
 }
 
-// Indexes returns the path to the Protobuf message with this name, with or without its package. An empty name means the
-// first message. For the other languages it returns nil.
+// Indexes returns the message indexes of the named Protobuf message. The name may omit the package. An empty name means
+// the first message. For the other languages it returns nil.
 func (s *Schema) Indexes(message string) ([]int, error) {
 	if parsed, ok := s.parsed.(*protobuf.Schema); ok {
 		return parsed.Indexes(message)

@@ -3,7 +3,7 @@
 // of another, and converts records to JSON and back.
 //
 // Nothing here does I/O: an import or a $ref is resolved only among the references that the caller passes. A Schema is
-// immutable and is safe for concurrent use. The work of every function is bounded for any input.
+// immutable and is safe for concurrent use. Every function limits its running time and output size, whatever the input.
 package schema
 
 import (
@@ -199,8 +199,8 @@ func (s *Schema) TotalBytes() int { return len(s.Canonical()) + s.referredBytes 
 // Canonical returns the form that a registry stores and serves. Canonicalization is idempotent.
 func (s *Schema) Canonical() string { return s.parsed.Canonical() }
 
-// Normalized returns the form that is used for normalize=true. Parsing that text again yields a schema whose canonical
-// and normalized forms are both equal to the text.
+// Normalized returns the form that is used for normalize=true. If the result is parsed again, both its canonical and
+// its normalized form are unchanged.
 func (s *Schema) Normalized() string { return s.normalized() }
 
 // Identity returns a text that is equal for schemas that count as the same within a subject. For Avro it ignores the

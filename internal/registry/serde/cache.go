@@ -65,7 +65,7 @@ func (c *Codec) find(ctx context.Context, key lookup) (Registered, error) {
 		a.err, a.expires = fmt.Errorf("%s: %w", key, a.err), time.Now().Add(failureLifetime)
 	}
 	if a.err == nil || ctx.Err() == nil || errors.Is(a.err, ErrNotFound) {
-		// Don't cache the result of a canceled lookup: it must not fail other callers.
+		// An error from a canceled lookup is not cached, so that other callers don't receive it.
 		c.cache.put(a)
 	}
 	return a.found, a.err

@@ -2,7 +2,7 @@ package serde
 
 import "github.com/kbroker/kbroker/internal/registry/schema"
 
-// Envelope is a key or value whose schema is identified but not yet fetched.
+// Envelope is a key or value whose schema ID or GUID has been read, but whose schema has not been fetched yet.
 type Envelope struct{ frame }
 
 // Open parses the schema ID or GUID of a key or value. The error is ErrNoSchema if it has none.

@@ -66,7 +66,7 @@ func readID(data []byte) (frame, bool) {
 	return frame{id: int(id), rest: data[1+idBytes:]}, id > 0
 }
 
-// content returns the path to the message, if the schema is Protobuf, and the data.
+// content returns the message indexes, if the schema is Protobuf, and the payload.
 func (f frame) content(s *schema.Schema) (indexes []int, data []byte, err error) {
 	data = f.rest
 	if s.Type() == schema.Protobuf && (f.payload == nil || len(f.rest) > 0) {

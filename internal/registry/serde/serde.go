@@ -30,7 +30,7 @@ type Registered struct {
 	Schema *schema.Schema
 }
 
-// Source is a registry. Its methods may be called concurrently.
+// Source looks up schemas in a registry. Its methods may be called concurrently.
 type Source interface {
 	// SchemaByID returns a schema even if it was soft-deleted. subject is optional. It only selects which
 	// schema registry context (namespace) is searched first.
@@ -60,7 +60,7 @@ func (p Part) String() string {
 // Subject returns the subject that serializers use by default for this part of a topic's records.
 func (p Part) Subject(topic string) string { return topic + "-" + p.String() }
 
-// HeaderKey returns the name of the header that may name this part's schema.
+// HeaderKey returns the name of the record header that can hold the schema ID or GUID for this part.
 func (p Part) HeaderKey() string {
 	if p == Key {
 		return "__key_schema_id"
@@ -148,8 +148,8 @@ type Encoder struct {
 	style   schema.Style
 }
 
-// Encoder finds the target's schema. A subject's latest version is requested on every call, so reuse the Encoder for a
-// series of records.
+// Encoder looks up the target's schema and returns an Encoder for it. A subject's latest version is requested on every
+// call, so reuse the Encoder for a series of records.
 func (c *Codec) Encoder(ctx context.Context, t Target) (*Encoder, error) {
 	var found Registered
 	var err error

@@ -81,7 +81,8 @@ func (n name) String() string {
 // node is a type. All uses of a named type share one node, so nodes form cycles.
 type node struct {
 	kind kind
-	// source is the object that defined the type, with its doc and custom attributes; nil for a bare name or a union.
+	// source is the JSON object that defined the type, with its doc and custom attributes. It is nil for a union and for a
+	// type that is written as a plain string, such as "int".
 	source *jsontree.Value
 
 	name     name
@@ -95,17 +96,17 @@ type node struct {
 	position map[string]int
 	// element is the type of an array's items or a map's values.
 	element *node
-	// size is the length of a fixed.
+	// size is the length of a fixed type, in bytes.
 	size int
 
 	// logical is the logical type, if it is known and valid. precision and scale belong to a decimal.
 	logical          logicalType
 	precision, scale int
-	// jsonKinds counts a union's branches by the JSON kind of their values.
+	// jsonKinds holds, for each JSON kind (string, number and so on), how many of a union's branches accept it.
 	jsonKinds [jsontree.Object + 1]int
 }
 
-// label is the type's name in a union in Avro's JSON encoding.
+// label returns the name that identifies the type as a union branch in Avro's JSON encoding.
 func (n *node) label() string {
 	if n.kind.named() {
 		return n.fullName

@@ -66,11 +66,11 @@ func promotes(reader, writer kind) bool {
 	return reader == writer
 }
 
-// applyRules applies Avro's resolution rules to the reader type r and the writer type w. It calls the needs callback
-// for each pair of nested types that must be compatible, and the fails callback for each rule that r and w themselves
-// violate. A reason's text is built only when it is reported.
-func (c *comparison) applyRules(r, w *node, at *verdict.Path, needs func(r, w *node, at *verdict.Path),
-	fails func(reason func() (name, description, info string))) {
+// applyRules applies Avro's resolution rules to the reader type r and the writer type w. It calls checkNested for each
+// pair of nested types that must be compatible, and onViolation for each rule that r and w themselves violate. A
+// reason's text is built only when it is reported.
+func (c *comparison) applyRules(r, w *node, at *verdict.Path, checkNested func(r, w *node, at *verdict.Path),
+	onViolation func(reason func() (name, description, info string))) {
 	reader, writer := c.report.Reader, c.report.Writer
 	switch {
 	case r.kind == kindUnion:
@@ -82,7 +82,7 @@ func (c *comparison) applyRules(r, w *node, at *verdict.Path, needs func(r, w *n
 			if c.someBranchReads(r, branch) {
 				continue
 			}
-			fails(func() (string, string, string) {
+			onViolation(func() (string, string, string) {
 				if w.kind == kindUnion {
 					return missingBranch(reader, writer, at.To(strconv.Itoa(i)), branch)
 				}
@@ -92,11 +92,11 @@ func (c *comparison) applyRules(r, w *node, at *verdict.Path, needs func(r, w *n
 		return
 	case w.kind == kindUnion:
 		for _, branch := range w.branches {
-			needs(r, branch, at)
+			checkNested(r, branch, at)
 		}
 		return
 	case !promotes(r.kind, w.kind):
-		fails(func() (string, string, string) {
+		onViolation(func() (string, string, string) {
 			return "TYPE_MISMATCH", fmt.Sprintf("The type (path '%s') of a field in the %s schema does not match with "+
 					"the %s schema", at, reader, writer),
 				fmt.Sprintf("reader type: %s not compatible with writer type: %s", upper(r.kind), upper(w.kind))
@@ -107,19 +107,19 @@ func (c *comparison) applyRules(r, w *node, at *verdict.Path, needs func(r, w *n
 		return
 	}
 	if r.kind.named() && r.name.short != w.name.short && !slices.Contains(r.aliases, w.name) {
-		fails(func() (string, string, string) {
+		onViolation(func() (string, string, string) {
 			return "NAME_MISMATCH", fmt.Sprintf("The name of the schema has changed (path '%s')", at.To("name")),
 				"expected: " + w.fullName
 		})
 	}
 	switch r.kind {
 	case kindArray:
-		needs(r.element, w.element, at.To("items"))
+		checkNested(r.element, w.element, at.To("items"))
 	case kindMap:
-		needs(r.element, w.element, at.To("values"))
+		checkNested(r.element, w.element, at.To("values"))
 	case kindFixed:
 		if r.size != w.size {
-			fails(func() (string, string, string) {
+			onViolation(func() (string, string, string) {
 				return "FIXED_SIZE_MISMATCH", fmt.Sprintf("The size of FIXED type field at path '%s' in the %s schema "+
 						"does not match with the %s schema", at.To("size"), reader, writer),
 					fmt.Sprintf("expected: %d, found: %d", w.size, r.size)
@@ -127,7 +127,7 @@ func (c *comparison) applyRules(r, w *node, at *verdict.Path, needs func(r, w *n
 		}
 	case kindEnum:
 		if missing := missingSymbols(r, w); len(missing) > 0 {
-			fails(func() (string, string, string) {
+			onViolation(func() (string, string, string) {
 				list := "[" + jsontree.Excerpt(strings.Join(missing, ", ")) + "]"
 				return "MISSING_ENUM_SYMBOLS", fmt.Sprintf("The %s schema is missing enum symbols '%s' at path '%s' in "+
 					"the %s schema", reader, list, at.To("symbols"), writer), list
@@ -138,14 +138,14 @@ func (c *comparison) applyRules(r, w *node, at *verdict.Path, needs func(r, w *n
 			here := at.To("fields", strconv.Itoa(i))
 			switch written := c.writtenAs(f, w); {
 			case len(written) == 1:
-				needs(f.typ, written[0].typ, here.To("type"))
+				checkNested(f.typ, written[0].typ, here.To("type"))
 			case len(written) > 1:
-				fails(func() (string, string, string) {
+				onViolation(func() (string, string, string) {
 					return "NAME_MISMATCH", fmt.Sprintf("The field '%s' at path '%s' in the %s schema matches several "+
 						"fields of the %s schema through its aliases", f.name, here, reader, writer), f.name
 				})
 			case f.defaultValue == nil:
-				fails(func() (string, string, string) {
+				onViolation(func() (string, string, string) {
 					return "READER_FIELD_MISSING_DEFAULT_VALUE", fmt.Sprintf("The field '%s' at path '%s' in the %s "+
 						"schema has no default value and is missing in the %s schema", f.name, here, reader, writer), f.name
 				})

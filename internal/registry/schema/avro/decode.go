@@ -29,7 +29,7 @@ const (
 
 var (
 	errTruncated = errors.New("the data is truncated")
-	errNotUTF8   = errors.New("a string is not valid UTF-8")
+	errNotUTF8   = errors.New("a string in the Avro data is not valid UTF-8")
 )
 
 // undecodable is the placeholder for the first value that cannot be decoded. The rest of the record is then unreadable.
@@ -57,7 +57,7 @@ func (s *Schema) ToJSON(data []byte, style Style) ([]byte, error) {
 	return d.out, cmp.Or(err, d.softErr)
 }
 
-// pathError is an error with its path in the record.
+// pathError is an error together with the path of the field in which it occurred.
 type pathError struct {
 	// path lists the names from innermost to outermost.
 	path []string
@@ -95,7 +95,7 @@ type decoder struct {
 }
 
 // value decodes one value. It appends valid JSON even if it fails: arrays and objects are closed, and other values are
-// replaced by undecodable.
+// replaced by the placeholder "<undecodable>".
 func (d *decoder) value(n *node, depth int) error {
 	start := len(d.out)
 	err := d.decode(n, depth)
@@ -119,7 +119,7 @@ func (d *decoder) decode(n *node, depth int) error {
 			return err
 		}
 		if b[0] > 1 {
-			return fmt.Errorf("%d is not a boolean", b[0])
+			return fmt.Errorf("the byte %d is not a boolean: it must be 0 or 1", b[0])
 		}
 		d.out = strconv.AppendBool(d.out, b[0] == 1)
 		return nil
@@ -143,7 +143,7 @@ func (d *decoder) decode(n *node, depth int) error {
 		}
 		return err
 	case kindEnum:
-		i, err := d.choice(n, len(n.symbols))
+		i, err := d.readIndex(n, len(n.symbols))
 		if err == nil {
 			d.out = jsontree.AppendString(d.out, n.symbols[i])
 		}
@@ -177,7 +177,7 @@ func (d *decoder) decode(n *node, depth int) error {
 
 func (d *decoder) take(n int64) ([]byte, error) {
 	if n < 0 {
-		return nil, fmt.Errorf("%d is not a valid length", n)
+		return nil, fmt.Errorf("%d is not a valid length for an Avro string or bytes value", n)
 	}
 	if n > int64(len(d.data)) {
 		return nil, errTruncated
@@ -193,7 +193,7 @@ func (d *decoder) long() (int64, error) {
 		return 0, errTruncated
 	}
 	if size < 0 {
-		return 0, errors.New("a number has more than 64 bits")
+		return 0, errors.New("a variable-length integer in the Avro data has more than 64 bits")
 	}
 	d.data = d.data[size:]
 	return n, nil
@@ -217,8 +217,8 @@ func (d *decoder) string() (string, error) {
 	return string(b), err
 }
 
-// choice reads the index of a symbol or a branch.
-func (d *decoder) choice(n *node, count int) (int, error) {
+// readIndex reads the index of an enum symbol or a union branch.
+func (d *decoder) readIndex(n *node, count int) (int, error) {
 	i, err := d.long()
 	if err == nil && (i < 0 || i >= int64(count)) {
 		err = fmt.Errorf("the %s %s has no symbol or branch with index %d", n.kind, n.describe(), i)
@@ -232,7 +232,7 @@ func (d *decoder) integer(n *node) error {
 		return err
 	}
 	if n.kind == kindInt && int64(int32(i)) != i {
-		return fmt.Errorf("%d is too large for an int", i)
+		return fmt.Errorf("%d is too large for an int, which has 32 bits in Avro", i)
 	}
 	if n.logical != logicalNone && d.style == Readable {
 		if text, ok := n.logical.formatTime(i); ok {
@@ -293,7 +293,7 @@ func (d *decoder) binary(n *node, data []byte) {
 }
 
 func (d *decoder) union(n *node, depth int) error {
-	i, err := d.choice(n, len(n.branches))
+	i, err := d.readIndex(n, len(n.branches))
 	if err != nil {
 		return err
 	}

@@ -17,12 +17,12 @@ const (
 	encodeStepsPerByte = 32
 )
 
-// FromJSON converts JSON to Avro's binary encoding. A field that is omitted gets its default, or null if it is
-// nullable.
+// FromJSON converts JSON to Avro's binary encoding. An omitted field gets its default. If it has no default but is
+// nullable, it gets null.
 //
-// In the Readable style a value is stored exactly or rejected. The Standard style behaves like Java's JSON decoder: it
-// rounds floats, and interprets a string as the raw bytes of a decimal or UUID. Each style also accepts the other
-// style's representation of unions and times.
+// In the Readable style, a value that cannot be stored exactly is rejected. The Standard style behaves like Java's JSON
+// decoder: it rounds floats, and interprets a string as the raw bytes of a decimal or UUID. Each style also accepts the
+// other style's representation of unions and times.
 func (s *Schema) FromJSON(text []byte, style Style) ([]byte, error) {
 	v, err := jsontree.ParseExact(string(text))
 	if err != nil {
@@ -82,13 +82,13 @@ func (m typeMismatch) Error() string {
 	return fmt.Sprintf("%s does not match the type %s", jsontree.Describe(m.value), wanted)
 }
 
-// spend counts work, and returns an error once a limit is exceeded.
+// spend subtracts steps from the work budget, and returns an error once a limit is exceeded.
 func (e *encoder) spend(steps, depth int) error {
 	switch e.steps -= int64(steps); {
 	case e.fatal != nil:
 	case e.steps < 0:
-		e.fatal = errors.New(`the record is too complex to encode for an input of this size; specify union branches, as in ` +
-			`{"string": "a"}, and set the fields that have large defaults`)
+		e.fatal = errors.New(`the record is too complex to encode; name the branch of each union value, as in ` +
+			`{"string": "a"}, and give explicit values to fields that have large defaults`)
 	case len(e.out) > e.limit:
 		e.fatal = fmt.Errorf("after default values are filled in, the encoded record exceeds %d bytes, the limit for an "+
 			"input of this size", e.limit)
@@ -220,7 +220,7 @@ func (e *encoder) binary(n *node, v *jsontree.Value) ([]byte, error) {
 	data := make([]byte, 0, len(v.Text))
 	for _, r := range v.Text {
 		if r > math.MaxUint8 {
-			return nil, fmt.Errorf(`%q is not a byte: characters must be from \u0000 to \u00FF`, r)
+			return nil, fmt.Errorf(`%q is not a byte: the characters of a bytes or fixed value must be from \u0000 to \u00FF`, r)
 		}
 		data = append(data, byte(r))
 	}
@@ -333,15 +333,16 @@ func (e *encoder) union(n *node, v *jsontree.Value, depth int) error {
 	return typeMismatch{n, v}
 }
 
-// prefersDouble reports whether a union has a double branch and v cannot be represented exactly as a float. If v were
-// stored as a float, readers that promote it to a double would see different digits.
+// prefersDouble reports whether the union n has a double branch and v cannot be represented exactly as a float. If v
+// were stored as a float, readers that promote it to a double would see different digits.
 func (n *node) prefersDouble(v *jsontree.Value) bool {
 	_, hasDouble := n.position["double"]
 	f, err := strconv.ParseFloat(v.Text, 64)
 	return hasDouble && (err != nil || float64(float32(f)) != f)
 }
 
-// branchNamed finds a union's branch by its label, or by its name without the namespace if that is unique.
+// branchNamed finds a union's branch by its full name (see label), or by its name without the namespace if only one
+// branch has that name.
 func (n *node) branchNamed(label string, steps *int64) (int, bool) {
 	if i, ok := n.position[label]; ok {
 		return i, true

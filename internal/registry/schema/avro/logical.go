@@ -41,7 +41,8 @@ const (
 	firstSecond, lastSecond = -62135596800, 253402300799
 )
 
-// findLogicalType sets the logical type unless it is unknown or invalid, in which case Avro requires ignoring it.
+// findLogicalType sets n.logical. As Avro's specification requires, it ignores a logical type that is unknown or
+// invalid.
 func (n *node) findLogicalType() {
 	written, _ := n.source.GetString("logicalType")
 	var found logicalType
@@ -71,7 +72,7 @@ func (n *node) findLogicalType() {
 	}
 }
 
-// perSecond returns the number of a time type's units in a second.
+// perSecond returns how many units of a time type make one second, such as 1000 for timestamp-millis.
 func (l logicalType) perSecond() int64 {
 	switch l {
 	case logicalTimeMillis, logicalTimestampMillis, logicalLocalMillis:
@@ -107,7 +108,7 @@ func (l logicalType) formatTime(n int64) (string, bool) {
 	return time.Unix(seconds, nanos).UTC().Format(l.layout()), true
 }
 
-// parseTime is the inverse of formatTime. It rejects digits that the type would lose.
+// parseTime is the inverse of formatTime. It rejects a time that is more precise than the type can store.
 func (l logicalType) parseTime(text string) (int64, bool) {
 	text = jsontree.NormalizeTime(text)
 	if l >= logicalLocalMillis && len(text) == len(time.DateOnly) {

@@ -33,8 +33,8 @@ type parser struct {
 	types  map[name]*node
 	// defined lists the types that the text defines. redefined lists those that it defines more than once.
 	defined, redefined []*node
-	// used lists the names that were used before their definition.
-	used []*node
+	// forwardRefs lists the names that were used before their definition.
+	forwardRefs []*node
 	// unions lists the union types, which can be validated only after all names are defined.
 	unions       []*node
 	defaultSteps int
@@ -105,7 +105,7 @@ func withoutComments(text string) string {
 func (p *parser) node(v *jsontree.Value, space string) (*node, error) {
 	switch v.Kind {
 	case jsontree.String:
-		return p.use(v.Text, space)
+		return p.resolveName(v.Text, space)
 	case jsontree.Array:
 		n := &node{kind: kindUnion}
 		for _, item := range v.Items {
@@ -120,11 +120,12 @@ func (p *parser) node(v *jsontree.Value, space string) (*node, error) {
 	case jsontree.Object:
 		return p.object(v, space)
 	}
-	return nil, fmt.Errorf("%s is not a type: it must be a string, an object or an array", jsontree.Describe(v))
+	return nil, fmt.Errorf("%s is not a type: an Avro type must be a string, an object or an array", jsontree.Describe(v))
 }
 
-// use returns the type that a name refers to, which may not be defined yet.
-func (p *parser) use(written, space string) (*node, error) {
+// resolveName returns the type that a name refers to. If that type is not defined yet, it returns a placeholder that
+// the definition fills in later.
+func (p *parser) resolveName(written, space string) (*node, error) {
 	if k, ok := kindOf(written); ok && k.primitive() {
 		return &node{kind: k}, nil
 	}
@@ -135,17 +136,17 @@ func (p *parser) use(written, space string) (*node, error) {
 	if n := p.types[name{"", written}]; n != nil && n.kind != kindUndefined {
 		return n, nil
 	}
-	if err := p.count(full); err != nil {
+	if err := p.checkNameLength(full); err != nil {
 		return nil, err
 	}
 	n := &node{kind: kindUndefined, name: full, fullName: full.String()}
 	p.types[full] = n
-	p.used = append(p.used, n)
+	p.forwardRefs = append(p.forwardRefs, n)
 	return n, nil
 }
 
-// count checks a new name against the limits on name length.
-func (p *parser) count(n name) error {
+// checkNameLength checks a new name against the limits on name length.
+func (p *parser) checkNameLength(n name) error {
 	length := len(n.space) + len(n.short)
 	if length > maxNameBytes {
 		return fmt.Errorf("the name %q is longer than %d bytes", jsontree.Excerpt(n.String()), maxNameBytes)
@@ -160,13 +161,13 @@ func (p *parser) count(n name) error {
 func (p *parser) object(v *jsontree.Value, space string) (*node, error) {
 	typeName, ok := v.GetString("type")
 	if !ok {
-		return nil, errors.New(`a type object needs a "type" whose value is a string`)
+		return nil, errors.New(`a JSON object that defines an Avro type needs a "type" whose value is a string`)
 	}
 	k, ok := kindOf(typeName)
 	if typeName == "error" {
 		k = kindRecord
 	} else if !ok || k == kindUnion {
-		return p.use(typeName, space)
+		return p.resolveName(typeName, space)
 	}
 	if k.named() {
 		return p.define(k, v, space)
@@ -181,7 +182,7 @@ func (p *parser) object(v *jsontree.Value, space string) (*node, error) {
 		key = "values"
 	}
 	if v.Get(key) == nil {
-		return nil, fmt.Errorf("the type %s needs %q", k, key)
+		return nil, fmt.Errorf("the type %s needs %q as an attribute", k, key)
 	}
 	var err error
 	n.element, err = p.node(v.Get(key), space)
@@ -223,7 +224,7 @@ func (p *parser) define(k kind, v *jsontree.Value, space string) (*node, error) 
 	}
 	for _, alias := range aliases {
 		a := nameIn(full.space, alias)
-		if err := p.count(a); err != nil {
+		if err := p.checkNameLength(a); err != nil {
 			return nil, err
 		}
 		n.aliases = append(n.aliases, a)
@@ -241,7 +242,7 @@ func (p *parser) define(k kind, v *jsontree.Value, space string) (*node, error) 
 }
 
 func (p *parser) checkName(n name) error {
-	if err := p.count(n); err != nil {
+	if err := p.checkNameLength(n); err != nil {
 		return err
 	}
 	if n.space != "" {
@@ -360,7 +361,7 @@ func (p *parser) attributes(f *field) (err error) {
 func (p *parser) symbols(n *node) error {
 	var ok bool
 	if n.symbols, ok = stringsOf(n.source.Get("symbols")); !ok {
-		return fmt.Errorf(`the enum %s needs an array of names as "symbols"`, n.name)
+		return fmt.Errorf(`the enum %s needs a "symbols" attribute that is an array of names`, n.name)
 	}
 	n.position = make(map[string]int, len(n.symbols))
 	for i, symbol := range n.symbols {
@@ -401,7 +402,7 @@ func smallNumber(v *jsontree.Value) (int, bool) {
 
 // finish runs the checks that need all definitions.
 func (p *parser) finish() error {
-	for _, n := range p.used {
+	for _, n := range p.forwardRefs {
 		if n.kind == kindUndefined {
 			return fmt.Errorf("the type %q is defined neither in the schema nor in a reference",
 				jsontree.Excerpt(n.fullName))
@@ -442,7 +443,7 @@ func (p *parser) finish() error {
 					"of nesting",
 					n.name, f.name, maxDefaultSteps, jsontree.MaxDepth)
 			}
-			return fmt.Errorf("the default of the field %s.%s, %s, does not match its type %s",
+			return fmt.Errorf("the default of the field %s.%s, %s, does not match the field's type %s",
 				n.name, f.name, jsontree.Describe(f.defaultValue), f.typ.describe())
 		}
 	}

@@ -162,8 +162,8 @@ func (n name) within(space string) string {
 	return n.String()
 }
 
-// reserves reports whether a key is a reserved attribute of at least one Avro type. Java omits such a key even from
-// types in which it has no meaning.
+// reserves reports whether a JSON key is a reserved attribute of at least one Avro type. Java omits such a key even
+// from types in which it has no meaning.
 func (n *node) reserves(key string) bool {
 	switch key {
 	case "type", "name", "namespace", "doc", "aliases", "fields", "symbols", "size", "items", "values":

@@ -50,16 +50,15 @@ func (s *Schema) check(v *jsontree.Value, bytes int) error {
 	case c.undecided != nil:
 		return c.undecided
 	case c.steps < 0:
-		return fmt.Errorf("the value is too complex to validate: it exceeds %d levels of nesting, or the work limit for an "+
-			"input of this size",
-			maxCheckDepth)
+		return fmt.Errorf("the value is too complex to validate: validation needs more than %d levels of nesting, or too "+
+			"many steps for a value of this size", maxCheckDepth)
 	case f != nil:
 		return f
 	}
 	return nil
 }
 
-// failure is a violated rule. Most failures are discarded, so the text is built lazily.
+// failure describes how a value violates a schema keyword. Most failures are discarded, so the text is built lazily.
 type failure struct {
 	at    *verdict.Path
 	value *jsontree.Value
@@ -89,8 +88,8 @@ type checker struct {
 	scope []*resource
 }
 
-// evaluated holds the indexes of the items or properties that keywords have evaluated. It is nil if no keyword needs
-// this information.
+// evaluated holds the indexes of the items or properties that keywords have evaluated. Only unevaluatedItems and
+// unevaluatedProperties need this information, so it is nil if neither applies.
 type evaluated map[int]bool
 
 func (e evaluated) add(i int) {
@@ -104,7 +103,7 @@ func (c *checker) spend(steps int) bool {
 	return c.steps >= 0
 }
 
-// check returns nil if v matches n, in which case it adds the evaluated items or properties to the seen set.
+// check validates v against n. If v is valid, check returns nil and adds the evaluated items or properties to seen.
 func (c *checker) check(n *node, v *jsontree.Value, at *verdict.Path, seen evaluated) *failure {
 	if n == nil {
 		return nil
@@ -167,14 +166,14 @@ func below(at *verdict.Path, v *jsontree.Value, i int) *verdict.Path {
 
 func decimalOf(n int) jsontree.Decimal { return jsontree.DecimalOf(strconv.Itoa(n)) }
 
-// key returns keyOf(v), and counts the work.
+// key returns keyOf(v), and charges the cost to the work budget.
 func (c *checker) key(v *jsontree.Value) string {
 	key := keyOf(v)
 	c.spend(len(key) / 4)
 	return key
 }
 
-// checkOwnKeywords checks the keywords that need no other schema.
+// checkOwnKeywords checks the keywords that have no subschemas, such as type, enum and minimum.
 func (c *checker) checkOwnKeywords(n *node, v *jsontree.Value, at *verdict.Path) *failure {
 	fits := func(t jsonType) bool {
 		return t == jsonType(v.Kind) || t == typeInteger && v.Kind == jsontree.Number &&
@@ -338,7 +337,7 @@ func (c *checker) property(o *objectRules, v *jsontree.Value, i int, at *verdict
 	return f
 }
 
-// combined checks the keywords that apply other schemas to v itself.
+// combined checks the keywords that apply other schemas to v as a whole: $ref, allOf, anyOf, oneOf, not and if.
 func (c *checker) combined(n *node, v *jsontree.Value, at *verdict.Path, seen evaluated) *failure {
 	if f := c.check(c.target(n), v, at, seen); f != nil {
 		return f
@@ -366,7 +365,7 @@ func (c *checker) combined(n *node, v *jsontree.Value, at *verdict.Path, seen ev
 		}
 	}
 	if n.not != nil && c.check(n.not, v, at, nil) == nil {
-		return &failure{at, v, `matches the schema in "not"`, ""}
+		return &failure{at, v, `matches the schema in "not", which it must not match`, ""}
 	}
 	if n.condition == nil {
 		return nil
@@ -377,8 +376,8 @@ func (c *checker) combined(n *node, v *jsontree.Value, at *verdict.Path, seen ev
 	return c.check(n.otherwise, v, at, seen)
 }
 
-// branches counts the branches that v matches, up to the maximum given by enough. If only one branch has v's type, that
-// branch's failure is also returned.
+// branches counts the branches that v matches, and stops once the count reaches enough. If exactly one branch fails for
+// a reason other than v's type, that failure is also returned.
 func (c *checker) branches(all []*node, enough int, v *jsontree.Value, at *verdict.Path,
 	seen evaluated) (fitting int, intended *failure) {
 	candidates := 0

@@ -11,12 +11,12 @@ import (
 
 // Compare adds to the report any reasons why the reader schema may reject a record that the writer schema allows. Like
 // Confluent's registry, it compares keyword by keyword, and ignores format, propertyNames and the schema in contains.
-// Of if/then/else it only considers whether they are present.
+// For if/then/else, it compares only their presence, not their contents.
 func Compare(reader, writer *Schema, report *verdict.Report) {
 	(&comparison{report: report}).run(reader, writer)
 }
 
-// CompareLeniently is like Compare, for records that have only the properties that their schema names.
+// CompareLeniently is like Compare, but assumes that records have only the properties that their schema declares.
 func CompareLeniently(reader, writer *Schema, report *verdict.Report) {
 	(&comparison{report: report, lenient: true}).run(reader, writer)
 }
@@ -85,7 +85,7 @@ func (j *rulePass) fail(name string, at *verdict.Path, description string) {
 	}
 }
 
-// need requires that r accepts w. If it doesn't, the pass fails.
+// need fails the pass unless r accepts w.
 func (j *rulePass) need(r, w *shape, at *verdict.Path) {
 	if !j.done() && !j.accepts(r, w) {
 		j.failed = true
@@ -129,7 +129,8 @@ func (j *rulePass) rules(r, w *shape, at *verdict.Path) {
 		j.enums(r.enum, w.enum, at.To("enum"))
 	case r.kind == shapeNot:
 		if !j.acceptsNode(w.n.not, r.n.not) {
-			j.fail("NOT_TYPE_EXTENDED", at.To("not"), "The %[2]s schema excludes more at path '%[1]s' than the %[3]s schema")
+			j.fail("NOT_TYPE_EXTENDED", at.To("not"), "The %[2]s schema excludes more "+
+				"values at path '%[1]s' than the %[3]s schema")
 		}
 	default:
 		j.typed(r, w, at)
@@ -156,7 +157,8 @@ func (j *rulePass) typeChanged(r, w *shape, at *verdict.Path) {
 	}
 }
 
-// subschemasChanged reports that none of the reader's parts accepts w, together with the reasons for the closest part.
+// subschemasChanged reports that none of the reader's parts accepts w, and adds the reasons for the first part that has
+// the same kind and type as w.
 func (j *rulePass) subschemasChanged(parts []part, w *shape, at *verdict.Path) {
 	j.fail("COMBINED_TYPE_SUBSCHEMAS_CHANGED", at,
 		"A type that the %[3]s schema allows at path '%[1]s' has no counterpart in the %[2]s schema")
@@ -188,7 +190,8 @@ func (j *rulePass) productToUnion(r, w *shape, at *verdict.Path) {
 	j.unions(r, w, at)
 }
 
-// allOf requires each of the reader's parts to accept the writer, or one of the writer's parts.
+// allOf checks a reader that is an allOf. Each of its parts must accept either the whole writer schema or one of the
+// writer's parts.
 func (j *rulePass) allOf(r, w *shape, at *verdict.Path) {
 	for i := 0; i < len(r.parts) && !j.done(); i++ {
 		p, path := j.shapes.ofPart(r.parts[i]), at.To(r.parts[i].path...)
@@ -207,7 +210,7 @@ func (j *rulePass) allOf(r, w *shape, at *verdict.Path) {
 	}
 }
 
-// unions requires a distinct branch of the reader for each branch of the writer.
+// unions checks that each branch of the writer is accepted by a separate branch of the reader.
 func (j *rulePass) unions(r, w *shape, at *verdict.Path) {
 	if r.kind == shapeOneOf && w.kind != shapeOneOf {
 		j.fail("COMBINED_TYPE_CHANGED", at, "The %[2]s schema has oneOf at path '%[1]s', where the %[3]s schema has "+
@@ -244,8 +247,8 @@ func (j *rulePass) unions(r, w *shape, at *verdict.Path) {
 	}
 }
 
-// matching computes a bipartite matching of branches with augmenting paths, in polynomial time. Branches that kept
-// their order are found immediately.
+// matching computes a bipartite matching of branches with augmenting paths, in polynomial time. If both schemas list
+// their branches in the same order, each match is found on the first try.
 type matching struct {
 	*comparison
 	readers, writers []part
@@ -256,7 +259,8 @@ type matching struct {
 	next int
 }
 
-// assign finds a reader branch for a writer branch: a free one, or else one whose current writer can be reassigned.
+// assign finds a reader branch for a writer branch: an unmatched one, or else one whose current writer branch can be
+// matched with another reader branch.
 func (m *matching) assign(writer, round int) bool {
 	if !m.report.Enter() {
 		return false
@@ -298,7 +302,7 @@ func (j *rulePass) enums(r, w map[string]bool, at *verdict.Path) {
 
 const (
 	keywordAdded    = "The keyword at path '%[1]s' in the %[2]s schema is not present in the %[3]s schema"
-	keywordNarrowed = "The value at path '%[1]s' in the %[2]s schema allows less than its value in the %[3]s schema"
+	keywordNarrowed = "The value at path '%[1]s' in the %[2]s schema is more restrictive than in the %[3]s schema"
 	keywordChanged  = "The value at path '%[1]s' is different between the %[2]s and the %[3]s schema"
 )
 
@@ -308,7 +312,7 @@ func (j *rulePass) typed(r, w *shape, at *verdict.Path) {
 	if t == typeInteger {
 		t = typeNumber
 		if w.typ == typeNumber {
-			j.fail("TYPE_NARROWED", at, "The %[2]s schema allows only integers at path '%[1]s', and the %[3]s schema "+
+			j.fail("TYPE_NARROWED", at, "The %[2]s schema allows only integers at path '%[1]s', but the %[3]s schema allows "+
 				"all numbers")
 		}
 	}

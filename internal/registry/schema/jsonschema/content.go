@@ -9,7 +9,7 @@ import (
 // Rules for the content of objects and arrays. A schema's content model describes the properties or items that it does
 // not name: the model is open if they may have any value, closed if they are forbidden, and otherwise partially open.
 
-// member is "property" or "item", as used in error type names.
+// member is PROPERTY or ITEM, the prefix of error type names such as PROPERTY_ADDED_TO_OPEN_CONTENT_MODEL.
 type member string
 
 const (
@@ -26,7 +26,8 @@ func (j *rulePass) added(m member, r, others *node, at *verdict.Path) {
 			"which is missing in the %[3]s schema, whose open content model allows anything there")
 	default:
 		j.fail(string(m)+"_ADDED_NOT_COVERED_BY_PARTIALLY_OPEN_CONTENT_MODEL", at, "The %[2]s schema has a property or "+
-			"item at path '%[1]s' which is missing in the %[3]s schema, whose partially open content model allows more")
+			"item at path '%[1]s' which is missing in the %[3]s schema, whose partially open content model allows other "+
+			"values there")
 	}
 }
 
@@ -39,7 +40,7 @@ func (j *rulePass) removed(m member, others, w *node, at *verdict.Path) {
 			"missing a property or item present at path '%[1]s' in the %[3]s schema")
 	case m == item || !j.lenient:
 		j.fail(string(m)+"_REMOVED_NOT_COVERED_BY_PARTIALLY_OPEN_CONTENT_MODEL", at, "A property or item at path '%[1]s' "+
-			"in the %[3]s schema is missing in the %[2]s schema, and not covered by its partially open content model")
+			"in the %[3]s schema is missing in the %[2]s schema, whose partially open content model does not cover it")
 	}
 }
 
@@ -48,7 +49,7 @@ func (j *rulePass) others(reason string, r, w *node, at *verdict.Path) {
 	switch {
 	case j.acceptsNode(r, w):
 	case j.shapes.of(r).kind == shapeNothing:
-		j.fail(reason+"_REMOVED", at, "The %[2]s schema allows nothing at path '%[1]s', unlike the %[3]s schema")
+		j.fail(reason+"_REMOVED", at, "The %[2]s schema allows no value at path '%[1]s', unlike the %[3]s schema")
 	case j.shapes.of(w).kind == shapeAnything:
 		j.fail(reason+"_NARROWED", at, keywordNarrowed)
 	default:
@@ -56,8 +57,9 @@ func (j *rulePass) others(reason string, r, w *node, at *verdict.Path) {
 	}
 }
 
-// standsAlone reports whether no other schema evaluates the properties or items of the values that n describes. In that
-// case, unevaluatedProperties and unevaluatedItems mean the same as additionalProperties and items.
+// standsAlone reports whether n has no $ref, if, allOf, anyOf or oneOf, so that no other schema evaluates a value's
+// properties or items. In that case, unevaluatedProperties and unevaluatedItems mean the same as additionalProperties
+// and items.
 func (n *node) standsAlone() bool {
 	return n.ref == nil && n.condition == nil && len(n.allOf)+len(n.anyOf)+len(n.oneOf) == 0
 }
@@ -154,7 +156,8 @@ func (j *rulePass) objects(r, w *objectRules, at *verdict.Path) {
 	j.required(r, w, at)
 	j.patternProperties(r, w, at)
 	j.dependencies(r, w, at)
-	// Even under the lenient policy, an object without named properties is a map, and its values are compared.
+	// An object that declares only additionalProperties is a map. Its value schemas are compared even under the lenient
+	// policy.
 	isMap := len(w.names) == 0 && j.shapes.of(w.additional).kind != shapeAnything
 	if !j.lenient || isMap {
 		j.others("ADDITIONAL_PROPERTIES", r.additional, w.additional, at.To("additionalProperties"))

@@ -2,11 +2,11 @@
 // Confluent's registry does, and checks records against them. It does no I/O: a $ref is resolved within the schema and
 // its references, and is never fetched from its URL. A Schema is immutable.
 //
-// A schema without $schema is treated as draft 7. "format" is an annotation, not a rule. Comparisons read $dynamicRef
-// and $recursiveRef as $ref. A record is rejected if a pattern cannot be evaluated within its time limit.
+// A schema without $schema is treated as draft 7. "format" is not validated. Compatibility checks treat $dynamicRef and
+// $recursiveRef like $ref. A record is rejected if a pattern cannot be evaluated within its time limit.
 //
-// The package uses no third-party library, because those that support all drafts compile their meta-schemas at program
-// startup, and none of them limits validation time.
+// The package uses no third-party JSON Schema library, because the libraries that support all drafts compile their
+// meta-schemas at program startup, and none of them limits validation time.
 package jsonschema
 
 import (
@@ -114,8 +114,8 @@ type lexicalContext struct {
 
 // resource is a schema resource: a document, or a subschema with its own $id.
 type resource struct {
-	// dynamicAnchors holds the subschemas with a $dynamicAnchor, by name. The root is under recursiveAnchor if it has
-	// "$recursiveAnchor": true.
+	// dynamicAnchors holds the subschemas with a $dynamicAnchor, by name. If the resource's root has "$recursiveAnchor":
+	// true, it is stored under the key recursiveAnchor.
 	dynamicAnchors map[string]*node
 }
 
@@ -150,7 +150,7 @@ type node struct {
 }
 
 type arrayRules struct {
-	// prefix applies to the first items, and rest to the remaining ones.
+	// prefix holds one schema for each of the first items. rest is the schema for all remaining items.
 	prefix                      []*node
 	rest, contains, unevaluated *node
 	minContains, maxContains    jsontree.Decimal

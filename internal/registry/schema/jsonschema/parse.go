@@ -45,7 +45,7 @@ func parse(text string, references map[string]*Schema, strict bool) (*Schema, er
 		return nil, err
 	}
 	if tree.Kind != jsontree.Object && tree.Kind != jsontree.Bool {
-		return nil, fmt.Errorf("%s is not a schema: it must be an object, true or false", jsontree.Describe(tree))
+		return nil, fmt.Errorf("%s is not a schema: a JSON Schema must be an object, true or false", jsontree.Describe(tree))
 	}
 	s := &Schema{tree: tree, canonical: jsontree.Form{}.Print(tree), references: references,
 		nodes: map[*jsontree.Value]*node{}, named: map[string]*node{}}
@@ -96,7 +96,7 @@ func (p *parser) node(v *jsontree.Value, in lexicalContext, at *verdict.Path) *n
 	if v.Kind != jsontree.Object {
 		n.never = v.Kind == jsontree.Bool && !v.IsTrue()
 		if v.Kind != jsontree.Bool {
-			p.failIfNew(at, "%s is not a schema: it must be an object, true or false", jsontree.Describe(v))
+			p.failIfNew(at, "%s is not a schema: a JSON Schema must be an object, true or false", jsontree.Describe(v))
 		}
 		return n
 	}
@@ -259,7 +259,8 @@ func (k keywords) numbers() {
 		l := &limits[i]
 		keyword, ok := l.keyword, false
 		if v := source.Get(keyword); l.exclusive && v != nil && v.Is(jsontree.Bool) != (k.n.draft == draft4) {
-			k.failIfNew(k.at.To(keyword), "%s is invalid: the value must be a boolean in draft 4 and a number in later drafts",
+			k.failIfNew(k.at.To(keyword), "%s is invalid: exclusiveMinimum and exclusiveMaximum must be "+
+				"a boolean in draft 4 and a number in later drafts",
 				jsontree.Describe(v))
 		}
 		switch {

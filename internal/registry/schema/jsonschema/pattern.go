@@ -18,7 +18,7 @@ import (
 const (
 	// maxPatternBytes is the length of the longest pattern that can be evaluated.
 	maxPatternBytes = 16 << 10
-	// maxFoldingPatternBytes is the length of the longest case-insensitive pattern with non-ASCII characters. Such
+	// maxFoldingPatternBytes is the maximum length of a case-insensitive pattern with non-ASCII characters. Such
 	// patterns are slow to compile.
 	maxFoldingPatternBytes = 256
 	// maxPatternSize limits the total size of a schema's compiled patterns, in instructions. An instruction takes about 40
@@ -33,7 +33,8 @@ const (
 // the same result. A backtracking engine with a time limit handles all other patterns.
 type pattern struct {
 	text string
-	// linear is nil if Go cannot express the pattern; size is its number of instructions.
+	// linear is the pattern compiled for Go's engine, or nil if that engine can't be used. size is the number of
+	// instructions in linear.
 	linear *regexp.Regexp
 	size   int
 	// backtracking compiles the pattern on first use.
@@ -145,7 +146,8 @@ func (p *parser) pattern(text string, at *verdict.Path) *pattern {
 	set.size += max(result.size, len(text)) + 200*strings.Count(strings.ToLower(text), `\p`)
 	switch {
 	case set.size > maxPatternSize:
-		p.fail(at, "the schema's patterns are too large: they compile to more than %d instructions in total", maxPatternSize)
+		p.fail(at, "the schema's patterns are too large: they compile to more than %d instructions in total; use fewer or "+
+			"simpler regular expressions", maxPatternSize)
 	case linear:
 		result.linear, _ = regexp.Compile(translated) // cannot fail: the pattern has been parsed
 	// Don't validate a pattern with \p or \P, because Java has classes that are unknown here, such as \p{javaLowerCase}.

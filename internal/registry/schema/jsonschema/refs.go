@@ -48,11 +48,11 @@ func resolve(base *url.URL, written string) (*url.URL, string) {
 	return base.ResolveReference(u), fragment
 }
 
-// countURI adds a URI to the total and applies the limit.
+// countURI counts a URI's length against maxAllURIsBytes, and returns the URI.
 func (p *parser) countURI(uri string, at *verdict.Path) string {
 	p.uriBytes += len(uri)
 	if p.uriBytes > maxAllURIsBytes {
-		p.fail(at, "the schema's URIs exceed %d bytes in total", maxAllURIsBytes)
+		p.fail(at, "the schema's URIs exceed %d bytes in total, counting each resolved $id and $ref", maxAllURIsBytes)
 	}
 	return uri
 }
@@ -60,8 +60,8 @@ func (p *parser) countURI(uri string, at *verdict.Path) string {
 // identifiers records the URIs that a node declares.
 func (k keywords) identifiers() {
 	n, named := k.n, k.schema.named
-	// If the node belongs to a referenced document, discard its URIs. That document has been parsed already, and didn't
-	// treat this value as a schema.
+	// A $ref can point to a value in a referenced document that wasn't parsed as a schema with that document. Discard the
+	// URIs of such a node, because a parsed document is immutable.
 	if n.document != k.schema {
 		named = map[string]*node{}
 	}
@@ -73,7 +73,7 @@ func (k keywords) identifiers() {
 		base, fragment := resolve(n.base, id)
 		uri := k.countURI(base.String(), k.at)
 		if len(uri) > maxURIBytes {
-			k.fail(k.at.To(keyword), "the URI is longer than %d bytes", maxURIBytes)
+			k.fail(k.at.To(keyword), "the resolved $id URI is longer than %d bytes", maxURIBytes)
 			return
 		}
 		n.base = base
@@ -135,26 +135,27 @@ func (p *parser) resolveAll() {
 		}
 		u.n.ref = p.resolveRef(u)
 		if u.n.ref == nil {
-			p.failIfNew(u.at, "%q is neither in the schema nor among its references", jsontree.Excerpt(u.ref))
+			p.failIfNew(u.at, "the $ref target %q is neither in the schema nor among its references", jsontree.Excerpt(u.ref))
 		} else if u.n.ref.resource.dynamicAnchors[u.dynamicAnchor] == u.n.ref {
 			u.n.dynamicAnchor = u.dynamicAnchor
 		}
 	}
 	// A cycle that consists only of $refs has no meaning, and validating a record against it would never terminate.
-	const onTheWay, ends = 1, 2
+	const visiting, visited = 1, 2
 	state := map[*node]int{}
 	for _, u := range p.unresolved {
-		var way []*node
-		for n := u.n; n.ref != nil && state[n] != ends; n = n.ref {
-			state[n], way = onTheWay, append(way, n)
-			if state[n.ref] == onTheWay {
-				p.failIfNew(u.at, "%q is part of a cycle that consists only of references", jsontree.Excerpt(u.ref))
+		var chain []*node
+		for n := u.n; n.ref != nil && state[n] != visited; n = n.ref {
+			state[n], chain = visiting, append(chain, n)
+			if state[n.ref] == visiting {
+				p.failIfNew(u.at, "the $ref %q is part of a cycle of references that never reaches "+
+					"a schema", jsontree.Excerpt(u.ref))
 				n.ref = nil
 				break
 			}
 		}
-		for _, n := range way {
-			state[n] = ends
+		for _, n := range chain {
+			state[n] = visited
 		}
 	}
 }

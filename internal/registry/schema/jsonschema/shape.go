@@ -89,38 +89,38 @@ func constraintsOf(n *node) (constraints []part) {
 	if n == nil {
 		return nil
 	}
-	say := func(s shape) {
+	add := func(s shape) {
 		s.n = n
 		constraints = append(constraints, part{shape: &s})
 	}
 	if n.never {
-		say(shape{kind: shapeNothing})
+		add(shape{kind: shapeNothing})
 	}
 	if len(n.types) > 1 {
 		union := shape{kind: shapeAnyOf}
 		for _, t := range n.types {
 			union.parts = append(union.parts, part{shape: &shape{kind: shapeTyped, n: n, typ: t}})
 		}
-		say(union)
+		add(union)
 	} else {
 		for _, t := range n.impliedTypes() {
-			say(shape{kind: shapeTyped, typ: t})
+			add(shape{kind: shapeTyped, typ: t})
 		}
 	}
 	for _, set := range n.enums {
-		say(shape{kind: shapeEnum, enum: set})
+		add(shape{kind: shapeEnum, enum: set})
 	}
 	if n.not != nil {
-		say(shape{kind: shapeNot})
+		add(shape{kind: shapeNot})
 	}
 	if n.condition != nil || n.then != nil || n.otherwise != nil {
-		say(shape{kind: shapeConditional})
+		add(shape{kind: shapeConditional})
 	}
 	if n.anyOf != nil {
-		say(shape{kind: shapeAnyOf, parts: partsOf("anyOf", n.anyOf)})
+		add(shape{kind: shapeAnyOf, parts: partsOf("anyOf", n.anyOf)})
 	}
 	if n.oneOf != nil {
-		say(shape{kind: shapeOneOf, parts: partsOf("oneOf", n.oneOf)})
+		add(shape{kind: shapeOneOf, parts: partsOf("oneOf", n.oneOf)})
 	}
 	if n.ref != nil {
 		constraints = append(constraints, part{n: n.ref})

@@ -16,8 +16,8 @@ func Compare(reader, writer *Schema, report *verdict.Report) {
 	c := comparison{report: report, reader: reader.file, writer: writer.file,
 		seen: map[[2]protoreflect.FullName]bool{}}
 	if r, w := reader.file.Package(), writer.file.Package(); r != w {
-		report.Add("PACKAGE_CHANGED", fmt.Sprintf("The package of the %s schema is \"%s\", and that of the %s schema \"%s\"",
-			report.Reader, r, report.Writer, w), "")
+		report.Add("PACKAGE_CHANGED", fmt.Sprintf("The package of the %s schema is \"%s\", but the package of the %s "+
+			"schema is \"%s\"", report.Reader, r, report.Writer, w), "")
 	}
 	c.messages(reader.file.Messages(), writer.file.Messages())
 	for ; len(c.imported) > 0; c.imported = c.imported[1:] {
@@ -137,14 +137,15 @@ func (c *comparison) oneof(r protoreflect.OneofDescriptor, w protoreflect.Messag
 	case len(origins) < 2:
 	case fromOneof:
 		c.fail("FIELD_MOVED_TO_EXISTING_ONEOF", r,
-			"The oneof at path '%[1]s' in the %[2]s schema has a field that is outside it in the %[3]s schema", "")
+			"The oneof at path '%[1]s' in the %[2]s schema has a field that is outside that oneof in the %[3]s schema", "")
 	default:
 		c.fail("MULTIPLE_FIELDS_MOVED_TO_ONEOF", r,
-			"Multiple fields in the oneof at path '%[1]s' in the %[2]s schema are outside it in the %[3]s schema", "")
+			"Multiple fields in the oneof at path '%[1]s' in the %[2]s schema are outside that oneof in the %[3]s schema", "")
 	}
 }
 
-// wireFamily maps all kinds that are wire-compatible with each other to the same kind.
+// wireFamily returns the same kind for all field kinds that are wire-compatible with each other, such as int32 and
+// int64.
 func wireFamily(k protoreflect.Kind) protoreflect.Kind {
 	switch k {
 	case protoreflect.Int32Kind, protoreflect.Uint32Kind, protoreflect.Uint64Kind, protoreflect.BoolKind,

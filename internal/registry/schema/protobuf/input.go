@@ -18,7 +18,7 @@ import (
 // timestamps in the only syntax that protojson reads. All other mistakes are left for protojson to report.
 type input struct {
 	types resolver
-	// changed is set once the tree differs from the text.
+	// changed is set once a value has been rewritten, so that the JSON must be serialized again.
 	changed bool
 }
 
@@ -131,7 +131,7 @@ func (in *input) timestamp(v *jsontree.Value, at *verdict.Path) error {
 	return nil
 }
 
-// checkFloat also checks numbers in quotes, which the JSON mapping allows.
+// checkFloat rejects a number that would be rounded. It also checks numbers in quotes, which the JSON mapping allows.
 func checkFloat(v *jsontree.Value, bits int, at *verdict.Path) error {
 	if v.Kind != jsontree.Number && (v.Kind != jsontree.String || !jsontree.IsNumber(v.Text)) {
 		return nil

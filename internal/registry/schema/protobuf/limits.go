@@ -15,7 +15,7 @@ const (
 	maxScopes = 32
 	// maxDeclarations bounds the number of messages, fields, enum values and so on in a file.
 	maxDeclarations = 200_000
-	// maxRanges bounds the number of ranges and reserved names in a message or enum.
+	// maxRanges bounds the total number of reserved ranges, extension ranges and reserved names in a message or enum.
 	maxRanges = 5000
 	// maxTypeSearches bounds the product of a file's type count and its type reference count, because the runtime scans
 	// all types for each reference.
@@ -30,7 +30,7 @@ type sizeCheck struct {
 
 func checkSize(file *descriptorpb.FileDescriptorProto) error {
 	if strings.Count(file.GetPackage(), ".") >= maxScopes {
-		return fmt.Errorf("the package name has more than %d parts", maxScopes)
+		return fmt.Errorf("the Protobuf package name has more than %d parts", maxScopes)
 	}
 	if file.GetSyntax() == "editions" && file.GetEdition() != descriptorpb.Edition_EDITION_2023 {
 		return fmt.Errorf("the edition %v is not supported; only edition 2023 is", file.GetEdition())
@@ -63,7 +63,8 @@ func (c *sizeCheck) name(scopeBytes int, name string) int {
 
 func (c *sizeCheck) ranges(name string, count int) {
 	if count > maxRanges && c.err == nil {
-		c.err = fmt.Errorf("%.200q has more than %d ranges and reserved names", name, maxRanges)
+		c.err = fmt.Errorf("the message or enum %.200q has more than %d reserved ranges, extension ranges and reserved "+
+			"names in total", name, maxRanges)
 	}
 }
 
@@ -72,7 +73,7 @@ func (c *sizeCheck) scope(scope int, messages []*descriptorpb.DescriptorProto,
 	for _, f := range fields {
 		c.name(scope, f.GetName())
 		if name := max(len(f.GetTypeName()), len(f.GetExtendee())); name > maxNameBytes+1 && c.err == nil {
-			c.err = fmt.Errorf("the type of %.200q has a name longer than %d bytes", f.GetName(), maxNameBytes)
+			c.err = fmt.Errorf("the type of the field %.200q has a name longer than %d bytes", f.GetName(), maxNameBytes)
 		}
 	}
 	for _, e := range enums {

@@ -23,7 +23,8 @@ type importer struct {
 	strict bool
 }
 
-// link qualifies a descriptor's type names and builds the runtime's descriptors. The Schema retains the descriptor.
+// link fully qualifies the type names in file, and builds the descriptors that the Protobuf runtime needs. The returned
+// Schema retains file.
 func link(file *descriptorpb.FileDescriptorProto, from importer) (*Schema, error) {
 	if err := checkSize(file); err != nil {
 		return nil, err
@@ -111,7 +112,8 @@ func (from importer) find(path string) (protoreflect.FileDescriptor, error) {
 	return builtIn(path)
 }
 
-// fileNamed returns the file descriptor under the path by which another schema imports it.
+// fileNamed returns the schema's file descriptor, with path as its file name. path is the name by which another schema
+// imports this one.
 func (s *Schema) fileNamed(path string) (protoreflect.FileDescriptor, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -166,8 +168,8 @@ func (s *Schema) build(path string) (_ protoreflect.FileDescriptor, err error) {
 	return file, nil
 }
 
-// register returns the files with all their imports, and the first name conflict among them. If two files have the same
-// path, the one that is nearer to the roots wins.
+// register returns a registry of the root files and all their imports, and the first name conflict among them. If two
+// files have the same path, the more directly imported one is used.
 func register(roots []protoreflect.FileDescriptor) (files *protoregistry.Files, clash error) {
 	files = new(protoregistry.Files)
 	queue, seen := slices.Clone(roots), map[string]bool{}

@@ -56,7 +56,7 @@ func resolveNames(file *descriptorpb.FileDescriptorProto,
 		n.fail("%q is not a valid package name", scope)
 	}
 	if !slices.Contains([]string{"", "proto2", "proto3", "editions"}, file.GetSyntax()) {
-		n.fail("%.200q is not a valid syntax", file.GetSyntax())
+		n.fail("%.200q is not a valid syntax: it must be proto2, proto3 or editions", file.GetSyntax())
 	}
 	n.declareAll(scope, file.MessageType, file.EnumType, file.Extension)
 	n.resolveAll(scope, file.MessageType, file.Extension)
@@ -68,7 +68,7 @@ func resolveNames(file *descriptorpb.FileDescriptorProto,
 		}
 	}
 	if n.types*n.uses > maxTypeSearches {
-		n.fail("the schema has too many types (%d) and type references (%d)", n.types, n.uses)
+		n.fail("the schema has too many types (%d) and type references (%d); split it into several files", n.types, n.uses)
 	}
 	return n.used, n.err
 }
@@ -95,7 +95,7 @@ func (n *names) markVisible(file protoreflect.FileDescriptor) {
 func (n *names) declare(scope fullName, name string, t fieldType) fullName {
 	full := scope.Append(protoreflect.Name(name))
 	if !protoreflect.Name(name).IsValid() {
-		n.fail("%q is not a valid name", name)
+		n.fail("%q is not a valid name in Protobuf", name)
 	} else if _, twice := n.own[full]; twice && (n.strict || t != noType || n.own[full] != noType) {
 		n.fail("%s is declared twice", full)
 	}
@@ -157,7 +157,7 @@ func (n *names) resolveAll(scope fullName, messages []*messageProto, fields []*f
 func (n *names) message(scope, user fullName, written string) *string {
 	found, t := n.find(scope, user, written)
 	if t != messageType {
-		n.fail("%s: %q is not a message", user, written)
+		n.fail("%s: %q is not a message type", user, written)
 	}
 	return found
 }

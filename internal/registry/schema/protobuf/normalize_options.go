@@ -8,7 +8,8 @@ import (
 	"google.golang.org/protobuf/types/descriptorpb"
 )
 
-// writtenValues holds, as written in the source, the values of the options that no imported file defines.
+// writtenValues holds the values of the options that no imported file defines, exactly as they appear in the .proto
+// text.
 type writtenValues map[*descriptorpb.UninterpretedOption]value
 
 func (s *source) writtenValues() writtenValues {

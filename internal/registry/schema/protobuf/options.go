@@ -28,7 +28,8 @@ func setBuiltInOptions(file *descriptorpb.FileDescriptorProto) {
 	})
 }
 
-// setPseudoOptions handles default and json_name, which are written as options and are part of the field itself.
+// setPseudoOptions handles default and json_name, which are written like options but are stored in the field's
+// descriptor itself.
 func setPseudoOptions(f *descriptorpb.FieldDescriptorProto) {
 	if f.Options == nil {
 		return
@@ -86,7 +87,8 @@ type resolver interface {
 	protoregistry.MessageTypeResolver
 }
 
-// interpret sets options through the text format, in which the option (a).b = 1 is written as [a] { b: 1 }.
+// interpret converts uninterpreted options to fields of the options message. It parses them as Protobuf text format, in
+// which the option (a).b = 1 is written as [a] { b: 1 }.
 func interpret(options optionsMessage, extension func(name string) string, types resolver) {
 	var left []*descriptorpb.UninterpretedOption
 	for _, o := range options.GetUninterpretedOption() {

@@ -21,7 +21,7 @@ type (
 // printer writes a descriptor in Confluent's layout: a blank line between kinds of declarations, none between two of
 // the same kind, messages before enums, and oneofs after the other fields.
 type printer struct {
-	// source is set if the descriptor was parsed from text and is unresolved.
+	// source is set if the descriptor was parsed from text and its type names are not resolved yet.
 	source    *source
 	normalize bool
 	// written holds the option values as written. It is used for normalization.

@@ -1,10 +1,10 @@
 // Package protobuf parses Protobuf schemas, as .proto text or as a FileDescriptorProto in base64, prints and compares
 // them as Confluent's registry does, and converts messages to JSON and back. It does no I/O, and a Schema is immutable.
 //
-// protocompile parses and validates the text, and Go's Protobuf runtime reads and writes messages. Names are resolved
-// here. protocompile's linker is not used, because it rejects schemas that Confluent's serializers send (explicit map
-// entry messages, options that no import defines). In addition, the linker and the runtime's protodesc package would
-// each add more than half a millisecond to program startup.
+// The protocompile library parses and validates the text, and Go's Protobuf runtime reads and writes messages. This
+// package resolves type names itself. protocompile's linker is not used, because it rejects schemas that Confluent's
+// serializers send (explicit map entry messages, options that no import defines). In addition, the linker and the
+// runtime's protodesc package would each add more than half a millisecond to program startup.
 package protobuf
 
 import (
@@ -21,7 +21,7 @@ import (
 	"google.golang.org/protobuf/types/dynamicpb"
 )
 
-// ownPath is the file name of a schema that is not imported, as in Confluent's registry.
+// ownPath is the file name that a schema has unless another schema imports it. Confluent's registry uses the same name.
 const ownPath = "default"
 
 // maxDepth is how deeply messages may nest in a record or in an option's value. Java's runtime has the same limit.
@@ -35,7 +35,7 @@ type Schema struct {
 	file     protoreflect.FileDescriptor
 	outside  externalDeclarations
 	written  writtenValues
-	// imports and publicImports are as in a descriptor, and include the files that are missing.
+	// imports and publicImports are as in a descriptor, but also include imports that are neither references nor built in.
 	imports       []string
 	publicImports []int32
 	// types finds extensions, and the messages inside an Any.
@@ -150,8 +150,9 @@ func wrapLibraryError(err error) error { return libraryError{err} }
 // Canonical returns the text without comments, in Confluent's layout.
 func (s *Schema) Canonical() string { return s.canonical }
 
-// Normalized returns a text that is the same for a file and its descriptor, regardless of the order of its fields, enum
-// values, imports and options. Messages keep their order, since records identify them by index.
+// Normalized returns a text that is the same whether the schema was given as .proto text or as a descriptor, regardless
+// of the order of its fields, enum values, imports and options. Messages keep their order, since records identify them
+// by index.
 func (s *Schema) Normalized() string {
 	if text, err := (printer{normalize: true, written: s.written}).file(s.withAllImports()); err == nil && text != "" {
 		return text

@@ -28,9 +28,10 @@ const (
 	CamelCase
 )
 
-var errNoMessage = errors.New("the schema has no message")
+var errNoMessage = errors.New("the schema has no message type")
 
-// message returns the message at the end of a path of indexes. An empty path selects the first message.
+// message returns the message that the message indexes of Confluent's wire format identify. An empty list selects the
+// first message.
 func (s *Schema) message(indexes []int) (protoreflect.MessageDescriptor, error) {
 	if s.file.Messages().Len() == 0 {
 		return nil, errNoMessage
@@ -63,7 +64,7 @@ func (s *Schema) Name(indexes []int) string {
 	return string(m.FullName())
 }
 
-// Indexes returns the path to a message, by its name with or without the package. "" means the first message.
+// Indexes returns the message indexes of the named message. The name may omit the package. "" means the first message.
 func (s *Schema) Indexes(name string) ([]int, error) {
 	if s.file.Messages().Len() == 0 {
 		return nil, errNoMessage
@@ -155,8 +156,8 @@ func (r anyResolver) FindMessageByURL(url string) (protoreflect.MessageType, err
 }
 
 // inspection validates a message and bounds its size before it is printed. Printing has no limits of its own: it
-// decodes each Any, and expands each empty message to all of its fields. The errors that its methods return are fatal:
-// nothing can be shown.
+// decodes each Any, and expands each empty message to all of its fields. If one of inspection's methods returns an
+// error, no part of the message can be shown.
 type inspection struct {
 	types *dynamicpb.Types
 	// bytes estimates how much the schema's field names and default values add to the JSON. limit is the maximum for
@@ -188,7 +189,7 @@ func (in *inspection) add(bytes int) error {
 
 func (in *inspection) message(m protoreflect.Message, depth int) (err error) {
 	if depth > maxDepth {
-		return fmt.Errorf("the data is nested deeper than %d messages", maxDepth)
+		return fmt.Errorf("the Protobuf data is nested deeper than %d messages", maxDepth)
 	}
 	fields := m.Descriptor().Fields()
 	for i := range fields.Len() {

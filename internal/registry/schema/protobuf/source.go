@@ -33,10 +33,11 @@ type source struct {
 	result parser.Result
 }
 
-// parseSource parses text. Unless strict is set, it accepts what is well-formed but breaks protoc's rules.
+// parseSource parses text. Unless strict is set, it also accepts a text that is syntactically valid but breaks protoc's
+// other rules.
 func parseSource(text string, strict bool) (*source, error) {
 	if countTokens(text) > maxTokens {
-		return nil, fmt.Errorf("the schema has more than %d tokens", maxTokens)
+		return nil, fmt.Errorf("the .proto text has more than %d tokens", maxTokens)
 	}
 	handler := reporter.NewHandler(nil)
 	tree, err := parser.Parse(ownPath, strings.NewReader(text), handler)
@@ -173,7 +174,7 @@ func labelProblem(f *ast.FieldNode, needsLabel, editions bool) string {
 	case needsLabel && !f.Label.IsPresent():
 		return `needs optional, required or repeated, unless the file begins with syntax = "proto3";`
 	case editions && f.Label.IsPresent() && !f.Label.Repeated:
-		return "cannot be " + f.Label.Val + " in an edition; use the option features.field_presence"
+		return "cannot be " + f.Label.Val + " in a file that declares an edition; use the option features.field_presence"
 	}
 	return ""
 }

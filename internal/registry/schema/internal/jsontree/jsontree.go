@@ -70,7 +70,7 @@ func (v *Value) Get(key string) *Value {
 	return nil
 }
 
-// GetString returns the value of a key if that is a string.
+// GetString returns the value of a key if that value is a string.
 func (v *Value) GetString(key string) (string, bool) {
 	if s := v.Get(key); s.Is(String) {
 		return s.Text, true
@@ -199,7 +199,7 @@ func (r *reader) value(depth int) (*Value, error) {
 	case literal == "true" || literal == "false":
 		return &Value{Kind: Bool, Text: literal}, nil
 	case len(literal) > MaxNumberLength:
-		return nil, fmt.Errorf("a number has more than %d characters", MaxNumberLength)
+		return nil, fmt.Errorf("a JSON number has more than %d characters", MaxNumberLength)
 	}
 	return &Value{Kind: Number, Text: literal}, nil
 }

@@ -134,8 +134,8 @@ func Describe(v *Value) string {
 	return Excerpt(v.Text)
 }
 
-// Field names and defaults can make a record grow during conversion. These limits keep a few bytes of input from
-// expanding to gigabytes.
+// Field names and defaults can make a record grow when it is converted to or from JSON. These limits keep a few bytes
+// of input from expanding to gigabytes.
 const (
 	// baseOutputBytes is the output size allowed for any record.
 	baseOutputBytes = 1 << 20

@@ -21,7 +21,7 @@ const (
 
 // Report is the outcome of one comparison.
 type Report struct {
-	// Reader and Writer are what the descriptions call the two schemas, such as "new" and "old".
+	// Reader and Writer are the names by which the reported reasons refer to the two schemas, such as "new" and "old".
 	Reader, Writer string
 
 	reasons   []string
@@ -41,10 +41,10 @@ func (r *Report) Add(name, description, info string) {
 	r.reasons = append(r.reasons, fmt.Sprintf("{errorType:'%s', description:'%s'%s}", name, description, info))
 }
 
-// Full reports whether further reasons are dropped.
+// Full reports whether Add would drop further reasons, because MaxReasons or a work limit has been reached.
 func (r *Report) Full() bool { return len(r.reasons) >= MaxReasons || r.exhausted }
 
-// Spend counts steps, and reports whether the comparison may continue.
+// Spend adds steps to the total that MaxSteps limits, and reports whether the comparison may continue.
 func (r *Report) Spend(steps int) bool {
 	if !r.exhausted {
 		r.steps += steps
@@ -76,7 +76,8 @@ func (r *Report) Reasons() []string {
 		return r.reasons
 	}
 	return append(r.reasons, fmt.Sprintf("{errorType:'TOO_COMPLEX', description:'The schemas could not be compared "+
-		"within %d steps and %d levels; the compatibility level NONE skips the comparison'}", MaxSteps, MaxDepth))
+		"within %d steps and %d levels of nesting. To skip the comparison, set the compatibility "+
+		"level to NONE'}", MaxSteps, MaxDepth))
 }
 
 // Path is a position in a schema or a record. Appending to a path takes constant time at any depth. A nil Path is the
