@@ -15,12 +15,12 @@ import (
 )
 
 const (
-	// routeLookupTimeout limits the lookup of the local address that routes to the other brokers.
+	// routeLookupTimeout is the timeout for finding the local address from which the other brokers are reachable.
 	routeLookupTimeout = time.Second
 	// nameResolveTimeout is how long a broker waits for its own host name to resolve. With an orchestrator such as
 	// Kubernetes, the DNS record is often created after the container has started.
 	nameResolveTimeout = time.Minute
-	// nameLookupBackoff is the backoff between two lookups.
+	// nameLookupBackoff is the backoff between two attempts to resolve the broker's own host name.
 	nameLookupBackoff = 500 * time.Millisecond
 )
 
@@ -30,7 +30,7 @@ func (d *gossipDiscovery) findAddresses(ctx context.Context) error {
 	gossipHost, _, _ := net.SplitHostPort(d.cfg.Gossip)
 	ip, err := d.hostIP(ctx, cmp.Or(d.cfg.Advertise, reachableHost(gossipHost)))
 	if err != nil {
-		return fmt.Errorf("cluster-advertise: %w; use a host name that resolves", err)
+		return fmt.Errorf("cluster-advertise: can't resolve this broker's host name: %w; use a host name that resolves", err)
 	}
 	if !ip.IsValid() {
 		ip = ownAddress(ctx, d.cfg.Join)
@@ -141,8 +141,9 @@ func dialFrom(internal string) func(ctx context.Context, network, address string
 	return (&net.Dialer{LocalAddr: net.TCPAddrFromAddrPort(netip.AddrPortFrom(a, 0))}).DialContext
 }
 
-// registeredEndpoints returns the addresses that other brokers advertise to their clients for this broker. For each
-// listener, it uses the advertised address, or else the listen host, or else the inter-broker host.
+// registeredEndpoints returns the client endpoints that this broker registers with the controller. Other brokers return
+// them in Metadata responses. The host of each endpoint is the listener's advertised host if there is one, otherwise
+// its listen host, and for a wildcard address the inter-broker host.
 func (b *state) registeredEndpoints() []metadata.Endpoint {
 	var list []metadata.Endpoint
 	for _, l := range b.cfg.Listeners {
@@ -171,7 +172,7 @@ func (b *Broker) boundPort(l config.Listener) int {
 			return bound
 		}
 	}
-	for _, open := range b.listeners { // the broker is already listening, and only its state is being replaced
+	for _, open := range b.listeners { // after a reset, the ports are already open and no longer in b.reserved
 		if at, err := netip.ParseAddrPort(open.Net.Addr().String()); err == nil && open.Name == l.Name {
 			return int(at.Port())
 		}
@@ -179,8 +180,9 @@ func (b *Broker) boundPort(l config.Listener) int {
 	return 0
 }
 
-// localListeners returns the names of the listeners that are bound to loopback while this broker's inter-broker host is
-// not a loopback address. Other brokers would advertise these listeners to clients that can't reach them.
+// localListeners returns the names of the listeners that are bound to loopback and have no advertised host. Other
+// brokers would advertise them to remote clients, which can't reach them. If host, this broker's inter-broker host, is
+// a loopback address too, the whole cluster is on one machine and the result is nil.
 func localListeners(listeners []config.Listener, host string) (names []string) {
 	if config.IsLoopback(host) {
 		return nil

@@ -16,15 +16,15 @@ import (
 
 const (
 	// rebalanceCheckInterval is how often a broker checks for new brokers. A rebalance starts when two consecutive checks
-	// find the same brokers, so that brokers that are added at about the same time cause only one rebalance.
+	// find the same brokers. Adding several brokers at about the same time therefore causes only one rebalance.
 	rebalanceCheckInterval = 5 * time.Second
 	// rebalanceBackoff is the backoff after a rebalance that failed.
 	rebalanceBackoff = 30 * time.Second
 )
 
 // startAutoRebalance rebalances the cluster whenever a broker has joined, if --auto-rebalance is set. The broker with
-// the lowest ID runs the rebalance. The metadata records which brokers a completed rebalance has included, so the work
-// resumes if that broker restarts.
+// the lowest ID runs the rebalance. Brokers are marked as rebalanced in the metadata only when it completes, so an
+// interrupted rebalance is started again.
 func (b *state) startAutoRebalance() {
 	if b.cfg.Cluster == nil || !b.cfg.Cluster.AutoRebalance || b.cfg.Static.ControllerOnly() {
 		return
@@ -67,8 +67,9 @@ func (b *state) autoRebalance(ctx context.Context, log *slog.Logger, client *int
 	}
 }
 
-// brokersToRebalance returns the IDs of all brokers if the broker self should start a rebalance, and nil otherwise. It
-// should if all brokers are active, one of them has never been included in a rebalance, and self is the lowest ID.
+// brokersToRebalance returns the IDs of all brokers if this broker (self) should start a rebalance, and nil otherwise.
+// A rebalance is due if all brokers are active and at least one has never been included in a rebalance. Only the broker
+// with the lowest ID starts it.
 func brokersToRebalance(img *metadata.Image, self int32) (ids []int32) {
 	joined := false
 	for _, b := range img.Brokers() {

@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// restoreQueryInterval is how often a restored broker asks the other brokers for their restore IDs, which show whether
-	// they were restored with the same data. restoreQueryTimeout is the timeout of each query.
+	// restoreQueryInterval is how often a restored broker asks the other brokers for their restore IDs. Brokers that were
+	// restored with the same data have the same restore ID. restoreQueryTimeout is the timeout of each query.
 	restoreQueryInterval = 100 * time.Millisecond
 	restoreQueryTimeout  = time.Second
 	// restoreWarnInterval is how often a restored broker logs that it is still waiting for the others.
@@ -35,7 +35,7 @@ func (b *Broker) backupService() *service.Service {
 	return s
 }
 
-// backupHandler serves kbroker backup.
+// backupHandler returns the HTTP API that the command "kbroker backup" calls.
 func (b *Broker) backupHandler(guard *httpauth.Guard) http.Handler {
 	routes := sync.OnceValue(func() http.Handler {
 		return guard.RequireAdmin(service.Handler(b.backupService), service.Reject)

@@ -1,13 +1,13 @@
-// Package broker assembles a broker from its components. Start brings them up in this order, because each depends on
+// Package broker assembles a broker from its components. Start performs these steps in order, because each depends on
 // the previous ones:
 //
 //  1. Bind the addresses, so that a port in use is reported before anything is written.
-//  2. Start the HTTP server. The broker is live, but not ready.
+//  2. Start the HTTP server. Liveness probes succeed from then on, but readiness probes still fail.
 //  3. Reject data directories that don't match the metadata (data_dirs.go). Reject or adopt directories that Apache
 //     Kafka wrote (kafka_dirs.go).
 //  4. In a cluster: start gossip and the internal port, and determine this node's identity (membership.go).
 //  5. Lock the data directories and read their checkpoints. After a crash, recover the logs.
-//  6. Start the controller. It loads the cluster's metadata and opens the partitions.
+//  6. Start the node (cluster.Node). It loads the cluster's metadata and opens the partitions.
 //  7. Load the coordinators' partitions. In a cluster, wait until the controller unfences this broker. Create the
 //     topics of --topic.
 //  8. Open the Kafka port. From then on, produce requests succeed.
@@ -16,9 +16,10 @@
 //
 //  1. Mark the broker as not ready. In a cluster, transfer partition leadership to other brokers.
 //  2. Stop reading requests, and wait until appended records are committed and acknowledged.
-//  3. Complete parked requests: fetches with the available records, JoinGroup with NOT_COORDINATOR.
+//  3. Complete parked requests (Kafka's purgatory): Fetch returns the available records, and JoinGroup returns
+//     NOT_COORDINATOR.
 //  4. Unload the coordinators' shards, starting with the transaction coordinator.
-//  5. Close the connections, then stop the controller.
+//  5. Close the connections, then stop the node.
 //  6. Flush the logs and mark the directories as cleanly closed.
 package broker
 
@@ -61,26 +62,26 @@ const (
 // TLS keys and the HTTP server. Data, metadata and coordinators belong to its current [state], which the control API
 // replaces when a test resets the broker.
 type Broker struct {
-	cfg         *config.Config
-	options     Options
-	loggers     *logger.Set
-	log         *slog.Logger
-	endpoints   *endpoints
-	server      *wire.Server
-	http        *httpapi.Server
-	reserved    []reservation // bound, but not listening until the Kafka port opens
-	listeners   []wire.Listener
-	saslServers map[string]*sasl.Server // by listener name; only for SASL listeners
-	encryption  *encryption
-	httpAddr    net.Addr // nil if HTTP is off
-	registry    schemaRegistry
-	limitedBy   []string
-	view        *clusterView
-	control     *control.Control
-	operator    *operator // nil unless the broker is standalone and has its own Control
-	current     atomic.Pointer[state]
-	// handler handles client requests. It is the current state's handler, or one that blocks requests while the state is
-	// being replaced.
+	cfg           *config.Config
+	options       Options
+	loggers       *logger.Set
+	log           *slog.Logger
+	endpoints     *endpoints
+	server        *wire.Server
+	http          *httpapi.Server
+	reserved      []reservation // bound, but not listening until the Kafka port opens
+	listeners     []wire.Listener
+	saslServers   map[string]*sasl.Server // by listener name; only for SASL listeners
+	encryption    *encryption
+	httpAddr      net.Addr // nil if HTTP is off
+	registry      schemaRegistry
+	appliedLimits []string
+	view          *clusterView
+	control       *control.Control
+	operator      *operator // nil unless the broker is standalone and has its own Control
+	current       atomic.Pointer[state]
+	// handler handles client requests. Normally it is the current state's handler. During a reset, it is a handler that
+	// makes requests wait.
 	handler atomic.Pointer[func(*wire.Request)]
 	// stateLock is held while the state is being replaced or stopped.
 	stateLock chan struct{}
@@ -100,8 +101,8 @@ type Broker struct {
 type Options struct {
 	// Resolver resolves the host names of this broker and the others. nil means the system's resolver.
 	Resolver gossip.Resolver
-	// Clock is the time for sessions, retention, expiry and timestamps. The brokers of a cluster share it. If nil, the
-	// broker gets its own, which follows the system time until a test advances it.
+	// Clock provides the time for sessions, retention, expiration and timestamps. The brokers of an in-process cluster
+	// share it. If it is nil, the broker creates its own clock, which follows the system time until a test advances it.
 	Clock *clock.Clock
 	// Ready, if set, is called once when clients can connect and produce. It must not block.
 	Ready func(*Broker)
@@ -269,7 +270,7 @@ func (b *Broker) admit(address netip.Addr) time.Duration {
 	return b.current.Load().handlers.Admit(address)
 }
 
-// watchNode subscribes to dynamic config changes and starts recording requests.
+// watchNode applies the node's dynamic config changes from now on, and starts the control API's request log.
 func (b *Broker) watchNode(node *cluster.Node) {
 	node.Settings().OnChange(b.applySettings)
 	b.recordRequests(node)

@@ -58,8 +58,8 @@ func joinHosts(c *config.Cluster) (hosts []string) {
 }
 
 // sharedWithClients reports whether clients may present certificates from the CA that signed this broker's certificate.
-// A dedicated controller has no client listeners, so it checks the settings for a listener named SSL, which it often
-// shares with the brokers.
+// A dedicated controller has no client listeners, but often has the same TLS settings as the brokers. There, the
+// settings that would apply to a listener named SSL are checked.
 func sharedWithClients(cfg *config.Config, chain []*x509.Certificate) bool {
 	listeners := cfg.Listeners
 	if len(listeners) == 0 {
@@ -70,7 +70,7 @@ func sharedWithClients(cfg *config.Config, chain []*x509.Certificate) bool {
 		if !l.Protocol.TLS() || layers.ClientAuth(l) == "none" {
 			continue
 		}
-		// If the trust store is unreadable, no client is accepted. The error is reported when the listener's keys are loaded.
+		// Ignore the error: an unreadable truststore accepts no clients, and is reported when the listener's keys are loaded.
 		if trusted, _ := tlskeys.Trusts(func(name string) string { return layers.OfListener(l.Name, name) }, chain); trusted {
 			return true
 		}

@@ -14,11 +14,11 @@ import (
 // becomes the cluster's CA, and the other brokers switch to it before clients can connect.
 
 const (
-	// controllerCAWait is how long a broker waits for the controller to store its CA before the broker proposes its own.
-	// The controller's CA is preferred because when a standalone broker grows into a cluster, that broker is the
-	// controller, and existing clients already trust its CA.
+	// controllerCAWait is how long a broker waits for the controller to store its CA in the metadata. After that, the
+	// broker proposes its own CA. The controller's CA is preferred for the case that a standalone broker grows into a
+	// cluster: that broker becomes the controller, and existing clients already trust its CA.
 	controllerCAWait = 3 * time.Second
-	// shareCATimeout is the timeout for the controller's response.
+	// shareCATimeout is how long the controller may take to store a proposed CA.
 	shareCATimeout = 10 * time.Second
 )
 
@@ -47,7 +47,7 @@ func (e *encryption) shareCA(ctx context.Context, node *cluster.Node) {
 	defer cancel()
 	err := e.agreeOnCA(ctx, node)
 	if err != nil && !e.sharingFailed && !errors.Is(ctx.Err(), context.Canceled) {
-		e.log.Warn("the cluster's shared CA isn't available yet; using this broker's own CA",
+		e.log.Warn("failed to switch to the cluster's shared CA; using this broker's own CA until a retry succeeds",
 			"file", e.generated.CAFile, "error", err)
 	}
 	e.sharingFailed = err != nil
@@ -78,8 +78,8 @@ func (e *encryption) agreeOnCA(ctx context.Context, node *cluster.Node) error {
 		}
 	}
 	if restored := stored(); node.Image().AuthorityRestored() {
-		// The stored CA comes from a backup. Keep it if this broker can decrypt or already has its key. Otherwise, the first
-		// broker to get here replaces it with its own CA.
+		// The stored CA comes from a backup. Keep it if this broker can decrypt its private key or already has that key.
+		// Otherwise, the first broker that runs this code replaces the stored CA with its own.
 		certificate := restored.Certificate
 		replaced, err := e.generated.Adopt(restored, clusterKey)
 		switch {

@@ -36,7 +36,8 @@ const (
 	// linkConnections is the number of connections from cluster links to each broker. There are several so that an offset
 	// commit doesn't delay a ListOffsets request.
 	linkConnections = 4
-	// linksAddress is the address at which a broker's cluster links connect to it, on a private in-memory network.
+	// linksAddress is the address that cluster links use to send requests to their own broker. It exists only in a private
+	// in-memory network.
 	linksAddress = "127.0.0.1:9092"
 )
 

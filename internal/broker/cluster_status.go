@@ -24,12 +24,12 @@ type statusBuilder struct {
 	quorum quorum.Quorum
 	static *config.Static
 	self   int32
-	// full is true if this broker's disk is full. This can't be read from img, because the metadata records a full disk
-	// only if another broker can take over the partitions.
+	// full is true if this broker's disk is full. This can't be read from img, because a full disk is recorded in the
+	// metadata only if another broker can take over the partitions.
 	full bool
-	// memorySpent is true if this in-memory broker has exhausted its memory budget.
-	memorySpent bool
-	nowMillis   int64
+	// memoryExhausted is true if this in-memory broker has exhausted its memory budget.
+	memoryExhausted bool
+	nowMillis       int64
 	// maxListed is the maximum number of unhealthy partitions to list.
 	maxListed int
 	versions  map[int32]string // versions of the other running nodes; nil if unknown
@@ -71,9 +71,9 @@ func (m statusBuilder) status() httpapi.ClusterStatus {
 			replicas[id]++
 		}
 		s.Partitions.Total++
-		s.Partitions.UnderReplicated += one(state.underReplicated)
-		s.Partitions.UnderMinISR += one(state.underMinISR)
-		s.Partitions.Offline += one(state.offline)
+		s.Partitions.UnderReplicated += countIf(state.underReplicated)
+		s.Partitions.UnderMinISR += countIf(state.underMinISR)
+		s.Partitions.Offline += countIf(state.offline)
 		if state == (partitionState{}) {
 			return
 		}
@@ -103,7 +103,7 @@ func (m statusBuilder) status() httpapi.ClusterStatus {
 			n.State = httpapi.NodeMissing
 		case b.Draining:
 			n.State = httpapi.NodeDraining
-		case b.Full || (m.full || m.memorySpent) && b.ID == m.self:
+		case b.Full || (m.full || m.memoryExhausted) && b.ID == m.self:
 			n.State = httpapi.NodeFull
 		}
 		for _, e := range b.Endpoints {
@@ -122,7 +122,8 @@ func (m statusBuilder) status() httpapi.ClusterStatus {
 	}
 	s.Problems = append(s.Problems, m.problems(&s)...)
 	for _, id := range m.nonMembers() {
-		// If this cluster has only one node, the non-member was most likely meant to form a cluster with it.
+		// In a single-node cluster, this is a problem: the two nodes were most likely meant to form one cluster, but each
+		// formed its own.
 		finding := fmt.Sprintf("node %d is running with this cluster's ID, but is not a member", id)
 		if len(s.Nodes) == 1 {
 			s.Problems = append(s.Problems, finding+" and has separate data")
@@ -151,7 +152,7 @@ func (m statusBuilder) problems(s *httpapi.ClusterStatus) (all []string) {
 			all = append(all, fmt.Sprintf("%s %d is missing", kindOf(n), n.ID))
 		case httpapi.NodeFull:
 			problem := "the disk of broker %d is full"
-			if m.memorySpent && n.ID == m.self {
+			if m.memoryExhausted && n.ID == m.self {
 				problem = "the memory budget of broker %d is exhausted"
 			}
 			all = append(all, fmt.Sprintf(problem, n.ID))
@@ -187,9 +188,9 @@ func (m statusBuilder) problems(s *httpapi.ClusterStatus) (all []string) {
 	return all
 }
 
-// behind returns the reason why this node has not caught up, or "" if it has. A node has caught up when all of its
-// replicas are in sync, and it is either a voter or the quorum already has enough voters. Replicas that a reassignment
-// is adding or removing are ignored.
+// behind returns the reason why this node has not caught up, or "" if it has. To have caught up, all of the node's
+// replicas must be in sync. The node must also be a voter, unless the quorum already has enough voters. Replicas that a
+// reassignment is adding or removing are ignored.
 func (m statusBuilder) behind() string {
 	if m.quorum.LeaderID < 0 {
 		return noController
@@ -200,7 +201,7 @@ func (m statusBuilder) behind() string {
 	outOfSync := 0
 	for t := range m.img.Topics() {
 		for _, p := range t.Partitions {
-			outOfSync += one(slices.Contains(p.Replicas, m.self) && !slices.Contains(p.ISR, m.self) &&
+			outOfSync += countIf(slices.Contains(p.Replicas, m.self) && !slices.Contains(p.ISR, m.self) &&
 				!slices.Contains(p.Adding, m.self) && !slices.Contains(p.Removing, m.self))
 		}
 	}
@@ -299,18 +300,18 @@ func (m statusBuilder) stats() httpapi.ClusterStats {
 		Voters:        len(m.quorum.Voters), Observers: len(m.quorum.Learners),
 	}
 	m.each(func(_ string, _ int, p *metadata.PartitionInfo, state partitionState) {
-		s.Offline += one(state.offline)
-		s.Replicas += one(slices.Contains(p.Replicas, m.self))
+		s.Offline += countIf(state.offline)
+		s.Replicas += countIf(slices.Contains(p.Replicas, m.self))
 		if p.Leader != m.self {
 			return
 		}
 		s.Leaders++
-		s.UnderReplicated += one(state.underReplicated)
-		s.UnderMinISR += one(state.underMinISR)
+		s.UnderReplicated += countIf(state.underReplicated)
+		s.UnderMinISR += countIf(state.underMinISR)
 	})
 	for _, b := range m.img.Brokers() {
-		s.Fenced += one(b.Fenced)
-		s.Active += one(!b.Fenced)
+		s.Fenced += countIf(b.Fenced)
+		s.Active += countIf(!b.Fenced)
 	}
 	if m.hasSeveralRacks() {
 		s.MajorityRack, s.MajorityAvoidable = quorum.MajorityRack(m.img, m.quorum.Voters)
@@ -337,7 +338,7 @@ func (m statusBuilder) hasSeveralRacks() bool {
 	return len(racks) > 1
 }
 
-func one(b bool) int {
+func countIf(b bool) int {
 	if b {
 		return 1
 	}

@@ -57,7 +57,8 @@ func (v *clusterView) diskStall() time.Duration {
 	return 0
 }
 
-// serving reports whether the broker has started and its disks are responsive. GET /ready reports this.
+// serving reports whether the broker has started and its disks are responsive. It determines the response of GET
+// /ready.
 func (b *Broker) serving() bool { return b.ready.Load() && b.view.diskStall() == 0 }
 
 const noController = "there is no controller"
@@ -83,14 +84,14 @@ func (v *clusterView) hasPeers() bool {
 	return ok && n.Image().NumBrokers() > 1
 }
 
-// Status returns the response of GET /cluster.
+// Status returns the response of GET /cluster. At most the given number of unhealthy partitions are listed.
 func (v *clusterView) Status(ctx context.Context, most int) (httpapi.ClusterStatus, bool) {
 	n, ok := v.known()
 	if !ok {
 		return httpapi.ClusterStatus{}, false
 	}
 	s := statusBuilder{quorum: n.Quorum(), static: v.cfg.Static, self: n.NodeID(), full: n.DiskStats().Full,
-		memorySpent: v.memoryExhausted(), nowMillis: n.Clock().NowMillis(), maxListed: most}
+		memoryExhausted: v.memoryExhausted(), nowMillis: n.Clock().NowMillis(), maxListed: most}
 	if s.quorum.LeaderID >= 0 {
 		ctx, cancel := context.WithTimeout(ctx, describeQuorumTimeout)
 		defer cancel()
@@ -147,7 +148,7 @@ func (v *clusterView) Stats(ctx context.Context) (httpapi.ClusterStats, bool) {
 func addLags(all map[int32]httpapi.FollowerLag, of []replica.FollowerLag) {
 	for _, f := range of {
 		lag := all[f.ID]
-		lag.OutOfSync += one(!f.InSync)
+		lag.OutOfSync += countIf(!f.InSync)
 		if f.Records >= 0 {
 			lag.Max, lag.Sum = max(lag.Max, f.Records), lag.Sum+f.Records
 		}

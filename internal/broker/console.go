@@ -72,6 +72,6 @@ func (c consoleCluster) Connect() func(context.Context, int32) (net.Conn, error)
 		if dial := c.s.membership.dialer(); dial != nil {
 			return dial(ctx, node)
 		}
-		return nil, errors.New("this broker is not part of a cluster")
+		return nil, errors.New("can't connect to another broker: this broker is not part of a cluster")
 	}
 }

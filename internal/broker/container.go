@@ -11,10 +11,11 @@ import (
 )
 
 // containerNetwork describes this process's network environment. It is needed to advertise the right address to clients
-// that connect through a container's published port. They can't reach the container's own address, but localhost works
-// on the machine that published the port. Their source address depends on the environment:
+// that connect through a container's published port. Such clients can't reach the container's own address, but they can
+// reach localhost if they run on the machine that published the port. The source address that the broker sees depends
+// on the environment:
 //
-//	client                                            seen as                                needs
+//	client                                            source address                         address to advertise
 //	on the host, Docker Engine on Linux               the gateway                            localhost
 //	the same, by the host's own address               the host's address                     localhost, or that address
 //	on the host, Colima, rootless Docker              the gateway                            localhost
@@ -30,8 +31,9 @@ import (
 //	anywhere, with the host's network                 its own address                        the address it used
 //	on another machine, through DNAT                  its own address                        the --advertise address
 //
-// So in a container, a client from outside the container's network came through a published port, unless an
-// orchestrator routes between networks.
+// A broker in a container therefore assumes that a client used a published port if its source address is the gateway or
+// is outside the container's network. The exception is an orchestrator such as Kubernetes, which routes between
+// networks.
 type containerNetwork struct {
 	gateways map[netip.Addr]bool
 	// isolated is set if only clients in the container's own network can reach it directly.
@@ -58,7 +60,8 @@ func (n containerNetwork) published(own, client netip.Addr) bool {
 	return network.IsValid() && !network.Contains(client)
 }
 
-// findContainerNetwork checks the files and variables that container engines and orchestrators set.
+// findContainerNetwork detects the network environment from the files and environment variables that container engines
+// and orchestrators create.
 func findContainerNetwork() containerNetwork {
 	n := containerNetwork{gateways: defaultGateways(), network: networkOf}
 	for _, name := range []string{"KUBERNETES_SERVICE_HOST", "ECS_CONTAINER_METADATA_URI_V4",
@@ -103,7 +106,7 @@ func networkOf(own netip.Addr) netip.Prefix {
 		return netip.Prefix{}
 	}
 	for _, a := range addrs {
-		if p, err := netip.ParsePrefix(a.String()); err == nil && plain(p.Addr()) == own {
+		if p, err := netip.ParsePrefix(a.String()); err == nil && normalizeAddr(p.Addr()) == own {
 			return p.Masked()
 		}
 	}

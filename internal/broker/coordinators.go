@@ -29,7 +29,7 @@ type coordinators struct {
 	// admission adds partitions to a transaction, or verifies that they were added, before records are appended. It calls
 	// the transaction's coordinator, which may be on another broker.
 	admission *txncoord.Admission
-	// queries sends the requests that other brokers respond to immediately, without waiting for a commit.
+	// queries is the client for requests that other brokers respond to immediately, without waiting for a commit.
 	queries interbroker.Requester
 	// dial opens a Kafka protocol connection to another broker. It is nil for a standalone broker.
 	dial func(ctx context.Context, node int32) (net.Conn, error)
@@ -64,9 +64,9 @@ func (b *state) newCoordinators(dial func(ctx context.Context, node int32) (net.
 	}
 	c.markers = txncoord.NewClusterMarkers(b.cfg.NodeID, c.local, b.leaderOf, b.newPeerClient(interbroker.Config{}))
 	var own txncoord.OwnMarkers
-	// If own is set, the transaction coordinator omits some records from __transaction_state, which saves syncs. The first
-	// kbroker release can't reconstruct these records after a crash, so own stays nil on a disk without fsync, where it
-	// would save little.
+	// If own is set, the transaction coordinator omits some records from __transaction_state, which saves fsyncs. The
+	// drawback concerns downgrades: kbroker's first release can't reconstruct the omitted records after a crash. So own is
+	// not set if the data is on disk and fsync is disabled, where the saving would be small.
 	if dial == nil && (b.cfg.InMemory() || b.cfg.Durability == config.DurabilityFsync) {
 		own = c.local
 	}
@@ -125,8 +125,8 @@ func (b *state) startCoordinators() {
 	c := &b.coordinators
 	c.maxBatchBytes = metadata.NewTopicSetting(b.node.Settings(), "max.message.bytes", config.Layers.Int)
 	offsets, transactions := b.coordinatorTopic(groupcoord.OffsetsTopic), b.coordinatorTopic(txncoord.StateTopic)
-	// fresh is false for the first metadata delta, because that delta lists existing partitions instead of newly created
-	// ones.
+	// fresh is true if the partitions in a delta were just created. It is false for the first delta, which lists the
+	// existing partitions.
 	fresh := false
 	b.node.Subscribe(func(d metadata.Delta, _ *metadata.Image) {
 		coord.ApplyDelta(c.groups.Runtime(), offsets, d, fresh)

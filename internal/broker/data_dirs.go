@@ -17,10 +17,12 @@ import (
 )
 
 const (
-	// Open but idle segment files may use at most 1/idleFileShare of the file descriptors.
+	// idleFileShare limits idle segment files: those that stay open may use at most 1/idleFileShare of the file
+	// descriptors.
 	idleFileShare = 8
-	// Segment files never use the last 1/freeFileShare of the file descriptors. They may use all other descriptors that
-	// connections don't need, because a write costs twice as much if the file must be opened first.
+	// freeFileShare reserves 1/freeFileShare of the file descriptors for purposes other than segment files. Segment files
+	// that are being written may use the rest, unless connections need them, because a write costs twice as much if the
+	// file must be opened first.
 	freeFileShare = 4
 	// maxIdleFiles is the absolute limit on open but idle segment files.
 	maxIdleFiles = 1024
@@ -93,8 +95,8 @@ func (b *state) checkDirs() error {
 	return nil
 }
 
-// countStart records this startup in all data directories, so that a directory that is an outdated copy can be detected
-// later.
+// countStart increments the startup counter in all data directories. A directory that is later replaced by an outdated
+// copy can be detected by its lower count.
 func (b *state) countStart() {
 	if b.replaces {
 		return

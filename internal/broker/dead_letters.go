@@ -22,7 +22,8 @@ import (
 // deadLetterTopics finds the dead-letter topics of share groups and appends to them (deadletter.Cluster).
 type deadLetterTopics struct {
 	b *state
-	// peers is a dedicated client for dead letters, because their responses are delayed until the records are committed.
+	// peers is a dedicated client for dead letters, because these produce requests wait for the commit and would block
+	// other requests.
 	peers interbroker.Requester
 }
 
@@ -41,17 +42,18 @@ func (t deadLetterTopics) Topic(ctx context.Context, group string) (deadletter.T
 	case name == "":
 		return deadletter.Topic{}, errors.New("the group no longer has a dead-letter topic configured")
 	case strings.HasPrefix(name, "__"):
-		return deadletter.Topic{}, fmt.Errorf("topic %s is internal", name)
+		return deadletter.Topic{}, fmt.Errorf("topic %s is internal, so it can't be a dead-letter topic", name)
 	case !strings.HasPrefix(name, prefix):
-		return deadletter.Topic{}, fmt.Errorf("the name of topic %s doesn't start with %s "+
+		return deadletter.Topic{}, fmt.Errorf("the name of dead-letter topic %s doesn't start with %s "+
 			"(errors.deadletterqueue.topic.name.prefix)", name, prefix)
 	}
 	if img.Topic(name) == nil {
 		if !l.Bool(config.Broker, "errors.deadletterqueue.auto.create.topics.enable") {
-			return deadletter.Topic{}, fmt.Errorf("topic %s doesn't exist", name)
+			return deadletter.Topic{}, fmt.Errorf("dead-letter topic %s doesn't exist; create it, or set "+
+				"errors.deadletterqueue.auto.create.topics.enable=true", name)
 		}
 		if err := t.create(ctx, name); err != nil {
-			return deadletter.Topic{}, fmt.Errorf("failed to create topic %s: %w", name, err)
+			return deadletter.Topic{}, fmt.Errorf("failed to create dead-letter topic %s: %w", name, err)
 		}
 		img = t.b.node.Image()
 	}
@@ -142,7 +144,7 @@ func markRetriable(err error) error {
 	return err
 }
 
-// produceVersion is the Produce version that is sent. Later versions add nothing that is needed.
+// produceVersion is the version of the Produce requests for dead letters. They need no feature of a later version.
 const produceVersion = 9
 
 // deadLetterCommitTimeout is how long another broker may take to commit dead letters. It is much longer than the time

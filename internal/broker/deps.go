@@ -27,12 +27,13 @@ type Deps struct {
 	// Control is the control API of the whole cluster, which reaches this broker through ControlledBrokers. If nil, the
 	// broker creates its own.
 	Control *control.Control
-	// TieredStore is the store of config.TieredStorage. If nil, the broker calls OpenTieredStore.
+	// TieredStore is the object store for tiered storage. If nil, the broker opens the configured one with
+	// OpenTieredStore.
 	TieredStore objectstore.Store
 	// Clusters runs additional clusters in this process. It may be nil.
 	Clusters control.Clusters
-	// DelayFailedFetches applies reset.DelayFailedFetches even before the first reset. A broker that may run in a
-	// testing/synctest bubble needs it.
+	// DelayFailedFetches delays Fetch responses that have errors, which otherwise happens only after a reset. Set it if
+	// the broker may run in a testing/synctest bubble; see reset.DelayFailedFetches.
 	DelayFailedFetches bool
 }
 
@@ -51,7 +52,7 @@ func (d *Deps) reserve(ctx context.Context, specs []listenerSpec) (reserved []re
 				release(reserved)
 				return nil, listenError(spec.setting, address, err, freeAddressRemedy)
 			}
-			reserved = append(reserved, reservation{listenerSpec: spec, address: address, given: l})
+			reserved = append(reserved, reservation{listenerSpec: spec, address: address, injected: l})
 		}
 	}
 	return reserved, nil

@@ -6,14 +6,15 @@ import (
 	"syscall"
 )
 
-// When only 1/scarceFileShare of the file descriptors are free, segment files are closed to make room for connections.
+// scarceFileShare is the threshold for closing segment files to free descriptors for connections: that happens when
+// only 1/scarceFileShare of the file descriptors are free.
 const scarceFileShare = 8
 
 // shareDescriptors makes the client listeners free file descriptors when few are left, by closing segment files.
 func (b *state) shareDescriptors() {
 	// After a reset b.reserved is empty, because the listeners are already open.
 	for i := range b.reserved {
-		b.reserved[i].shared = func() {
+		b.reserved[i].releaseFiles = func() {
 			if s := b.current.Load(); s.manager != nil {
 				s.manager.ReleaseDescriptors()
 			}
@@ -21,25 +22,26 @@ func (b *state) shareDescriptors() {
 	}
 }
 
-// sharingListener calls releaseFiles when a new connection leaves few descriptors free.
-type sharingListener struct {
+// descriptorFreeingListener calls releaseFiles when a new connection leaves few descriptors free.
+type descriptorFreeingListener struct {
 	net.Listener
-	// scarce is the descriptor number that triggers releaseFiles. The OS always assigns the lowest free number, so a
-	// connection with a number this high means that few descriptors are free.
+	// scarce is the lowest descriptor number that triggers releaseFiles. The OS always assigns the lowest free number, so
+	// a connection with a number this high means that few descriptors are free.
 	scarce       int
 	releaseFiles func()
 }
 
-// sharing wraps l in a listener that calls releaseFiles when file descriptors run low. releaseFiles may be nil.
-func sharing(l net.Listener, releaseFiles func()) net.Listener {
+// withDescriptorRelease wraps l in a listener that calls releaseFiles when file descriptors run low. releaseFiles may
+// be nil.
+func withDescriptorRelease(l net.Listener, releaseFiles func()) net.Listener {
 	files, known := maxOpenFiles()
 	if !known || releaseFiles == nil {
 		return l
 	}
-	return sharingListener{Listener: l, scarce: files - files/scarceFileShare, releaseFiles: releaseFiles}
+	return descriptorFreeingListener{Listener: l, scarce: files - files/scarceFileShare, releaseFiles: releaseFiles}
 }
 
-func (l sharingListener) Accept() (net.Conn, error) {
+func (l descriptorFreeingListener) Accept() (net.Conn, error) {
 	c, err := l.Listener.Accept()
 	if errors.Is(err, syscall.EMFILE) || err == nil && descriptorOf(c) >= l.scarce {
 		l.releaseFiles()

@@ -42,7 +42,7 @@ func TestDescriptors_segment_files_give_way_to_connections(t *testing.T) {
 		{"no descriptor", fakeListener{conn: struct{ net.Conn }{}}, 0},
 	} {
 		gives := 0
-		l := sharingListener{Listener: c.accept, scarce: 100, releaseFiles: func() { gives++ }}
+		l := descriptorFreeingListener{Listener: c.accept, scarce: 100, releaseFiles: func() { gives++ }}
 		if conn, err := l.Accept(); conn != c.accept.conn || err != c.accept.err { //nolint:errorlint // the same value
 			t.Errorf("%s: %v, %v", c.name, conn, err)
 		}

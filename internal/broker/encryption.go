@@ -32,7 +32,7 @@ const (
 // encryption holds the TLS keys of the listeners, and keeps them up to date.
 type encryption struct {
 	cfg       *config.Config
-	own       config.TLS // includes the files that the broker generated
+	tlsFlags  config.TLS // the TLS flags, with the paths of any generated files filled in
 	temp      string     // directory of the generated files, for an in-memory broker
 	log       *slog.Logger
 	reloaders map[string]*tlskeys.Reloader // by listener name; only for TLS listeners
@@ -51,8 +51,9 @@ type encryption struct {
 	warned map[string]time.Time // when each listener's expiry warning was last logged
 }
 
-// startEncryption loads the TLS keys before anything is written to disk. If they are unusable but this broker has run
-// before, loading is deferred to finishEncryption, because dynamic configs may specify other keys.
+// startEncryption loads the TLS keys before anything is written to disk. If the keys are unusable but this broker has
+// run before, its dynamic configs may specify other keys. Loading is then deferred to finishEncryption, which runs once
+// the metadata is available.
 func (b *Broker) startEncryption() (err error) {
 	b.encryption, err = newEncryption(b.cfg, b.log, config.Layers{Static: b.cfg.Static})
 	first := b.cfg.InMemory()
@@ -62,7 +63,7 @@ func (b *Broker) startEncryption() (err error) {
 	}
 	switch {
 	case err == nil && first && b.cfg.Cluster == nil:
-		return b.encryption.reachable()
+		return b.encryption.checkAnyListenerUsable()
 	case err != nil && !first && !b.cfg.TLS().HTTP:
 		b.encryption = nil
 		return nil
@@ -92,12 +93,12 @@ func (b *Broker) finishEncryption(img *metadata.Image) (err error) {
 	if b.cfg.Cluster != nil {
 		return nil
 	}
-	return b.encryption.reachable()
+	return b.encryption.checkAnyListenerUsable()
 }
 
-// reachable returns an error if no client can connect because no listener has a key. As in Kafka, it is not an error if
-// only some listeners have no key; TLS handshakes on those listeners fail.
-func (e *encryption) reachable() error {
+// checkAnyListenerUsable returns an error if no client can connect because no listener has a key. As in Kafka, it is
+// not an error if only some listeners have no key; TLS handshakes on those listeners fail.
+func (e *encryption) checkAnyListenerUsable() error {
 	for _, l := range e.cfg.Listeners {
 		if k := e.reloaders[l.Name]; k == nil || k.Certificate() != nil {
 			return nil
@@ -110,7 +111,7 @@ func (e *encryption) reachable() error {
 
 // newEncryption reads the keys of all TLS listeners. Its error names the invalid setting and its source.
 func newEncryption(cfg *config.Config, log *slog.Logger, layers config.Layers) (*encryption, error) {
-	e := &encryption{cfg: cfg, own: cfg.TLS(), log: log, reloaders: map[string]*tlskeys.Reloader{},
+	e := &encryption{cfg: cfg, tlsFlags: cfg.TLS(), log: log, reloaders: map[string]*tlskeys.Reloader{},
 		rules:  map[string]subject.Rules{},
 		layers: layers, warned: map[string]time.Time{}}
 	if err := e.generateCertificate(); err != nil {
@@ -122,8 +123,8 @@ func newEncryption(cfg *config.Config, log *slog.Logger, layers config.Layers) (
 		}
 		if class := e.layers.OfListener(l.Name, principalBuilder); class != "" && class != defaultPrincipalBuilder {
 			return nil, cfg.Static.ListenerProblem(l.Name, principalBuilder,
-				errors.New("Java classes can't be loaded, so clients would get different principals than in Kafka; remove this "+
-					"setting"))
+				errors.New("custom principal builders are not supported, because Java classes can't be loaded, and clients "+
+					"would get different principals than in Kafka; remove this setting"))
 		}
 		rules, err := subject.ParseRules(e.layers.OfListener(l.Name, principalRules))
 		if err != nil {
@@ -134,7 +135,7 @@ func newEncryption(cfg *config.Config, log *slog.Logger, layers config.Layers) (
 			return nil, e.problem(l.Name, err)
 		}
 		if ended := tlskeys.ExpiredCAs(e.settings(l.Name, e.layers), time.Now()); len(ended) > 0 {
-			log.Warn("trust store has expired certificates; as in Kafka, certificates that they signed are still accepted",
+			log.Warn("truststore has expired CA certificates; as in Kafka, certificates that they signed are still accepted",
 				"listener", l.Name, "count", len(ended), "first", ended[0])
 		}
 	}
@@ -149,13 +150,13 @@ func (e *encryption) settings(listener string, layers config.Layers) tlskeys.Set
 			return layers.ClientAuth(e.listener(listener))
 		case name != tlskeys.CertificateFile && name != tlskeys.KeyFile:
 			return layers.OfListener(listener, name)
-		case !e.own.On:
+		case !e.tlsFlags.On:
 			// Without --tls, a certificate that is generated or configured is for the HTTP listener only.
 			return ""
 		case name == tlskeys.CertificateFile:
-			return e.own.CertFile
+			return e.tlsFlags.CertFile
 		}
-		return e.own.KeyFile
+		return e.tlsFlags.KeyFile
 	}
 }
 
@@ -194,7 +195,7 @@ func principal(rules subject.Rules, c *x509.Certificate) (auth.Principal, error)
 	}
 	user, matched := rules.Apply(name)
 	if !matched {
-		return auth.Principal{}, fmt.Errorf("no rule of %s applies to %q", principalRules, name)
+		return auth.Principal{}, fmt.Errorf("no rule of %s matches the client certificate's subject %q", principalRules, name)
 	}
 	return auth.User(user), nil
 }

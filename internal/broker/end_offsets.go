@@ -13,11 +13,11 @@ import (
 // remoteEndOffsets queries other brokers for the high watermarks of the partitions that they lead, in order to compute
 // the lag of this broker's groups. Partitions whose leader doesn't respond in time are omitted.
 func (b *state) remoteEndOffsets(partitions []httpapi.PartitionID) map[httpapi.PartitionID]int64 {
-	return b.remoteOffsets(partitions, atEnd)
+	return b.remoteOffsets(partitions, latestTimestamp)
 }
 
 // The ListOffsets timestamps for the end and the start of a log.
-const atEnd, atStart = -1, -2
+const latestTimestamp, earliestTimestamp = -1, -2
 
 func (b *state) remoteOffsets(partitions []httpapi.PartitionID, at int64) map[httpapi.PartitionID]int64 {
 	found := map[httpapi.PartitionID]int64{}
@@ -40,7 +40,7 @@ func (b *state) remoteOffsets(partitions []httpapi.PartitionID, at int64) map[ht
 			if resp, ok := r.(*kmsg.ListOffsetsResponse); ok && err == nil {
 				mu.Lock()
 				defer mu.Unlock()
-				maps.Copy(found, endsOf(resp))
+				maps.Copy(found, offsetsByPartition(resp))
 			}
 		})
 	}
@@ -48,7 +48,8 @@ func (b *state) remoteOffsets(partitions []httpapi.PartitionID, at int64) map[ht
 	return found
 }
 
-// listOffsetsVersion is the version of ListOffsets that is sent. Later versions have more fields, which aren't needed.
+// listOffsetsVersion is the version of the ListOffsets requests to other brokers. They need no feature of a later
+// version.
 const listOffsetsVersion = 7
 
 func listRemoteOffsets(partitions []httpapi.PartitionID, timestamp int64) *kmsg.ListOffsetsRequest {
@@ -71,7 +72,7 @@ func listRemoteOffsets(partitions []httpapi.PartitionID, timestamp int64) *kmsg.
 	return r
 }
 
-func endsOf(r *kmsg.ListOffsetsResponse) map[httpapi.PartitionID]int64 {
+func offsetsByPartition(r *kmsg.ListOffsetsResponse) map[httpapi.PartitionID]int64 {
 	ends := map[httpapi.PartitionID]int64{}
 	for _, t := range r.Topics {
 		for _, p := range t.Partitions {

@@ -18,14 +18,14 @@ type hostPort struct {
 	port int32
 }
 
-// endpoints decides which address is advertised to a client. For this broker, the first of these that exists applies:
-// the address set at run time for the listener, the configured one, and the automatic one ("auto"). The automatic
-// address is the one that the client connected to, or localhost with the listener's port if it came through a
-// container's published port. For other brokers, it is the address that they registered.
+// endpoints decides which addresses are advertised to a client. For other brokers, it uses the addresses that they
+// registered. For this broker, it uses the listener's run-time override if there is one, then the configured address,
+// and otherwise the automatic address ("auto"). The automatic address is the one that the client connected to. If the
+// client came through a container's published port, it is localhost with the listener's port.
 //
-// A broker that has peers advertises its registered address in place of the automatic one. Otherwise different brokers
-// would give a client different addresses for this broker, and KafkaJS would conclude that the broker had been
-// replaced.
+// If the cluster has several brokers, this broker's registered address is used instead of the automatic one. Otherwise
+// different brokers would give a client different addresses for this broker, and KafkaJS would conclude that the broker
+// had been replaced.
 type endpoints struct {
 	nodeID int32
 	// container detects the container network. It is first called when a client connects from another machine or
@@ -97,16 +97,16 @@ func (e *endpoints) auto(localAddr, remoteAddr net.Addr) (string, int32, bool) {
 		// The connection is an in-process pipe rather than TCP, so it has no address.
 		return "localhost", 9092, true
 	}
-	address := plain(local.Addr())
+	address := normalizeAddr(local.Addr())
 	remote, err := netip.ParseAddrPort(remoteAddr.String())
-	if err == nil && !address.IsLoopback() && e.container().published(address, plain(remote.Addr())) {
+	if err == nil && !address.IsLoopback() && e.container().published(address, normalizeAddr(remote.Addr())) {
 		return "localhost", int32(local.Port()), true
 	}
 	return address.String(), int32(local.Port()), true
 }
 
-// plain normalizes an address: it unmaps IPv4-mapped addresses and removes the zone.
-func plain(a netip.Addr) netip.Addr { return a.Unmap().WithZone("") }
+// normalizeAddr normalizes an address: it unmaps IPv4-mapped addresses and removes the zone.
+func normalizeAddr(a netip.Addr) netip.Addr { return a.Unmap().WithZone("") }
 
 // SetAdvertised overrides, at run time, the address that a listener advertises. An empty host removes the override.
 func (e *endpoints) SetAdvertised(listener, host string, port int32) {

@@ -43,7 +43,8 @@ func (b *state) addImageUsers(ctx context.Context) error {
 		for _, mechanism := range []string{sasl.ScramSHA256, sasl.ScramSHA512} {
 			if stored, exists := b.node.Image().ScramCredential(mechanism, user); exists {
 				if !isPassword(mechanism, string(password), stored) {
-					b.log.Warn("user already exists, so the password in the environment is ignored; change it with kafka-configs",
+					b.log.Warn("SCRAM user already exists, so the password in the environment variables is ignored; "+
+						"use kafka-configs to change the password",
 						"user", user, "mechanism", mechanism)
 				}
 				continue

@@ -14,11 +14,11 @@ import (
 
 // generateCertificate generates a certificate for this machine if one is needed and none is configured.
 func (e *encryption) generateCertificate() error {
-	if e.own.CertFile != "" || !e.own.On && !(e.own.HTTP && !e.hasStore()) {
+	if e.tlsFlags.CertFile != "" || !e.tlsFlags.On && !(e.tlsFlags.HTTP && !e.hasStore()) {
 		return nil
 	}
-	// An inline key takes precedence on the Kafka listeners, so a generated certificate would be unused.
-	if e.cfg.InMemory() && !e.own.HTTP && e.cfg.Static.IsSet(tlskeys.KeystoreKey) {
+	// A key in ssl.keystore.key takes precedence on the Kafka listeners, so a generated certificate would be unused.
+	if e.cfg.InMemory() && !e.tlsFlags.HTTP && e.cfg.Static.IsSet(tlskeys.KeystoreKey) {
 		return nil
 	}
 	dir := e.cfg.DataDirs[0]
@@ -34,11 +34,12 @@ func (e *encryption) generateCertificate() error {
 	if err != nil {
 		return err
 	}
-	generated, err := tlskeys.Generate(dir, ownNames(e.cfg), time.Now())
+	generated, err := tlskeys.Generate(dir, brokerHostNames(e.cfg), time.Now())
 	if err != nil {
 		return err
 	}
-	e.own.CertFile, e.own.KeyFile, e.generated, e.renewed = generated.Certificate, generated.Key, &generated, time.Now()
+	e.tlsFlags.CertFile, e.tlsFlags.KeyFile = generated.Certificate, generated.Key
+	e.generated, e.renewed = &generated, time.Now()
 	e.log.Info("clients must trust this broker's generated CA", "file", generated.CAFile)
 	return nil
 }
@@ -52,7 +53,7 @@ func (e *encryption) renew(now time.Time) {
 		return
 	}
 	e.renewed = now
-	if err := e.generated.Renew(ownNames(e.cfg), now); err != nil {
+	if err := e.generated.Renew(brokerHostNames(e.cfg), now); err != nil {
 		e.log.Warn("failed to renew this broker's certificate; keeping the current one", "error", err)
 	}
 }
@@ -73,10 +74,10 @@ func (e *encryption) close() {
 }
 
 // CertificateNames returns the names and addresses that a certificate for a broker must have.
-func CertificateNames(cfg *config.Config) []string { return ownNames(cfg) }
+func CertificateNames(cfg *config.Config) []string { return brokerHostNames(cfg) }
 
-// ownNames returns the names and addresses at which clients may reach this broker.
-func ownNames(cfg *config.Config) []string {
+// brokerHostNames returns the names and addresses at which clients may reach this broker.
+func brokerHostNames(cfg *config.Config) []string {
 	names := []string{"localhost", "127.0.0.1", "::1"}
 	if host, err := os.Hostname(); err == nil {
 		names = append(names, host)

@@ -85,6 +85,6 @@ func (b *state) logStarts(partitions map[httpapi.PartitionID]bool) map[httpapi.P
 			elsewhere = append(elsewhere, id)
 		}
 	}
-	maps.Copy(starts, b.remoteOffsets(elsewhere, atStart))
+	maps.Copy(starts, b.remoteOffsets(elsewhere, earliestTimestamp))
 	return starts
 }

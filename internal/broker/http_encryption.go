@@ -11,16 +11,16 @@ import (
 // encryptHTTP chooses the keys for HTTP: those of --tls-cert or --tls, or else those of the first listener that has
 // keys.
 func (e *encryption) encryptHTTP() (err error) {
-	if !e.own.HTTP {
+	if !e.tlsFlags.HTTP {
 		return nil
 	}
-	if e.own.CertFile != "" {
+	if e.tlsFlags.CertFile != "" {
 		e.http, err = tlskeys.NewReloader(func(name string) string {
 			switch name {
 			case tlskeys.CertificateFile:
-				return e.own.CertFile
+				return e.tlsFlags.CertFile
 			case tlskeys.KeyFile:
-				return e.own.KeyFile
+				return e.tlsFlags.KeyFile
 			}
 			return ""
 		})

@@ -10,7 +10,8 @@ import (
 	"github.com/kbroker/kbroker/internal/auth/sasl"
 )
 
-// jaasSection is the JAAS file's section for all listeners. A listener's own section is prefixed with its name.
+// jaasSection is the name of the JAAS file's section for all listeners. The section for a single listener is named
+// LISTENER.KafkaServer, with the listener's name in lower case.
 const jaasSection = "KafkaServer"
 
 // loginModules maps each SASL mechanism to the class name of its JAAS login module.
@@ -73,8 +74,8 @@ func (l saslSettings) fileEntries() ([]sasl.JAAS, error) {
 	return nil, nil
 }
 
-// unusableMechanismError reports that no client could authenticate with a mechanism. That is acceptable if the listener
-// has other mechanisms.
+// unusableMechanismError reports that no client could authenticate with a mechanism. If the listener has other
+// mechanisms, the broker skips this one and logs a warning.
 type unusableMechanismError struct{ error }
 
 // noUsers returns the error for a PLAIN mechanism that has no users.

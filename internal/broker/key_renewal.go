@@ -17,7 +17,8 @@ const (
 	expiryWarningInterval = 24 * time.Hour
 )
 
-// applyConfigs applies dynamic configs. Invalid ones are ignored.
+// applyConfigs reloads the keys of the listeners whose dynamic TLS configs have changed. If the new configs are
+// invalid, it logs an error and keeps the current keys.
 func (e *encryption) applyConfigs(layers config.Layers) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -100,7 +101,7 @@ func (e *encryption) refresh(now time.Time) {
 		}
 		if warning := tlskeys.Warning(k.Certificate(), now); warning != "" &&
 			now.Sub(e.warned[listener]) >= expiryWarningInterval {
-			e.log.Warn("TLS certificate needs renewal", "listener", listener, "reason", warning)
+			e.log.Warn("TLS certificate expires soon, has expired or is not yet valid", "listener", listener, "reason", warning)
 			e.warned[listener] = now
 		}
 	}

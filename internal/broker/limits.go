@@ -14,11 +14,11 @@ import (
 )
 
 const (
-	// Client connections may use at most 1/clientFileShare of the process's file descriptors. The rest is reserved for the
-	// logs, whose active segments stay open, so that connections can't cause writes to fail.
+	// clientFileShare limits client connections to 1/clientFileShare of the process's file descriptors. The rest is
+	// reserved for segment files, so that a flood of connections can't make writes fail.
 	clientFileShare = 2
-	// Request frames may use at most 1/frameMemoryShare of the memory budget. A single frame may exceed this limit, so
-	// that the largest valid request can be handled even on the smallest machine.
+	// frameMemoryShare limits the buffers of in-flight requests to 1/frameMemoryShare of the memory budget. A single
+	// request may exceed this limit, so that the largest valid request can be handled even on the smallest machine.
 	frameMemoryShare = 4
 	// hostLookupTimeout limits the lookup of one host in max.connections.per.ip.overrides.
 	hostLookupTimeout = time.Second
@@ -49,11 +49,11 @@ func (b *Broker) wireLimits(ctx context.Context, l config.Layers) (wire.Limits, 
 	} else if ms < 0 {
 		limits.IdleTimeout = 0
 	}
-	limits.MaxConnections = count(l.Int(config.Broker, maxConnections))
+	limits.MaxConnections = connectionLimit(l.Int(config.Broker, maxConnections))
 	if files, known := maxOpenFiles(); known && (limits.MaxConnections > files/clientFileShare) {
 		limits.MaxConnections = files / clientFileShare
 	}
-	limits.MaxConnectionsPerIP = count(l.Int(config.Broker, "max.connections.per.ip"))
+	limits.MaxConnectionsPerIP = connectionLimit(l.Int(config.Broker, "max.connections.per.ip"))
 	limits.ConnectionsPerSecond = l.Int(config.Broker, creationRate)
 	limits.RateWindows = rate.Windows{Number: b.cfg.Static.Int("quota.window.num"),
 		Size: time.Duration(b.cfg.Static.Int("quota.window.size.seconds")) * time.Second}
@@ -61,7 +61,7 @@ func (b *Broker) wireLimits(ctx context.Context, l config.Layers) (wire.Limits, 
 	for _, listener := range b.cfg.Listeners {
 		var own wire.ListenerLimits
 		if n, set := l.Listener(listener.Name, maxConnections); set {
-			own.MaxConnections = count(n)
+			own.MaxConnections = connectionLimit(n)
 		}
 		if n, set := l.Listener(listener.Name, creationRate); set {
 			own.ConnectionsPerSecond = n
@@ -74,12 +74,12 @@ func (b *Broker) wireLimits(ctx context.Context, l config.Layers) (wire.Limits, 
 	return limits, err
 }
 
-// maxIdleTimeout is long enough to mean never.
+// maxIdleTimeout caps connections.max.idle.ms, so that it doesn't overflow a time.Duration.
 const maxIdleTimeout = 100 * 365 * 24 * time.Hour
 
-// count converts one of Kafka's connection limits to a value for wire.Limits. In Kafka, 0 allows no connections, which
-// wire.Limits expresses as wire.None.
-func count(n int) int {
+// connectionLimit converts one of Kafka's connection limits to a value for wire.Limits. In Kafka, 0 allows no
+// connections, which wire.Limits expresses as wire.None.
+func connectionLimit(n int) int {
 	if n <= 0 {
 		return wire.None
 	}
@@ -130,13 +130,13 @@ func (b *Broker) changeLimits(layers config.Layers) {
 			values = append(values, fmt.Sprint(n, set))
 		}
 	}
-	if slices.Equal(values, b.limitedBy) {
+	if slices.Equal(values, b.appliedLimits) {
 		return
 	}
-	b.limitedBy = values
+	b.appliedLimits = values
 	limits, err := b.wireLimits(context.Background(), layers)
 	if err != nil {
-		b.log.Warn("failed to apply a per-host connection limit", "error", err)
+		b.log.Warn("failed to apply an entry of max.connections.per.ip.overrides", "error", err)
 	}
 	b.server.SetLimits(limits)
 	b.log.Debug("connection limits set", "connections", limits.MaxConnections, "per_address", limits.MaxConnectionsPerIP,

@@ -16,7 +16,7 @@ import (
 // listenerSpec is a named listener and the addresses that it binds.
 type listenerSpec struct {
 	name      string
-	addresses []string // HOST:PORT; a name means all its local addresses, and "" all interfaces
+	addresses []string // HOST:PORT; a host name means all its local addresses, an empty host all interfaces
 	setting   string   // the setting that the addresses come from
 }
 
@@ -51,19 +51,19 @@ type reservation struct {
 	listenerSpec
 	address string
 	socket  boundSocket
-	// given is the listener from Deps.Listen, if any, which is used instead of a socket. It queues the connections of
+	// injected is the listener from Deps.Listen, if any, which is used instead of a socket. It queues the connections of
 	// clients that connect before the broker is ready.
-	given net.Listener
-	// shared, if set, closes segment files. It is called when file descriptors for connections run low.
-	shared func()
+	injected net.Listener
+	// releaseFiles, if set, closes segment files. It is called when file descriptors for connections run low.
+	releaseFiles func()
 }
 
 // port returns the port of the address, or 0 if it has none.
 func (r reservation) port() int {
-	if r.given == nil {
+	if r.injected == nil {
 		return r.socket.port()
 	}
-	if a, ok := r.given.Addr().(*net.TCPAddr); ok {
+	if a, ok := r.injected.Addr().(*net.TCPAddr); ok {
 		return a.Port
 	}
 	return 0
@@ -92,7 +92,8 @@ func reserve(ctx context.Context, specs []listenerSpec) (reserved []reservation,
 	return reserved, nil
 }
 
-// sharesPort reports whether another address has the same port, which is allowed for different address families.
+// sharesPort reports whether another listener address has the same port as address. That is allowed if one is IPv4 and
+// the other IPv6.
 func sharesPort(specs []listenerSpec, address string) bool {
 	_, port, _ := net.SplitHostPort(address)
 	return port != "0" && slices.ContainsFunc(specs, func(s listenerSpec) bool {
@@ -129,8 +130,8 @@ func bindAll(ctx context.Context, address string, sharedPort bool) ([]boundSocke
 	return bindEach(addrs, port)
 }
 
-// bindWildcards binds a port on all IPv4 addresses, and on all IPv6 addresses if the machine has them and the port is
-// free there. Otherwise a client that connects to localhost would first fail on ::1.
+// bindWildcards binds a port on all IPv4 addresses. It also binds it on all IPv6 addresses if that is possible, because
+// a client that connects to localhost may try ::1 first.
 func bindWildcards(port int) ([]boundSocket, error) {
 	for try := 1; ; try++ {
 		v4, err := bind(netip.IPv4Unspecified(), port)
@@ -172,7 +173,8 @@ func addressesOf(ctx context.Context, host string) ([]netip.Addr, error) {
 	return found[:min(len(found), maxNameAddresses)], nil
 }
 
-// bindEach binds the same port on each of the addresses that belongs to this machine. It fails if none of them does.
+// bindEach binds the same port on each address in addrs, skipping those that don't belong to this machine. It fails if
+// all are skipped.
 func bindEach(addrs []netip.Addr, port int) (sockets []boundSocket, err error) {
 	for range portTries {
 		if sockets, err = bindOnce(addrs, port); port != 0 || !addressInUse(err) {
@@ -233,8 +235,8 @@ func listenAll(ctx context.Context, address string) (listeners []net.Listener, e
 // fails.
 func open(reserved []reservation) (listeners []wire.Listener, err error) {
 	for i, r := range reserved {
-		if r.given != nil {
-			listeners = append(listeners, wire.Listener{Name: r.name, Net: r.given})
+		if r.injected != nil {
+			listeners = append(listeners, wire.Listener{Name: r.name, Net: r.injected})
 			continue
 		}
 		l, err := r.socket.listen()
@@ -245,7 +247,7 @@ func open(reserved []reservation) (listeners []wire.Listener, err error) {
 			}
 			return nil, listenError(r.setting, r.address, err, freeAddressRemedy)
 		}
-		listeners = append(listeners, wire.Listener{Name: r.name, Net: sharing(l, r.shared)})
+		listeners = append(listeners, wire.Listener{Name: r.name, Net: withDescriptorRelease(l, r.releaseFiles)})
 	}
 	return listeners, nil
 }
@@ -253,8 +255,8 @@ func open(reserved []reservation) (listeners []wire.Listener, err error) {
 // release closes the reserved addresses.
 func release(reserved []reservation) {
 	for _, r := range reserved {
-		if r.given != nil {
-			_ = r.given.Close()
+		if r.injected != nil {
+			_ = r.injected.Close()
 			continue
 		}
 		r.socket.close()

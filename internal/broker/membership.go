@@ -23,13 +23,13 @@ import (
 const (
 	// internalListener is the name of the listener for other brokers.
 	internalListener = "INTERNAL"
-	// nodeWait is how long a Raft message waits for a node that is starting.
+	// nodeWait is how long an incoming Raft message is held while this broker's node is still starting.
 	nodeWait = time.Second
 )
 
 // membership manages this broker's cluster membership: discovery, the internal port, and the node's identity. It starts
-// before the data directories are opened, because they record the node ID and cluster ID. It stops after the node has
-// stopped, ending discovery first and then closing the connections.
+// before the data directories are opened, because they record the node ID and cluster ID. At shutdown, discovery stops
+// first, and the connections to other brokers are closed only after the node has stopped.
 //
 // membership receives requests from other brokers and dispatches them to the cluster bootstrap (package formation) or
 // to the node. Until the node exists, requests for the node get an empty response, and Raft messages wait for up to
@@ -76,7 +76,8 @@ func (b *state) bindMembership(ctx context.Context) error {
 	return nil
 }
 
-// startMembership determines this broker's node ID and cluster ID. It may block indefinitely.
+// startMembership determines this broker's node ID and cluster ID. It blocks until the broker has joined or
+// bootstrapped a cluster, without a timeout.
 func (b *state) startMembership(ctx context.Context) error {
 	m := b.membership
 	if m == nil {
@@ -171,8 +172,8 @@ func (b *state) serveMembership(ctx context.Context) {
 			failed <- err
 		}
 	}()
-	// If the internal port fails, the broker fails. On shutdown, however, the broker doesn't wait here for the port to
-	// close, because the node still sends its last messages over it.
+	// Make the broker fail if the internal port fails. On shutdown, this goroutine exits without waiting for the port to
+	// close, because the node still sends its last messages over that port.
 	b.running.Go(func() error {
 		select {
 		case err := <-failed:
@@ -329,9 +330,9 @@ func (m *membership) replaced(node int32, directory [16]byte) bool {
 	return info != nil && !info.Fenced && info.Directory != (metadata.TopicID{}) && info.Directory != directory
 }
 
-// memberOf returns the gossip member with the given node ID. There may be two, because a process that was replaced may
-// still be running, for example after a pause. In that case memberOf returns the registered one. If no active broker is
-// registered, it returns the most recently started process, which is about to register.
+// memberOf returns the gossip member with the given node ID. Two members can have the same node ID if a replaced
+// process is still running, for example because it was paused. memberOf then returns the one that is registered and
+// unfenced. If neither is, it returns the most recently started process, which is about to register.
 func memberOf(members []gossip.Member, node int32, registered *metadata.BrokerInfo) (found gossip.Member) {
 	for _, m := range members {
 		switch {

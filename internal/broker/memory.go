@@ -19,11 +19,10 @@ const (
 	unknownMachineBudget = 1 << 30
 	// freeMemoryInterval is the minimum interval between two attempts to free memory.
 	freeMemoryInterval = 50 * time.Millisecond
-	// memoryRecoveryTime is how long the broker must go without rejecting a write before the budget counts as available
-	// again.
+	// memoryRecoveryTime and recoveryThresholdPercent define when an exhausted budget counts as available again. First, no
+	// write may have been rejected for memoryRecoveryTime.
 	memoryRecoveryTime = time.Second
-	// recoveryThresholdPercent is the second condition for the budget to count as available again: memory usage must fall
-	// below this percentage of the budget.
+	// Second, memory usage must be below recoveryThresholdPercent of the budget.
 	recoveryThresholdPercent = 95
 )
 

@@ -49,7 +49,7 @@ func (m topicMetrics) EachPartition(fn func(httpapi.Partition)) {
 
 func (m topicMetrics) Brokers() []httpapi.Broker {
 	node, known := m.b.view.known()
-	// A dedicated controller (a node without client listeners) never has a live state, so none is required there.
+	// Wait for the live state only on a broker. A dedicated controller (a node without client listeners) never has one.
 	if !known || m.b.live() == nil && len(m.b.cfg.Listeners) > 0 {
 		return nil
 	}

@@ -25,7 +25,7 @@ func TestMetricsOwner_is_one_broker_of_the_cluster(t *testing.T) {
 			for i, p := range img.Topic("t").Partitions {
 				by := 0
 				for _, b := range img.Brokers() {
-					by += one(!b.Fenced && !newMetricsOwner(img, b.ID).elsewhere(p))
+					by += countIf(!b.Fenced && !newMetricsOwner(img, b.ID).elsewhere(p))
 				}
 				if by != 1 {
 					t.Errorf("partition %d is shown by %d brokers", i, by)

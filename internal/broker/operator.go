@@ -29,7 +29,7 @@ type outage struct {
 	restarted chan error
 }
 
-// ownOperator returns the operator of a broker that has its own Control, or nil for a member of a cluster.
+// ownOperator creates the operator for a standalone broker's own control API. It returns nil for a member of a cluster.
 func (b *Broker) ownOperator() control.Operator {
 	if b.cfg.Cluster != nil {
 		return nil
@@ -170,8 +170,8 @@ func (o *operator) restore() error {
 	})
 }
 
-// errDisturbed is the error for a snapshot of a broker that isn't running normally.
-var errDisturbed = &rest.Problem{Status: http.StatusConflict,
+// errNotRunningNormally is the error for a snapshot of a broker that isn't running normally.
+var errNotRunningNormally = &rest.Problem{Status: http.StatusConflict,
 	Text: "can't take a snapshot while the broker is stopped, paused or cut off. Start, resume or reconnect it first"}
 
 // disturbed reports whether the broker is stopped, paused or isolated.

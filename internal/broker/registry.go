@@ -60,7 +60,7 @@ func (b *Broker) forRegistry() registry.Broker {
 }
 
 // ingest returns the component that validates client records before they are appended. It validates against the schemas
-// topic even if the registry's HTTP API is off, since another registry may write that topic.
+// topic even if the registry's HTTP API is off, because an external schema registry may write to that topic.
 func (b *Broker) ingest() ingest.Gate { return ingest.Gate{Schemas: b.registry.service} }
 
 func (s controlledState) Ingest() ingest.Gate { return s.ingest() }
@@ -90,7 +90,8 @@ func (b *Broker) serveRegistry(start, serving context.Context) error {
 	}
 	for _, address := range b.cfg.Registry.IfFree {
 		if err := serve(address); err != nil {
-			b.log.Warn("skipping a --registry-listen address", "reason", err)
+			b.log.Warn("failed to open a --registry-listen address; the schema registry won't be available there",
+				"reason", err)
 		}
 	}
 	return nil
@@ -154,8 +155,8 @@ func (b *Broker) RegistryURL() string {
 	return ""
 }
 
-// urlOf returns the URL of one of the broker's HTTP ports. It keeps the configured host name, which the certificate was
-// issued for.
+// urlOf returns the URL of one of the broker's HTTP ports. It uses the configured host name instead of the IP address,
+// because the TLS certificate was issued for that name.
 func (b *Broker) urlOf(bound net.Addr, set string) string {
 	host, port, _ := net.SplitHostPort(bound.String())
 	if a, err := netip.ParseAddr(host); err == nil && a.IsUnspecified() {

@@ -9,16 +9,16 @@ import (
 
 // keepAddresses prevents other programs from taking reserved addresses. On Linux, a program that sets SO_REUSEADDR, as
 // most servers do, can bind an address that is already bound, as long as no socket listens on it. The first socket to
-// listen gets the address. Another program can no longer bind the address once a socket has listened and has cleared
-// SO_REUSEADDR.
+// listen gets the address.
 //
-// Each reserved socket therefore listens briefly. During that time a socket filter drops all packets. A client's TCP
-// stack retransmits the dropped packets, and its connection is then refused.
+// To prevent that, each reserved socket listens briefly and then clears SO_REUSEADDR. While it listens, a socket filter
+// drops all packets, so that no connection is accepted. A client that connects at that moment retransmits its SYN, and
+// is then refused.
 func keepAddresses(reserved []reservation) error {
 	for _, r := range reserved {
-		if _, port, err := net.SplitHostPort(r.address); err != nil || port == "0" || r.given != nil {
-			// Skip a port that the kernel chose. It would be released when the socket stops listening, and no other program
-			// expects to use that port anyway.
+		if _, port, err := net.SplitHostPort(r.address); err != nil || port == "0" || r.injected != nil {
+			// Skip an ephemeral port. The kernel would release it when the socket stops listening, and no other program is
+			// configured to use it anyway.
 			continue
 		}
 		if err := keepAddress(r.socket.fd); err != nil {
@@ -43,10 +43,11 @@ func keepAddress(fd int) error {
 	)
 }
 
-// allowReuse allows listening on the reserved addresses even if connections of an earlier process linger there.
+// allowReuse sets SO_REUSEADDR again, so that listening succeeds even if connections of an earlier process are still in
+// TIME_WAIT.
 func allowReuse(reserved []reservation) {
 	for _, r := range reserved {
-		if r.given != nil {
+		if r.injected != nil {
 			continue
 		}
 		// The error is ignored, because any resulting problem is reported when the socket starts to listen.

@@ -70,7 +70,7 @@ func (b *Broker) ClearClosures() {
 // Snapshot implements control.States.
 func (b *Broker) Snapshot(ctx context.Context) ([]byte, error) {
 	if b.operator.disturbed() {
-		return nil, errDisturbed
+		return nil, errNotRunningNormally
 	}
 	c, err := b.standalone()
 	if err != nil {
@@ -146,7 +146,7 @@ func (r resettable) Pause() reset.Swap {
 	return s
 }
 
-// swap implements reset.Swap.
+// swap implements reset.Swap: it replaces the old state of one broker with the next one.
 type swap struct {
 	b          *Broker
 	pause      *wire.Pause
@@ -186,8 +186,8 @@ func (s *swap) End() {
 func (s *swap) EndOffsets() map[storage.TopicPartition]int64 { return s.endOffsets }
 
 func (s *swap) Close(next reset.Location, crash bool) {
-	// Skip flushing when simulating a crash, and when the files on disk are about to be discarded. In the latter case,
-	// only a rollback would read them again.
+	// Skip flushing when simulating a crash. Also skip it when the files on disk are about to be discarded, because they
+	// are read again only if the reset is rolled back.
 	if crash || next == reset.NoData && !s.b.cfg.InMemory() {
 		s.old.abandon()
 		return
@@ -227,7 +227,7 @@ func (s *swap) Start(ctx context.Context, where reset.Location) error {
 	return s.next.serve(ctx)
 }
 
-// locate sets where the new state's data is stored.
+// locate prepares the storage of the new state: either the old state's data, or empty directories.
 func (s *swap) locate(where reset.Location) error {
 	cfg := s.b.cfg
 	switch {

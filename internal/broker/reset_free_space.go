@@ -11,13 +11,13 @@ import (
 const (
 	// bytesToStart is the free space that the broker needs in each directory to start, for metadata and checkpoints.
 	bytesToStart = 256 << 10
-	// bytesPerLog is the number of bytes that closing and reopening a log may write: one block each for its indexes,
-	// leader epochs, producer snapshot, and a temporary file.
+	// bytesPerLog is the number of bytes that closing and reopening a log may write: one block each for its index files,
+	// its leader epoch checkpoint, its producer snapshot and a temporary file.
 	bytesPerLog = 24 << 10
 )
 
-// checkFreeSpace rejects a reset or restore if there would be too little disk space to reopen the old data after a
-// rollback.
+// checkFreeSpace rejects a reset or restore if there is too little free disk space to roll it back, which requires
+// reopening the old data.
 func (b *state) checkFreeSpace() error {
 	if b.cfg.InMemory() {
 		return nil

@@ -152,7 +152,7 @@ func (l saslSettings) mechanisms() ([]string, error) {
 	return names, nil
 }
 
-// own returns the mechanism-specific value of a listener setting.
+// own returns the value of listener.name.LISTENER.MECHANISM.SETTING.
 func (l saslSettings) own(mechanism, setting string) (value string, set bool) {
 	return l.cfg.Static.Get(l.ownName(mechanism, setting))
 }
@@ -230,14 +230,15 @@ func onlyEntry(value, module string) (sasl.JAAS, error) {
 	case err != nil:
 		return sasl.JAAS{}, err
 	case len(entries) != 1:
-		return sasl.JAAS{}, fmt.Errorf("expected exactly one login module, found %d", len(entries))
+		return sasl.JAAS{}, fmt.Errorf("expected exactly one login module, found %d in the JAAS configuration", len(entries))
 	case entries[0].Module != module:
 		return sasl.JAAS{}, errors.New("unsupported login module: Java classes can't be loaded; use " + module)
 	}
 	return entries[0], nil
 }
 
-// milliseconds parses a validated millisecond setting. It returns 0 for null.
+// milliseconds parses a setting in milliseconds that package config has already validated. It returns 0 if the value is
+// empty.
 func milliseconds(value string) time.Duration {
 	n, _ := strconv.ParseInt(value, 10, 64)
 	return time.Duration(min(n, int64(math.MaxInt64/time.Millisecond))) * time.Millisecond

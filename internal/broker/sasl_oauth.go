@@ -46,7 +46,8 @@ func (l saslSettings) oauth(log *slog.Logger) (sasl.Mechanism, error) {
 	case handler == signedHandlers[0] || handler == signedHandlers[1]:
 		signed = true
 	default:
-		return nil, fmt.Errorf("%s: Java classes can't be loaded; use %s", l.ownName(oauth.Name, callbackSetting),
+		return nil, fmt.Errorf("%s: custom callback handlers are not supported, because Java classes can't be loaded; use %s",
+			l.ownName(oauth.Name, callbackSetting),
 			signedHandlers[0])
 	}
 	if signed {
@@ -57,8 +58,8 @@ func (l saslSettings) oauth(log *slog.Logger) (sasl.Mechanism, error) {
 	return unsignedTokens(entry.Options)
 }
 
-// signedTokens accepts tokens that the OAuth provider has signed. As in Kafka, their audience and issuer must match,
-// unless the configuration disables that check.
+// signedTokens accepts tokens that the OAuth provider has signed. As in Kafka, the expected audience and issuer must be
+// configured, unless the configuration explicitly disables these checks.
 func (l saslSettings) signedTokens(layers config.Layers, entry sasl.JAAS, log *slog.Logger) (sasl.Mechanism, error) {
 	name := l.listener.Name
 	s := &oauth.Signed{
@@ -80,7 +81,7 @@ func (l saslSettings) signedTokens(layers config.Layers, entry sasl.JAAS, log *s
 	}
 	trust, err := l.providerTLS(layers.OfListener(name, jwksSetting), entry)
 	if err != nil {
-		return nil, fmt.Errorf("the JAAS entry of %s for the listener %s: %w", oauth.Name, name, err)
+		return nil, fmt.Errorf("invalid TLS options in the %s JAAS entry of listener %s: %w", oauth.Name, name, err)
 	}
 	s.Keys, err = oauth.NewKeys(oauth.KeysConfig{
 		TLS:      trust,
@@ -131,7 +132,7 @@ func unsignedTokens(options map[string]string) (sasl.Mechanism, error) {
 	}
 	skew, err := strconv.ParseInt(option("AllowableClockSkewMs", "0"), 10, 32)
 	if err != nil || skew < 0 {
-		return nil, errors.New(unsignedOption + "AllowableClockSkewMs isn't a number of milliseconds")
+		return nil, errors.New(unsignedOption + "AllowableClockSkewMs must be a non-negative number of milliseconds")
 	}
 	return oauth.New(&oauth.Unsigned{
 		UserClaim: option("PrincipalClaimName", "sub"), ScopeClaim: option("ScopeClaimName", "scope"),

@@ -38,7 +38,7 @@ func (b *state) enoughSeedBrokers(img *metadata.Image) bool {
 		}
 	}
 	formed := b.membership.formed
-	// In a new cluster, wait for all initial voters. Voters is empty if there is already a metadata log.
+	// In a new cluster, wait for all initial voters. After a restart, formed.Voters is empty, so there is no such wait.
 	if len(formed.InitialVoters) > 0 && active < len(formed.Voters) {
 		return false
 	}

@@ -64,7 +64,7 @@ func (s self) Certificates() []httpapi.Certificate {
 	}
 	reloaders := maps.Clone(s.b.encryption.reloaders)
 	if k := s.b.encryption.http; k != nil {
-		// This key can't collide with a listener's name, because those are upper case.
+		// The map key "http" can't collide with a listener name, because listener names are upper case.
 		reloaders["http"] = k
 	}
 	for _, name := range slices.Sorted(maps.Keys(reloaders)) {

@@ -14,7 +14,7 @@ import (
 	"github.com/kbroker/kbroker/internal/share/deadletter"
 )
 
-// sharePartitions delivers records of the partitions that this broker leads to share groups.
+// sharePartitions delivers records to share groups, from the partitions that this broker leads.
 type sharePartitions struct {
 	service *share.Service
 	// stop stops the dead-letter writer.

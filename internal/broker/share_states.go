@@ -145,8 +145,8 @@ func (b *state) pruneShareStates(partition int32, before int64) {
 func (b *state) startShareStates() {
 	s := &b.shareStates
 	topic := b.coordinatorTopic(sharecoord.StateTopic)
-	// fresh is false for the first metadata delta, because that delta lists existing partitions instead of newly created
-	// ones.
+	// fresh is true if the partitions in a delta were just created. It is false for the first delta, which lists the
+	// existing partitions.
 	fresh := false
 	b.node.Subscribe(func(d metadata.Delta, _ *metadata.Image) {
 		coord.ApplyDelta(s.coordinator.Runtime(), topic, d, fresh)

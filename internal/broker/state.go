@@ -43,7 +43,7 @@ type state struct {
 
 	running  *errgroup.Group    // all running components of the state
 	broken   context.Context    // canceled when the first running component fails
-	stopNode context.CancelFunc // stops the controller
+	stopNode context.CancelFunc // stops the node
 	// stopBrokers stops serving other brokers.
 	stopBrokers context.CancelFunc
 	stopReqs    context.CancelFunc // cancels everything that handlers are waiting for
@@ -57,8 +57,8 @@ func newState(b *Broker) *state {
 	return s
 }
 
-// propagateFailure makes the Broker fail if a component of this state fails. After a reset, it is called only once the
-// new state has started, so that a failed start can be rolled back.
+// propagateFailure makes the Broker fail if a component of this state fails. During a reset, it is called only after
+// the new state has started. If that startup fails, the Broker survives and the reset is rolled back.
 func (b *state) propagateFailure() {
 	b.components.Go(func() error {
 		<-b.broken.Done()
@@ -86,7 +86,7 @@ func (b *state) open(ctx context.Context) error {
 	if err := b.adoptKafkaDirs(ctx); err != nil {
 		return err
 	}
-	if err := b.putContents(); err != nil {
+	if err := b.writeInitialSnapshot(); err != nil {
 		return err
 	}
 	if err := b.startMembership(ctx); err != nil {

@@ -9,9 +9,9 @@ import (
 	"github.com/kbroker/kbroker/internal/config"
 )
 
-// saltKey returns the key from which the SCRAM salts of unknown users and of the users defined with --user are derived.
-// The key is derived from a directory ID of the broker with the lowest node ID. All brokers know that ID, clients can't
-// read it, and it is stable as long as that broker keeps its data.
+// saltKey returns the key for deriving the SCRAM salts of unknown users and of the users defined with --user. It is
+// based on a directory ID of the broker with the lowest node ID. That ID is suitable because all brokers know it,
+// clients can't read it, and it is stable as long as that broker keeps its data.
 func saltKey(img *metadata.Image) []byte {
 	var id metadata.TopicID
 	if brokers := img.Brokers(); len(brokers) > 0 {
@@ -48,8 +48,9 @@ func newStaticUsers(passwords map[string]config.Secret, img *metadata.Image) (*s
 }
 
 // credentialsFor returns the credentials whose salts are derived from key. The key changes when a cluster forms. The
-// next authentication then hashes all passwords again, which takes about a millisecond for each user and mechanism.
-// This happens for unknown users too, so neither the salt nor the delay reveals which users exist.
+// next authentication then hashes all passwords again, which takes about a millisecond for each user and mechanism. An
+// authentication attempt by an unknown user triggers this too, so neither the salt nor the delay reveals which users
+// exist.
 func (u *staticUsers) credentialsFor(key []byte) (scramCredentials, error) {
 	u.mu.Lock()
 	defer u.mu.Unlock()

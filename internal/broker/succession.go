@@ -20,8 +20,8 @@ import (
 var errClusterRestore = errors.New("a member of a cluster can't start from a snapshot. Use --restore only on a " +
 	"standalone broker")
 
-// succession holds what a broker carries over when it is restarted in-process with a new [state], for example by a
-// reset through the control API.
+// succession holds what a [state] inherits from the previous one when the broker is restarted within the process, for
+// example by a reset through the control API.
 type succession struct {
 	carryover     *reset.Carryover     // nil before the first reset
 	clientHandler *reset.ClientHandler // nil before the first reset
@@ -29,8 +29,8 @@ type succession struct {
 	resumes       bool                 // the state starts with existing data, so --topic creates no topics
 	// restoredAtStart is set if the broker's first state starts from a snapshot.
 	restoredAtStart bool
-	// incarnation is the incarnation ID found in the initial metadata. The broker reuses it, so that it remains the leader
-	// of its partitions. It is zero if the broker is standalone or has to register again.
+	// incarnation is this broker's incarnation ID in the metadata that the state starts with. The broker reuses it, so
+	// that it remains the leader of its partitions. It is zero if the broker is standalone or has to register again.
 	incarnation metadata.TopicID
 	// retired is set when the state is being replaced.
 	retired atomic.Bool
@@ -55,15 +55,16 @@ func (b *state) takeIncarnation(img *metadata.Image) {
 	}
 }
 
-// nodeSuccession returns what the node takes over from before a reset. SimultaneousStart is safe for an in-process
-// cluster: its brokers start together, and a broker that starts later soon hears from the Raft leader.
+// nodeSuccession returns what the node inherits from before a reset. SimultaneousStart makes voters start an election
+// without waiting to hear from a leader. That is safe in an in-process cluster: its brokers normally start together,
+// and a broker that starts later soon hears from the Raft leader.
 func (b *state) nodeSuccession() cluster.Succession {
 	return cluster.Succession{Former: b.carryover.Metadata(), Incarnation: b.incarnation,
 		SimultaneousStart: b.options.Cluster != nil}
 }
 
-// clusterID returns the ID that a new cluster gets and that an existing one must have. "" means that any ID is
-// accepted.
+// clusterID returns the expected cluster ID. A new cluster gets this ID, and existing data must match it. "" means that
+// any ID is accepted.
 func (b *state) clusterID() string { return cmp.Or(b.carryover.ClusterID(), b.cfg.ClusterID) }
 
 // resumeClients sets up h to handle clients that were connected before the reset.
@@ -73,8 +74,8 @@ func (b *state) resumeClients(h *handlers.Handlers) {
 
 // requestHandler returns the handler for client requests. It is called once, after the coordinators have started.
 func (b *state) requestHandler() func(*wire.Request) {
-	// Start tracking group members and producers now. The next reset needs them even if the control API has stopped or
-	// killed this broker by then.
+	// Start tracking group members and producers now. The next reset must know them, and by then the control API may have
+	// stopped or killed this broker.
 	if b.options.Control != nil {
 		b.watchShards()
 	}
@@ -98,7 +99,7 @@ func (b *state) newStash(sync bool) reset.Stash {
 
 // recoverStash completes or rolls back a reset that was interrupted by a crash of the previous process.
 func (b *state) recoverStash() error {
-	// If a reset fails while the process keeps running, [swap] rolls it back instead.
+	// Skip the check during a reset: if a reset fails in a running process, [swap] rolls it back.
 	if b.cfg.InMemory() || b.replaces {
 		return nil
 	}
@@ -116,15 +117,15 @@ func (b *state) recoverStash() error {
 	return errors.Join(s.Recover(), lock.Close())
 }
 
-// putContents writes the state's initial snapshot, if it has one, into the data directories.
-func (b *state) putContents() error {
+// writeInitialSnapshot writes the snapshot that this state starts from, if any, into the data directories.
+func (b *state) writeInitialSnapshot() error {
 	c := b.carryover.Take(b.cfg.NodeID)
 	if c != nil {
 		b.resumes = true
 	} else if !b.replaces {
 		b.noteInheritedData()
 		var err error
-		if c, err = b.startingContents(); err != nil {
+		if c, err = b.startupSnapshot(); err != nil {
 			return err
 		}
 		b.restoredAtStart = c != nil
@@ -150,8 +151,8 @@ func (b *state) noteInheritedData() {
 	}
 }
 
-// startingContents returns the snapshot of --restore, or nil if that isn't set or the broker already has data.
-func (b *state) startingContents() (*reset.Contents, error) {
+// startupSnapshot returns the snapshot of --restore, or nil if that isn't set or the broker already has data.
+func (b *state) startupSnapshot() (*reset.Contents, error) {
 	name := b.cfg.Restore()
 	if name == "" {
 		return nil, nil

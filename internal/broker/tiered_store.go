@@ -10,14 +10,15 @@ import (
 )
 
 // OpenTieredStore returns the directory or in-memory store that cfg specifies, or nil if there is no tiered storage. It
-// can't open an S3 bucket, because kbrokertest must not link the AWS SDK. cmd/kbroker opens the bucket and passes it in
-// Deps.TieredStore.
+// can't open an S3 bucket, because kbrokertest imports this package and must not depend on the AWS SDK. cmd/kbroker
+// opens the bucket and passes it in Deps.TieredStore.
 func OpenTieredStore(cfg *config.Config) (objectstore.Store, error) {
 	switch location := cfg.TieredStorage.Location; {
 	case location == "":
 		return nil, nil //nolint:nilnil // no store is no error
 	case cfg.TieredStorage.IsS3():
-		return nil, errors.New("an in-process broker can't use S3 for tiered storage. Use a directory or memory:")
+		return nil, errors.New(`an in-process broker can't use S3 for tiered storage. Set the location to a directory or ` +
+			`to "memory:"`)
 	case location == config.MemoryDataDir:
 		return &objectstore.Memory{MaxBytes: cfg.MemoryBudget}, nil
 	default:

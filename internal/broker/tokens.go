@@ -44,8 +44,8 @@ func (b *state) removeExpiredTokens(ctx context.Context) error {
 					b.log.Warn("failed to remove expired delegation tokens", "error", err)
 				}
 			}
-			// Only the active controller adds to the count that the control API reports when it advances the clock. Otherwise
-			// each broker would count the same tokens.
+			// When a test advances the clock, the control API reports how many tokens expired. Only the active controller adds
+			// to that count, so that each token is counted once.
 			if b.node.Quorum().LeaderID == b.cfg.NodeID {
 				b.options.Clock.RecordDue(clock.Due{TokensExpired: expired})
 			}

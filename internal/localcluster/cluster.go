@@ -24,8 +24,8 @@ import (
 	"github.com/kbroker/kbroker/storage/dirs"
 )
 
-// Cluster is a cluster of one or more brokers in this process. Its methods are safe for concurrent use and idempotent.
-// Calls that change the state of a broker are serialized.
+// Cluster is a cluster of one or more brokers in this process. Its methods are safe for concurrent use. Calls that
+// stop, start, pause or disconnect a broker are idempotent, and are serialized per broker.
 type Cluster struct {
 	id            string
 	members       []*member
@@ -36,7 +36,7 @@ type Cluster struct {
 	clock         *clock.Clock // shared by all brokers
 	history       reset.History
 	tier          objectstore.Store // shared by all brokers; nil without tiered storage
-	filled        []control.NewTopic
+	initialTopics []control.NewTopic
 	schemas       []Schema
 	registry      registryPort
 	security      *Security
@@ -53,7 +53,7 @@ type member struct {
 	// forClients and forBrokers control the broker's client and inter-broker connections.
 	forClients, forBrokers gate
 
-	turn sync.Mutex // held while the broker starts or stops
+	lifecycleMu sync.Mutex // held while the broker starts or stops
 	// links holds this broker's inter-broker listener. The listeners of all brokers are opened before the first broker
 	// starts, because that broker connects to the others immediately.
 	links   broker.Cluster
@@ -68,14 +68,13 @@ type member struct {
 // stopped.
 func Start(ctx context.Context, spec Spec) (*Cluster, error) { return StartWithStore(ctx, spec, nil) }
 
-// StartWithStore is like Start, but uses store for tiered storage instead of the location in the tiered-storage flag,
-// unless store is nil.
+// StartWithStore is like Start, but uses store for tiered storage. If store is nil, the tiered-storage flag applies.
 func StartWithStore(ctx context.Context, spec Spec, store objectstore.Store) (*Cluster, error) {
 	n := max(spec.Brokers, 1)
 	if spec.Brokers < 0 || n > MaxBrokers {
 		return nil, fmt.Errorf("invalid number of brokers %d: it must be 1 to %d", spec.Brokers, MaxBrokers)
 	}
-	c := &Cluster{id: formation.NewClusterID(), clock: clock.New(), filled: spec.Filled, schemas: spec.Schemas}
+	c := &Cluster{id: formation.NewClusterID(), clock: clock.New(), initialTopics: spec.Filled, schemas: spec.Schemas}
 	c.control = control.New(control.Config{Brokers: c.controlledBrokers, States: c, Operator: c,
 		Logger: spec.logger(0, 1)})
 	var err error
@@ -115,10 +114,10 @@ func (c *Cluster) fill(ctx context.Context) error {
 	if err := c.fillSchemas(ctx, c.schemas); err != nil {
 		return err
 	}
-	if len(c.filled) == 0 {
+	if len(c.initialTopics) == 0 {
 		return nil
 	}
-	_, err := c.control.CreateTopics(ctx, c.filled)
+	_, err := c.control.CreateTopics(ctx, c.initialTopics)
 	return err
 }
 
@@ -154,8 +153,8 @@ func (c *Cluster) Close() error {
 		m.forBrokers.close()
 	}
 	err := c.each(c.members, func(m *member) error {
-		m.turn.Lock()
-		defer m.turn.Unlock()
+		m.lifecycleMu.Lock()
+		defer m.lifecycleMu.Unlock()
 		err := m.kill()
 		m.memory.Clear()
 		return err
@@ -251,8 +250,8 @@ func (c *Cluster) Start(ctx context.Context, id int) error {
 	if err != nil {
 		return err
 	}
-	m.turn.Lock()
-	defer m.turn.Unlock()
+	m.lifecycleMu.Lock()
+	defer m.lifecycleMu.Unlock()
 	if c.Broker(id) != nil {
 		return nil
 	}
@@ -266,11 +265,12 @@ func (c *Cluster) Start(ctx context.Context, id int) error {
 	return nil
 }
 
-// listedTimeout limits awaitListed. A limit is needed because a broker may be paused or disconnected during the wait.
+// listedTimeout is the timeout of awaitListed, which could otherwise block forever if a broker is paused or
+// disconnected during the wait.
 const listedTimeout = 5 * time.Second
 
-// awaitListed waits until a newly started broker appears in the Metadata responses of all reachable brokers. Each of
-// them applies the unfence record independently.
+// awaitListed waits until a newly started broker appears in the Metadata responses of all reachable brokers. The wait
+// is needed because other brokers may apply the metadata record that unfences the broker later than the broker itself.
 func (c *Cluster) awaitListed(ctx context.Context, id int) {
 	ctx, cancel := context.WithTimeout(ctx, listedTimeout)
 	defer cancel()
@@ -338,8 +338,8 @@ func (c *Cluster) Stop(id int) error {
 	if err != nil {
 		return err
 	}
-	m.turn.Lock()
-	defer m.turn.Unlock()
+	m.lifecycleMu.Lock()
+	defer m.lifecycleMu.Unlock()
 	if c.hasNoQuorum() {
 		return m.kill()
 	}
@@ -394,8 +394,8 @@ func (c *Cluster) Kill(id int) error {
 	if err != nil {
 		return err
 	}
-	m.turn.Lock()
-	defer m.turn.Unlock()
+	m.lifecycleMu.Lock()
+	defer m.lifecycleMu.Unlock()
 	return m.kill()
 }
 
@@ -499,8 +499,8 @@ func (c *Cluster) change(id int, do func(*member)) error {
 	if err != nil {
 		return err
 	}
-	m.turn.Lock()
-	defer m.turn.Unlock()
+	m.lifecycleMu.Lock()
+	defer m.lifecycleMu.Unlock()
 	do(m)
 	m.applyGateState()
 	c.control.BrokersChanged()

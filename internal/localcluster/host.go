@@ -59,7 +59,7 @@ func (h *Host) Make(ctx context.Context, r control.ClusterRequest) (control.Clus
 			n, r.Port, 65536-n)
 	}
 	if !validName(r.ID) {
-		return control.ClusterInfo{}, rest.BadRequest("invalid cluster ID %q: it must have up to %d letters, digits, - and _",
+		return control.ClusterInfo{}, rest.BadRequest("invalid cluster ID %q: use at most %d letters, digits, '-' and '_'",
 			r.ID, maxClusterName)
 	}
 	c, first, err := h.findOrAdd(&r)
@@ -94,7 +94,7 @@ func (h *Host) Make(ctx context.Context, r control.ClusterRequest) (control.Clus
 }
 
 // handler serves the cluster's control API, and its schema registry under /registry. It doesn't use http.ServeMux,
-// which would redirect requests for subjects with slashes and dots.
+// which cleans paths and would therefore redirect requests for subjects whose names contain slashes or dots.
 func (c *Cluster) handler() http.Handler {
 	calls, registry := c.Control().Handler(), http.StripPrefix("/registry", http.HandlerFunc(c.serveRegistry))
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -225,8 +225,8 @@ func (h *Host) Close(id string) error {
 	return nil
 }
 
-// CloseWith ties a cluster's lifetime to ctx: it stops the cluster when ctx is canceled. It blocks until the cluster
-// has stopped, for that or any other reason.
+// CloseWith ties a cluster's lifetime to ctx: it stops the cluster when ctx is canceled. It blocks until then, or until
+// another call closes the cluster.
 func (h *Host) CloseWith(ctx context.Context, id string) {
 	c := h.find(id)
 	if c == nil {
@@ -236,7 +236,7 @@ func (h *Host) CloseWith(ctx context.Context, id string) {
 	case <-c.closed:
 	case <-ctx.Done():
 		if err := h.close(id, c); err != nil && h.Logger != nil {
-			h.Logger.Warn("a test cluster failed before it was closed", "in", id, "error", err)
+			h.Logger.Warn("a broker of a test cluster had failed by the time the cluster was closed", "in", id, "error", err)
 		}
 	}
 }

@@ -16,8 +16,8 @@ type clientListeners struct {
 	private bool
 	gate    *gate // if nil, connections reach the broker directly
 
-	mu    sync.Mutex
-	taken map[listenerKey]string // the address that each listener got at the first start
+	mu             sync.Mutex
+	boundAddresses map[listenerKey]string // the address that each listener got at the first start
 }
 
 // listenerKey is a listener's name and configured address.
@@ -28,17 +28,17 @@ func (d *clientListeners) listen(name, address string) (net.Listener, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	key := listenerKey{name, address}
-	if before, again := d.taken[key]; again {
+	if before, again := d.boundAddresses[key]; again {
 		address = before
 	}
 	l, err := d.open(address)
 	if err != nil {
 		return nil, err
 	}
-	if d.taken == nil {
-		d.taken = map[listenerKey]string{}
+	if d.boundAddresses == nil {
+		d.boundAddresses = map[listenerKey]string{}
 	}
-	d.taken[key] = l.Addr().String()
+	d.boundAddresses[key] = l.Addr().String()
 	if d.gate != nil {
 		l = gatedListener{l, d.gate}
 	}
@@ -64,10 +64,10 @@ func (d *clientListeners) open(address string) (net.Listener, error) {
 // twoListeners merges the connections of two listeners. Its Addr method returns the address of the first listener.
 type twoListeners struct {
 	net.Listener
-	other  net.Listener
-	came   chan accepted
-	closed chan struct{}
-	once   sync.Once
+	other   net.Listener
+	results chan accepted
+	closed  chan struct{}
+	once    sync.Once
 }
 
 // accepted holds the result of one Accept call.
@@ -77,7 +77,7 @@ type accepted struct {
 }
 
 func newTwoListeners(a, b net.Listener) *twoListeners {
-	l := &twoListeners{Listener: a, other: b, came: make(chan accepted), closed: make(chan struct{})}
+	l := &twoListeners{Listener: a, other: b, results: make(chan accepted), closed: make(chan struct{})}
 	go l.accept(a)
 	go l.accept(b)
 	return l
@@ -87,7 +87,7 @@ func (l *twoListeners) accept(from net.Listener) {
 	for {
 		nc, err := from.Accept()
 		select {
-		case l.came <- accepted{nc, err}:
+		case l.results <- accepted{nc, err}:
 		case <-l.closed:
 			if nc != nil {
 				resetConn(nc)
@@ -99,7 +99,7 @@ func (l *twoListeners) accept(from net.Listener) {
 
 func (l *twoListeners) Accept() (net.Conn, error) {
 	select {
-	case a := <-l.came:
+	case a := <-l.results:
 		return a.nc, a.err
 	case <-l.closed:
 		return nil, net.ErrClosed

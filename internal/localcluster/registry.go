@@ -22,7 +22,8 @@ type Schema struct {
 	catalog.Content
 }
 
-// registryPort is the port of a cluster's schema registry. It stays the same when individual brokers stop.
+// registryPort is the port of a cluster's schema registry. It belongs to the cluster, so it stays open when individual
+// brokers stop.
 type registryPort struct {
 	mu   sync.Mutex
 	url  string

@@ -11,7 +11,8 @@ import (
 	"github.com/kbroker/kbroker/wire"
 )
 
-// Reset implements control.States. It also starts, resumes and reconnects brokers.
+// Reset implements control.States. Afterwards all brokers are running, including those that were stopped, paused or cut
+// off.
 func (c *Cluster) Reset(ctx context.Context, r control.Replacement) error {
 	return c.replace(ctx, func(t *reset.Cluster) error { return t.Reset(ctx, r) })
 }
@@ -19,8 +20,8 @@ func (c *Cluster) Reset(ctx context.Context, r control.Replacement) error {
 // replace calls do while no broker can start or stop. Paused and disconnected brokers become reachable again.
 func (c *Cluster) replace(ctx context.Context, do func(*reset.Cluster) error) error {
 	for _, m := range c.members {
-		m.turn.Lock()
-		defer m.turn.Unlock()
+		m.lifecycleMu.Lock()
+		defer m.lifecycleMu.Unlock()
 	}
 	defer c.control.BrokersChanged()
 	var stopped []*member
@@ -29,7 +30,8 @@ func (c *Cluster) replace(ctx context.Context, do func(*reset.Cluster) error) er
 		b := c.Broker(m.id)
 		if b == nil {
 			if !m.cfg.InMemory() {
-				return conflict("broker %d keeps its data on disk, so it must be running. Start it first", m.id)
+				return conflict("broker %d keeps its data on disk, so it must be running for a reset, snapshot or "+
+					"restore. Start it first", m.id)
 			}
 			stopped = append(stopped, m)
 			continue

@@ -15,7 +15,7 @@ import (
 	"github.com/kbroker/kbroker/internal/control"
 )
 
-// testUser is the SASL user of a test broker that has no configured users.
+// testUser is the SASL user, as NAME:PASSWORD, of a test broker that has no configured users.
 const testUser = "test:test-secret"
 
 var securityProtocols = []string{"PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"}

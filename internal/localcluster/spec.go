@@ -27,7 +27,7 @@ type Spec struct {
 	Brokers int
 	// Topics are created before Start returns, and again after each reset.
 	Topics []config.SeedTopic
-	// Filled is like Topics, but these topics may also have configs and records.
+	// Filled lists more topics to create. Unlike Topics, they may have configs and initial records.
 	Filled []control.NewTopic
 	// Schemas are registered before Start returns, and again after each reset.
 	Schemas []Schema
@@ -39,8 +39,8 @@ type Spec struct {
 	// Port is the port of broker 1; the other brokers use consecutive ports. 0 means the configured ports or, if there are
 	// none, free ports.
 	Port int
-	// InProcess restricts access to clients that use Dial. No port is used, and no goroutine waits for anything outside
-	// the process, so a testing/synctest bubble can contain the cluster and its clients.
+	// InProcess restricts access to clients that use Dial. No TCP port is used, and no goroutine waits for anything
+	// outside the process, so the cluster and its clients can run in a testing/synctest bubble.
 	InProcess bool
 	// Plain makes client connections bypass the gate (see gate.go), so that they are as fast as with a standalone broker.
 	// To simulate a pause, the broker suspends these connections itself.

@@ -1,7 +1,8 @@
 // Package acl authorizes client requests with the same semantics as Kafka's StandardAuthorizer.
 //
-// An Authorizer does no I/O. It receives every metadata delta, and evaluates requests against an immutable index of the
-// ACLs by resource name. A check takes no lock, allocates nothing, and costs the same for ten ACLs as for ten thousand.
+// An Authorizer does no I/O. It builds an immutable index of the ACLs by resource name from the metadata deltas, and
+// checks requests against that index. A check takes no lock, allocates nothing, and costs the same for ten ACLs as for
+// ten thousand.
 package acl
 
 import (
@@ -65,7 +66,7 @@ func (a *Authorizer) Allowed(s *auth.Session, op kmsg.ACLOperation, kind kmsg.AC
 // AllowedOnAny reports whether a client may perform op on at least one resource of a type, like Kafka's
 // authorizeByResourceType. The resource need not exist.
 func (a *Authorizer) AllowedOnAny(s *auth.Session, op kmsg.ACLOperation, kind kmsg.ACLResourceType) bool {
-	// The first check covers super users and wildcard ACLs, which are the only ACLs that match an empty resource name. The
-	// second covers ACLs for specific names and prefixes.
+	// Allowed covers super users and wildcard ACLs, because only wildcard ACLs match an empty resource name. allowsAny
+	// covers ACLs for specific names and prefixes.
 	return a.Allowed(s, op, kind, "") || a.index.Load().allowsAny(newAccessCheck(s, op), kind)
 }

@@ -118,8 +118,8 @@ func (e *entries) evaluate(q *accessCheck) {
 type rules struct {
 	anywhere rule
 	ranges   map[netip.Prefix]rule
-	// lengths holds the distinct prefix lengths of the CIDR ranges that have entries. There are at most 33 for IPv4 and
-	// 129 for IPv6.
+	// lengths holds the distinct prefix lengths of the CIDR ranges that have entries. An address is looked up once for
+	// each length. There are at most 33 for IPv4 and 129 for IPv6.
 	lengths []rangeLength
 	// ranged is the union of the operations of all entries that apply to a CIDR range.
 	ranged operations

@@ -15,8 +15,8 @@ const numKinds = int(kmsg.ACLResourceTypeUser) + 1
 // index holds all ACLs. It is immutable.
 type index struct {
 	kinds [numKinds]kindIndex
-	// onAny caches results of allowsAny.
-	onAny *anyResultCache
+	// anyResults caches results of allowsAny.
+	anyResults *anyResultCache
 }
 
 // kindIndex holds the ACLs of one resource type.
@@ -56,9 +56,9 @@ func (x *index) evaluate(q *accessCheck, kind kmsg.ACLResourceType, name string)
 	k.prefixes.evaluate(q, k.prefixes.longestOf(name))
 }
 
-// with returns a new index in which the entries of the changed patterns are updated from img.
+// with returns a copy of the index in which the entries of the changed patterns are replaced by those in img.
 func (x *index) with(changed []metadata.ACLPattern, img *metadata.Image) *index {
-	next := &index{kinds: x.kinds, onAny: &anyResultCache{}}
+	next := &index{kinds: x.kinds, anyResults: &anyResultCache{}}
 	var literal [numKinds]map[string]*entries
 	var prefixed [numKinds]map[string]*entries
 	for _, p := range changed {

@@ -27,11 +27,11 @@ type anyCheck struct {
 
 // allowsAny reports whether some ALLOW entry matches the check and is not completely overridden by a DENY entry.
 func (x *index) allowsAny(q accessCheck, kind kmsg.ACLResourceType) bool {
-	if x.onAny == nil || kind < 0 || int(kind) >= numKinds {
+	if x.anyResults == nil || kind < 0 || int(kind) >= numKinds {
 		return false
 	}
 	key := anyCheck{q.principal, q.host, q.op, kind}
-	a := x.onAny
+	a := x.anyResults
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	response, known := a.results[key]

@@ -16,7 +16,8 @@ type prefixes struct {
 type prefix struct {
 	name    string
 	entries *entries
-	// shorter is the index of the longest entry that is a proper prefix of this one, or -1 if there is none.
+	// shorter is the index of the longest entry whose name is a proper prefix of this entry's name, or -1 if there is
+	// none.
 	shorter int
 }
 
@@ -33,14 +34,14 @@ func headOf(name string) uint64 {
 	return head
 }
 
-// longestOf returns the index of the longest prefix of name, or -1 if there is none. The other matching prefixes are
-// linked through prefix.shorter.
+// longestOf returns the index of the longest entry that is a prefix of name, or -1 if there is none. The shorter
+// matching entries are linked through prefix.shorter.
 func (p *prefixes) longestOf(name string) int {
 	if len(p.list) == 0 {
 		return -1
 	}
-	// Find the last entry that doesn't sort after name. It need not be a prefix of name, but it starts with the longest
-	// entry that is, so the prefix.shorter links lead from it to the result.
+	// Find the last entry that doesn't sort after name. That entry may not be a prefix of name. However, every entry that
+	// is a prefix of name is also a prefix of that entry, so following the prefix.shorter links finds the result.
 	head := headOf(name)
 	low, high := 0, len(p.heads)
 	for low < high {

@@ -1,6 +1,6 @@
 // Package firstusers stores SCRAM users that are created before a broker's first startup, so that clients can
 // authenticate as soon as it is up. kafka-storage format --add-scram writes them to the metadata directory, and the
-// broker imports them at its next startup.
+// broker imports them when it starts.
 //
 // The file is a JSON array of User, with byte slices in base64. It contains SCRAM credentials, but no passwords.
 package firstusers
@@ -39,14 +39,15 @@ type User struct {
 }
 
 // Parse parses the argument of kafka-storage --add-scram, such as SCRAM-SHA-512=[name=alice,password=secret] (Kafka's
-// ScramParser). newSalt generates a salt if the argument has none. Errors never contain any part of a password.
+// ScramParser). newSalt generates a salt if the argument has none. Errors don't quote the value of the password
+// property.
 func Parse(text string, newSalt func() []byte) (User, error) {
 	mechanism, list, _ := strings.Cut(strings.TrimSpace(text), "=")
 	u := User{Mechanism: strings.TrimSpace(mechanism), Iterations: sasl.ScramIterations}
 	list, opened := strings.CutPrefix(strings.TrimSpace(list), "[")
 	list, closed := strings.CutSuffix(list, "]")
 	if u.Mechanism != sasl.ScramSHA256 && u.Mechanism != sasl.ScramSHA512 {
-		return User{}, fmt.Errorf("unknown mechanism %s; use %s or %s", u.Mechanism, sasl.ScramSHA256,
+		return User{}, fmt.Errorf("unknown SCRAM mechanism %s; use %s or %s", u.Mechanism, sasl.ScramSHA256,
 			sasl.ScramSHA512)
 	}
 	if !opened || !closed {
@@ -84,7 +85,7 @@ func Parse(text string, newSalt func() []byte) (User, error) {
 	}
 	switch {
 	case u.Name == "":
-		return User{}, errors.New("the user has no name; add name=NAME")
+		return User{}, errors.New("the SCRAM user has no name; add name=NAME")
 	case (password == "") == (salted == ""):
 		return User{}, fmt.Errorf("user %s: specify exactly one of password and saltedpassword", u.Name)
 	case salted != "" && len(u.Salt) == 0:
@@ -98,7 +99,7 @@ func Parse(text string, newSalt func() []byte) (User, error) {
 		key, err = sasl.SaltedPassword(u.Mechanism, password, u.Salt, u.Iterations)
 	}
 	if err != nil {
-		return User{}, fmt.Errorf("user %s: invalid password", u.Name)
+		return User{}, fmt.Errorf("user %s: invalid password; a saltedpassword must be in base64", u.Name)
 	}
 	c := sasl.NewCredential(u.Mechanism, key, u.Salt, u.Iterations)
 	u.StoredKey, u.ServerKey = c.StoredKey, c.ServerKey

@@ -72,7 +72,7 @@ func NewKeys(cfg KeysConfig) (*Keys, error) {
 	u, err := url.Parse(cfg.URL)
 	switch {
 	case err != nil:
-		return nil, errors.New("the value is not a valid URL")
+		return nil, errors.New("the JWKS endpoint is not a valid URL")
 	case u.Scheme == "file" && u.Path != "":
 		k.file = filepath.FromSlash(u.Path)
 		close(k.firstFetchDone)
@@ -151,7 +151,7 @@ func (k *Keys) fetch(ctx context.Context) error {
 		Keys []json.RawMessage `json:"keys"`
 	}
 	if err := json.Unmarshal(b, &set); err != nil {
-		return fmt.Errorf("not a JSON web key set: %w", err)
+		return fmt.Errorf("the identity provider's keys are not a valid JSON Web Key Set: %w", err)
 	}
 	var keys []jose.JSONWebKey
 	for _, raw := range set.Keys {
@@ -162,7 +162,7 @@ func (k *Keys) fetch(ctx context.Context) error {
 		}
 	}
 	if len(keys) == 0 {
-		return errors.New("the key set has no public key for verifying signatures")
+		return errors.New("the identity provider's key set has no public key for verifying signatures")
 	}
 	k.mu.Lock()
 	k.keys = keys
@@ -198,13 +198,13 @@ func (k *Keys) read(ctx context.Context) ([]byte, error) {
 func readKeySet(r io.Reader) ([]byte, error) {
 	b, err := io.ReadAll(io.LimitReader(r, maxKeySetBytes+1))
 	if err == nil && len(b) > maxKeySetBytes {
-		err = fmt.Errorf("the key set is larger than %d bytes", maxKeySetBytes)
+		err = fmt.Errorf("the identity provider's key set is larger than %d bytes", maxKeySetBytes)
 	}
 	return b, err
 }
 
-// verify checks a token's signature and reads its claims. If the token's signing key is unknown, the keys are
-// refreshed, and a later authentication may succeed.
+// verify checks a token's signature and reads its claims. If the token's signing key is unknown, verify fails and
+// triggers a fetch of the keys, so a later authentication may succeed.
 func (k *Keys) verify(t *jwt.JSONWebToken, c *claims, now time.Time) error {
 	select {
 	case <-k.firstFetchDone:

@@ -21,8 +21,8 @@ const Name = "OAUTHBEARER"
 
 // Checker validates tokens.
 type Checker interface {
-	// Check returns the token's principal name and expiration time. It must not block. Errors are only logged, except that
-	// a *tokenError is also sent to the client.
+	// Check returns the token's principal name and expiration time. It must not block. If the error is a *tokenError, its
+	// details are sent to the client. For any other error, the client only gets "invalid_token".
 	Check(token string, now time.Time) (user string, expiresAt time.Time, err error)
 }
 

@@ -121,7 +121,7 @@ func (c claims) checkScope(name string) error {
 	seen := map[string]bool{"": true}
 	for _, scope := range c.list(name) {
 		if scope = trim(scope); seen[scope] {
-			return fmt.Errorf("the token has an empty or duplicate scope (%s)", name)
+			return fmt.Errorf("the token has an empty or duplicate scope in its %q claim", name)
 		}
 		seen[scope] = true
 	}
@@ -132,7 +132,7 @@ func (c claims) checkScope(name string) error {
 func (c claims) user(name string) (string, error) {
 	user, _ := c[name].(string)
 	if user = trim(user); user == "" {
-		return "", fmt.Errorf("the token has no principal claim (%s)", name)
+		return "", fmt.Errorf("the token's principal claim %q is missing or empty", name)
 	}
 	return user, nil
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/go-jose/go-jose/v4/json"
 )
 
-// Unsigned accepts every token that has no signature, as Kafka does unless a JWKS endpoint is configured. It is for
+// Unsigned accepts unsigned tokens with valid claims, as Kafka does unless a JWKS endpoint is configured. It is for
 // tests: anyone can authenticate as anyone.
 type Unsigned struct {
 	// UserClaim and ScopeClaim are the names of the principal and scope claims.

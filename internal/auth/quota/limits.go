@@ -56,8 +56,8 @@ var sharedBy = [scopes]struct{ user, id, address bool }{
 	ofID:          {id: true}, ofDefaultID: {id: true}, ofAddress: {address: true}, ofDefaultAddress: {address: true},
 }
 
-// entityFields defines, for each scope, the fields under which its quotas are configured. A part that is <default> has
-// no field.
+// entityFields defines, for each scope, the fields of Client that are the key of a configured quota. A <default> user,
+// client ID or address is not part of the key.
 var entityFields = [scopes]struct{ user, id, address bool }{
 	ofUserAndID: {user: true, id: true}, ofUserAndDefaultID: {user: true}, ofUser: {user: true},
 	ofDefaultUserAndID: {id: true}, ofID: {id: true}, ofAddress: {address: true},

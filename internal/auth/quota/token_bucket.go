@@ -7,8 +7,8 @@ import (
 )
 
 // tokenBucket tracks a client's controller mutation quota, like Kafka's TokenBucket. The bucket starts full and refills
-// at the quota rate. Its capacity is the quota multiplied by the total length of all windows. A single request may
-// overdraw it.
+// at the quota rate. Its capacity is the quota multiplied by the total length of all windows. A request may take more
+// tokens than are left, which makes the balance negative.
 type tokenBucket struct {
 	tokens      float64
 	refilledAt  time.Duration // time of the last refill
@@ -26,7 +26,7 @@ func (c *tokenBucket) refill(w rate.Windows, perSecond float64, now time.Duratio
 	c.refilledAt = now
 }
 
-// wait returns how long it takes until an overdrawn bucket has refilled to zero tokens.
+// wait returns how long it takes for a negative balance to return to zero.
 func (c *tokenBucket) wait(perSecond float64) time.Duration {
 	return rate.Seconds(max(0, -c.tokens/perSecond))
 }

@@ -8,8 +8,8 @@ import (
 	"github.com/kbroker/kbroker/internal/auth/quota/rate"
 )
 
-// maxAccounts is the maximum number of clients whose usage is tracked. Clients choose their own IDs, so their number is
-// unbounded. At the limit, the least recently used entry is evicted, which resets that client's usage.
+// maxAccounts is the maximum number of clients whose usage is tracked. A limit is needed because clients can choose any
+// number of client IDs. At the limit, the least recently used account is evicted, which resets that client's usage.
 const maxAccounts = 50_000
 
 // tracker holds the quotas and the clients' usage. It is not safe for concurrent use. Times are relative to an

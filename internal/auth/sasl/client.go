@@ -30,12 +30,13 @@ func ClientPassword(e JAAS, mechanism string) (Password, error) {
 	case ScramModule:
 		p.Mechanisms = []string{ScramSHA256, ScramSHA512}
 	default:
-		return p, errors.New("unsupported login module: Java classes can't be loaded; use " + PlainModule + " or " +
+		return p, errors.New("unsupported login module: kbroker doesn't run Java classes; use " + PlainModule + " or " +
 			ScramModule)
 	}
 	if mechanism != "" {
 		if !slices.Contains(p.Mechanisms, mechanism) {
-			return p, fmt.Errorf("the login module doesn't support %s; use %s", mechanism, strings.Join(p.Mechanisms, ", "))
+			return p, fmt.Errorf("the JAAS login module doesn't support %s; set sasl.mechanism to one of %s", mechanism,
+				strings.Join(p.Mechanisms, ", "))
 		}
 		p.Mechanisms = []string{mechanism}
 	}

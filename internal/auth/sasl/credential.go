@@ -70,7 +70,7 @@ func SaltedPassword(mechanism, password string, salt []byte, iterations int) ([]
 // written as digits and lowercase letters.
 func NewSalt(key []byte, name string) []byte {
 	sum := mac(sha256.New, key, name)
-	// Set the leading bits, so that the salt has the length that is most common among Kafka's random salts.
+	// Set the leading bits so that the salt always has 26 characters, the most common length of Kafka's random salts.
 	sum[0] = 2 | sum[0]&1
 	return []byte(new(big.Int).SetBytes(sum[:17]).Text(36))
 }

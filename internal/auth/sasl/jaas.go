@@ -59,13 +59,13 @@ func (t *tokenizer) entry(module string) (JAAS, error) {
 	case "required", "requisite", "sufficient", "optional":
 	default:
 		return e,
-			errors.New("the login module must be followed by required, requisite, sufficient or optional")
+			errors.New("the JAAS login module must be followed by required, requisite, sufficient or optional")
 	}
 	for n := 1; ; n++ {
 		name := t.next()
 		switch {
 		case name.kind == tokenEnd:
-			return e, errors.New("the login module doesn't end with a semicolon")
+			return e, errors.New("the JAAS entry doesn't end with a semicolon")
 		case name.kind == ';':
 			return e, nil
 		case name.kind != tokenWord:
@@ -136,7 +136,7 @@ func (t *tokenizer) word(belongs func(byte) bool) string {
 	return t.text[begin:t.at]
 }
 
-// comment skips a comment: between /* and */, or from any other slash to the end of the line.
+// comment skips a comment. A comment extends from /* to */, or from any other slash to the end of the line.
 func (t *tokenizer) comment() {
 	rest, end := t.text[t.at:], "\n"
 	if strings.HasPrefix(rest, "/*") {

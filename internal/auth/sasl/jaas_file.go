@@ -32,7 +32,7 @@ func ParseJAASFile(text string, property func(name string) (value string, set bo
 			return nil, fmt.Errorf("the JAAS file has more than %d sections", maxJAASSections)
 		}
 		if _, twice := sections[name.text]; twice {
-			return nil, fmt.Errorf("duplicate section %.100s", name.text)
+			return nil, fmt.Errorf("duplicate section %.100s in the JAAS file", name.text)
 		}
 		entries, err := t.section(property)
 		if err != nil {
@@ -54,9 +54,9 @@ func (t *tokenizer) section(property func(string) (string, bool)) ([]JAAS, error
 			}
 			return entries, nil
 		case module.kind != tokenWord:
-			return nil, errors.New("expected a login module or a closing brace")
+			return nil, errors.New("expected a login module or a closing brace in the JAAS section")
 		case len(entries) == maxJAASEntries:
-			return nil, fmt.Errorf("the section has more than %d login modules", maxJAASEntries)
+			return nil, fmt.Errorf("the JAAS section has more than %d login modules", maxJAASEntries)
 		}
 		e, err := t.entry(module.text)
 		if err != nil {

@@ -32,7 +32,7 @@ func (p plain) Name() string { return PLAIN }
 // Begin returns p itself, since a PLAIN exchange has a single token and needs no state.
 func (p plain) Begin() Exchange { return p }
 
-// Next checks [AUTHORIZATION ID] NUL USER NUL PASSWORD.
+// Next checks the client's only token, whose format is [AUTHORIZATION ID] NUL USER NUL PASSWORD.
 func (p plain) Next(token []byte, _ time.Time) ([]byte, *Login, error) {
 	parts := bytes.SplitN(token, []byte{0}, 4)
 	if len(parts) != 3 {

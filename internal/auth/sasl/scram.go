@@ -31,8 +31,8 @@ type scramMechanism struct {
 	credentials Credentials
 }
 
-// NewScram returns one of the SCRAM mechanisms. An unknown user is indistinguishable from a wrong password: the user
-// gets a fake salt, and authentication fails at the client-final message.
+// NewScram returns one of the SCRAM mechanisms. A client can't tell an unknown user name from a wrong password: an
+// unknown user gets a fake salt, and authentication fails at the client-final message.
 func NewScram(name string, c Credentials) Mechanism { return &scramMechanism{name, c} }
 
 func (m *scramMechanism) Name() string { return m.name }
@@ -124,8 +124,9 @@ func (e *scramExchange) findCredential(byToken bool) {
 	}
 }
 
-// handleClientFinal responds to the client-final message: c=HEADER,r=NONCE[,EXTENSION]...,p=PROOF. The proof is the
-// client key XORed with a signature made with the stored key, which is a hash of the client key.
+// handleClientFinal responds to the client-final message: c=HEADER,r=NONCE[,EXTENSION]...,p=PROOF. The proof is
+// ClientKey XOR HMAC(StoredKey, messages). The server recovers ClientKey from it, and checks that the hash of ClientKey
+// is StoredKey.
 func (e *scramExchange) handleClientFinal(message string) ([]byte, error) {
 	end := strings.LastIndex(message, ",p=")
 	if end < 0 {

@@ -46,7 +46,7 @@ func (s *Server) Mechanism(name string) Mechanism {
 }
 
 // Lifetime returns how long a session is valid: until the client's credential expires, or for MaxSession if that is
-// shorter. limited is false if it never expires.
+// shorter. limited is false if the session never expires.
 func (s *Server) Lifetime(mechanism string, l *Login, now time.Time) (d time.Duration, limited bool) {
 	d = s.MaxSession[mechanism]
 	limited = d > 0

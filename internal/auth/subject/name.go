@@ -31,7 +31,7 @@ type attribute struct {
 func Name(raw []byte) (string, error) {
 	var sets []asn1.RawValue
 	if rest, err := asn1.Unmarshal(raw, &sets); err != nil || len(rest) > 0 {
-		return "", errors.New("the subject is not a distinguished name")
+		return "", errors.New("the certificate's subject is not a valid distinguished name")
 	}
 	slices.Reverse(sets)
 	var b strings.Builder
@@ -47,7 +47,7 @@ func Name(raw []byte) (string, error) {
 			var a attribute
 			var err error
 			if rest, err = asn1.Unmarshal(rest, &a); err != nil {
-				return "", errors.New("the subject is not a distinguished name")
+				return "", errors.New("the certificate's subject is not a valid distinguished name")
 			}
 			a.write(&b)
 		}

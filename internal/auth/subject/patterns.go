@@ -6,7 +6,7 @@ import (
 )
 
 // checkPattern rejects syntax that Java and Go's regexp package both accept but interpret differently, because clients
-// would get different principals than in Kafka. Syntax that only Java accepts fails at compilation.
+// would get different principals than in Kafka. Syntax that only Java accepts is rejected later, by regexp.Compile.
 func checkPattern(p string) error {
 	class := -1 // index of the first member of the open character class
 	for i := 0; i < len(p); i++ {

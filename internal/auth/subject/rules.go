@@ -124,14 +124,14 @@ func parseReplacement(s string, pattern *regexp.Regexp) (parts []replacementPart
 			i++
 			text.WriteByte(s[i])
 		case s[i] == '\\':
-			return nil, errors.New("trailing backslash")
+			return nil, errors.New("the replacement ends with a backslash; write \\\\ for a literal backslash")
 		case s[i] != '$':
 			text.WriteByte(s[i])
 		case strings.HasPrefix(s[i:], "${"):
 			name, _, closed := strings.Cut(s[i+2:], "}")
 			group := pattern.SubexpIndex(name)
 			if !closed || group < 0 {
-				return nil, fmt.Errorf("the pattern has no group %q", name)
+				return nil, fmt.Errorf("the rule's pattern has no capture group named %q", name)
 			}
 			add(group)
 			i += len("${}") + len(name) - 1

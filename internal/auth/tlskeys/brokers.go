@@ -12,25 +12,24 @@ import (
 // Brokers distinguishes the certificates of a cluster's brokers from other certificates issued by the same CA.
 type Brokers struct {
 	// Names are patterns for the names in a broker's certificate, in which * matches any characters except a dot. If Names
-	// is not empty, it alone decides whether a certificate is a broker's.
+	// is not empty, a certificate is a broker's if it matches one of the patterns, and no other check applies.
 	Names []string
-	// Hosts, if not empty, lists the hosts for which a broker's certificate may be issued.
+	// Hosts lists the brokers' hosts. If it is not empty, a broker's certificate must be valid for one of them.
 	Hosts []string
 }
 
-// Check returns an error if peer is not a broker's certificate. If Names is empty, peer is compared with this broker's
-// own certificate. If that certificate allows server authentication, peer must too. If it has a host name, peer must
-// have one too.
+// Check returns an error if peer is not a broker's certificate. If Names is empty, peer is compared with own, this
+// broker's certificate: if own allows server authentication or has a host name, the same is required of peer.
 func (b Brokers) Check(own, peer *x509.Certificate) error {
 	var problem string
 	switch {
 	case len(b.Names) > 0:
 		if !slices.ContainsFunc(b.Names, func(pattern string) bool { return hasName(peer, pattern) }) {
-			problem = "matches none of --internal-names"
+			problem = "matches none of the names in --internal-names"
 		}
 	case peer.Equal(own):
 	case forServers(own) && !forServers(peer):
-		problem = "is for client authentication only"
+		problem = "is for client authentication only, so it isn't accepted as a broker certificate"
 	case len(altHosts(own)) > 0 && len(altHosts(peer)) == 0:
 		problem = "has no host name and may be a client certificate; use --internal-names to accept it"
 	case len(b.Hosts) > 0 && !slices.ContainsFunc(b.Hosts, func(host string) bool { return isFor(peer, host) }):

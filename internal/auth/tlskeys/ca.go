@@ -43,9 +43,9 @@ const (
 // CAFileIn returns the path of the CA certificate that Generate has created in a directory.
 func CAFileIn(dir string) string { return filepath.Join(dir, caFile) }
 
-// Generate creates a CA, and a server certificate for the given host names and addresses, and stores both in dir.
-// Existing files are kept, unless they expire soon or the names have changed. A renewed CA keeps its key and its name,
-// so that clients with the previous CA certificate still accept the certificates that it issues.
+// Generate creates a CA, and a server certificate for the given host names and addresses, and stores both in dir. An
+// existing certificate is kept, unless it expires soon or doesn't cover all of the names. A renewed CA keeps its key
+// and its name, so that clients with the previous CA certificate accept the newly issued server certificates.
 func Generate(dir string, names []string, now time.Time) (Generated, error) {
 	m := Generated{CAFile: CAFileIn(dir), Certificate: filepath.Join(dir, certificateFile),
 		Key: filepath.Join(dir, keyFile)}
@@ -80,7 +80,8 @@ func Generate(dir string, names []string, now time.Time) (Generated, error) {
 	return m, err
 }
 
-// Renew is like Generate, for a running broker. The certificate keeps its existing names, which clients may be using.
+// Renew is like Generate, but for a running broker: it never creates a new CA, and the new certificate also keeps the
+// names of the old one, because clients may be using them.
 func (m Generated) Renew(names []string, now time.Time) error {
 	if _, err := os.Stat(m.CAFile); err != nil { // don't generate a new CA, which clients would not trust
 		return err

@@ -51,7 +51,7 @@ func pemBlocks(text string) (blocks []pemBlock, err error) {
 		}
 		der, err := base64.StdEncoding.DecodeString(strings.Join(strings.Fields(body), ""))
 		if err != nil {
-			return nil, fmt.Errorf("the PEM block %s isn't base64", kind)
+			return nil, fmt.Errorf("the content of the PEM block %s isn't valid base64", kind)
 		}
 		blocks, text = append(blocks, pemBlock{kind, der}), rest
 	}

@@ -16,9 +16,9 @@ import (
 	"slices"
 )
 
-// The PKCS#12 library reads only stores with a single key, or with nothing but trusted certificates. Java keystores may
-// have any number of both (RFC 7292). This file parses such mixed stores, after the library has verified the store
-// password.
+// The PKCS#12 library can read a store only if it has a single key, or only trusted certificates. A Java keystore may
+// have any number of keys and trusted certificates (RFC 7292). This file parses such mixed stores, after the library
+// has verified the store password.
 
 // contents holds the entries of a PKCS#12 store.
 type contents struct {
@@ -42,7 +42,7 @@ const (
 // maxStoreParts limits the number of keys and encrypted parts in a store, each of which is decrypted separately.
 const maxStoreParts = 100
 
-// tagged is a value with its OID, the wrapper that PKCS#12 uses for all content.
+// tagged is an ASN.1 value together with the OID of its type. PKCS#12 wraps all content in this structure.
 type tagged struct {
 	Kind       asn1.ObjectIdentifier
 	Value      asn1.RawValue `asn1:"tag:0,explicit"`
@@ -188,7 +188,7 @@ func (e encryptedKey) pbes2(password string) ([]byte, error) {
 func decryptBlocks(block cipher.Block, iv, data []byte) ([]byte, error) {
 	size := block.BlockSize()
 	if len(iv) != size || len(data) == 0 || len(data)%size != 0 {
-		return nil, errors.New("the encrypted data is corrupt")
+		return nil, errors.New("the encrypted data in the key or keystore is corrupt")
 	}
 	plain := make([]byte, len(data))
 	cipher.NewCBCDecrypter(block, iv).CryptBlocks(plain, data)

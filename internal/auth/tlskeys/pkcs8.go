@@ -30,7 +30,7 @@ type encryptedKey struct {
 func decryptKey(der []byte, password string) (any, error) {
 	var e encryptedKey
 	if _, err := asn1.Unmarshal(der, &e); err != nil {
-		return nil, errors.New("not an encrypted PKCS#8 key")
+		return nil, errors.New("the key is not a valid encrypted PKCS#8 key")
 	}
 	plain, err := e.decrypt(password)
 	if err != nil && !errors.Is(err, errPassword) { // fall back to the library, which supports rarer formats
@@ -67,7 +67,7 @@ func (e encryptedKey) tripleDES(password string) ([]byte, error) {
 	}
 	if _, err := asn1.Unmarshal(e.Algorithm.Parameters.FullBytes, &params); err != nil || len(params.Salt) == 0 ||
 		params.Iterations < 1 || params.Iterations > maxIterations {
-		return nil, errors.New("not an encrypted PKCS#8 key")
+		return nil, errors.New("the key is not a valid encrypted PKCS#8 key")
 	}
 	const tripleDESKey = 24
 	block, err := des.NewTripleDESCipher(pkcs12Key(password, params.Salt, params.Iterations, 1, tripleDESKey))

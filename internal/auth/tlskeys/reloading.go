@@ -97,8 +97,9 @@ func (k *Reloader) replace(s Settings, files map[string]os.FileInfo) error {
 	return nil
 }
 
-// next builds the configuration that replaces the current one. Like Kafka, it rejects by default a certificate that has
-// a different subject than the current one or lacks one of its alternative names, because that is usually a mistake.
+// next builds the configuration that replaces the current one. Like Kafka, it rejects a new certificate that has a
+// different subject or is missing one of the current certificate's alternative names, because that is usually a
+// mistake. The configs ssl.allow.dn.changes and ssl.allow.san.changes disable these checks.
 func (k *Reloader) next(s Settings) (*tls.Config, error) {
 	cfg, err := Server(s)
 	if err != nil {

@@ -71,7 +71,8 @@ var errNoKey = errors.New("not set, but a TLS listener requires a private key; s
 // Server returns the TLS configuration of a listener.
 func Server(s Settings) (*tls.Config, error) {
 	if class := s(EngineFactory); class != "" && class != defaultEngineFactory {
-		return nil, settingErrorf(EngineFactory, "Java classes can't be loaded; leave it empty")
+		return nil, settingErrorf(EngineFactory, "custom SSL engine factories are not supported, because kbroker "+
+			"doesn't run Java classes; remove this setting")
 	}
 	pairs, err := keyStore(s)
 	if err != nil {
@@ -243,8 +244,8 @@ func orDefault(value, fallback string) string {
 	return value
 }
 
-// protocols sets the TLS versions and cipher suites. Names that Java supports but kbroker doesn't are skipped as long
-// as at least one supported name remains, just as Java skips those that its security policy forbids.
+// protocols sets the TLS versions and cipher suites. It skips versions and suites that only Java supports, just as Java
+// skips those that its security policy forbids. It returns an error if none remains.
 func protocols(cfg *tls.Config, s Settings) error {
 	var lowest, highest uint16
 	for _, name := range list(s(EnabledProtocols)) {
@@ -267,14 +268,14 @@ func protocols(cfg *tls.Config, s Settings) error {
 	if lowest != 0 {
 		cfg.MinVersion, cfg.MaxVersion = lowest, highest
 	} else if s(EnabledProtocols) != "" {
-		return settingErrorf(EnabledProtocols, "%s includes no secure TLS version; the value %s", s(EnabledProtocols),
+		return settingErrorf(EnabledProtocols, "%s lists only obsolete TLS versions; the version %s", s(EnabledProtocols),
 			allowedProtocols)
 	}
 	return suites(cfg, s(CipherSuites))
 }
 
-// errSuites13 is returned if only some of the TLS 1.3 cipher suites are configured, because Go always enables all
-// three.
+// errSuites13 is the error for a configuration that lists only some of the TLS 1.3 cipher suites. That can't be
+// enforced, because Go always enables all three.
 var errSuites13 = errors.New(
 	"TLS 1.3 cipher suites can't be enabled individually. List all three or none, or add a TLS 1.2 suite to use " +
 		"only TLS 1.2")

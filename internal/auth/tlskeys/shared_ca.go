@@ -15,7 +15,7 @@ import (
 	"path/filepath"
 )
 
-// Shared is a CA in the form in which a cluster's brokers share it.
+// Shared is a cluster's CA certificate and encrypted private key, as stored in the cluster metadata.
 type Shared struct {
 	// Certificate is the CA certificate in PEM format.
 	Certificate string
@@ -27,8 +27,8 @@ type Shared struct {
 // ErrSealed means that the CA's key was encrypted with a different cluster key.
 var ErrSealed = errors.New("the private key of the cluster's CA is encrypted with a different cluster key")
 
-// formerPrefix is the file name prefix of a local CA that was replaced by the cluster's CA.
-const formerPrefix = "former-"
+// replacedCAPrefix is added to the file names of a broker's own CA when the cluster's CA replaces it.
+const replacedCAPrefix = "former-"
 
 func sealer(clusterKey string) (cipher.AEAD, error) {
 	key, err := hkdf.Key(sha256.New, []byte(clusterKey), nil, "kbroker: key of the certificate authority", 32)
@@ -72,8 +72,9 @@ func (m Generated) Has(s Shared) bool {
 	return err == nil && err2 == nil && bytes.Equal(own[0].RawSubjectPublicKeyInfo, shared[0].RawSubjectPublicKeyInfo)
 }
 
-// Adopt installs the shared CA in the directory, and reports whether it replaced a different CA. Renew then issues a
-// certificate from the shared CA. The previous CA, which clients may still trust, is kept under a different file name.
+// Adopt installs the shared CA in the directory, and reports whether it replaced a different CA. The caller must then
+// call Renew to get a certificate from the shared CA. The previous CA, which clients may still trust, is kept under a
+// different file name.
 func (m Generated) Adopt(s Shared, clusterKey string) (replaced bool, err error) {
 	aead, err := sealer(clusterKey)
 	if err != nil {
@@ -95,12 +96,13 @@ func (m Generated) Adopt(s Shared, clusterKey string) (replaced bool, err error)
 	if err != nil {
 		return false, err
 	}
-	// The certificate is removed first and written last, so that after a crash the next startup repeats the process.
+	// The CA certificate is removed first and written last. If the process crashes in between, the next startup finds no
+	// CA and installs the shared one again.
 	for _, path := range []string{m.CAFile, m.caKeyPath()} {
 		if m.NewCA {
 			err = os.Remove(path)
 		} else {
-			err = os.Rename(path, filepath.Join(filepath.Dir(path), formerPrefix+filepath.Base(path)))
+			err = os.Rename(path, filepath.Join(filepath.Dir(path), replacedCAPrefix+filepath.Base(path)))
 		}
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return false, err

@@ -46,8 +46,9 @@ func fileError(setting, path string, err error) error {
 	return settingErrorf(setting, "%s can't be read: %w", path, err)
 }
 
-// jksMagic is the start of a JKS file. Like Java, this package reads both store formats regardless of the configured
-// type: keytool has defaulted to PKCS#12 for years, while Kafka's default type is still JKS.
+// jksMagic is the start of a JKS file. Like Java, this package detects the format from the content, whether the
+// configured type is JKS or PKCS12. That is needed because keytool creates PKCS#12 files by default, while Kafka's
+// default type is still JKS.
 var jksMagic = []byte{0xfe, 0xed, 0xfe, 0xed}
 
 // storePairs reads the keys of a JKS or PKCS#12 file.
@@ -126,8 +127,8 @@ func pkcs12Pairs(content []byte, path, password, keyPassword string) (pairs []tl
 	return pairs, nil
 }
 
-// mixedStore parses a PKCS#12 file that the PKCS#12 library has rejected. The library rejects valid files that have
-// several keys, or both keys and trusted certificates.
+// mixedStore parses a PKCS#12 file that the PKCS#12 library has rejected. rejection is the library's error. The library
+// also rejects valid files that have several keys, or both keys and trusted certificates.
 func mixedStore(content []byte, password string, rejection error) (contents, error) {
 	if errors.Is(rejection, pkcs12.ErrIncorrectPassword) {
 		return contents{}, rejection

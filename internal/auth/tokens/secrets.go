@@ -1,5 +1,5 @@
-// Package tokens finds delegation tokens (KIP-48) by their secrets. A token's secret is the HMAC of its ID with the key
-// that all brokers share, so only IDs are stored.
+// Package tokens finds delegation tokens (KIP-48) by their secrets. A token's secret is the HMAC of its ID, keyed with
+// delegation.token.secret.key. Every broker can compute it, so the cluster metadata contains no secrets.
 package tokens
 
 import (

@@ -86,7 +86,8 @@ func (u *Usage) Wait(w Windows, perSecond float64, now time.Duration) time.Durat
 	return max(0, Seconds(total/perSecond)-elapsed)
 }
 
-// Seconds converts s seconds to whole milliseconds, capped at the largest throttle time that a response can hold.
+// Seconds converts s seconds to a duration, rounded to milliseconds and capped at the largest throttle time that a
+// response can hold.
 func Seconds(s float64) time.Duration {
 	return time.Duration(math.Round(min(s*1000, math.MaxInt32))) * time.Millisecond
 }
