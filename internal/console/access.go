@@ -12,7 +12,7 @@ import (
 
 type userRow struct {
 	Name string `json:"name"`
-	// Logins lists the kinds of credentials that the user has.
+	// Logins lists the sources of the user's credentials: "--user", "SCRAM" or both.
 	Logins []string `json:"logins"`
 }
 

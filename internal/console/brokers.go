@@ -12,7 +12,8 @@ import (
 type diskRow struct {
 	Broker int32  `json:"broker"`
 	Path   string `json:"path"`
-	// Bytes is the size of the logs. Total and Free describe the disk, and may be unknown.
+	// Bytes is the size of the logs. Total and Free are the disk's capacity and free space in bytes, or -1 if they are
+	// unknown.
 	Bytes      int64  `json:"bytes"`
 	Total      int64  `json:"total"`
 	Free       int64  `json:"free"`

@@ -32,7 +32,7 @@ const (
 	readerWait = 5 * time.Second
 )
 
-// call is one API request from the page.
+// call is one HTTP request from the browser to the console's API.
 type call struct {
 	*session
 	cfg     *Config
@@ -62,13 +62,13 @@ func invalid(format string, args ...any) error {
 	return statusErrorf(http.StatusBadRequest, format, args...)
 }
 
-// errNotReady makes the page wait and retry.
+// errNotReady is returned with status 503, which makes the page wait and retry.
 var errNotReady = errors.New("the broker is not ready")
 
 // written is the result type of a call that has written the HTTP response itself.
 type written struct{}
 
-// done is the result of a call without a response body.
+// done is the result of a call that has nothing to return. It is sent as an empty JSON object.
 type done struct{}
 
 // serveJSON serves the result of f as JSON, and its error as {"error": "..."}.
@@ -116,12 +116,14 @@ func statusOf(err error) int {
 func (c *Console) requireWrites(f func(*call) (any, error)) func(*call) (any, error) {
 	return func(call *call) (any, error) {
 		if !c.cfg.Writes {
-			return nil, statusErrorf(http.StatusForbidden, "the console is read-only; start the broker with --ui write to allow changes")
+			return nil, statusErrorf(http.StatusForbidden,
+				"the console is read-only; start the broker with --ui write to allow changes")
 		}
 		// Requiring JSON prevents CSRF: a cross-site form cannot send this content type, and a cross-site script would need a
 		// CORS preflight.
 		if kind, _, _ := mime.ParseMediaType(call.r.Header.Get("Content-Type")); kind != "application/json" {
-			return nil, statusErrorf(http.StatusUnsupportedMediaType, "changes require Content-Type: application/json")
+			return nil, statusErrorf(http.StatusUnsupportedMediaType,
+				"requests that make changes must have the header Content-Type: application/json")
 		}
 		defer call.groups.invalidate()
 		return f(call)
@@ -144,7 +146,7 @@ func limitReaders(f func(*call) (any, error)) func(*call) (any, error) {
 	}
 }
 
-// body reads the request's JSON.
+// body decodes the request's JSON body.
 func (c *call) body(into any) error {
 	d := json.NewDecoder(http.MaxBytesReader(c.w, c.r.Body, maxBodyBytes))
 	d.DisallowUnknownFields()
@@ -154,7 +156,7 @@ func (c *call) body(into any) error {
 			maxBodyBytes>>20)
 	}
 	if err != nil {
-		return invalid("invalid request: %v", err)
+		return invalid("invalid JSON request body: %v", err)
 	}
 	return nil
 }
@@ -174,11 +176,11 @@ type list[T any] struct {
 	// Total is the number of matching rows. Skip is the number of matching rows before this page.
 	Total int `json:"total"`
 	Skip  int `json:"skip"`
-	// Problems describe what is missing because a broker did not respond.
+	// Problems has an error message for each broker whose rows are missing because it did not respond.
 	Problems []string `json:"problems,omitempty"`
 }
 
-// pageOf returns the page selected by the "skip" parameter, or the last page if the list has become shorter.
+// pageOf returns the page selected by the "skip" parameter, or the last page if "skip" is beyond the end of the list.
 func pageOf[T any](c *call, all []T) list[T] {
 	skip, _ := strconv.Atoi(c.query.Get("skip"))
 	skip = max(0, min(skip, (len(all)-1)/pageRows*pageRows))
@@ -236,8 +238,8 @@ func (c *call) topic(op kmsg.ACLOperation) (*metadata.TopicInfo, error) {
 	return c.topicNamed(op, c.query.Get("topic"))
 }
 
-// topicNamed looks up a topic. It checks the permission first, so that unauthorized callers cannot tell whether it
-// exists.
+// topicNamed looks up a topic. It checks the permission first, so that unauthorized callers cannot tell whether the
+// topic exists.
 func (c *call) topicNamed(op kmsg.ACLOperation, name string) (*metadata.TopicInfo, error) {
 	if err := c.authorize(op, onTopic, name); err != nil {
 		return nil, err

@@ -1,13 +1,15 @@
-// Package console serves the web console at /ui and its API under /ui/api. The page consists of plain ES modules in
-// page/, which need no build step. index.html is sent with the style sheet inlined, along with the modules and API
-// responses that the first view needs. The API is private to the page and changes with it.
+// Package console serves the web console at /ui and its API under /ui/api. The browser application, called "the page"
+// here, consists of plain ES modules in the directory page/, which need no build step. index.html is sent with the
+// style sheet inlined, along with the modules and API responses that the first view needs. The API is private to the
+// page and changes with it.
 //
 // The console reads its broker's metadata, and requests everything else through the Kafka protocol, over inter-broker
-// connections. It therefore sees the whole cluster from any broker, and its requests bypass faults, quotas and the
-// request log. Brokers do not authorize such requests, so each API call first checks its caller's ACLs, as Kafka would.
+// connections. It therefore sees the whole cluster from any broker. Its requests bypass injected faults, quotas and the
+// request log. Brokers do not check ACLs on inter-broker connections, so the console itself checks the caller's ACLs in
+// each API call, as Kafka would.
 //
-// Lists are searched, sorted and paginated on the server. Nothing runs until the first call, and consumer lag is
-// sampled only while the page is open.
+// Lists are searched, sorted and paginated on the server. The console starts no background work until the first API
+// call, and consumer lag is sampled only while the page is open.
 package console
 
 import (
@@ -24,16 +26,16 @@ import (
 	"github.com/kbroker/kbroker/internal/registry"
 )
 
-// Cluster is one broker's view of the cluster, valid until that broker stops or is reset. Values must be comparable
-// with ==, which is how the console detects that the view was replaced.
+// Cluster is one broker's view of the cluster, valid until that broker stops or is reset through the control API.
+// Implementations must be comparable with ==, because the console compares them to detect a restart or reset.
 type Cluster interface {
 	Image() *metadata.Image
-	// Connect returns a dialer for Kafka connections to any broker, including this one. Connect is called only once. The
-	// connections have all permissions.
+	// Connect returns a dialer for Kafka connections to any broker, including this one. Connect is called only once.
+	// Requests on these connections bypass ACLs.
 	Connect() func(ctx context.Context, node int32) (net.Conn, error)
 	// Context is canceled when this Cluster is no longer valid.
 	Context() context.Context
-	// NowMillis is the timestamp for new records.
+	// NowMillis returns the timestamp for records that the console produces.
 	NowMillis() int64
 }
 
@@ -49,12 +51,12 @@ type Config struct {
 	Addresses func() []string
 	// Journal is the request log, or nil if the control API is disabled.
 	Journal *journal.Journal
-	// Registry is the schema registry; nil if it is disabled. SchemaTopic is where it stores schemas.
+	// Registry is the schema registry; nil if it is disabled. SchemaTopic is the topic in which it stores schemas.
 	Registry    *registry.Registry
 	SchemaTopic string
-	// Follows is set if cluster links can be managed at /follow.
+	// Follows is set if the broker serves the cluster link API at /follow.
 	Follows bool
-	// Users are the names from --user. Authorizer is set if ACLs are enforced.
+	// Users are the names of the users defined with --user. Authorizer is set if ACLs are enforced.
 	Users      []string
 	Authorizer bool
 	// Go runs f in a goroutine that the broker waits for when it stops.
@@ -161,14 +163,14 @@ func (c *Console) currentSession() *session {
 	return c.session
 }
 
-// about returns information about the broker and the caller. The page polls it, so a call also indicates that the page
-// is still open.
+// about returns information about the broker and the caller. The page polls this endpoint, so each call also shows that
+// the page is still open and keeps lag sampling running.
 func (c *call) about() (any, error) {
 	c.groups.keepWatching()
 	return c.features(), nil
 }
 
-// features lists the features that the page may offer.
+// features describes the broker, the caller, and the features that the page may offer to this caller.
 func (c *call) features() any {
 	img := c.Image()
 	about := struct {

@@ -21,7 +21,8 @@ const (
 
 // datum is a key, value or header value, prepared for display.
 type datum struct {
-	// Form is the format of Text: null, text, json, hex, or JSON decoded with a schema.
+	// Form is the format of Text: "null", "text", "json", "hex", or "schema" for data that was decoded to JSON with a
+	// schema.
 	Form string `json:"form"`
 	Text string `json:"text"`
 	// Cut is set if Text is truncated.
@@ -32,8 +33,8 @@ type datum struct {
 	Schema *schemaRef `json:"schema,omitempty"`
 	// Problem explains why data that looks like JSON or has a schema ID cannot be decoded.
 	Problem string `json:"problem,omitempty"`
-	// Note is set if the bytes appear to start with an unknown schema ID. This is not an error, because many binary
-	// numbers look like that.
+	// Note is set if the bytes appear to start with an unknown schema ID. This is not an error, because a binary number
+	// can look like a magic byte followed by a schema ID.
 	Note string `json:"note,omitempty"`
 }
 
@@ -47,10 +48,10 @@ type schemaRef struct {
 // content holds the raw bytes of a key or value, together with their decoded form.
 type content struct {
 	raw []byte
-	// decoded is nil if there is no schema. The other fields are as in datum.
+	// decoded is the data as JSON, or nil if it was not decoded with a schema. schema, problem and note are as in datum.
 	decoded []byte
-	// partial is the part that could be decoded before the error. It is displayed, but never replaces the raw bytes in a
-	// download.
+	// partial is set if decoding failed partway, and holds the JSON that was decoded up to that point. It is displayed,
+	// but never replaces the raw bytes in a download.
 	partial       []byte
 	schema        *schemaRef
 	problem, note string
@@ -104,7 +105,7 @@ func isText(b []byte) bool {
 	return utf8.Valid(b)
 }
 
-// looksLikeJSON reports whether b starts like a JSON object or array. "[INFO] ready" does not.
+// looksLikeJSON reports whether b starts like a JSON object or array. It returns false for text such as "[INFO] ready".
 func looksLikeJSON(b []byte) bool {
 	b = bytes.TrimSpace(bytes.TrimPrefix(b, []byte("\ufeff")))
 	if len(b) < 2 || b[0] != '[' {

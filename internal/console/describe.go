@@ -24,8 +24,8 @@ const (
 	streamsGroup  = "streams"
 )
 
-// groupsPerRequest is the maximum number of groups per request. The limit is needed because a request with many short
-// names takes far more memory when decoded than on the wire, and brokers reject such requests.
+// groupsPerRequest is the maximum number of groups per request. Brokers reject a request that takes far more memory
+// when decoded than on the wire, which would be the case with many short group names.
 const groupsPerRequest = 100
 
 // maxUnreadPartitions limits how many unread partitions are included in one listing of groups. An unread partition
@@ -54,8 +54,8 @@ type member struct {
 // progress is a group's position in a partition.
 type progress struct {
 	partitionID
-	// Committed is the committed offset, or unknown if there is none. Next is the offset at which the group resumes, which
-	// defaults to the log start offset.
+	// Committed is the committed offset, or -1 if there is none. Next is the offset at which the group resumes: the
+	// committed offset, or the log start offset if there is none.
 	Committed int64 `json:"committed"`
 	Next      int64 `json:"next"`
 	End       int64 `json:"end"`
@@ -107,7 +107,7 @@ func (k *kafka) allGroups(ctx context.Context) (all []*group, problems []string)
 
 // oneGroup describes a group.
 func (k *kafka) oneGroup(ctx context.Context, name string) (*group, error) {
-	missing := statusErrorf(http.StatusNotFound, "there is no group %s", name)
+	missing := statusErrorf(http.StatusNotFound, "group %s does not exist", name)
 	t := k.Image().Topic(groupcoord.OffsetsTopic)
 	if t == nil {
 		return nil, missing
@@ -348,8 +348,8 @@ func (k *kafka) addLag(ctx context.Context, groups []*group) {
 	}
 }
 
-// addAssigned adds the partitions that are assigned to members to the group's progress, and removes those that don't
-// exist.
+// addAssigned extends g.Progress with the partitions that are assigned to members, and records their owners. It also
+// removes partitions that no longer exist.
 func (g *group) addAssigned(img *metadata.Image) {
 	if len(g.Members) > 0 {
 		slices.SortFunc(g.Members, func(a, b *member) int {
@@ -375,8 +375,8 @@ func (g *group) addAssigned(img *metadata.Image) {
 	g.Progress = slices.DeleteFunc(g.Progress, func(p progress) bool { return img.Partition(p.Topic, p.Partition) == nil })
 }
 
-// addUnreadPartitions adds the partitions of the group's topics that its progress doesn't include yet, up to a limit.
-// Their lag is measured from the log start offset. It returns the number of partitions added.
+// addUnreadPartitions adds to g.Progress, up to a limit, the remaining partitions of the topics that the group
+// consumes. Their lag is measured from the log start offset. The function returns the number of partitions added.
 func (g *group) addUnreadPartitions(img *metadata.Image, most int) (added int) {
 	if g.Type == shareGroup {
 		// The lag of an unread partition is unknown for a share group, because its start offset depends on

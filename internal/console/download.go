@@ -86,7 +86,8 @@ func (c *call) downloadRecords() (any, error) {
 	return written{}, nil
 }
 
-// deadlineWriter extends the write deadline as long as the browser accepts bytes.
+// deadlineWriter writes in chunks and renews the write deadline for each one, so that only a stalled download times
+// out.
 type deadlineWriter struct{ w http.ResponseWriter }
 
 func (p deadlineWriter) Write(b []byte) (sent int, err error) {
@@ -124,8 +125,8 @@ func appendLine(dst []byte, r *record, key, value content) []byte {
 	return append(appendWithoutFormulas(dst, text.PrintableJSON(append(b, "]}"...))), '\n')
 }
 
-// appendContent appends a key or value: null, JSON objects and arrays as they are, text as a string, and anything else
-// as {"base64": "..."}.
+// appendContent appends a key or value as JSON. Null, JSON objects and JSON arrays are written as they are, text as a
+// string, and anything else as {"base64": "..."}.
 func appendContent(b []byte, c content) []byte {
 	document := c.decoded
 	switch {

@@ -19,7 +19,8 @@ func explain(name string) errorDescription {
 	return errorDescription{name, meaning(code), code != 0 && kerr.TypedErrorForCode(code).Retriable}
 }
 
-// meaning explains an error: common errors have the console's own explanation, and the others have Kafka's description.
+// meaning returns an explanation of an error code: the console's own text for common errors, or else Kafka's
+// description.
 func meaning(code int16) string {
 	switch e := kerr.TypedErrorForCode(code); e {
 	case nil:
@@ -30,7 +31,7 @@ func meaning(code int16) string {
 	case kerr.UnknownTopicOrPartition:
 		return "There is no such topic or partition. Check the name, or create the topic."
 	case kerr.UnknownTopicID:
-		return "The topic with this ID was deleted. A new topic with the same name has a different ID."
+		return "The topic with this ID was deleted. If it was re-created, the new topic has a different ID."
 	case kerr.NotLeaderForPartition:
 		return "This broker is not the partition's leader. The client must refresh its metadata."
 	case kerr.MessageTooLarge:
@@ -47,7 +48,7 @@ func meaning(code int16) string {
 		return "The member is no longer in the group: its session timed out, or it was evicted. It must rejoin."
 	case kerr.RebalanceInProgress:
 		return "A member has joined or left, so all members must rejoin. If it keeps happening, look for a consumer that " +
-			"takes longer than max.poll.interval.ms."
+			"takes longer than max.poll.interval.ms between polls."
 	case kerr.MemberIDRequired:
 		return "The normal first step of joining a group: the client receives a member ID and retries with it."
 	case kerr.InconsistentGroupProtocol:

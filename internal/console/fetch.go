@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// A scan first fetches firstFetchBytes, and doubles the fetch size each time, up to maxFetchBytes. A larger batch is
-	// returned whole.
+	// A scan first fetches firstFetchBytes, and doubles the fetch size each time, up to maxFetchBytes. A batch that
+	// exceeds the fetch size is still returned whole.
 	firstFetchBytes = 16 << 10
 	maxFetchBytes   = 1 << 20
 	// maxBatchBytes limits the decompressed size of a batch.
@@ -42,9 +42,10 @@ type record struct {
 }
 
 // errStopScan ends a scan early, without an error.
-var errStopScan = errors.New("enough records")
+var errStopScan = errors.New("the scan was stopped early")
 
-// scan calls each for every record of a partition in the offset range s, in order. It skips transaction markers.
+// scan passes to the callback every record of a partition in the offset range s, in order. It skips transaction
+// markers.
 func (k *kafka) scan(ctx context.Context, id partitionID, s span, each func(*record) error) error {
 	for size := int32(firstFetchBytes); s.start < s.end; size = min(2*size, maxFetchBytes) {
 		p, err := k.fetchAcrossTiers(ctx, id, s.start, size, readCommitted)
@@ -108,8 +109,8 @@ func (k *kafka) fetch(ctx context.Context, id partitionID, offset int64, size in
 	return &resp.Topics[0].Partitions[0], nil
 }
 
-// eachRecord calls each for every record of a fetch response in the offset range s, and returns the offset after the
-// last batch. stable means that the response lists the aborted transactions.
+// eachRecord passes to the callback every record of a fetch response that is in the offset range s, and returns the
+// offset after the last batch. stable is set for a read_committed response, which lists the aborted transactions.
 func eachRecord(id partitionID, p *kmsg.FetchResponseTopicPartition, s span, stable bool,
 	each func(*record) error) (next int64, err error) {
 	coming := p.AbortedTransactions
@@ -160,7 +161,8 @@ func eachRecord(id partitionID, p *kmsg.FetchResponseTopicPartition, s span, sta
 	return next, nil
 }
 
-// first returns the first record of a partition in the offset range s, or nil if there is none.
+// first returns a partition's first record in the offset range s for which wanted returns true, or nil if there is
+// none.
 func (k *kafka) first(ctx context.Context, id partitionID, s span,
 	wanted func(*record) bool) (found *record, err error) {
 	err = k.scan(ctx, id, s, func(r *record) error {

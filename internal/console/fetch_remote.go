@@ -13,14 +13,16 @@ import (
 const (
 	// remoteRetryInterval is the backoff before an empty fetch from tiered storage is retried.
 	remoteRetryInterval = 100 * time.Millisecond
-	// remoteTimeout limits the retries for calls that have no timeout of their own.
+	// remoteTimeout limits the total time spent on those retries. It matters for downloads, which have no other timeout.
 	remoteTimeout = 2 * time.Minute
 )
 
-var errSlowTier = errors.New("timed out waiting for tiered storage: the store is slow, or its fetch quota is exceeded")
+var errSlowTier = errors.New(
+	"timed out reading from tiered storage: the object store is slow, or the remote fetch quota is exceeded")
 
-// fetchAcrossTiers is like fetch, but an empty response always means that there are no records. It retries because a
-// fetch from tiered storage also returns nothing while the download is in progress.
+// fetchAcrossTiers is like fetch, but an empty response always means that there are no records. A plain fetch also
+// returns an empty response while the broker is still downloading the segment from tiered storage, so fetchAcrossTiers
+// retries in that case.
 func (k *kafka) fetchAcrossTiers(ctx context.Context, id partitionID, offset int64, size int32,
 	isolation int8) (*kmsg.FetchResponseTopicPartition, error) {
 	for started := time.Now(); ; {

@@ -58,8 +58,8 @@ func (n *searchTerm) inContent(c content) bool {
 // recordFilter selects records. All conditions that are set must match.
 type recordFilter struct {
 	key, value *searchTerm
-	// header matches a substring of a header's name or value. For a NAME=VALUE search, headerName must match the entire
-	// name.
+	// header matches a substring of a header's name or value. In a NAME=VALUE search, headerName must equal the header's
+	// name, and header matches only its value.
 	header     *searchTerm
 	headerName *string
 }

@@ -9,18 +9,18 @@ import (
 )
 
 const (
-	// snapshotMaxAge is how long the same groupSnapshot is used to serve the console's lists.
+	// snapshotMaxAge is how long the console's lists reuse a groupSnapshot before they request a new one.
 	snapshotMaxAge = 1500 * time.Millisecond
 	// Lag is sampled every sampleInterval, until watchTimeout has passed since the page's last request. At most maxSamples
 	// samples are kept per group.
 	sampleInterval = 5 * time.Second
 	watchTimeout   = 5 * time.Minute
 	maxSamples     = 120
-	// stalledAfter is how long a group must stay at one offset to count as stalled. By default, clients commit every 5
-	// seconds.
+	// stalledAfter is how long a group must stay at one offset to count as stalled. It is more than twice the clients'
+	// default auto-commit interval of 5 seconds.
 	stalledAfter = 12 * time.Second
 	// A lag of up to maxMarkers offsets may consist only of transaction markers, in which case the group has nothing to
-	// read. Each snapshot checks this by fetching those offsets, in at most maxPeeks partitions.
+	// read. To find out, the sampler fetches those offsets, in at most maxPeeks partitions per snapshot.
 	maxMarkers = 8
 	maxPeeks   = 50
 )
@@ -50,7 +50,7 @@ type stall struct {
 	// firstEnd is the partition's end offset when the stall started.
 	firstEnd int64
 	since    time.Time
-	// peeked is set once the offsets from next to end have been inspected. noVisibleRecords is set if none of those
+	// peeked is set once the unread offsets, from next to end, have been fetched. noVisibleRecords is set if none of those
 	// offsets has a record that is visible to consumers.
 	peeked, noVisibleRecords bool
 }
@@ -104,7 +104,7 @@ func (s *groupSampler) latest() *groupSnapshot {
 	return s.last
 }
 
-// keepWatching records that the page is open.
+// keepWatching records that the page is open, and restarts periodic sampling if it had stopped.
 func (s *groupSampler) keepWatching() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -114,7 +114,7 @@ func (s *groupSampler) keepWatching() {
 	s.watched = time.Now()
 }
 
-// invalidate records that the console has changed something.
+// invalidate marks the current snapshot as outdated. It is called after each change that the console makes.
 func (s *groupSampler) invalidate() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -171,8 +171,8 @@ func (s *groupSnapshot) next(now time.Time, groups []*group,
 			if !known || w.next != p.Next || w.noVisibleRecords && w.end != p.End {
 				w = stall{next: p.Next, firstEnd: p.End, since: now}
 			}
-			// A consumer that has never committed may have started at the end. It counts as stalled only if new records arrive
-			// and it still doesn't commit.
+			// A consumer that has never committed may have started at the log end offset, so its lag may not be real. It counts
+			// as stalled only if new records arrive and it still doesn't commit.
 			if len(g.Members) == 0 || p.Committed == unknown && p.End == w.firstEnd {
 				w.since = now
 			}
@@ -184,7 +184,8 @@ func (s *groupSnapshot) next(now time.Time, groups []*group,
 			snapshot.stalls[at] = w
 		}
 		snapshot.markStalled(g, now)
-		// Only the sampler appends, and only to the latest snapshot's samples, so snapshots can share their memory.
+		// Snapshots can share the array behind this slice, because only the sampler appends to it, and only for the latest
+		// snapshot.
 		samples := s.samples[g.Name]
 		lag := g.row(func(string) bool { return true }).Lag
 		if n := len(samples); lag != unknown && (n == 0 || now.UnixMilli()-samples[n-1][0] >= sampleInterval.Milliseconds()) {

@@ -26,11 +26,11 @@ type groupRow struct {
 	Lag           int64    `json:"lag"`
 	StalledMillis int64    `json:"stillMillis,omitempty"`
 	Samples       []sample `json:"samples,omitempty"`
-	// whole is set if no topic was omitted.
+	// whole is set if the row's lag covers all of the group's topics.
 	whole bool
 }
 
-// row summarizes a group's progress in the selected topics.
+// row summarizes a group's progress in the topics for which counts returns true.
 func (g *group) row(counts func(topic string) bool) groupRow {
 	row := groupRow{group: g, MemberCount: len(g.Members), Topics: []string{}, whole: true}
 	counted := false

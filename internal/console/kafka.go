@@ -19,11 +19,12 @@ import (
 )
 
 const (
-	// responseTimeout is the timeout for a broker's response. requestTimeoutMillis is the timeout that is sent in
-	// requests.
+	// responseTimeout is how long the console waits for a broker's response. requestTimeoutMillis is the value of the
+	// timeout field in requests such as Produce and CreateTopics.
 	responseTimeout      = 15 * time.Second
 	requestTimeoutMillis = 10_000
-	// statsTimeout is how long a list waits for a broker's offsets and sizes before it is shown without them.
+	// statsTimeout is how long the console waits for a broker's offsets and sizes. After that, it shows the list without
+	// them.
 	statsTimeout = 3 * time.Second
 	// connections is the maximum number of connections to each broker.
 	connections = 8
@@ -34,7 +35,7 @@ type kafka struct {
 	Cluster
 	self   int32
 	client *interbroker.Client
-	// keyless counts the records without a key, which are distributed round-robin.
+	// keyless counts the produced records that have no key. The count is used to choose their partitions round-robin.
 	keyless atomic.Uint32
 }
 
@@ -43,7 +44,7 @@ func newKafka(c Cluster, self int32) *kafka {
 		ClientID: "kbroker-console", Timeout: responseTimeout, Connections: connections, ChecksVersions: true})}
 }
 
-// sendRequest sends a request in the given version, and waits for the response.
+// sendRequest sends a request to a broker with the given API version, and waits for the response.
 func sendRequest[R kmsg.Response](ctx context.Context, k *kafka, node int32, version int16,
 	req kmsg.Request) (R, error) {
 	type result struct {
@@ -65,8 +66,8 @@ func sendRequest[R kmsg.Response](ctx context.Context, k *kafka, node int32, ver
 	}
 }
 
-// brokerError returns a readable error for an error code, or nil for 0. The second argument is the broker's error
-// message, if any.
+// brokerError returns a readable error for an error code, or nil for 0. If the broker sent an error message, that
+// message replaces the console's explanation.
 func brokerError(code int16, brokerMessage *string) error {
 	if code == 0 {
 		return nil

@@ -9,8 +9,8 @@ import (
 )
 
 const (
-	// A lane (one partition of a merge) first reads a window of firstWindow offsets. The window doubles as long as it
-	// holds less than windowBytes.
+	// A lane (one partition of a merge) first reads a window of firstWindow offsets. Each further window is twice as
+	// large, as long as the records in a window total less than windowBytes.
 	firstWindow = 4
 	windowBytes = 4 << 20
 	// recordOverhead is added to the size of each record's key and value when a window's size is computed.
@@ -19,10 +19,10 @@ const (
 	laneReaders = 4
 )
 
-// scanner has the signature of kafka.scan, so that tests can replace it.
+// scanner is the type of kafka.scan. Tests substitute their own implementation.
 type scanner func(ctx context.Context, id partitionID, s span, each func(*record) error) error
 
-// merge orders the records of several partitions by timestamp. Each partition keeps its own order.
+// merge orders the records of several partitions by timestamp. Records of the same partition stay in offset order.
 type merge struct {
 	scan scanner
 	// pick returns the row for a record, or nil if it does not match.
@@ -43,8 +43,8 @@ type lane struct {
 }
 
 // step is an entry in a lane's queue: either a matching record, or a placeholder for the end of a window of offsets
-// that has been read. The placeholder has a timestamp too, so that the merge reads this lane's next window before it
-// returns later records from other lanes.
+// that has been read. The placeholder has a timestamp too, namely that of the last record read. The merge therefore
+// reads this lane's next window before it returns records from other lanes that sort after that timestamp.
 type step struct {
 	millis int64
 	// edge is the offset at which the lane continues after this step.
@@ -150,8 +150,8 @@ func (m *merge) readForward(ctx context.Context, l *lane) error {
 	return err
 }
 
-// readBackward reads the highest unread offsets of a lane. Logs can only be read forward, so it has to estimate the
-// start offset.
+// readBackward reads the highest unread offsets of a lane. Logs can only be read forward, so it reads a window that
+// ends at the highest unread offset. If the window holds too much data, it shrinks the window for the next call.
 func (m *merge) readBackward(ctx context.Context, l *lane) error {
 	window := span{max(l.unread.start, l.unread.end-l.window), l.unread.end}
 	var found []step
@@ -190,7 +190,7 @@ func (m *merge) readBackward(ctx context.Context, l *lane) error {
 	return nil
 }
 
-// laneOrder is a heap of lanes, by the time of their next steps.
+// laneOrder is a heap of lanes, ordered by the timestamp of each lane's next step.
 type laneOrder struct {
 	lanes    []*lane
 	backward bool

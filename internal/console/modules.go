@@ -9,20 +9,20 @@ import (
 // joinedModules is a module and all its imports, bundled into one inline script. On a first visit, this saves one
 // request for each module of the first view.
 //
-// Each module becomes a function that returns its exports. Only the import and export forms that joinModules matches
-// are supported. Renaming ("a as b") and import cycles are not.
+// Each module becomes a function that returns its exports. Only the import and export statements that the regular
+// expressions in joinModules match are supported. In particular, renaming ("a as b") and import cycles don't work.
 type joinedModules struct {
 	script string
-	// stubs are stub modules that are served in place of the bundled files, so that modules that are loaded later use the
-	// bundled instance instead of loading a second copy.
+	// stubs holds a small module for each bundled file, which re-exports the bundled instance. The stub is served in place
+	// of the file, so that a later import doesn't load a second copy.
 	stubs map[string]string
 }
 
 // exportsOf is the JavaScript expression that holds a module's exports in the bundled script.
 const exportsOf = `globalThis.kbrokerModules["%s"]`
 
-// joinModules bundles entry with its imports. The last argument is the URL path of the modules that the page loads
-// later.
+// joinModules bundles entry with its imports. The parameter dir is the URL path under which the page later loads the
+// other modules.
 func joinModules(read func(name string) string, entry, dir string) joinedModules {
 	imports := regexp.MustCompile(`(?m)^import (?:\* as )?(\w+|\{[\w, ]+\}) from "\./(\w+\.js)";$`)
 	exports := regexp.MustCompile(`(?m)^export ((?:const|class|function|async function) (\w+))`)

@@ -16,7 +16,7 @@ import (
 // move is a planned change of a group's offset in one partition.
 type move struct {
 	partitionID
-	// From is the committed offset when the move was planned; unknown if there was none.
+	// From is the committed offset when the move was planned, or -1 if there was none.
 	From int64 `json:"from"`
 	To   int64 `json:"to"`
 	// Skipped is the number of offsets that the group skips. It is negative if the group rereads records.
@@ -33,7 +33,8 @@ func (g *group) committed() map[partitionID]int64 {
 	return offsets
 }
 
-// planOffsets previews an offset reset without applying it. The "to" parameter is a position, or a shift such as +1.
+// planOffsets previews an offset reset without applying it. The "to" parameter is "start", "end", an offset, a time, or
+// a shift such as +1.
 func (c *call) planOffsets() (any, error) {
 	g, err := c.group(kmsg.ACLOperationDescribe)
 	if err != nil {
@@ -111,7 +112,7 @@ func (c *call) moveOffsets() (any, error) {
 		return nil, err
 	}
 	if len(in.Moves) == 0 {
-		return nil, invalid("no offsets were specified")
+		return nil, invalid("the offset reset lists no partitions")
 	}
 	committed := g.committed()
 	for _, m := range in.Moves {
@@ -126,12 +127,15 @@ func (c *call) moveOffsets() (any, error) {
 			return nil, invalid("invalid offset %d: must not be negative", m.To)
 		}
 		if now, ok := committed[m.partitionID]; ok && in.Relative && now != m.From {
-			return nil, statusErrorf(http.StatusConflict, "nothing was changed: the group has advanced to offset %d in %s since the preview",
+			return nil, statusErrorf(http.StatusConflict,
+				"nothing was changed: since the preview, the group has advanced to offset %d in %s. Check the new "+
+					"preview and try again",
 				now, m.partitionID)
 		}
 	}
 	if len(g.Members) > 0 && !in.Evict {
-		return nil, statusErrorf(http.StatusConflict, "nothing was changed: the group now has active members")
+		return nil, statusErrorf(http.StatusConflict,
+			"nothing was changed: the group now has active members. Try again to evict them, or stop the clients")
 	}
 	if err := c.evict(g, g.Members); err != nil {
 		return nil, err
@@ -156,7 +160,7 @@ func (c *call) moveOffsets() (any, error) {
 	return map[string]int{"absent": absent}, cmp.Or(err, brokerError(code, nil))
 }
 
-// noGeneration is the generation of a commit from a non-member.
+// noGeneration is the generation ID for an offset commit from a client that isn't a group member.
 const noGeneration = -1
 
 // commitOffsets commits offsets and returns the first error code in the response. moves must be sorted by topic.
@@ -224,8 +228,8 @@ func (c *call) evictMembers() (any, error) {
 	return done{}, c.evict(g, g.Members[i:i+1])
 }
 
-// evictionConcurrency is the number of members that are evicted concurrently. It is high so that the last member is
-// removed before the first one rejoins.
+// evictionConcurrency is the number of members that are evicted concurrently. The value is high so that all members are
+// removed before any of them can rejoin.
 const evictionConcurrency = 64
 
 // evict removes members by sending leave requests on their behalf.
@@ -244,7 +248,7 @@ func (c *call) evict(g *group, members []*member) error {
 	return leaving.Wait()
 }
 
-// leaveEpoch is the member epoch with which a member leaves a consumer, share or streams group permanently.
+// leaveEpoch is the member epoch that a heartbeat carries to leave a consumer, share or streams group permanently.
 const leaveEpoch = -1
 
 func (c *call) leave(ctx context.Context, g *group, m *member) (code int16, err error) {

@@ -19,19 +19,20 @@ import (
 //go:embed page
 var files embed.FS
 
-// initialResponsesTimeout is how long the server waits for the responses that it inlines. The page requests any that
-// are missing.
+// initialResponsesTimeout limits the time for computing the API responses that are inlined in index.html. The page
+// requests the omitted ones itself.
 const initialResponsesTimeout = 200 * time.Millisecond
 
 // page is index.html as served.
 type page struct {
-	// html inlines the style sheet and the first view's modules, and references the other files under ui/<tag>/.
+	// html is the document, with the style sheet and the first view's modules inlined. It references the other files under
+	// ui/<tag>/.
 	html    string
 	modules joinedModules
-	// tag is a hash of all files, so that browsers may cache the files indefinitely.
+	// tag is a hash of all files. It is part of their URLs, so that browsers can cache the files indefinitely.
 	tag string
-	// policy is the Content-Security-Policy. It only allows the page to load its own files and call this server. It
-	// requires Trusted Types, so browsers reject every way of creating HTML from a string.
+	// policy is the Content-Security-Policy. It restricts the page to loading its own files and calling this server. It
+	// also requires Trusted Types, so browsers don't let scripts turn strings into HTML.
 	policy string
 }
 
@@ -66,7 +67,8 @@ func hashSource(text string) string {
 	return "'sha256-" + base64.StdEncoding.EncodeToString(hash[:]) + "'"
 }
 
-// servePage serves the page. Its URLs are relative, so that it works at / and /ui, and below a proxy's path.
+// servePage serves the page. The URLs in the page are relative, so that it works at /, at /ui, and under the path
+// prefix of a reverse proxy.
 func (c *Console) servePage(mux *http.ServeMux, p *page) {
 	mux.HandleFunc("GET /ui", func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Type", "text/html; charset=utf-8")
@@ -85,8 +87,9 @@ func (c *Console) servePage(mux *http.ServeMux, p *page) {
 	mux.HandleFunc("GET /ui/{tag}/{file}", p.serveFile)
 }
 
-// initialResponses runs the API calls of the first view, which saves two round trips. These calls do not sample the
-// groups, because on a small machine that would take CPU time from the browser.
+// initialResponses runs the API calls of the first view, which saves two round trips. These calls do not start the
+// sampling of consumer lag, because on a small machine the sampling would compete for the CPU with a browser that is
+// loading the page.
 func (c *Console) initialResponses(r *http.Request) map[string]any {
 	responses := map[string]any{}
 	s := c.currentSession()
@@ -104,8 +107,8 @@ func (c *Console) initialResponses(r *http.Request) map[string]any {
 	return responses
 }
 
-// serveFile serves a static file. It also accepts the tag of another kbroker version, because a browser may still have
-// that version's page open during an upgrade.
+// serveFile serves a static file. It accepts any tag in the URL, because after an upgrade a browser may still have the
+// previous version's page open.
 func (p *page) serveFile(w http.ResponseWriter, r *http.Request) {
 	name := r.PathValue("file")
 	content, err := files.ReadFile("page/" + name)

@@ -42,7 +42,8 @@ func rowOf(r *record, key, value content, limit int) *recordRow {
 	return &recordRow{r.Partition, r.offset, r.millis, key.show(limit), value.show(limit), r.headers.Len(), r.transaction}
 }
 
-// parsePosition parses a position. A time without a zone is in UTC.
+// parsePosition parses a position in a partition, such as "start", "end", an offset or a time. A time without a zone is
+// in UTC.
 func parsePosition(s string) (offsets.Position, error) {
 	p, err := offsets.ParsePosition(s, time.UTC)
 	if err != nil {
@@ -71,8 +72,8 @@ type selection struct {
 	ids []partitionID
 	// spans omits the partitions whose leader doesn't respond.
 	spans map[partitionID]span
-	// epoch changes whenever the same offsets may refer to different records, so that the page can discard those it has
-	// loaded.
+	// epoch changes when the broker is restarted or reset, or the topic is re-created. The same offsets may then refer to
+	// different records, so the page discards the records that it has loaded.
 	epoch string
 }
 
@@ -101,7 +102,7 @@ type offsetRanges map[int32][2]int64
 
 type foundRecords struct {
 	Rows []*recordRow `json:"rows"`
-	// Rest holds the ranges that have not been searched yet, and Left their total number of offsets.
+	// Rest holds the ranges that have not been searched yet, and Left is the total number of offsets in them.
 	Rest offsetRanges `json:"rest"`
 	Left int64        `json:"left"`
 	// Ranges holds the partitions' current offset ranges.
@@ -186,7 +187,8 @@ func (c *call) recordAt(at partitionID, offset int64) (*record, error) {
 	r, err := c.first(c.ctx, at, span{offset, offset + 1}, func(*record) bool { return true })
 	if r == nil && err == nil {
 		err = statusErrorf(http.StatusNotFound,
-			"offset %d of %s has no record: it was compacted, or it is a transaction marker", offset, at)
+			"offset %d of %s has no record: compaction removed the record, or the offset holds a transaction marker",
+			offset, at)
 	}
 	return r, err
 }

@@ -14,14 +14,14 @@ import (
 )
 
 const (
-	// shownRecords is the number of records in a request's detail view.
+	// shownRecords is the maximum number of records shown in a request's detail view.
 	shownRecords = 10
 	// rowNames is how many topics and groups a request's row lists.
 	rowNames = 5
 )
 
-// mayInspect returns an error unless the control API is enabled and the caller may use it. This permission is required
-// because the request log shows the activity of all clients.
+// mayInspect checks access to the request log. The control API must be enabled, and an authenticated caller needs the
+// Alter permission on the cluster, because the log shows the activity of all clients.
 func (c *call) mayInspect() error {
 	if c.cfg.Journal == nil {
 		return statusErrorf(http.StatusNotFound, "requests are only recorded if the control API is enabled (--control=on)")
@@ -71,7 +71,7 @@ func polls(e journal.Entry) bool {
 }
 
 // listRequests returns the latest requests with numbers between the "after" and "before" parameters, without their
-// bodies. Successful fetches and heartbeats are omitted unless they are requested.
+// bodies. Successful fetches and heartbeats are omitted unless the "polls" or "api" parameter is set.
 func (c *call) listRequests() (any, error) {
 	f := journal.Filter{API: c.query.Get("api"), ClientID: c.query.Get("client"), Topic: c.query.Get("topic"),
 		Group: c.query.Get("group")}
@@ -84,7 +84,7 @@ func (c *call) listRequests() (any, error) {
 	words, failedOnly, withPolls := c.search(), c.query.Get("failed") != "", c.query.Get("polls") != "" || f.API != ""
 	found := struct {
 		Rows []requestRow `json:"rows"`
-		// More is set if there are older requests. Newest is the number of the journal's latest request.
+		// More is set if there are older requests. Newest is the number of the latest request in the request log.
 		More    bool   `json:"more"`
 		Newest  uint64 `json:"newest"`
 		Session string `json:"session"`
@@ -137,7 +137,8 @@ func (c *call) showRequest() (any, error) {
 			About []string `json:"about"`
 		}{row, explained, append([]string{}, message.About(kmsg.RequestForKey(e.Key))...)}, nil
 	}
-	return nil, statusErrorf(http.StatusNotFound, "request %d is no longer available: newer requests have replaced it", number)
+	return nil, statusErrorf(http.StatusNotFound,
+		"request %d is no longer available: the request log keeps only recent requests", number)
 }
 
 func (c *call) listClients() (any, error) {

@@ -40,10 +40,11 @@ func (c *call) decode(r *record, part serde.Part, raw []byte) content {
 		return content{raw: raw, decoded: d.JSON, schema: &schemaRef{d.ID, string(d.Type), d.Name}}
 	case errors.Is(err, serde.ErrNoSchema), d.ID == 0 && headers == nil:
 		// Treat schema ID 0 as data without a schema, because a small big-endian number looks like a magic byte followed by
-		// that ID.
+		// schema ID 0.
 		return content{raw: raw}
 	case errors.Is(err, serde.ErrNotFound):
-		return content{raw: raw, note: "It appears to start with a schema ID, but cannot be decoded: " + err.Error()}
+		return content{raw: raw, note: "The data appears to start with a schema ID, but cannot be decoded: " +
+			err.Error()}
 	}
 	problem := "Cannot be decoded: "
 	if d.JSON != nil {
@@ -59,15 +60,15 @@ func (c *call) encode(e typedInput, before []byte) ([]byte, error) {
 		return e.bytes(before)
 	}
 	if c.codec == nil {
-		return nil, fmt.Errorf("cannot use a schema: %w", errNoRegistry)
+		return nil, fmt.Errorf("cannot be encoded with a schema: %w", errNoRegistry)
 	}
 	encoder, err := c.codec.Encoder(c.ctx, serde.Target{Subject: e.Subject, Message: e.Message})
 	if err != nil {
-		return nil, fmt.Errorf("has no schema: %w", err)
+		return nil, fmt.Errorf("has no schema to encode it with: %w", err)
 	}
 	b, err := encoder.Encode([]byte(e.Text))
 	if err != nil {
-		return nil, fmt.Errorf("cannot be encoded: %w", err)
+		return nil, fmt.Errorf("cannot be encoded with the selected schema: %w", err)
 	}
 	return b, nil
 }
@@ -81,8 +82,8 @@ type subjectRow struct {
 	Topic string `json:"topic,omitempty"`
 }
 
-// listSubjects lists subjects with their latest versions, which every authenticated caller may see. The page requests
-// all other schema information directly from the registry.
+// listSubjects lists subjects with their latest versions. Every authenticated caller may see this list. The page
+// requests all other schema information directly from the registry.
 func (c *call) listSubjects() (any, error) {
 	if c.cfg.Registry == nil {
 		return nil, statusErrorf(http.StatusNotFound, "%v", errNoRegistry)
@@ -109,7 +110,7 @@ func (c *call) listSubjects() (any, error) {
 	return page, err
 }
 
-// allContexts is the prefix that matches all subjects.
+// allContexts is the subject prefix that matches the subjects of all schema contexts.
 const allContexts = ":*:"
 
 func (c *call) topicOf(subject string) string {

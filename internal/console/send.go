@@ -38,7 +38,7 @@ func (e typedInput) bytes(before []byte) ([]byte, error) {
 	case asHex:
 		b, err := hex.DecodeString(strings.TrimPrefix(strings.Join(strings.Fields(e.Text), ""), "0x"))
 		if err != nil {
-			return nil, errors.New("is not valid hex: it must be pairs of 0-9 and a-f")
+			return nil, errors.New("is not valid hex: it must be an even number of the digits 0-9 and a-f")
 		}
 		return b, nil
 	case asBase64:
@@ -53,17 +53,17 @@ func (e typedInput) bytes(before []byte) ([]byte, error) {
 
 // newRecord is a record that the page sends.
 type newRecord struct {
-	// Partition is nil if the key determines it.
+	// Partition is nil if the console chooses the partition: by key, or round-robin for a record without a key.
 	Partition  *int32
 	Key, Value typedInput
 	Headers    []struct {
 		Name  string
 		Value typedInput
-		// Before is the index of the original header in the record that is being resent.
+		// Before, if set, keeps a header of the record that is being resent. It is the index of that header.
 		Before *int
 	}
-	// Again identifies the record that is being resent. Its bytes are copied on the broker and never pass through the
-	// browser, so they stay unchanged.
+	// Again identifies the record that is being resent. The parts that the user hasn't edited are copied on the broker, so
+	// they keep their exact bytes.
 	Again *struct {
 		partitionID
 		Offset int64

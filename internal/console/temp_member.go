@@ -19,7 +19,8 @@ const (
 	tempMemberHeartbeat = 50 * time.Millisecond
 )
 
-// cooperative reports whether the members of a group keep their partitions while they rejoin.
+// cooperative reports whether a classic group uses cooperative rebalancing, in which members keep their partitions
+// while they rejoin.
 func (g *group) cooperative() bool {
 	return g.Type == classicGroup && len(g.Members) > 0 && strings.Contains(g.Assignor, "cooperative")
 }
@@ -27,19 +28,20 @@ func (g *group) cooperative() bool {
 // tempMember is a temporary member with which the console joins a cooperative group after evicting its members.
 //
 // An evicted member may rejoin as if it still owned its partitions. If it gets the same partitions again, it never
-// fetches the new committed offsets, and its next commit overwrites them with its old position. franz-go does this if a
-// commit detects the eviction before a heartbeat does. The temporary member therefore becomes the group leader, and
-// assigns no partitions until all members have revoked their partitions.
+// fetches the new committed offsets, and its next commit overwrites them with its old position. A franz-go consumer
+// behaves this way if it learns of its eviction from a commit response rather than from a heartbeat. The temporary
+// member therefore becomes the group leader, and assigns no partitions until all members have revoked their partitions.
 type tempMember struct {
 	*call
 	group *group
 	id    string
-	// generation is the last generation in which this member was the group leader, or noGeneration before the first.
+	// generation is the last generation in which this member was the group leader, or noGeneration if it hasn't been the
+	// leader yet.
 	generation int32
 }
 
-// commitAsTempMember is like commitOffsets, for a cooperative group. absent counts the members that may still own
-// partitions.
+// commitAsTempMember is like commitOffsets, for a cooperative group. absent is the number of evicted members that
+// didn't rejoin in time and may therefore still be consuming their partitions.
 func (c *call) commitAsTempMember(g *group, moves []move) (code int16, absent int, err error) {
 	s := &tempMember{call: c, group: g, generation: noGeneration}
 	absent = s.takePartitions()
@@ -87,7 +89,8 @@ func ownsPartitions(m kmsg.ConsumerMemberMetadata) bool {
 	return false
 }
 
-// lead creates a generation in which no member has a partition, and returns its members.
+// lead joins the group as its leader and completes a rebalance that assigns no partitions. It returns the members of
+// the new generation.
 func (s *tempMember) lead(wait context.Context) ([]kmsg.JoinGroupResponseMember, error) {
 	subscription, emptyAssignment := kmsg.ConsumerMemberMetadata{Version: 1}, kmsg.ConsumerMemberAssignment{Version: 1}
 	millis := int32(rejoinTimeout.Milliseconds())
@@ -129,7 +132,8 @@ func (s *tempMember) lead(wait context.Context) ([]kmsg.JoinGroupResponseMember,
 	return nil, wait.Err()
 }
 
-// awaitRebalance returns when a heartbeat fails or wait is done.
+// awaitRebalance sends heartbeats until one fails, which normally means that a rebalance has started, or until wait is
+// done.
 func (s *tempMember) awaitRebalance(wait context.Context) {
 	for {
 		select {

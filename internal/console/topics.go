@@ -27,7 +27,7 @@ const earliestLocal = -4
 // unknown is the placeholder for an offset, size or count that a broker did not report.
 const unknown = -1
 
-// add adds two values, either of which may be unknown.
+// add returns a+b, or unknown if either value is unknown.
 func add(a, b int64) int64 {
 	if a == unknown || b == unknown {
 		return unknown
@@ -42,7 +42,8 @@ type topicRow struct {
 	Replicas   int    `json:"replicas"`
 	// Unhealthy counts the partitions without a leader, or with a replica out of sync.
 	Unhealthy int `json:"troubled,omitempty"`
-	// Records is the number of offsets, including those of transaction markers and of records that compaction has removed.
+	// Records is the end offset minus the start offset, summed over all partitions. It therefore also counts transaction
+	// markers and records that compaction has removed.
 	Records int64 `json:"records"`
 	// Bytes is the size on the leaders' disks.
 	Bytes int64 `json:"bytes"`
@@ -61,7 +62,7 @@ type partitionRow struct {
 	Start     int64   `json:"start"`
 	End       int64   `json:"end"`
 	Bytes     int64   `json:"bytes"`
-	// Remote and LocalStart, the first offset on the leader's disk, are nil unless the topic is tiered.
+	// Remote and LocalStart are nil unless the topic is tiered. LocalStart is the first offset on the leader's disk.
 	Remote     *remotePart `json:"remote,omitempty"`
 	LocalStart *int64      `json:"localStart,omitempty"`
 }
@@ -404,7 +405,8 @@ func orEmpty(s *string) string {
 	return *s
 }
 
-// changeSetting sets a topic config. Without a value, it restores the default.
+// changeSetting sets a topic config. If the request has no value, it deletes the override, so that the default applies
+// again.
 func (c *call) changeSetting() (any, error) {
 	t, err := c.topic(kmsg.ACLOperationAlterConfigs)
 	if err != nil {

@@ -30,7 +30,7 @@ const pollMillis = { up: 3000, down: 500, hidden: 30_000 };
 /** @type {Page | undefined} */
 let page;
 let down = false;
-/** The number of consecutive failed polls. A single one may be caused by a reset. */
+/** The number of consecutive failed polls. The first shows no warning, because a broker reset can cause it. */
 let failures = 0;
 let pollTimer = 0;
 

@@ -30,7 +30,7 @@ function inGo(rule) {
   return `b.Fail(t, kbrokertest.Fault{${fields.join(", ")}})`;
 }
 
-/** An error that clients of this API can recover from. @param {string} api */
+/** Returns a retriable error that is typical for this API. @param {string} api */
 const usualError = (api) =>
   /^(Produce|Fetch|ListOffsets|ShareFetch|ShareAcknowledge|DeleteRecords)$/.test(api)
     ? "NOT_LEADER_OR_FOLLOWER"
@@ -81,7 +81,7 @@ export function addFault(given = {}) {
         h("div", "row", field("Topic", about.topic), field("Group", about.group)),
         h("div", "row", field("Effect", kind), errorField, lengthField),
         meaning,
-        field("Times", times, "0 affects every matching request until the fault is removed."),
+        field("Times", times, "The number of matching requests to affect. 0 means all, until the fault is removed."),
         suggest(
           about.api,
           known.then((w) => w.apis),

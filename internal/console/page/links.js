@@ -52,7 +52,7 @@ export function show(page) {
     links = await call("GET", "follow", undefined, { signal });
     paint();
   });
-  // Fetching the status queries the source cluster, so searching and paging reuse the latest status.
+  // Each status request makes the broker query the source cluster, so searching and paging reuse the last response.
   addEventListener("hashchange", paint, { signal: page.signal });
   page.watch(["q"], paint);
 }
@@ -73,7 +73,7 @@ function section(page, link) {
     .filter(([, text]) => text !== "ok")
     .map(([part, text]) => `${words(part)}: ${text}`);
   if (link.usersWithoutPassword) problems.push(`These users need a password on this cluster: ${link.usersWithoutPassword}`);
-  for (const difference of link.accepted ?? []) problems.push(`Accepted difference: ${difference}`);
+  for (const difference of link.accepted ?? []) problems.push(`Promoted despite this difference from the source: ${difference}`);
   return h(
     "section",
     { class: "stack", "data-key": link.name, "aria-label": `Link ${link.name}` },
@@ -179,7 +179,7 @@ function commands(link) {
     (link.state === "paused" || mirrors.some((t) => t.state === "stopped" || t.state === "unverified")) &&
       simple("Resume", "resume", "Mirroring continues. Stopped and unverified topics are retried.", "Link resumed."),
     link.topics.some((t) => t.state === "promoted" && t.trouble) &&
-      simple("Recover", "recover", "Records produced to the source after the promotion are appended at new offsets.", "Late records recovered."),
+      simple("Recover", "recover", "Records that were produced to the source after the promotion are copied to this cluster, where they get new offsets.", "Late records recovered."),
     mirrors.length > 0 && button("Promote", () => promote(link, mirrors.length)),
     button("Stop", () => stop(link)),
   ];
@@ -198,8 +198,8 @@ function start() {
     content: [
       field("Name", name),
       field("Source", from, "For TLS or SASL, use kbroker follow start with --from-config."),
-      field("Topics", topics, "A regular expression that matches whole names. Empty for all topics."),
-      field("Since", since, "Skip records older than this. Empty for all records."),
+      field("Topics", topics, "A regular expression that must match the whole topic name. Leave empty for all topics."),
+      field("Since", since, "Skip records older than this duration. Leave empty for all records."),
       h("label", "check", shadow, "Topics only: no groups, ACLs or quotas"),
       h("label", "check", forward, "Forward writes to the source"),
     ],
@@ -260,10 +260,10 @@ function edit(link) {
     title: `Edit ${link.name}`,
     content: [
       field("Source", from),
-      field("Client properties", properties, "NAME=VALUE lines that replace all stored ones. Empty keeps them."),
-      field("Topics", topics, "One regular expression per line. Empty for all topics."),
+      field("Client properties", properties, "One NAME=VALUE per line. These replace all current properties. Leave empty to keep the current ones."),
+      field("Topics", topics, "One regular expression per line. Leave empty for all topics."),
       field("Excluded topics", exclude),
-      field("Rate", rate, "Maximum bytes per second. Empty for no limit."),
+      field("Rate", rate, "Maximum bytes per second. Leave empty for no limit."),
       field("Sync interval", interval),
       h("label", "check", groups, "Copy group offsets"),
       h("label", "check", rights, "Copy ACLs and quotas"),
@@ -290,10 +290,10 @@ function promote(link, topics) {
         "p",
         {},
         `This makes ${count(topics, "topic")} writable, once no producer writes to the source and the mirrors have `,
-        "caught up. Records written here afterwards are not copied back.",
+        "caught up. Records written here afterwards are not copied back to the source.",
       ),
-      h("label", "check", force, "The source is unavailable: do not wait, even if records are missing"),
-      h("label", "check", acceptLoss, "Accept differences in topics, configs, groups, ACLs and schemas"),
+      h("label", "check", force, "Force: promote without waiting for an unavailable source, even if records are missing"),
+      h("label", "check", acceptLoss, "Promote even if topics, configs, groups, ACLs or schemas differ from the source"),
       waiting,
     ],
     confirm: "Promote",

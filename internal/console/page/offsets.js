@@ -111,7 +111,7 @@ function planDialog(g, title, confirm, fields, query) {
         return [
           `Reset the offsets of ${g.name} in ${count(moves.length, "partition")}.`,
           absent > 0 &&
-            ` ${count(absent, "member")} did not rejoin. Restart any that are still running, or they may overwrite the new offsets.`,
+            ` ${count(absent, "member")} did not rejoin. Restart those clients if they are still running, or they may overwrite the new offsets.`,
         ];
       } catch (problem) {
         await look();
@@ -127,7 +127,7 @@ export const skipRecord = (g, p, offset) =>
     g,
     `Skip offset ${offset}`,
     "Skip record",
-    h("p", {}, `The record stays in ${p.topic}, where you can resend it. ${g.name} resumes after it.`),
+    h("p", {}, `The record stays in ${p.topic}, where you can resend it. Group ${g.name} resumes at the next record.`),
     () => ({ topic: p.topic, partition: p.partition, to: offset + 1, relative: 1 }),
   );
 

@@ -135,7 +135,7 @@ export class Page {
   }
 
   /**
-   * Runs work, and shows its error until the same owner's next work succeeds.
+   * Runs work. If it fails, shows the error until a later attempt with the same owner succeeds.
    * @param {unknown} owner @param {AbortSignal} signal @param {() => Promise<unknown>} work
    */
   async attempt(owner, signal, work) {

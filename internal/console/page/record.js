@@ -139,7 +139,7 @@ function part(label, d, file) {
       form === "Hex" ? hexBlock(label, hex) : form === "JSON" ? jsonBlock(label, d.text) : textBlock(label, d.text),
       d.note && h("small", {}, d.note),
       (form === "Hex" ? hex.length / 2 < d.bytes : d.cut) &&
-        h("small", {}, `Truncated. Save downloads all ${bytes(d.bytes)}.`),
+        h("small", {}, `Only the beginning is shown. Save downloads all ${bytes(d.bytes)}.`),
     );
   paint(forms[0]);
   return box;

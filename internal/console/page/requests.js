@@ -31,7 +31,7 @@ const filters = ["q", "api", "client", "topic", "group", "failed", "polls"];
 const unanswered = {
   notWanted: "The client expected no response (acks=0).",
   closed: "The broker closed the connection without responding.",
-  disconnected: "The client disconnected before the response.",
+  disconnected: "The client disconnected before the broker responded.",
 };
 
 /** @param {Page} page */

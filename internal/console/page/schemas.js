@@ -26,7 +26,7 @@ export function show(page) {
     ["q", "skip", "id"],
     async (signal) => {
       if (page.get("id")) {
-        // records have only the ID
+        // A record links here by schema ID, so look up a subject that has this schema.
         /** @type {Subject[]} */
         const [used] = await call("GET", `registry/schemas/ids/${Number(page.get("id"))}/versions`, undefined, {
           signal,

@@ -60,7 +60,7 @@ function partFields(label, topic, was) {
         changed();
       },
       () => {
-        /* the user then selects it manually */
+        /* the user then selects the subject manually */
       },
     );
   }
@@ -166,7 +166,7 @@ export function sendRecord(topic, was) {
         h(
           "p",
           {},
-          `This writes a new record with the current timestamp. Fields you do not edit keep the exact bytes of offset ${was.offset}.`,
+          `This writes a new record with the current timestamp. Fields you do not edit are copied unchanged from the record at offset ${was.offset}.`,
         ),
       h("div", "row", field("Topic", to), field("Partition", partition)),
       key.element,

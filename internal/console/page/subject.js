@@ -12,7 +12,7 @@ import { about, href, link } from "./page.js";
  *   string, subject: string, version: number}[]}} Version
  */
 
-/** Versions with more lines than this are not compared, and only this many versions are offered. */
+/** Schemas with more than maxComparedLines lines get no diff. At most shownVersions versions have a tab. */
 const maxComparedLines = 2000;
 const shownVersions = 30;
 

@@ -86,7 +86,7 @@ export function show(page) {
               "Reset broker",
               "This permanently deletes all topics, records, groups, schemas, users and settings. Faults are removed, and the clock returns to system time.",
               { method: "POST", path: "reset", go: "b.Reset(t)" },
-              "Reset the broker.",
+              "The broker was reset.",
               true,
             ),
           ),
@@ -210,7 +210,7 @@ function clockSection(clock) {
     "Clock",
     "The time used for sessions, transactions, retention and timestamps.",
     [
-      (moved || clock.frozen) && move("Reset clock", "Reset", "The clock returns to system time and runs."),
+      (moved || clock.frozen) && move("Reset clock", "Reset", "The clock returns to system time and is no longer frozen."),
       clock.frozen
         ? move("Resume", "Resume", "The clock continues from its current time.")
         : move("Freeze", "Freeze", "The clock stops, so no session times out while you are debugging."),

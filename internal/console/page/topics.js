@@ -16,7 +16,7 @@ import { about, initialResponses, href, painted } from "./page.js";
 const totalBytes = (t) => (t.bytes < 0 ? t.bytes : t.bytes + (t.remote?.bytes ?? 0));
 
 const manyTopics = 1000;
-/** The first frame has only the rows that fit the screen's height; reading the window's would force a layout. */
+/** The first render shows only the rows that fit in screen.height. (Reading innerHeight would force a layout.) */
 const rowPixels = 36;
 
 /** @param {Topic} t */

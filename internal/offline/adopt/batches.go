@@ -16,14 +16,14 @@ const (
 	// maxBatchBytes limits the size of a batch in an internal topic or in the metadata log, because such batches are read
 	// into memory.
 	maxBatchBytes = 128 << 20
-	// maxRecordBytes limits the decompressed size of such a batch.
+	// maxRecordBytes limits the size of such a batch after decompression.
 	maxRecordBytes = 256 << 20
 	// supportedMagic is the only supported record batch format.
 	supportedMagic = 2
 )
 
 // errIncompleteBatch means that a .log file has an incomplete or invalid batch.
-var errIncompleteBatch = errors.New("incomplete batch")
+var errIncompleteBatch = errors.New("incomplete or corrupt record batch")
 
 // walkBatches calls fn for each batch of a .log file, in order, without reading its records. At the first incomplete or
 // invalid batch, it stops and returns errIncompleteBatch.
@@ -99,8 +99,8 @@ func readAt(f vfs.File, b []byte, at int64) error {
 	return nil
 }
 
-// checkMagic checks the message format of the first batch in a .log file. Checking one batch is enough, because only
-// the segment that was active during a Kafka upgrade mixes formats.
+// checkMagic checks the message format of the first batch in a .log file. Checking the first batch is enough: a segment
+// mixes formats only if it was active during a Kafka upgrade, and then the old format comes first.
 func checkMagic(fsys vfs.FS, name string, tp storage.TopicPartition) error {
 	f, err := fsys.Open(name, os.O_RDONLY)
 	if err != nil {

@@ -8,11 +8,12 @@ import (
 	"github.com/kbroker/kbroker/internal/config"
 )
 
-// retainAllConfigs are the configs for topics whose own configs aren't known. They prevent all deletion and compaction.
+// retainAllConfigs are set on topics whose Kafka configs aren't known. They disable retention and compaction, so that
+// no records are deleted.
 var retainAllConfigs = map[string]string{"cleanup.policy": "delete", "retention.ms": "-1", "retention.bytes": "-1"}
 
-// chooseConfigs determines a topic's configs. They come from the output of Kafka's tools, or else from Kafka's
-// metadata. Configs that the user gave individually override both.
+// chooseConfigs determines a topic's configs. They come from the output of kafka-configs or kafka-topics if the user
+// provided it, or else from Kafka's metadata log. Configs given as NAME:KEY=VALUE override both.
 func (r *run) chooseConfigs(t *topic) error {
 	t.configs = map[string]string{}
 	kafkaConfigs, known := r.o.TopicSettings.Described[t.name]
@@ -59,18 +60,19 @@ func (r *run) chooseConfigs(t *topic) error {
 func unsupportedConfig(key, value string) string {
 	k, known := config.Lookup(config.Topic, key)
 	if !known {
-		return "unknown config"
+		return "kbroker does not support this config"
 	}
 	if err := k.Check(value); err != nil {
 		return err.Error()
 	}
 	if key == "remote.storage.enable" && strings.EqualFold(strings.TrimSpace(value), "true") {
-		return "set it again once the broker runs with --tiered-storage"
+		return "start the broker with --tiered-storage, and then set this config again"
 	}
 	return ""
 }
 
-// printUnknownConfigs prints which topics have unknown configs, and how to set them.
+// printUnknownConfigs lists the topics whose Kafka configs couldn't be determined, and explains how to provide those
+// configs.
 func (r *run) printUnknownConfigs() {
 	var names []string
 	for _, t := range r.topics {
@@ -86,8 +88,8 @@ func (r *run) printUnknownConfigs() {
 		"      These topics are not subject to retention or compaction until you set retention.ms, retention.bytes and " +
 			"cleanup.policy (kafka-configs --alter).\n")
 	r.printf(
-		"      To import Kafka's configs, also pass its metadata.log.dir with --from, or give --topic-config a " +
-			"file with the output of\n" +
+		"      To import the configs, also pass Kafka's metadata.log.dir with --from, or pass --topic-config FILE, " +
+			"where FILE has the output of\n" +
 			"      kafka-configs --describe --entity-type topics\n")
 }
 

@@ -19,7 +19,7 @@ type groupState struct {
 
 // read adds the groups and topics that it finds in one partition of __consumer_offsets to g.
 func (g *groupState) read(fsys vfs.FS, dir string) error {
-	// live maps each record key that hasn't been deleted by a tombstone to the topic ID in its latest value.
+	// live maps each record key that hasn't been deleted by a tombstone to the topic ID in the key's latest record.
 	live := map[string]storage.TopicID{}
 	err := eachBatchIn(fsys, dir, func(h batch.Header, b []byte) error {
 		if h.IsControl() {

@@ -106,7 +106,7 @@ func checkInPlace(ctx context.Context, o Options, paths []string, kafkaDirs []cl
 	for _, dir := range paths {
 		if found, err := exists(o.FS, dir+"/"+KeptDir); err != nil || found {
 			return errors.Join(err, fmt.Errorf(
-				"data-dir: %s/%s already exists from an earlier run. Rename or remove it", dir, KeptDir))
+				"data-dir: %s/%s already exists from an earlier import. Rename or remove it, and try again", dir, KeptDir))
 		}
 		if slices.Contains(o.From, dir) {
 			continue
@@ -118,8 +118,8 @@ func checkInPlace(ctx context.Context, o Options, paths []string, kafkaDirs []cl
 		if slices.ContainsFunc(entries,
 			func(e fs.DirEntry) bool { _, ok := storage.ParsePartitionDir(e.Name()); return ok }) {
 			return fmt.Errorf(
-				"data-dir: %s is a Kafka directory and %s is not. To import Kafka's data into the other data directories, "+
-					"run 'kbroker adopt --from %s'",
+				"data-dir: %s is a Kafka directory and %s is not. An in-place import cannot mix Kafka and kbroker "+
+					"directories. To import Kafka's data into the other data directories, run 'kbroker adopt --from %s'",
 				o.From[0], dir, o.From[0])
 		}
 	}
@@ -134,8 +134,8 @@ func checkInPlace(ctx context.Context, o Options, paths []string, kafkaDirs []cl
 	return nil
 }
 
-// plannedDir returns the path that a dry run uses as its target in place of dir. The path doesn't exist, which
-// simulates the empty directory that Run will find.
+// plannedDir returns the target that checkInPlace uses for its dry run in place of dir. The path doesn't exist, so it
+// appears empty, as dir will be once Kafka's files have been moved away.
 func plannedDir(dir string) string { return dir + "/" + adoptingDir + "/planned" }
 
 // moveKafkaFiles moves dir's files into its subdirectory kafka-data.adopting, unless that is already done.

@@ -17,8 +17,8 @@ import (
 )
 
 // Topics can be imported in several runs, while Kafka continues to serve the remaining topics. Groups that read those
-// topics keep committing offsets in Kafka, which the first run's copy of __consumer_offsets doesn't contain. Each later
-// run therefore also imports the committed offsets of the topics that it imports.
+// topics keep committing offsets in Kafka, and those commits are missing from the copy of __consumer_offsets that the
+// first run made. Each later run therefore also imports the committed offsets of the topics that it imports.
 
 // committedOffset is an offset commit record in __consumer_offsets.
 type committedOffset struct {
@@ -57,8 +57,8 @@ func (r *offsetReplay) batch(h batch.Header, b []byte) error {
 	})
 }
 
-// end commits or aborts a producer's pending offsets. A pending offset doesn't replace an offset that was committed
-// after it outside the transaction.
+// end commits or aborts a producer's pending offsets. If the group has meanwhile committed an offset for the same
+// partition outside the transaction, that later commit wins.
 func (r *offsetReplay) end(producerID int64, commit bool) {
 	for key, o := range r.pending[producerID] {
 		if commit && r.committed[key].offset <= o.offset {
@@ -72,8 +72,8 @@ func (r *offsetReplay) end(producerID int64, commit bool) {
 const writeBatchBytes = 256 << 10
 
 // adoptLaterOffsets copies the committed offsets of newly imported topics into kbroker's __consumer_offsets, if an
-// earlier run has already imported __consumer_offsets. It runs before the new topics are registered, so that the next
-// run repeats it if this run is interrupted.
+// earlier run has already imported __consumer_offsets. This step comes before the new topics are registered, so that an
+// interrupted import repeats the step when it is resumed.
 func (r *run) adoptLaterOffsets(ctx context.Context, node *cluster.Node) error {
 	fresh := map[string]bool{}
 	for _, t := range r.topics {
@@ -107,8 +107,8 @@ func (r *run) adoptLaterOffsets(ctx context.Context, node *cluster.Node) error {
 	return err
 }
 
-// eachAdoptedPartition calls f for each partition of an internal topic that an earlier run has imported and that the
-// source still has.
+// eachAdoptedPartition calls f for each partition of an internal topic that is found in a source directory. It does
+// nothing unless an earlier run has imported that topic.
 func (r *run) eachAdoptedPartition(topic string, f func(p *partition) error) error {
 	for _, t := range r.topics {
 		if t.name != topic || !t.registered {

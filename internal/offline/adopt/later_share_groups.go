@@ -53,7 +53,7 @@ func (v *sharedTopicsValue) Fields(c *schema.Codec) {
 	c.Tags()
 }
 
-// groupRecords has the latest value of each group-level record, by group and record type.
+// groupRecords holds the latest value of each group-level record, by group and record type.
 type groupRecords map[string]map[int16][]byte
 
 func (g groupRecords) batch(h batch.Header, b []byte) error {
@@ -107,8 +107,8 @@ func (r *run) adoptLaterShareGroups(ctx context.Context, node *cluster.Node) err
 	})
 }
 
-// laterShareGroup returns the records to append so that kbroker's metadata for a share group covers the newly imported
-// topics, as Kafka's does.
+// laterShareGroup returns the records that add the newly imported topics (fresh) to a share group's metadata in
+// kbroker. theirs holds the group's records in Kafka, and ours holds those in kbroker.
 func laterShareGroup(group string, theirs, ours map[int16][]byte, fresh map[storage.TopicID]bool) ([]keyValue, error) {
 	other := ours[classicGroup] != nil || ours[consumerGroup] != nil || ours[streamsGroup] != nil
 	if theirs[shareGroup] == nil || other {

@@ -35,7 +35,8 @@ func (p *sharePartition) Fields(c *schema.Codec) {
 	c.Int32(&p.partition)
 }
 
-// readSharedTopics adds the IDs of the topics that have state in a partition of __share_group_state.
+// readSharedTopics reads a partition of __share_group_state, and adds to topics the ID of each topic that has share
+// group state there.
 func readSharedTopics(fsys vfs.FS, dir string, topics map[storage.TopicID]bool) error {
 	replay := shareReplay{wanted: func(storage.TopicID) bool { return true }, live: map[sharePartition][]keyValue{},
 		keysOnly: true}
@@ -84,8 +85,8 @@ func (r *shareReplay) batch(h batch.Header, b []byte) error {
 }
 
 // adoptLaterShareStates copies the share group state of newly imported topics into kbroker's __share_group_state, if an
-// earlier run has already imported __share_group_state. It runs before the new topics are registered, so that the next
-// run repeats it if this run is interrupted.
+// earlier run has already imported __share_group_state. This step comes before the new topics are registered, so that
+// an interrupted import repeats the step when it is resumed.
 func (r *run) adoptLaterShareStates(ctx context.Context, node *cluster.Node) error {
 	fresh := r.newTopicIDs()
 	if len(fresh) == 0 {

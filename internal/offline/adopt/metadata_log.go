@@ -19,7 +19,7 @@ import (
 type kafkaMetadata struct {
 	topics  map[storage.TopicID]*kafkaTopic
 	configs map[metadata.ConfigResource]map[string]string
-	// nextProducerID is the first producer ID that was never assigned.
+	// nextProducerID is the lowest producer ID that Kafka hasn't allocated yet.
 	nextProducerID int64
 	// epoch is the controller epoch of the latest entry.
 	epoch int32
@@ -50,8 +50,8 @@ func (p *kafkaPartition) hasCommittedRecords(node int32) bool {
 const checkpointSuffix = ".checkpoint"
 
 // readMetadata reads Kafka's metadata log in a data directory: the latest snapshot and the entries after it. It returns
-// nil if the directory has no metadata log. Like Kafka, it ignores an incomplete batch at the end, which a crash leaves
-// behind.
+// nil if the directory has no metadata log. Like Kafka, it ignores an incomplete batch that a crash has left at the end
+// of the log.
 func readMetadata(fsys vfs.FS, dir string) (*kafkaMetadata, error) {
 	logDir := dir + "/" + quorum.MetadataTopic + "-0"
 	entries, err := fsys.ReadDir(logDir)
@@ -119,7 +119,7 @@ func readMetadataFrom(fsys vfs.FS, logDir, snapshot string, logs []string) (*kaf
 			return nil, fmt.Errorf("%s/%s: %w", logDir, name, err)
 		}
 		if base > next {
-			return nil, fmt.Errorf("%s: metadata records %d to %d are missing", logDir, next, base-1)
+			return nil, fmt.Errorf("%s: offsets %d to %d are missing from Kafka's metadata log", logDir, next, base-1)
 		}
 		if i+1 < len(logs) {
 			if after, err := strconv.ParseInt(logs[i+1][:offsetDigits], 10, 64); err == nil && after <= next {

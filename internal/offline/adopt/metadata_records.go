@@ -39,8 +39,8 @@ const noLeaderChange = -2
 var errBadMetadata = errors.New("a __cluster_metadata record cannot be decoded")
 
 // metadataRecord is a record of Kafka's metadata log. Kafka adds new fields either after the ones that are read here or
-// as tagged fields, so newer record versions can also be read. The eligible leader replicas, which are a tagged field,
-// are only read in known versions.
+// as tagged fields, so newer record versions can also be read. The exception is the list of eligible leader replicas:
+// it is a tagged field, and can only be located in known versions.
 type metadataRecord struct {
 	kind int
 	// Which of these fields are set depends on kind.
@@ -69,7 +69,8 @@ type metadataRecord struct {
 func decodeMetadataRecord(b []byte) (metadataRecord, error) {
 	d := decoder{kbin.Reader{Src: b}}
 	if v := d.Uvarint(); d.Ok() && v != frameVersion {
-		return metadataRecord{}, fmt.Errorf("%w: frame version is %d; only %d is supported", errBadMetadata, v, frameVersion)
+		return metadataRecord{}, fmt.Errorf("%w: its header has frame version %d, but only version %d is supported",
+			errBadMetadata, v, frameVersion)
 	}
 	r := metadataRecord{kind: int(d.Uvarint()), leader: noLeaderChange}
 	version := d.Uvarint()
@@ -138,7 +139,7 @@ func decodeMetadataRecord(b []byte) (metadataRecord, error) {
 	return r, nil
 }
 
-var errShort = errors.New("the record is truncated")
+var errShort = errors.New("the record ends before all of its fields were read")
 
 // decoder reads Kafka's compact encodings. After the first error, all reads return zero values.
 type decoder struct{ kbin.Reader }

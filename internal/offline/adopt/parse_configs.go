@@ -80,7 +80,7 @@ func (s *TopicSettings) Give(line string) error {
 	name, setting, ok := strings.Cut(line, ":")
 	key, value, ok2 := strings.Cut(setting, "=")
 	if !ok || !ok2 || name == "" || key == "" {
-		return fmt.Errorf("%q is not NAME:KEY=VALUE", line)
+		return fmt.Errorf("%q is not NAME:KEY=VALUE, for example orders:retention.ms=86400000", line)
 	}
 	if s.Given == nil {
 		s.Given = map[string]map[string]string{}

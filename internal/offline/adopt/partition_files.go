@@ -119,7 +119,8 @@ func (f *partitionFiles) remove(which func(sourceFile) bool) {
 	}
 }
 
-// swapIn replaces segments in the list with their compacted version, whose offset and time indexes are rebuilt later.
+// swapIn adds a compacted segment (.swap) to the list, and removes the segments that it replaces. Its offset and time
+// indexes are rebuilt when the log is opened.
 func (f *partitionFiles) swapIn(fsys vfs.FS, dir string, log, txns sourceFile) error {
 	end := log.base + 1
 	err := eachHeader(fsys, dir+"/"+log.name, func(h batch.Header) { end = h.NextOffset() })
@@ -143,13 +144,13 @@ func eachHeader(fsys vfs.FS, name string, fn func(batch.Header)) error {
 		return nil
 	})
 	if errors.Is(err, errIncompleteBatch) {
-		return fmt.Errorf("%s: a compacted segment is incomplete: %w", name, err)
+		return fmt.Errorf("%s: this segment from an interrupted compaction is incomplete: %w", name, err)
 	}
 	return err
 }
 
-// lastEpoch returns the latest leader epoch in a directory's leader-epoch-checkpoint, even if no record has that epoch;
-// -1 if there is none.
+// lastEpoch returns the latest leader epoch in a directory's leader-epoch-checkpoint, even if no record was written in
+// that epoch. It returns -1 if the file has no entries.
 func lastEpoch(fsys vfs.FS, dir string) int32 {
 	last := int32(-1)
 	for _, line := range epochEntries(fsys, dir) {

@@ -20,8 +20,8 @@ type topic struct {
 	id         storage.TopicID
 	configs    map[string]string
 	partitions []*partition
-	// configsUnknown is true if the topic's configs aren't known. The topic then gets unlimited retention, so that none of
-	// its records are deleted.
+	// configsUnknown is true if neither Kafka's metadata log nor the user provided the topic's configs. The topic then
+	// gets unlimited retention, so that none of its records are deleted.
 	configsUnknown bool
 	// tiered is true if the topic has remote.storage.enable=true in Kafka.
 	tiered bool
@@ -129,8 +129,8 @@ func (r *run) chooseTopics() error {
 			}
 			if t := found[name]; t != nil {
 				if id != (storage.TopicID{}) && t.id != (storage.TopicID{}) && t.id != id {
-					return fmt.Errorf("topic %s has two IDs: its partition directories in %s have a different topic ID "+
-						"than those found before. The topic may have been deleted and re-created", name, s.dir)
+					return fmt.Errorf("topic %s has two IDs: a partition directory in %s has a different topic ID "+
+						"than the topic's other partitions. The topic may have been deleted and re-created in Kafka", name, s.dir)
 				}
 				if t.id == (storage.TopicID{}) {
 					t.id = id
@@ -142,14 +142,14 @@ func (r *run) chooseTopics() error {
 	}
 	for _, name := range slices.Sorted(maps.Keys(unknown)) {
 		if found[name] == nil {
-			r.note("%s is skipped: it is not in Kafka's metadata, which means that it was deleted", name)
+			r.note("%s is skipped: the topic is not in Kafka's metadata, which means that it was deleted", name)
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(found)) {
 		t := found[name]
 		if t.id == (storage.TopicID{}) {
 			t.id = derivedTopicID(r.clusterID, name)
-			r.note("%s has no topic ID (Kafka before 2.8 didn't write topic IDs), so one is assigned", name)
+			r.note("%s has no topic ID (Kafka before 2.8 didn't write topic IDs), so the import assigns one", name)
 		}
 		r.topics = append(r.topics, t)
 	}
@@ -212,8 +212,8 @@ func (r *run) choosePartitions() error {
 	return nil
 }
 
-// chooseSource chooses the directory from which to import a partition. If several have a replica, it prefers the
-// leader's.
+// chooseSource chooses the directory from which to import a partition. If several directories have a replica, it
+// prefers the leader's replica, and then one that has all committed records.
 func (r *run) chooseSource(p *partition, known *kafkaPartition) error {
 	var has []*source
 	for _, s := range r.sources {
@@ -308,8 +308,8 @@ func (r *run) checkConflicts() error {
 			}
 			if r.stagedFingerprint(is.Dir, p.tp) == "" {
 				errs = append(errs, fmt.Errorf(
-					"%s/%v exists but is not in the metadata. Start and stop the broker once, which adds the suffix -stray to "+
-						"the directory's name, and then run the import again", is.Dir, p.tp))
+					"%s/%v exists but is not in the metadata. Start and stop kbroker once, so that it renames this directory "+
+						"with the suffix -stray, and then run the import again", is.Dir, p.tp))
 				continue
 			}
 			p.inPlace, p.dir = true, is.Dir
@@ -320,7 +320,8 @@ func (r *run) checkConflicts() error {
 
 func (r *run) conflict(t *topic, err error) error {
 	if t.name == metadata.ConsumerOffsetsTopic && r.image.Topic(t.name) != nil {
-		return fmt.Errorf("%w (--no-groups skips Kafka's groups, and --no-transactions skips its transactional IDs)", err)
+		return fmt.Errorf("%w. Pass --no-groups to skip Kafka's groups, and --no-transactions to skip its "+
+			"transactional IDs", err)
 	}
 	return err
 }
@@ -334,7 +335,7 @@ func (t *topic) adopted() metadata.AdoptedTopic {
 	return a
 }
 
-// operation returns the operation that registers topics.
+// operation returns the metadata operation that registers the topics.
 func (r *run) operation(topics []*topic) metadata.AdoptTopics {
 	op := metadata.AdoptTopics{Expected: r.expected, NextProducerID: r.maxProducerID + 1 + producerIDGap}
 	for _, t := range topics {

@@ -22,8 +22,9 @@ import (
 // of one would be discarded as duplicates.
 const producerIDGap = 1 << 30
 
-// findProducerIDs finds the largest producer ID in Kafka's directories. Kafka's metadata log covers all IDs that were
-// ever assigned. If there is no metadata log, all partitions are scanned, including those that aren't imported.
+// findProducerIDs finds the largest producer ID in Kafka's directories. It uses Kafka's metadata log, which records
+// every block of IDs that was allocated. If there is no metadata log, all partitions are scanned, including those that
+// aren't imported.
 func (r *run) findProducerIDs(ctx context.Context) error {
 	if r.metadata != nil {
 		r.maxProducerID = r.metadata.nextProducerID - 1

@@ -14,7 +14,7 @@ import (
 )
 
 // brokerRetention are the broker configs that determine the retention of topics without their own retention configs.
-// They are usually set in server.properties, so Kafka's metadata log doesn't contain them.
+// They are usually set in server.properties, in which case Kafka's metadata log doesn't contain them.
 var brokerRetention = []string{"log.retention.ms", "log.retention.minutes", "log.retention.hours", "log.cleanup.policy"}
 
 // retentionSlack is how long Kafka may keep a record beyond its retention time, because it only checks retention
@@ -23,7 +23,7 @@ const retentionSlack = time.Hour
 
 // preserveRetention sets unlimited retention on a topic if kbroker's default retention would delete records that Kafka
 // still had when it was stopped. Such records show that Kafka was configured with a longer retention. preserveRetention
-// does nothing if the broker's retention is configured explicitly.
+// does nothing if one of the brokerRetention configs is set, either for kbroker or in Kafka's metadata log.
 func (r *run) preserveRetention() error {
 	if slices.ContainsFunc(brokerRetention, r.o.Static.IsSet) {
 		return nil
@@ -64,8 +64,8 @@ func (r *run) preserveRetention() error {
 	}
 	if len(names) > 0 {
 		r.note(
-			"Kafka kept records longer than this broker's default retention (log.retention.*) in these topics: %s. "+
-				"These topics keep all their records until you set retention.ms. "+
+			"these topics have records that are older than kbroker's default retention (log.retention.*): %s. "+
+				"To keep those records, the topics are imported with retention.ms=-1 (unlimited). "+
 				"To use Kafka's retention, pass its server.properties with --config",
 			joinNames(names))
 	}

@@ -141,14 +141,15 @@ func (r *run) checkTargetDirs() error {
 		return fmt.Errorf("data-dir: %w", err)
 	}
 	for _, k := range kafkaDirs {
-		// Directories that look like Kafka's are accepted if an earlier, interrupted run may have moved partitions into them.
+		// An interrupted run may have moved partitions into a target directory, which then looks like a Kafka directory.
+		// Accept it in that case.
 		started, err := exists(r.o.FS, k.Dir+"/"+stagingDir)
 		if err != nil {
 			return fmt.Errorf("data-dir: %w", err)
 		}
 		if !started {
-			return fmt.Errorf("data-dir: %s is a Kafka directory. Use a new directory or an existing kbroker data directory",
-				k.Dir)
+			return fmt.Errorf("data-dir: %s is a Kafka directory, so it cannot be the target of the import. "+
+				"Use a new directory or an existing kbroker data directory", k.Dir)
 		}
 	}
 	if err := r.checkDirectoriesMatch(); err != nil {
@@ -258,7 +259,7 @@ func (r *run) partitions() []*partition {
 	return list
 }
 
-// register runs the controller until the topics are registered.
+// register starts a controller, registers the topics in its metadata, and stops it again.
 func (r *run) register(ctx context.Context) error {
 	node := cluster.New(cluster.Config{
 		NodeID: r.o.NodeID, Manager: r.manager, FS: r.o.FS, MetadataDir: r.o.MetadataDir, Static: r.o.Static,
@@ -272,7 +273,7 @@ func (r *run) register(ctx context.Context) error {
 	select {
 	case <-node.Ready():
 	case err := <-stopped:
-		return errors.Join(errors.New("the metadata log cannot be opened"), err)
+		return errors.Join(errors.New("kbroker's metadata log cannot be opened to register the imported topics"), err)
 	}
 	err := r.registerWith(ctx, node)
 	stop()
@@ -297,10 +298,11 @@ func (r *run) registerWith(ctx context.Context, node *cluster.Node) error {
 	for _, p := range r.partitions() {
 		is, err := node.Partition(p.tp.Topic, p.tp.Partition)
 		if err != nil {
-			return fmt.Errorf("%v cannot be opened in its new directory: %w", p.tp, err)
+			return fmt.Errorf("partition %v cannot be opened after the import: %w", p.tp, err)
 		}
 		if end := is.LogEndOffset(); p.from != nil && end != p.log.end {
-			return fmt.Errorf("%v: the log end offset is %d after the import, expected %d", p.tp, end, p.log.end)
+			return fmt.Errorf("%v: the log end offset is %d after the import, but was %d when the partition was copied",
+				p.tp, end, p.log.end)
 		}
 	}
 	return nil

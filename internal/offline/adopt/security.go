@@ -19,7 +19,7 @@ type kafkaSecurity struct {
 	// quotas has the quotas of each entity, keyed by the entity's string form.
 	quotas map[string]*metadata.QuotaAlteration
 	scrams map[scramUser]metadata.ScramCredential
-	tokens map[string]bool // the IDs of delegation tokens, which aren't imported
+	tokens map[string]bool // IDs of delegation tokens, which are only counted, not imported
 }
 
 func newKafkaSecurity() kafkaSecurity {
@@ -198,7 +198,7 @@ func (r *run) applyEntries(ctx context.Context, node *cluster.Node, op metadata.
 	name func(row int) string) error {
 	result, err := node.Do(ctx, op)
 	if err != nil {
-		return fmt.Errorf("importing a batch of entries that starts with %s: %w", name(0), err)
+		return fmt.Errorf("importing ACLs or quotas, starting with %s: %w", name(0), err)
 	}
 	rejections, _ := result.([]*metadata.APIError)
 	for i, rejection := range rejections {

@@ -33,12 +33,13 @@ func (r *run) openSources() error {
 		dir = path.Clean(dir)
 		for _, ours := range r.o.DataDirs {
 			if ours = path.Clean(ours); ours == dir {
-				return fmt.Errorf("source directory %s is also the target data directory", dir)
+				return fmt.Errorf("source directory %s is also the target data directory. Choose a different --data-dir, "+
+					"or start the broker with --adopt to import in place", dir)
 			}
 		}
 		info, err := r.o.FS.Stat(dir)
 		if errors.Is(err, fs.ErrNotExist) || err == nil && !info.IsDir() {
-			return fmt.Errorf("the source %s is not a directory", dir)
+			return fmt.Errorf("the source %s does not exist or is not a directory", dir)
 		}
 		if err != nil {
 			return fmt.Errorf("reading the source directory: %w", err)
@@ -87,14 +88,14 @@ func (s *source) state() string {
 	if s.Clean {
 		return "stopped cleanly"
 	}
-	return "not stopped cleanly, will be recovered"
+	return "not stopped cleanly, the imported logs will go through log recovery"
 }
 
 // recoveryPoint returns the offset below which a partition's log is synced to disk.
 func (s *source) recoveryPoint(tp storage.TopicPartition) int64 { return s.RecoveryPoints[tp] }
 
-// derivedTopicID returns an ID for a topic that was created before Kafka 2.8, which had no topic IDs. The same topic
-// always gets the same ID, so that a second run recognizes what the first one created.
+// derivedTopicID returns an ID for a topic that has none because it was created before Kafka 2.8. The same topic always
+// gets the same ID, so that a second run recognizes what the first one created.
 func derivedTopicID(clusterID, topic string) (id storage.TopicID) {
 	sum := sha256.Sum256([]byte(clusterID + "/" + topic))
 	copy(id[:], sum[:])

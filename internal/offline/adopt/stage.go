@@ -25,7 +25,7 @@ const (
 	sourceSuffix = ".source"
 	// partialSuffix is the suffix of a partition directory that isn't complete yet.
 	partialSuffix = ".partial"
-	// stagingWorkers is how many partitions are copied at the same time.
+	// stagingWorkers is how many partitions are copied concurrently.
 	stagingWorkers = 4
 	// copyBuffer is the size of the buffer for copying, in bytes.
 	copyBuffer = 1 << 20
@@ -315,7 +315,8 @@ func (r *run) copyOrLink(p *partition, f sourceFile, to string) error {
 			return nil
 		}
 		if !r.o.CopyWithoutLinks {
-			return fmt.Errorf("creating a hard link (use --copy across file systems): %w", err)
+			return fmt.Errorf("creating a hard link failed: %w. If the source and target are on different file systems, "+
+				"use --copy instead of --link", err)
 		}
 	}
 	return copyFile(r.o.FS, from, to+"/"+f.targetName)

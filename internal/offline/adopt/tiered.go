@@ -26,7 +26,8 @@ func (r *run) checkTiered() error {
 			if p.from == nil || len(p.sourceFiles.bases) == 0 {
 				continue
 			}
-			// Kafka trims the leader epoch checkpoint to the log start offset, which includes remote segments.
+			// Kafka trims the leader epoch checkpoint to the log start offset. Its first entry therefore shows where the log
+			// starts, including the segments in tiered storage.
 			start := max(p.from.LogStarts[p.tp], firstEpochOffset(r.o.FS, p.sourceDir()))
 			if local := p.sourceFiles.bases[0]; start < local {
 				remote = append(remote, fmt.Sprintf("%v offsets %d to %d", p.tp, start, local-1))

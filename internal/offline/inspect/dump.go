@@ -28,8 +28,8 @@ type DumpOptions struct {
 	// Limit is the maximum total number of batches to show, or of records if Records is set. In files that don't contain
 	// batches, it limits the number of entries shown per file. 0 means no limit.
 	Limit int64
-	// Key, if not nil, shows only the records with that key, and no batch headers. In internal topics, it shows the
-	// records whose group, topic or transactional ID contains Key.
+	// If Key is not nil, Dump shows only the records with that key, and omits the batch headers. In internal topics, it
+	// shows the records whose group, topic or transactional ID contains Key.
 	Key *string
 	// MaxValueBytes is the maximum number of bytes shown of each key, value and header.
 	MaxValueBytes int
@@ -41,7 +41,7 @@ type DumpOptions struct {
 const DefaultMaxValueBytes = 1024
 
 // errLimit ends a dump when Limit is reached.
-var errLimit = errors.New("limit reached")
+var errLimit = errors.New("the maximum number of batches or records has been shown")
 
 // Dump prints the contents of a file, a partition directory or a data directory, even if they are corrupt. It marks
 // corruption in the output with its position and the reason. It returns an error only if reading or writing fails.
@@ -190,7 +190,7 @@ func orderFiles(entries []fs.DirEntry) []fs.DirEntry {
 }
 
 // errFile means that a file couldn't be read.
-var errFile = errors.New("can't be read")
+var errFile = errors.New("the file can't be read")
 
 // file dumps one file. The parameter named is true if the user specified this file rather than its directory.
 func (d *dumper) file(name string, in directory, named bool) error {
@@ -209,7 +209,7 @@ func (d *dumper) file(name string, in directory, named bool) error {
 		if !named {
 			return nil
 		}
-		return fmt.Errorf("%s: unknown file type", name)
+		return fmt.Errorf("%s: unknown file type: the name is not that of a segment, index, snapshot or checkpoint file", name)
 	}
 	head := newItem("file").add("file", name, 0).add("type", kind, 0).add("bytes", size, 0).with("leftover", n.Leftover)
 	if in.suffix != "" {

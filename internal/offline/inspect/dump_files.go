@@ -26,7 +26,7 @@ func (d *fileDump) entries(size int, fn func(i int64, b []byte) error) error {
 		return d.bad(r.pos, r.err.Error())
 	}
 	if rest := d.size % int64(size); rest != 0 {
-		return d.bad(d.size-rest, fmt.Sprintf("incomplete entry of %d bytes", rest))
+		return d.bad(d.size-rest, fmt.Sprintf("the index ends with an incomplete entry of %d bytes", rest))
 	}
 	return nil
 }
@@ -60,7 +60,7 @@ func (d *fileDump) offsetIndex() error {
 		offset := d.name.Base + int64(e.RelativeOffset)
 		problem := ""
 		if e.RelativeOffset <= last.RelativeOffset || e.Position <= last.Position {
-			problem = fmt.Sprintf("entry %d is out of order", i)
+			problem = fmt.Sprintf("index entry %d is out of order", i)
 		}
 		last = e
 		it := newItem("entry").add("file", jsonOnly{d.path}, 0).add("offset", offset, 20).add("position", e.Position, 0)
@@ -75,7 +75,7 @@ func (d *fileDump) timeIndex() error {
 		offset := d.name.Base + int64(e.RelativeOffset)
 		problem := ""
 		if e.TimestampMillis <= last.TimestampMillis || e.RelativeOffset <= last.RelativeOffset {
-			problem = fmt.Sprintf("entry %d is out of order", i)
+			problem = fmt.Sprintf("index entry %d is out of order", i)
 		}
 		last = e
 		it := newItem("entry").add("file", jsonOnly{d.path}, 0).add("timestamp", jsonOnly{e.TimestampMillis}, 0).
@@ -91,9 +91,9 @@ func (d *fileDump) txnIndex() error {
 		problem := ""
 		switch {
 		case version != 0:
-			problem = fmt.Sprintf("entry %d has the unsupported version %d", i, version)
+			problem = fmt.Sprintf("transaction index entry %d has unsupported version %d", i, version)
 		case t.LastOffset <= last || t.FirstOffset > t.LastOffset:
-			problem = fmt.Sprintf("entry %d is out of order", i)
+			problem = fmt.Sprintf("index entry %d is out of order", i)
 		}
 		last = t.LastOffset
 		it := newItem("aborted").add("file", jsonOnly{d.path}, 0).add("producer_id", t.ProducerID, 18).add("first_offset",
@@ -201,7 +201,7 @@ func (d *fileDump) metadataCheckpoint(index uint64) error {
 		return d.bad(-1, err.Error())
 	}
 	if img.Index != index {
-		if err := d.bad(-1, fmt.Sprintf("the snapshot ends at entry %d, which doesn't match its file name",
+		if err := d.bad(-1, fmt.Sprintf("the metadata snapshot ends at entry %d, but its file name has a different number",
 			img.Index)); err != nil {
 			return err
 		}

@@ -35,7 +35,7 @@ func (d *fileDump) log() error {
 }
 
 // errPastEnd ends the dump of a file after the last offset to show.
-var errPastEnd = errors.New("past the last offset")
+var errPastEnd = errors.New("the dump has reached the last offset to show")
 
 // badBatch reports a position that has no valid batch, and prints whatever can be read there.
 func (d *fileDump) badBatch(b *scanned) error {

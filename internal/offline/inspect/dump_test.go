@@ -181,7 +181,7 @@ func TestDump_decodes_the_records_of_internal_topics(t *testing.T) {
 			`"undecodable":"malformed record: unsupported value version 99 (the latest is 4)"`},
 		{"a member of a next-generation group", offsetsTopic, nextGen, member,
 			`{"type":"consumer-group-member-metadata","group":"modern","member":"m1","version":0,"instance":null,"rack":null,"client":"client","host":"/10.0.0.1","topics":["orders"],"topic_regex":null,"rebalance_timeout_ms":45000,"assignor":null}`},
-		{"an unknown kind", offsetsTopic, []byte{0, 99}, nil, `"undecodable":"unknown kind"`},
+		{"an unknown kind", offsetsTopic, []byte{0, 99}, nil, `"undecodable":"unknown record type"`},
 		{"no key", offsetsTopic, nil, nil, `"undecodable":"the key has only 0 bytes, too few for a record type"`},
 		{"a transaction", txnTopic, txn.AppendTo(nil), state.AppendTo(nil),
 			`"transactional_id":"transfers","version":0,"producer_id":9,"producer_epoch":0,"timeout_ms":0,"state":"Ongoing"`},

@@ -11,8 +11,8 @@ type Severity string
 const (
 	// Corruption means that records are lost, unreadable or wrong, or would be after a restart.
 	Corruption Severity = "damage"
-	// Repairable means that a derived file, such as an index, is invalid. The broker rebuilds it at startup or when it
-	// next reads it.
+	// Repairable means that a derived file, such as an index, is invalid. The broker rebuilds the file at startup or on
+	// the next read.
 	Repairable Severity = "mend"
 	// Note is an informational finding that isn't a problem.
 	Note Severity = "note"
@@ -21,7 +21,7 @@ const (
 // Finding is a problem or observation that Verify reports.
 type Finding struct {
 	Severity Severity
-	// Code identifies the kind of finding. Codes never change.
+	// Code identifies the kind of finding. Codes are stable across releases.
 	Code string
 	// Partition is empty if the finding isn't about a partition.
 	Partition string

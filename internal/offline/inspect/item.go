@@ -114,7 +114,7 @@ func (p *printer) marshal(v any) {
 	e := json.NewEncoder(&p.buf)
 	e.SetEscapeHTML(false)
 	if err := e.Encode(v); err != nil {
-		fmt.Fprintf(&p.buf, "%q\n", "can't be shown: "+err.Error())
+		fmt.Fprintf(&p.buf, "%q\n", "the value can't be encoded as JSON: "+err.Error())
 	}
 	p.buf.Truncate(p.buf.Len() - 1) // remove the encoder's trailing newline
 }

@@ -16,8 +16,9 @@ const (
 )
 
 const (
-	// maxTypedBytes is the size of the largest key or value in an internal topic that is decoded. Decoding may need
-	// several hundred times as much memory as the input. The records that Kafka writes don't exceed max.message.bytes.
+	// maxTypedBytes limits the size of the keys and values that are decoded in internal topics. Decoding may need several
+	// hundred times as much memory as the input. The limit is about Kafka's default max.message.bytes, which also applies
+	// to these records.
 	maxTypedBytes = 1 << 20
 	// maxMetadataValue is the equivalent of maxTypedBytes for kbroker's metadata records. The memory needed to decode them
 	// is linear in their size.
@@ -33,7 +34,8 @@ const (
 	maxFindingsPerCode = 20
 	// maxOpenTxns limits how many open transactions are tracked in a log.
 	maxOpenTxns = 1 << 20
-	// maxSimulatedBytes limits how many bytes the simulated startup may write in memory for each partition.
+	// maxSimulatedBytes limits how many bytes the simulated broker startup (simulateStartup) may write to its in-memory
+	// overlay for each partition.
 	maxSimulatedBytes = 256 << 20
 	// maxWarnings limits how many warnings of the simulated startup are kept.
 	maxWarnings = 100

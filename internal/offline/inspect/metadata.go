@@ -76,9 +76,9 @@ func decodeMetadata(value []byte) *decoded {
 	d := &decoded{kind: "metadata", value: object{}}
 	switch {
 	case len(value) == 0:
-		d.err = errors.New("no entry")
+		d.err = errors.New("the metadata record has an empty value")
 	case len(value) > maxMetadataValue:
-		d.err = fmt.Errorf("larger than the decoding limit of %s", sizeText(maxMetadataValue))
+		d.err = fmt.Errorf("the metadata record is larger than the decoding limit of %s", sizeText(maxMetadataValue))
 	case value[0] != entryNormal:
 		d.value = object{{"entry_type", value[0]}, {"bytes", len(value) - 1}}
 	case len(value) == 1:
@@ -102,7 +102,7 @@ func decodeMetadata(value []byte) *decoded {
 
 const metadataCheckpointSuffix = ".checkpoint"
 
-// parseMetadataCheckpoint parses the name of a metadata snapshot.
+// parseMetadataCheckpoint parses the file name of a metadata snapshot, and returns the Raft index in that name.
 func parseMetadataCheckpoint(name string) (index uint64, ok bool) {
 	var term uint64
 	if !strings.HasSuffix(name, metadataCheckpointSuffix) {
@@ -118,18 +118,18 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 // decodeMetadataCheckpoint decodes a metadata snapshot: checksum, voters and image.
 func decodeMetadataCheckpoint(b []byte) (voters []uint64, img *metadata.Image, err error) {
 	if len(b) < 4 || crc32.Checksum(b[4:], castagnoli) != binary.BigEndian.Uint32(b) {
-		return nil, nil, errors.New("wrong checksum")
+		return nil, nil, errors.New("the metadata snapshot has a wrong checksum")
 	}
 	b = b[4:]
 	count, n := binary.Uvarint(b)
 	if n <= 0 || count > uint64(len(b)) {
-		return nil, nil, errors.New("malformed voters")
+		return nil, nil, errors.New("the metadata snapshot has a malformed list of voters")
 	}
 	b = b[n:]
 	for range count {
 		v, n := binary.Uvarint(b)
 		if n <= 0 {
-			return nil, nil, errors.New("malformed voters")
+			return nil, nil, errors.New("the metadata snapshot has a malformed list of voters")
 		}
 		voters, b = append(voters, v), b[n:]
 	}
@@ -138,8 +138,8 @@ func decodeMetadataCheckpoint(b []byte) (voters []uint64, img *metadata.Image, e
 }
 
 // readMetadata replays the metadata log in a directory and returns the resulting image. If the log can't be read to its
-// end, it returns the image so far together with the error. It has no access to the quorum, so it also applies entries
-// that were never committed.
+// end, it returns the image so far together with the error. Without the other voters it can't tell which entries are
+// committed, so it also applies uncommitted ones.
 func readMetadata(fsys vfs.FS, dir string, limits Limits) (*metadata.Image, error) {
 	entries, err := fsys.ReadDir(dir)
 	if err != nil {
@@ -194,7 +194,7 @@ func applyMetadata(fsys vfs.FS, file string, img *metadata.Image, limits Limits)
 			return img, err
 		}
 		if !batch.ValidCRC(b) {
-			return img, fmt.Errorf("entry %d has a wrong checksum", index)
+			return img, fmt.Errorf("metadata log entry %d has a wrong checksum", index)
 		}
 		next := *img
 		next.Index = index

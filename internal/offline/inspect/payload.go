@@ -84,7 +84,8 @@ func decodeInternal(topic string, key, value []byte) *decoded {
 	switch topic {
 	case offsetsTopic, txnTopic:
 		if len(key) > maxTypedBytes || len(value) > maxTypedBytes {
-			return &decoded{kind: "record", err: fmt.Errorf("exceeds the %s size limit for decoding", sizeText(maxTypedBytes))}
+			return &decoded{kind: "record", err: fmt.Errorf("the record exceeds the %s size limit for decoding",
+				sizeText(maxTypedBytes))}
 		}
 		if len(key) < 2 {
 			return &decoded{kind: "record", err: fmt.Errorf("the key has only %d bytes, too few for a record type",
@@ -108,7 +109,7 @@ func decodeControl(key, value []byte) *decoded {
 	}
 	d := &decoded{kind: fmt.Sprintf("control type %d", kind), value: object{}}
 	if len(value) > maxTypedBytes {
-		d.err = fmt.Errorf("exceeds the %s size limit for decoding", sizeText(maxTypedBytes))
+		d.err = fmt.Errorf("the record exceeds the %s size limit for decoding", sizeText(maxTypedBytes))
 		return d
 	}
 	switch kind {
@@ -156,8 +157,8 @@ func decodeControl(key, value []byte) *decoded {
 	return d
 }
 
-// groupKey returns the name and the key fields of a record type in __consumer_offsets, for the types that aren't part
-// of the classic protocol (see Kafka's group-coordinator message definitions). All key fields are strings.
+// groupKey returns the name and the key fields of a record type in __consumer_offsets, as Kafka's group coordinator
+// defines them. It covers only consumer, share and streams groups, whose key fields are all strings.
 func groupKey(kind int16) (name string, fields []string) {
 	group, member := []string{"group"}, []string{"group", "member"}
 	switch kind {
@@ -240,7 +241,7 @@ func decodeOffsets(key, value []byte) *decoded {
 	}
 	name, fields := groupKey(kind)
 	if name == "" {
-		return &decoded{kind: fmt.Sprintf("record of type %d", kind), err: fmt.Errorf("unknown kind")}
+		return &decoded{kind: fmt.Sprintf("record of type %d", kind), err: fmt.Errorf("unknown record type")}
 	}
 	d := &decoded{kind: name}
 	d.err = schema.ReadKey(key, schema.FieldsFunc(func(c *schema.Codec) {
@@ -328,7 +329,7 @@ func consumerProtocol(subscription, assignment []byte) object {
 // types, it returns only the version and the length.
 func decodeConsumerGroup(kind int16, value []byte) (object, error) {
 	if len(value) < 2 {
-		return nil, fmt.Errorf("%w: the value has only %d bytes", schema.ErrMalformed, len(value))
+		return nil, fmt.Errorf("%w: the value has only %d bytes, too few for a version", schema.ErrMalformed, len(value))
 	}
 	version := int16(binary.BigEndian.Uint16(value))
 	o := object{{"version", version}}
@@ -377,8 +378,8 @@ func topicPartitions(c *schema.Codec) object {
 	return o
 }
 
-// skipTags skips tagged fields. Whatever the declared count, the number of iterations is limited by the number of
-// remaining bytes.
+// skipTags skips tagged fields. It caps the declared number of fields at the number of remaining bytes, so that a
+// corrupt count can't cause a long loop.
 func skipTags(r *kbin.Reader) {
 	for range min(r.Uvarint(), uint32(len(r.Src))) {
 		r.Uvarint()
@@ -392,7 +393,7 @@ func skipTags(r *kbin.Reader) {
 func decodeTxn(key, value []byte) *decoded {
 	d := &decoded{kind: "transaction"}
 	if kind := int16(binary.BigEndian.Uint16(key)); kind != schema.KindTxnMetadata {
-		d.kind, d.err = fmt.Sprintf("record of type %d", kind), fmt.Errorf("unknown kind")
+		d.kind, d.err = fmt.Sprintf("record of type %d", kind), fmt.Errorf("unknown record type")
 		return d
 	}
 	var k kmsg.TxnMetadataKey

@@ -83,7 +83,7 @@ func (s *logScan) scanValid(ctx context.Context, pos int64, fn func(b *scanned) 
 		case h.BaseOffset < s.next:
 			b.bad = fmt.Errorf("%w: base offset is %d, expected at least %d", storage.ErrInvalidBatch, h.BaseOffset, s.next)
 		case s.base >= 0 && h.LastOffset()-s.base > storage.MaxRelativeOffset:
-			b.bad = fmt.Errorf("%w: offset %d is too far from the segment's base offset", storage.ErrInvalidBatch,
+			b.bad = fmt.Errorf("%w: offset %d is too far above the segment's base offset to be indexed", storage.ErrInvalidBatch,
 				h.LastOffset())
 		}
 		if b.bad == nil {
@@ -95,7 +95,8 @@ func (s *logScan) scanValid(ctx context.Context, pos int64, fn func(b *scanned) 
 		}
 		after := b.pos + b.size()
 		if !b.badCRC {
-			// The batch is intact except for its offset, so the following batches are expected to continue from its offset.
+			// The batch is intact except for its offset, so expect the following batches to continue from that unexpected
+			// offset.
 			b.resume, b.foundBy = after, "the following batch"
 			if s.base < 0 || h.LastOffset()-s.base <= storage.MaxRelativeOffset {
 				s.next = h.NextOffset()
@@ -128,9 +129,8 @@ func (s *logScan) scanValid(ctx context.Context, pos int64, fn func(b *scanned) 
 	return b.resume, fn(b)
 }
 
-// findNext sets b.resume to the position of the next valid batch after an invalid one. It first tries the position at
-// which the invalid batch ends according to its length field. The parameter declared is that position, or -1 if it is
-// unknown.
+// findNext sets b.resume to the position of the next valid batch after an invalid one. It first tries the position
+// declared, which is where the invalid batch ends according to its length field, or -1 if that is unknown.
 func (s *logScan) findNext(ctx context.Context, b *scanned, declared int64) error {
 	if declared == s.size {
 		b.resume, b.foundBy = s.size, "the end of the file"
@@ -169,7 +169,7 @@ func (s *logScan) search(ctx context.Context, pos int64) (at int64, how string, 
 		b := buf[:min(int64(len(buf)), s.size-from)]
 		if n, err := s.file.ReadAt(b, from); n < len(b) {
 			if err == nil || errors.Is(err, io.EOF) {
-				return s.size, "no valid batch: the file was truncated concurrently", nil
+				return s.size, "no valid batch: the file was truncated while it was being read", nil
 			}
 			return 0, "", err
 		}
@@ -231,7 +231,7 @@ func readBatch(f vfs.File, b *scanned, limit int) ([]byte, error) {
 	}
 	buf := make([]byte, b.size())
 	if n, err := f.ReadAt(buf, b.pos); n < len(buf) {
-		return nil, fmt.Errorf("only %d of %d bytes could be read: %w", n, len(buf), err)
+		return nil, fmt.Errorf("only %d of the batch's %d bytes could be read: %w", n, len(buf), err)
 	}
 	return buf, nil
 }

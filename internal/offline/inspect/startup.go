@@ -16,8 +16,8 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// simulateStartup opens the log as a broker would at startup, and reports what that changed. All changes stay in
-// memory.
+// simulateStartup opens the log as a broker would at startup, and reports which files the broker would change. The
+// changes are made only in memory.
 func (p *partition) simulateStartup() error {
 	overlay := vfs.NewOverlay(p.fs, maxSimulatedBytes, p.o.Now)
 	warnings := &warnings{}
@@ -42,7 +42,8 @@ func (p *partition) simulateStartup() error {
 	_, err := storage.TryOpen(overlay, p.dir, p.tp, storage.TopicID{}, cfg, o)
 	if errors.Is(err, vfs.ErrBudget) {
 		return p.reportFile("", Note, "start-unknown", -1, -1,
-			"startup wasn't simulated: it would write more than %s", sizeText(maxSimulatedBytes))
+			"can't determine what startup would do: simulating it would take more than %s of memory",
+			sizeText(maxSimulatedBytes))
 	}
 	for _, c := range truncations {
 		if c.Padding {
@@ -63,15 +64,15 @@ func (p *partition) simulateStartup() error {
 		return nil
 	}
 	for _, w := range warnings.list {
-		if err := p.reportFile("", Repairable, "start-mends", -1, -1, "startup would log: %s", w); err != nil {
+		if err := p.reportFile("", Repairable, "start-mends", -1, -1, "startup would log this warning: %s", w); err != nil {
 			return err
 		}
 	}
 	return p.reportChanges(overlay, truncations)
 }
 
-// maxSearchedFile is the size of the largest metadata log file that is read into memory. Metadata log segments are 8
-// MiB.
+// maxSearchedFile limits the size of the metadata log files that are searched for corruption, because the search reads
+// each file into memory. The limit is twice the normal segment size of 8 MiB.
 const maxSearchedFile = 16 << 20
 
 // fitsInMemory reports whether each of the directory's files is small enough to be read into memory.

@@ -20,12 +20,12 @@ import (
 
 // VerifyOptions configure Verify.
 type VerifyOptions struct {
-	// Checked is called with the size of each batch that was read. It may be nil.
+	// Checked is called with the size of each valid batch, to report progress. It may be nil.
 	Checked func(bytes int64)
 	Limits
 	// Found is called with each finding. If it returns an error, the verification ends.
 	Found func(Finding) error
-	// Now is the current time. The simulated startup needs it for logs that start empty.
+	// Now is the current time. Verify needs it when it simulates a broker's startup on a log that starts empty.
 	Now time.Time
 	// Records makes Verify read the records in each batch, instead of only checking the batch's checksum.
 	Records bool
@@ -33,9 +33,9 @@ type VerifyOptions struct {
 	Store tierobject.Store
 }
 
-// Verify checks a data directory or a single partition directory. It performs all checks of log recovery and some more,
-// and reports what a broker would do at startup. It changes nothing. It returns an error only if the check itself
-// fails; problems in the files are reported as findings and counted in the report.
+// Verify checks a data directory or a single partition directory. It runs the checks of log recovery as well as
+// additional ones, and reports what a broker would do at startup. It changes nothing. It returns an error only if the
+// check itself fails; problems in the files are reported as findings and counted in the report.
 func Verify(ctx context.Context, fsys vfs.FS, dir string, o VerifyOptions) (Report, error) {
 	o.Limits = o.withDefaults()
 	if o.Found == nil {
@@ -92,7 +92,8 @@ type dirState struct {
 	image                                     *metadata.Image // nil if unknown
 }
 
-// found reports a finding, or only counts it if there were too many of its kind.
+// found reports a finding, or only counts it if the file already has more than maxFindingsPerCode findings with the
+// same code.
 func (v *verifier) found(f Finding) error {
 	key := f.File + "\x00" + f.Code
 	switch v.counts[key]++; {
@@ -161,7 +162,8 @@ func (v *verifier) dataDir(dir string, entries []fs.DirEntry) error {
 		switch {
 		case f.suffix == "-future":
 			if err := v.foundIn(p, Note, "future-folder",
-				"a future replica of an unfinished move between data directories; startup resumes or removes it"); err != nil {
+				"a future replica from an unfinished move between data directories; startup resumes the move or removes "+
+					"this directory"); err != nil {
 				return err
 			}
 			continue
@@ -224,7 +226,8 @@ func (v *verifier) checkMissingDirs(dir string, seen map[storage.TopicPartition]
 			Message: fmt.Sprintf(
 				"the directory is missing, but the partition was flushed up to offset %d; startup re-creates it empty", point)}
 		if v.dir.image == nil {
-			f.Severity, f.Message = Note, fmt.Sprintf("the directory is missing, but %s lists the partition up to offset %d",
+			f.Severity, f.Message = Note, fmt.Sprintf(
+				"the partition's directory is missing, but %s says that it was flushed up to offset %d",
 				dirs.RecoveryPointCheckpoint, point)
 		}
 		if err := v.found(f); err != nil {
@@ -292,7 +295,7 @@ func (v *verifier) readDir(dir string, entries []fs.DirEntry, found func(Finding
 			*c.to, err = dirs.ParseOffsetCheckpoint(b)
 		}
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			if err := report(c.name, Repairable, "checkpoint", "%v; the file is re-created, and %s", err,
+			if err := report(c.name, Repairable, "checkpoint", "%v; the broker re-creates this checkpoint file, and %s", err,
 				c.missing); err != nil {
 				return err
 			}
@@ -304,8 +307,8 @@ func (v *verifier) readDir(dir string, entries []fs.DirEntry, found func(Finding
 		case err == nil && img.Index > 0:
 			d.image = img
 		case err != nil && !d.running:
-			if err := report(metadata, Corruption, "metadata", "the metadata is unreadable after entry %d: %v", imageIndex(img),
-				err); err != nil {
+			if err := report(metadata, Corruption, "metadata", "the metadata log is unreadable after entry %d: %v",
+				imageIndex(img), err); err != nil {
 				return err
 			}
 		}

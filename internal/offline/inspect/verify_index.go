@@ -50,7 +50,8 @@ func (t *openTxns) apply(h *batch.Header, m *marker) error {
 	return nil
 }
 
-// indexes are the index files of a segment. They are read in step with the segment's batches.
+// indexes are the index files of a segment. Their entries are read and compared while the segment's batches are
+// scanned.
 type indexes struct {
 	p           *partition
 	base, size  int64
@@ -84,25 +85,25 @@ func (p *partition) openIndexes(base, size int64, active bool) (*indexes, error)
 	} {
 		f, n, err := openFile(p.fs, x.path(c.kind))
 		if errors.Is(err, fs.ErrNotExist) {
-			// The index file is missing. Report that here only if it is more serious than a note. Otherwise the simulated
-			// startup reports it.
+			// The index file is missing. If the severity is only Note, leave it to simulateStartup to report the file.
 			if c.kind != storage.FileTxnIndex && size > 0 && x.severity() != Note {
-				if err := x.report(c.kind, x.severity(), -1, "missing; it is rebuilt from the log"); err != nil {
+				if err := x.report(c.kind, x.severity(), -1,
+					"the index file is missing; the broker rebuilds it from the log"); err != nil {
 					return x, err
 				}
 			}
 			continue
 		}
 		if err != nil {
-			if err := x.report(c.kind, Repairable, -1, "can't be read: %v", err); err != nil {
+			if err := x.report(c.kind, Repairable, -1, "the index file can't be read: %v", err); err != nil {
 				return x, err
 			}
 			continue
 		}
 		x.files = append(x.files, f)
 		if rest := n % int64(c.entry); rest != 0 {
-			if err := x.report(c.kind, x.severity(), n-rest, "an incomplete entry of %d bytes; the file is rebuilt from the log",
-				rest); err != nil {
+			if err := x.report(c.kind, x.severity(), n-rest,
+				"the index ends with an incomplete entry of %d bytes; the broker rebuilds the file from the log", rest); err != nil {
 				return x, err
 			}
 			continue
@@ -135,7 +136,7 @@ func (x *indexes) abandon(kind storage.FileKind, r **entryReader, format string,
 	}
 	*r = nil
 	return x.report(kind, x.p.auxiliarySeverity(x.p.next, x.active), pos,
-		"entry %s; the file is rebuilt from the log when the broker detects the error, or after you delete the file",
+		"the index entry %s; the broker rebuilds the file from the log when it detects the error, or if you delete the file",
 		fmt.Sprintf(format, args...))
 }
 
@@ -291,8 +292,8 @@ func (x *indexes) compareAborted(b *scanned) error {
 		}
 	}
 	return x.p.reportFile(storage.SegmentFileName(x.base, storage.FileTxnIndex), s, "txnindex-missing", -1, h.LastOffset(),
-		"producer %d aborted offsets %d to %d, but the transaction index has no entry for them: read_committed consumers "+
-			"receive these records", ended.producer, ended.first, ended.last)
+		"producer %d aborted offsets %d to %d, but the transaction index has no entry for that transaction: "+
+			"read_committed consumers receive the aborted records", ended.producer, ended.first, ended.last)
 }
 
 // end reports index entries that point past the last batch, and indexes that couldn't be read to their end.
@@ -317,7 +318,7 @@ func (x *indexes) end() error {
 		r    *entryReader
 	}{{storage.FileIndex, x.offsets}, {storage.FileTimeIndex, x.times}, {storage.FileTxnIndex, x.aborted}} {
 		if c.r != nil && c.r.err != nil {
-			if err := x.report(c.kind, Repairable, c.r.pos, "the rest of the file can't be read: %v", c.r.err); err != nil {
+			if err := x.report(c.kind, Repairable, c.r.pos, "the rest of the index can't be read: %v", c.r.err); err != nil {
 				return err
 			}
 		}

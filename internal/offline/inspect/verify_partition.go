@@ -58,7 +58,7 @@ func (v *verifier) partition(f directory) error {
 		return nil
 	}
 	if err != nil {
-		return p.reportFile("", Corruption, "folder", -1, -1, "can't be read: %v", err)
+		return p.reportFile("", Corruption, "folder", -1, -1, "the partition directory can't be read: %v", err)
 	}
 	for _, step := range []func() error{
 		func() error { return p.list(entries) }, p.checkTopicID, p.readEpochs, p.readSegments, p.checkEnds, p.checkSnapshots,
@@ -85,9 +85,10 @@ func (p *partition) reportFile(name string, s Severity, code string, pos, offset
 // crashed reports whether startup would recover the log from the recovery point.
 func (p *partition) crashed() bool { return !p.report.Clean || p.tp.Topic == quorum.MetadataTopic }
 
-// auxiliarySeverity returns the severity of a problem in an index or another derived file at the given offset. After
-// the recovery point the problem is only a note, because startup rebuilds that part anyway. The same applies to the
-// active segment of a running broker, which may not have written the data yet.
+// auxiliarySeverity returns the severity of a problem in an index or another derived file at the given offset. After an
+// unclean shutdown, a problem at or above the recovery point is only a Note, because startup rebuilds that part anyway.
+// A problem in the active segment of a running broker is also a Note, because the broker may not have written the data
+// yet.
 func (p *partition) auxiliarySeverity(offset int64, active bool) Severity {
 	if p.report.Running && active || p.crashed() && offset >= p.recoveryPoint {
 		return Note
@@ -186,7 +187,7 @@ func (p *partition) checkTopicID() error {
 			id, err = storage.ParsePartitionMetadata(b)
 		}
 		if err != nil {
-			if err := p.reportFile(name, Repairable, "topic-id", -1, -1, "%v; startup rewrites it", err); err != nil {
+			if err := p.reportFile(name, Repairable, "topic-id", -1, -1, "%v; startup rewrites the file", err); err != nil {
 				return err
 			}
 		}
@@ -230,7 +231,7 @@ func (p *partition) readEpochs() error {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil
 	case err != nil:
-		return p.reportFile(name, Repairable, "leader-epochs", -1, -1, "%v; startup rebuilds it from the log", err)
+		return p.reportFile(name, Repairable, "leader-epochs", -1, -1, "%v; startup rebuilds the file from the log", err)
 	}
 	p.epochsRead = true
 	return nil
@@ -258,14 +259,15 @@ func (p *partition) reportGap(base int64) error {
 	switch {
 	case base < p.next:
 		return p.reportFile(name, Corruption, "overlap", -1, base,
-			"the segment starts at offset %d, but the previous one extends to %d", base, p.next-1)
+			"the segment starts at offset %d, but the previous segment extends to offset %d", base, p.next-1)
 	case p.corrupt:
 		return nil // the gap follows an invalid batch, which was already reported
 	case p.compacted:
 		return p.reportFile(name, Note, "gap", -1, base, "offsets %d to %d are missing, as expected after compaction",
 			p.next, base-1)
 	}
-	return p.reportFile(name, Note, "gap", -1, base, "offsets %d to %d are missing", p.next, base-1)
+	return p.reportFile(name, Note, "gap", -1, base,
+		"offsets %d to %d are missing between the previous segment and this one", p.next, base-1)
 }
 
 // readSegment reads the batches of a segment, and compares its indexes with them.
@@ -278,7 +280,7 @@ func (p *partition) readSegment(i int) error {
 		return nil
 	}
 	if err != nil {
-		return p.reportFile(name, Corruption, "unreadable", -1, base, "can't be read: %v", err)
+		return p.reportFile(name, Corruption, "unreadable", -1, base, "the segment can't be read: %v", err)
 	}
 	defer f.Close()
 	p.report.Segments++
@@ -350,7 +352,7 @@ func (p *partition) goodBatch(f vfs.File, name string, b *scanned, active bool) 
 	h := &b.header
 	if h.LeaderEpoch >= 0 && h.LeaderEpoch < p.epoch {
 		if err := p.reportFile(name, Corruption, "epoch-falls", b.pos, h.BaseOffset,
-			"the leader epoch decreases: %d follows %d", h.LeaderEpoch, p.epoch); err != nil {
+			"the leader epoch decreases: a batch with epoch %d follows one with epoch %d", h.LeaderEpoch, p.epoch); err != nil {
 			return err
 		}
 	}
@@ -407,16 +409,16 @@ func (p *partition) records(f vfs.File, name string, b *scanned) (*marker, error
 	h := &b.header
 	whole, err := readBatch(f, b, p.o.MaxBatchBytes)
 	if err != nil {
-		return nil, p.reportFile(name, Note, "not-read", b.pos, h.BaseOffset, "the records weren't read: %v", err)
+		return nil, p.reportFile(name, Note, "not-read", b.pos, h.BaseOffset,
+			"the records in this batch weren't checked: %v", err)
 	}
 	var m *marker
 	last := int64(-1)
 	err = batch.ScanRecords(whole, p.o.MaxDecompressedBytes, func(i int, r batch.Record, _ batch.Headers) error {
 		p.report.Records++
 		if int64(r.OffsetDelta) <= last || r.OffsetDelta > h.LastOffsetDelta {
-			return fmt.Errorf("record %d has offset %d; expected more than %d and at most %d", i,
-				h.BaseOffset+int64(r.OffsetDelta),
-				h.BaseOffset+last, h.LastOffset())
+			return fmt.Errorf("record %d of the batch has offset %d, but its offset must be greater than %d and at most %d",
+				i, h.BaseOffset+int64(r.OffsetDelta), h.BaseOffset+last, h.LastOffset())
 		}
 		last = int64(r.OffsetDelta)
 		if h.IsControl() && i == 0 {
@@ -430,7 +432,8 @@ func (p *partition) records(f vfs.File, name string, b *scanned) (*marker, error
 		return nil
 	})
 	if errors.Is(err, batch.ErrTooLarge) {
-		return m, p.reportFile(name, Note, "not-read", b.pos, h.BaseOffset, "the records weren't read: %v", err)
+		return m, p.reportFile(name, Note, "not-read", b.pos, h.BaseOffset,
+			"the records in this batch weren't checked: %v", err)
 	}
 	if err != nil {
 		return m, p.reportFile(name, Corruption, "records", b.pos, h.BaseOffset,
@@ -446,8 +449,8 @@ func (p *partition) checkEnds() error {
 	}
 	d := p.dataDirState()
 	if point, ok := d.recoveryPoints[p.tp]; ok && point > p.next && !p.corrupt {
-		if err := p.reportFile("", Corruption, "short", -1, p.next, "the log ends at offset %d, but was flushed up to %d",
-			p.next, point); err != nil {
+		if err := p.reportFile("", Corruption, "short", -1, p.next,
+			"records are missing: the log ends at offset %d, but was flushed up to offset %d", p.next, point); err != nil {
 			return err
 		}
 	}
@@ -466,13 +469,13 @@ func (p *partition) checkEnds() error {
 	}
 	if n := len(p.epochs); n > 0 && p.epochs[n-1].StartOffset > p.next {
 		return p.reportFile(string(storage.FileLeaderEpochs), p.auxiliarySeverity(p.next, true), "leader-epochs", -1, p.next,
-			"epoch %d starts at offset %d, beyond the log end offset %d; startup drops it", p.epochs[n-1].Epoch,
-			p.epochs[n-1].StartOffset, p.next)
+			"leader epoch %d starts at offset %d, beyond the log end offset %d; startup removes the entry",
+			p.epochs[n-1].Epoch, p.epochs[n-1].StartOffset, p.next)
 	}
 	if !p.epochsRead && p.next > p.segments[0] && p.tp.Topic != quorum.MetadataTopic &&
 		!p.files[string(storage.FileLeaderEpochs)] && p.recoveryPoint > p.segments[0] {
 		return p.reportFile(string(storage.FileLeaderEpochs), Repairable, "leader-epochs", -1, -1,
-			"missing; startup rebuilds it from the log")
+			"the leader epoch checkpoint is missing; startup rebuilds it from the log")
 	}
 	return nil
 }
@@ -509,7 +512,7 @@ func (p *partition) checkSnapshots() error {
 			}
 		case offset > p.next && !p.report.Running:
 			if err := p.reportFile(name, s, "snapshot", -1, offset,
-				"the snapshot is beyond the log end offset %d; startup removes it", p.next); err != nil {
+				"the producer snapshot is beyond the log end offset %d; startup removes it", p.next); err != nil {
 				return err
 			}
 		}

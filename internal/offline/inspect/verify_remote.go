@@ -24,7 +24,7 @@ func (p *partition) checkRemote() error {
 	if p.o.Store == nil {
 		p.report.RemoteUnchecked += int64(len(remote.Segments))
 		return p.reportFile("", Note, "remote-unchecked", -1, remote.Start,
-			"offsets %d to %d are in %s in tiered storage. Pass "+
+			"offsets %d to %d are in %s in tiered storage, and weren't checked. Pass "+
 				"--tiered-storage to check them", remote.Start, remote.End-1, text.Counted(len(remote.Segments), "segment"))
 	}
 	for _, s := range remote.Segments {
@@ -44,7 +44,8 @@ func (p *partition) checkRemoteSegment(key string, s metadata.RemoteSegment) err
 		p.report.RemoteBytes += s.Bytes
 		return nil
 	case errors.Is(err, objectstore.ErrNotFound):
-		f.Code, f.Message = "remote-missing", fmt.Sprintf("the object with offsets %d to %d is missing", s.Base, s.End-1)
+		f.Code, f.Message = "remote-missing", fmt.Sprintf(
+			"the segment with offsets %d to %d is missing from tiered storage", s.Base, s.End-1)
 		if p.report.Running {
 			f.Message += "; this is expected if the running broker has just deleted these records"
 		}

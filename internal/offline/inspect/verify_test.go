@@ -108,7 +108,7 @@ func TestVerify_reports_each_kind_of_corruption_with_its_severity(t *testing.T) 
 		{"a base offset that falls", changeLast(".log", func(b []byte) []byte { batch.SetBaseOffset(b, 1); return b }),
 			Corruption, "invalid-batch", "base offset is 1, expected at least"},
 		{"a leader epoch that falls", changeLast(".log", func(b []byte) []byte { batch.SetLeaderEpoch(b, 0); return b }),
-			Corruption, "epoch-falls", "0 follows 1"},
+			Corruption, "epoch-falls", "epoch 0 follows one with epoch 1"},
 		{"a cut batch in the middle of the log", change(first+".log", func(b []byte) []byte { return b[:len(b)-20] }),
 			Corruption, "torn-batch", "torn"},
 		{"no .index", remove(first + ".index"), Repairable, "index", "missing"},
@@ -154,7 +154,7 @@ func TestVerify_reports_each_kind_of_corruption_with_its_severity(t *testing.T) 
 			"checkpoint", "recovers every log from its beginning"},
 		{"a log that is shorter than its recovery point",
 			change("/data/recovery-point-offset-checkpoint", func([]byte) []byte { return []byte("0\n1\norders 0 900\n") }),
-			Corruption, "short", "flushed up to 900"},
+			Corruption, "short", "flushed up to offset 900"},
 		{"a log start behind the end", func(t *testing.T, fsys vfs.FS) {
 			spit(t, fsys, "/data/log-start-offset-checkpoint", []byte("0\n1\norders 0 900\n"))
 		}, Repairable, "log-start", "resets the log to the log start offset"},
