@@ -40,7 +40,7 @@ func (c *call) listDisks() (any, error) {
 		for _, dir := range resp.Dirs {
 			row := diskRow{Broker: node, Path: dir.Dir, Total: dir.TotalBytes, Free: dir.UsableBytes}
 			if dir.ErrorCode != 0 {
-				row.Problem = meaning(dir.ErrorCode)
+				row.Problem = errorMeaning(dir.ErrorCode)
 			}
 			for _, t := range dir.Topics {
 				for _, p := range t.Partitions {

@@ -185,7 +185,8 @@ func (c *call) features() any {
 		Security  bool     `json:"security"`
 		Follows   bool     `json:"follows"`
 		Links     bool     `json:"links"`
-	}{Version: c.cfg.Version, Node: c.cfg.NodeID, Session: c.id, Writes: c.cfg.Writes, Tests: c.mayInspect() == nil,
+	}{Version: c.cfg.Version, Node: c.cfg.NodeID, Session: c.id, Writes: c.cfg.Writes,
+		Tests:     c.authorizeRequestLog() == nil,
 		Addresses: append([]string{}, c.cfg.Addresses()...), Schemas: c.cfg.Registry != nil,
 		Security: len(c.cfg.Users) > 0 || c.cfg.Authorizer || img.NumACLs() > 0}
 	about.Follows = c.cfg.Follows && (!c.caller.LoggedIn || c.authorizeCluster(kmsg.ACLOperationAlter) == nil)

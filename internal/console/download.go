@@ -71,7 +71,7 @@ func (c *call) downloadRecords() (any, error) {
 	var line []byte
 	for _, id := range s.ids {
 		err := c.scan(c.ctx, id, s.spans[id], func(r *record) (err error) {
-			if key, value, ok := c.wanted(&filter, r); ok {
+			if key, value, ok := c.matchRecord(&filter, r); ok {
 				line = appendLine(line[:0], r, key, value)
 				_, err = out.Write(line)
 			}

@@ -16,12 +16,12 @@ type errorDescription struct {
 
 func explain(name string) errorDescription {
 	code, _ := message.ErrorCode(name)
-	return errorDescription{name, meaning(code), code != 0 && kerr.TypedErrorForCode(code).Retriable}
+	return errorDescription{name, errorMeaning(code), code != 0 && kerr.TypedErrorForCode(code).Retriable}
 }
 
-// meaning returns an explanation of an error code: the console's own text for common errors, or else Kafka's
+// errorMeaning returns an explanation of an error code: the console's own text for common errors, or else Kafka's
 // description.
-func meaning(code int16) string {
+func errorMeaning(code int16) string {
 	switch e := kerr.TypedErrorForCode(code); e {
 	case nil:
 		return "No error."

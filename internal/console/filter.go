@@ -88,8 +88,8 @@ func (f *recordFilter) wantsHeaders(r *record) bool {
 	return false
 }
 
-// wanted returns the key and value of a record, and whether it matches f.
-func (c *call) wanted(f *recordFilter, r *record) (key, value content, ok bool) {
+// matchRecord returns the key and value of a record, and whether it matches f.
+func (c *call) matchRecord(f *recordFilter, r *record) (key, value content, ok bool) {
 	if !f.wantsHeaders(r) {
 		return key, value, false
 	}

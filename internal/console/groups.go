@@ -26,13 +26,13 @@ type groupRow struct {
 	Lag           int64    `json:"lag"`
 	StalledMillis int64    `json:"stillMillis,omitempty"`
 	Samples       []sample `json:"samples,omitempty"`
-	// whole is set if the row's lag covers all of the group's topics.
-	whole bool
+	// allTopics is set if the row's lag covers all of the group's topics.
+	allTopics bool
 }
 
 // row summarizes a group's progress in the topics for which counts returns true.
 func (g *group) row(counts func(topic string) bool) groupRow {
-	row := groupRow{group: g, MemberCount: len(g.Members), Topics: []string{}, whole: true}
+	row := groupRow{group: g, MemberCount: len(g.Members), Topics: []string{}, allTopics: true}
 	counted := false
 	for i, p := range g.Progress {
 		if i == 0 || g.Progress[i-1].Topic != p.Topic {
@@ -40,7 +40,7 @@ func (g *group) row(counts func(topic string) bool) groupRow {
 				row.Topics = append(row.Topics, p.Topic)
 			}
 		}
-		row.whole = row.whole && counted
+		row.allTopics = row.allTopics && counted
 		if counted {
 			row.Lag, row.StalledMillis = add(row.Lag, p.Lag), max(row.StalledMillis, p.StalledMillis)
 		}
@@ -94,7 +94,7 @@ func (c *call) groupList(s *groupSnapshot, groups []*group, counts func(topic st
 		row.Topics = row.Topics[:min(len(row.Topics), rowTopics)]
 		// The samples are the lag over all of the group's topics, so they are shown only if no topic was omitted from the
 		// row.
-		if samples := s.samples[row.Name]; row.whole {
+		if samples := s.samples[row.Name]; row.allTopics {
 			row.Samples = samples[max(0, len(samples)-trendSamples):]
 		}
 	}
@@ -120,7 +120,7 @@ func (c *call) showGroup() (any, error) {
 	s := c.groups.latest()
 	s.markStalled(g, time.Now())
 	row := g.row(c.canDescribeTopic)
-	if row.whole {
+	if row.allTopics {
 		row.Samples = s.samples[g.Name]
 	}
 	members := append([]*member{}, g.Members[:min(len(g.Members), maxMembers)]...)

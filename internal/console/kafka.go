@@ -72,7 +72,7 @@ func brokerError(code int16, brokerMessage *string) error {
 	if code == 0 {
 		return nil
 	}
-	status, text := http.StatusConflict, meaning(code)
+	status, text := http.StatusConflict, errorMeaning(code)
 	if kerr.TypedErrorForCode(code).Retriable {
 		status = http.StatusBadGateway
 	}

@@ -81,7 +81,7 @@ func (m *merge) run(ctx context.Context, deadline time.Time) ([]*recordRow, erro
 			break
 		}
 		l.steps = l.steps[1:]
-		m.pass(&l.left, s.edge)
+		m.trimTo(&l.left, s.edge)
 		if s.row != nil {
 			rows = append(rows, s.row)
 		}
@@ -100,8 +100,8 @@ func (m *merge) run(ctx context.Context, deadline time.Time) ([]*recordRow, erro
 	return rows, nil
 }
 
-// pass trims s to the offsets that remain once the merge has reached edge.
-func (m *merge) pass(s *span, edge int64) {
+// trimTo trims s to the offsets that remain once the merge has reached edge.
+func (m *merge) trimTo(s *span, edge int64) {
 	if m.backward {
 		s.end = edge
 	} else {
@@ -124,13 +124,13 @@ func (m *merge) fill(ctx context.Context, l *lane) (err error) {
 	return err
 }
 
-func weight(r *record) int { return len(r.key) + len(r.value) + recordOverhead }
+func recordSize(r *record) int { return len(r.key) + len(r.value) + recordOverhead }
 
 func (m *merge) readForward(ctx context.Context, l *lane) error {
 	var seen int64
 	bytes, last, whole := 0, step{}, true
 	err := m.scan(ctx, l.id, l.unread, func(r *record) error {
-		seen, bytes, last = seen+1, bytes+weight(r), step{r.millis, r.offset + 1, m.pick(r)}
+		seen, bytes, last = seen+1, bytes+recordSize(r), step{r.millis, r.offset + 1, m.pick(r)}
 		if last.row != nil {
 			l.steps = append(l.steps, last)
 		}
@@ -164,7 +164,7 @@ func (m *merge) readBackward(ctx context.Context, l *lane) error {
 		if heavy {
 			return errStopScan
 		}
-		bytes += weight(r)
+		bytes += recordSize(r)
 		if row := m.pick(r); row != nil {
 			if found = append(found, step{r.millis, r.offset, row}); len(found) > m.limit {
 				found = found[1:]

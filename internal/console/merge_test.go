@@ -25,7 +25,7 @@ func (l *logs) scan(_ context.Context, id partitionID, s span, each func(*record
 		if r.offset >= s.end {
 			break
 		}
-		if l.read.Add(int64(weight(&r))); errors.Is(each(&r), errStopScan) {
+		if l.read.Add(int64(recordSize(&r))); errors.Is(each(&r), errStopScan) {
 			break
 		}
 	}

@@ -127,7 +127,7 @@ func (c *call) searchRecords() (any, error) {
 	}
 	filter := c.recordFilter()
 	m := merge{scan: c.scan, backward: c.query.Get("from") == "", limit: pageRows, pick: func(r *record) *recordRow {
-		if key, value, ok := c.wanted(&filter, r); ok {
+		if key, value, ok := c.matchRecord(&filter, r); ok {
 			return rowOf(r, key, value, rowBytes)
 		}
 		return nil

@@ -20,9 +20,9 @@ const (
 	rowNames = 5
 )
 
-// mayInspect checks access to the request log. The control API must be enabled, and an authenticated caller needs the
-// Alter permission on the cluster, because the log shows the activity of all clients.
-func (c *call) mayInspect() error {
+// authorizeRequestLog checks access to the request log. The control API must be enabled, and an authenticated caller
+// needs the Alter permission on the cluster, because the log shows the activity of all clients.
+func (c *call) authorizeRequestLog() error {
 	if c.cfg.Journal == nil {
 		return statusErrorf(http.StatusNotFound, "requests are only recorded if the control API is enabled (--control=on)")
 	}
@@ -33,7 +33,7 @@ func (c *call) mayInspect() error {
 }
 
 func (c *call) requests(f journal.Filter) (iter.Seq[journal.Entry], error) {
-	if err := c.mayInspect(); err != nil {
+	if err := c.authorizeRequestLog(); err != nil {
 		return nil, err
 	}
 	img := c.Image()
@@ -65,8 +65,8 @@ func describeRequest(e journal.Entry, records int) requestRow {
 	return row
 }
 
-// polls reports whether a request is of a kind that clients send continuously, even when they are idle.
-func polls(e journal.Entry) bool {
+// isPolling reports whether a request is of a kind that clients send continuously, even when they are idle.
+func isPolling(e journal.Entry) bool {
 	return e.Frequent && e.Key != int16(kmsg.Produce) && e.Key != int16(kmsg.ShareAcknowledge)
 }
 
@@ -94,7 +94,7 @@ func (c *call) listRequests() (any, error) {
 		if e.Number <= after || c.ctx.Err() != nil {
 			break
 		}
-		if before > 0 && e.Number >= before || !e.Matches() || (failedOnly || polls(e) && !withPolls) && !e.Failed() {
+		if before > 0 && e.Number >= before || !e.Matches() || (failedOnly || isPolling(e) && !withPolls) && !e.Failed() {
 			continue
 		}
 		row := describeRequest(e, 0)
@@ -142,7 +142,7 @@ func (c *call) showRequest() (any, error) {
 }
 
 func (c *call) listClients() (any, error) {
-	if err := c.mayInspect(); err != nil {
+	if err := c.authorizeRequestLog(); err != nil {
 		return nil, err
 	}
 	words := c.search()

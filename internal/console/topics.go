@@ -100,7 +100,7 @@ type partitionStats struct {
 	sizes map[partitionID]int64
 }
 
-func (c *call) measure(topics ...*metadata.TopicInfo) (f partitionStats) {
+func (c *call) fetchStats(topics ...*metadata.TopicInfo) (f partitionStats) {
 	ids := partitionsOf(topics...)
 	var wg sync.WaitGroup
 	wg.Go(func() { f.sizes = c.sizes(c.ctx, ids) })
@@ -206,7 +206,7 @@ func (c *call) topicPage(img *metadata.Image, names []string, s *groupSnapshot) 
 // topicRows describes topics, with their consumer groups from s.
 func (c *call) topicRows(img *metadata.Image, names []string, s *groupSnapshot) []topicRow {
 	topics := topicsNamed(img, names)
-	f := c.measure(topics...)
+	f := c.fetchStats(topics...)
 	rows := make([]topicRow, len(topics))
 	for i, t := range topics {
 		rows[i] = c.summarize(t, f)
@@ -225,7 +225,7 @@ func (c *call) showTopic() (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	f := c.measure(t)
+	f := c.fetchStats(t)
 	rows := make([]partitionRow, len(t.Partitions))
 	for n := range rows {
 		rows[n] = f.partition(t, n)

@@ -74,7 +74,7 @@ func InPlace(ctx context.Context, o Options) (done bool, err error) {
 			o.NodeID = id.NodeID
 		}
 	}
-	if _, err := Run(ctx, o); err != nil && !errors.Is(err, errNothing) {
+	if _, err := Run(ctx, o); err != nil && !errors.Is(err, errNoTopics) {
 		return false, err
 	}
 	for _, dir := range paths {
@@ -128,7 +128,7 @@ func checkInPlace(ctx context.Context, o Options, paths []string, kafkaDirs []cl
 	}
 	o.MetadataDir = plannedDir(o.MetadataDir)
 	o.Out = io.Discard
-	if _, err := Run(ctx, o); err != nil && !errors.Is(err, errNothing) {
+	if _, err := Run(ctx, o); err != nil && !errors.Is(err, errNoTopics) {
 		return err
 	}
 	return nil

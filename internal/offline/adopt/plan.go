@@ -59,7 +59,7 @@ type openTxn struct {
 
 func (p *partition) sourceDir() string { return p.from.dir + "/" + partitionName(p.tp) }
 
-var errNothing = errors.New("the source directories contain no topic to import")
+var errNoTopics = errors.New("the source directories contain no topic to import")
 
 // makePlan decides what to import, and collects all errors that would prevent the import.
 func (r *run) makePlan() error {
@@ -154,7 +154,7 @@ func (r *run) chooseTopics() error {
 		r.topics = append(r.topics, t)
 	}
 	if len(r.topics) == 0 {
-		return errNothing
+		return errNoTopics
 	}
 	return nil
 }

@@ -64,16 +64,16 @@ func Dump(ctx context.Context, fsys vfs.FS, name string, w io.Writer, o DumpOpti
 	if errors.Is(err, errLimit) {
 		return nil
 	}
-	return errors.Join(err, errors.Join(d.unread...))
+	return errors.Join(err, errors.Join(d.readErrors...))
 }
 
 type dumper struct {
-	ctx    context.Context
-	fs     vfs.FS
-	o      DumpOptions
-	out    printer
-	shown  int64
-	unread []error // errors of files that couldn't be read
+	ctx        context.Context
+	fs         vfs.FS
+	o          DumpOptions
+	out        printer
+	shown      int64
+	readErrors []error // errors of files that couldn't be read
 }
 
 // count counts a batch or record that is about to be shown. It returns errLimit if Limit is reached.
@@ -117,7 +117,7 @@ func (d *dumper) dumpDir(dir string, depth int) error {
 		switch err := d.file(path.Join(dir, e.Name()), parsed, false); {
 		case errors.Is(err, fs.ErrNotExist): // the file was deleted after the directory was listed
 		case errors.Is(err, errFile):
-			d.unread = append(d.unread, err)
+			d.readErrors = append(d.readErrors, err)
 		case err != nil:
 			return err
 		}
