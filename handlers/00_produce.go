@@ -88,7 +88,7 @@ func (p *produceCall) prepare(appends []rowAppend) []rowAppend {
 	img := h.produceImage(r)
 	var few [maxStackBatches]parsedBatch // avoids a heap allocation for small requests
 	batches := h.parseBatches(few[:0], req)
-	rejected := h.rejectsTransaction(r, req, batches)
+	rejection := h.transactionError(r, req, batches)
 	if dedupPartitions(req) {
 		batches = h.parseBatches(batches[:0], req)
 	}
@@ -103,10 +103,10 @@ func (p *produceCall) prepare(appends []rowAppend) []rowAppend {
 		}
 		return ""
 	}
-	if h.Authorizer != nil && !rejected {
+	if h.Authorizer != nil && rejection == 0 {
 		p.rejectUnauthorizedTopics(req, nameOf)
 	}
-	if req.TransactionID != nil && !rejected {
+	if req.TransactionID != nil && rejection == 0 {
 		p.verifications = p.verifyBatches(req, batches, nameOf)
 	}
 	at, before := 0, len(appends)
@@ -130,8 +130,8 @@ func (p *produceCall) prepare(appends []rowAppend) []rowAppend {
 			}
 			at++
 			switch {
-			case rejected:
-				row.setError(kerr.TransactionalIDAuthorizationFailed.Code)
+			case rejection != 0:
+				row.setError(rejection)
 			case r.Version >= 13 && name == "":
 				row.setError(kerr.UnknownTopicID.Code)
 			default:
@@ -187,14 +187,20 @@ func (p *produceCall) firstError() error {
 	return nil
 }
 
-// rejectsTransaction reports whether the request must be rejected as a whole (TXN-18). That is the case if it has
-// transactional batches but no transactional ID, or an ID that the client isn't authorized to use.
-func (h *Handlers) rejectsTransaction(r *wire.Request, req *kmsg.ProduceRequest, batches []parsedBatch) bool {
-	if req.TransactionID == nil {
-		return transactional(batches)
+// transactionError returns the error code with which a request's transactional batches fail the whole request, or 0.
+// Such batches need a transactional ID that the client is authorized to use (TXN-18), and must all have the same
+// producer ID and epoch (TXN-39).
+func (h *Handlers) transactionError(r *wire.Request, req *kmsg.ProduceRequest, batches []parsedBatch) int16 {
+	switch {
+	case !transactional(batches):
+		return 0
+	case req.TransactionID == nil,
+		h.Authorizer != nil && !h.mayTransaction(r, kmsg.ACLOperationWrite, *req.TransactionID):
+		return kerr.TransactionalIDAuthorizationFailed.Code
+	case mixedProducers(batches):
+		return kerr.InvalidProducerIDMapping.Code
 	}
-	return h.Authorizer != nil && transactional(batches) &&
-		!h.mayTransaction(r, kmsg.ACLOperationWrite, *req.TransactionID)
+	return 0
 }
 
 // rejectUnauthorizedTopics creates error entries for the topics that the client isn't authorized to write to. prepare

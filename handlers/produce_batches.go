@@ -67,3 +67,18 @@ func wrapParseError(err error) error {
 func transactional(batches []parsedBatch) bool {
 	return slices.ContainsFunc(batches, func(b parsedBatch) bool { return b.IsTransactional() })
 }
+
+// mixedProducers reports whether the valid transactional batches differ in their producer ID or epoch.
+func mixedProducers(batches []parsedBatch) bool {
+	first := -1
+	for i := range batches {
+		switch b := &batches[i]; {
+		case b.err != nil || !b.IsTransactional():
+		case first < 0:
+			first = i
+		case b.ProducerID != batches[first].ProducerID || b.ProducerEpoch != batches[first].ProducerEpoch:
+			return true
+		}
+	}
+	return false
+}

@@ -85,7 +85,7 @@ func (p *produceCall) verifyBatches(req *kmsg.ProduceRequest, batches []parsedBa
 	p.r.FlushResponses()
 	id, deadline := strings.Clone(*req.TransactionID), p.h.Now().Add(coordinatorTimeout)
 	for len(requested) > 0 {
-		// A request is expected to come from a single producer, so the first batch's producer is used for all partitions.
+		// All batches have the same producer (see transactionError).
 		codes := p.h.addOrVerifySync(id, open[0].producer, requested, rules.V2, deadline)
 		// Use a new slice, because the coordinator may still reference the old one.
 		var retried []storage.TopicPartition

@@ -78,6 +78,30 @@ func TestProduce_TXN_20_the_last_transactions_marker_arrives_during_verification
 	}
 }
 
+func TestProduce_TXN_39_transactional_batches_of_two_producers(t *testing.T) {
+	for name, second := range map[string]txncoord.Producer{"ID": {ID: 8, Epoch: 1}, "epoch": {ID: 7, Epoch: 0}} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(b *dataBroker) {
+				b.create("t", 2)
+				record := func(p txncoord.Producer) []byte {
+					return batch.NewBuilder().SetProducer(p.ID, p.Epoch, 0).SetTransactional().Append(now(), nil, nil).Build()
+				}
+				b.h.Admission = &markersFirst{b: b}
+				req := produceRequestTo("t", [16]byte{}, record(txncoord.Producer{ID: 7, Epoch: 1}), record(second))
+				req.TransactionID = new("tx")
+				for _, row := range do[*kmsg.ProduceResponse](b.client, 12, req).Topics[0].Partitions {
+					wantCode(t, "produce", row.ErrorCode, kerr.InvalidProducerIDMapping.Code)
+					p, err := b.node.Partition("t", row.Partition)
+					testkit.Check(t, err)
+					if _, end, _ := p.Offsets(); end != 0 {
+						t.Errorf("partition %d has %d records", row.Partition, end)
+					}
+				}
+			})
+		})
+	}
+}
+
 // offsetsLog is the groups' coordinator, reduced to appending a record for each TxnOffsetCommit.
 type offsetsLog struct {
 	Groups

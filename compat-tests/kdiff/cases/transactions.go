@@ -290,6 +290,18 @@ func transactionalProduce(l *diff.List) {
 		p := kit.NewProducer(t, c, t.Name("x"))
 		diff.Try(c, "produce", v, kit.Produce(topic, 0, kit.Values(t, "a").InTxn(p, 0).Bytes()))
 	})
+	l.Each("TXN/produce_of_two_producers", "TXN-39", diff.Versions(9, 12), func(t *diff.T, v int16) {
+		c := t.Dial()
+		topic := kit.NewTopic(t, c, "t", 2)
+		x := t.Name("x")
+		p, other := kit.NewProducer(t, c, x), kit.NewProducer(t, c, t.Name("y"))
+		diff.Do(c, "add", 3, kit.AddPartitions(x, p, topic.Name, 0, 1))
+		req := kit.ProduceTxn(x, topic, 0, kit.Values(t, "a").InTxn(p, 0).Bytes())
+		second := kit.ProduceTxn(x, topic, 1, kit.Values(t, "b").InTxn(other, 0).Bytes())
+		req.Topics[0].Partitions = append(req.Topics[0].Partitions, second.Topics[0].Partitions...)
+		diff.Do(c, "produce", v, req)
+		diff.Do(c, "producers", 0, kit.DescribeProducers(topic.Name, 0, 1))
+	})
 	l.Each("TXN/plain_batch_with_transactional_id", "TXN-18", diff.Versions(9, 12), func(t *diff.T, v int16) {
 		c := t.Dial()
 		topic := kit.NewTopic(t, c, "t", 1)
