@@ -13,6 +13,7 @@ package handlers
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
 	"sync"
 	"time"
@@ -158,7 +159,7 @@ func (h *Handlers) Handle(r *wire.Request) {
 		a.handle(h, r)
 		return
 	}
-	r.Close(nil)
+	r.Close(fmt.Errorf("this broker has no handler for API key %d", r.Key))
 }
 
 // layers returns the broker's config layers, plus those of the given topic if topic is not empty.
