@@ -387,7 +387,7 @@ func (c *Config) WithNodeID(id int32) (*Config, error) {
 		settings = append(settings, s)
 	}
 	var err error
-	next.Static, err = NewStatic(settings...)
+	next.Static, err = NewStaticOf(c.Static.KafkaVersion(), settings...)
 	return &next, err
 }
 

@@ -148,3 +148,12 @@ func TestCluster_assigned_ID_becomes_the_node_ID(t *testing.T) {
 		t.Errorf("node %d, node.id %s, before %d", next.NodeID, id, c.NodeID)
 	}
 }
+
+func TestCluster_assigned_ID_keeps_the_Kafka_version(t *testing.T) {
+	c := mustLoad(t, given{args: []string{"--join=a", "--cluster-key=" + clusterKey, "--kafka-version=3.9"}})
+	next, err := c.WithNodeID(5)
+	testkit.Check(t, err)
+	if got := next.Static.KafkaVersion(); got != c.Static.KafkaVersion() || got == LatestKafka {
+		t.Errorf("the broker emulates Kafka %v, want 3.9", got)
+	}
+}
