@@ -436,3 +436,31 @@ func TestFullDisk_DREC_04_05_records_are_deleted_without_space(t *testing.T) {
 		t.Fatal(err, l.LogStartOffset())
 	}
 }
+
+// Some file systems need space to remove a file.
+func TestFullDisk_a_failed_removal_is_repeated_and_counted_once(t *testing.T) {
+	fsys := vfs.NewMem(vfs.MemOptions{})
+	cfg := testConfig()
+	cfg.SegmentBytes, cfg.RetentionBytes = 400, 400
+	_, l := openCrashLog(t, fsys, cfg)
+	fill(t, l, 10)
+	if n, err := l.ApplyRetention(testNow, 10); err != nil || len(l.pendingDeletions) < 2 {
+		t.Fatal(n, err)
+	}
+	second := l.pendingDeletions[1].files[0]
+	fsys.SetFault(func(op vfs.Op) error {
+		if op.Kind == vfs.OpRemove && op.Name == second {
+			return syscall.ENOSPC
+		}
+		return nil
+	})
+	due := testNow + cfg.FileDeleteDelayMillis
+	if err := l.RemoveDeleted(due); err == nil {
+		t.Fatal("the removal didn't fail")
+	}
+	fsys.SetFault(nil)
+	testkit.Check(t, l.RemoveDeleted(due))
+	if left := l.pendingDeletionBytes.Load(); left != 0 {
+		t.Errorf("%d bytes are counted as waiting for removal", left)
+	}
+}

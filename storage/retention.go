@@ -267,24 +267,26 @@ func (l *Log) scheduleDeletion(s *segment, dueMillis int64) (bytes int64, err er
 
 // removeScheduled removes the files of each deleted segment whose delay has elapsed and that has no readers.
 func (l *Log) removeScheduled(now int64) error {
-	kept := l.pendingDeletions[:0]
-	for _, d := range l.pendingDeletions {
-		if now < d.dueMillis || d.handle.open() {
-			kept = append(kept, d)
-			continue
+	var failure error
+	l.pendingDeletions = slices.DeleteFunc(l.pendingDeletions, func(d pendingDeletion) bool {
+		if failure != nil || now < d.dueMillis || d.handle.open() {
+			return false
 		}
 		for _, file := range d.files {
 			if err := l.fs.Remove(file); err != nil && !errors.Is(err, fs.ErrNotExist) {
-				return l.fail("removing a deleted segment", err)
+				failure = err
+				return false
 			}
 		}
 		l.pendingDeletionBytes.Add(-d.bytes)
 		l.dataDir.Load().bytes.Add(-d.bytes)
-	}
-	clear(l.pendingDeletions[len(kept):])
-	l.pendingDeletions = kept
-	if len(kept) == 0 {
+		return true
+	})
+	if len(l.pendingDeletions) == 0 {
 		l.pendingDeletions = nil
+	}
+	if failure != nil {
+		return l.fail("removing a deleted segment", failure)
 	}
 	return nil
 }
