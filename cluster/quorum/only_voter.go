@@ -18,7 +18,8 @@ import (
 var errVoteLost = errors.New(
 	"the file that records this node's vote in controller elections is missing or corrupt, and the node may not be " +
 		"the only voter. Without the file, the node could vote twice in one election. Restore the file as it was " +
-		"when the node stopped, or start with an empty data directory and --join to rejoin the cluster")
+		"when the node stopped, or move the directory __cluster_metadata-0 out of the data directory. The node " +
+		"then keeps its replicas and rejoins its cluster")
 
 // wasOnlyVoter reports whether the metadata log proves that this node (self) has been the only voter since the latest
 // snapshot, or since the beginning if there is no snapshot. The log doesn't list the initial voters. However, a node

@@ -23,6 +23,10 @@ func brokerFlags() *pflag.FlagSet {
 	return flags
 }
 
+// restoredNodeUsage describes restore's --node-id, which doesn't have the broker's default.
+const restoredNodeUsage = "Node ID of the broker that will use the data directory. Required for the backup of a " +
+	"cluster, unless --standalone is set. By default, the ID is taken from the backup."
+
 // sharedFlags describes the broker flags that are relevant to a subcommand.
 type sharedFlags struct {
 	// title is the title of their help section.
@@ -72,7 +76,7 @@ func sharedFlagsByCommand() map[string]sharedFlags {
 		"kbroker cluster *":      authenticated.with(kafkaListener("if its address can't be discovered through --http")),
 		"kbroker follow *":       authenticated,
 		"kbroker backup":         authenticated,
-		"kbroker restore":        offline,
+		"kbroker restore":        offline.with(map[string]string{"node-id": restoredNodeUsage}),
 		"kbroker adopt":          offline.with(map[string]string{"log-level": "Log level.", "log-format": "Log format."}),
 	}
 }
@@ -111,6 +115,9 @@ func (s sharedFlags) describe(f pflag.Flag) *pflag.Flag {
 		f.Usage, f.Hidden = usage, f.Hidden || !matters
 		if matters {
 			setFlagGroup(&f, s.title)
+		}
+		if usage == restoredNodeUsage {
+			f.Annotations[defaultInUsageAnnotation] = nil
 		}
 	}
 	return &f

@@ -85,6 +85,13 @@ func TestHelp_appends_the_default_unless_the_description_explains_it(t *testing.
 	if got := flagEntry(adopt.Flag("node-id")).description; !strings.HasSuffix(got, " Default: 1") {
 		t.Errorf("adopt --node-id: %s", got)
 	}
+	restore, _, err := root.Find([]string{"restore"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := flagEntry(restore.Flag("node-id")).description; strings.Contains(got, "Default:") {
+		t.Errorf("restore --node-id: %s", got)
+	}
 }
 
 func TestHelp_of_a_client_does_not_describe_flags_as_the_server_does(t *testing.T) {
