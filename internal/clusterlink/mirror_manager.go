@@ -39,7 +39,9 @@ type mirrorManager struct {
 	problems, tombstones map[string]string
 	// unknownSince holds, by topic, the time at which the source started to report the topic as unknown.
 	unknownSince map[string]time.Time
-	limiter      rateLimiter
+	// unwrittenEvents holds the eventNote entries that haven't been stored yet, at most one per topic.
+	unwrittenEvents map[string]string
+	limiter         rateLimiter
 	// shared is the state that other goroutines read. To update it, store a new mirrorView; never modify the current one.
 	shared atomic.Pointer[mirrorView]
 }
@@ -57,7 +59,7 @@ type runningFetcher struct {
 }
 
 func newMirrorManager(l *link) *mirrorManager {
-	c := &mirrorManager{link: l, fetchers: map[string]*runningFetcher{}}
+	c := &mirrorManager{link: l, fetchers: map[string]*runningFetcher{}, unwrittenEvents: map[string]string{}}
 	c.shared.Store(&mirrorView{})
 	return c
 }
@@ -148,7 +150,7 @@ func (c *mirrorManager) readReports(ctx context.Context) (stale bool) {
 			if r.event != "" {
 				c.log.Warn("discarded local records of a mirror partition to match the source's log", "topic", tp.Topic,
 					"change", r.event)
-				notes[eventNote+tp.Topic] = time.Now().UTC().Format(time.RFC3339) + " " + r.event
+				c.unwrittenEvents[eventNote+tp.Topic] = time.Now().UTC().Format(time.RFC3339) + " " + r.event
 			}
 			if r.problem != "" {
 				problems[tp.Topic] = max(problems[tp.Topic], r.problem)
@@ -170,7 +172,10 @@ func (c *mirrorManager) readReports(ctx context.Context) (stale bool) {
 	for topic, problem := range problems {
 		notes[own+topic] = problem
 	}
-	_ = c.writeNotes(ctx, notes) // if the write fails, the next call repeats it
+	maps.Copy(notes, c.unwrittenEvents)
+	if c.writeNotes(ctx, notes) == nil { // if the write fails, the next call repeats it
+		clear(c.unwrittenEvents)
+	}
 	for topic, reason := range stops {
 		c.stopTopic(ctx, topic, reason)
 	}

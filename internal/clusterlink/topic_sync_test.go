@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -103,6 +104,12 @@ func TestMirrorManager_SharesTheRateAndRefreshesUntilAllHaveLeaders(t *testing.T
 		m.report.staleMetadata, m.report.problem = true, "x"
 		wantEqual(t, "stale", []bool{c.readReports(t.Context()), c.readReports(t.Context())}, []bool{true, false})
 		wantEqual(t, "problems", liveBrokerNotes(l.w.Image(), "prod", problemNote), map[string]string{"orders": "x"})
+		m.report.event, l.toController = "truncated", func(metadata.Operation) error { return errRefused }
+		c.readReports(t.Context())
+		l.toController = nil
+		c.readReports(t.Context())
+		event, _ := l.w.Image().LinkNote("prod", eventNote+"orders")
+		wantEqual(t, "the event is stored once there is a controller", strings.HasSuffix(event, " truncated"), true)
 		delete(l.w.source.topics, "orders")
 		refresh("unknown", false, 0)
 		time.Sleep(deletionGrace - 2*time.Millisecond)
