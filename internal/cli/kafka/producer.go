@@ -31,8 +31,8 @@ func producerTool() tool {
 			"used."},
 		{"request-required-acks", "<-1|0|1|all>", "Required acknowledgements (acks)."},
 		{"sync", "", "Send records synchronously, one at a time."},
-		{"batch-size", "<BYTES>", "Maximum batch size in bytes."},
-		{"timeout", "<MS>", "How long to wait for more records to fill a batch."},
+		{"batch-size", "<BYTES>", ignored},
+		{"timeout", "<MS>", ignored},
 		{"line-reader", "<CLASS>", "Line reader class: LineMessageReader. To encode JSON input with a schema, use " +
 			"AvroMessageReader, ProtobufMessageReader or JsonSchemaMessageReader, and set schema.registry.url and one of " +
 			"value.schema, value.schema.file and value.schema.id."},

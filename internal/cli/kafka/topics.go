@@ -39,7 +39,7 @@ func topicsTool() tool {
 		{"under-min-isr-partitions", "", "Show only partitions with fewer replicas in sync than min.insync.replicas."},
 		{"at-min-isr-partitions", "", "Show only partitions with exactly min.insync.replicas replicas in sync."},
 		{"topics-with-overrides", "", "Show only topics with config overrides."},
-		{"partition-size-limit-per-response", "<N>", "Maximum number of partitions per response."},
+		{"partition-size-limit-per-response", "<N>", ignored},
 	}), func(c *call) error {
 		action, err := c.oneAction("list", "describe", "create", "alter", "delete")
 		if err != nil {

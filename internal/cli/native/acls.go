@@ -139,7 +139,8 @@ func parseACLSpecs(args []string) (all []aclSpec, err error) {
 	kind, name, _ := strings.Cut(args[2], ":")
 	known := false
 	if r.kind, known = resourceTypes[strings.ToLower(kind)]; !known {
-		return nil, fmt.Errorf("invalid resource %q: must be topic:NAME, group:NAME, txn:ID or cluster", args[2])
+		return nil, fmt.Errorf("invalid resource %q: must be topic:NAME, group:NAME, txn:ID, token:ID, user:NAME or "+
+			"cluster", args[2])
 	}
 	if r.kind == kmsg.ACLResourceTypeCluster {
 		name = "kafka-cluster"
