@@ -2,6 +2,7 @@ package handlers
 
 import (
 	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/base/offsetspec"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/wire"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -11,17 +12,6 @@ import (
 // ListOffsets, v1 to v11, and v0 if --kafka-version is older than 4.0. v2 added the isolation level, and v4 added
 // leader epochs. v6 is flexible. v10 added a timeout, which applies only to lookups in tiered storage
 // (list_offsets_parked.go).
-
-// These special timestamps request a particular offset, such as the earliest or the latest, instead of a lookup by
-// time.
-const (
-	timestampLatest          int64 = -1
-	timestampEarliest        int64 = -2
-	timestampMax             int64 = -3 // v7
-	timestampEarliestLocal   int64 = -4 // v8
-	timestampLatestTiered    int64 = -5 // v9
-	timestampEarliestPending int64 = -6 // v11
-)
 
 // offsetNotAvailableSince is the first version that supports OFFSET_NOT_AVAILABLE (KIP-207).
 const offsetNotAvailableSince = 5
@@ -36,16 +26,16 @@ const consumerReplica = -1
 // minVersionOfTimestamp returns the first version that supports a special timestamp (rule LOFF-07 in kafka-rules.md).
 func minVersionOfTimestamp(timestamp int64) int16 {
 	switch timestamp {
-	case timestampMax:
+	case offsetspec.MaxTimestamp:
 		return 7
-	case timestampEarliestLocal:
+	case offsetspec.EarliestLocal:
 		return 8
-	case timestampLatestTiered:
+	case offsetspec.LatestTiered:
 		return 9
-	case timestampEarliestPending:
+	case offsetspec.EarliestPendingUpload:
 		return 11
 	}
-	if timestamp < timestampEarliestPending {
+	if timestamp < offsetspec.EarliestPendingUpload {
 		return 1<<15 - 1
 	}
 	return 1
@@ -164,7 +154,7 @@ func (h *Handlers) listOffset(version int16, topic string, p *kmsg.ListOffsetsRe
 		unknown = part.OffsetsKnown()
 	}
 	switch p.Timestamp {
-	case timestampLatest:
+	case offsetspec.Latest:
 		err = unknown
 		found.Offset = highWatermark
 		if iso == replica.ReadCommitted {
@@ -174,13 +164,13 @@ func (h *Handlers) listOffset(version int16, topic string, p *kmsg.ListOffsetsRe
 			found.Offset = part.LogEndOffset()
 		}
 		found.LeaderEpoch = part.LeaderEpoch()
-	case timestampEarliest:
+	case offsetspec.Earliest:
 		found.Offset, found.LeaderEpoch = start, part.EpochOf(start)
-	case timestampEarliestLocal, timestampLatestTiered, timestampEarliestPending:
+	case offsetspec.EarliestLocal, offsetspec.LatestTiered, offsetspec.EarliestPendingUpload:
 		if found.Offset = tierBoundary(part, p.Timestamp, start); found.Offset >= 0 {
 			found.LeaderEpoch = part.EpochOf(found.Offset)
 		}
-	case timestampMax:
+	case offsetspec.MaxTimestamp:
 		if found, err = part.MaxTimestamp(); err == nil && iso == replica.ReadCommitted && found.Offset >= lastStable {
 			found = storage.TimestampOffset{Offset: -1, TimestampMillis: -1, LeaderEpoch: -1}
 		}
@@ -202,11 +192,11 @@ func (h *Handlers) listOffset(version int16, topic string, p *kmsg.ListOffsetsRe
 // (LOFF-06).
 func tierBoundary(part Partition, timestamp, logStart int64) int64 {
 	switch remote := part.RemoteLog(); {
-	case timestamp == timestampEarliestLocal:
+	case timestamp == offsetspec.EarliestLocal:
 		return part.LocalLogStartOffset()
 	case remote == nil:
 		return -1
-	case timestamp == timestampLatestTiered:
+	case timestamp == offsetspec.LatestTiered:
 		return remote.End - 1
 	case part.LocalLogStartOffset() >= part.LogEndOffset():
 		return -1

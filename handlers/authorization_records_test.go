@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/kbroker/kbroker/internal/base/offsetspec"
 	"github.com/kbroker/kbroker/internal/txncoord"
 	"github.com/kbroker/kbroker/storage/batch"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -240,7 +241,7 @@ func TestOffsets_ACL_06_unauthorized_topics(t *testing.T) {
 			lt := kmsg.NewListOffsetsRequestTopic()
 			lt.Topic = topic
 			lp := kmsg.NewListOffsetsRequestTopicPartition()
-			lp.Timestamp = timestampLatest
+			lp.Timestamp = offsetspec.Latest
 			lt.Partitions = append(lt.Partitions, lp)
 			list.Topics = append(list.Topics, lt)
 			et := kmsg.NewOffsetForLeaderEpochRequestTopic()

@@ -6,6 +6,7 @@ import (
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/base/offsetspec"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/batch"
@@ -282,8 +283,9 @@ func TestListOffsets_LOFF_12_no_time_is_too_short(t *testing.T) {
 		b.fill("t", 0, 1, 1)
 		for v := int16(10); v <= 11; v++ {
 			for _, millis := range []int32{-1, 0, 1, 30_000} {
-				for timestamp, want := range map[int64]int64{timestampLatest: 2, timestampEarliest: 0, timestampLatestTiered: -1,
-					0: 0} {
+				for timestamp, want := range map[int64]int64{offsetspec.Latest: 2, offsetspec.Earliest: 0,
+					offsetspec.LatestTiered: -1,
+					0:                       0} {
 					req := listOf(0, offsetQuery{"t", 0, -1, timestamp})
 					req.TimeoutMillis = millis
 					if row := b.client.listed(v, req); row.ErrorCode != 0 || row.Offset != want {

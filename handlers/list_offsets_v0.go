@@ -2,6 +2,7 @@ package handlers
 
 import (
 	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/base/offsetspec"
 	"github.com/kbroker/kbroker/wire"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -37,7 +38,7 @@ func (h *Handlers) listOffsetsV0(r *wire.Request, req *kmsg.ListOffsetsRequest) 
 }
 
 func (h *Handlers) offsetsBefore(topic string, partition int32, timestamp int64, replicaID int32) ([]int64, error) {
-	if timestamp < timestampEarliest {
+	if timestamp < offsetspec.Earliest {
 		return nil, kerr.UnsupportedVersion
 	}
 	part, err := h.Partitions.Partition(topic, partition)
@@ -52,11 +53,11 @@ func (h *Handlers) offsetsBefore(topic string, partition int32, timestamp int64,
 		end = part.LogEndOffset()
 	}
 	switch {
-	case timestamp == timestampEarliest:
+	case timestamp == offsetspec.Earliest:
 		return []int64{start}, nil
-	case timestamp == timestampLatest && replicaID == consumerReplica && part.OffsetsKnown() != nil:
+	case timestamp == offsetspec.Latest && replicaID == consumerReplica && part.OffsetsKnown() != nil:
 		return nil, kerr.LeaderNotAvailable
-	case timestamp != timestampLatest && timestamp < h.WallMillis():
+	case timestamp != offsetspec.Latest && timestamp < h.WallMillis():
 		later, err := part.OffsetForTimestamp(timestamp+1, replica.ReadUncommitted)
 		if err != nil || later.Offset >= 0 || start == end {
 			return nil, err

@@ -19,6 +19,7 @@ import (
 	"github.com/kbroker/kbroker/cluster"
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/base/offsetspec"
 	"github.com/kbroker/kbroker/storage/batch"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
@@ -433,7 +434,7 @@ func TestProduce_PROD_25_in_fsync_mode_what_is_acknowledged_is_there(t *testing.
 				}
 				switch i % 3 {
 				case 0:
-					if row := b.client.listed(5, listOf(0, offsetQuery{"t", 0, -1, timestampLatest})); row.Offset != i+1 {
+					if row := b.client.listed(5, listOf(0, offsetQuery{"t", 0, -1, offsetspec.Latest})); row.Offset != i+1 {
 						t.Fatalf("acks %d: the latest offset is %d after record %d", acks, row.Offset, i)
 					}
 					continue

@@ -3,6 +3,7 @@ package fetcher
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/kbroker/kbroker/internal/base/offsetspec"
 	"github.com/kbroker/kbroker/storage"
 )
 
@@ -55,7 +56,7 @@ func (f *Fetcher) nextLookup() *kmsg.ListOffsetsRequest {
 }
 
 // lookupTimestamps are the ListOffsets timestamps for the start and the end of the leader's log.
-var lookupTimestamps = [...]int64{-4, -1}
+var lookupTimestamps = [...]int64{offsetspec.EarliestLocal, offsetspec.Latest}
 
 // handleLookupResponse processes the response to the oldest request in flight, which must be a lookup.
 func (f *Fetcher) handleLookupResponse(now int64, resp *kmsg.ListOffsetsResponse, work []Work) ([]Work, error) {

@@ -16,6 +16,7 @@ import (
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/metadata/metadatatest"
+	"github.com/kbroker/kbroker/internal/base/offsetspec"
 	"github.com/kbroker/kbroker/internal/kafkaclient"
 	"github.com/kbroker/kbroker/storage/batch"
 )
@@ -360,11 +361,11 @@ func (s *fakeSource) listOffsets(r *kmsg.ListOffsetsRequest) kmsg.Response {
 			p, code := s.partition(t.Topic, asked.Partition, asked.CurrentLeaderEpoch)
 			switch row.ErrorCode = code; {
 			case code != 0:
-			case asked.Timestamp == earliest:
+			case asked.Timestamp == offsetspec.Earliest:
 				row.Offset = p.start
-			case asked.Timestamp == latest && r.IsolationLevel == 1:
+			case asked.Timestamp == offsetspec.Latest && r.IsolationLevel == 1:
 				row.Offset = p.stable()
-			case asked.Timestamp == latest:
+			case asked.Timestamp == offsetspec.Latest:
 				row.Offset, row.LeaderEpoch = p.log.end(), p.epoch
 			default:
 				if i := slices.IndexFunc(p.log, func(b storedBatch) bool { return b.MaxTimestamp >= asked.Timestamp }); i >= 0 {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/base/offsetspec"
 	"github.com/kbroker/kbroker/internal/kafkaclient"
 	"github.com/kbroker/kbroker/storage"
 )
@@ -98,8 +99,8 @@ func (f *fetcher) locate(ctx context.Context, mirrors []*mirror) {
 		}
 	}
 	// List the end offsets first, so that a record that is written between these requests is not skipped.
-	ends := listOffsets{partitions: all, timestamp: latest}.send(ctx, f.broker)
-	starts := listOffsets{partitions: all, timestamp: earliest}.send(ctx, f.broker)
+	ends := listOffsets{partitions: all, timestamp: offsetspec.Latest}.send(ctx, f.broker)
+	starts := listOffsets{partitions: all, timestamp: offsetspec.Earliest}.send(ctx, f.broker)
 	wanted := listOffsets{partitions: recent, timestamp: f.sinceMillis}.send(ctx, f.broker)
 	for _, m := range mirrors {
 		start, end, first := starts[m.tp], ends[m.tp], wanted[m.tp]

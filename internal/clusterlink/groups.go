@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/base/offsetspec"
 )
 
 const (
@@ -274,7 +275,8 @@ func (l *link) mirroredRanges(ctx context.Context, groups map[string]*copiedGrou
 			}
 		}
 	}
-	starts, ends, unread := l.listLocal(ctx, growing, earliest), l.listLocal(ctx, growing, latest), map[partition]int32{}
+	starts, ends := l.listLocal(ctx, growing, offsetspec.Earliest), l.listLocal(ctx, growing, offsetspec.Latest)
+	unread := map[partition]int32{}
 	for tp := range growing {
 		ranges[tp] = mirroredRange{start: starts[tp].offset, end: ends[tp].offset}
 		failures[tp] = cmp.Or(starts[tp].err, ends[tp].err)
@@ -282,7 +284,7 @@ func (l *link) mirroredRanges(ctx context.Context, groups map[string]*copiedGrou
 			unread[tp] = -1
 		}
 	}
-	for tp, start := range l.listSource(ctx, unread, earliest) {
+	for tp, start := range l.listSource(ctx, unread, offsetspec.Earliest) {
 		r := ranges[tp]
 		r.sourceStart = start.offset
 		ranges[tp], failures[tp] = r, cmp.Or(failures[tp], start.err)

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/base/offsetspec"
 	"github.com/kbroker/kbroker/internal/base/text"
 	"github.com/kbroker/kbroker/storage/batch"
 )
@@ -92,7 +93,7 @@ func (l *link) findLateRecords(ctx context.Context, sinceMillis int64) (map[stri
 			partitions[partition{Topic: name, Partition: int32(n)}] = -1
 		}
 	}
-	ends := l.listSource(ctx, partitions, latest)
+	ends := l.listSource(ctx, partitions, offsetspec.Latest)
 	for name, t := range found {
 		t.late = missingOffsets(name, t.recovered.Next, ends)
 	}
@@ -307,8 +308,8 @@ func (l *link) appendRecords(ctx context.Context, tp partition, records []*kgo.R
 func (l *link) readSource(ctx context.Context, tp partition, address string, offset int64,
 	deleted func(first, end int64), handle func(records []*kgo.Record, next int64) error) error {
 	one := map[partition]int32{tp: -1}
-	start := l.listSource(ctx, one, earliest)[tp]
-	end := listOffsets{partitions: one, timestamp: latest, readCommitted: true}.send(ctx, l.source)[tp]
+	start := l.listSource(ctx, one, offsetspec.Earliest)[tp]
+	end := listOffsets{partitions: one, timestamp: offsetspec.Latest, readCommitted: true}.send(ctx, l.source)[tp]
 	if err := cmp.Or(start.err, end.err); err != nil {
 		return err
 	}

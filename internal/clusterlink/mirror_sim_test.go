@@ -17,6 +17,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/metadata/metadatatest"
 	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/base/offsetspec"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/batch"
 	"github.com/kbroker/kbroker/storage/dirs"
@@ -104,7 +105,7 @@ func (s *simSource) Request(_ context.Context, r kmsg.Request) (kmsg.Response, e
 	case *kmsg.ListOffsetsRequest:
 		p := r.Topics[0].Partitions[0]
 		row := kmsg.ListOffsetsResponseTopicPartition{Offset: s.start, ErrorCode: s.fenced(p.CurrentLeaderEpoch)}
-		if p.Timestamp == latest {
+		if p.Timestamp == offsetspec.Latest {
 			row.Offset = s.log.end()
 		}
 		return &kmsg.ListOffsetsResponse{Topics: []kmsg.ListOffsetsResponseTopic{{Topic: "t",

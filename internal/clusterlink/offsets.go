@@ -16,13 +16,6 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
-// The special timestamps of ListOffsets.
-const (
-	latest       = -1
-	earliest     = -2
-	maxTimestamp = -3
-)
-
 type partition = storage.TopicPartition
 
 // listed is the result of ListOffsets for a partition.

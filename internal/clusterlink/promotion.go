@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/base/offsetspec"
 )
 
 const (
@@ -164,7 +165,7 @@ func (l *link) prepare(ctx context.Context, a *attempt, topics []string) ([]meta
 	if err := l.checkQuiet(ctx, a, partitions); err != nil {
 		return nil, nil, err
 	}
-	ends, local := a.ends, l.listLocal(ctx, partitions, latest)
+	ends, local := a.ends, l.listLocal(ctx, partitions, offsetspec.Latest)
 	if err := a.checkCaughtUp(local); err != nil {
 		return nil, nil, err
 	}
@@ -205,8 +206,8 @@ func (l *link) includeNewTopics(ctx context.Context, a *attempt) error {
 }
 
 func (l *link) checkQuiet(ctx context.Context, a *attempt, partitions map[partition]int32) error {
-	stable := listOffsets{partitions: partitions, timestamp: latest, readCommitted: true}.send(ctx, l.source)
-	ends := l.listSource(ctx, partitions, latest)
+	stable := listOffsets{partitions: partitions, timestamp: offsetspec.Latest, readCommitted: true}.send(ctx, l.source)
+	ends := l.listSource(ctx, partitions, offsetspec.Latest)
 	return a.checkQuiet(time.Now(), stable, ends)
 }
 
@@ -292,7 +293,7 @@ func (l *link) compare(ctx context.Context, topics []string, all, final bool) (d
 func (l *link) prepareForced(ctx context.Context, a *attempt,
 	topics []string) ([]metadata.MovedTopic, []string, error) {
 	partitions := partitionsOf(l.Node.Image(), topics)
-	local := l.listLocal(ctx, partitions, latest)
+	local := l.listLocal(ctx, partitions, offsetspec.Latest)
 	if err := firstError(local, "in this cluster"); err != nil {
 		return nil, nil, err
 	}
@@ -312,7 +313,7 @@ func (l *link) prepareForced(ctx context.Context, a *attempt,
 	}
 	limited, cancel := context.WithTimeout(ctx, forcedTimeout)
 	defer cancel()
-	source := l.listSource(limited, partitions, latest)
+	source := l.listSource(limited, partitions, offsetspec.Latest)
 	differences := splitTransactions(producers, local, source)
 	if err := rejectDifferences(a.Promotion, differences); err != nil {
 		return nil, nil, err
@@ -351,7 +352,7 @@ func (l *link) makeWritable(ctx context.Context, img *metadata.Image, topics []s
 	}
 	// The request carries the leader epochs that were assigned when the topics were sealed, so a successful response
 	// proves that the leader has stopped mirroring.
-	ends := l.listLocal(ctx, partitions, latest)
+	ends := l.listLocal(ctx, partitions, offsetspec.Latest)
 	if err := firstError(ends, "in this cluster"); err != nil {
 		return err
 	}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/base/offsetspec"
 )
 
 // statusTimeout is how long a status request waits for the source. It is long enough to open two connections over a
@@ -192,9 +193,10 @@ func (l *link) topicStatuses(ctx context.Context, img *metadata.Image, paused bo
 	limited, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
 	partitions := partitionsOf(img, topicsIn(img, l.Name, metadata.Following, metadata.Promoting))
-	lag := lagView{source: l.listSource(limited, partitions, latest), local: l.listLocal(ctx, partitions, latest)}
+	lag := lagView{source: l.listSource(limited, partitions, offsetspec.Latest),
+		local: l.listLocal(ctx, partitions, offsetspec.Latest)}
 	maps.DeleteFunc(partitions, func(tp partition, _ int32) bool { return lag.source[tp].offset <= lag.local[tp].offset })
-	lag.latest = l.listLocal(ctx, partitions, maxTimestamp)
+	lag.latest = l.listLocal(ctx, partitions, offsetspec.MaxTimestamp)
 	late := l.lateRecords(limited)
 	problems, missed := liveBrokerNotes(img, l.Name, problemNote), missedTombstones(img, l.Name)
 	all := []TopicStatus{}

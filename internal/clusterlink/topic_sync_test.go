@@ -15,6 +15,7 @@ import (
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/metadata/metadatatest"
+	"github.com/kbroker/kbroker/internal/base/offsetspec"
 	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/internal/kafkaclient"
 	"github.com/kbroker/kbroker/internal/registry/catalog"
@@ -272,7 +273,7 @@ func TestFetcher_LooksUpSinceOnlyForNewMirrorsThatAreNotCompacted(t *testing.T) 
 		requests := 0
 		f := newFetcher(requestorFunc(func(r kmsg.Request) (kmsg.Response, error) {
 			requests++
-			offset := map[int64]int64{earliest: 3, latest: 9,
+			offset := map[int64]int64{offsetspec.Earliest: 3, offsetspec.Latest: 9,
 				c.since: 5}[r.(*kmsg.ListOffsetsRequest).Topics[0].Partitions[0].Timestamp]
 			return &kmsg.ListOffsetsResponse{Topics: []kmsg.ListOffsetsResponseTopic{{Topic: "orders",
 				Partitions: []kmsg.ListOffsetsResponseTopicPartition{{Offset: offset}}}}}, nil

@@ -22,6 +22,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/metadata/metadatatest"
 	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/base/offsetspec"
 	"github.com/kbroker/kbroker/internal/base/wake"
 	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/internal/registry/catalog"
@@ -264,9 +265,9 @@ func listLocally(p *replica.Partition, r kmsg.ListOffsetsRequestTopicPartition) 
 	switch {
 	case err != nil || p.CheckEpoch(r.CurrentLeaderEpoch) != nil:
 		row.ErrorCode = kerr.NotLeaderForPartition.Code
-	case r.Timestamp == earliest:
+	case r.Timestamp == offsetspec.Earliest:
 		row.Offset = start
-	case r.Timestamp == latest:
+	case r.Timestamp == offsetspec.Latest:
 		row.Offset = p.HighWatermark()
 	default:
 		row.Timestamp = testkit.Must(p.MaxTimestamp()).TimestampMillis

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/kbroker/kbroker/internal/base/offsetspec"
 	"github.com/kbroker/kbroker/storage/batch"
 )
 
@@ -50,7 +51,7 @@ func (k *kafka) scan(ctx context.Context, id partitionID, s span, each func(*rec
 	for size := int32(firstFetchBytes); s.start < s.end; size = min(2*size, maxFetchBytes) {
 		p, err := k.fetchAcrossTiers(ctx, id, s.start, size, readCommitted)
 		if err == nil && p.ErrorCode == kerr.OffsetOutOfRange.Code { // retention deleted the records in the meantime
-			if start := k.offsetsAt(ctx, []partitionID{id}, earliest)[id]; start > s.start {
+			if start := k.offsetsAt(ctx, []partitionID{id}, offsetspec.Earliest)[id]; start > s.start {
 				s.start = start
 				continue
 			}

@@ -15,6 +15,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/interbroker"
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/internal/base/offsets"
+	"github.com/kbroker/kbroker/internal/base/offsetspec"
 	"github.com/kbroker/kbroker/internal/control/message"
 )
 
@@ -151,12 +152,6 @@ func (k *kafka) byLeader(ids []partitionID) map[int32]map[string][]int32 {
 	return work
 }
 
-// The special ListOffsets timestamps.
-const (
-	latest   = -1
-	earliest = -2
-)
-
 // offsetsAt returns the first offset at or after a timestamp in each partition, or -1 if there is none. Partitions
 // whose leader doesn't respond are omitted. ids must not contain duplicates.
 func (k *kafka) offsetsAt(ctx context.Context, ids []partitionID, millis int64) map[partitionID]int64 {
@@ -165,7 +160,7 @@ func (k *kafka) offsetsAt(ctx context.Context, ids []partitionID, millis int64) 
 	var mu sync.Mutex
 	found := make(map[partitionID]int64, len(ids))
 	version := int16(7)
-	if millis == earliestLocal {
+	if millis == offsetspec.EarliestLocal {
 		version = 8
 	}
 	onEach(k.byLeader(ids), func(node int32, topics map[string][]int32) error {
@@ -209,8 +204,8 @@ func (s span) clamp(offset int64) int64 { return s.asRange().Clamp(offset) }
 func (k *kafka) spans(ctx context.Context, ids []partitionID) map[partitionID]span {
 	var starts map[partitionID]int64
 	var wg sync.WaitGroup
-	wg.Go(func() { starts = k.offsetsAt(ctx, ids, earliest) })
-	ends := k.offsetsAt(ctx, ids, latest)
+	wg.Go(func() { starts = k.offsetsAt(ctx, ids, offsetspec.Earliest) })
+	ends := k.offsetsAt(ctx, ids, offsetspec.Latest)
 	wg.Wait()
 	found := make(map[partitionID]span, len(ids))
 	for id, start := range starts {

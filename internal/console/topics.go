@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/base/offsetspec"
 )
 
 // groupsWait is how long the topic list waits for the first snapshot of groups. If the snapshot takes longer, the
@@ -20,9 +21,6 @@ const groupsWait = 10 * time.Millisecond
 
 // maxNameBytes is Kafka's limit for the name of a topic.
 const maxNameBytes = 249
-
-// earliestLocal is the ListOffsets timestamp for the local log start offset.
-const earliestLocal = -4
 
 // unknown is the placeholder for an offset, size or count that a broker did not report.
 const unknown = -1
@@ -231,7 +229,7 @@ func (c *call) showTopic() (any, error) {
 		rows[n] = f.partition(t, n)
 	}
 	if t.Partitions[0].Remote.Active() {
-		for id, offset := range c.offsetsAt(c.ctx, partitionsOf(t), earliestLocal) {
+		for id, offset := range c.offsetsAt(c.ctx, partitionsOf(t), offsetspec.EarliestLocal) {
 			rows[id.Partition].LocalStart = &offset
 		}
 	}
@@ -335,7 +333,8 @@ func (c *call) emptyTopic() (any, error) {
 	problems := onEach(c.byLeader(ids), func(node int32, topics map[string][]int32) error {
 		topic := kmsg.DeleteRecordsRequestTopic{Topic: t.Name}
 		for _, n := range topics[t.Name] {
-			topic.Partitions = append(topic.Partitions, kmsg.DeleteRecordsRequestTopicPartition{Partition: n, Offset: latest})
+			topic.Partitions = append(topic.Partitions,
+				kmsg.DeleteRecordsRequestTopicPartition{Partition: n, Offset: offsetspec.Latest})
 		}
 		resp, err := sendRequest[*kmsg.DeleteRecordsResponse](c.ctx, c.kafka, node, 2,
 			&kmsg.DeleteRecordsRequest{Topics: []kmsg.DeleteRecordsRequestTopic{topic}, TimeoutMillis: requestTimeoutMillis})

@@ -6,15 +6,9 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/kbroker/kbroker/internal/base/offsetspec"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
-)
-
-// The special timestamps of ListOffsets.
-const (
-	latestTimestamp        = -1
-	earliestLocalTimestamp = -4
-	latestTieredTimestamp  = -5
 )
 
 // describeTiers sets TieredBytes for the partitions of tiered topics. Kafka's protocol doesn't report that size, so it
@@ -54,7 +48,7 @@ func (r *run) describeTiers(ctx context.Context, st *state) error {
 func (r *run) addTieredShares(ctx context.Context, leader int32, partitions []partitionID,
 	shares map[partitionID]float64) error {
 	var offsets [3]map[partitionID]int64
-	for i, timestamp := range []int64{earliestLocalTimestamp, latestTieredTimestamp, latestTimestamp} {
+	for i, timestamp := range []int64{offsetspec.EarliestLocal, offsetspec.LatestTiered, offsetspec.Latest} {
 		var err error
 		if offsets[i], err = r.listOffsets(ctx, leader, partitions, timestamp); err != nil {
 			return err
