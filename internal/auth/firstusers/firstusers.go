@@ -56,7 +56,10 @@ func Parse(text string, newSalt func() []byte) (User, error) {
 	}
 	var password, salted string
 	for part := range strings.SplitSeq(list, ",") {
-		name, value, _ := strings.Cut(part, "=")
+		name, value, found := strings.Cut(part, "=")
+		if !found { // the part isn't shown, because it may be the rest of a password
+			return User{}, errors.New("a user property is not of the form NAME=VALUE; a value can't contain a comma")
+		}
 		if len(value) > 1 && strings.HasPrefix(value, `"`) && strings.HasSuffix(value, `"`) {
 			value = value[1 : len(value)-1]
 		}

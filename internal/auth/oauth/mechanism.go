@@ -7,6 +7,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"regexp"
 	"strings"
 	"sync"
@@ -61,6 +62,7 @@ func (m mechanism) Run(ctx context.Context) error {
 type exchange struct {
 	checker   Checker
 	sentError string // the reason that was sent to the client
+	cause     error  // the checker's error, which is for the broker's log
 }
 
 // errorAck is the message with which a client acknowledges an error response.
@@ -70,7 +72,7 @@ var errResponse = errors.New("malformed OAUTHBEARER initial client response")
 
 func (e *exchange) Next(message []byte, now time.Time) ([]byte, *sasl.Login, error) {
 	if e.sentError != "" && string(message) == errorAck {
-		return nil, nil, sasl.ClientError("%s", e.sentError)
+		return nil, nil, fmt.Errorf("%w: %.300s", sasl.ClientError("%s", e.sentError), e.cause)
 	}
 	e.sentError = ""
 	as, token, ok := parseResponse(string(message))
@@ -79,7 +81,7 @@ func (e *exchange) Next(message []byte, now time.Time) ([]byte, *sasl.Login, err
 	}
 	user, expiresAt, err := e.checker.Check(token, now)
 	if err != nil {
-		e.sentError = errorJSON(err)
+		e.sentError, e.cause = errorJSON(err), err
 		return []byte(e.sentError), nil, nil
 	}
 	if as != "" && as != user {

@@ -99,7 +99,8 @@ func login(c Checker, message []byte) (l *sasl.Login, told string) {
 	e := New(c).Begin()
 	answer, l, err := e.Next(message, now)
 	if err == nil && l == nil {
-		if _, l, err = e.Next([]byte(errorAck), now); err != nil && err.Error() != string(answer) {
+		if _, l, err = e.Next([]byte(errorAck), now); err != nil &&
+			sasl.ClientText(err, Name, false) != string(answer) {
 			return nil, string(answer) + ", then " + err.Error()
 		}
 	}
@@ -107,6 +108,16 @@ func login(c Checker, message []byte) (l *sasl.Login, told string) {
 		return nil, sasl.ClientText(err, Name, false)
 	}
 	return l, ""
+}
+
+func TestSigned_the_error_for_the_log_says_why_a_token_was_rejected(t *testing.T) {
+	p := newProvider(t)
+	e := New(p.checker(t)).Begin()
+	_, _, err := e.Next(response(p.sign(t, "ec", good(map[string]any{"iss": "https://id.example/"}))), now)
+	testkit.Check(t, err)
+	if _, _, err = e.Next([]byte(errorAck), now); err == nil || !strings.Contains(err.Error(), "expected.issuer") {
+		t.Errorf("the error is %v", err)
+	}
 }
 
 func TestSigned_SASL_10(t *testing.T) {
