@@ -35,7 +35,8 @@ func buildKgoSuite(t *testing.T) kgoSuite {
 	t.Helper()
 	const pkg = "github.com/twmb/franz-go/pkg/kgo"
 	bin := t.TempDir() + "/kgo.test"
-	if out, err := exec.CommandContext(t.Context(), "go", "test", "-c", "-o", bin, pkg).CombinedOutput(); err != nil {
+	build := exec.CommandContext(t.Context(), "go", "test", "-c", "-ldflags=-s -w", "-o", bin, pkg)
+	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("building kgo's tests: %v\n%s", err, out)
 	}
 	dir, err := exec.CommandContext(t.Context(), "go", "list", "-f", "{{.Dir}}", pkg).Output()
