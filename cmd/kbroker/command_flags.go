@@ -36,10 +36,11 @@ type sharedFlags struct {
 	usage map[string]string
 }
 
-// with returns a copy of s that also includes the given flags.
+// with returns a copy of s with the given flags added or replaced.
 func (s sharedFlags) with(usage map[string]string) sharedFlags {
-	maps.Insert(usage, maps.All(s.usage))
-	return sharedFlags{s.title, usage}
+	all := maps.Clone(s.usage)
+	maps.Copy(all, usage)
+	return sharedFlags{s.title, all}
 }
 
 // sharedFlagsByCommand lists the commands that read a broker's configuration. They accept all broker flags, so that a

@@ -77,7 +77,7 @@ func (r *run) decommission(ctx context.Context, leaving []int32) error {
 		return err
 	}
 	for _, id := range leaving {
-		r.printf("Broker %d is decommissioned. Shut it down and delete its data.\n", id)
+		r.printf("Broker %d is decommissioned. Stop its service and delete its data.\n", id)
 	}
 	return nil
 }

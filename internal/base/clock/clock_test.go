@@ -135,7 +135,7 @@ func TestAdvance_is_canceled(t *testing.T) {
 		defer cancel()
 		began := c.Elapsed()
 		if _, err := c.Advance(ctx, time.Hour); !errors.Is(err, context.DeadlineExceeded) ||
-			!strings.Contains(err.Error(), "by 1m0s of the requested 1h0m0s") {
+			!strings.Contains(err.Error(), "by only 1m0s of the requested 1h0m0s") {
 			t.Errorf("error: %v", err)
 		}
 		if c.Elapsed()-began != time.Minute {
