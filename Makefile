@@ -15,6 +15,7 @@ MUTATESEED ?= 1
 MUTATE ?= storage cluster/replica cluster/quorum groupcoord internal/txncoord internal/clusterlink internal/backup \
 	internal/registry/catalog internal/console
 UNIT = $(shell $(GO) list ./... | grep -v /compat-tests/)
+SIMULATIONS = $(shell $(GO) list ./internal/sim/...)
 # The suites with real clients that make test runs; make test-more runs the others.
 QUICK_COMPAT := ./compat-tests/franzgo ./compat-tests/kcat
 COMPAT = $(filter-out $(COMPAT_SKIP),$(shell $(GO) list ./compat-tests/... | sed 's|.*/compat-tests/|./compat-tests/|'))
@@ -50,15 +51,16 @@ test test-all test-more: export GOFLAGS := $(shell $(GO) env GOFLAGS) $(BUILDFLA
 test: ## unit tests, franz-go and kcat (which it installs); needs only Go, and is quiet unless something fails
 	@$(MAKE) --no-print-directory --silent build
 	@compat-tests/kcat/install.sh
-	@set -o pipefail; KBROKER_BIN=$(CURDIR)/$(BIN) $(GO) test -p 3 -timeout 10m $(QUICK_COMPAT) $(UNIT) | \
+	@set -o pipefail; KBROKER_BIN=$(CURDIR)/$(BIN) $(GO) test -p 3 -timeout 10m $(QUICK_COMPAT) $(filter-out $(SIMULATIONS),$(UNIT)) | \
 	awk '/^ok  /{n++; next} /^\?/{next} {print; fflush()} /^FAIL\t/{f++} END{print "packages: " n+0 " passed, " f+0 " failed"}'
 
 test-all: ## everything that CI runs: make test, then make test-more
 	$(MAKE) test
 	$(MAKE) test-more
 
-test-more: build ## the slower checks: linters, other systems, the public API, Kafka's responses beside ours, Java, Python and Node.js clients
-	nice $(MAKE) lint cross api & checks=$$!; $(MAKE) kdiff; tests=$$?; wait $$checks && exit $$tests # kdiff mostly waits
+test-more: build ## the slower checks: simulations, linters, other systems, the public API, Kafka's responses beside ours, Java, Python and Node.js clients
+	nice $(MAKE) lint cross api & checks=$$!; nice $(GO) test -p 1 -timeout 20m $(SIMULATIONS) & sims=$$!; \
+	$(MAKE) kdiff; failed=$$?; wait $$checks || failed=1; wait $$sims && exit $$failed # kdiff mostly waits
 	$(MAKE) compat COMPAT_SKIP='$(QUICK_COMPAT)'
 
 unit: ## vet and the tests of every package, without external clients

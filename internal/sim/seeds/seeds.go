@@ -9,6 +9,7 @@ import (
 	"os"
 	"reflect"
 	"runtime"
+	"runtime/debug"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -32,7 +33,11 @@ const (
 	raceSeeds = 8
 	// maxSearched is the number of seeds within which an injected bug must be detected.
 	maxSearched = 1000
+	// gcPercent makes garbage collections rarer, because a run allocates much and keeps little.
+	gcPercent = 400
 )
+
+func init() { debug.SetGCPercent(gcPercent) }
 
 // Count returns the number of seeds to run: the flag's value, or else the given default.
 func Count(usual int) int {
