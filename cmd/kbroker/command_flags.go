@@ -24,8 +24,8 @@ func brokerFlags() *pflag.FlagSet {
 }
 
 // restoredNodeUsage describes restore's --node-id, which doesn't have the broker's default.
-const restoredNodeUsage = "Node ID of the broker that will use the data directory. Required for the backup of a " +
-	"cluster, unless --standalone is set. By default, the ID is taken from the backup."
+const restoredNodeUsage = "Node ID of the broker that will use the data directory. Required when restoring a " +
+	"cluster backup, unless --standalone is set. By default, the ID is taken from the backup."
 
 // sharedFlags describes the broker flags that are relevant to a subcommand.
 type sharedFlags struct {

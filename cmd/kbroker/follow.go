@@ -149,9 +149,9 @@ func (p program) followPromoteCommand() *cobra.Command {
 	f.StringSliceVar(&a.Topics, "topic", nil, "Promote only the topic `NAME`. Repeatable.")
 	f.StringVar(&a.Wait, "wait", clusterlink.DefaultWait.String(), "Give up after `DURATION`.")
 	f.StringVar(&a.Quiet, "quiet", "", "Quiet period: promote only after the topics have received no writes on the "+
-		"source cluster for `DURATION`. The default is "+clusterlink.DefaultQuiet.String()+". A link with --forward pauses "+
-		"forwarding for the last 1s of the quiet period; writes that it forwards before then don't count. If you pass "+
-		"--quiet explicitly, forwarding is paused for the whole period.")
+		"source cluster for `DURATION`. The default is "+clusterlink.DefaultQuiet.String()+". On a link with --forward, "+
+		"only writes made directly to the source restart the default quiet period, and forwarding is paused only for "+
+		"its last second. If you pass --quiet explicitly, forwarding is paused for the whole period.")
 	f.BoolVar(&a.Force, "force", false, "Promote without waiting to catch up, for example if the source is down, "+
 		"and list the data that is missing.")
 	f.BoolVar(&a.AcceptLoss, "accept-loss", false, "Promote even if this cluster differs from the source, and list "+

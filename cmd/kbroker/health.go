@@ -37,7 +37,8 @@ func brokerURL(cfg *config.Config, args []string) (string, error) {
 		}
 	}
 	if address == "" {
-		return "", errors.New("HTTP is disabled. Pass --http HOST:PORT of a broker that has it enabled")
+		return "", errors.New("HTTP is disabled in this configuration. Use --http HOST:PORT to query a broker that has " +
+			"an HTTP listener")
 	}
 	return scheme + reachable(address), nil
 }

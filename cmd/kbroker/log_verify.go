@@ -30,8 +30,8 @@ func (p program) logVerifyCommand() *cobra.Command {
 			"directory or a partition directory for corruption and inconsistencies. The command modifies nothing. It " +
 			"simulates log recovery in memory, and reports what the broker would truncate at its next startup.\n\nEach " +
 			"finding has one of these labels:\n" +
-			"  damage  records are lost or unreadable, or would be after a restart\n" +
-			"  mend    the broker repairs this by itself, at startup or on the next read\n" +
+			"  damage  corruption: records are lost or unreadable, now or after a restart\n" +
+			"  mend    repairable: the broker fixes it at startup or on the next read\n" +
 			"  note    no action is needed\n\n" +
 			"The exit code is 1 if there are findings other than notes, and 0 otherwise.",
 		Example: "  kbroker log verify kbroker-data\n  kbroker log verify --quick --json kbroker-data/orders-0",

@@ -122,8 +122,8 @@ func (m statusBuilder) status() httpapi.ClusterStatus {
 	}
 	s.Problems = append(s.Problems, m.problems(&s)...)
 	for _, id := range m.nonMembers() {
-		// In a single-node cluster, this is a problem: the two nodes were most likely meant to form one cluster, but each
-		// formed its own.
+		// If this cluster has only one node, a non-member is reported as a problem instead of a warning. It and this node
+		// were most likely meant to form one cluster, but each formed its own.
 		finding := fmt.Sprintf("node %d is running with this cluster's ID, but is not a member", id)
 		if len(s.Nodes) == 1 {
 			s.Problems = append(s.Problems, finding+" and has separate data")

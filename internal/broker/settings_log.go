@@ -12,6 +12,6 @@ func (b *Broker) logSettings() {
 		b.log.Info("ignoring settings that have no effect in kbroker", "settings", strings.Join(b.cfg.Ignored, ", "))
 	}
 	if b.cfg.Cluster != nil && b.cfg.Cluster.KeyNote != "" {
-		b.log.Warn("the cluster key may not be what you intended", "reason", b.cfg.Cluster.KeyNote)
+		b.log.Warn("the cluster key is not secret", "reason", b.cfg.Cluster.KeyNote)
 	}
 }

@@ -168,7 +168,7 @@ func (s *Service) Recover(ctx context.Context, name string) error {
 	defer func() { _ = r.swapNote(context.WithoutCancel(ctx), recoveryLockNote, r.lock, "") }()
 	topics, err := r.findLateRecords(ctx, 0)
 	if err != nil {
-		return fmt.Errorf("the source could not be checked for late records: %s", describe(err))
+		return fmt.Errorf("cannot check the source cluster for records written after the promotion: %s", describe(err))
 	}
 	for _, name := range sortedKeys(topics) {
 		if err := r.recoverTopic(ctx, name, topics[name]); err != nil {

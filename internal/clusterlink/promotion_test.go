@@ -326,7 +326,7 @@ func TestRecover_appends_late_records_once(t *testing.T) {
 		w.wantStatus(true, "recovered 4 late records")
 		w.want(w.brokers[0].service.Load().Measures()[0].Late, "false")
 		w.source.change(func() { w.source.brokers = nil })
-		w.wantError(recoverLate(), "could not be checked")
+		w.wantError(recoverLate(), "cannot check the source cluster")
 	})
 }
 

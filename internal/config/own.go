@@ -158,9 +158,9 @@ var adoptSettings = []ownSetting{
 var testingSettings = []ownSetting{
 	{name: ownControl, argument: "on|off",
 		doc: "Enable the HTTP control API, which tests use to reset the broker, inject faults and advance its clock. The " +
-			"default is on in the dev profile and off in production. HTTP clients have to log in only if --user or " +
-			"--user-file is set. If you configure authentication or ACLs through Kafka properties alone, the default is " +
-			"therefore off, so that the control API can't be used to bypass them."},
+			"default is on in the dev profile and off in production. It is also off by default if authentication or ACLs " +
+			"are configured without --user or --user-file, because HTTP clients would not have to authenticate and could " +
+			"bypass them."},
 	{name: ownRestore, argument: "FILE",
 		doc: "If the broker has no data, load this snapshot file at startup. A snapshot is a copy of a test broker's whole " +
 			"state. Create one with PUT /v1/snapshots/NAME in the control API, and download it with a GET of the same path. " +

@@ -19,8 +19,8 @@ var registrySettings = []ownSetting{
 	{name: ownRegistry, argument: "HOST:PORT|on|off",
 		doc: "Enable the schema registry. With on, it is served under /registry on the --http port. With an address such " +
 			"as localhost:8081, it is also served on that port. The default is on in the dev profile and off in production. " +
-			"HTTP clients have to log in only if --user or --user-file is set. If you configure authentication or ACLs " +
-			"through Kafka properties alone, the default is therefore off, so that the registry can't be used to bypass them."},
+			"It is also off by default if authentication or ACLs are configured without --user or --user-file, because " +
+			"HTTP clients would not have to authenticate and could bypass them."},
 	{name: ownRegistryListen, argument: "HOST:PORT|off", repeatable: true, separator: ",",
 		doc: "Additional address for the schema registry to listen on. This flag is ignored if the registry is off, or if " +
 			"--registry specifies an address. An address that is already in use is skipped with a warning. kbroker's " +

@@ -148,9 +148,9 @@ func (v KafkaVersion) Shown(scope Scope, set map[string]string) []*Key {
 	return keys
 }
 
-// timestampLimit returns the effective value of a topic's setting, given its resolved value. It changes only
-// message.timestamp.before.max.ms and message.timestamp.after.max.ms: before Kafka 4.0, they fall back to
-// message.timestamp.difference.max.ms.
+// timestampLimit applies a fallback to the resolved value of a topic config: before Kafka 4.0, an unlimited
+// message.timestamp.before.max.ms or message.timestamp.after.max.ms falls back to message.timestamp.difference.max.ms.
+// Other values are returned unchanged.
 func (l Layers) timestampLimit(name, resolved string) string {
 	if resolved != noLimitMillis || l.Static.KafkaVersion() >= Kafka40 ||
 		name != "message.timestamp.after.max.ms" && name != "message.timestamp.before.max.ms" {

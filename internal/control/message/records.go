@@ -59,8 +59,8 @@ func summarize(records []byte) summary {
 }
 
 // Condense returns a copy of m in which record batches that are larger than keep bytes are replaced by a summary. If
-// there are none, it returns m itself. If only the size of a response's records is known, the summary has only that
-// size. The copy shares memory with m, which is not modified.
+// there are none, it returns m itself. If a response holds only a placeholder for its records (see wire.RecordBytes),
+// the summary contains only their byte count. The copy shares memory with m, which is not modified.
 func Condense(m Message, keep int) Message {
 	switch m := m.(type) {
 	case *kmsg.ProduceRequest:

@@ -62,7 +62,7 @@ type Change struct {
 type Outcome struct {
 	// Version is the new or existing version.
 	Version *Version `json:"version,omitempty"`
-	// Deleted are the numbers of deleted versions.
+	// Deleted lists the version numbers that were deleted.
 	Deleted []int32 `json:"deleted,omitempty"`
 	// Taken holds the fields of a SetSettings request that were applied.
 	Taken map[string]json.RawMessage `json:"taken,omitempty"`

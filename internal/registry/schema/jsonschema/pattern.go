@@ -98,8 +98,8 @@ func compileBacktracking(text string) (engine *regexp2.Regexp, err error) {
 	return engine, err
 }
 
-var errPatternTooLarge = fmt.Errorf("the pattern is longer than %d bytes (%d bytes if it ignores the case of "+
-	"non-ASCII letters)", maxPatternBytes, maxFoldingPatternBytes)
+var errPatternTooLarge = fmt.Errorf("the pattern is too long: the limit is %d bytes, or %d bytes for a "+
+	"case-insensitive pattern with non-ASCII letters", maxPatternBytes, maxFoldingPatternBytes)
 
 // hasEscape reports whether a pattern has a backslash before one of the letters.
 func hasEscape(text, letters string) bool {

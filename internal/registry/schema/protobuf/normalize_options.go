@@ -120,7 +120,8 @@ func (w writtenValues) normalizedOptions(all []option, undefined []*descriptorpb
 	return all
 }
 
-// normalized returns v with sorted keys, without lists of one item, and with each number in its shortest form.
+// normalized returns v with its keys sorted, each single-item list replaced by its item, and each number in its
+// shortest form.
 func (v value) normalized() value {
 	if v.kind == listValue && len(v.items) == 1 {
 		return v.items[0].value.normalized()
