@@ -99,8 +99,9 @@ func (b *brokerLifecycle) run(ctx context.Context) error {
 		}
 		// got is also true if the old lease expired just before this renewal and this loop didn't notice. Requests may have
 		// been rejected in that gap, so the renewal is reported as a new lease.
-		if lost, got := had != 0 && leaseEnd == 0, leaseEnd > had && had <= b.now(); (lost || got) &&
-			b.deps.leaseChanged != nil {
+		got := leaseEnd > had && had <= b.now()
+		lost := had != 0 && leaseEnd == 0
+		if (lost || got) && b.deps.leaseChanged != nil {
 			b.deps.leaseChanged(got)
 		}
 		if err != nil {

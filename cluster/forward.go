@@ -147,7 +147,7 @@ func (n *Node) decide(p *quorum.Proposal) error {
 		_, _, err := p.Outcome()
 		return err
 	case <-ctx.Done():
-		return ctx.Err() // the operation may still complete, but nobody reads its result
+		return ctx.Err() // the operation may still complete, but its result is discarded
 	}
 }
 

@@ -39,10 +39,10 @@ licenses() {
   printf '== Go\n\n'
   cat "$(go env GOROOT)/LICENSE"
   go list -deps -f '{{with .Module}}{{if not .Main}}{{.Path}} {{.Version}} {{.Dir}}{{end}}{{end}}' ./cmd/kbroker | LC_ALL=C sort -u |
-    while read -r module version folder; do
+    while read -r module version directory; do
       printf '\n== %s %s\n\n' "$module" "$version"
-      cat "$folder"/LICENSE*
-      if [ -e "$folder/NOTICE" ]; then cat "$folder/NOTICE"; fi
+      cat "$directory"/LICENSE*
+      if [ -e "$directory/NOTICE" ]; then cat "$directory/NOTICE"; fi
     done
 }
 

@@ -6,8 +6,8 @@ cd "$(dirname "$0")/.."
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 git clone --quiet . "$work/one/kbroker"
-git clone --quiet . "$work/another/folder/kbroker"
+git clone --quiet . "$work/another/directory/kbroker"
 "$work/one/kbroker/packaging/dist.sh"
-GOCACHE=$work/cache "$work/another/folder/kbroker/packaging/dist.sh"
-diff "$work/one/kbroker/dist/SHA256SUMS" "$work/another/folder/kbroker/dist/SHA256SUMS"
+GOCACHE=$work/cache "$work/another/directory/kbroker/packaging/dist.sh"
+diff "$work/one/kbroker/dist/SHA256SUMS" "$work/another/directory/kbroker/dist/SHA256SUMS"
 echo "both builds are identical"

@@ -33,7 +33,7 @@ jobs:
           awk -v v="$version" '/^## /{found = $2 == v; next} found' CHANGELOG.md >notes.md
           [[ $version == *-* ]] && kind=--prerelease || kind=--latest
           gh release create "$GITHUB_REF_NAME" dist/* --verify-tag "$kind" --title "kbroker $version" --notes-file notes.md
-          git push origin "HEAD:refs/tags/sdk/go/$GITHUB_REF_NAME" # the version of the Go module in that folder
+          git push origin "HEAD:refs/tags/sdk/go/$GITHUB_REF_NAME" # the version of the Go module in that directory
 
   # A job for each registry, so that one that has failed can be run again. PyPI and npm have to name this workflow as a
   # trusted publisher.

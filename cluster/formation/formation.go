@@ -180,7 +180,7 @@ func (f *Formation) loadCoreConfig() (coreConfig, error) {
 		c.state = state{Version: stateVersion, Directory: c.state.Directory, Seen: c.state.Seen}
 		c.expect, c.lostLog = 0, true
 	case c.state.Formed != nil:
-		// The node belongs to a cluster but has no metadata log yet. It goes on to create one, provided that the configured
+		// The node belongs to a cluster but has no metadata log yet. It then creates one, provided that the configured
 		// node ID and cluster ID match the stored ones.
 		if c.nodeID >= 0 && c.nodeID != c.state.Formed.NodeID {
 			return c,

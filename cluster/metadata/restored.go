@@ -10,8 +10,8 @@ func (r ConfigRecord) ForRestore(keepTopic func(name string) bool) []Record {
 		return nil
 	case (kind == ResourceTopic || kind == resourceMirrorTopic) && !keepTopic(r.Resource.Name):
 		return nil
-	case kind == resourceAuthority && r.Key == "certificate":
-		return []Record{r, ConfigRecord{r.Resource, authorityRestoredKey, new("true")}}
+	case kind == resourceCA && r.Key == "certificate":
+		return []Record{r, ConfigRecord{r.Resource, caRestoredKey, new("true")}}
 	}
 	return []Record{r}
 }

@@ -36,8 +36,8 @@ type Host struct {
 	OnOpenFailure func(p *Partition, err error)
 	// LagMillis is replica.lag.time.max.ms.
 	LagMillis int64
-	// UnreachableMillis is how long a broker may go without fetching or answering a probe before it counts as unreachable.
-	// 0 disables the check.
+	// UnreachableMillis is how long a broker may go without fetching or responding to a probe before it counts as
+	// unreachable. 0 disables the check.
 	UnreachableMillis int64
 	// Contacts tracks which brokers are reachable. If it is nil, all brokers count as reachable.
 	Contacts Contacts

@@ -97,16 +97,16 @@ func New(cfg Config) *Manager {
 // SetCopyRate sets remote.log.manager.copy.max.bytes.per.second.
 func (m *Manager) SetCopyRate(bytesPerSecond int64) { m.quota.SetRate(bytesPerSecond) }
 
-// Run runs the background tasks until ctx is done, and waits for them to exit. It calls the begun callback once the
+// Run runs the background tasks until ctx is done, and waits for them to exit. It calls the started callback once the
 // periodic tasks are registered with the clock.
-func (m *Manager) Run(ctx context.Context, begun func()) {
+func (m *Manager) Run(ctx context.Context, started func()) {
 	defer m.close()
 	defer context.AfterFunc(ctx, m.stop)()
 	rounds := m.cfg.Clock.Rounds(m.interval, m.interval, m.due)
 	defer rounds.Stop()
 	deletions := m.cfg.Clock.Rounds(m.interval, m.interval, m.sweeper.due)
 	defer deletions.Stop()
-	begun()
+	started()
 	m.running.Go(func() { m.verifyLoop(ctx) })
 	m.running.Go(func() { m.takeoverLoop(ctx) })
 	m.running.Go(func() { m.claimLoop(ctx) })

@@ -30,8 +30,8 @@ func (s *snapshot) retainedStart(now int64) (start int64, segments int) {
 	for _, l := range s.local {
 		size += l.Bytes
 	}
-	expires := func(end, bytes, newestMillis int64) bool {
-		tooOld := s.config.RetentionMillis >= 0 && now-newestMillis >= s.config.RetentionMillis
+	expires := func(end, bytes, maxTimestamp int64) bool {
+		tooOld := s.config.RetentionMillis >= 0 && now-maxTimestamp >= s.config.RetentionMillis
 		tooLarge := s.config.RetentionBytes >= 0 && size-bytes >= s.config.RetentionBytes
 		if !tooOld && !tooLarge {
 			return false

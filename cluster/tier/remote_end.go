@@ -33,7 +33,7 @@ func (m *Manager) LoadRemoteEnd(ctx context.Context, p *replica.Partition, atLea
 	}
 	remote := p.RemoteLog()
 	if remote.Empty() || remote.End < atLeast {
-		return nil, nil //nolint:nilnil // the caller goes on without the remote log
+		return nil, nil //nolint:nilnil // the caller continues without the remote log
 	}
 	select {
 	case m.stateLoads <- struct{}{}:

@@ -62,8 +62,8 @@ func (d *Deps) reserve(ctx context.Context, specs []listenerSpec) (reserved []re
 // has its own Cluster value.
 type Cluster struct {
 	ID string
-	// Founders lists all brokers of the cluster, with their addresses in the network that Listener and Dial use.
-	Founders []formation.InitialVoter
+	// InitialVoters lists all brokers of the cluster, with their addresses in the network that Listener and Dial use.
+	InitialVoters []formation.InitialVoter
 	// Listener accepts connections from the other brokers. A reset closes it, so reset.Cluster.Reconnect must provide a
 	// new listener before the broker's new state starts.
 	Listener net.Listener

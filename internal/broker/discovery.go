@@ -38,8 +38,8 @@ type discovery interface {
 type staticDiscovery struct{ *Cluster }
 
 func (d staticDiscovery) locate(_ context.Context, c *formation.Config) error {
-	c.ClusterID, c.InitialVoters = d.ID, d.Founders
-	for _, f := range d.Founders {
+	c.ClusterID, c.InitialVoters = d.ID, d.InitialVoters
+	for _, f := range d.InitialVoters {
 		if f.NodeID == c.NodeID {
 			c.Internal = f.Internal
 		}

@@ -86,7 +86,7 @@ func (m diskMetrics) Disk() httpapi.DiskStats {
 	s := live.node.DiskStats()
 	return httpapi.DiskStats{
 		UsedBytes: s.UsedBytes, BudgetBytes: s.BudgetBytes, EarlyDroppedBytes: s.EarlyDroppedBytes,
-		RefusedWrites: s.RefusedWrites, OfflineDirs: s.OfflineDirs,
+		RejectedWrites: s.RefusedWrites, OfflineDirs: s.OfflineDirs,
 		Full: s.Full || m.b.memoryExhausted(), InMemory: m.b.cfg.InMemory(),
 	}
 }

@@ -106,7 +106,7 @@ func (r resettable) Shared() reset.Shared {
 	shared := reset.Shared{History: b.options.History, Clock: b.options.Clock, Control: b.control,
 		TieredStore: b.options.TieredStore}
 	if c := b.options.Cluster; c != nil {
-		for _, f := range c.Founders {
+		for _, f := range c.InitialVoters {
 			shared.NodeIDs = append(shared.NodeIDs, f.NodeID)
 		}
 	}

@@ -69,7 +69,8 @@ func (a *attempt) checkCaughtUp(local map[partition]listed) error {
 		return err
 	}
 	for _, tp := range sortedPartitions(a.ends) {
-		if own, end := local[tp], a.ends[tp].offset; own.offset != end {
+		own, end := local[tp], a.ends[tp].offset
+		if own.offset != end {
 			return fmt.Errorf("%v ends at offset %d in this cluster, but at offset %d in the source cluster", tp, own.offset,
 				end)
 		}

@@ -303,7 +303,8 @@ func (s *Service) Measures() (all []Measure) {
 		}
 		if l := s.runningLinks()[spec.Name]; l != nil {
 			for _, mirror := range l.mirrors.shared.Load().mirrors {
-				if m, r := byName[mirror.tp.Topic], mirror.currentReport(); m != nil {
+				if m := byName[mirror.tp.Topic]; m != nil {
+					r := mirror.currentReport()
 					m.Leads, m.RecordsBehind, m.Cuts = true, m.RecordsBehind+r.lag, m.Cuts+r.truncations
 					m.SecondsBehind = max(m.SecondsBehind, time.Since(r.caughtUpAt).Seconds())
 				}

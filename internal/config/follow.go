@@ -50,8 +50,8 @@ type Follow struct {
 	Control bool
 }
 
-// follow reads --follow and the --follow-* flags.
-func (b *builder) follow(c *Config) (f Follow, err error) {
+// clusterLink reads --follow and the --follow-* flags.
+func (b *builder) clusterLink(c *Config) (f Follow, err error) {
 	f = Follow{From: b.own[ownFollow].values, Topics: b.own[ownFollowTopic].values,
 		Exclude: b.own[ownFollowExclude].values,
 		Since:   b.own[ownFollowSince].joined(), File: b.own[ownFollowConfig].joined(),

@@ -41,7 +41,7 @@ func (b *builder) httpPaths(c *Config) (err error) {
 	if c.Backups, err = b.onOrOff(ownBackups, c.Control || len(c.Users()) > 0); err != nil {
 		return err
 	}
-	if c.Follow, err = b.follow(c); err != nil {
+	if c.Follow, err = b.clusterLink(c); err != nil {
 		return err
 	}
 	c.UI, err = b.console(c)

@@ -236,7 +236,8 @@ func (s *Static) checkLocalRetention() error {
 	l := Layers{Static: s}
 	for _, unit := range []string{"bytes", "ms"} {
 		name := "log.local.retention." + unit
-		if total, local := l.Long(Topic, "retention."+unit), s.Long(name); total >= 0 && (local == -1 || local > total) {
+		total, local := l.Long(Topic, "retention."+unit), s.Long(name)
+		if total >= 0 && (local == -1 || local > total) {
 			return s.invalid(name, "invalid value %d: must be -2, or from 0 to log.retention.%s (%d)", local, unit, total)
 		}
 	}

@@ -147,7 +147,7 @@ func (k *kafka) describe(ctx context.Context, node int32, groups []*group) error
 		}
 	}
 	for _, query := range []struct {
-		ask   func([]string) error
+		run   func([]string) error
 		names []string
 	}{
 		{d.classicMembers, occupied[classicGroup]}, {d.consumerMembers, occupied[consumerGroup]},
@@ -155,7 +155,7 @@ func (k *kafka) describe(ctx context.Context, node int32, groups []*group) error
 		{d.offsets, committing}, {d.shareOffsets, sharing},
 	} {
 		for names := range slices.Chunk(query.names, groupsPerRequest) {
-			if err := query.ask(names); err != nil {
+			if err := query.run(names); err != nil {
 				return err
 			}
 		}

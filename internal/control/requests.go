@@ -108,7 +108,7 @@ func (c *Control) streamRequests(ctx context.Context, q RequestQuery, send rest.
 	if err := q.check(); err != nil {
 		return err
 	}
-	return c.cfg.Journal.Follow(ctx, q.Filter, c.journalView(q.Records), func() error { return send("", nil) },
+	return c.cfg.Journal.Tail(ctx, q.Filter, c.journalView(q.Records), func() error { return send("", nil) },
 		func(r *journal.Request, gone uint64) error {
 			if r == nil {
 				return send("gone", missed{gone})

@@ -77,7 +77,7 @@ func (s DiskStats) collect(m metricWriter) {
 		"Bytes that were deleted before their retention time had elapsed, to stay within the disk "+
 			"budget.", float64(s.EarlyDroppedBytes))
 	m.counter("kbroker_disk_refused_writes_total", "Writes that were rejected because the disk or its budget was full.",
-		float64(s.RefusedWrites))
+		float64(s.RejectedWrites))
 	m.gauge("kbroker_disk_offline_directories",
 		"Data directories that have failed; their partitions are offline until the next restart.", float64(s.OfflineDirs))
 	m.gauge("kbroker_disk_full", "1 while produce requests are rejected because the disk or its budget is full.",

@@ -123,8 +123,8 @@ type DiskStats struct {
 	// no budget.
 	UsedBytes, BudgetBytes int64
 	// EarlyDroppedBytes counts bytes that were deleted early, before their retention time had elapsed, to free space.
-	// RefusedWrites counts writes that were rejected for lack of space. Both counters start at 0 when the process starts.
-	EarlyDroppedBytes, RefusedWrites int64
+	// RejectedWrites counts writes that were rejected for lack of space. Both counters start at 0 when the process starts.
+	EarlyDroppedBytes, RejectedWrites int64
 	// OfflineDirs is the number of data directories that have failed.
 	OfflineDirs int
 	// Full is true if produce requests are rejected for lack of space.

@@ -194,7 +194,7 @@ func (cluster) Cleaner() CleanerStats {
 }
 
 func (cluster) Disk() DiskStats {
-	return DiskStats{UsedBytes: 4000, BudgetBytes: 9000, EarlyDroppedBytes: 70, RefusedWrites: 5, OfflineDirs: 1,
+	return DiskStats{UsedBytes: 4000, BudgetBytes: 9000, EarlyDroppedBytes: 70, RejectedWrites: 5, OfflineDirs: 1,
 		Full: true}
 }
 

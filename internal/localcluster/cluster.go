@@ -303,7 +303,7 @@ func (m *member) listen() error {
 	if err != nil {
 		return err
 	}
-	m.links = broker.Cluster{ID: m.cluster.id, Founders: m.cluster.initialVoters, Dial: m.dialBroker,
+	m.links = broker.Cluster{ID: m.cluster.id, InitialVoters: m.cluster.initialVoters, Dial: m.dialBroker,
 		Listener: gatedListener{l, &m.forBrokers}}
 	return nil
 }

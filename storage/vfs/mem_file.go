@@ -83,7 +83,8 @@ func (f *memFile) WriteAt(p []byte, off int64) (int, error) {
 	if err := f.fs.before(Op{Kind: OpWrite, Name: f.name, Off: off, Len: int64(len(p))}); err != nil {
 		done := 0
 		if short := (*PartialWrite)(nil); errors.As(err, &short) {
-			if done = min(max(short.N, 0), len(p)); f.put(p[:done], off) != nil {
+			done = min(max(short.N, 0), len(p))
+			if f.put(p[:done], off) != nil {
 				done = 0
 			}
 		}

@@ -4,7 +4,7 @@ package object
 
 import "syscall"
 
-// mapMemory returns zeroed memory outside the Go heap, or nil if the system refuses.
+// mapMemory returns zeroed memory outside the Go heap, or nil if the allocation fails.
 func mapMemory(size int) []byte {
 	memory, err := syscall.Mmap(-1, 0, size, syscall.PROT_READ|syscall.PROT_WRITE, syscall.MAP_ANON|syscall.MAP_PRIVATE)
 	if err != nil {

@@ -38,7 +38,7 @@ type record struct {
 	ValueDecoded *decoded `json:"valueDecoded,omitempty"`
 }
 
-// decoded is a key or value decoded with its schema: its JSON, or the reason why decoding failed.
+// decoded is a key or value decoded with its schema: its JSON, the reason why decoding failed, or both.
 type decoded struct {
 	SchemaID int             `json:"schemaId,omitempty"`
 	Type     schema.Type     `json:"schemaType,omitempty"`

@@ -242,7 +242,7 @@ function edit(link) {
   const [topics, exclude, properties] = [area(settings.topics), area(settings.exclude), area()];
   const rate = input(settings.bytesPerSecond ?? "", { placeholder: "50MiB" });
   const interval = input(settings.interval);
-  const [groups, rights] = [checkbox(!settings.noGroups), checkbox(!settings.noRights)];
+  const [groups, acls] = [checkbox(!settings.noGroups), checkbox(!settings.noRights)];
   const forward = checkbox(link.forward);
   const read = () => ({
     from: [from.value.trim()],
@@ -252,7 +252,7 @@ function edit(link) {
     rate: rate.value.trim(),
     interval: interval.value.trim(),
     noGroups: !groups.checked,
-    noRights: !rights.checked,
+    noRights: !acls.checked,
     forward: forward.checked,
   });
   const before = new Map(Object.entries(read()).map(([name, value]) => [name, JSON.stringify(value)]));
@@ -266,7 +266,7 @@ function edit(link) {
       field("Rate", rate, "Maximum bytes per second. Leave empty for no limit."),
       field("Sync interval", interval),
       h("label", "check", groups, "Copy group offsets"),
-      h("label", "check", rights, "Copy ACLs and quotas"),
+      h("label", "check", acls, "Copy ACLs and quotas"),
       h("label", "check", forward, "Forward writes to the source"),
     ],
     confirm: "Save",

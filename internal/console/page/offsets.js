@@ -87,8 +87,8 @@ function planDialog(g, title, confirm, fields, query) {
     plan = undefined;
     try {
       /** @type {Plan} */
-      const made = await get("group/plan", { group: g.name, ...query() }, signal);
-      patch(view, planView((plan = made)));
+      const planned = await get("group/plan", { group: g.name, ...query() }, signal);
+      patch(view, planView((plan = planned)));
     } catch (problem) {
       if (!signal.aborted) patch(view, notice(reason(problem), "warn"));
     }

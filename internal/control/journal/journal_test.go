@@ -177,7 +177,7 @@ func TestFollow_reports_skipped_requests_to_a_slow_reader(t *testing.T) {
 		next := make(chan struct{})
 		ended := make(chan error, 1)
 		go func() {
-			ended <- j.Follow(ctx, Filter{}, View{}, func() error { return nil }, func(r *Request, passed uint64) error {
+			ended <- j.Tail(ctx, Filter{}, View{}, func() error { return nil }, func(r *Request, passed uint64) error {
 				gone += passed
 				if r != nil {
 					read++

@@ -112,11 +112,11 @@ func (c *Counter) Await(ctx context.Context, n int) bool {
 	return true
 }
 
-// Follow calls the function "each" for every matching request that completes from now on, until ctx is done or that
+// Tail calls the function "each" for every matching request that completes from now on, until ctx is done or that
 // function returns an error. It calls the function "begin" first, once the subscription is in place and no later
 // request can be missed. If requests arrive faster than the callback handles them, old requests are evicted. In that
 // case, "each" is called with a nil request and the number of evicted requests, of any API.
-func (j *Journal) Follow(ctx context.Context, f Filter, v View, begin func() error,
+func (j *Journal) Tail(ctx context.Context, f Filter, v View, begin func() error,
 	each func(r *Request, evicted uint64) error) error {
 	checked, err := f.check(j.names(v))
 	if err != nil {

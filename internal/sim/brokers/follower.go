@@ -51,7 +51,8 @@ func (l *life) follow(r *hostedReplica) {
 }
 
 func (k *link) connect() {
-	if w, id := k.l.w, k.l.n.id; w.reachable(id, k.leader) && w.reachable(k.leader, id) {
+	w, id := k.l.w, k.l.n.id
+	if w.reachable(id, k.leader) && w.reachable(k.leader, id) {
 		k.conn = k.l.dial(k.leader, 0)
 	}
 	if k.conn == nil {

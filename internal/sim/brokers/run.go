@@ -86,7 +86,8 @@ func (w *world) choose() {
 	w.topics = []clients.Topic{{Name: topicName, Partitions: 3}, {Name: txncoord.StateTopic, Partitions: 2}}
 	if w.reads() {
 		w.topics = append(w.topics, clients.Topic{Name: groupcoord.OffsetsTopic, Partitions: 1})
-	} else if w.copying = w.cfg.Incident == "" && w.Chance(0.3) || w.cfg.Handovers; w.copying {
+	} else if w.cfg.Incident == "" && w.Chance(0.3) || w.cfg.Handovers {
+		w.copying = true
 		w.topics = append(w.topics, clients.Topic{Name: copyName, Partitions: 2},
 			clients.Topic{Name: groupcoord.OffsetsTopic, Partitions: 1})
 	}

@@ -7,9 +7,9 @@ export function client(brokers: string[], clientId: string): Kafka {
 
 /** A producer that is connected, and disconnects when it is disposed of. */
 export async function producer(kafka: Kafka, config: ProducerConfig = {}): Promise<Producer & AsyncDisposable> {
-  const made = kafka.producer({ createPartitioner: Partitioners.DefaultPartitioner, ...config });
-  await made.connect();
-  return Object.assign(made, { [Symbol.asyncDispose]: () => made.disconnect() });
+  const client = kafka.producer({ createPartitioner: Partitioners.DefaultPartitioner, ...config });
+  await client.connect();
+  return Object.assign(client, { [Symbol.asyncDispose]: () => client.disconnect() });
 }
 
 export interface Billing extends AsyncDisposable {

@@ -292,8 +292,11 @@ func (k keywords) arrays() {
 		unique: k.get("uniqueItems", jsontree.Bool).IsTrue(), minContains: jsontree.Decimal{Digits: "1"}}
 	if k.n.source.Get("items").Is(jsontree.Array) {
 		a.prefix, a.rest = k.schemaList("items"), k.schemaSince(draft4, "additionalItems")
-	} else if a.rest = k.schemaSince(draft4, "items"); k.n.draft >= draft2020 {
-		a.prefix = k.schemaList("prefixItems")
+	} else {
+		a.rest = k.schemaSince(draft4, "items")
+		if k.n.draft >= draft2020 {
+			a.prefix = k.schemaList("prefixItems")
+		}
 	}
 	if k.n.draft >= draft2019 {
 		if least, ok := k.count("minContains"); ok {

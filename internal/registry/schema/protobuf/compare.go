@@ -15,7 +15,8 @@ import (
 func Compare(reader, writer *Schema, report *verdict.Report) {
 	c := comparison{report: report, reader: reader.file, writer: writer.file,
 		seen: map[[2]protoreflect.FullName]bool{}}
-	if r, w := reader.file.Package(), writer.file.Package(); r != w {
+	r, w := reader.file.Package(), writer.file.Package()
+	if r != w {
 		report.Add("PACKAGE_CHANGED", fmt.Sprintf("The package of the %s schema is \"%s\", but the package of the %s "+
 			"schema is \"%s\"", report.Reader, r, report.Writer, w), "")
 	}

@@ -9,23 +9,23 @@ import "github.com/twmb/franz-go/pkg/kerr"
 //	key          its private key, which the brokers have encrypted with the cluster's key
 //	restored     set by a restore; cleared by the next ShareAuthority operation
 const (
-	resourceAuthority    int8 = -8
-	authorityRestoredKey      = "restored"
+	resourceCA    int8 = -8
+	caRestoredKey      = "restored"
 )
 
-// maxAuthorityBytes is the maximum size of the CA certificate, and of its key.
-const maxAuthorityBytes = 32767
+// maxCABytes is the maximum size of the CA certificate, and of its key.
+const maxCABytes = 32767
 
 // Authority returns the certificate and encrypted key of the cluster's CA. Both are empty if it has none.
 func (i *Image) Authority() (certificate, sealedKey string) {
-	settings := i.Configs(ConfigResource{Type: resourceAuthority})
+	settings := i.Configs(ConfigResource{Type: resourceCA})
 	return settings["certificate"], settings["key"]
 }
 
 // AuthorityRestored reports whether the CA comes from a backup and no broker has used it yet. If the restored cluster
 // has a different cluster key than the original, it can't decrypt the CA's private key.
 func (i *Image) AuthorityRestored() bool {
-	return i.Configs(ConfigResource{Type: resourceAuthority})[authorityRestoredKey] != ""
+	return i.Configs(ConfigResource{Type: resourceCA})[caRestoredKey] != ""
 }
 
 // ShareAuthority stores a CA as the cluster's CA, unless a different one is in use. If the same certificate is already
@@ -39,16 +39,16 @@ type ShareAuthority struct {
 // Decide returns the records that store the CA.
 func (op ShareAuthority) Decide(img *Image, _ Env) (d Decision, err error) {
 	if min(len(op.Certificate), len(op.SealedKey)) == 0 ||
-		max(len(op.Certificate), len(op.SealedKey)) > maxAuthorityBytes {
+		max(len(op.Certificate), len(op.SealedKey)) > maxCABytes {
 		return d, NewAPIError(kerr.InvalidRequest,
-			"Cannot store the cluster's CA: its certificate or key is empty, or longer than %d bytes.", maxAuthorityBytes)
+			"Cannot store the cluster's CA: its certificate or key is empty, or longer than %d bytes.", maxCABytes)
 	}
-	r := ConfigResource{Type: resourceAuthority}
+	r := ConfigResource{Type: resourceCA}
 	if stored, _ := img.Authority(); stored == "" || stored == op.Certificate || img.AuthorityRestored() {
 		d.Records = []Record{ConfigRecord{r, "certificate", &op.Certificate}, ConfigRecord{r, "key", &op.SealedKey}}
 	}
 	if img.AuthorityRestored() {
-		d.Records = append(d.Records, ConfigRecord{Resource: r, Key: authorityRestoredKey})
+		d.Records = append(d.Records, ConfigRecord{Resource: r, Key: caRestoredKey})
 	}
 	return d, nil
 }
