@@ -98,7 +98,7 @@ var (
 	errConnectionClosed   = errors.New("the connection is closed")
 	errPeerDisconnected   = errors.New("the peer has disconnected")
 	errClosedByHandler    = errors.New("the request handler closed the connection without a response and gave no reason")
-	errWithheld           = fmt.Errorf("the response was withheld: %w", ErrInjected)
+	errWithheld           = fmt.Errorf("the broker did not send the response: %w", ErrInjected)
 	errTooManyConnections = errors.New("closed one of the longest-idle connections because max.connections was lowered")
 )
 

@@ -5,8 +5,10 @@ import (
 	"io"
 	"net"
 	"os"
+	"slices"
 	"syscall"
 
+	"github.com/kbroker/kbroker/storage/vfs"
 	"golang.org/x/sys/unix"
 )
 
@@ -86,6 +88,12 @@ func (c *Conn) write(b *responseBatch, wait bool) (done bool, err error) {
 
 func (c *Conn) writable(fd uintptr) bool {
 	b := c.writeBatch
+	if b.continuesAfterSendfile() {
+		// sendfile has no MSG_MORE. Without the cork, the few bytes that follow the records would be a TCP segment of their
+		// own, and the peer would be woken twice. If the option can't be set, only that saving is lost.
+		_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_CORK, 1)
+		defer func() { _ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_CORK, 0) }()
+	}
 	progress := false
 	for b.sent < len(b.chunks) {
 		n, err := b.sendSome(int(fd))
@@ -111,12 +119,20 @@ func (c *Conn) writable(fd uintptr) bool {
 	return true
 }
 
+// needsSendfile reports whether a chunk is a file range that is too large to be read into memory.
+func needsSendfile(c vfs.Chunk) bool { return c.Bytes == nil && c.N > smallFileBytes }
+
+// continuesAfterSendfile reports whether an unsent chunk other than the last one needs sendfile.
+func (b *responseBatch) continuesAfterSendfile() bool {
+	return b.sent < len(b.chunks) && slices.ContainsFunc(b.chunks[b.sent:len(b.chunks)-1], needsSendfile)
+}
+
 // maxVectors is the maximum number of memory chunks per system call.
 const maxVectors = 64
 
 // sendSome sends the next chunks of the responses with one system call, and returns how many bytes it sent.
 func (b *responseBatch) sendSome(fd int) (int, error) {
-	if run := b.chunks[b.sent]; run.Bytes == nil && run.N > smallFileBytes {
+	if run := b.chunks[b.sent]; needsSendfile(run) {
 		off := run.Off
 		n, err := unix.Sendfile(fd, int(run.File.Fd()), &off, int(min(run.N, 1<<30)))
 		if n == 0 && err == nil {
@@ -128,10 +144,10 @@ func (b *responseBatch) sendSome(fd int) (int, error) {
 	i := b.sent
 	for ; i < len(b.chunks) && len(vectors) < maxVectors; i++ {
 		run := &b.chunks[i]
+		if needsSendfile(*run) {
+			break
+		}
 		if run.Bytes == nil {
-			if run.N > smallFileBytes {
-				break
-			}
 			if err := b.load(run); err != nil {
 				return 0, unix.EIO
 			}
