@@ -50,11 +50,11 @@ func main() {
 			if cfg.Cluster != nil {
 				reexec()
 				defer notifySystemdAfter(log, clusterStartTimeout)()
-				ballast := make([]byte, ballastBytes)
-				defer runtime.KeepAlive(ballast)
 				// Heartbeats allocate memory even without clients, so an idle broker periodically returns memory to the OS.
 				go whenIdle(ctx, debug.FreeOSMemory)
 			}
+			ballast := make([]byte, ballastBytes)
+			defer runtime.KeepAlive(ballast)
 			bucket, err := openTieredBucket(ctx, cfg)
 			if err != nil {
 				return err
@@ -89,10 +89,10 @@ func hostOf(cfg *config.Config) string {
 	return cmp.Or(host, "0.0.0.0")
 }
 
-// ballastBytes is the size of a heap ballast: an allocation whose only purpose is to enlarge the heap of a broker in a
-// cluster. It is never accessed, so it uses no physical memory. The garbage collector runs when the heap has doubled.
-// With the ballast, that happens after 5 MB of garbage instead of 3 MB, so collections are less frequent. This matters
-// because a replicated write waits for three brokers, and a collection on any of them can delay it by milliseconds.
+// ballastBytes is the size of a heap ballast: an allocation whose only purpose is to enlarge the heap. It is never
+// accessed, so it uses no physical memory. The garbage collector runs when the heap has doubled, and a small broker
+// keeps only about 2 MB. Without the ballast, a collection would run every 200 transactions, often enough to determine
+// their p99 latency. A replicated write waits for three brokers, and a collection on any of them can delay it.
 const ballastBytes = 4 << 20
 
 // main runs the command line and returns the exit code.

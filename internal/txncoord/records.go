@@ -18,6 +18,9 @@ func recordKey(id string) []byte {
 	return k.AppendTo(nil)
 }
 
+// usualValueBytes is enough for the record of a transaction with a few partitions, so that its buffer needn't grow.
+const usualValueBytes = 192
+
 func tombstone(id string) coord.Record { return coord.Record{Key: recordKey(id)} }
 
 func (m *txnMetadata) record(id string) coord.Record {
@@ -39,7 +42,7 @@ func (m *txnMetadata) record(id string) coord.Record {
 		t := &v.Topics[len(v.Topics)-1]
 		t.Partitions = append(t.Partitions, p.Partition)
 	}
-	return coord.Record{Key: recordKey(id), Value: v.AppendTo(nil)}
+	return coord.Record{Key: recordKey(id), Value: v.AppendTo(make([]byte, 0, usualValueBytes))}
 }
 
 // decodeRecord decodes a record. m is nil for a tombstone. id is empty for an unknown record type.

@@ -14,8 +14,8 @@ type Builder struct {
 	records []byte
 }
 
-// NewBuilder returns a builder for a batch with base offset 0, no leader epoch, no producer, no compression and
-// CreateTime.
+// NewBuilder returns a builder for an uncompressed batch with base offset 0, timestamp type CreateTime, and no leader
+// epoch or producer ID.
 func NewBuilder() *Builder {
 	b := &Builder{}
 	b.Reset()

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"slices"
 )
 
 // Record is one record of a batch. Key, Value and the headers' values point into the bytes that the record was parsed
@@ -184,7 +185,7 @@ func appendRecord(dst []byte, r *Record) []byte {
 		h := &r.Headers[i]
 		size += sizeVarint32(int32(len(h.Key))) + len(h.Key) + sizeBytes(h.Value)
 	}
-	dst = appendVarint32(dst, int32(size))
+	dst = appendVarint32(slices.Grow(dst, sizeVarint32(int32(size))+size), int32(size))
 	dst = append(dst, byte(r.Attributes))
 	dst = appendVarint64(dst, r.TimestampDelta)
 	dst = appendVarint32(dst, r.OffsetDelta)
