@@ -190,7 +190,7 @@ func (m statusBuilder) problems(s *httpapi.ClusterStatus) (all []string) {
 
 // behind returns the reason why this node has not caught up, or "" if it has. To have caught up, all of the node's
 // replicas must be in sync. The node must also be a voter, unless the quorum already has enough voters. Replicas that a
-// reassignment is adding or removing are ignored.
+// reassignment is adding are ignored. Those that it is removing count, because producers need them until it completes.
 func (m statusBuilder) behind() string {
 	if m.quorum.LeaderID < 0 {
 		return noController
@@ -202,7 +202,7 @@ func (m statusBuilder) behind() string {
 	for t := range m.img.Topics() {
 		for _, p := range t.Partitions {
 			outOfSync += countIf(slices.Contains(p.Replicas, m.self) && !slices.Contains(p.ISR, m.self) &&
-				!slices.Contains(p.Adding, m.self) && !slices.Contains(p.Removing, m.self))
+				!slices.Contains(p.Adding, m.self))
 		}
 	}
 	if outOfSync > 0 {

@@ -245,6 +245,9 @@ func TestClusterStatus_whether_this_broker_has_caught_up(t *testing.T) {
 		"a reassignment adds it": {edit: func(_ []metadata.BrokerInfo, p []metadata.PartitionInfo) {
 			p[1].ISR, p[1].Adding = []int32{2, 3}, []int32{1}
 		}},
+		"a reassignment removes it": {edit: func(_ []metadata.BrokerInfo, p []metadata.PartitionInfo) {
+			p[1].ISR, p[1].Removing = []int32{2, 3}, []int32{1}
+		}, want: "out of sync in 1 partition"},
 		"it is fenced": {edit: func(b []metadata.BrokerInfo, _ []metadata.PartitionInfo) { b[0].Fenced = true },
 			want: "this node is fenced, shutting down or not registered"},
 		"no controller": {quorum: func(q *quorum.Quorum) { q.LeaderID = -1 }, want: noController},
