@@ -19,6 +19,8 @@ const (
 	// voterTimeout is how long to wait for an unregistered broker to leave the metadata quorum. It allows for a controller
 	// failover, after which the new controller waits two minutes before it removes a voter.
 	voterTimeout = 3 * time.Minute
+	// replacementTimeout is how long to wait for another node to take the place of a removed voter.
+	replacementTimeout = 30 * time.Second
 	// minNodes is the smallest cluster that survives the failure of any one node.
 	minNodes = 3
 )
@@ -40,7 +42,11 @@ func (r *run) decommission(ctx context.Context, leaving []int32) error {
 	if err != nil {
 		return err
 	}
-	if err := r.checkMembers(ctx, st, leaving); err != nil {
+	voters, observers, err := r.describeQuorum(ctx)
+	if err != nil {
+		return err
+	}
+	if err := st.checkMembers(voters, observers, leaving); err != nil {
 		return err
 	}
 	moves, err := plan(st)
@@ -75,6 +81,10 @@ func (r *run) decommission(ctx context.Context, leaving []int32) error {
 	}
 	if err := r.awaitVoterRemoval(ctx, leaving); err != nil {
 		return err
+	}
+	if len(voters) >= minNodes && !r.awaitEnoughVoters(ctx) {
+		r.printf("Warning: the metadata quorum has fewer than %d voters, so it cannot tolerate a node failure. Add a "+
+			"voter with kafka-metadata-quorum add-controller.\n", minNodes)
 	}
 	for _, id := range leaving {
 		r.printf("Broker %d is decommissioned. Stop its service and delete its data.\n", id)
@@ -137,11 +147,7 @@ func (r *run) redirect(ctx context.Context, st *state, moves []balance.Move) err
 
 // checkMembers returns an error if a leaving broker is unknown, or if the metadata quorum would become too small
 // without the leaving brokers.
-func (r *run) checkMembers(ctx context.Context, st *state, leaving []int32) error {
-	voters, observers, err := r.describeQuorum(ctx)
-	if err != nil {
-		return err
-	}
+func (st *state) checkMembers(voters, observers, leaving []int32) error {
 	members, loads := slices.Concat(voters, observers), balance.Loads(st.partitions, nil)
 	for _, id := range leaving {
 		if !st.registered(id) && loads[id].Replicas == 0 && !slices.Contains(members, id) {
@@ -235,6 +241,19 @@ func (r *run) awaitVoterRemoval(ctx context.Context, brokers []int32) error {
 	}
 	return fmt.Errorf("timed out: the unregistered broker is still a voter in the metadata quorum. Check the quorum "+
 		"with 'kbroker cluster status', then %w", errRunAgain)
+}
+
+// awaitEnoughVoters waits until the quorum has at least minNodes voters, and reports whether it has. The controller
+// can't replace a voter if the remaining observers may not vote, for example after remove-controller.
+func (r *run) awaitEnoughVoters(ctx context.Context) bool {
+	for waited := time.Duration(0); ; waited += pollInterval {
+		if voters, _, err := r.describeQuorum(ctx); err == nil && len(voters) >= minNodes {
+			return true
+		}
+		if waited >= replacementTimeout || !r.sleep(ctx, pollInterval) {
+			return false
+		}
+	}
 }
 
 func (r *run) checkUnregistered(ctx context.Context, brokers []int32) error {

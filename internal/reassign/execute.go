@@ -53,23 +53,26 @@ func (r *run) execute(ctx context.Context, st *state, moves []balance.Move, plan
 		return !r.selected(m.Topic)
 	})
 	r.total = r.copied + bytesToCopy(resumed) + bytesToCopy(moves)
+	planHolds := true
 	if len(resumed) > 0 {
 		r.printf("Waiting for %s in progress.\n", text.Counted(len(resumed), "reassignment"))
 		if err := r.throttle(ctx, resumed); err != nil {
 			return 0, err
 		}
-		if err := r.await(ctx, resumed); err != nil {
+		if planHolds, err = r.awaitOngoing(ctx, resumed); err != nil {
 			return 0, err
 		}
 	}
 	for range maxPlans {
-		moved, err := r.executePlan(ctx, moves)
-		changed += moved
-		if err != nil {
-			return changed, err
-		}
-		if moved == len(moves) {
-			return changed, r.removeThrottles(ctx)
+		if planHolds {
+			moved, err := r.executePlan(ctx, moves)
+			changed += moved
+			if err != nil {
+				return changed, err
+			}
+			if moved == len(moves) {
+				return changed, r.removeThrottles(ctx)
+			}
 		}
 		r.printf("The cluster has changed in the meantime. Planning again.\n")
 		if st, err = r.snapshot(ctx); err != nil {
@@ -79,12 +82,27 @@ func (r *run) execute(ctx context.Context, st *state, moves []balance.Move, plan
 			return changed, err
 		}
 		r.total = r.copied + bytesToCopy(moves)
-		if err := r.await(ctx, slices.Collect(maps.Values(st.moving))); err != nil {
+		if planHolds, err = r.awaitOngoing(ctx, slices.Collect(maps.Values(st.moving))); err != nil {
 			return changed, err
 		}
 	}
 	return changed, fmt.Errorf("gave up after several plans because another client keeps reassigning partitions. When "+
 		"it has finished, %w", errRunAgain)
+}
+
+// awaitOngoing waits for reassignments that were already in progress when a plan was made. It reports whether they all
+// reached their targets, as the plan assumes. They don't if somebody cancels or replaces them.
+func (r *run) awaitOngoing(ctx context.Context, ongoing []balance.Move) (completed bool, err error) {
+	if err := r.await(ctx, ongoing); err != nil {
+		return false, err
+	}
+	st, err := r.describe(ctx)
+	if err != nil {
+		return false, err
+	}
+	return !slices.ContainsFunc(ongoing, func(m balance.Move) bool {
+		return r.selected(m.Topic) && !slices.Equal(st.details[idOf(m.Partition)].replicas, m.To)
+	}), nil
 }
 
 // executePlan executes the moves in batches, and returns the number of partitions that reached their target assignment.

@@ -6,9 +6,11 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/kbroker/kbroker/internal/reassign/balance"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
@@ -85,6 +87,48 @@ func TestRebalance_plans_again_if_a_move_is_cancelled(t *testing.T) {
 	}
 	testkit.Check(t, f.run().rebalance(t.Context()))
 	f.want(t, "1:6/2 2:6/2 3:6/2 4:6/2")
+}
+
+func TestRebalance_plans_again_if_a_resumed_move_is_cancelled(t *testing.T) {
+	f := newFakeCluster(4, 0)
+	f.partitions = []*fakePartition{{replicas: []int32{1}, leader: 1},
+		{replicas: []int32{1}, leader: 1, target: []int32{2}}}
+	r := f.run()
+	advance := r.sleep
+	r.sleep = func(context.Context, time.Duration) bool {
+		f.partitions[1].target, r.sleep = nil, advance
+		return true
+	}
+	testkit.Check(t, r.rebalance(t.Context()))
+	if strings.Count(f.loads(), ":1/1") != 2 {
+		t.Errorf("loads %s\n%s", f.loads(), &f.out)
+	}
+}
+
+func TestThrottle_keeps_the_entries_of_another_run(t *testing.T) {
+	f, key := newFakeCluster(4, 3), configKey(kmsg.ConfigResourceTypeTopic, "t", followerListKey)
+	f.partitions[1].target, f.configs[key] = []int32{1, 2, 4}, "1:4,2:4" // the move of partition 2 has completed
+	move := balance.Move{Partition: balance.Partition{Topic: "t", Replicas: []int32{1, 2, 3}}, To: []int32{1, 2, 4}}
+	testkit.Check(t, f.run().throttle(t.Context(), []balance.Move{move}))
+	if f.configs[key] != "1:4,0:4" {
+		t.Errorf("settings %v", f.configs)
+	}
+}
+
+func TestDecommission_warns_if_no_node_replaces_the_voter(t *testing.T) {
+	for _, replaced := range []bool{true, false} {
+		f := newFakeCluster(4, 2)
+		f.before = func(kmsg.Request) error {
+			if !replaced {
+				f.voters = without(f.voters, []int32{4})
+			}
+			return nil
+		}
+		testkit.Check(t, f.run().decommission(t.Context(), []int32{1}))
+		if strings.Contains(f.out.String(), "fewer than 3 voters") == replaced {
+			t.Errorf("replaced %v:\n%s", replaced, &f.out)
+		}
+	}
 }
 
 // The plan has three replicas for each partition, and must not take away a fourth that was added after it was made.

@@ -22,7 +22,7 @@ const (
 
 // throttle sets the replication throttle for these moves. If Options.Throttle is 0, it removes any throttle that an
 // earlier run set for them. A throttled.replicas config with the value * is left unchanged: an operator has set that
-// value, and it already covers all replicas.
+// value, and it already covers all replicas. The throttles of other reassignments in progress are kept.
 func (r *run) throttle(ctx context.Context, moves []balance.Move) error {
 	lists := map[string]map[string][]string{} // by topic and key
 	for _, m := range moves {
@@ -43,13 +43,21 @@ func (r *run) throttle(ctx context.Context, moves []balance.Move) error {
 	if err != nil {
 		return err
 	}
+	st := &state{moving: map[partitionID]balance.Move{}}
+	if err := r.listReassignments(ctx, st); err != nil {
+		return err
+	}
+	for _, m := range moves {
+		delete(st.moving, idOf(m.Partition))
+	}
 	var changes []change
 	for _, topic := range topics {
 		for _, key := range []string{leaderListKey, followerListKey} {
 			switch is := current[topic][key]; {
 			case strings.TrimSpace(is.value) == "*":
 			case r.Throttle > 0:
-				changes = append(changes, change{topic, key, strings.Join(lists[topic][key], ",")})
+				list := append(st.entriesOfMoving(topic, is.value), lists[topic][key]...)
+				changes = append(changes, change{topic, key, strings.Join(list, ",")})
 			case is.isOverride:
 				// An earlier run has set a throttle. Mark this run as throttled, so that removeThrottles also removes the earlier
 				// run's rate.
@@ -65,6 +73,19 @@ func (r *run) throttle(ctx context.Context, moves []balance.Move) error {
 		}
 	}
 	return r.alterConfigs(ctx, AnyBroker, kmsg.ConfigResourceTypeTopic, changes...)
+}
+
+// entriesOfMoving returns the entries of a topic's throttled.replicas list whose partitions are being reassigned.
+func (st *state) entriesOfMoving(topic, list string) (entries []string) {
+	for entry := range strings.SplitSeq(list, ",") {
+		entry = strings.TrimSpace(entry)
+		number, _, _ := strings.Cut(entry, ":")
+		partition, err := strconv.ParseInt(number, 10, 32)
+		if _, moving := st.moving[partitionID{topic, int32(partition)}]; err == nil && moving {
+			entries = append(entries, entry)
+		}
+	}
+	return entries
 }
 
 func (r *run) setRate(ctx context.Context, rate string) error {
