@@ -2,7 +2,7 @@
 # Measures what compacting a topic of 10 million records of 100 bytes costs, of which a tenth is live: CPU seconds and peak memory of the built
 # broker, beside those of peers that are running already. Prints a line of JSON each.
 #
-#   bench/clean.sh                                                  kbroker alone
+#   bench/clean.sh                                                  kbroker only
 #   KPERF_PEERS="kafka=127.0.0.1:19092=PID" bench/clean.sh          and peers, name=address=process id, separated by spaces; start them
 #                                                                   with log.cleaner.backoff.ms=500, as kbroker is here
 #   KPERF_RECORDS=3000000 KPERF_CODECS="none zstd" bench/clean.sh   fewer, and with several codecs

@@ -40,7 +40,7 @@ nodes() { echo "1=${pid[1]},2=${pid[2]},3=${pid[3]}"; }
 pids() { echo "${pid[1]},${pid[2]},${pid[3]}"; }
 measure() { local name=$1 what=$2 line; shift 2; line=$("$work/kperf" "$@") || { echo "$name $what failed" >&2; return 0; }; line="{\"broker\":\"$name\",\"what\":\"$what\",${line#\{}"; echo "$line" | tee -a "$out"; }
 wanted() { [[ $only == *" $1 "* ]]; }
-# again VICTIM: what was killed or stopped comes back, and everything is in sync before it goes on
+# again VICTIM: restarts the killed or stopped node, and waits until all replicas are in sync
 again() { wait "${pid[$1]}" 2>/dev/null || true; node "$1"; await; sleep 1; }
 victim() { tail -n 1 "$out" | sed 's/.*"victim":\([0-9]*\).*/\1/'; }
 
@@ -59,10 +59,10 @@ if [ "${KPERF_KAFKA:-}" = 1 ]; then
   # The JIT compiler is still at work after 500 MB, which would be charged to Kafka's batches.
   for _ in 1 2 3 4; do "$work/kperf" produce -brokers "$kafka" -replicas 3 -topic warm -records 5000000 >/dev/null; done
 fi
-# settle has what was written before reach the disk, so that nobody is measured while the system writes what another one left.
+# settle flushes earlier writes to disk, so that no broker is measured during the writeback of another one's data.
 settle() { sync; sleep 3; }
-# both WHAT CMD ARGS...: Kafka's nodes stand still while kbroker is measured, because an idle JVM takes CPU, too. Then they first write
-# something, so that they have noticed that they were away.
+# both WHAT CMD ARGS...: Kafka's nodes are paused while kbroker is measured, because an idle JVM takes CPU, too. Then they first write
+# something, so that they have recovered from the pause.
 both() {
   local what=$1 cmd=$2; shift 2
   [ -z "${kafka:-}" ] || kill -STOP ${kafka_pids//,/ }
@@ -91,7 +91,7 @@ for _ in $(seq "$rounds"); do
   if wanted pause; then measure kbroker "node paused" failover -brokers "$ours" -nodes "$(nodes)" -signal STOP -watch 8s; await; sleep 1; fi
 done
 if wanted catchup; then
-  # A node is away while the others take 1 GB; then it comes back, and a load of 1,000 records a second beside is watched.
+  # A node is down while the others receive 1 GB. Then it restarts, while a load of 1,000 records a second is measured.
   measure kbroker "latency, all there" latency -brokers "$ours" -replicas 3 -topic lat2 -rate 1000 -seconds 10
   kill -9 "${pid[3]}"; wait "${pid[3]}" 2>/dev/null || true
   two=127.0.0.1:$((base + 1)),127.0.0.1:$((base + 2))

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# What copying costs: the CPU time of a broker that follows another cluster, beside that of a replica which fetches the same
+# The cost of mirroring: the CPU time of a broker that mirrors another cluster, beside that of a replica which fetches the same
 # records from its leader. GB (default 10) is how much is copied, ROUNDS (3) how often. It needs three times GB of disk. Linux only.
 set -euo pipefail
 cd "$(dirname "$0")/.."

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Measures how the broker's CPU for one piece of work grows with the number of connections, partitions, consumers and so
+# Measures how the broker's CPU for one unit of work grows with the number of connections, partitions, consumers and so
 # on, and draws docs/growth.svg. Each curve has a new broker. Prints a line of JSON for each point to
 # bench/growth.jsonl.
 #
@@ -78,5 +78,5 @@ if [[ " ${KPERF_CURVES:-$name} " == *" $name "* ]]; then
   done
   stop
 fi
-curve "partitions" partitions "" 10 100 1000 4000 10000 100000 # last: removing so many folders takes a while
+curve "partitions" partitions "" 10 100 1000 4000 10000 100000 # last: removing so many directories takes a while
 "$work/growth" "$out" > docs/growth.svg

@@ -17,7 +17,7 @@ go build -o "$work/kperf" ./bench/kperf
 [ -x bin/kbroker ] || make build
 port=${KPERF_PORT:-29592} floor_port=$((${KPERF_PORT:-29592} + 1))
 read -ra peers <<< "${KPERF_PEERS:-}"
-# alone PID: the other peers stand still meanwhile, because an idle JVM takes CPU, too. One that goes on gets time to notice that it was away.
+# alone PID: pauses the other peers, because an idle JVM takes CPU, too. A peer that resumes gets time to recover from the pause.
 alone() {
   local p pid waits=
   for p in "${peers[@]}"; do

@@ -41,12 +41,12 @@ ssl.keystore.location=$work/kafka/store.pem
 CONF
   compat-tests/kafka.sh start "$work/kafka" 1 $((port + 2)) >&2
   kafka=$(cat "$work/kafka/node1.pid")
-  "$work/kperf" produce -tls -brokers "127.0.0.1:$((port + 3))" -topic warm -records 3000000 >/dev/null # the virtual machine wants to be warm
+  "$work/kperf" produce -tls -brokers "127.0.0.1:$((port + 3))" -topic warm -records 3000000 >/dev/null # warms up the JVM
   "$work/kperf" fetch -tls -brokers "127.0.0.1:$((port + 3))" -topic warm -requests 500 >/dev/null
 fi
 
 measure() { local name=$1 what=$2 line; shift 2; line=$("$work/kperf" "$@"); echo "{\"broker\":\"$name\",\"what\":\"$what\",${line#\{}" >> "$out"; }
-each() { # WHAT DIRECT COMMAND ARGS...: the same load on each, one after the other; DIRECT is how the floor is asked
+each() { # WHAT DIRECT COMMAND ARGS...: the same load on each, one after the other; DIRECT is a flag for the floor
   local what=$1 direct=$2 cmd=$3; shift 3
   measure floor "$what" "$cmd" -tls -brokers "127.0.0.1:$((port + 1))" -pid "$floor" "$direct" "$@"
   measure kbroker "$what" "$cmd" -tls -brokers "127.0.0.1:$port" -pid "$ours" "$@"

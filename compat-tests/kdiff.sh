@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Sends the same requests to Apache Kafka and to the built broker and prints every difference.
-# Needs java and mvn: without them it says so and succeeds. Arguments go to kdiff (-run, -v, ...). The status is 0 if nothing differs but what compat-tests/kdiff/known.tsv explains.
+# Needs java and mvn: without them it prints a notice and succeeds. Arguments go to kdiff (-run, -v, ...). The status is 0 if nothing differs but what compat-tests/kdiff/known.tsv explains.
 # KAFKA_ORACLE_BROKER=3.9.1 compares that release with the broker under --kafka-version; known-MAJOR.MINOR.tsv and
 # known-older.tsv then apply as well.
 set -euo pipefail

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# As kdiff.sh, but with three nodes on each side: what brokers say of partitions, groups and transactions that are another's, and of replicas. Node 3 of
-# both sides is stopped and started once. Needs java and mvn, and memory for three JVMs: without java and mvn it says so and succeeds. Arguments go to kdiff.
+# As kdiff.sh, but with three nodes on each side: requests for other nodes' partitions, groups and transactions, and replica placement. Node 3 of
+# both sides is stopped and started once. Needs java and mvn, and memory for three JVMs: without java and mvn it prints a notice and succeeds. Arguments go to kdiff.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 

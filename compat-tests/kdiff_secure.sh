@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# As kdiff.sh, but with brokers where clients log in and have rights: what each API answers without and with the right to use it. Both start with
-# the same server.properties, but for ports and directory. Needs java and mvn: without them it says so and succeeds. Arguments go to kdiff.
+# As kdiff.sh, but with SASL authentication and ACLs: the response of each API without and with the permission to use it. Both start with
+# the same server.properties, but for ports and directory. Needs java and mvn: without them it prints a notice and succeeds. Arguments go to kdiff.
 # KDIFF_SECURE_KAFKA=HOST:PORT,HOST:PORT is a Kafka that runs already: its listeners without and with SASL.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -47,7 +47,7 @@ until free "$port" && free $((port + 1)) && free $((port + 2)) && free $((port +
 
 if [ -n "${KDIFF_SECURE_KAFKA:-}" ]; then
   kafka=${KDIFF_SECURE_KAFKA%,*} login=${KDIFF_SECURE_KAFKA#*,}
-  seed= # a Kafka that runs on needs new names
+  seed= # a long-running Kafka needs new names
 else
   for c in java mvn; do
     command -v $c >/dev/null || { echo "kdiff of rights skipped: no $c on this machine"; exit 0; }

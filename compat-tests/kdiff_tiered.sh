@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # As kdiff.sh, but with tiered storage in a directory on both sides. Kafka uses the LocalTieredStorage plug-in of its
-# tests, and both brokers get the same properties. Needs java and mvn: without them it says so and succeeds.
+# tests, and both brokers get the same properties. Needs java and mvn: without them it prints a notice and succeeds.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 for c in java mvn; do

@@ -56,13 +56,13 @@ func (r *register) use(ctx context.Context, addr string, client int) {
 		value := n*registerClients + int64(client)
 		if client < 2 {
 			o := history.Operation{Client: client, Value: value, Call: r.now()}
-			o.Answered = commit(ctx, cl, value) == nil
+			o.Acknowledged = commit(ctx, cl, value) == nil
 			o.Return = r.now()
 			r.note(o)
 		} else {
 			o := history.Operation{Client: client, Value: value, Call: r.now()}
 			var asked bool
-			asked, o.Answered = txn.commit(ctx, value, n%4 != 0)
+			asked, o.Acknowledged = txn.commit(ctx, value, n%4 != 0)
 			o.Return = r.now()
 			if asked {
 				r.note(o)
@@ -71,7 +71,7 @@ func (r *register) use(ctx context.Context, addr string, client int) {
 		wake.Sleep(ctx, registerPause)
 		o := history.Operation{Client: client, Fetch: true, Call: r.now()}
 		if value, err := fetch(ctx, cl); err == nil {
-			o.Value, o.Return, o.Answered = value, r.now(), true
+			o.Value, o.Return, o.Acknowledged = value, r.now(), true
 			r.note(o)
 		}
 		wake.Sleep(ctx, registerPause)
@@ -196,7 +196,7 @@ func (r *register) count() (fetches, commits int) {
 	for _, o := range r.h.Operations {
 		if o.Fetch {
 			fetches++
-		} else if o.Answered {
+		} else if o.Acknowledged {
 			commits++
 		}
 	}

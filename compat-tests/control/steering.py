@@ -54,7 +54,7 @@ class Billing(threading.Thread):
             try:
                 self.consumer.commit(message, asynchronous=False)
             except KafkaException:
-                pass  # the group rebalances: whoever gets the partition reads the record again
+                pass  # the group rebalances: the partition's next owner reads the record again
         self.consumer.close()
 
     def end(self):
@@ -99,7 +99,7 @@ ok("GET", "/wait?group=billing&members=0&timeout=60s")
 group = ok("POST", "/groups/billing/offsets", {"topic": "orders", "offset": "start"})
 assert group["lag"] == 11, group
 
-# What doesn't come in time is told with what there is.
+# A wait that times out reports the current state.
 status, answer = call("GET", "/wait?group=billing&lag=0&timeout=1ms")
 assert status == 504 and answer["error"] == "after 1ms: group billing has a lag of 11, not 0", answer
 assert answer["state"]["groups"][0]["partitions"][0]["committed"] == 0, answer

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Makes a stand-in for an image that the Dockerfile begins with, out of what this machine has, for engines that can reach no
+# Builds a stand-in for a base image of the Dockerfile, out of what this machine has, for engines that can reach no
 # registry. alpine:3.22 is Debian's busybox-static, bash-static and curl; golang:1.26 is the machine's Go with the modules and the
 # compiled packages of kbroker.
 set -euo pipefail

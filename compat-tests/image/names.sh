@@ -1,5 +1,5 @@
 # Sourced by the run.sh of each language: kbroker:kafka under the names of the images that Testcontainers' modules start.
-# The modules look for them below localhost/, so nobody's own images of these names are touched, and none is pulled.
+# The modules look for them below localhost/, so the user's own images of these names are untouched, and none is pulled.
 export TESTCONTAINERS_HUB_IMAGE_NAME_PREFIX=localhost/
 # Published ports are on this machine. Where /.dockerenv exists, modules take the default gateway for the engine's host
 # and send their requests to a machine that has nothing to do with it.

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Unpacks Debian's Prometheus and Alertmanager into .cache/prometheus, where they are missing, and prints the folder of
+# Unpacks Debian's Prometheus and Alertmanager into .cache/prometheus, where they are missing, and prints the directory of
 # the programs. The packages aren't installed, because that would start their services. Exits with 3 without apt-get.
 set -euo pipefail
 cd "$(dirname "$0")/../.."

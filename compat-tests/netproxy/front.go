@@ -17,8 +17,8 @@ const (
 	maxStreams = 4096
 	// dialTimeout bounds how long the backend may take to accept; it is on the same machine.
 	dialTimeout = 5 * time.Second
-	// lookInterval is how often a front checks whether its backend listens again.
-	lookInterval = 10 * time.Millisecond
+	// pollInterval is how often a front checks whether its backend listens again.
+	pollInterval = 10 * time.Millisecond
 	// maxPackets is how many packets may be delayed at the same time. Further ones are lost. packetBytes is the largest
 	// packet.
 	maxPackets  = 1024
@@ -127,7 +127,7 @@ func (f *Front) listen() error {
 
 // awaitBackend makes the front listen again as soon as the backend does.
 func (f *Front) awaitBackend() {
-	for wait(f.n.ctx.Done(), nil, lookInterval) {
+	for wait(f.n.ctx.Done(), nil, pollInterval) {
 		c, err := f.dial()
 		if err != nil {
 			continue
@@ -191,8 +191,8 @@ func (f *Front) serve(c net.Conn) {
 	})
 }
 
-// forward sends packets on to the backend, which sees the front's address as their sender. A backend that answers must
-// know the sender by other means, as memberlist does.
+// forward sends packets on to the backend, which sees the front's address as their sender. A backend that responds must
+// identify the sender by other means, as memberlist does.
 func (f *Front) forward(c net.PacketConn, backend net.Addr) {
 	delayed := make(chan struct{}, maxPackets)
 	buf := make([]byte, packetBytes)
@@ -210,7 +210,7 @@ func (f *Front) forward(c net.PacketConn, backend net.Addr) {
 			continue
 		}
 		if rule.Delay == 0 {
-			_, _ = c.WriteTo(buf[:size], backend) // lost packets are nothing new
+			_, _ = c.WriteTo(buf[:size], backend) // UDP packets may be lost
 			continue
 		}
 		select {

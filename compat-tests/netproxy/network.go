@@ -1,21 +1,21 @@
-// Package netproxy stands between processes on one machine and treats their connections as a bad network would: it cuts
-// them, delays them, slows them down, or lets only one direction pass. Tests use it in their own process.
+// Package netproxy is a proxy between processes on one machine that injects network faults: it blocks connections,
+// delays them, limits their bandwidth, or lets only one direction pass. Tests run it in their own process.
 //
 // A Network has named places, and a link for each ordered pair of places. A link follows its Rule, which may change at
 // any time. A Front is an address that forwards to a backend. Bytes to the backend use the link from the caller's place
-// to the front's, answers use the link back. So one call cuts everything between two places, whoever opened the
-// connections. A caller's place follows from the address that it calls from (Network.Place): on loopback, each process
-// can have an address of its own, 127.0.0.2 and so on. All other callers are at the front's default place.
+// to the front's, and responses use the reverse link. So one call partitions two places from each other, regardless of
+// which one opened the connections. A caller's place follows from its source address (Network.Place): on loopback, each
+// process can have an address of its own, 127.0.0.2 and so on. All other callers are at the front's default place.
 //
-// A silent link holds bytes back and doesn't lose them, because TCP sends again what wasn't confirmed. Bytes, ends and
-// resets arrive when the link passes again, if the connection still exists. New connections aren't put through
-// meanwhile. UDP packets are lost.
+// A Silent link holds bytes back and doesn't lose them, because TCP retransmits unacknowledged data. Bytes, closes and
+// resets arrive when the link passes again, if the connection still exists. New connections aren't forwarded meanwhile.
+// UDP packets are lost.
 //
-// A front listens only while its backend does. So callers of a dead process are refused, as they would be without the
-// front; a connection that is accepted and then closed would look different.
+// A front listens only while its backend does. So connections to a dead process are refused, as they would be without
+// the front; a connection that is accepted and then closed would look different.
 //
-// Everything is bounded: the connections of a front (maxStreams), the bytes on their way in one direction of a
-// connection (maxChunks of chunkBytes), and the delayed packets (maxPackets).
+// Everything is bounded: the connections of a front (maxStreams), the bytes in flight in one direction of a connection
+// (maxChunks of chunkBytes), and the delayed packets (maxPackets).
 package netproxy
 
 import (
@@ -61,7 +61,7 @@ type Network struct {
 
 type pair struct{ from, to string }
 
-// New makes a network whose links all pass.
+// New creates a network whose links all pass.
 func New() *Network {
 	ctx, end := context.WithCancel(context.Background())
 	return &Network{
@@ -70,7 +70,7 @@ func New() *Network {
 	}
 }
 
-// Place tells the network that callers from an address are at a place.
+// Place assigns callers from an address to a place.
 func (n *Network) Place(addr netip.Addr, place string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -107,7 +107,7 @@ func (n *Network) Heal() {
 	}
 }
 
-// Close ends all fronts and connections, and waits for their goroutines.
+// Close closes all fronts and connections, and waits for their goroutines.
 func (n *Network) Close() error {
 	n.end()
 	n.mu.Lock()

@@ -32,10 +32,10 @@ type stream struct {
 	once          sync.Once
 
 	mu  sync.Mutex
-	far net.Conn // nil until the call is put through
+	far net.Conn // nil until the backend is connected
 }
 
-// reset ends the connection on both sides at once.
+// reset aborts the connection on both sides immediately.
 func (s *stream) reset() {
 	s.once.Do(func() { close(s.over) })
 	abort(s.near)
@@ -69,7 +69,7 @@ func (s *stream) run(dial func() (net.Conn, error)) {
 		return
 	}
 	select {
-	case <-s.ended: // nobody waits for it any more
+	case <-s.ended: // the caller no longer waits
 		return
 	default:
 	}
@@ -86,11 +86,11 @@ func (s *stream) run(dial func() (net.Conn, error)) {
 		return
 	default:
 	}
-	answer := make(chan chunk, maxChunks)
-	readers.Go(func() { s.read(far, answer) })
+	responses := make(chan chunk, maxChunks)
+	readers.Go(func() { s.read(far, responses) })
 	var writers sync.WaitGroup
 	writers.Go(func() { s.write(s.near, far, s.there, s.back, request) })
-	writers.Go(func() { s.write(far, s.near, s.back, s.there, answer) })
+	writers.Go(func() { s.write(far, s.near, s.back, s.there, responses) })
 	writers.Wait()
 	_ = s.near.Close() // what was written arrives; where a side was aborted this does nothing
 	_ = far.Close()
@@ -128,7 +128,7 @@ func (s *stream) write(from, to net.Conn, by, back *link, chunks <-chan chunk) {
 		}
 		if c.end != nil {
 			if t, ok := to.(*net.TCPConn); ok && errors.Is(c.end, io.EOF) {
-				_ = t.CloseWrite() // who is gone doesn't need to know
+				_ = t.CloseWrite() // fails only if the peer is gone
 			} else {
 				abort(to)
 			}

@@ -160,7 +160,7 @@ func (c *Cluster) place(t testing.TB, b *Broker, args ...string) {
 	b.args = append(append(b.args, "--internal", internal, "--gossip", gossip), args...)
 }
 
-// front makes a front for one of a node's ports: the same port at another address, which the node advertises.
+// front creates a front for one of a node's ports: the same port at another address, which the node advertises.
 func (b *Broker) front(t testing.TB, n *netproxy.Network, i int, backend string, packets bool) string {
 	t.Helper()
 	_, port, _ := net.SplitHostPort(backend)

@@ -45,7 +45,7 @@ func NeedKafka(t testing.TB) {
 	}
 }
 
-// Classpath returns the class path of Apache Kafka's clients, as script, the path of kafka.sh, says it.
+// Classpath returns the class path of Apache Kafka's clients. script is the path of kafka.sh, which prints it.
 func Classpath(t testing.TB, script string) string {
 	t.Helper()
 	NeedKafka(t)
@@ -74,7 +74,7 @@ func BeginKafka(t testing.TB, addr, properties, flags string) *Kafka {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		k.AwaitUp(t) // what hasn't started can't be stopped
+		k.AwaitUp(t) // the script can only stop a Kafka that has started
 		stop := exec.CommandContext(context.WithoutCancel(t.Context()), kafkaSh, "stop", k.Dir, "KILL")
 		if out, err := stop.CombinedOutput(); err != nil {
 			t.Errorf("stopping Apache Kafka: %v\n%s", err, out)

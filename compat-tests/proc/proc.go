@@ -25,7 +25,7 @@ import (
 // startLimit is how long a broker may take to become ready. One that takes longer is broken.
 const startLimit = 30 * time.Second
 
-// Broker is a broker whose data directory and address stay the same, while its process may end and start again.
+// Broker is a broker whose data directory and address stay the same, while its process may exit and restart.
 type Broker struct {
 	Addr string // Kafka's port, as clients reach it
 	HTTP string
@@ -64,7 +64,7 @@ func build(bin string) error {
 	return nil
 }
 
-// Main is a TestMain that builds the broker once, for packages that ask for Binary often.
+// Main is a TestMain that builds the broker once, for packages that call Binary often.
 func Main(m *testing.M) {
 	if os.Getenv("KBROKER_BIN") == "" {
 		dir := testkit.Must(os.MkdirTemp("", "kbroker"))
@@ -98,14 +98,15 @@ func RunUntilDone(t testing.TB, command ...string) {
 	}
 }
 
-// ChaosTime returns how long a test goes on killing brokers: $KBROKER_CHAOS, or its usual time.
+// ChaosTime returns how long a test keeps killing brokers: $KBROKER_CHAOS, or else usual.
 func ChaosTime(t testing.TB, usual time.Duration) time.Duration {
 	d, err := time.ParseDuration(cmp.Or(os.Getenv("KBROKER_CHAOS"), usual.String()))
 	testkit.Check(t, err)
 	return d
 }
 
-// Start starts a broker on free ports of 127.0.0.1, with its data in a folder of the test. It stops when the test ends.
+// Start starts a broker on free ports of 127.0.0.1, with its data in a temporary directory. It stops when the test
+// ends.
 func Start(t testing.TB, args ...string) *Broker {
 	t.Helper()
 	b := New(t, args...)
@@ -113,7 +114,7 @@ func Start(t testing.TB, args ...string) *Broker {
 	return b
 }
 
-// StartOther starts a broker of another make: a command in which {addr}, {port} and {dir} are replaced.
+// StartOther starts a broker other than kbroker, from a command in which {addr}, {port} and {dir} are replaced.
 func StartOther(t testing.TB, command []string) *Broker {
 	t.Helper()
 	b := &Broker{Addr: freeAddr(t), Dir: t.TempDir(), bin: command[0], other: true, portOnly: true}
@@ -198,13 +199,13 @@ func (b *Broker) Begin() error {
 	return nil
 }
 
-// Pause stops the process with SIGSTOP: it doesn't answer, and its connections stay open.
+// Pause stops the process with SIGSTOP: it doesn't respond, and its connections stay open.
 func (b *Broker) Pause() error { return b.cmd.Process.Signal(syscall.SIGSTOP) }
 
 // Resume continues a paused process, which doesn't notice that it was paused.
 func (b *Broker) Resume() error { return b.cmd.Process.Signal(syscall.SIGCONT) }
 
-// Running says whether the process exists, paused or not.
+// Running reports whether the process exists, paused or not.
 func (b *Broker) Running() bool {
 	if b.cmd == nil {
 		return false
@@ -217,15 +218,15 @@ func (b *Broker) Running() bool {
 	}
 }
 
-// Kill ends the process at once (SIGKILL).
+// Kill kills the process with SIGKILL.
 func (b *Broker) Kill() {
 	for _, f := range b.fronts {
-		f.Down() // who calls again sees at once that nobody is there
+		f.Down() // so that new connections are refused immediately
 	}
 	b.end(syscall.SIGKILL)
 }
 
-// Stop asks the process to end (SIGTERM), waits for it, and returns its exit code.
+// Stop sends SIGTERM, waits for the process to exit, and returns its exit code.
 func (b *Broker) Stop() int { return b.end(syscall.SIGTERM) }
 
 func (b *Broker) end(sig syscall.Signal) int {
@@ -269,8 +270,8 @@ type tail struct {
 	file *os.File // nil: nothing else is kept
 }
 
-// keep writes everything to a file, too, if $KBROKER_TEST_LOGS names a folder. The file has the broker's address in its
-// name.
+// keep also writes all output to a file if $KBROKER_TEST_LOGS names a directory. The file has the broker's address in
+// its name.
 func (t *tail) keep(addr string) (err error) {
 	if dir := os.Getenv("KBROKER_TEST_LOGS"); dir != "" {
 		t.file, err = os.OpenFile(filepath.Join(dir, strings.ReplaceAll(addr, ":", "_")+".log"),
@@ -286,7 +287,7 @@ func (t *tail) Write(p []byte) (int, error) {
 	defer t.mu.Unlock()
 	t.buf.Write(p)
 	if t.file != nil {
-		_, _ = t.file.Write(p) // only for looking at
+		_, _ = t.file.Write(p) // only for debugging
 	}
 	if n := t.buf.Len(); n > 2*tailBytes {
 		t.buf.Next(n - tailBytes)

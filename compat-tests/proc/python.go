@@ -31,8 +31,8 @@ func Python(t testing.TB) string {
 
 const installTime = 5 * time.Minute
 
-// Installed returns a folder in the user's cache directory that commands have filled, once. prepare returns them;
-// they run in the folder. Without their program, or without a network on the first run, the test is skipped.
+// Installed returns a directory in the user's cache directory. On first use, it runs the commands that prepare returns
+// in that directory. Without their program, or without a network on the first run, the test is skipped.
 func Installed(t testing.TB, name string, prepare func(home string) (commands [][]string)) string {
 	t.Helper()
 	cache, err := os.UserCacheDir()

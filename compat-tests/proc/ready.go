@@ -12,8 +12,8 @@ import (
 	"github.com/kbroker/kbroker/compat-tests/netproxy"
 )
 
-// readyText is part of the log line that says that the broker is ready. It is also passed as KBROKER_READY_TEXT, which
-// is printed at every log level; the oldest release has only the log line.
+// readyText is part of the broker's "ready" log line. It is also passed as KBROKER_READY_TEXT, which is printed at
+// every log level; the oldest release has only the log line.
 const readyText = "msg=ready "
 
 // readyWatcher looks for readyText in the output of one process.

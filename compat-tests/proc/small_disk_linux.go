@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// SmallDisk mounts a file system of this many MiB on a folder of the test. It skips the test if that isn't permitted.
+// SmallDisk mounts a file system of this many MiB on a temporary directory. It skips the test if that isn't permitted.
 func SmallDisk(t testing.TB, mib int) string {
 	t.Helper()
 	dir := t.TempDir()

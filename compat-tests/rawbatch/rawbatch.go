@@ -1,5 +1,5 @@
-// Package rawbatch makes produce requests as a producer would send them, for tests that send one again, too late or out
-// of order.
+// Package rawbatch builds produce requests as a producer would send them, for tests that send one again, too late or
+// out of order.
 package rawbatch
 
 import (

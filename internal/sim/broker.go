@@ -311,8 +311,8 @@ func (b *broker) checkRecovered() {
 		p, l := b.parts[tp], b.logs[tp]
 		start, highWatermark, _ := p.Offsets()
 		end := l.LogEndOffset()
-		if told := w.lastHighWatermarks[tp]; end < told && (w.synced(tp.Topic) || !w.disk.power) {
-			w.Broken("Prefix", "%v ends at %d after a crash, and its high watermark was %d", tp, end, told)
+		if reported := w.lastHighWatermarks[tp]; end < reported && (w.synced(tp.Topic) || !w.disk.power) {
+			w.Broken("Prefix", "%v ends at %d after a crash, and its high watermark was %d", tp, end, reported)
 		}
 		next := start
 		for next < end {

@@ -12,12 +12,12 @@ type Rule string
 
 // The rules.
 const (
-	AbortedUnseen Rule = "Aborted unseen" // nothing of a transaction that wasn't asked to commit is read by read_committed
+	AbortedUnseen Rule = "Aborted unseen" // read_committed reads nothing of a transaction without a commit request
 	Atomic        Rule = "Atomic"         // all records of a transaction are read, over all partitions, or none
-	// Acknowledged records are at their acknowledged offsets, and answered commits are there.
+	// Acknowledged records are at their acknowledged offsets, and acknowledged commits are in the log.
 	Durable   Rule = "Durable"
-	OneValue  Rule = "One value"  // an offset has one value, whoever asks and whenever
-	Duplicate Rule = "Duplicate"  // a value stands once
+	OneValue  Rule = "One value"  // an offset has the same value for every reader at all times
+	Duplicate Rule = "Duplicate"  // a value is at one offset only
 	Order     Rule = "Order"      // the offsets of one producer in a partition rise in the order in which it sent
 	Fencing   Rule = "Fencing"    // an earlier instance of a transactional id commits nothing behind a later one
 	LostWrite Rule = "Lost write" // a consumer skips nothing that is committed
@@ -25,7 +25,7 @@ const (
 	EOSCopy   Rule = "EOS copy"
 	LSO       Rule = "LSO"        // the last stable offset rises, never above the high watermark, and reaches it
 	EndOffset Rule = "End offset" // the high watermark is above all that was acknowledged and never falls
-	Phantom   Rule = "Phantom"    // nobody sent it
+	Phantom   Rule = "Phantom"    // every value that was read was sent by a producer
 )
 
 // Violation is a rule that was broken, and where.
@@ -107,7 +107,7 @@ func (c *checker) fail(rule Rule, format string, args ...any) {
 	c.found = append(c.found, Violation{rule, fmt.Sprintf(format, args...)})
 }
 
-// values looks for offsets with two values, values at two offsets, and values that nobody sent.
+// values looks for offsets with two values, values at two offsets, and values that no producer sent.
 func (c *checker) values() {
 	at := map[Position]string{}
 	note := func(p Position, value, how string) {
@@ -169,7 +169,7 @@ func (c *checker) unseen() {
 	}
 }
 
-// atomic looks for transactions of which only a part is there, and for missing ones whose commit was answered.
+// atomic looks for partly visible transactions, and for missing ones whose commit was acknowledged.
 func (c *checker) atomic() {
 	visible := map[*Transaction]int{}
 	for _, r := range c.Committed {
@@ -200,7 +200,7 @@ func (c *checker) order() {
 		id string
 	}
 	for i, records := range [][]Record{c.All, c.Committed} {
-		last, newest := map[producer]sent{}, map[id]sent{}
+		last, latest := map[producer]sent{}, map[id]sent{}
 		for _, r := range inOrder(records) {
 			s, ok := c.sent[r.Value]
 			if !ok {
@@ -212,12 +212,12 @@ func (c *checker) order() {
 			}
 			last[who] = s
 			if i == 0 {
-				continue // what a fenced instance wrote may stand in the log, aborted
+				continue // a fenced instance's aborted records may be in the log
 			}
-			if prev, ok := newest[id{r.Partition, s.t.ID}]; ok && s.t.Instance < prev.t.Instance {
+			if prev, ok := latest[id{r.Partition, s.t.ID}]; ok && s.t.Instance < prev.t.Instance {
 				c.fail(Fencing, "%v holds %q behind %q of a later instance", r.Position, r.Value, prev.Value)
 			}
-			newest[id{r.Partition, s.t.ID}] = s
+			latest[id{r.Partition, s.t.ID}] = s
 		}
 	}
 }

@@ -179,10 +179,10 @@ func TestCheck_findsEachKindOfDamage(t *testing.T) {
 func TestRegister(t *testing.T) {
 	const lost = -1 // a return that never came
 	commit := func(v int64, call, ret time.Duration) Operation {
-		return Operation{Value: v, Call: call, Return: max(call, ret), Answered: ret != lost}
+		return Operation{Value: v, Call: call, Return: max(call, ret), Acknowledged: ret != lost}
 	}
 	fetch := func(v int64, call, ret time.Duration) Operation {
-		return Operation{Client: 1, Fetch: true, Value: v, Call: call, Return: ret, Answered: true}
+		return Operation{Client: 1, Fetch: true, Value: v, Call: call, Return: ret, Acknowledged: true}
 	}
 	for _, c := range []struct {
 		name string

@@ -1,13 +1,14 @@
-// Package history records what clients saw of a broker, and checks the rules that hold whatever was killed meanwhile.
+// Package history records what clients saw of a broker, and checks the rules that must hold whichever processes were
+// killed meanwhile.
 //
 // A History is filled while clients run, and checked at the end. Every written record has a value of its own (Value),
 // which names its transaction, so that readers know who wrote it. The history has three readings: what a read_committed
 // consumer saw during the test (Seen), and at the end, when no transaction is open, everything with read_committed
-// (Committed) and with read_uncommitted (All). Check compares them with what the writers were told. Register is the
-// history of a committed offset.
+// (Committed) and with read_uncommitted (All). Check compares them with the responses that the writers received.
+// Register is the history of a committed offset.
 //
-// A request whose answer was lost may have succeeded or failed. So a transaction whose commit wasn't answered may be
-// there or not, but never in part. If its client never asked for the commit, nothing of it may be seen.
+// A request whose response was lost may have succeeded or failed. So a transaction whose commit got no response may be
+// visible or not, but never in part. If its client never requested the commit, none of its records may be visible.
 package history
 
 import (
@@ -52,16 +53,17 @@ type Write struct {
 // Ending is how a transaction ended, as far as its client knows.
 type Ending int
 
-// The endings. With Committing, the commit was asked for and not answered, so the transaction may be committed or not.
+// The endings. With Committing, the commit was requested but got no response, so the transaction may be committed or
+// not.
 const (
-	Open Ending = iota // nobody asked for an end
+	Open Ending = iota // neither a commit nor an abort was requested
 	Aborting
 	Aborted
 	Committing
 	Committed
 )
 
-// mayCommit says whether the transaction's writes may be visible.
+// mayCommit reports whether the transaction's writes may be visible.
 func (e Ending) mayCommit() bool { return e >= Committing }
 
 // Transaction is one transaction of one instance of a transactional id.
@@ -78,13 +80,13 @@ func Value(id string, instance, number, n int, payload string) string {
 	return fmt.Sprintf("%s %d %d %d %s", id, instance, number, n, payload)
 }
 
-// payload returns the payload in a value that Value made.
+// payload returns the payload of a result of Value.
 func payload(value string) string {
 	parts := strings.SplitN(value, " ", 5)
 	return parts[len(parts)-1]
 }
 
-// Ends are the ends of a partition at one moment: the last stable offset was asked first.
+// Ends are the end offsets of a partition at one moment. The last stable offset was requested first.
 type Ends struct {
 	Partition
 	LastStable    int64
@@ -105,6 +107,6 @@ type History struct {
 	Seen         []Record // in the order of its partition
 	Committed    []Record
 	All          []Record
-	Ends         []Ends // in the order in which they were asked, the last ones of each partition when all was over
+	Ends         []Ends // in request order; each partition's last one is from after the run
 	Copies       []Copy
 }

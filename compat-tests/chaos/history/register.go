@@ -13,14 +13,14 @@ type Register struct {
 	Operations []Operation
 }
 
-// Operation is a commit, or a fetch that was answered with a stable offset.
+// Operation is a commit, or a fetch that returned a stable offset.
 type Operation struct {
-	Client   int
-	Fetch    bool
-	Value    int64
-	Call     time.Duration // since the start of the history
-	Return   time.Duration
-	Answered bool // false: a commit that may have been done, then or later or not at all
+	Client       int
+	Fetch        bool
+	Value        int64
+	Call         time.Duration // since the start of the history
+	Return       time.Duration
+	Acknowledged bool // false: a commit that may have taken effect then, later or never
 }
 
 const noOffset = -1
@@ -31,8 +31,8 @@ func (r *Register) Check(limit time.Duration) bool {
 	return porcupine.CheckOperationsTimeout(registerModel(), r.operations(), limit) == porcupine.Ok
 }
 
-// operations returns the operations that need an order. It leaves out commits without an answer whose value nobody saw:
-// they don't affect the others. If the value was seen, the commit happened before the first answer with that value.
+// operations returns the operations that need an order. It omits unacknowledged commits whose value no fetch returned:
+// they don't affect the others. If a fetch returned the value, the commit happened before the first such response.
 func (r *Register) operations() []porcupine.Operation {
 	seen := map[int64]time.Duration{}
 	for _, o := range r.Operations {
@@ -43,7 +43,7 @@ func (r *Register) operations() []porcupine.Operation {
 	var ops []porcupine.Operation
 	for _, o := range r.Operations {
 		end := o.Return
-		if !o.Answered {
+		if !o.Acknowledged {
 			first, ok := seen[o.Value]
 			if o.Fetch || !ok {
 				continue
@@ -60,7 +60,7 @@ func (r *Register) operations() []porcupine.Operation {
 	}
 	slices.SortFunc(ops, func(a, b porcupine.Operation) int { return int(max(-1, min(1, a.Call-b.Call))) })
 	for i := range ops {
-		ops[i].ClientId = i // porcupine only shows it; an unanswered commit overlaps what its client did next
+		ops[i].ClientId = i // only for display; an unacknowledged commit overlaps its client's next operation
 	}
 	return ops
 }

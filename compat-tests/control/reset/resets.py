@@ -23,7 +23,7 @@ def read(consumer, want):
     """Reads until a value comes. None of an earlier round may come first."""
     for _ in range(300):
         message = consumer.poll(0.1)
-        if message is None or message.error():  # errors are news here: the consumer goes on by itself
+        if message is None or message.error():  # errors are only informational: the consumer recovers by itself
             continue
         assert message.value().decode() == want, (message.value(), want)
         return

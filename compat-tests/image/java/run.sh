@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Testcontainers for Java, and frameworks that use it, start kbroker's image under the names of Apache's, Confluent's and
-# Redpanda's. Names of folders beside this file choose some of them.
+# Redpanda's. To run only some, pass the names of their directories beside this file.
 set -euo pipefail
 command -v mvn >/dev/null || { echo "skipped: there is no mvn"; exit 0; }
 cd "$(dirname "$0")"

@@ -117,17 +117,17 @@ func acls(l *diff.List) {
 	entries(l)
 }
 
-func aclsFor(principal string, rights ...string) *kmsg.CreateACLsRequest {
+func aclsFor(principal string, permissions ...string) *kmsg.CreateACLsRequest {
 	req := kmsg.NewPtrCreateACLsRequest()
-	for _, right := range rights {
-		acl := kit.ACL(right)
+	for _, permission := range permissions {
+		acl := kit.ACL(permission)
 		acl.Principal = principal
 		req.Creations = append(req.Creations, acl)
 	}
 	return req
 }
 
-// entries asks what some entries allow. A description of a topic shows every operation on it at once.
+// entries checks what some ACLs allow. The description of a topic lists all authorized operations on it.
 func entries(l *diff.List) {
 	for name, c := range map[string]struct{ may, mayNot []string }{
 		"read":               {may: []string{"read topic T"}},
@@ -159,9 +159,9 @@ func entries(l *diff.List) {
 }
 
 // onTopic puts a topic's name in place of T.
-func onTopic(rights []string, topic string) (on []string) {
-	for _, right := range rights {
-		head, name := right[:len(right)-len(lastWord(right))], lastWord(right)
+func onTopic(permissions []string, topic string) (on []string) {
+	for _, permission := range permissions {
+		head, name := permission[:len(permission)-len(lastWord(permission))], lastWord(permission)
 		if len(name) > 0 && name[0] == 'T' {
 			name = topic + name[1:]
 		}

@@ -7,8 +7,8 @@ import (
 	"github.com/kbroker/kbroker/compat-tests/kdiff/kit"
 )
 
-// admin covers the cluster's own APIs: log directories, elections,
-// reassignments, quorum, features and what a stock broker refuses.
+// admin covers the cluster's own APIs: log directories, elections, reassignments, quorum, features, and the requests
+// that a broker with default settings rejects.
 func admin(l *diff.List) {
 	l.Each("ADM/log_dirs", "ADM-01 ADM-02", diff.Range(1, 5), func(t *diff.T, v int16) {
 		c := t.Dial()

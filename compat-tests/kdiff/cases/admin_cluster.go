@@ -20,7 +20,7 @@ func adminOfCluster(l *diff.List) {
 	pagesOfTopics(l)
 }
 
-// clusterOf gives the broker's own cluster id.
+// clusterOf returns the broker's cluster id.
 func clusterOf(t *diff.T, c *diff.Conn) *string {
 	var id *string
 	t.Quiet(func() { id = diff.Do(c, "cluster", 9, kit.Metadata()).ClusterID })
@@ -102,7 +102,7 @@ func featureUpdates(validate bool, updates ...kmsg.UpdateFeaturesRequestFeatureU
 
 func featureLevels(l *diff.List) {
 	const up, safe, unsafe = 1, 2, 3
-	// What may change: down and up again, seen in ApiVersions each time. These run alone.
+	// Features that are downgraded and upgraded again, with a check of ApiVersions each time. These cases are exclusive.
 	levels := map[string][2]int16{
 		"transaction.version": {1, 2}, "group.version": {0, 1}, "share.version": {0, 2}, "streams.version": {0, 1},
 		"eligible.leader.replicas.version": {0, 1},
@@ -166,8 +166,8 @@ func featureLevels(l *diff.List) {
 		diff.Do(c, "up with the cluster's", 1, featureUpdates(false, feature(elr, 1, up)))
 		shown("up with the cluster's")
 	})
-	// What is refused, or only tried.
-	refused := map[string][]kmsg.UpdateFeaturesRequestFeatureUpdate{
+	// Updates that are rejected, or only validated.
+	rejected := map[string][]kmsg.UpdateFeaturesRequestFeatureUpdate{
 		"metadata_too_low":     {feature("metadata.version", 6, unsafe)},
 		"metadata_lowest":      {feature("metadata.version", 7, safe)},
 		"metadata_unsafely":    {feature("metadata.version", 7, unsafe)},
@@ -199,7 +199,7 @@ func featureLevels(l *diff.List) {
 		"elr_with_metadata_old": {feature("metadata.version", 20, safe),
 			feature("eligible.leader.replicas.version", 0, safe)},
 	}
-	for name, updates := range refused {
+	for name, updates := range rejected {
 		l.EachExclusive("ADM/feature_tried/"+name, "ADM-05", diff.Range(1, 2), func(t *diff.T, v int16) {
 			diff.Try(t.Dial(), "update", v, featureUpdates(true, updates...))
 		})
@@ -368,19 +368,19 @@ func pagesOfTopics(l *diff.List) {
 	})
 	l.Each("AV/of_a_known_broker", "AV-16", diff.Versions(5), func(t *diff.T, v int16) {
 		c := t.Dial()
-		ask := func(label string, cluster *string, node int32) {
+		send := func(label string, cluster *string, node int32) {
 			req := software("kdiff", "1.0")
 			req.ClusterID, req.NodeID = cluster, node
 			diff.Try(c, label, v, req, diff.Ignore("covered by other cases", "ApiKeys"))
 		}
 		ours, wrong, id := clusterOf(t, c), "AAAAAAAAAAAAAAAAAAAAAA", kit.NodeID(t, c)
-		ask("neither", nil, -1)
-		ask("ours", ours, id)
-		ask("another node", ours, 4711)
-		ask("another cluster", &wrong, id)
-		ask("cluster only", ours, -1)
-		ask("node only", nil, id)
-		ask("empty cluster", new(string), id)
-		ask("node -2", ours, -2)
+		send("neither", nil, -1)
+		send("ours", ours, id)
+		send("another node", ours, 4711)
+		send("another cluster", &wrong, id)
+		send("cluster only", ours, -1)
+		send("node only", nil, id)
+		send("empty cluster", new(string), id)
+		send("node -2", ours, -2)
 	})
 }

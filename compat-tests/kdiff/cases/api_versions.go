@@ -41,7 +41,7 @@ func software(name, version string) *kmsg.ApiVersionsRequest {
 	return req
 }
 
-// unsupported sends ApiVersions at a version nobody serves; the answer is in v0.
+// unsupported sends ApiVersions at a version that no broker supports. The response is in v0.
 func unsupported(c *diff.Conn, label string, v int16) {
 	diff.Try(c, label, v, software("kdiff", "1.0"), diff.AsVersion(0))
 }

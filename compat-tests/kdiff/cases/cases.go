@@ -1,5 +1,5 @@
-// Package cases holds the cases that the brokers' developers see and run, one
-// file per area. A case says nothing about what is right: Kafka does.
+// Package cases holds kdiff's cases, one file per area. A case has no expected results: Kafka's responses are the
+// reference.
 package cases
 
 import "github.com/kbroker/kbroker/compat-tests/kdiff/diff"
@@ -36,14 +36,14 @@ func All() []diff.Case {
 	configBatches(&l)
 	configKeys(&l)
 	security(&l)
-	logins(&l)
+	saslAuthentication(&l)
 	throttled(&l)
 	acls(&l)
-	rights(&l)
-	topicRights(&l)
-	groupRights(&l)
-	transactionRights(&l)
-	shareRights(&l)
+	authorization(&l)
+	topicAuthorization(&l)
+	groupAuthorization(&l)
+	transactionAuthorization(&l)
+	shareAuthorization(&l)
 	oddRequests(&l)
 	removedVersions(&l)
 	tieredStorage(&l)

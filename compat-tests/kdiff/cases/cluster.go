@@ -6,8 +6,9 @@ import (
 	"github.com/kbroker/kbroker/compat-tests/kdiff/diff"
 )
 
-// cluster collects the cases for two clusters of three nodes: what a node answers about partitions, groups and
-// transactions of other nodes, and where replicas are placed. Most cases ask every node the same.
+// cluster collects the cases for two clusters of three nodes: how a node responds to requests for the partitions,
+// groups and transactions of other nodes, and where replicas are placed. Most cases send the same request to every
+// node.
 func cluster(l *diff.List) {
 	var c diff.List
 	otherLeaders(&c)
@@ -28,9 +29,9 @@ func cluster(l *diff.List) {
 var ring = [][]int32{{1, 2}, {2, 3}, {3, 1}}
 
 // atEach calls f for every running node, each time with a new connection.
-func atEach(t *diff.T, ask func(c *diff.Conn, node string)) {
+func atEach(t *diff.T, send func(c *diff.Conn, node string)) {
 	for _, id := range t.Nodes() {
-		ask(t.DialNode(id), fmt.Sprint("node ", id))
+		send(t.DialNode(id), fmt.Sprint("node ", id))
 	}
 }
 

@@ -12,9 +12,8 @@ import (
 
 const groupKind, transactionKind int8 = 0, 1
 
-// coordinated are connections to a key's coordinator and to two nodes that
-// aren't. The sides place coordinators as they like, so reports call the nodes
-// by what they are.
+// coordinated holds connections to a key's coordinator and to the two other nodes. Each side chooses its own
+// coordinators, so reports name the nodes by their role.
 type coordinated struct {
 	coordinator *diff.Conn
 	others      [2]*diff.Conn
@@ -41,14 +40,14 @@ func coordinatorOf(t *diff.T, kind int8, key string) (at coordinated) {
 	return at
 }
 
-// each asks the two others first and the coordinator last.
-func (at coordinated) each(ask func(c *diff.Conn, node string)) {
-	ask(at.others[0], "other 1")
-	ask(at.others[1], "other 2")
-	ask(at.coordinator, "coordinator")
+// each calls send for the two other nodes first, and for the coordinator last.
+func (at coordinated) each(send func(c *diff.Conn, node string)) {
+	send(at.others[0], "other 1")
+	send(at.others[1], "other 2")
+	send(at.coordinator, "coordinator")
 }
 
-// otherCoordinators covers groups and transactions that another node looks after.
+// otherCoordinators covers groups and transactions that another node coordinates.
 func otherCoordinators(l *diff.List) {
 	for name, kind := range map[string]int8{"group": groupKind, "transaction": transactionKind} {
 		l.Each("COORD/find/"+name, "CGRP-01 TXN-01", diff.Range(1, 6), func(t *diff.T, v int16) {
@@ -67,7 +66,7 @@ func groupsElsewhere(l *diff.List) {
 	})
 	l.Add("COORD/members", "CGRP-02", func(t *diff.T) {
 		at := coordinatorOf(t, groupKind, t.Name("g"))
-		m := kit.JoinAlone(t, at.coordinator, t.Name("g"))
+		m := kit.JoinAndSync(t, at.coordinator, t.Name("g"))
 		at.each(func(c *diff.Conn, node string) {
 			for _, v := range []int16{0, 3, 5} {
 				diff.Do(c, fmt.Sprintf("%s, sync v%d", node, v), v, kit.Sync(m))
@@ -101,10 +100,10 @@ func groupsElsewhere(l *diff.List) {
 		topic := kit.PlacedTopic(t, "t", ring)
 		at := coordinatorOf(t, groupKind, t.Name("g"))
 		diff.Do(at.coordinator, "commit", 8, kit.Commit(t.Name("g"), topic, 0, 5))
-		// This one's partition has another leader, whichever side it is.
-		stranger := strangerTo(t, at, groupKind)
+		// On both sides, this group has a different coordinator.
+		otherGroup := keyOfOtherCoordinator(t, at, groupKind)
 		req := kit.Committed(t.Name("g"), topic, 0)
-		req.Groups = append(req.Groups, kit.Committed(stranger, topic, 0).Groups...)
+		req.Groups = append(req.Groups, kit.Committed(otherGroup, topic, 0).Groups...)
 		diff.Do(at.coordinator, "fetch", 8, req, diff.Ignore("the sides find different strangers", "Groups[].Group"))
 	})
 	l.Add("COORD/group_admin", "CGRP-38 CGRP-42 CGRP-43 CGRP-44", func(t *diff.T) {
@@ -123,8 +122,8 @@ func groupsElsewhere(l *diff.List) {
 	})
 }
 
-// strangerTo finds a key that the same node doesn't look after.
-func strangerTo(t *diff.T, at coordinated, kind int8) (key string) {
+// keyOfOtherCoordinator finds a key whose coordinator isn't that of the case's group.
+func keyOfOtherCoordinator(t *diff.T, at coordinated, kind int8) (key string) {
 	t.Quiet(func() {
 		own := diff.Do(at.coordinator, "find", 2, kit.FindCoordinator(kind, t.Name("g"))).NodeID
 		for i := range 200 {

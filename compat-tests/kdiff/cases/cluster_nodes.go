@@ -10,7 +10,7 @@ import (
 	"github.com/kbroker/kbroker/compat-tests/kdiff/kit"
 )
 
-// everyNode covers what every node says of the cluster, of itself and of others.
+// everyNode covers what every node reports about the cluster, itself and the other nodes.
 func everyNode(l *diff.List) {
 	l.Each("NODE/metadata", "META-01 REPL-11", diff.Range(0, 13), func(t *diff.T, v int16) {
 		topic := kit.PlacedTopic(t, "t", [][]int32{{1, 2, 3}, {3, 2, 1}})

@@ -45,7 +45,7 @@ func placements(l *diff.List) {
 				req.Topics[0].ReplicationFactor = factor
 				if diff.Do(t.DialNode(3), "create", v, req).Topics[0].ErrorCode == 0 {
 					kit.AwaitLeaders(t, t.Name("t"))
-					if factor == 3 { // with fewer replicas than nodes Kafka draws lots, and spreads them unevenly
+					if factor == 3 { // with fewer replicas than nodes, Kafka's random placement is uneven
 						t.Note("spread", spread(t, t.Name("t")))
 					}
 				}
@@ -83,7 +83,7 @@ func placements(l *diff.List) {
 	})
 }
 
-// spread returns how many partitions the nodes lead and hold, sorted, without saying which node it is.
+// spread returns how many partitions each node leads and hosts, sorted and without the node ids.
 func spread(t *diff.T, topic string) (result string) {
 	t.Quiet(func() {
 		leads, holds := map[int32]int{}, map[int32]int{}

@@ -19,7 +19,7 @@ func listReassignments(topics ...string) *kmsg.ListPartitionReassignmentsRequest
 	return req
 }
 
-// reassignmentsAmongNodes covers replicas that go from node to node.
+// reassignmentsAmongNodes covers replicas that move between nodes.
 func reassignmentsAmongNodes(l *diff.List) {
 	l.Each("MOVE/reassign", "REPL-08 ADM-04", diff.Range(0, 1), func(t *diff.T, v int16) {
 		topic := kit.PlacedTopic(t, "t", ring)
@@ -58,8 +58,8 @@ func reassignmentsAmongNodes(l *diff.List) {
 	})
 }
 
-// electionsAmongNodes covers elections that an operator asks for. Both sides run
-// with auto.leader.rebalance.enable=false.
+// electionsAmongNodes covers elections that an operator requests. Both sides run with
+// auto.leader.rebalance.enable=false.
 func electionsAmongNodes(l *diff.List) {
 	for name, kind := range map[string]int8{"preferred": 0, "unclean": 1} {
 		l.Add("MOVE/elect/"+name, "REPL-07", func(t *diff.T) {

@@ -36,11 +36,10 @@ func listResources(types ...int8) *kmsg.ListConfigResourcesRequest {
 	return req
 }
 
-// settle waits until a change that the controller has answered is seen by the
-// broker that describes it.
+// settle waits until the broker has applied a change that the controller has acknowledged.
 func settle(t *diff.T) { t.Settle(300 * time.Millisecond) }
 
-// describeConfig asks for keys of a resource; none means all.
+// describeConfig builds a request for keys of a resource, or for all if none is given.
 func describeConfig(kind kmsg.ConfigResourceType, name string, keys ...string) *kmsg.DescribeConfigsRequest {
 	req := kmsg.NewPtrDescribeConfigsRequest()
 	r := kmsg.NewDescribeConfigsRequestResource()
@@ -252,7 +251,7 @@ var deploymentKeys = []string{
 	"inter.broker.listener.name", "process.roles", "early.start.listeners",
 }
 
-// brokerKeys are asked for by clients and tools (CFGB-01 and following).
+// brokerKeys are the keys that clients and tools request (CFGB-01 and following).
 var brokerKeys = []string{
 	"auto.create.topics.enable", "num.partitions", "default.replication.factor", "delete.topic.enable",
 	"message.max.bytes", "fetch.max.bytes",

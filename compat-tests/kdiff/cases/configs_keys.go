@@ -106,7 +106,7 @@ func another(k *config.Key) (value string, ok bool) {
 	}
 }
 
-// validate asks whether a change would be taken.
+// validate builds a request that only validates a change.
 func validate(kind kmsg.ConfigResourceType, name, key, value string) *kmsg.IncrementalAlterConfigsRequest {
 	req := alter(kind, name, opSet, key+"="+value)
 	req.ValidateOnly = true
@@ -159,7 +159,7 @@ var hiddenBrokerKeys = []string{
 
 func brokerKeysOneByOne(l *diff.List) {
 	keys := config.Keys(config.Broker)
-	var together, perBroker []*config.Key
+	var batched, perBroker []*config.Key
 	for _, name := range hiddenBrokerKeys {
 		if k, known := config.Lookup(config.Broker, name); known && k.Hidden {
 			keys = append(keys, k)
@@ -188,14 +188,14 @@ func brokerKeysOneByOne(l *diff.List) {
 		case k.UpdateMode == config.PerBroker:
 			perBroker = append(perBroker, k)
 		default:
-			together = append(together, k)
+			batched = append(batched, k)
 		}
 	}
 	settingBrokerKeys(l, "per_broker", perBroker...)
 	const most = 20
-	for n := 0; len(together) > 0; n++ {
-		some := together[:min(most, len(together))]
-		together = together[len(some):]
+	for n := 0; len(batched) > 0; n++ {
+		some := batched[:min(most, len(batched))]
+		batched = batched[len(some):]
 		settingBrokerKeys(l, fmt.Sprintf("together/%d", n), some...)
 	}
 	l.AddExclusive("CFG/broker_all_values", "CFGAPI-01 CFGAPI-02 CFGAPI-06 CFGB-01 CFGB-28", func(t *diff.T) {

@@ -128,9 +128,9 @@ func connections(l *diff.List) {
 	l.Add("CONN/acks_0_is_silent", "CONN-17", func(t *diff.T) {
 		c := t.Dial()
 		topic := kit.NewTopic(t, c, "t", 1)
-		silent := kit.Produce(topic, 0, kit.Values(t, "a").Bytes())
-		silent.Acks = 0
-		diff.Start(c, "produce", 7, silent)
+		noAcks := kit.Produce(topic, 0, kit.Values(t, "a").Bytes())
+		noAcks.Acks = 0
+		diff.Start(c, "produce", 7, noAcks)
 		diff.Do(c, "the next answer", 9, kit.Metadata())
 		t.Until("written", 5*time.Second, func() bool {
 			return diff.Do(c, "end", 1, kit.ListOffsets(topic, 0, -1)).Topics[0].Partitions[0].Offset == 1
@@ -145,7 +145,7 @@ func connections(l *diff.List) {
 	})
 }
 
-// versionsNotServed asks every API for the versions next to its range.
+// versionsNotServed sends every API at the versions just outside its supported range.
 func versionsNotServed(l *diff.List) {
 	below := map[string][2]int16{
 		"Fetch": {1, 3}, "ListOffsets": {2, 0}, "OffsetCommit": {8, 1}, "OffsetFetch": {9, 0}, "CreateTopics": {19, 1},

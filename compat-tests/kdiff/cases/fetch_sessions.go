@@ -113,7 +113,7 @@ func fetchSessions(l *diff.List) {
 	})
 }
 
-// sessionsOfMany covers sessions whose partitions come, go and fail.
+// sessionsOfMany covers sessions whose partitions are added, are removed and fail.
 func sessionsOfMany(l *diff.List) {
 	l.Each("SESS/many/added_forgotten_and_replaced", "SESS-04", diff.Versions(7, 12, 13, 18), func(t *diff.T, v int16) {
 		c := t.Dial()
@@ -250,7 +250,7 @@ func sessionsOfMany(l *diff.List) {
 	})
 }
 
-// openSession asks for a session over partitions of one topic, from offset 0.
+// openSession creates a fetch session for partitions of one topic, from offset 0.
 func openSession(c *diff.Conn, v int16, topic kit.Topic, partitions ...int32) int32 {
 	req := inSession(0, 0)
 	for _, p := range partitions {

@@ -41,11 +41,11 @@ func groupAdmin(l *diff.List) {
 	states := map[string]func(*diff.T, *diff.Conn) string{
 		"missing": func(t *diff.T, _ *diff.Conn) string { return t.Name("g") },
 		"stable": func(t *diff.T, c *diff.Conn) string {
-			return kit.JoinAlone(t, c, t.Name("g"), "range", kit.Subscription(t.Name("t"))).Group
+			return kit.JoinAndSync(t, c, t.Name("g"), "range", kit.Subscription(t.Name("t"))).Group
 		},
 		"completing": func(t *diff.T, c *diff.Conn) string { return kit.JoinOnly(t, c, t.Name("g")).Group },
 		"empty": func(t *diff.T, c *diff.Conn) string {
-			m := kit.JoinAlone(t, c, t.Name("g"))
+			m := kit.JoinAndSync(t, c, t.Name("g"))
 			t.Quiet(func() { diff.Do(c, "leave", 3, kit.Leave(m)) })
 			return m.Group
 		},
@@ -85,7 +85,7 @@ func groupAdmin(l *diff.List) {
 	}
 	l.Each("GADM/list_filters", "CGRP-42", diff.Versions(4, 5), func(t *diff.T, v int16) {
 		c := t.Dial()
-		kit.JoinAlone(t, c, t.Name("stable"))
+		kit.JoinAndSync(t, c, t.Name("stable"))
 		kit.JoinOnly(t, c, t.Name("completing"))
 		for _, state := range []string{"Stable", "sTABLE", "CompletingRebalance", "Nonsense"} {
 			req := kmsg.NewPtrListGroupsRequest()
@@ -100,13 +100,13 @@ func groupAdmin(l *diff.List) {
 	})
 	l.Each("GADM/list_old_versions", "CGRP-42", diff.Range(0, 3), func(t *diff.T, v int16) {
 		c := t.Dial()
-		kit.JoinAlone(t, c, t.Name("g"))
+		kit.JoinAndSync(t, c, t.Name("g"))
 		diff.Do(c, "list", v, kmsg.NewPtrListGroupsRequest(), diff.Own("Groups"))
 	})
 	l.Add("GADM/offset_delete_subscribed_topic", "OFFS-17", func(t *diff.T) {
 		c := t.Dial()
 		subscribed, other := kit.NewTopic(t, c, "t", 1), kit.NewTopic(t, c, "u", 1)
-		m := kit.JoinAlone(t, c, t.Name("g"), "range", kit.Subscription(subscribed.Name))
+		m := kit.JoinAndSync(t, c, t.Name("g"), "range", kit.Subscription(subscribed.Name))
 		t.Quiet(func() {
 			diff.Do(c, "commit", 7, kit.CommitAs(m, subscribed, 0, 3))
 			diff.Do(c, "commit", 7, kit.CommitAs(m, other, 0, 4))
@@ -117,7 +117,7 @@ func groupAdmin(l *diff.List) {
 	})
 	l.Each("GADM/describe_authorized_operations", "META-17", diff.Versions(3, 5), func(t *diff.T, v int16) {
 		c := t.Dial()
-		req := kit.DescribeGroup(kit.JoinAlone(t, c, t.Name("g")).Group, t.Name("missing"))
+		req := kit.DescribeGroup(kit.JoinAndSync(t, c, t.Name("g")).Group, t.Name("missing"))
 		req.IncludeAuthorizedOperations = true
 		diff.Do(c, "describe", v, req)
 	})

@@ -15,15 +15,15 @@ import (
 func groupBatches(l *diff.List) {
 	l.Each("GADM/describe_several", "CGRP-43 CGRP-45", diff.Range(0, 6), func(t *diff.T, v int16) {
 		c := t.Dial()
-		kit.JoinAlone(t, c, t.Name("a"), "range", kit.Subscription(t.Name("t")))
-		kit.JoinStaticAlone(t, c, t.Name("b"), "i1", "range", kit.Subscription(t.Name("t")))
+		kit.JoinAndSync(t, c, t.Name("a"), "range", kit.Subscription(t.Name("t")))
+		kit.JoinStaticAndSync(t, c, t.Name("b"), "i1", "range", kit.Subscription(t.Name("t")))
 		diff.Do(c, "describe", v, kit.DescribeGroup(t.Name("a"), t.Name("missing"), t.Name("b"), t.Name("a")))
 		diff.Do(c, "none", v, kit.DescribeGroup())
 	})
 	l.Each("GADM/delete_several", "CGRP-44", diff.Range(0, 3), func(t *diff.T, v int16) {
 		c := t.Dial()
 		topic := kit.NewTopic(t, c, "t", 1)
-		kit.JoinAlone(t, c, t.Name("busy"))
+		kit.JoinAndSync(t, c, t.Name("busy"))
 		t.Quiet(func() { diff.Do(c, "commit", 7, kit.Commit(t.Name("g"), topic, 0, 3)) })
 		req := deleteGroups(t.Name("g"), t.Name("missing"), t.Name("busy"))
 		diff.Do(c, "delete", v, req)
@@ -35,7 +35,7 @@ func groupBatches(l *diff.List) {
 	})
 	l.Each("GADM/list_every_version", "CGRP-42", diff.Range(0, 5), func(t *diff.T, v int16) {
 		c := t.Dial()
-		kit.JoinAlone(t, c, t.Name("a"))
+		kit.JoinAndSync(t, c, t.Name("a"))
 		kit.JoinOnly(t, c, t.Name("b"))
 		topic := kit.NewTopic(t, c, "t", 1)
 		t.Quiet(func() { diff.Do(c, "commit", 7, kit.Commit(t.Name("c"), topic, 0, 3)) })
@@ -43,7 +43,7 @@ func groupBatches(l *diff.List) {
 	})
 	l.Add("GADM/list_two_filters", "CGRP-42", func(t *diff.T) {
 		c := t.Dial()
-		kit.JoinAlone(t, c, t.Name("a"))
+		kit.JoinAndSync(t, c, t.Name("a"))
 		topic := kit.NewTopic(t, c, "t", 1)
 		t.Quiet(func() { diff.Do(c, "commit", 7, kit.Commit(t.Name("c"), topic, 0, 3)) })
 		for _, f := range [][2][]string{{{"Empty", "Stable"}, {"classic"}}, {{"Empty"}, {"consumer", "classic"}},
@@ -152,7 +152,7 @@ func commitBatches(l *diff.List) {
 	l.Each("OFFS/fetch_as_a_member", "OFFS-10", diff.Versions(9, 10), func(t *diff.T, v int16) {
 		c := t.Dial()
 		topic := kit.NewTopic(t, c, "t", 1)
-		m := kit.JoinAlone(t, c, t.Name("g"))
+		m := kit.JoinAndSync(t, c, t.Name("g"))
 		for _, epoch := range []int32{-1, 0, m.Generation, 99} {
 			req := kit.Committed(m.Group, topic, 0)
 			req.Groups[0].MemberID, req.Groups[0].MemberEpoch = &m.ID, epoch
@@ -191,7 +191,7 @@ func longLives(l *diff.List) {
 		c1, c2 := t.Dial(), t.Dial()
 		group := t.Name("g")
 		protocols := []string{"cooperative-sticky", kit.Subscription(t.Name("t")), "range", kit.Subscription(t.Name("t"))}
-		leader := kit.JoinAlone(t, c1, group, protocols...)
+		leader := kit.JoinAndSync(t, c1, group, protocols...)
 		id := kit.NewMemberID(t, c2, group)
 		req := kit.Join(group, id, protocols...)
 		req.Reason = new("I am new")
@@ -225,7 +225,7 @@ func longLives(l *diff.List) {
 	})
 	l.Each("CGRP/life/leader_rejoins", "CGRP-16 CGRP-17", diff.Versions(2, 5, 8, 9), func(t *diff.T, v int16) {
 		c := t.Dial()
-		m := kit.JoinAlone(t, c, t.Name("g"))
+		m := kit.JoinAndSync(t, c, t.Name("g"))
 		resp := diff.Do(c, "leader rejoins", v, kit.Join(m.Group, m.ID))
 		m.Generation = resp.Generation
 		diff.Do(c, "heartbeat before sync", 4, kit.Beat(m))
@@ -236,7 +236,7 @@ func longLives(l *diff.List) {
 	})
 	l.Each("CGRP/life/static_comes_back", "CGRP-28 CGRP-29 CGRP-30", diff.Versions(5, 9), func(t *diff.T, v int16) {
 		c := t.Dial()
-		old := kit.JoinStaticAlone(t, c, t.Name("g"), "i1", "range", kit.Subscription(t.Name("t")))
+		old := kit.JoinStaticAndSync(t, c, t.Name("g"), "i1", "range", kit.Subscription(t.Name("t")))
 		diff.Do(c, "leaves without saying", 4, kit.Beat(old))
 		resp := diff.Do(c, "same subscription", v,
 			kit.JoinStatic(old.Group, "", "i1", "range", kit.Subscription(t.Name("t"))))
@@ -253,7 +253,7 @@ func longLives(l *diff.List) {
 	})
 	l.Each("CGRP/life/leave_batches", "CGRP-26 CGRP-27", diff.Range(3, 5), func(t *diff.T, v int16) {
 		c1, c2 := t.Dial(), t.Dial()
-		first := kit.JoinStaticAlone(t, c1, t.Name("g"), "i1")
+		first := kit.JoinStaticAndSync(t, c1, t.Name("g"), "i1")
 		second := diff.Start(c2, "second joins", 5, kit.JoinStatic(first.Group, "", "i2"))
 		c2.Silent("parked", 300*time.Millisecond)
 		req := kmsg.NewPtrLeaveGroupRequest()
@@ -275,7 +275,7 @@ func longLives(l *diff.List) {
 	l.Add("CGRP/life/empty_and_back", "CGRP-01 CGRP-02 CGRP-35", func(t *diff.T) {
 		c := t.Dial()
 		topic := kit.NewTopic(t, c, "t", 1)
-		m := kit.JoinAlone(t, c, t.Name("g"))
+		m := kit.JoinAndSync(t, c, t.Name("g"))
 		diff.Do(c, "commit", 8, kit.CommitAs(m, topic, 0, 4))
 		diff.Do(c, "leave", 4, kit.Leave(m))
 		diff.Do(c, "describe", 5, kit.DescribeGroup(m.Group))
@@ -312,7 +312,7 @@ func longLives(l *diff.List) {
 		})
 	l.Add("CGRP/life/join_twice_while_parked", "CGRP-09", func(t *diff.T) {
 		c1, c2, c3 := t.Dial(), t.Dial(), t.Dial()
-		leader := kit.JoinAlone(t, c1, t.Name("g"))
+		leader := kit.JoinAndSync(t, c1, t.Name("g"))
 		id := kit.NewMemberID(t, c2, leader.Group)
 		one := diff.Start(c2, "joins", 5, kit.Join(leader.Group, id))
 		c2.Silent("parked", 200*time.Millisecond)
@@ -335,7 +335,7 @@ func longLives(l *diff.List) {
 	})
 	l.Add("CGRP/life/pending_member_holds_the_join", "CGRP-03 CGRP-09", func(t *diff.T) {
 		c1, c2 := t.Dial(), t.Dial()
-		leader := kit.JoinAlone(t, c1, t.Name("g"))
+		leader := kit.JoinAndSync(t, c1, t.Name("g"))
 		kit.NewMemberID(t, c2, leader.Group)
 		req := kit.Join(leader.Group, leader.ID, "range", "m7")
 		rejoining := diff.Start(c1, "leader rejoins", 5, req)

@@ -42,9 +42,9 @@ func classicGroups(l *diff.List) {
 	})
 }
 
-// pair is a group of two members in a new generation that nobody has synced.
+// pair creates a group of two members in a new generation, before either has sent SyncGroup.
 func pair(t *diff.T, leaderConn, followerConn *diff.Conn, v int16, group string) (leader, follower kit.Member) {
-	leader = kit.JoinAlone(t, leaderConn, group)
+	leader = kit.JoinAndSync(t, leaderConn, group)
 	id := kit.NewMemberID(t, followerConn, group)
 	second := diff.Start(followerConn, "second joins", v, kit.Join(group, id))
 	t.Until("rebalance begins", 5*time.Second, func() bool {
@@ -82,7 +82,7 @@ func twoMembers(l *diff.List) {
 	})
 	l.Add("CGRP/leave_in_the_middle_of_a_join", "CGRP-09 CGRP-26", func(t *diff.T) {
 		c1, c2 := t.Dial(), t.Dial()
-		leader := kit.JoinAlone(t, c1, t.Name("g"))
+		leader := kit.JoinAndSync(t, c1, t.Name("g"))
 		joining := diff.Start(c2, "second joins", 5, kit.Join(leader.Group, kit.NewMemberID(t, c2, leader.Group)))
 		c2.Silent("parked", 300*time.Millisecond)
 		diff.Do(c1, "first leaves", 3, kit.Leave(leader))
@@ -90,7 +90,7 @@ func twoMembers(l *diff.List) {
 	})
 	l.Add("CGRP/sync_during_rebalance", "CGRP-18 CGRP-22", func(t *diff.T) {
 		c1, c2 := t.Dial(), t.Dial()
-		leader := kit.JoinAlone(t, c1, t.Name("g"))
+		leader := kit.JoinAndSync(t, c1, t.Name("g"))
 		diff.Start(c2, "second joins", 5, kit.Join(leader.Group, kit.NewMemberID(t, c2, leader.Group)))
 		c2.Silent("parked", 300*time.Millisecond)
 		diff.Do(c1, "sync", 3, kit.Sync(leader))
@@ -101,7 +101,7 @@ func twoMembers(l *diff.List) {
 	l.Add("CGRP/protocol_both_support_wins", "CGRP-13", func(t *diff.T) {
 		c1, c2 := t.Dial(), t.Dial()
 		group := t.Name("g")
-		leader := kit.JoinAlone(t, c1, group, "range", "r1", "sticky", "s1", "extra", "e1")
+		leader := kit.JoinAndSync(t, c1, group, "range", "r1", "sticky", "s1", "extra", "e1")
 		id := kit.NewMemberID(t, c2, group)
 		second := diff.Start(c2, "second joins", 7, kit.Join(group, id, "sticky", "s2", "other", "o2"))
 		c2.Silent("parked", 300*time.Millisecond)
@@ -111,7 +111,7 @@ func twoMembers(l *diff.List) {
 	})
 	l.Add("CGRP/no_common_protocol", "CGRP-07", func(t *diff.T) {
 		c1, c2 := t.Dial(), t.Dial()
-		leader := kit.JoinAlone(t, c1, t.Name("g"))
+		leader := kit.JoinAndSync(t, c1, t.Name("g"))
 		diff.Do(c2, "other protocol", 5, kit.Join(leader.Group, "", "other", "x"))
 		diff.Do(c1, "undisturbed", 3, kit.Beat(leader))
 	})
@@ -139,7 +139,7 @@ func joinErrors(l *diff.List) {
 	}
 	l.Add("CGRP/join/other_protocol_type", "CGRP-07 CGRP-35", func(t *diff.T) {
 		c := t.Dial()
-		m := kit.JoinAlone(t, c, t.Name("g"))
+		m := kit.JoinAndSync(t, c, t.Name("g"))
 		req := kit.Join(m.Group, "")
 		req.ProtocolType = "connect"
 		diff.Do(c, "join", 5, req)
@@ -158,9 +158,9 @@ func joinErrors(l *diff.List) {
 	})
 }
 
-// staleMembers asks with the wrong generation, member or group.
+// staleMembers sends requests with the wrong generation, member or group.
 func staleMembers(l *diff.List) {
-	ask := func(t *diff.T, c *diff.Conn, m kit.Member, topic kit.Topic, what string) {
+	send := func(t *diff.T, c *diff.Conn, m kit.Member, topic kit.Topic, what string) {
 		diff.Do(c, "heartbeat: "+what, 4, kit.Beat(m))
 		diff.Do(c, "sync: "+what, 5, kit.Sync(m))
 		if m.Group != "" { // other cases commit to the group "", so its state is not this case's
@@ -180,11 +180,11 @@ func staleMembers(l *diff.List) {
 	for name, change := range changes {
 		l.Add("CGRP/stale/"+name, "CGRP-22 CGRP-32 OFFS-03", func(t *diff.T) {
 			c := t.Dial()
-			m := kit.JoinAlone(t, c, t.Name("g"))
+			m := kit.JoinAndSync(t, c, t.Name("g"))
 			topic := kit.NewTopic(t, c, "t", 1)
 			wrong := m
 			change(&wrong)
-			ask(t, c, wrong, topic, name)
+			send(t, c, wrong, topic, name)
 			diff.Do(c, "describe", 5, kit.DescribeGroup(m.Group))
 		})
 	}
@@ -193,7 +193,7 @@ func staleMembers(l *diff.List) {
 func staticMembers(l *diff.List) {
 	l.Each("CGRP/static/replaced", "CGRP-28 CGRP-29 CGRP-31 CGRP-32", diff.Versions(5, 8, 9), func(t *diff.T, v int16) {
 		c := t.Dial()
-		old := kit.JoinStaticAlone(t, c, t.Name("g"), "i1")
+		old := kit.JoinStaticAndSync(t, c, t.Name("g"), "i1")
 		resp := diff.Do(c, "joins again", v, kit.JoinStatic(old.Group, "", "i1"))
 		diff.Do(c, "the old one's heartbeat", 4, kit.Beat(old))
 		diff.Do(c, "the old one's commit", 8, kit.CommitAs(old, kit.NewTopic(t, c, "t", 1), 0, 1))
@@ -204,13 +204,13 @@ func staticMembers(l *diff.List) {
 	})
 	l.Add("CGRP/static/changed_metadata", "CGRP-29", func(t *diff.T) {
 		c := t.Dial()
-		old := kit.JoinStaticAlone(t, c, t.Name("g"), "i1")
+		old := kit.JoinStaticAndSync(t, c, t.Name("g"), "i1")
 		diff.Do(c, "joins again", 7, kit.JoinStatic(old.Group, "", "i1", "range", "s9"))
 		diff.Do(c, "describe", 5, kit.DescribeGroup(old.Group))
 	})
 	l.Add("CGRP/static/removed_by_instance", "CGRP-27", func(t *diff.T) {
 		c := t.Dial()
-		m := kit.JoinStaticAlone(t, c, t.Name("g"), "i1")
+		m := kit.JoinStaticAndSync(t, c, t.Name("g"), "i1")
 		diff.Do(c, "unknown instance", 3, kit.Leave(kit.Member{Group: m.Group, Instance: new("i2")}))
 		diff.Do(c, "wrong member id", 3, kit.Leave(kit.Member{Group: m.Group, ID: "wrong", Instance: new("i1")}))
 		diff.Do(c, "instance alone", 3, kit.Leave(kit.Member{Group: m.Group, Instance: new("i1")}))
@@ -218,7 +218,7 @@ func staticMembers(l *diff.List) {
 	})
 	l.Add("CGRP/static/two_members", "CGRP-28", func(t *diff.T) {
 		c1, c2 := t.Dial(), t.Dial()
-		first := kit.JoinStaticAlone(t, c1, t.Name("g"), "i1")
+		first := kit.JoinStaticAndSync(t, c1, t.Name("g"), "i1")
 		second := diff.Start(c2, "second joins", 5, kit.JoinStatic(first.Group, "", "i2"))
 		c2.Silent("parked", 300*time.Millisecond)
 		diff.Do(c1, "first rejoins", 5, kit.JoinStatic(first.Group, first.ID, "i1"),
@@ -248,7 +248,7 @@ func leaving(l *diff.List) {
 	})
 	l.Each("CGRP/leave/nobody", "CGRP-27", diff.Versions(3, 4), func(t *diff.T, v int16) {
 		c := t.Dial()
-		m := kit.JoinAlone(t, c, t.Name("g"))
+		m := kit.JoinAndSync(t, c, t.Name("g"))
 		req := kit.Leave(m)
 		req.Members = nil
 		diff.Do(c, "leave", v, req)

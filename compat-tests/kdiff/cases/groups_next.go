@@ -105,7 +105,7 @@ func nextGroups(l *diff.List) {
 	})
 	l.Each("NGRP/describe/others", "NGRP-27 CGRP-43", diff.Range(0, 1), func(t *diff.T, v int16) {
 		c := t.Dial()
-		classic := kit.JoinAlone(t, c, t.Name("classic"))
+		classic := kit.JoinAndSync(t, c, t.Name("classic"))
 		diff.Do(c, "describe", v, describe848(t.Name("missing"), classic.Group))
 	})
 	l.Each("NGRP/seen_by_classic_apis", "CGRP-43 CGRP-42 NGRP-27", diff.Versions(4, 5, 6), func(t *diff.T, v int16) {
@@ -123,8 +123,8 @@ func nextGroups(l *diff.List) {
 var ignoreEpochs = diff.Ignore("epochs count how often the background looked", "Groups[].Epoch",
 	"Groups[].AssignmentEpoch", "Groups[].Members[].MemberEpoch")
 
-// awaitAssigned beats until a member's target is the given partitions and it
-// has acknowledged them; it returns the member's epoch.
+// awaitAssigned sends heartbeats until a member's target is the given partitions and it has acknowledged them. It
+// returns the member's epoch.
 func awaitAssigned(t *diff.T, c *diff.Conn, group, member string, epoch int32, topic kit.Topic,
 	partitions ...int32) int32 {
 	t.Until(member+" assigned", 15*time.Second, func() bool {
@@ -231,7 +231,7 @@ func migration(l *diff.List) {
 	l.Add("NGRP/consumer_join_into_empty_classic_group", "MIGR-01 MIGR-07", func(t *diff.T) {
 		c := t.Dial()
 		topic := kit.SettledTopic(t, c, "t", 1)
-		m := kit.JoinAlone(t, c, t.Name("g"))
+		m := kit.JoinAndSync(t, c, t.Name("g"))
 		diff.Do(c, "commit", 7, kit.CommitAs(m, topic, 0, 11))
 		t.Quiet(func() { diff.Do(c, "leave", 3, kit.Leave(m)) })
 		diff.Do(c, "join", 1, kit.Join848(t.Name("g"), t.UUID("m1"), topic.Name))
@@ -251,7 +251,7 @@ func migration(l *diff.List) {
 	l.Add("NGRP/consumer_join_into_unreadable_classic_group", "MIGR-02", func(t *diff.T) {
 		c := t.Dial()
 		topic := kit.SettledTopic(t, c, "t", 1)
-		kit.JoinAlone(t, c, t.Name("g"), "range", kit.Subscription(topic.Name)) // its assignment is no assignment
+		kit.JoinAndSync(t, c, t.Name("g"), "range", kit.Subscription(topic.Name)) // its assignment is no assignment
 		diff.Do(c, "join", 1, kit.Join848(t.Name("g"), t.UUID("m1"), topic.Name))
 	})
 	l.Add("NGRP/consumer_join_into_live_classic_group", "MIGR-02 MIGR-03", func(t *diff.T) {

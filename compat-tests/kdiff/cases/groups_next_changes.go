@@ -118,7 +118,7 @@ func changing848(l *diff.List) {
 	leaving848(l)
 }
 
-// leaving848 covers how static members go and come, and what administrators do to a KIP-848 group.
+// leaving848 covers how static members leave and rejoin, and admin requests for a KIP-848 group.
 func leaving848(l *diff.List) {
 	l.Add("NGRP/static/edges", "NGRP-12 NGRP-14 NGRP-15", func(t *diff.T) {
 		c := t.Dial()
@@ -199,16 +199,16 @@ func leaving848(l *diff.List) {
 		topic := kit.SettledTopic(t, c, "t", 1)
 		g, m := t.Name("g"), t.UUID("m1")
 		e := diff.Do(c, "join", 1, kit.Join848(g, m, topic.Name)).MemberEpoch
-		ask := func(label string, member *string, epoch int32) {
+		send := func(label string, member *string, epoch int32) {
 			req := kit.Committed(g, topic, 0)
 			req.Groups[0].MemberID, req.Groups[0].MemberEpoch = member, epoch
 			diff.Do(c, label, 9, req)
 		}
-		ask("nobody", nil, -1)
-		ask("an empty id", new(""), -1)
-		ask("without an epoch", &m, -1)
-		ask("an epoch behind", &m, e-1)
-		ask("a stranger", new(t.UUID("m2")), e)
+		send("nobody", nil, -1)
+		send("an empty id", new(""), -1)
+		send("without an epoch", &m, -1)
+		send("an epoch behind", &m, e-1)
+		send("a stranger", new(t.UUID("m2")), e)
 	})
 	l.Each("NGRP/describe/all_sorts", "NGRP-26 NGRP-27", diff.Range(0, 1), func(t *diff.T, v int16) {
 		c := t.Dial()
@@ -242,14 +242,14 @@ func leaving848(l *diff.List) {
 	}
 }
 
-// member848 is a client that does what it is told.
+// member848 is a KIP-848 member that accepts every assignment.
 type member848 struct {
 	id    string
 	epoch int32
 	owns  []kmsg.ConsumerGroupHeartbeatRequestTopic
 }
 
-// beat sends heartbeats until the member has nothing new to tell.
+// beat sends heartbeats until the member has nothing new to report.
 func (m *member848) beat(c *diff.Conn, group string) {
 	for again := true; again; {
 		req := kit.Beat848(group, m.id, m.epoch)
@@ -267,7 +267,7 @@ func (m *member848) beat(c *diff.Conn, group string) {
 	}
 }
 
-// settle848 lets members send heartbeats until all have what is theirs, that many partitions together.
+// settle848 sends the members' heartbeats until each has its assignment, with the given number of partitions in total.
 func settle848(t *diff.T, c *diff.Conn, group string, partitions int, members ...*member848) {
 	t.Until("settled", 25*time.Second, func() bool {
 		for _, m := range members {
@@ -281,7 +281,7 @@ func settle848(t *diff.T, c *diff.Conn, group string, partitions int, members ..
 	})
 }
 
-// sharing848 compares who gets which partitions while members come and go.
+// sharing848 compares the assignments while members join and leave.
 func sharing848(l *diff.List) {
 	for _, assignor := range []string{"uniform", "range"} {
 		l.Add("NGRP/sharing/"+assignor, "NGRP-07 NGRP-17 NGRP-26", func(t *diff.T) {

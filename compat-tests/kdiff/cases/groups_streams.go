@@ -45,7 +45,7 @@ func streamsGroups(l *diff.List) {
 	streamsAdmin(l)
 }
 
-// beat sends a heartbeat. The order of tasks and of what can be asked where is Kafka's hash maps'.
+// beat sends a heartbeat. Kafka returns tasks and the partitions of endpoints in hash map order.
 func beat(c *diff.Conn, label string, v int16, r *streamsBeat,
 	options ...diff.Option) *kmsg.StreamsGroupHeartbeatResponse {
 	return diff.Do(c, label, v, r, append(options, diff.Unordered("ActiveTasks", "StandbyTasks", "WarmupTasks", "Status",
@@ -61,7 +61,7 @@ func describeStreams(c *diff.Conn, label string, v int16, group string, options 
 		"Groups[].Topology.Subtopologies[].RepartitionSourceTopics[].Configs"))...)
 }
 
-// streamsRequests are single heartbeats, right and wrong ones.
+// streamsRequests covers single heartbeats, valid and invalid.
 func streamsRequests(l *diff.List) {
 	joins := map[string]func(*diff.T, *streamsBeat){
 		"empty_group":          func(_ *diff.T, r *streamsBeat) { r.Group = "" },
@@ -124,7 +124,7 @@ func streamsRequests(l *diff.List) {
 	}
 }
 
-// streamsTopologies need topics.
+// streamsTopologies covers the topics that topologies need.
 func streamsTopologies(l *diff.List) {
 	l.Add("STRM/internal_topics", "STRM-02 STRM-03", func(t *diff.T) {
 		c := t.Dial()
@@ -243,7 +243,7 @@ func streamsTopologies(l *diff.List) {
 
 var laterTarget = diff.Ignore("which member gets what is the assignor's choice", "ActiveTasks")
 
-// streamsMembers are several members.
+// streamsMembers covers groups with several members.
 func streamsMembers(l *diff.List) {
 	l.Add("STRM/second_member_waits_for_revocation", "STRM-05", func(t *diff.T) {
 		c := t.Dial()
@@ -358,11 +358,11 @@ func streamsMembers(l *diff.List) {
 	})
 }
 
-// streamsAdmin is what others see and do.
+// streamsAdmin covers admin requests for streams groups.
 func streamsAdmin(l *diff.List) {
 	l.Each("STRM/describe/others", "STRM-12", diff.Range(0, 1), func(t *diff.T, v int16) {
 		c := t.Dial()
-		classic := kit.JoinAlone(t, c, t.Name("classic"))
+		classic := kit.JoinAndSync(t, c, t.Name("classic"))
 		describeStreams(c, "describe a missing group", v, t.Name("missing"))
 		describeStreams(c, "describe a classic group", v, classic.Group)
 		describeStreams(c, "describe no group", v, "")
@@ -420,7 +420,7 @@ func streamsAdmin(l *diff.List) {
 		c := t.Dial()
 		topic := kit.SettledTopic(t, c, "t", 1)
 		g := kit.StreamsGroup(t, c, "g")
-		m := kit.JoinAlone(t, c, g)
+		m := kit.JoinAndSync(t, c, g)
 		diff.Do(c, "commit", 7, kit.CommitAs(m, topic, 0, 11))
 		beat(c, "too early", 1, kit.JoinStreams(g, t.UUID("m1"), kit.Reads(topic.Name)))
 		t.Quiet(func() { diff.Do(c, "leave", 3, kit.Leave(m)) })
@@ -428,7 +428,7 @@ func streamsAdmin(l *diff.List) {
 		describeStreams(c, "describe", 1, g)
 		diff.Do(c, "offsets survive", 8, kit.Committed(g, topic, 0))
 		beat(c, "leave", 1, kit.BeatStreams(g, t.UUID("m1"), -1))
-		back := kit.JoinAlone(t, c, g)
+		back := kit.JoinAndSync(t, c, g)
 		diff.Do(c, "classic again", 6, kit.DescribeGroup(back.Group))
 		diff.Do(c, "offsets survive again", 8, kit.Committed(g, topic, 0))
 	})

@@ -9,7 +9,7 @@ import (
 	"github.com/kbroker/kbroker/compat-tests/kdiff/kit"
 )
 
-// logDir asks, unrecorded, for the broker's only log directory.
+// logDir returns the broker's only log directory. The request is unrecorded.
 func logDir(t *diff.T, c *diff.Conn) (dir string) {
 	t.Quiet(func() {
 		req := kmsg.NewPtrDescribeLogDirsRequest()
@@ -30,7 +30,7 @@ func moveTo(dir, topic string, partitions ...int32) *kmsg.AlterReplicaLogDirsReq
 	return req
 }
 
-// logDirs asks for moves to the broker's only directory, and describes the directory afterwards.
+// logDirs requests moves to the broker's only directory, and describes the directory afterwards.
 func logDirs(l *diff.List) {
 	l.Each("ADM/alter_log_dirs_to_the_only_one", "ADM-01", diff.Range(1, 2), func(t *diff.T, v int16) {
 		c := t.Dial()

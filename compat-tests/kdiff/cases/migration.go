@@ -18,7 +18,7 @@ type mixed struct {
 	epoch   int32
 }
 
-// metadata is what the classic member says when it has these partitions.
+// metadata returns the subscription of the classic member when it owns these partitions.
 func (m *mixed) metadata(partitions ...int32) string {
 	s := kmsg.NewConsumerMemberMetadata()
 	s.Version, s.Topics = 1, []string{m.topic.Name}
@@ -38,7 +38,7 @@ func (m *mixed) rejoin(label string, partitions ...int32) *kmsg.JoinGroupRespons
 	return resp
 }
 
-// classicGroup makes a classic group whose only member has both partitions of a topic.
+// classicGroup creates a classic group whose only member has both partitions of a topic.
 func classicGroup(t *diff.T, instance *string) *mixed {
 	m := &mixed{c: t.Dial(), next: t.UUID("m1")}
 	m.topic = kit.SettledTopic(t, m.c, "t", 2)
@@ -54,7 +54,7 @@ func classicGroup(t *diff.T, instance *string) *mixed {
 	return m
 }
 
-// upgraded lets another member come, and waits until each of the two has its partition.
+// upgraded adds a second member, and waits until each of the two has its partition.
 func upgraded(t *diff.T, instance *string) *mixed {
 	m := classicGroup(t, instance)
 	t.Quiet(func() {
@@ -216,7 +216,7 @@ func migrations(l *diff.List) {
 			g, protocols := t.Name("g"), []string{"range", kit.Subscription(topic.Name)}
 			var member kit.Member
 			if hadMember {
-				member = kit.JoinAlone(t, c, g, protocols...)
+				member = kit.JoinAndSync(t, c, g, protocols...)
 			}
 			pending := diff.Do(c, "an id", 5, kit.Join(g, "", protocols...)).MemberID
 			if hadMember {

@@ -89,7 +89,7 @@ func committedOffsets(l *diff.List) {
 	l.Add("OFFS/nobody_commits_to_a_group_with_members", "OFFS-02 OFFS-20", func(t *diff.T) {
 		c := t.Dial()
 		topic := kit.NewTopic(t, c, "t", 1)
-		m := kit.JoinAlone(t, c, t.Name("g"))
+		m := kit.JoinAndSync(t, c, t.Name("g"))
 		diff.Do(c, "as nobody", 8, kit.Commit(m.Group, topic, 0, 1))
 		diff.Do(c, "as a member", 8, kit.CommitAs(m, topic, 0, 2))
 		t.Quiet(func() { diff.Do(c, "leave", 3, kit.Leave(m)) })
@@ -121,7 +121,7 @@ func committedOffsets(l *diff.List) {
 	l.Add("OFFS/fetch_as_a_stale_member", "NGRP-23", func(t *diff.T) {
 		c := t.Dial()
 		topic := kit.NewTopic(t, c, "t", 1)
-		m := kit.JoinAlone(t, c, t.Name("g"))
+		m := kit.JoinAndSync(t, c, t.Name("g"))
 		req := kit.Committed(m.Group, topic, 0)
 		req.Groups[0].MemberID, req.Groups[0].MemberEpoch = new("stranger"), 4
 		diff.Do(c, "classic group", 9, req)

@@ -9,7 +9,7 @@ import (
 	"github.com/kbroker/kbroker/compat-tests/kdiff/kit"
 )
 
-// produce covers appending and what is refused.
+// produce covers accepted and rejected Produce requests.
 func produce(l *diff.List) {
 	l.Each("PROD/append_and_read", "PROD-14 PROD-15 PROD-28 FETCH-15 FETCH-33", diff.Range(3, 13),
 		func(t *diff.T, v int16) {

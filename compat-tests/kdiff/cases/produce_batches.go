@@ -243,11 +243,11 @@ func sizeLimits(l *diff.List) {
 // brokenRecords breaks one record of a batch, in plain and compressed batches.
 func brokenRecords(l *diff.List) {
 	plain := func(t *diff.T) []byte { return rawRecords(t, "one", "two") }
-	cut := func(n int) func(*diff.T) []byte {
+	truncate := func(n int) func(*diff.T) []byte {
 		return func(t *diff.T) []byte { b := plain(t); return b[:len(b)-n] }
 	}
 	changes := map[string]func(*diff.T) []byte{
-		"cut_by_1": cut(1), "cut_by_9": cut(9),
+		"cut_by_1": truncate(1), "cut_by_9": truncate(9),
 		"second_missing":  func(t *diff.T) []byte { b := plain(t); return b[:1+int(b[0])/2] },
 		"length_too_long": func(t *diff.T) []byte { b := plain(t); b[0] += 2; return b },
 		"length_negative": func(t *diff.T) []byte { b := plain(t); b[0] = 1; return b },

@@ -17,7 +17,7 @@ func limited(t *diff.T, key string, perSecond float64) (dial func() *diff.Conn) 
 	set := func(remove bool) { diff.Do(t.Dial(), "quota", 1, quota(key, perSecond, remove, "client-id", id)) }
 	t.AtEnd(func() { set(true) })
 	t.Quiet(func() { set(false) })
-	t.Settle(time.Second) // until the broker has heard of it from the controller
+	t.Settle(time.Second) // until the broker has applied the quota
 	return func() *diff.Conn {
 		c := t.Dial()
 		c.ClientID = &id

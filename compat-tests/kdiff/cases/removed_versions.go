@@ -166,7 +166,7 @@ func removedOffsetVersions(l *diff.List) {
 	})
 	l.Add("OLD/commit_as_member/v1", "", func(t *diff.T) {
 		c := t.Dial()
-		topic, m := kit.SettledTopic(t, c, "t", 1), kit.JoinAlone(t, c, t.Name("g"))
+		topic, m := kit.SettledTopic(t, c, "t", 1), kit.JoinAndSync(t, c, t.Name("g"))
 		diff.Do(c, "commit", 1, kit.CommitAs(m, topic, 0, 7))
 		m.Generation++
 		diff.Do(c, "wrong generation", 1, kit.CommitAs(m, topic, 0, 8))

@@ -44,7 +44,7 @@ func shareGroups(l *diff.List) {
 	l.Add("SHARE/other_group_types", "SHARE-03", func(t *diff.T) {
 		c := t.Dial()
 		topic := kit.SettledTopic(t, c, "t", 1)
-		classic := kit.JoinAlone(t, c, t.Name("classic"))
+		classic := kit.JoinAndSync(t, c, t.Name("classic"))
 		diff.Do(c, "share into classic", 1, kit.JoinShare(classic.Group, t.UUID("m1"), topic.Name))
 		t.Quiet(func() {
 			diff.Do(c, "offsets only", 8, kit.Commit(t.Name("offsets"), topic, 0, 1))
@@ -76,7 +76,7 @@ func describeShare(groups ...string) *kmsg.ShareGroupDescribeRequest {
 	return req
 }
 
-// awaitShare beats until a member has n partitions and returns its epoch.
+// awaitShare sends heartbeats until a member has n partitions, and returns its epoch.
 func awaitShare(t *diff.T, c *diff.Conn, group, member string, epoch int32, n int) int32 {
 	t.Until("assigned", 15*time.Second, func() bool {
 		resp := diff.Do(c, "beat", 1, kit.BeatShare(group, member, epoch))

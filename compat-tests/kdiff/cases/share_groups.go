@@ -100,25 +100,25 @@ func shareAdmin(l *diff.List) {
 		diff.Do(c, "delete", 2, deleteGroups(g, t.Name("missing")))
 		diff.Do(c, "describe when gone", 1, shareOffsets(g))
 		diff.Do(c, "gone", 1, describeShare(g))
-		classic := kit.JoinAlone(t, c, t.Name("classic"))
+		classic := kit.JoinAndSync(t, c, t.Name("classic"))
 		diff.Do(c, "of a classic group", 0, alterShare(classic.Group, topic.Name, 0, 1))
 	})
 	l.Add("SHARE/delete_offsets", "SHARE-22", func(t *diff.T) {
 		c := t.Dial()
 		topic, unread := kit.SettledTopic(t, c, "t", 2), kit.SettledTopic(t, c, "u", 1)
 		g, m := t.Name("g"), t.UUID("m1")
-		diff.Do(c, "missing group", 0, forgetShare(g, topic.Name))
-		diff.Do(c, "no group id", 0, forgetShare("", topic.Name))
+		diff.Do(c, "missing group", 0, deleteShareOffsets(g, topic.Name))
+		diff.Do(c, "no group id", 0, deleteShareOffsets("", topic.Name))
 		e := diff.Do(c, "join", 1, kit.JoinShare(g, m, topic.Name), untilReady).MemberEpoch
 		awaitShare(t, c, g, m, e, 2)
-		diff.Do(c, "with a member", 0, forgetShare(g, topic.Name))
+		diff.Do(c, "with a member", 0, deleteShareOffsets(g, topic.Name))
 		diff.Do(c, "alter with a member", 0, alterShare(g, topic.Name, 0, 2))
 		diff.Do(c, "delete the group with a member", 2, deleteGroups(g))
 		diff.Do(c, "leave", 1, kit.BeatShare(g, m, -1))
-		diff.Do(c, "empty", 0, forgetShare(g, topic.Name, unread.Name, t.Name("none")))
+		diff.Do(c, "empty", 0, deleteShareOffsets(g, topic.Name, unread.Name, t.Name("none")))
 		diff.Do(c, "describe", 1, shareOffsets(g))
-		diff.Do(c, "again", 0, forgetShare(g, topic.Name))
-		diff.Do(c, "no topics", 0, forgetShare(g))
+		diff.Do(c, "again", 0, deleteShareOffsets(g, topic.Name))
+		diff.Do(c, "no topics", 0, deleteShareOffsets(g))
 		diff.Do(c, "delete the group", 2, deleteGroups(g))
 		diff.Do(c, "delete it again", 2, deleteGroups(g))
 		diff.Do(c, "list", 5, kmsg.NewPtrListGroupsRequest(), diff.Own("Groups"))
@@ -141,7 +141,7 @@ func shareAdmin(l *diff.List) {
 }
 
 var (
-	// untilReady leaves out what depends on how fast partitions get their state.
+	// untilReady ignores the fields that depend on how fast share partitions are initialized.
 	untilReady = diff.Ignore("partitions follow once the share state exists", "Assignment", "MemberEpoch")
 	counted    = diff.Ignore("epochs count background work", "Groups[].GroupEpoch", "Groups[].AssignmentEpoch",
 		"Groups[].Members[].MemberEpoch")
@@ -162,7 +162,7 @@ func readingShare(t *diff.T, c *diff.Conn, topic kit.Topic, partitions int, memb
 	return g
 }
 
-// shareOffsets asks for topics of a group, or for all.
+// shareOffsets builds a request for a group's offsets in the given topics, or in all.
 func shareOffsets(group string, topics ...string) *kmsg.DescribeShareGroupOffsetsRequest {
 	g := kmsg.NewDescribeShareGroupOffsetsRequestGroup()
 	g.GroupID = group
@@ -174,7 +174,7 @@ func shareOffsets(group string, topics ...string) *kmsg.DescribeShareGroupOffset
 	return req
 }
 
-// settleShare waits until a group has n partitions with offsets: Kafka answers AlterShareGroupOffsets before that.
+// settleShare waits until a group has n partitions with offsets. Kafka responds to AlterShareGroupOffsets before that.
 func settleShare(t *diff.T, c *diff.Conn, group string, n int) {
 	t.Until("the group has offsets", 10*time.Second, func() bool {
 		got := 0
@@ -198,7 +198,7 @@ func alterShare(group, topic string, pairs ...int64) *kmsg.AlterShareGroupOffset
 	return req
 }
 
-func forgetShare(group string, topics ...string) *kmsg.DeleteShareGroupOffsetsRequest {
+func deleteShareOffsets(group string, topics ...string) *kmsg.DeleteShareGroupOffsetsRequest {
 	req := kmsg.NewPtrDeleteShareGroupOffsetsRequest()
 	req.GroupID = group
 	for _, name := range topics {

@@ -10,8 +10,8 @@ import (
 	"github.com/kbroker/kbroker/compat-tests/kdiff/kit"
 )
 
-// shareReader is a member of a share group that reads partition 0 of a topic. The group has no coordinator: its state
-// is made as a coordinator would, so that only the handing out of records is compared.
+// shareReader is a member of a share group that reads partition 0 of a topic. The group has no coordinator: the case
+// initializes its state as a coordinator would, so that only the delivery of records is compared.
 type shareReader struct {
 	t             *diff.T
 	c             *diff.Conn
@@ -21,7 +21,7 @@ type shareReader struct {
 	epoch         int32
 }
 
-// readers returns a member of a new group that begins at offset 0. settings are the group's.
+// readers returns a member of a new group that starts at offset 0. settings are the group's.
 func readers(t *diff.T, v int16, settings ...string) *shareReader {
 	s := &shareReader{t: t, c: t.Dial(), v: v, group: t.Name("g"), member: t.UUID("m1")}
 	s.topic = kit.SettledTopic(t, s.c, "t", 1)
@@ -35,7 +35,7 @@ func readers(t *diff.T, v int16, settings ...string) *shareReader {
 	return s
 }
 
-// begin makes the state of a partition.
+// begin initializes the state of a share partition.
 func (s *shareReader) begin(topic kit.Topic) {
 	req := kmsg.NewPtrInitializeShareGroupStateRequest()
 	req.GroupID = s.group

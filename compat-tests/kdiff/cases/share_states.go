@@ -145,7 +145,7 @@ func shareStates(l *diff.List) {
 	})
 }
 
-// shareState sends the requests for one share partition, or for those that a case asks for.
+// shareState sends the requests for one share partition, or for those that a case specifies.
 type shareState struct {
 	t   *diff.T
 	c   *diff.Conn
@@ -153,7 +153,7 @@ type shareState struct {
 		Group   string
 		TopicID [16]byte
 	}
-	// topics is how often the topic stands in a request.
+	// topics is how often the topic appears in a request.
 	topics     int
 	partitions []int32
 }
@@ -181,7 +181,7 @@ func newShareState(t *diff.T) *shareState {
 	return s
 }
 
-// rowsOf makes the topics of a request.
+// rowsOf builds the topics of a request.
 func rowsOf[T, P any](s *shareState, topic func(id [16]byte, partitions []P) T,
 	row func(partition int32) P) (topics []T) {
 	for range s.topics {

@@ -214,20 +214,20 @@ func moreMetadata(l *diff.List) {
 		kit.NewTopic(t, c, "a", 3)
 		kit.NewTopic(t, c, "b", 1)
 		kit.NewTopic(t, c, "d", 2)
-		ask := func(label string, limit int32, topic string, partition int32, names ...string) {
+		send := func(label string, limit int32, topic string, partition int32, names ...string) {
 			req := describePartitions(limit, names...)
 			req.Cursor = &kmsg.DescribeTopicPartitionsRequestCursor{Topic: topic, Partition: partition}
 			diff.Try(c, label, 0, req)
 		}
 		all := []string{t.Name("d"), t.Name("a"), t.Name("b")}
-		ask("in the middle", 2, t.Name("a"), 1, all...)
-		ask("at the end of a topic", 2000, t.Name("a"), 3, all...)
-		ask("beyond a topic", 2000, t.Name("a"), 77, all...)
-		ask("between topics", 2000, t.Name("c"), 0, all...)
-		ask("behind all", 2000, t.Name("z"), 0, all...)
-		ask("negative", 2000, t.Name("a"), -1, all...)
-		ask("missing named", 2000, t.Name("c"), 0, append(all, t.Name("c"))...)
-		ask("exactly one", 1, t.Name("b"), 0, all...)
+		send("in the middle", 2, t.Name("a"), 1, all...)
+		send("at the end of a topic", 2000, t.Name("a"), 3, all...)
+		send("beyond a topic", 2000, t.Name("a"), 77, all...)
+		send("between topics", 2000, t.Name("c"), 0, all...)
+		send("behind all", 2000, t.Name("z"), 0, all...)
+		send("negative", 2000, t.Name("a"), -1, all...)
+		send("missing named", 2000, t.Name("c"), 0, append(all, t.Name("c"))...)
+		send("exactly one", 1, t.Name("b"), 0, all...)
 		diff.Try(c, "twice", 0, describePartitions(2000, t.Name("a"), t.Name("a")))
 		diff.Try(c, "bad name", 0, describePartitions(2000, "a/b", ""))
 		diff.Try(c, "negative limit", 0, describePartitions(-5, t.Name("a")))

@@ -37,8 +37,8 @@ func (a *transactionAt) end(v int16, commit bool) {
 	kit.AwaitComplete(a.t, a.c, a.x)
 }
 
-// transactionStates sends every request to a transactional id in each of its states that lasts, by its producer, by an
-// older and by a newer one, in both protocols.
+// transactionStates sends every request to a transactional id in each of its stable states, with the current, an older
+// and a newer producer epoch, in both protocols.
 func transactionStates(l *diff.List) {
 	ended := func(v int16, commit bool) func(a *transactionAt) {
 		return func(a *transactionAt) { a.open(); a.end(v, commit) }
@@ -89,7 +89,7 @@ func transactionStates(l *diff.List) {
 		"produce_v10": {10, produce}, "produce_v11": {11, produce}, "produce_v12": {12, produce},
 		"init_as": {4, func(a *transactionAt, v int16) {
 			if !onlyIdle(a) {
-				return // its first answer is a known difference
+				return // the first response is a known difference
 			}
 			req := kit.Init(a.x)
 			req.ProducerID, req.ProducerEpoch = a.p.ID, a.p.Epoch
@@ -116,7 +116,7 @@ func transactionStates(l *diff.List) {
 				switch name {
 				case "produce_v10", "produce_v11", "produce_v12", "offsets_v3", "offsets_v4", "offsets_v5", "offsets_v6", "verify",
 					"verify_v5":
-					// Alone: Kafka verifies the transactions of one moment in one batch.
+					// Exclusive, because Kafka verifies concurrent transactions in one batch.
 					l.AddExclusive(full, ids, run)
 				default:
 					l.Add(full, ids, run)

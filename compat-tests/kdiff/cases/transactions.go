@@ -250,8 +250,8 @@ func ending(l *diff.List) {
 }
 
 func transactionalProduce(l *diff.List) {
-	// Alone: Kafka verifies the transactions of one moment in one batch, and the
-	// error that all of them get is that of the first one's version.
+	// Exclusive, because Kafka verifies concurrent transactions in one batch, and all of them get the error for the first
+	// one's version.
 	l.EachExclusive("TXN/produce_without_adding", "TXN-15 TXN-16", diff.Versions(7, 10, 11, 12, 13),
 		func(t *diff.T, v int16) {
 			c := t.Dial()
@@ -381,13 +381,13 @@ func transactionalOffsets(l *diff.List) {
 	}
 	for name, change := range members {
 		each := l.Each
-		if name == "missing_group" { // alone, as TXN/produce_without_adding: its partition isn't in the transaction
+		if name == "missing_group" { // exclusive like TXN/produce_without_adding: its partition wasn't added
 			each = l.EachExclusive
 		}
 		each("TXN/offsets/"+name, "TXN-28", diff.Versions(3, 5, 6), func(t *diff.T, v int16) {
 			c := t.Dial()
 			topic := kit.NewTopic(t, c, "t", 1)
-			m := kit.JoinAlone(t, c, t.Name("g"))
+			m := kit.JoinAndSync(t, c, t.Name("g"))
 			p := kit.NewProducer(t, c, t.Name("x"))
 			t.Quiet(func() { diff.Do(c, "add offsets", 3, kit.AddOffsets(t.Name("x"), p, m.Group)) })
 			req := kit.TxnCommit(t.Name("x"), p, m.Group, topic, 8)

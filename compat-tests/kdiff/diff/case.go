@@ -1,15 +1,11 @@
-// Package diff runs the same conversation with two Kafka-protocol brokers and
-// compares what they answer, request by request.
+// Package diff sends the same requests to two Kafka-protocol brokers and compares their responses, request by request.
 //
-// A Case is a function that talks to one broker through a T. It runs twice,
-// once per side. Whatever it receives is recorded as a Step: a label, an
-// outcome and the answer as a generic tree. Values that are a broker's own
-// choice (topic ids, producer ids, hosts ...) are replaced by symbols in order
-// of first appearance (see normaliser), so that relations between answers are
-// still compared. Cases hold no expectations: side A, the oracle, is the truth.
+// A Case is a function that talks to one broker through a T. It runs twice, once per side. Whatever it receives is
+// recorded as a Step: a label, an outcome and the response as a generic tree. Values that a broker chooses itself
+// (topic ids, producer ids, hosts ...) are replaced by symbols in order of first appearance (see normaliser), so that
+// relations between responses are still compared. Cases hold no expectations: side A, the oracle, is the reference.
 //
-// A T and its Conns belong to the goroutine that runs the case; the two sides
-// share nothing.
+// A T and its Conns belong to the goroutine that runs the case; the two sides share nothing.
 package diff
 
 import (
@@ -23,21 +19,21 @@ type Case struct {
 	IDs  []string // ids of the behaviour checklist that it touches
 	Run  func(*T)
 
-	// Exclusive marks a case that changes or reads cluster-wide state; it runs
-	// alone, after all others.
+	// Exclusive marks a case that changes or reads cluster-wide state. Such cases run one at a time, after the concurrent
+	// ones.
 	Exclusive bool
 
 	// Cluster marks a case for sides of several nodes; all others are for one.
 	Cluster bool
 
-	// Secure marks a case for sides on which clients log in and have rights; all others are for sides without.
+	// Secure marks a case for sides with SASL authentication and ACLs; all others are for sides without.
 	Secure bool
 
 	// Tiered marks a case for sides with tiered storage; all others are for sides without.
 	Tiered bool
 
-	// Outage marks a case that sees a node stop (T.NodeStops). All of them run
-	// side by side, last, and share the one outage.
+	// Outage marks a case that sees a node stop (T.NodeStops). These cases run last and concurrently, and share one
+	// outage.
 	Outage bool
 
 	// Before40 marks a case for an oracle before Kafka 4.0.
@@ -58,17 +54,17 @@ func (l *List) Add(name, ids string, run func(*T)) {
 	l.Cases = append(l.Cases, Case{Name: name, IDs: strings.Fields(ids), Run: run})
 }
 
-// AddExclusive appends a case that runs alone.
+// AddExclusive appends a case that runs while no other case does.
 func (l *List) AddExclusive(name, ids string, run func(*T)) {
 	l.Cases = append(l.Cases, Case{Name: name, IDs: strings.Fields(ids), Run: run, Exclusive: true})
 }
 
-// AddSecure appends a case in which clients log in (kit.Login).
+// AddSecure appends a case in which clients authenticate (kit.User).
 func (l *List) AddSecure(name, ids string, run func(*T)) {
 	l.Cases = append(l.Cases, Case{Name: name, IDs: strings.Fields(ids), Run: run, Secure: true})
 }
 
-// EachSecure is Each for cases in which clients log in.
+// EachSecure is Each for cases in which clients authenticate.
 func (l *List) EachSecure(name, ids string, versions []int16, run func(*T, int16)) {
 	for _, v := range versions {
 		l.AddSecure(fmt.Sprintf("%s/v%d", name, v), ids, inVersion(v, run))
@@ -92,7 +88,7 @@ func (l *List) Each(name, ids string, versions []int16, run func(*T, int16)) {
 	}
 }
 
-// EachExclusive is Each for cases that run alone.
+// EachExclusive is Each for exclusive cases.
 func (l *List) EachExclusive(name, ids string, versions []int16, run func(*T, int16)) {
 	for _, v := range versions {
 		l.AddExclusive(fmt.Sprintf("%s/v%d", name, v), ids, inVersion(v, run))

@@ -22,9 +22,8 @@ func (t *T) Nodes() []int32 {
 	return ids
 }
 
-// Call gives a node the name that reports show for it from now on. The sides
-// choose coordinators and controllers for themselves: a case that finds out who
-// it is names them by what they are.
+// Call sets the name that reports show for a node from now on. Each side chooses its own coordinators and controller,
+// so a case looks those nodes up and names them by their role.
 func (t *T) Call(id int32, name string) {
 	t.norm.symbols[symbol{kindNode, int64(id)}] = name
 	_, port, _ := net.SplitHostPort(t.side.Nodes[id-1])
@@ -102,7 +101,7 @@ func (o *outage) leave() {
 	o.advance()
 }
 
-// advance stops or starts the node if nobody is busy. Its caller holds mu.
+// advance stops or starts the node once all running cases wait for that. Its caller holds mu.
 func (o *outage) advance() {
 	if o.waiting < o.running || o.running == 0 && !o.stopped {
 		return

@@ -17,8 +17,8 @@ const labelSkipped = "(skipped)"
 // maxVersions has the highest version of each API of an older oracle. It is nil for the latest.
 type maxVersions map[int16]int16
 
-// askMaxVersions requests the versions of a side.
-func askMaxVersions(s side, timeout time.Duration) (maxVersions, error) {
+// fetchMaxVersions requests the versions of a side.
+func fetchMaxVersions(s side, timeout time.Duration) (maxVersions, error) {
 	versions := maxVersions{}
 	steps := newT(s, "versions", newSeed(), timeout, time.Now()).run(Case{Run: func(t *T) {
 		t.Until("versions", time.Minute, func() bool {

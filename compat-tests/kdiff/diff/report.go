@@ -27,7 +27,7 @@ type areaCount struct{ cases, same, messages, differences int }
 // mostDifferences are printed for one case unless -v is set.
 const mostDifferences = 8
 
-// mostRepeated cases that failed stand in the summary.
+// mostRepeated is how many failed cases the summary repeats.
 const mostRepeated = 5
 
 func (r *report) add(res Result) {

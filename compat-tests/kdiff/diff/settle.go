@@ -7,12 +7,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Settle waits for changes that the controller has acknowledged, and for at least pause. With a single Kafka node,
-// it waits until the broker has applied them, however busy the broker is.
-func (t *T) Settle(pause time.Duration) {
-	end := time.Now().Add(pause)
+// Settle waits for changes that the controller has acknowledged, and for at least minWait. With a single Kafka node, it
+// waits until the broker has applied them, however busy the broker is.
+func (t *T) Settle(minWait time.Duration) {
+	end := time.Now().Add(minWait)
 	if t.side.Oracle && !t.side.cluster() {
-		// With a T of its own, so that these answers use up none of the case's symbols.
+		// Use a separate T, so that these responses use up none of the case's symbols.
 		newT(t.side, "settle", "", t.timeout, time.Now()).run(Case{Run: awaitPublished})
 	}
 	t.Sleep(time.Until(end))
@@ -33,10 +33,10 @@ func awaitPublished(t *T) {
 
 // awaitCached waits until the broker's metadata cache has all that is committed. The features epoch is its offset.
 func awaitCached(t *T, c *Conn) {
-	ask, versions := kmsg.NewPtrDescribeQuorumRequest(), kmsg.NewPtrApiVersionsRequest()
-	ask.Topics = []kmsg.DescribeQuorumRequestTopic{
+	quorum, versions := kmsg.NewPtrDescribeQuorumRequest(), kmsg.NewPtrApiVersionsRequest()
+	quorum.Topics = []kmsg.DescribeQuorumRequestTopic{
 		{Topic: "__cluster_metadata", Partitions: []kmsg.DescribeQuorumRequestTopicPartition{{}}}}
 	versions.ClientSoftwareName, versions.ClientSoftwareVersion = "kdiff", "1"
-	end := Do(c, "quorum", 0, ask).Topics[0].Partitions[0].HighWatermark
+	end := Do(c, "quorum", 0, quorum).Topics[0].Partitions[0].HighWatermark
 	t.Until("applied", t.timeout, func() bool { return Do(c, "versions", 3, versions).FinalizedFeaturesEpoch >= end-1 })
 }

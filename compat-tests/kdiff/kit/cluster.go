@@ -9,7 +9,7 @@ import (
 	"github.com/kbroker/kbroker/compat-tests/kdiff/diff"
 )
 
-// CreatePlaced asks for one topic whose partitions have these replicas.
+// CreatePlaced builds a request to create one topic whose partitions have these replicas.
 func CreatePlaced(name string, replicas [][]int32, configs ...string) *kmsg.CreateTopicsRequest {
 	req := CreateTopic(name, -1, configs...)
 	req.Topics[0].ReplicationFactor = -1
@@ -69,8 +69,8 @@ func knowsLeaders(c *diff.Conn, id int32, name string) bool {
 
 const notLeader = 6
 
-// AwaitReplicas waits until these nodes serve a partition's records up to an
-// offset. Followers hear of a commit with their next fetch.
+// AwaitReplicas waits until these nodes serve a partition's records up to an offset. Followers learn the high watermark
+// from their next fetch.
 func AwaitReplicas(t *diff.T, topic Topic, partition int32, end int64, nodes ...int32) {
 	t.Quiet(func() {
 		for _, id := range nodes {
@@ -106,8 +106,7 @@ func inSync(c *diff.Conn, topic Topic, partition int32, replicas []int32) bool {
 	return false
 }
 
-// Reassign asks for other replicas of a topic's partition; without any it
-// cancels what is under way.
+// Reassign builds a request to reassign a partition. Without replicas, it cancels the reassignment in progress.
 func Reassign(topic string, partition int32, replicas ...int32) *kmsg.AlterPartitionAssignmentsRequest {
 	req := kmsg.NewPtrAlterPartitionAssignmentsRequest()
 	req.TimeoutMillis = 5000
@@ -120,7 +119,7 @@ func Reassign(topic string, partition int32, replicas ...int32) *kmsg.AlterParti
 	return req
 }
 
-// Elect asks for an election in partitions of one topic.
+// Elect builds a request for leader elections in partitions of one topic.
 func Elect(kind int8, topic string, partitions ...int32) *kmsg.ElectLeadersRequest {
 	req := kmsg.NewPtrElectLeadersRequest()
 	req.ElectionType, req.TimeoutMillis = kind, 5000
@@ -128,8 +127,8 @@ func Elect(kind int8, topic string, partitions ...int32) *kmsg.ElectLeadersReque
 	return req
 }
 
-// MoveLeader has partition 0, whose replicas these are in another order, led by
-// the first of them, unrecorded.
+// MoveLeader makes the first of replicas the leader of partition 0, unrecorded. replicas are the partition's current
+// replicas in a new order.
 func MoveLeader(t *diff.T, topic Topic, replicas ...int32) {
 	t.Quiet(func() {
 		c := t.Dial()

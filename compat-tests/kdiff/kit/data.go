@@ -6,8 +6,8 @@ import (
 	"github.com/kbroker/kbroker/compat-tests/kdiff/diff"
 )
 
-// Produce asks to append records to one partition with acks -1; the topic's
-// name and id are both set, the version decides which is sent.
+// Produce builds a request to append records to one partition with acks -1. The topic's name and id are both set; the
+// version decides which is sent.
 func Produce(topic Topic, partition int32, records []byte) *kmsg.ProduceRequest {
 	req := kmsg.NewPtrProduceRequest()
 	req.Acks, req.TimeoutMillis = -1, 5000
@@ -60,7 +60,7 @@ func checkProduced(t *diff.T, resp *kmsg.ProduceResponse) {
 	}
 }
 
-// Fetch asks for one partition, without a session, without waiting.
+// Fetch builds a request for one partition, without a session and without waiting.
 func Fetch(topic Topic, partition int32, offset int64) *kmsg.FetchRequest {
 	req := kmsg.NewPtrFetchRequest()
 	req.MaxWaitMillis, req.MinBytes, req.MaxBytes = 0, 1, 1<<20
@@ -93,8 +93,7 @@ func Forget(req *kmsg.FetchRequest, topic Topic, partitions ...int32) {
 	req.ForgottenTopics = append(req.ForgottenTopics, f)
 }
 
-// ListOffsets asks for the offset of a timestamp, or of a special one below
-// zero, in one partition.
+// ListOffsets builds a request for the offset of a timestamp, or of a special negative one, in one partition.
 func ListOffsets(topic Topic, partition int32, timestamp int64) *kmsg.ListOffsetsRequest {
 	req := kmsg.NewPtrListOffsetsRequest()
 	req.TimeoutMillis = 5000
@@ -107,7 +106,7 @@ func ListOffsets(topic Topic, partition int32, timestamp int64) *kmsg.ListOffset
 	return req
 }
 
-// EpochEnd asks for the end offset of a leader epoch.
+// EpochEnd builds a request for the end offset of a leader epoch.
 func EpochEnd(topic Topic, partition, epoch int32) *kmsg.OffsetForLeaderEpochRequest {
 	req := kmsg.NewPtrOffsetForLeaderEpochRequest()
 	req.ReplicaID = -1
@@ -120,7 +119,7 @@ func EpochEnd(topic Topic, partition, epoch int32) *kmsg.OffsetForLeaderEpochReq
 	return req
 }
 
-// DeleteRecords asks to delete the records of one partition before offset.
+// DeleteRecords builds a request to delete the records of one partition before offset.
 func DeleteRecords(topic Topic, partition int32, offset int64) *kmsg.DeleteRecordsRequest {
 	req := kmsg.NewPtrDeleteRecordsRequest()
 	req.TimeoutMillis = 5000

@@ -14,8 +14,8 @@ type Member struct {
 	Instance   *string
 }
 
-// Join asks to join a classic group of type "consumer" with protocols written
-// as pairs of name and metadata; none means one named "range".
+// Join builds a request to join a classic group of type "consumer". protocols are pairs of name and metadata; the
+// default is one named "range".
 func Join(group, member string, protocols ...string) *kmsg.JoinGroupRequest {
 	req := kmsg.NewPtrJoinGroupRequest()
 	req.Group, req.MemberID, req.ProtocolType = group, member, "consumer"
@@ -93,9 +93,8 @@ func DescribeGroup(groups ...string) *kmsg.DescribeGroupsRequest {
 	return req
 }
 
-// JoinAlone makes a stable group of one member, unrecorded: both steps of the
-// join and the leader's sync.
-func JoinAlone(t *diff.T, c *diff.Conn, group string, protocols ...string) Member {
+// JoinAndSync creates a stable group of one member, unrecorded: both steps of the join and the leader's sync.
+func JoinAndSync(t *diff.T, c *diff.Conn, group string, protocols ...string) Member {
 	m := Member{Group: group}
 	t.Quiet(func() {
 		m = joinTwice(t, c, Join(group, "", protocols...))
@@ -107,14 +106,14 @@ func JoinAlone(t *diff.T, c *diff.Conn, group string, protocols ...string) Membe
 	return m
 }
 
-// JoinOnly is JoinAlone without the sync: the group stays in CompletingRebalance.
+// JoinOnly is JoinAndSync without the sync: the group stays in CompletingRebalance.
 func JoinOnly(t *diff.T, c *diff.Conn, group string, protocols ...string) (m Member) {
 	t.Quiet(func() { m = joinTwice(t, c, Join(group, "", protocols...)) })
 	return m
 }
 
-// JoinStaticAlone is JoinAlone for a static member.
-func JoinStaticAlone(t *diff.T, c *diff.Conn, group, instance string, protocols ...string) (m Member) {
+// JoinStaticAndSync is JoinAndSync for a static member.
+func JoinStaticAndSync(t *diff.T, c *diff.Conn, group, instance string, protocols ...string) (m Member) {
 	t.Quiet(func() {
 		m = joinTwice(t, c, JoinStatic(group, "", instance, protocols...))
 		sync := diff.Do(c, "sync", 3, Sync(m, m.ID, "all of it"))
@@ -125,7 +124,7 @@ func JoinStaticAlone(t *diff.T, c *diff.Conn, group, instance string, protocols 
 	return m
 }
 
-// NewMemberID asks for a member id by the first step of a join, unrecorded.
+// NewMemberID gets a member id with the first step of a join, unrecorded.
 func NewMemberID(t *diff.T, c *diff.Conn, group string) (id string) {
 	t.Quiet(func() { id = diff.Do(c, "member id", 5, Join(group, "")).MemberID })
 	return id
@@ -144,7 +143,7 @@ func joinTwice(t *diff.T, c *diff.Conn, req *kmsg.JoinGroupRequest) Member {
 	return Member{Group: req.Group, ID: resp.MemberID, Generation: resp.Generation, Instance: req.InstanceID}
 }
 
-// Commit commits one offset as nobody, in the form of every version.
+// Commit builds a request to commit one offset without a member id, valid in every version.
 func Commit(group string, topic Topic, partition int32, offset int64) *kmsg.OffsetCommitRequest {
 	req := kmsg.NewPtrOffsetCommitRequest()
 	req.Group, req.Generation, req.RetentionTimeMillis = group, -1, -1
@@ -165,8 +164,8 @@ func CommitAs(m Member, topic Topic, partition int32, offset int64) *kmsg.Offset
 	return req
 }
 
-// Committed asks for a group's offsets, in the form of versions below and from
-// 8; without partitions it asks for all.
+// Committed builds a request for a group's offsets, valid both below and from version 8. Without partitions it requests
+// all.
 func Committed(group string, topic Topic, partitions ...int32) *kmsg.OffsetFetchRequest {
 	req := kmsg.NewPtrOffsetFetchRequest()
 	req.Group = group
@@ -184,7 +183,7 @@ func Committed(group string, topic Topic, partitions ...int32) *kmsg.OffsetFetch
 	return req
 }
 
-// FindCoordinator asks for coordinators, in the form of versions below and from 4.
+// FindCoordinator builds a request for coordinators, valid both below and from version 4.
 func FindCoordinator(kind int8, keys ...string) *kmsg.FindCoordinatorRequest {
 	req := kmsg.NewPtrFindCoordinatorRequest()
 	req.CoordinatorType, req.CoordinatorKeys = kind, keys

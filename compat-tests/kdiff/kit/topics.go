@@ -1,6 +1,6 @@
-// Package kit holds the building blocks that cases share: set-up that is not
-// itself compared, record batches made by hand, and requests with one topic
-// and one partition. Set-up talks unrecorded and ends the case where it fails.
+// Package kit holds the building blocks that cases share: set-up that is not itself compared, hand-built record
+// batches, and requests with one topic and one partition. Set-up requests are unrecorded, and end the case if they
+// fail.
 package kit
 
 import (
@@ -39,8 +39,8 @@ func NewTopic(t *diff.T, c *diff.Conn, name string, partitions int32, configs ..
 	return topic
 }
 
-// SettledTopic is NewTopic for cases whose group coordinator must know the topic
-// at once. Coordinators receive new metadata after the partitions do.
+// SettledTopic is NewTopic for cases whose group coordinator must know the topic immediately. Coordinators receive new
+// metadata after the partitions do.
 func SettledTopic(t *diff.T, c *diff.Conn, name string, partitions int32, configs ...string) Topic {
 	topic := NewTopic(t, c, name, partitions, configs...)
 	t.Settle(250 * time.Millisecond)
@@ -82,7 +82,7 @@ func led(resp *kmsg.MetadataResponse) (partitions int, ok bool) {
 	return len(resp.Topics[0].Partitions), len(resp.Topics[0].Partitions) > 0
 }
 
-// CreateTopic asks for one topic with one replica.
+// CreateTopic builds a request to create one topic with one replica.
 func CreateTopic(name string, partitions int32, configs ...string) *kmsg.CreateTopicsRequest {
 	req := kmsg.NewPtrCreateTopicsRequest()
 	req.TimeoutMillis = 10000
@@ -98,7 +98,7 @@ func CreateTopic(name string, partitions int32, configs ...string) *kmsg.CreateT
 	return req
 }
 
-// DeleteTopic asks to delete topics by name, in the form of every version.
+// DeleteTopic builds a request to delete topics by name, valid in every version.
 func DeleteTopic(names ...string) *kmsg.DeleteTopicsRequest {
 	req := kmsg.NewPtrDeleteTopicsRequest()
 	req.TimeoutMillis = 10000
@@ -111,8 +111,7 @@ func DeleteTopic(names ...string) *kmsg.DeleteTopicsRequest {
 	return req
 }
 
-// Metadata asks for topics by name and allows no auto-creation; without names
-// it asks for no topic.
+// Metadata builds a request for topics by name, without auto-creation. Without names it requests no topic.
 func Metadata(names ...string) *kmsg.MetadataRequest {
 	req := kmsg.NewPtrMetadataRequest()
 	req.Topics = []kmsg.MetadataRequestTopic{}
@@ -124,7 +123,7 @@ func Metadata(names ...string) *kmsg.MetadataRequest {
 	return req
 }
 
-// NodeID asks, unrecorded, for the id of the broker behind the connection.
+// NodeID returns the id of the broker behind the connection. The request is unrecorded.
 func NodeID(t *diff.T, c *diff.Conn) (id int32) {
 	t.Quiet(func() {
 		resp := diff.Do(c, "node id", 9, Metadata())
@@ -136,7 +135,7 @@ func NodeID(t *diff.T, c *diff.Conn) (id int32) {
 	return id
 }
 
-// LeaderEpoch asks, unrecorded, for the leader epoch of a partition.
+// LeaderEpoch returns the leader epoch of a partition. The request is unrecorded.
 func LeaderEpoch(t *diff.T, c *diff.Conn, topic Topic, partition int32) (epoch int32) {
 	t.Quiet(func() {
 		resp := diff.Do(c, "leader epoch", 9, Metadata(topic.Name))

@@ -15,7 +15,7 @@ type Producer struct {
 	Epoch int16
 }
 
-// Init asks for a producer id; an empty txn is sent as null.
+// Init builds an InitProducerId request. An empty txn is sent as null.
 func Init(txn string) *kmsg.InitProducerIDRequest {
 	req := kmsg.NewPtrInitProducerIDRequest()
 	req.TransactionTimeoutMillis = 60000

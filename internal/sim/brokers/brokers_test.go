@@ -8,7 +8,7 @@ import (
 )
 
 func (c Config) simulation() seeds.Simulation[Stats] {
-	return seeds.Simulation[Stats]{Alone: true, Run: func(seed uint64, trace io.Writer) Result {
+	return seeds.Simulation[Stats]{Serial: true, Run: func(seed uint64, trace io.Writer) Result {
 		if c.Faulty.ForgetVotes {
 			defer func() { _ = recover() }() // Raft gives up where two controllers share a term
 		}

@@ -51,8 +51,7 @@ func (l *life) onDisk(f func()) {
 	l.blocked = append(l.blocked, f)
 }
 
-// watchDisk stands in for the node's disk stall detection. It also runs the blocked work once a hanging disk has
-// recovered.
+// watchDisk replaces the node's disk stall detection. It also runs the blocked work once a hanging disk has recovered.
 func (l *life) watchDisk() {
 	l.Later(l.Virtual(250), "disk", l.watchDisk)
 	d, now := &l.n.disk, l.w.Now

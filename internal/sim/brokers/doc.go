@@ -32,7 +32,7 @@
 //
 // Meanwhile, partitions are reassigned and leaders elected. In some runs, an operator changes the cluster's members,
 // when the metadata already have snapshots: brokers join, are replaced under the same id with an empty disk, are
-// unregistered, or leave for good. A broker that has joined must become ready.
+// unregistered, or leave permanently. A broker that has joined must become ready.
 //
 // With Config.Incident a single scripted fault replaces all of these, and the run also checks how soon writes resume,
 // or that no running broker is fenced or leaves an ISR. Slow truncations and long outages of the quorum occur only as

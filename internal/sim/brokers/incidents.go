@@ -46,7 +46,7 @@ func (w *world) awaitIncident() {
 		return
 	}
 	w.Note("-- incident: %s", w.cfg.Incident)
-	w.incidentBegun = true
+	w.incidentStarted = true
 	w.keepWriting()
 	w.After(w.Rand.Int64N(events.Second), "incident", map[Incident]func(){
 		RackLoss: w.loseRack, RollingRestart: w.rollingRestart, SlowElection: w.slowElection,

@@ -30,14 +30,14 @@ type member struct {
 }
 
 type memberConfig struct {
-	nodeID   int32
-	voters   []int32
-	newcomer bool
-	fs       vfs.FS
-	fsync    bool
-	static   *config.Static
-	logger   *slog.Logger
-	random   io.Reader
+	nodeID         int32
+	voters         []int32
+	joinedExisting bool
+	fs             vfs.FS
+	fsync          bool
+	static         *config.Static
+	logger         *slog.Logger
+	random         io.Reader
 	// monotonic is a monotonic clock. wall is the wall clock, which may jump.
 	monotonic, wall func() int64
 	send            func(to int32, message []byte)
@@ -63,7 +63,7 @@ func startMember(cfg memberConfig) (*member, error) {
 		life: quorum.NewLifecycle(cfg.nodeID, quorum.HeartbeatMillis(cfg.static), quorum.SessionMillis(cfg.static))}
 	var err error
 	m.q, err = quorum.OpenMember(quorum.MemberConfig{
-		NodeID: cfg.nodeID, ClusterID: "sim", Voters: cfg.voters, JoinedExisting: cfg.newcomer, FS: cfg.fs,
+		NodeID: cfg.nodeID, ClusterID: "sim", Voters: cfg.voters, JoinedExisting: cfg.joinedExisting, FS: cfg.fs,
 		MetadataDir: dataDir,
 		Sync:        cfg.fsync, Static: cfg.static, Logger: cfg.logger, Random: cfg.random,
 		NowMillis: cfg.monotonic, WallMillis: cfg.wall, Send: cfg.send, Reads: m.reads,

@@ -75,7 +75,7 @@ func (n *node) join() {
 			}
 			w.Note("node %d may join: %+v", n.id, a)
 			w.stats.Joins++
-			n.voters, n.newcomer, n.joining, n.waited = a.Voters, true, true, 0
+			n.voters, n.joinedExisting, n.joining, n.waited = a.Voters, true, true, 0
 			w.After(w.Delay(), "start", n.start)
 		})
 	}
@@ -256,18 +256,18 @@ func (w *world) leave() {
 	}
 	w.After(500*events.Millisecond, "leave", w.leave)
 	var l *life
-	asked := 0
+	caughtUp := 0
 	for _, other := range w.nodes {
 		// Use the latest metadata image among a majority of the nodes, because older images may list replicas that have since
 		// moved.
 		if o := other.life; o != nil && o.member.q.CaughtUp() {
-			asked++
+			caughtUp++
 			if l == nil || o.img.Index > l.img.Index {
 				l = o
 			}
 		}
 	}
-	if asked <= len(w.nodes)/2 {
+	if caughtUp <= len(w.nodes)/2 {
 		return
 	}
 	var move []metadata.TopicReassignment

@@ -36,8 +36,8 @@ type node struct {
 	jump int64
 	// voters are the initial voters of its metadata log. It is nil until the node has joined.
 	voters []int32
-	// newcomer is set if it has joined an existing cluster.
-	newcomer bool
+	// joinedExisting is set if the node has joined an existing cluster.
+	joinedExisting bool
 	// directory is the directory ID of its disk.
 	directory metadata.TopicID
 	// joining is set if it has joined and has not been ready since. waited is how long it has been unready without any
@@ -174,7 +174,7 @@ func (l *life) open() (err error) {
 		static = w.controllerStatic
 	}
 	l.member, err = startMember(memberConfig{
-		nodeID: n.id, voters: n.voters, newcomer: n.newcomer, fs: countingFS{n.fs, &l.fsyncs}, fsync: w.fsync,
+		nodeID: n.id, voters: n.voters, joinedExisting: n.joinedExisting, fs: countingFS{n.fs, &l.fsyncs}, fsync: w.fsync,
 		static: static, logger: logger,
 		random: seeded{w.Rand}, monotonic: l.Millis, wall: n.wall, send: l.sendRaft, applied: l.applied,
 		disk: l.runDiskJob,
@@ -263,10 +263,10 @@ func (l *life) register() {
 }
 
 func (l *life) heartbeat(step lifeStep) {
-	h, answered := *step.heartbeat, false
+	h, responded := *step.heartbeat, false
 	finish := func(a *quorum.HeartbeatResponse) {
-		if !answered {
-			answered = true
+		if !responded {
+			responded = true
 			l.member.onHeartbeatResponse(step, a)
 			l.live()
 		}
@@ -452,7 +452,7 @@ const minISR = 2
 func (l *life) change(c metadata.PartitionChange, img *metadata.Image, first bool) {
 	w, tp := l.w, storage.TopicPartition{Topic: c.Topic.Name, Partition: c.Partition}
 	hosted := slices.Contains(c.New.Replicas, l.n.id)
-	w.newest[tp] = max(w.newest[tp], c.New.LeaderEpoch)
+	w.latestEpoch[tp] = max(w.latestEpoch[tp], c.New.LeaderEpoch)
 	r := l.replicas[tp]
 	w.Note("node %d hears: %v leader %d epoch %d isr %v of %v", l.n.id, tp, c.New.Leader, c.New.LeaderEpoch, c.New.ISR,
 		c.New.Replicas)

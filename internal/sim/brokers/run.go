@@ -34,7 +34,7 @@ func Run(cfg Config) Result {
 	w := &world{
 		World: clients.World{Queue: events.New(cfg.Seed, 0xb0b, cfg.Trace), Timeout: 3 * events.Second, OneAtFirst: true},
 		cfg:   cfg, cut: map[[2]int32]int64{},
-		leaders: map[leadership]int32{}, newest: map[storage.TopicPartition]int32{},
+		leaders: map[leadership]int32{}, latestEpoch: map[storage.TopicPartition]int32{},
 		committed: map[storage.TopicPartition][]string{}, controllers: map[int32]int32{},
 	}
 	w.Cluster = w
@@ -59,7 +59,7 @@ func Run(cfg Config) Result {
 	for w.Step(w.length) {
 	}
 	w.Now = w.length
-	if cfg.Incident != "" && !w.incidentBegun {
+	if cfg.Incident != "" && !w.incidentStarted {
 		w.Broken("Progress", "the incident cannot begin: %s", w.unhealthy())
 	}
 	w.heal()

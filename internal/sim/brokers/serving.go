@@ -53,7 +53,7 @@ func (l *life) fetched(tp storage.TopicPartition, row *kmsg.FetchResponseTopicPa
 	p := l.replicas[tp].p
 	// Record only the offsets of the latest leader. The previous leader may still respond for a while, with a higher high
 	// watermark than the new leader knows.
-	if p.Serving() == nil && p.OffsetsKnown() == nil && p.LeaderEpoch() == l.w.newest[tp] {
+	if p.Serving() == nil && p.OffsetsKnown() == nil && p.LeaderEpoch() == l.w.latestEpoch[tp] {
 		l.w.Marks(tp, row)
 	}
 	l.w.stats.Reads++
@@ -77,7 +77,7 @@ type checkedPartition struct {
 func (p checkedPartition) AppendBatches(rs []replica.AppendRequest, done []storage.Appended) {
 	w, id := p.l.w, p.l.n.id
 	p.Partition.AppendBatches(rs, done)
-	w.stats.Together += len(rs) - 1
+	w.stats.Coalesced += len(rs) - 1
 	for _, d := range done {
 		if d.Err != nil || d.Info.Duplicate {
 			continue

@@ -89,8 +89,8 @@ type Stats struct {
 	SlowDisks, HangingDisks, NarrowLinks                                                   int
 	// Fencings counts how often a running broker was fenced.
 	Fencings int
-	// Together counts the batches that were written in the same append as an earlier batch.
-	Together int
+	// Coalesced counts the batches that were written in the same append as an earlier batch.
+	Coalesced int
 }
 
 // world is one run.
@@ -116,14 +116,14 @@ type world struct {
 	machines    int // the number of machines created so far
 	nextPID     int64
 	leaders     map[leadership]int32                // the node that appended in each leader epoch
-	newest      map[storage.TopicPartition]int32    // the latest leader epoch of each partition
+	latestEpoch map[storage.TopicPartition]int32    // the latest leader epoch of each partition
 	committed   map[storage.TopicPartition][]string // the committed values, by offset
 	controllers map[int32]int32                     // the controller of each term
 
-	// These flags say whether the incident has begun, and what it forbids. checkedIndex is the last metadata index that
-	// was checked against them.
-	incidentBegun, noFencing, noShrinks, limitFencings bool
-	checkedIndex                                       uint64
+	// These flags record whether the incident has started, and what it forbids. checkedIndex is the last metadata index
+	// that was checked against them.
+	incidentStarted, noFencing, noShrinks, limitFencings bool
+	checkedIndex                                         uint64
 	// quorumDownUntil is the time until which all Raft messages are lost.
 	quorumDownUntil int64
 }

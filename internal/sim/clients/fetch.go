@@ -67,7 +67,7 @@ func (c *Client) values(tp storage.TopicPartition, row *kmsg.FetchResponseTopicP
 	return reads, next
 }
 
-// Marks records the offsets that a response tells a consumer now.
+// Marks records the offsets that a fetch response reports to a consumer.
 func (w *World) Marks(tp storage.TopicPartition, row *kmsg.FetchResponseTopicPartition) {
 	w.History.Marks = append(w.History.Marks, history.Marks{Partition: tp.String(), LogStart: row.LogStartOffset,
 		LastStable: row.LastStableOffset, HighWatermark: row.HighWatermark, Begin: w.Now, At: w.Now})

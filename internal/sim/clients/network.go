@@ -38,10 +38,10 @@ type Conn struct {
 	Socket Socket
 	route  Route
 	// broken is set if the connection is broken. noticed is set once the client has detected that.
-	broken, noticed   bool
-	requests, answers stream
-	partial           []byte      // an incomplete response
-	open              []*exchange // requests that the client is still waiting for
+	broken, noticed     bool
+	requests, responses stream
+	partial             []byte      // an incomplete response
+	open                []*exchange // requests that the client is still waiting for
 }
 
 // exchange is a request that waits for its response.
@@ -53,7 +53,7 @@ type exchange struct {
 // NewConn creates a connection that isn't accepted yet.
 func (w *World) NewConn(client string, route Route) *Conn {
 	return &Conn{w: w, Client: client, route: route, requests: stream{w: w, heldUntil: route.ThereUntil},
-		answers: stream{w: w, heldUntil: route.BackUntil}}
+		responses: stream{w: w, heldUntil: route.BackUntil}}
 }
 
 // Send sends a request. done is called once, with the response's body or ErrDisconnected. If there is no response
@@ -126,7 +126,7 @@ func (c *Conn) DeliverResponse(bytes []byte) {
 		}
 		frame := c.partial[:size:size]
 		c.partial = c.partial[size:]
-		c.answers.put(message{name: "answer", arrive: func() {
+		c.responses.put(message{name: "answer", arrive: func() {
 			x := c.open[0]
 			c.open = c.open[1:]
 			x.done(frame[x.headerBytes:], nil)
@@ -143,7 +143,7 @@ func (c *Conn) Cut() {
 		return
 	}
 	w, late := c.w, c.requests.queue
-	c.broken, c.answers.queue = true, nil
+	c.broken, c.responses.queue = true, nil
 	if at := slices.IndexFunc(late, func(m message) bool { return m.promptly }); at >= 0 {
 		late = late[:at]
 	}

@@ -236,7 +236,7 @@ func (s *sender) flush(d int64) bool {
 	return s.c.until(d, func() bool { return len(s.queue) == 0 || s.failed != nil }) && s.failed == nil
 }
 
-// fenced reports whether an error says that another producer has taken over.
+// fenced reports whether an error means that another producer has taken over.
 func fenced(err error) bool {
 	return errors.Is(err, kerr.InvalidProducerEpoch) || errors.Is(err, kerr.ProducerFenced) ||
 		errors.Is(err, kerr.InvalidProducerIDMapping)

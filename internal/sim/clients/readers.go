@@ -33,7 +33,7 @@ type protocol interface {
 // held is a partition that a reader owns.
 type held struct {
 	*history.Holding
-	// next is the offset to read next; -1 if the reader must ask for the committed one.
+	// next is the offset to read next; -1 if the reader must fetch the committed offset.
 	next      int64
 	committed int64
 }
@@ -218,7 +218,7 @@ func (r *reader) release(tp storage.TopicPartition) {
 	delete(r.has, tp)
 }
 
-// drop forgets all partitions: the member is out of the group.
+// drop clears all partitions, because the member has left the group.
 func (r *reader) drop() {
 	for _, tp := range r.held() {
 		r.release(tp)

@@ -16,8 +16,8 @@ func (c classicProtocol) step(r *reader) bool {
 		return c.join(r)
 	}
 	begin := r.w.Now
-	switch code, answered := r.heartbeat(); {
-	case !answered:
+	switch code, responded := r.heartbeat(); {
+	case !responded:
 	case code == 0:
 		r.confirmed(begin)
 	case code == kerr.RebalanceInProgress.Code:

@@ -44,8 +44,8 @@ type streamsProtocol struct {
 	process string
 	// active, standby and warmup are the member's tasks.
 	active, standby, warmup []kmsg.TaskIDs
-	// told is set once the member has reported these tasks to the coordinator.
-	told bool
+	// reported is set once the member has reported these tasks to the coordinator.
+	reported bool
 	// reached is the member's changelog offset for each task of the second subtopology. It keeps the state of tasks that
 	// it no longer owns.
 	reached map[int32]int64
@@ -60,13 +60,13 @@ func (s *streamsProtocol) step(r *reader) bool {
 	w, begin := r.w, r.w.Now
 	req := kmsg.NewPtrStreamsGroupHeartbeatRequest()
 	if r.epoch == 0 {
-		s.active, s.standby, s.warmup, s.told = []kmsg.TaskIDs{}, []kmsg.TaskIDs{}, []kmsg.TaskIDs{}, false
+		s.active, s.standby, s.warmup, s.reported = []kmsg.TaskIDs{}, []kmsg.TaskIDs{}, []kmsg.TaskIDs{}, false
 		req.RebalanceTimeoutMillis, req.ProcessID, req.Topology = rebalanceMillis, &s.process, topologyOf(r)
 		if r.instance == nil {
 			req.UserEndpoint = &kmsg.StreamsGroupHeartbeatRequestUserEndpoint{Host: r.Name, Port: 1}
 		}
 	}
-	if !s.told {
+	if !s.reported {
 		req.ActiveTasks, req.StandbyTasks, req.WarmupTasks = s.active, s.standby, s.warmup
 	}
 	if r.epoch == 0 || w.Chance(0.2) {
@@ -75,17 +75,17 @@ func (s *streamsProtocol) step(r *reader) bool {
 	resp, err := s.heartbeat(r, req, r.epoch)
 	switch {
 	case err != nil || retriableCode(resp.ErrorCode):
-		s.told = false
+		s.reported = false
 		r.sleep(w.Between(10*millisecond, 200*millisecond))
 		return r.epoch > 0
 	case resp.ErrorCode != 0:
 		r.out(resp.ErrorCode)
 		return false
 	}
-	s.told = true
+	s.reported = true
 	r.epoch, s.endpoints = resp.MemberEpoch, resp.EndpointInformationEpoch
 	if resp.ActiveTasks != nil {
-		s.told = false
+		s.reported = false
 		s.active, s.standby, s.warmup = resp.ActiveTasks, resp.StandbyTasks, resp.WarmupTasks
 		r.take(partitionsOf(r, s.active))
 		w.Count.Rebalances++

@@ -129,8 +129,8 @@ func (p *transactional) write(t *history.Transaction, tp storage.TopicPartition,
 	return p.failed == nil
 }
 
-// end commits or aborts, and returns when the outcome is known. The caller may only ask for a commit if all writes are
-// acknowledged. Afterwards, ready says whether the producer can continue.
+// end commits or aborts, and returns when the outcome is known. The caller may only request a commit if all writes are
+// acknowledged. Afterwards, ready reports whether the producer can continue.
 func (p *transactional) end(t *history.Transaction, commit bool) {
 	w := p.Client.w
 	unresolved := len(p.queue) > 0 || p.failed != nil
@@ -145,9 +145,9 @@ func (p *transactional) end(t *history.Transaction, commit bool) {
 		t.Outcome = history.Rejected
 	}
 	clear(p.added)
-	r, attempts, answered := p.endTxn(commit)
+	r, attempts, responded := p.endTxn(commit)
 	switch {
-	case !answered:
+	case !responded:
 		p.ready = false
 	case r.ErrorCode == 0:
 		w.Note("%s: %s has ended, commit %v", p.Name, t.Name, commit)

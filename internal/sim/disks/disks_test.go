@@ -11,7 +11,7 @@ import (
 
 // simulation runs each seed in virtual time, and adds what has happened in it to happened.
 func simulation(t *testing.T, faulty Faulty, happened map[string]int) seeds.Simulation[struct{}] {
-	return seeds.Simulation[struct{}]{Alone: true, Run: func(seed uint64, trace io.Writer) history.Result[struct{}] {
+	return seeds.Simulation[struct{}]{Serial: true, Run: func(seed uint64, trace io.Writer) history.Result[struct{}] {
 		var r Result
 		synctest.Test(t, func(*testing.T) { r = Run(Config{Seed: seed, Faulty: faulty, Trace: trace}) })
 		for what, times := range r.Happened {

@@ -66,7 +66,7 @@ func (w *world) resetDisks(n int) {
 // operate changes something while the broker is down, and returns the settings of the next startup.
 func (w *world) operate() settings {
 	changes := []func(*settings) string{w.addDisk, w.reorder, w.moveMetadata, w.takeBackup, w.takeBackup, w.restore,
-		w.restore, w.forget, w.loseDisk, w.putFirst, w.setMetadataDir, w.leaveOut, w.leaveOut, w.unmount, w.unmount,
+		w.restore, w.wipeDisks, w.loseDisk, w.putFirst, w.setMetadataDir, w.omitDisk, w.omitDisk, w.unmount, w.unmount,
 		w.mountForeignDisk, w.restoreMetadata}
 	for {
 		s := w.settings()
@@ -116,7 +116,7 @@ func (w *world) restore(s *settings) string {
 	return "the backup is restored"
 }
 
-func (w *world) forget(s *settings) string {
+func (w *world) wipeDisks(s *settings) string {
 	w.resetDisks(len(w.data))
 	*s = w.settings()
 	return "all data are gone"
@@ -159,7 +159,7 @@ func (w *world) setMetadataDir(s *settings) string {
 	return "metadata.log.dir is set"
 }
 
-func (w *world) leaveOut(s *settings) string {
+func (w *world) omitDisk(s *settings) string {
 	if len(s.data) == 1 {
 		return ""
 	}

@@ -24,7 +24,7 @@ type checker struct {
 	places map[string]place  // the offset of each value
 	final  map[place]string  // what a final read_uncommitted reader sees
 	stable map[place]string  // what a final read_committed reader sees
-	newest map[string]string // by partition and key: the value with the largest offset in finals
+	latest map[string]string // by partition and key: the value with the largest offset in finals
 	seen   map[*Transaction]int64
 }
 
@@ -48,7 +48,7 @@ func Check(h *History) []Violation {
 	c := &checker{
 		h: h, writes: map[string]*Write{}, finals: map[string]*Final{}, values: map[place]string{},
 		places: map[string]place{},
-		final:  map[place]string{}, stable: map[place]string{}, newest: map[string]string{}, seen: map[*Transaction]int64{},
+		final:  map[place]string{}, stable: map[place]string{}, latest: map[string]string{}, seen: map[*Transaction]int64{},
 	}
 	for _, w := range h.Writes {
 		c.writes[w.Value] = w
@@ -58,7 +58,7 @@ func Check(h *History) []Violation {
 		c.finals[f.Partition] = f
 		for _, r := range f.Uncommitted {
 			c.final[place{f.Partition, r.Offset}] = r.Value
-			c.newest[f.Partition+"\x00"+r.Key] = r.Value
+			c.latest[f.Partition+"\x00"+r.Key] = r.Value
 		}
 		for _, r := range f.Committed {
 			c.stable[place{f.Partition, r.Offset}] = r.Value
@@ -145,7 +145,7 @@ func (c *checker) mayBeGone(w *Write, f *Final) bool {
 	if w.Transaction != nil && w.Transaction.Outcome != Done {
 		return true
 	}
-	newer := c.writes[c.newest[w.Partition+"\x00"+w.Key]]
+	newer := c.writes[c.latest[w.Partition+"\x00"+w.Key]]
 	if newer == nil {
 		return false
 	}

@@ -103,13 +103,13 @@ func overwritten(k *register, commits []*register, before int64) bool {
 // fencing checks that a commit is rejected if it starts after any member has learned of a later generation, unless it
 // has no generation.
 func (c *checker) fencing() {
-	type told struct {
+	type observation struct {
 		generation int32
 		at         int64
 	}
-	first := map[string][]told{}
+	first := map[string][]observation{}
 	for _, g := range c.h.Generations {
-		first[g.Group] = append(first[g.Group], told{g.Generation, g.At})
+		first[g.Group] = append(first[g.Group], observation{g.Generation, g.At})
 	}
 	for _, k := range c.h.Commits {
 		if k.Outcome != Done || k.Generation < 0 {

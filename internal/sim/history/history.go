@@ -47,7 +47,7 @@ const (
 	Unknown Outcome = iota
 	// Done means that the operation was acknowledged.
 	Done
-	// Rejected means that the response says that the operation had no effect. It is never retried.
+	// Rejected means that, according to the response, the operation had no effect. It is never retried.
 	Rejected
 )
 

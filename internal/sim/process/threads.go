@@ -70,17 +70,17 @@ func (p *Process) Await(_ context.Context, timeout time.Duration, start func(don
 		return false
 	}
 	var deadline *events.Event
-	goOn := func() {
+	resumeOnce := func() {
 		if !over {
 			over = true
 			p.q.Cancel(deadline)
 			p.threads.run(t)
 		}
 	}
-	deadline = p.Later(p.virtual(timeout), "patience", goOn)
+	deadline = p.Later(p.virtual(timeout), "patience", resumeOnce)
 	start(func() {
 		completed = true
-		p.Later(p.q.Between(0, maxSchedulingDelay), "answered", goOn)
+		p.Later(p.q.Between(0, maxSchedulingDelay), "answered", resumeOnce)
 	})
 	return t.yield(struct{}{}) && completed
 }

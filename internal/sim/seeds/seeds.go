@@ -54,8 +54,8 @@ func Count(usual int) int {
 type Simulation[Stats any] struct {
 	// Run runs a seed. trace, if set, receives a line for each event.
 	Run func(seed uint64, trace io.Writer) history.Result[Stats]
-	// Alone means that a process can only execute one run at a time.
-	Alone bool
+	// Serial means that a process can only execute one run at a time.
+	Serial bool
 }
 
 // Check runs n seeds, at least one, of which none may have a violation. It returns the sum of their counts.
@@ -136,20 +136,20 @@ func (s Simulation[Stats]) Finds(t *testing.T, sound Simulation[Stats], known ui
 // each runs n seeds on all processors, and passes their results to the callback, one at a time, until it returns false.
 func (s Simulation[Stats]) each(n int, trace io.Writer, see func(seed uint64, r history.Result[Stats]) bool) {
 	workers := runtime.GOMAXPROCS(0)
-	if s.Alone {
+	if s.Serial {
 		workers = 1
 	}
-	var begun atomic.Int64
+	var started atomic.Int64
 	var mu sync.Mutex
 	var all sync.WaitGroup
 	for range workers {
 		all.Go(func() {
-			for i := begun.Add(1); i <= int64(n); i = begun.Add(1) {
+			for i := started.Add(1); i <= int64(n); i = started.Add(1) {
 				seed := *first + uint64(i) - 1
 				r := s.Run(seed, trace)
 				mu.Lock()
 				if !see(seed, r) {
-					begun.Store(int64(n))
+					started.Store(int64(n))
 				}
 				mu.Unlock()
 			}

@@ -40,8 +40,8 @@ func (p mistakenPartition) Committed(offset int64, leaderEpoch int32) bool {
 	return p.s.Mistakes.AckBeforeCommit || p.Partition.Committed(offset, leaderEpoch)
 }
 
-// forget changes a session request so that it removes its first partition again.
-func (s *Server) forget(req *kmsg.FetchRequest) {
+// forgetPartition changes a session request so that it removes its first partition again.
+func (s *Server) forgetPartition(req *kmsg.FetchRequest) {
 	if s.Mistakes.ForgetfulSessions && req.SessionEpoch > 0 && len(req.Topics) > 0 && s.w.Chance(0.05) {
 		t := req.Topics[0]
 		req.ForgottenTopics = append(req.ForgottenTopics, kmsg.FetchRequestForgottenTopic{Topic: t.Topic,

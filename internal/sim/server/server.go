@@ -76,7 +76,7 @@ func (s *Server) intercept(r *wire.Request, handle func(*wire.Request)) {
 		s.Sees(r)
 	}
 	if req, ok := r.Body.(*kmsg.FetchRequest); ok {
-		s.forget(req)
+		s.forgetPartition(req)
 		s.watchFetch(r, req)
 	}
 	handle(r)

@@ -23,7 +23,7 @@ func (w *world) produce() {
 // initialize initializes a share partition, as a group's coordinator does. If that broker is killed, the group's next
 // coordinator doesn't know whether it worked, and retries.
 func (w *world) initialize(k partitionKey) {
-	if w.truth[k].begun {
+	if w.truth[k].initialized {
 		return
 	}
 	b := w.brokers[w.Rand.IntN(brokers)]
@@ -31,7 +31,7 @@ func (w *world) initialize(k partitionKey) {
 		b.router.Do([]*sharecoord.Operation{{Kind: sharecoord.Initialize, Key: stateKey(k), StartOffset: -1,
 			Done: func(a sharecoord.Result) {
 				w.Note("broker %d initializes %v: code %d", b.id, k, a.Code)
-				w.truth[k].begun = w.truth[k].begun || a.Code == 0
+				w.truth[k].initialized = w.truth[k].initialized || a.Code == 0
 			}}})
 	}
 	w.After(w.Between(events.Second, 3*events.Second), "initialize again", func() { w.initialize(k) })

@@ -49,7 +49,7 @@ func (m *member) fetch() {
 	w := m.w
 	k := keyOf(m.group, w.Rand.Int32N(dataPartitions))
 	b := w.brokers[w.data[k.partition].leader]
-	if b.Dead || !w.truth[k].begun {
+	if b.Dead || !w.truth[k].initialized {
 		m.pause()
 		return
 	}

@@ -11,8 +11,8 @@ import (
 type truth struct {
 	w   *world
 	key partitionKey
-	// begun means that the share partition is initialized, so that members read it.
-	begun bool
+	// initialized means that the share partition is initialized, so that members read it.
+	initialized bool
 	// start is the highest start offset that the coordinator has stored.
 	start int64
 	// finished is the number of records, counted from the first, that the coordinator knows to be finished.
@@ -33,9 +33,9 @@ type record struct {
 	holding
 	// deliveries counts all deliveries, including those that no leader remembers.
 	deliveries int16
-	// tried is set once a member has sent a final acknowledgement for the record. told is set once the member has received
-	// the response.
-	tried, told bool
+	// tried is set once a member has sent a final acknowledgement for the record. confirmed is set once the member has
+	// received the response.
+	tried, confirmed bool
 	// accepted is set once a member has accepted the record. buried is set once the record is in the dead-letter topic.
 	accepted, buried bool
 }
@@ -63,7 +63,7 @@ func (t *truth) delivered(d share.Delivery, now time.Time, to holding) {
 			t.w.stats.Redeliveries++
 		}
 		switch {
-		case r.told:
+		case r.confirmed:
 			t.w.Broken("Acknowledged", "%v: record %d is delivered again", t.key, offset)
 		case r.member != "" && r.epoch == to.epoch && now.Before(r.until) && !r.conn.Broken():
 			t.w.Broken("One holder", "%v: record %d goes to %s, while %s holds it", t.key, offset, to.member, r.member)
@@ -92,7 +92,7 @@ func (t *truth) acknowledged(a share.Acknowledgement, member string, epoch int32
 		if r.member == member && r.epoch == epoch {
 			r.member = ""
 		}
-		r.told = r.told || a.Types[0] != share.Release
+		r.confirmed = r.confirmed || a.Types[0] != share.Release
 	}
 }
 

@@ -2,7 +2,7 @@
 // necessary because an upgrade opens existing data, and because brokers of two versions run side by side.
 //
 // A form is a file in testdata/released, as a released version wrote it. It never changes. If a type gets a new field,
-// it also gets a new file, with values for that field. The field must be left out when it is zero (omitempty,
+// it also gets a new file, with values for that field. The field must be omitted when it is zero (omitempty,
 // omitzero), so that the earlier files stay valid. If a type or field is renamed in Go, its tag keeps the old name.
 package released
 
@@ -17,7 +17,7 @@ import (
 	"testing"
 )
 
-// Dir is the folder of the forms, relative to a package's folder.
+// Dir is the directory of the forms, relative to a package's directory.
 const Dir = "testdata/released"
 
 // Form checks that written is byte for byte the same as a form. written must be what this version makes of the form's

@@ -13,8 +13,8 @@ import (
 	"github.com/kbroker/kbroker/compat-tests/kdiff/diff"
 )
 
-// User is a user of this case alone, on this side. It has no rights but those that May gives it. What is done for it is
-// unrecorded, and taken back when the case ends.
+// User is a SCRAM user of one case on one side. It has only the permissions that May grants. The requests that set it
+// up are unrecorded, and the user and its ACLs are deleted when the case ends.
 type User struct {
 	Name string
 
@@ -29,7 +29,7 @@ const (
 	settled     = 10 * time.Second
 )
 
-// NewUser makes a user that can log in.
+// NewUser creates a user with SCRAM credentials.
 func NewUser(t *diff.T, name string) *User {
 	u := &User{Name: t.Name(name), t: t, admin: t.Dial()}
 	salted, err := pbkdf2.Key(sha256.New, u.password(), []byte(u.Name), iterations, sha256.Size)
@@ -55,12 +55,12 @@ func (u *User) password() string { return u.Name + "-secret" }
 // principal is the user as ACLs name it.
 func (u *User) principal() string { return "User:" + u.Name }
 
-// Dial opens a connection and logs in, unrecorded.
+// Dial opens a connection and authenticates, unrecorded.
 func (u *User) Dial() (c *diff.Conn) {
 	u.t.Quiet(func() {
 		// A broker may know the user a moment later than the one that stored it.
 		for deadline := time.Now().Add(settled); ; {
-			if c = u.t.DialLogin(); u.login(c) {
+			if c = u.t.DialSASL(); u.authenticate(c) {
 				return
 			}
 			if c.Close(); time.Now().After(deadline) {
@@ -71,7 +71,7 @@ func (u *User) Dial() (c *diff.Conn) {
 	return c
 }
 
-func (u *User) login(c *diff.Conn) bool {
+func (u *User) authenticate(c *diff.Conn) bool {
 	mechanism := scram.Auth{User: u.Name, Pass: u.password()}.AsSha256Mechanism()
 	hello := kmsg.NewPtrSASLHandshakeRequest()
 	hello.Mechanism = mechanism.Name()
@@ -91,35 +91,35 @@ func (u *User) login(c *diff.Conn) bool {
 	return err == nil
 }
 
-// May gives rights, each written as "read topic NAME", "alter cluster" or "write topic PREFIX*". They count when it
-// returns, on open connections too.
-func (u *User) May(rights ...string) { u.add(kmsg.ACLPermissionTypeAllow, rights) }
+// May grants permissions, each written as "read topic NAME", "alter cluster" or "write topic PREFIX*". They are in
+// effect when it returns, on open connections too.
+func (u *User) May(permissions ...string) { u.add(kmsg.ACLPermissionTypeAllow, permissions) }
 
-// MayNot denies rights, written as those of May.
-func (u *User) MayNot(rights ...string) { u.add(kmsg.ACLPermissionTypeDeny, rights) }
+// MayNot denies permissions, written as for May.
+func (u *User) MayNot(permissions ...string) { u.add(kmsg.ACLPermissionTypeDeny, permissions) }
 
-func (u *User) add(permission kmsg.ACLPermissionType, rights []string) {
-	if len(rights) == 0 {
+func (u *User) add(kind kmsg.ACLPermissionType, permissions []string) {
+	if len(permissions) == 0 {
 		return
 	}
 	req := kmsg.NewPtrCreateACLsRequest()
-	for _, right := range rights {
-		acl := ACL(right)
-		acl.Principal, acl.PermissionType = u.principal(), permission
+	for _, permission := range permissions {
+		acl := ACL(permission)
+		acl.Principal, acl.PermissionType = u.principal(), kind
 		req.Creations = append(req.Creations, acl)
 	}
-	u.entries += len(rights)
+	u.entries += len(permissions)
 	u.t.Quiet(func() {
 		for i, r := range diff.Do(u.admin, "create ACLs", 3, req).Results {
 			if r.ErrorCode != 0 {
-				u.t.Fail("set-up: cannot give the right %q: %s", rights[i], diff.ErrorName(r.ErrorCode))
+				u.t.Fail("set-up: cannot give the right %q: %s", permissions[i], diff.ErrorName(r.ErrorCode))
 			}
 		}
 	})
 	AwaitACLs(u.t, u.admin, u.principal(), u.entries)
 }
 
-// AwaitACLs waits until the broker's authorizer knows as many ACLs for a principal.
+// AwaitACLs waits until the broker's authorizer has n ACLs for a principal.
 func AwaitACLs(t *diff.T, c *diff.Conn, principal string, n int) {
 	t.Quiet(func() {
 		req := kmsg.NewPtrDescribeACLsRequest()
@@ -137,11 +137,11 @@ func AwaitACLs(t *diff.T, c *diff.Conn, principal string, n int) {
 	})
 }
 
-// ACL returns the ACL for a right that May takes, without a principal.
-func ACL(right string) kmsg.CreateACLsRequestCreation {
+// ACL returns the ACL for a permission written as for May, without a principal.
+func ACL(permission string) kmsg.CreateACLsRequestCreation {
 	acl := kmsg.NewCreateACLsRequestCreation()
 	acl.Host, acl.PermissionType = "*", kmsg.ACLPermissionTypeAllow
-	words := strings.SplitN(right, " ", 3)
+	words := strings.SplitN(permission, " ", 3)
 	if len(words) == 2 {
 		words = append(words, "kafka-cluster")
 	}
@@ -149,7 +149,7 @@ func ACL(right string) kmsg.CreateACLsRequestCreation {
 	acl.Operation, err = kmsg.ParseACLOperation(words[0])
 	acl.ResourceType, err2 = kmsg.ParseACLResourceType(words[1])
 	if err != nil || err2 != nil {
-		panic("not a right: " + right)
+		panic("not a right: " + permission)
 	}
 	acl.ResourceName = words[2]
 	if prefix, ok := strings.CutSuffix(acl.ResourceName, "*"); ok && prefix != "" {
@@ -172,12 +172,12 @@ func (u *User) remove() {
 	diff.Do(u.admin, "delete user", 0, user)
 }
 
-// ByRight has a user do something before it has the rights for it and then, on the same connection, with them. when is
+// WithoutAndWith calls do for a new user without the permissions and then, on the same connection, with them. when is
 // "without" or "with".
-func ByRight(t *diff.T, rights []string, do func(c *diff.Conn, when string)) {
+func WithoutAndWith(t *diff.T, permissions []string, do func(c *diff.Conn, when string)) {
 	u := NewUser(t, "alice")
 	c := u.Dial()
 	do(c, "without")
-	u.May(rights...)
+	u.May(permissions...)
 	do(c, "with")
 }

@@ -12,7 +12,7 @@ type resource struct {
 	name string
 }
 
-// resourcesOf has settings of every kind, of things that exist and that don't.
+// resourcesOf returns config resources of every type, both existing and missing.
 func resourcesOf(f fewTopics) []resource {
 	return []resource{{kmsg.ConfigResourceTypeTopic, f.mine.Name}, {kmsg.ConfigResourceTypeTopic, f.other.Name},
 		{kmsg.ConfigResourceTypeTopic, f.none.Name}, {kmsg.ConfigResourceTypeTopic, f.hidden.Name},
@@ -23,7 +23,7 @@ func resourcesOf(f fewTopics) []resource {
 		{kmsg.ConfigResourceTypeGroupConfig, f.mine.Name}, {kmsg.ConfigResourceTypeGroupConfig, ""}}
 }
 
-func rightsToSettings(l *diff.List) {
+func configAuthorization(l *diff.List) {
 	l.EachSecure("RIGHT/settings/describe", "ACL-06 CFGAPI-04", diff.Range(1, 4), func(t *diff.T, v int16) {
 		f := newFewTopics(t)
 		u, c := f.alice(t, "describe_configs")
@@ -76,8 +76,8 @@ func rightsToSettings(l *diff.List) {
 	})
 }
 
-// rightsToCluster has the older versions, and requests that ask for nothing.
-func rightsToCluster(l *diff.List) {
+// clusterAuthorization covers the older versions, and empty requests.
+func clusterAuthorization(l *diff.List) {
 	l.AddSecure("RIGHT/cluster/versions", "ACL-06", func(t *diff.T) {
 		topic := kit.NewTopic(t, t.Dial(), "t", 2)
 		c := kit.NewUser(t, "alice").Dial()

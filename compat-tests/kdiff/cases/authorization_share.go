@@ -9,12 +9,12 @@ import (
 	"github.com/kbroker/kbroker/compat-tests/kdiff/kit"
 )
 
-func shareRights(l *diff.List) {
+func shareAuthorization(l *diff.List) {
 	each := func(name, ids string, versions []int16, run func(c *client, v int16)) {
 		l.EachSecure("RIGHT/share/"+name, ids, versions, func(t *diff.T, v int16) { run(newClient(t), v) })
 	}
 	each("heartbeat", "ACL-06", diff.Versions(1), func(c *client, v int16) {
-		c.grow(func(when string) {
+		c.grantEach(func(when string) {
 			diff.Do(c.Conn, "two topics "+when, v, kit.JoinShare(c.group, c.t.UUID("m"), c.open.Name, c.hidden.Name))
 			diff.Do(c.Conn, "no member id "+when, v, kit.JoinShare(c.group, "", c.hidden.Name))
 		}, "describe group", "read group", "describe open")
@@ -28,13 +28,13 @@ func shareRights(l *diff.List) {
 		})
 		req := kmsg.NewPtrShareGroupDescribeRequest()
 		req.GroupIDs, req.IncludeAuthorizedOperations = []string{c.t.Name("other"), c.group}, true
-		c.grow(func(when string) {
+		c.grantEach(func(when string) {
 			diff.Do(c.Conn, "describe "+when, v, req, anyGroupEpoch())
 		}, "describe group", "describe open", "read hidden")
 	})
 	each("records", "ACL-06", diff.Range(1, 2), func(c *client, v int16) {
 		m, epoch := c.t.UUID("m"), int32(0)
-		c.grow(func(when string) {
+		c.grantEach(func(when string) {
 			fetch := kit.FetchShare(c.group, m, epoch, c.hidden, 0)
 			if epoch == 0 {
 				fetch.Topics = append(fetch.Topics, kit.FetchShare(c.group, m, 0, c.open, 0).Topics[0])
@@ -69,7 +69,7 @@ func shareRights(l *diff.List) {
 		c.t.Quiet(func() {
 			diff.Do(c.admin, "alter", 0, &kmsg.AlterShareGroupOffsetsRequest{GroupID: c.group, Topics: alter.Topics[:2]})
 		})
-		c.grow(func(when string) {
+		c.grantEach(func(when string) {
 			diff.Do(c.Conn, "describe "+when, v, describe)
 			diff.Do(c.Conn, "describe all "+when, v, all)
 			diff.Do(c.Conn, "alter "+when, 0, alter)
@@ -92,7 +92,7 @@ func shareRights(l *diff.List) {
 			Partitions: make([]kmsg.DeleteShareGroupStateRequestTopicPartition, 1)}}
 		summary.Topics = []kmsg.ReadShareGroupStateSummaryRequestTopic{{TopicID: c.open.ID,
 			Partitions: make([]kmsg.ReadShareGroupStateSummaryRequestTopicPartition, 1)}}
-		c.grow(func(when string) {
+		c.grantEach(func(when string) {
 			diff.Do(c.Conn, "initialize "+when, v, initialize)
 			diff.Do(c.Conn, "read "+when, v, read)
 			diff.Do(c.Conn, "write "+when, v, write)

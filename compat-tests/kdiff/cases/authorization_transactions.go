@@ -7,14 +7,14 @@ import (
 	"github.com/kbroker/kbroker/compat-tests/kdiff/kit"
 )
 
-func transactionRights(l *diff.List) {
+func transactionAuthorization(l *diff.List) {
 	each := func(name, ids string, versions []int16, run func(c *client, v int16)) {
 		l.EachSecure("RIGHT/transactions/"+name, ids, versions, func(t *diff.T, v int16) { run(newClient(t), v) })
 	}
 	each("idempotent_producer", "ACL-07", diff.Range(0, 5), func(c *client, v int16) {
 		wrong := kit.Init("")
 		wrong.ProducerID = 5
-		c.grow(func(when string) {
+		c.grantEach(func(when string) {
 			diff.Do(c.Conn, "init "+when, v, kit.Init(""))
 			if v >= 3 {
 				diff.Do(c.Conn, "an id without an epoch "+when, v, wrong)
@@ -22,13 +22,13 @@ func transactionRights(l *diff.List) {
 		}, "read open", "write txn", "write open")
 	})
 	each("idempotent_producer_of_the_cluster", "ACL-07", diff.Versions(5), func(c *client, v int16) {
-		c.grow(func(when string) { diff.Do(c.Conn, "init "+when, v, kit.Init("")) }, "describe cluster",
+		c.grantEach(func(when string) { diff.Do(c.Conn, "init "+when, v, kit.Init("")) }, "describe cluster",
 			"idempotent_write cluster")
 	})
 	each("init", "ACL-06", diff.Range(0, 5), func(c *client, v int16) {
 		wrong, empty := kit.Init(c.txn), kit.Init("")
 		wrong.TransactionTimeoutMillis, empty.TransactionalID = 0, new("")
-		c.grow(func(when string) {
+		c.grantEach(func(when string) {
 			diff.Do(c.Conn, "init "+when, v, kit.Init(c.txn))
 			diff.Do(c.Conn, "no timeout "+when, v, wrong)
 			diff.Do(c.Conn, "empty id "+when, v, empty)
@@ -43,15 +43,15 @@ func transactionRights(l *diff.List) {
 			}
 			return req
 		}
-		rights := []string{"write txn", "write open", "describe hidden"}
+		permissions := []string{"write txn", "write open", "describe hidden"}
 		if v >= 4 {
-			rights = append(rights, "alter cluster", "cluster_action cluster")
+			permissions = append(permissions, "alter cluster", "cluster_action cluster")
 		}
-		c.grow(func(when string) {
+		c.grantEach(func(when string) {
 			diff.Do(c.Conn, "with a hidden topic "+when, v, add(c.hidden.Name, c.missing.Name))
 			diff.Do(c.Conn, "with an internal topic "+when, v, add("__consumer_offsets"))
 			diff.Do(c.Conn, "alone "+when, v, add())
-		}, rights...)
+		}, permissions...)
 	})
 	each("offsets", "ACL-06 ACL-09", diff.Range(0, 6), func(c *client, v int16) {
 		p := kit.NewProducer(c.t, c.admin, c.txn)
@@ -59,7 +59,7 @@ func transactionRights(l *diff.List) {
 		for _, topic := range []kit.Topic{c.open, c.missing} {
 			commit.Topics = append(commit.Topics, kit.TxnCommit("", p, "", topic, 2).Topics[0])
 		}
-		c.grow(func(when string) {
+		c.grantEach(func(when string) {
 			diff.Do(c.Conn, "add offsets "+when, min(v, 4), kit.AddOffsets(c.txn, p, c.group))
 			diff.Do(c.Conn, "commit "+when, v, commit)
 			diff.Do(c.Conn, "commit without a group "+when, v, kit.TxnCommit(c.txn, p, "", c.open, 3))
@@ -68,13 +68,14 @@ func transactionRights(l *diff.List) {
 	each("end", "ACL-06", diff.Range(0, 5), func(c *client, v int16) {
 		p := kit.NewProducer(c.t, c.admin, c.txn)
 		c.t.Quiet(func() { diff.Do(c.admin, "add", 3, kit.AddPartitions(c.txn, p, c.open.Name, 0)) })
-		c.grow(func(when string) { diff.Do(c.Conn, "end "+when, v, kit.End(c.txn, p, true)) }, "describe txn", "write txn")
+		c.grantEach(func(when string) { diff.Do(c.Conn, "end "+when, v, kit.End(c.txn, p, true)) },
+			"describe txn", "write txn")
 	})
 	each("markers", "ACL-06", diff.Range(1, 2), func(c *client, v int16) {
 		req := kmsg.NewPtrWriteTxnMarkersRequest()
 		req.Markers = []kmsg.WriteTxnMarkersRequestMarker{{ProducerID: 4711,
 			Topics: []kmsg.WriteTxnMarkersRequestMarkerTopic{{Topic: c.open.Name, Partitions: []int32{0, 17}}}}}
-		c.grow(func(when string) {
+		c.grantEach(func(when string) {
 			diff.Do(c.Conn, "write "+when, v, req)
 			diff.Do(c.Conn, "none "+when, v, kmsg.NewPtrWriteTxnMarkersRequest())
 		}, "describe cluster", "alter cluster")
@@ -86,13 +87,13 @@ func transactionRights(l *diff.List) {
 			add.Topics = append(add.Topics, kit.AddPartitions(c.txn, p, c.hidden.Name, 0).Topics[0])
 			diff.Do(c.admin, "add", 3, add)
 		})
-		c.grow(func(when string) {
+		c.grantEach(func(when string) {
 			diff.Do(c.Conn, "describe "+when, v, kit.DescribeTxn(c.txn, c.t.Name("other"), ""))
 		}, "describe txn", "describe open", "write hidden")
 	})
 	each("list", "ACL-06", diff.Range(0, 2), func(c *client, v int16) {
 		kit.NewProducer(c.t, c.admin, c.t.Name("other"))
-		c.grow(func(when string) {
+		c.grantEach(func(when string) {
 			diff.Do(c.Conn, "list "+when, v, kmsg.NewPtrListTransactionsRequest(), diff.Own("TransactionStates"))
 		}, "describe cluster", "describe txn")
 	})

@@ -11,13 +11,13 @@ import (
 	"github.com/kbroker/kbroker/compat-tests/kdiff/kit"
 )
 
-// client is somebody who gets one right after the other, with what there is to have rights to.
+// client is a user that is granted one permission after another, with the resources that the permissions are for.
 type client struct {
 	*diff.Conn
 	t     *diff.T
 	user  *kit.User
 	admin *diff.Conn
-	// open and hidden are topics with a partition each. missing isn't there.
+	// open and hidden are topics with a partition each. missing doesn't exist.
 	open, hidden, missing kit.Topic
 	group, txn            string
 }
@@ -40,10 +40,11 @@ func newClient(t *diff.T) *client {
 	return c
 }
 
-// rights puts names into rights such as "read group", "read open" (that topic) and "write txn".
-func (c *client) rights(short ...string) (all []string) {
-	for _, right := range short {
-		op, what, _ := strings.Cut(right, " ")
+// permissions inserts the resource names into short forms such as "read group", "read open" (that topic) and "write
+// txn".
+func (c *client) permissions(short ...string) (all []string) {
+	for _, permission := range short {
+		op, what, _ := strings.Cut(permission, " ")
 		switch what {
 		case "group":
 			what += " " + c.group
@@ -57,27 +58,27 @@ func (c *client) rights(short ...string) (all []string) {
 	return all
 }
 
-// grow does something without rights, and again after each right that the client gets.
-func (c *client) grow(do func(when string), rights ...string) {
+// grantEach calls do without permissions, and again after granting each permission.
+func (c *client) grantEach(do func(when string), permissions ...string) {
 	do("without rights")
-	for _, right := range rights {
-		c.user.May(c.rights(right)...)
-		do("then " + right)
+	for _, permission := range permissions {
+		c.user.May(c.permissions(permission)...)
+		do("then " + permission)
 	}
 }
 
-// anyGroupEpoch leaves out how often a group has changed, for cases in which Kafka's takes more heartbeats to settle.
+// anyGroupEpoch ignores the group's epochs, for cases in which Kafka's group takes more heartbeats to settle.
 func anyGroupEpoch() diff.Option {
 	return diff.Ignore("depends on the number of heartbeats", "Groups[].Epoch", "Groups[].GroupEpoch",
 		"Groups[].AssignmentEpoch", "Groups[].Members[].MemberEpoch")
 }
 
-func groupRights(l *diff.List) {
+func groupAuthorization(l *diff.List) {
 	each := func(name, ids string, versions []int16, run func(c *client, v int16)) {
 		l.EachSecure("RIGHT/groups/"+name, ids, versions, func(t *diff.T, v int16) { run(newClient(t), v) })
 	}
 	each("find_coordinator", "ACL-06", diff.Versions(0, 3, 4, 6), func(c *client, v int16) {
-		c.grow(func(when string) {
+		c.grantEach(func(when string) {
 			for kind := range int8(4) {
 				keys := []string{c.group, c.txn, c.group + ":AAAAAAAAAAAAAAAAAAAAAQ:0"}
 				if v < 4 && kind == 1 {
@@ -88,7 +89,7 @@ func groupRights(l *diff.List) {
 		}, "describe group", "describe txn")
 	})
 	each("classic_member", "ACL-06", diff.Versions(0, 3, 5), func(c *client, v int16) {
-		c.grow(func(when string) {
+		c.grantEach(func(when string) {
 			m := kit.Member{Group: c.group, ID: "nobody", Generation: 1}
 			diff.Do(c.Conn, "join "+when, v, kit.Join(c.group, "nobody"))
 			diff.Do(c.Conn, "sync "+when, v, kit.Sync(m))
@@ -105,8 +106,8 @@ func groupRights(l *diff.List) {
 			req.Topics = append(req.Topics, kit.Commit("", topic, 0, 2).Topics[0])
 		}
 		req.Topics[1].Partitions = append(req.Topics[1].Partitions, kit.Commit("", c.open, 17, 3).Topics[0].Partitions[0])
-		c.grow(func(when string) { diff.Do(c.Conn, "commit "+when, v, req) }, "describe group", "read group", "describe open",
-			"read open", "read hidden")
+		c.grantEach(func(when string) { diff.Do(c.Conn, "commit "+when, v, req) },
+			"describe group", "read group", "describe open", "read open", "read hidden")
 		diff.Do(c.admin, "committed", 7, kit.Committed(c.group, c.open))
 	})
 	each("fetch_offsets", "ACL-09", diff.Versions(1, 2, 7, 8, 9, 10), func(c *client, v int16) {
@@ -121,7 +122,7 @@ func groupRights(l *diff.List) {
 			req.Groups[0].Topics = append(req.Groups[0].Topics, more.Groups[0].Topics[0])
 		}
 		req.Groups = append(req.Groups, kit.Committed(c.t.Name("other"), c.open, 0).Groups[0])
-		c.grow(func(when string) {
+		c.grantEach(func(when string) {
 			diff.Do(c.Conn, "fetch "+when, v, req)
 			if v >= 2 {
 				diff.Do(c.Conn, "fetch all "+when, v, kit.Committed(c.group, c.open))
@@ -136,20 +137,20 @@ func groupRights(l *diff.List) {
 			req.Topics = append(req.Topics, kmsg.OffsetDeleteRequestTopic{Topic: topic.Name,
 				Partitions: []kmsg.OffsetDeleteRequestTopicPartition{{Partition: 0}, {Partition: 17}}})
 		}
-		c.grow(func(when string) { diff.Do(c.Conn, "delete "+when, v, req) }, "read group", "delete group", "read open")
+		c.grantEach(func(when string) { diff.Do(c.Conn, "delete "+when, v, req) }, "read group", "delete group", "read open")
 	})
 	each("describe", "ACL-06", diff.Range(0, 6), func(c *client, v int16) {
-		kit.JoinAlone(c.t, c.admin, c.group)
+		kit.JoinAndSync(c.t, c.admin, c.group)
 		req := kit.DescribeGroup(c.t.Name("other"), c.group, "")
 		req.IncludeAuthorizedOperations = true
-		c.grow(func(when string) { diff.Do(c.Conn, "describe "+when, v, req) }, "describe group", "delete group")
+		c.grantEach(func(when string) { diff.Do(c.Conn, "describe "+when, v, req) }, "describe group", "delete group")
 	})
 	each("list", "ACL-06", diff.Range(0, 5), func(c *client, v int16) {
 		c.t.Quiet(func() {
 			diff.Do(c.admin, "commit", 7, kit.Commit(c.group, c.open, 0, 7))
 			diff.Do(c.admin, "commit", 7, kit.Commit(c.t.Name("other"), c.open, 0, 7))
 		})
-		c.grow(func(when string) {
+		c.grantEach(func(when string) {
 			diff.Do(c.Conn, "list "+when, v, kmsg.NewPtrListGroupsRequest(), diff.Own("Groups"))
 		}, "describe group", "describe cluster")
 	})
@@ -157,16 +158,16 @@ func groupRights(l *diff.List) {
 		c.t.Quiet(func() { diff.Do(c.admin, "commit", 7, kit.Commit(c.group, c.open, 0, 7)) })
 		req := kmsg.NewPtrDeleteGroupsRequest()
 		req.Groups = []string{c.t.Name("other"), c.group, c.t.Name("other")}
-		c.grow(func(when string) { diff.Do(c.Conn, "delete "+when, v, req) }, "read group", "delete group")
+		c.grantEach(func(when string) { diff.Do(c.Conn, "delete "+when, v, req) }, "read group", "delete group")
 	})
-	consumerRights(each)
-	streamsRights(each)
+	consumerAuthorization(each)
+	streamsAuthorization(each)
 }
 
-type eachRight func(name, ids string, versions []int16, run func(c *client, v int16))
+type eachPermission func(name, ids string, versions []int16, run func(c *client, v int16))
 
-// consumerRights covers groups of KIP-848.
-func consumerRights(each eachRight) {
+// consumerAuthorization covers groups of KIP-848.
+func consumerAuthorization(each eachPermission) {
 	each("consumer_heartbeat", "ACL-06 NGRP-19", diff.Range(0, 1), func(c *client, v int16) {
 		m := c.t.UUID("m")
 		join := func(topics ...kit.Topic) *kmsg.ConsumerGroupHeartbeatRequest {
@@ -176,7 +177,7 @@ func consumerRights(each eachRight) {
 			}
 			return req
 		}
-		c.grow(func(when string) {
+		c.grantEach(func(when string) {
 			diff.Do(c.Conn, "two topics "+when, v, join(c.open, c.hidden))
 			diff.Do(c.Conn, "a missing topic "+when, v, join(c.open, c.missing))
 			wrong := join(c.hidden)
@@ -186,7 +187,7 @@ func consumerRights(each eachRight) {
 		diff.Do(c.Conn, "joins", v, join(c.open))
 	})
 	each("consumer_pattern", "NGRP-19", diff.Versions(1), func(c *client, v int16) {
-		c.user.May(c.rights("read group", "describe open")...)
+		c.user.May(c.permissions("read group", "describe open")...)
 		join := kit.Join848(c.group, c.t.UUID("m"))
 		join.SubscribedTopicRegex = new("(open|hidden)-" + c.t.Tag())
 		req, topics := join, 0
@@ -207,19 +208,19 @@ func consumerRights(each eachRight) {
 		c.t.Quiet(func() { diff.Do(c.admin, "join", 1, kit.Join848(c.group, c.t.UUID("m"), c.open.Name, c.hidden.Name)) })
 		req := kmsg.NewPtrConsumerGroupDescribeRequest()
 		req.Groups, req.IncludeAuthorizedOperations = []string{c.t.Name("other"), c.group}, true
-		c.grow(func(when string) { diff.Do(c.Conn, "describe "+when, v, req) }, "describe group", "describe open",
+		c.grantEach(func(when string) { diff.Do(c.Conn, "describe "+when, v, req) }, "describe group", "describe open",
 			"read hidden")
 	})
 }
 
-// streamsRights covers groups of KIP-1071.
-func streamsRights(each eachRight) {
+// streamsAuthorization covers groups of KIP-1071.
+func streamsAuthorization(each eachPermission) {
 	each("streams_heartbeat", "ACL-06 ACL-08", diff.Range(0, 1), func(c *client, v int16) {
 		g, m, changelog := kit.StreamsGroup(c.t, c.admin, "g"), c.t.UUID("m"), c.t.Name("changelog")
 		topology := kit.Reads(c.open.Name)
 		topology.Subtopologies[0].StateChangelogTopics = []kmsg.TopicInfo{kit.Internal(changelog, 0)}
 		internal := kit.Reads(c.hidden.Name, "__consumer_offsets")
-		c.grow(func(when string) {
+		c.grantEach(func(when string) {
 			beat(c.Conn, "join "+when, v, kit.JoinStreams(g, m, topology))
 			beat(c.Conn, "reads an internal topic "+when, v, kit.JoinStreams(g, m, internal))
 		}, "read group", "describe open", "describe changelog", "create changelog")
@@ -229,7 +230,7 @@ func streamsRights(each eachRight) {
 		c.t.Quiet(func() {
 			beat(c.admin, "join", 1, kit.JoinStreams(g, c.t.UUID("m"), kit.Reads(c.open.Name, c.hidden.Name)))
 		})
-		c.grow(func(when string) {
+		c.grantEach(func(when string) {
 			describeStreams(c.Conn, "describe "+when, v, g)
 			describeStreams(c.Conn, "describe another "+when, v, c.t.Name("other"))
 		}, "describe group", "describe open", "read hidden")
@@ -237,6 +238,6 @@ func streamsRights(each eachRight) {
 	each("topology_description", "ACL-06", diff.Versions(0), func(c *client, v int16) {
 		req := kmsg.NewPtrStreamsGroupTopologyDescriptionUpdateRequest()
 		req.Group, req.MemberID = c.group, c.t.UUID("m")
-		c.grow(func(when string) { diff.Do(c.Conn, "update "+when, v, req) }, "describe group", "read group")
+		c.grantEach(func(when string) { diff.Do(c.Conn, "update "+when, v, req) }, "describe group", "read group")
 	})
 }

@@ -9,13 +9,13 @@ import (
 	"github.com/kbroker/kbroker/compat-tests/kdiff/kit"
 )
 
-// topicRights has requests that name several topics, of which alice may use some.
-func topicRights(l *diff.List) {
-	rightsToRecords(l)
-	rightsToSee(l)
-	rightsToCreateAndDelete(l)
-	rightsToSettings(l)
-	rightsToCluster(l)
+// topicAuthorization covers requests that name several topics, of which alice may use some.
+func topicAuthorization(l *diff.List) {
+	recordAuthorization(l)
+	describeAuthorization(l)
+	createDeleteAuthorization(l)
+	configAuthorization(l)
+	clusterAuthorization(l)
 }
 
 // fewTopics are two topics, each with a record, and two that don't exist.
@@ -35,7 +35,7 @@ func (f fewTopics) names() []string {
 	return []string{f.other.Name, f.mine.Name, f.none.Name, f.hidden.Name}
 }
 
-// alice is a user with these rights on mine and on none, and a connection of hers.
+// alice returns a user that may perform these operations on the topics mine and none, and a connection of that user.
 func (f fewTopics) alice(t *diff.T, operations ...string) (*kit.User, *diff.Conn) {
 	u := kit.NewUser(t, "alice")
 	for _, op := range operations {
@@ -44,7 +44,7 @@ func (f fewTopics) alice(t *diff.T, operations ...string) (*kit.User, *diff.Conn
 	return u, u.Dial()
 }
 
-func rightsToRecords(l *diff.List) {
+func recordAuthorization(l *diff.List) {
 	l.EachSecure("RIGHT/topics/produce", "ACL-06 PROD-01", diff.Versions(3, 7, 9, 12, 13), func(t *diff.T, v int16) {
 		f := newFewTopics(t)
 		u, c := f.alice(t, "write")
@@ -148,7 +148,7 @@ func rightsToRecords(l *diff.List) {
 	})
 }
 
-func rightsToSee(l *diff.List) {
+func describeAuthorization(l *diff.List) {
 	versions := diff.Versions(0, 1, 4, 7, 8, 10, 12, 13)
 	l.EachSecure("RIGHT/topics/metadata", "ACL-06 META-19", versions, func(t *diff.T, v int16) {
 		f := newFewTopics(t)
@@ -191,7 +191,7 @@ func rightsToSee(l *diff.List) {
 	})
 }
 
-func rightsToCreateAndDelete(l *diff.List) {
+func createDeleteAuthorization(l *diff.List) {
 	l.EachSecure("RIGHT/topics/create", "ACL-08 META-31", diff.Range(2, 7), func(t *diff.T, v int16) {
 		f := newFewTopics(t)
 		u, c := f.alice(t, "create")

@@ -27,8 +27,9 @@ func saslToken(token string) *kmsg.SASLAuthenticateRequest {
 // mechanisms compares the listener's mechanisms without their order.
 var mechanisms = diff.Unordered("SupportedMechanisms")
 
-// logins covers SASL: what is allowed before a login, tokens right and wrong, and what follows.
-func logins(l *diff.List) {
+// saslAuthentication covers SASL: the requests allowed before authentication, valid and invalid tokens, and the
+// requests after it.
+func saslAuthentication(l *diff.List) {
 	const alice = "\x00alice\x00alice-secret"
 	for name, token := range map[string]string{
 		"right": alice, "as_herself": "alice" + alice, "as_another": "bob" + alice, "wrong": "\x00alice\x00secret",
@@ -36,7 +37,7 @@ func logins(l *diff.List) {
 		"two_parts": "alice\x00alice-secret", "four_parts": alice + "\x00", "nothing": "",
 	} {
 		l.EachSecure("SASL/plain/"+name, "SASL-04 SASL-05", diff.Range(0, 2), func(t *diff.T, v int16) {
-			c := t.DialLogin()
+			c := t.DialSASL()
 			diff.Do(c, "handshake", 1, handshake("PLAIN"), mechanisms)
 			if r := diff.Do(c, "token", v, saslToken(token)); r.ErrorCode != 0 {
 				c.Closed("after the failure")
@@ -45,16 +46,16 @@ func logins(l *diff.List) {
 			diff.Do(c, "coordinator", 0, kit.FindCoordinator(0, t.Name("g")))
 		})
 		l.AddSecure("SASL/plain_bare/"+name, "SASL-02", func(t *diff.T) {
-			c := t.DialLogin()
+			c := t.DialSASL()
 			diff.Do(c, "handshake", 0, handshake("PLAIN"), mechanisms)
 			c.SendFrame([]byte(token))
 			c.Frame("after the token")
 		})
 	}
-	scramLogins(l)
-	beforeLogin(l)
+	scramAuthentication(l)
+	beforeAuthentication(l)
 	l.EachSecure("SASL/after_the_login", "SASL-13", diff.Range(0, 1), func(t *diff.T, v int16) {
-		c := t.DialLogin()
+		c := t.DialSASL()
 		diff.Do(c, "handshake", 1, handshake("PLAIN"), mechanisms)
 		diff.Do(c, "token", 1, saslToken(alice))
 		diff.Do(c, "handshake again", v, handshake("PLAIN"), mechanisms)
@@ -74,24 +75,24 @@ func versionsRequest() *kmsg.ApiVersionsRequest {
 	return req
 }
 
-func scramLogins(l *diff.List) {
+func scramAuthentication(l *diff.List) {
 	for name, user := range map[string]scramclient.Auth{
 		"right": {User: "alice", Pass: "alice-secret"}, "wrong": {User: "alice", Pass: "secret"},
 		"token_that_is_none": {User: "alice", Pass: "alice-secret", IsToken: true},
 		"unknown_user":       {User: "nobody", Pass: "alice-secret"},
 	} {
 		l.AddSecure("SASL/scram/"+name, "SASL-06 SASL-07", func(t *diff.T) {
-			made := kit.NewUser(t, "scram") // so that the test's set-up needs no users of its own
+			created := kit.NewUser(t, "scram") // so that the test's set-up needs no users of its own
 			// Kafka's broker learns of a new user a moment after the controller has responded. Dial waits for that.
-			made.Dial().Close()
+			created.Dial().Close()
 			if user.User == "alice" {
-				user.User = made.Name
+				user.User = created.Name
 			}
 			if user.Pass == "alice-secret" {
-				user.Pass = made.Name + "-secret"
+				user.Pass = created.Name + "-secret"
 			}
 			mechanism := user.AsSha256Mechanism()
-			c := t.DialLogin()
+			c := t.DialSASL()
 			diff.Do(c, "handshake", 1, handshake(mechanism.Name()), mechanisms)
 			session, token, err := mechanism.Authenticate(context.Background(), "")
 			for n, done := 1, false; err == nil && !done; n++ {
@@ -108,38 +109,38 @@ func scramLogins(l *diff.List) {
 	}
 }
 
-func beforeLogin(l *diff.List) {
+func beforeAuthentication(l *diff.List) {
 	l.AddSecure("SASL/before/versions_twice", "SASL-01", func(t *diff.T) {
-		c := t.DialLogin()
+		c := t.DialSASL()
 		diff.Do(c, "first", 3, versionsRequest())
 		diff.Try(c, "second", 3, versionsRequest())
 	})
 	l.AddSecure("SASL/before/versions_unknown", "SASL-01 AV-01", func(t *diff.T) {
-		c := t.DialLogin()
+		c := t.DialSASL()
 		c.SendHead(18, 99, true)
 		c.Frame("unknown version")
 		diff.Do(c, "known version", 3, versionsRequest())
 		diff.Do(c, "handshake", 1, handshake("PLAIN"), mechanisms)
 	})
 	l.AddSecure("SASL/before/metadata", "SASL-01",
-		func(t *diff.T) { diff.Try(t.DialLogin(), "metadata", 9, kit.Metadata()) })
-	l.AddSecure("SASL/before/token", "SASL-01", func(t *diff.T) { diff.Try(t.DialLogin(), "token", 2, saslToken("x")) })
+		func(t *diff.T) { diff.Try(t.DialSASL(), "metadata", 9, kit.Metadata()) })
+	l.AddSecure("SASL/before/token", "SASL-01", func(t *diff.T) { diff.Try(t.DialSASL(), "token", 2, saslToken("x")) })
 	l.AddSecure("SASL/before/unknown_mechanism", "SASL-03 SASL-15", func(t *diff.T) {
-		c := t.DialLogin()
+		c := t.DialSASL()
 		diff.Do(c, "handshake", 1, handshake("GSSAPI"), mechanisms)
 		c.Closed("after it")
 	})
 	l.AddSecure("SASL/before/large_frame", "SASL-14", func(t *diff.T) {
-		c := t.DialLogin()
+		c := t.DialSASL()
 		c.SendRaw(binary.BigEndian.AppendUint32(nil, 524289))
 		c.Closed("after its length")
 	})
-	l.AddSecure("SASL/before/nothing", "SASL-01", func(t *diff.T) { t.DialLogin().Silent("a second", time.Second) })
-	between := func(name string, ask func(t *diff.T, c *diff.Conn)) {
+	l.AddSecure("SASL/before/nothing", "SASL-01", func(t *diff.T) { t.DialSASL().Silent("a second", time.Second) })
+	between := func(name string, send func(t *diff.T, c *diff.Conn)) {
 		l.AddSecure("SASL/between/"+name, "SASL-01", func(t *diff.T) {
-			c := t.DialLogin()
+			c := t.DialSASL()
 			diff.Do(c, "handshake", 1, handshake("PLAIN"), mechanisms)
-			ask(t, c)
+			send(t, c)
 			c.Closed("after it")
 		})
 	}
