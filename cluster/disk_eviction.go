@@ -29,14 +29,16 @@ func (n *Node) evictTiered(ctx context.Context, bytes, limit int64) (evicted, so
 		return evicted, 0
 	}
 	now := n.cfg.Clock.NowMillis()
+	copying := map[*replica.Partition]*storage.Log{}
 	n.eachOpen(ctx, func(p *replica.Partition) {
-		l := p.OpenedLog()
-		if p.RemoteLog() == nil || l.Err() != nil || l.Config().Tiering.CopyDisabled {
-			return
+		if l := p.OpenedLog(); p.RemoteLog() != nil && l.Err() == nil && !l.Config().Tiering.CopyDisabled {
+			copying[p] = l
 		}
-		p.RollEarly(l, now, min(earlyRollBytes(limit), maxEvictionRoll))
-		soon += l.Size() - l.ActiveBytes()
 	})
+	for p, l := range copying {
+		p.RollEarly(l, now, evictionRollBytes(limit, len(copying)))
+		soon += l.Size() - l.ActiveBytes()
+	}
 	n.tier.CopyUrgently()
 	if !n.tier.Healthy() {
 		soon = 0
@@ -47,6 +49,16 @@ func (n *Node) evictTiered(ctx context.Context, bytes, limit int64) (evicted, so
 // maxEvictionRoll caps the size at which a tiered partition's active segment is rolled when disk space is low. Without
 // the cap, that size would keep growing with the disk budget.
 const maxEvictionRoll = 32 << 20
+
+// evictionRollBytes returns the size at which the active segments of tiered partitions are rolled when disk space is
+// low. The segments that stay below that size take at most half of the limit together. A limit of 0 means unknown.
+func evictionRollBytes(limit int64, partitions int) int64 {
+	size := min(earlyRollBytes(limit), maxEvictionRoll)
+	if limit > 0 {
+		size = min(size, max(limit/int64(2*partitions), 1))
+	}
+	return size
+}
 
 // EvictTiered deletes all local segments that are already in the object store, and triggers the upload of the others.
 // It is called when the file system is full.
