@@ -43,6 +43,9 @@ type copier struct {
 	done chan struct{}
 	// again is set if another segment may have become due for copying since the goroutine last checked.
 	again bool
+	// until is the log end offset at the last call of startCopier. Later records wait for the next call. Otherwise a
+	// partition whose local retention rolls each new record into a segment would be copied in a loop, in tiny objects.
+	until int64
 	// err is the error of the last attempt, and failedAt its time.
 	err      error
 	failedAt time.Time
@@ -95,7 +98,7 @@ func (m *Manager) failedRecently(p *replica.Partition) bool {
 
 // startCopier starts copying a partition's eligible segments in the background, and reports whether there are any.
 func (m *Manager) startCopier(p *replica.Partition) bool {
-	_, s, due := leaderSnapshot(p)
+	v, s, due := leaderSnapshot(p)
 	if due {
 		_, due = s.nextCopy(m.cfg.Clock.NowMillis(), m.urgent(p))
 	}
@@ -112,7 +115,7 @@ func (m *Manager) startCopier(p *replica.Partition) bool {
 		c = &copier{}
 		m.copiers[p] = c
 	}
-	c.again = true
+	c.again, c.until = true, v.Log.LogEndOffset()
 	if c.done == nil {
 		c.done = make(chan struct{})
 		hold := m.cfg.Clock.Hold()
@@ -124,7 +127,7 @@ func (m *Manager) startCopier(p *replica.Partition) bool {
 	return true
 }
 
-// runCopier copies segments until no eligible segment is left or an attempt fails. It acquires an upload slot for each
+// runCopier copies the eligible segments up to c.until, unless an attempt fails. It acquires an upload slot for each
 // segment separately, so that a long backlog doesn't delay other partitions.
 func (m *Manager) runCopier(p *replica.Partition, c *copier) {
 	for {
@@ -163,7 +166,8 @@ func (m *Manager) finishAttempt(p *replica.Partition, c *copier, copied bool, er
 	if copied && failedBefore && m.failingCopier() == nil && m.counts.copyFailure.clear() {
 		m.log.Info("copying to tiered storage has resumed")
 	}
-	if err == nil && (copied || c.again) {
+	remote := p.RemoteLog()
+	if err == nil && (copied && remote != nil && remote.End < c.until || c.again) {
 		c.again = false
 		return true
 	}
