@@ -1,6 +1,8 @@
 package broker
 
 import (
+	"cmp"
+
 	"github.com/kbroker/kbroker/cluster"
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/tier"
@@ -30,8 +32,8 @@ func summarizeTier(img *metadata.Image, s tier.Status, reads object.Stats) *http
 			DeleteLagBytes: s.DeleteLagBytes, DeleteLagSegments: s.DeleteLagSegments,
 			CacheBytes: reads.CacheBytes, QueuedReads: reads.Queued,
 		}}
-	if s.Err != nil {
-		status.Error = s.Err.Error()
+	if err := cmp.Or(s.Err, reads.Err); err != nil {
+		status.Error = err.Error()
 	}
 	replicas, unreadable := map[storage.TopicPartition]tier.PartitionStatus{}, map[storage.TopicPartition]int{}
 	for _, p := range s.Partitions {

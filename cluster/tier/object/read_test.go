@@ -249,6 +249,29 @@ func TestFailuresAreErrorsUntilTheStoreRecovers(t *testing.T) {
 	}
 }
 
+func TestAFailureOfTheStoreIsReportedUntilAReadSucceedsOrAMinuteHasPassed(t *testing.T) {
+	inBubble(t, 32, func(t *testing.T, k *kit) {
+		l := k.fullLog(1)
+		want := func(when string, failing bool) {
+			t.Helper()
+			if err := k.Stats(&metadata.Image{}).Err; (err != nil) != failing {
+				t.Errorf("%s: %v", when, err)
+			}
+		}
+		k.store.set(func() { k.store.err = errors.New("403") })
+		_, _ = k.readWait(l, from(0))
+		want("after a failure", true)
+		time.Sleep(failureLifetime)
+		want("a minute later", false)
+		_, _ = k.readWait(l, from(0))
+		want("after another failure", true)
+		k.store.set(func() { k.store.err = nil })
+		time.Sleep(failureBackoff)
+		k.drain(l)
+		want("after a success", false)
+	})
+}
+
 func TestFailedReadAheadIsRepeatedWithoutAnError(t *testing.T) {
 	inBubble(t, 32, func(t *testing.T, k *kit) {
 		l := k.fullLog(1)

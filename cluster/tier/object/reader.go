@@ -91,12 +91,12 @@ type Reader struct {
 	quota           quota
 	queue           []*entry // entries that readers are waiting for, oldest first
 	// postponed are the waiters that are blocked by the quota or by a full queue, at most one for each partition.
-	postponed    []Waiter
-	isPostponed  map[Waiter]bool
-	stopRetry    func() bool // nil if the timer isn't set
-	stopCleanup  func() bool
-	stats        Stats
-	storeFailing bool
+	postponed   []Waiter
+	isPostponed map[Waiter]bool
+	stopRetry   func() bool // nil if the timer isn't set
+	stopCleanup func() bool
+	stats       Stats
+	failedAt    time.Duration // the time of stats.Err
 }
 
 // NewReader returns a Reader. It starts nothing until the first read.

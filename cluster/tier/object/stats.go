@@ -3,6 +3,7 @@ package object
 import (
 	"errors"
 	"slices"
+	"time"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/internal/objectstore"
@@ -11,6 +12,10 @@ import (
 
 // maxUnreadable limits how many unreadable segments are tracked. The oldest entries are dropped first.
 const maxUnreadable = 1000
+
+// failureLifetime is how long a failure of the store is reported if no later download succeeds. Without a limit, it
+// would be reported until somebody reads remote records again.
+const failureLifetime = time.Minute
 
 // Stats describes a Reader.
 type Stats struct {
@@ -24,6 +29,8 @@ type Stats struct {
 	CacheBytes int64
 	// Unreadable lists the segments that were missing or corrupt when they were last read.
 	Unreadable []Unreadable
+	// Err is set if the last download failed recently because of the store, rather than because of its object.
+	Err error
 }
 
 // Unreadable is a segment whose object is missing or corrupt.
@@ -52,6 +59,9 @@ func (r *Reader) Stats(img *metadata.Image) Stats {
 	})
 	s := r.stats
 	s.Queued, s.CacheBytes, s.Unreadable = len(r.queue), r.blocks.bytes+r.indexes.bytes, slices.Clone(s.Unreadable)
+	if r.cfg.Now()-r.failedAt >= failureLifetime {
+		s.Err = nil
+	}
 	return s
 }
 
@@ -62,16 +72,16 @@ func (r *Reader) record(e *entry, err error) {
 	if err == nil {
 		s.DownloadedBytes += e.info.bytes
 		s.Unreadable = slices.DeleteFunc(s.Unreadable, func(u Unreadable) bool { return u.key == e.key })
-		r.storeFailing = false
+		s.Err = nil
 		return
 	}
 	s.Errors++
 	missing := errors.Is(err, objectstore.ErrNotFound)
 	if !missing && !errors.Is(err, ErrCorrupt) && !errors.Is(err, objectstore.ErrRange) {
-		if !r.storeFailing {
+		if s.Err == nil {
 			r.cfg.Log.Warn("reading from tiered storage failed", "error", err)
 		}
-		r.storeFailing = true
+		s.Err, r.failedAt = err, r.cfg.Now()
 		return
 	}
 	if slices.ContainsFunc(s.Unreadable, func(u Unreadable) bool { return u.key.segmentKey == e.key.segmentKey }) {
