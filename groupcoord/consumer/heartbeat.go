@@ -181,7 +181,7 @@ func (h *heartbeat) bumpEpoch() (epoch int32) {
 	epoch = g.epoch
 	if bump || hash != g.topicsHash {
 		epoch++
-		h.records = append(h.records, g.Record(modern.ConsumerMetadata, "", &groupValue{epoch, hash}))
+		h.records = append(h.records, g.metadataRecord(epoch, hash))
 	}
 	if len(h.records) > 0 && g.hasTopicsRecord {
 		h.records = append(h.records, g.Record(modern.ConsumerTopics, "", nil))

@@ -38,6 +38,6 @@ func (g *Group) removalRecords(members ...*member) []coord.Record {
 		changes = append(changes, g.Record(modern.ConsumerRegex, p, nil))
 	}
 	hash, _ := g.topicsHashAfter(c)
-	changes = append(changes, g.Record(modern.ConsumerMetadata, "", &groupValue{g.epoch + 1, hash}))
+	changes = append(changes, g.metadataRecord(g.epoch+1, hash))
 	return g.RemovalRecords(members, g.epoch+1, changes...)
 }

@@ -114,7 +114,7 @@ func Upgrade(id string, host modern.Host, c ClassicGroup) ([]coord.Record, error
 		}
 		assignments = append(assignments, g.assignmentRecord(m))
 	}
-	records := append(members, g.Record(modern.ConsumerMetadata, "", &groupValue{c.Generation, hash}))
+	records := append(members, g.metadataRecord(c.Generation, hash))
 	records = append(records, targets...)
 	records = append(records, g.TargetRecord(c.Generation, 0))
 	return append(records, assignments...), nil

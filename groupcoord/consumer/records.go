@@ -11,73 +11,14 @@ import (
 	"github.com/kbroker/kbroker/internal/coord/schema"
 )
 
-// The values of a consumer group's records, as in Kafka's schemas.
-type (
-	// memberValue is ConsumerGroupMemberMetadataValue.
-	memberValue struct {
-		instanceID, rackID     *string
-		clientID, clientHost   string
-		topics                 []string
-		pattern                *string
-		rebalanceTimeoutMillis int32
-		assignor               *string
-		classic                *ClassicMember
-	}
-	// ClassicMember is the additional metadata of a member that uses the classic protocol.
-	ClassicMember struct {
-		SessionTimeoutMillis int32
-		Protocols            []ClassicProtocol
-	}
-	// ClassicProtocol is a protocol that a classic member supports.
-	ClassicProtocol struct {
-		Name     string
-		Metadata []byte
-	}
-	// groupValue is ConsumerGroupMetadataValue.
-	groupValue struct {
-		epoch int32
-		// topicsHash is the metadata hash of the subscribed topics.
-		topicsHash int64
-	}
-	// matchesValue is ConsumerGroupRegularExpressionValue.
-	matchesValue struct{ Matches }
-	// targetValue is ConsumerGroupTargetAssignmentMemberValue.
-	targetValue struct{ topics []ownedTopic }
-	// assignmentValue is ConsumerGroupCurrentMemberAssignmentValue.
-	assignmentValue struct {
-		epoch, previousEpoch int32
-		state                memberState
-		assigned, revoking   []ownedTopic
-	}
-)
+// ClassicMember is the additional metadata of a member that uses the classic protocol.
+type ClassicMember schema.ClassicMember
 
-func (v *memberValue) Fields(c *schema.Codec) {
-	c.NullableString(&v.instanceID)
-	c.NullableString(&v.rackID)
-	c.String(&v.clientID)
-	c.String(&v.clientHost)
-	schema.Array(c, &v.topics, (*schema.Codec).String)
-	c.NullableString(&v.pattern)
-	c.Int32(&v.rebalanceTimeoutMillis)
-	c.NullableString(&v.assignor)
-	// Kafka writes this tagged field even if it is null.
-	c.Tags(schema.Tag{Number: 0, Present: true, Field: func(c *schema.Codec) {
-		schema.NullableTag(c, &v.classic, func(c *schema.Codec, m *ClassicMember) {
-			c.Int32(&m.SessionTimeoutMillis)
-			schema.Array(c, &m.Protocols, func(c *schema.Codec, p *ClassicProtocol) {
-				c.String(&p.Name)
-				c.Bytes(&p.Metadata)
-				c.Tags()
-			})
-			c.Tags()
-		})
-	}})
-}
+// ClassicProtocol is a protocol that a classic member supports.
+type ClassicProtocol = schema.ClassicProtocol
 
-func (v *groupValue) Fields(c *schema.Codec) {
-	c.Int32(&v.epoch)
-	c.Tags(schema.Tag{Number: 0, Present: v.topicsHash != 0, Field: func(c *schema.Codec) { c.Int64(&v.topicsHash) }})
-}
+// matchesValue is Kafka's ConsumerGroupRegularExpressionValue. Package schema has the values of the other records.
+type matchesValue struct{ Matches }
 
 func (v *matchesValue) Fields(c *schema.Codec) {
 	schema.Array(c, &v.Topics, (*schema.Codec).String)
@@ -86,52 +27,49 @@ func (v *matchesValue) Fields(c *schema.Codec) {
 	c.Tags()
 }
 
-func (v *targetValue) Fields(c *schema.Codec) {
-	schema.Array(c, &v.topics, func(c *schema.Codec, t *ownedTopic) {
-		c.UUID(&t.id)
-		schema.Array(c, &t.partitions, (*schema.Codec).Int32)
-		c.Tags()
-	})
-	c.Tags()
-}
-
-func (v *assignmentValue) Fields(c *schema.Codec) {
-	c.Int32(&v.epoch)
-	c.Int32(&v.previousEpoch)
-	c.Int8((*int8)(&v.state))
-	schema.Array(c, &v.assigned, ownedTopicFields)
-	schema.Array(c, &v.revoking, ownedTopicFields)
-	c.Tags()
-}
-
-func ownedTopicFields(c *schema.Codec, t *ownedTopic) {
-	c.UUID(&t.id)
-	schema.Array(c, &t.partitions, (*schema.Codec).Int32)
-	c.Tags(schema.Tag{Number: 0, Present: t.epochs != nil, Field: func(c *schema.Codec) {
-		schema.NullableArray(c, &t.epochs, (*schema.Codec).Int32)
-	}})
+func (g *Group) metadataRecord(epoch int32, topicsHash int64) coord.Record {
+	return g.Record(modern.ConsumerMetadata, "", &schema.ConsumerMetadata{Epoch: epoch, TopicsHash: topicsHash})
 }
 
 func (g *Group) memberRecord(m *member) coord.Record {
-	return g.Record(modern.ConsumerMember, m.ID, &memberValue{
-		instanceID: m.instanceID, rackID: m.rackID, clientID: m.clientID, clientHost: m.clientHost,
-		topics: m.subscription.topics, pattern: &m.subscription.pattern, rebalanceTimeoutMillis: m.rebalanceTimeoutMillis,
-		assignor: m.assignor, classic: m.classic,
+	return g.Record(modern.ConsumerMember, m.ID, &schema.ConsumerMember{
+		InstanceID: m.instanceID, RackID: m.rackID, ClientID: m.clientID, ClientHost: m.clientHost,
+		Topics: m.subscription.topics, Pattern: &m.subscription.pattern, RebalanceTimeoutMillis: m.rebalanceTimeoutMillis,
+		Assignor: m.assignor, Classic: (*schema.ClassicMember)(m.classic),
 	})
 }
 
 func (g *Group) assignmentRecord(m *member) coord.Record {
-	return g.Record(modern.ConsumerAssignment, m.ID, &assignmentValue{
-		epoch: m.Epoch, previousEpoch: m.PreviousEpoch, state: m.state, assigned: m.assigned, revoking: m.revoking,
+	return g.Record(modern.ConsumerAssignment, m.ID, &schema.ConsumerAssignment{
+		Epoch: m.Epoch, PreviousEpoch: m.PreviousEpoch, State: int8(m.state),
+		Assigned: m.assigned.stored(), Revoking: m.revoking.stored(),
 	})
 }
 
 func (g *Group) targetRecord(memberID string, target assign.Partitions) coord.Record {
-	v := &targetValue{topics: make([]ownedTopic, 0, len(target))}
+	v := &schema.ConsumerMemberTarget{Topics: make([]schema.AssignedTopic, 0, len(target))}
 	for _, id := range assign.SortedIDs(target) {
-		v.topics = append(v.topics, ownedTopic{id: id, partitions: target[id]})
+		v.Topics = append(v.Topics, schema.AssignedTopic{ID: id, Partitions: target[id]})
 	}
 	return g.Record(modern.ConsumerMemberTarget, memberID, v)
+}
+
+// stored returns the partitions as a record holds them.
+func (o owned) stored() []schema.AssignedTopic {
+	topics := make([]schema.AssignedTopic, len(o))
+	for i, t := range o {
+		topics[i] = schema.AssignedTopic{ID: t.id, Partitions: t.partitions, Epochs: t.epochs}
+	}
+	return topics
+}
+
+// readOwned returns the partitions of a record, sorted and completed by sortOwned.
+func readOwned(stored []schema.AssignedTopic, memberEpoch int32) owned {
+	topics := make([]ownedTopic, len(stored))
+	for i, t := range stored {
+		topics[i] = ownedTopic{id: t.ID, partitions: t.Partitions, epochs: t.Epochs}
+	}
+	return sortOwned(topics, memberEpoch)
 }
 
 // sortOwned sorts partitions that were read from a record, because Kafka writes them in any order. It also fills in

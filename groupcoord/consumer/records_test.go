@@ -12,9 +12,10 @@ import (
 func TestRecords_match_Kafka_byte_for_byte(t *testing.T) {
 	moderntest.RoundTrip(t, "testdata/kafka-4.4.0.txt", 6, func(kind int16, _ string, b []byte) (schema.Record, error) {
 		value := map[int16]schema.Record{
-			modern.ConsumerMetadata: &groupValue{}, modern.ConsumerMember: &memberValue{}, modern.ConsumerRegex: &matchesValue{},
-			modern.ConsumerTarget: &modern.Target{}, modern.ConsumerMemberTarget: &targetValue{},
-			modern.ConsumerAssignment: &assignmentValue{},
+			modern.ConsumerMetadata: &schema.ConsumerMetadata{}, modern.ConsumerMember: &schema.ConsumerMember{},
+			modern.ConsumerRegex: &matchesValue{}, modern.ConsumerTarget: &modern.Target{},
+			modern.ConsumerMemberTarget: &schema.ConsumerMemberTarget{},
+			modern.ConsumerAssignment:   &schema.ConsumerAssignment{},
 		}[kind]
 		return value, schema.ReadValue(b, value)
 	})

@@ -2,6 +2,7 @@ package consumer
 
 import (
 	"github.com/kbroker/kbroker/groupcoord/modern"
+	"github.com/kbroker/kbroker/internal/coord/schema"
 )
 
 // Replay implements modern.Group. After log compaction, a member's records may be replayed in any order.
@@ -12,7 +13,7 @@ func (g *Group) Replay(kind int16, subkey string, value []byte) (err error) {
 	}
 	switch kind {
 	case modern.ConsumerMetadata:
-		err = modern.Read(value, func(v *groupValue) { g.epoch, g.topicsHash = v.epoch, v.topicsHash })
+		err = modern.Read(value, func(v *schema.ConsumerMetadata) { g.epoch, g.topicsHash = v.Epoch, v.TopicsHash })
 	case modern.ConsumerTopics:
 		g.hasTopicsRecord = true
 	case modern.ConsumerTarget:
@@ -20,14 +21,16 @@ func (g *Group) Replay(kind int16, subkey string, value []byte) (err error) {
 	case modern.ConsumerRegex:
 		err = modern.Read(value, func(v *matchesValue) { g.subs.setMatches(subkey, &v.Matches) })
 	case modern.ConsumerMember:
-		err = modern.Read(value, func(v *memberValue) { g.replayMember(subkey, v) })
+		err = modern.Read(value, func(v *schema.ConsumerMember) { g.replayMember(subkey, v) })
 	case modern.ConsumerMemberTarget:
-		err = modern.Read(value, func(v *targetValue) { g.targets[subkey] = sortOwned(v.topics, 0).byTopic() })
+		err = modern.Read(value, func(v *schema.ConsumerMemberTarget) {
+			g.targets[subkey] = readOwned(v.Topics, 0).byTopic()
+		})
 	case modern.ConsumerAssignment:
-		err = modern.Read(value, func(v *assignmentValue) {
+		err = modern.Read(value, func(v *schema.ConsumerAssignment) {
 			m := g.GetOrCreateMember(subkey)
-			m.Epoch, m.PreviousEpoch, m.state = v.epoch, v.previousEpoch, v.state
-			g.setAssignment(m, sortOwned(v.assigned, v.epoch), sortOwned(v.revoking, v.epoch))
+			m.Epoch, m.PreviousEpoch, m.state = v.Epoch, v.PreviousEpoch, memberState(v.State)
+			g.setAssignment(m, readOwned(v.Assigned, v.Epoch), readOwned(v.Revoking, v.Epoch))
 		})
 	}
 	g.InLog = g.InLog || err == nil
@@ -72,17 +75,17 @@ func (g *Group) newMember(id string) *member {
 	return &member{BaseMember: modern.NewBaseMember(id), rebalanceTimeoutMillis: -1, subscription: g.subs.find(nil, "")}
 }
 
-func (g *Group) replayMember(id string, v *memberValue) {
+func (g *Group) replayMember(id string, v *schema.ConsumerMember) {
 	m := g.GetOrCreateMember(id)
 	g.removeFromCounts(m)
 	pattern := ""
-	if v.pattern != nil {
-		pattern = *v.pattern
+	if v.Pattern != nil {
+		pattern = *v.Pattern
 	}
-	m.instanceID, m.rackID, m.clientID, m.clientHost = v.instanceID, v.rackID, v.clientID, v.clientHost
-	m.rebalanceTimeoutMillis, m.assignor, m.classic = v.rebalanceTimeoutMillis, v.assignor, v.classic
+	m.instanceID, m.rackID, m.clientID, m.clientHost = v.InstanceID, v.RackID, v.ClientID, v.ClientHost
+	m.rebalanceTimeoutMillis, m.assignor, m.classic = v.RebalanceTimeoutMillis, v.Assignor, (*ClassicMember)(v.Classic)
 	g.classic.add(m.classic, 1)
-	m.subscription = g.subs.find(v.topics, pattern)
+	m.subscription = g.subs.find(v.Topics, pattern)
 	g.subs.add(m.subscription)
 	g.SetInstance(m.instanceID, m)
 	if m.assignor != nil {

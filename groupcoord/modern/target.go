@@ -5,23 +5,12 @@ import (
 	"github.com/kbroker/kbroker/internal/coord/schema"
 )
 
-// Target records when the target assignment was computed, and for which group epoch. It corresponds to Kafka's
-// ConsumerGroupTargetAssignmentMetadataValue, and the equivalents for share and streams groups.
-type Target struct {
-	Epoch int32
-	// Wall is the time of the computation in Unix milliseconds, or 0 if there was nothing to assign.
-	Wall int64
-}
-
-// Fields implements schema.Record.
-func (t *Target) Fields(c *schema.Codec) {
-	c.Int32(&t.Epoch)
-	c.Tags(schema.Tag{Number: 0, Present: t.Wall != 0, Field: func(c *schema.Codec) { c.Int64(&t.Wall) }})
-}
+// Target records when the target assignment was computed, and for which group epoch.
+type Target = schema.Target
 
 // TargetRecord returns the record with the group's Target.
 func (r *BaseGroup[M]) TargetRecord(epoch int32, wall int64) coord.Record {
-	return r.Record(r.info.target, "", &Target{epoch, wall})
+	return r.Record(r.info.target, "", &Target{Epoch: epoch, Wall: wall})
 }
 
 // NewAssignmentRecord is like TargetRecord, for an assignment that was just computed. It also restarts the assignment

@@ -63,68 +63,46 @@ func (v *assignmentValue) Fields(c *schema.Codec) {
 }
 
 func (v *statesValue) Fields(c *schema.Codec) {
-	topicsFields(c, &v.initializing)
-	topicsFields(c, &v.ready)
-	type topic struct {
-		id   [16]byte
-		name string
-	}
-	var deleting []topic
+	stored := schema.ShareInitialized{Initializing: v.initializing.stored(), Initialized: v.ready.stored()}
 	for _, id := range assign.SortedIDs(v.deleting) {
-		deleting = append(deleting, topic{id, v.deleting[id]})
+		stored.Deleting = append(stored.Deleting, schema.SharedTopic{ID: id, Name: v.deleting[id]})
 	}
-	schema.Array(c, &deleting, func(c *schema.Codec, t *topic) {
-		c.UUID(&t.id)
-		c.String(&t.name)
-		c.Tags()
-	})
-	c.Tags()
+	stored.Fields(c)
+	v.initializing, v.ready = readTopics(stored.Initializing), readTopics(stored.Initialized)
 	v.deleting = map[[16]byte]string{}
-	for _, t := range deleting {
-		v.deleting[t.id] = t.name
+	for _, t := range stored.Deleting {
+		v.deleting[t.ID] = t.Name
 	}
-}
-
-// topicEntry is a topic in a record.
-type topicEntry struct {
-	id         [16]byte
-	name       string
-	partitions []int32
 }
 
 // partitionsFields reads or writes partitions by topic ID.
 func partitionsFields(c *schema.Codec, p *assign.Partitions) {
-	var list []topicEntry
+	var list []schema.AssignedTopic
 	for _, id := range assign.SortedIDs(*p) {
-		list = append(list, topicEntry{id: id, partitions: (*p)[id]})
+		list = append(list, schema.AssignedTopic{ID: id, Partitions: (*p)[id]})
 	}
-	schema.Array(c, &list, func(c *schema.Codec, t *topicEntry) {
-		c.UUID(&t.id)
-		schema.Array(c, &t.partitions, (*schema.Codec).Int32)
-		c.Tags()
-	})
+	schema.AssignedTopics(c, &list)
 	*p = make(assign.Partitions, len(list))
 	for _, t := range list {
-		(*p)[t.id] = sortedPartitions(t.partitions)
+		(*p)[t.ID] = sortedPartitions(t.Partitions)
 	}
 }
 
-// topicsFields reads or writes partitions by topic ID, with the topics' names.
-func topicsFields(c *schema.Codec, topics *topics) {
-	var list []topicEntry
-	for id, t := range topics.sorted() {
-		list = append(list, topicEntry{id, t.name, t.partitions})
+// stored returns the topics as a record holds them.
+func (t topics) stored() (list []schema.SharedTopic) {
+	for id, topic := range t.sorted() {
+		list = append(list, schema.SharedTopic{ID: id, Name: topic.name, Partitions: topic.partitions})
 	}
-	schema.Array(c, &list, func(c *schema.Codec, t *topicEntry) {
-		c.UUID(&t.id)
-		c.String(&t.name)
-		schema.Array(c, &t.partitions, (*schema.Codec).Int32)
-		c.Tags()
-	})
-	*topics = make(map[[16]byte]topicPartitions, len(list))
+	return list
+}
+
+// readTopics returns the topics of a record.
+func readTopics(list []schema.SharedTopic) topics {
+	all := make(topics, len(list))
 	for _, t := range list {
-		(*topics)[t.id] = topicPartitions{t.name, sortedPartitions(t.partitions)}
+		all[t.ID] = topicPartitions{t.Name, sortedPartitions(t.Partitions)}
 	}
+	return all
 }
 
 // sortedPartitions returns partitions in ascending order. Kafka writes them in any order.

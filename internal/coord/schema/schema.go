@@ -14,6 +14,9 @@
 //
 // The records of committed offsets, classic groups and transactions have several versions, and kmsg has generated types
 // for them. The Read functions in classic.go decode those.
+//
+// This package defines all record types, and each layout that is also read outside its coordinator, such as by the
+// commands on data directories. The other layouts are defined in their coordinators.
 package schema
 
 import (
@@ -28,12 +31,6 @@ var ErrMalformed = errors.New("malformed record")
 
 // Record is a key or value that can be encoded. Fields visits its fields in their encoded order.
 type Record interface{ Fields(c *Codec) }
-
-// FieldsFunc adapts a function to the Record interface.
-type FieldsFunc func(c *Codec)
-
-// Fields calls f.
-func (f FieldsFunc) Fields(c *Codec) { f(c) }
 
 // Codec reads or writes fields. After the first error it does nothing.
 type Codec struct {

@@ -14,45 +14,6 @@ import (
 	"github.com/kbroker/kbroker/storage/batch"
 )
 
-// These are the types of the group-level records in __consumer_offsets.
-const (
-	classicGroup  = 2
-	consumerGroup = 3
-	shareGroup    = 11
-	// sharedTopics is the record type ShareGroupStatePartitionMetadata, which lists the partitions for which a share group
-	// has state in __share_group_state. The group coordinator initializes the state of any partition that isn't listed.
-	sharedTopics = 15
-	streamsGroup = 17
-)
-
-// sharedTopicsValue is Kafka's ShareGroupStatePartitionMetadataValue.
-type sharedTopicsValue struct{ initializing, initialized, deleting []sharedTopic }
-
-type sharedTopic struct {
-	id         storage.TopicID
-	name       string
-	partitions []int32 // empty for topics that are being deleted
-}
-
-func (v *sharedTopicsValue) Fields(c *schema.Codec) {
-	topic := func(c *schema.Codec, t *sharedTopic) {
-		c.UUID(&t.id)
-		c.String(&t.name)
-	}
-	partitions := func(c *schema.Codec, t *sharedTopic) {
-		topic(c, t)
-		schema.Array(c, &t.partitions, (*schema.Codec).Int32)
-		c.Tags()
-	}
-	schema.Array(c, &v.initializing, partitions)
-	schema.Array(c, &v.initialized, partitions)
-	schema.Array(c, &v.deleting, func(c *schema.Codec, t *sharedTopic) {
-		topic(c, t)
-		c.Tags()
-	})
-	c.Tags()
-}
-
 // groupRecords holds the latest value of each group-level record, by group and record type.
 type groupRecords map[string]map[int16][]byte
 
@@ -67,7 +28,8 @@ func (g groupRecords) batch(h batch.Header, b []byte) error {
 			return nil
 		}
 		switch kind {
-		case classicGroup, consumerGroup, shareGroup, sharedTopics, streamsGroup:
+		case schema.KindGroupMetadata, schema.KindConsumerMetadata, schema.KindShareMetadata, schema.KindShareInitialized,
+			schema.KindStreamsMetadata:
 		default:
 			return nil
 		}
@@ -110,15 +72,16 @@ func (r *run) adoptLaterShareGroups(ctx context.Context, node *cluster.Node) err
 // laterShareGroup returns the records that add the newly imported topics (fresh) to a share group's metadata in
 // kbroker. theirs holds the group's records in Kafka, and ours holds those in kbroker.
 func laterShareGroup(group string, theirs, ours map[int16][]byte, fresh map[storage.TopicID]bool) ([]keyValue, error) {
-	other := ours[classicGroup] != nil || ours[consumerGroup] != nil || ours[streamsGroup] != nil
-	if theirs[shareGroup] == nil || other {
+	other := ours[schema.KindGroupMetadata] != nil || ours[schema.KindConsumerMetadata] != nil ||
+		ours[schema.KindStreamsMetadata] != nil
+	if theirs[schema.KindShareMetadata] == nil || other {
 		return nil, nil
 	}
-	var from, to sharedTopicsValue
+	var from, to schema.ShareInitialized
 	for _, v := range []struct {
 		value []byte
-		as    *sharedTopicsValue
-	}{{theirs[sharedTopics], &from}, {ours[sharedTopics], &to}} {
+		as    *schema.ShareInitialized
+	}{{theirs[schema.KindShareInitialized], &from}, {ours[schema.KindShareInitialized], &to}} {
 		if v.value == nil {
 			continue
 		}
@@ -126,33 +89,28 @@ func laterShareGroup(group string, theirs, ours map[int16][]byte, fresh map[stor
 			return nil, err
 		}
 	}
-	merge := func(to *[]sharedTopic, from []sharedTopic) {
-		*to = slices.DeleteFunc(*to, func(t sharedTopic) bool { return fresh[t.id] })
+	merge := func(to *[]schema.SharedTopic, from []schema.SharedTopic) {
+		*to = slices.DeleteFunc(*to, func(t schema.SharedTopic) bool { return fresh[t.ID] })
 		for _, t := range from {
-			if fresh[t.id] {
+			if fresh[t.ID] {
 				*to = append(*to, t)
 			}
 		}
-		slices.SortFunc(*to, func(a, b sharedTopic) int { return strings.Compare(a.name, b.name) })
+		slices.SortFunc(*to, func(a, b schema.SharedTopic) int { return strings.Compare(a.Name, b.Name) })
 	}
-	merge(&to.initializing, from.initializing)
-	merge(&to.initialized, from.initialized)
-	merge(&to.deleting, from.deleting)
-	if ours[sharedTopics] == nil && len(to.initializing)+len(to.initialized)+len(to.deleting) == 0 {
+	merge(&to.Initializing, from.Initializing)
+	merge(&to.Initialized, from.Initialized)
+	merge(&to.Deleting, from.Deleting)
+	if ours[schema.KindShareInitialized] == nil && len(to.Initializing)+len(to.Initialized)+len(to.Deleting) == 0 {
 		return nil, nil
 	}
-	key := func(kind int16) []byte { return schema.Key(kind, (*groupKey)(&group)) }
+	key := func(kind int16) []byte { return schema.Key(kind, &schema.GroupKey{Kind: kind, Group: group}) }
 	var records []keyValue
-	if ours[shareGroup] == nil {
-		records = append(records, keyValue{key(shareGroup), theirs[shareGroup]})
+	if ours[schema.KindShareMetadata] == nil {
+		records = append(records, keyValue{key(schema.KindShareMetadata), theirs[schema.KindShareMetadata]})
 	}
-	if value := schema.Value(&to); !bytes.Equal(value, ours[sharedTopics]) {
-		records = append(records, keyValue{key(sharedTopics), value})
+	if value := schema.Value(&to); !bytes.Equal(value, ours[schema.KindShareInitialized]) {
+		records = append(records, keyValue{key(schema.KindShareInitialized), value})
 	}
 	return records, nil
 }
-
-// groupKey is a record key that consists only of the group ID.
-type groupKey string
-
-func (k *groupKey) Fields(c *schema.Codec) { c.String((*string)(k)) }

@@ -17,35 +17,17 @@ import (
 // A share group's progress in a partition is stored in __share_group_state as a snapshot followed by updates, each with
 // the topic ID in its key. Like committed offsets, this state is imported by the run that imports the topic.
 
-const (
-	shareSnapshot = 0
-	shareUpdate   = 1
-)
-
-// sharePartition is the key of both kinds of records, Kafka's ShareSnapshotKey and ShareUpdateKey.
-type sharePartition struct {
-	group     string
-	topic     storage.TopicID
-	partition int32
-}
-
-func (p *sharePartition) Fields(c *schema.Codec) {
-	c.String(&p.group)
-	c.UUID(&p.topic)
-	c.Int32(&p.partition)
-}
-
 // readSharedTopics reads a partition of __share_group_state, and adds to topics the ID of each topic that has share
 // group state there.
 func readSharedTopics(fsys vfs.FS, dir string, topics map[storage.TopicID]bool) error {
-	replay := shareReplay{wanted: func(storage.TopicID) bool { return true }, live: map[sharePartition][]keyValue{},
-		keysOnly: true}
+	replay := shareReplay{wanted: func(storage.TopicID) bool { return true },
+		live: map[schema.ShareKey][]keyValue{}, keysOnly: true}
 	if err := eachBatchIn(fsys, dir, replay.batch); err != nil {
 		return err
 	}
 	for p, records := range replay.live {
 		if records[0].value != nil {
-			topics[p.topic] = true
+			topics[p.TopicID] = true
 		}
 	}
 	return nil
@@ -55,7 +37,7 @@ func readSharedTopics(fsys vfs.FS, dir string, topics map[storage.TopicID]bool) 
 // snapshot and the updates after it.
 type shareReplay struct {
 	wanted func(topic storage.TopicID) bool
-	live   map[sharePartition][]keyValue
+	live   map[schema.ShareKey][]keyValue
 	// keysOnly omits the updates and the contents of the snapshots.
 	keysOnly bool
 }
@@ -66,11 +48,11 @@ func (r *shareReplay) batch(h batch.Header, b []byte) error {
 	}
 	return batch.EachRecord(b, maxRecordBytes, func(_ int, record batch.Record) error {
 		kind, err := schema.KindOf(record.Key)
-		var of sharePartition
-		if err != nil || kind > shareUpdate || schema.ReadKey(record.Key, &of) != nil || !r.wanted(of.topic) {
+		var of schema.ShareKey
+		if err != nil || kind > schema.KindShareUpdate || schema.ReadKey(record.Key, &of) != nil || !r.wanted(of.TopicID) {
 			return nil
 		}
-		if kind == shareSnapshot {
+		if kind == schema.KindShareSnapshot {
 			r.live[of] = r.live[of][:0]
 		}
 		kv := keyValue{slices.Clone(record.Key), slices.Clone(record.Value)}
@@ -94,7 +76,7 @@ func (r *run) adoptLaterShareStates(ctx context.Context, node *cluster.Node) err
 	}
 	return r.eachAdoptedPartition(metadata.ShareGroupStateTopic, func(p *partition) error {
 		replay := shareReplay{wanted: func(id storage.TopicID) bool { return fresh[id] },
-			live: map[sharePartition][]keyValue{}}
+			live: map[schema.ShareKey][]keyValue{}}
 		if err := r.eachSourceBatch(p, replay.batch); err != nil {
 			return err
 		}

@@ -157,55 +157,29 @@ func decodeControl(key, value []byte) *decoded {
 	return d
 }
 
-// groupKey returns the name and the key fields of a record type in __consumer_offsets, as Kafka's group coordinator
-// defines them. It covers only consumer, share and streams groups, whose key fields are all strings.
-func groupKey(kind int16) (name string, fields []string) {
-	group, member := []string{"group"}, []string{"group", "member"}
-	switch kind {
-	case 3:
-		return "consumer-group-metadata", group
-	case 4:
-		return "consumer-group-partition-metadata", group
-	case 5:
-		return "consumer-group-member-metadata", member
-	case 6:
-		return "consumer-group-target-assignment-metadata", group
-	case 7:
-		return "consumer-group-target-assignment-member", member
-	case 8:
-		return "consumer-group-current-member-assignment", member
-	case 9:
-		return "share-group-partition-metadata", group
-	case 10:
-		return "share-group-member-metadata", member
-	case 11:
-		return "share-group-metadata", group
-	case 12:
-		return "share-group-target-assignment-metadata", group
-	case 13:
-		return "share-group-target-assignment-member", member
-	case 14:
-		return "share-group-current-member-assignment", member
-	case 15:
-		return "share-group-state-partition-metadata", group
-	case 16:
-		return "consumer-group-regular-expression", []string{"group", "regular_expression"}
-	case 17:
-		return "streams-group-metadata", group
-	case 18:
-		return "streams-group-partition-metadata", group
-	case 19:
-		return "streams-group-member-metadata", member
-	case 20:
-		return "streams-group-target-assignment-metadata", group
-	case 21:
-		return "streams-group-target-assignment-member", member
-	case 22:
-		return "streams-group-current-member-assignment", member
-	case 23:
-		return "streams-group-topology", group
-	}
-	return "", nil
+// groupRecordNames holds the names of the record types of consumer, share and streams groups.
+var groupRecordNames = map[int16]string{
+	schema.KindConsumerMetadata:     "consumer-group-metadata",
+	schema.KindConsumerTopics:       "consumer-group-partition-metadata",
+	schema.KindConsumerMember:       "consumer-group-member-metadata",
+	schema.KindConsumerTarget:       "consumer-group-target-assignment-metadata",
+	schema.KindConsumerMemberTarget: "consumer-group-target-assignment-member",
+	schema.KindConsumerAssignment:   "consumer-group-current-member-assignment",
+	schema.KindShareTopics:          "share-group-partition-metadata",
+	schema.KindShareMember:          "share-group-member-metadata",
+	schema.KindShareMetadata:        "share-group-metadata",
+	schema.KindShareTarget:          "share-group-target-assignment-metadata",
+	schema.KindShareMemberTarget:    "share-group-target-assignment-member",
+	schema.KindShareAssignment:      "share-group-current-member-assignment",
+	schema.KindShareInitialized:     "share-group-state-partition-metadata",
+	schema.KindConsumerRegex:        "consumer-group-regular-expression",
+	schema.KindStreamsMetadata:      "streams-group-metadata",
+	schema.KindStreamsTopics:        "streams-group-partition-metadata",
+	schema.KindStreamsMember:        "streams-group-member-metadata",
+	schema.KindStreamsTarget:        "streams-group-target-assignment-metadata",
+	schema.KindStreamsMemberTarget:  "streams-group-target-assignment-member",
+	schema.KindStreamsAssignment:    "streams-group-current-member-assignment",
+	schema.KindStreamsTopology:      "streams-group-topology",
 }
 
 func decodeOffsets(key, value []byte) *decoded {
@@ -239,18 +213,21 @@ func decodeOffsets(key, value []byte) *decoded {
 	case schema.KindGroupMetadata:
 		return decodeClassicGroup(key, value)
 	}
-	name, fields := groupKey(kind)
+	name := groupRecordNames[kind]
 	if name == "" {
 		return &decoded{kind: fmt.Sprintf("record of type %d", kind), err: fmt.Errorf("unknown record type")}
 	}
 	d := &decoded{kind: name}
-	d.err = schema.ReadKey(key, schema.FieldsFunc(func(c *schema.Codec) {
-		for _, name := range fields {
-			s := next(c.String)
-			d.names = append(d.names, s)
-			d.key = d.key.and(name, s)
+	k := schema.GroupKey{Kind: kind}
+	d.err = schema.ReadKey(key, &k)
+	d.names, d.key = []string{k.Group}, object{{"group", k.Group}}
+	if k.HasSubkey() {
+		label := "member"
+		if kind == schema.KindConsumerRegex {
+			label = "regular_expression"
 		}
-	}))
+		d.names, d.key = append(d.names, k.Subkey), d.key.and(label, k.Subkey)
+	}
 	if d.err != nil || value == nil {
 		return d
 	}
@@ -333,48 +310,55 @@ func decodeConsumerGroup(kind int16, value []byte) (object, error) {
 	}
 	version := int16(binary.BigEndian.Uint16(value))
 	o := object{{"version", version}}
-	if version != 0 || kind == 4 || kind > 8 {
+	if version != 0 {
 		return o.and("bytes", len(value)), nil
 	}
-	err := schema.ReadValue(value, schema.FieldsFunc(func(c *schema.Codec) {
-		switch kind {
-		case 3:
-			o = o.and("epoch", next(c.Int32))
-		case 5:
-			o = o.and("instance", next(c.NullableString)).and("rack", next(c.NullableString)).
-				and("client", next(c.String)).and("host", next(c.String))
-			topics := []string{}
-			schema.Array(c, &topics, (*schema.Codec).String)
-			o = o.and("topics", topics).and("topic_regex", next(c.NullableString)).
-				and("rebalance_timeout_ms", next(c.Int32)).and("assignor", next(c.NullableString))
-		case 6:
-			o = o.and("assignment_epoch", next(c.Int32))
-		case 7:
-			o = o.and("partitions", topicPartitions(c))
-		case 8:
-			o = o.and("member_epoch", next(c.Int32)).and("previous_member_epoch", next(c.Int32)).
-				and("state", next(c.Int8)).and("assigned", topicPartitions(c)).and("pending_revocation", topicPartitions(c))
+	switch kind {
+	case schema.KindConsumerMetadata:
+		var v schema.ConsumerMetadata
+		if err := schema.ReadValue(value, &v); err != nil {
+			return nil, err
 		}
-		c.Tags()
-	}))
-	return o, err
+		o = o.and("epoch", v.Epoch)
+	case schema.KindConsumerMember:
+		var v schema.ConsumerMember
+		if err := schema.ReadValue(value, &v); err != nil {
+			return nil, err
+		}
+		o = o.and("instance", v.InstanceID).and("rack", v.RackID).and("client", v.ClientID).and("host", v.ClientHost).
+			and("topics", v.Topics).and("topic_regex", v.Pattern).and("rebalance_timeout_ms", v.RebalanceTimeoutMillis).
+			and("assignor", v.Assignor)
+	case schema.KindConsumerTarget:
+		var v schema.Target
+		if err := schema.ReadValue(value, &v); err != nil {
+			return nil, err
+		}
+		o = o.and("assignment_epoch", v.Epoch)
+	case schema.KindConsumerMemberTarget:
+		var v schema.ConsumerMemberTarget
+		if err := schema.ReadValue(value, &v); err != nil {
+			return nil, err
+		}
+		o = o.and("partitions", topicPartitions(v.Topics))
+	case schema.KindConsumerAssignment:
+		var v schema.ConsumerAssignment
+		if err := schema.ReadValue(value, &v); err != nil {
+			return nil, err
+		}
+		o = o.and("member_epoch", v.Epoch).and("previous_member_epoch", v.PreviousEpoch).and("state", v.State).
+			and("assigned", topicPartitions(v.Assigned)).and("pending_revocation", topicPartitions(v.Revoking))
+	default:
+		o = o.and("bytes", len(value))
+	}
+	return o, nil
 }
 
-// next reads one field with the given schema.Codec method and returns its value.
-func next[T any](read func(*T)) (v T) {
-	read(&v)
-	return v
-}
-
-// topicPartitions reads an array of topic IDs and their partitions.
-func topicPartitions(c *schema.Codec) object {
+// topicPartitions returns each topic's partitions under its ID.
+func topicPartitions(topics []schema.AssignedTopic) object {
 	o := object{}
-	schema.Array(c, new([]struct{}), func(c *schema.Codec, _ *struct{}) {
-		id, partitions := next(c.UUID), []int32{}
-		schema.Array(c, &partitions, (*schema.Codec).Int32)
-		c.Tags()
-		o = o.and(storage.FormatID(id), partitions)
-	})
+	for _, t := range topics {
+		o = o.and(storage.FormatID(t.ID), t.Partitions)
+	}
 	return o
 }
 

@@ -5,30 +5,14 @@ import (
 	"github.com/kbroker/kbroker/internal/coord/schema"
 )
 
-// The record types in __share_group_state.
-const (
-	// snapshotRecord holds the complete state of a share partition. With a null value, it is the partition's tombstone.
-	snapshotRecord int16 = 0
-	// updateRecord holds the changes since the previous snapshot or update.
-	updateRecord int16 = 1
-)
-
 // noCount is the value of DeliveryCompleteCount (KIP-1226) if a request or record doesn't have that field.
 const noCount = -1
 
 // Key identifies a share partition by group, topic ID and partition.
-type Key struct {
-	Group     string
-	TopicID   [16]byte
-	Partition int32
-}
+type Key schema.ShareKey
 
-// Fields lists the fields of Kafka's ShareSnapshotKey and ShareUpdateKey.
-func (k *Key) Fields(c *schema.Codec) {
-	c.String(&k.Group)
-	c.UUID(&k.TopicID)
-	c.Int32(&k.Partition)
-}
+// Fields implements schema.Record.
+func (k *Key) Fields(c *schema.Codec) { (*schema.ShareKey)(k).Fields(c) }
 
 // Fields lists the fields of a StateBatch.
 func (b *Batch) Fields(c *schema.Codec) {
@@ -98,11 +82,13 @@ func readUpdate(value []byte) (u update, err error) {
 }
 
 func (s *snapshot) record(k Key) coord.Record {
-	return coord.Record{Key: schema.Key(snapshotRecord, &k), Value: schema.Value(s)}
+	return coord.Record{Key: schema.Key(schema.KindShareSnapshot, &k), Value: schema.Value(s)}
 }
 
 func (u *update) record(k Key) coord.Record {
-	return coord.Record{Key: schema.Key(updateRecord, &k), Value: schema.Value(u)}
+	return coord.Record{Key: schema.Key(schema.KindShareUpdate, &k), Value: schema.Value(u)}
 }
 
-func tombstone(k Key) coord.Record { return coord.Record{Key: schema.Key(snapshotRecord, &k)} }
+func tombstone(k Key) coord.Record {
+	return coord.Record{Key: schema.Key(schema.KindShareSnapshot, &k)}
+}

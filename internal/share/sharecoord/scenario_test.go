@@ -179,7 +179,7 @@ func show(r coord.Record) string {
 	if r.Value == nil {
 		return "gone " + key
 	}
-	if kind == snapshotRecord {
+	if kind == schema.KindShareSnapshot {
 		v, valueErr := readSnapshot(r.Value)
 		if err := errors.Join(err, valueErr); err != nil {
 			return err.Error()

@@ -84,7 +84,7 @@ func (s *Shard) Replay(at coord.Position, key, value []byte) error {
 
 func (s *Shard) replay(offset int64, key, value []byte) error {
 	kind, err := schema.KindOf(key)
-	if err != nil || kind != snapshotRecord && kind != updateRecord {
+	if err != nil || kind != schema.KindShareSnapshot && kind != schema.KindShareUpdate {
 		return err // skip unknown record types, which later Kafka versions may write
 	}
 	var k Key
@@ -102,7 +102,7 @@ func (s *Shard) replay(offset int64, key, value []byte) error {
 			}
 		}
 		return nil
-	case kind == snapshotRecord:
+	case kind == schema.KindShareSnapshot:
 		v, err := readSnapshot(value)
 		if err != nil {
 			return err
