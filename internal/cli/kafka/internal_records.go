@@ -9,7 +9,13 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kbin"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/kbroker/kbroker/internal/coord/schema"
 )
+
+// The record types and their latest versions come from package schema. The fields are listed here again, because
+// Kafka's formatters print a tagged field only if the record contains it, and the coordinators' decoders replace an
+// absent field by its default. A test checks these lists against the records that the coordinators write.
 
 // field is a field of a record in an internal topic, with the name that Kafka's formatters print.
 type field struct {
@@ -124,23 +130,26 @@ func internalRecords(formatter string) recordKinds {
 		offset := recordKind{structOf(has("group", readString), has("topic", readString), has("partition", readInt32)),
 			structOf(has("offset", readInt64), has("leaderEpoch", readInt32).since(3), has("metadata", readString),
 				has("commitTimestamp", readInt64), has("expireTimestamp", readInt64).since(1).until(1),
-				has("topicId", readUUID).tagged(0)), 4, 4}
-		return recordKinds{0: offset, 1: offset}
+				has("topicId", readUUID).tagged(0)), 4, schema.MaxOffsetCommitVersion}
+		return recordKinds{schema.KindOffsetCommitV0: offset, schema.KindOffsetCommit: offset}
 	case "GroupMetadataMessageFormatter":
 		member := structOf(has("memberId", readString), has("groupInstanceId", readString).since(3),
 			has("clientId", readString), has("clientHost", readString), has("rebalanceTimeout", readInt32).since(1),
 			has("sessionTimeout", readInt32), has("subscription", readBytes), has("assignment", readBytes))
-		return recordKinds{2: {structOf(has("group", readString)), structOf(has("protocolType", readString),
-			has("generation", readInt32), has("protocol", readString), has("leader", readString),
-			has("currentStateTimestamp", readInt64).since(2), has("members", listOf(member))), 4, 4}}
+		return recordKinds{schema.KindGroupMetadata: {structOf(has("group", readString)), structOf(
+			has("protocolType", readString), has("generation", readInt32), has("protocol", readString),
+			has("leader", readString), has("currentStateTimestamp", readInt64).since(2), has("members", listOf(member))),
+			4, schema.MaxGroupMetadataVersion}}
 	case "TransactionLogMessageFormatter":
 		partitions := structOf(has("topic", readString), has("partitionIds", listOf(readInt32)))
-		return recordKinds{0: {structOf(has("transactionalId", readString)), structOf(has("producerId", readInt64),
+		return recordKinds{schema.KindTxnMetadata: {structOf(has("transactionalId", readString)), structOf(
+			has("producerId", readInt64),
 			has("previousProducerId", readInt64).tagged(0), has("nextProducerId", readInt64).tagged(1),
 			has("producerEpoch", readInt16), has("nextProducerEpoch", readInt16).tagged(3),
 			has("transactionTimeoutMs", readInt32), has("transactionStatus", readInt8),
 			has("transactionPartitions", listOf(partitions)), has("transactionLastUpdateTimestampMs", readInt64),
-			has("transactionStartTimestampMs", readInt64), has("clientTransactionVersion", readInt16).tagged(2)), 1, 1}}
+			has("transactionStartTimestampMs", readInt64), has("clientTransactionVersion", readInt16).tagged(2)),
+			1, schema.MaxTxnMetadataVersion}}
 	case "ShareGroupMessageFormatter":
 		return shareGroupRecords()
 	case "ShareGroupStateMessageFormatter":
@@ -155,16 +164,17 @@ func shareGroupRecords() recordKinds {
 	numbers := has("partitions", listOf(readInt32))
 	assigned, named := listOf(structOf(id, numbers)), listOf(structOf(id, name, numbers))
 	return recordKinds{
-		10: {key: ofMember, value: structOf(has("rackId", readString), has("clientId", readString),
+		schema.KindShareMember: {key: ofMember, value: structOf(has("rackId", readString), has("clientId", readString),
 			has("clientHost", readString), has("subscribedTopicNames", listOf(readString)))},
-		11: {key: ofGroup, value: structOf(has("epoch", readInt32), has("metadataHash", readInt64))},
-		12: {key: ofGroup, value: structOf(has("assignmentEpoch", readInt32),
+		schema.KindShareMetadata: {key: ofGroup, value: structOf(has("epoch", readInt32),
+			has("metadataHash", readInt64))},
+		schema.KindShareTarget: {key: ofGroup, value: structOf(has("assignmentEpoch", readInt32),
 			has("assignmentTimestamp", readInt64).tagged(0))},
-		13: {key: ofMember, value: structOf(has("topicPartitions", assigned))},
-		14: {key: ofMember, value: structOf(has("memberEpoch", readInt32), has("previousMemberEpoch", readInt32),
-			has("state", readInt8), has("assignedPartitions", assigned))},
-		15: {key: ofGroup, value: structOf(has("initializingTopics", named), has("initializedTopics", named),
-			has("deletingTopics", listOf(structOf(id, name))))},
+		schema.KindShareMemberTarget: {key: ofMember, value: structOf(has("topicPartitions", assigned))},
+		schema.KindShareAssignment: {key: ofMember, value: structOf(has("memberEpoch", readInt32),
+			has("previousMemberEpoch", readInt32), has("state", readInt8), has("assignedPartitions", assigned))},
+		schema.KindShareInitialized: {key: ofGroup, value: structOf(has("initializingTopics", named),
+			has("initializedTopics", named), has("deletingTopics", listOf(structOf(id, name))))},
 	}
 }
 
@@ -175,9 +185,9 @@ func shareStateRecords() recordKinds {
 	batches := has("stateBatches", listOf(structOf(has("firstOffset", readInt64), has("lastOffset", readInt64),
 		has("deliveryState", readInt8), has("deliveryCount", readInt16))))
 	return recordKinds{
-		0: {key: key, value: structOf(snapshot, has("stateEpoch", readInt32), leader, start, complete,
-			has("createTimestamp", readInt64), has("writeTimestamp", readInt64), batches)},
-		1: {key: key, value: structOf(snapshot, leader, start, complete, batches)},
+		schema.KindShareSnapshot: {key: key, value: structOf(snapshot, has("stateEpoch", readInt32), leader, start,
+			complete, has("createTimestamp", readInt64), has("writeTimestamp", readInt64), batches)},
+		schema.KindShareUpdate: {key: key, value: structOf(snapshot, leader, start, complete, batches)},
 	}
 }
 

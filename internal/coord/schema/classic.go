@@ -21,9 +21,9 @@ const (
 // The latest known versions of these records' values. Later versions must be rejected, because kmsg would decode them
 // incorrectly without reporting an error.
 const (
-	maxOffsetCommitVersion  = 4
-	maxGroupMetadataVersion = 4
-	maxTxnMetadataVersion   = 1
+	MaxOffsetCommitVersion  = 4
+	MaxGroupMetadataVersion = 4
+	MaxTxnMetadataVersion   = 1
 )
 
 // ReadOffsetCommitKey decodes a key of __consumer_offsets. ok is false if there is an error or the record is not a
@@ -60,7 +60,7 @@ func GroupOf(key []byte) (group string, err error) {
 
 // ReadOffsetCommit decodes the value of a committed offset.
 func ReadOffsetCommit(b []byte) (v kmsg.OffsetCommitValue, err error) {
-	if err = checkVersion(b, maxOffsetCommitVersion); err == nil {
+	if err = checkVersion(b, MaxOffsetCommitVersion); err == nil {
 		err = malformed(v.ReadFrom(b))
 	}
 	return v, err
@@ -68,7 +68,7 @@ func ReadOffsetCommit(b []byte) (v kmsg.OffsetCommitValue, err error) {
 
 // ReadGroupMetadata decodes the value of a classic group. Its subscriptions and assignments point into b.
 func ReadGroupMetadata(b []byte) (v kmsg.GroupMetadataValue, err error) {
-	if err = checkVersion(b, maxGroupMetadataVersion); err == nil {
+	if err = checkVersion(b, MaxGroupMetadataVersion); err == nil {
 		err = malformed(v.ReadFrom(b))
 	}
 	return v, err
@@ -76,7 +76,7 @@ func ReadGroupMetadata(b []byte) (v kmsg.GroupMetadataValue, err error) {
 
 // ReadTxnMetadata decodes the value of a transactional ID.
 func ReadTxnMetadata(b []byte) (v kmsg.TxnMetadataValue, err error) {
-	if err = checkVersion(b, maxTxnMetadataVersion); err == nil {
+	if err = checkVersion(b, MaxTxnMetadataVersion); err == nil {
 		err = malformed(v.ReadFrom(b))
 	}
 	return v, err
