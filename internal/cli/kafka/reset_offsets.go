@@ -148,14 +148,32 @@ func (c *call) resetScenario() (func(group string) (kadm.Offsets, error), error)
 		return c.resetToListed(func(topics []string) (kadm.ListedOffsets, error) {
 			return c.admin.ListOffsetsAfterMilli(c.ctx, since.UnixMilli(), topics...)
 		}), err
-	case "to-offset":
-		n, err := c.number("to-offset", 0)
-		return c.resetRelative(func(int64) int64 { return n }), err
-	case "shift-by":
-		n, err := c.number("shift-by", 0)
-		return c.resetRelative(func(at int64) int64 { return anyOffset.Shift(at, n) }), err
 	}
-	return c.resetRelative(func(at int64) int64 { return at }), nil
+	to, err := c.relativeTarget()
+	return c.resetRelative(to), err
+}
+
+// relativeTarget returns the function that maps a group's current offset to its new one, for --to-offset or --shift-by.
+// Without either option, the offset is unchanged. The caller clamps the result to the partition's range.
+func (c *call) relativeTarget() (func(at int64) int64, error) {
+	switch {
+	case c.has("to-offset"):
+		n, err := c.number("to-offset", 0)
+		return func(int64) int64 { return n }, err
+	case c.has("shift-by"):
+		n, err := c.number("shift-by", 0)
+		return func(at int64) int64 { return anyOffset.Shift(at, n) }, err
+	}
+	return func(at int64) int64 { return at }, nil
+}
+
+// currentOffset returns a group's committed offset in a partition or, if it has none, the partition's end offset.
+func currentOffset(committed kadm.OffsetResponses, ends kadm.ListedOffsets, topic string, partition int32) int64 {
+	if o, ok := committed.Lookup(topic, partition); ok && o.At >= 0 {
+		return o.At
+	}
+	end, _ := ends.Lookup(topic, partition)
+	return end.Offset
 }
 
 // anyOffset is the range of all valid offsets.
@@ -239,12 +257,7 @@ func (c *call) resetRelative(to func(at int64) int64) func(string) (kadm.Offsets
 		offsets := kadm.Offsets{}
 		for topic, partitions := range wanted {
 			for p := range partitions {
-				end, _ := ends.Lookup(topic, p)
-				at := end.Offset
-				if o, ok := committed.Lookup(topic, p); ok && o.At >= 0 {
-					at = o.At
-				}
-				offsets.AddOffset(topic, p, to(at), -1)
+				offsets.AddOffset(topic, p, to(currentOffset(committed, ends, topic, p)), -1)
 			}
 		}
 		return c.clampOffsets(offsets)

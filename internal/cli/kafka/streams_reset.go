@@ -271,24 +271,18 @@ func (c *call) targetInputOffsets(topics []string, starts, ends kadm.ListedOffse
 			}
 		}
 		return found.Offsets(), true, err
-	case c.has("to-offset"):
-		n, err := c.number("to-offset", 0)
-		wanted = kadm.Offsets{}
-		ends.Each(func(o kadm.ListedOffset) { wanted.AddOffset(o.Topic, o.Partition, n, -1) })
-		return wanted, false, err
-	case c.has("shift-by"):
-		n, err := c.number("shift-by", 0)
+	case c.has("to-offset") || c.has("shift-by"):
+		to, err := c.relativeTarget()
 		if err != nil {
 			return nil, false, err
 		}
-		committed, err := c.admin.FetchOffsets(c.ctx, c.text("application-id"))
+		var committed kadm.OffsetResponses
+		if c.has("shift-by") {
+			committed, err = c.admin.FetchOffsets(c.ctx, c.text("application-id"))
+		}
 		wanted = kadm.Offsets{}
-		ends.Each(func(end kadm.ListedOffset) {
-			at := end.Offset
-			if o, ok := committed.Lookup(end.Topic, end.Partition); ok && o.At >= 0 {
-				at = o.At
-			}
-			wanted.AddOffset(end.Topic, end.Partition, anyOffset.Shift(at, n), -1)
+		ends.Each(func(o kadm.ListedOffset) {
+			wanted.AddOffset(o.Topic, o.Partition, to(currentOffset(committed, ends, o.Topic, o.Partition)), -1)
 		})
 		return wanted, false, err
 	}

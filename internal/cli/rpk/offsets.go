@@ -12,6 +12,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/kbroker/kbroker/internal/base/offsets"
+	"github.com/kbroker/kbroker/internal/base/text"
 )
 
 // bound is where reading starts or ends in each partition.
@@ -31,12 +34,15 @@ const (
 	never
 )
 
+// timeOfDay matches a timestamp with a time of day, whose colons don't separate FROM from TO.
+const timeOfDay = `[\d-]+[Tt ]\d\d?:\d\d(?::\d\d(?:\.\d+)?)?(?:[Zz]|[+-]\d\d:\d\d)?`
+
 // parseRange parses --offset: FROM or FROM:TO. If the value starts with @, FROM and TO are times instead of offsets.
 func parseRange(s string, now time.Time) (from, to bound, err error) {
 	half := `(start|oldest|end|newest|[+-]?\d+)?`
 	rest, times := strings.CutPrefix(s, "@")
 	if times {
-		half = `(end|[\d-]+T[\d:.]+Z|[^:]+)?`
+		half = `(end|` + timeOfDay + `|[^:]+)?`
 	}
 	m := regexp.MustCompile(`^` + half + `(?::` + half + `)?$`).FindStringSubmatch(rest)
 	if m == nil {
@@ -73,19 +79,18 @@ func parseRange(s string, now time.Time) (from, to bound, err error) {
 	return from, to, nil
 }
 
-// parseTime parses a Unix timestamp in seconds or milliseconds, a date, a time in UTC, or a duration from now.
+// parseTime parses a Unix timestamp in seconds or milliseconds, a date or time, or a duration from now. As in rpk,
+// a time without a zone is in UTC.
 func parseTime(s string, now time.Time) (at time.Time, absolute bool, err error) {
 	if n, err := strconv.ParseInt(s, 10, 64); err == nil && len(s) == 13 {
 		return time.UnixMilli(n), true, nil
 	} else if err == nil && len(s) == 10 {
 		return time.Unix(n, 0), true, nil
 	}
-	for _, layout := range []string{time.DateOnly, time.RFC3339Nano} {
-		if at, err := time.Parse(layout, s); err == nil {
-			return at, true, nil
-		}
+	if at, err := text.ParseTime(s, time.UTC); err == nil {
+		return at, true, nil
 	}
-	d, err := time.ParseDuration(s)
+	d, err := text.ParseDuration(s)
 	return now.Add(d), false, err
 }
 
@@ -136,7 +141,7 @@ func (c *call) spans(topics []string, only []int32, from, to bound, committed bo
 		return func(start, end kadm.ListedOffset) int64 {
 			at := map[boundKind]int64{afterStart: start.Offset + b.n, afterEnd: end.Offset + b.n, atOffset: b.n,
 				atTime: since[start.Topic][start.Partition].Offset, never: end.Offset}[b.kind]
-			return min(max(at, start.Offset), end.Offset)
+			return offsets.Range{Start: start.Offset, End: end.Offset}.Clamp(at)
 		}
 	}
 	first, last := finder(from), finder(to)
