@@ -24,6 +24,8 @@ func (s *Shard) checkUpgrade(g *group, r *kmsg.ConsumerGroupHeartbeatRequest) (k
 	case len(g.members) > size:
 		message = "The classic group cannot be upgraded because it exceeds the maximum size of a consumer group."
 	case len(g.members) == size && (r.InstanceID == nil || g.static[*r.InstanceID] == nil):
+		// This is the rule of modern.BaseGroup.IsFullFor. It can't be called, because the consumer group doesn't exist
+		// yet, and a join that is rejected must not upgrade the group.
 		return kerr.GroupMaxSizeReached, "The consumer group has reached its maximum size."
 	}
 	if message != "" {
