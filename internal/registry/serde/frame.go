@@ -2,21 +2,18 @@ package serde
 
 import (
 	"encoding/binary"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"math"
 	"slices"
 
+	"github.com/twmb/franz-go/pkg/sr"
+
 	"github.com/kbroker/kbroker/internal/registry/schema"
 )
 
-const (
-	magicID, idBytes     = 0, 4
-	magicGUID, guidBytes = 1, 16
-	// maxIndexes is the maximum number of Protobuf message indexes. No valid schema nests messages more deeply.
-	maxIndexes = 100
-)
+// maxIndexes is the maximum number of Protobuf message indexes. No valid schema nests messages more deeply.
+const maxIndexes = 100
 
 // frame is a key or value, parsed as far as possible without its schema.
 type frame struct {
@@ -39,10 +36,8 @@ func readFrame(part Part, data []byte, headers []Header) (frame, error) {
 			continue
 		}
 		f, ok := readID(h.Value)
-		if len(h.Value) > guidBytes && h.Value[0] == magicGUID {
-			x := hex.EncodeToString(h.Value[1 : 1+guidBytes])
-			guid := x[:8] + "-" + x[8:12] + "-" + x[12:16] + "-" + x[16:20] + "-" + x[20:]
-			f, ok = frame{guid: guid, rest: h.Value[1+guidBytes:]}, true
+		if guid, rest, err := new(sr.ConfluentHeader).DecodeGUID(h.Value); err == nil {
+			f, ok = frame{guid: guid, rest: rest}, true
 		}
 		if !ok {
 			return frame{}, fmt.Errorf("header %s contains neither a schema GUID nor a schema ID", h.Key)
@@ -59,11 +54,8 @@ func readFrame(part Part, data []byte, headers []Header) (frame, error) {
 // readID parses the magic byte and the schema ID. It accepts only positive IDs, so that most 8-byte integers, which
 // also start with zeros, are not mistaken for this format.
 func readID(data []byte) (frame, bool) {
-	if len(data) <= idBytes || data[0] != magicID {
-		return frame{}, false
-	}
-	id := int32(binary.BigEndian.Uint32(data[1:]))
-	return frame{id: int(id), rest: data[1+idBytes:]}, id > 0
+	id, rest, err := new(sr.ConfluentHeader).DecodeID(data)
+	return frame{id: id, rest: rest}, err == nil && id > 0 && id <= math.MaxInt32
 }
 
 // content returns the message indexes, if the schema is Protobuf, and the payload.
@@ -91,6 +83,8 @@ func plainVarint(data []byte) (int64, int) {
 
 var errIndexes = errors.New("the Protobuf message indexes are missing or malformed")
 
+// readIndexes parses the message indexes. Unlike sr's DecodeIndex, it can read them without zigzag encoding, and it
+// rejects negative ones.
 func readIndexes(data []byte, varint func([]byte) (int64, int)) (indexes []int, rest []byte, err error) {
 	count, size := varint(data)
 	if size <= 0 || count < 0 || count > maxIndexes {
@@ -104,22 +98,4 @@ func readIndexes(data []byte, varint func([]byte) (int64, int)) (indexes []int, 
 		indexes, data = append(indexes, int(index)), data[size:]
 	}
 	return indexes, data, nil
-}
-
-func appendID(out []byte, id int) []byte {
-	return binary.BigEndian.AppendUint32(append(out, magicID), uint32(id))
-}
-
-func (e *Encoder) appendIndexes(out []byte) []byte {
-	if e.Schema.Type() != schema.Protobuf {
-		return out
-	}
-	if len(e.indexes) == 1 && e.indexes[0] == 0 {
-		return append(out, 0)
-	}
-	out = binary.AppendVarint(out, int64(len(e.indexes)))
-	for _, index := range e.indexes {
-		out = binary.AppendVarint(out, int64(index))
-	}
-	return out
 }

@@ -12,6 +12,8 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/twmb/franz-go/pkg/sr"
+
 	"github.com/kbroker/kbroker/internal/registry/schema"
 )
 
@@ -179,5 +181,6 @@ func (e *Encoder) Encode(json []byte) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("the data does not match schema %d: %w", e.ID, err)
 	}
-	return append(e.appendIndexes(appendID(make([]byte, 0, len(data)+8), e.ID)), data...), nil
+	out, err := new(sr.ConfluentHeader).AppendEncode(make([]byte, 0, len(data)+8), e.ID, e.indexes)
+	return append(out, data...), err
 }
