@@ -1,9 +1,11 @@
 package cluster
 
 import (
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/internal/objectstore/storetest"
 )
 
@@ -16,7 +18,7 @@ func TestTiering_a_steady_producer_does_not_cause_a_loop_of_tiny_uploads(t *test
 		}))
 		const roundCount, perRound = 5, 100
 		for range roundCount * perRound {
-			mustAppend(t, n.p(), "v")
+			mustAppend(n.t, n.p(), "v")
 			time.Sleep(tierRound / perRound)
 		}
 		if objects := len(n.remote().Segments); objects > 3*roundCount {
@@ -27,4 +29,19 @@ func TestTiering_a_steady_producer_does_not_cause_a_loop_of_tiny_uploads(t *test
 			t.Errorf("copied up to %d", end)
 		}
 	})
+}
+
+// No partition reaches the size at which the segment of a single partition would be rolled.
+func TestTiering_the_disk_budget_does_not_fill_with_many_partitions(t *testing.T) {
+	const budget, partitions = 8 << 20, 100
+	withTieredNode(t, nil, func(n *tieredNode) {
+		n.create("many", partitions)
+		n.configure(metadata.ConfigResource{Type: metadata.ResourceTopic, Name: "many"}, metadata.RemoteStorageEnable, "true")
+		rounds(1)
+		value := strings.Repeat("v", 20_000)
+		for i := range int32(3 * budget / len(value)) {
+			mustAppend(n.t, n.partition("many", i%partitions), value)
+			time.Sleep(10 * time.Millisecond)
+		}
+	}, func(c *Config) { c.DiskBudget = budget })
 }

@@ -30,20 +30,6 @@ func TestMemoryBudget_evicts_tiered_segments(t *testing.T) {
 	})
 }
 
-// No partition reaches the size at which the segment of a single partition would be rolled.
-func TestMemoryBudget_evicts_with_many_partitions(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		const partitions = 200
-		w := newWorldWith(t, map[string][]string{"tiered-storage": {"memory:"}, "memory-budget": {"16MiB"}}, partitions,
-			oneLargeSegment)
-		cl := w.client()
-		for i := range int32(5 * partitions) {
-			record := &kgo.Record{Partition: i % partitions, Value: make([]byte, 30_000)}
-			testkit.Check(t, cl.ProduceSync(testkit.Within(t, waitTimeout), record).FirstErr())
-		}
-	})
-}
-
 // The leader has space, so it has no reason of its own to close or copy its segment.
 func TestDiskBudget_a_full_follower_gets_back_in_sync(t *testing.T) {
 	dir, location := t.TempDir(), t.TempDir()
