@@ -82,8 +82,8 @@ func (f *fetchCall) body(sessionID int32, rows []fetchRow) wire.Body {
 	if v >= 1 {
 		body.ThrottleMillis = body.Chunks[0].Bytes[:4]
 	}
-	for i := range rows {
-		if v < fetchBatchesSince || rows[i].read.FromTier {
+	if v < fetchBatchesSince {
+		for i := range rows {
 			body.AllocatedBytes += int(rows[i].read.Records.Bytes)
 		}
 	}

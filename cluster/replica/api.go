@@ -87,8 +87,6 @@ type ReadResult struct {
 	// OlderSegment indicates that Offset is in an earlier segment than the end of the readable records. Such a fetch
 	// completes immediately (rule FETCH-10 in docs/contributing/kafka-rules.md).
 	OlderSegment bool
-	// FromTier indicates that the records are in downloaded blocks, which stay in memory until they are released.
-	FromTier bool
 	// EndSegment is the base offset of the segment in which the readable records end. A fetch that is waiting for records
 	// repeats its read when this value changes.
 	EndSegment int64

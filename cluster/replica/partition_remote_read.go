@@ -65,7 +65,7 @@ func (p *Partition) readRemote(v view, r *ReadRequest, upTo int64, result *ReadR
 		return err != nil, err
 	}
 	result.Records, result.Aborted = found.Records, append(result.Aborted, found.Aborted...)
-	result.OlderSegment, result.FromTier = true, true
+	result.OlderSegment = true
 	return true, nil
 }
 
