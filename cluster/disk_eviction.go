@@ -51,18 +51,15 @@ func (n *Node) evictTiered(ctx context.Context, bytes, limit int64) (evicted, so
 const maxEvictionRoll = 32 << 20
 
 // evictionRollBytes returns the size at which the active segments of tiered partitions are rolled when disk space is
-// low. The segments that stay below that size take at most half of the limit together. A limit of 0 means unknown.
+// low. The segments that stay below that size take at most half of the limit together.
 func evictionRollBytes(limit int64, partitions int) int64 {
-	size := min(earlyRollBytes(limit), maxEvictionRoll)
-	if limit > 0 {
-		size = min(size, max(limit/int64(2*partitions), 1))
-	}
-	return size
+	return min(earlyRollBytes(limit), maxEvictionRoll, limit/int64(2*partitions))
 }
 
 // EvictTiered deletes all local segments that are already in the object store, and triggers the upload of the others.
 // It is called when the file system is full.
 func (n *Node) EvictTiered(ctx context.Context) (bytes int64) {
-	bytes, _ = n.evictTiered(ctx, math.MaxInt64, 0)
+	// What the logs use now is all that fits. The cap keeps the roll size at minEarlyRoll or less.
+	bytes, _ = n.evictTiered(ctx, math.MaxInt64, min(n.cfg.Manager.DiskBytes(), earlyRollDivisor*minEarlyRoll))
 	return bytes
 }
