@@ -82,9 +82,10 @@ func (r *run) decommission(ctx context.Context, leaving []int32) error {
 	if err := r.awaitVoterRemoval(ctx, leaving); err != nil {
 		return err
 	}
-	if len(voters) >= minNodes && !r.awaitEnoughVoters(ctx) {
-		r.printf("Warning: the metadata quorum has fewer than %d voters, so it cannot tolerate a node failure. Add a "+
-			"voter with kafka-metadata-quorum add-controller.\n", minNodes)
+	if len(voters) >= minNodes {
+		if err := r.awaitEnoughVoters(ctx); err != nil {
+			return err
+		}
 	}
 	for _, id := range leaving {
 		r.printf("Broker %d is decommissioned. Stop its service and delete its data.\n", id)
@@ -243,15 +244,22 @@ func (r *run) awaitVoterRemoval(ctx context.Context, brokers []int32) error {
 		"with 'kbroker cluster status', then %w", errRunAgain)
 }
 
-// awaitEnoughVoters waits until the quorum has at least minNodes voters, and reports whether it has. The controller
-// can't replace a voter if the remaining observers may not vote, for example after remove-controller.
-func (r *run) awaitEnoughVoters(ctx context.Context) bool {
+// awaitEnoughVoters waits until the quorum has at least minNodes voters, and prints a warning if that doesn't happen.
+// The controller can't replace a voter if the remaining observers may not vote, for example after remove-controller.
+func (r *run) awaitEnoughVoters(ctx context.Context) error {
 	for waited := time.Duration(0); ; waited += pollInterval {
-		if voters, _, err := r.describeQuorum(ctx); err == nil && len(voters) >= minNodes {
-			return true
-		}
-		if waited >= replacementTimeout || !r.sleep(ctx, pollInterval) {
-			return false
+		voters, _, err := r.describeQuorum(ctx)
+		switch {
+		case err == nil && len(voters) >= minNodes:
+			return nil
+		case waited >= replacementTimeout && err != nil:
+			return err
+		case waited >= replacementTimeout:
+			r.printf("Warning: the metadata quorum has fewer than %d voters, so it cannot tolerate a node failure. Add a "+
+				"voter with kafka-metadata-quorum add-controller.\n", minNodes)
+			return nil
+		case !r.sleep(ctx, pollInterval):
+			return ctx.Err()
 		}
 	}
 }

@@ -113,6 +113,12 @@ func TestThrottle_keeps_the_entries_of_another_run(t *testing.T) {
 	if f.configs[key] != "1:4,0:4" {
 		t.Errorf("settings %v", f.configs)
 	}
+	unthrottled := f.run()
+	unthrottled.Throttle = 0
+	testkit.Check(t, unthrottled.throttle(t.Context(), []balance.Move{move}))
+	if f.configs[key] != "1:4" {
+		t.Errorf("settings after a run without a throttle: %v", f.configs)
+	}
 }
 
 func TestDecommission_warns_if_no_node_replaces_the_voter(t *testing.T) {

@@ -62,7 +62,7 @@ func (r *run) throttle(ctx context.Context, moves []balance.Move) error {
 				// An earlier run has set a throttle. Mark this run as throttled, so that removeThrottles also removes the earlier
 				// run's rate.
 				r.throttled = true
-				changes = append(changes, change{resource: topic, key: key})
+				changes = append(changes, change{topic, key, strings.Join(st.entriesOfMoving(topic, is.value), ",")})
 			}
 		}
 	}
