@@ -56,10 +56,7 @@ func Parse(text string, newSalt func() []byte) (User, error) {
 	}
 	var password, salted string
 	for part := range strings.SplitSeq(list, ",") {
-		name, value, found := strings.Cut(part, "=")
-		if !found { // the part isn't shown, because it may be the rest of a password
-			return User{}, errors.New("a user property is not of the form NAME=VALUE; a value can't contain a comma")
-		}
+		name, value, _ := strings.Cut(part, "=")
 		if len(value) > 1 && strings.HasPrefix(value, `"`) && strings.HasSuffix(value, `"`) {
 			value = value[1 : len(value)-1]
 		}
@@ -78,6 +75,9 @@ func Parse(text string, newSalt func() []byte) (User, error) {
 				err = errors.New("out of range")
 			}
 		default:
+			if password != "" { // the name isn't shown, because it may be the rest of the password
+				return User{}, errors.New("an unknown user property follows the password; a password can't contain a comma")
+			}
 			err = errors.New("unknown")
 		}
 		if err != nil {

@@ -36,8 +36,8 @@ func TestParse_rejects_invalid_users_without_revealing_passwords(t *testing.T) {
 		"SCRAM-SHA-256=[name=a,password=hush,iterations=1]":       "from 4096 to 16384",
 		"SCRAM-SHA-256=[name=a,saltedpassword=aHVzaA==]":          "requires salt",
 		"SCRAM-SHA-256=[name=a,password=hush,salt=!]":             "in base64",
-		"SCRAM-SHA-256=[name=a,password=hush,colour=blue]":        "invalid user property colour",
-		"SCRAM-SHA-256=[name=a,password=x,hush]":                  "can't contain a comma",
+		"SCRAM-SHA-256=[name=a,colour=blue,password=hush]":        "invalid user property colour",
+		"SCRAM-SHA-256=[name=a,password=x,hush==]":                "can't contain a comma",
 		"SCRAM-SHA-256=[name=a,saltedpassword=hush!,salt=c2Fs]":   "invalid password",
 		"SCRAM-SHA-256=[name=a,password=hush,saltedpassword=aHU]": "exactly one of password",
 	} {
