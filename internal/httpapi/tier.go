@@ -43,7 +43,8 @@ type TierRequests struct{ Total, Failed int64 }
 
 func (s *TierStatus) collect(m metricWriter) {
 	c := s.Counters
-	m.gauge("kbroker_tier_store_failing", "1 while this broker can't copy to the object store or delete from it.",
+	m.gauge("kbroker_tier_store_failing",
+		"1 while this broker can't write to, read from or delete from the object store.",
 		boolValue(s.Error != ""))
 	requests := m.counters("kbroker_tier_requests_total",
 		"Requests to the object store by operation: copy, read, delete, or state (a new replica fetches producer state).",

@@ -177,7 +177,7 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} cannot upload to its object store, or cannot delete from it."
+          summary: "{{ $labels.instance }} cannot write to, read from or delete from its object store."
           action: kbroker status shows the error. Records stay on disk until they are copied.
       # Compares minimums, so that a shrinking backlog doesn't count.
       - alert: KbrokerTierCopyLag
