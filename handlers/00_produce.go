@@ -103,10 +103,10 @@ func (p *produceCall) prepare(appends []rowAppend) []rowAppend {
 		}
 		return ""
 	}
-	if h.Authorizer != nil && rejection == 0 {
+	if h.Authorizer != nil && rejection == nil {
 		p.rejectUnauthorizedTopics(req, nameOf)
 	}
-	if req.TransactionID != nil && rejection == 0 {
+	if req.TransactionID != nil && rejection == nil {
 		p.verifications = p.verifyBatches(req, batches, nameOf)
 	}
 	at, before := 0, len(appends)
@@ -130,8 +130,8 @@ func (p *produceCall) prepare(appends []rowAppend) []rowAppend {
 			}
 			at++
 			switch {
-			case rejection != 0:
-				row.setError(rejection)
+			case rejection != nil:
+				p.fail(row, rejection)
 			case r.Version >= 13 && name == "":
 				row.setError(kerr.UnknownTopicID.Code)
 			default:
@@ -187,20 +187,21 @@ func (p *produceCall) firstError() error {
 	return nil
 }
 
-// transactionError returns the error code with which a request's transactional batches fail the whole request, or 0.
+// transactionError returns the error with which a request's transactional batches fail the whole request, or nil.
 // Such batches need a transactional ID that the client is authorized to use (TXN-18), and must all have the same
 // producer ID and epoch (TXN-39).
-func (h *Handlers) transactionError(r *wire.Request, req *kmsg.ProduceRequest, batches []parsedBatch) int16 {
+func (h *Handlers) transactionError(r *wire.Request, req *kmsg.ProduceRequest, batches []parsedBatch) error {
 	switch {
 	case !transactional(batches):
-		return 0
+		return nil
 	case req.TransactionID == nil,
 		h.Authorizer != nil && !h.mayTransaction(r, kmsg.ACLOperationWrite, *req.TransactionID):
-		return kerr.TransactionalIDAuthorizationFailed.Code
+		return kerr.TransactionalIDAuthorizationFailed
 	case mixedProducers(batches):
-		return kerr.InvalidProducerIDMapping.Code
+		return &errorWithMessage{kerr.InvalidProducerIDMapping,
+			"Transactional records contained more than one producer ID"}
 	}
-	return 0
+	return nil
 }
 
 // rejectUnauthorizedTopics creates error entries for the topics that the client isn't authorized to write to. prepare
