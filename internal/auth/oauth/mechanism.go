@@ -72,7 +72,7 @@ var errResponse = errors.New("malformed OAUTHBEARER initial client response")
 
 func (e *exchange) Next(message []byte, now time.Time) ([]byte, *sasl.Login, error) {
 	if e.sentError != "" && string(message) == errorAck {
-		return nil, nil, fmt.Errorf("%w: %.300s", sasl.ClientError("%s", e.sentError), e.cause)
+		return nil, nil, fmt.Errorf("%w: %.300s", sasl.ClientError("%s", e.sentError), e.cause.Error())
 	}
 	e.sentError = ""
 	as, token, ok := parseResponse(string(message))
