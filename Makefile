@@ -95,6 +95,9 @@ sim: ## 10,000 seeds of the simulations of a broker, of share groups, of disks, 
 
 # The linter caches findings with their paths. From another checkout's cache it would report what is excluded here.
 lint: export GOLANGCI_LINT_CACHE := $(CURDIR)/.cache/golangci-lint
+# The linter spends much of its time collecting garbage, so it may use more memory.
+lint: export GOGC := 300
+lint: export GOMEMLIMIT := 6GiB
 lint: ## golangci-lint with the linters of .golangci.yml, shellcheck, ruff, mypy, oxlint, tsc and javac
 	$(GOLANGCI) run ./...
 	.ci/lint.sh $(GOLANGCI)
