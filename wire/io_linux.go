@@ -88,7 +88,7 @@ func (c *Conn) write(b *responseBatch, wait bool) (done bool, err error) {
 
 func (c *Conn) writable(fd uintptr) bool {
 	b := c.writeBatch
-	if b.continuesAfterSendfile() {
+	if b.needsCork() {
 		// sendfile has no MSG_MORE. Without the cork, the few bytes that follow the records would be a TCP segment of their
 		// own, and the peer would be woken twice. If the option can't be set, only that saving is lost.
 		_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_CORK, 1)
@@ -122,9 +122,19 @@ func (c *Conn) writable(fd uintptr) bool {
 // needsSendfile reports whether a chunk is a file range that is too large to be read into memory.
 func needsSendfile(c vfs.Chunk) bool { return c.Bytes == nil && c.N > smallFileBytes }
 
-// continuesAfterSendfile reports whether an unsent chunk other than the last one needs sendfile.
-func (b *responseBatch) continuesAfterSendfile() bool {
-	return b.sent < len(b.chunks) && slices.ContainsFunc(b.chunks[b.sent:len(b.chunks)-1], needsSendfile)
+// maxCorkedBytes is the size of the largest write that is corked. Corking made fetches of 1 MB a tenth more expensive.
+const maxCorkedBytes = 128 << 10
+
+// needsCork reports whether the unsent chunks are small in total, and one of them other than the last needs sendfile.
+func (b *responseBatch) needsCork() bool {
+	unsent, bytes := b.chunks[b.sent:], int64(0)
+	for _, c := range unsent {
+		bytes += c.Len()
+		if bytes > maxCorkedBytes {
+			return false
+		}
+	}
+	return len(unsent) > 1 && slices.ContainsFunc(unsent[:len(unsent)-1], needsSendfile)
 }
 
 // maxVectors is the maximum number of memory chunks per system call.
