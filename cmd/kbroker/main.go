@@ -13,7 +13,6 @@ import (
 	"log/slog"
 	"net"
 	"os"
-	"runtime"
 	"runtime/debug"
 
 	"github.com/kbroker/kbroker/cmd/kbroker/version"
@@ -53,8 +52,6 @@ func main() {
 				// Heartbeats allocate memory even without clients, so an idle broker periodically returns memory to the OS.
 				go whenIdle(ctx, debug.FreeOSMemory)
 			}
-			ballast := make([]byte, ballastBytes)
-			defer runtime.KeepAlive(ballast)
 			bucket, err := openTieredBucket(ctx, cfg)
 			if err != nil {
 				return err
@@ -62,7 +59,10 @@ func main() {
 			clusters := &localcluster.Host{Address: hostOf(cfg), Logger: log}
 			// The error is ignored, because the process is about to exit.
 			defer func() { _ = clusters.CloseAll() }()
-			ready := func(b *broker.Broker) { announceReady(cfg, b, log, os.Stdout) }
+			ready := func(b *broker.Broker) {
+				announceReady(cfg, b, log, os.Stdout)
+				go holdBallast(ctx)
+			}
 			return broker.Run(ctx, cfg, log, broker.Options{Ready: ready,
 				Deps: broker.Deps{Clusters: clusters, TieredStore: bucket}})
 		}}
@@ -88,12 +88,6 @@ func hostOf(cfg *config.Config) string {
 	host, _, _ := net.SplitHostPort(cfg.Listeners[0].Addresses[0])
 	return cmp.Or(host, "0.0.0.0")
 }
-
-// ballastBytes is the size of a heap ballast: an allocation whose only purpose is to enlarge the heap. It is never
-// accessed, so it uses no physical memory. The garbage collector runs when the heap has doubled, and a small broker
-// keeps only about 2 MB. Without the ballast, a collection would run every 200 transactions, often enough to determine
-// their p99 latency. A replicated write waits for three brokers, and a collection on any of them can delay it.
-const ballastBytes = 4 << 20
 
 // main runs the command line and returns the exit code.
 func (p program) main(ctx context.Context, args []string) int {
