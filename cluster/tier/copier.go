@@ -268,6 +268,7 @@ func (m *Manager) copyNext(ctx context.Context, p *replica.Partition) (copied bo
 	if u.storeID, err = m.verify(ctx); err != nil {
 		return false, err
 	}
+	localStart := v.Log.LogStartOffset()
 	if err := u.send(ctx); err != nil {
 		u.discard(ctx)
 		return false, err
@@ -276,7 +277,14 @@ func (m *Manager) copyNext(ctx context.Context, p *replica.Partition) (copied bo
 	// must not delete them. If they end up unused, they are deleted later (see sweeper.go).
 	err = m.do(ctx, metadata.AppendRemoteSegments{RemoteLogChange: changeOf(p, v.LeaderEpoch), StoreID: u.storeID,
 		Segments: u.sent})
-	return err == nil, err
+	if err != nil {
+		return false, err
+	}
+	if from, to := missingOffsets(p.RemoteLog(), v.Remote.End, min(localStart, u.segment.Base)); from < to {
+		m.log.Error("records are neither in tiered storage nor in the new leader's log, so consumers skip their offsets",
+			"partition", p.Name().String(), "first_offset", from, "last_offset", to-1)
+	}
+	return true, nil
 }
 
 // send uploads the segment as one or more objects. The last object includes the producer state and the leader epochs.

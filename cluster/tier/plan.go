@@ -19,6 +19,16 @@ type snapshot struct {
 // uncopiedFrom returns the first offset that may still have to be copied.
 func uncopiedFrom(remote *metadata.RemoteLog) int64 { return max(remote.Start, remote.End) }
 
+// missingOffsets returns the offsets that an upload skipped. The remote log ended at previousEnd before the upload, and
+// the leader's log started at localStart. The range is empty unless the replicas' logs started at different offsets
+// when tiering was enabled, and one with a later start became leader before the copy had reached that start.
+func missingOffsets(remote *metadata.RemoteLog, previousEnd, localStart int64) (from, to int64) {
+	if remote.Empty() || remote.Segments[0].Base >= previousEnd || localStart <= previousEnd {
+		return 0, 0
+	}
+	return previousEnd, localStart
+}
+
 // retainedStart returns the log start offset after retention.ms and retention.bytes are applied to both tiers, and how
 // many remote segments that removes. The offset is remote.Start if nothing has expired.
 func (s *snapshot) retainedStart(now int64) (start int64, segments int) {

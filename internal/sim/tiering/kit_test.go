@@ -125,6 +125,8 @@ type world struct {
 	t     *testing.T
 	store *store
 	admin *kadm.Client
+	// errors holds what the brokers logged at level ERROR.
+	errors testkit.Output
 }
 
 // newWorld must be called in a synctest bubble. settings are the topic's, as NAME=VALUE.
@@ -139,7 +141,7 @@ func newWorldWith(t *testing.T, flags map[string][]string, partitions int32, set
 		Flags: flags,
 		Settings: map[string]string{"remote.log.manager.task.interval.ms": "250", "offsets.topic.num.partitions": "1",
 			"transaction.state.log.num.partitions": "1", "log.segment.delete.delay.ms": "1000"},
-		Logger: logger(t),
+		Logger: w.logger(),
 	}, w.store)
 	testkit.Check(t, err)
 	t.Cleanup(func() {
@@ -301,10 +303,11 @@ func (w *world) readAll(partition int32, end int64, level kgo.IsolationLevel) []
 	return slices.DeleteFunc(records, func(r *kgo.Record) bool { return r.Attrs.IsControl() })
 }
 
-// logger shows the brokers' logs with -v.
-func logger(t *testing.T) *slog.Logger {
+// logger records the brokers' errors, and shows their whole logs with -v.
+func (w *world) logger() *slog.Logger {
+	recorder := slog.NewTextHandler(&w.errors, &slog.HandlerOptions{Level: slog.LevelError})
 	if !testing.Verbose() {
-		return nil
+		return slog.New(recorder)
 	}
-	return slog.New(slog.NewTextHandler(t.Output(), nil))
+	return slog.New(slog.NewMultiHandler(recorder, slog.NewTextHandler(w.t.Output(), nil)))
 }
