@@ -131,3 +131,20 @@ func TestInPlace_a_full_disk_is_found_before_anything_is_changed(t *testing.T) {
 		t.Errorf("with just enough room: %v", err)
 	}
 }
+
+func TestInPlace_reports_no_linked_bytes_without_hard_links(t *testing.T) {
+	fsys := vfs.NewMem(vfs.MemOptions{})
+	k := newKafkaDir(t, fsys, "/a", 1)
+	k.partition("orders", 0, 25)
+	k.stop(true)
+	put(t, fsys, "/a/recovery-point-offset-checkpoint", []byte("0\n1\norders 0 25\n"))
+	newKafkaDir(t, fsys, "/b", 1).stop(true)
+	var out strings.Builder
+	o := inPlaceOptions(t, fsys)
+	o.Out = &out
+	_, err := InPlace(context.Background(), o)
+	testkit.Check(t, err)
+	if !strings.Contains(out.String(), "(0 B of it linked)") {
+		t.Error(out.String())
+	}
+}

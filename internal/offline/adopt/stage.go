@@ -130,6 +130,20 @@ func (r *run) isLinked(p *partition, f sourceFile) bool {
 	return p.sourceFiles.closedBelow(f.base, p.from.recoveryPoint(p.tp))
 }
 
+// linkedBytes returns the size of a staged partition's files that are hard links. A file that was to be linked is a
+// copy if linking failed, or if recovery truncated it.
+func (r *run) linkedBytes(p *partition) (bytes int64) {
+	for _, f := range p.sourceFiles.files {
+		if !r.isLinked(p, f) {
+			continue
+		}
+		if linked, err := vfs.HasOtherNames(r.o.FS, p.targetDir()+"/"+f.targetName); err == nil && linked {
+			bytes += f.size
+		}
+	}
+	return bytes
+}
+
 // adoptsFile reports whether a file is imported. The indexes of segments that need recovery are skipped: they are
 // rebuilt anyway, and after a crash Kafka leaves them padded with zeros to 10 MB.
 func (p *partition) adoptsFile(f sourceFile) bool {
@@ -163,16 +177,15 @@ func (r *run) stageAll(ctx context.Context) error {
 			if err := r.stage(ctx, p); err != nil {
 				return fmt.Errorf("%v: %w", p.tp, err)
 			}
+			linked := r.linkedBytes(p)
 			mu.Lock()
 			defer mu.Unlock()
 			done++
 			r.summary.Partitions++
 			for _, f := range p.sourceFiles.files {
 				r.summary.Bytes += f.size
-				if r.isLinked(p, f) {
-					r.summary.Linked += f.size
-				}
 			}
+			r.summary.Linked += linked
 			r.printf("%d/%d %v: offsets %d to %d, %s\n", done, len(all), p.tp, p.log.start, p.log.end,
 				progress.Bytes(p.sourceFiles.bytes))
 			return nil
