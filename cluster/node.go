@@ -266,6 +266,9 @@ func (n *Node) Ready() <-chan struct{} { return n.ready }
 // Image returns the latest metadata that this node has applied.
 func (n *Node) Image() *metadata.Image { return n.image.Load() }
 
+// ApplyingImage returns the metadata that this node is applying to its partitions, or has applied last.
+func (n *Node) ApplyingImage() *metadata.Image { return n.applying.Load() }
+
 // Quorum returns the state of the metadata quorum. It reflects every operation for which Do has returned.
 func (n *Node) Quorum() quorum.Quorum { return *n.quorum.Load() }
 

@@ -315,7 +315,7 @@ func (p *produceCall) respond() {
 	}
 	resp := kmsg.NewPtrProduceResponse()
 	resp.Version = p.r.Version
-	img := p.h.Metadata.Image()
+	img := p.h.Metadata.ApplyingImage()
 	leaders := map[int32]bool{}
 	for _, t := range p.topics {
 		rt := kmsg.NewProduceResponseTopic()

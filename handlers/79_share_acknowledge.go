@@ -44,7 +44,7 @@ func (h *Handlers) shareAcknowledge(r *wire.Request) {
 }
 
 func (h *Handlers) respondShareAcknowledge(r *wire.Request, resp *kmsg.ShareAcknowledgeResponse, a *shareAcks) {
-	leaders := shareLeaders{img: h.Metadata.Image()}
+	leaders := shareLeaders{img: h.Metadata.ApplyingImage()}
 	resp.AcquisitionLockTimeoutMillis = int32(h.SharePartitions.Settings(a.group).LockDuration.Milliseconds())
 	result := int16(0)
 	for i := range a.partitions {

@@ -14,6 +14,9 @@ import (
 // Metadata provides the latest metadata image, notifies subscribers of changes, and sends operations to the controller.
 type Metadata interface {
 	Image() *metadata.Image
+	// ApplyingImage is like Image, but includes a change that has so far reached only some of the partitions. Leader hints
+	// come from it, because a partition fails its waiting requests before Image shows the new leader.
+	ApplyingImage() *metadata.Image
 	// Subscribe registers fn to be called with every metadata change, in order. If a call of Do causes a change, fn is
 	// called before Do returns. The first call of fn receives the complete metadata.
 	Subscribe(fn func(metadata.Delta, *metadata.Image))

@@ -23,6 +23,8 @@ type fixedImage struct {
 
 func (f fixedImage) Image() *metadata.Image { return f.img }
 
+func (f fixedImage) ApplyingImage() *metadata.Image { return f.img }
+
 // responseHandlers returns handlers with an image of the topics a and b. Broker 2 leads a-0 and b-0, broker 3 leads
 // b-1, and broker 4 leads b-2. Broker 3 has no rack, and broker 4 isn't registered.
 func responseHandlers(t *testing.T) *Handlers {

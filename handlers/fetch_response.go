@@ -46,7 +46,7 @@ func (f *fetchCall) body(sessionID int32, rows []fetchRow) wire.Body {
 		}
 	}
 	out.arrayLen(topics)
-	img := f.h.Metadata.Image()
+	img := f.h.Metadata.ApplyingImage()
 	var leaders []int32
 	for i := 0; i < len(rows); {
 		n := 1

@@ -16,7 +16,7 @@ const encodedShareRow, encodedShareTopic, encodedDelivery = 64, 24, 19
 func (f *shareFetchCall) respond() {
 	rows := f.responseEntries()
 	var failed []share.Key
-	result, leaders := int16(0), shareLeaders{img: f.h.Metadata.Image()}
+	result, leaders := int16(0), shareLeaders{img: f.h.Metadata.ApplyingImage()}
 	size, chunks := 64, 1
 	for i := range rows {
 		row := &rows[i]

@@ -19,6 +19,8 @@ type node struct{ s *Server }
 
 func (n node) Image() *metadata.Image { return n.s.b.Image() }
 
+func (n node) ApplyingImage() *metadata.Image { return n.s.b.Image() }
+
 func (n node) Subscribe(fn func(metadata.Delta, *metadata.Image)) {
 	fn(n.Image().FullDelta(), n.Image())
 	n.s.subscribers = append(n.s.subscribers, fn)
