@@ -57,10 +57,11 @@ func (m *Manager) offline(d *dataDir) error {
 func (m *Manager) checkAnyOnline() error {
 	var errs []error
 	for _, d := range m.dirs {
-		if d.err == nil {
+		err := m.offline(d)
+		if err == nil {
 			return nil
 		}
-		errs = append(errs, d.err)
+		errs = append(errs, err)
 	}
 	return fmt.Errorf("all data directories have failed: %w", errors.Join(errs...))
 }

@@ -112,7 +112,8 @@ func writeMeta(fsys vfs.FS, dir string, meta Identity) error {
 	return fsys.SyncDir(dir)
 }
 
-// writeIdentities writes meta.properties in each directory where the file is missing or has no cluster ID yet.
+// writeIdentities writes meta.properties in each directory where the file is missing or has no cluster ID yet. The
+// caller holds mu.
 func (m *Manager) writeIdentities() (failed []failedDir, err error) {
 	ids := map[storage.TopicID]string{}
 	for _, d := range m.dirs {

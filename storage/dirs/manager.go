@@ -151,7 +151,9 @@ func OpenManager(ctx context.Context, cfg ManagerConfig) (*Manager, error) {
 			return nil, fmt.Errorf("data directory %s: %w", p, err)
 		}
 	}
+	m.mu.Lock() // a background sync may fail a directory at any time
 	failed, err := m.writeIdentities()
+	m.mu.Unlock()
 	if err != nil {
 		m.unlock()
 		return nil, err

@@ -36,6 +36,6 @@ func (m *Manager) warnAboutMissingLogs() {
 func (m *Manager) mayHaveDir(tp storage.TopicPartition) bool {
 	return slices.ContainsFunc(m.dirs, func(d *dataDir) bool {
 		_, stored := d.stored[tp]
-		return stored || d.err != nil
+		return stored || m.offline(d) != nil
 	})
 }

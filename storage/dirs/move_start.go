@@ -166,7 +166,7 @@ func (m *Manager) discardDir(d *dataDir, dir string, tp storage.TopicPartition) 
 func (m *Manager) discardExtraFutures() {
 	seen := map[storage.TopicPartition]bool{}
 	for _, d := range m.dirs {
-		if d.err != nil {
+		if m.offline(d) != nil {
 			continue
 		}
 		for tp, f := range d.futures {
