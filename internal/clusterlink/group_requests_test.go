@@ -2,6 +2,7 @@ package clusterlink
 
 import (
 	"fmt"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -88,12 +89,12 @@ func TestHoldsJoin_LimitsAndAbandonsMoves(t *testing.T) {
 			defer l.moves.mu.Unlock()
 			return len(l.moves.joining)
 		}
-		writes := 0
-		l.toController = func(metadata.Operation) error { writes++; return nil }
+		var writes atomic.Int64
+		l.toController = func(metadata.Operation) error { writes.Add(1); return nil }
 		wantEqual(t, "held", []bool{l.HoldsJoin("g"), l.HoldsJoin("g")}, []bool{true, true})
 		time.Sleep(abandonedAfter)
-		wantEqual(t, "moves, writes, has a reason", []any{moving(), writes, l.note(l.ownNote(waitingNote)+"g") != ""},
-			[]any{1, 1, true})
+		wantEqual(t, "moves, writes, has a reason", []any{moving(), int(writes.Load()),
+			l.note(l.ownNote(waitingNote)+"g") != ""}, []any{1, 1, true})
 		time.Sleep(2 * moveInterval)
 		wantEqual(t, "after it is abandoned", []any{moving(), l.note(l.ownNote(waitingNote) + "g")}, []any{0, ""})
 		for i := range maxMoves {

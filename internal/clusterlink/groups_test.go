@@ -136,10 +136,15 @@ func TestGroup_offsets_are_renewed_and_otherwise_committed_only_when_they_change
 		defer l.stop()
 		l.Service = w.brokers[0].service.Load()
 		l.spawn(l.coordinate)
+		commits := func() int {
+			w.mu.Lock()
+			defer w.mu.Unlock()
+			return w.commits
+		}
 		time.Sleep(offsetRenewalInterval - time.Minute)
-		w.want(w.commits, "2")
+		w.want(commits(), "2")
 		time.Sleep(2 * time.Hour)
-		w.want(w.commits, "3")
+		w.want(commits(), "3")
 	})
 }
 

@@ -118,6 +118,7 @@ func TestFirstRecordTakesTwoRoundTripsAndLittleReadAhead(t *testing.T) {
 			t.Errorf("took %v", took)
 		}
 		time.Sleep(time.Second)
+		synctest.Wait()
 		if k.store.gets != 3 {
 			t.Errorf("%d requests, want the index and two blocks", k.store.gets)
 		}
