@@ -21,7 +21,8 @@ type fixedImage struct {
 	img *metadata.Image
 }
 
-func (f fixedImage) Image() *metadata.Image { return f.img }
+// Image lags behind, as it does while a leader change is being applied.
+func (fixedImage) Image() *metadata.Image { return &metadata.Image{} }
 
 func (f fixedImage) ApplyingImage() *metadata.Image { return f.img }
 
