@@ -158,3 +158,25 @@ func TestCompare_deletes_only_this_clusters_garbage(t *testing.T) {
 		t.Error("a segment that wasn't listed all the time counts as missing")
 	}
 }
+
+func TestMissingOffsets(t *testing.T) {
+	startingAt := func(base int64) *metadata.RemoteLog {
+		return &metadata.RemoteLog{Segments: []metadata.RemoteSegment{{Base: base}}}
+	}
+	for _, c := range []struct {
+		name                              string
+		remote                            *metadata.RemoteLog
+		previousEnd, localStart, from, to int64
+	}{
+		{"the local log starts after the remote log", startingAt(0), 15, 55, 15, 55},
+		{"the logs are adjacent", startingAt(0), 15, 15, 0, 0},
+		{"the logs overlap", startingAt(0), 15, 5, 0, 0},
+		{"the first upload", startingAt(55), 0, 55, 0, 0},
+		{"retention has deleted the earlier objects", startingAt(55), 15, 55, 0, 0},
+		{"tiering was disabled during the upload", nil, 15, 55, 0, 0},
+	} {
+		if from, to := missingOffsets(c.remote, c.previousEnd, c.localStart); from != c.from || to != c.to {
+			t.Errorf("%s: got [%d, %d), want [%d, %d)", c.name, from, to, c.from, c.to)
+		}
+	}
+}
