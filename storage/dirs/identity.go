@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/kbroker/kbroker/internal/base/held"
 	"github.com/kbroker/kbroker/internal/base/text"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/vfs"
@@ -115,6 +116,7 @@ func writeMeta(fsys vfs.FS, dir string, meta Identity) error {
 // writeIdentities writes meta.properties in each directory where the file is missing or has no cluster ID yet. The
 // caller holds mu.
 func (m *Manager) writeIdentities() (failed []failedDir, err error) {
+	held.Check(&m.mu)
 	ids := map[storage.TopicID]string{}
 	for _, d := range m.dirs {
 		if d.err != nil {
