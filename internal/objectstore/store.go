@@ -55,6 +55,9 @@ var (
 	ErrRange    = errors.New("range is outside the object")
 	// ErrNoSpace means that the disk is full or that a quota is exhausted.
 	ErrNoSpace = errors.New("no space left")
+	// ErrUnexpectedResponse means that a server reported success, but didn't do what was requested, or isn't an object
+	// store. It says nothing about the object.
+	ErrUnexpectedResponse = errors.New("unexpected response from the object store")
 )
 
 // MaxListed is the maximum number of objects in a listing. With objects of 16 MiB, that is 300 TiB.
@@ -96,6 +99,28 @@ func CompareExisting(ctx context.Context, s Store, name string, data []byte) err
 	existing, err := s.Get(ctx, name, int64(len(data)))
 	if errors.Is(err, ErrTooLarge) || err == nil && !slices.Equal(existing, data) {
 		return fmt.Errorf("%s: %w", name, ErrExists)
+	}
+	return err
+}
+
+// confirmBytes is how much of an object Confirm reads.
+const confirmBytes = 4 << 10
+
+// Confirm checks that an object that has just been written exists and ends with the same bytes as data. It returns
+// ErrUnexpectedResponse if it doesn't.
+func Confirm(ctx context.Context, s Store, name string, data []byte) (err error) {
+	offset := max(len(data)-confirmBytes, 0)
+	stored := make([]byte, len(data)-offset)
+	if offset == 0 {
+		stored, err = s.Get(ctx, name, int64(len(data)))
+	} else {
+		err = s.ReadAt(ctx, name, stored, int64(offset))
+	}
+	switch {
+	case errors.Is(err, ErrNotFound):
+		return fmt.Errorf("%w: %s was accepted, but doesn't exist", ErrUnexpectedResponse, name)
+	case errors.Is(err, ErrTooLarge), errors.Is(err, ErrRange), err == nil && !slices.Equal(stored, data[offset:]):
+		return fmt.Errorf("%w: %s was accepted, but has other contents", ErrUnexpectedResponse, name)
 	}
 	return err
 }

@@ -1,5 +1,9 @@
 // Package s3store implements objectstore.Store on top of an S3 bucket.
 //
+// A success status alone proves nothing, because proxies and load balancers respond with 200 and a page of their own.
+// Each operation therefore looks for evidence that only the bucket can give, and sends a second request if the response
+// has none.
+//
 // The AWS SDK adds 120 packages to a build. Users compile kbrokertest in their CI, so kbrokertest must not depend on
 // this package, directly or indirectly. Instead, cmd/kbroker opens the bucket and passes it to the broker.
 package s3store
@@ -8,28 +12,30 @@ import (
 	"bytes"
 	"context"
 	"crypto/md5"
-	"crypto/tls"
 	"encoding/base64"
+	"encoding/binary"
+	"encoding/hex"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"io"
 	"net/http"
-	"net/url"
 	"path"
 	"strings"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
+	awsmiddleware "github.com/aws/aws-sdk-go-v2/aws/middleware"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
-	"github.com/aws/smithy-go"
+	"github.com/aws/smithy-go/middleware"
 	smithyhttp "github.com/aws/smithy-go/transport/http"
 
 	"github.com/kbroker/kbroker/internal/objectstore"
 )
 
-// downloadAttempts is the maximum number of attempts for a download whose response body is cut off. The SDK itself
-// retries only errors that occur before the response headers have arrived.
-const downloadAttempts = 3
+// bodyAttempts is the maximum number of attempts for a download or a listing whose response body is cut off or wrong.
+// The SDK itself retries only errors that occur before the response headers have arrived.
+const bodyAttempts = 3
 
 // Store is an object store in a bucket of Amazon S3 or of a compatible server. It uses no multipart uploads, whose
 // abandoned parts are billed but not listed, so the maximum object size is 5 GB.
@@ -41,39 +47,69 @@ type Store struct {
 
 func (s *Store) key(name string) string { return path.Join(s.prefix, name) }
 
+// isDirectoryBucket reports whether a bucket belongs to S3 Express One Zone.
+func isDirectoryBucket(bucket string) bool { return strings.HasSuffix(bucket, "--x-s3") }
+
 // Put implements objectstore.Store.
 func (s *Store) Put(ctx context.Context, name string, data []byte) error {
-	return s.explain("writing", name, s.upload(ctx, name, data, nil))
+	return s.upload(ctx, name, data, nil)
 }
 
 // Create implements objectstore.Store.
 func (s *Store) Create(ctx context.Context, name string, data []byte) error {
-	err := s.upload(ctx, name, data, new("*"))
-	switch statusOf(err) {
-	case http.StatusPreconditionFailed:
-		return objectstore.CompareExisting(ctx, s, name, data)
-	case http.StatusNotImplemented: // the server has no conditional writes
-		if err := objectstore.CompareExisting(ctx, s, name, data); !errors.Is(err, objectstore.ErrNotFound) {
-			return err
-		}
-		return s.Put(ctx, name, data)
+	// Some servers ignore the condition and others reject it, so look first.
+	if err := objectstore.CompareExisting(ctx, s, name, data); !errors.Is(err, objectstore.ErrNotFound) {
+		return err
 	}
-	return s.explain("writing", name, err)
+	return s.upload(ctx, name, data, new("*"))
 }
 
 func (s *Store) upload(ctx context.Context, name string, data []byte, ifNoneMatch *string) error {
 	if err := objectstore.CheckName(name); err != nil {
 		return err
 	}
-	sum := md5.Sum(data) // the server verifies the MD5, and buckets with Object Lock require it
 	in := &s3.PutObjectInput{Bucket: &s.bucket, Key: new(s.key(name)), Body: bytes.NewReader(data),
-		ContentMD5: new(base64.StdEncoding.EncodeToString(sum[:])), IfNoneMatch: ifNoneMatch,
-		ServerSideEncryption: types.ServerSideEncryption(s.options.Encryption)}
+		IfNoneMatch: ifNoneMatch, ServerSideEncryption: types.ServerSideEncryption(s.options.Encryption)}
 	if s.options.KMSKeyID != "" {
 		in.SSEKMSKeyId = &s.options.KMSKeyID
 	}
-	_, err := s.client.PutObject(ctx, in)
-	return err
+	acknowledges := addChecksum(in, data)
+	out, err := s.client.PutObject(ctx, in)
+	switch status := statusOf(err); {
+	case ifNoneMatch != nil && status == http.StatusPreconditionFailed:
+		return objectstore.CompareExisting(ctx, s, name, data)
+	case ifNoneMatch != nil && (status == http.StatusNotImplemented || status == http.StatusBadRequest):
+		return s.Put(ctx, name, data) // the server may have no conditional writes
+	case err != nil || acknowledges(out):
+		return s.explain("writing", name, err)
+	case rawResponse(out.ResultMetadata).ContentLength > 0:
+		return s.explain("writing", name, unexpected("the response is a page, not an acknowledgement"))
+	}
+	// With KMS and some other kinds of encryption, the ETag is not the MD5.
+	return objectstore.Confirm(ctx, s, name, data)
+}
+
+// addChecksum adds a checksum that the server verifies. It returns a function that reports whether a response repeats
+// that checksum.
+func addChecksum(in *s3.PutObjectInput, data []byte) func(*s3.PutObjectOutput) bool {
+	if isDirectoryBucket(*in.Bucket) { // these don't support Content-MD5
+		sum := base64.StdEncoding.EncodeToString(binary.BigEndian.AppendUint32(nil, crc32.ChecksumIEEE(data)))
+		in.ChecksumCRC32 = &sum
+		return func(out *s3.PutObjectOutput) bool { return aws.ToString(out.ChecksumCRC32) == sum }
+	}
+	sum := md5.Sum(data) // all other servers accept an MD5, and buckets with Object Lock require a checksum
+	in.ContentMD5 = new(base64.StdEncoding.EncodeToString(sum[:]))
+	return func(out *s3.PutObjectOutput) bool {
+		return strings.EqualFold(strings.Trim(aws.ToString(out.ETag), `"`), hex.EncodeToString(sum[:]))
+	}
+}
+
+// rawResponse returns the HTTP response of a successful operation.
+func rawResponse(result middleware.Metadata) *http.Response {
+	if response, ok := awsmiddleware.GetRawResponse(result).(*smithyhttp.Response); ok {
+		return response.Response
+	}
+	return &http.Response{}
 }
 
 // Get implements objectstore.Store.
@@ -81,20 +117,39 @@ func (s *Store) Get(ctx context.Context, name string, maxBytes int64) ([]byte, e
 	if err := objectstore.CheckName(name); err != nil {
 		return nil, err
 	}
+	limit := max(maxBytes, maxBytes+1)
 	var body bytes.Buffer
 	err := s.download(ctx, name, nil, func(out *s3.GetObjectOutput) error {
 		body.Reset()
 		body.Grow(int(min(max(aws.ToInt64(out.ContentLength), 0), maxBytes)) + bytes.MinRead)
-		_, err := body.ReadFrom(io.LimitReader(out.Body, max(maxBytes, maxBytes+1)))
-		return err
+		size, err := body.ReadFrom(io.LimitReader(out.Body, limit))
+		if err != nil || rawResponse(out.ResultMetadata).Header.Get("X-Amz-Request-Id") != "" {
+			return err
+		}
+		return s.checkListedSize(ctx, name, size, limit)
 	})
 	switch {
-	case int64(body.Len()) > maxBytes:
-		return nil, objectstore.TooLarge(name, maxBytes)
 	case err != nil:
 		return nil, err
+	case int64(body.Len()) > maxBytes:
+		return nil, objectstore.TooLarge(name, maxBytes)
 	}
 	return body.Bytes(), nil
+}
+
+// checkListedSize checks that the bucket has an object of the size that was downloaded. The download stopped at limit.
+func (s *Store) checkListedSize(ctx context.Context, name string, size, limit int64) error {
+	key := s.key(name)
+	page, err := s.listPage(ctx, &s3.ListObjectsV2Input{Bucket: &s.bucket, Prefix: &key})
+	if err != nil {
+		return err
+	}
+	for _, o := range page.Contents {
+		if aws.ToString(o.Key) == key && min(aws.ToInt64(o.Size), limit) == size {
+			return nil
+		}
+	}
+	return unexpected("the download doesn't match the bucket's listing")
 }
 
 // ReadAt implements objectstore.Store.
@@ -106,7 +161,13 @@ func (s *Store) ReadAt(ctx context.Context, name string, buf []byte, offset int6
 	var received int64
 	byteRange := fmt.Sprintf("bytes=%d-%d", offset, offset+length-1)
 	err := s.download(ctx, name, &byteRange, func(out *s3.GetObjectOutput) (err error) {
-		received, err = readBody(out.Body, buf)
+		var first, last int64
+		if _, err := fmt.Sscanf(aws.ToString(out.ContentRange), "bytes %d-%d/", &first, &last); err != nil || first != offset {
+			return unexpected("the response doesn't have the requested range, so the server may not support range requests")
+		}
+		if received, err = readBody(out.Body, buf); err == nil && received < min(last-first+1, length) {
+			return io.ErrUnexpectedEOF
+		}
 		return err
 	})
 	switch {
@@ -140,20 +201,21 @@ func readBody(body io.Reader, buf []byte) (int64, error) {
 }
 
 // download sends a GET request and calls read with the response. It repeats the request if read fails.
-func (s *Store) download(ctx context.Context, name string, byteRange *string,
-	read func(*s3.GetObjectOutput) error) error {
+func (s *Store) download(
+	ctx context.Context, name string, byteRange *string, read func(*s3.GetObjectOutput) error,
+) error {
 	for attempt := 1; ; attempt++ {
 		out, err := s.client.GetObject(ctx, &s3.GetObjectInput{Bucket: &s.bucket, Key: new(s.key(name)), Range: byteRange})
 		if err != nil {
 			return s.explain("reading", name, err)
 		}
-		if byteRange != nil && out.ContentRange == nil {
-			_ = out.Body.Close()
-			return s.explain("reading", name, errors.New("the server doesn't support range requests"))
+		if strings.HasPrefix(aws.ToString(out.ContentType), "text/html") {
+			err = unexpected("the response is a web page, not the object")
+		} else {
+			err = read(out)
 		}
-		err = read(out)
 		_ = out.Body.Close()
-		if err == nil || attempt == downloadAttempts {
+		if err == nil || attempt == bodyAttempts {
 			return s.explain("reading", name, err)
 		}
 	}
@@ -167,12 +229,9 @@ func (s *Store) List(ctx context.Context, dir string) ([]objectstore.Object, err
 	var objects []objectstore.Object
 	in := &s3.ListObjectsV2Input{Bucket: &s.bucket, Prefix: new(s.key(dir) + "/")}
 	for {
-		page, err := s.client.ListObjectsV2(ctx, in)
+		page, err := s.listPage(ctx, in)
 		if err != nil {
 			return nil, s.explain("listing", dir, err)
-		}
-		if page.Name == nil && page.IsTruncated == nil && len(page.Contents) == 0 {
-			return nil, s.explain("listing", dir, errors.New("the response is not an S3 listing. Check AWS_ENDPOINT_URL"))
 		}
 		for _, o := range page.Contents {
 			name := strings.TrimPrefix(aws.ToString(o.Key), *in.Prefix)
@@ -194,67 +253,49 @@ func (s *Store) List(ctx context.Context, dir string) ([]objectstore.Object, err
 	}
 }
 
+// listPage returns one page of a listing. It repeats the request if the response is cut off or isn't that listing.
+func (s *Store) listPage(ctx context.Context, in *s3.ListObjectsV2Input) (*s3.ListObjectsV2Output, error) {
+	var problem string
+	for range bodyAttempts {
+		page, err := s.client.ListObjectsV2(ctx, in)
+		switch {
+		case isUndecodable(err) && ctx.Err() == nil:
+			problem = "the response is cut off or is not an S3 listing"
+		case err != nil:
+			return nil, err
+		case page.Name == nil && page.IsTruncated == nil && len(page.Contents) == 0:
+			problem = "the response is not an S3 listing"
+		case !allHavePrefix(page.Contents, *in.Prefix):
+			problem = "the listing has objects of another directory"
+		default:
+			return page, nil
+		}
+	}
+	return nil, unexpected(problem)
+}
+
+func allHavePrefix(objects []types.Object, prefix string) bool {
+	for _, o := range objects {
+		if !strings.HasPrefix(aws.ToString(o.Key), prefix) {
+			return false
+		}
+	}
+	return true
+}
+
 // Delete implements objectstore.Store.
 func (s *Store) Delete(ctx context.Context, name string) error {
 	if err := objectstore.CheckName(name); err != nil {
 		return err
 	}
-	_, err := s.client.DeleteObject(ctx, &s3.DeleteObjectInput{Bucket: &s.bucket, Key: new(s.key(name))})
+	out, err := s.client.DeleteObject(ctx, &s3.DeleteObjectInput{Bucket: &s.bucket, Key: new(s.key(name))})
+	if err == nil && rawResponse(out.ResultMetadata).StatusCode != http.StatusNoContent {
+		if _, err := s.Get(ctx, name, 0); !errors.Is(err, objectstore.ErrNotFound) {
+			return s.explain("deleting", name, unexpected("the deletion was accepted, but can't be confirmed"))
+		}
+	}
 	if err = s.explain("deleting", name, err); !errors.Is(err, objectstore.ErrNotFound) {
 		return err
 	}
 	return nil
-}
-
-// statusOf returns the HTTP status of an error, or 0 if there was no response.
-func statusOf(err error) int {
-	if response, ok := errors.AsType[*smithyhttp.ResponseError](err); ok && response.Response != nil {
-		return response.HTTPStatusCode()
-	}
-	return 0
-}
-
-// explain shortens an SDK error, and maps it to the corresponding objectstore error. It returns nil if err is nil.
-func (s *Store) explain(action, name string, err error) error {
-	if err == nil {
-		return nil
-	}
-	return fmt.Errorf("%s s3://%s/%s: %w", action, s.bucket, s.key(name), s.cause(err))
-}
-
-func (s *Store) cause(err error) error {
-	if operation, ok := errors.AsType[*smithy.OperationError](err); ok {
-		err = operation.Err
-	}
-	if _, nested := errors.AsType[*smithy.OperationError](err); nested || strings.Contains(err.Error(), "get identity") {
-		return fmt.Errorf("no usable AWS credentials. Set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, set AWS_PROFILE, "+
-			"or use an IAM role (%w)", err)
-	}
-	if untrusted, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
-		return fmt.Errorf("%w. Set AWS_CA_BUNDLE to the server's CA", untrusted)
-	}
-	if unsent, ok := errors.AsType[*url.Error](err); ok {
-		return unsent.Err
-	}
-	api, ok := errors.AsType[smithy.APIError](err)
-	if !ok {
-		return err
-	}
-	code, status := api.ErrorCode(), statusOf(err)
-	cause := fmt.Errorf("%d %.100s: %.300s", status, code, api.ErrorMessage())
-	switch {
-	case code == "NoSuchKey":
-		return objectstore.ErrNotFound
-	case status == http.StatusRequestedRangeNotSatisfiable:
-		return objectstore.ErrRange
-	case status == http.StatusInsufficientStorage || strings.HasSuffix(code, "QuotaExceeded"):
-		return fmt.Errorf("%w: %w", objectstore.ErrNoSpace, cause)
-	}
-	if response, ok := errors.AsType[*smithyhttp.ResponseError](err); ok && response.Response != nil {
-		region := response.Response.Header.Get("X-Amz-Bucket-Region")
-		if region != "" && region != s.client.Options().Region {
-			return fmt.Errorf("%w (the bucket is in another region: set AWS_REGION=%.40s)", cause, region)
-		}
-	}
-	return cause
 }

@@ -33,6 +33,8 @@ type mockS3 struct {
 	requests []*http.Request
 	// next handle the next requests, one each.
 	next []http.HandlerFunc
+	// otherwise, if not nil, handles all later requests in place of the bucket.
+	otherwise http.HandlerFunc
 }
 
 func s3Error(status int, code string) http.HandlerFunc {
@@ -52,6 +54,12 @@ func (m *mockS3) then(handlers ...http.HandlerFunc) {
 	m.next = handlers
 }
 
+func (m *mockS3) always(handler http.HandlerFunc) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.otherwise = handler
+}
+
 func (m *mockS3) lastHeader(name string) string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -62,6 +70,9 @@ func (m *mockS3) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	m.mu.Lock()
 	m.requests = append(m.requests, r)
 	handler := m.serve
+	if m.otherwise != nil {
+		handler = m.otherwise
+	}
 	if len(m.next) > 0 {
 		handler, m.next = m.next[0], m.next[1:]
 	}
@@ -76,6 +87,7 @@ func (m *mockS3) serve(w http.ResponseWriter, r *http.Request) {
 	data, exists := m.objects[key]
 	body, _ := io.ReadAll(r.Body)
 	sum := md5.Sum(body)
+	w.Header().Set("X-Amz-Request-Id", "1")
 	switch {
 	case query.Has("list-type"):
 		fmt.Fprint(w, "<ListBucketResult><Name>bucket</Name>")
@@ -94,10 +106,12 @@ func (m *mockS3) serve(w http.ResponseWriter, r *http.Request) {
 		s3Error(http.StatusPreconditionFailed, "PreconditionFailed")(w, r)
 	case r.Method == http.MethodPut:
 		m.objects[key] = body
+		w.Header().Set("ETag", fmt.Sprintf(`"%x"`, sum))
 	case !exists:
 		s3Error(http.StatusNotFound, "NoSuchKey")(w, r)
 	case r.Method == http.MethodDelete:
 		delete(m.objects, key)
+		w.WriteHeader(http.StatusNoContent)
 	default:
 		http.ServeContent(w, r, "", time.Time{}, bytes.NewReader(data))
 	}
@@ -153,17 +167,15 @@ func TestS3Failures(t *testing.T) {
 	setKeys(t)
 	s, ctx := open(t, objectstore.S3Options{}), t.Context()
 
-	m.then(s3Error(503, "SlowDown"), s3Error(429, "TooMany"), s3Error(409, "ConditionalRequestConflict"),
+	m.then(m.serve, s3Error(503, "SlowDown"), s3Error(429, "TooMany"), s3Error(409, "ConditionalRequestConflict"),
 		func(w http.ResponseWriter, r *http.Request) { // the write succeeds, but its response is lost
 			m.serve(httptest.NewRecorder(), r)
 			s3Error(500, "InternalError")(w, r)
 		})
 	testkit.Check(t, s.Create(ctx, "a/b", []byte("data")))
 
-	m.then(s3Error(501, "NotImplemented"))
-	testkit.Check(t, s.Create(ctx, "a/c", []byte("data")))
-	m.then(s3Error(501, "NotImplemented"))
-	wantError(t, s.Create(ctx, "a/c", []byte("else")), "already exists")
+	m.then(s3Error(404, "NoSuchKey")) // another process creates the object just after this response
+	wantError(t, s.Create(ctx, "a/b", []byte("else")), "already exists")
 
 	breakOff := func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Length", "4")
@@ -193,7 +205,7 @@ func TestS3Failures(t *testing.T) {
 	})
 	wantError(t, s.Put(ctx, "a/b", nil), "AWS_REGION=eu-north-1")
 
-	m.then(respond("da"))
+	m.then(respond("da"), respond("da"), respond("da"))
 	buf := make([]byte, 4)
 	wantError(t, s.ReadAt(ctx, "a/b", buf, 2), "range requests")
 	ranged := func(h http.HandlerFunc) http.HandlerFunc {
@@ -210,9 +222,6 @@ func TestS3Failures(t *testing.T) {
 	wantError(t, s.ReadAt(ctx, "a/b", buf, 2), "unexpected EOF")
 	m.then(ranged(respond("too long")))
 	wantError(t, s.ReadAt(ctx, "a/b", buf, 2), "more than 4 bytes")
-	m.then(respond("<html><body>Welcome</body></html>"))
-	_, err = s.List(ctx, "a")
-	wantError(t, err, "not an S3 listing")
 	m.then(respond("<ListBucketResult><IsTruncated>true</IsTruncated></ListBucketResult>"))
 	_, err = s.List(ctx, "a")
 	wantError(t, err, "continuation token")

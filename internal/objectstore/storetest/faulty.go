@@ -23,7 +23,13 @@ const (
 	LoseResponse
 	// FlipBit changes one bit of the data that is read or written, and reports success.
 	FlipBit
+	// Ignore reports success without any effect, like a server that responds to everything with a maintenance page. A
+	// listing is empty, and a read returns MaintenancePage.
+	Ignore
 )
+
+// MaintenancePage is what a read returns with the fault Ignore.
+const MaintenancePage = "<html><body>We will be back soon.</body></html>"
 
 // Call describes a call to a Store method.
 type Call struct {
@@ -48,6 +54,9 @@ func (s Faulty) run(method, name string, f func(flip bool) error) error {
 	fault := s.Before(Call{Method: method, Name: name})
 	if fault == Fail {
 		return ErrInjected
+	}
+	if fault == Ignore {
+		return nil
 	}
 	if err := f(fault == FlipBit); err != nil || fault != LoseResponse {
 		return err
@@ -75,6 +84,7 @@ func (s Faulty) Create(ctx context.Context, name string, data []byte) error {
 
 // Get implements objectstore.Store.
 func (s Faulty) Get(ctx context.Context, name string, maxBytes int64) (data []byte, err error) {
+	data = []byte(MaintenancePage)
 	err = s.run("get", name, func(flip bool) (err error) {
 		data, err = s.Store.Get(ctx, name, maxBytes)
 		data = flipIf(flip, data)
@@ -88,6 +98,7 @@ func (s Faulty) Get(ctx context.Context, name string, maxBytes int64) (data []by
 
 // ReadAt implements objectstore.Store.
 func (s Faulty) ReadAt(ctx context.Context, name string, buf []byte, offset int64) error {
+	copy(buf, MaintenancePage)
 	return s.run("get", name, func(flip bool) error {
 		err := s.Store.ReadAt(ctx, name, buf, offset)
 		copy(buf, flipIf(flip, buf))
