@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -26,8 +27,8 @@ const (
 	maxNameAttempts = 100
 )
 
-// errPruned means that a concurrent command has deleted chunks of a backup, or is about to.
-var errPruned = errors.New("another backup command pruned files that this backup needs")
+// errPruned means that chunks of a backup are missing, or that a concurrent command is about to delete them.
+var errPruned = errors.New("files that this backup needs were pruned by another backup command, or lost by the store")
 
 func markPath(chunkName, id string) string { return lockDir + "/" + chunkName + "." + id + markSuffix }
 
@@ -72,11 +73,33 @@ func (t *taker) commit(ctx context.Context, m *Manifest, previous string) error 
 		m.Name = nameAfter(previous, m.Time)
 		err, previous = t.To.Create(ctx, manifestPath(m.Name), file), m.Name
 	}
-	if err == nil && stale() {
+	if err != nil {
+		return err
+	}
+	if stale() {
 		return fmt.Errorf("writing backup %s took more than %v, so its files may have been pruned. Check it with "+
 			"kbroker backup verify", m.Name, lockValidity)
 	}
+	return t.confirmManifest(ctx, m.Name, file)
+}
+
+// confirmManifest reads back the manifest that this backup has written.
+func (t *taker) confirmManifest(ctx context.Context, name string, file []byte) error {
+	err := objectstore.CompareExisting(ctx, t.To, manifestPath(name), file)
+	if errors.Is(err, objectstore.ErrNotFound) {
+		names, err := Names(ctx, t.To)
+		if err != nil || slices.Max(append(names, "")) > name {
+			return err // a concurrent command has taken a later backup, and pruned this one
+		}
+	}
+	if errors.Is(err, objectstore.ErrNotFound) || errors.Is(err, objectstore.ErrExists) {
+		return notStored(manifestPath(name))
+	}
 	return err
+}
+
+func notStored(path string) error {
+	return fmt.Errorf("%w: %s was accepted, but can't be read back intact", objectstore.ErrUnexpectedResponse, path)
 }
 
 // removeLock deletes one of this backup's files in lockDir. A failure is only a warning, because the credentials may

@@ -238,6 +238,8 @@ func (s *script) advance(p *process, c scenario.Command) {
 			p.fault = storetest.Fail
 		} else if matches("flip") {
 			p.fault = storetest.FlipBit
+		} else if matches("ignore") {
+			p.fault = storetest.Ignore
 		}
 	}
 	if p.next != "" {

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/kbroker/kbroker/internal/objectstore"
 	"github.com/kbroker/kbroker/internal/objectstore/storetest"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/batch"
@@ -223,7 +224,8 @@ func (s *simulation) checkStore() {
 func (s *simulation) checkExit(p *process) {
 	if p.err != nil {
 		s.counts["failed backup"]++
-		injected := errors.Is(p.err, storetest.ErrInjected) || errors.Is(p.err, errUnreachable)
+		injected := errors.Is(p.err, storetest.ErrInjected) || errors.Is(p.err, errUnreachable) ||
+			s.faults && errors.Is(p.err, objectstore.ErrUnexpectedResponse)
 		if !injected && !(s.ignoresPauses && strings.Contains(p.err.Error(), "gave up")) &&
 			!strings.Contains(p.err.Error(), "took more than") {
 			s.t.Fatalf("a backup failed without a reason: %v", p.err)

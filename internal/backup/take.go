@@ -155,12 +155,7 @@ func (t *taker) takeToStore(ctx context.Context, result *Taken) (*Manifest, erro
 	if t.Full {
 		previous = &Manifest{Cluster: previous.Cluster}
 	}
-	// Write a probe file. If the store is read-only, the backup then fails early. The write also creates lockDir, which
-	// pruning needs but could not create once the store is full.
-	probe := lockDir + "/" + t.env.uniqueID() + probeSuffix
-	if err := t.To.Put(ctx, probe, nil); err == nil {
-		t.removeLock(ctx, probe)
-	} else if !errors.Is(err, objectstore.ErrNoSpace) {
+	if err := t.probe(ctx); err != nil && !errors.Is(err, objectstore.ErrNoSpace) {
 		return nil, err
 	}
 	lastName := slices.Max(append(names, ""))
@@ -183,6 +178,17 @@ func (t *taker) takeToStore(ctx context.Context, result *Taken) (*Manifest, erro
 		}
 		previous = m
 	}
+}
+
+// probe writes an empty file, so that the backup fails early if the store is read-only or drops writes. The write also
+// creates lockDir, which pruning needs but could not create once the store is full.
+func (t *taker) probe(ctx context.Context) error {
+	path := lockDir + "/" + t.env.uniqueID() + probeSuffix
+	if err := t.To.Put(ctx, path, nil); err != nil {
+		return err
+	}
+	defer t.removeLock(ctx, path)
+	return objectstore.Confirm(ctx, t.To, path, nil)
 }
 
 // latestReadable returns the latest backup with an intact manifest, or an empty manifest if there is none.

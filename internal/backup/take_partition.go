@@ -9,6 +9,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/internal/backup/service"
 	"github.com/kbroker/kbroker/internal/base/wake"
+	"github.com/kbroker/kbroker/internal/objectstore"
 	"github.com/kbroker/kbroker/storage/batch"
 )
 
@@ -240,6 +241,16 @@ func (t *taker) write(ctx context.Context, c chunk, batches []byte) (chunk, erro
 	}
 	if err := t.To.Put(ctx, written.path(), batches); err != nil {
 		return c, err
+	}
+	// The commit confirms new chunks by their listed size. That proves nothing if a file of this size existed before.
+	if _, streaming := t.To.(*Stream); !streaming && t.inventory.available(written) {
+		_, err := written.load(ctx, t.To)
+		if errors.Is(err, errCorrupt) {
+			return c, notStored(written.path())
+		}
+		if err != nil && !errors.Is(err, objectstore.ErrNotFound) { // the commit handles a missing chunk
+			return c, err
+		}
 	}
 	t.inventory.markVerified(written)
 	t.written.Add(c.Bytes)
