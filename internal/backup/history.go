@@ -24,10 +24,19 @@ type history struct {
 	splitPoints         splitPoints
 	// earlier holds the partitions of the last backup before the target time, if there is one.
 	earlier map[service.PartitionID]*partition
-	// retentionMillis returns a partition's retention.ms, or -1.
-	retentionMillis func(*partition) int64
 
 	losses []string
+}
+
+// retentionMillis returns the longest retention.ms that a partition may have had at the target time, or -1. It may
+// have been changed at any time between the two backups, and is unknown unless both have recorded it.
+func (h *history) retentionMillis(p *partition) int64 {
+	earlier := h.earlier[p.PartitionID]
+	if earlier == nil || earlier.RetentionMillis == nil || p.RetentionMillis == nil ||
+		min(*earlier.RetentionMillis, *p.RetentionMillis) < 0 {
+		return -1
+	}
+	return max(*earlier.RetentionMillis, *p.RetentionMillis)
 }
 
 // join describes a partition that is restored from two backups: its first chunks come from the earlier one.

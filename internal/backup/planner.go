@@ -174,7 +174,7 @@ func (pl *planner) rewind(run scanner) bool {
 	if !pl.rewinds(pl.backup) {
 		return true
 	}
-	h := &history{plan: pl.plan, until: pl.Until.UnixMilli(), splitPoints: pl.splits, retentionMillis: pl.retentionMillis}
+	h := &history{plan: pl.plan, until: pl.Until.UnixMilli(), splitPoints: pl.splits}
 	if pl.earlier != nil {
 		pl.losses = append(pl.losses, pl.deletedTopics()...)
 		// If the cluster was restored between the two backups, the same offsets can hold different records.
@@ -200,7 +200,29 @@ func (pl *planner) rewind(run scanner) bool {
 			text.Some(slices.Compact(joined), 10))
 	}
 	pl.losses = append(pl.losses, h.losses...)
+	if pl.earlier == nil {
+		pl.noteNoEarlierBackup()
+	}
 	return true
+}
+
+// noteNoEarlierBackup explains what a restore can't know about a time before the first backup.
+func (pl *planner) noteNoEarlierBackup() {
+	pl.note("The requested time is before the first backup (%s). Topics that were deleted in between are missing.",
+		pl.backup.Time.Format(time.RFC3339))
+	emptied, restored := map[string]bool{}, map[string]bool{}
+	for _, p := range pl.plan.partitions {
+		if pl.plan.ends[p.TopicPartition()] > p.Start {
+			restored[p.Topic] = true
+		} else if p.End > p.Start && !metadata.IsInternalTopic(p.Topic) {
+			emptied[p.Topic] = true
+		}
+	}
+	maps.DeleteFunc(emptied, func(topic string, _ bool) bool { return restored[topic] })
+	if len(emptied) > 0 {
+		pl.note("These topics are empty, because all their records in the backup are later than the requested time: %s.",
+			text.Some(slices.Sorted(maps.Keys(emptied)), 10))
+	}
 }
 
 // deletedTopics describes the requested topics that the earlier backup has, but the chosen one doesn't.

@@ -17,6 +17,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata/metadatatest"
 	"github.com/kbroker/kbroker/internal/backup/restored"
 	"github.com/kbroker/kbroker/internal/base/text"
+	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/internal/objectstore/storetest"
 	"github.com/kbroker/kbroker/internal/testutil/scenario"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
@@ -91,6 +92,9 @@ func (s *script) changeCluster(c scenario.Command) bool {
 	switch c.Verb {
 	case "topic":
 		s.createTopic(c.Words[0], c.Named)
+	case "configure":
+		topic.configs = c.Named
+		topic.log.SetConfig(metadata.LogConfig(config.Layers{Static: s.static, Topic: c.Named}))
 	case "delete-topic":
 		delete(s.topics, topic.name)
 	case "produce":

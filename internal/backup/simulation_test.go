@@ -268,7 +268,7 @@ func (s *simulation) checkRewind() {
 	}
 	testkit.Check(s.t, err)
 	s.counts["exact rewind"]++
-	if len(result.Notes) > 0 {
+	if strings.Contains(fmt.Sprint(result.Notes), "were taken from") {
 		s.counts["joined rewind"]++
 	}
 	s.compare(result, until, false)
