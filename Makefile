@@ -75,7 +75,7 @@ mutate: ## how many of MUTANTS (60) one-line faults each package's own tests fin
 
 # The tests of storage/vfs are the same on all systems. Leaving them out saves compiling their libraries for each.
 cross: ## check the program for SYSTEMS: the types of all of it, and go vet of the file system's code
-	$(GO) run ./internal/testutil/cross $(SYSTEMS) ./cmd/kbroker
+	$(GO) run ./internal/testutil/cross $(shell tr ' ' , <<<'$(SYSTEMS)') ./cmd/kbroker
 	@set -e; for s in $(SYSTEMS); do echo "go vet ./storage/vfs for $$s"; export CGO_ENABLED=0 GOOS=$${s%/*} GOARCH=$${s#*/}; \
 	$(GO) vet $$($(GO) list -f '{{range .GoFiles}}storage/vfs/{{.}} {{end}}' ./storage/vfs); done
 
