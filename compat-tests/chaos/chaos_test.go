@@ -14,13 +14,14 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
-	"github.com/kbroker/kbroker/compat-tests/chaos/history"
 	"github.com/kbroker/kbroker/compat-tests/proc"
+	"github.com/kbroker/kbroker/internal/sim/history"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -177,12 +178,14 @@ func round(t *testing.T, w world) {
 	last, stop := context.WithCancel(t.Context())
 	defer stop()
 	clients.Go(func() { drain.copy(last) })
-	waitCopied(t, adm, h.Committed)
+	waitCopied(t, adm, h.Finals)
 	stop()
 	clients.Wait()
 	h, err = saw.history(t.Context(), adm, w.addr, rec)
 	testkit.Check(t, err)
-	h.Copies[0].Done = true
+	complete := h.Copies[0]
+	complete.Committed = nil
+	h.Copies = append(h.Copies, complete)
 	report(t, "when all was copied", h)
 
 	fetches, commits := reg.count()
@@ -191,9 +194,13 @@ func round(t *testing.T, w world) {
 			"Commit register: %d fetches of an offset don't fit the %d commits of it (or it can't be decided within a minute)",
 			fetches, commits)
 	}
-	t.Logf("%d transactions, %d records, %d seen, %d times the ends; register: %d fetches, %d commits",
-		len(h.Transactions), len(h.All), len(h.Seen), len(h.Ends), fetches, commits)
-	if !enough(kills, all.get("copies committed")) || len(h.Seen) < len(h.Committed)/4 {
+	t.Logf("%d records, %d seen, %d times the ends; register: %d fetches, %d commits",
+		len(h.Writes), len(h.Reads), len(h.Marks), fetches, commits)
+	visible := 0
+	for _, f := range h.Finals {
+		visible += len(f.Committed)
+	}
+	if !enough(kills, all.get("copies committed")) || len(h.Reads) < visible/4 {
 		t.Error("too little has happened: the run proved nothing")
 	}
 }
@@ -230,88 +237,81 @@ func (o *observer) history(ctx context.Context, adm *kadm.Client, addr string, r
 	if err != nil {
 		return nil, err
 	}
-	h := &history.History{}
-	if h.Committed, err = readAll(ctx, addr, ends, kgo.ReadCommitted()); err != nil {
+	stable, err := readAll(ctx, addr, ends, kgo.ReadCommitted())
+	if err != nil {
 		return nil, fmt.Errorf("reading all by read_committed: %w", err)
 	}
-	if h.All, err = readAll(ctx, addr, ends, kgo.ReadUncommitted()); err != nil {
+	all, err := readAll(ctx, addr, ends, kgo.ReadUncommitted())
+	if err != nil {
 		return nil, fmt.Errorf("reading all by read_uncommitted: %w", err)
 	}
 	offsets, err := committed(ctx, adm)
 	if err != nil {
 		return nil, err
 	}
-	h.Copies = []history.Copy{{From: topicIn, To: topicOut, Offsets: offsets}}
+	h := &history.History{
+		Sequential: map[string]bool{observerName: true},
+		Copies: []history.Copy{{From: partitionNames(topicIn), To: partitionNames(topicOut), Value: payload,
+			Committed: offsets}},
+	}
+	for _, e := range ends {
+		h.Finals = append(h.Finals, history.Final{Partition: e.Partition, LastStable: e.LastStable, End: e.HighWatermark,
+			Uncommitted: all[e.Partition], Committed: stable[e.Partition]})
+	}
+	if len(h.Finals) != len(topics)*partitions {
+		return nil, fmt.Errorf("only %d partitions have end offsets", len(h.Finals))
+	}
 	rec.mu.Lock()
-	h.Transactions = append(h.Transactions, rec.all...)
+	h.Writes = slices.Clone(rec.writes)
 	rec.mu.Unlock()
 	o.mu.Lock()
-	h.Seen = append(h.Seen, o.seen...)
-	h.Ends = append(append(h.Ends, o.ends...), ends...)
+	h.Reads = slices.Clone(o.seen)
+	h.Marks = slices.Concat(o.ends, ends)
 	o.mu.Unlock()
 	return h, nil
 }
 
 func report(t *testing.T, when string, h *history.History) {
 	t.Helper()
-	if found := h.Check(); len(found) > 0 {
-		t.Errorf("%s, of %d transactions:\n%s", when, len(h.Transactions), history.Report(found))
+	for _, v := range history.Check(h) {
+		t.Errorf("%s, of %d records: %v", when, len(h.Writes), v)
 	}
 }
 
-// open looks for transactions that are never ended: in the coordinator, in the topics and in the committed offsets.
+// open looks for transactions that are never ended: in the coordinator and in the committed offsets.
 func open(t *testing.T, adm *kadm.Client) {
 	t.Helper()
-	var listed kadm.ListedTransactions
-	var err error
-	for deadline := time.Now().Add(settleLimit); ; time.Sleep(100 * time.Millisecond) {
-		if listed, err = adm.ListTransactions(t.Context(), nil,
-			[]string{"Ongoing", "PrepareCommit", "PrepareAbort"}); err != nil {
-			t.Fatalf("ListTransactions: %v", err)
+	testkit.Eventually(t, settleLimit, func() error {
+		listed, err := adm.ListTransactions(t.Context(), nil, []string{"Ongoing", "PrepareCommit", "PrepareAbort"})
+		testkit.Check(t, err)
+		for id, l := range listed {
+			return fmt.Errorf("LSO: %s is still in %s", id, l.State)
 		}
-		if len(listed) == 0 || time.Now().After(deadline) {
-			break
-		}
-	}
-	for id, l := range listed {
-		t.Errorf("LSO: %s is still in %s", id, l.State)
-	}
-	const offsets = "__consumer_offsets"
-	ends, err := settle(t.Context(), adm, settleLimit, offsets)
-	if err != nil {
-		t.Errorf("ends of %s: %v", offsets, err)
-	}
-	for _, e := range ends {
-		if e.LastStable < e.HighWatermark {
-			t.Errorf("LSO: %v is stable up to %d of %d", e.Partition, e.LastStable, e.HighWatermark)
-		}
-	}
+		return nil
+	})
+	_, err := settle(t.Context(), adm, settleLimit, "__consumer_offsets")
+	testkit.Check(t, err)
 }
 
 // waitCopied waits until the group has consumed all committed records.
-func waitCopied(t *testing.T, adm *kadm.Client, all []history.Record) {
+func waitCopied(t *testing.T, adm *kadm.Client, finals []history.Final) {
 	t.Helper()
-	last := map[int32]int64{}
-	for _, r := range all {
-		if r.Topic == topicIn {
-			last[r.Partition.Partition] = max(last[r.Partition.Partition], r.Offset)
+	err := testkit.Retry(t.Context(), drainLimit, func() error {
+		offsets, err := committed(t.Context(), adm)
+		if err != nil {
+			return err
 		}
+		for _, f := range finals {
+			if !slices.Contains(partitionNames(topicIn), f.Partition) || len(f.Committed) == 0 {
+				continue
+			}
+			if last := f.Committed[len(f.Committed)-1].Offset; offsets[f.Partition] <= last {
+				return fmt.Errorf("it is at %d of %s, the last record at %d", offsets[f.Partition], f.Partition, last)
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		t.Logf("the last member hasn't come to the end: %v", err) // Check reports what is missing
 	}
-	var offsets map[int32]int64
-	for deadline := time.Now().Add(drainLimit); time.Now().Before(deadline); time.Sleep(50 * time.Millisecond) {
-		var err error
-		if offsets, err = committed(t.Context(), adm); err != nil {
-			continue
-		}
-		left := false
-		for p, offset := range last {
-			left = left || offsets[p] <= offset
-		}
-		if !left {
-			return
-		}
-	}
-	// Check reports what is missing.
-	t.Logf("the last member hasn't come to the end within %s: it is at %v, the last records at %v", drainLimit, offsets,
-		last)
 }

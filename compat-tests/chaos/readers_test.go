@@ -7,8 +7,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/kbroker/kbroker/compat-tests/chaos/history"
 	"github.com/kbroker/kbroker/internal/base/wake"
+	"github.com/kbroker/kbroker/internal/sim/history"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -17,8 +18,8 @@ import (
 // observer consumes all topics with read_committed during the whole test, and asks for the ends of their partitions.
 type observer struct {
 	mu   sync.Mutex
-	seen []history.Record
-	ends []history.Ends
+	seen []history.Read
+	ends []history.Marks
 }
 
 func (o *observer) consume(ctx context.Context, addr string) {
@@ -32,14 +33,16 @@ func (o *observer) consume(ctx context.Context, addr string) {
 	for ctx.Err() == nil {
 		fetches := cl.PollFetches(ctx)
 		o.mu.Lock()
-		fetches.EachRecord(func(r *kgo.Record) { o.seen = append(o.seen, read(r)) })
+		fetches.EachRecord(func(r *kgo.Record) { o.seen = append(o.seen, read(observerName, r, true)) })
 		o.mu.Unlock()
 	}
 }
 
-func read(r *kgo.Record) history.Record {
-	return history.Record{Position: history.Position{Partition: history.Partition{Topic: r.Topic, Partition: r.Partition},
-		Offset: r.Offset}, Value: string(r.Value)}
+const observerName = "the observer"
+
+func read(consumer string, r *kgo.Record, committed bool) history.Read {
+	return history.Read{Consumer: consumer, Partition: partitionName(r.Topic, r.Partition), Committed: committed,
+		Offset: r.Offset, Value: string(r.Value), At: now()}
 }
 
 func (o *observer) watch(ctx context.Context, addr string) {
@@ -58,8 +61,9 @@ func (o *observer) watch(ctx context.Context, addr string) {
 	}
 }
 
-// endsOf asks for the last stable offsets first.
-func endsOf(ctx context.Context, adm *kadm.Client, of ...string) ([]history.Ends, error) {
+// endsOf asks for the last stable offsets first. The marks have no Begin, so they aren't compared with what was
+// acknowledged meanwhile: a leader that is cut off may still respond.
+func endsOf(ctx context.Context, adm *kadm.Client, of ...string) ([]history.Marks, error) {
 	stable, err := adm.ListCommittedOffsets(ctx, of...)
 	if err != nil || stable.Error() != nil {
 		return nil, fmt.Errorf("last stable offsets: %w", errors.Join(err, stable.Error()))
@@ -68,35 +72,36 @@ func endsOf(ctx context.Context, adm *kadm.Client, of ...string) ([]history.Ends
 	if err != nil || high.Error() != nil {
 		return nil, fmt.Errorf("end offsets: %w", errors.Join(err, high.Error()))
 	}
-	var ends []history.Ends
+	var ends []history.Marks
 	high.Each(func(h kadm.ListedOffset) {
 		if s, ok := stable.Lookup(h.Topic, h.Partition); ok {
-			ends = append(ends, history.Ends{Partition: history.Partition{Topic: h.Topic, Partition: h.Partition},
-				LastStable: s.Offset, HighWatermark: h.Offset})
+			ends = append(ends, history.Marks{Partition: partitionName(h.Topic, h.Partition), LogStart: -1,
+				LastStable: s.Offset, HighWatermark: h.Offset, At: now()})
 		}
 	})
 	return ends, nil
 }
 
 // settle waits, for limit at most, until no partition has an open transaction. It returns the ends.
-func settle(ctx context.Context, adm *kadm.Client, limit time.Duration, of ...string) ([]history.Ends, error) {
-	deadline := time.Now().Add(limit)
-	for {
-		ends, err := endsOf(ctx, adm, of...)
-		open := false
+func settle(ctx context.Context, adm *kadm.Client, limit time.Duration, of ...string) ([]history.Marks, error) {
+	var ends []history.Marks
+	err := testkit.Retry(ctx, limit, func() (err error) {
+		if ends, err = endsOf(ctx, adm, of...); err != nil {
+			return err
+		}
 		for _, e := range ends {
-			open = open || e.LastStable < e.HighWatermark
+			if e.LastStable < e.HighWatermark {
+				return fmt.Errorf("LSO: %s is stable up to %d of %d", e.Partition, e.LastStable, e.HighWatermark)
+			}
 		}
-		if err == nil && !open || time.Now().After(deadline) {
-			return ends, err
-		}
-		wake.Sleep(ctx, 50*time.Millisecond)
-	}
+		return nil
+	})
+	return ends, err
 }
 
-// readAll reads every topic to its end. Nobody writes any more.
-func readAll(ctx context.Context, addr string, ends []history.Ends, level kgo.IsolationLevel) ([]history.Record,
-	error) {
+// readAll reads every topic to its end, and returns the records by partition. Nobody writes any more.
+func readAll(ctx context.Context, addr string, ends []history.Marks,
+	level kgo.IsolationLevel) (map[string][]history.Read, error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
 	defer cancel()
 	cl, err := kgo.NewClient(append(clientOptions(addr), kgo.ConsumeTopics(topics...), kgo.FetchIsolationLevel(level),
@@ -106,25 +111,25 @@ func readAll(ctx context.Context, addr string, ends []history.Ends, level kgo.Is
 		return nil, err
 	}
 	defer cl.Close()
-	left := map[history.Partition]int64{}
+	left := map[string]int64{}
 	for _, e := range ends {
 		if e.LastStable > 0 {
 			left[e.Partition] = e.LastStable - 1 // a marker: the last that happens in a partition
 		}
 	}
-	var all []history.Record
+	all := map[string][]history.Read{}
 	for len(left) > 0 {
 		fetches := cl.PollFetches(ctx)
 		if ctx.Err() != nil {
 			return nil, fmt.Errorf("%w: of %v not all was read", ctx.Err(), left)
 		}
 		fetches.EachRecord(func(r *kgo.Record) {
-			rec := read(r)
+			rec := read("the last reader", r, level == kgo.ReadCommitted())
 			if last, ok := left[rec.Partition]; ok && rec.Offset >= last {
 				delete(left, rec.Partition)
 			}
 			if !r.Attrs.IsControl() {
-				all = append(all, rec)
+				all[rec.Partition] = append(all[rec.Partition], rec)
 			}
 		})
 	}
@@ -132,18 +137,18 @@ func readAll(ctx context.Context, addr string, ends []history.Ends, level kgo.Is
 }
 
 // committed returns the stable offsets of the copying group.
-func committed(ctx context.Context, adm *kadm.Client) (map[int32]int64, error) {
+func committed(ctx context.Context, adm *kadm.Client) (map[string]int64, error) {
 	got, err := adm.FetchOffsets(ctx, copyGroup)
 	if errors.Is(err, kerr.GroupIDNotFound) {
-		return nil, nil // it never committed
+		return map[string]int64{}, nil // it never committed
 	}
 	if err != nil || got.Error() != nil {
 		return nil, fmt.Errorf("committed offsets: %w", errors.Join(err, got.Error()))
 	}
-	offsets := map[int32]int64{}
+	offsets := map[string]int64{}
 	got.Each(func(o kadm.OffsetResponse) {
 		if o.Topic == topicIn {
-			offsets[o.Partition] = o.At
+			offsets[partitionName(o.Topic, o.Partition)] = o.At
 		}
 	})
 	return offsets, nil

@@ -7,9 +7,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/kbroker/kbroker/compat-tests/chaos/history"
 	"github.com/kbroker/kbroker/compat-tests/rawbatch"
 	"github.com/kbroker/kbroker/internal/base/wake"
+	"github.com/kbroker/kbroker/internal/sim/history"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"

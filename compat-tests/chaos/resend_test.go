@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/kbroker/kbroker/compat-tests/chaos/history"
 	"github.com/kbroker/kbroker/compat-tests/rawbatch"
 	"github.com/kbroker/kbroker/internal/base/wake"
+	"github.com/kbroker/kbroker/internal/sim/history"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -63,11 +63,11 @@ func (r *resender) open(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("InitProducerId: %w", err)
 	}
-	r.t = r.rec.begin(id, r.n, 0)
+	r.t = r.rec.begin(id, r.n)
 	r.n++
-	value := history.Value(id, r.t.Instance, 0, 0, "-")
+	w := r.rec.writeIn(r.t, &kgo.Record{Topic: topicSide})
 	r.batch = rawbatch.Batch{Topic: topicSide, ProducerID: got.ProducerID, ProducerEpoch: got.ProducerEpoch,
-		TransactionalID: id, Value: value, TimestampMillis: time.Now().UnixMilli()}
+		TransactionalID: id, Value: w.Value, TimestampMillis: time.Now().UnixMilli()}
 	if r.first {
 		add := kmsg.NewPtrAddPartitionsToTxnRequest()
 		add.TransactionalID, add.ProducerID, add.ProducerEpoch = id, got.ProducerID, got.ProducerEpoch
@@ -86,10 +86,7 @@ func (r *resender) open(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("a transaction's first batch: %w", err)
 	}
-	r.rec.mu.Lock()
-	defer r.rec.mu.Unlock()
-	r.t.Writes = append(r.t.Writes, history.Write{Partition: history.Partition{Topic: topicSide}, Value: value,
-		Offset: offset})
+	r.rec.acknowledge(w, offset)
 	return nil
 }
 
@@ -133,7 +130,7 @@ func (r *resender) finish(ctx context.Context) error {
 	end := kmsg.NewPtrEndTxnRequest()
 	end.TransactionalID, end.ProducerID, end.ProducerEpoch, end.Commit = r.batch.TransactionalID, r.batch.ProducerID,
 		r.batch.ProducerEpoch, true
-	r.rec.end(r.t, history.Committing)
+	r.rec.requestCommit(r.t)
 	err := r.patiently(ctx, func() error {
 		resp, err := end.RequestWith(ctx, r.cl)
 		return errors.Join(err, codeOf(err, func() int16 { return resp.ErrorCode }))
@@ -141,7 +138,7 @@ func (r *resender) finish(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("EndTxn after a restart: %w", err)
 	}
-	r.rec.end(r.t, history.Committed)
+	r.rec.end(r.t, history.Done)
 	if offset, err := r.send(ctx); err == nil && offset != want {
 		return fmt.Errorf("Epoch: a batch that comes after the end of its transaction was taken, at %d", offset)
 	}

@@ -8,54 +8,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/kbroker/kbroker/compat-tests/chaos/history"
 	"github.com/kbroker/kbroker/internal/base/wake"
+	"github.com/kbroker/kbroker/internal/sim/history"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
-
-// recorder collects the transactions of all clients.
-type recorder struct {
-	mu  sync.Mutex
-	all []*history.Transaction
-}
-
-func (r *recorder) begin(id string, instance, number int) *history.Transaction {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	t := &history.Transaction{ID: id, Instance: instance, Number: number}
-	r.all = append(r.all, t)
-	return t
-}
-
-func (r *recorder) end(t *history.Transaction, e history.Ending) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	t.End = e
-}
-
-// produce sends a record of a transaction. failed is called if it isn't acknowledged.
-func (r *recorder) produce(ctx context.Context, cl producer, t *history.Transaction, to history.Partition,
-	payload string, failed func(error)) {
-	r.mu.Lock()
-	n := len(t.Writes)
-	value := history.Value(t.ID, t.Instance, t.Number, n, payload)
-	t.Writes = append(t.Writes, history.Write{Partition: to, Value: value, Offset: -1})
-	r.mu.Unlock()
-	cl.Produce(ctx, &kgo.Record{Topic: to.Topic, Partition: to.Partition, Value: []byte(value)},
-		func(rec *kgo.Record, err error) {
-			if err != nil {
-				failed(err)
-				return
-			}
-			r.mu.Lock()
-			defer r.mu.Unlock()
-			t.Writes[n].Offset = rec.Offset
-		})
-}
-
-type producer interface {
-	Produce(context.Context, *kgo.Record, func(*kgo.Record, error))
-}
 
 // life is one instance of a transactional id: one client, from its start to its end.
 type life struct {
@@ -138,8 +94,8 @@ func (l *life) write(ctx context.Context) {
 	if !l.begin(ctx, cl) {
 		return
 	}
-	for number := 0; ctx.Err() == nil; number++ {
-		if !l.transaction(ctx, cl, number) {
+	for ctx.Err() == nil {
+		if !l.transaction(ctx, cl) {
 			return
 		}
 		wake.Sleep(ctx, time.Duration(2+l.rnd.IntN(12))*time.Millisecond) // leaves the machine to the others
@@ -147,11 +103,11 @@ func (l *life) write(ctx context.Context) {
 }
 
 // transaction runs one transaction. It returns false if the client can't continue.
-func (l *life) transaction(ctx context.Context, cl *kgo.Client, number int) bool {
+func (l *life) transaction(ctx context.Context, cl *kgo.Client) bool {
 	if cl.BeginTransaction() != nil {
 		return false
 	}
-	t := l.rec.begin(l.id, l.instance, number)
+	t := l.rec.begin(l.id, l.instance)
 	var mu sync.Mutex
 	var failure error
 	failed := func(err error) {
@@ -160,11 +116,11 @@ func (l *life) transaction(ctx context.Context, cl *kgo.Client, number int) bool
 		failure = err
 	}
 	for range 1 + l.rnd.IntN(6) {
-		to := history.Partition{Topic: topicIn, Partition: l.rnd.Int32N(partitions)}
+		record := &kgo.Record{Topic: topicIn, Partition: l.rnd.Int32N(partitions)}
 		if l.rnd.IntN(3) == 0 {
-			to.Topic = topicSide
+			record.Topic = topicSide
 		}
-		l.rec.produce(ctx, cl, t, to, "-", failed)
+		l.rec.produce(ctx, cl, t, record, failed)
 		if l.rnd.IntN(8) == 0 {
 			wake.Sleep(ctx, time.Duration(l.rnd.IntN(20))*time.Millisecond)
 		}
@@ -176,23 +132,22 @@ func (l *life) transaction(ctx context.Context, cl *kgo.Client, number int) bool
 	err := failure
 	mu.Unlock()
 	if commit := err == nil && l.rnd.IntN(4) != 0; !commit {
-		l.rec.end(t, history.Aborting)
 		if cl.EndTransaction(ctx, kgo.TryAbort) != nil {
 			return false
 		}
-		l.rec.end(t, history.Aborted)
+		l.rec.end(t, history.Rejected)
 		l.counts.add("aborted")
 		if err != nil {
 			l.counts.add("failed: " + err.Error())
 		}
 		return err == nil
 	}
-	l.rec.end(t, history.Committing)
+	l.rec.requestCommit(t)
 	if err := cl.EndTransaction(ctx, kgo.TryCommit); err != nil {
 		l.counts.add("not committed: " + err.Error())
 		return false
 	}
-	l.rec.end(t, history.Committed)
+	l.rec.end(t, history.Done)
 	l.counts.add("committed")
 	return true
 }
@@ -211,7 +166,7 @@ func (l *life) copy(ctx context.Context) {
 	if !l.begin(ctx, s.Client()) {
 		return
 	}
-	for number := 0; ctx.Err() == nil; number++ {
+	for ctx.Err() == nil {
 		polled := s.PollRecords(ctx, 1+l.rnd.IntN(100))
 		if polled.IsClientClosed() || ctx.Err() != nil {
 			return
@@ -222,13 +177,13 @@ func (l *life) copy(ctx context.Context) {
 		if s.Begin() != nil {
 			return
 		}
-		t := l.rec.begin(l.id, l.instance, number)
+		t := l.rec.begin(l.id, l.instance)
 		var mu sync.Mutex
 		var failure error
 		polled.EachRecord(func(r *kgo.Record) {
-			from := history.Position{Partition: history.Partition{Topic: r.Topic, Partition: r.Partition}, Offset: r.Offset}
-			to := history.Partition{Topic: topicOut, Partition: int32((r.Offset + int64(r.Partition)) % partitions)}
-			l.rec.produce(ctx, s, t, to, from.String(), func(err error) {
+			copied := &kgo.Record{Topic: topicOut, Partition: int32((r.Offset + int64(r.Partition)) % partitions),
+				Value: r.Value}
+			l.rec.produce(ctx, s, t, copied, func(err error) {
 				mu.Lock()
 				defer mu.Unlock()
 				failure = err
@@ -241,28 +196,27 @@ func (l *life) copy(ctx context.Context) {
 		err := failure
 		mu.Unlock()
 		if err != nil || l.rnd.IntN(10) == 0 {
-			l.rec.end(t, history.Aborting)
 			if _, err := s.End(ctx, kgo.TryAbort); err != nil {
 				return
 			}
-			l.rec.end(t, history.Aborted)
+			l.rec.end(t, history.Rejected)
 			l.counts.add("copies aborted")
 			if err != nil {
 				return
 			}
 			continue
 		}
-		l.rec.end(t, history.Committing)
+		l.rec.requestCommit(t)
 		committed, err := s.End(ctx, kgo.TryCommit)
 		switch {
 		case err != nil:
 			l.counts.add("copies not committed: " + err.Error())
 			return
 		case committed:
-			l.rec.end(t, history.Committed)
+			l.rec.end(t, history.Done)
 			l.counts.add("copies committed")
 		default:
-			l.rec.end(t, history.Aborted)
+			l.rec.end(t, history.Rejected)
 			l.counts.add("copies aborted by a rebalance")
 		}
 	}
@@ -329,30 +283,18 @@ func writeLog(ctx context.Context, addr string, number int, rec *recorder, all *
 	}
 	defer cl.Close()
 	sending := context.WithoutCancel(ctx) // what was sent at last is waited for
-	for n := 0; ctx.Err() == nil; n++ {
-		t := rec.begin(fmt.Sprintf("log-%d", number), 0, n)
-		rec.end(t, history.Committing)
-		rec.produce(sending, logProducer{cl, func() {
-			rec.end(t, history.Committed)
+	for ctx.Err() == nil {
+		record := &kgo.Record{Topic: topicLog, Partition: rnd.Int32N(partitions)}
+		w := rec.write(fmt.Sprint("log-", number), record)
+		cl.Produce(sending, record, func(r *kgo.Record, err error) {
+			if err != nil {
+				all.add("not logged: " + err.Error())
+				return
+			}
+			rec.acknowledge(w, r.Offset)
 			all.add("logged")
-		}}, t, history.Partition{Topic: topicLog, Partition: rnd.Int32N(partitions)}, "-",
-			func(err error) { all.add("not logged: " + err.Error()) })
+		})
 		wake.Sleep(ctx, time.Duration(2+rnd.IntN(6))*time.Millisecond)
 	}
 	_ = cl.Flush(sending)
-}
-
-// logProducer remembers what was acknowledged.
-type logProducer struct {
-	*kgo.Client
-	done func()
-}
-
-func (p logProducer) Produce(ctx context.Context, r *kgo.Record, promise func(*kgo.Record, error)) {
-	p.Client.Produce(ctx, r, func(r *kgo.Record, err error) {
-		promise(r, err)
-		if err == nil {
-			p.done()
-		}
-	})
 }

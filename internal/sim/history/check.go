@@ -74,6 +74,8 @@ func Check(h *History) []Violation {
 	c.dedup()
 	c.order()
 	c.lostWrite()
+	c.sequentialReads()
+	c.fencedInstances()
 	c.unseen()
 	c.abortedUnseen()
 	c.atomic()
@@ -426,7 +428,9 @@ func (c *checker) copies() {
 		count := map[string]int{}
 		for _, p := range k.From {
 			for _, r := range c.committedIn(p) {
-				count[r.Value]--
+				if k.Committed == nil || r.Offset < k.Committed[p] {
+					count[r.Value]--
+				}
 			}
 		}
 		for _, p := range k.To {

@@ -40,6 +40,7 @@ func scene() (h *History, committed, aborted *Transaction) {
 		Committed: []Read{read("last", 0, "a", true), read("last", 1, "b", true), read("last", 2, "c", true)},
 	}}
 	h.Reads = []Read{read("r", 0, "a", true), read("r", 1, "b", true), read("r", 2, "c", true)}
+	h.Sequential = map[string]bool{"r": true}
 	h.Positions = []Position{{Consumer: "r", Partition: "p", Committed: true, From: 0, Next: 6}}
 	h.Marks = []Marks{{Partition: "p", LastStable: 1, HighWatermark: 3, Begin: 10, At: 11},
 		{Partition: "p", LastStable: 6, HighWatermark: 6, Begin: 50, At: 51}}
@@ -54,8 +55,20 @@ func scene() (h *History, committed, aborted *Transaction) {
 	return h, committed, aborted
 }
 
+// copyFirst adds a copy of the scene's first record, by a group with the given committed offset.
+func copyFirst(h *History, committed int64) {
+	w := &Write{Partition: "out", Value: "copy of a", Producer: "copier"}
+	w.Acked(16, 0)
+	h.Writes = append(h.Writes, w)
+	read := []Read{{Consumer: "last", Partition: "out", Value: w.Value}}
+	h.Finals = append(h.Finals, Final{Partition: "out", LastStable: 1, End: 1, Uncommitted: read, Committed: read})
+	h.Copies = []Copy{{From: []string{"p"}, To: []string{"out"}, Committed: map[string]int64{"p": committed},
+		Value: func(s string) string { return strings.TrimPrefix(s, "copy of ") }}}
+}
+
 func TestCheck_a_good_history_has_nothing(t *testing.T) {
 	h, _, _ := scene()
+	copyFirst(h, 1)
 	if v := Check(h); len(v) > 0 {
 		t.Fatal(v)
 	}
@@ -118,6 +131,18 @@ func TestCheck(t *testing.T) {
 		{"EOS copy", "too often", func(h *History, _, _ *Transaction) {
 			h.Copies = []Copy{{From: []string{"p"}, To: []string{"p", "p"}, Value: func(s string) string { return s }}}
 		}},
+		{"EOS copy", `"b" wasn't copied`, func(h *History, _, _ *Transaction) { copyFirst(h, 2) }},
+		{"EOS copy", `"a" was copied 1 times too often`, func(h *History, _, _ *Transaction) { copyFirst(h, 0) }},
+		{"Order", "after offset 2", func(h *History, _, _ *Transaction) { h.Reads = append(h.Reads, h.Reads[0]) }},
+		{"Lost write", `skipped "b"`, func(h *History, _, _ *Transaction) { h.Reads = slices.Delete(h.Reads, 1, 2) }},
+		{"Durable", "which is gone", func(h *History, committed, _ *Transaction) {
+			committed.Outcome = Unknown
+			h.Finals[0].Committed = h.Finals[0].Committed[:1]
+		}},
+		{"Fencing", "of a later instance", func(h *History, committed, _ *Transaction) {
+			committed.ID = "x"
+			h.Writes[0].Transaction = &Transaction{ID: "x", Instance: 1, Outcome: Done}
+		}},
 		{"Commit register", "after a later commit", func(h *History, _, _ *Transaction) { h.OffsetReads[3].Offset = 1 }},
 		{"Commit register", "nobody can have committed", func(h *History, _, _ *Transaction) { h.OffsetReads[3].Offset = 3 }},
 		{"Commit register", "nobody can have committed", func(h *History, _, _ *Transaction) {
@@ -154,6 +179,7 @@ func TestCheck_lossy(t *testing.T) {
 func TestCheck_what_may_be_gone(t *testing.T) {
 	h, _, _ := scene()
 	h.Finals[0].LogStart = 1
+	h.Sequential = nil
 	h.Finals[0].Uncommitted, h.Finals[0].Committed = h.Finals[0].Uncommitted[1:], h.Finals[0].Committed[1:]
 	h.Reads, h.Positions[0].From = h.Reads[1:], 1
 	if v := Check(h); len(v) > 0 {
@@ -161,6 +187,7 @@ func TestCheck_what_may_be_gone(t *testing.T) {
 	}
 	h, _, _ = scene()
 	h.Compacted["p"] = true
+	h.Sequential = nil
 	h.Writes[0].Key, h.Writes[2].Key = "k", "k"
 	for _, reads := range [][]Read{h.Finals[0].Uncommitted, h.Finals[0].Committed} {
 		reads[2].Key = "k"

@@ -14,7 +14,7 @@
 //	End offset       the high watermark is above every record that was acknowledged before the request for it
 //	Dedup survives   a batch that is sent again is acknowledged at the same offset
 //	Duplicate        a value is at one offset only
-//	Order            a producer's values are in the order in which it wrote them
+//	Order            a producer's values are in the order in which it wrote them; a sequential consumer never goes back
 //	Lost write       a consumer that read past an acknowledged record got it
 //	Unseen           in the end, every acknowledged and committed record can be read
 //	Aborted unseen   read_committed returns nothing that was aborted, or whose commit wasn't requested yet
@@ -27,7 +27,8 @@
 //	Commit register  OffsetFetch returns the latest commit, or a concurrent one; offsets of a transaction take effect
 //	                 when it is committed
 //	No reset         a committed offset doesn't disappear
-//	Fencing          no commit of a generation succeeds if it begins after a member has learned of a later generation
+//	Fencing          no commit of a generation succeeds if it begins after a member has learned of a later generation;
+//	                 an instance of a transactional ID commits nothing behind the records of a later one
 //	One owner        once a partition is reassigned, the coordinator no longer treats the previous member as its
 //	                 owner
 //
@@ -82,8 +83,12 @@ func (w *Write) Acked(at, offset int64) {
 // Transaction is one transaction of a producer.
 type Transaction struct {
 	// Name identifies the producer in messages.
-	Name  string
-	Begin int64
+	Name string
+	// ID is the transactional ID, or empty if its instances aren't compared. An instance with a higher number fences those
+	// with lower ones.
+	ID       string
+	Instance int
+	Begin    int64
 	// CommitRequestedAt is when the commit was first requested, or Never. Without a request, it can only be aborted.
 	CommitRequestedAt int64
 	// End is when the commit or the abort was acknowledged.
@@ -178,6 +183,9 @@ type Final struct {
 type Copy struct {
 	From, To []string
 	Value    func(copied string) (original string)
+	// Committed has the group's committed offsets, if it may not have finished: exactly the values below them are copied.
+	// If it is nil, all values are.
+	Committed map[string]int64
 }
 
 // History is what the clients of a run saw.
@@ -194,6 +202,9 @@ type History struct {
 	Copies      []Copy
 	// Compacted holds the compacted partitions. They keep the last record of each key, and maybe more.
 	Compacted map[string]bool
+	// Sequential holds the read_committed consumers that read each partition once from its start, and never seek. They
+	// need no Positions, and must not read partitions that lose records to retention or compaction.
+	Sequential map[string]bool
 	// Expires holds the groups whose offsets may expire.
 	Expires map[string]bool
 	// Lossy means that partitions may lose any suffix of their acknowledged records. Only the invariant Beginning holds

@@ -48,33 +48,6 @@ func Within(t testing.TB, d time.Duration) context.Context {
 	return ctx
 }
 
-// backoff sleeps between two polls of a condition, for longer the longer the test has been waiting.
-func backoff(start time.Time) {
-	time.Sleep(min(5*time.Millisecond+time.Since(start)/10, 250*time.Millisecond))
-}
-
-// Eventually retries try until it returns nil. It fails the test if that takes longer than timeout.
-func Eventually(t testing.TB, timeout time.Duration, try func() error) {
-	t.Helper()
-	for start := time.Now(); ; backoff(start) {
-		if err := try(); err == nil {
-			return
-		} else if time.Since(start) > timeout {
-			t.Fatalf("after %s: %v", timeout, err)
-		}
-	}
-}
-
-// Await is like Eventually, for a boolean condition. what describes the condition in the failure message.
-func Await(t testing.TB, timeout time.Duration, what string, ok func() bool) {
-	t.Helper()
-	for start := time.Now(); !ok(); backoff(start) {
-		if time.Since(start) > timeout {
-			t.Fatalf("timed out after %s waiting for: %s", timeout, what)
-		}
-	}
-}
-
 // FreeAddr returns an unused local address.
 func FreeAddr(t testing.TB) string {
 	t.Helper()

@@ -9,6 +9,9 @@ import (
 
 // Register is the history of one committed offset of one group. Every fetch must return the latest commit. All
 // committed values are different. Before the first commit, the value is -1.
+//
+// It is for clients that never send a request twice. Their operations must be linearizable, which is more than the
+// invariant "Commit register" can require of clients that retry.
 type Register struct {
 	Operations []Operation
 }
@@ -25,7 +28,7 @@ type Operation struct {
 
 const noOffset = -1
 
-// Check returns nil if there is an order in which the operations can have happened one after the other. limit is how
+// Check reports whether there is an order in which the operations can have happened one after the other. limit is how
 // long the search may take; after that, Check fails.
 func (r *Register) Check(limit time.Duration) bool {
 	return porcupine.CheckOperationsTimeout(registerModel(), r.operations(), limit) == porcupine.Ok
