@@ -19,6 +19,7 @@ import (
 )
 
 func TestStop_SIGTERM_answers_what_waits_and_leaves_a_clean_directory(t *testing.T) {
+	t.Parallel()
 	for _, sig := range []syscall.Signal{syscall.SIGTERM, syscall.SIGINT} {
 		t.Run(sig.String(), func(t *testing.T) {
 			dir := t.TempDir()
@@ -32,7 +33,6 @@ func TestStop_SIGTERM_answers_what_waits_and_leaves_a_clean_directory(t *testing
 			producer := dial(t, p.addrs[0])
 			producer.send(produce)
 			awaitMetric(t, p, `kbroker_topic_messages_in_total{topic="t"}`, func(v float64) bool { return v == 1 })
-			began := time.Now()
 			testkit.Check(t, p.cmd.Process.Signal(sig))
 			if code := errorOf(producer.receive(produce)); code != 0 {
 				t.Errorf("the produce in flight got error %d", code)
@@ -45,13 +45,10 @@ func TestStop_SIGTERM_answers_what_waits_and_leaves_a_clean_directory(t *testing
 					t.Error("the connection is still answered")
 				}
 			}
-			// The broker must not wait for its drain timeout. The time for syncing the directory depends on the disk.
-			if took := time.Since(began); took > 4*time.Second {
-				t.Errorf("closing the connections took %s", took)
-			}
 			if code := p.await(t); code != 0 {
 				t.Errorf("exit code %d", code)
 			}
+			p.checkNoTimeoutExpired(t)
 			if _, err := os.Stat(filepath.Join(dir, ".kafka_cleanshutdown")); err != nil {
 				t.Error(err)
 			}
@@ -76,6 +73,7 @@ func TestStop_a_signal_while_a_broker_of_a_cluster_starts(t *testing.T) {
 
 // A client that doesn't read its answers delays a stopping broker by a few seconds. A second signal ends it at once.
 func TestStop_a_second_signal_ends_at_once(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	p := start(t, "--data-dir", dir, "--topic", "t:1")
 	c := dial(t, p.addrs[0])
@@ -121,6 +119,7 @@ func TestStop_a_second_signal_ends_at_once(t *testing.T) {
 }
 
 func TestStop_kill_9_loses_nothing_that_was_acknowledged(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	for life := range int64(3) {
 		p := start(t, "--data-dir", dir, "--topic", "t:1")
@@ -139,19 +138,26 @@ func TestStop_kill_9_loses_nothing_that_was_acknowledged(t *testing.T) {
 }
 
 func TestStop_an_idle_broker_stops_at_once(t *testing.T) {
+	t.Parallel()
 	p := start(t)
 	client(t, p.addrs[0]) // an idle client
 	c := dial(t, p.addrs[0])
 	c.ask(kmsg.NewPtrApiVersionsRequest())
-	began := time.Now()
 	p.stop(t)
-	if took := time.Since(began); took > 2*time.Second {
-		t.Errorf("it took %s", took)
+	p.checkNoTimeoutExpired(t)
+}
+
+// checkNoTimeoutExpired checks that a broker that has stopped didn't wait for one of its shutdown timeouts.
+func (p *process) checkNoTimeoutExpired(t *testing.T) {
+	t.Helper()
+	if found := p.log.with("shutdown timeout expired"); len(found) > 0 {
+		t.Error(found)
 	}
 }
 
 // Clients that open more and more connections can't use up the file descriptors that the logs need.
 func TestConnections_leave_descriptors_to_the_logs(t *testing.T) {
+	t.Parallel()
 	const files, partitions = 256, 60
 	i := invocation{args: []string{"--listen", "127.0.0.1:0", "--http", "off", "--data-dir", "data", "--topic",
 		fmt.Sprintf("t:%d", partitions)}, files: files}
@@ -175,6 +181,7 @@ func TestConnections_leave_descriptors_to_the_logs(t *testing.T) {
 
 // A broker stops while producers write. Each request gets its normal answer or none.
 func TestStop_no_produce_is_answered_otherwise_than_it_went(t *testing.T) {
+	t.Parallel()
 	const producers, requests = 16, 200
 	for range 5 {
 		dir := t.TempDir()

@@ -320,13 +320,18 @@ func (b *Broker) stop() error {
 		committed, cancel := context.WithTimeout(ctx, commitTimeout)
 		b.server.Drain(committed)
 		s.awaitCommits(committed)
+		if committed.Err() != nil {
+			b.log.Info("shutdown timeout expired", "pending", "requests", "timeout", commitTimeout)
+		}
 		cancel()
 	}
 	s.completeParked()
 	var err error
 	if b.server != nil {
-		if e := b.server.Shutdown(ctx); e != nil && !errors.Is(e, context.DeadlineExceeded) {
-			err = e
+		err = b.server.Shutdown(ctx)
+		if errors.Is(err, context.DeadlineExceeded) {
+			b.log.Info("shutdown timeout expired", "pending", "responses", "timeout", drainTimeout)
+			err = nil
 		}
 	}
 	b.stopWire()

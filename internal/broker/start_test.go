@@ -92,25 +92,17 @@ func TestRun_returns_nil_when_it_is_canceled(t *testing.T) {
 }
 
 func TestStop_parked_fetches_are_completed(t *testing.T) {
-	b, _ := started(t, map[string]string{"topic": "t:1"})
+	b, log := started(t, map[string]string{"topic": "t:1"})
 	cl := testkit.ClientOf(t, b.Addrs()[0], kgo.ConsumeTopics("t"), kgo.FetchMaxWait(5*time.Minute))
-	parked := make(chan struct{})
-	go func() {
-		defer close(parked)
-		for b.server.Stats().Parked == 0 && t.Context().Err() == nil {
-			time.Sleep(time.Millisecond) // nothing signals this state, so poll
-		}
-	}()
 	polled := make(chan struct{})
 	go func() {
 		defer close(polled)
 		cl.PollFetches(testkit.Within(t, 30*time.Second))
 	}()
-	<-parked
-	began := time.Now()
+	testkit.Await(t, 30*time.Second, "a parked fetch", func() bool { return b.server.Stats().Parked > 0 })
 	testkit.Check(t, b.Stop())
-	if took := time.Since(began); took > drainTimeout/2 {
-		t.Errorf("stopping took %s: the fetch wasn't answered", took)
+	if strings.Contains(log.String(), "shutdown timeout expired") {
+		t.Errorf("the fetch wasn't completed:\n%s", log)
 	}
 	cl.Close()
 	<-polled
