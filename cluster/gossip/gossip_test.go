@@ -86,20 +86,15 @@ func run(t *testing.T, name string, options ...option) *running {
 	return &running{g, t, log, cfg.Advertise.String(), stop}
 }
 
-// eventually waits until ok returns true, and checks again whenever members change.
+// eventually waits until ok returns true.
 func (r *running) eventually(what string, ok func() bool) {
 	r.t.Helper()
-	deadline := time.After(30 * time.Second)
-	again := time.NewTicker(20 * time.Millisecond)
-	defer again.Stop()
-	for !ok() {
-		select {
-		case <-r.Changed():
-		case <-again.C:
-		case <-deadline:
-			r.t.Fatalf("%s: members %+v, log:\n%s", what, r.All(), r.log)
+	testkit.Eventually(r.t, 30*time.Second, func() error {
+		if ok() {
+			return nil
 		}
-	}
+		return fmt.Errorf("%s: members %+v, log:\n%s", what, r.All(), r.log)
+	})
 }
 
 func (r *running) sees(names ...string) bool {

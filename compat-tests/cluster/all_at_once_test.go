@@ -14,6 +14,7 @@ import (
 // All brokers end at the same time, and start again. All acknowledged records must be there, and the producer
 // continues. A broker that stops must not wait for others when none is left to take over.
 func TestAllAtOnce_REPL_14_nothing_acknowledged_is_lost(t *testing.T) {
+	t.Parallel()
 	// When a process is killed, the kernel closes connections without unread data normally, not with a reset.
 	killed := []kgo.Opt{kgo.AlwaysRetryEOF()}
 	for _, c := range []struct {

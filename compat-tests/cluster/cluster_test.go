@@ -22,6 +22,8 @@ import (
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
+func TestMain(m *testing.M) { proc.Main(m) }
+
 // patience is how long tests wait for anything.
 const patience = 60 * time.Second
 
@@ -190,6 +192,7 @@ func node(s httpapi.ClusterStatus, id int32) *httpapi.NodeStatus {
 
 // While a broker is gone, the status on any other broker names the problems, and Metadata answers agree.
 func TestStatus_REPL_05_REPL_10_a_broker_that_is_killed_and_comes_back(t *testing.T) {
+	t.Parallel()
 	c := start(t)
 	adm := kadm.NewClient(client(t, c))
 	testkit.CreateTopic(t, client(t, c), "t", 6, 3)
@@ -226,6 +229,7 @@ func TestStatus_REPL_05_REPL_10_a_broker_that_is_killed_and_comes_back(t *testin
 
 // docs/running/operations.md: a rolling restart. Producers get no error, and leaders are spread again at the end.
 func TestRollingRestart_REPL_07_REPL_09_nobody_is_told_of_an_error(t *testing.T) {
+	t.Parallel()
 	c := start(t)
 	testkit.CreateTopic(t, client(t, c), "t", 6, 3)
 	awaitWell(t, c)
@@ -248,6 +252,7 @@ func TestRollingRestart_REPL_07_REPL_09_nobody_is_told_of_an_error(t *testing.T)
 
 // docs/running/operations.md: growing and shrinking again.
 func TestGrowAndShrink_REPL_08_a_fourth_broker_comes_takes_partitions_and_goes(t *testing.T) {
+	t.Parallel()
 	c := start(t)
 	adm := kadm.NewClient(client(t, c))
 	testkit.CreateTopic(t, client(t, c), "t", 3, 3)
@@ -306,6 +311,7 @@ func TestGrowAndShrink_REPL_08_a_fourth_broker_comes_takes_partitions_and_goes(t
 // docs/running/operations.md: a broker whose disk is lost is replaced under the same id. Nobody can take the id while
 // it runs.
 func TestReplace_REPL_05_a_broker_without_its_data(t *testing.T) {
+	t.Parallel()
 	c := start(t)
 	testkit.CreateTopic(t, client(t, c), "t", 3, 3)
 	l := startLoad(t, c, "t", kgo.AlwaysRetryEOF())
@@ -338,6 +344,7 @@ func TestReplace_REPL_05_a_broker_without_its_data(t *testing.T) {
 
 // docs/running/operations.md: without a majority nobody leads. The brokers say so, and nothing is lost.
 func TestQuorum_a_majority_is_gone_and_comes_back(t *testing.T) {
+	t.Parallel()
 	c := start(t)
 	testkit.CreateTopic(t, client(t, c), "t", 3, 3)
 	l := startLoad(t, c, "t", kgo.AlwaysRetryEOF())
@@ -360,6 +367,7 @@ func TestQuorum_a_majority_is_gone_and_comes_back(t *testing.T) {
 
 // docs/running/operations.md: a single broker becomes a cluster with its data.
 func TestGrow_REPL_08_a_single_broker_becomes_a_cluster(t *testing.T) {
+	t.Parallel()
 	alone := proc.Start(t)
 	c := &proc.Cluster{Nodes: []*proc.Broker{alone}}
 	cl := client(t, c, kgo.DefaultProduceTopic("t"), kgo.AllowAutoTopicCreation())

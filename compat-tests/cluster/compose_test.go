@@ -26,6 +26,7 @@ type service struct {
 // TestCompose checks docker-compose.yml: the program accepts the brokers' settings, and their addresses match each
 // other.
 func TestCompose(t *testing.T) {
+	t.Parallel()
 	text := testkit.ReadFile(t, "../../docker-compose.yml")
 	var compose struct {
 		Services map[string]service

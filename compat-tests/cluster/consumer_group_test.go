@@ -42,6 +42,7 @@ func (h heartbeats) await(t *testing.T, broker int32) {
 
 // TestConsumerGroup_NGRP_31 kills the coordinator of a group. Its members keep their partitions and epochs, and commit.
 func TestConsumerGroup_NGRP_31_goes_on_at_another_coordinator(t *testing.T) {
+	t.Parallel()
 	c := start(t, "--set", "group.consumer.min.heartbeat.interval.ms=500",
 		"--set", "group.consumer.heartbeat.interval.ms=500")
 	awaitWell(t, c)

@@ -25,7 +25,6 @@ type apart struct {
 func startApart(t *testing.T, controllers, brokers int) apart {
 	t.Helper()
 	bin := proc.Binary(t)
-	t.Setenv("KBROKER_BIN", bin) // so that it isn't built again
 	var voters []string
 	for i := range controllers {
 		voters = append(voters, fmt.Sprintf("%d@localhost:%d", i+1, controllerPort(t)))
@@ -62,6 +61,7 @@ func controllerPort(t *testing.T) int {
 
 // Every controller and every broker ends, killed or stopped, and comes back, while a client writes.
 func TestControllers_that_are_no_brokers(t *testing.T) {
+	t.Parallel()
 	c := startApart(t, 3, 3)
 	cl := client(t, c.brokers)
 	adm := kadm.NewClient(cl)
@@ -94,6 +94,7 @@ func TestControllers_that_are_no_brokers(t *testing.T) {
 
 // Where there is a single controller, brokers vote, too, so that they go on without it.
 func TestControllers_the_only_one_ends(t *testing.T) {
+	t.Parallel()
 	c := startApart(t, 1, 3)
 	testkit.CreateTopic(t, client(t, c.brokers), "t", 3, 3)
 	l := startLoad(t, c.brokers, "t")

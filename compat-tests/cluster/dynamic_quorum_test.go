@@ -32,7 +32,6 @@ type dynamicQuorum struct {
 func newDynamicQuorum(t *testing.T, nodes int) *dynamicQuorum {
 	t.Helper()
 	bin := proc.Binary(t)
-	t.Setenv("KBROKER_BIN", bin)
 	q := &dynamicQuorum{tools: t.TempDir()}
 	for _, name := range []string{"kafka-storage", "kafka-metadata-quorum"} {
 		testkit.Check(t, os.Symlink(bin, filepath.Join(q.tools, name)))
@@ -89,6 +88,7 @@ func (q *dynamicQuorum) wantOneCluster(t *testing.T) {
 }
 
 func TestDynamicQuorum_with_initial_controllers(t *testing.T) {
+	t.Parallel()
 	q := newDynamicQuorum(t, 3)
 	var initial []string
 	for i, port := range q.ports {
@@ -102,6 +102,7 @@ func TestDynamicQuorum_with_initial_controllers(t *testing.T) {
 }
 
 func TestDynamicQuorum_grows_from_a_standalone_controller_and_changes_its_voters(t *testing.T) {
+	t.Parallel()
 	q := newDynamicQuorum(t, 4)
 	q.format(t, 0, "--standalone")
 	q.Nodes[0].Restart(t)
@@ -143,6 +144,7 @@ func TestDynamicQuorum_grows_from_a_standalone_controller_and_changes_its_voters
 
 // With localhost, a broker used to call itself 127.0.0.1 and the others localhost.
 func TestMetadata_has_the_same_addresses_from_every_broker(t *testing.T) {
+	t.Parallel()
 	c := proc.NewCluster(t, proc.ClusterConfig{Nodes: 3, Key: key})
 	for _, b := range c.Nodes {
 		b.With("--set", "listeners=PLAINTEXT://"+strings.Replace(b.Addr, "127.0.0.1", "localhost", 1))

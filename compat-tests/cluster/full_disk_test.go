@@ -18,6 +18,7 @@ import (
 // no room as a follower. The producer gets no error. It doesn't have to wait for replica.lag.time.max.ms or a session
 // timeout, which are long in this test.
 func TestFullDisk_others_lead_what_they_have_room_for(t *testing.T) {
+	t.Parallel()
 	c := proc.StartCluster(t, proc.ClusterConfig{Nodes: 3, Key: key, Args: []string{
 		"--set", "min.insync.replicas=2", "--set", "replica.lag.time.max.ms=3600000", "--set",
 		"broker.session.timeout.ms=60000",

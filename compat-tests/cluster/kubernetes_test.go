@@ -42,6 +42,7 @@ var yamlBlock = regexp.MustCompile("(?s)```yaml\n(.*?)```")
 
 // TestKubernetes checks the manifests: the program accepts the settings, and has what it needs to form a cluster.
 func TestKubernetes(t *testing.T) {
+	t.Parallel()
 	page, image := testkit.ReadFile(t, "../../docs/running/kubernetes.md"), testkit.ReadFile(t, "../../Dockerfile")
 	bin := proc.Binary(t)
 	blocks := yamlBlock.FindAllStringSubmatch(page, -1)

@@ -63,6 +63,7 @@ func leftovers(t *testing.T, c *proc.Cluster, topics ...string) (set []string) {
 }
 
 func TestRebalance_and_decommission_while_a_client_writes(t *testing.T) {
+	t.Parallel()
 	c := proc.StartCluster(t, proc.ClusterConfig{Nodes: 3, Key: key,
 		NodeArgs: func(i int) []string { return []string{"--set", "broker.rack=" + string("abca"[i])} }})
 	first := c.Nodes[0]
@@ -124,6 +125,7 @@ func TestRebalance_and_decommission_while_a_client_writes(t *testing.T) {
 }
 
 func TestAutoRebalance_fills_a_new_broker_and_a_dead_one_is_decommissioned(t *testing.T) {
+	t.Parallel()
 	c := start(t, "--auto-rebalance", "on")
 	testkit.CreateTopic(t, client(t, c), "t", 12, 3)
 	l := startLoad(t, c, "t", kgo.AlwaysRetryEOF()) // the new broker is killed while the client connects to it

@@ -39,6 +39,7 @@ func members(s httpapi.ClusterStatus) string {
 // brokers, not with a follower's fetch on the clients' port, and not as a broker with another key or none. The cluster
 // doesn't change. Its logs mention the strangers, but not again and again.
 func TestStrangers_REPL_16_change_nothing(t *testing.T) {
+	t.Parallel()
 	c := start(t)
 	testkit.CreateTopic(t, client(t, c), "t", 3, 3)
 	awaitWell(t, c)

@@ -15,6 +15,7 @@ import (
 
 // Broker 1 has all records on its disk too, and is the one that sweeps.
 func TestDecommission_copies_only_the_local_tail_of_a_tiered_topic(t *testing.T) {
+	t.Parallel()
 	const records, recordBytes = 16, 600 << 10 // a segment each
 	store := t.TempDir()
 	c := start(t, "--tiered-storage", store, "--set", "remote.log.manager.task.interval.ms=100", "--set",

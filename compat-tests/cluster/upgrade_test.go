@@ -17,6 +17,7 @@ import (
 // brokers are replaced by new ones while a classic group reads. After that, the group's members change to the new
 // protocol.
 func TestUpgrade_from_a_released_version(t *testing.T) {
+	t.Parallel()
 	released := os.Getenv("KBROKER_RELEASED_BIN")
 	if released == "" {
 		t.Skip("no $KBROKER_RELEASED_BIN")

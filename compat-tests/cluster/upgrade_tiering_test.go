@@ -16,6 +16,7 @@ import (
 
 // Older brokers can't read the metadata of a tiered partition. $KBROKER_RELEASED_BIN is one (`make upgrade`).
 func TestUpgrade_allows_tiering_only_after_the_last_broker(t *testing.T) {
+	t.Parallel()
 	released := os.Getenv("KBROKER_RELEASED_BIN")
 	if released == "" {
 		t.Skip("no $KBROKER_RELEASED_BIN")

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/kbroker/kbroker/compat-tests/proc"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
 // patience is the timeout for anything on a loaded machine.
@@ -72,19 +73,17 @@ func (c caller) must(call string, body any) []byte {
 // await repeats a call until its response contains all of these texts.
 func (c caller) await(call string, body any, texts ...string) []byte {
 	c.t.Helper()
-	for began := time.Now(); ; time.Sleep(50 * time.Millisecond) {
-		_, got := c.try(call, body)
-		all := true
+	var got []byte
+	testkit.Eventually(c.t, patience, func() error {
+		_, got = c.try(call, body)
 		for _, text := range texts {
-			all = all && bytes.Contains(got, []byte(text))
+			if !bytes.Contains(got, []byte(text)) {
+				return fmt.Errorf("%s has no %q: %.1500s", call, text, got)
+			}
 		}
-		if all {
-			return got
-		}
-		if time.Since(began) > patience {
-			c.t.Fatalf("%s has not all of %q: %.1500s", call, texts, got)
-		}
-	}
+		return nil
+	})
+	return got
 }
 
 // refused makes a call that must fail with this status and text.

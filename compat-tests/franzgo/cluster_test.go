@@ -10,6 +10,8 @@ import (
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
+func TestMain(m *testing.M) { proc.Main(m) }
+
 // clusterRecords is how many records kgo's big tests write to a cluster in CI. $KGO_TEST_RECORDS overrides it.
 const clusterRecords = 20000
 
@@ -30,6 +32,7 @@ func records() int {
 // TestKgoSuite_ACC_01_REPL_01_cluster runs franz-go's own tests against three brokers, with three replicas of
 // everything.
 func TestKgoSuite_ACC_01_REPL_01_cluster(t *testing.T) {
+	t.Parallel()
 	suite := buildKgoSuite(t)
 	c := startCluster(t)
 	testkit.Check(t, suite.run(t.Context(), c.Addrs(), 3, records()))

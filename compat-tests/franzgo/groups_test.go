@@ -17,6 +17,7 @@ func client(t *testing.T, b *proc.Broker, opts ...kgo.Opt) *kgo.Client {
 // After a kill -9 and a restart, a member continues in its generation: it doesn't rejoin, and has the same assignment
 // and offsets.
 func TestGroupsGoOnAfterKill9_CGRP_40_OFFS_01(t *testing.T) {
+	t.Parallel()
 	b := proc.Start(t, "--topic", "t:2")
 	cl := client(t, b)
 	join := kmsg.NewPtrJoinGroupRequest()
@@ -75,11 +76,13 @@ func TestGroupsGoOnAfterKill9_CGRP_40_OFFS_01(t *testing.T) {
 
 // While members come and go, no partition ever has two owners, and every record is consumed.
 func TestCooperativeGroupOwnsEachPartitionOnce_ACC_01_CGRP_34(t *testing.T) {
+	t.Parallel()
 	ownsEachPartitionOnce(t, kgo.Balancers(kgo.CooperativeStickyBalancer()), "classic")
 }
 
 // The same where the coordinator assigns (KIP-848).
 func TestConsumerGroupOwnsEachPartitionOnce_ACC_01_NGRP_10(t *testing.T) {
+	t.Parallel()
 	ownsEachPartitionOnce(t, kgo.ServerSideBalancer(), "consumer")
 }
 

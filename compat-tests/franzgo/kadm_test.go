@@ -31,6 +31,7 @@ var kadmNotServed = map[string]string{
 
 // TestKadm_every_method_is_called fails if kadm has a method that no test calls.
 func TestKadm_every_method_is_called(t *testing.T) {
+	t.Parallel()
 	source, err := os.ReadFile("kadm_test.go")
 	testkit.Check(t, err)
 	methods := reflect.TypeFor[*kadm.Client]()
@@ -83,6 +84,7 @@ func topicsSet(topic string, partitions ...int32) (s kadm.TopicsSet) {
 }
 
 func TestKadm(t *testing.T) {
+	t.Parallel()
 	b := proc.Start(t, "--set", "group.initial.rebalance.delay.ms=0")
 	cl := testkit.ClientOf(t, b.Addr)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)

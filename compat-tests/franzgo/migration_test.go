@@ -99,6 +99,7 @@ func (g *watchedGroup) settle(members int, groupType string) {
 // A group's members change to the new protocol one by one, and back. No partition ever has two owners, and every record
 // is read.
 func TestGroupChangesItsProtocolAndBack_MIGR_02_MIGR_03_MIGR_04_MIGR_06_MIGR_07(t *testing.T) {
+	t.Parallel()
 	const members = 3
 	g := startGroup(t, 6, "--set", "group.initial.rebalance.delay.ms=0",
 		"--set", "group.consumer.min.heartbeat.interval.ms=200", "--set", "group.consumer.heartbeat.interval.ms=200")

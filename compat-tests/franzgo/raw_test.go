@@ -59,6 +59,7 @@ func produce(topic string, acks int16, value string) *kmsg.ProduceRequest {
 }
 
 func TestPipelinedProducesAreAppendedAndAnsweredInOrder_CONN_08_CONN_09_PROD_31(t *testing.T) {
+	t.Parallel()
 	b := proc.Start(t, "--topic", "p")
 	c := dial(t, b.Addr)
 	var reqs []kmsg.Request
@@ -76,6 +77,7 @@ func TestPipelinedProducesAreAppendedAndAnsweredInOrder_CONN_08_CONN_09_PROD_31(
 }
 
 func TestAcksZeroGetsNoAnswer_CONN_17(t *testing.T) {
+	t.Parallel()
 	b := proc.Start(t, "--topic", "p")
 	c := dial(t, b.Addr)
 	ids := c.send(t, produce("p", 0, "a"), produce("p", 0, "b"), produce("p", 1, "c"))
@@ -89,6 +91,7 @@ func TestAcksZeroGetsNoAnswer_CONN_17(t *testing.T) {
 
 // A parked fetch doesn't delay the produce behind it on the same connection, whose records then answer the fetch.
 func TestParkedFetchDoesNotHoldUpTheAppendBehindIt_CONN_10(t *testing.T) {
+	t.Parallel()
 	b := proc.Start(t, "--topic", "p")
 	c := dial(t, b.Addr)
 	fetch := testkit.FetchRequest("p", 0)

@@ -112,7 +112,7 @@ func (r release) runJob(t *testing.T, job podSpec, replace ...string) string {
 // exec runs a command as kubectl exec would, until it succeeds and prints all of these texts.
 func (p pod) exec(line string, texts ...string) {
 	p.t.Helper()
-	for began := time.Now(); ; time.Sleep(200 * time.Millisecond) {
+	testkit.Eventually(p.t, patience, func() error {
 		out, err := p.Command(p.t, strings.Fields(line)...)
 		if strings.Contains(out, "% full: add capacity") && strings.Contains(out, "unhealthy: 1 problem") {
 			err = nil // the only problem is that the test machine's disk is nearly full
@@ -123,12 +123,14 @@ func (p pod) exec(line string, texts ...string) {
 			}
 		}
 		if err == nil {
-			return
+			return nil
 		}
-		if time.Since(began) > patience || !p.Running() {
-			p.t.Fatalf("kbroker %s: %v\n%s", line, err, out)
+		err = fmt.Errorf("kbroker %s: %w\n%s", line, err, out)
+		if !p.Running() {
+			return testkit.Permanent(err)
 		}
-	}
+		return err
+	})
 }
 
 // get returns the status of an answer.

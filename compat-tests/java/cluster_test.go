@@ -13,6 +13,7 @@ import (
 
 	"github.com/kbroker/kbroker/compat-tests/proc"
 	"github.com/kbroker/kbroker/internal/httpapi"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
 // clusterPatience is how long tests wait for a cluster.
@@ -100,6 +101,7 @@ func told(s httpapi.ClusterStatus, in func(p httpapi.PartitionStatus) bool) (all
 // TestCluster_REPL_05_REPL_06_tools_and_status_agree compares kafka-topics and kafka-metadata-quorum with kbroker
 // cluster status: while all brokers run, while one is gone, and after it is back.
 func TestCluster_REPL_05_REPL_06_tools_and_status_agree(t *testing.T) {
+	t.Parallel()
 	c := startClusterTools(t, "kafka-topics", "kafka-metadata-quorum")
 	c.tool(t, "kafka-topics", "--create", "--topic", "three", "--partitions", "6", "--replication-factor", "3")
 	c.tool(t, "kafka-topics", "--create", "--topic", "strict", "--partitions", "2", "--replication-factor", "3",
@@ -191,6 +193,7 @@ func TestCluster_REPL_05_REPL_06_tools_and_status_agree(t *testing.T) {
 // TestCluster_REPL_07_REPL_08_tools_move_leaders_and_replicas runs kafka-leader-election and kafka-reassign-partitions,
 // and checks their output and their effect.
 func TestCluster_REPL_07_REPL_08_tools_move_leaders_and_replicas(t *testing.T) {
+	t.Parallel()
 	c := startClusterTools(t, "kafka-topics", "kafka-leader-election", "kafka-reassign-partitions")
 	c.tool(t, "kafka-topics", "--create", "--topic", "t", "--replica-assignment", "3:1,3:2")
 	c.Nodes[2].Kill()
@@ -237,16 +240,14 @@ func TestCluster_REPL_07_REPL_08_tools_move_leaders_and_replicas(t *testing.T) {
 		t.Errorf("--execute says\n%s", out)
 	}
 	var out string
-	for end := time.Now().Add(clusterPatience); ; {
+	testkit.Eventually(t, clusterPatience, func() error {
 		out = c.tool(t, "kafka-reassign-partitions", "--reassignment-json-file", plan, "--verify")
 		if strings.Contains(out, "Reassignment of partition t-0 is completed.") &&
 			strings.Contains(out, "Reassignment of partition t-1 is completed.") {
-			break
+			return nil
 		}
-		if time.Now().After(end) {
-			t.Fatalf("--verify says\n%s", out)
-		}
-	}
+		return fmt.Errorf("--verify says\n%s", out)
+	})
 	if !strings.Contains(out, "Clearing broker-level throttles") {
 		t.Errorf("--verify says\n%s", out)
 	}

@@ -17,6 +17,7 @@ import (
 // --adopt it changes nothing. With --adopt it takes the data over, and Kafka can still be started again with the data
 // that it had.
 func TestDisk_theirs_is_taken_over_in_place_and_given_back_LOG_17(t *testing.T) {
+	t.Parallel()
 	k := newKafka(t, "offsets.topic.num.partitions=3")
 	k.start(t)
 	diskTopic(t, k.addr, "kept", 2, map[string]string{"retention.ms": "-1"})

@@ -179,6 +179,7 @@ func partitionFiles(t *testing.T, dir string, ends ...string) (files []string) {
 // TestDisk_ours_passes_kafka_dump_log_LOG_17 checks with Kafka's own tool that a broker's files are right after all
 // kinds of writes, a kill and a clean stop.
 func TestDisk_ours_passes_kafka_dump_log_LOG_17(t *testing.T) {
+	t.Parallel()
 	needKafka(t)
 	b := proc.Start(t, ourSettings...)
 	for name, configs := range ourTopics {
@@ -275,6 +276,7 @@ func dumpLogFindsDamage(t *testing.T, logs []string) {
 // TestDisk_ours_is_opened_by_Kafka_LOG_17 takes over empty topics from Kafka, fills them with our broker, and copies
 // their folders back. Kafka must then have every record, and the groups' offsets.
 func TestDisk_ours_is_opened_by_Kafka_LOG_17(t *testing.T) {
+	t.Parallel()
 	k := newKafka(t, "offsets.topic.num.partitions=3", "log.cleaner.enable=false",
 		"log.retention.check.interval.ms=3600000")
 	b := proc.New(t, ourSettings...)

@@ -199,6 +199,7 @@ func readTheirs(t *testing.T, addr string) theirCluster {
 
 // TestDisk_theirs_is_adopted_LOG_17 takes over the data of a stopped Kafka. Consumers and producers must continue.
 func TestDisk_theirs_is_adopted_LOG_17(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		name string
 		kill bool

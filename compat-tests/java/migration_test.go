@@ -10,6 +10,7 @@ import (
 
 // TestMigration_Java runs Migration.java, whose group changes its protocol and changes back.
 func TestMigration_Java_MIGR_02_MIGR_03_MIGR_04_MIGR_06_MIGR_07(t *testing.T) {
+	t.Parallel()
 	needKafka(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()

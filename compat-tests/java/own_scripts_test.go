@@ -15,6 +15,7 @@ import (
 // each with the brokers that it needs. KBROKER_OWN_TOOLS=configs,scripts runs scripts of testdata/tools instead, which
 // is quicker than TestTools for whoever works on a tool.
 func TestOwnTools(t *testing.T) {
+	t.Parallel()
 	if missing := proc.KafkaNeeds(); missing != "" {
 		t.Skipf("no %s on this machine: Kafka's own tools can't run", missing)
 	}

@@ -89,6 +89,7 @@ func (v *verifiable) named(name string) (all []event) {
 // stop, then after a kill. Every record that kafka-verifiable-producer was told about must be in the topic once, at the
 // offset that it was told, and kafka-verifiable-consumer must see all of them.
 func TestCluster_REPL_09_IDEM_10_verifiable_clients_through_rolling_restarts(t *testing.T) {
+	t.Parallel()
 	c := startClusterTools(t, "kafka-topics", "kafka-verifiable-producer", "kafka-verifiable-consumer")
 	c.tool(t, "kafka-topics", "--create", "--topic", "v", "--partitions", "3", "--replication-factor", "3", "--config",
 		"min.insync.replicas=2")

@@ -15,7 +15,10 @@ import (
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
-const settlePause = 5 * time.Millisecond
+const (
+	settlePause   = 5 * time.Millisecond
+	settleTimeout = defaultStepMillis * time.Millisecond
+)
 
 // settler waits until a Kafka has done what it has answered: its broker hears of a change after the controller.
 type settler struct{ cl *kgo.Client }
@@ -30,7 +33,7 @@ func (s *settler) after(ctx context.Context, st step, r result) error {
 	if s == nil || st.tool == "" {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, defaultStepMillis*time.Millisecond)
+	ctx, cancel := context.WithTimeout(ctx, settleTimeout)
 	defer cancel()
 	if err := s.awaitMetadata(ctx); err != nil {
 		return fmt.Errorf("waiting for Kafka's metadata: %w", err)
@@ -52,22 +55,26 @@ func (s *settler) awaitMetadata(ctx context.Context) error {
 	}
 	versions := kmsg.NewPtrApiVersionsRequest()
 	versions.ClientSoftwareName, versions.ClientSoftwareVersion = "test", "1"
-	for ; ; time.Sleep(settlePause) {
+	return testkit.Retry(ctx, settleTimeout, func() error {
 		applied, err := versions.RequestWith(ctx, s.cl.SeedBrokers()[0])
-		if err != nil || applied.FinalizedFeaturesEpoch >= quorum.Topics[0].Partitions[0].HighWatermark-1 {
-			return err
+		if err != nil {
+			return testkit.Permanent(err)
 		}
-	}
+		if applied.FinalizedFeaturesEpoch < quorum.Topics[0].Partitions[0].HighWatermark-1 {
+			return errors.New("the broker is behind the controller")
+		}
+		return nil
+	})
 }
 
 // awaitLed waits until the broker leads all partitions of a new topic. Before that it can refuse a producer's first
 // batch and take the second, and the producer is stuck for minutes (docs/reference/differences.md).
 func (s *settler) awaitLed(ctx context.Context, topic string) error {
-	for ; ctx.Err() == nil; time.Sleep(settlePause) {
+	return testkit.Retry(ctx, settleTimeout, func() error {
 		ends, err := kadm.NewClient(s.cl).ListEndOffsets(ctx, topic)
 		if err == nil && ends.Error() == nil && len(ends[topic]) > 0 {
 			return nil
 		}
-	}
-	return fmt.Errorf("%s isn't led: %w", topic, ctx.Err())
+		return errors.Join(fmt.Errorf("%s isn't led", topic), err)
+	})
 }

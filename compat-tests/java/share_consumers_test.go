@@ -10,12 +10,14 @@ import (
 
 // TestShareConsumers_Java runs ShareConsumers.java, whose members read together while a broker is killed.
 func TestShareConsumers_Java_SHARE_04_SHARE_05_SHARE_13_SHARE_15(t *testing.T) {
+	t.Parallel()
 	needKafka(t)
 	b := proc.Start(t)
 	shareConsumers(t, b.Addr, b)
 }
 
 func TestCluster_SHARE_21_share_consumers_while_a_broker_is_killed(t *testing.T) {
+	t.Parallel()
 	needKafka(t)
 	c := proc.StartCluster(t, proc.ClusterConfig{Nodes: 3})
 	shareConsumers(t, c.Addrs(), c.Nodes[0])

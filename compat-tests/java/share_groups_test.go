@@ -14,6 +14,7 @@ var describedLag = regexp.MustCompile(`(?m)^g +s +\d +\d+ +\d+ *$`)
 // leader of its partitions, its group's coordinator and the share coordinator are among them. It must get every record
 // that kafka-verifiable-producer was told about.
 func TestCluster_SHARE_21_a_share_group_goes_on(t *testing.T) {
+	t.Parallel()
 	c := startClusterTools(t, "kafka-topics", "kafka-configs", "kafka-share-groups", "kafka-verifiable-producer",
 		"kafka-verifiable-share-consumer")
 	c.tool(t, "kafka-topics", "--create", "--topic", "s", "--partitions", "3", "--replication-factor", "3")

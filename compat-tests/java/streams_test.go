@@ -27,6 +27,7 @@ const (
 // is killed before, meanwhile and after. Each count that is to be read by read_committed stands there exactly once, in
 // order, and the last ones are right.
 func TestStreams_exactly_once_ACC_05_TXN_28_OFFS_11(t *testing.T) {
+	t.Parallel()
 	needKafka(t)
 	ctx, cancel := context.WithTimeout(t.Context(), streamsLimit)
 	defer cancel()
@@ -62,6 +63,7 @@ func TestStreams_exactly_once_ACC_05_TXN_28_OFFS_11(t *testing.T) {
 // TestStreams_STRM_05_STRM_10 has two instances of the word count share its tasks by the streams group's protocol. One
 // is killed, then the broker is: the other one takes over, and each word is counted once.
 func TestStreams_STRM_05_STRM_10(t *testing.T) {
+	t.Parallel()
 	needKafka(t)
 	ctx, cancel := context.WithTimeout(t.Context(), streamsLimit)
 	defer cancel()

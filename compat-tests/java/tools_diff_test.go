@@ -161,6 +161,7 @@ func (all explained) unexplained(step string, lines []string) []string {
 }
 
 func TestDifference_ofLines(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct{ a, b, want string }{
 		{"a b c", "a b c", ""},
 		{"a b c", "a c", "-b"},

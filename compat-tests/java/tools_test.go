@@ -21,6 +21,8 @@ import (
 	"github.com/kbroker/kbroker/internal/testutil/freeport"
 )
 
+func TestMain(m *testing.M) { proc.Main(m) }
+
 // sameSettings are settings of both brokers, in addition to those that kafka.sh writes for Kafka.
 var sameSettings = []string{"auto.create.topics.enable=true"}
 
@@ -36,6 +38,7 @@ var kafkaShSettings = []string{
 //
 // With KBROKER_TOOLS_OUT=DIR what each side printed is written there.
 func TestTools_ACC_03_ACC_10(t *testing.T) {
+	t.Parallel()
 	for _, c := range []string{"java", "mvn"} {
 		if _, err := exec.LookPath(c); err != nil {
 			t.Skipf("no %s on this machine: Kafka's own tools can't run", c)

@@ -30,6 +30,7 @@ var transactionSettings = []string{
 // TestTransactions_Java_ACC_03 runs Transactions.java, and compares its output with testdata/transactions.txt, the
 // output with Apache Kafka. KBROKER_ORACLE=1 runs it against Apache Kafka instead, to check that file.
 func TestTransactions_Java_ACC_03_TXN_02_TXN_06_TXN_10_TXN_19_TXN_28_FETCH_16_LOFF_02_ACC_10(t *testing.T) {
+	t.Parallel()
 	needKafka(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()

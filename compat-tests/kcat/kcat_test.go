@@ -14,6 +14,8 @@ import (
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
+func TestMain(m *testing.M) { proc.Main(m) }
+
 // run runs kcat with input, and returns what it printed.
 func run(t *testing.T, input string, args ...string) string {
 	t.Helper()
@@ -37,6 +39,7 @@ func broker(t *testing.T, args ...string) *proc.Broker {
 }
 
 func TestEachCodecRoundTrips_ACC_02_PROD_13(t *testing.T) {
+	t.Parallel()
 	b := broker(t)
 	var lines []string
 	for i := range 500 {
@@ -55,6 +58,7 @@ func TestEachCodecRoundTrips_ACC_02_PROD_13(t *testing.T) {
 }
 
 func TestKeysHeadersAndNulls(t *testing.T) {
+	t.Parallel()
 	b := broker(t, "--topic", "h")
 	run(t, "k1|v1\n", "-b", b.Addr, "-P", "-t", "h", "-K", "|", "-H", "a=1", "-H", "b=two", "-p", "0")
 	run(t, "k2|\n", "-b", b.Addr, "-P", "-t", "h", "-K", "|", "-Z", "-p", "0")
@@ -65,6 +69,7 @@ func TestKeysHeadersAndNulls(t *testing.T) {
 }
 
 func TestTheSameKeyStaysInItsPartition(t *testing.T) {
+	t.Parallel()
 	b := broker(t, "--topic", "keyed:6")
 	var in strings.Builder
 	for i := range 300 {
@@ -93,6 +98,7 @@ func TestTheSameKeyStaysInItsPartition(t *testing.T) {
 }
 
 func TestGroupGoesOnWhereItStopped_OFFS_01(t *testing.T) {
+	t.Parallel()
 	b := broker(t, "--topic", "g:2")
 	consume := func(n int) []string {
 		out := run(t, "", "-b", b.Addr, "-G", "kcat-group", "-q", "-c", fmt.Sprint(n), "-X", "auto.offset.reset=earliest",
@@ -111,6 +117,7 @@ func TestGroupGoesOnWhereItStopped_OFFS_01(t *testing.T) {
 }
 
 func TestOffsetsByTime_LOFF_01_LOFF_02_LOFF_03(t *testing.T) {
+	t.Parallel()
 	b := broker(t, "--topic", "times")
 	run(t, "old\n", "-b", b.Addr, "-P", "-t", "times", "-p", "0")
 	stamp := strings.TrimSpace(run(t, "", "-b", b.Addr, "-C", "-t", "times", "-o", "beginning", "-e", "-q", "-f", "%T\n"))
@@ -134,6 +141,7 @@ func TestOffsetsByTime_LOFF_01_LOFF_02_LOFF_03(t *testing.T) {
 }
 
 func TestMetadata_META_02_META_09(t *testing.T) {
+	t.Parallel()
 	b := broker(t, "--topic", "listed:3")
 	var md struct {
 		Brokers []struct {
@@ -168,6 +176,7 @@ func TestMetadata_META_02_META_09(t *testing.T) {
 
 // A consumer that waits at the end of a partition gets later records. kcat prints when it has reached the end.
 func TestPartitionEOFAndLongPoll_FETCH_08(t *testing.T) {
+	t.Parallel()
 	b := broker(t, "--topic", "tail")
 	ctx := testkit.Within(t, time.Minute)
 	cmd := exec.CommandContext(ctx, "kcat", "-b", b.Addr, "-C", "-t", "tail", "-p", "0", "-o", "end", "-c", "1", "-f",

@@ -220,10 +220,7 @@ func (b *Broker) Status(ctx context.Context) (s httpapi.ClusterStatus, err error
 	return s, json.Unmarshal(body, &s)
 }
 
-const (
-	statusTimeout  = 2 * time.Second
-	statusInterval = 20 * time.Millisecond
-)
+const statusTimeout = 2 * time.Second
 
 // AwaitMetadata waits until every running node has applied the metadata that any of them had at the time of the call.
 // A change is acknowledged once the node that received it has applied it, so the others may not have it yet.
@@ -262,9 +259,7 @@ func (c *Cluster) AwaitWell(ctx context.Context, limit time.Duration) error {
 
 // Await waits until every running node's view of the cluster satisfies a condition.
 func (c *Cluster) Await(ctx context.Context, limit time.Duration, wanted func(httpapi.ClusterStatus) error) error {
-	deadline := time.Now().Add(limit)
-	for {
-		var problem error
+	return testkit.Retry(ctx, limit, func() error {
 		for i, b := range c.Nodes {
 			if !b.Running() {
 				continue
@@ -274,18 +269,11 @@ func (c *Cluster) Await(ctx context.Context, limit time.Duration, wanted func(ht
 				err = wanted(s)
 			}
 			if err != nil {
-				problem = fmt.Errorf("node %d: %w", i+1, err)
-				break
+				return fmt.Errorf("node %d: %w", i+1, err)
 			}
 		}
-		if problem == nil || ctx.Err() != nil {
-			return ctx.Err()
-		}
-		if time.Now().After(deadline) {
-			return fmt.Errorf("the cluster isn't as wanted after %s: %w", limit, problem)
-		}
-		time.Sleep(statusInterval)
-	}
+		return nil
+	})
 }
 
 // InternalAddr is a node's own address for other nodes, not that of its front.

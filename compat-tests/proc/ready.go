@@ -7,9 +7,9 @@ import (
 	"net"
 	"slices"
 	"sync/atomic"
-	"time"
 
 	"github.com/kbroker/kbroker/compat-tests/netproxy"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
 // readyText is part of the broker's "ready" log line. It is also passed as KBROKER_READY_TEXT, which is printed at
@@ -50,15 +50,13 @@ func (b *Broker) AwaitUp() error {
 
 // await polls a condition until it holds, the process exits or startLimit has passed.
 func (b *Broker) await(what string, ok func() bool) error {
-	for deadline := time.Now().Add(startLimit); !ok(); {
-		select {
-		case <-b.done:
-			return fmt.Errorf("the broker exited during startup:\n%s", b.log)
-		case <-time.After(2 * time.Millisecond):
+	return testkit.Retry(context.Background(), startLimit, func() error {
+		switch {
+		case ok():
+			return nil
+		case !b.Running():
+			return testkit.Permanent(fmt.Errorf("the broker exited during startup:\n%s", b.log))
 		}
-		if time.Now().After(deadline) {
-			return fmt.Errorf("the broker did not %s within %s:\n%s", what, startLimit, b.log)
-		}
-	}
-	return nil
+		return fmt.Errorf("the broker did not %s:\n%s", what, b.log)
+	})
 }

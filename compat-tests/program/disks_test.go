@@ -34,6 +34,7 @@ func dirsOf(t *testing.T, addr string) (of map[string]string, errs map[string]in
 // One of three disks fails while the broker runs. Its partitions go offline, the others are served, and a partition
 // moves between the working disks. When the disk is back, its partitions are served again.
 func TestDisks_LOG_16_ADM_01_one_goes_and_comes_back(t *testing.T) {
+	t.Parallel()
 	base := t.TempDir()
 	var dirs []string
 	for _, name := range []string{"a", "b", "c"} {

@@ -12,6 +12,7 @@ import (
 
 // A user of kafka-storage format can log in from the broker's first moment, and after a restart.
 func TestFirstUsers(t *testing.T) {
+	t.Parallel()
 	data := filepath.Join(t.TempDir(), "data")
 	settings := testkit.TempFile(t, "server.properties",
 		"log.dirs="+filepath.ToSlash(data)+"\nsasl.enabled.mechanisms=SCRAM-SHA-512\n")

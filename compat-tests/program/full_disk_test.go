@@ -5,7 +5,6 @@ package program
 import (
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/kbroker/kbroker/compat-tests/proc"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
@@ -18,6 +17,7 @@ import (
 // created. After records are deleted, the same process accepts writes again. After a kill -9, all acknowledged records
 // are there.
 func TestFullDisk_PROD_34_LOG_02_is_survived_without_a_restart(t *testing.T) {
+	t.Parallel()
 	for _, durability := range []string{"os", "fsync"} {
 		t.Run(durability, func(t *testing.T) {
 			dir := proc.SmallDisk(t, 24)
@@ -67,16 +67,13 @@ func TestFullDisk_PROD_34_LOG_02_is_survived_without_a_restart(t *testing.T) {
 			if low, _ := deleted.Lookup("big", 0); err != nil || low.Err != nil || low.LowWatermark != int64(acked) {
 				t.Fatalf("deleting records: %+v, %v", low, err)
 			}
-			for until := time.Now().Add(patience); ; {
+			testkit.Await(t, patience, "free space after records were deleted", func() bool {
 				code := produce("other", 500<<10)
-				if code == 0 {
-					break
-				}
-				if code != kerr.KafkaStorageError.Code || time.Now().After(until) {
+				if code != 0 && code != kerr.KafkaStorageError.Code {
 					t.Fatalf("after records were deleted: error %d", code)
 				}
-				time.Sleep(50 * time.Millisecond)
-			}
+				return code == 0
+			})
 			if _, err := admin.CreateTopic(within(t), 1, 1, nil, "new"); err != nil {
 				t.Errorf("a topic, with room: %v", err)
 			}

@@ -57,6 +57,7 @@ func hasIPv6(t *testing.T) bool {
 }
 
 func TestListen_by_default_on_both_families_of_loopback_and_nowhere_else(t *testing.T) {
+	t.Parallel()
 	if _, _, errOut := (invocation{args: []string{"config"}}).finish(t); errOut != "" {
 		t.Fatal(errOut)
 	}
@@ -90,6 +91,7 @@ func TestListen_by_default_on_both_families_of_loopback_and_nowhere_else(t *test
 }
 
 func TestListen_several_addresses(t *testing.T) {
+	t.Parallel()
 	one, two := "127.0.0.1:"+freePort(t), "127.0.0.2:"+freePort(t)
 	p := start(t, "--listen", one, "--listen", two)
 	if strings.Join(p.addrs, " ") != one+" "+two {
@@ -100,6 +102,7 @@ func TestListen_several_addresses(t *testing.T) {
 }
 
 func TestListen_environment_and_precedence(t *testing.T) {
+	t.Parallel()
 	a, b := "127.0.0.1:"+freePort(t), "127.0.0.1:"+freePort(t)
 	i := invocation{args: []string{"--http", "off", "--data-dir", "memory:"},
 		env: []string{"KBROKER_LISTEN=" + a + "," + b, "KBROKER_ADVERTISE=kafka.example.com:1234"}}
@@ -114,6 +117,7 @@ func TestListen_environment_and_precedence(t *testing.T) {
 }
 
 func TestCONN_15_each_client_sees_its_own_listener_s_endpoints(t *testing.T) {
+	t.Parallel()
 	in, out, auto := "127.0.0.1:"+freePort(t), "127.0.0.1:"+freePort(t), "127.0.0.1:"+freePort(t)
 	invocation{args: []string{"--http", "off", "--data-dir", "memory:"}, env: []string{
 		"KAFKA_LISTENERS=INTERNAL://" + in + ",EXTERNAL://" + out + ",THIRD://" + auto,
@@ -183,6 +187,7 @@ log.retention.check.interval.ms=300000
 `
 
 func TestStart_unchanged_with_a_server_properties_of_one_combined_node(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	port, cport := freePort(t), freePort(t)
 	text := strings.NewReplacer("CPORT", cport, "PORT", port, "DIR",
@@ -204,6 +209,7 @@ func TestStart_unchanged_with_a_server_properties_of_one_combined_node(t *testin
 }
 
 func TestStart_unchanged_with_the_environment_of_a_container_of_one_combined_node(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	port, cport, hostPort := freePort(t), freePort(t), freePort(t)
 	p := invocation{args: []string{"--http", "off"}, dir: dir, env: []string{
@@ -239,6 +245,7 @@ func TestStart_unchanged_with_the_environment_of_a_container_of_one_combined_nod
 }
 
 func TestAdvertised_at_run_time_in_dev_only(t *testing.T) {
+	t.Parallel()
 	p := start(t)
 	wantTold(t, p.addrs[0], p.addrs[0])
 	url := "http://" + p.http + "/advertised"
@@ -267,6 +274,7 @@ func TestAdvertised_at_run_time_in_dev_only(t *testing.T) {
 }
 
 func TestAdvertise_by_flag(t *testing.T) {
+	t.Parallel()
 	p := start(t, "--advertise", "[2001:db8::1]:"+strconv.Itoa(9092))
 	wantTold(t, p.addrs[0], "[2001:db8::1]:9092")
 }

@@ -54,6 +54,7 @@ func badClients(t *testing.T, p *process) {
 }
 
 func TestLogs_of_client_errors_only_closed_connections_are_above_debug(t *testing.T) {
+	t.Parallel()
 	// The client that disconnects by itself, and the requests that get an error code, have no line here.
 	reasons := []string{"the client sent an HTTP request", "invalid request size: -1 bytes", "malformed request header",
 		"malformed request header"}
@@ -86,6 +87,7 @@ func TestLogs_of_client_errors_only_closed_connections_are_above_debug(t *testin
 }
 
 func TestLogs_JSON(t *testing.T) {
+	t.Parallel()
 	i := invocation{args: []string{"--listen", "127.0.0.1:0", "--http", "off", "--data-dir", "memory:", "--log-format",
 		"json", "--topic", "t:1"}}
 	p := i.launch(t)

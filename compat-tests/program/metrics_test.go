@@ -40,6 +40,7 @@ func awaitMetric(t *testing.T, p *process, name string, wanted func(float64) boo
 }
 
 func TestMetrics_show_the_traffic_that_there_was(t *testing.T) {
+	t.Parallel()
 	p := start(t, "--topic", "t:2", "--topic", "idle:1")
 	cl := client(t, p.addrs[0], kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	for partition, n := range []int{10, 5} {

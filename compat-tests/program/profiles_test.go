@@ -26,6 +26,7 @@ func setting(t *testing.T, cl *kgo.Client, name string) string {
 }
 
 func TestProfiles(t *testing.T) {
+	t.Parallel()
 	tests := []struct {
 		profile, durability, autoCreate, delay string
 	}{
@@ -68,6 +69,7 @@ func TestProfiles(t *testing.T) {
 }
 
 func TestProfiles_what_is_set_wins(t *testing.T) {
+	t.Parallel()
 	p := start(t, "--profile", "production", "--durability", "os", "--set", "auto.create.topics.enable=true", "--set",
 		"group.initial.rebalance.delay.ms=7")
 	cl := client(t, p.addrs[0], kgo.AllowAutoTopicCreation())
@@ -85,6 +87,7 @@ func TestProfiles_what_is_set_wins(t *testing.T) {
 // When the memory budget is used up, produces fail, and the log has one line about it. Everything else works. Deleting
 // a topic frees the memory.
 func TestMemory_is_bounded(t *testing.T) {
+	t.Parallel()
 	p := start(t, "--memory-budget", "32MiB", "--topic", "big:1", "--topic", "other:1")
 	c := dial(t, p.addrs[0])
 	value := make([]byte, 900<<10)

@@ -24,7 +24,7 @@ func TestReady_the_first_connection_can_produce(t *testing.T) {
 		}
 		p := i.launch(t)
 		var c net.Conn
-		for deadline := time.Now().Add(patience); ; {
+		for deadline := time.Now().Add(patience); ; { // without a pause, to connect at the first possible moment
 			var err error
 			if c, err = new(net.Dialer).DialContext(t.Context(), "tcp", addr); err == nil {
 				break
@@ -43,6 +43,7 @@ func TestReady_the_first_connection_can_produce(t *testing.T) {
 
 // When /ready says yes, the port is open. Until then, /ready says no or doesn't answer.
 func TestReady_over_HTTP_comes_after_the_port(t *testing.T) {
+	t.Parallel()
 	addr, http := "127.0.0.1:"+freePort(t), "127.0.0.1:"+freePort(t)
 	i := invocation{args: []string{"--listen", addr, "--http", http, "--data-dir", "memory:"}}
 	for n := range 50 {
@@ -69,6 +70,7 @@ func TestReady_over_HTTP_comes_after_the_port(t *testing.T) {
 }
 
 func TestHealthcheck_says_whether_the_broker_is_ready(t *testing.T) {
+	t.Parallel()
 	addr, http := "127.0.0.1:"+freePort(t), "127.0.0.1:"+freePort(t)
 	check := func(args ...string) (code int, errOut string) {
 		t.Helper()

@@ -29,6 +29,7 @@ func refused(t *testing.T, i invocation, code int, wants ...string) {
 }
 
 func TestRefusals_are_one_line_that_names_the_setting_and_the_remedy(t *testing.T) {
+	t.Parallel()
 	taken := testkit.HeldAddr(t)
 	dir := t.TempDir()
 	for name, content := range map[string]string{
@@ -114,6 +115,7 @@ func TestRefusals_are_one_line_that_names_the_setting_and_the_remedy(t *testing.
 }
 
 func TestRefusals_a_data_directory_that_is_in_use_or_another_s(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	on := func(args ...string) invocation {
 		return invocation{args: append([]string{"--listen", "127.0.0.1:0", "--http", "off", "--data-dir", "data"}, args...),
@@ -135,6 +137,7 @@ func TestRefusals_a_data_directory_that_is_in_use_or_another_s(t *testing.T) {
 }
 
 func TestRefusals_a_start_that_fails_late_leaves_the_directory_clean_and_unlocked(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	on := func(args ...string) invocation {
 		return invocation{args: append([]string{"--listen", "127.0.0.1:0", "--http", "off", "--data-dir", "data"}, args...),

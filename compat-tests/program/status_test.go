@@ -11,6 +11,7 @@ import (
 )
 
 func TestStatus_and_the_metrics_know_the_certificate(t *testing.T) {
+	t.Parallel()
 	p := start(t, "--tls", "--memory-budget", "32MiB")
 	code, out, errOut := invocation{args: []string{"status", p.http}}.finish(t)
 	for _, want := range []string{"broker 1, up", "SSL://", "--memory-budget: 0% used", "valid until",
@@ -26,6 +27,7 @@ func TestStatus_and_the_metrics_know_the_certificate(t *testing.T) {
 }
 
 func TestConfig_of_a_running_broker_has_its_changes_and_no_secret(t *testing.T) {
+	t.Parallel()
 	p := start(t, "--user", "alice:xyzzy", "--set", "ssl.key.password=xyzzy", "--override", "num.partitons=3")
 	admin := kadm.NewClient(client(t, p.addrs[0], kgo.SASL(plain.Auth{User: "alice", Pass: "xyzzy"}.AsMechanism())))
 	if _, err := admin.AlterBrokerConfigs(within(t), []kadm.AlterConfig{{Name: "log.retention.ms",
@@ -46,6 +48,7 @@ func TestConfig_of_a_running_broker_has_its_changes_and_no_secret(t *testing.T) 
 }
 
 func TestConfig_is_not_shown_where_clients_need_rights_and_nobody_can_log_in(t *testing.T) {
+	t.Parallel()
 	p := start(t, "--set", "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer")
 	if status, _ := get(t, http.MethodGet, "http://"+p.http+"/config", ""); status != http.StatusForbidden {
 		t.Errorf("the answer is %d", status)

@@ -2,6 +2,7 @@ package sdk
 
 import (
 	"bufio"
+	"fmt"
 	"io"
 	"net/http"
 	"os"
@@ -9,6 +10,7 @@ import (
 	"time"
 
 	"github.com/kbroker/kbroker/compat-tests/proc"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
 // endTime is how long the brokers of a killed program may take to stop.
@@ -28,11 +30,12 @@ func killed(sh shell, name string, args ...string) {
 
 	named := "http://" + proc.Start(t).HTTP
 	kill(sh.with("KBROKER_URL="+named), name, args)
-	for deadline := time.Now().Add(endTime); clusters(sh, named) != "[]"; time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("clusters are left: %s", clusters(sh, named))
+	testkit.Eventually(t, endTime, func() error {
+		if left := clusters(sh, named); left != "[]" {
+			return fmt.Errorf("clusters are left: %s", left)
 		}
-	}
+		return nil
+	})
 }
 
 // kill returns when the program and its children have ended: they share its standard error.
