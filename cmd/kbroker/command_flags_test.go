@@ -11,8 +11,6 @@ func TestCommands_reject_flags_that_they_would_ignore(t *testing.T) {
 		"--disk-budget 1g consume orders":      "no effect on kbroker consume",
 		"topic list --listen localhost:1":      "did you mean --broker?",
 		"config show topic orders --node-id 2": "no effect on kbroker config describe",
-		"log verify x --config y":              "no effect on kbroker log verify",
-		"version --tls":                        "no effect on kbroker version",
 		"topic --list":                         "did you mean kbroker topic list?",
 		"consume orders --property a=b":        "use kbroker kafka-console-consumer",
 	} {
@@ -26,6 +24,16 @@ func TestCommands_that_query_a_broker_accept_its_command_line(t *testing.T) {
 	for _, line := range []string{"--http off cluster status", "cluster --tls --http off status",
 		"cluster status --topic a:3 --http off", "cluster spread --memory-budget 1g --http off"} {
 		if r := execute(t, nil, strings.Fields(line)...); r.code != 1 || !strings.Contains(r.errOut, "HTTP is disabled") {
+			t.Errorf("kbroker %s: exit code %d, %q", line, r.code, r.errOut)
+		}
+	}
+}
+
+func TestCommands_of_the_first_release_accept_the_flags_of_the_broker(t *testing.T) {
+	for _, line := range []string{"version --tls", "--data-dir x version", "--tls version", "log --data-dir x",
+		"--profile production cluster", "completion bash --node-id 2", "--config y completion", "help --listen :1 log",
+		"--log-level warn log dump --help", "log --tls verify --config y --help"} {
+		if r := execute(t, nil, strings.Fields(line)...); r.code != 0 || r.out == "" || r.ran != nil {
 			t.Errorf("kbroker %s: exit code %d, %q", line, r.code, r.errOut)
 		}
 	}

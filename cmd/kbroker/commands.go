@@ -40,7 +40,8 @@ func oneLine(err error) string {
 const rootDescription = "kbroker is a small, fast broker that implements the Kafka protocol. Without a command, it " +
 	"runs the broker.\n\nEvery flag and every Kafka broker property can also be set as an environment variable, such as " +
 	"KBROKER_DATA_DIR for --data-dir or KAFKA_LOG_RETENTION_MS for log.retention.ms. Flags override environment " +
-	"variables, which override the --config file."
+	"variables, which override the --config file.\n\nKafka's command-line tools and rpk are built in: put the " +
+	"tool's name first, as in 'kbroker kafka-topics --help' or 'kbroker rpk topic list'."
 
 const rootExample = `  # Run a broker on localhost:9092, with its data in ./kbroker-data
   kbroker
@@ -73,7 +74,12 @@ func (p program) brokerCommand(ofBroker *pflag.FlagSet) *cobra.Command {
 		Example: rootExample, Args: noArguments, SilenceErrors: true, SilenceUsage: true,
 	}
 	showVersion := root.Flags().BoolP("version", "v", false, "Print the version.")
+	showAllFlags := root.Flags().Bool("help-all", false, "Print this help with all of the broker's flags.")
 	root.RunE = func(cmd *cobra.Command, _ []string) error {
+		if *showAllFlags {
+			_, err := io.WriteString(p.out, helpText(cmd, flagSections(cmd), helpWidth(p.out)))
+			return err
+		}
 		if *showVersion {
 			_, err := io.WriteString(p.out, version.Line(p.version))
 			return err
@@ -101,6 +107,8 @@ func (p program) root() *cobra.Command {
 		p.logCommand(), p.backupCommand(), p.restoreCommand())
 	addCommandGroup(root, "Migration commands", p.adoptCommand(), p.followCommand())
 	root.AddCommand(p.forTestsCommand(os.Stdin), p.versionCommand(), p.docsCommand(), p.manualCommand())
+	root.InitDefaultHelpCmd()
+	root.InitDefaultCompletionCmd()
 	shareBrokerFlags(root, ofBroker, sharedFlagsByCommand())
 	explainArguments(root)
 	return root
@@ -165,9 +173,9 @@ func newLogger(cfg *config.Config, w io.Writer) *slog.Logger {
 func (p program) versionCommand() *cobra.Command {
 	return &cobra.Command{
 		Use: "version", Short: "Print the kbroker version and its data format version", Args: noArguments,
-		Long: "Print the kbroker version and, on a second line, the format version. The format version identifies the " +
-			"format of the data on disk and of the messages between brokers. The upgrade steps in the documentation are " +
-			"listed by format version. To print only the first line, run 'kbroker --version'.",
+		Long: "Print the kbroker version and, at the end of the line, the format version. The format version identifies " +
+			"the format of the data on disk and of the messages between brokers. The upgrade steps in the documentation " +
+			"are listed by format version. 'kbroker --version' omits it.",
 		RunE: func(*cobra.Command, []string) error {
 			_, err := io.WriteString(p.out, version.Report(p.version))
 			return err

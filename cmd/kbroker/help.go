@@ -51,10 +51,41 @@ type helpSection struct {
 	entries []helpEntry
 }
 
-// printHelp prints a command's help.
+// commonFlags are the flags that 'kbroker --help' shows, each with a summary of its description.
+var commonFlags = []struct{ name, summary string }{
+	{"listen", "Address for Kafka clients."},
+	{"advertise", "Address to advertise to clients."},
+	{"data-dir", "Data directory, or memory: for none."},
+	{"topic", "Create this topic at startup. Repeatable."},
+	{"profile", "Set of defaults."},
+	{"config", "A server.properties or YAML file."},
+	{"set", "Set a Kafka broker property. Repeatable."},
+	{"http", "Address of the console, health checks and metrics."},
+	{"user", "Create a user and require authentication."},
+	{"tls", "Encrypt the Kafka listeners."},
+	{"join", "Form a cluster with these brokers."},
+	{"kafka-version", "Kafka release to emulate."},
+	{"version", "Print the version."},
+	{"help-all", "Print this help with all flags."},
+}
+
+// printHelp prints a command's help. That of the root command has only the common flags.
 func printHelp(cmd *cobra.Command, _ []string) {
+	flags := flagSections(cmd)
+	if !cmd.HasParent() {
+		flags = []helpSection{commonFlagSection(cmd)}
+	}
 	out := cmd.OutOrStdout()
-	fmt.Fprint(out, helpText(cmd, helpWidth(out)))
+	fmt.Fprint(out, helpText(cmd, flags, helpWidth(out)))
+}
+
+func commonFlagSection(root *cobra.Command) helpSection {
+	s := helpSection{title: "Common flags"}
+	for _, common := range commonFlags {
+		f := root.Flag(common.name)
+		s.entries = append(s.entries, helpEntry{name: flagEntry(f).name, description: common.summary + defaultNote(f)})
+	}
+	return s
 }
 
 // helpWidth returns the width of the terminal that out writes to, or else the value of $COLUMNS.
@@ -67,7 +98,7 @@ func helpWidth(out io.Writer) int {
 	return min(max(cmp.Or(width, defaultHelpWidth), minHelpWidth), maxHelpWidth)
 }
 
-func helpText(cmd *cobra.Command, width int) string {
+func helpText(cmd *cobra.Command, flags []helpSection, width int) string {
 	var b strings.Builder
 	for line := range strings.SplitSeq(cmp.Or(cmd.Long, sentence(cmd.Short)), "\n") {
 		if !strings.HasPrefix(line, " ") && !strings.HasPrefix(line, "\t") { // indented lines are preformatted
@@ -89,7 +120,7 @@ func helpText(cmd *cobra.Command, width int) string {
 		fmt.Fprintf(&b, "\nExamples:\n%s\n", strings.TrimRight(cmd.Example, "\n"))
 	}
 	writeSections(&b, commandSections(cmd), width)
-	writeSections(&b, flagSections(cmd), width)
+	writeSections(&b, flags, width)
 	if cmd.HasAvailableSubCommands() {
 		hint := fmt.Sprintf("Run '%s COMMAND --help' for the flags of a command.", cmd.CommandPath())
 		fmt.Fprintf(&b, "\n%s\n", strings.Join(wrap(hint, width), "\n"))
@@ -206,20 +237,24 @@ var placeholders = map[string]string{"string": "TEXT", "strings": "LIST", "strin
 
 func flagEntry(f *pflag.Flag) helpEntry {
 	placeholder, usage := pflag.UnquoteUsage(f)
-	e := helpEntry{name: "--" + f.Name, description: sentence(usage)}
+	e := helpEntry{name: "--" + f.Name, description: sentence(usage) + defaultNote(f)}
 	if f.Shorthand != "" {
 		e.name = "-" + f.Shorthand + ", " + e.name
 	}
 	if f.NoOptDefVal == "" {
 		e.name += " " + cmp.Or(placeholders[placeholder], placeholder)
 	}
+	return e
+}
+
+// defaultNote returns what follows a flag's description to state its default.
+func defaultNote(f *pflag.Flag) string {
 	// These default values mean "not set", so they aren't shown. The flag's description explains what happens then.
 	unset := slices.Contains([]string{"", "false", "0", "0s", "-1", "[]"}, f.DefValue)
-	_, inUsage := f.Annotations[defaultInUsageAnnotation]
-	if !unset && !inUsage {
-		e.description += " Default: " + f.DefValue
+	if _, inUsage := f.Annotations[defaultInUsageAnnotation]; unset || inUsage {
+		return ""
 	}
-	return e
+	return " Default: " + f.DefValue
 }
 
 // sentence capitalizes s and ends it with a period.

@@ -24,7 +24,7 @@ func newRoot() *cobra.Command { return program{out: io.Discard, errOut: io.Disca
 func TestHelp_wraps_to_the_width_and_lists_every_flag_once(t *testing.T) {
 	eachCommand(newRoot(), func(cmd *cobra.Command) {
 		for _, width := range []int{60, 80, 120} {
-			help := helpText(cmd, width)
+			help := helpText(cmd, flagSections(cmd), width)
 			for line := range strings.Lines(help) {
 				preformatted := line[0] == ' ' && strings.Contains(cmd.Long+"\n"+cmd.Example+"\n", line)
 				if len([]rune(line)) > width+1 && len(strings.Fields(line)) > 1 && !preformatted {
@@ -128,4 +128,22 @@ func TestHelp_examples_use_commands_and_flags_that_exist(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestHelp_is_short_and_help_all_has_every_flag(t *testing.T) {
+	t.Setenv("COLUMNS", "80")
+	short := execute(t, nil, "--help").out
+	if lines := strings.Count(short, "\n"); lines > 90 || strings.Contains(short, "--internal-ca") {
+		t.Errorf("--help has %d lines:\n%s", lines, short)
+	}
+	for _, want := range []string{"--data-dir", "--help-all", "consume", "kafka-topics", "rpk"} {
+		if !strings.Contains(short, want) {
+			t.Errorf("--help doesn't mention %s", want)
+		}
+	}
+	all := execute(t, nil, "--help-all")
+	if all.code != 0 || all.ran != nil || !strings.Contains(all.out, "--internal-ca") ||
+		!strings.Contains(all.out, "Client commands") {
+		t.Errorf("--help-all: %+v", all)
+	}
 }

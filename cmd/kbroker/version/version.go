@@ -14,14 +14,16 @@ var Linked = ""
 
 // Format is the format version of stored data and of the messages between brokers. It is incremented whenever a release
 // changes either format.
-const Format = "8"
+const Format = "9"
 
-// Report returns the command's output.
-func Report(version string) string { return Line(version) + "format version " + Format + "\n" }
+// Report returns the command's output. It is one line, because scripts pick its fields with awk and cut.
+func Report(version string) string { return describe(version) + " format version " + Format + "\n" }
 
-// Line returns the first line of the command's output, which scripts parse.
-func Line(version string) string {
-	return "kbroker " + version + " (" + runtime.Version() + ", " + runtime.GOOS + "/" + runtime.GOARCH + ")\n"
+// Line returns the output of --version.
+func Line(version string) string { return describe(version) + "\n" }
+
+func describe(version string) string {
+	return "kbroker " + version + " (" + runtime.Version() + ", " + runtime.GOOS + "/" + runtime.GOARCH + ")"
 }
 
 func init() {
