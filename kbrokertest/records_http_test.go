@@ -89,7 +89,7 @@ func TestRecords_by_the_schemas_of_the_registry(t *testing.T) {
 	if err := all[2].DecodedValue.Unmarshal(&large); err != nil || large.Sum != 1<<60 {
 		t.Errorf("%+v, %v", large, err)
 	}
-	if r := all[3]; r.DecodedKey != nil || r.DecodedValue.Error == "" ||
+	if r := all[3]; r.DecodedKey != nil || r.DecodedValue.Error == "" || r.DecodedValue.JSON != nil ||
 		r.DecodedValue.Unmarshal(&large) == nil || len(r.Value) != 5 {
 		t.Errorf("the record that was cut: %+v, %+v", r, r.DecodedValue)
 	}

@@ -19,11 +19,12 @@ import (
 
 // Decoded is the result of decoding a key or value that has a schema ID.
 type Decoded struct {
-	JSON     json.RawMessage `json:"json,omitempty" jsonschema:"the decoded data; if there is an error, the part that could be read, if any"`
+	JSON     json.RawMessage `json:"json,omitempty" jsonschema:"the decoded data; absent if there is an error"`
 	SchemaID int             `json:"schemaId,omitempty"`
 	Type     string          `json:"type,omitempty" jsonschema:"AVRO, PROTOBUF or JSON"`
 	Name     string          `json:"name,omitempty" jsonschema:"name of the Avro type or Protobuf message, or title of the JSON Schema"`
 	Error    string          `json:"error,omitempty" jsonschema:"why the data does not match the schema"`
+	Partial  json.RawMessage `json:"partial,omitempty" jsonschema:"if there is an error, the part that could be read, if any"`
 }
 
 // Unmarshal reads the JSON into v. If d is nil, as it is for a record without a schema, Unmarshal returns
@@ -42,12 +43,15 @@ func (d *Decoded) document() []byte {
 	if d == nil {
 		return nil
 	}
+	if d.Error != "" {
+		return d.Partial
+	}
 	return d.JSON
 }
 
 // is reports whether the decoded JSON equals the wanted text, or is a string with that content.
 func (d *Decoded) is(wanted Data) bool {
-	if d.document() == nil {
+	if d == nil || d.JSON == nil {
 		return false
 	}
 	var text Data
@@ -84,10 +88,13 @@ func decode(ctx context.Context, codec *serde.Codec, topic string, part serde.Pa
 	if errors.Is(err, serde.ErrNoSchema) {
 		return nil
 	}
-	out := &Decoded{SchemaID: d.ID, Type: string(d.Type), Name: d.Name, JSON: d.JSON}
+	out := &Decoded{SchemaID: d.ID, Type: string(d.Type), Name: d.Name}
 	if err != nil {
 		out.Error = err.Error()
+		out.Partial = d.JSON
+		return out
 	}
+	out.JSON = d.JSON
 	return out
 }
 
