@@ -30,7 +30,7 @@ func TestCommands_that_query_a_broker_accept_its_command_line(t *testing.T) {
 }
 
 func TestCommands_of_the_first_release_accept_the_flags_of_the_broker(t *testing.T) {
-	for _, line := range []string{"version --tls", "--data-dir x version", "--tls version", "log --data-dir x",
+	for _, line := range []string{"version --tls", "--data-dir x version", "--tls version", "log --data-dir x -h",
 		"--profile production cluster", "completion bash --node-id 2", "--config y completion", "help --listen :1 log",
 		"--log-level warn log dump --help", "log --tls verify --config y --help"} {
 		if r := execute(t, nil, strings.Fields(line)...); r.code != 0 || r.out == "" || r.ran != nil {

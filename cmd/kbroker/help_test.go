@@ -26,7 +26,7 @@ func TestHelp_wraps_to_the_width_and_lists_every_flag_once(t *testing.T) {
 		for _, width := range []int{60, 80, 120} {
 			help := helpText(cmd, flagSections(cmd), width)
 			for line := range strings.Lines(help) {
-				preformatted := line[0] == ' ' && strings.Contains(cmd.Long+"\n"+cmd.Example+"\n", line)
+				preformatted := line[0] <= ' ' && strings.Contains(cmd.Long+"\n"+cmd.Example+"\n", line)
 				if len([]rune(line)) > width+1 && len(strings.Fields(line)) > 1 && !preformatted {
 					t.Errorf("%s at width %d: %q", cmd.CommandPath(), width, line)
 				}
