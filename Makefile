@@ -4,8 +4,8 @@ GO ?= go
 BIN := bin/kbroker
 VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo dev)
 LDFLAGS := -s -w -X github.com/kbroker/kbroker/cmd/kbroker/version.Linked=$(VERSION)
-# The compiler omits the debug information that the linker would strip, and collects its garbage less often. That saves a fifth of its time.
-BUILDFLAGS := -trimpath -gcflags=all=-dwarf=false '-toolexec=env GOGC=400'
+# The compiler omits the debug information that the linker would strip, and collects its garbage only in the few packages that need much memory.
+BUILDFLAGS := -trimpath -gcflags=all=-dwarf=false '-toolexec=env GOGC=off GOMEMLIMIT=1500MiB'
 FUZZTIME ?= 20s
 SIMSEEDS ?= 10000
 SIMSEED ?= 1
@@ -16,9 +16,20 @@ MUTATE ?= storage cluster/replica cluster/quorum groupcoord internal/txncoord in
 	internal/registry/catalog internal/console
 UNIT = $(shell $(GO) list ./... | grep -v /compat-tests/)
 SIMULATIONS = $(shell $(GO) list ./internal/sim/...)
-# The suites with real clients that make test runs; make test-more runs the others.
+# The unit tests that wait longest for real time. They start first, and wait while the others compile.
+WAITING := ./kbrokertest ./internal/broker
+# The packages whose own code starts goroutines, and kbrokertest, whose tests run them all together.
+CONCURRENT = ./kbrokertest $(shell grep -rlE --include='*.go' --exclude='*_test.go' '^\s+go [a-z]|\.Go\(|AfterFunc\(' \
+	cluster groupcoord handlers internal storage wire | grep -vE '^internal/(sim|testutil)/' | sed 's|^|./|; s|/[^/]*$$||' | sort -u)
+# The suites with real clients that make test runs, and those that CI adds. make test-nightly runs all.
 QUICK_COMPAT := ./compat-tests/franzgo ./compat-tests/kcat
+CI_COMPAT := $(addprefix ./compat-tests/,chaos cluster crash program backup follow)
 COMPAT = $(filter-out $(COMPAT_SKIP),$(shell $(GO) list ./compat-tests/... | sed 's|.*/compat-tests/|./compat-tests/|'))
+# franz-go's own tests, which compat-tests/franzgo builds and runs.
+KGO_SUITE := ^TestKgoSuite
+# Tests with real processes mostly wait, so more of them run at a time than there are processors.
+COMPAT_TEST = KBROKER_BIN=$(CURDIR)/$(BIN) $(GO) test -count=1 -p 2 -parallel 3 -timeout 30m
+LAST_RELEASE := 90b9386
 # The commit whose brokers `make upgrade` replaces.
 FROM ?= $(error give a commit, as in make upgrade FROM=v0.1.0)
 # The systems other than linux/amd64 that the program is to run on.
@@ -28,7 +39,7 @@ GOLANGCI_VERSION := 2.12.2
 GOLANGCI ?= $(GO) run github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v$(GOLANGCI_VERSION)
 
 .DEFAULT_GOAL := help
-.PHONY: help run cluster cluster-down build test test-all test-more api mutate unit cross race sim lint fuzz bench bench-tls compat kdiff kdiff-cluster kafka-versions ecosystem upgrade compose image-test chaos docs docker dist sdk clean
+.PHONY: help run cluster cluster-down build test test-all test-more test-nightly api mutate unit cross race sim lint fuzz bench bench-tls compat kdiff kdiff-cluster kafka-versions ecosystem upgrade compose image-test chaos docs docker dist sdk clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## /{printf "  %-13s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -46,29 +57,39 @@ build: ## build the static binary into bin/
 	CGO_ENABLED=0 $(GO) build $(BUILDFLAGS) -ldflags '$(LDFLAGS)' -o $(BIN) ./cmd/kbroker
 
 # With the flags of the build, each package is compiled once. go vet's checks are part of make lint.
-test test-all test-more: export CGO_ENABLED := 0
-test test-all test-more: export GOFLAGS := $(shell $(GO) env GOFLAGS) $(BUILDFLAGS) -vet=off
+test test-all test-more test-nightly: export CGO_ENABLED := 0
+test test-all test-more test-nightly race: export GOFLAGS := $(shell $(GO) env GOFLAGS) $(BUILDFLAGS) -vet=off
+# With -short, a test of many seeds or crash points runs a sample of them.
 test: ## unit tests, franz-go and kcat (which it installs); needs only Go, and is quiet unless something fails
 	@$(MAKE) --no-print-directory --silent build
 	@compat-tests/kcat/install.sh
-	@set -o pipefail; KBROKER_BIN=$(CURDIR)/$(BIN) $(GO) test -p 3 -timeout 10m $(QUICK_COMPAT) $(filter-out $(SIMULATIONS),$(UNIT)) | \
+	@set -o pipefail; KBROKER_BIN=$(CURDIR)/$(BIN) $(GO) test -short -skip '$(KGO_SUITE)' -p 4 -timeout 10m \
+	$(WAITING) $(QUICK_COMPAT) $(filter-out $(SIMULATIONS),$(UNIT)) | \
 	awk '/^ok  /{n++; next} /^\?/{next} {print; fflush()} /^FAIL\t/{f++} END{print "packages: " n+0 " passed, " f+0 " failed"}'
 
 test-all: ## everything that CI runs: make test, then make test-more
 	$(MAKE) test
 	$(MAKE) test-more
 
-test-more: build ## the slower checks: simulations, linters, other systems, the public API, Kafka's responses beside ours, Java, Python and Node.js clients
-	nice $(MAKE) lint cross api & checks=$$!; nice $(GO) test -p 1 -timeout 20m $(SIMULATIONS) & sims=$$!; \
-	$(MAKE) kdiff; failed=$$?; wait $$checks || failed=1; wait $$sims && exit $$failed # kdiff mostly waits
-	$(MAKE) compat COMPAT_SKIP='$(QUICK_COMPAT)'
+# The work that only computes runs at a low priority beside the tests that mostly wait.
+test-more: build ## the rest of CI: linters, the public API, simulations, clusters of real processes, franz-go's own tests, the race detector
+	nice -n 19 $(MAKE) --keep-going lint cross api APIFLAGS=-short & checks=$$!; failed=0; \
+	$(COMPAT_TEST) -short $(CI_COMPAT) || failed=1; \
+	$(COMPAT_TEST) ./compat-tests/franzgo -run '$(KGO_SUITE).*cluster' || failed=1; \
+	$(GO) test -short -timeout 20m $(SIMULATIONS) || failed=1; \
+	$(MAKE) race RACEFLAGS=-short RACED='$(CONCURRENT)' || failed=1; \
+	wait $$checks && exit $$failed
+
+test-nightly: build ## what CI leaves out: every seed and crash point, Kafka's responses beside ours, all clients, an upgrade, the race detector on all packages
+	failed=0; $(GO) test -p 3 -timeout 30m $(UNIT) || failed=1; \
+	$(MAKE) --keep-going api kdiff compat upgrade race FROM=$(LAST_RELEASE) && exit $$failed
 
 unit: ## vet and the tests of every package, without external clients
 	$(GO) vet ./...
 	$(GO) test -p 3 -timeout 10m $(UNIT)
 
-api: ## compare the public Go API with that of each released commit; needs the git history
-	cd compat-tests/api && $(GO) test -count=1 ./...
+api: ## compare the public Go API with that of each released commit, and run their kbrokertest tests; needs the git history
+	cd compat-tests/api && $(GO) test -count=1 -timeout 30m $(APIFLAGS) ./...
 
 mutate: ## how many of MUTANTS (60) one-line faults each package's own tests find, for MUTATE (directories); about 12 CPU minutes for all
 	$(GO) run ./internal/testutil/mutate -n $(MUTANTS) -seed $(MUTATESEED) $(MUTATE)
@@ -79,8 +100,8 @@ cross: ## check the program for SYSTEMS: the types of all of it, and go vet of t
 	@set -e; for s in $(SYSTEMS); do echo "go vet ./storage/vfs for $$s"; export CGO_ENABLED=0 GOOS=$${s%/*} GOARCH=$${s#*/}; \
 	$(GO) vet $$($(GO) list -f '{{range .GoFiles}}storage/vfs/{{.}} {{end}}' ./storage/vfs); done
 
-race: ## the unit tests under the race detector
-	$(GO) test -race -timeout 30m $(UNIT)
+race: ## the unit tests under the race detector, or those of the packages in RACED
+	CGO_ENABLED=1 $(GO) test -race -p 3 -timeout 30m $(RACEFLAGS) $(or $(RACED),$(UNIT))
 
 sim: ## 10,000 seeds of the simulations of a broker, of share groups, of disks, of a link and of a cluster (SIMSEEDS), from SIMSEED on; 200 of tiered storage
 	$(GO) test -count=1 -timeout 60m ./internal/sim -run 'TestSim$$' -seeds $(SIMSEEDS) -seed $(SIMSEED) -v
@@ -121,14 +142,14 @@ bench-tls: build ## produce and fetch over TLS, beside Apache Kafka and a plain 
 
 compat: build ## real clients against the built binary: franz-go, kcat, Java and Python where there are any, and kill -9
 	compat-tests/kcat/install.sh
-	KBROKER_BIN=$(CURDIR)/$(BIN) $(GO) test -count=1 -p 3 -timeout 20m ./compat-tests/java $(COMPAT) # java takes longest, so it starts first
+	$(COMPAT_TEST) ./compat-tests/java $(COMPAT) # java takes longest, so it starts first
 
 kdiff: build ## the same requests to Apache Kafka and to us, and every difference (needs Java and Maven)
 	compat-tests/kdiff.sh
 	compat-tests/kdiff_secure.sh
 	compat-tests/kdiff_tiered.sh
 
-kdiff-cluster: build ## the same with three brokers on each side, one of which stops; takes minutes and memory for three JVMs, and isn't part of make test-all
+kdiff-cluster: build ## the same with three brokers on each side, one of which stops; takes minutes and memory for three JVMs
 	compat-tests/kdiff_cluster.sh
 
 kafka-versions: build ## --kafka-version against Kafka 2.8.2 and 3.9.1, and with clients from 2017 to 2019; needs Java, Maven and micromamba

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -76,10 +77,11 @@ func liveHeap() int64 {
 // to be sent. That includes its session.
 func TestFetch_CONN_22_thousands_of_partitions_that_wait_take_little_memory(t *testing.T) {
 	const partitions, conns, each, most = 1000, 10, 20, 8
-	for _, c := range []struct {
+	cases := []struct {
 		version  int16
 		sessions bool
-	}{{4, false}, {7, true}, {12, false}, {12, true}, {17, true}} {
+	}{{17, true}, {4, false}, {7, true}, {12, false}, {12, true}}
+	for _, c := range cases[:testkit.Sample(len(cases))] {
 		t.Run(fmt.Sprintf("v%d, sessions %v", c.version, c.sessions), func(t *testing.T) {
 			bubble(t, func(b *dataBroker) {
 				id := b.create("t", partitions)

@@ -259,7 +259,7 @@ func TestClean_COMPACT_14_failure_at_every_operation(t *testing.T) {
 	fsys := vfs.NewMem(vfs.MemOptions{TrackSync: true})
 	var whole cleanHistory
 	testkit.Check(t, cleanScript(fsys, &whole))
-	for n := int64(1); n <= fsys.Ops(); n++ {
+	for n := int64(1); n <= fsys.Ops(); n += testkit.Stride() {
 		fsys := vfs.NewMem(vfs.MemOptions{TrackSync: true, Fault: vfs.FailWhere(func(op vfs.Op) bool { return op.N == n },
 			errBoom)})
 		var h cleanHistory

@@ -138,7 +138,7 @@ func (m *meddled) wrong() error {
 // segments of the group that is being cleaned. Readers must never get aborted records, and no old value may stay in
 // the part that counts as clean.
 func TestClean_COMPACT_04_07_with_concurrent_changes_to_the_log(t *testing.T) {
-	for seed := range uint64(1500) {
+	for seed := range uint64(testkit.Sample(1500)) {
 		r := rand.New(rand.NewPCG(seed, 1))
 		cfg := cleanConfig()
 		cfg.Delete, cfg.DeleteRetentionMillis, cfg.SegmentBytes, cfg.MinCleanableRatio = r.IntN(2) == 0,

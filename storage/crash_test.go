@@ -243,11 +243,7 @@ func TestCrash_LOG_02_03_04_DREC_05_at_every_operation(t *testing.T) {
 func crashAtEach(t *testing.T, ops int64, script func(fsys *vfs.Mem) (check func(t *testing.T, left *vfs.Mem),
 	err error)) {
 	t.Helper()
-	step := int64(1)
-	if testing.Short() {
-		step = 7
-	}
-	for n := int64(1); n <= ops; n += step {
+	for n := int64(1); n <= ops; n += testkit.Stride() {
 		for _, c := range []struct {
 			name string
 			opts vfs.CrashOptions

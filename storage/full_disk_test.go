@@ -159,7 +159,7 @@ func TestFullDisk_LOG_02_PROD_34_at_every_operation(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			refused := 0
-			for n := int64(1); n <= ops; n++ {
+			for n := int64(1); n <= ops; n += testkit.Stride() {
 				fsys := vfs.NewMem(vfs.MemOptions{TrackSync: true})
 				fsys.SetFault(fullAt(n, c.lasts, c.part, c.code))
 				got, l, times := fullDiskScript(t, fsys)
@@ -185,7 +185,7 @@ func TestFullDisk_LOG_02_PROD_34_at_every_operation(t *testing.T) {
 					}
 				}
 			}
-			if refused < 50 {
+			if refused < testkit.Sample(50) {
 				t.Fatalf("refused %d times only", refused)
 			}
 		})

@@ -268,9 +268,10 @@ func TestRecovery_LOG_03_LOG_18_each_file_corrupted_in_each_way(t *testing.T) {
 	built, end := builtDir(t)
 	entries, err := built.ReadDir("/data/t-0")
 	testkit.Check(t, err)
+	places := []uint16{61, 0, 999}
 	for which := range entries {
 		for how := range byte(damageKinds) {
-			for _, at := range []uint16{0, 61, 999} {
+			for _, at := range places[:testkit.Sample(len(places))] {
 				d := []damage{{how: how, which: byte(which), at: at}}
 				checkCorruptDir(t, built, d, -1, false)
 				checkCorruptDir(t, built, d, 0, false)

@@ -79,7 +79,7 @@ func TestMetadataLog_a_start_after_a_loss_of_power(t *testing.T) {
 				if s.last%3 != 0 {
 					continue
 				}
-				for seed := range uint64(seeds) {
+				for seed := range uint64(max(2, testkit.Sample(seeds))) {
 					left := fs.Clone().Crash(vfs.CrashOptions{Unsynced: vfs.KeepSubset, Tear: seed%2 == 1, Seed: seed})
 					found := openStored(t, left, sync)
 					nothing := !sync && found.last == 0 && found.state.term == 0 // even the directory is gone

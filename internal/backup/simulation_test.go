@@ -41,7 +41,8 @@ type simulation struct {
 
 func TestSimulation(t *testing.T) {
 	counts := map[string]int{}
-	for i := range *seeds {
+	n := testkit.Sample(*seeds)
+	for i := range n {
 		seed := testkit.Seed(t) + uint64(i)
 		if !t.Run(fmt.Sprint("KBROKER_SEED=", seed), func(t *testing.T) { simulate(t, seed, counts) }) {
 			return
@@ -49,7 +50,7 @@ func TestSimulation(t *testing.T) {
 	}
 	t.Log(counts)
 	for _, outcome := range []string{"backup", "failed backup", "kill", "exact rewind", "joined rewind", "lossy rewind"} {
-		if *seeds >= 20 && counts[outcome] == 0 {
+		if n >= 20 && counts[outcome] == 0 {
 			t.Errorf("no seed reached the outcome %q", outcome)
 		}
 	}

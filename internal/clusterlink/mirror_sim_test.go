@@ -18,6 +18,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata/metadatatest"
 	"github.com/kbroker/kbroker/cluster/replica"
 	"github.com/kbroker/kbroker/internal/base/offsetspec"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/batch"
 	"github.com/kbroker/kbroker/storage/dirs"
@@ -265,7 +266,7 @@ func (w *simMirror) holds(p *replica.Partition, h history) (end int64, ok bool) 
 // Whatever the source does, each replica here is a prefix of one of its histories, and in the end of its last one.
 func TestCopy_is_always_a_prefix_of_a_history_of_the_source(t *testing.T) {
 	cuts := 0
-	for seed := range uint64(*seeds) {
+	for seed := range uint64(testkit.Sample(*seeds)) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			rng := rand.New(rand.NewPCG(seed, 0))
 			source := &simSource{rng: rng, old: seed%2 == 0}

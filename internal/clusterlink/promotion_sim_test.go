@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/batch"
 )
 
@@ -38,7 +39,8 @@ type migration struct {
 // A promotion without --accept-loss leaves nothing behind, and a forced one splits no transaction.
 func TestSimulation_promotion_succeeds_only_if_nothing_is_missing(t *testing.T) {
 	checked, forced := 0, 0
-	for seed := range uint64(*seeds) {
+	n := testkit.Sample(*seeds)
+	for seed := range uint64(n) {
 		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) {
 			inWorld(t, func(_ *testing.T, w *world) {
 				m := &migration{world: w, rng: rand.New(rand.NewPCG(seed, 1)), forward: seed%2 == 0,
@@ -49,7 +51,7 @@ func TestSimulation_promotion_succeeds_only_if_nothing_is_missing(t *testing.T) 
 			})
 		})
 	}
-	if t.Logf("checked %d promotions and %d forced ones", checked, forced); checked < *seeds/4 || forced == 0 {
+	if t.Logf("checked %d promotions and %d forced ones", checked, forced); checked < n/4 || forced == 0 {
 		t.Error("too few promotions succeeded to test anything")
 	}
 }

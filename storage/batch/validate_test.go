@@ -453,6 +453,9 @@ func TestValidate_bombs_cost_little(t *testing.T) {
 				r.MaxMessageBytes = len(b)
 			}
 			for _, target := range []Codec{Producer, None} {
+				if target == None && !one && testing.Short() {
+					continue
+				}
 				r.TargetCodec = target
 				_, _ = validate(b, r) // fill the pools first
 				if n := allocated(func() { refused(t, b, r, ErrTooLarge) }); n > uint64(4*len(b)+8<<20) {

@@ -230,12 +230,12 @@ func poisons(rng *rand.Rand, req kmsg.Request, version int16) map[string][]byte 
 }
 
 func TestCheck_CONN_13_hostile_bodies_cost_at_most_eight_times_their_size(t *testing.T) {
-	if testing.Short() {
-		t.Skip("half a minute")
-	}
 	rng := rand.New(rand.NewPCG(3, 4))
 	passed := 0
 	each(t, func(t *testing.T, req kmsg.Request, version int16) {
+		if int64(req.Key()+version)%testkit.Stride() != 0 {
+			return
+		}
 		for what, body := range poisons(rng, req, version) {
 			got, _, err := Check(req.Key(), version, body)
 			if err != nil {
@@ -328,9 +328,6 @@ func TestCheck_costs_no_allocation(t *testing.T) {
 }
 
 func TestSchema_is_what_gen_writes(t *testing.T) {
-	if testing.Short() {
-		t.Skip("builds a program")
-	}
 	out := filepath.Join(t.TempDir(), "schema.go")
 	if msg, err := exec.Command("go", "run", "./gen", "-o", out).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, msg)

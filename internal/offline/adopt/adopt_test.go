@@ -289,7 +289,7 @@ func TestRun_after_a_crash_anywhere_a_second_run_completes_it(t *testing.T) {
 		k.partition("__consumer_offsets", 0, 0, commitOf("billing", "orders", 0, 7))
 		k.stop(clean)
 		source := tree(t, base, "/kafka")
-		for at, done := int64(1), false; !done; at++ {
+		for at, done := int64(1), false; !done; at += testkit.Stride() {
 			for _, crash := range []vfs.CrashOptions{{Unsynced: vfs.LoseUnsynced},
 				{Unsynced: vfs.KeepSubset, Tear: true, Seed: 3}} {
 				fsys := base.Clone()

@@ -45,7 +45,7 @@ func TestInPlace_after_a_crash_anywhere_a_second_run_completes_it(t *testing.T) 
 	twoDisks(t, base)
 	theirs := keptAs(tree(t, base, "/a"), "/a")
 	maps.Copy(theirs, keptAs(tree(t, base, "/b"), "/b"))
-	for at, done := int64(1), false; !done; at++ {
+	for at, done := int64(1), false; !done; at += testkit.Stride() {
 		fsys := base.Clone()
 		fsys.SetFault(vfs.CrashAt(fsys.Ops() + at))
 		_, err := InPlace(context.Background(), inPlaceOptions(t, fsys))

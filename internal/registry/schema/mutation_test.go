@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/kbroker/kbroker/internal/registry/schema"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
 // Misplaced tokens reach more code than single-byte changes, which seldom leave a text valid. Set
@@ -17,7 +18,7 @@ import (
 func TestProperty_SchemasWithMisplacedTokens(t *testing.T) {
 	rounds, err := strconv.Atoi(os.Getenv("KBROKER_SCHEMA_MUTATIONS"))
 	if err != nil {
-		rounds = 1000
+		rounds = testkit.Sample(1000)
 	}
 	words := regexp.MustCompile(`"[^"]*"|[\w.-]+`)
 	extra := map[schema.Type][]string{

@@ -89,7 +89,7 @@ func sortedJSON(t testing.TB, text []byte) string {
 
 func TestProperty_PrintsAreFixedPointsAndCompatibleWithEachOther(t *testing.T) {
 	for _, typ := range allTypes {
-		for seed := range uint64(seeds) {
+		for seed := range uint64(testkit.Sample(seeds)) {
 			s := reparse(t, typ, newGenerator(seed, 1).schema(typ))
 			checkPrints(t, s)
 			serialized, _ := s.Format("serialized")

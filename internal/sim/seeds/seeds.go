@@ -31,6 +31,8 @@ const (
 	// raceSeeds is the number of seeds to run under the race detector. It is small, because the detector finds little if
 	// only one goroutine runs at a time.
 	raceSeeds = 8
+	// shortDivisor divides the usual number of seeds if the tests run with -short.
+	shortDivisor = 4
 	// maxSearched is the number of seeds within which an injected bug must be detected.
 	maxSearched = 1000
 	// gcPercent makes garbage collections rarer, because a run allocates much and keeps little.
@@ -46,6 +48,8 @@ func Count(usual int) int {
 		return *count
 	case held.Checked:
 		return raceSeeds
+	case testing.Short():
+		return usual / shortDivisor
 	}
 	return usual
 }
@@ -109,6 +113,9 @@ func (s Simulation[Stats]) Replays(t *testing.T, n int) {
 // another one must, and the test reports it.
 func (s Simulation[Stats]) Finds(t *testing.T, sound Simulation[Stats], known uint64, invariants ...string) {
 	t.Helper()
+	if testing.Short() {
+		t.Skip("it tests the simulation, and may have to search many seeds")
+	}
 	finds := func(r history.Result[Stats]) bool {
 		return slices.ContainsFunc(r.Violations,
 			func(v history.Violation) bool { return slices.Contains(invariants, v.Invariant) })
