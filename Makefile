@@ -71,14 +71,15 @@ test-all: ## everything that CI runs: make test, then make test-more
 	$(MAKE) test
 	$(MAKE) test-more
 
-# The work that only computes runs at a low priority beside the tests that mostly wait.
+# The work that only computes runs at the lowest priority beside the tests that mostly wait. go list compiles what make race links.
 test-more: build ## the rest of CI: linters, the public API, simulations, clusters of real processes, franz-go's own tests, the race detector
+	{ CGO_ENABLED=1 nice -n 19 $(GO) list -race -export -deps -test $(CONCURRENT) >/dev/null; \
+	nice -n 19 $(GO) test -short -p 1 -timeout 30m $(SIMULATIONS); } & sims=$$!; \
 	nice -n 19 $(MAKE) --keep-going lint cross api APIFLAGS=-short & checks=$$!; failed=0; \
 	$(COMPAT_TEST) -short $(CI_COMPAT) || failed=1; \
 	$(COMPAT_TEST) ./compat-tests/franzgo -run '$(KGO_SUITE).*cluster' || failed=1; \
-	$(GO) test -short -timeout 20m $(SIMULATIONS) || failed=1; \
 	$(MAKE) race RACEFLAGS=-short RACED='$(CONCURRENT)' || failed=1; \
-	wait $$checks && exit $$failed
+	wait $$sims || failed=1; wait $$checks && exit $$failed
 
 test-nightly: build ## what CI leaves out: every seed and crash point, Kafka's responses beside ours, all clients, an upgrade, the race detector on all packages
 	failed=0; $(GO) test -p 3 -timeout 30m $(UNIT) || failed=1; \
