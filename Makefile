@@ -19,7 +19,7 @@ SIMULATIONS = $(shell $(GO) list ./internal/sim/...)
 # The unit tests that wait longest for real time. They start first, and wait while the others compile.
 WAITING := ./kbrokertest ./internal/broker
 # The packages whose own code starts goroutines, and kbrokertest, whose tests run them all together.
-CONCURRENT = ./kbrokertest $(shell grep -rlE --include='*.go' --exclude='*_test.go' '^\s+go [a-z]|\.Go\(|AfterFunc\(' \
+CONCURRENT = ./kbrokertest $(shell grep -rlE --include='*.go' --exclude='*_test.go' '^\s+go [a-z]|\.Go\W|AfterFunc\W' \
 	cluster groupcoord handlers internal storage wire | grep -vE '^internal/(sim|testutil)/' | sed 's|^|./|; s|/[^/]*$$||' | sort -u)
 # The suites with real clients that make test runs, and those that CI adds. make test-nightly runs all.
 QUICK_COMPAT := ./compat-tests/franzgo ./compat-tests/kcat
