@@ -26,20 +26,23 @@ type cleanQueue struct {
 type logStart struct {
 	topicID storage.TopicID
 	offset  int64
+	repairs int64 // storage.Log.Repairs
 }
 
-func logStartOf(l *storage.Log) logStart { return logStart{l.TopicID(), l.LogStartOffset()} }
+func logStartOf(l *storage.Log) logStart {
+	return logStart{topicID: l.TopicID(), offset: l.LogStartOffset(), repairs: l.Repairs()}
+}
 
 // sameAs reports whether the topic ID is unchanged and the log start offset hasn't advanced since an earlier logStart.
-// If so, no records were deleted from the start of the log in between.
+// If so, no records were deleted from the start of the log in between. A repair also counts as a change.
 func (s logStart) sameAs(before logStart) bool {
-	return s.topicID == before.topicID && s.offset <= before.offset
+	return s.topicID == before.topicID && s.offset <= before.offset && s.repairs == before.repairs
 }
 
 // postponedLog is a log that couldn't be compacted.
 type postponedLog struct {
-	// untilMillis is the time of the next attempt. A corrupt log is retried only if its log start offset changes, since
-	// the corrupt segment may then have been deleted.
+	// untilMillis is the time of the next attempt. A corrupt log is retried only after a repair, or if its log start offset
+	// changes, since the corrupt segment may then have been deleted.
 	untilMillis int64
 	start       logStart
 	failures    int

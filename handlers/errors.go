@@ -24,6 +24,8 @@ var errorCodes = []struct {
 	{batch.ErrUnsupportedCodec, kerr.UnsupportedCompressionType},
 	{storage.ErrOffsetOutOfRange, kerr.OffsetOutOfRange},
 	{replica.ErrOffsetMovedToTieredStorage, kerr.OffsetMovedToTieredStorage},
+	// Clients retry this error, and the log is usually repaired by then.
+	{storage.ErrDamaged, kerr.KafkaStorageError},
 	{storage.ErrCorruptMessage, kerr.CorruptMessage},
 	{storage.ErrInvalidRecord, kerr.InvalidRecord},
 	{storage.ErrInvalidTimestamp, kerr.InvalidTimestamp},

@@ -96,6 +96,9 @@ func sameFiles(t *testing.T, a, b string) {
 		t.Fatal(len(files), err)
 	}
 	for _, f := range files {
+		if f.Name() == manifestFile { // it has modification times
+			continue
+		}
 		x, err := os.ReadFile(a + "/" + f.Name())
 		testkit.Check(t, err)
 		if y, err := os.ReadFile(b + "/" + f.Name()); err != nil || string(x) != string(y) {

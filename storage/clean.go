@@ -81,6 +81,9 @@ func (l *Log) Clean(r CleanRequest) (CleanResult, error) {
 	if err != nil {
 		err = c.toCleanError(err)
 	}
+	if errors.Is(err, ErrCorruptMessage) && c.reading != nil {
+		c.reading.markSuspect()
+	}
 	return c.result, err
 }
 
@@ -102,6 +105,7 @@ type cleaning struct {
 	out           []byte
 	filter        recordFilter
 	result        CleanResult
+	reading       *segment // the segment that was acquired last
 }
 
 // beforeIO is called before each read and write. It applies the throttle, and returns an error if the compaction must
@@ -244,6 +248,7 @@ func (c *cleaning) buildMap(v *view, from, to int64) (reached int64, err error) 
 
 // acquire returns a segment's open files, or errSegmentsGone if the segment was deleted.
 func (c *cleaning) acquire(s *segment) (*handle, error) {
+	c.reading = s
 	h, err := s.acquire()
 	if err != nil && s.deleted.Load() {
 		return nil, errSegmentsGone

@@ -196,9 +196,10 @@ func checkCleanAfterCrash(t *testing.T, fsys *vfs.Mem, h *cleanHistory, truncati
 	testkit.Check(t, err)
 	l := openIn(t, m, cleanCrashConfig())
 	l.SetHighWatermark(l.LogEndOffset())
+	wantDamaged(t, l)
 	for _, name := range dirOf(t, fsys, "/data/t-0") {
 		if strings.HasSuffix(name, suffixCleaned) || strings.HasSuffix(name, suffixSwap) ||
-			strings.HasSuffix(name, suffixTemp) {
+			strings.HasSuffix(name, suffixTemp) && name != manifestFile {
 			t.Fatal(name, "stayed behind")
 		}
 	}

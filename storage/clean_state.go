@@ -48,6 +48,10 @@ func (l *Log) cleanState(v *view, now int64) (CleanState, error) {
 	if s.FirstDirty < v.start || s.FirstDirty > v.leo {
 		s.FirstDirty = v.start
 	}
+	if l.NeedsRepair() { // compaction could remove a tombstone or a marker that a missing record needs
+		s.FirstUncleanable = s.FirstDirty
+		return s, nil
+	}
 	limit := l.lastStable(v)
 	first := v.floor(s.FirstDirty)
 	for _, c := range v.segments[:first] {

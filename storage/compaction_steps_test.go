@@ -112,6 +112,7 @@ func TestOpenLog_CompletesASwapOfExactlyTheSegmentsThatItCovers(t *testing.T) {
 			content = append(content, slurp(t, o.mem, o.fileName(base, suffixLog))...)
 		}
 		o.reopen(true, func() {
+			testkit.Check(t, o.removeManifest()) // a compaction withdraws its segments first
 			spit(t, o.mem, o.fileName(1, suffixLog)+suffixSwap, content)
 			spit(t, o.mem, o.fileName(3, suffixIndex)+suffixSwap, nil)
 		})
@@ -151,7 +152,7 @@ func TestClean_SyncsEachStepOfASwap(t *testing.T) {
 	wantEqual(t, "synced", l.syncsOf(func() error {
 		_, err := l.Clean(CleanRequest{NowMillis: testNow, Keys: tinyMap(9)})
 		return err
-	}), "0.log.cleaned 0.index.cleaned 0.timeindex.cleaned 0.txnindex.cleaned t-0 t-0 t-0 t-0 t-0")
+	}), "0.log.cleaned 0.index.cleaned 0.timeindex.cleaned 0.txnindex.cleaned t-0 t-0 t-0 t-0 t-0 t-0 manifest")
 	l.reopen(true)
 	wantEqual(t, "the emptied batch is still aborted", testkit.Must(l.AbortedTxns(0, 2)), []AbortedTxn{{1, 0, 1, 2}})
 }

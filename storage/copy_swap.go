@@ -170,6 +170,9 @@ func (c *Copy) switchDir(name string) {
 		l.producers.snapshots = append(l.producers.snapshots, v.leo)
 		slices.Sort(l.producers.snapshots)
 	}
+	if f.manifest.outdated.Load() {
+		l.manifest.markChanged()
+	}
 	l.epochs.moved(name + "/" + leaderEpochFile)
 	l.durable.Store(v.leo)
 	l.durableFirstBase.Store(fv.segments[0].base)

@@ -289,7 +289,7 @@ func TestRecovery_LOG_03_tails(t *testing.T) {
 	}
 }
 
-func TestRecovery_a_bad_batch_ends_the_log_and_a_hole_too(t *testing.T) {
+func TestRecovery_a_bad_batch_or_a_hole_that_was_not_durable_ends_the_log(t *testing.T) {
 	for _, c := range []struct {
 		name   string
 		damage func(t *testing.T, fsys vfs.FS, path string)
@@ -320,7 +320,12 @@ func TestRecovery_a_bad_batch_ends_the_log_and_a_hole_too(t *testing.T) {
 			before := readAll(t, l, 1<<20)
 			testkit.Check(t, l.Close(testNow))
 			logs := files(t, fsys, suffixLog)
+			testkit.Check(t, l.removeManifest()) // as if no segment had been synced
 			c.damage(t, fsys, logs[1])
+			var later [][]byte
+			for _, path := range logs[2:] {
+				later = append(later, slurp(t, fsys, path))
+			}
 			l = openTest(t, fsys, testConfig(), OpenOptions{})
 			got := readAll(t, l, 1<<20)
 			if len(got) == 0 || len(got) >= len(before) || fmt.Sprint(got) != fmt.Sprint(before[:len(got)]) {
@@ -333,6 +338,15 @@ func TestRecovery_a_bad_batch_ends_the_log_and_a_hole_too(t *testing.T) {
 			if again := readAll(t, l, 1<<20); fmt.Sprint(again) != fmt.Sprint(got) {
 				t.Fatal("another start found something else")
 			}
+			var kept [][]byte
+			for _, path := range files(t, fsys, suffixCut) {
+				kept = append(kept, slurp(t, fsys, path))
+			}
+			wantEqual(t, "the segments that were set aside", kept, later)
+			testkit.Check(t, l.RemoveDeleted(testNow+SetAsideMillis-1))
+			wantEqual(t, "files that are kept", len(files(t, fsys, suffixCut)), len(later))
+			testkit.Check(t, l.RemoveDeleted(testNow+SetAsideMillis))
+			wantEqual(t, "files after a week", files(t, fsys, suffixCut), nil)
 		})
 	}
 }
@@ -390,7 +404,7 @@ func TestRecovery_leftovers_are_removed(t *testing.T) {
 	if got := state(t, l); got != want {
 		t.Fatal(diffLines(got, want))
 	}
-	for _, suffix := range []string{suffixDeleted, suffixTemp, suffixCleaned, "99.index"} {
+	for _, suffix := range []string{suffixDeleted, "checkpoint.tmp", suffixCleaned, "99.index"} {
 		if left := files(t, fsys, suffix); len(left) > 0 {
 			t.Fatalf("still there: %v", left)
 		}

@@ -144,7 +144,7 @@ func TestSyncLogs_LeavesToCloseWhatItHasNotSynced(t *testing.T) {
 	}
 	usual, _ := closeAfter(func(*Log) {})
 	afterSuccess, _ := closeAfter(together(true))
-	wantEqual(t, "synced after a success", afterSuccess, map[string]bool{})
+	wantEqual(t, "synced after a success", afterSuccess, map[string]bool{"/data/t-0/" + manifestFile + suffixTemp: true})
 	afterFailure, fsys := closeAfter(together(false))
 	wantEqual(t, "synced after a failure", afterFailure, usual)
 	l := openTest(t, fsys.Crash(vfs.CrashOptions{}), testConfig(), OpenOptions{CleanShutdown: true, RecoveryPoint: 5})

@@ -32,6 +32,10 @@ const (
 	FilePartitionMetadata FileKind = partitionMetadataFile
 	// FileMoveMark is an empty file that marks a future replica as complete.
 	FileMoveMark FileKind = moveMark
+	// FileManifest lists the closed segments.
+	FileManifest FileKind = "segment-manifest"
+	// FileCut has batches that log recovery has set aside.
+	FileCut FileKind = "cut"
 )
 
 // FileName is a parsed file name.
@@ -48,6 +52,15 @@ type FileName struct {
 // result's Leftover field is still valid.
 func ParseFileName(name string) (FileName, bool) {
 	n := FileName{Base: -1}
+	if name == manifestFile {
+		n.Kind = FileManifest
+		return n, true
+	}
+	if _, ok := parseCutFile(name); ok {
+		n.Kind = FileCut
+		n.Base, _, _ = SplitFileName(name)
+		return n, true
+	}
 	for _, suffix := range []string{suffixDeleted, suffixCleaned, suffixSwap, suffixTemp} {
 		if rest, ok := strings.CutSuffix(name, suffix); ok {
 			name, n.Leftover = rest, suffix
@@ -330,6 +343,7 @@ type Truncation struct {
 type Opened struct {
 	LogStartOffset, LogEndOffset int64
 	Segments                     int
+	Damaged                      []OffsetRange
 }
 
 // TryOpen opens and recovers a log like OpenLog, and then closes it without further writes. On a vfs.Overlay, it
@@ -344,5 +358,5 @@ func TryOpen(fsys vfs.FS, dir string, tp TopicPartition, id TopicID, cfg LogConf
 	}
 	defer l.Discard()
 	v := l.view.Load()
-	return Opened{LogStartOffset: v.start, LogEndOffset: v.leo, Segments: len(v.segments)}, nil
+	return Opened{LogStartOffset: v.start, LogEndOffset: v.leo, Segments: len(v.segments), Damaged: l.Damaged()}, nil
 }

@@ -142,6 +142,9 @@ func goodPrefix(t testing.TB, fsys vfs.FS, dir string) []batch.Header {
 func checkCorruptDir(t *testing.T, built *vfs.Mem, changes []damage, recoveryPoint int64, clean bool) {
 	const dir = "/data/t-0"
 	fsys := built.Clone()
+	if !clean && recoveryPoint <= 0 {
+		testkit.Check(t, fsys.Remove(dir+"/"+manifestFile)) // nothing is known to be durable
+	}
 	plain := true
 	for _, d := range changes {
 		plain = d.apply(t, fsys, dir) && plain

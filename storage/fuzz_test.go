@@ -46,6 +46,9 @@ func FuzzRecovery_LOG_03(f *testing.F) {
 			}
 		}
 		spit(t, fsys, path, content)
+		if !clean && recoveryPoint <= 0 {
+			_ = fsys.Remove("/data/t-0/" + manifestFile) // nothing is known to be durable
+		}
 		o := OpenOptions{NowMillis: testNow, CleanShutdown: clean, RecoveryPoint: recoveryPoint}
 		l, err := OpenLog(fsys, "/data/t-0", testTP, TopicID{}, testConfig(), o)
 		if errors.Is(err, ErrCorruptMessage) && (clean || recoveryPoint > 0) {

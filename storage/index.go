@@ -294,14 +294,14 @@ func (s *segment) statIndexes(h *handle) (*segmentIndex, error) {
 }
 
 // checkLastTime returns errIndexCorrupt if a batch has a larger timestamp than the last time index entry. This detects
-// lost entries: index files aren't synced, so a power loss can drop their last entries, and retention would then delete
-// the segment too early.
+// entries that a power loss has dropped from an index that wasn't synced, as in logs of earlier versions. Retention
+// would otherwise delete the segment too early.
 //
 // Only the batches from the given file position on are checked. Callers pass the position of the last indexed batch, so
 // that few batches are read. If timestamps are out of order, a lost entry can therefore go unnoticed. An invalid batch
 // isn't reported here, but by the read that reaches it.
 func (s *segment) checkLastTime(h *handle, from, lastTime int64) error {
-	w := newWalker(h.log, from, s.size.Load())
+	w := s.newWalker(h, from, s.size.Load())
 	defer w.close()
 	for w.next() {
 		if indexedTime(&w.header) > lastTime {
@@ -322,10 +322,10 @@ func (s *segment) rebuildIndexes(h *handle, cause error) (*segmentIndex, error) 
 		"partition", s.log.tp.String(), "segment", s.base, "cause", cause)
 	b := indexBuilder{interval: s.log.cfg.Load().IndexIntervalBytes, base: s.base,
 		maxTime: timeEntry{timestamp: noTimestamp}}
-	w := newWalker(h.log, 0, s.size.Load())
+	w := s.newWalker(h, 0, s.size.Load())
 	defer w.close()
 	for w.next() {
-		b.add(w.header.LastOffset(), indexedTime(&w.header), int32(w.pos), w.header.Size())
+		b.addCurrent(&w)
 	}
 	if w.err != nil {
 		return nil, fmt.Errorf("%w: segment %d: %w", ErrCorruptMessage, s.base, w.err)
@@ -333,8 +333,7 @@ func (s *segment) rebuildIndexes(h *handle, cause error) (*segmentIndex, error) 
 	b.seal()
 	x := b.index()
 	if b.maxTime.timestamp != noTimestamp {
-		largest := b.maxTime
-		s.maxTime.Store(&largest)
+		s.setMaxTime(b.maxTime)
 	}
 	if err := s.writeIndexes(x); err != nil {
 		s.log.logger.Warn("failed to write the rebuilt index of a segment; keeping the index in memory",
@@ -375,6 +374,15 @@ func (b *indexBuilder) add(lastOffset, maxTimestamp int64, pos int32, size int) 
 		b.sinceIndex = 0
 	}
 	b.sinceIndex += size
+}
+
+// addCurrent adds a walker's current batch. The first batch after damage always gets an entry, so that a later scan
+// finds it again.
+func (b *indexBuilder) addCurrent(w *walker) {
+	if w.skipped {
+		b.sinceIndex = b.interval + 1
+	}
+	b.add(w.header.LastOffset(), indexedTime(&w.header), int32(w.pos), w.header.Size())
 }
 
 // addTime adds the largest timestamp to the time index, unless it is already the last entry.

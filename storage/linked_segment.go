@@ -20,8 +20,14 @@ func (s *segment) truncateLogFile(h *handle, size int64) error {
 	if !shared {
 		return truncateDurably(h.log, size)
 	}
+	return s.replaceLogFile(h, size)
+}
+
+// replaceLogFile durably replaces a segment's .log file by a copy of the first size bytes of the open file.
+func (s *segment) replaceLogFile(h *handle, size int64) error {
+	fsys, name := s.log.fs, s.path(suffixLog)
 	temp := name + suffixTemp
-	if err := copyPart(fsys, h.log, temp, size); err != nil {
+	if err := copyPart(fsys, h.log, temp, 0, size); err != nil {
 		_ = fsys.Remove(temp)
 		return err
 	}
@@ -32,18 +38,18 @@ func (s *segment) truncateLogFile(h *handle, size int64) error {
 	return fsys.SyncDir(s.dir)
 }
 
-// copyPart copies the beginning of a file, up to the position given by size, to a new file. It syncs the new file, but
-// not the directory.
-func copyPart(fsys vfs.FS, from vfs.File, to string, size int64) error {
+// copyPart copies a file's bytes from position start up to size to a new file. It syncs the new file, but not the
+// directory.
+func copyPart(fsys vfs.FS, from vfs.File, to string, start, size int64) error {
 	f, err := fsys.Open(to, os.O_RDWR|os.O_CREATE|os.O_TRUNC)
 	if err != nil {
 		return err
 	}
 	b := make([]byte, min(copyBuffer, max(size, 1)))
-	for at := int64(0); at < size && err == nil; {
+	for at := start; at < size && err == nil; {
 		part := b[:min(int64(len(b)), size-at)]
 		if err = vfs.ReadFull(from, part, at); err == nil {
-			_, err = f.WriteAt(part, at)
+			_, err = f.WriteAt(part, at-start)
 		}
 		at += int64(len(part))
 	}

@@ -51,6 +51,13 @@ type Log struct {
 	// copy is the Copy that is moving the log to another data directory, or nil.
 	copy atomic.Pointer[Copy]
 
+	manifest manifest
+	// everDamaged is true if any segment has been damaged or stale since the log was opened.
+	everDamaged atomic.Bool
+	hasSuspects atomic.Bool
+	// repairs counts the completed repairs.
+	repairs atomic.Int64
+
 	// canceled holds the OpenOptions.Canceled function while the log is being opened, and is nil afterwards.
 	canceled func() bool
 
@@ -165,7 +172,7 @@ type OpenOptions struct {
 	// offset from its checkpoint.
 	RecoveryPoint, LogStart int64
 	// Gaps allows offset gaps between segments after the recovery point. Kafka's logs can have them, because Kafka may
-	// compact segments that haven't been flushed.
+	// compact segments that haven't been flushed. Such a log is opened without a manifest.
 	Gaps bool
 	// ProducerExpiryMillis is producer.id.expiration.ms. If it is 0, Kafka's default of one day is used.
 	ProducerExpiryMillis int64
@@ -193,6 +200,9 @@ type OpenOptions struct {
 	// OnMoveMark is called if the directory has the file FileMoveMark, which marks the destination of a completed move. It
 	// may be nil.
 	OnMoveMark func()
+
+	// verifyAll makes recovery read the whole log.
+	verifyAll bool
 }
 
 const (
@@ -361,7 +371,7 @@ func (s *segment) readFirstMillis() {
 		return // skip rolling by time for now; if the error persists, the append fails
 	}
 	defer h.unref()
-	w := newWalker(h.log, 0, s.size.Load())
+	w := s.newWalker(h, 0, s.size.Load())
 	defer w.close()
 	if w.next() {
 		s.firstMillis = w.header.MaxTimestamp
@@ -404,6 +414,8 @@ func (l *Log) roll(now, base int64) error {
 	copy(segments, v.segments)
 	segments[len(v.segments)] = s
 	l.view.Store(&view{segments: segments, start: v.start, leo: v.leo, size: 0, closed: v.closed + v.size})
+	old.timesUnsynced.Store(true)
+	l.manifest.outdated.Store(true)
 	return nil
 }
 
@@ -412,6 +424,7 @@ func (l *Log) createSegment(base, now int64) (*segment, error) {
 	held.Check(&l.mu)
 	s := newSegment(l, base)
 	s.createdMillis = now
+	s.verifiedMillis.Store(now)
 	s.setEmpty()
 	if _, err := s.open(os.O_RDWR | os.O_CREATE | os.O_TRUNC); err != nil {
 		return nil, err

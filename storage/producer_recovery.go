@@ -59,6 +59,7 @@ func (l *Log) replayProducers(v *view, now int64, aborted func(s *segment, t Abo
 		p.end = v.leo
 		return nil
 	}
+	markReplayOverDamage(v, p.end)
 	err := replayInto(l, p, v, now, aborted)
 	p.end = v.leo
 	return err
@@ -128,6 +129,12 @@ func (s *segment) replaceTxns(txns []AbortedTxn) error {
 	// The file is synced below, but its directory isn't. Mark the index as unsynced, so that the next sync of the log also
 	// syncs the directory.
 	s.txnsUnsynced = len(txns) > 0
+	if old := s.entry.Load(); old != nil {
+		e := *old
+		e.txnBytes = int64(len(txns)) * txnEntrySize
+		s.entry.Store(&e)
+		s.log.manifest.markChanged()
+	}
 	if len(txns) == 0 {
 		err := s.log.fs.Remove(s.path(suffixTxns))
 		if errors.Is(err, fs.ErrNotExist) {
@@ -147,6 +154,7 @@ func (l *Log) rebuildTxnIndexes(cause error) error {
 	v := l.view.Load()
 	p := &producerState{tp: l.tp, maxProducers: MaxRelativeOffset}
 	p.reset(v.segments[0].base)
+	markReplayOverDamage(v, p.end)
 	found := map[*segment][]AbortedTxn{}
 	if err := replayInto(l, p, v, 0, func(s *segment, t AbortedTxn) { found[s] = append(found[s], t) }); err != nil {
 		return err

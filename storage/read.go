@@ -17,6 +17,9 @@ func noRelease() {}
 // result has no chunks. ErrOffsetOutOfRange means that offset is below the log start offset or beyond the log end
 // offset (rules FETCH-01, FETCH-03 to FETCH-06, FETCH-13 and FETCH-33 in kafka-rules.md).
 //
+// A read never skips damage (see Damaged): it ends before the damaged offsets, and a read at those fails with
+// ErrDamaged.
+//
 // To continue without skipping records, read at Records.Next. If upTo lies within a batch, that batch isn't returned
 // and Next is upTo; a read at that offset returns the whole batch.
 //
@@ -86,7 +89,26 @@ func (l *Log) read(v *view, offset, upTo, maxBytes int64, atLeastOne bool) (Reco
 
 // readSegment reads from segment i. If the segment has no batch at or after offset, the result's Release is nil.
 func (l *Log) readSegment(v *view, i int, offset, upTo, maxBytes int64, atLeastOne bool) (Records, error) {
-	s, size, end := v.segments[i], v.sizeOf(i), v.endOf(i)
+	s := v.segments[i]
+	if !s.wasRead.Load() {
+		s.wasRead.Store(true)
+	}
+	for _, e := range s.badExtents() {
+		if e.End <= max(offset, s.base) {
+			continue
+		}
+		if e.Start > offset { // the read ends where the damage begins
+			if r, err := l.readUpTo(s, e.pos, e.Start, offset, upTo, maxBytes, atLeastOne); err != nil || r.Release != nil {
+				return r, err
+			}
+		}
+		return Records{}, l.damagedError(e.OffsetRange)
+	}
+	return l.readUpTo(s, v.sizeOf(i), v.endOf(i), offset, upTo, maxBytes, atLeastOne)
+}
+
+// readUpTo is like readSegment, for the part of s that ends at position size and at offset end.
+func (l *Log) readUpTo(s *segment, size, end, offset, upTo, maxBytes int64, atLeastOne bool) (Records, error) {
 	if size == 0 {
 		return Records{}, nil
 	}
@@ -110,10 +132,22 @@ func (l *Log) readError(s *segment, err error) error {
 	if errors.Is(err, ErrClosed) {
 		return ErrClosed
 	}
-	if isInvalidBatch(err) {
-		return fmt.Errorf("%w: %s segment %d: %w", ErrCorruptMessage, l.name, s.base, err)
+	if isInvalidBatch(err) || l.fileVanished(s, err) {
+		s.markSuspect()
+		return fmt.Errorf("%w: %s segment %d: %w", ErrDamaged, l.name, s.base, err)
 	}
 	return fmt.Errorf("%w: reading segment %d of %s: %w", ErrStorage, s.base, l.name, err)
+}
+
+// fileVanished reports whether err means that another program has removed or shortened the .log file of s. That is
+// damage to one log, and no failure of the disk, as long as the partition's directory is still there.
+func (l *Log) fileVanished(s *segment, err error) bool {
+	if !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, vfs.ErrShortRead) || l.manifest.disabled ||
+		s.deleted.Load() || s.renamingForDeletion.Load() || l.Err() != nil {
+		return false
+	}
+	_, err = l.fs.Stat(l.Dir())
+	return err == nil
 }
 
 func (l *Log) readFrom(s *segment, h *handle, size, end, offset, upTo, maxBytes int64, atLeastOne bool) (Records,
@@ -147,6 +181,18 @@ func (l *Log) readFrom(s *segment, h *handle, size, end, offset, upTo, maxBytes 
 			return Records{Next: offset, Release: noRelease}, nil
 		}
 	}
+	if s.suspect.Load() {
+		valid, after, err := validPrefix(h.log, pos, limit, end)
+		if err != nil {
+			return Records{}, err
+		}
+		if valid == pos {
+			return Records{}, fmt.Errorf("%w at position %d", ErrInvalidBatch, pos)
+		}
+		if valid < limit {
+			limit, next, bounded = valid, after, false
+		}
+	}
 	chunks, err := h.log.Chunks(make([]vfs.Chunk, 0, 1), pos, limit-pos)
 	if err != nil {
 		return Records{}, err
@@ -170,7 +216,7 @@ func (s *segment) position(h *handle, size, offset int64) (int64, error) {
 		if err != nil {
 			return err
 		}
-		w := newWalker(h.log, int64(e.pos), size)
+		w := s.newWalker(h, int64(e.pos), size)
 		defer w.close()
 		for first := ok; w.next(); first = false {
 			if first && w.header.LastOffset() != s.base+int64(e.rel) {
@@ -205,7 +251,7 @@ func (s *segment) lastWithin(h *handle, size, pos, limit, maxBytes int64, atLeas
 		if ok {
 			from = int64(e.pos)
 		}
-		w := newWalker(h.log, from, limit)
+		w := s.newWalker(h, from, limit)
 		defer w.close()
 		end, next = from, math.MinInt64
 		for first := true; w.next(); first = false {

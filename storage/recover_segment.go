@@ -3,6 +3,8 @@ package storage
 import (
 	"errors"
 	"fmt"
+	"math"
+	"slices"
 
 	"github.com/kbroker/kbroker/storage/vfs"
 )
@@ -12,9 +14,12 @@ const recoverBuffer = 256 << 10
 
 // recoverSegment verifies a segment's batches from the recovery point on, or all of them if the indexes can't locate
 // the recovery point. It returns the offset after the last valid batch (next), the offset at which reading started
-// (first), and whether bytes were removed from the segment.
-func (l *Log) recoverSegment(s *segment, recoveryPoint int64, last bool) (next, first int64, truncated bool,
-	err error) {
+// (first), and whether bytes were removed from the segment. An invalid batch below durableEnd can't be the result of the
+// crash, so it is recorded as damage, and the batches behind it are kept.
+func (l *Log) recoverSegment(
+	v *view, i int, recoveryPoint, durableEnd int64,
+) (next, first int64, truncated bool, err error) {
+	s, last := v.segments[i], i == len(v.segments)-1
 	h, err := s.acquire()
 	if err != nil {
 		return 0, 0, false, err
@@ -30,7 +35,7 @@ func (l *Log) recoverSegment(s *segment, recoveryPoint int64, last bool) (next, 
 	}
 
 	buf := make([]byte, min(recoverBuffer, max(size-from, 1)))
-	w := newWalker(h.log, from, size)
+	w := s.newWalker(h, from, size)
 	defer w.close()
 	for w.next() {
 		if err := l.checkCanceled(); err != nil {
@@ -52,11 +57,22 @@ func (l *Log) recoverSegment(s *segment, recoveryPoint int64, last bool) (next, 
 			w.err = bad
 			break
 		}
-		b.add(w.header.LastOffset(), indexedTime(&w.header), int32(w.pos), w.header.Size())
+		b.addCurrent(&w)
 		next = w.header.NextOffset()
 	}
 	if err := w.err; err != nil && !isInvalidBatch(err) {
 		return 0, 0, false, err
+	}
+	if w.err != nil && next < durableEnd && s.badExtents() == nil {
+		if err := l.findDurableDamage(v, i, durableEnd); err != nil {
+			return 0, 0, false, err
+		}
+		if s.badExtents() != nil {
+			return l.recoverSegment(v, i, recoveryPoint, durableEnd)
+		}
+	}
+	if damage := s.badExtents(); damage != nil && w.err == nil {
+		next = max(next, damage[len(damage)-1].End)
 	}
 	if w.err != nil {
 		isPadding := false
@@ -70,6 +86,9 @@ func (l *Log) recoverSegment(s *segment, recoveryPoint int64, last bool) (next, 
 			l.logger.Warn("truncating the log after its last valid batch", "partition", l.name, "segment", s.base,
 				"position", w.pos,
 				"offset", next, "bytes", size-w.pos, "cause", w.err)
+			if err := l.setTailAside(s, h, w.pos, next); err != nil {
+				return 0, 0, false, err
+			}
 		}
 		l.reportTruncation(Truncation{Segment: s.base, Position: w.pos, Offset: next, Bytes: size - w.pos, Cause: w.err,
 			Padding: isPadding})
@@ -79,9 +98,12 @@ func (l *Log) recoverSegment(s *segment, recoveryPoint int64, last bool) (next, 
 		size = w.pos
 		s.size.Store(size)
 	}
-	s.dirty.Store(true) // the previous process may not have synced these bytes
-	s.unconfirmedRange = [2]int64{from, size}
-	s.maxTime.Store(&b.maxTime)
+	if s.entry.Load() == nil { // the previous process may not have synced these bytes
+		s.dirty.Store(true)
+		s.unconfirmedRange = [2]int64{from, size}
+	}
+	s.timesUnsynced.Store(true)
+	s.setMaxTime(b.maxTime)
 	s.sinceIndex = b.sinceIndex
 	b.seal()
 	x := b.index()
@@ -91,6 +113,25 @@ func (l *Log) recoverSegment(s *segment, recoveryPoint int64, last bool) (next, 
 	s.closeIndexFiles()
 	s.index.Store(x.written())
 	return next, first, truncated, nil
+}
+
+// findDurableDamage scans segment i, and records its damage. In the last segment, that is only the damage that starts
+// below durableEnd and has valid batches behind it. Recovery truncates the rest.
+func (l *Log) findDurableDamage(v *view, i int, durableEnd int64) error {
+	s, last := v.segments[i], i == len(v.segments)-1
+	offsets := OffsetRange{Start: s.base, End: math.MaxInt64}
+	if !last {
+		offsets.End = v.endOf(i)
+	}
+	extents, err := s.scan(segmentScan{offsets: offsets, missing: s.damagedRanges(),
+		throttle: func(int) error { return l.checkCanceled() }})
+	if last {
+		extents = slices.DeleteFunc(extents, func(e badExtent) bool {
+			return e.Start >= durableEnd || e.end == s.size.Load()
+		})
+	}
+	s.reportDamage(extents)
+	return err
 }
 
 // MaxRelativeOffset is the largest distance of an offset from its segment's base offset.
@@ -117,7 +158,7 @@ func (l *Log) trustedStart(s *segment, h *handle, size, recoveryPoint int64, b *
 		return 0, -1
 	}
 	e := offsets[n-1]
-	w := newWalker(h.log, int64(e.pos), size)
+	w := s.newWalker(h, int64(e.pos), size)
 	defer w.close()
 	if !w.next() || w.header.LastOffset() != s.base+int64(e.rel) {
 		return 0, -1

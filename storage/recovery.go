@@ -17,6 +17,23 @@ import (
 // recovery point. id is the topic ID, or zero if the topic has none. ErrInconsistentTopicID means that the directory
 // belongs to a topic with another ID.
 func OpenLog(fsys vfs.FS, dir string, tp TopicPartition, id TopicID, cfg LogConfig, o OpenOptions) (*Log, error) {
+	l, err := openLog(fsys, dir, tp, id, cfg, o)
+	if isInvalidBatch(err) && hasManifest(tp, &o) {
+		// A batch below the recovery point is corrupt. Find all damage, so that the log can be opened around it.
+		o.verifyAll = true
+		return openLog(fsys, dir, tp, id, cfg, o)
+	}
+	return l, err
+}
+
+// MetadataTopic is the topic of the metadata log.
+const MetadataTopic = "__cluster_metadata"
+
+// hasManifest reports whether a log keeps a manifest, and can be opened with damage. The metadata log has its own rules
+// for corruption, and so has an import from Kafka.
+func hasManifest(tp TopicPartition, o *OpenOptions) bool { return tp.Topic != MetadataTopic && !o.Gaps }
+
+func openLog(fsys vfs.FS, dir string, tp TopicPartition, id TopicID, cfg LogConfig, o OpenOptions) (*Log, error) {
 	l := &Log{fs: fsys, dir: dir, tp: tp, id: id, name: tp.String(), logger: o.Logger, checkpointer: o.Checkpointer,
 		onTruncation: o.OnTruncation}
 	l.publishedDir.Store(&dir)
@@ -44,6 +61,7 @@ func OpenLog(fsys vfs.FS, dir string, tp TopicPartition, id TopicID, cfg LogConf
 	l.firstDirty.Store(max(o.FirstDirty, 0))
 	l.durableFirstBase.Store(-1)
 	l.startCeiling.Store(noCeiling)
+	l.manifest.disabled = !hasManifest(tp, &o)
 	l.canceled = o.Canceled
 	err := l.load(id, &o)
 	l.canceled = nil
@@ -83,10 +101,11 @@ type dirListing struct {
 	indexed                         []int64 // segments with an index file; may have duplicates
 	hasEpochs, hasMetadata, hasTxns bool
 	marked                          bool // the directory contains moveMark
+	manifest                        []manifestEntry
 }
 
 // listAndTidyDir reads the directory, finishes interrupted swaps of segments, and removes leftover files.
-func (l *Log) listAndTidyDir() (dirListing, error) {
+func (l *Log) listAndTidyDir(logStart int64) (dirListing, error) {
 	var f dirListing
 	entries, err := l.fs.ReadDir(l.dir)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -108,6 +127,7 @@ func (l *Log) listAndTidyDir() (dirListing, error) {
 		}
 	}
 	var orphans []string
+	listed := false
 	for _, e := range entries {
 		name := e.Name()
 		switch {
@@ -117,12 +137,21 @@ func (l *Log) listAndTidyDir() (dirListing, error) {
 		case name == partitionMetadataFile:
 			f.hasMetadata = true
 			continue
+		case name == manifestFile && !l.manifest.disabled:
+			listed = true
+			continue
 		case name == moveMark:
 			f.marked = true
 			continue
 		case strings.HasSuffix(name, suffixDeleted), strings.HasSuffix(name, suffixTemp), strings.HasSuffix(name,
 			suffixCleaned), strings.HasSuffix(name, suffixSwap):
 			if err := l.fs.Remove(l.dir + "/" + name); err != nil {
+				return f, err
+			}
+			continue
+		}
+		if millis, ok := parseCutFile(name); ok {
+			if err := l.expireCutFile(name, millis); err != nil {
 				return f, err
 			}
 			continue
@@ -146,6 +175,11 @@ func (l *Log) listAndTidyDir() (dirListing, error) {
 	}
 	slices.Sort(f.segments)
 	slices.Sort(f.snapshots)
+	if listed {
+		if err := l.loadManifest(&f, logStart); err != nil {
+			return f, err
+		}
+	}
 	for _, name := range orphans {
 		base, _, _ := SplitFileName(name)
 		if _, ok := slices.BinarySearch(f.segments, base); !ok {
@@ -164,7 +198,7 @@ func (l *Log) load(id TopicID, o *OpenOptions) error {
 		l.startWithoutDir(o.NowMillis)
 		return nil
 	}
-	f, err := l.listAndTidyDir()
+	f, err := l.listAndTidyDir(o.LogStart)
 	if err != nil {
 		return err
 	}
@@ -177,22 +211,18 @@ func (l *Log) load(id TopicID, o *OpenOptions) error {
 	l.producers.snapshots = f.snapshots
 	l.hasAborted.Store(f.hasTxns)
 
-	v := &view{}
-	for _, base := range f.segments {
-		s := newSegment(l, base)
-		info, err := l.fs.Stat(s.path(suffixLog))
-		if err != nil {
-			return err
-		}
-		s.size.Store(info.Size())
-		s.createdMillis = min(o.NowMillis, info.ModTime().UnixMilli())
-		v.segments = append(v.segments, s)
-	}
-	recoveryPoint := o.RecoveryPoint
-	if len(v.segments) == 0 {
+	if len(f.segments) == 0 {
 		return l.createFirstSegment(f, o)
 	}
-	clean := o.CleanShutdown
+	v, err := l.loadSegments(&f, o.NowMillis)
+	if err != nil {
+		return err
+	}
+	recoveryPoint := o.RecoveryPoint
+	if n := len(f.manifest); n > 0 {
+		recoveryPoint = max(recoveryPoint, f.manifest[n-1].End)
+	}
+	clean := o.CleanShutdown && !o.verifyAll
 	if clean {
 		if err := l.findEnd(v); err != nil {
 			l.logger.Warn("the end of the log is invalid despite a clean shutdown; recovering the log", "partition", l.name,
@@ -209,7 +239,7 @@ func (l *Log) load(id TopicID, o *OpenOptions) error {
 	// replayFrom is the offset from which leader epochs must be read from the batches, or -1 if that isn't necessary.
 	replayFrom := int64(-1)
 	if !clean {
-		if replayFrom, err = l.recover(v, recoveryPoint, f.indexed, o.Gaps); err != nil {
+		if replayFrom, err = l.recover(v, recoveryPoint, f.indexed, o); err != nil {
 			return err
 		}
 		// The previous process may have deleted segments without syncing the directory. Readers are about to see the base
@@ -248,7 +278,41 @@ func (l *Log) load(id TopicID, o *OpenOptions) error {
 	if err := l.loadEpochs(f.hasEpochs, replayFrom); err != nil {
 		return err
 	}
-	return l.loadProducers(clean, recoveryPoint, o.NowMillis)
+	if err := l.loadProducers(clean, recoveryPoint, o.NowMillis); err != nil {
+		return err
+	}
+	if v.active().badExtents() != nil {
+		return l.roll(o.NowMillis, v.leo) // only a closed segment can be repaired
+	}
+	if l.NeedsRepair() && len(l.Damaged()) == 0 {
+		return l.newStateRebuild(o.NowMillis).install()
+	}
+	return nil
+}
+
+// loadSegments returns a view that has only the segments, which it has compared with the manifest.
+func (l *Log) loadSegments(f *dirListing, now int64) (*view, error) {
+	v := &view{}
+	for _, base := range f.segments {
+		v.segments = append(v.segments, newSegment(l, base))
+	}
+	entries := f.manifest
+	for i, s := range v.segments {
+		info, err := l.fs.Stat(s.path(suffixLog))
+		if err != nil {
+			return nil, err
+		}
+		s.size.Store(info.Size())
+		s.createdMillis = min(now, info.ModTime().UnixMilli())
+		if len(entries) > 0 && entries[0].Start == s.base {
+			if err := l.compareWithManifest(v, i, entries[0], info); err != nil {
+				return nil, err
+			}
+			entries = entries[1:]
+		}
+	}
+	l.manifest.outdated.Store(len(v.segments) > 1)
+	return v, nil
 }
 
 // createFirstSegment creates the first segment in an empty directory.
@@ -307,7 +371,7 @@ func (l *Log) findEnd(v *view) error {
 	if n := s.maxTime.Load(); n != nil {
 		largest = *n
 	}
-	w := newWalker(h.log, int64(e.pos), size)
+	w := s.newWalker(h, int64(e.pos), size)
 	defer w.close()
 	for first := x.offsets > 0; w.next(); first = false {
 		if first && w.header.LastOffset() != s.base+int64(e.rel) {
@@ -326,24 +390,36 @@ func (l *Log) findEnd(v *view) error {
 	return nil
 }
 
-// recover verifies everything after the recovery point, truncates the log at the first invalid batch, and rebuilds the
-// indexes. It returns the offset at which it started reading.
-func (l *Log) recover(v *view, recoveryPoint int64, indexed []int64, gaps bool) (from int64, err error) {
-	known := recoveryPoint >= 0
-	recoveryPoint = max(recoveryPoint, v.segments[0].base)
+// recover verifies everything after the checkpointed recovery point, truncates the log at the first invalid batch that
+// isn't below durableEnd, and rebuilds the indexes. It returns the offset at which it started reading.
+func (l *Log) recover(v *view, durableEnd int64, indexed []int64, o *OpenOptions) (from int64, err error) {
+	known := o.RecoveryPoint >= 0
+	recoveryPoint := max(o.RecoveryPoint, v.segments[0].base)
+	readFrom := recoveryPoint
+	if o.verifyAll {
+		readFrom = v.segments[0].base
+	}
+	if l.manifest.disabled {
+		durableEnd = -1
+	}
 	from = -1
 	for i := 0; i < len(v.segments); i++ {
 		s := v.segments[i]
 		last := i == len(v.segments)-1
 		if !last && v.segments[i+1].base <= recoveryPoint {
+			if o.verifyAll {
+				if err := l.findDurableDamage(v, i, durableEnd); err != nil {
+					return 0, err
+				}
+			}
 			continue
 		}
 		var next, first int64
 		var truncated bool
-		if s.size.Load() == 0 && !slices.Contains(indexed, s.base) {
+		if s.size.Load() == 0 && !slices.Contains(indexed, s.base) && s.badExtents() == nil {
 			next, first = s.base, s.base // the segment is new and empty, so there is nothing to read or repair
 			s.setEmpty()
-		} else if next, first, truncated, err = l.recoverSegment(s, recoveryPoint, last); err != nil {
+		} else if next, first, truncated, err = l.recoverSegment(v, i, readFrom, durableEnd); err != nil {
 			return 0, err
 		}
 		if from < 0 {
@@ -353,12 +429,15 @@ func (l *Log) recover(v *view, recoveryPoint int64, indexed []int64, gaps bool) 
 		if last {
 			break
 		}
+		if s.entry.Load() != nil { // the segment was compared with the manifest, so a gap behind it is legitimate
+			continue
+		}
 		// A gap between segments normally means data loss. There are two exceptions. First, Kafka's compaction leaves gaps
 		// (kbroker's doesn't), so if the recovery point is unknown, a gap in the compacted section is accepted. Second, if a
 		// batch's offsets are too large for 32-bit relative offsets, prepareAppend starts a new segment at that batch's base
 		// offset, which also leaves a gap.
 		compacted := !known && l.cfg.Load().Compact && v.segments[i+1].base <= l.firstDirty.Load()
-		gap := next != v.segments[i+1].base && !gaps && !compacted && v.segments[i+1].base-s.base <= MaxRelativeOffset
+		gap := next != v.segments[i+1].base && !o.Gaps && !compacted && v.segments[i+1].base-s.base <= MaxRelativeOffset
 		if gap && !truncated {
 			if gap, err = l.fitsRelativeOffsets(next, v.segments[i+1]); err != nil {
 				return 0, err
@@ -367,7 +446,16 @@ func (l *Log) recover(v *view, recoveryPoint int64, indexed []int64, gaps bool) 
 		if !truncated && !gap {
 			continue
 		}
-		l.logger.Warn("deleting the segments that follow a truncated or incomplete segment", "partition", l.name, "end",
+		if !truncated && next < min(o.RecoveryPoint, durableEnd, v.endOf(i)) { // durable records are missing
+			size := s.size.Load()
+			s.reportDamage(append(slices.Clone(s.badExtents()),
+				badExtent{OffsetRange: OffsetRange{Start: next, End: v.endOf(i)}, pos: size, end: size}))
+			continue
+		}
+		if !truncated && v.endOf(i) <= durableEnd {
+			continue // a compaction or a repair had withdrawn the segment from the manifest
+		}
+		l.logger.Warn("setting aside the segments that follow a truncated or incomplete segment", "partition", l.name, "end",
 			next, "segments",
 			len(v.segments)-i-1,
 			"first", v.segments[i+1].base)
@@ -375,7 +463,7 @@ func (l *Log) recover(v *view, recoveryPoint int64, indexed []int64, gaps bool) 
 			Segments: len(v.segments) - i - 1})
 		// Remove the segments from newest to oldest, so that a crash leaves no gap in the log.
 		for _, lost := range slices.Backward(v.segments[i+1:]) {
-			if err := l.removeFiles(lost); err != nil {
+			if err := l.setAside(lost); err != nil {
 				return 0, err
 			}
 		}
@@ -497,7 +585,7 @@ func (l *Log) walkSegment(v *view, i int, from int64, fn func(w *walker) error) 
 	if err != nil {
 		return err
 	}
-	w := newWalker(h.log, pos, size)
+	w := s.newWalker(h, pos, size)
 	defer w.close()
 	for w.next() {
 		if err := l.checkCanceled(); err != nil {

@@ -145,7 +145,7 @@ func (l *Log) maxTimeEntry(v *view, i int) (timeEntry, error) {
 	}
 	// The time index is empty: no batch has a timestamp, or the index was lost.
 	largest := timeEntry{timestamp: noTimestamp, rel: -1}
-	w := newWalker(h.log, 0, v.sizeOf(i))
+	w := s.newWalker(h, 0, v.sizeOf(i))
 	defer w.close()
 	for w.next() {
 		if t := indexedTime(&w.header); t > largest.timestamp {
@@ -162,7 +162,7 @@ func (l *Log) maxTimeEntry(v *view, i int) (timeEntry, error) {
 // dropOldest deletes the n oldest segments; at least one segment must remain. Their files are removed once the time
 // dueMillis is reached. The log start offset advances only after the files have been renamed and the directory synced,
 // so a log start offset that a reader has seen survives a crash. While the files are being renamed and synced, readers
-// look for the files under both names. The caller holds startMu and mu; mu is released while the directory is synced.
+// look for the files under both names. The caller holds startMu and mu; mu is released during the syncs.
 func (l *Log) dropOldest(n int, dueMillis int64) (segments int, bytes int64, err error) {
 	v := l.view.Load()
 	first := v.segments[n].base
@@ -170,6 +170,15 @@ func (l *Log) dropOldest(n int, dueMillis int64) (segments int, bytes int64, err
 	// all in the deleted segments. That snapshot must therefore be durable.
 	if err := l.producers.syncSnapshot(l.fs, l.dir, first); err != nil {
 		return 0, 0, l.fail("deleting a segment", err)
+	}
+	l.mu.Unlock()
+	err = l.withdraw(v.segments[:n])
+	l.mu.Lock()
+	if err != nil {
+		return 0, 0, l.failStop("deleting a segment", err)
+	}
+	if l.closed {
+		return 0, 0, ErrClosed
 	}
 	for _, s := range v.segments[:n] {
 		if err := l.renameForDeletion(s); err != nil {

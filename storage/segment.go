@@ -57,6 +57,23 @@ type segment struct {
 	// slot is the segment's index in FileCache.open, or noSlot. Guarded by the cache's mutex.
 	slot int
 
+	// entry is the segment's entry in the manifest, or nil if it has none yet. withdrawn excludes the segment from the
+	// manifest, and is guarded by manifest.mu.
+	entry     atomic.Pointer[manifestEntry]
+	withdrawn bool
+	// timesUnsynced means that this process has written the time index, and hasn't synced it.
+	timesUnsynced atomic.Bool
+	// damage lists the damaged places of a closed segment, or is nil.
+	damage atomic.Pointer[[]badExtent]
+	// staleState means that the producer state or the transaction indexes may not reflect the segment's batches.
+	staleState atomic.Bool
+	// suspect makes reads verify their batches, until Verify has checked the segment.
+	suspect atomic.Bool
+	// wasRead is set by reads, and cleared by Verify.
+	wasRead atomic.Bool
+	// verifiedMillis is when this process created or last verified the segment, or 0.
+	verifiedMillis atomic.Int64
+
 	// The fields below are guarded by Log.mu.
 
 	// firstMillis is the largest timestamp of the first batch, from which the segment's age is counted. It is noTimestamp
@@ -248,6 +265,12 @@ type hint struct {
 }
 
 func (hs *hints) add(h *hint) { hs.ring[hs.next.Add(1)%uint32(len(hs.ring))].Store(h) }
+
+func (hs *hints) clear() {
+	for i := range hs.ring {
+		hs.ring[i].Store(nil)
+	}
+}
 
 // position returns the cached position of the first batch that ends at or after offset, if there is one.
 func (hs *hints) position(offset int64) (int64, bool) {

@@ -53,6 +53,17 @@ func (l *Log) swapIn(s *segment, old []*segment, txns []AbortedTxn, now, truncat
 		return err
 	}
 
+	// A damaged segment stays in the manifest while it is repaired, so that a crash can't hide the damage.
+	if old[0].badExtents() == nil {
+		defer func() {
+			if !old[0].deleted.Load() {
+				l.reinstate(old)
+			}
+		}()
+		if err := l.withdraw(old); err != nil {
+			return err
+		}
+	}
 	if err := l.renameIndexes(s.base, suffixCleaned, suffixSwap); err != nil {
 		return err
 	}
@@ -69,7 +80,8 @@ func (l *Log) swapIn(s *segment, old []*segment, txns []AbortedTxn, now, truncat
 	if err := l.finishSwap(s, old, txns, now, at); err != nil {
 		return l.failStop("swapping in a cleaned segment", err)
 	}
-	return nil
+	l.manifest.markChanged()
+	return l.updateManifest(l.durable.Load())
 }
 
 // indexOfSegments returns the index of old[0] in the view's segments. It returns -1 unless all the old segments are
@@ -101,6 +113,7 @@ func (l *Log) finishSwap(s *segment, old []*segment, txns []AbortedTxn, now int6
 	l.mu.Lock()
 	last := old[len(old)-1]
 	s.createdMillis = last.createdMillis
+	s.verifiedMillis.Store(now)
 	v := l.view.Load()
 	segments := make([]*segment, 0, len(v.segments)-len(old)+1)
 	segments = append(segments, v.segments[:at]...)

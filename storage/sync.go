@@ -39,7 +39,7 @@ func (l *Log) sync(all bool) error {
 	// The directory of an empty log doesn't have to be durable, because it is re-created after a crash.
 	if l.durable.Load() >= end && !l.epochs.needsSync() && (end == 0 || !l.dirUnsynced && l.dirCreatedChange == 0) {
 		l.mu.Unlock()
-		return nil
+		return l.updateManifest(end)
 	}
 	dir, dirCreated := l.dirUnsynced, l.dirCreatedChange
 	err := l.syncSmallFiles(segments, &dir)
@@ -69,6 +69,9 @@ func (l *Log) sync(all bool) error {
 	}
 	if all {
 		v.active().syncAgainMillis.Store(0)
+	}
+	if err := l.updateManifest(end); err != nil {
+		return err
 	}
 	l.durableFirstBase.Store(v.segments[0].base)
 	l.durable.Store(max(l.durable.Load(), end))

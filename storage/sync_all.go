@@ -106,6 +106,9 @@ func (p *pendingSync) end(done bool) {
 		for i, s := range p.dirty {
 			s.synced, s.unconfirmedRange = p.sizes[i], [2]int64{}
 		}
+		for _, s := range p.view.segments[:len(p.view.segments)-1] {
+			s.timesUnsynced.Store(false)
+		}
 		l.durableFirstBase.Store(p.view.segments[0].base)
 		l.durable.Store(max(l.durable.Load(), p.view.leo))
 		return

@@ -35,19 +35,19 @@ func TestSync_SyncsExactlyWhatHasChanged(t *testing.T) {
 	o.replicate(2, 1, 4, 0)
 	want("a roll", func() error { return rollNow(o.Log, testNow) }, "")
 	o.replicate(3, 1, 4, 0)
-	want("a closed segment", o.SyncClosed, "t-0 0.log")
+	want("a closed segment", o.SyncClosed, "t-0 0.log 0.timeindex manifest")
 	wantEqual(t, "recovery point", o.DurableEndOffset(), 3)
 	want("the active segment", o.Sync, "3.log")
 	o.rollSegment()
-	want("an empty segment", o.Sync, "t-0")
+	want("an empty segment", o.Sync, "t-0 3.timeindex manifest")
 	appendInEpoch(t, o.Log, 4, txn(1, 0, 0))
 	testkit.Must(appendAsLeader(o, testNow, 4, OriginCoordinator, batch.EndTxnMarker(0, 1, 0, batch.ControlAbort, 0)))
 	want("an aborted transaction", o.Sync, "4.txnindex t-0 4.log")
 	o.replicate(6, 1, 4, 0)
 	want("a batch after it", o.Sync, "4.log")
-	want("a truncation", func() error { return o.TruncateTo(6) }, "data t-0 4.log")
+	want("a truncation", func() error { return o.TruncateTo(6) }, "manifest t-0 data t-0 4.log")
 	want("the truncated segment", o.Sync, "t-0 4.log")
-	want("a deletion", func() error { _, _, err := o.DropOldest(testNow, 3, 1); return err }, "3.snapshot t-0")
+	want("a deletion", func() error { _, _, err := o.DropOldest(testNow, 3, 1); return err }, "3.snapshot manifest t-0 t-0")
 	want("the epochs after it", o.Sync, "epochs t-0")
 	want("a clean shutdown", func() error { return o.Close(testNow) }, "")
 	wantEqual(t, "a clean start", o.syncsOf(func() error { o.reopen(true); return o.Sync() }), "")
@@ -90,7 +90,9 @@ func TestAppend_RetriesASyncWithoutSpaceAfterASecond(t *testing.T) {
 		testkit.Must(o.AppendAsFollower(testNow+unsyncedRetryMillis, leaderBatch(3, 0, produce{})))
 	})
 	wantEqual(t, "rewritten", []int64{writes[0].Off, writes[0].Len}, []int64{recordBytes, 2 * recordBytes})
-	wantEqual(t, "writes of the next sync", len(o.opsOf(vfs.OpWrite, func() { testkit.Check(t, o.Sync()) })), 0)
+	for _, op := range o.opsOf(vfs.OpWrite, func() { testkit.Check(t, o.Sync()) }) {
+		wantEqual(t, "written by the next sync", op.Name, "/data/t-0/"+manifestFile+suffixTemp)
+	}
 }
 
 func TestSyncLogs_RewritesRecoveredBytesAndSkipsLogsThatNeedRepair(t *testing.T) {

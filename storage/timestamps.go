@@ -36,6 +36,11 @@ func (l *Log) offsetForTimestamp(v *view, timestampMillis, upTo int64) (Timestam
 		if err != nil {
 			return timestampNotFound, l.readError(v.segments[i], err)
 		}
+		for _, r := range v.segments[i].damagedRanges() {
+			if r.End > v.start && r.Start < upTo && (found.Offset < 0 || found.Offset > r.Start) {
+				return timestampNotFound, l.damagedError(r) // the first match may be among the missing records
+			}
+		}
 		if found.Offset >= 0 {
 			if found.Offset >= upTo {
 				return timestampNotFound, nil
@@ -75,7 +80,7 @@ func (l *Log) firstAtOrAfter(v *view, i int, timestampMillis int64) (TimestampOf
 	if err != nil {
 		return found, err
 	}
-	w := newWalker(h.log, pos, size)
+	w := s.newWalker(h, pos, size)
 	defer w.close()
 	for w.next() {
 		if w.header.MaxTimestamp < timestampMillis || w.header.LastOffset() < v.start {
@@ -138,6 +143,9 @@ func (l *Log) maxTimestamp(v *view, upTo int64) (TimestampOffset, error) {
 	if at < 0 {
 		return timestampNotFound, nil
 	}
+	if missing := v.segments[at].damagedRanges(); len(missing) > 0 {
+		return timestampNotFound, l.damagedError(missing[0])
+	}
 	found, err := l.firstWithMaxTimestamp(v, at, best)
 	if err != nil {
 		return timestampNotFound, l.readError(v.segments[at], err)
@@ -160,7 +168,7 @@ func (l *Log) firstWithMaxTimestamp(v *view, i int, latest timeEntry) (Timestamp
 	if err != nil {
 		return timestampNotFound, err
 	}
-	w := newWalker(h.log, pos, size)
+	w := s.newWalker(h, pos, size)
 	defer w.close()
 	for w.next() {
 		if w.header.MaxTimestamp < latest.timestamp {

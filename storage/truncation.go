@@ -79,7 +79,7 @@ func (l *Log) batchBase(v *view, offset int64) (int64, error) {
 	if err != nil {
 		return 0, err
 	}
-	w := newWalker(h.log, pos, size)
+	w := s.newWalker(h, pos, size)
 	defer w.close()
 	if w.next() {
 		return min(offset, w.header.BaseOffset), nil
@@ -166,6 +166,9 @@ func (l *Log) truncate(v *view, offset int64) error {
 	if v.segments[i].base == offset {
 		i-- // segment i is removed entirely, so the previous one becomes the active segment
 	}
+	if err := l.withdraw(v.segments[i:]); err != nil {
+		return err
+	}
 	// Remove the segments from newest to oldest, so that a crash leaves no gap in the log.
 	for _, s := range slices.Backward(v.segments[i+1:]) {
 		if err := l.removeFiles(s); err != nil {
@@ -189,11 +192,14 @@ func (l *Log) truncate(v *view, offset int64) error {
 	if err != nil {
 		return err
 	}
+	damage, pos := damageBelow(old.badExtents(), offset, pos)
 	// Readers may still be using the old segment struct, whose cached file positions (hints) may lie in the truncated
 	// part. Create a new struct for the same files.
 	s := newSegment(l, old.base)
 	s.createdMillis = old.createdMillis
 	s.size.Store(pos)
+	s.setDamage(damage)
+	s.staleState.Store(old.staleState.Load())
 	s.dirty.Store(true)
 	s.unconfirmedRange = [2]int64{min(old.unconfirmedRange[0], pos), min(old.unconfirmedRange[1], pos)}
 	s.synced, s.syncDroppedData = min(old.synced, pos), old.syncDroppedData
@@ -203,21 +209,24 @@ func (l *Log) truncate(v *view, offset int64) error {
 	}
 	b := indexBuilder{interval: l.cfg.Load().IndexIntervalBytes, base: s.base,
 		maxTime: timeEntry{timestamp: noTimestamp, rel: -1}}
-	w := newWalker(h.log, 0, pos)
+	w := s.newWalker(h, 0, pos)
 	defer w.close()
 	leo := s.base
 	for w.next() {
-		b.add(w.header.LastOffset(), indexedTime(&w.header), int32(w.pos), w.header.Size())
+		b.addCurrent(&w)
 		leo = w.header.NextOffset()
 	}
 	if w.err != nil {
 		return w.err
 	}
+	if len(damage) > 0 {
+		leo = max(leo, damage[len(damage)-1].End)
+	}
 	x := b.index()
 	if err := s.writeIndexes(x); err != nil {
 		return err
 	}
-	s.maxTime.Store(&b.maxTime)
+	s.setMaxTime(b.maxTime)
 	s.sinceIndex = b.sinceIndex
 	s.index.Store(x.written())
 	s.txns, s.txnsUnsynced = old.txns, old.txnsUnsynced
@@ -243,7 +252,26 @@ func (l *Log) truncate(v *view, offset int64) error {
 	if err := l.epochs.save(l.fs); err != nil {
 		return err
 	}
-	return l.truncateProducers(next, l.nowMillis)
+	if err := l.truncateProducers(next, l.nowMillis); err != nil || len(damage) == 0 {
+		return err
+	}
+	l.needsTruncation = false
+	return l.roll(l.nowMillis, leo) // only a closed segment can be repaired
+}
+
+// damageBelow returns the damage that remains if a segment is truncated at offset, and the segment's new size. pos is
+// the position of the first valid batch at or after offset.
+func damageBelow(extents []badExtent, offset, pos int64) (kept []badExtent, size int64) {
+	for _, e := range extents {
+		if e.End >= offset {
+			pos = min(pos, e.pos)
+			e.End, e.end = offset, e.pos
+		}
+		if e.Start < offset {
+			kept = append(kept, e)
+		}
+	}
+	return kept, pos
 }
 
 // truncateProducers restores the producer state and the transaction index as of the log's new end.
@@ -326,6 +354,9 @@ func (l *Log) restartAt(offset, now int64) error {
 	}
 	l.truncationSeq.Add(1)
 	defer l.truncationSeq.Add(1)
+	if err := l.withdraw(l.view.Load().segments); err != nil {
+		return err
+	}
 	// Remove the segments from newest to oldest, so that a crash leaves no gap in the log.
 	for _, s := range slices.Backward(l.view.Load().segments) {
 		if err := l.removeFiles(s); err != nil {

@@ -145,7 +145,7 @@ func (s *segment) hasTxns() (bool, error) {
 // collectAborted makes one attempt to collect the aborted transactions. changed is true if a segment was replaced
 // concurrently, in which case the caller must retry.
 func (l *Log) collectAborted(from, upTo int64) (found []AbortedTxn, changed bool, err error) {
-	if !l.hasAborted.Load() {
+	if !l.hasAborted.Load() && !l.everDamaged.Load() {
 		return []AbortedTxn{}, false, nil
 	}
 	// Reading the buffered entries requires mu. Logs without aborted transactions have returned above, without taking the
@@ -159,6 +159,10 @@ func (l *Log) collectAborted(from, upTo int64) (found []AbortedTxn, changed bool
 	found = []AbortedTxn{}
 	for i := v.floor(from); i < len(v.segments); i++ {
 		s := v.segments[i]
+		if s.staleState.Load() {
+			return nil, false, fmt.Errorf("%w: the aborted transactions in segment %d of %s are unknown", ErrDamaged,
+				s.base, l.name)
+		}
 		txns, err := s.readTxns()
 		if s.deleted.Load() {
 			return nil, true, nil

@@ -41,6 +41,10 @@ type walker struct {
 	header batch.Header // header of the current batch
 	err    error
 
+	// bad are the damaged places that the walker steps over. skipped is true if one lies before the current batch.
+	bad     []badExtent
+	skipped bool
+
 	size   int64 // size of the current batch in bytes
 	buf    *[walkBuffer]byte
 	bufPos int64
@@ -48,6 +52,11 @@ type walker struct {
 }
 
 func newWalker(f vfs.File, pos, end int64) walker { return walker{file: f, pos: pos, end: end} }
+
+// newWalker returns a walker for the segment's .log file, which h holds open. It steps over known damage.
+func (s *segment) newWalker(h *handle, pos, end int64) walker {
+	return walker{file: h.log, pos: pos, end: end, bad: s.badExtents()}
+}
 
 func (w *walker) close() {
 	if w.buf != nil {
@@ -60,7 +69,12 @@ func (w *walker) close() {
 // complete batch at pos.
 func (w *walker) next() bool {
 	w.pos += w.size
-	w.size = 0
+	w.size, w.skipped = 0, false
+	for ; len(w.bad) > 0 && w.bad[0].pos <= w.pos; w.bad = w.bad[1:] {
+		if end := min(w.bad[0].end, w.end); end > w.pos {
+			w.pos, w.skipped = end, true
+		}
+	}
 	left := w.end - w.pos
 	if left <= 0 || w.err != nil {
 		return false

@@ -26,14 +26,12 @@ func (m *Manager) Checkpoint() error {
 			errs = append(errs, err)
 		}
 	}
-	return joinFirstErrors(append(errs, m.writeCheckpoints())...)
+	return joinFirstErrors(append(errs, m.eachDir(m.writeDirCheckpoints))...)
 }
 
-// writeCheckpoints writes all checkpoint files that have changed.
-func (m *Manager) writeCheckpoints() error {
-	return m.eachDir(func(d *dataDir) error {
-		return m.writeInOrder(d, m.currentCheckpoints(d), recoveryPoints, logStarts, highWatermarks, firstDirty)
-	})
+// writeDirCheckpoints writes a directory's checkpoint files that have changed. The caller holds checkpointMu.
+func (m *Manager) writeDirCheckpoints(d *dataDir) error {
+	return m.writeInOrder(d, m.currentCheckpoints(d), recoveryPoints, logStarts, highWatermarks, firstDirty)
 }
 
 // CheckpointHighWatermarks writes the high watermarks that have changed. After a restart, consumers can read up to the

@@ -197,7 +197,7 @@ func TestLogStart_LOG_04_a_kill_and_then_a_loss_of_power(t *testing.T) {
 			left := fsys.Clone()
 			m, l := openCrashLog(t, left, cfg)
 			if checkpointed {
-				testkit.Check(t, m.writeCheckpoints())
+				testkit.Check(t, m.eachDir(m.writeDirCheckpoints))
 			}
 			shown := l.LogStartOffset()
 			_, l = openCrashLog(t, left.Crash(vfs.CrashOptions{}), cfg)
@@ -217,7 +217,7 @@ func TestLogStart_LOG_04_after_a_reset(t *testing.T) {
 	mustAppend(t, l, produce{})
 	testkit.Check(t, l.Sync())
 	testkit.Check(t, l.Reset(500))
-	testkit.Check(t, m.writeCheckpoints())
+	testkit.Check(t, m.eachDir(m.writeDirCheckpoints))
 	_, l = openCrashLog(t, fsys.Crash(vfs.CrashOptions{}), testConfig())
 	if l.LogStartOffset() != 500 || l.LogEndOffset() != 500 {
 		t.Fatalf("the log is [%d, %d)", l.LogStartOffset(), l.LogEndOffset())

@@ -26,7 +26,7 @@ var (
 
 const (
 	// metadataTopic is the topic of the metadata log, which the controller opens without the Manager.
-	metadataTopic = "__cluster_metadata"
+	metadataTopic = storage.MetadataTopic
 
 	defaultRecoveryThreads = 2
 	// minCloseWorkers is the minimum number of logs that Close closes concurrently. Closing is dominated by syncs, and
@@ -257,9 +257,9 @@ func (m *Manager) openLogs(d *dataDir) []*storage.Log {
 	return logs
 }
 
-// Close closes all logs, writes the checkpoints and unlocks the directories. If no error occurred, it writes the clean
-// shutdown marker to each directory in which no log needs recovery. The returned error includes the errors of logs that
-// had failed earlier.
+// Close closes all logs, writes the checkpoints and unlocks the directories. It writes the clean shutdown marker to
+// each directory whose logs were all closed, and whose checkpoints were written. The returned error includes the errors
+// of logs that had failed earlier.
 func (m *Manager) Close() error {
 	logs, first := m.stopOpening()
 	if !first {
@@ -276,14 +276,20 @@ func (m *Manager) Close() error {
 		})
 	}
 	_ = g.Wait() // the goroutines always return nil
-	err := joinFirstErrors(append(errs, m.writeCheckpoints())...)
-	for _, d := range m.dirs {
-		if err == nil {
-			err = m.markClean(d)
+	failed := map[*storage.Log]bool{}
+	for i, l := range logs {
+		if errs[i] != nil {
+			failed[l] = true
 		}
 	}
+	errs = append(errs, m.eachDir(func(d *dataDir) error {
+		if err := m.writeDirCheckpoints(d); err != nil {
+			return err
+		}
+		return m.markClean(d, failed)
+	}))
 	m.unlock()
-	return err
+	return joinFirstErrors(errs...)
 }
 
 // Abandon closes all logs and unlocks the directories without writing anything, as if the process had been killed. No
@@ -327,8 +333,8 @@ func (m *Manager) stopOpening() (logs []*storage.Log, first bool) {
 }
 
 // markClean writes the clean shutdown marker, like Kafka's CleanShutdownFileHandler, unless a log in the directory is
-// offline or still needs recovery. The caller must have closed all open logs.
-func (m *Manager) markClean(d *dataDir) error {
+// offline, has failed to close or still needs recovery. The caller must have closed all open logs.
+func (m *Manager) markClean(d *dataDir, failed map[*storage.Log]bool) error {
 	m.mu.Lock()
 	unopened := d.err != nil
 	for tp := range d.stored {
@@ -339,7 +345,7 @@ func (m *Manager) markClean(d *dataDir) error {
 	logs := m.openLogs(d)
 	m.mu.Unlock()
 	for _, l := range logs {
-		if l.Err() != nil {
+		if l.Err() != nil || failed[l] {
 			return nil
 		}
 	}
@@ -348,7 +354,7 @@ func (m *Manager) markClean(d *dataDir) error {
 	}
 	if err := vfs.WriteFile(m.cfg.FS, d.path+"/"+cleanShutdownFile, []byte(`{"version":0,"brokerEpoch":-1}`),
 		true); err != nil {
-		return fmt.Errorf("%w: %s: %w", storage.ErrStorage, d.path, err)
+		return err
 	}
 	return m.cfg.FS.SyncDir(d.path)
 }

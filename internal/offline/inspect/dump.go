@@ -139,7 +139,7 @@ func (d *dumper) skips(name storage.FileName, ends map[int64]int64) bool {
 	case storage.FileLog:
 		end, ok := ends[name.Base]
 		return name.Base > d.o.ToOffset || ok && end <= d.o.FromOffset
-	case dirs.FileLock, dirs.FileCleanShutdown:
+	case dirs.FileLock, dirs.FileCleanShutdown, storage.FileManifest, storage.FileCut:
 		return true
 	case storage.FileIndex, storage.FileTimeIndex, storage.FileTxnIndex:
 		return !d.o.Indexes || d.onlyRecords()
@@ -224,8 +224,9 @@ func (d *dumper) file(name string, in directory, named bool) error {
 	switch {
 	case checkpoint:
 		err = fd.metadataCheckpoint(index)
-	case n.Kind == storage.FileLog:
+	case n.Kind == storage.FileLog, n.Kind == storage.FileCut:
 		err = fd.log()
+	case n.Kind == storage.FileManifest: // kbroker log verify reports what disagrees with it
 	case n.Kind == storage.FileIndex:
 		err = fd.offsetIndex()
 	case n.Kind == storage.FileTimeIndex:

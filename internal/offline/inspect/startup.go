@@ -39,7 +39,7 @@ func (p *partition) simulateStartup() error {
 			return p.reportFile("", Corruption, "start-fails", -1, -1, "startup would fail: %v", err)
 		}
 	}
-	_, err := storage.TryOpen(overlay, p.dir, p.tp, storage.TopicID{}, cfg, o)
+	opened, err := storage.TryOpen(overlay, p.dir, p.tp, storage.TopicID{}, cfg, o)
 	if errors.Is(err, vfs.ErrBudget) {
 		return p.reportFile("", Note, "start-unknown", -1, -1,
 			"can't determine what startup would do: simulating it would take more than %s of memory",
@@ -60,8 +60,8 @@ func (p *partition) simulateStartup() error {
 		}
 		return p.reportFile("", s, "start-fails", -1, -1, "startup would leave the partition offline: %v", err)
 	}
-	if p.report.Running {
-		return nil
+	if err := p.reportHoles(opened.Damaged, cfg, o); err != nil || p.report.Running {
+		return err
 	}
 	for _, w := range warnings.list {
 		if err := p.reportFile("", Repairable, "start-mends", -1, -1, "startup would log this warning: %s", w); err != nil {
@@ -69,6 +69,26 @@ func (p *partition) simulateStartup() error {
 		}
 	}
 	return p.reportChanges(overlay, truncations)
+}
+
+// reportHoles reports the offsets that the log should hold but doesn't. A running broker may have deleted or compacted
+// segments during the simulation, so its holes count only if a second simulation finds them too.
+func (p *partition) reportHoles(holes []storage.OffsetRange, cfg storage.LogConfig, o storage.OpenOptions) error {
+	if p.report.Running && len(holes) > 0 {
+		o.Logger, o.OnTruncation = nil, nil
+		overlay := vfs.NewOverlay(p.fs, maxSimulatedBytes, p.o.Now)
+		if again, err := storage.TryOpen(overlay, p.dir, p.tp, storage.TopicID{}, cfg, o); err == nil {
+			holes = slices.DeleteFunc(holes, func(r storage.OffsetRange) bool { return !slices.Contains(again.Damaged, r) })
+		}
+	}
+	for _, r := range holes {
+		if err := p.reportFile("", Corruption, "hole", -1, r.Start,
+			"offsets %d to %d are missing or corrupt; the broker repairs them if there is another copy", r.Start,
+			r.End-1); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // maxSearchedFile limits the size of the metadata log files that are searched for corruption, because the search reads
@@ -94,7 +114,7 @@ func (p *partition) reportTruncation(c storage.Truncation) error {
 	}
 	if c.Segments > 0 {
 		return p.reportFile(name, s, "start-drops", c.Position, c.Offset,
-			"startup would delete the %d segments after this one: the log would end at offset %d", c.Segments, c.Offset)
+			"startup would set aside the %d segments after this one: the log would end at offset %d", c.Segments, c.Offset)
 	}
 	return p.reportFile(name, s, "start-cuts", c.Position, c.Offset,
 		"startup would truncate %d bytes (%v): the log would end at offset %d", c.Bytes, c.Cause, c.Offset)
@@ -114,6 +134,8 @@ func (p *partition) reportChanges(overlay *vfs.Overlay, truncations []storage.Tr
 			continue // temporary and unknown files have already been reported
 		case name.Kind == storage.FileSnapshot && p.tp.Topic == quorum.MetadataTopic:
 			continue // producer snapshots don't matter for the metadata log, which has no producers
+		case name.Kind == storage.FileCut:
+			continue // these hold the records of a truncation
 		case name.Kind == storage.FileLog && c.Kind != vfs.Created:
 			if len(truncations) == 0 {
 				removed = append(removed, path.Base(c.Path))
@@ -150,16 +172,16 @@ func (w *warnings) Handle(_ context.Context, r slog.Record) error {
 		return nil
 	}
 	text := r.Message
-	isTruncation := false
+	reported := false
 	r.Attrs(func(a slog.Attr) bool {
 		if a.Key != "partition" {
 			text += fmt.Sprintf(" %s=%v", a.Key, a.Value)
 		}
-		// A warning with one of these attributes is about a truncation, which reportTruncation already reports.
-		isTruncation = isTruncation || a.Key == "bytes" || a.Key == "segments"
+		// A warning with one of these attributes is about a truncation or a hole, which are reported separately.
+		reported = reported || a.Key == "bytes" || a.Key == "segments" || a.Key == "offsets"
 		return true
 	})
-	if !isTruncation {
+	if !reported {
 		w.list = append(w.list, text)
 	}
 	return nil

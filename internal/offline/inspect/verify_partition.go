@@ -136,6 +136,11 @@ func (p *partition) list(entries []fs.DirEntry) error {
 		switch name.Kind {
 		case storage.FileLog:
 			p.segments = append(p.segments, name.Base)
+		case storage.FileCut:
+			if err := p.reportFile(e.Name(), Note, "set-aside", -1, -1,
+				"records that were cut off the log; the broker removes the file after seven days"); err != nil {
+				return err
+			}
 		case storage.FileSnapshot:
 			p.snapshots = append(p.snapshots, name.Base)
 		}

@@ -1,0 +1,234 @@
+package storage
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"slices"
+)
+
+// OffsetRange is the offsets from Start up to, but not including, End.
+type OffsetRange struct {
+	Start int64 `json:"start"`
+	End   int64 `json:"end"`
+}
+
+func (r OffsetRange) empty() bool { return r.Start >= r.End }
+
+// intersect returns the offsets that are in both ranges. The result may be empty.
+func (r OffsetRange) intersect(o OffsetRange) OffsetRange {
+	return OffsetRange{Start: max(r.Start, o.Start), End: min(r.End, o.End)}
+}
+
+// String returns the first and the last offset, as in "40..59".
+func (r OffsetRange) String() string { return fmt.Sprintf("%d..%d", r.Start, r.End-1) }
+
+// ErrDamaged means that an operation needs records that the log should hold, but that are missing or corrupt. It may
+// succeed after a repair. The error wraps ErrCorruptMessage.
+var ErrDamaged = fmt.Errorf("%w: the log is damaged", ErrCorruptMessage)
+
+// badExtent is a damaged place in a segment. The range has the offsets that are missing there. The bytes of the .log
+// file from pos up to end aren't valid batches. Either may be empty: a missing segment has no bytes, and invalid bytes
+// between two consecutive batches have no offsets.
+type badExtent struct {
+	OffsetRange
+	pos, end int64
+}
+
+// Damaged returns the offsets that the log should hold but can't serve, because a closed segment is missing, shortened
+// or corrupt. The ranges are sorted, don't touch each other, and lie between the log start offset and the log end
+// offset. Gaps that compaction, retention or a cluster link explain are never included.
+//
+// Missing and shortened segments are known as soon as the log is open. Corrupt bytes are known once recovery or Verify
+// has read them. Damage is remembered across restarts, until Repair, AcceptLoss, retention or a truncation removes it.
+// Damaged takes no lock and does no I/O.
+func (l *Log) Damaged() []OffsetRange {
+	if !l.everDamaged.Load() {
+		return nil
+	}
+	v := l.view.Load()
+	var ranges []OffsetRange
+	for _, s := range v.segments {
+		for _, e := range s.badExtents() {
+			ranges = appendRange(ranges, e.intersect(OffsetRange{Start: v.start, End: v.leo}))
+		}
+	}
+	return ranges
+}
+
+// appendRange appends r to sorted ranges, unless it is empty. It merges ranges that touch.
+func appendRange(ranges []OffsetRange, r OffsetRange) []OffsetRange {
+	if r.empty() {
+		return ranges
+	}
+	if n := len(ranges); n > 0 && ranges[n-1].End >= r.Start {
+		ranges[n-1].End = max(ranges[n-1].End, r.End)
+		return ranges
+	}
+	return append(ranges, r)
+}
+
+// NeedsRepair reports whether Repair has work to do. That is the case if Damaged isn't empty, but also if the log only
+// has invalid bytes or a stale transaction index, which Repair fixes without another copy.
+func (l *Log) NeedsRepair() bool {
+	if !l.everDamaged.Load() {
+		return false
+	}
+	v := l.view.Load()
+	return slices.ContainsFunc(v.segments[v.floor(v.start):], func(s *segment) bool {
+		return s.badExtents() != nil || s.staleState.Load()
+	})
+}
+
+// badExtents returns the segment's damaged places, in order, or nil if none is known.
+func (s *segment) badExtents() []badExtent {
+	if p := s.damage.Load(); p != nil {
+		return *p
+	}
+	return nil
+}
+
+func (s *segment) damagedRanges() (ranges []OffsetRange) {
+	for _, e := range s.badExtents() {
+		ranges = appendRange(ranges, e.OffsetRange)
+	}
+	return ranges
+}
+
+// setDamage records the damaged places of a segment. It does nothing if there are none.
+func (s *segment) setDamage(extents []badExtent) {
+	if len(extents) == 0 {
+		return
+	}
+	// Retention and lookups by time must still count the missing records.
+	latest := timeEntry{timestamp: s.createdMillis}
+	if e := s.entry.Load(); e != nil {
+		latest.timestamp = e.maxTimestamp
+	}
+	if known := s.maxTime.Load(); known != nil && known.timestamp >= 0 {
+		latest.timestamp = known.timestamp
+	}
+	s.maxTime.Store(&latest)
+	s.log.everDamaged.Store(true)
+	s.damage.Store(&extents)
+	s.hints.clear()
+	s.log.manifest.markChanged()
+}
+
+// reportDamage is setDamage for damage that was just found.
+func (s *segment) reportDamage(extents []badExtent) {
+	if len(extents) == 0 || slices.Equal(extents, s.badExtents()) {
+		return
+	}
+	s.setDamage(extents)
+	s.log.logger.Error("a segment is missing, incomplete or corrupt", "partition", s.log.name, "segment", s.base,
+		"offsets", fmt.Sprint(s.damagedRanges()))
+}
+
+// setMaxTime stores the largest timestamp of the segment's valid batches, unless a missing batch may have a larger one.
+func (s *segment) setMaxTime(latest timeEntry) {
+	if known := s.maxTime.Load(); s.badExtents() == nil || known == nil || known.timestamp < latest.timestamp {
+		s.maxTime.Store(&latest)
+	}
+}
+
+// markStaleState records that the producer state or the transaction indexes don't reflect all of the segment's batches.
+func (s *segment) markStaleState() {
+	s.log.everDamaged.Store(true)
+	s.staleState.Store(true)
+	s.log.manifest.markChanged()
+}
+
+// markReplayOverDamage must be called when state is derived from the batches at and after the given offset.
+func markReplayOverDamage(v *view, from int64) {
+	for _, s := range v.segments[v.floor(from):] {
+		if ranges := s.damagedRanges(); len(ranges) > 0 && ranges[len(ranges)-1].End > from {
+			s.markStaleState()
+		}
+	}
+}
+
+func (l *Log) damagedError(r OffsetRange) error {
+	return fmt.Errorf("%w: offsets %v of %s are missing or corrupt", ErrDamaged, r, l.name)
+}
+
+// loadManifest reads the manifest when the log is opened, and creates an empty .log file for each segment that is
+// missing. The rest of the package can therefore treat a missing segment like a shortened one.
+func (l *Log) loadManifest(f *dirListing, logStart int64) error {
+	entries, err := readManifest(l.fs, l.dir)
+	if errors.Is(err, errBadManifest) {
+		l.logger.Warn("rebuilding the segment manifest from the segments that exist", "partition", l.name, "cause", err)
+		return l.removeManifest()
+	}
+	if err != nil {
+		return err
+	}
+	for _, e := range entries {
+		if e.End <= logStart {
+			continue
+		}
+		f.manifest = append(f.manifest, e)
+		for _, base := range []int64{e.Start, e.End} { // a closed segment always has a successor
+			i, exists := slices.BinarySearch(f.segments, base)
+			if exists {
+				continue
+			}
+			if err := l.createEmptyFile(l.dir + "/" + offsetFile(base, suffixLog)); err != nil {
+				return err
+			}
+			f.segments = slices.Insert(f.segments, i, base)
+		}
+	}
+	return nil
+}
+
+func (l *Log) createEmptyFile(name string) error {
+	f, err := l.fs.Open(name, os.O_RDWR|os.O_CREATE)
+	if err != nil {
+		return err
+	}
+	return f.Close()
+}
+
+// compareWithManifest compares segment i with its entry when the log is opened. It reads the segment only if the size
+// differs or damage is already known.
+func (l *Log) compareWithManifest(v *view, i int, e manifestEntry, file fs.FileInfo) error {
+	s := v.segments[i]
+	known, stale := e.damaged, e.staleState
+	e.damaged, e.staleState = nil, false
+	s.entry.Store(&e)
+	if e.txnBytes > 0 {
+		n, err := s.txnBytes()
+		if err != nil {
+			return err
+		}
+		stale = stale || n < e.txnBytes
+	}
+	if stale {
+		s.markStaleState()
+	}
+	if len(known) > 0 || !e.describes(file) {
+		s.markSuspect()
+	}
+	if len(known) == 0 && file.Size() == e.bytes {
+		return nil
+	}
+	extents, err := s.scan(segmentScan{offsets: OffsetRange{Start: s.base, End: v.endOf(i)}, missing: known,
+		shortened: file.Size() < e.bytes})
+	if err != nil {
+		return err
+	}
+	if len(extents) == 0 {
+		// The file was replaced by an intact one, whose indexes may differ.
+		s.entry.Store(nil)
+		s.markStaleState()
+	}
+	s.reportDamage(extents)
+	return nil
+}
+
+// describes reports whether a .log file still has the size and the modification time of its entry.
+func (e *manifestEntry) describes(file fs.FileInfo) bool {
+	return file.Size() == e.bytes && file.ModTime().UnixNano() == e.modifiedNanos
+}

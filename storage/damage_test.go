@@ -1,0 +1,232 @@
+package storage
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
+	"github.com/kbroker/kbroker/storage/batch"
+	"github.com/kbroker/kbroker/storage/vfs"
+)
+
+// segmentFault changes a closed segment's files, and returns the offsets that it has made unreadable.
+type segmentFault struct {
+	name string
+	// atOpen means that the fault is found without reading the batches.
+	atOpen bool
+	apply  func(t *testing.T, fsys vfs.FS, path string, batches []batch.Header) OffsetRange
+}
+
+func spanOf(batches []batch.Header) OffsetRange {
+	return OffsetRange{Start: batches[0].BaseOffset, End: batches[len(batches)-1].NextOffset()}
+}
+
+// overwriteSecondBatch returns a fault that overwrites bytes of a segment's second batch.
+func overwriteSecondBatch(name string, at int, with ...byte) segmentFault {
+	return segmentFault{name: name, apply: func(t *testing.T, fsys vfs.FS, path string, h []batch.Header) OffsetRange {
+		b := slurp(t, fsys, path)
+		copy(b[h[0].Size()+at:], with)
+		spit(t, fsys, path, b)
+		return spanOf(h[1:2])
+	}}
+}
+
+var segmentFaults = []segmentFault{
+	{"missing", true, func(t *testing.T, fsys vfs.FS, path string, h []batch.Header) OffsetRange {
+		testkit.Check(t, fsys.Remove(path))
+		return spanOf(h)
+	}},
+	{"missing with all its files", true, func(t *testing.T, fsys vfs.FS, path string, h []batch.Header) OffsetRange {
+		for _, suffix := range []string{suffixLog, suffixIndex, suffixTimes, suffixTxns, suffixSnapshot} {
+			_ = fsys.Remove(strings.TrimSuffix(path, suffixLog) + suffix)
+		}
+		return spanOf(h)
+	}},
+	{"empty", true, func(t *testing.T, fsys vfs.FS, path string, h []batch.Header) OffsetRange {
+		spit(t, fsys, path, nil)
+		return spanOf(h)
+	}},
+	{"short by whole batches", true, func(t *testing.T, fsys vfs.FS, path string, h []batch.Header) OffsetRange {
+		spit(t, fsys, path, slurp(t, fsys, path)[:h[0].Size()])
+		return spanOf(h[1:])
+	}},
+	{"torn", true, func(t *testing.T, fsys vfs.FS, path string, h []batch.Header) OffsetRange {
+		spit(t, fsys, path, slurp(t, fsys, path)[:h[0].Size()+30])
+		return spanOf(h[1:])
+	}},
+	{"without a batch in the middle", true, func(t *testing.T, fsys vfs.FS, path string, h []batch.Header) OffsetRange {
+		spit(t, fsys, path, slices.Delete(slurp(t, fsys, path), h[0].Size(), h[0].Size()+h[1].Size()))
+		return spanOf(h[1:2])
+	}},
+	overwriteSecondBatch("corrupt records", 65, 1, 2, 3, 4),
+	overwriteSecondBatch("corrupt magic", 16, 9),
+	overwriteSecondBatch("corrupt base offset", 2, 1),
+	overwriteSecondBatch("corrupt leader epoch", 12, 1),
+}
+
+// damagedLog returns a closed log's file system after a fault in segment i, and an intact copy of the log.
+func damagedLog(t *testing.T, f segmentFault, i int) (vfs.FS, *Log, OffsetRange) {
+	t.Helper()
+	good := openTest(t, testDirFS(t), testConfig(), OpenOptions{})
+	workload(t, good)
+	fsys := testDirFS(t)
+	l := openTest(t, fsys, testConfig(), OpenOptions{})
+	workload(t, l)
+	testkit.Check(t, l.Close(testNow))
+	return fsys, good, applyFault(t, fsys, f, i)
+}
+
+func applyFault(t *testing.T, fsys vfs.FS, f segmentFault, i int) OffsetRange {
+	t.Helper()
+	path := files(t, fsys, suffixLog)[i]
+	return f.apply(t, fsys, path, headersOf(t, slurp(t, fsys, path)))
+}
+
+func verifyAll(t *testing.T, l *Log) {
+	t.Helper()
+	testkit.Check(t, l.Verify(VerifyRequest{NowMillis: testNow, VerifiedBeforeMillis: testNow + 1}))
+}
+
+func wantDamaged(t *testing.T, l *Log, want ...OffsetRange) {
+	t.Helper()
+	if got := l.Damaged(); !slices.Equal(got, want) {
+		t.Fatalf("damaged offsets %v, want %v", got, want)
+	}
+}
+
+// readUntilError reads from offset on, and returns the offset that it reached.
+func readUntilError(t *testing.T, l *Log, offset int64) (int64, error) {
+	t.Helper()
+	for offset < l.LogEndOffset() {
+		r, err := l.Read(offset, l.LogEndOffset(), 1<<20, true)
+		if err != nil {
+			return offset, err
+		}
+		batches, err := splitVerified(contents(t, r))
+		testkit.Check(t, err)
+		for _, b := range batches {
+			wantEqual(t, "base offset", b.BaseOffset, offset)
+			offset = b.NextOffset()
+		}
+		wantEqual(t, "next offset", r.Next, offset)
+	}
+	return offset, nil
+}
+
+// wantReadsAround checks that everything but the hole can be read, and that no read skips the hole.
+func wantReadsAround(t *testing.T, l *Log, hole OffsetRange) {
+	t.Helper()
+	if reached, err := readUntilError(t, l, 0); reached != hole.Start || !errors.Is(err, ErrDamaged) {
+		t.Fatalf("reading ended at offset %d with %v, want ErrDamaged at %d", reached, err, hole.Start)
+	}
+	_, err := readUntilError(t, l, hole.End)
+	testkit.Check(t, err)
+}
+
+func repairFrom(source *Log) RepairRequest {
+	return RepairRequest{NowMillis: testNow, Fetch: func(r OffsetRange) (IntactRecords, error) {
+		return source.ReadIntact(r, 300)
+	}}
+}
+
+func TestDamage_IsFoundKeptAndRepaired(t *testing.T) {
+	for _, f := range segmentFaults {
+		for _, i := range []int{0, 2} {
+			for name, o := range map[string]OpenOptions{"clean": {CleanShutdown: true}, "crash": {}} {
+				t.Run(fmt.Sprintf("%s/segment %d/%s", f.name, i, name), func(t *testing.T) {
+					fsys, good, hole := damagedLog(t, f, i)
+					l := openTest(t, fsys, testConfig(), o)
+					if !f.atOpen {
+						verifyAll(t, l)
+					}
+					wantDamaged(t, l, hole)
+					wantEqual(t, "log end offset", l.LogEndOffset(), good.LogEndOffset())
+					wantReadsAround(t, l, hole)
+
+					l = reopenClean(t, l)
+					if f.name == "corrupt leader epoch" {
+						verifyAll(t, l)
+					}
+					wantDamaged(t, l, hole)
+					testkit.Check(t, l.Repair(repairFrom(good)))
+					for range 2 {
+						wantEqual(t, "needs repair", l.NeedsRepair(), false)
+						if got, want := state(t, l), state(t, good); got != want {
+							t.Fatal(diffLines(got, want))
+						}
+						l = reopenClean(t, l)
+						verifyAll(t, l)
+					}
+				})
+			}
+		}
+	}
+}
+
+func TestDamage_IsFoundWhileTheLogIsOpen(t *testing.T) {
+	for _, f := range segmentFaults[2:] {
+		t.Run(f.name, func(t *testing.T) {
+			fsys, good, _ := damagedLog(t, segmentFault{apply: func(*testing.T, vfs.FS, string, []batch.Header) OffsetRange {
+				return OffsetRange{}
+			}}, 0)
+			l := openTest(t, fsys, testConfig(), OpenOptions{CleanShutdown: true})
+			hole := applyFault(t, fsys, f, 1)
+			verifyAll(t, l)
+			wantDamaged(t, l, hole)
+			wantReadsAround(t, l, hole)
+			testkit.Check(t, l.Repair(repairFrom(good)))
+			if got, want := state(t, l), state(t, good); got != want {
+				t.Fatal(diffLines(got, want))
+			}
+		})
+	}
+}
+
+func TestDamage_RetentionTruncationAndResetAreNotDamage(t *testing.T) {
+	for name, change := range map[string]func(l *Log) error{
+		"retention": func(l *Log) error {
+			_, _, err := l.DropOldest(testNow, l.LogEndOffset(), 2)
+			return err
+		},
+		"truncation": func(l *Log) error { return l.TruncateTo(l.LogEndOffset() / 2) },
+		"reset":      func(l *Log) error { return l.Reset(3) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			l := openTest(t, testDirFS(t), testConfig(), OpenOptions{})
+			workload(t, l)
+			testkit.Check(t, l.Sync())
+			testkit.Check(t, change(l))
+			end := l.LogEndOffset()
+			l = reopenCrashed(t, l)
+			wantDamaged(t, l)
+			wantEqual(t, "log end offset", l.LogEndOffset(), end)
+		})
+	}
+}
+
+func TestDamage_ALogWithoutAManifestIsTakenAsItIs(t *testing.T) {
+	fsys, _, _ := damagedLog(t, segmentFaults[1], 1) // like a gap from Kafka's compaction
+	testkit.Check(t, fsys.Remove("/data/t-0/"+manifestFile))
+	l := reopenClean(t, openTest(t, fsys, testConfig(), OpenOptions{CleanShutdown: true}))
+	verifyAll(t, l)
+	wantDamaged(t, l)
+	testkit.Check(t, l.Close(testNow))
+
+	hole := applyFault(t, fsys, segmentFaults[0], 2)
+	wantDamaged(t, openTest(t, fsys, testConfig(), OpenOptions{}), hole)
+}
+
+func TestDamage_SurvivesATruncationBehindIt(t *testing.T) {
+	fsys, good, hole := damagedLog(t, segmentFaults[0], 1)
+	l := openTest(t, fsys, testConfig(), OpenOptions{CleanShutdown: true})
+	testkit.Check(t, l.TruncateTo(hole.End))
+	wantEqual(t, "log end offset", l.LogEndOffset(), hole.End)
+	l = reopenClean(t, l)
+	wantDamaged(t, l, hole)
+	testkit.Check(t, l.Repair(repairFrom(good)))
+	_, err := readUntilError(t, l, 0)
+	testkit.Check(t, err)
+}

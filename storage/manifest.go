@@ -1,0 +1,292 @@
+package storage
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"io/fs"
+	"sync"
+	"sync/atomic"
+
+	"github.com/kbroker/kbroker/storage/vfs"
+)
+
+// The manifest lists a log's closed, durable segments. It is the evidence for what the log should hold: without it, a
+// missing or shortened segment would look like the work of retention or compaction. Two rules keep it from ever
+// claiming too much:
+//
+//   - A segment is added only after it is durable. A segment that isn't listed is taken as it is found.
+//   - A segment is durably withdrawn before the log deletes, truncates or compacts it.
+//
+// The format, with big-endian numbers:
+//
+//	version  1 byte   1
+//	crc      4 bytes  CRC-32C of all that follows
+//	for each segment, oldest first, as int64: base offset; end offset; size and modification time (in nanoseconds) of
+//	the .log; size of the .txnindex; largest timestamp; flags; number of damaged ranges; each range's start and end
+
+const (
+	// manifestFile ends in .tmp because versions that don't maintain the manifest remove such files when they open a log.
+	// After a downgrade, the manifest therefore can't list segments that the older version has deleted.
+	manifestFile    = "segment-manifest" + suffixTemp
+	manifestVersion = 1
+	// maxManifestBytes allows for a million segments.
+	maxManifestBytes = 64 << 20
+
+	manifestHeaderSize = 1 + 4
+	manifestEntrySize  = 8 * 8
+	// flagStaleState is the stored form of segment.staleState.
+	flagStaleState = 1
+)
+
+var errBadManifest = errors.New("the segment manifest is corrupt")
+
+// manifestEntry describes one closed segment.
+type manifestEntry struct {
+	OffsetRange
+	bytes, modifiedNanos int64
+	txnBytes             int64
+	// maxTimestamp is the segment's largest timestamp or, if that wasn't known, its modification time in milliseconds.
+	maxTimestamp int64
+
+	// The fields below are set only in entries that are decoded or about to be encoded.
+	staleState bool
+	damaged    []OffsetRange
+}
+
+// manifest is the state of a log's manifest file. The entries are in the segments.
+type manifest struct {
+	// disabled is true for a log that has no manifest, and therefore never reports damage.
+	disabled bool
+	// outdated is true if the next sync has to look for segments to add. changed is true if it has to rewrite the file
+	// even if it finds none.
+	outdated, changed atomic.Bool
+	// mu serializes writes of the file, and guards segment.withdrawn. It is taken after all other locks of the log.
+	mu sync.Mutex
+}
+
+func encodeManifest(entries []manifestEntry) []byte {
+	b := make([]byte, manifestHeaderSize, manifestHeaderSize+len(entries)*manifestEntrySize)
+	put := func(numbers ...int64) {
+		for _, n := range numbers {
+			b = binary.BigEndian.AppendUint64(b, uint64(n))
+		}
+	}
+	for _, e := range entries {
+		flags := int64(0)
+		if e.staleState {
+			flags = flagStaleState
+		}
+		put(e.Start, e.End, e.bytes, e.modifiedNanos, e.txnBytes, e.maxTimestamp, flags, int64(len(e.damaged)))
+		for _, r := range e.damaged {
+			put(r.Start, r.End)
+		}
+	}
+	b[0] = manifestVersion
+	binary.BigEndian.PutUint32(b[1:], crc32.Checksum(b[manifestHeaderSize:], castagnoli))
+	return b
+}
+
+func decodeManifest(b []byte) ([]manifestEntry, error) {
+	if len(b) < manifestHeaderSize || b[0] != manifestVersion ||
+		binary.BigEndian.Uint32(b[1:]) != crc32.Checksum(b[manifestHeaderSize:], castagnoli) {
+		return nil, errBadManifest
+	}
+	b = b[manifestHeaderSize:]
+	next := func() int64 {
+		n := int64(binary.BigEndian.Uint64(b))
+		b = b[8:]
+		return n
+	}
+	var entries []manifestEntry
+	for previousEnd := int64(0); len(b) > 0; {
+		if len(b) < manifestEntrySize {
+			return nil, errBadManifest
+		}
+		e := manifestEntry{OffsetRange: OffsetRange{Start: next(), End: next()}, bytes: next(), modifiedNanos: next(),
+			txnBytes: next(), maxTimestamp: next(), staleState: next()&flagStaleState != 0}
+		ranges := next()
+		if e.Start < previousEnd || e.empty() || ranges < 0 || ranges > int64(len(b)/16) {
+			return nil, errBadManifest
+		}
+		for range ranges {
+			e.damaged = append(e.damaged, OffsetRange{Start: next(), End: next()})
+		}
+		entries = append(entries, e)
+		previousEnd = e.End
+	}
+	return entries, nil
+}
+
+// readManifest returns the entries of the manifest in a partition's directory.
+func readManifest(fsys vfs.FS, dir string) ([]manifestEntry, error) {
+	b, err := vfs.ReadFile(fsys, dir+"/"+manifestFile, maxManifestBytes)
+	if errors.Is(err, vfs.ErrTooLarge) {
+		return nil, fmt.Errorf("%w: %w", errBadManifest, err)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return decodeManifest(b)
+}
+
+// updateManifest adds the closed segments that end at or below durableEnd, and stores the current damage. If the disk
+// is full, it leaves that to the next sync. The caller holds syncMu.
+func (l *Log) updateManifest(durableEnd int64) error {
+	m := &l.manifest
+	if m.disabled || !m.outdated.Load() {
+		return nil
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.outdated.Store(false)
+	v := l.view.Load()
+	changed := m.changed.Swap(false)
+	var err error
+	for i, s := range v.segments[:len(v.segments)-1] {
+		if s.withdrawn {
+			continue
+		}
+		if v.endOf(i) > durableEnd || s.dirty.Load() {
+			m.outdated.Store(true)
+			continue
+		}
+		err = s.syncTimeIndex()
+		if err == nil && s.entry.Load() == nil {
+			err = s.addToManifest(v.endOf(i))
+			changed = true
+		}
+		if err != nil {
+			break
+		}
+	}
+	if err == nil && changed {
+		err = l.writeManifest()
+	}
+	if err == nil {
+		return nil
+	}
+	l.manifest.markChanged()
+	if vfs.OutOfSpace(vfs.PlainNoSpace(err)) {
+		return nil
+	}
+	return l.fail("writing the segment manifest", err)
+}
+
+// syncTimeIndex syncs a closed segment's time index before the recovery point passes the segment. Recovery won't rebuild
+// the index after that, and retention relies on its last entry.
+func (s *segment) syncTimeIndex() error {
+	if !s.timesUnsynced.Load() {
+		return nil
+	}
+	if err := syncFile(s.log.fs, s.path(suffixTimes)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	s.timesUnsynced.Store(false)
+	return nil
+}
+
+// addToManifest creates the entry of a closed, durable segment.
+func (s *segment) addToManifest(end int64) error {
+	e := &manifestEntry{OffsetRange: OffsetRange{Start: s.base, End: end}, bytes: s.size.Load()}
+	switch info, err := s.stat(suffixLog); {
+	case err == nil:
+		e.modifiedNanos = info.ModTime().UnixNano()
+		e.maxTimestamp = info.ModTime().UnixMilli()
+	case !errors.Is(err, fs.ErrNotExist): // a file that was removed belongs in the manifest all the more
+		return err
+	}
+	if latest := s.maxTime.Load(); latest != nil && latest.timestamp >= 0 {
+		e.maxTimestamp = latest.timestamp
+	}
+	if s.log.hasAborted.Load() {
+		var err error
+		if e.txnBytes, err = s.txnBytes(); err != nil {
+			return err
+		}
+	}
+	s.entry.Store(e)
+	return nil
+}
+
+// txnBytes returns the size of the segment's transaction index file, or 0 if there is none.
+func (s *segment) txnBytes() (int64, error) {
+	info, err := s.stat(suffixTxns)
+	if errors.Is(err, fs.ErrNotExist) {
+		return 0, nil
+	}
+	if err != nil {
+		return 0, err
+	}
+	return info.Size(), nil
+}
+
+// writeManifest replaces the file, or removes it if it would list nothing. The directory isn't synced. The caller holds
+// manifest.mu.
+func (l *Log) writeManifest() error {
+	var entries []manifestEntry
+	for _, s := range l.view.Load().segments {
+		stored := s.entry.Load()
+		if stored == nil || s.withdrawn {
+			continue
+		}
+		e := *stored
+		e.staleState = s.staleState.Load()
+		e.damaged = s.damagedRanges()
+		entries = append(entries, e)
+	}
+	if len(entries) == 0 {
+		return l.removeManifest()
+	}
+	return vfs.WriteFile(l.fs, l.dir+"/"+manifestFile, encodeManifest(entries), true)
+}
+
+func (l *Log) removeManifest() error {
+	if err := l.fs.Remove(l.dir + "/" + manifestFile); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return nil
+}
+
+// withdraw durably removes segments from the manifest, before they are deleted or changed. It needs no disk space. A
+// caller that leaves the segments in the log after all must call reinstate. The caller holds startMu.
+func (l *Log) withdraw(segments []*segment) error {
+	m := &l.manifest
+	if m.disabled {
+		return nil
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, s := range segments {
+		s.withdrawn = true
+	}
+	if len(l.view.Load().segments) == 1 {
+		return nil // the active segment is never listed
+	}
+	err := l.writeManifest()
+	if vfs.OutOfSpace(err) {
+		l.manifest.markChanged()
+		err = l.removeManifest()
+	}
+	if err != nil {
+		return err
+	}
+	return l.fs.SyncDir(l.dir)
+}
+
+// reinstate undoes withdraw.
+func (l *Log) reinstate(segments []*segment) {
+	l.manifest.mu.Lock()
+	defer l.manifest.mu.Unlock()
+	for _, s := range segments {
+		s.withdrawn = false
+	}
+	l.manifest.markChanged()
+}
+
+// markChanged makes the next sync rewrite the file.
+func (m *manifest) markChanged() {
+	m.changed.Store(true)
+	m.outdated.Store(true)
+}

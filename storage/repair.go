@@ -1,0 +1,275 @@
+package storage
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+
+	"github.com/kbroker/kbroker/storage/batch"
+	"github.com/kbroker/kbroker/storage/vfs"
+)
+
+// IntactRecords is part of another copy of a log.
+type IntactRecords struct {
+	// Covers are the offsets for which Records has all batches of that copy. It is empty if the copy has none of the
+	// requested offsets.
+	Covers  OffsetRange
+	Records []byte
+}
+
+// compactedBelow bounds the offsets from which compaction may have removed records. If the topic is compacted, that is
+// any offset, because a follower may have fetched records that its leader had compacted.
+func (l *Log) compactedBelow() int64 {
+	if !l.cfg.Load().Compact {
+		return l.firstDirty.Load()
+	}
+	return math.MaxInt64
+}
+
+// ReadIntact returns the first undamaged part of the wanted offsets, of about maxBytes, with verified checksums. It is
+// how a replica helps another one to repair its log.
+func (l *Log) ReadIntact(wanted OffsetRange, maxBytes int64) (IntactRecords, error) {
+	covers := wanted.intersect(OffsetRange{Start: l.LogStartOffset(), End: l.LogEndOffset()})
+	for _, r := range l.Damaged() {
+		if r.Start <= covers.Start {
+			covers.Start = max(covers.Start, r.End)
+		} else {
+			covers.End = min(covers.End, r.Start)
+		}
+	}
+	if covers.empty() {
+		return IntactRecords{}, nil
+	}
+	records, err := l.Read(covers.Start, covers.End, maxBytes, true)
+	if err != nil {
+		return IntactRecords{}, err
+	}
+	defer records.Release()
+	b, err := records.Copy()
+	if err == nil {
+		_, err = splitVerified(b)
+	}
+	if err != nil {
+		v := l.view.Load()
+		v.segments[v.floor(max(covers.Start, records.Next-1))].markSuspect()
+		return IntactRecords{}, fmt.Errorf("%w: %s at offset %d: %w", ErrDamaged, l.name, covers.Start, err)
+	}
+	if len(b) > 0 {
+		covers.End = min(covers.End, records.Next)
+	}
+	return IntactRecords{Covers: covers, Records: b}, nil
+}
+
+// Copy returns the bytes of the batches.
+func (r Records) Copy() ([]byte, error) {
+	b := make([]byte, 0, r.Bytes)
+	for _, c := range r.Chunks {
+		if c.Bytes != nil {
+			b = append(b, c.Bytes...)
+			continue
+		}
+		at := len(b)
+		b = slices.Grow(b, int(c.N))[:at+int(c.N)]
+		if _, err := c.File.ReadAt(b[at:], c.Off); err != nil {
+			return nil, err
+		}
+	}
+	return b, nil
+}
+
+// verifiedBatch is a batch whose header and checksum are valid.
+type verifiedBatch struct {
+	batch.Header
+	bytes []byte
+}
+
+// splitVerified splits b into whole, valid batches with increasing offsets.
+func splitVerified(b []byte) ([]verifiedBatch, error) {
+	var batches []verifiedBatch
+	for next := int64(0); len(b) > 0; {
+		h, err := batch.ParseHeader(b)
+		if err != nil {
+			return nil, ErrTornBatch
+		}
+		if err := CheckStoredHeader(&h, int64(len(b)), b[:batch.HeaderSize]); err != nil {
+			return nil, err
+		}
+		if h.BaseOffset < next || !batch.ValidCRC(b[:h.Size()]) {
+			return nil, fmt.Errorf("%w: wrong checksum or offset at offset %d", ErrInvalidBatch, h.BaseOffset)
+		}
+		batches = append(batches, verifiedBatch{Header: h, bytes: b[:h.Size()]})
+		b, next = b[h.Size():], h.NextOffset()
+	}
+	return batches, nil
+}
+
+// ErrBadRepairSource means that another copy sent batches that are corrupt, or that don't belong to this log.
+var ErrBadRepairSource = errors.New("the batches from the other copy were rejected")
+
+// RepairRequest has the parameters of Repair.
+type RepairRequest struct {
+	NowMillis int64
+	// Fetch reads committed records from another copy of the log, like ReadIntact. If it is nil, Repair does only what
+	// needs no other copy.
+	Fetch func(wanted OffsetRange) (IntactRecords, error)
+	// InSync is true if the other copy is known not to have diverged from this log. Otherwise its batches must have
+	// exactly the leader epochs that this log expects.
+	InSync bool
+	// Throttle, if set, is called before bytes are read or written. It may block, and an error from it ends the call.
+	Throttle func(bytes int) error
+}
+
+// Repair fills the damaged offsets with as much as the other copy has, and verifies what it receives. Each segment is
+// rewritten and swapped in as after a compaction, so appends and reads continue, and a crash loses nothing. Call Damaged
+// for what is left. Once nothing is, Repair also rebuilds stale producer state and transaction indexes.
+//
+// In a compacted log, the two copies may have removed different records. Filling only the hole could then bring back a
+// value whose tombstone is gone, or leave a transaction without its marker. Repair therefore reconciles the whole
+// compacted section: see segmentRepair.merge.
+func (l *Log) Repair(r RepairRequest) error {
+	return l.withRepair(r, func(rp *logRepair) error { return rp.run() })
+}
+
+// AcceptLoss gives up the damaged offsets: they become an ordinary gap, which readers skip.
+func (l *Log) AcceptLoss(now int64) error {
+	nothing := func(wanted OffsetRange) (IntactRecords, error) { return IntactRecords{Covers: wanted}, nil }
+	return l.withRepair(RepairRequest{NowMillis: now, Fetch: nothing}, func(rp *logRepair) error {
+		if lost := l.Damaged(); len(lost) > 0 {
+			l.logger.Warn("accepting the loss of damaged records", "partition", l.name, "offsets", fmt.Sprint(lost))
+		}
+		rp.trustGapsBelow = math.MaxInt64
+		return rp.repairDamagedSegments()
+	})
+}
+
+// logRepair is one call of Repair. Like a compaction, it ends when the log is truncated or closed.
+type logRepair struct {
+	RepairRequest
+	cleaning
+	view *view
+	// reconcileBelow is the end of the section that is compared with the other copy as a whole, or 0. Below adoptBelow,
+	// the other copy's compaction is adopted.
+	reconcileBelow, adoptBelow int64
+	// trustGapsBelow bounds the offsets at which a gap in the other copy proves that no record is missing.
+	trustGapsBelow int64
+}
+
+func (l *Log) withRepair(r RepairRequest, repair func(*logRepair) error) error {
+	if !l.NeedsRepair() {
+		return nil
+	}
+	l.cleanMu.Lock()
+	defer l.cleanMu.Unlock()
+	ended := make(chan struct{})
+	defer close(ended)
+	l.cleaning.Store(&ended)
+	if err := l.SyncClosed(); err != nil {
+		return err
+	}
+	rp := &logRepair{RepairRequest: r,
+		cleaning: cleaning{log: l, cfg: l.cfg.Load(), out: make([]byte, 0, defaultCleanBuffer)}}
+	if r.Throttle != nil {
+		rp.throttle = func(bytes int) (bool, error) { return false, r.Throttle(bytes) }
+	}
+	l.mu.Lock()
+	rp.truncationSeq, rp.view = l.truncationSeq.Load(), l.view.Load()
+	l.mu.Unlock()
+	if err := repair(rp); err != nil {
+		return fmt.Errorf("repairing %v: %w", l.tp, err)
+	}
+	if err := rp.rebuildState(); err != nil || l.NeedsRepair() {
+		return err
+	}
+	l.repairs.Add(1)
+	return nil
+}
+
+// Repairs returns how often the log has stopped needing a repair through Repair or AcceptLoss.
+func (l *Log) Repairs() int64 { return l.repairs.Load() }
+
+func (rp *logRepair) run() error {
+	if err := rp.planReconciliation(); err != nil {
+		return err
+	}
+	// The damaged segments come last, so that an interrupted repair starts over.
+	v := rp.view
+	for i := v.floor(v.start); i < len(v.segments)-1 && v.segments[i].base < rp.reconcileBelow; i++ {
+		if v.segments[i].badExtents() != nil {
+			continue
+		}
+		if err := rp.repairSegment(i); err != nil {
+			return err
+		}
+	}
+	return rp.repairDamagedSegments()
+}
+
+// planReconciliation decides whether compaction may have reached the damage that the other copy can fill.
+func (rp *logRepair) planReconciliation() error {
+	l := rp.log
+	rp.trustGapsBelow = l.compactedBelow()
+	for _, r := range l.Damaged() {
+		if rp.Fetch == nil || r.Start >= rp.trustGapsBelow {
+			break
+		}
+		probe, err := rp.Fetch(r)
+		if err != nil {
+			return err
+		}
+		if !probe.Covers.empty() {
+			rp.reconcileBelow, rp.adoptBelow = rp.trustGapsBelow, min(r.End, rp.trustGapsBelow)
+		}
+	}
+	if rp.reconcileBelow == 0 || !rp.cfg.Compact {
+		return nil
+	}
+	// Superseded records may come back, so the next compaction has to start at the beginning.
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.lowerFirstDirty(0)
+}
+
+func (rp *logRepair) repairDamagedSegments() error {
+	v := rp.view
+	for i := v.floor(v.start); i < len(v.segments)-1; i++ {
+		if v.segments[i].badExtents() == nil {
+			continue
+		}
+		if err := rp.repairSegment(i); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// rebuildState rebuilds stale state once no damage is left. Appends wait only while the active segment is read.
+func (rp *logRepair) rebuildState() error {
+	l := rp.log
+	if !l.NeedsRepair() || len(l.Damaged()) > 0 {
+		return nil
+	}
+	l.mu.Lock()
+	rebuild, v := l.newStateRebuild(rp.NowMillis), l.view.Load()
+	l.mu.Unlock()
+	if err := rebuild.replayClosed(v); err != nil {
+		return fmt.Errorf("rebuilding the producer state of %v: %w", l.tp, err)
+	}
+	l.startMu.Lock()
+	defer l.startMu.Unlock()
+	l.syncMu.Lock()
+	defer l.syncMu.Unlock()
+	l.mu.Lock()
+	err := l.unchanged(v.active(), rp.truncationSeq)
+	if err == nil && len(l.Damaged()) == 0 {
+		err = rebuild.install()
+	}
+	l.mu.Unlock()
+	if err != nil {
+		return fmt.Errorf("rebuilding the producer state of %v: %w", l.tp, err)
+	}
+	return l.sync(false)
+}
+
+// errSegmentTooLarge means that the other copy is much less compacted than this one. That ends when it is compacted.
+var errSegmentTooLarge = fmt.Errorf("%w: the repaired segment would exceed %d bytes", vfs.ErrTooLarge, math.MaxInt32)

@@ -1,0 +1,280 @@
+package storage
+
+import (
+	"errors"
+	"fmt"
+	"math"
+
+	"github.com/kbroker/kbroker/storage/batch"
+)
+
+// segmentRepair writes the replacement of one segment, from its valid batches and those of another copy.
+type segmentRepair struct {
+	*logRepair
+	old     *segment
+	offsets OffsetRange
+	writer  cleanedWriter
+	// local is at the next batch of the old segment, if hasLocal is true.
+	local    walker
+	hasLocal bool
+	// next is the offset after the last batch that was written.
+	next int64
+	// settled are the offsets that the other copy has accounted for.
+	settled []OffsetRange
+	// reconciled is true if batches outside of the damage were added, replaced or dropped.
+	reconciled bool
+}
+
+// repairSegment replaces segment i of the repair's view, unless that would change nothing.
+func (rp *logRepair) repairSegment(i int) error {
+	old := rp.view.segments[i]
+	h, err := rp.acquire(old)
+	if err != nil {
+		return err
+	}
+	defer h.unref()
+	r := &segmentRepair{logRepair: rp, old: old, offsets: OffsetRange{Start: old.base, End: rp.view.endOf(i)},
+		local: old.newWalker(h, 0, old.size.Load()), next: old.base}
+	defer r.local.close()
+	r.hasLocal = r.local.next()
+	r.writer = cleanedWriter{log: rp.log, dir: old.dir, base: old.base, source: h.log, buf: rp.out, throttle: rp.beforeIO,
+		index: indexBuilder{interval: rp.cfg.IndexIntervalBytes, base: old.base,
+			maxTime: timeEntry{timestamp: noTimestamp, rel: -1}}}
+	s, txns, err := r.write()
+	if err == nil && s != nil {
+		if err = rp.log.swapIn(s, []*segment{old}, txns, rp.NowMillis, rp.truncationSeq); err == nil {
+			return nil
+		}
+	}
+	if rp.log.Err() == nil && (s != nil || r.writer.file != nil) {
+		r.writer.discard(s)
+	}
+	if isInvalidBatch(err) && !errors.Is(err, ErrBadRepairSource) {
+		return rp.log.readError(old, err)
+	}
+	return err
+}
+
+// write writes the new segment and makes it durable. It returns nil if there is nothing to gain from it.
+func (r *segmentRepair) write() (*segment, []AbortedTxn, error) {
+	readable := OffsetRange{Start: max(r.offsets.Start, r.view.start), End: r.offsets.End}
+	var damaged []OffsetRange
+	for _, d := range r.old.damagedRanges() {
+		damaged = appendRange(damaged, d.intersect(readable))
+	}
+	wanted := damaged
+	if r.old.base < r.reconcileBelow {
+		wanted = []OffsetRange{readable}
+	}
+	for _, w := range wanted {
+		if err := r.fetchAndMerge(w); err != nil {
+			return nil, nil, err
+		}
+	}
+	missing := subtractRanges(damaged, r.settled)
+	onlyBadBytes := len(damaged) == 0 && r.old.badExtents() != nil
+	if !r.reconciled && !onlyBadBytes && countOffsets(missing) == countOffsets(damaged) {
+		return nil, nil, nil
+	}
+	if err := r.keepLocalBelow(math.MaxInt64); err != nil {
+		return nil, nil, err
+	}
+	txns, err := r.old.readTxns()
+	if err != nil && !errors.Is(err, errTxnIndexCorrupt) {
+		return nil, nil, err
+	}
+	stale := err != nil || r.old.staleState.Load() || r.old.base < r.reconcileBelow
+	s, err := r.writer.finish(txns, true)
+	if err != nil {
+		return nil, nil, err
+	}
+	if stale {
+		s.markStaleState()
+	}
+	if len(missing) == 0 {
+		return s, txns, nil
+	}
+	extents, err := s.scan(segmentScan{offsets: r.offsets, missing: missing, throttle: r.beforeIO})
+	s.maxTime.Store(r.old.maxTime.Load())
+	s.setDamage(extents)
+	return s, txns, err
+}
+
+// fetchAndMerge merges everything that the other copy has of the wanted offsets.
+func (r *segmentRepair) fetchAndMerge(wanted OffsetRange) error {
+	for r.Fetch != nil && !wanted.empty() {
+		got, err := r.Fetch(wanted)
+		if err != nil {
+			return err
+		}
+		covers := got.Covers.intersect(wanted)
+		if covers.empty() {
+			return nil
+		}
+		if err := r.beforeIO(len(got.Records)); err != nil {
+			return err
+		}
+		batches, err := r.verifyFetched(got.Records, covers, wanted.End)
+		if err != nil {
+			return fmt.Errorf("%w: %w", ErrBadRepairSource, err)
+		}
+		if len(batches) > 0 { // the first batch may contain the log start offset
+			covers.Start = min(covers.Start, batches[0].BaseOffset)
+		}
+		if err := r.merge(batches, covers); err != nil {
+			return err
+		}
+		r.settle(batches, covers)
+		wanted.Start = covers.End
+	}
+	return nil
+}
+
+// verifyFetched checks that the batches are valid, fit into their place, and have leader epochs that this log could
+// have there. end is the end of that place.
+func (r *segmentRepair) verifyFetched(records []byte, covers OffsetRange, end int64) ([]verifiedBatch, error) {
+	batches, err := splitVerified(records)
+	if err != nil {
+		return nil, err
+	}
+	epochs := &r.log.epochs
+	for _, b := range batches {
+		if b.BaseOffset < r.next || b.LastOffset() < covers.Start || b.LastOffset() >= covers.End ||
+			b.LastOffset()-r.old.base > MaxRelativeOffset {
+			return nil, fmt.Errorf("the batch at offset %d is outside the offsets %v", b.BaseOffset, covers)
+		}
+		lowest := epochs.epochAt(b.LastOffset())
+		highest := lowest
+		if r.InSync { // this log's epochs may have been rebuilt without the damaged batches
+			highest = epochs.epochAt(end)
+		}
+		if b.LeaderEpoch >= 0 && highest >= 0 && (b.LeaderEpoch < lowest || b.LeaderEpoch > highest) {
+			return nil, fmt.Errorf("the batch at offset %d has leader epoch %d, but this log has epoch %d there",
+				b.BaseOffset, b.LeaderEpoch, lowest)
+		}
+	}
+	return batches, nil
+}
+
+// merge writes the batches of both copies up to the end of covers. Where both have a batch, or only this log has one,
+// the choice matters only after compaction:
+//
+//   - Up to the end of the damage, the other copy's version counts. Its compaction may have removed a tombstone or a
+//     marker among the damaged offsets, and then the records before it must go too.
+//   - After the damage, the version with more records counts. This log's compaction may have removed a tombstone or a
+//     marker that a restored record needs.
+func (r *segmentRepair) merge(fetched []verifiedBatch, covers OffsetRange) error {
+	if err := r.keepLocalBelow(covers.Start); err != nil {
+		return err
+	}
+	for len(fetched) > 0 || r.hasLocal && r.local.header.BaseOffset < covers.End {
+		own := &r.local.header
+		var err error
+		switch {
+		case len(fetched) > 0 && (!r.hasLocal || fetched[0].BaseOffset < own.BaseOffset):
+			r.reconciled = r.reconciled || r.old.badExtents() == nil
+			err = r.add(fetched[0])
+			fetched = fetched[1:]
+		case len(fetched) > 0 && fetched[0].BaseOffset == own.BaseOffset:
+			other := fetched[0]
+			fetched = fetched[1:]
+			if other.NumRecords > own.NumRecords || own.BaseOffset < r.adoptBelow && other.NumRecords < own.NumRecords {
+				r.dropLocal()
+				err = r.add(other)
+			} else {
+				err = r.keepLocal()
+			}
+		case own.LastOffset() < min(r.adoptBelow, covers.End):
+			r.dropLocal()
+		default:
+			err = r.keepLocal()
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return r.local.err
+}
+
+// settle records which offsets the other copy has accounted for, with a batch or with a gap that can be trusted.
+func (r *segmentRepair) settle(batches []verifiedBatch, covers OffsetRange) {
+	r.settled = appendRange(r.settled, covers.intersect(OffsetRange{End: r.trustGapsBelow}))
+	for _, b := range batches {
+		r.settled = appendRange(r.settled, OffsetRange{Start: b.BaseOffset, End: b.NextOffset()})
+	}
+}
+
+func (r *segmentRepair) keepLocalBelow(offset int64) error {
+	for r.hasLocal && r.local.header.BaseOffset < offset {
+		if err := r.keepLocal(); err != nil {
+			return err
+		}
+	}
+	return r.local.err
+}
+
+// keepLocal copies the next batch of the old segment.
+func (r *segmentRepair) keepLocal() error {
+	h := r.local.header
+	if err := r.beforeIO(h.Size()); err != nil {
+		return err
+	}
+	b, err := r.local.batch()
+	if err != nil {
+		return err
+	}
+	if !batch.ValidCRC(b) {
+		return fmt.Errorf("%w: wrong checksum at position %d", ErrInvalidBatch, r.local.pos)
+	}
+	if err := r.reserve(&h); err != nil {
+		return err
+	}
+	err = r.writer.addUnchanged(b, &h, r.local.pos)
+	r.hasLocal = r.local.next()
+	return err
+}
+
+func (r *segmentRepair) dropLocal() {
+	r.reconciled = true
+	r.hasLocal = r.local.next()
+}
+
+func (r *segmentRepair) add(b verifiedBatch) error {
+	if err := r.reserve(&b.Header); err != nil {
+		return err
+	}
+	return r.writer.add(b.bytes, &b.Header)
+}
+
+// reserve checks that a batch can be the next one of the new segment.
+func (r *segmentRepair) reserve(h *batch.Header) error {
+	if h.BaseOffset < r.next {
+		return fmt.Errorf("%w: they overlap this log's batches at offset %d", ErrBadRepairSource, h.BaseOffset)
+	}
+	if r.writer.end+int64(h.Size()) > math.MaxInt32 {
+		return errSegmentTooLarge
+	}
+	r.next = h.NextOffset()
+	return nil
+}
+
+// subtractRanges returns the offsets that are in a, but not in b. Both are sorted.
+func subtractRanges(a, b []OffsetRange) (rest []OffsetRange) {
+	for _, r := range a {
+		for _, minus := range b {
+			if !minus.intersect(r).empty() {
+				rest = appendRange(rest, OffsetRange{Start: r.Start, End: minus.Start})
+				r.Start = minus.End
+			}
+		}
+		rest = appendRange(rest, r)
+	}
+	return rest
+}
+
+func countOffsets(ranges []OffsetRange) (n int64) {
+	for _, r := range ranges {
+		n += r.End - r.Start
+	}
+	return n
+}

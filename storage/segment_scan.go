@@ -1,0 +1,292 @@
+package storage
+
+import (
+	"errors"
+	"hash/crc32"
+	"slices"
+	"sync"
+
+	"github.com/kbroker/kbroker/storage/batch"
+	"github.com/kbroker/kbroker/storage/vfs"
+)
+
+const (
+	// scanBuffer is how many bytes a scan reads at a time.
+	scanBuffer = 256 << 10
+	// maxBadExtents limits the damaged places of one segment. The last one grows to include all further damage.
+	maxBadExtents = 1024
+	maxGapQueries = 64
+)
+
+var scanBuffers = sync.Pool{New: func() any { return new([scanBuffer]byte) }}
+
+// segmentScan verifies every batch of a .log file, and finds the valid batches behind invalid ones.
+type segmentScan struct {
+	// offsets are those that the scanned batches may have.
+	offsets OffsetRange
+	// from is the position at which the scan starts. size is where it ends, or 0 for the segment's size.
+	from, size int64
+	// missing are offsets that are already known to be damaged. Any other gap between valid batches is legitimate.
+	missing []OffsetRange
+	// isMissing, if set, is asked about the first maxGapQueries of those other gaps.
+	isMissing func(gap OffsetRange) bool
+	// shortened means that the file has lost bytes, so a gap after its last batch isn't legitimate either.
+	shortened bool
+	// epochs are the log's leader epochs, or nil if they aren't loaded yet.
+	epochs *leaderEpochs
+	// throttle is called before each read. It may be nil.
+	throttle func(bytes int) error
+
+	segment *segment
+	file    fileWindow
+	index   []offsetEntry // loaded at the first invalid batch
+	found   []badExtent
+	// open is true while the last element of found has no end yet.
+	open       bool
+	gapQueries int
+}
+
+// scannedBatch is the last batch that a scan has accepted.
+type scannedBatch struct {
+	batch.Header
+	pos int64
+	// after is the end offset of the batch before it.
+	after int64
+}
+
+// scan returns the damaged places of the segment. An error is a failure to read, never corruption.
+func (s *segment) scan(sc segmentScan) ([]badExtent, error) {
+	h, err := s.acquire()
+	if err != nil {
+		return nil, err
+	}
+	defer h.unref()
+	if sc.size == 0 {
+		sc.size = s.size.Load()
+	}
+	actual, err := h.log.Size()
+	if err != nil {
+		return nil, err
+	}
+	sc.segment = s
+	sc.shortened = sc.shortened || actual < sc.size
+	sc.offsets.End = min(sc.offsets.End-s.base, MaxRelativeOffset+1) + s.base
+	sc.file = fileWindow{file: h.log, size: min(actual, sc.size), throttle: sc.throttle}
+	defer sc.file.close()
+	err = sc.run()
+	explained := len(sc.missing) > 0 || slices.ContainsFunc(sc.found, func(e badExtent) bool { return !e.empty() })
+	if err == nil && sc.shortened && !explained {
+		// Whole batches were removed from the middle, so no gap in this segment can be trusted.
+		sc.missing, sc.found, sc.index = []OffsetRange{sc.offsets}, nil, nil
+		err = sc.run()
+	}
+	if err != nil {
+		return nil, err
+	}
+	return sc.found, nil
+}
+
+func (sc *segmentScan) run() error {
+	pos, next := sc.from, sc.offsets.Start
+	var last scannedBatch
+	for pos < sc.file.size {
+		h, ok := sc.headerAt(pos)
+		ok = ok && sc.file.validCRC(pos, &h)
+		// The checksum doesn't cover the base offset. If two batches overlap, and the first one would fit into the gap
+		// before it, then the first one is wrong.
+		if ok && !sc.open && h.BaseOffset < next && last.BaseOffset > last.after &&
+			h.BaseOffset > last.after+int64(last.LastOffsetDelta) {
+			next = last.after
+			sc.begin(last.pos, next)
+		}
+		ok = ok && h.BaseOffset >= next && !sc.wrongEpoch(&h, pos, &last)
+		if sc.file.err != nil {
+			return sc.file.err
+		}
+		if !ok {
+			sc.begin(pos, next)
+			pos = sc.resync(pos)
+			continue
+		}
+		sc.finish(pos, OffsetRange{Start: next, End: h.BaseOffset})
+		last = scannedBatch{Header: h, pos: pos, after: next}
+		pos, next = pos+int64(h.Size()), h.NextOffset()
+	}
+	if sc.file.size < sc.size || sc.shortened && next < sc.offsets.End {
+		sc.begin(sc.file.size, next)
+	}
+	sc.finish(sc.size, OffsetRange{Start: next, End: sc.offsets.End})
+	return sc.file.err
+}
+
+// begin starts a damaged place, or continues the previous one if no valid batch lies between them.
+func (sc *segmentScan) begin(pos, offset int64) {
+	if n := len(sc.found); !sc.open && (n == 0 || sc.found[n-1].end < pos && n < maxBadExtents) {
+		sc.found = append(sc.found, badExtent{OffsetRange: OffsetRange{Start: offset}, pos: pos})
+	}
+	sc.open = true
+}
+
+// finish is called at a valid batch and at the end of the file. gap has the offsets since the previous valid batch.
+func (sc *segmentScan) finish(pos int64, gap OffsetRange) {
+	for _, r := range sc.missing {
+		if !r.intersect(gap).empty() {
+			sc.begin(pos, gap.Start)
+		}
+	}
+	if !sc.open && !gap.empty() && sc.isMissing != nil && sc.gapQueries < maxGapQueries {
+		sc.gapQueries++
+		if sc.isMissing(gap) {
+			sc.begin(pos, gap.Start)
+		}
+	}
+	if sc.open {
+		e := &sc.found[len(sc.found)-1]
+		e.end, e.End = pos, gap.End
+		sc.open = false
+	}
+}
+
+// headerAt returns the header at pos, if it is that of a batch that this segment could hold.
+func (sc *segmentScan) headerAt(pos int64) (batch.Header, bool) {
+	h, ok := sc.file.headerAt(pos)
+	return h, ok && h.BaseOffset >= sc.offsets.Start && h.LastOffset() < sc.offsets.End
+}
+
+// wrongEpoch reports whether a batch's leader epoch, which the checksum doesn't cover, is corrupt. Disagreeing with the
+// leader epoch checkpoint isn't enough, because the checkpoint could be wrong: the neighbouring batches must confirm it.
+func (sc *segmentScan) wrongEpoch(h *batch.Header, pos int64, last *scannedBatch) bool {
+	if sc.epochs == nil {
+		return false
+	}
+	expected := sc.epochs.epochAt(h.BaseOffset)
+	hasLast := last.Length > 0
+	if expected < 0 || h.LeaderEpoch == expected || hasLast && last.LeaderEpoch != sc.epochs.epochAt(last.BaseOffset) {
+		return false
+	}
+	following, hasNext := sc.headerAt(pos + int64(h.Size()))
+	if hasNext && following.LeaderEpoch != sc.epochs.epochAt(following.BaseOffset) {
+		return false
+	}
+	return h.LeaderEpoch < -1 || h.LeaderEpoch > sc.epochs.latest() ||
+		hasLast && hasNext && last.LeaderEpoch == following.LeaderEpoch
+}
+
+// resync returns the position of the next batch after the invalid one at pos, or the file's size. It follows the
+// batch's length or the offset index. It doesn't search for headers, because a record's value may contain a batch.
+func (sc *segmentScan) resync(pos int64) int64 {
+	if b := sc.file.bytes(pos, batch.HeaderSize); b != nil {
+		if h, err := batch.ParseHeader(b); err == nil && h.Size() >= batch.HeaderSize {
+			if _, ok := sc.headerAt(pos + int64(h.Size())); ok {
+				return pos + int64(h.Size())
+			}
+		}
+	}
+	s := sc.segment
+	if sc.index == nil {
+		sc.index = []offsetEntry{}
+		b, _ := readIndexFile(s.log.fs, s.path(suffixIndex), s.log.cfg.Load().SegmentIndexBytes) // it is only a hint
+		for ; len(b) >= offsetEntrySize; b = b[offsetEntrySize:] {
+			sc.index = append(sc.index, decodeOffsetEntry(b))
+		}
+		if x := s.index.Load(); x != nil {
+			sc.index = append(sc.index, x.offTail...)
+		}
+	}
+	for ; len(sc.index) > 0; sc.index = sc.index[1:] {
+		if e := sc.index[0]; int64(e.pos) > pos {
+			if h, ok := sc.headerAt(int64(e.pos)); ok && h.LastOffset() == s.base+int64(e.rel) {
+				return int64(e.pos)
+			}
+		}
+	}
+	return sc.file.size
+}
+
+// fileWindow reads a .log file up to size through a buffer. After an error, all further reads fail.
+type fileWindow struct {
+	file     vfs.File
+	size     int64
+	throttle func(bytes int) error // may be nil
+	err      error
+
+	buf  *[scanBuffer]byte
+	pos  int64 // position of data in the file
+	data []byte
+}
+
+func (w *fileWindow) close() {
+	if w.buf != nil {
+		scanBuffers.Put(w.buf)
+		w.buf, w.data = nil, nil
+	}
+}
+
+// bytes returns the n bytes at pos, or nil if they can't be read. n is at most scanBuffer.
+func (w *fileWindow) bytes(pos int64, n int) []byte {
+	if w.err != nil || pos+int64(n) > w.size {
+		return nil
+	}
+	if pos < w.pos || pos+int64(n) > w.pos+int64(len(w.data)) {
+		if w.buf == nil {
+			w.buf = scanBuffers.Get().(*[scanBuffer]byte)
+		}
+		w.pos, w.data = pos, w.buf[:min(scanBuffer, w.size-pos)]
+		if w.throttle != nil {
+			w.err = w.throttle(len(w.data))
+		}
+		if w.err == nil {
+			w.err = vfs.ReadFull(w.file, w.data, pos)
+		}
+		if w.err != nil {
+			return nil
+		}
+	}
+	return w.data[pos-w.pos:][:n]
+}
+
+// headerAt returns the header at pos, if it is valid and its batch fits into the file.
+func (w *fileWindow) headerAt(pos int64) (batch.Header, bool) {
+	b := w.bytes(pos, batch.HeaderSize)
+	if b == nil {
+		return batch.Header{}, false
+	}
+	h, err := batch.ParseHeader(b)
+	return h, err == nil && CheckStoredHeader(&h, w.size-pos, b) == nil
+}
+
+// validCRC reports whether the batch at pos could be read, and has the checksum that its header states.
+func (w *fileWindow) validCRC(pos int64, h *batch.Header) bool {
+	crc := uint32(0)
+	for at, end := pos+attributesAt, pos+int64(h.Size()); at < end; {
+		n := min(end-at, scanBuffer)
+		if buffered := w.pos + int64(len(w.data)) - at; at >= w.pos && buffered > 0 {
+			n = min(n, buffered)
+		}
+		b := w.bytes(at, int(n))
+		if b == nil {
+			return false
+		}
+		crc = crc32.Update(crc, castagnoli, b)
+		at += n
+	}
+	return crc == h.CRC
+}
+
+// validPrefix verifies the batches between two positions, whose offsets must be below endOffset. It returns the
+// position and the offset after the last batch of the valid prefix.
+func validPrefix(f vfs.File, pos, limit, endOffset int64) (end, next int64, err error) {
+	w := fileWindow{file: f, size: limit}
+	defer w.close()
+	for pos < limit {
+		h, ok := w.headerAt(pos)
+		if !ok || h.BaseOffset < next || h.LastOffset() >= endOffset || !w.validCRC(pos, &h) {
+			break
+		}
+		pos, next = pos+int64(h.Size()), h.NextOffset()
+	}
+	if errors.Is(w.err, vfs.ErrShortRead) {
+		return pos, next, nil
+	}
+	return pos, next, w.err
+}

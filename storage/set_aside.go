@@ -1,0 +1,91 @@
+package storage
+
+import (
+	"errors"
+	"io/fs"
+	"math"
+	"strconv"
+	"strings"
+
+	"github.com/kbroker/kbroker/storage/vfs"
+)
+
+// After a crash, recovery ends the log at the first invalid batch that isn't known to have been durable. That is
+// normally a write that never reached the disk, but it could be corruption, so the valid batches behind it are set
+// aside instead of being deleted. Their files are named <first offset>.<time in milliseconds>.cut, and have the format
+// of a .log file.
+
+const (
+	suffixCut = ".cut"
+	// SetAsideMillis is how long batches that were set aside are kept, unless the disk budget needs their space.
+	SetAsideMillis = 7 * 24 * 3600 * 1000
+)
+
+func (l *Log) cutFile(offset int64) string {
+	return offsetFile(offset, "."+strconv.FormatInt(l.nowMillis, 10)+suffixCut)
+}
+
+// parseCutFile returns the time at which a file was set aside, if the name is that of such a file.
+func parseCutFile(name string) (millis int64, ok bool) {
+	_, suffix, ok := SplitFileName(name)
+	digits, cut := strings.CutSuffix(suffix, suffixCut)
+	if !ok || !cut {
+		return 0, false
+	}
+	millis, err := strconv.ParseInt(strings.TrimPrefix(digits, "."), 10, 64)
+	return millis, err == nil
+}
+
+// expireCutFile schedules the removal of a file that was set aside at the given time. The caller holds mu.
+func (l *Log) expireCutFile(name string, millis int64) error {
+	info, err := l.fs.Stat(l.dir + "/" + name)
+	if err != nil {
+		return err
+	}
+	l.pendingDeletions = append(l.pendingDeletions, pendingDeletion{files: []string{l.dir + "/" + name},
+		bytes: info.Size(), dueMillis: min(millis, l.nowMillis) + SetAsideMillis})
+	l.pendingDeletionBytes.Add(info.Size())
+	return nil
+}
+
+// setAside takes a whole segment out of the log's directory listing. The caller holds mu.
+func (l *Log) setAside(s *segment) error {
+	if l.manifest.disabled || s.size.Load() == 0 {
+		return l.removeFiles(s)
+	}
+	s.deleted.Store(true)
+	s.release()
+	name := l.cutFile(s.base)
+	err := l.fs.Rename(s.path(suffixLog), l.dir+"/"+name)
+	if err == nil {
+		err = l.expireCutFile(name, l.nowMillis)
+	}
+	if err != nil && !vfs.OutOfSpace(err) {
+		return err
+	}
+	return l.removeFiles(s)
+}
+
+// setTailAside copies the bytes from pos on, which are about to be truncated, if they include a valid batch. next is
+// the offset at pos. On a full disk it keeps nothing. The caller holds mu.
+func (l *Log) setTailAside(s *segment, h *handle, pos, next int64) error {
+	if l.manifest.disabled {
+		return nil
+	}
+	size := s.size.Load()
+	extents, err := s.scan(segmentScan{offsets: OffsetRange{Start: next, End: math.MaxInt64}, from: pos})
+	if err != nil || len(extents) > 0 && extents[0].pos == pos && extents[0].end == size {
+		return err
+	}
+	name := l.cutFile(next)
+	if err = copyPart(l.fs, h.log, l.dir+"/"+name, pos, size); err == nil {
+		return l.expireCutFile(name, l.nowMillis)
+	}
+	if !vfs.OutOfSpace(vfs.PlainNoSpace(err)) {
+		return err
+	}
+	if err := l.fs.Remove(l.dir + "/" + name); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return nil
+}

@@ -1,0 +1,97 @@
+package storage
+
+import (
+	"slices"
+
+	"github.com/kbroker/kbroker/internal/base/held"
+	"github.com/kbroker/kbroker/storage/vfs"
+)
+
+// stateRebuild derives the producer state and the transaction indexes from all batches again, once a log with stale
+// segments (segment.staleState) has no damage left.
+type stateRebuild struct {
+	log       *Log
+	now       int64
+	producers *producerState
+	aborted   map[*segment][]AbortedTxn
+}
+
+func hasStaleState(s *segment) bool { return s.staleState.Load() }
+
+// newStateRebuild starts a rebuild at the first segment. The caller holds mu.
+func (l *Log) newStateRebuild(now int64) *stateRebuild {
+	held.Check(&l.mu)
+	p := &producerState{tp: l.tp, maxProducers: l.producers.maxProducers, expiryMillis: l.producers.expiryMillis}
+	base := l.view.Load().segments[0].base
+	b, err := readSnapshotFile(l.fs, l.dir+"/"+offsetFile(base, suffixSnapshot))
+	if err != nil || p.decode(b, base, now) != nil {
+		p.reset(base)
+	}
+	return &stateRebuild{log: l, now: now, producers: p, aborted: map[*segment][]AbortedTxn{}}
+}
+
+// replay applies the batches of v that the rebuild hasn't seen yet. It needs no lock.
+func (r *stateRebuild) replay(v *view) error {
+	err := replayInto(r.log, r.producers, v, r.now, func(s *segment, t AbortedTxn) {
+		r.aborted[s] = append(r.aborted[s], t)
+	})
+	r.producers.end = v.leo
+	return err
+}
+
+// replayClosed is like replay, for the closed segments.
+func (r *stateRebuild) replayClosed(v *view) error {
+	n := len(v.segments) - 1
+	if n == 0 {
+		return nil
+	}
+	return r.replay(&view{segments: v.segments[:n], start: v.start, leo: v.active().base, size: v.sizeOf(n - 1)})
+}
+
+// install replays the rest of the log, and durably replaces the log's state. The segments stay marked if it fails. The
+// caller holds mu.
+func (r *stateRebuild) install() error {
+	l := r.log
+	held.Check(&l.mu)
+	v := l.view.Load()
+	first := slices.IndexFunc(v.segments, hasStaleState)
+	if first < 0 {
+		return nil
+	}
+	if err := r.replayClosed(v); err != nil {
+		return err
+	}
+	snapshot := r.producers.encode()
+	if err := r.replay(v); err != nil {
+		return err
+	}
+	for _, s := range v.segments {
+		if stored, err := s.readTxns(); err == nil && len(s.txns) == 0 && slices.Equal(stored, r.aborted[s]) {
+			continue
+		}
+		l.hasAborted.Store(true)
+		if err := s.replaceTxns(r.aborted[s]); err != nil {
+			return err
+		}
+	}
+	if err := l.producers.dropSnapshotsAbove(l.fs, l.dir, v.segments[first].base); err != nil {
+		return err
+	}
+	if base := v.active().base; base > v.segments[first].base {
+		if err := vfs.WriteFile(l.fs, l.dir+"/"+offsetFile(base, suffixSnapshot), snapshot, true); err != nil {
+			return err
+		}
+		l.producers.snapshots = append(l.producers.snapshots, base)
+	}
+	if err := l.fs.SyncDir(l.dir); err != nil {
+		return err
+	}
+	if err := l.truncateProducers(v, r.now); err != nil {
+		return l.failStop("reloading the producer state", err)
+	}
+	for _, s := range v.segments {
+		s.staleState.Store(false)
+	}
+	l.manifest.markChanged()
+	return nil
+}

@@ -1,0 +1,235 @@
+package storage
+
+import (
+	"errors"
+	"io/fs"
+	"slices"
+)
+
+// VerifyRequest has the parameters of Verify.
+type VerifyRequest struct {
+	NowMillis int64
+	// VerifiedBeforeMillis selects the segments that this process hasn't verified or created since that time.
+	// ReadVerifiedBeforeMillis does the same, but only for segments that have been read since their verification. If both
+	// are 0, the suspect segments are selected.
+	VerifiedBeforeMillis, ReadVerifiedBeforeMillis int64
+	// IsMissing, if set, is asked about gaps in a log that isn't compacted. It returns true if another copy has records
+	// there. This finds the holes that are older than the manifest.
+	IsMissing func(gap OffsetRange) bool
+	// Throttle, if set, is called before each read. It may block, and an error from it ends the call.
+	Throttle func(bytes int) error
+}
+
+func (r *VerifyRequest) onlySuspects() bool {
+	return r.VerifiedBeforeMillis == 0 && r.ReadVerifiedBeforeMillis == 0
+}
+
+func (r *VerifyRequest) selects(s *segment) bool {
+	if r.onlySuspects() {
+		return s.suspect.Load()
+	}
+	verified := s.verifiedMillis.Load()
+	return verified < r.VerifiedBeforeMillis || verified < r.ReadVerifiedBeforeMillis && s.wasRead.Load()
+}
+
+// HasSuspects reports whether a segment is suspect: its file has changed, or a read has found an invalid batch in it.
+// Reads of a suspect segment verify their batches, until Verify has checked it.
+func (l *Log) HasSuspects() bool { return l.hasSuspects.Load() }
+
+func (s *segment) markSuspect() {
+	if !s.log.manifest.disabled {
+		s.suspect.Store(true)
+		s.log.hasSuspects.Store(true)
+	}
+}
+
+// CheckFiles marks the segments as suspect whose files another program has removed or changed. It reads no file.
+func (l *Log) CheckFiles() {
+	if !l.HasDir() || l.shutDown.Load() || l.Err() != nil {
+		return
+	}
+	v := l.view.Load()
+	for i := v.floor(v.start); i < len(v.segments); i++ {
+		s := v.segments[i]
+		if v.sizeOf(i) == 0 || s.badExtents() != nil {
+			continue
+		}
+		file, err := s.stat(suffixLog)
+		entry := s.entry.Load()
+		if errors.Is(err, fs.ErrNotExist) ||
+			err == nil && (file.Size() < v.sizeOf(i) || entry != nil && !entry.describes(file)) {
+			s.markSuspect()
+		}
+	}
+}
+
+// Verify checks the checksums, offsets and leader epochs of the batches in the selected segments, and adds what it
+// finds to Damaged. If the active segment is damaged, it is rolled, because only a closed segment can be repaired.
+// Verify holds no lock while it reads.
+func (l *Log) Verify(r VerifyRequest) error {
+	if l.manifest.disabled || !l.HasDir() {
+		return nil
+	}
+	if r.onlySuspects() {
+		l.hasSuspects.Store(false)
+	}
+	v := l.view.Load()
+	last := v.active().base // segments that are created from here on are new enough
+	for offset := v.start; ; {
+		truncationSeq := l.truncationSeq.Load()
+		v = l.view.Load()
+		i := v.floor(max(offset, v.start))
+		var err error
+		if r.selects(v.segments[i]) {
+			err = l.verifySegment(v, i, &r, truncationSeq)
+		}
+		switch {
+		case l.shutDown.Load():
+			return ErrClosed
+		case err != nil && l.Err() == nil && l.segmentChanged(v.segments[i], truncationSeq):
+			continue // verify the segment that holds these offsets now
+		case err != nil:
+			if r.onlySuspects() {
+				l.hasSuspects.Store(true)
+			}
+			return err
+		case i == len(v.segments)-1 || v.segments[i].base >= last:
+			return nil
+		}
+		offset = v.endOf(i)
+	}
+}
+
+// segmentChanged reports whether s has left the log, or the log was truncated. It waits for a running change.
+func (l *Log) segmentChanged(s *segment, truncationSeq int64) bool {
+	l.startMu.Lock()
+	defer l.startMu.Unlock()
+	return s.deleted.Load() || l.truncationSeq.Load() != truncationSeq
+}
+
+func (l *Log) verifySegment(v *view, i int, r *VerifyRequest, truncationSeq int64) error {
+	s, size := v.segments[i], v.sizeOf(i)
+	if size == 0 && i == len(v.segments)-1 {
+		s.suspect.Store(false)
+		return nil
+	}
+	s.wasRead.Store(false)
+	file, err := s.stat(suffixLog)
+	if errors.Is(err, fs.ErrNotExist) {
+		file, err = l.recreateFile(s, truncationSeq)
+	}
+	if err != nil {
+		return err
+	}
+	if entry := s.entry.Load(); entry != nil && !entry.describes(file) && !l.segmentChanged(s, truncationSeq) {
+		s.release() // the name may refer to another file now
+	}
+	var throttleErr error
+	scan := segmentScan{offsets: OffsetRange{Start: s.base, End: v.endOf(i)}, size: size, missing: s.damagedRanges(),
+		epochs: &l.epochs, throttle: func(bytes int) error {
+			if l.shutDown.Load() {
+				return ErrClosed
+			}
+			if r.Throttle != nil {
+				throttleErr = r.Throttle(bytes)
+			}
+			return throttleErr
+		}}
+	if l.compactedBelow() <= s.base {
+		scan.isMissing = r.IsMissing
+	}
+	extents, err := s.scan(scan)
+	if throttleErr != nil {
+		return throttleErr
+	}
+	if err != nil {
+		return l.readError(s, err)
+	}
+	if err := l.recordVerified(s, extents, file, r.NowMillis, truncationSeq); err != nil {
+		return err
+	}
+	s.verifiedMillis.Store(r.NowMillis)
+	s.suspect.Store(false)
+	return nil
+}
+
+// recreateFile replaces a .log file that was removed while the log was open. If the file is still open, its bytes are
+// copied. Otherwise the new file is empty.
+func (l *Log) recreateFile(s *segment, truncationSeq int64) (fs.FileInfo, error) {
+	l.startMu.Lock()
+	defer l.startMu.Unlock()
+	l.syncMu.Lock()
+	defer l.syncMu.Unlock()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if err := l.unchanged(s, truncationSeq); err != nil {
+		return nil, err
+	}
+	name := s.path(suffixLog)
+	if info, err := l.fs.Stat(name); !errors.Is(err, fs.ErrNotExist) {
+		return info, err // a compaction was swapping the file in
+	}
+	var err error
+	if h := s.handle.Load(); h != nil && h.ref() {
+		l.logger.Warn("a segment's file was removed; restoring it from the open file", "partition", l.name,
+			"segment", s.base)
+		err = s.replaceLogFile(h, s.size.Load())
+		h.unref()
+	} else {
+		err = l.createEmptyFile(name)
+	}
+	if err != nil {
+		return nil, l.fail("re-creating a segment's file", err)
+	}
+	return l.fs.Stat(name)
+}
+
+// unchanged returns an error unless the log is writable, and s is still part of it. The caller holds startMu and mu.
+func (l *Log) unchanged(s *segment, truncationSeq int64) error {
+	if err := l.writable(); err != nil {
+		return err
+	}
+	if s.deleted.Load() || l.truncationSeq.Load() != truncationSeq {
+		return errSegmentsGone
+	}
+	return nil
+}
+
+// recordVerified stores the result of a scan of s, whose .log is described by file.
+func (l *Log) recordVerified(s *segment, extents []badExtent, file fs.FileInfo, now, truncationSeq int64) error {
+	entry := s.entry.Load()
+	if entry != nil && len(extents) == 0 && !entry.describes(file) {
+		touched := *entry
+		touched.modifiedNanos = file.ModTime().UnixNano()
+		s.entry.CompareAndSwap(entry, &touched)
+		l.manifest.markChanged()
+	}
+	lostTxns := false
+	if entry != nil && entry.txnBytes > 0 && !s.staleState.Load() {
+		n, err := s.txnBytes()
+		lostTxns = err == nil && n < entry.txnBytes
+	}
+	if !lostTxns && (len(extents) == 0 || slices.Equal(extents, s.badExtents())) {
+		return nil
+	}
+	l.startMu.Lock()
+	defer l.startMu.Unlock()
+	l.syncMu.Lock()
+	defer l.syncMu.Unlock()
+	l.mu.Lock()
+	err := l.unchanged(s, truncationSeq)
+	if v := l.view.Load(); err == nil && s == v.active() {
+		err = l.roll(now, v.leo)
+	}
+	if err == nil {
+		s.reportDamage(extents)
+		if lostTxns {
+			s.markStaleState()
+		}
+	}
+	l.mu.Unlock()
+	if err != nil {
+		return err
+	}
+	return l.sync(false)
+}
