@@ -33,7 +33,7 @@ const (
 	// FileMoveMark is an empty file that marks a future replica as complete.
 	FileMoveMark FileKind = moveMark
 	// FileManifest lists the closed segments.
-	FileManifest FileKind = "segment-manifest"
+	FileManifest FileKind = manifestFile
 	// FileCut has batches that log recovery has set aside.
 	FileCut FileKind = "cut"
 )

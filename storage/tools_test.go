@@ -114,8 +114,10 @@ func TestBatchesAndTryOpen_FindACorruptBatch(t *testing.T) {
 
 	l.Discard()
 	o := OpenOptions{NowMillis: testNow}
-	wantEqual(t, "TryOpen", testkit.Must(TryOpen(l.fs, l.Dir(), testTP, testID, testConfig(), o)), Opened{0, 1, 1})
-	wantEqual(t, "a new log", testkit.Must(TryOpen(l.fs, "/data/t-1", testTP, testID, testConfig(), o)), Opened{0, 0, 1})
+	wantEqual(t, "TryOpen", testkit.Must(TryOpen(l.fs, l.Dir(), testTP, testID, testConfig(), o)),
+		Opened{LogEndOffset: 1, Segments: 1})
+	wantEqual(t, "a new log", testkit.Must(TryOpen(l.fs, "/data/t-1", testTP, testID, testConfig(), o)),
+		Opened{Segments: 1})
 	if _, err := TryOpen(l.fs, l.Dir(), testTP, TopicID{9}, testConfig(), o); !errors.Is(err, ErrInconsistentTopicID) {
 		t.Errorf("another topic's log: got the error %v", err)
 	}

@@ -32,12 +32,32 @@ func TestVerify_finds_nothing_after_a_clean_shutdown(t *testing.T) {
 func TestVerify_after_a_crash_there_are_notes_at_most(t *testing.T) {
 	fsys := dataDir(t)
 	afterCrash(t, fsys)
-	for _, name := range []string{"recovery-point-offset-checkpoint", "orders-0/leader-epoch-checkpoint"} {
+	for _, name := range []string{"recovery-point-offset-checkpoint", "orders-0/leader-epoch-checkpoint",
+		"orders-0/" + string(storage.FileManifest)} {
 		testkit.Check(t, fsys.Remove("/data/"+name))
 	}
 	r, found := verify(t, fsys, "/data")
 	if r.Wrong() || r.Note == 0 {
 		t.Errorf("%s", lines(found))
+	}
+}
+
+func TestVerify_fails_on_a_missing_or_empty_segment(t *testing.T) {
+	for i, file := range logs(t, dataDir(t))[:2] {
+		for _, emptied := range []bool{false, true} {
+			fsys := dataDir(t)
+			testkit.Check(t, fsys.Remove(file))
+			if emptied {
+				spit(t, fsys, file, nil)
+			}
+			r, found := verify(t, fsys, "/data")
+			want := []string{"offsets 0 to 25 are missing", "offsets 26 to 46 are missing or corrupt"}[i]
+			if !r.Wrong() || !slices.ContainsFunc(found, func(f Finding) bool {
+				return f.Code == "hole" && f.Severity == Corruption && strings.Contains(f.Message, want)
+			}) {
+				t.Errorf("%s, emptied %v:\n%s", file, emptied, lines(found))
+			}
+		}
 	}
 }
 
@@ -195,13 +215,14 @@ func TestVerify_reports_each_kind_of_corruption_with_its_severity(t *testing.T) 
 	}
 }
 
-// opened opens orders-0 as startup would. lost is true if records were lost: the log failed to open, or is shorter.
+// opened opens orders-0 as startup would. lost is true if records were lost: the log failed to open, is shorter,
+// or is damaged.
 func opened(t testing.TB, fsys vfs.FS, recoveryPoint int64, clean bool) (lost bool, end int64) {
 	t.Helper()
 	o := storage.OpenOptions{NowMillis: now, CleanShutdown: clean, RecoveryPoint: recoveryPoint,
 		OnTruncation: func(storage.Truncation) { lost = true }}
 	found, err := storage.TryOpen(fsys, "/data/orders-0", orders, ordersID, smallConfig(), o)
-	return lost || err != nil, found.LogEndOffset
+	return lost || err != nil || len(found.Damaged) > 0, found.LogEndOffset
 }
 
 func TestVerify_reports_corruption_exactly_where_recovery_would_truncate_or_fail(t *testing.T) {
@@ -209,7 +230,7 @@ func TestVerify_reports_corruption_exactly_where_recovery_would_truncate_or_fail
 	afterCrash(t, built)
 	testkit.Check(t, built.Remove("/data/recovery-point-offset-checkpoint"))
 	structural := []string{"wrong-checksum", "torn-batch", "zeroed", "invalid-batch", "start-cuts", "start-drops",
-		"start-fails", "overlap", "unreadable"}
+		"start-fails", "overlap", "unreadable", "hole"}
 	for _, file := range logs(t, built) {
 		content := slurp(t, built, file)
 		for at := 0; at < len(content); at += 23 {
