@@ -13,6 +13,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/sr"
 
+	"github.com/kbroker/kbroker/internal/base/httpproxy"
 	"github.com/kbroker/kbroker/internal/kafkaclient"
 	"github.com/kbroker/kbroker/internal/registry/catalog"
 )
@@ -40,7 +41,7 @@ func newRegistryClient(properties map[string]string) (*sr.Client, func(), error)
 		}
 		urls = append(urls, strings.TrimSuffix(u.String(), "/"))
 	}
-	transport := &http.Transport{TLSClientConfig: o.TLS, Proxy: http.ProxyFromEnvironment}
+	transport := httpproxy.NewTransport(&http.Transport{TLSClientConfig: o.TLS})
 	options := []sr.ClientOpt{sr.URLs(urls...), sr.HTTPClient(&http.Client{Transport: transport, Timeout: requestTimeout})}
 	if o.User != "" {
 		options = append(options, sr.BasicAuth(o.User, o.Password))

@@ -17,6 +17,8 @@ import (
 	"github.com/go-jose/go-jose/v4"
 	"github.com/go-jose/go-jose/v4/json"
 	"github.com/go-jose/go-jose/v4/jwt"
+
+	"github.com/kbroker/kbroker/internal/base/httpproxy"
 )
 
 const (
@@ -65,10 +67,7 @@ type Keys struct {
 func NewKeys(cfg KeysConfig) (*Keys, error) {
 	k := &Keys{cfg: cfg, client: http.Client{Timeout: fetchTimeout}, fetchNow: make(chan struct{}, 1),
 		firstFetchDone: make(chan struct{}), unknown: map[string]time.Time{}}
-	if cfg.TLS != nil {
-		k.client.Transport = &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: cfg.TLS,
-			DisableKeepAlives: true}
-	}
+	k.client.Transport = httpproxy.NewTransport(&http.Transport{TLSClientConfig: cfg.TLS, DisableKeepAlives: true})
 	u, err := url.Parse(cfg.URL)
 	switch {
 	case err != nil:

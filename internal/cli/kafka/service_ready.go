@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/kbroker/kbroker/internal/base/httpproxy"
 	"github.com/kbroker/kbroker/internal/base/wake"
 )
 
@@ -46,7 +47,8 @@ func checkHTTP(ctx context.Context, url string) error {
 	if err != nil {
 		return err
 	}
-	response, err := http.DefaultClient.Do(request)
+	client := &http.Client{Transport: httpproxy.NewTransport(&http.Transport{DisableKeepAlives: true})}
+	response, err := client.Do(request)
 	if err != nil {
 		return err
 	}

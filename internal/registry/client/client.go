@@ -14,6 +14,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/sr"
 
+	"github.com/kbroker/kbroker/internal/base/httpproxy"
 	"github.com/kbroker/kbroker/internal/registry/serde"
 )
 
@@ -45,7 +46,7 @@ type Client struct {
 	endpoints []*sr.Client
 	options   Options
 	http      *http.Client
-	transport *http.Transport
+	transport *httpproxy.Transport
 }
 
 // New returns a Client without connecting. urls is a comma-separated list of one registry's URLs, which are tried in
@@ -74,8 +75,7 @@ func New(urls string, options Options) (*Client, error) {
 		}
 		c.urls = append(c.urls, strings.TrimRight(u.String(), "/"))
 	}
-	c.transport = &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: options.TLS,
-		IdleConnTimeout: time.Minute}
+	c.transport = httpproxy.NewTransport(&http.Transport{TLSClientConfig: options.TLS, IdleConnTimeout: time.Minute})
 	c.http = &http.Client{CheckRedirect: checkRedirect, Transport: boundedTransport{c.transport}}
 	credentials := sr.BearerToken(c.options.Token)
 	if c.options.User != "" {

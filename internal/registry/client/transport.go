@@ -12,6 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/sr"
 
+	"github.com/kbroker/kbroker/internal/base/httpproxy"
 	"github.com/kbroker/kbroker/internal/base/text"
 )
 
@@ -51,7 +52,8 @@ func call[T any](ctx context.Context, c *Client, request func(context.Context, *
 		attempt, cancel := context.WithTimeout(ctx, c.options.Timeout)
 		var err error
 		result, err = request(attempt, endpoint)
-		if err != nil && attempt.Err() != nil && ctx.Err() == nil {
+		_, proxied := errors.AsType[*httpproxy.Error](err)
+		if err != nil && attempt.Err() != nil && ctx.Err() == nil && !proxied {
 			err = fmt.Errorf("the registry at %s did not respond within %v: %w", c.urls[i], c.options.Timeout, attempt.Err())
 		} else {
 			err = userError(c.urls[i], err)
