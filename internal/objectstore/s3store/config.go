@@ -5,10 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"net/http"
 	"net/url"
-	"os"
 	"path"
 	"regexp"
 	"slices"
@@ -18,25 +16,20 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/aws/ratelimit"
 	"github.com/aws/aws-sdk-go-v2/aws/retry"
-	awshttp "github.com/aws/aws-sdk-go-v2/aws/transport/http"
-	"github.com/aws/aws-sdk-go-v2/config"
-	"github.com/aws/aws-sdk-go-v2/credentials"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
-	"github.com/aws/smithy-go/logging"
+	"github.com/aws/smithy-go/middleware"
 
+	"github.com/kbroker/kbroker/internal/awsconfig"
+	"github.com/kbroker/kbroker/internal/base/httpproxy"
 	"github.com/kbroker/kbroker/internal/objectstore"
 )
 
 const (
-	// defaultIdleTimeout is how long a connection may transfer nothing before its request is retried.
-	defaultIdleTimeout = 20 * time.Second
 	// defaultAttempts is the maximum number of attempts per request, unless AWS_MAX_ATTEMPTS or the profile sets another
 	// number.
 	defaultAttempts   = 5
 	defaultMaxBackoff = 5 * time.Second
-	// maxIdleConnections is larger than the number of concurrent requests that any caller makes.
-	maxIdleConnections = 32
 )
 
 // Open returns the store at s3://BUCKET/PATH. It sends no request. Credentials, region, endpoint and CA bundle are
@@ -54,7 +47,8 @@ func Open(ctx context.Context, location string, o objectstore.S3Options) (*Store
 	if err := validate(o); err != nil {
 		return nil, err
 	}
-	cfg, err := loadAWSConfig(ctx, o)
+	cfg, err := awsconfig.Load(ctx, awsconfig.Options{Region: o.Region, AccessKeyID: o.AccessKeyID,
+		SecretAccessKey: o.SecretAccessKey, IdleTimeout: o.IdleTimeout})
 	if err != nil {
 		return nil, fmt.Errorf("loading the AWS configuration: %w", err)
 	}
@@ -67,10 +61,11 @@ func Open(ctx context.Context, location string, o objectstore.S3Options) (*Store
 		}
 		c.UsePathStyle = o.Addressing == "path" || o.Addressing == "" && c.BaseEndpoint != nil
 		// Many S3-compatible servers reject the SDK's default checksum, a CRC in an HTTP trailer. All of them accept
-		// Content-MD5, so the upload method sends that instead.
+		// Content-MD5, so addChecksum sends that instead.
 		c.RequestChecksumCalculation = aws.RequestChecksumCalculationWhenRequired
 		c.ResponseChecksumValidation = aws.ResponseChecksumValidationWhenRequired
 		c.ContinueHeaderThresholdBytes = -1
+		c.APIOptions = append(c.APIOptions, signWithoutAcceptEncoding)
 		c.Retryer = newRetryer(cmp.Or(cfg.RetryMaxAttempts, defaultAttempts), cmp.Or(o.MaxBackoff, defaultMaxBackoff))
 	})
 	if endpoint := client.Options().BaseEndpoint; endpoint != nil {
@@ -94,67 +89,36 @@ func validate(o objectstore.S3Options) error {
 	return nil
 }
 
-func loadAWSConfig(ctx context.Context, o objectstore.S3Options) (aws.Config, error) {
-	httpClient := awshttp.NewBuildableClient().WithTransportOptions(func(t *http.Transport) {
-		t.MaxIdleConnsPerHost = maxIdleConnections
-		t.DialContext = dialWithIdleTimeout(cmp.Or(o.IdleTimeout, defaultIdleTimeout))
-	})
-	options := []func(*config.LoadOptions) error{
-		config.WithHTTPClient(httpClient),
-		config.WithLogger(logging.Nop{}),
-		config.WithDefaultRegion("us-east-1"),
-	}
-	// Values from Kubernetes secrets and environment files often end in a newline, which the SDK would keep.
-	env := func(name string) string { return strings.TrimSpace(os.Getenv(name)) }
-	key, secret, token := env("AWS_ACCESS_KEY_ID"), env("AWS_SECRET_ACCESS_KEY"), env("AWS_SESSION_TOKEN")
-	if o.AccessKeyID != "" {
-		key, secret, token = o.AccessKeyID, o.SecretAccessKey, ""
-	}
-	if key != "" && secret != "" {
-		static := credentials.NewStaticCredentialsProvider(key, secret, token)
-		options = append(options, config.WithCredentialsProvider(static))
-	} else if key != "" || secret != "" {
-		return aws.Config{}, errors.New("only one of AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY is set. Set both")
-	}
-	if region := cmp.Or(o.Region, env("AWS_REGION"), env("AWS_DEFAULT_REGION")); region != "" {
-		options = append(options, config.WithRegion(region))
-	}
-	return config.LoadDefaultConfig(ctx, options...)
-}
-
 func newRetryer(attempts int, maxBackoff time.Duration) aws.Retryer {
 	return retry.NewStandard(func(r *retry.StandardOptions) {
 		r.MaxAttempts, r.Backoff, r.RateLimiter = attempts, retry.NewExponentialJitterBackoff(maxBackoff), ratelimit.None
 		r.Retryables = append(r.Retryables,
 			retry.RetryableHTTPStatusCode{Codes: map[int]struct{}{http.StatusTooManyRequests: {}}},
+			retry.IsErrorRetryableFunc(retryProxyErrors),
 			retry.RetryableErrorCode{Codes: map[string]struct{}{"ConditionalRequestConflict": {}}})
 	})
 }
 
-func dialWithIdleTimeout(timeout time.Duration) func(context.Context, string, string) (net.Conn, error) {
-	return func(ctx context.Context, network, address string) (net.Conn, error) {
-		conn, err := (&net.Dialer{Timeout: timeout}).DialContext(ctx, network, address)
-		if err != nil {
-			return nil, err
-		}
-		return idleConn{Conn: conn, timeout: timeout}, nil
+// retryProxyErrors retries a request that a proxy has answered with an error page, because the proxy may have failed
+// to reach the server.
+func retryProxyErrors(err error) aws.Ternary {
+	if _, proxied := errors.AsType[*httpproxy.Error](err); proxied {
+		return aws.TrueTernary
 	}
+	return aws.UnknownTernary
 }
 
-// idleConn is a connection whose reads and writes fail once nothing has been transferred for the timeout. Unlike a
-// deadline for the whole request, this detects an unresponsive server quickly and still allows slow transfers of large
-// objects.
-type idleConn struct {
-	net.Conn
-	timeout time.Duration
-}
-
-func (c idleConn) Read(b []byte) (int, error) {
-	_ = c.SetDeadline(time.Now().Add(c.timeout)) // fails only if the connection is closed, which Read reports
-	return c.Conn.Read(b)
-}
-
-func (c idleConn) Write(b []byte) (int, error) {
-	_ = c.SetDeadline(time.Now().Add(c.timeout)) // this also extends the deadline of the pending read of the response
-	return c.Conn.Write(b)
+// signWithoutAcceptEncoding keeps Accept-Encoding out of the signature, as the AWS CLI does. Google Cloud Storage and
+// some proxies rewrite that header before the signature is checked. It is still sent, so that nothing is compressed.
+func signWithoutAcceptEncoding(stack *middleware.Stack) error {
+	const id = "DisableAcceptEncodingGzip"
+	setHeader, found := stack.Finalize.Get(id)
+	if !found {
+		return nil
+	}
+	if _, err := stack.Finalize.Remove(id); err != nil {
+		return err
+	}
+	// A retry starts from the request as it was before the retry middleware, so it is signed without the header too.
+	return stack.Finalize.Add(setHeader, middleware.After)
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/aws/smithy-go"
 	smithyhttp "github.com/aws/smithy-go/transport/http"
 
+	"github.com/kbroker/kbroker/internal/base/httpproxy"
 	"github.com/kbroker/kbroker/internal/objectstore"
 )
 
@@ -49,6 +50,9 @@ func (s *Store) cause(err error) error {
 	if _, nested := errors.AsType[*smithy.OperationError](err); nested || strings.Contains(err.Error(), "get identity") {
 		return fmt.Errorf("no usable AWS credentials. Set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, set AWS_PROFILE, "+
 			"or use an IAM role (%w)", err)
+	}
+	if proxied, ok := errors.AsType[*httpproxy.Error](err); ok {
+		return &httpproxy.Error{Proxy: proxied.Proxy, Host: proxied.Host, Err: s.cause(proxied.Err)}
 	}
 	if untrusted, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
 		return fmt.Errorf("%w. Set AWS_CA_BUNDLE to the server's CA", untrusted)

@@ -44,6 +44,11 @@ func s3Error(status int, code string) http.HandlerFunc {
 	}
 }
 
+func contentMD5(body []byte) string {
+	sum := md5.Sum(body)
+	return base64.StdEncoding.EncodeToString(sum[:])
+}
+
 func respond(body string) http.HandlerFunc {
 	return func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, body) }
 }
@@ -86,7 +91,6 @@ func (m *mockS3) serve(w http.ResponseWriter, r *http.Request) {
 	key, query := strings.TrimPrefix(r.URL.Path, "/bucket/"), r.URL.Query()
 	data, exists := m.objects[key]
 	body, _ := io.ReadAll(r.Body)
-	sum := md5.Sum(body)
 	w.Header().Set("X-Amz-Request-Id", "1")
 	switch {
 	case query.Has("list-type"):
@@ -100,13 +104,13 @@ func (m *mockS3) serve(w http.ResponseWriter, r *http.Request) {
 			}
 		}
 		fmt.Fprint(w, "</ListBucketResult>")
-	case r.Method == http.MethodPut && r.Header.Get("Content-MD5") != base64.StdEncoding.EncodeToString(sum[:]):
+	case r.Method == http.MethodPut && r.Header.Get("Content-MD5") != contentMD5(body):
 		s3Error(http.StatusBadRequest, "BadDigest")(w, r)
 	case r.Method == http.MethodPut && exists && r.Header.Get("If-None-Match") == "*":
 		s3Error(http.StatusPreconditionFailed, "PreconditionFailed")(w, r)
 	case r.Method == http.MethodPut:
 		m.objects[key] = body
-		w.Header().Set("ETag", fmt.Sprintf(`"%x"`, sum))
+		w.Header().Set("ETag", fmt.Sprintf(`"%x"`, md5.Sum(body)))
 	case !exists:
 		s3Error(http.StatusNotFound, "NoSuchKey")(w, r)
 	case r.Method == http.MethodDelete:

@@ -35,7 +35,8 @@ const (
 var rules = []rule{
 	{base, nil},
 	{"internal/config/...", nil},
-	{"internal/objectstore/...", []string{"storage/vfs"}},
+	{"internal/awsconfig", nil},
+	{"internal/objectstore/...", []string{"storage/vfs internal/awsconfig"}},
 
 	{"storage/vfs", nil},
 	{"storage/batch/...", nil},
@@ -70,7 +71,7 @@ var rules = []rule{
 	{"internal/registry/schema/...", nil},
 	{"internal/registry/catalog", []string{"internal/registry/schema"}},
 	{"internal/registry/...", []string{node, "internal/ingest"}},
-	{"internal/kafkaclient/...", []string{clients}},
+	{"internal/kafkaclient/...", []string{clients, "internal/awsconfig"}},
 	{"internal/clusterlink/...", []string{node, clients, "internal/registry/catalog"}},
 	{"internal/backup/...", []string{node, "internal/objectstore/... internal/coord/schema"}},
 	{"internal/offline/...", []string{node, "internal/coord/schema"}},

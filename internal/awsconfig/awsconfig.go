@@ -1,0 +1,119 @@
+// Package awsconfig loads the AWS SDK's configuration for a process that runs for months: requests time out, they
+// follow kbroker's proxy rule, and rotated credentials are picked up. Like the SDK, it must not be linked into
+// kbrokertest.
+package awsconfig
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"os"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/config"
+	"github.com/aws/aws-sdk-go-v2/credentials"
+	"github.com/aws/aws-sdk-go-v2/credentials/endpointcreds"
+	"github.com/aws/smithy-go/logging"
+	"github.com/aws/smithy-go/middleware"
+
+	"github.com/kbroker/kbroker/internal/base/httpproxy"
+)
+
+// defaultIdleTimeout is how long a connection may transfer nothing before its request is retried.
+const defaultIdleTimeout = 20 * time.Second
+
+// Options override the environment. Empty fields don't.
+type Options struct {
+	Profile, Region                            string
+	AccessKeyID, SecretAccessKey, SessionToken string
+	IdleTimeout                                time.Duration
+}
+
+// Load resolves credentials, region, endpoint and CA bundle as the AWS CLI does. It sends no request.
+func Load(ctx context.Context, o Options) (aws.Config, error) {
+	options, err := loadOptions(o)
+	if err != nil {
+		return aws.Config{}, err
+	}
+	load := func(ctx context.Context) (aws.Config, error) { return config.LoadDefaultConfig(ctx, options...) }
+	files := digestOfSharedFiles() // before loading, so that a concurrent change isn't missed
+	cfg, err := load(ctx)
+	if err != nil {
+		return aws.Config{}, err
+	}
+	cfg.Credentials = &reloadingCredentials{load: load, files: files, current: cfg.Credentials}
+	return cfg, nil
+}
+
+// env returns a variable without the newline that values from Kubernetes secrets and environment files often end in.
+func env(name string) string { return strings.TrimSpace(os.Getenv(name)) }
+
+func loadOptions(o Options) ([]func(*config.LoadOptions) error, error) {
+	rule := httpproxy.NewRule()
+	client := newHTTPClient(rule, cmp.Or(o.IdleTimeout, defaultIdleTimeout))
+	apiOptions := []func(*middleware.Stack) error{nameProxy(rule)}
+	options := []func(*config.LoadOptions) error{
+		config.WithHTTPClient(client),
+		config.WithAPIOptions(apiOptions),
+		// The provider of container credentials would otherwise create a client of its own.
+		config.WithEndpointCredentialOptions(func(e *endpointcreds.Options) { e.HTTPClient = client }),
+		// Every other mode replaces the client's dialer, and with it the idle timeout.
+		config.WithDefaultsMode(aws.DefaultsModeLegacy),
+		config.WithLogger(logging.Nop{}),
+		config.WithSharedConfigProfile(o.Profile),
+		config.WithRegion(cmp.Or(o.Region, env("AWS_REGION"), env("AWS_DEFAULT_REGION"))),
+		config.WithDefaultRegion("us-east-1"),
+	}
+	if o.AccessKeyID == "" && o.Profile == "" {
+		o.AccessKeyID = env("AWS_ACCESS_KEY_ID")
+		o.SecretAccessKey = env("AWS_SECRET_ACCESS_KEY")
+		o.SessionToken = env("AWS_SESSION_TOKEN")
+	}
+	if (o.AccessKeyID == "") != (o.SecretAccessKey == "") {
+		return nil, errors.New("only one of AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY is set. Set both")
+	}
+	if o.AccessKeyID != "" {
+		static := credentials.NewStaticCredentialsProvider(o.AccessKeyID, o.SecretAccessKey, o.SessionToken)
+		options = append(options, config.WithCredentialsProvider(static))
+	}
+	return options, nil
+}
+
+// reloadingCredentials resolves the credentials again whenever the shared credentials file or the shared config file
+// has changed. The SDK reads these files only once.
+type reloadingCredentials struct {
+	load func(context.Context) (aws.Config, error)
+
+	mu      sync.Mutex
+	files   [sha256.Size]byte
+	current aws.CredentialsProvider
+}
+
+// Retrieve implements aws.CredentialsProvider.
+func (r *reloadingCredentials) Retrieve(ctx context.Context) (aws.Credentials, error) {
+	return r.provider(ctx).Retrieve(ctx)
+}
+
+func (r *reloadingCredentials) provider(ctx context.Context) aws.CredentialsProvider {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if files := digestOfSharedFiles(); files != r.files {
+		// A file that can't be loaded is probably being written, so the previous credentials stay in use.
+		if cfg, err := r.load(ctx); err == nil {
+			r.files = files
+			r.current = cfg.Credentials
+		}
+	}
+	return r.current
+}
+
+func digestOfSharedFiles() [sha256.Size]byte {
+	// A file that can't be read counts as empty.
+	keys, _ := os.ReadFile(cmp.Or(os.Getenv("AWS_SHARED_CREDENTIALS_FILE"), config.DefaultSharedCredentialsFilename()))
+	profiles, _ := os.ReadFile(cmp.Or(os.Getenv("AWS_CONFIG_FILE"), config.DefaultSharedConfigFilename()))
+	return sha256.Sum256(append(keys, profiles...))
+}
