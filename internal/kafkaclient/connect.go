@@ -47,6 +47,8 @@ type Settings struct {
 	TLS func(host string) *tls.Config
 	// Credentials, if not nil, overrides the credentials in Properties.
 	Credentials *sasl.Password
+	// Cache, if not nil, lets connections share OAuth tokens and AWS credentials with those of other Settings.
+	Cache *CredentialCache
 	// ConnectTimeout is how long to wait for the first response; 0 for DefaultConnectTimeout.
 	ConnectTimeout time.Duration
 	// HandshakeTimeout extends the wait for the first response if a broker has accepted the connection. It has no effect

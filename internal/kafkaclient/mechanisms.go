@@ -26,8 +26,12 @@ const (
 // the SDK's credential chain before it creates any client.
 var AWSCredentials = environmentCredentials
 
-func environmentCredentials(map[string]string) func(context.Context) (aws.Auth, error) {
+func environmentCredentials(options map[string]string) func(context.Context) (aws.Auth, error) {
 	return func(context.Context) (aws.Auth, error) {
+		if options["awsProfileName"] != "" || options["awsRoleArn"] != "" {
+			return aws.Auth{}, errors.New("an in-process broker supports neither awsProfileName nor awsRoleArn. Set " +
+				"AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY instead")
+		}
 		a := aws.Auth{AccessKey: os.Getenv("AWS_ACCESS_KEY_ID"), SecretKey: os.Getenv("AWS_SECRET_ACCESS_KEY"),
 			SessionToken: os.Getenv("AWS_SESSION_TOKEN")}
 		if a.AccessKey == "" || a.SecretKey == "" {
@@ -68,7 +72,13 @@ func (s Settings) mechanisms() ([]franzsasl.Mechanism, error) {
 	}
 	// An MSK listener that accepts IAM tokens by OAUTHBEARER also accepts AWS_MSK_IAM.
 	if name == "AWS_MSK_IAM" || strings.HasPrefix(s.Property("sasl.login.callback.handler.class"), iamPackage) {
-		return []franzsasl.Mechanism{aws.ManagedStreamingIAM(AWSCredentials(options))}, nil
+		if err := checkIAMOptions(options); err != nil {
+			return nil, err
+		}
+		return []franzsasl.Mechanism{aws.ManagedStreamingIAM(s.Cache.awsCredentials(options))}, nil
+	}
+	if err := checkOptions(options, oauthOptions); err != nil {
+		return nil, err
 	}
 	m, err := s.oauthMechanism(options)
 	return []franzsasl.Mechanism{m}, err

@@ -6,21 +6,36 @@ import (
 	"context"
 	"fmt"
 	"sync"
+	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
-	"github.com/aws/aws-sdk-go-v2/config"
 	"github.com/aws/aws-sdk-go-v2/credentials/stscreds"
 	"github.com/aws/aws-sdk-go-v2/service/sts"
 	msk "github.com/twmb/franz-go/pkg/sasl/aws"
+
+	"github.com/kbroker/kbroker/internal/awsconfig"
 )
 
+// expiryMargin is how long before their expiration a role's credentials are replaced, so that they are still valid when
+// the broker checks them.
+const expiryMargin = time.Minute
+
 // Credentials returns the SDK's default credential chain: environment, profiles, web identity, container and instance
-// roles. options are the JAAS options of aws-msk-iam-auth: awsProfileName, awsRoleArn, awsRoleSessionName,
-// awsRoleExternalId and awsStsRegion.
+// roles. options are the JAAS options of aws-msk-iam-auth, which package kafkaclient has validated. Temporary
+// credentials are reused until they expire.
 func Credentials(options map[string]string) func(context.Context) (msk.Auth, error) {
-	provider := sync.OnceValues(func() (aws.CredentialsProvider, error) { return newProvider(options) })
+	var mu sync.Mutex
+	var loaded aws.CredentialsProvider
+	provider := func(ctx context.Context) (_ aws.CredentialsProvider, err error) {
+		mu.Lock()
+		defer mu.Unlock()
+		if loaded == nil {
+			loaded, err = newProvider(ctx, options)
+		}
+		return loaded, err
+	}
 	return func(ctx context.Context) (msk.Auth, error) {
-		p, err := provider()
+		p, err := provider(ctx)
 		if err != nil {
 			return msk.Auth{}, fmt.Errorf("loading the AWS configuration: %w", err)
 		}
@@ -32,17 +47,19 @@ func Credentials(options map[string]string) func(context.Context) (msk.Auth, err
 	}
 }
 
-func newProvider(options map[string]string) (aws.CredentialsProvider, error) {
-	cfg, err := config.LoadDefaultConfig(context.Background(), config.WithSharedConfigProfile(options["awsProfileName"]))
+func newProvider(ctx context.Context, options map[string]string) (aws.CredentialsProvider, error) {
+	cfg, err := awsconfig.Load(ctx, awsconfig.Options{Profile: options["awsProfileName"], Region: options["awsStsRegion"],
+		AccessKeyID: options["awsRoleAccessKeyId"], SecretAccessKey: options["awsRoleSecretAccessKey"],
+		SessionToken: options["awsRoleSessionToken"]})
 	if err != nil || options["awsRoleArn"] == "" {
 		return cfg.Credentials, err
 	}
-	cfg.Region = cmp.Or(options["awsStsRegion"], cfg.Region, "us-east-1")
-	return aws.NewCredentialsCache(stscreds.NewAssumeRoleProvider(sts.NewFromConfig(cfg), options["awsRoleArn"],
+	role := stscreds.NewAssumeRoleProvider(sts.NewFromConfig(cfg), options["awsRoleArn"],
 		func(o *stscreds.AssumeRoleOptions) {
 			o.RoleSessionName = cmp.Or(options["awsRoleSessionName"], "kbroker")
 			if id := options["awsRoleExternalId"]; id != "" {
 				o.ExternalID = &id
 			}
-		})), nil
+		})
+	return aws.NewCredentialsCache(role, func(o *aws.CredentialsCacheOptions) { o.ExpiryWindow = expiryMargin }), nil
 }

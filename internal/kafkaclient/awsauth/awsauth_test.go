@@ -38,6 +38,11 @@ func TestCredentials(t *testing.T) {
 			t.Errorf("%v: got the key %q, %v; want %s", options, got.AccessKey, err, want)
 		}
 	}
+	ownKey := map[string]string{"awsRoleArn": "arn:aws:iam::1:role/link", "awsRoleExternalId": "outside",
+		"awsRoleAccessKeyId": "PROFILE", "awsRoleSecretAccessKey": "s"}
+	if got, err := Credentials(ownKey)(t.Context()); err != nil || got.AccessKey != "ROLE" {
+		t.Errorf("with awsRoleAccessKeyId: got the key %q, %v", got.AccessKey, err)
+	}
 	if _, err := Credentials(map[string]string{"awsProfileName": "missing"})(t.Context()); err == nil {
 		t.Error("a missing profile was accepted")
 	}
