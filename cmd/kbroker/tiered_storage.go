@@ -17,7 +17,8 @@ func openTieredBucket(ctx context.Context, cfg *config.Config) (objectstore.Stor
 		return nil, nil //nolint:nilnil // the broker opens other stores itself
 	}
 	bucket, err := s3store.Open(ctx, t.Location, objectstore.S3Options{Endpoint: t.Endpoint, Region: t.Region,
-		Addressing: t.Addressing, AccessKeyID: string(t.AccessKeyID), SecretAccessKey: string(t.SecretAccessKey)})
+		Addressing: t.Addressing, AccessKeyID: string(t.AccessKeyID), SecretAccessKey: string(t.SecretAccessKey),
+		Encryption: t.Encryption, KMSKeyID: t.KMSKeyID})
 	if err != nil {
 		return nil, fmt.Errorf("opening tiered storage at %s: %w", t.Location, err)
 	}

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"github.com/kbroker/kbroker/compat-tests/proc"
@@ -93,11 +94,11 @@ func TestRolesAndAddressing(t *testing.T) {
 		name, addressing, want string
 		env                    []string
 	}{
-		{"instance role", "virtual", "nightly.s3.test path-style=false instance session",
+		{"instance role", "virtual", "nightly.s3.invalid path-style=false instance session",
 			[]string{"AWS_EC2_METADATA_DISABLED=false"}},
-		{"container role", "path", "s3.test path-style=true container session",
+		{"container role", "path", "s3.invalid path-style=true container session",
 			[]string{"AWS_CONTAINER_CREDENTIALS_FULL_URI=MOCK/container", "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE=" + token}},
-		{"web identity", "virtual", "nightly.s3.test path-style=false web session",
+		{"web identity", "virtual", "nightly.s3.invalid path-style=false web session",
 			[]string{"AWS_ROLE_ARN=arn:aws:iam::123456789012:role/backup", "AWS_WEB_IDENTITY_TOKEN_FILE=" + token}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -105,7 +106,7 @@ func TestRolesAndAddressing(t *testing.T) {
 			server := httptest.NewServer(m)
 			defer server.Close()
 			storetest.IsolateAWS(t)
-			for _, variable := range append([]string{"AWS_ENDPOINT_URL_S3=http://s3.test", "AWS_ENDPOINT_URL_STS=MOCK",
+			for _, variable := range append([]string{"AWS_ENDPOINT_URL_S3=http://s3.invalid", "AWS_ENDPOINT_URL_STS=MOCK",
 				"AWS_EC2_METADATA_SERVICE_ENDPOINT=MOCK", "HTTP_PROXY=MOCK", "HTTPS_PROXY=MOCK", "NO_PROXY=", "no_proxy="},
 				c.env...) {
 				name, value, _ := strings.Cut(variable, "=")
@@ -120,5 +121,28 @@ func TestRolesAndAddressing(t *testing.T) {
 				t.Errorf("the bucket got requests with %q, want %q", got, c.want)
 			}
 		})
+	}
+}
+
+func TestTieredStorageSendsTheEncryptionHeaders(t *testing.T) {
+	bucket := &mockAWS{objects: map[string][]byte{}, seen: map[string]bool{}}
+	var encryption atomic.Value
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Method == http.MethodPut {
+			const sse = "X-Amz-Server-Side-Encryption"
+			encryption.Store(r.Header.Get(sse) + " " + r.Header.Get(sse+"-Aws-Kms-Key-Id"))
+		}
+		bucket.ServeHTTP(w, r)
+	}))
+	t.Cleanup(server.Close)
+	storetest.IsolateAWS(t)
+	t.Setenv("AWS_ENDPOINT_URL", server.URL)
+	t.Setenv("AWS_ACCESS_KEY_ID", "key")
+	t.Setenv("AWS_SECRET_ACCESS_KEY", "secret")
+	b := proc.Start(t, "--tiered-storage", "s3://nightly/tier", "--tiered-storage-sse-kms-key-id", "my-key")
+	testkit.CreateTopic(t, client(t, b.Addr), "orders", 1, 1, "remote.storage.enable=true")
+	testkit.Await(t, patience, "an upload", func() bool { return encryption.Load() != nil })
+	if got := encryption.Load(); got != "aws:kms my-key" {
+		t.Errorf("the encryption headers are %q", got)
 	}
 }

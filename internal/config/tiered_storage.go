@@ -9,7 +9,9 @@ import (
 )
 
 const (
-	ownTieredStorage = "tiered-storage"
+	ownTieredStorage    = "tiered-storage"
+	ownTieredEncryption = "tiered-storage-sse"
+	ownTieredKMSKey     = "tiered-storage-sse-kms-key-id"
 
 	tieringEnable = "remote.log.storage.system.enable"
 	// TieredByDefault is the setting that enables tiered storage for new topics.
@@ -40,6 +42,11 @@ var tieredStorageSettings = []ownSetting{
 	{name: ownTieredStorage, argument: "s3://BUCKET/PATH|DIR|memory:",
 		doc: "Object store for the older records of topics with remote.storage.enable=true. All brokers of a cluster must " +
 			"use the same store. S3 credentials, region and endpoint are resolved as in the AWS CLI."},
+	{name: ownTieredEncryption, argument: "TYPE",
+		doc: "Server-side encryption of the objects in the --tiered-storage bucket: AES256, aws:kms or aws:kms:dsse. The " +
+			"default is the bucket's setting."},
+	{name: ownTieredKMSKey, argument: "ID",
+		doc: "Encrypt the objects in the --tiered-storage bucket with this KMS key."},
 }
 
 // TieredStorage is the object store of tiered topics.
@@ -51,6 +58,8 @@ type TieredStorage struct {
 	// Addressing is "path", "virtual" or empty.
 	Addressing                   string
 	AccessKeyID, SecretAccessKey Secret
+	// Encryption and KMSKeyID select the server-side encryption. They are validated when the bucket is opened.
+	Encryption, KMSKeyID string
 }
 
 // IsS3 reports whether the store is a bucket.
@@ -77,7 +86,7 @@ func (b *builder) tieredStorage(c *Config) (err error) {
 		if s, _ := b.get(TieredByDefault); normalizeBool(s.Value) == "true" {
 			return propertyProblem(s)("tiered storage is not configured. Set --%s", ownTieredStorage)
 		}
-		return nil
+		return b.tieredEncryption(&c.TieredStorage)
 	}
 	if c.TieredStorage.Location, err = tieredLocation(c, v); err != nil {
 		return err
@@ -89,9 +98,25 @@ func (b *builder) tieredStorage(c *Config) (err error) {
 			"--%s 3.6 or later", b.release, ownKafkaVersion)
 	}
 	b.fitRemoteCache(c)
+	if err := b.tieredEncryption(&c.TieredStorage); err != nil {
+		return err
+	}
 	if c.TieredStorage.IsS3() {
 		return b.s3Properties(&c.TieredStorage)
 	}
+	return nil
+}
+
+// tieredEncryption reads the server-side encryption. It rejects that for any store but a bucket, so that users don't
+// assume that a directory is encrypted.
+func (b *builder) tieredEncryption(t *TieredStorage) error {
+	for _, name := range []string{ownTieredEncryption, ownTieredKMSKey} {
+		if v := b.own[name]; trim(v.joined()) != "" && !t.IsS3() {
+			return v.problem(name, "applies only if --%s is s3://BUCKET/PATH", ownTieredStorage)
+		}
+	}
+	t.Encryption = trim(b.own[ownTieredEncryption].joined())
+	t.KMSKeyID = trim(b.own[ownTieredKMSKey].joined())
 	return nil
 }
 

@@ -93,6 +93,7 @@ func TestInvalidTieredStorageIsRejected(t *testing.T) {
 		`invalid location "memory"`:      arguments("--tiered-storage=memory"),
 		"a restart would lose":           arguments("--tiered-storage=memory:"),
 		"is in the data directory":       arguments("--tiered-storage", filepath.Join(dir, "a", "b"), "--data-dir", dir),
+		"applies only if":                arguments("--tiered-storage", dir, "--tiered-storage-sse=AES256"),
 		"must be a URL":                  propertiesFile(aiven, "rsm.config.storage.s3.endpoint.url=minio:9000"),
 		"must be true or false":          propertiesFile(aiven, "rsm.config.storage.s3.path.style.access.enabled=path"),
 		"access.key.id is missing":       propertiesFile(aiven, "rsm.config.storage.aws.access.key.id="),
