@@ -36,12 +36,13 @@ func (h *Handlers) createTopics(r *wire.Request) {
 		}
 		op.Topics = append(op.Topics, n)
 	}
+	var atSources []metadata.CreatedTopic
 	if !req.ValidateOnly {
-		h.mirrorBeforeCreating(op.Topics)
+		atSources, op.Topics = h.createThroughLinks(op.Topics)
 	}
 	var result any = []metadata.CreatedTopic(nil)
 	var err error
-	if len(op.Topics) > 0 || len(rejected) == 0 {
+	if len(op.Topics) > 0 || len(rejected)+len(atSources) == 0 {
 		result, err = h.submitWithQuota(r, req.TimeoutMillis, op)
 	}
 	if err != nil {
@@ -55,7 +56,7 @@ func (h *Handlers) createTopics(r *wire.Request) {
 		return
 	}
 	layers := h.layers(h.Metadata.Image(), "")
-	for _, t := range result.([]metadata.CreatedTopic) {
+	for _, t := range append(result.([]metadata.CreatedTopic), atSources...) {
 		if !req.ValidateOnly {
 			h.logCreated(t, "on request")
 		}

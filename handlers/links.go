@@ -27,6 +27,9 @@ type Links interface {
 	// names that may be used for local topics. If autoCreate is set, a link that forwards writes first creates the missing
 	// topics in its source cluster.
 	ClaimTopics(ctx context.Context, names []string, autoCreate bool) (free []string)
+	// CreateAtSources creates those of the topics whose writes a link must forward in that link's source cluster, and
+	// mirrors them. It returns their results, and the remaining topics.
+	CreateAtSources(ctx context.Context, topics []metadata.NewTopic) ([]metadata.CreatedTopic, []metadata.NewTopic)
 	// HoldsJoin reports whether a new member has to wait because its group is still migrating from a source cluster.
 	HoldsJoin(group string) bool
 	// RefreshOffsets copies the groups' current offsets from the source clusters, and reports whether the local offsets
@@ -53,12 +56,16 @@ func (h *Handlers) withoutLinkedTopics(topics []metadata.NewTopic) []metadata.Ne
 	return slices.DeleteFunc(topics, func(t metadata.NewTopic) bool { return !slices.Contains(free, t.Name) })
 }
 
-// mirrorBeforeCreating starts mirroring each of the given topics that exists in a source cluster. Creating such a topic
-// then fails because it already exists, as it would on the source.
-func (h *Handlers) mirrorBeforeCreating(topics []metadata.NewTopic) {
-	if h.hasLinks() {
-		h.Links.ClaimTopics(h.Context, newTopicNames(topics), false)
+// createThroughLinks returns the results of the topics that a link has created in its source cluster, and the topics
+// to create here. Of these, it starts mirroring each that exists in a source cluster. Creating such a topic then fails
+// because it already exists, as it would on the source.
+func (h *Handlers) createThroughLinks(topics []metadata.NewTopic) ([]metadata.CreatedTopic, []metadata.NewTopic) {
+	if !h.hasLinks() {
+		return nil, topics
 	}
+	results, local := h.Links.CreateAtSources(h.Context, topics)
+	h.Links.ClaimTopics(h.Context, newTopicNames(local), false)
+	return results, local
 }
 
 func newTopicNames(topics []metadata.NewTopic) []string {

@@ -90,8 +90,8 @@ func (h *Handlers) createStreamsTopics(client quota.Client, topics []metadata.Ne
 	for i := range topics {
 		topics[i].ClampReplicas = h.ClampReplicas
 	}
-	h.mirrorBeforeCreating(topics)
-	result, err := h.createWithinQuota(client, internalTopicTimeout, metadata.CreateTopics{Topics: topics})
+	atSources, local := h.createThroughLinks(topics)
+	result, err := h.createWithinQuota(client, internalTopicTimeout, metadata.CreateTopics{Topics: local})
 	failed := map[string]string{}
 	if err != nil {
 		h.Log.Warn("failed to create the internal topics of a streams application", "topics", len(topics), "error", err)
@@ -99,7 +99,7 @@ func (h *Handlers) createStreamsTopics(client quota.Client, topics []metadata.Ne
 			failed[t.Name] = err.Error()
 		}
 	} else {
-		for _, t := range result.([]metadata.CreatedTopic) {
+		for _, t := range append(result.([]metadata.CreatedTopic), atSources...) {
 			h.logCreated(t, "for a streams application")
 			if t.Err != nil && !errors.Is(t.Err, kerr.TopicAlreadyExists) {
 				failed[t.Name] = t.Err.Error()

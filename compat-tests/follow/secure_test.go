@@ -178,8 +178,12 @@ func TestRegistry_takes_local_schemas_beside_those_of_the_source(t *testing.T) {
 			}
 		}
 		avroType := []string{"long", "float"}[i]
+		b.follow("update", "prod", "--interval", "1h")
 		register(t, source, avroType+"-value", avroType)
-		awaitSchema(2+i, avroType)
+		_, body := testkit.HTTP(t, "GET", fmt.Sprintf("http://%s/registry/schemas/ids/%d", b.HTTP, 2+i), "")
+		if !strings.Contains(body, avroType) {
+			t.Fatalf("the first lookup of a new schema returned %s", body)
+		}
 		b.follow("promote", "prod", "--quiet", "0s")
 		awaitSchema(1_000_000_000, "bytes")
 	}

@@ -53,6 +53,7 @@ func (b *Broker) forRegistry() registry.Broker {
 	// ready flag first.
 	found.Resetting = len(b.stateLock) > 0 && b.ready.Load()
 	found.BeforeChange = s.links.BeforeSchemaChange
+	found.AfterMiss = s.links.RefreshSchemas
 	if s.membership != nil {
 		found.Call = s.membership.peers.Call
 	}

@@ -18,8 +18,8 @@ import (
 // maxModifyAttempts limits how often a change is retried after a conflict with a concurrent change.
 const maxModifyAttempts = 5
 
-// checkSource returns nil if a link's source is reachable, is not this cluster, and is the cluster that the link's
-// existing mirror topics came from.
+// checkSource returns nil if a link's source is reachable, is neither this cluster nor a mirror of it, and is the
+// cluster that the link's existing mirror topics came from.
 func (s *Service) checkSource(ctx context.Context, l metadata.Link) error {
 	source := s.newSource(l)
 	defer source.close()
@@ -38,7 +38,7 @@ func (s *Service) checkSource(ctx context.Context, l metadata.Link) error {
 			t, listed := m.topics[name]
 			return listed && !wasRecreated(f, t)
 		}) {
-		return nil
+		return checkCycle(img, l, m)
 	}
 	return errors.New("the cluster at this address has none of the link's topics, so it appears to be a different " +
 		"cluster. Check the address, or create a separate link for that cluster")
@@ -105,7 +105,9 @@ func (s *Service) Keep(ctx context.Context, name string, a Start) error {
 		return nil
 	}
 	err = s.checkSource(ctx, l)
-	if _, unreachable := errors.AsType[net.Error](err); err != nil && !unreachable {
+	_, unreachable := errors.AsType[net.Error](err)
+	_, cycle := errors.AsType[*cycleError](err) // the topics may remain from a link that was stopped; the status lists them
+	if err != nil && !unreachable && !cycle {
 		return unusableSource(err)
 	}
 	if _, err := s.do(ctx, metadata.SetLink{Link: l, New: !exists}); err != nil {
@@ -173,7 +175,7 @@ func (s *Service) Update(ctx context.Context, name string, u Update) error {
 		if len(topicsIn(s.Node.Image(), name, metadata.Promoting, metadata.Sealed)) > 0 {
 			return l, invalid("link %s cannot be updated while a promotion is in progress", name)
 		}
-		if u.From != nil || u.Properties != nil {
+		if u.From != nil || u.Properties != nil || l.Forward && !old.Forward {
 			if err := s.checkSource(ctx, l); err != nil {
 				return l, unusableSource(err)
 			}

@@ -516,6 +516,19 @@ func (s *fakeSource) admin(request kmsg.Request) kmsg.Response {
 				resp.ApiKeys = append(resp.ApiKeys, kmsg.ApiVersionsResponseApiKey{ApiKey: int16(key)})
 			}
 		}
+	case *kmsg.CreateTopicsResponse:
+		for _, t := range request.(*kmsg.CreateTopicsRequest).Topics {
+			row := kmsg.CreateTopicsResponseTopic{Topic: t.Topic, ErrorCode: clusterError}
+			if s.topics[t.Topic] != nil {
+				row.ErrorCode = kerr.TopicAlreadyExists.Code
+			} else if clusterError == 0 {
+				created := s.createLocked(t.Topic, int(t.NumPartitions))
+				for _, c := range t.Configs {
+					created.own[c.Name] = *c.Value
+				}
+			}
+			resp.Topics = append(resp.Topics, row)
+		}
 	case *kmsg.ListGroupsResponse:
 		for _, name := range sortedKeys(s.groups) {
 			g, row := s.groups[name], kmsg.ListGroupsResponseGroup{Group: name, GroupState: "Empty"}

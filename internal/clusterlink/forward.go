@@ -49,7 +49,11 @@ func (s *Service) Route(ctx context.Context, topic string) (forward bool, err er
 // source.
 func (s *Service) rejectShadowingTopic(topic string) error {
 	for _, l := range s.runningLinks() {
-		if l.Link.Forward && l.note(rejectedNote+topic) != "" && !isFullyPromoted(s.Node.Image(), l.Name) {
+		if !l.Link.Forward {
+			continue
+		}
+		reason := l.note(rejectedNote + topic)
+		if reason != "" && reason != reasonSameTopic && !isFullyPromoted(s.Node.Image(), l.Name) {
 			return metadata.NewAPIError(kerr.PolicyViolation,
 				"Link %s cannot forward writes to topic %s, because a local topic "+
 					"has that name. Delete the local topic, or exclude it with 'kbroker follow update %s --exclude %s'.", l.Name,

@@ -5,7 +5,9 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync"
 	"testing"
+	"time"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/metadata/metadatatest"
@@ -167,4 +169,26 @@ func TestSchemas_are_imported_from_a_registry_URL(t *testing.T) {
 	delete(responses, "/subjects/b/versions")
 	sync(false)
 	w.want(w.schemaVersions(), "[a/1=7(deleted) a/2=8 b/1=9(deleted)]")
+}
+
+func TestUnknown_schema_is_imported_without_waiting_for_the_next_sync(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.source.create(schemasTopic, 1)
+		w.start(Start{Interval: "1h"})
+		w.want(w.service().RefreshSchemas(t.Context()), "false") // the topic is mirrored
+		testkit.Must(w.service().BeforeSchemaChange(t.Context(), "local-value"))
+		w.source.register(schemaRecord("orders-value", 1, 1, "int"))
+		w.want(w.service().RefreshSchemas(t.Context()), "true")
+		w.want(w.schemaVersions(), "[orders-value/1=1]")
+
+		w.source.register(schemaRecord("orders-value", 2, 2, "long"))
+		began := time.Now()
+		var lookups sync.WaitGroup
+		for range 50 {
+			lookups.Go(func() { w.service().RefreshSchemas(t.Context()) })
+		}
+		lookups.Wait()
+		w.want(w.schemaVersions(), "[orders-value/1=1 orders-value/2=2]")
+		w.want(int(time.Since(began)/minSchemaRefreshPause), "1") // they have shared one import
+	})
 }

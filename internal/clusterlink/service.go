@@ -15,6 +15,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/replica"
 	"github.com/kbroker/kbroker/internal/base/wake"
 	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/internal/kafkaclient"
 )
 
 const (
@@ -58,6 +59,10 @@ type Deps struct {
 type Service struct {
 	Deps
 	network network
+	// credentials outlive the link instances, which every command and every change of a link creates again.
+	credentials kafkaclient.CredentialCache
+	// creating holds the names of the topics that this broker is creating at a source.
+	creating sync.Map
 	// changed is signaled after each metadata change that may concern a link.
 	changed *wake.Broadcaster
 	// links are the running links by name. Only Run replaces the map.
@@ -124,6 +129,7 @@ type link struct {
 	moves     groupMoves
 	// verifiedSchemas has the versions, as SUBJECT/VERSION, that are known to equal those in the source's registry.
 	verifiedSchemas sync.Map
+	schemaRefresh   schemaRefresh
 
 	ctx    context.Context
 	cancel context.CancelFunc
@@ -138,6 +144,7 @@ func (s *Service) newLink(ctx context.Context, spec metadata.Link) *link {
 	l := &link{Link: spec, Service: s, log: s.Log.With("link", spec.Name), source: s.newSource(spec)}
 	l.selection, _ = newSelection(spec) // the patterns were validated before the link was stored
 	l.mirrors, l.forwarder = newMirrorManager(l), newForwarder(l)
+	l.schemaRefresh.busy = make(chan struct{}, 1)
 	l.ctx, l.cancel = context.WithCancel(ctx)
 	return l
 }

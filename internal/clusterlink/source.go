@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/base/httpproxy"
 	"github.com/kbroker/kbroker/internal/kafkaclient"
 )
 
@@ -104,7 +105,7 @@ type source struct {
 func (s *Service) newSource(l metadata.Link) *source {
 	return &source{network: s.network, clientID: "kbroker-follow-" + l.Name, connecting: make(chan struct{}, 1),
 		settings: kafkaclient.Settings{Brokers: l.From, Properties: l.Properties, ConnectTimeout: connectRetryTime,
-			HandshakeTimeout: requestTimeout},
+			HandshakeTimeout: requestTimeout, Cache: &s.credentials},
 		stored: func() string {
 			text, _ := s.Node.Image().LinkNote(l.Name, brokersNote)
 			return text
@@ -297,8 +298,9 @@ func isAuthError(err error) bool {
 // describe formats an error from the source as a message for operators.
 func describe(err error) string {
 	kafka, _ := errors.AsType[*kerr.Error](err)
+	_, proxied := errors.AsType[*httpproxy.Error](err)
 	switch {
-	case errors.Is(err, context.DeadlineExceeded):
+	case errors.Is(err, context.DeadlineExceeded) && !proxied:
 		return "the request timed out"
 	case errors.Is(err, kerr.UnknownTopicOrPartition), errors.Is(err, kerr.UnknownTopicID):
 		return "the topic does not exist at the source"

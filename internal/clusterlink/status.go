@@ -126,6 +126,9 @@ func (s *Service) status(ctx context.Context, spec metadata.Link) Status {
 	if spec.Rights {
 		st.UsersWithoutPassword = l.note(usersNote)
 	}
+	for _, name := range l.onlyLocalTopics(img) {
+		st.NotCopied[name] = cmp.Or(st.NotCopied[name], reasonOnlyLocal)
+	}
 	for _, part := range requiredParts(spec) {
 		st.Parts[part] = cmp.Or(st.Parts[part], notChecked+" yet")
 	}

@@ -166,6 +166,8 @@ func (l *link) mirrorTopics(ctx context.Context, topics map[string]sourceTopic) 
 		case name == schemasTopic && l.importsSchemas(img):
 		case topics[name].err != nil:
 			rejected[name] = describe(topics[name].err)
+		case isOwnTopic(img, l.Name, name, topics[name]):
+			rejected[name] = reasonSameTopic
 		default:
 			names = append(names, name)
 		}

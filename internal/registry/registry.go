@@ -68,6 +68,9 @@ type Broker struct {
 	// BeforeChange, if not nil, is called before a change is written, except for a catalog.Replay. It can reject the
 	// change, or return the lowest ID that a new schema may get.
 	BeforeChange func(ctx context.Context, subject string) (minID int32, err error)
+	// AfterMiss, if not nil, is called when a lookup by ID finds no schema. It may add schemas to the topic, and reports
+	// whether the lookup should be repeated.
+	AfterMiss func(ctx context.Context) (repeat bool)
 }
 
 // Config configures a Registry.
@@ -146,6 +149,16 @@ func (r *Registry) Query(ctx context.Context, query func(*catalog.Catalog) error
 // QueryImmutable is like Query, for a query whose result never changes. If the topic cannot be read, it uses the cached
 // catalog.
 func (r *Registry) QueryImmutable(ctx context.Context, query func(*catalog.Catalog) error) error {
+	err := r.queryPossiblyStale(ctx, query)
+	if failure, ok := errors.AsType[*catalog.Error](err); ok && failure.Code == catalog.SchemaNotFound {
+		if afterMiss := r.cfg.Broker().AfterMiss; afterMiss != nil && afterMiss(ctx) {
+			return r.queryPossiblyStale(ctx, query)
+		}
+	}
+	return err
+}
+
+func (r *Registry) queryPossiblyStale(ctx context.Context, query func(*catalog.Catalog) error) error {
 	stale := r.retry(ctx, cachedQueryTimeout, r.catchUp)
 	served, err := func() (bool, error) {
 		r.mu.RLock()
