@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"path"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 
@@ -190,7 +191,13 @@ func (v *verifier) dataDir(dir string, entries []fs.DirEntry) error {
 			return err
 		}
 	}
-	return v.checkMissingDirs(dir, seen)
+	isMeta := func(e fs.DirEntry) bool { return e.Name() == string(dirs.FileMeta) }
+	err := v.checkMissingDirs(dir, seen)
+	if err != nil || len(seen) > 0 || v.report.Wrong() || slices.ContainsFunc(entries, isMeta) {
+		return err
+	}
+	return fmt.Errorf("%s is not a data directory: it has no partitions and no %s. To check a backup, run kbroker "+
+		"backup verify", dir, dirs.FileMeta)
 }
 
 // brokerFiles matches the files that other broker components keep in a data directory.
