@@ -253,3 +253,13 @@ func TestAvro_NormalizedSortsAliasesAndFloatDefaults(t *testing.T) {
 	const text = "{'type':'record','name':'R','fields':[{'name':'f','type':'int','aliases':[%s]}],'aliases':[%[1]s]}"
 	wantText(t, parse(t, schema.Avro, fmt.Sprintf(text, "'b','a'")).Normalized(), fmt.Sprintf(text, "'a','b'"))
 }
+
+func TestAvro_TextPrefersAStringBranchToBytes(t *testing.T) {
+	s := parse(t, schema.Avro, "['bytes','string']")
+	for text, want := range map[string]string{`"café"`: "\x02\x0acafé", `{"bytes":"café"}`: "\x00\x08caf\xe9"} {
+		data, err := s.FromJSON([]byte(text), nil, schema.Readable)
+		if err != nil || string(data) != want {
+			t.Errorf("%s becomes %q, %v", text, data, err)
+		}
+	}
+}

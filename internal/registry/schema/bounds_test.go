@@ -2,6 +2,7 @@ package schema_test
 
 import (
 	"bytes"
+	"encoding/binary"
 	"fmt"
 	"strings"
 	"testing"
@@ -9,6 +10,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/kbroker/kbroker/internal/registry/schema"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
 func nested(n int, before, inner, after string) string {
@@ -166,4 +168,28 @@ func TestBounds_HostileProtobufRecordsAreRejected(t *testing.T) {
 	impostor := parse(t, schema.Protobuf, "syntax = 'proto3'; package google.protobuf; message Timestamp { string s = 1; }")
 	_, err = impostor.ToJSON(nil, nil, schema.Readable)
 	wantError(t, err, "the Protobuf library failed to process")
+}
+
+func TestBounds_ValidationIgnoresTheLengthOfTheJSON(t *testing.T) {
+	const rows = 4000
+	name := strings.Repeat("n", 1000)
+	for _, c := range []struct {
+		s    *schema.Schema
+		data []byte
+	}{
+		{
+			s:    parse(t, schema.Protobuf, proto3+"message L { repeated M m = 1; } message M { int32 "+name+" = 1; }"),
+			data: bytes.Repeat([]byte{0x0a, 0}, rows),
+		},
+		{
+			s:    parse(t, schema.Avro, "{'type':'array','items':"+record("{'name':'"+name+"','type':['null','int']}")+"}"),
+			data: append(binary.AppendVarint(nil, rows), make([]byte, rows+1)...),
+		},
+	} {
+		_, err := c.s.ToJSON(c.data, nil, schema.Confluent)
+		wantError(t, err, "the limit for an input of this size")
+		testkit.Check(t, c.s.Validate(c.data, nil))
+	}
+	nulls := parse(t, schema.Avro, "{'type':'array','items':'null'}")
+	wantError(t, nulls.Validate(binary.AppendVarint(nil, 1<<60), nil), "the limit for an input of this size")
 }

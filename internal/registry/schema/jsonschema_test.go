@@ -38,8 +38,18 @@ func TestJSON_RejectsInvalidSchemas(t *testing.T) {
 		"{'$ref':'#/definitions/none'}":        "neither in the schema nor among its references",
 		"{'$ref':'file:///etc/passwd'}":        "neither in the schema nor among its references",
 		"{'$ref':'https://example.invalid/a'}": "neither in the schema nor among its references",
-		"{'not':{'$ref':'#/$defs/a'},'$defs':{'a':{'$ref':'#/not'}}}": "part of a cycle",
+		"{" + draft2020 + "'items':[true]}":    "goes into prefixItems",
+		"{'$ref':'#/$defs/a','$defs':{'a':{'not':{'$ref':'#/$defs/b'}},'b':'remark'}}":     `at #/$defs/b: "remark" is not a schema`,
+		"{'$ref':'#/$defs/a','$defs':{'a':{'not':{'$ref':'#/none'}}}}":                     "neither in the schema nor among its references",
+		"{'$ref':'#/$defs/a','$defs':{'x':{'$ref':'#/$defs/a'},'a':{'$ref':'#/$defs/a'}}}": "part of a cycle",
+		"{'not':{'$ref':'#/$defs/a'},'$defs':{'a':{'$ref':'#/not'}}}":                      "part of a cycle",
 	})
+}
+
+func TestJSON_UnusedDefinitionsMayBeInvalid(t *testing.T) {
+	s := parse(t, schema.JSON, `{'items':{'$ref':'#/definitions/used'},'definitions':{'used':{'type':'integer'},
+		'//':'a remark','dead':{'$ref':'#/definitions/gone'},'unused':{'$ref':'#/definitions/dead'}}}`)
+	wantError(t, s.Validate([]byte("[true]"), nil), "true is not of type integer")
 }
 
 func TestJSON_StoredSchemasMayHaveUnresolvedReferences(t *testing.T) {
@@ -131,6 +141,8 @@ func TestJSON_CompatibilityOfValues(t *testing.T) {
 		{"a pattern goes", "'type':'string','pattern':'x'", "'type':'string'", "", "PATTERN_ADDED"},
 		{"a value comes", "'type':'string','enum':['x']", "'type':'string','enum':['y','x']", "", "ENUM_ARRAY_NARROWED"},
 		{"a constant changes", "'const':1", "'const':2", "ENUM_ARRAY_CHANGED", "ENUM_ARRAY_CHANGED"},
+		{"a constant becomes an enum", "'type':'string','const':'red'", "'type':'string','enum':['red','blue']",
+			"TYPE_CHANGED", "TYPE_CHANGED"},
 		{"an enum goes", "'type':'string','enum':['x']", "'type':'string'", "", "PRODUCT_TYPE_EXTENDED"},
 		{"an enum becomes nullable", "'type':'string','enum':['x']",
 			"'anyOf':[{'type':'string','enum':['x']},{'type':'null'}]", changed, "PRODUCT_TYPE_EXTENDED"},

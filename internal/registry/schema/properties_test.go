@@ -55,6 +55,12 @@ func checkPrints(t testing.TB, s *schema.Schema) {
 // checkRecord checks that a valid record survives a round trip through JSON.
 func checkRecord(t testing.TB, s *schema.Schema, data []byte) (isRecord bool) {
 	t.Helper()
+	if _, err := s.ToJSON(data, nil, schema.Confluent); s.Type() == schema.Avro {
+		tooLong := err != nil && strings.Contains(err.Error(), "the limit for an input")
+		if invalid := s.Validate(data, nil); !tooLong && (invalid == nil) != (err == nil) {
+			t.Fatalf("%x in\n%s\nValidate returns %v, and ToJSON %v", data, s.Canonical(), invalid, err)
+		}
+	}
 	for _, style := range []schema.Style{schema.Readable, schema.Confluent} {
 		text, err := s.ToJSON(data, nil, style)
 		if err != nil {

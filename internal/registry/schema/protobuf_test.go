@@ -325,3 +325,13 @@ func TestProtobuf_FindsMessagesByNameAndByIndexes(t *testing.T) {
 	_, err = parse(t, schema.Protobuf, proto3).ToJSON(nil, nil, schema.Readable)
 	wantError(t, err, "has no message")
 }
+
+func TestProtobuf_AnAnyMayHoldAWellKnownTypeWithoutItsImport(t *testing.T) {
+	s := parse(t, schema.Protobuf, proto3+"import 'google/protobuf/any.proto'; message M { google.protobuf.Any a = 1; }")
+	const text = "{'a':{'@type':'type.googleapis.com/google.protobuf.Duration','value':'1.500s'}}"
+	data, err := s.FromJSON([]byte(js(text)), nil, schema.Readable)
+	testkit.Check(t, err)
+	got, err := s.ToJSON(data, nil, schema.Readable)
+	testkit.Check(t, err)
+	wantText(t, string(got), text)
+}

@@ -81,7 +81,10 @@ func (s *Schema) Indexes(message string) ([]int, error) {
 
 // Validate returns an error unless data, without the schema ID prefix, is a valid record of the schema.
 func (s *Schema) Validate(data []byte, indexes []int) error {
-	if parsed, ok := s.parsed.(*protobuf.Schema); ok {
+	switch parsed := s.parsed.(type) {
+	case *avro.Schema:
+		return parsed.Validate(data)
+	case *protobuf.Schema:
 		return parsed.Validate(data, indexes)
 	}
 	_, err := s.ToJSON(data, indexes, Confluent)

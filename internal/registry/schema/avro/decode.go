@@ -51,10 +51,18 @@ func (s *Schema) ToJSON(data []byte, style Style) ([]byte, error) {
 	switch {
 	case errors.Is(err, errOutputLimit), errors.Is(err, jsontree.ErrTooDeep), err != nil && string(d.out) == undecodable:
 		return nil, err
-	case err == nil && len(d.data) > 0:
-		err = fmt.Errorf("%d trailing bytes after the end of the record", len(d.data))
+	case err == nil:
+		err = d.checkEnd()
 	}
 	return d.out, cmp.Or(err, d.softErr)
+}
+
+// checkEnd returns an error if data follows the record.
+func (d *decoder) checkEnd() error {
+	if len(d.data) > 0 {
+		return fmt.Errorf("%d trailing bytes after the end of the record", len(d.data))
+	}
+	return nil
 }
 
 // pathError is an error together with the path of the field in which it occurred.
@@ -341,6 +349,11 @@ func (d *decoder) blocks(n *node, depth int) error {
 	}
 	d.out = append(d.out, brackets[0])
 	defer func() { d.out = append(d.out, brackets[1]) }()
+	return d.eachElement(func(index int) error { return d.element(n, index, depth) })
+}
+
+// eachElement reads the block headers of an array or a map, and calls read for each element.
+func (d *decoder) eachElement(read func(index int) error) error {
 	for index := 0; ; {
 		count, err := d.long()
 		if err == nil && count < 0 { // the block's size in bytes follows
@@ -351,7 +364,7 @@ func (d *decoder) blocks(n *node, depth int) error {
 			return err
 		}
 		for ; count > 0; count, index = count-1, index+1 {
-			if err := d.element(n, index, depth); err != nil {
+			if err := read(index); err != nil {
 				return err
 			}
 		}

@@ -309,7 +309,7 @@ func (e *encoder) union(n *node, v *jsontree.Value, depth int) error {
 		return err
 	}
 	for i, branch := range n.branches {
-		if !branch.acceptsJSONKind(v.Kind) || branch.kind == kindFloat && !e.inDefault && n.prefersDouble(v) {
+		if !branch.acceptsJSONKind(v.Kind) || !e.inDefault && n.hasBetterBranch(branch, v) {
 			continue
 		}
 		err := try(i, v)
@@ -331,6 +331,19 @@ func (e *encoder) union(n *node, v *jsontree.Value, depth int) error {
 		return intendedErr
 	}
 	return typeMismatch{n, v}
+}
+
+// hasBetterBranch reports whether a value that fits this branch of the union n is meant for another one. Text is meant
+// for a string branch, although plain bytes could hold its Latin-1 encoding.
+func (n *node) hasBetterBranch(branch *node, v *jsontree.Value) bool {
+	switch branch.kind {
+	case kindFloat:
+		return n.prefersDouble(v)
+	case kindBytes, kindFixed:
+		_, hasString := n.position["string"]
+		return hasString && branch.logical == logicalNone
+	}
+	return false
 }
 
 // prefersDouble reports whether the union n has a double branch and v cannot be represented exactly as a float. If v

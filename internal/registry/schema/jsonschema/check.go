@@ -187,7 +187,7 @@ func (c *checker) checkOwnKeywords(n *node, v *jsontree.Value, at *verdict.Path)
 		return &failure{at, v, wrongType, names}
 	}
 	for _, set := range n.enums {
-		if !set[c.key(v)] {
+		if !set.values[c.key(v)] {
 			return &failure{at, v, "is not one of the values that enum or const allows", ""}
 		}
 	}

@@ -125,7 +125,7 @@ func (j *rulePass) rules(r, w *shape, at *verdict.Path) {
 	case !alike(r, w):
 		j.typeChanged(r, w, at)
 	case r.kind == shapeConditional:
-	case r.kind == shapeEnum:
+	case r.kind == shapeEnum || r.kind == shapeConst:
 		j.enums(r.enum, w.enum, at.To("enum"))
 	case r.kind == shapeNot:
 		if !j.acceptsNode(w.n.not, r.n.not) {

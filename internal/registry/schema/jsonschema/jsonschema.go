@@ -110,6 +110,8 @@ type lexicalContext struct {
 	// base is the URI against which $ref and $id are resolved.
 	base     *url.URL
 	resource *resource
+	// owner is the innermost entry of "definitions" or "$defs" that contains the subschema, or nil.
+	owner *jsontree.Value
 }
 
 // resource is a schema resource: a document, or a subschema with its own $id.
@@ -135,8 +137,8 @@ type node struct {
 	dynamicAnchor string
 
 	types []jsonType
-	// enums holds one set of values for "enum" and one for "const". The values are represented by keyOf.
-	enums      []map[string]bool
+	// enums holds one set of values for "enum" and one for "const".
+	enums      []valueSet
 	bounds     []bound
 	multipleOf *jsontree.Decimal
 	pattern    *pattern
@@ -147,6 +149,12 @@ type node struct {
 
 	allOf, anyOf, oneOf             []*node
 	not, condition, then, otherwise *node
+}
+
+// valueSet holds the values that "enum" or "const" allows, represented by keyOf.
+type valueSet struct {
+	values  map[string]bool
+	isConst bool
 }
 
 type arrayRules struct {

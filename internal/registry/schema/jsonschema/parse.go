@@ -1,6 +1,7 @@
 package jsonschema
 
 import (
+	"cmp"
 	"fmt"
 	"net/url"
 	"slices"
@@ -35,6 +36,9 @@ type parser struct {
 	patterns patternSet
 	// uriBytes is the total length of the resolved URIs.
 	uriBytes int
+	// owner is the definition that is being parsed or resolved; nil outside of definitions.
+	owner       *jsontree.Value
+	definitions definitions
 	// err is the first error. Nodes created after it stay empty.
 	err error
 }
@@ -49,28 +53,37 @@ func parse(text string, references map[string]*Schema, strict bool) (*Schema, er
 	}
 	s := &Schema{tree: tree, canonical: jsontree.Form{}.Print(tree), references: references,
 		nodes: map[*jsontree.Value]*node{}, named: map[string]*node{}}
-	p := parser{schema: s, strict: strict}
+	p := parser{schema: s, strict: strict, definitions: newDefinitions()}
 	base := &url.URL{Scheme: ownScheme, Path: "/"}
-	s.root = p.node(tree, lexicalContext{s, draft7, base, new(resource)}, nil)
+	s.root = p.node(tree, lexicalContext{document: s, draft: draft7, base: base, resource: new(resource)}, nil)
 	s.named[base.String()] = s.root
 	p.resolveAll()
-	if p.err != nil {
-		return nil, p.err
+	if err := cmp.Or(p.err, p.definitions.firstErrorInUse()); err != nil {
+		return nil, err
 	}
 	return s, nil
 }
 
-// failIfNew records an error that makes a schema invalid for registration, but is tolerated in a stored schema.
+// failIfNew records an error that makes a schema invalid for registration, but is tolerated in a stored schema
+// and in a definition that nothing uses.
 func (p *parser) failIfNew(at *verdict.Path, format string, args ...any) {
-	if p.strict {
+	switch {
+	case !p.strict:
+	case p.owner == nil:
 		p.fail(at, format, args...)
+	case p.definitions.errors[p.owner] == nil:
+		p.definitions.errors[p.owner] = func() error { return errorAt(at, format, args...) }
 	}
+}
+
+func errorAt(at *verdict.Path, format string, args ...any) error {
+	return fmt.Errorf("at #%s: %w", at, fmt.Errorf(format, args...))
 }
 
 // fail records an error that makes even a stored schema unusable.
 func (p *parser) fail(at *verdict.Path, format string, args ...any) {
 	if p.err == nil {
-		p.err = fmt.Errorf("at #%s: %w", at, fmt.Errorf(format, args...))
+		p.err = errorAt(at, format, args...)
 	}
 }
 
@@ -93,6 +106,9 @@ func (p *parser) node(v *jsontree.Value, in lexicalContext, at *verdict.Path) *n
 		return n
 	}
 	p.schema.nodes[v] = n
+	outer := p.owner
+	p.owner = in.owner
+	defer func() { p.owner = outer }()
 	if v.Kind != jsontree.Object {
 		n.never = v.Kind == jsontree.Bool && !v.IsTrue()
 		if v.Kind != jsontree.Bool {
@@ -112,7 +128,7 @@ func (p *parser) node(v *jsontree.Value, in lexicalContext, at *verdict.Path) *n
 		k.identifiers()
 	}
 	for _, keyword := range [...]string{"definitions", "$defs"} {
-		k.schemaMap(keyword, func(string, *node) {})
+		k.definitionsIn(keyword)
 	}
 	if !onlyRef {
 		k.general()
@@ -203,10 +219,10 @@ func (k keywords) general() {
 		for _, item := range list.Items {
 			set[keyOf(item)] = true
 		}
-		n.enums = append(n.enums, set)
+		n.enums = append(n.enums, valueSet{values: set})
 	}
 	if k.since(draft6, "const") {
-		n.enums = append(n.enums, map[string]bool{keyOf(n.source.Get("const")): true})
+		n.enums = append(n.enums, valueSet{values: map[string]bool{keyOf(n.source.Get("const")): true}, isConst: true})
 	}
 	if text := k.get("pattern", jsontree.String); text != nil {
 		n.pattern = k.pattern(text.Text, k.at.To("pattern"))
@@ -291,6 +307,9 @@ func (k keywords) arrays() {
 	a := arrayRules{contains: k.schemaSince(draft6, "contains"), unevaluated: k.schemaSince(draft2019, "unevaluatedItems"),
 		unique: k.get("uniqueItems", jsontree.Bool).IsTrue(), minContains: jsontree.Decimal{Digits: "1"}}
 	if k.n.source.Get("items").Is(jsontree.Array) {
+		if k.n.draft >= draft2020 {
+			k.failIfNew(k.at.To("items"), "an array is not a schema: in draft 2020-12, a list of schemas goes into prefixItems")
+		}
 		a.prefix, a.rest = k.schemaList("items"), k.schemaSince(draft4, "additionalItems")
 	} else {
 		a.rest = k.schemaSince(draft4, "items")

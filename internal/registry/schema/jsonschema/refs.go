@@ -133,10 +133,14 @@ func (p *parser) resolveAll() {
 		if _, isMetaSchema := draftOf(u.ref); isMetaSchema {
 			continue
 		}
+		p.owner = u.n.owner
 		u.n.ref = p.resolveRef(u)
 		if u.n.ref == nil {
 			p.failIfNew(u.at, "the $ref target %q is neither in the schema nor among its references", jsontree.Excerpt(u.ref))
-		} else if u.n.ref.resource.dynamicAnchors[u.dynamicAnchor] == u.n.ref {
+			continue
+		}
+		p.definitions.uses[u.n.owner] = append(p.definitions.uses[u.n.owner], u.n.ref.owner)
+		if u.n.ref.resource.dynamicAnchors[u.dynamicAnchor] == u.n.ref {
 			u.n.dynamicAnchor = u.dynamicAnchor
 		}
 	}
@@ -148,6 +152,7 @@ func (p *parser) resolveAll() {
 		for n := u.n; n.ref != nil && state[n] != visited; n = n.ref {
 			state[n], chain = visiting, append(chain, n)
 			if state[n.ref] == visiting {
+				p.owner = n.owner // whatever reaches the cycle reaches n
 				p.failIfNew(u.at, "the $ref %q is part of a cycle of references that never reaches "+
 					"a schema", jsontree.Excerpt(u.ref))
 				n.ref = nil

@@ -13,6 +13,8 @@ const (
 	// shapeTyped is one type, with the keywords that belong to it.
 	shapeTyped
 	shapeEnum
+	// shapeConst is an enum of one value, but Confluent's registry treats a change between the two as a change of type.
+	shapeConst
 	shapeNot
 	shapeAllOf
 	shapeAnyOf
@@ -46,7 +48,7 @@ func (s *shape) String() string {
 	if s.kind == shapeTyped {
 		return s.typ.String()
 	}
-	return [...]string{"anything", "nothing", "", "enum", "not", "allOf", "anyOf", "oneOf", "if"}[s.kind]
+	return [...]string{"anything", "nothing", "", "enum", "const", "not", "allOf", "anyOf", "oneOf", "if"}[s.kind]
 }
 
 // shapes caches the shape of each node. A nil node stands for an absent schema, which allows any value.
@@ -108,7 +110,11 @@ func constraintsOf(n *node) (constraints []part) {
 		}
 	}
 	for _, set := range n.enums {
-		add(shape{kind: shapeEnum, enum: set})
+		kind := shapeEnum
+		if set.isConst {
+			kind = shapeConst
+		}
+		add(shape{kind: kind, enum: set.values})
 	}
 	if n.not != nil {
 		add(shape{kind: shapeNot})

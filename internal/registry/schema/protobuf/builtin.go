@@ -36,6 +36,17 @@ func builtIn(path string) (protoreflect.FileDescriptor, error) {
 	return first.(protoreflect.FileDescriptor), nil
 }
 
+// wellKnownFiles returns the files of Protobuf's own types, which an Any may hold although the schema doesn't import
+// them.
+func wellKnownFiles() (files []protoreflect.FileDescriptor) {
+	for name := range strings.FieldsSeq("any api duration empty field_mask source_context struct timestamp type wrappers") {
+		if file, err := builtIn("google/protobuf/" + name + ".proto"); err == nil {
+			files = append(files, file)
+		}
+	}
+	return files
+}
+
 // builtInText returns the declarations of a built-in file as clients ship it, without comments and options. It returns
 // "" if the path is not that of a built-in file.
 func builtInText(path string) string {

@@ -52,7 +52,7 @@ func link(file *descriptorpb.FileDescriptorProto, from importer) (*Schema, error
 	}
 	s.types = sync.OnceValue(func() *dynamicpb.Types {
 		// Ignore name conflicts: they only hide a file from type lookups.
-		files, _ := register(append([]protoreflect.FileDescriptor{s.file}, imports...))
+		files, _ := register(slices.Concat([]protoreflect.FileDescriptor{s.file}, imports, wellKnownFiles()))
 		return dynamicpb.NewTypes(files)
 	})
 	return s, nil

@@ -106,7 +106,8 @@ func (s *Schema) pathTo(name string) (path []int) {
 // decoded, it returns that part and an error. An Any of an unknown type is shown with its payload in base64.
 func (s *Schema) ToJSON(data []byte, indexes []int, names Names) (_ []byte, err error) {
 	defer recoverAsError(&err)
-	in, m, err := s.inspect(data, indexes)
+	in := &inspection{types: s.types(), limit: jsontree.OutputLimit(len(data))}
+	m, err := s.inspect(in, data, indexes)
 	if err != nil {
 		return nil, err
 	}
@@ -127,21 +128,19 @@ func (s *Schema) ToJSON(data []byte, indexes []int, names Names) (_ []byte, err 
 // Validate returns an error unless data is a valid message. An Any may hold a type that the schema does not know.
 func (s *Schema) Validate(data []byte, indexes []int) (err error) {
 	defer recoverAsError(&err)
-	in, _, err := s.inspect(data, indexes)
-	if err != nil {
+	in := &inspection{types: s.types(), validateOnly: true}
+	if _, err := s.inspect(in, data, indexes); err != nil {
 		return err
 	}
 	return in.softErr
 }
 
-func (s *Schema) inspect(data []byte, indexes []int) (*inspection, proto.Message, error) {
+func (s *Schema) inspect(in *inspection, data []byte, indexes []int) (proto.Message, error) {
 	descriptor, err := s.message(indexes)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
-	in := &inspection{types: s.types(), limit: jsontree.OutputLimit(len(data))}
-	m, err := in.read(descriptor, data, 0)
-	return in, m, err
+	return in.read(descriptor, data, 0)
 }
 
 // anyResolver resolves unknown types to BytesValue. This works because an inspection has already wrapped the payloads
@@ -163,6 +162,9 @@ type inspection struct {
 	// bytes estimates how much the schema's field names and default values add to the JSON. limit is the maximum for
 	// bytes.
 	bytes, limit int
+	// validateOnly means that nothing is printed, so the limit doesn't apply. The work then depends only on the fields that
+	// the data has.
+	validateOnly bool
 	// softErr describes the first invalid part. unknownTypeErr describes the first part that is valid but has an unknown
 	// type.
 	softErr, unknownTypeErr error
@@ -181,17 +183,17 @@ func (in *inspection) read(descriptor protoreflect.MessageDescriptor, data []byt
 
 func (in *inspection) add(bytes int) error {
 	in.bytes += bytes
-	if in.bytes > in.limit {
+	if in.bytes > in.limit && !in.validateOnly {
 		return fmt.Errorf("the JSON output is longer than %d bytes, the limit for an input of this size", in.limit)
 	}
 	return nil
 }
 
-func (in *inspection) message(m protoreflect.Message, depth int) (err error) {
-	if depth > maxDepth {
-		return fmt.Errorf("the Protobuf data is nested deeper than %d messages", maxDepth)
+// addDefaults counts the fields of a message that are printed even if the data doesn't have them.
+func (in *inspection) addDefaults(fields protoreflect.FieldDescriptors) error {
+	if in.validateOnly {
+		return nil
 	}
-	fields := m.Descriptor().Fields()
 	for i := range fields.Len() {
 		// Count at least one byte per field, so that the limit also bounds the work spent on fields that aren't printed.
 		size := 1
@@ -204,7 +206,21 @@ func (in *inspection) message(m protoreflect.Message, depth int) (err error) {
 		if err := in.add(size); err != nil {
 			return err
 		}
-		if f := fields.Get(i); in.softErr == nil && f.Cardinality() == protoreflect.Required && !m.Has(f) {
+	}
+	return nil
+}
+
+func (in *inspection) message(m protoreflect.Message, depth int) (err error) {
+	if depth > maxDepth {
+		return fmt.Errorf("the Protobuf data is nested deeper than %d messages", maxDepth)
+	}
+	fields := m.Descriptor().Fields()
+	if err := in.addDefaults(fields); err != nil {
+		return err
+	}
+	required := m.Descriptor().RequiredNumbers()
+	for i := 0; i < required.Len() && in.softErr == nil; i++ {
+		if f := fields.ByNumber(required.Get(i)); !m.Has(f) {
 			in.softErr = fmt.Errorf("the required field %s is not set", f.FullName())
 		}
 	}
@@ -266,7 +282,7 @@ func (in *inspection) any(m protoreflect.Message, depth int) error {
 	} else if inner, err = in.read(known.Descriptor(), payload, depth+1); err != nil {
 		return err
 	}
-	if in.softErr == nil && in.unknownTypeErr == nil {
+	if in.validateOnly || in.softErr == nil && in.unknownTypeErr == nil {
 		return nil
 	}
 	payload, err = proto.MarshalOptions{AllowPartial: true}.Marshal(inner) // re-encode it with the inspection's changes
