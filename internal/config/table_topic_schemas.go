@@ -1,5 +1,7 @@
 package config
 
+import "slices"
+
 const (
 	strategyPackage = "io.confluent.kafka.serializers.subject."
 	// subjectStrategies has the class names that Confluent uses and the short names that Redpanda uses.
@@ -8,7 +10,12 @@ const (
 )
 
 // topicSchemaKeys are the topic settings for broker-side schema validation. Apache Kafka has none of them.
-var topicSchemaKeys = append(schemaKeysOf("key"), schemaKeysOf("value")...)
+var topicSchemaKeys = slices.Concat(schemaKeysOf("key"), schemaKeysOf("value"), []Key{
+	{Name: "confluent.schema.validation.context.name", Type: TypeString, Default: "default", HasDefault: true, Own: true,
+		Effect: true, Doc: "The schema context in which schema validation looks for the topic's subjects, such as .shop."},
+	{Name: "redpanda.schema.registry.context", Type: TypeString, Default: ".", HasDefault: true, Own: true, Effect: true,
+		Doc: "Redpanda's name for confluent.schema.validation.context.name. Ignored if that config is also set."},
+})
 
 // schemaKeysOf returns the settings for a part of a record: "key" or "value".
 func schemaKeysOf(part string) []Key {

@@ -26,7 +26,11 @@ type SchemaRule struct {
 }
 
 // SchemaRules holds a topic's schema validation rules.
-type SchemaRules struct{ Key, Value SchemaRule }
+type SchemaRules struct {
+	Key, Value SchemaRule
+	// Context is the schema context of the topic's subjects, with its leading dot. It is empty if the topic names none.
+	Context string
+}
 
 // Enabled reports whether the topic validates anything.
 func (r SchemaRules) Enabled() bool { return r.Key.ID || r.Value.ID }
@@ -49,7 +53,19 @@ func SchemaRulesOf(img *metadata.Image, topic string) SchemaRules {
 	if len(set) == 0 {
 		return SchemaRules{}
 	}
-	return SchemaRules{Key: keySettings.read(set), Value: valueSettings.read(set)}
+	return SchemaRules{Key: keySettings.read(set), Value: valueSettings.read(set), Context: contextOf(set)}
+}
+
+func contextOf(set map[string]string) string {
+	name := cmp.Or(set["confluent.schema.validation.context.name"], set["redpanda.schema.registry.context"])
+	name = strings.Trim(name, ": \t")
+	switch {
+	case name == "" || name == "default":
+		return ""
+	case name[0] != '.':
+		return "." + name
+	}
+	return name
 }
 
 func (s *ruleSettings) read(set map[string]string) (rule SchemaRule) {

@@ -44,8 +44,13 @@ var tuning = []string{"core_balancing_continuous", "core_balancing_on_core_count
 	"topic_memory_per_partition", "topic_partitions_per_shard", "topic_partitions_reserve_shard0",
 	"write_caching_default"}
 
-// fixed maps each property that can't be configured in kbroker to the value that matches kbroker's behavior.
-var fixed = map[string]string{"enable_idempotence": "true", "enable_transactions": "true"}
+// fixed maps each property that can't be configured in kbroker to the values that match kbroker's behavior. A topic's
+// schema validation always works, with Redpanda's and with Confluent's configs.
+var fixed = map[string][]string{
+	"enable_idempotence":          {"true"},
+	"enable_schema_id_validation": {"redpanda", "compat"},
+	"enable_transactions":         {"true"},
+}
 
 // Setting returns the Kafka broker setting that corresponds to a Redpanda property.
 func Setting(property string) (*config.Key, bool) {
@@ -57,8 +62,11 @@ func Properties() []string { return slices.Sorted(maps.Keys(settings)) }
 
 // NeedsNoSetting reports whether a property with this value can be ignored without any effect on clients.
 func NeedsNoSetting(property, value string) bool {
-	return slices.Contains(tuning, property) || fixed[property] != "" && fixed[property] == value
+	return slices.Contains(tuning, property) || AlwaysHolds(property, value)
 }
+
+// AlwaysHolds reports whether kbroker behaves as Redpanda does with this value of a property, without any setting.
+func AlwaysHolds(property, value string) bool { return slices.Contains(fixed[property], value) }
 
 // Format converts a YAML or JSON value to a config string. ok is false for null.
 func Format(value any) (s string, ok bool) {

@@ -1,6 +1,7 @@
 package registry
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -90,7 +91,7 @@ var errTooManyErrors = errors.New("too many invalid records")
 // ID, Validate reads the schemas topic to its end, so a schema can be used as soon as any broker has acknowledged its
 // registration.
 func (r *Registry) Validate(ctx context.Context, topic string, rules ingest.SchemaRules, b batch.Batch) error {
-	v := validator{registry: r, ctx: ctx, topic: topic}
+	v := validator{registry: r, ctx: ctx, topic: topic, context: rules.Context}
 	key, value := partValidator{part: serde.Key, rule: rules.Key}, partValidator{part: serde.Value, rule: rules.Value}
 	if (!rules.Key.ID || v.acceptsAll(&key, b)) && (!rules.Value.ID || v.acceptsAll(&value, b)) {
 		return nil
@@ -134,6 +135,8 @@ type validator struct {
 	registry *Registry
 	ctx      context.Context
 	topic    string
+	// context is the schema context of the topic's subjects, or empty if the topic names none.
+	context string
 	// fresh is set once the schemas topic has been read to its end for this batch.
 	fresh bool
 }
@@ -232,7 +235,7 @@ func (v *validator) resolve(p *partValidator) error {
 		return v.requireRegistered(p, p.part.Subject(v.topic))
 	}
 	return v.query(func(c *catalog.Catalog) error {
-		found, err := c.ByID(int32(p.ref.id), "")
+		found, err := c.ByID(int32(p.ref.id), v.qualify(""))
 		if all, _ := c.ByGUID(p.ref.parsedGUID()); p.ref.guid != "" && len(all) > 0 {
 			found = all[0]
 		} else if err != nil || p.ref.guid != "" {
@@ -271,12 +274,20 @@ func (v *validator) checkRecordName(p *partValidator, name string) error {
 	return v.requireRegistered(p, name)
 }
 
+// qualify returns the name of a subject in the topic's context.
+func (v *validator) qualify(subject string) string {
+	return catalog.Qualify(cmp.Or(v.context, catalog.DefaultContext), subject)
+}
+
 func (v *validator) requireRegistered(p *partValidator, subject string) error {
 	return v.query(func(c *catalog.Catalog) error {
-		found, ok := c.IsRegistered(subject, int32(p.ref.id), p.ref.parsedGUID())
+		found, ok := c.IsRegistered(v.qualify(subject), int32(p.ref.id), p.ref.parsedGUID())
+		if !ok && v.context == "" && p.rule.Strategy == ingest.TopicName {
+			found, ok = c.IsRegisteredInNamedContext(subject, int32(p.ref.id), p.ref.parsedGUID())
+		}
 		if !ok {
 			return reject(unregisteredSchema, "The %s uses the schema with %s, which is not registered under subject %s.",
-				p.part, p.ref, subject)
+				p.part, p.ref, v.qualify(subject))
 		}
 		p.subject = subject
 		if p.rule.Payload && p.schema == nil {

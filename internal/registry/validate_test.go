@@ -185,3 +185,34 @@ func TestValidation_while_the_registry_is_unavailable(t *testing.T) {
 		t.Errorf("a batch that overtakes the one to be retried: %v", err)
 	}
 }
+
+func TestValidation_in_schema_contexts(t *testing.T) {
+	t.Parallel()
+	b := kbrokertest.Start(t, withHTTP()...)
+	body := string(testkit.Must(json.Marshal(map[string]string{"schema": v1})))
+	for _, c := range []struct {
+		topic, subject string
+		config         map[string]string
+		accepted       bool
+	}{
+		{topic: "any", subject: "any-value", config: map[string]string{}, accepted: true},
+		{topic: "named", subject: "named-value", accepted: true,
+			config: map[string]string{"confluent.schema.validation.context.name": ".shop"}},
+		{topic: "other", subject: "other-value", config: map[string]string{"redpanda.schema.registry.context": ".bank"}},
+		{topic: "default", subject: "default-value", config: map[string]string{"redpanda.schema.registry.context": "."}},
+		{topic: "record", subject: "R", accepted: true, config: map[string]string{
+			"redpanda.schema.registry.context": ".shop", "redpanda.value.subject.name.strategy": "RecordNameStrategy"}},
+	} {
+		registered := send(t, "POST", urlOf(b)+"/contexts/.shop/subjects/"+c.subject+"/versions", body)
+		if !strings.Contains(registered.body, `"id":1`) {
+			t.Fatal(registered.body)
+		}
+		c.config["kbroker.value.schema.payload.validation"] = "true"
+		b.MakeTopics(t, kbrokertest.NewTopic{Name: c.topic, Partitions: 1, Config: c.config})
+		records := batch.NewBuilder()
+		records.Append(time.Now().UnixMilli(), nil, withID(1, 2))
+		if got := produceBatch(t, b.Addr(), c.topic, records); (got.ErrorCode == 0) != c.accepted {
+			t.Errorf("%s: %v", c.topic, kerr.ErrorForCode(got.ErrorCode))
+		}
+	}
+}

@@ -75,6 +75,7 @@ func (c *call) schemaFormatter(props map[string]string) (formatter, error) {
 	if !set {
 		separator = "\t"
 	}
+	failInvalid := isTrue(cmp.Or(props["json.fail.invalid.schema"], "true"))
 	decoder := func(part serde.Part) deserializer {
 		return func(r *kgo.Record, b []byte) (string, error) {
 			codec, err := codec()
@@ -86,6 +87,9 @@ func (c *call) schemaFormatter(props map[string]string) (formatter, error) {
 				headers[i] = serde.Header(h)
 			}
 			d, err := codec.Decode(c.ctx, r.Topic, part, b, headers)
+			if d.Type == schema.JSON && d.JSON != nil && !failInvalid {
+				err = nil // it is JSON, but violates its schema
+			}
 			switch {
 			case errors.Is(err, serde.ErrNoSchema) && part == serde.Key:
 				return "", errors.New("Unknown magic byte! The key has no schema ID (for other keys, use --key-deserializer " +

@@ -63,6 +63,15 @@ func TestSchemaConsoles_write_and_read_each_language(t *testing.T) {
 	}
 }
 
+func TestSchemaConsoles_print_invalid_JSON_on_request(t *testing.T) {
+	c := startConsole(t)
+	const tool, all = "kafka-json-schema-console-", "--topic j --from-beginning --max-messages 2"
+	c.want(0, "", "1", tool+"producer", "--topic j", `value.schema={"type":"integer"}`)
+	c.b.Produce(t, "j", kbrokertest.NewRecord{Value: append(c.b.Records(t, "j", 1)[0].Value[:5:5], "true"...)})
+	c.want(0, "1\ntrue\n", "", tool+"consumer", all, "json.fail.invalid.schema=false")
+	c.want(1, "1\n", "", tool+"consumer", all)
+}
+
 func TestSchemaConsoles_take_the_properties_of_the_originals(t *testing.T) {
 	c := startConsole(t)
 	const producer, consumer = "kafka-avro-console-producer", "kafka-avro-console-consumer"

@@ -177,7 +177,8 @@ func (s *Session) produce(ctx context.Context, template kgo.Record, values []str
 		number := 0
 		inputErr = lines(kafkaclient.Input(read, s.In), func(line string) error {
 			number++
-			if line == "" && (s.asJSON || separator != "" || e.value != nil) {
+			isJSON := s.asJSON || e.value != nil
+			if isJSON && strings.TrimSpace(line) == "" || separator != "" && line == "" {
 				return nil // skip blank lines, such as one at the end of a file
 			}
 			r, err := recordOf(line)

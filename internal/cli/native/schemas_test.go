@@ -67,7 +67,7 @@ func TestRecords_are_encoded_and_decoded_by_schemas(t *testing.T) {
 		"json": {orderJSON, "", `{"id":7}`},
 	} {
 		s.want(test.schema, "schema add "+topic+" -")
-		s.want("{\"id\":7}\n\n", "produce "+topic+" --schema "+topic+test.flags)
+		s.want("{\"id\":7}\n\n \t\n", "produce "+topic+" --schema "+topic+test.flags)
 		s.rejected("produce "+topic+` {"id":8} {"id":"x"} --schema `+topic+test.flags, "value 2",
 			"cannot be encoded for subject "+topic)
 		if written := b.Records(t, topic, 1); len(written) != 1 || string(written[0].Value[5:]) != test.payload {

@@ -30,6 +30,7 @@ func TestCluster_properties_change_a_running_broker(t *testing.T) {
 		step{line: "topic create a", want: "~OK\n"},
 		step{line: "topic describe a", want: "~PARTITIONS  4~max.message.bytes ~ 20000000 ~\nretention.ms ~ -1 ~"},
 		step{line: "cluster config set enable_metrics_reporter false", want: "rpk: warning: ~ no effect~" + updated},
+		step{line: "cluster config set enable_schema_id_validation redpanda", want: updated},
 		step{line: "cluster config set enable_sasl true", want: "~doesn't support the property \"enable_sasl\"~", code: 1},
 		step{line: "cluster config set enable_idempotence false", want: "~doesn't support~", code: 1},
 		step{line: "cluster config set group_topic_partitions 3", want: "~.bootstrap.yaml~", code: 1},

@@ -177,6 +177,9 @@ func changesOf(patch redpanda.ConfigPatch) (changes []metadata.ConfigChange, ign
 	}
 	for _, property := range slices.Sorted(maps.Keys(values)) {
 		value, set := redpanda.Format(values[property])
+		if redpanda.AlwaysHolds(property, value) {
+			continue
+		}
 		if redpanda.NeedsNoSetting(property, value) {
 			ignored = append(ignored, property)
 			continue

@@ -1,6 +1,9 @@
 package catalog
 
-import "slices"
+import (
+	"maps"
+	"slices"
+)
 
 // IsRegistered reports whether a subject has a version with the GUID, or with the ID if the GUID is zero. Soft-deleted
 // versions count, because running producers still use their IDs.
@@ -13,6 +16,17 @@ func (c *Catalog) IsRegistered(subject string, id int32, guid GUID) (Version, bo
 	for _, e := range slices.Backward(candidates) {
 		if v := c.versionInSubject(e, subject); v != nil {
 			return v.public(), true
+		}
+	}
+	return Version{}, false
+}
+
+// IsRegisteredInNamedContext is IsRegistered for the subjects of this name in all contexts but the default one. It
+// tries them in the same order as ByID, so that a record is validated against the schema that its consumers get.
+func (c *Catalog) IsRegisteredInNamedContext(subject string, id int32, guid GUID) (Version, bool) {
+	for _, context := range slices.Sorted(maps.Keys(c.contexts)) {
+		if found, ok := c.IsRegistered(join(context, subject), id, guid); ok {
+			return found, true
 		}
 	}
 	return Version{}, false
