@@ -12,8 +12,8 @@ var ErrLocked = errors.New("locked by another process")
 
 // filePerm and dirPerm are the permissions of new files and directories, before the process's umask.
 const (
-	filePerm = 0o644
-	dirPerm  = 0o755
+	filePerm = 0o664
+	dirPerm  = 0o775
 )
 
 // OS returns the operating system's file system. It has no state; all calls return equal values.
