@@ -52,6 +52,7 @@ func main() {
 				// Heartbeats allocate memory even without clients, so an idle broker periodically returns memory to the OS.
 				go whenIdle(ctx, debug.FreeOSMemory)
 			}
+			acceptControllerProbes(ctx, cfg, log)
 			bucket, err := openTieredBucket(ctx, cfg)
 			if err != nil {
 				return err

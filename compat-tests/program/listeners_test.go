@@ -8,8 +8,11 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
 // told asks a broker for its own address with three different requests.
@@ -200,10 +203,13 @@ func TestStart_unchanged_with_a_server_properties_of_one_combined_node(t *testin
 	if _, err := os.Stat(filepath.Join(dir, "kraft-combined-logs", "meta.properties")); err != nil {
 		t.Error(err)
 	}
-	if c, err := new(net.Dialer).DialContext(within(t), "tcp", "127.0.0.1:"+cport); err == nil {
-		c.Close()
-		t.Error("something listens where the controller would")
-	}
+	testkit.Eventually(t, time.Minute, func() error { // health checks probe the controller port
+		c, err := new(net.Dialer).DialContext(t.Context(), "tcp", "127.0.0.1:"+cport)
+		if err == nil {
+			c.Close()
+		}
+		return err
+	})
 	oneLineFor(t, p, []string{"controller.quorum.bootstrap.servers", "num.io.threads"},
 		[]string{"process.roles", "listeners", "num.partitions", "node.id", "log.dirs"})
 }

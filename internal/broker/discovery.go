@@ -109,7 +109,7 @@ func (d *gossipDiscovery) start(ctx context.Context, b *state) {
 func (d *gossipDiscovery) form(ctx context.Context, b *state) (*formation.Formed, error) {
 	d.log.Info("looking for the cluster", "gossip", d.gossipAddress.String(), "internal", d.internalAddress, "encrypted",
 		d.cfg.Key != "", "join", d.cfg.Join)
-	formed, err := b.membership.formation.Run(ctx, d.gossip)
+	formed, err := d.runFormation(ctx, b.membership.formation)
 	if err != nil {
 		return nil, err
 	}

@@ -58,6 +58,8 @@ type builder struct {
 	warnings []Warning
 	// votersFrom is the property that lists the cluster's other nodes, or empty if there is none.
 	votersFrom string
+	// controllers are the entries of that property.
+	controllers []ListedController
 	// oneMachine is set if all nodes of the cluster run on this machine.
 	oneMachine bool
 	// environ is the environment. It is nil if the Config is created by New, which ignores the environment.
@@ -154,6 +156,7 @@ func (b *builder) build() (*Config, error) {
 	if c.ClusterID, err = b.parseClusterID(); err != nil {
 		return nil, err
 	}
+	c.ControllerListeners = b.unusedControllerListeners(c)
 	c.Warnings = b.warnings
 	return c, b.static(c)
 }

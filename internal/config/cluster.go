@@ -107,6 +107,8 @@ func (s Secret) MarshalText() ([]byte, error) { return []byte(s.String()), nil }
 type Cluster struct {
 	// Join holds gossip addresses of other nodes as HOST:PORT. A host name may resolve to several IP addresses.
 	Join []string
+	// Controllers are the controllers from which Join was derived. It is empty if --join is set.
+	Controllers []ListedController
 	// Gossip and Internal are the addresses at which this node listens for other nodes, as HOST:PORT. An empty host
 	// stands for all interfaces.
 	Gossip, Internal string
@@ -153,7 +155,7 @@ func (b *builder) clusterOf() (*Cluster, error) {
 		}
 		return nil, nil
 	}
-	c := &Cluster{}
+	c := &Cluster{Controllers: b.controllers}
 	for name, fallback := range map[string]string{ownGossip: defaultGossip, ownInternal: defaultInternal} {
 		if v, given := b.own[name]; !given || v.joined() == "" {
 			b.own[name] = ownValue{values: []string{fallback}}

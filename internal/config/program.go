@@ -63,6 +63,8 @@ type Config struct {
 	Adopt bool
 	// Listeners are the listeners for clients, at least one. Listeners for controllers aren't included.
 	Listeners []Listener
+	// ControllerListeners are the HOST:PORT addresses of Kafka's controller listeners whose ports kbroker doesn't use.
+	ControllerListeners []string
 	// HTTP is the HOST:PORT of the listener for health checks, metrics and the HTTP APIs. It is empty if HTTP is off.
 	HTTP       string
 	Durability Durability

@@ -36,6 +36,14 @@ type voter struct {
 	port int
 }
 
+// ListedController is a controller in Kafka's configs.
+type ListedController struct {
+	// Address is the listed HOST:PORT.
+	Address string
+	// Gossip is the HOST:PORT at which that node is expected to listen for gossip.
+	Gossip string
+}
+
 // clusterOfVoters makes the node part of the cluster that Kafka's settings describe, and reports whether the settings
 // describe a cluster at all. An explicit --gossip or --internal is kept.
 //
@@ -72,6 +80,10 @@ func (b *builder) clusterOfVoters() (bool, error) {
 	}
 	if err != nil {
 		return false, propertyProblem(s)("%v", err)
+	}
+	for i, v := range q.controllers {
+		b.controllers = append(b.controllers, ListedController{
+			Address: net.JoinHostPort(v.host, strconv.Itoa(v.port)), Gossip: b.own[ownJoin].values[i]})
 	}
 	if q.bootstrapNodes > 0 {
 		b.own[ownBootstrapExpect] = ownValue{values: []string{strconv.Itoa(q.bootstrapNodes)}, origin: s.Origin}
@@ -169,6 +181,31 @@ func (b *builder) controllerPort() int {
 		}
 	}
 	return 0
+}
+
+// unusedControllerListeners returns the addresses of the controller listeners, except those whose port is also the port
+// of one of kbroker's listeners.
+func (b *builder) unusedControllerListeners(c *Config) (addresses []string) {
+	used := append([]string{c.HTTP, c.Registry.Address}, c.Registry.IfFree...)
+	if c.Cluster != nil {
+		used = append(used, c.Cluster.Internal, c.Cluster.Gossip)
+	}
+	for _, l := range c.Listeners {
+		used = append(used, l.Addresses...)
+	}
+	controllers := b.upper("controller.listener.names")
+	listeners, _ := b.get("listeners")
+	for _, s := range SplitList(listeners.Value) {
+		e, err := parseEndpoint(s)
+		if err != nil || e.port == 0 || !slices.Contains(controllers, e.name) {
+			continue
+		}
+		samePort := func(address string) bool { return strings.HasSuffix(address, ":"+strconv.Itoa(e.port)) }
+		if !slices.ContainsFunc(used, samePort) {
+			addresses = append(addresses, e.address())
+		}
+	}
+	return addresses
 }
 
 // votersOf parses entries of the form ID@HOST:PORT or HOST:PORT.

@@ -140,3 +140,25 @@ controller.listener.names=CONTROLLER
 		})
 	}
 }
+
+func TestControllerListeners_omit_the_ports_that_kbroker_uses(t *testing.T) {
+	const one, two = "1@a:9093", "1@a:9093,2@b:9093"
+	for _, c := range []struct {
+		voters, listener string
+		want             []string
+	}{
+		{one, ":9093", []string{":9093"}},
+		{one, ":9644", nil},
+		{one, ":0", nil},
+		{two, ":9093", nil},
+		{two, ":7946", nil},
+		{two, "a:29093", []string{"a:29093"}},
+	} {
+		got := mustLoad(t, given{env: map[string]string{"KAFKA_NODE_ID": "1", "CLUSTER_ID": someClusterID,
+			"KAFKA_CONTROLLER_QUORUM_VOTERS": c.voters, "KAFKA_CONTROLLER_LISTENER_NAMES": "CONTROLLER",
+			"KAFKA_LISTENERS": "PLAINTEXT://:9092,CONTROLLER://" + c.listener}})
+		if !slices.Equal(got.ControllerListeners, c.want) {
+			t.Errorf("%+v: got %q", c, got.ControllerListeners)
+		}
+	}
+}

@@ -1,0 +1,64 @@
+package broker
+
+import (
+	"context"
+	"log/slog"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/kbroker/kbroker/internal/config"
+)
+
+func TestControllerWatch_stops_only_if_waiting_is_pointless(t *testing.T) {
+	always := func(open ...string) func(time.Duration) []string {
+		return func(time.Duration) []string { return open }
+	}
+	change := func(at time.Duration, before, after []string) func(time.Duration) []string {
+		return func(now time.Duration) []string {
+			if now < at {
+				return before
+			}
+			return after
+		}
+	}
+	listedPorts := []string{"a:19093", "b:29093"}
+	for name, c := range map[string]struct {
+		open        func(elapsed time.Duration) []string
+		foundOthers bool
+		// names is the controller in the error, or empty if the node must keep waiting.
+		names string
+	}{
+		"only the listed ports are open":    {open: always(listedPorts...), names: "a:19093"},
+		"this node is the first controller": {open: always("a:19093", "a:7946", "b:29093"), names: "b:29093"},
+		"one exits for the same reason first": {names: "a:19093",
+			open: change(time.Minute, listedPorts[:1], listedPorts[1:])},
+		"none has started":     {open: always()},
+		"one hasn't started":   {open: always("a:19093")},
+		"gossip opens late":    {open: change(5*time.Second, listedPorts, []string{"a:7946", "b:7946"})},
+		"they exit again":      {open: change(5*time.Second, listedPorts, nil)},
+		"another node is seen": {open: always(listedPorts...), foundOthers: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+				defer cancel()
+				started := time.Now()
+				err := controllerWatch{
+					controllers: []config.ListedController{
+						{Address: "a:19093", Gossip: "a:7946"}, {Address: "b:29093", Gossip: "b:7946"}},
+					log: slog.New(slog.DiscardHandler),
+					accepts: func(_ context.Context, address string) bool {
+						return slices.Contains(c.open(time.Since(started)), address)
+					},
+					foundOthers: func() bool { return c.foundOthers },
+				}.run(ctx)
+				if (err == nil) != (c.names == "") || err != nil && !strings.Contains(err.Error(), "controller "+c.names) {
+					t.Errorf("got %v, want an error for %q", err, c.names)
+				}
+			})
+		})
+	}
+}
