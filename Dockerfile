@@ -12,7 +12,7 @@ RUN CGO_ENABLED=0 go build -trimpath -ldflags "-s -w -X github.com/kbroker/kbrok
 # (packaging/image/install).
 FROM alpine:3.22 AS kafka
 COPY packaging/image /usr/libexec/kbroker
-RUN apk add --no-cache bash curl && /usr/libexec/kbroker/install
+RUN apk add --no-cache bash curl setpriv && /usr/libexec/kbroker/install
 COPY --from=build /kbroker /usr/bin/kbroker
 WORKDIR /home/appuser
 ENV KAFKA_HOME=/opt/kafka KBROKER_LISTEN=0.0.0.0:9092 KBROKER_HTTP=0.0.0.0:9644 KBROKER_REGISTRY_LISTEN=0.0.0.0:8081

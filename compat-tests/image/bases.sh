@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Builds a stand-in for a base image of the Dockerfile, out of what this machine has, for engines that can reach no
-# registry. alpine:3.22 is Debian's busybox-static, bash-static and curl; golang:1.26 is the machine's Go with the modules and the
-# compiled packages of kbroker.
+# registry. alpine:3.22 is Debian's busybox-static, bash-static, curl, setpriv and pgrep;
+# golang:1.26 is the machine's Go with the modules and the compiled packages of kbroker.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 root=$(mktemp -d)
@@ -21,15 +21,22 @@ userland() {
   echo 'hosts: files dns' >"$1/etc/nsswitch.conf"
 }
 
+# program NAME DIR: a program of this machine, with its libraries
+program() {
+  mkdir -p "$2"
+  # shellcheck disable=SC2046 # one word for each library
+  cp -L --remove-destination --parents "/usr/bin/$1" $(ldd "/usr/bin/$1" | grep -o '/[^ ]*') "$2"
+}
+
 alpine() {
   { command -v busybox && command -v bash-static; } >/dev/null || { echo "install busybox-static and bash-static first" >&2; exit 1; }
   userland "$root/alpine"
   echo 'Stand-in for Alpine 3.22' >"$root/alpine/etc/alpine-release"
   mkdir -p "$root/alpine/usr/lib/packages"
   cp "$(command -v bash-static)" "$root/alpine/usr/lib/packages/bash"
-  mkdir "$root/alpine/usr/lib/packages/curl"
-  # shellcheck disable=SC2046 # one word for each library
-  cp -L --parents "$(command -v curl)" $(ldd "$(command -v curl)" | grep -o '/[^ ]*') "$root/alpine/usr/lib/packages/curl"
+  program curl "$root/alpine/usr/lib/packages/curl"
+  program setpriv "$root/alpine/usr/lib/packages/setpriv"
+  program pgrep "$root/alpine" # Alpine's busybox has it, Debian's doesn't
   cat >"$root/alpine/sbin/apk" <<'APK'
 #!/bin/sh
 # apk add PACKAGE...: installs what the stand-in has
@@ -39,7 +46,7 @@ for package; do
   case $package in
     -*) ;;
     bash) mv /usr/lib/packages/bash /bin/bash ;;
-    curl) cp -a /usr/lib/packages/curl/. / && rm -r /usr/lib/packages/curl ;;
+    curl | setpriv) rm -f "/bin/$package" "/usr/bin/$package" && cp -a "/usr/lib/packages/$package/." / ;;
     *) echo "ERROR: unable to select packages: $package (no such package)" >&2; exit 1 ;;
   esac
 done

@@ -100,6 +100,17 @@ func (c container) awaitEnd() string {
 	return docker(c.t, "wait", c.id)
 }
 
+// awaitFailure waits until the container has exited with an error.
+func (c container) awaitFailure() {
+	c.t.Helper()
+	for deadline := time.Now().Add(patience); c.state("Running") == "true"; time.Sleep(50 * time.Millisecond) {
+		if strings.Contains(c.log(), readyLine) || time.Now().After(deadline) {
+			c.t.Fatalf("the container is still running:\n%s", c.log())
+		}
+	}
+	check(c.t, "the exit code", c.state("ExitCode"), "1")
+}
+
 // stop ends the container as docker stop does, and returns its exit code.
 func (c container) stop() string {
 	c.t.Helper()

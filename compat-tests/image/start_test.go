@@ -65,7 +65,11 @@ func TestHealthChecks(t *testing.T) {
 		"/opt/kafka/bin/kafka-broker-api-versions.sh --bootstrap-server localhost:9092", "kbroker healthcheck",
 		"$KAFKA_HOME/bin/kafka-cluster.sh cluster-id --bootstrap-server localhost:9092",
 		"timeout 5 bash -c 'echo > /dev/tcp/localhost/9092'", "netstat -an | grep 9092",
-		"wget -q -O- http://localhost:9644/ready"}
+		"wget -q -O- http://localhost:9644/ready", "/bin/kafka-topics --bootstrap-server localhost:9092 --list",
+		"./opt/kafka/bin/kafka-topics.sh --bootstrap-server localhost:9092 --list", "ps | grep '[k]afka'"}
+	// Without a shell, whose own command line would match.
+	check(t, "pgrep -f kafka", c.exec("pgrep", "-f", "kafka"), "1")
+	check(t, "pgrep -f kafka.Kafka", c.exec("pgrep", "-f", "kafka.Kafka"), "1")
 	// Alpine's nc can look at a port, Debian's in the stand-in can't.
 	if out, _ := command(t, "docker", "exec", c.id, "nc", "--help"); strings.Contains(out, "-z") {
 		lines = append(lines, "nc -z localhost 9092", "nc -vz localhost 9092 || exit 1")
@@ -105,6 +109,19 @@ func TestShellAsProcessOne(t *testing.T) {
 			}
 		})
 	}
+}
+
+// TestDaemon stops a container whose script has started the broker in the background. As the container's only command,
+// the start script stays in the foreground.
+func TestDaemon(t *testing.T) {
+	const line = "kafka-server-start.sh -daemon /opt/kafka/config/server.properties"
+	c := start(t, nil, "sh", "-c", line+"; "+write+"; tail -f /opt/kafka/logs/server.log").awaitReady()
+	check(t, "the record", c.sh(read), "hello")
+	if c.stop() == "137" {
+		t.Error("the container was killed")
+	}
+	contains(t, docker(t, "cp", c.id+":/opt/kafka/logs/kafkaServer.out", "-"), "msg=stopped")
+	start(t, nil, strings.Fields(line)...).awaitReady().sh(write)
 }
 
 // TestShell runs lines that end at once.

@@ -87,7 +87,7 @@ type engine struct {
 }
 
 // programs are those of Alpine that the image's scripts and people's commands use.
-var programs = strings.Fields("awk cat chmod curl env grep ln mkdir mv sleep stat")
+var programs = strings.Fields("awk cat chmod curl env grep ln mkdir mv rm sleep stat tail")
 
 func newEngine(t *testing.T) *engine {
 	t.Helper()
@@ -98,7 +98,7 @@ func newEngine(t *testing.T) *engine {
 	e.image = e.scratch + "/image"
 	testkit.Check(t, syscall.Mount("tmpfs", e.scratch, "tmpfs", 0, ""))
 	testkit.Check(t, run(t, "link add bridge0 up type bridge", "ip", "-batch", "-"))
-	for _, dir := range []string{"etc", "dev", "proc", "tmp", "usr/libexec"} {
+	for _, dir := range []string{"etc", "dev/shm", "proc", "tmp", "usr/libexec"} {
 		testkit.Check(t, os.MkdirAll(filepath.Join(e.image, dir), 0o755))
 	}
 	for _, name := range programs {
@@ -118,7 +118,7 @@ func newEngine(t *testing.T) *engine {
 	return e
 }
 
-const path = "PATH=/usr/bin:/bin"
+const path = "PATH=/usr/local/bin:/usr/bin:/bin"
 
 // add copies a program of this machine into the image, with its libraries.
 func (e *engine) add(t *testing.T, program, to string) {

@@ -40,6 +40,8 @@ var posted = map[string]struct {
 	warns []string
 	// ends is a part of the last line of a broker that must not start.
 	ends string
+	// running is the number of containers, in the order of their names, that start although the others end.
+	running int
 	// data is where the broker must keep its data, if that matters.
 	data string
 }{
@@ -81,6 +83,16 @@ var posted = map[string]struct {
 	"ssl-trust-missing.yml":   {ends: "trust.jks"},
 	"ssl-without-trust.yml":   {clients: []client{{address: "kafka:9093", tls: true}}},
 
+	"init-scripts.yml":      {clients: []client{{address: "kafka:9092"}}, data: "/tmp/from-script"},
+	"init-script-fails.yml": {ends: "the init script /docker-entrypoint-initdb.d/fails.sh failed with exit code 3"},
+	"daemon.yml":            {clients: []client{{address: "kafka:9092"}}},
+	"derived-settings.yml":  {clients: []client{{address: "kafka:9092"}}, data: "/tmp/overridden"},
+	"format-users.yml":      {clients: []client{{address: "kafka:9092", login: "SCRAM-SHA-256 app app-secret"}}},
+	"original-paths.yml":    {clients: []client{{address: "kafka:9092"}}},
+	"published-voter.yml":   {running: 1, ends: "the controller host.docker.internal:19093 accepts connections, but"},
+	"only-voter.yml":        {running: 1, ends: "KBROKER_BOOTSTRAP_EXPECT=1"},
+	"only-voter-joined.yml": {clients: []client{{address: "kafka-2:9092"}}},
+
 	"bitnami-no-host.yml": {clients: []client{{address: "kafka:9092"}, {address: "localhost:9094"}}},
 	"bitnami-users.yml": {clients: []client{{address: "kafka:9092"},
 		{address: "localhost:9093", login: "PLAIN alice alice-secret"},
@@ -118,9 +130,13 @@ func TestPosted(t *testing.T) {
 				t.Fatal("the table doesn't say what is right")
 			}
 			p := e.up(t, file.Name())
-			for _, c := range p.containers {
-				if last := c.await(t); want.ends == "" && last != "" || !strings.Contains(last, want.ends) {
-					t.Fatalf("the broker's last line is %q, want %q", last, want.ends)
+			for i, c := range p.containers {
+				ends := want.ends
+				if i < want.running {
+					ends = ""
+				}
+				if last := c.await(t); ends == "" && last != "" || !strings.Contains(last, ends) {
+					t.Fatalf("the broker's last line is %q, want %q", last, ends)
 				}
 			}
 			checkWarnings(t, p.containers[0].output.String(), want.warns)

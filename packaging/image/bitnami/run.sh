@@ -1,5 +1,3 @@
 #!/usr/libexec/kbroker/bash
-# The start script of bitnami/kafka: runs the init scripts, then the broker.
-set -e
-for script in /docker-entrypoint-initdb.d/*.sh; do [ ! -f "$script" ] || bash "$script"; done
+# The start script of bitnami/kafka.
 exec kafka-server-start

@@ -1,0 +1,1 @@
+echo log.dirs=/tmp/from-script >/mnt/shared/config/server.properties

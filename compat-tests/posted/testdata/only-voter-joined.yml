@@ -1,0 +1,12 @@
+# only-voter.yml, with the changes that its error message asks for.
+x-settings: &settings
+  KAFKA_CONTROLLER_QUORUM_VOTERS: 1@kafka-1:9093
+  KAFKA_CONTROLLER_LISTENER_NAMES: CONTROLLER
+  KBROKER_CLUSTER_KEY: the-key-of-this-test
+services:
+  kafka-1:
+    image: kbroker:kafka
+    environment: {<<: *settings, KAFKA_NODE_ID: 1, KBROKER_BOOTSTRAP_EXPECT: 1, KAFKA_LISTENERS: "PLAINTEXT://:9092,CONTROLLER://:9093"}
+  kafka-2:
+    image: kbroker:kafka
+    environment: {<<: *settings, KAFKA_NODE_ID: 2, KAFKA_PROCESS_ROLES: broker}
