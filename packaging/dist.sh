@@ -3,6 +3,7 @@
 # Linux, and checksums. File names contain no version, so that links to the latest release are stable.
 #
 # The version is the commit's tag, or else its Go pseudo-version. Building the same commit produces identical files.
+# RELEASE_TAG selects one of the commit's tags, and adds the Helm chart with that version.
 # DIST_SYSTEMS="linux/amd64 ..." builds only for the listed systems.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -34,19 +35,9 @@ go build -o "$work/bin/" ./packaging/archive
 GOBIN=$work/bin go install $nfpm
 GOBIN=$work/bin go install $cyclonedx
 
-# licenses prints the licenses of the modules in the binary. Most licenses require their text to be shipped.
-licenses() {
-  printf '== Go\n\n'
-  cat "$(go env GOROOT)/LICENSE"
-  go list -deps -f '{{with .Module}}{{if not .Main}}{{.Path}} {{.Version}} {{.Dir}}{{end}}{{end}}' ./cmd/kbroker | LC_ALL=C sort -u |
-    while read -r module version directory; do
-      printf '\n== %s %s\n\n' "$module" "$version"
-      cat "$directory"/LICENSE*
-      if [ -e "$directory/NOTICE" ]; then cat "$directory/NOTICE"; fi
-    done
-}
-
+# Go would choose the commit's highest tag, even for a release candidate whose commit has since become the final release.
 version=
+[ -z "${RELEASE_TAG:-}" ] || version=$(packaging/release/tag.sh)
 build() { go build -buildvcs=true -ldflags "-s -w ${version:+-X github.com/kbroker/kbroker/cmd/kbroker/version.Linked=$version}" -o "$1" ./cmd/kbroker; }
 build "$work/bin/kbroker"
 version=$("$work/bin/kbroker" --version | cut -d ' ' -f 2)
@@ -76,7 +67,7 @@ for system in $systems; do
   files=$work/$name
   mkdir "$files"
   cp -R LICENSE README.md "$work/completions" "$files"
-  licenses >"$files/THIRD-PARTY-LICENSES"
+  packaging/licenses.sh >"$files/THIRD-PARTY-LICENSES"
   if [ "$GOOS" = windows ]; then
     build "$files/kbroker.exe"
     "$work/bin/archive" "dist/kbroker_$name.zip" "$files"
@@ -97,6 +88,10 @@ for system in $systems; do
     "$work/bin/nfpm" package --config packaging/nfpm.yaml --packager rpm --target "dist/kbroker_${name#Linux_}.rpm"
   fi
 done
+if [ "${RELEASE_TAG:-}" ]; then
+  packaging/release/chart.sh "$work/chart"
+  "$work/bin/archive" dist/kbroker_chart.tar.gz "$work/chart"
+fi
 cd dist
 { sha256sum -- * 2>/dev/null || shasum -a 256 -- *; } >"$work/SHA256SUMS"
 mv "$work/SHA256SUMS" .

@@ -16,7 +16,8 @@ root=$PWD
 out=${out:-$root/sdk/dist}
 systems=${SDK_SYSTEMS:-linux/amd64 linux/arm64 darwin/amd64 darwin/arm64 windows/amd64 windows/arm64}
 languages=${SDK_LANGUAGES:-python node java}
-version=${SDK_VERSION:-$(git describe --tags --exact-match --match 'v*' 2>/dev/null || echo 0.0.0-dev)}
+version=${SDK_VERSION:-$(packaging/release/tag.sh)}
+version=${version:-0.0.0-dev}
 version=${version#v}
 
 fail() { echo "sdk/build.sh: $*" >&2; exit 1; }

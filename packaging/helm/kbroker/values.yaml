@@ -4,7 +4,7 @@ replicas: 1
 image:
   repository: kbroker
   tag: "" # the chart's appVersion
-  pullPolicy: IfNotPresent
+  pullPolicy: "" # Always for the tag latest in a registry, otherwise IfNotPresent
   pullSecrets: [] # names of Secrets
 
 # Each broker's volume. Kubernetes does not allow an upgrade to change these.

@@ -18,8 +18,11 @@ tolerations: {{- toYaml . | nindent 2 }}
 {{- end }}
 
 {{- define "kbroker.container" -}}
-image: {{ printf "%s:%s" .Values.image.repository (.Values.image.tag | default .Chart.AppVersion) | quote }}
-imagePullPolicy: {{ .Values.image.pullPolicy }}
+{{- $tag := .Values.image.tag | default .Chart.AppVersion }}
+{{- /* Otherwise each node would keep the "latest" that it pulled first. A name without a slash is loaded into the nodes. */}}
+{{- $changes := and (eq (toString $tag) "latest") (contains "/" .Values.image.repository) -}}
+image: {{ printf "%s:%s" .Values.image.repository $tag | quote }}
+imagePullPolicy: {{ .Values.image.pullPolicy | default (ternary "Always" "IfNotPresent" $changes) }}
 securityContext:
   allowPrivilegeEscalation: false
   readOnlyRootFilesystem: true
