@@ -2,7 +2,7 @@
 SHELL := /bin/bash
 GO ?= go
 BIN := bin/kbroker
-VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo dev)
+VERSION ?= $(shell git describe --tags --always --dirty --match "$(or $(shell packaging/release/tag.sh),v*)" 2>/dev/null || echo dev)
 LDFLAGS := -s -w -X github.com/kbroker/kbroker/cmd/kbroker/version.Linked=$(VERSION)
 # The compiler omits the debug information that the linker would strip, and collects its garbage only in the few packages that need much memory.
 BUILDFLAGS := -trimpath -gcflags=all=-dwarf=false '-toolexec=env GOGC=off GOMEMLIMIT=1500MiB'

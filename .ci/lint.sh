@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# The linters of what isn't in the main Go module: other modules, shell, Python, JavaScript and Java. It installs what it
-# can, and says what it leaves out.
+# The linters of what isn't in the main Go module: other modules, shell, workflows, Python, JavaScript and Java. It
+# installs what it can, and says what it leaves out.
 #
 #   .ci/lint.sh GOLANGCI...    the command that runs golangci-lint, as in the Makefile
 set -euo pipefail
@@ -18,6 +18,14 @@ if command -v shellcheck >/dev/null; then
   git grep -lzE '^#!.*\b(ba)?sh$' | xargs -0 shellcheck -S warning
 else
   echo "shell scripts aren't checked: there is no shellcheck"
+fi
+
+actionlint=$(command -v actionlint || echo "$root/.cache/actionlint/bin/actionlint")
+if [ -x "$actionlint" ] || { command -v micromamba >/dev/null &&
+  micromamba create --quiet --yes --prefix "$root/.cache/actionlint" --channel conda-forge actionlint >/dev/null; }; then
+  "$actionlint" -shellcheck=
+else
+  echo "workflows aren't checked: there is no actionlint"
 fi
 
 if command -v python3 >/dev/null; then
