@@ -1,6 +1,8 @@
-//go:build !linux
+//go:build !linux || portable
 
 package wire
+
+// The build tag portable selects this file on Linux too, so that make test-portable can test it.
 
 // attachSocket does nothing: connections are read and written through net.Conn.
 func (c *Conn) attachSocket() {}

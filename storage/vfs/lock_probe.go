@@ -39,5 +39,5 @@ func (osFS) locked(name string) (bool, error) {
 func (m *Mem) locked(name string) (bool, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.locks[clean(name)], nil
+	return m.locks[m.resolve(name)], nil
 }

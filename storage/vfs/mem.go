@@ -30,6 +30,10 @@ type MemOptions struct {
 	OnRejected func()
 	// TrackSync makes the file system keep a second copy of all data, in its last synced state. Mem.Crash requires it.
 	TrackSync bool
+	// FoldCase makes names that differ only in case the same name, as on the default file systems of macOS and Windows.
+	FoldCase bool
+	// SharedFlush makes SharesFlush true, as on macOS.
+	SharedFlush bool
 	// Fault is a fault injection hook that is called before each operation; see SetFault.
 	Fault Fault
 	// Now is the clock for modification times; nil means time.Now.
@@ -70,6 +74,8 @@ type memNode struct {
 	durableChildren map[string]*memNode // the entries as of the last SyncDir; nil if syncs aren't tracked
 	// handles is the number of open handles to the file.
 	handles int
+	// holders and reservations count the calls of Mem.Hold and Reserve that haven't been released.
+	holders, reservations int
 	// linked is true while the node is in the directory tree, and false once it has been removed.
 	linked bool
 }
@@ -205,9 +211,9 @@ func (m *Mem) Open(name string, flag int) (File, error) {
 	if m.crashed.Load() {
 		return nil, pathError("open", name, ErrCrashed)
 	}
-	key := clean(name)
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	key := m.resolve(name)
 	n, err := m.find(key)
 	switch {
 	case err == nil && n.children != nil:
@@ -253,7 +259,7 @@ func (m *Mem) create(key string) (*memNode, error) {
 func (m *Mem) Remove(name string) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if err := m.remove(clean(name)); err != nil {
+	if err := m.remove(m.resolve(name)); err != nil {
 		return pathError("remove", name, err)
 	}
 	return nil
@@ -274,6 +280,9 @@ func (m *Mem) remove(key string) error {
 	if len(n.children) > 0 {
 		return errNotEmpty
 	}
+	if n.holders > 0 {
+		return errInUse
+	}
 	if err := m.before(Op{Kind: OpRemove, Name: key}); err != nil {
 		return err
 	}
@@ -290,7 +299,7 @@ func (m *Mem) RemoveAll(name string) error {
 	if m.crashed.Load() {
 		return pathError("removeall", name, ErrCrashed)
 	}
-	key := clean(name)
+	key := m.resolve(name)
 	n, err := m.find(key)
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, errNotDir) {
 		return nil
@@ -320,7 +329,7 @@ func (m *Mem) removeAll(key string, n *memNode) error {
 func (m *Mem) Rename(from, to string) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if err := m.rename(clean(from), clean(to)); err != nil {
+	if err := m.rename(m.resolve(from), m.resolve(to)); err != nil {
 		return &os.LinkError{Op: "rename", Old: from, New: to, Err: err}
 	}
 	return nil
@@ -352,7 +361,7 @@ func (m *Mem) rename(from, to string) error {
 	switch {
 	case old != nil && (old.children != nil || n.children != nil):
 		return fs.ErrExist
-	case n.children != nil && n.isOpen():
+	case n.children != nil && n.isOpen(), n.holders > 0, old != nil && old.holders > 0:
 		return errInUse
 	}
 	if err := m.before(Op{Kind: OpRename, Name: from, To: to}); err != nil {
@@ -373,7 +382,7 @@ func (m *Mem) MkdirAll(name string) error {
 		return pathError("mkdir", name, ErrCrashed)
 	}
 	n, at := m.root, ""
-	for rest := clean(name)[1:]; rest != ""; {
+	for rest := m.resolve(name)[1:]; rest != ""; {
 		var part string
 		part, rest, _ = strings.Cut(rest, "/")
 		at += "/" + part
@@ -419,7 +428,7 @@ func (m *Mem) lookup(name string) (*memNode, error) {
 	if m.crashed.Load() {
 		return nil, ErrCrashed
 	}
-	return m.find(clean(name))
+	return m.find(m.resolve(name))
 }
 
 // Stat returns information about a file or directory.
@@ -461,9 +470,9 @@ func (m *Mem) Lock(name string) (io.Closer, error) {
 	if err != nil {
 		return nil, err
 	}
-	key := clean(name)
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	key := m.resolve(name)
 	if m.locks[key] {
 		f.(*memFile).closeLocked()
 		return nil, pathError("lock", name, ErrLocked)

@@ -214,7 +214,8 @@ func (m *Mem) Crash(opts CrashOptions) *Mem {
 	}
 	m.meta = nil
 
-	out := NewMem(MemOptions{Budget: m.opts.Budget, TrackSync: true, Now: m.opts.Now})
+	out := NewMem(MemOptions{Budget: m.opts.Budget, TrackSync: true, Now: m.opts.Now, FoldCase: m.opts.FoldCase,
+		SharedFlush: m.opts.SharedFlush})
 	for name, child := range m.root.durableEntries() {
 		c := out.recover(child, opts, rng)
 		out.root.children[name], out.root.durableChildren[name] = c, c

@@ -64,8 +64,42 @@ func retryWhileInUse(do func() error) error {
 	}
 }
 
+// openToDelete opens a file or directory with the right to rename and remove it. It fails if another program has the
+// file open and doesn't share that right, and no program can open it in that way until the handle is closed.
+func openToDelete(name string) (windows.Handle, error) {
+	long, err := verbatim(name)
+	if err != nil {
+		return 0, err
+	}
+	return windows.CreateFile(long, windows.DELETE|windows.SYNCHRONIZE, shareAll, nil, windows.OPEN_EXISTING,
+		windows.FILE_FLAG_BACKUP_SEMANTICS|windows.FILE_FLAG_OPEN_REPARSE_POINT, 0)
+}
+
+func (osFS) reserve(name string) (release func(), err error) {
+	h, err := openToDelete(name)
+	return func() { _ = windows.CloseHandle(h) }, err
+}
+
 func remove(name string) error {
-	return retryWhileInUse(func() error { return os.Remove(systemPath(name)) })
+	return retryWhileInUse(func() error {
+		if removeOpen(name) == nil {
+			return nil
+		}
+		return os.Remove(systemPath(name))
+	})
+}
+
+// removeOpen removes a file so that its name can be reused at once, even if the file is still open. os.Remove does that
+// only on later versions of Windows. Some file systems, such as FAT, don't support it.
+func removeOpen(name string) error {
+	h, err := openToDelete(name)
+	if err != nil {
+		return err
+	}
+	flags := uint32(windows.FILE_DISPOSITION_DELETE | windows.FILE_DISPOSITION_POSIX_SEMANTICS)
+	err = windows.SetFileInformationByHandle(h, windows.FileDispositionInfoEx, (*byte)(unsafe.Pointer(&flags)),
+		uint32(unsafe.Sizeof(flags)))
+	return errors.Join(err, windows.CloseHandle(h))
 }
 
 func removeAll(name string) error {
@@ -110,6 +144,9 @@ func systemPath(name string) string {
 // 32,767 characters, and may contain names that would otherwise refer to devices, like the directory con.orders-0.
 func verbatimPath(name string) (string, error) {
 	p := filepath.FromSlash(name)
+	if p != "" && p == filepath.VolumeName(p) { // path.Dir("C:/data") is C:, which Windows takes for a working directory
+		p += `\`
+	}
 	if strings.HasPrefix(p, `\\?\`) || strings.HasPrefix(p, `\\.\`) {
 		return p, nil
 	}
@@ -161,10 +198,6 @@ func rename(from, to string) error {
 }
 
 func renameOpen(from, to string) error {
-	name, err := verbatim(from)
-	if err != nil {
-		return err
-	}
 	target, err := verbatimPath(to)
 	if err != nil {
 		return err
@@ -179,8 +212,7 @@ func renameOpen(from, to string) error {
 	}
 	info.nameLength = uint32(2 * (len(target16) - 1))
 	copy(info.name[:], target16)
-	h, err := windows.CreateFile(name, windows.DELETE|windows.SYNCHRONIZE, shareAll, nil, windows.OPEN_EXISTING,
-		windows.FILE_FLAG_BACKUP_SEMANTICS|windows.FILE_FLAG_OPEN_REPARSE_POINT, 0)
+	h, err := openToDelete(from)
 	if err != nil {
 		return err
 	}

@@ -1,7 +1,7 @@
 // Package vfs is the small file-system interface that storage uses. OS is the operating system's file system. Mem is an
 // in-memory file system; for tests, it can also simulate power losses, partial writes and I/O errors. Overlay reads
-// from another file system, but keeps all changes in memory. Paths are slash-separated, and absolute or relative to the
-// process's working directory.
+// from another file system, but keeps all changes in memory. Paths are slash-separated (see Path), and absolute or
+// relative to the process's working directory.
 //
 // Every write names its file position. There is no append mode, so callers must serialize their own appends. Any number
 // of goroutines may read a File while one goroutine writes to it, provided that the writes lie beyond the part being
@@ -21,8 +21,8 @@ type FS interface {
 	Open(name string, flag int) (File, error)
 	Remove(name string) error
 	RemoveAll(name string) error
-	// Rename renames a file, replacing any existing target, or renames a directory to an unused name. It returns errInUse
-	// on systems that can't rename a directory while a file in it is open.
+	// Rename renames a file, replacing any existing target, or renames a directory to an unused name. On Windows, open
+	// files can make it fail: see InUse.
 	Rename(from, to string) error
 	MkdirAll(name string) error
 	// ReadDir lists a directory in lexical order.

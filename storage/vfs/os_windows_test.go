@@ -1,0 +1,25 @@
+package vfs
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
+)
+
+func TestOS_files_that_another_program_has_open(t *testing.T) {
+	checkHeldFiles(t, OS(), Path(t.TempDir()), func(name string) (func(), error) {
+		f, err := os.Open(name) // like most programs, package os doesn't share the right to delete
+		return func() { _ = f.Close() }, err
+	})
+}
+
+func TestOS_a_volume_name_means_its_root(t *testing.T) {
+	dir := t.TempDir()
+	t.Chdir(dir)
+	volume := filepath.VolumeName(dir)
+	if !os.SameFile(testkit.Must(OS().Stat(volume)), testkit.Must(os.Stat(volume+`\`))) {
+		t.Errorf("%s means %s", volume, systemPath(volume))
+	}
+}
