@@ -19,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
+	"github.com/kbroker/kbroker/internal/base/errno"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/kbrokertest"
 	"github.com/kbroker/kbroker/storage/batch"
@@ -34,7 +35,7 @@ func clusterClient(t *testing.T, c *kbrokertest.Cluster, opts ...kgo.Opt) *kgo.C
 // retrying.
 func retryingDial(ctx context.Context, network, addr string) (net.Conn, error) {
 	conn, err := (&net.Dialer{}).DialContext(ctx, network, addr)
-	if errors.Is(err, syscall.ECONNREFUSED) {
+	if errno.Is(err, syscall.ECONNREFUSED) {
 		err = &net.OpError{Op: "dial", Net: network, Err: os.ErrDeadlineExceeded}
 	}
 	return conn, err

@@ -10,6 +10,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"github.com/kbroker/kbroker/internal/base/errno"
 )
 
 const (
@@ -156,8 +158,10 @@ func closedByPeer(err error) bool {
 	if op, ok := errors.AsType[*net.OpError](err); ok && (op.Op == "read" || op.Op == "write") {
 		return true
 	}
-	return slices.ContainsFunc([]error{errPeerDisconnected, io.ErrUnexpectedEOF, io.ErrClosedPipe, net.ErrClosed,
-		syscall.ECONNRESET, syscall.ECONNABORTED, syscall.EPIPE, syscall.ETIMEDOUT, syscall.ENOTCONN},
+	if errno.Is(err, syscall.ECONNRESET, syscall.ECONNABORTED, syscall.EPIPE, syscall.ETIMEDOUT, syscall.ENOTCONN) {
+		return true
+	}
+	return slices.ContainsFunc([]error{errPeerDisconnected, io.ErrUnexpectedEOF, io.ErrClosedPipe, net.ErrClosed},
 		func(target error) bool { return errors.Is(err, target) })
 }
 

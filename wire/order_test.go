@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/kbroker/kbroker/internal/base/errno"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/vfs"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -355,7 +356,11 @@ func TestShutdown_resets_connections_without_a_response_yet(t *testing.T) {
 			ctx, cancel := context.WithCancel(context.Background())
 			cancel()
 			_ = s.Shutdown(ctx)
-			if _, _, err := client.read(); !errors.Is(err, c.want) {
+			_, _, err := client.read()
+			if errno.Is(err, syscall.ECONNRESET) {
+				err = syscall.ECONNRESET
+			}
+			if !errors.Is(err, c.want) {
 				t.Errorf("got %v, want %v", err, c.want)
 			}
 		})

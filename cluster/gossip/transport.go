@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/memberlist"
+
+	"github.com/kbroker/kbroker/internal/base/errno"
 )
 
 const (
@@ -53,7 +55,7 @@ func Listen(ctx context.Context, address string) (*Sockets, error) {
 		}
 		tcp.Close()
 		err = listenErr
-		if port != "0" || !errors.Is(err, syscall.EADDRINUSE) {
+		if port != "0" || !errno.Is(err, syscall.EADDRINUSE) {
 			break
 		}
 	}

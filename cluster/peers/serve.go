@@ -8,6 +8,8 @@ import (
 	"slices"
 	"syscall"
 	"time"
+
+	"github.com/kbroker/kbroker/internal/base/errno"
 )
 
 // handshake is an inbound connection whose hello isn't complete yet.
@@ -84,13 +86,8 @@ func (p *Peers) accept(l net.Listener) error {
 }
 
 func temporary(err error) bool {
-	for _, e := range []error{syscall.EMFILE, syscall.ENFILE, syscall.ENOBUFS, syscall.ENOMEM, syscall.ECONNABORTED,
-		syscall.EPROTO} {
-		if errors.Is(err, e) {
-			return true
-		}
-	}
-	return false
+	return errno.Is(err, syscall.EMFILE, syscall.ENFILE, syscall.ENOBUFS, syscall.ENOMEM, syscall.ECONNABORTED,
+		syscall.EPROTO)
 }
 
 // handleIncoming does the handshake of an incoming connection, then serves or closes it.

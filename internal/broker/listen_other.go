@@ -8,19 +8,16 @@ import (
 	"net"
 	"net/netip"
 	"syscall"
+
+	"github.com/kbroker/kbroker/internal/base/errno"
 )
 
 // boundSocket is an address to listen on later. On these systems, Go can't bind a socket without listening on it, so
 // the address is only checked, and another program may take it before the broker listens.
 type boundSocket struct{ address netip.AddrPort }
 
-// winsockInUse is WSAEADDRINUSE. On Windows, syscall.EADDRINUSE is a placeholder that the system never returns.
-const winsockInUse = syscall.Errno(10048)
-
 // addressInUse reports whether the error means that another socket has the address.
-func addressInUse(err error) bool {
-	return errors.Is(err, winsockInUse) || errors.Is(err, syscall.EADDRINUSE)
-}
+func addressInUse(err error) bool { return errno.Is(err, syscall.EADDRINUSE) }
 
 // bind checks that an address is free. If port is 0, it chooses a free port. The zero address means all interfaces,
 // IPv4 and IPv6.

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/kbroker/kbroker/internal/base/errno"
 	"github.com/kbroker/kbroker/internal/base/text"
 	"github.com/kbroker/kbroker/internal/kafkaclient"
 )
@@ -119,7 +120,7 @@ func (c *call) consume() error {
 		}
 	}
 	fmt.Fprintf(c.Err, "Processed a total of %d messages\n", count)
-	if errors.Is(unwritten, syscall.EPIPE) {
+	if errno.Is(unwritten, syscall.EPIPE) {
 		return nil // standard output was closed, for example by head
 	}
 	return unwritten

@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/kbroker/kbroker/internal/base/errno"
 	"github.com/kbroker/kbroker/internal/base/offsets"
 	"github.com/kbroker/kbroker/internal/base/text"
 	"github.com/kbroker/kbroker/internal/kafkaclient"
@@ -128,7 +129,7 @@ func (r *consumeRun) run(ctx context.Context) (err error) {
 		// Ignore SIGPIPE, which would end the process without a LeaveGroup request and so delay the group's next rebalance.
 		signal.Ignore(syscall.SIGPIPE)
 	}
-	if err = r.read(ctx); errors.Is(err, syscall.EPIPE) {
+	if err = r.read(ctx); errno.Is(err, syscall.EPIPE) {
 		err = nil // standard output was closed, for example by head
 	}
 	return errors.Join(err, r.commit())

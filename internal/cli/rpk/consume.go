@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/kbroker/kbroker/internal/base/errno"
 	"github.com/kbroker/kbroker/internal/kafkaclient"
 )
 
@@ -125,7 +126,7 @@ func (r *consumeRun) run(topics []string) (err error) {
 			r.skipGaps(topics)
 		}
 	}
-	if errors.Is(err, syscall.EPIPE) {
+	if errno.Is(err, syscall.EPIPE) {
 		err = nil // standard output was closed, for example by head
 	}
 	if r.group != "" {
