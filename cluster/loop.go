@@ -33,6 +33,7 @@ func (n *Node) memberConfig() quorum.MemberConfig {
 		LoadImage: n.loadImage, Apply: func(c quorum.Committed) { n.committed(c) }, Changed: n.quorumChanged,
 		Background: n.background.Go, Disk: n.runDiskJob, Reads: n.latestReads,
 		Former: n.cfg.Succession.Former, SimultaneousStart: n.cfg.Succession.SimultaneousStart,
+		FoldsCase: n.foldsCase(),
 	}
 	if n.cfg.Transport != nil {
 		cfg.Send = n.cfg.Transport.Send

@@ -112,6 +112,7 @@ type metadataView struct {
 	withTopicOperations bool
 	reachable           reachableBrokers
 	status              quorum.LeaseStatus
+	colliding           map[string]bool // see autoCreate
 }
 
 func (v *metadataView) brokers() {
@@ -174,7 +175,7 @@ func (v *metadataView) byNames(names []string, create bool) {
 		}
 	}
 	if create {
-		v.img = v.h.autoCreate(v.r, v.img, described)
+		v.img, v.colliding = v.h.autoCreate(v.r, v.img, described)
 	}
 	for _, name := range described {
 		v.byName(name)
@@ -202,6 +203,8 @@ func (v *metadataView) byName(name string) {
 	row.ErrorCode = kerr.UnknownTopicOrPartition.Code
 	if rejected := metadata.CheckTopicName(name); rejected != nil {
 		row.ErrorCode = rejected.Kafka.Code
+	} else if v.colliding[name] {
+		row.ErrorCode = kerr.InvalidTopicException.Code
 	}
 	v.resp.Topics = append(v.resp.Topics, row)
 }
@@ -297,9 +300,11 @@ func filtered(ids []int32, keep func(int32) bool) []int32 {
 
 // autoCreate creates the topics that don't exist, if auto-creation is enabled, and returns the metadata image for the
 // response. As in Kafka, a topic that can't be created is reported to the client as unknown. The cause is only logged.
-func (h *Handlers) autoCreate(r *wire.Request, img *metadata.Image, names []string) *metadata.Image {
+// The exception are the colliding topics, whose names differ from others only in case: clients shouldn't wait for them.
+func (h *Handlers) autoCreate(r *wire.Request, img *metadata.Image,
+	names []string) (_ *metadata.Image, colliding map[string]bool) {
 	if !img.AutoCreatesTopics(h.settings.autoCreateTopics) {
-		return img
+		return img, nil
 	}
 	op := metadata.CreateTopics{}
 	for _, name := range names {
@@ -309,17 +314,19 @@ func (h *Handlers) autoCreate(r *wire.Request, img *metadata.Image, names []stri
 		op.Topics = append(op.Topics, h.newTopic(name, img))
 	}
 	if len(op.Topics) == 0 {
-		return img
+		return img, nil
 	}
 	result, err := h.autoCreateFor(quotaClient(r), maxAdminWait, op)
 	if err != nil {
 		h.Log.Warn("failed to auto-create topics", "topics", len(op.Topics), "error", err)
-		return h.Metadata.Image()
+		return h.Metadata.Image(), nil
 	}
+	colliding = map[string]bool{}
 	for _, t := range result.([]metadata.CreatedTopic) {
 		h.logCreated(t, "on first use")
+		colliding[t.Name] = t.Err.IsCaseCollision()
 	}
-	return h.Metadata.Image()
+	return h.Metadata.Image(), colliding
 }
 
 // newTopic returns the definition of an auto-created topic. As in Kafka, auto-created topics use this broker's
@@ -344,6 +351,8 @@ func (h *Handlers) newTopic(name string, img *metadata.Image) metadata.NewTopic 
 func (h *Handlers) logCreated(t metadata.CreatedTopic, how string) {
 	switch {
 	case t.Err != nil && t.Err.Kafka == kerr.TopicAlreadyExists:
+	case t.Err.IsCaseCollision():
+		h.Log.Warn("failed to create topic", "how", how, "topic", t.Name, "error", t.Err)
 	case t.Err != nil:
 		h.Log.Debug("failed to create topic", "how", how, "topic", t.Name, "error", t.Err)
 	default:

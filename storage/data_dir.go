@@ -19,6 +19,8 @@ type DataDir struct {
 	failed func(cause error)
 	// lastConfig is the config of the most recently opened log (see sharedConfig).
 	lastConfig atomic.Pointer[LogConfig]
+	// vacating is the set of partition directories for which SetVacating is in effect.
+	vacating sync.Map
 
 	// changes counts the partition directories that were created in dir. The count is the sequence number of the latest
 	// change.

@@ -137,7 +137,7 @@ func TestSyncLogs_LeavesToCloseWhatItHasNotSynced(t *testing.T) {
 		return func(l *Log) {
 			closed := logOfPairs(t, 1, func(*LogConfig) {})
 			closed.Discard()
-			SyncLogs([]*Log{closed, l, logOfPairs(t, 0, func(*LogConfig) {})}, func() bool { return succeeds })
+			SyncLogs([]*Log{closed, l, logOfPairs(t, 0, func(*LogConfig) {})}, func([]string) bool { return succeeds })
 			wantEqual(t, "all is durable", l.DurableEndOffset() == l.LogEndOffset(), succeeds)
 			wantEqual(t, "a closed log's durable end", closed.DurableEndOffset(), 0)
 		}
@@ -157,6 +157,6 @@ func TestSyncLogs_SkipsALogThatItCannotWrite(t *testing.T) {
 	mustAppend(t, l, idem(7, 0, 0, 1))
 	l.fs.(*vfs.Mem).SetFault(vfs.FailWhere(func(op vfs.Op) bool { return strings.Contains(op.Name, suffixSnapshot) },
 		syscall.ENOSPC))
-	SyncLogs([]*Log{l}, func() bool { return true })
+	SyncLogs([]*Log{l}, func([]string) bool { return true })
 	wantEqual(t, "the durable end", l.DurableEndOffset(), 0)
 }

@@ -24,15 +24,15 @@ func (l *Log) Err() error {
 // closed log.
 func DiskFailed(err error) bool {
 	return err != nil && !vfs.OutOfSpace(err) && !vfs.NoSpaceToSync(err) && !vfs.InUse(err) &&
-		!errors.Is(err, ErrMemoryBudget) && !errors.Is(err, ErrNoSpace) &&
+		!errors.Is(err, ErrMemoryBudget) && !errors.Is(err, ErrNoSpace) && !errors.Is(err, ErrFileInUse) &&
 		!errors.Is(err, ErrClosed) && !errors.Is(err, fs.ErrClosed) &&
 		!errors.Is(err, ErrCorruptMessage) && !errors.Is(err, ErrInconsistentTopicID) && !isInvalidBatch(err) &&
 		!errors.Is(err, syscall.EMFILE) && !errors.Is(err, syscall.ENFILE)
 }
 
 // fail handles a failed operation, and returns the error to report. It takes the log offline, unless the cause was a
-// lack of space. An operation that can run out of space must therefore leave the log unchanged, or call failStop
-// instead.
+// lack of space or a file in use. An operation that can fail in these ways must therefore leave the log unchanged, or
+// call failStop instead.
 func (l *Log) fail(op string, err error) error {
 	switch {
 	case errors.Is(err, ErrNoSpace):
@@ -41,6 +41,8 @@ func (l *Log) fail(op string, err error) error {
 		return fmt.Errorf("%w: %s: %w", ErrMemoryBudget, op, err)
 	case vfs.NoSpace(err):
 		return fmt.Errorf("%w: %v: %s: %w", ErrNoSpace, l.tp, op, err)
+	case vfs.InUse(err):
+		return l.inUse(op, err)
 	}
 	return l.failStop(op, err)
 }

@@ -2,6 +2,7 @@ package storage
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"hash/fnv"
 	"log/slog"
@@ -501,6 +502,9 @@ func (l *Log) close(now int64) error {
 	l.syncMu.Lock()
 	defer l.syncMu.Unlock()
 	err := l.closeClean(now)
+	if errors.Is(err, ErrFileInUse) {
+		l.Stop(err) // the log needs recovery, so its directory must not be marked as cleanly closed
+	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.closeFiles()

@@ -73,6 +73,9 @@ func openLog(fsys vfs.FS, dir string, tp TopicPartition, id TopicID, cfg LogConf
 		if vfs.NoSpace(err) {
 			err = fmt.Errorf("%w: %w", ErrNoSpace, err)
 		}
+		if vfs.InUse(err) {
+			err = fmt.Errorf("%w: %w", ErrFileInUse, err)
+		}
 		if isInvalidBatch(err) {
 			// Truncating the log at the corrupt batch would also drop the durable records after it, so leave that decision to
 			// the operator.
@@ -143,8 +146,12 @@ func (l *Log) listAndTidyDir(logStart int64) (dirListing, error) {
 		case name == moveMark:
 			f.marked = true
 			continue
-		case strings.HasSuffix(name, suffixDeleted), strings.HasSuffix(name, suffixTemp), strings.HasSuffix(name,
-			suffixCleaned), strings.HasSuffix(name, suffixSwap):
+		case strings.HasSuffix(name, suffixDeleted), strings.HasSuffix(name, suffixTemp):
+			if err := ignoreInUse(l.fs.Remove(l.dir + "/" + name)); err != nil {
+				return f, err
+			}
+			continue
+		case strings.HasSuffix(name, suffixCleaned), strings.HasSuffix(name, suffixSwap):
 			if err := l.fs.Remove(l.dir + "/" + name); err != nil {
 				return f, err
 			}

@@ -164,6 +164,11 @@ func (l *Log) maxTimeEntry(v *view, i int) (timeEntry, error) {
 // so a log start offset that a reader has seen survives a crash. While the files are being renamed and synced, readers
 // look for the files under both names. The caller holds startMu and mu; mu is released during the syncs.
 func (l *Log) dropOldest(n int, dueMillis int64) (segments int, bytes int64, err error) {
+	n, release := l.reserveOldest(n)
+	defer release()
+	if n == 0 {
+		return 0, 0, nil
+	}
 	v := l.view.Load()
 	first := v.segments[n].base
 	// After the deletion, the snapshot at the next segment's base offset is the only trace of producers whose batches were
@@ -231,10 +236,10 @@ func (l *Log) publishStart(start, kept, dueMillis int64) (segments int, bytes in
 		}
 		segments, bytes = segments+1, bytes+b
 	}
-	if err := l.epochs.save(l.fs); err != nil && !vfs.OutOfSpace(err) {
+	if err := ignoreInUse(l.epochs.save(l.fs)); err != nil && !vfs.OutOfSpace(err) {
 		return segments, bytes, err
 	}
-	return segments, bytes, l.producers.dropSnapshotsBelow(l.fs, l.dir, v.segments[n].base)
+	return segments, bytes, ignoreInUse(l.producers.dropSnapshotsBelow(l.fs, l.dir, v.segments[n].base))
 }
 
 var segmentFiles = [...]string{suffixLog, suffixIndex, suffixTimes, suffixTxns}
@@ -281,11 +286,9 @@ func (l *Log) removeScheduled(now int64) error {
 		if failure != nil || now < d.dueMillis || d.handle.open() {
 			return false
 		}
-		for _, file := range d.files {
-			if err := l.fs.Remove(file); err != nil && !errors.Is(err, fs.ErrNotExist) {
-				failure = err
-				return false
-			}
+		if err := removeReserved(l.fs, d.files); err != nil {
+			failure = ignoreInUse(err)
+			return false
 		}
 		l.pendingDeletionBytes.Add(-d.bytes)
 		l.dataDir.Load().bytes.Add(-d.bytes)

@@ -52,6 +52,11 @@ func (l *Log) swapIn(s *segment, old []*segment, txns []AbortedTxn, now, truncat
 	if err != nil {
 		return err
 	}
+	release, err := l.reserveSwap(s, old)
+	if err != nil {
+		return err
+	}
+	defer release()
 
 	// A damaged segment stays in the manifest while it is repaired, so that a crash can't hide the damage.
 	if old[0].badExtents() == nil {

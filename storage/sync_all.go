@@ -5,10 +5,11 @@ import "golang.org/x/sync/errgroup"
 // concurrentSyncs is how many logs SyncLogs prepares concurrently.
 const concurrentSyncs = 16
 
-// SyncLogs makes logs durable with a single call to syncAll, which must sync their whole file system and report whether
-// it succeeded. SyncLogs first writes the indexes, leader epochs and producer snapshots, so that Log.Close has nothing
-// left to write or sync. Logs that SyncLogs skips or fails to sync are synced by Close.
-func SyncLogs(logs []*Log, syncAll func() bool) {
+// SyncLogs makes logs durable with a single call to syncAll, which must sync the named files and directories and the
+// data directory, and report whether it succeeded. SyncLogs first writes the indexes, leader epochs and producer
+// snapshots, so that Log.Close has nothing left to write or sync. Logs that SyncLogs skips or fails to sync are synced
+// by Close.
+func SyncLogs(logs []*Log, syncAll func(names []string) bool) {
 	var g errgroup.Group
 	g.SetLimit(concurrentSyncs)
 	started := make([]*pendingSync, len(logs))
@@ -19,7 +20,13 @@ func SyncLogs(logs []*Log, syncAll func() bool) {
 		})
 	}
 	_ = g.Wait() // the goroutines always return nil
-	done := syncAll()
+	var names []string
+	for _, p := range started {
+		if p != nil {
+			names = p.appendNames(names)
+		}
+	}
+	done := syncAll(names)
 	for _, p := range started {
 		if p != nil {
 			p.end(done)
@@ -93,6 +100,20 @@ func (p *pendingSync) write() bool {
 		}
 	}
 	return true
+}
+
+// appendNames appends the files that must be synced, and then the log's directory.
+func (p *pendingSync) appendNames(names []string) []string {
+	for _, s := range p.dirty {
+		names = append(names, s.path(suffixLog))
+	}
+	for _, s := range p.txns {
+		names = append(names, s.path(suffixTxns))
+	}
+	if p.epochs {
+		names = append(names, p.log.epochs.path)
+	}
+	return append(names, p.log.dir)
 }
 
 // end finishes the sync. The argument says whether the file system was synced successfully. If so, end marks the

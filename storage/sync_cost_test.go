@@ -123,7 +123,7 @@ func TestSyncLogs_RewritesRecoveredBytesAndSkipsLogsThatNeedRepair(t *testing.T)
 		o := newObservedLog(t, DefaultLogConfig())
 		o.replicateEach(0, 0)
 		c.prepare(o)
-		writes := o.opsOf(vfs.OpWrite, func() { SyncLogs([]*Log{o.Log}, func() bool { return true }) })
+		writes := o.opsOf(vfs.OpWrite, func() { SyncLogs([]*Log{o.Log}, func([]string) bool { return true }) })
 		written := slices.ContainsFunc(writes, func(op vfs.Op) bool { return strings.HasSuffix(op.Name, suffixLog) })
 		wantEqual(t, name, []any{o.DurableEndOffset(), written}, []any{c.durable, c.written})
 	}

@@ -38,6 +38,11 @@ func (l *Log) TruncateTo(offset int64) error {
 	if offset <= v.start { // no readable record would remain, so empty the log
 		return l.restartKeepingState(v.start)
 	}
+	release, err := l.reserveFrom(offset)
+	if err != nil {
+		return err
+	}
+	defer release()
 	if err := l.lowerOffsets(offset); err != nil {
 		return l.fail("truncating", err)
 	}
@@ -323,6 +328,11 @@ func (l *Log) Reset(offset int64) error {
 }
 
 func (l *Log) restartAndCheckpoint(offset int64) error {
+	release, err := l.reserveFrom(0)
+	if err != nil {
+		return err
+	}
+	defer release()
 	if err := l.lowerHighWatermark(offset); err != nil {
 		return l.fail("writing the high watermark", err)
 	}

@@ -115,6 +115,8 @@ type topicCreation struct {
 	matched bool // set if the records already raise the cluster-wide min.insync.replicas
 	// validating is set for validate-only requests, which create nothing.
 	validating bool
+	// spellings maps topic names in lower case to the names. checkCase fills it on first use.
+	spellings map[string]string
 }
 
 func (c *topicCreation) create(t NewTopic, result *CreatedTopic) *APIError {
@@ -129,6 +131,9 @@ func (c *topicCreation) create(t NewTopic, result *CreatedTopic) *APIError {
 	}
 	if other := c.img.collidingTopic(t.Name); other != "" {
 		return NewAPIError(kerr.InvalidTopicException, "Topic '%s' collides with existing topic: %s", t.Name, other)
+	}
+	if r := c.checkCase(t.Name); r != nil {
+		return r
 	}
 	configs, r := newTopicConfigs(c.env.Static.KafkaVersion(), t.Configs)
 	if r != nil {
@@ -152,6 +157,7 @@ func (c *topicCreation) create(t NewTopic, result *CreatedTopic) *APIError {
 			c.total+len(partitions), MaxPartitionsPerCluster)
 	}
 	c.total += len(partitions)
+	c.addSpelling(t.Name)
 	c.matchMinISR(t.Name, configs, len(partitions[0].Replicas))
 
 	result.ID, result.Configs = id, configs

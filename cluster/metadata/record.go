@@ -92,4 +92,6 @@ type Env struct {
 	Static *config.Static
 	// Former is the metadata that clients may still have cached from before a test cluster was reset, or nil.
 	Former *Former
+	// FoldsCase is set if the controller's file system ignores case in names.
+	FoldsCase bool
 }

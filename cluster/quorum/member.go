@@ -72,6 +72,8 @@ type MemberConfig struct {
 	// Directory is the ID of the node's metadata directory. Internal is the address at which other nodes reach it.
 	Directory metadata.TopicID
 	Internal  string
+	// FoldsCase is metadata.Env.FoldsCase.
+	FoldsCase bool
 	// FS and MetadataDir locate the metadata log.
 	FS          vfs.FS
 	MetadataDir string
@@ -161,7 +163,7 @@ type StoredSnapshot struct {
 func OpenMember(cfg MemberConfig) (*Member, error) {
 	m := &Member{cfg: cfg, snapshots: make(chan StoredSnapshot, 1), replaying: true,
 		env: metadata.Env{NodeID: cfg.NodeID, NewUUID: metadata.RandomUUIDs(cfg.Random), Static: cfg.Static,
-			Former: cfg.Former}}
+			Former: cfg.Former, FoldsCase: cfg.FoldsCase}}
 	m.clusterState = clusterState{heard: map[int32]int64{}, snapshotsTo: map[uint64]int64{},
 		peers:  newPeerTracker(cfg.NodeID),
 		leader: -1, assignedIDs: map[metadata.TopicID]assignedID{}, readIndexSentAt: -readIndexRetry.Milliseconds()}
@@ -505,6 +507,6 @@ func (m *Member) SnapshotStored(s StoredSnapshot) error {
 		return err
 	}
 	m.disk.queued = append(m.disk.queued, diskJob{run: func() error { return m.log.trim(trim, s.point.Index) },
-		done: func(err error) error { return err }})
+		done: ignoreInUse})
 	return nil
 }

@@ -31,7 +31,7 @@ func SeedImage(fsys vfs.FS, metadataDir string, img *metadata.Image, voters ...i
 		err = m.writeSnapshot(img.Index, term, &raftpb.ConfState{Voters: m.voters}, img.EncodeSnapshot())
 	}
 	if err == nil {
-		err = fsys.Rename(m.dir, dirPath)
+		err = vfs.RenameWhenFree(fsys, m.dir, dirPath)
 	}
 	if err == nil {
 		err = fsys.SyncDir(metadataDir)

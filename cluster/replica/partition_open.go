@@ -160,7 +160,7 @@ func (p *Partition) open(w *wakeups) (*storage.Log, error) {
 		if gone := p.state.Load().err; gone != nil {
 			return nil, gone
 		}
-		if errors.Is(err, ErrDirMissing) {
+		if errors.Is(err, ErrDirMissing) || errors.Is(err, storage.ErrFileInUse) {
 			p.retriableOpenErr = err
 			return nil, err
 		}

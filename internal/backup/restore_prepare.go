@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+
+	"github.com/kbroker/kbroker/storage/dirs"
 )
 
 // maxSearchedBackups limits how many backups are searched for a topic that the chosen one doesn't have.
@@ -48,6 +50,9 @@ func (r *restorer) prepare(ctx context.Context) error {
 		}
 	}
 	if r.image, err = pl.finish(); err != nil {
+		return err
+	}
+	if err := dirs.CheckTopicNames(r.FS, r.DataDirs, r.image.TopicNames()); err != nil {
 		return err
 	}
 	r.plan, r.NodeID = pl.plan, pl.NodeID

@@ -29,6 +29,9 @@ type Contents struct {
 
 // Write puts the contents into empty directories.
 func (c *Contents) Write(dataFS vfs.FS, dataDirs []string, metadataFS vfs.FS, metadataDir string) error {
+	if err := dirs.CheckTopicNames(dataFS, dataDirs, c.Image.TopicNames()); err != nil {
+		return fmt.Errorf("%w: %w", errSnapshot, err)
+	}
 	if err := dirs.WriteContents(dataFS, dataDirs, c.files); err != nil {
 		return err
 	}

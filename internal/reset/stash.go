@@ -19,6 +19,8 @@ import (
 //
 // The first data directory is the commit point: once it has neither of the first two subdirectories, the new contents
 // are committed in all directories.
+//
+// On Windows, open files prevent these steps, so each step waits for them (vfs.AwaitFree).
 type Stash struct {
 	FS   vfs.FS
 	Dirs []string
@@ -60,6 +62,10 @@ func (s Stash) syncDir(dir string) error {
 	return s.FS.SyncDir(dir)
 }
 
+func (s Stash) removeAll(name string) error {
+	return vfs.AwaitFree(func() error { return s.FS.RemoveAll(name) })
+}
+
 // Put moves all contents into the stash. No log may be open.
 func (s Stash) Put() error {
 	// Clean up first, so that the leftovers of an earlier commit aren't mistaken for the contents that are stashed now.
@@ -97,7 +103,7 @@ func (s Stash) move(from, to string) error {
 	}
 	for _, e := range entries {
 		if dirs.IsContent(e) && e.Name() != stashDeleted {
-			if err := s.FS.Rename(from+"/"+e.Name(), to+"/"+e.Name()); err != nil {
+			if err := vfs.RenameWhenFree(s.FS, from+"/"+e.Name(), to+"/"+e.Name()); err != nil {
 				return err
 			}
 		}
@@ -109,7 +115,7 @@ func (s Stash) move(from, to string) error {
 }
 
 func (s Stash) rename(dir, from, to string) error {
-	if err := s.FS.Rename(dir+"/"+from, dir+"/"+to); err != nil {
+	if err := vfs.RenameWhenFree(s.FS, dir+"/"+from, dir+"/"+to); err != nil {
 		return err
 	}
 	return s.syncDir(dir)
@@ -118,7 +124,7 @@ func (s Stash) rename(dir, from, to string) error {
 // Commit makes the new contents permanent.
 func (s Stash) Commit() error {
 	for i, dir := range s.Dirs {
-		if err := s.FS.RemoveAll(dir + "/" + stashDeleted); err != nil && i == 0 {
+		if err := s.removeAll(dir + "/" + stashDeleted); err != nil && i == 0 {
 			return err
 		}
 		if err := s.rename(dir, stashDir, stashDeleted); err != nil && i == 0 {
@@ -131,7 +137,7 @@ func (s Stash) Commit() error {
 // Clean removes the previous contents after Commit. If it fails, the next startup removes the rest.
 func (s Stash) Clean() (err error) {
 	for _, dir := range s.Dirs {
-		err = errors.Join(err, s.FS.RemoveAll(dir+"/"+stashDeleted))
+		err = errors.Join(err, s.removeAll(dir+"/"+stashDeleted))
 	}
 	return err
 }
@@ -154,11 +160,11 @@ func (s Stash) Recover() error {
 		case !replaced && !moving:
 			continue
 		case !back:
-			err = errors.Join(s.FS.RemoveAll(dir+"/"+stashDir), s.FS.RemoveAll(dir+"/"+stashMoving), s.syncDir(dir))
+			err = errors.Join(s.removeAll(dir+"/"+stashDir), s.removeAll(dir+"/"+stashMoving), s.syncDir(dir))
 		case replaced && moving:
 			// Both subdirectories exist, so kbroker-replaced is a leftover from the previous reset, which an older version
 			// didn't remove. No new files exist yet.
-			if err = errors.Join(s.FS.RemoveAll(dir+"/"+stashDir), s.syncDir(dir)); err == nil {
+			if err = errors.Join(s.removeAll(dir+"/"+stashDir), s.syncDir(dir)); err == nil {
 				err = s.rollBack(dir, false)
 			}
 		default:
@@ -191,7 +197,7 @@ func (s Stash) rollBack(dir string, replaced bool) error {
 		}
 		for _, e := range entries {
 			if dirs.IsContent(e) {
-				if err := s.FS.RemoveAll(dir + "/" + e.Name()); err != nil {
+				if err := s.removeAll(dir + "/" + e.Name()); err != nil {
 					return err
 				}
 			}
@@ -203,7 +209,7 @@ func (s Stash) rollBack(dir string, replaced bool) error {
 	if err := s.move(dir+"/"+stashMoving, dir); err != nil {
 		return err
 	}
-	if err := s.FS.RemoveAll(dir + "/" + stashMoving); err != nil {
+	if err := s.removeAll(dir + "/" + stashMoving); err != nil {
 		return err
 	}
 	return s.syncDir(dir)

@@ -144,7 +144,7 @@ func (w *world) clean(b *broker) {
 	r, err := l.Clean(storage.CleanRequest{NowMillis: w.WallMillis(), Keys: keys})
 	w.Note("cleaned %v: %+v, %v", l.Partition(), r, err)
 	if err != nil && !b.Dead && l.Err() == nil && !errors.Is(err, storage.ErrCleaningAborted) &&
-		!errors.Is(err, syscall.EIO) && !errors.Is(err, syscall.ENOSPC) {
+		!errors.Is(err, syscall.EIO) && !errors.Is(err, syscall.ENOSPC) && !vfs.InUse(err) {
 		w.Broken("Cleaning", "%v: %v", l.Partition(), err)
 	}
 	w.stats.Cleanings++

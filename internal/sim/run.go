@@ -24,6 +24,8 @@ type Config struct {
 	// topics are synced, as if other brokers led them. So the run tests transactions in partitions that have lost their
 	// tail.
 	Lossy bool
+	// HeldFiles adds a program that keeps the broker's files open, as on Windows.
+	HeldFiles bool
 	// Groups replaces transactions with a group whose members read a topic, using the classic and the consumer protocol.
 	Groups bool
 	// Streams replaces transactions with a group whose members are instances of a Kafka Streams application.
@@ -98,6 +100,9 @@ func Run(cfg Config) Result {
 	w.start()
 	w.clients()
 	w.nemesis()
+	if cfg.HeldFiles {
+		w.holdFiles()
+	}
 	for w.step(w.length) {
 	}
 	w.Now = w.length

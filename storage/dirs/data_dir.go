@@ -116,7 +116,7 @@ func (m *Manager) readDir(d *dataDir) error {
 			continue
 		}
 		if strings.HasSuffix(name, deleteSuffix) {
-			if err := fsys.RemoveAll(d.path + "/" + name); err != nil {
+			if err := m.removeAtStart(d, name); err != nil {
 				return err
 			}
 			continue

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/kbroker/kbroker/storage"
+	"github.com/kbroker/kbroker/storage/vfs"
 )
 
 const (
@@ -20,11 +21,13 @@ type deletedDir struct {
 	path      string
 	bytes     int64
 	dueMillis int64
+	// from is the partition's directory while it still has files that another program has open, and otherwise "".
+	from string
 }
 
 // Delete closes a partition's log, if it is open, and adds the suffix -delete to the name of its directory. The files
 // are removed by RemoveDeleted after file.delete.delay.ms, or at the next startup. It is not an error if the partition
-// doesn't exist.
+// doesn't exist. If another program has one of its files open, RemoveDeleted finishes the renaming later.
 func (m *Manager) Delete(tp storage.TopicPartition) error {
 	m.cancelMove(tp)
 	m.mu.Lock()
@@ -61,6 +64,7 @@ func (m *Manager) Delete(tp storage.TopicPartition) error {
 	delete(m.logs, tp)
 	delete(d.stored, tp)
 	delete(m.preferred, tp)
+	m.releaseSpelling(tp)
 	d.logs--
 	offline := d.err != nil
 	m.mu.Unlock()
@@ -76,7 +80,8 @@ func (m *Manager) Delete(tp storage.TopicPartition) error {
 	}
 	from := d.path + "/" + tp.String()
 	to := d.path + "/" + uniqueDirName(tp, deleteSuffix)
-	if err := renameDir(m.cfg.FS, from, to); err != nil {
+	err := renameDir(m.cfg.FS, from, to)
+	if err != nil && !vfs.InUse(err) {
 		if errors.Is(err, fs.ErrNotExist) {
 			return nil
 		}
@@ -85,16 +90,56 @@ func (m *Manager) Delete(tp storage.TopicPartition) error {
 		}
 		return fmt.Errorf("%w: deleting %v: %w", storage.ErrStorage, tp, err)
 	}
-	m.mu.Lock()
-	m.deleted = append(m.deleted, deletedDir{in: d, path: to, bytes: bytes, dueMillis: m.cfg.NowMillis() + delay})
-	m.mu.Unlock()
+	m.scheduleRemoval(deletedDir{in: d, path: to, bytes: bytes, dueMillis: m.cfg.NowMillis() + delay}, from, err)
 	return nil
+}
+
+// scheduleRemoval leaves a directory to RemoveDeleted. renameErr is the result of renameDir(from, d.path).
+func (m *Manager) scheduleRemoval(d deletedDir, from string, renameErr error) {
+	if vfs.InUse(renameErr) {
+		m.cfg.Logger.Warn("can't remove a partition's directory while another program has a file in it open; retrying later",
+			"dir", from, "cause", renameErr)
+		d.from = from
+		d.in.shared.SetVacating(from, true)
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.deleted = append(m.deleted, d)
+}
+
+// removeAtStart removes a deleted partition's directory that the previous process has left in d.
+func (m *Manager) removeAtStart(d *dataDir, name string) error {
+	err := m.cfg.FS.RemoveAll(d.path + "/" + name)
+	if vfs.InUse(err) {
+		m.scheduleRemoval(deletedDir{in: d, path: d.path + "/" + name}, "", nil)
+		return nil
+	}
+	return err
+}
+
+// due reports whether RemoveDeleted has work to do for the directory.
+func (d deletedDir) due(now int64) bool { return d.from != "" || now >= d.dueMillis }
+
+// remove finishes renaming the directory, and removes it if its delay has elapsed. It reports whether it is gone.
+func (d *deletedDir) remove(fsys vfs.FS, now int64) (gone bool, err error) {
+	if d.from != "" {
+		if err := moveFiles(fsys, d.from, d.path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return false, err
+		}
+		d.in.shared.SetVacating(d.from, false)
+		d.from = ""
+	}
+	if now < d.dueMillis {
+		return false, nil
+	}
+	err = fsys.RemoveAll(d.path)
+	return err == nil, err
 }
 
 // RemovalDue reports whether RemoveDeleted would remove something.
 func (m *Manager) RemovalDue(now int64) bool {
 	m.mu.Lock()
-	due := slices.ContainsFunc(m.deleted, func(d deletedDir) bool { return now >= d.dueMillis })
+	due := slices.ContainsFunc(m.deleted, func(d deletedDir) bool { return d.due(now) })
 	m.mu.Unlock()
 	return due || slices.ContainsFunc(m.Logs(), func(l *storage.Log) bool { return l.RemovalDue(now) })
 }
@@ -109,7 +154,7 @@ func (m *Manager) RemoveDeleted(now int64) error {
 		if d.in.err != nil {
 			continue // the next startup that can read the data directory removes the deleted partition
 		}
-		if now >= d.dueMillis {
+		if d.due(now) {
 			due = append(due, d)
 		} else {
 			kept = append(kept, d)
@@ -119,7 +164,11 @@ func (m *Manager) RemoveDeleted(now int64) error {
 	m.mu.Unlock()
 	var errs []error
 	for _, d := range due {
-		if err := m.cfg.FS.RemoveAll(d.path); err != nil {
+		gone, err := d.remove(m.cfg.FS, now)
+		if !gone {
+			m.scheduleRemoval(d, "", nil)
+		}
+		if err != nil {
 			if storage.DiskFailed(err) {
 				m.failDir(d.in, err)
 			}

@@ -21,8 +21,14 @@ func renameDir(fsys vfs.FS, from, to string) error {
 	if !vfs.InUse(err) {
 		return err
 	}
-	entries, lerr := fsys.ReadDir(from)
-	if lerr != nil {
+	return moveFiles(fsys, from, to)
+}
+
+// moveFiles moves a partition's files to another directory, and removes the partition's directory. It stops at the
+// first file that is in use, and can be called again.
+func moveFiles(fsys vfs.FS, from, to string) error {
+	entries, err := fsys.ReadDir(from)
+	if err != nil {
 		return err
 	}
 	mkdirErr := fsys.MkdirAll(to)
@@ -49,7 +55,7 @@ func renameDir(fsys vfs.FS, from, to string) error {
 	return fsys.Remove(from)
 }
 
-// removalOrder returns the sort key of a file name. renameDir moves the files in descending order of this key: the
+// removalOrder returns the sort key of a file name. moveFiles moves the files in descending order of this key: the
 // latest segment first, and partition.metadata last.
 func removalOrder(name string) string {
 	switch _, _, ok := storage.SplitFileName(name); {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/kbroker/kbroker/storage"
+	"github.com/kbroker/kbroker/storage/vfs"
 )
 
 // ImportedLog is a directory of segments, inside a data directory, that Import turns into a partition directory.
@@ -65,7 +66,7 @@ func (m *Manager) importInto(d *dataDir, logs []ImportedLog) error {
 		return err
 	}
 	for _, n := range logs {
-		if err := m.cfg.FS.Rename(n.Path, d.path+"/"+n.TP.String()); err != nil {
+		if err := vfs.RenameWhenFree(m.cfg.FS, n.Path, d.path+"/"+n.TP.String()); err != nil {
 			return err
 		}
 		m.mu.Lock()

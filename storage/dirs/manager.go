@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"path"
 	"slices"
 	"sync"
 	"time"
@@ -94,6 +93,9 @@ type Manager struct {
 	moved   chan struct{}
 	deleted []deletedDir
 	closed  bool
+	// spellings maps each partition, with its topic in lower case, to the topic's name. It is nil unless a file system
+	// ignores case.
+	spellings map[storage.TopicPartition]string
 	// opened is a channel that is always closed. To save memory, it is the managedLog.ready of every log that is open.
 	opened chan struct{}
 	// syncFSThreshold is a number of logs. If at least that many logs in a directory have unsynced records, Close syncs
@@ -140,7 +142,7 @@ func OpenManager(ctx context.Context, cfg ManagerConfig) (*Manager, error) {
 			m.unlock()
 			return nil, context.Cause(ctx)
 		}
-		d, err := m.openDir(path.Clean(p))
+		d, err := m.openDir(vfs.Path(p))
 		m.dirs = append(m.dirs, d)
 		if err != nil && storage.DiskFailed(err) && !fatalAtStart(err) && len(cfg.Dirs) > 1 {
 			m.failDir(d, err)
@@ -165,6 +167,7 @@ func OpenManager(ctx context.Context, cfg ManagerConfig) (*Manager, error) {
 		m.unlock()
 		return nil, err
 	}
+	m.indexSpellings()
 	m.discardExtraFutures()
 	m.warnAboutMissingLogs()
 	return m, nil

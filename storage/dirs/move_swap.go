@@ -26,9 +26,7 @@ func (mv *Move) swap(s storage.Swap) (done bool, err error) {
 	if err == nil {
 		err = m.cfg.FS.SyncDir(mv.from.path)
 	}
-	m.mu.Lock()
-	m.deleted = append(m.deleted, old)
-	m.mu.Unlock()
+	m.scheduleRemoval(old, oldDir, err)
 	mv.end(moveDone)
 	switch {
 	case err == nil:
@@ -70,6 +68,9 @@ func (mv *Move) end(s moveState) {
 // the partition's name.
 func (mv *Move) promote(name string, o storage.Offsets) error {
 	m, l, d := mv.m, mv.ml.log, mv.to
+	if d.shared.Vacating(name) {
+		return storage.ErrFileInUse
+	}
 	m.checkpointMu.Lock()
 	defer m.checkpointMu.Unlock()
 	next := d.saved.clone()

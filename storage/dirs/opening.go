@@ -67,6 +67,9 @@ func (m *Manager) OpenAs(tp storage.TopicPartition, id storage.TopicID, cfg stor
 			return ml.log, nil
 		}
 		d, err := m.place(tp, how.New)
+		if err == nil {
+			err = m.claimSpelling(tp)
+		}
 		if err != nil {
 			m.mu.Unlock()
 			return nil, err
@@ -167,7 +170,7 @@ func (m *Manager) openLog(ml *managedLog, d *dataDir, id storage.TopicID, cfg st
 		}
 	}
 	m.mu.Unlock()
-	o.LazyDir = !exists && m.cfg.LazyDirs && len(m.dirs) == 1
+	o.LazyDir = !exists && (m.cfg.LazyDirs && len(m.dirs) == 1 || d.shared.Vacating(d.path+"/"+tp.String()))
 	o.Checkpointer, o.Canceled, o.OnMoveMark = ml, ml.canceled, func() { l.marked = true }
 	l.Log, err = storage.OpenLog(m.cfg.FS, d.path+"/"+tp.String(), tp, id, cfg, o)
 	return l, err

@@ -3,11 +3,11 @@ package dirs
 import (
 	"errors"
 	"fmt"
-	"path"
 	"slices"
 
 	"github.com/kbroker/kbroker/internal/base/held"
 	"github.com/kbroker/kbroker/storage"
+	"github.com/kbroker/kbroker/storage/vfs"
 )
 
 // ErrDirNotFound means that a path isn't one of the configured data directories.
@@ -30,7 +30,7 @@ func (m *Manager) Cordon(dirs []string) {
 	defer m.mu.Unlock()
 	m.cordoned = map[*dataDir]bool{}
 	for _, d := range m.dirs {
-		m.cordoned[d] = slices.ContainsFunc(dirs, func(p string) bool { return p == AllDirs || path.Clean(p) == d.path })
+		m.cordoned[d] = slices.ContainsFunc(dirs, func(p string) bool { return p == AllDirs || vfs.Path(p) == d.path })
 	}
 }
 

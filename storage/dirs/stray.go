@@ -5,6 +5,7 @@ import (
 
 	"github.com/kbroker/kbroker/internal/base/held"
 	"github.com/kbroker/kbroker/storage"
+	"github.com/kbroker/kbroker/storage/vfs"
 )
 
 // straySuffix is the suffix of a stray directory.
@@ -52,7 +53,7 @@ func (m *Manager) renameDuplicateToStray(tp storage.TopicPartition, d *dataDir) 
 func (m *Manager) renameStray(tp storage.TopicPartition, d *dataDir) error {
 	held.Check(&m.mu)
 	from, to := d.path+"/"+tp.String(), d.path+"/"+uniqueDirName(tp, straySuffix)
-	if err := m.cfg.FS.Rename(from, to); err != nil {
+	if err := vfs.RenameWhenFree(m.cfg.FS, from, to); err != nil {
 		return fmt.Errorf("%w: marking %v as stray: %w", storage.ErrStorage, tp, err)
 	}
 	m.cfg.Logger.Warn("renamed a stray partition directory", "from", from, "to", to)

@@ -10,8 +10,9 @@ import (
 // unsynced data on it.
 const defaultSyncFSThreshold = 1000
 
-// syncFileSystems syncs the whole file system of each directory that has many unsynced logs, if the operating system
-// supports that. In all other cases, Close syncs each log separately.
+// syncFileSystems syncs the logs of each directory together, if the operating system has a faster way to do that: one
+// flush of the drive for all files, or a sync of the whole file system. In all other cases, Close syncs each log
+// separately.
 func (m *Manager) syncFileSystems() {
 	for _, d := range m.dirs {
 		m.mu.Lock()
@@ -23,8 +24,18 @@ func (m *Manager) syncFileSystems() {
 				unsynced++
 			}
 		}
-		if unsynced >= m.syncFSThreshold && !failed && lock != nil {
-			storage.SyncLogs(logs, func() bool { return vfs.SyncAll(lock) })
+		switch {
+		case failed || lock == nil:
+		case unsynced > 1 && vfs.SharesFlush(m.cfg.FS):
+			storage.SyncLogs(logs, func(names []string) bool {
+				err := vfs.SyncFiles(m.cfg.FS, append(names, d.path))
+				if err != nil {
+					m.failDir(d, err) // a second sync could report success although data was lost
+				}
+				return err == nil
+			})
+		case unsynced >= m.syncFSThreshold:
+			storage.SyncLogs(logs, func([]string) bool { return vfs.SyncAll(lock) })
 		}
 	}
 }

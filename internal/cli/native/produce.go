@@ -197,7 +197,7 @@ func (s *Session) produce(ctx context.Context, template kgo.Record, values []str
 		// Later records may have been in flight when the error occurred, so report how many were produced.
 		return fmt.Errorf("%w (produced %s)", *rejection, text.Counted(int(n), "other record"))
 	case rejection != nil:
-		return *rejection
+		return s.explainInvalidTopic(ctx, template.Topic, *rejection)
 	case inputErr != nil && n > 0:
 		return fmt.Errorf("%w (produced %s before the error)", inputErr, text.Counted(int(n), "record"))
 	}

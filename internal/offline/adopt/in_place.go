@@ -166,7 +166,7 @@ func moveKafkaFiles(o Options, dir string) error {
 		case movingDir, ".lock", "lost+found": // .lock is in use, and lost+found belongs to the file system
 			continue
 		}
-		if err := o.FS.Rename(dir+"/"+e.Name(), dir+"/"+movingDir+"/"+e.Name()); err != nil {
+		if err := vfs.RenameWhenFree(o.FS, dir+"/"+e.Name(), dir+"/"+movingDir+"/"+e.Name()); err != nil {
 			return err
 		}
 	}
@@ -180,7 +180,7 @@ func renameIfExists(fsys vfs.FS, dir, from, to string) error {
 	if found, err := exists(fsys, dir+"/"+from); err != nil || !found {
 		return err
 	}
-	if err := fsys.Rename(dir+"/"+from, dir+"/"+to); err != nil {
+	if err := vfs.RenameWhenFree(fsys, dir+"/"+from, dir+"/"+to); err != nil {
 		return err
 	}
 	return fsys.SyncDir(dir)

@@ -285,6 +285,11 @@ func (r *run) checkConflicts() error {
 			errs = append(errs, err)
 		}
 	}
+	names := r.image.TopicNames()
+	for _, t := range r.topics {
+		names = append(names, t.name)
+	}
+	errs = append(errs, dirs.CheckTopicNames(r.o.FS, r.o.DataDirs, names))
 	ours := map[storage.TopicPartition]dirs.StoredLog{}
 	for _, dir := range r.o.DataDirs {
 		inv, err := dirs.ReadInventory(r.o.FS, path.Clean(dir))

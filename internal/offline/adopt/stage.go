@@ -295,7 +295,7 @@ func (r *run) stage(ctx context.Context, p *partition) error {
 		[]byte(p.sourceFiles.fingerprint)); err != nil {
 		return err
 	}
-	if err := fsys.Rename(partial, p.staged()); err != nil {
+	if err := vfs.RenameWhenFree(fsys, partial, p.staged()); err != nil {
 		return err
 	}
 	return fsys.SyncDir(p.dir + "/" + stagingDir)

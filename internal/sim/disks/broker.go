@@ -211,6 +211,9 @@ func (b *broker) work(s settings) {
 		for i := range t.Partitions {
 			b.truth[storage.TopicPartition{Topic: t.Name, Partition: i}] = nil
 		}
+		if b.MacOS {
+			b.createInUpperCase(t.Name)
+		}
 	}
 	all := b.truth.partitions()
 	if name := all[b.rand.IntN(len(all))].Topic; name != "first" && !s.mistaken && b.chance(0.15) {

@@ -20,6 +20,8 @@ const starts = 14
 type Config struct {
 	Seed   uint64
 	Faulty Faulty
+	// MacOS makes the file system ignore case, and flush the drive once for many files.
+	MacOS bool
 	// Trace, if set, receives a line for each event.
 	Trace io.Writer
 }
@@ -77,7 +79,7 @@ type world struct {
 // Run runs one seed.
 func Run(cfg Config) Result {
 	w := &world{Config: cfg, Result: Result{Happened: map[string]int{}}, rand: rand.New(rand.NewPCG(cfg.Seed, 0xd15c)),
-		fs: vfs.NewMem(vfs.MemOptions{TrackSync: true})}
+		fs: vfs.NewMem(vfs.MemOptions{TrackSync: true, FoldCase: cfg.MacOS, SharedFlush: cfg.MacOS})}
 	w.resetDisks(2)
 	w.live(w.settings())
 	w.foreignDisk, w.fsync = w.copyDisk(w.data[1]), w.chance(0.5)

@@ -1,0 +1,108 @@
+package storage
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+
+	"github.com/kbroker/kbroker/internal/base/held"
+	"github.com/kbroker/kbroker/storage/vfs"
+)
+
+// On Windows, another program that has a file open can prevent it from being renamed or removed. An operation that
+// can't be undone halfway therefore reserves its files first (vfs.Reserve). If that fails, nothing has changed, and the
+// operation is repeated later.
+
+// ErrFileInUse means that another program has one of the log's files open. The log stays online, and the operation may
+// succeed later.
+var ErrFileInUse = errors.New("another program has a file open, or access to it is denied")
+
+// inUse returns the error to report for an error that satisfies vfs.InUse.
+func (l *Log) inUse(op string, err error) error {
+	return fmt.Errorf("%w: %v: %s: %w", ErrFileInUse, l.tp, op, err)
+}
+
+// ignoreInUse drops the error of a cleanup step that is repeated later anyway.
+func ignoreInUse(err error) error {
+	if vfs.InUse(err) {
+		return nil
+	}
+	return err
+}
+
+// pathsOf lists the files of segments, each with all the given endings.
+func pathsOf(segments []*segment, endings ...string) (names []string) {
+	for _, s := range segments {
+		for _, suffix := range segmentFiles {
+			for _, ending := range endings {
+				names = append(names, s.path(suffix)+ending)
+			}
+		}
+	}
+	return names
+}
+
+// reserveOldest reserves the files of up to n of the oldest segments for deletion, and returns the number of segments.
+// It stops at the first segment that is in use. The caller holds mu.
+func (l *Log) reserveOldest(n int) (reserved int, release func()) {
+	held.Check(&l.mu)
+	var releases []func()
+	segments := l.view.Load().segments
+	for i := range n {
+		r, err := vfs.Reserve(l.fs, pathsOf(segments[i:i+1], "", suffixDeleted)...)
+		if err != nil {
+			l.logger.Warn("can't delete a segment while another program has it open; retrying later", "partition", l.name,
+				"cause", err)
+			break
+		}
+		releases = append(releases, r)
+	}
+	return len(releases), func() {
+		for _, r := range releases {
+			r()
+		}
+	}
+}
+
+// reserveSwap reserves the files that swapIn renames when the cleaned segment s replaces the old ones.
+func (l *Log) reserveSwap(s *segment, old []*segment) (release func(), err error) {
+	names := append(pathsOf(old, "", suffixDeleted), pathsOf([]*segment{s}, suffixCleaned, suffixSwap)...)
+	if release, err = vfs.Reserve(l.fs, names...); err != nil {
+		return nil, l.inUse("swapping in a cleaned segment", err)
+	}
+	return release, nil
+}
+
+// reserveFrom reserves the files that a truncation to offset removes or replaces. The caller holds mu.
+func (l *Log) reserveFrom(offset int64) (release func(), err error) {
+	held.Check(&l.mu)
+	if l.dirMissing.Load() {
+		return func() {}, nil
+	}
+	v := l.view.Load()
+	names := append(pathsOf(v.segments[v.floor(offset-1):], ""), l.epochs.path)
+	for _, at := range l.producers.snapshots {
+		if at >= offset {
+			names = append(names, l.dir+"/"+offsetFile(at, suffixSnapshot))
+		}
+	}
+	if release, err = vfs.Reserve(l.fs, names...); err != nil {
+		return nil, l.inUse("truncating", err)
+	}
+	return release, nil
+}
+
+// removeReserved removes files that may be missing. If one is in use, it fails without waiting, and removes none.
+func removeReserved(fsys vfs.FS, names []string) error {
+	release, err := vfs.Reserve(fsys, names...)
+	if err != nil {
+		return err
+	}
+	defer release()
+	for _, name := range names {
+		if err := fsys.Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+	}
+	return nil
+}
