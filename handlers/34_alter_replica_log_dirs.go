@@ -2,7 +2,6 @@ package handlers
 
 import (
 	"errors"
-	"path/filepath"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -11,6 +10,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/replica"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/dirs"
+	"github.com/kbroker/kbroker/storage/vfs"
 	"github.com/kbroker/kbroker/wire"
 )
 
@@ -52,7 +52,7 @@ func (h *Handlers) alterReplicaLogDirs(r *wire.Request) {
 			}
 			tp := storage.TopicPartition{Topic: t.Topic, Partition: row.Partition}
 			resp.Topics[i].Partitions[j].ErrorCode = h.moveError(h.Replicas.MoveReplica(tp.Topic, tp.Partition,
-				filepath.ToSlash(wanted[tp])))
+				vfs.Slashed(wanted[tp])))
 		}
 	}
 	// The response omits topics that were listed without partitions.

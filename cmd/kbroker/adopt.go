@@ -6,7 +6,6 @@ import (
 	"io"
 	"log/slog"
 	"os"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"time"
@@ -99,12 +98,12 @@ func (p program) adopt(cmd *cobra.Command, f *adoptFlags) error {
 		if dir, err = config.Path(dir); err != nil {
 			return usageError{fmt.Errorf("--from: %w", err)}
 		}
-		o.From = append(o.From, filepath.ToSlash(dir))
+		o.From = append(o.From, vfs.Path(dir))
 	}
 	for _, dir := range cfg.DataDirs {
-		o.DataDirs = append(o.DataDirs, filepath.ToSlash(dir))
+		o.DataDirs = append(o.DataDirs, vfs.Path(dir))
 	}
-	if o.MetadataDir = filepath.ToSlash(cfg.MetadataDir); o.MetadataDir == "" {
+	if o.MetadataDir = vfs.Path(cfg.MetadataDir); cfg.MetadataDir == "" {
 		o.MetadataDir = o.DataDirs[0]
 	}
 	o.Meter = progress.Start(p.errOut, "adopt", progress.Bytes)

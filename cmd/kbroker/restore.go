@@ -123,7 +123,7 @@ func (p program) restore(cmd *cobra.Command, location string, f restoreFlags) er
 		if dir, err = filepath.Abs(dir); err != nil {
 			return fmt.Errorf("data-dir: %w", err)
 		}
-		o.DataDirs = append(o.DataDirs, filepath.ToSlash(dir))
+		o.DataDirs = append(o.DataDirs, vfs.Path(dir))
 	}
 	o.MetadataDir, o.DataDirs = o.DataDirs[0], o.DataDirs[1:]
 	o.Meter = progress.Start(p.errOut, "restore", progress.Bytes)

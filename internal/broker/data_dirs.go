@@ -40,7 +40,7 @@ func (b *state) resolveDataDirs() error {
 		if err != nil {
 			return fmt.Errorf("data-dir: %w", err)
 		}
-		b.dirs = append(b.dirs, filepath.ToSlash(abs))
+		b.dirs = append(b.dirs, vfs.Path(abs))
 	}
 	if b.cfg.InMemory() {
 		if b.memory == nil {
@@ -65,7 +65,7 @@ func (b *state) resolveMetadataDir() error {
 	if err != nil {
 		return fmt.Errorf("metadata.log.dir: %w", err)
 	}
-	b.metadataFS, b.metadataDir = vfs.OS(), filepath.ToSlash(abs)
+	b.metadataFS, b.metadataDir = vfs.OS(), vfs.Path(abs)
 	return nil
 }
 

@@ -1,7 +1,6 @@
 package config
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"net/url"
@@ -61,7 +60,7 @@ func jaasFile(environ map[string]string) JAASFile {
 	f.Place = "environment " + variable + ": " + named
 	path := named
 	if u, err := url.Parse(named); err == nil && u.Scheme == "file" {
-		path = cmp.Or(u.Path, u.Opaque)
+		path = text.FileURLPath(u)
 	}
 	var content string
 	if path, f.Err = Path(path); f.Err == nil {

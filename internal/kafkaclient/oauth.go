@@ -1,7 +1,6 @@
 package kafkaclient
 
 import (
-	"cmp"
 	"context"
 	"encoding/base64"
 	"encoding/json"
@@ -14,6 +13,8 @@ import (
 
 	franzsasl "github.com/twmb/franz-go/pkg/sasl"
 	"github.com/twmb/franz-go/pkg/sasl/oauth"
+
+	"github.com/kbroker/kbroker/internal/base/text"
 )
 
 const (
@@ -42,7 +43,7 @@ func (s Settings) oauthMechanism(options map[string]string) (franzsasl.Mechanism
 		token = func(ctx context.Context) (string, error) { return cached.get(ctx, grant) }
 		rejected = cached.renewSoon
 	case endpoint.Scheme == "file":
-		token = func(context.Context) (string, error) { return tokenFromFile(cmp.Or(endpoint.Path, endpoint.Opaque)) }
+		token = func(context.Context) (string, error) { return tokenFromFile(text.FileURLPath(endpoint)) }
 	case endpoint.String() == "" && options["unsecuredLoginStringClaim_sub"] != "":
 		token = func(context.Context) (string, error) { return unsecuredToken(options, time.Now()), nil }
 	default:

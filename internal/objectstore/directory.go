@@ -50,7 +50,7 @@ func (d Directory) write(ctx context.Context, name string, data []byte, publish 
 	dir := filepath.Dir(d.path(name))
 	file, err := os.CreateTemp(dir, TempPrefix)
 	if errors.Is(err, fs.ErrNotExist) {
-		if err = vfs.MakeDurableDir(vfs.OS(), filepath.ToSlash(dir)); err == nil {
+		if err = vfs.MakeDurableDir(vfs.OS(), vfs.Path(dir)); err == nil {
 			file, err = os.CreateTemp(dir, TempPrefix)
 		}
 	}

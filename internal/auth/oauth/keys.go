@@ -10,7 +10,6 @@ import (
 	"net/http"
 	"net/url"
 	"os"
-	"path/filepath"
 	"sync"
 	"time"
 
@@ -19,6 +18,7 @@ import (
 	"github.com/go-jose/go-jose/v4/jwt"
 
 	"github.com/kbroker/kbroker/internal/base/httpproxy"
+	"github.com/kbroker/kbroker/internal/base/text"
 )
 
 const (
@@ -72,8 +72,8 @@ func NewKeys(cfg KeysConfig) (*Keys, error) {
 	switch {
 	case err != nil:
 		return nil, errors.New("the JWKS endpoint is not a valid URL")
-	case u.Scheme == "file" && u.Path != "":
-		k.file = filepath.FromSlash(u.Path)
+	case u.Scheme == "file" && text.FileURLPath(u) != "":
+		k.file = text.FileURLPath(u)
 		close(k.firstFetchDone)
 		return k, k.fetch(context.Background())
 	case u.Scheme == "https" || u.Scheme == "http":

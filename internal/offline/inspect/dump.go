@@ -51,7 +51,7 @@ func Dump(ctx context.Context, fsys vfs.FS, name string, w io.Writer, o DumpOpti
 		o.ToOffset = math.MaxInt64
 	}
 	d := &dumper{ctx: ctx, fs: fsys, o: o, out: printer{w: w, json: o.JSON}}
-	name = path.Clean(name)
+	name = vfs.Path(name)
 	info, err := fsys.Stat(name)
 	if err != nil {
 		return err

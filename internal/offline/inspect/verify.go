@@ -43,7 +43,7 @@ func Verify(ctx context.Context, fsys vfs.FS, dir string, o VerifyOptions) (Repo
 		o.Found = func(Finding) error { return nil }
 	}
 	v := &verifier{ctx: ctx, fs: fsys, o: o, counts: map[string]int{}}
-	dir = path.Clean(dir)
+	dir = vfs.Path(dir)
 	info, err := fsys.Stat(dir)
 	if err != nil {
 		return v.report, err
