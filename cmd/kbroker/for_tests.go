@@ -10,7 +10,6 @@ import (
 	"net/netip"
 	"net/url"
 	"os"
-	"os/signal"
 	"strconv"
 	"strings"
 
@@ -205,7 +204,7 @@ func (h quietHandler) WithGroup(name string) slog.Handler {
 func cancelAtEOF(ctx context.Context, in io.Reader) (context.Context, context.CancelFunc) {
 	if file, ok := in.(*os.File); ok {
 		if info, err := file.Stat(); err == nil && info.Mode()&os.ModeCharDevice == 0 {
-			signal.Ignore(os.Interrupt)
+			ignoreInterrupts()
 		}
 	}
 	ctx, stop := context.WithCancel(ctx)

@@ -50,6 +50,13 @@ func signalContext() (ctx context.Context, reexec func()) {
 	}
 }
 
+// ignoreInterrupts makes Ctrl-C have no effect. signal.Ignore only disconnects signalContext: Windows terminates a
+// process unless some channel receives the signal.
+func ignoreInterrupts() {
+	signal.Ignore(os.Interrupt)
+	signal.Notify(make(chan os.Signal, 1), os.Interrupt)
+}
+
 // awaitSecondSignal waits for a signal that comes more than duplicateSignalWindow after the first one.
 func awaitSecondSignal(signals <-chan os.Signal) os.Signal {
 	first := time.Now()

@@ -11,6 +11,11 @@ function fail(message: string): never {
 
 const path = packedBinary() ?? fail(`binary not found. Install the optional package ${platformPackage}.`);
 const child = spawn(path, process.argv.slice(2), { stdio: "inherit" });
-for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const) process.on(signal, () => child.kill(signal));
+if (process.platform === "win32") {
+  // The console sends these events to the broker too, and child.kill would end it without a shutdown. So only wait.
+  for (const signal of ["SIGINT", "SIGBREAK", "SIGHUP"] as const) process.on(signal, () => {});
+} else {
+  for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const) process.on(signal, () => child.kill(signal));
+}
 child.on("error", (error) => fail(`failed to run ${path}: ${error.message}`));
 child.on("exit", (code, signal) => process.exit(signal ? 128 + constants.signals[signal] : code));
