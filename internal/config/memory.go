@@ -14,7 +14,7 @@ import (
 // cgroup limit. The result is cached.
 func MachineMemory() (limit int64, contained bool) { return machineMemory() }
 
-var machineMemory = sync.OnceValues(func() (int64, bool) { return memoryUnder("/") })
+var machineMemory = sync.OnceValues(systemMemory)
 
 // memoryUnder reads the limits from the files under a root directory.
 func memoryUnder(root string) (limit int64, contained bool) {
