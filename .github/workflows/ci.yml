@@ -31,7 +31,6 @@ jobs:
     timeout-minutes: 40
     defaults: {run: {shell: bash}}
     steps:
-      - run: git config --global core.autocrlf false # test data is compared byte for byte
       - uses: actions/checkout@v4
       - uses: actions/setup-go@v5
         with: {go-version-file: go.mod}
