@@ -3,12 +3,12 @@ package handlers
 import (
 	"fmt"
 	"slices"
-	"syscall"
 	"testing"
 	"time"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/internal/auth/acl"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -58,11 +58,11 @@ func BenchmarkAuthorization(b *testing.B) {
 					if with == 1 {
 						k.h.Authorizer = authorizer
 					}
-					began = processorTime(b)
+					began = testkit.CPUTime(b).Nanoseconds()
 				}
 				exchange(b, k.conn, frame, buf)
 				if sent++; sent%256 == 0 {
-					took[with] = append(took[with], processorTime(b)-began)
+					took[with] = append(took[with], testkit.CPUTime(b).Nanoseconds()-began)
 				}
 			}
 			if len(took[1]) > 0 {
@@ -74,13 +74,4 @@ func BenchmarkAuthorization(b *testing.B) {
 			}
 		})
 	}
-}
-
-// processorTime returns how many nanoseconds this process has used.
-func processorTime(b *testing.B) int64 {
-	var used syscall.Rusage
-	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &used); err != nil {
-		b.Fatal(err)
-	}
-	return used.Utime.Nano() + used.Stime.Nano()
 }

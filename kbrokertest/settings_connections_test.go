@@ -25,6 +25,7 @@ func apiVersions(length int) []byte {
 // dial connects from a given address in 127.0.0.0/8.
 func dial(t *testing.T, addr, from string) net.Conn {
 	t.Helper()
+	testkit.NeedLoopback(t, from)
 	d := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(from)}}
 	c, err := d.DialContext(t.Context(), "tcp", addr)
 	testkit.Check(t, err)

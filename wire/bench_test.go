@@ -7,7 +7,6 @@ import (
 	"net"
 	"os"
 	"runtime"
-	"syscall"
 	"testing"
 	"time"
 
@@ -94,7 +93,7 @@ func load(b *testing.B, addr string, frame []byte, inflight int) {
 	}()
 	r := bufio.NewReaderSize(nc, 64<<10)
 	var head [4]byte
-	start := cpu()
+	start := testkit.CPUTime(b)
 	b.ResetTimer()
 	for range b.N {
 		if _, err := io.ReadFull(r, head[:]); err != nil {
@@ -106,16 +105,7 @@ func load(b *testing.B, addr string, frame []byte, inflight int) {
 		<-window
 	}
 	b.StopTimer()
-	b.ReportMetric(float64(cpu()-start)/float64(b.N), "cpu-ns/op")
-}
-
-// cpu returns the processor time that this process has used, client and server together.
-func cpu() time.Duration {
-	var u syscall.Rusage
-	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {
-		return 0
-	}
-	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
+	b.ReportMetric(float64(testkit.CPUTime(b)-start)/float64(b.N), "cpu-ns/op")
 }
 
 func BenchmarkProduce(b *testing.B) {

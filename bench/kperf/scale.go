@@ -98,7 +98,7 @@ type child struct {
 func (b *child) start() (time.Duration, error) {
 	b.cmd = exec.Command(b.args[0], b.args[1:]...)
 	b.cmd.Stdout, b.cmd.Stderr = os.Stderr, os.Stderr
-	b.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	b.cmd.SysProcAttr = ownProcessGroup()
 	b.started = time.Now()
 	if err := b.cmd.Start(); err != nil {
 		return 0, err
@@ -119,7 +119,7 @@ func (b *child) end(sig syscall.Signal) {
 	if b.cmd == nil {
 		return
 	}
-	_ = syscall.Kill(-b.cmd.Process.Pid, sig)
+	_ = sendSignal(-b.cmd.Process.Pid, sig)
 	_ = b.cmd.Wait()
 	b.cmd = nil
 }

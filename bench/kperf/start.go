@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
-	"golang.org/x/sys/unix"
 )
 
 // startUp starts a broker with a command. It measures the time until the broker accepts connections, until it responds,
@@ -26,13 +25,13 @@ func startUp(args []string) (any, error) {
 	}
 	cmd := exec.Command(fs.Arg(0), fs.Args()[1:]...)
 	cmd.Stdout, cmd.Stderr = os.Stderr, os.Stderr
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	cmd.SysProcAttr = ownProcessGroup()
 	start := time.Now()
 	if err := cmd.Start(); err != nil {
 		return nil, err
 	}
 	defer func() {
-		_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGTERM)
+		_ = sendSignal(-cmd.Process.Pid, syscall.SIGTERM)
 		_ = cmd.Wait()
 	}()
 	addr := strings.Split(*brokers, ",")[0]
@@ -65,13 +64,6 @@ func startUp(args []string) (any, error) {
 }
 
 func milliseconds(d time.Duration) float64 { return float64(d.Microseconds()) / 1000 }
-
-// cpuTime returns how much CPU time a process has used, more exactly than /proc does.
-func cpuTime(pid int) time.Duration {
-	var t unix.Timespec
-	_ = unix.ClockGettime(int32(^pid<<3|2), &t) // the process's CPU clock ID, as clock_getcpuclockid computes it
-	return time.Duration(t.Nano())
-}
 
 // firstRecord requests metadata for a new topic, so that the broker auto-creates it, and writes a record to it.
 func firstRecord(c *conn, name string) error {

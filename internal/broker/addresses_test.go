@@ -1,9 +1,11 @@
 package broker
 
 import (
+	"cmp"
 	"net"
 	"net/netip"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
@@ -25,6 +27,7 @@ func TestMembership_where_others_reach_this_broker(t *testing.T) {
 		{"an internal port on loopback and gossip on all", ":0", "127.0.0.1:0", "", own, "127.0.0.1"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
+			testkit.NeedLoopback(t, cmp.Or(strings.TrimSuffix(tc.gossip, ":0"), "127.0.0.1"))
 			d := &gossipDiscovery{cfg: &config.Cluster{Gossip: tc.gossip, Internal: tc.internal, Advertise: tc.advertise}}
 			internal, err := d.bind(t.Context())
 			testkit.Check(t, err)
