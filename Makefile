@@ -39,10 +39,10 @@ GOLANGCI_VERSION := 2.12.2
 GOLANGCI ?= $(GO) run github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v$(GOLANGCI_VERSION)
 
 .DEFAULT_GOAL := help
-.PHONY: help run cluster cluster-down build test test-all test-more test-nightly api mutate unit cross race sim lint fuzz bench bench-tls compat kdiff kdiff-cluster kafka-versions ecosystem upgrade compose image-test chaos docs docker dist sdk clean
+.PHONY: help run cluster cluster-down build test test-all test-more test-nightly test-portable test-windows test-arm64 api mutate unit cross race sim lint fuzz bench bench-tls compat kdiff kdiff-cluster kafka-versions ecosystem upgrade compose image-test chaos docs docker dist sdk clean
 
 help: ## list the targets
-	@awk -F ':.*## ' '/^[a-z-]+:.*## /{printf "  %-13s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' '/^[a-z-]+:.*## /{printf "  %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
 run: build ## build and run a broker on localhost:9092, data in ./kbroker-data
 	./$(BIN)
@@ -75,7 +75,7 @@ test-all: ## everything that CI runs: make test, then make test-more
 test-more: build ## the rest of CI: linters, the public API, simulations, clusters of real processes, franz-go's own tests, the race detector
 	{ CGO_ENABLED=1 nice -n 19 $(GO) list -race -export -deps -test $(CONCURRENT) >/dev/null; \
 	nice -n 19 $(GO) test -short -p 1 -timeout 30m $(SIMULATIONS); } & sims=$$!; \
-	nice -n 19 $(MAKE) --keep-going lint cross api APIFLAGS=-short & checks=$$!; failed=0; \
+	nice -n 19 $(MAKE) --keep-going lint cross test-portable api APIFLAGS=-short & checks=$$!; failed=0; \
 	$(COMPAT_TEST) -short $(CI_COMPAT) || failed=1; \
 	$(COMPAT_TEST) ./compat-tests/franzgo -run '$(KGO_SUITE).*cluster' || failed=1; \
 	$(MAKE) race RACEFLAGS=-short RACED='$(CONCURRENT)' || failed=1; \
@@ -100,6 +100,15 @@ cross: ## check the program for SYSTEMS: the types of all of it, and go vet of t
 	$(GO) run ./internal/testutil/cross $(shell tr ' ' , <<<'$(SYSTEMS)') ./cmd/kbroker
 	@set -e; for s in $(SYSTEMS); do echo "go vet ./storage/vfs for $$s"; export CGO_ENABLED=0 GOOS=$${s%/*} GOARCH=$${s#*/}; \
 	$(GO) vet $$($(GO) list -f '{{range .GoFiles}}storage/vfs/{{.}} {{end}}' ./storage/vfs); done
+
+test-portable: ## the code that other systems use in place of Linux's system calls, on Linux
+	$(GO) test -short -tags portable ./wire ./storage/vfs ./storage/dirs
+
+test-windows: ## the unit tests (or those of PACKAGES) and real clients with the Windows build, under Wine, which it installs into .cache
+	compat-tests/systems/windows.sh $(PACKAGES)
+
+test-arm64: ## the same with the Linux arm64 build, under qemu-user
+	compat-tests/systems/arm64.sh $(PACKAGES)
 
 race: ## the unit tests under the race detector, or those of the packages in RACED
 	CGO_ENABLED=1 $(GO) test -race -p 3 -timeout 30m $(RACEFLAGS) $(or $(RACED),$(UNIT))

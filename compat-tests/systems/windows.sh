@@ -1,0 +1,19 @@
+#!/usr/bin/env bash
+# Tests the Windows build under Wine 10, which it unpacks into .cache: first the unit tests, then the program with real
+# clients. It needs Debian or Ubuntu on amd64, and root or user namespaces.
+#
+#   windows.sh [PACKAGES AND FLAGS OF go test]
+set -euo pipefail
+cd "$(dirname "$0")/../.."
+here=$PWD/compat-tests/systems root=$PWD/.cache/wine
+"$here/unpack.sh" "$root" wine wine64
+
+# One server stays up for all programs, because starting it takes seconds.
+mkdir -p "$root/prefix"
+"$here/wine.sh" --server --persistent </dev/null >/dev/null 2>&1
+trap '"$here/wine.sh" --server --kill' EXIT
+"$here/wine.sh" wineboot </dev/null >"$root/wineboot.log" 2>&1
+
+# shellcheck source=compat-tests/systems/run.sh
+. "$here/run.sh"
+test_system windows/amd64 "$here/wine.sh" "$root/kbroker.exe" "$@"
