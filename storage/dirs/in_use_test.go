@@ -65,7 +65,8 @@ func TestLog_stays_online_while_another_program_holds_a_file(t *testing.T) {
 				testkit.Check(t, c.do(l))
 				testkit.Check(t, l.RemoveDeleted(2*muchLater))
 				live := state(t, l)
-				leftovers := slices.DeleteFunc(fileNames(t, fsys, l.Dir()), func(n string) bool { return strings.Count(n, ".") < 2 })
+				leftovers := slices.DeleteFunc(fileNames(t, fsys, l.Dir()),
+					func(n string) bool { return strings.Count(n, ".") < 2 })
 				testkit.Check(t, m.Close())
 				m, l = openCrashLog(t, fsys, l.Config())
 				return fmt.Sprint(live, leftovers, l.LogStartOffset(), readAll(t, l))
