@@ -42,6 +42,12 @@ func pathsOf(segments []*segment, endings ...string) (names []string) {
 	return names
 }
 
+// reserve reserves the named files and the manifest, from which segments are withdrawn before they change.
+func (l *Log) reserve(names []string) (release func(), err error) {
+	manifest := l.dir + "/" + manifestFile
+	return vfs.Reserve(l.fs, append(names, manifest, manifest+suffixTemp)...)
+}
+
 // reserveOldest reserves the files of up to n of the oldest segments for deletion, and returns the number of segments.
 // It stops at the first segment that is in use. The caller holds mu.
 func (l *Log) reserveOldest(n int) (reserved int, release func()) {
@@ -49,7 +55,7 @@ func (l *Log) reserveOldest(n int) (reserved int, release func()) {
 	var releases []func()
 	segments := l.view.Load().segments
 	for i := range n {
-		r, err := vfs.Reserve(l.fs, pathsOf(segments[i:i+1], "", suffixDeleted)...)
+		r, err := l.reserve(pathsOf(segments[i:i+1], "", suffixDeleted))
 		if err != nil {
 			l.logger.Warn("can't delete a segment while another program has it open; retrying later", "partition", l.name,
 				"cause", err)
@@ -67,7 +73,7 @@ func (l *Log) reserveOldest(n int) (reserved int, release func()) {
 // reserveSwap reserves the files that swapIn renames when the cleaned segment s replaces the old ones.
 func (l *Log) reserveSwap(s *segment, old []*segment) (release func(), err error) {
 	names := append(pathsOf(old, "", suffixDeleted), pathsOf([]*segment{s}, suffixCleaned, suffixSwap)...)
-	if release, err = vfs.Reserve(l.fs, names...); err != nil {
+	if release, err = l.reserve(names); err != nil {
 		return nil, l.inUse("swapping in a cleaned segment", err)
 	}
 	return release, nil
@@ -86,7 +92,7 @@ func (l *Log) reserveFrom(offset int64) (release func(), err error) {
 			names = append(names, l.dir+"/"+offsetFile(at, suffixSnapshot))
 		}
 	}
-	if release, err = vfs.Reserve(l.fs, names...); err != nil {
+	if release, err = l.reserve(names); err != nil {
 		return nil, l.inUse("truncating", err)
 	}
 	return release, nil

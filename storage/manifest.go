@@ -168,7 +168,7 @@ func (l *Log) updateManifest(durableEnd int64) error {
 		return nil
 	}
 	l.manifest.markChanged()
-	if vfs.OutOfSpace(vfs.PlainNoSpace(err)) {
+	if vfs.OutOfSpace(vfs.PlainNoSpace(err)) || vfs.InUse(err) {
 		return nil
 	}
 	return l.fail("writing the segment manifest", err)

@@ -263,6 +263,9 @@ func TestFS_open_modes(t *testing.T) {
 // errInUse.
 func TestFS_open_files_are_renamed_replaced_and_removed(t *testing.T) {
 	systems(t, func(t *testing.T, fsys FS, dir string) {
+		if !canReplaceOpenFiles(t, fsys, dir) {
+			t.Skip("this file system can't replace open files")
+		}
 		testkit.Check(t, fsys.MkdirAll(dir+"/con.orders-0")) // con is a device on Windows
 		testkit.Check(t, fsys.MkdirAll(dir+"/other"))
 		f := create(t, fsys, dir+"/con.orders-0/a")

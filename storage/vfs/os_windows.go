@@ -75,9 +75,25 @@ func openToDelete(name string) (windows.Handle, error) {
 		windows.FILE_FLAG_BACKUP_SEMANTICS|windows.FILE_FLAG_OPEN_REPARSE_POINT, 0)
 }
 
+// reserve keeps the file open. On a file system where that would prevent our own changes, it only checks the file.
 func (osFS) reserve(name string) (release func(), err error) {
 	h, err := openToDelete(name)
-	return func() { _ = windows.CloseHandle(h) }, err
+	if err != nil {
+		return nil, err
+	}
+	if !replacesOpenFiles(h) {
+		return func() {}, windows.CloseHandle(h)
+	}
+	return func() { _ = windows.CloseHandle(h) }, nil
+}
+
+// replacesOpenFiles reports whether open files can be replaced and removed on the file system of h. That is so on NTFS,
+// but not on FAT, on most network shares and under Wine.
+func replacesOpenFiles(h windows.Handle) bool {
+	const supportsPOSIXUnlinkRename = 0x400
+	var flags uint32
+	err := windows.GetVolumeInformationByHandle(h, nil, 0, nil, nil, &flags, nil, 0)
+	return err == nil && flags&supportsPOSIXUnlinkRename != 0
 }
 
 func remove(name string) error {
@@ -189,7 +205,7 @@ func rename(from, to string) error {
 	err := retryWhileInUse(func() error { return renameOpen(from, to) })
 	if errors.Is(err, windows.ERROR_INVALID_PARAMETER) || errors.Is(err, windows.ERROR_NOT_SUPPORTED) ||
 		errors.Is(err, windows.ERROR_INVALID_FUNCTION) {
-		return os.Rename(systemPath(from), systemPath(to))
+		return retryWhileInUse(func() error { return os.Rename(systemPath(from), systemPath(to)) })
 	}
 	if err != nil {
 		return &os.LinkError{Op: "rename", Old: from, New: to, Err: err}

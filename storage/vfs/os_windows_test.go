@@ -5,8 +5,19 @@ import (
 	"path/filepath"
 	"testing"
 
+	"golang.org/x/sys/windows"
+
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
+
+func canReplaceOpenFiles(t *testing.T, fsys FS, dir string) bool {
+	if !OnDisk(fsys) {
+		return true
+	}
+	h := testkit.Must(openToDelete(dir))
+	defer func() { testkit.Check(t, windows.CloseHandle(h)) }()
+	return replacesOpenFiles(h)
+}
 
 func TestOS_files_that_another_program_has_open(t *testing.T) {
 	checkHeldFiles(t, OS(), Path(t.TempDir()), func(name string) (func(), error) {

@@ -64,8 +64,10 @@ func checkHeldFiles(t *testing.T, fsys FS, dir string, hold func(name string) (r
 
 	release = testkit.Must(Reserve(fsys, a, b, dir+"/missing"))
 	defer release()
-	if _, err := hold(a); !InUse(err) {
-		t.Errorf("holding a reserved file: %v", err)
+	if canReplaceOpenFiles(t, fsys, dir) {
+		if _, err := hold(a); !InUse(err) {
+			t.Errorf("holding a reserved file: %v", err)
+		}
 	}
 	testkit.Check(t, fsys.Rename(b, a))
 	testkit.Check(t, fsys.Remove(a))

@@ -11,6 +11,6 @@ import (
 var noSpaceCodes = [...]syscall.Errno{syscall.ENOSPC, windows.ERROR_DISK_FULL, windows.ERROR_HANDLE_DISK_FULL,
 	windows.ERROR_DISK_QUOTA_EXCEEDED}
 
-// noDirSyncCodes are the errors of file systems that can't flush directories. EINVAL is used in tests.
-var noDirSyncCodes = [...]syscall.Errno{syscall.EINVAL, windows.ERROR_ACCESS_DENIED, windows.ERROR_INVALID_FUNCTION,
-	windows.ERROR_NOT_SUPPORTED, windows.ERROR_INVALID_PARAMETER}
+// noDirSyncCodes are the errors of file systems that can't flush directories. Tests use EINVAL and ENOTSUP.
+var noDirSyncCodes = [...]syscall.Errno{syscall.EINVAL, syscall.ENOTSUP, windows.ERROR_ACCESS_DENIED,
+	windows.ERROR_INVALID_FUNCTION, windows.ERROR_NOT_SUPPORTED, windows.ERROR_INVALID_PARAMETER}
