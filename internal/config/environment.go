@@ -130,11 +130,17 @@ func valueOfVariable(property, value string) string {
 // maxTypos is the maximum edit distance at which an unknown environment variable counts as a misspelled setting.
 const maxTypos = 2
 
+// clientVariables are read by kbroker's client commands and test packages, which often share a shell with the broker.
+var clientVariables = []string{"KBROKER_BIN", "KBROKER_BOOTSTRAP", "KBROKER_BROKER", "KBROKER_REGISTRY_URL", "KBROKER_URL"}
+
 // unknownVariable checks a KBROKER_ variable. It returns "" if the variable is a valid setting. Otherwise it returns
 // the variable's name, followed by the setting that was probably meant, if there is one. It also returns an error if
 // the name looks like a misspelled setting. Other unknown variables are not errors, because they may be meant for
 // another program.
 func unknownVariable(name, own string) (hint string, err error) {
+	if slices.Contains(clientVariables, name) {
+		return "", nil
+	}
 	for _, o := range ownSettings {
 		switch d := editDistance(name, Environment(o.name), maxTypos+1); {
 		case d == 0:
