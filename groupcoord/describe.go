@@ -3,6 +3,8 @@ package groupcoord
 import (
 	"strings"
 
+	"github.com/kbroker/kbroker/groupcoord/modern"
+	"github.com/kbroker/kbroker/internal/base/groups"
 	"github.com/kbroker/kbroker/internal/coord"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -134,14 +136,6 @@ func (s *Shard) tombstones(id string) []coord.Record {
 	return append(records, groupTombstone(id))
 }
 
-// GroupSnapshot is the state of a group that is exported as metrics.
-type GroupSnapshot struct {
-	ID      string
-	State   string
-	Members int
-	Offsets []CommittedOffset
-}
-
 // CommittedOffset is one committed offset of a group.
 type CommittedOffset struct {
 	Topic     string
@@ -149,21 +143,40 @@ type CommittedOffset struct {
 	Offset    int64
 }
 
-// Snapshot describes all groups, sorted by ID, with their offsets.
-func (s *Shard) Snapshot() []GroupSnapshot {
-	groups := make([]GroupSnapshot, 0, len(s.groups)+len(s.modern))
+// Groups describes all groups, sorted by ID.
+func (s *Shard) Groups(count groups.PartitionCounts) []groups.Group {
+	all := make([]groups.Group, 0, len(s.groups)+len(s.modern))
 	for _, id := range s.allIDs() {
-		x := GroupSnapshot{ID: id}
-		if g := s.modernGroup(id); g != nil {
-			x.State, x.Members = g.State(), g.NumMembers()
-		} else {
-			g := s.groups[id]
-			x.State, x.Members = g.state.String(), len(g.members)
+		if g, found := s.Group(id, count); found {
+			all = append(all, g)
 		}
-		x.Offsets = s.Offsets(id)
-		groups = append(groups, x)
 	}
-	return groups
+	return all
+}
+
+// Group describes a group of any type, with its committed offsets. A share group has none: the share coordinator stores
+// its offsets, and Service.DescribeShareGroupOffsets returns them.
+func (s *Shard) Group(id string, count groups.PartitionCounts) (g groups.Group, found bool) {
+	switch m := s.modernGroup(id); {
+	case m == nil && s.groups[id] == nil:
+		return g, false
+	case m == nil:
+		g = groups.FromClassic(new(s.Describe(id, 0)))
+	case m.Type() == modern.Consumer:
+		g = groups.FromConsumer(new(s.DescribeConsumerGroup(id)))
+	case m.Type() == modern.Share:
+		g = groups.FromShare(new(s.DescribeShareGroup(id)))
+	default:
+		g = groups.FromStreams(new(s.DescribeStreamsGroup(id)), count)
+	}
+	if m := s.modernGroup(id); m != nil {
+		g.ID = id // a description that fails has neither ID nor state
+		g.State = m.State()
+	}
+	for _, o := range s.Offsets(id) {
+		g.AddOffset(o.Topic, o.Partition, o.Offset)
+	}
+	return g, true
 }
 
 // Offsets lists the committed offsets of a group, sorted.

@@ -25,7 +25,7 @@ func FuzzDecodeRecord(f *testing.F) {
 			t.Fatal(err)
 		}
 		s.Loaded(&coord.Output{})
-		s.Snapshot()
+		s.Groups(nil)
 	})
 }
 

@@ -130,9 +130,9 @@ func TestOffsetFetch_OFFS_07_OFFS_18_offsets_of_a_recreated_topic(t *testing.T) 
 		if all := fetchAll(w, "g"); !slices.Equal(all, []int64{1, 8}) {
 			t.Errorf("all: %v", all)
 		}
-		time.Sleep(time.Duration(w.cfg.OffsetsRetentionCheckMillis) * time.Millisecond)
+		time.Sleep(time.Duration(w.cfg.PartitionsRetentionCheckMillis) * time.Millisecond)
 		synctest.Wait()
-		if left := w.groups()[0].Offsets; len(left) != 2 {
+		if left := w.groups()[0].Partitions; len(left) != 2 {
 			t.Errorf("the old ones are kept: %+v", left)
 		}
 	})
@@ -200,8 +200,8 @@ func TestService_OFFS_18_deleted_topics(t *testing.T) {
 		w.DeletedTopics([]string{"t"})
 		w.restart()
 		for _, g := range w.groups() {
-			if len(g.Offsets) != 1 || g.Offsets[0].Topic != "u" {
-				t.Errorf("%s: %v", g.ID, g.Offsets)
+			if len(g.Partitions) != 1 || g.Partitions[0].Topic != "u" {
+				t.Errorf("%s: %v", g.ID, g.Partitions)
 			}
 		}
 	})

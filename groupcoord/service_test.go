@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/base/groups"
 	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/internal/coord"
 	"github.com/kbroker/kbroker/internal/coord/coordtest"
@@ -454,9 +455,9 @@ func TestJoinGroup_rejects_client_IDs_too_long_for_a_member_ID(t *testing.T) {
 }
 
 // groups describes the groups of all loaded shards.
-func (w *world) groups() (all []GroupSnapshot) {
+func (w *world) groups() (all []groups.Group) {
 	for _, p := range w.runtime.Partitions() {
-		_ = w.runtime.DoLoaded(p, func(m *Shard, _ *coord.Output) { all = append(all, m.Snapshot()...) })
+		_ = w.runtime.DoLoaded(p, func(m *Shard, _ *coord.Output) { all = append(all, m.Groups(nil)...) })
 	}
 	return all
 }

@@ -166,6 +166,14 @@ func (i *Image) NumTopics() int { return i.topicsByName.n }
 // NumPartitions returns the total number of partitions.
 func (i *Image) NumPartitions() int { return i.partitions }
 
+// PartitionCount returns the number of a topic's partitions, or 0 if the topic doesn't exist.
+func (i *Image) PartitionCount(topic string) int32 {
+	if t := i.Topic(topic); t != nil {
+		return int32(len(t.Partitions))
+	}
+	return 0
+}
+
 // collidingTopic returns the name of a topic that differs from the given name only in its use of '.' and '_'. Such
 // topics would have the same metric names. It returns "" if there is none.
 func (i *Image) collidingTopic(name string) string {

@@ -112,12 +112,7 @@ func (b *state) leaderOf(tp storage.TopicPartition) (node int32, ok bool) {
 }
 
 // numPartitions returns how many partitions a topic has; 0 if it doesn't exist.
-func (b *state) numPartitions(topic string) int32 {
-	if t := b.node.Image().Topic(topic); t != nil {
-		return int32(len(t.Partitions))
-	}
-	return 0
-}
+func (b *state) numPartitions(topic string) int32 { return b.node.Image().PartitionCount(topic) }
 
 // startCoordinators loads the coordinators' partitions that this broker leads, and tracks later leadership changes. It
 // also deletes the committed offsets of deleted topics.

@@ -2,18 +2,21 @@ package broker
 
 import (
 	"maps"
-	"slices"
+	"time"
 
 	"github.com/kbroker/kbroker/groupcoord"
-	"github.com/kbroker/kbroker/groupcoord/modern"
-	"github.com/kbroker/kbroker/internal/control"
+	"github.com/kbroker/kbroker/internal/base/groups"
 	"github.com/kbroker/kbroker/internal/coord"
 	"github.com/kbroker/kbroker/internal/httpapi"
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // maxUnreadRows limits how many partitions without a committed offset are reported in the group metrics, across all
 // groups.
 const maxUnreadRows = 100_000
+
+// shareOffsetsTimeout is how long the metrics wait for the share coordinators. After that, share groups have no lag.
+const shareOffsetsTimeout = 2 * time.Second
 
 type groupMetrics struct{ b *Broker }
 
@@ -22,56 +25,52 @@ func (m groupMetrics) EachGroup(fn func(httpapi.Group)) {
 	if live == nil {
 		return
 	}
-	img := live.node.Image()
-	var all []httpapi.Group
-	consumed, remaining := map[httpapi.PartitionID]bool{}, maxUnreadRows
+	count := live.node.Image().PartitionCount
+	var all []groups.Group
 	for _, partition := range live.groups.Runtime().Partitions() {
-		var groups []groupcoord.GroupSnapshot
-		var working []control.Group
 		// Shards that are loading or being unloaded have no metrics.
 		_ = live.groups.Runtime().Do(partition, func(s *groupcoord.Shard, _ *coord.Output) {
-			groups, working = s.Snapshot(), control.GroupsWithMembers(s, img)
+			all = append(all, s.Groups(count)...)
 		})
-		assigned := assignedTopics(working)
-		for _, g := range groups {
-			out := httpapi.Group{Name: g.ID, State: g.State, Members: g.Members}
-			topics, committed := assigned[g.ID], map[httpapi.PartitionID]bool{}
-			for _, o := range g.Offsets {
-				out.Offsets = append(out.Offsets, httpapi.CommittedOffset{Topic: o.Topic, Partition: o.Partition, Offset: o.Offset})
-				topics, committed[httpapi.PartitionID{Topic: o.Topic, Partition: o.Partition}] = append(topics, o.Topic), true
-			}
-			slices.Sort(topics)
-			for _, topic := range slices.Compact(topics) {
-				for p := range live.numPartitions(topic) {
-					if id := (httpapi.PartitionID{Topic: topic, Partition: p}); !committed[id] && remaining > 0 {
-						out.Offsets = append(out.Offsets, httpapi.CommittedOffset{Topic: topic, Partition: p, Offset: -1})
-						consumed[id], remaining = true, remaining-1
-					}
-				}
-			}
-			maps.Copy(consumed, committed)
-			all = append(all, out)
+	}
+	addShareOffsets(live.groups, all)
+	consumed := map[httpapi.PartitionID]bool{}
+	remaining := maxUnreadRows
+	for i := range all {
+		remaining -= all[i].Complete(count, remaining)
+		for _, p := range all[i].Partitions {
+			consumed[httpapi.PartitionID{Topic: p.Topic, Partition: p.Partition}] = true
 		}
 	}
 	starts := live.logStarts(consumed)
 	for _, g := range all {
-		g.LogStarts = starts
-		fn(g)
+		fn(httpapi.Group{Group: g, LogStarts: starts})
 	}
 }
 
-// assignedTopics returns the topics that are assigned to each group's members. Share groups commit no offsets, and are
-// omitted.
-func assignedTopics(groups []control.Group) map[string][]string {
-	topics := map[string][]string{}
-	for _, g := range groups {
-		for _, m := range g.Members {
-			if g.Type != modern.Share {
-				topics[g.ID] = slices.AppendSeq(topics[g.ID], maps.Keys(m.Partitions))
-			}
+// addShareOffsets gets the offsets and lags of the share groups among all.
+func addShareOffsets(coordinator *groupcoord.Service, all []groups.Group) {
+	var ids []string
+	byID := map[string]*groups.Group{}
+	for i, g := range all {
+		if g.Type == groups.Share {
+			ids = append(ids, g.ID)
+			byID[g.ID] = &all[i]
 		}
 	}
-	return topics
+	if len(ids) == 0 {
+		return
+	}
+	respCh := make(chan *kmsg.DescribeShareGroupOffsetsResponse, 1)
+	coordinator.DescribeShareGroupOffsets(groups.ShareOffsetsRequest(ids...),
+		func(r *kmsg.DescribeShareGroupOffsetsResponse) { respCh <- r })
+	select {
+	case resp := <-respCh:
+		for _, d := range resp.Groups {
+			byID[d.GroupID].SetShareOffsets(&d)
+		}
+	case <-time.After(shareOffsetsTimeout):
+	}
 }
 
 // logStarts returns the log start offsets of the partitions for which they are available.

@@ -11,17 +11,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/groupcoord"
+	"github.com/kbroker/kbroker/internal/base/groups"
 	"github.com/kbroker/kbroker/internal/coord"
-)
-
-// The types of groups.
-const (
-	classicGroup  = "classic"
-	consumerGroup = "consumer"
-	shareGroup    = "share"
-	streamsGroup  = "streams"
 )
 
 // groupsPerRequest is the maximum number of groups per request. Brokers reject a request that takes far more memory
@@ -41,15 +33,11 @@ type group struct {
 	Node     int32      `json:"coordinator"`
 	Members  []*member  `json:"-"`
 	Progress []progress `json:"-"` // sorted
+	// model collects the responses, from which addLag derives the fields above.
+	model groups.Group
 }
 
-type member struct {
-	ID         string             `json:"id"`
-	InstanceID *string            `json:"instanceId,omitempty"`
-	ClientID   string             `json:"clientId"`
-	Host       string             `json:"host"`
-	Partitions map[string][]int32 `json:"partitions"`
-}
+type member = groups.Member
 
 // progress is a group's position in a partition.
 type progress struct {
@@ -73,11 +61,12 @@ func (k *kafka) groupsOf(ctx context.Context, node int32) ([]*group, error) {
 	if err != nil {
 		return nil, err
 	}
-	groups := make([]*group, len(resp.Groups))
+	listed := make([]*group, len(resp.Groups))
 	for i, g := range resp.Groups {
-		groups[i] = &group{Name: g.Group, Type: strings.ToLower(g.GroupType), State: g.GroupState, Node: node}
+		kind := strings.ToLower(g.GroupType)
+		listed[i] = &group{Name: g.Group, Type: kind, State: g.GroupState, Node: node, model: groups.Group{Type: kind}}
 	}
-	return groups, brokerError(resp.ErrorCode, nil)
+	return listed, brokerError(resp.ErrorCode, nil)
 }
 
 // allGroups describes the groups of all brokers that respond, sorted by name.
@@ -131,16 +120,16 @@ func (k *kafka) oneGroup(ctx context.Context, name string) (*group, error) {
 }
 
 // describe adds members and committed offsets to the groups of one coordinator.
-func (k *kafka) describe(ctx context.Context, node int32, groups []*group) error {
-	d := groupDescriber{kafka: k, ctx: ctx, node: node, byName: make(map[string]*group, len(groups))}
+func (k *kafka) describe(ctx context.Context, node int32, listed []*group) error {
+	d := groupDescriber{kafka: k, ctx: ctx, node: node, byName: make(map[string]*group, len(listed))}
 	occupied := map[string][]string{} // the groups with members, by type
 	var sharing, committing []string
-	for _, g := range groups {
+	for _, g := range listed {
 		d.byName[g.Name] = g
 		if g.State != "Empty" {
 			occupied[g.Type] = append(occupied[g.Type], g.Name)
 		}
-		if g.Type == shareGroup {
+		if g.Type == groups.Share {
 			sharing = append(sharing, g.Name)
 		} else {
 			committing = append(committing, g.Name)
@@ -150,8 +139,8 @@ func (k *kafka) describe(ctx context.Context, node int32, groups []*group) error
 		run   func([]string) error
 		names []string
 	}{
-		{d.classicMembers, occupied[classicGroup]}, {d.consumerMembers, occupied[consumerGroup]},
-		{d.shareMembers, occupied[shareGroup]}, {d.streamsMembers, occupied[streamsGroup]},
+		{d.classicMembers, occupied[groups.Classic]}, {d.consumerMembers, occupied[groups.Consumer]},
+		{d.shareMembers, occupied[groups.Share]}, {d.streamsMembers, occupied[groups.Streams]},
 		{d.offsets, committing}, {d.shareOffsets, sharing},
 	} {
 		for names := range slices.Chunk(query.names, groupsPerRequest) {
@@ -171,10 +160,9 @@ type groupDescriber struct {
 	byName map[string]*group
 }
 
-func (g *group) addMember(id string, instance *string, client, host string) map[string][]int32 {
-	m := &member{id, instance, client, strings.TrimPrefix(host, "/"), map[string][]int32{}}
-	g.Members = append(g.Members, m)
-	return m.Partitions
+// setMembers starts a group's model, to which the offsets are added afterwards.
+func (d groupDescriber) setMembers(name string, described groups.Group) {
+	d.byName[name].model = described
 }
 
 func (d groupDescriber) classicMembers(names []string) error {
@@ -184,17 +172,7 @@ func (d groupDescriber) classicMembers(names []string) error {
 		return err
 	}
 	for _, is := range resp.Groups {
-		g := d.byName[is.Group]
-		g.Assignor = is.Protocol
-		for _, m := range is.Members {
-			has := g.addMember(m.MemberID, m.InstanceID, m.ClientID, m.ClientHost)
-			// Other protocol types, such as Kafka Connect's, have their own assignment formats.
-			if a := kmsg.NewConsumerMemberAssignment(); is.ProtocolType == "consumer" && a.ReadFrom(m.MemberAssignment) == nil {
-				for _, t := range a.Topics {
-					has[t.Topic] = t.Partitions
-				}
-			}
-		}
+		d.setMembers(is.Group, groups.FromClassic(&is))
 	}
 	return nil
 }
@@ -206,14 +184,7 @@ func (d groupDescriber) consumerMembers(names []string) error {
 		return err
 	}
 	for _, is := range resp.Groups {
-		g := d.byName[is.Group]
-		g.Assignor = is.AssignorName
-		for _, m := range is.Members {
-			has := g.addMember(m.MemberID, m.InstanceID, m.ClientID, m.ClientHost)
-			for _, t := range m.Assignment.TopicPartitions {
-				has[t.Topic] = t.Partitions
-			}
-		}
+		d.setMembers(is.Group, groups.FromConsumer(&is))
 	}
 	return nil
 }
@@ -225,14 +196,7 @@ func (d groupDescriber) shareMembers(names []string) error {
 		return err
 	}
 	for _, is := range resp.Groups {
-		g := d.byName[is.GroupID]
-		g.Assignor = is.Assignor
-		for _, m := range is.Members {
-			has := g.addMember(m.MemberID, nil, m.ClientID, m.ClientHost)
-			for _, t := range m.Assignment.TopicPartitions {
-				has[t.Topic] = t.Partitions
-			}
-		}
+		d.setMembers(is.GroupID, groups.FromShare(&is))
 	}
 	return nil
 }
@@ -244,25 +208,7 @@ func (d groupDescriber) streamsMembers(names []string) error {
 		return err
 	}
 	for _, is := range resp.Groups {
-		sources := map[string][]string{} // source topics, by subtopology
-		if is.Topology != nil {
-			for _, sub := range is.Topology.Subtopologies {
-				topics := sub.SourceTopics
-				for _, t := range sub.RepartitionSourceTopics {
-					topics = append(topics, t.Topic)
-				}
-				sources[sub.SubtopologyID] = topics
-			}
-		}
-		for _, m := range is.Members {
-			has := d.byName[is.Group].addMember(m.MemberID, m.InstanceID, m.ClientID, m.ClientHost)
-			// Task n reads partition n of each source topic of its subtopology.
-			for _, task := range m.Assignment.ActiveTasks {
-				for _, topic := range sources[task.SubtopologyID] {
-					has[topic] = append(has[topic], task.Partitions...)
-				}
-			}
-		}
+		d.setMembers(is.Group, groups.FromStreams(&is, d.Image().PartitionCount))
 	}
 	return nil
 }
@@ -285,8 +231,7 @@ func (d groupDescriber) offsets(names []string) error {
 		g := d.byName[is.Group]
 		for _, t := range is.Topics {
 			for _, p := range t.Partitions {
-				g.Progress = append(g.Progress,
-					progress{partitionID: partitionID{t.Topic, p.Partition}, Committed: p.Offset, Lag: unknown})
+				g.model.AddOffset(t.Topic, p.Partition, p.Offset)
 			}
 		}
 	}
@@ -294,44 +239,31 @@ func (d groupDescriber) offsets(names []string) error {
 }
 
 func (d groupDescriber) shareOffsets(names []string) error {
-	req := kmsg.NewPtrDescribeShareGroupOffsetsRequest()
-	for _, name := range names {
-		req.Groups = append(req.Groups, kmsg.DescribeShareGroupOffsetsRequestGroup{GroupID: name})
-	}
-	resp, err := sendRequest[*kmsg.DescribeShareGroupOffsetsResponse](d.ctx, d.kafka, d.node, 1, req)
+	resp, err := sendRequest[*kmsg.DescribeShareGroupOffsetsResponse](d.ctx, d.kafka, d.node, 1,
+		groups.ShareOffsetsRequest(names...))
 	if err != nil {
 		return err
 	}
 	for _, is := range resp.Groups {
-		g := d.byName[is.GroupID]
-		for _, t := range is.Topics {
-			for _, p := range t.Partitions {
-				if p.ErrorCode == 0 {
-					g.Progress = append(g.Progress,
-						progress{partitionID: partitionID{t.Topic, p.Partition}, Committed: p.StartOffset, Lag: p.Lag})
-				}
-			}
-		}
+		d.byName[is.GroupID].model.SetShareOffsets(&is)
 	}
 	return nil
 }
 
-// addLag fills in the end offsets and the lag of groups.
-func (k *kafka) addLag(ctx context.Context, groups []*group) {
-	img, read := k.Image(), map[partitionID]struct{}{}
+// addLag fills in the members, the end offsets and the lag of groups.
+func (k *kafka) addLag(ctx context.Context, described []*group) {
+	img := k.Image()
+	read := map[partitionID]struct{}{}
 	remaining := maxUnreadPartitions
-	for _, g := range groups {
-		g.addAssigned(img)
-		remaining -= g.addUnreadPartitions(img, remaining)
-		slices.SortFunc(g.Progress, func(a, b progress) int {
-			return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
-		})
+	for _, g := range described {
+		remaining -= g.model.Complete(img.PartitionCount, remaining)
+		g.showModel()
 		for _, p := range g.Progress {
 			read[p.partitionID] = struct{}{}
 		}
 	}
 	spans := k.spans(ctx, slices.Collect(maps.Keys(read)))
-	for _, g := range groups {
+	for _, g := range described {
 		for i := range g.Progress {
 			p := &g.Progress[i]
 			s, ok := spans[p.partitionID]
@@ -340,63 +272,31 @@ func (k *kafka) addLag(ctx context.Context, groups []*group) {
 				continue
 			}
 			p.Next, p.End = s.clamp(p.Committed), s.end
-			// Only the share coordinator knows which records a share group has completed.
-			if g.Type != shareGroup {
+			if g.Type != groups.Share {
 				p.Lag = s.asRange().Lag(p.Committed)
 			}
 		}
 	}
 }
 
-// addAssigned extends g.Progress with the partitions that are assigned to members, and records their owners. It also
-// removes partitions that no longer exist.
-func (g *group) addAssigned(img *metadata.Image) {
-	if len(g.Members) > 0 {
-		slices.SortFunc(g.Members, func(a, b *member) int {
-			return cmp.Or(cmp.Compare(a.ClientID, b.ClientID), cmp.Compare(a.ID, b.ID))
-		})
-		owners := map[partitionID]*string{}
-		for _, m := range g.Members {
-			for topic, partitions := range m.Partitions {
-				slices.Sort(partitions)
-				for _, n := range partitions {
-					owners[partitionID{topic, n}] = &m.ClientID
-				}
-			}
+// showModel derives the fields that the page shows from g.model.
+func (g *group) showModel() {
+	g.Assignor = g.model.Assignor
+	for i, m := range g.model.Members {
+		for _, partitions := range m.Partitions {
+			slices.Sort(partitions)
 		}
-		for i, p := range g.Progress {
-			g.Progress[i].Owner = owners[p.partitionID]
-			delete(owners, p.partitionID)
+		g.Members = append(g.Members, &g.model.Members[i])
+	}
+	slices.SortFunc(g.Members, func(a, b *member) int {
+		return cmp.Or(cmp.Compare(a.ClientID, b.ClientID), cmp.Compare(a.ID, b.ID))
+	})
+	for _, p := range g.model.Partitions {
+		row := progress{partitionID: partitionID{Topic: p.Topic, Partition: p.Partition}, Committed: p.Committed,
+			Lag: p.ShareLag}
+		if p.Owner != nil {
+			row.Owner = &p.Owner.ClientID
 		}
-		for id, owner := range owners {
-			g.Progress = append(g.Progress, progress{partitionID: id, Committed: unknown, Lag: unknown, Owner: owner})
-		}
+		g.Progress = append(g.Progress, row)
 	}
-	g.Progress = slices.DeleteFunc(g.Progress, func(p progress) bool { return img.Partition(p.Topic, p.Partition) == nil })
-}
-
-// addUnreadPartitions adds to g.Progress, up to a limit, the remaining partitions of the topics that the group
-// consumes. Their lag is measured from the log start offset. The function returns the number of partitions added.
-func (g *group) addUnreadPartitions(img *metadata.Image, most int) (added int) {
-	if g.Type == shareGroup {
-		// The lag of an unread partition is unknown for a share group, because its start offset depends on
-		// share.auto.offset.reset.
-		return 0
-	}
-	has, topics := make(map[partitionID]bool, len(g.Progress)), map[string]bool{}
-	for _, p := range g.Progress {
-		has[p.partitionID], topics[p.Topic] = true, true
-	}
-	for topic := range topics {
-		for n := range int32(len(img.Topic(topic).Partitions)) {
-			if added == most {
-				return added
-			}
-			if id := (partitionID{topic, n}); !has[id] {
-				g.Progress = append(g.Progress, progress{partitionID: id, Committed: unknown, Lag: unknown})
-				added++
-			}
-		}
-	}
-	return added
 }

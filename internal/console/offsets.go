@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/kbroker/kbroker/internal/base/groups"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/sync/errgroup"
@@ -74,7 +75,7 @@ func (c *call) planOffsets() (any, error) {
 		moves = append(moves, m)
 	}
 	return map[string]any{"moves": moves, "members": len(g.Members), "cooperative": g.cooperative(),
-		"assignorUnknown": g.Type == classicGroup && g.Assignor == ""}, nil
+		"assignorUnknown": g.Type == groups.Classic && g.Assignor == ""}, nil
 }
 
 // plannedPartitions returns the partitions given by the parameters, or else all partitions that the group reads.
@@ -144,7 +145,7 @@ func (c *call) moveOffsets() (any, error) {
 	var code int16
 	var absent int
 	switch {
-	case g.Type == shareGroup:
+	case g.Type == groups.Share:
 		code, err = c.alterShareOffsets(g, in.Moves)
 	case g.cooperative():
 		code, absent, err = c.commitAsTempMember(g, in.Moves)
@@ -255,21 +256,21 @@ func (c *call) leave(ctx context.Context, g *group, m *member) (code int16, err 
 	var req kmsg.Request
 	var version int16
 	switch g.Type {
-	case consumerGroup:
+	case groups.Consumer:
 		r := kmsg.NewPtrConsumerGroupHeartbeatRequest()
-		r.Group, r.MemberID, r.InstanceID, r.MemberEpoch = g.Name, m.ID, m.InstanceID, leaveEpoch
+		r.Group, r.MemberID, r.InstanceID, r.MemberEpoch = g.Name, m.ID, m.Instance(), leaveEpoch
 		req, version = r, 1
-	case shareGroup:
+	case groups.Share:
 		r := kmsg.NewPtrShareGroupHeartbeatRequest()
 		r.GroupID, r.MemberID, r.MemberEpoch = g.Name, m.ID, leaveEpoch
 		req, version = r, 1
-	case streamsGroup:
+	case groups.Streams:
 		r := kmsg.NewPtrStreamsGroupHeartbeatRequest()
-		r.Group, r.MemberID, r.InstanceID, r.MemberEpoch = g.Name, m.ID, m.InstanceID, leaveEpoch
+		r.Group, r.MemberID, r.InstanceID, r.MemberEpoch = g.Name, m.ID, m.Instance(), leaveEpoch
 		req = r
 	default:
 		req, version = &kmsg.LeaveGroupRequest{Group: g.Name, Members: []kmsg.LeaveGroupRequestMember{
-			{MemberID: m.ID, InstanceID: m.InstanceID, Reason: new("evicted in the console")}}}, 5
+			{MemberID: m.ID, InstanceID: m.Instance(), Reason: new("evicted in the console")}}}, 5
 	}
 	resp, err := sendRequest[kmsg.Response](ctx, c.kafka, g.Node, version, req)
 	switch r := resp.(type) {

@@ -140,13 +140,3 @@ func TestGroupSnapshot_AtItsLimits(t *testing.T) {
 		}
 	}
 }
-
-func TestAddUnreadPartitions_RespectsTheLimit(t *testing.T) {
-	img := metadatatest.Image(t, 1, metadatatest.TopicRecords("orders", 1, 4)...)
-	for most, want := range map[int]int{0: 0, 2: 2, 9: 3} {
-		g := &group{Progress: []progress{{partitionID: partitionID{"orders", 1}}}}
-		if added := g.addUnreadPartitions(img, most); added != want || len(g.Progress) != 1+want {
-			t.Errorf("with the limit %d, it has added %d: %+v", most, added, g.Progress)
-		}
-	}
-}

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/kbroker/kbroker/internal/base/groups"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -22,7 +23,7 @@ const (
 // cooperative reports whether a classic group uses cooperative rebalancing, in which members keep their partitions
 // while they rejoin.
 func (g *group) cooperative() bool {
-	return g.Type == classicGroup && len(g.Members) > 0 && strings.Contains(g.Assignor, "cooperative")
+	return g.Type == groups.Classic && len(g.Members) > 0 && strings.Contains(g.Assignor, "cooperative")
 }
 
 // tempMember is a temporary member with which the console joins a cooperative group after evicting its members.

@@ -4,15 +4,13 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"maps"
-	"slices"
-	"strings"
+	"math"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/groupcoord"
-	"github.com/kbroker/kbroker/groupcoord/modern"
+	"github.com/kbroker/kbroker/internal/base/groups"
 	"github.com/kbroker/kbroker/internal/coord"
 )
 
@@ -29,14 +27,7 @@ type Group struct {
 }
 
 // Member is a member of a group.
-type Member struct {
-	ID         string `json:"id"`
-	InstanceID string `json:"instanceId,omitempty"`
-	ClientID   string `json:"clientId"`
-	Host       string `json:"host"`
-	// Partitions is the member's assignment, by topic.
-	Partitions map[string][]int32 `json:"partitions"`
-}
+type Member groups.Member
 
 // GroupPartition is a partition that a group reads.
 type GroupPartition struct {
@@ -55,13 +46,13 @@ const (
 
 // describeGroup describes a group of any type, without its partitions. A group that doesn't exist has the state Dead. b
 // is the group's coordinator, or nil if the coordinator isn't in this process.
-func describeGroup(brokers []Broker, id string) (g Group, offsets []groupcoord.CommittedOffset, b Broker) {
+func describeGroup(brokers []Broker, id string) (g Group, model groups.Group, b Broker) {
 	for _, b := range brokers {
 		err := b.Groups().Runtime().Inspect(b.Groups().PartitionFor(id), func(s *groupcoord.Shard) {
-			g, offsets = groupIn(s, b.Node().Image(), id)
+			g, model = groupIn(s, b.Node().Image(), id)
 		})
 		if err == nil {
-			return g, offsets, b
+			return g, model, b
 		}
 		if errors.Is(err, coord.ErrLoading) {
 			break
@@ -71,7 +62,7 @@ func describeGroup(brokers []Broker, id string) (g Group, offsets []groupcoord.C
 	if len(brokers) > 0 && withLatestMetadata(brokers).Node().Image().Topic(groupcoord.OffsetsTopic) == nil {
 		g.State = dead
 	}
-	return g, nil, nil
+	return g, model, nil
 }
 
 // awaitGroupDescription is like describeGroup, but waits while the coordinator is changing.
@@ -105,104 +96,19 @@ func GroupsWithMembers(s *groupcoord.Shard, img *metadata.Image) (all []Group) {
 	return all
 }
 
-func groupIn(s *groupcoord.Shard, img *metadata.Image, id string) (g Group, offsets []groupcoord.CommittedOffset) {
-	g = Group{ID: id, State: dead, Members: []Member{}, Partitions: []GroupPartition{}}
-	offsets = s.Offsets(id)
-	if d := s.Describe(id, 0); d.State != dead {
-		g.Type, g.State, g.Protocol = "classic", d.State, d.Protocol
-		for _, m := range d.Members {
-			g.Members = append(g.Members, newMember(m.MemberID, m.InstanceID, m.ClientID, m.ClientHost,
-				classicPartitions(d.ProtocolType, m.MemberAssignment)))
-		}
-		return g, offsets
+func groupIn(s *groupcoord.Shard, img *metadata.Image, id string) (Group, groups.Group) {
+	g := Group{ID: id, State: dead, Members: []Member{}, Partitions: []GroupPartition{}}
+	model, found := s.Group(id, img.PartitionCount)
+	if !found {
+		return g, model
 	}
-	if d := s.DescribeConsumerGroup(id); d.ErrorCode == 0 {
-		g.Type, g.State, g.Protocol = modern.Consumer, d.State, d.AssignorName
-		for _, m := range d.Members {
-			has := map[string][]int32{}
-			for _, t := range m.Assignment.TopicPartitions {
-				has[t.Topic] = t.Partitions
-			}
-			g.Members = append(g.Members, newMember(m.MemberID, m.InstanceID, m.ClientID, m.ClientHost, has))
-		}
-		return g, offsets
+	g.Type = model.Type
+	g.State = model.State
+	g.Protocol = model.Assignor
+	for _, m := range model.Members {
+		g.Members = append(g.Members, Member(m))
 	}
-	if d := s.DescribeShareGroup(id); d.ErrorCode == 0 {
-		g.Type, g.State, g.Protocol = modern.Share, d.GroupState, d.Assignor
-		for _, m := range d.Members {
-			has := map[string][]int32{}
-			for _, t := range m.Assignment.TopicPartitions {
-				has[t.Topic] = t.Partitions
-			}
-			g.Members = append(g.Members, newMember(m.MemberID, nil, m.ClientID, m.ClientHost, has))
-		}
-		s.SharePartitions(id, func(topic [16]byte, partitions []int32) {
-			if t := img.TopicByID(topic); t != nil {
-				// The offsets are unknown (-1) here, because the share coordinator stores them. addShareOffsets fills them in.
-				for _, p := range partitions {
-					offsets = append(offsets, groupcoord.CommittedOffset{Topic: t.Name, Partition: p, Offset: -1})
-				}
-			}
-		})
-		return g, offsets
-	}
-	if d := s.DescribeStreamsGroup(id); d.ErrorCode == 0 {
-		g.Type, g.State = modern.Streams, d.State
-		for _, m := range d.Members {
-			g.Members = append(g.Members, newMember(m.MemberID, m.InstanceID, m.ClientID, m.ClientHost,
-				taskPartitions(img, d.Topology, m.Assignment.ActiveTasks)))
-		}
-	}
-	return g, offsets
-}
-
-func newMember(id string, instance *string, client, host string, partitions map[string][]int32) Member {
-	m := Member{ID: id, ClientID: client, Host: strings.TrimPrefix(host, "/"), Partitions: partitions}
-	if instance != nil {
-		m.InstanceID = *instance
-	}
-	return m
-}
-
-// classicPartitions decodes the assignment of a classic consumer. Other protocol types have their own formats.
-func classicPartitions(protocolType string, assignment []byte) map[string][]int32 {
-	has := map[string][]int32{}
-	a := kmsg.NewConsumerMemberAssignment()
-	if protocolType != "consumer" || len(assignment) == 0 || a.ReadFrom(assignment) != nil {
-		return has
-	}
-	for _, t := range a.Topics {
-		has[t.Topic] = t.Partitions
-	}
-	return has
-}
-
-// taskPartitions returns the partitions that tasks of Kafka Streams read: task n reads partition n of each topic.
-func taskPartitions(img *metadata.Image, topology *kmsg.StreamsGroupDescribeResponseGroupTopology,
-	tasks []kmsg.TaskIDs) map[string][]int32 {
-	has := map[string][]int32{}
-	if topology == nil {
-		return has
-	}
-	for _, task := range tasks {
-		for _, sub := range topology.Subtopologies {
-			if sub.SubtopologyID != task.SubtopologyID {
-				continue
-			}
-			topics := slices.Clone(sub.SourceTopics)
-			for _, t := range sub.RepartitionSourceTopics {
-				topics = append(topics, t.Topic)
-			}
-			for _, name := range topics {
-				for _, p := range task.Partitions {
-					if img.Partition(name, p) != nil {
-						has[name] = append(has[name], p)
-					}
-				}
-			}
-		}
-	}
-	return has
+	return g, model
 }
 
 // countedLag is the largest lag for which a group's unread records are counted exactly, by reading the log.
@@ -211,68 +117,32 @@ const countedLag = 1000
 // addPartitions fills in g.Partitions and the lag, for all partitions of the topics that the group consumes. A lag up
 // to the value of enough is exact. A larger lag may be overestimated. If w is not nil, it is woken when a partition
 // gets new records. If topic is not empty, that topic is included even if the group hasn't consumed it yet.
-func (g *Group) addPartitions(ctx context.Context, brokers []Broker, b Broker, offsets []groupcoord.CommittedOffset,
+func (g *Group) addPartitions(ctx context.Context, brokers []Broker, b Broker, model groups.Group,
 	topic string, enough int64, w *waiter) {
 	if len(brokers) == 0 {
 		g.Lag = -1
 		return
 	}
-	committed := map[string]map[int32]int64{}
-	note := func(topic string, partition int32, offset int64) {
-		if committed[topic] == nil {
-			committed[topic] = map[int32]int64{}
-		}
-		if known, ok := committed[topic][partition]; !ok || known < 0 {
-			committed[topic][partition] = offset
-		}
-	}
 	img := withLatestMetadata(brokers).Node().Image()
-	for _, o := range offsets {
-		note(o.Topic, o.Partition, o.Offset)
+	if model.Type == groups.Share && b != nil {
+		addShareOffsets(b, &model)
 	}
-	for _, m := range g.Members {
-		for topic, partitions := range m.Partitions {
-			for _, p := range partitions {
-				note(topic, p, -1)
+	model.AddTopic(topic, img.PartitionCount(topic))
+	model.Complete(img.PartitionCount, math.MaxInt)
+	for _, p := range model.Partitions {
+		row := GroupPartition{Topic: p.Topic, Partition: p.Partition, Committed: p.Committed, EndOffset: -1, Lag: p.ShareLag}
+		if led, err := leaderOf(brokers, p.Topic, p.Partition); err == nil {
+			if w != nil {
+				w.watch(led)
 			}
-		}
-	}
-	whole := []string{topic}
-	// Include all partitions of the topics that the group consumes, so that unread partitions count towards the lag. That
-	// doesn't apply to share groups, because they start reading a new partition at its end.
-	if g.Type != modern.Share {
-		whole = slices.AppendSeq(whole, maps.Keys(committed))
-	}
-	for _, name := range whole {
-		if t := img.Topic(name); t != nil {
-			for p := range t.Partitions {
-				note(name, int32(p), -1)
-			}
-		}
-	}
-	for _, topic := range slices.Sorted(maps.Keys(committed)) {
-		for _, p := range slices.Sorted(maps.Keys(committed[topic])) {
-			if img.Partition(topic, p) == nil {
-				continue // the topic was deleted
-			}
-			row := GroupPartition{Topic: topic, Partition: p, Committed: committed[topic][p], EndOffset: -1, Lag: -1}
-			led, err := leaderOf(brokers, topic, p)
-			if err == nil {
-				if w != nil {
-					w.watch(led)
-				}
-				_, row.EndOffset, _ = led.Offsets()
-				if g.Type != modern.Share {
-					if n, err := unread(ctx, led, row.Committed, enough); err == nil {
-						row.Lag = n
-					}
+			_, row.EndOffset, _ = led.Offsets()
+			if model.Type != groups.Share {
+				if n, err := unread(ctx, led, row.Committed, enough); err == nil {
+					row.Lag = n
 				}
 			}
-			g.Partitions = append(g.Partitions, row)
 		}
-	}
-	if g.Type == modern.Share && b != nil {
-		g.addShareOffsets(b)
+		g.Partitions = append(g.Partitions, row)
 	}
 	if len(g.Partitions) == 0 {
 		g.Lag = -1
@@ -287,37 +157,11 @@ func (g *Group) addPartitions(ctx context.Context, brokers []Broker, b Broker, o
 }
 
 // addShareOffsets gets a share group's offsets and lag from the share coordinator.
-func (g *Group) addShareOffsets(b Broker) {
-	query := kmsg.NewDescribeShareGroupOffsetsRequestGroup()
-	query.GroupID, query.Topics = g.ID, []kmsg.DescribeShareGroupOffsetsRequestGroupTopic{}
-	for _, p := range g.Partitions {
-		if last := len(query.Topics) - 1; last >= 0 && query.Topics[last].Topic == p.Topic {
-			query.Topics[last].Partitions = append(query.Topics[last].Partitions, p.Partition)
-			continue
-		}
-		t := kmsg.NewDescribeShareGroupOffsetsRequestGroupTopic()
-		t.Topic, t.Partitions = p.Topic, []int32{p.Partition}
-		query.Topics = append(query.Topics, t)
-	}
-	if len(query.Topics) == 0 {
-		return
-	}
-	req := kmsg.NewPtrDescribeShareGroupOffsetsRequest()
-	req.Version, req.Groups = req.MaxVersion(), append(req.Groups, query)
+func addShareOffsets(b Broker, g *groups.Group) {
 	respCh := make(chan *kmsg.DescribeShareGroupOffsetsResponse, 1)
-	b.Groups().DescribeShareGroupOffsets(req, func(r *kmsg.DescribeShareGroupOffsetsResponse) { respCh <- r })
-	for _, group := range (<-respCh).Groups {
-		for _, t := range group.Topics {
-			for _, p := range t.Partitions {
-				i := slices.IndexFunc(g.Partitions, func(x GroupPartition) bool {
-					return x.Topic == t.Topic && x.Partition == p.Partition
-				})
-				if i >= 0 && p.ErrorCode == 0 {
-					g.Partitions[i].Committed, g.Partitions[i].Lag = p.StartOffset, p.Lag
-				}
-			}
-		}
-	}
+	b.Groups().DescribeShareGroupOffsets(groups.ShareOffsetsRequest(g.ID),
+		func(r *kmsg.DescribeShareGroupOffsetsResponse) { respCh <- r })
+	g.SetShareOffsets(&(<-respCh).Groups[0])
 }
 
 // assignedOf counts the assigned partitions. If topic or partition is set, only the matching partitions are counted.

@@ -55,8 +55,8 @@ func (c *Control) ListGroups(ctx context.Context, _ rest.Nothing) ([]Group, erro
 }
 
 func viewGroup(ctx context.Context, brokers []Broker, id string) Group {
-	g, offsets, b := describeGroup(brokers, id)
-	g.addPartitions(ctx, brokers, b, offsets, "", countedLag, nil)
+	g, model, b := describeGroup(brokers, id)
+	g.addPartitions(ctx, brokers, b, model, "", countedLag, nil)
 	return g
 }
 

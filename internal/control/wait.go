@@ -215,7 +215,7 @@ func isTransientPartitionError(err error) bool {
 }
 
 func (m *Condition) evaluateGroup(ctx context.Context, brokers []Broker, w *waiter, now *Reached) {
-	g, offsets, b := describeGroup(brokers, m.Group)
+	g, model, b := describeGroup(brokers, m.Group)
 	if g.State == unknown {
 		now.Groups = append(now.Groups, g)
 		now.addUnmet("group %s has no coordinator in this process", g.ID)
@@ -226,7 +226,7 @@ func (m *Condition) evaluateGroup(ctx context.Context, brokers []Broker, w *wait
 		enough = *m.Lag
 	}
 	if g.State != dead {
-		g.addPartitions(ctx, brokers, b, offsets, m.Topic, enough, w)
+		g.addPartitions(ctx, brokers, b, model, m.Topic, enough, w)
 	}
 	missing := len(now.Missing)
 	if m.State != "" && !strings.EqualFold(m.State, g.State) {

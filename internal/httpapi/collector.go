@@ -6,6 +6,7 @@ import (
 	"strconv"
 
 	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/base/groups"
 	"github.com/kbroker/kbroker/internal/base/offsets"
 	"github.com/kbroker/kbroker/internal/httpapi/prom"
 )
@@ -211,14 +212,14 @@ func (c *stateCollector) collectPartitions(m metricWriter, ends map[PartitionID]
 
 // addRemoteEnds adds to the ends map the high watermarks of the partitions that are on other brokers and in which one
 // of the groups has a committed offset.
-func (c *stateCollector) addRemoteEnds(groups []Group, ends map[PartitionID]int64) {
+func (c *stateCollector) addRemoteEnds(all []Group, ends map[PartitionID]int64) {
 	if c.deps.EndsElsewhere == nil {
 		return
 	}
 	requested := map[PartitionID]bool{}
 	var missing []PartitionID
-	for _, g := range groups {
-		for _, o := range g.Offsets {
+	for _, g := range all {
+		for _, o := range g.Partitions {
 			id := PartitionID{o.Topic, o.Partition}
 			if _, known := ends[id]; !known && !requested[id] && len(missing) < c.limit {
 				requested[id] = true
@@ -231,49 +232,57 @@ func (c *stateCollector) addRemoteEnds(groups []Group, ends map[PartitionID]int6
 	}
 }
 
+// lag returns the group's lag in one of its partitions, or groups.Unknown.
+func (g *Group) lag(p groups.Partition, ends map[PartitionID]int64) int64 {
+	if g.Type == groups.Share {
+		return p.ShareLag
+	}
+	id := PartitionID{Topic: p.Topic, Partition: p.Partition}
+	end, hasEnd := ends[id]
+	start, hasStart := g.LogStarts[id]
+	if !hasEnd || !hasStart && p.Committed < 0 {
+		return groups.Unknown
+	}
+	return offsets.Range{Start: start, End: end}.Lag(p.Committed)
+}
+
 // collectGroups exports groups with their offsets and lags. It returns how many groups and offsets were omitted.
-func (c *stateCollector) collectGroups(m metricWriter, groups []Group, ends map[PartitionID]int64) (left int) {
+func (c *stateCollector) collectGroups(m metricWriter, all []Group, ends map[PartitionID]int64) (left int) {
 	byState := m.gauges("kbroker_consumergroups", "Groups that this broker coordinates, by state.", "state")
 	members := m.gauges("kafka_consumergroup_members", "Members of a group.", "consumergroup")
-	offset := m.gauges("kafka_consumergroup_current_offset", "Committed offset of a group.",
+	offset := m.gauges("kafka_consumergroup_current_offset", "Committed offset of a group, or start offset of a share group.",
 		"consumergroup", "topic", "partition")
 	offsetSum := m.gauges("kafka_consumergroup_current_offset_sum", "Sum of a group's committed offsets of a topic.",
 		"consumergroup", "topic")
 	lag := m.gauges("kafka_consumergroup_lag",
-		"Records between a group's committed offset (or the log start offset, if it has none) and the high watermark; "+
-			"-1 if unknown.",
+		"Records between a group's committed offset (or the log start offset, if it has none) and the high watermark. "+
+			"For a share group, the records that it has yet to complete. -1 if unknown.",
 		"consumergroup", "topic", "partition")
 	lagSum := m.gauges("kafka_consumergroup_lag_sum", "Sum of a group's lag in a topic.", "consumergroup", "topic")
 	states, labels := map[string]int{}, map[string]bool{}
 	shown := 0
-	for _, g := range groups {
+	for _, g := range all {
 		states[g.State]++
-		name := label(g.Name)
+		name := label(g.ID)
 		// Skip a group whose label is already in use. Two different group names can be converted to the same label.
 		if labels[name] {
 			left++
 			continue
 		}
 		labels[name] = true
-		members(float64(g.Members), name)
+		members(float64(len(g.Members)), name)
 		sums, lags := map[string]int64{}, map[string]int64{}
-		for _, o := range g.Offsets {
+		for _, o := range g.Partitions {
 			shown++
 			if shown > c.limit {
 				left++
 				continue
 			}
 			number := strconv.Itoa(int(o.Partition))
-			offset(float64(o.Offset), name, o.Topic, number)
-			end, known := ends[PartitionID{o.Topic, o.Partition}]
-			sums[o.Topic] += max(o.Offset, 0)
-			start, hasStart := g.LogStarts[PartitionID{o.Topic, o.Partition}]
-			if !known || !hasStart && o.Offset < 0 {
-				lag(-1, name, o.Topic, number)
-				continue
-			}
-			behind := offsets.Range{Start: start, End: end}.Lag(o.Offset)
-			lags[o.Topic] += behind
+			offset(float64(o.Committed), name, o.Topic, number)
+			sums[o.Topic] += max(o.Committed, 0)
+			behind := g.lag(o, ends)
+			lags[o.Topic] += max(behind, 0)
 			lag(float64(behind), name, o.Topic, number)
 		}
 		for topic, sum := range sums {

@@ -1,6 +1,9 @@
 package httpapi
 
-import "github.com/kbroker/kbroker/cluster/replica"
+import (
+	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/base/groups"
+)
 
 // Topics lists topics, partitions and brokers for the metrics. Its methods are called sequentially, with no locks held.
 type Topics interface {
@@ -53,19 +56,9 @@ type Groups interface {
 
 // Group holds the metrics of a group.
 type Group struct {
-	Name    string
-	State   string
-	Members int
-	Offsets []CommittedOffset
-	// LogStarts holds the log start offsets of the partitions in Offsets, where known.
+	groups.Group
+	// LogStarts holds the log start offsets of the group's partitions, where known.
 	LogStarts map[PartitionID]int64
-}
-
-// CommittedOffset is a group's committed offset in one partition; -1 if it has none.
-type CommittedOffset struct {
-	Topic     string
-	Partition int32
-	Offset    int64
 }
 
 // PartitionID identifies a partition.

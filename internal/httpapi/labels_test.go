@@ -19,7 +19,7 @@ func (f foreign) Brokers() []Broker { return []Broker{{ID: 1, Address: f.host}} 
 
 func (f foreign) EachGroup(fn func(Group)) {
 	for _, name := range f.groups {
-		fn(Group{Name: name, State: "Stable", Members: 1, Offsets: []CommittedOffset{{"orders", 0, 45}}})
+		fn(groupAt(name, 1, 45))
 	}
 }
 

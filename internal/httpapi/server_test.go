@@ -18,6 +18,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/base/groups"
 	"github.com/kbroker/kbroker/internal/httpapi/prom"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/wire"
@@ -177,10 +178,22 @@ func (c cluster) EachPartition(fn func(Partition)) {
 }
 
 func (cluster) EachGroup(fn func(Group)) {
-	fn(Group{Name: "billing", State: "Stable", Members: 3, Offsets: []CommittedOffset{{"orders", 0, 45}, {"orders", 1, 5},
-		{"gone", 0, 9}}})
-	fn(Group{Name: "idle", State: "Empty", Offsets: []CommittedOffset{{"orders", 0, -1}}})
-	fn(Group{Name: "ahead", State: "Empty", Offsets: []CommittedOffset{{"orders", 0, 70}}})
+	billing := groupAt("billing", 3, 45)
+	billing.AddOffset("orders", 1, 5)
+	billing.AddOffset("gone", 0, 9)
+	fn(billing)
+	fn(groupAt("idle", 0, -1))
+	fn(groupAt("ahead", 0, 70))
+}
+
+// groupAt returns a group with a committed offset in partition 0 of orders.
+func groupAt(id string, members int, committed int64) Group {
+	g := Group{Group: groups.Group{ID: id, State: "Empty", Members: make([]groups.Member, members)}}
+	if members > 0 {
+		g.State = "Stable"
+	}
+	g.AddOffset("orders", 0, committed)
+	return g
 }
 
 func (cluster) Connections() ConnectionStats {
@@ -202,7 +215,9 @@ func (cluster) Disk() DiskStats {
 type emptied struct{}
 
 func (emptied) EachGroup(fn func(Group)) {
-	fn(Group{Name: "g", Offsets: []CommittedOffset{{"orders", 0, 0}}, LogStarts: map[PartitionID]int64{{"orders", 0}: 50}})
+	g := groupAt("g", 0, 0)
+	g.LogStarts = map[PartitionID]int64{{"orders", 0}: 50}
+	fn(g)
 }
 
 func TestMetrics_lag_does_not_count_deleted_records(t *testing.T) {

@@ -1,16 +1,14 @@
 package native
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"maps"
-	"slices"
+	"math"
 	"strconv"
-	"strings"
 	"time"
 
+	"github.com/kbroker/kbroker/internal/base/groups"
 	"github.com/kbroker/kbroker/internal/base/offsets"
 	"github.com/kbroker/kbroker/internal/base/text"
 	"github.com/kbroker/kbroker/internal/kafkaclient"
@@ -93,26 +91,21 @@ func (s *Session) resetOffsetsCommand() *cobra.Command {
 const positionUsage = "start, end, an offset, -N (N offsets before the end of each partition), a date or time, or a " +
 	"duration before now, such as 10m or 7d."
 
-// groupTypes lists the group types whose offsets this command can show.
-var groupTypes = []string{"classic", "consumer"}
-
 func (s *Session) listGroups(ctx context.Context, _ []string) error {
-	all, rows := []group{}, [][]string{{"GROUP", "KIND", "STATE", "MEMBERS", "LAG"}}
-	for _, kind := range groupTypes {
-		found, err := s.admin.ListGroupsByType(ctx, []string{kind})
+	all := []group{}
+	rows := [][]string{{"GROUP", "KIND", "STATE", "MEMBERS", "LAG"}}
+	found, err := s.admin.ListGroups(ctx)
+	if err != nil {
+		return err
+	}
+	for _, g := range found.Sorted() {
+		shown, err := s.describe(ctx, g.Group)
 		if err != nil {
 			return err
 		}
-		for _, g := range found.Sorted() {
-			shown, err := s.describe(ctx, g.Group)
-			if err != nil {
-				return err
-			}
-			shown.Rows = nil
-			all = append(all, shown)
-		}
+		shown.Rows = nil
+		all = append(all, shown)
 	}
-	slices.SortFunc(all, func(a, b group) int { return strings.Compare(a.Name, b.Name) })
 	for _, g := range all {
 		rows = append(rows, []string{g.Name, g.Kind, g.State, strconv.Itoa(g.Members), formatCount(g.Lag)})
 	}
@@ -125,17 +118,15 @@ func (s *Session) listGroups(ctx context.Context, _ []string) error {
 
 // describe returns a group's state, offsets and lag.
 func (s *Session) describe(ctx context.Context, name string) (group, error) {
-	found, err := kafkaclient.DescribeGroup(ctx, s.admin, name)
-	g := group{Name: name, Kind: "consumer", State: found.State, Members: len(found.Members)}
+	found, err := kafkaclient.DescribeAnyGroup(ctx, s.client, name)
+	g := group{Name: name, Kind: found.Type, State: found.State, Members: len(found.Members)}
 	switch {
+	case errors.Is(err, kerr.GroupIDNotFound):
+		return g, s.missingGroup(ctx, name)
+	case errors.As(err, new(*kerr.Error)):
+		return g, fmt.Errorf("cannot describe group %s: %w", name, err)
 	case err != nil:
 		return g, err
-	case errors.Is(found.Err, kerr.GroupIDNotFound):
-		return g, s.missingGroup(ctx, name)
-	case found.Err != nil:
-		return g, fmt.Errorf("cannot describe group %s: %w", name, found.Err)
-	case found.Classic:
-		g.Kind = "classic"
 	}
 	err = s.addProgress(ctx, &g, found)
 	return g, err
@@ -146,7 +137,7 @@ type noGroup struct{ error }
 
 func (s *Session) missingGroup(ctx context.Context, name string) error {
 	// The error is ignored, because the list is only used to suggest a similar name.
-	existing, _ := s.admin.ListGroupsByType(ctx, groupTypes)
+	existing, _ := s.admin.ListGroups(ctx)
 	return noGroup{missing("group", name, existing.Groups(), "group")}
 }
 
@@ -173,39 +164,48 @@ func (s *Session) deleteGroups(ctx context.Context, names []string) error {
 	return errors.Join(err, s.report("deleted", deleted))
 }
 
-func (s *Session) addProgress(ctx context.Context, g *group, found kafkaclient.Group) error {
-	committed, err := s.admin.FetchOffsets(ctx, g.Name)
-	owners := found.Owners(committed)
-	if err != nil || len(owners) == 0 {
-		return err
+func (s *Session) addProgress(ctx context.Context, g *group, found groups.Group) error {
+	topics := found.Topics()
+	if len(topics) == 0 {
+		return nil
 	}
-	starts, ends, err := s.offsets(ctx, slices.Collect(maps.Keys(owners))...)
+	starts, ends, err := s.offsets(ctx, topics...)
 	if err != nil {
 		return err
 	}
-	for topic, partitions := range owners {
-		for p := range ends[topic] { // include partitions without a committed offset
-			if _, known := partitions[p]; !known && p >= 0 {
-				partitions[p] = kafkaclient.Member{}
+	found.Complete(func(topic string) int32 {
+		if _, failed := ends.Lookup(topic, -1); failed { // the topic's error; its partitions stay, with an unknown lag
+			return lastKnownPartition(&found, topic) + 1
+		}
+		return int32(len(ends[topic]))
+	}, math.MaxInt)
+	for _, p := range found.Partitions {
+		row := progress{Topic: p.Topic, Partition: p.Partition, Committed: p.Committed, End: unknown, Lag: p.ShareLag}
+		if p.Owner != nil {
+			row.Client = p.Owner.ClientID
+			row.Host = p.Owner.Host
+			row.member = p.Owner.ID
+		}
+		if r, err := kafkaclient.OffsetRange(starts, ends, p.Topic, p.Partition); err == nil {
+			row.End = r.End
+			if found.Type != groups.Share {
+				row.Lag = r.Lag(row.Committed)
 			}
 		}
-		for p, o := range partitions {
-			row := progress{Topic: topic, Partition: p, Committed: -1, Client: o.Client, Host: o.Host, member: o.ID}
-			if o, ok := committed.Lookup(topic, p); ok && o.At >= 0 {
-				row.Committed = o.At
-			}
-			row.End, row.Lag = unknown, unknown
-			if r, err := kafkaclient.OffsetRange(starts, ends, topic, p); err == nil {
-				row.End, row.Lag = r.End, r.Lag(row.Committed)
-			}
-			g.Lag = addCounts(g.Lag, row.Lag)
-			g.Rows = append(g.Rows, row)
+		g.Lag = addCounts(g.Lag, row.Lag)
+		g.Rows = append(g.Rows, row)
+	}
+	return nil
+}
+
+// lastKnownPartition returns the highest partition of a topic in which a group has an offset, or 0.
+func lastKnownPartition(g *groups.Group, topic string) (last int32) {
+	for _, p := range g.Partitions {
+		if p.Topic == topic {
+			last = max(last, p.Partition)
 		}
 	}
-	slices.SortFunc(g.Rows, func(a, b progress) int {
-		return cmp.Or(strings.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
-	})
-	return nil
+	return last
 }
 
 func (s *Session) showGroup(ctx context.Context, args []string) error {
@@ -235,6 +235,8 @@ func (s *Session) resetOffsets(ctx context.Context, name string, topics []string
 		return fmt.Errorf("%w (pass --create to create it)", err)
 	case err != nil && !notFound:
 		return err
+	case g.Kind == groups.Share:
+		return fmt.Errorf("cannot reset the offsets of share group %s. Use the console, or Kafka's kafka-share-groups", name)
 	case g.Members > 0:
 		return fmt.Errorf("cannot reset the offsets of group %s: it has %s. Stop its consumers first", name,
 			text.Counted(g.Members, "active member"))

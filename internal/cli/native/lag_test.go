@@ -1,6 +1,7 @@
 package native_test
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -35,4 +36,22 @@ func TestConsume_accepts_days(t *testing.T) {
 	b := kbrokertest.Start(t, kbrokertest.Topic("orders", 1))
 	b.ProduceText(t, "orders", "one")
 	shell{t, b.Addr()}.prints("consume orders --from 7d --timeout 1d", "one\n")
+}
+
+func TestGroup_a_share_group_has_the_same_lag_everywhere(t *testing.T) {
+	b := kbrokertest.Start(t, kbrokertest.Topic("orders", 1), kbrokertest.Flag("http", "127.0.0.1:0"))
+	s := shell{t, b.Addr()}
+	b.ProduceText(t, "orders", "one", "two", "three")
+	b.SetShareOffsets(t, "workers", kbrokertest.NewOffset{Topic: "orders", Offset: "1"})
+	s.want("", "group describe workers", "Group workers: Empty, 0 members, lag 2.")
+	s.want("", "group", "workers  share")
+	s.rejected("group reset-offsets workers orders --to start", "share group workers")
+	if all := b.Groups(t); len(all) != 1 || all[0].Lag != 2 {
+		t.Errorf("the control API has %+v", all)
+	}
+	_, metrics := testkit.HTTP(t, "GET", "http://"+b.HTTPAddr()+"/metrics", "")
+	if !strings.Contains(metrics, `kafka_consumergroup_lag_sum{consumergroup="workers",topic="orders"} 2`) {
+		t.Errorf("the metrics are\n%s", metrics)
+	}
+	s.want("", "group delete workers", "Deleted group workers.")
 }
