@@ -75,7 +75,7 @@ test-all: ## everything that CI runs: make test, then make test-more
 test-more: build ## the rest of CI: linters, the public API, simulations, clusters of real processes, franz-go's own tests, the race detector
 	{ CGO_ENABLED=1 nice -n 19 $(GO) list -race -export -deps -test $(CONCURRENT) >/dev/null; \
 	nice -n 19 $(GO) test -short -p 1 -timeout 30m $(SIMULATIONS); } & sims=$$!; \
-	nice -n 19 $(MAKE) --keep-going lint cross test-portable api APIFLAGS=-short & checks=$$!; failed=0; \
+	nice -n 19 $(MAKE) --keep-going lint cross api APIFLAGS=-short & checks=$$!; failed=0; \
 	$(COMPAT_TEST) -short $(CI_COMPAT) || failed=1; \
 	$(COMPAT_TEST) ./compat-tests/franzgo -run '$(KGO_SUITE).*cluster' || failed=1; \
 	$(MAKE) race RACEFLAGS=-short RACED='$(CONCURRENT)' || failed=1; \
@@ -83,7 +83,7 @@ test-more: build ## the rest of CI: linters, the public API, simulations, cluste
 
 test-nightly: build ## what CI leaves out: every seed and crash point, Kafka's responses beside ours, all clients, an upgrade, the race detector on all packages
 	failed=0; $(GO) test -p 3 -timeout 30m $(UNIT) || failed=1; \
-	$(MAKE) --keep-going api kdiff compat upgrade race FROM=$(LAST_RELEASE) && exit $$failed
+	$(MAKE) --keep-going api test-portable kdiff compat upgrade race FROM=$(LAST_RELEASE) && exit $$failed
 
 unit: ## vet and the tests of every package, without external clients
 	$(GO) vet ./...
@@ -97,7 +97,7 @@ mutate: ## how many of MUTANTS (60) one-line faults each package's own tests fin
 
 # The tests of storage/vfs are the same on all systems. Leaving them out saves compiling their libraries for each.
 cross: ## check the program for SYSTEMS: the types of all of it, and go vet of the file system's code
-	$(GO) run ./internal/testutil/cross $(shell tr ' ' , <<<'$(SYSTEMS)') ./cmd/kbroker
+	@$(GO) run ./internal/testutil/cross $(shell tr ' ' , <<<'$(SYSTEMS)') $(UNIT)
 	@set -e; for s in $(SYSTEMS); do echo "go vet ./storage/vfs for $$s"; export CGO_ENABLED=0 GOOS=$${s%/*} GOARCH=$${s#*/}; \
 	$(GO) vet $$($(GO) list -f '{{range .GoFiles}}storage/vfs/{{.}} {{end}}' ./storage/vfs); done
 
