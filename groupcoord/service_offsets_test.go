@@ -130,7 +130,7 @@ func TestOffsetFetch_OFFS_07_OFFS_18_offsets_of_a_recreated_topic(t *testing.T) 
 		if all := fetchAll(w, "g"); !slices.Equal(all, []int64{1, 8}) {
 			t.Errorf("all: %v", all)
 		}
-		time.Sleep(time.Duration(w.cfg.PartitionsRetentionCheckMillis) * time.Millisecond)
+		time.Sleep(time.Duration(w.cfg.OffsetsRetentionCheckMillis) * time.Millisecond)
 		synctest.Wait()
 		if left := w.groups()[0].Partitions; len(left) != 2 {
 			t.Errorf("the old ones are kept: %+v", left)

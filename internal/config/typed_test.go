@@ -156,11 +156,11 @@ func TestLoad_suggests_the_closest_name_for_a_typo(t *testing.T) {
 		}
 	}
 	c := mustLoad(t, given{env: map[string]string{
-		"KBROKER_PORT": "9092", "KBROKER_BIN": "/bin/kbroker", "KBROKER_SERVICE_HOST": "10.0.0.1",
+		"KBROKER_PORT": "9092", "KBROKER_DEMO": "yes", "KBROKER_SERVICE_HOST": "10.0.0.1",
 		"KBROKER_PORT_9092_TCP": "tcp://10.0.0.1:9092", "KAFKA_TOOL": "x",
 	}})
 	if got, want := strings.Join(c.Ignored, ", "),
-		"KBROKER_BIN, KBROKER_PORT (did you mean "+
+		"KBROKER_DEMO, KBROKER_PORT (did you mean "+
 			"KBROKER_LISTEN?)"; got != want {
 		t.Errorf("ignored are %s", got)
 	}

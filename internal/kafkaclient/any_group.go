@@ -57,14 +57,13 @@ func (q groupQuery) members(classic *kmsg.DescribeGroupsResponse) (groups.Group,
 		}
 	}
 	ids := []string{q.id}
-	versions, err := (&kmsg.ApiVersionsRequest{ClientSoftwareName: "kbroker", ClientSoftwareVersion: "1"}).
-		RequestWith(q.ctx, q)
+	versions, err := q.versions()
 	if err != nil {
 		return groups.Group{}, err
 	}
 	for _, request := range []kmsg.Request{&kmsg.ConsumerGroupDescribeRequest{Groups: ids},
 		&kmsg.ShareGroupDescribeRequest{GroupIDs: ids}, &kmsg.StreamsGroupDescribeRequest{Groups: ids}} {
-		if !kversion.FromApiVersionsResponse(versions).HasKey(request.Key()) {
+		if !versions.HasKey(request.Key()) {
 			continue
 		}
 		response, err := q.Request(q.ctx, request)
@@ -78,6 +77,18 @@ func (q groupQuery) members(classic *kmsg.DescribeGroupsResponse) (groups.Group,
 		}
 	}
 	return groups.Group{}, kerr.GroupIDNotFound
+}
+
+// versions returns the APIs that the coordinator supports.
+func (q groupQuery) versions() (*kversion.Versions, error) {
+	request := kmsg.NewPtrApiVersionsRequest()
+	request.ClientSoftwareName = "kbroker"
+	request.ClientSoftwareVersion = "1"
+	response, err := request.RequestWith(q.ctx, q)
+	if err != nil {
+		return nil, err
+	}
+	return kversion.FromApiVersionsResponse(response), kerr.ErrorForCode(response.ErrorCode)
 }
 
 // Request implements kmsg.Requestor.
