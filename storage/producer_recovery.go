@@ -35,8 +35,9 @@ func (l *Log) loadProducers(clean bool, recoveryPoint, now int64) error {
 			return err
 		}
 	}
+	indexed := lastIndexedTxns{}
 	err := l.replayProducers(v, now, func(s *segment, t AbortedTxn) {
-		if !clean && !rebuilt && t.LastOffset >= trusted {
+		if !rebuilt && (!clean && t.LastOffset >= trusted || indexed.lacks(s, t)) {
 			s.txns = append(s.txns, t)
 			l.hasAborted.Store(true)
 		}

@@ -282,7 +282,7 @@ func (l *Log) load(id TopicID, o *OpenOptions) error {
 	}
 	l.view.Store(v)
 	l.durable.Store(min(max(recoveryPoint, v.segments[0].base), v.leo))
-	if err := l.loadEpochs(f.hasEpochs, replayFrom); err != nil {
+	if err := l.loadEpochs(&f, o, replayFrom); err != nil {
 		return err
 	}
 	if err := l.loadProducers(clean, recoveryPoint, o.NowMillis); err != nil {
@@ -515,10 +515,10 @@ func (l *Log) removeFiles(s *segment) error {
 // loadEpochs reads the leader epoch checkpoint, and then adds the epochs of the batches at or after the offset given by
 // from. That step is skipped if from is -1. If the checkpoint is unusable, loadEpochs rebuilds the epochs from all
 // batches.
-func (l *Log) loadEpochs(has bool, from int64) error {
+func (l *Log) loadEpochs(f *dirListing, o *OpenOptions, from int64) error {
 	v := l.view.Load()
 	err := fs.ErrNotExist
-	if has {
+	if f.hasEpochs {
 		err = l.epochs.read(l.fs)
 	}
 	missing := errors.Is(err, fs.ErrNotExist)
@@ -541,6 +541,7 @@ func (l *Log) loadEpochs(has bool, from int64) error {
 	}
 	l.epochs.truncateLoaded(v.leo)
 	l.trimEpochs(v.start)
+	from = l.epochsReplayOffset(f, o, from)
 	if from >= 0 && l.epochs.stored != nil && !l.epochs.unsaved {
 		// The previous process may not have synced the file.
 		l.epochs.unsynced, l.epochs.idle = true, len(l.epochs.load()) == 0

@@ -1,0 +1,46 @@
+package storage
+
+import (
+	"math"
+	"slices"
+)
+
+// The clean-shutdown marker and the recovery point are stored in the data directory, and promise that a partition's
+// leader epochs and transaction indexes are complete up to some offset. That is false if the partition's directory was
+// replaced with a copy that was taken while a broker was running. The checks in this file cost little, and find out.
+
+// epochsReplayOffset returns the offset from which the leader epochs must be read from the batches, or -1 if that isn't
+// necessary. replayFrom is that offset according to the recovery point. The epochs are loaded.
+func (l *Log) epochsReplayOffset(f *dirListing, o *OpenOptions, replayFrom int64) int64 {
+	v := l.view.Load()
+	trusted := replayFrom
+	if replayFrom < 0 {
+		if o.RecoveryPoint <= v.leo && slices.Contains(f.snapshots, v.leo) { // as Close leaves it
+			return replayFrom
+		}
+		trusted = v.leo
+	}
+	if trusted <= v.start || l.BatchEpoch(trusted-1) <= l.epochs.epochAt(trusted-1) {
+		return replayFrom
+	}
+	l.logger.Warn("the leader epoch checkpoint is older than the log; rebuilding it", "partition", l.name)
+	return v.segments[0].base
+}
+
+// lastIndexedTxns caches the offset of the last entry in the transaction index file of each segment.
+type lastIndexedTxns map[*segment]int64
+
+// lacks reports whether an aborted transaction ends after the last one in the segment's index file.
+func (last lastIndexedTxns) lacks(s *segment, t AbortedTxn) bool {
+	if _, known := last[s]; !known {
+		switch txns, err := s.readTxns(); {
+		case err != nil:
+			last[s] = math.MaxInt64 // a corrupt index is rebuilt when it is read
+		case len(txns) == 0:
+			last[s] = -1
+		default:
+			last[s] = txns[len(txns)-1].LastOffset
+		}
+	}
+	return t.LastOffset > last[s]
+}
