@@ -301,6 +301,9 @@ func (n *Node) brokerState() quorum.BrokerState {
 
 // newIncarnation returns the incarnation ID with which this process registers.
 func (n *Node) newIncarnation() metadata.TopicID {
+	if id := n.cfg.Succession.Incarnation; id != (metadata.TopicID{}) {
+		return id
+	}
 	if n.cfg.Instance != 0 {
 		return quorum.IncarnationOf(n.cfg.Instance)
 	}
@@ -313,6 +316,7 @@ func (n *Node) newLifecycle() *brokerLifecycle {
 		return nil
 	}
 	incarnation := n.newIncarnation()
+	n.setUpLogReports(incarnation)
 	deps := lifecycleDeps{heartbeat: n.heartbeat, controllerMoves: n.leaderChanged.Wait, leaseChanged: n.leaseChanged}
 	deps.register = func(ctx context.Context, reregister bool) (int64, error) {
 		return n.register(ctx, incarnation, reregister)

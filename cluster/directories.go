@@ -91,14 +91,12 @@ func (n *Node) anyDirLeft() bool {
 // controller. If the process exited after creating them but before reporting them, the next startup would mistake the
 // empty logs for the partitions' data.
 func (n *Node) register(ctx context.Context, incarnation metadata.TopicID, reregister bool) (epoch int64, err error) {
-	if id := n.cfg.Succession.Incarnation; id != (metadata.TopicID{}) {
-		incarnation = id
-	}
 	op := metadata.RegisterBroker{Unclean: n.unclean && !reregister, KnowsLinks: true, Broker: metadata.BrokerInfo{
 		ID: n.cfg.NodeID, Rack: n.cfg.Rack, Endpoints: n.cfg.Endpoints, Internal: n.cfg.Internal, Directory: n.cfg.Directory,
 		Incarnation: incarnation,
 	}}
 	op.Tiering = n.tier != nil
+	op.Reports = !reregister
 	found, err := n.compareDirs(n.Image())
 	if err != nil {
 		return 0, err

@@ -160,6 +160,7 @@ type Node struct {
 	isr         *replica.ISRChanges
 	contacts    replica.BrokerContacts
 	lifecycle   *brokerLifecycle // nil on a standalone node or dedicated controller
+	reports     logReports       // unused without a lifecycle
 	leaseEnded  atomic.Pointer[func()]
 	onServing   servingWatchers
 	// unclean is set if acknowledged records may have been lost before this startup. It is only set in a cluster.
@@ -340,6 +341,7 @@ func (n *Node) Run(ctx context.Context) (err error) {
 			n.host.Remote.Close()
 		}
 		n.background.Wait()
+		n.writeShutdownRecord()
 	}()
 	var m *quorum.Member
 	if err = n.watchDirs(); err == nil {
@@ -414,6 +416,8 @@ func (n *Node) startTasks(ctx context.Context, fatal chan<- error) {
 	if n.lifecycle != nil {
 		n.contacts.Send = func(broker int32, done func(bool)) { n.probeFollower(ctx, broker, done) }
 		n.background.Go(func() { n.watchDisks(ctx) })
+		n.background.Go(func() { n.reportLogs(ctx) })
+		n.background.Go(func() { n.expireTruncated(ctx) })
 	}
 	n.background.Go(func() { n.isr.Tick(ctx) })
 	n.background.Go(func() { n.isr.Run(ctx) })

@@ -330,7 +330,7 @@ func TestQuorum_a_voter_that_lost_power_comes_back_whatever_the_durability(t *te
 }
 
 // An older copy of a voter's directory was restored, or its disk ignored syncs.
-func TestQuorum_a_voter_whose_log_lost_entries_reports_it_and_exits(t *testing.T) {
+func TestQuorum_a_voter_whose_log_lost_entries_is_repaired(t *testing.T) {
 	withNet(t, func(t *testing.T, net *testNet) {
 		three(t, net)
 		c := net.controller(t)
@@ -341,18 +341,8 @@ func TestQuorum_a_voter_whose_log_lost_entries_reports_it_and_exits(t *testing.T
 		awaitImage(t, net.nodes[away], "up to date", func(img *metadata.Image) bool { return img.Index >= index })
 		net.kill(away)
 		back := net.start(t, away, old, 1, 2, 3)
-		if err := <-back.done; !errors.Is(err, quorum.ErrLogBehind) {
-			t.Errorf("%v", err)
-		}
-		back.done <- nil // so that stop finds no error
-
-		// Do what the error says: unregister the node. It may then join again with the data that it has.
-		net.lose(away)
-		back.stop()
-		c.do(metadata.UnregisterBroker{BrokerID: away})
-		awaitQuorum(t, c, "without the node",
-			func(q quorum.Quorum) bool { return !slices.Contains(slices.Concat(q.Voters, q.Learners), away) })
-		up(t, net.start(t, away, back.fs, 1, 2, 3))
+		up(t, back)
+		awaitImage(t, back, "up to date", func(img *metadata.Image) bool { return img.Topic("a") != nil })
 		awaitQuorum(t, c, "of three again", func(q quorum.Quorum) bool { return len(q.Voters) == 3 })
 	})
 }

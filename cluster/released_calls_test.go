@@ -178,7 +178,7 @@ func releasedOperations() []releasedCall {
 // ownOperations are never sent to another node: only the controller itself proposes them, or a node that isn't part of
 // a cluster yet.
 var ownOperations = []string{"AdoptTopics", "BalanceLeaders", "DrainBroker", "FenceBroker", "FormatCluster",
-	"GrowInternalTopics", "SetBrokerFull", "UnfenceBroker", "StartNode"}
+	"ElectMissingLeaders", "GrowInternalTopics", "SetBrokerFull", "UnfenceBroker", "StartNode"}
 
 // An operation that is missing from operations() still works on a single broker, so only this test notices.
 func TestReleased_operations_are_listed(t *testing.T) {
@@ -215,6 +215,7 @@ func releasedRequests() []releasedCall {
 			WantDrain: true, Full: true, HeardMillis: 250},
 			quorum.HeartbeatResponse{Fenced: true, LeaseMillis: 2000, MayStop: true,
 				Overdue: []quorum.OverdueBroker{{BrokerID: 3, Millis: 1500}}}},
+		{"heartbeat-reports", callHeartbeat, quorum.Heartbeat{BrokerID: 2, ReportsLogs: true}, quorum.HeartbeatResponse{}},
 		{"heartbeat-stale", callHeartbeat, quorum.Heartbeat{BrokerID: 2, BrokerEpoch: 30, HeardMillis: -1},
 			quorum.HeartbeatResponse{Status: quorum.HeartbeatStaleEpoch}},
 		{"join", callJoin, JoinRequest{NodeID: 4, Directory: someID(6), Internal: "broker-4:7946", New: true},
@@ -255,7 +256,7 @@ func TestReleased_operations_are_sent_and_understood_as_by_other_versions(t *tes
 	sent := map[reflect.Type][]any{}
 	results := map[reflect.Type][]any{}
 	for _, c := range slices.Concat(releasedOperations(), releasedRackOperations(), releasedLinkOperations(),
-		releasedTieringOperations()) {
+		releasedTieringOperations(), releasedReportCalls()) {
 		op := c.request.(metadata.Operation)
 		call, err := encodeOperation(context.Background(), op)
 		testkit.Check(t, err)

@@ -65,6 +65,9 @@ func (w *Work) RemoteEnd() (offset int64, ok bool) {
 // Apply applies the work to its partition, without syncing.
 func (w *Work) Apply(p *replica.Partition) error {
 	if w.remoteEnd != nil {
+		if err := p.PrepareTruncation(w.leaderEpoch, w.remoteEnd.Offset); err != nil {
+			return err
+		}
 		return p.StartAtRemoteEnd(w.leaderEpoch, w.remoteEnd)
 	}
 	switch w.kind {

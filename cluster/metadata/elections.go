@@ -14,7 +14,10 @@ const uncleanElection = "unclean.leader.election.enable"
 //
 //   - A leader is in the ISR, and its broker is live: registered, not fenced, not in controlled shutdown, and with a
 //     readable data directory for the replica.
-//   - A broker whose disk is full leads a partition only if no other broker that could lead it has free space.
+//   - A broker whose disk is full leads a partition only if no other broker that could lead it has free space. The
+//     same holds for a replica whose log is damaged.
+//   - A broker that has restarted is in neither the ISR nor the ELR. If it was in one of them, it is in LastKnownELR
+//     until the high watermark can advance again, and leads only after a comparison of logs (elections_compare.go).
 //   - The ISR and the ELR are disjoint subsets of the partition's replicas.
 //   - If ELR is enabled (KIP-966), a replica joins the ELR if it is the last to leave the ISR, or leaves while the ISR
 //     is too small for the high watermark to advance. If ELR is disabled, the last member stays in the ISR. Either way,
@@ -34,6 +37,8 @@ type elections struct {
 	topic   *TopicInfo // the topic for which minISR and unclean were loaded
 	minISR  int
 	unclean bool
+	// partition is the partition that is being resolved.
+	partition changedPartition
 }
 
 const noBroker int32 = -1
@@ -95,25 +100,30 @@ type losses struct {
 	// wiped is a broker that may have lost all records: it restarted with another metadata directory, or without the
 	// replica's data directory.
 	wiped int32
+	// restarted is a broker whose storage may have come back as anything, and which reports what its logs hold.
+	restarted int32
 }
 
-func noLosses() losses { return losses{unclean: noBroker, wiped: noBroker} }
+func noLosses() losses { return losses{unclean: noBroker, wiped: noBroker, restarted: noBroker} }
 
-// resolve returns the final state of a partition, given its old state and the proposed state, next. In next, the caller
+// resolve returns the final state of a partition, given its proposed state, next. In next, the caller
 // has changed Replicas, ISR, Offline, Adding, Removing or Recovering. resolve completes a reassignment if possible,
 // elects a leader, and sets all other fields. It also reports whether the final state differs from the old one.
-func (e *elections) resolve(t *TopicInfo, old *PartitionInfo, next PartitionInfo, kind electionKind,
+func (e *elections) resolve(t *TopicInfo, partition int32, next PartitionInfo, kind electionKind,
 	lost losses) (settled PartitionInfo, changed bool) {
+	old := t.Partitions[partition]
+	e.partition = changedPartition{t.ID, partition}
 	e.loadTopicConfig(t)
 	completeReassignment(&next)
 	e.updateELR(old, &next, lost)
+	e.updateLastKnownELR(old, &next, lost)
 	e.elect(old, &next, kind)
 	if next.LeaderEpoch == old.LeaderEpoch && !containsIDs(next.Replicas, old.Replicas) {
 		// Replicas were removed. The new leader epoch tells the removed replicas about the change, and lets the leader reject
 		// their fetches.
 		next.LeaderEpoch++
 	}
-	e.rememberLastLeader(old, &next, lost)
+	e.trimLastKnownELR(&next)
 	if samePartition(old, &next) {
 		return *old, false
 	}
@@ -126,9 +136,11 @@ func (e *elections) resolve(t *TopicInfo, old *PartitionInfo, next PartitionInfo
 func (e *elections) updateELR(old, next *PartitionInfo, lost losses) {
 	if !e.eligible {
 		if len(next.ISR) == 0 {
-			next.ISR = withoutID(withinIDs(unionIDs(old.ISR, old.ELR), next.Replicas), lost.wiped)
+			next.ISR = keepIDs(withinIDs(unionIDs(old.ISR, old.ELR), next.Replicas), func(id int32) bool {
+				return id != lost.wiped && id != lost.restarted
+			})
 		}
-		next.ELR, next.LastKnownELR = nil, nil
+		next.ELR = nil
 		return
 	}
 	if len(next.ISR) >= next.EffectiveMinISR(e.minISR) {
@@ -137,8 +149,7 @@ func (e *elections) updateELR(old, next *PartitionInfo, lost losses) {
 	}
 	candidates := withinIDs(unionIDs(old.ELR, old.ISR), next.Replicas)
 	next.ELR = keepIDs(candidates, func(id int32) bool {
-		return !slices.Contains(next.ISR, id) && id != lost.unclean &&
-			id != lost.wiped
+		return !slices.Contains(next.ISR, id) && id != lost.unclean && id != lost.wiped && id != lost.restarted
 	})
 	slices.Sort(next.ELR)
 }
@@ -148,9 +159,23 @@ func (e *elections) live(p *PartitionInfo, id int32) bool {
 	return slices.Contains(p.Replicas, id) && !slices.Contains(p.Offline, id) && e.active(id)
 }
 
-// mayLead reports whether a broker may lead the partition without an unclean election.
+// present reports whether a broker is live, and the controller has no reason to think that its process is gone.
+func (e *elections) present(p *PartitionInfo, id int32) bool {
+	return e.live(p, id) && !e.env.Observed.absent(id)
+}
+
+// mayLead reports whether a broker may lead the partition without an unclean election or a comparison of logs.
 func (e *elections) mayLead(p *PartitionInfo, id int32) bool {
-	return e.live(p, id) && (slices.Contains(p.ISR, id) || len(p.ISR) == 0 && slices.Contains(p.ELR, id))
+	if len(p.ISR) == 0 {
+		return slices.Contains(p.ELR, id) && e.present(p, id)
+	}
+	return slices.Contains(p.ISR, id) && e.live(p, id)
+}
+
+// damaged reports whether a broker has reported holes in its log of the partition that is being resolved.
+func (e *elections) damaged(id int32) bool {
+	r, _ := e.env.Observed.report(e.img, id, e.partition)
+	return r.Damaged
 }
 
 // full reports whether a broker's disk is full.
@@ -173,14 +198,36 @@ func (e *elections) losesAllCopies(old, next *PartitionInfo) bool {
 
 // elect chooses the partition's leader and stores it in next.
 func (e *elections) elect(old, next *PartitionInfo, kind electionKind) {
-	live := func(id int32) bool { return e.live(next, id) }
-	may := func(id int32) bool { return e.mayLead(next, id) }
-	first := func(ids []int32, ok func(int32) bool) int32 {
-		if n := slices.IndexFunc(ids, ok); n >= 0 {
-			return ids[n]
-		}
-		return noBroker
+	chosen := choice{leader: e.chooseEligible(old, next, kind)}
+	if chosen.leader == noBroker {
+		chosen = e.chooseWithoutISR(old, next, kind)
 	}
+	next.Leader = chosen.leader
+	if chosen.leader == old.Leader {
+		return
+	}
+	next.LeaderEpoch = old.LeaderEpoch + 1
+	switch {
+	case chosen.unclean: // the new leader may be missing records; the followers truncate to match it
+		next.ISR = []int32{chosen.leader}
+		next.ELR, next.LastKnownELR = nil, nil
+		next.Recovering = len(next.Replicas) > 1
+	case chosen.leader != noBroker && !slices.Contains(next.ISR, chosen.leader):
+		next.ISR = []int32{chosen.leader}
+		// The leader's next ISR change ends a recovery or completes a reassignment, so leave it one to make.
+		if !next.Recovering && !next.Reassigning() {
+			next.ISR = append(next.ISR, chosen.inSync...)
+			slices.Sort(next.ISR)
+		}
+		next.ELR = keepIDs(next.ELR, func(id int32) bool { return !slices.Contains(next.ISR, id) })
+		if len(next.ISR) >= next.EffectiveMinISR(e.minISR) {
+			next.ELR = nil
+		}
+	}
+}
+
+// chooseEligible returns the leader among the live replicas of the ISR or the ELR, or noBroker.
+func (e *elections) chooseEligible(old, next *PartitionInfo, kind electionKind) int32 {
 	pick := func(ok func(int32) bool) int32 {
 		switch {
 		case kind == electPreferred && ok(next.Replicas[0]):
@@ -188,65 +235,50 @@ func (e *elections) elect(old, next *PartitionInfo, kind electionKind) {
 		case ok(old.Leader):
 			return old.Leader
 		default:
-			return first(next.Replicas, ok)
+			return firstID(next.Replicas, ok)
 		}
 	}
-	leader, unclean := pick(func(id int32) bool { return e.mayLeadWithSpace(next, id) }), false
+	leader := pick(func(id int32) bool { return e.mayLeadWithSpace(next, id) && !e.damaged(id) })
 	if leader == noBroker {
-		leader = pick(may)
+		leader = pick(func(id int32) bool { return e.mayLeadWithSpace(next, id) })
 	}
-	if leader == noBroker && e.eligible && len(next.ISR)+len(next.ELR) == 0 && len(old.LastKnownELR) == 1 &&
-		live(old.LastKnownELR[0]) {
-		// Elect the last known leader, because no other replica has more records.
-		leader, unclean = old.LastKnownELR[0], true
+	if leader == noBroker {
+		leader = pick(func(id int32) bool { return e.mayLead(next, id) })
 	}
-	if leader == noBroker && (kind == electUnclean || kind == electAny && e.unclean) {
-		for _, ids := range [][]int32{next.ELR, old.LastKnownELR, next.originalReplicas(), next.Replicas} {
-			// Replicas that a reassignment is adding are tried last, because they may have no records yet.
-			if leader = first(ids, live); leader != noBroker {
-				unclean = true
-				break
-			}
-		}
-	}
-	if leader == old.Leader {
-		next.Leader = leader
-		return
-	}
-	next.Leader = leader
-	next.LeaderEpoch = old.LeaderEpoch + 1
-	switch {
-	case unclean: // the new leader may be missing records; the followers truncate to match it
-		next.ISR, next.ELR = []int32{leader}, nil
-		next.Recovering = len(next.Replicas) > 1
-	case leader != noBroker && len(next.ISR) == 0:
-		next.ISR = []int32{leader}
-		next.ELR = withoutID(next.ELR, leader)
-		if next.EffectiveMinISR(e.minISR) <= 1 {
-			next.ELR = nil
-		}
-	}
+	return leader
 }
 
-// rememberLastLeader stores in LastKnownELR which broker was the leader when the ISR became empty. That replica is the
-// best candidate for an unclean election, even if it has lost some records. As in Kafka, LastKnownELR holds no other
-// broker.
-func (e *elections) rememberLastLeader(old, next *PartitionInfo, lost losses) {
-	switch {
-	case !e.eligible || next.Leader != noBroker:
-		next.LastKnownELR = nil
-		return
-	case len(next.ISR) == 0 && len(old.ISR) > 0:
+// updateLastKnownELR adds two kinds of replica to LastKnownELR: a member of the ISR or the ELR that has restarted, and,
+// in the first place, the one that led when the ISR became empty.
+func (e *elections) updateLastKnownELR(old, next *PartitionInfo, lost losses) {
+	known := old.LastKnownELR
+	if e.eligible && len(next.ISR) == 0 {
 		switch {
 		case old.Leader != noBroker:
-			next.LastKnownELR = []int32{old.Leader}
+			known = unionIDs([]int32{old.Leader}, known)
 		case len(old.ISR) == 1:
-			next.LastKnownELR = slices.Clone(old.ISR)
+			known = unionIDs(old.ISR, known)
 		}
 	}
-	next.LastKnownELR = withinIDs(next.LastKnownELR, next.Replicas)
-	if lost.wiped != noBroker {
-		next.LastKnownELR = withoutID(next.LastKnownELR, lost.wiped)
+	if slices.Contains(old.ISR, lost.restarted) || slices.Contains(old.ELR, lost.restarted) {
+		known = unionIDs(known, []int32{lost.restarted})
+	}
+	next.LastKnownELR = keepIDs(withinIDs(known, next.Replicas), func(id int32) bool {
+		return id != lost.wiped && !slices.Contains(next.ISR, id)
+	})
+}
+
+// trimLastKnownELR keeps in LastKnownELR, once there is a leader, only the restarted replicas that can't have missed a
+// committed record.
+func (e *elections) trimLastKnownELR(p *PartitionInfo) {
+	switch {
+	case p.Leader == noBroker:
+	case !e.eligible || len(p.ISR) >= p.EffectiveMinISR(e.minISR):
+		p.LastKnownELR = nil
+	default:
+		p.LastKnownELR = keepIDs(p.LastKnownELR, func(id int32) bool {
+			return !slices.Contains(p.ISR, id) && !slices.Contains(p.ELR, id) && !e.env.Observed.older(id)
+		})
 	}
 }
 
@@ -272,10 +304,9 @@ func (p *PartitionInfo) Reassigning() bool { return len(p.Adding)+len(p.Removing
 // changed.
 func (e *elections) change(records []Record, t *TopicInfo, partition int32, kind electionKind, lost losses,
 	edit func(next *PartitionInfo)) []Record {
-	old := t.Partitions[partition]
-	next := *old
+	next := *t.Partitions[partition]
 	edit(&next)
-	if settled, changed := e.resolve(t, old, next, kind, lost); changed {
+	if settled, changed := e.resolve(t, partition, next, kind, lost); changed {
 		return append(records, PartitionRecord{TopicID: t.ID, Partition: partition, PartitionInfo: settled})
 	}
 	return records
@@ -288,10 +319,21 @@ func (e *elections) leave(broker int32) (records []Record) {
 		return p.Leader == broker ||
 			slices.Contains(p.ISR, broker)
 	}) {
-		records = e.change(records, t, n, electAny, noLosses(),
-			func(next *PartitionInfo) { next.ISR = withoutID(next.ISR, broker) })
+		records = e.change(records, t, n, electAny, noLosses(), func(next *PartitionInfo) { e.removeFromISR(next, broker) })
 	}
 	return records
+}
+
+// removeFromISR removes a broker from the ISR. If all other members are absent, they leave with it, so that all of them
+// stay eligible. If they left one by one, only the last ones would, and the partition would have to wait for those.
+func (e *elections) removeFromISR(p *PartitionInfo, broker int32) {
+	if !slices.Contains(p.ISR, broker) {
+		return
+	}
+	p.ISR = withoutID(p.ISR, broker)
+	if e.eligible && !slices.ContainsFunc(p.ISR, func(id int32) bool { return !e.env.Observed.absent(id) }) {
+		p.ISR = nil
+	}
 }
 
 // leaderless returns the records that elect leaders for partitions without one, where possible.
@@ -371,6 +413,14 @@ func keepIDs(ids []int32, keep func(int32) bool) (kept []int32) {
 		}
 	}
 	return kept
+}
+
+// firstID returns the first element of the slice for which ok is true, or noBroker.
+func firstID(ids []int32, ok func(int32) bool) int32 {
+	if n := slices.IndexFunc(ids, ok); n >= 0 {
+		return ids[n]
+	}
+	return noBroker
 }
 
 func withoutID(ids []int32, id int32) []int32 {

@@ -72,7 +72,8 @@ type PartitionInfo struct {
 	// reassignment, Replicas contains both the old and the new replicas.
 	Adding, Removing []int32
 	// ELR are the eligible leader replicas, which are not in the ISR but have every record below the high watermark.
-	// LastKnownELR is the last leader of a partition that lost its leader and its whole ISR (KIP-966).
+	// LastKnownELR are the replicas that had all those records when their brokers stopped, but have restarted since. If
+	// the ISR is empty, it begins with the last leader (KIP-966).
 	ELR, LastKnownELR []int32
 	// Recovering is set if the leader was elected from outside the ISR and has not confirmed its recovery yet (KIP-704).
 	Recovering bool

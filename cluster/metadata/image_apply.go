@@ -227,6 +227,7 @@ func (e *imageEdit) setPartition(r PartitionRecord) error {
 			return fmt.Errorf("leader epoch of %s-%d would decrease from %d to %d", t.Name, r.Partition, old.LeaderEpoch,
 				p.LeaderEpoch)
 		}
+		e.recordUncleanElection(t.Partitions[n], r)
 		p.Remote = t.Partitions[n].Remote
 		t.Partitions[n] = &p
 	}
@@ -246,6 +247,7 @@ func (e *imageEdit) removeTopic(id TopicID) error {
 		e.remote.add(p.Remote, -1)
 	}
 	delete(e.fresh, id)
+	e.removeUncleanEpochs(id)
 	r := ConfigResource{Type: ResourceTopic, Name: t.Name}
 	e.configs.Remove(shardOfResource(r), r)
 	clear(e.freshConfigs[r])

@@ -37,6 +37,9 @@ type RegisterBroker struct {
 	KnowsLinks bool `json:",omitempty"`
 	// Tiering is set if the broker has an object store for tiered storage.
 	Tiering bool `json:"Tiering,omitempty"`
+	// Reports is set at the first registration of a process that sends ReportLogs. Whatever Unclean says, its replicas of
+	// replicated partitions then lead only after they have caught up with a leader, or their logs have been compared.
+	Reports bool `json:"Reports,omitempty"`
 }
 
 // BrokerRegistration is the result of RegisterBroker.
@@ -117,8 +120,11 @@ func (op RegisterBroker) Decide(img *Image, env Env) (Decision, error) {
 		if emptied[tp] {
 			lost.wiped = id
 		}
+		if op.Reports && len(t.Partitions[n].Replicas) > 1 {
+			lost.restarted = id
+		}
 		d.Records = e.change(d.Records, t, n, electAny, lost, func(next *PartitionInfo) {
-			next.ISR = withoutID(next.ISR, id)
+			e.removeFromISR(next, id)
 			if returned[tp] && t.Partitions[n].recoversFromReturnedDir() {
 				next.ISR = []int32{id}
 			}

@@ -67,7 +67,7 @@ func (op AlterPartitions) Decide(img *Image, env Env) (Decision, error) {
 				next.ISR = append(next.ISR, m.BrokerID)
 			}
 			next.Recovering = next.Recovering && !a.Recovered
-			settled, changed := e.resolve(t, p, next, electAny, noLosses())
+			settled, changed := e.resolve(t, a.Partition, next, electAny, noLosses())
 			if !changed {
 				// A request that changes nothing means that the leader is withdrawing an earlier request. Bumping the partition
 				// epoch ensures that a delayed copy of that request is rejected.

@@ -94,7 +94,7 @@ func (e *elections) electLeader(t *TopicInfo, partition int32, kind ElectionType
 	if kind == UncleanElection {
 		how = electUnclean
 	}
-	next, changed := e.resolve(t, p, *p, how, noLosses())
+	next, changed := e.resolve(t, partition, *p, how, noLosses())
 	switch {
 	case changed && next.Leader != noBroker:
 		return next, nil
@@ -136,7 +136,7 @@ func (op BalanceLeaders) Decide(img *Image, env Env) (Decision, error) {
 		if p.Leader == noBroker {
 			how = electAny
 		}
-		next, changed := e.resolve(t, p, *p, how, noLosses())
+		next, changed := e.resolve(t, n, *p, how, noLosses())
 		if changed && next.Leader != p.Leader && next.Leader != noBroker {
 			d.Records = append(d.Records, PartitionRecord{TopicID: t.ID, Partition: n, PartitionInfo: next})
 			balance.Elected++

@@ -115,7 +115,7 @@ func (s StartNode) Decide(img *Image, env Env) (Decision, error) {
 		case missing[tp]:
 			next.ISR, losses.wiped = withoutID(old.ISR, b.ID), b.ID
 		}
-		if next, changed := s.partitionAfterStart(e, t, old, next, losses); changed {
+		if next, changed := s.partitionAfterStart(e, t, n, next, losses); changed {
 			d.Records = append(d.Records, PartitionRecord{TopicID: t.ID, Partition: n, PartitionInfo: next})
 		}
 	}
@@ -128,9 +128,10 @@ func (s StartNode) mayAffect(p *PartitionInfo) bool {
 }
 
 // partitionAfterStart returns the state of a partition after this broker's startup.
-func (s StartNode) partitionAfterStart(e *elections, t *TopicInfo, old *PartitionInfo, next PartitionInfo,
+func (s StartNode) partitionAfterStart(e *elections, t *TopicInfo, partition int32, next PartitionInfo,
 	lost losses) (_ PartitionInfo, changed bool) {
-	next, changed = e.resolve(t, old, next, electAny, lost)
+	old := t.Partitions[partition]
+	next, changed = e.resolve(t, partition, next, electAny, lost)
 	if id := s.Broker.ID; (s.Unclean || lost.wiped == id) && old.Leader == id && next.Leader == id {
 		// The broker has lost the partition's data but is still its leader, which only an unclean election allows. So the
 		// partition is re-created immediately, with this broker as the only in-sync replica.

@@ -94,4 +94,6 @@ type Env struct {
 	Former *Former
 	// FoldsCase is set if the controller's file system ignores case in names.
 	FoldsCase bool
+	// Observed is what the active controller knows about the brokers besides the image. It is nil on a standalone node.
+	Observed *Observations
 }

@@ -90,6 +90,10 @@ func changeReason(op metadata.Operation) string {
 		return fmt.Sprintf("a data directory on broker %d failed", op.BrokerID)
 	case metadata.AlterPartitions:
 		return fmt.Sprintf("requested by the leader, broker %d", op.BrokerID)
+	case metadata.ReportLogs:
+		return fmt.Sprintf("broker %d reported the state of its logs", op.BrokerID)
+	case metadata.ElectMissingLeaders:
+		return "the partition had no leader"
 	case metadata.BalanceLeaders:
 		return "automatic preferred leader election"
 	case metadata.ElectLeaders:

@@ -64,15 +64,18 @@ type controller struct {
 	// lastReadState is the latest response to a ReadIndex request.
 	lastReadState raft.ReadState
 
-	// joining is set while a node that joined an existing cluster catches up. During that time the node neither votes nor
-	// campaigns, because a former node with the same ID may have voted, or acknowledged entries that this node doesn't
-	// have. The log's initial configuration may even list that former node as the only voter.
+	// joining is set while a node that joined an existing cluster, or has lost entries, catches up. During that time the
+	// node neither votes nor campaigns, because it or a former node with the same ID may have voted, or acknowledged
+	// entries that it doesn't have. The log's initial configuration may even list that former node as the only voter.
 	joining bool
 	// ticksSinceLeader counts the ticks since a leader last sent a heartbeat, entries or a snapshot.
 	ticksSinceLeader int
 	// awaitingResponse holds the nodes that joined the quorum and haven't responded to this leader yet. It maps each Raft
 	// ID to the index of the entry that added the node.
 	awaitingResponse map[uint64]uint64
+
+	// known caches what appliedBy has read from the log.
+	known appliedIndexes
 
 	// inFlight is the proposed operation, or nil.
 	inFlight *inFlight
@@ -236,35 +239,22 @@ func (c *controller) Tick() {
 	}
 }
 
-// step handles a message from another node of the quorum. After ErrLogBehind this node must stop: the other nodes rely
-// on entries that it has lost.
+// step handles a message from another node of the quorum. ErrLogBehind means that the message proves that this node
+// has lost entries; Raft has not seen the message then.
 func (c *controller) step(m *raftpb.Message) error {
 	switch m.GetType() {
 	// ReadIndex responses do not reset ticksSinceLeader, because a leader also responds to nodes that it has removed.
 	case raftpb.MsgHeartbeat, raftpb.MsgApp, raftpb.MsgSnap:
 		c.ticksSinceLeader = 0
 	}
-	// The commit index in a leader's heartbeat never exceeds what this node has acknowledged. If the log ends before that
-	// index, entries were lost. Check for that here, because Raft would panic.
-	if m.GetType() == raftpb.MsgHeartbeat && m.GetTerm() >= c.raft.BasicStatus().GetTerm() {
-		last, err := c.storage.LastIndex()
-		if err != nil {
-			return err
-		}
-		if m.GetCommit() > last && c.joining {
-			return nil // the heartbeat is delayed, and was meant for the previous node with this ID
-		}
-		if m.GetCommit() > last {
-			return fmt.Errorf("%w: the node acknowledged entry %d earlier, but its log now ends with entry %d",
-				ErrLogBehind, m.GetCommit(),
-				last)
-		}
+	if err := c.checkNothingLost(m); err != nil {
+		return err
 	}
 	switch m.GetType() {
 	case raftpb.MsgSnap:
 		c.addSelfToSnapshot(m.GetSnapshot().GetMetadata().GetConfState())
 	case raftpb.MsgAppResp:
-		if c.isFromPreviousNode(m) {
+		if c.isFromPreviousNode(m) || c.rejectsAcknowledged(m) {
 			return nil
 		}
 	case raftpb.MsgVote, raftpb.MsgPreVote, raftpb.MsgTimeoutNow:

@@ -1,6 +1,7 @@
 package quorum
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"testing"
@@ -108,8 +109,8 @@ func TestController_delayed_responses_of_a_node_that_was_replaced_do_not_count(t
 	q.disks[1] = controllerState{voters: q.disks[0].voters, joining: true}
 	q.restart(1)
 	if err := q.cores[1].step(&raftpb.Message{Type: raftpb.MsgHeartbeat.Enum(), From: &leader, To: &late, Term: &term,
-		Commit: &index}); err != nil {
-		t.Error("a heartbeat for the one before it: ", err)
+		Commit: &index}); !errors.Is(err, ErrLogBehind) {
+		t.Error("a heartbeat for the one before it isn't kept from Raft: ", err)
 	}
 	q.beat(0)
 	if got, want := q.cores[1].quorum().LogEndOffset, q.cores[0].quorum().LogEndOffset; got != want {

@@ -18,6 +18,8 @@ type Heartbeat struct {
 	HeardMillis int64
 	// Stalled is set while an operation on one of the broker's disks hangs. Older controllers ignore it.
 	Stalled bool `json:",omitempty"`
+	// ReportsLogs is set by brokers that send metadata.ReportLogs, which older brokers don't.
+	ReportsLogs bool `json:"ReportsLogs,omitempty"`
 }
 
 // HeartbeatStatus is the outcome of a heartbeat.

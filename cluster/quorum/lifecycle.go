@@ -242,7 +242,7 @@ func (l *Lifecycle) interval() int64 {
 // nextHeartbeat returns the next heartbeat.
 func (l *Lifecycle) nextHeartbeat(now int64) *Heartbeat {
 	h := &Heartbeat{BrokerID: l.nodeID, BrokerEpoch: l.epoch, Applied: l.applied, Ready: l.ready, WantDrain: l.drain,
-		Full: l.full, Stalled: l.stalled, HeardMillis: -1}
+		Full: l.full, Stalled: l.stalled, HeardMillis: -1, ReportsLogs: true}
 	if l.heard {
 		h.HeardMillis = max(now-l.heardAt, 0)
 	}

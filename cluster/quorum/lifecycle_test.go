@@ -22,7 +22,7 @@ func aliveBroker(t *testing.T) *Lifecycle {
 	l.MetadataApplied(1020, 7, &metadata.BrokerInfo{ID: 2, Epoch: 7, Fenced: true})
 	s := l.Next(1030)
 	if h := s.Heartbeat; h == nil ||
-		*h != (Heartbeat{BrokerID: 2, BrokerEpoch: 7, Applied: 7, Ready: true, HeardMillis: -1}) {
+		*h != (Heartbeat{BrokerID: 2, BrokerEpoch: 7, Applied: 7, Ready: true, HeardMillis: -1, ReportsLogs: true}) {
 		t.Fatalf("heartbeat %+v", h)
 	}
 	l.OnHeartbeatResponse(1040, s.Sent, 7, HeartbeatResponse{Fenced: true})

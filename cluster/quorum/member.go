@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"path"
 	"slices"
 	"time"
 
@@ -151,6 +150,10 @@ type clusterState struct {
 	// assignedIDs holds the node IDs assigned to joining nodes, by metadata directory. If an ID was assigned twice, only
 	// the latest assignment is kept.
 	assignedIDs map[metadata.TopicID]assignedID
+	// knewController is set once this process has known an active controller, on any node.
+	knewController bool
+	// readmissions holds the nodes that have lost entries, while this node is the controller. See lost_entries.go.
+	readmissions map[int32]readmission
 }
 
 // StoredSnapshot is the outcome of storing a snapshot.
@@ -165,14 +168,13 @@ func OpenMember(cfg MemberConfig) (*Member, error) {
 		env: metadata.Env{NodeID: cfg.NodeID, NewUUID: metadata.RandomUUIDs(cfg.Random), Static: cfg.Static,
 			Former: cfg.Former, FoldsCase: cfg.FoldsCase}}
 	m.clusterState = clusterState{heard: map[int32]int64{}, snapshotsTo: map[uint64]int64{},
-		peers:  newPeerTracker(cfg.NodeID),
+		peers: newPeerTracker(cfg.NodeID), readmissions: map[int32]readmission{},
 		leader: -1, assignedIDs: map[metadata.TopicID]assignedID{}, readIndexSentAt: -readIndexRetry.Milliseconds()}
 	var voters []uint64
 	for _, v := range cfg.Voters {
 		voters = append(voters, raftID(v))
 	}
-	log, state, err := openMetadataLog(cfg.FS, path.Join(cfg.MetadataDir, MetadataTopic+"-0"), raftID(cfg.NodeID), voters,
-		cfg.JoinedExisting, cfg.Send != nil || cfg.Sync, cfg.WallMillis, cfg.Logger)
+	log, state, err := openOrReplaceLog(cfg, voters)
 	if err != nil {
 		return nil, err
 	}
@@ -251,8 +253,14 @@ func (m *Member) StartStandalone(ctx context.Context, register func(*metadata.Im
 // finishReplay ends the replay and passes the image to the node.
 func (m *Member) finishReplay() error {
 	m.replaying = false
-	m.core.markCaughtUp()
+	m.markCaughtUp()
 	m.sessions.observe(m.cfg.NowMillis(), m.core.Image())
+	return m.cfg.LoadImage(m.core.Image())
+}
+
+// markCaughtUp lets the node vote, now and after a restart.
+func (m *Member) markCaughtUp() {
+	m.core.markCaughtUp()
 	m.disk.queued = append(m.disk.queued, diskJob{run: m.log.markCaughtUp, done: func(err error) error {
 		// A failure is harmless: after a restart, the node just catches up again before it votes.
 		if err != nil {
@@ -261,7 +269,6 @@ func (m *Member) finishReplay() error {
 		}
 		return nil
 	}})
-	return m.cfg.LoadImage(m.core.Image())
 }
 
 // Receive passes another node's message to Raft, unless it is malformed.
@@ -295,12 +302,12 @@ func (m *Member) Receive(from int32, b []byte) {
 		m.contestedTerm = max(m.contestedTerm, message.GetTerm())
 	}
 	defer func() { m.peers.recordMessage(now, from, m.core.Leader() == raftID(from)) }()
+	if m.trackRejections(from, message) {
+		return
+	}
 	err := m.core.step(message)
 	if errors.Is(err, ErrLogBehind) {
-		m.failed = fmt.Errorf(
-			"%w; the node's disk lost synced data, or an older copy of the directory was restored. Remove "+
-				"the node with 'kafka-cluster unregister --id %d', and start it again once 'kbroker cluster status' "+
-				"no longer lists it", err, m.cfg.NodeID)
+		m.abstain(message, err)
 		return
 	}
 	if err != nil && !errors.Is(err, raft.ErrStepPeerNotFound) && !errors.Is(err, raft.ErrProposalDropped) {
@@ -346,6 +353,12 @@ func (m *Member) Propose(p *Proposal) {
 	}
 	env := m.env
 	env.NowMillis = m.cfg.WallMillis()
+	observed, err := m.observe(p.op)
+	if err != nil {
+		p.Finish(nil, err)
+		return
+	}
+	env.Observed = observed
 	d, err := m.core.decide(p.op, env)
 	if err != nil {
 		p.Finish(nil, err)
@@ -456,6 +469,9 @@ func (m *Member) send(messages []*raftpb.Message) {
 		if m.cfg.Send == nil {
 			return
 		}
+		if message.GetType() == raftpb.MsgPreVote {
+			message.Context = m.core.appliedBy(nodeOfRaftID(message.GetTo()))
+		}
 		b, err := proto.Marshal(message)
 		if err != nil {
 			m.cfg.Logger.Error("cannot encode a Raft message", "error", err)
@@ -471,6 +487,7 @@ func (m *Member) send(messages []*raftpb.Message) {
 func (m *Member) publishQuorum() {
 	q := m.core.quorum()
 	m.leader = q.LeaderID
+	m.knewController = m.knewController || m.leader >= 0 && m.leader != m.cfg.NodeID
 	m.trackTerm()
 	m.cfg.Changed(q)
 }

@@ -105,7 +105,7 @@ func (m *Member) UntilWake() time.Duration {
 			at = t
 		}
 	}
-	if m.replaying {
+	if m.replaying || m.core.joining {
 		sooner(now + readIndexRetry.Milliseconds())
 	}
 	if m.sup != nil && m.current == nil {
@@ -135,7 +135,7 @@ func (m *Member) Poll(ctx context.Context) error {
 			return err
 		}
 	}
-	if m.replaying {
+	if m.replaying || m.core.joining {
 		if err := m.catchUp(ctx, now); err != nil {
 			return err
 		}
@@ -147,10 +147,14 @@ func (m *Member) Poll(ctx context.Context) error {
 		if m.sup != nil {
 			m.cfg.Logger.Info("this node is no longer the active controller")
 			m.sup = nil
+			clear(m.readmissions)
 		}
 		return nil
 	}
-	return m.supervise(ctx)
+	if err := m.supervise(ctx); err != nil {
+		return err
+	}
+	return m.readmit(ctx)
 }
 
 // votesPending reports whether the election in the current term may still produce a winner, in which case this node
@@ -175,7 +179,8 @@ func (m *Member) advanceFastElection(ctx context.Context, now int64) error {
 	return m.Drive(ctx)
 }
 
-// catchUp ends the replay once the node has everything that was committed when it started.
+// catchUp ends the replay, and lets the node vote, once it has everything that was committed when it started or found
+// that it had lost entries.
 func (m *Member) catchUp(ctx context.Context, now int64) error {
 	if !m.core.CaughtUp() {
 		if m.leader >= 0 && now-m.readIndexSentAt >= readIndexRetry.Milliseconds() {
@@ -184,6 +189,10 @@ func (m *Member) catchUp(ctx context.Context, now int64) error {
 			return m.Drive(ctx)
 		}
 		return nil
+	}
+	if !m.replaying {
+		m.markCaughtUp()
+		return m.Drive(ctx)
 	}
 	img := m.core.Image()
 	if img.ClusterID == "" { // the first controller is about to bootstrap the cluster's metadata
@@ -199,23 +208,29 @@ func (m *Member) catchUp(ctx context.Context, now int64) error {
 	return m.Drive(ctx)
 }
 
+// startSupervisor creates the supervisor of a node that has just become the active controller.
+func (m *Member) startSupervisor() {
+	now := m.cfg.NowMillis()
+	m.cfg.Logger.Info("this node is the active controller", "epoch", m.core.quorum().LeaderEpoch)
+	cfg := newSupervisorConfig(m.cfg.NodeID, m.cfg.Static)
+	cfg.SessionMillis = m.sessions.sessionMillis(now)
+	brokers := len(m.cfg.Voters)
+	// Dedicated controllers don't count as brokers. min.insync.replicas is raised later, when brokers register.
+	if m.cfg.Static.ControllerOnly() {
+		brokers = 0
+	}
+	cfg.Format = metadata.FormatCluster{ClusterID: m.cfg.ClusterID,
+		MinInSyncReplicas: strconv.Itoa(metadata.InitialMinISR(brokers, m.cfg.Static)),
+		Formation:         fmt.Sprintf("%x %d", m.cfg.Directory, m.cfg.WallMillis())}
+	cfg.Overdue, cfg.Lost = m.peers.takeover(now, m.core.Image())
+	cfg.Cold, m.knewController = !m.knewController, true
+	m.sup, m.wakeAt, m.pausedTo = newSupervisor(cfg, now, m.core.Image()), 0, 0
+}
+
 // supervise commits the supervisor's operations.
 func (m *Member) supervise(ctx context.Context) error {
 	if m.sup == nil {
-		now := m.cfg.NowMillis()
-		m.cfg.Logger.Info("this node is the active controller", "epoch", m.core.quorum().LeaderEpoch)
-		cfg := newSupervisorConfig(m.cfg.NodeID, m.cfg.Static)
-		cfg.SessionMillis = m.sessions.sessionMillis(now)
-		brokers := len(m.cfg.Voters)
-		// Dedicated controllers don't count as brokers. min.insync.replicas is raised later, when brokers register.
-		if m.cfg.Static.ControllerOnly() {
-			brokers = 0
-		}
-		cfg.Format = metadata.FormatCluster{ClusterID: m.cfg.ClusterID,
-			MinInSyncReplicas: strconv.Itoa(metadata.InitialMinISR(brokers, m.cfg.Static)),
-			Formation:         fmt.Sprintf("%x %d", m.cfg.Directory, m.cfg.WallMillis())}
-		cfg.Overdue, cfg.Lost = m.peers.takeover(now, m.core.Image())
-		m.sup, m.wakeAt, m.pausedTo = newSupervisor(cfg, now, m.core.Image()), 0, 0
+		m.startSupervisor()
 	}
 	if session := m.sessions.sessionMillis(m.cfg.NowMillis()); session != m.sup.cfg.SessionMillis {
 		m.cfg.Logger.Warn("adjusting the broker session timeout; it is raised when running brokers are fenced "+

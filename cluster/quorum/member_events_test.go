@@ -418,8 +418,8 @@ func TestController_IgnoresWhatIsMeantForAPreviousNode(t *testing.T) {
 		term    uint64
 		joining bool
 		want    error
-	}{{raftpb.MsgHeartbeat, 1, false, ErrLogBehind}, {raftpb.MsgHeartbeat, 1, true, nil}, {raftpb.MsgVote, 5, true, nil},
-		{raftpb.MsgTimeoutNow, 1, true, nil}} {
+	}{{raftpb.MsgHeartbeat, 1, false, ErrLogBehind}, {raftpb.MsgHeartbeat, 1, true, ErrLogBehind},
+		{raftpb.MsgVote, 5, true, nil}, {raftpb.MsgTimeoutNow, 1, true, nil}} {
 		q := newQuorum(t, 3)
 		q.lead(0)
 		follower := q.cores[1]

@@ -412,16 +412,6 @@ func TestMessagesThatDoNotBelongToTheQuorumAreDropped(t *testing.T) {
 }
 
 func TestANodeStopsRatherThanHarmTheCluster(t *testing.T) {
-	t.Run("its log has lost entries", func(t *testing.T) {
-		c := newCluster(t).form(3)
-		n := c.nodes[2]
-		outdated := n.fs.Clone()
-		testkit.Check(t, c.nodes[0].do(createTopic("orders")))
-		n.fs = outdated
-		n.start()
-		c.run(time.Second)
-		wantErr(t, "the node", n.failure, quorum.ErrLogBehind)
-	})
 	t.Run("it is configured for another cluster", func(t *testing.T) {
 		c := newCluster(t).form(3)
 		for id, configured := range map[int]string{1: "", 2: "other"} {

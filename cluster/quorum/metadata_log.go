@@ -163,8 +163,17 @@ func (m *MetadataLog) load(s *controllerState, voters []uint64) (err error) {
 	if err := m.readQuorumState(s, m.self, voters); err != nil {
 		return err
 	}
+	if m.stored.Committed > m.checkpoint+uint64(len(s.Entries)) {
+		m.joining = true // the log has lost its end, and with it voters that the node must not outvote
+	}
 	m.voters, s.joining = s.voters, m.joining
 	return nil
+}
+
+// markJoining persists that the node must catch up before it votes again.
+func (m *MetadataLog) markJoining() error {
+	m.joining = true
+	return m.writeQuorumState(m.stored.Term, m.stored.Vote, m.stored.Committed)
 }
 
 // markCaughtUp persists that the node has caught up after joining.
@@ -352,8 +361,8 @@ func (m *MetadataLog) entries(after uint64) ([]*raftpb.Entry, error) {
 	end := m.log.LogEndOffset()
 	next := int64(after)
 	if next < m.log.LogStartOffset() {
-		return nil, fmt.Errorf("entries are missing: the log starts with entry %d, but the latest readable snapshot ends "+
-			"with entry %d", m.log.LogStartOffset()+1, after)
+		return nil, fmt.Errorf("%w: entries are missing: the log starts with entry %d, but the latest readable snapshot "+
+			"ends with entry %d", ErrMetadataCorrupt, m.log.LogStartOffset()+1, after)
 	}
 	if end < next {
 		// A power loss removed entries that the snapshot includes, which happens if they weren't fsynced. Continue after the

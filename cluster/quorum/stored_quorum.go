@@ -1,7 +1,6 @@
 package quorum
 
 import (
-	"encoding/json"
 	"errors"
 	"io/fs"
 	"path"
@@ -11,7 +10,8 @@ import (
 
 // StoredQuorum is the quorum state in the metadata directory of a stopped node.
 type StoredQuorum struct {
-	// Exists is set if there is a metadata log, so the node has run before, in a cluster or standalone.
+	// Exists is set if there is a metadata log, so the node has run before, in a cluster or standalone. A log that
+	// has lost its QuorumStateFile doesn't count if there were other voters: the node must join them like a new one.
 	Exists bool
 	// Voters are the initial voters of the log, or nil if they can't be read.
 	Voters []int32
@@ -36,16 +36,13 @@ func ReadStoredQuorum(fsys vfs.FS, metadataDir string) (StoredQuorum, error) {
 			q.Exists = true
 		}
 	}
-	contents, err := vfs.ReadFile(fsys, path.Join(dir, QuorumStateFile), MaxStoredFileBytes)
-	if errors.Is(err, fs.ErrNotExist) {
-		return q, nil
-	}
-	if err != nil {
+	if _, err := vfs.ReadFile(fsys, path.Join(dir, QuorumStateFile), MaxStoredFileBytes); err != nil &&
+		!errors.Is(err, fs.ErrNotExist) {
 		return q, err
 	}
-	var state quorumState
-	if err := json.Unmarshal(contents, &state); err == nil { // opening the log reports errors
-		q.Voters = nodesOfRaftIDs(state.Voters)
+	q.Voters = nodesOfRaftIDs(storedVoters(fsys, dir))
+	if q.Exists && q.Voters == nil && hadSeveralVoters(fsys, dir) {
+		return StoredQuorum{}, nil
 	}
 	return q, nil
 }

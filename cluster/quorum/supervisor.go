@@ -59,6 +59,8 @@ type supervisorConfig struct {
 	Overdue []OverdueBroker
 	// Lost are the nodes whose process is known to have exited.
 	Lost []int32
+	// Cold is set if this process has known no other controller, so that all brokers may have been down.
+	Cold bool
 }
 
 // newSupervisorConfig builds a supervisorConfig from the broker's static configuration.
@@ -119,6 +121,10 @@ type supervisor struct {
 	growAt int64
 	// formatProposedAt is when Format was last proposed.
 	formatProposedAt int64
+	// observed is what elections need to know about the brokers; see observe. electionsDue is set if it has changed since
+	// the partitions without a leader were last looked at.
+	observed     metadata.Observations
+	electionsDue bool
 }
 
 // brokerSession is the controller's in-memory state for a registered broker. Its times are on the supervisor's clock
@@ -138,6 +144,8 @@ type brokerSession struct {
 	ready   bool
 	// heard is set once the broker has sent a heartbeat to this controller in this epoch.
 	heard bool
+	// reportsLogs is Heartbeat.ReportsLogs of its last heartbeat.
+	reportsLogs bool
 
 	lost   bool // set if the broker's process is reported to have exited
 	lostAt int64
@@ -202,12 +210,14 @@ func (s *supervisor) syncBrokers(img *metadata.Image) {
 			}
 			b = fresh
 			s.brokers[info.ID] = b
+			s.electionsDue = true
 			if !b.fenced {
 				s.onBrokerReturned()
 			}
 		}
 		if b.fenced != info.Fenced {
 			b.fenced, b.since = info.Fenced, s.at
+			s.electionsDue = true
 			switch {
 			case !b.fenced:
 				s.onBrokerReturned()
@@ -325,6 +335,7 @@ func (s *supervisor) heartbeat(now int64, img *metadata.Image, h Heartbeat) Hear
 		}
 	}
 	b.heard, b.applied, b.ready, b.wantDrain, b.reportsFull = true, h.Applied, h.Ready, h.WantDrain, h.Full
+	b.reportsLogs = h.ReportsLogs
 	if h.Stalled {
 		if !b.stalled {
 			b.stalls.add(s.at)
@@ -452,6 +463,9 @@ func (s *supervisor) next(now int64, img *metadata.Image, q Quorum) (op metadata
 			return op, nil, now
 		}
 		wake = min(wake, at)
+	}
+	if s.needsElections(img) {
+		return metadata.ElectMissingLeaders{}, nil, now
 	}
 	if change, at := s.voters.next(s, img, q); change != nil {
 		return nil, change, now

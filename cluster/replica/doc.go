@@ -5,6 +5,7 @@
 //	Host        the dependencies that all partitions of a node share
 //	leader      leader state machine: which replicas are in sync, the high watermark, which ISR change to request
 //	follower    follower logic: where to truncate a log that has diverged from the leader's
+//	Reporter    what the controller must know about logs that have no leader, are damaged or are in conflict
 //	ISRChanges  sends the ISR changes of many partitions to the controller in one request
 //
 // # Invariants
@@ -27,6 +28,13 @@
 // for that partition. If the logs have diverged, the leader returns the end offset of the follower's last epoch, and
 // the follower truncates there, never at its high watermark. If the logs have no records in common, the follower
 // restarts from the leader's log start offset.
+//
+// # Damaged storage
+//
+// A broker's storage may come back from a restart as anything, so the broker serves nobody until it has registered,
+// which takes it out of all ISRs. If a partition then has no leader, the Reporter tells the controller where the log
+// ends, and whether that matches the ShutdownRecord. As a second safeguard, a follower truncates committed records only
+// after an unclean election. Otherwise it reports a conflict (see Partition.PrepareTruncation).
 //
 // # Tiered partitions
 //

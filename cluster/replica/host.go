@@ -54,6 +54,17 @@ type Host struct {
 	// HasLease reports whether this node holds a lease: the controller's promise not to fence it for missed heartbeats
 	// yet. Without a lease, the node doesn't serve clients as a leader. HasLease is nil for a standalone node.
 	HasLease func() bool
+	// Registered reports whether the partitions reflect this process's registration. Until then, the node serves nobody.
+	// It is nil for a standalone node.
+	Registered func() bool
+	// UncleanEpoch is metadata.Image.UncleanEpoch of the image that is being applied. If it is nil, followers truncate
+	// whatever their leaders don't have.
+	UncleanEpoch func(topic metadata.TopicID, partition int32) int32
+	// OnConflict, if set, is called when a follower has refused to truncate committed records. No lock is held.
+	OnConflict func()
+	// KeepTruncated, if set, is called before a follower truncates committed records from the given offset on. No lock is
+	// held.
+	KeepTruncated func(l *storage.Log, from int64)
 	// Superseded reports whether this node's leadership in leaderEpoch has ended according to metadata that is committed
 	// but not applied yet. It is nil if metadata is applied to partitions without delay.
 	Superseded func(p *Partition, leaderEpoch int32) bool
@@ -99,6 +110,8 @@ func (h *Host) recordNoSpace(err error) {
 
 // mayLead reports whether this node's lease lets it act as a leader. A standalone node needs no lease.
 func (h *Host) mayLead() bool { return h.HasLease == nil || h.HasLease() }
+
+func (h *Host) registered() bool { return h.Registered == nil || h.Registered() }
 
 // alive reports whether the broker is registered and not fenced.
 func (h *Host) alive(id int32) bool {

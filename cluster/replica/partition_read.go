@@ -88,7 +88,7 @@ func (p *Partition) Read(r ReadRequest) (ReadResult, error) {
 	switch {
 	case s.err != nil:
 		return ReadResult{}, s.err
-	case (s.since < 0 || !p.host.mayLead()) && !r.ToLogEnd && !r.FromFollower:
+	case (s.since < 0 || !p.host.mayLead()) && !r.ToLogEnd && (!r.FromFollower || !p.host.registered()):
 		return ReadResult{}, ErrNotLeader
 	}
 	if err := p.CheckEpoch(r.CurrentLeaderEpoch); err != nil {

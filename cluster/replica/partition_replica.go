@@ -67,8 +67,9 @@ func (p *Partition) replicaFetched(l *storage.Log, r ReplicaRead, w *wakeups) (R
 	p.leadership.RLock()
 	defer p.leadership.RUnlock()
 	// Follower fetches don't require a lease: nothing is committed unless the whole ISR still follows this leader.
-	// Rejecting them would only make the followers lag when the lease is renewed.
-	s, err := p.leading(true)
+	// Rejecting them would only make the followers lag when the lease is renewed. But they do require a
+	// registration: until then, the metadata describes the log that the broker's previous process had.
+	s, err := p.leading(p.host.registered())
 	if err != nil {
 		return ReadResult{}, err
 	}
@@ -238,6 +239,9 @@ func (p *Partition) Replicated(leaderEpoch int32, records []byte, highWatermark,
 			}
 			p.flushLater()
 		}
+		if p.conflict.Load() != nil { // this leader has all records of this log
+			p.conflict.Store(nil)
+		}
 		return p.updateFromLeader(l, highWatermark, logStart, &w)
 	})
 	p.wake(&w)
@@ -300,40 +304,8 @@ func (p *Partition) setFollowerHighWatermark(l *storage.Log, highWatermark int64
 	p.collectWatchers(w)
 }
 
-// Diverged truncates the log to the prefix that it shares with the leader's log. The parameter end is the diverging
-// epoch from the fetch response, with its end offset (KIP-595). If the leader's log ends below this log's start offset,
-// this log restarts at the leader's end offset, as in Kafka (UnifiedLog.truncateTo). Diverged returns the same errors
-// as Replicated.
-func (p *Partition) Diverged(leaderEpoch int32, end storage.EpochEnd) error {
-	var w wakeups
-	err := p.asFollower(leaderEpoch, func(l *storage.Log) error {
-		to := max(truncationOffset(end, l.LogEndOffset(), l.EndOffsetForEpoch), 0)
-		p.lowerHighWatermark(l, to, &w)
-		return l.TruncateTo(to)
-	})
-	p.wake(&w)
-	return err
-}
-
-// StartAt drops the whole log and restarts it at offset, the start or end of the leader's log. Errors are those of
-// Replicated.
-func (p *Partition) StartAt(leaderEpoch int32, offset int64) error {
-	var w wakeups
-	err := p.asFollower(leaderEpoch, func(l *storage.Log) error {
-		p.lowerHighWatermark(l, min(offset, l.LogStartOffset()), &w)
-		if err := l.Reset(offset); err != nil {
-			return err
-		}
-		p.setFollowerHighWatermark(l, offset, &w)
-		return nil
-	})
-	p.wake(&w)
-	return err
-}
-
 // lowerHighWatermark lowers the high watermark before the log is truncated below it, so that readers don't see the
-// offsets of removed records. A log is truncated below its high watermark only when committed records have been lost,
-// for example in an unclean election.
+// offsets of removed records. A log is truncated below its high watermark only if PrepareTruncation allows it.
 func (p *Partition) lowerHighWatermark(l *storage.Log, end int64, w *wakeups) {
 	if p.highWatermark.Load() > end {
 		p.setFollowerHighWatermark(l, end, w)

@@ -1,6 +1,8 @@
 package replica
 
 import (
+	"slices"
+
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/internal/base/held"
 	"github.com/kbroker/kbroker/storage"
@@ -86,6 +88,7 @@ func (p *Partition) applyRole(l *storage.Log, s *partitionState, w *wakeups) {
 		return
 	case !p.leads || s.info.LeaderEpoch != p.leader.epoch:
 		p.leads = true
+		p.conflict.Store(nil)
 		p.leader.lead(p.host.NowMillis(), s.info, s.minISR, l.LogEndOffset(), l.DurableEndOffset(), p.highWatermark.Load(),
 			p.host.eligible)
 	default:
@@ -109,6 +112,13 @@ func (p *Partition) publishLeaderChanges(l *storage.Log, before int64, w *wakeup
 	if !p.isrQueued && p.leader.propose() {
 		p.isrQueued, w.propose = true, true
 	}
+}
+
+// AwaitsComparison reports whether the partition has no leader although this replica had all committed records before
+// its broker restarted.
+func (p *Partition) AwaitsComparison() bool {
+	info := p.state.Load().info
+	return info.Leader < 0 && slices.Contains(info.LastKnownELR, p.host.NodeID)
 }
 
 // Stopped reports whether the partition was stopped.

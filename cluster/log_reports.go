@@ -1,0 +1,185 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/base/wake"
+	"github.com/kbroker/kbroker/storage"
+)
+
+const (
+	// reportInterval is how often a broker looks for damaged logs. Other reasons for a report wake it immediately.
+	reportInterval = time.Second
+	// reportRetry is the interval after a failed request, and while logs that the controller waits for are being opened.
+	reportRetry = 25 * time.Millisecond
+	// reportTimeout is how long to wait for the controller's response.
+	reportTimeout = 5 * time.Second
+	// leaderlessWarning is how long partitions wait for other replicas before the broker logs why.
+	leaderlessWarning = 10 * time.Second
+	// truncatedCheckInterval is how often expired copies of truncated records are removed.
+	truncatedCheckInterval = time.Hour
+)
+
+// logReports is the state with which a broker in a cluster tells the controller what its logs hold.
+type logReports struct {
+	// incarnation identifies this process in its registration.
+	incarnation metadata.TopicID
+	// epoch is this process's broker epoch, once the partitions reflect its registration. It is 0 before.
+	epoch atomic.Int64
+	// due is signaled when there may be something to report.
+	due chan struct{}
+	// reporter is created with the first image. Then only the goroutine of reportLogs uses it, until that has exited.
+	reporter *replica.Reporter
+}
+
+// setUpLogReports connects the partitions of a broker in a cluster to its reports.
+func (n *Node) setUpLogReports(incarnation metadata.TopicID) {
+	r := &n.reports
+	r.incarnation, r.due = incarnation, make(chan struct{}, 1)
+	n.host.Registered = func() bool { return r.epoch.Load() != 0 }
+	n.host.OnConflict = func() { wake.Signal(r.due) }
+	n.host.KeepTruncated = n.keepTruncated
+	n.host.UncleanEpoch = func(topic metadata.TopicID, partition int32) int32 {
+		return n.applying.Load().UncleanEpoch(topic, partition)
+	}
+	n.Subscribe(n.trackReports)
+}
+
+// trackReports is called with each change of the metadata, after the partitions have applied it.
+func (n *Node) trackReports(d metadata.Delta, img *metadata.Image) {
+	r, self := &n.reports, img.Broker(n.cfg.NodeID)
+	if r.reporter == nil {
+		previousEpoch := int64(-1)
+		if self != nil {
+			previousEpoch = self.Epoch
+		}
+		r.reporter = replica.NewReporter(n.cfg.NodeID, replica.ReadShutdownRecord(n.cfg.FS, n.cfg.MetadataDir), previousEpoch)
+	}
+	registered := self != nil && self.Incarnation == r.incarnation && r.epoch.Swap(self.Epoch) != self.Epoch
+	if registered || slices.ContainsFunc(d.Partitions, func(c metadata.PartitionChange) bool { return c.New.Leader < 0 }) {
+		wake.Signal(r.due)
+	}
+}
+
+// reportLogs sends this broker's reports to the controller until ctx is done.
+func (n *Node) reportLogs(ctx context.Context) {
+	timer := time.NewTimer(reportInterval)
+	defer timer.Stop()
+	var waiting leaderlessWatch
+	for {
+		controllerMoved := n.leaderChanged.Wait()
+		timer.Reset(n.sendReports(ctx))
+		select {
+		case <-ctx.Done():
+			return
+		case <-n.reports.due:
+		case <-controllerMoved:
+		case <-timer.C:
+			waiting.check(n)
+		}
+	}
+}
+
+// sendReports sends one request if there is anything to report, and returns how soon to call it again.
+func (n *Node) sendReports(ctx context.Context) time.Duration {
+	session := replica.ReportSession{BrokerEpoch: n.reports.epoch.Load(), ControllerEpoch: n.Quorum().LeaderEpoch}
+	op, opening := n.reports.reporter.Next(session, n.Partitions)
+	switch {
+	case len(op.Logs) == 0 && opening:
+		return reportRetry
+	case len(op.Logs) == 0:
+		return reportInterval
+	}
+	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
+	defer cancel()
+	var rejection *metadata.APIError
+	switch _, err := n.Do(ctx, op); {
+	case errors.As(err, &rejection):
+		// The broker is about to register again, or the controller runs an older version.
+		if errors.Is(rejection.Kafka, kerr.UnsupportedVersion) {
+			n.reports.reporter.Sent(op)
+		}
+		return reportInterval
+	case err != nil:
+		return reportRetry
+	}
+	n.reports.reporter.Sent(op)
+	if opening {
+		return reportRetry
+	}
+	return 0
+}
+
+// leaderlessWatch logs once that partitions are waiting for a comparison of logs.
+type leaderlessWatch struct {
+	since  time.Time // zero while no partition waits
+	logged bool
+}
+
+func (w *leaderlessWatch) check(n *Node) {
+	var first storage.TopicPartition
+	count := 0
+	for p := range n.Partitions {
+		if p.AwaitsComparison() {
+			first = p.Name()
+			count++
+		}
+	}
+	switch {
+	case count == 0:
+		*w = leaderlessWatch{}
+	case w.since.IsZero():
+		w.since = time.Now()
+	case !w.logged && time.Since(w.since) >= leaderlessWarning:
+		w.logged = true
+		n.log.Warn("partitions have no leader until this broker's logs can be compared with another replica's. Start the "+
+			"other brokers that have replicas. If they are permanently lost, run kafka-leader-election with "+
+			"--election-type unclean", "partitions", count, "example", first.String())
+	}
+}
+
+// writeShutdownRecord stores what the next process needs to verify its logs. The node's goroutines have exited.
+func (n *Node) writeShutdownRecord() {
+	epoch := n.reports.epoch.Load()
+	if epoch == 0 {
+		return
+	}
+	if err := n.reports.reporter.ShutdownRecord(epoch, n.Partitions).Write(n.cfg.FS, n.cfg.MetadataDir); err != nil {
+		n.log.Warn("cannot record where the logs end; after the restart they are compared with other replicas", "error", err)
+	}
+}
+
+// keepTruncated implements replica.Host.KeepTruncated. If there is no space for the copy, the follower truncates
+// anyway: the election has given the records up, and the partition would otherwise stay under-replicated.
+func (n *Node) keepTruncated(l *storage.Log, from int64) {
+	dir, err := n.cfg.Manager.KeepTruncated(l, from)
+	if err != nil {
+		n.log.Error("truncating committed records after an unclean election; cannot keep a copy", "partition",
+			l.Partition().String(), "from", from, "error", err)
+		return
+	}
+	n.log.Warn("truncating committed records after an unclean election; a copy is kept for seven days", "partition",
+		l.Partition().String(), "from", from, "dir", dir)
+}
+
+// expireTruncated removes the expired copies of truncated records until ctx is done.
+func (n *Node) expireTruncated(ctx context.Context) {
+	// The first check comes early, for brokers that restart often.
+	for wait := initialTaskDelay; ; wait = truncatedCheckInterval {
+		wake.Sleep(ctx, wait)
+		if ctx.Err() != nil {
+			return
+		}
+		if err := n.cfg.Manager.ExpireTruncated(nowMillis()); err != nil {
+			n.log.Error("cannot remove the expired copies of truncated records", "error", err)
+		}
+	}
+}

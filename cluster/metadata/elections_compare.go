@@ -1,0 +1,188 @@
+package metadata
+
+import (
+	"cmp"
+	"slices"
+)
+
+// This file elects the leader of a partition whose in-sync replicas were all down. The candidates are the replicas in
+// the ELR and in LastKnownELR: each had every committed record when its broker stopped. But a broker's storage may come
+// back as anything, so a restarted candidate isn't believed. At most one broker's storage is assumed to be bad. One of
+// the compared logs is therefore intact if they include
+//
+//   - a verified candidate (LogReport.Verified), or
+//   - two candidates.
+//
+// If all replicas are compared, there is no better copy to wait for. In each case, the most complete log leads.
+
+// comparedLog is the log of one replica in a comparison.
+type comparedLog struct {
+	LogReport
+	broker    int32
+	candidate bool
+}
+
+// comparison holds what is known about the logs of a partition that has no leader.
+type comparison struct {
+	// logs are the readable logs on live brokers, in the order of the replicas.
+	logs []comparedLog
+	// candidates is the number of candidates that have nothing more to report.
+	candidates int
+	// awaited is set if an active broker has yet to report. incomplete is set if any registered broker has yet to.
+	awaited, incomplete bool
+	// disputed is set if a replica has reported a conflict.
+	disputed bool
+}
+
+// compareLogs collects the reports about a partition. next is its proposed state.
+func (e *elections) compareLogs(old, next *PartitionInfo) (c comparison) {
+	for _, id := range next.Replicas {
+		candidate := slices.Contains(next.ELR, id) || slices.Contains(next.LastKnownELR, id)
+		r, reported := e.env.Observed.report(e.img, id, e.partition)
+		c.disputed = c.disputed || r.Conflict
+		switch {
+		case !e.active(id):
+			c.incomplete = c.incomplete || e.img.Broker(id) != nil && (candidate || !slices.Contains(next.Adding, id))
+			continue
+		case slices.Contains(next.Offline, id), e.env.Observed.older(id):
+		case !reported || e.env.Observed.absent(id) || old.Leader != noBroker || r.LeaderEpoch != old.LeaderEpoch:
+			c.awaited, c.incomplete = true, true
+			continue
+		case r.Unreadable:
+		case r.LastEpoch > old.LeaderEpoch: // no checksum covers a batch's epoch, and this one can't be right
+		default:
+			c.logs = append(c.logs, comparedLog{LogReport: r, broker: id, candidate: candidate})
+		}
+		if candidate {
+			c.candidates++
+		}
+	}
+	return c
+}
+
+// conclusive reports whether electing the most complete of the logs loses no record that an intact replica has. Unless
+// a log is verified, it waits for all active brokers, because several may have lost records in a power failure.
+func (c comparison) conclusive() bool {
+	if !c.disputed && slices.ContainsFunc(c.logs, func(l comparedLog) bool { return l.candidate && l.Verified }) {
+		return true
+	}
+	return !c.awaited && (c.candidates >= 2 || !c.incomplete) && c.readableCandidates() > 0
+}
+
+func (c comparison) readableCandidates() (n int) {
+	for _, l := range c.logs {
+		if l.candidate {
+			n++
+		}
+	}
+	return n
+}
+
+// compareEnds orders logs by how up to date they are, as Raft does: a log whose last record has a later epoch holds
+// everything that was committed in earlier epochs. A log that retention has emptied has no last epoch.
+func compareEnds(a, b LogPosition) int {
+	if a.LastEpoch < 0 || b.LastEpoch < 0 {
+		return cmp.Compare(a.End, b.End)
+	}
+	return cmp.Or(cmp.Compare(a.LastEpoch, b.LastEpoch), cmp.Compare(a.End, b.End))
+}
+
+// mostComplete returns the log that should lead. There must be at least one.
+func (e *elections) mostComplete(logs []comparedLog) comparedLog {
+	better := func(a, b comparedLog) int {
+		return cmp.Or(compareEnds(a.LogPosition, b.LogPosition), preferTrue(!a.Damaged, !b.Damaged),
+			preferTrue(a.End > a.Start, b.End > b.Start), preferTrue(a.candidate, b.candidate),
+			preferTrue(!e.full(a.broker), !e.full(b.broker)))
+	}
+	best := slices.MaxFunc(logs, better)
+	if !best.Damaged {
+		return best
+	}
+	// The longest log is the bad one, so the other candidates have all committed records. Its holes may lie beyond their
+	// ends, where nobody could repair them.
+	intact := slices.DeleteFunc(slices.Clone(logs), func(l comparedLog) bool {
+		return l.Damaged || !l.candidate || l.End < best.HighWatermark
+	})
+	if len(intact) == 0 {
+		return best
+	}
+	return slices.MaxFunc(intact, better)
+}
+
+func preferTrue(a, b bool) int {
+	switch {
+	case a == b:
+		return 0
+	case a:
+		return 1
+	}
+	return -1
+}
+
+// choice is the outcome of an election.
+type choice struct {
+	leader int32
+	// unclean is set if the leader may be missing committed records.
+	unclean bool
+	// inSync are the other replicas that are known to have the same records as the leader.
+	inSync []int32
+}
+
+// chooseWithoutISR chooses the leader of a partition of which no live replica is in the ISR or the ELR.
+func (e *elections) chooseWithoutISR(old, next *PartitionInfo, kind electionKind) choice {
+	present := func(id int32) bool { return e.present(next, id) }
+	var c comparison
+	if len(next.Replicas) > 1 {
+		c = e.compareLogs(old, next)
+	}
+	// In a dispute, one readable candidate may be just the follower that started it.
+	compared := c.readableCandidates() > 1 || c.readableCandidates() == 1 && !c.disputed
+	if last := e.lastLeaderWithoutReport(next); last != noBroker && !c.awaited && !compared {
+		return choice{leader: last, unclean: true}
+	}
+	if c.conclusive() {
+		return e.chooseMostComplete(c)
+	}
+	if kind != electUnclean && (kind != electAny || !e.unclean || c.awaited) {
+		return choice{leader: noBroker}
+	}
+	if len(c.logs) > 0 {
+		return choice{leader: e.mostComplete(c.logs).broker, unclean: true}
+	}
+	// Replicas that a reassignment is adding are tried last, because they may have no records yet.
+	for _, ids := range [][]int32{next.ELR, next.LastKnownELR, next.originalReplicas(), next.Replicas} {
+		if leader := firstID(ids, present); leader != noBroker {
+			return choice{leader: leader, unclean: true}
+		}
+	}
+	return choice{leader: noBroker}
+}
+
+// lastLeaderWithoutReport returns the last leader if no replica is eligible and its log can't be compared, because it
+// is the only replica or runs an older version. Otherwise it returns noBroker.
+func (e *elections) lastLeaderWithoutReport(p *PartitionInfo) int32 {
+	if !e.eligible || len(p.ISR)+len(p.ELR) > 0 || len(p.LastKnownELR) == 0 {
+		return noBroker
+	}
+	if last := p.LastKnownELR[0]; e.present(p, last) && (len(p.Replicas) == 1 || e.env.Observed.older(last)) {
+		return last
+	}
+	return noBroker
+}
+
+// chooseMostComplete returns the outcome of a conclusive comparison. The election is unclean if it overrules a replica
+// that has reported a conflict, because that replica must then truncate records that it considers committed.
+func (e *elections) chooseMostComplete(c comparison) choice {
+	best := e.mostComplete(c.logs)
+	chosen := choice{leader: best.broker}
+	for _, l := range c.logs {
+		switch same := l.End == best.End && l.LastEpoch == best.LastEpoch; {
+		case l.broker == best.broker:
+		case !same:
+			chosen.unclean = chosen.unclean || l.Conflict
+		case l.candidate && !l.Damaged:
+			chosen.inSync = append(chosen.inSync, l.broker)
+		}
+	}
+	return chosen
+}

@@ -1,0 +1,218 @@
+package metadata
+
+import (
+	"testing"
+
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
+)
+
+// newReportingStage is newStage for brokers that report their logs, with min.insync.replicas=2.
+func newReportingStage(t testing.TB, partition string, settings ...string) *stage {
+	s := newStage(t, partition, append([]string{MinInsyncReplicas, "2"}, settings...)...)
+	s.env.Observed = &Observations{}
+	return s
+}
+
+func (s *stage) apply(ops ...Operation) {
+	s.t.Helper()
+	for _, op := range ops {
+		_, err := s.do(op)
+		testkit.Check(s.t, err)
+	}
+}
+
+// restart registers and unfences new processes of the brokers.
+func (s *stage) restart(ids ...int32) {
+	s.t.Helper()
+	for _, id := range ids {
+		op := s.starts(id, false)
+		op.Reports = true
+		s.apply(op)
+		s.env.Observed.Absent = withoutID(s.env.Observed.Absent, id)
+		s.apply(s.unfence(id))
+	}
+}
+
+// reports returns a broker's report in the current leader epoch, which the controller has already recorded.
+func (s *stage) reports(id int32, r LogReport) Operation {
+	r.TopicID, r.LeaderEpoch = testID(1), s.partition().LeaderEpoch
+	op := ReportLogs{BrokerID: id, BrokerEpoch: s.epoch(id), Logs: []LogReport{r}}
+	s.env.Observed.Record(s.img, op)
+	return op
+}
+
+func logOf(lastEpoch int32, end int64) LogReport {
+	return LogReport{LogPosition: LogPosition{End: end, LastEpoch: lastEpoch}}
+}
+
+func (r LogReport) with(change func(*LogReport)) LogReport {
+	change(&r)
+	return r
+}
+
+func verified(r *LogReport)   { r.Verified = true }
+func damaged(r *LogReport)    { r.Damaged = true }
+func conflicted(r *LogReport) { r.Conflict = true }
+
+func TestComparison_electsTheMostCompleteLog(t *testing.T) {
+	for name, c := range map[string]struct {
+		logs [3]LogReport
+		want string
+	}{
+		"equal logs are all in sync": {[3]LogReport{logOf(3, 9), logOf(3, 9), logOf(3, 9)}, "isr 1,2,3 leader 1 e6"},
+		"a lost tail":                {[3]LogReport{logOf(3, 5), logOf(3, 9), logOf(3, 9)}, "isr 2,3 leader 2 e6"},
+		"a missing directory":        {[3]LogReport{logOf(-1, 0), logOf(3, 8), logOf(3, 9)}, "isr 3 leader 3 e6 known 1,2"},
+		"a longer, older branch":     {[3]LogReport{logOf(2, 50), logOf(3, 9), logOf(3, 9)}, "isr 2,3 leader 2 e6"},
+		"an impossible epoch":        {[3]LogReport{logOf(77, 5), logOf(3, 9), logOf(3, 9)}, "isr 2,3 leader 2 e6"},
+		"an unreadable log":          {[3]LogReport{{Unreadable: true}, logOf(3, 9), logOf(3, 9)}, "isr 2,3 leader 2 e6"},
+		"a hole": {[3]LogReport{logOf(3, 10).with(damaged), logOf(3, 9), logOf(3, 9)},
+			"isr 2,3 leader 2 e6"},
+		"a hole, and committed records that the others have lost": {[3]LogReport{
+			logOf(3, 10).with(damaged).with(func(r *LogReport) { r.HighWatermark = 10 }), logOf(3, 9), logOf(3, 9)},
+			"isr 1 leader 1 e6 known 2,3"},
+		"logs that retention has emptied": {[3]LogReport{logOf(3, 5),
+			{LogPosition: LogPosition{Start: 9, End: 9, LastEpoch: -1}}, logOf(3, 5)}, "isr 2 leader 2 e6 known 1,3"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newReportingStage(t, "1,2,3 isr 1,2,3 leader 1 e4")
+			s.env.Observed.Absent = []int32{1, 2, 3}
+			s.restart(1, 2, 3)
+			s.apply(s.reports(1, c.logs[0]))
+			s.must(s.reports(2, c.logs[1]), "1,2,3 e5 known 1,2,3")
+			s.must(s.reports(3, c.logs[2]), "1,2,3 "+c.want)
+			if epoch := s.img.UncleanEpoch(testID(1), 0); epoch != -1 {
+				t.Errorf("the election counts as unclean, in epoch %d", epoch)
+			}
+		})
+	}
+}
+
+func TestComparison_anyTwoOfAnISRThatWentDownTogetherAreEnough(t *testing.T) {
+	s := newReportingStage(t, "1,2,3 isr 1,2,3 leader 3 e4")
+	s.env.Observed.Absent = []int32{1, 2, 3}
+	s.restart(1, 2)
+	s.apply(s.reports(1, logOf(4, 9)))
+	s.must(s.reports(2, logOf(4, 5)), "1,2,3 e5 elr 3 known 3,1,2") // broker 3 may only be slow
+	s.apply(s.fence(3))
+	s.must(ElectMissingLeaders{}, "1,2,3 isr 1 leader 1 e6 elr 3 known 2")
+}
+
+func TestComparison_aBrokerThatNeverRestartedLeadsOnceItIsHeard(t *testing.T) {
+	s := newReportingStage(t, "1,2,3 isr 1,2,3 leader 3 e4")
+	s.env.Observed.Absent = []int32{1, 2, 3}
+	s.restart(1, 2)
+	s.env.Observed.Absent = nil
+	s.must(ElectMissingLeaders{}, "1,2,3 isr 3 leader 3 e6 known 1,2")
+}
+
+func TestComparison_oneRestartedCandidateIsNotBelieved(t *testing.T) {
+	down := func(t *testing.T, settings ...string) *stage {
+		s := newReportingStage(t, "1,2,3 isr 2,3 leader 3 e4", settings...)
+		s.apply(s.fence(1), s.fence(2), s.fence(3))
+		s.restart(2, 1)
+		s.apply(s.reports(1, logOf(3, 7)))
+		return s
+	}
+	const waiting = "1,2,3 e5 elr 3 known 3,2"
+	t.Run("it waits for the other one", func(t *testing.T) {
+		s := down(t)
+		s.must(s.reports(2, logOf(3, 5)), waiting)
+		s.restart(3)
+		s.must(s.reports(3, logOf(4, 9)), "1,2,3 isr 3 leader 3 e6 known 2")
+	})
+	t.Run("unless its log is verified", func(t *testing.T) {
+		s := down(t)
+		s.must(s.reports(2, logOf(4, 9).with(verified)), "1,2,3 isr 2 leader 2 e6 elr 3")
+	})
+	t.Run("a report from before a restart doesn't count", func(t *testing.T) {
+		s := down(t)
+		s.reports(2, logOf(4, 9).with(verified))
+		s.restart(2)
+		s.must(ElectMissingLeaders{}, waiting)
+	})
+	t.Run("an unclean election takes the most complete log, and is recorded", func(t *testing.T) {
+		s := down(t)
+		s.apply(s.reports(2, logOf(3, 5)))
+		s.must(ElectLeaders{Type: UncleanElection}, "1,2,3 isr 1 leader 1 e6 recovering")
+		restored := testkit.Must(DecodeSnapshot(s.img.EncodeSnapshot()))
+		if epoch := restored.UncleanEpoch(testID(1), 0); epoch != 6 {
+			t.Errorf("the unclean epoch is %d, want 6", epoch)
+		}
+		deleted, _ := mustApply(t, s.img, RemoveTopicRecord{testID(1)})
+		if epoch := deleted.UncleanEpoch(testID(1), 0); epoch != -1 {
+			t.Errorf("a deleted topic has the unclean epoch %d", epoch)
+		}
+	})
+	t.Run("so does an automatic one", func(t *testing.T) {
+		s := down(t)
+		s.apply(s.set(ConfigResource{ResourceTopic, "t"}, uncleanElection, "true"))
+		s.must(s.reports(2, logOf(3, 5)), "1,2,3 isr 1 leader 1 e6 recovering")
+	})
+}
+
+func TestComparison_theOnlyISRMemberIsComparedWithAllReplicas(t *testing.T) {
+	for _, level := range []int16{0, 1} {
+		s := newReportingStage(t, "1,2,3 isr 3 leader 3 e4", MinInsyncReplicas, "1")
+		s.img, _ = mustApply(t, s.img, FeatureRecord{FeatureEligibleLeaderReplicas, level})
+		s.apply(s.fence(2))
+		s.restart(3)
+		s.apply(s.reports(1, logOf(3, 5)))
+		s.must(s.reports(3, logOf(-1, 0)), "1,2,3 e5 known 3")
+		s.restart(2)
+		s.must(s.reports(2, logOf(4, 8)), "1,2,3 isr 2 leader 2 e6")
+	}
+}
+
+func TestComparison_anOnlyReplicaNeedsNone(t *testing.T) {
+	s := newReportingStage(t, "1 isr 1 leader 1 e4")
+	s.restart(1)
+	s.is("a restart", "1 isr 1 leader 1 e6")
+}
+
+func TestComparison_doesNotWaitForTheReportsOfOlderBrokers(t *testing.T) {
+	down := func(older ...int32) *stage {
+		s := newReportingStage(t, "1,2,3 isr 2,3 leader 3 e4")
+		s.env.Observed.Older = older
+		s.apply(s.fence(1), s.fence(2), s.fence(3))
+		return s
+	}
+	s := down(3)
+	s.restart(2)
+	s.apply(s.starts(3, true))
+	s.apply(s.unfence(3))
+	s.must(s.reports(2, logOf(4, 9)), "1,2,3 isr 2 leader 2 e6")
+
+	s = down(2, 3)
+	s.apply(s.starts(2, true), s.starts(3, true))
+	s.must(s.unfence(3), "1,2,3 isr 3 leader 3 e6 recovering")
+}
+
+func TestConflict(t *testing.T) {
+	disputed := func() *stage {
+		s := newReportingStage(t, "1,2,3 isr 1 leader 1 e4 elr 2")
+		s.apply(s.fence(2))
+		s.must(s.reports(3, LogReport{Conflict: true}), "1,2,3 e5 known 1,2,3")
+		return s
+	}
+	t.Run("leadership moves to a follower that has more", func(t *testing.T) {
+		s := disputed()
+		s.must(s.reports(1, logOf(3, 5).with(verified)), "1,2,3 e5 known 1,2,3")
+		s.must(s.reports(3, logOf(3, 9).with(conflicted)), "1,2,3 isr 3 leader 3 e6 known 1,2")
+	})
+	t.Run("a follower with an outdated branch can't roll the partition back", func(t *testing.T) {
+		s := disputed()
+		s.apply(s.reports(1, logOf(4, 7)))
+		s.must(s.reports(3, logOf(2, 9).with(conflicted)), "1,2,3 isr 1 leader 1 e6 recovering")
+		if epoch := s.img.UncleanEpoch(testID(1), 0); epoch != 6 {
+			t.Errorf("the unclean epoch is %d, so the follower may never truncate", epoch)
+		}
+	})
+}
+
+func TestDamagedReplica_leadsOnlyIfNoOtherCan(t *testing.T) {
+	s := newReportingStage(t, "1,2,3 isr 1,2 leader 1 e4")
+	s.must(s.reports(1, LogReport{Damaged: true}), "1,2,3 isr 1,2 leader 2 e5")
+	s.must(BalanceLeaders{}, "1,2,3 isr 1,2 leader 2 e5")
+	s.must(s.reports(2, LogReport{Damaged: true}), "1,2,3 isr 1,2 leader 2 e5")
+	s.must(s.reports(1, LogReport{}), "1,2,3 isr 1,2 leader 1 e6")
+}

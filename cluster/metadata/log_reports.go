@@ -1,0 +1,176 @@
+package metadata
+
+import (
+	"maps"
+	"slices"
+)
+
+// LogPosition describes how much of a partition a replica's log holds.
+type LogPosition struct {
+	// Start and End are the local log start offset and the log end offset.
+	Start int64 `json:"Start,omitempty"`
+	End   int64 `json:"End,omitempty"`
+	// LastEpoch is the leader epoch of the last record, or -1 if the log is empty.
+	LastEpoch int32 `json:"LastEpoch,omitempty"`
+}
+
+// LogReport is what a broker tells the controller about one of its replicas.
+type LogReport struct {
+	TopicID   TopicID `json:"TopicID"`
+	Partition int32   `json:"Partition,omitempty"`
+	// LeaderEpoch is the leader epoch that the replica has applied. If the partition has no leader in that epoch, the log
+	// can't grow or shrink, and the position and the high watermark are set.
+	LeaderEpoch int32 `json:"LeaderEpoch,omitempty"`
+	LogPosition
+	HighWatermark int64 `json:"HighWatermark,omitempty"`
+	// Verified is set if the log is known to hold all that it held when the replica was last in sync or an eligible
+	// leader: it matches what the broker's previous process recorded at its shutdown.
+	Verified bool `json:"Verified,omitempty"`
+	// Damaged is set if records between Start and End are missing or corrupt.
+	Damaged bool `json:"Damaged,omitempty"`
+	// Unreadable is set if the log can't be opened, or has failed.
+	Unreadable bool `json:"Unreadable,omitempty"`
+	// Conflict is set if following the leader would have required the replica to truncate committed records.
+	Conflict bool `json:"Conflict,omitempty"`
+}
+
+// Observations holds what the active controller knows about the brokers, but doesn't store in the metadata log. A new
+// controller starts without it, and the brokers send their reports again. A nil *Observations describes a cluster in
+// which no broker is absent, and none reports its logs.
+type Observations struct {
+	// Absent are the brokers that aren't fenced yet, but whose registered process is probably gone.
+	Absent []int32
+	// Older are the brokers that run a version which doesn't report its logs.
+	Older []int32
+
+	reports map[int32]*brokerReports
+}
+
+// brokerReports holds the latest report about each replica of a broker, from one broker epoch.
+type brokerReports struct {
+	epoch int64
+	logs  map[changedPartition]LogReport
+}
+
+// Record stores the reports of op, unless they come from an earlier process of the broker.
+func (o *Observations) Record(img *Image, op ReportLogs) {
+	if _, stale := registered(img, op.BrokerID, op.BrokerEpoch); stale != nil {
+		return
+	}
+	if o.reports == nil {
+		o.reports = map[int32]*brokerReports{}
+	}
+	b := o.reports[op.BrokerID]
+	if b == nil || b.epoch != op.BrokerEpoch {
+		b = &brokerReports{epoch: op.BrokerEpoch, logs: map[changedPartition]LogReport{}}
+		o.reports[op.BrokerID] = b
+	}
+	for _, r := range op.Logs {
+		key := changedPartition{r.TopicID, r.Partition}
+		if old, known := b.logs[key]; !known || old.LeaderEpoch <= r.LeaderEpoch { // a request may arrive late
+			b.logs[key] = r
+		}
+	}
+	if len(b.logs) > img.NumPartitions() {
+		maps.DeleteFunc(b.logs, func(key changedPartition, _ LogReport) bool { return img.partitionByID(key) == nil })
+	}
+}
+
+func (o *Observations) absent(broker int32) bool {
+	return o != nil && slices.Contains(o.Absent, broker)
+}
+
+func (o *Observations) older(broker int32) bool { return o == nil || slices.Contains(o.Older, broker) }
+
+// report returns the latest report about a replica from the broker's current process.
+func (o *Observations) report(img *Image, broker int32, key changedPartition) (LogReport, bool) {
+	if o == nil {
+		return LogReport{}, false
+	}
+	b, info := o.reports[broker], img.Broker(broker)
+	if b == nil || info == nil || b.epoch != info.Epoch {
+		return LogReport{}, false
+	}
+	r, ok := b.logs[key]
+	return r, ok
+}
+
+func (i *Image) partitionByID(key changedPartition) *PartitionInfo {
+	t := i.TopicByID(key.id)
+	if t == nil || key.partition < 0 || int(key.partition) >= len(t.Partitions) {
+		return nil
+	}
+	return t.Partitions[key.partition]
+}
+
+// ReportLogs tells the controller about a broker's replicas that have no leader, are damaged, or conflict with their
+// leader. The controller passes it to Observations.Record before it calls Decide. It has no result, and fails with
+// STALE_BROKER_EPOCH if the broker has restarted.
+type ReportLogs struct {
+	BrokerID    int32       `json:"BrokerID"`
+	BrokerEpoch int64       `json:"BrokerEpoch"`
+	Logs        []LogReport `json:"Logs"`
+}
+
+// Decide returns the records of the elections that the reports make possible or necessary.
+func (op ReportLogs) Decide(img *Image, env Env) (Decision, error) {
+	if _, r := registered(img, op.BrokerID, op.BrokerEpoch); r != nil {
+		return Decision{}, r
+	}
+	var d Decision
+	e := newElections(img, env)
+	seen := make(map[changedPartition]bool, len(op.Logs))
+	for _, r := range op.Logs {
+		key := changedPartition{r.TopicID, r.Partition}
+		p := img.partitionByID(key)
+		if p == nil || seen[key] || !slices.Contains(p.Replicas, op.BrokerID) {
+			continue // deleted or moved meanwhile
+		}
+		seen[key] = true
+		if r.Conflict && r.LeaderEpoch == p.LeaderEpoch && p.Leader != noBroker && p.Leader != op.BrokerID {
+			d.Records = append(d.Records, PartitionRecord{r.TopicID, r.Partition, p.inDispute(op.BrokerID)})
+			continue
+		}
+		d.Records = e.change(d.Records, img.TopicByID(r.TopicID), r.Partition, electAny, noLosses(), func(*PartitionInfo) {})
+	}
+	return d, nil
+}
+
+// inDispute returns the state of a partition after a follower has reported that the leader is missing committed
+// records. Either of them may be the one with the bad disk, so neither is believed: the partition has no leader until
+// their logs have been compared.
+func (p *PartitionInfo) inDispute(follower int32) PartitionInfo {
+	next := *p
+	next.LastKnownELR = []int32{p.Leader}
+	for _, ids := range [][]int32{p.ISR, p.ELR, p.LastKnownELR, {follower}} {
+		next.LastKnownELR = unionIDs(next.LastKnownELR, ids)
+	}
+	next.Leader = noBroker
+	next.ISR, next.ELR = nil, nil
+	next.LeaderEpoch++
+	next.PartitionEpoch++
+	return next
+}
+
+// ElectMissingLeaders elects leaders for the partitions that have none, where possible. The controller submits it when
+// its Observations about a broker have changed. It has no result.
+type ElectMissingLeaders struct{}
+
+// Decide returns the records that set the new leaders.
+func (ElectMissingLeaders) Decide(img *Image, env Env) (Decision, error) {
+	return Decision{Records: newElections(img, env).leaderless()}, nil
+}
+
+// AwaitsElection reports whether a replicated partition has no leader although one of its replicas is on an active
+// broker.
+func (i *Image) AwaitsElection() bool {
+	active := func(id int32) bool { return i.Broker(id) != nil && i.Broker(id).Active() }
+	for t := range i.Topics() {
+		for _, p := range t.Partitions {
+			if p.Leader == noBroker && len(p.Replicas) > 1 && slices.ContainsFunc(p.Replicas, active) {
+				return true
+			}
+		}
+	}
+	return false
+}

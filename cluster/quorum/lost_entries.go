@@ -1,0 +1,172 @@
+package quorum
+
+import (
+	"context"
+	"encoding/binary"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+
+	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+)
+
+// Raft relies on every voter keeping its entries and its vote. A node whose directory is an older copy has lost both,
+// and can't tell. The other nodes can, in two ways:
+//
+//   - A leader's heartbeat has a commit index that never exceeds what the node has acknowledged.
+//   - A candidate's pre-vote has, as its context, an index that the node is known to have applied. Older nodes ignore
+//     it.
+//
+// If its log ends before that index, the node abstains: it doesn't vote until it has caught up. A leader never resends
+// entries that it has seen acknowledged, so the node also rejects its heartbeats. The leader then removes the node from
+// the quorum and adds it again as a learner.
+
+// rejectionsBeforeReadmission is how many heartbeats in a row a node must reject. Fewer may be delayed messages.
+const rejectionsBeforeReadmission = 3
+
+// checkNothingLost returns ErrLogBehind if a message proves that this node has lost entries.
+func (c *controller) checkNothingLost(m *raftpb.Message) error {
+	var had uint64
+	switch {
+	case m.GetType() == raftpb.MsgHeartbeat && m.GetTerm() >= c.currentTerm():
+		had = m.GetCommit() // Raft would panic if this is beyond the log's end
+	case m.GetType() == raftpb.MsgPreVote && c.Leader() == 0:
+		had, _ = binary.Uvarint(m.GetContext())
+	default:
+		return nil
+	}
+	last, err := c.storage.LastIndex()
+	if err != nil || had <= last {
+		return err
+	}
+	return fmt.Errorf("%w: the node had entry %d earlier, but its log now ends with entry %d", ErrLogBehind, had, last)
+}
+
+// rejectsAcknowledged reports whether a node rejects entries because it lacks one that it has acknowledged. Raft would
+// resend the same entries without pause.
+func (c *controller) rejectsAcknowledged(m *raftpb.Message) bool {
+	return m.GetReject() && m.GetIndex() <= c.progress(nil)[nodeOfRaftID(m.GetFrom())].Match
+}
+
+// appliedIndexes maps each broker to the latest index that it is known to have applied, according to a log that ends
+// with the entry at index last.
+type appliedIndexes struct {
+	last     uint64
+	byBroker map[int32]uint64
+}
+
+// appliedBy returns the context of a pre-vote for a node. A broker is unfenced only after it has applied the entry
+// whose index is its broker epoch. That holds even if the entry that unfences it was never committed.
+func (c *controller) appliedBy(node int32) []byte {
+	last, err := c.storage.LastIndex()
+	if err != nil {
+		return nil
+	}
+	if c.known.byBroker == nil || c.known.last != last {
+		c.known = appliedIndexes{last: last, byBroker: c.unfencedEpochs(last)}
+	}
+	if index := c.known.byBroker[node]; index > 0 {
+		return binary.AppendUvarint(nil, index)
+	}
+	return nil
+}
+
+// unfencedEpochs returns the latest epoch in which each broker was unfenced, in the image or in a later entry.
+func (c *controller) unfencedEpochs(last uint64) map[int32]uint64 {
+	epochs := map[int32]uint64{}
+	add := func(b *metadata.BrokerInfo) {
+		if !b.Fenced && b.Epoch > 0 {
+			epochs[b.ID] = uint64(b.Epoch)
+		}
+	}
+	for _, b := range c.image.Brokers() {
+		add(b)
+	}
+	if last <= c.applied {
+		return epochs
+	}
+	entries, _ := c.storage.Entries(c.applied+1, last+1, math.MaxUint64) // without them, less is known
+	for _, e := range entries {
+		if e.GetType() != raftpb.EntryNormal || len(e.GetData()) == 0 {
+			continue
+		}
+		records, _ := metadata.DecodeRecords(e.GetData()) // applying the entry reports the error
+		for _, r := range records {
+			if b, ok := r.(metadata.BrokerRecord); ok {
+				add(&b.BrokerInfo)
+			}
+		}
+	}
+	return epochs
+}
+
+// abstain handles a message that proves that this node has lost entries.
+func (m *Member) abstain(proof *raftpb.Message, cause error) {
+	if !m.core.joining {
+		m.cfg.Logger.Warn("the metadata log is an older copy, or the disk lost synced data; this node doesn't vote until it "+
+			"has caught up, which needs a majority of the voters without it", "cause", cause)
+		m.core.joining, m.core.readIndex = true, 0
+		m.disk.queued = append(m.disk.queued, diskJob{run: m.log.markJoining, done: ignoreOutOfSpace})
+	}
+	if proof.GetType() == raftpb.MsgHeartbeat {
+		m.send([]*raftpb.Message{{Type: raftpb.MsgHeartbeatResp.Enum(), From: proof.To, To: proof.From, Term: proof.Term,
+			Reject: new(true)}})
+	}
+}
+
+// readmission is the controller's state for a node that has lost entries.
+type readmission struct {
+	// rejections is the number of heartbeats in a row that the node has rejected.
+	rejections int
+	// removed is set once the node's removal has been proposed.
+	removed bool
+}
+
+// trackRejections counts the heartbeats that a node rejects. It reports whether the message is such a rejection, which
+// Raft must not see.
+func (m *Member) trackRejections(from int32, message *raftpb.Message) bool {
+	if message.GetType() != raftpb.MsgHeartbeatResp {
+		return false
+	}
+	r := m.readmissions[from]
+	switch {
+	case r.removed:
+	case !message.GetReject():
+		delete(m.readmissions, from)
+	case m.core.Leads() && message.GetTerm() == m.core.currentTerm():
+		r.rejections++
+		m.readmissions[from] = r
+	}
+	return message.GetReject()
+}
+
+// readmit proposes the next step for a node that has lost entries. If a step fails, the node rejects more heartbeats or
+// sends a join request.
+func (m *Member) readmit(ctx context.Context) error {
+	if len(m.readmissions) == 0 || m.Busy() {
+		return nil
+	}
+	for _, node := range slices.Sorted(maps.Keys(m.readmissions)) {
+		change := &VoterChange{Node: node}
+		switch r := m.readmissions[node]; {
+		case r.removed:
+			delete(m.readmissions, node)
+			if m.core.Member(node) {
+				continue
+			}
+			change.Kind = addLearner
+		case r.rejections >= rejectionsBeforeReadmission:
+			m.cfg.Logger.Warn("a node has lost metadata that it had acknowledged; adding it to the quorum again", "node", node)
+			m.readmissions[node] = readmission{removed: true}
+			change.Kind = removeVoter
+		default:
+			continue
+		}
+		m.Propose(NewChange(context.WithoutCancel(ctx), change))
+		return m.Drive(ctx)
+	}
+	return nil
+}

@@ -1,0 +1,96 @@
+package quorum_test
+
+import (
+	"io/fs"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/kbroker/kbroker/cluster/quorum"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
+	"github.com/kbroker/kbroker/storage/vfs"
+)
+
+const logDir = "/m/" + quorum.MetadataTopic + "-0"
+
+func (c *cluster) awaitRepaired(n *node, topic string) {
+	c.t.Helper()
+	c.await("the node is a voter again, with all metadata", patience, func() bool {
+		testkit.Check(c.t, n.failure)
+		return n.has(topic) && c.healthy() && c.controller() != nil && len(c.controller().Quorum().Voters) == 3
+	})
+	// Its vote is needed for the next controller.
+	other := c.controller()
+	if other == n {
+		return
+	}
+	other.exit()
+	c.await("the node votes", patience, func() bool { return c.controller() != nil })
+}
+
+func TestANodeThatHasLostMetadataIsRepaired(t *testing.T) {
+	const segment = logDir + "/00000000000000000000.log"
+	for name, damage := range map[string]func(now, older *vfs.Mem) (*vfs.Mem, error){
+		"an older copy":     func(_, older *vfs.Mem) (*vfs.Mem, error) { return older, nil },
+		"a missing segment": func(now, _ *vfs.Mem) (*vfs.Mem, error) { return now, now.Remove(segment) },
+		"a corrupt segment": func(now, _ *vfs.Mem) (*vfs.Mem, error) {
+			b := testkit.Must(vfs.ReadFile(now, segment, 1<<20))
+			b[len(b)/3]++
+			b[len(b)/3+20]++
+			return now, vfs.WriteFile(now, segment, b, true)
+		},
+		"a lost vote": func(now, _ *vfs.Mem) (*vfs.Mem, error) {
+			return now, now.Remove(logDir + "/" + quorum.QuorumStateFile)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := newCluster(t).form(3)
+			n := c.nodes[2]
+			older := n.fs.Clone()
+			testkit.Check(t, c.nodes[0].do(createTopic("orders")))
+			n.exit()
+			n.fs = testkit.Must(damage(n.fs, older))
+			stored := testkit.Must(quorum.ReadStoredQuorum(n.fs, "/m"))
+			n.start(func(cfg *quorum.MemberConfig) {
+				if !stored.Exists { // the node joins like a new one, and is told the initial voters
+					cfg.Voters, cfg.JoinedExisting = []int32{0, 1, 2}, true
+				}
+			})
+			c.awaitRepaired(n, "orders")
+			kept := slices.ContainsFunc(testkit.Must(n.fs.ReadDir("/m")), isStray)
+			if want := name == "a corrupt segment" || name == "a lost vote"; kept != want {
+				t.Errorf("the old log is kept as a stray: %v, want %v", kept, want)
+			}
+		})
+	}
+}
+
+// Only nodes 0 and 2 have the topic. If node 2 is rolled back and votes for node 1, the topic is lost.
+func TestAnOlderCopyDoesNotOutvoteTheNodeThatHasEverything(t *testing.T) {
+	c := newCluster(t).form(3)
+	intact, stale, rolledBack := c.nodes[0], c.nodes[1], c.nodes[2]
+	rolledBack.exit()
+	older := rolledBack.fs.Clone()
+	rolledBack.start()
+	c.await("the node is back", patience, func() bool { return rolledBack.CaughtUp() && c.healthy() })
+	stale.exit()
+	testkit.Check(t, intact.do(createTopic("orders")))
+	intact.losePower()
+	rolledBack.losePower()
+
+	rolledBack.fs = older
+	rolledBack.start()
+	stale.start()
+	c.run(10 * time.Second)
+	rolledBack.losePower()
+	rolledBack.start()
+	c.run(10 * time.Second)
+	if c.controller() != nil {
+		t.Fatal("a controller was elected without the only node that has the topic")
+	}
+	intact.start()
+	c.awaitRepaired(rolledBack, "orders")
+}
+
+func isStray(e fs.DirEntry) bool { return strings.HasSuffix(e.Name(), "-stray") }

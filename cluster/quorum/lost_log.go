@@ -1,0 +1,98 @@
+package quorum
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log/slog"
+	"path"
+	"slices"
+
+	"go.etcd.io/raft/v3/raftpb"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/kbroker/kbroker/storage/vfs"
+)
+
+// openOrReplaceLog opens the metadata log. If the log is corrupt or has lost its vote, and other voters have a copy, it
+// renames the directory to a stray and starts an empty log. The node doesn't vote until that log has caught up. voters
+// are the Raft IDs of cfg.Voters.
+func openOrReplaceLog(cfg MemberConfig, voters []uint64) (*MetadataLog, controllerState, error) {
+	dir := path.Join(cfg.MetadataDir, MetadataTopic+"-0")
+	open := func(voters []uint64, joining bool) (*MetadataLog, controllerState, error) {
+		return openMetadataLog(cfg.FS, dir, raftID(cfg.NodeID), voters, joining, cfg.Send != nil || cfg.Sync,
+			cfg.WallMillis, cfg.Logger)
+	}
+	log, state, cause := open(voters, cfg.JoinedExisting)
+	if cfg.Send == nil || !errors.Is(cause, ErrMetadataCorrupt) && !errors.Is(cause, errVoteLost) {
+		return log, state, cause
+	}
+	if stored := storedVoters(cfg.FS, dir); stored != nil {
+		voters = stored
+	}
+	others := slices.ContainsFunc(voters, func(id uint64) bool { return id != raftID(cfg.NodeID) })
+	if len(voters) == 0 || !others && !hadSeveralVoters(cfg.FS, dir) {
+		return nil, controllerState{}, cause
+	}
+	stray := fmt.Sprintf("%s.%d-stray", dir, cfg.WallMillis())
+	if err := errors.Join(cfg.FS.Rename(dir, stray), cfg.FS.SyncDir(cfg.MetadataDir)); err != nil {
+		return nil, controllerState{}, errors.Join(cause, err)
+	}
+	cfg.Logger.Warn("cannot use the metadata log; renamed it, and copying the metadata from the other voters",
+		"to", stray, "cause", cause)
+	return open(voters, true)
+}
+
+// storedVoters returns the initial voters in QuorumStateFile, or nil if the file is missing or corrupt.
+func storedVoters(fsys vfs.FS, dir string) []uint64 {
+	contents, err := vfs.ReadFile(fsys, path.Join(dir, QuorumStateFile), MaxStoredFileBytes)
+	var state quorumState
+	if err != nil || json.Unmarshal(contents, &state) != nil || state.Version != 1 || len(state.Voters) == 0 {
+		return nil
+	}
+	return state.Voters
+}
+
+// hadSeveralVoters reports whether the readable part of a metadata log proves that its quorum has had more than one
+// voter. It changes nothing.
+func hadSeveralVoters(fsys vfs.FS, dir string) bool {
+	log := &MetadataLog{fs: fsys, dir: dir, out: slog.New(slog.DiscardHandler)}
+	snapshot, _, _ := log.latestSnapshot()
+	if len(snapshot.GetMetadata().GetConfState().GetVoters()) > 1 {
+		return true
+	}
+	entries := readableEntries(fsys, dir)
+	joined := map[int32]bool{}
+	for _, e := range entries {
+		change := &raftpb.ConfChange{}
+		if e.GetType() != raftpb.EntryConfChange || proto.Unmarshal(e.GetData(), change) != nil {
+			continue
+		}
+		if change.GetType() == raftpb.ConfChangeAddNode {
+			return true
+		}
+		joined[nodeOfRaftID(change.GetNodeId())] = true
+	}
+	if snapshot != nil {
+		return false
+	}
+	// A node that has registered without an entry that adds it is an initial voter.
+	img, err := replay(controllerState{Entries: entries})
+	return err == nil && len(slices.DeleteFunc(registeredNodes(img), func(id int32) bool { return joined[id] })) > 1
+}
+
+// readableEntries returns the entries of each segment up to its first invalid batch.
+func readableEntries(fsys vfs.FS, dir string) (entries []*raftpb.Entry) {
+	s := &corruptionSearch{fs: fsys, dir: dir}
+	_ = s.list() // what can't be read proves nothing
+	for _, base := range s.bases {
+		b, _ := vfs.ReadFile(fsys, s.segment(base), MaxStoredFileBytes)
+		for h, whole := wholeBatch(b); whole; h, whole = wholeBatch(b) {
+			if e, err := decodeEntry(h, b[:h.Size()]); err == nil {
+				entries = append(entries, e)
+			}
+			b = b[h.Size():]
+		}
+	}
+	return entries
+}

@@ -1,0 +1,16 @@
+package cluster
+
+import "github.com/kbroker/kbroker/cluster/metadata"
+
+// releasedReportCalls are the forms that format version 9 adds for the comparison of logs.
+func releasedReportCalls() []releasedCall {
+	report := metadata.LogReport{TopicID: someID(1), Partition: 2, LeaderEpoch: 7, HighWatermark: 180,
+		LogPosition: metadata.LogPosition{Start: 100, End: 200, LastEpoch: 6},
+		Verified:    true, Damaged: true, Unreadable: true, Conflict: true}
+	return []releasedCall{
+		{"RegisterBroker-reports", callOperation, metadata.RegisterBroker{Reports: true},
+			metadata.BrokerRegistration{Epoch: 31}},
+		{"ReportLogs", callOperation,
+			metadata.ReportLogs{BrokerID: 2, BrokerEpoch: 31, Logs: []metadata.LogReport{report}}, nil},
+	}
+}

@@ -1,0 +1,105 @@
+package replica
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/kbroker/kbroker/storage"
+)
+
+// ErrConflict means that a follower has not truncated its log, because it would have lost committed records. The
+// Reporter tells the controller, which then compares the replicas' logs.
+var ErrConflict = errors.New("the leader is missing committed records, and no unclean election explains that")
+
+// conflict records that a follower has refused to truncate its log.
+type conflict struct {
+	// leaderEpoch is the epoch of the leader that was missing records.
+	leaderEpoch int32
+}
+
+// Diverged truncates the log to the prefix that it shares with the leader's log. The parameter end is the diverging
+// epoch from the fetch response, with its end offset (KIP-595). If the leader's log ends below this log's start offset,
+// this log restarts at the leader's end offset, as in Kafka (UnifiedLog.truncateTo). Diverged returns ErrConflict, or
+// the same errors as Replicated.
+func (p *Partition) Diverged(leaderEpoch int32, end storage.EpochEnd) error {
+	l, err := p.Log()
+	if err != nil {
+		return err
+	}
+	to := max(truncationOffset(end, l.LogEndOffset(), l.EndOffsetForEpoch), 0)
+	// If compaction removed all records of an epoch before the leader fetched them, the leader doesn't know that epoch. It
+	// then seems to diverge early, although it has all committed offsets.
+	if compacted := l.Config().Compact && end.EndOffset >= p.highWatermark.Load(); !compacted {
+		if err := p.PrepareTruncation(leaderEpoch, to); err != nil {
+			return err
+		}
+	}
+	var w wakeups
+	err = p.asFollower(leaderEpoch, func(l *storage.Log) error {
+		p.lowerHighWatermark(l, to, &w)
+		return l.TruncateTo(to)
+	})
+	p.wake(&w)
+	return err
+}
+
+// StartAt drops the whole log and restarts it at offset, the start or end of the leader's log. Errors are those of
+// Diverged.
+func (p *Partition) StartAt(leaderEpoch int32, offset int64) error {
+	if err := p.PrepareTruncation(leaderEpoch, offset); err != nil {
+		return err
+	}
+	var w wakeups
+	err := p.asFollower(leaderEpoch, func(l *storage.Log) error {
+		p.lowerHighWatermark(l, min(offset, l.LogStartOffset()), &w)
+		if err := l.Reset(offset); err != nil {
+			return err
+		}
+		p.setFollowerHighWatermark(l, offset, &w)
+		return nil
+	})
+	p.wake(&w)
+	return err
+}
+
+// PrepareTruncation must succeed before a follower makes its log end at the given offset. If that would remove
+// committed records, it returns ErrConflict, or, after an unclean election, has a copy of the records kept.
+func (p *Partition) PrepareTruncation(leaderEpoch int32, end int64) error {
+	var keep *storage.Log
+	err := p.asFollower(leaderEpoch, func(l *storage.Log) error {
+		committed := p.highWatermark.Load()
+		// A mirror truncates committed records when its source does.
+		if max(end, l.LogStartOffset()) >= committed || p.state.Load().mirrorState.IsMirror() {
+			return nil
+		}
+		if !p.uncleanElectionSince(l.EpochOf(committed - 1)) {
+			p.conflict.Store(&conflict{leaderEpoch: leaderEpoch})
+			return fmt.Errorf("%w: offsets %d to %d", ErrConflict, max(end, l.LogStartOffset()), committed-1)
+		}
+		keep = l
+		return nil
+	})
+	switch {
+	case errors.Is(err, ErrConflict) && p.host.OnConflict != nil:
+		p.host.OnConflict()
+	case err == nil && keep != nil && p.host.KeepTruncated != nil:
+		p.host.KeepTruncated(keep, end) // this may take long, so no lock is held
+	}
+	if err == nil {
+		p.conflict.Store(nil)
+	}
+	return err
+}
+
+// uncleanElectionSince reports whether an unclean election came after the given leader epoch, or after the conflict
+// that this follower has reported.
+func (p *Partition) uncleanElectionSince(epoch int32) bool {
+	if p.host.UncleanEpoch == nil {
+		return true
+	}
+	if c := p.conflict.Load(); c != nil {
+		epoch = min(epoch, c.leaderEpoch)
+	}
+	unclean := p.host.UncleanEpoch(p.topicID, p.tp.Partition)
+	return unclean >= 0 && unclean > epoch
+}

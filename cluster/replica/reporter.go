@@ -1,0 +1,157 @@
+package replica
+
+import (
+	"iter"
+	"slices"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/storage"
+)
+
+// maxReportedLogs is the largest number of logs in one request.
+const maxReportedLogs = 2000
+
+// replicaKey identifies a partition. Unlike its name, it is never reused.
+type replicaKey struct {
+	topic     metadata.TopicID
+	partition int32
+}
+
+func (p *Partition) key() replicaKey { return replicaKey{p.topicID, p.tp.Partition} }
+
+// Reporter decides what a broker tells the controller about its logs (metadata.ReportLogs). The controller keeps
+// reports only in memory, so each new controller gets all of them again. A Reporter has no goroutine, clock or I/O, and
+// isn't safe for concurrent use.
+type Reporter struct {
+	nodeID int32
+	// previous holds the logs that had all committed records when the broker's previous process stopped.
+	previous map[replicaKey]metadata.LogPosition
+	// sent holds the reports that the controller has received during session.
+	sent    map[replicaKey]metadata.LogReport
+	session ReportSession
+}
+
+// ReportSession identifies the registration and the controller that reports are valid for.
+type ReportSession struct {
+	BrokerEpoch     int64
+	ControllerEpoch int32
+}
+
+// NewReporter returns the Reporter of a process that has not registered yet. previousEpoch is the broker's epoch in the
+// cluster's current metadata. A record from another epoch is ignored: the directory is an older copy, or the previous
+// process crashed.
+func NewReporter(nodeID int32, record ShutdownRecord, previousEpoch int64) *Reporter {
+	r := &Reporter{nodeID: nodeID, sent: map[replicaKey]metadata.LogReport{}}
+	if record.brokerEpoch == previousEpoch {
+		r.previous = record.logs
+	}
+	return r
+}
+
+// Next returns the reports that the controller doesn't have yet. Call Sent once it has received them. opening is set if
+// a partition without a leader can't be reported until its log is open.
+func (r *Reporter) Next(session ReportSession, partitions iter.Seq[*Partition]) (op metadata.ReportLogs, opening bool) {
+	if session != r.session {
+		r.session = session
+		clear(r.sent)
+	}
+	op = metadata.ReportLogs{BrokerID: r.nodeID, BrokerEpoch: session.BrokerEpoch}
+	kept := make(map[replicaKey]metadata.LogReport, len(r.sent))
+	for p := range partitions {
+		sent, known := r.sent[p.key()]
+		if !known && !p.needsReport() {
+			continue
+		}
+		report, ok := r.report(p)
+		opening = opening || !ok
+		// The controller must also learn that a log is no longer damaged or in conflict.
+		wanted := p.needsReport() || sent.Damaged || sent.Conflict
+		if known && wanted {
+			kept[p.key()] = sent
+		}
+		if ok && wanted && (!known || report != sent) && len(op.Logs) < maxReportedLogs {
+			op.Logs = append(op.Logs, report)
+		}
+	}
+	r.sent = kept
+	return op, opening
+}
+
+// Sent records that the controller has received the result of the latest call of Next.
+func (r *Reporter) Sent(op metadata.ReportLogs) {
+	for _, report := range op.Logs {
+		r.sent[replicaKey{report.TopicID, report.Partition}] = report
+	}
+}
+
+// needsReport reports whether the controller needs to know about this replica's log.
+func (p *Partition) needsReport() bool {
+	s, l := p.state.Load(), p.opened.Load()
+	return s.err == nil && len(s.info.Replicas) > 1 &&
+		(s.info.Leader < 0 || p.conflict.Load() != nil || l != nil && len(l.Damaged()) > 0)
+}
+
+// report describes a replica's log. ok is false while the log is being opened.
+func (r *Reporter) report(p *Partition) (report metadata.LogReport, ok bool) {
+	// The state is loaded first. If it has no leader, all appends and truncations have completed.
+	s, l := p.state.Load(), p.opened.Load()
+	report = metadata.LogReport{TopicID: p.topicID, Partition: p.tp.Partition, LeaderEpoch: s.info.LeaderEpoch}
+	if l == nil || l.Err() != nil || p.offline.Load() != nil {
+		report.Unreadable = true
+		return report, l != nil || p.cannotOpen()
+	}
+	report.Damaged = len(l.Damaged()) > 0
+	if c := p.conflict.Load(); c != nil {
+		// A conflict with an earlier leader says nothing about the current one.
+		report.Conflict = s.info.Leader < 0 || c.leaderEpoch == s.info.LeaderEpoch
+	}
+	if s.info.Leader < 0 {
+		report.LogPosition, report.HighWatermark = logPosition(l), p.highWatermark.Load()
+		report.Verified = !report.Damaged && r.unchanged(p.key(), report.LogPosition)
+	}
+	return report, true
+}
+
+// cannotOpen reports whether the last attempt to open the log has failed.
+func (p *Partition) cannotOpen() bool {
+	if p.offline.Load() != nil {
+		return true
+	}
+	if !p.openMu.TryLock() {
+		return false
+	}
+	defer p.openMu.Unlock()
+	return p.opened.Load() == nil && (p.openErr != nil || p.retriableOpenErr != nil)
+}
+
+func logPosition(l *storage.Log) metadata.LogPosition {
+	at := positionOf(l)
+	return metadata.LogPosition{Start: at.Start, End: at.End, LastEpoch: at.LastEpoch}
+}
+
+// unchanged reports whether a log is as the previous process left it.
+func (r *Reporter) unchanged(key replicaKey, now metadata.LogPosition) bool {
+	before, known := r.previous[key]
+	return known && now == before
+}
+
+// ShutdownRecord returns the record for the next process. The broker must be registered with brokerEpoch, and the
+// partitions must be stopped.
+func (r *Reporter) ShutdownRecord(brokerEpoch int64, partitions iter.Seq[*Partition]) ShutdownRecord {
+	record := ShutdownRecord{brokerEpoch: brokerEpoch, logs: map[replicaKey]metadata.LogPosition{}}
+	for p := range partitions {
+		info, l := p.state.Load().info, p.opened.Load()
+		before, known := r.previous[p.key()]
+		switch {
+		case len(info.Replicas) < 2:
+		case slices.Contains(info.ISR, r.nodeID) || slices.Contains(info.ELR, r.nodeID):
+			if l != nil && l.Err() == nil {
+				record.logs[p.key()] = logPosition(l)
+			}
+		case known && slices.Contains(info.LastKnownELR, r.nodeID) && (l == nil || logPosition(l) == before):
+			// This process was never in sync, so it can only pass on what it was told.
+			record.logs[p.key()] = before
+		}
+	}
+	return record
+}

@@ -1,0 +1,122 @@
+package replica_test
+
+import (
+	"testing"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/cluster/replica"
+	forms "github.com/kbroker/kbroker/internal/testutil/released"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
+	"github.com/kbroker/kbroker/storage"
+	"github.com/kbroker/kbroker/storage/vfs"
+)
+
+func (n *node) partitions(yield func(*replica.Partition) bool) { yield(n.p) }
+
+// send returns the reports that are due, and delivers them.
+func (n *node) send(r *replica.Reporter, controllerEpoch int32) []metadata.LogReport {
+	op, _ := r.Next(replica.ReportSession{BrokerEpoch: 11, ControllerEpoch: controllerEpoch}, n.partitions)
+	r.Sent(op)
+	return op.Logs
+}
+
+// newFollower returns a follower of broker 2 in leader epoch 1, with four records of which three are committed.
+func newFollower(t *testing.T) *node {
+	n := newNode(t).create(2, 1, 2)
+	n.elect(2)
+	testkit.Check(t, n.p.Replicated(1, stored(0, 0, 0, 1, 1), 3, 0))
+	return n
+}
+
+func TestABrokerServesNobodyUntilItHasRegistered(t *testing.T) {
+	n, registered := newNode(t), false
+	n.host.Registered = func() bool { return registered }
+	n.host.HasLease = func() bool { return false }
+	n.create(1, 1, 2)
+	r := consumerRead(0)
+	r.FromFollower = true
+	wantErr(t, "a follower's fetch", errOf(n.p.ReadAsReplica(n.replicaRead(2, 0))), replica.ErrNotLeader)
+	wantErr(t, "a consumer's fetch", errOf(n.read(r)), replica.ErrNotLeader)
+	registered = true
+	n.fetch(2, 0)
+	testkit.Must(n.read(r))
+}
+
+func TestAFollowerTruncatesCommittedRecordsOnlyAfterAnUncleanElection(t *testing.T) {
+	n, unclean, conflicts, kept := newFollower(t), int32(1), 0, []int64{}
+	n.host.UncleanEpoch = func(metadata.TopicID, int32) int32 { return unclean }
+	n.host.OnConflict = func() { conflicts++ }
+	n.host.KeepTruncated = func(l *storage.Log, from int64) { kept = append(kept, from, l.LogEndOffset()) }
+	reporter := replica.NewReporter(1, replica.ShutdownRecord{}, 10)
+	testkit.Check(t, n.p.Diverged(1, storage.EpochEnd{Epoch: 1, EndOffset: 3}))
+	want(t, "reports after an ordinary truncation", len(n.send(reporter, 1)), 0)
+
+	wantErr(t, "a shorter leader", n.p.Diverged(1, storage.EpochEnd{Epoch: 0, EndOffset: 1}), replica.ErrConflict)
+	wantErr(t, "an empty leader", n.p.StartAt(1, 0), replica.ErrConflict)
+	n.wantOffsets(0, 3, 3)
+	want(t, "conflicts, reported", []any{conflicts, n.send(reporter, 1)[0].Conflict}, []any{2, true})
+
+	n.elect(2)
+	unclean = 2
+	testkit.Check(t, n.p.Diverged(2, storage.EpochEnd{Epoch: 0, EndOffset: 1}))
+	n.wantOffsets(0, 1, 1)
+	want(t, "the offsets that were kept", kept, []int64{1, 3})
+	want(t, "still in conflict", n.send(reporter, 1)[0].Conflict, false)
+	want(t, "further reports", len(n.send(reporter, 2)), 0)
+}
+
+func TestALogWithoutALeaderIsReportedOnceToEachController(t *testing.T) {
+	n, reporter := newFollower(t), replica.NewReporter(1, replica.ShutdownRecord{}, 10)
+	n.elect(-1)
+	report := []metadata.LogReport{{TopicID: n.p.TopicID(), LeaderEpoch: 2, HighWatermark: 3,
+		LogPosition: metadata.LogPosition{End: 4, LastEpoch: 1}}}
+	want(t, "the first report", n.send(reporter, 1), report)
+	want(t, "the second", n.send(reporter, 1), nil)
+	want(t, "for another controller", n.send(reporter, 2), report)
+}
+
+func TestALogIsReportedOnceItIsOpenOrHasFailed(t *testing.T) {
+	n, reporter := newNode(t).create(-1, 1, 2), replica.NewReporter(1, replica.ShutdownRecord{}, 10)
+	op, opening := reporter.Next(replica.ReportSession{}, n.partitions)
+	want(t, "reports, opening", []any{len(op.Logs), opening}, []any{0, true})
+	n.openErr = storage.ErrStorage
+	wantErr(t, "opening", errOf(n.p.Log()), storage.ErrStorage)
+	want(t, "unreadable", n.send(reporter, 1)[0].Unreadable, true)
+}
+
+func TestALogIsVerifiedByTheRecordOfThePreviousProcess(t *testing.T) {
+	const file = "/d/" + replica.ShutdownFile
+	// verified writes the shutdown record of a process in broker epoch 10, and reports whether the next one trusts its
+	// log.
+	verified := func(isr []int32, previousEpoch int64, meanwhile func(*node)) bool {
+		n := newFollower(t)
+		n.setISR(isr...)
+		record := replica.NewReporter(1, replica.ShutdownRecord{}, 9).ShutdownRecord(10, n.partitions)
+		testkit.Check(t, record.Write(n.fs, "/d"))
+		meanwhile(n)
+		n.elect(-1)
+		return n.send(replica.NewReporter(1, replica.ReadShutdownRecord(n.fs, "/d"), previousEpoch), 1)[0].Verified
+	}
+	inSync, nothing := []int32{1, 2}, func(*node) {}
+	want(t, "unchanged", verified(inSync, 10, func(n *node) {
+		written := testkit.Must(vfs.ReadFile(n.fs, file, 1000))
+		testkit.Check(t, vfs.WriteFile(n.fs, file, forms.Form(t, "shutdown-record", written), false))
+	}), true)
+	want(t, "an older copy", verified(inSync, 12, nothing), false)
+	want(t, "not in sync at the shutdown", verified([]int32{2}, 10, nothing), false)
+	want(t, "a lost tail", verified(inSync, 10, func(n *node) { testkit.Check(t, n.p.OpenedLog().TruncateTo(3)) }), false)
+	want(t, "a corrupt record", verified(inSync, 10, func(n *node) {
+		written := testkit.Must(vfs.ReadFile(n.fs, file, 1000))
+		written[0]++
+		testkit.Check(t, vfs.WriteFile(n.fs, file, written, false))
+	}), false)
+}
+
+func FuzzReadShutdownRecord(f *testing.F) {
+	f.Add(make([]byte, 53))
+	f.Fuzz(func(t *testing.T, b []byte) {
+		fs := vfs.NewMem(vfs.MemOptions{})
+		testkit.Check(t, vfs.ReplaceFile(fs, "/", replica.ShutdownFile, b))
+		replica.ReadShutdownRecord(fs, "/")
+	})
+}

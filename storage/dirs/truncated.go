@@ -1,0 +1,126 @@
+package dirs
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path"
+	"strings"
+
+	"github.com/kbroker/kbroker/storage"
+	"github.com/kbroker/kbroker/storage/vfs"
+)
+
+const (
+	// truncatedSuffix is the suffix of a directory with records that an unclean election has removed from a log. It ends
+	// like that of a stray directory, so that older versions and Kafka ignore it.
+	truncatedSuffix = "-truncated" + straySuffix
+	// KeepTruncatedMillis is how long such a directory is kept: seven days.
+	KeepTruncatedMillis = 7 * 24 * 3600_000
+	// truncatedReadBytes is the size of one read from the log.
+	truncatedReadBytes = 1 << 20
+)
+
+// KeepTruncated copies a log's batches from the given offset on, before they are truncated. The copy is a directory of
+// .log files beside the partition's directory, whose path it returns. Damaged ranges are skipped. After an error there
+// is no copy.
+func (m *Manager) KeepTruncated(l *storage.Log, from int64) (dir string, err error) {
+	from = max(from, l.LogStartOffset())
+	tp, end, dataDir := l.Partition(), l.LogEndOffset(), path.Dir(l.Dir())
+	// The name is the same if a truncation is retried, so that it leaves only one copy.
+	name := fmt.Sprintf("-%d.%d_%d_%d%s", tp.Partition, from, end, l.EpochOf(end-1), truncatedSuffix)
+	const maxName = 255
+	dir = path.Join(dataDir, tp.Topic[:min(len(tp.Topic), maxName-len(name))]+name)
+	err = m.cfg.FS.MkdirAll(dir)
+	for err == nil && from < end {
+		from, err = m.copySegment(l, dir, from, end)
+	}
+	if err == nil {
+		err = vfs.SyncDirs(m.cfg.FS, []string{dir, dataDir})
+	}
+	if err != nil {
+		return "", errors.Join(err, m.cfg.FS.RemoveAll(dir))
+	}
+	return dir, nil
+}
+
+// copySegment copies the batches from an offset up to the end of its segment, or to the next damaged range, into a new
+// file in dir. It returns the offset at which to continue.
+func (m *Manager) copySegment(l *storage.Log, dir string, from, end int64) (next int64, err error) {
+	for _, damaged := range l.Damaged() {
+		if damaged.Start <= from && from < damaged.End {
+			return damaged.End, nil
+		}
+		if from < damaged.Start {
+			end = min(end, damaged.Start)
+		}
+	}
+	name := path.Join(dir, storage.SegmentFileName(from, storage.FileLog))
+	f, err := m.cfg.FS.Open(name, os.O_RDWR|os.O_CREATE|os.O_TRUNC)
+	if err != nil {
+		return 0, err
+	}
+	defer func() { err = errors.Join(err, f.Close()) }()
+	out, segment := io.NewOffsetWriter(f, 0), l.SegmentBaseOf(from)
+	for next = from; next < end && l.SegmentBaseOf(next) == segment; {
+		records, err := l.Read(next, end, truncatedReadBytes, true)
+		if err != nil {
+			return 0, err
+		}
+		err = writeChunks(out, records.Chunks)
+		records.Release()
+		if err != nil {
+			return 0, err
+		}
+		next = max(records.Next, next+1)
+	}
+	return next, f.Sync()
+}
+
+func writeChunks(out io.Writer, chunks []vfs.Chunk) (err error) {
+	for _, c := range chunks {
+		if c.Bytes != nil {
+			_, err = out.Write(c.Bytes)
+		} else {
+			_, err = io.CopyN(out, io.NewSectionReader(c.File, c.Off, c.N), c.N)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// ExpireTruncated removes the directories that KeepTruncated wrote more than KeepTruncatedMillis before now.
+func (m *Manager) ExpireTruncated(now int64) error {
+	var errs []error
+	for _, d := range m.Dirs() {
+		if d.Err != nil {
+			continue
+		}
+		entries, err := m.cfg.FS.ReadDir(d.Path)
+		errs = append(errs, err)
+		for _, e := range entries {
+			if e.IsDir() && strings.HasSuffix(e.Name(), truncatedSuffix) {
+				errs = append(errs, m.expireTruncated(path.Join(d.Path, e.Name()), now))
+			}
+		}
+	}
+	return errors.Join(errs...)
+}
+
+func (m *Manager) expireTruncated(dir string, now int64) error {
+	files, err := m.cfg.FS.ReadDir(dir)
+	if err != nil || len(files) == 0 { // an empty directory is being written
+		return err
+	}
+	for _, f := range files {
+		info, err := f.Info()
+		if err != nil || now-info.ModTime().UnixMilli() < KeepTruncatedMillis {
+			return err
+		}
+	}
+	m.cfg.Logger.Info("removing the expired copy of records that an unclean election truncated", "dir", dir)
+	return m.cfg.FS.RemoveAll(dir)
+}

@@ -1,0 +1,44 @@
+package dirs
+
+import (
+	"path"
+	"testing"
+	"time"
+
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
+	"github.com/kbroker/kbroker/storage"
+	"github.com/kbroker/kbroker/storage/batch"
+	"github.com/kbroker/kbroker/storage/vfs"
+)
+
+func TestTruncatedRecordsAreKeptForSevenDays(t *testing.T) {
+	const now = 1_800_000_000_000
+	fsys := vfs.NewMem(vfs.MemOptions{Now: func() time.Time { return time.UnixMilli(now) }})
+	m := testkit.Must(OpenManager(t.Context(), ManagerConfig{FS: fsys, Dirs: []string{"/d"}, ClusterID: "c", NodeID: 1}))
+	defer func() { testkit.Check(t, m.Close()) }()
+	cfg := storage.DefaultLogConfig()
+	cfg.SegmentBytes = 300
+	l := testkit.Must(m.Open(storage.TopicPartition{Topic: "orders"}, storage.TopicID{1}, cfg))
+	var tail []byte
+	for offset := range int64(12) {
+		b := batch.NewBuilder().SetBaseOffset(offset).SetLeaderEpoch(1).Append(now, nil, []byte("value")).Build()
+		testkit.Must(l.AppendAsFollower(now, b))
+		if offset >= 2 {
+			tail = append(tail, b...)
+		}
+	}
+	dir := testkit.Must(m.KeepTruncated(l, 2))
+	testkit.Check(t, l.TruncateTo(2))
+	testkit.Check(t, m.ExpireTruncated(now+KeepTruncatedMillis-1))
+	var kept []byte
+	for _, f := range testkit.Must(fsys.ReadDir(dir)) {
+		kept = append(kept, testkit.Must(vfs.ReadFile(fsys, path.Join(dir, f.Name()), 1000))...)
+	}
+	if dir != "/d/orders-0.2_12_1-truncated-stray" || string(kept) != string(tail) {
+		t.Errorf("%s has %d bytes, want the %d that were truncated", dir, len(kept), len(tail))
+	}
+	testkit.Check(t, m.ExpireTruncated(now+KeepTruncatedMillis))
+	if _, err := fsys.Stat(dir); err == nil || l.LogEndOffset() != 2 {
+		t.Errorf("the copy hasn't expired, or the log ends at %d", l.LogEndOffset())
+	}
+}
