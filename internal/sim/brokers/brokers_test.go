@@ -21,7 +21,25 @@ func TestBrokers(t *testing.T) {
 	n := seeds.Count(200)
 	total := Config{}.simulation().Check(t, n)
 	total.MemberChanges *= 5 // few runs are long enough for a broker to leave in good order
+	total.Damages = n        // see TestBrokers_damage
 	seeds.Often(t, total, n, 10)
+}
+
+// One broker at a time comes back with other storage than it had.
+func TestBrokers_damage(t *testing.T) {
+	n := seeds.Count(200) / 4
+	if total := (Config{Damage: AllDamage()}).simulation().Check(t, n); n >= 10 && total.Damages < n {
+		t.Errorf("storage was damaged only %d times in %d seeds", total.Damages, n)
+	}
+}
+
+func TestBrokers_damage_in_larger_clusters(t *testing.T) {
+	larger := map[string]Topology{"5 brokers": {Brokers: 5}, "controllers": {Controllers: 3, Brokers: 3}}
+	for name, topology := range larger {
+		t.Run(name, func(t *testing.T) {
+			Config{Topology: topology, Damage: AllDamage()}.simulation().Check(t, seeds.Count(200)/25)
+		})
+	}
 }
 
 // Groups' coordinators are cut off while others take their place.

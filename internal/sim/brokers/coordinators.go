@@ -83,7 +83,7 @@ func (l *life) coordinatorTopic(name string) *coord.Topic {
 			return p, nil
 		},
 		Failed: func(partition int32, err error) {
-			if !l.Dead && !l.missing[storage.TopicPartition{Topic: name, Partition: partition}] {
+			if !l.Dead && l.n != l.w.damaged && !l.missing[storage.TopicPartition{Topic: name, Partition: partition}] {
 				l.w.Broken("Progress", "node %d can't take up partition %d of %s: %v", l.n.id, partition, name, err)
 			}
 		},

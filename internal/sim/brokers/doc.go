@@ -9,6 +9,7 @@
 //     (quorum.Member)
 //   - all operations on the metadata
 //   - partitions, as leaders and followers, over dirs.Manager and vfs.Mem (replica.Partition)
+//   - what brokers report about their logs (replica.Reporter), and how a log is verified and repaired
 //   - the followers' fetch requests (fetcher.Fetcher)
 //   - the coordinators of transactions and groups, which follow the leaders of their replicated topics (txncoord,
 //     groupcoord, coord.Follow)
@@ -29,6 +30,8 @@
 //   - Clocks differ in speed and jump.
 //   - Messages are late, lost, or arrive twice. Requests still arrive after their client has closed the connection.
 //   - A node is reported dead although it isn't.
+//   - With Config.Damage, one broker at a time comes back with other storage than it had (see DamageKind). It must be
+//     repaired without an operator.
 //
 // Meanwhile, partitions are reassigned and leaders elected. In some runs, an operator changes the cluster's members,
 // when the metadata already have snapshots: brokers join, are replaced under the same id with an empty disk, are

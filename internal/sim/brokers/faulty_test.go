@@ -45,6 +45,32 @@ func TestBrokers_finds_what_is_broken_on_purpose(t *testing.T) {
 	}
 }
 
+func TestBrokers_finds_the_losses_that_damaged_storage_causes(t *testing.T) {
+	lost := []string{"Lost write", "One value", "High watermark", "Durable"}
+	believed := Faulty{TrustRestarted: true, TruncateCommitted: true}
+	for _, c := range []struct {
+		name   string
+		damage DamageKind
+		faulty Faulty
+		seed   uint64
+		shows  []string
+	}{
+		{"a leader that has lost its tail serves followers before it registers", LostTails,
+			Faulty{ServeUnregistered: true, TruncateCommitted: true}, 1, lost},
+		{"a replica whose directory is missing is believed", MissingPartitions, believed, 1, lost},
+		{"an older copy is believed", OlderDisk, believed, 1, lost},
+		{"a missing segment isn't noticed", MissingSegments, Faulty{NoManifests: true}, 1, append(lost, "In sync")},
+		{"a replica with a hole stays the leader", MissingSegments, Faulty{HideHoles: true}, 1, []string{"Progress"}},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			sound := Config{Damage: []DamageKind{c.damage}}
+			broken := sound
+			broken.Faulty = c.faulty
+			broken.simulation().Finds(t, sound.simulation(), c.seed, c.shows...)
+		})
+	}
+}
+
 func TestBrokers_finds_the_cause_of_each_incident(t *testing.T) {
 	three, seven, dedicated := Topology{Brokers: 3}, Topology{Brokers: 7}, Topology{Controllers: 3, Brokers: 3}
 	for _, c := range []struct {

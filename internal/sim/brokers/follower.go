@@ -33,8 +33,11 @@ const (
 
 func (l *life) leaders() []int32 { return slices.Sorted(maps.Keys(l.fetchers)) }
 
-// follow makes a replica fetch from the partition's leader in the metadata.
+// follow makes a replica fetch from the partition's leader in the metadata, once the broker has registered.
 func (l *life) follow(r *hostedReplica) {
+	if l.ownEpoch == 0 {
+		return
+	}
 	if at, ok := r.p.Following(); ok && at.Leader >= 0 && at.Leader != l.n.id && l.fetchers[at.Leader] == nil {
 		k := &link{l: l, leader: at.Leader, partitions: map[fetcher.Key]*replica.Partition{}, syncing: map[fetcher.Key]bool{}}
 		k.f = fetcher.New(fetcher.Config{

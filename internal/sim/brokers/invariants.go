@@ -17,7 +17,7 @@ import (
 // leader's high watermark are the same on all in-sync replicas, and never change.
 func (l *life) checkReplica(r *hostedReplica) {
 	w := l.w
-	if l.Dead || l.replicas[r.tp] != r || r.log == nil || r.log.Err() != nil {
+	if l.Dead || l.replicas[r.tp] != r || r.log == nil || r.log.Err() != nil || l.n == w.damaged {
 		return
 	}
 	_, highWatermark, _ := r.p.Offsets()
@@ -52,7 +52,7 @@ func (w *world) checkOnAllISR(l *life, r *hostedReplica, offset int64, value str
 	}
 	for _, id := range info.ISR {
 		o := w.nodes[id-1].life
-		if o == nil || o.Dead || id == l.n.id {
+		if o == nil || o.Dead || id == l.n.id || o.n == w.damaged {
 			continue
 		}
 		other := o.replicas[r.tp]
@@ -121,6 +121,9 @@ func (w *world) settled() string {
 		if !n.ready() {
 			return "a node isn't back"
 		}
+	}
+	if w.damaged != nil {
+		return "a node's storage isn't repaired"
 	}
 	if left := w.checkVoters(); left != "" {
 		return left

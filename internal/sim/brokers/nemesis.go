@@ -74,10 +74,15 @@ func (w *world) nemesis() {
 	}
 	if w.cfg.Topology.fixed() {
 		faults = append(faults, fault{4, "rack loss", func(l *life) { w.killRack(l.n.rack, 0) }})
-	} else if w.Chance(0.5) { // change the membership; the operator waits until the cluster is healthy
+	} else if len(w.cfg.Damage) == 0 && w.Chance(0.5) {
+		// Change the membership. The operator waits until the cluster is healthy.
 		w.calm = max(w.calm, 3*events.Second)
 		faults = append(faults, []fault{{15, "add", w.add}, {20, "replace", w.replace}, {15, "unregister", w.unregister},
 			{20, "dismiss", w.dismiss}}...)
+	}
+	if len(w.cfg.Damage) > 0 {
+		faults = append(faults, w.damageFaults()...)
+		w.copyDisks()
 	}
 	if w.cfg.Handovers {
 		faults = append(faults, fault{40, "handover", w.handOver})

@@ -53,6 +53,13 @@ type node struct {
 	disk           disk
 	// narrowUntil is the time until which this node receives fetch responses slowly.
 	narrowUntil int64
+	// copies are older copies of its disk. damageDue is set if the disk is damaged before its next start.
+	copies    []diskCopy
+	damageDue bool
+	// quorum is the state of the quorum as it last knew it. unfenced has the latest epoch in which it has seen each broker
+	// unfenced.
+	quorum   quorum.Quorum
+	unfenced map[int32]int64
 }
 
 // life is one incarnation of a node's process.
@@ -84,6 +91,11 @@ type life struct {
 	// missing are the replicas that the disk doesn't have. They are created only after the broker is registered.
 	missing map[storage.TopicPartition]bool
 
+	// ownEpoch is the broker epoch of this process, or 0 until it has registered.
+	ownEpoch  int64
+	reporter  *replica.Reporter
+	reporting bool
+
 	isr     []*replica.Partition
 	isrBusy bool
 	waiting []func() bool // callbacks that run after each new image, until they return true
@@ -100,6 +112,8 @@ type hostedReplica struct {
 	// leader and epoch are the leader and leader epoch that were last applied to the replica.
 	leader, epoch int32
 	highWatermark int64
+	// verified is set once the scrubber has read the whole log.
+	verified bool
 }
 
 func (n *node) wall() int64 { return wallMillis + n.jump + int64(float64(n.w.Now)*n.rate)/1000 }
@@ -124,6 +138,11 @@ func (l *life) brokerEpoch() int64 {
 func (n *node) start() {
 	w := n.w
 	if n.gone || n.voters == nil || n.life != nil {
+		return
+	}
+	if n.damageDue && n.applyDamage() {
+		n.voters = nil
+		n.join()
 		return
 	}
 	n.lives++
@@ -194,7 +213,8 @@ func (l *life) turn() {
 	}
 	l.w.Cancel(l.wake)
 	l.wake = l.Later(l.Virtual(max(within, 1)), "wake", l.turn)
-	if q := l.member.q.Quorum(); q.LeaderID == l.n.id {
+	l.n.quorum = l.member.q.Quorum()
+	if q := l.n.quorum; q.LeaderID == l.n.id {
 		if other, led := l.w.controllers[q.LeaderEpoch]; led && other != l.n.id {
 			l.w.Broken("One leader", "nodes %d and %d are controllers in term %d", other, l.n.id, q.LeaderEpoch)
 		} else if !led {
@@ -243,6 +263,7 @@ func (l *life) register() {
 		Internal:  "localhost:1",
 		Directory: l.n.directory, Incarnation: quorum.IncarnationOf(l.instance()),
 	}}
+	op.Reports = l.ownEpoch == 0 && !l.w.cfg.Faulty.TrustRestarted
 	if rack := l.n.registeredRack(); rack != "" {
 		op.Broker.Rack = &rack
 	}
@@ -256,6 +277,7 @@ func (l *life) register() {
 		if err == nil {
 			epoch = result.(metadata.BrokerRegistration).Epoch
 			l.makeMissing()
+			l.report()
 		}
 		l.member.life.Registered(l.member.now(), epoch, err)
 		l.live()
@@ -296,6 +318,8 @@ func (l *life) tickPartitions() {
 		r.p.Tick(l.now())
 		l.checkReplica(r)
 	}
+	l.scrub()
+	l.report()
 	if l.w.Chance(0.1) {
 		_ = l.manager.Checkpoint() // a failed checkpoint is repeated at a later tick
 	}
@@ -363,6 +387,9 @@ func (l *life) stop(deadline int64) {
 	for _, r := range l.sorted() {
 		r.p.Stop(replica.ErrShuttingDown)
 	}
+	if l.ownEpoch != 0 {
+		_ = l.reporter.ShutdownRecord(l.ownEpoch, l.eachPartition).Write(l.n.fs, dataDir) // the logs are compared instead
+	}
 	for _, r := range l.sorted() {
 		if r.log != nil {
 			_ = r.log.Close(l.n.wall())
@@ -371,6 +398,9 @@ func (l *life) stop(deadline int64) {
 	err := errors.Join(l.member.close(), l.manager.Close())
 	if err != nil && !l.Dead {
 		l.w.Note("stopping: %v", err)
+	}
+	if len(l.w.cfg.Damage) > 0 && !l.Dead {
+		l.copyDisk()
 	}
 	l.Die(false)
 }
@@ -423,9 +453,19 @@ func (l *life) applied(d metadata.Delta, img *metadata.Image) {
 	l.img = img
 	if first {
 		l.findMissing()
+		l.reporter = replica.NewReporter(l.n.id, replica.ReadShutdownRecord(l.n.fs, dataDir), l.brokerEpoch())
 	}
 	for _, c := range d.Partitions {
 		l.change(c, img, first)
+	}
+	if l.registered() {
+		l.ownEpoch = l.brokerEpoch()
+		l.Later(0, "report", l.report)
+	}
+	for _, id := range d.Brokers {
+		if b := img.Broker(id); b != nil && !b.Fenced {
+			l.n.unfenced[id] = b.Epoch
+		}
 	}
 	if len(d.Brokers) > 0 {
 		for _, r := range l.sorted() {
@@ -515,6 +555,7 @@ func (l *life) host(tp storage.TopicPartition, c metadata.PartitionChange, known
 		OnISRChange:               l.isrChanged,
 		HasLease:                  func() bool { return l.member.life.MayLead(l.member.now()) },
 	}
+	l.guardTruncations(host, tp)
 	r.p = replica.NewPartition(host, tp, c.Topic.ID, c.New, minISR, &replica.TopicStats{})
 	l.replicas[tp] = r
 	if err := r.p.Serving(); err != nil && !errors.Is(err, replica.ErrNotLeader) && !l.Dead {

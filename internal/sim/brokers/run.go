@@ -102,6 +102,9 @@ func (w *world) choose() {
 		w.length += 8 * events.Second
 		w.lagMillis = []int64{1500, 30_000}[w.Rand.IntN(2)]
 	}
+	if len(w.cfg.Damage) > 0 {
+		w.length += 10 * events.Second
+	}
 	if w.cfg.Incident != "" {
 		w.length, w.lagMillis, w.Timeout = 150*events.Second, 30_000, 2*events.Second
 		w.Loss, w.Slow, w.syncTime = 0, min(w.Slow, 20*events.Millisecond), min(w.syncTime, 20*events.Millisecond)

@@ -25,6 +25,8 @@ type Config struct {
 	// Streams replaces transactions with instances of a Kafka Streams application that read the log.
 	Streams  bool
 	Topology Topology
+	// Damage lists what a broker's storage may come back as, in addition to the other random faults.
+	Damage []DamageKind
 	// Incident, unless empty, replaces the random faults. It needs a Topology.
 	Incident Incident
 	// Trace, if set, receives a line for each event.
@@ -74,6 +76,16 @@ type Faulty struct {
 	WallClockLag bool
 	// PlaceOnActiveBrokers makes the controller ignore racks whose brokers are all down when it creates a topic.
 	PlaceOnActiveBrokers bool
+	// ServeUnregistered makes a restarted broker serve its followers before it has registered.
+	ServeUnregistered bool
+	// TrustRestarted lets a restarted broker stay an eligible leader without a comparison of logs.
+	TrustRestarted bool
+	// TruncateCommitted makes followers truncate committed records without an unclean election.
+	TruncateCommitted bool
+	// HideHoles stops brokers from reporting damaged logs to the controller.
+	HideHoles bool
+	// NoManifests makes a damaged log forget which segments it should have.
+	NoManifests bool
 }
 
 // Result is the outcome of a run.
@@ -91,6 +103,8 @@ type Stats struct {
 	Fencings int
 	// Coalesced counts the batches that were written in the same append as an earlier batch.
 	Coalesced int
+	// Damages counts how often a broker's storage came back different.
+	Damages int
 }
 
 // world is one run.
@@ -113,7 +127,8 @@ type world struct {
 	cut         map[[2]int32]int64
 	leaving     *node // the node being removed; left is set once it is gone
 	left        bool
-	machines    int // the number of machines created so far
+	damaged     *node // the node whose storage is about to be damaged, or isn't repaired yet
+	machines    int   // the number of machines created so far
 	nextPID     int64
 	leaders     map[leadership]int32                // the node that appended in each leader epoch
 	latestEpoch map[storage.TopicPartition]int32    // the latest leader epoch of each partition

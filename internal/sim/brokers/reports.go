@@ -1,0 +1,76 @@
+package brokers
+
+import (
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/cluster/quorum"
+	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/storage"
+)
+
+// registered reports whether this process's metadata has its own registration.
+func (l *life) registered() bool {
+	b := l.img.Broker(l.n.id)
+	return b != nil && b.Incarnation == quorum.IncarnationOf(l.instance())
+}
+
+// eachPartition yields the hosted partitions in a fixed order.
+func (l *life) eachPartition(yield func(*replica.Partition) bool) {
+	for _, r := range l.sorted() {
+		if !yield(r.p) {
+			return
+		}
+	}
+}
+
+// report sends what the controller doesn't know about the logs yet.
+func (l *life) report() {
+	if l.reporting || l.ownEpoch == 0 {
+		return
+	}
+	session := replica.ReportSession{BrokerEpoch: l.ownEpoch, ControllerEpoch: l.member.q.Quorum().LeaderEpoch}
+	op, _ := l.reporter.Next(session, l.eachPartition)
+	if len(op.Logs) == 0 {
+		return
+	}
+	l.w.Note("node %d reports %+v", l.n.id, op.Logs)
+	sent := op
+	if l.w.cfg.Faulty.HideHoles {
+		sent.Logs = nil
+		for _, r := range op.Logs {
+			r.Damaged = false
+			sent.Logs = append(sent.Logs, r)
+		}
+	}
+	l.reporting = true
+	l.Decide(sent, func(_ any, err error) {
+		l.reporting = false
+		if err == nil {
+			l.reporter.Sent(op)
+			l.report()
+		}
+	})
+}
+
+// guardTruncations connects a replica's host to the reports, and to the evidence that a truncation needs.
+func (l *life) guardTruncations(host *replica.Host, tp storage.TopicPartition) {
+	w := l.w
+	if !w.cfg.Faulty.ServeUnregistered {
+		host.Registered = func() bool { return l.ownEpoch != 0 }
+	}
+	if w.cfg.Faulty.TruncateCommitted {
+		return
+	}
+	host.UncleanEpoch = func(topic metadata.TopicID, partition int32) int32 { return l.img.UncleanEpoch(topic, partition) }
+	host.OnConflict = func() {
+		// Elections must get by without this safeguard. Only a bad disk may have a wrong high watermark.
+		if l.n != w.damaged && !w.cfg.Faulty.TrustRestarted {
+			w.Broken("In sync", "%v: the leader lacks records that are committed on node %d", tp, l.n.id)
+		}
+		l.Later(0, "conflict", l.report)
+	}
+	host.KeepTruncated = func(log *storage.Log, from int64) {
+		if _, err := l.manager.KeepTruncated(log, from); err != nil {
+			w.Note("node %d keeps no copy of %v: %v", l.n.id, tp, err)
+		}
+	}
+}
