@@ -1,9 +1,11 @@
 package groupcoord
 
 import (
+	"github.com/kbroker/kbroker/groupcoord/assign"
 	"github.com/kbroker/kbroker/groupcoord/share"
 	"github.com/kbroker/kbroker/internal/coord"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // Rebalance forces all members of a classic group to rejoin. It fails with GROUP_ID_NOT_FOUND if the group does not
@@ -24,6 +26,46 @@ func (s *Service) Rebalance(group, reason string) error {
 		return err
 	}
 	return kafkaErr
+}
+
+// Revoke takes partitions from a member of a consumer group (KIP-848), until the next BumpEpoch or change of the group.
+// It ignores other types of groups, and doesn't wait for its write.
+func (s *Service) Revoke(group, memberID string, partitions assign.Partitions) error {
+	return s.runtime.Do(s.PartitionFor(group), func(m *Shard, out *coord.Output) {
+		if g := m.consumerGroup(group); g != nil {
+			g.Revoke(out, memberID, partitions)
+		}
+	})
+}
+
+// BumpEpoch makes a consumer group (KIP-848) compute a new assignment. It ignores other types of groups, and doesn't
+// wait for its write.
+func (s *Service) BumpEpoch(group string) error {
+	return s.runtime.Do(s.PartitionFor(group), func(m *Shard, out *coord.Output) {
+		if g := m.consumerGroup(group); g != nil {
+			g.BumpEpoch(out)
+		}
+	})
+}
+
+// CommitMissing commits those of the offsets whose partitions have none yet, even if the group has members. It doesn't
+// wait for its write.
+func (s *Service) CommitMissing(group string, offsets []CommittedOffset) error {
+	return s.runtime.Do(s.PartitionFor(group), func(m *Shard, out *coord.Output) {
+		var rows []partitionCommit
+		for _, o := range offsets {
+			id, exists := s.topicID(o.Topic)
+			if !exists || m.offsets.committed[group].get(o.Topic, o.Partition) != nil {
+				continue
+			}
+			partition := kmsg.OffsetCommitRequestTopicPartition{Partition: o.Partition, Offset: o.Offset}
+			rows = append(rows, partitionCommit{topic: o.Topic, topicID: id, partition: partition})
+		}
+		if len(rows) > 0 {
+			records := m.offsetRecords(out, group, rows, make([]int16, len(rows)), -1, false)
+			out.Write(coord.Write{Records: records, AllowSplit: true, Appended: m.scheduleCleanup})
+		}
+	})
 }
 
 // AwaitCommitted calls done once all earlier writes to the group's shard are committed. It writes nothing itself.
