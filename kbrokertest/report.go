@@ -7,7 +7,8 @@ import (
 	"github.com/kbroker/kbroker/internal/control/rest"
 )
 
-// Report describes the current state: topics, consumer lag, closed connections, faults and the last 20 requests.
+// Report describes the current state: scenarios, warnings, topics, consumer lag, closed connections, faults and the
+// last 20 requests.
 func (c *Control) Report() string {
 	r, _ := c.c.Report(context.Background(), rest.Nothing{}) // Report never returns an error
 	return r.Text

@@ -97,7 +97,24 @@ func (c *Control) RollTopic(t testing.TB, topic string) {
 // Produce produces records, and returns when they are committed. It creates the topic if necessary.
 func (c *Control) Produce(t testing.TB, topic string, records ...NewRecord) []Written {
 	t.Helper()
-	written, err := c.c.Produce(t.Context(), control.Production{Topic: topic, Records: records})
+	return c.produce(t, control.Production{Topic: topic, Records: records})
+}
+
+// ProduceCommitted is like Produce, but writes each record in its own transaction, so that the offsets have gaps.
+func (c *Control) ProduceCommitted(t testing.TB, topic string, records ...NewRecord) []Written {
+	t.Helper()
+	return c.produce(t, control.Production{Topic: topic, Records: records, Transaction: control.TransactionCommit})
+}
+
+// ProduceAborted is like ProduceCommitted, but aborts the transactions, so read_committed consumers skip them.
+func (c *Control) ProduceAborted(t testing.TB, topic string, records ...NewRecord) []Written {
+	t.Helper()
+	return c.produce(t, control.Production{Topic: topic, Records: records, Transaction: control.TransactionAbort})
+}
+
+func (c *Control) produce(t testing.TB, p control.Production) []Written {
+	t.Helper()
+	written, err := c.c.Produce(t.Context(), p)
 	check(t, err)
 	return written
 }

@@ -3,11 +3,10 @@
 // them over HTTP for tests in other languages. routes.go lists the HTTP routes.
 //
 // Arguments and results are structs. Their json tags give the HTTP field names, and their jsonschema tags the field
-// descriptions. An error that the caller can fix is a *rest.Problem. Calls are idempotent: creating something that
-// exists, removing something that doesn't, and stopping something that is stopped all succeed. Waits are event-driven
-// and never poll.
+// descriptions. An error that the caller can fix is a *rest.Problem. Creating something that exists, removing
+// something that doesn't, and stopping something that is stopped all succeed. Waits are event-driven and never poll.
 //
-// Nothing is allocated or watched until the first call, so the package costs nothing if it is unused.
+// Nothing is watched until a call needs it or a broker calls Intercept, so the package costs nothing if it is unused.
 package control
 
 import (
@@ -22,6 +21,8 @@ import (
 	"github.com/kbroker/kbroker/internal/control/faults"
 	"github.com/kbroker/kbroker/internal/control/journal"
 	"github.com/kbroker/kbroker/internal/control/rest"
+	"github.com/kbroker/kbroker/internal/control/scenarios"
+	"github.com/kbroker/kbroker/internal/control/warnings"
 	"github.com/kbroker/kbroker/internal/ingest"
 	"github.com/kbroker/kbroker/internal/registry"
 	"github.com/kbroker/kbroker/internal/registry/serde"
@@ -66,8 +67,12 @@ type Config struct {
 
 // Control controls the brokers of one cluster.
 type Control struct {
-	cfg    Config
-	events events
+	cfg       Config
+	events    events
+	scenarios *scenarios.List
+	warnings  *warnings.Detector
+	// intercepting is set once a broker passes its client requests to Intercept.
+	intercepting atomic.Bool
 	// snapshots holds the named snapshots.
 	snapshots snapshots
 	// keyless counts the produced records that have no key, in order to distribute them round-robin across partitions.
@@ -87,7 +92,11 @@ func New(cfg Config) *Control {
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)
 	}
-	return &Control{cfg: cfg}
+	c := &Control{cfg: cfg}
+	c.scenarios = scenarios.New(clusterAccess{c}, c.events.wakeAll)
+	c.warnings = warnings.New(clusterAccess{c})
+	cfg.Faults.BeforeError = c.applyImpliedState
+	return c
 }
 
 // description is the OpenAPI document; package openapi writes it.

@@ -36,6 +36,13 @@ type waiter struct {
 	counts     map[*replica.Partition]*recordCount
 	// others holds the cancel functions of the waiter's other subscriptions.
 	others map[string]func()
+	// offsetsRead lists the groups whose committed offsets the current evaluation depends on.
+	offsetsRead []coordinatedGroup
+}
+
+type coordinatedGroup struct {
+	group       string
+	coordinator Broker
 }
 
 // subscribe subscribes the waiter to the event source named what, unless it is already subscribed to that source. watch

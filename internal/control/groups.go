@@ -186,6 +186,11 @@ func (c *Control) Evict(ctx context.Context, e Eviction) (Group, error) {
 const leaveEpoch = -1
 
 func evict(s *groupcoord.Service, g *Group, m *Member) error {
+	return kerr.ErrorForCode(<-startEviction(s, g, m))
+}
+
+// startEviction removes a member. The channel receives the error code once the removal is committed.
+func startEviction(s *groupcoord.Service, g *Group, m *Member) <-chan int16 {
 	var instance *string
 	if m.InstanceID != "" {
 		instance = &m.InstanceID
@@ -219,7 +224,7 @@ func evict(s *groupcoord.Service, g *Group, m *Member) error {
 			code <- a.ErrorCode
 		})
 	}
-	return kerr.ErrorForCode(<-code)
+	return code
 }
 
 // NewOffsets are the offsets to commit for a group.

@@ -17,6 +17,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/replica"
 	"github.com/kbroker/kbroker/internal/control/record"
 	"github.com/kbroker/kbroker/internal/control/rest"
+	"github.com/kbroker/kbroker/internal/control/traffic"
 	"github.com/kbroker/kbroker/internal/ingest"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/batch"
@@ -71,8 +72,9 @@ func (r *NewRecord) check() error {
 
 // Production holds the records to produce to a topic.
 type Production struct {
-	Topic   string      `json:"topic"`
-	Records []NewRecord `json:"records" rest:"body"`
+	Topic       string      `json:"topic"`
+	Records     []NewRecord `json:"records" rest:"body"`
+	Transaction string      `json:"transaction,omitempty" jsonschema:"commit or abort: writes each record in its own transaction with this outcome, so that a marker follows it"`
 	// Schemas are the defaults for records that don't specify their own.
 	Schemas
 }
@@ -90,6 +92,10 @@ func (c *Control) Produce(ctx context.Context, p Production) ([]Written, error) 
 	}
 	if ingest.CheckTopic(p.Topic, "") != nil {
 		return nil, rest.BadRequest("cannot produce to %s: it is an internal topic that only the broker writes to", p.Topic)
+	}
+	if p.Transaction != "" && p.Transaction != TransactionCommit && p.Transaction != TransactionAbort {
+		return nil, &rest.Problem{Status: http.StatusBadRequest, Text: "invalid value for transaction: " + p.Transaction,
+			Allowed: []string{TransactionCommit, TransactionAbort}}
 	}
 	brokers, img, err := c.view()
 	if err != nil {
@@ -115,11 +121,15 @@ func (c *Control) Produce(ctx context.Context, p Production) ([]Written, error) 
 	if err != nil {
 		return nil, err
 	}
-	places := map[int32][]int{} // indexes of records, by partition
+	places := map[int32][]int{}        // indexes of records, by partition
+	var partitions []traffic.Partition // in the order of their first records
 	for i := range p.Records {
 		partition, err := c.partitionOf(t, &p.Records[i])
 		if err != nil {
 			return nil, err
+		}
+		if places[partition] == nil {
+			partitions = append(partitions, traffic.Partition{Topic: t.Name, Index: partition})
 		}
 		places[partition] = append(places[partition], i)
 	}
@@ -129,26 +139,15 @@ func (c *Control) Produce(ctx context.Context, p Production) ([]Written, error) 
 		return nil, err
 	}
 	written := make([]Written, len(p.Records))
-	for partition := range int32(len(t.Partitions)) {
-		if len(places[partition]) == 0 {
-			continue
+	for i, gaps := range c.scenarios.BeforeWrite(partitions) {
+		to := partitions[i]
+		if p.Transaction != "" || gaps.Transactions {
+			err = c.writeTransactions(ctx, to, p.Transaction, gaps, records, places[to.Index], written)
+		} else {
+			err = c.writeBatches(ctx, to, records, places[to.Index], written)
 		}
-		for left := places[partition]; len(left) > 0; {
-			n, err := 0, error(nil)
-			retry, cancel := context.WithTimeout(ctx, leaderTimeout)
-			_, _ = c.await(retry, func(_ *waiter, brokers []Broker) (bool, error) {
-				to, moves := leaderOf(brokers, p.Topic, partition)
-				err = moves
-				if err == nil {
-					n, err = c.appendBatch(retry, withLatestMetadata(brokers), to, records, left, written)
-				}
-				return !c.isTransient(err), nil
-			})
-			cancel()
-			if err != nil {
-				return nil, problemFor(fmt.Sprintf("partition %d of topic %s", partition, p.Topic), err)
-			}
-			left = left[n:]
+		if err != nil {
+			return nil, problemFor(fmt.Sprintf("partition %d of topic %s", to.Index, p.Topic), err)
 		}
 	}
 	return written, nil
@@ -198,36 +197,72 @@ func checkSchemas(ctx context.Context, b Broker, topic string, records []ingest.
 	return invalidBatchProblem(err)
 }
 
-// appendBatch appends as many of the records at the given indexes as fit into a batch, and waits until they are
-// committed. It returns the number of records appended, or 0 if they were lost in a leader change.
-func (c *Control) appendBatch(ctx context.Context, broker Broker, p *replica.Partition, records []ingest.Record,
-	indexes []int, written []Written) (n int, err error) {
-	l, err := p.Log()
-	if err != nil {
-		return 0, err
-	}
+// writeBatches writes the records at the given indexes to a partition, in as few batches as possible.
+func (c *Control) writeBatches(
+	ctx context.Context,
+	to traffic.Partition,
+	records []ingest.Record,
+	indexes []int,
+	written []Written,
+) error {
 	selected := make([]ingest.Record, len(indexes))
 	for i, at := range indexes {
 		selected[i] = records[at]
 	}
-	b, n, err := ingest.NextBatch(selected, l.Config().MaxMessageBytes)
-	if err != nil {
-		return 0, err
+	for len(selected) > 0 {
+		n := 0
+		info, err := c.appendCommitted(ctx, to,
+			func(ctx context.Context, broker Broker, p *replica.Partition) (storage.AppendInfo, error) {
+				l, err := p.Log()
+				if err != nil {
+					return storage.AppendInfo{}, err
+				}
+				var b batch.Batch
+				if b, n, err = ingest.NextBatch(selected, l.Config().MaxMessageBytes); err != nil {
+					return storage.AppendInfo{}, err
+				}
+				return broker.Ingest().Append(ctx, broker.Node().Image(), p, b, nil)
+			})
+		if err != nil {
+			return err
+		}
+		for i, at := range indexes[:n] {
+			written[at] = Written{to.Index, info.FirstOffset + int64(i)}
+		}
+		selected = selected[n:]
+		indexes = indexes[n:]
 	}
-	info, err := broker.Ingest().Append(ctx, broker.Node().Image(), p, b, nil)
-	switch {
-	case errors.Is(err, replica.ErrNotLeader):
-		return 0, errMoved
-	case err != nil:
-		return 0, invalidBatchProblem(err)
+	return nil
+}
+
+// appendCommitted lets appendTo append one batch on a partition's leader, and waits until the batch is committed. It
+// repeats the append if the leader changes before it, or if the next leader doesn't have the batch.
+func (c *Control) appendCommitted(
+	ctx context.Context,
+	to traffic.Partition,
+	appendTo func(context.Context, Broker, *replica.Partition) (storage.AppendInfo, error),
+) (info storage.AppendInfo, err error) {
+	for kept := false; !kept && err == nil; {
+		retry, cancel := context.WithTimeout(ctx, leaderTimeout)
+		_, _ = c.await(retry, func(_ *waiter, brokers []Broker) (bool, error) {
+			var leader *replica.Partition
+			if leader, err = leaderOf(brokers, to.Topic, to.Index); err != nil {
+				return !c.isTransient(err), nil
+			}
+			info, err = appendTo(retry, withLatestMetadata(brokers), leader)
+			switch {
+			case errors.Is(err, replica.ErrNotLeader):
+				err = errMoved
+			case err != nil:
+				err = invalidBatchProblem(err)
+			default:
+				kept, err = c.awaitCommitted(retry, leader, info)
+			}
+			return !c.isTransient(err), nil
+		})
+		cancel()
 	}
-	for i, at := range indexes[:n] {
-		written[at] = Written{p.Name().Partition, info.FirstOffset + int64(i)}
-	}
-	if kept, err := c.awaitCommitted(ctx, p, info); err != nil || !kept {
-		return 0, err
-	}
-	return n, nil
+	return info, err
 }
 
 // invalidBatchProblem converts an error caused by invalid records to a Problem.

@@ -10,6 +10,8 @@ import (
 	"github.com/kbroker/kbroker/internal/base/text"
 	"github.com/kbroker/kbroker/internal/control/faults"
 	"github.com/kbroker/kbroker/internal/control/rest"
+	"github.com/kbroker/kbroker/internal/control/scenarios"
+	"github.com/kbroker/kbroker/internal/control/warnings"
 	"github.com/kbroker/kbroker/wire"
 )
 
@@ -24,7 +26,7 @@ func (c *Control) reportRoutes() []rest.Route {
 
 // Report is a human-readable summary of the cluster's state, for diagnosing a failed test.
 type Report struct {
-	Text string `json:"text" jsonschema:"brokers that aren't running, topics, consumer lag, connections that the broker closed, faults with their hits, and the last 20 requests"`
+	Text string `json:"text" jsonschema:"brokers that aren't running, scenarios, warnings, topics, consumer lag, connections that the broker closed, faults with their hits, and the last 20 requests"`
 }
 
 // Report describes the current state. It never waits.
@@ -45,6 +47,12 @@ func (c *Control) Report(ctx context.Context, _ rest.Nothing) (Report, error) {
 			fmt.Fprintf(&b, "broker %d: %s\n", broker.ID, broker.State)
 		}
 	}
+	if lines := scenarioLines(c.scenarios.All()); len(lines) > 0 {
+		section("scenarios", lines)
+	}
+	if lines := warningLines(c.warnings.All()); len(lines) > 0 {
+		section("warnings", lines)
+	}
 	topics, _ := c.ListTopics(ctx, TopicFilter{}) // neither call can fail
 	groups, _ := c.ListGroups(ctx, rest.Nothing{})
 	section("topics", topicLines(topics))
@@ -53,6 +61,35 @@ func (c *Control) Report(ctx context.Context, _ rest.Nothing) (Report, error) {
 	section("faults", faultLines(c.cfg.Faults.History()))
 	section("last requests, without heartbeats and empty fetches", c.cfg.Journal.Lines(c.journalView(0), reportLines))
 	return Report{b.String()}, nil
+}
+
+// scenarioLines describes the scenarios and their evidence.
+func scenarioLines(all []scenarios.State) (lines []string) {
+	for _, s := range all {
+		effect := "took effect"
+		if !s.TookEffect {
+			effect = "has had no effect"
+		}
+		lines = append(lines, fmt.Sprintf("%s %s: %s", s.Name, effect, s.Summary))
+		for _, e := range s.Evidence {
+			lines = append(lines, "  "+e.String())
+		}
+	}
+	return lines
+}
+
+// warningLines describes the first reportLines warnings.
+func warningLines(list warnings.List) (lines []string) {
+	for _, w := range list.Warnings[:min(len(list.Warnings), reportLines)] {
+		lines = append(lines, w.Kind+": "+w.Message, "  "+w.Advice+".")
+	}
+	if more := len(list.Warnings) - reportLines; more > 0 {
+		lines = append(lines, fmt.Sprintf("and %d more", more))
+	}
+	if list.Partial {
+		lines = append(lines, "only part of the traffic was examined")
+	}
+	return lines
 }
 
 // topicLines describes the first reportLines topics, one per line.

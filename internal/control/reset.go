@@ -81,8 +81,8 @@ type ResetResult struct {
 }
 
 // Reset returns the brokers to their initial state, or to a named snapshot: records, topics, groups, transactions,
-// users, ACLs, quotas and dynamic configs are replaced. Faults are removed, the clock returns to the system time, and
-// the request log is cleared. Clients stay connected.
+// users, ACLs, quotas and dynamic configs are replaced. Faults, scenarios and warnings are removed, the clock returns
+// to the system time, and the request log is cleared. Clients stay connected.
 func (c *Control) Reset(ctx context.Context, r ResetRequest) (ResetResult, error) {
 	if r.Snapshot == "" {
 		return c.ResetTo(ctx, nil, r)
@@ -111,6 +111,8 @@ func (c *Control) ResetTo(ctx context.Context, snapshot []byte, r ResetRequest) 
 		c.cfg.Faults.Clear()
 	}
 	c.cfg.Faults.ClearRemoved()
+	c.scenarios.Clear()
+	c.warnings.Clear()
 	c.cfg.Journal.Clear()
 	c.cfg.States.ClearClosures()
 	reset := c.resetData
@@ -123,6 +125,7 @@ func (c *Control) ResetTo(ctx context.Context, snapshot []byte, r ResetRequest) 
 		return ResetResult{}, err
 	}
 	c.cfg.Journal.Clear()
+	c.warnings.Clear()
 	result.Took, result.Millis = since(started)
 	return result, nil
 }

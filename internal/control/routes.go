@@ -19,6 +19,8 @@ func (c *Control) Routes() []rest.Route {
 		c.resetRoutes(),
 		c.snapshotRoutes(),
 		c.faultRoutes(),
+		c.scenarioRoutes(),
+		c.warningRoutes(),
 		c.clockRoutes(),
 		c.requestRoutes(),
 		c.reportRoutes(),

@@ -77,9 +77,9 @@ func (c *Control) find(ctx context.Context, f RecordFilter, similar func(key []b
 		return nil, err
 	}
 	s.similar = similar
-	limited, cancel := context.WithTimeout(ctx, timeoutOf(f.Timeout))
-	defer cancel()
 	if f.Count == 0 {
+		limited, cancel := context.WithTimeout(ctx, timeoutOf(f.Timeout))
+		defer cancel()
 		err := c.retryTransient(limited, func(brokers []Broker) error {
 			if _, err := topicNamed(withLatestMetadata(brokers).Node().Image(), f.Topic); err != nil {
 				return err
@@ -88,17 +88,21 @@ func (c *Control) find(ctx context.Context, f RecordFilter, similar func(key []b
 		})
 		return s.merged(), err
 	}
-	arrived, err := c.await(limited, func(w *waiter, brokers []Broker) (bool, error) {
+	scan := func(_ context.Context, w *waiter, brokers []Broker) (bool, error) {
 		err := s.scan(ctx, brokers, w)
 		return s.found >= f.Count, err
-	})
+	}
+	arrived, inProgress, err := c.awaitOutsideScenario(ctx, f.Timeout, scan)
 	if err != nil {
 		return nil, err
 	}
 	found := s.merged()
 	if !arrived {
-		return nil, timeoutProblem(ctx, f.Timeout, fmt.Sprintf("topic %s has %d of %d records", f.Topic, len(found),
-			f.Count), found)
+		missing := fmt.Sprintf("topic %s has %d of %d records", f.Topic, len(found), f.Count)
+		if inProgress != "" {
+			missing += "; " + inProgress
+		}
+		return nil, timeoutProblem(ctx, f.Timeout, missing, found)
 	}
 	return found, nil
 }

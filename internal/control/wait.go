@@ -91,26 +91,43 @@ func (c *Control) Wait(ctx context.Context, a Awaited) (Reached, error) {
 			return Reached{}, err
 		}
 	}
-	limited, cancel := context.WithTimeout(ctx, timeoutOf(a.Timeout))
-	defer cancel()
 	var now Reached
-	holds, err := c.await(limited, func(w *waiter, brokers []Broker) (bool, error) {
+	evaluateAll := func(ctx context.Context, w *waiter, brokers []Broker) (bool, error) {
 		now = Reached{}
+		w.offsetsRead = nil
 		if len(brokers) == 0 {
 			now.Missing = []string{"no broker is ready"}
 			return false, nil
 		}
 		for i := range conditions {
-			if err := c.evaluate(limited, &conditions[i], brokers, w, &now); err != nil {
+			if err := c.evaluate(ctx, &conditions[i], brokers, w, &now); err != nil {
 				return false, err
 			}
 		}
+		// Offsets that aren't replicated could still be lost. Waiting for them wakes this call, so do it only when nothing
+		// else is missing.
+		for _, read := range w.offsetsRead {
+			if len(now.Missing) > 0 {
+				break
+			}
+			if err := awaitCoordinatorCommit(ctx, read.coordinator, read.group); err != nil {
+				now.addUnmet("the offsets of group %s aren't replicated: %v", read.group, err)
+			}
+		}
 		return len(now.Missing) == 0, nil
-	})
-	if err == nil && !holds {
-		err = timeoutProblem(ctx, a.Timeout, strings.Join(now.Missing, "; "), now)
 	}
-	return now, err
+	holds, inProgress, err := c.awaitOutsideScenario(ctx, a.Timeout, evaluateAll)
+	if err != nil || holds {
+		return now, err
+	}
+	if inProgress != "" {
+		now.Missing = append(now.Missing, inProgress)
+	}
+	missing := strings.Join(now.Missing, "; ")
+	if a.Timeout != rest.AtOnce && ctx.Err() == nil {
+		missing += c.explainLag(conditions, now.Groups)
+	}
+	return now, timeoutProblem(ctx, a.Timeout, missing, now)
 }
 
 // check rejects a condition that is empty or can never hold.
@@ -228,7 +245,6 @@ func (m *Condition) evaluateGroup(ctx context.Context, brokers []Broker, w *wait
 	if g.State != dead {
 		g.addPartitions(ctx, brokers, b, model, m.Topic, enough, w)
 	}
-	missing := len(now.Missing)
 	if m.State != "" && !strings.EqualFold(m.State, g.State) {
 		now.addUnmet("group %s is %s, not %s", g.ID, g.State, m.State)
 	}
@@ -240,21 +256,23 @@ func (m *Condition) evaluateGroup(ctx context.Context, brokers []Broker, w *wait
 	}
 	if m.Lag != nil || m.Committed != nil {
 		m.compareOffsets(&g, now)
-	}
-	if (m.Lag != nil || m.Committed != nil) && len(now.Missing) == missing && b != nil && g.Type != modern.Share {
-		// Wait until the coordinator's writes are replicated, because the offset commits could otherwise still be lost.
-		if err := awaitCoordinatorCommit(ctx, b, g.ID); err != nil {
-			now.addUnmet("the offsets of group %s aren't replicated: %v", g.ID, err)
+		if b != nil && g.Type != modern.Share {
+			w.offsetsRead = append(w.offsetsRead, coordinatedGroup{group: g.ID, coordinator: b})
 		}
 	}
 	now.Groups = append(now.Groups, g)
+}
+
+// covers reports whether a condition on a group applies to one of its partitions.
+func (m *Condition) covers(p GroupPartition) bool {
+	return (m.Topic == "" || m.Topic == p.Topic) && (m.Partition == nil || *m.Partition == p.Partition)
 }
 
 func (m *Condition) compareOffsets(g *Group, now *Reached) {
 	var lag, committed int64
 	any, unknown := false, ""
 	for _, p := range g.Partitions {
-		if m.Topic != "" && m.Topic != p.Topic || m.Partition != nil && *m.Partition != p.Partition {
+		if !m.covers(p) {
 			continue
 		}
 		any = true

@@ -100,44 +100,12 @@ func isFetch(api int16) bool { return api == int16(kmsg.Fetch) || api == int16(k
 // injectError responds with the rule's error for the selected rows, and passes the rest of the request to the handler.
 func (c *checkedRule) injectError(q *request, r *wire.Request, handle func(*wire.Request)) {
 	f := c.rejection(q)
-	change := func(do func(kmsg.Response)) {
-		r.OnCompletion(func(a *wire.Completion) {
-			if a.Outcome != wire.Replied {
-				return
-			}
-			resp, err := a.Response()
-			if err != nil {
-				a.Close(err)
-				return
-			}
-			do(resp)
-			r.SetResult(c.code)
-		})
-		handle(r)
-	}
+	change := func(do func(kmsg.Response)) { changeResponse(r, handle, c.code, do) }
 	switch c.placement(q) {
 	case nowhere:
 		handle(r)
 	case taken:
-		rejected, rest := f.Take(q.body)
-		// With acks=0, closing the connection is the only way to signal an error.
-		if p, ok := q.body.(*kmsg.ProduceRequest); ok && p.Acks == 0 {
-			r.OnCompletion(func(a *wire.Completion) { a.Close(wire.ErrInjected) })
-			if !rest {
-				r.NoReply()
-				return
-			}
-			handle(r)
-			return
-		}
-		if !rest {
-			r.SetResult(c.code)
-			r.Reply(rejected)
-			return
-		}
-		// Copy the rejected rows, because the request's buffer is reused before the response is ready.
-		rejected = message.Clone(rejected)
-		change(func(resp kmsg.Response) { message.Merge(resp, rejected) })
+		Reject(r, handle, f)
 	case marked:
 		f.Match = func(row message.Row) bool {
 			// Fill in the group ID from the rule, because older response versions don't include it.
@@ -153,6 +121,50 @@ func (c *checkedRule) injectError(q *request, r *wire.Request, handle func(*wire
 			}
 		})
 	}
+}
+
+// Reject responds with an error for some rows of a request, and passes the other rows to the handler.
+func Reject(r *wire.Request, handle func(*wire.Request), f message.Rejection) {
+	rejected, rest := f.Take(r.Body)
+	if rejected == nil { // the topic was deleted a moment ago
+		handle(r)
+		return
+	}
+	// With acks=0, closing the connection is the only way to signal an error.
+	if p, ok := r.Body.(*kmsg.ProduceRequest); ok && p.Acks == 0 {
+		r.OnCompletion(func(a *wire.Completion) { a.Close(wire.ErrInjected) })
+		if !rest {
+			r.NoReply()
+			return
+		}
+		handle(r)
+		return
+	}
+	if !rest {
+		r.SetResult(f.Code)
+		r.Reply(rejected)
+		return
+	}
+	// Copy the rejected rows, because the request's buffer is reused before the response is ready.
+	rejected = message.Clone(rejected)
+	changeResponse(r, handle, f.Code, func(resp kmsg.Response) { message.Merge(resp, rejected) })
+}
+
+// changeResponse handles a request, and then lets do put the error with the given code into its response.
+func changeResponse(r *wire.Request, handle func(*wire.Request), code int16, do func(kmsg.Response)) {
+	r.OnCompletion(func(a *wire.Completion) {
+		if a.Outcome != wire.Replied {
+			return
+		}
+		resp, err := a.Response()
+		if err != nil {
+			a.Close(err)
+			return
+		}
+		do(resp)
+		r.SetResult(code)
+	})
+	handle(r)
 }
 
 // failed reports whether a fetch response has a top-level error, in which case it has no partitions.

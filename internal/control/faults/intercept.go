@@ -71,6 +71,9 @@ func (l *List) interceptor(id int32, broker func() Broker) wire.Interceptor {
 			handle(r)
 			return
 		}
+		if c.code != 0 && !q.fromBroker && l.BeforeError != nil {
+			l.BeforeError(r.Body, c.code)
+		}
 		c.apply(q, r, handle)
 	}
 }

@@ -11,6 +11,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/kbroker/kbroker/internal/base/wake"
 	"github.com/kbroker/kbroker/internal/control/rest"
 )
@@ -50,6 +52,10 @@ type Hit struct {
 
 // List holds the faults of a cluster. It is safe for concurrent use. The zero value is ready to use.
 type List struct {
+	// BeforeError, if set, is called before an error is injected into the response to a client's request, so that the
+	// broker's state can be made to match the error. It must be set before the first fault is added.
+	BeforeError func(req kmsg.Request, code int16)
+
 	mu     sync.Mutex
 	faults []*fault
 	// removed holds the latest faults that were removed since the last reset, oldest first.

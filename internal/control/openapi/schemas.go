@@ -15,6 +15,8 @@ import (
 	"github.com/kbroker/kbroker/internal/control/faults"
 	"github.com/kbroker/kbroker/internal/control/journal"
 	"github.com/kbroker/kbroker/internal/control/rest"
+	"github.com/kbroker/kbroker/internal/control/scenarios"
+	"github.com/kbroker/kbroker/internal/control/warnings"
 )
 
 func ref(name string) *jsonschema.Schema {
@@ -45,13 +47,17 @@ var simple = map[reflect.Type]*jsonschema.Schema{
 // renamed gives schema names to the types whose Go names are either unclear without the package name or reserved words
 // in other languages.
 var renamed = map[reflect.Type]string{
-	reflect.TypeFor[faults.Rule]():     "FaultRule",
-	reflect.TypeFor[faults.Hit]():      "FaultHit",
-	reflect.TypeFor[journal.List]():    "RequestList",
-	reflect.TypeFor[journal.Request](): "KafkaRequest",
-	reflect.TypeFor[journal.Client]():  "KafkaClient",
-	reflect.TypeFor[control.Record]():  "KafkaRecord",
-	reflect.TypeFor[control.Header]():  "RecordHeader",
+	reflect.TypeFor[faults.Rule]():        "FaultRule",
+	reflect.TypeFor[faults.Hit]():         "FaultHit",
+	reflect.TypeFor[scenarios.State]():    "ScenarioState",
+	reflect.TypeFor[scenarios.Evidence](): "ScenarioEvidence",
+	reflect.TypeFor[warnings.List]():      "WarningList",
+	reflect.TypeFor[warnings.Warning]():   "ClientWarning",
+	reflect.TypeFor[journal.List]():       "RequestList",
+	reflect.TypeFor[journal.Request]():    "KafkaRequest",
+	reflect.TypeFor[journal.Client]():     "KafkaClient",
+	reflect.TypeFor[control.Record]():     "KafkaRecord",
+	reflect.TypeFor[control.Header]():     "RecordHeader",
 }
 
 // components holds the named object schemas.

@@ -1,0 +1,144 @@
+package scenarios
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/kbroker/kbroker/internal/control/traffic"
+)
+
+// Package kbrokertest runs the scenarios with a client. These tests cover the orders of events that it doesn't produce.
+
+var orders, customers = traffic.Partition{Topic: "orders"}, traffic.Partition{Topic: "customers"}
+
+// recorder is a Cluster that lists the changes to groups.
+type recorder struct {
+	Cluster
+	calls []string
+}
+
+func (r *recorder) CommitMissing(string, traffic.Offsets) {}
+func (r *recorder) Evict(_, member string)                { r.calls = append(r.calls, "evict "+member) }
+func (r *recorder) Rebalance(group string)                { r.calls = append(r.calls, "rebalance "+group) }
+
+// newStage returns a stage with a stable classic group, whose only member owns both partitions.
+func newStage() *stage {
+	member := traffic.Member{ID: "m", ClientID: "c", Assigned: []traffic.Partition{orders, customers}}
+	return &stage{now: time.Unix(1000, 0), groups: []traffic.Group{
+		{ID: "billing", Classic: true, Stable: true, Members: []traffic.Member{member}, Committed: traffic.Offsets{}},
+	}}
+}
+
+func wantChanges(t *testing.T, s *stage, want ...string) {
+	t.Helper()
+	var r recorder
+	for _, change := range s.changes {
+		change(&r)
+	}
+	s.changes = nil
+	if !slices.Equal(r.calls, want) {
+		t.Errorf("changes: %q, want %q", r.calls, want)
+	}
+}
+
+func threeRecords(p traffic.Partition) []traffic.Delivery {
+	return []traffic.Delivery{{Partition: p, First: 0, Next: 3}}
+}
+
+func commitOf(offset int64) traffic.Commit {
+	return traffic.Commit{Group: "billing", MemberID: "m", Offsets: traffic.Offsets{orders: offset}}
+}
+
+func TestRebalance_begins_at_the_commit_of_a_member_that_sends_no_heartbeat_while_it_fetches(t *testing.T) {
+	s := newStage()
+	r := newRebalance(s)
+	if held := r.deliver(fetch{clientID: "c"}, threeRecords(orders)).delay; held.limit != classicHoldLimit {
+		t.Fatalf("the records are held for %v", held.limit)
+	}
+	r.commit(commitOf(0)) // an auto-commit, while the member has no records yet
+	wantChanges(t, s)
+	s.now = s.now.Add(classicHoldLimit)
+	r.commit(commitOf(3))
+	wantChanges(t, s, "rebalance billing")
+	if away := r.assign("billing"); !slices.Equal(away, []traffic.Partition{orders}) {
+		t.Errorf("away: %v", away)
+	}
+}
+
+func TestScripts_leave_the_assignment_of_Kafka_Streams_alone(t *testing.T) {
+	s := newStage()
+	s.groups[0].Streams = true
+	rebalance := newRebalance(s)
+	rebalance.deliver(fetch{clientID: "c"}, threeRecords(orders))
+	rebalance.heartbeat("billing", "m")
+	redelivery := newRedelivery(s)
+	redelivery.deliver(fetch{clientID: "c"}, threeRecords(orders))
+	redelivery.commit(commitOf(3))
+	wantChanges(t, s, "rebalance billing", "evict m")
+	if away := slices.Concat(rebalance.assign("billing"), redelivery.assign("billing")); len(away) > 0 {
+		t.Errorf("away: %v", away)
+	}
+}
+
+func TestRedelivery_needs_a_commit_of_records_that_the_member_has_fetched(t *testing.T) {
+	s := newStage()
+	r := newRedelivery(s)
+	r.deliver(fetch{clientID: "the test's own consumer"}, threeRecords(orders))
+	r.commit(commitOf(3))
+	if s.InProgress {
+		t.Error("in progress after the fetch of another client")
+	}
+	r.deliver(fetch{clientID: "c", positions: traffic.Offsets{orders: 1}}, threeRecords(orders))
+	r.commit(commitOf(1))
+	wantChanges(t, s)
+
+	s.now = s.now.Add(commitLimit)
+	r.advance()
+	if s.InProgress {
+		t.Error("still in progress without a commit")
+	}
+	r.commit(commitOf(2))
+	wantChanges(t, s, "evict m")
+
+	// The removed member fetches on until it learns of its removal.
+	r.deliver(fetch{clientID: "c", positions: traffic.Offsets{orders: 2}}, threeRecords(orders))
+	if s.TookEffect {
+		t.Errorf("evidence: %v", s.Evidence)
+	}
+	r.deliver(fetch{clientID: "c", positions: traffic.Offsets{orders: 1}}, threeRecords(orders))
+	if got := fmt.Sprint(s.Evidence); got != "[orders-0, offset 1: fetched twice]" {
+		t.Errorf("evidence: %s", got)
+	}
+}
+
+func TestLatePartition_waits_for_an_assigned_partition_up_to_its_limit(t *testing.T) {
+	s := newStage()
+	l := newLatePartition(s)
+	l.write(write{partitions: []traffic.Partition{customers, orders}})
+	start := s.now
+	for _, after := range []time.Duration{0, lateLimit - time.Millisecond, lateLimit} {
+		s.now = start.Add(after)
+		l.advance()
+		if omitted := l.deliver(fetch{}, threeRecords(customers)).omit != nil; omitted != (after < lateLimit) {
+			t.Errorf("after %v: omitted is %v", after, omitted)
+		}
+	}
+	if s.TookEffect || s.InProgress {
+		t.Errorf("%+v", s.State)
+	}
+}
+
+func TestScripts_bound_what_they_track(t *testing.T) {
+	s := newStage()
+	l := newLatePartition(s)
+	for i := range int32(maxPartitions + 10) {
+		p := traffic.Partition{Topic: "wide", Index: i}
+		l.write(write{partitions: []traffic.Partition{p}})
+		l.deliver(fetch{}, threeRecords(p))
+	}
+	if len(l.others) != maxPartitions || len(s.Evidence) != maxEvidence {
+		t.Errorf("%d partitions, %d pieces of evidence", len(l.others), len(s.Evidence))
+	}
+}
