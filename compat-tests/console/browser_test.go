@@ -56,6 +56,8 @@ func TestBrowser(t *testing.T) {
 	callerOf(t, shop.Broker).must("POST /v1/groups/"+url.PathEscape(markup)+"/offsets",
 		object{"topic": "oddities", "offset": "start"})
 
+	careless := client(t, small.Addr, kgo.ClientID("careless"), kgo.RequiredAcks(kgo.NoAck()),
+		kgo.DisableIdempotentWrite())
 	var busy context.CancelFunc
 	loader := client(t, shop.Addr, kgo.ClientID("busy"))
 	stage := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -70,6 +72,8 @@ func TestBrowser(t *testing.T) {
 			answer, _ = shop.billed.Load(r.URL.Query().Get("order"))
 		case "/ask-oddly":
 			_, answer = oddly.Request(t.Context(), kmsg.NewPtrListGroupsRequest())
+		case "/produce-without-acks":
+			answer = careless.ProduceSync(t.Context(), &kgo.Record{Topic: "notes"}).FirstErr()
 		case "/lose-broker":
 			cluster.Nodes[2].Kill()
 		case "/kill-small":

@@ -170,10 +170,16 @@ export async function theTestsView(open) {
   await press(page, "Advance");
   await confirm(page, "Advance");
   await sees(page, "1 h ahead");
+  await post(`${small}/v1/scenarios`, { name: "redelivery" });
+  await sees(page, "no member of a consumer group has fetched records");
+  assert.equal(await stage("produce-without-acks"), null);
+  await sees(page, "client careless produced to notes with acks=0");
+  await sees(page, "Set acks=all");
   await inspect(page, "tests");
   await press(page, "Reset broker");
   await confirm(page, "Reset broker");
   await sees(page, "There are no faults");
+  await sees(page, "There are no warnings");
   const records = async () => (await (await fetch(`${small}/v1/topics/notes`)).json()).partitions[0].endOffset;
   await post(`${small}/v1/topics/other/records`, { value: "after the reset" });
   assert.equal(await records(), 0);

@@ -1,4 +1,4 @@
-// Manual access to the test controls: faults, the clock, snapshots and reset.
+// Warnings and scenarios, and manual access to the test controls: faults, the clock, snapshots and reset.
 
 import { call } from "./api.js";
 import { badge, button, h, muted, patch } from "./dom.js";
@@ -16,6 +16,9 @@ import { durationField, goDuration, controlDialog } from "./control.js";
  */
 /** @typedef {{name: string, bytes: number, taken: string}} Snapshot */
 /** @typedef {{now: string, ahead: string, frozen: boolean}} Clock */
+/** @typedef {{kind: string, message: string, advice: string}} Warning */
+/** @typedef {{warnings: Warning[], partial: boolean}} Warnings */
+/** @typedef {{name: string, tookEffect: boolean, inProgress: boolean, summary: string}} Scenario */
 
 /** @param {string} title @param {string} text @param {Child} actions @param {Child} [content] */
 const section = (title, text, actions, content) =>
@@ -66,14 +69,18 @@ export function show(page) {
     async (signal) => {
       /** @param {string} path */
       const fetchJSON = (path) => call("GET", `v1/${path}`, undefined, { signal });
-      /** @type {[Fault[], Clock, Snapshot[]]} */
-      const [faults, clock, snapshots] = await Promise.all([
+      /** @type {[Fault[], Clock, Snapshot[], Warnings, Scenario[]]} */
+      const [faults, clock, snapshots, warnings, scenarios] = await Promise.all([
         fetchJSON("faults"),
         fetchJSON("clock"),
         fetchJSON("snapshots"),
+        fetchJSON("warnings"),
+        fetchJSON("scenarios"),
       ]);
       patch(
         body,
+        warningSection(page, warnings),
+        scenarios.length > 0 && scenarioSection(page, scenarios),
         faultSection(page, faults),
         clockSection(clock),
         snapshotSection(page, snapshots),
@@ -96,6 +103,54 @@ export function show(page) {
     1000,
   );
 }
+
+/** @param {import("./page.js").Page} page @param {Warnings} list */
+const warningSection = (page, { warnings, partial }) =>
+  section(
+    "Warnings",
+    `Probable mistakes of clients since the last reset.${partial ? " Only part of the traffic was examined." : ""}`,
+    undefined,
+    table(
+      page,
+      {
+        label: "Warnings",
+        key: (w) => w.message,
+        empty: "There are no warnings.",
+        columns: [
+          { head: "What happened", look: "wrap", cell: (w) => w.message },
+          { head: "What to change", look: "wrap", cell: (w) => w.advice },
+        ],
+      },
+      warnings,
+    ),
+  );
+
+/** @param {Scenario} s */
+function scenarioBadge(s) {
+  if (s.inProgress) return badge("in progress", "info");
+  return s.tookEffect ? badge("took effect", "good") : badge("no effect");
+}
+
+/** @param {import("./page.js").Page} page @param {Scenario[]} scenarios */
+const scenarioSection = (page, scenarios) =>
+  section(
+    "Scenarios",
+    "The scenarios that tests have started since the last reset.",
+    undefined,
+    table(
+      page,
+      {
+        label: "Scenarios",
+        key: (s) => String(scenarios.indexOf(s)),
+        empty: "There are no scenarios.",
+        columns: [
+          { head: "Name", look: "wrap", cell: (s) => [h("span", "name", s.name), scenarioBadge(s)] },
+          { head: "Summary", look: "wrap", cell: (s) => s.summary },
+        ],
+      },
+      scenarios,
+    ),
+  );
 
 /** @param {Fault} f */
 function effects(f) {
