@@ -27,9 +27,10 @@ func TestNode(t *testing.T) {
 	sh.run("../../setup.sh", "node")
 	contains(t, sh.run("node", "--test", "--test-reporter=tap", "build/billing.test.js"), "# pass 14")
 	contains(t, sh.run("node", "--test", "--test-reporter=tap", "build/lifecycle.test.js"), "# pass 9")
+	contains(t, sh.run("node", "--test", "--test-reporter=tap", "build/scenarios.test.js"), "# pass 7")
 	// Under each runner one test fails on purpose, and the others pass.
 	for script, summary := range map[string]string{"test:package": "# pass 4\n# fail 1\n",
-		"test:jest": "1 failed, 3 passed", "test:vitest": "1 failed | 3 passed"} {
+		"test:jest": "1 failed, 4 passed", "test:vitest": "1 failed | 4 passed"} {
 		out, _ := sh.with("SHOW_REPORT=1").command("npm", "run", script).CombinedOutput()
 		contains(t, string(out), summary, "after 1ms: group billing has no assignment or offsets yet")
 		_, report, _ := strings.Cut(string(out), "kbroker:")

@@ -19,6 +19,11 @@ withTopic("fake timers and fixtures", async ({ topic }) => {
   vi.useRealTimers();
 });
 
+kafka.eachScenario(test, "offsets", async () => {
+  await kafka.produce("orders", "a", "b");
+  expect((await kafka.records("orders")).map((record) => record.offset)).toEqual([0, 2]);
+}, ["offset-gaps"]);
+
 test.runIf(process.env.SHOW_REPORT)("a test that fails shows the broker's report", async () => {
   await using _fault = await kafka.fail({ api: "Produce", error: "NOT_ENOUGH_REPLICAS" });
   await kafka.caughtUp("billing", { timeout: 1 });

@@ -1,7 +1,7 @@
 // The calls of the control API.
 import { Agent } from "node:https";
 import { fields, newRecordJson, recordOf, topicJson, type RecordJson } from "./json";
-import { reportOnFailure } from "./runners";
+import { note, reportOnFailure } from "./runners";
 import type { Server } from "./server";
 import type * as t from "./types";
 
@@ -26,6 +26,9 @@ const maxReports = 5;
 
 /** The maximum number of records that the broker returns in one response. */
 const maxRecords = 10_000;
+
+/** The timeout of a test under a scenario in Jest and Vitest, whose default of 5 seconds is too short for one. */
+const scenarioTestMillis = 120_000;
 
 const part = encodeURIComponent;
 
@@ -243,6 +246,50 @@ export class Kafka implements AsyncDisposable {
     return { hits, wait, remove, [Symbol.asyncDispose]: remove };
   }
 
+  /** Starts a scenario, which lasts until the next one or the next reset. */
+  async startScenario(scenario: t.ScenarioName | t.Scenario): Promise<void> {
+    await this.call("POST", "/scenarios", scenarioOf(scenario));
+  }
+
+  /**
+   * Registers a test for each scenario, named "TITLE [SCENARIO]": `kafka.eachScenario(test, "bills once", body)`. The
+   * default is all scenarios except rejected-batch, after which a correct service may stop.
+   */
+  eachScenario(
+    test: t.RegisterTest,
+    title: string,
+    body: (context: never) => unknown,
+    scenarios: (t.ScenarioName | t.Scenario)[] = ["redelivery", "rebalance", "offset-gaps", "late-partition"],
+  ): void {
+    for (const scenario of scenarios.map(scenarioOf)) {
+      const run = async (context: unknown): Promise<void> => {
+        await this.startScenario(scenario);
+        try {
+          await body(context as never);
+          const state = (await this.scenarios()).at(-1);
+          if (state && !state.tookEffect) note(context, `kbroker: ${state.name} had no effect: ${state.summary}`);
+        } finally {
+          await this.call("DELETE", "/scenarios").catch(() => {}); // the test's own failure matters more
+        }
+      };
+      // As in `clean`, the function declares no parameter.
+      const withContext = function (): Promise<void> {
+        return run(arguments[0]);
+      };
+      test(`${title} [${scenario.name}]`, withContext, scenarioTestMillis);
+    }
+  }
+
+  /** The scenarios since the last reset, and whether each took effect. */
+  async scenarios(): Promise<t.ScenarioState[]> {
+    return await this.call<t.ScenarioState[]>("GET", "/scenarios");
+  }
+
+  /** The probable mistakes of clients since the last reset. The report has them too. */
+  async warnings(): Promise<t.ClientWarning[]> {
+    return (await this.call<{ warnings: t.ClientWarning[] }>("GET", "/warnings")).warnings;
+  }
+
   /** Counts the requests since the last reset or `clearRequests`, waiting until there are `atLeast`. */
   async countRequests(which: t.Requests & t.Timeout & { atLeast?: number } = {}): Promise<number> {
     return (await this.#get<{ count: number }>("/requests/count", which)).count;
@@ -325,6 +372,10 @@ export class Kafka implements AsyncDisposable {
   [Symbol.asyncDispose](): Promise<void> {
     return this.stop();
   }
+}
+
+function scenarioOf(given: t.ScenarioName | t.Scenario): t.Scenario {
+  return typeof given === "string" ? { name: given } : given;
 }
 
 function registryPath({ root }: Endpoint): string {

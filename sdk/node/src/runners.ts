@@ -31,6 +31,13 @@ export function reportOnFailure(given: unknown, report: Report): void {
   }
 }
 
+/** Adds a line to a test's output. */
+export function note(given: unknown, line: string): void {
+  const context = given as Context | undefined;
+  if (context?.diagnostic) context.diagnostic(line);
+  else console.info(line);
+}
+
 /** Whether this is a Jest or Vitest worker other than the first. Only the first uses the broker at KBROKER_URL. */
 export function isFurtherWorker(): boolean {
   return Number(process.env.VITEST_POOL_ID ?? process.env.JEST_WORKER_ID ?? 1) > 1;

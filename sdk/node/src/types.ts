@@ -205,3 +205,37 @@ export interface FrozenClock extends AsyncDisposable {
 }
 
 export type BrokerAction = "kill" | "stop" | "start" | "pause" | "resume" | "cutoff" | "connect";
+
+/** A situation that Kafka produces in production. */
+export type ScenarioName = "redelivery" | "rebalance" | "offset-gaps" | "late-partition" | "rejected-batch";
+
+export interface Scenario {
+  name: ScenarioName;
+  /** Narrows the scenario to this consumer group. */
+  group?: string;
+  /** Narrows the scenario to this topic. */
+  topic?: string;
+  /** Makes offset-gaps write an aborted copy before each record of `produce`. */
+  aborted?: boolean;
+}
+
+export interface ScenarioState extends Scenario {
+  tookEffect: boolean;
+  inProgress: boolean;
+  ended: boolean;
+  /** What has happened, or what the scenario is waiting for. */
+  summary: string;
+  evidence: { what: string; topic: string; partition: number; firstOffset: number; lastOffset: number }[];
+}
+
+/** The function `test` of node:test, Jest or Vitest. */
+export type RegisterTest = (name: string, body: () => Promise<void>, timeoutMillis: number) => unknown;
+
+/** A probable mistake of a client. */
+export interface ClientWarning {
+  kind: string;
+  /** What happened. */
+  message: string;
+  /** What to change. */
+  advice: string;
+}

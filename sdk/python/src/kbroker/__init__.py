@@ -3,12 +3,13 @@
 from ._async import AsyncFault, AsyncKafka
 from ._kafka import Baseline, Fault, Kafka, start
 from ._security import Security, SecurityProtocol
-from ._types import Data, Due, Duration, Group, Record
+from ._types import ClientWarning, Data, Due, Duration, Group, Record, ScenarioName, ScenarioState
 
 __all__ = [
     "AsyncFault",
     "AsyncKafka",
     "Baseline",
+    "ClientWarning",
     "Data",
     "Due",
     "Duration",
@@ -16,6 +17,8 @@ __all__ = [
     "Group",
     "Kafka",
     "Record",
+    "ScenarioName",
+    "ScenarioState",
     "Security",
     "SecurityProtocol",
     "start",

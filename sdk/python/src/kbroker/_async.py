@@ -95,7 +95,10 @@ class AsyncKafka:
     records = _awaitable(Kafka.records)
     register_schema = _awaitable(Kafka.register_schema)
     report = _awaitable(Kafka.report)
+    scenarios = _awaitable(Kafka.scenarios)
+    start_scenario = _awaitable(Kafka.start_scenario)
     wait = _awaitable(Kafka.wait)
+    warnings = _awaitable(Kafka.warnings)
 
     @asynccontextmanager
     async def fail(self, **rule: Unpack[Rule]) -> AsyncIterator[AsyncFault]:

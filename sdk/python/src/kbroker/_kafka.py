@@ -19,7 +19,22 @@ from ._security import (
     python_client_kwargs,
     security_of,
 )
-from ._types import Condition, Data, Due, Duration, Group, Record, Requests, Rule, data_json, fields, record_of
+from ._types import (
+    ClientWarning,
+    Condition,
+    Data,
+    Due,
+    Duration,
+    Group,
+    Record,
+    Requests,
+    Rule,
+    ScenarioName,
+    ScenarioState,
+    data_json,
+    fields,
+    record_of,
+)
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
@@ -243,6 +258,23 @@ class Kafka:
     def fail(self, **rule: Unpack[Rule]) -> Fault:
         """Makes requests fail from now on, until the end of the `with` block or the next `clean`."""
         return Fault(self, self.call("POST", "/faults", fields(rule))["id"])
+
+    def start_scenario(
+        self, name: ScenarioName, *, group: str | None = None, topic: str | None = None, aborted: bool = False
+    ) -> None:
+        """Starts a scenario, which lasts until the next one or the next `clean`. `group` and `topic` narrow it.
+
+        With `aborted`, offset-gaps writes an aborted copy before each record of `produce`.
+        """
+        self.call("POST", "/scenarios", fields({"name": name, "group": group, "topic": topic, "aborted": aborted}))
+
+    def scenarios(self) -> list[ScenarioState]:
+        """The scenarios since `clean`, and whether each took effect."""
+        return cast(list[ScenarioState], self.call("GET", "/scenarios"))
+
+    def warnings(self) -> list[ClientWarning]:
+        """The probable mistakes of clients since `clean`. The report has them too."""
+        return cast(list[ClientWarning], self.call("GET", "/warnings")["warnings"])
 
     def count_requests(self, *, at_least: int = 0, timeout: Duration | None = None, **which: Unpack[Requests]) -> int:
         """Counts the requests since `clean` or `clear_requests`, waiting until there are `at_least`."""

@@ -89,6 +89,39 @@ class Group(TypedDict):
     lag: int
 
 
+ScenarioName: TypeAlias = Literal["redelivery", "rebalance", "offset-gaps", "late-partition", "rejected-batch"]
+"""A situation that Kafka produces in production."""
+
+
+class Evidence(TypedDict):
+    """A range of offsets that a scenario has affected."""
+
+    what: str
+    topic: str
+    partition: int
+    firstOffset: int
+    lastOffset: int
+
+
+class ScenarioState(TypedDict):
+    """What a scenario has done. The summary says what has happened, or what the scenario is waiting for."""
+
+    name: ScenarioName
+    tookEffect: bool
+    inProgress: bool
+    ended: bool
+    summary: str
+    evidence: list[Evidence]
+
+
+class ClientWarning(TypedDict):
+    """A probable mistake of a client. The message says what happened, and the advice what to change."""
+
+    kind: str
+    message: str
+    advice: str
+
+
 class Due(TypedDict):
     """The events that a clock advance triggered."""
 

@@ -6,15 +6,16 @@ import functools
 import inspect
 import os
 from collections.abc import Generator, Iterator
+from contextlib import suppress
 from dataclasses import dataclass, field
-from typing import Any
+from typing import Any, get_args
 
 import pytest
 
 from ._async import AsyncKafka, in_thread
 from ._kafka import Kafka, start
 from ._lifecycle import Lifecycle
-from ._types import Duration
+from ._types import Duration, ScenarioName
 
 
 @dataclass
@@ -48,8 +49,27 @@ _USED = pytest.StashKey[Kafka]()
 _PENDING = pytest.StashKey[list[str]]()
 """On a test's item: the groups that the reset didn't wait for."""
 
+_USUAL_SCENARIOS = ["redelivery", "rebalance", "offset-gaps", "late-partition"]
+"""All except rejected-batch, after which a correct service may stop."""
+
+_NO_EFFECT = "kbroker_scenario_without_effect"
+"""The name of a test's property that says why its scenario had no effect."""
+
 
 def pytest_addoption(parser: pytest.Parser) -> None:
+    group = parser.getgroup("kbroker")
+    group.addoption(
+        "--kbroker-scenarios",
+        action="store_true",
+        help=f"run each test that resets the broker under the scenarios {', '.join(_USUAL_SCENARIOS)}",
+    )
+    group.addoption(
+        "--kbroker-scenario",
+        action="append",
+        default=[],
+        choices=get_args(ScenarioName),
+        help="run each test that resets the broker under this scenario; can be repeated",
+    )
     parser.addini("kbroker_topics", "topics that each test starts with, such as orders or orders:3", type="args")
     parser.addini("kbroker_flags", "flags for kbroker, such as --set num.partitions=3", type="args")
     parser.addini("kbroker_security", "kbroker's security protocol: SSL, SASL_PLAINTEXT or SASL_SSL")
@@ -61,6 +81,9 @@ def pytest_configure(config: pytest.Config) -> None:
     config.addinivalue_line(
         "markers",
         "kbroker(groups=[], timeout=10, reset=True): reset the broker before the test, and wait for these groups",
+    )
+    config.addinivalue_line(
+        "markers", "kbroker_scenarios(*names, group=None, topic=None): run the test under each scenario, or under these"
     )
     if not any(line.split(":")[0].split("(")[0].strip() == "kafka" for line in config.getini("markers")):
         config.addinivalue_line("markers", "kafka(groups=[], timeout=10): like kbroker, if the test uses its fixtures")
@@ -114,10 +137,47 @@ def _kbroker_reset(kbroker: Kafka, request: pytest.FixtureRequest) -> Kafka:
 
 
 @pytest.fixture(autouse=True)
-def _kbroker_reset_first(request: pytest.FixtureRequest) -> None:
-    """Resets the broker before the test's other fixtures run."""
-    if _resets(request.node):
-        request.getfixturevalue("_kbroker_reset")
+def _kbroker_reset_first(request: pytest.FixtureRequest) -> Iterator[None]:
+    """Resets the broker and starts the test's scenario, before the test's other fixtures run."""
+    __tracebackhide__ = True
+    kafka: Kafka | None = request.getfixturevalue("_kbroker_reset") if _resets(request.node) else None
+    scenario = getattr(request, "param", None)
+    if not (kafka and scenario):
+        yield
+        return
+    kafka.start_scenario(**scenario)
+    yield
+    with suppress(ConnectionError):  # the test may have stopped the broker
+        request.node.user_properties += [
+            (_NO_EFFECT, state["summary"]) for state in kafka.scenarios()[-1:] if not state["tookEffect"]
+        ]
+        kafka.call("DELETE", "/scenarios")
+
+
+def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
+    """Repeats a test for each scenario that its marker or, without a marker, the command line names."""
+    marker = metafunc.definition.get_closest_marker("kbroker_scenarios")
+    if marker:
+        names = list(marker.args) or _USUAL_SCENARIOS
+    else:
+        usual = _USUAL_SCENARIOS if metafunc.config.getoption("kbroker_scenarios") else []
+        names = list(dict.fromkeys([*usual, *metafunc.config.getoption("kbroker_scenario")]))
+    if names and _resets(metafunc.definition):
+        scenarios = [{"name": name, **(marker.kwargs if marker else {})} for name in names]
+        metafunc.parametrize("_kbroker_reset_first", scenarios, ids=names, indirect=True)
+
+
+def pytest_terminal_summary(terminalreporter: Any) -> None:
+    """Lists the tests that have passed or failed without meeting their scenario."""
+    lines = [
+        f"{report.nodeid}: {summary}"
+        for report in terminalreporter.getreports("")
+        for name, summary in getattr(report, "user_properties", [])
+        if name == _NO_EFFECT
+    ]
+    if lines:
+        terminalreporter.section("kbroker: scenarios without effect")
+        terminalreporter.line("\n".join(lines))
 
 
 def _fixtures(item: pytest.Item) -> list[str]:
@@ -139,7 +199,8 @@ def _markers(item: pytest.Item) -> Iterator[tuple[object, pytest.Mark]]:
 
 
 def _resets(item: pytest.Item) -> bool:
-    return "_kbroker_reset" in _fixtures(item) or any(_markers(item))
+    has_scenarios = item.get_closest_marker("kbroker_scenarios") is not None
+    return "_kbroker_reset" in _fixtures(item) or has_scenarios or any(_markers(item))
 
 
 def _options(item: pytest.Item) -> _Options:

@@ -292,6 +292,26 @@ public class Kbroker implements AutoCloseable {
     call("POST", "/brokers/" + id + "/" + action.name().toLowerCase(Locale.ROOT), Map.of());
   }
 
+  /** Starts a scenario, which lasts until the next one or the next reset. See {@link KafkaScenarios}. */
+  public final void startScenario(Scenario scenario) {
+    startScenario(scenario, "", "");
+  }
+
+  /** As above, for one group and one topic. An empty name means all. */
+  public final void startScenario(Scenario scenario, String group, String topic) {
+    call("POST", "/scenarios", Json.object("name", scenario.toString(), "group", group, "topic", topic));
+  }
+
+  /** The scenarios since the last reset, and whether each took effect. */
+  public final List<ScenarioState> scenarios() {
+    return Json.maps(call("GET", "/scenarios", null)).stream().map(ScenarioState::of).toList();
+  }
+
+  /** The probable mistakes of clients since the last reset. The report has them too. */
+  public final List<ClientWarning> warnings() {
+    return Json.maps(Json.map(call("GET", "/warnings", null)).get("warnings")).stream().map(ClientWarning::of).toList();
+  }
+
   /** Topics, consumer lag, closed connections, faults and the last requests, for a failed test. */
   public final String report() {
     try {

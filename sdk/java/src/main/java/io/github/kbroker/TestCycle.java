@@ -61,6 +61,7 @@ interface TestCycle extends BeforeAllCallback, BeforeEachCallback, BeforeTestExe
     store(context).put(kafka.endpoint.turn, true);
     Kbroker timed = kafka.within(groupTimeout(context));
     List<String> pending = reset(context, timed, groups(context), fresh);
+    store(context).put(Kbroker.class, kafka);
     store(context).put(kafka.endpoint, (Runnable) () -> timed.awaitGroups(pending));
   }
 
@@ -92,6 +93,11 @@ interface TestCycle extends BeforeAllCallback, BeforeEachCallback, BeforeTestExe
   @Override
   default Object resolveParameter(ParameterContext parameter, ExtensionContext context) {
     return kbroker(context);
+  }
+
+  /** The broker that was last reset for a test. */
+  static Optional<Kbroker> resetFor(ExtensionContext context) {
+    return Optional.ofNullable(store(context).get(Kbroker.class, Kbroker.class));
   }
 
   /** A test's own context and the enclosing ones, nearest first. */

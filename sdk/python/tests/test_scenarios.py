@@ -1,0 +1,61 @@
+"""The option and the marker that run a test under each scenario."""
+
+import pytest
+
+pytest_plugins = ["pytester"]
+
+TESTS = """
+import pytest
+
+def check(kafka, request):
+    kafka.produce("orders", "a", "b")
+    names = [state["name"] for state in kafka.scenarios()]
+    assert names == (request.node.name.rstrip("]").split("[")[1:])
+    assert kafka.warnings() == []
+    return [record.offset for record in kafka.records("orders")]
+
+def test_plain(kafka, request):
+    assert check(kafka, request) == ([0, 2] if "offset-gaps" in request.node.name else [0, 1])
+
+@pytest.mark.kbroker_scenarios
+def test_usual(kafka, request):
+    check(kafka, request)
+
+@pytest.mark.kbroker_scenarios("rejected-batch", "offset-gaps", topic="other")
+def test_chosen(kafka, request):
+    assert check(kafka, request) == [0, 1]
+
+def test_unrelated():
+    pass
+"""
+
+USUAL = ["[redelivery]", "[rebalance]", "[offset-gaps]", "[late-partition]"]
+
+
+@pytest.mark.parametrize(
+    ("options", "plain"),
+    [
+        ([], [""]),
+        (["--kbroker-scenario=rejected-batch"], ["[rejected-batch]"]),
+        (["--kbroker-scenarios", "--kbroker-scenario=rejected-batch"], [*USUAL, "[rejected-batch]"]),
+    ],
+)
+def test_each_run_is_named_after_its_scenario(pytester: pytest.Pytester, options: list[str], plain: list[str]) -> None:
+    pytester.makepyfile(TESTS)
+    result = pytester.runpytest_subprocess("-v", *options)
+    assert result.ret == 0
+    passed = [line.split("::")[1].split()[0] for line in result.outlines if " PASSED" in line]
+    assert passed == [
+        *(f"test_plain{name}" for name in plain),
+        *(f"test_usual{name}" for name in USUAL),
+        "test_chosen[rejected-batch]",
+        "test_chosen[offset-gaps]",
+        "test_unrelated",
+    ]
+    result.stdout.fnmatch_lines(["*scenarios without effect*", "*test_usual?redelivery?: no member of a consumer*"])
+    result.stdout.no_fnmatch_line("*test_usual?offset-gaps?: *")
+
+
+def test_an_unknown_scenario_is_an_error(pytester: pytest.Pytester) -> None:
+    pytester.makepyfile("import pytest\n@pytest.mark.kbroker_scenarios('chaos')\ndef test_it(): pass")
+    pytester.runpytest_subprocess().stdout.fnmatch_lines(['*unknown scenario "chaos" (valid values: redelivery*'])
