@@ -34,7 +34,7 @@ func TestBrokers_damage(t *testing.T) {
 }
 
 func TestBrokers_damage_in_larger_clusters(t *testing.T) {
-	larger := map[string]Topology{"5 brokers": {Brokers: 5}, "controllers": {Controllers: 3, Brokers: 3}}
+	larger := map[string]Topology{"7 brokers": {Brokers: 7}, "controllers": {Controllers: 3, Brokers: 3}}
 	for name, topology := range larger {
 		t.Run(name, func(t *testing.T) {
 			Config{Topology: topology, Damage: AllDamage()}.simulation().Check(t, seeds.Count(200)/25)
