@@ -54,7 +54,7 @@ func troubles() []trouble {
 		}
 	}
 	restart := func(c *proc.Cluster, node int) error { return c.Nodes[node].Up() }
-	return []trouble{
+	all := []trouble{
 		{"killed", func(c *proc.Cluster, node int, _ *rand.Rand) error { c.Nodes[node].Kill(); return nil }, restart,
 			3 * time.Second},
 		{"paused", func(c *proc.Cluster, node int, _ *rand.Rand) error { return c.Nodes[node].Pause() },
@@ -88,11 +88,16 @@ func troubles() []trouble {
 		}, restart, time.Second},
 		deprived(),
 	}
+	if testing.Short() { // TestOneBadCopyLosesNothing covers the most important ones
+		return all
+	}
+	return append(all, damageTroubles()...)
 }
 
 // TestClusterUnderTrouble runs the same clients against a cluster of three nodes. One node after the other is killed,
-// paused, cut off in one or both directions, slowed down, restarted, or loses its replicas. In every second round, the
-// cluster has a key and syncs its logs. KBROKER_CHAOS_TROUBLE can name the kinds of failures to use, with commas.
+// paused, cut off in one or both directions, slowed down, restarted, loses its replicas, or comes back with damaged
+// storage. In every second round, the cluster has a key and syncs its logs.
+// KBROKER_CHAOS_TROUBLE can name the kinds of failures to use, with commas.
 func TestClusterUnderTrouble_REPL_14_IDEM_10_PROD_22_TXN_27_CGRP_40_LOFF_12(t *testing.T) {
 	length := proc.ChaosTime(t, clusterTime)
 	kinds := troubles()
@@ -124,6 +129,7 @@ func TestClusterUnderTrouble_REPL_14_IDEM_10_PROD_22_TXN_27_CGRP_40_LOFF_12(t *t
 				"transaction.abort.timed.out.transaction.cleanup.interval.ms=1000",
 			}})
 			round(t, world{addr: c.Addrs(), replicas: 3, least: 10, length: min(left, each),
+				settings: map[string]*string{"segment.ms": new("2000")}, // so that there are closed segments to damage
 				trouble: func(rec *recorder, rnd *rand.Rand, all *counts, more func(int) bool) int {
 					return troubleOneAfterTheOther(t, c, deck, rec, rnd, all, more)
 				}})
