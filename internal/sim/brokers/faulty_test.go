@@ -56,11 +56,11 @@ func TestBrokers_finds_the_losses_that_damaged_storage_causes(t *testing.T) {
 		shows  []string
 	}{
 		{"a leader that has lost its tail serves followers before it registers", LostTails,
-			Faulty{ServeUnregistered: true, TruncateCommitted: true}, 1, lost},
+			Faulty{ServeUnregistered: true, TruncateCommitted: true}, 21, lost},
 		{"a replica whose directory is missing is believed", MissingPartitions, believed, 1, lost},
-		{"an older copy is believed", OlderDisk, believed, 1, lost},
+		{"an older copy is believed", OlderDisk, believed, 8, lost},
 		{"a missing segment isn't noticed", MissingSegments, Faulty{NoManifests: true}, 1, append(lost, "In sync")},
-		{"a replica with a hole stays the leader", MissingSegments, Faulty{HideHoles: true}, 1, []string{"Progress"}},
+		{"a replica with a hole stays the leader", MissingSegments, Faulty{HideHoles: true}, 2, []string{"Progress"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			sound := Config{Damage: []DamageKind{c.damage}}
