@@ -2,14 +2,18 @@ package metadata
 
 import (
 	"encoding/hex"
+	"slices"
 	"strconv"
+
+	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/kbroker/kbroker/storage/dirs"
 )
 
 // A broker is decommissioned by unregistering it while all its log directories are cordoned. An unregistered broker
 // normally registers again immediately if it is running, or else when it restarts. A decommissioned broker's
-// registration is rejected as long as the broker keeps its old metadata directory.
+// registration is rejected as long as the broker keeps its old metadata directory. A broker that still has replicas is
+// never decommissioned, because it may have their only copy.
 //
 // This state is stored as a config of a private resource type, which older brokers preserve and ignore. The key is the
 // broker ID, and the value is the ID of its metadata directory in hexadecimal. The config is removed when another node
@@ -20,9 +24,43 @@ var decommissionedBrokers = ConfigResource{Type: resourceDecommissioned}
 
 const cordonedLogDirs = "cordoned.log.dirs"
 
-// Decommissioned reports whether the node with this ID and metadata directory was decommissioned.
+// Decommissioned reports whether the node with this ID and metadata directory was decommissioned. It ignores the mark
+// that an older controller has set on a broker with replicas.
 func (i *Image) Decommissioned(id int32, directory TopicID) bool {
-	return i.Configs(decommissionedBrokers)[strconv.Itoa(int(id))] == hex.EncodeToString(directory[:])
+	return i.Configs(decommissionedBrokers)[strconv.Itoa(int(id))] == hex.EncodeToString(directory[:]) &&
+		i.numReplicasOn(id) == 0
+}
+
+// numReplicasOn counts the replicas that are assigned to a broker.
+func (i *Image) numReplicasOn(id int32) (count int) {
+	for range i.partitionsWhere(func(p *PartitionInfo) bool { return slices.Contains(p.Replicas, id) }) {
+		count++
+	}
+	return count
+}
+
+// Cordoned reports whether a broker gets no new replicas. env identifies the node that evaluates the configs.
+func (i *Image) Cordoned(id int32, env Env) bool { return cordonedBrokers(i, env)(id) }
+
+// isLeaving reports whether unregistering the broker is meant to decommission it. The cluster's only broker is never
+// leaving, because it could never start again.
+func isLeaving(img *Image, b *BrokerInfo) bool {
+	own := ConfigResource{Type: ResourceBroker, Name: strconv.Itoa(int(b.ID))}
+	return img.Configs(own)[cordonedLogDirs] == dirs.AllDirs && len(img.brokers) > 1
+}
+
+// checkEvacuated rejects the decommissioning of a running broker that still has replicas. The client can't be trusted
+// to know about them, because ACLs may hide their topics. A fenced broker may be unregistered with its replicas, since
+// that is how a broker that has lost metadata rejoins.
+func checkEvacuated(img *Image, b *BrokerInfo) *APIError {
+	if b.Fenced || !isLeaving(img, b) {
+		return nil
+	}
+	if count := img.numReplicasOn(b.ID); count > 0 {
+		return NewAPIError(kerr.PolicyViolation, "Broker %d cannot be decommissioned because it still has replicas of %d "+
+			"partition(s). Move them first, as a user who may describe all topics.", b.ID, count)
+	}
+	return nil
 }
 
 func (i *Image) hasDecommissioned(id int32) bool {
@@ -30,12 +68,11 @@ func (i *Image) hasDecommissioned(id int32) bool {
 }
 
 // decommission returns the records that mark a broker as decommissioned and clear its cordoned.log.dirs. It returns no
-// records if the broker is not cordoned. It also returns none for the cluster's only broker, which could otherwise
-// never start again.
+// records if the broker is not leaving, or still has replicas.
 func decommission(img *Image, b *BrokerInfo) []Record {
 	id := strconv.Itoa(int(b.ID))
 	own := ConfigResource{Type: ResourceBroker, Name: id}
-	if img.Configs(own)[cordonedLogDirs] != dirs.AllDirs || len(img.brokers) == 1 {
+	if !isLeaving(img, b) || img.numReplicasOn(b.ID) > 0 {
 		return nil
 	}
 	return []Record{ConfigRecord{Resource: own, Key: cordonedLogDirs},

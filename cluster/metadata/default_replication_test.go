@@ -44,13 +44,16 @@ func TestCreateTopics_default_replicas_count_who_is_away(t *testing.T) {
 	}
 }
 
-func TestCreateTopics_default_replicas_leave_out_cordoned_brokers(t *testing.T) {
+func TestCreateTopics_a_cordon_does_not_lower_the_replication_factor(t *testing.T) {
 	all := "*"
 	img := formatted(t, 3, "2", ConfigRecord{Resource: ConfigResource{ResourceBroker, "3"}, Key: "cordoned.log.dirs",
 		Value: &all})
-	got, _ := decide[[]CreatedTopic](t, img, CreateTopics{Topics: []NewTopic{newTopic("t", 1, -1)}})
-	if got[0].Err != nil || got[0].Replicas != 2 {
-		t.Errorf("%+v", got[0])
+	clamped := newTopic("clamped", 1, 3)
+	clamped.ClampReplicas = true
+	got, _ := decide[[]CreatedTopic](t, img,
+		CreateTopics{Topics: []NewTopic{newTopic("default", 1, -1), clamped, newTopic("two", 1, 2)}})
+	if got[0].Err == nil || got[1].Err == nil || got[2].Err != nil {
+		t.Errorf("%+v", got)
 	}
 }
 

@@ -246,6 +246,9 @@ func (op UnregisterBroker) Decide(img *Image, env Env) (Decision, error) {
 	if img.Broker(op.BrokerID) == nil {
 		return Decision{}, NewAPIError(kerr.BrokerIDNotRegistered, "Broker ID %d is not currently registered", op.BrokerID)
 	}
+	if r := checkEvacuated(img, img.Broker(op.BrokerID)); r != nil {
+		return Decision{}, r
+	}
 	records := append(newElections(img, env).leave(op.BrokerID), clearNodeMarks(img, op.BrokerID)...)
 	records = append(records, decommission(img, img.Broker(op.BrokerID))...)
 	return Decision{Records: append(records, RemoveBrokerRecord(op))}, nil

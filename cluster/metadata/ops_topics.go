@@ -233,19 +233,16 @@ func (c *topicCreation) partitions(t NewTopic, id TopicID, result *CreatedTopic)
 	if count == -1 {
 		count = c.env.Static.Int("num.partitions")
 	}
-	cordoned := cordonedBrokers(c.img, c.env)
-	most := placeableBrokers(c.img, cordoned) // including brokers that are temporarily down
 	if replicas == -1 {
 		replicas = DefaultReplicas(c.img, c.env.Static)
-		if !c.env.Static.IsSet(defaultReplicationFactor) {
-			replicas = min(replicas, max(most, 1))
-		}
 	}
+	// Brokers that are down or cordoned count too. Those states are temporary, but a low replication factor would stay.
+	most := c.img.NumBrokers()
 	if t.ClampReplicas && replicas > most && most > 0 {
 		result.Clamped = int16(replicas)
 		replicas = most
 	}
-	p, r := newPlacement(c.img, replicas, cordoned)
+	p, r := newPlacement(c.img, replicas, cordonedBrokers(c.img, c.env))
 	if r != nil {
 		return nil, r
 	}
@@ -265,16 +262,6 @@ func usableBrokers(img *Image) int {
 	n := 0
 	for _, b := range img.Brokers() {
 		if b.Active() {
-			n++
-		}
-	}
-	return n
-}
-
-// placeableBrokers counts the brokers that can be assigned replicas, including those that are down.
-func placeableBrokers(img *Image, cordoned func(int32) bool) (n int) {
-	for id := range img.brokers {
-		if !cordoned(id) {
 			n++
 		}
 	}
