@@ -159,6 +159,10 @@ func (n *Node) DiskStats() DiskStats {
 	return s
 }
 
+// DiskLimit returns the total log size above which this node deletes records early or rejects producers. It is 0 if
+// there is no budget.
+func (n *Node) DiskLimit() int64 { return min(n.disk.soft, n.disk.limitFor(storage.OriginClient)) }
+
 // monitorDiskUsage keeps the logs within the disk budget, and frees as much space as possible if a file system is full.
 func (n *Node) monitorDiskUsage(ctx context.Context) {
 	d := n.disk

@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/kbroker/kbroker/cluster/interbroker"
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/wire"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -24,6 +25,7 @@ func (h *Handlers) describeLogDirs(r *wire.Request) {
 		r.Reply(resp)
 		return
 	}
+	interbroker.SetDiskLimit(resp, h.DiskLimit)
 	img := h.Metadata.Image()
 	dirs := h.LogDirs()
 	found := make([]map[string][]kmsg.DescribeLogDirsResponseDirTopicPartition, len(dirs))

@@ -79,6 +79,8 @@ type Handlers struct {
 	ClampReplicas bool
 	// LogDirs returns the log directories, for DescribeLogDirs.
 	LogDirs func() []LogDir
+	// DiskLimit is the total log size that the disk budget allows, or 0 if there is no budget.
+	DiskLimit int64
 	// Quorum returns this broker's view of the metadata quorum.
 	Quorum func() quorum.Quorum
 	// DescribeQuorum returns the active controller's view of the metadata quorum.

@@ -19,6 +19,7 @@ func TestClusterSpread_authenticates(t *testing.T) {
 		kbrokertest.Flag("user", "admin:xyzzy", "bob:bob"), kbrokertest.Set("connection.failed.authentication.delay.ms", "0"))
 	status := wellCluster()
 	status.Nodes[0].Endpoints = []string{"SASL_SSL://" + b.Addr()}
+	status.Partitions.Total = 0
 	at := serveCluster(t, http.StatusOK, status)
 
 	settings := func(lines ...string) string {

@@ -86,8 +86,8 @@ func (p program) clusterDecommissionCommand() *cobra.Command {
 		Long: "Cordon the broker so that it gets no new replicas, move its replicas to other brokers, unregister it, and " +
 			"wait until it has left the metadata quorum. The broker's process then exits with an error, because it can't " +
 			"register again; stop its service so that it isn't restarted. The command also works for a broker that is already " +
-			"down. If a partition would end up with fewer replicas or span fewer racks, the command changes " +
-			"nothing." + reassignHelp,
+			"down. If a partition would end up with fewer replicas or span fewer racks, or if the other brokers have too " +
+			"little capacity, the command changes nothing." + reassignHelp,
 		Example: "  kbroker cluster decommission 4 --dry-run\n  kbroker cluster decommission 4,5 broker-1:9644",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 {
@@ -199,6 +199,10 @@ func (p program) reassign(cmd *cobra.Command, args []string, f *reassignFlags, l
 		_, rejected := errors.AsType[permanentError](err)
 		return rejected
 	})
+	o.CountPartitions = func(ctx context.Context) (int, error) {
+		current, err := readStatus(ctx)
+		return current.Partitions.Total, err
+	}
 	o.Meter = progress.Start(p.errOut, "copied", progress.Bytes)
 	defer o.Meter.Close()
 	o.Out = o.Meter.LineWriter(p.out)

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"errors"
 	"io"
 	"log/slog"
 	"net"
@@ -55,6 +56,11 @@ func (b *state) autoRebalance(ctx context.Context, log *slog.Logger, client *int
 	log.Info("automatic rebalance started", "brokers", brokers)
 	err := reassign.Rebalance(ctx, reassign.Options{Send: reassign.Retrying(client, func(error) bool { return false }),
 		Throttle: b.cfg.Cluster.AutoRebalanceThrottle, Out: io.Discard})
+	// A retry would not find more capacity, and would move replicas at some unexpected time in the future.
+	if errors.Is(err, reassign.ErrNoCapacity) {
+		log.Warn("automatic rebalance is limited by capacity; it will not be retried", "error", err)
+		err = nil
+	}
 	if err == nil {
 		_, err = b.node.Do(ctx, metadata.MarkRebalanced{Brokers: brokers})
 	}

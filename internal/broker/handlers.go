@@ -30,6 +30,7 @@ func (b *state) newHandlers() {
 		Context: reqCtx, Links: b.links, Authorizer: b.newAuthorizer(), StaticUsers: b.cfg.Users(),
 	}
 	h.Ingest = b.ingest()
+	h.DiskLimit = b.node.DiskLimit()
 	if b.membership != nil {
 		h.CatchUp = b.node.CatchUp
 	}

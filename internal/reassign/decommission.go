@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -15,7 +14,6 @@ import (
 )
 
 const (
-	cordonKey = "cordoned.log.dirs"
 	// voterTimeout is how long to wait for an unregistered broker to leave the metadata quorum. It allows for a controller
 	// failover, after which the new controller waits two minutes before it removes a voter.
 	voterTimeout = 3 * time.Minute
@@ -36,9 +34,13 @@ func (r *run) decommission(ctx context.Context, leaving []int32) error {
 		if err := st.checkHealthy(leaving); err != nil {
 			return nil, err
 		}
-		return balance.Evacuate(st.brokers, st.partitions, leaving)
+		moves, err := balance.Evacuate(st.brokers, st.partitions, leaving)
+		if _, full := errors.AsType[*balance.NoCapacityError](err); full {
+			err = noCapacity(err)
+		}
+		return moves, err
 	}
-	st, err := r.snapshot(ctx)
+	st, err := r.completeSnapshot(ctx, r.selected)
 	if err != nil {
 		return err
 	}
@@ -46,38 +48,26 @@ func (r *run) decommission(ctx context.Context, leaving []int32) error {
 	if err != nil {
 		return err
 	}
-	if err := st.checkMembers(voters, observers, leaving); err != nil {
-		return err
+	validate := func(st *state) ([]balance.Move, error) {
+		if err := st.checkMembers(voters, observers, leaving); err != nil {
+			return nil, err
+		}
+		return plan(st)
 	}
-	moves, err := plan(st)
+	moves, err := validate(st)
 	if err != nil {
 		return err
 	}
 	if err := r.printPlan(st, moves); err != nil || r.DryRun {
 		return err
 	}
-	// Cordon the brokers, so that they get no new replicas. A cordoned broker also doesn't register again after it has
-	// been unregistered.
-	for _, id := range without(leaving, st.fenced) {
-		if !st.registered(id) {
-			continue
-		}
-		cordon := change{strconv.Itoa(int(id)), cordonKey, "*"}
-		if err := r.alterConfigs(ctx, id, kmsg.ConfigResourceTypeBroker, cordon); err != nil {
-			return err
-		}
+	remove := func() error { return r.remove(ctx, leaving, plan) }
+	if err := r.whileCordoned(ctx, st, leaving, validate, remove); err != nil {
+		return err
 	}
-	// Until the brokers are unregistered, they can still get new replicas: through a manual assignment, or because a
-	// broker that is down can't be cordoned. The second pass moves those replicas.
-	for pass := range 2 {
-		if err := r.evacuate(ctx, plan); err != nil {
-			return err
-		}
-		if pass == 0 {
-			if err := r.unregister(ctx, leaving); err != nil {
-				return err
-			}
-		}
+	// A broker that is down can't be cordoned, so it may have been given new replicas just before it was unregistered.
+	if err := r.evacuate(ctx, plan); err != nil {
+		return err
 	}
 	if err := r.awaitVoterRemoval(ctx, leaving); err != nil {
 		return err
@@ -91,6 +81,24 @@ func (r *run) decommission(ctx context.Context, leaving []int32) error {
 		r.printf("Broker %d is decommissioned. Stop its service and delete its data.\n", id)
 	}
 	return nil
+}
+
+// remove evacuates the brokers and unregisters them.
+func (r *run) remove(ctx context.Context, leaving []int32, plan planner) (err error) {
+	for range maxPlans {
+		if err := r.evacuate(ctx, plan); err != nil {
+			return err
+		}
+		// A topic that the user can't see may have been created during the evacuation.
+		if _, err := r.completeSnapshot(ctx, r.selected); err != nil {
+			return err
+		}
+		// The controller rejects the request if a manual assignment has just given the broker another replica.
+		if err = r.unregister(ctx, leaving); !errors.Is(err, kerr.PolicyViolation) {
+			return err
+		}
+	}
+	return err
 }
 
 // evacuate executes plans until there is nothing left to move.
@@ -157,12 +165,16 @@ func (st *state) checkMembers(voters, observers, leaving []int32) error {
 		}
 	}
 	remaining := len(without(members, leaving))
+	cordoned := without(st.cordoned(), leaving)
 	switch {
 	case !slices.ContainsFunc(st.brokers, func(b balance.Broker) bool { return !slices.Contains(leaving, b.ID) }):
 		return errors.New("cannot decommission all brokers: at least one must remain")
 	case len(members) >= minNodes && remaining < minNodes:
 		return fmt.Errorf("only %d nodes would remain, too few for the metadata quorum to tolerate a node failure. "+
 			"Add a broker first", remaining)
+	case len(members) >= minNodes && remaining-len(cordoned) < minNodes:
+		return fmt.Errorf("brokers %v are cordoned, so they may be leaving too, and fewer than %d nodes would remain. Add a "+
+			"broker, or uncordon them", cordoned, minNodes)
 	case len(without(voters, leaving)) == 0:
 		return errors.New("the metadata quorum would have no voters left. First add another voter with " +
 			"kafka-metadata-quorum add-controller")

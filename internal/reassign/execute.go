@@ -1,6 +1,7 @@
 package reassign
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -27,6 +28,8 @@ const (
 	fencedTimeout = 30 * time.Second
 	// stalledWarning is how long a batch may make no progress before a warning is printed.
 	stalledWarning = 2 * time.Minute
+	// stalledTimeout is how long a run waits for new replicas whose size doesn't change at all.
+	stalledTimeout = 10 * time.Minute
 	// electionTimeout is how long a run waits for the preferred leaders to be elected.
 	electionTimeout = 30 * time.Second
 )
@@ -34,7 +37,7 @@ const (
 // planner returns the moves for a cluster state. The state must include partition sizes.
 type planner func(*state) ([]balance.Move, error)
 
-// snapshot returns the state of the cluster including partition sizes and cordoned brokers.
+// snapshot returns the state of the cluster including partition sizes, cordoned brokers and spare capacity.
 func (r *run) snapshot(ctx context.Context) (*state, error) {
 	st, err := r.describe(ctx)
 	if err != nil {
@@ -43,7 +46,11 @@ func (r *run) snapshot(ctx context.Context) (*state, error) {
 	if err := r.describeLogs(ctx, st); err != nil {
 		return nil, err
 	}
-	return st, r.describeTiers(ctx, st)
+	if err := r.describeTiers(ctx, st); err != nil {
+		return nil, err
+	}
+	r.setSpareCapacity(st)
+	return st, nil
 }
 
 // execute waits for the ongoing reassignments in st, then executes the moves. If some moves could not be executed as
@@ -114,11 +121,11 @@ func (r *run) executePlan(ctx context.Context, moves []balance.Move) (moved int,
 		if err != nil {
 			return moved, err
 		}
-		cordoned, err := r.cordonedTargets(ctx, st, batch)
-		if err != nil {
+		if st.logs, err = r.describeTargets(ctx, st, batch); err != nil {
 			return moved, err
 		}
-		batch = slices.DeleteFunc(slices.Clone(batch), func(m balance.Move) bool { return !st.allows(m, cordoned) })
+		full := r.overfilled(st.logs, batch)
+		batch = slices.DeleteFunc(slices.Clone(batch), func(m balance.Move) bool { return !st.allows(m, full) })
 		if len(batch) == 0 {
 			continue
 		}
@@ -169,38 +176,38 @@ func nextBatch(moves []balance.Move) (batch, rest []balance.Move) {
 	return moves, nil
 }
 
-// cordonedTargets returns the running brokers that are targets of the batch but have been cordoned since the plan was
-// made.
-func (r *run) cordonedTargets(ctx context.Context, st *state, batch []balance.Move) (ids []int32, err error) {
-	for broker, partitions := range byTarget(batch) {
+// describeTargets describes the log directories of the running brokers to which the moves add replicas. After an error,
+// the result still has the brokers that responded.
+func (r *run) describeTargets(ctx context.Context, st *state, moves []balance.Move) (map[int32]brokerLogs, error) {
+	all := map[int32]brokerLogs{}
+	var first error
+	for broker := range byTarget(moves) {
 		if !st.registered(broker) || slices.Contains(st.fenced, broker) {
 			continue
 		}
-		_, cordoned, err := r.logSizes(ctx, broker, partitions[:1])
-		if err != nil {
-			return nil, err
+		logs, err := r.describeLogDirs(ctx, broker)
+		if err == nil {
+			all[broker] = logs
 		}
-		if cordoned {
-			ids = append(ids, broker)
-		}
+		first = cmp.Or(first, err)
 	}
-	return ids, nil
+	return all, first
 }
 
 // allows reports whether a move is still valid: its partition's assignment hasn't changed since the plan was made, and
-// the brokers that get new replicas are available.
-func (st *state) allows(m balance.Move, cordoned []int32) bool {
+// the brokers that get new replicas are available and not among the full ones.
+func (st *state) allows(m balance.Move, full []int32) bool {
 	_, moving := st.moving[idOf(m.Partition)]
 	return !moving && slices.Equal(st.details[idOf(m.Partition)].replicas, m.Replicas) &&
 		!slices.ContainsFunc(m.Added(), func(id int32) bool {
-			return !st.registered(id) || slices.Contains(st.fenced, id) || slices.Contains(cordoned, id)
+			return !st.registered(id) || slices.Contains(st.fenced, id) || st.logs[id].cordoned || slices.Contains(full, id)
 		})
 }
 
 // await waits until none of the batch's partitions is being reassigned.
 func (r *run) await(ctx context.Context, batch []balance.Move) error {
-	var fencedFor, stalledFor time.Duration
-	var mostCopied int64
+	var fencedFor, stalledFor, unchangedFor time.Duration
+	var mostCopied, lastStored int64
 	for {
 		st := &state{moving: map[partitionID]balance.Move{}}
 		if err := r.describeBrokers(ctx, st); err != nil {
@@ -226,7 +233,22 @@ func (r *run) await(ctx context.Context, batch []balance.Move) error {
 			return fmt.Errorf("%s cannot complete while brokers %v are down. Start or decommission them, then %w",
 				text.Counted(len(left), "reassignment"), blocking, errRunAgain)
 		}
-		copied := bytesToCopy(batch) - r.bytesMissing(ctx, st, left)
+		// A target that doesn't respond counts as having copied nothing. It is about to be fenced, or will respond again.
+		logs, _ := r.describeTargets(ctx, st, left)
+		if full := r.overfilled(logs, left); len(full) > 0 {
+			return r.cancelMovesTo(ctx, full, left)
+		}
+		stored, missing := copyProgress(logs, left)
+		unchangedFor += pollInterval
+		if stored != lastStored {
+			lastStored = stored
+			unchangedFor = 0
+		} else if unchangedFor > stalledTimeout {
+			return fmt.Errorf("nothing has been copied for %v, and %s such as that of %s cannot complete. Check the logs and "+
+				"the disks of brokers %v, then %w", stalledTimeout, text.Counted(len(left), "reassignment"),
+				idOf(left[0].Partition), slices.Sorted(maps.Keys(byTarget(left))), errRunAgain)
+		}
+		copied := bytesToCopy(batch) - missing
 		stalledFor += pollInterval
 		if copied > mostCopied {
 			mostCopied, stalledFor = copied, 0
@@ -256,20 +278,15 @@ func blockingBrokers(st *state, moves []balance.Move) (ids []int32) {
 	return slices.Compact(ids)
 }
 
-// bytesMissing estimates how many bytes the new replicas still have to copy, for the progress display.
-func (r *run) bytesMissing(ctx context.Context, st *state, moves []balance.Move) (missing int64) {
-	sizes := map[int32]map[partitionID]int64{}
-	for broker, partitions := range byTarget(moves) {
-		if st.registered(broker) && !slices.Contains(st.fenced, broker) {
-			sizes[broker], _, _ = r.logSizes(ctx, broker, partitions) // on error, count nothing as copied
-		}
-	}
+// copyProgress returns the total size of the new replicas, and estimates how many bytes they still have to copy.
+func copyProgress(logs map[int32]brokerLogs, moves []balance.Move) (stored, missing int64) {
 	for _, m := range moves {
 		for _, broker := range m.Added() {
-			missing += max(m.Bytes-m.TieredBytes-sizes[broker][idOf(m.Partition)], 0)
+			stored += logs[broker].sizes[idOf(m.Partition)]
+			missing += logs[broker].bytesMissing(m)
 		}
 	}
-	return missing
+	return stored, missing
 }
 
 // byTarget returns the partitions of the new replicas, grouped by target broker.
@@ -301,11 +318,7 @@ func (st *state) notLedByPreferred() (ids []partitionID) {
 
 // electLeaders runs preferred leader elections until every partition is led by its preferred replica. It skips
 // partitions whose preferred replica is on an unavailable broker.
-func (r *run) electLeaders(ctx context.Context) error {
-	st, err := r.snapshot(ctx)
-	if err != nil {
-		return err
-	}
+func (r *run) electLeaders(ctx context.Context, st *state) (err error) {
 	available := map[int32]bool{}
 	for _, b := range st.brokers {
 		available[b.ID] = !b.Unavailable

@@ -10,7 +10,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/kbroker/kbroker/cluster/interbroker"
 )
 
 // fakeCluster has one topic, "t". Its reassignments complete when the run sleeps.
@@ -22,6 +25,11 @@ type fakeCluster struct {
 	configs map[string]string
 	// before is called before each request. An error is returned in place of the response.
 	before func(kmsg.Request) error
+	// budgets holds the brokers' disk limits. other is the size of their logs outside the topic.
+	budgets, other map[int32]int64
+	// hidden is a topic that Metadata responses omit. It has one partition, whose only replica is on broker hiddenOn.
+	hidden   string
+	hiddenOn int32
 	// unthrottled counts the copies that were started without a throttle.
 	unthrottled int
 	out         strings.Builder
@@ -30,12 +38,13 @@ type fakeCluster struct {
 type fakePartition struct {
 	replicas, target []int32 // target is nil unless a reassignment is in progress
 	leader           int32
+	bytes            int64
 }
 
 // newFakeCluster returns running brokers with IDs from 1. The partitions are on the first three.
 func newFakeCluster(brokers int32, partitions int) *fakeCluster {
 	f := &fakeCluster{brokers: map[int32]bool{}, voters: []int32{1, 2, 3}, configs: map[string]string{},
-		before: func(kmsg.Request) error { return nil }}
+		budgets: map[int32]int64{}, other: map[int32]int64{}, before: func(kmsg.Request) error { return nil }}
 	for id := range brokers {
 		f.brokers[id+1] = true
 	}
@@ -47,6 +56,7 @@ func newFakeCluster(brokers int32, partitions int) *fakeCluster {
 
 func (f *fakeCluster) run() *run {
 	r := newRun(Options{Send: f.send, Throttle: 1000, Out: &f.out})
+	r.CountPartitions = func(context.Context) (int, error) { return len(f.partitions) + min(len(f.hidden), 1), nil }
 	r.sleep = func(context.Context, time.Duration) bool {
 		f.advance()
 		return true
@@ -101,7 +111,7 @@ func (f *fakeCluster) send(_ context.Context, broker int32, request kmsg.Request
 	}
 	response := request.ResponseKind()
 	f.read(broker, request, response)
-	f.change(request)
+	f.change(request, response)
 	return response, nil
 }
 
@@ -129,7 +139,8 @@ func (f *fakeCluster) read(broker int32, request kmsg.Request, response kmsg.Res
 		}
 		resp.Topics = append(resp.Topics, t)
 	case *kmsg.DescribeLogDirsResponse:
-		resp.Dirs = []kmsg.DescribeLogDirsResponseDir{{IsCordoned: f.configs[cordonOf(broker)] != ""}}
+		resp.Dirs = []kmsg.DescribeLogDirsResponseDir{{IsCordoned: f.configs[cordonOf(broker)] != "", Topics: f.logs(broker)}}
+		interbroker.SetDiskLimit(resp, f.budgets[broker])
 	case *kmsg.DescribeConfigsResponse:
 		for _, r := range request.(*kmsg.DescribeConfigsRequest).Resources {
 			row := kmsg.DescribeConfigsResponseResource{ResourceName: r.ResourceName}
@@ -141,6 +152,9 @@ func (f *fakeCluster) read(broker int32, request kmsg.Request, response kmsg.Res
 			}
 			resp.Resources = append(resp.Resources, row)
 		}
+	case *kmsg.CreateTopicsResponse:
+		resp.Topics = []kmsg.CreateTopicsResponseTopic{{ReplicationFactor: 3,
+			Configs: []kmsg.CreateTopicsResponseTopicConfig{{Name: minISRKey, Value: new("1")}}}}
 	case *kmsg.DescribeQuorumResponse:
 		var p kmsg.DescribeQuorumResponseTopicPartition
 		for _, id := range f.voters {
@@ -153,7 +167,23 @@ func (f *fakeCluster) read(broker int32, request kmsg.Request, response kmsg.Res
 	}
 }
 
-func (f *fakeCluster) change(request kmsg.Request) {
+// logs lists a broker's replicas. Those that a reassignment is adding are still empty.
+func (f *fakeCluster) logs(broker int32) []kmsg.DescribeLogDirsResponseDirTopic {
+	type row = kmsg.DescribeLogDirsResponseDirTopicPartition
+	topics := []kmsg.DescribeLogDirsResponseDirTopic{{Topic: "t",
+		Partitions: []row{{IsFuture: true, Size: f.other[broker]}}}}
+	for n, p := range f.partitions {
+		if slices.Contains(p.replicas, broker) {
+			topics[0].Partitions = append(topics[0].Partitions, row{Partition: int32(n), Size: p.bytes})
+		}
+	}
+	if f.hidden != "" && broker == f.hiddenOn {
+		topics = append(topics, kmsg.DescribeLogDirsResponseDirTopic{Topic: f.hidden, Partitions: make([]row, 1)})
+	}
+	return topics
+}
+
+func (f *fakeCluster) change(request kmsg.Request, response kmsg.Response) {
 	switch req := request.(type) {
 	case *kmsg.IncrementalAlterConfigsRequest:
 		for _, r := range req.Resources {
@@ -182,7 +212,18 @@ func (f *fakeCluster) change(request kmsg.Request) {
 			f.partitions[n].leader = f.partitions[n].replicas[0]
 		}
 	case *kmsg.UnregisterBrokerRequest:
+		if f.configs[cordonOf(req.BrokerID)] != "" && strings.Contains(" "+f.loads(), fmt.Sprintf(" %d:", req.BrokerID)) {
+			response.(*kmsg.UnregisterBrokerResponse).ErrorCode = kerr.PolicyViolation.Code
+			return
+		}
 		delete(f.brokers, req.BrokerID)
 		delete(f.configs, cordonOf(req.BrokerID))
 	}
+}
+
+// spread runs Spread for the topics whose names have a prefix.
+func (f *fakeCluster) spread(ctx context.Context, prefix string) error {
+	s := &spreader{run: f.run()}
+	s.Topics = func(name string) bool { return strings.HasPrefix(name, prefix) }
+	return s.spread(ctx)
 }

@@ -7,6 +7,8 @@
 //   - It moves one batch of partitions at a time. The controller removes a replica only when all new replicas are in
 //     sync.
 //   - It skips a move whose partition has changed since the plan was made, and plans again at the end.
+//   - It plans only if the user's ACLs hide none of the topics concerned (visibility.go).
+//   - It never fills a broker beyond its disk or its disk budget (capacity.go).
 //   - It succeeds only after it has seen the result in the cluster's metadata.
 package reassign
 
@@ -43,6 +45,9 @@ type Sender func(ctx context.Context, broker int32, r kmsg.Request) (kmsg.Respon
 // Options configure a run.
 type Options struct {
 	Send Sender
+	// CountPartitions returns the number of partitions in the cluster, regardless of the user's ACLs. It may be nil if no
+	// ACLs apply to Send.
+	CountPartitions func(context.Context) (int, error)
 	// Topics selects, by name, the topics that Spread changes. If it is nil, all topics are selected.
 	Topics func(name string) bool
 	// Throttle is how many bytes per second each broker may copy. 0 means no limit.
@@ -66,6 +71,9 @@ type run struct {
 	sleep func(ctx context.Context, d time.Duration) bool
 	// throttled is true if the brokers have a throttle rate that this run must remove.
 	throttled bool
+	// tiered holds, by broker, the size of the local segments that are also in tiered storage, as of the latest snapshot.
+	// A broker deletes those segments when it needs the space.
+	tiered map[int32]int64
 	// copied is the number of bytes that the finished batches have copied. total is the number of bytes that the whole run
 	// has to copy.
 	copied, total int64

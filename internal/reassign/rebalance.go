@@ -29,7 +29,7 @@ func (r *run) rebalance(ctx context.Context) error {
 		}
 		return balance.Rebalance(st.brokers, st.partitions), nil
 	}
-	st, err := r.snapshot(ctx)
+	st, err := r.completeSnapshot(ctx, r.selected)
 	if err != nil {
 		return err
 	}
@@ -37,17 +37,48 @@ func (r *run) rebalance(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := r.printPlan(st, moves); err != nil || r.DryRun {
+	if err := r.printPlan(st, moves); err != nil {
 		return err
 	}
-	if _, err := r.execute(ctx, st, moves, plan); err != nil {
+	if r.DryRun {
+		if full := st.limitingBrokers(); len(full) > 0 {
+			r.printf("The plan is limited by the capacity of brokers %v.\n", full)
+		}
+		return nil
+	}
+	// If capacity limits a plan, the next one may get further with the space that the moves have freed.
+	var full []int32
+	for range maxPlans {
+		if _, err := r.execute(ctx, st, moves, plan); err != nil {
+			return err
+		}
+		if st, err = r.snapshot(ctx); err != nil {
+			return err
+		}
+		if full = st.limitingBrokers(); len(full) == 0 {
+			break
+		}
+		if moves, err = plan(st); err != nil {
+			return err
+		}
+		if len(moves) == 0 {
+			break
+		}
+	}
+	if err := r.electLeaders(ctx, st); err != nil {
 		return err
 	}
-	if err := r.electLeaders(ctx); err != nil {
-		return err
+	if len(full) > 0 {
+		return noCapacity(fmt.Errorf("the cluster is only partly balanced, because brokers %v have too little capacity",
+			full))
 	}
 	r.printf("The cluster is balanced.\n")
 	return nil
+}
+
+// limitingBrokers returns the brokers that can't store the replicas that a balanced cluster would give them.
+func (st *state) limitingBrokers() []int32 {
+	return st.tooSmallFor(balance.Rebalance(balance.Unlimited(st.brokers), st.partitions))
 }
 
 // checkHealthy returns an error if a broker other than the leaving ones is down, or if a partition that may have to

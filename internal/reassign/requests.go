@@ -40,6 +40,8 @@ type state struct {
 	internal map[string]bool
 	// moving has the partitions that are being reassigned.
 	moving map[partitionID]balance.Move
+	// logs holds the log directories of the running brokers. describeLogs sets it.
+	logs map[int32]brokerLogs
 }
 
 type partitionDetail struct {
@@ -142,16 +144,18 @@ func (r *run) describeTopics(ctx context.Context, st *state) error {
 // describeLogs adds the sizes of the partitions to st, and marks cordoned brokers as unavailable.
 func (r *run) describeLogs(ctx context.Context, st *state) error {
 	largest := map[partitionID]int64{}
+	st.logs = map[int32]brokerLogs{}
 	for i, b := range st.brokers {
 		if slices.Contains(st.fenced, b.ID) {
 			continue
 		}
-		sizes, cordoned, err := r.logSizes(ctx, b.ID, nil)
+		logs, err := r.describeLogDirs(ctx, b.ID)
 		if err != nil {
 			return err
 		}
-		st.brokers[i].Unavailable = cordoned
-		for id, size := range sizes {
+		st.logs[b.ID] = logs
+		st.brokers[i].Unavailable = logs.cordoned
+		for id, size := range logs.sizes {
 			largest[id] = max(largest[id], size)
 		}
 	}
@@ -165,34 +169,39 @@ func (r *run) describeLogs(ctx context.Context, st *state) error {
 	return nil
 }
 
-// logSizes returns the sizes of a broker's replicas of the given partitions, or of all its replicas if the list is nil.
-// cordoned reports whether all of the broker's log directories are cordoned.
-func (r *run) logSizes(ctx context.Context, broker int32, only []partitionID) (sizes map[partitionID]int64,
-	cordoned bool, err error) {
+// brokerLogs describes a broker's log directories.
+type brokerLogs struct {
+	// sizes holds the size of each replica. ACLs on topics don't hide any.
+	sizes map[partitionID]int64
+	// cordoned is true if all directories are cordoned.
+	cordoned bool
+	// spare is the result of spareBytes.
+	spare *int64
+}
+
+// describeLogDirs describes a broker's log directories.
+func (r *run) describeLogDirs(ctx context.Context, broker int32) (brokerLogs, error) {
 	req := kmsg.NewPtrDescribeLogDirsRequest()
 	req.Version, req.Topics = 5, nil
-	for _, id := range only {
-		req.Topics = append(req.Topics, kmsg.DescribeLogDirsRequestTopic{Topic: id.topic, Partitions: []int32{id.partition}})
-	}
 	resp, err := send[*kmsg.DescribeLogDirsResponse](ctx, r, broker, req)
 	if err == nil {
 		err = kafkaError(resp.ErrorCode, nil)
 	}
 	if err != nil {
-		return nil, false, fmt.Errorf("cannot describe the log directories of broker %d: %w", broker, err)
+		return brokerLogs{}, fmt.Errorf("cannot describe the log directories of broker %d: %w", broker, err)
 	}
-	sizes, cordoned = map[partitionID]int64{}, true
+	logs := brokerLogs{sizes: map[partitionID]int64{}, cordoned: true, spare: spareBytes(resp)}
 	for _, dir := range resp.Dirs {
-		cordoned = cordoned && (dir.IsCordoned || dir.ErrorCode != 0)
+		logs.cordoned = logs.cordoned && (dir.IsCordoned || dir.ErrorCode != 0)
 		for _, t := range dir.Topics {
 			for _, p := range t.Partitions {
 				if !p.IsFuture {
-					sizes[partitionID{t.Topic, p.Partition}] = p.Size
+					logs.sizes[partitionID{t.Topic, p.Partition}] = p.Size
 				}
 			}
 		}
 	}
-	return sizes, cordoned, nil
+	return logs, nil
 }
 
 // without returns the elements of ids that are not in others.

@@ -44,7 +44,7 @@ func (s *spreader) spread(ctx context.Context) error {
 	if err := s.readDefaults(ctx); err != nil {
 		return err
 	}
-	st, err := s.snapshot(ctx)
+	st, err := s.completeSnapshot(ctx, s.Topics)
 	if err != nil {
 		return err
 	}
@@ -166,7 +166,7 @@ func (s *spreader) toRaise(ctx context.Context, st *state) ([]string, error) {
 // finish raises min.insync.replicas of the topics that have enough replicas. It returns an error if some topics are
 // still below the defaults.
 func (s *spreader) finish(ctx context.Context) error {
-	st, err := s.describe(ctx)
+	st, err := s.snapshot(ctx)
 	if err != nil {
 		return err
 	}
@@ -200,13 +200,17 @@ func (s *spreader) finish(ctx context.Context) error {
 	if err := s.alterConfigs(ctx, AnyBroker, kmsg.ConfigResourceTypeTopic, changes...); err != nil {
 		return err
 	}
+	full := st.tooSmallFor(balance.Spread(balance.Unlimited(st.brokers), st.partitions, s.selected, s.replicas))
 	switch {
+	case len(full) > 0:
+		return noCapacity(fmt.Errorf("cannot raise the replication factor of %s because brokers %v have too little capacity",
+			text.Counted(missing, "partition"), full))
 	case missing > 0 && len(st.fenced) > 0:
 		return fmt.Errorf("cannot raise the replication factor of %s because brokers %v are down. Start them, then %w",
 			text.Counted(missing, "partition"), st.fenced, errRunAgain)
 	case missing > 0:
-		return fmt.Errorf("cannot raise the replication factor of %s because too few brokers are available. Add a broker, "+
-			"then %w", text.Counted(missing, "partition"), errRunAgain)
+		return fmt.Errorf("cannot raise the replication factor of %s because too few brokers are available. Add or "+
+			"uncordon a broker, then %w", text.Counted(missing, "partition"), errRunAgain)
 	case len(late) > 0:
 		return fmt.Errorf("min.insync.replicas was not raised for %s, such as %s, because too few replicas are in sync. "+
 			"Wait until the replicas have caught up, then %w", text.Counted(len(late), "topic"), late[0], errRunAgain)

@@ -3,7 +3,7 @@
 //
 // A plan changes each partition at most once. Rebalance and Evacuate never lower a partition's fault tolerance: the
 // partition keeps its replication factor, spans at least as many racks, and has no more replicas in one rack than
-// before.
+// before. No plan copies more to a broker than its spare capacity.
 package balance
 
 import (
@@ -17,6 +17,21 @@ type Broker struct {
 	Rack string
 	// Unavailable is set if the broker is fenced or cordoned. Such a broker keeps its replicas but gets no new ones.
 	Unavailable bool
+	// Spare is how many more bytes the broker can store, or nil if no limit is known. It is negative if the broker is over
+	// its limit. A plan doesn't count on the space that its own moves free, because they complete in any order.
+	Spare *int64
+}
+
+// Fits reports whether the broker can store the given number of additional bytes.
+func (b Broker) Fits(bytes int64) bool { return b.Spare == nil || *b.Spare > 0 && bytes <= *b.Spare }
+
+// Unlimited returns a copy of the brokers without their capacity limits.
+func Unlimited(brokers []Broker) []Broker {
+	brokers = slices.Clone(brokers)
+	for i := range brokers {
+		brokers[i].Spare = nil
+	}
+	return brokers
 }
 
 // Partition is a partition with its replica list, which starts with the preferred leader.
@@ -30,6 +45,9 @@ type Partition struct {
 	TieredBytes int64
 }
 
+// NewReplicaBytes returns how much data a new replica copies.
+func (p Partition) NewReplicaBytes() int64 { return p.Bytes - p.TieredBytes }
+
 // Move changes the replicas of a partition, or only their order.
 type Move struct {
 	Partition
@@ -42,7 +60,7 @@ func (m Move) Added() []int32 {
 }
 
 // BytesToCopy returns how much data the move copies.
-func (m Move) BytesToCopy() int64 { return int64(len(m.Added())) * (m.Bytes - m.TieredBytes) }
+func (m Move) BytesToCopy() int64 { return int64(len(m.Added())) * m.NewReplicaBytes() }
 
 // Load summarizes the replicas on a broker. Leaders is the number of partitions for which the broker is the preferred
 // leader.
@@ -78,10 +96,12 @@ func Loads(partitions []Partition, moves []Move) map[int32]Load {
 // node is the planner's working state for a broker.
 type node struct {
 	Broker
-	hosted  []*plannedPartition // in no particular order
-	bytes   int64
-	byTopic map[string]int
-	cursor  int // index in hosted at which the next search starts
+	hosted []*plannedPartition // in no particular order
+	bytes  int64
+	// incoming is the size of the replicas that the plan copies to the broker.
+	incoming int64
+	byTopic  map[string]int
+	cursor   int // index in hosted at which the next search starts
 }
 
 // plannedPartition is the planner's working state for a partition.
@@ -123,6 +143,9 @@ func (n *node) add(p *plannedPartition) {
 	n.hosted = append(n.hosted, p)
 	n.bytes += p.Bytes
 	n.byTopic[p.Topic]++
+	if !slices.Contains(p.Replicas, n.ID) {
+		n.incoming += p.NewReplicaBytes()
+	}
 }
 
 func (n *node) remove(p *plannedPartition) {
@@ -131,6 +154,14 @@ func (n *node) remove(p *plannedPartition) {
 	n.hosted = n.hosted[:last]
 	n.bytes -= p.Bytes
 	n.byTopic[p.Topic]--
+	if !slices.Contains(p.Replicas, n.ID) {
+		n.incoming -= p.NewReplicaBytes()
+	}
+}
+
+// hasCapacityFor reports whether the broker can store a replica of p in addition to those that the plan gives it.
+func (n *node) hasCapacityFor(p *plannedPartition) bool {
+	return slices.Contains(p.Replicas, n.ID) || n.Fits(n.incoming+p.NewReplicaBytes())
 }
 
 // move moves a replica of p from one broker to another. The new broker takes the same position in the replica list.
@@ -152,9 +183,14 @@ func (l *layout) inRack(p *plannedPartition, rack string) (count int) {
 	return count
 }
 
-// mayMove reports whether a replica of p can move without lowering the fault tolerance of p. The target must be in the
-// same rack as the source, or in a rack that has fewer replicas of p than the source's rack.
+// mayMove reports whether a replica of p can move to a broker.
 func (l *layout) mayMove(p *plannedPartition, from int32, to *node) bool {
+	return l.keepsFaultTolerance(p, from, to) && to.hasCapacityFor(p)
+}
+
+// keepsFaultTolerance reports whether a replica of p can move without lowering the fault tolerance of p. The target
+// must be in the same rack as the source, or in a rack that has fewer replicas of p than the source's rack.
+func (l *layout) keepsFaultTolerance(p *plannedPartition, from int32, to *node) bool {
 	if slices.Contains(p.now, to.ID) {
 		return false
 	}

@@ -24,8 +24,20 @@ func (e *NoTargetError) Error() string {
 		"broker first", p.Topic, p.Partition, len(p.Replicas))
 }
 
+// NoCapacityError reports a replica for which no suitable broker has enough spare capacity.
+type NoCapacityError struct {
+	Partition Partition
+	// Brokers could host the replica if they had the capacity.
+	Brokers []int32
+}
+
+func (e *NoCapacityError) Error() string {
+	return fmt.Sprintf("brokers %v have too little capacity for partition %s-%d", e.Brokers, e.Partition.Topic,
+		e.Partition.Partition)
+}
+
 // Evacuate returns the moves that remove all replicas from the brokers listed in leaving. Those brokers may already be
-// unregistered. No other replica is moved. Any error is a *NoTargetError.
+// unregistered. No other replica is moved. Any error is a *NoTargetError or a *NoCapacityError.
 func Evacuate(brokers []Broker, partitions []Partition, leaving []int32) ([]Move, error) {
 	brokers = slices.Clone(brokers)
 	for i, b := range brokers {
@@ -58,10 +70,20 @@ func Evacuate(brokers []Broker, partitions []Partition, leaving []int32) ([]Move
 // least loaded broker.
 func (l *layout) targetFor(p *plannedPartition, from int32) (*node, error) {
 	free := slices.DeleteFunc(slices.Clone(l.available), func(n *node) bool { return slices.Contains(p.now, n.ID) })
-	allowed := slices.DeleteFunc(slices.Clone(free), func(n *node) bool { return !l.mayMove(p, from, n) })
+	allowed := slices.DeleteFunc(slices.Clone(free), func(n *node) bool { return !l.keepsFaultTolerance(p, from, n) })
 	if len(allowed) == 0 {
 		return nil, &NoTargetError{Partition: *p.Partition, LosesRack: len(free) > 0}
 	}
+	var full []int32
+	for _, n := range allowed {
+		if !n.hasCapacityFor(p) {
+			full = append(full, n.ID)
+		}
+	}
+	if len(full) == len(allowed) {
+		return nil, &NoCapacityError{Partition: *p.Partition, Brokers: full}
+	}
+	allowed = slices.DeleteFunc(allowed, func(n *node) bool { return slices.Contains(full, n.ID) })
 	sharesRack := func(n *node) bool {
 		others := l.inRack(p, n.Rack)
 		if source := l.nodes[from]; source != nil && source.Rack == n.Rack {

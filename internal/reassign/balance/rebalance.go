@@ -50,7 +50,7 @@ func (l *layout) spreadOverRacks() {
 				}
 			}
 			for _, n := range l.available {
-				if from != nil && l.inRack(p, n.Rack) == 0 && (to == nil || compareLoad(n, to) < 0) {
+				if from != nil && l.inRack(p, n.Rack) == 0 && n.hasCapacityFor(p) && (to == nil || compareLoad(n, to) < 0) {
 					to = n
 				}
 			}

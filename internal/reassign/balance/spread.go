@@ -22,6 +22,7 @@ func Spread(brokers []Broker, all []Partition, wanted func(topic string) bool, r
 			}
 		}
 	}
+	incoming := map[int32]int64{}
 	for _, p := range all {
 		if !wanted(p.Topic) || len(p.Replicas) == 0 {
 			continue
@@ -32,7 +33,7 @@ func Spread(brokers []Broker, all []Partition, wanted func(topic string) bool, r
 		}
 		for len(to) < replicas {
 			free := slices.DeleteFunc(slices.Clone(brokers), func(b Broker) bool {
-				return b.Unavailable || slices.Contains(to, b.ID)
+				return b.Unavailable || slices.Contains(to, b.ID) || !b.Fits(incoming[b.ID]+p.NewReplicaBytes())
 			})
 			if len(free) == 0 {
 				break
@@ -43,6 +44,7 @@ func Spread(brokers []Broker, all []Partition, wanted func(topic string) bool, r
 			})
 			to, racks[next.Rack] = append(to, next.ID), true
 			has[next.ID]++
+			incoming[next.ID] += p.NewReplicaBytes()
 		}
 		if len(to) == len(p.Replicas) {
 			continue
