@@ -564,6 +564,8 @@ func (s *fakeSource) admin(request kmsg.Request) kmsg.Response {
 				ACLs: []kmsg.DescribeACLsResponseResourceACL{{Principal: principal, Host: "*", Operation: kmsg.ACLOperationRead,
 					PermissionType: kmsg.ACLPermissionTypeAllow}}})
 		}
+	case *kmsg.DescribeLogDirsResponse:
+		resp.ErrorCode, resp.Dirs = clusterError, make([]kmsg.DescribeLogDirsResponseDir, 1)
 	case *kmsg.DescribeClientQuotasResponse:
 		resp.ErrorCode = clusterError
 		for key, value := range s.quotas {

@@ -37,6 +37,8 @@ type topicSync struct {
 	settings map[string]string
 	// unmatched are the link's patterns that match no topic.
 	unmatched []string
+	// hidden describes the selected topics that ACLs hide from the link's user.
+	hidden []string
 }
 
 func (s topicSync) settingsOf(topics []string) (differences []string) {
@@ -53,7 +55,7 @@ func (s topicSync) unmatchedPatterns() (differences []string) {
 		differences = append(differences, fmt.Sprintf("no topic that the link's user is authorized to "+
 			"describe matches %q", pattern))
 	}
-	return differences
+	return append(differences, s.hidden...)
 }
 
 // syncTopics creates mirrors for the source's new topics, and updates the partition count, leader epochs and configs of
@@ -84,6 +86,9 @@ func (l *link) syncTopics(ctx context.Context) (topicSync, error) {
 		return result, err
 	}
 	result.unmatched = l.selection.unmatched(append(sortedKeys(m.topics), followed...))
+	if result.hidden, err = l.hiddenTopics(ctx, m.topics); err != nil {
+		return result, err
+	}
 	for name, reason := range result.rejected {
 		if l.note(rejectedNote+name) != reason {
 			l.log.Warn("topic is not mirrored", "topic", name, "reason", reason)
