@@ -30,16 +30,20 @@ func (p program) adoptCommand() *cobra.Command {
 	var f adoptFlags
 	cmd := &cobra.Command{
 		Use:   "adopt --from DIR [--from DIR2] --data-dir TARGET_DIR",
-		Short: "Import topics from the data directories of stopped Kafka brokers", Args: noArguments,
+		Short: "Import the data directories of stopped Kafka brokers, or recover a cluster", Args: noArguments,
 		Long: "Copy topics, topic configs and consumer group offsets from the data directories (log.dirs) of stopped Kafka " +
 			"brokers into --data-dir, which must be a new directory or the data directory of a stopped kbroker. Kafka's " +
-			"directories are not changed. If the command is interrupted, run it again to resume the import.",
-		Example: "  kbroker adopt --from /var/lib/kafka/data --data-dir kbroker-data",
-		RunE:    func(cmd *cobra.Command, _ []string) error { return p.adopt(cmd, &f) },
+			"directories are not changed. If the command is interrupted, run it again to resume the import.\n\n" +
+			"The command also recovers a kbroker cluster that has permanently lost the majority of its voters. Pass the " +
+			"directories of the stopped survivors with --from, and a new --data-dir. The result is a standalone broker " +
+			"with the cluster's records, configs, users, ACLs and tiered storage. The command prints what may be lost.",
+		Example: "  kbroker adopt --from /var/lib/kafka/data --data-dir kbroker-data\n" +
+			"  kbroker adopt --from /var/lib/kbroker --data-dir /var/lib/kbroker-recovered --node-id 2",
+		RunE: func(cmd *cobra.Command, _ []string) error { return p.adopt(cmd, &f) },
 	}
 	flags := cmd.Flags()
 	flags.StringArrayVar(&f.from, "from", nil,
-		"Import from `DIR`, a log directory (log.dirs) of a stopped Kafka broker. Repeatable.")
+		"Import from `DIR`, a log directory (log.dirs) of a stopped Kafka broker or kbroker. Repeatable.")
 	flags.StringVar(&f.topics, "topic", "",
 		"Import only the topics whose whole name matches `REGEXP`. Committed offsets of other topics are skipped too.")
 	flags.BoolVar(&f.noGroups, "no-groups", false, "Skip group offsets (__consumer_offsets).")
@@ -58,8 +62,8 @@ func (p program) adoptCommand() *cobra.Command {
 	flags.BoolVar(&f.missingEmpty, "missing-as-empty", false,
 		"Create an empty partition for each partition that is not found in any --from directory.")
 	flags.BoolVar(&f.acceptLoss, "accept-loss", false,
-		"Import partitions even if some of their records would be lost, either because files are corrupt or because "+
-			"the records exist only in tiered storage.")
+		"Import partitions even if some of their records would be lost, because files are corrupt, the records "+
+			"exist only in tiered storage, or no surviving replica was in sync.")
 	flags.BoolVar(&f.dryRun, "dry-run", false, "Print what would be done, and change nothing.")
 	return cmd
 }

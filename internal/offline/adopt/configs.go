@@ -37,7 +37,7 @@ func (r *run) chooseConfigs(t *topic) error {
 	}
 	t.tiered = strings.EqualFold(strings.TrimSpace(kafkaConfigs["remote.storage.enable"]), "true")
 	for key, value := range kafkaConfigs {
-		if reason := unsupportedConfig(key, value); reason != "" {
+		if reason := unsupportedConfig(key, value); reason != "" && !r.recovery {
 			r.note("%s: %s=%s is not imported: %s", t.name, key, value, reason)
 			continue
 		}

@@ -39,6 +39,11 @@
 // the last segment, which is always a copy. If a log must be truncated within a linked segment, package storage copies
 // that segment first (segment.truncateLogFile). The source's .lock file is locked during the import, but not changed.
 //
+// # Recovering a kbroker cluster
+//
+// The sources may also be kbroker's own directories. If they are imported completely into new directories, the run is a
+// recovery: step 3 writes the sources' latest metadata, adapted to one broker, as the new metadata log (recovery.go).
+//
 // # In-place import
 //
 // InPlace uses Run to convert Kafka's log directories into kbroker data directories. A broker that is started with

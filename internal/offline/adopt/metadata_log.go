@@ -17,6 +17,9 @@ import (
 
 // kafkaMetadata is the state that is read from a Kafka cluster's metadata log.
 type kafkaMetadata struct {
+	// own is the image from which the other fields were derived if kbroker wrote the log, and nil if Kafka did.
+	own *metadata.Image
+
 	topics  map[storage.TopicID]*kafkaTopic
 	configs map[metadata.ConfigResource]map[string]string
 	// nextProducerID is the lowest producer ID that Kafka hasn't allocated yet.

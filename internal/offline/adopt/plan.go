@@ -59,10 +59,24 @@ type openTxn struct {
 
 func (p *partition) sourceDir() string { return p.from.dir + "/" + partitionName(p.tp) }
 
+// localStart returns the first offset of a partition's segments, or 0 if it has none.
+func (p *partition) localStart() int64 {
+	if len(p.sourceFiles.bases) == 0 {
+		return 0
+	}
+	return p.sourceFiles.bases[0]
+}
+
 var errNoTopics = errors.New("the source directories contain no topic to import")
 
 // makePlan decides what to import, and collects all errors that would prevent the import.
-func (r *run) makePlan() error {
+func (r *run) makePlan() (err error) {
+	if r.image, err = quorum.ReadImage(r.o.FS, r.o.MetadataDir, r.o.NodeID); err != nil {
+		return fmt.Errorf("data-dir: %w", err)
+	}
+	if err := r.chooseMode(); err != nil {
+		return err
+	}
 	if err := r.chooseTopics(); err != nil {
 		return err
 	}
@@ -84,6 +98,11 @@ func (r *run) makePlan() error {
 	}
 	if err := r.checkConflicts(); err != nil {
 		return err
+	}
+	if r.recovery {
+		if err := r.checkRecoveryLosses(); err != nil {
+			return err
+		}
 	}
 	return r.preserveRetention()
 }
@@ -110,6 +129,11 @@ func (r *run) chooseTopics() error {
 		}
 	}
 	found := map[string]*topic{}
+	if r.recovery { // the recovered metadata has every topic, even if no source has its partitions
+		for name, t := range byName {
+			found[name] = &topic{name: name, id: t.id}
+		}
+	}
 	unknown := map[string]bool{}
 	for _, s := range r.sources {
 		for _, p := range s.Partitions {
@@ -142,7 +166,7 @@ func (r *run) chooseTopics() error {
 	}
 	for _, name := range slices.Sorted(maps.Keys(unknown)) {
 		if found[name] == nil {
-			r.note("%s is skipped: the topic is not in Kafka's metadata, which means that it was deleted", name)
+			r.note("%s is skipped: the topic is not in the source's metadata, which means that it was deleted", name)
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(found)) {
@@ -153,7 +177,7 @@ func (r *run) chooseTopics() error {
 		}
 		r.topics = append(r.topics, t)
 	}
-	if len(r.topics) == 0 {
+	if len(r.topics) == 0 && !r.recovery {
 		return errNoTopics
 	}
 	return nil
@@ -198,6 +222,9 @@ func (r *run) choosePartitions() error {
 			}
 			t.partitions = append(t.partitions, p)
 		}
+		if r.recovery { // checkRecoveryLosses reports the missing partitions of all topics together
+			continue
+		}
 		if len(missing) > 0 && !r.o.MissingEmpty {
 			return fmt.Errorf(
 				"topic %s has %d partitions, but partition %s was not found in any source directory. Pass the remaining log "+
@@ -221,6 +248,11 @@ func (r *run) chooseSource(p *partition, known *kafkaPartition) error {
 			has = append(has, s)
 		}
 	}
+	if r.recovery && len(has) > 1 {
+		best, err := r.mostComplete(p.tp, has)
+		p.from = best
+		return err
+	}
 	for _, better := range []func(*source) bool{
 		func(s *source) bool { return s.NodeID == known.leader },
 		func(s *source) bool { return known.hasCommittedRecords(s.NodeID) },
@@ -241,7 +273,7 @@ func (r *run) chooseSource(p *partition, known *kafkaPartition) error {
 			"these directories", p.tp, has[0].dir, has[1].dir)
 	}
 	p.from = has[0]
-	if known != nil && p.from.NodeID >= 0 && !known.hasCommittedRecords(p.from.NodeID) {
+	if known != nil && !r.recovery && p.from.NodeID >= 0 && !known.hasCommittedRecords(p.from.NodeID) {
 		r.note("%v: the source directory belongs to node %d, which was not in the ISR %v, so records may be missing", p.tp,
 			p.from.NodeID, known.isr)
 	}
@@ -267,20 +299,19 @@ func (r *run) readPartition(p *partition) (err error) {
 
 // checkConflicts compares the plan with the contents of kbroker's directories. The returned error lists every conflict.
 func (r *run) checkConflicts() error {
-	var err error
-	if r.image, err = quorum.ReadImage(r.o.FS, r.o.MetadataDir, r.o.NodeID); err != nil {
-		return fmt.Errorf("data-dir: %w", err)
-	}
 	r.targetEmpty = r.image.NumTopics() == 0
 	var errs []error
 	for _, t := range r.topics {
+		t.registered = r.image.TopicByID(metadata.TopicID(t.id)) != nil
+		if r.recovery { // the target has no topics of its own
+			continue
+		}
 		if _, err := (metadata.AdoptTopics{Topics: []metadata.AdoptedTopic{t.adopted()}}).Decide(r.image,
 			metadata.Env{NodeID: r.o.NodeID}); err != nil {
 			errs = append(errs, r.conflict(t, err))
 		}
-		t.registered = r.image.TopicByID(metadata.TopicID(t.id)) != nil
 	}
-	if len(errs) == 0 {
+	if len(errs) == 0 && !r.recovery {
 		if _, err := r.operation(r.topics).Decide(r.image, metadata.Env{NodeID: r.o.NodeID}); err != nil {
 			errs = append(errs, err)
 		}

@@ -16,7 +16,9 @@ func (r *run) printPlan() {
 		r.printf("from %s: cluster %s, node %d, %d partitions, %s\n", s.dir, s.ClusterID, s.NodeID, len(s.Partitions),
 			s.state())
 	}
-	if r.metadata != nil {
+	if r.ownImage() != nil {
+		r.printf("configs and leader epochs: from kbroker's metadata log in %s\n", r.metadataDir)
+	} else if r.metadata != nil {
 		r.printf("configs and leader epochs: from Kafka's metadata log in %s\n", r.metadataDir)
 	} else {
 		r.printf("configs: only those given on the command line; none of the directories has Kafka's metadata log " +
@@ -53,6 +55,9 @@ func (r *run) printPlan() {
 		r.printf("note: %s\n", n)
 	}
 	r.noteSecurity()
+	if r.recovery {
+		r.printRecovery()
+	}
 }
 
 // maxNamed limits how many groups or topics are listed by name.
@@ -72,7 +77,7 @@ func (r *run) printSummary() {
 				txn.firstOffset, ends)
 		}
 	}
-	if len(r.expected) > 0 {
+	if len(r.expected) > 0 && !r.recovery {
 		r.printf("note: groups have offsets in %d topics that are not imported: %s. "+
 			"These offsets are kept in case you import the topics later.\n",
 			len(r.expected), joinNames(slices.Sorted(maps.Keys(r.expected))))
@@ -84,4 +89,7 @@ func (r *run) printSummary() {
 		r.printf(": %s", joinNames(r.summary.Groups))
 	}
 	r.printf("\n")
+	if r.recovery {
+		r.printNextSteps()
+	}
 }

@@ -82,6 +82,10 @@ type run struct {
 	// expected holds the topics whose committed offsets or share group state this run imports, without importing the
 	// topics themselves.
 	expected map[string]metadata.ExpectedTopic
+	// recovery is true if the run recovers a kbroker cluster (see recovery.go). losses then describes the partitions in
+	// which acknowledged records may be missing.
+	recovery bool
+	losses   []string
 	// notes are messages for the user.
 	notes []string
 	// image is kbroker's metadata before the run.
@@ -111,6 +115,9 @@ func Run(ctx context.Context, o Options) (Summary, error) {
 	defer r.closeSources()
 	if err := r.openSources(); err != nil {
 		return Summary{}, err
+	}
+	if r.o.NodeID < 0 && r.ownImage() != nil {
+		r.o.NodeID = r.sources[0].NodeID
 	}
 	if err := r.checkTargetDirs(); err != nil {
 		return Summary{}, err
@@ -218,7 +225,12 @@ func (r *run) applyPlan(ctx context.Context) (err error) {
 	if err := r.manager.Import(r.partitionsToMove()); err != nil {
 		return err
 	}
-	if err := r.register(ctx); err != nil {
+	if r.recovery {
+		err = r.seedMetadata()
+	} else {
+		err = r.register(ctx)
+	}
+	if err != nil {
 		return err
 	}
 	return r.removeStaging()

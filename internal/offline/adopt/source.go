@@ -16,11 +16,14 @@ import (
 // ErrRunning means that a running broker is using a data directory.
 var ErrRunning = errors.New("the directory is in use by a running broker; stop the broker first")
 
-// source is one of Kafka's data directories.
+// source is a data directory of Kafka, or of another kbroker.
 type source struct {
 	dir  string
 	lock io.Closer
 	dirs.Inventory
+	// own is true if kbroker wrote the directory. id is its directory ID in that case.
+	own        bool
+	id         storage.TopicID
 	partitions map[storage.TopicPartition]storage.TopicID
 }
 
@@ -63,9 +66,9 @@ func (r *run) openSources() error {
 			return fmt.Errorf("source directory %s belongs to cluster %s, but another source directory belongs to cluster %s",
 				dir, s.ClusterID, r.clusterID)
 		}
-		metadata, err := readMetadata(r.o.FS, dir)
+		metadata, err := s.readMetadata(r.o.FS)
 		if err != nil {
-			return fmt.Errorf("source directory %s: Kafka's metadata cannot be read: %w", dir, err)
+			return fmt.Errorf("source directory %s: %w", dir, err)
 		}
 		// The directories may come from several nodes, each with its own metadata log. Use the most recent one.
 		if metadata != nil && metadata.newer(r.metadata) {

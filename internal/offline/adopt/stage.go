@@ -283,7 +283,7 @@ func (r *run) stage(ctx context.Context, p *partition) error {
 	}
 	if point := p.from.recoveryPoint(p.tp); p.log.end < point && !r.o.AcceptLoss {
 		return fmt.Errorf(
-			"%w: Kafka had flushed the log up to offset %d, but its valid records end at %d. Run 'kbroker log verify' for "+
+			"%w: the source had flushed the log up to offset %d, but its valid records end at %d. Run 'kbroker log verify' for "+
 				"details. Pass --accept-loss to import the valid part, or select only other topics with --topic",
 			storage.ErrCorruptMessage, point, p.log.end)
 	}
@@ -306,6 +306,8 @@ func (r *run) openLog(p *partition, dir string, o storage.OpenOptions) error {
 	o.NowMillis, o.Logger = r.o.Now().UnixMilli(), r.o.Logger
 	cfg := storage.DefaultLogConfig()
 	cfg.Compact = true // Kafka's compaction can leave gaps between segments (see storage.OpenOptions.Gaps)
+	// A tiered log keeps the leader epochs of its remote records.
+	cfg.Tiering.Enabled = r.recovery && r.remoteLog(p) != nil
 	l, err := storage.OpenLog(r.o.FS, dir, p.tp, p.id, cfg, o)
 	if err != nil {
 		return err

@@ -12,39 +12,61 @@ import (
 // remoteMetadataTopic exists in a Kafka cluster that has tiered storage enabled.
 const remoteMetadataTopic = "__remote_log_metadata"
 
-// errTiered means that some records are only in Kafka's remote storage.
-var errTiered = errors.New("some records are only in tiered storage, which 'kbroker adopt' cannot read")
+// errTiered means that some records are only in the source's tiered storage.
+var errTiered = errors.New("some records are only in tiered storage, which this import cannot read")
 
 // checkTiered rejects a plan that would omit records that are only in tiered storage, unless AcceptLoss is set.
 func (r *run) checkTiered() error {
+	if r.recovery { // the recovered broker takes over the objects
+		return nil
+	}
 	var remote []string
 	for _, t := range r.topics {
-		if !t.tiered && (!t.configsUnknown || !r.clusterIsTiered()) {
-			continue
-		}
 		for _, p := range t.partitions {
-			if p.from == nil || len(p.sourceFiles.bases) == 0 {
-				continue
-			}
-			// Kafka trims the leader epoch checkpoint to the log start offset. Its first entry therefore shows where the log
-			// starts, including the segments in tiered storage.
-			start := max(p.from.LogStarts[p.tp], firstEpochOffset(r.o.FS, p.sourceDir()))
-			if local := p.sourceFiles.bases[0]; start < local {
-				remote = append(remote, fmt.Sprintf("%v offsets %d to %d", p.tp, start, local-1))
+			if from, to := r.onlyTiered(t, p); from < to {
+				remote = append(remote, fmt.Sprintf("%v offsets %d to %d", p.tp, from, to-1))
 			}
 		}
+	}
+	remedy := "Start Kafka and migrate with 'kbroker follow', which also copies remote records"
+	if r.ownImage() != nil {
+		remedy = "To keep them, import the whole cluster into a new directory, without --topic, --no-groups and " +
+			"--no-transactions"
+	} else if r.sources[0].own {
+		remedy = "To keep them, also pass the directory that has __cluster_metadata-0 with --from. If that is lost, run " +
+			"'kbroker restore --from-tiered-storage'"
 	}
 	switch {
 	case len(remote) == 0:
 	case !r.o.AcceptLoss:
-		return fmt.Errorf("%w: %s. Start Kafka and migrate with 'kbroker follow', which also copies remote records, "+
-			"or pass --accept-loss to import without them", errTiered, joinNames(remote))
+		return fmt.Errorf("%w: %s. %s, or pass --accept-loss to import without them", errTiered, joinNames(remote), remedy)
 	default:
 		for _, offsets := range remote {
 			r.note("%s are only in tiered storage and are not imported", offsets)
 		}
 	}
 	return nil
+}
+
+// onlyTiered returns the range of a partition's offsets that are in tiered storage but not in the source directory.
+// Without kbroker's metadata, the evidence is the leader epoch checkpoint. Kafka and kbroker both trim it to the log
+// start offset, so its first entry shows where the log starts, including the segments in tiered storage.
+func (r *run) onlyTiered(t *topic, p *partition) (from, to int64) {
+	remote := r.remoteLog(p)
+	switch {
+	case r.ownImage() != nil && remote.Empty():
+	case r.ownImage() != nil && p.from == nil:
+		return remote.Start, remote.End
+	case r.ownImage() != nil:
+		return remote.Start, p.localStart()
+	case p.from == nil:
+	case p.from.own && len(epochEntries(r.o.FS, p.sourceDir())) > 0:
+		// kbroker's checkpoint of log start offsets is no help, because it has the start of the local log.
+		return firstEpochOffset(r.o.FS, p.sourceDir()), p.localStart()
+	case t.tiered || t.configsUnknown && r.clusterIsTiered():
+		return max(p.from.LogStarts[p.tp], firstEpochOffset(r.o.FS, p.sourceDir())), p.localStart()
+	}
+	return 0, 0
 }
 
 // clusterIsTiered reports whether Kafka's directories show that tiered storage is enabled.

@@ -1,0 +1,210 @@
+package adopt
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/cluster/quorum"
+	"github.com/kbroker/kbroker/internal/base/text"
+	"github.com/kbroker/kbroker/storage"
+	"github.com/kbroker/kbroker/storage/vfs"
+)
+
+// A recovery is the import of a whole kbroker cluster into new directories, from the nodes that have survived the loss
+// of the metadata quorum. The partitions are imported as usual. But instead of registering topics, the run gives the
+// new broker the survivors' latest metadata, with its users, ACLs and lists of remote segments.
+
+// errRecoveryLoss means that the survivors may not have all acknowledged records.
+var errRecoveryLoss = errors.New("the source directories may not have all acknowledged records")
+
+// chooseMode decides whether the run is a recovery.
+func (r *run) chooseMode() error {
+	if r.ownImage() == nil {
+		return nil
+	}
+	whole := r.o.Topics == nil && !r.o.NoGroups && !r.o.NoTransactions
+	r.recovery = whole && (r.image.ClusterID == "" || r.image.Formation() == r.recoveredFormation())
+	if !r.recovery {
+		r.note("users, ACLs, quotas and cluster links are not imported. To recover them, import everything into a new " +
+			"directory")
+		return nil
+	}
+	for name, configs := range r.o.TopicSettings.Given {
+		if _, given := configs[metadata.RemoteStorageEnable]; given {
+			return fmt.Errorf("topic-config: %s: %s cannot be changed in a recovery. Change it once the broker is running",
+				name, metadata.RemoteStorageEnable)
+		}
+	}
+	return nil
+}
+
+// recoveredFormation returns the formation ID of the recovered cluster. It keeps the lost cluster's brokers from
+// joining with their old data, and lets a repeated run recognize its result.
+func (r *run) recoveredFormation() string {
+	img := r.ownImage()
+	return fmt.Sprintf("recovered from %s at %d", img.ClusterID, img.Index)
+}
+
+// mostComplete returns the source whose replica of a partition ends in the latest leader epoch and, within that epoch,
+// at the highest offset. That replica has every committed record that any of the others has. The metadata is no guide
+// here, because it may be older than the logs, and a former leader may have lost records in a power failure.
+func (r *run) mostComplete(tp storage.TopicPartition, candidates []*source) (best *source, err error) {
+	var bestEnd logState
+	for _, s := range candidates {
+		end, err := logEnd(r.o.FS, s.dir+"/"+partitionName(tp))
+		if err != nil {
+			return nil, fmt.Errorf("%v in %s: %w", tp, s.dir, err)
+		}
+		if best == nil || cmp.Or(cmp.Compare(end.epoch, bestEnd.epoch), cmp.Compare(end.end, bestEnd.end)) > 0 {
+			best = s
+			bestEnd = end
+		}
+	}
+	return best, nil
+}
+
+// logEnd returns the leader epoch and the end offset of the last complete batch in a partition's directory.
+func logEnd(fsys vfs.FS, dir string) (logState, error) {
+	last := logState{epoch: -1}
+	files, err := readPartitionFiles(fsys, dir)
+	if err != nil {
+		return last, err
+	}
+	for _, f := range slices.Backward(files.files) {
+		if !strings.HasSuffix(f.targetName, suffixLog) {
+			continue
+		}
+		found := false
+		err := walkBatches(fsys, dir+"/"+f.name, func(_ vfs.File, at *storage.Batches) error {
+			last = logState{epoch: at.Header().LeaderEpoch, end: at.Header().NextOffset()}
+			found = true
+			return nil
+		})
+		if err != nil && !errors.Is(err, errIncompleteBatch) {
+			return last, err
+		}
+		if found {
+			return last, nil
+		}
+	}
+	// The log is empty, so any replica with a batch is preferred. Earlier records are in tiered storage or have expired.
+	if len(files.bases) > 0 {
+		last.end = files.bases[len(files.bases)-1]
+	}
+	return last, nil
+}
+
+// checkRecoveryLosses lists the partitions in which acknowledged records may be missing, and rejects the plan unless
+// the options accept that.
+func (r *run) checkRecoveryLosses() error {
+	var rejected []string
+	for _, p := range r.partitions() {
+		loss := r.recoveryLoss(p)
+		if loss == "" {
+			continue
+		}
+		loss = p.tp.String() + " " + loss
+		r.losses = append(r.losses, loss)
+		if !r.o.AcceptLoss && (p.from != nil || !r.o.MissingEmpty) {
+			rejected = append(rejected, loss)
+		}
+	}
+	if len(rejected) == 0 {
+		return nil
+	}
+	return fmt.Errorf("%w of %s: %s. Nothing was changed. Pass the directories of all surviving brokers with --from, or "+
+		"pass --accept-loss to recover what is there", errRecoveryLoss, text.Counted(len(rejected), "partition"),
+		joinNames(rejected))
+}
+
+// recoveryLoss describes which of a partition's acknowledged records may be missing, or returns "" if the metadata
+// shows that the source has them all.
+func (r *run) recoveryLoss(p *partition) string {
+	known, remote := r.metadata.topics[p.id].partitions[p.tp.Partition], r.remoteLog(p)
+	inSync := func(s *source) bool {
+		_, has := s.partitions[p.tp]
+		return has && known.hasCommittedRecords(s.NodeID)
+	}
+	switch {
+	case p.from == nil && r.neverWritten(known):
+		return ""
+	case p.from == nil && !remote.Empty():
+		return fmt.Sprintf("(in no source directory; only the offsets below %d are in tiered storage)", remote.End)
+	case p.from == nil:
+		return "(in no source directory)"
+	case !slices.ContainsFunc(r.sources, inSync):
+		return fmt.Sprintf("(broker %d was not in sync)", p.from.NodeID)
+	}
+	if remote != nil {
+		if from, local := max(remote.Start, remote.End), p.localStart(); from < local {
+			return fmt.Sprintf("(offsets %d to %d are neither on disk nor listed as tiered)", from, local-1)
+		}
+	}
+	return ""
+}
+
+// neverWritten reports whether the absence of a partition's directory is expected. A standalone broker with one data
+// directory creates a partition's directory only when the first record arrives.
+func (r *run) neverWritten(p *kafkaPartition) bool {
+	brokers := r.ownImage().Brokers()
+	return len(brokers) == 1 && brokers[0].Internal == "" && len(brokers[0].LogDirs) == 1 &&
+		slices.Equal(p.replicas, []int32{brokers[0].ID}) &&
+		slices.ContainsFunc(r.sources, func(s *source) bool { return s.id == brokers[0].LogDirs[0] })
+}
+
+// seedMetadata writes the recovered broker's metadata log, and creates the partitions that no source has.
+func (r *run) seedMetadata() error {
+	if r.image.ClusterID == "" {
+		op := r.operation(r.topics)
+		img, err := r.ownImage().Recovered(metadata.Recovery{ClusterID: r.manager.ClusterID(), NodeID: r.o.NodeID,
+			Formation: r.recoveredFormation(), Topics: op.Topics, NextProducerID: op.NextProducerID})
+		if err != nil {
+			return fmt.Errorf("recovering the metadata: %w", err)
+		}
+		if err := quorum.SeedImage(r.o.FS, r.o.MetadataDir, img, r.o.NodeID); err != nil {
+			return fmt.Errorf("writing the recovered metadata: %w", err)
+		}
+	}
+	for _, p := range r.partitions() {
+		if p.from != nil {
+			continue
+		}
+		if _, err := r.manager.Open(p.tp, p.id, storage.DefaultLogConfig()); err != nil {
+			return fmt.Errorf("creating the empty partition %v: %w", p.tp, err)
+		}
+	}
+	return nil
+}
+
+// printRecovery prints what a recovery keeps, and what it may lose.
+func (r *run) printRecovery() {
+	img := r.ownImage()
+	r.printf("recovery: the cluster becomes standalone broker %d, with its configs, users, ACLs, quotas and "+
+		"cluster links\n", r.o.NodeID)
+	if n := img.NumTieredPartitions(); n > 0 {
+		r.printf("recovery: the broker takes over the tiered storage of %s; start it with the same --tiered-storage\n",
+			text.Counted(n, "partition"))
+	}
+	risks := slices.Clone(r.losses)
+	if img.NumBrokers()+len(img.Controllers()) > 1 {
+		risks = append(risks, "records that were acknowledged with acks=1, and not replicated yet",
+			fmt.Sprintf("records and changes that the cluster accepted without these nodes, after metadata offset %d",
+				img.Index))
+	}
+	if slices.ContainsFunc(r.sources, func(s *source) bool { return !s.Clean && len(s.Partitions) > 0 }) {
+		risks = append(risks, "the latest records, if a source ran with --durability os and its machine lost power")
+	}
+	if len(risks) > 0 {
+		r.printf("may be lost:\n  %s\n", strings.Join(risks, "\n  "))
+	}
+}
+
+// printNextSteps prints what the operator has to do after a recovery.
+func (r *run) printNextSteps() {
+	r.printf("Start the broker on the new directory with --node-id %d. Never start the old directories again. To get a "+
+		"cluster back, add brokers with empty directories, and run 'kbroker cluster spread'.\n", r.o.NodeID)
+}

@@ -1,0 +1,108 @@
+package adopt
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"strings"
+	"testing"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/cluster/quorum"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
+	"github.com/kbroker/kbroker/storage/dirs"
+	"github.com/kbroker/kbroker/storage/vfs"
+)
+
+// survivor creates the directory of a node of a five-broker cluster, and returns its path. The cluster has one
+// partition, orders-0, of which the node has the given number of records.
+func survivor(t *testing.T, fsys vfs.FS, node int32, records int, isr ...int32) string {
+	t.Helper()
+	dir := fmt.Sprintf("/broker-%d", node)
+	k := newKafkaDir(t, fsys, dir, int(node))
+	k.partition("orders", 0, records)
+	k.stop(true)
+	testkit.Check(t, dirs.WriteIdentity(fsys, dir,
+		dirs.Identity{ClusterID: "lost", NodeID: node, DirectoryID: dirs.NewDirectoryID()}))
+	all := []int32{1, 2, 3, 4, 5}
+	set := func(kind int8, name, key, value string) metadata.Record {
+		return metadata.ConfigRecord{Resource: metadata.ConfigResource{Type: kind, Name: name}, Key: key, Value: &value}
+	}
+	stored := []metadata.Record{metadata.ClusterRecord{ClusterID: "lost"}, metadata.FormationRecord("the lost one"),
+		metadata.TopicRecord{Name: "orders", ID: topicID("orders")},
+		metadata.PartitionRecord{TopicID: topicID("orders"),
+			PartitionInfo: metadata.PartitionInfo{Replicas: all, ISR: isr, Leader: isr[0], LeaderEpoch: 7}},
+		set(metadata.ResourceTopic, "orders", "retention.ms", "-1"),
+		set(metadata.ResourceBroker, "1", "cordoned.log.dirs", "*")}
+	for _, id := range all {
+		stored = append(stored, metadata.BrokerRecord{BrokerInfo: metadata.BrokerInfo{ID: id}})
+	}
+	img, _, err := (&metadata.Image{}).Apply(20, stored)
+	testkit.Check(t, err)
+	testkit.Check(t, quorum.SeedImage(fsys, dir, img, all...))
+	return dir
+}
+
+func from(sources ...string) func(*Options) { return func(o *Options) { o.From = sources } }
+
+func TestRecovery_takes_the_most_complete_replica_and_the_metadata(t *testing.T) {
+	fsys := vfs.NewMem(vfs.MemOptions{})
+	// The leader has lost its latest records.
+	leader, follower := survivor(t, fsys, 2, 9, 2, 3), survivor(t, fsys, 3, 13, 2, 3)
+	before := tree(t, fsys, follower)
+	_, out, err := adoptAll(t, fsys, from(leader, follower))
+	testkit.Check(t, err)
+	wantPartition(t, fsys, "/ours", "orders", 0, 13)
+	img := ourImage(t, fsys)
+	p := img.Partition("orders", 0)
+	if img.ClusterID != "lost" || img.Formation() == "the lost one" || img.NumBrokers() != 1 || p.Leader != 1 ||
+		len(p.Replicas) != 1 || p.LeaderEpoch < 1000 || img.Cordoned(1, metadata.Env{NodeID: 1, Static: testStatic(t)}) {
+		t.Errorf("cluster %s of formation %q has the brokers %v and the partition %+v", img.ClusterID, img.Formation(),
+			img.Brokers(), p)
+	}
+	if !strings.Contains(out, "may be lost:\n  records that were acknowledged with acks=1") {
+		t.Errorf("the output is:\n%s", out)
+	}
+	if !maps.Equal(before, tree(t, fsys, follower)) {
+		t.Error("the source has changed")
+	}
+}
+
+func TestRecovery_from_a_replica_that_was_not_in_sync_must_be_accepted(t *testing.T) {
+	fsys := vfs.NewMem(vfs.MemOptions{})
+	dir := survivor(t, fsys, 3, 5, 1, 2)
+	const loss = "orders-0 (broker 3 was not in sync)"
+	_, _, err := adoptAll(t, fsys, from(dir))
+	if !errors.Is(err, errRecoveryLoss) || !strings.Contains(err.Error(), loss) {
+		t.Fatalf("got %v", err)
+	}
+	if testkit.Must(exists(fsys, "/ours")) {
+		t.Error("the rejected run has created the target")
+	}
+	_, out, err := adoptAll(t, fsys, func(o *Options) { o.From, o.AcceptLoss = []string{dir}, true })
+	if err != nil || !strings.Contains(out, "may be lost:\n  "+loss) {
+		t.Errorf("with the loss accepted: %v\n%s", err, out)
+	}
+	wantPartition(t, fsys, "/ours", "orders", 0, 5)
+}
+
+func TestRecovery_after_a_crash_anywhere_a_second_run_completes_it(t *testing.T) {
+	base := vfs.NewMem(vfs.MemOptions{TrackSync: true})
+	dir := survivor(t, base, 2, 5, 2)
+	powerFailure := vfs.CrashOptions{Unsynced: vfs.LoseUnsynced}
+	for at, done := int64(1), false; !done; at += testkit.Stride() {
+		fsys := base.Clone()
+		fsys.SetFault(vfs.CrashAt(fsys.Ops() + at))
+		_, _, err := adoptAll(t, fsys, from(dir))
+		done = err == nil
+		fsys = fsys.Crash(powerFailure)
+		if _, out, err := adoptAll(t, fsys, from(dir)); err != nil {
+			t.Fatalf("after a crash at operation %d: %v\n%s", at, err, out)
+		}
+		fsys = fsys.Crash(powerFailure)
+		wantPartition(t, fsys, "/ours", "orders", 0, 5)
+		if formation := ourImage(t, fsys).Formation(); !strings.HasPrefix(formation, "recovered") {
+			t.Fatalf("after a crash at operation %d, the formation is %q", at, formation)
+		}
+	}
+}
