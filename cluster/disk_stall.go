@@ -9,8 +9,12 @@ import (
 	"github.com/kbroker/kbroker/internal/base/wake"
 )
 
-// stallCheckInterval is how often a node in a cluster checks for a stalled disk.
-const stallCheckInterval = 500 * time.Millisecond
+const (
+	// stallCheckInterval is how often a node in a cluster checks for a stalled disk.
+	stallCheckInterval = 500 * time.Millisecond
+	// stallCatchUpTimeout is how long one check waits for the latest metadata after a stall.
+	stallCatchUpTimeout = 5 * time.Second
+)
 
 // DiskStall returns how long the slowest pending disk operation has been waiting, and whether that counts as a stall.
 func (n *Node) DiskStall() (wait time.Duration, stalled bool) {
@@ -43,6 +47,11 @@ func (n *Node) watchDisks(ctx context.Context) {
 		// Require two consecutive checks: after the whole process was suspended, every pending operation briefly looks old.
 		stalled := suspected && millis >= threshold
 		suspected = millis >= threshold-stallCheckInterval.Milliseconds()
+		// A stall ends only when the node has the latest metadata. If it were unfenced before it has applied its own
+		// fencing, it would tell clients that it still leads its former partitions.
+		if reported && !stalled {
+			stalled = !n.catchesUp(ctx)
+		}
 		if stalled != reported {
 			reported, disconnected = stalled, false
 			n.reportStall(ctx, stalled, millis, log)
@@ -54,6 +63,13 @@ func (n *Node) watchDisks(ctx context.Context) {
 	}
 }
 
+// catchesUp reports whether the node applies all committed metadata within stallCatchUpTimeout.
+func (n *Node) catchesUp(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, stallCatchUpTimeout)
+	defer cancel()
+	return n.CatchUp(ctx) == nil
+}
+
 func (n *Node) reportStall(ctx context.Context, stalled bool, millis int64, log string) {
 	if stalled {
 		n.log.Error("disk is stalled; asking the controller to move leaders to other brokers", "log", log, "wait_ms", millis)
@@ -62,6 +78,16 @@ func (n *Node) reportStall(ctx context.Context, stalled bool, millis int64, log 
 	}
 	n.lifecycle.update(func(now int64, core *quorum.Lifecycle) { core.SetStalled(now, stalled) })
 	_ = n.inLoop(ctx, func(m *quorum.Member) { m.SetDiskStalled(stalled) }) // fails only if the node is stopping
+}
+
+// drive calls m.Drive. A standalone node writes its metadata log inside that call instead of in runDiskJob, so the
+// whole call counts as a pending disk operation.
+func (n *Node) drive(ctx context.Context, m *quorum.Member) error {
+	if n.cfg.Transport == nil {
+		n.metadataIO.Begin(n.nowMillis)
+		defer n.metadataIO.End(n.nowMillis)
+	}
+	return m.Drive(ctx)
 }
 
 // LeaseStatus returns the state of this broker's lease, which it needs in order to lead partitions. The state comes

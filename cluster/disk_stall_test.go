@@ -102,6 +102,28 @@ func TestDiskStall_a_hanging_disk_is_failed_over_and_comes_back(t *testing.T) {
 	}
 }
 
+func TestDiskStall_a_broker_is_not_unfenced_before_it_has_applied_its_fencing(t *testing.T) {
+	withNet(t, func(t *testing.T, net *testNet) {
+		three(t, net)
+		victim := net.controller(t)
+		id := victim.NodeID()
+		other := net.nodes[id%3+1]
+		time.Sleep(time.Second)
+		hang(victim, quorum.MetadataTopic, 10*time.Second)
+		holdBackApply(victim, 20*time.Second)
+		changeMetadata(t, other)
+		awaitImage(t, other, "fenced", func(img *metadata.Image) bool { return img.Broker(id).Fenced })
+		fencing := other.Image().Index
+		for victim.Image().Index < fencing {
+			if victim.mayLead() && !other.Image().Broker(id).Fenced {
+				t.Fatalf("the broker may lead with the metadata at index %d, but was fenced at %d", victim.Image().Index, fencing)
+			}
+			time.Sleep(100 * time.Millisecond)
+		}
+		awaitImage(t, other, "unfenced", func(img *metadata.Image) bool { return !img.Broker(id).Fenced })
+	})
+}
+
 // holdBackApply keeps a node from applying more than one metadata change for a duration. Applying one to a partition
 // whose append hangs would wait for a mutex, during which virtual time does not advance.
 func holdBackApply(n *testNode, d time.Duration) {

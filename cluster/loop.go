@@ -156,7 +156,7 @@ func (n *Node) loop(ctx context.Context, m *quorum.Member, fatal <-chan error) e
 		case <-n.applyQueue.emptied:
 		case <-wake.C:
 		}
-		if err := m.Drive(ctx); err != nil {
+		if err := n.drive(ctx, m); err != nil {
 			return err
 		}
 		m.TakeSnapshot()

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/cluster/quorum"
 	"github.com/kbroker/kbroker/wire"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -15,7 +16,7 @@ func (h *Handlers) describeTopicPartitions(r *wire.Request) {
 	req := r.Body.(*kmsg.DescribeTopicPartitionsRequest)
 	resp := req.ResponseKind().(*kmsg.DescribeTopicPartitionsResponse)
 	v := topicPages{
-		h: h, r: r, img: h.Metadata.Image(), resp: resp,
+		h: h, r: r, img: h.Metadata.Image(), resp: resp, status: h.metadataStatus(),
 		remaining: max(1, min(int(req.ResponsePartitionLimit), h.settings.maxDescribedPartitions)),
 	}
 	names := make([]string, 0, len(req.Topics))
@@ -65,6 +66,7 @@ type topicPages struct {
 	resp      *kmsg.DescribeTopicPartitionsResponse
 	remaining int // partitions that still fit on the page
 	reachable reachableBrokers
+	status    quorum.LeaseStatus
 }
 
 // rejectTopics adds error entries for topics that the client isn't authorized to describe. As in Kafka, a page includes
@@ -132,7 +134,7 @@ func (v *topicPages) partition(n int32, p *metadata.PartitionInfo) kmsg.Describe
 	row.Partition, row.LeaderID, row.LeaderEpoch, row.Replicas, row.ISR = n, p.Leader, p.LeaderEpoch, p.Replicas, p.ISR
 	row.OfflineReplicas = v.reachable.offline(v.h, v.img, v.r, p)
 	row.EligibleLeaderReplicas, row.LastKnownELR = notNull(p.ELR), notNull(p.LastKnownELR)
-	if !v.reachable.has(v.h, v.img, v.r, p.Leader) {
+	if !v.reachable.has(v.h, v.img, v.r, p.Leader) || p.Leader == v.h.NodeID && v.status != quorum.LeaseCurrent {
 		row.LeaderID = -1
 	}
 	return row

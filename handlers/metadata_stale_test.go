@@ -36,6 +36,10 @@ func TestMetadata_a_broker_that_may_have_been_replaced_does_not_name_itself_lead
 		v.partition(&own, 0, &metadata.PartitionInfo{Leader: 1})
 		v.partition(&other, 1, &metadata.PartitionInfo{Leader: 2})
 		v.brokers()
+		pages := topicPages{h: v.h, r: v.r, img: v.img, status: c.standing}
+		if described := pages.partition(0, &metadata.PartitionInfo{Leader: 1}); described.LeaderID != c.leader {
+			t.Errorf("standing %d: DescribeTopicPartitions returns %+v", c.standing, described)
+		}
 		if own.Leader != c.leader || own.ErrorCode != c.code || other.Leader != 2 || len(v.resp.Brokers) != c.brokers {
 			t.Errorf("standing %d: %+v, %+v, brokers %+v", c.standing, own, other, v.resp.Brokers)
 		}
