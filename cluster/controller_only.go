@@ -93,3 +93,6 @@ func (n *Node) stepDown(ctx context.Context) error {
 		end()
 	}
 }
+
+// ControllerOnly reports whether this node is a dedicated controller.
+func (n *Node) ControllerOnly() bool { return n.controllerOnly }

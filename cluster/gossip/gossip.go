@@ -11,7 +11,8 @@
 //
 // Memberlist's goroutines call the delegate, which maintains the member list under a mutex. One goroutine contacts the
 // other members: it periodically resolves the --join addresses, and keeps retrying unreachable members with exponential
-// backoff. This lets a cluster recover from a network partition.
+// backoff. This lets a cluster recover from a network partition. Another one does the same for the addresses that the
+// broker remembers from before its restart.
 package gossip
 
 import (
@@ -67,7 +68,9 @@ type Config struct {
 	// Key is the cluster key. If it is empty, gossip isn't encrypted.
 	Key string
 	// Join lists the seed addresses (--join), as HOST:PORT.
-	Join     []string
+	Join []string
+	// Peers returns the nodes that are also contacted whenever they aren't members. It may be nil.
+	Peers    func() []Peer
 	Resolver Resolver
 	// Self is the initial metadata of this member.
 	Self   Member
@@ -136,6 +139,7 @@ func (g *Gossip) Run(ctx context.Context) error {
 	}
 	var announcing sync.WaitGroup
 	announcing.Go(func() { g.broadcastUpdates(ctx, list) })
+	announcing.Go(func() { g.joinKnownPeers(ctx, list) })
 	g.joinOthers(ctx, list)
 	announcing.Wait()
 	if g.skipLeave.Load() {

@@ -129,7 +129,7 @@ func (j *joiner) round(ctx context.Context) (missing bool) {
 func (j *joiner) targets(ctx context.Context) (addresses []string, unresolved bool) {
 	found := map[string]bool{}
 	for _, name := range j.g.cfg.Join {
-		resolved, err := j.resolve(ctx, name)
+		resolved, err := j.g.resolve(ctx, name)
 		if err != nil {
 			unresolved = true
 			if j.shouldLog(name) {
@@ -163,7 +163,7 @@ func (j *joiner) targets(ctx context.Context) (addresses []string, unresolved bo
 }
 
 // resolve returns all addresses of a HOST:PORT.
-func (j *joiner) resolve(ctx context.Context, name string) ([]string, error) {
+func (g *Gossip) resolve(ctx context.Context, name string) ([]string, error) {
 	host, port, err := net.SplitHostPort(name)
 	if err != nil {
 		return nil, err
@@ -176,7 +176,7 @@ func (j *joiner) resolve(ctx context.Context, name string) ([]string, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, resolveTimeout)
 	defer cancel()
-	found, err := j.g.cfg.Resolver.LookupIPAddr(ctx, host)
+	found, err := g.cfg.Resolver.LookupIPAddr(ctx, host)
 	if err != nil {
 		return nil, err
 	}

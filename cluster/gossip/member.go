@@ -26,13 +26,17 @@ type Member struct {
 	Load uint32
 	// StartedMillis is the start time of the broker's process, by its own clock.
 	StartedMillis int64
+	// DeletedEarlyBytes counts the bytes that the process has deleted before their retention expired, to stay within its
+	// disk budget.
+	DeletedEarlyBytes int64
 	// Gossip is the broker's gossip address. It isn't part of the encoded metadata.
 	Gossip string
 }
 
 // The encoded metadata consists of a version byte, the 16-byte directory ID, varints for the node ID, Expect, flags,
-// load and start time, and length-prefixed strings for the cluster ID, internal address, rack and version. Later
-// versions may append fields. Strings are truncated to keep the total below memberlist's limit of 512 bytes.
+// load and start time, and length-prefixed strings for the cluster ID, internal address, rack and version. A varint
+// for DeletedEarlyBytes follows unless it is 0. Later versions may append fields. Strings are truncated to keep the
+// total below memberlist's limit of 512 bytes.
 const (
 	memberFormat = 1
 	flagFormed   = 1
@@ -65,6 +69,9 @@ func (m Member) encode() []byte {
 		text := s.text[:min(len(s.text), s.limit)]
 		b = append(binary.AppendUvarint(b, uint64(len(text))), text...)
 	}
+	if m.DeletedEarlyBytes != 0 {
+		b = binary.AppendVarint(b, m.DeletedEarlyBytes)
+	}
 	return b
 }
 
@@ -77,6 +84,9 @@ func decodeMember(b []byte) (m Member, err error) {
 	node, expect, flags, load := d.varint(), d.uvarint(), d.uvarint(), d.uvarint()
 	m.StartedMillis = d.varint()
 	m.ClusterID, m.Internal, m.Rack, m.Version = d.text(), d.text(), d.text(), d.text()
+	if len(d.b) > 0 {
+		m.DeletedEarlyBytes = d.varint()
+	}
 	if d.bad || node < -1 || node > 1<<31-1 || expect > 1<<10 || load > 1<<32-1 {
 		return Member{}, errBadMember
 	}

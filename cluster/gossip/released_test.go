@@ -17,6 +17,9 @@ func TestReleased_members(t *testing.T) {
 	got, err := decodeMember(form)
 	testkit.Check(t, err)
 	released.Same(t, "member.bin", got, want)
+	want.DeletedEarlyBytes = 1 << 40
+	form = released.Form(t, "member-deleted-early.bin", want.encode())
+	released.Same(t, "member-deleted-early.bin", testkit.Must(decodeMember(form)), want)
 	want.Gossip = "where it comes from, which isn't sent"
 	released.Filled(t, want)
 	if got, err = decodeMember(append(form, "what a later version adds"...)); err != nil || got.Version != want.Version {

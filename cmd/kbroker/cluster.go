@@ -47,8 +47,9 @@ func (p program) clusterStatusCommand() *cobra.Command {
 		Use:   "status [HOST:PORT]",
 		Short: "Show the brokers, the controller and unhealthy partitions",
 		Args:  oneAddress,
-		Long: "Show the brokers, the controller, the metadata quorum, and the partitions that are under-replicated, under " +
-			"min.insync.replicas or offline. The command queries one broker, at the HTTP address HOST:PORT or --http, and " +
+		Long: "Show the brokers, the controller, the metadata quorum, cordons, reassignments, throttles, and the " +
+			"partitions that are under-replicated, under min.insync.replicas or offline. The command " +
+			"queries one broker, at the HTTP address HOST:PORT or --http, and " +
 			"shows that broker's view of the cluster.\n\nThe exit code is 0 if the cluster is healthy. Otherwise it is 1, and " +
 			"the problems are printed to standard error.",
 		Example: "  kbroker cluster status\n  kbroker cluster status broker-2:9644 --json",
@@ -151,6 +152,12 @@ func printCluster(out io.Writer, s httpapi.ClusterStatus) error {
 	if !s.LastBackup.IsZero() {
 		fmt.Fprintf(w, "backup\t%s\n", s.LastBackup.Format(time.RFC3339))
 	}
+	if n := s.Partitions.Reassigning; n > 0 {
+		fmt.Fprintf(w, "reassigning\t%s\n", text.Counted(n, "partition"))
+	}
+	if s.Throttle != nil {
+		fmt.Fprintf(w, "throttle\t%s\n", describeThrottle(s.Throttle))
+	}
 	for _, warning := range s.Warnings {
 		fmt.Fprintf(w, "warning\t%s\n", text.Printable(warning))
 	}
@@ -173,7 +180,11 @@ func printCluster(out io.Writer, s httpapi.ClusterStatus) error {
 		if n.ControllerOnly {
 			leads, replicas = "-", "-"
 		}
-		fmt.Fprintf(w, "%d\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", n.ID, text.Printable(n.State), text.Printable(n.Role),
+		state := n.State
+		if n.Cordoned {
+			state += ",cordoned"
+		}
+		fmt.Fprintf(w, "%d\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", n.ID, text.Printable(state), text.Printable(n.Role),
 			orDash(lag[n.ID]), leads, replicas,
 			orDash(n.Rack), orDash(n.Version), orDash(strings.Join(n.Endpoints, ",")), orDash(n.Internal))
 	}
@@ -186,7 +197,7 @@ func printCluster(out io.Writer, s httpapi.ClusterStatus) error {
 	}
 	unregistered(s.Quorum.Voters, httpapi.RoleVoter)
 	unregistered(s.Quorum.Observers, httpapi.RoleObserver)
-	if err := w.Flush(); err != nil || len(s.Unhealthy) == 0 {
+	if err := printReassignments(w, s); err != nil || len(s.Unhealthy) == 0 {
 		return err
 	}
 

@@ -163,3 +163,15 @@ func TestClusterStatus_escapes_text_from_other_nodes(t *testing.T) {
 		t.Errorf("%q", r.out)
 	}
 }
+
+func TestClusterStatus_shows_cordons_reassignments_and_throttles(t *testing.T) {
+	s := wellCluster()
+	s.Nodes[1].Cordoned = true
+	s.Partitions.Reassigning = 2
+	s.Reassignments = []httpapi.Reassignment{{Topic: "t", Partition: 5, Replicas: []int32{1, 2}, Adding: []int32{1},
+		Removing: []int32{2}}}
+	s.Throttle = &httpapi.Throttle{Topics: 1, Rates: []httpapi.ThrottleRate{{LeaderBytesPerSecond: 1 << 20}}}
+	wantLines(t, execute(t, nil, "cluster", "status", serveCluster(t, http.StatusOK, s)).out,
+		"2 active,cordoned voter - 1 3 r - - -", "reassigning 2 partitions", "t 5 1,2 1 2", "and 1 more",
+		"throttle 1 topic; all brokers: leader 1.0 MiB/s, follower not set")
+}

@@ -73,6 +73,8 @@ type report struct {
 	log string
 	// facts and problems hold output lines. The most serious problem comes first.
 	facts, problems []string
+	// warnings are risks that don't make the broker unhealthy.
+	warnings []string
 }
 
 func (r *report) fact(name, format string, args ...any) {
@@ -99,6 +101,11 @@ func (r *report) collect(ctx context.Context, cfg *config.Config, address string
 				advice = "check the disk; see "
 			}
 			r.problem("the broker is not ready, "+self.Waiting, advice+r.log)
+			// A broker that has lost its controller still knows which nodes are missing.
+			if cluster, _, err := fetchClusterStatus(ctx, cfg, address); err == nil {
+				cluster.Problems = slices.DeleteFunc(cluster.Problems, func(p string) bool { return p == self.Waiting })
+				r.addCluster(cluster)
+			}
 		}
 		return
 	}
@@ -149,6 +156,7 @@ var clusterAdvice = []struct{ words, advice string }{
 	{"offline", "these partitions cannot be read or written; restore one of their brokers or disks (see kbroker " +
 		"cluster status)"},
 	{"min.insync", "producers with acks=all are rejected until a missing broker is back"},
+	{"cordoned", "finish the decommission, or delete the broker config cordoned.log.dirs with kafka-configs"},
 	{"under-replicated", "this resolves when all brokers are running and have caught up"},
 }
 
@@ -169,11 +177,13 @@ func (r *report) addCluster(s httpapi.ClusterStatus) {
 		}
 		r.fact("cluster", "%d of %s up, the controller is %s", up, text.Counted(brokers, "broker"), controller)
 	}
-	r.fact("partitions", "%d, under-replicated %d, offline %d", s.Partitions.Total, s.Partitions.UnderReplicated,
-		s.Partitions.Offline)
-	for _, warning := range s.Warnings {
-		r.fact("warning", "%s", warning)
+	reassigning := ""
+	if n := s.Partitions.Reassigning; n > 0 {
+		reassigning = fmt.Sprintf(", reassigning %d", n)
 	}
+	r.fact("partitions", "%d, under-replicated %d, offline %d%s", s.Partitions.Total, s.Partitions.UnderReplicated,
+		s.Partitions.Offline, reassigning)
+	r.warnings = s.Warnings
 	// Order the problems so that causes are listed before their consequences.
 	problems := slices.Clone(s.Problems)
 	rank := func(problem string) int {
@@ -268,16 +278,20 @@ func (r *report) addCertificates(s httpapi.BrokerStatus) {
 // print prints the report, and returns an error if there are problems. The report and the error's message together take
 // at most statusLines lines.
 func (r *report) print(out io.Writer) (verdict error) {
-	lines := slices.Concat(r.facts, r.problems)
+	findings := slices.Clone(r.problems)
+	for _, warning := range r.warnings {
+		findings = append(findings, fmt.Sprintf("%-13s%s", "warning", warning))
+	}
+	// Facts are dropped to make room for problems and warnings, but the first fact is always kept.
+	facts := r.facts[:min(len(r.facts), max(1, statusLines-1-len(findings)))]
+	lines := slices.Concat(facts, findings)
+	lines = lines[:min(len(lines), statusLines-1)]
 	if len(r.problems) == 0 {
 		lines = append(lines, "Healthy.")
 	} else {
 		verdict = errors.New("unhealthy: " + text.Counted(len(r.problems), "problem"))
-		// Facts are dropped to make room for problems, but the first fact is always kept.
-		facts := r.facts[:min(len(r.facts), max(1, statusLines-1-len(r.problems)))]
-		if lines = slices.Concat(facts, r.problems); len(lines) >= statusLines {
-			lines = lines[:statusLines-1]
-			verdict = fmt.Errorf("%w (showing the first %d)", verdict, len(lines)-len(facts))
+		if shown := len(lines) - len(facts); shown < len(r.problems) {
+			verdict = fmt.Errorf("%w (showing the first %d)", verdict, shown)
 		}
 	}
 	for _, line := range lines {

@@ -22,7 +22,14 @@ func TestStatus_says_in_ten_lines_what_is_wrong_and_what_to_do(t *testing.T) {
 		"backup       3 hours ago (2029-12-31T21:00:00Z)": func(_ *broker, c *cluster) {
 			c.LastBackup = now.Add(-3 * time.Hour)
 		},
-		"backup       none recorded":            func(b *broker, _ *cluster) { b.Profile = "production" },
+		"backup       none recorded": func(b *broker, _ *cluster) { b.Profile = "production" },
+		"warning      broker 2 has deleted": func(b *broker, c *cluster) {
+			c.Warnings = append([]string{"broker 2 has deleted"}, make([]string, 20)...)
+		},
+		"! broker 3 is missing": func(b *broker, c *cluster) {
+			b.Ready, b.Waiting = false, "there is no controller"
+			c.Problems = []string{"broker 3 is missing", "there is no controller"}
+		},
 		"up 3 days":                             func(*broker, *cluster) {},
 		"shows 2 warnings":                      func(b *broker, _ *cluster) { b.Warnings = 2 },
 		"partitions   ":                         func(b *broker, _ *cluster) { *b = broker{} }, // an older version

@@ -33,6 +33,8 @@ type statusBuilder struct {
 	// maxListed is the maximum number of unhealthy partitions to list.
 	maxListed int
 	versions  map[int32]string // versions of the other running nodes; nil if unknown
+	// deletedEarly holds, by broker, the bytes that were deleted before their retention expired.
+	deletedEarly map[int32]int64
 }
 
 // partitionState holds the health problems of a partition.
@@ -120,6 +122,9 @@ func (m statusBuilder) status() httpapi.ClusterStatus {
 		n.Rack = c.Rack
 		s.Nodes = append(s.Nodes, n)
 	}
+	m.addEarlyDeletions(&s)
+	m.addCordons(&s)
+	m.addReassignments(&s)
 	s.Problems = append(s.Problems, m.problems(&s)...)
 	for _, id := range m.nonMembers() {
 		// If this cluster has only one node, a non-member is reported as a problem instead of a warning. It and this node

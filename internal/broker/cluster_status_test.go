@@ -94,7 +94,7 @@ func TestClusterStatus_reports_problems(t *testing.T) {
 			[]string{"broker 2 is fenced", "1 partition is offline"}, httpapi.PartitionsStatus{Total: 3, Offline: 1}},
 		{"what a reassignment adds need not be in sync yet", func(_ []metadata.BrokerInfo, p []metadata.PartitionInfo) {
 			p[0].Replicas, p[0].ISR, p[0].Adding = []int32{1, 2, 3}, []int32{1, 2}, []int32{3}
-		}, nil, []string{}, httpapi.PartitionsStatus{Total: 3}},
+		}, nil, []string{}, httpapi.PartitionsStatus{Total: 3, Reassigning: 1}},
 		{"more are asked for in sync than there are", func(_ []metadata.BrokerInfo, p []metadata.PartitionInfo) {
 			p[0].Replicas, p[0].ISR = []int32{1}, []int32{1}
 		}, nil, []string{}, httpapi.PartitionsStatus{Total: 3}},

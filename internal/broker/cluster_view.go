@@ -8,6 +8,8 @@ import (
 
 	"github.com/kbroker/kbroker/cluster"
 	"github.com/kbroker/kbroker/cluster/formation"
+	"github.com/kbroker/kbroker/cluster/gossip"
+	"github.com/kbroker/kbroker/cluster/quorum"
 	"github.com/kbroker/kbroker/cluster/replica"
 	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/internal/httpapi"
@@ -21,9 +23,9 @@ const describeQuorumTimeout = time.Second
 type clusterView struct {
 	cfg  *config.Config
 	node atomic.Pointer[cluster.Node] // nil until the node is created
-	// versions returns the program versions of the other nodes that are up. It is nil if there is no cluster, or gossip
-	// hasn't started yet.
-	versions atomic.Pointer[func() map[int32]string]
+	// members returns what the other nodes that are up report about themselves. It is nil if there is no cluster, or
+	// gossip hasn't started yet.
+	members atomic.Pointer[func() []gossip.Member]
 	// memoryExhausted reports whether an in-memory broker has used up its memory budget.
 	memoryExhausted func() bool
 	// formation runs the cluster bootstrap, which determines this broker's cluster and node ID. It is nil for a standalone
@@ -44,7 +46,23 @@ func (v *clusterView) Waiting() string {
 	if wait := v.diskStall(); wait > 0 {
 		return "a disk has been stalled for " + wait.Round(time.Second).String()
 	}
+	if !v.inContact() {
+		return "the broker is fenced or cannot reach the controller"
+	}
 	return ""
+}
+
+// inContact reports whether the node is a working part of its cluster. A broker without a lease leads no partition, so
+// every produce request to it fails. A dedicated controller has no lease, and only needs a quorum.
+func (v *clusterView) inContact() bool {
+	n := v.node.Load()
+	if n == nil {
+		return true
+	}
+	if n.ControllerOnly() {
+		return n.Quorum().LeaderID >= 0
+	}
+	return n.LeaseStatus() == quorum.LeaseCurrent
 }
 
 // diskStall returns how long a disk of this node has been stalled, or 0 if none is.
@@ -57,9 +75,11 @@ func (v *clusterView) diskStall() time.Duration {
 	return 0
 }
 
-// serving reports whether the broker has started and its disks are responsive. It determines the response of GET
-// /ready.
-func (b *Broker) serving() bool { return b.ready.Load() && b.view.diskStall() == 0 }
+// serving reports whether the broker has started, is in contact with a controller, and has no stalled disk. It
+// determines the response of GET /ready.
+func (b *Broker) serving() bool {
+	return b.ready.Load() && b.view.inContact() && b.view.diskStall() == 0
+}
 
 const noController = "there is no controller"
 
@@ -105,9 +125,17 @@ func (v *clusterView) Status(ctx context.Context, most int) (httpapi.ClusterStat
 	}
 	// Read the metadata image after the quorum state, so that the image is at least as recent.
 	s.img = n.Image()
-	if versions := v.versions.Load(); versions != nil {
-		s.versions = (*versions)()
+	s.deletedEarly = map[int32]int64{}
+	if members := v.members.Load(); members != nil {
+		s.versions = map[int32]string{}
+		for _, m := range (*members)() {
+			if m.NodeID >= 0 && m.Formed {
+				s.versions[m.NodeID] = m.Version
+				s.deletedEarly[m.NodeID] = m.DeletedEarlyBytes
+			}
+		}
 	}
+	s.deletedEarly[s.self] = n.DiskStats().EarlyDroppedBytes
 	status := s.status()
 	for i := range status.Nodes {
 		if status.Nodes[i].ID == n.NodeID() {

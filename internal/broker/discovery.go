@@ -11,6 +11,7 @@ import (
 	"github.com/kbroker/kbroker/cluster"
 	"github.com/kbroker/kbroker/cluster/formation"
 	"github.com/kbroker/kbroker/cluster/gossip"
+	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/internal/config"
 )
 
@@ -27,7 +28,7 @@ type discovery interface {
 	form(ctx context.Context, b *state) (*formation.Formed, error)
 	// members returns what the other live brokers report about themselves.
 	members() []gossip.Member
-	// reportLoad periodically publishes the number of partitions that this broker leads, until ctx is done.
+	// reportLoad periodically publishes this broker's load, and remembers the other nodes' addresses, until ctx is done.
 	reportLoad(ctx context.Context, n *cluster.Node) error
 	// skipLeaveBroadcast makes this broker leave without notifying the others.
 	skipLeaveBroadcast()
@@ -69,6 +70,9 @@ type gossipDiscovery struct {
 	gossipAddress   netip.AddrPort
 	internalAddress string
 	gossip          *gossip.Gossip
+	known           *formation.KnownPeers
+	// rememberFailed is true if the latest attempt to store the known peers has failed.
+	rememberFailed bool
 }
 
 // bind binds the gossip port and the internal port. If either fails, neither remains bound. The caller must close the
@@ -94,9 +98,13 @@ func (d *gossipDiscovery) locate(ctx context.Context, c *formation.Config) error
 func (d *gossipDiscovery) start(ctx context.Context, b *state) {
 	f := b.membership.formation
 	known, clusterID := f.Known()
+	var err error
+	if d.known, err = formation.OpenKnownPeers(b.metadataFS, b.metadataDir, d.cfg.Join); err != nil {
+		d.log.Warn("cannot read the last known addresses of the other nodes; using only --join", "error", err)
+	}
 	d.gossip = gossip.New(gossip.Config{
 		Sockets: d.sockets, Advertise: d.gossipAddress, Key: string(d.cfg.Key), Join: d.cfg.Join, Resolver: d.resolver,
-		Logger: d.log,
+		Peers: d.known.List, Logger: d.log,
 		Self: gossip.Member{
 			Directory: f.Directory(), NodeID: known, ClusterID: clusterID, Formed: f.HasData(), Expect: f.Expect(),
 			Internal: d.internalAddress, Rack: b.cfg.Static.String("broker.rack"), Version: b.cfg.Version,
@@ -114,19 +122,8 @@ func (d *gossipDiscovery) form(ctx context.Context, b *state) (*formation.Formed
 		return nil, err
 	}
 	d.gossip.Update(func(s *gossip.Member) { s.NodeID, s.ClusterID, s.Formed = formed.NodeID, formed.ClusterID, true })
-	b.view.versions.Store(new(d.versions))
+	b.view.members.Store(new(d.members))
 	return formed, nil
-}
-
-// versions returns the kbroker versions of the other live brokers.
-func (d *gossipDiscovery) versions() map[int32]string {
-	found := map[int32]string{}
-	for _, member := range d.members() {
-		if member.NodeID >= 0 && member.Formed {
-			found[member.NodeID] = member.Version
-		}
-	}
-	return found
 }
 
 func (d *gossipDiscovery) reportLoad(ctx context.Context, n *cluster.Node) error {
@@ -142,13 +139,34 @@ func (d *gossipDiscovery) reportLoad(ctx context.Context, n *cluster.Node) error
 				}
 			}
 		}
-		d.gossip.Update(func(s *gossip.Member) { s.Load, s.ClusterID = load, cmp.Or(s.ClusterID, img.ClusterID) })
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-ticker.C:
+		deleted := n.DiskStats().EarlyDroppedBytes
+		d.gossip.Update(func(s *gossip.Member) {
+			s.Load = load
+			s.DeletedEarlyBytes = deleted
+			s.ClusterID = cmp.Or(s.ClusterID, img.ClusterID)
+		})
+		for due := false; !due; {
+			d.rememberPeers(n.Image())
+			select {
+			case <-ctx.Done():
+				return nil
+			case <-d.gossip.Changed():
+			case <-ticker.C:
+				due = true
+			}
 		}
 	}
+}
+
+// rememberPeers stores the addresses of the other nodes for the next startup.
+func (d *gossipDiscovery) rememberPeers(img *metadata.Image) {
+	err := d.known.Update(d.members(), func(id int32) bool {
+		return img.ClusterID == "" || img.Broker(id) != nil || img.Controller(id) != nil // no ID: not loaded yet
+	})
+	if err != nil && !d.rememberFailed {
+		d.log.Warn("cannot store the addresses of the other nodes; retrying", "error", err)
+	}
+	d.rememberFailed = err != nil
 }
 
 func (d *gossipDiscovery) members() []gossip.Member { return d.gossip.Members() }

@@ -16,9 +16,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/kbroker/kbroker/cluster/formation"
 	"github.com/kbroker/kbroker/cluster/gossip"
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
+	"github.com/kbroker/kbroker/storage/vfs"
 )
 
 const testKey = "a-key-for-tests-long-enough"
@@ -270,4 +272,25 @@ func TestCluster_rejected_brokers(t *testing.T) {
 			t.Error("something was written before the ports were bound")
 		}
 	})
+}
+
+func TestCluster_restarts_after_the_only_host_in_join_is_gone(t *testing.T) {
+	c := newTestCluster(t, 3, testKey)
+	settings := map[string]string{"join": c.gossip[0], "bootstrap-expect": "1"}
+	c.mustStart(settings, 0)
+	delete(settings, "bootstrap-expect")
+	c.mustStart(settings, 1, 2) // these nodes know no initial voter's address but that of the first
+	testkit.Await(t, time.Minute, "three voters, and stored peers", func() bool {
+		for _, i := range []int{1, 2} {
+			known, _ := formation.OpenKnownPeers(vfs.OS(), filepath.ToSlash(c.dirs[i]), c.gossip[:1])
+			if len(known.List()) != 2 || len(c.brokers[i].current.Load().node.Quorum().Voters) != 3 {
+				return false
+			}
+		}
+		return true
+	})
+	for i := range 3 {
+		c.stop(i)
+	}
+	c.mustStart(settings, 1, 2)
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/kbroker/kbroker/cluster"
+	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/internal/broker"
 	"github.com/kbroker/kbroker/internal/localcluster"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
@@ -140,5 +141,49 @@ func TestReady_a_stalled_disk_is_reported_until_it_responds(t *testing.T) {
 		respond()
 		testkit.Check(t, <-produced)
 		wantReported("200 ready", 0)
+	})
+}
+
+func TestReady_a_standalone_broker_reports_a_stalled_metadata_log(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, _ := startCluster(t, localcluster.Spec{Brokers: 1})
+		b := c.Broker(1)
+		responds := make(chan struct{})
+		respond := sync.OnceFunc(func() { close(responds) })
+		defer respond()
+		b.SetMetadataFault(func(vfs.Op) error {
+			<-responds
+			return nil
+		})
+		changed := make(chan error, 1)
+		go func() {
+			_, err := nodeOf(b).Do(t.Context(), metadata.AllocateProducerIDs{})
+			changed <- err
+		}()
+		time.Sleep(8 * time.Second)
+		wantResponse(t, b, "/ready", "503 not ready: a disk has been stalled for 8s")
+		if status := get(t, b, "/cluster"); !strings.Contains(status, "a disk of node 1 is stalled") {
+			t.Errorf("GET /cluster: %s", status)
+		}
+		respond()
+		testkit.Check(t, <-changed)
+		synctest.Wait()
+		wantResponse(t, b, "/ready", "200 ready")
+	})
+}
+
+func TestReady_fails_while_the_majority_is_down(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, _ := startCluster(t, localcluster.Spec{Brokers: 3})
+		survivor := c.Broker(1)
+		wantResponse(t, survivor, "/ready", "200 ready")
+		testkit.Check(t, c.Kill(2))
+		testkit.Check(t, c.Kill(3))
+		time.Sleep(10 * time.Second)
+		wantResponse(t, survivor, "/ready", "503 not ready: there is no controller")
+		wantResponse(t, survivor, "/live", "200 live")
+		testkit.Check(t, c.Start(t.Context(), 2))
+		time.Sleep(5 * time.Second)
+		wantResponse(t, survivor, "/ready", "200 ready")
 	})
 }

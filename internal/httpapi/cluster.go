@@ -40,6 +40,10 @@ type ClusterStatus struct {
 	Unhealthy  []PartitionStatus `json:"troubledPartitions"`
 	// UnhealthyOmitted is the number of unhealthy partitions that are omitted from Unhealthy.
 	UnhealthyOmitted int `json:"troubledPartitionsLeftOut"`
+	// Reassignments lists the reassignments in progress, up to a limit. Partitions.Reassigning counts them all.
+	Reassignments []Reassignment `json:"reassignments,omitempty"`
+	// Throttle is omitted if no replication throttle is configured.
+	Throttle *Throttle `json:"throttle,omitempty"`
 	// Warnings are risks that do not make the cluster unhealthy.
 	Warnings []string `json:"warnings,omitempty"`
 	// LastBackup is the timestamp of the latest complete backup. It is omitted if no backup is recorded.
@@ -87,6 +91,11 @@ type NodeStatus struct {
 	Leaders int `json:"leaders"`
 	// Replicas is the number of partitions that the broker has a replica of.
 	Replicas int `json:"replicas"`
+	// Cordoned is true if the broker gets no new replicas.
+	Cordoned bool `json:"cordoned,omitempty"`
+	// DeletedEarlyBytes is how much the broker has deleted since it started, before the retention expired, to stay within
+	// its disk budget. The values of other brokers can be about 10 s old.
+	DeletedEarlyBytes int64 `json:"deletedEarlyBytes,omitempty"`
 }
 
 // States and roles in NodeStatus.
@@ -111,6 +120,31 @@ type PartitionsStatus struct {
 	UnderReplicated int `json:"underReplicated"`
 	UnderMinISR     int `json:"underMinIsr"`
 	Offline         int `json:"offline"`
+	Reassigning     int `json:"reassigning,omitempty"`
+}
+
+// Reassignment is a partition whose replicas are being moved. Replicas includes those in Adding and Removing.
+type Reassignment struct {
+	Topic     string  `json:"topic"`
+	Partition int32   `json:"partition"`
+	Replicas  []int32 `json:"replicas"`
+	Adding    []int32 `json:"adding,omitempty"`
+	Removing  []int32 `json:"removing,omitempty"`
+}
+
+// Throttle describes the configs that throttle replication.
+type Throttle struct {
+	// Topics is the number of topics that have throttled replicas.
+	Topics int            `json:"topics"`
+	Rates  []ThrottleRate `json:"rates,omitempty"`
+}
+
+// ThrottleRate is the limit for throttled replicas. A rate of 0 is not set.
+type ThrottleRate struct {
+	// Broker is nil for the cluster-wide default.
+	Broker                 *int32 `json:"broker,omitempty"`
+	LeaderBytesPerSecond   int64  `json:"leaderBytesPerSecond,omitempty"`
+	FollowerBytesPerSecond int64  `json:"followerBytesPerSecond,omitempty"`
 }
 
 // PartitionStatus is an unhealthy partition.

@@ -12,21 +12,24 @@ type page struct{ path, text string }
 
 var pages = []page{
 	{"/live", "whether the process is running"},
-	{"/ready", "whether a produce request would succeed"},
+	{"/ready", "whether this broker serves clients: it has started, reaches the controller, and no disk is stalled"},
 	{"/caught-up", "whether all replicas of this broker are in sync, for rolling restarts"},
 	{"/metrics", "metrics for Prometheus"},
 	{"/status", "this broker's listeners, disk usage and certificates, as JSON"},
 	{"/config", "this broker's effective settings and their sources, as JSON"},
 	{"/cluster", "brokers, controller and unhealthy partitions, as JSON"},
 	{"/ui", "the console: topics, records, groups and requests in a browser"},
+	{"/registry", "the schema registry, with Confluent's REST API below this path"},
+	{"/follow", "the cluster links and their progress, as JSON; used by kbroker follow"},
+	{"/backup", "the calls below this path are used by kbroker backup"},
 	{"/v1/openapi.json", "the control API for tests: reset, wait, inject faults, advance time"},
 	{"/advertised", "the advertised addresses; PUT changes them in the dev profile"},
 }
 
 const intro = "Kafka clients connect to another port, 9092 by default. This port serves:"
 
-// index serves GET /, which lists the available paths as text. Browsers get the console, whose footer has the same
-// list, or an HTML list if the console is disabled. A request without an Accept header gets status 404, because
+// index serves GET /, which lists the available paths as text. Browsers get the console, whose footer links to the
+// main paths, or an HTML list if the console is disabled. A request without an Accept header gets status 404, because
 // testcontainers-go waits for that status when it starts Redpanda, and kbroker can stand in for Redpanda.
 func (s *Server) index(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Cache-Control", "no-store")

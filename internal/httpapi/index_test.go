@@ -29,9 +29,18 @@ func TestIndex_lists_the_paths(t *testing.T) {
 	}
 	for _, p := range pages {
 		if code, _ := ask(t, s, http.MethodGet, p.path, ""); code == http.StatusNotFound && p.path != "/cluster" &&
-			p.path != "/advertised" {
+			p.path != "/advertised" && p.path != "/follow" && p.path != "/backup" {
 			// These paths need a broker.
 			t.Errorf("%s isn't there", p.path)
+		}
+	}
+}
+
+func TestIndex_describes_readiness_and_lists_the_optional_services(t *testing.T) {
+	_, body := ask(t, newServer(t, Deps{}), http.MethodGet, "/", "")
+	for _, want := range []string{"\n/registry ", "\n/follow ", "\n/backup ", "/ready       whether this broker serves"} {
+		if !strings.Contains(body, want) {
+			t.Errorf("%q is missing from\n%s", want, body)
 		}
 	}
 }

@@ -35,7 +35,7 @@ const (
 // Deps holds the Server's data sources. If a source is nil, its metrics are omitted and its paths are disabled.
 type Deps struct {
 	Version string
-	// Ready reports whether a produce request would succeed.
+	// Ready reports whether the broker serves clients.
 	Ready  func() bool
 	Topics Topics
 	Groups Groups
