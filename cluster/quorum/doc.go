@@ -30,7 +30,7 @@
 //
 // A heartbeat response grants a lease, during which the broker is not fenced for missing heartbeats. A broker without a
 // lease does not serve clients as a partition leader. The lease does not delay a planned leader change, or one that
-// follows a reported process exit; docs/running/operations.md describes the consequences.
+// follows a reported process exit; docs/running/recovery.md describes the consequences.
 //
 // # Controller elections
 //
