@@ -51,5 +51,15 @@ func TestReleased_cluster_status(t *testing.T) {
 	got = ClusterStatus{}
 	testkit.Check(t, json.Unmarshal(released.Form(t, "cluster-warnings.json", document), &got))
 	released.Same(t, "cluster-warnings.json", got, later)
-	released.Filled(t, want, later)
+
+	moving := ClusterStatus{Nodes: []NodeStatus{{Cordoned: true, DeletedEarlyBytes: 5}},
+		Partitions: PartitionsStatus{Reassigning: 1},
+		Reassignments: []Reassignment{{Topic: "orders", Partition: 2, Replicas: []int32{1, 2}, Adding: []int32{1},
+			Removing: []int32{2}}},
+		Throttle: &Throttle{Topics: 1,
+			Rates: []ThrottleRate{{Broker: new(int32(2)), LeaderBytesPerSecond: 3, FollowerBytesPerSecond: 4}}}}
+	got = ClusterStatus{}
+	testkit.Check(t, json.Unmarshal(released.Form(t, "cluster-moves.json", testkit.Must(json.Marshal(moving))), &got))
+	released.Same(t, "cluster-moves.json", got, moving)
+	released.Filled(t, want, later, moving)
 }
