@@ -66,9 +66,9 @@ func (l *Log) segmentInfo(v *view, i int, from int64) (info SegmentInfo, err err
 
 // RetainLocal is the equivalent of ApplyRetention for a tiered log. It applies local.retention.ms and
 // local.retention.bytes, but deletes a segment only if all its records are in remote storage or below the log start
-// offset. The parameter copied is the offset up to which the log is in remote storage. If all closed segments can be
-// deleted and the active segment also exceeds the local retention, RetainLocal rolls the active segment so that its
-// records can be copied to remote storage.
+// offset. The parameter copied is the offset up to which the log is in remote storage. If all closed segments are
+// copied and the active segment exceeds the local retention, RetainLocal rolls the active segment so that its records
+// can be copied too.
 func (l *Log) RetainLocal(now, highWatermark, copied int64) (deletedSegments int, err error) {
 	l.startMu.Lock()
 	defer l.startMu.Unlock()
@@ -116,11 +116,57 @@ func (l *Log) deletableLocalSegments(now, highWatermark, copied int64) (n int, r
 	if !cfg.Enabled { // the log hasn't received the topic's tiered storage config yet
 		return 0, false, nil
 	}
-	due, err := l.segmentsBeyond(now, highWatermark, cfg.LocalRetentionMillis, cfg.LocalRetentionBytes)
-	for n < due && v.endOf(n) <= max(copied, v.start) {
+	tooLarge, err := l.segmentsBeyond(now, highWatermark, -1, cfg.LocalRetentionBytes)
+	if err != nil {
+		return 0, false, err
+	}
+	tooOld, err := l.outlivedSegments(v, now, highWatermark, cfg.LocalRetentionMillis)
+	if err != nil {
+		return 0, false, err
+	}
+	due := max(tooLarge, tooOld)
+	copied = max(copied, v.start)
+	for n < due && v.endOf(n) <= copied {
 		n++
 	}
-	return n, due == len(v.segments) && n >= due-1, err
+	oversized := !cfg.CopyDisabled && cfg.LocalRetentionBytes >= 0 &&
+		v.size > max(cfg.LocalRetentionBytes, minLocalRollBytes)
+	return n, (due == len(v.segments) || oversized) && v.active().base <= copied, nil
+}
+
+// minLocalRollBytes is the size up to which local.retention.bytes doesn't roll the active segment. It is the minimum of
+// segment.bytes, and keeps a small limit from creating many small objects.
+const minLocalRollBytes = 1 << 20
+
+// outlivedSegments returns how many of the oldest segments exceed local.retention.ms. If a segment has a timestamp in
+// the future, its age counts from its last write instead. Otherwise one such record would keep the segment and all
+// later ones on disk (KAFKA-20609).
+func (l *Log) outlivedSegments(v *view, now, highWatermark, maxMillis int64) (n int, err error) {
+	last := len(v.segments) - 1
+	for ; maxMillis >= 0 && n <= last && v.endOf(n) <= highWatermark && (n < last || v.size > 0); n++ {
+		newest, err := l.maxTimestampMillis(v, n)
+		if err != nil {
+			return 0, l.readError(v.segments[n], err)
+		}
+		if newest > now {
+			newest = v.segments[min(n+1, last)].createdMillis // a segment is written until the next one is created
+		}
+		if now-newest < maxMillis {
+			break
+		}
+	}
+	return n, nil
+}
+
+// MayHaveRecords reports whether the log has records in the offset range [from, upTo), or can't tell.
+func (l *Log) MayHaveRecords(from, upTo int64) bool {
+	records, err := l.Read(from, upTo, 1, true)
+	if err != nil {
+		return true
+	}
+	defer records.Release()
+	// Read omits a batch that extends beyond upTo.
+	return records.Bytes > 0 || l.BatchEpoch(upTo-1) >= 0
 }
 
 // trimEpochs removes the leader epochs below a new log start offset. A tiered log keeps them, because their records are

@@ -50,6 +50,37 @@ func TestRetainLocal_deletes_only_what_is_copied(t *testing.T) {
 	}
 }
 
+func TestRetainLocal_rolls_an_active_segment_above_the_size_limit(t *testing.T) {
+	for limit, want := range map[int64]int64{-1: 0, 100_000: 3, 2 << 20: 0} {
+		cfg := testConfig()
+		cfg.SegmentBytes = 1 << 30
+		cfg.Tiering = TieringConfig{Enabled: true, LocalRetentionMillis: -1, LocalRetentionBytes: limit}
+		l := openTest(t, testDirFS(t), cfg, OpenOptions{})
+		for end := range int64(3) { // two batches exceed the limit, but not the smallest segment.bytes
+			testkit.Must(appendAsLeader(l, testNow, 0, OriginClient, produce{size: 400_000}.batch()))
+			testkit.Must(l.RetainLocal(testNow, end+1, 0))
+		}
+		if got := l.SegmentBaseOf(3); got != want {
+			t.Errorf("with the limit %d, the active segment starts at %d", limit, got)
+		}
+	}
+}
+
+// KAFKA-20609: one record with a timestamp in the future kept all later segments on disk.
+func TestRetainLocal_ignores_a_timestamp_in_the_future(t *testing.T) {
+	const created = testNow - 1_000_000
+	cfg := testConfig()
+	cfg.Tiering = TieringConfig{Enabled: true, LocalRetentionMillis: 1000, LocalRetentionBytes: -1}
+	l := openTest(t, testDirFS(t), cfg, OpenOptions{})
+	testkit.Must(appendAsLeader(l, testNow, 0, OriginClient, produce{size: 100}.batch()))
+	testkit.Must(l.RollActive(created, 0))
+	for age, want := range []int{999: 0, 1000: 1} {
+		if got := testkit.Must(l.RetainLocal(created+int64(age), 1, 1)); got != want {
+			t.Fatalf("%d ms after its last write, %d segments are deleted", age, got)
+		}
+	}
+}
+
 func TestSegmentsFrom_counts_only_the_rest_of_the_first_segment(t *testing.T) {
 	l := tieredLog(t, TieringConfig{})
 	batch := l.Size() / 8
