@@ -66,6 +66,11 @@ func operations() []operationKind {
 		{"ClaimRemoteStore", metadata.ClaimRemoteStore{}, nil},
 		{"AppendRemoteSegments", metadata.AppendRemoteSegments{}, nil},
 		{"AdvanceRemoteLogStart", metadata.AdvanceRemoteLogStart{}, nil},
+		{"SetTieringState", metadata.SetTieringState{}, nil},
+		{"ChangeTombstones", metadata.ChangeTombstones{}, nil},
+		{"HoldReplicas", metadata.HoldReplicas{}, nil},
+		{"HandOverTieredPartition", metadata.HandOverTieredPartition{}, nil},
+		{"AttachRemoteLogs", metadata.AttachRemoteLogs{}, nil},
 	}
 }
 

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -85,4 +86,13 @@ func (n *Node) TierStatus() (tier.Status, bool) {
 		return tier.Status{}, false
 	}
 	return n.tier.Status(), true
+}
+
+// ResolveTier applies an operator's decision about the contents of the object store.
+func (n *Node) ResolveTier(ctx context.Context, action tier.Action) (tier.Report, error) {
+	if n.tier == nil {
+		return tier.Report{}, errors.New("this node has no tiered storage. Pass the --http address of a broker that " +
+			"runs with --tiered-storage")
+	}
+	return n.tier.Resolve(ctx, action)
 }

@@ -105,6 +105,13 @@ func (n *tieredNode) restart(fs vfs.FS, store objectstore.Store) {
 	n.p().Offsets() // opens the log
 }
 
+// kill first lets the background tasks finish. The node runs for a moment after its disk was copied, and what it then
+// wrote to the store would look like the work of a clone.
+func (n *tieredNode) kill() vfs.FS {
+	synctest.Wait()
+	return n.testNode.kill()
+}
+
 func (n *tieredNode) p() *replica.Partition { return n.partition("t", 0) }
 
 func (n *tieredNode) remote() *metadata.RemoteLog { return n.Image().Partition("t", 0).Remote }

@@ -114,7 +114,9 @@ func (e *elections) resolve(t *TopicInfo, partition int32, next PartitionInfo, k
 	old := t.Partitions[partition]
 	e.partition = changedPartition{t.ID, partition}
 	e.loadTopicConfig(t)
-	completeReassignment(&next)
+	if !e.img.holdsReplicas(t) {
+		completeReassignment(&next)
+	}
 	e.updateELR(old, &next, lost)
 	e.updateLastKnownELR(old, &next, lost)
 	e.elect(old, &next, kind)

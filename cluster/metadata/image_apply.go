@@ -246,6 +246,7 @@ func (e *imageEdit) removeTopic(id TopicID) error {
 	for _, p := range t.Partitions {
 		e.remote.add(p.Remote, -1)
 	}
+	e.recordTieredDeletion(t)
 	delete(e.fresh, id)
 	e.removeUncleanEpochs(id)
 	r := ConfigResource{Type: ResourceTopic, Name: t.Name}

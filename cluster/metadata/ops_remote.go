@@ -24,7 +24,7 @@ var (
 )
 
 // MaxRemoteSegments is the maximum number of remote segments in a cluster. If all segments have the full size, that is
-// about 60 TiB. Each segment takes 72 bytes of memory on every node, and about 45 bytes in a metadata snapshot.
+// about 60 TiB. Each segment takes 88 bytes of memory on every node, and about 45 bytes in a metadata snapshot.
 const MaxRemoteSegments = 2_000_000
 
 // RemoteStoreID returns the random name of this cluster's directory in the object store, or "" if no topic has been
@@ -32,9 +32,9 @@ const MaxRemoteSegments = 2_000_000
 // many test clusters share one ID.
 func (i *Image) RemoteStoreID() string { return i.Configs(remoteStoreResource)[remoteStoreKey] }
 
-// SetRemoteStoreID sets Image.RemoteStoreID to New if it is still Old and there are no remote segments. Otherwise it
-// changes nothing. On a standalone node, setting the ID to its current value forces an fsync of the metadata log. The
-// operation has no result.
+// SetRemoteStoreID sets Image.RemoteStoreID to New if it is still Old, and no remote segment can be stored under Old.
+// Otherwise it changes nothing. On a standalone node, setting the ID to its current value forces an fsync of the
+// metadata log. The operation has no result.
 type SetRemoteStoreID struct {
 	Old string `json:"Old"`
 	New string `json:"New"`
@@ -45,7 +45,8 @@ func (SetRemoteStoreID) NeedsSync() bool { return true }
 
 // Decide returns the record that sets the ID.
 func (op SetRemoteStoreID) Decide(img *Image, _ Env) (Decision, error) {
-	if img.RemoteStoreID() != op.Old || img.NumRemoteSegments() > 0 && op.New != op.Old || op.New == "" {
+	inUse := op.Old != "" && img.NumRemoteSegments() > 0
+	if img.RemoteStoreID() != op.Old || inUse && op.New != op.Old || op.New == "" {
 		return Decision{}, nil
 	}
 	return Decision{Records: []Record{RemoteStoreIDRecord(op.New)}}, nil
@@ -194,12 +195,16 @@ func (c RemoteLogChange) record(img *Image) (RemoteLogRecord, *RemoteLog, error)
 }
 
 // AppendRemoteSegments atomically adds uploaded segments to the end of a remote log. It fails with FENCED_LEADER_EPOCH
-// for a former leader, and with INVALID_UPDATE_VERSION if the segment list or the store ID has changed since the upload
-// began. It has no result.
+// for a former leader, and with INVALID_UPDATE_VERSION if the segment list, the store ID or the location token has
+// changed since the upload began. Only the first segment of a remote log may start at an offset of its leader's choice.
+// The operation has no result.
 type AppendRemoteSegments struct {
 	RemoteLogChange
 	StoreID  string          `json:"StoreID"`
 	Segments []RemoteSegment `json:"Segments"`
+	// Location is the value of TieringLocation that the leader found in its object store after the upload. Older brokers
+	// don't send it.
+	Location string `json:"Location,omitempty"`
 }
 
 // NeedsSync returns true: once the operation has succeeded, replicas may delete their local copies of these segments,
@@ -219,18 +224,27 @@ func (op AppendRemoteSegments) Decide(img *Image, _ Env) (Decision, error) {
 		return Decision{}, NewAPIError(kerr.InvalidRequest,
 			"The request to add remote segments has no segments or no object store ID.")
 	}
+	if op.Location != "" && op.Location != img.TieringState(TieringLocation) {
+		return Decision{}, NewAPIError(kerr.InvalidUpdateVersion,
+			"Another broker has started with an object store that may not have the uploaded segments.")
+	}
 	for _, s := range op.Segments {
 		if s.Version != old.Version || s.LeaderEpoch != op.LeaderEpoch || op.StoreID != img.RemoteStoreID() {
 			return Decision{}, NewAPIError(kerr.InvalidUpdateVersion, "The remote log has changed since the upload began.")
 		}
-		if s.Base < r.End || s.End <= s.Base || s.Bytes <= 0 || s.ObjectBytes < s.Bytes {
+		if s.Base < r.End || s.End <= s.Base || s.Bytes <= 0 || s.ObjectBytes < s.Bytes || s.Origin != "" {
 			return Decision{}, NewAPIError(kerr.InvalidRequest,
 				"Cannot add segment [%d, %d) to the remote log, which ends at offset %d: the segment overlaps the log "+
 					"or has an invalid size.", s.Base, s.End, r.End)
 		}
+		if next := max(r.Start, r.End); r.End > 0 && s.Base > next {
+			return Decision{}, NewAPIError(kerr.InvalidRequest,
+				"Cannot add segment [%d, %d) to the remote log: offsets %d to %d would be missing.", s.Base, s.End, next,
+				s.Base-1)
+		}
 		r.End = s.End
 	}
-	if old.Empty() {
+	if old.End == 0 {
 		r.Start = max(r.Start, op.Segments[0].Base)
 	}
 	r.Version++

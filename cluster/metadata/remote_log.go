@@ -1,6 +1,7 @@
 package metadata
 
 import (
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"math"
@@ -27,7 +28,8 @@ type RemoteLog struct {
 	End int64
 	// Bytes is the sum of the segments' Bytes.
 	Bytes int64
-	// Segments are in ascending order, don't overlap, and end above Start. There may be gaps between them.
+	// Segments are in ascending order, don't overlap, and end above Start. AppendRemoteSegments allows no gap between
+	// them, but earlier versions did, and so does a restore with --accept-loss.
 	Segments []RemoteSegment
 }
 
@@ -49,6 +51,9 @@ type RemoteSegment struct {
 	LeaderEpoch int32  `json:"LeaderEpoch"`
 	Version     int64  `json:"Version"`
 	Nonce       uint64 `json:"Nonce"`
+	// Origin is empty, unless the cluster was restored from tiered storage and the object is still in the directory of the
+	// cluster that wrote it. Origin is then that cluster's Image.RemoteStoreID.
+	Origin string `json:"Origin,omitempty"`
 }
 
 // Active reports whether the partition is tiered.
@@ -56,6 +61,14 @@ func (r *RemoteLog) Active() bool { return r != nil && r.Enabled }
 
 // Empty reports whether no segment is in the object store.
 func (r *RemoteLog) Empty() bool { return r == nil || len(r.Segments) == 0 }
+
+// Next returns the first offset that may still have to be copied.
+func (r *RemoteLog) Next() int64 {
+	if r == nil {
+		return 0
+	}
+	return max(r.Start, r.End)
+}
 
 // From returns the segments that end above offset.
 func (r *RemoteLog) From(offset int64) []RemoteSegment {
@@ -83,9 +96,9 @@ func RemoteDir(store string, topic TopicID, partition int32) string {
 
 const remoteKeyFormat = "%020d-%d-%d-%d-%016x.segment"
 
-// Key returns the name of the segment's object.
+// Key returns the name of the segment's object. store is Image.RemoteStoreID.
 func (s RemoteSegment) Key(store string, topic TopicID, partition int32) string {
-	return RemoteDir(store, topic, partition) + "/" +
+	return RemoteDir(cmp.Or(s.Origin, store), topic, partition) + "/" +
 		fmt.Sprintf(remoteKeyFormat, s.Base, s.End, s.LeaderEpoch, s.Version, s.Nonce)
 }
 
@@ -131,6 +144,20 @@ func (r RemoteLogRecord) appendTo(b []byte) []byte {
 		}
 		b = binary.AppendUvarint(b, s.Nonce)
 	}
+	return appendOrigins(b, r.Added)
+}
+
+// appendOrigins appends a count and an Origin for each run of segments that have one. These segments come first in a
+// remote log. Only a cluster that this version has restored has any, so older brokers never receive these fields.
+func appendOrigins(b []byte, segments []RemoteSegment) []byte {
+	for len(segments) > 0 && segments[0].Origin != "" {
+		n := 1
+		for n < len(segments) && segments[n].Origin == segments[0].Origin {
+			n++
+		}
+		b = appendString(binary.AppendVarint(b, int64(n)), segments[0].Origin)
+		segments = segments[n:]
+	}
 	return b
 }
 
@@ -145,6 +172,17 @@ func (d *RecordDecoder) remoteLogRecord() RemoteLogRecord {
 		r.Added = append(r.Added, RemoteSegment{Base: count(), End: count(), Bytes: count(), ObjectBytes: count(),
 			MaxTimestamp: millis(), CopiedMillis: millis(), LastEpoch: d.int32(), LeaderEpoch: d.int32(), Version: count(),
 			Nonce: d.uvarint()})
+	}
+	for rest := r.Added; len(rest) > 0 && len(d.B) > 0 && d.Err == nil; {
+		n := d.varint(1, int64(len(rest)))
+		origin := d.string()
+		if origin == "" {
+			d.fail("remote segments have an empty origin")
+		}
+		for i := range n {
+			rest[i].Origin = origin
+		}
+		rest = rest[n:]
 	}
 	return r
 }

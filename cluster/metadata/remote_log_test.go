@@ -79,7 +79,7 @@ func TestRemoteLog_grows_at_its_end_and_shrinks_at_its_start(t *testing.T) {
 	i := newTieredImage(t)
 	testkit.Check(t, i.do(i.upload(5, 10, 20)))
 	i.want(5, 20, 2)
-	testkit.Check(t, i.do(i.upload(25, 30))) // a new leader's log may begin later
+	testkit.Check(t, i.do(i.upload(20, 30)))
 	i.want(5, 30, 3)
 	i.advance(12)
 	i.advance(7)
@@ -121,6 +121,15 @@ func TestAppendRemoteSegments_rejects_what_does_not_continue_the_list(t *testing
 		"another store": {func(_ *tieredImage, op *metadata.AppendRemoteSegments) { op.StoreID = "x" },
 			kerr.InvalidUpdateVersion},
 		"overlap": {func(_ *tieredImage, op *metadata.AppendRemoteSegments) { op.Segments[0].Base-- }, kerr.InvalidRequest},
+		"gap":     {func(_ *tieredImage, op *metadata.AppendRemoteSegments) { op.Segments[0].Base++ }, kerr.InvalidRequest},
+		"gap after all segments have expired": {func(i *tieredImage, op *metadata.AppendRemoteSegments) {
+			i.advance(10)
+			op.Segments[0].Base++
+		}, kerr.InvalidRequest},
+		"a copy of the store is in use": {func(i *tieredImage, op *metadata.AppendRemoteSegments) {
+			op.Location = "old"
+			testkit.Check(i.t, i.do(metadata.SetTieringState{Key: metadata.TieringLocation, New: "new"}))
+		}, kerr.InvalidUpdateVersion},
 		"unknown partition": {func(_ *tieredImage, op *metadata.AppendRemoteSegments) { op.Partition = 1 },
 			kerr.UnknownTopicOrPartition},
 		"too many": {func(_ *tieredImage, op *metadata.AppendRemoteSegments) {
@@ -186,9 +195,17 @@ func TestRemoteLog_keeps_its_stored_forms(t *testing.T) {
 		CopiedMillis: 1800000030000, LastEpoch: 6, LeaderEpoch: 7, Version: 3, Nonce: 1<<63 + 1}
 	records := []metadata.Record{metadata.RemoteLogRecord{TopicID: metadatatest.ID(1), Partition: 2, Version: 4,
 		Start: 150, End: 200, Added: []metadata.RemoteSegment{s}}}
-	released.Filled(t, records[0])
 	form := released.Form(t, "remote-log-record.bin", metadata.EncodeRecords(nil, records))
 	released.Same(t, "the record", testkit.Must(metadata.DecodeRecords(form)), records)
+
+	first, second := s, s
+	first.Origin = "k3xq"
+	second.Origin = "m7ab"
+	records = []metadata.Record{metadata.RemoteLogRecord{TopicID: metadatatest.ID(1), Partition: 2, Version: 4,
+		Start: 150, End: 200, Added: []metadata.RemoteSegment{first, first, second, s}}}
+	released.Filled(t, records[0])
+	form = released.Form(t, "remote-log-record-origins.bin", metadata.EncodeRecords(nil, records))
+	released.Same(t, "the record with origins", testkit.Must(metadata.DecodeRecords(form)), records)
 
 	const key = "s/010000000000001f0000000000000001/2/00000000000000000100-200-7-3-8000000000000001.segment"
 	k, ok := metadata.ParseRemoteKey("s", key)

@@ -81,6 +81,7 @@ type Partition struct {
 	noSkipBefore atomic.Int32
 	// conflict is set while this follower refuses to truncate its log. See PrepareTruncation.
 	conflict atomic.Pointer[conflict]
+	tier     tierState
 }
 
 // partitionState is an immutable snapshot of a partition's state.
@@ -147,7 +148,7 @@ func (p *Partition) leading(allowed bool) (*partitionState, error) {
 			return nil, *off
 		}
 		return nil, ErrNotLeader
-	case s.behindTier:
+	case s.behindTier || p.tier.pauses(s):
 		return nil, errBehindTier
 	}
 	return s, nil

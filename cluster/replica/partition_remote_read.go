@@ -53,7 +53,8 @@ func (p *Partition) objectLog(segments []metadata.RemoteSegment) *object.Log {
 }
 
 // readRemote fills in the records for a read below the local log start offset. It returns false if there are no records
-// between the requested offset and the local log start offset, which happens after compaction.
+// between the requested offset and the local log start offset, which happens after compaction. Offsets that were
+// never copied are an error, so that consumers don't skip them.
 func (p *Partition) readRemote(v view, r *ReadRequest, upTo int64, result *ReadResult) (bool, error) {
 	if p.host.Remote == nil {
 		return true, errNoRemoteReader
@@ -61,8 +62,14 @@ func (p *Partition) readRemote(v view, r *ReadRequest, upTo int64, result *ReadR
 	found, err := p.host.Remote.Read(p.objectLog(v.remoteOnly()), object.Request{Offset: r.Offset, UpTo: upTo,
 		MaxBytes: r.MaxBytes, AtLeastOne: r.AtLeastOne, Enough: r.Enough, Aborted: r.Isolation == ReadCommitted,
 		Unmetered: r.Unmetered})
-	if err != nil || found.Exhausted {
-		return err != nil, err
+	switch from := v.remote.Next(); {
+	case err != nil:
+		return true, err
+	case found.Exhausted && from < v.localStart:
+		return true, fmt.Errorf("%w: offsets %d to %d of %v are neither in tiered storage nor in this replica's log",
+			ErrRemoteUnavailable, from, v.localStart-1, p.tp)
+	case found.Exhausted:
+		return false, nil
 	}
 	result.Records, result.Aborted = found.Records, append(result.Aborted, found.Aborted...)
 	result.OlderSegment = true

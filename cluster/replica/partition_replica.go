@@ -117,7 +117,7 @@ func (p *Partition) replicaFetched(l *storage.Log, r ReplicaRead, w *wakeups) (R
 	}
 	v = p.view(l)
 	result.HighWatermark, result.LastStableOffset, result.LogStartOffset, result.EndSegment = v.highWatermark,
-		v.lastStable, v.start, v.end
+		v.lastStable, v.startForFollowers(), v.end
 	return result, nil
 }
 

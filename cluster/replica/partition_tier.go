@@ -4,9 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"sync/atomic"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/storage"
+	"github.com/kbroker/kbroker/storage/batch"
 )
 
 // Tier is the interface through which tiered partitions use the controller and the object store. Its methods are called
@@ -27,6 +30,83 @@ type Tier interface {
 type RemoteEnd struct {
 	Offset int64
 	State  storage.ResumeState
+	// Aborted are the aborted transactions that overlap the last remote segment, if AbortedKnown is set.
+	Aborted      []storage.AbortedTxn
+	AbortedKnown bool
+}
+
+// committed reports whether a producer's transaction that is open at the end of the remote log was committed.
+func (e *RemoteEnd) committed(producerID int64) bool {
+	return e.AbortedKnown && !slices.ContainsFunc(e.Aborted, func(t storage.AbortedTxn) bool {
+		return t.ProducerID == producerID && t.LastOffset >= e.Offset
+	})
+}
+
+// tierState is the part of a Partition that only tiered storage uses.
+type tierState struct {
+	// pausedBefore is the first leader epoch in which this node may lead again. See PauseLeading.
+	pausedBefore atomic.Int32
+	// keepFrom is the first offset of an object that is missing from the store, or nil. See KeepLocalFrom.
+	keepFrom atomic.Pointer[int64]
+}
+
+func (t *tierState) pauses(s *partitionState) bool {
+	before := t.pausedBefore.Load()
+	return before > 0 && s.info.LeaderEpoch < before
+}
+
+// PauseLeading makes the leader reject requests, so that the caller can compare a log that no longer changes with the
+// object store. The pause ends with the returned leader epoch, or when ResumeLeading is called.
+func (p *Partition) PauseLeading() (l *storage.Log, leaderEpoch int32, err error) {
+	if l, err = p.Log(); err != nil {
+		return nil, 0, err
+	}
+	p.leadership.Lock()
+	defer p.leadership.Unlock()
+	s, err := p.usable()
+	if err != nil {
+		return nil, 0, err
+	}
+	p.tier.pausedBefore.Store(s.info.LeaderEpoch + 1)
+	return l, s.info.LeaderEpoch, nil
+}
+
+// ResumeLeading undoes PauseLeading.
+func (p *Partition) ResumeLeading() { p.tier.pausedBefore.Store(0) }
+
+// KeepLocalFrom keeps the local records from the given offset on, because their object is missing. nil ends that.
+func (p *Partition) KeepLocalFrom(offset *int64) { p.tier.keepFrom.Store(offset) }
+
+// startForFollowers returns the offset below which followers delete their records. For a tiered partition, only the
+// metadata decides that: a follower may have uncopied records that its leader lacks.
+func (v view) startForFollowers() int64 {
+	if v.remote != nil {
+		return v.remote.Start
+	}
+	return v.start
+}
+
+// FollowerStart is where a follower's local log starts, according to its last fetch.
+type FollowerStart struct {
+	ID int32
+	// Offset is -1 until the follower has fetched from this leader.
+	Offset int64
+	InSync bool
+}
+
+// FollowerStarts describes the followers whose data directory works. It returns nil unless this node is the leader.
+func (p *Partition) FollowerStarts() (starts []FollowerStart) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if !p.leads {
+		return nil
+	}
+	for i := range p.leader.members {
+		if m := &p.leader.members[i]; !m.offline {
+			starts = append(starts, FollowerStart{ID: m.id, Offset: m.start, InSync: m.inISR})
+		}
+	}
+	return starts
 }
 
 // errBehindTier is returned by an elected leader that must first reset its log to the end of the remote log.
@@ -93,10 +173,27 @@ func (p *Partition) CopiedEnd() int64 {
 	if committed == 0 {
 		return 0
 	}
-	if last := remote.Segments[committed-1]; l.EpochOf(last.End-1) == last.LastEpoch {
-		return last.End
+	last := remote.Segments[committed-1]
+	if l.EpochOf(last.End-1) != last.LastEpoch {
+		return 0
 	}
-	return 0
+	end := min(last.End, coveredEnd(l, remote))
+	if keep := p.tier.keepFrom.Load(); keep != nil {
+		end = min(end, *keep)
+	}
+	return end
+}
+
+// coveredEnd returns the offset up to which every record of a local log is in a segment of the remote log.
+func coveredEnd(l *storage.Log, remote *metadata.RemoteLog) int64 {
+	end := max(l.LogStartOffset(), remote.Start)
+	for _, s := range remote.From(end) {
+		if s.Base > end && l.MayHaveRecords(end, s.Base) {
+			break
+		}
+		end = s.End
+	}
+	return end
 }
 
 // followRemoteStart advances the local log start offset to the log start offset in the metadata, but not beyond the
@@ -182,7 +279,7 @@ func conflictsWithRemote(l *storage.Log, remote *metadata.RemoteLog) bool {
 	switch {
 	case remote == nil:
 		return false
-	case l.LogEndOffset() < max(remote.Start, remote.End), needsResetToRemoteEnd(l, remote):
+	case l.LogEndOffset() < remote.Next(), needsResetToRemoteEnd(l, remote):
 		return true
 	case remote.Empty() || l.LogStartOffset() >= remote.End:
 		return false
@@ -206,20 +303,51 @@ func (p *Partition) skipsRemote(l *storage.Log, s *partitionState) bool {
 		(needsResetToRemoteEnd(l, remote) || l.LogEndOffset() < remote.End && p.host.full(p.host.NodeID))
 }
 
-// checkTier prevents a newly elected leader from leading if its log contradicts the remote log. It must be called
-// before s is published.
+// lostMarkers returns the producers whose transaction began in the remote log and is still open in a leader's log. Only
+// records of completed transactions are copied, so the markers were lost with the end of the log. The coordinator won't
+// write them again.
+func lostMarkers(l *storage.Log, remote *metadata.RemoteLog) []storage.ProducerInfo {
+	// The first unstable offset is never below the local log start offset.
+	if first, open := l.FirstUnstableOffset(); remote == nil || !open || first > max(remote.End, l.LogStartOffset()) {
+		return nil
+	}
+	return slices.DeleteFunc(l.Producers(), func(p storage.ProducerInfo) bool {
+		return p.CurrentTxnStartOffset < 0 || p.CurrentTxnStartOffset >= remote.End
+	})
+}
+
+// WriteLostMarkers ends the transactions that began in the remote log and are still open in l. Each gets the
+// outcome that the last remote segment records, or is aborted if that is lost. Nothing else may append to l meanwhile.
+func WriteLostMarkers(l *storage.Log, remote *metadata.RemoteLog, end *RemoteEnd, leaderEpoch int32, now int64) error {
+	for _, p := range lostMarkers(l, remote) {
+		kind := batch.ControlAbort
+		if end.committed(p.ProducerID) {
+			kind = batch.ControlCommit
+		}
+		marker := batch.EndTxnMarker(now, p.ProducerID, p.ProducerEpoch, kind, max(p.CoordinatorEpoch, 0))
+		batch.SetBaseOffset(marker, l.LogEndOffset())
+		batch.SetLeaderEpoch(marker, leaderEpoch)
+		if _, err := l.AppendAsFollower(now, marker); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkTier prevents a newly elected leader from leading if its log contradicts the remote log, or has lost the markers
+// of remote records. It must be called before s is published.
 func (s *partitionState) checkTier(l *storage.Log) {
-	if s.since >= 0 && conflictsWithRemote(l, s.remote()) {
+	if s.since >= 0 && (conflictsWithRemote(l, s.remote()) || len(lostMarkers(l, s.remote())) > 0) {
 		s.since, s.behindTier = -1, true
 	}
 }
 
-// BehindTier reports whether this node was elected leader, but can't lead until LeadFromRemoteEnd has reset its log.
+// BehindTier reports whether this node was elected leader, but can't lead until LeadFromRemoteEnd has repaired its log.
 func (p *Partition) BehindTier() bool { return p.state.Load().behindTier }
 
-// LeadFromRemoteEnd replaces the partition's log with an empty log that starts at the end of the remote log, and then
-// starts to lead. It applies when BehindTier returns true. It blocks on the object store. If the metadata changes
-// meanwhile, it does nothing.
+// LeadFromRemoteEnd replaces a log that conflicts with the remote log by an empty one that starts at the end of the
+// remote log, writes lost transaction markers, and then starts to lead. It applies when BehindTier returns true. It
+// blocks on the object store. If the metadata changes meanwhile, it does nothing.
 func (p *Partition) LeadFromRemoteEnd(ctx context.Context) error {
 	before := p.state.Load()
 	l := p.opened.Load()
@@ -248,16 +376,21 @@ func (p *Partition) leadFrom(l *storage.Log, before *partitionState, end *Remote
 		return nil
 	}
 	if end == nil {
-		end = &RemoteEnd{Offset: max(s.remote().Start, s.remote().End)}
+		end = &RemoteEnd{Offset: s.remote().Next()}
 	}
-	if end.Offset != max(s.remote().Start, s.remote().End) {
+	if end.Offset != s.remote().Next() {
 		// The end offset comes from newer metadata than this partition has applied. Do nothing now; the caller retries.
 		return nil
 	}
-	if err := p.resetTo(l, end, w); err != nil {
-		return err
+	if conflictsWithRemote(l, s.remote()) {
+		if err := p.resetTo(l, end, w); err != nil {
+			return err
+		}
 	}
 	if err := l.AssignEpoch(s.info.LeaderEpoch); err != nil {
+		return err
+	}
+	if err := WriteLostMarkers(l, s.remote(), end, s.info.LeaderEpoch, p.host.wallMillis()); err != nil {
 		return err
 	}
 	s.since, s.behindTier = s.info.LeaderEpoch, false

@@ -3,29 +3,37 @@
 //
 // Each broker has one Manager. Once per remote.log.manager.task.interval.ms it runs a round, which applies retention
 // and starts uploads. One broker of the cluster, called the sweeper, also deletes the objects that are no longer
-// needed. The pure functions in plan.go decide what to copy, where the log starts and which objects can be deleted.
+// needed, and describes the tiered topics in the store. The decisions are pure functions: plan.go decides what to copy
+// and where the log starts, evidence.go which objects can be deleted, and chain.go which objects form a remote log.
+//
+// Recover rebuilds topics from the store alone, for a restore. Manager.Resolve uses the same code to reattach objects
+// after a rollback.
 //
 // # Invariants
 //
 //   - metadata.RemoteLog, the list of a partition's objects, is the only record of what has been copied. A leader
-//     uploads objects first and then requests the controller to append them. The controller rejects the request if it
-//     comes from a former leader, or if the upload started before the remote log last changed.
+//     uploads objects, reads their ends back, and then requests the controller to append them. The controller rejects
+//     the request if it comes from a former leader, leaves a gap, or began before the remote log last changed.
 //   - Only records below the last stable offset are copied. The remote log therefore takes precedence over any replica
 //     whose log conflicts with it.
 //   - An object's name is never used twice, so no conditional write is needed.
-//   - A replica deletes a local segment only if the remote log covers it or the log start offset has passed it. The
-//     broker must also have found the object STORE/marker, which proves that it uses the cluster's object store.
-//   - The log start offset advances in the metadata before any object is deleted.
-//   - An object is deleted only if no remote log lists it and it can no longer be added to one. Several sweepers at
-//     once would therefore be safe.
+//   - A replica deletes a local segment only if the remote log has all its records or the log start offset has passed
+//     it. The broker must also have verified that it uses the cluster's object store (marker.go, location.go).
+//   - An object is deleted only if the metadata records that decision, or another upload was committed in its place by
+//     a leader that had the object's records (audit.go). The topic's description shows a deletion before it happens.
+//   - Nothing is deleted while the store has an object or a claim that the metadata can't explain.
 //
 // # Objects
 //
+//	clusters/STORE                                                 lets a restore find the clusters of a location
+//	probes/TOKEN                                                   tests a store that isn't used yet; deleted at once
 //	STORE/marker                                                   proves that a broker uses the cluster's store
-//	STORE/claims/TOKEN                                             detects a cloned cluster; see claims.go
+//	STORE/locations/TOKEN                                          tells that store from a copy of it; see location.go
+//	STORE/claims/TOKEN-NUMBER                                      detects a cloned or rolled-back cluster; see claims.go
+//	STORE/topics/TOPIC-ID-INDEX.json                               a topic's description; see description.go
 //	STORE/TOPIC-ID/PARTITION/BASE-END-EPOCH-VERSION-NONCE.segment  one metadata.RemoteSegment
 //
-// STORE is metadata.Image.RemoteStoreID, so several clusters can share a location.
+// STORE is metadata.Image.RemoteStoreID, so several clusters can share a location. Other names are ignored.
 //
 // # Clocks
 //

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"math/rand/v2"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -45,6 +47,8 @@ type Config struct {
 	Log    *slog.Logger
 	// Standalone is set if the broker isn't part of a cluster. Such a broker doesn't sync every metadata change to disk.
 	Standalone bool
+	// Simulation is nil except in a simulation.
+	Simulation *Simulation
 }
 
 // Manager runs all of a broker's tiered storage tasks except reads. Its methods are safe for concurrent use.
@@ -58,11 +62,19 @@ type Manager struct {
 	stopped context.Context //nolint:containedctx // the Manager's lifetime
 	stop    context.CancelFunc
 
-	marker  marker
-	claim   claim
-	sweeper sweeper
-	quota   replica.ReplicationQuota
-	counts  counters
+	random func() uint64
+
+	marker   marker
+	location location
+	claim    claim
+	sweeper  sweeper
+	catalog  catalog
+	// resolving is held while an operator's request runs. resolved is the last value of metadata.TieringResolved that
+	// Changed has seen.
+	resolving lock
+	resolved  string
+	quota     replica.ReplicationQuota
+	counts    counters
 	// uploads and stateLoads are semaphores that limit concurrent uploads and downloads of producer state.
 	uploads, stateLoads chan struct{}
 	// urgentUntil is the time until which remote.copy.lag.* is ignored, in nanoseconds since Manager.started.
@@ -70,12 +82,16 @@ type Manager struct {
 	// elected signals that this broker may have been elected leader of a partition whose log must first be reset (see
 	// takeoverLoop).
 	elected chan struct{}
-	running sync.WaitGroup
+	// startsChanged signals that the replicas of a partition may have different uncopied records (see replicasLoop).
+	startsChanged chan struct{}
+	running       sync.WaitGroup
 
 	mu sync.Mutex
 	// copiers has an entry for each partition that is being copied, or whose last copy failed.
 	copiers map[*replica.Partition]*copier
-	closed  bool
+	// leaderships has an entry for each partition that this broker has audited.
+	leaderships map[*replica.Partition]leadership
+	closed      bool
 }
 
 // New returns a Manager that does nothing until Run.
@@ -86,11 +102,18 @@ func New(cfg Config) *Manager {
 		interval:   replica.SaturatedMillis(cfg.Static.Long("remote.log.manager.task.interval.ms")),
 		uploads:    make(chan struct{}, uploads),
 		stateLoads: make(chan struct{}, maxStateLoads),
-		elected:    make(chan struct{}, 1), copiers: map[*replica.Partition]*copier{},
+		elected:    make(chan struct{}, 1), startsChanged: make(chan struct{}, 1),
+		copiers: map[*replica.Partition]*copier{}, leaderships: map[*replica.Partition]leadership{},
+		random: rand.Uint64, resolving: newLock(),
+		marker:  marker{busy: newLock(), wanted: make(chan struct{}, 1)},
+		claim:   claim{busy: newLock()},
+		sweeper: sweeper{busy: newLock(), wanted: make(chan struct{}, 1)},
+		catalog: catalog{busy: newLock(), wanted: make(chan struct{}, 1)},
+	}
+	if cfg.Simulation != nil {
+		m.random = cfg.Simulation.Random
 	}
 	m.stopped, m.stop = context.WithCancel(context.Background())
-	m.marker.busy, m.marker.wanted = make(chan struct{}, 1), make(chan struct{}, 1)
-	m.claim.busy, m.sweeper.wanted = make(chan struct{}, 1), make(chan struct{}, 1)
 	return m
 }
 
@@ -111,6 +134,8 @@ func (m *Manager) Run(ctx context.Context, started func()) {
 	m.running.Go(func() { m.takeoverLoop(ctx) })
 	m.running.Go(func() { m.claimLoop(ctx) })
 	m.running.Go(func() { m.sweepLoop(ctx) })
+	m.running.Go(func() { m.catalogLoop(ctx) })
+	m.running.Go(func() { m.replicasLoop(ctx) })
 	m.running.Go(func() { eachRound(ctx, deletions, m.deleteDue) })
 	eachRound(ctx, rounds, m.round)
 }
@@ -136,10 +161,24 @@ func (m *Manager) close() {
 
 // Changed must be called for each metadata change, after the node has applied it.
 func (m *Manager) Changed(d metadata.Delta, img *metadata.Image) {
-	if m.marker.needed(img) {
+	if usesStore(img) && !m.verifiedIn(img) {
 		wake.Signal(m.marker.wanted)
 	}
+	if resolved := img.TieringState(metadata.TieringResolved); resolved != m.resolved {
+		m.resolved = resolved
+		m.sweeper.reset()
+		m.catalog.dirty.Store(true)
+	}
+	if slices.ContainsFunc(d.Partitions, enablesTiering) {
+		wake.Signal(m.startsChanged)
+	}
+	m.catalog.noteChange(d, img)
 	m.queueRemovals(d, img)
+}
+
+// enablesTiering reports whether a change enables tiering for a partition that already has records on several replicas.
+func enablesTiering(c metadata.PartitionChange) bool {
+	return c.Old != nil && !c.Old.Remote.Active() && c.New.Remote.Active() && len(c.New.Replicas) > 1
 }
 
 // eachTiered calls fn for each hosted tiered partition whose log is open, until fn returns false.
@@ -159,7 +198,7 @@ func leaderSnapshot(p *replica.Partition) (replica.LeaderView, *snapshot, bool) 
 	if !ok {
 		return v, nil, false
 	}
-	local, err := v.Log.SegmentsFrom(uncopiedFrom(v.Remote))
+	local, err := v.Log.SegmentsFrom(v.Remote.Next())
 	s := &snapshot{config: v.Log.Config(), remote: v.Remote, local: local, highWatermark: v.HighWatermark,
 		lastStable: v.LastStable}
 	return v, s, err == nil && s.config.Tiering.Enabled
@@ -187,6 +226,9 @@ func (m *Manager) round(ctx context.Context) (worked bool) {
 	m.eachTiered(func(p *replica.Partition) bool {
 		if !controllerDown {
 			moved, err := m.expire(ctx, p)
+			if err == nil {
+				_, err = m.reconcileReplicas(ctx, p)
+			}
 			var rejected *metadata.APIError
 			controllerDown = err != nil && !errors.As(err, &rejected)
 			worked = worked || moved
@@ -253,6 +295,9 @@ func (m *Manager) AdvanceLogStart(p *replica.Partition, leaderEpoch int32, offse
 // for the uploads.
 func (m *Manager) Settle(p *replica.Partition) error {
 	if _, err := m.expire(m.stopped, p); err != nil && !superseded(err) {
+		return err
+	}
+	if _, err := m.reconcileReplicas(m.stopped, p); err != nil && !superseded(err) {
 		return err
 	}
 	m.retainLocal(p)

@@ -1,10 +1,12 @@
 package tier
 
 import (
+	"bytes"
 	"context"
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -17,26 +19,38 @@ import (
 // A broker may be started with a different --tiered-storage location than the other brokers, such as a directory on its
 // own disk. That broker must not upload segments, or assume that it can read the segments that the others uploaded. To
 // detect this, a cluster writes a marker object when it first needs the store, and each broker checks that it can read
-// the marker.
+// the marker. A copy of the store has the marker too; location.go detects that.
 
 const (
 	markerName = "marker"
 	markerText = "This directory holds the tiered storage of a kbroker cluster. Do not change or expire its objects.\n"
-	// maxMarkerBytes limits the size of a marker. It is generous, so that later versions can write a larger marker.
+	// maxMarkerBytes limits the size of a marker. It is generous, so that later versions can append to the text.
 	maxMarkerBytes = 64 << 10
+	// probesDir holds the objects with which a broker tests a store that the cluster doesn't use yet.
+	probesDir = "probes"
+	// firstResponseTime is how long a broker that has just started waits for the store before its status reports that.
+	firstResponseTime = 5 * time.Second
 )
 
-// ErrWrongStore means that the store doesn't have the cluster's marker.
-var ErrWrongStore = errors.New("the object store is not the one that this cluster uses")
+var (
+	// ErrWrongStore means that this broker's store doesn't have the cluster's marker, or is a copy that isn't in use.
+	ErrWrongStore = errors.New("the object store is not the one that this cluster uses")
 
-// marker is the state of this broker's check of the marker object.
+	errForgedResponse = errors.New("the object store reports success, but doesn't return what was written. Check its " +
+		"endpoint, and any proxy in front of it")
+	errNoResponse = errors.New("the object store has not responded since the broker started")
+)
+
+// marker is the state of this broker's check of the store.
 type marker struct {
-	// verified is the store ID whose marker was found, or nil.
-	verified atomic.Pointer[string]
-	wanted   chan struct{}
+	// found is the store ID whose marker was found, or nil.
+	found  atomic.Pointer[string]
+	wanted chan struct{}
+	// askedAt is when the first request was sent. It is nil before that, and once the request has completed.
+	askedAt atomic.Pointer[time.Time]
 
-	// busy is a lock that is held during a check. It guards the fields below.
-	busy chan struct{}
+	// busy is held during a check. It guards the fields below, and Manager.location.
+	busy lock
 	// proposed is the store ID for which this process has written a marker. settled is set once the controller has decided
 	// whether to use that ID. A process proposes only one ID. Otherwise, brokers with different stores would keep
 	// replacing each other's IDs.
@@ -44,27 +58,46 @@ type marker struct {
 	settled  bool
 }
 
-// needed reports whether the cluster uses a store, and this broker hasn't found its marker yet.
-func (k *marker) needed(img *metadata.Image) bool {
-	return (img.NumTieredPartitions() > 0 || img.RemoteStoreID() != "") && !k.is(img.RemoteStoreID())
-}
-
 func (k *marker) is(storeID string) bool {
-	id := k.verified.Load()
+	id := k.found.Load()
 	return id != nil && *id == storeID
 }
 
-// Verified implements replica.Tier.
-func (m *Manager) Verified() bool { return m.marker.is(m.node.Image().RemoteStoreID()) }
+// unanswered returns an error if the first request to the store is overdue.
+func (k *marker) unanswered() error {
+	if at := k.askedAt.Load(); at != nil && time.Since(*at) >= firstResponseTime {
+		return errNoResponse
+	}
+	return nil
+}
 
-// verifyLoop checks the marker whenever that is needed, until ctx is done.
+func usesStore(img *metadata.Image) bool {
+	return img.NumTieredPartitions() > 0 || img.RemoteStoreID() != ""
+}
+
+// Verified implements replica.Tier.
+func (m *Manager) Verified() bool { return m.verifiedIn(m.node.Image()) }
+
+func (m *Manager) verifiedIn(img *metadata.Image) bool {
+	return m.marker.is(img.RemoteStoreID()) && m.location.is(img.TieringState(metadata.TieringLocation))
+}
+
+// verifyLoop checks the store at startup and whenever that is needed, until ctx is done.
 func (m *Manager) verifyLoop(ctx context.Context) {
+	m.marker.askedAt.Store(new(time.Now()))
 	for {
+		var err error
+		backoff := min(m.interval, retryInterval)
+		if usesStore(m.node.Image()) {
+			_, err = m.verify(ctx)
+		} else {
+			err = m.recordCheck(ctx, m.probe(ctx))
+			backoff = m.interval
+		}
+		m.marker.askedAt.Store(nil)
 		var retry <-chan time.Time
-		if m.marker.needed(m.node.Image()) {
-			if _, err := m.verify(ctx); err != nil {
-				retry = time.After(min(m.interval, retryInterval))
-			}
+		if err != nil {
+			retry = time.After(backoff)
 		}
 		select {
 		case <-ctx.Done():
@@ -75,15 +108,61 @@ func (m *Manager) verifyLoop(ctx context.Context) {
 	}
 }
 
-// verify checks that the cluster's marker is in this broker's store, and returns the cluster's store ID. It creates the
-// ID and the marker if the cluster has none yet.
-func (m *Manager) verify(ctx context.Context) (storeID string, err error) {
-	select {
-	case m.marker.busy <- struct{}{}:
-		defer func() { <-m.marker.busy }()
-	case <-ctx.Done():
-		return "", ctx.Err()
+// probe writes, reads, lists and deletes an object, so that a wrong bucket, endpoint or secret is reported before the
+// first topic is tiered.
+func (m *Manager) probe(ctx context.Context) error {
+	token := m.newToken()
+	key := probesDir + "/" + token
+	if err := putSmall(ctx, m.cfg.Store, key, []byte(token+"\n")); err != nil {
+		return err
 	}
+	listed, err := m.listSmall(ctx, probesDir)
+	if err == nil && !hasObject(listed, token) {
+		err = fmt.Errorf("listing %s: %w", probesDir, errForgedResponse)
+	}
+	return errors.Join(err, m.deleteSmall(ctx, key))
+}
+
+func hasObject(listed []objectstore.Object, name string) bool {
+	return slices.ContainsFunc(listed, func(o objectstore.Object) bool { return o.Name == name })
+}
+
+// verify checks that this broker's store is the one that the cluster uses, and returns the cluster's store ID. It
+// creates the ID and the marker if the cluster has none yet.
+func (m *Manager) verify(ctx context.Context) (storeID string, err error) {
+	if err := m.marker.busy.acquire(ctx); err != nil {
+		return "", err
+	}
+	defer m.marker.busy.release()
+	if img := m.node.Image(); m.verifiedIn(img) {
+		return img.RemoteStoreID(), nil
+	}
+	if storeID, err = m.findMarker(ctx); err == nil {
+		m.marker.askedAt.Store(nil)
+		err = m.checkLocation(ctx, storeID)
+	}
+	if err := m.recordCheck(ctx, err); err != nil {
+		return "", err
+	}
+	if !m.sweeper.surveyed.Load() {
+		wake.Signal(m.sweeper.wanted)
+	}
+	return storeID, nil
+}
+
+// recordCheck stores the result of a check for Status, and returns it.
+func (m *Manager) recordCheck(ctx context.Context, err error) error {
+	if err == nil && m.counts.markerFailure.clear() {
+		m.log.Info("tiered storage is available")
+	}
+	if err != nil && ctx.Err() == nil && m.counts.markerFailure.set(err) {
+		m.log.Error("cannot use tiered storage; nothing is copied, and local segments are kept", "error", err)
+	}
+	return err
+}
+
+// findMarker is the part of verify that concerns the marker. The caller holds marker.busy.
+func (m *Manager) findMarker(ctx context.Context) (storeID string, err error) {
 	img := m.node.Image()
 	storeID = img.RemoteStoreID()
 	if m.marker.is(storeID) {
@@ -95,19 +174,12 @@ func (m *Manager) verify(ctx context.Context) (storeID string, err error) {
 	// A cluster may switch to another store as long as it has no records in the old one.
 	unused := img.NumTieredPartitions() == 0 || m.cfg.Standalone && img.NumRemoteSegments() == 0
 	if storeID == "" || errors.Is(err, ErrWrongStore) && unused && !m.marker.settled {
-		storeID, err = m.createMarker(ctx, storeID)
+		storeID, err = m.createMarker(ctx, img)
 	}
 	if err != nil {
-		if ctx.Err() == nil && m.counts.markerFailure.set(err) {
-			m.log.Error("cannot use tiered storage; nothing is copied, and local segments are kept", "error", err)
-		}
 		return "", err
 	}
-	m.marker.verified.Store(&storeID)
-	if m.counts.markerFailure.clear() {
-		m.log.Info("tiered storage is available")
-	}
-	wake.Signal(m.sweeper.wanted)
+	m.marker.found.Store(&storeID)
 	return storeID, nil
 }
 
@@ -116,46 +188,57 @@ func NewStoreID() string { return strings.ToLower(rand.Text()) }
 
 // WriteMarker writes the marker for a store ID. It must be called before the ID is stored in the metadata.
 func WriteMarker(ctx context.Context, store objectstore.Store, storeID string) error {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
-	key := storeID + "/" + markerName
-	if err := store.Put(ctx, key, []byte(markerText)); err != nil {
-		return fmt.Errorf("writing %s: %w", key, err)
-	}
-	return nil
+	return putSmall(ctx, store, storeID+"/"+markerName, []byte(markerText))
 }
 
-// createMarker proposes a new store ID to replace the old one, and returns the ID that the controller has chosen.
-func (m *Manager) createMarker(ctx context.Context, old string) (string, error) {
+// createMarker proposes a new store ID to replace that of img, and returns the ID that the controller has chosen.
+func (m *Manager) createMarker(ctx context.Context, img *metadata.Image) (string, error) {
+	// A cluster that was restored from tiered storage must create its directory next to those of its objects.
+	for _, origin := range Origins(img) {
+		if err := m.checkMarker(ctx, origin); err != nil {
+			return "", err
+		}
+	}
 	if m.marker.proposed == "" {
-		m.marker.proposed = NewStoreID()
+		m.marker.proposed = m.newToken()
 	}
 	if err := WriteMarker(ctx, m.cfg.Store, m.marker.proposed); err != nil {
 		return "", err
 	}
-	if err := m.do(ctx, metadata.SetRemoteStoreID{Old: old, New: m.marker.proposed}); err != nil {
+	if err := m.do(ctx, metadata.SetRemoteStoreID{Old: img.RemoteStoreID(), New: m.marker.proposed}); err != nil {
 		return "", err
 	}
 	m.marker.settled = true
 	storeID := m.node.Image().RemoteStoreID()
 	if storeID != m.marker.proposed { // another broker's proposal arrived first
-		_ = m.deleteObject(ctx, m.marker.proposed+"/"+markerName) // a marker that is left over is harmless
+		_ = m.deleteSmall(ctx, m.marker.proposed+"/"+markerName) // a marker that is left over is harmless
 	}
 	return storeID, m.checkMarker(ctx, storeID)
 }
 
 // checkMarker reads the marker. If the marker is missing, the store no longer counts as verified.
 func (m *Manager) checkMarker(ctx context.Context, storeID string) error {
+	err := readMarker(ctx, m.cfg.Store, storeID)
+	if errors.Is(err, errForgedResponse) && m.omits(ConfirmWrites) {
+		return nil
+	}
+	if errors.Is(err, ErrWrongStore) && m.marker.found.Swap(nil) != nil {
+		wake.Signal(m.marker.wanted)
+	}
+	return err
+}
+
+func readMarker(ctx context.Context, store objectstore.Store, storeID string) error {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	key := storeID + "/" + markerName
-	_, err := m.cfg.Store.Get(ctx, key, maxMarkerBytes)
+	content, err := store.Get(ctx, key, maxMarkerBytes)
 	if errors.Is(err, objectstore.ErrNotFound) {
-		if m.marker.verified.Swap(nil) != nil {
-			wake.Signal(m.marker.wanted)
-		}
 		return fmt.Errorf("%w: the marker object %s is missing. Start all brokers with the --tiered-storage location "+
 			"that the cluster has used so far", ErrWrongStore, key)
+	}
+	if err == nil && !bytes.HasPrefix(content, []byte(markerText)) {
+		err = errForgedResponse
 	}
 	if err != nil {
 		return fmt.Errorf("reading %s: %w", key, err)

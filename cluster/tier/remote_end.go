@@ -1,12 +1,11 @@
 package tier
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"time"
-
-	"golang.org/x/sync/errgroup"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/replica"
@@ -41,47 +40,71 @@ func (m *Manager) LoadRemoteEnd(ctx context.Context, p *replica.Partition, atLea
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
-	state, err := m.loadState(ctx, p, remote.Segments[len(remote.Segments)-1])
+	end, err := m.loadEnd(ctx, p, remote.Segments[len(remote.Segments)-1])
 	if err != nil {
 		return nil, fmt.Errorf("loading the producer state at offset %d from tiered storage: %w", remote.End, err)
 	}
-	return &replica.RemoteEnd{Offset: remote.End, State: state}, nil
+	return end, nil
 }
 
-// loadState downloads the producer state and leader epochs at the end of a segment. If they are permanently lost, it
+// loadEnd downloads the producer state and leader epochs at the end of a segment. If they are permanently lost, it
 // returns an empty producer state, because the replica could otherwise never start.
-func (m *Manager) loadState(ctx context.Context, p *replica.Partition,
-	last metadata.RemoteSegment) (state storage.ResumeState, err error) {
-	storeID, err := m.verify(ctx)
-	if err != nil {
-		return state, err
+func (m *Manager) loadEnd(ctx context.Context, p *replica.Partition, last metadata.RemoteSegment) (
+	*replica.RemoteEnd, error,
+) {
+	key := last.Key(m.node.Image().RemoteStoreID(), p.TopicID(), p.Name().Partition)
+	m.counts.stateRequests.Add(1)
+	end, err := ReadRemoteEnd(ctx, m.cfg.Store, key, last)
+	if err == nil {
+		return end, nil
 	}
-	key := last.Key(storeID, p.TopicID(), p.Name().Partition)
+	m.counts.stateErrors.Add(1)
+	if !isMissingOrCorrupt(err) {
+		return nil, err
+	}
+	if _, err := m.confirmStore(ctx); err != nil {
+		return nil, err
+	}
+	m.log.Error("the last remote segment is missing or corrupt; starting the replica without its producer state",
+		"partition", p.Name().String(), "object", key, "error", err)
+	return end, nil
+}
+
+// ReadRemoteEnd downloads what a replica needs to start its log after a segment. If the object is missing or corrupt,
+// it returns the error together with a result that has no producer state.
+func ReadRemoteEnd(
+	ctx context.Context, store object.Store, key string, last metadata.RemoteSegment,
+) (end *replica.RemoteEnd, err error) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	end = &replica.RemoteEnd{Offset: last.End}
 	for range stateAttempts {
-		m.counts.stateRequests.Add(1)
-		var encoded []byte
-		if encoded, err = object.ReadState(ctx, m.cfg.Store, key, last); err == nil {
-			state, err = storage.DecodeResumeState(encoded)
-		}
-		if err == nil {
+		if err = readEnd(ctx, store, key, last, end); !isMissingOrCorrupt(err) {
 			break
 		}
-		m.counts.stateErrors.Add(1)
-		if !isMissingOrCorrupt(err) {
-			return state, err
-		}
 	}
+	if err != nil && !isMissingOrCorrupt(err) {
+		return nil, err
+	}
+	if len(end.State.Epochs) == 0 && last.LastEpoch >= 0 {
+		end.State.Epochs = []storage.EpochStart{{Epoch: last.LastEpoch, StartOffset: last.End - 1}}
+	}
+	return end, err
+}
+
+func readEnd(
+	ctx context.Context, store object.Store, key string, s metadata.RemoteSegment, end *replica.RemoteEnd,
+) error {
+	footer, err := object.ReadFooter(ctx, store, key, s)
 	if err != nil {
-		if err := m.checkMarker(ctx, storeID); err != nil {
-			return state, err
-		}
-		m.log.Error("the last remote segment is missing or corrupt; starting the replica without its producer state",
-			"partition", p.Name().String(), "object", key, "error", err)
+		return err
 	}
-	if len(state.Epochs) == 0 && last.LastEpoch >= 0 {
-		state.Epochs = []storage.EpochStart{{Epoch: last.LastEpoch, StartOffset: last.End - 1}}
+	end.Aborted, end.AbortedKnown = footer.Aborted, true
+	encoded, err := object.ReadState(ctx, store, key, s)
+	if err == nil {
+		end.State, err = storage.DecodeResumeState(encoded)
 	}
-	return state, nil
+	return err
 }
 
 func isMissingOrCorrupt(err error) bool {
@@ -94,6 +117,9 @@ func (m *Manager) RoleChanged(p *replica.Partition) {
 	if p.BehindTier() {
 		wake.Signal(m.elected)
 	}
+	if l, remote := p.OpenedLog(), p.RemoteLog(); l != nil && remote != nil && l.LogStartOffset() > remote.Next() {
+		wake.Signal(m.startsChanged)
+	}
 }
 
 // takeoverLoop handles newly elected leaders whose local log conflicts with the remote log: it restarts their logs at
@@ -101,20 +127,8 @@ func (m *Manager) RoleChanged(p *replica.Partition) {
 func (m *Manager) takeoverLoop(ctx context.Context) {
 	for {
 		var retry <-chan time.Time
-		var g errgroup.Group
-		g.SetLimit(maxStateLoads)
-		m.node.Partitions(func(p *replica.Partition) bool {
-			if p.BehindTier() {
-				retry = time.After(min(m.interval, retryInterval))
-				g.Go(func() error { return m.takeOver(ctx, p) })
-			}
-			return ctx.Err() == nil
-		})
-		if err := g.Wait(); err == nil {
-			m.counts.takeoverFailure.clear()
-		} else if ctx.Err() == nil && m.counts.takeoverFailure.set(err) {
-			m.log.Error("this broker became a partition's leader but cannot reset its log to the remote log end "+
-				"offset; the partition is offline until a retry succeeds", "error", err)
+		if m.takeOverAll(ctx) {
+			retry = time.After(min(m.interval, retryInterval))
 		}
 		select {
 		case <-ctx.Done():
@@ -125,15 +139,38 @@ func (m *Manager) takeoverLoop(ctx context.Context) {
 	}
 }
 
+// takeOverAll calls takeOver for the partitions that need it, and reports whether there were any.
+func (m *Manager) takeOverAll(ctx context.Context) bool {
+	var behind []*replica.Partition
+	m.node.Partitions(func(p *replica.Partition) bool {
+		if p.BehindTier() {
+			behind = append(behind, p)
+		}
+		return true
+	})
+	errs := make([]error, len(behind))
+	_ = forEach(ctx, m.parallelism(), len(behind), func(i int) error {
+		errs[i] = m.takeOver(ctx, behind[i]) // one partition's failure doesn't stop the others
+		return nil
+	})
+	if err := cmp.Or(errs...); err == nil {
+		m.counts.takeoverFailure.clear()
+	} else if ctx.Err() == nil && m.counts.takeoverFailure.set(err) {
+		m.log.Error("this broker became a partition's leader but cannot reset its log to the remote log end "+
+			"offset; the partition is offline until a retry succeeds", "error", err)
+	}
+	return len(behind) > 0
+}
+
 func (m *Manager) takeOver(ctx context.Context, p *replica.Partition) error {
 	before := p.LogEndOffset()
 	if err := p.LeadFromRemoteEnd(ctx); err != nil {
 		return fmt.Errorf("partition %v: %w", p.Name(), err)
 	}
 	if v, ok := p.TieredLeader(); ok {
-		m.log.Warn("this broker became leader with a local log that conflicts with tiered storage; discarded the "+
-			"local log and continued from the remote log end offset",
-			"partition", p.Name().String(), "old_end", before, "new_end", v.Log.LogStartOffset())
+		m.log.Warn("this broker became leader with a local log that conflicts with tiered storage or lacks its "+
+			"transaction markers; continued from the remote log",
+			"partition", p.Name().String(), "old_end", before, "new_end", v.Log.LogEndOffset())
 	}
 	return nil
 }

@@ -11,9 +11,8 @@ import (
 
 // Status is the state of tiered storage on one broker. The statistics of reads are in object.Stats.
 type Status struct {
-	// Err is the current error of a tiered storage task, or nil. It wraps ErrWrongStore if this broker is configured with
-	// a different object store than the one that the cluster uses. It wraps ErrSharedStore if another cluster, started
-	// from a copy of this cluster's data directories, uses the same objects.
+	// Err is the current error of a tiered storage task, or nil. It may wrap ErrWrongStore, ErrIncompleteStore,
+	// ErrSharedStore, ErrUnexplained or ErrLeaderLacksRecords.
 	Err error
 	// The counters are totals since the broker started. CopyErrors counts segments whose copy failed; the other error
 	// counters count requests. StateRequests counts downloads of producer state, which a replica needs in order to start
@@ -22,8 +21,8 @@ type Status struct {
 	DeleteRequests, DeleteErrors        int64
 	StateRequests, StateErrors          int64
 	// DeleteLagBytes and DeleteLagSegments describe the objects that are queued for deletion. MissingSegments counts the
-	// segments, of all partitions, that the last listing of the store didn't find. These fields are set only on the one
-	// broker that deletes the cluster's objects (the sweeper).
+	// segments, of all partitions, that the last listing of the store didn't find. These fields are set on the one
+	// broker that deletes the cluster's objects (the sweeper). Other brokers set MissingSegments with ErrIncompleteStore.
 	DeleteLagBytes, DeleteLagSegments int64
 	MissingSegments                   int
 	// Missing breaks MissingSegments down by partition, including partitions that this broker doesn't host.
@@ -73,14 +72,24 @@ type counters struct {
 	stateRequests, stateErrors          atomic.Int64
 
 	markerFailure, takeoverFailure, copyFailure, claimFailure, deleteFailure, listFailure failure
+	unexplainedFailure, catalogFailure                                                    failure
+}
+
+// clearSweeperFailures forgets the errors of the tasks that only the sweeper runs.
+func (c *counters) clearSweeperFailures() {
+	for _, f := range []*failure{&c.claimFailure, &c.deleteFailure, &c.listFailure, &c.unexplainedFailure,
+		&c.catalogFailure} {
+		f.clear()
+	}
 }
 
 // Status returns the current state.
 func (m *Manager) Status() Status {
 	c := &m.counts
 	status := Status{
-		Err: cmp.Or(c.markerFailure.get(), c.takeoverFailure.get(), c.copyFailure.get(), c.claimFailure.get(),
-			c.deleteFailure.get(), c.listFailure.get()),
+		Err: cmp.Or(c.markerFailure.get(), m.marker.unanswered(), c.takeoverFailure.get(), c.claimFailure.get(),
+			c.unexplainedFailure.get(), c.copyFailure.get(), c.deleteFailure.get(), c.listFailure.get(),
+			c.catalogFailure.get()),
 		CopyBytes: c.copyBytes.Load(), CopyRequests: c.copyRequests.Load(), CopyErrors: c.copyErrors.Load(),
 		DeleteRequests: c.deleteRequests.Load(), DeleteErrors: c.deleteErrors.Load(),
 		StateRequests: c.stateRequests.Load(), StateErrors: c.stateErrors.Load(),

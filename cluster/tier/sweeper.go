@@ -4,47 +4,35 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path"
-	"strings"
+	"slices"
 	"sync"
 	"sync/atomic"
-	"time"
-
-	"golang.org/x/sync/errgroup"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/internal/base/wake"
 	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/internal/objectstore"
-	"github.com/kbroker/kbroker/storage"
 )
 
-const (
-	// listingRounds is the time between two listings of the store, in multiples of remote.log.manager.task.interval.ms.
-	// With the default interval, that is an hour.
-	listingRounds = 120
-	// listTimeout is the deadline of a listing, which can take thousands of requests.
-	listTimeout = 30 * time.Minute
-	// maxGarbage limits the deletion queue. Objects that don't fit are found again by a later listing.
-	maxGarbage = 250_000
-	// parallelDeletions is how many deletions are sent at the same time.
-	parallelDeletions = 8
-	// unfinishedAge is the age at which a temporary file in a directory store is deleted. A killed broker leaves such
-	// files behind.
-	unfinishedAge = 24 * time.Hour
-)
+// maxGarbage limits the deletion queue. Objects that don't fit are found again by a later listing.
+const maxGarbage = 250_000
 
 // sweeper holds the queue of objects to delete. Only one broker of a cluster deletes objects, and that broker is also
 // called the sweeper (see sweeperOf). Most objects are queued when a metadata change removes them from a remote log.
-// The sweeper finds the rest by listing the store periodically: uploads that were never appended to a remote log, and
-// objects that a previous sweeper didn't delete.
+// The sweeper finds the rest by listing the store periodically (survey.go): uploads that were never appended to a
+// remote log, and objects that a previous sweeper didn't delete.
 type sweeper struct {
 	// active is set while this broker is the cluster's sweeper.
 	active atomic.Bool
+	// surveyed is set once the store has been listed since the last call of reset. Nothing is deleted before that.
+	surveyed atomic.Bool
 	// wanted signals that the store should be listed now.
 	wanted chan struct{}
+	// busy is held during a listing.
+	busy lock
 
 	mu      sync.Mutex
+	resets  int
 	garbage map[string]garbage
 	// missing are the segments in the metadata that the last listing didn't find, or found with the wrong size.
 	missing []metadata.RemoteKey
@@ -55,6 +43,10 @@ type garbage struct{ dueMillis, bytes int64 }
 func (s *sweeper) add(key string, g garbage) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.addLocked(key, g)
+}
+
+func (s *sweeper) addLocked(key string, g garbage) {
 	if _, known := s.garbage[key]; known || len(s.garbage) >= maxGarbage {
 		return
 	}
@@ -79,6 +71,36 @@ func (s *sweeper) clearGarbage() {
 	s.garbage = nil
 }
 
+// reset discards what earlier listings have found, and requests a new one.
+func (s *sweeper) reset() {
+	s.mu.Lock()
+	s.garbage = nil
+	s.resets++
+	s.surveyed.Store(false)
+	s.mu.Unlock()
+	wake.Signal(s.wanted)
+}
+
+// generation returns a number that each call of reset changes.
+func (s *sweeper) generation() int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.resets
+}
+
+// finishSurvey queues what a listing has found, unless reset was called since the listing began.
+func (s *sweeper) finishSurvey(generation int, found map[string]garbage) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.resets != generation {
+		return
+	}
+	for key, g := range found {
+		s.addLocked(key, g)
+	}
+	s.surveyed.Store(true)
+}
+
 func (s *sweeper) dueKeys(now int64) (keys []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -87,6 +109,7 @@ func (s *sweeper) dueKeys(now int64) (keys []string) {
 			keys = append(keys, key)
 		}
 	}
+	slices.Sort(keys)
 	return keys
 }
 
@@ -102,11 +125,9 @@ func (s *sweeper) due(now int64) bool {
 	return false
 }
 
-func (s *sweeper) setMissing(missing []metadata.RemoteKey) (before int) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	before, s.missing = len(s.missing), missing
-	return before
+// suspended reports whether this broker has found something in the store that the metadata can't explain.
+func (m *Manager) suspended() bool {
+	return m.claim.contested.Load() || m.counts.unexplainedFailure.get() != nil || m.leaderFoundUnexplained()
 }
 
 // deletionTime returns the earliest time at which a topic's object may be deleted if it is queued now. The delay gives
@@ -124,9 +145,11 @@ func (m *Manager) deletionTime(img *metadata.Image, topic metadata.TopicID) int6
 // queueRemovals queues the objects that a metadata change has removed from remote logs, if this broker is the sweeper.
 func (m *Manager) queueRemovals(d metadata.Delta, img *metadata.Image) {
 	if len(d.Brokers)+len(d.Configs) > 0 {
-		active := sweeperOf(img) == m.node.NodeID()
-		if m.sweeper.active.Swap(active) != active {
-			wake.Signal(m.sweeper.wanted)
+		// A former sweeper must stop deleting. Otherwise the two would keep replacing each other's claim on the store.
+		if active := sweeperOf(img) == m.node.NodeID(); m.sweeper.active.Swap(active) != active {
+			m.sweeper.reset()
+			m.catalog.dirty.Store(true)
+			m.counts.clearSweeperFailures()
 		}
 	}
 	storeID := img.RemoteStoreID()
@@ -139,7 +162,9 @@ func (m *Manager) queueRemovals(d metadata.Delta, img *metadata.Image) {
 		}
 		due := m.deletionTime(img, topic)
 		for _, s := range segments {
-			m.sweeper.add(s.Key(storeID, topic, partition), garbage{due, s.ObjectBytes})
+			if owns(img, s) {
+				m.sweeper.add(s.Key(storeID, topic, partition), garbage{due, s.ObjectBytes})
+			}
 		}
 	}
 	for _, t := range d.DeletedTopics {
@@ -157,25 +182,29 @@ func (m *Manager) queueRemovals(d metadata.Delta, img *metadata.Image) {
 // deleteDue deletes the queued objects whose delay has elapsed. It returns true if there was at least one such object
 // and all of them were deleted. Objects that could not be deleted stay queued.
 func (m *Manager) deleteDue(ctx context.Context) bool {
-	if !m.sweeper.active.Load() {
-		// Another broker is the sweeper now, and will find these objects when it lists the store. If this broker kept
-		// deleting, the two would keep replacing each other's claim on the store (see claims.go).
-		m.sweeper.clearGarbage()
-	}
-	keys := m.sweeper.dueKeys(m.cfg.Clock.NowMillis())
-	if len(keys) == 0 {
+	now := m.cfg.Clock.NowMillis()
+	if !m.sweeper.active.Load() || !m.sweeper.due(now) {
 		m.counts.deleteFailure.clear()
 		return false
 	}
-	if ok, _ := m.mayDelete(ctx); !ok { // mayDelete logs its own errors
+	if !m.sweeper.surveyed.Load() && (!m.Verified() || m.sweep(ctx) != nil) {
 		return false
 	}
-	err := m.syncMetadata(ctx)
+	generation, keys := m.sweeper.generation(), m.sweeper.dueKeys(now)
+	// The descriptions must show the deletions first. Otherwise a restore would take the deleted objects for lost.
+	if m.publish(ctx) != nil {
+		return false
+	}
+	claimed, err := m.checkClaims(ctx, keepClaim) // this, publish and sweep log their own errors
+	if err != nil || !claimed.graceOver || m.suspended() || m.sweeper.generation() != generation {
+		return false
+	}
+	err = m.syncMetadata(ctx)
 	if err == nil {
-		err = eachInParallel(ctx, keys, func(key string) error {
-			err := m.deleteObject(ctx, key)
+		err = forEach(ctx, m.parallelism(), len(keys), func(i int) error {
+			err := m.deleteObject(ctx, keys[i])
 			if err == nil {
-				m.sweeper.remove(key)
+				m.sweeper.remove(keys[i])
 			}
 			return err
 		})
@@ -198,19 +227,7 @@ func (m *Manager) syncMetadata(ctx context.Context) error {
 	return m.do(ctx, metadata.SetRemoteStoreID{Old: storeID, New: storeID})
 }
 
-// eachInParallel calls fn for each key, and stops after the first error.
-func eachInParallel(ctx context.Context, keys []string, fn func(key string) error) error {
-	g, running := errgroup.WithContext(ctx)
-	g.SetLimit(parallelDeletions)
-	for _, key := range keys {
-		if running.Err() != nil {
-			break
-		}
-		g.Go(func() error { return fn(key) })
-	}
-	return errors.Join(g.Wait(), ctx.Err())
-}
-
+// deleteObject deletes an object that holds records.
 func (m *Manager) deleteObject(ctx context.Context, key string) error {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
@@ -222,149 +239,18 @@ func (m *Manager) deleteObject(ctx context.Context, key string) error {
 	return nil
 }
 
-// sweepLoop lists the store periodically while this broker is the sweeper, until ctx is done.
-func (m *Manager) sweepLoop(ctx context.Context) {
-	for {
-		var next <-chan time.Time
-		if m.sweeper.active.Load() && m.Verified() {
-			next = time.After(min(m.interval, time.Hour) * listingRounds)
-			if err := m.sweep(ctx); err == nil {
-				m.counts.listFailure.clear()
-			} else if ctx.Err() == nil {
-				next = time.After(m.interval)
-				if m.counts.listFailure.set(err) {
-					m.log.Warn("cannot list the objects in tiered storage; retrying", "error", err)
-				}
-			}
-		} else {
-			m.counts.listFailure.clear()
-			m.sweeper.setMissing(nil)
-		}
-		select {
-		case <-ctx.Done():
-			return
-		case <-m.sweeper.wanted:
-		case <-next:
-		}
-	}
-}
-
-// sweep compares the store with the metadata. It queues garbage for deletion, and reports missing objects.
-func (m *Manager) sweep(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, listTimeout)
-	defer cancel()
-	// Call mayDelete for its side effect: a new sweeper claims the store now, instead of at its first deletion.
-	_, _ = m.mayDelete(ctx)
-	before := m.node.Image()
-	storeID := before.RemoteStoreID()
-	objects, err := m.cfg.Store.List(ctx, storeID)
-	if err != nil {
-		return fmt.Errorf("listing %s: %w", storeID, err)
-	}
-	// The image must be loaded after the listing, so that it is newer than every listed object.
-	if err := m.node.CatchUp(ctx); err != nil {
-		return err
-	}
-	after := m.node.Image()
-	found := compare(storeID, objects, before, after, time.Now())
-	for _, o := range found.garbage {
-		k, _ := metadata.ParseRemoteKey(storeID, o.Name)
-		m.sweeper.add(o.Name, garbage{m.deletionTime(after, k.Topic), o.Bytes})
-	}
-	if len(found.foreign) > 0 {
-		m.log.Warn("tiered storage has objects that this cluster did not write; check whether another broker is "+
-			"running on a copy of this cluster's data directory",
-			"objects", len(found.foreign), "first", found.foreign[0])
-	}
-	if known := m.sweeper.setMissing(found.missing); len(found.missing) > known {
-		k := found.missing[0]
-		m.log.Error("objects are missing from tiered storage or have the wrong size; their records can't be read",
-			"objects", len(found.missing), "first", k.Segment.Key(storeID, k.Topic, k.Partition))
-	}
-	return nil
-}
-
-// differences is the result of comparing a listing with the metadata.
-type differences struct {
-	// garbage lists the objects to delete. Their names include the store ID.
-	garbage []objectstore.Object
-	foreign []string
-	missing []metadata.RemoteKey
-}
-
-// compare finds the differences between a listing and the metadata. The two images are the metadata from before and
-// after the listing.
-func compare(storeID string, objects []objectstore.Object, before, after *metadata.Image, now time.Time) differences {
-	var d differences
-	sizes := make(map[string]int64, len(objects))
-	// shared holds the directories that contain objects of another cluster. An object in such a directory that isn't in
-	// the metadata may belong to that cluster too.
-	shared := map[string]bool{}
-	var unlisted []objectstore.Object
-	for _, o := range objects {
-		sizes[o.Name] = o.Bytes
-		o.Name = storeID + "/" + o.Name
-		k, ok := metadata.ParseRemoteKey(storeID, o.Name)
-		if !ok {
-			if strings.HasPrefix(path.Base(o.Name), objectstore.TempPrefix) && now.Sub(o.Modified) > unfinishedAge {
-				d.garbage = append(d.garbage, o)
-			}
-			continue
-		}
-		switch classify(after, k) {
-		case objectGarbage:
-			unlisted = append(unlisted, o)
-		case objectForeign:
-			d.foreign, shared[path.Dir(o.Name)] = append(d.foreign, o.Name), true
-		case objectListed, objectPending:
-		}
-	}
-	for _, o := range unlisted {
-		if !shared[path.Dir(o.Name)] {
-			d.garbage = append(d.garbage, o)
-		}
-	}
-	for t := range before.Topics() {
-		for n, p := range t.Partitions {
-			for _, s := range p.Remote.From(0) {
-				k := metadata.RemoteKey{Topic: t.ID, Partition: int32(n), Segment: s}
-				name := strings.TrimPrefix(s.Key(storeID, t.ID, k.Partition), storeID+"/")
-				if sizes[name] != s.ObjectBytes && classify(after, k) == objectListed {
-					d.missing = append(d.missing, k)
-				}
-			}
-		}
-	}
-	return d
-}
-
-// missingByPartition counts the missing segments that img still lists.
-func (s *sweeper) missingByPartition(img *metadata.Image) (counts map[storage.TopicPartition]int, total int) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	counts = map[storage.TopicPartition]int{}
-	for _, k := range s.missing {
-		if classify(img, k) == objectListed {
-			counts[storage.TopicPartition{Topic: img.TopicByID(k.Topic).Name, Partition: k.Partition}]++
-			total++
-		}
-	}
-	return counts, total
-}
-
 // RemoveAll deletes all objects of a cluster that no longer exists. storeID is that cluster's
 // metadata.Image.RemoteStoreID; if it is empty, there is nothing to delete.
 func RemoveAll(ctx context.Context, store objectstore.Store, storeID string) error {
 	if storeID == "" {
 		return nil
 	}
-	objects, err := store.List(ctx, storeID)
+	objects, err := list(ctx, store, storeID)
 	if err != nil {
-		return fmt.Errorf("listing %s: %w", storeID, err)
+		return err
 	}
-	keys := make([]string, len(objects))
-	for i, o := range objects {
-		keys[i] = storeID + "/" + o.Name
-	}
-	return eachInParallel(ctx, keys, func(key string) error { return store.Delete(ctx, key) })
+	return errors.Join(store.Delete(ctx, clusterKey(storeID)),
+		forEach(ctx, parallelRequests, len(objects), func(i int) error {
+			return store.Delete(ctx, storeID+"/"+objects[i].Name)
+		}))
 }

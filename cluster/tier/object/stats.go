@@ -87,8 +87,7 @@ func (r *Reader) record(e *entry, err error) {
 	if slices.ContainsFunc(s.Unreadable, func(u Unreadable) bool { return u.key.segmentKey == e.key.segmentKey }) {
 		return
 	}
-	r.cfg.Log.Error("remote segment is missing or corrupt; restore the object, or use DeleteRecords to delete all "+
-		"of the partition's records up to and including last_offset",
+	r.cfg.Log.Error("remote segment is missing or corrupt; check the --tiered-storage location, then restore the object",
 		"topic", e.name.Topic, "partition", e.name.Partition, "first_offset", e.key.seg.Base,
 		"last_offset", e.key.seg.End-1, "error", err)
 	s.Unreadable = append(s.Unreadable[max(0, len(s.Unreadable)+1-maxUnreadable):], Unreadable{Partition: e.name,

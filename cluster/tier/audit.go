@@ -1,0 +1,170 @@
+package tier
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"path"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/cluster/tier/object"
+	"github.com/kbroker/kbroker/storage"
+	"github.com/kbroker/kbroker/storage/batch"
+)
+
+// An upload that a leader commits turns all other objects of the same version into garbage. The metadata can't tell
+// whether such an object was never committed, or whether its commit was rolled back and it now holds the only copy of
+// its records. So before its first upload, a leader lists its partition's directory, and proceeds only if its own log
+// has the records of every unlisted object.
+
+// leadership is what this broker knows about a partition in one leader epoch. Manager.mu guards it.
+type leadership struct {
+	epoch   int32
+	audited bool
+	// skipTo is the offset below which an operator has accepted the loss of records that were never copied.
+	skipTo int64
+}
+
+func (m *Manager) leadership(p *replica.Partition, epoch int32) leadership {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if l := m.leaderships[p]; l.epoch == epoch {
+		return l
+	}
+	return leadership{epoch: epoch}
+}
+
+func (m *Manager) updateLeadership(p *replica.Partition, epoch int32, update func(*leadership)) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	l := m.leaderships[p]
+	if l.epoch != epoch {
+		l = leadership{epoch: epoch}
+	}
+	update(&l)
+	m.leaderships[p] = l
+}
+
+// leaderFoundUnexplained reports whether the audit of a partition has failed with ErrUnexplained.
+func (m *Manager) leaderFoundUnexplained() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, c := range m.copiers {
+		if errors.Is(c.err, ErrUnexplained) {
+			return true
+		}
+	}
+	return false
+}
+
+// audit returns ErrUnexplained if the partition's directory has unlisted objects with records that the leader lacks.
+func (m *Manager) audit(ctx context.Context, storeID string, p *replica.Partition, v replica.LeaderView) error {
+	if m.leadership(p, v.LeaderEpoch).audited || m.omits(DetectRollbacks) {
+		return nil
+	}
+	dir := metadata.RemoteDir(storeID, p.TopicID(), p.Name().Partition)
+	objects, err := list(ctx, m.cfg.Store, dir)
+	if err == nil && len(objects) == 0 { // believe an empty listing only from a store that is responding properly
+		if err = m.checkMarker(ctx, storeID); err == nil {
+			objects, err = list(ctx, m.cfg.Store, dir)
+		}
+	}
+	if err == nil {
+		err = m.node.CatchUp(ctx)
+	}
+	if err != nil {
+		return err
+	}
+	img := m.node.Image()
+	var unexplained []metadata.RemoteKey
+	for _, o := range objects {
+		o.Name = path.Join(dir[len(storeID)+1:], o.Name)
+		k, ok := storedSegment(storeID, o)
+		if !ok {
+			continue
+		}
+		switch explained, err := m.explains(ctx, img, v.Log, k); {
+		case err != nil:
+			return err
+		case !explained:
+			unexplained = append(unexplained, k)
+		}
+	}
+	if !unchanged(p, v) {
+		return errSuperseded
+	}
+	if len(unexplained) > 0 {
+		return unexplainedError(storeID, unexplained)
+	}
+	m.updateLeadership(p, v.LeaderEpoch, func(l *leadership) { l.audited = true })
+	return nil
+}
+
+// unchanged reports whether this broker still has the leader epoch and the remote log version of v.
+func unchanged(p *replica.Partition, v replica.LeaderView) bool {
+	now, ok := p.TieredLeader()
+	return ok && now.LeaderEpoch == v.LeaderEpoch && now.Remote.Version == v.Remote.Version
+}
+
+// explains reports whether the metadata accounts for an object, or the leader's log has all of its records.
+func (m *Manager) explains(
+	ctx context.Context, img *metadata.Image, l *storage.Log, k metadata.RemoteKey,
+) (bool, error) {
+	state := classify(img, k)
+	if state != objectUndecided {
+		return state != objectUnexplained, nil
+	}
+	remote, s := partitionOf(img, k).Remote, k.Segment
+	if s.Version < remote.Version {
+		return true, nil // it fills a gap, and is kept
+	}
+	if max(s.Base, remote.Next()) < l.LogStartOffset() || s.End > l.LogEndOffset() {
+		return false, nil
+	}
+	r := &recovery{store: m.cfg.Store, storeID: img.RemoteStoreID()}
+	same, err := r.sameBatch(ctx, partitionID{k.Topic, k.Partition}, s, l, s.End-1)
+	if isMissingOrCorrupt(err) { // its upload has failed, or its uploader has deleted it
+		return true, nil
+	}
+	return same, err
+}
+
+// sameBatch reports whether an object and a log have the same batch at an offset. If so, they have the same history up
+// to there: a batch has its offset, leader epoch, timestamps and producer.
+func (r *recovery) sameBatch(
+	ctx context.Context, id partitionID, s metadata.RemoteSegment, l *storage.Log, offset int64,
+) (bool, error) {
+	footer, err := r.readFooter(ctx, id, s)
+	if err != nil {
+		return false, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	var stored []byte
+	for range stateAttempts {
+		if stored, err = footer.BatchAt(ctx, offset); !errors.Is(err, object.ErrCorrupt) {
+			break
+		}
+	}
+	if isMissingOrCorrupt(err) {
+		if markerErr := readMarker(ctx, r.store, r.storeID); markerErr != nil {
+			return false, markerErr
+		}
+	}
+	if err != nil {
+		return false, err
+	}
+	records, err := l.Read(offset, l.LogEndOffset(), 1, true)
+	if err != nil {
+		return false, err
+	}
+	local, err := metadata.AppendRecords(nil, records)
+	if err != nil {
+		return false, err
+	}
+	if h, err := batch.ParseHeader(local); err == nil && h.BaseOffset >= s.End {
+		local = nil // compaction has removed the last batches
+	}
+	return bytes.Equal(local, stored), nil
+}

@@ -1,0 +1,226 @@
+package tier
+
+import (
+	"context"
+	"errors"
+	"reflect"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/base/wake"
+)
+
+// publishSpacing is the least time between two updates of the descriptions, so that a burst of changes shares one.
+const publishSpacing = 250 * time.Millisecond
+
+// catalog is the state with which the sweeper keeps a description of every tiered topic in the store.
+type catalog struct {
+	// dirty is set if the metadata has changed since the descriptions were written.
+	dirty atomic.Bool
+	// wanted signals a change that shouldn't wait for the next task interval.
+	wanted chan struct{}
+
+	// busy is held while descriptions are written or deleted. It guards the fields below.
+	busy lock
+	// registered is the store ID whose object in clustersDir this process has written.
+	registered string
+	// written has the descriptions that this process wrote last.
+	written map[metadata.TopicID]*description
+	// emptySince is when a listing first showed no objects in a directory with a tombstone.
+	emptySince map[string]time.Time
+}
+
+// noteChange marks the descriptions as outdated if a metadata change concerns a tiered topic. New segments can wait,
+// because a restore finds them without a description.
+func (c *catalog) noteChange(d metadata.Delta, img *metadata.Image) {
+	wasTiered := func(t *metadata.TopicInfo) bool {
+		return t != nil && len(t.Partitions) > 0 && t.Partitions[0].Remote != nil
+	}
+	urgent := slices.ContainsFunc(d.DeletedTopics, wasTiered)
+	for _, r := range d.Configs {
+		urgent = urgent || r.Type == metadata.ResourceTopic && wasTiered(img.Topic(r.Name)) ||
+			r.Type == metadata.ResourceBroker && img.NumTieredPartitions() > 0
+	}
+	for _, p := range d.Partitions {
+		if p.New.Remote == nil || p.Old != nil && p.Old.Remote == p.New.Remote {
+			continue
+		}
+		c.dirty.Store(true)
+		urgent = urgent || p.Old == nil || p.Old.Remote == nil || p.Old.Remote.Start != p.New.Remote.Start
+	}
+	if urgent {
+		c.dirty.Store(true)
+		wake.Signal(c.wanted)
+	}
+}
+
+// catalogLoop keeps the descriptions up to date while this broker is the sweeper, until ctx is done.
+func (m *Manager) catalogLoop(ctx context.Context) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-m.catalog.wanted:
+		case <-time.After(m.interval):
+		}
+		if !m.sweeper.active.Load() {
+			m.counts.catalogFailure.clear()
+		} else if m.sweeper.surveyed.Load() && m.catalog.dirty.Load() {
+			_ = m.publish(ctx) // publish logs its own errors
+			wake.Sleep(ctx, min(m.interval, publishSpacing))
+		}
+	}
+}
+
+// publish writes the descriptions that are out of date. The store must have been surveyed.
+func (m *Manager) publish(ctx context.Context) error {
+	if err := m.catalog.busy.acquire(ctx); err != nil {
+		return err
+	}
+	defer m.catalog.busy.release()
+	if !m.catalog.dirty.Swap(false) {
+		return nil
+	}
+	err := m.writeDescriptions(ctx)
+	if err != nil || m.suspended() {
+		m.catalog.dirty.Store(true)
+	}
+	if err == nil {
+		m.counts.catalogFailure.clear()
+	} else if ctx.Err() == nil && m.counts.catalogFailure.set(err) {
+		m.log.Warn("cannot describe the tiered topics in the object store; retrying", "error", err)
+	}
+	return err
+}
+
+func (m *Manager) writeDescriptions(ctx context.Context) error {
+	storeID, err := m.verify(ctx)
+	if err != nil {
+		return err
+	}
+	// The listing comes first, so that img is newer than every description that it replaces.
+	dir := storeID + "/" + topicsDir
+	objects, err := m.listSmall(ctx, dir)
+	if err != nil {
+		return err
+	}
+	claimed, err := m.checkClaims(ctx, renewClaim)
+	if err != nil && !errors.Is(err, ErrSharedStore) {
+		return err
+	}
+	c, img, stored := &m.catalog, m.node.Image(), descriptionNames(objects, "")
+	// After a rollback, the stored descriptions are the newer ones, and a reattachment needs them.
+	keepStored := m.suspended() || !m.sweeper.surveyed.Load()
+	if c.registered != storeID {
+		if err := putSmall(ctx, m.cfg.Store, clusterKey(storeID), []byte(clusterText)); err != nil {
+			return err
+		}
+		c.registered = storeID
+	}
+	current := map[metadata.TopicID]*description{}
+	var outdated []*description
+	for _, d := range m.describe(img, claimed.token) {
+		last := c.written[d.id]
+		switch {
+		case last != nil && slices.Equal(stored[d.id], []string{descriptionName(d.id, last.Index)}) &&
+			reflect.DeepEqual(last.topicState, d.topicState):
+			current[d.id] = last
+		case keepStored && len(stored[d.id]) > 0:
+			c.dirty.Store(true)
+		default:
+			current[d.id], outdated = d, append(outdated, d)
+		}
+	}
+	err = forEach(ctx, m.parallelism(), len(outdated), func(i int) error {
+		return m.replaceDescription(ctx, dir, outdated[i], stored[outdated[i].id])
+	})
+	if err != nil {
+		for _, d := range outdated {
+			delete(current, d.id)
+		}
+	}
+	c.written = current
+	return err
+}
+
+// describe returns the descriptions of all topics that are or were tiered.
+func (m *Manager) describe(img *metadata.Image, claim string) (all []*description) {
+	add := func(id metadata.TopicID, state topicState) {
+		all = append(all, &description{topicState: state, ClusterID: img.ClusterID, Index: img.Index, Claim: claim,
+			WrittenMillis: m.cfg.Clock.NowMillis(), id: id})
+	}
+	for _, name := range img.TopicNames() {
+		if t := img.Topic(name); len(t.Partitions) > 0 && t.Partitions[0].Remote != nil {
+			add(t.ID, describeTopic(t, img.Layers(m.cfg.Static, m.node.NodeID(), name)))
+		}
+	}
+	for _, dir := range img.Tombstones() {
+		if id, ok := parseTopicDir(dir); ok && img.TopicByID(id) == nil {
+			add(id, topicState{})
+		}
+	}
+	return all
+}
+
+func (m *Manager) replaceDescription(ctx context.Context, dir string, d *description, earlier []string) error {
+	name := descriptionName(d.id, d.Index)
+	if err := putSmall(ctx, m.cfg.Store, dir+"/"+name, d.encode()); err != nil {
+		return err
+	}
+	for _, old := range earlier {
+		if old == name {
+			continue
+		}
+		if err := m.deleteSmall(ctx, dir+"/"+old); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// removeTombstones removes the tombstones and descriptions of directories that have been empty for a whole listing
+// interval. An upload that was in progress at the deletion has arrived by then. After a failure, the next listing tries
+// again.
+func (m *Manager) removeTombstones(ctx context.Context, s *surveyed) {
+	c, tombstones := &m.catalog, s.img.Tombstones()
+	if len(tombstones) == 0 || m.suspended() || c.busy.acquire(ctx) != nil {
+		return
+	}
+	defer c.busy.release()
+	occupied := map[string]bool{}
+	for _, k := range s.garbage {
+		occupied[metadata.TopicDir(k.Topic)], occupied[partitionDir(k)] = true, true
+	}
+	stored, emptySince := descriptionNames(s.objects, topicsDir+"/"), map[string]time.Time{}
+	var expired []string
+	for _, dir := range tombstones {
+		since, known := c.emptySince[dir]
+		switch {
+		case occupied[dir]:
+		case !known:
+			emptySince[dir] = time.Now()
+		case time.Since(since) >= m.listingInterval() && m.deleteDescriptions(ctx, s.img, dir, stored) == nil:
+			expired = append(expired, dir)
+		default:
+			emptySince[dir] = since
+		}
+	}
+	c.emptySince = emptySince
+	if len(expired) > 0 {
+		_ = m.do(ctx, metadata.ChangeTombstones{Remove: expired})
+	}
+}
+
+func (m *Manager) deleteDescriptions(
+	ctx context.Context, img *metadata.Image, dir string, stored map[metadata.TopicID][]string,
+) (err error) {
+	if id, ok := parseTopicDir(dir); ok && img.TopicByID(id) == nil {
+		for _, name := range stored[id] {
+			err = errors.Join(err, m.deleteSmall(ctx, strings.Join([]string{img.RemoteStoreID(), topicsDir, name}, "/")))
+		}
+	}
+	return err
+}

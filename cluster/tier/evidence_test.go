@@ -1,0 +1,113 @@
+package tier
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/cluster/metadata/metadatatest"
+	"github.com/kbroker/kbroker/internal/objectstore"
+)
+
+type segment = metadata.RemoteSegment
+
+// The partition of sampleImage has leader epoch 5, version 4 and log start 10. An earlier version left a gap between
+// its two segments.
+var (
+	listedSegment = segment{Base: 10, End: 20, ObjectBytes: 9, LeaderEpoch: 4, Version: 2, Nonce: 1}
+	afterGap      = segment{Base: 30, End: 40, ObjectBytes: 9, LeaderEpoch: 4, Version: 3, Nonce: 1}
+)
+
+// sampleImage has the tiered topic 1. Topic 2 was tiered and is deleted, and topic 4 was never tiered.
+func sampleImage(t *testing.T) *metadata.Image {
+	tiered := func(name string) metadata.Record {
+		return metadata.ConfigRecord{Resource: metadata.ConfigResource{Type: metadata.ResourceTopic, Name: name},
+			Key: metadata.RemoteStorageEnable, Value: new("true")}
+	}
+	id := metadatatest.ID(1)
+	return metadatatest.Image(t, 1, slices.Concat(metadatatest.TopicRecords("gone", 2, 1),
+		metadatatest.TopicRecords("local", 4, 1), []metadata.Record{
+			metadata.RemoteStoreIDRecord("s"), metadata.TopicRecord{Name: "t", ID: id},
+			metadata.PartitionRecord{TopicID: id, PartitionInfo: metadata.PartitionInfo{LeaderEpoch: 5}}, tiered("t"),
+			metadata.RemoteLogRecord{TopicID: id, Version: 4, Start: 10, End: 40, Added: []segment{listedSegment, afterGap}},
+			tiered("gone"), metadata.RemoveTopicRecord{ID: metadatatest.ID(2)}})...)
+}
+
+func TestClassify(t *testing.T) {
+	twin := listedSegment
+	twin.Nonce++
+	for name, c := range map[string]struct {
+		topic     int
+		partition int32
+		segment   segment
+		want      objectState
+	}{
+		"listed":                       {1, 0, listedSegment, objectListed},
+		"a failed attempt":             {1, 0, twin, objectGarbage},
+		"being uploaded":               {1, 0, segment{Base: 40, End: 50, LeaderEpoch: 5, Version: 4}, objectUndecided},
+		"of a former leader":           {1, 0, segment{Base: 40, End: 50, LeaderEpoch: 4, Version: 4}, objectUndecided},
+		"of an earlier version":        {1, 0, segment{Base: 30, End: 50, LeaderEpoch: 4, Version: 3}, objectGarbage},
+		"in a gap":                     {1, 0, segment{Base: 20, End: 30, LeaderEpoch: 4, Version: 3}, objectUndecided},
+		"from before it was disabled":  {1, 0, segment{Base: 20, End: 30, LeaderEpoch: 4, Version: 1}, objectGarbage},
+		"below the log start":          {1, 0, segment{End: 10, LeaderEpoch: 5, Version: 4}, objectGarbage},
+		"of a later version":           {1, 0, segment{Base: 40, End: 50, LeaderEpoch: 4, Version: 5}, objectUnexplained},
+		"of a later leader":            {1, 0, segment{Base: 40, End: 50, LeaderEpoch: 6, Version: 4}, objectUnexplained},
+		"of an unknown partition":      {1, 1, listedSegment, objectUnexplained},
+		"of a deleted topic":           {2, 0, listedSegment, objectGarbage},
+		"of an unknown topic":          {3, 0, listedSegment, objectUnexplained},
+		"of a topic that isn't tiered": {4, 0, listedSegment, objectUnexplained},
+	} {
+		k := metadata.RemoteKey{Topic: metadatatest.ID(c.topic), Partition: c.partition, Segment: c.segment}
+		if got := classify(sampleImage(t), k); got != c.want {
+			t.Errorf("%s: state %d, want %d", name, got, c.want)
+		}
+	}
+}
+
+func TestCompare(t *testing.T) {
+	now, img := time.Unix(1e9, 0), sampleImage(t)
+	stored := func(s segment) objectstore.Object {
+		return objectstore.Object{Name: strings.TrimPrefix(s.Key("s", metadatatest.ID(1), 0), "s/"), Bytes: s.ObjectBytes}
+	}
+	truncated := stored(listedSegment)
+	truncated.Bytes--
+	for name, c := range map[string]struct {
+		objects []objectstore.Object
+		// want are the numbers of garbage, unexplained, missing and unfinished objects.
+		want [4]int
+	}{
+		"garbage": {[]objectstore.Object{stored(segment{End: 10}), stored(listedSegment)}, [4]int{1, 0, 0, 0}},
+		"a copy": {[]objectstore.Object{stored(listedSegment), stored(segment{End: 9, Version: 9})},
+			[4]int{0, 1, 0, 0}},
+		"truncated": {[]objectstore.Object{truncated}, [4]int{0, 0, 1, 0}},
+		"other files": {[]objectstore.Object{stored(listedSegment), {Name: "marker"}, {Name: ".DS_Store"},
+			{Name: "a/unfinished-1"}, {Name: "a/unfinished-2", Modified: now.Add(-time.Hour)}}, [4]int{0, 0, 0, 1}},
+	} {
+		listing := objectstore.SortByName(append(c.objects, stored(afterGap)))
+		d := compare(map[string][]objectstore.Object{"": listing}, img, img, now)
+		if got := [4]int{len(d.garbage), len(d.unexplained), len(d.missing), len(d.unfinished)}; got != c.want {
+			t.Errorf("%s: %+v", name, d)
+		}
+	}
+	// Retention and uploads go on during a listing.
+	empty := metadatatest.Image(t, 1)
+	if len(compare(nil, img, empty, now).missing)+len(compare(nil, empty, img, now).missing) > 0 {
+		t.Error("a segment that wasn't listed all the time counts as missing")
+	}
+}
+
+func TestSortClaims(t *testing.T) {
+	own, other := strings.Repeat("a", tokenLength), strings.Repeat("b", tokenLength)
+	d, _ := metadata.ClaimRemoteStore{Token: own + "-5"}.Decide(&metadata.Image{}, metadata.Env{})
+	var objects []objectstore.Object
+	for _, name := range []string{own + "-4", own + "-5", own + "-6", other, ".DS_Store", "Thumbs.db", "._" + other,
+		"unfinished-123", other + "-copy"} {
+		objects = append(objects, objectstore.Object{Name: name})
+	}
+	known, foreign := sortClaims(metadatatest.Image(t, 1, d.Records...), objects)
+	if !slices.Equal(known, []string{own + "-4", own + "-5"}) || !slices.Equal(foreign, []string{own + "-6", other}) {
+		t.Errorf("own claims %q, foreign claims %q", known, foreign)
+	}
+}

@@ -1,0 +1,217 @@
+package tier
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/objectstore"
+)
+
+// If the objects are copied to another bucket and the brokers are then restarted one at a time, both buckets have the
+// marker. To keep the history in one of them, a broker that starts first checks that its store has every listed object.
+// It then writes a new location token there, and commits the token to the metadata. The controller accepts uploads only
+// from brokers that have found the latest token in their store. So either the copy was complete and the brokers that
+// still use the old bucket stop uploading, or the restarted broker never starts to.
+
+const (
+	locationsDir = "locations"
+	// locationAttempts is how often a check is repeated because another broker has replaced the token meanwhile.
+	locationAttempts = 8
+)
+
+// ErrIncompleteStore means that a broker found at its start that its store lacks objects that the metadata lists.
+var ErrIncompleteStore = errors.New("the object store is incomplete")
+
+var errLocationChanged = errors.New("other brokers keep replacing the token that identifies the object store")
+
+// location is the state of this broker's check of the location token. marker.busy guards it, except for verified.
+type location struct {
+	// verified is the latest token that this broker has found in its store, or nil.
+	verified atomic.Pointer[string]
+	// previous is the last value of verified. It is nil until this process has found its store to be complete.
+	previous *string
+	// incomplete is the result of the last listing. It is returned until retryAt, unless the operator has acted.
+	incomplete error
+	retryAt    time.Time
+	resolved   string
+}
+
+func (l *location) is(token string) bool {
+	verified := l.verified.Load()
+	return verified != nil && *verified == token
+}
+
+func locationKey(storeID, token string) string { return storeID + "/" + locationsDir + "/" + token }
+
+// checkLocation is the part of verify that concerns the location token. The caller holds marker.busy.
+func (m *Manager) checkLocation(ctx context.Context, storeID string) error {
+	for range locationAttempts {
+		if err := m.node.CatchUp(ctx); err != nil {
+			return err
+		}
+		token, err := m.findOrReplaceToken(ctx, storeID, m.node.Image())
+		if errors.Is(err, errLocationChanged) {
+			continue
+		}
+		if err == nil {
+			m.location.verified.Store(&token)
+			m.location.previous = &token
+		}
+		return err
+	}
+	return errLocationChanged
+}
+
+func (m *Manager) findOrReplaceToken(ctx context.Context, storeID string, img *metadata.Image) (string, error) {
+	token := img.TieringState(metadata.TieringLocation)
+	if m.location.previous == nil {
+		return m.replaceToken(ctx, storeID, img)
+	}
+	if found, err := m.hasToken(ctx, storeID, token); found || err != nil {
+		return token, err
+	}
+	if err := m.node.CatchUp(ctx); err != nil {
+		return "", err
+	}
+	if m.node.Image().TieringState(metadata.TieringLocation) != token {
+		return "", errLocationChanged
+	}
+	// A broker that replaces a token deletes the old one, but only in its own store.
+	switch stale, err := m.hasToken(ctx, storeID, *m.location.previous); {
+	case err != nil:
+		return "", err
+	case stale:
+		return "", fmt.Errorf("%w: another broker has started with a copy of it, and the cluster now uses that copy. "+
+			"Restart this broker with the same --tiered-storage location", ErrWrongStore)
+	}
+	return m.replaceToken(ctx, storeID, img) // a copy of this cluster has deleted the token
+}
+
+// hasToken reports whether the store has a location token. Every store has the empty token of a cluster that has none.
+func (m *Manager) hasToken(ctx context.Context, storeID, token string) (bool, error) {
+	if token == "" {
+		return true, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	key := locationKey(storeID, token)
+	content, err := m.cfg.Store.Get(ctx, key, maxMarkerBytes)
+	if errors.Is(err, objectstore.ErrNotFound) {
+		return false, nil
+	}
+	if err == nil && string(content) != token+"\n" && !m.omits(ConfirmWrites) {
+		err = errForgedResponse
+	}
+	if err != nil {
+		return false, fmt.Errorf("reading %s: %w", key, err)
+	}
+	return true, nil
+}
+
+// replaceToken makes this broker's store the one that the cluster uses, if it has all the objects that img lists.
+func (m *Manager) replaceToken(ctx context.Context, storeID string, img *metadata.Image) (string, error) {
+	old, token := img.TieringState(metadata.TieringLocation), m.newToken()
+	if err := m.checkComplete(ctx, img); err != nil {
+		return "", err
+	}
+	if err := putSmall(ctx, m.cfg.Store, locationKey(storeID, token), []byte(token+"\n")); err != nil {
+		return "", err
+	}
+	err := m.do(ctx, metadata.SetTieringState{Key: metadata.TieringLocation, Old: old, New: token})
+	if errors.Is(err, kerr.UnsupportedVersion) { // the controller restarts during the upgrade, and a token is set then
+		return old, m.deleteSmall(ctx, locationKey(storeID, token))
+	}
+	if err != nil {
+		return "", err
+	}
+	after := m.node.Image()
+	if after.TieringState(metadata.TieringLocation) != token {
+		_ = m.deleteSmall(ctx, locationKey(storeID, token)) // a token that is left over is harmless
+		return "", errLocationChanged
+	}
+	// Until the token was replaced, brokers with another store could still add objects.
+	if err := m.checkAdded(ctx, img, after); err != nil {
+		return "", err
+	}
+	if old != "" {
+		_ = m.deleteSmall(ctx, locationKey(storeID, old))
+	}
+	return token, nil
+}
+
+// checkComplete returns ErrIncompleteStore if the store lacks an object that img lists.
+func (m *Manager) checkComplete(ctx context.Context, img *metadata.Image) error {
+	l, resolved := &m.location, img.TieringState(metadata.TieringResolved)
+	if img.NumRemoteSegments() == 0 {
+		m.setMissing(img, nil)
+		return nil
+	}
+	if l.incomplete != nil && l.resolved == resolved && time.Now().Before(l.retryAt) {
+		return l.incomplete
+	}
+	s, err := m.survey(ctx, img)
+	if err != nil {
+		return err
+	}
+	m.setMissing(s.img, s.missing)
+	l.incomplete, l.retryAt, l.resolved = incompleteError(s.img, s.missing), time.Now().Add(m.interval), resolved
+	return l.incomplete
+}
+
+// checkAdded returns ErrIncompleteStore if the store lacks an object that was listed between two images.
+func (m *Manager) checkAdded(ctx context.Context, before, after *metadata.Image) error {
+	for k := range listedSegments(after) {
+		if isListed(before, k) {
+			continue
+		}
+		request, cancel := context.WithTimeout(ctx, requestTimeout)
+		err := m.cfg.Store.ReadAt(request, keyOf(after.RemoteStoreID(), k), make([]byte, 1), k.Segment.ObjectBytes-1)
+		cancel()
+		if isMissingOrCorrupt(err) {
+			err = incompleteError(after, []metadata.RemoteKey{k})
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// incompleteError returns ErrIncompleteStore, unless an operator has accepted the loss of all the missing objects.
+func incompleteError(img *metadata.Image, missing []metadata.RemoteKey) error {
+	if missing = unaccepted(img, missing); len(missing) == 0 {
+		return nil
+	}
+	return fmt.Errorf("%w: it lacks %d of the cluster's objects, such as %s. If it is a copy, copy the rest or start "+
+		"the broker with the original location. Otherwise run kbroker tier check", ErrIncompleteStore, len(missing),
+		keyOf(img.RemoteStoreID(), missing[0]))
+}
+
+// confirmStore checks that this broker's store is still the cluster's, and returns the location token that it has.
+// Uploads succeed even if a directory was unmounted or a bucket was emptied.
+func (m *Manager) confirmStore(ctx context.Context) (token string, err error) {
+	for range locationAttempts {
+		storeID, err := m.verify(ctx)
+		if err == nil {
+			err = m.checkMarker(ctx, storeID)
+		}
+		if err != nil {
+			return "", err
+		}
+		verified := m.location.verified.Load()
+		if verified == nil {
+			continue
+		}
+		if found, err := m.hasToken(ctx, storeID, *verified); found || err != nil {
+			return *verified, err
+		}
+		m.location.verified.CompareAndSwap(verified, nil)
+	}
+	return "", errLocationChanged
+}

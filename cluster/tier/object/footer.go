@@ -1,0 +1,75 @@
+package object
+
+import (
+	"context"
+	"encoding/binary"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/storage"
+	"github.com/kbroker/kbroker/storage/batch"
+)
+
+// Footer is what an object records about itself. It lets a caller use an object that no metadata describes.
+type Footer struct {
+	Summary
+	// StateBytes is the size of the producer state and leader epochs. It is 0 unless the object ends a local segment.
+	StateBytes int64
+	// Aborted are the aborted transactions that overlap the object.
+	Aborted []storage.AbortedTxn
+
+	source source
+	index  *index
+}
+
+// ReadFooter downloads an object's trailer and index, and none of its batches. It uses only the fields Base, End and
+// ObjectBytes of seg.
+func ReadFooter(ctx context.Context, store Store, key string, seg metadata.RemoteSegment) (*Footer, error) {
+	s := source{store, key, seg}
+	f, err := s.footer(ctx)
+	return f, s.named(err)
+}
+
+func (s source) footer(ctx context.Context) (*Footer, error) {
+	if s.seg.ObjectBytes < trailerBytes {
+		return nil, corrupt("the object has only %d bytes", s.seg.ObjectBytes)
+	}
+	tail, err := s.tail(ctx, trailerBytes)
+	if err != nil {
+		return nil, err
+	}
+	sections := int64(binary.BigEndian.Uint32(tail)) + int64(binary.BigEndian.Uint32(tail[8:]))
+	s.seg.Bytes = max(s.seg.ObjectBytes-trailerBytes-sections, 1)
+	t, err := parseTrailer(tail, s.seg)
+	if err != nil {
+		return nil, err
+	}
+	if tail, err = s.tail(ctx, int64(t.indexBytes)+trailerBytes); err != nil {
+		return nil, err
+	}
+	x, err := parseIndex(tail, t, s.seg)
+	if err != nil {
+		return nil, err
+	}
+	f := &Footer{Summary: Summary{Bytes: s.seg.Bytes, MaxTimestamp: batch.NoTimestamp}, StateBytes: int64(t.stateBytes),
+		Aborted: x.aborted, source: s, index: x}
+	for _, b := range x.blocks {
+		f.MaxTimestamp = max(f.MaxTimestamp, b.maxTimestamp)
+	}
+	return f, nil
+}
+
+// BatchAt downloads the batch that contains the offset, or else the first batch after it. It returns nil if the object
+// has neither.
+func (f *Footer) BatchAt(ctx context.Context, offset int64) ([]byte, error) {
+	n := f.index.blockOf(offset)
+	if n == len(f.index.blocks) {
+		return nil, nil
+	}
+	info := f.index.blocks[n]
+	b, err := f.source.block(ctx, info, make([]byte, info.bytes))
+	if err != nil {
+		return nil, f.source.named(err)
+	}
+	i := b.find(offset)
+	return b.batches(i, min(i+1, b.batchCount())), nil
+}

@@ -1,0 +1,248 @@
+package tier
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/base/text"
+	"github.com/kbroker/kbroker/internal/base/wake"
+	"github.com/kbroker/kbroker/storage"
+)
+
+// restoreAdvice ends a message about objects that can't be reattached.
+const restoreAdvice = "To read them, run kbroker restore --from-tiered-storage with another data directory before " +
+	"you discard them"
+
+// reattachment is the part of the Reattach action that concerns one topic.
+type reattachment struct {
+	m *Manager
+	f *findings
+	// topic is nil if the metadata doesn't have it. description is nil if the store has none, or the topic isn't tiered
+	// in it.
+	topic       *metadata.TopicInfo
+	description *description
+	op          metadata.AttachRemoteLogs
+	// paused are the partitions that accept no records until op has been decided.
+	paused         []*replica.Partition
+	done, problems []string
+}
+
+func (m *Manager) reattach(ctx context.Context, f *findings, report *Report) error {
+	for _, id := range f.topics() {
+		a := &reattachment{m: m, f: f, topic: f.img.TopicByID(id),
+			op: metadata.AttachRemoteLogs{StoreID: f.img.RemoteStoreID(), TopicID: id, Name: f.topicName(id)}}
+		if d := f.descriptions[id]; d != nil && d.Tiered {
+			a.description = d
+		}
+		err := a.run(ctx)
+		report.Problems = append(report.Problems, a.problems...)
+		if rejected, ok := errors.AsType[*metadata.APIError](err); ok {
+			report.Problems = append(report.Problems, fmt.Sprintf("%s: %s %s", a.op.Name, rejected.Message, restoreAdvice))
+			continue
+		}
+		if err != nil {
+			return fmt.Errorf("%s: %w", a.op.Name, err)
+		}
+		report.Done = append(report.Done, a.done...)
+	}
+	return nil
+}
+
+func (a *reattachment) run(ctx context.Context) error {
+	tiered := a.topic != nil && a.topic.Partitions[0].Remote.Active()
+	switch {
+	case a.topic == nil && a.f.img.HasTombstone(metadata.TopicDir(a.op.TopicID)):
+		return nil
+	case a.description == nil && !tiered:
+		return nil // the other history has deleted these objects' records, or never described them
+	}
+	if err := a.plan(ctx, tiered); err != nil || len(a.done) == 0 {
+		a.resume()
+		return err
+	}
+	// The partitions stay paused while the operation may still be committed. A repetition ends that uncertainty: if it
+	// is rejected, so is any earlier attempt that hasn't succeeded already.
+	for {
+		err := a.m.do(a.m.stopped, a.op)
+		if _, rejected := errors.AsType[*metadata.APIError](err); err == nil || rejected {
+			a.resume()
+			return err
+		}
+		if !wake.Sleep(ctx, retryInterval) {
+			return fmt.Errorf("%w. The partitions accept no requests until their next election or restart", err)
+		}
+	}
+}
+
+func (a *reattachment) resume() {
+	for _, p := range a.paused {
+		p.ResumeLeading()
+	}
+}
+
+// plan fills in the operation.
+func (a *reattachment) plan(ctx context.Context, tiered bool) error {
+	var existing []*metadata.PartitionInfo
+	if a.topic != nil {
+		existing = a.topic.Partitions
+		a.op.ReplicationFactor = len(existing[0].Replicas)
+	}
+	var described []logState
+	if d := a.description; d != nil {
+		described, a.op.ReplicationFactor = d.Partitions, d.ReplicationFactor
+		a.planConfigs(d, tiered)
+		if err := a.f.recovery.listOrigins(ctx, d.topicState); err != nil {
+			return err
+		}
+	}
+	disputed := groupByPartition(a.f.disputed[a.op.TopicID])
+	a.op.Partitions = int32(max(len(existing), len(described)))
+	for id := range disputed {
+		a.op.Partitions = max(a.op.Partitions, min(id.partition+1, metadata.MaxPartitionsPerCluster))
+	}
+	for n := range a.op.Partitions {
+		id := partitionID{a.op.TopicID, n}
+		var state logState
+		if int(n) < len(described) {
+			state = described[n]
+		}
+		var err error
+		switch {
+		case int(n) >= len(existing):
+			err = a.planNewLog(ctx, id, state)
+		case disputed[id] != nil:
+			err = a.planExistingLog(ctx, id, existing[n], state)
+		default:
+			a.planStart(id, existing[n], state)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// planConfigs restores the topic's configs if they were rolled back too. A shorter retention would expire the records.
+func (a *reattachment) planConfigs(d *description, tiered bool) {
+	img := a.f.img
+	configs := d.configsFor(img.Layers(a.m.cfg.Static, a.m.node.NodeID(), ""))
+	current := img.Configs(metadata.ConfigResource{Type: metadata.ResourceTopic, Name: d.Name})
+	switch {
+	case a.topic == nil:
+		a.op.Configs = configs
+		a.done = append(a.done, fmt.Sprintf("%s: created the topic with %s", d.Name,
+			text.Counted(len(d.Partitions), "partition")))
+	case (!tiered || !knowsClaim(img, d.Claim)) && !maps.Equal(configs, current):
+		a.op.Configs = configs
+		var settings []string
+		for _, name := range slices.Sorted(maps.Keys(configs)) {
+			settings = append(settings, name+"="+configs[name])
+		}
+		a.done = append(a.done, fmt.Sprintf("%s: set the configs to %s", d.Name, strings.Join(settings, ", ")))
+	}
+}
+
+func (a *reattachment) planNewLog(ctx context.Context, id partitionID, state logState) error {
+	l, err := a.f.recovery.recoverLog(ctx, id, state)
+	if err != nil {
+		return err
+	}
+	if len(l.Losses) > 0 { // a new partition would accept other records at these offsets
+		return metadata.NewAPIError(kerr.InvalidRequest, "In partition %d, %s.", id.partition, l.Losses[0])
+	}
+	a.add(id, &l, nil)
+	return nil
+}
+
+// planStart expires the segments that the other history has expired, because it has deleted their objects.
+func (a *reattachment) planStart(id partitionID, info *metadata.PartitionInfo, described logState) {
+	own := describeLog(info)
+	if start := min(described.Start, own.End); start > own.Start {
+		a.op.Logs = append(a.op.Logs, metadata.AttachedLog{Partition: id.partition, OldLeaderEpoch: info.LeaderEpoch,
+			OldVersion: own.Version, Start: start})
+		a.done = append(a.done, fmt.Sprintf("%s-%d: the records below offset %d had expired", a.op.Name, id.partition, start))
+	}
+}
+
+func (a *reattachment) planExistingLog(
+	ctx context.Context, id partitionID, info *metadata.PartitionInfo, described logState,
+) error {
+	reject := func(format string, args ...any) error {
+		a.problems = append(a.problems, fmt.Sprintf("%s-%d: ", a.op.Name, id.partition)+fmt.Sprintf(format, args...))
+		return nil
+	}
+	p := a.f.led[id]
+	if p == nil {
+		return reject("only its leader can reattach its objects. Run the command with the --http address of broker %d",
+			info.Leader)
+	}
+	own := describeLog(info)
+	next := max(own.Start, own.End)
+	own.Start = max(own.Start, described.Start)
+	l, err := a.f.recovery.continueLog(ctx, id, own, nil)
+	if err != nil {
+		return err
+	}
+	if described.End > l.End {
+		l.Losses = append(l.Losses, fmt.Sprintf("no object continues its log at offset %d", l.End))
+	}
+	if len(l.Losses) > 0 {
+		return reject("%s. %s", l.Losses[0], restoreAdvice)
+	}
+	if len(l.Segments) == 0 { // the objects are incomplete uploads, or expired
+		l.Start = min(own.Start, next)
+		a.add(id, &l, info)
+		return nil
+	}
+	local, epoch, err := p.PauseLeading()
+	if err != nil || epoch != info.LeaderEpoch {
+		p.ResumeLeading()
+		return reject("its leadership is changing. Run the command again")
+	}
+	same, err := a.agrees(ctx, id, local, next, l.Segments)
+	if err != nil || !same {
+		p.ResumeLeading()
+		if err != nil {
+			return err
+		}
+		return reject("its log has other records than the objects with offsets %d to %d. %s", l.Segments[0].Base, l.End-1,
+			restoreAdvice)
+	}
+	a.paused = append(a.paused, p)
+	l.leaderEpoch = max(l.leaderEpoch, local.LatestEpoch()+1)
+	a.add(id, &l, info)
+	return nil
+}
+
+// agrees reports whether attaching the segments loses none of a local log's records from the offset next on.
+func (a *reattachment) agrees(
+	ctx context.Context, id partitionID, local *storage.Log, next int64, segments []metadata.RemoteSegment,
+) (bool, error) {
+	last := min(local.LogEndOffset(), segments[len(segments)-1].End) - 1
+	if last < max(next, local.LogStartOffset()) {
+		return true, nil
+	}
+	s := (&metadata.RemoteLog{Segments: segments}).From(last)[0]
+	if s.Base > last { // the objects to compare with have expired
+		return false, nil
+	}
+	return a.f.recovery.sameBatch(ctx, id, s, local, last)
+}
+
+func (a *reattachment) add(id partitionID, l *RecoveredLog, old *metadata.PartitionInfo) {
+	a.op.Logs = append(a.op.Logs, l.Attached(id.partition, old))
+	done := "has no complete objects to reattach"
+	if len(l.Segments) > 0 {
+		done = fmt.Sprintf("reattached %s with offsets %d to %d", text.Counted(len(l.Segments), "object"),
+			max(l.Start, l.Segments[0].Base), l.End-1)
+	}
+	a.done = append(a.done, fmt.Sprintf("%s-%d: %s", a.op.Name, id.partition, done))
+}

@@ -1,0 +1,159 @@
+package tier
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/storage"
+)
+
+// ErrLeaderLacksRecords means that a partition isn't copied, because the remote log would get a gap.
+var ErrLeaderLacksRecords = errors.New("the leader lacks records that are not in tiered storage")
+
+// replicaStarts is the pure decision about the records that aren't copied yet and that only some replicas have. There
+// are such records if tiering was enabled when the replicas' logs started at different offsets, or if a replica has
+// lost its oldest segments.
+type replicaStarts struct {
+	// lacking are the uncopied offsets below the leader's log.
+	lacking storage.OffsetRange
+	// unevenUpTo is the offset below which a follower lacks uncopied records that the leader has, or 0.
+	unevenUpTo int64
+	// holders are the followers that have some of the lacking offsets. successor is the in-sync one that has most, or -1.
+	holders   []int32
+	successor int32
+	// silent are the followers that haven't fetched from this leader. awaited is set if one of them is in sync.
+	silent  []int32
+	awaited bool
+	// first is set before the partition's first upload.
+	first bool
+}
+
+func compareStarts(remote *metadata.RemoteLog, localStart int64, followers []replica.FollowerStart) replicaStarts {
+	next := remote.Next()
+	s := replicaStarts{lacking: storage.OffsetRange{Start: next, End: max(next, localStart)}, successor: -1,
+		first: remote.End == 0}
+	lowest := localStart
+	for _, f := range followers {
+		switch start := max(f.Offset, next); {
+		case f.Offset < 0:
+			s.silent, s.awaited = append(s.silent, f.ID), s.awaited || f.InSync
+		case start > s.lacking.End:
+			s.unevenUpTo = max(s.unevenUpTo, start)
+		case start < localStart:
+			s.holders = append(s.holders, f.ID)
+			if f.InSync && start < lowest {
+				s.successor, lowest = f.ID, start
+			}
+		}
+	}
+	return s
+}
+
+func (s replicaStarts) lacks() bool { return s.lacking.Start < s.lacking.End }
+
+// hold returns whether the partition's replicas must be kept, given whether they are kept now.
+func (s replicaStarts) hold(held bool) bool {
+	undecided := s.awaited || s.lacks() && len(s.silent) > 0
+	return s.unevenUpTo > 0 || len(s.holders) > 0 || held && undecided
+}
+
+// check returns an error unless the leader may upload. Before the first upload, the log starts where the longest
+// replica does. Later it must continue at the end of the remote log.
+func (s replicaStarts) check() error {
+	if !s.lacks() || s.first && len(s.holders)+len(s.silent) == 0 {
+		return nil
+	}
+	advice := "Run kbroker tier check"
+	if waiting := append(s.holders, s.silent...); len(waiting) > 0 {
+		advice = fmt.Sprintf("Brokers %v may have them, and copy them once they are in sync", waiting)
+	}
+	return fmt.Errorf("%w: offsets %d to %d. %s", ErrLeaderLacksRecords, s.lacking.Start, s.lacking.End-1, advice)
+}
+
+// starts compares the log start offsets of a partition's replicas.
+func (m *Manager) starts(p *replica.Partition, v replica.LeaderView) replicaStarts {
+	// The remote log is loaded last, so that it includes every segment that a replica has deleted.
+	localStart, followers := v.Log.LogStartOffset(), p.FollowerStarts()
+	remote := p.RemoteLog()
+	if remote == nil {
+		remote = v.Remote
+	}
+	s := compareStarts(remote, localStart, followers)
+	if skipTo := m.leadership(p, v.LeaderEpoch).skipTo; s.lacks() && skipTo >= s.lacking.End {
+		// The loss is accepted. The next upload records that in the remote log, so it is urgent.
+		s = replicaStarts{successor: -1, unevenUpTo: max(s.unevenUpTo, localStart+1)}
+	}
+	if m.omits(RejectGaps) {
+		s = replicaStarts{successor: -1}
+	}
+	return s
+}
+
+// checkDamage returns an error if the leader's log has lost records in the offset range [from, upTo). If the rest were
+// uploaded, the other replicas would delete their intact copies.
+func (m *Manager) checkDamage(l *storage.Log, from, upTo int64) error {
+	for _, r := range l.Damaged() {
+		if r.Start < upTo && r.End > from && !m.omits(RejectGaps) {
+			return fmt.Errorf("%w: offsets %d to %d of its log are missing or corrupt. Copying resumes once kbroker "+
+				"cluster scrub has repaired the log", ErrLeaderLacksRecords, r.Start, r.End-1)
+		}
+	}
+	return nil
+}
+
+// reconcileReplicas protects the uncopied records that only some replicas of a partition have. It keeps reassignments
+// from removing replicas, and hands the leadership to a follower that has records which this leader lacks.
+func (m *Manager) reconcileReplicas(ctx context.Context, p *replica.Partition) (replicaStarts, error) {
+	v, ok := p.TieredLeader()
+	if !ok {
+		return replicaStarts{}, nil
+	}
+	s, change := m.starts(p, v), changeOf(p, v.LeaderEpoch)
+	if held := m.node.Image().ReplicasHeld(change.TopicID, change.Partition); s.hold(held) != held {
+		err := m.do(ctx, metadata.HoldReplicas{RemoteLogChange: change, Hold: !held})
+		if err != nil && !errors.Is(err, kerr.UnsupportedVersion) {
+			return s, err
+		}
+	}
+	if s.successor >= 0 {
+		m.log.Info("handing the leadership to a replica that has older records, so that it copies them to tiered storage",
+			"partition", p.Name().String(), "new_leader", s.successor)
+		return s, m.do(ctx, metadata.HandOverTieredPartition{RemoteLogChange: change, Leader: s.successor})
+	}
+	if s.unevenUpTo > v.Log.SegmentBaseOf(v.Log.LogEndOffset()) && !v.Log.Config().Tiering.CopyDisabled {
+		p.RollEarly(v.Log, m.cfg.Clock.NowMillis(), 0)
+	}
+	return s, nil
+}
+
+// replicasLoop calls reconcileReplicas without waiting for the next round, when tiering was enabled or a leader lacks
+// records. It runs until ctx is done.
+func (m *Manager) replicasLoop(ctx context.Context) {
+	var retry <-chan time.Time
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-m.startsChanged:
+		case <-retry:
+		}
+		retry = nil
+		m.eachTiered(func(p *replica.Partition) bool {
+			s, err := m.reconcileReplicas(ctx, p)
+			if s.unevenUpTo > 0 && !m.failedRecently(p) {
+				m.startCopier(p)
+			}
+			if err != nil || s.lacks() && s.awaited {
+				retry = time.After(min(m.interval, retryInterval))
+			}
+			var rejected *metadata.APIError
+			return err == nil || errors.As(err, &rejected)
+		})
+	}
+}

@@ -1,0 +1,122 @@
+package tier
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/kbroker/kbroker/internal/objectstore"
+)
+
+// parallelRequests is how many small requests one task sends at the same time.
+const parallelRequests = 8
+
+// putSmall writes a small object, and reads it back.
+func putSmall(ctx context.Context, store objectstore.Store, key string, data []byte) error {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	err := store.Put(ctx, key, data)
+	if err != nil && ctx.Err() == nil { // only the response may have been lost
+		err = store.Put(ctx, key, data)
+	}
+	if err != nil {
+		return fmt.Errorf("writing %s: %w", key, err)
+	}
+	stored, err := store.Get(ctx, key, int64(len(data)))
+	if errors.Is(err, objectstore.ErrNotFound) || errors.Is(err, objectstore.ErrTooLarge) ||
+		err == nil && !bytes.Equal(stored, data) {
+		err = errForgedResponse
+	}
+	if err != nil {
+		return fmt.Errorf("reading back %s: %w", key, err)
+	}
+	return nil
+}
+
+// listSmall lists a directory that has few objects.
+func (m *Manager) listSmall(ctx context.Context, dir string) ([]objectstore.Object, error) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	return list(ctx, m.cfg.Store, dir)
+}
+
+func list(ctx context.Context, store objectstore.Store, dir string) ([]objectstore.Object, error) {
+	ctx, cancel := context.WithTimeout(ctx, listTimeout)
+	defer cancel()
+	objects, err := store.List(ctx, dir)
+	if err != nil {
+		return nil, fmt.Errorf("listing %s: %w", dir, err)
+	}
+	return objects, nil
+}
+
+// deleteSmall deletes an object that holds no records.
+func (m *Manager) deleteSmall(ctx context.Context, key string) error {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	if err := m.cfg.Store.Delete(ctx, key); err != nil {
+		return fmt.Errorf("deleting %s: %w", key, err)
+	}
+	return nil
+}
+
+// parallelism returns how many small requests one of the Manager's tasks may send at the same time.
+func (m *Manager) parallelism() int {
+	if m.cfg.Simulation != nil {
+		return 1
+	}
+	return parallelRequests
+}
+
+// forEach calls fn for the numbers below n, at most limit at a time, and stops after the first error.
+func forEach(ctx context.Context, limit, n int, fn func(i int) error) error {
+	g, running := errgroup.WithContext(ctx)
+	g.SetLimit(limit)
+	for i := 0; i < n && running.Err() == nil; i++ {
+		g.Go(func() error {
+			if running.Err() != nil {
+				return nil
+			}
+			return fn(i)
+		})
+	}
+	return errors.Join(g.Wait(), ctx.Err())
+}
+
+// lock is a mutex that may be held during requests, because a waiter can give up.
+type lock chan struct{}
+
+func newLock() lock { return make(lock, 1) }
+
+func (l lock) acquire(ctx context.Context) error {
+	select {
+	case l <- struct{}{}:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+func (l lock) release() { <-l }
+
+const (
+	// A token has the same form as the result of NewStoreID.
+	tokenAlphabet = "abcdefghijklmnopqrstuvwxyz234567"
+	tokenLength   = 26
+)
+
+// newToken returns a name that has never been used.
+func (m *Manager) newToken() string {
+	token := make([]byte, tokenLength)
+	for i := range token {
+		token[i] = tokenAlphabet[m.random()%uint64(len(tokenAlphabet))]
+	}
+	return string(token)
+}
+
+func isToken(name string) bool {
+	return len(name) == tokenLength && len(bytes.Trim([]byte(name), tokenAlphabet)) == 0
+}

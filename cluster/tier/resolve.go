@@ -1,0 +1,398 @@
+package tier
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/base/text"
+	"github.com/kbroker/kbroker/internal/base/wake"
+)
+
+// Action is an operator's decision about the contents of the store. Each is a subcommand of kbroker tier.
+type Action string
+
+// The actions of Resolve.
+const (
+	// Check changes nothing.
+	Check Action = "check"
+	// Reattach adds unexplained objects to their topics.
+	Reattach Action = "reattach"
+	// Discard lets the sweeper delete unexplained objects.
+	Discard Action = "discard"
+	// AcceptLoss resumes copying although objects or uncopied records are missing.
+	AcceptLoss Action = "accept-loss"
+	// TakeOver lets the sweeper delete the objects in the directories of former clusters when their records expire.
+	TakeOver Action = "take-over"
+)
+
+// Report is the result of Resolve. Its entries are messages for the operator.
+type Report struct {
+	// Done is what the action has changed, and Problems is what remains to be decided.
+	Done     []string `json:"done"`
+	Problems []string `json:"problems"`
+	Notes    []string `json:"notes"`
+}
+
+// findings are the differences between the store and the metadata that need an operator's decision.
+type findings struct {
+	*surveyed
+	recovery *recovery
+	// foreignClaims are the names of the claims that the metadata doesn't know.
+	foreignClaims []string
+	// disputed has the unexplained objects by topic, including those that only a leader can recognize as such.
+	disputed map[metadata.TopicID][]metadata.RemoteKey
+	// superseded has the objects in whose place this cluster has committed others, if there are foreign claims. The other
+	// cluster may have written them, with different records.
+	superseded []metadata.RemoteKey
+	// descriptions has the descriptions of the topics in disputed, and those that another history has written.
+	descriptions map[metadata.TopicID]*description
+	// led has the partitions that this broker leads.
+	led map[partitionID]*replica.Partition
+}
+
+// Resolve compares the store with the metadata, applies an operator's decision, and compares them again.
+func (m *Manager) Resolve(ctx context.Context, action Action) (report Report, err error) {
+	if err := m.resolving.acquire(ctx); err != nil {
+		return report, err
+	}
+	defer m.resolving.release()
+	if !usesStore(m.node.Image()) {
+		return Report{Notes: []string{"No topic has been tiered yet."}}, m.probe(ctx)
+	}
+	if _, err := m.verify(ctx); err != nil && !errors.Is(err, ErrIncompleteStore) {
+		return report, err
+	}
+	f, err := m.inspect(ctx)
+	if err != nil {
+		return report, err
+	}
+	switch action {
+	case Check:
+		m.describeFindings(f, &report)
+		return report, nil
+	case Reattach:
+		err = m.reattach(ctx, f, &report)
+	case Discard:
+		err = m.discardUnexplained(ctx, f, &report)
+	case AcceptLoss:
+		err = m.acceptLoss(ctx, f, &report)
+	case TakeOver:
+		err = m.takeOverOrigins(ctx, f, &report)
+	default:
+		err = fmt.Errorf("unknown action %q", action)
+	}
+	if err == nil {
+		f, err = m.inspect(ctx)
+	}
+	if err == nil && len(f.disputed)+len(report.Problems) == 0 &&
+		(action == Discard || action == Reattach && len(f.superseded) == 0) {
+		err = m.removeForeignClaims(ctx, f, &report)
+	}
+	if err != nil {
+		return report, err
+	}
+	m.describeFindings(f, &report)
+	return report, m.announceResolution(ctx, f)
+}
+
+func (m *Manager) inspect(ctx context.Context) (*findings, error) {
+	s, err := m.survey(ctx, m.node.Image())
+	if err != nil {
+		return nil, err
+	}
+	storeID := s.img.RemoteStoreID()
+	f := &findings{surveyed: s, recovery: &recovery{store: m.cfg.Store, storeID: storeID, parallelism: m.parallelism()},
+		disputed: map[metadata.TopicID][]metadata.RemoteKey{}, descriptions: map[metadata.TopicID]*description{},
+		led: map[partitionID]*replica.Partition{}}
+	f.recovery.addListing("", s.objects)
+	if _, f.foreignClaims, err = m.listClaims(ctx, storeID+"/"+claimsDir); err != nil {
+		return nil, err
+	}
+	m.node.Partitions(func(p *replica.Partition) bool {
+		info := s.img.Partition(p.Name().Topic, p.Name().Partition)
+		if info != nil && info.Leader == m.node.NodeID() && p.OpenedLog() != nil {
+			f.led[partitionID{p.TopicID(), p.Name().Partition}] = p
+		}
+		return true
+	})
+	for _, k := range s.unexplained {
+		f.disputed[k.Topic] = append(f.disputed[k.Topic], k)
+	}
+	for _, k := range s.garbage {
+		if p := partitionOf(s.img, k); len(f.foreignClaims) > 0 && p != nil && k.Segment.End > p.Remote.Start {
+			f.superseded = append(f.superseded, k)
+		}
+	}
+	for _, k := range s.undecided {
+		switch disputed, err := m.disputes(ctx, f, k); {
+		case err != nil:
+			return nil, err
+		case disputed:
+			f.disputed[k.Topic] = append(f.disputed[k.Topic], k)
+		}
+	}
+	return f, m.readDisputedDescriptions(ctx, f)
+}
+
+// disputes reports whether an object that the metadata can't judge needs a decision.
+func (m *Manager) disputes(ctx context.Context, f *findings, k metadata.RemoteKey) (bool, error) {
+	info := partitionOf(f.img, k)
+	if len(f.foreignClaims) > 0 && k.Segment.Version == info.Remote.Version && k.Segment.LeaderEpoch < info.LeaderEpoch {
+		return true, nil
+	}
+	p := f.led[partitionID{k.Topic, k.Partition}]
+	if p == nil {
+		return false, nil
+	}
+	explained, err := m.explains(ctx, f.img, p.OpenedLog(), k)
+	if classify(m.node.Image(), k) != objectUndecided { // an upload was committed meanwhile
+		return false, nil
+	}
+	return !explained, err
+}
+
+func (m *Manager) readDisputedDescriptions(ctx context.Context, f *findings) error {
+	names := descriptionNames(f.objects, topicsDir+"/")
+	if len(f.foreignClaims) == 0 { // then the sweeper may be replacing the others
+		maps.DeleteFunc(names, func(id metadata.TopicID, _ []string) bool { return f.disputed[id] == nil })
+	}
+	descriptions, _, err := f.recovery.readDescriptions(ctx, names)
+	for _, d := range descriptions {
+		if f.disputed[d.id] != nil || !knowsClaim(f.img, d.Claim) {
+			f.descriptions[d.id] = d
+		}
+	}
+	return err
+}
+
+// topics returns the topics that have disputed objects, or a description from another history.
+func (f *findings) topics() []metadata.TopicID {
+	ids := slices.AppendSeq(slices.Collect(maps.Keys(f.disputed)), maps.Keys(f.descriptions))
+	slices.SortFunc(ids, compareIDs)
+	return slices.Compact(ids)
+}
+
+func (f *findings) topicName(id metadata.TopicID) string {
+	if t := f.img.TopicByID(id); t != nil {
+		return t.Name
+	}
+	if d := f.descriptions[id]; d != nil && d.Tiered {
+		return d.Name
+	}
+	return "directory " + metadata.TopicDir(id)
+}
+
+// eachPartition calls fn with the objects of each partition among keys, which are sorted by partition.
+func eachPartition(keys []metadata.RemoteKey, fn func(first metadata.RemoteKey, offsets string)) {
+	groups := groupByPartition(keys)
+	for _, k := range keys {
+		segments := groups[partitionID{k.Topic, k.Partition}]
+		delete(groups, partitionID{k.Topic, k.Partition})
+		if len(segments) == 0 {
+			continue
+		}
+		from, upTo := segments[0].Base, segments[0].End
+		for _, s := range segments {
+			from, upTo = min(from, s.Base), max(upTo, s.End)
+		}
+		fn(k, fmt.Sprintf("%s among offsets %d to %d", text.Counted(len(segments), "object"), from, upTo-1))
+	}
+}
+
+func (m *Manager) describeFindings(f *findings, report *Report) {
+	problem := func(format string, args ...any) {
+		report.Problems = append(report.Problems, fmt.Sprintf(format, args...))
+	}
+	if len(f.foreignClaims) > 0 {
+		problem("%v. Stop the copy if one is running. Then kbroker tier reattach or discard resumes deletions",
+			ErrSharedStore)
+	}
+	for _, id := range f.topics() {
+		eachPartition(f.disputed[id], func(k metadata.RemoteKey, objects string) {
+			problem("%s-%d: the metadata can't explain %s. kbroker tier reattach adds them to the topic, and kbroker tier "+
+				"discard deletes them", f.topicName(id), k.Partition, objects)
+		})
+	}
+	eachPartition(f.superseded, func(k metadata.RemoteKey, objects string) {
+		problem("%s-%d: this cluster doesn't use %s. They are failed uploads, or the copy's. kbroker tier discard deletes "+
+			"them", f.topicName(k.Topic), k.Partition, objects)
+	})
+	eachPartition(unaccepted(f.img, f.missing), func(k metadata.RemoteKey, objects string) {
+		problem("%s-%d: the store lacks %s. Put them back, or run kbroker tier accept-loss if they are lost",
+			f.topicName(k.Topic), k.Partition, objects)
+	})
+	for _, g := range m.gaps() {
+		if f.disputed[g.partition.TopicID()] == nil {
+			problem("%v: offsets %d to %d are neither in the store nor in the leader's log. If no other replica has them, "+
+				"run kbroker tier accept-loss", g.partition.Name(), g.lacking.Start, g.lacking.End-1)
+		}
+	}
+	for _, origin := range Origins(f.img) {
+		note := fmt.Sprintf("Restored records are in the directory %s of the former cluster. Don't delete it.", origin)
+		if !slices.Contains(takenOver(f.img), origin) {
+			note += " Its objects don't expire until you run kbroker tier take-over."
+		}
+		report.Notes = append(report.Notes, note)
+	}
+}
+
+// gap is a partition whose copying waits for records that its leader lacks.
+type gap struct {
+	replicaStarts
+	partition   *replica.Partition
+	leaderEpoch int32
+}
+
+// gaps returns the gaps in the partitions that this broker leads, sorted by name.
+func (m *Manager) gaps() (gaps []gap) {
+	m.eachTiered(func(p *replica.Partition) bool {
+		if v, ok := p.TieredLeader(); ok {
+			if s := m.starts(p, v); s.check() != nil {
+				gaps = append(gaps, gap{s, p, v.LeaderEpoch})
+			}
+		}
+		return true
+	})
+	slices.SortFunc(gaps, func(a, b gap) int {
+		return strings.Compare(a.partition.Name().String(), b.partition.Name().String())
+	})
+	return gaps
+}
+
+// discardUnexplained records the decision to delete the disputed objects. The sweeper deletes them after its usual
+// checks, so a copy of the cluster that is still running keeps them.
+func (m *Manager) discardUnexplained(ctx context.Context, f *findings, report *Report) error {
+	var tombstones []string
+	for _, id := range f.topics() {
+		t, versions := f.img.TopicByID(id), map[int32]int64{}
+		for _, k := range f.disputed[id] {
+			if t != nil && partitionOf(f.img, k) == nil {
+				tombstones = append(tombstones, partitionDir(k))
+			} else {
+				versions[k.Partition] = max(versions[k.Partition], k.Segment.Version+1)
+			}
+		}
+		if t == nil {
+			tombstones = append(tombstones, metadata.TopicDir(id))
+		} else if err := m.skipVersions(ctx, f.img, t, versions); err != nil {
+			return err
+		}
+		eachPartition(f.disputed[id], func(k metadata.RemoteKey, objects string) {
+			report.Done = append(report.Done, fmt.Sprintf("%s-%d: discarded %s", f.topicName(id), k.Partition, objects))
+		})
+	}
+	if len(tombstones) == 0 {
+		return nil
+	}
+	return m.do(ctx, metadata.ChangeTombstones{Add: slices.Compact(tombstones)})
+}
+
+// skipVersions raises the versions of a topic's remote logs, which turns the objects of earlier versions into garbage.
+func (m *Manager) skipVersions(
+	ctx context.Context, img *metadata.Image, t *metadata.TopicInfo, versions map[int32]int64,
+) error {
+	op := metadata.AttachRemoteLogs{StoreID: img.RemoteStoreID(), TopicID: t.ID, Name: t.Name}
+	for _, n := range slices.Sorted(maps.Keys(versions)) {
+		p := t.Partitions[n]
+		op.Logs = append(op.Logs, metadata.AttachedLog{Partition: n, OldLeaderEpoch: p.LeaderEpoch,
+			OldVersion: describeLog(p).Version, Version: versions[n]})
+	}
+	if len(op.Logs) == 0 {
+		return nil
+	}
+	return m.do(ctx, op)
+}
+
+func (m *Manager) acceptLoss(ctx context.Context, f *findings, report *Report) error {
+	if len(f.disputed) > 0 {
+		report.Problems = append(report.Problems, "no loss was accepted, because unexplained objects may hold the records")
+		return nil
+	}
+	for _, g := range m.gaps() {
+		m.updateLeadership(g.partition, g.leaderEpoch, func(l *leadership) { l.skipTo = g.lacking.End })
+		m.log.Warn("accepting the loss of records that were never copied to tiered storage", "partition",
+			g.partition.Name().String(), "first_offset", g.lacking.Start, "last_offset", g.lacking.End-1)
+		report.Done = append(report.Done, fmt.Sprintf("%v: consumers skip offsets %d to %d from the next upload on",
+			g.partition.Name(), g.lacking.Start, g.lacking.End-1))
+	}
+	missing := unaccepted(f.img, f.missing)
+	if len(missing) == 0 {
+		return nil
+	}
+	latest := missing[0].Segment.CopiedMillis
+	for _, k := range missing {
+		latest = max(latest, k.Segment.CopiedMillis)
+	}
+	eachPartition(missing, func(k metadata.RemoteKey, objects string) {
+		report.Done = append(report.Done, fmt.Sprintf("%s-%d: accepted the loss of %s. Reads of their offsets still fail",
+			f.topicName(k.Topic), k.Partition, objects))
+	})
+	return m.setState(ctx, metadata.TieringAcceptedLoss, strconv.FormatInt(latest, 10))
+}
+
+func (m *Manager) takeOverOrigins(ctx context.Context, f *findings, report *Report) error {
+	origins := append(takenOver(f.img), Origins(f.img)...)
+	slices.Sort(origins)
+	origins = slices.Compact(origins)
+	for _, origin := range origins {
+		// The former cluster can no longer be restored once its objects start to expire.
+		if err := m.deleteSmall(ctx, clusterKey(origin)); err != nil {
+			return err
+		}
+		report.Done = append(report.Done, "the objects in the directory "+origin+" now expire with their records")
+	}
+	return m.setState(ctx, metadata.TieringTakenOver, strings.Join(origins, " "))
+}
+
+func (m *Manager) setState(ctx context.Context, key metadata.TieringKey, value string) error {
+	err := m.do(ctx, metadata.SetTieringState{Key: key, Old: m.node.Image().TieringState(key), New: value})
+	if err == nil && m.node.Image().TieringState(key) != value {
+		err = errors.New("another kbroker tier command is running; try again")
+	}
+	return err
+}
+
+// removeForeignClaims ends the suspension of deletions. If the other cluster is still running, it claims the store
+// again before the sweeper's grace period is over.
+func (m *Manager) removeForeignClaims(ctx context.Context, f *findings, report *Report) error {
+	for _, name := range f.foreignClaims {
+		if err := m.deleteSmall(ctx, f.img.RemoteStoreID()+"/"+claimsDir+"/"+name); err != nil {
+			return err
+		}
+	}
+	if len(f.foreignClaims) > 0 {
+		report.Done = append(report.Done, "removed the other claims on the store")
+	}
+	f.foreignClaims, f.superseded = nil, nil
+	return nil
+}
+
+// announceResolution makes all brokers check the store again. This broker does so before the call returns, so that its
+// status agrees with the report.
+func (m *Manager) announceResolution(ctx context.Context, f *findings) error {
+	if err := m.setState(ctx, metadata.TieringResolved, m.newToken()); err != nil {
+		return err
+	}
+	if _, err := m.verify(ctx); err != nil {
+		return nil //nolint:nilerr // the report lists the missing objects
+	}
+	m.setMissing(f.img, f.missing)
+	m.takeOverAll(ctx)
+	m.eachTiered(func(p *replica.Partition) bool {
+		m.forgetCopyError(p)
+		return true
+	})
+	m.removeIdleCopiers()
+	if m.sweeper.active.Load() {
+		_ = m.sweep(ctx) // sweep logs its own errors
+	}
+	wake.Signal(m.startsChanged)
+	return nil
+}

@@ -1,0 +1,213 @@
+package tier
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/base/text"
+	"github.com/kbroker/kbroker/internal/base/wake"
+	"github.com/kbroker/kbroker/internal/objectstore"
+	"github.com/kbroker/kbroker/storage"
+)
+
+const (
+	// listingRounds is the time between two listings of the store, in multiples of remote.log.manager.task.interval.ms.
+	// With the default interval, that is an hour. recheckRounds applies while objects are missing or unexplained.
+	listingRounds = 120
+	recheckRounds = 10
+	// listTimeout is the deadline of a listing, which can take thousands of requests.
+	listTimeout = 30 * time.Minute
+)
+
+// ErrUnexplained means that the store has objects for which the metadata has no explanation.
+var ErrUnexplained = errors.New("tiered storage has objects that the cluster's metadata can't explain")
+
+func unexplainedError(storeID string, objects []metadata.RemoteKey) error {
+	return fmt.Errorf("%w: %s, such as %s. They may hold the only copy of records, so no objects are deleted. Run "+
+		"kbroker tier check", ErrUnexplained, text.Counted(len(objects), "object"), keyOf(storeID, objects[0]))
+}
+
+// surveyed is a listing of the store, compared with the metadata.
+type surveyed struct {
+	differences
+	// objects is the listing of the cluster's own directory. img is newer than every one of them.
+	objects []objectstore.Object
+	img     *metadata.Image
+}
+
+// survey lists the directories in which the cluster has objects. before is the metadata from before the call.
+func (m *Manager) survey(ctx context.Context, before *metadata.Image) (*surveyed, error) {
+	listings := map[string][]objectstore.Object{}
+	origins := append(Origins(before), takenOver(before)...)
+	slices.Sort(origins)
+	for _, origin := range slices.Compact(origins) {
+		objects, err := list(ctx, m.cfg.Store, origin)
+		if err != nil {
+			return nil, err
+		}
+		listings[origin] = objects
+	}
+	storeID := before.RemoteStoreID()
+	objects, err := list(ctx, m.cfg.Store, storeID)
+	if err != nil {
+		return nil, err
+	}
+	if !hasObject(objects, markerName) {
+		if err := m.checkMarker(ctx, storeID); err != nil {
+			return nil, err
+		}
+		return nil, fmt.Errorf("listing %s: %w", storeID, errForgedResponse)
+	}
+	listings[""] = objects
+	if err := m.node.CatchUp(ctx); err != nil {
+		return nil, err
+	}
+	after := m.node.Image()
+	if after.RemoteStoreID() != storeID {
+		return nil, errSuperseded
+	}
+	s := &surveyed{differences: compare(listings, before, after, time.Now()), objects: objects, img: after}
+	if m.omits(DetectRollbacks) {
+		s.garbage, s.unexplained = append(s.garbage, s.unexplained...), nil
+	}
+	return s, nil
+}
+
+// sweepLoop lists the store periodically while this broker is the sweeper, until ctx is done.
+func (m *Manager) sweepLoop(ctx context.Context) {
+	for {
+		var next <-chan time.Time
+		switch {
+		case !m.sweeper.active.Load():
+			m.counts.clearSweeperFailures() // a task may have been running when another broker took over
+			if m.Verified() {
+				m.setMissing(m.node.Image(), nil)
+			}
+		case !m.Verified() || m.sweep(ctx) != nil:
+			if usesStore(m.node.Image()) {
+				next = time.After(m.interval)
+			}
+		case m.counts.unexplainedFailure.get() != nil || m.sweeper.hasMissing():
+			next = time.After(min(m.interval, time.Hour) * recheckRounds)
+		default:
+			next = time.After(m.listingInterval())
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-m.sweeper.wanted:
+		case <-next:
+		}
+	}
+}
+
+func (m *Manager) listingInterval() time.Duration { return min(m.interval, time.Hour) * listingRounds }
+
+// sweep compares the store with the metadata. It queues garbage for deletion, and reports missing and unexplained
+// objects. It logs its own errors.
+func (m *Manager) sweep(ctx context.Context) error {
+	if err := m.sweeper.busy.acquire(ctx); err != nil {
+		return err
+	}
+	defer m.sweeper.busy.release()
+	// A new sweeper claims the store now, instead of at its first deletion.
+	_, _ = m.checkClaims(ctx, keepClaim)
+	generation := m.sweeper.generation()
+	s, err := m.survey(ctx, m.node.Image())
+	if err != nil {
+		if ctx.Err() == nil && m.counts.listFailure.set(err) {
+			m.log.Warn("cannot list the objects in tiered storage; retrying", "error", err)
+		}
+		return err
+	}
+	m.counts.listFailure.clear()
+	m.setMissing(s.img, s.missing)
+	storeID, found := s.img.RemoteStoreID(), map[string]garbage{}
+	if len(s.unexplained) == 0 {
+		m.counts.unexplainedFailure.clear()
+	} else if err := unexplainedError(storeID, s.unexplained); m.counts.unexplainedFailure.set(err) {
+		m.log.Error("deletions from tiered storage are suspended", "error", err)
+	}
+	for _, k := range s.garbage {
+		found[keyOf(storeID, k)] = garbage{m.deletionTime(s.img, k.Topic), k.Segment.ObjectBytes}
+	}
+	for _, name := range s.unfinished {
+		found[name] = garbage{}
+	}
+	if m.suspended() {
+		m.sweeper.clearGarbage()
+		clear(found)
+	}
+	m.sweeper.finishSurvey(generation, found)
+	if m.catalog.dirty.Load() {
+		wake.Signal(m.catalog.wanted)
+	}
+	m.removeTombstones(ctx, s)
+	return nil
+}
+
+// setMissing records the listed segments that the store lacks. This broker keeps its local copies of their records.
+func (m *Manager) setMissing(img *metadata.Image, missing []metadata.RemoteKey) {
+	m.sweeper.mu.Lock()
+	known := len(m.sweeper.missing)
+	m.sweeper.missing = missing
+	m.sweeper.mu.Unlock()
+	if len(missing) > known {
+		m.log.Error("objects are missing from tiered storage or have the wrong size; their records can't be read",
+			"objects", len(missing), "first", keyOf(img.RemoteStoreID(), missing[0]))
+	}
+	if known+len(missing) == 0 {
+		return
+	}
+	byPartition := groupByPartition(unaccepted(img, missing))
+	m.node.Partitions(func(p *replica.Partition) bool {
+		var keepFrom *int64
+		for _, s := range byPartition[partitionID{p.TopicID(), p.Name().Partition}] {
+			if l := p.OpenedLog(); keepFrom == nil && (l == nil || s.End > l.LogStartOffset()) {
+				keepFrom = &s.Base
+			}
+		}
+		p.KeepLocalFrom(keepFrom)
+		return true
+	})
+}
+
+// partitionID identifies a partition by its topic's ID.
+type partitionID struct {
+	topic     metadata.TopicID
+	partition int32
+}
+
+func groupByPartition(keys []metadata.RemoteKey) map[partitionID][]metadata.RemoteSegment {
+	groups := map[partitionID][]metadata.RemoteSegment{}
+	for _, k := range keys {
+		id := partitionID{k.Topic, k.Partition}
+		groups[id] = append(groups[id], k.Segment)
+	}
+	return groups
+}
+
+func (s *sweeper) hasMissing() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.missing) > 0
+}
+
+// missingByPartition counts the missing segments that img still lists.
+func (s *sweeper) missingByPartition(img *metadata.Image) (counts map[storage.TopicPartition]int, total int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	counts = map[storage.TopicPartition]int{}
+	for _, k := range s.missing {
+		if isListed(img, k) {
+			counts[storage.TopicPartition{Topic: img.TopicByID(k.Topic).Name, Partition: k.Partition}]++
+			total++
+		}
+	}
+	return counts, total
+}

@@ -1,0 +1,384 @@
+package cluster
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/cluster/tier"
+	"github.com/kbroker/kbroker/internal/objectstore"
+	"github.com/kbroker/kbroker/internal/objectstore/storetest"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
+	"github.com/kbroker/kbroker/storage"
+	"github.com/kbroker/kbroker/storage/batch"
+	"github.com/kbroker/kbroker/storage/batch/batchtest"
+	"github.com/kbroker/kbroker/storage/vfs"
+)
+
+// twoListings is longer than two listings of the store and the default file.delete.delay.ms.
+const twoListings = 320
+
+func (n *tieredNode) snapshot() *vfs.Mem { return n.fs.(*vfs.Mem).Clone() }
+
+func (n *tieredNode) wantStatus(want ...error) {
+	n.t.Helper()
+	got := n.status().Err
+	if !slices.ContainsFunc(want, func(err error) bool { return errors.Is(got, err) }) {
+		n.t.Fatalf("the status is %v, want one of %v", got, want)
+	}
+}
+
+// resolve applies an operator's decision, and checks that the remaining problems contain the given texts.
+func (n *tieredNode) resolve(action tier.Action, problems ...string) {
+	n.t.Helper()
+	report := testkit.Must(n.ResolveTier(n.t.Context(), action))
+	all := strings.Join(report.Problems, "\n")
+	if len(problems) == 0 && all != "" ||
+		slices.ContainsFunc(problems, func(p string) bool { return !strings.Contains(all, p) }) {
+		n.t.Fatalf("%s has done %q, and leaves the problems %q; want %q", action, report.Done, report.Problems, problems)
+	}
+}
+
+// wantObjectsKept checks that the store still has these objects much later.
+func (n *tieredNode) wantObjectsKept(keys []string) {
+	n.t.Helper()
+	rounds(twoListings)
+	stored := n.store.segments(n.Image())
+	for _, key := range keys {
+		if !slices.Contains(stored, key) {
+			n.t.Fatalf("%s was deleted", key)
+		}
+	}
+}
+
+func TestTiering_a_rolled_back_broker_keeps_and_reattaches_later_objects(t *testing.T) {
+	withTieredNode(t, evictAtOnce, func(n *tieredNode) {
+		n.write(2)
+		rounds(2)
+		earlier := n.snapshot()
+		n.write(3)
+		testkit.Check(n.t, n.RollTopic("t"))
+		n.create("later", 2)
+		later := metadata.ConfigResource{Type: metadata.ResourceTopic, Name: "later"}
+		n.configure(later, metadata.RemoteStorageEnable, "true")
+		n.configure(later, "retention.ms", "-1")
+		mustAppend(n.t, n.partition("later", 1), "a", "b")
+		testkit.Check(n.t, n.RollTopic("later"))
+		rounds(3)
+		keys := n.store.segments(n.Image())
+		n.stop()
+
+		n.restart(earlier, n.store.faulty())
+		testkit.Must(n.p().DeleteRecords(2))
+		n.wantObjectsKept(keys)
+		n.wantStatus(tier.ErrSharedStore)
+		n.resolve(tier.Check, "later-1: the metadata can't explain 1 object", "t-0: the metadata can't explain 4 objects")
+		n.resolve(tier.Reattach)
+		n.wantStatus(nil)
+		n.want(2, 10, 10)
+		if got := readBothTiers(n.t, n.partition("later", 1), 0); !slices.Equal(got, []string{"a", "b"}) ||
+			n.Image().Configs(later)["retention.ms"] != "-1" {
+			n.t.Errorf("the later topic has %q and the configs %v", got, n.Image().Configs(later))
+		}
+		n.write(2)
+		rounds(10)
+		n.want(2, 12, 12)
+		if len(n.store.segments(n.Image())) != n.Image().NumRemoteSegments() {
+			n.t.Errorf("deletions have not resumed: %q", n.store.segments(n.Image()))
+		}
+	})
+}
+
+// withEarlierMetadata returns the current file system with the metadata log of an earlier one.
+func (n *tieredNode) withEarlierMetadata(earlier *vfs.Mem) vfs.FS {
+	const dir = "/data/__cluster_metadata-0"
+	fs := n.kill()
+	testkit.Check(n.t, errors.Join(fs.RemoveAll(dir), vfs.MakeDurableDir(fs, dir)))
+	for _, e := range testkit.Must(earlier.ReadDir(dir)) {
+		name := dir + "/" + e.Name()
+		testkit.Check(n.t, vfs.WriteFile(fs, name, testkit.Must(vfs.ReadFile(earlier, name, 1<<30)), true))
+	}
+	return fs
+}
+
+func TestTiering_a_truncated_metadata_log_loses_no_records(t *testing.T) {
+	for _, c := range []struct{ before, after int }{{3, 4}, {3, 1}, {1, 4}} {
+		withTieredNode(t, evictAtOnce, func(n *tieredNode) {
+			n.write(c.before)
+			rounds(2)
+			earlier := n.snapshot()
+			n.write(c.after)
+			rounds(2)
+			keys, end := n.store.segments(n.Image()), n.remote().End
+			n.restart(n.withEarlierMetadata(earlier), n.store.faulty())
+			// Without the claims, nothing but the objects shows the rollback.
+			testkit.Check(n.t, tier.RemoveAll(n.t.Context(), &n.store.Memory, n.Image().RemoteStoreID()+"/claims"))
+			n.write(2)
+			n.wantObjectsKept(keys)
+			n.wantStatus(tier.ErrUnexplained)
+			_, err := n.p().ReadWait(n.t.Context(), replica.ReadRequest{Offset: n.remote().End, MaxBytes: 1000,
+				CurrentLeaderEpoch: -1, LastFetchedEpoch: -1})
+			if !n.remote().Empty() && !errors.Is(err, replica.ErrRemoteUnavailable) {
+				n.t.Errorf("a read of the offsets that the metadata has lost returns %v", err)
+			}
+			n.resolve(tier.AcceptLoss, "no loss was accepted")
+			n.resolve(tier.Reattach)
+			rounds(3)
+			n.wantStatus(nil)
+			n.want(0, end+4, end+4)
+			n.wantNoGarbage()
+		})
+	}
+}
+
+func TestTiering_reattaching_never_replaces_records_written_after_a_rollback(t *testing.T) {
+	withTieredNode(t, evictAtOnce, func(n *tieredNode) {
+		n.write(2)
+		rounds(2)
+		earlier, written := n.snapshot(), len(n.written)
+		n.write(3)
+		rounds(2)
+		keys := n.store.segments(n.Image())
+		n.stop()
+		n.restart(earlier, n.store.faulty())
+		n.written = append(n.written[:written], "other")
+		mustAppend(n.t, n.p(), "other")
+		n.resolve(tier.Reattach, "its log has other records")
+		n.write(1)
+		n.wantObjectsKept(keys)
+		n.want(0, 2, 2)
+
+		n.resolve(tier.Discard)
+		rounds(10)
+		n.wantStatus(nil)
+		n.want(0, 5, 5)
+		n.wantNoGarbage()
+	})
+}
+
+func TestTiering_discarding_spares_the_objects_of_a_cluster_that_is_running(t *testing.T) {
+	withTieredNode(t, evictAtOnce, func(n *tieredNode) {
+		n.write(2)
+		rounds(2)
+		clone, earlier := &tieredNode{store: n.store, testNode: n.testNode}, n.snapshot()
+		n.write(2)
+		rounds(2)
+		clone.restart(earlier, n.store.faulty())
+		rounds(5)
+		clone.resolve(tier.Discard)
+		n.wantObjectsKept(n.store.segments(n.Image()))
+		clone.wantStatus(tier.ErrSharedStore)
+	})
+}
+
+func TestTiering_stray_files_are_no_sign_of_another_cluster(t *testing.T) {
+	withTieredNode(t, evictAtOnce, func(n *tieredNode) {
+		n.write(3)
+		rounds(2)
+		id := n.Image().RemoteStoreID()
+		for _, dir := range []string{id, id + "/claims", id + "/topics", metadata.RemoteDir(id, n.p().TopicID(), 0)} {
+			for _, name := range []string{".DS_Store", "Thumbs.db"} {
+				testkit.Check(n.t, n.store.Put(n.t.Context(), dir+"/"+name, []byte("x")))
+			}
+		}
+		n.restart(n.kill(), n.store.faulty())
+		testkit.Must(n.p().DeleteRecords(2))
+		rounds(10)
+		n.wantStatus(nil)
+		n.wantNoGarbage()
+	})
+}
+
+func TestTiering_a_success_that_stored_nothing_is_no_upload(t *testing.T) {
+	for name, lies := range map[string]func(storetest.Call) bool{
+		"to every request": func(storetest.Call) bool { return true },
+		"about uploads":    func(c storetest.Call) bool { return c.Method == "put" && strings.HasSuffix(c.Name, ".segment") },
+		"about the marker": func(c storetest.Call) bool { return strings.HasSuffix(c.Name, "/marker") },
+	} {
+		t.Run(name, func(t *testing.T) {
+			withTieredNode(t, evictAtOnce, func(n *tieredNode) {
+				n.write(2)
+				rounds(2)
+				n.store.fault.Store(new(func(c storetest.Call) storetest.Fault {
+					if lies(c) {
+						return storetest.Ignore
+					}
+					return storetest.None
+				}))
+				n.write(2)
+				rounds(5)
+				if n.remote().End != 2 || n.status().Err == nil {
+					n.t.Fatalf("copied up to %d, with the status %v", n.remote().End, n.status().Err)
+				}
+				n.store.fault.Store(nil)
+				rounds(3)
+				n.wantStatus(nil)
+				n.want(0, 6, 6)
+			})
+		})
+	}
+}
+
+func TestTiering_a_bad_store_is_reported_before_the_first_tiered_topic(t *testing.T) {
+	for _, fault := range []storetest.Fault{storetest.Fail, storetest.Ignore} {
+		synctest.Test(t, func(t *testing.T) {
+			n := &tieredNode{store: &testStore{}}
+			n.store.fault.Store(new(func(storetest.Call) storetest.Fault { return fault }))
+			n.testNode = runNode(t, newMem(), withStore(t, n.store.faulty()))
+			synctest.Wait()
+			if n.status().Err == nil {
+				t.Errorf("a store with fault %d counts as working", fault)
+			}
+			n.store.fault.Store(nil)
+			rounds(2)
+			n.wantStatus(nil)
+			if n.store.Bytes() > 0 {
+				t.Errorf("the check has left %d bytes in the store", n.store.Bytes())
+			}
+		})
+	}
+}
+
+func TestTiering_keeps_local_segments_whose_object_is_missing(t *testing.T) {
+	withTieredNode(t, []string{"retention.ms", "-1"}, func(n *tieredNode) {
+		n.write(4)
+		rounds(2)
+		testkit.Check(n.t, n.store.Delete(n.t.Context(), n.store.segments(n.Image())[1]))
+		rounds(125)
+		n.set(evictAtOnce...)
+		rounds(2)
+		n.want(0, 2, 6)
+
+		n.restart(n.kill(), n.store.faulty())
+		n.write(1)
+		rounds(5)
+		n.wantStatus(tier.ErrIncompleteStore)
+		n.want(0, 2, 6)
+		n.resolve(tier.Check, "t-0: the store lacks 1 object among offsets 2 to 3")
+		n.resolve(tier.AcceptLoss)
+		rounds(2)
+		if s := n.status(); s.Err != nil || s.MissingSegments != 1 || n.remote().End != 8 {
+			n.t.Errorf("after the loss was accepted: %+v", s)
+		}
+	})
+}
+
+func TestTiering_copies_past_a_gap_only_when_its_loss_is_accepted(t *testing.T) {
+	withTieredNode(t, evictAtOnce, func(n *tieredNode) {
+		n.write(2)
+		rounds(2)
+		n.store.failSegments("put", storetest.Fail)
+		n.write(2)
+		testkit.Check(n.t, n.p().OpenedLog().AdvanceLogStart(4))
+		n.store.fault.Store(nil)
+		rounds(5)
+		n.wantStatus(tier.ErrLeaderLacksRecords)
+		n.resolve(tier.Check, "offsets 2 to 3 are neither in the store nor in the leader's log")
+		n.resolve(tier.AcceptLoss)
+		rounds(3)
+		n.wantStatus(nil)
+		if got := readBothTiers(n.t, n.p(), 0); !slices.Equal(got, slices.Delete(n.written, 2, 4)) {
+			n.t.Errorf("read %d records", len(got))
+		}
+	})
+}
+
+func TestTiering_a_transaction_whose_marker_was_lost_keeps_its_outcome(t *testing.T) {
+	for kind, want := range map[batch.ControlType]int{batch.ControlAbort: 1, batch.ControlCommit: 0} {
+		withTieredNode(t, evictAtOnce, func(n *tieredNode) {
+			testkit.Must(n.p().Append(replica.AppendRequest{Batch: producerBatch(0, true), Acks: -1}))
+			testkit.Check(n.t, n.RollTopic("t"))
+			marker := batchtest.Parse(batch.EndTxnMarker(n.WallMillis(), 7, 0, kind, 0))
+			testkit.Must(n.p().Append(replica.AppendRequest{Batch: marker, Acks: -1, Origin: storage.OriginCoordinator}))
+			rounds(2)
+			fs := n.kill()
+			for _, e := range testkit.Must(fs.ReadDir("/data/t-0")) {
+				if e.Name() != "partition.metadata" {
+					testkit.Check(n.t, fs.Remove("/data/t-0/"+e.Name()))
+				}
+			}
+			n.restart(fs, n.store.faulty())
+			rounds(2)
+			mustAppend(n.t, n.p(), "after")
+			aborted := testkit.Must(n.p().OpenedLog().AbortedTxns(1, 3))
+			if _, end, stable := n.p().Offsets(); end != 3 || stable != 3 || len(aborted) != want {
+				n.t.Errorf("marker %d: the log ends at %d, is stable up to %d, and has the aborted transactions %v", kind, end,
+					stable, aborted)
+			}
+		})
+	}
+}
+
+func copyOfStore(t testing.TB, from objectstore.Store, dir string) *testStore {
+	to := &testStore{}
+	for _, o := range testkit.Must(from.List(t.Context(), dir)) {
+		name := dir + "/" + o.Name
+		testkit.Check(t, to.Put(t.Context(), name, testkit.Must(from.Get(t.Context(), name, 1<<20))))
+	}
+	return to
+}
+
+// Broker 11 leads the partition and keeps the old bucket. Broker 12 starts with a copy.
+func TestTiering_a_rolling_move_never_splits_the_history(t *testing.T) {
+	for _, stale := range []bool{false, true} {
+		t.Run(fmt.Sprint("stale copy ", stale), func(t *testing.T) {
+			withNet(t, func(t *testing.T, net *testNet) {
+				net.controllersBelow(t, 10)
+				controller := net.start(t, 1, newMem(), 1)
+				registered(t, controller)
+				join := func(id int32, store *testStore) *tieredNode {
+					net.config = func(c *Config) {
+						c.JoinedExisting = true
+						withStore(t, store.faulty())(c)
+					}
+					n := &tieredNode{testNode: net.join(t, controller, id), store: store}
+					up(t, n.testNode)
+					rounds(3)
+					return n
+				}
+				old := join(11, &testStore{})
+				old.do(metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: "t", Partitions: 1, ReplicationFactor: 1,
+					Configs: []metadata.ConfigValue{{Key: metadata.RemoteStorageEnable, Value: new("true")}}}}})
+				old.write(3)
+				rounds(2)
+				copied := copyOfStore(t, &old.store.Memory, old.Image().RemoteStoreID())
+				if stale {
+					old.write(1)
+					rounds(2)
+				}
+				moved, end := join(12, copied), old.remote().End
+				old.write(2)
+				rounds(5)
+				if stale {
+					moved.wantStatus(tier.ErrIncompleteStore)
+					old.wantStatus(nil)
+					end += 4
+				} else {
+					moved.wantStatus(nil)
+					old.wantStatus(tier.ErrWrongStore)
+				}
+				old.want(0, 0, end)
+			})
+		})
+	}
+}
+
+func TestTiering_forgets_a_deleted_topic_once_its_objects_are_gone(t *testing.T) {
+	withTieredNode(t, evictAtOnce, func(n *tieredNode) {
+		n.write(3)
+		rounds(2)
+		n.remove("t")
+		rounds(400)
+		descriptions := testkit.Must(n.store.List(n.t.Context(), n.Image().RemoteStoreID()+"/topics"))
+		n.wantStatus(nil)
+		if len(n.Image().Tombstones())+len(descriptions) > 0 {
+			n.t.Errorf("the tombstones %q and the descriptions %v are left", n.Image().Tombstones(), descriptions)
+		}
+		n.wantNoGarbage()
+	})
+}
