@@ -86,6 +86,7 @@ func sharedFlagsByCommand() map[string]sharedFlags {
 		"kbroker cluster status": authenticated,
 		"kbroker cluster *":      authenticated.with(kafkaListener("if its address can't be discovered through --http")),
 		"kbroker follow *":       authenticated,
+		"kbroker tier *":         authenticated,
 		"kbroker backup":         authenticated,
 		"kbroker restore":        offline.with(map[string]string{"node-id": restoredNodeUsage}),
 		"kbroker adopt":          offline.with(map[string]string{"log-level": "Log level.", "log-format": "Log format."}),

@@ -104,7 +104,7 @@ func (p program) root() *cobra.Command {
 	settings.AddCommand(ofConfig...)
 	addCommandGroup(root, "Client commands (for any Kafka cluster)", clients...)
 	addCommandGroup(root, "Operations commands", settings, p.statusCommand(), p.healthCommand(), p.clusterCommand(),
-		p.logCommand(), p.backupCommand(), p.restoreCommand())
+		p.logCommand(), p.backupCommand(), p.restoreCommand(), p.tierCommand())
 	addCommandGroup(root, "Migration commands", p.adoptCommand(), p.followCommand())
 	root.AddCommand(p.forTestsCommand(os.Stdin), p.versionCommand(), p.docsCommand(), p.manualCommand())
 	root.InitDefaultHelpCmd()

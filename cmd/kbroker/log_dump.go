@@ -7,7 +7,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/kbroker/kbroker/internal/offline/inspect"
-	"github.com/kbroker/kbroker/storage/vfs"
 )
 
 func (p program) logDumpCommand() *cobra.Command {
@@ -17,7 +16,8 @@ func (p program) logDumpCommand() *cobra.Command {
 		Use: "dump FILE|DIR", Short: "Print the contents of log files", Args: onePath,
 		Long: "Print the contents of a file, a partition directory or a whole data directory: batches, records, indexes, " +
 			"producer snapshots and checkpoints. Control records and the records of __consumer_offsets, __transaction_state " +
-			"and __cluster_metadata are decoded.\n\nCorrupt data is marked BAD, with its position in the file and a " +
+			"and __cluster_metadata are decoded. FILE may be an object of tiered storage, also as an s3:// URL.\n\n" +
+			"Corrupt data is marked BAD, with its position in the file and a " +
 			"description of the corruption. The output continues at the next valid batch.",
 		Example: "  kbroker log dump --records --from-offset 1200 --limit 10 kbroker-data/orders-0\n" +
 			"  kbroker log dump --key billing kbroker-data/__consumer_offsets-12\n" +
@@ -32,8 +32,12 @@ func (p program) logDumpCommand() *cobra.Command {
 			if err := checkLimits(o.Limits); err != nil {
 				return err
 			}
+			fsys, name, err := dumpSource(cmd.Context(), args[0])
+			if err != nil {
+				return err
+			}
 			out := bufio.NewWriter(p.out)
-			return errors.Join(inspect.Dump(cmd.Context(), vfs.OS(), args[0], out, o), out.Flush())
+			return errors.Join(inspect.Dump(cmd.Context(), fsys, name, out, o), out.Flush())
 		},
 	}
 	f := cmd.Flags()

@@ -25,7 +25,7 @@ import (
 // restoreFlags are the flags of kbroker restore, in addition to the broker's.
 type restoreFlags struct {
 	options                        backup.RestoreOptions
-	until                          string
+	until, tiered, tieredDirectory string
 	list, keepExpired, dropExpired bool
 	s3                             objectstore.S3Options
 }
@@ -33,18 +33,22 @@ type restoreFlags struct {
 func (p program) restoreCommand() *cobra.Command {
 	var f restoreFlags
 	cmd := &cobra.Command{
-		Use: "restore DIR|-|s3://BUCKET/PATH", Short: "Create a broker's data directory from a backup", Args: oneLocation,
+		Use: "restore [DIR|-|s3://BUCKET/PATH]", Short: "Create a broker's data directory from a backup or tiered storage",
+		Args: restoreArguments,
 		Long: "Restore the latest backup from the given directory, S3 path or archive into an empty --data-dir. You can " +
 			"then start a broker with that directory. For a cluster, stop all brokers and run this command for each broker, " +
 			"with that broker's --node-id. Use the same backup and the same options for all of them.\n\nIf some of the " +
 			"requested records are missing from the backups, or if retention would delete restored records when the broker " +
 			"starts, the command lists those records, restores nothing and exits with code 1. To restore anyway, see " +
-			"--accept-loss, --keep-expired and --drop-expired. If the command is interrupted, run it again.\n\n" + s3Help,
+			"--accept-loss, --keep-expired and --drop-expired. If the command is interrupted, run it again.\n\nWith " +
+			"--from-tiered-storage, the command rebuilds the tiered topics up to their last uploaded offsets, without " +
+			"downloading their records or changing the location. A backup is then optional.\n\n" + s3Help,
 		Example: "  kbroker restore /var/backups/kbroker --list\n" +
 			"  kbroker restore /var/backups/kbroker --data-dir /var/lib/kbroker --drop-expired\n" +
 			"  kbroker restore /var/backups/kbroker --data-dir old --standalone --only-topic orders --keep-expired\n" +
-			"  kbroker restore /var/backups/kbroker --data-dir before --until '2026-03-01 14:30'",
-		RunE: func(cmd *cobra.Command, args []string) error { return p.restore(cmd, args[0], f) },
+			"  kbroker restore /var/backups/kbroker --data-dir before --until '2026-03-01 14:30'\n" +
+			"  kbroker restore --from-tiered-storage s3://my-bucket/kbroker --data-dir /var/lib/kbroker",
+		RunE: func(cmd *cobra.Command, args []string) error { return p.restore(cmd, strings.Join(args, ""), f) },
 	}
 	flags := cmd.Flags()
 	flags.BoolVar(&f.list, "list", false, "List the backups and change nothing.")
@@ -62,6 +66,10 @@ func (p program) restoreCommand() *cobra.Command {
 		"retention.ms. The broker deletes those records at startup.")
 	flags.BoolVar(&f.options.AcceptLoss, "accept-loss", false, "Restore even if some of the requested records are "+
 		"missing from the backups.")
+	flags.StringVar(&f.tiered, fromTieredFlag, "", "Restore the tiered topics from this `LOCATION`, the former "+
+		"brokers' --tiered-storage. With a backup, add what was uploaded after it.")
+	flags.StringVar(&f.tieredDirectory, "tiered-directory", "", "If several clusters share that location, restore the "+
+		"one whose directory has this `NAME`.")
 	addS3AddressingFlag(flags, &f.s3)
 	return cmd
 }
@@ -98,15 +106,25 @@ func (p program) restore(cmd *cobra.Command, location string, f restoreFlags) er
 		return err
 	}
 	o, err := f.parse(cmd)
-	if err != nil {
+	if err = cmp.Or(err, f.checkTiered(cmd, location)); err != nil {
 		return usageError{err}
 	}
 	if f.list && location == streamLocation {
 		return usageError{errors.New("--list needs a directory or a bucket. For an archive on standard input, use kbroker " +
 			"backup verify -")}
 	}
-	if o.From, err = openBackups(cmd.Context(), location, f.s3); err != nil {
-		return err
+	if f.tiered != "" {
+		if o.Tiered, err = f.openTiered(cmd, cfg); err != nil {
+			return err
+		}
+		if objectstore.IsS3URL(f.tiered) && !objectstore.IsS3URL(location) {
+			f.s3 = objectstore.S3Options{} // the flags were meant for tiered storage
+		}
+	}
+	if location != "" {
+		if o.From, err = openBackups(cmd.Context(), location, f.s3); err != nil {
+			return err
+		}
 	}
 	if f.list {
 		return p.listBackups(cmd.Context(), o.From)
@@ -138,8 +156,13 @@ func (p program) restore(cmd *cobra.Command, location string, f restoreFlags) er
 }
 
 func (p program) reportRestore(o backup.RestoreOptions, r backup.Restored) {
-	fmt.Fprintf(p.out, "Restored backup %s as broker %d, with %s, in %s.\n", r.Backup.Name, r.NodeID,
+	source := "tiered storage"
+	if r.Backup != nil {
+		source = "backup " + r.Backup.Name
+	}
+	fmt.Fprintf(p.out, "Restored %s as broker %d, with %s, in %s.\n", source, r.NodeID,
 		text.Counted(r.Partitions, "partition"), text.Printable(strings.Join(o.DataDirs, ", ")))
+	p.printTiered(r.Tiered)
 	printList(p.out, "Restored although these records are missing or will expire:", r.Accepted)
 	for _, note := range r.Notes {
 		fmt.Fprintln(p.out, text.Printable(note))
@@ -156,6 +179,9 @@ func (p program) reportRestore(o backup.RestoreOptions, r backup.Restored) {
 	}
 	if o.Expired == backup.KeepExpired {
 		same += " --keep-expired"
+	}
+	if o.Tiered != nil {
+		same += " and the same --from-tiered-storage"
 	}
 	fmt.Fprintf(p.out, "Restore each of the brokers %v with %s before you start them.\n", r.Brokers, same)
 }

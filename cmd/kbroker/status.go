@@ -229,35 +229,6 @@ func (r *report) addDisks(capacities []httpapi.Capacity) {
 	}
 }
 
-func (r *report) addTier(s *httpapi.TierStatus) {
-	if s == nil {
-		return
-	}
-	var lag int64
-	var unreadable, failing []string
-	for _, t := range s.Topics {
-		lag += t.CopyLagBytes
-		if t.UnreadableSegments > 0 {
-			unreadable = append(unreadable, t.Name)
-		}
-		if t.Error != "" {
-			failing = append(failing, t.Name+" ("+t.Error+")")
-		}
-	}
-	r.fact("tier", "%s of %s in the object store, %s to copy from this broker", formatBytes(s.Bytes),
-		text.Counted(s.Partitions, "partition"), formatBytes(lag))
-	if len(unreadable) > 0 {
-		r.problem("tiered storage objects of "+text.Some(unreadable, 3)+" are missing or corrupt",
-			"the records in those objects cannot be read; "+r.log+
-				" lists the objects. Restore the objects, or delete those records")
-	}
-	if s.Error != "" {
-		r.problem("tiered storage is failing ("+s.Error+")", "records stay on disk until they are copied; see "+r.log)
-	} else if len(failing) > 0 {
-		r.problem("copying to tiered storage fails for "+text.Some(failing, 1), "see "+r.log)
-	}
-}
-
 func (r *report) addCertificates(s httpapi.BrokerStatus) {
 	if len(s.Certificates) == 0 {
 		return

@@ -33,6 +33,8 @@ type RestoreRequest struct {
 	Alone bool
 	// Static is the configuration of the broker that will be started.
 	Static *config.Static
+	// Tiered, if set, adds the topics in tiered storage. A backup is then optional, and Until must not be set.
+	Tiered *TieredSource
 }
 
 func (r RestoreRequest) wantsTopic(name string) bool {

@@ -49,6 +49,8 @@ type Restored struct {
 	Accepted []string
 	// Notes are messages for the user, as complete sentences.
 	Notes []string
+	// Tiered describes the partitions that were found in tiered storage. Backup is nil if they are the only ones.
+	Tiered []TieredPartition
 }
 
 // restorer is a restore in progress.
@@ -81,7 +83,11 @@ func (r *restorer) run(ctx context.Context) error {
 	if err := to.check(); err != nil {
 		return err
 	}
-	if r.From != nil { // check the backup before touching the directories
+	if r.Tiered != nil {
+		if err := r.prepareTiered(ctx); err != nil {
+			return err
+		}
+	} else if r.From != nil { // check the backup before touching the directories
 		if err := r.prepare(ctx); err != nil {
 			return err
 		}
@@ -91,7 +97,7 @@ func (r *restorer) run(ctx context.Context) error {
 		return err
 	}
 	defer func() { _ = lock.Close() }() // the lock is also released when the process exits
-	if r.From == nil {
+	if r.From == nil && r.Tiered == nil {
 		if err := r.prepareFromStream(ctx, to.spool()); err != nil {
 			return errors.Join(err, to.fs.RemoveAll(to.spool()))
 		}
@@ -151,10 +157,13 @@ func (r *restorer) writeLogs(ctx context.Context) error {
 		}
 		return nil
 	})
+	r.result.Partitions = len(own)
+	if err == nil {
+		err = r.writeTieredLogs(ctx, manager)
+	}
 	if err != nil {
 		manager.Abandon()
 		return err
 	}
-	r.result.Partitions = len(own)
 	return manager.Close()
 }

@@ -1,10 +1,45 @@
 package backup
 
 import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
 	"slices"
+	"strconv"
+	"strings"
+	"time"
 
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/cluster/tier"
+	"github.com/kbroker/kbroker/internal/backup/restored"
 	"github.com/kbroker/kbroker/internal/base/text"
+	"github.com/kbroker/kbroker/internal/objectstore"
+	"github.com/kbroker/kbroker/storage"
+	"github.com/kbroker/kbroker/storage/dirs"
 )
+
+// TieredSource is a tiered storage location from which a restore takes the tiered topics. The restore only reads it.
+type TieredSource struct {
+	Store objectstore.Store
+	// StoreID selects one of the clusters in the location. It may be empty if there is only one, or a backup names it.
+	StoreID string
+}
+
+// TieredPartition describes how far a partition that was restored from tiered storage reaches.
+type TieredPartition struct {
+	storage.TopicPartition
+	// Start is the log start offset, and End the offset after the last record.
+	Start, End int64
+	Objects    int
+	Bytes      int64
+	// NewestMillis is the largest timestamp, or -1.
+	NewestMillis int64
+	// FromBackup is set if the backup reaches at least as far as tiered storage, and was used instead.
+	FromBackup bool
+}
 
 // noteTiering adds notes that explain what happens to tiered topics. A backup contains all their records. The restored
 // metadata has neither the lists of remote segments nor the ID of the cluster's directory in tiered storage, so the
@@ -16,13 +51,304 @@ func (pl *planner) noteTiering() {
 			topics = append(topics, p.Topic)
 		}
 	}
-	if len(topics) == 0 {
+	if len(topics) == 0 || pl.Tiered != nil {
 		return
 	}
 	pl.note("The broker needs --tiered-storage, because these topics are tiered: %s. All their records were restored to "+
 		"local disk, and the broker will upload them again.", text.Some(slices.Compact(topics), 10))
 	if id := pl.source.RemoteStoreID(); id != "" {
-		pl.note("The directory %s in tiered storage belongs to the former cluster. Delete the directory after that cluster "+
-			"has been shut down permanently.", id)
+		pl.note("Keep the former cluster's directory %s in tiered storage: it may hold the only copy of records that are "+
+			"newer than the backup. To include them, restore again with --from-tiered-storage.", id)
 	}
+}
+
+// tieredPlanner adds the topics of tiered storage to a restore. The restored cluster gets a directory of its own in the
+// store. It reads the recovered objects where they are, and never changes them unless an operator takes them over.
+type tieredPlanner struct {
+	*restorer
+	// source is the metadata in the backup, or an empty image.
+	source  *metadata.Image
+	storeID string
+	losses  []string
+}
+
+// prepareTiered replaces prepare if Tiered is set. From may be nil.
+func (r *restorer) prepareTiered(ctx context.Context) (err error) {
+	t := &tieredPlanner{restorer: r, source: &metadata.Image{}}
+	if r.From != nil {
+		if err := r.prepare(ctx); err != nil {
+			return err
+		}
+		if t.source, err = metadata.DecodeSnapshot(r.result.Backup.Metadata); err != nil {
+			return err
+		}
+	}
+	if t.storeID, err = t.chooseCluster(ctx); err != nil {
+		return err
+	}
+	found, err := tier.Recover(ctx, r.Tiered.Store, t.storeID, r.Topics)
+	if err != nil {
+		return fmt.Errorf("reading tiered storage: %w", err)
+	}
+	if r.From == nil {
+		err = t.startEmpty(found)
+	} else if found.ClusterID != "" && found.ClusterID != t.source.ClusterID {
+		err = fmt.Errorf("the backup is of cluster %s, but the directory %s in tiered storage is of cluster %s",
+			t.source.ClusterID, t.storeID, found.ClusterID)
+	}
+	if err != nil {
+		return err
+	}
+	t.losses = found.Losses
+	if err := t.addTopics(found.Topics); err != nil {
+		return err
+	}
+	if len(t.losses) > 0 && !r.AcceptLoss {
+		return &LossError{Differences: t.losses, Summary: "nothing was restored: records are missing from tiered storage. " +
+			"Pass --accept-loss to restore the rest"}
+	}
+	r.result.Accepted = append(r.result.Accepted, t.losses...)
+	t.note("Start the broker with this location as --tiered-storage.")
+	for _, origin := range tier.Origins(r.image) {
+		t.note("Don't delete the directory %s there: the restored records stay in it. The broker only reads it. Once the "+
+			"former cluster is gone for good, run kbroker tier take-over, so that its objects expire.", origin)
+	}
+	return nil
+}
+
+func (t *tieredPlanner) note(format string, args ...any) {
+	t.result.Notes = append(t.result.Notes, fmt.Sprintf(format, args...))
+}
+
+// chooseCluster returns the store ID of the cluster to restore.
+func (t *tieredPlanner) chooseCluster(ctx context.Context) (string, error) {
+	if id := cmp.Or(t.Tiered.StoreID, t.source.RemoteStoreID()); id != "" {
+		return id, nil
+	}
+	clusters, err := tier.FindClusters(ctx, t.Tiered.Store)
+	if err != nil {
+		return "", fmt.Errorf("reading tiered storage: %w", err)
+	}
+	switch len(clusters) {
+	case 0:
+		return "", errors.New("the location describes no tiered topics. Pass the --tiered-storage location that the " +
+			"brokers used. Objects from before format version 9 can be restored once a later broker has run on them")
+	case 1:
+		return clusters[0].StoreID, nil
+	}
+	var lines []string
+	for _, c := range clusters {
+		lines = append(lines, fmt.Sprintf("%s (cluster %s, last changed %s, with %s)", c.StoreID, c.ClusterID,
+			c.Written.UTC().Format(time.RFC3339), text.Some(c.Topics, 5)))
+	}
+	return "", fmt.Errorf("the location has the directories of several clusters. Choose one with --tiered-directory: %s",
+		strings.Join(lines, "; "))
+}
+
+// startEmpty plans a standalone broker without topics, for a restore without a backup.
+func (t *tieredPlanner) startEmpty(found *tier.Recovered) error {
+	index := uint64(1)
+	for _, topic := range found.Topics {
+		index = max(index, topic.Index)
+	}
+	for _, name := range t.Topics {
+		if !slices.ContainsFunc(found.Topics, func(topic *tier.RecoveredTopic) bool { return topic.Name == name }) {
+			return fmt.Errorf("tiered storage has no topic %q", name)
+		}
+	}
+	if len(found.Topics) == 0 {
+		return &LossError{Differences: found.Losses, Summary: fmt.Sprintf("nothing was restored: the directory %s "+
+			"describes no tiered topics", t.storeID)}
+	}
+	if t.NodeID < 0 {
+		t.NodeID = 1
+	}
+	minISR := strconv.Itoa(t.Static.Int(metadata.MinInsyncReplicas))
+	format, err := metadata.FormatCluster{ClusterID: found.ClusterID, MinInSyncReplicas: minISR}.Decide(t.source,
+		metadata.Env{})
+	if err != nil {
+		return err
+	}
+	broker := metadata.BrokerRecord{BrokerInfo: metadata.BrokerInfo{ID: t.NodeID, Epoch: int64(index)}}
+	t.image, _, err = t.source.Apply(index, append(format.Records, broker))
+	t.plan = newPlan(&Manifest{Time: t.env.now()}, t.wantsTopic)
+	t.result = Restored{NodeID: t.NodeID, Brokers: []int32{t.NodeID}}
+	return err
+}
+
+// addTopics adds the recovered topics to the metadata, and drops the backup's records of the partitions that they
+// continue.
+func (t *tieredPlanner) addTopics(topics []*tier.RecoveredTopic) (err error) {
+	// Replicas are placed only on active brokers, and those of a restored cluster are fenced until they register.
+	var active, asRestored []metadata.Record
+	for _, b := range t.image.Brokers() {
+		unfenced := *b
+		unfenced.Fenced = false
+		active = append(active, metadata.BrokerRecord{BrokerInfo: unfenced})
+		asRestored = append(asRestored, metadata.BrokerRecord{BrokerInfo: *b})
+	}
+	if err := t.apply(active); err != nil {
+		return err
+	}
+	for _, topic := range topics {
+		if err := t.addTopic(topic); err != nil {
+			return fmt.Errorf("topic %s: %w", topic.Name, err)
+		}
+	}
+	replaced := map[storage.TopicPartition]bool{}
+	for _, p := range t.result.Tiered {
+		replaced[p.TopicPartition] = !p.FromBackup
+		if info := *t.image.Partition(p.Topic, p.Partition); len(t.result.Brokers) > 1 && info.Leader >= 0 {
+			info.Leader = -1
+			asRestored = append(asRestored, metadata.PartitionRecord{TopicID: t.image.Topic(p.Topic).ID,
+				Partition: p.Partition, PartitionInfo: info})
+		}
+	}
+	t.plan.partitions = slices.DeleteFunc(t.plan.partitions, func(p *partition) bool {
+		return replaced[p.TopicPartition()]
+	})
+	if err := t.apply(asRestored); err != nil {
+		return err
+	}
+	// The brokers of a cluster compare this ID, which shows whether the store changed between their restores.
+	id, digest := t.image.Formation(), sha256.Sum256(t.image.EncodeSnapshot())
+	if id == "" {
+		id = restored.IDPrefix + "none"
+	}
+	return t.apply([]metadata.Record{metadata.FormationRecord(fmt.Sprintf("%s with tiered storage (%x)", id, digest[:8]))})
+}
+
+func (t *tieredPlanner) apply(records []metadata.Record) error {
+	img, _, err := t.image.Apply(t.image.Index, records)
+	if err == nil {
+		t.image = img
+	}
+	return err
+}
+
+func (t *tieredPlanner) addTopic(topic *tier.RecoveredTopic) error {
+	op := topic.Attach("", t.image.Layers(t.Static, -1, ""))
+	existing, newer := t.image.Topic(topic.Name), topic.Index > t.source.Index
+	resource := metadata.ConfigResource{Type: metadata.ResourceTopic, Name: topic.Name}
+	switch same := existing != nil && existing.ID == topic.ID; {
+	case !newer && (!same || !existing.Partitions[0].Remote.Active()):
+		return nil // the topic was deleted before the backup, or its tiering was disabled
+	case !newer:
+		op.Configs = nil
+	case existing != nil && !same:
+		t.losses = append(t.losses, fmt.Sprintf("%s: the topic was re-created after the backup, and only the backup's "+
+			"topic is restored. To get the new one, restore without the backup", topic.Name))
+		return nil
+	}
+	for n := range topic.Logs {
+		tp := storage.TopicPartition{Topic: topic.Name, Partition: int32(n)}
+		if l := &topic.Logs[n]; t.usesLog(tp, l) {
+			op.Logs = append(op.Logs, l.Attached(tp.Partition, t.image.Partition(tp.Topic, tp.Partition)))
+		}
+	}
+	d, err := op.Decide(t.image, metadata.Env{NodeID: -1, Static: t.Static})
+	if err == nil {
+		err = t.apply(d.Records)
+	}
+	if err != nil {
+		return err
+	}
+	cfg := metadata.LogConfig(t.image.Layers(t.Static, -1, topic.Name))
+	if !cfg.Delete || cfg.RetentionMillis < 0 {
+		return nil
+	}
+	if t.Expired == KeepExpired {
+		t.note("The restore set retention.ms=-1 on %s (was %d).", topic.Name, cfg.RetentionMillis)
+		return t.apply([]metadata.Record{metadata.ConfigRecord{Resource: resource, Key: "retention.ms", Value: new("-1")}})
+	}
+	t.noteExpiring(topic.Name, op.Logs, cfg.RetentionMillis)
+	return nil
+}
+
+// usesLog reports whether a partition is taken from tiered storage rather than from the backup.
+func (t *tieredPlanner) usesLog(tp storage.TopicPartition, l *tier.RecoveredLog) bool {
+	p := TieredPartition{TopicPartition: tp, Start: l.Start, End: l.End, Objects: len(l.Segments), NewestMillis: -1}
+	if end, inBackup := t.plan.ends[tp]; inBackup && end >= l.End {
+		start := end
+		if i := slices.IndexFunc(t.plan.partitions, func(p *partition) bool { return p.TopicPartition() == tp }); i >= 0 {
+			start = t.plan.partitions[i].Start
+		}
+		t.result.Tiered = append(t.result.Tiered, TieredPartition{TopicPartition: tp, Start: start, End: end,
+			NewestMillis: -1, FromBackup: true})
+		return false
+	}
+	for _, s := range l.Segments {
+		p.Bytes += s.Bytes
+		p.NewestMillis = max(p.NewestMillis, s.MaxTimestamp)
+	}
+	for _, loss := range l.Losses {
+		t.losses = append(t.losses, fmt.Sprintf("%v: %s", tp, loss))
+	}
+	t.result.Tiered = append(t.result.Tiered, p)
+	return true
+}
+
+// noteExpiring adds a note if retention will expire recovered records at once. That loses nothing, because their
+// objects are kept.
+func (t *tieredPlanner) noteExpiring(topic string, logs []metadata.AttachedLog, retentionMillis int64) {
+	var ranges []string
+	for _, l := range logs {
+		end := l.Start
+		for _, s := range l.Segments {
+			if !isExpired(s.MaxTimestamp, retentionMillis, t.env.now().UnixMilli()) {
+				break
+			}
+			end = s.End
+		}
+		if end > l.Start {
+			ranges = append(ranges, fmt.Sprintf("%s of partition %d", offsets(l.Start, end), l.Partition))
+		}
+	}
+	if len(ranges) > 0 {
+		t.note("These records of %s are older than retention.ms=%d, and expire when the broker starts: %s. To keep them, "+
+			"restore with --keep-expired.", topic, retentionMillis, text.Some(ranges, 4))
+	}
+}
+
+// writeTieredLogs writes an empty log that starts at the end of the remote log, for each of this broker's partitions
+// that comes from tiered storage.
+func (r *restorer) writeTieredLogs(ctx context.Context, manager *dirs.Manager) error {
+	own := slices.DeleteFunc(slices.Clone(r.result.Tiered), func(p TieredPartition) bool {
+		return p.FromBackup || !slices.Contains(r.image.Partition(p.Topic, p.Partition).Replicas, r.NodeID)
+	})
+	if len(own) == 0 {
+		return nil
+	}
+	r.result.Partitions += len(own)
+	return forEach(ctx, r.env, Workers, own, func(ctx context.Context, p TieredPartition) error {
+		if err := r.writeTieredLog(ctx, manager, p.TopicPartition); err != nil {
+			return fmt.Errorf("%v: %w", p.TopicPartition, err)
+		}
+		return nil
+	})
+}
+
+func (r *restorer) writeTieredLog(ctx context.Context, manager *dirs.Manager, tp storage.TopicPartition) error {
+	topic := r.image.Topic(tp.Topic)
+	l, err := manager.Open(tp, topic.ID, metadata.LogConfig(r.image.Layers(r.Static, r.NodeID, tp.Topic)))
+	if err != nil {
+		return err
+	}
+	remote := topic.Partitions[tp.Partition].Remote
+	end := &replica.RemoteEnd{Offset: remote.Next()}
+	if !remote.Empty() {
+		last := remote.Segments[len(remote.Segments)-1]
+		end, err = tier.ReadRemoteEnd(ctx, r.Tiered.Store, last.Key("", topic.ID, tp.Partition), last)
+		if err != nil && (end == nil || !r.AcceptLoss) {
+			return err
+		}
+	}
+	if err := l.ResetTo(end.Offset, end.State); err != nil {
+		return err
+	}
+	if err := replica.WriteLostMarkers(l, remote, end, max(l.LatestEpoch(), 0), r.plan.millis); err != nil {
+		return err
+	}
+	l.SetHighWatermark(l.LogEndOffset())
+	return nil
 }

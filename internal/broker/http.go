@@ -41,6 +41,7 @@ func (b *Broker) startHTTP(ctx context.Context) error {
 		Redpanda: b.redpandaAdmin(),
 		Control:  controlAPI, Console: b.consoleHandler(), Registry: b.registry.forHTTP(), Guard: guard,
 		Links: b.linksForHTTP(guard), Backup: b.backupHandler(guard), Self: b.self(), Logger: b.loggers.Logger("httpapi"),
+		Tier: b.tierHandler(guard),
 	})
 	httpCtx, stop := context.WithCancel(context.WithoutCancel(ctx))
 	b.stopHTTP = stop

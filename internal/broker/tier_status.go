@@ -2,6 +2,7 @@ package broker
 
 import (
 	"cmp"
+	"errors"
 
 	"github.com/kbroker/kbroker/cluster"
 	"github.com/kbroker/kbroker/cluster/metadata"
@@ -39,8 +40,10 @@ func summarizeTier(img *metadata.Image, s tier.Status, reads object.Stats) *http
 	for _, p := range s.Partitions {
 		replicas[p.Partition] = p
 	}
-	for _, u := range reads.Unreadable {
-		unreadable[u.Partition]++
+	if !errors.Is(s.Err, tier.ErrWrongStore) { // in the wrong store every object is missing, and none is lost
+		for _, u := range reads.Unreadable {
+			unreadable[u.Partition]++
+		}
 	}
 	for _, name := range img.TopicNames() {
 		partitions := img.Topic(name).Partitions

@@ -65,6 +65,8 @@ type Deps struct {
 	Self Self
 	// Backup serves everything below /backup/. It authenticates requests itself.
 	Backup http.Handler
+	// Tier serves POST /tier/{action}. It authenticates requests itself.
+	Tier http.Handler
 	// Guard authorizes requests. If it is nil, all requests except cross-site ones are allowed.
 	Guard  *httpauth.Guard
 	Logger *slog.Logger
@@ -105,6 +107,9 @@ func New(deps Deps) *Server {
 	mux.Handle("/ui/", s.console())
 	if deps.Backup != nil {
 		mux.Handle("/backup/", deps.Backup)
+	}
+	if deps.Tier != nil {
+		mux.Handle("POST /tier/{action}", deps.Tier)
 	}
 	if deps.Links != nil {
 		mux.Handle("/follow", deps.Links.Handler)

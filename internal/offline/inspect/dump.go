@@ -194,6 +194,9 @@ var errFile = errors.New("the file can't be read")
 
 // file dumps one file. The parameter named is true if the user specified this file rather than its directory.
 func (d *dumper) file(name string, in directory, named bool) error {
+	if strings.HasSuffix(name, ObjectSuffix) {
+		return d.object(name)
+	}
 	n, known := dirs.ParseFileName(path.Base(name))
 	f, size, err := openFile(d.fs, name)
 	if err != nil {

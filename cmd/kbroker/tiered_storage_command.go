@@ -1,0 +1,93 @@
+package main
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+
+	"github.com/spf13/cobra"
+
+	"github.com/kbroker/kbroker/cluster/tier"
+	"github.com/kbroker/kbroker/internal/base/text"
+	"github.com/kbroker/kbroker/internal/broker"
+	"github.com/kbroker/kbroker/internal/config"
+)
+
+// maxTierResponseBytes is enough for a message about each of 200,000 partitions.
+const maxTierResponseBytes = 64 << 20
+
+func (p program) tierCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "tier", Short: "Check tiered storage against the cluster's metadata",
+		Long: "Compare the objects in tiered storage with the cluster's metadata, and decide what happens to the " +
+			"differences. Each command lists the problems that remain, and exits with code 0 only if there are none.",
+		Args: noArguments, RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
+	}
+	add := func(action tier.Action, short, long string) {
+		cmd.AddCommand(&cobra.Command{Use: string(action), Short: short, Long: long, Args: noArguments,
+			Example: "  kbroker tier " + string(action) + " --http broker-1:9644",
+			RunE:    func(cmd *cobra.Command, _ []string) error { return p.resolveTier(cmd, action) }})
+	}
+	add(tier.Check, "List unexplained and missing objects",
+		"List the objects that the metadata can't explain, those that are missing, and the uncopied records that this "+
+			"broker lacks as a leader. The command changes nothing.")
+	add(tier.Reattach, "Add unexplained objects to their topics",
+		"Add the objects that the metadata can't explain to their topics, after the metadata was rolled back. The command "+
+			"also re-creates lost topics and restores their configs. It leaves a partition unchanged if its log has other "+
+			"records at the same offsets. Stop any copy of the cluster first.")
+	add(tier.Discard, "Delete unexplained objects",
+		"Let the broker delete the objects that the metadata can't explain. They may hold the only copy of records. Stop "+
+			"any copy of the cluster first.")
+	add(tier.AcceptLoss, "Resume copying although objects or records are lost",
+		"Resume copying although objects are missing from tiered storage, or this broker lacks uncopied records of "+
+			"partitions that it leads. Make sure first that the broker has the right --tiered-storage location.")
+	add(tier.TakeOver, "Let the objects of a restored cluster expire",
+		"Let a cluster that was restored from tiered storage delete the former cluster's objects when their records "+
+			"expire. The former cluster must be gone for good: it would lose those records.")
+	return cmd
+}
+
+func (p program) resolveTier(cmd *cobra.Command, action tier.Action) error {
+	cfg, err := config.Load(cmd.Flags())
+	if err != nil {
+		return err
+	}
+	url, err := brokerURL(cfg, nil)
+	if err != nil {
+		return err
+	}
+	request, err := http.NewRequestWithContext(cmd.Context(), http.MethodPost, url+"/tier/"+string(action), nil)
+	if err != nil {
+		return err
+	}
+	request.Header.Set("Content-Type", "application/json")
+	if user, password := cfg.FirstUser(); user != "" {
+		request.SetBasicAuth(user, string(password))
+	}
+	status, body, err := send(cfg, request, maxTierResponseBytes)
+	if err != nil {
+		return err
+	}
+	var response broker.TierResponse
+	switch err := json.Unmarshal(body, &response); {
+	case status == http.StatusUnauthorized:
+		return errors.New("the broker requires authentication. Pass --user NAME:PASSWORD or --user-file")
+	case err != nil || status != http.StatusOK && response.Error == "":
+		return fmt.Errorf("%s responded with HTTP %d. It is not a kbroker HTTP endpoint, or its version is too old",
+			url, status)
+	}
+	printList(p.out, "Done:", response.Done)
+	printList(p.out, "Problems:", response.Problems)
+	for _, note := range response.Notes {
+		fmt.Fprintln(p.out, text.Printable(note))
+	}
+	switch {
+	case response.Error != "":
+		return errors.New(response.Error)
+	case len(response.Problems) > 0:
+		return fmt.Errorf("tiered storage has %s", text.Counted(len(response.Problems), "problem"))
+	}
+	_, err = fmt.Fprintln(p.out, "Tiered storage needs no decision.")
+	return err
+}
