@@ -1,6 +1,7 @@
-package tiering
+package tiering_test
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -10,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/kbroker/kbroker/cluster/tier"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
@@ -29,42 +31,49 @@ func (w *world) alter(settings ...string) {
 
 // Broker 2 joins late, so the records that disabling deletes from the store are only on broker 1.
 func TestReenabling_with_a_short_replica(t *testing.T) {
-	const missing = "records are neither in tiered storage nor in the new leader's log"
+	// prepare enables tiering again while no upload can succeed, with a copy lag that would delay the later ones.
 	prepare := func(t *testing.T) (*world, []string) {
 		w := newWorld(t, 1)
 		w.move(1)
 		values := w.fill(w.client(), "a", 60)
 		w.move(1, 2)
 		w.alter("remote.storage.enable=false", "remote.log.delete.on.disable=true")
+		w.store.down.Store(true)
 		w.alter("remote.storage.enable=true", "remote.copy.lag.ms=-1", "remote.copy.lag.bytes=8000")
 		return w, values
 	}
-	t.Run("keeps all records if the leader changes after the copy", func(t *testing.T) {
+	t.Run("a reassignment waits until the records are copied", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			w, values := prepare(t)
-			w.alter("remote.copy.lag.ms=0")
-			w.move(2)
-			w.wantRecords(append(values, w.fill(w.client(), "b", 20)...))
-			if strings.Contains(w.errors.String(), missing) {
-				t.Errorf("a gap is reported: %s", w.errors.String())
+			testkit.Check(t, w.reassign(0, 2))
+			time.Sleep(time.Minute)
+			if p := w.info(0); len(p.Replicas) != 2 {
+				t.Fatalf("the only replica with the oldest records was removed: %+v", p)
 			}
+			w.store.down.Store(false)
+			w.awaitInSync(0, 2)
+			w.wantRecords(values)
 		})
 	})
-	t.Run("reports the gap if the leader changes earlier", func(t *testing.T) {
+	t.Run("a leader that lacks records waits for the replica that has them", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			w, values := prepare(t)
-			from, to := w.info(0).Remote.End, w.replica(2, 0).LocalLogStartOffset()
-			w.move(2)
+			testkit.Check(t, w.Stop(1))
+			w.store.down.Store(false)
 			w.alter("remote.copy.lag.ms=0")
-			values = append(values, w.fill(w.client(), "b", 20)...)
+			cl := w.client()
+			for i := range 20 {
+				values = append(values, fmt.Sprintf("b-%0100d", i))
+				testkit.Produce(t, cl, kgo.StringRecord(values[len(values)-1]))
+			}
+			time.Sleep(5 * time.Second)
+			if status, _ := w.node(2).TierStatus(); !errors.Is(status.Err, tier.ErrLeaderLacksRecords) {
+				t.Errorf("the new leader reports %v, and has copied up to %d", status.Err, w.info(0).Remote.End)
+			}
+			testkit.Check(t, w.Start(t.Context(), 1))
 			w.move(3)
-			if got := w.readAll(0, int64(len(values)), kgo.ReadCommitted()); len(got) != len(values)-int(to-from) {
-				t.Errorf("read %d of %d records, with a gap from %d to %d", len(got), len(values), from, to)
-			}
-			logged, want := w.errors.String(), fmt.Sprintf("first_offset=%d last_offset=%d", from, to-1)
-			if strings.Count(logged, missing) != 1 || !strings.Contains(logged, want) {
-				t.Errorf("want one report with %s; the errors are: %s", want, logged)
-			}
+			w.wantRecords(values)
+			w.awaitClean()
 		})
 	})
 }

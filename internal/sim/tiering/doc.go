@@ -1,16 +1,39 @@
-// Package tiering runs three complete brokers, their clients and a faulty object store in virtual time. It has only
-// tests.
+// Package tiering simulates tiered storage from one seed: a standalone broker or a cluster of three, the copies that an
+// operator starts from them, and an object store that fails and lies.
 //
-// The store delays and fails requests, loses responses, applies uploads after it has reported them as failed, hangs,
-// corrupts downloads, and has outages. Meanwhile brokers are killed, stopped and partitioned from each other, replicas
-// are reassigned, and records are deleted. Package history checks what the clients observed. The run also checks that
-// the metadata never lists a missing object, and that the store has no other objects once the faults have stopped.
+// # What is real and what isn't
 //
-// Unlike in the other simulations, a seed does not reproduce a run. It determines only the sequence of the brokers'
-// faults, the store's outages and the administrative requests, not the state in which they find the cluster. The
-// brokers and the franz-go clients run on real goroutines, which testing/synctest doesn't order. Their IDs, election
-// timeouts and backoffs are unseeded, as are the faults of the store's individual requests. To reproduce a failure,
-// repeat its subtest with -count.
+// tier.Manager, replica.Partition, the logs over vfs.Mem and the operations on the metadata are real. The simulation
+// replaces the quorum, elections and the followers' fetch loops, and calls each Manager's tasks one at a time. Other
+// events can happen at every request to the store or the controller. Run needs a testing/synctest bubble, which
+// provides virtual time. A seed always gives the same run.
 //
-// -seeds N and make sim run more seeds. KBROKER_SEED selects different ones; -seed has no effect here.
+// # What happens
+//
+//   - Records are produced and deleted, segments roll, topics are created and deleted, tiering is disabled and enabled
+//     again, leaders change, and brokers are killed.
+//   - All data directories are copied. The copy starts later, instead of the original or beside it.
+//   - A standalone broker's metadata log is truncated.
+//   - A replica loses a segment that isn't copied yet, or a new replica starts with a shorter log.
+//   - The store fails requests, loses responses and applies uploads late. For a while it is down, responds to every
+//     request with a maintenance page, or reports success for uploads that it drops or truncates.
+//   - An operator reattaches or discards the objects that the metadata can't explain.
+//
+// # Invariants
+//
+//   - Evidence: an object is deleted only if it was never committed, its cluster or operator decided so, or listed
+//     objects hold the same records.
+//   - Shared: no object is deleted while a running copy of the cluster lists it.
+//   - Confirmed: a committed object is in the store, whole.
+//   - LocalCopy: a replica deletes a record only if its deletion was decided, or a listed object holds it.
+//   - Records: in the end, every acknowledged record that wasn't deleted can be read at its offset.
+//   - Settles: in the end, no broker reports a failure, and the store has no unlisted objects.
+//   - Restore: in the end, tier.Recover finds in the store what the metadata lists.
+//
+// Config can take a safeguard out. The tests show that the simulation detects the resulting loss.
+//
+// # Whole brokers
+//
+// The tests in package tiering_test run three complete brokers and franz-go clients on real goroutines, in virtual
+// time. They cover what the simulation replaces. A seed determines their faults, but doesn't replay them.
 package tiering

@@ -1,4 +1,4 @@
-package tiering
+package tiering_test
 
 import (
 	"context"
@@ -39,7 +39,7 @@ type run struct {
 	history history.History
 }
 
-func TestTiering(t *testing.T) {
+func TestWholeBrokers(t *testing.T) {
 	for seed := range uint64(seeds.Count(3)) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

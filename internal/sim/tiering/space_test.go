@@ -1,4 +1,4 @@
-package tiering
+package tiering_test
 
 import (
 	"fmt"

@@ -1,0 +1,243 @@
+package tiering
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"time"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/cluster/tier"
+	"github.com/kbroker/kbroker/internal/base/clock"
+	"github.com/kbroker/kbroker/storage"
+	"github.com/kbroker/kbroker/storage/vfs"
+)
+
+// broker is a broker's disk, and its process if one is running. Every topic has one partition, on all brokers.
+type broker struct {
+	id      int32
+	cluster *cluster
+	disk    *vfs.Mem
+	process *process
+}
+
+func (b *broker) String() string { return fmt.Sprintf("%s/%d", b.cluster.name, b.id) }
+
+// process is one run of a broker. It implements tier.Node. After a kill, its calls in progress go on, but they reach
+// neither the disk, the controller nor the store.
+type process struct {
+	sim     *simulation
+	broker  *broker
+	dead    bool
+	image   *metadata.Image
+	host    *replica.Host
+	manager *tier.Manager
+	hosted  []*hosted
+}
+
+// hosted is a replica, and the records that it had after the last check.
+type hosted struct {
+	*replica.Partition
+	start, end int64
+	damaged    []storage.OffsetRange
+}
+
+func must[T any](v T, err error) T {
+	check(err)
+	return v
+}
+
+func check(err error) {
+	if err != nil {
+		panic(err)
+	}
+}
+
+func nowMillis() int64 { return time.Now().UnixMilli() }
+
+func logDir(topic string) string { return "/data/" + topic + "-0" }
+
+func (b *broker) start() {
+	c, disk := b.cluster, b.disk
+	s := c.sim
+	s.note("%v starts", b)
+	p := &process{sim: s, broker: b}
+	log := slog.New(slog.DiscardHandler)
+	if s.Config.Trace != nil {
+		log = slog.New(slog.NewTextHandler(s.Config.Trace, nil)).With("broker", b.String())
+	}
+	p.manager = tier.New(tier.Config{Node: p, Store: connection{&s.store.objects, p}, Static: c.static, Clock: clock.New(),
+		Log: log, Standalone: len(c.brokers) == 1, Simulation: &tier.Simulation{Random: s.Rand.Uint64, Omitted: s.Omitted}})
+	p.host = &replica.Host{NodeID: b.id, NowMillis: nowMillis, Tier: p.manager, LagMillis: time.Hour.Milliseconds(),
+		Background: func(f func()) { f() }, FlushLater: func(*replica.Partition, int64) {},
+		Open: func(r *replica.Partition) (*storage.Log, error) {
+			dir := logDir(r.Name().Topic)
+			check(vfs.MakeDurableDir(disk, dir))
+			return storage.OpenLog(disk, dir, r.Name(), r.TopicID(), p.logConfig(r.Name().Topic),
+				storage.OpenOptions{NowMillis: nowMillis(), RecoveryPoint: -1, Logger: log})
+		}}
+	b.process = p
+	p.apply(c.image.FullDelta(), c.image)
+}
+
+func (b *broker) kill() {
+	if b.process == nil {
+		return
+	}
+	b.cluster.sim.note("%v is killed", b)
+	b.halt()
+	b.cluster.undisturbed = false
+	b.cluster.fence(b)
+}
+
+func (b *broker) halt() {
+	if b.process != nil {
+		b.process.dead = true
+		b.process, b.disk = nil, b.disk.Clone()
+	}
+}
+
+func (b *broker) step(task tier.Task) {
+	p := b.process
+	if p == nil {
+		return
+	}
+	p.sim.note("%v runs task %d", b, task)
+	p.manager.Step(p.sim.ctx, task)
+	p.checkLocalDeletions()
+}
+
+func (p *process) logConfig(topic string) storage.LogConfig {
+	return metadata.LogConfig(p.image.Layers(p.broker.cluster.static, p.broker.id, topic))
+}
+
+func (p *process) replica(topic string) *hosted {
+	if p == nil {
+		return nil
+	}
+	if i := slices.IndexFunc(p.hosted, func(h *hosted) bool { return h.Name().Topic == topic }); i >= 0 {
+		return p.hosted[i]
+	}
+	return nil
+}
+
+// apply does what cluster.Node does with a change of the metadata.
+func (p *process) apply(d metadata.Delta, img *metadata.Image) {
+	p.image = img
+	for _, t := range d.DeletedTopics {
+		h := p.replica(t.Name)
+		h.Stop(replica.ErrUnknownTopicOrPartition)
+		p.hosted = slices.DeleteFunc(slices.Clone(p.hosted), func(other *hosted) bool { return other == h })
+	}
+	for _, change := range d.Partitions {
+		name := change.Topic.Name
+		h := p.replica(name)
+		if h == nil {
+			h = &hosted{Partition: replica.NewPartition(p.host, storage.TopicPartition{Topic: name}, change.Topic.ID,
+				change.New, 1, &replica.TopicStats{})}
+			h.remember(must(h.Log()))
+			p.hosted = append(p.hosted, h)
+		}
+		h.Update(change.New, 1)
+	}
+	for _, r := range d.Configs {
+		if h := p.replica(r.Name); h != nil && r.Type == metadata.ResourceTopic {
+			h.Configure(&replica.LogSettings{Log: p.logConfig(r.Name), ProducerExpiryMillis: time.Hour.Milliseconds()})
+		}
+	}
+	p.manager.Changed(d, img)
+}
+
+func (h *hosted) remember(l *storage.Log) {
+	h.start, h.end, h.damaged = l.LogStartOffset(), l.LogEndOffset(), l.Damaged()
+}
+
+func (p *process) NodeID() int32 { return p.broker.id }
+
+func (p *process) Image() *metadata.Image { return p.image }
+
+func (p *process) CatchUp(context.Context) error {
+	if p.dead {
+		return errDead
+	}
+	return nil
+}
+
+func (p *process) Partitions(fn func(*replica.Partition) bool) {
+	for _, h := range p.hosted {
+		if !fn(h.Partition) {
+			return
+		}
+	}
+}
+
+// Do sends an operation to the controller. The request or its response may be lost.
+func (p *process) Do(_ context.Context, op metadata.Operation) (any, error) {
+	s := p.sim
+	if !p.dead {
+		s.interleave(p.broker)
+	}
+	lost := !s.quiet && !s.store.reliable && s.Chance(0.03)
+	if p.dead || lost && s.Chance(0.5) {
+		return nil, context.DeadlineExceeded
+	}
+	err := p.broker.cluster.decide(op)
+	s.note("%v: %T: %v", p.broker, op, err)
+	s.interleave(p.broker)
+	if lost || p.dead {
+		return nil, context.DeadlineExceeded
+	}
+	return nil, err
+}
+
+// fetch replicates a partition from its leader, and reports whether this replica has caught up.
+func (p *process) fetch(h *hosted, leader *hosted) bool {
+	defer p.checkLocalDeletions()
+	for range 100 {
+		at, following := h.Following()
+		if !following {
+			return false
+		}
+		result, err := leader.ReadAsReplica(replica.ReplicaRead{ReplicaID: p.broker.id, ReplicaEpoch: -1, Offset: at.Offset,
+			LogStart: at.LogStart, MaxBytes: 1 << 20, AtLeastOne: true, CurrentLeaderEpoch: at.LeaderEpoch,
+			LastFetchedEpoch: -1})
+		outOfRange := errors.Is(err, replica.ErrOffsetMovedToTieredStorage) || errors.Is(err, storage.ErrOffsetOutOfRange)
+		if err == nil && at.SkipsRemote {
+			result.Records.Release()
+		}
+		switch {
+		case at.SkipsRemote || outOfRange:
+			if !p.skipAhead(h, at.LeaderEpoch, leader.LocalLogStartOffset()) {
+				return false
+			}
+		case err != nil:
+			return false
+		default:
+			var records []byte
+			if result.Records.Release != nil {
+				records = must(metadata.AppendRecords(nil, result.Records))
+			}
+			check(h.Replicated(at.LeaderEpoch, records, result.HighWatermark, result.LogStartOffset))
+			if len(records) == 0 {
+				return at.Offset == leader.LogEndOffset()
+			}
+		}
+	}
+	return false
+}
+
+// skipAhead restarts a follower's log at the end of the remote log, or else at the start of the leader's log.
+func (p *process) skipAhead(h *hosted, leaderEpoch int32, leaderStart int64) bool {
+	end, err := h.LoadRemoteEnd(p.sim.ctx, leaderStart)
+	switch {
+	case err != nil:
+		return false
+	case end != nil:
+		return h.StartAtRemoteEnd(leaderEpoch, end) == nil
+	}
+	h.FetchRemoteRecords(leaderEpoch)
+	return h.LogEndOffset() < leaderStart && h.StartAt(leaderEpoch, leaderStart) == nil
+}
