@@ -187,6 +187,10 @@ func (c *Conn) resume() error {
 // readPlain is the reader of connections that have no file descriptor of their own (TLS, in-memory pipes).
 func (c *Conn) readPlain() error {
 	for {
+		// The buffer is kept during the wait for input, but not the overdraft: all other large frames may be waiting for it.
+		if c.in.reservation.hasOverdraft {
+			c.releaseEmptyBuffer()
+		}
 		space, err := c.readSpace()
 		if err != nil {
 			return err

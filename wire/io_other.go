@@ -9,6 +9,7 @@ func (c *Conn) attachSocket() {}
 
 func (c *Conn) write(b *responseBatch, _ bool) (done bool, err error) { return true, c.writePlain(b) }
 
+// peerDisconnected returns false, so a connection whose reader is paused ends only once the reader resumes.
 func (c *Conn) peerDisconnected() bool { return false }
 
 func (c *Conn) hasUnreadInput() bool { return false }

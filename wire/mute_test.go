@@ -98,6 +98,9 @@ func TestMute_QUOTA_03_a_throttled_client_is_not_idle(t *testing.T) {
 }
 
 func TestMute_QUOTA_03_notices_that_the_peer_is_gone(t *testing.T) {
+	if !directIO {
+		t.Skip("on this system, only a read shows that the peer has disconnected")
+	}
 	s := startConfig(t, throttling(time.Hour))
 	for range 3 {
 		c := s.dial()
