@@ -147,7 +147,7 @@ func TestMetadataLog_is_private(t *testing.T) {
 	err = m.writeSnapshot(1, 1, &raftpb.ConfState{Voters: []uint64{1}}, (&metadata.Image{}).EncodeSnapshot())
 	testkit.Check(t, errors.Join(err, m.Close()))
 	for _, name := range []string{".", damagedSegment, QuorumStateFile, checkpointName(1, 1)} {
-		if info, err := os.Stat(filepath.Join(dir, name)); err != nil || info.Mode()&0o077 != 0 {
+		if info, err := os.Stat(filepath.Join(dir, name)); err != nil || !testkit.Private(info) {
 			t.Errorf("%s: %v, %v", name, info, err)
 		}
 	}

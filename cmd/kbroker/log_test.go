@@ -95,7 +95,7 @@ func TestLog_rejects_invalid_command_lines(t *testing.T) {
 	}
 	missing := filepath.Join(t.TempDir(), "missing")
 	for _, command := range []string{"dump", "verify"} {
-		if r := execute(t, nil, "log", command, missing); r.code != 1 || !strings.Contains(r.errOut, "no such file") {
+		if r := execute(t, nil, "log", command, missing); r.code != 1 || !strings.Contains(r.errOut, testkit.NoSuchFile()) {
 			t.Errorf("%s: %+v", command, r)
 		}
 	}

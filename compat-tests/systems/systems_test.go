@@ -134,6 +134,7 @@ func TestWindows_reads_a_file_URL_with_a_drive(t *testing.T) {
 		`{"keys":[{"kty":"OKP","crv":"Ed25519","kid":"a","x":"11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo"}]}`)
 	b := proc.New(t, "--set", "listener.security.protocol.map=PLAINTEXT:SASL_PLAINTEXT",
 		"--set", "sasl.enabled.mechanisms=OAUTHBEARER", "--set", "sasl.oauthbearer.expected.audience=kafka",
+		"--set", "sasl.oauthbearer.expected.issuer=tests",
 		"--set", "sasl.oauthbearer.jwks.endpoint.url=file:///Z:"+keys)
 	b.Restart(t)
 	b.Kill()

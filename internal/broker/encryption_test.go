@@ -86,7 +86,8 @@ func TestEncryption_TLS_01_keys_change_while_the_broker_runs(t *testing.T) {
 		return nil
 	}
 	if err := alter("/none.pem"); !errors.Is(err, kerr.InvalidRequest) ||
-		!strings.Contains(err.Error(), "listener.name.ssl.ssl.keystore.location: /none.pem can't be read: no such file") {
+		!strings.Contains(err.Error(), "listener.name.ssl.ssl.keystore.location: /none.pem can't be read: "+
+			testkit.NoSuchFile()) {
 		t.Errorf("a missing file: %v", err)
 	}
 	if shown(t, addr, trusting(t, authority)) == nil {

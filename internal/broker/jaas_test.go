@@ -70,7 +70,7 @@ func TestAuthentication_unusable_JAAS_file(t *testing.T) {
 		name, text, want string
 		args             []string
 	}{
-		{"isn't there", "", "jaas.conf: no such file", nil},
+		{"isn't there", "", "jaas.conf: " + testkit.NoSuchFile(), nil},
 		{"can't be read", users, "jaas.conf: section KafkaServer: the closing brace", nil},
 		{"has no section for brokers", strings.Replace(users, "Server", "Client", 1) + ";",
 			"jaas.conf: no section KafkaServer or a.KafkaServer defines PLAIN users",

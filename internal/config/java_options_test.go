@@ -15,7 +15,7 @@ func TestJAASFile_is_found_as_Java_finds_it(t *testing.T) {
 	for _, options := range []string{"-Xmx1G -Djava.security.auth.login.config=" + file,
 		`"-Djava.security.auth.login.config=` + file + `" -Dname=xyzzy`,
 		"-Djava.security.auth.login.config=/nowhere -Djava.security.auth.login.config==" + file,
-		"-Djava.security.auth.login.config=file://" + file} {
+		"-Djava.security.auth.login.config=file://" + filepath.ToSlash(file)} {
 		if f := jaasFile(map[string]string{"KAFKA_OPTS": options}); f.Err != nil || string(f.Text) != "xyzzy" ||
 			strings.Contains(f.Place, "xyzzy") {
 			t.Errorf("%s: %s, %v", options, f.Place, f.Err)

@@ -224,7 +224,7 @@ func TestLoad_errors_name_the_setting_and_its_valid_values(t *testing.T) {
 		{"data dir", given{args: []string{"--data-dir="}}, []string{"--data-dir", "a path or memory:"}},
 		{"memory without colon", given{args: []string{"--data-dir=memory"}}, []string{"--data-dir", "memory:"}},
 		{"no file", given{args: []string{"--config=/nowhere/k.yaml"}},
-			[]string{"--config", "/nowhere/k.yaml", "no such file"}},
+			[]string{"--config", "/nowhere/k.yaml", testkit.NoSuchFile()}},
 		{"not YAML", given{file: map[string]string{"k.yaml": "a: [b"}}, []string{"k.yaml", "YAML"}},
 		{"unknown key", given{file: map[string]string{"k.yaml": "lisen: x"}},
 			[]string{"k.yaml", "lisen", `did you mean "listen"`}},

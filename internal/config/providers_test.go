@@ -17,6 +17,9 @@ func withProviders(t *testing.T, lines ...string) given {
 		"secrets": "\ufeff# secrets\r\nkey = xyzzy\r\nnested=${env:KAFKA_SECRET}\r\ncount=7\r\n"} {
 		testkit.Check(t, os.WriteFile(filepath.Join(dir, name), []byte(content), 0o600))
 	}
+	// As in Kafka, a colon ends the path of a reference, so on Windows the path must be on the current drive.
+	t.Chdir(dir)
+	dir = filepath.ToSlash(dir[len(filepath.VolumeName(dir)):])
 	g := serverProperties("config.providers=file, dir,env,vault,classless", "config.providers.file.class="+fileProvider,
 		"config.providers.dir.class="+directoryProvider, "config.providers.env.class="+environmentProvider,
 		"config.providers.vault.class=org.example.Vault", "confluent.license=${vault:a:b}",
@@ -47,9 +50,9 @@ func TestProviders_resolve(t *testing.T) {
 func TestProviders_reject_unresolvable_references(t *testing.T) {
 	for value, want := range map[string]string{
 		"${file:{dir}/secrets:other}":           "no such key",
-		"${file:{dir}/nowhere:key}":             "no such file",
+		"${file:{dir}/nowhere:key}":             testkit.NoSuchFile(),
 		"${file:key}":                           "the path is missing",
-		"${dir:{dir}:nothing}":                  "no such file",
+		"${dir:{dir}:nothing}":                  testkit.NoSuchFile(),
 		"${dir:{dir}/sub:../password}":          "not the name of a file",
 		"${env:NOTHING}":                        "variable is not set",
 		"${env:a:KAFKA_SECRET}":                 "takes no path",

@@ -105,7 +105,7 @@ func TestLoad_errors_include_the_file_and_line(t *testing.T) {
 
 func TestPath_expands_like_a_shell(t *testing.T) {
 	home := t.TempDir()
-	t.Setenv("HOME", home)
+	testkit.SetHome(t, home)
 	t.Setenv("STAGE", "test")
 	t.Chdir(t.TempDir())
 	for typed, want := range map[string]string{
@@ -127,7 +127,7 @@ func TestPath_expands_like_a_shell(t *testing.T) {
 }
 
 func TestLoad_expands_paths(t *testing.T) {
-	t.Setenv("HOME", "/home/kafka")
+	testkit.SetHome(t, "/home/kafka")
 	for name, g := range map[string]given{
 		"flag":        {args: []string{"--data-dir=~/a,$HOME/b"}},
 		"environment": {env: map[string]string{"KBROKER_DATA_DIR": `"~/a","~/b"`}},
@@ -198,6 +198,9 @@ func TestEnvironment_ignores_Kubernetes_service_variables(t *testing.T) {
 func TestDataDir_listed_under_two_names_is_rejected(t *testing.T) {
 	dir, link := t.TempDir(), filepath.Join(t.TempDir(), "link")
 	if err := os.Symlink(dir, link); err != nil {
+		t.Skip(err)
+	}
+	if _, err := os.Lstat(link); err != nil { // Wine only pretends to create links
 		t.Skip(err)
 	}
 	for _, both := range []string{dir + "," + link, "new,./new/"} {

@@ -105,7 +105,7 @@ func TestGenerate_keeps_its_certificate_until_it_expires_soon(t *testing.T) {
 	if a, _ := serial(names, now.Add(caLifetime)); a == authority {
 		t.Error("an authority that has ended keeps its certificate")
 	}
-	if info, err := os.Stat(filepath.Join(dir, caKeyFile)); err != nil || info.Mode().Perm()&0o077 != 0 {
+	if info, err := os.Stat(filepath.Join(dir, caKeyFile)); err != nil || !testkit.Private(info) {
 		t.Errorf("the authority's key: %v, %v", info.Mode(), err)
 	}
 }

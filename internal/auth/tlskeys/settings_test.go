@@ -98,7 +98,7 @@ func TestServer_errors_name_the_invalid_setting(t *testing.T) {
 	}{
 		"no key": {nil, KeystoreLocation, "not set"},
 		"not a regular file": {[]string{KeystoreLocation, "testdata/none", KeystorePassword, "x"}, KeystoreLocation,
-			"no such file"},
+			testkit.NoSuchFile()},
 		"a folder": {[]string{KeystoreLocation, "testdata", KeystorePassword, "x"}, KeystoreLocation, "not a regular file"},
 		"no store": {[]string{KeystoreLocation, "settings.go", KeystorePassword, "x"}, KeystoreLocation,
 			"PKCS12 or JKS"},
@@ -131,7 +131,7 @@ func TestServer_errors_name_the_invalid_setting(t *testing.T) {
 		"suites, version": {append(p12, CipherSuites, "TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384", EnabledProtocols, "TLSv1.3"),
 			CipherSuites, "TLSv1.3"},
 		"engine":          {append(p12, EngineFactory, "org.example.Engine"), EngineFactory, "Java"},
-		"trust, missing":  {append(p12, TruststoreLocation, "testdata/none"), TruststoreLocation, "no such file"},
+		"trust, missing":  {append(p12, TruststoreLocation, "testdata/none"), TruststoreLocation, testkit.NoSuchFile()},
 		"trust, password": {append(p12, TruststoreLocation, "testdata/trust.p12"), TruststorePassword, "wrong password"},
 		"trust, empty": {append(p12, TruststoreLocation, "testdata/key.pem", TruststoreType, "PEM"), TruststoreLocation,
 			"no certificate"},
