@@ -42,6 +42,9 @@ import (
 	"github.com/kbroker/kbroker/internal/auth/sasl"
 	"github.com/kbroker/kbroker/internal/base/clock"
 	"github.com/kbroker/kbroker/internal/base/logger"
+	"github.com/kbroker/kbroker/internal/broker/listen"
+	"github.com/kbroker/kbroker/internal/broker/security"
+	"github.com/kbroker/kbroker/internal/broker/status"
 	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/internal/control"
 	"github.com/kbroker/kbroker/internal/httpapi"
@@ -66,17 +69,17 @@ type Broker struct {
 	options       Options
 	loggers       *logger.Set
 	log           *slog.Logger
-	endpoints     *endpoints
+	endpoints     *listen.Endpoints
 	server        *wire.Server
 	http          *httpapi.Server
-	reserved      []reservation // bound, but not listening until the Kafka port opens
+	reserved      listen.Reserved // bound, but not listening until the Kafka port opens
 	listeners     []wire.Listener
 	saslServers   map[string]*sasl.Server // by listener name; only for SASL listeners
-	encryption    *encryption
+	encryption    *security.Encryption
 	httpAddr      net.Addr // nil if HTTP is off
 	registry      schemaRegistry
 	appliedLimits []string
-	view          *clusterView
+	view          *status.View
 	control       *control.Control
 	operator      *operator // nil unless the broker is standalone and has its own Control
 	current       atomic.Pointer[state]
@@ -153,11 +156,11 @@ func StartWith(ctx context.Context, cfg *config.Config, log *slog.Logger, option
 		options.History = new(reset.History)
 	}
 	loggers := logger.New(log.Handler(), cfg.LogLevel, componentLoggers...)
-	b := &Broker{cfg: cfg, options: options, loggers: loggers, log: loggers.Logger("broker"), view: &clusterView{cfg: cfg},
+	b := &Broker{cfg: cfg, options: options, loggers: loggers, log: loggers.Logger("broker"),
 		stateLock: make(chan struct{}, 1), stopWire: func() {}, stopHTTP: func() {}}
 	// ctx applies only to startup. The components keep running until Stop.
 	b.components, b.failed = errgroup.WithContext(context.WithoutCancel(ctx))
-	b.view.memoryExhausted = b.memoryExhausted
+	b.view = status.NewView(cfg, statusSource{b})
 	first := newState(b)
 	first.propagateFailure()
 	b.current.Store(first)
@@ -175,27 +178,26 @@ func StartWith(ctx context.Context, cfg *config.Config, log *slog.Logger, option
 func (b *Broker) start(ctx context.Context) (err error) {
 	startedAt := time.Now()
 	b.logSettings()
-	if err := checkSASL(b.cfg); err != nil {
+	if err := security.CheckSASL(b.cfg); err != nil {
 		return err
 	}
 	if err := b.openTieredStore(); err != nil {
 		return err
 	}
-	if b.reserved, err = b.options.reserve(ctx, listenerSpecs(b.cfg)); err != nil {
+	if b.reserved, err = listen.Reserve(ctx, b.cfg, b.options.Listen); err != nil {
 		return err
 	}
 	if err := b.startEncryption(); err != nil {
 		return err
 	}
-	if err := keepAddresses(b.reserved); err != nil {
+	if err := b.reserved.Keep(); err != nil {
 		return err
 	}
 	s := b.current.Load()
 	if err := s.bindMembership(ctx); err != nil {
 		return err
 	}
-	b.endpoints = newEndpoints(b.cfg)
-	b.endpoints.hasPeers = b.view.hasPeers
+	b.endpoints = listen.NewEndpoints(b.cfg, b.view.HasPeers)
 	if err := b.startHTTP(ctx); err != nil {
 		return err
 	}
@@ -226,12 +228,12 @@ func (b *Broker) start(ctx context.Context) (err error) {
 
 // startServingClients starts everything that serves clients, and the Kafka listeners last.
 func (b *Broker) startServingClients(ctx context.Context, s *state) (err error) {
-	if err := b.finishEncryption(s.node.Image()); err != nil {
+	if err := b.finishEncryption(); err != nil {
 		return err
 	}
 	s.newHandlers()
 	// This can fail if a configured file has been removed since the configuration was validated.
-	if b.saslServers, err = b.newSASLServers(); err != nil {
+	if b.saslServers, err = security.NewSASLServers(b.cfg, b.storedCredentials, b.log); err != nil {
 		return err
 	}
 	if err := s.serve(ctx); err != nil {
@@ -240,7 +242,8 @@ func (b *Broker) startServingClients(ctx context.Context, s *state) (err error) 
 	if err := s.removeRestoredMembers(ctx); err != nil {
 		return err
 	}
-	if err := s.addFirstUsers(ctx); err != nil {
+	users := security.FirstUsers{Config: b.cfg, Node: s.node, MetadataDir: s.metadataDir, Log: b.log}
+	if err := users.Add(ctx); err != nil {
 		return fmt.Errorf("importing the users added by kafka-storage format: %w", err)
 	}
 	return b.startWire(ctx)
@@ -279,7 +282,7 @@ func (b *Broker) watchNode(node *cluster.Node) {
 // applySettings applies broker configs to the components that survive a reset: connection limits and TLS keys.
 func (b *Broker) applySettings(l config.Layers) {
 	b.changeLimits(l)
-	b.encryption.applyConfigs(l)
+	b.encryption.ApplyConfigs(l)
 }
 
 // Addrs lists the addresses of the Kafka listeners.
@@ -309,7 +312,7 @@ func (b *Broker) stop() error {
 	b.ready.Store(false)
 	// The lock is never released, so that no reset can replace the state after this point.
 	b.stateLock <- struct{}{}
-	release(b.reserved)
+	b.reserved.Release()
 	s := b.current.Load()
 	if b.server != nil && b.failed.Err() == nil {
 		s.controlledShutdown()
@@ -341,6 +344,6 @@ func (b *Broker) stop() error {
 	if e := b.components.Wait(); !errors.Is(b.startErr, e) {
 		err = errors.Join(err, e)
 	}
-	b.encryption.close()
+	b.encryption.Close()
 	return errors.Join(err, s.close())
 }

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/kbroker/kbroker/internal/auth/tlskeys"
+	"github.com/kbroker/kbroker/internal/broker/security"
+	"github.com/kbroker/kbroker/internal/testutil/configtest"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
@@ -71,7 +73,7 @@ func TestBrokerCertificates_where_clients_have_the_same_CA(t *testing.T) {
 			"kafka:ssl.client.auth": "required", "kafka:ssl.truststore.type": "PEM",
 			"kafka:ssl.truststore.location": made.CAFile}
 		maps.Copy(settings, c.more)
-		check, err := brokerCertificates(given(t, settings), slog.New(slog.DiscardHandler))
+		check, err := security.BrokerCertificates(configtest.New(t, settings), slog.New(slog.DiscardHandler))
 		if (err == nil) != c.starts || err == nil && (check(own[0], service[0]) == nil) != c.isKnown {
 			t.Errorf("%s: another result; the start: %v", name, err)
 		}

@@ -2,8 +2,6 @@ package broker
 
 import (
 	"crypto/tls"
-	"crypto/x509"
-	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
@@ -13,7 +11,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/kbroker/kbroker/internal/auth/tlskeys"
-	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
@@ -71,34 +68,4 @@ func TestClusterCA_brokers_that_had_one_each_agree_also_after_the_key_has_change
 	c.mustStart(settings, 0, 1)
 	c.mustStart(map[string]string{"tls": "true"}, 2)
 	c.wantTrusted(trust, 0, 1, 2)
-}
-
-func TestOwnCertificate_is_renewed_while_the_broker_runs(t *testing.T) {
-	dir := t.TempDir()
-	e, err := newEncryption(given(t, map[string]string{"tls": "true", "data-dir": dir}), slog.New(slog.DiscardHandler),
-		config.Layers{})
-	testkit.Check(t, err)
-	trust := trusting(t, tlskeys.CAFileIn(dir))
-	before := e.reloaders["SSL"].Certificate()
-	for _, c := range []struct {
-		days    int
-		renewed bool
-	}{{300, false}, {310, true}, {3400, true}} { // the last is in the CA's final year
-		now := time.Now().AddDate(0, 0, c.days)
-		e.renew(now)
-		e.refresh(now)
-		after := e.reloaders["SSL"].Certificate()
-		if after.Equal(before) == c.renewed {
-			t.Errorf("after %d days the certificate ends on %s", c.days, after.NotAfter)
-		}
-		_, err := after.Verify(x509.VerifyOptions{Roots: trust.RootCAs, DNSName: "localhost", CurrentTime: now})
-		if err != nil {
-			t.Errorf("after %d days a client with the first authority's file: %v", c.days, err)
-		}
-		before = after
-	}
-	if authority, err := tlskeys.Certificates("", tlskeys.CAFileIn(dir)); err != nil ||
-		authority[0].NotAfter.Before(time.Now().AddDate(15, 0, 0)) {
-		t.Errorf("the authority isn't prolonged: %v", err)
-	}
 }

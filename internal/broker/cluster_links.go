@@ -15,6 +15,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/interbroker"
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/handlers"
+	"github.com/kbroker/kbroker/internal/broker/listen"
 	"github.com/kbroker/kbroker/internal/clusterlink"
 	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/internal/coord"
@@ -104,7 +105,7 @@ func (b *state) serveOwnLinks(ctx context.Context) (*memnet.Network, error) {
 	server := wire.New(wire.Config{APIs: handlers.WireAPIs(), Handle: b.handlers.Handle, Limits: limits,
 		Logger: b.loggers.Logger("wire")})
 	b.running.Go(func() error {
-		return server.Serve(ctx, []wire.Listener{{Name: internalListener, Net: l, Internal: true}})
+		return server.Serve(ctx, []wire.Listener{{Name: listen.InternalName, Net: l, Internal: true}})
 	})
 	return network, nil
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/handlers"
+	"github.com/kbroker/kbroker/internal/broker/listen"
 	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/internal/console"
 	"github.com/kbroker/kbroker/internal/testutil/memnet"
@@ -63,7 +64,7 @@ func (c consoleCluster) Connect() func(context.Context, int32) (net.Conn, error)
 	server := wire.New(wire.Config{APIs: handlers.WireAPIs(), Handle: c.s.handlers.Handle, Limits: wire.DefaultLimits(),
 		Logger: c.s.loggers.Logger("wire")})
 	c.s.components.Go(func() error {
-		return server.Serve(c.Context(), []wire.Listener{{Name: internalListener, Net: l, Internal: true}})
+		return server.Serve(c.Context(), []wire.Listener{{Name: listen.InternalName, Net: l, Internal: true}})
 	})
 	return func(ctx context.Context, node int32) (net.Conn, error) {
 		if node == c.s.cfg.NodeID {

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/kbroker/kbroker/cluster"
+	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/groupcoord"
 	"github.com/kbroker/kbroker/internal/control"
 	"github.com/kbroker/kbroker/internal/registry/serde"
@@ -33,4 +34,19 @@ func (s controlledState) Schemas() serde.Source            { return s.schemas() 
 
 func (s controlledState) MakeOffsetsTopic(ctx context.Context) error {
 	return s.handlers.EnsureInternalTopic(ctx, groupcoord.OffsetsTopic)
+}
+
+// recordRequests passes client requests to the control API's request log, warnings and scenarios, if the API is
+// enabled. It is called at startup and again after each reset or restore.
+func (b *Broker) recordRequests(node *cluster.Node) {
+	if !b.cfg.Control {
+		return
+	}
+	b.control.Intercept(b.server, node)
+	j := b.control.Journal()
+	node.Subscribe(func(d metadata.Delta, _ *metadata.Image) {
+		for _, t := range d.DeletedTopics {
+			j.KeepName(t.ID, t.Name)
+		}
+	})
 }

@@ -10,7 +10,6 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/replica"
 	"github.com/kbroker/kbroker/groupcoord"
-	"github.com/kbroker/kbroker/internal/base/clock"
 	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/internal/coord"
 	"github.com/kbroker/kbroker/internal/reset"
@@ -35,8 +34,6 @@ type coordinators struct {
 	dial func(ctx context.Context, node int32) (net.Conn, error)
 	// clients holds the clients that newPeerClient has created.
 	clients []*interbroker.Client
-	// tokenRounds schedules the periodic removal of expired delegation tokens.
-	tokenRounds *clock.Rounds
 	// maxBatchBytes is max.message.bytes, for the coordinators' topics.
 	maxBatchBytes *metadata.TopicSetting[int]
 }

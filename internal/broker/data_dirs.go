@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/kbroker/kbroker/internal/broker/listen"
 	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/internal/offline/adopt"
 	"github.com/kbroker/kbroker/storage/dirs"
@@ -129,7 +130,7 @@ func (b *state) openStorage(ctx context.Context) error {
 		return err
 	}
 	idle, unsynced := maxIdleFiles, 0
-	if n, known := maxOpenFiles(); known {
+	if n, known := listen.MaxOpenFiles(); known {
 		idle, unsynced = min(idle, max(1, n/idleFileShare)), max(1, n-n/freeFileShare)
 	}
 	m, err := dirs.OpenManager(ctx, dirs.ManagerConfig{
@@ -145,7 +146,8 @@ func (b *state) openStorage(ctx context.Context) error {
 		return dataDirProblem(err)
 	}
 	b.manager = m
-	b.shareDescriptors()
+	// After a reset nothing is reserved, and the open listeners keep the function that the first state has set.
+	b.reserved.OnFewDescriptors(b.releaseDescriptors)
 	return nil
 }
 

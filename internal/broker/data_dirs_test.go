@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/kbroker/kbroker/internal/testutil/configtest"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/dirs"
 )
@@ -43,7 +44,7 @@ func (d *disks) start(names string, settings map[string]string) (*Broker, error)
 	}
 	all := map[string]string{"data-dir": strings.Join(paths, ",")}
 	maps.Copy(all, settings)
-	return Start(d.Context(), given(d.T, all), slog.New(slog.DiscardHandler))
+	return Start(d.Context(), configtest.New(d.T, all), slog.New(slog.DiscardHandler))
 }
 
 // with runs the broker with the given directories.

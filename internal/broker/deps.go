@@ -40,24 +40,6 @@ type Deps struct {
 // ControlledBrokers returns this broker for the control API. The result is empty until the broker is up.
 func (b *Broker) ControlledBrokers() []control.Broker { return b.controlledBrokers() }
 
-// reserve binds every address of every listener. If one of them fails, none remains bound.
-func (d *Deps) reserve(ctx context.Context, specs []listenerSpec) (reserved []reservation, err error) {
-	if d.Listen == nil {
-		return reserve(ctx, specs)
-	}
-	for _, spec := range specs {
-		for _, address := range spec.addresses {
-			l, err := d.Listen(spec.name, address)
-			if err != nil {
-				release(reserved)
-				return nil, listenError(spec.setting, address, err, freeAddressRemedy)
-			}
-			reserved = append(reserved, reservation{listenerSpec: spec, address: address, injected: l})
-		}
-	}
-	return reserved, nil
-}
-
 // Cluster describes an in-process cluster. Its brokers know each other in advance, so they need no gossip. Each broker
 // has its own Cluster value.
 type Cluster struct {

@@ -3,15 +3,18 @@ package broker
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"log/slog"
 	"net"
 	"net/netip"
+	"strconv"
 	"time"
 
 	"github.com/kbroker/kbroker/cluster"
 	"github.com/kbroker/kbroker/cluster/formation"
 	"github.com/kbroker/kbroker/cluster/gossip"
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/broker/listen"
 	"github.com/kbroker/kbroker/internal/config"
 )
 
@@ -79,11 +82,11 @@ type gossipDiscovery struct {
 // internal listener.
 func (d *gossipDiscovery) bind(ctx context.Context) (internal net.Listener, err error) {
 	if d.sockets, err = gossip.Listen(ctx, d.cfg.Gossip); err != nil {
-		return nil, listenError("gossip", d.cfg.Gossip, err, freeAddressRemedy)
+		return nil, listen.Error("gossip", d.cfg.Gossip, err, listen.FreeAddressRemedy)
 	}
 	if internal, err = (&net.ListenConfig{}).Listen(ctx, "tcp", d.cfg.Internal); err != nil {
 		d.close()
-		return nil, listenError("internal", d.cfg.Internal, err, freeAddressRemedy)
+		return nil, listen.Error("internal", d.cfg.Internal, err, listen.FreeAddressRemedy)
 	}
 	d.internalPort = internal.Addr().(*net.TCPAddr).Port
 	return internal, nil
@@ -122,7 +125,7 @@ func (d *gossipDiscovery) form(ctx context.Context, b *state) (*formation.Formed
 		return nil, err
 	}
 	d.gossip.Update(func(s *gossip.Member) { s.NodeID, s.ClusterID, s.Formed = formed.NodeID, formed.ClusterID, true })
-	b.view.members.Store(new(d.members))
+	b.view.SetMembers(d.members)
 	return formed, nil
 }
 
@@ -174,3 +177,20 @@ func (d *gossipDiscovery) skipLeaveBroadcast()      { d.gossip.SkipLeaveBroadcas
 
 // close closes the gossip sockets. The error is ignored, because they are already closed if gossip was started.
 func (d *gossipDiscovery) close() { _ = d.sockets.Close() }
+
+// findAddresses determines the addresses at which other brokers reach this one's gossip and internal ports.
+func (d *gossipDiscovery) findAddresses(ctx context.Context) error {
+	internalHost, _, _ := net.SplitHostPort(d.cfg.Internal)
+	gossipHost, _, _ := net.SplitHostPort(d.cfg.Gossip)
+	ip, err := listen.HostIP(ctx, d.resolver, cmp.Or(d.cfg.Advertise, listen.ReachableHost(gossipHost)), d.log)
+	if err != nil {
+		return fmt.Errorf("cluster-advertise: can't resolve this broker's host name: %w; use a host name that resolves", err)
+	}
+	if !ip.IsValid() {
+		ip = listen.OwnAddress(ctx, d.cfg.Join)
+	}
+	host := cmp.Or(d.cfg.Advertise, listen.ReachableHost(internalHost), ip.String())
+	d.internalAddress = net.JoinHostPort(host, strconv.Itoa(d.internalPort))
+	d.gossipAddress = netip.AddrPortFrom(ip, uint16(d.sockets.Port()))
+	return nil
+}

@@ -18,7 +18,8 @@ import (
 	saslplain "github.com/twmb/franz-go/pkg/sasl/plain"
 
 	"github.com/kbroker/kbroker/internal/auth/tlskeys"
-	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/internal/broker/security"
+	"github.com/kbroker/kbroker/internal/testutil/configtest"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
@@ -174,8 +175,8 @@ func TestEncryption_startup_without_usable_keys_names_the_wrong_setting(t *testi
 			all["kafka:ssl.keystore.type"] = "PEM"
 		}
 		maps.Copy(all, settings)
-		cfg := given(t, all)
-		_, err := newEncryption(cfg, nil, config.Layers{Static: cfg.Static})
+		cfg := configtest.New(t, all)
+		_, err := security.StartEncryption(cfg, true, nil)
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v; want %q", err, want)
 		}
@@ -185,7 +186,7 @@ func TestEncryption_startup_without_usable_keys_names_the_wrong_setting(t *testi
 func TestEncryption_TLS_01_a_listener_may_get_its_key_at_run_time(t *testing.T) {
 	store, authority := pemStore(t, "localhost")
 	settings := map[string]string{"kafka:listeners": "SSL://127.0.0.1:0", "data-dir": t.TempDir()}
-	if _, err := Start(t.Context(), given(t, settings), slog.New(slog.DiscardHandler)); err == nil ||
+	if _, err := Start(t.Context(), configtest.New(t, settings), slog.New(slog.DiscardHandler)); err == nil ||
 		!strings.Contains(err.Error(), "listener SSL uses SSL, but has no key") {
 		t.Errorf("nobody could connect, but the broker starts: %v", err)
 	}

@@ -10,10 +10,40 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
+// endOffsets looks up the end offsets of partitions as consumers see them, on this broker or on others. Partitions
+// whose leader doesn't respond in time are omitted.
+func (b *state) endOffsets(partitions []storage.TopicPartition, done func(map[storage.TopicPartition]int64)) {
+	ends := make(map[storage.TopicPartition]int64, len(partitions))
+	var elsewhere []httpapi.PartitionID
+	for _, tp := range partitions {
+		p, err := b.node.Partition(tp.Topic, tp.Partition)
+		if err == nil && p.Serving() == nil && p.OffsetsKnown() == nil {
+			_, ends[tp], _ = p.Offsets()
+		} else {
+			elsewhere = append(elsewhere, httpapi.PartitionID{Topic: tp.Topic, Partition: tp.Partition})
+		}
+	}
+	if len(elsewhere) == 0 {
+		done(ends)
+		return
+	}
+	go func() {
+		for id, end := range b.remoteEndOffsets(elsewhere) {
+			ends[storage.TopicPartition{Topic: id.Topic, Partition: id.Partition}] = end
+		}
+		done(ends)
+	}()
+}
+
 // remoteEndOffsets queries other brokers for the high watermarks of the partitions that they lead, in order to compute
 // the lag of this broker's groups. Partitions whose leader doesn't respond in time are omitted.
 func (b *state) remoteEndOffsets(partitions []httpapi.PartitionID) map[httpapi.PartitionID]int64 {
 	return b.remoteOffsets(partitions, latestTimestamp)
+}
+
+// remoteLogStarts is like remoteEndOffsets, for log start offsets.
+func (b *state) remoteLogStarts(partitions []httpapi.PartitionID) map[httpapi.PartitionID]int64 {
+	return b.remoteOffsets(partitions, earliestTimestamp)
 }
 
 // The ListOffsets timestamps for the end and the start of a log.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/kbroker/kbroker/cluster"
 	"github.com/kbroker/kbroker/handlers"
+	"github.com/kbroker/kbroker/internal/broker/security"
 )
 
 // newHandlers creates the coordinators and the request handlers.
@@ -27,16 +28,18 @@ func (b *state) newHandlers() {
 		Endpoints: b.endpoints, Static: b.cfg.Static, Log: b.loggers.Logger("handlers"), Loggers: b.loggers, Now: time.Now,
 		WallMillis:    b.options.Clock.NowMillis,
 		ClampReplicas: b.cfg.ClampReplicas, LogDirs: b.logDirs, Quorum: b.node.Quorum, DescribeQuorum: b.node.DescribeQuorum,
-		Context: reqCtx, Links: b.links, Authorizer: b.newAuthorizer(), StaticUsers: b.cfg.Users(),
+		Context: reqCtx, Links: b.links, StaticUsers: b.cfg.Users(),
+		Authorizer: security.NewAuthorizer(b.cfg.Static, b.node),
 	}
 	h.Ingest = b.ingest()
 	h.DiskLimit = b.node.DiskLimit()
 	if b.membership != nil {
 		h.CatchUp = b.node.CatchUp
 	}
-	if b.tokens = b.newTokens(); b.tokens != nil {
-		h.Tokens = b.tokens
-		b.running.Go(func() error { return b.removeExpiredTokens(reqCtx) })
+	if tokens := security.NewTokens(b.cfg.Static, b.node, b.log); tokens != nil {
+		b.tokens = tokens.Index
+		h.Tokens = tokens.Index
+		b.running.Go(func() error { return tokens.RemoveExpired(reqCtx) })
 	}
 	if b.carryover != nil {
 		b.resumeClients(h)

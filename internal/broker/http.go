@@ -4,7 +4,10 @@ import (
 	"context"
 	"net/http"
 
+	"github.com/kbroker/kbroker/internal/broker/listen"
+	"github.com/kbroker/kbroker/internal/broker/security"
 	"github.com/kbroker/kbroker/internal/httpapi"
+	"github.com/kbroker/kbroker/internal/redpanda/admin"
 )
 
 // startHTTP opens the HTTP port and the schema registry's port, unless they are disabled. Request metrics are collected
@@ -29,31 +32,44 @@ func (b *Broker) startHTTP(ctx context.Context) error {
 	if b.cfg.Control {
 		controlAPI = b.Control().Handler()
 	}
-	guard := b.newHTTPAuth()
+	guard := security.NewHTTPGuard(b.cfg, b.authorizer)
 	b.newRegistry(guard)
+	metrics := b.view.Metrics()
 	b.http = httpapi.New(httpapi.Deps{
-		Version: b.cfg.Version, Ready: b.serving, Topics: topicMetrics{b}, Groups: groupMetrics{b},
+		Version: b.cfg.Version, Ready: b.serving, Cluster: b.view,
+		Topics: metrics, Groups: metrics, Connections: metrics, Disk: metrics, Cleaner: metrics, Transactions: metrics,
 		EndsElsewhere: func(p []httpapi.PartitionID) map[httpapi.PartitionID]int64 {
 			return b.current.Load().remoteEndOffsets(p)
-		}, Connections: connectionMetrics{b}, Disk: diskMetrics{b}, Cleaner: cleanerMetrics{b},
-		Transactions: transactionMetrics{b}, Cluster: b.view,
+		},
 		Budgets: budgets, Advertised: b.endpoints, AdvertisedAtRunTime: b.cfg.AdvertisedAtRunTime,
 		Redpanda: b.redpandaAdmin(),
 		Control:  controlAPI, Console: b.consoleHandler(), Registry: b.registry.forHTTP(), Guard: guard,
-		Links: b.linksForHTTP(guard), Backup: b.backupHandler(guard), Self: b.self(), Logger: b.loggers.Logger("httpapi"),
-		Tier: b.tierHandler(guard),
+		Links: b.linksForHTTP(guard), Backup: b.backupHandler(guard), Self: b.view.Self(),
+		Logger: b.loggers.Logger("httpapi"),
+		Tier:   b.tierHandler(guard),
 	})
 	httpCtx, stop := context.WithCancel(context.WithoutCancel(ctx))
 	b.stopHTTP = stop
 	if b.cfg.HTTP != "" {
-		listeners, err := listenAll(ctx, b.cfg.HTTP)
+		listeners, err := listen.All(ctx, b.cfg.HTTP)
 		if err != nil {
-			return listenError("http", b.cfg.HTTP, err, "choose another address, or pass --http off")
+			return listen.Error("http", b.cfg.HTTP, err, "choose another address, or pass --http off")
 		}
 		b.httpAddr = listeners[0].Addr()
 		for _, l := range listeners {
-			b.components.Go(func() error { return b.http.Serve(httpCtx, b.encryption.encryptedHTTP(l)) })
+			b.components.Go(func() error { return b.http.Serve(httpCtx, b.encryption.EncryptedHTTP(l)) })
 		}
 	}
 	return b.serveRegistry(ctx, httpCtx)
+}
+
+// redpandaAdmin returns the handlers of Redpanda's Admin API.
+func (b *Broker) redpandaAdmin() *admin.API {
+	return &admin.API{Static: b.cfg.Static, Ready: func() (node admin.Node, id, controller int32) {
+		s := b.live()
+		if s == nil || !b.serving() {
+			return nil, -1, -1
+		}
+		return s.node, s.cfg.NodeID, s.node.Quorum().LeaderID
+	}}
 }

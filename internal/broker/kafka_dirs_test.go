@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/kbroker/kbroker/internal/testutil/configtest"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
@@ -42,14 +43,14 @@ func namesIn(t *testing.T, dir string) string {
 func TestStart_on_Kafkas_own_directory(t *testing.T) {
 	dir := kafkaDataDir(t)
 	before := namesIn(t, dir)
-	_, err := Start(t.Context(), given(t, map[string]string{"data-dir": dir}), nopLog())
+	_, err := Start(t.Context(), configtest.New(t, map[string]string{"data-dir": dir}), nopLog())
 	if want := "kbroker adopt --from " + filepath.ToSlash(dir) + " --data-dir"; err == nil ||
 		!strings.Contains(err.Error(), "Apache Kafka data directory") || !strings.Contains(err.Error(), want) {
 		t.Errorf("%v, want %q in it", err, want)
 	}
 	cluster := map[string]string{"data-dir": dir, "adopt": "true", "bootstrap-expect": "3", "gossip": "127.0.0.1:0",
 		"internal": "127.0.0.1:0", "cluster-key": "0123456789abcdef"}
-	if _, err := Start(t.Context(), given(t, cluster), nopLog()); err == nil ||
+	if _, err := Start(t.Context(), configtest.New(t, cluster), nopLog()); err == nil ||
 		!strings.Contains(err.Error(), "conflicts with --bootstrap-expect") {
 		t.Errorf("as one of three that form a cluster: %v", err)
 	}
@@ -57,7 +58,7 @@ func TestStart_on_Kafkas_own_directory(t *testing.T) {
 		t.Errorf("the directory has %s, had %s", now, before)
 	}
 	for _, adopt := range []string{"true", "true", "false"} { // after the takeover, the flag has no effect
-		b, err := Start(t.Context(), given(t, map[string]string{"data-dir": dir, "adopt": adopt}), nopLog())
+		b, err := Start(t.Context(), configtest.New(t, map[string]string{"data-dir": dir, "adopt": adopt}), nopLog())
 		testkit.Check(t, err)
 		if img := b.current.Load().node.Image(); img.Topic("orders") == nil || img.ClusterID != "theirs" {
 			t.Errorf("cluster %s has the topics %v", img.ClusterID, img.TopicNames())

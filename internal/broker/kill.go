@@ -1,6 +1,8 @@
 package broker
 
-import "context"
+import (
+	"context"
+)
 
 // Kill stops the broker as kill -9 does: its connections break, and it transfers no leadership, sends no more responses
 // and flushes nothing. All acknowledged records are still present after a restart. Kill returns when all components
@@ -21,7 +23,7 @@ func (b *Broker) kill() {
 	b.ready.Store(false)
 	// The lock is never released, so that no reset can replace the state after this point.
 	b.stateLock <- struct{}{}
-	release(b.reserved)
+	b.reserved.Release()
 	s := b.current.Load()
 	b.stopWire()
 	s.stopBrokers()
@@ -31,7 +33,7 @@ func (b *Broker) kill() {
 	s.completeParked()
 	s.end()
 	_ = b.components.Wait() // errors don't matter for a killed broker
-	b.encryption.close()
+	b.encryption.Close()
 	s.abandon()
 }
 

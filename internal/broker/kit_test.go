@@ -2,14 +2,13 @@ package broker
 
 import (
 	"log/slog"
-	"strings"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"go.uber.org/goleak"
 
-	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/internal/testutil/configtest"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
@@ -19,31 +18,10 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction("github.com/hashicorp/memberlist.(*Memberlist).probeNode"))
 }
 
-// given returns the configuration of an in-memory broker with free ports. The keys of settings are kbroker flags, or
-// Kafka properties with the prefix "kafka:".
-func given(t *testing.T, settings map[string]string) *config.Config {
-	t.Helper()
-	g := config.Given{
-		Own: map[string][]string{"listen": {"127.0.0.1:0"}, "http": {"off"}, "data-dir": {config.MemoryDataDir},
-			"memory-budget": {"64MiB"}, "log-level": {"debug"}},
-		Kafka: map[string]string{},
-	}
-	for name, value := range settings {
-		if property, ok := strings.CutPrefix(name, "kafka:"); ok {
-			g.Kafka[property] = value
-			continue
-		}
-		g.Own[name] = strings.Split(value, " ")
-	}
-	cfg, err := config.New(g)
-	testkit.Check(t, err)
-	return cfg
-}
-
 func started(t *testing.T, settings map[string]string) (*Broker, *testkit.Output) {
 	t.Helper()
 	lines := &testkit.Output{}
-	b, err := Start(t.Context(), given(t, settings),
+	b, err := Start(t.Context(), configtest.New(t, settings),
 		slog.New(slog.NewTextHandler(lines, &slog.HandlerOptions{Level: slog.LevelDebug})))
 	testkit.Check(t, err)
 	t.Cleanup(func() {

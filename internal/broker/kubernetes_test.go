@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"net/netip"
 	"runtime"
 	"strings"
 	"sync"
@@ -12,6 +13,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/kbroker/kbroker/internal/broker/listen"
+	"github.com/kbroker/kbroker/internal/testutil/configtest"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
@@ -74,7 +77,7 @@ func TestKubernetes_pods_form_a_cluster_and_find_one_another_at_new_addresses(t 
 			pods.Go(func() {
 				pod, ip := fmt.Sprint("kbroker-", n), fmt.Sprintf("127.77.%d.%d", life+1, 10+(n+life)%3)
 				names.setLate(pod, ip)
-				cfg := given(t, map[string]string{
+				cfg := configtest.New(t, map[string]string{
 					"node-id": fmt.Sprint(n), "data-dir": dirs[n], "gossip": net.JoinHostPort(ip, port), "internal": ip + ":0",
 					"join": "kbroker.test:" + port, "bootstrap-expect": "3", "cluster-key": testKey,
 					"kafka:offsets.topic.num.partitions": "4", "kafka:transaction.state.log.num.partitions": "4",
@@ -113,12 +116,12 @@ func TestKubernetes_pods_form_a_cluster_and_find_one_another_at_new_addresses(t 
 func TestMembership_its_own_name_comes_late(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		names := &serviceNames{pods: map[string]string{}}
-		d := &gossipDiscovery{resolver: names, log: slog.New(slog.DiscardHandler)}
+		hostIP := func(host string) (netip.Addr, error) { return listen.HostIP(t.Context(), names, host, nopLog()) }
 		time.AfterFunc(30*time.Second, func() { names.set("kbroker-0", "10.1.2.3") })
-		if ip, err := d.hostIP(t.Context(), "kbroker-0.kbroker.test"); err != nil || ip.String() != "10.1.2.3" {
+		if ip, err := hostIP("kbroker-0.kbroker.test"); err != nil || ip.String() != "10.1.2.3" {
 			t.Errorf("%v, %v", ip, err)
 		}
-		if _, err := d.hostIP(t.Context(), "nobody.test"); err == nil || !strings.Contains(err.Error(), "no such host") {
+		if _, err := hostIP("nobody.test"); err == nil || !strings.Contains(err.Error(), "no such host") {
 			t.Errorf("a name that never has an address: %v", err)
 		}
 	})

@@ -16,13 +16,13 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/peers"
 	"github.com/kbroker/kbroker/cluster/quorum"
+	"github.com/kbroker/kbroker/internal/broker/listen"
+	"github.com/kbroker/kbroker/internal/broker/security"
 	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/wire"
 )
 
 const (
-	// internalListener is the name of the listener for other brokers.
-	internalListener = "INTERNAL"
 	// nodeWait is how long an incoming Raft message is held while this broker's node is still starting.
 	nodeWait = time.Second
 )
@@ -70,7 +70,7 @@ func (b *state) bindMembership(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		m.discovery, m.internal, m.dial = d, internal, dialFrom(m.cfg.Internal)
+		m.discovery, m.internal, m.dial = d, internal, listen.DialFrom(m.cfg.Internal)
 	}
 	b.membership = m
 	return nil
@@ -95,7 +95,7 @@ func (b *state) startMembership(ctx context.Context) error {
 	}
 	m.address = identity.Internal
 	m.host, _, _ = net.SplitHostPort(m.address)
-	if names := localListeners(b.cfg.Listeners, m.host); len(names) > 0 {
+	if names := listen.LocalListeners(b.cfg.Listeners, m.host); len(names) > 0 {
 		m.log.Warn(
 			"remote clients can't connect because this broker listens on loopback only; pass --listen 0.0.0.0:PORT",
 			"listeners", names, "brokers_come_to", m.host)
@@ -119,8 +119,8 @@ func (b *state) startMembership(ctx context.Context) error {
 		return fmt.Errorf("cluster: %w", err)
 	}
 	m.formation = f
-	b.view.formation.Store(f)
-	isBroker, err := brokerCertificates(b.cfg, m.log)
+	b.view.SetFormation(f)
+	isBroker, err := security.BrokerCertificates(b.cfg, m.log)
 	if err != nil {
 		return err
 	}
@@ -150,7 +150,8 @@ func (b *state) startMembership(ctx context.Context) error {
 		return err
 	}
 	b.cfg.ClusterID = cmp.Or(m.formed.ClusterID, b.cfg.ClusterID)
-	b.endpoints.nodeID, b.view.cfg = b.cfg.NodeID, b.cfg
+	b.endpoints.SetNodeID(b.cfg.NodeID)
+	b.view.SetConfig(b.cfg)
 	m.log.Info("joined the cluster", "cluster", m.formed.ClusterID, "node", m.formed.NodeID)
 	return nil
 }
@@ -196,7 +197,7 @@ func (m *membership) configure(b *state, c *cluster.Config) {
 	}
 	c.Voters, c.Internal, c.Directory = m.formed.Voters, m.address, m.formation.Directory()
 	c.JoinedExisting = m.formed.JoinedExisting()
-	c.Endpoints = b.registeredEndpoints()
+	c.Endpoints = listen.RegisteredEndpoints(b.cfg.Listeners, m.host, b.boundPort)
 }
 
 // setNode starts routing other brokers' requests to the node.
@@ -214,7 +215,7 @@ func (m *membership) listener() []wire.Listener {
 	if m == nil {
 		return nil
 	}
-	return []wire.Listener{{Name: internalListener, Net: m.peers.Listener(), Internal: true}}
+	return []wire.Listener{{Name: listen.InternalName, Net: m.peers.Listener(), Internal: true}}
 }
 
 // dialer returns a function that opens a Kafka protocol connection to another broker, or nil for a standalone broker.

@@ -19,6 +19,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/formation"
 	"github.com/kbroker/kbroker/cluster/gossip"
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/testutil/configtest"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
@@ -70,7 +71,7 @@ func (c *testCluster) start(ctx context.Context, settings map[string]string, whi
 		}
 		maps.Copy(s, settings)
 		starting.Go(func() {
-			b, err := Start(ctx, given(c.t, s), slog.New(slog.NewTextHandler(c.logs[i], nil)))
+			b, err := Start(ctx, configtest.New(c.t, s), slog.New(slog.NewTextHandler(c.logs[i], nil)))
 			errs[i] = err
 			if err != nil {
 				return
@@ -123,7 +124,7 @@ func TestCluster_three_new_brokers_are_one_and_come_back_as_who_they_were(t *tes
 				if got := c.nodes(i); !slices.Equal(got, []int32{1, 2, 3}) {
 					t.Errorf("broker %d tells of the brokers %v", i, got)
 				}
-				if got, want := (topicMetrics{b}).Brokers(), (topicMetrics{c.brokers[0]}).Brokers(); !slices.Equal(got, want) {
+				if got, want := b.view.Metrics().Brokers(), c.brokers[0].view.Metrics().Brokers(); !slices.Equal(got, want) {
 					t.Errorf("broker %d shows the brokers %v in its metrics, broker 0 shows %v", i, got, want)
 				}
 				if got, _ := b.cfg.Static.Get("node.id"); got != strconv.Itoa(int(b.current.Load().node.NodeID())) {

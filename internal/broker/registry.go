@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/kbroker/kbroker/internal/broker/listen"
 	"github.com/kbroker/kbroker/internal/httpapi"
 	"github.com/kbroker/kbroker/internal/httpapi/httpauth"
 	"github.com/kbroker/kbroker/internal/ingest"
@@ -74,15 +75,15 @@ func topicsToWrite(r *http.Request) registry.Permissions {
 // serveRegistry serves the registry's dedicated ports, if it has any, until the broker stops serving.
 func (b *Broker) serveRegistry(start, serving context.Context) error {
 	serve := func(address string) error {
-		listeners, err := listenAll(start, address)
+		listeners, err := listen.All(start, address)
 		if err != nil {
-			return listenError("registry", address, err, "choose another address, or set --registry to on or off")
+			return listen.Error("registry", address, err, "choose another address, or set --registry to on or off")
 		}
 		if b.registry.addr == nil {
 			b.registry.addr = listeners[0].Addr()
 		}
 		for _, l := range listeners {
-			b.components.Go(func() error { return b.http.ServeRegistry(serving, b.encryption.encryptedHTTP(l)) })
+			b.components.Go(func() error { return b.http.ServeRegistry(serving, b.encryption.EncryptedHTTP(l)) })
 		}
 		return nil
 	}
@@ -165,7 +166,7 @@ func (b *Broker) urlOf(bound net.Addr, set string) string {
 	} else if name, _, _ := net.SplitHostPort(set); name != "" {
 		host = name
 	}
-	if b.encryption != nil && b.encryption.http != nil {
+	if b.encryption.HasHTTP() {
 		return "https://" + net.JoinHostPort(host, port)
 	}
 	return "http://" + net.JoinHostPort(host, port)

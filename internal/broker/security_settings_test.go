@@ -1,7 +1,6 @@
 package broker
 
 import (
-	"crypto/tls"
 	"encoding/pem"
 	"errors"
 	"fmt"
@@ -45,21 +44,6 @@ func TestStaticUsers_a_change_of_their_password_is_rejected(t *testing.T) {
 	}
 }
 
-func TestEncryption_TLS_02_SASL_clients_need_a_certificate_only_if_their_listener_requires_it(t *testing.T) {
-	store, _ := pemStore(t, "localhost")
-	b, _ := started(t, map[string]string{"user": "alice:secret",
-		"listen":                               "A://127.0.0.1:0 B://127.0.0.1:0 C://127.0.0.1:0",
-		"kafka:listener.security.protocol.map": "A:SSL,B:SASL_SSL,C:SASL_SSL", "kafka:ssl.keystore.type": "PEM",
-		"kafka:ssl.keystore.location": store, "kafka:ssl.client.auth": "required",
-		"kafka:listener.name.c.ssl.client.auth": "required"})
-	for listener, want := range map[string]tls.ClientAuthType{"A": tls.RequireAndVerifyClientCert, "B": tls.NoClientCert,
-		"C": tls.RequireAndVerifyClientCert} {
-		if got := b.encryption.reloaders[listener].Config().ClientAuth; got != want {
-			t.Errorf("the listener %s has %v", listener, got)
-		}
-	}
-}
-
 func TestSASL_SASL_10_the_provider_is_trusted_according_to_the_JAAS_entry(t *testing.T) {
 	asked := make(chan struct{}, 1)
 	provider := httptest.NewUnstartedServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
@@ -75,7 +59,9 @@ func TestSASL_SASL_10_the_provider_is_trusted_according_to_the_JAAS_entry(t *tes
 	trusted := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: provider.Certificate().Raw})
 	testkit.Check(t, os.WriteFile(store, trusted, 0o600))
 	started(t, map[string]string{"listen": "SASL_PLAINTEXT://127.0.0.1:0",
-		"kafka:" + jwksSetting: provider.URL, "kafka:" + audienceSetting: "kafka", "kafka:" + issuerSetting: "provider",
+		"kafka:sasl.oauthbearer.jwks.endpoint.url": provider.URL,
+		"kafka:sasl.oauthbearer.expected.audience": "kafka",
+		"kafka:sasl.oauthbearer.expected.issuer":   "provider",
 		"kafka:listener.name.sasl_plaintext.oauthbearer.sasl.jaas.config": fmt.Sprintf(
 			`%s required ssl.truststore.type="PEM" ssl.truststore.location=%q;`, sasl.OAuthModule, store)})
 	select {

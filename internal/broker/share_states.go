@@ -10,6 +10,7 @@ import (
 
 	"github.com/kbroker/kbroker/cluster/interbroker"
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/groupcoord"
 	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/internal/coord"
 	"github.com/kbroker/kbroker/internal/share/sharecoord"
@@ -169,4 +170,10 @@ func (s *shareStates) close() {
 	s.router.Close()
 	s.cluster.close()
 	s.coordinator.Close()
+}
+
+// serveShareGroups enables share groups in the group coordinator, by giving it access to the share coordinator and to
+// log end offsets.
+func (b *state) serveShareGroups() {
+	b.groups.ServeShareGroups(groupcoord.ShareDeps{States: &b.shareStates, EndOffsets: b.endOffsets})
 }

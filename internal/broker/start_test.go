@@ -9,8 +9,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/kbroker/kbroker/internal/testutil/configtest"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
 func nopLog() *slog.Logger { return slog.New(slog.DiscardHandler) }
@@ -42,7 +44,7 @@ func TestStart_that_fails_leaves_nothing_behind(t *testing.T) {
 			if tt.settings["data-dir"] == "" {
 				tt.settings["data-dir"] = fresh
 			}
-			_, err := Start(t.Context(), given(t, tt.settings), nopLog())
+			_, err := Start(t.Context(), configtest.New(t, tt.settings), nopLog())
 			if err == nil || !strings.Contains(err.Error(), tt.want) || !strings.Contains(err.Error(), "; ") &&
 				tt.settings["data-dir"] != filepath.Join(dir, "file") {
 				t.Errorf("%v, want %q and a remedy", err, tt.want)
@@ -64,7 +66,7 @@ func TestStart_a_metadata_directory_is_locked_too(t *testing.T) {
 	meta := filepath.Join(dir, "meta")
 	started(t, map[string]string{"data-dir": filepath.Join(dir, "a"), "kafka:metadata.log.dir": meta})
 	_, err := Start(t.Context(),
-		given(t, map[string]string{"data-dir": filepath.Join(dir, "b"), "kafka:metadata.log.dir": meta}), nopLog())
+		configtest.New(t, map[string]string{"data-dir": filepath.Join(dir, "b"), "kafka:metadata.log.dir": meta}), nopLog())
 	if err == nil || !strings.Contains(err.Error(), "metadata.log.dir: ") ||
 		!strings.Contains(err.Error(), "use another directory") {
 		t.Errorf("%v", err)
@@ -77,7 +79,7 @@ func TestStart_reports_once_why_the_node_failed(t *testing.T) {
 	testkit.Check(t, b.Stop())
 	state := filepath.Join(dir, "__cluster_metadata-0", "quorum-state")
 	testkit.Check(t, os.WriteFile(state, []byte(`{"version":1,"term":9,"vote":0,"voters":[2,3,4]}`), 0o600))
-	_, err := Start(t.Context(), given(t, map[string]string{"data-dir": dir}), nopLog())
+	_, err := Start(t.Context(), configtest.New(t, map[string]string{"data-dir": dir}), nopLog())
 	if err == nil || strings.Count(err.Error(), "this node cannot start as a standalone broker") != 1 {
 		t.Errorf("%v", err)
 	}
@@ -86,7 +88,7 @@ func TestStart_reports_once_why_the_node_failed(t *testing.T) {
 func TestRun_returns_nil_when_it_is_canceled(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if err := Run(ctx, given(t, nil), nopLog(), Options{}); err != nil {
+	if err := Run(ctx, configtest.New(t, nil), nopLog(), Options{}); err != nil {
 		t.Errorf("before the start: %v", err)
 	}
 }

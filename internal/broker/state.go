@@ -100,7 +100,7 @@ func (b *state) open(ctx context.Context) error {
 
 // serve starts the coordinators. It returns when this broker is unfenced and the --topic topics exist.
 func (b *state) serve(ctx context.Context) error {
-	b.handlers.Metadata = tlsValidatingNode{b.node, b.encryption, b.cfg.Static, b.cfg.NodeID}
+	b.handlers.Metadata = b.encryption.Validating(b.node, b.cfg)
 	b.serveShareGroups()
 	if err := b.serveBrokers(ctx); err != nil {
 		return err
@@ -159,7 +159,7 @@ func (b *state) startNode(ctx context.Context) (err error) {
 	b.membership.configure(b, &nodeConfig)
 	nodeConfig.Succession = b.nodeSuccession()
 	b.node = cluster.New(nodeConfig)
-	b.view.node.Store(b.node)
+	b.view.SetNode(b.node)
 	nodeCtx, stop := context.WithCancel(context.WithoutCancel(ctx))
 	b.stopNode = stop
 	stopped := make(chan error, 1)

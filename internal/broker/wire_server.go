@@ -3,8 +3,11 @@ package broker
 import (
 	"context"
 	"errors"
+	"net/netip"
+	"slices"
 
 	"github.com/kbroker/kbroker/handlers"
+	"github.com/kbroker/kbroker/internal/broker/listen"
 	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/wire"
 )
@@ -27,21 +30,20 @@ func (b *Broker) startWire(ctx context.Context) error {
 	b.up.Store(true)
 	reserved := b.reserved
 	b.reserved = nil
-	allowReuse(reserved)
-	bound, err := open(reserved)
+	bound, err := reserved.Open()
 	if err != nil {
 		return err
 	}
 	for i := range bound {
 		bound[i].SASL = b.saslServers[bound[i].Name]
-		bound[i].Net = b.encryption.encrypt(bound[i].Name, bound[i].Net)
+		bound[i].Net = b.encryption.Encrypt(bound[i].Name, bound[i].Net)
 	}
 	b.listeners = bound
 	wireCtx, stop := context.WithCancel(context.WithoutCancel(ctx))
 	b.stopWire = stop
 	b.runSASL(wireCtx)
 	b.injectFaults(wireCtx)
-	b.components.Go(func() error { return b.encryption.run(wireCtx) })
+	b.components.Go(func() error { return b.encryption.Run(wireCtx) })
 	b.components.Go(func() error {
 		err := b.server.Serve(wireCtx, bound)
 		if errors.Is(err, wire.ErrServed) { // Stop was called before Serve
@@ -50,4 +52,44 @@ func (b *Broker) startWire(ctx context.Context) error {
 		return err
 	})
 	return nil
+}
+
+func (b *Broker) wireLimits(ctx context.Context, layers config.Layers) (wire.Limits, error) {
+	return listen.Limits(ctx, b.cfg, layers, memoryBudget(b.cfg))
+}
+
+// changeLimits applies dynamic connection limits.
+func (b *Broker) changeLimits(layers config.Layers) {
+	values := listen.DynamicLimits(b.cfg, layers)
+	if slices.Equal(values, b.appliedLimits) {
+		return
+	}
+	b.appliedLimits = values
+	limits, err := b.wireLimits(context.Background(), layers)
+	if err != nil {
+		b.log.Warn("failed to apply an entry of max.connections.per.ip.overrides", "error", err)
+	}
+	b.server.SetLimits(limits)
+	b.log.Debug("connection limits set", "connections", limits.MaxConnections, "per_address", limits.MaxConnectionsPerIP,
+		"per_second", limits.ConnectionsPerSecond)
+}
+
+// boundPort returns the port of a listener's first address, or 0 if it is unknown.
+func (b *Broker) boundPort(l config.Listener) int {
+	if port := b.reserved.Port(l); port > 0 {
+		return port
+	}
+	for _, open := range b.listeners { // after a reset, the ports are already open and no longer in b.reserved
+		if at, err := netip.ParseAddrPort(open.Net.Addr().String()); err == nil && open.Name == l.Name {
+			return int(at.Port())
+		}
+	}
+	return 0
+}
+
+// releaseDescriptors closes segment files, so that their descriptors are free for connections.
+func (b *Broker) releaseDescriptors() {
+	if s := b.current.Load(); s.manager != nil {
+		s.manager.ReleaseDescriptors()
+	}
 }

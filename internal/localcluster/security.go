@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/kbroker/kbroker/internal/auth/tlskeys"
-	"github.com/kbroker/kbroker/internal/broker"
+	"github.com/kbroker/kbroker/internal/broker/security"
 	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/internal/control"
 )
@@ -57,7 +57,7 @@ func NewSecurity(protocol string, cfg *config.Config) (*Security, error) {
 	if hasKey || cfg.TLS().On && (!cfg.InMemory() || cfg.TLS().HTTP) {
 		return s, nil
 	}
-	if err := s.createCertificate(broker.CertificateNames(cfg)); err != nil {
+	if err := s.createCertificate(security.CertificateNames(cfg)); err != nil {
 		return nil, errors.Join(fmt.Errorf("failed to create a TLS certificate: %w", err), s.Close())
 	}
 	if !strings.HasSuffix(protocol, "SSL") {

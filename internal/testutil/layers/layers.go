@@ -92,6 +92,7 @@ var rules = []rule{
 	{"control/...", []string{"kbrokertest"}},
 
 	{"internal/sim/...", []string{protocol}},
+	{"internal/testutil/configtest", []string{"internal/config internal/testutil/testkit"}},
 	{"internal/testutil/...", nil},
 	{"bench/...", nil},
 	{"docs", nil},

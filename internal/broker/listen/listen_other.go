@@ -1,0 +1,46 @@
+//go:build !unix
+
+package listen
+
+import (
+	"context"
+	"errors"
+	"net"
+	"net/netip"
+	"syscall"
+
+	"github.com/kbroker/kbroker/internal/base/errno"
+)
+
+// boundSocket is an address to listen on later. On these systems, Go can't bind a socket without listening on it, so
+// the address is only checked, and another program may take it before the broker listens.
+type boundSocket struct{ address netip.AddrPort }
+
+// addressInUse reports whether the error means that another socket has the address.
+func addressInUse(err error) bool { return errno.Is(err, syscall.EADDRINUSE) }
+
+// bind checks that an address is free. If port is 0, it chooses a free port. The zero address means all interfaces,
+// IPv4 and IPv6.
+func bind(a netip.Addr, port int) (boundSocket, error) {
+	if !a.IsValid() {
+		a = netip.IPv6Unspecified()
+	}
+	s := boundSocket{netip.AddrPortFrom(a, uint16(port))}
+	l, err := s.listen()
+	if err != nil {
+		return boundSocket{}, err
+	}
+	defer l.Close()
+	s.address = netip.AddrPortFrom(a, l.Addr().(*net.TCPAddr).AddrPort().Port())
+	return s, nil
+}
+
+// bindOnlyIPv6 binds nothing: a Go listener on 0.0.0.0 already covers both families.
+func bindOnlyIPv6(int) (boundSocket, error) { return boundSocket{}, errors.ErrUnsupported }
+
+func (s boundSocket) port() int { return int(s.address.Port()) }
+func (s boundSocket) close()    {}
+
+func (s boundSocket) listen() (net.Listener, error) {
+	return (&net.ListenConfig{}).Listen(context.Background(), "tcp", s.address.String())
+}

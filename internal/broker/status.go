@@ -1,0 +1,52 @@
+package broker
+
+import (
+	"crypto/x509"
+
+	"github.com/kbroker/kbroker/internal/broker/status"
+	"github.com/kbroker/kbroker/internal/httpapi"
+)
+
+// serving reports whether a produce request can succeed. It determines the response of GET /ready.
+func (b *Broker) serving() bool { return b.ready.Load() && b.view.CanServe() }
+
+// statusSource implements status.Source.
+type statusSource struct{ b *Broker }
+
+func (s statusSource) MemoryExhausted() bool             { return s.b.memoryExhausted() }
+func (s statusSource) Advertised(listener string) string { return s.b.endpoints.Advertised(listener) }
+
+func (s statusSource) Live() *status.Live {
+	live := s.b.live()
+	if live == nil {
+		return nil
+	}
+	return &status.Live{Node: live.node, Groups: live.groups, Transactions: live.transactions, Server: s.b.server,
+		SASLServers: s.b.saslServers, Capacities: live.capacities, RemoteLogStarts: live.remoteLogStarts}
+}
+
+func (s statusSource) Certificates() map[string]*x509.Certificate {
+	// Don't read the keys before the broker is ready, because startup may still replace them.
+	if !s.b.ready.Load() || s.b.encryption == nil {
+		return nil
+	}
+	return s.b.encryption.Certificates()
+}
+
+// capacities returns the usage of the data directories and the disk budget, or of the memory budget.
+func (b *state) capacities() (all []httpapi.Capacity) {
+	budget := func(name string, used, limit int64) httpapi.Capacity {
+		return httpapi.Capacity{Name: name, TotalBytes: limit, FreeBytes: max(0, limit-used)}
+	}
+	if b.cfg.InMemory() {
+		return []httpapi.Capacity{budget(httpapi.MemoryBudgetName, b.memory.fs.Used(), memoryBudget(b.cfg))}
+	}
+	for _, d := range b.logDirs() {
+		all = append(all, httpapi.Capacity{Name: d.Path, TotalBytes: d.TotalBytes, FreeBytes: d.FreeBytes,
+			Failed: d.Err != nil})
+	}
+	if disk := b.node.DiskStats(); disk.BudgetBytes > 0 {
+		all = append(all, budget(httpapi.DiskBudgetName, disk.UsedBytes, disk.BudgetBytes))
+	}
+	return all
+}

@@ -1,0 +1,351 @@
+package status
+
+import (
+	"fmt"
+	"maps"
+	"net"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/cluster/quorum"
+	"github.com/kbroker/kbroker/internal/base/text"
+	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/internal/httpapi"
+)
+
+// maxUnresponsive is how long a node of the metadata quorum may be unresponsive before it is reported as a problem.
+const maxUnresponsive = 5 * time.Second
+
+// statusBuilder builds the cluster status from the metadata.
+type statusBuilder struct {
+	img    *metadata.Image
+	quorum quorum.Quorum
+	static *config.Static
+	self   int32
+	// full is true if this broker's disk is full. This can't be read from img, because a full disk is recorded in the
+	// metadata only if another broker can take over the partitions.
+	full bool
+	// memoryExhausted is true if this in-memory broker has exhausted its memory budget.
+	memoryExhausted bool
+	nowMillis       int64
+	// maxListed is the maximum number of unhealthy partitions to list.
+	maxListed int
+	versions  map[int32]string // versions of the other running nodes; nil if unknown
+	// deletedEarly holds, by broker, the bytes that were deleted before their retention expired.
+	deletedEarly map[int32]int64
+}
+
+// partitionState holds the health problems of a partition.
+type partitionState struct{ underReplicated, underMinISR, offline bool }
+
+// each calls fn for every partition, sorted by topic and number.
+func (m statusBuilder) each(fn func(topic string, number int, p *metadata.PartitionInfo, s partitionState)) {
+	for _, name := range m.img.TopicNames() {
+		topic := m.img.Topic(name)
+		minISR := m.img.Layers(m.static, m.self, name).Int(config.Topic, "min.insync.replicas")
+		for i, p := range topic.Partitions {
+			leader := m.img.Broker(p.Leader)
+			fn(name, i, p, partitionState{
+				underReplicated: len(p.ISR) < len(p.Replicas)-len(p.Adding),
+				underMinISR:     len(p.ISR) < p.EffectiveMinISR(minISR),
+				offline:         leader == nil || leader.Fenced,
+			})
+		}
+	}
+}
+
+func (m statusBuilder) status() httpapi.ClusterStatus {
+	s := httpapi.ClusterStatus{
+		ClusterID: m.img.ClusterID, Node: m.self, Problems: []string{}, Controller: m.quorum.LeaderID,
+		Nodes: []httpapi.NodeStatus{}, Unhealthy: []httpapi.PartitionStatus{},
+		Quorum: httpapi.QuorumStatus{
+			LeaderEpoch: m.quorum.LeaderEpoch, HighWatermark: m.quorum.HighWatermark, LogEndOffset: m.quorum.LogEndOffset,
+			AppliedOffset: int64(m.img.Index),
+			Voters:        m.members(m.quorum.Voters), Observers: m.members(m.quorum.Learners),
+		},
+	}
+	leaders, replicas := map[int32]int{}, map[int32]int{}
+	m.each(func(topic string, number int, p *metadata.PartitionInfo, state partitionState) {
+		leaders[p.Leader]++
+		for _, id := range p.Replicas {
+			replicas[id]++
+		}
+		s.Partitions.Total++
+		s.Partitions.UnderReplicated += countIf(state.underReplicated)
+		s.Partitions.UnderMinISR += countIf(state.underMinISR)
+		s.Partitions.Offline += countIf(state.offline)
+		if state == (partitionState{}) {
+			return
+		}
+		if len(s.Unhealthy) == m.maxListed {
+			s.UnhealthyOmitted++
+			return
+		}
+		s.Unhealthy = append(s.Unhealthy, httpapi.PartitionStatus{
+			Topic: topic, Partition: int32(number), Leader: p.Leader, Replicas: p.Replicas, ISR: p.ISR,
+			UnderReplicated: state.underReplicated, UnderMinISR: state.underMinISR, Offline: state.offline,
+		})
+	})
+	for _, b := range m.img.Brokers() {
+		n := httpapi.NodeStatus{
+			ID: b.ID, State: httpapi.NodeActive, Role: m.role(b.ID), Version: m.versions[b.ID], Endpoints: []string{},
+			Internal: b.Internal,
+			Leaders:  leaders[b.ID], Replicas: replicas[b.ID],
+		}
+		if b.Rack != nil {
+			n.Rack = *b.Rack
+		}
+		_, there := m.versions[b.ID]
+		switch {
+		case b.Fenced:
+			n.State = httpapi.NodeFenced
+		case m.quorum.LeaderID < 0 && m.versions != nil && !there && b.ID != m.self:
+			n.State = httpapi.NodeMissing
+		case b.Draining:
+			n.State = httpapi.NodeDraining
+		case b.Full || (m.full || m.memoryExhausted) && b.ID == m.self:
+			n.State = httpapi.NodeFull
+		}
+		for _, e := range b.Endpoints {
+			n.Endpoints = append(n.Endpoints, e.Listener+"://"+net.JoinHostPort(e.Host, strconv.Itoa(int(e.Port))))
+		}
+		s.Nodes = append(s.Nodes, n)
+	}
+	for _, c := range m.img.Controllers() {
+		n := httpapi.NodeStatus{ID: c.ID, ControllerOnly: true, State: httpapi.NodeActive, Role: m.role(c.ID),
+			Version: m.versions[c.ID], Endpoints: []string{}, Internal: c.Internal}
+		if _, there := m.versions[c.ID]; m.versions != nil && !there && c.ID != m.self {
+			n.State = httpapi.NodeMissing
+		}
+		n.Rack = c.Rack
+		s.Nodes = append(s.Nodes, n)
+	}
+	m.addEarlyDeletions(&s)
+	m.addCordons(&s)
+	m.addReassignments(&s)
+	s.Problems = append(s.Problems, m.problems(&s)...)
+	for _, id := range m.nonMembers() {
+		// If this cluster has only one node, a non-member is reported as a problem instead of a warning. It and this node
+		// were most likely meant to form one cluster, but each formed its own.
+		finding := fmt.Sprintf("node %d is running with this cluster's ID, but is not a member", id)
+		if len(s.Nodes) == 1 {
+			s.Problems = append(s.Problems, finding+" and has separate data")
+		} else {
+			s.Warnings = append(s.Warnings, finding+"; stop it if it was decommissioned")
+		}
+	}
+	s.Healthy, s.LastBackup = len(s.Problems) == 0, m.lastBackup()
+	if rack, avoidable := quorum.MajorityRack(m.img, m.quorum.Voters); rack != "" && m.hasSeveralRacks() {
+		remedy := "add nodes so that the voters span three racks"
+		if avoidable {
+			remedy = "the controller will replace voters once the nodes in the other racks are up"
+		}
+		s.Warnings = append(s.Warnings, fmt.Sprintf("losing rack %s would stop the metadata quorum; %s", rack, remedy))
+	}
+	return s
+}
+
+// problems lists the cluster's problems, with the most serious one last.
+func (m statusBuilder) problems(s *httpapi.ClusterStatus) (all []string) {
+	for _, n := range s.Nodes {
+		switch n.State {
+		case httpapi.NodeFenced:
+			all = append(all, fmt.Sprintf("broker %d is fenced", n.ID))
+		case httpapi.NodeMissing:
+			all = append(all, fmt.Sprintf("%s %d is missing", kindOf(n), n.ID))
+		case httpapi.NodeFull:
+			problem := "the disk of broker %d is full"
+			if m.memoryExhausted && n.ID == m.self {
+				problem = "the memory budget of broker %d is exhausted"
+			}
+			all = append(all, fmt.Sprintf(problem, n.ID))
+		}
+	}
+	for _, id := range m.quorum.StalledDisks {
+		all = append(all, fmt.Sprintf("a disk of node %d is stalled", id))
+	}
+	for _, r := range slices.Concat(s.Quorum.Voters, s.Quorum.Observers) {
+		if r.SilentMillis != nil && *r.SilentMillis > maxUnresponsive.Milliseconds() {
+			all = append(all, fmt.Sprintf("node %d of the quorum has been unresponsive for %s", r.ID,
+				(time.Duration(*r.SilentMillis)*time.Millisecond).Round(time.Second)))
+		}
+	}
+	for _, p := range []struct {
+		n    int
+		what string
+	}{{s.Partitions.UnderReplicated, "under-replicated"}, {s.Partitions.UnderMinISR, "under min.insync.replicas"},
+		{s.Partitions.Offline, "offline"}} {
+		switch {
+		case p.n == 1:
+			all = append(all, "1 partition is "+p.what)
+		case p.n > 1:
+			all = append(all, fmt.Sprintf("%d partitions are %s", p.n, p.what))
+		}
+	}
+	if wanted := m.wantedVoters(s.Nodes); len(m.quorum.Voters) < wanted {
+		all = append(all, fmt.Sprintf("the metadata quorum has %d of %d voters", len(m.quorum.Voters), wanted))
+	}
+	if s.Controller < 0 {
+		all = append(all, noController)
+	}
+	return all
+}
+
+// behind returns the reason why this node has not caught up, or "" if it has. To have caught up, all of the node's
+// replicas must be in sync. The node must also be a voter, unless the quorum already has enough voters. Replicas that a
+// reassignment is adding are ignored. Those that it is removing count, because producers need them until it completes.
+func (m statusBuilder) behind() string {
+	if m.quorum.LeaderID < 0 {
+		return noController
+	}
+	if b := m.img.Broker(m.self); b != nil && !b.Active() || b == nil && m.img.Controller(m.self) == nil {
+		return "this node is fenced, shutting down or not registered"
+	}
+	outOfSync := 0
+	for t := range m.img.Topics() {
+		for _, p := range t.Partitions {
+			outOfSync += countIf(slices.Contains(p.Replicas, m.self) && !slices.Contains(p.ISR, m.self) &&
+				!slices.Contains(p.Adding, m.self))
+		}
+	}
+	if outOfSync > 0 {
+		return "out of sync in " + text.Counted(outOfSync, "partition")
+	}
+	var nodes []int32
+	for _, b := range m.img.Brokers() {
+		if !b.Fenced {
+			nodes = append(nodes, b.ID)
+		}
+	}
+	for _, c := range m.img.Controllers() {
+		nodes = append(nodes, c.ID)
+	}
+	if !slices.Contains(m.quorum.Voters, m.self) && len(m.quorum.Voters) < quorum.WantedVotersOf(m.img, nodes) {
+		return "the metadata quorum is missing a voter"
+	}
+	return ""
+}
+
+// nonMembers returns the nodes that gossip reports, but that are neither registered nor in the quorum.
+func (m statusBuilder) nonMembers() []int32 {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(m.versions)), func(id int32) bool {
+		return m.img.Broker(id) != nil || m.img.Controller(id) != nil || m.role(id) != httpapi.RoleNone
+	})
+}
+
+// lastBackup returns the timestamp of the latest backup, or the zero time if there is none.
+func (m statusBuilder) lastBackup() time.Time {
+	if millis, ok := m.img.LastBackupMillis(); ok {
+		return time.UnixMilli(millis).UTC()
+	}
+	return time.Time{}
+}
+
+func kindOf(n httpapi.NodeStatus) string {
+	if n.ControllerOnly {
+		return "controller"
+	}
+	return "broker"
+}
+
+// wantedVoters returns how many voters the quorum should have, given the nodes that are up. The actual number can be
+// lower, because a node that restarted without its data becomes a voter again only after a delay. Until then, one more
+// failure may cost the quorum its majority.
+func (m statusBuilder) wantedVoters(nodes []httpapi.NodeStatus) int {
+	var up []int32
+	for _, n := range nodes {
+		if n.State != httpapi.NodeFenced && (!n.ControllerOnly || n.State != httpapi.NodeMissing) {
+			up = append(up, n.ID)
+		}
+	}
+	return max(1, quorum.WantedVotersOf(m.img, up))
+}
+
+func (m statusBuilder) role(id int32) string {
+	switch {
+	case id == m.quorum.LeaderID:
+		return httpapi.RoleController
+	case slices.Contains(m.quorum.Voters, id):
+		return httpapi.RoleVoter
+	case slices.Contains(m.quorum.Learners, id):
+		return httpapi.RoleObserver
+	}
+	return httpapi.RoleNone
+}
+
+// members describes the given nodes of the metadata quorum. Their lag is available only from the controller.
+func (m statusBuilder) members(ids []int32) []httpapi.QuorumReplica {
+	all := make([]httpapi.QuorumReplica, 0, len(ids))
+	for _, id := range slices.Sorted(slices.Values(ids)) {
+		r := httpapi.QuorumReplica{ID: id}
+		lag, idleMillis := int64(0), int64(0)
+		p, known := m.quorum.Progress[id]
+		switch {
+		case id == m.quorum.LeaderID && m.quorum.Progress != nil:
+			r.Lag, r.SilentMillis = &lag, &idleMillis
+		case known:
+			lag = max(0, m.quorum.LogEndOffset-int64(p.Match))
+			r.Lag = &lag
+			if p.LastContactMillis > 0 {
+				idleMillis = max(0, m.nowMillis-p.LastContactMillis)
+				r.SilentMillis = &idleMillis
+			}
+		}
+		all = append(all, r)
+	}
+	return all
+}
+
+func (m statusBuilder) stats() httpapi.ClusterStats {
+	s := httpapi.ClusterStats{
+		ActiveController: m.quorum.LeaderID == m.self, Term: m.quorum.LeaderEpoch, CommittedOffset: m.quorum.HighWatermark,
+		AppliedOffset: int64(m.img.Index),
+		Voters:        len(m.quorum.Voters), Observers: len(m.quorum.Learners),
+	}
+	m.each(func(_ string, _ int, p *metadata.PartitionInfo, state partitionState) {
+		s.Offline += countIf(state.offline)
+		s.Replicas += countIf(slices.Contains(p.Replicas, m.self))
+		if p.Leader != m.self {
+			return
+		}
+		s.Leaders++
+		s.UnderReplicated += countIf(state.underReplicated)
+		s.UnderMinISR += countIf(state.underMinISR)
+	})
+	for _, b := range m.img.Brokers() {
+		s.Fenced += countIf(b.Fenced)
+		s.Active += countIf(!b.Fenced)
+	}
+	if m.hasSeveralRacks() {
+		s.MajorityRack, s.MajorityAvoidable = quorum.MajorityRack(m.img, m.quorum.Voters)
+	}
+	s.LastBackup = m.lastBackup()
+	if s.ActiveController {
+		s.VoterLag = map[int32]int64{}
+		for id, p := range m.quorum.Progress {
+			s.VoterLag[id] = max(0, m.quorum.LogEndOffset-int64(p.Match))
+		}
+	}
+	return s
+}
+
+// hasSeveralRacks reports whether the brokers are in more than one rack. If they are not, no choice of voters can
+// survive the loss of a rack.
+func (m statusBuilder) hasSeveralRacks() bool {
+	racks := map[string]bool{}
+	for _, b := range m.img.Brokers() {
+		if b.Rack != nil {
+			racks[*b.Rack] = true
+		}
+	}
+	return len(racks) > 1
+}
+
+func countIf(b bool) int {
+	if b {
+		return 1
+	}
+	return 0
+}

@@ -1,0 +1,69 @@
+package status
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/kbroker/kbroker/internal/auth/tlskeys"
+	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/internal/httpapi"
+)
+
+// self provides the broker's information for GET /status and GET /config.
+type self struct {
+	view    *View
+	started time.Time
+}
+
+// Self returns the source of GET /status and GET /config. The broker's uptime counts from this call.
+func (v *View) Self() httpapi.Self { return self{view: v, started: time.Now()} }
+
+func (s self) Status() httpapi.BrokerStatus {
+	cfg := s.view.cfg.Load()
+	status := httpapi.BrokerStatus{Profile: string(cfg.Profile), Started: s.started, Now: time.Now(),
+		Listeners: []string{}, Capacities: []httpapi.Capacity{}, Warnings: len(cfg.Warnings)}
+	for _, l := range cfg.Listeners {
+		for _, address := range l.Addresses {
+			status.Listeners = append(status.Listeners, l.Name+"://"+address)
+		}
+	}
+	live := s.view.source.Live()
+	if live == nil {
+		return status
+	}
+	status.Tier = tierStatus(live.Node)
+	status.Capacities = append(status.Capacities, live.Capacities()...)
+	return status
+}
+
+func (s self) Certificates() []httpapi.Certificate {
+	all := []httpapi.Certificate{}
+	if c := s.view.cfg.Load().Cluster; c != nil && c.CertFile != "" {
+		// The error is ignored here, because the inter-broker listener logs a warning about an unreadable certificate.
+		if chain, err := tlskeys.Certificates("", c.CertFile); err == nil {
+			all = append(all, httpapi.Certificate{Listener: "internal", Ends: chain[0].NotAfter})
+		}
+	}
+	certificates := s.view.source.Certificates()
+	for _, name := range slices.Sorted(maps.Keys(certificates)) {
+		all = append(all, httpapi.Certificate{Listener: name, Ends: certificates[name].NotAfter})
+	}
+	return all
+}
+
+func (s self) Settings(defaults bool) (httpapi.Settings, bool) {
+	cfg := s.view.cfg.Load()
+	if cfg.NoHTTPUsers {
+		return httpapi.Settings{}, false
+	}
+	settings := httpapi.Settings{Settings: cfg.Effective(defaults), Warnings: []string{}}
+	if live := s.view.source.Live(); live != nil {
+		settings.Settings = config.WithChanges(settings.Settings,
+			live.Node.Image().Layers(cfg.Static, cfg.NodeID, ""))
+	}
+	for _, w := range cfg.Warnings {
+		settings.Warnings = append(settings.Warnings, w.String())
+	}
+	return settings, true
+}

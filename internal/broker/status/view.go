@@ -1,0 +1,198 @@
+package status
+
+import (
+	"context"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/kbroker/kbroker/cluster"
+	"github.com/kbroker/kbroker/cluster/formation"
+	"github.com/kbroker/kbroker/cluster/gossip"
+	"github.com/kbroker/kbroker/cluster/quorum"
+	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/internal/httpapi"
+)
+
+// describeQuorumTimeout is the timeout for fetching the controller's view of the quorum. If it expires, the broker
+// reports its own view.
+const describeQuorumTimeout = time.Second
+
+// View provides the cluster state for the HTTP API, from the latest metadata and from the controller.
+type View struct {
+	source Source
+	cfg    atomic.Pointer[config.Config]
+	node   atomic.Pointer[cluster.Node] // nil until the node is created
+	// members is nil if there is no cluster, or gossip hasn't started yet.
+	members atomic.Pointer[func() []gossip.Member]
+	// formation is nil for a standalone broker, and before the cluster bootstrap has started.
+	formation atomic.Pointer[formation.Formation]
+}
+
+// NewView returns the view of a broker that is about to start. The Set methods add its parts as they start.
+func NewView(cfg *config.Config, source Source) *View {
+	v := &View{source: source}
+	v.cfg.Store(cfg)
+	return v
+}
+
+// SetConfig replaces the configuration once the cluster has assigned a node ID.
+func (v *View) SetConfig(cfg *config.Config) { v.cfg.Store(cfg) }
+
+// SetNode sets the current node.
+func (v *View) SetNode(n *cluster.Node) { v.node.Store(n) }
+
+// SetMembers sets the function that returns what the other nodes that are up report about themselves.
+func (v *View) SetMembers(members func() []gossip.Member) { v.members.Store(&members) }
+
+// SetFormation sets the cluster bootstrap, which determines this broker's cluster and node ID.
+func (v *View) SetFormation(f *formation.Formation) { v.formation.Store(f) }
+
+// Waiting describes the cluster condition that keeps this broker from becoming ready, or returns "" if there is none.
+func (v *View) Waiting() string {
+	if f := v.formation.Load(); f != nil {
+		if what := f.Waiting(); what != "" {
+			return what
+		}
+	}
+	if n := v.node.Load(); n != nil && n.Quorum().LeaderID < 0 {
+		return noController
+	}
+	if wait := v.diskStall(); wait > 0 {
+		return "a disk has been stalled for " + wait.Round(time.Second).String()
+	}
+	if !v.inContact() {
+		return "the broker is fenced or cannot reach the controller"
+	}
+	return ""
+}
+
+// inContact reports whether the node is a working part of its cluster. A broker without a lease leads no partition, so
+// every produce request to it fails. A dedicated controller has no lease, and only needs a quorum.
+func (v *View) inContact() bool {
+	n := v.node.Load()
+	if n == nil {
+		return true
+	}
+	if n.ControllerOnly() {
+		return n.Quorum().LeaderID >= 0
+	}
+	return n.LeaseStatus() == quorum.LeaseCurrent
+}
+
+// diskStall returns how long a disk of this node has been stalled, or 0 if none is.
+func (v *View) diskStall() time.Duration {
+	if n, ok := v.Known(); ok {
+		if wait, stalled := n.DiskStall(); stalled {
+			return wait
+		}
+	}
+	return 0
+}
+
+// CanServe reports whether the broker is in contact with a controller, and has no stalled disk.
+func (v *View) CanServe() bool { return v.inContact() && v.diskStall() == 0 }
+
+const noController = "there is no controller"
+
+// Known returns the node. The second result is false until the node has joined its cluster.
+func (v *View) Known() (*cluster.Node, bool) {
+	n := v.node.Load()
+	return n, n != nil && n.Image().ClusterID != ""
+}
+
+// Behind returns why this broker has not caught up with its cluster, or "" if it has.
+func (v *View) Behind() string {
+	n, ok := v.Known()
+	if !ok {
+		return noController
+	}
+	return statusBuilder{img: n.Image(), quorum: n.Quorum(), self: n.NodeID()}.behind()
+}
+
+// HasPeers reports whether more than one broker is registered.
+func (v *View) HasPeers() bool {
+	n, ok := v.Known()
+	return ok && n.Image().NumBrokers() > 1
+}
+
+// Status returns the response of GET /cluster. At most the given number of unhealthy partitions are listed.
+func (v *View) Status(ctx context.Context, most int) (httpapi.ClusterStatus, bool) {
+	n, ok := v.Known()
+	if !ok {
+		return httpapi.ClusterStatus{}, false
+	}
+	s := statusBuilder{quorum: n.Quorum(), static: v.cfg.Load().Static, self: n.NodeID(), full: n.DiskStats().Full,
+		memoryExhausted: v.source.MemoryExhausted(), nowMillis: n.Clock().NowMillis(), maxListed: most}
+	if s.quorum.LeaderID >= 0 {
+		ctx, cancel := context.WithTimeout(ctx, describeQuorumTimeout)
+		defer cancel()
+		if q, err := n.DescribeQuorum(ctx); err == nil {
+			s.quorum = q
+		}
+	}
+	// Report a stall of this broker's own disk even if the quorum state doesn't list it, as on a standalone broker.
+	if v.diskStall() > 0 && !slices.Contains(s.quorum.StalledDisks, s.self) {
+		s.quorum.StalledDisks = append(slices.Clone(s.quorum.StalledDisks), s.self)
+	}
+	// Read the metadata image after the quorum state, so that the image is at least as recent.
+	s.img = n.Image()
+	s.deletedEarly = map[int32]int64{}
+	if members := v.members.Load(); members != nil {
+		s.versions = map[int32]string{}
+		for _, m := range (*members)() {
+			if m.NodeID >= 0 && m.Formed {
+				s.versions[m.NodeID] = m.Version
+				s.deletedEarly[m.NodeID] = m.DeletedEarlyBytes
+			}
+		}
+	}
+	s.deletedEarly[s.self] = n.DiskStats().EarlyDroppedBytes
+	status := s.status()
+	for i := range status.Nodes {
+		if status.Nodes[i].ID == n.NodeID() {
+			status.Nodes[i].Version = v.cfg.Load().Version
+		}
+	}
+	return status, true
+}
+
+// Stats returns the values of the cluster metrics.
+func (v *View) Stats(ctx context.Context) (httpapi.ClusterStats, bool) {
+	n, ok := v.Known()
+	if !ok {
+		return httpapi.ClusterStats{}, false
+	}
+	s := statusBuilder{img: n.Image(), quorum: n.Quorum(), static: v.cfg.Load().Static, self: n.NodeID()}
+	if s.quorum.LeaderID == s.self { // only the controller knows the progress of the others
+		ctx, cancel := context.WithTimeout(ctx, describeQuorumTimeout)
+		defer cancel()
+		if q, err := n.DescribeQuorum(ctx); err == nil {
+			s.quorum = q
+		}
+	}
+	stats := s.stats()
+	c := n.ControllerCounts()
+	stats.ISRShrinks, stats.ISRExpands, stats.Elections, stats.UncleanElections = c.ISRShrinks, c.ISRExpands,
+		c.LeaderElections, c.UncleanElections
+	stats.ControllerElections, stats.DiskStall = c.ControllerElections, v.diskStall()
+	stats.Lag = map[int32]httpapi.FollowerLag{}
+	n.Partitions(func(p *replica.Partition) bool {
+		addLags(stats.Lag, p.FollowerLags())
+		return true
+	})
+	return stats, true
+}
+
+// addLags adds the lag of each follower of a partition to the per-broker totals in the map.
+func addLags(all map[int32]httpapi.FollowerLag, of []replica.FollowerLag) {
+	for _, f := range of {
+		lag := all[f.ID]
+		lag.OutOfSync += countIf(!f.InSync)
+		if f.Records >= 0 {
+			lag.Max, lag.Sum = max(lag.Max, f.Records), lag.Sum+f.Records
+		}
+		all[f.ID] = lag
+	}
+}
