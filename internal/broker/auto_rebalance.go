@@ -26,25 +26,25 @@ const (
 // startAutoRebalance rebalances the cluster whenever a broker has joined, if --auto-rebalance is set. The broker with
 // the lowest ID runs the rebalance. Brokers are marked as rebalanced in the metadata only when it completes, so an
 // interrupted rebalance is started again.
-func (b *state) startAutoRebalance() {
-	if b.cfg.Cluster == nil || !b.cfg.Cluster.AutoRebalance || b.cfg.Static.ControllerOnly() {
+func (s *state) startAutoRebalance() {
+	if s.broker.cfg.Cluster == nil || !s.broker.cfg.Cluster.AutoRebalance || s.broker.cfg.Static.ControllerOnly() {
 		return
 	}
-	ctx, log := b.handlers.Context, b.loggers.Logger("cluster")
-	dial := consoleCluster{b}.Connect()
+	ctx, log := s.handlers.Context, s.broker.loggers.Logger("cluster")
+	dial := consoleCluster{s}.Connect()
 	client := interbroker.New(interbroker.Config{ClientID: "kbroker auto-rebalance", Timeout: reassign.RequestTimeout,
 		Dial: func(ctx context.Context, broker int32) (net.Conn, error) {
 			if broker == reassign.AnyBroker {
-				broker = b.cfg.NodeID
+				broker = s.broker.cfg.NodeID
 			}
 			return dial(ctx, broker)
 		}})
-	b.running.Go(func() error {
+	s.running.Go(func() error {
 		defer client.Close()
 		for previous := []int32(nil); wake.Sleep(ctx, rebalanceCheckInterval); {
-			brokers := brokersToRebalance(b.node.Image(), b.cfg.NodeID)
+			brokers := brokersToRebalance(s.node.Image(), s.broker.cfg.NodeID)
 			if len(brokers) > 0 && slices.Equal(brokers, previous) {
-				b.autoRebalance(ctx, log, client, brokers)
+				s.autoRebalance(ctx, log, client, brokers)
 			}
 			previous = brokers
 		}
@@ -52,17 +52,17 @@ func (b *state) startAutoRebalance() {
 	})
 }
 
-func (b *state) autoRebalance(ctx context.Context, log *slog.Logger, client *interbroker.Client, brokers []int32) {
+func (s *state) autoRebalance(ctx context.Context, log *slog.Logger, client *interbroker.Client, brokers []int32) {
 	log.Info("automatic rebalance started", "brokers", brokers)
 	err := reassign.Rebalance(ctx, reassign.Options{Send: reassign.Retrying(client, func(error) bool { return false }),
-		Throttle: b.cfg.Cluster.AutoRebalanceThrottle, Out: io.Discard})
+		Throttle: s.broker.cfg.Cluster.AutoRebalanceThrottle, Out: io.Discard})
 	// A retry would not find more capacity, and would move replicas at some unexpected time in the future.
 	if errors.Is(err, reassign.ErrNoCapacity) {
 		log.Warn("automatic rebalance is limited by capacity; it will not be retried", "error", err)
 		err = nil
 	}
 	if err == nil {
-		_, err = b.node.Do(ctx, metadata.MarkRebalanced{Brokers: brokers})
+		_, err = s.node.Do(ctx, metadata.MarkRebalanced{Brokers: brokers})
 	}
 	switch {
 	case err == nil:

@@ -53,22 +53,22 @@ func (b *Broker) backupHandler(guard *httpauth.Guard) http.Handler {
 }
 
 // checkRestored returns an error if a restore into the data directories was interrupted.
-func (b *state) checkRestored() error {
-	if b.replaces || !restored.Unfinished(b.metadataFS, b.metadataDir) {
+func (s *state) checkRestored() error {
+	if s.replaces || !restored.Unfinished(s.metadataFS, s.metadataDir) {
 		return nil
 	}
 	return fmt.Errorf("data-dir: %s contains an incomplete restore. Run kbroker restore again, or empty the data "+
-		"directories", b.metadataDir)
+		"directories", s.metadataDir)
 }
 
 // confirmRestore waits, at the first startup after a restore, until a majority of the cluster's brokers are known to
 // have been restored from the same backup. Brokers with different data would form a cluster that loses records.
-func (b *state) confirmRestore(ctx context.Context) error {
-	m := b.membership
-	if m == nil || b.replaces {
+func (s *state) confirmRestore(ctx context.Context) error {
+	m := s.membership
+	if m == nil || s.replaces {
 		return nil
 	}
-	own, err := restored.ReadIdentity(b.metadataFS, b.metadataDir)
+	own, err := restored.ReadIdentity(s.metadataFS, s.metadataDir)
 	if err != nil || own.ID == "" || own.Confirmed {
 		return err
 	}
@@ -78,7 +78,7 @@ func (b *state) confirmRestore(ctx context.Context) error {
 		switch a := own.Compare(ids); {
 		case a.Reached:
 			own.Confirmed = true
-			return own.Write(b.metadataFS, b.metadataDir)
+			return own.Write(s.metadataFS, s.metadataDir)
 		case a.Impossible:
 			wake.Sleep(ctx, restoreQueryTimeout) // give the other brokers time to fetch this one's restore ID
 			return fmt.Errorf("data-dir: this broker was restored from %s, but %s. Restore all brokers from the same backup with the "+

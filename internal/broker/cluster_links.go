@@ -43,13 +43,13 @@ const (
 )
 
 // newLinks creates the cluster link service. The service opens no connections until a link exists.
-func (b *state) newLinks(ctx context.Context) {
-	own := sync.OnceValues(func() (*memnet.Network, error) { return b.serveOwnLinks(ctx) })
+func (s *state) newLinks(ctx context.Context) {
+	own := sync.OnceValues(func() (*memnet.Network, error) { return s.serveOwnLinks(ctx) })
 	brokers := interbroker.New(interbroker.Config{ClientID: "follow", Timeout: linkRequestTimeout,
 		Connections: linkConnections,
 		Dial: func(ctx context.Context, node int32) (net.Conn, error) {
-			if node != b.cfg.NodeID && b.dial != nil {
-				return b.dial(ctx, node)
+			if node != s.broker.cfg.NodeID && s.dial != nil {
+				return s.dial(ctx, node)
 			}
 			network, err := own()
 			if err != nil {
@@ -57,10 +57,11 @@ func (b *state) newLinks(ctx context.Context) {
 			}
 			return network.DialContext(ctx, "tcp", linksAddress)
 		}})
-	b.clients = append(b.clients, brokers)
-	b.links = clusterlink.New(clusterlink.Deps{Node: b.node, Static: b.cfg.Static, Log: b.loggers.Logger("cluster"),
-		Coordinator: b.coordinatorOf, Adopt: b.adoptProducer,
-		SchemasTopic: b.cfg.Registry.Topic, Schemas: linkSchemas{b.Broker},
+	s.clients = append(s.clients, brokers)
+	s.links = clusterlink.New(clusterlink.Deps{Node: s.node, Static: s.broker.cfg.Static,
+		Log:         s.broker.loggers.Logger("cluster"),
+		Coordinator: s.coordinatorOf, Adopt: s.adoptProducer,
+		SchemasTopic: s.broker.cfg.Registry.Topic, Schemas: linkSchemas{s.broker},
 		Request: func(ctx context.Context, broker int32, r kmsg.Request) (kmsg.Response, error) {
 			type outcome struct {
 				resp kmsg.Response
@@ -92,8 +93,8 @@ func (s linkSchemas) Write(ctx context.Context, records []catalog.Record) error 
 
 // serveOwnLinks accepts in-process connections from this broker's cluster links and treats them as inter-broker
 // connections, until ctx is canceled.
-func (b *state) serveOwnLinks(ctx context.Context) (*memnet.Network, error) {
-	limits, err := b.wireLimits(ctx, config.Layers{Static: b.cfg.Static})
+func (s *state) serveOwnLinks(ctx context.Context) (*memnet.Network, error) {
+	limits, err := s.broker.wireLimits(ctx, config.Layers{Static: s.broker.cfg.Static})
 	if err != nil {
 		return nil, err
 	}
@@ -102,20 +103,20 @@ func (b *state) serveOwnLinks(ctx context.Context) (*memnet.Network, error) {
 	if err != nil {
 		return nil, err
 	}
-	server := wire.New(wire.Config{APIs: handlers.WireAPIs(), Handle: b.handlers.Handle, Limits: limits,
-		Logger: b.loggers.Logger("wire")})
-	b.running.Go(func() error {
+	server := wire.New(wire.Config{APIs: handlers.WireAPIs(), Handle: s.handlers.Handle, Limits: limits,
+		Logger: s.broker.loggers.Logger("wire")})
+	s.running.Go(func() error {
 		return server.Serve(ctx, []wire.Listener{{Name: listen.InternalName, Net: l, Internal: true}})
 	})
 	return network, nil
 }
 
 // coordinatorOf implements clusterlink.Deps.Coordinator.
-func (b *state) coordinatorOf(ctx context.Context, topic, key string) (int32, error) {
-	if err := b.handlers.EnsureInternalTopic(ctx, topic); err != nil {
+func (s *state) coordinatorOf(ctx context.Context, topic, key string) (int32, error) {
+	if err := s.handlers.EnsureInternalTopic(ctx, topic); err != nil {
 		return -1, err
 	}
-	t := b.node.Image().Topic(topic)
+	t := s.node.Image().Topic(topic)
 	if t == nil {
 		return -1, kerr.CoordinatorNotAvailable
 	}
@@ -137,9 +138,9 @@ func (b *state) adoptProducer(ctx context.Context, id string, producerID int64, 
 }
 
 // startLinks runs the stored links, and creates the link for --follow.
-func (b *state) startLinks(ctx context.Context) error {
-	b.running.Go(func() error { return b.links.Run(b.handlers.Context) })
-	f := b.cfg.Follow
+func (s *state) startLinks(ctx context.Context) error {
+	s.running.Go(func() error { return s.links.Run(s.handlers.Context) })
+	f := s.broker.cfg.Follow
 	if len(f.From) == 0 {
 		return nil
 	}
@@ -152,7 +153,7 @@ func (b *state) startLinks(ctx context.Context) error {
 		}
 	}
 	var apiErr *metadata.APIError
-	if err = b.links.Keep(ctx, shadowLink, start); errors.As(err, &apiErr) {
+	if err = s.links.Keep(ctx, shadowLink, start); errors.As(err, &apiErr) {
 		return errors.New("--follow: " + apiErr.Message)
 	}
 	return err

@@ -51,7 +51,7 @@ type consoleCluster struct{ s *state }
 
 func (c consoleCluster) Image() *metadata.Image   { return c.s.node.Image() }
 func (c consoleCluster) Context() context.Context { return c.s.handlers.Context }
-func (c consoleCluster) NowMillis() int64         { return c.s.options.Clock.NowMillis() }
+func (c consoleCluster) NowMillis() int64         { return c.s.broker.options.Clock.NowMillis() }
 
 // Connect returns a dial function for the console. The function connects to this broker's handlers in memory, for as
 // long as they run, and to other brokers at their internal ports.
@@ -62,12 +62,12 @@ func (c consoleCluster) Connect() func(context.Context, int32) (net.Conn, error)
 		return func(context.Context, int32) (net.Conn, error) { return nil, err }
 	}
 	server := wire.New(wire.Config{APIs: handlers.WireAPIs(), Handle: c.s.handlers.Handle, Limits: wire.DefaultLimits(),
-		Logger: c.s.loggers.Logger("wire")})
-	c.s.components.Go(func() error {
+		Logger: c.s.broker.loggers.Logger("wire")})
+	c.s.broker.components.Go(func() error {
 		return server.Serve(c.Context(), []wire.Listener{{Name: listen.InternalName, Net: l, Internal: true}})
 	})
 	return func(ctx context.Context, node int32) (net.Conn, error) {
-		if node == c.s.cfg.NodeID {
+		if node == c.s.broker.cfg.NodeID {
 			return network.DialContext(ctx, "tcp", l.Addr().String())
 		}
 		if dial := c.s.membership.dialer(); dial != nil {

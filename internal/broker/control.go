@@ -7,6 +7,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/groupcoord"
 	"github.com/kbroker/kbroker/internal/control"
+	"github.com/kbroker/kbroker/internal/registry"
 	"github.com/kbroker/kbroker/internal/registry/serde"
 	"github.com/kbroker/kbroker/internal/share/sharecoord"
 	"github.com/kbroker/kbroker/internal/txncoord"
@@ -26,11 +27,13 @@ func (b *Broker) controlledBrokers() []control.Broker {
 // controlledState adapts the broker's state to the interface that package control uses.
 type controlledState struct{ *state }
 
+func (s controlledState) Addrs() []string                  { return s.broker.Addrs() }
+func (s controlledState) Registry() *registry.Registry     { return s.broker.Registry() }
 func (s controlledState) Node() *cluster.Node              { return s.node }
 func (s controlledState) Groups() *groupcoord.Service      { return s.groups }
 func (s controlledState) ShareStates() *sharecoord.Service { return s.shareStates.coordinator }
 func (s controlledState) Transactions() *txncoord.Service  { return s.transactions }
-func (s controlledState) Schemas() serde.Source            { return s.schemas() }
+func (s controlledState) Schemas() serde.Source            { return s.broker.schemas() }
 
 func (s controlledState) MakeOffsetsTopic(ctx context.Context) error {
 	return s.handlers.EnsureInternalTopic(ctx, groupcoord.OffsetsTopic)

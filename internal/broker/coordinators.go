@@ -40,16 +40,16 @@ type coordinators struct {
 
 // newCoordinators creates the coordinators. dial connects to another broker with the Kafka protocol; it is nil if there
 // are no others.
-func (b *state) newCoordinators(dial func(ctx context.Context, node int32) (net.Conn, error)) {
-	c := &b.coordinators
+func (s *state) newCoordinators(dial func(ctx context.Context, node int32) (net.Conn, error)) {
+	c := &s.coordinators
 	c.dial = dial
-	host := coord.HostOf(b.options.Clock)
-	c.groups = groupcoord.New(host, groupConfig(b.cfg.Static), b.loggers.Logger("groupcoord"),
-		groupcoord.ImageTopics(b.node.Image, b.cfg.Static, b.cfg.NodeID))
-	c.groups.SetReadBarrier(b.node.AwaitLatestMetadata)
+	host := coord.HostOf(s.broker.options.Clock)
+	c.groups = groupcoord.New(host, groupConfig(s.broker.cfg.Static), s.broker.loggers.Logger("groupcoord"),
+		groupcoord.ImageTopics(s.node.Image, s.broker.cfg.Static, s.broker.cfg.NodeID))
+	c.groups.SetReadBarrier(s.node.AwaitLatestMetadata)
 	c.local = &txncoord.LocalMarkers{
 		Partition: func(tp storage.TopicPartition) (txncoord.MarkerPartition, error) {
-			p, err := b.node.Partition(tp.Topic, tp.Partition)
+			p, err := s.node.Partition(tp.Topic, tp.Partition)
 			if err != nil {
 				return nil, err
 			}
@@ -57,93 +57,93 @@ func (b *state) newCoordinators(dial func(ctx context.Context, node int32) (net.
 		},
 		OffsetsTopic:   groupcoord.OffsetsTopic,
 		EndTransaction: c.groups.EndTransaction,
-		WallMillis:     b.options.Clock.NowMillis,
+		WallMillis:     s.broker.options.Clock.NowMillis,
 	}
-	c.markers = txncoord.NewClusterMarkers(b.cfg.NodeID, c.local, b.leaderOf, b.newPeerClient(interbroker.Config{}))
+	c.markers = txncoord.NewClusterMarkers(s.broker.cfg.NodeID, c.local, s.leaderOf, s.newPeerClient(interbroker.Config{}))
 	var own txncoord.OwnMarkers
 	// If own is set, the transaction coordinator omits some records from __transaction_state, which saves fsyncs. The
 	// drawback concerns downgrades: kbroker's first release can't reconstruct the omitted records after a crash. So own is
 	// not set if the data is on disk and fsync is disabled, where the saving would be small.
-	if dial == nil && (b.cfg.InMemory() || b.cfg.Durability == config.DurabilityFsync) {
+	if dial == nil && (s.broker.cfg.InMemory() || s.broker.cfg.Durability == config.DurabilityFsync) {
 		own = c.local
 	}
-	c.transactions = txncoord.New(txnConfig(b.cfg.Static), b.loggers.Logger("txncoord"), txncoord.Deps{
-		Partitions:  func() int32 { return b.numPartitions(txncoord.StateTopic) },
-		ProducerIDs: b.node,
+	c.transactions = txncoord.New(txnConfig(s.broker.cfg.Static), s.broker.loggers.Logger("txncoord"), txncoord.Deps{
+		Partitions:  func() int32 { return s.numPartitions(txncoord.StateTopic) },
+		ProducerIDs: s.node,
 		Markers:     c.markers,
 		Own:         own,
 		Host:        host,
 	})
-	c.queries = b.newPeerClient(interbroker.Config{})
+	c.queries = s.newPeerClient(interbroker.Config{})
 	var coordinator txncoord.Coordinator = c.transactions
-	if b.carryover != nil {
-		b.clientHandler = reset.NewClientHandler(b.carryover, b.node, c.transactions, b.log)
-		coordinator = b.clientHandler.Transactions()
+	if s.carryover != nil {
+		s.clientHandler = reset.NewClientHandler(s.carryover, s.node, c.transactions, s.broker.log)
+		coordinator = s.clientHandler.Transactions()
 	}
-	c.admission = txncoord.NewAdmission(b.cfg.NodeID, coordinator, func(partition int32) (int32, bool) {
-		return b.leaderOf(storage.TopicPartition{Topic: txncoord.StateTopic, Partition: partition})
+	c.admission = txncoord.NewAdmission(s.broker.cfg.NodeID, coordinator, func(partition int32) (int32, bool) {
+		return s.leaderOf(storage.TopicPartition{Topic: txncoord.StateTopic, Partition: partition})
 	}, c.queries, coord.Host{})
 }
 
 // newPeerClient creates a client for requests to other brokers. It is closed with the coordinators. Responses arrive in
 // request order, so requests that wait for a commit need their own client, or they would block other requests.
-func (b *state) newPeerClient(cfg interbroker.Config) interbroker.Requester {
-	if b.dial == nil {
+func (s *state) newPeerClient(cfg interbroker.Config) interbroker.Requester {
+	if s.dial == nil {
 		return interbroker.NoPeers{}
 	}
-	cfg.Dial, cfg.ClientID = b.dial, "broker-"+strconv.Itoa(int(b.cfg.NodeID))
+	cfg.Dial, cfg.ClientID = s.dial, "broker-"+strconv.Itoa(int(s.broker.cfg.NodeID))
 	client := interbroker.New(cfg)
-	b.clients = append(b.clients, client)
+	s.clients = append(s.clients, client)
 	return client
 }
 
 // leaderOf returns the leader of a partition, or -1 if it has none. ok is false if the partition doesn't exist. A
 // partition that exists on this node but not yet in the metadata image is reported as leaderless.
-func (b *state) leaderOf(tp storage.TopicPartition) (node int32, ok bool) {
-	p := b.node.Image().Partition(tp.Topic, tp.Partition)
+func (s *state) leaderOf(tp storage.TopicPartition) (node int32, ok bool) {
+	p := s.node.Image().Partition(tp.Topic, tp.Partition)
 	if p == nil {
-		_, err := b.node.Partition(tp.Topic, tp.Partition)
+		_, err := s.node.Partition(tp.Topic, tp.Partition)
 		return -1, !errors.Is(err, replica.ErrUnknownTopicOrPartition)
 	}
 	return p.Leader, true
 }
 
 // numPartitions returns how many partitions a topic has; 0 if it doesn't exist.
-func (b *state) numPartitions(topic string) int32 { return b.node.Image().PartitionCount(topic) }
+func (s *state) numPartitions(topic string) int32 { return s.node.Image().PartitionCount(topic) }
 
 // startCoordinators loads the coordinators' partitions that this broker leads, and tracks later leadership changes. It
 // also deletes the committed offsets of deleted topics.
-func (b *state) startCoordinators() {
-	c := &b.coordinators
-	c.maxBatchBytes = metadata.NewTopicSetting(b.node.Settings(), "max.message.bytes", config.Layers.Int)
-	offsets, transactions := b.coordinatorTopic(groupcoord.OffsetsTopic), b.coordinatorTopic(txncoord.StateTopic)
+func (s *state) startCoordinators() {
+	c := &s.coordinators
+	c.maxBatchBytes = metadata.NewTopicSetting(s.node.Settings(), "max.message.bytes", config.Layers.Int)
+	offsets, transactions := s.coordinatorTopic(groupcoord.OffsetsTopic), s.coordinatorTopic(txncoord.StateTopic)
 	// fresh is true if the partitions in a delta were just created. It is false for the first delta, which lists the
 	// existing partitions.
 	fresh := false
-	b.node.Subscribe(func(d metadata.Delta, _ *metadata.Image) {
+	s.node.Subscribe(func(d metadata.Delta, _ *metadata.Image) {
 		coord.ApplyDelta(c.groups.Runtime(), offsets, d, fresh)
 		coord.ApplyDelta(c.transactions.Runtime(), transactions, d, fresh)
 		c.deleteOffsetsOfDeletedTopics(d)
 		fresh = true
 	})
-	b.node.OnLeaseEnd(c.groups.LeaseEnded)
+	s.node.OnLeaseEnd(c.groups.LeaseEnded)
 	c.groups.Runtime().AwaitLoads()
 	c.transactions.Runtime().AwaitLoads()
 }
 
 // coordinatorTopic returns this broker's view of a coordinator's internal topic.
-func (b *state) coordinatorTopic(name string) *coord.Topic {
+func (s *state) coordinatorTopic(name string) *coord.Topic {
 	return &coord.Topic{
-		Name: name, NodeID: b.cfg.NodeID, MaxBatchBytes: func() int { return b.maxBatchBytes.Of(name) },
+		Name: name, NodeID: s.broker.cfg.NodeID, MaxBatchBytes: func() int { return s.maxBatchBytes.Of(name) },
 		Partition: func(partition int32) (coord.Partition, error) {
-			p, err := b.node.Partition(name, partition)
+			p, err := s.node.Partition(name, partition)
 			if err != nil {
 				return nil, err
 			}
 			return p, nil
 		},
 		Failed: func(partition int32, err error) {
-			b.log.Error("failed to load a coordinator partition", "topic", name, "partition", partition, "error", err)
+			s.broker.log.Error("failed to load a coordinator partition", "topic", name, "partition", partition, "error", err)
 		},
 	}
 }

@@ -33,64 +33,64 @@ const (
 const memoryDir = "/data"
 
 // resolveDataDirs determines where the data is stored.
-func (b *state) resolveDataDirs() error {
-	b.fs = vfs.OS()
-	for _, d := range b.cfg.DataDirs {
+func (s *state) resolveDataDirs() error {
+	s.fs = vfs.OS()
+	for _, d := range s.broker.cfg.DataDirs {
 		// Use the absolute path, because clients see it in DescribeLogDirs responses.
 		abs, err := filepath.Abs(d)
 		if err != nil {
 			return fmt.Errorf("data-dir: %w", err)
 		}
-		b.dirs = append(b.dirs, vfs.Path(abs))
+		s.dirs = append(s.dirs, vfs.Path(abs))
 	}
-	if b.cfg.InMemory() {
-		if b.memory == nil {
-			b.memory = b.options.Memory.monitor(memoryBudget(b.cfg), b.log)
+	if s.broker.cfg.InMemory() {
+		if s.memory == nil {
+			s.memory = s.broker.options.Memory.monitor(memoryBudget(s.broker.cfg), s.broker.log)
 		}
-		b.fs, b.dirs = b.memory.fs, []string{memoryDir}
+		s.fs, s.dirs = s.memory.fs, []string{memoryDir}
 	}
-	return b.resolveMetadataDir()
+	return s.resolveMetadataDir()
 }
 
 // resolveMetadataDir determines where the metadata log is stored.
-func (b *state) resolveMetadataDir() error {
-	if b.cfg.InMemory() {
-		if b.metadataFS == nil {
-			b.metadataFS = b.options.Memory.metadataFS()
+func (s *state) resolveMetadataDir() error {
+	if s.broker.cfg.InMemory() {
+		if s.metadataFS == nil {
+			s.metadataFS = s.broker.options.Memory.metadataFS()
 		}
-		b.metadataDir = memoryDir
+		s.metadataDir = memoryDir
 		return nil
 	}
-	dir := cmp.Or(b.cfg.MetadataDir, b.dirs[0])
+	dir := cmp.Or(s.broker.cfg.MetadataDir, s.dirs[0])
 	abs, err := filepath.Abs(dir)
 	if err != nil {
 		return fmt.Errorf("metadata.log.dir: %w", err)
 	}
-	b.metadataFS, b.metadataDir = vfs.OS(), vfs.Path(abs)
+	s.metadataFS, s.metadataDir = vfs.OS(), vfs.Path(abs)
 	return nil
 }
 
 // layout returns the configured directories.
-func (b *state) layout() dirs.Layout {
-	return dirs.Layout{FS: b.fs, Data: b.dirs, Metadata: b.metadataDir}
+func (s *state) layout() dirs.Layout {
+	return dirs.Layout{FS: s.fs, Data: s.dirs, Metadata: s.metadataDir}
 }
 
 // checkDirs rejects directories that don't match the metadata, before anything is written.
-func (b *state) checkDirs() error {
+func (s *state) checkDirs() error {
 	// Skip the check after a reset or restore, which reuses the directories and may have emptied them.
-	if b.cfg.InMemory() || b.replaces {
+	if s.broker.cfg.InMemory() || s.replaces {
 		return nil
 	}
 	// Skip the check if an import of Kafka's directories was interrupted. adoptKafkaDirs resumes the import and reports
 	// any errors.
-	if unfinished, _ := adopt.Unfinished(b.fs, b.layout().All()); unfinished {
+	if unfinished, _ := adopt.Unfinished(s.fs, s.layout().All()); unfinished {
 		return nil
 	}
 	role := dirs.Standalone
-	if b.cfg.Cluster != nil {
+	if s.broker.cfg.Cluster != nil {
 		role = dirs.InCluster
 	}
-	if err := dirs.Check(b.layout(), role); err != nil {
+	if err := dirs.Check(s.layout(), role); err != nil {
 		return dataDirProblem(err)
 	}
 	return nil
@@ -98,35 +98,35 @@ func (b *state) checkDirs() error {
 
 // countStart increments the startup counter in all data directories. A directory that is later replaced by an outdated
 // copy can be detected by its lower count.
-func (b *state) countStart() {
-	if b.replaces {
+func (s *state) countStart() {
+	if s.replaces {
 		return
 	}
-	if err := b.layout().CountStart(); err != nil {
-		b.log.Warn("failed to record this startup in one or more data directories, so an outdated copy of a directory "+
+	if err := s.layout().CountStart(); err != nil {
+		s.broker.log.Warn("failed to record this startup in one or more data directories, so an outdated copy of a directory "+
 			"may go undetected; check that they are writable", "error", err)
 	}
 }
 
 // dataName describes the location of the data, with absolute paths.
-func (b *state) dataName() string {
-	if b.cfg.InMemory() {
+func (s *state) dataName() string {
+	if s.broker.cfg.InMemory() {
 		return config.MemoryDataDir
 	}
-	return filepath.FromSlash(strings.Join(b.dirs, ","))
+	return filepath.FromSlash(strings.Join(s.dirs, ","))
 }
 
 // diskBudget returns how many bytes logs may take on disk, 0 for no limit. In memory, the memory budget applies
 // instead.
-func (b *state) diskBudget() int64 {
-	if b.cfg.InMemory() {
+func (s *state) diskBudget() int64 {
+	if s.broker.cfg.InMemory() {
 		return 0
 	}
-	return b.cfg.DiskBudget
+	return s.broker.cfg.DiskBudget
 }
 
-func (b *state) openStorage(ctx context.Context) error {
-	if err := b.confirmRestore(ctx); err != nil {
+func (s *state) openStorage(ctx context.Context) error {
+	if err := s.confirmRestore(ctx); err != nil {
 		return err
 	}
 	idle, unsynced := maxIdleFiles, 0
@@ -134,33 +134,34 @@ func (b *state) openStorage(ctx context.Context) error {
 		idle, unsynced = min(idle, max(1, n/idleFileShare)), max(1, n-n/freeFileShare)
 	}
 	m, err := dirs.OpenManager(ctx, dirs.ManagerConfig{
-		FS: b.fs, Dirs: b.dirs, ClusterID: b.clusterID(), NodeID: b.cfg.NodeID, Logger: b.loggers.Logger("storage"),
-		NowMillis:            b.options.Clock.NowMillis,
-		RecoveryThreads:      b.cfg.Static.Int("num.recovery.threads.per.data.dir"),
+		FS: s.fs, Dirs: s.dirs, ClusterID: s.clusterID(), NodeID: s.broker.cfg.NodeID,
+		Logger:               s.broker.loggers.Logger("storage"),
+		NowMillis:            s.broker.options.Clock.NowMillis,
+		RecoveryThreads:      s.broker.cfg.Static.Int("num.recovery.threads.per.data.dir"),
 		MaxOpenFiles:         idle,
 		MaxUnsyncedFiles:     unsynced,
-		LazyDirs:             b.membership == nil && b.layout().Single(),
-		ProducerExpiryMillis: b.cfg.Static.Long("producer.id.expiration.ms"),
+		LazyDirs:             s.membership == nil && s.layout().Single(),
+		ProducerExpiryMillis: s.broker.cfg.Static.Long("producer.id.expiration.ms"),
 	})
 	if err != nil {
 		return dataDirProblem(err)
 	}
-	b.manager = m
+	s.manager = m
 	// After a reset nothing is reserved, and the open listeners keep the function that the first state has set.
-	b.reserved.OnFewDescriptors(b.releaseDescriptors)
+	s.broker.reserved.OnFewDescriptors(s.broker.releaseDescriptors)
 	return nil
 }
 
 // lockMetadata locks the metadata directory, creating it if necessary. It fails if another process holds the lock.
-func (b *state) lockMetadata() (io.Closer, error) {
+func (s *state) lockMetadata() (io.Closer, error) {
 	setting := "metadata.log.dir"
-	if slices.Contains(b.dirs, b.metadataDir) {
+	if slices.Contains(s.dirs, s.metadataDir) {
 		setting = "data-dir"
 	}
-	if err := vfs.MakeDurableDir(b.metadataFS, b.metadataDir); err != nil {
+	if err := vfs.MakeDurableDir(s.metadataFS, s.metadataDir); err != nil {
 		return nil, fmt.Errorf("%s: %w", setting, err)
 	}
-	lock, err := b.metadataFS.Lock(b.metadataDir + "/.lock")
+	lock, err := s.metadataFS.Lock(s.metadataDir + "/.lock")
 	if errors.Is(err, vfs.ErrLocked) {
 		return nil, fmt.Errorf("%s: %w: %w; stop the other broker or use another directory", setting,
 			dirs.ErrDirLocked, err)

@@ -21,7 +21,7 @@ import (
 
 // deadLetterTopics finds the dead-letter topics of share groups and appends to them (deadletter.Cluster).
 type deadLetterTopics struct {
-	b *state
+	s *state
 	// peers is a dedicated client for dead letters, because these produce requests wait for the commit and would block
 	// other requests.
 	peers interbroker.Requester
@@ -34,8 +34,8 @@ func deadLetterTopic(group config.Layers) string {
 
 // Topic implements deadletter.Cluster.
 func (t deadLetterTopics) Topic(ctx context.Context, group string) (deadletter.Topic, error) {
-	img := t.b.node.Image()
-	l := img.GroupLayers(t.b.cfg.Static, t.b.cfg.NodeID, group)
+	img := t.s.node.Image()
+	l := img.GroupLayers(t.s.broker.cfg.Static, t.s.broker.cfg.NodeID, group)
 	name := deadLetterTopic(l)
 	prefix := l.Effective(config.Broker, "errors.deadletterqueue.topic.name.prefix")
 	switch {
@@ -55,9 +55,9 @@ func (t deadLetterTopics) Topic(ctx context.Context, group string) (deadletter.T
 		if err := t.create(ctx, name); err != nil {
 			return deadletter.Topic{}, fmt.Errorf("failed to create dead-letter topic %s: %w", name, err)
 		}
-		img = t.b.node.Image()
+		img = t.s.node.Image()
 	}
-	topic, of := img.Topic(name), img.Layers(t.b.cfg.Static, t.b.cfg.NodeID, name)
+	topic, of := img.Topic(name), img.Layers(t.s.broker.cfg.Static, t.s.broker.cfg.NodeID, name)
 	if topic == nil || !of.Bool(config.Topic, "errors.deadletterqueue.group.enable") {
 		return deadletter.Topic{}, fmt.Errorf("topic %s is not enabled as a dead-letter topic; set "+
 			"errors.deadletterqueue.group.enable=true on it", name)
@@ -69,8 +69,8 @@ func (t deadLetterTopics) Topic(ctx context.Context, group string) (deadletter.T
 
 func (t deadLetterTopics) create(ctx context.Context, name string) error {
 	enabled, createTime := "true", "CreateTime"
-	result, err := t.b.node.Do(ctx, metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: name, Partitions: -1,
-		ReplicationFactor: -1, ClampReplicas: t.b.cfg.ClampReplicas, Configs: []metadata.ConfigValue{
+	result, err := t.s.node.Do(ctx, metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: name, Partitions: -1,
+		ReplicationFactor: -1, ClampReplicas: t.s.broker.cfg.ClampReplicas, Configs: []metadata.ConfigValue{
 			{Key: "errors.deadletterqueue.group.enable", Value: &enabled},
 			{Key: "message.timestamp.type", Value: &createTime},
 		}}}})
@@ -87,7 +87,7 @@ func (t deadLetterTopics) create(ctx context.Context, name string) error {
 
 // TopicName implements deadletter.Cluster.
 func (t deadLetterTopics) TopicName(id [16]byte) string {
-	if topic := t.b.node.Image().TopicByID(id); topic != nil {
+	if topic := t.s.node.Image().TopicByID(id); topic != nil {
 		return topic.Name
 	}
 	return base64.RawURLEncoding.EncodeToString(id[:])
@@ -95,15 +95,15 @@ func (t deadLetterTopics) TopicName(id [16]byte) string {
 
 // Append implements deadletter.Cluster.
 func (t deadLetterTopics) Append(ctx context.Context, topic string, partition int32, raw []byte) error {
-	leader, ok := t.b.leaderOf(storage.TopicPartition{Topic: topic, Partition: partition})
+	leader, ok := t.s.leaderOf(storage.TopicPartition{Topic: topic, Partition: partition})
 	appended := make(chan error, 1)
 	switch {
 	case !ok:
 		return replica.ErrUnknownTopicOrPartition
 	case leader < 0:
 		return deadletter.ErrTryAgain
-	case leader == t.b.cfg.NodeID:
-		p, err := t.b.node.Partition(topic, partition)
+	case leader == t.s.broker.cfg.NodeID:
+		p, err := t.s.node.Partition(topic, partition)
 		if err != nil {
 			return markRetriable(err)
 		}

@@ -26,9 +26,9 @@ type discovery interface {
 	// locate fills in c with this broker's internal address and any preconfigured information about the other brokers.
 	locate(ctx context.Context, c *formation.Config) error
 	// start announces this broker to the others until ctx is done.
-	start(ctx context.Context, b *state)
+	start(ctx context.Context, s *state)
 	// form joins or bootstraps a cluster, which determines this broker's cluster ID and node ID.
-	form(ctx context.Context, b *state) (*formation.Formed, error)
+	form(ctx context.Context, s *state) (*formation.Formed, error)
 	// members returns what the other live brokers report about themselves.
 	members() []gossip.Member
 	// reportLoad periodically publishes this broker's load, and remembers the other nodes' addresses, until ctx is done.
@@ -51,8 +51,8 @@ func (d staticDiscovery) locate(_ context.Context, c *formation.Config) error {
 	return nil
 }
 
-func (staticDiscovery) form(ctx context.Context, b *state) (*formation.Formed, error) {
-	return b.membership.formation.Run(ctx, nil)
+func (staticDiscovery) form(ctx context.Context, s *state) (*formation.Formed, error) {
+	return s.membership.formation.Run(ctx, nil)
 }
 
 func (staticDiscovery) start(context.Context, *state)                   {}
@@ -98,11 +98,11 @@ func (d *gossipDiscovery) locate(ctx context.Context, c *formation.Config) error
 	return err
 }
 
-func (d *gossipDiscovery) start(ctx context.Context, b *state) {
-	f := b.membership.formation
+func (d *gossipDiscovery) start(ctx context.Context, s *state) {
+	f := s.membership.formation
 	known, clusterID := f.Known()
 	var err error
-	if d.known, err = formation.OpenKnownPeers(b.metadataFS, b.metadataDir, d.cfg.Join); err != nil {
+	if d.known, err = formation.OpenKnownPeers(s.metadataFS, s.metadataDir, d.cfg.Join); err != nil {
 		d.log.Warn("cannot read the last known addresses of the other nodes; using only --join", "error", err)
 	}
 	d.gossip = gossip.New(gossip.Config{
@@ -110,22 +110,24 @@ func (d *gossipDiscovery) start(ctx context.Context, b *state) {
 		Peers: d.known.List, Logger: d.log,
 		Self: gossip.Member{
 			Directory: f.Directory(), NodeID: known, ClusterID: clusterID, Formed: f.HasData(), Expect: f.Expect(),
-			Internal: d.internalAddress, Rack: b.cfg.Static.String("broker.rack"), Version: b.cfg.Version,
+			Internal: d.internalAddress, Rack: s.broker.cfg.Static.String("broker.rack"), Version: s.broker.cfg.Version,
 			StartedMillis: time.Now().UnixMilli(),
 		},
 	})
-	b.running.Go(func() error { return d.gossip.Run(ctx) })
+	s.running.Go(func() error { return d.gossip.Run(ctx) })
 }
 
-func (d *gossipDiscovery) form(ctx context.Context, b *state) (*formation.Formed, error) {
+func (d *gossipDiscovery) form(ctx context.Context, s *state) (*formation.Formed, error) {
 	d.log.Info("looking for the cluster", "gossip", d.gossipAddress.String(), "internal", d.internalAddress, "encrypted",
 		d.cfg.Key != "", "join", d.cfg.Join)
-	formed, err := d.runFormation(ctx, b.membership.formation)
+	formed, err := d.runFormation(ctx, s.membership.formation)
 	if err != nil {
 		return nil, err
 	}
-	d.gossip.Update(func(s *gossip.Member) { s.NodeID, s.ClusterID, s.Formed = formed.NodeID, formed.ClusterID, true })
-	b.view.SetMembers(d.members)
+	d.gossip.Update(func(own *gossip.Member) {
+		own.NodeID, own.ClusterID, own.Formed = formed.NodeID, formed.ClusterID, true
+	})
+	s.broker.view.SetMembers(d.members)
 	return formed, nil
 }
 

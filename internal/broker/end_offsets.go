@@ -12,11 +12,11 @@ import (
 
 // endOffsets looks up the end offsets of partitions as consumers see them, on this broker or on others. Partitions
 // whose leader doesn't respond in time are omitted.
-func (b *state) endOffsets(partitions []storage.TopicPartition, done func(map[storage.TopicPartition]int64)) {
+func (s *state) endOffsets(partitions []storage.TopicPartition, done func(map[storage.TopicPartition]int64)) {
 	ends := make(map[storage.TopicPartition]int64, len(partitions))
 	var elsewhere []httpapi.PartitionID
 	for _, tp := range partitions {
-		p, err := b.node.Partition(tp.Topic, tp.Partition)
+		p, err := s.node.Partition(tp.Topic, tp.Partition)
 		if err == nil && p.Serving() == nil && p.OffsetsKnown() == nil {
 			_, ends[tp], _ = p.Offsets()
 		} else {
@@ -28,7 +28,7 @@ func (b *state) endOffsets(partitions []storage.TopicPartition, done func(map[st
 		return
 	}
 	go func() {
-		for id, end := range b.remoteEndOffsets(elsewhere) {
+		for id, end := range s.remoteEndOffsets(elsewhere) {
 			ends[storage.TopicPartition{Topic: id.Topic, Partition: id.Partition}] = end
 		}
 		done(ends)
@@ -37,27 +37,27 @@ func (b *state) endOffsets(partitions []storage.TopicPartition, done func(map[st
 
 // remoteEndOffsets queries other brokers for the high watermarks of the partitions that they lead, in order to compute
 // the lag of this broker's groups. Partitions whose leader doesn't respond in time are omitted.
-func (b *state) remoteEndOffsets(partitions []httpapi.PartitionID) map[httpapi.PartitionID]int64 {
-	return b.remoteOffsets(partitions, latestTimestamp)
+func (s *state) remoteEndOffsets(partitions []httpapi.PartitionID) map[httpapi.PartitionID]int64 {
+	return s.remoteOffsets(partitions, latestTimestamp)
 }
 
 // remoteLogStarts is like remoteEndOffsets, for log start offsets.
-func (b *state) remoteLogStarts(partitions []httpapi.PartitionID) map[httpapi.PartitionID]int64 {
-	return b.remoteOffsets(partitions, earliestTimestamp)
+func (s *state) remoteLogStarts(partitions []httpapi.PartitionID) map[httpapi.PartitionID]int64 {
+	return s.remoteOffsets(partitions, earliestTimestamp)
 }
 
 // The ListOffsets timestamps for the end and the start of a log.
 const latestTimestamp, earliestTimestamp = -1, -2
 
-func (b *state) remoteOffsets(partitions []httpapi.PartitionID, at int64) map[httpapi.PartitionID]int64 {
+func (s *state) remoteOffsets(partitions []httpapi.PartitionID, at int64) map[httpapi.PartitionID]int64 {
 	found := map[httpapi.PartitionID]int64{}
-	if !b.up.Load() || b.membership == nil {
+	if !s.broker.up.Load() || s.membership == nil {
 		return found
 	}
 	byLeader := map[int32][]httpapi.PartitionID{}
 	for _, id := range partitions {
-		if leader, ok := b.leaderOf(storage.TopicPartition{Topic: id.Topic, Partition: id.Partition}); ok && leader >= 0 &&
-			leader != b.cfg.NodeID {
+		if leader, ok := s.leaderOf(storage.TopicPartition{Topic: id.Topic, Partition: id.Partition}); ok && leader >= 0 &&
+			leader != s.broker.cfg.NodeID {
 			byLeader[leader] = append(byLeader[leader], id)
 		}
 	}
@@ -65,7 +65,7 @@ func (b *state) remoteOffsets(partitions []httpapi.PartitionID, at int64) map[ht
 	var responses sync.WaitGroup
 	for leader, ids := range byLeader {
 		responses.Add(1)
-		b.queries.Request(leader, listRemoteOffsets(ids, at), func(r kmsg.Response, err error) {
+		s.queries.Request(leader, listRemoteOffsets(ids, at), func(r kmsg.Response, err error) {
 			defer responses.Done()
 			if resp, ok := r.(*kmsg.ListOffsetsResponse); ok && err == nil {
 				mu.Lock()

@@ -11,41 +11,43 @@ import (
 )
 
 // newHandlers creates the coordinators and the request handlers.
-func (b *state) newHandlers() {
+func (s *state) newHandlers() {
 	reqCtx, stop := context.WithCancel(context.Background())
-	b.stopReqs = stop
-	b.newCoordinators(b.membership.dialer())
-	b.newShareStates()
-	b.newSharePartitions()
-	b.newLinks(reqCtx)
+	s.stopReqs = stop
+	s.newCoordinators(s.membership.dialer())
+	s.newShareStates()
+	s.newSharePartitions()
+	s.newLinks(reqCtx)
 	h := &handlers.Handlers{
-		NodeID: b.cfg.NodeID, Metadata: b.node, Partitions: partitions{b.node}, Replicas: b.node, Groups: b.groups,
-		ConsumerGroups: b.groups, ShareGroups: b.groups, StreamsGroups: b.groups,
-		ShareStates: &b.shareStates, ShareCoordinator: b.shareStates.served(),
-		SharePartitions: b.sharePartitions.service,
-		ProducerIDs:     b.node,
-		Transactions:    b.transactions, Admission: b.admission, Markers: b.local,
-		Endpoints: b.endpoints, Static: b.cfg.Static, Log: b.loggers.Logger("handlers"), Loggers: b.loggers, Now: time.Now,
-		WallMillis:    b.options.Clock.NowMillis,
-		ClampReplicas: b.cfg.ClampReplicas, LogDirs: b.logDirs, Quorum: b.node.Quorum, DescribeQuorum: b.node.DescribeQuorum,
-		Context: reqCtx, Links: b.links, StaticUsers: b.cfg.Users(),
-		Authorizer: security.NewAuthorizer(b.cfg.Static, b.node),
+		NodeID: s.broker.cfg.NodeID, Metadata: s.node, Partitions: partitions{s.node}, Replicas: s.node, Groups: s.groups,
+		ConsumerGroups: s.groups, ShareGroups: s.groups, StreamsGroups: s.groups,
+		ShareStates: &s.shareStates, ShareCoordinator: s.shareStates.served(),
+		SharePartitions: s.sharePartitions.service,
+		ProducerIDs:     s.node,
+		Transactions:    s.transactions, Admission: s.admission, Markers: s.local,
+		Endpoints: s.broker.endpoints, Static: s.broker.cfg.Static, Log: s.broker.loggers.Logger("handlers"),
+		Loggers: s.broker.loggers, Now: time.Now,
+		WallMillis:    s.broker.options.Clock.NowMillis,
+		ClampReplicas: s.broker.cfg.ClampReplicas, LogDirs: s.logDirs, Quorum: s.node.Quorum,
+		DescribeQuorum: s.node.DescribeQuorum,
+		Context:        reqCtx, Links: s.links, StaticUsers: s.broker.cfg.Users(),
+		Authorizer: security.NewAuthorizer(s.broker.cfg.Static, s.node),
 	}
-	h.Ingest = b.ingest()
-	h.DiskLimit = b.node.DiskLimit()
-	if b.membership != nil {
-		h.CatchUp = b.node.CatchUp
+	h.Ingest = s.broker.ingest()
+	h.DiskLimit = s.node.DiskLimit()
+	if s.membership != nil {
+		h.CatchUp = s.node.CatchUp
 	}
-	if tokens := security.NewTokens(b.cfg.Static, b.node, b.log); tokens != nil {
-		b.tokens = tokens.Index
+	if tokens := security.NewTokens(s.broker.cfg.Static, s.node, s.broker.log); tokens != nil {
+		s.tokens = tokens.Index
 		h.Tokens = tokens.Index
-		b.running.Go(func() error { return tokens.RemoveExpired(reqCtx) })
+		s.running.Go(func() error { return tokens.RemoveExpired(reqCtx) })
 	}
-	if b.carryover != nil {
-		b.resumeClients(h)
+	if s.carryover != nil {
+		s.resumeClients(h)
 	}
 	h.Init()
-	b.handlers = h
+	s.handlers = h
 }
 
 // partitions adapts the node to the handlers' interface.
@@ -59,14 +61,14 @@ func (p partitions) Partition(topic string, partition int32) (handlers.Partition
 	return found, nil
 }
 
-func (b *state) logDirs() []handlers.LogDir {
+func (s *state) logDirs() []handlers.LogDir {
 	var dirs []handlers.LogDir
-	moves := b.manager.Moves()
-	for _, d := range b.manager.Dirs() {
+	moves := s.manager.Moves()
+	for _, d := range s.manager.Dirs() {
 		dir := handlers.LogDir{Path: filepath.FromSlash(d.Path), TotalBytes: -1, FreeBytes: -1, Err: d.Err,
 			Cordoned: d.Cordoned}
 		if d.Err == nil {
-			dir.TotalBytes, dir.FreeBytes = b.fs.Usage(d.Path)
+			dir.TotalBytes, dir.FreeBytes = s.fs.Usage(d.Path)
 		}
 		for _, mv := range moves {
 			if mv.To() == d.Path {

@@ -70,6 +70,6 @@ func (b *Broker) redpandaAdmin() *admin.API {
 		if s == nil || !b.serving() {
 			return nil, -1, -1
 		}
-		return s.node, s.cfg.NodeID, s.node.Quorum().LeaderID
+		return s.node, s.broker.cfg.NodeID, s.node.Quorum().LeaderID
 	}}
 }

@@ -15,47 +15,49 @@ import (
 
 // adoptKafkaDirs handles data directories that Apache Kafka wrote, before anything is written to them. It imports them
 // if --adopt is set, and rejects them otherwise.
-func (b *state) adoptKafkaDirs(ctx context.Context) error {
-	if b.cfg.InMemory() {
+func (s *state) adoptKafkaDirs(ctx context.Context) error {
+	if s.broker.cfg.InMemory() {
 		return nil
 	}
-	kafkaDirs, err := cluster.FindKafkaDirs(b.fs, b.dirs, b.metadataDir, b.cfg.NodeID)
+	kafkaDirs, err := cluster.FindKafkaDirs(s.fs, s.dirs, s.metadataDir, s.broker.cfg.NodeID)
 	if err != nil {
 		return fmt.Errorf("data-dir: %w", err)
 	}
-	unfinished, err := adopt.Unfinished(b.fs, append([]string{b.metadataDir}, b.dirs...))
+	unfinished, err := adopt.Unfinished(s.fs, append([]string{s.metadataDir}, s.dirs...))
 	if err != nil {
 		return fmt.Errorf("data-dir: %w", err)
 	}
 	switch {
 	case !unfinished && len(kafkaDirs) == 0:
 		return nil
-	case b.cfg.Adopt && b.cfg.Cluster != nil && b.cfg.Cluster.BootstrapExpect > 0:
+	case s.broker.cfg.Adopt && s.broker.cfg.Cluster != nil && s.broker.cfg.Cluster.BootstrapExpect > 0:
 		// Otherwise each node would form a separate cluster from its own directories.
 		return fmt.Errorf(
 			"adopt: --adopt conflicts with --bootstrap-expect; use --adopt on one broker only, then start the others with " +
 				"empty directories and --join")
-	case b.cfg.Adopt:
+	case s.broker.cfg.Adopt:
 	case unfinished:
 		return fmt.Errorf(
 			"data-dir: the import of Kafka's data in %s is incomplete; start with --adopt to resume it",
-			strings.Join(b.cfg.DataDirs, ","))
+			strings.Join(s.broker.cfg.DataDirs, ","))
 	default:
-		return kafkaDirsError(kafkaDirs, b.cfg.Static)
+		return kafkaDirsError(kafkaDirs, s.broker.cfg.Static)
 	}
-	b.log.Info("importing Kafka's data directories in place", "dirs", b.dirs)
+	s.broker.log.Info("importing Kafka's data directories in place", "dirs", s.dirs)
 	done, err := adopt.InPlace(ctx, adopt.Options{
-		FS: b.fs, DataDirs: b.dirs, MetadataDir: b.metadataDir, NodeID: b.cfg.NodeID, ClusterID: b.cfg.ClusterID,
-		Static:     b.cfg.Static,
-		LockSource: adopt.LockSource, Out: &lineLog{log: b.log}, Logger: b.loggers.Logger("storage"), Now: time.Now,
+		FS: s.fs, DataDirs: s.dirs, MetadataDir: s.metadataDir, NodeID: s.broker.cfg.NodeID,
+		ClusterID:  s.broker.cfg.ClusterID,
+		Static:     s.broker.cfg.Static,
+		LockSource: adopt.LockSource, Out: &lineLog{log: s.broker.log}, Logger: s.broker.loggers.Logger("storage"),
+		Now: time.Now,
 	})
 	if err != nil {
 		return fmt.Errorf("adopt: %w", err)
 	}
 	if done {
-		b.log.Info("imported Kafka's data directories; Kafka's own files remain in a subdirectory of each data "+
+		s.broker.log.Info("imported Kafka's data directories; Kafka's own files remain in a subdirectory of each data "+
 			"directory and can be removed",
-			"dirs", b.dirs, "folder", adopt.KeptDir)
+			"dirs", s.dirs, "folder", adopt.KeptDir)
 	}
 	return nil
 }

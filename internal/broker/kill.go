@@ -38,13 +38,13 @@ func (b *Broker) kill() {
 }
 
 // abandon closes the data without writing anything.
-func (b *state) abandon() {
-	if b.manager != nil {
-		b.manager.Abandon()
+func (s *state) abandon() {
+	if s.manager != nil {
+		s.manager.Abandon()
 	}
-	if b.metadata != nil {
+	if s.metadata != nil {
 		// Closing only releases the directory lock, which a process exit would do too.
-		_ = b.metadata.Close()
+		_ = s.metadata.Close()
 	}
 }
 

@@ -56,36 +56,37 @@ type membership struct {
 }
 
 // bindMembership binds the gossip and internal ports. It does nothing for a standalone broker.
-func (b *state) bindMembership(ctx context.Context) error {
-	if b.cfg.Cluster == nil {
+func (s *state) bindMembership(ctx context.Context) error {
+	if s.broker.cfg.Cluster == nil {
 		return nil
 	}
-	m := &membership{cfg: b.cfg.Cluster, log: b.loggers.Logger("cluster"), started: make(chan struct{}),
+	m := &membership{cfg: s.broker.cfg.Cluster, log: s.broker.loggers.Logger("cluster"), started: make(chan struct{}),
 		stopDiscovery: func() {}, stopPeers: func() {}}
-	if c := b.options.Cluster; c != nil {
+	if c := s.broker.options.Cluster; c != nil {
 		m.discovery, m.internal, m.dial = staticDiscovery{c}, c.Listener, c.Dial
 	} else {
-		d := &gossipDiscovery{cfg: m.cfg, log: m.log, resolver: b.options.Resolver}
+		d := &gossipDiscovery{cfg: m.cfg, log: m.log, resolver: s.broker.options.Resolver}
 		internal, err := d.bind(ctx)
 		if err != nil {
 			return err
 		}
 		m.discovery, m.internal, m.dial = d, internal, listen.DialFrom(m.cfg.Internal)
 	}
-	b.membership = m
+	s.membership = m
 	return nil
 }
 
 // startMembership determines this broker's node ID and cluster ID. It blocks until the broker has joined or
 // bootstrapped a cluster, without a timeout.
-func (b *state) startMembership(ctx context.Context) error {
-	m := b.membership
+func (s *state) startMembership(ctx context.Context) error {
+	m := s.membership
 	if m == nil {
 		return nil
 	}
 	identity := formation.Config{
-		FS: b.metadataFS, MetadataDir: b.metadataDir, DataDirs: b.dirs, NodeID: b.cfg.NodeID, ClusterID: b.cfg.ClusterID,
-		Expect: m.cfg.BootstrapExpect, Controller: b.cfg.Static.ControllerOnly(), Logger: m.log,
+		FS: s.metadataFS, MetadataDir: s.metadataDir, DataDirs: s.dirs, NodeID: s.broker.cfg.NodeID,
+		ClusterID: s.broker.cfg.ClusterID,
+		Expect:    m.cfg.BootstrapExpect, Controller: s.broker.cfg.Static.ControllerOnly(), Logger: m.log,
 		Call: func(ctx context.Context, address string, request []byte) ([]byte, error) {
 			return m.peers.CallAddress(ctx, address, request)
 		},
@@ -95,14 +96,14 @@ func (b *state) startMembership(ctx context.Context) error {
 	}
 	m.address = identity.Internal
 	m.host, _, _ = net.SplitHostPort(m.address)
-	if names := listen.LocalListeners(b.cfg.Listeners, m.host); len(names) > 0 {
+	if names := listen.LocalListeners(s.broker.cfg.Listeners, m.host); len(names) > 0 {
 		m.log.Warn(
 			"remote clients can't connect because this broker listens on loopback only; pass --listen 0.0.0.0:PORT",
 			"listeners", names, "brokers_come_to", m.host)
 	}
 	// Lock the metadata directory here, because the cluster bootstrap reads and writes it before dirs.Manager takes its
 	// own lock.
-	lock, err := b.lockMetadata()
+	lock, err := s.lockMetadata()
 	if err != nil {
 		return err
 	}
@@ -119,23 +120,23 @@ func (b *state) startMembership(ctx context.Context) error {
 		return fmt.Errorf("cluster: %w", err)
 	}
 	m.formation = f
-	b.view.SetFormation(f)
-	isBroker, err := security.BrokerCertificates(b.cfg, m.log)
+	s.broker.view.SetFormation(f)
+	isBroker, err := security.BrokerCertificates(s.broker.cfg, m.log)
 	if err != nil {
 		return err
 	}
 	if m.peers, err = peers.New(peers.Config{
 		NodeID:    func() int32 { id, _ := f.Identity(); return id },
 		ClusterID: func() string { _, id := f.Identity(); return id },
-		Directory: f.Directory(), Instance: quorum.InstanceOf(b.incarnation), Replaced: m.replaced,
+		Directory: f.Directory(), Instance: quorum.InstanceOf(s.incarnation), Replaced: m.replaced,
 		Key: []byte(m.cfg.Key), CertFile: m.cfg.CertFile, KeyFile: m.cfg.KeyFile, CAFile: m.cfg.CAFile, Address: m.addressOf,
-		IsBroker: isBroker, Logger: b.loggers.Logger("peers"), Dial: m.dial,
+		IsBroker: isBroker, Logger: s.broker.loggers.Logger("peers"), Dial: m.dial,
 	}); err != nil {
 		return fmt.Errorf("cluster: %w", err)
 	}
-	m.peers.SetHandler(backupCalls{registryCalls{m, b.registry.service}, b.Broker})
-	b.serveMembership(ctx)
-	if m.formed, err = m.discovery.form(ctx, b); err != nil {
+	m.peers.SetHandler(backupCalls{registryCalls{m, s.broker.registry.service}, s.broker})
+	s.serveMembership(ctx)
+	if m.formed, err = m.discovery.form(ctx, s); err != nil {
 		if errors.Is(err, formation.ErrRejected) {
 			return fmt.Errorf("cluster: %w", err)
 		}
@@ -143,27 +144,27 @@ func (b *state) startMembership(ctx context.Context) error {
 	}
 	unlock()
 	// After a reset, the broker already knows its node ID and cluster ID.
-	if b.replaces {
+	if s.replaces {
 		return nil
 	}
-	if b.cfg, err = b.cfg.WithNodeID(m.formed.NodeID); err != nil {
+	if s.broker.cfg, err = s.broker.cfg.WithNodeID(m.formed.NodeID); err != nil {
 		return err
 	}
-	b.cfg.ClusterID = cmp.Or(m.formed.ClusterID, b.cfg.ClusterID)
-	b.endpoints.SetNodeID(b.cfg.NodeID)
-	b.view.SetConfig(b.cfg)
+	s.broker.cfg.ClusterID = cmp.Or(m.formed.ClusterID, s.broker.cfg.ClusterID)
+	s.broker.endpoints.SetNodeID(s.broker.cfg.NodeID)
+	s.broker.view.SetConfig(s.broker.cfg)
 	m.log.Info("joined the cluster", "cluster", m.formed.ClusterID, "node", m.formed.NodeID)
 	return nil
 }
 
 // serveMembership starts discovery and the peers server. They must outlive the components that use them, so they have
 // their own contexts.
-func (b *state) serveMembership(ctx context.Context) {
-	m := b.membership
+func (s *state) serveMembership(ctx context.Context) {
+	m := s.membership
 	discoveryCtx, stopDiscovery := context.WithCancel(context.WithoutCancel(ctx))
 	peersCtx, stopPeers := context.WithCancel(context.WithoutCancel(ctx))
 	m.stopDiscovery, m.stopPeers, m.served = stopDiscovery, stopPeers, make(chan struct{})
-	m.discovery.start(discoveryCtx, b)
+	m.discovery.start(discoveryCtx, s)
 	internal := m.internal
 	m.internal = nil
 	failed := make(chan error, 1)
@@ -175,7 +176,7 @@ func (b *state) serveMembership(ctx context.Context) {
 	}()
 	// Make the broker fail if the internal port fails. On shutdown, this goroutine exits without waiting for the port to
 	// close, because the node still sends its last messages over that port.
-	b.running.Go(func() error {
+	s.running.Go(func() error {
 		select {
 		case err := <-failed:
 			return err
@@ -186,18 +187,18 @@ func (b *state) serveMembership(ctx context.Context) {
 }
 
 // configure fills in the cluster-related fields of a node's configuration. It does nothing for a standalone broker.
-func (m *membership) configure(b *state, c *cluster.Config) {
+func (m *membership) configure(s *state, c *cluster.Config) {
 	if m == nil {
 		return
 	}
 	c.Transport, c.Instance = m.peers, m.peers.Instance()
 	if !c.Static.ControllerOnly() {
 		c.DialReplica = m.peers.Dial
-		c.DisconnectClients = func() { b.server.DisconnectAll() }
+		c.DisconnectClients = func() { s.broker.server.DisconnectAll() }
 	}
 	c.Voters, c.Internal, c.Directory = m.formed.Voters, m.address, m.formation.Directory()
 	c.JoinedExisting = m.formed.JoinedExisting()
-	c.Endpoints = listen.RegisteredEndpoints(b.cfg.Listeners, m.host, b.boundPort)
+	c.Endpoints = listen.RegisteredEndpoints(s.broker.cfg.Listeners, m.host, s.broker.boundPort)
 }
 
 // setNode starts routing other brokers' requests to the node.

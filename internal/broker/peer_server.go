@@ -13,23 +13,23 @@ import (
 // serveBrokers serves Kafka protocol requests from other brokers: follower fetches, transaction markers and coordinator
 // requests. It uses a separate server, which starts before the client server and stops after it. While Stop waits for
 // the last commits, client requests are no longer read, but followers must still be able to fetch.
-func (b *state) serveBrokers(ctx context.Context) error {
-	listeners := b.membership.listener()
+func (s *state) serveBrokers(ctx context.Context) error {
+	listeners := s.membership.listener()
 	if len(listeners) == 0 {
 		return nil
 	}
-	limits, err := b.wireLimits(ctx, config.Layers{Static: b.cfg.Static})
+	limits, err := s.broker.wireLimits(ctx, config.Layers{Static: s.broker.cfg.Static})
 	if err != nil {
 		return err
 	}
-	server := wire.New(wire.Config{APIs: handlers.WireAPIs(), Handle: b.handlers.Handle, Limits: limits,
-		Logger: b.loggers.Logger("wire")})
+	server := wire.New(wire.Config{APIs: handlers.WireAPIs(), Handle: s.handlers.Handle, Limits: limits,
+		Logger: s.broker.loggers.Logger("wire")})
 	wireCtx, stop := context.WithCancel(context.WithoutCancel(ctx))
-	b.stopBrokers = stop
-	context.AfterFunc(wireCtx, b.control.Faults().AttachPeers(server, b.cfg.NodeID, func() faults.Broker {
-		return faultTarget{b}
+	s.stopBrokers = stop
+	context.AfterFunc(wireCtx, s.broker.control.Faults().AttachPeers(server, s.broker.cfg.NodeID, func() faults.Broker {
+		return faultTarget{s}
 	}))
-	b.running.Go(func() error {
+	s.running.Go(func() error {
 		if err := server.Serve(wireCtx, listeners); !errors.Is(err, wire.ErrServed) {
 			return err
 		}

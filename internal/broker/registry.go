@@ -49,7 +49,7 @@ func (b *Broker) forRegistry() registry.Broker {
 	if s == nil {
 		return registry.Broker{Topic: b.registry.topic}
 	}
-	found := registry.Broker{Node: s.node, Static: s.cfg.Static, Topic: b.registry.topic}
+	found := registry.Broker{Node: s.node, Static: s.broker.cfg.Static, Topic: b.registry.topic}
 	// A reset is in progress if stateLock is held and the broker is ready. A shutdown also holds the lock, but clears the
 	// ready flag first.
 	found.Resetting = len(b.stateLock) > 0 && b.ready.Load()
@@ -65,7 +65,7 @@ func (b *Broker) forRegistry() registry.Broker {
 // topic even if the registry's HTTP API is off, because an external schema registry may write to that topic.
 func (b *Broker) ingest() ingest.Gate { return ingest.Gate{Schemas: b.registry.service} }
 
-func (s controlledState) Ingest() ingest.Gate { return s.ingest() }
+func (s controlledState) Ingest() ingest.Gate { return s.broker.ingest() }
 
 func topicsToWrite(r *http.Request) registry.Permissions {
 	caller := httpauth.CallerOf(r.Context())

@@ -18,13 +18,13 @@ const (
 
 // checkFreeSpace rejects a reset or restore if there is too little free disk space to roll it back, which requires
 // reopening the old data.
-func (b *state) checkFreeSpace() error {
-	if b.cfg.InMemory() {
+func (s *state) checkFreeSpace() error {
+	if s.broker.cfg.InMemory() {
 		return nil
 	}
-	needed := bytesToStart + bytesPerLog*int64(len(b.manager.Logs()))
-	for _, dir := range slices.Concat([]string{b.metadataDir}, b.dirs) {
-		if total, free := b.fs.Usage(dir); total > 0 && free >= 0 && free < needed {
+	needed := bytesToStart + bytesPerLog*int64(len(s.manager.Logs()))
+	for _, dir := range slices.Concat([]string{s.metadataDir}, s.dirs) {
+		if total, free := s.fs.Usage(dir); total > 0 && free >= 0 && free < needed {
 			return &rest.Problem{Status: http.StatusInsufficientStorage,
 				Text: fmt.Sprintf("not enough disk space to reset or restore: %s has %d KiB free, but %d KiB is required. "+
 					"Delete topics or other files first", dir, free>>10, needed>>10)}

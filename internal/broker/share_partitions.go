@@ -25,23 +25,24 @@ type sharePartitions struct {
 // wait for slow commits without blocking each other.
 const deadLetterConnections = 16
 
-func (b *state) newSharePartitions() {
+func (s *state) newSharePartitions() {
 	ctx, stop := context.WithCancel(context.Background())
-	peers := b.newPeerClient(interbroker.Config{Timeout: deadLetterCommitTimeout + interbroker.DefaultTimeout,
+	peers := s.newPeerClient(interbroker.Config{Timeout: deadLetterCommitTimeout + interbroker.DefaultTimeout,
 		Connections: deadLetterConnections})
-	letters := deadletter.New(ctx, deadLetterTopics{b, peers}, b.log, b.options.Clock.Now)
-	b.sharePartitions = sharePartitions{stop: stop, service: share.NewHosted(coord.HostOf(b.options.Clock), &b.shareStates,
-		letters, b.shareSettings, b.cfg.Static.Int("group.share.max.share.sessions"))}
+	letters := deadletter.New(ctx, deadLetterTopics{s, peers}, s.broker.log, s.broker.options.Clock.Now)
+	s.sharePartitions = sharePartitions{stop: stop,
+		service: share.NewHosted(coord.HostOf(s.broker.options.Clock), &s.shareStates,
+			letters, s.shareSettings, s.broker.cfg.Static.Int("group.share.max.share.sessions"))}
 }
 
 // deadLettersSince is the first level of the share.version feature that has dead-letter topics.
 const deadLettersSince = 2
 
 // shareSettings reads a share group's settings.
-func (b *state) shareSettings(group string) *share.Settings {
-	img := b.node.Image()
-	l := img.GroupLayers(b.cfg.Static, b.cfg.NodeID, group)
-	s := &share.Settings{Rules: share.Rules{
+func (s *state) shareSettings(group string) *share.Settings {
+	img := s.node.Image()
+	l := img.GroupLayers(s.broker.cfg.Static, s.broker.cfg.NodeID, group)
+	settings := &share.Settings{Rules: share.Rules{
 		LockDuration:  time.Duration(l.Long(config.Group, "share.record.lock.duration.ms")) * time.Millisecond,
 		DeliveryLimit: int16(l.Int(config.Group, "share.delivery.count.limit")),
 		MaxInFlight:   l.Long(config.Group, "share.partition.max.record.locks"),
@@ -49,24 +50,24 @@ func (b *state) shareSettings(group string) *share.Settings {
 		DeadLetters:   deadLetterTopic(l) != "" && img.Features()["share.version"] >= deadLettersSince,
 	}}
 	if strings.EqualFold(l.Effective(config.Group, "share.isolation.level"), "read_committed") {
-		s.Isolation = replica.ReadCommitted
+		settings.Isolation = replica.ReadCommitted
 	}
 	switch reset := l.Effective(config.Group, "share.auto.offset.reset"); {
 	case strings.EqualFold(reset, "earliest"):
-		s.Reset.Earliest = true
+		settings.Reset.Earliest = true
 	default:
 		if _, duration, ok := strings.Cut(reset, ":"); ok {
-			s.Reset.Since, _ = config.ISODuration(duration)
+			settings.Reset.Since, _ = config.ISODuration(duration)
 		}
 	}
-	return s
+	return settings
 }
 
 // startSharePartitions notifies the share partitions of changes to broker and group configs.
-func (b *state) startSharePartitions() {
-	service := b.sharePartitions.service
-	b.node.Settings().OnChange(func(config.Layers) { service.SettingsChanged("") })
-	b.node.Subscribe(func(d metadata.Delta, _ *metadata.Image) {
+func (s *state) startSharePartitions() {
+	service := s.sharePartitions.service
+	s.node.Settings().OnChange(func(config.Layers) { service.SettingsChanged("") })
+	s.node.Subscribe(func(d metadata.Delta, _ *metadata.Image) {
 		for _, r := range d.Configs {
 			if r.Type == metadata.ResourceGroup {
 				service.SettingsChanged(r.Name)

@@ -28,26 +28,27 @@ type shareStates struct {
 }
 
 // newShareStates creates the share coordinator.
-func (b *state) newShareStates() {
-	s := &b.shareStates
-	s.coordinator = sharecoord.New(shareConfig(b.cfg.Static), b.loggers.Logger("sharecoord"), sharecoord.Deps{
-		Partitions: func() int32 { return b.numPartitions(sharecoord.StateTopic) },
-		Topics: func(id [16]byte) (int32, bool) {
-			t := b.node.Image().TopicByID(id)
-			if t == nil {
-				return 0, false
-			}
-			return int32(len(t.Partitions)), true
-		},
-		Expected: func() map[[16]byte]bool { return b.node.Image().ExpectedTopicIDs() },
-		Prune:    b.pruneShareStates,
-		Host:     coord.HostOf(b.options.Clock),
-	})
-	peers := b.newPeerClient(interbroker.Config{ChecksVersions: true, MaxRequests: sharecoord.Lanes})
-	s.cluster = &shareCluster{b: b}
-	s.cluster.ctx, s.cluster.cancel = context.WithCancel(context.Background())
-	s.router = sharecoord.NewRouter(b.cfg.NodeID, s.coordinator, s.cluster, peers, coord.Host{})
-	s.Requests = sharecoord.Requests{Do: s.router.Do}
+func (s *state) newShareStates() {
+	states := &s.shareStates
+	states.coordinator = sharecoord.New(shareConfig(s.broker.cfg.Static), s.broker.loggers.Logger("sharecoord"),
+		sharecoord.Deps{
+			Partitions: func() int32 { return s.numPartitions(sharecoord.StateTopic) },
+			Topics: func(id [16]byte) (int32, bool) {
+				t := s.node.Image().TopicByID(id)
+				if t == nil {
+					return 0, false
+				}
+				return int32(len(t.Partitions)), true
+			},
+			Expected: func() map[[16]byte]bool { return s.node.Image().ExpectedTopicIDs() },
+			Prune:    s.pruneShareStates,
+			Host:     coord.HostOf(s.broker.options.Clock),
+		})
+	peers := s.newPeerClient(interbroker.Config{ChecksVersions: true, MaxRequests: sharecoord.Lanes})
+	states.cluster = &shareCluster{s: s}
+	states.cluster.ctx, states.cluster.cancel = context.WithCancel(context.Background())
+	states.router = sharecoord.NewRouter(s.broker.cfg.NodeID, states.coordinator, states.cluster, peers, coord.Host{})
+	states.Requests = sharecoord.Requests{Do: states.router.Do}
 }
 
 // served returns the handler for requests from other brokers about the share partitions that this broker coordinates.
@@ -57,7 +58,7 @@ func (s *shareStates) served() sharecoord.Requests {
 
 // shareCluster adapts the cluster to the share state router's interface.
 type shareCluster struct {
-	b *state
+	s *state
 	// ctx is canceled when the broker stops.
 	ctx    context.Context
 	cancel context.CancelFunc
@@ -70,7 +71,7 @@ type shareCluster struct {
 }
 
 func (c *shareCluster) Leader(partition int32) (node int32, ok bool) {
-	return c.b.leaderOf(storage.TopicPartition{Topic: sharecoord.StateTopic, Partition: partition})
+	return c.s.leaderOf(storage.TopicPartition{Topic: sharecoord.StateTopic, Partition: partition})
 }
 
 // stateTopicTimeout is how long the controller may take to create the state topic.
@@ -100,15 +101,15 @@ func (c *shareCluster) close() {
 func (c *shareCluster) createTopic() {
 	ctx, cancel := context.WithTimeout(c.ctx, stateTopicTimeout)
 	defer cancel()
-	topic, _ := metadata.InternalTopic(sharecoord.StateTopic, c.b.cfg.Static, c.b.node.Image())
-	result, err := c.b.node.Do(ctx, metadata.CreateTopics{Topics: []metadata.NewTopic{topic}})
+	topic, _ := metadata.InternalTopic(sharecoord.StateTopic, c.s.broker.cfg.Static, c.s.node.Image())
+	result, err := c.s.node.Do(ctx, metadata.CreateTopics{Topics: []metadata.NewTopic{topic}})
 	if err == nil {
 		if r := result.([]metadata.CreatedTopic)[0].Err; r != nil && !errors.Is(r, kerr.TopicAlreadyExists) {
 			err = r
 		}
 	}
 	if err != nil {
-		c.b.log.Warn("failed to create the share group state topic", "error", err)
+		c.s.broker.log.Warn("failed to create the share group state topic", "error", err)
 	}
 	c.mu.Lock()
 	waiting := c.waiting
@@ -130,37 +131,37 @@ func shareConfig(s *config.Static) sharecoord.Config {
 }
 
 // pruneShareStates deletes records of the state topic that the coordinator doesn't need any more.
-func (b *state) pruneShareStates(partition int32, before int64) {
-	p, err := b.node.Partition(sharecoord.StateTopic, partition)
+func (s *state) pruneShareStates(partition int32, before int64) {
+	p, err := s.node.Partition(sharecoord.StateTopic, partition)
 	if err == nil {
 		_, err = p.DeleteRecords(before)
 	}
 	if err != nil {
-		b.log.Debug("failed to delete old share group state; retrying later",
+		s.broker.log.Debug("failed to delete old share group state; retrying later",
 			"partition", partition, "error", err)
 	}
 }
 
 // startShareStates loads the partitions of __share_group_state that this broker leads, and tracks later leadership
 // changes.
-func (b *state) startShareStates() {
-	s := &b.shareStates
-	topic := b.coordinatorTopic(sharecoord.StateTopic)
+func (s *state) startShareStates() {
+	states := &s.shareStates
+	topic := s.coordinatorTopic(sharecoord.StateTopic)
 	// fresh is true if the partitions in a delta were just created. It is false for the first delta, which lists the
 	// existing partitions.
 	fresh := false
-	b.node.Subscribe(func(d metadata.Delta, _ *metadata.Image) {
-		coord.ApplyDelta(s.coordinator.Runtime(), topic, d, fresh)
+	s.node.Subscribe(func(d metadata.Delta, _ *metadata.Image) {
+		coord.ApplyDelta(states.coordinator.Runtime(), topic, d, fresh)
 		if len(d.DeletedTopics) > 0 {
 			gone := map[[16]byte]bool{}
 			for _, t := range d.DeletedTopics {
 				gone[t.ID] = true
 			}
-			s.coordinator.DeletedTopics(gone)
+			states.coordinator.DeletedTopics(gone)
 		}
 		fresh = true
 	})
-	s.coordinator.Runtime().AwaitLoads()
+	states.coordinator.Runtime().AwaitLoads()
 }
 
 func (s *shareStates) close() {
@@ -174,6 +175,6 @@ func (s *shareStates) close() {
 
 // serveShareGroups enables share groups in the group coordinator, by giving it access to the share coordinator and to
 // log end offsets.
-func (b *state) serveShareGroups() {
-	b.groups.ServeShareGroups(groupcoord.ShareDeps{States: &b.shareStates, EndOffsets: b.endOffsets})
+func (s *state) serveShareGroups() {
+	s.groups.ServeShareGroups(groupcoord.ShareDeps{States: &s.shareStates, EndOffsets: s.endOffsets})
 }

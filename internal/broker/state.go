@@ -22,7 +22,7 @@ import (
 // state is everything that clients can change: data and metadata, and the coordinators and handlers that operate on
 // them. A reset replaces the state, while the enclosing Broker keeps its client connections.
 type state struct {
-	*Broker
+	broker *Broker // what survives a reset
 	succession
 	fs       vfs.FS
 	dirs     []string
@@ -51,7 +51,7 @@ type state struct {
 
 // newState creates a state and starts nothing.
 func newState(b *Broker) *state {
-	s := &state{Broker: b, stopNode: func() {}, stopBrokers: func() {}, stopReqs: func() {}}
+	s := &state{broker: b, stopNode: func() {}, stopBrokers: func() {}, stopReqs: func() {}}
 	s.running, s.broken = errgroup.WithContext(context.Background())
 	s.carryover = b.options.History.Latest()
 	return s
@@ -59,10 +59,10 @@ func newState(b *Broker) *state {
 
 // propagateFailure makes the Broker fail if a component of this state fails. During a reset, it is called only after
 // the new state has started. If that startup fails, the Broker survives and the reset is rolled back.
-func (b *state) propagateFailure() {
-	b.components.Go(func() error {
-		<-b.broken.Done()
-		if err := context.Cause(b.broken); b.failsBroker(err) {
+func (s *state) propagateFailure() {
+	s.broker.components.Go(func() error {
+		<-s.broken.Done()
+		if err := context.Cause(s.broken); s.failsBroker(err) {
 			return err
 		}
 		return nil
@@ -70,63 +70,63 @@ func (b *state) propagateFailure() {
 }
 
 // open opens the data and starts the node. In a cluster, it first determines the node's identity.
-func (b *state) open(ctx context.Context) error {
-	if err := b.resolveDataDirs(); err != nil {
+func (s *state) open(ctx context.Context) error {
+	if err := s.resolveDataDirs(); err != nil {
 		return err
 	}
-	if err := b.recoverStash(); err != nil {
+	if err := s.recoverStash(); err != nil {
 		return err
 	}
-	if err := b.checkRestored(); err != nil {
+	if err := s.checkRestored(); err != nil {
 		return err
 	}
-	if err := b.checkDirs(); err != nil {
+	if err := s.checkDirs(); err != nil {
 		return err
 	}
-	if err := b.adoptKafkaDirs(ctx); err != nil {
+	if err := s.adoptKafkaDirs(ctx); err != nil {
 		return err
 	}
-	if err := b.writeInitialSnapshot(); err != nil {
+	if err := s.writeInitialSnapshot(); err != nil {
 		return err
 	}
-	if err := b.startMembership(ctx); err != nil {
+	if err := s.startMembership(ctx); err != nil {
 		return err
 	}
-	if err := b.openStorage(ctx); err != nil {
+	if err := s.openStorage(ctx); err != nil {
 		return err
 	}
-	return b.startNode(ctx)
+	return s.startNode(ctx)
 }
 
 // serve starts the coordinators. It returns when this broker is unfenced and the --topic topics exist.
-func (b *state) serve(ctx context.Context) error {
-	b.handlers.Metadata = b.encryption.Validating(b.node, b.cfg)
-	b.serveShareGroups()
-	if err := b.serveBrokers(ctx); err != nil {
+func (s *state) serve(ctx context.Context) error {
+	s.handlers.Metadata = s.broker.encryption.Validating(s.node, s.broker.cfg)
+	s.serveShareGroups()
+	if err := s.serveBrokers(ctx); err != nil {
 		return err
 	}
-	b.startCoordinators()
-	b.startShareStates()
-	b.startSharePartitions()
-	b.node.SetReady()
-	if err := b.awaitUnfenced(ctx); err != nil {
+	s.startCoordinators()
+	s.startShareStates()
+	s.startSharePartitions()
+	s.node.SetReady()
+	if err := s.awaitUnfenced(ctx); err != nil {
 		return err
 	}
-	b.startAutoRebalance()
-	if err := b.startLinks(ctx); err != nil || b.resumes {
+	s.startAutoRebalance()
+	if err := s.startLinks(ctx); err != nil || s.resumes {
 		return err
 	}
-	b.awaitSeedBrokers(ctx)
-	return seedTopics(ctx, b.handlers, b.cfg.Topics)
+	s.awaitSeedBrokers(ctx)
+	return seedTopics(ctx, s.handlers.SeedTopic, s.broker.cfg.Topics)
 }
 
 // awaitUnfenced waits until the controller unfences this broker. A standalone broker is never fenced.
-func (b *state) awaitUnfenced(ctx context.Context) error {
+func (s *state) awaitUnfenced(ctx context.Context) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	defer context.AfterFunc(b.failed, func() { cancel(context.Cause(b.failed)) })()
-	defer context.AfterFunc(b.broken, func() { cancel(context.Cause(b.broken)) })()
-	if err := b.node.AwaitUnfenced(ctx); err != nil {
+	defer context.AfterFunc(s.broker.failed, func() { cancel(context.Cause(s.broker.failed)) })()
+	defer context.AfterFunc(s.broken, func() { cancel(context.Cause(s.broken)) })()
+	if err := s.node.AwaitUnfenced(ctx); err != nil {
 		if cause := context.Cause(ctx); cause != nil {
 			return cause
 		}
@@ -135,42 +135,43 @@ func (b *state) awaitUnfenced(ctx context.Context) error {
 	return nil
 }
 
-func (b *state) startNode(ctx context.Context) (err error) {
+func (s *state) startNode(ctx context.Context) (err error) {
 	// If the metadata directory is also a data directory, dirs.Manager already holds its lock.
-	if !slices.Contains(b.dirs, b.metadataDir) {
-		if b.metadata, err = b.lockMetadata(); err != nil {
+	if !slices.Contains(s.dirs, s.metadataDir) {
+		if s.metadata, err = s.lockMetadata(); err != nil {
 			return err
 		}
 	}
 	durability := cluster.DurabilityOS
-	if b.cfg.Durability == config.DurabilityFsync {
+	if s.broker.cfg.Durability == config.DurabilityFsync {
 		durability = cluster.DurabilityFsync
 	}
 	var rack *string
-	if r := b.cfg.Static.String("broker.rack"); r != "" {
+	if r := s.broker.cfg.Static.String("broker.rack"); r != "" {
 		rack = &r
 	}
 	nodeConfig := cluster.Config{
-		NodeID: b.cfg.NodeID, ClusterID: b.clusterID(), Manager: b.manager, FS: b.metadataFS, MetadataDir: b.metadataDir,
-		Static: b.cfg.Static, Logger: b.loggers.Logger("cluster"), Rack: rack, Durability: durability,
-		DiskBudget: b.diskBudget(), DiskSoftBytes: b.diskBudget() / 100 * int64(b.cfg.DiskSoftPercent),
-		BootID: bootID(), Clock: b.options.Clock, TieredStore: b.options.TieredStore,
+		NodeID: s.broker.cfg.NodeID, ClusterID: s.clusterID(), Manager: s.manager, FS: s.metadataFS,
+		MetadataDir: s.metadataDir,
+		Static:      s.broker.cfg.Static, Logger: s.broker.loggers.Logger("cluster"), Rack: rack, Durability: durability,
+		DiskBudget: s.diskBudget(), DiskSoftBytes: s.diskBudget() / 100 * int64(s.broker.cfg.DiskSoftPercent),
+		BootID: bootID(), Clock: s.broker.options.Clock, TieredStore: s.broker.options.TieredStore,
 	}
-	b.membership.configure(b, &nodeConfig)
-	nodeConfig.Succession = b.nodeSuccession()
-	b.node = cluster.New(nodeConfig)
-	b.view.SetNode(b.node)
+	s.membership.configure(s, &nodeConfig)
+	nodeConfig.Succession = s.nodeSuccession()
+	s.node = cluster.New(nodeConfig)
+	s.broker.view.SetNode(s.node)
 	nodeCtx, stop := context.WithCancel(context.WithoutCancel(ctx))
-	b.stopNode = stop
+	s.stopNode = stop
 	stopped := make(chan error, 1)
-	b.running.Go(func() error {
-		err := b.node.Run(nodeCtx)
+	s.running.Go(func() error {
+		err := s.node.Run(nodeCtx)
 		stopped <- err
 		return err
 	})
-	b.membership.setNode(b.node)
+	s.membership.setNode(s.node)
 	select {
-	case <-b.node.Ready():
+	case <-s.node.Ready():
 	case err := <-stopped:
 		if err == nil {
 			err = errors.New("the controller stopped before the broker was ready")
@@ -181,15 +182,15 @@ func (b *state) startNode(ctx context.Context) (err error) {
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	b.countStart()
-	if m := b.membership; m != nil {
-		b.running.Go(func() error { return m.discovery.reportLoad(nodeCtx, b.node) })
+	s.countStart()
+	if m := s.membership; m != nil {
+		s.running.Go(func() error { return m.discovery.reportLoad(nodeCtx, s.node) })
 	}
-	if k := b.memory; k != nil {
-		b.running.Go(func() error { return k.run(nodeCtx, b.node, b.manager) })
-		b.node.Subscribe(func(d metadata.Delta, _ *metadata.Image) {
+	if k := s.memory; k != nil {
+		s.running.Go(func() error { return k.run(nodeCtx, s.node, s.manager) })
+		s.node.Subscribe(func(d metadata.Delta, _ *metadata.Image) {
 			if len(d.DeletedTopics) > 0 {
-				k.removeDeleted(b.manager)
+				k.removeDeleted(s.manager)
 			}
 		})
 	}
@@ -197,24 +198,24 @@ func (b *state) startNode(ctx context.Context) (err error) {
 }
 
 // controlledShutdown transfers the leadership of this broker's partitions to other brokers.
-func (b *state) controlledShutdown() {
-	if err := b.node.Drain(context.Background()); err != nil {
-		b.log.Warn("failed to transfer partition leadership during controlled shutdown", "error", err)
+func (s *state) controlledShutdown() {
+	if err := s.node.Drain(context.Background()); err != nil {
+		s.broker.log.Warn("failed to transfer partition leadership during controlled shutdown", "error", err)
 	}
 }
 
 // awaitCommits waits until all appended records are committed or ctx is done, so that waiting producers get their
 // responses. If the whole cluster is shutting down, followers may already have stopped, so the wait is limited to
 // clusterStopCommitTimeout.
-func (b *state) awaitCommits(ctx context.Context) {
-	if b.node.AllBrokersStopping() {
+func (s *state) awaitCommits(ctx context.Context) {
+	if s.node.AllBrokersStopping() {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, clusterStopCommitTimeout)
 		defer cancel()
 	}
 	var left sync.WaitGroup
-	for _, l := range b.manager.Logs() {
-		p, err := b.node.Partition(l.Partition().Topic, l.Partition().Partition)
+	for _, l := range s.manager.Logs() {
+		p, err := s.node.Partition(l.Partition().Topic, l.Partition().Partition)
 		end := l.LogEndOffset()
 		if err != nil || end == 0 {
 			continue
@@ -232,32 +233,32 @@ func (b *state) awaitCommits(ctx context.Context) {
 }
 
 // completeParked responds to all parked requests, and unloads the coordinators.
-func (b *state) completeParked() {
-	b.stopReqs()
-	b.sharePartitions.close()
-	b.coordinators.close()
-	b.shareStates.close()
+func (s *state) completeParked() {
+	s.stopReqs()
+	s.sharePartitions.close()
+	s.coordinators.close()
+	s.shareStates.close()
 }
 
 // end stops all components that are still running, and waits for them to exit. The Broker reports their errors.
-func (b *state) end() {
-	if b.node != nil && b.cfg.Static.ControllerOnly() {
-		b.controlledShutdown()
+func (s *state) end() {
+	if s.node != nil && s.broker.cfg.Static.ControllerOnly() {
+		s.controlledShutdown()
 	}
-	b.stopBrokers()
-	b.membership.leave()
-	b.stopNode()
-	_ = b.running.Wait()
-	b.membership.stop()
+	s.stopBrokers()
+	s.membership.leave()
+	s.stopNode()
+	_ = s.running.Wait()
+	s.membership.stop()
 }
 
 // close flushes the logs and marks the directories as cleanly closed.
-func (b *state) close() (err error) {
-	if b.manager != nil {
-		err = b.manager.Close()
+func (s *state) close() (err error) {
+	if s.manager != nil {
+		err = s.manager.Close()
 	}
-	if b.metadata != nil {
-		err = errors.Join(err, b.metadata.Close())
+	if s.metadata != nil {
+		err = errors.Join(err, s.metadata.Close())
 	}
 	return err
 }

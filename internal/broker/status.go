@@ -34,18 +34,18 @@ func (s statusSource) Certificates() map[string]*x509.Certificate {
 }
 
 // capacities returns the usage of the data directories and the disk budget, or of the memory budget.
-func (b *state) capacities() (all []httpapi.Capacity) {
+func (s *state) capacities() (all []httpapi.Capacity) {
 	budget := func(name string, used, limit int64) httpapi.Capacity {
 		return httpapi.Capacity{Name: name, TotalBytes: limit, FreeBytes: max(0, limit-used)}
 	}
-	if b.cfg.InMemory() {
-		return []httpapi.Capacity{budget(httpapi.MemoryBudgetName, b.memory.fs.Used(), memoryBudget(b.cfg))}
+	if s.broker.cfg.InMemory() {
+		return []httpapi.Capacity{budget(httpapi.MemoryBudgetName, s.memory.fs.Used(), memoryBudget(s.broker.cfg))}
 	}
-	for _, d := range b.logDirs() {
+	for _, d := range s.logDirs() {
 		all = append(all, httpapi.Capacity{Name: d.Path, TotalBytes: d.TotalBytes, FreeBytes: d.FreeBytes,
 			Failed: d.Err != nil})
 	}
-	if disk := b.node.DiskStats(); disk.BudgetBytes > 0 {
+	if disk := s.node.DiskStats(); disk.BudgetBytes > 0 {
 		all = append(all, budget(httpapi.DiskBudgetName, disk.UsedBytes, disk.BudgetBytes))
 	}
 	return all

@@ -42,7 +42,8 @@ type Endpoints struct {
 	override   map[string]hostPort // set at run time
 }
 
-// NewEndpoints returns the endpoints of a broker. hasPeers reports whether other brokers are registered, and may be nil.
+// NewEndpoints returns the endpoints of a broker. hasPeers reports whether other brokers are registered, and may be
+// nil.
 func NewEndpoints(cfg *config.Config, hasPeers func() bool) *Endpoints {
 	e := &Endpoints{nodeID: cfg.NodeID, container: sync.OnceValue(findContainerNetwork), hasPeers: hasPeers,
 		configured: map[string]hostPort{}, override: map[string]hostPort{}}

@@ -15,7 +15,8 @@ import (
 
 func TestOwnCertificate_is_renewed_while_the_broker_runs(t *testing.T) {
 	dir := t.TempDir()
-	e, err := newEncryption(configtest.New(t, map[string]string{"tls": "true", "data-dir": dir}), slog.New(slog.DiscardHandler),
+	e, err := newEncryption(configtest.New(t, map[string]string{"tls": "true", "data-dir": dir}),
+		slog.New(slog.DiscardHandler),
 		config.Layers{})
 	testkit.Check(t, err)
 	firstCA, err := tlskeys.Certificates("", tlskeys.CAFileIn(dir))

@@ -74,7 +74,8 @@ func (e *Encryption) Close() {
 	}
 }
 
-// CertificateNames returns the names and addresses at which clients may reach a broker, which its certificate must have.
+// CertificateNames returns the names and addresses at which clients may reach a broker, which its certificate must
+// have.
 func CertificateNames(cfg *config.Config) []string {
 	names := []string{"localhost", "127.0.0.1", "::1"}
 	if host, err := os.Hostname(); err == nil {
