@@ -113,12 +113,13 @@ test-arm64: ## the same with the Linux arm64 build, under qemu-user
 race: ## the unit tests under the race detector, or those of the packages in RACED
 	CGO_ENABLED=1 $(GO) test -race -p 3 -timeout 30m $(RACEFLAGS) $(or $(RACED),$(UNIT))
 
-sim: ## 10,000 seeds of the simulations of a broker, of share groups, of disks, of a link and of a cluster (SIMSEEDS), from SIMSEED on; 200 of tiered storage
+sim: ## 10,000 seeds of the simulations of a broker, of share groups, of disks, of a link, of tiered storage and of a cluster (SIMSEEDS), from SIMSEED on
 	$(GO) test -count=1 -timeout 60m ./internal/sim -run 'TestSim$$' -seeds $(SIMSEEDS) -seed $(SIMSEED) -v
 	$(GO) test -count=1 -timeout 60m ./internal/sim/sharing -run 'TestSharing$$' -seeds $(SIMSEEDS) -seed $(SIMSEED) -v
 	$(GO) test -count=1 -timeout 60m ./internal/clusterlink -run 'TestCopy|TestSimulation' -seeds $(SIMSEEDS)
 	$(GO) test -count=1 -timeout 60m ./internal/sim/disks -run 'TestDisks$$' -seeds $(SIMSEEDS) -seed $(SIMSEED) -v
-	$(GO) test -count=1 -timeout 60m ./internal/sim/tiering -run 'TestTiering$$' -seeds $$(( ($(SIMSEEDS) + 49) / 50 ))
+	$(GO) test -count=1 -timeout 60m ./internal/sim/tiering -run 'TestTiering$$' -seeds $(SIMSEEDS) -seed $(SIMSEED) -v
+	$(GO) test -count=1 -timeout 60m ./internal/sim/tiering -run 'TestWholeBrokers$$' -seeds $$(( ($(SIMSEEDS) + 49) / 50 ))
 	@half=$$(( $(SIMSEEDS) / 2 )); \
 	$(GO) test -count=1 -timeout 60m ./internal/sim/brokers -run 'TestBrokers$$' -seeds $$half -seed $(SIMSEED) -v & first=$$!; \
 	$(GO) test -count=1 -timeout 60m ./internal/sim/brokers -run 'TestBrokers$$' -seeds $$(( $(SIMSEEDS) - half )) -seed $$(( $(SIMSEED) + half )) -v; second=$$?; \
@@ -140,6 +141,7 @@ fuzz: ## every fuzz target for FUZZTIME (20s)
 
 bench: build ## Go benchmarks, then kperf against this broker beside the floor, how cost grows, and what compaction and tiered storage cost (docs/reference/performance.md)
 	$(GO) test -run '^$$' -bench . -benchtime 1s ./storage/... ./wire/... ./handlers/...
+	$(GO) test -run '^$$' -bench Recover -benchtime 10x ./cluster/tier
 	bench/run.sh
 	bench/growth.sh
 	bench/clean.sh
@@ -172,7 +174,7 @@ ecosystem: build ## Kafka Connect, Debezium, MirrorMaker 2, Flink and Spark agai
 
 upgrade: build ## replace the brokers of an older commit (FROM) by this one, one after the other, while clients work
 	@dir=$$(mktemp -d); trap 'rm -rf $$dir' EXIT; git archive $(FROM) | tar -x -C $$dir && (cd $$dir && $(GO) build -o released ./cmd/kbroker) && \
-	KBROKER_BIN=$(CURDIR)/$(BIN) KBROKER_RELEASED_BIN=$$dir/released $(GO) test -count=1 -v ./compat-tests/cluster -run TestUpgrade
+	KBROKER_BIN=$(CURDIR)/$(BIN) KBROKER_RELEASED_BIN=$$dir/released $(GO) test -count=1 -v ./compat-tests/cluster ./compat-tests/backup -run 'TestUpgrade|TestTiered_objects_of_the_last_release'
 
 compose: ## build and run docker-compose.yml's three brokers, kill one after the other under load, and check; needs a Docker engine and ports 9092, 9192 and 9292
 	KBROKER_COMPOSE=1 $(GO) test -count=1 -timeout 20m -v ./compat-tests/cluster -run TestComposeUp

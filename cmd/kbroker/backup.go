@@ -230,8 +230,8 @@ func newBackupClient(cfg *config.Config, wait time.Duration) (*backup.Client, er
 		return nil, err
 	}
 	user, password := cfg.FirstUser()
-	// Ignore any HTTP proxy in the environment, because the broker is expected to be on this machine or in its network.
-	transport := &http.Transport{TLSClientConfig: clientTLS(cfg, parsed.Host), MaxIdleConnsPerHost: backup.Workers + 1}
+	transport := adminTransport(cfg, parsed.Host)
+	transport.MaxIdleConnsPerHost = backup.Workers + 1
 	return &backup.Client{URL: address, HTTP: &http.Client{Transport: transport}, User: user, Password: string(password),
 		Wait: wait}, nil
 }

@@ -1,9 +1,7 @@
 package main
 
 import (
-	"bytes"
 	"context"
-	"crypto/tls"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -99,42 +97,6 @@ func fetchClusterStatus(ctx context.Context, cfg *config.Config, broker string) 
 		return status, nil, fmt.Errorf("%s is not a kbroker HTTP listener: %w", url, err)
 	}
 	return status, raw, nil
-}
-
-// get sends a GET request and reads at most limit bytes of the response body.
-func get(ctx context.Context, cfg *config.Config, url string, limit int64) (status int, body []byte, err error) {
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
-	if err != nil {
-		return 0, nil, err
-	}
-	return send(cfg, request, limit)
-}
-
-// send sends an HTTP request and reads at most limit bytes of the response body.
-func send(cfg *config.Config, request *http.Request, limit int64) (status int, body []byte, err error) {
-	// Ignore any HTTP proxy in the environment, because the broker is expected to be on this machine or in its network.
-	client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true,
-		TLSClientConfig: clientTLS(cfg, request.URL.Host)}}
-	response, err := client.Do(request)
-	if errors.Is(err, io.EOF) {
-		return 0, nil, fmt.Errorf("%s closed the connection without a response. Check that the broker is running, and that "+
-			"this address is not its Kafka port. Use the broker's HTTP port, 9644 by default", request.URL.Host)
-	}
-	if _, untrusted := errors.AsType[*tls.CertificateVerificationError](err); untrusted {
-		return 0, nil, fmt.Errorf("%w. To trust the broker's CA, set SSL_CERT_FILE to the path of the CA certificate", err)
-	}
-	if err != nil {
-		return 0, nil, fmt.Errorf("no response from the broker: %w", err)
-	}
-	defer response.Body.Close()
-	if body, err = io.ReadAll(io.LimitReader(response.Body, limit)); err != nil {
-		return 0, nil, fmt.Errorf("no response from the broker: %w", err)
-	}
-	// This is how Go's HTTPS server responds to a plaintext request.
-	if response.StatusCode == http.StatusBadRequest && bytes.Contains(body, []byte("HTTPS server")) {
-		return 0, nil, fmt.Errorf("%s requires TLS. Pass --http-tls", request.URL.Host)
-	}
-	return response.StatusCode, body, nil
 }
 
 // printCluster prints a cluster's status as text.

@@ -20,7 +20,6 @@ import (
 	"github.com/kbroker/kbroker/internal/base/progress"
 	"github.com/kbroker/kbroker/internal/base/text"
 	"github.com/kbroker/kbroker/internal/clusterlink"
-	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/internal/kafkaclient"
 )
 
@@ -235,43 +234,17 @@ func (p program) followStatusCommand() *cobra.Command {
 	return cmd
 }
 
-// callFollow sends a cluster link request to the broker at --http, authenticated as the first user given with --user.
-// It also returns the raw JSON response.
+// callFollow sends a cluster link request. It also returns the raw JSON response.
 func callFollow(cmd *cobra.Command, method, path string, argument, result any) ([]byte, error) {
-	cfg, err := config.Load(cmd.Flags())
+	client, err := newAdminClient(cmd)
 	if err != nil {
 		return nil, err
 	}
-	broker, err := brokerURL(cfg, nil)
-	if err != nil {
+	response, err := client.call(cmd.Context(), method, "/follow"+path, argument, maxStatusBytes)
+	if err := cmp.Or(err, response.problem()); err != nil {
 		return nil, err
 	}
-	body, err := json.Marshal(argument)
-	if err != nil {
-		return nil, err
-	}
-	request, err := http.NewRequestWithContext(cmd.Context(), method, broker+"/follow"+path, bytes.NewReader(body))
-	if err != nil {
-		return nil, err
-	}
-	request.Header.Set("Content-Type", "application/json")
-	if user, password := cfg.FirstUser(); user != "" {
-		request.SetBasicAuth(user, string(password))
-	}
-	status, raw, err := send(cfg, request, maxStatusBytes)
-	if err != nil {
-		return nil, err
-	}
-	var problem clusterlink.Problem
-	switch {
-	case status == http.StatusUnauthorized:
-		return nil, errors.New("the broker requires authentication. Pass --user NAME:PASSWORD or --user-file")
-	case status != http.StatusOK && json.Unmarshal(raw, &problem) == nil:
-		return nil, errors.New(problem.Error)
-	case status != http.StatusOK:
-		return nil, fmt.Errorf("%s responded with HTTP %d: %.200s", request.URL, status, strings.TrimSpace(string(raw)))
-	}
-	return text.PrintableJSON(raw), json.Unmarshal(raw, result)
+	return text.PrintableJSON(response.body), json.Unmarshal(response.body, result)
 }
 
 // printStopped prints the result of follow stop.

@@ -11,7 +11,6 @@ import (
 	"github.com/kbroker/kbroker/cluster/tier"
 	"github.com/kbroker/kbroker/internal/base/text"
 	"github.com/kbroker/kbroker/internal/broker"
-	"github.com/kbroker/kbroker/internal/config"
 )
 
 // maxTierResponseBytes is enough for a message about each of 200,000 partitions.
@@ -49,33 +48,18 @@ func (p program) tierCommand() *cobra.Command {
 }
 
 func (p program) resolveTier(cmd *cobra.Command, action tier.Action) error {
-	cfg, err := config.Load(cmd.Flags())
+	client, err := newAdminClient(cmd)
 	if err != nil {
 		return err
 	}
-	url, err := brokerURL(cfg, nil)
-	if err != nil {
-		return err
-	}
-	request, err := http.NewRequestWithContext(cmd.Context(), http.MethodPost, url+"/tier/"+string(action), nil)
-	if err != nil {
-		return err
-	}
-	request.Header.Set("Content-Type", "application/json")
-	if user, password := cfg.FirstUser(); user != "" {
-		request.SetBasicAuth(user, string(password))
-	}
-	status, body, err := send(cfg, request, maxTierResponseBytes)
+	raw, err := client.call(cmd.Context(), http.MethodPost, "/tier/"+string(action), nil, maxTierResponseBytes)
 	if err != nil {
 		return err
 	}
 	var response broker.TierResponse
-	switch err := json.Unmarshal(body, &response); {
-	case status == http.StatusUnauthorized:
-		return errors.New("the broker requires authentication. Pass --user NAME:PASSWORD or --user-file")
-	case err != nil || status != http.StatusOK && response.Error == "":
+	if json.Unmarshal(raw.body, &response) != nil || raw.status != http.StatusOK && response.Error == "" {
 		return fmt.Errorf("%s responded with HTTP %d. It is not a kbroker HTTP endpoint, or its version is too old",
-			url, status)
+			client.url, raw.status)
 	}
 	printList(p.out, "Done:", response.Done)
 	printList(p.out, "Problems:", response.Problems)

@@ -15,6 +15,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/interbroker"
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/handlers"
+	"github.com/kbroker/kbroker/internal/base/httpjson"
 	"github.com/kbroker/kbroker/internal/broker/listen"
 	"github.com/kbroker/kbroker/internal/clusterlink"
 	"github.com/kbroker/kbroker/internal/config"
@@ -168,7 +169,7 @@ func (b *Broker) linksForHTTP(guard *httpauth.Guard) *httpapi.Links {
 		return nil
 	}
 	calls := sync.OnceValue(func() http.Handler {
-		return guard.RequireAdmin(clusterlink.Handler(service), clusterlink.WriteError)
+		return guard.RequireAdmin(clusterlink.Handler(service), httpjson.WriteError)
 	})
 	links := &httpapi.Links{Topics: func() (all []httpapi.FollowedTopic) {
 		if s := service(); s != nil {
@@ -180,7 +181,7 @@ func (b *Broker) linksForHTTP(guard *httpauth.Guard) *httpapi.Links {
 	}}
 	links.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if !b.cfg.Follow.Control {
-			clusterlink.WriteError(w, http.StatusForbidden, "managing cluster links over HTTP is disabled. Start the "+
+			httpjson.WriteError(w, http.StatusForbidden, "managing cluster links over HTTP is disabled. Start the "+
 				"broker with --follow-control on, or with --user")
 			return
 		}

@@ -1,12 +1,12 @@
 package broker
 
 import (
-	"encoding/json"
 	"net/http"
 	"sync"
 	"time"
 
 	"github.com/kbroker/kbroker/cluster/tier"
+	"github.com/kbroker/kbroker/internal/base/httpjson"
 	"github.com/kbroker/kbroker/internal/httpapi/httpauth"
 )
 
@@ -20,10 +20,13 @@ type TierResponse struct {
 // tierHandler returns the handler of POST /tier/ACTION. Like backups, these requests concern the records of all topics,
 // so the same setting allows them.
 func (b *Broker) tierHandler(guard *httpauth.Guard) http.Handler {
-	route := sync.OnceValue(func() http.Handler { return guard.RequireAdmin(http.HandlerFunc(b.resolveTier), rejectTier) })
+	route := sync.OnceValue(func() http.Handler {
+		return guard.RequireAdmin(http.HandlerFunc(b.resolveTier), httpjson.WriteError)
+	})
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if !b.cfg.Backups {
-			rejectTier(w, http.StatusForbidden, "kbroker tier is disabled. Start the broker with --backups on, or with --user")
+			httpjson.WriteError(w, http.StatusForbidden,
+				"kbroker tier is disabled. Start the broker with --backups on, or with --user")
 			return
 		}
 		route().ServeHTTP(w, r)
@@ -33,25 +36,15 @@ func (b *Broker) tierHandler(guard *httpauth.Guard) http.Handler {
 func (b *Broker) resolveTier(w http.ResponseWriter, r *http.Request) {
 	live := b.live()
 	if live == nil || !b.ready.Load() {
-		rejectTier(w, http.StatusServiceUnavailable, "the broker is not ready")
+		httpjson.WriteError(w, http.StatusServiceUnavailable, "the broker is not ready")
 		return
 	}
 	// A listing of the store can take minutes.
 	_ = http.NewResponseController(w).SetWriteDeadline(time.Time{})
 	report, err := live.node.ResolveTier(r.Context(), tier.Action(r.PathValue("action")))
 	if err != nil {
-		writeTierResponse(w, http.StatusConflict, TierResponse{Report: report, Error: err.Error()})
+		httpjson.Write(w, http.StatusConflict, TierResponse{Report: report, Error: err.Error()})
 		return
 	}
-	writeTierResponse(w, http.StatusOK, TierResponse{Report: report})
-}
-
-func rejectTier(w http.ResponseWriter, status int, reason string) {
-	writeTierResponse(w, status, TierResponse{Error: reason})
-}
-
-func writeTierResponse(w http.ResponseWriter, status int, response TierResponse) {
-	w.Header().Set("Content-Type", "application/json")
-	w.WriteHeader(status)
-	_ = json.NewEncoder(w).Encode(response) // the client has gone
+	httpjson.Write(w, http.StatusOK, TierResponse{Report: report})
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/base/httpjson"
 	"github.com/kbroker/kbroker/internal/base/text"
 )
 
@@ -37,17 +38,17 @@ func Handler(service func() *Service) http.Handler {
 		mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
 			s := service()
 			if s == nil {
-				WriteError(w, http.StatusServiceUnavailable, "the broker is not ready")
+				httpjson.WriteError(w, http.StatusServiceUnavailable, "the broker is not ready")
 				return
 			}
 			_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(maxWait + time.Minute))
 			r.Body = http.MaxBytesReader(w, r.Body, maxBodyBytes)
 			result, err := do(s, r)
 			if err != nil {
-				WriteError(w, statusOf(err), reasonOf(err))
+				httpjson.WriteError(w, statusOf(err), reasonOf(err))
 				return
 			}
-			respond(w, http.StatusOK, result)
+			httpjson.Write(w, http.StatusOK, result)
 		})
 	}
 	route("GET /follow", func(s *Service, r *http.Request) (any, error) { return s.statuses(r.Context()), nil })
@@ -132,21 +133,4 @@ func reasonOf(err error) string {
 		return rejection.Message
 	}
 	return err.Error()
-}
-
-// Problem is the body of an error response.
-type Problem struct {
-	Error string `json:"error"`
-}
-
-// WriteError responds with an error.
-func WriteError(w http.ResponseWriter, status int, reason string) {
-	respond(w, status, Problem{reason})
-}
-
-func respond(w http.ResponseWriter, status int, result any) {
-	w.Header().Set("Content-Type", "application/json")
-	w.Header().Set("Cache-Control", "no-store")
-	w.WriteHeader(status)
-	_, _ = w.Write(append(text.PrintableJSON([]byte(asJSON(result))), '\n'))
 }

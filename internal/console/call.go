@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/base/httpjson"
 	"github.com/kbroker/kbroker/internal/control/rest"
 	"github.com/kbroker/kbroker/internal/httpapi/httpauth"
 	"github.com/kbroker/kbroker/internal/registry/serde"
@@ -89,12 +90,11 @@ func (c *Console) serveJSON(f func(*call) (any, error)) http.Handler {
 		if _, is := result.(written); is {
 			return
 		}
-		w.Header().Set("Content-Type", "application/json")
 		if err != nil {
-			w.WriteHeader(statusOf(err))
-			result = map[string]string{"error": err.Error()}
+			httpjson.WriteError(w, statusOf(err), err.Error())
+			return
 		}
-		_ = json.NewEncoder(w).Encode(result) // fails only if the browser has disconnected
+		httpjson.Write(w, http.StatusOK, result)
 	})
 }
 

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/kbroker/kbroker/internal/base/httpjson"
 	"github.com/kbroker/kbroker/internal/httpapi/httpauth"
 	"github.com/kbroker/kbroker/internal/httpapi/prom"
 )
@@ -53,9 +54,7 @@ func (s *Server) registry() http.Handler {
 		return r.CORS.wrap(s.deps.Guard.RejectCrossSite(r.Handler, r.Reject))
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		w.Header().Set("Content-Type", "application/json")
-		w.WriteHeader(http.StatusForbidden)
-		_, _ = w.Write([]byte(registryOff))
+		httpjson.WriteEncoded(w, http.StatusForbidden, []byte(registryOff))
 	})
 }
 

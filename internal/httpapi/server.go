@@ -16,6 +16,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/kbroker/kbroker/internal/base/httpjson"
 	"github.com/kbroker/kbroker/internal/base/text"
 	"github.com/kbroker/kbroker/internal/httpapi/httpauth"
 	"github.com/kbroker/kbroker/wire"
@@ -203,7 +204,5 @@ func writeJSON(w http.ResponseWriter, document []byte, err error) {
 		writeText(w, http.StatusInternalServerError, err.Error())
 		return
 	}
-	w.Header().Set("Content-Type", "application/json")
-	w.Header().Set("Cache-Control", "no-store")
-	_, _ = w.Write(append(text.PrintableJSON(document), '\n'))
+	httpjson.WriteEncoded(w, http.StatusOK, document)
 }

@@ -2,13 +2,13 @@ package localcluster
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
 	"sync"
 
+	"github.com/kbroker/kbroker/internal/base/httpjson"
 	"github.com/kbroker/kbroker/internal/broker"
 	"github.com/kbroker/kbroker/internal/registry"
 	"github.com/kbroker/kbroker/internal/registry/catalog"
@@ -73,9 +73,7 @@ func (c *Cluster) serveRegistry(w http.ResponseWriter, r *http.Request) {
 }
 
 func rejectRegistryRequest(w http.ResponseWriter, status int, reason string) {
-	w.Header().Set("Content-Type", "application/json")
-	w.WriteHeader(status)
-	_ = json.NewEncoder(w).Encode(catalog.Error{Code: catalog.Code(status), Message: reason}) // best effort
+	httpjson.Write(w, status, catalog.Error{Code: catalog.Code(status), Message: reason})
 }
 
 // RegistryURL returns the URL of the cluster's schema registry. The first call opens a port on 127.0.0.1 for it, which

@@ -1,13 +1,13 @@
 package rest
 
 import (
-	"encoding/json"
 	"errors"
 	"log/slog"
 	"net/http"
 	"sync"
 	"time"
 
+	"github.com/kbroker/kbroker/internal/base/httpjson"
 	"github.com/kbroker/kbroker/internal/base/text"
 )
 
@@ -71,7 +71,7 @@ func fail(w http.ResponseWriter, r *http.Request, err error, log *slog.Logger) {
 			log.Warn("control API call failed", "method", r.Method, "path", r.URL.Path, "error", err)
 		}
 	}
-	_ = writeJSON(w, p.Status, failure{text.Printable(p.Text), p.Allowed, p.State})
+	_ = writeJSON(w, p.Status, failure{Error: text.Printable(p.Text), Allowed: p.Allowed, State: p.State})
 }
 
 // writeJSON writes a result as JSON with a trailing newline, for terminals.
@@ -80,10 +80,7 @@ func writeJSON(w http.ResponseWriter, status int, result any) error {
 	if err != nil {
 		return err
 	}
-	w.Header().Set("Content-Type", "application/json")
-	w.Header().Set("Cache-Control", "no-store")
-	w.WriteHeader(status)
-	_, _ = w.Write(append(text.PrintableJSON(document), '\n'))
+	httpjson.WriteEncoded(w, status, document)
 	return nil
 }
 
@@ -98,10 +95,7 @@ func (p *plainError) WriteHeader(status int) {
 	if status == http.StatusMethodNotAllowed {
 		what = p.to.Method + " isn't supported here; use " + p.Header().Get("Allow")
 	}
-	p.Header().Set("Content-Type", "application/json")
-	p.ResponseWriter.WriteHeader(status)
-	document, _ := json.Marshal(failure{Error: what})
-	_, _ = p.ResponseWriter.Write(append(text.PrintableJSON(document), '\n'))
+	httpjson.WriteError(p.ResponseWriter, status, what)
 }
 
 func (p *plainError) Write(b []byte) (int, error) { return len(b), nil }

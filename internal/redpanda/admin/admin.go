@@ -11,6 +11,7 @@ import (
 	"strconv"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/base/httpjson"
 	"github.com/kbroker/kbroker/internal/base/text"
 	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/internal/redpanda"
@@ -36,25 +37,17 @@ type API struct {
 	Ready func() (node Node, id, controller int32)
 }
 
-func respond(w http.ResponseWriter, status int, body any) {
-	encoded, _ := json.Marshal(body) // these types can always be encoded
-	w.Header().Set("Content-Type", "application/json")
-	w.Header().Set("Cache-Control", "no-store")
-	w.WriteHeader(status)
-	_, _ = w.Write(text.PrintableJSON(encoded))
-}
-
 func fail(w http.ResponseWriter, status int, format string, args ...any) {
-	respond(w, status, map[string]any{"message": fmt.Sprintf(format, args...), "code": status})
+	httpjson.Write(w, status, map[string]any{"message": fmt.Sprintf(format, args...), "code": status})
 }
 
 // Status serves GET /v1/status/ready.
 func (a *API) Status(w http.ResponseWriter, _ *http.Request) {
 	if node, _, _ := a.Ready(); node == nil {
-		respond(w, http.StatusServiceUnavailable, map[string]string{"status": "booting"})
+		httpjson.Write(w, http.StatusServiceUnavailable, map[string]string{"status": "booting"})
 		return
 	}
-	respond(w, http.StatusOK, map[string]string{"status": "ready"})
+	httpjson.Write(w, http.StatusOK, map[string]string{"status": "ready"})
 }
 
 // ready returns the node, or responds with an error and returns nil.
@@ -69,7 +62,7 @@ func (a *API) ready(w http.ResponseWriter) (node Node, id, controller int32) {
 // Health serves GET /v1/cluster/health_overview.
 func (a *API) Health(w http.ResponseWriter, _ *http.Request) {
 	if node, _, controller := a.ready(w); node != nil {
-		respond(w, http.StatusOK, healthOf(node.Image(), controller))
+		httpjson.Write(w, http.StatusOK, healthOf(node.Image(), controller))
 	}
 }
 
@@ -131,7 +124,7 @@ func (a *API) GetConfig(w http.ResponseWriter, _ *http.Request) {
 		}
 		values[property] = redpanda.ParseValue(value)
 	}
-	respond(w, http.StatusOK, values)
+	httpjson.Write(w, http.StatusOK, values)
 }
 
 // PutConfig serves PUT /v1/cluster_config. It changes all properties or none.
@@ -164,7 +157,7 @@ func (a *API) PutConfig(w http.ResponseWriter, r *http.Request) {
 		fail(w, http.StatusBadRequest, "%s", apiErr.Message)
 		return
 	}
-	respond(w, http.StatusOK, redpanda.ConfigResult{Version: node.Image().Index, Ignored: ignored})
+	httpjson.Write(w, http.StatusOK, redpanda.ConfigResult{Version: node.Image().Index, Ignored: ignored})
 }
 
 // changesOf translates a patch to broker config changes. ignored lists the properties that are accepted but have no
