@@ -47,10 +47,14 @@ func TestTools(t *testing.T) {
 	c := start(t, nil, "sleep", "600")
 	for _, name := range kafka.Names {
 		if strings.HasPrefix(name, "kafka-") {
-			for _, folder := range []string{"", "/opt/kafka/bin/", "/opt/bitnami/kafka/bin/"} {
-				contains(t, c.exec(folder+name+".sh", "--version"), "4.")
+			args := " --version"
+			if name == "kafka-run-class" {
+				args = " org.apache.kafka.tools.TopicCommand --version"
 			}
-			contains(t, c.exec(name, "--version"), "4.")
+			for _, path := range []string{name, name + ".sh", "/bin/" + name, "/opt/kafka/bin/" + name + ".sh",
+				"/opt/bitnami/kafka/bin/" + name + ".sh"} {
+				contains(t, c.exec(strings.Fields(path+args)...), "4.")
+			}
 		} else if out, _ := command(t, "docker", "exec", c.id, name); !strings.Contains(out, "kafka-ready") {
 			t.Errorf("%s: %s", name, out)
 		}
