@@ -237,6 +237,8 @@ func (n *Node) handleCall(ctx context.Context, request []byte) (a controllerResp
 		result, err = n.describeLocalQuorum(ctx)
 	case callFollowerProbe:
 		result, err = n.handleFollowerProbe(body)
+	case callScrub:
+		result, err = n.handleScrubCall(body)
 	case callStopping:
 		var other stoppingBroker
 		if err := json.Unmarshal(body, &other); err != nil || n.lifecycle == nil {

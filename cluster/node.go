@@ -14,6 +14,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/quorum"
 	"github.com/kbroker/kbroker/cluster/replica"
 	"github.com/kbroker/kbroker/cluster/replication"
+	"github.com/kbroker/kbroker/cluster/scrub"
 	"github.com/kbroker/kbroker/cluster/tier"
 	"github.com/kbroker/kbroker/internal/base/clock"
 	"github.com/kbroker/kbroker/internal/base/wake"
@@ -59,6 +60,8 @@ type Config struct {
 	// DiskBudget limits the total size of all logs in bytes; 0 means unlimited. Above DiskSoftBytes, the oldest records
 	// are deleted before their retention expires.
 	DiskBudget, DiskSoftBytes int64
+	// ScrubRate limits the background verification of segments, in bytes per second; 0 disables it.
+	ScrubRate int64
 	// TieredStore is the object store of tiered topics; nil if there is none.
 	TieredStore objectstore.Store
 	// KeepStrays prevents the node from renaming partition directories that aren't in the metadata. It is set when those
@@ -157,6 +160,7 @@ type Node struct {
 	producerIDs *producerIDs
 	flushes     flushQueue
 	cleaner     *cleaner
+	scrubber    *scrub.Scrubber
 	isr         *replica.ISRChanges
 	contacts    replica.BrokerContacts
 	lifecycle   *brokerLifecycle // nil on a standalone node or dedicated controller
@@ -209,6 +213,7 @@ func New(cfg Config) *Node {
 	n.hosted.Store(&metadata.ShardMap[string, *hostedTopic]{})
 	n.flushes.changed = make(chan struct{}, 1)
 	n.cleaner = newCleaner(n)
+	n.scrubber = n.newScrubber()
 	if cfg.Manager != nil {
 		n.dirFailures = make(chan dirFailure, len(cfg.Manager.Dirs()))
 	}
@@ -413,6 +418,7 @@ func (n *Node) startTasks(ctx context.Context, fatal chan<- error) {
 	n.background.Go(func() { n.maintain(ctx, maintaining.Release) })
 	n.background.Go(func() { n.cleaner.run(ctx, cleaning.Release) })
 	n.background.Go(func() { n.monitorDiskUsage(ctx) })
+	n.background.Go(func() { n.scrubber.Run(ctx) })
 	if n.lifecycle != nil {
 		n.contacts.Send = func(broker int32, done func(bool)) { n.probeFollower(ctx, broker, done) }
 		n.background.Go(func() { n.watchDisks(ctx) })

@@ -54,6 +54,9 @@ func (p *Partition) ReadAsReplica(r ReplicaRead) (ReadResult, error) {
 		return result, err
 	}
 	p.reads.Begin(p.host.NowMillis)
+	if r.Again {
+		verifyRefetched(l, r)
+	}
 	result.Records, err = l.Read(r.Offset, result.EndSegment, r.MaxBytes, r.AtLeastOne)
 	p.reads.End(p.host.NowMillis)
 	if err != nil {

@@ -34,7 +34,7 @@ func (p program) clusterCommand() *cobra.Command {
 		Args: noArguments, RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	cmd.AddCommand(p.clusterStatusCommand(), p.clusterRebalanceCommand(), p.clusterDecommissionCommand(),
-		p.clusterSpreadCommand())
+		p.clusterSpreadCommand(), p.clusterScrubCommand())
 	return cmd
 }
 

@@ -84,6 +84,7 @@ func sharedFlagsByCommand() map[string]sharedFlags {
 		"kbroker healthcheck":    overHTTP.with(kafkaListener("if HTTP is disabled")),
 		"kbroker status":         overHTTP,
 		"kbroker cluster status": authenticated,
+		"kbroker cluster scrub":  authenticated,
 		"kbroker cluster *":      authenticated.with(kafkaListener("if its address can't be discovered through --http")),
 		"kbroker follow *":       authenticated,
 		"kbroker tier *":         authenticated,

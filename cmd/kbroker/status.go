@@ -145,6 +145,7 @@ func (r *report) addBroker(s httpapi.BrokerStatus, name string) {
 
 // clusterAdvice maps a substring of a cluster problem's message to the suggested remedy.
 var clusterAdvice = []struct{ words, advice string }{
+	{" damaged ", damageAdvice},
 	{"no controller", "start a majority of the voters; kbroker cluster status lists them"},
 	{"not a member", "to form one cluster, keep the data of one node, and restart the others with empty directories"},
 	{"stalled", "check the broker's disk; the broker recovers when the disk responds"},

@@ -46,7 +46,7 @@ func (b *Broker) startHTTP(ctx context.Context) error {
 		Control:  controlAPI, Console: b.consoleHandler(), Registry: b.registry.forHTTP(), Guard: guard,
 		Links: b.linksForHTTP(guard), Backup: b.backupHandler(guard), Self: b.view.Self(),
 		Logger: b.loggers.Logger("httpapi"),
-		Tier:   b.tierHandler(guard),
+		Tier:   b.tierHandler(guard), Scrub: scrubAPI{b},
 	})
 	httpCtx, stop := context.WithCancel(context.WithoutCancel(ctx))
 	b.stopHTTP = stop

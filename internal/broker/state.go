@@ -156,6 +156,7 @@ func (s *state) startNode(ctx context.Context) (err error) {
 		Static:      s.broker.cfg.Static, Logger: s.broker.loggers.Logger("cluster"), Rack: rack, Durability: durability,
 		DiskBudget: s.diskBudget(), DiskSoftBytes: s.diskBudget() / 100 * int64(s.broker.cfg.DiskSoftPercent),
 		BootID: bootID(), Clock: s.broker.options.Clock, TieredStore: s.broker.options.TieredStore,
+		ScrubRate: s.broker.cfg.ScrubRate,
 	}
 	s.membership.configure(s, &nodeConfig)
 	nodeConfig.Succession = s.nodeSuccession()

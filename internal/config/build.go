@@ -197,6 +197,9 @@ func (b *builder) ownFields(c *Config) (err error) {
 			return err
 		}
 	}
+	if c.ScrubRate, err = b.scrubRate(c.Profile); err != nil {
+		return err
+	}
 	if c.Adopt, err = strconv.ParseBool(b.own[ownAdopt].joined()); err != nil {
 		return b.own[ownAdopt].problem(ownAdopt, "must be true or false, not %q", b.own[ownAdopt].joined())
 	}

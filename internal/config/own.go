@@ -133,6 +133,7 @@ var storageSettings = []ownSetting{
 		doc: "When disk usage exceeds this percentage of --disk-budget, delete the oldest segments of topics that have no " +
 			"topic-level retention config. These segments are deleted even if their retention time has not passed. To disable " +
 			"this, set the flag to 100."},
+	scrubRateSetting,
 	{name: ownMemoryBudget, argument: "SIZE",
 		doc: "Memory limit for in-flight requests, such as 512MiB or 1.5GiB. On an in-memory broker, it also covers the " +
 			"stored records. The default is half of the container's or machine's memory."},

@@ -78,8 +78,10 @@ type Config struct {
 	// DiskSoftPercent is the percentage of DiskBudget above which records are deleted early, unless their topic has its
 	// own retention config.
 	DiskSoftPercent int
-	LogLevel        slog.Level
-	LogFormat       LogFormat
+	// ScrubRate is the rate at which segments are verified in the background, in bytes per second; 0 means never.
+	ScrubRate int64
+	LogLevel  slog.Level
+	LogFormat LogFormat
 	// ReadyText is printed on standard output as soon as the broker is ready. If it is empty, nothing is printed.
 	ReadyText string
 	// ClampReplicas caps the replication factor of a new topic at the number of brokers, instead of rejecting the topic.

@@ -32,6 +32,7 @@ func (s *Server) metrics(w http.ResponseWriter, r *http.Request) {
 		s.deps.Links.collect(page)
 	}
 	s.collectSelf(page)
+	s.collectScrub(metricWriter{page})
 	if s.deps.Cluster != nil {
 		collectCluster(page, s.deps.Cluster)
 	}

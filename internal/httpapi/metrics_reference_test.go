@@ -61,7 +61,7 @@ func (fullSelf) Certificates() []Certificate { return []Certificate{{Listener: "
 // allMetrics returns the response of a server that has a sample of every metric.
 func allMetrics(t *testing.T) string {
 	s := newServer(t, Deps{Topics: cluster{}, Groups: cluster{}, Connections: cluster{}, Disk: cluster{},
-		Cleaner: cluster{}, Transactions: cluster{}, Self: fullSelf{},
+		Cleaner: cluster{}, Transactions: cluster{}, Self: fullSelf{}, Scrub: &fakeScrub{},
 		Budgets: []Budget{{"requests", func() (int64, int64) { return 1, 2 }}},
 		Cluster: &fakeCluster{status: &ClusterStatus{}, stats: ClusterStats{Lag: map[int32]FollowerLag{2: {}},
 			VoterLag: map[int32]int64{2: 0}, MajorityRack: "a", LastBackup: time.Unix(1, 0)}},

@@ -68,6 +68,8 @@ type Deps struct {
 	Backup http.Handler
 	// Tier serves POST /tier/{action}. It authenticates requests itself.
 	Tier http.Handler
+	// Scrub serves POST /scrub.
+	Scrub Scrub
 	// Guard authorizes requests. If it is nil, all requests except cross-site ones are allowed.
 	Guard  *httpauth.Guard
 	Logger *slog.Logger
@@ -100,6 +102,7 @@ func New(deps Deps) *Server {
 	mux.HandleFunc("GET /metrics", s.metrics)
 	mux.HandleFunc("GET /cluster", s.cluster)
 	s.handleSelf(mux)
+	s.handleScrub(mux)
 	s.handleRedpanda(mux)
 	mux.HandleFunc("GET /advertised", s.getAdvertised)
 	mux.Handle("PUT /advertised", s.advertise())

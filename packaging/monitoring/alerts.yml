@@ -115,6 +115,13 @@ groups:
         annotations:
           summary: "A disk of {{ $labels.instance }} has not responded for {{ humanizeDuration $value }}."
           action: Check the disk and the kernel log. The broker recovers without a restart when the disk responds.
+      - alert: KbrokerReplicaDamaged
+        expr: kbroker_log_damaged_replicas{job=~"kbroker.*"} > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has not been able to repair {{ $value }} replicas with missing or corrupt records."
+          action: Start any broker that is down, and run kbroker cluster scrub. It names the offsets, and what to do next.
       - alert: KbrokerDataDirOffline
         expr: kbroker_disk_offline_directories{job=~"kbroker.*"} > 0
         for: 1m

@@ -47,6 +47,18 @@ tests:
           - {labels: '{alertname="KbrokerDataDirOffline"}', value: 1}
           - {labels: '{alertname="KbrokerUncleanElection"}', value: 1}
 
+  - name: one broker repairs a replica, and another one can't
+    interval: 1m
+    input_series:
+      - {series: 'up{job="kbroker"}', values: 1x20}
+      - {series: 'kbroker_log_damaged_replicas{job="kbroker", instance="repairs"}', values: 0x5 1x2 0x12}
+      - {series: 'kbroker_log_damaged_replicas{job="kbroker", instance="cannot"}', values: 0x5 1x15}
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 12m
+        exp_samples:
+          - {labels: '{alertname="KbrokerReplicaDamaged", instance="cannot"}', value: 1}
+
   - name: consumers that have lag and commit nothing
     interval: 1m
     input_series:

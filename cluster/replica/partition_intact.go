@@ -1,0 +1,59 @@
+package replica
+
+import (
+	"context"
+	"errors"
+
+	"github.com/kbroker/kbroker/cluster/tier/object"
+	"github.com/kbroker/kbroker/storage"
+)
+
+// ErrNotCommittedYet means that a replica may have the wanted records, but doesn't know yet that they are committed.
+var ErrNotCommittedYet = errors.New("its high watermark has not reached these offsets")
+
+// ReadIntact returns committed records for the repair of another replica (see storage.Log.ReadIntact). It works on the
+// leader and on followers.
+func (p *Partition) ReadIntact(wanted storage.OffsetRange, maxBytes int64) (storage.IntactRecords, error) {
+	l, err := p.logNoWait()
+	if err != nil {
+		return storage.IntactRecords{}, err
+	}
+	highWatermark := p.highWatermark.Load()
+	if wanted.Start >= highWatermark && wanted.Start < l.LogEndOffset() {
+		return storage.IntactRecords{}, ErrNotCommittedYet
+	}
+	wanted.End = min(wanted.End, highWatermark)
+	return l.ReadIntact(wanted, maxBytes)
+}
+
+// ReadIntactRemote is like ReadIntact, for the partition's records in the object store. It blocks until they are
+// downloaded.
+func (p *Partition) ReadIntactRemote(
+	ctx context.Context, wanted storage.OffsetRange, maxBytes int64,
+) (storage.IntactRecords, error) {
+	remote := p.RemoteLog()
+	if remote == nil || len(remote.Segments) == 0 {
+		return storage.IntactRecords{}, nil
+	}
+	if p.host.Remote == nil {
+		return storage.IntactRecords{}, errNoRemoteReader
+	}
+	wanted.Start = max(wanted.Start, remote.Segments[0].Base)
+	found, err := AwaitRemote(ctx, p, func() (object.Result, error) {
+		return p.host.Remote.Read(p.objectLog(remote.Segments), object.Request{Offset: wanted.Start, UpTo: wanted.End,
+			MaxBytes: maxBytes, AtLeastOne: true, Unmetered: true})
+	})
+	if err != nil {
+		return storage.IntactRecords{}, err
+	}
+	defer found.Records.Release()
+	records, err := found.Records.Copy()
+	return storage.IntactRecords{Covers: storage.OffsetRange{Start: wanted.Start, End: found.Records.Next},
+		Records: records}, err
+}
+
+// verifyRefetched checks the records that a follower has failed to append. If they are corrupt, their segment becomes
+// suspect, and is repaired.
+func verifyRefetched(l *storage.Log, r ReplicaRead) {
+	_, _ = l.ReadIntact(storage.OffsetRange{Start: r.Offset, End: l.LogEndOffset()}, r.MaxBytes)
+}

@@ -1,0 +1,236 @@
+package scrub
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
+	"github.com/kbroker/kbroker/storage"
+	"github.com/kbroker/kbroker/storage/batch"
+	"github.com/kbroker/kbroker/storage/vfs"
+)
+
+const (
+	segments          = 4
+	batchesPerSegment = 4
+	valueBytes        = 100 << 10
+)
+
+var partition = storage.TopicPartition{Topic: "t"}
+
+// broker is a Scrubber with one replica.
+type broker struct {
+	*Scrubber
+	fs   *vfs.Mem
+	log  *storage.Log
+	down atomic.Bool
+}
+
+func (b *broker) Name() storage.TopicPartition { return partition }
+func (b *broker) OpenedLog() *storage.Log      { return b.log }
+func (b *broker) Log() (*storage.Log, error)   { return b.log, nil }
+func (b *broker) Stopped() bool                { return false }
+
+// startBrokers starts n brokers with equal logs. Their files have one modification time, so that only reading them
+// reveals corruption, as with a failing disk.
+func startBrokers(t *testing.T, n int, rate int64) []*broker {
+	ctx, cancel := context.WithCancel(t.Context())
+	var running sync.WaitGroup
+	t.Cleanup(func() {
+		cancel()
+		running.Wait()
+	})
+	began := time.Now()
+	brokers := make([]*broker, n)
+	for i := range brokers {
+		b := &broker{fs: vfs.NewMem(vfs.MemOptions{Now: func() time.Time { return began }})}
+		b.log = testkit.Must(storage.OpenLog(b.fs, "/t-0", partition, storage.TopicID{}, storage.DefaultLogConfig(),
+			storage.OpenOptions{}))
+		fill(t, b.log)
+		b.Scrubber = New(Config{Rate: rate, Replicas: slices.Values([]Replica{b}), Logger: slog.New(slog.DiscardHandler),
+			NowMillis: func() int64 { return time.Now().UnixMilli() },
+			Behind:    func() []storage.TopicPartition { return nil },
+			Sources:   func(Replica) []Source { return sourcesOf(b, brokers) }})
+		brokers[i] = b
+	}
+	for _, b := range brokers {
+		running.Go(func() { b.Run(ctx) })
+	}
+	return brokers
+}
+
+func fill(t *testing.T, l *storage.Log) {
+	now := time.Now().UnixMilli()
+	for range segments {
+		for range batchesPerSegment {
+			parsed := testkit.Must(batch.Parse(batch.NewBuilder().Append(now, nil, make([]byte, valueBytes)).Build()))
+			testkit.Must(l.AppendAsLeader(storage.LeaderAppend{NowMillis: now, Batch: parsed}))
+		}
+		testkit.Must(l.RollActive(now, 1))
+	}
+	testkit.Check(t, l.Sync())
+}
+
+func sourcesOf(self *broker, brokers []*broker) (sources []Source) {
+	for _, b := range brokers {
+		read := func(_ context.Context, wanted storage.OffsetRange) (storage.IntactRecords, error) {
+			if b.down.Load() {
+				return storage.IntactRecords{}, errors.New("down")
+			}
+			return b.log.ReadIntact(wanted, 1<<20)
+		}
+		if b != self {
+			sources = append(sources, Source{Name: "peer", InSync: true, Read: read})
+		}
+	}
+	return sources
+}
+
+func segmentFile(i int) string {
+	return "/t-0/" + storage.SegmentFileName(int64(i*batchesPerSegment), storage.FileLog)
+}
+
+// corrupt overwrites bytes in the first batch of segment i.
+func (b *broker) corrupt(t *testing.T, i int) {
+	f := testkit.Must(b.fs.Open(segmentFile(i), os.O_RDWR))
+	testkit.Must(f.WriteAt([]byte("oops"), 1000))
+	testkit.Check(t, f.Close())
+}
+
+func (b *broker) intact(i int) bool {
+	content := testkit.Must(vfs.ReadFile(b.fs, segmentFile(i), 1<<30))
+	return len(content) > batchesPerSegment*valueBytes && !strings.Contains(string(content), "oops")
+}
+
+// runPass drives a pass as the command does.
+func runPass(t *testing.T, brokers []*broker, step Step) []Progress {
+	for {
+		var all []Progress
+		for _, b := range brokers {
+			all = append(all, testkit.Must(b.Advance(step)))
+		}
+		if !slices.ContainsFunc(all, func(p Progress) bool { return !p.Done }) {
+			return all
+		}
+		step.Repair = !slices.ContainsFunc(all, func(p Progress) bool { return !p.Verified })
+		time.Sleep(100 * time.Millisecond)
+	}
+}
+
+func TestPass_repairs_three_replicas_that_are_each_corrupt_elsewhere(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		brokers := startBrokers(t, 3, 0)
+		for i, b := range brokers {
+			b.corrupt(t, i)
+		}
+		for i, p := range runPass(t, brokers, Step{ID: "a"}) {
+			if len(p.Repaired) != 1 || len(p.Damaged)+len(p.Unknown) > 0 || p.Replicas != 1 || !brokers[i].intact(i) {
+				t.Errorf("broker %d: %+v", i, p)
+			}
+		}
+	})
+}
+
+func TestPass_gives_up_records_only_if_asked_and_if_every_copy_has_responded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		brokers := startBrokers(t, 2, 0)
+		brokers[0].corrupt(t, 1)
+		brokers[1].corrupt(t, 1)
+		accept := []string{"t-0"}
+		for _, c := range []struct {
+			step    Step
+			down    bool
+			damaged string
+		}{
+			{Step{ID: "a"}, false, errNoCopy.Error()},
+			{Step{ID: "b", AcceptLoss: []string{"t-1"}}, false, errNoCopy.Error()},
+			{Step{ID: "c", AcceptLoss: accept}, true, "peer: repairing t-0: down"},
+		} {
+			brokers[0].down.Store(c.down)
+			brokers[1].down.Store(c.down)
+			if p := runPass(t, brokers, c.step)[0]; len(p.Lost) > 0 || len(p.Damaged) != 1 || p.Damaged[0].Error != c.damaged {
+				t.Fatalf("%+v: %+v", c.step, p)
+			}
+		}
+		brokers[0].down.Store(false)
+		brokers[1].down.Store(false)
+		for _, p := range runPass(t, brokers, Step{ID: "d", AcceptLoss: accept}) {
+			if len(p.Lost) != 1 || p.Lost[0].Offsets[0].String() != "4..4" || len(p.Damaged) > 0 {
+				t.Errorf("%+v", p)
+			}
+		}
+	})
+}
+
+func TestScrubber_finds_corruption_in_the_background_within_its_rate(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const rate = 100 << 10
+		brokers := startBrokers(t, 2, rate)
+		b := brokers[0]
+		b.corrupt(t, 3)
+		time.Sleep(firstPassDelay + 5*time.Second)
+		// A read is counted before it waits for its turn.
+		if read := b.Stats().VerifiedBytes; read < 5*rate || read > 5*rate+256<<10 || b.intact(3) {
+			t.Fatalf("%d bytes were verified in five seconds", read)
+		}
+		time.Sleep(time.Minute)
+		if s := b.Stats(); !b.intact(3) || s.Repaired != 1 || s.LastPassMillis == 0 {
+			t.Fatalf("%+v", s)
+		}
+
+		b.corrupt(t, 0)
+		b.corrupt(t, 1)
+		testkit.Must(b.log.Read(batchesPerSegment, 100, 1, true)).Release()
+		time.Sleep(readInterval + time.Minute)
+		if b.intact(0) || !b.intact(1) {
+			t.Fatal("after an hour, exactly the segment that was read must be repaired")
+		}
+	})
+}
+
+func TestScrubber_repairs_a_shortened_file_without_background_verification(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		brokers := startBrokers(t, 2, 0)
+		b := brokers[0]
+		brokers[1].down.Store(true)
+		f := testkit.Must(b.fs.Open(segmentFile(2), os.O_RDWR))
+		testkit.Check(t, errors.Join(f.Truncate(0), f.Close()))
+		time.Sleep(2 * minFileCheckInterval)
+		if listed, total := b.Damaged(); total != 1 || listed[0].Offsets[0].String() != "8..11" {
+			t.Fatalf("%+v", listed)
+		}
+		brokers[1].down.Store(false)
+		time.Sleep(maxRepairBackoff)
+		if _, total := b.Damaged(); total > 0 || !b.intact(2) {
+			t.Fatal("the log isn't repaired")
+		}
+	})
+}
+
+func TestPass_is_limited_and_ends_when_abandoned(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := startBrokers(t, 1, 0)[0]
+		for i := range maxPasses {
+			testkit.Must(b.Advance(Step{ID: strings.Repeat("a", i), Rate: MinRate}))
+		}
+		if _, err := b.Advance(Step{ID: "b"}); !errors.Is(err, ErrTooManyPasses) {
+			t.Fatal(err)
+		}
+		time.Sleep(2 * passLease)
+		read := b.Stats().VerifiedBytes
+		time.Sleep(passLease)
+		if b.Stats().VerifiedBytes != read || read > 2*b.log.Size() {
+			t.Errorf("%d bytes were read, then %d", read, b.Stats().VerifiedBytes)
+		}
+		testkit.Must(b.Advance(Step{ID: "b"}))
+	})
+}

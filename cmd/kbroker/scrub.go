@@ -1,0 +1,199 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/kbroker/kbroker/cluster/scrub"
+	"github.com/kbroker/kbroker/internal/base/progress"
+	"github.com/kbroker/kbroker/internal/base/text"
+	"github.com/kbroker/kbroker/internal/base/wake"
+	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/internal/httpapi"
+)
+
+const (
+	// minScrubPoll and maxScrubPoll bound the time between requests for the progress. It doubles each time.
+	minScrubPoll = 20 * time.Millisecond
+	maxScrubPoll = time.Second
+	// scrubRequestTimeout is the timeout of each of those requests.
+	scrubRequestTimeout = 20 * time.Second
+)
+
+// damageAdvice is the remedy that kbroker status suggests for a damaged replica.
+const damageAdvice = "the broker repairs it if there is another copy; run kbroker cluster scrub for details"
+
+func (p program) clusterScrubCommand() *cobra.Command {
+	var step scrub.Step
+	var rate string
+	var asJSON bool
+	cmd := &cobra.Command{
+		Use: "scrub [HOST:PORT]", Short: "Verify every replica, and repair the damaged ones", Args: oneAddress,
+		Long: "Make every broker verify all its segments now, and repair missing or corrupt records from the other " +
+			"replicas or the object store. The command sends its requests to one broker, at the HTTP address HOST:PORT or " +
+			"--http. It also works on a standalone broker.\n\nThe exit code is 0 only if every replica is intact or was " +
+			"repaired. It is 1 if a replica is still damaged, or couldn't be checked because its broker is down or too old.",
+		Example: "  kbroker cluster scrub\n  kbroker cluster scrub --accept-loss orders-0",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			cfg, err := config.Load(cmd.Flags())
+			if err != nil {
+				return err
+			}
+			address, err := brokerURL(cfg, args)
+			if err != nil {
+				return err
+			}
+			if rate != "" {
+				if step.Rate, err = config.ParseScrubRate(rate); err != nil {
+					return fmt.Errorf("--rate: %w", err)
+				}
+			}
+			step.ID = rand.Text()
+			meter := progress.Start(cmd.ErrOrStderr(), "verifying", progress.Bytes)
+			response, raw, err := runScrub(cmd.Context(), cfg, address, step, meter)
+			meter.Close()
+			if err != nil {
+				return err
+			}
+			if asJSON {
+				_, err = p.out.Write(text.PrintableJSON(raw))
+			} else {
+				err = printScrub(p.out, response)
+			}
+			return errors.Join(err, scrubVerdict(response))
+		},
+	}
+	cmd.Flags().StringVar(&rate, "rate", "", "Read at most `SIZE` per second on each broker. The default is 64MiB.")
+	cmd.Flags().StringSliceVar(&step.AcceptLoss, "accept-loss", nil, "If no copy has the damaged records of this "+
+		"`TOPIC-PARTITION`, give them up, so that consumers skip them. Repeatable.")
+	cmd.Flags().BoolVar(&asJSON, "json", false, "Print JSON.")
+	return cmd
+}
+
+// runScrub repeats the step until every broker that responds is done. It allows repairs once they have all verified
+// their logs.
+func runScrub(
+	ctx context.Context, cfg *config.Config, address string, step scrub.Step, meter *progress.Meter,
+) (response httpapi.ScrubResponse, raw []byte, err error) {
+	for wait := minScrubPoll; ; wait = min(2*wait, maxScrubPoll) {
+		if response, raw, err = postScrubStep(ctx, cfg, address, step); err != nil {
+			return response, nil, err
+		}
+		verified, done := true, true
+		var read, total int64
+		for _, b := range response.Brokers {
+			verified = verified && (b.Verified || b.Error != "")
+			done = done && (b.Done || b.Error != "")
+			read, total = read+b.Bytes, total+max(b.Bytes, b.TotalBytes)
+		}
+		if done {
+			return response, raw, nil
+		}
+		meter.Set(read, total)
+		if verified && !step.Repair {
+			step.Repair, wait = true, minScrubPoll
+		}
+		if !wake.Sleep(ctx, wait) {
+			return response, nil, context.Cause(ctx)
+		}
+	}
+}
+
+func postScrubStep(
+	ctx context.Context, cfg *config.Config, address string, step scrub.Step,
+) (response httpapi.ScrubResponse, raw []byte, err error) {
+	body, err := json.Marshal(step)
+	if err != nil {
+		return response, nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, scrubRequestTimeout)
+	defer cancel()
+	request, err := http.NewRequestWithContext(ctx, http.MethodPost, address+"/scrub", bytes.NewReader(body))
+	if err != nil {
+		return response, nil, err
+	}
+	request.Header.Set("Content-Type", "application/json")
+	if user, password := cfg.FirstUser(); user != "" {
+		request.SetBasicAuth(user, string(password))
+	}
+	status, raw, err := send(cfg, request, maxStatusBytes)
+	switch {
+	case err != nil:
+		return response, nil, err
+	case status == http.StatusUnauthorized:
+		return response, nil, errors.New("the broker requires authentication. Pass --user NAME:PASSWORD or --user-file")
+	case status == http.StatusNotFound || status == http.StatusMethodNotAllowed:
+		return response, nil, fmt.Errorf("the broker at %s runs a version without a scrubber. Upgrade it", request.URL.Host)
+	case status != http.StatusOK:
+		return response, nil, fmt.Errorf("the broker rejected the scrub: %.300s", strings.TrimSpace(string(raw)))
+	}
+	if err := json.Unmarshal(raw, &response); err != nil || len(response.Brokers) == 0 {
+		return response, nil, fmt.Errorf("%s did not respond with a list of brokers", request.URL)
+	}
+	return response, raw, nil
+}
+
+func printScrub(out io.Writer, r httpapi.ScrubResponse) error {
+	var b strings.Builder
+	line := func(state, format string, args ...any) {
+		// The text comes from another machine, so it may contain terminal control characters.
+		fmt.Fprintf(&b, "%-9s %s\n", state, text.Printable(fmt.Sprintf(format, args...)))
+	}
+	for _, s := range r.Brokers {
+		if s.Error != "" {
+			line("unknown", "broker %d: %s", s.Broker, s.Error)
+			continue
+		}
+		line("verified", "broker %d: %s, %s", s.Broker, text.Counted(s.Replicas, "replica"), progress.Bytes(s.Bytes))
+		for _, d := range s.Repaired {
+			line("repaired", "%s on broker %d: %s", d.Partition, s.Broker, httpapi.DescribeOffsets(d))
+		}
+		for _, d := range s.Lost {
+			line("lost", "%s on broker %d: %s", d.Partition, s.Broker, httpapi.DescribeOffsets(d))
+		}
+		for _, d := range s.Damaged {
+			line("damaged", "%s on broker %d: %s: %s", d.Partition, s.Broker, httpapi.DescribeOffsets(d), d.Error)
+		}
+		for _, d := range s.Unknown {
+			line("unknown", "%s on broker %d: %s", d.Partition, s.Broker, d.Error)
+		}
+	}
+	if scrubVerdict(r) == nil {
+		b.WriteString("Every replica is intact.\n")
+	}
+	_, err := io.WriteString(out, b.String())
+	return err
+}
+
+// scrubVerdict returns an error unless every replica is known to be intact.
+func scrubVerdict(r httpapi.ScrubResponse) error {
+	var damaged []scrub.Damage
+	unknown := false
+	for _, b := range r.Brokers {
+		damaged = append(damaged, b.Damaged...)
+		unknown = unknown || b.Error != "" || !b.Done || len(b.Unknown) > 0
+	}
+	switch {
+	case len(damaged) > 0 && unknown:
+		return fmt.Errorf("%s could not be repaired, and others could not be checked. Run the command again when all "+
+			"brokers are running and upgraded", text.Counted(len(damaged), "replica"))
+	case len(damaged) > 0:
+		return fmt.Errorf("%s could not be repaired. If no copy has the records, stop the broker and restore the "+
+			"segment file, or give them up with kbroker cluster scrub --accept-loss %s",
+			text.Counted(len(damaged), "replica"), text.Printable(damaged[0].Partition))
+	case unknown:
+		return errors.New("not every replica could be checked. Run the command again when all brokers are running, " +
+			"upgraded and in sync")
+	}
+	return nil
+}

@@ -1,0 +1,231 @@
+// Package scrub damages the segments of real brokers, and checks that they are repaired or reported.
+package scrub
+
+import (
+	"fmt"
+	"net/http"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/kbroker/kbroker/compat-tests/proc"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
+)
+
+const (
+	timeout = 2 * time.Minute
+	// With two records of this size in each segment, a topic has five closed segments.
+	records, recordBytes = 12, 400 << 10
+	smallSegments        = "segment.bytes=1048576"
+)
+
+func TestMain(m *testing.M) { proc.Main(m) }
+
+func record(topic string, i int) *kgo.Record {
+	key := strconv.Itoa(i)
+	return &kgo.Record{Topic: topic, Key: []byte(key), Value: []byte(strings.Repeat(key, recordBytes)[:recordBytes])}
+}
+
+func client(t *testing.T, addrs string, opts ...kgo.Opt) *kgo.Client {
+	return testkit.ClientOf(t, addrs, append(opts, kgo.ProducerBatchCompression(kgo.NoCompression()))...)
+}
+
+// fill creates a topic and writes the records. It returns their keys.
+func fill(t *testing.T, addrs, topic string, replicas int16, settings ...string) (keys []string) {
+	cl := client(t, addrs)
+	testkit.CreateTopic(t, cl, topic, 1, replicas, append(settings, smallSegments)...)
+	for i := range records {
+		testkit.Produce(t, cl, record(topic, i))
+		keys = append(keys, strconv.Itoa(i))
+	}
+	return keys
+}
+
+// wantRecords reads the committed records of a topic, and compares them with the keys.
+func wantRecords(t *testing.T, addrs, topic string, keys []string) {
+	t.Helper()
+	cl := client(t, addrs, kgo.ConsumeTopics(topic), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
+	var got []string
+	for ctx := testkit.Within(t, timeout); ctx.Err() == nil && !slices.Contains(got, keys[len(keys)-1]); {
+		for r := range cl.PollFetches(ctx).RecordsAll() {
+			got = append(got, string(r.Key))
+		}
+	}
+	if !slices.Equal(got, keys) {
+		t.Errorf("%s has the keys %v, want %v", topic, got, keys)
+	}
+}
+
+func segment(t *testing.T, b *proc.Broker, partition string, i int) string {
+	t.Helper()
+	all := testkit.Must(filepath.Glob(filepath.Join(b.Dir, partition, "*.log")))
+	if len(all) < i+2 {
+		t.Fatalf("%s has no closed segment %d: %v", partition, i, all)
+	}
+	return all[i]
+}
+
+// corrupt overwrites four bytes near the end of a file. It keeps the modification time, as a failing disk would.
+func corrupt(t *testing.T, path string) {
+	info := testkit.Must(os.Stat(path))
+	f := testkit.Must(os.OpenFile(path, os.O_RDWR, 0))
+	testkit.Must(f.WriteAt([]byte("oops"), info.Size()-8))
+	testkit.Check(t, f.Close())
+	testkit.Check(t, os.Chtimes(path, info.ModTime(), info.ModTime()))
+}
+
+// removeSegment removes all files of a segment.
+func removeSegment(t *testing.T, path string) {
+	for _, file := range testkit.Must(filepath.Glob(strings.TrimSuffix(path, "log") + "*")) {
+		testkit.Check(t, os.Remove(file))
+	}
+}
+
+// run runs a command, and returns an error unless it has the expected outcome and prints all the texts.
+func run(t *testing.T, b *proc.Broker, succeeds bool, command string, texts ...string) error {
+	args := strings.Fields(command)
+	if args[0] != "log" {
+		args = append(args, "--http", b.HTTP)
+	}
+	out, err := b.Command(t, args...)
+	if (err == nil) != succeeds || slices.ContainsFunc(texts, func(s string) bool { return !strings.Contains(out, s) }) {
+		return fmt.Errorf("kbroker %s ended with %v, and should print %q:\n%s", command, err, texts, out) //nolint:errorlint // err may be nil
+	}
+	return nil
+}
+
+func killAll(c *proc.Cluster) {
+	for _, b := range c.Nodes {
+		b.Kill()
+	}
+}
+
+func TestScrub_repairs_three_replicas_that_are_each_corrupt_in_another_segment(t *testing.T) {
+	t.Parallel()
+	c := proc.StartCluster(t, proc.ClusterConfig{Nodes: 3, Args: []string{"--set", "offsets.topic.num.partitions=1",
+		"--set", "transaction.state.log.num.partitions=1"}})
+	keys := map[string][]string{"plain": fill(t, c.Addrs(), "plain", 3),
+		"compacted": fill(t, c.Addrs(), "compacted", 3, "cleanup.policy=compact")}
+	cl := client(t, c.Addrs(), kgo.TransactionalID("tx"))
+	testkit.CreateTopic(t, cl, "transactional", 1, 3, smallSegments)
+	for i := range records {
+		testkit.Transact(t, cl, kgo.TransactionEndTry(i%2 == 1), record("transactional", i))
+		if i%2 == 1 {
+			keys["transactional"] = append(keys["transactional"], strconv.Itoa(i))
+		}
+	}
+	admin := kadm.NewClient(client(t, c.Addrs()))
+	commit := func(group string) {
+		var offsets kadm.Offsets
+		offsets.AddOffset("plain", 0, 7, -1)
+		testkit.Eventually(t, timeout, func() error { return admin.CommitAllOffsets(t.Context(), group, offsets) })
+	}
+	commit("first")
+	testkit.Must(admin.AlterTopicConfigs(t.Context(), []kadm.AlterConfig{{Name: "segment.ms", Value: new("1")},
+		{Name: "min.compaction.lag.ms", Value: new("3600000")}}, "__consumer_offsets"))
+	groups := 0
+	testkit.Await(t, timeout, "closed segments of committed offsets", func() bool {
+		groups++
+		commit(strconv.Itoa(groups))
+		return !slices.ContainsFunc(c.Nodes, func(b *proc.Broker) bool {
+			return len(testkit.Must(filepath.Glob(filepath.Join(b.Dir, "__consumer_offsets-0", "*.log")))) < 5
+		})
+	})
+	testkit.Check(t, c.AwaitWell(t.Context(), timeout))
+
+	var repaired []string
+	for _, partition := range []string{"plain-0", "compacted-0", "transactional-0", "__consumer_offsets-0"} {
+		for i, b := range c.Nodes {
+			corrupt(t, segment(t, b, partition, i))
+			repaired = append(repaired, fmt.Sprintf("repaired  %s on broker %d: offsets ", partition, i+1))
+		}
+	}
+	testkit.Check(t, run(t, c.Nodes[0], true, "cluster scrub", repaired...))
+
+	c.Nodes[2].Stop()
+	testkit.Check(t, run(t, c.Nodes[0], false, "cluster scrub", "unknown   broker 3"))
+	c.Nodes[1].Stop()
+	c.Nodes[0].Stop()
+	for _, b := range c.Nodes {
+		testkit.Check(t, run(t, b, true, "log verify "+b.Dir))
+	}
+	proc.StartTogether(t, c.Nodes...)
+	for topic, want := range keys {
+		wantRecords(t, c.Addrs(), topic, want)
+	}
+	testkit.Eventually(t, timeout, func() error {
+		offsets, err := kadm.NewClient(client(t, c.Addrs())).FetchOffsets(t.Context(), "first")
+		if o, _ := offsets.Lookup("plain", 0); err == nil && o.At != 7 {
+			t.Fatalf("the committed offset is %+v", o)
+		}
+		return err
+	})
+}
+
+func TestHoles_in_all_replicas_are_repaired_without_an_operator(t *testing.T) {
+	t.Parallel()
+	c := proc.StartCluster(t, proc.ClusterConfig{Nodes: 3, Args: []string{"--durability", "fsync"}})
+	keys := fill(t, c.Addrs(), "t", 3)
+	killAll(c)
+	removeSegment(t, segment(t, c.Nodes[0], "t-0", 0))
+	testkit.Check(t, os.Truncate(segment(t, c.Nodes[1], "t-0", 1), 0))
+	corrupt(t, segment(t, c.Nodes[2], "t-0", 2))
+	for _, b := range c.Nodes {
+		testkit.Check(t, run(t, b, false, "log verify "+b.Dir, "hole"))
+	}
+	proc.StartTogether(t, c.Nodes...)
+	wantRecords(t, c.Addrs(), "t", keys)
+	testkit.Check(t, c.AwaitWell(t.Context(), timeout))
+	for _, b := range c.Nodes {
+		testkit.Eventually(t, timeout, func() error { return run(t, b, true, "log verify "+b.Dir) })
+	}
+}
+
+func TestStandalone_reports_a_hole_until_its_loss_is_accepted(t *testing.T) {
+	t.Parallel()
+	b := proc.Start(t)
+	keys := fill(t, b.Addr, "t", 1)
+	b.Stop()
+	removeSegment(t, segment(t, b, "t-0", 1))
+	b.Restart(t)
+	testkit.Eventually(t, timeout, func() error {
+		return run(t, b, false, "status", "t-0 is damaged on broker 1 (offsets 2..3", "kbroker cluster scrub")
+	})
+	if _, page := testkit.HTTP(t, http.MethodGet, "http://"+b.HTTP+"/metrics", ""); !strings.Contains(page,
+		"\nkbroker_log_damaged_replicas 1\n") {
+		t.Error("the metrics don't count the damaged replica")
+	}
+	response := testkit.Must(testkit.Exchange(testkit.Dial(t, b.Addr), testkit.FetchRequest("t", 2)))
+	if p := response.(*kmsg.FetchResponse).Topics[0].Partitions[0]; p.ErrorCode != kerr.KafkaStorageError.Code {
+		t.Errorf("a fetch in the hole returned error %d and %d bytes", p.ErrorCode, len(p.RecordBatches))
+	}
+	testkit.Check(t, run(t, b, false, "cluster scrub", "damaged   t-0 on broker 1: offsets 2..3", "--accept-loss t-0"))
+	testkit.Check(t, run(t, b, false, "cluster scrub --accept-loss t", `there is no partition "t"`))
+	testkit.Check(t, run(t, b, true, "cluster scrub --accept-loss t-0", "lost      t-0 on broker 1: offsets 2..3"))
+	testkit.Check(t, run(t, b, true, "cluster status"))
+	wantRecords(t, b.Addr, "t", slices.Delete(keys, 2, 4))
+}
+
+func TestStandalone_repairs_a_tiered_topic_from_the_object_store(t *testing.T) {
+	t.Parallel()
+	b := proc.Start(t, "--tiered-storage", t.TempDir(), "--set", "remote.log.manager.task.interval.ms=100")
+	keys := fill(t, b.Addr, "t", 1, "remote.storage.enable=true")
+	testkit.Await(t, timeout, "the copies", func() bool {
+		listed, _ := kadm.NewClient(client(t, b.Addr)).ListLatestRemoteOffsets(t.Context(), "t")
+		last, _ := listed.Lookup("t", 0)
+		return last.Offset >= 7
+	})
+	corrupt(t, segment(t, b, "t-0", 0))
+	testkit.Check(t, os.Truncate(segment(t, b, "t-0", 2), 0))
+	testkit.Check(t, run(t, b, true, "cluster scrub", "repaired  t-0 on broker 1"))
+	wantRecords(t, b.Addr, "t", keys)
+}

@@ -1,0 +1,95 @@
+package httpapi
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"strings"
+
+	"github.com/kbroker/kbroker/cluster/scrub"
+	"github.com/kbroker/kbroker/internal/base/text"
+)
+
+// maxScrubID is the maximum length of a pass's ID. maxScrubBodyBytes allows for a few hundred partition names.
+const (
+	maxScrubID        = 64
+	maxScrubBodyBytes = 64 << 10
+)
+
+// Scrub runs the passes that kbroker cluster scrub requests.
+type Scrub interface {
+	// Advance passes the step to all brokers. An error is the reason for rejecting it, with an HTTP status.
+	Advance(ctx context.Context, step scrub.Step) (response ScrubResponse, status int, err error)
+	// Stats returns this broker's metrics, and how many of its replicas are damaged.
+	Stats() (stats scrub.Stats, damaged int)
+}
+
+// ScrubResponse is the response to POST /scrub, whose body is a scrub.Step.
+type ScrubResponse struct {
+	Brokers []BrokerScrub `json:"brokers"`
+}
+
+// BrokerScrub is the state of a pass on one broker.
+type BrokerScrub struct {
+	Broker int32 `json:"broker"`
+	// Error is why the state of this broker's replicas is unknown.
+	Error string `json:"error,omitempty"`
+	scrub.Progress
+}
+
+// DescribeOffsets returns the damaged offsets for a message, as in "offsets 40..59, 70..79".
+func DescribeOffsets(d scrub.Damage) string {
+	if len(d.Offsets) == 0 {
+		return "the transaction index or bytes between batches"
+	}
+	ranges := make([]string, len(d.Offsets))
+	for i, r := range d.Offsets {
+		ranges[i] = r.String()
+	}
+	return "offsets " + text.Some(ranges, 3)
+}
+
+func (s *Server) handleScrub(mux *http.ServeMux) {
+	if s.deps.Scrub != nil {
+		mux.Handle("POST /scrub", s.deps.Guard.RequireAdmin(http.HandlerFunc(s.scrub), writeText))
+	}
+}
+
+func (s *Server) scrub(w http.ResponseWriter, r *http.Request) {
+	var step scrub.Step
+	decoder := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxScrubBodyBytes))
+	decoder.DisallowUnknownFields()
+	if err := decoder.Decode(&step); err != nil {
+		writeText(w, http.StatusBadRequest, "invalid request: "+err.Error())
+		return
+	}
+	if strings.TrimSpace(step.ID) == "" || len(step.ID) > maxScrubID || step.Rate < 0 {
+		writeText(w, http.StatusBadRequest,
+			fmt.Sprintf("invalid request: id must have 1 to %d bytes, and rate must not be negative", maxScrubID))
+		return
+	}
+	response, status, err := s.deps.Scrub.Advance(r.Context(), step)
+	if err != nil {
+		writeText(w, status, err.Error())
+		return
+	}
+	document, err := json.MarshalIndent(response, "", "  ")
+	writeJSON(w, document, err)
+}
+
+func (s *Server) collectScrub(m metricWriter) {
+	if s.deps.Scrub == nil {
+		return
+	}
+	stats, damaged := s.deps.Scrub.Stats()
+	m.gauge("kbroker_log_damaged_replicas",
+		"Replicas on this broker with a missing or corrupt segment that has not been repaired.", float64(damaged))
+	m.counter("kbroker_scrub_repaired_replicas_total", "Damaged replicas that this broker has repaired.",
+		float64(stats.Repaired))
+	m.counter("kbroker_scrub_verified_bytes_total", "Bytes of segments that the scrubber has verified.",
+		float64(stats.VerifiedBytes))
+	m.gauge("kbroker_scrub_last_pass_timestamp_seconds",
+		"When the scrubber last finished verifying all replicas; 0 if it hasn't since the broker started.",
+		float64(stats.LastPassMillis)/1000)
+}

@@ -1,0 +1,220 @@
+package storage
+
+import (
+	"errors"
+	"slices"
+	"testing"
+
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
+	"github.com/kbroker/kbroker/storage/batch"
+	"github.com/kbroker/kbroker/storage/vfs"
+)
+
+var (
+	removeSegment  = segmentFaults[0]
+	removeAllFiles = segmentFaults[1]
+	corruptRecords = segmentFaults[6]
+)
+
+func openDamaged(t *testing.T, f segmentFault, i int) (l, good *Log, hole OffsetRange) {
+	t.Helper()
+	fsys, good, hole := damagedLog(t, f, i)
+	l = openTest(t, fsys, testConfig(), OpenOptions{CleanShutdown: true})
+	verifyAll(t, l)
+	return l, good, hole
+}
+
+func wantSameState(t *testing.T, l, good *Log) {
+	t.Helper()
+	if got, want := state(t, l), state(t, good); got != want {
+		t.Fatal(diffLines(got, want))
+	}
+}
+
+func TestRepair_TakesFromEachCopyWhatItHas(t *testing.T) {
+	l, good, _ := openDamaged(t, removeAllFiles, 1)
+	partial, _, shared := openDamaged(t, corruptRecords, 1)
+	testkit.Check(t, l.Repair(repairFrom(partial)))
+	l = reopenCrashed(t, l)
+	wantDamaged(t, l, shared)
+	wantReadsAround(t, l, shared)
+	testkit.Check(t, l.Repair(repairFrom(good)))
+	wantSameState(t, l, good)
+}
+
+func TestRepair_RejectsWhatItCannotVerify(t *testing.T) {
+	for name, change := range map[string]func(b []byte) []byte{
+		"wrong checksum": func(b []byte) []byte { b[len(b)-1] ^= 1; return b },
+		"torn":           func(b []byte) []byte { return b[:len(b)-1] },
+		"wrong offset":   func(b []byte) []byte { batch.SetBaseOffset(b, 0); return b },
+		"diverged":       func(b []byte) []byte { batch.SetLeaderEpoch(b, 2); return b },
+	} {
+		t.Run(name, func(t *testing.T) {
+			l, good, hole := openDamaged(t, corruptRecords, 1)
+			err := l.Repair(RepairRequest{Fetch: func(r OffsetRange) (IntactRecords, error) {
+				found, err := good.ReadIntact(r, 1)
+				found.Records = change(found.Records)
+				return found, err
+			}})
+			wantError(t, "repair", err, ErrBadRepairSource)
+			wantDamaged(t, l, hole)
+			wantEqual(t, "files left", files(t, l.fs, suffixCleaned), nil)
+		})
+	}
+}
+
+func TestRepair_AGapInTheOtherCopyRepairsNothing_ButAcceptLossDoes(t *testing.T) {
+	l, _, hole := openDamaged(t, removeSegment, 1)
+	gap := func(r OffsetRange) (IntactRecords, error) { return IntactRecords{Covers: r}, nil }
+	testkit.Check(t, l.Repair(RepairRequest{Fetch: gap, InSync: true}))
+	wantDamaged(t, l, hole)
+
+	testkit.Check(t, l.AcceptLoss(testNow))
+	end := l.LogEndOffset()
+	l = reopenCrashed(t, l)
+	wantEqual(t, "log end offset", l.LogEndOffset(), end)
+	all := readAll(t, l, 1<<20)
+	i := slices.IndexFunc(all, func(h batch.Header) bool { return h.BaseOffset >= hole.Start })
+	wantEqual(t, "the first offset after the loss", all[i].BaseOffset, hole.End)
+}
+
+func TestVerify_FindsAHoleThatIsOlderThanTheManifest(t *testing.T) {
+	fsys, good, hole := damagedLog(t, removeSegment, 1)
+	testkit.Check(t, fsys.Remove("/data/t-0/"+manifestFile))
+	l := openTest(t, fsys, testConfig(), OpenOptions{CleanShutdown: true})
+	testkit.Check(t, l.Verify(VerifyRequest{VerifiedBeforeMillis: 1, IsMissing: func(gap OffsetRange) bool {
+		return len(testkit.Must(good.ReadIntact(gap, 1)).Records) > 0
+	}}))
+	wantDamaged(t, l, hole)
+	testkit.Check(t, l.Repair(repairFrom(good)))
+	wantSameState(t, l, good)
+}
+
+func TestRead_VerifiesASegmentWhoseFileHasChanged(t *testing.T) {
+	fsys, _, hole := damagedLog(t, corruptRecords, 1)
+	l := openTest(t, fsys, testConfig(), OpenOptions{CleanShutdown: true})
+	if reached, err := readUntilError(t, l, 0); reached != hole.Start || !errors.Is(err, ErrDamaged) {
+		t.Fatalf("reading ended at offset %d with %v, want ErrDamaged at %d", reached, err, hole.Start)
+	}
+	wantEqual(t, "has suspects", l.HasSuspects(), true)
+	testkit.Check(t, l.Verify(VerifyRequest{}))
+	wantDamaged(t, l, hole)
+}
+
+func TestAbortedTxns_FailsWhileAMarkerMayBeMissing(t *testing.T) {
+	l, _, hole := openDamaged(t, removeAllFiles, 1)
+	_, err := l.AbortedTxns(0, hole.Start)
+	wantError(t, "aborted transactions before the hole", err, ErrDamaged)
+}
+
+func TestOffsetForTimestamp_DoesNotSkipAHole(t *testing.T) {
+	l, _, _ := openDamaged(t, removeSegment, 0)
+	_, err := l.OffsetForTimestamp(testNow, l.LogEndOffset())
+	wantError(t, "a time in the hole", err, ErrDamaged)
+	_, err = l.OffsetForTimestamp(testNow+1000, l.LogEndOffset())
+	testkit.Check(t, err)
+}
+
+func TestRecovery_KeepsTheDurableBatchesBehindCorruptionInTheActiveSegment(t *testing.T) {
+	cfg := testConfig()
+	cfg.SegmentBytes = 1 << 20
+	l, good := openTest(t, testDirFS(t), cfg, OpenOptions{}), openTest(t, testDirFS(t), cfg, OpenOptions{})
+	workload(t, l)
+	workload(t, good)
+	testkit.Check(t, l.Sync())
+	l.Discard()
+	hole := applyFault(t, l.fs, segmentFaults[7], 0) // a corrupt header, which the replay of the producers reaches
+	l = openTest(t, l.fs, cfg, OpenOptions{RecoveryPoint: good.LogEndOffset()})
+	wantDamaged(t, l, hole)
+	wantReadsAround(t, l, hole)
+	testkit.Check(t, l.Repair(repairFrom(good)))
+	wantSameState(t, l, good)
+}
+
+// tombstoneHistory returns a log with the segments a=1 b=1, then c=1 a=null, then c=null d=1, and an active one.
+func tombstoneHistory(t *testing.T) *cleanLog {
+	l := openClean(t, cleanConfig())
+	for _, segment := range [][]kv{{{"a", "1"}, {"b", "1"}}, {{"c", "1"}, {"a", ""}}, {{"c", ""}, {"d", "1"}}} {
+		for _, record := range segment {
+			l.put(record)
+		}
+		l.newSegment()
+	}
+	return l
+}
+
+// purgeTombstones compacts the segments separately, until their tombstones are gone.
+func purgeTombstones(l *cleanLog) {
+	cfg := l.Config()
+	cfg.SegmentBytes = 1
+	l.SetConfig(cfg)
+	for range 2 {
+		l.firstDirty.Store(0)
+		l.compact()
+		l.now += cfg.DeleteRetentionMillis + 1
+	}
+}
+
+func latestValues(t *testing.T, l *Log) map[string]string {
+	values := map[string]string{}
+	for _, b := range readStored(t, l, 1<<20) {
+		for _, r := range b.records {
+			values[r.key] = r.value
+			if r.tombstone {
+				delete(values, r.key)
+			}
+		}
+	}
+	return values
+}
+
+func TestRepair_NeverBringsBackADeletedKey(t *testing.T) {
+	for _, purged := range []string{"the damaged copy", "the other copy"} {
+		t.Run(purged, func(t *testing.T) {
+			l, other := tombstoneHistory(t), tombstoneHistory(t)
+			purgeTombstones(map[string]*cleanLog{"the damaged copy": l, "the other copy": other}[purged])
+			testkit.Check(t, l.Close(l.now))
+			testkit.Check(t, l.fs.Remove(files(t, l.fs, suffixLog)[1]))
+			l.reopen(true)
+			wantDamaged(t, l.Log, OffsetRange{Start: 2, End: 4})
+			wantEqual(t, "bytes to compact", testkit.Must(l.CleanState(l.now)).CleanableBytes, 0)
+			testkit.Check(t, l.Repair(repairFrom(other.Log)))
+			wantEqual(t, "values", latestValues(t, l.Log), map[string]string{"b": "1", "d": "1"})
+			wantEqual(t, "needs repair", l.NeedsRepair(), false)
+		})
+	}
+}
+
+func TestRepair_ACrashAtAnyOperationLeavesTheDamageKnownOrRepaired(t *testing.T) {
+	good := openTest(t, testDirFS(t), testConfig(), OpenOptions{})
+	workload(t, good)
+	built := vfs.NewMem(vfs.MemOptions{TrackSync: true})
+	testkit.Check(t, vfs.MakeDurableDir(built, "/data"))
+	l := openTest(t, built, testConfig(), OpenOptions{})
+	workload(t, l)
+	testkit.Check(t, l.Close(testNow))
+	applyFault(t, built, removeAllFiles, 1)
+	testkit.Check(t, built.SyncDir("/data/t-0"))
+	for n, done := int64(1), false; !done; n += testkit.Stride() {
+		fsys := built.Crash(vfs.CrashOptions{Unsynced: vfs.KeepAll})
+		l := openTest(t, fsys, testConfig(), OpenOptions{CleanShutdown: true})
+		fsys.SetFault(vfs.CrashAt(fsys.Ops() + n))
+		done = l.Repair(repairFrom(good)) == nil
+		for _, unsynced := range []vfs.CrashOptions{{Unsynced: vfs.LoseUnsynced}, {Unsynced: vfs.KeepAll},
+			{Unsynced: vfs.KeepSubset, Tear: true, Seed: uint64(n)}} {
+			again := openTest(t, fsys.Crash(unsynced), testConfig(), OpenOptions{RecoveryPoint: good.LogEndOffset()})
+			testkit.Check(t, again.Repair(repairFrom(good)))
+			wantSameState(t, again, good)
+		}
+	}
+}
+
+func TestSync_MakesTheTimeIndexOfAClosedSegmentDurable(t *testing.T) {
+	fsys := vfs.NewMem(vfs.MemOptions{TrackSync: true})
+	testkit.Check(t, vfs.MakeDurableDir(fsys, "/data"))
+	l := openTest(t, fsys, testConfig(), OpenOptions{})
+	workload(t, l)
+	testkit.Check(t, l.SyncClosed())
+	path := files(t, fsys, suffixTimes)[0]
+	wantEqual(t, "the time index after a power failure", slurp(t, fsys.Crash(vfs.CrashOptions{}), path), slurp(t, fsys, path))
+}
