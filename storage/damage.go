@@ -156,10 +156,22 @@ func (l *Log) damagedError(r OffsetRange) error {
 // loadManifest reads the manifest when the log is opened, and creates an empty .log file for each segment that is
 // missing. The rest of the package can therefore treat a missing segment like a shortened one.
 func (l *Log) loadManifest(f *dirListing, logStart int64) error {
-	entries, err := readManifest(l.fs, l.dir)
+	var entries []manifestEntry
+	var err error
+	if f.hasManifest {
+		entries, err = readManifest(l.fs, l.dir)
+	}
 	if errors.Is(err, errBadManifest) {
 		l.logger.Warn("rebuilding the segment manifest from the segments that exist", "partition", l.name, "cause", err)
-		return l.removeManifest()
+		err = l.removeManifest()
+	}
+	if n := len(entries); n > 0 {
+		f.durableEnd = entries[n-1].End
+	}
+	if err == nil && f.hasUnsyncedManifest {
+		var unsynced []manifestEntry
+		unsynced, err = l.readUnsyncedManifest(f.durableEnd)
+		entries = append(entries, unsynced...)
 	}
 	if err != nil {
 		return err

@@ -230,3 +230,41 @@ func TestDamage_SurvivesATruncationBehindIt(t *testing.T) {
 	_, err := readUntilError(t, l, 0)
 	testkit.Check(t, err)
 }
+
+func TestDamage_InUnsyncedSegmentsCountsUntilTheMachineRestarts(t *testing.T) {
+	good := openTest(t, testDirFS(t), testConfig(), OpenOptions{})
+	workload(t, good)
+	killed := func() *Log {
+		l := openTest(t, testDirFS(t), testConfig(), OpenOptions{BootID: "first"})
+		workload(t, l)
+		return l
+	}
+	for _, f := range segmentFaults[:7] {
+		for _, i := range []int{0, 2} {
+			l := killed()
+			l.Discard()
+			hole := applyFault(t, l.fs, f, i)
+			l = openTest(t, l.fs, testConfig(), OpenOptions{BootID: "first"})
+			wantDamaged(t, l, hole)
+			wantEqual(t, "recovery point", l.DurableEndOffset(), 0)
+			testkit.Check(t, l.Repair(repairFrom(good)))
+			wantSameState(t, l, good)
+		}
+	}
+
+	l := killed()
+	l.Discard()
+	hole := applyFault(t, l.fs, corruptRecords, 2)
+	l = openTest(t, l.fs, testConfig(), OpenOptions{BootID: "second"})
+	wantDamaged(t, l)
+	wantEqual(t, "log end offset after a restart of the machine", l.LogEndOffset(), hole.Start)
+
+	l = killed()
+	_, _, err := l.DropOldest(testNow, l.LogEndOffset(), 1)
+	testkit.Check(t, errors.Join(err, l.TruncateTo(l.view.Load().active().base-3)))
+	l.Discard()
+	again := openTest(t, l.fs, testConfig(), OpenOptions{BootID: "first"})
+	wantDamaged(t, again)
+	wantEqual(t, "offsets", []int64{again.LogStartOffset(), again.LogEndOffset()},
+		[]int64{l.LogStartOffset(), l.LogEndOffset()})
+}

@@ -27,7 +27,8 @@
 //	.swap       appended to one of the first four: output of a compaction that is replacing the old segments. It is valid
 //	            once the .log has this suffix
 //
-// The directory also holds leader-epoch-checkpoint and partition.metadata.
+// The directory also holds leader-epoch-checkpoint and partition.metadata, and two kinds of files that Kafka doesn't
+// have: the manifest (manifest.go) and .cut files (set_aside.go).
 //
 // # Ownership and locks
 //
@@ -89,14 +90,13 @@
 //
 // After a crash, a log reads all batches after the recovery point and verifies their checksums, starting at the last
 // indexed batch before that point. The log is truncated at the first bad batch; a warning reports whether that batch is
-// torn (the file ends within it), zeroed or invalid. Segments after a bad batch or after a gap are removed, so a prefix
-// of the log remains. The producer state, the index entries and the aborted transactions after the recovery point are
-// rebuilt. If the log doesn't start at offset 0, its directory is synced: readers will see the first remaining segment
+// torn (the file ends within it), zeroed or invalid. The batches after a bad batch or after a gap are set aside, so a
+// prefix of the log remains. The producer state, the index entries and the aborted transactions after the recovery point
+// are rebuilt. If the log doesn't start at offset 0, its directory is synced: readers will see the first remaining segment
 // as the log start offset, so deleted segments must not reappear after another crash.
 //
-// As in Kafka, the segment that holds the recovery point may be truncated below that point if its last durable batches
-// are corrupt. Earlier segments are never truncated, because everything after them would be lost, too. If startup or a
-// read finds corruption in such a segment, it fails with ErrCorruptMessage.
+// A crash can't explain a bad batch below the recovery point, or in a segment that the manifest lists. Such a batch is
+// damage (see below), and the log keeps everything behind it. Only if no valid batch follows is the log truncated there.
 //
 // The bytes that recovery has read are rewritten in place before the next sync of their file. This is necessary because
 // a sync by the previous process may have failed, in which case the kernel has marked pages as clean although they
@@ -109,6 +109,17 @@
 // directory only when the first batch is written. A cluster node creates it together with the log, because in a cluster
 // a missing directory means that the replica has lost its data. At shutdown, nothing is written or synced for a
 // partition that has never had a batch.
+//
+// # Damage
+//
+// A log is damaged if a closed segment is missing, shortened or corrupt. The manifest reveals the first two when the
+// log is opened, and recovery or Verify finds the third. A missing segment is replaced by an empty file, and a damaged
+// active segment is rolled, so damage is always a list of places in a closed segment (badExtent). The manifest remembers
+// their offsets.
+//
+// Walkers step over these places, so that the rest of the log stays usable, but readers never do: see Damaged. State
+// that was derived while batches were missing is marked as stale, and rebuilt after the repair (stale_state.go). A
+// damaged log is neither compacted nor moved. Repair fills the places from another copy.
 //
 // # Moving
 //

@@ -38,6 +38,9 @@ const (
 	FileCut FileKind = "cut"
 )
 
+// IsManifest reports whether a file in a partition directory lists segments.
+func IsManifest(name string) bool { return name == manifestFile || name == unsyncedManifestFile }
+
 // FileName is a parsed file name.
 type FileName struct {
 	Kind FileKind
@@ -52,7 +55,7 @@ type FileName struct {
 // result's Leftover field is still valid.
 func ParseFileName(name string) (FileName, bool) {
 	n := FileName{Base: -1}
-	if name == manifestFile {
+	if IsManifest(name) {
 		n.Kind = FileManifest
 		return n, true
 	}

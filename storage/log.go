@@ -184,6 +184,9 @@ type OpenOptions struct {
 	FirstDirty int64
 	// StoredID is the topic ID in partition.metadata, or zero if the caller hasn't read it.
 	StoredID TopicID
+	// BootID identifies the operating system's current boot, or is empty if that is unknown. With it, damage is also
+	// detected in closed segments that haven't been synced.
+	BootID string
 	// LazyDir defers creating the log's directory until the first write. It may only be set for a new log.
 	LazyDir bool
 
@@ -417,6 +420,7 @@ func (l *Log) roll(now, base int64) error {
 	l.view.Store(&view{segments: segments, start: v.start, leo: v.leo, size: 0, closed: v.closed + v.size})
 	old.timesUnsynced.Store(true)
 	l.manifest.outdated.Store(true)
+	l.listUnsynced(old, base)
 	return nil
 }
 

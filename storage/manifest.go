@@ -49,6 +49,8 @@ type manifestEntry struct {
 	txnBytes             int64
 	// maxTimestamp is the segment's largest timestamp or, if that wasn't known, its modification time in milliseconds.
 	maxTimestamp int64
+	// unsynced is true for an entry of unsyncedManifestFile.
+	unsynced bool
 
 	// The fields below are set only in entries that are decoded or about to be encoded.
 	staleState bool
@@ -62,8 +64,12 @@ type manifest struct {
 	// outdated is true if the next sync has to look for segments to add. changed is true if it has to rewrite the file
 	// even if it finds none.
 	outdated, changed atomic.Bool
-	// mu serializes writes of the file, and guards segment.withdrawn. It is taken after all other locks of the log.
-	mu sync.Mutex
+	// bootID is OpenOptions.BootID.
+	bootID string
+	// mu serializes writes of the files, and guards hasUnsyncedFile and segment.withdrawn. It is taken after all other
+	// locks of the log.
+	mu              sync.Mutex
+	hasUnsyncedFile bool
 }
 
 func encodeManifest(entries []manifestEntry) []byte {
@@ -153,16 +159,21 @@ func (l *Log) updateManifest(durableEnd int64) error {
 			continue
 		}
 		err = s.syncTimeIndex()
-		if err == nil && s.entry.Load() == nil {
-			err = s.addToManifest(v.endOf(i))
-			changed = true
+		if err == nil && !s.listedAsDurable() {
+			var e *manifestEntry
+			if e, err = s.newManifestEntry(v.endOf(i)); err == nil {
+				s.entry.Store(e)
+				changed = true
+			}
 		}
 		if err != nil {
 			break
 		}
 	}
 	if err == nil && changed {
-		err = l.writeManifest()
+		if err = l.writeManifest(); err == nil {
+			err = l.writeUnsyncedManifest()
+		}
 	}
 	if err == nil {
 		return nil
@@ -187,15 +198,20 @@ func (s *segment) syncTimeIndex() error {
 	return nil
 }
 
-// addToManifest creates the entry of a closed, durable segment.
-func (s *segment) addToManifest(end int64) error {
+func (s *segment) listedAsDurable() bool {
+	e := s.entry.Load()
+	return e != nil && !e.unsynced
+}
+
+// newManifestEntry describes a closed segment that ends at offset end.
+func (s *segment) newManifestEntry(end int64) (*manifestEntry, error) {
 	e := &manifestEntry{OffsetRange: OffsetRange{Start: s.base, End: end}, bytes: s.size.Load()}
 	switch info, err := s.stat(suffixLog); {
 	case err == nil:
 		e.modifiedNanos = info.ModTime().UnixNano()
 		e.maxTimestamp = info.ModTime().UnixMilli()
 	case !errors.Is(err, fs.ErrNotExist): // a file that was removed belongs in the manifest all the more
-		return err
+		return nil, err
 	}
 	if latest := s.maxTime.Load(); latest != nil && latest.timestamp >= 0 {
 		e.maxTimestamp = latest.timestamp
@@ -203,11 +219,10 @@ func (s *segment) addToManifest(end int64) error {
 	if s.log.hasAborted.Load() {
 		var err error
 		if e.txnBytes, err = s.txnBytes(); err != nil {
-			return err
+			return nil, err
 		}
 	}
-	s.entry.Store(e)
-	return nil
+	return e, nil
 }
 
 // txnBytes returns the size of the segment's transaction index file, or 0 if there is none.
@@ -222,13 +237,11 @@ func (s *segment) txnBytes() (int64, error) {
 	return info.Size(), nil
 }
 
-// writeManifest replaces the file, or removes it if it would list nothing. The directory isn't synced. The caller holds
-// manifest.mu.
-func (l *Log) writeManifest() error {
-	var entries []manifestEntry
+// manifestEntries returns the selected entries, ready to be encoded. The caller holds manifest.mu.
+func (l *Log) manifestEntries(selected func(*manifestEntry) bool) (entries []manifestEntry) {
 	for _, s := range l.view.Load().segments {
 		stored := s.entry.Load()
-		if stored == nil || s.withdrawn {
+		if stored == nil || s.withdrawn || !selected(stored) {
 			continue
 		}
 		e := *stored
@@ -236,6 +249,13 @@ func (l *Log) writeManifest() error {
 		e.damaged = s.damagedRanges()
 		entries = append(entries, e)
 	}
+	return entries
+}
+
+// writeManifest replaces the file, or removes it if it would list nothing. The directory isn't synced. The caller holds
+// manifest.mu.
+func (l *Log) writeManifest() error {
+	entries := l.manifestEntries(func(e *manifestEntry) bool { return !e.unsynced })
 	if len(entries) == 0 {
 		return l.removeManifest()
 	}
@@ -263,6 +283,9 @@ func (l *Log) withdraw(segments []*segment) error {
 	}
 	if len(l.view.Load().segments) == 1 {
 		return nil // the active segment is never listed
+	}
+	if err := l.writeUnsyncedManifest(); err != nil {
+		return err
 	}
 	err := l.writeManifest()
 	if vfs.OutOfSpace(err) {

@@ -14,10 +14,10 @@ const recoverBuffer = 256 << 10
 
 // recoverSegment verifies a segment's batches from the recovery point on, or all of them if the indexes can't locate
 // the recovery point. It returns the offset after the last valid batch (next), the offset at which reading started
-// (first), and whether bytes were removed from the segment. An invalid batch below durableEnd can't be the result of the
+// (first), and whether bytes were removed from the segment. An invalid batch below intactEnd can't be the result of the
 // crash, so it is recorded as damage, and the batches behind it are kept.
 func (l *Log) recoverSegment(
-	v *view, i int, recoveryPoint, durableEnd int64,
+	v *view, i int, recoveryPoint, intactEnd int64,
 ) (next, first int64, truncated bool, err error) {
 	s, last := v.segments[i], i == len(v.segments)-1
 	h, err := s.acquire()
@@ -65,12 +65,12 @@ func (l *Log) recoverSegment(
 	if err := w.err; err != nil && !isInvalidBatch(err) {
 		return 0, 0, false, err
 	}
-	if w.err != nil && next < durableEnd && s.badExtents() == nil {
-		if err := l.findDurableDamage(v, i, durableEnd); err != nil {
+	if w.err != nil && next < intactEnd && s.badExtents() == nil {
+		if err := l.findDamage(v, i, intactEnd); err != nil {
 			return 0, 0, false, err
 		}
 		if s.badExtents() != nil {
-			return l.recoverSegment(v, i, recoveryPoint, durableEnd)
+			return l.recoverSegment(v, i, recoveryPoint, intactEnd)
 		}
 	}
 	if damage := s.badExtents(); damage != nil && w.err == nil {
@@ -100,7 +100,7 @@ func (l *Log) recoverSegment(
 		size = w.pos
 		s.size.Store(size)
 	}
-	if s.entry.Load() == nil { // the previous process may not have synced these bytes
+	if !s.listedAsDurable() { // the previous process may not have synced these bytes
 		s.dirty.Store(true)
 		s.unconfirmedRange = [2]int64{from, size}
 	}
@@ -117,9 +117,9 @@ func (l *Log) recoverSegment(
 	return next, first, truncated, nil
 }
 
-// findDurableDamage scans segment i, and records its damage. In the last segment, that is only the damage that starts
-// below durableEnd and has valid batches behind it. Recovery truncates the rest.
-func (l *Log) findDurableDamage(v *view, i int, durableEnd int64) error {
+// findDamage scans segment i, and records its damage. In the last segment, that is only the damage that starts
+// below intactEnd and has valid batches behind it. Recovery truncates the rest.
+func (l *Log) findDamage(v *view, i int, intactEnd int64) error {
 	s, last := v.segments[i], i == len(v.segments)-1
 	offsets := OffsetRange{Start: s.base, End: math.MaxInt64}
 	if !last {
@@ -129,7 +129,7 @@ func (l *Log) findDurableDamage(v *view, i int, durableEnd int64) error {
 		throttle: func(int) error { return l.checkCanceled() }})
 	if last {
 		extents = slices.DeleteFunc(extents, func(e badExtent) bool {
-			return e.Start >= durableEnd || e.end == s.size.Load()
+			return e.Start >= intactEnd || e.end == s.size.Load()
 		})
 	}
 	s.reportDamage(extents)

@@ -61,7 +61,7 @@ func openLog(fsys vfs.FS, dir string, tp TopicPartition, id TopicID, cfg LogConf
 	l.firstDirty.Store(max(o.FirstDirty, 0))
 	l.durableFirstBase.Store(-1)
 	l.startCeiling.Store(noCeiling)
-	l.manifest.disabled = !hasManifest(tp, &o)
+	l.manifest.disabled, l.manifest.bootID = !hasManifest(tp, &o), o.BootID
 	l.canceled = o.Canceled
 	err := l.load(id, &o)
 	l.canceled = nil
@@ -104,7 +104,11 @@ type dirListing struct {
 	indexed                         []int64 // segments with an index file; may have duplicates
 	hasEpochs, hasMetadata, hasTxns bool
 	marked                          bool // the directory contains moveMark
-	manifest                        []manifestEntry
+
+	hasManifest, hasUnsyncedManifest bool
+	// manifest has the entries of both files. durableEnd is the end of the last durable one, or 0.
+	manifest   []manifestEntry
+	durableEnd int64
 }
 
 // listAndTidyDir reads the directory, finishes interrupted swaps of segments, and removes leftover files.
@@ -130,7 +134,6 @@ func (l *Log) listAndTidyDir(logStart int64) (dirListing, error) {
 		}
 	}
 	var orphans []string
-	listed := false
 	for _, e := range entries {
 		name := e.Name()
 		switch {
@@ -141,7 +144,10 @@ func (l *Log) listAndTidyDir(logStart int64) (dirListing, error) {
 			f.hasMetadata = true
 			continue
 		case name == manifestFile && !l.manifest.disabled:
-			listed = true
+			f.hasManifest = true
+			continue
+		case name == unsyncedManifestFile && !l.manifest.disabled:
+			f.hasUnsyncedManifest = true
 			continue
 		case name == moveMark:
 			f.marked = true
@@ -182,10 +188,8 @@ func (l *Log) listAndTidyDir(logStart int64) (dirListing, error) {
 	}
 	slices.Sort(f.segments)
 	slices.Sort(f.snapshots)
-	if listed {
-		if err := l.loadManifest(&f, logStart); err != nil {
-			return f, err
-		}
+	if err := l.loadManifest(&f, logStart); err != nil {
+		return f, err
 	}
 	for _, name := range orphans {
 		base, _, _ := SplitFileName(name)
@@ -226,8 +230,13 @@ func (l *Log) load(id TopicID, o *OpenOptions) error {
 		return err
 	}
 	recoveryPoint := o.RecoveryPoint
+	if f.durableEnd > 0 {
+		recoveryPoint = max(recoveryPoint, f.durableEnd)
+	}
+	// The crash can't have lost anything below intactEnd.
+	intactEnd := recoveryPoint
 	if n := len(f.manifest); n > 0 {
-		recoveryPoint = max(recoveryPoint, f.manifest[n-1].End)
+		intactEnd = max(intactEnd, f.manifest[n-1].End)
 	}
 	clean := o.CleanShutdown && !o.verifyAll
 	if clean {
@@ -246,7 +255,7 @@ func (l *Log) load(id TopicID, o *OpenOptions) error {
 	// replayFrom is the offset from which leader epochs must be read from the batches, or -1 if that isn't necessary.
 	replayFrom := int64(-1)
 	if !clean {
-		if replayFrom, err = l.recover(v, recoveryPoint, f.indexed, o); err != nil {
+		if replayFrom, err = l.recover(v, intactEnd, f.indexed, o); err != nil {
 			return err
 		}
 		// The previous process may have deleted segments without syncing the directory. Readers are about to see the base
@@ -398,8 +407,8 @@ func (l *Log) findEnd(v *view) error {
 }
 
 // recover verifies everything after the checkpointed recovery point, truncates the log at the first invalid batch that
-// isn't below durableEnd, and rebuilds the indexes. It returns the offset at which it started reading.
-func (l *Log) recover(v *view, durableEnd int64, indexed []int64, o *OpenOptions) (from int64, err error) {
+// isn't below intactEnd, and rebuilds the indexes. It returns the offset at which it started reading.
+func (l *Log) recover(v *view, intactEnd int64, indexed []int64, o *OpenOptions) (from int64, err error) {
 	known := o.RecoveryPoint >= 0
 	recoveryPoint := max(o.RecoveryPoint, v.segments[0].base)
 	readFrom := recoveryPoint
@@ -407,7 +416,7 @@ func (l *Log) recover(v *view, durableEnd int64, indexed []int64, o *OpenOptions
 		readFrom = v.segments[0].base
 	}
 	if l.manifest.disabled {
-		durableEnd = -1
+		intactEnd = -1
 	}
 	from = -1
 	for i := 0; i < len(v.segments); i++ {
@@ -415,7 +424,7 @@ func (l *Log) recover(v *view, durableEnd int64, indexed []int64, o *OpenOptions
 		last := i == len(v.segments)-1
 		if !last && v.segments[i+1].base <= recoveryPoint {
 			if o.verifyAll {
-				if err := l.findDurableDamage(v, i, durableEnd); err != nil {
+				if err := l.findDamage(v, i, intactEnd); err != nil {
 					return 0, err
 				}
 			}
@@ -426,7 +435,7 @@ func (l *Log) recover(v *view, durableEnd int64, indexed []int64, o *OpenOptions
 		if s.size.Load() == 0 && !slices.Contains(indexed, s.base) && s.badExtents() == nil {
 			next, first = s.base, s.base // the segment is new and empty, so there is nothing to read or repair
 			s.setEmpty()
-		} else if next, first, truncated, err = l.recoverSegment(v, i, readFrom, durableEnd); err != nil {
+		} else if next, first, truncated, err = l.recoverSegment(v, i, readFrom, intactEnd); err != nil {
 			return 0, err
 		}
 		if from < 0 {
@@ -453,13 +462,13 @@ func (l *Log) recover(v *view, durableEnd int64, indexed []int64, o *OpenOptions
 		if !truncated && !gap {
 			continue
 		}
-		if !truncated && next < min(o.RecoveryPoint, durableEnd, v.endOf(i)) { // durable records are missing
+		if !truncated && next < min(o.RecoveryPoint, intactEnd, v.endOf(i)) { // durable records are missing
 			size := s.size.Load()
 			s.reportDamage(append(slices.Clone(s.badExtents()),
 				badExtent{OffsetRange: OffsetRange{Start: next, End: v.endOf(i)}, pos: size, end: size}))
 			continue
 		}
-		if !truncated && v.endOf(i) <= durableEnd {
+		if !truncated && v.endOf(i) <= intactEnd {
 			continue // a compaction or a repair had withdrawn the segment from the manifest
 		}
 		l.logger.Warn("setting aside the segments that follow a truncated or incomplete segment", "partition", l.name, "end",

@@ -216,5 +216,6 @@ func TestSync_MakesTheTimeIndexOfAClosedSegmentDurable(t *testing.T) {
 	workload(t, l)
 	testkit.Check(t, l.SyncClosed())
 	path := files(t, fsys, suffixTimes)[0]
-	wantEqual(t, "the time index after a power failure", slurp(t, fsys.Crash(vfs.CrashOptions{}), path), slurp(t, fsys, path))
+	want := slurp(t, fsys, path)
+	wantEqual(t, "the time index after a power failure", slurp(t, fsys.Crash(vfs.CrashOptions{}), path), want)
 }

@@ -135,8 +135,14 @@ func (l *Log) verifySegment(v *view, i int, r *VerifyRequest, truncationSeq int6
 			}
 			return throttleErr
 		}}
-	if l.compactedBelow() <= s.base {
-		scan.isMissing = r.IsMissing
+	if r.IsMissing != nil && l.compactedBelow() <= s.base {
+		scan.isMissing = func(gap OffsetRange) bool {
+			missing := r.IsMissing(gap)
+			if missing {
+				s.markStaleState() // the transaction index of those batches is gone, or never existed here
+			}
+			return missing
+		}
 	}
 	extents, err := s.scan(scan)
 	if throttleErr != nil {

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/kbroker/kbroker/internal/base/progress"
+	"github.com/kbroker/kbroker/internal/broker"
 	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/internal/objectstore"
 	"github.com/kbroker/kbroker/internal/offline/inspect"
@@ -20,7 +21,7 @@ import (
 )
 
 func (p program) logVerifyCommand() *cobra.Command {
-	o := inspect.VerifyOptions{Records: true}
+	o := inspect.VerifyOptions{Records: true, BootID: broker.BootID()}
 	var asJSON, quick, quiet bool
 	var tiered string
 	var s3 objectstore.S3Options

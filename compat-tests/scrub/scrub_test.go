@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -173,7 +174,15 @@ func TestScrub_repairs_three_replicas_that_are_each_corrupt_in_another_segment(t
 
 func TestHoles_in_all_replicas_are_repaired_without_an_operator(t *testing.T) {
 	t.Parallel()
-	c := proc.StartCluster(t, proc.ClusterConfig{Nodes: 3, Args: []string{"--durability", "fsync"}})
+	t.Run("fsync", func(t *testing.T) { repairsHoles(t, "fsync") })
+	if runtime.GOOS == "linux" { // elsewhere, a kill can't be told from a power failure
+		t.Run("os", func(t *testing.T) { repairsHoles(t, "os") })
+	}
+}
+
+func repairsHoles(t *testing.T, durability string) {
+	t.Parallel()
+	c := proc.StartCluster(t, proc.ClusterConfig{Nodes: 3, Args: []string{"--durability", durability}})
 	keys := fill(t, c.Addrs(), "t", 3)
 	killAll(c)
 	removeSegment(t, segment(t, c.Nodes[0], "t-0", 0))

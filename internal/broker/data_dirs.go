@@ -139,6 +139,7 @@ func (s *state) openStorage(ctx context.Context) error {
 		NowMillis:            s.broker.options.Clock.NowMillis,
 		RecoveryThreads:      s.broker.cfg.Static.Int("num.recovery.threads.per.data.dir"),
 		MaxOpenFiles:         idle,
+		BootID:               s.diskBootID(),
 		MaxUnsyncedFiles:     unsynced,
 		LazyDirs:             s.membership == nil && s.layout().Single(),
 		ProducerExpiryMillis: s.broker.cfg.Static.Long("producer.id.expiration.ms"),

@@ -9,7 +9,19 @@ import (
 	"github.com/kbroker/kbroker/cluster/scrub"
 	"github.com/kbroker/kbroker/internal/httpapi"
 	"github.com/kbroker/kbroker/storage"
+	"github.com/kbroker/kbroker/storage/vfs"
 )
+
+// BootID returns an ID that changes with each boot of the operating system, or "" if the system has none.
+func BootID() string { return bootID() }
+
+// diskBootID is BootID, except for an in-memory broker, whose unsynced bytes don't depend on the operating system.
+func (s *state) diskBootID() string {
+	if !vfs.OnDisk(s.fs) {
+		return ""
+	}
+	return bootID()
+}
 
 // scrubAPI implements httpapi.Scrub.
 type scrubAPI struct{ b *Broker }

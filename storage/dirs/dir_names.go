@@ -63,7 +63,7 @@ func removalOrder(name string) string {
 		return "2" + name
 	case name == string(storage.FilePartitionMetadata):
 		return "0"
-	case name == string(storage.FileManifest): // first, so that what a crash leaves doesn't count as damaged
+	case storage.IsManifest(name): // first, so that what a crash leaves doesn't count as damaged
 		return "3"
 	}
 	return "1" + name

@@ -62,6 +62,8 @@ type ManagerConfig struct {
 	LazyDirs bool
 	// ProducerExpiryMillis is producer.id.expiration.ms. If it is 0, Kafka's default of one day is used.
 	ProducerExpiryMillis int64
+	// BootID is passed to the logs; see storage.OpenOptions.
+	BootID string
 	// MaxProducers limits the number of producer IDs in one log; 0 selects the default.
 	MaxProducers int
 }

@@ -319,6 +319,27 @@ func TestManager_Close_a_log_that_had_stopped_is_never_clean(t *testing.T) {
 	}
 }
 
+func TestManager_Close_marks_the_directories_whose_logs_were_closed(t *testing.T) {
+	mem := vfs.NewMem(vfs.MemOptions{})
+	m := openTestManager(t, managerConfig(mem, "/a", "/b"))
+	for partition := range int32(2) {
+		l, err := m.Open(storage.TopicPartition{Topic: "t", Partition: partition}, testID, testConfig())
+		testkit.Check(t, err)
+		fill(t, l, 1)
+	}
+	mem.SetFault(vfs.FailWhere(func(op vfs.Op) bool {
+		return op.Kind == vfs.OpWrite && strings.HasPrefix(op.Name, "/a/t-")
+	}, syscall.ENOSPC))
+	if err := m.Close(); !errors.Is(err, storage.ErrNoSpace) {
+		t.Fatal(err)
+	}
+	for dir, want := range map[string]bool{"/a": false, "/b": true} {
+		if _, err := mem.Stat(dir + "/" + cleanShutdownFile); (err == nil) != want {
+			t.Errorf("%s: the marker exists: %v", dir, err == nil)
+		}
+	}
+}
+
 func TestManager_fresh_directory_costs_few_operations(t *testing.T) {
 	fsys := vfs.NewMem(vfs.MemOptions{})
 	m := openTestManager(t, managerConfig(fsys))

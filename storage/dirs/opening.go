@@ -184,5 +184,6 @@ func (m *Manager) openOptions(d *dataDir) storage.OpenOptions {
 		MaxProducers:         m.cfg.MaxProducers,
 		Logger:               m.cfg.Logger,
 		DataDir:              d.shared,
+		BootID:               m.cfg.BootID,
 	}
 }

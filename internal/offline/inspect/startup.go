@@ -30,8 +30,8 @@ func (p *partition) simulateStartup() error {
 	}
 	o := storage.OpenOptions{
 		NowMillis: p.o.Now.UnixMilli(), CleanShutdown: !p.crashed(), RecoveryPoint: p.recoveryPoint, LogStart: p.logStart,
-		FirstDirty: p.dataDirState().cleaned[p.tp],
-		Logger:     slog.New(warnings), OnTruncation: func(c storage.Truncation) { truncations = append(truncations, c) },
+		FirstDirty: p.dataDirState().cleaned[p.tp], BootID: p.o.BootID,
+		Logger: slog.New(warnings), OnTruncation: func(c storage.Truncation) { truncations = append(truncations, c) },
 	}
 	if p.tp.Topic == quorum.MetadataTopic && !p.report.Running && p.fitsInMemory() {
 		// Other errors are reported by TryOpen below.

@@ -21,6 +21,8 @@ import (
 
 // VerifyOptions configure Verify.
 type VerifyOptions struct {
+	// BootID is the broker's boot ID (see storage.OpenOptions).
+	BootID string
 	// Checked is called with the size of each valid batch, to report progress. It may be nil.
 	Checked func(bytes int64)
 	Limits
