@@ -240,14 +240,16 @@ func TestDamage_InUnsyncedSegmentsCountsUntilTheMachineRestarts(t *testing.T) {
 		return l
 	}
 	for _, f := range segmentFaults[:7] {
-		for _, i := range []int{0, 2} {
+		for _, i := range []int{0, 1, 2} {
 			l := killed()
 			l.Discard()
 			hole := applyFault(t, l.fs, f, i)
 			l = openTest(t, l.fs, testConfig(), OpenOptions{BootID: "first"})
 			wantDamaged(t, l, hole)
 			wantEqual(t, "recovery point", l.DurableEndOffset(), 0)
-			testkit.Check(t, l.Repair(repairFrom(good)))
+			request := repairFrom(good)
+			request.InSync = true // the leader epochs had not been saved
+			testkit.Check(t, l.Repair(request))
 			wantSameState(t, l, good)
 		}
 	}

@@ -162,6 +162,21 @@ func (c *leaderEpochs) assign(epoch int32, start int64) bool {
 	return true
 }
 
+// restore records that the batch at offset start has the given epoch, in entries that were rebuilt without that batch.
+// Unlike assign, it keeps the later epochs. It does nothing if they contradict the batch.
+func (c *leaderEpochs) restore(epoch int32, start int64) {
+	entries := c.load()
+	before := sort.Search(len(entries), func(i int) bool { return entries[i].start >= start })
+	after := sort.Search(len(entries), func(i int) bool { return entries[i].start > start })
+	if c.epochAt(start) >= epoch || after == len(entries) || entries[after].epoch < epoch {
+		return
+	}
+	if entries[after].epoch == epoch {
+		after++
+	}
+	c.set(slices.Concat(entries[:before], []epochEntry{{epoch: epoch, start: start}}, entries[after:]))
+}
+
 // needsAssign reports whether assign has to be called for a batch at the log end offset. It allocates nothing.
 func (c *leaderEpochs) needsAssign(epoch int32) bool {
 	entries := c.load()

@@ -79,6 +79,9 @@ func (r *segmentRepair) write() (*segment, []AbortedTxn, error) {
 	if err := r.keepLocalBelow(math.MaxInt64); err != nil {
 		return nil, nil, err
 	}
+	if err := r.log.SyncClosed(); err != nil { // for the leader epochs
+		return nil, nil, err
+	}
 	txns, err := r.old.readTxns()
 	if err != nil && !errors.Is(err, errTxnIndexCorrupt) {
 		return nil, nil, err
@@ -124,6 +127,7 @@ func (r *segmentRepair) fetchAndMerge(wanted OffsetRange) error {
 		if err := r.merge(batches, covers); err != nil {
 			return err
 		}
+		r.restoreEpochs(batches)
 		r.settle(batches, covers)
 		wanted.Start = covers.End
 	}
@@ -194,6 +198,19 @@ func (r *segmentRepair) merge(fetched []verifiedBatch, covers OffsetRange) error
 		}
 	}
 	return r.local.err
+}
+
+// restoreEpochs adds the leader epochs of fetched batches, if this log had to rebuild its epochs without them.
+func (r *segmentRepair) restoreEpochs(batches []verifiedBatch) {
+	l := r.log
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.truncationSeq.Load() != r.truncationSeq {
+		return
+	}
+	for _, b := range batches {
+		l.epochs.restore(b.LeaderEpoch, max(b.BaseOffset, l.LogStartOffset()))
+	}
 }
 
 // settle records which offsets the other copy has accounted for, with a batch or with a gap that can be trusted.
