@@ -1,7 +1,7 @@
 package main
 
 import (
-	"bytes"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/json"
@@ -60,7 +60,7 @@ func (p program) clusterScrubCommand() *cobra.Command {
 			}
 			step.ID = rand.Text()
 			meter := progress.Start(cmd.ErrOrStderr(), "verifying", progress.Bytes)
-			response, raw, err := runScrub(cmd.Context(), cfg, address, step, meter)
+			response, raw, err := runScrub(cmd.Context(), adminClient{cfg: cfg, url: address}, step, meter)
 			meter.Close()
 			if err != nil {
 				return err
@@ -83,10 +83,10 @@ func (p program) clusterScrubCommand() *cobra.Command {
 // runScrub repeats the step until every broker that responds is done. It allows repairs once they have all verified
 // their logs.
 func runScrub(
-	ctx context.Context, cfg *config.Config, address string, step scrub.Step, meter *progress.Meter,
+	ctx context.Context, client adminClient, step scrub.Step, meter *progress.Meter,
 ) (response httpapi.ScrubResponse, raw []byte, err error) {
 	for wait := minScrubPoll; ; wait = min(2*wait, maxScrubPoll) {
-		if response, raw, err = postScrubStep(ctx, cfg, address, step); err != nil {
+		if response, raw, err = postScrubStep(ctx, client, step); err != nil {
 			return response, nil, err
 		}
 		verified, done := true, true
@@ -110,37 +110,21 @@ func runScrub(
 }
 
 func postScrubStep(
-	ctx context.Context, cfg *config.Config, address string, step scrub.Step,
+	ctx context.Context, client adminClient, step scrub.Step,
 ) (response httpapi.ScrubResponse, raw []byte, err error) {
-	body, err := json.Marshal(step)
-	if err != nil {
-		return response, nil, err
-	}
 	ctx, cancel := context.WithTimeout(ctx, scrubRequestTimeout)
 	defer cancel()
-	request, err := http.NewRequestWithContext(ctx, http.MethodPost, address+"/scrub", bytes.NewReader(body))
-	if err != nil {
+	r, err := client.call(ctx, http.MethodPost, "/scrub", step, maxStatusBytes)
+	if r.status == http.StatusNotFound || r.status == http.StatusMethodNotAllowed {
+		return response, nil, fmt.Errorf("the broker at %s runs a version without a scrubber. Upgrade it", client.url)
+	}
+	if err := cmp.Or(err, r.problem()); err != nil {
 		return response, nil, err
 	}
-	request.Header.Set("Content-Type", "application/json")
-	if user, password := cfg.FirstUser(); user != "" {
-		request.SetBasicAuth(user, string(password))
+	if err := json.Unmarshal(r.body, &response); err != nil || len(response.Brokers) == 0 {
+		return response, nil, fmt.Errorf("%s did not respond with a list of brokers", r.url)
 	}
-	status, raw, err := send(cfg, request, maxStatusBytes)
-	switch {
-	case err != nil:
-		return response, nil, err
-	case status == http.StatusUnauthorized:
-		return response, nil, errors.New("the broker requires authentication. Pass --user NAME:PASSWORD or --user-file")
-	case status == http.StatusNotFound || status == http.StatusMethodNotAllowed:
-		return response, nil, fmt.Errorf("the broker at %s runs a version without a scrubber. Upgrade it", request.URL.Host)
-	case status != http.StatusOK:
-		return response, nil, fmt.Errorf("the broker rejected the scrub: %.300s", strings.TrimSpace(string(raw)))
-	}
-	if err := json.Unmarshal(raw, &response); err != nil || len(response.Brokers) == 0 {
-		return response, nil, fmt.Errorf("%s did not respond with a list of brokers", request.URL)
-	}
-	return response, raw, nil
+	return response, r.body, nil
 }
 
 func printScrub(out io.Writer, r httpapi.ScrubResponse) error {
