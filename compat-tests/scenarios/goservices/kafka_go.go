@@ -44,6 +44,7 @@ func takeUnlessMarker(ctx context.Context, s *billing, m kafka.Message) {
 
 func readKafkaGo(ctx context.Context, s *billing) error {
 	reader := kafka.NewReader(kafka.ReaderConfig{Brokers: s.servers, GroupID: "billing", GroupTopics: topics})
+	go s.flushUntilDone(ctx, ctx, nil) // for orders that wait for their customer
 	for ctx.Err() == nil {
 		m, err := reader.FetchMessage(ctx)
 		if err == nil {
