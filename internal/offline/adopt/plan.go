@@ -42,6 +42,8 @@ type partition struct {
 	// epoch is the latest leader epoch that Kafka may have used for the partition.
 	epoch int32
 	log   logState
+	// mayLack is the reason why the source of a recovery may not have all acknowledged records, or "".
+	mayLack string
 }
 
 // logState is the state of a partition's log after it was opened.
@@ -248,10 +250,9 @@ func (r *run) chooseSource(p *partition, known *kafkaPartition) error {
 			has = append(has, s)
 		}
 	}
-	if r.recovery && len(has) > 1 {
-		best, err := r.mostComplete(p.tp, has)
-		p.from = best
-		return err
+	if r.recovery && len(has) > 0 {
+		r.chooseSurvivor(p, known, has)
+		return nil
 	}
 	for _, better := range []func(*source) bool{
 		func(s *source) bool { return s.NodeID == known.leader },
@@ -273,7 +274,7 @@ func (r *run) chooseSource(p *partition, known *kafkaPartition) error {
 			"these directories", p.tp, has[0].dir, has[1].dir)
 	}
 	p.from = has[0]
-	if known != nil && !r.recovery && p.from.NodeID >= 0 && !known.hasCommittedRecords(p.from.NodeID) {
+	if known != nil && p.from.NodeID >= 0 && !known.hasCommittedRecords(p.from.NodeID) {
 		r.note("%v: the source directory belongs to node %d, which was not in the ISR %v, so records may be missing", p.tp,
 			p.from.NodeID, known.isr)
 	}

@@ -1,7 +1,6 @@
 package adopt
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -11,7 +10,6 @@ import (
 	"github.com/kbroker/kbroker/cluster/quorum"
 	"github.com/kbroker/kbroker/internal/base/text"
 	"github.com/kbroker/kbroker/storage"
-	"github.com/kbroker/kbroker/storage/vfs"
 )
 
 // A recovery is the import of a whole kbroker cluster into new directories, from the nodes that have survived the loss
@@ -49,55 +47,6 @@ func (r *run) recoveredFormation() string {
 	return fmt.Sprintf("recovered from %s at %d", img.ClusterID, img.Index)
 }
 
-// mostComplete returns the source whose replica of a partition ends in the latest leader epoch and, within that epoch,
-// at the highest offset. That replica has every committed record that any of the others has. The metadata is no guide
-// here, because it may be older than the logs, and a former leader may have lost records in a power failure.
-func (r *run) mostComplete(tp storage.TopicPartition, candidates []*source) (best *source, err error) {
-	var bestEnd logState
-	for _, s := range candidates {
-		end, err := logEnd(r.o.FS, s.dir+"/"+partitionName(tp))
-		if err != nil {
-			return nil, fmt.Errorf("%v in %s: %w", tp, s.dir, err)
-		}
-		if best == nil || cmp.Or(cmp.Compare(end.epoch, bestEnd.epoch), cmp.Compare(end.end, bestEnd.end)) > 0 {
-			best = s
-			bestEnd = end
-		}
-	}
-	return best, nil
-}
-
-// logEnd returns the leader epoch and the end offset of the last complete batch in a partition's directory.
-func logEnd(fsys vfs.FS, dir string) (logState, error) {
-	last := logState{epoch: -1}
-	files, err := readPartitionFiles(fsys, dir)
-	if err != nil {
-		return last, err
-	}
-	for _, f := range slices.Backward(files.files) {
-		if !strings.HasSuffix(f.targetName, suffixLog) {
-			continue
-		}
-		found := false
-		err := walkBatches(fsys, dir+"/"+f.name, func(_ vfs.File, at *storage.Batches) error {
-			last = logState{epoch: at.Header().LeaderEpoch, end: at.Header().NextOffset()}
-			found = true
-			return nil
-		})
-		if err != nil && !errors.Is(err, errIncompleteBatch) {
-			return last, err
-		}
-		if found {
-			return last, nil
-		}
-	}
-	// The log is empty, so any replica with a batch is preferred. Earlier records are in tiered storage or have expired.
-	if len(files.bases) > 0 {
-		last.end = files.bases[len(files.bases)-1]
-	}
-	return last, nil
-}
-
 // checkRecoveryLosses lists the partitions in which acknowledged records may be missing, and rejects the plan unless
 // the options accept that.
 func (r *run) checkRecoveryLosses() error {
@@ -125,10 +74,6 @@ func (r *run) checkRecoveryLosses() error {
 // shows that the source has them all.
 func (r *run) recoveryLoss(p *partition) string {
 	known, remote := r.metadata.topics[p.id].partitions[p.tp.Partition], r.remoteLog(p)
-	inSync := func(s *source) bool {
-		_, has := s.partitions[p.tp]
-		return has && known.hasCommittedRecords(s.NodeID)
-	}
 	switch {
 	case p.from == nil && r.neverWritten(known):
 		return ""
@@ -136,8 +81,8 @@ func (r *run) recoveryLoss(p *partition) string {
 		return fmt.Sprintf("(in no source directory; only the offsets below %d are in tiered storage)", remote.End)
 	case p.from == nil:
 		return "(in no source directory)"
-	case !slices.ContainsFunc(r.sources, inSync):
-		return fmt.Sprintf("(broker %d was not in sync)", p.from.NodeID)
+	case p.mayLack != "":
+		return "(" + p.mayLack + ")"
 	}
 	if remote != nil {
 		if from, local := max(remote.Start, remote.End), p.localStart(); from < local {

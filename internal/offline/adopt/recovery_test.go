@@ -86,6 +86,21 @@ func TestRecovery_from_a_replica_that_was_not_in_sync_must_be_accepted(t *testin
 	wantPartition(t, fsys, "/ours", "orders", 0, 5)
 }
 
+func TestRecovery_avoids_or_reports_a_replica_with_a_hole(t *testing.T) {
+	fsys := vfs.NewMem(vfs.MemOptions{})
+	damaged, intact := survivor(t, fsys, 2, 30, 2, 3), survivor(t, fsys, 3, 30, 2, 3)
+	bases := testkit.Must(readPartitionFiles(fsys, damaged+"/orders-0")).bases
+	testkit.Check(t, fsys.Remove(fmt.Sprintf("%s/orders-0/%020d.log", damaged, bases[1])))
+	_, _, err := adoptAll(t, fsys, from(damaged))
+	hole := fmt.Sprintf("offsets [%d..%d] are missing", bases[1], bases[2]-1)
+	if !errors.Is(err, errRecoveryLoss) || !strings.Contains(err.Error(), hole) {
+		t.Fatalf("got %v, want %q", err, hole)
+	}
+	_, _, err = adoptAll(t, fsys, from(damaged, intact))
+	testkit.Check(t, err)
+	wantPartition(t, fsys, "/ours", "orders", 0, 30)
+}
+
 func TestRecovery_after_a_crash_anywhere_a_second_run_completes_it(t *testing.T) {
 	base := vfs.NewMem(vfs.MemOptions{TrackSync: true})
 	dir := survivor(t, base, 2, 5, 2)

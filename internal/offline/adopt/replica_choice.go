@@ -1,0 +1,77 @@
+package adopt
+
+import (
+	"cmp"
+	"fmt"
+	"log/slog"
+	"math"
+	"slices"
+
+	"github.com/kbroker/kbroker/storage"
+	"github.com/kbroker/kbroker/storage/vfs"
+)
+
+// maxOverlayBytes limits the memory for the files that log recovery rewrites while a replica is examined.
+const maxOverlayBytes = 256 << 20
+
+// survivingReplica is a partition's log in one of the sources of a recovery.
+type survivingReplica struct {
+	source *source
+	// epoch is the leader epoch of the last record, or -1. end is the log end offset.
+	epoch int32
+	end   int64
+	// damage describes the records that the log should hold but doesn't. It is empty for an intact log.
+	damage string
+}
+
+// chooseSurvivor chooses the replica from which a recovery imports a partition, and notes what that replica may lack.
+//
+// The replica that ends in the latest leader epoch and, within that epoch, at the highest offset has every committed
+// record that any of the others has. The leader in the metadata is no guide, because the metadata may be older than the
+// logs, and a leader may have lost records in a power failure.
+func (r *run) chooseSurvivor(p *partition, known *kafkaPartition, sources []*source) {
+	var replicas []survivingReplica
+	for _, s := range sources {
+		replicas = append(replicas, r.examine(p, s))
+	}
+	inSync := func(replica survivingReplica) bool { return known.hasCommittedRecords(replica.source.NodeID) }
+	damaged := func(replica survivingReplica) bool { return replica.damage != "" }
+	if intact := slices.DeleteFunc(slices.Clone(replicas), damaged); slices.ContainsFunc(intact, inSync) {
+		replicas = intact
+	}
+	best := slices.MaxFunc(replicas, func(a, b survivingReplica) int {
+		return cmp.Or(cmp.Compare(a.epoch, b.epoch), cmp.Compare(a.end, b.end), cmp.Compare(len(b.damage), len(a.damage)))
+	})
+	p.from = best.source
+	p.mayLack = best.damage
+	if p.mayLack == "" && !slices.ContainsFunc(replicas, inSync) {
+		p.mayLack = fmt.Sprintf("broker %d was not in sync", best.source.NodeID)
+	}
+}
+
+// examine opens a replica as its broker would at startup, without changing any file.
+func (r *run) examine(p *partition, s *source) survivingReplica {
+	replica := survivingReplica{source: s, epoch: -1}
+	cfg := storage.DefaultLogConfig()
+	cfg.Tiering.Enabled = r.remoteLog(p) != nil
+	// Only the log's own manifest counts as evidence of a hole. Any other gap may be the work of compaction.
+	cfg.Compact = true
+	o := storage.OpenOptions{NowMillis: r.o.Now().UnixMilli(), Logger: slog.New(slog.DiscardHandler),
+		CleanShutdown: s.Clean, RecoveryPoint: s.recoveryPoint(p.tp), LogStart: s.LogStarts[p.tp], FirstDirty: math.MaxInt64}
+	overlay := vfs.NewOverlay(r.o.FS, maxOverlayBytes, r.o.Now())
+	l, err := storage.OpenLog(overlay, s.dir+"/"+partitionName(p.tp), p.tp, p.id, cfg, o)
+	if err != nil {
+		replica.damage = fmt.Sprintf("the log in %s cannot be checked: %v", s.dir, err)
+		return replica
+	}
+	defer l.Discard()
+	if replica.end = l.LogEndOffset(); replica.end > 0 {
+		replica.epoch = l.EpochOf(replica.end - 1)
+	}
+	if holes := l.Damaged(); len(holes) > 0 {
+		replica.damage = fmt.Sprintf("offsets %v are missing or corrupt in %s", holes, s.dir)
+	} else if point := s.recoveryPoint(p.tp); replica.end < point {
+		replica.damage = fmt.Sprintf("offsets %d to %d are missing or corrupt in %s", replica.end, point-1, s.dir)
+	}
+	return replica
+}
