@@ -143,6 +143,7 @@ func (s *segment) markStaleState() {
 // markReplayOverDamage must be called when state is derived from the batches at and after the given offset.
 func markReplayOverDamage(v *view, from int64) {
 	for _, s := range v.segments[v.floor(from):] {
+		s.replayed.Store(true)
 		if ranges := s.damagedRanges(); len(ranges) > 0 && ranges[len(ranges)-1].End > from {
 			s.markStaleState()
 		}

@@ -67,6 +67,8 @@ type segment struct {
 	damage atomic.Pointer[[]badExtent]
 	// staleState means that the producer state or the transaction indexes may not reflect the segment's batches.
 	staleState atomic.Bool
+	// replayed is set if this process has derived state from the segment's batches without checking their checksums.
+	replayed atomic.Bool
 	// suspect makes reads verify their batches, until Verify has checked the segment.
 	suspect atomic.Bool
 	// wasRead is set by reads, and cleared by Verify.

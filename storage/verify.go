@@ -229,7 +229,7 @@ func (l *Log) recordVerified(s *segment, extents []badExtent, file fs.FileInfo, 
 	}
 	if err == nil {
 		s.reportDamage(extents)
-		if lostTxns {
+		if lostTxns || s.replayed.Load() {
 			s.markStaleState()
 		}
 	}
