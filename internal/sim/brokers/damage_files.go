@@ -92,14 +92,13 @@ func (d diskDamage) damageLog(kind DamageKind, old diskCopy, dir string) {
 		d.loseTail(segments[max(len(segments)-1-w.Rand.IntN(2), 0):])
 	case kind == CorruptSegments:
 		d.corrupt(segments[w.Rand.IntN(len(segments))])
-	case w.Chance(0.5) && len(d.removable(dir)) > 0:
-		segments = d.removable(dir)
+	case w.Chance(0.5):
 		d.check(disk.Remove(segments[w.Rand.IntN(len(segments))]))
 	default:
 		d.check(vfs.WriteFile(disk, segments[w.Rand.IntN(len(segments))], nil, false))
 	}
 	if w.cfg.Faulty.NoManifests {
-		d.check(disk.Remove(path.Join(dir, string(storage.FileManifest))))
+		d.removeManifests(dir)
 	}
 }
 
@@ -136,14 +135,15 @@ func (d diskDamage) segments(dir string) (names []string) {
 	return names
 }
 
-// removable returns the segments whose removal a log can notice. Until its manifest lists the first one, removing that
-// looks like retention.
-func (d diskDamage) removable(dir string) []string {
-	segments := d.segments(dir)
-	if _, err := d.n.fs.Stat(path.Join(dir, string(storage.FileManifest))); err != nil && len(segments) > 1 {
-		return segments[1:]
+// removeManifests removes the files that list a log's segments.
+func (d diskDamage) removeManifests(dir string) {
+	entries, err := d.n.fs.ReadDir(dir)
+	d.check(err)
+	for _, e := range entries {
+		if name, _ := storage.ParseFileName(e.Name()); name.Kind == storage.FileManifest {
+			d.check(d.n.fs.Remove(path.Join(dir, e.Name())))
+		}
 	}
-	return segments
 }
 
 // loseTail shortens the first of the segments, and removes the others.

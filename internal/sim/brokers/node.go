@@ -9,6 +9,7 @@ import (
 	"os"
 	"path"
 	"slices"
+	"strconv"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/quorum"
@@ -31,6 +32,7 @@ type node struct {
 	fs    *vfs.Mem
 	life  *life // nil while it is down
 	lives int
+	boots int // how often it has lost power
 	// rate is the speed of the node's clock. jump is the offset of its wall clock, in ms.
 	rate float64
 	jump int64
@@ -182,7 +184,7 @@ func (l *life) open() (err error) {
 	logger := l.Logger(slog.LevelInfo).With("node", n.id)
 	l.manager, err = dirs.OpenManager(context.Background(), dirs.ManagerConfig{
 		FS: n.fs, Dirs: []string{dataDir}, ClusterID: "sim", NodeID: n.id, NowMillis: n.wall, Logger: logger,
-		ProducerExpiryMillis: 24 * 3600_000,
+		ProducerExpiryMillis: 24 * 3600_000, BootID: "boot " + strconv.Itoa(n.boots),
 	})
 	if err != nil {
 		return err
@@ -345,6 +347,7 @@ func (l *life) onExit() {
 	n.fs = l.DiskAfterCrash(n.fs)
 	if l.LostPower {
 		w.stats.PowerCuts++
+		n.boots++
 	} else {
 		w.stats.Kills++
 	}
