@@ -185,8 +185,8 @@ func (l *Log) updateManifest(durableEnd int64) error {
 	return l.fail("writing the segment manifest", err)
 }
 
-// syncTimeIndex syncs a closed segment's time index before the recovery point passes the segment. Recovery won't rebuild
-// the index after that, and retention relies on its last entry.
+// syncTimeIndex syncs a closed segment's time index before the recovery point passes the segment. Recovery won't
+// rebuild the index after that, and retention relies on its last entry.
 func (s *segment) syncTimeIndex() error {
 	if !s.timesUnsynced.Load() {
 		return nil
@@ -252,14 +252,19 @@ func (l *Log) manifestEntries(selected func(*manifestEntry) bool) (entries []man
 	return entries
 }
 
-// writeManifest replaces the file, or removes it if it would list nothing. The directory isn't synced. The caller holds
-// manifest.mu.
+// writeManifest replaces the file, or removes it if it would list nothing. The directory is synced only if the file is
+// new. The caller holds manifest.mu.
 func (l *Log) writeManifest() error {
 	entries := l.manifestEntries(func(e *manifestEntry) bool { return !e.unsynced })
 	if len(entries) == 0 {
 		return l.removeManifest()
 	}
-	return vfs.WriteFile(l.fs, l.dir+"/"+manifestFile, encodeManifest(entries), true)
+	name := l.dir + "/" + manifestFile
+	_, missing := l.fs.Stat(name)
+	if err := vfs.WriteFile(l.fs, name, encodeManifest(entries), true); err != nil || missing == nil {
+		return err
+	}
+	return l.fs.SyncDir(l.dir)
 }
 
 func (l *Log) removeManifest() error {
