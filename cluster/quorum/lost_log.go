@@ -81,13 +81,18 @@ func hadSeveralVoters(fsys vfs.FS, dir string) bool {
 	return err == nil && len(slices.DeleteFunc(registeredNodes(img), func(id int32) bool { return joined[id] })) > 1
 }
 
-// readableEntries returns the entries of each segment up to its first invalid batch.
+// readableEntries returns the entries of all valid batches, also of those behind an invalid one.
 func readableEntries(fsys vfs.FS, dir string) (entries []*raftpb.Entry) {
 	s := &corruptionSearch{fs: fsys, dir: dir}
 	_ = s.list() // what can't be read proves nothing
 	for _, base := range s.bases {
 		b, _ := vfs.ReadFile(fsys, s.segment(base), MaxStoredFileBytes)
-		for h, whole := wholeBatch(b); whole; h, whole = wholeBatch(b) {
+		for len(b) > 0 {
+			h, whole := wholeBatch(b)
+			if !whole {
+				b = b[1:]
+				continue
+			}
 			if e, err := decodeEntry(h, b[:h.Size()]); err == nil {
 				entries = append(entries, e)
 			}

@@ -79,6 +79,8 @@ type Partition struct {
 	// noSkipBefore is the first leader epoch in which this follower may again skip to the end of the remote log. See
 	// FetchRemoteRecords.
 	noSkipBefore atomic.Int32
+	// foundEnd is the log end offset at the time when the log was opened. It is written before opened.
+	foundEnd int64
 	// conflict is set while this follower refuses to truncate its log. See PrepareTruncation.
 	conflict atomic.Pointer[conflict]
 	tier     tierState

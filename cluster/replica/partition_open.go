@@ -238,6 +238,7 @@ func (p *Partition) activate(l *storage.Log, w *wakeups) error {
 	l.SetHighWatermark(highWatermark)
 	p.applyRole(l, s, w)
 	p.mu.Unlock()
+	p.foundEnd = l.LogEndOffset()
 	p.opened.Store(l)
 	return nil
 }

@@ -107,7 +107,10 @@ func (r *Reporter) report(p *Partition) (report metadata.LogReport, ok bool) {
 	}
 	if s.info.Leader < 0 {
 		report.LogPosition, report.HighWatermark = logPosition(l), p.highWatermark.Load()
-		report.Verified = !report.Damaged && r.unchanged(p.key(), report.LogPosition)
+		before, recorded := r.previous[p.key()]
+		// A log can't grow while its broker is down. No checksum covers a batch's offset, so the last one is corrupt.
+		report.Damaged = report.Damaged || recorded && p.foundEnd > before.End && report.End == p.foundEnd
+		report.Verified = !report.Damaged && recorded && report.LogPosition == before
 	}
 	return report, true
 }
@@ -127,12 +130,6 @@ func (p *Partition) cannotOpen() bool {
 func logPosition(l *storage.Log) metadata.LogPosition {
 	at := positionOf(l)
 	return metadata.LogPosition{Start: at.Start, End: at.End, LastEpoch: at.LastEpoch}
-}
-
-// unchanged reports whether a log is as the previous process left it.
-func (r *Reporter) unchanged(key replicaKey, now metadata.LogPosition) bool {
-	before, known := r.previous[key]
-	return known && now == before
 }
 
 // ShutdownRecord returns the record for the next process. The broker must be registered with brokerEpoch, and the

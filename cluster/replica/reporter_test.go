@@ -112,6 +112,16 @@ func TestALogIsVerifiedByTheRecordOfThePreviousProcess(t *testing.T) {
 	}), false)
 }
 
+func TestALogThatHasGrownSinceTheShutdownIsDamaged(t *testing.T) {
+	n := newFollower(t)
+	record := replica.NewReporter(1, replica.ShutdownRecord{}, 9).ShutdownRecord(10, n.partitions)
+	testkit.Check(t, n.p.Replicated(1, stored(4, 1), 3, 0))
+	n.elect(-1)
+	want(t, "after it has followed a leader", n.send(replica.NewReporter(1, record, 10), 1)[0].Damaged, false)
+	testkit.Must(n.create(-1, 1, 2).p.Log())
+	want(t, "when it was opened", n.send(replica.NewReporter(1, record, 10), 1)[0].Damaged, true)
+}
+
 func FuzzReadShutdownRecord(f *testing.F) {
 	f.Add(make([]byte, 53))
 	f.Fuzz(func(t *testing.T, b []byte) {
