@@ -3,6 +3,7 @@ package brokers
 import (
 	"slices"
 
+	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/quorum"
 	"github.com/kbroker/kbroker/internal/sim/events"
 	"github.com/kbroker/kbroker/storage"
@@ -119,6 +120,9 @@ func (n *node) applyDamage() (rejoin bool) {
 
 // scrub stands in for the scrubber's goroutine on a damaged broker, and ends the damage once everything is repaired. A
 // leader isn't repaired while another replica could take over, so that the run shows whether one does.
+//
+// The first pass runs at the registration. Until a pass has found corrupt bytes, a real broker may send them to
+// clients, which check the checksums. The simulated clients don't.
 func (l *life) scrub() {
 	w := l.w
 	if w.damaged != l.n || l.n.damageDue || l.ownEpoch == 0 {
@@ -139,7 +143,7 @@ func (l *life) scrub() {
 		r.verified = r.log.Verify(request) == nil
 		replaceable := info.Leader == l.n.id && len(info.ISR) > 1 && len(r.log.Damaged()) > 0
 		if r.log.NeedsRepair() && !replaceable && w.Chance(0.2) {
-			l.repair(r, info.Replicas)
+			l.repair(r, info)
 		}
 		whole = whole && r.verified && !r.log.NeedsRepair() && slices.Contains(info.ISR, l.n.id) && len(info.ISR) >= minISR
 	}
@@ -150,15 +154,15 @@ func (l *life) scrub() {
 }
 
 // repair fills a log's holes from the committed records of the replicas that it can reach.
-func (l *life) repair(r *hostedReplica, replicas []int32) {
+func (l *life) repair(r *hostedReplica, info *metadata.PartitionInfo) {
 	w := l.w
-	for _, id := range replicas {
+	for _, id := range info.Replicas {
 		o := w.nodes[id-1].life
 		if o == nil || o == l || o.Dead || o.replicas[r.tp] == nil || !w.reachable(id, l.n.id) {
 			continue
 		}
 		source := o.replicas[r.tp]
-		err := r.log.Repair(storage.RepairRequest{NowMillis: l.n.wall(),
+		err := r.log.Repair(storage.RepairRequest{NowMillis: l.n.wall(), InSync: slices.Contains(info.ISR, id),
 			Fetch: func(wanted storage.OffsetRange) (storage.IntactRecords, error) {
 				wanted.End = min(wanted.End, source.p.HighWatermark())
 				return source.log.ReadIntact(wanted, 1<<20)

@@ -279,6 +279,7 @@ func (l *life) register() {
 		if err == nil {
 			epoch = result.(metadata.BrokerRegistration).Epoch
 			l.makeMissing()
+			l.scrub()
 			l.report()
 		}
 		l.member.life.Registered(l.member.now(), epoch, err)
