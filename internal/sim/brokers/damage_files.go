@@ -82,6 +82,10 @@ func (d diskDamage) applyOne() {
 
 func (d diskDamage) damageLog(kind DamageKind, old diskCopy, dir string) {
 	w, disk, segments := d.w, d.n.fs, d.segments(dir)
+	if kind == MissingSegments && d.n.boots > 0 && len(segments) > 1 {
+		// A power failure may have come before the latest closed segment was listed in the manifest.
+		segments = slices.Delete(segments, len(segments)-2, len(segments)-1)
+	}
 	switch {
 	case kind == OlderPartitions:
 		d.replaceDir(old.fs, dir)
