@@ -144,7 +144,8 @@ func TestSyncLogs_LeavesToCloseWhatItHasNotSynced(t *testing.T) {
 	}
 	usual, _ := closeAfter(func(*Log) {})
 	afterSuccess, _ := closeAfter(together(true))
-	wantEqual(t, "synced after a success", afterSuccess, map[string]bool{"/data/t-0/" + manifestFile + suffixTemp: true})
+	wantEqual(t, "synced after a success", afterSuccess,
+		map[string]bool{"/data/t-0/" + manifestFile + suffixTemp: true, "/data/t-0": true}) // the manifest is new
 	afterFailure, fsys := closeAfter(together(false))
 	wantEqual(t, "synced after a failure", afterFailure, usual)
 	l := openTest(t, fsys.Crash(vfs.CrashOptions{}), testConfig(), OpenOptions{CleanShutdown: true, RecoveryPoint: 5})

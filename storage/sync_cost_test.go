@@ -35,7 +35,7 @@ func TestSync_SyncsExactlyWhatHasChanged(t *testing.T) {
 	o.replicate(2, 1, 4, 0)
 	want("a roll", func() error { return rollNow(o.Log, testNow) }, "")
 	o.replicate(3, 1, 4, 0)
-	want("a closed segment", o.SyncClosed, "t-0 0.log 0.timeindex manifest")
+	want("a closed segment", o.SyncClosed, "t-0 0.log 0.timeindex manifest t-0")
 	wantEqual(t, "recovery point", o.DurableEndOffset(), 3)
 	want("the active segment", o.Sync, "3.log")
 	o.rollSegment()
