@@ -3,7 +3,8 @@
 # of a consumer of old records beside four parallel GETs, its first record, producers' p99 with and without it, PUTs per
 # GiB, and the broker's memory with 1 GiB and with 10 GiB in the tier. It needs that much free disk space, and chrt.
 # While the producers' latency is measured, the store and the consumer run at idle priority, because in production they
-# are on other machines; bench/kperf/tiered_producers.go has the method.
+# are on other machines; bench/kperf/tiered_producers.go has the method. ack_p99_ratio_to_four_gets compares the
+# producers' p99 beside the consumer with their p99 beside four plain GETs; the goal is at most 1.3.
 #
 #   KPERF_TIERED_MIB=256,1024 bench/tiered.sh      other sizes
 set -euo pipefail

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"encoding/base64"
 	"encoding/xml"
 	"errors"
 	"fmt"
@@ -43,6 +44,7 @@ func (s *slowS3) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	time.Sleep(s.delay)
 	_, key, _ := strings.Cut(strings.TrimPrefix(r.URL.Path, "/"), "/")
 	path := filepath.Join(s.dir, url.PathEscape(key))
+	w.Header().Set("X-Amz-Request-Id", "1")
 	var err error
 	switch {
 	case key == "":
@@ -52,6 +54,8 @@ func (s *slowS3) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		}
 	case r.Method == http.MethodPut:
 		s.puts.Add(1)
+		sum, _ := base64.StdEncoding.DecodeString(r.Header.Get("Content-MD5")) // without it, the broker reads back
+		w.Header().Set("ETag", fmt.Sprintf(`"%x"`, sum))
 		err = writeFile(path, r.Body)
 	case r.Method == http.MethodDelete:
 		err = os.Remove(path)

@@ -74,6 +74,8 @@ func (r *tieredRun) measureProducers(result map[string]any, rounds int) error {
 		result[key] = medians[key]
 	}
 	result["ack_p99_ratio"], result["rounds"] = medians["ack_p99_with_cold_reader_ms"]/medians["ack_p99_ms"], samples
+	// Moving the same bytes over loopback delays producers even without the broker, so this ratio is the broker's share.
+	result["ack_p99_ratio_to_four_gets"] = medians["ack_p99_with_cold_reader_ms"] / medians["ack_p99_with_four_gets_ms"]
 	return nil
 }
 
