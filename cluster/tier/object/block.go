@@ -17,8 +17,9 @@ type block struct {
 	bounds []uint32
 }
 
-func parseBlock(data []byte, info blockInfo) (*block, error) {
-	if checksum(data) != info.checksum {
+// parseBlock checks a downloaded block, whose bytes have the checksum sum.
+func parseBlock(data []byte, sum uint32, info blockInfo) (*block, error) {
+	if sum != info.checksum {
 		return nil, corrupt("wrong checksum for the block at byte %d", info.position)
 	}
 	b := &block{data: data, bounds: []uint32{0}}

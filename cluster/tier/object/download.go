@@ -18,6 +18,12 @@ type Store interface {
 	ReadAt(ctx context.Context, name string, buf []byte, offset int64) error
 }
 
+// checksummingStore is a Store that can compute the CRC-32C of a download while the bytes arrive. They are then still
+// in the processor's cache, which nearly halves the checksum's cost.
+type checksummingStore interface {
+	ReadAtWithCRC(ctx context.Context, name string, buf []byte, offset int64) (uint32, error)
+}
+
 // source is a segment's object in a store. Its methods block.
 type source struct {
 	store Store
@@ -58,15 +64,26 @@ func (s source) index(ctx context.Context) (*index, error) {
 // block downloads a block into buf, which must be at least as large as the block.
 func (s source) block(ctx context.Context, info blockInfo, buf []byte) (*block, error) {
 	data := buf[:info.bytes]
-	if err := s.store.ReadAt(ctx, s.key, data, info.position); err != nil {
+	sum, err := s.readWithChecksum(ctx, data, info.position)
+	if err != nil {
 		return nil, err
 	}
-	return parseBlock(data, info)
+	return parseBlock(data, sum, info)
 }
 
-// pooledBlock downloads a block into a buffer from the pool. The caller must release the block's buffer.
-func (s source) pooledBlock(ctx context.Context, info blockInfo, pool bufferPool) (*block, error) {
-	buffer := pool.get(info.bytes)
+func (s source) readWithChecksum(ctx context.Context, buf []byte, position int64) (uint32, error) {
+	if store, ok := s.store.(checksummingStore); ok {
+		return store.ReadAtWithCRC(ctx, s.key, buf, position)
+	}
+	if err := s.store.ReadAt(ctx, s.key, buf, position); err != nil {
+		return 0, err
+	}
+	return checksum(buf), nil
+}
+
+// pooledBlock downloads a block into a buffer from the pool. The block takes over the caller's reference to the buffer,
+// which is released if the download fails.
+func (s source) pooledBlock(ctx context.Context, info blockInfo, buffer *sharedBuffer) (*block, error) {
 	b, err := s.block(ctx, info, buffer.Bytes)
 	if err != nil {
 		buffer.release()

@@ -248,14 +248,20 @@ func (r *Reader) startQueued() {
 func (r *Reader) start(e *entry) {
 	e.state = downloading
 	r.cacheOf(e.key).downloads++
+	// Take the buffer now, while the pool has the one that was evicted for this download. Several downloads often start
+	// together, and the pool would have freed most of their buffers by the time they run.
+	var buffer *sharedBuffer
+	if e.key.part != indexPart {
+		buffer = r.buffers.get(e.info.bytes)
+	}
 	r.running.Add(1)
 	r.cfg.Go(func() {
 		defer r.running.Done()
-		r.download(e)
+		r.download(e, buffer)
 	})
 }
 
-func (r *Reader) download(e *entry) {
+func (r *Reader) download(e *entry, buffer *sharedBuffer) {
 	ctx, cancel := context.WithTimeout(r.ctx, downloadTimeout)
 	defer cancel()
 	var (
@@ -267,7 +273,7 @@ func (r *Reader) download(e *entry) {
 	if e.key.part == indexPart {
 		x, err = e.source.index(ctx)
 	} else {
-		b, err = e.source.pooledBlock(ctx, e.info, r.buffers)
+		b, err = e.source.pooledBlock(ctx, e.info, buffer)
 	}
 	switch {
 	case err != nil:

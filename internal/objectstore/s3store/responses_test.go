@@ -1,8 +1,10 @@
 package s3store_test
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"maps"
 	"net/http"
 	"net/http/httptest"
@@ -116,5 +118,18 @@ func TestARangeThatIsNotTheRequestedOneIsRejected(t *testing.T) {
 			fmt.Fprint(w, "da")
 		})
 		wantError(t, s.ReadAt(t.Context(), "a/b", make([]byte, 4), 2), want)
+	}
+}
+
+func TestTheChecksumCoversOnlyTheLastAttempt(t *testing.T) {
+	m, _ := startMock(t, (*httptest.Server).Start)
+	setKeys(t)
+	data := []byte(strings.Repeat("0123456789", 50_000))
+	m.objects["our shop/a/b"] = data
+	m.then(m.rewriting(func(r *httptest.ResponseRecorder) { r.Body.Truncate(200_000) }))
+	buf := make([]byte, len(data)-3)
+	sum := testkit.Must(open(t, objectstore.S3Options{}).ReadAtWithCRC(t.Context(), "a/b", buf, 3))
+	if !bytes.Equal(buf, data[3:]) || sum != crc32.Checksum(buf, crc32.MakeTable(crc32.Castagnoli)) {
+		t.Error("wrong bytes or checksum")
 	}
 }

@@ -154,48 +154,61 @@ func (s *Store) checkListedSize(ctx context.Context, name string, size, limit in
 
 // ReadAt implements objectstore.Store.
 func (s *Store) ReadAt(ctx context.Context, name string, buf []byte, offset int64) error {
+	_, err := s.ReadAtWithCRC(ctx, name, buf, offset)
+	return err
+}
+
+// ReadAtWithCRC is like ReadAt, and also returns the CRC-32C of buf.
+func (s *Store) ReadAtWithCRC(ctx context.Context, name string, buf []byte, offset int64) (uint32, error) {
 	length := int64(len(buf))
 	if err := objectstore.CheckRange(name, offset, length); err != nil {
-		return err
+		return 0, err
 	}
 	var received int64
+	var sum uint32
 	byteRange := fmt.Sprintf("bytes=%d-%d", offset, offset+length-1)
 	err := s.download(ctx, name, &byteRange, func(out *s3.GetObjectOutput) (err error) {
 		var first, last int64
-		if _, err := fmt.Sscanf(aws.ToString(out.ContentRange), "bytes %d-%d/", &first, &last); err != nil || first != offset {
+		_, err = fmt.Sscanf(aws.ToString(out.ContentRange), "bytes %d-%d/", &first, &last)
+		if err != nil || first != offset {
 			return unexpected("the response doesn't have the requested range, so the server may not support range requests")
 		}
-		if received, err = readBody(out.Body, buf); err == nil && received < min(last-first+1, length) {
+		if received, sum, err = readBody(out.Body, buf); err == nil && received < min(last-first+1, length) {
 			return io.ErrUnexpectedEOF
 		}
 		return err
 	})
 	switch {
 	case err != nil:
-		return err
+		return 0, err
 	case received < length:
-		return objectstore.RangeError(name, offset, length)
+		return 0, objectstore.RangeError(name, offset, length)
 	case received > length:
-		return objectstore.TooLarge(name, length)
+		return 0, objectstore.TooLarge(name, length)
 	}
-	return nil
+	return sum, nil
 }
 
-// readBody reads a response body into buf and returns the body's size, or len(buf)+1 if the body is larger than buf.
-// Unlike io.ReadFull, it distinguishes a short body from a broken connection.
-func readBody(body io.Reader, buf []byte) (int64, error) {
-	for size := 0; ; {
-		rest := buf[size:]
+// maxReadBytes limits one read from a connection, so that its bytes are still in the processor's cache when their
+// checksum is computed. It also bounds the time for which the goroutine can't be preempted.
+const maxReadBytes = 128 << 10
+
+// readBody reads a response body into buf. It returns the body's size, or len(buf)+1 if the body is larger than buf,
+// and its CRC-32C. Unlike io.ReadFull, it distinguishes a short body from a broken connection.
+func readBody(body io.Reader, buf []byte) (size int64, sum uint32, err error) {
+	for castagnoli := crc32.MakeTable(crc32.Castagnoli); ; {
+		rest := buf[size:min(size+maxReadBytes, int64(len(buf)))]
 		if len(rest) == 0 {
 			rest = make([]byte, 1) // the connection is reused only if the body was read up to io.EOF
 		}
 		n, err := body.Read(rest)
-		size += n
-		if size > len(buf) || errors.Is(err, io.EOF) {
-			return int64(size), nil
+		size += int64(n)
+		sum = crc32.Update(sum, castagnoli, rest[:n])
+		if size > int64(len(buf)) || errors.Is(err, io.EOF) {
+			return size, sum, nil
 		}
 		if err != nil {
-			return 0, err
+			return 0, 0, err
 		}
 	}
 }
