@@ -1,0 +1,16 @@
+package clusterlink
+
+import (
+	"testing"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+)
+
+// Every command creates its own source, and must work while the identity provider is down.
+func TestSources_share_their_credentials(t *testing.T) {
+	s := New(Deps{})
+	first, second := s.newSource(metadata.Link{}).settings.Cache, s.newSource(metadata.Link{}).settings.Cache
+	if first == nil || first != second {
+		t.Errorf("the caches are %p and %p", first, second)
+	}
+}
