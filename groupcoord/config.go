@@ -24,6 +24,8 @@ type Config struct {
 	OffsetsRetentionCheckMillis int64
 	// OffsetMetadataMaxChars is offset.metadata.max.bytes. As in Kafka, it is measured in UTF-16 code units.
 	OffsetMetadataMaxChars int32
+	// ExactCommitEpoch makes the members of a consumer group commit with their current epoch, as in Kafka before 4.3.
+	ExactCommitEpoch bool
 	// CommitTimeoutMillis is offsets.commit.timeout.ms.
 	CommitTimeoutMillis int32
 	// Codec is offsets.topic.compression.codec.

@@ -1,6 +1,7 @@
 package groupcoord
 
 import (
+	"github.com/kbroker/kbroker/groupcoord/consumer"
 	"github.com/kbroker/kbroker/groupcoord/modern"
 	"github.com/kbroker/kbroker/internal/coord"
 	"github.com/kbroker/kbroker/storage"
@@ -109,6 +110,8 @@ func (s *Shard) commitOffsets(out *coord.Output, r *kmsg.OffsetCommitRequest, ro
 // checkModern validates a commit against a consumer, share or streams group. As in Kafka, the whole request is rejected
 // if the member may not commit one of the partitions. Partitions that already have another error are not checked.
 func (s *Shard) checkModern(g modern.Group, rows []partitionCommit, c modern.Commit) *kerr.Error {
+	_, isConsumerGroup := g.(*consumer.Group)
+	c.ExactEpoch = isConsumerGroup && s.cfg.ExactCommitEpoch
 	check, kafkaErr := g.CheckCommit(c)
 	for i := 0; kafkaErr == nil && check != nil && i < len(rows); i++ {
 		if !s.metadataTooLarge(rows[i]) {

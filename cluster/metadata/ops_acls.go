@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/kbroker/kbroker/internal/config"
 )
 
 const (
@@ -27,12 +29,12 @@ const (
 type CreateACLs struct{ ACLs []ACL }
 
 // Decide returns the records of the new ACLs.
-func (op CreateACLs) Decide(img *Image, _ Env) (Decision, error) {
+func (op CreateACLs) Decide(img *Image, env Env) (Decision, error) {
 	results := make([]*APIError, len(op.ACLs))
 	d := Decision{Result: results}
 	added := map[ACL]bool{}
 	for i, a := range op.ACLs {
-		if results[i] = a.check(img); results[i] != nil {
+		if results[i] = a.check(img, env.Static.KafkaVersion()); results[i] != nil {
 			continue
 		}
 		if _, exists := img.Configs(a.resource())[a.key()]; exists || added[a] {
@@ -56,7 +58,7 @@ func (op CreateACLs) Decide(img *Image, _ Env) (Decision, error) {
 
 // check rejects an ACL that cannot be created. As in Kafka, the ACL's operation doesn't have to be valid for its
 // resource type.
-func (a ACL) check(img *Image) *APIError {
+func (a ACL) check(img *Image, release config.KafkaVersion) *APIError {
 	switch {
 	case a.ResourceType == aclResourceCluster && a.Name != "kafka-cluster":
 		return NewAPIError(kerr.InvalidRequest, "The only valid name for the CLUSTER resource is kafka-cluster")
@@ -80,7 +82,7 @@ func (a ACL) check(img *Image) *APIError {
 			"The ACL's resource name, principal and host are longer than %d bytes in total.", maxACLLength)
 	case a.Host == "":
 		return NewAPIError(kerr.InvalidRequest, "Host pattern cannot be null or empty")
-	case strings.Contains(a.Host, "/"):
+	case strings.Contains(a.Host, "/") && release >= config.Kafka44: // earlier releases compare the host as text
 		if img.Features()[FeatureMetadataVersion] < featureLevelACLRanges {
 			return NewAPIError(kerr.UnsupportedVersion,
 				"CIDR-based ACL host patterns require metadata version 4.4-IV1 or higher.")

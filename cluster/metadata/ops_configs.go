@@ -397,7 +397,7 @@ func (a *alteration) check(next map[string]string) *APIError {
 		if name == "" {
 			return NewAPIError(kerr.InvalidRequest, "Default group resources are not allowed.")
 		}
-		return checkGroupConfigs(next, a.env.Static)
+		return checkGroupConfigs(a.release(), a.current, next, a.env.Static)
 	case ResourceClientMetrics:
 		if name == "" {
 			return NewAPIError(kerr.InvalidRequest, "Subscription name can't be empty")

@@ -38,10 +38,11 @@ const (
 	minTaskOffsetIntervalMillis = 15_000
 )
 
-// checkGroupConfigs validates a group's config overrides (Kafka's GroupConfig).
-func checkGroupConfigs(set map[string]string, static *config.Static) *APIError {
+// checkGroupConfigs validates a group's config overrides (Kafka's GroupConfig). A config of a later release than the
+// emulated one may stay if it is already set.
+func checkGroupConfigs(release config.KafkaVersion, current, set map[string]string, static *config.Static) *APIError {
 	for _, name := range sortedKeys(set) {
-		if _, known := config.Lookup(config.Group, name); !known {
+		if before, had := current[name]; !release.HasGroupKey(name) && (!had || before != set[name]) {
 			return NewAPIError(kerr.InvalidConfig, "Unknown group config name: %s", name)
 		}
 	}

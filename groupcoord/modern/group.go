@@ -57,6 +57,8 @@ type Commit struct {
 	Version int16
 	// Transactional is set if the request is a TxnOffsetCommit.
 	Transactional bool
+	// ExactEpoch rejects an older epoch even for partitions that the member has owned since then.
+	ExactEpoch bool
 }
 
 // Caller is the client that sends a request.

@@ -93,7 +93,7 @@ func (r *BaseGroup[M]) CheckCommit(c Commit) (partition func([16]byte, int32) *k
 		return nil, kerr.UnsupportedVersion
 	case c.Epoch == m.base().Epoch:
 		return nil, nil
-	case c.Epoch > m.base().Epoch:
+	case c.Epoch > m.base().Epoch || c.ExactEpoch:
 		return nil, staleEpochError(m)
 	}
 	return func(topic [16]byte, partition int32) *kerr.Error {

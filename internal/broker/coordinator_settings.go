@@ -19,6 +19,7 @@ func groupConfig(s *config.Static) groupcoord.Config {
 	c.OffsetsRetentionCheckMillis = s.Long("offsets.retention.check.interval.ms")
 	c.OffsetMetadataMaxChars = int32(s.Int("offset.metadata.max.bytes"))
 	c.CommitTimeoutMillis = int32(s.Int("offsets.commit.timeout.ms"))
+	c.ExactCommitEpoch = s.KafkaVersion() < config.Kafka43
 	c.Codec = batch.Codec(s.Int("offsets.topic.compression.codec"))
 	return c
 }

@@ -60,6 +60,30 @@ var topicKeysAdded = map[string]KafkaVersion{
 	"remote.copy.lag.bytes": Kafka44, "remote.copy.lag.ms": Kafka44,
 }
 
+// groupKeysAdded holds the release that introduced each group config. The ones that aren't listed need LatestKafka.
+var groupKeysAdded = map[string]KafkaVersion{
+	"consumer.heartbeat.interval.ms": Kafka40, "consumer.session.timeout.ms": Kafka40,
+	"share.auto.offset.reset": Kafka40, "share.heartbeat.interval.ms": Kafka40,
+	"share.record.lock.duration.ms": Kafka40, "share.session.timeout.ms": Kafka40,
+
+	"share.isolation.level": Kafka41, "streams.heartbeat.interval.ms": Kafka41,
+	"streams.num.standby.replicas": Kafka41, "streams.session.timeout.ms": Kafka41,
+
+	"streams.initial.rebalance.delay.ms": Kafka42,
+
+	"consumer.assignment.interval.ms": Kafka43, "consumer.assignor.offload.enable": Kafka43,
+	"share.assignment.interval.ms": Kafka43, "share.assignor.offload.enable": Kafka43,
+	"share.delivery.count.limit": Kafka43, "share.partition.max.record.locks": Kafka43,
+	"share.renew.acknowledge.enable": Kafka43,
+	"streams.assignment.interval.ms": Kafka43, "streams.assignor.offload.enable": Kafka43,
+}
+
+// HasGroupKey reports whether a group config exists in this release.
+func (v KafkaVersion) HasGroupKey(name string) bool {
+	_, known := Lookup(Group, name)
+	return known && cmp.Or(groupKeysAdded[name], LatestKafka) <= v
+}
+
 // Topic settings that Kafka 4.0 removed.
 const (
 	DownConversionEnable   = "message.downconversion.enable"
@@ -136,13 +160,16 @@ func (v KafkaVersion) TopicKey(name string) (*Key, bool) {
 // Shown is like the package-level Shown, for this release. A setting from a newer release is listed only if it is set.
 func (v KafkaVersion) Shown(scope Scope, set map[string]string) []*Key {
 	keys := Shown(scope, set)
-	if scope != Topic || v == LatestKafka {
+	if v == LatestKafka {
 		return keys
 	}
 	keys = slices.DeleteFunc(keys, func(k *Key) bool {
 		_, isSet := set[k.Name]
-		return !isSet && topicKeysAdded[k.Name] > v
+		return !isSet && (scope == Topic && topicKeysAdded[k.Name] > v || scope == Group && !v.HasGroupKey(k.Name))
 	})
+	if scope != Topic {
+		return keys
+	}
 	keys = append(keys, v.removedTopicKeys()...)
 	slices.SortFunc(keys, func(a, b *Key) int { return cmp.Compare(a.Name, b.Name) })
 	return keys

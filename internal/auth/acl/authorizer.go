@@ -28,6 +28,8 @@ type Config struct {
 	SuperUsers []auth.Principal
 	// OpenWithoutACL is allow.everyone.if.no.acl.found: it allows all operations on a resource that has no ACLs.
 	OpenWithoutACL bool
+	// NoHostRanges makes a CIDR host match no client, as in Kafka before 4.4.
+	NoHostRanges bool
 }
 
 // New returns an Authorizer without ACLs.
@@ -36,7 +38,7 @@ func New(cfg Config) *Authorizer {
 	for _, p := range cfg.SuperUsers {
 		a.super.set(p, true)
 	}
-	a.index.Store(&index{})
+	a.index.Store(&index{noHostRanges: cfg.NoHostRanges})
 	return a
 }
 

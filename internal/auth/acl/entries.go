@@ -75,11 +75,14 @@ func (m *principals[V]) set(p auth.Principal, v V) {
 }
 
 // newEntries builds the entries of one resource pattern. It returns nil if there are none.
-func newEntries(of iter.Seq[metadata.ACLEntry]) *entries {
+func newEntries(of iter.Seq[metadata.ACLEntry], noHostRanges bool) *entries {
 	var e *entries
 	for entry := range of {
 		if e == nil {
 			e = &entries{}
+		}
+		if noHostRanges && strings.Contains(entry.Host, "/") {
+			continue
 		}
 		kind, name, _ := strings.Cut(entry.Principal, ":")
 		p := auth.Principal{Type: kind, Name: name}

@@ -16,7 +16,8 @@ const numKinds = int(kmsg.ACLResourceTypeUser) + 1
 type index struct {
 	kinds [numKinds]kindIndex
 	// anyResults caches results of allowsAny.
-	anyResults *anyResultCache
+	anyResults   *anyResultCache
+	noHostRanges bool
 }
 
 // kindIndex holds the ACLs of one resource type.
@@ -58,11 +59,11 @@ func (x *index) evaluate(q *accessCheck, kind kmsg.ACLResourceType, name string)
 
 // with returns a copy of the index in which the entries of the changed patterns are replaced by those in img.
 func (x *index) with(changed []metadata.ACLPattern, img *metadata.Image) *index {
-	next := &index{kinds: x.kinds, anyResults: &anyResultCache{}}
+	next := &index{kinds: x.kinds, anyResults: &anyResultCache{}, noHostRanges: x.noHostRanges}
 	var literal [numKinds]map[string]*entries
 	var prefixed [numKinds]map[string]*entries
 	for _, p := range changed {
-		e := newEntries(img.ACLEntries(p))
+		e := newEntries(img.ACLEntries(p), x.noHostRanges)
 		of := &literal
 		switch {
 		case p.PatternType == metadata.ACLPatternPrefixed:

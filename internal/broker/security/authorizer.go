@@ -14,7 +14,7 @@ func NewAuthorizer(static *config.Static, node *cluster.Node) handlers.Authorize
 	if set == nil {
 		return nil
 	}
-	cfg := acl.Config{OpenWithoutACL: set.OpenWithoutACL}
+	cfg := acl.Config{OpenWithoutACL: set.OpenWithoutACL, NoHostRanges: static.KafkaVersion() < config.Kafka44}
 	for _, name := range set.SuperUsers {
 		// Parsing can't fail here, because package config has already validated the names.
 		if p, err := auth.ParsePrincipal(name); err == nil {
