@@ -23,7 +23,7 @@ CONCURRENT = ./kbrokertest $(shell grep -rlE --include='*.go' --exclude='*_test.
 	cluster groupcoord handlers internal storage wire | grep -vE '^internal/(sim|testutil)/' | sed 's|^|./|; s|/[^/]*$$||' | sort -u)
 # The suites with real clients that make test runs, and those that CI adds. make test-nightly runs all.
 QUICK_COMPAT := ./compat-tests/franzgo ./compat-tests/kcat
-CI_COMPAT := $(addprefix ./compat-tests/,chaos cluster crash program backup follow)
+CI_COMPAT := $(addprefix ./compat-tests/,chaos cluster crash scrub program backup follow)
 COMPAT = $(filter-out $(COMPAT_SKIP),$(shell $(GO) list ./compat-tests/... | sed 's|.*/compat-tests/|./compat-tests/|'))
 # franz-go's own tests, which compat-tests/franzgo builds and runs.
 KGO_SUITE := ^TestKgoSuite
