@@ -428,6 +428,8 @@ func TestTopicSettings_all_that_have_an_effect_are_tried(t *testing.T) {
 		"leader.replication.throttled.replicas", "follower.replication.throttled.replicas",
 		"unclean.leader.election.enable",      // tested with elections, in cluster
 		"errors.deadletterqueue.group.enable", // tested with dead letters, in broker
+		// Tested with schema validation, in registry.
+		"confluent.schema.validation.context.name", "redpanda.schema.registry.context",
 	}
 	for _, side := range []string{"key", "value"} { // tested with schema validation, in registry
 		for _, name := range []string{"confluent.%s.schema.validation", "confluent.%s.subject.name.strategy",

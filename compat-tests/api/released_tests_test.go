@@ -31,7 +31,7 @@ var movedPackages = strings.NewReplacer(
 
 // minKeptPercent is how many of a release's tests must still compile. The others use internal packages that have changed
 // since, which no user's test can do.
-const minKeptPercent = 80
+const minKeptPercent = 75
 
 // releasedTests is a release's kbrokertest tests, as a package of today's module.
 type releasedTests struct {

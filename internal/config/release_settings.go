@@ -20,6 +20,9 @@ type formerDefault struct {
 var formerDefaults = map[string][]formerDefault{
 	"group.coordinator.rebalance.protocols":     {{Kafka40, "classic"}, {Kafka41, "classic,consumer"}},
 	"group.consumer.migration.policy":           {{Kafka40, "disabled"}},
+	"group.consumer.assignment.interval.ms":     {{Kafka43, "0"}},
+	"group.share.assignment.interval.ms":        {{Kafka43, "0"}},
+	"group.streams.assignment.interval.ms":      {{Kafka43, "0"}},
 	"log.message.timestamp.after.max.ms":        {{Kafka40, noLimitMillis}},
 	"message.timestamp.after.max.ms":            {{Kafka40, noLimitMillis}},
 	"transaction.partition.verification.enable": {{Kafka36, "false"}},
