@@ -34,8 +34,8 @@ func TestGroup_configs_of_later_releases_are_rejected(t *testing.T) {
 func TestACL_with_a_CIDR_host_matches_from_4_4_on(t *testing.T) {
 	for release, want := range map[string]int16{"4.3": 0, "4.4": kerr.TopicAuthorizationFailed.Code} {
 		b := start(t, release, kbrokertest.Topic("orders", 1),
-			kbrokertest.Flag("set", "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
-			kbrokertest.Flag("set", "allow.everyone.if.no.acl.found=true"))
+			kbrokertest.Set("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
+			kbrokertest.Set("allow.everyone.if.no.acl.found", "true"))
 		create := kmsg.NewPtrCreateACLsRequest()
 		for host, permission := range map[string]kmsg.ACLPermissionType{"*": kmsg.ACLPermissionTypeAllow,
 			"127.0.0.0/8": kmsg.ACLPermissionTypeDeny} {
