@@ -19,7 +19,7 @@ func withProviders(t *testing.T, lines ...string) given {
 	}
 	// As in Kafka, a colon ends the path of a reference, so on Windows the path must be on the current drive.
 	t.Chdir(dir)
-	dir = filepath.ToSlash(dir[len(filepath.VolumeName(dir)):])
+	dir = strings.ReplaceAll(dir[len(filepath.VolumeName(dir)):], `\`, `\\`)
 	g := serverProperties("config.providers=file, dir,env,vault,classless", "config.providers.file.class="+fileProvider,
 		"config.providers.dir.class="+directoryProvider, "config.providers.env.class="+environmentProvider,
 		"config.providers.vault.class=org.example.Vault", "confluent.license=${vault:a:b}",
