@@ -146,6 +146,13 @@ func (p *Partition) read(l *storage.Log, v view, r *ReadRequest) (result ReadRes
 	if err != nil {
 		return ReadResult{}, p.Reason(l, err)
 	}
+	// A coordinator that loaded its state from corrupt bytes would act on it, although another replica is intact.
+	if r.ToLogEnd && len(p.state.Load().info.Replicas) > 1 {
+		if err := l.VerifyRead(offset, records); err != nil {
+			records.Release()
+			return ReadResult{}, err
+		}
+	}
 	result.Records = records
 	if r.Isolation == ReadCommitted && records.Bytes > 0 {
 		aborted, err := l.AbortedTxns(offset, records.Next)

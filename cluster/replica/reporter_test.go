@@ -1,6 +1,7 @@
 package replica_test
 
 import (
+	"os"
 	"testing"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
@@ -120,6 +121,18 @@ func TestALogThatHasGrownSinceTheShutdownIsDamaged(t *testing.T) {
 	want(t, "after it has followed a leader", n.send(replica.NewReporter(1, record, 10), 1)[0].Damaged, false)
 	testkit.Must(n.create(-1, 1, 2).p.Log())
 	want(t, "when it was opened", n.send(replica.NewReporter(1, record, 10), 1)[0].Damaged, true)
+}
+
+func TestACoordinatorDoesNotLoadCorruptBatches(t *testing.T) {
+	n := newFollower(t)
+	load := consumerRead(0)
+	load.ToLogEnd = true
+	testkit.Must(n.read(load))
+	segment := testkit.Must(n.fs.Open("/d/orders-0/"+storage.SegmentFileName(0, storage.FileLog), os.O_RDWR))
+	testkit.Must(segment.WriteAt([]byte("bad"), 2*batchBytes-4))
+	testkit.Check(t, segment.Close())
+	wantErr(t, "the read", errOf(n.read(load)), storage.ErrDamaged)
+	want(t, "the scrubber is told", n.p.OpenedLog().HasSuspects(), true)
 }
 
 func FuzzReadShutdownRecord(f *testing.F) {
