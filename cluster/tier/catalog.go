@@ -11,6 +11,7 @@ import (
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/internal/base/wake"
+	"github.com/kbroker/kbroker/internal/objectstore"
 )
 
 // publishSpacing is the least time between two updates of the descriptions, so that a burst of changes shares one.
@@ -146,20 +147,53 @@ func (m *Manager) writeDescriptions(ctx context.Context) error {
 	return err
 }
 
+// ensureDescribed writes a topic's description if the sweeper hasn't yet. A leader calls it before a partition's first
+// upload, because objects without a description can be neither restored nor reattached.
+func (m *Manager) ensureDescribed(ctx context.Context, storeID string, topic metadata.TopicID) error {
+	dir := storeID + "/" + topicsDir
+	objects, err := m.listSmall(ctx, dir)
+	if err != nil {
+		return err
+	}
+	if names := descriptionNames(objects, "")[topic]; len(names) > 0 {
+		stored, err := readDescription(ctx, m.cfg.Store, storeID, names)
+		replaced := errors.Is(err, objectstore.ErrNotFound) || errors.Is(err, errBadDescription)
+		if err == nil && stored.Tiered || err != nil && !replaced {
+			return err
+		}
+	}
+	img := m.node.Image()
+	t := img.TopicByID(topic)
+	if t == nil {
+		return errSuperseded
+	}
+	claim := ""
+	if claims := img.RemoteStoreClaims(); len(claims) > 0 {
+		claim = claims[len(claims)-1]
+	}
+	return m.replaceDescription(ctx, dir, m.describeOne(img, claim, t.ID), nil)
+}
+
+// describeOne returns the description of a topic, which may have been deleted.
+func (m *Manager) describeOne(img *metadata.Image, claim string, id metadata.TopicID) *description {
+	d := &description{ClusterID: img.ClusterID, Index: img.Index, Claim: claim, WrittenMillis: m.cfg.Clock.NowMillis(),
+		id: id}
+	if t := img.TopicByID(id); t != nil {
+		d.topicState = describeTopic(t, img.Layers(m.cfg.Static, m.node.NodeID(), t.Name))
+	}
+	return d
+}
+
 // describe returns the descriptions of all topics that are or were tiered.
 func (m *Manager) describe(img *metadata.Image, claim string) (all []*description) {
-	add := func(id metadata.TopicID, state topicState) {
-		all = append(all, &description{topicState: state, ClusterID: img.ClusterID, Index: img.Index, Claim: claim,
-			WrittenMillis: m.cfg.Clock.NowMillis(), id: id})
-	}
 	for _, name := range img.TopicNames() {
 		if t := img.Topic(name); len(t.Partitions) > 0 && t.Partitions[0].Remote != nil {
-			add(t.ID, describeTopic(t, img.Layers(m.cfg.Static, m.node.NodeID(), name)))
+			all = append(all, m.describeOne(img, claim, t.ID))
 		}
 	}
 	for _, dir := range img.Tombstones() {
 		if id, ok := parseTopicDir(dir); ok && img.TopicByID(id) == nil {
-			add(id, topicState{})
+			all = append(all, m.describeOne(img, claim, id))
 		}
 	}
 	return all

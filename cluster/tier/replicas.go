@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -70,7 +71,7 @@ func (s replicaStarts) check() error {
 		return nil
 	}
 	advice := "Run kbroker tier check"
-	if waiting := append(s.holders, s.silent...); len(waiting) > 0 {
+	if waiting := slices.Concat(s.holders, s.silent); len(waiting) > 0 {
 		advice = fmt.Sprintf("Brokers %v may have them, and copy them once they are in sync", waiting)
 	}
 	return fmt.Errorf("%w: offsets %d to %d. %s", ErrLeaderLacksRecords, s.lacking.Start, s.lacking.End-1, advice)

@@ -230,8 +230,12 @@ func (m *Manager) describeFindings(f *findings, report *Report) {
 	})
 	for _, g := range m.gaps() {
 		if f.disputed[g.partition.TopicID()] == nil {
-			problem("%v: offsets %d to %d are neither in the store nor in the leader's log. If no other replica has them, "+
-				"run kbroker tier accept-loss", g.partition.Name(), g.lacking.Start, g.lacking.End-1)
+			advice := "No other replica has them, so run kbroker tier accept-loss"
+			if waiting := slices.Concat(g.holders, g.silent); len(waiting) > 0 {
+				advice = fmt.Sprintf("Bring brokers %v back in sync, or run kbroker tier accept-loss if they are lost", waiting)
+			}
+			problem("%v: offsets %d to %d are neither in the store nor in the leader's log. %s", g.partition.Name(),
+				g.lacking.Start, g.lacking.End-1, advice)
 		}
 	}
 	for _, origin := range Origins(f.img) {
@@ -254,7 +258,8 @@ type gap struct {
 func (m *Manager) gaps() (gaps []gap) {
 	m.eachTiered(func(p *replica.Partition) bool {
 		if v, ok := p.TieredLeader(); ok {
-			if s := m.starts(p, v); s.check() != nil {
+			// If an in-sync follower may have the records, the leadership is about to move there.
+			if s := m.starts(p, v); s.check() != nil && s.successor < 0 && !s.awaited {
 				gaps = append(gaps, gap{s, p, v.LeaderEpoch})
 			}
 		}

@@ -91,6 +91,11 @@ func (u *upload) check(ctx context.Context, starts replicaStarts) error {
 	if u.m.node.Image().NumRemoteSegments()+int(u.segment.Bytes/objectBytes) >= metadata.MaxRemoteSegments {
 		return metadata.ErrTooManyRemoteSegments()
 	}
+	if u.leader.Remote.End == 0 {
+		if err := u.m.ensureDescribed(ctx, u.storeID, u.p.TopicID()); err != nil {
+			return err
+		}
+	}
 	// A reassignment must not remove this replica once the remote log depends on it to continue.
 	if starts.unevenUpTo > 0 {
 		if _, err := u.m.reconcileReplicas(ctx, u.p); err != nil {

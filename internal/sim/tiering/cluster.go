@@ -10,6 +10,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/replica"
 	"github.com/kbroker/kbroker/cluster/tier"
 	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/batch"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
@@ -104,6 +105,10 @@ func (c *cluster) decide(op metadata.Operation) error {
 		c.checkCommit(op.TopicID, op.Segments)
 	case metadata.AdvanceRemoteLogStart:
 		c.topics[op.TopicID].start = max(c.topics[op.TopicID].start, op.Start)
+		// If a truncation lost this decision, the later objects would follow a gap, and only a restore could read them.
+		if op.Start > c.remote(op.TopicID).End {
+			defer func() { c.earlier = nil }()
+		}
 	case metadata.AttachRemoteLogs:
 		c.expectAttached(op)
 	case metadata.HandOverTieredPartition:
@@ -271,13 +276,19 @@ func (c *cluster) makeLeader(name string, id int32) {
 	c.replicate(name)
 }
 
-// electIntactLeaders moves the leadership away from replicas that have lost a segment, where a scrubber would repair
-// them.
-func (c *cluster) electIntactLeaders() {
+// repairReplicas does what the scrubber does: it replaces lost segments with the records of other replicas.
+func (c *cluster) repairReplicas() {
 	for _, name := range c.image.TopicNames() {
-		intact := func(id int32) bool { return len(c.brokers[id-1].process.replica(name).damaged) == 0 }
-		if info := c.info(name); !intact(info.Leader) && slices.ContainsFunc(info.ISR, intact) {
-			c.makeLeader(name, info.ISR[slices.IndexFunc(info.ISR, intact)])
+		for _, b := range c.brokers {
+			for _, other := range c.brokers {
+				h, peer := b.process.replica(name), other.process.replica(name).OpenedLog()
+				if b == other || !h.OpenedLog().NeedsRepair() {
+					continue
+				}
+				err := h.OpenedLog().Repair(storage.RepairRequest{NowMillis: nowMillis(), InSync: true,
+					Fetch: func(r storage.OffsetRange) (storage.IntactRecords, error) { return peer.ReadIntact(r, 1<<20) }})
+				c.sim.note("%v repairs %s from %v: %v", b, name, other, err)
+			}
 		}
 	}
 }

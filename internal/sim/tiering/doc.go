@@ -14,7 +14,7 @@
 //     again, leaders change, and brokers are killed.
 //   - All data directories are copied. The copy starts later, instead of the original or beside it.
 //   - A standalone broker's metadata log is truncated.
-//   - A replica loses a segment that isn't copied yet, or a new replica starts with a shorter log.
+//   - A replica loses a segment that isn't copied yet, or has a shorter log than its leader when tiering is enabled.
 //   - The store fails requests, loses responses and applies uploads late. For a while it is down, responds to every
 //     request with a maintenance page, or reports success for uploads that it drops or truncates.
 //   - An operator reattaches or discards the objects that the metadata can't explain.

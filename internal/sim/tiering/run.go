@@ -260,7 +260,7 @@ func (s *simulation) finish() {
 			c.resolve()
 		}
 		c.recoverBrokers()
-		c.electIntactLeaders()
+		c.repairReplicas()
 		if round < 2 { // an upload of a former leader is deleted only once another has taken its place
 			c.produceEverywhere()
 		}
