@@ -202,10 +202,9 @@ func (m *Manager) writeClaim(ctx context.Context, dir string, earlier []string) 
 	if c.process == "" {
 		c.process = m.newToken()
 	}
-	if c.written {
-		c.number++
-		c.written = false
-	}
+	// Even a token that was never written isn't used again. A copy that was taken since its commit would accept it.
+	c.number++
+	c.written = false
 	if err := m.do(ctx, metadata.ClaimRemoteStore{Token: c.token(), Keep: earlier}); err != nil {
 		return err
 	}

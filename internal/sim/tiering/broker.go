@@ -77,7 +77,7 @@ func (b *broker) start() {
 			dir := logDir(r.Name().Topic)
 			check(vfs.MakeDurableDir(disk, dir))
 			return storage.OpenLog(disk, dir, r.Name(), r.TopicID(), p.logConfig(r.Name().Topic),
-				storage.OpenOptions{NowMillis: nowMillis(), RecoveryPoint: -1, Logger: log})
+				storage.OpenOptions{NowMillis: nowMillis(), RecoveryPoint: -1, Gaps: s.HideDamage, Logger: log})
 		}}
 	b.process = p
 	p.apply(c.image.FullDelta(), c.image)

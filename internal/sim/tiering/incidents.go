@@ -3,6 +3,7 @@ package tiering
 import (
 	"fmt"
 	"maps"
+	"strings"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/tier"
@@ -69,9 +70,11 @@ func (c *cluster) loseSegment() {
 	s.stats.LostSegments++
 	check(l.SyncClosed())
 	b.kill()
-	check(b.disk.Remove(fmt.Sprintf("%s/%020d.log", logDir(name), lost.Base)))
-	if s.HideDamage {
-		check(b.disk.Remove(logDir(name) + "/segment-manifest.tmp"))
+	for _, e := range must(b.disk.ReadDir(logDir(name))) {
+		ofSegment := strings.HasPrefix(e.Name(), fmt.Sprintf("%020d.", lost.Base))
+		if ofSegment || s.HideDamage && strings.HasPrefix(e.Name(), "segment-manifest") {
+			check(b.disk.Remove(logDir(name) + "/" + e.Name()))
+		}
 	}
 	c.recoverBrokers()
 	if len(c.info(name).ISR) == len(c.brokers) {
