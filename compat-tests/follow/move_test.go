@@ -356,7 +356,8 @@ func rightsAreTaken(t *testing.T, s source) {
 		`org.apache.kafka.common.security.plain.PlainLoginModule required username="link" password="%s";`
 	b := steered{t, startWithAuthorizer(t)}
 	here := at(t, b.Addr)
-	start := []string{"start", "prod", "--from", s.login, "--from-config", file, "--interval", "200ms"}
+	start := []string{"start", "prod", "--from", s.login, "--from-config", file, "--interval", "200ms",
+		"--topic", "guarded", "--exclude", "_schemas"} // the other scenarios' topics are hidden from the user
 	os.WriteFile(file, fmt.Appendf(nil, login, "wrong"), 0o600)
 	if out, err := b.try(start...); err == nil || !strings.Contains(out, "SASL_AUTHENTICATION_FAILED") {
 		t.Fatalf("a link with a wrong password: %v\n%s", err, out)
