@@ -15,8 +15,8 @@ import (
 )
 
 // fastHeartbeatMillis caps the heartbeat interval of consumer groups (KIP-848) during the scenarios that change them.
-// Each step of such a scenario takes a heartbeat.
-const fastHeartbeatMillis = 500
+// Each step of such a scenario takes a heartbeat. It isn't shorter, because librdkafka also uses it as the timeout.
+const fastHeartbeatMillis = 1000
 
 // Wants reports whether the interceptor needs the requests of an API. It always needs Fetch, because a fetch that is
 // already waiting when a scenario starts is the one that delivers the first records.

@@ -13,8 +13,8 @@ const (
 	// interval of its type of group. Some clients send no heartbeat while they wait for a fetch.
 	classicHoldLimit  = 3500 * time.Millisecond
 	consumerHoldLimit = 5500 * time.Millisecond
-	// The response to that heartbeat is held until the member's next fetch shows that it has taken the records, but for
-	// no more than takeLimit. handOverTime is added, in which the client passes the records to the application.
+	// In a classic group, the response to that heartbeat is held until the member's next fetch shows that it has taken
+	// the records, for at most takeLimit. handOverTime is added, in which the client passes them to the application.
 	takeLimit    = 1200 * time.Millisecond
 	handOverTime = 300 * time.Millisecond
 	// minAwayTime is how long the partitions stay away at least. They return at the next heartbeat.
@@ -121,6 +121,15 @@ func (r *rebalance) heartbeat(group, memberID string) hold {
 	g := r.group(group)
 	switch {
 	case group != r.groupID || g == nil:
+	case r.phase == holdingRecords && memberID == r.memberID && !g.Classic:
+		// librdkafka abandons a heartbeat of this protocol after one interval, and then misses its new assignment. So no
+		// response is held: one heartbeat releases the records, and the next one revokes the partitions.
+		if r.now.Before(r.releaseAt) {
+			r.releaseAt = r.now
+			r.opened = append(r.opened, recordsGate)
+		} else if !r.now.Before(r.releaseAt.Add(handOverTime)) {
+			r.takePartitions(g)
+		}
 	case r.phase == holdingRecords && memberID == r.memberID:
 		r.takePartitions(g)
 		if r.now.Before(r.releaseAt) {

@@ -67,6 +67,20 @@ func TestRebalance_begins_at_the_commit_of_a_member_that_sends_no_heartbeat_whil
 	}
 }
 
+func TestRebalance_holds_no_heartbeat_of_a_consumer_group(t *testing.T) {
+	s := newStage()
+	s.groups[0].Classic = false
+	r := newRebalance(s)
+	r.deliver(fetch{clientID: "c"}, threeRecords(orders))
+	for _, want := range []rebalancePhase{holdingRecords, partitionsAway} {
+		held := r.heartbeat("billing", "m")
+		if held.limit > 0 || r.phase != want || !slices.Contains(s.opened, recordsGate) {
+			t.Errorf("held for %v in phase %d, want phase %d; opened %v", held.limit, r.phase, want, s.opened)
+		}
+		s.now = s.now.Add(time.Second)
+	}
+}
+
 func TestScripts_leave_the_assignment_of_Kafka_Streams_alone(t *testing.T) {
 	s := newStage()
 	s.groups[0].Streams = true
