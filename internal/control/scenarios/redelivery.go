@@ -26,8 +26,8 @@ const (
 // commit fails, and the partitions' next owner fetches the records again.
 //
 // In production, another member would take the partitions meanwhile. The script plays that member's part, because some
-// clients would otherwise rejoin and continue where they were: it keeps the partitions out of a classic group's next
-// assignment, and keeps their offsets from advancing until the records have been fetched again.
+// clients would otherwise rejoin and continue where they were: it keeps the partitions out of a classic group until
+// it is stable again, and keeps their offsets from advancing until the records have been fetched again.
 type redelivery struct {
 	*stage
 	phase  redeliveryPhase
@@ -136,7 +136,8 @@ func (r *redelivery) removeMember(g *traffic.Group, c traffic.Commit) {
 }
 
 func (r *redelivery) assign(group string) []traffic.Partition {
-	if group != r.groupID || r.phase != memberRemoved {
+	// The other members may complete a rebalance before the removed one has rejoined, so this applies to several.
+	if group != r.groupID || r.phase != memberRemoved && r.phase != partitionsLost {
 		return nil
 	}
 	r.phase = partitionsLost
@@ -157,7 +158,7 @@ func (r *redelivery) heartbeat(group, _ string) hold {
 	return hold{}
 }
 
-// returnPartitions starts another rebalance, unless a cooperative member has already caused one.
+// returnPartitions starts another rebalance, unless all partitions have an owner.
 func (r *redelivery) returnPartitions() {
 	r.phase = partitionsAssignable
 	g, group := r.group(r.groupID), r.groupID
