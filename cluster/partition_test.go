@@ -359,7 +359,7 @@ func TestLiveSettings_LOG_15(t *testing.T) {
 }
 
 func TestLogThatCannotBeOpened(t *testing.T) {
-	t.Run("a damaged one is offline alone", func(t *testing.T) {
+	t.Run("a damaged one is opened around its damage", func(t *testing.T) {
 		n := runNode(t, newMem())
 		n.create("a", 3)
 		n.configure(metadata.ConfigResource{Type: metadata.ResourceTopic, Name: "a"}, "internal.segment.bytes", "200")
@@ -380,16 +380,11 @@ func TestLogThatCannotBeOpened(t *testing.T) {
 		testkit.Check(t, f.Close())
 		n = runNode(t, n.fs)
 		p := n.partition("a", 1)
-		_, readable := p.Read(fetch(0))
-		_, appended := p.Append(replica.AppendRequest{Batch: testBatch("x"), Acks: 1})
-		_, looked := p.MaxTimestamp()
-		for what, err := range map[string]error{"read": readable, "append": appended, "look up": looked} {
-			if !errors.Is(err, storage.ErrStorage) {
-				t.Errorf("LOG_16 PROD_34 %s: %v", what, err)
-			}
+		if _, err := p.Read(fetch(0)); !errors.Is(err, storage.ErrDamaged) {
+			t.Errorf("LOG_16 a read of the damaged batch: %v", err)
 		}
-		for _, other := range []int32{0, 2} {
-			mustAppend(t, n.partition("a", other), "x")
+		for i := range int32(3) {
+			mustAppend(t, n.partition("a", i), "x")
 		}
 	})
 	t.Run("a new one is made in another directory", func(t *testing.T) {
