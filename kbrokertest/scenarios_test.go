@@ -207,26 +207,30 @@ func TestRedelivery_reaches_a_member_that_starts_at_the_end_and_names_the_offset
 	})
 }
 
+// This test runs in real time. A franz-go member that commits while it waits for the other one to join blocks on a
+// mutex, which would stop a bubble's clock.
 func TestScenarios_with_several_members_lose_nothing(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for heartbeats in real time")
+	}
 	for protocol, opts := range groupProtocols {
 		for _, name := range []string{kbrokertest.Redelivery, kbrokertest.Rebalance} {
 			t.Run(protocol+"/"+name, func(t *testing.T) {
-				synctest.Test(t, func(t *testing.T) {
-					s := startShop(t, 1, kbrokertest.Topic("wide", 4))
-					opts := append(slices.Clone(opts), kgo.ConsumeTopics("wide"))
-					first, second := commitAll(t, s.member(t, opts...)), commitAll(t, s.member(t, opts...))
-					whole := kbrokertest.Group("billing").Stable().Members(2).Assigned(4)
-					s.Wait(t, whole, kbrokertest.Within(time.Minute))
-					s.StartScenario(t, kbrokertest.Scenario{Name: name})
-					s.ProduceText(t, "wide", "a", "b", "c", "d")
-					s.Wait(t, whole.CaughtUp(), kbrokertest.Within(time.Minute))
-					read := slices.Sorted(slices.Values(slices.Concat(first(), second())))
-					state := s.scenario(t)
-					if !state.TookEffect || strings.Contains(state.Summary, " within ") ||
-						name == kbrokertest.Redelivery && len(read) == 4 || len(slices.Compact(read)) != 4 {
-						t.Errorf("read %v: %+v", read, state)
-					}
-				})
+				t.Parallel()
+				s := startShop(t, 1, kbrokertest.Topic("wide", 4))
+				opts := append(slices.Clone(opts), kgo.ConsumeTopics("wide"))
+				first, second := commitAll(t, s.member(t, opts...)), commitAll(t, s.member(t, opts...))
+				whole := kbrokertest.Group("billing").Stable().Members(2).Assigned(4)
+				s.Wait(t, whole, kbrokertest.Within(time.Minute))
+				s.StartScenario(t, kbrokertest.Scenario{Name: name})
+				s.ProduceText(t, "wide", "a", "b", "c", "d")
+				s.Wait(t, whole.CaughtUp(), kbrokertest.Within(time.Minute))
+				read := slices.Sorted(slices.Values(slices.Concat(first(), second())))
+				state := s.scenario(t)
+				if !state.TookEffect || strings.Contains(state.Summary, " within ") ||
+					name == kbrokertest.Redelivery && len(read) == 4 || len(slices.Compact(read)) != 4 {
+					t.Errorf("read %v: %+v", read, state)
+				}
 			})
 		}
 	}
