@@ -334,7 +334,10 @@ func TestDirectories_REPL_12_replicas_in_a_replaced_directory_are_not_elected(t 
 		for dir, partitions := range onDisk {
 			for _, i := range partitions {
 				p := img.Partition("t", i)
-				if has := p.Leader == 3 || slices.Contains(p.ELR, 3); has != (dir == "/data") {
+				trusted := p.Leader == 3 || slices.Contains(p.ELR, 3)
+				// Broker 2 was eligible too. If its report arrives first, it leads, and broker 3 catches up with it.
+				overtaken := p.Leader == 2 && (slices.Contains(p.LastKnownELR, 3) || slices.Contains(p.ISR, 3))
+				if dir == "/data" && !trusted && !overtaken || dir != "/data" && trusted {
 					t.Errorf("t-%d, which broker 3 had in %s: %+v", i, dir, *p)
 				}
 			}
