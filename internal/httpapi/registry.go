@@ -54,7 +54,7 @@ func (s *Server) registry() http.Handler {
 		return r.CORS.wrap(s.deps.Guard.RejectCrossSite(r.Handler, r.Reject))
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		httpjson.WriteEncoded(w, http.StatusForbidden, []byte(registryOff))
+		httpjson.WriteBare(w, http.StatusForbidden, []byte(registryOff))
 	})
 }
 

@@ -16,7 +16,7 @@ func TestRecords_are_partly_decoded_and_searchable_despite_escapes(t *testing.T)
 	get := func(query string) response { return send(t, "GET", base+"/v1/topics/t/records?"+query, "") }
 	get("contains="+url.QueryEscape("주문")).expect(t, 200, `[{"offset":0}]`)
 	get("key="+url.QueryEscape(`"주"`)).expect(t, 200, `[{"offset":0}]`)
-	get("from=1").expect(t, 200, `[{"decodedValue":{"json":{"a":1},"error":"...required property \"id\""}}]`)
+	get("from=1").expect(t, 200, `[{"decodedValue":{"partial":{"a":1},"error":"...required property \"id\""}}]`)
 }
 
 func TestCORS_only_for_the_configured_origins_and_methods(t *testing.T) {

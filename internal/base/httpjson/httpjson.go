@@ -31,8 +31,14 @@ func WriteError(w http.ResponseWriter, status int, reason string) {
 
 // WriteEncoded responds with a JSON document and a newline.
 func WriteEncoded(w http.ResponseWriter, status int, document []byte) {
+	WriteBare(w, status, document)
+	_, _ = w.Write([]byte{'\n'})
+}
+
+// WriteBare responds with a JSON document alone, for routes that emulate a product that sends no newline.
+func WriteBare(w http.ResponseWriter, status int, document []byte) {
 	w.Header().Set("Content-Type", "application/json")
 	w.Header().Set("Cache-Control", "no-store")
 	w.WriteHeader(status)
-	_, _ = w.Write(append(text.PrintableJSON(document), '\n')) // fails only if the client has disconnected
+	_, _ = w.Write(text.PrintableJSON(document)) // fails only if the client has disconnected
 }

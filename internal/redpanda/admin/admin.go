@@ -37,17 +37,22 @@ type API struct {
 	Ready func() (node Node, id, controller int32)
 }
 
+func respond(w http.ResponseWriter, status int, body any) {
+	encoded, _ := json.Marshal(body) // these types can always be encoded
+	httpjson.WriteBare(w, status, encoded)
+}
+
 func fail(w http.ResponseWriter, status int, format string, args ...any) {
-	httpjson.Write(w, status, map[string]any{"message": fmt.Sprintf(format, args...), "code": status})
+	respond(w, status, map[string]any{"message": fmt.Sprintf(format, args...), "code": status})
 }
 
 // Status serves GET /v1/status/ready.
 func (a *API) Status(w http.ResponseWriter, _ *http.Request) {
 	if node, _, _ := a.Ready(); node == nil {
-		httpjson.Write(w, http.StatusServiceUnavailable, map[string]string{"status": "booting"})
+		respond(w, http.StatusServiceUnavailable, map[string]string{"status": "booting"})
 		return
 	}
-	httpjson.Write(w, http.StatusOK, map[string]string{"status": "ready"})
+	respond(w, http.StatusOK, map[string]string{"status": "ready"})
 }
 
 // ready returns the node, or responds with an error and returns nil.
@@ -62,7 +67,7 @@ func (a *API) ready(w http.ResponseWriter) (node Node, id, controller int32) {
 // Health serves GET /v1/cluster/health_overview.
 func (a *API) Health(w http.ResponseWriter, _ *http.Request) {
 	if node, _, controller := a.ready(w); node != nil {
-		httpjson.Write(w, http.StatusOK, healthOf(node.Image(), controller))
+		respond(w, http.StatusOK, healthOf(node.Image(), controller))
 	}
 }
 
@@ -124,7 +129,7 @@ func (a *API) GetConfig(w http.ResponseWriter, _ *http.Request) {
 		}
 		values[property] = redpanda.ParseValue(value)
 	}
-	httpjson.Write(w, http.StatusOK, values)
+	respond(w, http.StatusOK, values)
 }
 
 // PutConfig serves PUT /v1/cluster_config. It changes all properties or none.
@@ -157,7 +162,7 @@ func (a *API) PutConfig(w http.ResponseWriter, r *http.Request) {
 		fail(w, http.StatusBadRequest, "%s", apiErr.Message)
 		return
 	}
-	httpjson.Write(w, http.StatusOK, redpanda.ConfigResult{Version: node.Image().Index, Ignored: ignored})
+	respond(w, http.StatusOK, redpanda.ConfigResult{Version: node.Image().Index, Ignored: ignored})
 }
 
 // changesOf translates a patch to broker config changes. ignored lists the properties that are accepted but have no
