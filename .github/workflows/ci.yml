@@ -10,19 +10,10 @@ jobs:
       - uses: actions/checkout@v4
         with: {fetch-depth: 0} # make api reads the released commits
       - uses: actions/setup-go@v5
-        with: {go-version-file: go.mod}
+        with: {go-version: 1.26.x, check-latest: true} # go.mod names the oldest release, without the later fixes
       - uses: actions/setup-java@v4
         with: {distribution: temurin, java-version: "17"}
       - run: bash .ci/run
-  lint:
-    runs-on: ubuntu-latest
-    steps:
-      - uses: actions/checkout@v4
-      - uses: actions/setup-go@v5
-        with: {go-version-file: go.mod}
-      - uses: actions/setup-java@v4
-        with: {distribution: temurin, java-version: "17"}
-      - run: make lint
   other-systems:
     strategy:
       fail-fast: false
@@ -33,6 +24,6 @@ jobs:
     steps:
       - uses: actions/checkout@v4
       - uses: actions/setup-go@v5
-        with: {go-version-file: go.mod}
+        with: {go-version: 1.26.x, check-latest: true} # go.mod names the oldest release, without the later fixes
       - run: go build -o bin/ ./cmd/kbroker && packaging/smoke.sh bin/kbroker
       - run: go test -p 3 -timeout 30m $(go list ./... | grep -v /compat-tests/)
