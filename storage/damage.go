@@ -196,6 +196,24 @@ func (l *Log) loadManifest(f *dirListing, logStart int64) error {
 	return nil
 }
 
+// expectStart lists a missing segment in front of the first one, if the log started earlier when it was closed. The
+// manifest normally shows that, but may have been lost together with the segment.
+func (l *Log) expectStart(f *dirListing, o *OpenOptions) error {
+	if o.StartAtShutdown == nil || len(f.segments) == 0 || f.segments[0] <= *o.StartAtShutdown {
+		return nil
+	}
+	start := *o.StartAtShutdown
+	if err := l.createEmptyFile(l.dir + "/" + offsetFile(start, suffixLog)); err != nil {
+		return err
+	}
+	// The size is unknown. Any size above that of the empty file makes it count as shortened.
+	missing := manifestEntry{OffsetRange: OffsetRange{Start: start, End: f.segments[0]}, bytes: 1,
+		maxTimestamp: o.NowMillis}
+	f.manifest = slices.Insert(f.manifest, 0, missing)
+	f.segments = slices.Insert(f.segments, 0, start)
+	return nil
+}
+
 func (l *Log) createEmptyFile(name string) error {
 	f, err := l.fs.Open(name, os.O_RDWR|os.O_CREATE)
 	if err != nil {

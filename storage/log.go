@@ -172,6 +172,9 @@ type OpenOptions struct {
 	// RecoveryPoint is the offset up to which the log is known to be durable, or -1 if unknown. LogStart is the log start
 	// offset from its checkpoint.
 	RecoveryPoint, LogStart int64
+	// StartAtShutdown is the log start offset at the last clean shutdown, or nil if unknown. If the first segment starts
+	// later, the log is damaged.
+	StartAtShutdown *int64
 	// Gaps allows offset gaps between segments after the recovery point. Kafka's logs can have them, because Kafka may
 	// compact segments that haven't been flushed. Such a log is opened without a manifest.
 	Gaps bool

@@ -216,6 +216,9 @@ func (l *Log) load(id TopicID, o *OpenOptions) error {
 	if err := l.checkTopicID(id, o.StoredID, f.hasMetadata); err != nil {
 		return err
 	}
+	if err := l.expectStart(&f, o); err != nil {
+		return err
+	}
 	if f.marked && o.OnMoveMark != nil {
 		o.OnMoveMark()
 	}

@@ -348,6 +348,7 @@ func (m *Manager) markClean(d *dataDir, failed map[*storage.Log]bool) error {
 		}
 	}
 	logs := m.openLogs(d)
+	starts := m.startsForMarker(d)
 	m.mu.Unlock()
 	for _, l := range logs {
 		if l.Err() != nil || failed[l] {
@@ -357,8 +358,7 @@ func (m *Manager) markClean(d *dataDir, failed map[*storage.Log]bool) error {
 	if unopened {
 		return nil
 	}
-	if err := vfs.WriteFile(m.cfg.FS, d.path+"/"+cleanShutdownFile, []byte(`{"version":0,"brokerEpoch":-1}`),
-		true); err != nil {
+	if err := vfs.WriteFile(m.cfg.FS, d.path+"/"+cleanShutdownFile, encodeCleanMarker(starts), true); err != nil {
 		return err
 	}
 	return m.cfg.FS.SyncDir(d.path)
