@@ -232,6 +232,18 @@ func deletedFromOrigin(img *metadata.Image, k metadata.RemoteKey) bool {
 	return img.TopicByID(k.Topic) == nil && img.HasTombstone(metadata.TopicDir(k.Topic))
 }
 
+// notAdopted counts the objects in a former cluster's directory that this cluster neither lists nor has deleted.
+func notAdopted(img *metadata.Image, origin string, objects []objectstore.Object) (n int) {
+	for _, o := range objects {
+		k, ok := storedSegment(origin, o)
+		k.Segment.Origin = origin
+		if ok && !isListed(img, k) && !deletedFromOrigin(img, k) {
+			n++
+		}
+	}
+	return n
+}
+
 // isStored reports whether the listing of a directory has a segment's object, with the right size.
 func isStored(listing []objectstore.Object, k metadata.RemoteKey) bool {
 	_, name, _ := strings.Cut(keyOf("", k), "/")

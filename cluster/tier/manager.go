@@ -211,7 +211,7 @@ func (m *Manager) due(now int64) (due bool) {
 		if _, s, ok := leaderSnapshot(p); ok && !due {
 			start, _ := s.retainedStart(now)
 			_, copies := s.nextCopy(now, false)
-			due = copies || start > s.remote.Start
+			due = copies || start > s.remote.Start && !m.suspended()
 		}
 		return !due
 	})
@@ -243,10 +243,11 @@ func (m *Manager) round(ctx context.Context) (worked bool) {
 	return worked
 }
 
-// expire applies retention.ms and retention.bytes to a partition that this broker leads.
+// expire applies retention.ms and retention.bytes to a partition that this broker leads. It waits while deletions are
+// suspended: after a rollback of the metadata, the topic's retention may be one that was raised long ago.
 func (m *Manager) expire(ctx context.Context, p *replica.Partition) (moved bool, err error) {
 	v, s, ok := leaderSnapshot(p)
-	if !ok {
+	if !ok || m.suspended() {
 		return false, nil
 	}
 	start, segments := s.retainedStart(m.cfg.Clock.NowMillis())

@@ -347,8 +347,15 @@ func (m *Manager) takeOverOrigins(ctx context.Context, f *findings, report *Repo
 	slices.Sort(origins)
 	origins = slices.Compact(origins)
 	for _, origin := range origins {
-		// The former cluster can no longer be restored once its objects start to expire.
-		if err := m.deleteSmall(ctx, clusterKey(origin)); err != nil {
+		objects, err := list(ctx, m.cfg.Store, origin)
+		if err != nil {
+			return err
+		}
+		// Restores stop offering the former cluster, whose objects start to expire, unless it has records of its own.
+		if n := notAdopted(f.img, origin, objects); n > 0 {
+			report.Notes = append(report.Notes, fmt.Sprintf("The directory %s also has %s that this cluster doesn't use. "+
+				"They are kept; restore them with --tiered-directory %[1]s.", origin, text.Counted(n, "object")))
+		} else if err := m.deleteSmall(ctx, clusterKey(origin)); err != nil {
 			return err
 		}
 		report.Done = append(report.Done, "the objects in the directory "+origin+" now expire with their records")

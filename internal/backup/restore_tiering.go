@@ -1,7 +1,6 @@
 package backup
 
 import (
-	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -122,12 +121,24 @@ func (t *tieredPlanner) note(format string, args ...any) {
 
 // chooseCluster returns the store ID of the cluster to restore.
 func (t *tieredPlanner) chooseCluster(ctx context.Context) (string, error) {
-	if id := cmp.Or(t.Tiered.StoreID, t.source.RemoteStoreID()); id != "" {
-		return id, nil
+	if t.Tiered.StoreID != "" {
+		return t.Tiered.StoreID, nil
 	}
 	clusters, err := tier.FindClusters(ctx, t.Tiered.Store)
 	if err != nil {
 		return "", fmt.Errorf("reading tiered storage: %w", err)
+	}
+	own := t.source.RemoteStoreID()
+	if own != "" {
+		// A cluster that was restored earlier has the same cluster ID, and may have uploaded more records since.
+		clusters = slices.DeleteFunc(clusters, func(c tier.StoredCluster) bool { return c.ClusterID != t.source.ClusterID })
+		i := slices.IndexFunc(clusters, func(c tier.StoredCluster) bool { return c.StoreID != own })
+		if i < 0 {
+			return own, nil
+		}
+		return "", fmt.Errorf("the backup uses the directory %s, but an earlier restore of this cluster has continued in "+
+			"%s (last changed %s). Choose one with --tiered-directory", own, clusters[i].StoreID,
+			clusters[i].Written.UTC().Format(time.RFC3339))
 	}
 	switch len(clusters) {
 	case 0:
