@@ -94,6 +94,25 @@ func TestTiering_a_rolled_back_broker_keeps_and_reattaches_later_objects(t *test
 	})
 }
 
+// The retention of a rolled-back broker may be one that was raised later.
+func TestTiering_retention_waits_while_deletions_are_suspended(t *testing.T) {
+	withTieredNode(t, evictAtOnce, func(n *tieredNode) {
+		n.write(2)
+		rounds(2)
+		earlier := n.snapshot()
+		n.write(3)
+		rounds(2)
+		n.stop()
+		n.restart(earlier, n.store.faulty())
+		rounds(2)
+		n.configure(metadata.ConfigResource{Type: metadata.ResourceTopic, Name: "t"}, "retention.bytes", "1")
+		rounds(10)
+		if start := n.remote().Start; start != 0 {
+			n.t.Errorf("the log starts at %d", start)
+		}
+	})
+}
+
 // withEarlierMetadata returns the current file system with the metadata log of an earlier one.
 func (n *tieredNode) withEarlierMetadata(earlier *vfs.Mem) vfs.FS {
 	const dir = "/data/__cluster_metadata-0"

@@ -111,6 +111,25 @@ func TestTiered_the_store_alone_restores_the_topics(t *testing.T) {
 	holds(t, b, values[2:5])
 }
 
+func TestTiered_a_later_restore_overlooks_no_directory(t *testing.T) {
+	t.Parallel()
+	store, backup := t.TempDir(), t.TempDir()
+	original := proc.Start(t, tieredFlags(store)...)
+	fillTier(t, original.Addr, 1)
+	awaitDescribed(t, store, `"orders"`, `"never"`)
+	run(t, "backup", backup, "--http", original.HTTP)
+	trial, _ := restoredFromTier(t, store)
+	awaitDescribed(t, store, `"Origin"`, `"never"`)
+	uploaded := len(objectsIn(store))
+	produce(t, uncompressed(t, original), 3, 600<<10)
+	testkit.Await(t, patience, "another object", func() bool { return len(objectsIn(store)) > uploaded })
+	original.Kill()
+
+	says(t, run(t, "tier", "take-over", "--http", trial.HTTP), "that this cluster doesn't use")
+	refused(t, "--tiered-directory", "restore", "--from-tiered-storage", store, "--data-dir", t.TempDir())
+	refused(t, "an earlier restore", "restore", backup, "--from-tiered-storage", store, "--data-dir", t.TempDir())
+}
+
 func TestTiered_a_restore_keeps_the_outcomes_of_transactions(t *testing.T) {
 	t.Parallel()
 	store := t.TempDir()
@@ -148,6 +167,7 @@ func TestTiered_a_restore_adds_what_was_uploaded_after_the_backup(t *testing.T) 
 	producer := uncompressed(t, original)
 	testkit.CreateTopic(t, producer, "local", 1, 2)
 	run(t, "backup", backups, "--http", original.HTTP)
+	directory := filepath.Base(filepath.Dir(filepath.Dir(filepath.Dir(objectsIn(store)[0]))))
 	_, out := restoredFromTier(t, store, backups, "--standalone")
 	says(t, out, "orders 0 0 5 - backup")
 
@@ -161,7 +181,7 @@ func TestTiered_a_restore_adds_what_was_uploaded_after_the_backup(t *testing.T) 
 	again := proc.NewCluster(t, proc.ClusterConfig{Nodes: 3, Args: tieredFlags(store)})
 	for n, b := range again.Nodes {
 		out := run(t, "restore", backups, "--from-tiered-storage", store, "--data-dir", b.Dir, "--node-id",
-			strconv.Itoa(n+1))
+			strconv.Itoa(n+1), "--tiered-directory", directory) // the first restore has a directory too
 		says(t, out, "orders 0 0 7", "later 1 0 0")
 	}
 	proc.StartTogether(t, again.Nodes...)
