@@ -41,8 +41,8 @@ func (s logStart) sameAs(before logStart) bool {
 
 // postponedLog is a log that couldn't be compacted.
 type postponedLog struct {
-	// untilMillis is the time of the next attempt. A corrupt log is retried only after a repair, or if its log start offset
-	// changes, since the corrupt segment may then have been deleted.
+	// untilMillis is the time of the next attempt. A corrupt log is retried only after a repair, or if its log start
+	// offset changes, since the corrupt segment may then have been deleted.
 	untilMillis int64
 	start       logStart
 	failures    int

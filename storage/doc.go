@@ -92,8 +92,8 @@
 // indexed batch before that point. The log is truncated at the first bad batch; a warning reports whether that batch is
 // torn (the file ends within it), zeroed or invalid. The batches after a bad batch or after a gap are set aside, so a
 // prefix of the log remains. The producer state, the index entries and the aborted transactions after the recovery point
-// are rebuilt. If the log doesn't start at offset 0, its directory is synced: readers will see the first remaining segment
-// as the log start offset, so deleted segments must not reappear after another crash.
+// are rebuilt. If the log doesn't start at offset 0, its directory is synced: readers will see the first remaining
+// segment as the log start offset, so deleted segments must not reappear after another crash.
 //
 // A crash can't explain a bad batch below the recovery point, or in a segment that the manifest lists. Such a batch is
 // damage (see below), and the log keeps everything behind it. Only if no valid batch follows is the log truncated there.

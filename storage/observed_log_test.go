@@ -102,7 +102,8 @@ func (o *observedLog) syncsOf(do func() error) string {
 		if base, suffix, ok := SplitFileName(name); ok {
 			name = fmt.Sprint(base, suffix)
 		}
-		names = append(names, strings.NewReplacer(leaderEpochFile, "epochs", manifestFile+suffixTemp, "manifest").Replace(name))
+		names = append(names,
+			strings.NewReplacer(leaderEpochFile, "epochs", manifestFile+suffixTemp, "manifest").Replace(name))
 	}
 	return strings.Join(names, " ")
 }

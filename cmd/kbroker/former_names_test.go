@@ -20,7 +20,8 @@ func TestRenamed_flags_accept_both_names(t *testing.T) {
 			if f := cmd.Flag(c.current); !f.Changed || f.Value.String() != "true" {
 				t.Errorf("%s --%s doesn't set --%s", c.command, name, c.current)
 			}
-			if help := helpText(cmd, flagSections(cmd), 80); strings.Contains(help, "--"+c.former) || !strings.Contains(help, "--"+c.current) {
+			if help := helpText(cmd, flagSections(cmd), 80); strings.Contains(help, "--"+c.former) ||
+				!strings.Contains(help, "--"+c.current) {
 				t.Errorf("the help of %s must list --%s, and not --%s:\n%s", c.command, c.current, c.former, help)
 			}
 		}

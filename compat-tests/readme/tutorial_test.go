@@ -23,7 +23,8 @@ type reader struct {
 }
 
 func (r *reader) command(line string) *exec.Cmd {
-	cmd := exec.CommandContext(testkit.Within(r.t, limit), "bash", "-c", strings.ReplaceAll(line, "localhost:9644", r.http))
+	cmd := exec.CommandContext(testkit.Within(r.t, limit), "bash", "-c",
+		strings.ReplaceAll(line, "localhost:9644", r.http))
 	cmd.Dir = r.dir
 	cmd.Env = r.env
 	return cmd

@@ -99,7 +99,8 @@ func run(t *testing.T, b *proc.Broker, succeeds bool, command string, texts ...s
 	}
 	out, err := b.Command(t, args...)
 	if (err == nil) != succeeds || slices.ContainsFunc(texts, func(s string) bool { return !strings.Contains(out, s) }) {
-		return fmt.Errorf("kbroker %s ended with %v, and should print %q:\n%s", command, err, texts, out) //nolint:errorlint // err may be nil
+		//nolint:errorlint // err may be nil
+		return fmt.Errorf("kbroker %s ended with %v, and should print %q:\n%s", command, err, texts, out)
 	}
 	return nil
 }

@@ -105,11 +105,11 @@ func addChecksum(in *s3.PutObjectInput, data []byte) func(*s3.PutObjectOutput) b
 }
 
 // rawResponse returns the HTTP response of a successful operation.
-func rawResponse(result middleware.Metadata) *http.Response {
+func rawResponse(result middleware.Metadata) *smithyhttp.Response {
 	if response, ok := awsmiddleware.GetRawResponse(result).(*smithyhttp.Response); ok {
-		return response.Response
+		return response
 	}
-	return &http.Response{}
+	return &smithyhttp.Response{Response: &http.Response{}}
 }
 
 // Get implements objectstore.Store.

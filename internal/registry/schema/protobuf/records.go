@@ -162,8 +162,8 @@ type inspection struct {
 	// bytes estimates how much the schema's field names and default values add to the JSON. limit is the maximum for
 	// bytes.
 	bytes, limit int
-	// validateOnly means that nothing is printed, so the limit doesn't apply. The work then depends only on the fields that
-	// the data has.
+	// validateOnly means that nothing is printed, so the limit doesn't apply. The work then depends only on the fields
+	// that the data has.
 	validateOnly bool
 	// softErr describes the first invalid part. unknownTypeErr describes the first part that is valid but has an unknown
 	// type.
