@@ -91,12 +91,13 @@
 // After a crash, a log reads all batches after the recovery point and verifies their checksums, starting at the last
 // indexed batch before that point. The log is truncated at the first bad batch; a warning reports whether that batch is
 // torn (the file ends within it), zeroed or invalid. The batches after a bad batch or after a gap are set aside, so a
-// prefix of the log remains. The producer state, the index entries and the aborted transactions after the recovery point
-// are rebuilt. If the log doesn't start at offset 0, its directory is synced: readers will see the first remaining
-// segment as the log start offset, so deleted segments must not reappear after another crash.
+// prefix of the log remains. The producer state, the index entries and the aborted transactions after the recovery
+// point are rebuilt. If the log doesn't start at offset 0, its directory is synced: readers will see the first
+// remaining segment as the log start offset, so deleted segments must not reappear after another crash.
 //
 // A crash can't explain a bad batch below the recovery point, or in a segment that the manifest lists. Such a batch is
-// damage (see below), and the log keeps everything behind it. Only if no valid batch follows is the log truncated there.
+// damage (see below), and the log keeps everything behind it. Only if no valid batch follows is the log truncated
+// there.
 //
 // The bytes that recovery has read are rewritten in place before the next sync of their file. This is necessary because
 // a sync by the previous process may have failed, in which case the kernel has marked pages as clean although they
@@ -114,8 +115,8 @@
 //
 // A log is damaged if a closed segment is missing, shortened or corrupt. The manifest reveals the first two when the
 // log is opened, and recovery or Verify finds the third. A missing segment is replaced by an empty file, and a damaged
-// active segment is rolled, so damage is always a list of places in a closed segment (badExtent). The manifest remembers
-// their offsets.
+// active segment is rolled, so damage is always a list of places in a closed segment (badExtent). The manifest
+// remembers their offsets.
 //
 // Walkers step over these places, so that the rest of the log stays usable, but readers never do: see Damaged. State
 // that was derived while batches were missing is marked as stale, and rebuilt after the repair (stale_state.go). A

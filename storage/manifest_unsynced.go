@@ -57,7 +57,8 @@ func (l *Log) writeUnsyncedManifest() error {
 	return nil
 }
 
-// readUnsyncedManifest returns the entries that start at or after the given offset. It removes a file from another boot.
+// readUnsyncedManifest returns the entries that start at or after the given offset. It removes a file from another
+// boot.
 func (l *Log) readUnsyncedManifest(from int64) ([]manifestEntry, error) {
 	m, name := &l.manifest, l.dir+"/"+unsyncedManifestFile
 	b, err := vfs.ReadFile(l.fs, name, maxManifestBytes)

@@ -121,8 +121,8 @@ type RepairRequest struct {
 }
 
 // Repair fills the damaged offsets with as much as the other copy has, and verifies what it receives. Each segment is
-// rewritten and swapped in as after a compaction, so appends and reads continue, and a crash loses nothing. Call Damaged
-// for what is left. Once nothing is, Repair also rebuilds stale producer state and transaction indexes.
+// rewritten and swapped in as after a compaction, so appends and reads continue, and a crash loses nothing. Call
+// Damaged for what is left. Once nothing is, Repair also rebuilds stale producer state and transaction indexes.
 //
 // In a compacted log, the two copies may have removed different records. Filling only the hole could then bring back a
 // value whose tombstone is gone, or leave a transaction without its marker. Repair therefore reconciles the whole

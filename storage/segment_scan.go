@@ -154,7 +154,8 @@ func (sc *segmentScan) headerAt(pos int64) (batch.Header, bool) {
 }
 
 // wrongEpoch reports whether a batch's leader epoch, which the checksum doesn't cover, is corrupt. Disagreeing with the
-// leader epoch checkpoint isn't enough, because the checkpoint could be wrong: the neighbouring batches must confirm it.
+// leader epoch checkpoint isn't enough, because the checkpoint could be wrong: the neighbouring batches must confirm
+// it.
 func (sc *segmentScan) wrongEpoch(h *batch.Header, pos int64, last *scannedBatch) bool {
 	if sc.epochs == nil {
 		return false

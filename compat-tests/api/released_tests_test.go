@@ -29,8 +29,8 @@ var movedPackages = strings.NewReplacer(
 	module+`/internal/testkit"`, module+`/internal/testutil/testkit"`,
 )
 
-// minKeptPercent is how many of a release's tests must still compile. The others use internal packages that have changed
-// since, which no user's test can do.
+// minKeptPercent is how many of a release's tests must still compile. The others use internal packages that have
+// changed since, which no user's test can do.
 const minKeptPercent = 75
 
 // releasedTests is a release's kbrokertest tests, as a package of today's module.
@@ -41,8 +41,8 @@ type releasedTests struct {
 	files     map[string]*ast.File // by path
 }
 
-// TestReleasedTestsPass runs each release's own tests of kbrokertest against today's code. It finds changes of behavior,
-// which TestPublicAPI can't see.
+// TestReleasedTestsPass runs each release's own tests of kbrokertest against today's code. It finds changes of
+// behavior, which TestPublicAPI can't see.
 func TestReleasedTestsPass(t *testing.T) {
 	if testing.Short() {
 		t.Skip("it takes minutes")
@@ -70,8 +70,8 @@ func check(t *testing.T, err error) {
 	}
 }
 
-// copyTests copies the tests to a directory beside kbrokertest. Its name starts with an underscore, so that patterns such
-// as ./... skip it.
+// copyTests copies the tests to a directory beside kbrokertest. Its name starts with an underscore, so that patterns
+// such as ./... skip it.
 func copyTests(t *testing.T, commit string) *releasedTests {
 	from := filepath.Join(checkout(t, commit), "kbrokertest")
 	dir, err := filepath.Abs(filepath.Join(root, "_released-"+commit))
@@ -170,8 +170,8 @@ func knownFailures(t *testing.T, commit string) (patterns []*regexp.Regexp) {
 	return patterns
 }
 
-// run runs the tests, and reports each failure that isn't known. A test that fails only because a subtest does is judged
-// by that subtest.
+// run runs the tests, and reports each failure that isn't known. A test that fails only because a subtest does is
+// judged by that subtest.
 func (r *releasedTests) run(known []*regexp.Regexp) {
 	cmd := exec.CommandContext(r.t.Context(), "go", "test", "-json", "-count=1", "-vet=off", "-timeout=10m", ".")
 	cmd.Dir = r.dir

@@ -106,7 +106,8 @@ func (s *Service) Keep(ctx context.Context, name string, a Start) error {
 	}
 	err = s.checkSource(ctx, l)
 	_, unreachable := errors.AsType[net.Error](err)
-	_, cycle := errors.AsType[*cycleError](err) // the topics may remain from a link that was stopped; the status lists them
+	// The topics may remain from a link that was stopped; the status lists them.
+	_, cycle := errors.AsType[*cycleError](err)
 	if err != nil && !unreachable && !cycle {
 		return unusableSource(err)
 	}

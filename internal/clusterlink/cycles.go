@@ -6,8 +6,8 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 )
 
-// A mirror has the topic ID of its original. So if a source's topic has the ID of a local topic that isn't a mirror, the
-// source has got that topic from this cluster, or this cluster has taken it over. Either way, writes belong here.
+// A mirror has the topic ID of its original. So if a source's topic has the ID of a local topic that isn't a mirror,
+// the source has got that topic from this cluster, or this cluster has taken it over. Either way, writes belong here.
 
 // reasonSameTopic is the reason why such a topic is not mirrored. rejectShadowingTopic compares stored reasons with it.
 const reasonSameTopic = "the source's topic has the same ID as the local one, so one is a copy of the other. Exclude " +

@@ -29,7 +29,8 @@ var destructive = map[string][]string{
 	"storage/vfs":          {"Remove", "RemoveAll", "Truncate"},
 	"internal/objectstore": {"Delete"},
 	"storage/dirs":         {"Delete", "discardDir"},
-	"storage": {"TruncateTo", "Reset", "ResetTo", "AdvanceLogStart", "ApplyRetention", "RetainLocal", "DropOldest", "Clean",
+	"storage": {"TruncateTo", "Reset", "ResetTo", "AdvanceLogStart", "ApplyRetention", "RetainLocal", "DropOldest",
+		"Clean",
 		"Repair", "AcceptLoss", "truncate", "truncateLogFile", "truncateDurably", "restartAt", "dropOldest", "swapIn",
 		"removeFiles", "removeReserved", "setAside"},
 }
