@@ -59,6 +59,8 @@ build: ## build the static binary into bin/
 # With the flags of the build, each package is compiled once. go vet's checks are part of make lint.
 test test-all test-more test-nightly: export CGO_ENABLED := 0
 test test-all test-more test-nightly race: export GOFLAGS := $(shell $(GO) env GOFLAGS) $(BUILDFLAGS) -vet=off
+# In CI, the property tests try the same inputs in each run. The nightly run tries new ones.
+test test-more: export RAPID_SEED ?= 1
 # With -short, a test of many seeds or crash points runs a sample of them.
 test: ## unit tests, franz-go and kcat (which it installs); needs only Go, and is quiet unless something fails
 	@$(MAKE) --no-print-directory --silent build

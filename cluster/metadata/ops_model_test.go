@@ -346,7 +346,7 @@ func (m *opsModel) step() {
 
 func TestOperations_REPL_01_02_06_12_whatever_happens(t *testing.T) {
 	seen := map[bool]int{}
-	rapid.Check(t, func(t *rapid.T) {
+	property := func(t *rapid.T) {
 		m := newOpsModel(t)
 		for range rapid.IntRange(1, 60).Draw(t, "steps") {
 			m.step()
@@ -356,7 +356,11 @@ func TestOperations_REPL_01_02_06_12_whatever_happens(t *testing.T) {
 			!maps.Equal(again.Features(), m.img.Features()) {
 			t.Fatal("the image's records don't make it:", err)
 		}
-	})
+	}
+	// Unclean elections are rare, so one batch of runs may have none, especially with -short.
+	for batch := 0; batch < 50 && len(seen) < 2 && !t.Failed(); batch++ {
+		rapid.Check(t, property)
+	}
 	if !t.Failed() && (seen[true] == 0 || seen[false] == 0) {
 		t.Errorf("the runs don't differ enough: %v", seen)
 	}
