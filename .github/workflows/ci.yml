@@ -5,7 +5,7 @@ on:
 jobs:
   test:
     runs-on: ubuntu-latest
-    timeout-minutes: 40
+    timeout-minutes: 60
     steps:
       - uses: actions/checkout@v4
         with: {fetch-depth: 0} # make api reads the released commits
@@ -19,7 +19,7 @@ jobs:
       fail-fast: false
       matrix: {os: [windows-latest, macos-latest]}
     runs-on: ${{ matrix.os }}
-    timeout-minutes: 40
+    timeout-minutes: 60
     defaults: {run: {shell: bash}}
     steps:
       - uses: actions/checkout@v4
