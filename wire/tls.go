@@ -57,7 +57,7 @@ func (l *encryptedListener) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &secureConn{Conn: nc, tls: l.tls, records: recordCoalescer{readAhead: readAhead{Conn: nc}}}, nil
+	return &secureConn{Conn: nc, tls: l.tls, records: recordCoalescer{Conn: nc}}, nil
 }
 
 // secureConn is a TLS connection. Deadlines are those of the underlying connection.
@@ -75,8 +75,7 @@ var (
 	errNotTLS           = errors.New("the listener requires TLS, but the client sent plaintext")
 )
 
-// Read reads decrypted bytes. The first call performs the handshake. tls.Conn returns one record at a time. Read also
-// adds the records that have arrived with it, so that pipelined requests are handled together, as they are without TLS.
+// Read reads decrypted bytes. The first call performs the handshake.
 func (s *secureConn) Read(p []byte) (int, error) {
 	session := s.session.Load()
 	if session == nil {
@@ -85,18 +84,7 @@ func (s *secureConn) Read(p []byte) (int, error) {
 			return 0, err
 		}
 	}
-	n, err := session.Read(p)
-	s.records.bufferedOnly = true
-	for err == nil && n < len(p) {
-		var more int
-		more, err = session.Read(p[n:])
-		n += more
-	}
-	s.records.bufferedOnly = false
-	if errors.Is(err, errNotBuffered{}) {
-		return n, nil
-	}
-	return n, err
+	return session.Read(p)
 }
 
 // handshake establishes the TLS session and sets the connection's principal.
@@ -244,7 +232,7 @@ var responseBuffers = sync.Pool{New: func() any { return new([tlsWriteBytes]byte
 // recordCoalescer is the connection that a tls.Conn writes to. It coalesces the TLS records of a response, each of
 // which would otherwise need a system call.
 type recordCoalescer struct {
-	readAhead
+	net.Conn
 	mu       sync.Mutex
 	gathered *[gatheredBytes]byte // nil unless records are being coalesced
 	n        int                  // bytes in gathered

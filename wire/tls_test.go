@@ -4,11 +4,8 @@ import (
 	"bytes"
 	"crypto/tls"
 	"crypto/x509"
-	"errors"
 	"io"
-	"net"
 	"os"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -175,62 +172,4 @@ func TestTLS_an_idle_connection_continues(t *testing.T) {
 		})
 	}
 	c.want(c.send(4, apiVersions()))
-}
-
-// Requests in separate TLS records that arrive together are handled together, and a record may end anywhere in a read.
-func TestTLS_records_that_arrive_together_are_read_together(t *testing.T) {
-	certificate, trusted := certified("broker")
-	near, far := net.Pipe()
-	defer near.Close()
-	defer far.Close()
-	server := &secureConn{Conn: near, records: recordCoalescer{readAhead: readAhead{Conn: near}}}
-	session := tls.Server(&server.records, &tls.Config{Certificates: []tls.Certificate{certificate},
-		SessionTicketsDisabled: true})
-	server.session.Store(session)
-	sent := &heldWrites{Conn: far}
-	client := tls.Client(sent, &tls.Config{RootCAs: trusted, ServerName: "broker", DynamicRecordSizingDisabled: true})
-	done := make(chan error)
-	go func() { done <- client.Handshake() }()
-	testkit.Check(t, errors.Join(session.Handshake(), <-done))
-
-	const records, size = 20, 10_000
-	want := make([]byte, records*size)
-	for i := range want {
-		want[i] = byte(i % 251)
-	}
-	sent.held = &bytes.Buffer{}
-	for record := range slices.Chunk(want, size) {
-		client.Write(record)
-	}
-	go func() {
-		_, err := far.Write(sent.held.Bytes())
-		done <- err
-	}()
-	var got []byte
-	reads := 0
-	for space := make([]byte, 64<<10); len(got) < len(want); reads++ {
-		n, err := server.Read(space)
-		testkit.Check(t, err)
-		got = append(got, space[:n]...)
-	}
-	testkit.Check(t, <-done)
-	if !bytes.Equal(got, want) || reads > records/2 {
-		t.Errorf("%d reads, the same bytes: %t", reads, bytes.Equal(got, want))
-	}
-	if server.records.buffer != nil {
-		t.Error("the read-ahead buffer is kept although it is empty")
-	}
-}
-
-// heldWrites collects what is written once held is set.
-type heldWrites struct {
-	net.Conn
-	held *bytes.Buffer
-}
-
-func (h *heldWrites) Write(p []byte) (int, error) {
-	if h.held != nil {
-		return h.held.Write(p)
-	}
-	return h.Conn.Write(p)
 }
