@@ -244,7 +244,7 @@ func TestRedelivery_aborts_the_transaction_of_an_exactly_once_service(t *testing
 		session := testkit.Must(kgo.NewGroupTransactSession(append(s.opts, kgo.TransactionalID("billing"),
 			kgo.ConsumerGroup("billing"), kgo.ConsumeTopics("orders"))...))
 		defer session.Close()
-		for _, want := range []bool{false, true} {
+		bill := func() (committed bool) {
 			var orders []*kgo.Record
 			for ctx := testkit.Within(t, time.Minute); len(orders) == 0; { // a poll may report the loss of the partition
 				testkit.Check(t, ctx.Err())
@@ -252,9 +252,14 @@ func TestRedelivery_aborts_the_transaction_of_an_exactly_once_service(t *testing
 			}
 			testkit.Check(t, session.Begin())
 			send(t, session.Client(), "invoices", string(orders[0].Value))
-			if committed, err := session.End(t.Context(), kgo.TryCommit); committed != want || err != nil {
-				t.Fatalf("committed: %v, %v; want %v", committed, err, want)
-			}
+			return testkit.Must(session.End(t.Context(), kgo.TryCommit))
+		}
+		if bill() {
+			t.Fatal("the first transaction was committed")
+		}
+		// If franz-go notices the loss of the partition only after the abort, it also aborts the next transaction.
+		if committed := bill() || bill(); !committed {
+			t.Fatal("the order was not billed")
 		}
 		if invoices := s.Records(t, "invoices", 1); len(invoices) != 1 || !s.scenario(t).TookEffect {
 			t.Errorf("invoices: %+v; scenario: %+v", invoices, s.scenario(t))

@@ -44,3 +44,35 @@ func TestDecommission_with_the_lower_ID_continues_once_its_rival_has_withdrawn(t
 	}
 	testkit.Check(t, r.decommission(t.Context(), []int32{3}))
 }
+
+func TestDecommission_with_the_lower_ID_continues_if_a_rival_appears_at_any_step(t *testing.T) {
+	for step := 0; ; step++ {
+		f := newFakeCluster(4, 2)
+		for _, p := range f.partitions {
+			p.replicas = []int32{1, 2, 3}
+		}
+		requests := 0 // since the run has set its cordon
+		f.before = func(kmsg.Request) error {
+			if f.configs[cordonOf(3)] == "" {
+				return nil
+			}
+			if requests == step {
+				f.configs[cordonOf(4)] = "*"
+			}
+			requests++
+			return nil
+		}
+		r := f.run()
+		advance := r.sleep
+		r.sleep = func(ctx context.Context, d time.Duration) bool {
+			delete(f.configs, cordonOf(4))
+			return advance(ctx, d)
+		}
+		if err := r.decommission(t.Context(), []int32{3}); err != nil {
+			t.Fatalf("with a rival from request %d on: %v", step, err)
+		}
+		if requests <= step {
+			return
+		}
+	}
+}

@@ -61,8 +61,18 @@ func (r *run) decommission(ctx context.Context, leaving []int32) error {
 	if err := r.printPlan(st, moves); err != nil || r.DryRun {
 		return err
 	}
-	remove := func() error { return r.remove(ctx, leaving, plan) }
-	if err := r.whileCordoned(ctx, st, leaving, validate, remove); err != nil {
+	remove := func() error {
+		// Now that the cordons are set, at least one of two simultaneous decommissions sees those of the other.
+		cordoned, err := r.snapshot(ctx)
+		if err != nil {
+			return err
+		}
+		if _, err := namingRivals(st, leaving, validate)(cordoned); err != nil {
+			return err
+		}
+		return r.remove(ctx, leaving, namingRivals(st, leaving, plan))
+	}
+	if err := r.whileCordoned(ctx, st, leaving, remove); err != nil {
 		return err
 	}
 	// A broker that is down can't be cordoned, so it may have been given new replicas just before it was unregistered.
