@@ -113,6 +113,28 @@ func TestTiering_retention_waits_while_deletions_are_suspended(t *testing.T) {
 	})
 }
 
+// Until the store responds, a broker can't know whether it was rolled back.
+func TestTiering_retention_waits_for_the_first_response_of_the_store(t *testing.T) {
+	withTieredNode(t, evictAtOnce, func(n *tieredNode) {
+		n.write(2)
+		rounds(2)
+		earlier := n.snapshot()
+		n.stop()
+		n.store.fault.Store(new(func(storetest.Call) storetest.Fault { return storetest.Fail }))
+		n.restart(earlier, n.store.faulty())
+		n.configure(metadata.ConfigResource{Type: metadata.ResourceTopic, Name: "t"}, "retention.bytes", "1")
+		rounds(10)
+		if start := n.remote().Start; start != 0 {
+			n.t.Errorf("the log starts at %d", start)
+		}
+		n.store.fault.Store(nil)
+		rounds(10)
+		if n.remote().Start == 0 {
+			n.t.Error("retention has not resumed")
+		}
+	})
+}
+
 // withEarlierMetadata returns the current file system with the metadata log of an earlier one.
 func (n *tieredNode) withEarlierMetadata(earlier *vfs.Mem) vfs.FS {
 	const dir = "/data/__cluster_metadata-0"

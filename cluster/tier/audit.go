@@ -63,6 +63,7 @@ func (m *Manager) audit(ctx context.Context, storeID string, p *replica.Partitio
 	if m.leadership(p, v.LeaderEpoch).audited || m.omits(DetectRollbacks) {
 		return nil
 	}
+	_ = m.checkRollback(ctx) // so that retention doesn't depend on the store later; expire tries again
 	dir := metadata.RemoteDir(storeID, p.TopicID(), p.Name().Partition)
 	objects, err := list(ctx, m.cfg.Store, dir)
 	if err == nil && len(objects) == 0 { // believe an empty listing only from a store that is responding properly

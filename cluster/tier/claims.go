@@ -41,6 +41,8 @@ var ErrSharedStore = errors.New("a copy of this cluster uses the same objects in
 type claim struct {
 	// contested is set while the store has an unknown claim.
 	contested atomic.Bool
+	// current is set once this process has seen that the store has no unknown claim.
+	current atomic.Bool
 
 	// busy is held while the claims are checked. It guards the fields below.
 	busy lock
@@ -193,7 +195,29 @@ func (m *Manager) listClaims(ctx context.Context, dir string) (own, foreign []st
 	if m.omits(DetectRollbacks) {
 		foreign = nil
 	}
+	if len(foreign) == 0 {
+		m.claim.current.Store(true)
+	}
 	return own, foreign, nil
+}
+
+// checkRollback returns an error until this process has seen that its metadata knows all claims. A rollback needs a
+// restart, so once is enough. Unlike checkClaims, it writes nothing, so any broker can call it.
+func (m *Manager) checkRollback(ctx context.Context) error {
+	if m.claim.current.Load() {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, controllerTimeout)
+	defer cancel()
+	storeID, err := m.verify(ctx)
+	if err != nil {
+		return err
+	}
+	_, foreign, err := m.listClaims(ctx, storeID+"/"+claimsDir)
+	if err == nil && len(foreign) > 0 {
+		return ErrSharedStore
+	}
+	return err
 }
 
 // writeClaim replaces this cluster's earlier tokens with a new one.

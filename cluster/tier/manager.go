@@ -218,8 +218,8 @@ func (m *Manager) due(now int64) (due bool) {
 	return due
 }
 
-// round applies retention to all tiered partitions and starts their uploads. It doesn't wait for the store, so
-// retention continues while the store is unresponsive.
+// round applies retention to all tiered partitions and starts their uploads. Once the store has responded to this
+// process, it doesn't wait for the store, so retention continues while the store is unresponsive.
 func (m *Manager) round(ctx context.Context) (worked bool) {
 	m.removeIdleCopiers()
 	controllerDown := false
@@ -253,6 +253,11 @@ func (m *Manager) expire(ctx context.Context, p *replica.Partition) (moved bool,
 	start, segments := s.retainedStart(m.cfg.Clock.NowMillis())
 	if start == s.remote.Start {
 		return false, nil
+	}
+	if len(s.remote.Segments) > 0 {
+		if err := m.checkRollback(ctx); err != nil {
+			return false, err
+		}
 	}
 	if err := m.advanceLogStart(ctx, p, v.LeaderEpoch, start); err != nil {
 		return false, err
