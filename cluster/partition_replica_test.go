@@ -221,8 +221,11 @@ func TestLeaderChange_REPL_03_15_PROD_26(t *testing.T) {
 			for range 3 {
 				one.fetchOnce(two)
 			}
-			if start, hw, _ := one.Offsets(); start != 5 || hw != 11 || one.LogEndOffset() != 11 {
+			if start, hw, _ := one.Offsets(); start != 0 || hw != 11 || one.LogEndOffset() != 11 {
 				t.Errorf("it has [%d,%d), high watermark %d", start, one.LogEndOffset(), hw)
+			}
+			if toRepair := l.Damaged(); !slices.Equal(toRepair, []storage.OffsetRange{{Start: 0, End: 5}}) {
+				t.Errorf("offsets %v are to be repaired", toRepair)
 			}
 		})
 	t.Run("answers of another epoch change nothing", func(t *testing.T) {

@@ -92,6 +92,7 @@ func (c *Copy) Open(dir string, o OpenOptions) error {
 	cfg.Delete, cfg.FileDeleteDelayMillis = false, 0
 	cfg.FlushMessages = math.MaxInt64
 	o.RecoveryPoint, o.LogStart = -1, 0
+	o.future = true
 	if v := l.view.Load(); !c.resumed {
 		o.LogStart = v.segments[v.floor(v.start)].base
 	}

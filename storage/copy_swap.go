@@ -96,6 +96,9 @@ func (c *Copy) complete(now int64) error {
 	epochs := leaderEpochs{path: f.dir + "/" + leaderEpochFile}
 	epochs.set(l.epochs.load())
 	err := epochs.sync(fsys)
+	if err == nil {
+		err = f.withdrawAndStartAt(nil, l.recordedStart())
+	}
 	if err == nil && v.leo > 0 {
 		err = vfs.WriteFile(fsys, f.dir+"/"+offsetFile(v.leo, suffixSnapshot), l.producers.encode(), true)
 	}

@@ -155,15 +155,20 @@ func (l *Log) damagedError(r OffsetRange) error {
 }
 
 // loadManifest reads the manifest when the log is opened, and creates an empty .log file for each segment that is
-// missing. The rest of the package can therefore treat a missing segment like a shortened one.
-func (l *Log) loadManifest(f *dirListing, logStart int64) error {
+// missing. The rest of the package can therefore treat a missing segment like a shortened one. The manifest's log start
+// offset replaces the checkpoint's, which has no checksum.
+func (l *Log) loadManifest(f *dirListing) error {
 	var entries []manifestEntry
 	var err error
 	if f.hasManifest {
-		entries, err = readManifest(l.fs, l.dir)
+		var start logStart
+		if start, entries, err = readManifest(l.fs, l.dir); err == nil {
+			f.start = start
+		}
 	}
 	if errors.Is(err, errBadManifest) {
 		l.logger.Warn("rebuilding the segment manifest from the segments that exist", "partition", l.name, "cause", err)
+		f.hasManifest = false
 		err = l.removeManifest()
 	}
 	if n := len(entries); n > 0 {
@@ -178,7 +183,7 @@ func (l *Log) loadManifest(f *dirListing, logStart int64) error {
 		return err
 	}
 	for _, e := range entries {
-		if e.End <= logStart {
+		if e.End <= f.start.offset {
 			continue
 		}
 		f.manifest = append(f.manifest, e)
@@ -196,22 +201,86 @@ func (l *Log) loadManifest(f *dirListing, logStart int64) error {
 	return nil
 }
 
-// expectStart lists a missing segment in front of the first one, if the log started earlier when it was closed. The
-// manifest normally shows that, but may have been lost together with the segment.
-func (l *Log) expectStart(f *dirListing, o *OpenOptions) error {
-	if o.StartAtShutdown == nil || len(f.segments) == 0 || f.segments[0] <= *o.StartAtShutdown {
-		return nil
+// findGapsBehindUnlisted finds the segments that were lost together with the manifest. It may only be used for a log
+// that has always had one, because Kafka's compaction leaves gaps between segments.
+func (l *Log) findGapsBehindUnlisted(v *view) error {
+	for i := v.floor(v.start); i < len(v.segments)-1; i++ {
+		s := v.segments[i]
+		if s.entry.Load() != nil || s.badExtents() != nil || v.endOf(i)-s.base > MaxRelativeOffset {
+			continue
+		}
+		complete, err := s.hasOffset(v.endOf(i) - 1)
+		if err != nil && !isInvalidBatch(err) {
+			return err
+		}
+		if complete {
+			continue
+		}
+		extents, err := s.scan(segmentScan{offsets: OffsetRange{Start: s.base, End: v.endOf(i)}, shortened: true})
+		if err != nil {
+			return err
+		}
+		if len(extents) > 0 {
+			s.reportDamage(extents)
+			s.markStaleState() // the transaction index of the missing batches is gone
+		}
 	}
-	start := *o.StartAtShutdown
-	if err := l.createEmptyFile(l.dir + "/" + offsetFile(start, suffixLog)); err != nil {
-		return err
-	}
-	// The size is unknown. Any size above that of the empty file makes it count as shortened.
-	missing := manifestEntry{OffsetRange: OffsetRange{Start: start, End: f.segments[0]}, bytes: 1,
-		maxTimestamp: o.NowMillis}
-	f.manifest = slices.Insert(f.manifest, 0, missing)
-	f.segments = slices.Insert(f.segments, 0, start)
 	return nil
+}
+
+// hasOffset reports whether a batch of a closed segment ends at or after the given offset.
+func (s *segment) hasOffset(offset int64) (bool, error) {
+	h, err := s.acquire()
+	if err != nil {
+		return false, err
+	}
+	defer h.unref()
+	size := s.size.Load()
+	pos, err := s.position(h, size, offset)
+	return err == nil && pos < size, err
+}
+
+// addMissingSegment adds an empty, closed segment for offsets that the log should hold. They lie either in front of the
+// first segment, or at the damaged end of another. The caller holds startMu, syncMu and mu.
+func (l *Log) addMissingSegment(missing OffsetRange, start logStart) error {
+	l.truncationSeq.Add(1) // ends a running compaction or repair
+	defer l.truncationSeq.Add(1)
+	s := newSegment(l, missing.Start)
+	s.createdMillis = l.nowMillis
+	s.entry.Store(&manifestEntry{OffsetRange: missing, maxTimestamp: l.nowMillis})
+	s.setDamage([]badExtent{{OffsetRange: missing}})
+	s.markStaleState()
+	next := *l.view.Load()
+	at := 0
+	if missing.Start > next.segments[0].base {
+		at = next.floor(missing.Start) + 1
+		next.segments[at-1].endAt(missing.Start)
+	}
+	next.segments = slices.Insert(slices.Clone(next.segments), at, s)
+	next.start = start.offset
+	l.view.Store(&next)
+	// The manifest comes first, because an empty file alone would look like an ordinary gap after a crash.
+	err := l.withdrawAndStartAt(nil, start)
+	if err == nil {
+		err = l.createEmptyFile(s.path(suffixLog))
+	}
+	if err != nil {
+		s.markSuspect() // Verify creates the file
+		return l.fail("adding a missing segment", err)
+	}
+	return nil
+}
+
+// endAt ends a closed segment at an offset within its last damaged place.
+func (s *segment) endAt(offset int64) {
+	extents := slices.Clone(s.badExtents())
+	extents[len(extents)-1].End = offset
+	s.setDamage(extents)
+	if listed := s.entry.Load(); listed != nil {
+		e := *listed
+		e.End = offset
+		s.entry.Store(&e)
+	}
 }
 
 func (l *Log) createEmptyFile(name string) error {

@@ -270,3 +270,19 @@ func TestDamage_InUnsyncedSegmentsCountsUntilTheMachineRestarts(t *testing.T) {
 	wantEqual(t, "offsets", []int64{again.LogStartOffset(), again.LogEndOffset()},
 		[]int64{l.LogStartOffset(), l.LogEndOffset()})
 }
+
+func TestVerifyReads_FindCorruptionFromBeforeTheStart(t *testing.T) {
+	fsys := testDirFS(t)
+	l := openTest(t, fsys, testConfig(), OpenOptions{})
+	workload(t, l)
+	testkit.Check(t, l.Close(testNow))
+	active := len(files(t, fsys, suffixLog)) - 1
+	hole := applyFault(t, fsys, overwriteSecondBatch("", 65, 1, 2, 3, 4), active)
+
+	l = openTest(t, fsys, testConfig(), OpenOptions{CleanShutdown: true, VerifyReads: true})
+	if reached, err := readUntilError(t, l, 0); reached != hole.Start || !errors.Is(err, ErrDamaged) {
+		t.Fatalf("reading ended at offset %d with %v, want ErrDamaged at %d", reached, err, hole.Start)
+	}
+	testkit.Check(t, l.Verify(VerifyRequest{NowMillis: testNow}))
+	wantDamaged(t, l, hole)
+}

@@ -33,9 +33,9 @@
 // # Ownership and locks
 //
 // The .log files are the source of truth. Every other file is derived from them, and is rebuilt if it is missing,
-// truncated or invalid. There are two exceptions: a log start offset that DeleteRecords advanced is stored only in
-// log-start-offset-checkpoint, and a missing .txnindex can't be distinguished from a segment without aborted
-// transactions.
+// truncated or invalid. There are two exceptions: a log start offset that DeleteRecords advanced is stored only in the
+// manifest and log-start-offset-checkpoint, and a missing .txnindex can't be distinguished from a segment without
+// aborted transactions.
 //
 // A Log has no goroutine, no clock and no randomness: callers pass the time in. The mutex mu serializes appends and all
 // other changes to the log. The mutex syncMu, which is taken before mu, serializes syncs and truncations. A Sync holds
@@ -71,8 +71,9 @@
 //
 // # The log start offset
 //
-// Only TruncateTo and Reset lower the log start offset. A crash never does, because a new log start offset is durable
-// before any reader sees it:
+// Only TruncateTo, Reset and CompareStart lower the log start offset. A crash never does, because a new log start
+// offset is in the manifest before any reader sees it (log_start.go). Kafka and older versions don't read the manifest,
+// and a full disk may have no room for it, so the offset also follows from the other files:
 //
 //   - Retention renames the segments' files to .deleted, oldest first, and syncs the directory. Only then are the
 //     segments hidden from readers. In between, readers look for the files under both names.

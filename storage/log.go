@@ -170,11 +170,14 @@ type OpenOptions struct {
 	// CleanShutdown is true if the log was closed cleanly, so it can be opened without recovery.
 	CleanShutdown bool
 	// RecoveryPoint is the offset up to which the log is known to be durable, or -1 if unknown. LogStart is the log start
-	// offset from its checkpoint.
+	// offset from its checkpoint, which counts only if the log has no manifest.
 	RecoveryPoint, LogStart int64
-	// StartAtShutdown is the log start offset at the last clean shutdown, or nil if unknown. If the first segment starts
-	// later, the log is damaged.
-	StartAtShutdown *int64
+	// ExpectManifest is true if only versions that keep a manifest have written the log. Without one, its start offset is
+	// then unverified, and a gap between two segments is damage.
+	ExpectManifest bool
+	// VerifyReads makes reads verify the batches that the log has now, until Verify has checked their segment. A read
+	// then finds what was corrupted while the broker was down, at the cost of a second pass over the bytes.
+	VerifyReads bool
 	// Gaps allows offset gaps between segments after the recovery point. Kafka's logs can have them, because Kafka may
 	// compact segments that haven't been flushed. Such a log is opened without a manifest.
 	Gaps bool
@@ -210,6 +213,8 @@ type OpenOptions struct {
 
 	// verifyAll makes recovery read the whole log.
 	verifyAll bool
+	// future is true for the log of a Copy. It keeps whole segments, even if its manifest already has the source's start.
+	future bool
 }
 
 const (

@@ -12,17 +12,20 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// The manifest lists a log's closed, durable segments. It is the evidence for what the log should hold: without it, a
-// missing or shortened segment would look like the work of retention or compaction. Two rules keep it from ever
-// claiming too much:
+// The manifest has a log's start offset, and lists its closed, durable segments. It is the evidence for what the log
+// should hold: without it, a missing or shortened segment would look like the work of retention or compaction. These
+// rules keep it from ever claiming too much:
 //
 //   - A segment is added only after it is durable. A segment that isn't listed is taken as it is found.
 //   - A segment is durably withdrawn before the log deletes, truncates or compacts it.
+//   - A new log start offset is stored before it takes effect.
 //
 // The format, with big-endian numbers:
 //
 //	version  1 byte   1
 //	crc      4 bytes  CRC-32C of all that follows
+//	start    8 bytes  the log start offset
+//	flags    1 byte   flagUnverifiedStart
 //	for each segment, oldest first, as int64: base offset; end offset; size and modification time (in nanoseconds) of
 //	the .log; size of the .txnindex; largest timestamp; flags; number of damaged ranges; each range's start and end
 
@@ -34,10 +37,14 @@ const (
 	// maxManifestBytes allows for a million segments.
 	maxManifestBytes = 64 << 20
 
-	manifestHeaderSize = 1 + 4
+	// manifestBodyAt is the position after the version and the checksum.
+	manifestBodyAt     = 1 + 4
+	manifestHeaderSize = manifestBodyAt + 8 + 1
 	manifestEntrySize  = 8 * 8
 	// flagStaleState is the stored form of segment.staleState.
 	flagStaleState = 1
+	// flagUnverifiedStart is the stored form of logStart.unverified.
+	flagUnverifiedStart = 1
 )
 
 var errBadManifest = errors.New("the segment manifest is corrupt")
@@ -66,14 +73,21 @@ type manifest struct {
 	outdated, changed atomic.Bool
 	// bootID is OpenOptions.BootID.
 	bootID string
-	// mu serializes writes of the files, and guards hasUnsyncedFile and segment.withdrawn. It is taken after all other
+	// startUnverified is start.unverified, for readers that take no lock.
+	startUnverified atomic.Bool
+	// mu serializes writes of the files, and guards the fields below and segment.withdrawn. It is taken after all other
 	// locks of the log.
 	mu              sync.Mutex
+	start           logStart
 	hasUnsyncedFile bool
 }
 
-func encodeManifest(entries []manifestEntry) []byte {
+func encodeManifest(start logStart, entries []manifestEntry) []byte {
 	b := make([]byte, manifestHeaderSize, manifestHeaderSize+len(entries)*manifestEntrySize)
+	binary.BigEndian.PutUint64(b[manifestBodyAt:], uint64(start.offset))
+	if start.unverified {
+		b[manifestHeaderSize-1] = flagUnverifiedStart
+	}
 	put := func(numbers ...int64) {
 		for _, n := range numbers {
 			b = binary.BigEndian.AppendUint64(b, uint64(n))
@@ -90,15 +104,17 @@ func encodeManifest(entries []manifestEntry) []byte {
 		}
 	}
 	b[0] = manifestVersion
-	binary.BigEndian.PutUint32(b[1:], crc32.Checksum(b[manifestHeaderSize:], castagnoli))
+	binary.BigEndian.PutUint32(b[1:], crc32.Checksum(b[manifestBodyAt:], castagnoli))
 	return b
 }
 
-func decodeManifest(b []byte) ([]manifestEntry, error) {
+func decodeManifest(b []byte) (logStart, []manifestEntry, error) {
 	if len(b) < manifestHeaderSize || b[0] != manifestVersion ||
-		binary.BigEndian.Uint32(b[1:]) != crc32.Checksum(b[manifestHeaderSize:], castagnoli) {
-		return nil, errBadManifest
+		binary.BigEndian.Uint32(b[1:]) != crc32.Checksum(b[manifestBodyAt:], castagnoli) {
+		return logStart{}, nil, errBadManifest
 	}
+	start := logStart{offset: int64(binary.BigEndian.Uint64(b[manifestBodyAt:])),
+		unverified: b[manifestHeaderSize-1]&flagUnverifiedStart != 0}
 	b = b[manifestHeaderSize:]
 	next := func() int64 {
 		n := int64(binary.BigEndian.Uint64(b))
@@ -108,13 +124,13 @@ func decodeManifest(b []byte) ([]manifestEntry, error) {
 	var entries []manifestEntry
 	for previousEnd := int64(0); len(b) > 0; {
 		if len(b) < manifestEntrySize {
-			return nil, errBadManifest
+			return logStart{}, nil, errBadManifest
 		}
 		e := manifestEntry{OffsetRange: OffsetRange{Start: next(), End: next()}, bytes: next(), modifiedNanos: next(),
 			txnBytes: next(), maxTimestamp: next(), staleState: next()&flagStaleState != 0}
 		ranges := next()
 		if e.Start < previousEnd || e.empty() || ranges < 0 || ranges > int64(len(b)/16) {
-			return nil, errBadManifest
+			return logStart{}, nil, errBadManifest
 		}
 		for range ranges {
 			e.damaged = append(e.damaged, OffsetRange{Start: next(), End: next()})
@@ -122,17 +138,17 @@ func decodeManifest(b []byte) ([]manifestEntry, error) {
 		entries = append(entries, e)
 		previousEnd = e.End
 	}
-	return entries, nil
+	return start, entries, nil
 }
 
-// readManifest returns the entries of the manifest in a partition's directory.
-func readManifest(fsys vfs.FS, dir string) ([]manifestEntry, error) {
+// readManifest returns the contents of the manifest in a partition's directory.
+func readManifest(fsys vfs.FS, dir string) (logStart, []manifestEntry, error) {
 	b, err := vfs.ReadFile(fsys, dir+"/"+manifestFile, maxManifestBytes)
 	if errors.Is(err, vfs.ErrTooLarge) {
-		return nil, fmt.Errorf("%w: %w", errBadManifest, err)
+		return logStart{}, nil, fmt.Errorf("%w: %w", errBadManifest, err)
 	}
 	if err != nil {
-		return nil, err
+		return logStart{}, nil, err
 	}
 	return decodeManifest(b)
 }
@@ -252,16 +268,16 @@ func (l *Log) manifestEntries(selected func(*manifestEntry) bool) (entries []man
 	return entries
 }
 
-// writeManifest replaces the file, or removes it if it would list nothing. The directory is synced only if the file is
+// writeManifest replaces the file, or removes it if it would say nothing. The directory is synced only if the file is
 // new. The caller holds manifest.mu.
 func (l *Log) writeManifest() error {
 	entries := l.manifestEntries(func(e *manifestEntry) bool { return !e.unsynced })
-	if len(entries) == 0 {
+	if len(entries) == 0 && l.manifest.start.offset == 0 {
 		return l.removeManifest()
 	}
 	name := l.dir + "/" + manifestFile
 	_, missing := l.fs.Stat(name)
-	if err := vfs.WriteFile(l.fs, name, encodeManifest(entries), true); err != nil || missing == nil {
+	if err := vfs.WriteFile(l.fs, name, encodeManifest(l.manifest.start, entries), true); err != nil || missing == nil {
 		return err
 	}
 	return l.fs.SyncDir(l.dir)
@@ -277,6 +293,11 @@ func (l *Log) removeManifest() error {
 // withdraw durably removes segments from the manifest, before they are deleted or changed. It needs no disk space. A
 // caller that leaves the segments in the log after all must call reinstate. The caller holds startMu.
 func (l *Log) withdraw(segments []*segment) error {
+	return l.withdrawAndStartAt(segments, l.recordedStart())
+}
+
+// withdrawAndStartAt is like withdraw, and stores a new log start offset in the same write.
+func (l *Log) withdrawAndStartAt(segments []*segment, start logStart) error {
 	m := &l.manifest
 	if m.disabled {
 		return nil
@@ -286,9 +307,10 @@ func (l *Log) withdraw(segments []*segment) error {
 	for _, s := range segments {
 		s.withdrawn = true
 	}
-	if len(l.view.Load().segments) == 1 {
+	if len(l.view.Load().segments) == 1 && start == m.start {
 		return nil // the active segment is never listed
 	}
+	m.setStart(start)
 	if err := l.writeUnsyncedManifest(); err != nil {
 		return err
 	}

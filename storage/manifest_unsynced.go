@@ -42,7 +42,7 @@ func (l *Log) writeUnsyncedManifest() error {
 	entries := l.manifestEntries(func(e *manifestEntry) bool { return e.unsynced })
 	if len(entries) > 0 {
 		m.hasUnsyncedFile = true
-		b := append([]byte(m.bootID), encodeManifest(entries[:min(len(entries), maxUnsyncedEntries)])...)
+		b := append([]byte(m.bootID), encodeManifest(logStart{}, entries[:min(len(entries), maxUnsyncedEntries)])...)
 		if vfs.WriteFile(l.fs, name, b, false) == nil {
 			return nil
 		}
@@ -66,7 +66,7 @@ func (l *Log) readUnsyncedManifest(from int64) ([]manifestEntry, error) {
 		return nil, err
 	}
 	b, sameBoot := bytes.CutPrefix(b, []byte(m.bootID))
-	entries, err := decodeManifest(b)
+	_, entries, err := decodeManifest(b)
 	if !sameBoot || m.bootID == "" || err != nil {
 		return nil, l.fs.Remove(name)
 	}

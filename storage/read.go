@@ -181,7 +181,7 @@ func (l *Log) readFrom(s *segment, h *handle, size, end, offset, upTo, maxBytes 
 			return Records{Next: offset, Release: noRelease}, nil
 		}
 	}
-	if s.suspect.Load() {
+	if s.suspect.Load() || pos < s.unverifiedBytes.Load() {
 		valid, after, err := validPrefix(h.log, pos, limit, end)
 		if err != nil {
 			return Records{}, err

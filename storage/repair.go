@@ -128,7 +128,11 @@ type RepairRequest struct {
 // value whose tombstone is gone, or leave a transaction without its marker. Repair therefore reconciles the whole
 // compacted section: see segmentRepair.merge.
 func (l *Log) Repair(r RepairRequest) error {
-	return l.withRepair(r, func(rp *logRepair) error { return rp.run() })
+	for {
+		if err := l.withRepair(r, (*logRepair).run); !errors.Is(err, errSegmentSplit) {
+			return err
+		}
+	}
 }
 
 // AcceptLoss gives up the damaged offsets: they become an ordinary gap, which readers skip.
@@ -273,3 +277,6 @@ func (rp *logRepair) rebuildState() error {
 
 // errSegmentTooLarge means that the other copy is much less compacted than this one. That ends when it is compacted.
 var errSegmentTooLarge = fmt.Errorf("%w: the repaired segment would exceed %d bytes", vfs.ErrTooLarge, math.MaxInt32)
+
+// errSegmentSplit means that a repair has to start over, because it has added a segment.
+var errSegmentSplit = errors.New("the damaged segment was split")

@@ -49,10 +49,42 @@ func (rp *logRepair) repairSegment(i int) error {
 	if rp.log.Err() == nil && (s != nil || r.writer.file != nil) {
 		r.writer.discard(s)
 	}
+	if errors.Is(err, errSegmentSplit) {
+		return r.split()
+	}
 	if isInvalidBatch(err) && !errors.Is(err, ErrBadRepairSource) {
 		return rp.log.readError(old, err)
 	}
 	return err
+}
+
+// split moves the offsets that didn't fit into the new segment to a segment of their own, and returns errSegmentSplit.
+func (r *segmentRepair) split() error {
+	l := r.log
+	l.startMu.Lock()
+	defer l.startMu.Unlock()
+	l.syncMu.Lock()
+	defer l.syncMu.Unlock()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if err := l.unchanged(r.old, r.truncationSeq); err != nil {
+		return err
+	}
+	if err := l.addMissingSegment(OffsetRange{Start: r.next, End: r.offsets.End}, l.recordedStart()); err != nil {
+		return err
+	}
+	return errSegmentSplit
+}
+
+// shouldSplit reports whether the segment is too large for another batch, and all that follows is missing. That happens
+// if several segments were lost together with the manifest, so that their boundaries are unknown.
+func (r *segmentRepair) shouldSplit(h *batch.Header) bool {
+	extents := r.old.badExtents()
+	if len(extents) == 0 || r.writer.end+int64(h.Size()) <= min(2*int64(r.cfg.SegmentBytes), math.MaxInt32) {
+		return false
+	}
+	last := extents[len(extents)-1]
+	return last.End == r.offsets.End && r.next > last.Start
 }
 
 // write writes the new segment and makes it durable. It returns nil if there is nothing to gain from it.
@@ -124,10 +156,10 @@ func (r *segmentRepair) fetchAndMerge(wanted OffsetRange) error {
 		if len(batches) > 0 { // the first batch may contain the log start offset
 			covers.Start = min(covers.Start, batches[0].BaseOffset)
 		}
+		r.restoreEpochs(batches)
 		if err := r.merge(batches, covers); err != nil {
 			return err
 		}
-		r.restoreEpochs(batches)
 		r.settle(batches, covers)
 		wanted.Start = covers.End
 	}
@@ -267,6 +299,9 @@ func (r *segmentRepair) add(b verifiedBatch) error {
 func (r *segmentRepair) reserve(h *batch.Header) error {
 	if h.BaseOffset < r.next {
 		return fmt.Errorf("%w: they overlap this log's batches at offset %d", ErrBadRepairSource, h.BaseOffset)
+	}
+	if r.shouldSplit(h) {
+		return errSegmentSplit
 	}
 	if r.writer.end+int64(h.Size()) > math.MaxInt32 {
 		return errSegmentTooLarge

@@ -176,8 +176,12 @@ func (l *Log) dropOldest(n int, dueMillis int64) (segments int, bytes int64, err
 	if err := l.producers.syncSnapshot(l.fs, l.dir, first); err != nil {
 		return 0, 0, l.fail("deleting a segment", err)
 	}
+	start := l.recordedStart()
+	if first > start.offset {
+		start = logStart{offset: first}
+	}
 	l.mu.Unlock()
-	err = l.withdraw(v.segments[:n])
+	err = l.withdrawAndStartAt(v.segments[:n], start)
 	l.mu.Lock()
 	if err != nil {
 		return 0, 0, l.failStop("deleting a segment", err)
@@ -344,7 +348,9 @@ func (l *Log) AdvanceLogStart(offset int64) error {
 	if offset <= v.start {
 		return nil
 	}
+	before := l.recordedStart()
 	if err := l.saveLogStart(offset); err != nil {
+		l.recordStartLater(logStart{offset: l.LogStartOffset(), unverified: before.unverified})
 		return err
 	}
 	if _, _, err := l.publishStart(offset, v.segments[0].base, 0); err != nil {
@@ -359,7 +365,10 @@ func (l *Log) saveLogStart(offset int64) error {
 	l.startFloor.Store(offset)
 	defer l.startFloor.Store(0)
 	l.mu.Unlock()
-	err := l.checkpointer.SaveLogStart(offset)
+	err := l.withdrawAndStartAt(nil, logStart{offset: offset})
+	if err == nil {
+		err = l.checkpointer.SaveLogStart(offset)
+	}
 	l.mu.Lock()
 	if vfs.OutOfSpace(err) {
 		v := l.view.Load()

@@ -71,6 +71,8 @@ type segment struct {
 	replayed atomic.Bool
 	// suspect makes reads verify their batches, until Verify has checked the segment.
 	suspect atomic.Bool
+	// unverifiedBytes does the same for the bytes that an earlier process wrote; see OpenOptions.VerifyReads.
+	unverifiedBytes atomic.Int64
 	// wasRead is set by reads, and cleared by Verify.
 	wasRead atomic.Bool
 	// verifiedMillis is when this process created or last verified the segment, or 0.

@@ -341,17 +341,17 @@ func (l *Log) ResetTo(offset int64, state ResumeState) error {
 // happens, for example, when a follower of an idle topic truncates its log to its first local offset.
 func (l *Log) restartKeepingState(offset int64) error {
 	if !l.cfg.Load().Tiering.Enabled || offset != l.view.Load().segments[0].base {
-		return l.restartAndCheckpoint(offset)
+		return l.restartAndCheckpoint(l.startAfterTruncation(offset))
 	}
 	snapshot, err := readSnapshotFile(l.fs, l.dir+"/"+offsetFile(offset, suffixSnapshot))
 	if err != nil || new(producerState).decode(snapshot, offset, 0) != nil {
-		return l.restartAndCheckpoint(offset)
+		return l.restartAndCheckpoint(l.startAfterTruncation(offset))
 	}
 	return l.restartWith(offset, ResumeState{Epochs: l.epochsBefore(offset), Producers: snapshot})
 }
 
 func (l *Log) restartWith(offset int64, state ResumeState) error {
-	if err := l.restartAndCheckpoint(offset); err != nil {
+	if err := l.restartAndCheckpoint(logStart{offset: offset}); err != nil {
 		return err
 	}
 	if err := l.resume(offset, state); err != nil {

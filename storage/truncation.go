@@ -53,7 +53,7 @@ func (l *Log) TruncateTo(offset int64) error {
 	l.needsTruncation = false
 	// If there was an offset gap before the first removed batch, the log may now end below its log start offset.
 	if l.view.Load().leo < v.start {
-		return l.restartAndCheckpoint(v.start)
+		return l.restartAndCheckpoint(l.startAfterTruncation(v.start))
 	}
 	return nil
 }
@@ -203,6 +203,7 @@ func (l *Log) truncate(v *view, offset int64) error {
 	s := newSegment(l, old.base)
 	s.createdMillis = old.createdMillis
 	s.size.Store(pos)
+	s.unverifiedBytes.Store(min(old.unverifiedBytes.Load(), pos))
 	s.setDamage(damage)
 	s.staleState.Store(old.staleState.Load())
 	s.dirty.Store(true)
@@ -309,10 +310,23 @@ func (l *Log) truncateProducers(v *view, now int64) error {
 	return nil
 }
 
-// Reset removes all records and restarts the log at offset, like Kafka's truncateFullyAndStartAt. Followers call it
-// with the leader's log start offset or log end offset. The high watermark is set to offset.
-func (l *Log) Reset(offset int64) error {
-	if offset < 0 {
+// startAfterTruncation returns the start of a log that a truncation has emptied, and that restarts at offset.
+func (l *Log) startAfterTruncation(offset int64) logStart {
+	return logStart{offset: offset, unverified: !l.StartVerified() || offset != l.recordedStart().offset}
+}
+
+// Reset removes all records and restarts the log at offset, like Kafka's truncateFullyAndStartAt. The high watermark is
+// set to offset.
+func (l *Log) Reset(offset int64) error { return l.reset(logStart{offset: offset}) }
+
+// ResetAsFollower is Reset for a follower, which calls it with the leader's log start offset or log end offset. The
+// leader may have records below that offset, so the start is unverified.
+func (l *Log) ResetAsFollower(offset int64) error {
+	return l.reset(logStart{offset: offset, unverified: true})
+}
+
+func (l *Log) reset(start logStart) error {
+	if offset := start.offset; offset < 0 {
 		return fmt.Errorf("%w: can't reset %s to the negative offset %d", ErrOffsetOutOfRange, l.name, offset)
 	}
 	l.startMu.Lock()
@@ -324,10 +338,11 @@ func (l *Log) Reset(offset int64) error {
 	if err := l.writable(); err != nil {
 		return err
 	}
-	return l.restartAndCheckpoint(offset)
+	return l.restartAndCheckpoint(start)
 }
 
-func (l *Log) restartAndCheckpoint(offset int64) error {
+func (l *Log) restartAndCheckpoint(start logStart) error {
+	offset := start.offset
 	release, err := l.reserveFrom(0)
 	if err != nil {
 		return err
@@ -347,7 +362,7 @@ func (l *Log) restartAndCheckpoint(offset int64) error {
 	if err := l.lowerFirstDirty(0); err != nil {
 		return l.fail("writing the cleaner checkpoint", err)
 	}
-	if err := l.restartAt(offset, l.nowMillis); err != nil {
+	if err := l.restartAt(start, l.nowMillis); err != nil {
 		// The reset is partially applied, so the log must go offline even if the only problem was a full disk.
 		return l.failStop("resetting the log", err)
 	}
@@ -356,15 +371,16 @@ func (l *Log) restartAndCheckpoint(offset int64) error {
 	return nil
 }
 
-// restartAt removes all segments, creates a new one at offset, and aborts a running compaction. The caller holds mu.
-func (l *Log) restartAt(offset, now int64) error {
+// restartAt removes all segments, creates a new one at start, and aborts a running compaction. The caller holds mu.
+func (l *Log) restartAt(start logStart, now int64) error {
 	held.Check(&l.mu)
+	offset := start.offset
 	if err := l.createDir(); err != nil {
 		return err
 	}
 	l.truncationSeq.Add(1)
 	defer l.truncationSeq.Add(1)
-	if err := l.withdraw(l.view.Load().segments); err != nil {
+	if err := l.withdrawAndStartAt(l.view.Load().segments, start); err != nil {
 		return err
 	}
 	// Remove the segments from newest to oldest, so that a crash leaves no gap in the log.

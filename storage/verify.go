@@ -155,6 +155,7 @@ func (l *Log) verifySegment(v *view, i int, r *VerifyRequest, truncationSeq int6
 		return err
 	}
 	s.verifiedMillis.Store(r.NowMillis)
+	s.unverifiedBytes.Store(0)
 	s.suspect.Store(false)
 	return nil
 }

@@ -182,6 +182,8 @@ const (
 	fetchedStartAt
 	// fetchedSkipRemote discards the log and restarts it at the end of the remote log, if the object store is readable.
 	fetchedSkipRemote
+	// fetchedCorruptEpoch truncates the records whose leader epoch the partition has never had.
+	fetchedCorruptEpoch
 )
 
 // New returns a disconnected fetcher without partitions.

@@ -108,6 +108,7 @@ func lookupRow(resp *kmsg.ListOffsetsResponse, tp storage.TopicPartition) *kmsg.
 //   - The leader's log starts after the fetch offset: reset the follower's log to the leader's log start offset.
 //   - The leader's log ends before the follower's log starts: reset the follower's log to the leader's log end offset.
 //   - The leader's log ends before the fetch offset: truncate the follower's log.
+//   - The follower's last record has an epoch that hasn't begun yet: truncate the records with that corrupt epoch.
 //   - The offset is in range by now: retry the fetch.
 func (f *Fetcher) reconcileRange(now int64, p *followedPartition, work []Work) []Work {
 	w := Work{key: p.key, leaderEpoch: p.at.leaderEpoch, highWatermark: -1, logStart: -1}
@@ -118,6 +119,8 @@ func (f *Fetcher) reconcileRange(now int64, p *followedPartition, work []Work) [
 		w.kind, w.startAt = fetchedStartAt, p.leaderEnd
 	case p.leaderEnd < p.at.offset:
 		w.kind, w.diverging = fetchedDiverging, storage.EpochEnd{Epoch: p.leaderEndEpoch, EndOffset: p.leaderEnd}
+	case p.at.lastFetchedEpoch > max(p.at.leaderEpoch, p.leaderEndEpoch):
+		w.kind = fetchedCorruptEpoch
 	default:
 		f.delayPartition(now, p)
 		return work

@@ -33,6 +33,9 @@ func (w *Work) Diverging() (end storage.EpochEnd, ok bool) {
 // StartAt returns the offset to which the follower's log is reset. ok is false if the work doesn't reset the log.
 func (w *Work) StartAt() (offset int64, ok bool) { return w.startAt, w.kind == fetchedStartAt }
 
+// CorruptEpoch reports whether the work truncates records because their leader epoch is corrupt.
+func (w *Work) CorruptEpoch() bool { return w.kind == fetchedCorruptEpoch }
+
 // Done returns a copy of the work for Report, without the records, so that the response's buffer can be reused.
 func (w *Work) Done() Work {
 	done := *w
@@ -78,6 +81,8 @@ func (w *Work) Apply(p *replica.Partition) error {
 		return p.Diverged(w.leaderEpoch, w.diverging)
 	case fetchedStartAt:
 		return p.StartAt(w.leaderEpoch, w.startAt)
+	case fetchedCorruptEpoch:
+		return p.TruncateCorruptEpochs(w.leaderEpoch)
 	case fetchedRecords:
 	}
 	return p.Replicated(w.leaderEpoch, w.records, w.highWatermark, w.logStart)

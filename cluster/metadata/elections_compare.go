@@ -91,8 +91,8 @@ func compareEnds(a, b LogPosition) int {
 func (e *elections) mostComplete(logs []comparedLog) comparedLog {
 	better := func(a, b comparedLog) int {
 		return cmp.Or(compareEnds(a.LogPosition, b.LogPosition), preferTrue(!a.Damaged, !b.Damaged),
-			preferTrue(a.End > a.Start, b.End > b.Start), preferTrue(a.candidate, b.candidate),
-			preferTrue(!e.full(a.broker), !e.full(b.broker)))
+			preferTrue(!a.StartUnverified, !b.StartUnverified), preferTrue(a.End > a.Start, b.End > b.Start),
+			preferTrue(a.candidate, b.candidate), preferTrue(!e.full(a.broker), !e.full(b.broker)))
 	}
 	best := slices.MaxFunc(logs, better)
 	if !best.Damaged {

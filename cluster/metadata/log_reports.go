@@ -28,6 +28,8 @@ type LogReport struct {
 	Verified bool `json:"Verified,omitempty"`
 	// Damaged is set if records between Start and End are missing or corrupt.
 	Damaged bool `json:"Damaged,omitempty"`
+	// StartUnverified is set if records before Start may have been lost rather than deleted.
+	StartUnverified bool `json:"StartUnverified,omitempty"`
 	// Unreadable is set if the log can't be opened, or has failed.
 	Unreadable bool `json:"Unreadable,omitempty"`
 	// Conflict is set if following the leader would have required the replica to truncate committed records.

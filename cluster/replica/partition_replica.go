@@ -85,6 +85,9 @@ func (p *Partition) replicaFetched(l *storage.Log, r ReplicaRead, w *wakeups) (R
 				r.ReplicaEpoch, known.Epoch)
 		}
 	}
+	if err := p.compareStartWithFollower(l, s, r); err != nil {
+		return ReadResult{}, err
+	}
 	v := p.view(l)
 	result := ReadResult{Records: noRecords(r.Offset)}
 	if r.Offset >= v.start && r.Offset < v.localStart {
@@ -260,7 +263,7 @@ func (p *Partition) resetToBatchStart(l *storage.Log, records []byte, w *wakeups
 		return nil //nolint:nilerr // the append reports the error
 	}
 	p.lowerHighWatermark(l, h.BaseOffset, w)
-	return l.Reset(h.BaseOffset)
+	return l.ResetAsFollower(h.BaseOffset)
 }
 
 // withoutAppended strips the leading batches that are already in a log with the given end offset. Such batches arrive
@@ -285,6 +288,9 @@ func (p *Partition) updateFromLeader(l *storage.Log, highWatermark, logStart int
 	if hw := followerHighWatermark(own, highWatermark, l.LogEndOffset()); hw != own {
 		p.setFollowerHighWatermark(l, hw, w)
 		own = hw
+	}
+	if err := p.compareStart(l, logStart); err != nil {
+		return err
 	}
 	before := l.LogStartOffset()
 	if start := followerLogStart(before, logStart, own); start > before {

@@ -52,11 +52,38 @@ func (p *Partition) StartAt(leaderEpoch int32, offset int64) error {
 	var w wakeups
 	err := p.asFollower(leaderEpoch, func(l *storage.Log) error {
 		p.lowerHighWatermark(l, min(offset, l.LogStartOffset()), &w)
-		if err := l.Reset(offset); err != nil {
+		if err := l.ResetAsFollower(offset); err != nil {
 			return err
 		}
 		p.setFollowerHighWatermark(l, offset, &w)
 		return nil
+	})
+	p.wake(&w)
+	return err
+}
+
+// TruncateCorruptEpochs removes the records whose leader epoch is above the current one. No checksum covers an epoch,
+// and the leader rejects every fetch that names such a one. The caller must have seen that the leader's log is at least
+// as long as this one. Errors are those of Replicated.
+func (p *Partition) TruncateCorruptEpochs(leaderEpoch int32) error {
+	l, err := p.Log()
+	if err != nil {
+		return err
+	}
+	if p.state.Load().mirrorState.IsMirror() { // its records have the source's epochs
+		return storage.ErrOffsetOutOfRange
+	}
+	to := l.EndOffsetForEpoch(leaderEpoch).EndOffset
+	if to < 0 {
+		return nil
+	}
+	if to < p.highWatermark.Load() && p.host.KeepTruncated != nil {
+		p.host.KeepTruncated(l, to)
+	}
+	var w wakeups
+	err = p.asFollower(leaderEpoch, func(l *storage.Log) error {
+		p.lowerHighWatermark(l, to, &w)
+		return l.TruncateTo(to)
 	})
 	p.wake(&w)
 	return err

@@ -107,6 +107,7 @@ func (r *Reporter) report(p *Partition) (report metadata.LogReport, ok bool) {
 	}
 	if s.info.Leader < 0 {
 		report.LogPosition, report.HighWatermark = logPosition(l), p.highWatermark.Load()
+		report.StartUnverified = !l.StartVerified() && p.RemoteLog() == nil
 		before, recorded := r.previous[p.key()]
 		// A log can't grow while its broker is down. No checksum covers a batch's offset, so the last one is corrupt.
 		report.Damaged = report.Damaged || recorded && p.foundEnd > before.End && report.End == p.foundEnd

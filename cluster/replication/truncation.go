@@ -31,6 +31,9 @@ func (f *leaderFetcher) truncate(w *fetcher.Work, p *replica.Partition) error {
 	if end, ok := w.Diverging(); ok {
 		log.Info("truncating follower log to match the leader", "epoch", end.Epoch, "end", end.EndOffset)
 	}
+	if w.CorruptEpoch() {
+		log.Error("the log has a leader epoch that the partition has never had; fetching its records again")
+	}
 	if offset, ok := w.RemoteEnd(); ok {
 		log.Info("discarding the follower's local log and resuming replication from the remote log end offset",
 			"offset", offset)

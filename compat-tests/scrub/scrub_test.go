@@ -239,3 +239,54 @@ func TestStandalone_repairs_a_tiered_topic_from_the_object_store(t *testing.T) {
 	testkit.Check(t, run(t, b, true, "cluster scrub", "repaired  t-0 on broker 1"))
 	wantRecords(t, b.Addr, "t", keys)
 }
+
+func TestSegments_that_are_lost_with_the_manifest_are_repaired(t *testing.T) {
+	t.Parallel()
+	for name, lost := range map[string]int{"the first": 0, "a later one": 1} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c := proc.StartCluster(t, proc.ClusterConfig{Nodes: 3, Args: []string{"--durability", "fsync"}})
+			keys := fill(t, c.Addrs(), "t", 3)
+			killAll(c)
+			bad := c.Nodes[0]
+			removeSegment(t, segment(t, bad, "t-0", lost))
+			testkit.Check(t, os.Remove(filepath.Join(bad.Dir, "t-0", "segment-manifest.tmp")))
+			proc.StartTogether(t, c.Nodes...)
+			wantRecords(t, c.Addrs(), "t", keys)
+			testkit.Eventually(t, timeout, func() error {
+				if got, want := logBytes(t, bad), logBytes(t, c.Nodes[1]); got != want {
+					return fmt.Errorf("the replica has %d of %d bytes", got, want)
+				}
+				return nil
+			})
+			testkit.Check(t, c.AwaitWell(t.Context(), timeout))
+			wantRecords(t, c.Addrs(), "t", keys)
+		})
+	}
+}
+
+// logBytes returns the size of a broker's segments of partition t-0.
+func logBytes(t *testing.T, b *proc.Broker) (n int64) {
+	for _, path := range testkit.Must(filepath.Glob(filepath.Join(b.Dir, "t-0", "*.log"))) {
+		if info, err := os.Stat(path); err == nil { // a repair may be replacing the file
+			n += info.Size()
+		}
+	}
+	return n
+}
+
+func TestCorruptLeaderEpoch_is_repaired(t *testing.T) {
+	t.Parallel()
+	c := proc.StartCluster(t, proc.ClusterConfig{Nodes: 3})
+	keys := fill(t, c.Addrs(), "t", 3)
+	bad := c.Nodes[0]
+	bad.Stop()
+	epochs := filepath.Join(bad.Dir, "t-0", "leader-epoch-checkpoint")
+	testkit.Check(t, os.WriteFile(epochs, []byte("0\n1\n80 0\n"), 0o600))
+	proc.StartTogether(t, bad)
+	testkit.Check(t, c.AwaitWell(t.Context(), timeout))
+	if got, want := logBytes(t, bad), logBytes(t, c.Nodes[1]); got != want {
+		t.Errorf("the replica has %d of %d bytes", got, want)
+	}
+	wantRecords(t, c.Addrs(), "t", keys)
+}

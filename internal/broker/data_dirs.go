@@ -142,6 +142,7 @@ func (s *state) openStorage(ctx context.Context) error {
 		BootID:               s.diskBootID(),
 		MaxUnsyncedFiles:     unsynced,
 		LazyDirs:             s.membership == nil && s.layout().Single(),
+		Replicated:           s.membership != nil,
 		ProducerExpiryMillis: s.broker.cfg.Static.Long("producer.id.expiration.ms"),
 	})
 	if err != nil {

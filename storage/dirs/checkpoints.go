@@ -14,6 +14,7 @@ import (
 // broker must call it periodically. No call is needed at shutdown, because Close writes the same files.
 func (m *Manager) Checkpoint() error {
 	var errs []error
+	unmarked := m.dirsToMark()
 	for _, l := range m.Logs() {
 		if l.Err() != nil {
 			continue
@@ -24,6 +25,11 @@ func (m *Manager) Checkpoint() error {
 		}
 		if err != nil && !errors.Is(err, storage.ErrClosed) {
 			errs = append(errs, err)
+		}
+	}
+	if len(errs) == 0 {
+		for _, d := range unmarked {
+			m.markManifests(d)
 		}
 	}
 	return joinFirstErrors(append(errs, m.eachDir(m.writeDirCheckpoints))...)

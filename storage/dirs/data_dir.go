@@ -25,8 +25,8 @@ type dataDir struct {
 	// saved has the contents of the checkpoint files. Its maps are immutable. They are replaced with both checkpointMu and
 	// mu held, so either lock is enough to read them.
 	saved checkpoints
-	// startsAtShutdown has the log start offsets from the clean shutdown marker, until each log is first opened.
-	startsAtShutdown offsets
+	// hasManifests means that the directory has manifestsFile.
+	hasManifests bool
 	// stored maps each partition in the directory to its topic ID.
 	stored map[storage.TopicPartition]storage.TopicID
 	// logs counts the directory's partitions, including those that are being created in it or moved to it. New partitions
@@ -163,11 +163,12 @@ func (m *Manager) readDir(d *dataDir) error {
 		}
 		d.saved[c] = saved
 	}
+	d.hasManifests = present[manifestsFile]
+	if d.logs == 0 {
+		m.markManifests(d)
+	}
 	if present[cleanShutdownFile] {
 		d.clean = true
-		// Without the list, the logs are taken as they are found.
-		marker, _ := vfs.ReadFile(fsys, d.path+"/"+cleanShutdownFile, maxCleanMarkerBytes)
-		d.startsAtShutdown = decodeCleanMarker(marker)
 		// Removing the file lets the next startup detect a crash.
 		if err := fsys.Remove(d.path + "/" + cleanShutdownFile); err != nil {
 			return err

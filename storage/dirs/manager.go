@@ -60,6 +60,8 @@ type ManagerConfig struct {
 	// a cluster a missing directory means that the replica has lost its data. LazyDirs has no effect with several data
 	// directories, because only the partition's directory shows which data directory the partition was assigned to.
 	LazyDirs bool
+	// Replicated is true for a cluster node, whose logs can be compared with other replicas and repaired from them.
+	Replicated bool
 	// ProducerExpiryMillis is producer.id.expiration.ms. If it is 0, Kafka's default of one day is used.
 	ProducerExpiryMillis int64
 	// BootID is passed to the logs; see storage.OpenOptions.
@@ -348,7 +350,7 @@ func (m *Manager) markClean(d *dataDir, failed map[*storage.Log]bool) error {
 		}
 	}
 	logs := m.openLogs(d)
-	starts := m.startsForMarker(d)
+	complete := m.allOpen(d)
 	m.mu.Unlock()
 	for _, l := range logs {
 		if l.Err() != nil || failed[l] {
@@ -358,7 +360,11 @@ func (m *Manager) markClean(d *dataDir, failed map[*storage.Log]bool) error {
 	if unopened {
 		return nil
 	}
-	if err := vfs.WriteFile(m.cfg.FS, d.path+"/"+cleanShutdownFile, encodeCleanMarker(starts), true); err != nil {
+	if complete {
+		m.markManifests(d)
+	}
+	const marker = `{"version":0,"brokerEpoch":-1}`
+	if err := vfs.WriteFile(m.cfg.FS, d.path+"/"+cleanShutdownFile, []byte(marker), true); err != nil {
 		return err
 	}
 	return m.cfg.FS.SyncDir(d.path)

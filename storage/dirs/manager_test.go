@@ -80,8 +80,7 @@ func TestManager_LOG_04_DREC_05_restart_after_clean_stop_and_crash(t *testing.T)
 			}
 			if clean {
 				testkit.Check(t, m.Close())
-				if b := slurp(t, fsys, "/data/.kafka_cleanshutdown"); !strings.HasPrefix(string(b),
-					`{"version":0,"brokerEpoch":-1}`+"\n") {
+				if b := slurp(t, fsys, "/data/.kafka_cleanshutdown"); string(b) != `{"version":0,"brokerEpoch":-1}` {
 					t.Fatalf("%q", b)
 				}
 				if b := slurp(t, fsys, "/data/recovery-point-offset-checkpoint"); string(

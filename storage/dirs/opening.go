@@ -168,12 +168,9 @@ func (m *Manager) openLog(ml *managedLog, d *dataDir, id storage.TopicID, cfg st
 		if point, ok := d.saved[recoveryPoints][tp]; ok {
 			o.RecoveryPoint = point
 		}
-		if start, ok := d.startsAtShutdown[tp]; ok {
-			o.StartAtShutdown = &start
-			o.LogStart = min(o.LogStart, start)
-		}
+		o.VerifyReads = m.cfg.Replicated
+		o.ExpectManifest = m.cfg.Replicated && d.hasManifests
 	}
-	delete(d.startsAtShutdown, tp)
 	m.mu.Unlock()
 	o.LazyDir = !exists && (m.cfg.LazyDirs && len(m.dirs) == 1 || d.shared.Vacating(d.path+"/"+tp.String()))
 	o.Checkpointer, o.Canceled, o.OnMoveMark = ml, ml.canceled, func() { l.marked = true }

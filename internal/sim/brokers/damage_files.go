@@ -27,6 +27,8 @@ const (
 	LostTails DamageKind = "lost tails"
 	// MissingSegments removes or empties one segment of some logs.
 	MissingSegments DamageKind = "missing segments"
+	// LostManifests is like MissingSegments, and removes the manifests of those logs too.
+	LostManifests DamageKind = "lost manifests"
 	// CorruptSegments overwrites four bytes in some logs.
 	CorruptSegments DamageKind = "corrupt segments"
 	// LostMetadata removes the metadata log or its vote, corrupts it, or replaces it with an older copy.
@@ -35,8 +37,8 @@ const (
 
 // AllDamage lists all kinds of damage.
 func AllDamage() []DamageKind {
-	return []DamageKind{OlderDisk, OlderPartitions, MissingPartitions, LostTails, MissingSegments, CorruptSegments,
-		LostMetadata}
+	return []DamageKind{OlderDisk, OlderPartitions, MissingPartitions, LostTails, MissingSegments, LostManifests,
+		CorruptSegments, LostMetadata}
 }
 
 const metadataDir = dataDir + "/" + quorum.MetadataTopic + "-0"
@@ -101,7 +103,7 @@ func (d diskDamage) damageLog(kind DamageKind, old diskCopy, dir string) {
 	default:
 		d.check(vfs.WriteFile(disk, segments[w.Rand.IntN(len(segments))], nil, false))
 	}
-	if w.cfg.Faulty.NoManifests {
+	if kind == LostManifests || w.cfg.Faulty.NoManifests {
 		d.removeManifests(dir)
 	}
 }

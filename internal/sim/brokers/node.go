@@ -184,7 +184,7 @@ func (l *life) open() (err error) {
 	logger := l.Logger(slog.LevelInfo).With("node", n.id)
 	l.manager, err = dirs.OpenManager(context.Background(), dirs.ManagerConfig{
 		FS: n.fs, Dirs: []string{dataDir}, ClusterID: "sim", NodeID: n.id, NowMillis: n.wall, Logger: logger,
-		ProducerExpiryMillis: 24 * 3600_000, BootID: "boot " + strconv.Itoa(n.boots),
+		ProducerExpiryMillis: 24 * 3600_000, BootID: "boot " + strconv.Itoa(n.boots), Replicated: !w.cfg.Faulty.NoManifests,
 	})
 	if err != nil {
 		return err

@@ -29,7 +29,7 @@ var destructive = map[string][]string{
 	"storage/vfs":          {"Remove", "RemoveAll", "Truncate"},
 	"internal/objectstore": {"Delete"},
 	"storage/dirs":         {"Delete", "discardDir"},
-	"storage": {"TruncateTo", "Reset", "ResetTo", "AdvanceLogStart", "ApplyRetention", "RetainLocal", "DropOldest",
+	"storage": {"TruncateTo", "Reset", "ResetAsFollower", "ResetTo", "AdvanceLogStart", "ApplyRetention", "RetainLocal", "DropOldest",
 		"Clean",
 		"Repair", "AcceptLoss", "truncate", "truncateLogFile", "truncateDurably", "restartAt", "dropOldest", "swapIn",
 		"removeFiles", "removeReserved", "setAside"},

@@ -1,0 +1,36 @@
+package replica
+
+import (
+	"slices"
+
+	"github.com/kbroker/kbroker/storage"
+)
+
+// Followers delete the records below their leader's log start offset. A replica whose own start is unverified therefore
+// compares it with another replica's at the first fetch, as leader or as follower. If the other has earlier records,
+// they are repaired like any other damage.
+
+// compareStart verifies the log start offset, given that of another replica. Replicas of a tiered partition start
+// wherever their local retention has left them, and only the metadata moves the partition's start.
+func (p *Partition) compareStart(l *storage.Log, other int64) error {
+	if l.StartVerified() || other < 0 || p.RemoteLog() != nil {
+		return nil
+	}
+	return l.CompareStart(other)
+}
+
+// compareStartWithFollower is compareStart for a leader. A follower is evidence of a loss if it has the records in
+// front of the leader's first. It is evidence against one only if it is in sync, because a new follower copies the
+// leader's start.
+func (p *Partition) compareStartWithFollower(l *storage.Log, s *partitionState, r ReplicaRead) error {
+	if l.StartVerified() || !slices.Contains(s.info.Replicas, r.ReplicaID) {
+		return nil
+	}
+	start := l.LogStartOffset()
+	hasEarlier := r.LogStart < start && r.Offset >= start
+	agrees := r.LogStart >= start && slices.Contains(s.info.ISR, r.ReplicaID)
+	if !hasEarlier && !agrees {
+		return nil
+	}
+	return p.compareStart(l, r.LogStart)
+}

@@ -1,0 +1,41 @@
+package replica_test
+
+import (
+	"testing"
+
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
+	"github.com/kbroker/kbroker/storage"
+)
+
+// withUnverifiedStart returns a follower whose empty log starts at offset 5, without evidence of a deletion.
+func withUnverifiedStart(t *testing.T) (*node, *storage.Log) {
+	n := newNode(t).create(2, 1, 2, 3)
+	testkit.Check(t, n.p.StartAt(n.info.LeaderEpoch, 5))
+	return n, testkit.Must(n.p.Log())
+}
+
+func TestUnverifiedStart_a_follower_lacks_the_records_that_its_leader_has(t *testing.T) {
+	n, l := withUnverifiedStart(t)
+	testkit.Check(t, n.p.Replicated(n.info.LeaderEpoch, nil, 5, 2))
+	want(t, "the damage", l.Damaged(), []storage.OffsetRange{{Start: 2, End: 5}})
+}
+
+func TestUnverifiedStart_a_leader_does_not_make_a_follower_delete_records(t *testing.T) {
+	n, l := withUnverifiedStart(t)
+	n.elect(1)
+	want(t, "the start for the follower", n.fetch(2, 5).LogStartOffset, 0)
+	want(t, "the damage", l.Damaged(), []storage.OffsetRange{{Start: 0, End: 5}})
+}
+
+func TestUnverifiedStart_only_an_in_sync_follower_verifies_it(t *testing.T) {
+	n, l := withUnverifiedStart(t)
+	n.setISR(1, 2)
+	n.elect(1)
+	for _, follower := range []int32{3, 2} {
+		r := n.replicaRead(follower, 5)
+		r.LogStart = 5
+		testkit.Must(released(n.p.ReadAsReplica(r)))
+		want(t, "verified", l.StartVerified(), follower == 2)
+	}
+	want(t, "the start for an outdated follower", n.fetch(3, 5).LogStartOffset, 5)
+}

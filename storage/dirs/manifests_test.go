@@ -1,0 +1,74 @@
+package dirs
+
+import (
+	"testing"
+
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
+	"github.com/kbroker/kbroker/storage"
+	"github.com/kbroker/kbroker/storage/vfs"
+)
+
+func openReplicated(t *testing.T, fsys vfs.FS) *Manager {
+	cfg := managerConfig(fsys, "/data")
+	cfg.Replicated = true
+	return openTestManager(t, cfg)
+}
+
+// closedLog writes 30 records in several segments, deletes those below start, and shuts down cleanly.
+func closedLog(t *testing.T, start int64) (vfs.FS, storage.LogConfig, storage.TopicPartition) {
+	fsys := vfs.NewMem(vfs.MemOptions{})
+	cfg := testConfig()
+	cfg.SegmentBytes = 1024
+	m := openReplicated(t, fsys)
+	l := openIn(t, m, cfg)
+	for i := range int32(30) {
+		mustAppend(t, l, produce{pid: 1, seq: i, size: 100})
+	}
+	l.SetHighWatermark(l.LogEndOffset())
+	testkit.Check(t, l.AdvanceLogStart(start))
+	testkit.Check(t, m.Close())
+	return fsys, cfg, l.Partition()
+}
+
+func TestManifests_a_corrupt_checkpoint_does_not_advance_the_log_start(t *testing.T) {
+	fsys, cfg, tp := closedLog(t, 2)
+	testkit.Check(t, writeOffsets(fsys, "/data", LogStartCheckpoint, offsets{tp: 22}))
+	if l := openIn(t, openReplicated(t, fsys), cfg); l.LogStartOffset() != 2 || !l.StartVerified() {
+		t.Errorf("the log starts at %d; verified: %v", l.LogStartOffset(), l.StartVerified())
+	}
+}
+
+func TestManifests_a_start_is_unverified_if_the_manifest_was_lost(t *testing.T) {
+	fsys, cfg, tp := closedLog(t, 0)
+	for _, name := range []string{"00000000000000000000.log", string(storage.FileManifest)} {
+		testkit.Check(t, fsys.Remove("/data/"+tp.String()+"/"+name))
+	}
+	for range 2 { // the new manifest doesn't verify it
+		m := openReplicated(t, fsys)
+		if l := openIn(t, m, cfg); l.StartVerified() {
+			t.Errorf("the start %d is verified", l.LogStartOffset())
+		}
+		testkit.Check(t, m.Close())
+	}
+}
+
+func TestManifests_are_expected_once_all_logs_of_an_older_version_have_one(t *testing.T) {
+	fsys, cfg, tp := closedLog(t, 2)
+	manifest := "/data/" + tp.String() + "/" + string(storage.FileManifest)
+	testkit.Check(t, fsys.Remove(manifest))
+	testkit.Check(t, fsys.Remove("/data/"+manifestsFile))
+	unopened := openReplicated(t, fsys)
+	testkit.Check(t, unopened.Checkpoint())
+	testkit.Check(t, unopened.Close())
+
+	upgraded := openReplicated(t, fsys)
+	if l := openIn(t, upgraded, cfg); l.LogStartOffset() != 2 || !l.StartVerified() {
+		t.Errorf("the log starts at %d; verified: %v", l.LogStartOffset(), l.StartVerified())
+	}
+	testkit.Check(t, upgraded.Checkpoint())
+	crashed := fsys.(*vfs.Mem).Clone()
+	testkit.Check(t, crashed.Remove(manifest))
+	if l := openIn(t, openReplicated(t, crashed), cfg); l.StartVerified() {
+		t.Error("the start is verified without a manifest")
+	}
+}

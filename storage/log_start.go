@@ -1,0 +1,82 @@
+package storage
+
+// A log start offset that is too high deletes records on all replicas once its broker leads. So the first segment's
+// name and the checkpoint file aren't evidence enough: the offset is verified only if the manifest shows that retention
+// or AdvanceLogStart has set it, or once it has been compared with another replica's.
+
+// logStart is a log start offset, as the manifest stores it.
+type logStart struct {
+	offset int64
+	// unverified means that the loss of the records below offset may be the only reason why the log starts there.
+	unverified bool
+}
+
+// setStart changes what the next write of the manifest stores. The caller holds mu.
+func (m *manifest) setStart(start logStart) {
+	m.start = start
+	m.startUnverified.Store(start.unverified && start.offset > 0)
+}
+
+func (l *Log) recordedStart() logStart {
+	l.manifest.mu.Lock()
+	defer l.manifest.mu.Unlock()
+	return l.manifest.start
+}
+
+// recordStartLater leaves it to the next sync to store a log start offset.
+func (l *Log) recordStartLater(start logStart) {
+	l.manifest.mu.Lock()
+	defer l.manifest.mu.Unlock()
+	l.manifest.setStart(start)
+	l.manifest.markChanged()
+}
+
+// loadStart compares the offset at which an opened log starts with the one that was stored.
+func (l *Log) loadStart(found int64, f *dirListing, o *OpenOptions) {
+	switch {
+	case found == 0:
+	case l.manifest.disabled:
+		l.manifest.setStart(logStart{offset: found})
+	case !f.hasManifest:
+		l.recordStartLater(logStart{offset: found, unverified: o.ExpectManifest})
+	case found != f.start.offset:
+		l.recordStartLater(logStart{offset: found, unverified: true})
+	default:
+		l.manifest.setStart(f.start)
+	}
+}
+
+// StartVerified reports whether the log start offset is known not to be the result of damage. Otherwise the log must
+// not tell other replicas to delete records, until CompareStart has been called. It takes no lock.
+func (l *Log) StartVerified() bool { return !l.manifest.startUnverified.Load() }
+
+// CompareStart verifies the log start offset, given that of a replica that has all committed records from there on. If
+// that replica starts earlier, so does this log from now on, and the offsets in between are damaged.
+func (l *Log) CompareStart(other int64) error {
+	l.startMu.Lock()
+	defer l.startMu.Unlock()
+	l.syncMu.Lock()
+	defer l.syncMu.Unlock()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if err := l.writable(); err != nil || l.StartVerified() {
+		return err
+	}
+	v := l.view.Load()
+	if other >= v.start {
+		l.recordStartLater(logStart{offset: v.start})
+		return nil
+	}
+	l.logger.Error("the log starts later than another replica's, and no deletion explains that", "partition", l.name,
+		"start", v.start, "other", other)
+	l.durableFirstBase.Store(-1)
+	l.copy.Load().truncatedTo(0)
+	if first := v.segments[0].base; other < first {
+		return l.addMissingSegment(OffsetRange{Start: other, End: first}, logStart{offset: other})
+	}
+	lowered := *v
+	lowered.start = other
+	l.view.Store(&lowered)
+	l.recordStartLater(logStart{offset: other})
+	return nil
+}

@@ -1,0 +1,85 @@
+package storage
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
+	"github.com/kbroker/kbroker/storage/vfs"
+)
+
+// withoutSegments returns a closed log's file system without the manifest and n segments from segment i on, and an
+// intact copy of the log.
+func withoutSegments(t *testing.T, i, n int) (vfs.FS, *Log, OffsetRange) {
+	fsys, good, hole := damagedLog(t, segmentFaults[1], i)
+	for range n - 1 {
+		hole.End = applyFault(t, fsys, segmentFaults[1], i).End
+	}
+	testkit.Check(t, fsys.Remove(good.Dir()+"/"+manifestFile))
+	return fsys, good, hole
+}
+
+func wantRepairedFrom(t *testing.T, l, good *Log) {
+	t.Helper()
+	repair := repairFrom(good)
+	repair.InSync = true
+	testkit.Check(t, l.Repair(repair))
+	wantDamaged(t, l)
+	wantEqual(t, "end of reading", testkit.Must(readUntilError(t, l, 0)), good.LogEndOffset())
+	for _, s := range l.view.Load().segments {
+		if size := s.size.Load(); size > 2*int64(l.Config().SegmentBytes) {
+			t.Errorf("segment %d has %d bytes", s.base, size)
+		}
+	}
+}
+
+func TestLostManifest_MissingSegmentsInTheMiddleAreDamage(t *testing.T) {
+	for _, n := range []int{1, 3} {
+		t.Run(fmt.Sprint(n), func(t *testing.T) {
+			fsys, good, hole := withoutSegments(t, 1, n)
+			l := openTest(t, fsys, testConfig(), OpenOptions{CleanShutdown: true, ExpectManifest: true})
+			wantDamaged(t, l, hole)
+			wantReadsAround(t, l, hole)
+			wantRepairedFrom(t, l, good)
+			testkit.Check(t, l.Close(testNow))
+			wantDamaged(t, openTest(t, fsys, testConfig(), OpenOptions{ExpectManifest: true}))
+		})
+	}
+}
+
+func TestLostManifest_MissingFirstSegmentsAreFoundByComparingStarts(t *testing.T) {
+	for _, n := range []int{1, 3} {
+		t.Run(fmt.Sprint(n), func(t *testing.T) {
+			fsys, good, hole := withoutSegments(t, 0, n)
+			l := openTest(t, fsys, testConfig(), OpenOptions{ExpectManifest: true})
+			wantEqual(t, "verified", l.StartVerified(), false)
+			testkit.Check(t, l.CompareStart(0))
+			wantReadsAround(t, l, hole)
+			l.Discard()
+
+			l = openTest(t, fsys, testConfig(), OpenOptions{ExpectManifest: true})
+			wantDamaged(t, l, hole)
+			wantRepairedFrom(t, l, good)
+			wantEqual(t, "aborted transactions", fmt.Sprint(abortedIn(t, l)), fmt.Sprint(abortedIn(t, good)))
+		})
+	}
+}
+
+func abortedIn(t *testing.T, l *Log) (all []AbortedTxn) {
+	for _, s := range l.view.Load().segments {
+		all = append(append(all, testkit.Must(s.readTxns())...), s.txns...)
+	}
+	return all
+}
+
+func TestLostManifest_AStartThatAnotherReplicaSharesIsVerified(t *testing.T) {
+	fsys, _, hole := withoutSegments(t, 0, 1)
+	l := openTest(t, fsys, testConfig(), OpenOptions{ExpectManifest: true})
+	testkit.Check(t, l.CompareStart(hole.End))
+	testkit.Check(t, l.Close(testNow))
+
+	l = openTest(t, fsys, testConfig(), OpenOptions{ExpectManifest: true})
+	testkit.Check(t, l.CompareStart(0))
+	wantEqual(t, "log start offset", l.LogStartOffset(), hole.End)
+	wantDamaged(t, l)
+}
