@@ -286,3 +286,21 @@ func TestVerifyReads_FindCorruptionFromBeforeTheStart(t *testing.T) {
 	testkit.Check(t, l.Verify(VerifyRequest{NowMillis: testNow}))
 	wantDamaged(t, l, hole)
 }
+
+func TestTruncation_SurvivesCorruptionThatIsNotKnownYet(t *testing.T) {
+	_, good, hole := damagedLog(t, overwriteSecondBatch("", 16, 9), 2)
+	v := good.view.Load()
+	for offset := hole.Start - 2; offset <= v.endOf(2)+2; offset++ {
+		if testkit.Must(good.batchBase(v, offset)) != offset { // a leader names only the ends of batches
+			continue
+		}
+		fsys, _, _ := damagedLog(t, overwriteSecondBatch("", 16, 9), 2)
+		l := openTest(t, fsys, testConfig(), OpenOptions{CleanShutdown: true})
+		if err := l.TruncateTo(offset); err != nil {
+			t.Fatalf("truncating at %d: %v", offset, err)
+		}
+		verifyAll(t, l)
+		testkit.Check(t, l.Repair(repairFrom(good)))
+		wantEqual(t, "end of reading", testkit.Must(readUntilError(t, l, 0)), l.LogEndOffset())
+	}
+}

@@ -31,7 +31,7 @@ func (l *Log) TruncateTo(offset int64) error {
 	if offset <= v.start {
 		return l.restartKeepingState(max(offset, 0))
 	}
-	offset, err := l.batchBase(v, offset)
+	offset, err := l.truncationPoint(v, offset)
 	if err != nil {
 		return l.fail("truncating", err)
 	}
@@ -67,6 +67,48 @@ func (l *Log) RemoveIdleEpochs() {
 }
 
 func (l *Log) removeIdleEpochs() { l.epochs.truncateIdle(l.view.Load().leo) }
+
+// truncationPoint is batchBase for a truncation. It records the corruption that would keep the truncation from finding
+// that offset, or the end of the batch before it.
+func (l *Log) truncationPoint(v *view, offset int64) (int64, error) {
+	find := func(offset int64) (int64, error) {
+		base, err := l.batchBase(v, offset)
+		if !isInvalidBatch(err) || l.manifest.disabled {
+			return base, err
+		}
+		i := v.floor(offset)
+		if err := v.segments[i].findCorruption(v.endOf(i)); err != nil {
+			return 0, err
+		}
+		return l.batchBase(v, offset)
+	}
+	base, err := find(offset)
+	if err == nil && base > v.start {
+		_, err = find(base - 1)
+	}
+	return base, err
+}
+
+// findCorruption scans a segment that ends at offset end, and records its damage.
+func (s *segment) findCorruption(end int64) error {
+	extents, err := s.scan(segmentScan{offsets: OffsetRange{Start: s.base, End: end}, missing: s.damagedRanges()})
+	s.reportDamage(extents)
+	return err
+}
+
+// indexPrefix reads the first size bytes of a segment. It returns their index entries, and the offset after them.
+func (s *segment) indexPrefix(h *handle, size int64) (b indexBuilder, end int64, err error) {
+	b = indexBuilder{interval: s.log.cfg.Load().IndexIntervalBytes, base: s.base,
+		maxTime: timeEntry{timestamp: noTimestamp, rel: -1}}
+	w := s.newWalker(h, 0, size)
+	defer w.close()
+	end = s.base
+	for w.next() {
+		b.addCurrent(&w)
+		end = w.header.NextOffset()
+	}
+	return b, end, w.err
+}
 
 // batchBase returns the base offset of the batch that contains offset, or offset if none does.
 func (l *Log) batchBase(v *view, offset int64) (int64, error) {
@@ -213,17 +255,16 @@ func (l *Log) truncate(v *view, offset int64) error {
 	if err := old.truncateLogFile(h, pos); err != nil {
 		return err
 	}
-	b := indexBuilder{interval: l.cfg.Load().IndexIntervalBytes, base: s.base,
-		maxTime: timeEntry{timestamp: noTimestamp, rel: -1}}
-	w := s.newWalker(h, 0, pos)
-	defer w.close()
-	leo := s.base
-	for w.next() {
-		b.addCurrent(&w)
-		leo = w.header.NextOffset()
+	b, leo, err := s.indexPrefix(h, pos)
+	if isInvalidBatch(err) && !l.manifest.disabled {
+		if err := s.findCorruption(offset); err != nil {
+			return err
+		}
+		damage = s.badExtents()
+		b, leo, err = s.indexPrefix(h, pos)
 	}
-	if w.err != nil {
-		return w.err
+	if err != nil {
+		return err
 	}
 	if len(damage) > 0 {
 		leo = max(leo, damage[len(damage)-1].End)

@@ -120,9 +120,7 @@ func (n *node) applyDamage() (rejoin bool) {
 
 // scrub stands in for the scrubber's goroutine on a damaged broker, and ends the damage once everything is repaired. A
 // leader isn't repaired while another replica could take over, so that the run shows whether one does.
-//
-// The first pass runs at the registration. Until a pass has found corrupt bytes, a real broker may send them to
-// clients, which check the checksums. The simulated clients don't.
+// Suspect segments are verified at once, the others only after a while, so that the broker meets their corruption first.
 func (l *life) scrub() {
 	w := l.w
 	if w.damaged != l.n || l.n.damageDue || l.ownEpoch == 0 {
@@ -137,10 +135,11 @@ func (l *life) scrub() {
 			continue
 		}
 		request := storage.VerifyRequest{NowMillis: l.n.wall()}
-		if !r.verified {
+		fullPass := !r.verified && w.Chance(0.1)
+		if fullPass {
 			request.VerifiedBeforeMillis = l.n.wall() + 1
 		}
-		r.verified = r.log.Verify(request) == nil
+		r.verified = r.log.Verify(request) == nil && (r.verified || fullPass)
 		replaceable := info.Leader == l.n.id && len(info.ISR) > 1 && len(r.log.Damaged()) > 0
 		if r.log.NeedsRepair() && !replaceable && w.Chance(0.2) {
 			l.repair(r, info)
