@@ -3,7 +3,10 @@ import { createRequire } from "node:module";
 import { createInterface } from "node:readline";
 
 const kafkajs = createRequire(import.meta.url)("kafkajs"); // unlike import, it follows NODE_PATH
-const flushMillis = 2500;
+// The buffer is flushed after a number of ticks, not at a time of day. When the process resumes after a stall, timers
+// run before I/O, so an overdue flush would overtake the response that announces a rebalance.
+const tickMillis = 200;
+const flushTicks = 13;
 
 /**
  * Starts an instance, and returns the function that stops it.
@@ -24,7 +27,7 @@ async function start(servers, auto, bugs) {
   const customers = new Set();
   /** @type {{topic: string, value: string}[]} */
   const buffer = [];
-  let flushAt = 0;
+  let ticksToFlush = 0;
   let stopped = false;
   let flushed = Promise.resolve();
 
@@ -66,7 +69,7 @@ async function start(servers, auto, bugs) {
     autoCommit: auto,
     async eachMessage({ topic, message }) {
       const offset = Number(message.offset);
-      if (uncommitted.size === 0) flushAt = Date.now() + flushMillis;
+      if (uncommitted.size === 0) ticksToFlush = flushTicks;
       uncommitted.set(topic, offset + 1);
       const expected = next.get(topic) ?? 0;
       const duplicate = bugs.includes("offset-gaps") ? offset !== expected : offset < expected;
@@ -77,7 +80,7 @@ async function start(servers, auto, bugs) {
       if (auto) await flush();
     },
   });
-  const timer = setInterval(() => uncommitted.size > 0 && Date.now() >= flushAt && flush(), 200);
+  const timer = setInterval(() => uncommitted.size > 0 && --ticksToFlush <= 0 && flush(), tickMillis);
   return () => {
     stopped = true;
     clearInterval(timer);

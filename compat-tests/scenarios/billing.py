@@ -11,6 +11,7 @@ from typing import Any
 TOPICS = ["customers", "orders"]
 FLUSH_SECONDS = 2.5
 POLL_SECONDS = 0.2
+LONG_POLL_SECONDS = 3
 
 
 @dataclass
@@ -141,7 +142,10 @@ def kafka_python(s: Billing) -> None:
                 pass
 
     class Listener(ConsumerRebalanceListener):
+        rebalancing = False
+
         def on_partitions_revoked(self, revoked: set[Any]) -> None:
+            self.rebalancing = True
             # This runs on the client's event loop, where a commit would block.
             if s.revoke(revoked):
                 send_invoices()
@@ -149,13 +153,18 @@ def kafka_python(s: Billing) -> None:
         def on_partitions_assigned(self, assigned: set[Any]) -> None:
             # The client keeps its position in a partition that it gets back, so that offset is still to be committed.
             s.uncommitted = {p: offset for p, offset in s.uncommitted.items() if p in assigned}
+            self.rebalancing = False
 
-    consumer.subscribe(TOPICS, listener=Listener())
+    listener = Listener()
+    consumer.subscribe(TOPICS, listener=listener)
     while not s.stopped:
-        for records in consumer.poll(POLL_SECONDS * 1000).values():
+        # The client drops the assignment of a join that ends between two polls, so polls are short only before a flush.
+        seconds = POLL_SECONDS if s.uncommitted and not listener.rebalancing else LONG_POLL_SECONDS
+        for records in consumer.poll(seconds * 1000).values():
             for r in records:
                 s.take(r.topic, r.partition, r.offset, r.value)
-        if not s.due():
+        # A commit would fail during a rebalance, and the records wouldn't be delivered again.
+        if listener.rebalancing or not s.due():
             continue
         send_invoices()
         if offsets := s.to_commit():
