@@ -166,10 +166,14 @@ kdiff: build ## the same requests to Apache Kafka and to us, and every differenc
 kdiff-cluster: build ## the same with three brokers on each side, one of which stops; takes minutes and memory for three JVMs
 	compat-tests/kdiff_cluster.sh
 
-kafka-versions: build ## --kafka-version against Kafka 2.8.2 and 3.9.1, and with clients from 2017 to 2019; needs Java, Maven and micromamba
+kafka-versions: build ## --kafka-version against Kafka 2.8, 3.9 and 4.0 to 4.3, and with clients from 2017 to 2019; needs Java, Maven and micromamba
 	compat-tests/kafkaversion/old_clients.sh
 	KAFKA_ORACLE_BROKER=2.8.2 compat-tests/kdiff.sh
 	KAFKA_ORACLE_BROKER=3.9.1 compat-tests/kdiff.sh
+	KAFKA_ORACLE_BROKER=4.0.2 compat-tests/kdiff.sh
+	KAFKA_ORACLE_BROKER=4.1.2 compat-tests/kdiff.sh
+	KAFKA_ORACLE_BROKER=4.2.2 compat-tests/kdiff.sh
+	KAFKA_ORACLE_BROKER=4.3.2 compat-tests/kdiff.sh
 
 ecosystem: build ## Kafka Connect, Debezium, MirrorMaker 2, Flink and Spark against the built binary; needs Java, Maven and PostgreSQL
 	compat-tests/ecosystem/run.sh

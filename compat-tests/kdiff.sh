@@ -2,7 +2,7 @@
 # Sends the same requests to Apache Kafka and to the built broker and prints every difference.
 # Needs java and mvn: without them it prints a notice and succeeds. Arguments go to kdiff (-run, -v, ...). The status is 0 if nothing differs but what compat-tests/kdiff/known.tsv explains.
 # KAFKA_ORACLE_BROKER=3.9.1 compares that release with the broker under --kafka-version; known-MAJOR.MINOR.tsv and
-# known-older.tsv then apply as well.
+# known-before-4.0.tsv or known-before-4.4.tsv then apply as well.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 for c in java mvn; do
@@ -10,8 +10,12 @@ for c in java mvn; do
 done
 release=${KAFKA_ORACLE_BROKER:-4.4.0}
 release=${release%.*}
-known=compat-tests/kdiff/known.tsv older=false
-[ "$release" = 4.4 ] || known+=,compat-tests/kdiff/known-older.tsv,compat-tests/kdiff/known-$release.tsv older=true
+lists=compat-tests/kdiff/known
+case $release in
+  4.4) known=$lists.tsv older=false ;;
+  4.*) known=$lists.tsv,$lists-before-4.4.tsv,$lists-$release.tsv older=true ;;
+  *) known=$lists.tsv,$lists-before-4.0.tsv,$lists-$release.tsv older=true ;;
+esac
 work=$(mktemp -d)
 free() { ! (exec 3<>"/dev/tcp/127.0.0.1/$1") 2>/dev/null; }
 port=${KDIFF_KAFKA_PORT:-21192} # Kafka's controller takes the one a thousand above it
@@ -36,4 +40,9 @@ until ours=$(grep -oE 'msg=ready listen=[0-9.:]+' "$work/kbroker.log" | cut -d= 
   kill -0 "$pid" || { cat "$work/kbroker.log" >&2; exit 1; }
   sleep 0.05
 done
+if [ "$release" = 4.1 ]; then # its share groups are a preview, which is off by default
+  for broker in "$kafka" "$ours"; do
+    bin/kbroker kafka-features --bootstrap-server "$broker" upgrade --feature share.version=1
+  done
+fi
 go run ./compat-tests/kdiff -a "$kafka" -b "$ours" -known "$known" -older=$older -seed fixed "$@"

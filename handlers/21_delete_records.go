@@ -1,6 +1,7 @@
 package handlers
 
 import (
+	"slices"
 	"time"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
@@ -89,7 +90,8 @@ func (h *Handlers) deleteRecordsOf(img *metadata.Image, topic string, partition 
 		return nil, none, err
 	}
 	policy, _ := config.Lookup(config.Topic, "cleanup.policy")
-	if policies := h.layers(img, topic).Resolve(policy).Value; policies != nil && onlyCompacted(*policies) {
+	policies := h.layers(img, topic).Resolve(policy).Value
+	if policies != nil && !allowsDeleteRecords(h.Static.KafkaVersion(), config.SplitList(*policies)) {
 		return nil, none, kerr.PolicyViolation
 	}
 	if before < highWatermark {
@@ -97,4 +99,10 @@ func (h *Handlers) deleteRecordsOf(img *metadata.Image, topic string, partition 
 	}
 	deleted, err := p.DeleteRecords(before)
 	return p, deleted, err
+}
+
+// allowsDeleteRecords reports whether a cleanup.policy allows DeleteRecords. A topic that is only compacted keeps the
+// latest record of every key forever. Before 4.2, Kafka also rejects the request if the policy is empty.
+func allowsDeleteRecords(release config.KafkaVersion, policies []string) bool {
+	return slices.Contains(policies, "delete") || release >= config.Kafka42 && !slices.Contains(policies, "compact")
 }

@@ -278,10 +278,3 @@ func (d *configDescription) loggers(name string, want keyFilter) ([]configRow, e
 	}
 	return rows, nil
 }
-
-// onlyCompacted reports whether a cleanup.policy includes "compact" but not "delete". Such a topic keeps the latest
-// record of every key forever, so DeleteRecords is not allowed.
-func onlyCompacted(policy string) bool {
-	policies := config.SplitList(policy)
-	return slices.Contains(policies, "compact") && !slices.Contains(policies, "delete")
-}

@@ -5,6 +5,7 @@ import (
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/groupcoord/streams"
+	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/wire"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -36,11 +37,21 @@ func (h *Handlers) streamsGroupHeartbeat(r *wire.Request) {
 		r.Reply(resp)
 		return
 	}
+	before44 := h.release(r) < config.Kafka44
+	if before44 {
+		if kafkaErr := streams.CheckBefore44(req); kafkaErr != nil {
+			r.Reply(streams.ErrorResponse(req, kafkaErr))
+			return
+		}
+	}
 	isMember := req.MemberEpoch > 0
 	h.StreamsGroups.StreamsGroupHeartbeat(groupCaller(r), req,
 		func(resp *kmsg.StreamsGroupHeartbeatResponse, missing []metadata.NewTopic) {
 			if len(missing) > 0 && h.mayCreateForStreams(r, resp, missing) {
 				h.createForStreams(r, resp, missing)
+			}
+			if before44 {
+				resp.TaskOffsetIntervalMillis = 0 // these releases don't ask for task offsets
 			}
 			resp.ErrorCode = h.rejoinIfMoved(isMember, resp.ErrorCode)
 			r.Reply(resp)

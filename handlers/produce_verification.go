@@ -3,6 +3,7 @@ package handlers
 import (
 	"strings"
 
+	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/internal/txncoord"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -40,7 +41,7 @@ func (p *produceCall) verifyBatches(req *kmsg.ProduceRequest, batches []parsedBa
 	name func(i int) string) []batchVerification {
 	v2 := p.r.Version >= produceTxnV2Since
 	rules := txncoord.ProduceRules{V2: v2, Verify: v2 || p.h.verificationEnabled(),
-		SupportsAbortable: p.r.Version >= abortableProduceSince}
+		SupportsAbortable: p.r.Version >= abortableProduceSince, AnyFirstSequence: p.h.release(p.r) < config.Kafka41}
 	if !rules.Enabled() {
 		return nil
 	}

@@ -20,6 +20,22 @@ func Check(r *kmsg.StreamsGroupHeartbeatRequest) *metadata.APIError {
 	return nil
 }
 
+// CheckBefore44 rejects a request that uses a feature that Kafka 4.4 added to streams groups.
+func CheckBefore44(r *kmsg.StreamsGroupHeartbeatRequest) *metadata.APIError {
+	var feature string
+	switch {
+	case r.InstanceID != nil:
+		feature = "static membership (group.instance.id)"
+	case r.TaskOffsets != nil || r.TaskEndOffsets != nil:
+		feature = "task offsets"
+	case len(r.WarmupTasks) > 0:
+		feature = "warm-up tasks"
+	default:
+		return nil
+	}
+	return metadata.NewAPIError(kerr.InvalidRequest, "Streams groups do not support %s before Kafka 4.4.", feature)
+}
+
 func checkFields(r *kmsg.StreamsGroupHeartbeatRequest) string {
 	if r.Topology != nil {
 		for i := range r.Topology.Subtopologies {

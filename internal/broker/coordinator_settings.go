@@ -30,5 +30,6 @@ func txnConfig(s *config.Static) txncoord.Config {
 	c.NumPartitions = int32(s.Int("transaction.state.log.num.partitions"))
 	c.IDExpirationMillis = int64(s.Int("transactional.id.expiration.ms"))
 	c.RemoveExpiredIntervalMillis = int64(s.Int("transaction.remove.expired.transaction.cleanup.interval.ms"))
+	c.FenceCommitAfterAbort = s.KafkaVersion() == config.Kafka43
 	return c
 }

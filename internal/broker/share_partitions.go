@@ -48,6 +48,7 @@ func (s *state) shareSettings(group string) *share.Settings {
 		MaxInFlight:   l.Long(config.Group, "share.partition.max.record.locks"),
 		Renewals:      l.Bool(config.Group, "share.renew.acknowledge.enable"),
 		DeadLetters:   deadLetterTopic(l) != "" && img.Features()["share.version"] >= deadLettersSince,
+		Unthrottled:   l.Static.KafkaVersion() < config.Kafka42,
 	}}
 	if strings.EqualFold(l.Effective(config.Group, "share.isolation.level"), "read_committed") {
 		settings.Isolation = replica.ReadCommitted

@@ -16,13 +16,16 @@ type formerDefault struct {
 	value  string
 }
 
-// formerDefaults lists the former defaults of broker and topic settings, oldest first.
+// formerDefaults lists the former defaults of broker, topic and group settings, oldest first.
 var formerDefaults = map[string][]formerDefault{
 	"group.coordinator.rebalance.protocols":     {{Kafka40, "classic"}, {Kafka41, "classic,consumer"}},
 	"group.consumer.migration.policy":           {{Kafka40, "disabled"}},
 	"group.consumer.assignment.interval.ms":     {{Kafka43, "0"}},
 	"group.share.assignment.interval.ms":        {{Kafka43, "0"}},
 	"group.streams.assignment.interval.ms":      {{Kafka43, "0"}},
+	"consumer.assignment.interval.ms":           {{Kafka43, "0"}},
+	"share.assignment.interval.ms":              {{Kafka43, "0"}},
+	"streams.assignment.interval.ms":            {{Kafka43, "0"}},
 	"log.message.timestamp.after.max.ms":        {{Kafka40, noLimitMillis}},
 	"message.timestamp.after.max.ms":            {{Kafka40, noLimitMillis}},
 	"transaction.partition.verification.enable": {{Kafka36, "false"}},
@@ -59,8 +62,9 @@ var topicKeysAdded = map[string]KafkaVersion{
 	"compression.gzip.level": Kafka38, "compression.lz4.level": Kafka38, "compression.zstd.level": Kafka38,
 	"remote.log.copy.disable": Kafka39, "remote.log.delete.on.disable": Kafka39,
 	"internal.segment.bytes":              Kafka41,
-	"errors.deadletterqueue.group.enable": Kafka44, "max.decompressed.message.bytes": Kafka44,
-	"remote.copy.lag.bytes": Kafka44, "remote.copy.lag.ms": Kafka44,
+	"max.decompressed.message.bytes":      Kafka42, // since the patch releases 4.2.2 and 4.3.2
+	"errors.deadletterqueue.group.enable": Kafka44,
+	"remote.copy.lag.bytes":               Kafka44, "remote.copy.lag.ms": Kafka44,
 }
 
 // groupKeysAdded holds the release that introduced each group config. The ones that aren't listed need LatestKafka.
@@ -74,11 +78,9 @@ var groupKeysAdded = map[string]KafkaVersion{
 
 	"streams.initial.rebalance.delay.ms": Kafka42,
 
-	"consumer.assignment.interval.ms": Kafka43, "consumer.assignor.offload.enable": Kafka43,
-	"share.assignment.interval.ms": Kafka43, "share.assignor.offload.enable": Kafka43,
+	"consumer.assignment.interval.ms": Kafka43, "share.assignment.interval.ms": Kafka43,
 	"share.delivery.count.limit": Kafka43, "share.partition.max.record.locks": Kafka43,
-	"share.renew.acknowledge.enable": Kafka43,
-	"streams.assignment.interval.ms": Kafka43, "streams.assignor.offload.enable": Kafka43,
+	"share.renew.acknowledge.enable": Kafka43, "streams.assignment.interval.ms": Kafka43,
 }
 
 // HasGroupKey reports whether a group config exists in this release.

@@ -1,6 +1,7 @@
 package share
 
 import (
+	"math"
 	"slices"
 	"time"
 )
@@ -145,7 +146,12 @@ func (p *Partition) acquisitionUnit(i int, from, last int64) (end int, limit int
 
 // throttledFrom returns the delivery count at which throttling starts. From then on, each attempt halves the number of
 // records that are delivered together.
-func (r *Rules) throttledFrom() int16 { return max(2, (r.DeliveryLimit+1)/2) }
+func (r *Rules) throttledFrom() int16 {
+	if r.Unthrottled {
+		return math.MaxInt16
+	}
+	return max(2, (r.DeliveryLimit+1)/2)
+}
 
 // acquireUnit acquires the available records of p.runs[i:j], which were originally acquired together.
 func (w *acquirer) acquireUnit(i, j int, from, last, limit int64) (got int64) {
@@ -157,7 +163,7 @@ func (w *acquirer) acquireUnit(i, j int, from, last, limit int64) (got int64) {
 			continue
 		}
 		first, n := max(r.first, from), min(r.last, last)-max(r.first, from)+1
-		lastAttempt := rules.DeliveryLimit > 2 && r.deliveries >= rules.DeliveryLimit-1
+		lastAttempt := !rules.Unthrottled && rules.DeliveryLimit > 2 && r.deliveries >= rules.DeliveryLimit-1
 		if lastAttempt {
 			if got > 0 {
 				break

@@ -21,6 +21,8 @@ type Rules struct {
 	Renewals bool
 	// DeadLetters is set if rejected records go to a dead-letter topic.
 	DeadLetters bool
+	// Unthrottled is set if records stay together however often they were delivered, as in Kafka 4.1.
+	Unthrottled bool
 }
 
 // finalState returns the next state of a record that will not be delivered again.

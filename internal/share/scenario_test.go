@@ -72,6 +72,7 @@ func (d *driver) run(command string) (out []string) {
 		if v, ok := named["locks"]; ok {
 			d.rules.MaxInFlight = v
 		}
+		d.rules.Unthrottled = named["unthrottled"] == 1
 		d.rules.DeadLetters = len(args) > 0
 	case "acquire":
 		say("%s", d.acquire(args, named))

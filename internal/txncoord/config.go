@@ -9,7 +9,10 @@ type Config struct {
 	IDExpirationMillis, RemoveExpiredIntervalMillis int64
 	// CommitTimeoutMillis is how long a write to __transaction_state may wait for its commit.
 	CommitTimeoutMillis int64
-	Limits              Limits
+	// FenceCommitAfterAbort makes a commit with the epoch of an aborted transaction fail with PRODUCER_FENCED instead of
+	// INVALID_TXN_STATE. Kafka 4.3.2 does this, but 4.4.0 doesn't.
+	FenceCommitAfterAbort bool
+	Limits                Limits
 }
 
 // Limits caps the state that clients can create in a coordinator, and how long requests wait. Kafka has no such limits.

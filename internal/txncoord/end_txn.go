@@ -55,6 +55,8 @@ func (s *Shard) endTxn(out *coord.Output, r *EndTxn) {
 		r.respond(out, noProducer, kerr.ProducerFenced.Code)
 	case repeated && t.producerEpoch > epochLimit && t.nextProducerID < 0:
 		r.respond(out, noProducer, kerr.ProducerFenced.Code) // the producer was fenced with the reserved maximum epoch
+	case repeated && r.Commit && t.state == CompleteAbort && s.cfg.FenceCommitAfterAbort:
+		r.respond(out, noProducer, kerr.ProducerFenced.Code)
 	case t.state == Ongoing:
 		s.prepareEnd(out, t, r)
 	case t.isPrepared() && (t.state == PrepareCommit) == r.Commit:

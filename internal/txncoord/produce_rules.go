@@ -17,6 +17,9 @@ type ProduceRules struct {
 	Verify bool
 	// SupportsAbortable is set if the client supports the TRANSACTION_ABORTABLE error.
 	SupportsAbortable bool
+	// AnyFirstSequence lets a producer's first batch in a partition have any sequence number even in transaction
+	// version 2, as in Kafka 4.0.
+	AnyFirstSequence bool
 }
 
 // Enabled reports whether batches need verification. If not, they are appended without a storage.TxnPoint.
@@ -24,7 +27,7 @@ func (r ProduceRules) Enabled() bool { return r.V2 || r.Verify }
 
 // Verification returns the Verification of one batch.
 func (r ProduceRules) Verification() Verification {
-	return Verification{needed: r.Enabled(), point: storage.TxnPoint{FromZero: r.V2}}
+	return Verification{needed: r.Enabled(), point: storage.TxnPoint{FromZero: r.V2 && !r.AnyFirstSequence}}
 }
 
 // BatchError maps the coordinator's error code to the Produce error for the batch, with an optional message for the

@@ -32,6 +32,13 @@ func TestProduceRules_TXN_15_16_first_record_of_a_transaction_is_verified(t *tes
 	}
 }
 
+func TestProduceRules_can_allow_any_first_sequence(t *testing.T) {
+	v := ProduceRules{V2: true, AnyFirstSequence: true}.Verification()
+	if !v.Decide(storage.TxnPoint{}, false) || v.Point().FromZero {
+		t.Errorf("the batch must be verified, but needn't start at sequence 0: %+v", v.Point())
+	}
+}
+
 func TestProduceRules_TXN_16_17_map_coordinator_errors(t *testing.T) {
 	for _, c := range []struct {
 		said, old, newer *kerr.Error

@@ -304,7 +304,7 @@ func brokerConfigs(l *diff.List) {
 		anonymous := diff.Ignore("the id is the deployment's", "Resources[].ResourceName")
 		keys := []string{"log.retention.ms", "message.max.bytes", "max.connections"}
 		look := func(label, maxBytes, retention string) {
-			t.Until("until "+label, 10*time.Second, func() bool {
+			t.Until("until "+label, time.Minute, func() bool { // Kafka first reconfigures the logs of all earlier cases
 				values := map[string]string{}
 				for _, config := range diff.Do(c, label, 4, describeConfig(brokerType, id, keys...)).Resources[0].Configs {
 					if config.Value != nil {

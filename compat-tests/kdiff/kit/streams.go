@@ -53,10 +53,19 @@ func Runs(req *kmsg.StreamsGroupHeartbeatRequest, partitions ...int32) *kmsg.Str
 }
 
 // StreamsGroup names a streams group that doesn't wait before its assignments. More settings are written as pairs of
-// key and value.
+// key and value. The case is skipped if the release lacks one of them.
 func StreamsGroup(t *diff.T, c *diff.Conn, name string, settings ...string) string {
 	group := t.Name(name)
-	settings = append(settings, "streams.initial.rebalance.delay.ms", "0", "streams.assignment.interval.ms", "0")
+	known := groupConfigNames(t, c, group)
+	for i := 0; i < len(settings); i += 2 {
+		if !known[settings[i]] {
+			t.Skip("the oracle has no group config " + settings[i])
+		}
+	}
+	settings = append(settings, "streams.initial.rebalance.delay.ms", "0")
+	if interval := "streams.assignment.interval.ms"; known[interval] {
+		settings = append(settings, interval, "0")
+	}
 	t.Quiet(func() {
 		resource := kmsg.NewIncrementalAlterConfigsRequestResource()
 		resource.ResourceType, resource.ResourceName = kmsg.ConfigResourceTypeGroupConfig, group
@@ -82,4 +91,22 @@ func StreamsGroup(t *diff.T, c *diff.Conn, name string, settings ...string) stri
 	})
 	t.Settle(500 * time.Millisecond) // the coordinator sees them, and new topics, a little later
 	return group
+}
+
+// groupConfigNames returns the names of the group configs that the broker has.
+func groupConfigNames(t *diff.T, c *diff.Conn, group string) map[string]bool {
+	resource := kmsg.NewDescribeConfigsRequestResource()
+	resource.ResourceType = kmsg.ConfigResourceTypeGroupConfig
+	resource.ResourceName = group
+	req := kmsg.NewPtrDescribeConfigsRequest()
+	req.Resources = append(req.Resources, resource)
+	names := map[string]bool{}
+	t.Quiet(func() {
+		for _, described := range diff.Do(c, "group configs", 4, req).Resources {
+			for _, config := range described.Configs {
+				names[config.Name] = true
+			}
+		}
+	})
+	return names
 }
