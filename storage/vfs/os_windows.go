@@ -255,9 +255,12 @@ func syncDir(name string) error {
 	if err != nil {
 		return err
 	}
-	h, err := windows.CreateFile(p, windows.GENERIC_READ|windows.GENERIC_WRITE, shareAll, nil, windows.OPEN_EXISTING,
-		windows.FILE_FLAG_BACKUP_SEMANTICS, 0)
-	if err != nil {
+	var h windows.Handle
+	if err := retryWhileInUse(func() (err error) {
+		h, err = windows.CreateFile(p, windows.GENERIC_READ|windows.GENERIC_WRITE, shareAll, nil, windows.OPEN_EXISTING,
+			windows.FILE_FLAG_BACKUP_SEMANTICS, 0)
+		return err
+	}); err != nil {
 		return err
 	}
 	err = windows.FlushFileBuffers(h)

@@ -6,10 +6,10 @@ import (
 	"golang.org/x/sys/windows"
 )
 
-// noSpaceCodes are the errors of a full volume and of an exhausted quota. Windows never returns ENOSPC, but tests
-// inject it.
-var noSpaceCodes = [...]syscall.Errno{syscall.ENOSPC, windows.ERROR_DISK_FULL, windows.ERROR_HANDLE_DISK_FULL,
-	windows.ERROR_DISK_QUOTA_EXCEEDED}
+// noSpaceCodes are the errors of a full volume and of an exhausted quota. Windows never returns ENOSPC or EDQUOT, but
+// tests inject them.
+var noSpaceCodes = [...]syscall.Errno{syscall.ENOSPC, syscall.EDQUOT, windows.ERROR_DISK_FULL,
+	windows.ERROR_HANDLE_DISK_FULL, windows.ERROR_DISK_QUOTA_EXCEEDED}
 
 // noDirSyncCodes are the errors of file systems that can't flush directories. Tests use EINVAL and ENOTSUP.
 var noDirSyncCodes = [...]syscall.Errno{syscall.EINVAL, syscall.ENOTSUP, windows.ERROR_ACCESS_DENIED,
