@@ -4,7 +4,6 @@ package listen
 
 import (
 	"context"
-	"errors"
 	"net"
 	"net/netip"
 	"syscall"
@@ -14,7 +13,10 @@ import (
 
 // boundSocket is an address to listen on later. On these systems, Go can't bind a socket without listening on it, so
 // the address is only checked, and another program may take it before the broker listens.
-type boundSocket struct{ address netip.AddrPort }
+type boundSocket struct {
+	network string
+	address netip.AddrPort
+}
 
 // addressInUse reports whether the error means that another socket has the address.
 func addressInUse(err error) bool { return errno.Is(err, syscall.EADDRINUSE) }
@@ -25,7 +27,20 @@ func bind(a netip.Addr, port int) (boundSocket, error) {
 	if !a.IsValid() {
 		a = netip.IPv6Unspecified()
 	}
-	s := boundSocket{netip.AddrPortFrom(a, uint16(port))}
+	if a.Unmap().Is4() {
+		// With "tcp", Go would take the IPv6 port too for 0.0.0.0, although another listener may have it.
+		return bindFamily("tcp4", a.Unmap(), port)
+	}
+	return bindFamily("tcp", a, port)
+}
+
+// bindOnlyIPv6 checks a port on all IPv6 addresses, to complement a separate socket for all IPv4 addresses.
+func bindOnlyIPv6(port int) (boundSocket, error) {
+	return bindFamily("tcp6", netip.IPv6Unspecified(), port)
+}
+
+func bindFamily(network string, a netip.Addr, port int) (boundSocket, error) {
+	s := boundSocket{network: network, address: netip.AddrPortFrom(a, uint16(port))}
 	l, err := s.listen()
 	if err != nil {
 		return boundSocket{}, err
@@ -35,12 +50,9 @@ func bind(a netip.Addr, port int) (boundSocket, error) {
 	return s, nil
 }
 
-// bindOnlyIPv6 binds nothing: a Go listener on 0.0.0.0 already covers both families.
-func bindOnlyIPv6(int) (boundSocket, error) { return boundSocket{}, errors.ErrUnsupported }
-
 func (s boundSocket) port() int { return int(s.address.Port()) }
 func (s boundSocket) close()    {}
 
 func (s boundSocket) listen() (net.Listener, error) {
-	return (&net.ListenConfig{}).Listen(context.Background(), "tcp", s.address.String())
+	return (&net.ListenConfig{}).Listen(context.Background(), s.network, s.address.String())
 }
