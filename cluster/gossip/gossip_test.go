@@ -61,6 +61,7 @@ func at(port int) option {
 // run starts a member called name.
 func run(t *testing.T, name string, options ...option) *running {
 	t.Helper()
+	testkit.NeedUDP(t)
 	log := &testkit.Output{}
 	cfg := Config{Logger: slog.New(slog.NewTextHandler(log, nil)),
 		Self: Member{NodeID: -1, StartedMillis: time.Now().UnixMilli()}, Resolver: &names{of: map[string][]string{}}}

@@ -14,6 +14,7 @@ import (
 // listening returns a transport from which only the test takes streams.
 func listening(t *testing.T) *transport {
 	t.Helper()
+	testkit.NeedUDP(t)
 	s, err := Listen(t.Context(), "127.0.0.1:0")
 	testkit.Check(t, err)
 	tr := newTransport(t.Context(), s, netip.AddrPortFrom(netip.MustParseAddr("127.0.0.1"), uint16(s.Port())))

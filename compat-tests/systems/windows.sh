@@ -6,7 +6,8 @@
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 here=$PWD/compat-tests/systems root=$PWD/.cache/wine
-"$here/unpack.sh" "$root" wine wine64
+# libc-bin has the locale C.UTF-8, without which Wine can create only files with ASCII names.
+"$here/unpack.sh" "$root" wine wine64 libc-bin
 # Unpacking runs no installation scripts. Wine's would provide zlib, with the mark by which Wine knows its own libraries.
 zlib=$root/usr/lib/x86_64-linux-gnu/wine/x86_64-windows/zlib1.dll
 cp "$root/usr/x86_64-w64-mingw32/lib/zlib1.dll" "$zlib"

@@ -13,6 +13,7 @@ import (
 )
 
 func TestMembership_where_others_reach_this_broker(t *testing.T) {
+	testkit.NeedUDP(t)
 	own := listen.OwnAddress(t.Context(), nil).String()
 	for _, tc := range []struct {
 		name                        string

@@ -48,12 +48,15 @@ func TestStart_on_Kafkas_own_directory(t *testing.T) {
 		!strings.Contains(err.Error(), "Apache Kafka data directory") || !strings.Contains(err.Error(), want) {
 		t.Errorf("%v, want %q in it", err, want)
 	}
-	cluster := map[string]string{"data-dir": dir, "adopt": "true", "bootstrap-expect": "3", "gossip": "127.0.0.1:0",
-		"internal": "127.0.0.1:0", "cluster-key": "0123456789abcdef"}
-	if _, err := Start(t.Context(), configtest.New(t, cluster), nopLog()); err == nil ||
-		!strings.Contains(err.Error(), "conflicts with --bootstrap-expect") {
-		t.Errorf("as one of three that form a cluster: %v", err)
-	}
+	t.Run("in a cluster", func(t *testing.T) {
+		testkit.NeedUDP(t)
+		cluster := map[string]string{"data-dir": dir, "adopt": "true", "bootstrap-expect": "3", "gossip": "127.0.0.1:0",
+			"internal": "127.0.0.1:0", "cluster-key": "0123456789abcdef"}
+		if _, err := Start(t.Context(), configtest.New(t, cluster), nopLog()); err == nil ||
+			!strings.Contains(err.Error(), "conflicts with --bootstrap-expect") {
+			t.Errorf("as one of three that form a cluster: %v", err)
+		}
+	})
 	if now := namesIn(t, dir); now != before {
 		t.Errorf("the directory has %s, had %s", now, before)
 	}

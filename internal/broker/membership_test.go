@@ -39,6 +39,7 @@ type testCluster struct {
 }
 
 func newTestCluster(t *testing.T, n int, key string) *testCluster {
+	testkit.NeedUDP(t)
 	c := &testCluster{t: t, key: key, brokers: make([]*Broker, n), logs: make([]*testkit.Output, n)}
 	for i := range n {
 		addr := testkit.FreeAddr(t)

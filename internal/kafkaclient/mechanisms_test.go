@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -24,7 +25,7 @@ func TestMechanisms(t *testing.T) {
 		fmt.Fprintf(w, `{"access_token":"for-%s","expires_in":"3600"}`, r.FormValue("scope"))
 	}))
 	defer provider.Close()
-	dir := t.TempDir()
+	dir := filepath.ToSlash(t.TempDir())
 	testkit.Check(t, os.WriteFile(dir+"/token", []byte("\ufeffa.b.c\r\n"), 0o600))
 	testkit.Check(t, os.WriteFile(dir+"/other", []byte("xyzzy"), 0o600))
 	t.Setenv("AWS_ACCESS_KEY_ID", "KEY")

@@ -13,6 +13,7 @@ import (
 	"net"
 	"strconv"
 	"sync"
+	"syscall"
 )
 
 // The range of ports. It is above the ports of well-known services and below the ports on which tests start other
@@ -114,7 +115,14 @@ func isFree(ctx context.Context, addr string) bool {
 		return false
 	}
 	udp, err := config.ListenPacket(ctx, "udp", addr)
-	return closed(udp, err) == nil
+	return NoUDP(err) || closed(udp, err) == nil
+}
+
+// NoUDP reports whether err means that no UDP socket can be opened at all. That is so under Wine 10, which lacks an
+// option that Go sets on every one.
+func NoUDP(err error) bool {
+	const wsaEOpNotSupp = syscall.Errno(10045)
+	return errors.Is(err, wsaEOpNotSupp)
 }
 
 func closed(c io.Closer, err error) error {

@@ -44,6 +44,9 @@ func TestWithOffset_reserves_the_blocks_of_both_ports(t *testing.T) {
 
 func TestAddr_skips_ports_in_use_on_another_host_or_protocol(t *testing.T) {
 	l, err := net.ListenPacket("udp", "127.0.0.1:0")
+	if NoUDP(err) {
+		t.Skip(err)
+	}
 	if err != nil {
 		t.Fatal(err)
 	}
