@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/batch"
@@ -76,6 +77,10 @@ func damagedLog(t *testing.T, f segmentFault, i int) (vfs.FS, *Log, OffsetRange)
 	l := openTest(t, fsys, testConfig(), OpenOptions{})
 	workload(t, l)
 	testkit.Check(t, l.Close(testNow))
+	// Windows' clock advances in steps of up to 16 ms, and the fault must give the file another modification time.
+	for closed := time.Now().UnixNano(); time.Now().UnixNano() == closed; {
+		time.Sleep(time.Millisecond)
+	}
 	return fsys, good, applyFault(t, fsys, f, i)
 }
 
