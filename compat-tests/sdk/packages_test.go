@@ -41,6 +41,24 @@ const kafka = await startKbroker();
 await kafka.cluster({ brokers: 3 });
 console.log(kafka.url);
 process.stdin.resume();`)
+	checkInterruptOfNpx(sh)
+}
+
+// checkInterruptOfNpx checks that the command kbroker outlives Ctrl-C, and passes it on except on Windows, where that
+// would kill the broker.
+func checkInterruptOfNpx(sh shell) {
+	dir := sh.t.TempDir()
+	sh.run("bash", "-ec", `cp -R ../lib "$0"; mkdir "$0/bin"; cd "$0/bin"
+		ln -s "$KBROKER_BIN" kbroker; ln -s "$KBROKER_BIN" kbroker.exe`, dir)
+	sh.dir = dir
+	for platform, want := range map[string]string{"linux": "handled: true, sent: 1", "win32": "handled: true, sent: 0"} {
+		contains(sh.t, sh.with("PLATFORM="+platform).run("node", "-e", `let sent = 0;
+require("node:child_process").ChildProcess.prototype.kill = () => sent++;
+Object.defineProperty(process, "platform", { value: process.env.PLATFORM });
+process.argv = ["node", "kbroker", "version"];
+require("./lib/cli.js");
+console.log("handled: " + process.emit("SIGINT") + ", sent: " + sent);`), want, "format version")
+	}
 }
 
 func TestJava(t *testing.T) {
