@@ -106,6 +106,17 @@ JSON
   npm pack --silent --pack-destination "$out/node" >/dev/null
 }
 
+# compress FILE replaces a binary for $arch by FILE.xz, which is about 30% smaller than a jar would make it. Only a
+# release needs that, for Maven Central's quota, so without xz the file stays as it is.
+compress() {
+  if ! xz --arm64 --lzma2 </dev/null >/dev/null 2>&1; then
+    echo "sdk/build.sh: the jar for $os/$arch is larger than in a release, because xz 5.4 or later isn't installed" >&2
+    return
+  fi
+  # The dictionary's size is also the memory that the test's JVM needs to unpack the file.
+  xz --threads=1 "--${arch/amd64/x86}" --lzma2=preset=6,dict=16MiB "$1"
+}
+
 # build_java creates a Maven repository.
 build_java() {
   sources java pom.xml src
@@ -128,6 +139,7 @@ build_java() {
       names "$system"
       mkdir -p "$work/jar-$os-$arch/kbroker-bin"
       cp -R "$bin" "$work/jar-$os-$arch/kbroker-bin"
+      compress "$work/jar-$os-$arch/kbroker-bin/$os-$arch/$file"
       jar --create --file "$binary-$os-$arch.jar" -C "$work/jar-$os-$arch" .
       case $os in linux) is='<name>linux</name>' ;; darwin) is='<family>mac</family>' ;; *) is='<family>windows</family>' ;; esac
       cat <<XML

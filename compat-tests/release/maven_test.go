@@ -87,6 +87,8 @@ func TestMaven_succeeds_only_once_the_deployment_is_published(t *testing.T) {
 	sh.prints("RELEASE_TAG=v1.2.3-rc.1 "+publish, "1.2.3-rc.1 is a pre-release, so it isn't uploaded to Maven Central")
 	sh.fails("MAVEN_GPG_KEY= "+publish, "MAVEN_GPG_KEY is not set")
 	sh.fails("MAVEN_TOKEN=wrong "+publish, "the upload failed: invalid token")
+	sh.fails("cp -R java large; head -c 76000000 /dev/urandom >large/$FILE.jar; $SCRIPTS/maven.sh large",
+		"the bundle has 76 MB, and the limit is 75 MB")
 	sh.fails(publish, "no public key")
 	sh.run(publish)
 	sh.prints(publish, "Maven Central already has 1.2.3")

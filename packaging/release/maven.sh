@@ -9,7 +9,8 @@ set -euo pipefail
 # shellcheck source=packaging/release/common.sh
 . "$(dirname "$0")/common.sh"
 
-# A release has six binaries, and takes about as much as Central allows in a month.
+# Central allows about 80 MB a month. A release has six binaries, and takes most of that.
+max_megabytes=75
 if prerelease; then
   echo "$version is a pre-release, so it isn't uploaded to Maven Central"
   exit
@@ -39,7 +40,10 @@ find "$work/bundle" -name '*.jar' -o -name '*.pom' | while read -r file; do
 done
 (cd "$work/bundle" && python3 -m zipfile --create ../bundle.zip ./*)
 
-echo "uploading $(($(wc -c <"$work/bundle.zip") / 1000000)) MB"
+megabytes=$(($(wc -c <"$work/bundle.zip") / 1000000))
+((megabytes <= max_megabytes)) ||
+  fail "the bundle has $megabytes MB, and the limit is $max_megabytes MB. Was it built without xz?"
+echo "uploading $megabytes MB"
 id=$(api "upload?name=kbroker-$version&publishingType=AUTOMATIC" --form "bundle=@$work/bundle.zip") || fail "the upload failed: $id"
 
 # is_published: whether the deployment is complete. A failed status request is retried, a failed deployment isn't.

@@ -23,6 +23,9 @@
 
   <!-- None of these is transitive. Only the JUnit and Spring classes need the provided ones. -->
   <dependencies>
+    <dependency> <!-- Copied into the jar under another package name. Its license, 0BSD, requires no notice. -->
+      <groupId>org.tukaani</groupId><artifactId>xz</artifactId><version>1.12</version><optional>true</optional>
+    </dependency>
     <dependency>
       <groupId>org.junit.jupiter</groupId><artifactId>junit-jupiter-api</artifactId><version>5.12.2</version>
       <scope>provided</scope>
@@ -99,6 +102,25 @@
             <manifestEntries><Automatic-Module-Name>io.github.kbroker</Automatic-Module-Name></manifestEntries>
           </archive>
         </configuration>
+      </plugin>
+      <plugin>
+        <artifactId>maven-shade-plugin</artifactId><version>3.6.1</version>
+        <executions>
+          <execution>
+            <goals><goal>shade</goal></goals>
+            <configuration>
+              <createDependencyReducedPom>false</createDependencyReducedPom>
+              <relocations>
+                <relocation>
+                  <pattern>org.tukaani.xz</pattern><shadedPattern>io.github.kbroker.shaded.xz</shadedPattern>
+                </relocation>
+              </relocations>
+              <filters>
+                <filter><artifact>org.tukaani:xz</artifact><includes><include>org/**</include></includes></filter>
+              </filters>
+            </configuration>
+          </execution>
+        </executions>
       </plugin>
       <plugin> <!-- A jar that is built from a clone contains the binary for this machine. -->
         <groupId>org.codehaus.mojo</groupId><artifactId>exec-maven-plugin</artifactId><version>3.5.0</version>

@@ -5,6 +5,7 @@ import static java.nio.file.StandardCopyOption.REPLACE_EXISTING;
 import static java.nio.file.StandardOpenOption.CREATE;
 import static java.nio.file.StandardOpenOption.WRITE;
 
+import java.io.BufferedInputStream;
 import java.io.IOException;
 import java.io.InputStream;
 import java.net.JarURLConnection;
@@ -16,6 +17,7 @@ import java.nio.file.Path;
 import java.util.Locale;
 import java.util.zip.CRC32;
 import java.util.zip.CheckedInputStream;
+import org.tukaani.xz.XZInputStream;
 
 /**
  * Finds the kbroker binary. A binary can't run from a jar, so each release is unpacked once, into the user's cache.
@@ -24,6 +26,8 @@ import java.util.zip.CheckedInputStream;
 final class Binary {
   private static final String OS = System.getProperty("os.name").toLowerCase(Locale.ROOT);
   private static final String FILE = OS.startsWith("windows") ? "kbroker.exe" : "kbroker";
+  /** A release's binaries have this suffix. With only a jar's own compression they would exceed Maven Central's quota. */
+  private static final String XZ = ".xz";
 
   private Binary() {}
 
@@ -37,14 +41,16 @@ final class Binary {
     String named = Kbroker.setting("KBROKER_BIN");
     if (named != null) return named;
     for (String directory : new String[] {platform(), "local"}) {
-      URL packed = Binary.class.getResource("/kbroker-bin/" + directory + "/" + FILE);
-      if (packed != null) return unpack(packed).toString();
+      for (String name : new String[] {FILE + XZ, FILE}) {
+        URL packed = Binary.class.getResource("/kbroker-bin/" + directory + "/" + name);
+        if (packed != null) return unpack(packed, cache()).toString();
+      }
     }
     return FILE; // in PATH
   }
 
-  private static Path unpack(URL packed) throws IOException {
-    Path directory = cache().resolve("kbroker").resolve("junit-" + Long.toHexString(checksum(packed)));
+  static Path unpack(URL packed, Path cache) throws IOException {
+    Path directory = cache.resolve("kbroker").resolve("junit-" + Long.toHexString(checksum(packed)));
     Path program = directory.resolve(FILE);
     if (Files.isExecutable(program)) return program;
     Files.createDirectories(directory);
@@ -54,7 +60,7 @@ final class Binary {
         InputStream in = packed.openStream()) {
       if (Files.isExecutable(program)) return program;
       Path part = directory.resolve("part");
-      Files.copy(in, part, REPLACE_EXISTING);
+      Files.copy(packed.getPath().endsWith(XZ) ? Xz.decompress(in) : in, part, REPLACE_EXISTING);
       if (!part.toFile().setExecutable(true)) throw new IOException(part + " can't be made executable");
       return Files.move(part, program, ATOMIC_MOVE);
     }
@@ -74,5 +80,12 @@ final class Binary {
     if (named != null && !named.isEmpty()) return Path.of(named);
     Path home = Path.of(System.getProperty("user.home"));
     return Files.isWritable(home) ? home.resolve(".cache") : Path.of(".cache").toAbsolutePath();
+  }
+
+  /** A class of its own, so that the library is loaded only when a binary is unpacked. */
+  private static final class Xz {
+    static InputStream decompress(InputStream in) throws IOException {
+      return new XZInputStream(new BufferedInputStream(in));
+    }
   }
 }
