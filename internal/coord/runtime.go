@@ -33,9 +33,9 @@ const (
 	// After that they fail with a retriable error. Waiting is worthwhile because most loads finish before a client would
 	// have retried.
 	loadWaitTimeout = 200 * time.Millisecond
-	// noSpaceLoadRetry is the backoff after a load could not open the log for lack of memory or disk space. It is short,
-	// because such retries are cheap.
-	noSpaceLoadRetry = time.Second
+	// passingLoadRetry is the backoff after a load failed for lack of memory or disk space, or because the log awaits a
+	// repair. It is short, because these causes pass by themselves.
+	passingLoadRetry = time.Second
 	// failedLoadRetry is the backoff after a load failed for any other reason.
 	failedLoadRetry = time.Minute
 	// loadReadBytes is the number of bytes per read while a log is loaded.

@@ -305,10 +305,19 @@ func TestLoad_starts_on_the_first_request(t *testing.T) {
 }
 
 func TestLoad_is_retried_after_a_failure(t *testing.T) {
+	retriedAfter(t, storage.ErrStorage, time.Minute)
+}
+
+func TestLoad_is_retried_soon_while_the_log_awaits_a_repair(t *testing.T) {
+	retriedAfter(t, storage.ErrDamaged, time.Second)
+}
+
+func retriedAfter(t *testing.T, failure error, backoff time.Duration) {
+	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		l := &coordtest.Log{}
 		l.Put(batch.NewBuilder().Append(1, []byte("a"), []byte("1")).Build())
-		l.FailReads(storage.ErrStorage)
+		l.FailReads(failure)
 		r := newRuntime(t)
 		r.Load(0, 0, l)
 		synctest.Wait()
@@ -316,7 +325,7 @@ func TestLoad_is_retried_after_a_failure(t *testing.T) {
 			t.Errorf("got %v", err)
 		}
 		l.FailReads(nil)
-		time.Sleep(time.Minute)
+		time.Sleep(backoff)
 		synctest.Wait()
 		wantAll(t, "replayed", replayed(t, r), "0:a=1")
 	})

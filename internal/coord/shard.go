@@ -469,9 +469,10 @@ func (s *shard[M]) retryLoad(err error) {
 		return
 	}
 	wait := failedLoadRetry
-	// The partition already logs that it is out of disk space or memory.
-	if errors.Is(err, storage.ErrNoSpace) || errors.Is(err, storage.ErrMemoryBudget) {
-		wait = noSpaceLoadRetry
+	// The partition already logs these causes.
+	if errors.Is(err, storage.ErrNoSpace) || errors.Is(err, storage.ErrMemoryBudget) ||
+		errors.Is(err, storage.ErrDamaged) {
+		wait = passingLoadRetry
 	} else if s.log.CheckLeader() == nil {
 		s.runtime.cfg.Logger.Error("failed to load coordinator partition; retrying", "partition",
 			s.partition, "error", err)
