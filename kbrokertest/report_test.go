@@ -92,3 +92,16 @@ func TestCalls_wait_for_the_next_leader(t *testing.T) {
 		c.MoveLeader(t, "orders", 0, id) // it has to catch up first
 	}
 }
+
+// The followers have the record, but the response that tells them that it is committed is still on its way.
+func TestFindRecords_waits_until_a_new_leader_knows_the_high_watermark(t *testing.T) {
+	c := kbrokertest.StartCluster(t, 3, kbrokertest.Topic("orders", 1))
+	c.MoveLeader(t, "orders", 0, 1)
+	c.Fail(t, kbrokertest.Fault{API: "Fetch", From: "brokers", Topic: "orders", Delay: 300 * time.Millisecond,
+		Times: kbrokertest.Always})
+	c.ProduceText(t, "orders", "a")
+	c.Kill(1)
+	if found := c.FindRecords(t, kbrokertest.RecordFilter{Topic: "orders"}); len(found) != 1 {
+		t.Errorf("there are %d records", len(found))
+	}
+}

@@ -222,6 +222,14 @@ func (p *Partition) OffsetsKnown() error {
 	return nil
 }
 
+// HighWatermarkPending reports whether OffsetsKnown fails now, but will succeed once the in-sync replicas have fetched.
+// Below min.insync.replicas the high watermark doesn't advance, so there is nothing to wait for.
+func (p *Partition) HighWatermarkPending() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.leads && p.leader.highWatermarkUncertain() && !p.leader.belowMinISR()
+}
+
 // OffsetForTimestamp returns the first record that has the given or a later timestamp and is visible at the isolation
 // level. Offset is -1 if there is none (rules LOFF-03 and LOFF-04). The method also works on a follower; the caller
 // must check whether that is allowed. Like Read, it may return ErrRemotePending.

@@ -14,6 +14,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/quorum"
 	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/base/wake"
 	"github.com/kbroker/kbroker/internal/control/rest"
 	"github.com/kbroker/kbroker/internal/coord"
 	"github.com/kbroker/kbroker/storage"
@@ -76,6 +77,23 @@ type leaderChanging struct{ *rest.Problem }
 
 func (l leaderChanging) Unwrap() error { return l.Problem }
 
+// highWatermarkPending is the error for a new leader that has yet to learn which of its records are committed.
+type highWatermarkPending struct{ leader *replica.Partition }
+
+func (h highWatermarkPending) Error() string {
+	return fmt.Sprintf("the new leader of %s doesn't know its high watermark yet", h.leader.Name())
+}
+
+func (highWatermarkPending) Unwrap() error { return replica.ErrOffsetNotAvailable }
+
+// checkHighWatermark returns a transient error while a read of the leader could miss acknowledged records.
+func checkHighWatermark(leader *replica.Partition) error {
+	if leader.HighWatermarkPending() {
+		return highWatermarkPending{leader: leader}
+	}
+	return nil
+}
+
 // errMoved means that a partition's leader changed before anything was written.
 var errMoved = errors.New("the leader has changed")
 
@@ -87,10 +105,16 @@ const leaderTimeout = 15 * time.Second
 func (c *Control) retryTransient(ctx context.Context, do func([]Broker) error) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, leaderTimeout)
 	defer cancel()
-	_, _ = c.await(ctx, func(_ *waiter, brokers []Broker) (bool, error) {
+	_, _ = c.await(ctx, func(w *waiter, brokers []Broker) (bool, error) {
 		err = errNotReady
 		if len(brokers) > 0 {
 			err = do(brokers)
+		}
+		if pending := (highWatermarkPending{}); errors.As(err, &pending) {
+			w.watch(pending.leader)
+			if !pending.leader.HighWatermarkPending() { // it advanced before the watch began
+				wake.Signal(w.woken)
+			}
 		}
 		return !c.isTransient(err), nil
 	})
@@ -107,6 +131,9 @@ func (c *Control) onLeader(ctx context.Context, topic string, partition int32,
 	return c.retryTransient(ctx, func(brokers []Broker) error {
 		led, err := leaderOf(brokers, topic, partition)
 		if err != nil {
+			return err
+		}
+		if err := checkHighWatermark(led); err != nil {
 			return err
 		}
 		return do(led)

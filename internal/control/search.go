@@ -205,6 +205,9 @@ func (s *search) positionIn(ctx context.Context, p *replica.Partition) (at *read
 }
 
 func (s *search) read(ctx context.Context, p *replica.Partition, codec *serde.Codec) error {
+	if err := checkHighWatermark(p); err != nil {
+		return err
+	}
 	at, err := s.positionIn(ctx, p)
 	if err != nil {
 		return err

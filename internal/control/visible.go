@@ -131,6 +131,9 @@ func (w *waiter) count(ctx context.Context, p *replica.Partition, enough int64) 
 // the value of enough. In that case, unread returns the end offset minus the committed offset, which may be an
 // overestimate.
 func unread(ctx context.Context, p *replica.Partition, committed, enough int64) (int64, error) {
+	if err := checkHighWatermark(p); err != nil {
+		return 0, err
+	}
 	start, end, stable := p.Offsets()
 	lag := offsets.Range{Start: start, End: end}.Lag(committed)
 	from := end - lag
