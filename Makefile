@@ -21,6 +21,8 @@ WAITING := ./kbrokertest ./internal/broker
 # The packages whose own code starts goroutines, and kbrokertest, whose tests run them all together.
 CONCURRENT = ./kbrokertest $(shell grep -rlE --include='*.go' --exclude='*_test.go' '^\s+go [a-z]|\.Go\W|AfterFunc\W' \
 	cluster groupcoord handlers internal storage wire | grep -vE '^internal/(sim|testutil)/' | sed 's|^|./|; s|/[^/]*$$||' | sort -u)
+# Tests that measure sizes or try every crash point. They are slow under the race detector, so only the nightly run adds it.
+SLOW_IN_RACE := every_operation|at_any_point|_anywhere_|in_each_way|AgreeWithAModel|TestLogStart|_CONN_22_t|_stays_small|TestDiskBudget_[ash]|_brings_a_node
 # The suites with real clients that make test runs, and those that CI adds. make test-nightly runs all.
 QUICK_COMPAT := ./compat-tests/franzgo ./compat-tests/kcat
 CI_COMPAT := $(addprefix ./compat-tests/,chaos cluster crash scrub program backup follow)
@@ -77,15 +79,15 @@ test-all: ## everything that CI runs: make test, then make test-more
 test-more: build ## the rest of CI: linters, the public API, simulations, clusters of real processes, franz-go's own tests, the race detector
 	{ CGO_ENABLED=1 nice -n 19 $(GO) list -race -export -deps -test $(CONCURRENT) >/dev/null; \
 	nice -n 19 $(GO) test -short -p 1 -timeout 30m $(SIMULATIONS); } & sims=$$!; \
-	nice -n 19 $(MAKE) --keep-going lint cross api APIFLAGS=-short & checks=$$!; failed=0; \
+	nice -n 19 $(MAKE) --keep-going lint cross api APIFLAGS=-short LINT_SHORT=1 & checks=$$!; failed=0; \
 	$(COMPAT_TEST) -short $(CI_COMPAT) || failed=1; \
 	$(COMPAT_TEST) ./compat-tests/franzgo -run '$(KGO_SUITE).*cluster' || failed=1; \
-	$(MAKE) race RACEFLAGS=-short RACED='$(CONCURRENT)' || failed=1; \
+	$(MAKE) race RACEFLAGS='-short -skip "$(SLOW_IN_RACE)"' RACED='$(CONCURRENT)' || failed=1; \
 	wait $$sims || failed=1; wait $$checks && exit $$failed
 
 test-nightly: build ## what CI leaves out: every seed and crash point, Kafka's responses beside ours, all clients, an upgrade, the race detector on all packages
 	failed=0; $(GO) test -p 3 -timeout 30m $(UNIT) || failed=1; \
-	$(MAKE) --keep-going api test-portable kdiff compat upgrade race FROM=$(LAST_RELEASE) && exit $$failed
+	$(MAKE) --keep-going api test-portable kdiff compat upgrade race lint FROM=$(LAST_RELEASE) && exit $$failed
 
 unit: ## vet and the tests of every package, without external clients
 	$(GO) vet ./...

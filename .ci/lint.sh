@@ -7,8 +7,13 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 root=$PWD
 
+# A few test files import Testcontainers, Kubernetes and other clients, which take minutes to analyse. With LINT_SHORT=1,
+# they get the linters that need no types.
+heavy=" compat-tests/image/go compat-tests/scenarios/goservices packaging/kubernetes "
 git ls-files '*/go.mod' | while read -r mod; do
-  (cd "$(dirname "$mod")" && "$@" run --config "$root/.golangci.yml" ./...)
+  dir=$(dirname "$mod") fast=false
+  if [ -n "${LINT_SHORT:-}" ] && [[ $heavy == *" $dir "* ]]; then fast=true; fi
+  (cd "$dir" && "$@" run --config "$root/.golangci.yml" --fast-only="$fast" ./...)
 done
 
 if ! command -v shellcheck >/dev/null && [ "$(id -u)" = 0 ] && command -v apt-get >/dev/null; then
