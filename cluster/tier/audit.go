@@ -136,23 +136,7 @@ func (m *Manager) explains(
 func (r *recovery) sameBatch(
 	ctx context.Context, id partitionID, s metadata.RemoteSegment, l *storage.Log, offset int64,
 ) (bool, error) {
-	footer, err := r.readFooter(ctx, id, s)
-	if err != nil {
-		return false, err
-	}
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
-	var stored []byte
-	for range stateAttempts {
-		if stored, err = footer.BatchAt(ctx, offset); !errors.Is(err, object.ErrCorrupt) {
-			break
-		}
-	}
-	if isMissingOrCorrupt(err) {
-		if markerErr := readMarker(ctx, r.store, r.storeID); markerErr != nil {
-			return false, markerErr
-		}
-	}
+	stored, err := r.readBatches(ctx, id, s, offset, (*object.Footer).BatchAt)
 	if err != nil {
 		return false, err
 	}

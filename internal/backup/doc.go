@@ -48,6 +48,10 @@
 // __transaction_state stays empty, so that no producer continues a transaction that is missing records. The result
 // depends only on the backups and the options, so replicas that are restored on different machines are identical.
 //
+// With tiered storage, each tiered partition comes from the source that reaches further, provided that the two have the
+// same history (restore_overlap.go). An open transaction gets the outcome that tiered storage has
+// (restore_outcomes.go).
+//
 // # Code structure
 //
 // The decision logic does no I/O and reads no clock. It is in partitionCopy, reusableChunks, retention, planner and

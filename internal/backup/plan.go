@@ -27,6 +27,9 @@ type plan struct {
 	// decided holds, by producer ID, the transactions in state PrepareCommit. They are committed, but the backup may not
 	// contain all of their markers.
 	decided map[int64]kmsg.TxnMetadataValue
+	// committedLater holds the producers whose transaction is open at the end of a partition, and was committed according
+	// to tiered storage.
+	committedLater map[storage.TopicPartition][]int64
 	// revoked holds the positions of the commit markers that are restored as abort markers, because part of their
 	// transaction is after the target time of the restore.
 	revoked map[position]bool
@@ -44,7 +47,8 @@ type position struct {
 // fills in the transaction decisions.
 func newPlan(m *Manifest, wanted func(topic string) bool) *plan {
 	pl := &plan{millis: m.Time.UnixMilli(), omitted: map[string]bool{}, ends: map[storage.TopicPartition]int64{},
-		decided: map[int64]kmsg.TxnMetadataValue{}, joins: map[storage.TopicPartition]*join{}}
+		decided: map[int64]kmsg.TxnMetadataValue{}, committedLater: map[storage.TopicPartition][]int64{},
+		joins: map[storage.TopicPartition]*join{}}
 	for _, p := range m.Partitions {
 		if wanted(p.Topic) {
 			pl.partitions = append(pl.partitions, new(*p))
@@ -56,8 +60,11 @@ func newPlan(m *Manifest, wanted func(topic string) bool) *plan {
 	return pl
 }
 
-// commits reports whether the coordinator had decided to commit a transaction that is open at the end of a partition.
+// commits reports whether a transaction that is open at the end of a partition is known to be committed.
 func (pl *plan) commits(tp storage.TopicPartition, producerID int64, epoch int16) bool {
+	if slices.Contains(pl.committedLater[tp], producerID) {
+		return true
+	}
 	d, ok := pl.decided[producerID]
 	// With transaction version 2, the commit decision bumps the producer epoch. Records that already have the bumped epoch
 	// belong to the next transaction, which may not appear in __transaction_state yet.

@@ -68,12 +68,19 @@ type tieredPlanner struct {
 	// source is the metadata in the backup, or an empty image.
 	source  *metadata.Image
 	storeID string
-	losses  []string
+	// losses describes the records that tiered storage lacks, and conflicts the partitions in which it contradicts the
+	// backup. diverged has the topics of those partitions.
+	losses, conflicts []string
+	diverged          map[string]bool
+	// backedUp has the backup's partitions, and replaced the partitions that are taken from tiered storage.
+	backedUp map[storage.TopicPartition]*partition
+	replaced map[storage.TopicPartition]bool
 }
 
 // prepareTiered replaces prepare if Tiered is set. From may be nil.
 func (r *restorer) prepareTiered(ctx context.Context) (err error) {
-	t := &tieredPlanner{restorer: r, source: &metadata.Image{}}
+	t := &tieredPlanner{restorer: r, source: &metadata.Image{}, diverged: map[string]bool{},
+		backedUp: map[storage.TopicPartition]*partition{}, replaced: map[storage.TopicPartition]bool{}}
 	if r.From != nil {
 		if err := r.prepare(ctx); err != nil {
 			return err
@@ -99,19 +106,63 @@ func (r *restorer) prepareTiered(ctx context.Context) (err error) {
 		return err
 	}
 	t.losses = found.Losses
-	if err := t.addTopics(found.Topics); err != nil {
+	if err := t.combine(ctx, found.Topics); err != nil {
 		return err
 	}
-	if len(t.losses) > 0 && !r.AcceptLoss {
-		return &LossError{Differences: t.losses, Summary: "nothing was restored: records are missing from tiered storage. " +
-			"Pass --accept-loss to restore the rest"}
+	if err := t.checkLosses(); err != nil {
+		return err
 	}
-	r.result.Accepted = append(r.result.Accepted, t.losses...)
 	t.note("Start the broker with this location as --tiered-storage.")
 	for _, origin := range tier.Origins(r.image) {
 		t.note("Don't delete the directory %s there: the restored records stay in it. The broker only reads it. Once the "+
 			"former cluster is gone for good, run kbroker tier take-over, so that its objects expire.", origin)
 	}
+	return nil
+}
+
+// combine adds the recovered topics to the backup's, if there is one.
+func (t *tieredPlanner) combine(ctx context.Context, topics []*tier.RecoveredTopic) error {
+	for _, p := range t.plan.partitions {
+		t.backedUp[p.TopicPartition()] = p
+	}
+	overlaps, err := t.compareLogs(ctx, topics)
+	if err != nil {
+		return err
+	}
+	open, err := t.findOutcomes(ctx, overlaps)
+	if err != nil {
+		return err
+	}
+	if err := t.addTopics(topics); err != nil {
+		return err
+	}
+	t.applyOutcomes(open)
+
+	// The brokers of a cluster compare this ID, which shows whether the store changed between their restores.
+	id, digest := t.image.Formation(), sha256.New()
+	digest.Write(t.image.EncodeSnapshot())
+	fmt.Fprint(digest, t.plan.committedLater)
+	if id == "" {
+		id = restored.IDPrefix + "none"
+	}
+	id = fmt.Sprintf("%s with tiered storage (%x)", id, digest.Sum(nil)[:8])
+	return t.apply([]metadata.Record{metadata.FormationRecord(id)})
+}
+
+// checkLosses returns a *LossError if records would be left out, and the request doesn't accept that.
+func (t *tieredPlanner) checkLosses() error {
+	var remedies []string
+	if len(t.conflicts) > 0 {
+		remedies = append(remedies, divergenceSummary)
+	}
+	if len(t.losses) > 0 {
+		remedies = append(remedies, "records are missing from tiered storage. Pass --accept-loss to restore the rest")
+	}
+	all := slices.Concat(t.conflicts, t.losses)
+	if len(all) > 0 && !t.AcceptLoss {
+		return &LossError{Differences: all, Summary: "nothing was restored: " + strings.Join(remedies, ". Also, ")}
+	}
+	t.result.Accepted = append(t.result.Accepted, all...)
 	return nil
 }
 
@@ -206,9 +257,7 @@ func (t *tieredPlanner) addTopics(topics []*tier.RecoveredTopic) (err error) {
 			return fmt.Errorf("topic %s: %w", topic.Name, err)
 		}
 	}
-	replaced := map[storage.TopicPartition]bool{}
 	for _, p := range t.result.Tiered {
-		replaced[p.TopicPartition] = !p.FromBackup
 		if info := *t.image.Partition(p.Topic, p.Partition); len(t.result.Brokers) > 1 && info.Leader >= 0 {
 			info.Leader = -1
 			asRestored = append(asRestored, metadata.PartitionRecord{TopicID: t.image.Topic(p.Topic).ID,
@@ -216,17 +265,9 @@ func (t *tieredPlanner) addTopics(topics []*tier.RecoveredTopic) (err error) {
 		}
 	}
 	t.plan.partitions = slices.DeleteFunc(t.plan.partitions, func(p *partition) bool {
-		return replaced[p.TopicPartition()]
+		return t.replaced[p.TopicPartition()]
 	})
-	if err := t.apply(asRestored); err != nil {
-		return err
-	}
-	// The brokers of a cluster compare this ID, which shows whether the store changed between their restores.
-	id, digest := t.image.Formation(), sha256.Sum256(t.image.EncodeSnapshot())
-	if id == "" {
-		id = restored.IDPrefix + "none"
-	}
-	return t.apply([]metadata.Record{metadata.FormationRecord(fmt.Sprintf("%s with tiered storage (%x)", id, digest[:8]))})
+	return t.apply(asRestored)
 }
 
 func (t *tieredPlanner) apply(records []metadata.Record) error {
@@ -242,8 +283,12 @@ func (t *tieredPlanner) addTopic(topic *tier.RecoveredTopic) error {
 	existing, newer := t.image.Topic(topic.Name), topic.Index > t.source.Index
 	resource := metadata.ConfigResource{Type: metadata.ResourceTopic, Name: topic.Name}
 	switch same := existing != nil && existing.ID == topic.ID; {
+	case t.diverged[topic.Name]:
+		return nil
 	case !newer && (!same || !existing.Partitions[0].Remote.Active()):
-		return nil // the topic was deleted before the backup, or its tiering was disabled
+		t.note("The objects of %s were left out, because the backup is newer and has no such tiered topic. If it wasn't "+
+			"deleted and its tiering wasn't disabled, restore it without the backup.", topic.Name)
+		return nil
 	case !newer:
 		op.Configs = nil
 	case existing != nil && !same:
@@ -279,12 +324,8 @@ func (t *tieredPlanner) addTopic(topic *tier.RecoveredTopic) error {
 // usesLog reports whether a partition is taken from tiered storage rather than from the backup.
 func (t *tieredPlanner) usesLog(tp storage.TopicPartition, l *tier.RecoveredLog) bool {
 	p := TieredPartition{TopicPartition: tp, Start: l.Start, End: l.End, Objects: len(l.Segments), NewestMillis: -1}
-	if end, inBackup := t.plan.ends[tp]; inBackup && end >= l.End {
-		start := end
-		if i := slices.IndexFunc(t.plan.partitions, func(p *partition) bool { return p.TopicPartition() == tp }); i >= 0 {
-			start = t.plan.partitions[i].Start
-		}
-		t.result.Tiered = append(t.result.Tiered, TieredPartition{TopicPartition: tp, Start: start, End: end,
+	if b := t.backedUp[tp]; b != nil && b.End >= l.End {
+		t.result.Tiered = append(t.result.Tiered, TieredPartition{TopicPartition: tp, Start: b.Start, End: b.End,
 			NewestMillis: -1, FromBackup: true})
 		return false
 	}
@@ -295,7 +336,7 @@ func (t *tieredPlanner) usesLog(tp storage.TopicPartition, l *tier.RecoveredLog)
 	for _, loss := range l.Losses {
 		t.losses = append(t.losses, fmt.Sprintf("%v: %s", tp, loss))
 	}
-	t.result.Tiered = append(t.result.Tiered, p)
+	t.result.Tiered, t.replaced[tp] = append(t.result.Tiered, p), true
 	return true
 }
 

@@ -120,6 +120,14 @@ func (s *script) changeCluster(c scenario.Command) bool {
 		s.deleteRecords(topic, c.Number(1))
 	case "truncate":
 		testkit.Check(s.t, topic.log.TruncateTo(c.Number(1)))
+	case "leader-epoch":
+		topic.epoch = int32(c.Number(1))
+	case "roll":
+		testkit.Must(topic.log.RollActive(s.tick(), 0))
+	case "upload":
+		s.upload(topic, c.Number(1))
+	case "corrupt-object":
+		s.corruptObject(topic)
 	case "corrupt":
 		s.corruptRecord(topic, c.Words[1])
 	case "offline", "online":
@@ -296,6 +304,9 @@ func (s *script) runRestore(c scenario.Command) {
 	if retention := c.Optional("log.retention.ms"); retention != nil {
 		o.Static = metadatatest.Static(s.t, "log.retention.ms", *retention)
 	}
+	if c.Has("tiered") {
+		o.Tiered = &TieredSource{Store: s.tiered, StoreID: testStoreID}
+	}
 	if c.Has("keep-expired") {
 		o.Expired = KeepExpired
 	} else if c.Has("drop-expired") {
@@ -326,6 +337,11 @@ func (s *script) runRestore(c scenario.Command) {
 				p.LeaderEpoch, p.ISR)
 		}
 		s.Add("%s", strings.TrimRight(fmt.Sprintf("  %s [%d,%d) %s", name, l.start, l.end, records), " "))
+	}
+	for _, p := range result.Tiered {
+		if !p.FromBackup {
+			s.Add("  %s [%d,%d) from tiered storage", p.Topic, p.Start, p.End)
+		}
 	}
 	s.addAll("accepted", result.Accepted)
 	s.addAll("note", result.Notes)

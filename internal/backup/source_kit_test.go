@@ -50,6 +50,7 @@ type testTopic struct {
 	number  int
 	configs map[string]string
 	log     *storage.Log
+	epoch   int32
 	offline bool
 	written []modelRecord
 	// starts has the log start offset after each change, by time.
@@ -115,7 +116,7 @@ func (t *testTopic) id() service.PartitionID {
 func (t *testTopic) append(b []byte, now int64) (offset int64) {
 	offset = t.log.LogEndOffset()
 	batch.SetBaseOffset(b, offset)
-	batch.SetLeaderEpoch(b, 0)
+	batch.SetLeaderEpoch(b, t.epoch)
 	testkit.Must(t.log.AppendAsFollower(now, b))
 	t.log.SetHighWatermark(t.log.LogEndOffset())
 	return offset

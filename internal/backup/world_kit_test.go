@@ -16,6 +16,7 @@ import (
 type world struct {
 	*testCluster
 	store      *objectstore.Memory
+	tiered     *tieredStore
 	chunkBytes int
 	ids        int
 }
@@ -23,6 +24,7 @@ type world struct {
 func newWorld(t testing.TB) *world {
 	w := &world{testCluster: newTestCluster(t), chunkBytes: 256}
 	w.store = &objectstore.Memory{Now: w.now}
+	w.tiered = &tieredStore{uploaded: map[*testTopic][]metadata.RemoteSegment{}}
 	return w
 }
 

@@ -65,11 +65,25 @@ func (f *Footer) BatchAt(ctx context.Context, offset int64) ([]byte, error) {
 	if n == len(f.index.blocks) {
 		return nil, nil
 	}
-	info := f.index.blocks[n]
-	b, err := f.source.block(ctx, info, make([]byte, info.bytes))
+	b, err := f.block(ctx, n)
 	if err != nil {
-		return nil, f.source.named(err)
+		return nil, err
 	}
 	i := b.find(offset)
 	return b.batches(i, min(i+1, b.batchCount())), nil
+}
+
+// BlockAt downloads the batches of the block that is nearest to the offset.
+func (f *Footer) BlockAt(ctx context.Context, offset int64) ([]byte, error) {
+	b, err := f.block(ctx, min(f.index.blockOf(offset), len(f.index.blocks)-1))
+	if err != nil {
+		return nil, err
+	}
+	return b.data, nil
+}
+
+func (f *Footer) block(ctx context.Context, n int) (*block, error) {
+	info := f.index.blocks[n]
+	b, err := f.source.block(ctx, info, make([]byte, info.bytes))
+	return b, f.source.named(err)
 }
