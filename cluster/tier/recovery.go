@@ -247,14 +247,18 @@ func (r *recovery) recoverLogs(ctx context.Context, topics []*RecoveredTopic) er
 		partition int
 	}
 	var tasks []task
+	partitions := map[metadata.TopicID]int{}
+	for id := range r.stored[""] {
+		if id.partition < metadata.MaxPartitionsPerCluster {
+			partitions[id.topic] = max(partitions[id.topic], int(id.partition)+1)
+		}
+	}
 	for _, t := range topics {
 		if err := r.listOrigins(ctx, t.state); err != nil {
 			return err
 		}
-		for id := range r.stored[""] { // partitions that were added after the description was written
-			for id.topic == t.ID && int(id.partition) >= len(t.Logs) && id.partition < metadata.MaxPartitionsPerCluster {
-				t.Logs, t.state.Partitions = append(t.Logs, RecoveredLog{}), append(t.state.Partitions, logState{})
-			}
+		for len(t.Logs) < partitions[t.ID] { // partitions that were added after the description was written
+			t.Logs, t.state.Partitions = append(t.Logs, RecoveredLog{}), append(t.state.Partitions, logState{})
 		}
 		for n := range t.Logs {
 			tasks = append(tasks, task{t, n})
