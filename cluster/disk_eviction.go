@@ -20,6 +20,11 @@ func (n *Node) evictTiered(ctx context.Context, bytes, limit int64) (evicted, so
 	if n.tier == nil || n.Image().NumTieredPartitions() == 0 {
 		return 0, 0
 	}
+	evictable := false
+	n.eachOpen(ctx, func(p *replica.Partition) { evictable = evictable || p.CopiedEnd() > p.OpenedLog().LogStartOffset() })
+	if evictable {
+		n.tier.CheckBeforeEviction(ctx)
+	}
 	for _, dropped := range n.dropOldest(ctx, bytes, func(p *replica.Partition, _ *storage.Log) (int64, bool) {
 		return p.CopiedEnd(), p.RemoteLog() != nil
 	}) {

@@ -423,3 +423,97 @@ func TestTiering_forgets_a_deleted_topic_once_its_objects_are_gone(t *testing.T)
 		n.wantNoGarbage()
 	})
 }
+
+// replaceContents makes a store have the objects of another one below dir.
+func (s *testStore) replaceContents(t testing.TB, from *testStore, dir string) {
+	testkit.Check(t, tier.RemoveAll(t.Context(), &s.Memory, dir))
+	for _, o := range testkit.Must(from.List(t.Context(), dir)) {
+		name := dir + "/" + o.Name
+		testkit.Check(t, s.Put(t.Context(), name, testkit.Must(from.Get(t.Context(), name, 1<<20))))
+	}
+}
+
+// withOlderStore runs a test with a node whose store was just replaced by a copy that lacks offsets 2 to 5 of "t".
+// Those are still on disk. complete is what the store had before.
+func withOlderStore(t *testing.T, test func(n *tieredNode, complete *testStore), change ...func(*Config)) {
+	t.Helper()
+	withTieredNode(t, []string{"retention.ms", "-1"}, func(n *tieredNode) {
+		for _, name := range []string{"other", "deleted"} {
+			n.create(name, 1)
+			n.configure(metadata.ConfigResource{Type: metadata.ResourceTopic, Name: name}, metadata.RemoteStorageEnable, "true")
+		}
+		n.write(2)
+		rounds(2)
+		id := n.Image().RemoteStoreID()
+		older := copyOfStore(n.t, &n.store.Memory, id)
+		n.write(2)
+		rounds(2)
+		mustAppend(n.t, n.partition("deleted", 0), "the latest upload")
+		testkit.Check(n.t, n.RollTopic("deleted"))
+		rounds(2)
+		n.remove("deleted")
+		rounds(1)
+		complete := copyOfStore(n.t, &n.store.Memory, id)
+		n.store.replaceContents(n.t, older, id)
+		test(n, complete)
+	}, change...)
+}
+
+func TestTiering_an_older_copy_of_the_store(t *testing.T) {
+	t.Run("fails the status of an idle broker until the objects are back", func(t *testing.T) {
+		withOlderStore(t, func(n *tieredNode, complete *testStore) {
+			rounds(1)
+			n.wantStatus(tier.ErrIncompleteStore)
+			n.store.replaceContents(n.t, complete, n.Image().RemoteStoreID())
+			n.set(evictAtOnce...)
+			rounds(3)
+			n.wantStatus(nil)
+			n.want(0, 6, 6)
+		})
+	})
+	t.Run("gets no uploads until the loss is accepted", func(t *testing.T) {
+		withOlderStore(t, func(n *tieredNode, _ *testStore) {
+			mustAppend(n.t, n.partition("other", 0), "a")
+			testkit.Check(n.t, n.RollTopic("other"))
+			if _, err := n.RetainTopic("other"); !errors.Is(err, tier.ErrIncompleteStore) {
+				n.t.Errorf("an upload of another topic returns %v", err)
+			}
+			n.resolve(tier.Check, "t-0: the store lacks 2 objects among offsets 2 to 5")
+			n.resolve(tier.AcceptLoss)
+			rounds(2)
+			if n.wantStatus(nil); n.Image().Partition("other", 0).Remote.End != 1 {
+				n.t.Error("copying has not resumed")
+			}
+		})
+	})
+	for name, deleteSegments := range map[string]func(*tieredNode){
+		"a round":        func(*tieredNode) { rounds(3) },
+		"RetainTopic":    func(n *tieredNode) { testkit.Must(n.RetainTopic("t")) },
+		"ApplyRetention": func(n *tieredNode) { n.ApplyRetention(n.t.Context()) },
+		"a full disk":    func(n *tieredNode) { n.EvictTiered(n.t.Context()) },
+	} {
+		t.Run("lets "+name+" delete no local segment", func(t *testing.T) {
+			withOlderStore(t, func(n *tieredNode, _ *testStore) {
+				n.set(evictAtOnce...)
+				deleteSegments(n)
+				n.want(0, 0, 6)
+			})
+		})
+	}
+}
+
+func TestTiering_uploads_list_no_objects(t *testing.T) {
+	withTieredNode(t, evictAtOnce, func(n *tieredNode) {
+		n.write(2)
+		rounds(2)
+		n.store.fault.Store(new(func(c storetest.Call) storetest.Fault {
+			if c.Method == "list" && !strings.HasSuffix(c.Name, "/claims") && !strings.HasSuffix(c.Name, "/topics") {
+				n.t.Errorf("the broker sends %v", c)
+			}
+			return storetest.None
+		}))
+		n.write(10)
+		rounds(3)
+		n.want(0, 22, 22)
+	})
+}

@@ -18,6 +18,9 @@ type Tier interface {
 	// Verified reports whether this broker's object store has been verified to be the one that the cluster uses. Until
 	// then, no segment counts as copied.
 	Verified() bool
+	// Confirmed reports whether the store was found to have the latest objects a moment ago. Local retention waits for
+	// that, because the store may have been replaced by an older copy.
+	Confirmed() bool
 	// AdvanceLogStart asks the controller to advance a partition's log start offset, and waits until this node has applied
 	// the change.
 	AdvanceLogStart(p *Partition, leaderEpoch int32, offset int64) error
@@ -213,7 +216,11 @@ func (p *Partition) retainTiered(l *storage.Log, remote *metadata.RemoteLog, now
 	if err := p.followRemoteStart(l, remote); err != nil {
 		return 0, err
 	}
-	return l.RetainLocal(now, p.highWatermark.Load(), p.CopiedEnd())
+	copied := p.CopiedEnd()
+	if copied > 0 && !p.host.Tier.Confirmed() {
+		copied = 0
+	}
+	return l.RetainLocal(now, p.highWatermark.Load(), copied)
 }
 
 // deleteRemoteRecords is DeleteRecords for a tiered partition, once the offset has been checked. No lock is held.

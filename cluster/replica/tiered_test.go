@@ -56,6 +56,8 @@ func (n *tieredNode) upload(epoch int32, millis int64) {
 
 func (n *tieredNode) Verified() bool { return !n.unverified }
 
+func (n *tieredNode) Confirmed() bool { return true }
+
 func (n *tieredNode) AdvanceLogStart(_ *replica.Partition, _ int32, offset int64) error {
 	if n.storeErr == nil {
 		n.remote.Start, n.remote.Segments = offset, n.remote.From(offset)

@@ -123,7 +123,7 @@ func (m *Manager) runCopier(p *replica.Partition, c *copier) {
 		case <-m.stopped.Done():
 		}
 		if copied {
-			m.retainLocal(p)
+			m.confirmAndRetain(p)
 		}
 		if !m.finishAttempt(p, c, copied, err) {
 			return

@@ -25,7 +25,7 @@ const (
 	locationAttempts = 8
 )
 
-// ErrIncompleteStore means that a broker found at its start that its store lacks objects that the metadata lists.
+// ErrIncompleteStore means that a broker has stopped using its store, because it lacks objects that the metadata lists.
 var ErrIncompleteStore = errors.New("the object store is incomplete")
 
 var errLocationChanged = errors.New("other brokers keep replacing the token that identifies the object store")
@@ -34,7 +34,7 @@ var errLocationChanged = errors.New("other brokers keep replacing the token that
 type location struct {
 	// verified is the latest token that this broker has found in its store, or nil.
 	verified atomic.Pointer[string]
-	// previous is the last value of verified. It is nil until this process has found its store to be complete.
+	// previous is the last value of verified. It is nil while the store needs a complete check.
 	previous *string
 	// incomplete is the result of the last listing. It is returned until retryAt, unless the operator has acted.
 	incomplete error
@@ -170,10 +170,8 @@ func (m *Manager) checkAdded(ctx context.Context, before, after *metadata.Image)
 		if isListed(before, k) {
 			continue
 		}
-		request, cancel := context.WithTimeout(ctx, requestTimeout)
-		err := m.cfg.Store.ReadAt(request, keyOf(after.RemoteStoreID(), k), make([]byte, 1), k.Segment.ObjectBytes-1)
-		cancel()
-		if isMissingOrCorrupt(err) {
+		found, err := m.hasSegment(ctx, after, k)
+		if err == nil && !found {
 			err = incompleteError(after, []metadata.RemoteKey{k})
 		}
 		if err != nil {
@@ -183,35 +181,26 @@ func (m *Manager) checkAdded(ctx context.Context, before, after *metadata.Image)
 	return nil
 }
 
+// hasSegment reports whether the store has the last byte of a segment's object.
+func (m *Manager) hasSegment(ctx context.Context, img *metadata.Image, k metadata.RemoteKey) (bool, error) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	key := keyOf(img.RemoteStoreID(), k)
+	switch err := m.cfg.Store.ReadAt(ctx, key, make([]byte, 1), k.Segment.ObjectBytes-1); {
+	case isMissingOrCorrupt(err):
+		return false, nil
+	case err != nil:
+		return false, fmt.Errorf("reading %s: %w", key, err)
+	}
+	return true, nil
+}
+
 // incompleteError returns ErrIncompleteStore, unless an operator has accepted the loss of all the missing objects.
 func incompleteError(img *metadata.Image, missing []metadata.RemoteKey) error {
 	if missing = unaccepted(img, missing); len(missing) == 0 {
 		return nil
 	}
-	return fmt.Errorf("%w: it lacks %d of the cluster's objects, such as %s. If it is a copy, copy the rest or start "+
-		"the broker with the original location. Otherwise run kbroker tier check", ErrIncompleteStore, len(missing),
+	return fmt.Errorf("%w: it lacks %d of the cluster's objects, such as %s. If it is a copy, copy the rest or go "+
+		"back to the original. Otherwise run kbroker tier check", ErrIncompleteStore, len(missing),
 		keyOf(img.RemoteStoreID(), missing[0]))
-}
-
-// confirmStore checks that this broker's store is still the cluster's, and returns the location token that it has.
-// Uploads succeed even if a directory was unmounted or a bucket was emptied.
-func (m *Manager) confirmStore(ctx context.Context) (token string, err error) {
-	for range locationAttempts {
-		storeID, err := m.verify(ctx)
-		if err == nil {
-			err = m.checkMarker(ctx, storeID)
-		}
-		if err != nil {
-			return "", err
-		}
-		verified := m.location.verified.Load()
-		if verified == nil {
-			continue
-		}
-		if found, err := m.hasToken(ctx, storeID, *verified); found || err != nil {
-			return *verified, err
-		}
-		m.location.verified.CompareAndSwap(verified, nil)
-	}
-	return "", errLocationChanged
 }

@@ -69,6 +69,8 @@ type Manager struct {
 	claim    claim
 	sweeper  sweeper
 	catalog  catalog
+
+	confirmation confirmation
 	// resolving is held while an operator's request runs. resolved is the last value of metadata.TieringResolved that
 	// Changed has seen.
 	resolving lock
@@ -172,6 +174,8 @@ func (m *Manager) Changed(d metadata.Delta, img *metadata.Image) {
 	if slices.ContainsFunc(d.Partitions, enablesTiering) {
 		wake.Signal(m.startsChanged)
 	}
+	m.confirmation.noteAppends(d)
+	m.confirmation.forgetAppends(d.DeletedTopics)
 	m.catalog.noteChange(d, img)
 	m.queueRemovals(d, img)
 }
@@ -222,7 +226,7 @@ func (m *Manager) due(now int64) (due bool) {
 // process, it doesn't wait for the store, so retention continues while the store is unresponsive.
 func (m *Manager) round(ctx context.Context) (worked bool) {
 	m.removeIdleCopiers()
-	controllerDown := false
+	controllerDown, unconfirmed := false, false
 	m.eachTiered(func(p *replica.Partition) bool {
 		if !controllerDown {
 			moved, err := m.expire(ctx, p)
@@ -234,12 +238,17 @@ func (m *Manager) round(ctx context.Context) (worked bool) {
 			worked = worked || moved
 		}
 		worked = m.retainLocal(p) || worked
+		unconfirmed = unconfirmed || m.awaitsConfirmation(p)
 		m.rollForFullFollower(p)
 		// Failing uploads don't count as work. Otherwise, advancing the test clock would retry them once for every task
 		// interval that is skipped.
 		worked = m.startCopier(p) && m.counts.copyFailure.get() == nil || worked
 		return ctx.Err() == nil
 	})
+	if unconfirmed {
+		worked = worked || m.counts.confirmFailure.get() == nil
+		m.retainInBackground()
+	}
 	return worked
 }
 
@@ -306,9 +315,9 @@ func (m *Manager) Settle(p *replica.Partition) error {
 	if _, err := m.reconcileReplicas(m.stopped, p); err != nil && !superseded(err) {
 		return err
 	}
-	m.retainLocal(p)
+	m.confirmAndRetain(p)
 	m.startCopier(p)
 	err := m.awaitCopier(p)
-	m.retainLocal(p)
+	m.confirmAndRetain(p)
 	return err
 }

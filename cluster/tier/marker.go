@@ -82,28 +82,26 @@ func (m *Manager) verifiedIn(img *metadata.Image) bool {
 	return m.marker.is(img.RemoteStoreID()) && m.location.is(img.TieringState(metadata.TieringLocation))
 }
 
-// verifyLoop checks the store at startup and whenever that is needed, until ctx is done.
+// verifyLoop checks the store at startup, once per task interval and whenever that is needed, until ctx is done.
 func (m *Manager) verifyLoop(ctx context.Context) {
 	m.marker.askedAt.Store(new(time.Now()))
 	for {
-		var err error
-		backoff := min(m.interval, retryInterval)
+		var next <-chan time.Time
 		if usesStore(m.node.Image()) {
-			_, err = m.verify(ctx)
-		} else {
-			err = m.recordCheck(ctx, m.probe(ctx))
-			backoff = m.interval
+			wait := m.interval
+			if _, err := m.confirmStore(ctx); err != nil {
+				wait = min(wait, retryInterval)
+			}
+			next = time.After(wait)
+		} else if m.recordCheck(ctx, m.probe(ctx)) != nil {
+			next = time.After(m.interval)
 		}
 		m.marker.askedAt.Store(nil)
-		var retry <-chan time.Time
-		if err != nil {
-			retry = time.After(backoff)
-		}
 		select {
 		case <-ctx.Done():
 			return
 		case <-m.marker.wanted:
-		case <-retry:
+		case <-next:
 		}
 	}
 }

@@ -53,7 +53,7 @@ func (m *Manager) Step(ctx context.Context, task Task) {
 	sweeps := m.sweeper.active.Load() && m.Verified()
 	switch {
 	case task == TaskVerify && usesStore(m.node.Image()):
-		_, _ = m.verify(ctx)
+		_, _ = m.confirmStore(ctx)
 	case task == TaskTakeOver:
 		m.takeOverAll(ctx)
 	case task == TaskRound:

@@ -72,7 +72,7 @@ type counters struct {
 	stateRequests, stateErrors          atomic.Int64
 
 	markerFailure, takeoverFailure, copyFailure, claimFailure, deleteFailure, listFailure failure
-	unexplainedFailure, catalogFailure                                                    failure
+	unexplainedFailure, catalogFailure, confirmFailure                                    failure
 }
 
 // clearSweeperFailures forgets the errors of the tasks that only the sweeper runs.
@@ -89,7 +89,7 @@ func (m *Manager) Status() Status {
 	status := Status{
 		Err: cmp.Or(c.markerFailure.get(), m.marker.unanswered(), c.takeoverFailure.get(), c.claimFailure.get(),
 			c.unexplainedFailure.get(), c.copyFailure.get(), c.deleteFailure.get(), c.listFailure.get(),
-			c.catalogFailure.get()),
+			c.catalogFailure.get(), c.confirmFailure.get()),
 		CopyBytes: c.copyBytes.Load(), CopyRequests: c.copyRequests.Load(), CopyErrors: c.copyErrors.Load(),
 		DeleteRequests: c.deleteRequests.Load(), DeleteErrors: c.deleteErrors.Load(),
 		StateRequests: c.stateRequests.Load(), StateErrors: c.stateErrors.Load(),

@@ -112,7 +112,7 @@ func (u *upload) commit(ctx context.Context) error {
 		Segments: u.sent}
 	for attempt := 1; ; attempt++ {
 		var err error
-		if op.Location, err = u.m.confirmStore(ctx); err != nil {
+		if op.Location, err = u.m.confirmForDeletion(ctx); err != nil {
 			if attempt == 1 {
 				u.discard(ctx)
 			}

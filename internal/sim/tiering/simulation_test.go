@@ -37,9 +37,9 @@ func TestTiering_finds_what_is_broken_on_purpose(t *testing.T) {
 		shows string
 	}{
 		{"a copy deletes later objects", Config{Incidents: Copies, Omitted: tier.DetectRollbacks}, 2, "Evidence"},
-		{"truncated metadata deletes later objects", Config{Incidents: TruncatedMetadata, Omitted: tier.DetectRollbacks}, 8,
+		{"truncated metadata deletes later objects", Config{Incidents: TruncatedMetadata, Omitted: tier.DetectRollbacks}, 9,
 			"Evidence"},
-		{"a leader uploads around a lost segment", Config{Incidents: LostSegments, HideDamage: true}, 4, "LocalCopy"},
+		{"a leader uploads around a lost segment", Config{Incidents: LostSegments, HideDamage: true}, 7, "LocalCopy"},
 		{"a short leader uploads past a gap", Config{Incidents: ShortReplicas, Omitted: tier.RejectGaps}, 2, "LocalCopy"},
 		{"a maintenance page counts as an upload", Config{Omitted: tier.ConfirmWrites}, 1, "Confirmed"},
 	} {

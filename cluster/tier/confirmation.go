@@ -1,0 +1,246 @@
+package tier
+
+import (
+	lists "container/list"
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/cluster/replica"
+)
+
+// A store can be replaced by an older copy of itself while the brokers run. Such a copy has the marker, and may have
+// the location token. But if it lacks any object that was committed since the token was written, it lacks the latest
+// ones. So a broker looks for those objects before it commits an upload, before it deletes local segments, and once per
+// task interval. If one is missing, the store isn't used until it passes the complete check of a broker's start.
+
+const (
+	// latestObjects is how many partitions' last objects are looked for. One isn't enough, because concurrent uploads
+	// aren't committed in the order in which they reach the store.
+	latestObjects = maxUploads + 1
+	// confirmationTime is how long local segments may be deleted after the store was confirmed.
+	confirmationTime = time.Second
+)
+
+// confirmation is the state of the checks that a verified store is still the cluster's.
+type confirmation struct {
+	// at is when a check last allowed the deletion of local segments, or nil.
+	at atomic.Pointer[time.Time]
+
+	mu sync.Mutex
+	// appended has the IDs of the partitions whose remote log has grown, the latest first. elements indexes it.
+	appended lists.List
+	elements map[partitionID]*lists.Element
+	// checked is closed when retainInBackground has checked the store. It is nil unless that task is running.
+	checked chan struct{}
+}
+
+// noteAppends records the partitions to which a metadata change has added objects.
+func (c *confirmation) noteAppends(d metadata.Delta) {
+	for _, p := range d.Partitions {
+		if p.Old != nil && p.Old.Remote != nil && !p.New.Remote.Empty() && p.New.Remote.End != p.Old.Remote.End {
+			c.noteAppend(partitionID{p.Topic.ID, p.Partition})
+		}
+	}
+}
+
+func (c *confirmation) noteAppend(id partitionID) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if e := c.elements[id]; e != nil {
+		c.appended.Remove(e)
+	}
+	if c.elements == nil {
+		c.elements = map[partitionID]*lists.Element{}
+	}
+	c.elements[id] = c.appended.PushFront(id)
+}
+
+// forgetAppends forgets the partitions of deleted topics.
+func (c *confirmation) forgetAppends(deleted []*metadata.TopicInfo) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, t := range deleted {
+		for n := range t.Partitions {
+			id := partitionID{t.ID, int32(n)}
+			if e := c.elements[id]; e != nil {
+				c.appended.Remove(e)
+				delete(c.elements, id)
+			}
+		}
+	}
+}
+
+func (c *confirmation) reset() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.appended.Init()
+	c.elements = nil
+}
+
+// latest returns the last objects of the partitions that were appended to last.
+func (c *confirmation) latest(img *metadata.Image) (keys []metadata.RemoteKey) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for e := c.appended.Front(); e != nil && len(keys) < latestObjects; e = e.Next() {
+		id, _ := e.Value.(partitionID)
+		k := metadata.RemoteKey{Topic: id.topic, Partition: id.partition}
+		if p := partitionOf(img, k); p != nil && !p.Remote.Empty() {
+			k.Segment = p.Remote.Segments[len(p.Remote.Segments)-1]
+			keys = append(keys, k)
+		}
+	}
+	return keys
+}
+
+// confirmStore checks that this broker's store is still the cluster's, and returns the location token that it has.
+// Uploads succeed even if a directory was unmounted, or a bucket was emptied or rolled back.
+func (m *Manager) confirmStore(ctx context.Context) (token string, err error) {
+	for range locationAttempts {
+		storeID, err := m.verify(ctx)
+		if err != nil {
+			m.counts.confirmFailure.clear() // verify has recorded its own error
+			return "", err
+		}
+		verified := m.location.verified.Load()
+		if verified == nil {
+			continue
+		}
+		same, err := m.isSameStore(ctx, storeID, verified)
+		if err == nil {
+			m.counts.confirmFailure.clear()
+		} else if m.stopped.Err() == nil && m.counts.confirmFailure.set(err) {
+			m.log.Warn("cannot check tiered storage; keeping local segments and retrying", "error", err)
+		}
+		if same || err != nil {
+			return *verified, err
+		}
+	}
+	return "", errLocationChanged
+}
+
+// isSameStore reports whether the store still has the marker, the verified token and the latest objects. If it returns
+// false without an error, the store must be verified again.
+func (m *Manager) isSameStore(ctx context.Context, storeID string, verified *string) (bool, error) {
+	if err := m.checkMarker(ctx, storeID); err != nil {
+		return false, err
+	}
+	found, err := m.hasToken(ctx, storeID, *verified)
+	if err != nil {
+		return false, err
+	}
+	if !found {
+		m.location.verified.CompareAndSwap(verified, nil)
+		return false, nil
+	}
+	if found, err = m.hasLatestObjects(ctx); found || err != nil {
+		return found, err
+	}
+	if err := m.marker.busy.acquire(ctx); err != nil {
+		return false, err
+	}
+	defer m.marker.busy.release()
+	m.location.verified.Store(nil)
+	m.location.previous = nil
+	m.confirmation.reset() // the complete check covers these objects, and its new token then stands for them
+	return false, nil
+}
+
+func (m *Manager) hasLatestObjects(ctx context.Context) (bool, error) {
+	img := m.node.Image()
+	keys := m.confirmation.latest(img)
+	var missing atomic.Bool
+	err := forEach(ctx, m.parallelism(), len(keys), func(i int) error {
+		found, err := m.hasSegment(ctx, img, keys[i])
+		if err == nil && !found && isListed(m.node.Image(), keys[i]) { // otherwise it has just expired
+			missing.Store(true)
+		}
+		return err
+	})
+	if missing.Load() {
+		return false, nil
+	}
+	return err == nil, err
+}
+
+// Confirmed implements replica.Tier.
+func (m *Manager) Confirmed() bool {
+	at := m.confirmation.at.Load()
+	return at != nil && time.Since(*at) < confirmationTime
+}
+
+// confirmForDeletion is confirmStore for a caller that is about to delete local segments.
+func (m *Manager) confirmForDeletion(ctx context.Context) (token string, err error) {
+	if token, err = m.confirmStore(ctx); err == nil {
+		m.confirmation.at.Store(new(time.Now()))
+	}
+	return token, err
+}
+
+// confirmAndRetain applies local retention, after it has confirmed the store if that is necessary. It reports whether
+// the store could be confirmed.
+func (m *Manager) confirmAndRetain(p *replica.Partition) bool {
+	var err error
+	if m.awaitsConfirmation(p) {
+		_, err = m.confirmForDeletion(m.stopped)
+	}
+	m.retainLocal(p)
+	return err == nil
+}
+
+// awaitsConfirmation reports whether local retention is due, and has to wait until the store is confirmed.
+func (m *Manager) awaitsConfirmation(p *replica.Partition) bool {
+	return !m.Confirmed() && m.Verified() && p.OpenedLog() != nil && p.RetentionDue(m.cfg.Clock.NowMillis())
+}
+
+// retainInBackground confirms the store and then applies local retention to all partitions, unless that is in progress
+// already. The result is closed once the store has been checked.
+func (m *Manager) retainInBackground() <-chan struct{} {
+	c := &m.confirmation
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.checked != nil {
+		return c.checked
+	}
+	checked := make(chan struct{})
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.closed {
+		close(checked)
+		return checked
+	}
+	c.checked = checked
+	hold := m.cfg.Clock.Hold()
+	m.running.Go(func() {
+		defer hold.Release()
+		_, err := m.confirmForDeletion(m.stopped)
+		close(checked)
+		m.eachTiered(func(p *replica.Partition) bool {
+			if err != nil || !m.confirmAndRetain(p) {
+				return false
+			}
+			m.startCopier(p) // local retention may have rolled the active segment
+			return m.stopped.Err() == nil
+		})
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.checked = nil
+	})
+	return checked
+}
+
+// CheckBeforeEviction checks the store for a caller that is about to delete local segments because disk space is low.
+// If the store lacks objects, replica.Partition.CopiedEnd returns 0 afterwards. A store that is slow or down doesn't
+// hold the caller up, because the alternative is to reject writes or to delete records that have no other copy.
+func (m *Manager) CheckBeforeEviction(ctx context.Context) {
+	if m.Confirmed() || m.counts.confirmFailure.get() != nil {
+		return
+	}
+	select {
+	case <-m.retainInBackground():
+	case <-time.After(confirmationTime):
+	case <-ctx.Done():
+	}
+}
