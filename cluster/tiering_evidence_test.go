@@ -195,6 +195,10 @@ func TestTiering_reattaching_never_replaces_records_written_after_a_rollback(t *
 		n.want(0, 2, 2)
 
 		n.resolve(tier.Discard)
+		found := testkit.Must(tier.Recover(n.t.Context(), &n.store.Memory, n.Image().RemoteStoreID(), nil))
+		if end := found.Topics[0].Logs[0].End; end > 5 {
+			n.t.Errorf("the store still describes the discarded records, up to offset %d", end)
+		}
 		rounds(10)
 		n.wantStatus(nil)
 		n.want(0, 5, 5)

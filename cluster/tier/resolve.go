@@ -402,8 +402,9 @@ func (m *Manager) announceResolution(ctx context.Context, f *findings) error {
 		return true
 	})
 	m.removeIdleCopiers()
-	if m.sweeper.active.Load() {
-		_ = m.sweep(ctx) // sweep logs its own errors
+	// The stored descriptions may be those of a discarded history, which would mislead a later restore or reattachment.
+	if m.sweeper.active.Load() && m.sweep(ctx) == nil && m.sweeper.surveyed.Load() {
+		_ = m.publish(ctx) // this and sweep log their own errors
 	}
 	wake.Signal(m.startsChanged)
 	return nil
