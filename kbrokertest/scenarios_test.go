@@ -258,7 +258,11 @@ func TestRedelivery_aborts_the_transaction_of_an_exactly_once_service(t *testing
 			t.Fatal("the first transaction was committed")
 		}
 		// If franz-go notices the loss of the partition only after the abort, it also aborts the next transaction.
-		if committed := bill() || bill(); !committed {
+		committed := bill()
+		if !committed {
+			committed = bill()
+		}
+		if !committed {
 			t.Fatal("the order was not billed")
 		}
 		if invoices := s.Records(t, "invoices", 1); len(invoices) != 1 || !s.scenario(t).TookEffect {

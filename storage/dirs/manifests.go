@@ -2,9 +2,9 @@ package dirs
 
 import "os"
 
-// manifestsFile is an empty file in a cluster node's data directory. It shows that each log has been synced by a version
-// that keeps manifests, so that a missing manifest was lost (storage.OpenOptions.ExpectManifest). Without the file,
-// logs are taken as they are found, so it needn't be synced.
+// manifestsFile is an empty file in a cluster node's data directory. It shows that each log has been synced by a
+// version that keeps manifests, so that a missing manifest was lost (storage.OpenOptions.ExpectManifest). Without the
+// file, logs are taken as they are found, so it needn't be synced.
 const manifestsFile = "kbroker-manifests"
 
 // markManifests creates manifestsFile. If that fails, the next checkpoint tries again. The caller doesn't hold mu.

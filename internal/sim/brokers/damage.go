@@ -119,8 +119,8 @@ func (n *node) applyDamage() (rejoin bool) {
 }
 
 // scrub stands in for the scrubber's goroutine on a damaged broker, and ends the damage once everything is repaired. A
-// leader isn't repaired while another replica could take over, so that the run shows whether one does.
-// Suspect segments are verified at once, the others only after a while, so that the broker meets their corruption first.
+// leader isn't repaired while another replica could take over, so that the run shows whether one does. Suspect
+// segments are verified at once, the others only after a while, so that the broker meets their corruption first.
 func (l *life) scrub() {
 	w := l.w
 	if w.damaged != l.n || l.n.damageDue || l.ownEpoch == 0 {

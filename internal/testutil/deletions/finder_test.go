@@ -29,10 +29,9 @@ var destructive = map[string][]string{
 	"storage/vfs":          {"Remove", "RemoveAll", "Truncate"},
 	"internal/objectstore": {"Delete"},
 	"storage/dirs":         {"Delete", "discardDir"},
-	"storage": {"TruncateTo", "Reset", "ResetAsFollower", "ResetTo", "AdvanceLogStart", "ApplyRetention", "RetainLocal", "DropOldest",
-		"Clean",
-		"Repair", "AcceptLoss", "truncate", "truncateLogFile", "truncateDurably", "restartAt", "dropOldest", "swapIn",
-		"removeFiles", "removeReserved", "setAside"},
+	"storage": {"TruncateTo", "Reset", "ResetAsFollower", "ResetTo", "AdvanceLogStart", "ApplyRetention", "RetainLocal",
+		"DropOldest", "Clean", "Repair", "AcceptLoss", "truncate", "truncateLogFile", "truncateDurably", "restartAt",
+		"dropOldest", "swapIn", "removeFiles", "removeReserved", "setAside"},
 }
 
 // notProduct are the directories whose code never runs on users' data.
