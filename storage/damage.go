@@ -161,9 +161,10 @@ func (l *Log) loadManifest(f *dirListing) error {
 	var entries []manifestEntry
 	var err error
 	if f.hasManifest {
-		var start logStart
-		if start, entries, err = readManifest(l.fs, l.dir); err == nil {
-			f.start = start
+		var header manifestHeader
+		if header, entries, err = readManifest(l.fs, l.dir); err == nil {
+			f.start = header.start
+			l.manifest.activeTxns.Store(&header.activeTxns)
 		}
 	}
 	if errors.Is(err, errBadManifest) {
@@ -298,14 +299,11 @@ func (l *Log) compareWithManifest(v *view, i int, e manifestEntry, file fs.FileI
 	known, stale := e.damaged, e.staleState
 	e.damaged, e.staleState = nil, false
 	s.entry.Store(&e)
-	if e.txnBytes > 0 {
-		n, err := s.txnBytes()
-		if err != nil {
-			return err
-		}
-		stale = stale || n < e.txnBytes
+	otherTxns, err := s.hasOtherTxns(e.txns)
+	if err != nil {
+		return err
 	}
-	if stale {
+	if stale || otherTxns {
 		s.markStaleState()
 	}
 	if len(known) > 0 || !e.describes(file) {

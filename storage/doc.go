@@ -34,8 +34,8 @@
 //
 // The .log files are the source of truth. Every other file is derived from them, and is rebuilt if it is missing,
 // truncated or invalid. There are two exceptions: a log start offset that DeleteRecords advanced is stored only in the
-// manifest and log-start-offset-checkpoint, and a missing .txnindex can't be distinguished from a segment without
-// aborted transactions.
+// manifest and log-start-offset-checkpoint, and only the manifest distinguishes a missing .txnindex from a segment
+// without aborted transactions.
 //
 // A Log has no goroutine, no clock and no randomness: callers pass the time in. The mutex mu serializes appends and all
 // other changes to the log. The mutex syncMu, which is taken before mu, serializes syncs and truncations. A Sync holds

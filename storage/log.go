@@ -543,6 +543,9 @@ func (l *Log) closeClean(now int64) error {
 		if err == nil {
 			err = l.saveSnapshot()
 		}
+		if err == nil {
+			err = l.checksumActiveTxns()
+		}
 		if err != nil {
 			err = l.fail("closing", err)
 		}

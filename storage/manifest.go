@@ -26,8 +26,10 @@ import (
 //	crc      4 bytes  CRC-32C of all that follows
 //	start    8 bytes  the log start offset
 //	flags    1 byte   flagUnverifiedStart
-//	for each segment, oldest first, as int64: base offset; end offset; size and modification time (in nanoseconds) of
-//	the .log; size of the .txnindex; largest timestamp; flags; number of damaged ranges; each range's start and end
+//	for the active segment, as int64: base offset; number of entries and CRC-32C of the .txnindex (txn_checksum.go)
+//	for each closed segment, oldest first, as int64: base offset; end offset; size and modification time (in
+//	nanoseconds) of the .log; number of entries and CRC-32C of the .txnindex; largest timestamp; flags; number of
+//	damaged ranges; each range's start and end
 
 const (
 	// manifestFile ends in .tmp because versions that don't maintain the manifest remove such files when they open a log.
@@ -35,12 +37,13 @@ const (
 	manifestFile    = "segment-manifest" + suffixTemp
 	manifestVersion = 1
 	// maxManifestBytes allows for a million segments.
-	maxManifestBytes = 64 << 20
+	maxManifestBytes = 72 << 20
 
 	// manifestBodyAt is the position after the version and the checksum.
 	manifestBodyAt     = 1 + 4
-	manifestHeaderSize = manifestBodyAt + 8 + 1
-	manifestEntrySize  = 8 * 8
+	manifestFlagsAt    = manifestBodyAt + 8
+	manifestHeaderSize = manifestFlagsAt + 1 + 3*8
+	manifestEntrySize  = 9 * 8
 	// flagStaleState is the stored form of segment.staleState.
 	flagStaleState = 1
 	// flagUnverifiedStart is the stored form of logStart.unverified.
@@ -53,7 +56,7 @@ var errBadManifest = errors.New("the segment manifest is corrupt")
 type manifestEntry struct {
 	OffsetRange
 	bytes, modifiedNanos int64
-	txnBytes             int64
+	txns                 txnChecksum
 	// maxTimestamp is the segment's largest timestamp or, if that wasn't known, its modification time in milliseconds.
 	maxTimestamp int64
 	// unsynced is true for an entry of unsyncedManifestFile.
@@ -62,6 +65,12 @@ type manifestEntry struct {
 	// The fields below are set only in entries that are decoded or about to be encoded.
 	staleState bool
 	damaged    []OffsetRange
+}
+
+// manifestHeader is what a manifest has in front of its entries.
+type manifestHeader struct {
+	start      logStart
+	activeTxns activeTxns
 }
 
 // manifest is the state of a log's manifest file. The entries are in the segments.
@@ -75,6 +84,7 @@ type manifest struct {
 	bootID string
 	// startUnverified is start.unverified, for readers that take no lock.
 	startUnverified atomic.Bool
+	activeTxns      atomic.Pointer[activeTxns]
 	// mu serializes writes of the files, and guards the fields below and segment.withdrawn. It is taken after all other
 	// locks of the log.
 	mu              sync.Mutex
@@ -82,23 +92,25 @@ type manifest struct {
 	hasUnsyncedFile bool
 }
 
-func encodeManifest(start logStart, entries []manifestEntry) []byte {
-	b := make([]byte, manifestHeaderSize, manifestHeaderSize+len(entries)*manifestEntrySize)
-	binary.BigEndian.PutUint64(b[manifestBodyAt:], uint64(start.offset))
-	if start.unverified {
-		b[manifestHeaderSize-1] = flagUnverifiedStart
+func encodeManifest(h manifestHeader, entries []manifestEntry) []byte {
+	b := make([]byte, manifestFlagsAt+1, manifestHeaderSize+len(entries)*manifestEntrySize)
+	binary.BigEndian.PutUint64(b[manifestBodyAt:], uint64(h.start.offset))
+	if h.start.unverified {
+		b[manifestFlagsAt] = flagUnverifiedStart
 	}
 	put := func(numbers ...int64) {
 		for _, n := range numbers {
 			b = binary.BigEndian.AppendUint64(b, uint64(n))
 		}
 	}
+	put(h.activeTxns.base, h.activeTxns.entries, int64(h.activeTxns.crc))
 	for _, e := range entries {
 		flags := int64(0)
 		if e.staleState {
 			flags = flagStaleState
 		}
-		put(e.Start, e.End, e.bytes, e.modifiedNanos, e.txnBytes, e.maxTimestamp, flags, int64(len(e.damaged)))
+		put(e.Start, e.End, e.bytes, e.modifiedNanos, e.txns.entries, int64(e.txns.crc), e.maxTimestamp, flags,
+			int64(len(e.damaged)))
 		for _, r := range e.damaged {
 			put(r.Start, r.End)
 		}
@@ -108,29 +120,31 @@ func encodeManifest(start logStart, entries []manifestEntry) []byte {
 	return b
 }
 
-func decodeManifest(b []byte) (logStart, []manifestEntry, error) {
+func decodeManifest(b []byte) (manifestHeader, []manifestEntry, error) {
 	if len(b) < manifestHeaderSize || b[0] != manifestVersion ||
 		binary.BigEndian.Uint32(b[1:]) != crc32.Checksum(b[manifestBodyAt:], castagnoli) {
-		return logStart{}, nil, errBadManifest
+		return manifestHeader{}, nil, errBadManifest
 	}
 	start := logStart{offset: int64(binary.BigEndian.Uint64(b[manifestBodyAt:])),
-		unverified: b[manifestHeaderSize-1]&flagUnverifiedStart != 0}
-	b = b[manifestHeaderSize:]
+		unverified: b[manifestFlagsAt]&flagUnverifiedStart != 0}
+	b = b[manifestFlagsAt+1:]
 	next := func() int64 {
 		n := int64(binary.BigEndian.Uint64(b))
 		b = b[8:]
 		return n
 	}
+	nextChecksum := func() txnChecksum { return txnChecksum{entries: max(next(), 0), crc: uint32(next())} }
+	header := manifestHeader{start: start, activeTxns: activeTxns{base: next(), txnChecksum: nextChecksum()}}
 	var entries []manifestEntry
 	for previousEnd := int64(0); len(b) > 0; {
 		if len(b) < manifestEntrySize {
-			return logStart{}, nil, errBadManifest
+			return manifestHeader{}, nil, errBadManifest
 		}
 		e := manifestEntry{OffsetRange: OffsetRange{Start: next(), End: next()}, bytes: next(), modifiedNanos: next(),
-			txnBytes: next(), maxTimestamp: next(), staleState: next()&flagStaleState != 0}
+			txns: nextChecksum(), maxTimestamp: next(), staleState: next()&flagStaleState != 0}
 		ranges := next()
 		if e.Start < previousEnd || e.empty() || ranges < 0 || ranges > int64(len(b)/16) {
-			return logStart{}, nil, errBadManifest
+			return manifestHeader{}, nil, errBadManifest
 		}
 		for range ranges {
 			e.damaged = append(e.damaged, OffsetRange{Start: next(), End: next()})
@@ -138,17 +152,17 @@ func decodeManifest(b []byte) (logStart, []manifestEntry, error) {
 		entries = append(entries, e)
 		previousEnd = e.End
 	}
-	return start, entries, nil
+	return header, entries, nil
 }
 
 // readManifest returns the contents of the manifest in a partition's directory.
-func readManifest(fsys vfs.FS, dir string) (logStart, []manifestEntry, error) {
+func readManifest(fsys vfs.FS, dir string) (manifestHeader, []manifestEntry, error) {
 	b, err := vfs.ReadFile(fsys, dir+"/"+manifestFile, maxManifestBytes)
 	if errors.Is(err, vfs.ErrTooLarge) {
-		return logStart{}, nil, fmt.Errorf("%w: %w", errBadManifest, err)
+		return manifestHeader{}, nil, fmt.Errorf("%w: %w", errBadManifest, err)
 	}
 	if err != nil {
-		return logStart{}, nil, err
+		return manifestHeader{}, nil, err
 	}
 	return decodeManifest(b)
 }
@@ -232,25 +246,11 @@ func (s *segment) newManifestEntry(end int64) (*manifestEntry, error) {
 	if latest := s.maxTime.Load(); latest != nil && latest.timestamp >= 0 {
 		e.maxTimestamp = latest.timestamp
 	}
-	if s.log.hasAborted.Load() {
-		var err error
-		if e.txnBytes, err = s.txnBytes(); err != nil {
-			return nil, err
-		}
+	var err error
+	if e.txns, err = s.checksumTxns(); err != nil {
+		return nil, err
 	}
 	return e, nil
-}
-
-// txnBytes returns the size of the segment's transaction index file, or 0 if there is none.
-func (s *segment) txnBytes() (int64, error) {
-	info, err := s.stat(suffixTxns)
-	if errors.Is(err, fs.ErrNotExist) {
-		return 0, nil
-	}
-	if err != nil {
-		return 0, err
-	}
-	return info.Size(), nil
 }
 
 // manifestEntries returns the selected entries, ready to be encoded. The caller holds manifest.mu.
@@ -272,12 +272,13 @@ func (l *Log) manifestEntries(selected func(*manifestEntry) bool) (entries []man
 // new. The caller holds manifest.mu.
 func (l *Log) writeManifest() error {
 	entries := l.manifestEntries(func(e *manifestEntry) bool { return !e.unsynced })
-	if len(entries) == 0 && l.manifest.start.offset == 0 {
+	header := manifestHeader{start: l.manifest.start, activeTxns: l.manifest.loadActiveTxns()}
+	if len(entries) == 0 && header.start.offset == 0 && header.activeTxns.entries == 0 {
 		return l.removeManifest()
 	}
 	name := l.dir + "/" + manifestFile
 	_, missing := l.fs.Stat(name)
-	if err := vfs.WriteFile(l.fs, name, encodeManifest(l.manifest.start, entries), true); err != nil || missing == nil {
+	if err := vfs.WriteFile(l.fs, name, encodeManifest(header, entries), true); err != nil || missing == nil {
 		return err
 	}
 	return l.fs.SyncDir(l.dir)

@@ -42,7 +42,8 @@ func (l *Log) writeUnsyncedManifest() error {
 	entries := l.manifestEntries(func(e *manifestEntry) bool { return e.unsynced })
 	if len(entries) > 0 {
 		m.hasUnsyncedFile = true
-		b := append([]byte(m.bootID), encodeManifest(logStart{}, entries[:min(len(entries), maxUnsyncedEntries)])...)
+		entries = entries[:min(len(entries), maxUnsyncedEntries)]
+		b := append([]byte(m.bootID), encodeManifest(manifestHeader{}, entries)...)
 		if vfs.WriteFile(l.fs, name, b, false) == nil {
 			return nil
 		}

@@ -246,7 +246,7 @@ func (l *Log) load(id TopicID, o *OpenOptions) error {
 	}
 	clean := o.CleanShutdown && !o.verifyAll
 	if clean {
-		if err := l.findEnd(v); err != nil {
+		if err := l.findEnd(v, o.RecoveryPoint); err != nil {
 			l.logger.Warn("the end of the log is invalid despite a clean shutdown; recovering the log", "partition", l.name,
 				"cause", err)
 			clean = false
@@ -344,7 +344,7 @@ func (l *Log) loadSegments(f *dirListing, now int64) (*view, error) {
 		}
 	}
 	l.manifest.outdated.Store(len(v.segments) > 1)
-	return v, nil
+	return v, l.compareActiveTxns(v)
 }
 
 // createFirstSegment creates the first segment in an empty directory.
@@ -375,7 +375,7 @@ func (l *Log) createFirstSegment(f dirListing, o *OpenOptions) error {
 
 // findEnd determines the log end offset after a clean shutdown, by reading the batch headers after the last index
 // entry.
-func (l *Log) findEnd(v *view) error {
+func (l *Log) findEnd(v *view, recoveryPoint int64) error {
 	s := v.active()
 	size := s.size.Load()
 	v.leo = s.base
@@ -409,6 +409,12 @@ func (l *Log) findEnd(v *view) error {
 	for first := x.offsets > 0; w.next(); first = false {
 		if first && w.header.LastOffset() != s.base+int64(e.rel) {
 			return errIndexCorrupt
+		}
+		if first {
+			v.leo = w.header.BaseOffset
+		}
+		if err := w.checkBaseOffsetAtStartup(v.leo, recoveryPoint); err != nil {
+			return err
 		}
 		if t := indexedTime(&w.header); t > largest.timestamp {
 			largest = timeEntry{timestamp: t, rel: int32(w.header.LastOffset() - s.base)}

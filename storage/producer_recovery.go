@@ -3,6 +3,7 @@ package storage
 import (
 	"errors"
 	"io/fs"
+	"slices"
 
 	"github.com/kbroker/kbroker/internal/base/held"
 	"github.com/kbroker/kbroker/storage/vfs"
@@ -35,13 +36,20 @@ func (l *Log) loadProducers(clean bool, recoveryPoint, now int64) error {
 			return err
 		}
 	}
-	indexed := lastIndexedTxns{}
+	indexed, replayed, from := lastIndexedTxns{}, map[*segment][]AbortedTxn{}, l.producers.end
 	err := l.replayProducers(v, now, func(s *segment, t AbortedTxn) {
+		replayed[s] = append(replayed[s], t)
 		if !rebuilt && (!clean && t.LastOffset >= trusted || indexed.lacks(s, t)) {
 			s.txns = append(s.txns, t)
 			l.hasAborted.Store(true)
 		}
 	})
+	// Without a snapshot, the replay doesn't know the transactions that began before the first segment.
+	if err == nil && !l.manifest.disabled && (from == 0 || slices.Contains(l.producers.snapshots, from)) {
+		for s, txns := range replayed {
+			s.compareWithReplayed(from, txns)
+		}
+	}
 	for _, s := range v.segments[:len(v.segments)-1] {
 		if err == nil {
 			// Write the buffered transaction index entries of the closed segments, because readers look for buffered entries
@@ -130,12 +138,7 @@ func (s *segment) replaceTxns(txns []AbortedTxn) error {
 	// The file is synced below, but its directory isn't. Mark the index as unsynced, so that the next sync of the log also
 	// syncs the directory.
 	s.txnsUnsynced = len(txns) > 0
-	if old := s.entry.Load(); old != nil {
-		e := *old
-		e.txnBytes = int64(len(txns)) * txnEntrySize
-		s.entry.Store(&e)
-		s.log.manifest.markChanged()
-	}
+	s.setTxnChecksum(txns)
 	if len(txns) == 0 {
 		err := s.log.fs.Remove(s.path(suffixTxns))
 		if errors.Is(err, fs.ErrNotExist) {

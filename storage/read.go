@@ -182,7 +182,7 @@ func (l *Log) readFrom(s *segment, h *handle, size, end, offset, upTo, maxBytes 
 		}
 	}
 	if s.suspect.Load() || pos < s.unverifiedBytes.Load() {
-		valid, after, err := validPrefix(h.log, pos, limit, end)
+		valid, after, err := validPrefix(h.log, pos, limit, size, OffsetRange{Start: offset, End: end})
 		if err != nil {
 			return Records{}, err
 		}
@@ -218,13 +218,21 @@ func (s *segment) position(h *handle, size, offset int64) (int64, error) {
 		}
 		w := s.newWalker(h, int64(e.pos), size)
 		defer w.close()
+		after := s.base
 		for first := ok; w.next(); first = false {
 			if first && w.header.LastOffset() != s.base+int64(e.rel) {
 				return errIndexCorrupt
 			}
+			if first {
+				after = w.header.BaseOffset
+			}
+			if err := w.checkBaseOffset(after); err != nil {
+				return err
+			}
 			if w.header.LastOffset() >= offset {
 				break
 			}
+			after = w.header.NextOffset()
 		}
 		if w.err != nil && w.pos == int64(e.pos) && ok {
 			return errIndexCorrupt

@@ -47,13 +47,14 @@ func (l *Log) recoverSegment(
 			return 0, 0, false, err
 		case !ok:
 			bad = fmt.Errorf("%w: wrong checksum", ErrInvalidBatch)
-		case w.header.BaseOffset < next:
-			bad = fmt.Errorf("%w: base offset %d is not above the previous batch's last offset %d", ErrInvalidBatch,
-				w.header.BaseOffset, next-1)
 		case s.entry.Load() != nil && w.header.LastOffset() >= v.endOf(i):
 			bad = fmt.Errorf("%w: offset %d belongs to the next segment", ErrInvalidBatch, w.header.LastOffset())
 		case w.header.LastOffset()-s.base > MaxRelativeOffset:
 			bad = fmt.Errorf("%w: offset %d is too far from the segment's base offset", ErrInvalidBatch, w.header.LastOffset())
+		case last && !w.skipped:
+			bad = w.checkBaseOffsetAtStartup(next, intactEnd)
+		default:
+			bad = w.checkBaseOffset(next)
 		}
 		if bad != nil {
 			w.err = bad

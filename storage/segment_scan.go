@@ -92,10 +92,7 @@ func (sc *segmentScan) run() error {
 	for pos < sc.file.size {
 		h, ok := sc.headerAt(pos)
 		ok = ok && sc.file.validCRC(pos, &h)
-		// The checksum doesn't cover the base offset. If two batches overlap, and the first one would fit into the gap
-		// before it, then the first one is wrong.
-		if ok && !sc.open && h.BaseOffset < next && last.BaseOffset > last.after &&
-			h.BaseOffset > last.after+int64(last.LastOffsetDelta) {
+		if ok && !sc.open && belongsInGap(&last.Header, last.after, h.BaseOffset) {
 			next = last.after
 			sc.begin(last.pos, next)
 		}
@@ -274,14 +271,15 @@ func (w *fileWindow) validCRC(pos int64, h *batch.Header) bool {
 	return crc == h.CRC
 }
 
-// validPrefix verifies the batches between two positions, whose offsets must be below endOffset. It returns the
-// position and the offset after the last batch of the valid prefix.
-func validPrefix(f vfs.File, pos, limit, endOffset int64) (end, next int64, err error) {
-	w := fileWindow{file: f, size: limit}
+// validPrefix verifies the batches between two positions of a file of the given size. Each must end within offsets. It
+// returns the position and the offset after the last batch of the valid prefix.
+func validPrefix(f vfs.File, pos, limit, size int64, offsets OffsetRange) (end, next int64, err error) {
+	w := fileWindow{file: f, size: min(limit+batch.HeaderSize, size)}
 	defer w.close()
 	for pos < limit {
 		h, ok := w.headerAt(pos)
-		if !ok || h.BaseOffset < next || h.LastOffset() >= endOffset || !w.validCRC(pos, &h) {
+		if !ok || h.LastOffset() < offsets.Start || h.LastOffset() >= offsets.End || !w.validCRC(pos, &h) ||
+			w.overlapsFollowing(pos, &h) {
 			break
 		}
 		pos, next = pos+int64(h.Size()), h.NextOffset()

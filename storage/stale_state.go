@@ -67,6 +67,7 @@ func (r *stateRebuild) install() error {
 	}
 	for _, s := range v.segments {
 		if stored, err := s.readTxns(); err == nil && len(s.txns) == 0 && slices.Equal(stored, r.aborted[s]) {
+			s.setTxnChecksum(stored)
 			continue
 		}
 		l.hasAborted.Store(true)

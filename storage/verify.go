@@ -212,9 +212,8 @@ func (l *Log) recordVerified(s *segment, extents []badExtent, file fs.FileInfo, 
 		l.manifest.markChanged()
 	}
 	lostTxns := false
-	if entry != nil && entry.txnBytes > 0 && !s.staleState.Load() {
-		n, err := s.txnBytes()
-		lostTxns = err == nil && n < entry.txnBytes
+	if entry != nil && !s.staleState.Load() {
+		lostTxns, _ = s.hasOtherTxns(entry.txns) // readers report an index that can't be read
 	}
 	if !lostTxns && (len(extents) == 0 || slices.Equal(extents, s.badExtents())) {
 		return nil

@@ -1,0 +1,48 @@
+package storage
+
+import (
+	"encoding/binary"
+	"fmt"
+	"testing"
+
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
+)
+
+func TestBaseOffset_ACorruptOneIsNeverServed(t *testing.T) {
+	const batches, records = 8, 3
+	for _, clean := range []bool{true, false} {
+		for _, shift := range []int64{-2, -1, 1, 2, 4, 1 << 16} {
+			for corrupt := 1; corrupt < batches; corrupt++ {
+				t.Run(fmt.Sprintf("clean=%v shift=%d batch=%d", clean, shift, corrupt), func(t *testing.T) {
+					fsys := testDirFS(t)
+					l := openTest(t, fsys, testConfig(), OpenOptions{})
+					for range batches {
+						mustAppend(t, l, produce{n: records, size: 10})
+					}
+					testkit.Check(t, l.Close(testNow))
+					path := files(t, fsys, suffixLog)[0]
+					b := slurp(t, fsys, path)
+					hole := OffsetRange{Start: int64(corrupt) * records, End: int64(corrupt+1) * records}
+					binary.BigEndian.PutUint64(b[corrupt*len(b)/batches:], uint64(hole.Start+shift))
+					spit(t, fsys, path, b)
+
+					l = openTest(t, fsys, testConfig(),
+						OpenOptions{CleanShutdown: clean, RecoveryPoint: batches * records, VerifyReads: true})
+					if corrupt == batches-1 {
+						wantEqual(t, "log end offset", l.LogEndOffset(), hole.Start)
+						return
+					}
+					wantEqual(t, "log end offset", l.LogEndOffset(), batches*records)
+					for _, from := range []int64{hole.Start, 0} {
+						if reached, _ := readUntilError(t, l, from); reached > hole.Start {
+							t.Fatalf("a reader from offset %d reached %d, beyond the corrupt batch at %v", from, reached, hole)
+						}
+					}
+					verifyAll(t, l)
+					wantDamaged(t, l, hole)
+					wantReadsAround(t, l, hole)
+				})
+			}
+		}
+	}
+}

@@ -1,0 +1,123 @@
+package storage
+
+import (
+	"errors"
+	"hash/crc32"
+	"slices"
+)
+
+// Kafka's format of the transaction index has no checksum, and a wrong entry hides committed records from consumers.
+// The manifest therefore has a checksum for each closed segment's index, and for the active segment's as Close left it.
+// Later entries are compared with the batches that recovery replays. A mismatch only makes the log rebuild its indexes
+// (stale_state.go), so an outdated checksum does no harm.
+
+// txnChecksum describes the first entries of a transaction index.
+type txnChecksum struct {
+	entries int64
+	crc     uint32
+}
+
+// activeTxns is the checksum for the segment with the given base offset, which isn't in the manifest yet.
+type activeTxns struct {
+	base int64
+	txnChecksum
+}
+
+func checksumOf(txns []AbortedTxn) txnChecksum {
+	return txnChecksum{entries: int64(len(txns)), crc: crc32.Checksum(appendTxnEntries(nil, txns), castagnoli)}
+}
+
+// checksumTxns returns the checksum of the segment's index file. That of an invalid file matches no file.
+func (s *segment) checksumTxns() (txnChecksum, error) {
+	if !s.log.hasAborted.Load() {
+		return txnChecksum{}, nil
+	}
+	txns, err := s.readTxns()
+	if errors.Is(err, errTxnIndexCorrupt) {
+		return txnChecksum{entries: maxTxnFile}, nil
+	}
+	return checksumOf(txns), err
+}
+
+// hasOtherTxns reports whether the segment's index file has lost or changed any of the entries that c describes.
+func (s *segment) hasOtherTxns(c txnChecksum) (bool, error) {
+	if c.entries == 0 {
+		return false, nil
+	}
+	txns, err := s.readTxns()
+	if err != nil && !errors.Is(err, errTxnIndexCorrupt) {
+		return false, err
+	}
+	return int64(len(txns)) < c.entries || checksumOf(txns[:c.entries]) != c, nil
+}
+
+// checksumActiveTxns makes the next sync store the checksum for the active segment. The caller holds mu.
+func (l *Log) checksumActiveTxns() error {
+	s := l.view.Load().active()
+	if err := s.flushTxns(); err != nil {
+		return err
+	}
+	c, err := s.checksumTxns()
+	if err == nil {
+		l.manifest.setActiveTxns(activeTxns{base: s.base, txnChecksum: c})
+	}
+	return err
+}
+
+func (m *manifest) loadActiveTxns() activeTxns {
+	if a := m.activeTxns.Load(); a != nil {
+		return *a
+	}
+	return activeTxns{}
+}
+
+func (m *manifest) setActiveTxns(a activeTxns) {
+	if a.entries == 0 {
+		a = activeTxns{}
+	}
+	if a != m.loadActiveTxns() {
+		m.activeTxns.Store(&a)
+		m.markChanged()
+	}
+}
+
+// compareActiveTxns compares the stored checksum with its segment's index file, when the log is opened.
+func (l *Log) compareActiveTxns(v *view) error {
+	a := l.manifest.loadActiveTxns()
+	s := v.segments[v.floor(a.base)]
+	if s.base != a.base || s.entry.Load() != nil {
+		return nil
+	}
+	changed, err := s.hasOtherTxns(a.txnChecksum)
+	if changed {
+		s.markStaleState()
+	}
+	return err
+}
+
+// compareWithReplayed compares the segment's index file with the aborted transactions that a replay has found at or
+// after offset from. The file may lack the last ones.
+func (s *segment) compareWithReplayed(from int64, replayed []AbortedTxn) {
+	stored, err := s.readTxns()
+	if err != nil {
+		return // an invalid index is rebuilt when it is read
+	}
+	stored = slices.DeleteFunc(stored, func(t AbortedTxn) bool { return t.LastOffset < from })
+	if len(stored) > len(replayed) || !slices.Equal(stored, replayed[:len(stored)]) {
+		s.markStaleState()
+	}
+}
+
+// setTxnChecksum updates the segment's checksum, if it has one, for the new contents of its index file.
+func (s *segment) setTxnChecksum(txns []AbortedTxn) {
+	m := &s.log.manifest
+	if a := m.loadActiveTxns(); a.base == s.base && a.entries > 0 {
+		m.setActiveTxns(activeTxns{base: s.base, txnChecksum: checksumOf(txns)})
+	}
+	if old := s.entry.Load(); old != nil && old.txns != checksumOf(txns) {
+		e := *old
+		e.txns = checksumOf(txns)
+		s.entry.Store(&e)
+		m.markChanged()
+	}
+}

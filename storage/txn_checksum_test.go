@@ -1,0 +1,53 @@
+package storage
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
+	"github.com/kbroker/kbroker/storage/batch"
+)
+
+func TestTxnIndex_AWrongEntryIsRebuilt(t *testing.T) {
+	abort := func(t *testing.T, l *Log, producer int64) {
+		mustAppend(t, l, txn(producer, 0, 0))
+		endTxn(t, l, producer, 0, batch.ControlAbort, 0)
+	}
+	for name, c := range map[string]struct {
+		stop  func(t *testing.T, o *observedLog)
+		clean bool
+	}{
+		"after a shutdown": {clean: true, stop: func(t *testing.T, o *observedLog) { testkit.Check(t, o.Close(testNow)) }},
+		"after a crash":    {stop: func(t *testing.T, o *observedLog) { testkit.Check(t, o.Sync()) }},
+		"after a shutdown and a later crash": {stop: func(t *testing.T, o *observedLog) {
+			o.reopen(true)
+			abort(t, o.Log, 9)
+			testkit.Check(t, o.Sync())
+		}},
+		"in a closed segment": {stop: func(t *testing.T, o *observedLog) {
+			o.rollSegment()
+			testkit.Check(t, o.Sync())
+		}},
+	} {
+		for field := range 4 {
+			t.Run(fmt.Sprintf("%s, field %d", name, field), func(t *testing.T) {
+				o := newObservedLog(t, DefaultLogConfig())
+				for producer := range int64(3) {
+					abort(t, o.Log, producer)
+				}
+				c.stop(t, o)
+				end := o.LogEndOffset()
+				want := testkit.Must(o.AbortedTxns(0, end))
+				o.Discard()
+				path := o.fileName(0, suffixTxns)
+				b := slurp(t, o.mem, path)
+				b[txnEntrySize+2+8*field+7]-- // the last byte of a field of the second entry
+				spit(t, o.mem, path, b)
+
+				o.open(DefaultLogConfig(), OpenOptions{CleanShutdown: c.clean, RecoveryPoint: end})
+				wantEqual(t, "aborted transactions", testkit.Must(o.AbortedTxns(0, end)), want)
+				wantEqual(t, "needs repair", o.NeedsRepair(), false)
+			})
+		}
+	}
+}
