@@ -330,6 +330,8 @@ func TestDirectories_REPL_12_replicas_in_a_replaced_directory_are_not_elected(t 
 		}
 		testkit.Check(t, disks[3].RemoveAll("/b"))
 		nodes = start()
+		// Brokers are unfenced before they have reported their logs, and the elections wait for the reports.
+		awaitImage(t, nodes[0], "past the elections", func(img *metadata.Image) bool { return !img.AwaitsElection() })
 		img := nodes[0].Image()
 		for dir, partitions := range onDisk {
 			for _, i := range partitions {
