@@ -2,6 +2,7 @@ package listen
 
 import (
 	"errors"
+	"math"
 	"net"
 
 	"golang.org/x/sys/unix"
@@ -21,26 +22,35 @@ func (reserved Reserved) Keep() error {
 			// configured to use it anyway.
 			continue
 		}
-		if err := keepAddress(r.socket.fd); err != nil {
+		if err := keepAddress(r.socket.fd, detachFilter); err != nil {
 			return Error(r.setting, r.address, err, FreeAddressRemedy)
 		}
 	}
 	return nil
 }
 
-func keepAddress(fd int) error {
-	drop := unix.SockFilter{Code: unix.BPF_RET | unix.BPF_K}
-	if err := unix.SetsockoptSockFprog(fd, unix.SOL_SOCKET, unix.SO_ATTACH_FILTER,
-		&unix.SockFprog{Len: 1, Filter: &drop}); err != nil {
-		// This fails under Linux emulation. The address is then left unprotected.
+// keepAddress protects the address of one socket. detach is detachFilter.
+func keepAddress(fd int, detach func(fd int) error) error {
+	if err := attachFilter(fd, 0); err != nil {
+		// Some emulators of Linux have no socket filters. The address is then left unprotected.
 		return nil
 	}
-	return errors.Join(
-		unix.Listen(fd, 0),
-		unix.Shutdown(fd, unix.SHUT_RDWR),
-		unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_DETACH_FILTER, 0),
-		unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_REUSEADDR, 0),
-	)
+	err := errors.Join(unix.Listen(fd, 0), unix.Shutdown(fd, unix.SHUT_RDWR))
+	if detach(fd) != nil {
+		// qemu-user can't remove a filter, but it can replace it by one that passes everything.
+		err = errors.Join(err, attachFilter(fd, math.MaxUint32))
+	}
+	return errors.Join(err, unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_REUSEADDR, 0))
+}
+
+// attachFilter replaces a socket's filter by one that passes at most maxBytes of each packet.
+func attachFilter(fd int, maxBytes uint32) error {
+	filter := unix.SockFilter{Code: unix.BPF_RET | unix.BPF_K, K: maxBytes}
+	return unix.SetsockoptSockFprog(fd, unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, &unix.SockFprog{Len: 1, Filter: &filter})
+}
+
+func detachFilter(fd int) error {
+	return unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_DETACH_FILTER, 0)
 }
 
 // allowReuse sets SO_REUSEADDR again, so that listening succeeds even if connections of an earlier process are still in

@@ -2,9 +2,11 @@ package listen
 
 import (
 	"errors"
+	"io"
 	"net"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
@@ -46,4 +48,25 @@ func TestReserve_no_other_program_gets_the_port(t *testing.T) {
 			client.Close()
 		})
 	}
+}
+
+// qemu-user implements SO_ATTACH_FILTER, but not SO_DETACH_FILTER.
+func TestReserve_works_where_a_socket_filter_cannot_be_removed(t *testing.T) {
+	address := testkit.FreeAddr(t)
+	reserved := testkit.Must(reserve(t.Context(), []listenerSpec{{"PLAINTEXT", []string{address}, "listen"}}))
+	testkit.Check(t, keepAddress(reserved[0].socket.fd, func(int) error { return syscall.ENOPROTOOPT }))
+	if l, err := net.Listen("tcp", address); err == nil {
+		l.Close()
+		t.Error("another program can listen on the address")
+	}
+	listener := testkit.Must(reserved.Open())[0].Net
+	defer listener.Close()
+	client := testkit.Must(net.DialTimeout("tcp", address, time.Minute))
+	defer client.Close()
+	served := testkit.Must(listener.Accept())
+	defer served.Close()
+	testkit.Check(t, served.SetDeadline(time.Now().Add(time.Minute)))
+	request := make([]byte, 10_000)
+	testkit.Must(client.Write(request))
+	testkit.Must(io.ReadFull(served, request))
 }
