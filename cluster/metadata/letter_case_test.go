@@ -23,3 +23,16 @@ func TestCreateTopics_rejects_names_that_differ_only_in_case_if_the_file_system_
 		}
 	}
 }
+
+func TestAttachRemoteLogs_creates_no_topic_that_would_share_a_directory(t *testing.T) {
+	for _, folds := range []bool{true, false} {
+		env := adminEnv()
+		env.FoldsCase = folds
+		_, img := decideAt[[]CreatedTopic](t, adminImage(t, 1), env,
+			CreateTopics{Topics: []NewTopic{{Name: "Orders", Partitions: 1, ReplicationFactor: 1}}})
+		op := AttachRemoteLogs{TopicID: TopicID{9, 9}, Name: "orders", Partitions: 1, ReplicationFactor: 1}
+		if _, _, r := op.topicRecords(img, env); r.IsCaseCollision() != folds || (r != nil) != folds {
+			t.Errorf("ignoring case: %v; %v", folds, r)
+		}
+	}
+}

@@ -119,6 +119,9 @@ func (op AttachRemoteLogs) topicRecords(img *Image, env Env) (records []Record, 
 		if r := CheckTopicName(op.Name); r != nil {
 			return nil, nil, r
 		}
+		if r := (&topicCreation{img: img, env: env}).checkCase(op.Name); r != nil {
+			return nil, nil, r
+		}
 		records = append(records, TopicRecord{Name: op.Name, ID: op.TopicID})
 	}
 	if len(op.Configs) > 0 {
