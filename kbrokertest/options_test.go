@@ -17,7 +17,7 @@ import (
 
 func TestSecurityProtocol_has_ready_client_settings_and_leaves_no_file(t *testing.T) {
 	temp := t.TempDir()
-	t.Setenv("TMPDIR", temp)
+	testkit.SetTempDir(t, temp)
 	check := func(t *testing.T, c *kbrokertest.Control, addr string) {
 		s := c.Security()
 		files, _ := filepath.Glob(temp + "/*/*")

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -24,7 +25,9 @@ func TestReexecWithTimerSlack(t *testing.T) {
 	cmd.Env = append(os.Environ(), variable+"=1")
 	var out strings.Builder
 	cmd.Stdout, cmd.Stderr = &out, &out
-	if err := cmd.Run(); err != nil {
+	if err := cmd.Run(); errors.Is(err, unix.ENOEXEC) {
+		t.Skip("the kernel can't start this program without its emulator")
+	} else if err != nil {
 		t.Fatalf("%v: %s", err, out.String())
 	}
 	if want := fmt.Sprintln(int(timerSlack), nil, cmd.Process.Pid, 3); out.String() != want {

@@ -9,7 +9,8 @@ test_system() {
   if [ "${ONLY:-unit}" = unit ]; then
     # shellcheck disable=SC2046 # one word for each package
     [ $# -gt 0 ] || set -- -short $(go list ./... | grep -vE '/(bench|compat-tests|docs|packaging|sdk|internal/sim)(/|$)')
-    "${go[@]}" test -p 2 -timeout 60m -exec "$emulator" "$@" || failed=1
+    # What a test builds with the go command runs without the emulator.
+    "${go[@]}" test -p 2 -timeout 60m -exec "env -u GOOS -u GOARCH '$emulator'" "$@" || failed=1
   fi
   if [ "${ONLY:-program}" = program ]; then
     "${go[@]}" build -o "$binary" ./cmd/kbroker

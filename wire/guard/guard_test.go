@@ -328,13 +328,9 @@ func TestCheck_costs_no_allocation(t *testing.T) {
 }
 
 func TestSchema_is_what_gen_writes(t *testing.T) {
-	if _, err := exec.LookPath("go"); err != nil { // as under Wine
-		t.Skip(err)
-	}
+	testkit.NeedGo(t)
 	out := filepath.Join(t.TempDir(), "schema.go")
-	gen := exec.Command("go", "run", "./gen", "-o", out)
-	gen.Env = append(os.Environ(), "GOOS=", "GOARCH=") // under qemu, they name the emulated system
-	if msg, err := gen.CombinedOutput(); err != nil {
+	if msg, err := exec.Command("go", "run", "./gen", "-o", out).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, msg)
 	}
 	want, err := os.ReadFile(out)

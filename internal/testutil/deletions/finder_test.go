@@ -49,6 +49,7 @@ type finder struct {
 }
 
 func findCallers(t *testing.T) map[string][]string {
+	testkit.NeedGo(t)
 	// A binary that was built with -trimpath doesn't know where the standard library's source is.
 	goroot := testkit.Must(exec.CommandContext(t.Context(), "go", "env", "GOROOT").Output())
 	build.Default.GOROOT = strings.TrimSpace(string(goroot))

@@ -4,13 +4,22 @@ import (
 	"fmt"
 	"os"
 	"regexp"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 )
 
+func needUlimit(t *testing.T) {
+	t.Helper()
+	if runtime.GOOS == "windows" {
+		t.Skip("the tool limits its tests with ulimit, which Windows doesn't have")
+	}
+}
+
 func TestMeasureReportsTheSurvivorsAndIgnoresATestThatAlwaysFails(t *testing.T) {
+	needUlimit(t)
 	var out strings.Builder
 	o := options{sample: 100, seed: 1, parallel: 2, tests: ".", work: t.TempDir(), out: &out}
 	killed, tested, err := o.measure(t.Context(), "testdata/sample")
@@ -59,6 +68,7 @@ func TestOnlyARepeatedFailureOfATestThatOtherwisePassesIsAKill(t *testing.T) {
 }
 
 func TestTheCPULimitIsAFailureAndTheWallClockLimitIsNot(t *testing.T) {
+	needUlimit(t)
 	for _, c := range []struct {
 		script  string
 		maxWall time.Duration

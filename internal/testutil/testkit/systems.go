@@ -2,6 +2,7 @@ package testkit
 
 import (
 	"io/fs"
+	"os/exec"
 	"runtime"
 	"testing"
 )
@@ -22,4 +23,18 @@ func Private(info fs.FileInfo) bool { return runtime.GOOS == "windows" || info.M
 func SetHome(t testing.TB, dir string) {
 	t.Setenv("HOME", dir)
 	t.Setenv("USERPROFILE", dir)
+}
+
+// SetTempDir sets the directory for temporary files until the test ends.
+func SetTempDir(t testing.TB, dir string) {
+	t.Setenv("TMPDIR", dir)
+	t.Setenv("TMP", dir)
+}
+
+// NeedGo skips the test if there is no go command, as under Wine.
+func NeedGo(t testing.TB) {
+	t.Helper()
+	if _, err := exec.LookPath("go"); err != nil {
+		t.Skip(err)
+	}
 }
