@@ -51,7 +51,8 @@ func segmentBatch(at time.Time, n int) []byte {
 type gatedStore struct {
 	objectstore.Memory
 	gate atomic.Pointer[chan struct{}]
-	// held counts the reads that have arrived at a closed gate.
+	// held counts the downloads that have arrived at a closed gate. A read of one byte isn't a download: with those, the
+	// broker checks at any time that the store still has its latest objects.
 	held atomic.Int32
 	// names has the objects that were written.
 	names sync.Map
@@ -70,7 +71,9 @@ func (s *gatedStore) hold() (release func()) {
 
 func (s *gatedStore) ReadAt(ctx context.Context, name string, buf []byte, offset int64) error {
 	if gate := s.gate.Load(); gate != nil {
-		s.held.Add(1)
+		if len(buf) > 1 {
+			s.held.Add(1)
+		}
 		select {
 		case <-*gate:
 		case <-ctx.Done():
