@@ -112,6 +112,9 @@ func (r *restorer) prepareTiered(ctx context.Context) (err error) {
 	if err := t.checkLosses(); err != nil {
 		return err
 	}
+	if err := dirs.CheckTopicNames(r.FS, r.DataDirs, r.image.TopicNames()); err != nil {
+		return err
+	}
 	t.note("Start the broker with this location as --tiered-storage.")
 	for _, origin := range tier.Origins(r.image) {
 		t.note("Don't delete the directory %s there: the restored records stay in it. The broker only reads it. Once the "+
