@@ -22,7 +22,7 @@ WAITING := ./kbrokertest ./internal/broker
 CONCURRENT = ./kbrokertest $(shell grep -rlE --include='*.go' --exclude='*_test.go' '^\s+go [a-z]|\.Go\W|AfterFunc\W' \
 	cluster groupcoord handlers internal storage wire | grep -vE '^internal/(sim|testutil)/' | sed 's|^|./|; s|/[^/]*$$||' | sort -u)
 # Tests that measure sizes or try every crash point. They are slow under the race detector, so only the nightly run adds it.
-SLOW_IN_RACE := every_operation|at_any_point|_anywhere_|in_each_way|AgreeWithAModel|TestLogStart|_CONN_22_t|_stays_small|TestDiskBudget_[ash]|_brings_a_node
+SLOW_IN_RACE := every_operation|at_any_point|_anywhere_|in_each_way|AgreeWithAModel|TestLogStart|_CONN_22_t|_stays_small|TestDiskBudget_[ash]|_brings_a_node|_decompression_limit|_fails_during_the_move|_first_error_stops
 # The suites with real clients that make test runs, and those that CI adds. make test-nightly runs all.
 QUICK_COMPAT := ./compat-tests/franzgo ./compat-tests/kcat
 CI_COMPAT := $(addprefix ./compat-tests/,chaos cluster crash scrub program backup follow)
@@ -36,6 +36,8 @@ LAST_RELEASE := 90b9386
 FROM ?= $(error give a commit, as in make upgrade FROM=v0.1.0)
 # The systems other than linux/amd64 that the program is to run on.
 SYSTEMS := windows/amd64 darwin/arm64 linux/arm64 freebsd/amd64
+# Those for which make cross also runs go vet. Each needs its standard library compiled, so CI leaves them to the nightly run.
+VET_SYSTEMS = $(SYSTEMS)
 # The Go linter. Building it takes minutes, so .ci/run names a built one of this version where it can get one.
 GOLANGCI_VERSION := 2.12.2
 GOLANGCI ?= $(GO) run github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v$(GOLANGCI_VERSION)
@@ -65,8 +67,7 @@ test test-all test-more test-nightly race: export GOFLAGS := $(shell $(GO) env G
 test test-more: export RAPID_SEED ?= 1
 # With -short, a test of many seeds or crash points runs a sample of them.
 test: ## unit tests, franz-go and kcat (which it installs); needs only Go, and is quiet unless something fails
-	@$(MAKE) --no-print-directory --silent build
-	@compat-tests/kcat/install.sh
+	@compat-tests/kcat/install.sh & kcat=$$!; $(MAKE) --no-print-directory --silent build; built=$$?; wait $$kcat && exit $$built
 	@set -o pipefail; KBROKER_BIN=$(CURDIR)/$(BIN) $(GO) test -short -skip '$(KGO_SUITE)' -p 4 -timeout 10m \
 	$(WAITING) $(QUICK_COMPAT) $(filter-out $(SIMULATIONS),$(UNIT)) | \
 	awk '/^ok  /{n++; next} /^\?/{next} {print; fflush()} /^FAIL\t/{f++} END{print "packages: " n+0 " passed, " f+0 " failed"}'
@@ -79,15 +80,16 @@ test-all: ## everything that CI runs: make test, then make test-more
 test-more: build ## the rest of CI: linters, the public API, simulations, clusters of real processes, franz-go's own tests, the race detector
 	{ CGO_ENABLED=1 nice -n 19 $(GO) list -race -export -deps -test $(CONCURRENT) >/dev/null; \
 	nice -n 19 $(GO) test -short -p 1 -timeout 30m $(SIMULATIONS); } & sims=$$!; \
-	nice -n 19 $(MAKE) --keep-going lint cross api APIFLAGS=-short LINT_SHORT=1 & checks=$$!; failed=0; \
+	nice -n 19 $(MAKE) --keep-going cross api APIFLAGS=-short VET_SYSTEMS= & types=$$!; \
+	nice -n 19 $(MAKE) lint LINT_SHORT=1 & checks=$$!; failed=0; \
 	$(COMPAT_TEST) -short $(CI_COMPAT) || failed=1; \
 	$(COMPAT_TEST) ./compat-tests/franzgo -run '$(KGO_SUITE).*cluster' || failed=1; \
 	$(MAKE) race RACEFLAGS='-short -skip "$(SLOW_IN_RACE)"' RACED='$(CONCURRENT)' || failed=1; \
-	wait $$sims || failed=1; wait $$checks && exit $$failed
+	wait $$sims || failed=1; wait $$types || failed=1; wait $$checks && exit $$failed
 
 test-nightly: build ## what CI leaves out: every seed and crash point, Kafka's responses beside ours, all clients, an upgrade, the race detector on all packages
 	failed=0; $(GO) test -p 3 -timeout 30m $(UNIT) || failed=1; \
-	$(MAKE) --keep-going api test-portable kdiff compat upgrade race lint FROM=$(LAST_RELEASE) && exit $$failed
+	$(MAKE) --keep-going api cross test-portable kdiff compat upgrade race lint FROM=$(LAST_RELEASE) && exit $$failed
 
 unit: ## vet and the tests of every package, without external clients
 	$(GO) vet ./...
@@ -102,7 +104,7 @@ mutate: ## how many of MUTANTS (60) one-line faults each package's own tests fin
 # The tests of storage/vfs are the same on all systems. Leaving them out saves compiling their libraries for each.
 cross: ## check the program for SYSTEMS: the types of all of it, and go vet of the file system's code
 	@$(GO) run ./internal/testutil/cross $(shell tr ' ' , <<<'$(SYSTEMS)') $(UNIT)
-	@set -e; for s in $(SYSTEMS); do echo "go vet ./storage/vfs for $$s"; export CGO_ENABLED=0 GOOS=$${s%/*} GOARCH=$${s#*/}; \
+	@set -e; for s in $(VET_SYSTEMS); do echo "go vet ./storage/vfs for $$s"; export CGO_ENABLED=0 GOOS=$${s%/*} GOARCH=$${s#*/}; \
 	$(GO) vet $$($(GO) list -f '{{range .GoFiles}}storage/vfs/{{.}} {{end}}' ./storage/vfs); done
 
 test-portable: ## the code that other systems use in place of Linux's system calls, on Linux

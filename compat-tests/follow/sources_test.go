@@ -62,6 +62,9 @@ func TestKbroker(t *testing.T) {
 }
 
 func TestKafka(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it downloads and starts Apache Kafka")
+	}
 	if c := proc.KafkaNeeds(); c != "" {
 		t.Skipf("no %s on this machine", c)
 	}
