@@ -155,8 +155,9 @@ bench: build ## Go benchmarks, then kperf against this broker beside the floor, 
 	KBROKER_BIN=$(CURDIR)/$(BIN) $(GO) test ./compat-tests/registry -run '^$$' -bench SchemaValidation -benchtime 20x
 	KBROKER_BIN=$(CURDIR)/$(BIN) $(GO) test ./compat-tests/follow -run '^$$' -bench Forward -benchtime 200x
 
-bench-tls: build ## produce and fetch over TLS, beside Apache Kafka and a plain Go server (docs/reference/performance.md)
+bench-tls: build ## produce and fetch over TLS on one broker and on three, beside Apache Kafka and a plain Go server (docs/reference/performance.md)
 	bench/tls.sh
+	KPERF_TLS=1 KPERF_KAFKA=1 bench/cluster.sh
 
 compat: build ## real clients against the built binary: franz-go, kcat, Java and Python where there are any, and kill -9
 	compat-tests/kcat/install.sh

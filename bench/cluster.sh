@@ -4,6 +4,7 @@
 #
 #   bench/cluster.sh                      kbroker only
 #   KPERF_KAFKA=1 bench/cluster.sh        and Kafka
+#   KPERF_TLS=1                           produce only, with TLS for clients and between the brokers
 #   KPERF_ROUNDS=10                       how often a node is killed, paused, restarted
 #   KPERF_ONLY="produce latency failover" some of: idle produce latency failover pause restart catchup many
 set -euo pipefail
@@ -12,6 +13,10 @@ work=$(mktemp -d)
 out=${KPERF_OUT:-bench/cluster.jsonl}
 rounds=${KPERF_ROUNDS:-3}
 only=" ${KPERF_ONLY:-idle produce latency failover pause restart catchup many} "
+tls=() broker_tls=()
+if [ "${KPERF_TLS:-}" = 1 ]; then
+  only=" produce " tls=(-tls) broker_tls=(--tls --cluster-key only-for-this-benchmark)
+fi
 : > "$out"
 go build -o "$work/kperf" ./bench/kperf
 [ -x bin/kbroker ] || make build
@@ -30,7 +35,7 @@ join=127.0.0.1:$((base + 21)),127.0.0.1:$((base + 22)),127.0.0.1:$((base + 23))
 node() { # N: starts it, or starts it again
   local n=$1
   bin/kbroker --node-id "$n" --listen "127.0.0.1:$((base + n))" --internal "127.0.0.1:$((base + 10 + n))" --gossip "127.0.0.1:$((base + 20 + n))" \
-    --http "127.0.0.1:$((base + 30 + n))" --bootstrap-expect 3 --join "$join" --data-dir "$work/n$n" --log-level warn >> "$work/n$n.log" 2>&1 &
+    --http "127.0.0.1:$((base + 30 + n))" --bootstrap-expect 3 --join "$join" --data-dir "$work/n$n" --log-level warn "${broker_tls[@]}" >> "$work/n$n.log" 2>&1 &
   pid[$n]=$!
 }
 healthy() { bin/kbroker cluster status --http "127.0.0.1:$((base + 31))" >/dev/null 2>&1; }
@@ -52,12 +57,18 @@ if wanted idle; then
 fi
 if [ "${KPERF_KAFKA:-}" = 1 ]; then
   kafka_port=$((base + 100))
+  if [ "${KPERF_TLS:-}" = 1 ]; then
+    mkdir "$work/kafka"
+    keytool -genkeypair -keyalg EC -dname CN=localhost -ext san=ip:127.0.0.1 -keystore "$work/kafka/store.p12" -storepass secret 2>/dev/null
+    printf '%s\n' listener.security.protocol.map=PLAINTEXT:SSL,CONTROLLER:SSL inter.broker.listener.name=PLAINTEXT \
+      ssl.{key,trust}store.{type=PKCS12,password=secret,location="$work/kafka/store.p12"} > "$work/kafka/extra.properties"
+  fi
   compat-tests/kafka.sh start "$work/kafka" 3 $kafka_port >/dev/null
   kafka=127.0.0.1:$kafka_port,127.0.0.1:$((kafka_port + 1)),127.0.0.1:$((kafka_port + 2))
   kafka_pids=$(cat "$work"/kafka/node*/pid 2>/dev/null | paste -sd, || true)
   [ -n "$kafka_pids" ] || kafka_pids=$(pgrep -f "$work/kafka" | paste -sd,)
   # The JIT compiler is still at work after 500 MB, which would be charged to Kafka's batches.
-  for _ in 1 2 3 4; do "$work/kperf" produce -brokers "$kafka" -replicas 3 -topic warm -records 5000000 >/dev/null; done
+  for _ in 1 2 3 4; do "$work/kperf" produce "${tls[@]}" -brokers "$kafka" -replicas 3 -topic warm -records 5000000 >/dev/null; done
 fi
 # settle flushes earlier writes to disk, so that no broker is measured during the writeback of another one's data.
 settle() { sync; sleep 3; }
@@ -71,12 +82,12 @@ both() {
   [ -n "${kafka:-}" ] || return 0
   kill -CONT ${kafka_pids//,/ }
   sleep 5
-  "$work/kperf" produce -brokers "$kafka" -replicas 3 -topic warm -records 100000 >/dev/null
+  "$work/kperf" produce "${tls[@]}" -brokers "$kafka" -replicas 3 -topic warm -records 100000 >/dev/null
   settle
   measure kafka "$what" "$cmd" -brokers "$kafka" -pid "$kafka_pids" "$@"
 }
 for _ in $(seq 3); do
-  if wanted produce; then both "produce 10 KB" produce -replicas 3 -topic r10 -batch 100 -records 2000000; fi
+  if wanted produce; then both "produce 10 KB" produce "${tls[@]}" -replicas 3 -topic r10 -batch 100 -records 2000000; fi
   if wanted latency; then both latency latency -replicas 3 -topic lat -rate 1000 -seconds 10; fi
 done
 if [ -n "${kafka:-}" ] && wanted failover; then
