@@ -95,6 +95,10 @@ func (e *elections) mostComplete(logs []comparedLog) comparedLog {
 			preferTrue(a.candidate, b.candidate), preferTrue(!e.full(a.broker), !e.full(b.broker)))
 	}
 	best := slices.MaxFunc(logs, better)
+	if e.hasFalseEpoch(best, logs) {
+		logs = slices.DeleteFunc(slices.Clone(logs), func(l comparedLog) bool { return l.broker == best.broker })
+		best = slices.MaxFunc(logs, better)
+	}
 	if !best.Damaged {
 		return best
 	}
@@ -107,6 +111,27 @@ func (e *elections) mostComplete(logs []comparedLog) comparedLog {
 		return best
 	}
 	return slices.MaxFunc(intact, better)
+}
+
+// hasFalseEpoch reports whether the log with the latest epoch must not be believed. No checksum covers an epoch, so one
+// that no other replica has doesn't outweigh longer logs that must hold all committed records: those of two candidates,
+// or that of one whose high watermark shows that records are missing. One isn't enough if it has started the dispute,
+// or may be a copy from before an unclean election.
+func (e *elections) hasFalseEpoch(latest comparedLog, logs []comparedLog) bool {
+	unclean := e.img.UncleanEpoch(e.partition.id, e.partition.partition)
+	longer := 0
+	missesCommitted := false
+	for _, l := range logs {
+		switch {
+		case l.broker == latest.broker:
+		case l.LastEpoch == latest.LastEpoch:
+			return false
+		case l.candidate && !l.Damaged && l.End > latest.End:
+			longer++
+			missesCommitted = missesCommitted || l.HighWatermark > latest.End && !l.Conflict && unclean <= l.LastEpoch
+		}
+	}
+	return longer >= 2 || missesCommitted
 }
 
 func preferTrue(a, b bool) int {

@@ -52,6 +52,7 @@ func (r LogReport) with(change func(*LogReport)) LogReport {
 
 func verified(r *LogReport)   { r.Verified = true }
 func damaged(r *LogReport)    { r.Damaged = true }
+func committed(r *LogReport)  { r.HighWatermark = r.End }
 func conflicted(r *LogReport) { r.Conflict = true }
 
 func TestComparison_electsTheMostCompleteLog(t *testing.T) {
@@ -64,7 +65,10 @@ func TestComparison_electsTheMostCompleteLog(t *testing.T) {
 		"a missing directory":        {[3]LogReport{logOf(-1, 0), logOf(3, 8), logOf(3, 9)}, "isr 3 leader 3 e6 known 1,2"},
 		"a longer, older branch":     {[3]LogReport{logOf(2, 50), logOf(3, 9), logOf(3, 9)}, "isr 2,3 leader 2 e6"},
 		"an impossible epoch":        {[3]LogReport{logOf(77, 5), logOf(3, 9), logOf(3, 9)}, "isr 2,3 leader 2 e6"},
-		"an unreadable log":          {[3]LogReport{{Unreadable: true}, logOf(3, 9), logOf(3, 9)}, "isr 2,3 leader 2 e6"},
+		"a possible, false epoch":    {[3]LogReport{logOf(4, 5), logOf(3, 9), logOf(3, 9)}, "isr 2,3 leader 2 e6"},
+		"a later epoch that two logs have": {[3]LogReport{logOf(4, 5), logOf(4, 5), logOf(3, 9).with(committed)},
+			"isr 1,2 leader 1 e6"},
+		"an unreadable log": {[3]LogReport{{Unreadable: true}, logOf(3, 9), logOf(3, 9)}, "isr 2,3 leader 2 e6"},
 		"a hole": {[3]LogReport{logOf(3, 10).with(damaged), logOf(3, 9), logOf(3, 9)},
 			"isr 2,3 leader 2 e6"},
 		"a hole, and committed records that the others have lost": {[3]LogReport{
@@ -202,10 +206,15 @@ func TestConflict(t *testing.T) {
 	t.Run("a follower with an outdated branch can't roll the partition back", func(t *testing.T) {
 		s := disputed()
 		s.apply(s.reports(1, logOf(4, 7)))
-		s.must(s.reports(3, logOf(2, 9).with(conflicted)), "1,2,3 isr 1 leader 1 e6 recovering")
+		s.must(s.reports(3, logOf(2, 9).with(conflicted).with(committed)), "1,2,3 isr 1 leader 1 e6 recovering")
 		if epoch := s.img.UncleanEpoch(testID(1), 0); epoch != 6 {
 			t.Errorf("the unclean epoch is %d, so the follower may never truncate", epoch)
 		}
+	})
+	t.Run("nor can one whose last epoch is corrupt", func(t *testing.T) {
+		s := disputed()
+		s.apply(s.reports(1, logOf(2, 9).with(committed)))
+		s.must(s.reports(3, logOf(3, 5).with(conflicted).with(committed)), "1,2,3 isr 1 leader 1 e6 recovering")
 	})
 }
 
