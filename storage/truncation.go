@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/kbroker/kbroker/internal/base/held"
+	"github.com/kbroker/kbroker/storage/vfs"
 )
 
 // TruncateTo removes all records from offset on, including the whole batch that contains offset. If offset is at or
@@ -270,7 +271,12 @@ func (l *Log) truncate(v *view, offset int64) error {
 		leo = max(leo, damage[len(damage)-1].End)
 	}
 	x := b.index()
-	if err := s.writeIndexes(x); err != nil {
+	err = s.writeIndexes(x)
+	if vfs.InUse(err) { // on Windows, only NTFS can replace a file that is open
+		old.closeIndexFiles()
+		err = s.writeIndexes(x)
+	}
+	if err != nil {
 		return err
 	}
 	s.setMaxTime(b.maxTime)
