@@ -24,8 +24,8 @@ type cleaner struct {
 	settings func() cleanerSettings
 	// logs calls fn for each log that may be compacted.
 	logs func(fn func(*storage.Log))
-	// find returns a partition's log, or nil if it must not be compacted.
-	find  func(storage.TopicPartition) *storage.Log
+	// find returns a partition's log, or nil if it must not be compacted, and replica.Partition.KeepsDeletions.
+	find  func(storage.TopicPartition) (l *storage.Log, keepDeletions bool)
 	clock *clock.Clock
 
 	throttler cleanerThrottler
@@ -109,12 +109,12 @@ func newCleaner(n *Node) *cleaner {
 			return true
 		})
 	}
-	c.find = func(tp storage.TopicPartition) *storage.Log {
+	c.find = func(tp storage.TopicPartition) (*storage.Log, bool) {
 		p, err := n.Partition(tp.Topic, tp.Partition)
 		if err != nil {
-			return nil
+			return nil, false
 		}
-		return p.Cleanable()
+		return p.Cleanable(), p.KeepsDeletions()
 	}
 	return c
 }
@@ -258,9 +258,9 @@ func (c *cleaner) due(wallMillis int64) (due bool) {
 func (c *cleaner) clean(ctx context.Context, s cleanerSettings, tp storage.TopicPartition) {
 	outcome, start := cleanDone, logStart{}
 	var err error
-	if l := c.find(tp); l != nil {
+	if l, keepDeletions := c.find(tp); l != nil {
 		start = logStartOf(l)
-		outcome, err = c.cleanLog(ctx, s, l)
+		outcome, err = c.cleanLog(ctx, s, l, keepDeletions)
 	}
 	c.mu.Lock()
 	first := c.queue.done(c.clock.NowMillis(), tp, outcome, start)
@@ -275,7 +275,8 @@ func (c *cleaner) clean(ctx context.Context, s cleanerSettings, tp storage.Topic
 }
 
 // cleanLog compacts l and returns the outcome.
-func (c *cleaner) cleanLog(ctx context.Context, s cleanerSettings, l *storage.Log) (cleanOutcome, error) {
+func (c *cleaner) cleanLog(ctx context.Context, s cleanerSettings, l *storage.Log, keepDeletions bool,
+) (cleanOutcome, error) {
 	now := c.clock.NowMillis()
 	state, err := l.CleanState(now)
 	cfg := l.Config()
@@ -288,10 +289,11 @@ func (c *cleaner) cleanLog(ctx context.Context, s cleanerSettings, l *storage.Lo
 	threads := int64(max(s.threads, 1))
 	began := time.Now()
 	r, err := l.Clean(storage.CleanRequest{
-		NowMillis:   now,
-		Keys:        storage.NewOffsetMap(s.dedupeBytes/threads, s.loadFactor),
-		BufferBytes: s.bufferBytes / int(threads) / 2,
-		Throttle:    func(n int) (bool, error) { return c.throttler.wait(ctx, n) },
+		NowMillis:     now,
+		KeepDeletions: keepDeletions,
+		Keys:          storage.NewOffsetMap(s.dedupeBytes/threads, s.loadFactor),
+		BufferBytes:   s.bufferBytes / int(threads) / 2,
+		Throttle:      func(n int) (bool, error) { return c.throttler.wait(ctx, n) },
 	})
 	c.read.Add(r.MapBytesRead + r.BytesRead)
 	c.written.Add(r.BytesWritten)

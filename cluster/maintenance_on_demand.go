@@ -61,7 +61,8 @@ func (n *Node) CompactTopic(ctx context.Context, topic string) (removed RemovedR
 		}
 		for {
 			r, err := l.Clean(storage.CleanRequest{NowMillis: now, Keys: storage.NewOffsetMap(s.dedupeBytes, s.loadFactor),
-				BufferBytes: s.bufferBytes / 2, Throttle: func(int) (bool, error) { return false, ctx.Err() }})
+				BufferBytes: s.bufferBytes / 2, KeepDeletions: p.KeepsDeletions(),
+				Throttle: func(int) (bool, error) { return false, ctx.Err() }})
 			if err != nil {
 				return err
 			}

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -105,4 +106,37 @@ func bytesOfLogs(t *testing.T, folder string) (size int64) {
 		}
 	}
 	return size
+}
+
+// A replica that missed a tombstone would keep the deleted key for ever.
+func TestCompaction_keeps_tombstones_while_a_replica_is_out_of_sync(t *testing.T) {
+	t.Parallel()
+	c := kbrokertest.StartCluster(t, 3)
+	cl := clusterClient(t, c)
+	testkit.CreateTopic(t, cl, "t", 1, 3, "cleanup.policy=compact", "delete.retention.ms=0")
+	awaitISR := func(size int) {
+		until(t, "the ISR has changed", func() bool {
+			meta, err := kadm.NewClient(cl).Metadata(t.Context(), "t")
+			return err == nil && len(meta.Topics["t"].Partitions[0].ISR) == size
+		})
+	}
+	// Only a log with new records is compacted. A tombstone gets its horizon in one pass, and is removed in a later one.
+	hasTombstone := func() bool {
+		for range 3 {
+			c.Produce(t, "t", kbrokertest.NewRecord{Key: []byte("other"), Value: []byte("v")})
+			c.CompactTopic(t, "t")
+		}
+		return string(c.Records(t, "t", 1)[0].Key) == "deleted"
+	}
+	awaitISR(3)
+	c.Produce(t, "t", kbrokertest.NewRecord{Key: []byte("deleted"), Value: []byte("v")})
+	c.Stop(3)
+	awaitISR(2)
+	c.Produce(t, "t", kbrokertest.NewRecord{Key: []byte("deleted")})
+	if !hasTombstone() {
+		t.Fatal("the tombstone was removed while a replica lacked it")
+	}
+	c.Start(3)
+	awaitISR(3)
+	until(t, "the tombstone is removed", func() bool { return !hasTombstone() })
 }

@@ -16,6 +16,8 @@ var ErrCleaningAborted = errors.New("log compaction was aborted")
 // CleanRequest has the parameters of Clean.
 type CleanRequest struct {
 	NowMillis int64
+	// KeepDeletions retains tombstones and transaction markers beyond their delete horizon.
+	KeepDeletions bool
 	// Keys is the offset map to use. Nothing else may use the map while Clean runs.
 	Keys *OffsetMap
 	// BufferBytes is the size of the read buffer and of the write buffer. If it is 0, a default size is used.
@@ -74,7 +76,7 @@ func (l *Log) Clean(r CleanRequest) (CleanResult, error) {
 	c.reader.size = max(size, minCleanBuffer)
 	c.out = make([]byte, 0, c.reader.size)
 	c.reader.throttle = c.beforeIO
-	c.filter = recordFilter{cfg: c.cfg, now: r.NowMillis, keys: r.Keys}
+	c.filter = recordFilter{cfg: c.cfg, now: r.NowMillis, keys: r.Keys, keepDeletions: r.KeepDeletions}
 	err := c.run()
 	c.result.RecordsRead, c.result.RecordsKept = c.filter.recordsRead, c.filter.recordsKept
 	c.result.Keys = r.Keys.n

@@ -12,6 +12,8 @@ type recordFilter struct {
 	cfg  *LogConfig
 	now  int64
 	keys *OffsetMap
+	// keepDeletions is CleanRequest.KeepDeletions.
+	keepDeletions bool
 	// [from, to) is the offset range whose keys are in the offset map. Records beyond that range are retained unless they
 	// were aborted.
 	from, to int64
@@ -57,7 +59,7 @@ func (f *recordFilter) apply(b []byte, h *batch.Header, last bool) ([]byte, erro
 	if h.IsControl() {
 		discardable = f.txns.onControlBatch(h, b)
 		horizon, ok := h.DeleteHorizonMillis()
-		drop = discardable && (h.NumRecords == 0 || ok && horizon <= f.now)
+		drop = discardable && (h.NumRecords == 0 || ok && f.hasPassed(horizon))
 		if drop && h.NumRecords > 0 {
 			f.lastMarkerDropped = h.LastOffset()
 		}
@@ -78,6 +80,8 @@ func (f *recordFilter) apply(b []byte, h *batch.Header, last bool) ([]byte, erro
 	}
 	return f.rewrite(b, h, last, discardable && !hasHorizon)
 }
+
+func (f *recordFilter) hasPassed(horizon int64) bool { return horizon <= f.now && !f.keepDeletions }
 
 func (f *recordFilter) isLast(h *batch.Header) bool {
 	l, ok := f.lastBatches[h.ProducerID]
@@ -153,7 +157,7 @@ func (f *recordFilter) rewrite(b []byte, h *batch.Header, last, setHorizon bool)
 			case r.Key == nil: // drop a record without a key; it predates the compact cleanup policy
 			case f.keys.latest(f.hashes[i]) > offset:
 			case r.Tombstone:
-				keep = !hasHorizon || f.now < horizon
+				keep = !hasHorizon || !f.hasPassed(horizon)
 				tombstones = tombstones || keep
 			default:
 				keep = true

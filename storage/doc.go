@@ -140,7 +140,7 @@
 //
 //   - The latest record of each key is retained.
 //   - Tombstones, and markers of transactions that have no records left, are retained until the delete horizon in their
-//     batch's header has passed.
+//     batch's header has passed, and while a replica may lack them (CleanRequest.KeepDeletions).
 //   - Records of aborted transactions are removed.
 //   - The last batch of each active producer is retained, as an empty batch if all its records are removed.
 //
