@@ -99,18 +99,27 @@ func (e *elections) mostComplete(logs []comparedLog) comparedLog {
 		logs = slices.DeleteFunc(slices.Clone(logs), func(l comparedLog) bool { return l.broker == best.broker })
 		best = slices.MaxFunc(logs, better)
 	}
-	if !best.Damaged {
+	if !best.Damaged && !lostItsStart(best, logs) {
 		return best
 	}
 	// The longest log is the bad one, so the other candidates have all committed records. Its holes may lie beyond their
 	// ends, where nobody could repair them.
 	intact := slices.DeleteFunc(slices.Clone(logs), func(l comparedLog) bool {
-		return l.Damaged || !l.candidate || l.End < best.HighWatermark
+		return l.broker == best.broker || l.Damaged || !l.candidate ||
+			l.End < best.HighWatermark && !lostItsStart(best, logs)
 	})
 	if len(intact) == 0 {
 		return best
 	}
 	return slices.MaxFunc(intact, better)
+}
+
+// lostItsStart reports whether a log seems to have lost its first segments, and starts beyond the end of all other
+// logs. Their replicas couldn't repair it, and would drop their records to follow it. A high watermark at its start
+// shows nothing, because it is never lower.
+func lostItsStart(log comparedLog, logs []comparedLog) bool {
+	reaches := func(l comparedLog) bool { return l.broker != log.broker && l.End >= log.Start }
+	return log.StartUnverified && log.HighWatermark <= log.Start && !slices.ContainsFunc(logs, reaches)
 }
 
 // hasFalseEpoch reports whether the log with the latest epoch must not be believed. No checksum covers an epoch, so one

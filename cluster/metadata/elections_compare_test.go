@@ -74,6 +74,9 @@ func TestComparison_electsTheMostCompleteLog(t *testing.T) {
 		"a hole, and committed records that the others have lost": {[3]LogReport{
 			logOf(3, 10).with(damaged).with(func(r *LogReport) { r.HighWatermark = 10 }), logOf(3, 9), logOf(3, 9)},
 			"isr 1 leader 1 e6 known 2,3"},
+		"a lost start that no other log reaches": {[3]LogReport{
+			{LogPosition: LogPosition{Start: 15, End: 16, LastEpoch: 3}, HighWatermark: 15, StartUnverified: true},
+			logOf(3, 14), logOf(3, 14)}, "isr 2,3 leader 2 e6"},
 		"logs that retention has emptied": {[3]LogReport{logOf(3, 5),
 			{LogPosition: LogPosition{Start: 9, End: 9, LastEpoch: -1}}, logOf(3, 5)}, "isr 2 leader 2 e6 known 1,3"},
 	} {
