@@ -310,7 +310,47 @@ func TestTiering_keeps_local_segments_whose_object_is_missing(t *testing.T) {
 		if s := n.status(); s.Err != nil || s.MissingSegments != 1 || n.remote().End != 8 {
 			n.t.Errorf("after the loss was accepted: %+v", s)
 		}
+		n.want(0, 2, 8) // the disk has the last copy
+		testkit.Must(n.p().DeleteRecords(4))
+		rounds(12)
+		n.want(4, 8, 8)
 	})
+}
+
+func TestTiering_a_check_that_misses_an_object_protects_its_local_segment(t *testing.T) {
+	withTieredNode(t, []string{"retention.ms", "-1"}, func(n *tieredNode) {
+		n.write(4)
+		rounds(2)
+		testkit.Check(n.t, n.store.Delete(n.t.Context(), n.store.segments(n.Image())[0]))
+		n.resolve(tier.Check, "t-0: the store lacks 1 object among offsets 0 to 1")
+		n.set(evictAtOnce...)
+		rounds(2)
+		n.want(0, 0, 6)
+	})
+}
+
+func TestTiering_uploads_after_a_rollback_are_restorable_although_the_topic_was_deleted_later(t *testing.T) {
+	for _, uploaded := range []int{0, 2} {
+		withTieredNode(t, append([]string{"file.delete.delay.ms", "86400000"}, evictAtOnce...), func(n *tieredNode) {
+			n.write(uploaded)
+			rounds(2)
+			earlier := n.snapshot()
+			for i := range 40 {
+				n.set("retention.ms", fmt.Sprint(1_000_000_000+i))
+			}
+			n.remove("t")
+			rounds(2)
+			n.stop()
+			n.restart(earlier, n.store.faulty())
+			rounds(2)
+			n.write(3)
+			rounds(3)
+			found := testkit.Must(tier.Recover(n.t.Context(), n.store.faulty(), n.Image().RemoteStoreID(), nil))
+			if len(found.Topics) != 1 || len(found.Topics[0].Logs[0].Segments) != len(n.remote().Segments) {
+				n.t.Errorf("%d objects were uploaded, and a restore finds %+v", len(n.remote().Segments), found)
+			}
+		})
+	}
 }
 
 func TestTiering_copies_past_a_gap_only_when_its_loss_is_accepted(t *testing.T) {

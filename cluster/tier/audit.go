@@ -22,6 +22,8 @@ import (
 type leadership struct {
 	epoch   int32
 	audited bool
+	// described is set once the store is known to describe the topic as tiered.
+	described bool
 	// skipTo is the offset below which an operator has accepted the loss of records that were never copied.
 	skipTo int64
 }

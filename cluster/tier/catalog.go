@@ -155,11 +155,15 @@ func (m *Manager) ensureDescribed(ctx context.Context, storeID string, topic met
 	if err != nil {
 		return err
 	}
+	var firstIndex uint64
 	if names := descriptionNames(objects, "")[topic]; len(names) > 0 {
 		stored, err := readDescription(ctx, m.cfg.Store, storeID, names)
 		replaced := errors.Is(err, objectstore.ErrNotFound) || errors.Is(err, errBadDescription)
 		if err == nil && stored.Tiered || err != nil && !replaced {
 			return err
+		}
+		if err == nil { // the new description must sort last, even if the metadata was rolled back
+			firstIndex = stored.Index + 1
 		}
 	}
 	img := m.node.Image()
@@ -171,7 +175,9 @@ func (m *Manager) ensureDescribed(ctx context.Context, storeID string, topic met
 	if claims := img.RemoteStoreClaims(); len(claims) > 0 {
 		claim = claims[len(claims)-1]
 	}
-	return m.replaceDescription(ctx, dir, m.describeOne(img, claim, t.ID), nil)
+	d := m.describeOne(img, claim, t.ID)
+	d.Index = max(d.Index, firstIndex)
+	return m.replaceDescription(ctx, dir, d, nil)
 }
 
 // describeOne returns the description of a topic, which may have been deleted.

@@ -20,7 +20,7 @@ type Action string
 
 // The actions of Resolve.
 const (
-	// Check changes nothing.
+	// Check decides nothing. If objects are missing, the brokers keep their local copies from then on.
 	Check Action = "check"
 	// Reattach adds unexplained objects to their topics.
 	Reattach Action = "reattach"
@@ -76,7 +76,10 @@ func (m *Manager) Resolve(ctx context.Context, action Action) (report Report, er
 	switch action {
 	case Check:
 		m.describeFindings(f, &report)
-		return report, nil
+		if len(unaccepted(f.img, f.missing)) > 0 {
+			err = m.announceResolution(ctx, f)
+		}
+		return report, err
 	case Reattach:
 		err = m.reattach(ctx, f, &report)
 	case Discard:
@@ -336,8 +339,9 @@ func (m *Manager) acceptLoss(ctx context.Context, f *findings, report *Report) e
 		latest = max(latest, k.Segment.CopiedMillis)
 	}
 	eachPartition(missing, func(k metadata.RemoteKey, objects string) {
-		report.Done = append(report.Done, fmt.Sprintf("%s-%d: accepted the loss of %s. Reads of their offsets still fail",
-			f.topicName(k.Topic), k.Partition, objects))
+		report.Done = append(report.Done, fmt.Sprintf("%s-%d: accepted the loss of %s. A replica that still has their "+
+			"records keeps them and all later ones on disk, until they expire or you delete them. Elsewhere, reads of "+
+			"their offsets still fail", f.topicName(k.Topic), k.Partition, objects))
 	})
 	return m.setState(ctx, metadata.TieringAcceptedLoss, strconv.FormatInt(latest, 10))
 }

@@ -101,6 +101,9 @@ func (m *Manager) Status() Status {
 	}
 	m.sweeper.mu.Unlock()
 	missing, total := m.sweeper.missingByPartition(m.node.Image())
+	if !m.sweeper.active.Load() && m.Verified() { // so that a sum over all brokers counts each object once
+		missing, total = nil, 0
+	}
 	status.Missing, status.MissingSegments = missing, total
 	now := m.cfg.Clock.NowMillis()
 	m.eachTiered(func(p *replica.Partition) bool {

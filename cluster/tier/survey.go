@@ -80,13 +80,14 @@ func (m *Manager) survey(ctx context.Context, before *metadata.Image) (*surveyed
 
 // sweepLoop lists the store periodically while this broker is the sweeper, until ctx is done.
 func (m *Manager) sweepLoop(ctx context.Context) {
+	resolved := m.node.Image().TieringState(metadata.TieringResolved)
 	for {
 		var next <-chan time.Time
 		switch {
 		case !m.sweeper.active.Load():
 			m.counts.clearSweeperFailures() // a task may have been running when another broker took over
-			if m.Verified() {
-				m.setMissing(m.node.Image(), nil)
+			if m.recheckMissing(ctx, &resolved) {
+				next = time.After(min(m.interval, time.Hour) * recheckRounds)
 			}
 		case !m.Verified() || m.sweep(ctx) != nil:
 			if usesStore(m.node.Image()) {
@@ -104,6 +105,27 @@ func (m *Manager) sweepLoop(ctx context.Context) {
 		case <-next:
 		}
 	}
+}
+
+// recheckMissing updates the missing objects on a broker that isn't the sweeper, and reports whether to call it again.
+// It lists the store only while objects are missing, and once after an operator's command, which may have found some.
+// resolved is the value of metadata.TieringResolved at the last listing.
+func (m *Manager) recheckMissing(ctx context.Context, resolved *string) (again bool) {
+	img := m.node.Image()
+	latest := img.TieringState(metadata.TieringResolved)
+	if latest == *resolved && !m.sweeper.hasMissing() {
+		return false
+	}
+	if !m.Verified() {
+		return true
+	}
+	s, err := m.survey(ctx, img)
+	if err != nil {
+		return true
+	}
+	*resolved = latest
+	m.setMissing(s.img, s.missing)
+	return len(s.missing) > 0
 }
 
 func (m *Manager) listingInterval() time.Duration { return min(m.interval, time.Hour) * listingRounds }
@@ -151,7 +173,8 @@ func (m *Manager) sweep(ctx context.Context) error {
 	return nil
 }
 
-// setMissing records the listed segments that the store lacks. This broker keeps its local copies of their records.
+// setMissing records the listed segments that the store lacks. This broker keeps its local copies of their records,
+// even if the loss of the objects was accepted: they may be the last ones.
 func (m *Manager) setMissing(img *metadata.Image, missing []metadata.RemoteKey) {
 	m.sweeper.mu.Lock()
 	known := len(m.sweeper.missing)
@@ -164,7 +187,7 @@ func (m *Manager) setMissing(img *metadata.Image, missing []metadata.RemoteKey) 
 	if known+len(missing) == 0 {
 		return
 	}
-	byPartition := groupByPartition(unaccepted(img, missing))
+	byPartition := groupByPartition(missing)
 	m.node.Partitions(func(p *replica.Partition) bool {
 		var keepFrom *int64
 		for _, s := range byPartition[partitionID{p.TopicID(), p.Name().Partition}] {

@@ -91,10 +91,12 @@ func (u *upload) check(ctx context.Context, starts replicaStarts) error {
 	if u.m.node.Image().NumRemoteSegments()+int(u.segment.Bytes/objectBytes) >= metadata.MaxRemoteSegments {
 		return metadata.ErrTooManyRemoteSegments()
 	}
-	if u.leader.Remote.End == 0 {
+	// After a rollback, the store may describe the topic as deleted.
+	if u.leader.Remote.End == 0 || u.m.suspended() && !u.m.leadership(u.p, u.leader.LeaderEpoch).described {
 		if err := u.m.ensureDescribed(ctx, u.storeID, u.p.TopicID()); err != nil {
 			return err
 		}
+		u.m.updateLeadership(u.p, u.leader.LeaderEpoch, func(l *leadership) { l.described = true })
 	}
 	// A reassignment must not remove this replica once the remote log depends on it to continue.
 	if starts.unevenUpTo > 0 {
