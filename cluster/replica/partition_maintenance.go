@@ -21,8 +21,8 @@ func (p *Partition) Cleanable() *storage.Log {
 	return l
 }
 
-// KeepsDeletions reports whether compaction must keep tombstones and transaction markers, because a replica may not have
-// them yet. Without them, that replica would keep a deleted key, and never learn how a transaction ended.
+// KeepsDeletions reports whether compaction must keep tombstones and transaction markers, because a replica may not
+// have them yet. Without them, that replica would keep a deleted key, and never learn how a transaction ended.
 func (p *Partition) KeepsDeletions() bool {
 	info := p.state.Load().info
 	return len(info.ISR) < len(info.Replicas)
