@@ -158,15 +158,15 @@ func (n *Node) writeShutdownRecord() {
 }
 
 // keepTruncated implements replica.Host.KeepTruncated. If there is no space for the copy, the follower truncates
-// anyway: the election has given the records up, and the partition would otherwise stay under-replicated.
+// anyway: the leader's log replaces these records, and the partition would otherwise stay under-replicated.
 func (n *Node) keepTruncated(l *storage.Log, from int64) {
 	dir, err := n.cfg.Manager.KeepTruncated(l, from)
 	if err != nil {
-		n.log.Error("truncating committed records after an unclean election; cannot keep a copy", "partition",
+		n.log.Error("truncating committed records to match the leader; cannot keep a copy", "partition",
 			l.Partition().String(), "from", from, "error", err)
 		return
 	}
-	n.log.Warn("truncating committed records after an unclean election; a copy is kept for seven days", "partition",
+	n.log.Warn("truncating committed records to match the leader; a copy is kept for seven days", "partition",
 		l.Partition().String(), "from", from, "dir", dir)
 }
 

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/cluster/replica"
 	"github.com/kbroker/kbroker/storage/vfs"
 	"github.com/kbroker/kbroker/wire"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -160,13 +161,17 @@ func (e *fetchEncoder) aborted(row *fetchRow) {
 }
 
 // rowTags encodes a partition's tagged fields. Tag 0 is the diverging epoch, and tag 1 is the current leader (from v16
-// on, as in KIP-951).
+// on, as in KIP-951). The last one is kbroker's own, for followers.
 func (e *fetchEncoder) rowTags(row *fetchRow, leader *metadata.PartitionInfo) {
 	tags := 0
 	if row.read.Diverging != nil {
 		tags++
 	}
 	if leader != nil {
+		tags++
+	}
+	removedBelow := row.read.DeletionsRemovedBelow
+	if removedBelow > 0 {
 		tags++
 	}
 	e.uvarint(tags)
@@ -183,6 +188,11 @@ func (e *fetchEncoder) rowTags(row *fetchRow, leader *metadata.PartitionInfo) {
 		e.int32(leader.Leader)
 		e.int32(leader.LeaderEpoch)
 		e.noTags()
+	}
+	if removedBelow > 0 {
+		e.uvarint(replica.DeletionsRemovedTag)
+		e.uvarint(8)
+		e.int64(removedBelow)
 	}
 }
 

@@ -1,6 +1,7 @@
 package kbrokertest_test
 
 import (
+	"bytes"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -108,18 +109,21 @@ func bytesOfLogs(t *testing.T, folder string) (size int64) {
 	return size
 }
 
+// awaitISRSize waits until partition 0 of topic t has that many in-sync replicas.
+func awaitISRSize(t *testing.T, cl *kgo.Client, size int) {
+	t.Helper()
+	until(t, "the ISR has changed", func() bool {
+		meta, err := kadm.NewClient(cl).Metadata(t.Context(), "t")
+		return err == nil && len(meta.Topics["t"].Partitions[0].ISR) == size
+	})
+}
+
 // A replica that missed a tombstone would keep the deleted key for ever.
 func TestCompaction_keeps_tombstones_while_a_replica_is_out_of_sync(t *testing.T) {
 	t.Parallel()
 	c := kbrokertest.StartCluster(t, 3)
 	cl := clusterClient(t, c)
 	testkit.CreateTopic(t, cl, "t", 1, 3, "cleanup.policy=compact", "delete.retention.ms=0")
-	awaitISR := func(size int) {
-		until(t, "the ISR has changed", func() bool {
-			meta, err := kadm.NewClient(cl).Metadata(t.Context(), "t")
-			return err == nil && len(meta.Topics["t"].Partitions[0].ISR) == size
-		})
-	}
 	// Only a log with new records is compacted. A tombstone gets its horizon in one pass, and is removed in a later one.
 	hasTombstone := func() bool {
 		for range 3 {
@@ -128,15 +132,67 @@ func TestCompaction_keeps_tombstones_while_a_replica_is_out_of_sync(t *testing.T
 		}
 		return string(c.Records(t, "t", 1)[0].Key) == "deleted"
 	}
-	awaitISR(3)
+	awaitISRSize(t, cl, 3)
 	c.Produce(t, "t", kbrokertest.NewRecord{Key: []byte("deleted"), Value: []byte("v")})
 	c.Stop(3)
-	awaitISR(2)
+	awaitISRSize(t, cl, 2)
 	c.Produce(t, "t", kbrokertest.NewRecord{Key: []byte("deleted")})
 	if !hasTombstone() {
 		t.Fatal("the tombstone was removed while a replica lacked it")
 	}
 	c.Start(3)
-	awaitISR(3)
+	awaitISRSize(t, cl, 3)
 	until(t, "the tombstone is removed", func() bool { return !hasTombstone() })
+}
+
+// Broker 3 learns that tombstones were removed only by copying the log. It leads when the older copy returns.
+func TestCompaction_a_deleted_key_stays_deleted_on_an_older_copy_of_a_replica(t *testing.T) {
+	t.Parallel()
+	dir, older := t.TempDir(), t.TempDir()
+	c := kbrokertest.StartCluster(t, 3, kbrokertest.Dir(dir))
+	cl := clusterClient(t, c)
+	testkit.CreateTopic(t, cl, "t", 1, 3, "cleanup.policy=compact", "delete.retention.ms=0")
+	whileStopped := func(id int, change func(partition string)) {
+		c.Stop(id)
+		awaitISRSize(t, cl, 2)
+		change(filepath.Join(dir, "broker-"+strconv.Itoa(id), "t-0"))
+		c.Start(id)
+		awaitISRSize(t, cl, 3)
+	}
+	hasKey := func(id int) bool {
+		for _, name := range testkit.Must(filepath.Glob(filepath.Join(dir, "broker-"+strconv.Itoa(id), "t-0", "*.log"))) {
+			if b, _ := os.ReadFile(name); bytes.Contains(b, []byte("deleted")) { // the file may be being replaced
+				return true
+			}
+		}
+		return false
+	}
+	awaitISRSize(t, cl, 3)
+	c.Produce(t, "t", kbrokertest.NewRecord{Key: []byte("deleted"), Value: []byte("v")})
+	whileStopped(2, func(partition string) { testkit.Check(t, os.CopyFS(older, os.DirFS(partition))) })
+	if !hasKey(2) {
+		t.Fatal("the record isn't where the test looks for it")
+	}
+	c.Produce(t, "t", kbrokertest.NewRecord{Key: []byte("deleted")})
+	until(t, "the tombstone is removed", func() bool {
+		c.Produce(t, "t", kbrokertest.NewRecord{Key: []byte("other"), Value: []byte("v")})
+		c.CompactTopic(t, "t")
+		return !hasKey(1) && !hasKey(2) && !hasKey(3)
+	})
+	whileStopped(3, func(partition string) { testkit.Check(t, os.RemoveAll(partition)) })
+	var assignment kadm.AlterPartitionAssignmentsReq
+	assignment.Assign("t", 0, []int32{3, 2, 1})
+	testkit.Must(kadm.NewClient(cl).AlterPartitionAssignments(t.Context(), assignment))
+	until(t, "broker 3 leads", func() bool {
+		_, _ = kadm.NewClient(cl).ElectLeaders(t.Context(), kadm.ElectPreferredReplica, nil)
+		meta, err := kadm.NewClient(cl).Metadata(t.Context(), "t")
+		return err == nil && meta.Topics["t"].Partitions[0].Leader == 3
+	})
+	whileStopped(2, func(partition string) {
+		testkit.Check(t, os.RemoveAll(partition))
+		testkit.Check(t, os.CopyFS(partition, os.DirFS(older)))
+	})
+	if hasKey(2) {
+		t.Error("the older copy is in sync, and still has the deleted key")
+	}
 }

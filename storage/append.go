@@ -280,6 +280,9 @@ func (l *Log) appendReplicated(now int64, cfg *LogConfig, headers []batch.Header
 	if err := l.prepareAppend(cfg, now, latest, first, last, len(records)); err != nil {
 		return AppendInfo{}, err
 	}
+	if err := l.recordGaps(headers); err != nil {
+		return AppendInfo{}, err
+	}
 	if err := l.write([][]byte{records}); err != nil {
 		return AppendInfo{}, err
 	}

@@ -27,6 +27,9 @@ func (w *walker) checkBaseOffset(after int64) error {
 		return fmt.Errorf("%w: base offset %d is not above the previous batch's last offset %d", ErrInvalidBatch,
 			h.BaseOffset, after-1)
 	}
+	if w.gapless {
+		return fmt.Errorf("%w: base offset %d leaves a gap after offset %d", ErrInvalidBatch, h.BaseOffset, after-1)
+	}
 	if following, ok := w.peek(); ok && belongsInGap(h, after, following.BaseOffset) {
 		return fmt.Errorf("%w: base offset %d is too high for the following batch at offset %d", ErrInvalidBatch,
 			h.BaseOffset, following.BaseOffset)

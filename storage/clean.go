@@ -335,6 +335,7 @@ func (c *cleaning) cleanGroup(v *view, first, last int) error {
 	c.filter.txns.kept = nil
 	cleaned, err := c.cleanInto(&w, v, first, old)
 	if err == nil && cleaned != nil {
+		l.manifest.raise(&l.manifest.deletionsRemovedBelow, c.filter.deletionsRemovedBelow)
 		if err = l.dropProducerSnapshotsUpTo(c.filter.lastMarkerDropped); err == nil {
 			err = l.swapIn(cleaned, old, c.filter.txns.kept, c.now, c.truncationSeq)
 		}

@@ -31,6 +31,8 @@ type recordFilter struct {
 	recordsRead, recordsKept int64
 	// lastMarkerDropped is the offset of the last marker that was removed, or 0 if there is none.
 	lastMarkerDropped int64
+	// deletionsRemovedBelow is the end of the last batch from which a marker or a tombstone was removed.
+	deletionsRemovedBelow int64
 }
 
 // lastBatch identifies the last batch of an active producer by its last offset. The offset is -1 if the log has only
@@ -61,7 +63,7 @@ func (f *recordFilter) apply(b []byte, h *batch.Header, last bool) ([]byte, erro
 		horizon, ok := h.DeleteHorizonMillis()
 		drop = discardable && (h.NumRecords == 0 || ok && f.hasPassed(horizon))
 		if drop && h.NumRecords > 0 {
-			f.lastMarkerDropped = h.LastOffset()
+			f.lastMarkerDropped, f.deletionsRemovedBelow = h.LastOffset(), h.NextOffset()
 		}
 	} else {
 		drop = f.txns.onDataBatch(h)
@@ -159,6 +161,9 @@ func (f *recordFilter) rewrite(b []byte, h *batch.Header, last, setHorizon bool)
 			case r.Tombstone:
 				keep = !hasHorizon || !f.hasPassed(horizon)
 				tombstones = tombstones || keep
+				if !keep {
+					f.deletionsRemovedBelow = h.NextOffset()
+				}
 			default:
 				keep = true
 			}

@@ -152,7 +152,7 @@ func TestClean_SyncsEachStepOfASwap(t *testing.T) {
 	wantEqual(t, "synced", l.syncsOf(func() error {
 		_, err := l.Clean(CleanRequest{NowMillis: testNow, Keys: tinyMap(9)})
 		return err
-	}), "0.log.cleaned 0.index.cleaned 0.timeindex.cleaned 0.txnindex.cleaned t-0 t-0 t-0 t-0 t-0 t-0 manifest t-0")
+	}), "0.log.cleaned 0.index.cleaned 0.timeindex.cleaned 0.txnindex.cleaned manifest t-0 t-0 t-0 t-0 t-0 t-0 manifest")
 	l.reopen(true)
 	wantEqual(t, "the emptied batch is still aborted", testkit.Must(l.AbortedTxns(0, 2)), []AbortedTxn{{1, 0, 1, 2}})
 }

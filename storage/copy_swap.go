@@ -90,6 +90,7 @@ func (c *Copy) complete(now int64) error {
 			return err
 		}
 	}
+	f.manifest.inheritBounds(&l.manifest)
 	if err := f.Sync(); err != nil {
 		return err
 	}
@@ -173,6 +174,7 @@ func (c *Copy) switchDir(name string) {
 		l.producers.snapshots = append(l.producers.snapshots, v.leo)
 		slices.Sort(l.producers.snapshots)
 	}
+	l.manifest.inheritBounds(&f.manifest)
 	if f.manifest.outdated.Load() {
 		l.manifest.markChanged()
 	}

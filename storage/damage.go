@@ -165,6 +165,8 @@ func (l *Log) loadManifest(f *dirListing) error {
 		if header, entries, err = readManifest(l.fs, l.dir); err == nil {
 			f.start = header.start
 			l.manifest.activeTxns.Store(&header.activeTxns)
+			l.manifest.gapsBelow.Store(header.gapsBelow)
+			l.manifest.deletionsRemovedBelow.Store(header.deletionsRemovedBelow)
 		}
 	}
 	if errors.Is(err, errBadManifest) {

@@ -22,10 +22,11 @@ import (
 //
 // The format, with big-endian numbers:
 //
-//	version  1 byte   1
+//	version  1 byte   2
 //	crc      4 bytes  CRC-32C of all that follows
 //	start    8 bytes  the log start offset
 //	flags    1 byte   flagUnverifiedStart
+//	as int64: gapsBelow and deletionsRemovedBelow (removed_offsets.go)
 //	for the active segment, as int64: base offset; number of entries and CRC-32C of the .txnindex (txn_checksum.go)
 //	for each closed segment, oldest first, as int64: base offset; end offset; size and modification time (in
 //	nanoseconds) of the .log; number of entries and CRC-32C of the .txnindex; largest timestamp; flags; number of
@@ -35,14 +36,14 @@ const (
 	// manifestFile ends in .tmp because versions that don't maintain the manifest remove such files when they open a log.
 	// After a downgrade, the manifest therefore can't list segments that the older version has deleted.
 	manifestFile    = "segment-manifest" + suffixTemp
-	manifestVersion = 1
+	manifestVersion = 2
 	// maxManifestBytes allows for a million segments.
 	maxManifestBytes = 72 << 20
 
 	// manifestBodyAt is the position after the version and the checksum.
 	manifestBodyAt     = 1 + 4
 	manifestFlagsAt    = manifestBodyAt + 8
-	manifestHeaderSize = manifestFlagsAt + 1 + 3*8
+	manifestHeaderSize = manifestFlagsAt + 1 + 5*8
 	manifestEntrySize  = 9 * 8
 	// flagStaleState is the stored form of segment.staleState.
 	flagStaleState = 1
@@ -69,8 +70,9 @@ type manifestEntry struct {
 
 // manifestHeader is what a manifest has in front of its entries.
 type manifestHeader struct {
-	start      logStart
-	activeTxns activeTxns
+	start                            logStart
+	gapsBelow, deletionsRemovedBelow int64
+	activeTxns                       activeTxns
 }
 
 // manifest is the state of a log's manifest file. The entries are in the segments.
@@ -85,6 +87,9 @@ type manifest struct {
 	// startUnverified is start.unverified, for readers that take no lock.
 	startUnverified atomic.Bool
 	activeTxns      atomic.Pointer[activeTxns]
+	// These bounds are described in removed_offsets.go. knowsGaps is true if every writer has maintained gapsBelow.
+	gapsBelow, deletionsRemovedBelow atomic.Int64
+	knowsGaps                        bool
 	// mu serializes writes of the files, and guards the fields below and segment.withdrawn. It is taken after all other
 	// locks of the log.
 	mu              sync.Mutex
@@ -103,6 +108,7 @@ func encodeManifest(h manifestHeader, entries []manifestEntry) []byte {
 			b = binary.BigEndian.AppendUint64(b, uint64(n))
 		}
 	}
+	put(h.gapsBelow, h.deletionsRemovedBelow)
 	put(h.activeTxns.base, h.activeTxns.entries, int64(h.activeTxns.crc))
 	for _, e := range entries {
 		flags := int64(0)
@@ -134,7 +140,8 @@ func decodeManifest(b []byte) (manifestHeader, []manifestEntry, error) {
 		return n
 	}
 	nextChecksum := func() txnChecksum { return txnChecksum{entries: max(next(), 0), crc: uint32(next())} }
-	header := manifestHeader{start: start, activeTxns: activeTxns{base: next(), txnChecksum: nextChecksum()}}
+	header := manifestHeader{start: start, gapsBelow: next(), deletionsRemovedBelow: next(),
+		activeTxns: activeTxns{base: next(), txnChecksum: nextChecksum()}}
 	var entries []manifestEntry
 	for previousEnd := int64(0); len(b) > 0; {
 		if len(b) < manifestEntrySize {
@@ -272,8 +279,10 @@ func (l *Log) manifestEntries(selected func(*manifestEntry) bool) (entries []man
 // new. The caller holds manifest.mu.
 func (l *Log) writeManifest() error {
 	entries := l.manifestEntries(func(e *manifestEntry) bool { return !e.unsynced })
-	header := manifestHeader{start: l.manifest.start, activeTxns: l.manifest.loadActiveTxns()}
-	if len(entries) == 0 && header.start.offset == 0 && header.activeTxns.entries == 0 {
+	m := &l.manifest
+	header := manifestHeader{start: m.start, gapsBelow: m.gapsBelow.Load(),
+		deletionsRemovedBelow: m.deletionsRemovedBelow.Load(), activeTxns: m.loadActiveTxns()}
+	if len(entries) == 0 && header == (manifestHeader{start: logStart{unverified: m.start.unverified}}) {
 		return l.removeManifest()
 	}
 	name := l.dir + "/" + manifestFile

@@ -62,6 +62,7 @@ func openLog(fsys vfs.FS, dir string, tp TopicPartition, id TopicID, cfg LogConf
 	l.durableFirstBase.Store(-1)
 	l.startCeiling.Store(noCeiling)
 	l.manifest.disabled, l.manifest.bootID = !hasManifest(tp, &o), o.BootID
+	l.manifest.knowsGaps = o.ExpectManifest && !l.manifest.disabled
 	l.canceled = o.Canceled
 	err := l.load(id, &o)
 	l.canceled = nil
@@ -302,10 +303,13 @@ func (l *Log) load(id TopicID, o *OpenOptions) error {
 	}
 	l.view.Store(v)
 	l.durable.Store(min(max(recoveryPoint, v.segments[0].base), v.leo))
-	if o.ExpectManifest && !l.manifest.disabled {
+	l.manifest.lower(&l.manifest.deletionsRemovedBelow, v.leo)
+	if l.manifest.knowsGaps {
 		if err := l.findGapsBehindUnlisted(v); err != nil {
 			return err
 		}
+	} else if o.VerifyReads && v.leo > 0 { // the next start of this replica will expect a manifest
+		l.manifest.raise(&l.manifest.gapsBelow, v.active().base+1)
 	}
 	if err := l.loadEpochs(&f, o, replayFrom); err != nil {
 		return err

@@ -2,6 +2,7 @@ package storage
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
 	"slices"
 
@@ -37,9 +38,11 @@ func (l *Log) loadProducers(clean bool, recoveryPoint, now int64) error {
 		}
 	}
 	indexed, replayed, from := lastIndexedTxns{}, map[*segment][]AbortedTxn{}, l.producers.end
+	outdated := false
 	err := l.replayProducers(v, now, func(s *segment, t AbortedTxn) {
 		replayed[s] = append(replayed[s], t)
 		if !rebuilt && (!clean && t.LastOffset >= trusted || indexed.lacks(s, t)) {
+			outdated = outdated || t.LastOffset < trusted
 			s.txns = append(s.txns, t)
 			l.hasAborted.Store(true)
 		}
@@ -50,6 +53,9 @@ func (l *Log) loadProducers(clean bool, recoveryPoint, now int64) error {
 			s.compareWithReplayed(from, txns)
 		}
 	}
+	if err == nil && outdated {
+		return l.syncRecoveredTxns(v)
+	}
 	for _, s := range v.segments[:len(v.segments)-1] {
 		if err == nil {
 			// Write the buffered transaction index entries of the closed segments, because readers look for buffered entries
@@ -58,6 +64,23 @@ func (l *Log) loadProducers(clean bool, recoveryPoint, now int64) error {
 		}
 	}
 	return err
+}
+
+// syncRecoveredTxns makes the entries durable that an outdated transaction index was missing. They lie below the
+// recovery point, so no sync would write them before the next snapshot hides their markers from a replay.
+func (l *Log) syncRecoveredTxns(v *view) error {
+	for _, s := range v.segments {
+		if len(s.txns) == 0 {
+			continue
+		}
+		if err := s.flushTxns(); err != nil {
+			return err
+		}
+		if err := syncFile(l.fs, s.path(suffixTxns)); err != nil {
+			return err
+		}
+	}
+	return l.fs.SyncDir(l.dir)
 }
 
 // replayProducers brings the producer state up to the log end offset, by applying the batches that the state doesn't
@@ -76,10 +99,15 @@ func (l *Log) replayProducers(v *view, now int64, aborted func(s *segment, t Abo
 
 func replayInto(l *Log, p *producerState, v *view, now int64, aborted func(s *segment, t AbortedTxn)) error {
 	from := p.end
+	buf := scanBuffers.Get().(*[scanBuffer]byte)
+	defer scanBuffers.Put(buf)
 	for i := v.floor(from); i < len(v.segments); i++ {
 		s := v.segments[i]
 		err := l.walkSegment(v, i, from, func(w *walker) error {
 			h := &w.header
+			if err := s.verifyReplayed(w, buf[:]); err != nil {
+				return err
+			}
 			if h.BaseOffset < from || !h.HasProducerID() {
 				return nil
 			}
@@ -100,11 +128,27 @@ func replayInto(l *Log, p *producerState, v *view, now int64, aborted func(s *se
 			}
 			return nil
 		})
+		if isInvalidBatch(err) {
+			s.markSuspect()
+		}
 		if err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// verifyReplayed checks the current batch if it may have been corrupted while the broker was down. State derived from
+// a corrupt header would outlast the batch's repair. Recovery has checked the batches that aren't durable yet.
+func (s *segment) verifyReplayed(w *walker, buf []byte) error {
+	if w.pos >= s.unverifiedBytes.Load() || w.header.BaseOffset >= s.log.durable.Load() {
+		return nil
+	}
+	ok, err := w.validCRC(buf)
+	if err == nil && !ok {
+		return fmt.Errorf("%w: wrong checksum at position %d", ErrInvalidBatch, w.pos)
+	}
+	return err
 }
 
 // trimTxnIndexes removes the entries of transactions that ended at or after offset end.

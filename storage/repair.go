@@ -16,6 +16,8 @@ type IntactRecords struct {
 	// requested offsets.
 	Covers  OffsetRange
 	Records []byte
+	// DeletionsRemovedBelow is that copy's Log.DeletionsRemovedBelow.
+	DeletionsRemovedBelow int64
 }
 
 // compactedBelow bounds the offsets from which compaction may have removed records. If the topic is compacted, that is
@@ -58,7 +60,7 @@ func (l *Log) ReadIntact(wanted OffsetRange, maxBytes int64) (IntactRecords, err
 	if len(b) > 0 {
 		covers.End = min(covers.End, records.Next)
 	}
-	return IntactRecords{Covers: covers, Records: b}, nil
+	return IntactRecords{Covers: covers, Records: b, DeletionsRemovedBelow: l.DeletionsRemovedBelow()}, nil
 }
 
 // Copy returns the bytes of the batches.

@@ -157,6 +157,7 @@ func (r *segmentRepair) fetchAndMerge(wanted OffsetRange) error {
 			covers.Start = min(covers.Start, batches[0].BaseOffset)
 		}
 		r.restoreEpochs(batches)
+		r.log.InheritRemovedDeletions(min(got.DeletionsRemovedBelow, covers.End))
 		if err := r.merge(batches, covers); err != nil {
 			return err
 		}

@@ -97,6 +97,10 @@ func (sc *segmentScan) run() error {
 			sc.begin(last.pos, next)
 		}
 		ok = ok && h.BaseOffset >= next && !sc.wrongEpoch(&h, pos, &last)
+		if ok && !sc.open && h.BaseOffset > next && sc.segment.mustBeGapless() {
+			sc.begin(pos, next)
+			ok = sc.confirmsOffsets(&h, pos)
+		}
 		if sc.file.err != nil {
 			return sc.file.err
 		}
@@ -148,6 +152,12 @@ func (sc *segmentScan) finish(pos int64, gap OffsetRange) {
 func (sc *segmentScan) headerAt(pos int64) (batch.Header, bool) {
 	h, ok := sc.file.headerAt(pos)
 	return h, ok && h.BaseOffset >= sc.offsets.Start && h.LastOffset() < sc.offsets.End
+}
+
+// confirmsOffsets reports whether what follows a batch starts where the batch ends.
+func (sc *segmentScan) confirmsOffsets(h *batch.Header, pos int64) bool {
+	following, ok := sc.headerAt(pos + int64(h.Size()))
+	return h.NextOffset() == sc.offsets.End || ok && following.BaseOffset == h.NextOffset()
 }
 
 // wrongEpoch reports whether a batch's leader epoch, which the checksum doesn't cover, is corrupt. Disagreeing with the

@@ -97,6 +97,17 @@ func (s *segment) findCorruption(end int64) error {
 	return err
 }
 
+// findCorruptionInSuspects records the damage of the segments from the first suspect one on.
+func findCorruptionInSuspects(v *view) error {
+	first := slices.IndexFunc(v.segments, func(s *segment) bool { return s.suspect.Load() })
+	for i := max(first, 0); i < len(v.segments); i++ {
+		if err := v.segments[i].findCorruption(v.endOf(i)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // indexPrefix reads the first size bytes of a segment. It returns their index entries, and the offset after them.
 func (s *segment) indexPrefix(h *handle, size int64) (b indexBuilder, end int64, err error) {
 	b = indexBuilder{interval: s.log.cfg.Load().IndexIntervalBytes, base: s.base,
@@ -143,6 +154,7 @@ func (l *Log) lowerOffsets(end int64) error {
 	if err := l.lowerRecoveryPoint(end); err != nil {
 		return fmt.Errorf("writing the recovery point: %w", err)
 	}
+	l.manifest.lower(&l.manifest.deletionsRemovedBelow, end)
 	if err := l.lowerFirstDirty(end); err != nil {
 		return fmt.Errorf("writing the cleaner checkpoint: %w", err)
 	}
@@ -305,7 +317,13 @@ func (l *Log) truncate(v *view, offset int64) error {
 	if err := l.epochs.save(l.fs); err != nil {
 		return err
 	}
-	if err := l.truncateProducers(next, l.nowMillis); err != nil || len(damage) == 0 {
+	err = l.truncateProducers(next, l.nowMillis)
+	if isInvalidBatch(err) && !l.manifest.disabled {
+		if err = findCorruptionInSuspects(next); err == nil {
+			err = l.truncateProducers(next, l.nowMillis)
+		}
+	}
+	if err != nil || s.badExtents() == nil {
 		return err
 	}
 	l.needsTruncation = false
@@ -452,6 +470,8 @@ func (l *Log) restartAt(start logStart, now int64) error {
 	l.producers.reset(offset)
 	l.durable.Store(min(l.durable.Load(), offset))
 	l.hasAborted.Store(false)
+	l.manifest.lower(&l.manifest.gapsBelow, 0)
+	l.manifest.lower(&l.manifest.deletionsRemovedBelow, 0)
 	l.epochs.set(nil)
 	return l.epochs.save(l.fs)
 }

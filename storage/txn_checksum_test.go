@@ -51,3 +51,47 @@ func TestTxnIndex_AWrongEntryIsRebuilt(t *testing.T) {
 		}
 	}
 }
+
+// A copy of a running broker's partition lacks the entries that were in memory. The clean-shutdown marker is newer.
+func TestTxnIndex_EntriesThatAnOlderCopyLackedSurviveACrash(t *testing.T) {
+	o := newObservedLog(t, DefaultLogConfig())
+	mustAppend(t, o.Log, txn(1, 0, 0))
+	endTxn(t, o.Log, 1, 0, batch.ControlAbort, 0)
+	want := testkit.Must(o.AbortedTxns(0, 2))
+	o.Discard()
+	o.open(DefaultLogConfig(), replicaOptions(true, 5))
+	testkit.Check(t, o.Snapshot())
+	o.reopen(false)
+	wantEqual(t, "aborted transactions", testkit.Must(o.AbortedTxns(0, 2)), want)
+}
+
+// With a corrupt producer ID, the marker wouldn't end the first transaction, and the abort would include its record.
+func TestTxnIndex_IsNotDerivedFromCorruptBatches(t *testing.T) {
+	for name, derive := range map[string]func(o *observedLog){
+		"at startup": func(o *observedLog) {
+			testkit.Check(t, o.mem.Remove(o.fileName(5, suffixSnapshot)))
+			o.open(DefaultLogConfig(), replicaOptions(true, 5))
+		},
+		"in a truncation": func(o *observedLog) {
+			o.open(DefaultLogConfig(), replicaOptions(true, 5))
+			testkit.Check(t, o.TruncateTo(4))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			o := newObservedLog(t, DefaultLogConfig())
+			mustAppend(t, o.Log, txn(1, 0, 0))
+			endTxn(t, o.Log, 1, 0, batch.ControlCommit, 0)
+			mustAppend(t, o.Log, txn(1, 0, 1))
+			endTxn(t, o.Log, 1, 0, batch.ControlAbort, 0)
+			mustAppend(t, o.Log, produce{n: 1, size: 10})
+			testkit.Check(t, o.Close(testNow))
+			const producerIDAt = 43
+			hole := applyFault(t, o.mem, overwriteSecondBatch("", producerIDAt+7, 9), 0)
+
+			derive(o)
+			wantDamaged(t, o.Log, hole)
+			_, err := o.AbortedTxns(0, 4)
+			wantError(t, "aborted transactions", err, ErrDamaged)
+		})
+	}
+}

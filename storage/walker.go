@@ -44,6 +44,8 @@ type walker struct {
 	// bad are the damaged places that the walker steps over. skipped is true if one lies before the current batch.
 	bad     []badExtent
 	skipped bool
+	// gapless is true if a gap between two batches would be damage that isn't known yet.
+	gapless bool
 
 	size   int64 // size of the current batch in bytes
 	buf    *[walkBuffer]byte
@@ -55,7 +57,8 @@ func newWalker(f vfs.File, pos, end int64) walker { return walker{file: f, pos: 
 
 // newWalker returns a walker for the segment's .log file, which h holds open. It steps over known damage.
 func (s *segment) newWalker(h *handle, pos, end int64) walker {
-	return walker{file: h.log, pos: pos, end: end, bad: s.badExtents()}
+	bad := s.badExtents()
+	return walker{file: h.log, pos: pos, end: end, bad: bad, gapless: bad == nil && s.mustBeGapless()}
 }
 
 func (w *walker) close() {

@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"os"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -356,6 +357,10 @@ func TestShutdown_resets_connections_without_a_response_yet(t *testing.T) {
 			ctx, cancel := context.WithCancel(context.Background())
 			cancel()
 			_ = s.Shutdown(ctx)
+			if runtime.GOOS == "windows" { // Wine sometimes returns EOF from a read that coincides with a reset
+				eventually(t, "closed", func() bool { return s.ConnectionsOf("PLAINTEXT") == 0 })
+				time.Sleep(100 * time.Millisecond)
+			}
 			_, _, err := client.read()
 			if errno.Is(err, syscall.ECONNRESET) {
 				err = syscall.ECONNRESET

@@ -123,6 +123,8 @@ type followedPartition struct {
 	tp        storage.TopicPartition
 	at        position
 	throttled bool
+	// emptyAfterRemoval is the leader's DeletionsRemovedBelow when the log was last seen empty.
+	emptyAfterRemoval int64
 
 	state     followedState
 	inSession bool  // the partition is in the leader's fetch session
@@ -166,6 +168,7 @@ type Work struct {
 	highWatermark, logStart int64
 	diverging               storage.EpochEnd
 	startAt                 int64
+	deletionsRemovedBelow   int64
 	// remoteEnd is set by Prepare if the log restarts at the end of the remote log.
 	remoteEnd *replica.RemoteEnd
 }
@@ -184,6 +187,8 @@ const (
 	fetchedSkipRemote
 	// fetchedCorruptEpoch truncates the records whose leader epoch the partition has never had.
 	fetchedCorruptEpoch
+	// fetchedOutdated discards a log that has missed tombstones or markers, and restarts it at the leader's start.
+	fetchedOutdated
 )
 
 // New returns a disconnected fetcher without partitions.
@@ -542,8 +547,10 @@ func (f *Fetcher) handlePartitionResponse(now, serial int64, p *followedPartitio
 		w.diverging = storage.EpochEnd{Epoch: row.DivergingEpoch.Epoch, EndOffset: row.DivergingEpoch.EndOffset}
 	case p.at.skipsRemote:
 		w.kind, w.startAt = fetchedSkipRemote, p.at.offset
+	case p.missesDeletions(deletionsRemovedBelow(row)):
+		w.kind = fetchedOutdated
 	default:
-		w.records = row.RecordBatches
+		w.records, w.deletionsRemovedBelow = row.RecordBatches, deletionsRemovedBelow(row)
 		if p.throttled {
 			f.cfg.Quota.Take(now, int64(len(w.records)))
 		}

@@ -36,6 +36,9 @@ func (w *Work) StartAt() (offset int64, ok bool) { return w.startAt, w.kind == f
 // CorruptEpoch reports whether the work truncates records because their leader epoch is corrupt.
 func (w *Work) CorruptEpoch() bool { return w.kind == fetchedCorruptEpoch }
 
+// Outdated reports whether the work drops the log because it has missed tombstones or transaction markers.
+func (w *Work) Outdated() bool { return w.kind == fetchedOutdated }
+
 // Done returns a copy of the work for Report, without the records, so that the response's buffer can be reused.
 func (w *Work) Done() Work {
 	done := *w
@@ -83,9 +86,15 @@ func (w *Work) Apply(p *replica.Partition) error {
 		return p.StartAt(w.leaderEpoch, w.startAt)
 	case fetchedCorruptEpoch:
 		return p.TruncateCorruptEpochs(w.leaderEpoch)
+	case fetchedOutdated:
+		return p.DiscardOutdated(w.leaderEpoch, w.logStart)
 	case fetchedRecords:
 	}
-	return p.Replicated(w.leaderEpoch, w.records, w.highWatermark, w.logStart)
+	err := p.Replicated(w.leaderEpoch, w.records, w.highWatermark, w.logStart)
+	if err != nil || w.deletionsRemovedBelow == 0 {
+		return err
+	}
+	return p.InheritRemovedDeletions(w.leaderEpoch, w.deletionsRemovedBelow)
 }
 
 // Truncates reports whether the work removes records. Removing records requires fsyncs, so the caller should run such

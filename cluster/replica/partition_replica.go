@@ -62,6 +62,10 @@ func (p *Partition) ReadAsReplica(r ReplicaRead) (ReadResult, error) {
 	if err != nil {
 		return ReadResult{}, p.Reason(l, err)
 	}
+	// This comes after the read, because compaction raises the bound before it removes anything.
+	if below := min(l.DeletionsRemovedBelow(), result.HighWatermark); r.Offset < below {
+		result.DeletionsRemovedBelow = below
+	}
 	return result, nil
 }
 

@@ -49,6 +49,10 @@ func (p *Partition) StartAt(leaderEpoch int32, offset int64) error {
 	if err := p.PrepareTruncation(leaderEpoch, offset); err != nil {
 		return err
 	}
+	return p.resetAsFollower(leaderEpoch, offset)
+}
+
+func (p *Partition) resetAsFollower(leaderEpoch int32, offset int64) error {
 	var w wakeups
 	err := p.asFollower(leaderEpoch, func(l *storage.Log) error {
 		p.lowerHighWatermark(l, min(offset, l.LogStartOffset()), &w)

@@ -1,10 +1,10 @@
 package dirs
 
-import "os"
+import "github.com/kbroker/kbroker/storage/vfs"
 
 // manifestsFile is an empty file in a cluster node's data directory. It shows that each log has been synced by a
 // version that keeps manifests, so that a missing manifest was lost (storage.OpenOptions.ExpectManifest). Without the
-// file, logs are taken as they are found, so it needn't be synced.
+// file, logs are taken as they are found.
 const manifestsFile = "kbroker-manifests"
 
 // markManifests creates manifestsFile. If that fails, the next checkpoint tries again. The caller doesn't hold mu.
@@ -15,8 +15,7 @@ func (m *Manager) markManifests(d *dataDir) {
 	if !needed {
 		return
 	}
-	f, err := m.cfg.FS.Open(d.path+"/"+manifestsFile, os.O_WRONLY|os.O_CREATE)
-	if err != nil || f.Close() != nil {
+	if vfs.WriteFile(m.cfg.FS, d.path+"/"+manifestsFile, nil, true) != nil || m.cfg.FS.SyncDir(d.path) != nil {
 		return
 	}
 	m.mu.Lock()

@@ -1,0 +1,129 @@
+package storage
+
+import (
+	"encoding/binary"
+	"fmt"
+	"slices"
+	"testing"
+
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
+	"github.com/kbroker/kbroker/storage/batch"
+)
+
+// replicaOptions are the options with which a cluster node opens a log.
+func replicaOptions(clean bool, recoveryPoint int64) OpenOptions {
+	return OpenOptions{CleanShutdown: clean, RecoveryPoint: recoveryPoint, ExpectManifest: true, VerifyReads: true}
+}
+
+func TestGaps_InASegmentThatNeverHadOneAreDamage(t *testing.T) {
+	const batches = 6
+	for _, clean := range []bool{true, false} {
+		for cut := range batches - 2 {
+			t.Run(fmt.Sprintf("clean=%v batch=%d", clean, cut), func(t *testing.T) {
+				o := newObservedLog(t, cleanConfig())
+				for i := range int64(batches) {
+					o.replicate(i, 1, 0, testNow)
+				}
+				testkit.Check(t, o.Close(testNow))
+				b := slurp(t, o.mem, o.fileName(0, suffixLog))
+				size := len(b) / batches
+				spit(t, o.mem, o.fileName(0, suffixLog), slices.Delete(b, cut*size, (cut+1)*size))
+
+				o.open(cleanConfig(), replicaOptions(clean, batches))
+				wantDamaged(t, o.Log, OffsetRange{Start: int64(cut), End: int64(cut) + 1})
+				wantEqual(t, "log end offset", o.LogEndOffset(), batches)
+			})
+		}
+	}
+}
+
+func TestGaps_AWrongOffsetInTheLastBatchIsFoundAfterACrash(t *testing.T) {
+	for _, recoveryPoint := range []int64{0, 2, 5} {
+		o := newObservedLog(t, cleanConfig())
+		for i := range int64(3) {
+			o.replicate(i, 1, 0, testNow)
+		}
+		o.Discard()
+		b := slurp(t, o.mem, o.fileName(0, suffixLog))
+		binary.BigEndian.PutUint64(b[2*len(b)/3:], 18)
+		spit(t, o.mem, o.fileName(0, suffixLog), b)
+
+		o.open(cleanConfig(), replicaOptions(false, recoveryPoint))
+		wantEqual(t, "log end offset", o.LogEndOffset(), 2)
+	}
+}
+
+func TestGaps_ThatAFollowerFetchedAreNotDamage(t *testing.T) {
+	for name, stop := range map[string]func(o *observedLog){
+		"after a crash": func(o *observedLog) { o.Discard() },
+		"after an upgrade": func(o *observedLog) {
+			o.reopen(true, func() { testkit.Check(t, o.mem.Remove(o.Dir()+"/"+manifestFile)) })
+			o.Discard()
+			o.open(cleanConfig(), OpenOptions{VerifyReads: true})
+			testkit.Check(t, o.SyncClosed())
+			o.Discard()
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			o := newObservedLog(t, cleanConfig())
+			for _, offset := range []int64{3, 4, 9} {
+				o.replicate(offset, 1, 0, testNow)
+			}
+			stop(o)
+			o.open(cleanConfig(), replicaOptions(false, 0))
+			verifyAll(t, o.Log)
+			wantDamaged(t, o.Log)
+			wantEqual(t, "log end offset", o.LogEndOffset(), 10)
+		})
+	}
+}
+
+func TestGaps_ThatCompactionLeftAreNotDamageAfterATruncation(t *testing.T) {
+	l := openClean(t, cleanConfig())
+	for _, key := range []string{"a", "b", "a", "c"} {
+		l.put(kv{key, "1"})
+	}
+	l.newSegment()
+	l.compact()
+	l.put(kv{"d", "1"})
+	testkit.Check(t, l.TruncateTo(3))
+	l.Log = openTest(t, l.fs, l.Config(), replicaOptions(false, 0))
+	verifyAll(t, l.Log)
+	wantDamaged(t, l.Log)
+	l.want("1-1 1:b=1", "2-2 2:a=1")
+}
+
+func TestDeletionsRemovedBelow_CoversTombstonesAndMarkers(t *testing.T) {
+	for name, write := range map[string]func(l *cleanLog){
+		"tombstone": func(l *cleanLog) {
+			l.put(kv{"a", "1"})
+			l.put(kv{"a", ""})
+		},
+		"marker": func(l *cleanLog) {
+			mustAppend(t, l.Log, txn(1, 0, 0))
+			l.end(1, batch.ControlAbort)
+			l.send(send{records: []kv{{"b", "1"}}, pid: 1, seq: 1}) // a producer's last batch would keep the marker
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			cfg := cleanConfig()
+			cfg.DeleteRetentionMillis = 1000
+			l := openClean(t, cfg)
+			write(l)
+			pass := func(keep bool) int64 {
+				l.put(kv{"x", "1"})
+				l.newSegment()
+				testkit.Must(l.Clean(CleanRequest{NowMillis: l.now, KeepDeletions: keep, Keys: tinyMap(9)}))
+				l.now += 1000
+				return l.DeletionsRemovedBelow()
+			}
+			wantEqual(t, "before the horizon", pass(false), 0)
+			wantEqual(t, "while a replica is out of sync", pass(true), 0)
+			wantEqual(t, "after the horizon", pass(false), 2)
+			l.reopen(false)
+			wantEqual(t, "after a crash", l.DeletionsRemovedBelow(), 2)
+			testkit.Check(t, l.Reset(7))
+			wantEqual(t, "after a reset", l.DeletionsRemovedBelow(), 0)
+		})
+	}
+}
