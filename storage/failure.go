@@ -27,6 +27,7 @@ func DiskFailed(err error) bool {
 		!errors.Is(err, ErrMemoryBudget) && !errors.Is(err, ErrNoSpace) && !errors.Is(err, ErrFileInUse) &&
 		!errors.Is(err, ErrClosed) && !errors.Is(err, fs.ErrClosed) &&
 		!errors.Is(err, ErrCorruptMessage) && !errors.Is(err, ErrInconsistentTopicID) && !isInvalidBatch(err) &&
+		!errors.Is(err, ErrOtherPartition) &&
 		!errors.Is(err, syscall.EMFILE) && !errors.Is(err, syscall.ENFILE)
 }
 

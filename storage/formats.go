@@ -55,7 +55,7 @@ type FileName struct {
 // result's Leftover field is still valid.
 func ParseFileName(name string) (FileName, bool) {
 	n := FileName{Base: -1}
-	if IsManifest(name) {
+	if IsManifest(name) || isPartitionMark(name) {
 		n.Kind = FileManifest
 		return n, true
 	}

@@ -172,6 +172,8 @@ type OpenOptions struct {
 	// RecoveryPoint is the offset up to which the log is known to be durable, or -1 if unknown. LogStart is the log start
 	// offset from its checkpoint, which counts only if the log has no manifest.
 	RecoveryPoint, LogStart int64
+	// Replica is true on a cluster node, whose logs keep the evidence that comparisons with other replicas rely on.
+	Replica bool
 	// ExpectManifest is true if only versions that keep a manifest have written the log. Without one, its start offset is
 	// then unverified, and a gap between two segments is damage.
 	ExpectManifest bool

@@ -105,6 +105,7 @@ type dirListing struct {
 	indexed                         []int64 // segments with an index file; may have duplicates
 	hasEpochs, hasMetadata, hasTxns bool
 	marked                          bool // the directory contains moveMark
+	partitionMarks                  []string
 
 	hasManifest, hasUnsyncedManifest bool
 	// start is the manifest's log start offset or, without one, the checkpoint's.
@@ -151,6 +152,9 @@ func (l *Log) listAndTidyDir(checkpointedStart int64) (dirListing, error) {
 			continue
 		case name == unsyncedManifestFile && !l.manifest.disabled:
 			f.hasUnsyncedManifest = true
+			continue
+		case isPartitionMark(name):
+			f.partitionMarks = append(f.partitionMarks, name)
 			continue
 		case name == moveMark:
 			f.marked = true
@@ -222,6 +226,11 @@ func (l *Log) load(id TopicID, o *OpenOptions) error {
 	}
 	if err := l.checkTopicID(id, o.StoredID, f.hasMetadata); err != nil {
 		return err
+	}
+	if o.Replica && !l.manifest.disabled {
+		if err := l.checkPartitionMarks(f.partitionMarks); err != nil {
+			return err
+		}
 	}
 	if f.marked && o.OnMoveMark != nil {
 		o.OnMoveMark()
@@ -308,7 +317,7 @@ func (l *Log) load(id TopicID, o *OpenOptions) error {
 		if err := l.findGapsBehindUnlisted(v); err != nil {
 			return err
 		}
-	} else if o.VerifyReads && v.leo > 0 { // the next start of this replica will expect a manifest
+	} else if o.Replica && v.leo > 0 { // the next start of this replica will expect a manifest
 		l.manifest.raise(&l.manifest.gapsBelow, v.active().base+1)
 	}
 	if err := l.loadEpochs(&f, o, replayFrom); err != nil {

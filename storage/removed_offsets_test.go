@@ -59,7 +59,7 @@ func TestGaps_ThatAFollowerFetchedAreNotDamage(t *testing.T) {
 		"after an upgrade": func(o *observedLog) {
 			o.reopen(true, func() { testkit.Check(t, o.mem.Remove(o.Dir()+"/"+manifestFile)) })
 			o.Discard()
-			o.open(cleanConfig(), OpenOptions{VerifyReads: true})
+			o.open(cleanConfig(), OpenOptions{Replica: true})
 			testkit.Check(t, o.SyncClosed())
 			o.Discard()
 		},

@@ -42,6 +42,11 @@ func restoreOlderCopy(dir, older string) error {
 	return errors.Join(os.RemoveAll(dir), copyDir(older, dir))
 }
 
+func swapPartitions(dir, _ string) error {
+	a, b := filepath.Join(dir, topicLog+"-0"), filepath.Join(dir, topicLog+"-1")
+	return errors.Join(os.Rename(a, a+"x"), os.Rename(b, a), os.Rename(a+"x", b))
+}
+
 func removeMetadata(dir, _ string) error { return os.RemoveAll(filepath.Join(dir, metadataLog)) }
 
 func removeVote(dir, _ string) error {

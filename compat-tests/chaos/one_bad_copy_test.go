@@ -39,6 +39,7 @@ func TestOneBadCopyLosesNothing(t *testing.T) {
 	}{
 		"a lost tail":                   {"os", killAll, loseTails},
 		"missing partition directories": {"fsync", stopInTurn, removePartitions},
+		"swapped partition directories": {"os", stopInTurn, swapPartitions},
 		"an older copy":                 {"fsync", stopInTurn, restoreOlderCopy},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -1,6 +1,7 @@
 package dirs
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
@@ -70,5 +71,22 @@ func TestManifests_are_expected_once_all_logs_of_an_older_version_have_one(t *te
 	testkit.Check(t, crashed.Remove(manifest))
 	if l := openIn(t, openReplicated(t, crashed), cfg); l.StartVerified() {
 		t.Error("the start is verified without a manifest")
+	}
+}
+
+func TestReplica_the_directory_of_another_partition_is_set_aside(t *testing.T) {
+	fsys, cfg, tp := closedLog(t, 0)
+	id := testkit.Must(storage.ReadTopicID(fsys, "/data/"+tp.String()))
+	other := storage.TopicPartition{Topic: tp.Topic, Partition: tp.Partition + 1}
+	testkit.Check(t, fsys.Rename("/data/"+tp.String(), "/data/"+other.String()))
+	for range 2 {
+		m := openReplicated(t, fsys)
+		if l := testkit.Must(m.OpenKnown(other, id, cfg)); l.LogEndOffset() != 0 {
+			t.Errorf("%v has the records of %v", other, tp)
+		}
+		testkit.Check(t, m.Close())
+		if names := folders(t, fsys, "/data"); len(names) != 2 || !strings.HasSuffix(names[1], straySuffix) {
+			t.Errorf("the directories are %v", names)
+		}
 	}
 }

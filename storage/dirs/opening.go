@@ -1,6 +1,7 @@
 package dirs
 
 import (
+	"errors"
 	"fmt"
 
 	"github.com/kbroker/kbroker/storage"
@@ -109,6 +110,15 @@ func (m *Manager) openIn(ml *managedLog, d *dataDir, id storage.TopicID, cfg sto
 	if err == nil {
 		log, err = m.openLog(ml, d, id, cfg, exists)
 	}
+	if errors.Is(err, storage.ErrOtherPartition) {
+		if err = m.setForeignLogAside(tp, d, err); err == nil {
+			exists = false
+			err = m.removeFromCheckpoints(d, tp)
+		}
+		if err == nil {
+			log, err = m.openLog(ml, d, id, cfg, exists)
+		}
+	}
 	for _, other := range duplicates {
 		if err == nil {
 			log, failedIn, err = m.resolveDuplicate(ml, log, other, id, cfg)
@@ -187,5 +197,6 @@ func (m *Manager) openOptions(d *dataDir) storage.OpenOptions {
 		Logger:               m.cfg.Logger,
 		DataDir:              d.shared,
 		BootID:               m.cfg.BootID,
+		Replica:              m.cfg.Replicated,
 	}
 }

@@ -48,6 +48,19 @@ func (m *Manager) renameDuplicateToStray(tp storage.TopicPartition, d *dataDir) 
 	return m.renameStray(tp, d)
 }
 
+// setForeignLogAside is like RenameToStray, for a partition that is being opened and will get a new directory in d.
+func (m *Manager) setForeignLogAside(tp storage.TopicPartition, d *dataDir, cause error) error {
+	m.cfg.Logger.Error("a partition's directory holds another partition's log; starting with an empty one",
+		"partition", tp.String(), "cause", cause)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	err := m.renameStray(tp, d)
+	if err == nil {
+		d.logs++
+	}
+	return err
+}
+
 // renameStray renames a partition's directory and logs both names, so that an operator can find it. The caller holds
 // mu.
 func (m *Manager) renameStray(tp storage.TopicPartition, d *dataDir) error {
