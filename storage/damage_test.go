@@ -277,19 +277,23 @@ func TestDamage_InUnsyncedSegmentsCountsUntilTheMachineRestarts(t *testing.T) {
 }
 
 func TestVerifyReads_FindCorruptionFromBeforeTheStart(t *testing.T) {
-	fsys := testDirFS(t)
-	l := openTest(t, fsys, testConfig(), OpenOptions{})
-	workload(t, l)
-	testkit.Check(t, l.Close(testNow))
-	active := len(files(t, fsys, suffixLog)) - 1
-	hole := applyFault(t, fsys, overwriteSecondBatch("", 65, 1, 2, 3, 4), active)
+	for _, fault := range []segmentFault{overwriteSecondBatch("records", 65, 1, 2, 3, 4),
+		overwriteSecondBatch("leader epoch", 12, 1)} {
+		t.Run(fault.name, func(t *testing.T) {
+			fsys := testDirFS(t)
+			l := openTest(t, fsys, testConfig(), OpenOptions{})
+			workload(t, l)
+			testkit.Check(t, l.Close(testNow))
+			hole := applyFault(t, fsys, fault, len(files(t, fsys, suffixLog))-1)
 
-	l = openTest(t, fsys, testConfig(), OpenOptions{CleanShutdown: true, VerifyReads: true})
-	if reached, err := readUntilError(t, l, 0); reached != hole.Start || !errors.Is(err, ErrDamaged) {
-		t.Fatalf("reading ended at offset %d with %v, want ErrDamaged at %d", reached, err, hole.Start)
+			l = openTest(t, fsys, testConfig(), OpenOptions{CleanShutdown: true, VerifyReads: true})
+			if reached, err := readUntilError(t, l, 0); reached != hole.Start || !errors.Is(err, ErrDamaged) {
+				t.Fatalf("reading ended at offset %d with %v, want ErrDamaged at %d", reached, err, hole.Start)
+			}
+			testkit.Check(t, l.Verify(VerifyRequest{NowMillis: testNow}))
+			wantDamaged(t, l, hole)
+		})
 	}
-	testkit.Check(t, l.Verify(VerifyRequest{NowMillis: testNow}))
-	wantDamaged(t, l, hole)
 }
 
 func TestTruncation_SurvivesCorruptionThatIsNotKnownYet(t *testing.T) {

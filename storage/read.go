@@ -182,7 +182,7 @@ func (l *Log) readFrom(s *segment, h *handle, size, end, offset, upTo, maxBytes 
 		}
 	}
 	if s.suspect.Load() || pos < s.unverifiedBytes.Load() {
-		valid, after, err := validPrefix(h.log, pos, limit, size, OffsetRange{Start: offset, End: end})
+		valid, after, err := s.validPrefix(h, pos, limit, size, OffsetRange{Start: offset, End: end})
 		if err != nil {
 			return Records{}, err
 		}

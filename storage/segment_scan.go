@@ -281,15 +281,21 @@ func (w *fileWindow) validCRC(pos int64, h *batch.Header) bool {
 	return crc == h.CRC
 }
 
+// contradict reports whether a batch has another leader epoch than its offset should have. Verify tells which is wrong.
+func (c *leaderEpochs) contradict(h *batch.Header) bool {
+	expected := c.epochAt(h.BaseOffset)
+	return expected >= 0 && h.LeaderEpoch != batch.NoLeaderEpoch && h.LeaderEpoch != expected
+}
+
 // validPrefix verifies the batches between two positions of a file of the given size. Each must end within offsets. It
 // returns the position and the offset after the last batch of the valid prefix.
-func validPrefix(f vfs.File, pos, limit, size int64, offsets OffsetRange) (end, next int64, err error) {
-	w := fileWindow{file: f, size: min(limit+batch.HeaderSize, size)}
+func (s *segment) validPrefix(f *handle, pos, limit, size int64, offsets OffsetRange) (end, next int64, err error) {
+	w := fileWindow{file: f.log, size: min(limit+batch.HeaderSize, size)}
 	defer w.close()
 	for pos < limit {
 		h, ok := w.headerAt(pos)
 		if !ok || h.LastOffset() < offsets.Start || h.LastOffset() >= offsets.End || !w.validCRC(pos, &h) ||
-			w.overlapsFollowing(pos, &h) {
+			w.overlapsFollowing(pos, &h) || s.log.epochs.contradict(&h) {
 			break
 		}
 		pos, next = pos+int64(h.Size()), h.NextOffset()
