@@ -113,6 +113,53 @@ func TestTiering_retention_waits_while_deletions_are_suspended(t *testing.T) {
 	})
 }
 
+func TestTiering_reattaching_keeps_the_longer_retention(t *testing.T) {
+	for _, c := range []struct{ lost, current string }{{"100000", "-1"}, {"-1", "100000"}, {"100000", "200000"}} {
+		withTieredNode(t, append([]string{"retention.bytes", "100000"}, evictAtOnce...), func(n *tieredNode) {
+			n.write(2)
+			rounds(2)
+			earlier := n.snapshot()
+			n.set("retention.bytes", c.lost)
+			n.write(3)
+			rounds(2)
+			n.stop()
+			n.restart(earlier, n.store.faulty())
+			n.set("retention.bytes", c.current)
+			rounds(2)
+			n.resolve(tier.Reattach)
+			want := c.current
+			if c.lost == "-1" {
+				want = c.lost
+			}
+			got := n.Image().Configs(metadata.ConfigResource{Type: metadata.ResourceTopic, Name: "t"})["retention.bytes"]
+			if got != want {
+				n.t.Errorf("%+v: retention.bytes is %s", c, got)
+			}
+		})
+	}
+}
+
+func TestTiering_a_description_that_vanishes_is_written_again(t *testing.T) {
+	for _, notice := range []func(n *tieredNode){
+		func(n *tieredNode) { n.resolve(tier.Check) },
+		func(*tieredNode) { rounds(125) },
+	} {
+		withTieredNode(t, evictAtOnce, func(n *tieredNode) {
+			n.write(2)
+			rounds(5)
+			dir := n.Image().RemoteStoreID() + "/topics"
+			for _, o := range testkit.Must(n.store.List(n.t.Context(), dir)) {
+				testkit.Check(n.t, n.store.Delete(n.t.Context(), dir+"/"+o.Name))
+			}
+			notice(n)
+			found := testkit.Must(tier.Recover(n.t.Context(), n.store.faulty(), n.Image().RemoteStoreID(), nil))
+			if len(found.Topics) != 1 {
+				n.t.Errorf("a restore finds %+v", found)
+			}
+		})
+	}
+}
+
 // Until the store responds, a broker can't know whether it was rolled back.
 func TestTiering_retention_waits_for_the_first_response_of_the_store(t *testing.T) {
 	withTieredNode(t, evictAtOnce, func(n *tieredNode) {
@@ -311,9 +358,16 @@ func TestTiering_keeps_local_segments_whose_object_is_missing(t *testing.T) {
 			n.t.Errorf("after the loss was accepted: %+v", s)
 		}
 		n.want(0, 2, 8) // the disk has the last copy
+		held := func() bool { return n.Image().ReplicasHeld(n.p().TopicID(), 0) }
+		if !held() {
+			n.t.Error("a reassignment could remove the last copy")
+		}
 		testkit.Must(n.p().DeleteRecords(4))
 		rounds(12)
 		n.want(4, 8, 8)
+		if held() {
+			n.t.Error("reassignments still wait")
+		}
 	})
 }
 

@@ -17,6 +17,9 @@ import (
 // publishSpacing is the least time between two updates of the descriptions, so that a burst of changes shares one.
 const publishSpacing = 250 * time.Millisecond
 
+// describeTimeout is how long a check waits for a missing description to be written.
+const describeTimeout = 10 * time.Second
+
 // catalog is the state with which the sweeper keeps a description of every tiered topic in the store.
 type catalog struct {
 	// dirty is set if the metadata has changed since the descriptions were written.
@@ -56,6 +59,43 @@ func (c *catalog) noteChange(d metadata.Delta, img *metadata.Image) {
 		c.dirty.Store(true)
 		wake.Signal(c.wanted)
 	}
+}
+
+// undescribed returns the names of the topics that have uploaded segments, but no description in the listing. A restore
+// wouldn't find them.
+func undescribed(img *metadata.Image, listing []objectstore.Object, prefix string) (names []string) {
+	stored := descriptionNames(listing, prefix)
+	uploaded := func(p *metadata.PartitionInfo) bool { return p.Remote.Active() && !p.Remote.Empty() }
+	for _, name := range img.TopicNames() {
+		if t := img.Topic(name); len(stored[t.ID]) == 0 && slices.ContainsFunc(t.Partitions, uploaded) {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// awaitDescriptions waits for the sweeper to describe the named topics again, and reports the outcome.
+func (m *Manager) awaitDescriptions(ctx context.Context, img *metadata.Image, topics []string, report *Report) error {
+	var left []string
+	for deadline := time.Now().Add(describeTimeout); ; {
+		listing, err := m.listSmall(ctx, img.RemoteStoreID()+"/"+topicsDir)
+		if err != nil {
+			return err
+		}
+		left = undescribed(img, listing, "")
+		if len(left) == 0 || time.Now().After(deadline) || !wake.Sleep(ctx, publishSpacing) {
+			break
+		}
+	}
+	for _, name := range topics {
+		if slices.Contains(left, name) {
+			report.Problems = append(report.Problems, name+": the store lacks the topic's description, which a restore "+
+				"needs. kbroker status shows why it can't be written")
+		} else {
+			report.Done = append(report.Done, name+": wrote the topic's description, which the store lacked")
+		}
+	}
+	return nil
 }
 
 // catalogLoop keeps the descriptions up to date while this broker is the sweeper, until ctx is done.
@@ -115,7 +155,7 @@ func (m *Manager) writeDescriptions(ctx context.Context) error {
 	c, img, stored := &m.catalog, m.node.Image(), descriptionNames(objects, "")
 	// After a rollback, the stored descriptions are the newer ones, and a reattachment needs them.
 	keepStored := m.suspended() || !m.sweeper.surveyed.Load()
-	if c.registered != storeID {
+	if c.registered != storeID || len(stored) < len(c.written) { // what has removed descriptions may have removed it too
 		if err := putSmall(ctx, m.cfg.Store, clusterKey(storeID), []byte(clusterText)); err != nil {
 			return err
 		}

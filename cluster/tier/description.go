@@ -212,3 +212,15 @@ func readDescription(
 	d.id, _ = parseDescriptionName(name)
 	return d, nil
 }
+
+// keepLongerRetention changes a topic's new configs so that they retain at least as much as the current ones.
+func keepLongerRetention(configs map[string]string, current config.Layers) {
+	next := current
+	next.Topic = configs
+	for _, name := range []string{"retention.ms", "retention.bytes"} {
+		now, then := current.Long(config.Topic, name), next.Long(config.Topic, name)
+		if then >= 0 && (now < 0 || now > then) {
+			configs[name] = strconv.FormatInt(now, 10)
+		}
+	}
+}

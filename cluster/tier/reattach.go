@@ -130,10 +130,14 @@ func (a *reattachment) plan(ctx context.Context, tiered bool) error {
 	return nil
 }
 
-// planConfigs restores the topic's configs if they were rolled back too. A shorter retention would expire the records.
+// planConfigs restores the topic's configs if they were rolled back too. Either history's retention may be the outdated
+// one, and the shorter would expire records, so the longer applies.
 func (a *reattachment) planConfigs(d *description, tiered bool) {
 	img := a.f.img
 	configs := d.configsFor(img.Layers(a.m.cfg.Static, a.m.node.NodeID(), ""))
+	if a.topic != nil {
+		keepLongerRetention(configs, img.Layers(a.m.cfg.Static, a.m.node.NodeID(), a.topic.Name))
+	}
 	current := img.Configs(metadata.ConfigResource{Type: metadata.ResourceTopic, Name: d.Name})
 	switch {
 	case a.topic == nil:

@@ -64,6 +64,13 @@ func (s replicaStarts) hold(held bool) bool {
 	return s.unevenUpTo > 0 || len(s.holders) > 0 || held && undecided
 }
 
+// haveLastCopies reports whether a replica may still have records of a missing object. missingEnd is the end offset of
+// the last such object, or 0.
+func haveLastCopies(missingEnd, localStart int64, followers []replica.FollowerStart) bool {
+	mayHave := func(f replica.FollowerStart) bool { return f.Offset < missingEnd }
+	return missingEnd > 0 && (localStart < missingEnd || slices.ContainsFunc(followers, mayHave))
+}
+
 // check returns an error unless the leader may upload. Before the first upload, the log starts where the longest
 // replica does. Later it must continue at the end of the remote log.
 func (s replicaStarts) check() error {
@@ -108,16 +115,20 @@ func (m *Manager) checkDamage(l *storage.Log, from, upTo int64) error {
 	return nil
 }
 
-// reconcileReplicas protects the uncopied records that only some replicas of a partition have. It keeps reassignments
-// from removing replicas, and hands the leadership to a follower that has records which this leader lacks.
+// reconcileReplicas protects the records that only some replicas of a partition have. It keeps reassignments from
+// removing replicas, and hands the leadership to a follower that has records which this leader lacks.
 func (m *Manager) reconcileReplicas(ctx context.Context, p *replica.Partition) (replicaStarts, error) {
 	v, ok := p.TieredLeader()
 	if !ok {
 		return replicaStarts{}, nil
 	}
 	s, change := m.starts(p, v), changeOf(p, v.LeaderEpoch)
-	if held := m.node.Image().ReplicasHeld(change.TopicID, change.Partition); s.hold(held) != held {
-		err := m.do(ctx, metadata.HoldReplicas{RemoteLogChange: change, Hold: !held})
+	held := m.node.Image().ReplicasHeld(change.TopicID, change.Partition)
+	missingEnd := m.sweeper.missingEnd(m.node.Image(), partitionID{change.TopicID, change.Partition})
+	// Until the store is verified, this broker doesn't know which objects are missing.
+	hold := s.hold(held) || held && !m.Verified() || haveLastCopies(missingEnd, v.Log.LogStartOffset(), p.FollowerStarts())
+	if hold != held {
+		err := m.do(ctx, metadata.HoldReplicas{RemoteLogChange: change, Hold: hold})
 		if err != nil && !errors.Is(err, kerr.UnsupportedVersion) {
 			return s, err
 		}

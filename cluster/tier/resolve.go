@@ -76,8 +76,12 @@ func (m *Manager) Resolve(ctx context.Context, action Action) (report Report, er
 	switch action {
 	case Check:
 		m.describeFindings(f, &report)
-		if len(unaccepted(f.img, f.missing)) > 0 {
+		lacking := undescribed(f.img, f.objects, topicsDir+"/")
+		if len(unaccepted(f.img, f.missing))+len(lacking) > 0 {
 			err = m.announceResolution(ctx, f)
+		}
+		if err == nil && len(lacking) > 0 {
+			err = m.awaitDescriptions(ctx, f.img, lacking, &report)
 		}
 		return report, err
 	case Reattach:
@@ -340,8 +344,8 @@ func (m *Manager) acceptLoss(ctx context.Context, f *findings, report *Report) e
 	}
 	eachPartition(missing, func(k metadata.RemoteKey, objects string) {
 		report.Done = append(report.Done, fmt.Sprintf("%s-%d: accepted the loss of %s. A replica that still has their "+
-			"records keeps them and all later ones on disk, until they expire or you delete them. Elsewhere, reads of "+
-			"their offsets still fail", f.topicName(k.Topic), k.Partition, objects))
+			"records keeps them and all later ones on disk, and the topic's reassignments wait, until they expire or you "+
+			"delete them. Elsewhere, reads of their offsets still fail", f.topicName(k.Topic), k.Partition, objects))
 	})
 	return m.setState(ctx, metadata.TieringAcceptedLoss, strconv.FormatInt(latest, 10))
 }

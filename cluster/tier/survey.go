@@ -166,6 +166,9 @@ func (m *Manager) sweep(ctx context.Context) error {
 		clear(found)
 	}
 	m.sweeper.finishSurvey(generation, found)
+	if len(undescribed(s.img, s.objects, topicsDir+"/")) > 0 {
+		m.catalog.dirty.Store(true)
+	}
 	if m.catalog.dirty.Load() {
 		wake.Signal(m.catalog.wanted)
 	}
@@ -178,7 +181,12 @@ func (m *Manager) sweep(ctx context.Context) error {
 func (m *Manager) setMissing(img *metadata.Image, missing []metadata.RemoteKey) {
 	m.sweeper.mu.Lock()
 	known := len(m.sweeper.missing)
-	m.sweeper.missing = missing
+	m.sweeper.missing, m.sweeper.lastMissing = missing, map[partitionID]metadata.RemoteKey{}
+	for _, k := range missing {
+		if id := (partitionID{k.Topic, k.Partition}); k.Segment.End > m.sweeper.lastMissing[id].Segment.End {
+			m.sweeper.lastMissing[id] = k
+		}
+	}
 	m.sweeper.mu.Unlock()
 	if len(missing) > known {
 		m.log.Error("objects are missing from tiered storage or have the wrong size; their records can't be read",
@@ -198,6 +206,7 @@ func (m *Manager) setMissing(img *metadata.Image, missing []metadata.RemoteKey) 
 		p.KeepLocalFrom(keepFrom)
 		return true
 	})
+	wake.Signal(m.startsChanged)
 }
 
 // partitionID identifies a partition by its topic's ID.
@@ -219,6 +228,16 @@ func (s *sweeper) hasMissing() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return len(s.missing) > 0
+}
+
+// missingEnd returns the highest end offset of a partition's missing segments that img still lists, or 0.
+func (s *sweeper) missingEnd(img *metadata.Image, id partitionID) int64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if k, ok := s.lastMissing[id]; ok && isListed(img, k) {
+		return k.Segment.End
+	}
+	return 0
 }
 
 // missingByPartition counts the missing segments that img still lists.

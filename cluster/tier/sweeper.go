@@ -36,6 +36,8 @@ type sweeper struct {
 	garbage map[string]garbage
 	// missing are the segments in the metadata that the last listing didn't find, or found with the wrong size.
 	missing []metadata.RemoteKey
+	// lastMissing has the last of them for each partition.
+	lastMissing map[partitionID]metadata.RemoteKey
 }
 
 type garbage struct{ dueMillis, bytes int64 }
