@@ -209,7 +209,7 @@ func (l *Log) loadManifest(f *dirListing) error {
 func (l *Log) findGapsBehindUnlisted(v *view) error {
 	for i := v.floor(v.start); i < len(v.segments)-1; i++ {
 		s := v.segments[i]
-		if s.entry.Load() != nil || s.badExtents() != nil || v.endOf(i)-s.base > MaxRelativeOffset {
+		if s.entry.Load() != nil || v.endOf(i)-s.base > MaxRelativeOffset {
 			continue
 		}
 		complete, err := s.hasOffset(v.endOf(i) - 1)
@@ -219,7 +219,8 @@ func (l *Log) findGapsBehindUnlisted(v *view) error {
 		if complete {
 			continue
 		}
-		extents, err := s.scan(segmentScan{offsets: OffsetRange{Start: s.base, End: v.endOf(i)}, shortened: true})
+		extents, err := s.scan(segmentScan{offsets: OffsetRange{Start: s.base, End: v.endOf(i)}, missing: s.damagedRanges(),
+			shortened: true})
 		if err != nil {
 			return err
 		}

@@ -47,6 +47,16 @@ func TestLostManifest_MissingSegmentsInTheMiddleAreDamage(t *testing.T) {
 	}
 }
 
+func TestLostManifest_AMissingSegmentBehindACorruptOneIsDamage(t *testing.T) {
+	fsys, good, hole := withoutSegments(t, 1, 1)
+	corrupt := applyFault(t, fsys, overwriteSecondBatch("", 65, 1, 2, 3, 4), 0)
+	options := replicaOptions(false, good.LogEndOffset())
+	options.verifyAll = true
+	l := openTest(t, fsys, testConfig(), options)
+	wantDamaged(t, l, appendRange([]OffsetRange{corrupt}, hole)...)
+	wantRepairedFrom(t, l, good)
+}
+
 func TestLostManifest_MissingFirstSegmentsAreFoundByComparingStarts(t *testing.T) {
 	for _, n := range []int{1, 3} {
 		t.Run(fmt.Sprint(n), func(t *testing.T) {
