@@ -352,22 +352,50 @@ func TestTiering_keeps_local_segments_whose_object_is_missing(t *testing.T) {
 		n.wantStatus(tier.ErrIncompleteStore)
 		n.want(0, 2, 6)
 		n.resolve(tier.Check, "t-0: the store lacks 1 object among offsets 2 to 3")
-		n.resolve(tier.AcceptLoss)
-		rounds(2)
-		if s := n.status(); s.Err != nil || s.MissingSegments != 1 || n.remote().End != 8 {
-			n.t.Errorf("after the loss was accepted: %+v", s)
-		}
-		n.want(0, 2, 8) // the disk has the last copy
 		held := func() bool { return n.Image().ReplicasHeld(n.p().TopicID(), 0) }
-		if !held() {
+		if rounds(1); !held() {
 			n.t.Error("a reassignment could remove the last copy")
 		}
-		testkit.Must(n.p().DeleteRecords(4))
-		rounds(12)
-		n.want(4, 8, 8)
-		if held() {
-			n.t.Error("reassignments still wait")
+		n.resolve(tier.AcceptLoss)
+		rounds(3)
+		if s := n.status(); s.Err != nil || s.MissingSegments != 0 || held() {
+			n.t.Errorf("after the object was replaced: %+v; reassignments wait: %v", s, held())
 		}
+		n.want(0, 8, 8)
+	})
+}
+
+// The object can't be built again without its first record.
+func TestTiering_keeps_local_segments_whose_object_cannot_be_replaced(t *testing.T) {
+	withTieredNode(t, []string{"retention.ms", "-1"}, func(n *tieredNode) {
+		n.write(4)
+		rounds(2)
+		testkit.Must(n.p().DeleteRecords(1))
+		testkit.Check(n.t, n.store.Delete(n.t.Context(), n.store.segments(n.Image())[0]))
+		n.resolve(tier.AcceptLoss)
+		n.set(evictAtOnce...)
+		rounds(12)
+		if s := n.status(); s.Err != nil || s.MissingSegments != 1 || n.p().LocalLogStartOffset() != 1 {
+			n.t.Errorf("the local log starts at %d: %+v", n.p().LocalLogStartOffset(), s)
+		}
+		testkit.Must(n.p().DeleteRecords(2))
+		rounds(12)
+		n.want(2, 6, 6)
+	})
+}
+
+func TestTiering_reattaching_keeps_records_that_a_copy_has_only_expired(t *testing.T) {
+	withTieredNode(t, append([]string{"file.delete.delay.ms", "86400000"}, evictAtOnce...), func(n *tieredNode) {
+		n.write(2)
+		rounds(2)
+		earlier := n.snapshot()
+		testkit.Must(n.p().DeleteRecords(2))
+		rounds(2)
+		n.stop()
+		n.restart(earlier, n.store.faulty())
+		rounds(2)
+		n.resolve(tier.Reattach)
+		n.want(0, 2, 2)
 	})
 }
 

@@ -16,7 +16,7 @@
 //     the request if it comes from a former leader, leaves a gap, or began before the remote log last changed.
 //   - Only records below the last stable offset are copied. The remote log therefore takes precedence over any replica
 //     whose log conflicts with it.
-//   - An object's name is never used twice, so no conditional write is needed.
+//   - An object's name is never used for other records, so no conditional write is needed.
 //   - A replica deletes a local segment only if the remote log has all its records or the log start offset has passed
 //     it. The broker must also have verified that it uses the cluster's object store (marker.go, location.go), and
 //     have just found the latest objects there (confirmation.go). Only a lack of disk space overrides a failed request.

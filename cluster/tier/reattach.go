@@ -30,14 +30,16 @@ type reattachment struct {
 	topic       *metadata.TopicInfo
 	description *description
 	op          metadata.AttachRemoteLogs
+	missing     map[partitionID][]metadata.RemoteSegment
 	// paused are the partitions that accept no records until op has been decided.
 	paused         []*replica.Partition
 	done, problems []string
 }
 
 func (m *Manager) reattach(ctx context.Context, f *findings, report *Report) error {
+	missing := groupByPartition(f.missing)
 	for _, id := range f.topics() {
-		a := &reattachment{m: m, f: f, topic: f.img.TopicByID(id),
+		a := &reattachment{m: m, f: f, missing: missing, topic: f.img.TopicByID(id),
 			op: metadata.AttachRemoteLogs{StoreID: f.img.RemoteStoreID(), TopicID: id, Name: f.topicName(id)}}
 		if d := f.descriptions[id]; d != nil && d.Tiered {
 			a.description = d
@@ -166,10 +168,21 @@ func (a *reattachment) planNewLog(ctx context.Context, id partitionID, state log
 	return nil
 }
 
-// planStart expires the segments that the other history has expired, because it has deleted their objects.
+// deletedBelow returns the offset below which the other history has expired records and deleted their objects. What it
+// has only expired stays, because that history may be a copy's.
+func (a *reattachment) deletedBelow(id partitionID, described logState) (offset int64) {
+	for _, s := range a.missing[id] {
+		if s.End <= described.Start {
+			offset = max(offset, s.End)
+		}
+	}
+	return offset
+}
+
+// planStart expires the segments whose objects the other history has deleted.
 func (a *reattachment) planStart(id partitionID, info *metadata.PartitionInfo, described logState) {
 	own := describeLog(info)
-	if start := min(described.Start, own.End); start > own.Start {
+	if start := min(a.deletedBelow(id, described), own.End); start > own.Start {
 		a.op.Logs = append(a.op.Logs, metadata.AttachedLog{Partition: id.partition, OldLeaderEpoch: info.LeaderEpoch,
 			OldVersion: own.Version, Start: start})
 		a.done = append(a.done, fmt.Sprintf("%s-%d: the records below offset %d had expired", a.op.Name, id.partition, start))
@@ -190,8 +203,12 @@ func (a *reattachment) planExistingLog(
 	}
 	own := describeLog(info)
 	next := max(own.Start, own.End)
-	own.Start = max(own.Start, described.Start)
+	own.Start = max(own.Start, a.deletedBelow(id, described))
 	l, err := a.f.recovery.continueLog(ctx, id, own, nil)
+	if err == nil && described.Start > own.Start && (len(l.Losses) > 0 || described.End > l.End) {
+		own.Start = described.Start // it has also deleted objects that this metadata never listed
+		l, err = a.f.recovery.continueLog(ctx, id, own, nil)
+	}
 	if err != nil {
 		return err
 	}

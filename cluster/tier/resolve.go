@@ -342,12 +342,20 @@ func (m *Manager) acceptLoss(ctx context.Context, f *findings, report *Report) e
 	for _, k := range missing {
 		latest = max(latest, k.Segment.CopiedMillis)
 	}
-	eachPartition(missing, func(k metadata.RemoteKey, objects string) {
-		report.Done = append(report.Done, fmt.Sprintf("%s-%d: accepted the loss of %s. A replica that still has their "+
-			"records keeps them and all later ones on disk, and the topic's reassignments wait, until they expire or you "+
-			"delete them. Elsewhere, reads of their offsets still fail", f.topicName(k.Topic), k.Partition, objects))
+	if err := m.setState(ctx, metadata.TieringAcceptedLoss, strconv.FormatInt(latest, 10)); err != nil {
+		return err
+	}
+	replaced, left := m.replaceLost(ctx, m.node.Image(), missing)
+	eachPartition(replaced, func(k metadata.RemoteKey, objects string) {
+		report.Done = append(report.Done, fmt.Sprintf("%s-%d: replaced %s with the records on this broker's disk",
+			f.topicName(k.Topic), k.Partition, objects))
 	})
-	return m.setState(ctx, metadata.TieringAcceptedLoss, strconv.FormatInt(latest, 10))
+	eachPartition(left, func(k metadata.RemoteKey, objects string) {
+		report.Done = append(report.Done, fmt.Sprintf("%s-%d: accepted the loss of %s. A replica that still has their "+
+			"records uploads them again. Otherwise, reads of their offsets still fail", f.topicName(k.Topic), k.Partition,
+			objects))
+	})
+	return nil
 }
 
 func (m *Manager) takeOverOrigins(ctx context.Context, f *findings, report *Report) error {

@@ -124,8 +124,7 @@ func (m *Manager) recheckMissing(ctx context.Context, resolved *string) (again b
 		return true
 	}
 	*resolved = latest
-	m.setMissing(s.img, s.missing)
-	return len(s.missing) > 0
+	return m.handleMissing(ctx, s)
 }
 
 func (m *Manager) listingInterval() time.Duration { return min(m.interval, time.Hour) * listingRounds }
@@ -148,7 +147,7 @@ func (m *Manager) sweep(ctx context.Context) error {
 		return err
 	}
 	m.counts.listFailure.clear()
-	m.setMissing(s.img, s.missing)
+	m.handleMissing(ctx, s)
 	storeID, found := s.img.RemoteStoreID(), map[string]garbage{}
 	if len(s.unexplained) == 0 {
 		m.counts.unexplainedFailure.clear()
@@ -174,6 +173,17 @@ func (m *Manager) sweep(ctx context.Context) error {
 	}
 	m.removeTombstones(ctx, s)
 	return nil
+}
+
+// handleMissing protects the local copies of the missing objects, and uploads them if it may. It reports whether any
+// objects are still missing.
+func (m *Manager) handleMissing(ctx context.Context, s *surveyed) bool {
+	m.setMissing(s.img, s.missing)
+	replaced, left := m.replaceLost(ctx, s.img, s.missing)
+	if len(replaced) > 0 {
+		m.setMissing(s.img, left)
+	}
+	return len(left) > 0
 }
 
 // setMissing records the listed segments that the store lacks. This broker keeps its local copies of their records,

@@ -65,6 +65,11 @@ func (w *Writer) nextOffset() int64 {
 	return w.blocks[len(w.blocks)-1].nextOffset
 }
 
+// SizeWith returns the size that Finish would give the object without a state.
+func (w *Writer) SizeWith(aborted []storage.AbortedTxn) int64 {
+	return w.Bytes() + int64(len((&index{blocks: w.blocks, aborted: aborted}).appendTo(nil))) + trailerBytes
+}
+
 // Finish returns the object. The aborted parameter must list every aborted transaction that overlaps the batches, in
 // the order of the abort markers, even if the marker is in a later segment. The state parameter is stored as it is, and
 // can be read with ReadState. The Writer can't be used afterwards.
