@@ -46,3 +46,33 @@ func TestBaseOffset_ACorruptOneIsNeverServed(t *testing.T) {
 		}
 	}
 }
+
+func TestBaseOffset_BelowItsSegmentIsNeverServed(t *testing.T) {
+	o := newObservedLog(t, DefaultLogConfig())
+	for i := range int64(3) {
+		o.replicate(3*i, 3, 0, testNow)
+		o.rollSegment()
+	}
+	testkit.Check(t, o.Close(testNow))
+	b := slurp(t, o.mem, o.fileName(3, suffixLog))
+	binary.BigEndian.PutUint64(b, 2)
+	spit(t, o.mem, o.fileName(3, suffixLog), b)
+	o.open(DefaultLogConfig(), replicaOptions(true, 9))
+	_, err := o.Read(3, 9, 1<<20, true)
+	wantError(t, "reading", err, ErrDamaged)
+}
+
+func TestLeaderEpochs_AWrongLastEpochInTheCheckpointIsCorrected(t *testing.T) {
+	for _, clean := range []bool{true, false} {
+		for _, wrong := range []string{"3", "5"} {
+			o := newObservedLog(t, DefaultLogConfig())
+			for i, epoch := range []int32{2, 4, 4} {
+				o.replicate(int64(i), 1, epoch, testNow)
+			}
+			testkit.Check(t, o.Close(testNow))
+			spit(t, o.mem, o.epochs.path, []byte("0\n2\n2 0\n"+wrong+" 1\n"))
+			o.open(DefaultLogConfig(), replicaOptions(clean, 3))
+			wantEqual(t, "epochs", []int32{o.EpochOf(0), o.EpochOf(1), o.EpochOf(2)}, []int32{2, 4, 4})
+		}
+	}
+}

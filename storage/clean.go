@@ -213,6 +213,9 @@ func (l *Log) setCleanedOffset(offset, truncationSeq int64) error {
 		return errSegmentsGone
 	}
 	l.firstDirty.Store(offset)
+	if l.manifest.replica {
+		l.manifest.raise(cleanedBelow, offset) // if a crash comes before the next sync, the section is compacted again
+	}
 	l.mu.Unlock()
 	return l.checkpointer.SaveFirstDirty()
 }
@@ -335,7 +338,7 @@ func (c *cleaning) cleanGroup(v *view, first, last int) error {
 	c.filter.txns.kept = nil
 	cleaned, err := c.cleanInto(&w, v, first, old)
 	if err == nil && cleaned != nil {
-		l.manifest.raise(&l.manifest.deletionsRemovedBelow, c.filter.deletionsRemovedBelow)
+		l.manifest.raise(deletionsRemovedBelow, c.filter.deletionsRemovedBelow)
 		if err = l.dropProducerSnapshotsUpTo(c.filter.lastMarkerDropped); err == nil {
 			err = l.swapIn(cleaned, old, c.filter.txns.kept, c.now, c.truncationSeq)
 		}

@@ -165,8 +165,9 @@ func (l *Log) loadManifest(f *dirListing) error {
 		if header, entries, err = readManifest(l.fs, l.dir); err == nil {
 			f.start = header.start
 			l.manifest.activeTxns.Store(&header.activeTxns)
-			l.manifest.gapsBelow.Store(header.gapsBelow)
-			l.manifest.deletionsRemovedBelow.Store(header.deletionsRemovedBelow)
+			for i, offset := range header.bounds {
+				l.manifest.bounds[i].Store(offset)
+			}
 		}
 	}
 	if errors.Is(err, errBadManifest) {
@@ -320,8 +321,14 @@ func (l *Log) compareWithManifest(v *view, i int, e manifestEntry, file fs.FileI
 	if err != nil {
 		return err
 	}
+	m := &l.manifest
+	if len(extents) == 0 && m.knowsBounds && file.Size() > e.bytes && s.base < m.bounds[deletionsRemovedBelow].Load() {
+		// A copy from before a compaction may have records whose tombstone or marker is gone.
+		extents = []badExtent{{OffsetRange: OffsetRange{Start: s.base, End: v.endOf(i)}, end: file.Size()}}
+	}
 	if len(extents) == 0 {
-		// The file was replaced by an intact one, whose indexes may differ.
+		// The file was replaced by an intact one, whose indexes may differ, and which may not be compacted.
+		m.lower(cleanedBelow, s.base)
 		s.entry.Store(nil)
 		s.markStaleState()
 	}

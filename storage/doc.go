@@ -116,7 +116,7 @@
 //
 // A log is damaged if a closed segment is missing, shortened or corrupt. The manifest reveals the first two when the
 // log is opened, and recovery or Verify finds the third. In a cluster, a gap that the manifest doesn't explain is
-// damage too (removed_offsets.go). A missing segment is replaced by an empty file, and a damaged active segment is
+// damage too (manifest_bounds.go). A missing segment is replaced by an empty file, and a damaged active segment is
 // rolled, so damage is always a list of places in a closed segment (badExtent). The manifest remembers their offsets.
 //
 // Walkers step over these places, so that the rest of the log stays usable, but readers never do: see Damaged. State

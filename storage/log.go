@@ -470,6 +470,13 @@ func (l *Log) indexOf(s *segment) (*segmentIndex, error) {
 // Snapshot writes a producer snapshot, so that recovery after a crash has less to read. It does nothing if the log has
 // unsynced records.
 func (l *Log) Snapshot() error {
+	if err := l.snapshotIfDurable(); err != nil || !l.manifest.replica || !l.manifest.outdated.Load() {
+		return err
+	}
+	return l.SyncClosed() // stores the checksum, without which a restart wouldn't use the snapshot
+}
+
+func (l *Log) snapshotIfDurable() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if err := l.writable(); err != nil {
@@ -478,7 +485,12 @@ func (l *Log) Snapshot() error {
 	if l.durable.Load() < l.view.Load().leo {
 		return nil
 	}
-	if err := l.saveSnapshot(); err != nil {
+	isNew := !slices.Contains(l.producers.snapshots, l.producers.end)
+	err := l.saveSnapshot()
+	if err == nil && isNew && l.manifest.replica {
+		err = l.checksumActiveTxns()
+	}
+	if err != nil {
 		return l.fail("writing a producer snapshot", err)
 	}
 	return nil

@@ -26,7 +26,7 @@ import (
 //	crc      4 bytes  CRC-32C of all that follows
 //	start    8 bytes  the log start offset
 //	flags    1 byte   flagUnverifiedStart
-//	as int64: gapsBelow and deletionsRemovedBelow (removed_offsets.go)
+//	the bounds, as int64 (manifest_bounds.go)
 //	for the active segment, as int64: base offset; number of entries and CRC-32C of the .txnindex (txn_checksum.go)
 //	for each closed segment, oldest first, as int64: base offset; end offset; size and modification time (in
 //	nanoseconds) of the .log; number of entries and CRC-32C of the .txnindex; largest timestamp; flags; number of
@@ -43,7 +43,7 @@ const (
 	// manifestBodyAt is the position after the version and the checksum.
 	manifestBodyAt     = 1 + 4
 	manifestFlagsAt    = manifestBodyAt + 8
-	manifestHeaderSize = manifestFlagsAt + 1 + 5*8
+	manifestHeaderSize = manifestFlagsAt + 1 + (numBounds+3)*8
 	manifestEntrySize  = 9 * 8
 	// flagStaleState is the stored form of segment.staleState.
 	flagStaleState = 1
@@ -70,9 +70,9 @@ type manifestEntry struct {
 
 // manifestHeader is what a manifest has in front of its entries.
 type manifestHeader struct {
-	start                            logStart
-	gapsBelow, deletionsRemovedBelow int64
-	activeTxns                       activeTxns
+	start      logStart
+	bounds     [numBounds]int64
+	activeTxns activeTxns
 }
 
 // manifest is the state of a log's manifest file. The entries are in the segments.
@@ -87,9 +87,9 @@ type manifest struct {
 	// startUnverified is start.unverified, for readers that take no lock.
 	startUnverified atomic.Bool
 	activeTxns      atomic.Pointer[activeTxns]
-	// These bounds are described in removed_offsets.go. knowsGaps is true if every writer has maintained gapsBelow.
-	gapsBelow, deletionsRemovedBelow atomic.Int64
-	knowsGaps                        bool
+	bounds          [numBounds]atomic.Int64
+	// replica is OpenOptions.Replica. knowsBounds is true if every writer of the log has maintained the bounds.
+	replica, knowsBounds bool
 	// mu serializes writes of the files, and guards the fields below and segment.withdrawn. It is taken after all other
 	// locks of the log.
 	mu              sync.Mutex
@@ -108,7 +108,7 @@ func encodeManifest(h manifestHeader, entries []manifestEntry) []byte {
 			b = binary.BigEndian.AppendUint64(b, uint64(n))
 		}
 	}
-	put(h.gapsBelow, h.deletionsRemovedBelow)
+	put(h.bounds[:]...)
 	put(h.activeTxns.base, h.activeTxns.entries, int64(h.activeTxns.crc))
 	for _, e := range entries {
 		flags := int64(0)
@@ -140,8 +140,11 @@ func decodeManifest(b []byte) (manifestHeader, []manifestEntry, error) {
 		return n
 	}
 	nextChecksum := func() txnChecksum { return txnChecksum{entries: max(next(), 0), crc: uint32(next())} }
-	header := manifestHeader{start: start, gapsBelow: next(), deletionsRemovedBelow: next(),
-		activeTxns: activeTxns{base: next(), txnChecksum: nextChecksum()}}
+	header := manifestHeader{start: start}
+	for i := range header.bounds {
+		header.bounds[i] = next()
+	}
+	header.activeTxns = activeTxns{base: next(), txnChecksum: nextChecksum()}
 	var entries []manifestEntry
 	for previousEnd := int64(0); len(b) > 0; {
 		if len(b) < manifestEntrySize {
@@ -280,8 +283,10 @@ func (l *Log) manifestEntries(selected func(*manifestEntry) bool) (entries []man
 func (l *Log) writeManifest() error {
 	entries := l.manifestEntries(func(e *manifestEntry) bool { return !e.unsynced })
 	m := &l.manifest
-	header := manifestHeader{start: m.start, gapsBelow: m.gapsBelow.Load(),
-		deletionsRemovedBelow: m.deletionsRemovedBelow.Load(), activeTxns: m.loadActiveTxns()}
+	header := manifestHeader{start: m.start, activeTxns: m.loadActiveTxns()}
+	for i := range header.bounds {
+		header.bounds[i] = m.bounds[i].Load()
+	}
 	if len(entries) == 0 && header == (manifestHeader{start: logStart{unverified: m.start.unverified}}) {
 		return l.removeManifest()
 	}

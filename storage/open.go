@@ -62,7 +62,8 @@ func openLog(fsys vfs.FS, dir string, tp TopicPartition, id TopicID, cfg LogConf
 	l.durableFirstBase.Store(-1)
 	l.startCeiling.Store(noCeiling)
 	l.manifest.disabled, l.manifest.bootID = !hasManifest(tp, &o), o.BootID
-	l.manifest.knowsGaps = o.ExpectManifest && !l.manifest.disabled
+	l.manifest.replica = o.Replica && !l.manifest.disabled
+	l.manifest.knowsBounds = o.ExpectManifest && !l.manifest.disabled
 	l.canceled = o.Canceled
 	err := l.load(id, &o)
 	l.canceled = nil
@@ -113,11 +114,13 @@ type dirListing struct {
 	// manifest has the entries of both files. durableEnd is the end of the last durable one, or 0.
 	manifest   []manifestEntry
 	durableEnd int64
+	// lastEpoch is the leader epoch of the last batch if findEnd has read it, and otherwise -1.
+	lastEpoch int32
 }
 
 // listAndTidyDir reads the directory, finishes interrupted swaps of segments, and removes leftover files.
 func (l *Log) listAndTidyDir(checkpointedStart int64) (dirListing, error) {
-	f := dirListing{start: logStart{offset: checkpointedStart}}
+	f := dirListing{start: logStart{offset: checkpointedStart}, lastEpoch: -1}
 	entries, err := l.fs.ReadDir(l.dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		if err := l.fs.MkdirAll(l.dir); err != nil {
@@ -224,13 +227,13 @@ func (l *Log) load(id TopicID, o *OpenOptions) error {
 		f.start = logStart{offset: o.LogStart}
 		f.hasManifest = false
 	}
-	if err := l.checkTopicID(id, o.StoredID, f.hasMetadata); err != nil {
-		return err
-	}
-	if o.Replica && !l.manifest.disabled {
-		if err := l.checkPartitionMarks(f.partitionMarks); err != nil {
+	if l.manifest.replica {
+		if err := l.checkPartitionMarks(f.partitionMarks, o.StoredID); err != nil {
 			return err
 		}
+	}
+	if err := l.checkTopicID(id, o.StoredID, f.hasMetadata); err != nil {
+		return err
 	}
 	if f.marked && o.OnMoveMark != nil {
 		o.OnMoveMark()
@@ -256,7 +259,7 @@ func (l *Log) load(id TopicID, o *OpenOptions) error {
 	}
 	clean := o.CleanShutdown && !o.verifyAll
 	if clean {
-		if err := l.findEnd(v, o.RecoveryPoint); err != nil {
+		if err := l.findEnd(v, &f, o.RecoveryPoint); err != nil {
 			l.logger.Warn("the end of the log is invalid despite a clean shutdown; recovering the log", "partition", l.name,
 				"cause", err)
 			clean = false
@@ -312,13 +315,11 @@ func (l *Log) load(id TopicID, o *OpenOptions) error {
 	}
 	l.view.Store(v)
 	l.durable.Store(min(max(recoveryPoint, v.segments[0].base), v.leo))
-	l.manifest.lower(&l.manifest.deletionsRemovedBelow, v.leo)
-	if l.manifest.knowsGaps {
+	l.loadBounds(v)
+	if l.manifest.knowsBounds {
 		if err := l.findGapsBehindUnlisted(v); err != nil {
 			return err
 		}
-	} else if o.Replica && v.leo > 0 { // the next start of this replica will expect a manifest
-		l.manifest.raise(&l.manifest.gapsBelow, v.active().base+1)
 	}
 	if err := l.loadEpochs(&f, o, replayFrom); err != nil {
 		return err
@@ -388,7 +389,7 @@ func (l *Log) createFirstSegment(f dirListing, o *OpenOptions) error {
 
 // findEnd determines the log end offset after a clean shutdown, by reading the batch headers after the last index
 // entry.
-func (l *Log) findEnd(v *view, recoveryPoint int64) error {
+func (l *Log) findEnd(v *view, f *dirListing, recoveryPoint int64) error {
 	s := v.active()
 	size := s.size.Load()
 	v.leo = s.base
@@ -439,6 +440,7 @@ func (l *Log) findEnd(v *view, recoveryPoint int64) error {
 		return w.err
 	}
 	s.maxTime.Store(&largest)
+	f.lastEpoch = w.header.LeaderEpoch
 	return nil
 }
 

@@ -15,16 +15,30 @@ func (l *Log) epochsReplayOffset(f *dirListing, o *OpenOptions, replayFrom int64
 	v := l.view.Load()
 	trusted := replayFrom
 	if replayFrom < 0 {
-		if o.RecoveryPoint <= v.leo && slices.Contains(f.snapshots, v.leo) { // as Close leaves it
-			return replayFrom
-		}
 		trusted = v.leo
 	}
-	if trusted <= v.start || l.BatchEpoch(trusted-1) <= l.epochs.epochAt(trusted-1) {
+	asClosed := replayFrom < 0 && o.RecoveryPoint <= v.leo && slices.Contains(f.snapshots, v.leo)
+	outdated := !asClosed && trusted > v.start && l.BatchEpoch(trusted-1) > l.epochs.epochAt(trusted-1)
+	if !outdated && !(l.manifest.replica && l.lastEpochIsWrong(f.lastEpoch)) {
 		return replayFrom
 	}
-	l.logger.Warn("the leader epoch checkpoint is older than the log; rebuilding it", "partition", l.name)
+	l.logger.Warn("the leader epoch checkpoint disagrees with the log; rebuilding it", "partition", l.name)
 	return v.segments[0].base
+}
+
+// lastEpochIsWrong reports whether the checkpoint's last epoch is that of neither its first batch nor its last one. A
+// replica with such an epoch would seem to have diverged. last is the last batch's epoch, or -1 if it hasn't been read.
+func (l *Log) lastEpochIsWrong(last int32) bool {
+	v := l.view.Load()
+	entries := l.epochsBefore(v.leo)
+	if len(entries) == 0 || v.leo <= v.start {
+		return false
+	}
+	if last < 0 {
+		last = l.BatchEpoch(v.leo - 1)
+	}
+	e := entries[len(entries)-1]
+	return last >= 0 && last != e.Epoch && l.BatchEpoch(max(e.StartOffset, v.start)) == last
 }
 
 // lastIndexedTxns caches the offset of the last entry in the transaction index file of each segment.

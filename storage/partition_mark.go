@@ -3,35 +3,37 @@ package storage
 import (
 	"errors"
 	"fmt"
-	"strconv"
 	"strings"
 )
 
-// Nothing in Kafka's files tells the partitions of a topic apart, so a directory that was restored under another
-// partition's name would pass for an intact replica. A replica's directory therefore has an empty file that is named
-// after its partition number. The name ends in .tmp for the same reason as the manifest's.
+// Nothing in Kafka's files tells the partitions of a topic apart, and only partition.metadata tells a topic from an
+// earlier one with its name. A directory that was restored under the wrong name would pass for an intact replica. A
+// replica's directory therefore has an empty file that is named after its partition number and topic ID. The name ends
+// in .tmp for the same reason as the manifest's.
 const partitionMarkPrefix = "partition-"
 
 // ErrOtherPartition means that a directory holds the log of another partition than its name says.
 var ErrOtherPartition = errors.New("the directory belongs to another partition")
-
-func partitionMark(partition int32) string {
-	return partitionMarkPrefix + strconv.Itoa(int(partition)) + suffixTemp
-}
 
 func isPartitionMark(name string) bool {
 	return strings.HasPrefix(name, partitionMarkPrefix) && strings.HasSuffix(name, suffixTemp)
 }
 
 // checkPartitionMarks compares the marks that the directory has with the log's partition, and adds a missing one.
-func (l *Log) checkPartitionMarks(found []string) error {
-	own := partitionMark(l.tp.Partition)
+// stored is the topic ID in partition.metadata, which takes precedence, or zero.
+func (l *Log) checkPartitionMarks(found []string, stored TopicID) error {
+	if l.id == (TopicID{}) || stored != (TopicID{}) && stored != l.id {
+		return nil // checkTopicID rejects another topic's directory
+	}
+	number := fmt.Sprintf("%s%d.", partitionMarkPrefix, l.tp.Partition)
+	own, marked := fmt.Sprintf("%s%x%s", number, l.id, suffixTemp), false
 	for _, name := range found {
-		if name != own {
+		if !strings.HasPrefix(name, number) || name != own && stored != l.id {
 			return fmt.Errorf("%w: it has the file %s", ErrOtherPartition, name)
 		}
+		marked = marked || name == own
 	}
-	if len(found) == 0 {
+	if !marked {
 		_ = l.createEmptyFile(l.dir + "/" + own) // a full disk must not keep the log closed; the next start tries again
 	}
 	return nil

@@ -22,10 +22,10 @@ func (l *Log) loadProducers(clean bool, recoveryPoint, now int64) error {
 	if err := l.producers.dropSnapshotsAbove(l.fs, l.dir, trusted); err != nil {
 		return err
 	}
-	l.producers.load(l.fs, l.dir, v.segments[0].base, v.leo, now, func(offset int64, err error) {
-		l.logger.Warn("ignoring an unusable producer snapshot; rebuilding the producer state from the log",
-			"partition", l.name, "offset", offset, "cause", err)
-	})
+	l.loadSnapshot(v, v.leo, now)
+	if checked := l.checkedSnapshotEnd(v); checked < l.producers.end {
+		l.loadSnapshot(v, checked, now)
+	}
 	rebuilt := false
 	if !clean && l.hasAborted.Load() {
 		err := l.trimTxnIndexes(v, trusted)
@@ -64,6 +64,14 @@ func (l *Log) loadProducers(clean bool, recoveryPoint, now int64) error {
 		}
 	}
 	return err
+}
+
+// loadSnapshot restores the producer state from the latest usable snapshot at or below end.
+func (l *Log) loadSnapshot(v *view, end, now int64) {
+	l.producers.load(l.fs, l.dir, v.segments[0].base, end, now, func(offset int64, err error) {
+		l.logger.Warn("ignoring an unusable producer snapshot; rebuilding the producer state from the log",
+			"partition", l.name, "offset", offset, "cause", err)
+	})
 }
 
 // syncRecoveredTxns makes the entries durable that an outdated transaction index was missing. They lie below the

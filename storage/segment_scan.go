@@ -295,7 +295,7 @@ func (s *segment) validPrefix(f *handle, pos, limit, size int64, offsets OffsetR
 	for pos < limit {
 		h, ok := w.headerAt(pos)
 		if !ok || h.LastOffset() < offsets.Start || h.LastOffset() >= offsets.End || !w.validCRC(pos, &h) ||
-			w.overlapsFollowing(pos, &h) || s.log.epochs.contradict(&h) {
+			h.BaseOffset < s.base || w.overlapsFollowing(pos, &h) || s.log.epochs.contradict(&h) {
 			break
 		}
 		pos, next = pos+int64(h.Size()), h.NextOffset()

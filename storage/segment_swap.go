@@ -58,7 +58,7 @@ func (l *Log) swapIn(s *segment, old []*segment, txns []AbortedTxn, now, truncat
 	}
 	defer release()
 
-	l.manifest.raise(&l.manifest.gapsBelow, s.base+1)
+	l.manifest.raise(gapsBelow, s.base+1)
 
 	// A damaged segment stays in the manifest while it is repaired, so that a crash can't hide the damage.
 	if old[0].badExtents() == nil {

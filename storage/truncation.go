@@ -154,7 +154,7 @@ func (l *Log) lowerOffsets(end int64) error {
 	if err := l.lowerRecoveryPoint(end); err != nil {
 		return fmt.Errorf("writing the recovery point: %w", err)
 	}
-	l.manifest.lower(&l.manifest.deletionsRemovedBelow, end)
+	l.manifest.truncateBounds(end)
 	if err := l.lowerFirstDirty(end); err != nil {
 		return fmt.Errorf("writing the cleaner checkpoint: %w", err)
 	}
@@ -204,6 +204,7 @@ func (l *Log) lowerFirstDirty(offset int64) error {
 		return nil
 	}
 	l.firstDirty.Store(offset)
+	l.manifest.lower(cleanedBelow, offset)
 	return l.checkpointer.SaveFirstDirty()
 }
 
@@ -363,10 +364,7 @@ func (l *Log) truncateProducers(v *view, now int64) error {
 	// follower could read records of open transactions. After an error the log is offline, and the rebuilding flag stays
 	// set.
 	l.producers.rebuilding = true
-	l.producers.load(l.fs, l.dir, v.segments[0].base, v.leo, now, func(offset int64, err error) {
-		l.logger.Warn("ignoring an unusable producer snapshot; rebuilding the producer state from the log",
-			"partition", l.name, "offset", offset, "cause", err)
-	})
+	l.loadSnapshot(v, v.leo, now)
 	if err := l.replayProducers(v, now, func(*segment, AbortedTxn) {}); err != nil {
 		return err
 	}
@@ -470,8 +468,8 @@ func (l *Log) restartAt(start logStart, now int64) error {
 	l.producers.reset(offset)
 	l.durable.Store(min(l.durable.Load(), offset))
 	l.hasAborted.Store(false)
-	l.manifest.lower(&l.manifest.gapsBelow, 0)
-	l.manifest.lower(&l.manifest.deletionsRemovedBelow, 0)
+	l.manifest.lower(gapsBelow, 0)
+	l.manifest.truncateBounds(0)
 	l.epochs.set(nil)
 	return l.epochs.save(l.fs)
 }

@@ -7,9 +7,9 @@ import (
 )
 
 // Kafka's format of the transaction index has no checksum, and a wrong entry hides committed records from consumers.
-// The manifest therefore has a checksum for each closed segment's index, and for the active segment's as Close left it.
-// Later entries are compared with the batches that recovery replays. A mismatch only makes the log rebuild its indexes
-// (stale_state.go), so an outdated checksum does no harm.
+// The manifest therefore has a checksum for each closed segment's index, and for the active segment's as Close or, on a
+// replica, Snapshot left it. Later entries are compared with the batches that recovery replays. A mismatch only makes
+// the log rebuild its indexes (stale_state.go), so an outdated checksum does no harm.
 
 // txnChecksum describes the first entries of a transaction index.
 type txnChecksum struct {
@@ -58,10 +58,42 @@ func (l *Log) checksumActiveTxns() error {
 		return err
 	}
 	c, err := s.checksumTxns()
-	if err == nil {
-		l.manifest.setActiveTxns(activeTxns{base: s.base, txnChecksum: c})
+	if err != nil {
+		return err
 	}
-	return err
+	l.manifest.setActiveTxns(activeTxns{base: s.base, txnChecksum: c})
+	if l.manifest.replica && l.hasTransactions() {
+		l.manifest.raise(txnsCheckedBelow, l.view.Load().leo)
+	}
+	return nil
+}
+
+// hasTransactions reports whether the log has aborted transactions, or a producer that has ended one. The caller holds
+// mu.
+func (l *Log) hasTransactions() bool {
+	for _, p := range l.producers.producers {
+		if p.coordinatorEpoch >= 0 {
+			return true
+		}
+	}
+	return l.hasAborted.Load()
+}
+
+// checkedSnapshotEnd returns the highest offset from which a replay finds every aborted transaction that the manifest
+// has no checksum for. The producer state is that of the latest snapshot.
+func (l *Log) checkedSnapshotEnd(v *view) int64 {
+	if !l.manifest.knowsBounds {
+		return v.leo
+	}
+	for _, s := range v.segments[:len(v.segments)-1] {
+		if s.entry.Load() == nil {
+			return s.base
+		}
+	}
+	if l.hasTransactions() {
+		return max(v.active().base, l.manifest.bounds[txnsCheckedBelow].Load())
+	}
+	return v.leo
 }
 
 func (m *manifest) loadActiveTxns() activeTxns {

@@ -114,7 +114,7 @@ func (e *elections) resolve(t *TopicInfo, partition int32, next PartitionInfo, k
 	old := t.Partitions[partition]
 	e.partition = changedPartition{t.ID, partition}
 	e.loadTopicConfig(t)
-	if !e.img.holdsReplicas(t) {
+	if !e.img.holdsReplicas(t) && !e.awaitsRepair(&next) {
 		completeReassignment(&next)
 	}
 	e.updateELR(old, &next, lost)
@@ -178,6 +178,13 @@ func (e *elections) mayLead(p *PartitionInfo, id int32) bool {
 func (e *elections) damaged(id int32) bool {
 	r, _ := e.env.Observed.report(e.img, id, e.partition)
 	return r.Damaged
+}
+
+// awaitsRepair reports whether a reassignment would keep only replicas with holes, and remove one that may fill them.
+func (e *elections) awaitsRepair(p *PartitionInfo) bool {
+	intact := func(id int32) bool { return !e.damaged(id) }
+	staysIntact := func(id int32) bool { return intact(id) && !slices.Contains(p.Removing, id) }
+	return slices.ContainsFunc(p.Removing, intact) && !slices.ContainsFunc(p.Replicas, staysIntact)
 }
 
 // full reports whether a broker's disk is full.

@@ -228,3 +228,14 @@ func TestDamagedReplica_leadsOnlyIfNoOtherCan(t *testing.T) {
 	s.must(s.reports(2, LogReport{Damaged: true}), "1,2,3 isr 1,2 leader 2 e5")
 	s.must(s.reports(1, LogReport{}), "1,2,3 isr 1,2 leader 1 e6")
 }
+
+func TestDamagedReplica_isRepairedBeforeAReassignmentRemovesTheOthers(t *testing.T) {
+	s := newReportingStage(t, "1,2,3 isr 1,2,3 leader 2 e4")
+	s.apply(s.reports(1, LogReport{Damaged: true}))
+	s.apply(AlterReassignments{Topics: []TopicReassignment{{Topic: s.img.TopicByID(testID(1)).Name,
+		Partitions: []Reassignment{{Replicas: []int32{1}}}}}})
+	if p := s.partition(); len(p.Replicas) != 3 || !p.Reassigning() {
+		t.Fatalf("before the repair: %+v", p)
+	}
+	s.must(s.reports(1, LogReport{}), "1 isr 1 leader 1 e5")
+}

@@ -140,7 +140,8 @@ func divergence(l *storage.Log, v view, offset int64, lastFetchedEpoch int32) (*
 		switch {
 		case end.Epoch < 0 || end.EndOffset < 0 || offset < v.start:
 			return nil, storage.ErrOffsetOutOfRange
-		case end.Epoch < lastFetchedEpoch || end.EndOffset < offset:
+		// No checksum covers the leader epoch checkpoint, so the batch has the last word.
+		case (end.Epoch < lastFetchedEpoch || end.EndOffset < offset) && !hasEpochAt(l, v, offset-1, lastFetchedEpoch):
 			return &end, nil
 		}
 	}
@@ -148,6 +149,11 @@ func divergence(l *storage.Log, v view, offset int64, lastFetchedEpoch int32) (*
 		return nil, storage.ErrOffsetOutOfRange
 	}
 	return nil, nil //nolint:nilnil // the logs have not diverged
+}
+
+// hasEpochAt reports whether the batch with the given offset is in the local log, and has that leader epoch.
+func hasEpochAt(l *storage.Log, v view, offset int64, epoch int32) bool {
+	return offset >= v.localStart && offset < v.end && l.BatchEpoch(offset) == epoch
 }
 
 // WatchEnd registers w to be woken when a follower's fetch may have a new result, for example because the log has grown

@@ -55,6 +55,21 @@ func (s *Scrubber) Damaged() (listed []Damage, total int) {
 	return listed, total
 }
 
+// Repairing returns the number of damaged replicas, without those whose records no other copy has.
+func (s *Scrubber) Repairing() (n int) {
+	for _, l := range s.openLogs {
+		if !l.NeedsRepair() {
+			continue
+		}
+		s.mu.Lock()
+		if !errors.Is(s.failures[l].err, errNoCopy) {
+			n++
+		}
+		s.mu.Unlock()
+	}
+	return n
+}
+
 func (s *Scrubber) damageOf(r Replica, l *storage.Log) Damage {
 	ranges := l.Damaged()
 	d := Damage{Partition: r.Name().String(), Offsets: ranges[:min(len(ranges), maxListedRanges)]}

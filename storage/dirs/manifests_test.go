@@ -90,3 +90,11 @@ func TestReplica_the_directory_of_another_partition_is_set_aside(t *testing.T) {
 		}
 	}
 }
+
+func TestReplica_the_directory_of_a_deleted_topic_is_set_aside_without_partition_metadata(t *testing.T) {
+	fsys, cfg, tp := closedLog(t, 0)
+	testkit.Check(t, fsys.Remove("/data/"+tp.String()+"/partition.metadata"))
+	if l := testkit.Must(openReplicated(t, fsys).OpenKnown(tp, storage.TopicID{9, 9}, cfg)); l.LogEndOffset() != 0 {
+		t.Errorf("%v has the records of the deleted topic", tp)
+	}
+}

@@ -11,6 +11,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/gossip"
 	"github.com/kbroker/kbroker/cluster/quorum"
 	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/base/text"
 	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/internal/httpapi"
 )
@@ -108,7 +109,11 @@ func (v *View) Behind() string {
 	if !ok {
 		return noController
 	}
-	return statusBuilder{img: n.Image(), quorum: n.Quorum(), self: n.NodeID()}.behind()
+	reason := statusBuilder{img: n.Image(), quorum: n.Quorum(), self: n.NodeID()}.behind()
+	if damaged := n.Scrubber().Repairing(); reason == "" && damaged > 0 {
+		return "repairing " + text.Counted(damaged, "partition")
+	}
+	return reason
 }
 
 // HasPeers reports whether more than one broker is registered.

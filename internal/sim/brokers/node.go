@@ -518,6 +518,9 @@ func (l *life) change(c metadata.PartitionChange, img *metadata.Image, first boo
 		}
 		return
 	case r == nil:
+		if first { // an older copy of the disk may have a replica that has moved away
+			_ = l.manager.RenameToStray(tp, dataDir) // it fails only if the process dies
+		}
 		return
 	}
 	if w.cfg.Faulty.TruncateToHighWatermark && c.New.Leader != l.n.id && c.New.LeaderEpoch > r.epoch && r.log != nil {

@@ -2,6 +2,7 @@ package storage
 
 import (
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"slices"
 	"testing"
@@ -12,7 +13,8 @@ import (
 
 // replicaOptions are the options with which a cluster node opens a log.
 func replicaOptions(clean bool, recoveryPoint int64) OpenOptions {
-	return OpenOptions{CleanShutdown: clean, RecoveryPoint: recoveryPoint, ExpectManifest: true, VerifyReads: true}
+	return OpenOptions{CleanShutdown: clean, RecoveryPoint: recoveryPoint, Replica: true, ExpectManifest: true,
+		VerifyReads: true}
 }
 
 func TestGaps_InASegmentThatNeverHadOneAreDamage(t *testing.T) {
@@ -124,6 +126,76 @@ func TestDeletionsRemovedBelow_CoversTombstonesAndMarkers(t *testing.T) {
 			wantEqual(t, "after a crash", l.DeletionsRemovedBelow(), 2)
 			testkit.Check(t, l.Reset(7))
 			wantEqual(t, "after a reset", l.DeletionsRemovedBelow(), 0)
+		})
+	}
+}
+
+func TestCleanedBelow_ACheckpointThatIsNewerThanTheLogIsNotBelieved(t *testing.T) {
+	l := openClean(t, cleanConfig())
+	l.Log = openTest(t, l.fs, cleanConfig(), replicaOptions(false, 0))
+	l.put(kv{"a", "1"})
+	l.newSegment()
+	l.compact()
+	l.put(kv{"a", ""})
+	l.newSegment()
+	testkit.Check(t, l.Close(testNow))
+	for checkpoint, want := range map[int64]int64{0: 0, 1: 1, 2: 1} {
+		options := replicaOptions(true, 2)
+		options.FirstDirty = checkpoint
+		wantEqual(t, "first dirty offset", openTest(t, l.fs, cleanConfig(), options).FirstDirtyOffset(), want)
+	}
+}
+
+func TestDeletionsRemovedBelow_ASegmentFromBeforeTheCompactionIsDamage(t *testing.T) {
+	cfg := cleanConfig()
+	cfg.DeleteRetentionMillis = 0
+	l := openClean(t, cfg)
+	l.put(kv{"a", "a value that makes the file larger than any that compaction leaves"})
+	path := files(t, l.fs, suffixLog)[0]
+	before := slurp(t, l.fs, path)
+	l.put(kv{"a", ""})
+	cfg.SegmentBytes = len(before) // no segments are merged
+	l.SetConfig(cfg)
+	for range 2 {
+		l.put(kv{"b", "1"})
+		l.newSegment()
+		l.compact()
+	}
+	testkit.Check(t, l.Close(testNow))
+	spit(t, l.fs, path, before)
+	if damaged := openTest(t, l.fs, cfg, replicaOptions(true, 4)).Damaged(); len(damaged) == 0 || damaged[0].Start != 0 {
+		t.Errorf("the damaged offsets are %v", damaged)
+	}
+}
+
+func TestTxnsCheckedBelow_ALostIndexIsRebuilt(t *testing.T) {
+	for name, c := range map[string]struct {
+		roll, clean bool
+		lost        []string
+	}{
+		"after a crash":                 {},
+		"with the manifest":             {clean: true, lost: []string{manifestFile}},
+		"with a closed segment's entry": {roll: true, clean: true, lost: []string{manifestFile}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			o := newObservedLog(t, DefaultLogConfig())
+			o.open(DefaultLogConfig(), replicaOptions(false, 0))
+			mustAppend(t, o.Log, txn(1, 0, 0))
+			endTxn(t, o.Log, 1, 0, batch.ControlAbort, 0)
+			want := testkit.Must(o.AbortedTxns(0, 2))
+			if c.roll {
+				o.rollSegment()
+			}
+			testkit.Check(t, errors.Join(o.Sync(), o.Snapshot()))
+			if c.clean {
+				testkit.Check(t, o.Close(testNow))
+			}
+			o.Discard()
+			for _, name := range append(c.lost, offsetFile(0, suffixTxns)) {
+				testkit.Check(t, o.mem.Remove(o.Dir()+"/"+name))
+			}
+			o.open(DefaultLogConfig(), replicaOptions(c.clean, 2))
+			wantEqual(t, "aborted transactions", testkit.Must(o.AbortedTxns(0, 2)), want)
 		})
 	}
 }
