@@ -116,7 +116,7 @@ func (r *tieredRun) createTopic(ctx context.Context) error {
 	}
 	r.admin = kadm.NewClient(cl)
 	if _, err = r.admin.CreateTopic(ctx, 1, 1, map[string]*string{"remote.storage.enable": new("true"),
-		"local.retention.bytes": new("1"), "segment.bytes": new(strconv.Itoa(tieredSegmentMiB << 20))},
+		"local.retention.bytes": new("0"), "segment.bytes": new(strconv.Itoa(tieredSegmentMiB << 20))},
 		tieredTopic); err != nil {
 		return err
 	}
