@@ -174,6 +174,11 @@ func (r *segmentRepair) verifyFetched(records []byte, covers OffsetRange, end in
 	if err != nil {
 		return nil, err
 	}
+	for _, d := range r.log.Damaged() { // the place may continue in the next segments
+		if d.Start <= end {
+			end = max(end, d.End)
+		}
+	}
 	epochs := &r.log.epochs
 	for _, b := range batches {
 		if b.BaseOffset < r.next || b.LastOffset() < covers.Start || b.LastOffset() >= covers.End ||

@@ -219,3 +219,20 @@ func TestSync_MakesTheTimeIndexOfAClosedSegmentDurable(t *testing.T) {
 	want := slurp(t, fsys, path)
 	wantEqual(t, "the time index after a power failure", slurp(t, fsys.Crash(vfs.CrashOptions{}), path), want)
 }
+
+func TestRepair_FillsAnEpochThatBeganInSeveralMissingSegments(t *testing.T) {
+	good, o := newObservedLog(t, DefaultLogConfig()), newObservedLog(t, DefaultLogConfig())
+	for _, l := range []*observedLog{good, o} {
+		for offset, epoch := range []int32{0, 1, 1, 1} {
+			l.replicate(int64(offset), 1, epoch, testNow)
+			l.rollSegment()
+		}
+	}
+	o.reopen(true, func() {
+		for _, name := range []string{o.fileName(1, suffixLog), o.fileName(2, suffixLog), o.epochs.path} {
+			testkit.Check(t, o.mem.Remove(name))
+		}
+	})
+	wantRepairedFrom(t, o.Log, good.Log)
+	wantEqual(t, "epoch of offset 1", o.EpochOf(1), 1)
+}
