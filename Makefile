@@ -18,14 +18,14 @@ UNIT = $(shell $(GO) list ./... | grep -v /compat-tests/)
 SIMULATIONS = $(shell $(GO) list ./internal/sim/...)
 # The unit tests that wait longest for real time. They start first, and wait while the others compile.
 WAITING := ./kbrokertest ./internal/broker
-# The packages whose own code starts goroutines, and kbrokertest, whose tests run them all together.
-CONCURRENT = ./kbrokertest $(shell grep -rlE --include='*.go' --exclude='*_test.go' '^\s+go [a-z]|\.Go\W|AfterFunc\W' \
+# The packages whose own code starts goroutines.
+CONCURRENT = $(shell grep -rlE --include='*.go' --exclude='*_test.go' '^\s+go [a-z]|\.Go\W|AfterFunc\W' \
 	cluster groupcoord handlers internal storage wire | grep -vE '^internal/(sim|testutil)/' | sed 's|^|./|; s|/[^/]*$$||' | sort -u)
 # Tests that measure sizes or try every crash point. They are slow under the race detector, so only the nightly run adds it.
-SLOW_IN_RACE := every_operation|at_any_point|_anywhere_|in_each_way|AgreeWithAModel|TestLogStart|_CONN_22_t|_stays_small|TestDiskBudget_[ash]|_brings_a_node|_decompression_limit|_fails_during_the_move|_first_error_stops
+SLOW_IN_RACE := every_operation|at_any_point|_anywhere_|in_each_way|AgreeWithAModel|TestLogStart|_CONN_22_t|TestDiskBudget_[ash]|_brings_a_node|_decompression_limit|_fails_during_the_move|_first_error_stops
 # The suites with real clients that make test runs, and those that CI adds. make test-nightly runs all.
 QUICK_COMPAT := ./compat-tests/franzgo ./compat-tests/kcat
-CI_COMPAT := $(addprefix ./compat-tests/,chaos cluster crash scrub program backup follow)
+CI_COMPAT := $(addprefix ./compat-tests/,chaos cluster crash scrub program)
 COMPAT = $(filter-out $(COMPAT_SKIP),$(shell $(GO) list ./compat-tests/... | sed 's|.*/compat-tests/|./compat-tests/|'))
 # franz-go's own tests, which compat-tests/franzgo builds and runs.
 KGO_SUITE := ^TestKgoSuite
