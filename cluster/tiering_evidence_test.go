@@ -365,6 +365,47 @@ func TestTiering_keeps_local_segments_whose_object_is_missing(t *testing.T) {
 	})
 }
 
+func TestTiering_accepting_a_loss_replaces_a_corrupt_object(t *testing.T) {
+	withTieredNode(t, []string{"retention.ms", "-1"}, func(n *tieredNode) {
+		n.write(4)
+		rounds(2)
+		key := n.store.segments(n.Image())[1]
+		data := slices.Clone(testkit.Must(n.store.Get(n.t.Context(), key, 1<<20)))
+		data[100]++
+		testkit.Check(n.t, n.store.Put(n.t.Context(), key, data))
+		n.resolve(tier.AcceptLoss)
+		n.set(evictAtOnce...)
+		rounds(2)
+		n.want(0, 6, 6)
+	})
+}
+
+func TestTiering_two_topics_of_one_name_are_restored_by_their_directories(t *testing.T) {
+	withTieredNode(t, evictAtOnce, func(n *tieredNode) {
+		n.write(2)
+		rounds(2)
+		earlier := n.snapshot()
+		fill := func() metadata.TopicID {
+			n.create("n", 1)
+			n.configure(metadata.ConfigResource{Type: metadata.ResourceTopic, Name: "n"}, metadata.RemoteStorageEnable, "true")
+			mustAppend(n.t, n.partition("n", 0), "a")
+			testkit.Check(n.t, n.RollTopic("n"))
+			rounds(3)
+			return n.Image().Topic("n").ID
+		}
+		lost := fill()
+		n.stop()
+		n.restart(earlier, n.store.faulty())
+		for _, id := range []metadata.TopicID{lost, fill()} {
+			only := []string{metadata.TopicDir(id)}
+			found := testkit.Must(tier.Recover(n.t.Context(), n.store.faulty(), n.Image().RemoteStoreID(), only))
+			if len(found.Topics) != 1 || found.Topics[0].ID != id || len(found.Losses) > 0 {
+				n.t.Errorf("for %s, a restore finds %+v", only, found)
+			}
+		}
+	})
+}
+
 // The object can't be built again without its first record.
 func TestTiering_keeps_local_segments_whose_object_cannot_be_replaced(t *testing.T) {
 	withTieredNode(t, []string{"retention.ms", "-1"}, func(n *tieredNode) {

@@ -101,6 +101,18 @@ type RecoveredLog struct {
 	leaderEpoch int32
 }
 
+// Lacks reports whether the log has lost objects with offsets in the range [from, upTo).
+func (l *RecoveredLog) Lacks(from, upTo int64) bool {
+	next := l.Start
+	for _, s := range l.Segments {
+		if max(next, from) < min(s.Base, upTo) {
+			return len(l.Losses) > 0 // otherwise the gap was there before the upload
+		}
+		next = s.End
+	}
+	return false
+}
+
 // Attach returns the operation that creates the topic with its configs, and without any of its logs. defaults are the
 // config layers of the broker that will host it.
 func (t *RecoveredTopic) Attach(storeID string, defaults config.Layers) metadata.AttachRemoteLogs {
@@ -130,7 +142,7 @@ type recovery struct {
 }
 
 // Recover rebuilds the tiered topics of the cluster with the given store ID. If only is not empty, it lists the names
-// of the wanted topics. The segments of the result have an Origin.
+// or directories of the wanted topics. The segments of the result have an Origin.
 func Recover(ctx context.Context, store objectstore.Store, storeID string, only []string) (*Recovered, error) {
 	if err := readMarker(ctx, store, storeID); errors.Is(err, ErrWrongStore) {
 		return nil, fmt.Errorf("the location has no cluster directory %s, or that directory has lost its marker", storeID)
@@ -158,13 +170,14 @@ func Recover(ctx context.Context, store objectstore.Store, storeID string, only 
 	slices.SortStableFunc(descriptions, func(a, b *description) int {
 		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(b.Index, a.Index))
 	})
-	for i, d := range descriptions {
+	for _, d := range descriptions {
 		result.ClusterID = d.ClusterID
+		dir, n := metadata.TopicDir(d.id), len(result.Topics)
 		switch {
-		case !d.Tiered || len(only) > 0 && !slices.Contains(only, d.Name):
-		case i > 0 && descriptions[i-1].Name == d.Name:
-			result.Losses = append(result.Losses, fmt.Sprintf("%s: the directory %s holds an earlier topic with this name",
-				d.Name, metadata.TopicDir(d.id)))
+		case !d.Tiered || len(only) > 0 && !slices.Contains(only, d.Name) && !slices.Contains(only, dir):
+		case n > 0 && result.Topics[n-1].Name == d.Name:
+			result.Losses = append(result.Losses, fmt.Sprintf("%s: the directory %s holds another topic with this name. "+
+				"To restore that one, pass --only-topic=%[2]s", d.Name, dir))
 		default:
 			result.Topics = append(result.Topics, d.recoveredTopic())
 		}

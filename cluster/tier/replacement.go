@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/replica"
 	"github.com/kbroker/kbroker/cluster/tier/object"
+	"github.com/kbroker/kbroker/internal/objectstore"
 	"github.com/kbroker/kbroker/storage"
 )
 
@@ -108,4 +110,38 @@ func rebuild(l *storage.Log, s metadata.RemoteSegment, last bool, buf []byte) ([
 		return nil, errOtherRecords
 	}
 	return data, nil
+}
+
+// replaceCorrupt downloads the objects whose records this broker has, and replaces the corrupt ones.
+func (m *Manager) replaceCorrupt(ctx context.Context, f *findings, report *Report) error {
+	var hosted []*replica.Partition
+	m.eachTiered(func(p *replica.Partition) bool {
+		hosted = append(hosted, p)
+		return true
+	})
+	storeID, missing := f.img.RemoteStoreID(), groupByPartition(f.missing)
+	for _, p := range hosted {
+		for _, s := range p.RemoteLog().From(p.OpenedLog().LogStartOffset()) {
+			if !hasRecordsOf(p, s) || slices.Contains(missing[partitionID{p.TopicID(), p.Name().Partition}], s) {
+				continue
+			}
+			switch err := object.Verify(ctx, m.cfg.Store, s.Key(storeID, p.TopicID(), p.Name().Partition), s); {
+			case errors.Is(err, object.ErrCorrupt):
+				reportReplacement(p, s, m.replace(ctx, storeID, p, s), report)
+			case err != nil && !errors.Is(err, objectstore.ErrNotFound): // otherwise it has just expired
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func reportReplacement(p *replica.Partition, s metadata.RemoteSegment, err error, report *Report) {
+	corrupt := fmt.Sprintf("the corrupt object with offsets %d to %d", s.Base, s.End-1)
+	if err != nil {
+		report.Problems = append(report.Problems, fmt.Sprintf("%v: cannot replace %s: %v", p.Name(), corrupt, err))
+		return
+	}
+	report.Done = append(report.Done, fmt.Sprintf("%v: replaced %s with the records on this broker's disk", p.Name(),
+		corrupt))
 }

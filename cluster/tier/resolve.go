@@ -89,7 +89,9 @@ func (m *Manager) Resolve(ctx context.Context, action Action) (report Report, er
 	case Discard:
 		err = m.discardUnexplained(ctx, f, &report)
 	case AcceptLoss:
-		err = m.acceptLoss(ctx, f, &report)
+		if err = m.acceptLoss(ctx, f, &report); err == nil && len(f.disputed) == 0 {
+			err = m.replaceCorrupt(ctx, f, &report)
+		}
 	case TakeOver:
 		err = m.takeOverOrigins(ctx, f, &report)
 	default:

@@ -30,7 +30,7 @@ func (p program) tierCommand() *cobra.Command {
 	}
 	add(tier.Check, "List unexplained and missing objects",
 		"List the objects that the metadata can't explain, those that are missing, and the uncopied records that this "+
-			"broker lacks as a leader. The command changes nothing.")
+			"broker lacks as a leader. The command deletes nothing.")
 	add(tier.Reattach, "Add unexplained objects to their topics",
 		"Add the objects that the metadata can't explain to their topics, after the metadata was rolled back. The command "+
 			"also re-creates lost topics and restores their configs. It leaves a partition unchanged if its log has other "+
@@ -40,7 +40,8 @@ func (p program) tierCommand() *cobra.Command {
 			"any copy of the cluster first.")
 	add(tier.AcceptLoss, "Resume copying although objects or records are lost",
 		"Resume copying although objects are missing from tiered storage, or this broker lacks uncopied records of "+
-			"partitions that it leads. Make sure first that the broker has the right --tiered-storage location.")
+			"partitions that it leads. The broker downloads the objects whose records it still has, and uploads missing "+
+			"and corrupt ones again. Make sure first that it has the right --tiered-storage location.")
 	add(tier.TakeOver, "Let the objects of a restored cluster expire",
 		"Let a cluster that was restored from tiered storage delete the former cluster's objects when their records "+
 			"expire. The former cluster must be gone for good: it would lose those records.")

@@ -217,7 +217,8 @@ func (t *tieredPlanner) startEmpty(found *tier.Recovered) error {
 		index = max(index, topic.Index)
 	}
 	for _, name := range t.Topics {
-		if !slices.ContainsFunc(found.Topics, func(topic *tier.RecoveredTopic) bool { return topic.Name == name }) {
+		named := func(topic *tier.RecoveredTopic) bool { return topic.Name == name || metadata.TopicDir(topic.ID) == name }
+		if !slices.ContainsFunc(found.Topics, named) {
 			return fmt.Errorf("tiered storage has no topic %q", name)
 		}
 	}
@@ -327,7 +328,11 @@ func (t *tieredPlanner) addTopic(topic *tier.RecoveredTopic) error {
 // usesLog reports whether a partition is taken from tiered storage rather than from the backup.
 func (t *tieredPlanner) usesLog(tp storage.TopicPartition, l *tier.RecoveredLog) bool {
 	p := TieredPartition{TopicPartition: tp, Start: l.Start, End: l.End, Objects: len(l.Segments), NewestMillis: -1}
-	if b := t.backedUp[tp]; b != nil && b.End >= l.End {
+	if b := t.backedUp[tp]; b != nil && (b.End >= l.End || l.Lacks(b.Start, b.End)) {
+		if b.End < l.End {
+			t.losses = append(t.losses, fmt.Sprintf("%v: the store lacks records that the backup has, so the partition comes "+
+				"from the backup, without offsets %d to %d. To read those, restore without the backup", tp, b.End, l.End-1))
+		}
 		t.result.Tiered = append(t.result.Tiered, TieredPartition{TopicPartition: tp, Start: b.Start, End: b.End,
 			NewestMillis: -1, FromBackup: true})
 		return false
