@@ -145,6 +145,7 @@ func (l *Log) write(parts [][]byte) error {
 func (l *Log) applyBatch(now int64, h *batch.Header, m *marker, pos int64, interval int) {
 	s := l.view.Load().active()
 	s.indexBatch(h.LastOffset(), indexedTime(h), pos, h.Size(), interval)
+	s.addToSums(h.BaseOffset, pos)
 	if pos == 0 {
 		s.firstMillis = h.MaxTimestamp
 	}

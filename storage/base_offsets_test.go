@@ -76,3 +76,37 @@ func TestLeaderEpochs_AWrongLastEpochInTheCheckpointIsCorrected(t *testing.T) {
 		}
 	}
 }
+
+func TestBaseOffset_ACorruptOneAmongGapsIsFoundAndRepaired(t *testing.T) {
+	offsets := []int64{0, 1, 6, 7, 8, 12, 15}
+	fill := func(t *testing.T) *observedLog {
+		o := newObservedLog(t, cleanConfig())
+		o.open(cleanConfig(), replicaOptions(false, 0))
+		for _, offset := range offsets {
+			o.replicate(offset, 1, 0, testNow)
+		}
+		o.rollSegment()
+		return o
+	}
+	good := fill(t)
+	for corrupt, offset := range offsets {
+		for bit := range 4 {
+			t.Run(fmt.Sprintf("offset=%d bit=%d", offset, bit), func(t *testing.T) {
+				o := fill(t)
+				testkit.Check(t, o.Close(testNow))
+				b := slurp(t, o.mem, o.fileName(0, suffixLog))
+				b[corrupt*len(b)/len(offsets)+7] ^= 1 << bit
+				spit(t, o.mem, o.fileName(0, suffixLog), b)
+
+				o.open(cleanConfig(), replicaOptions(true, 16))
+				_, err := o.Read(0, 16, 1<<20, true)
+				wantError(t, "reading", err, ErrDamaged)
+				verifyAll(t, o.Log)
+				testkit.Check(t, o.Repair(repairFrom(good.Log)))
+				wantDamaged(t, o.Log)
+				name := o.fileName(0, suffixLog)
+				wantEqual(t, "batches", headersOf(t, slurp(t, o.mem, name)), headersOf(t, slurp(t, good.mem, name)))
+			})
+		}
+	}
+}

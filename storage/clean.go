@@ -417,6 +417,9 @@ func (c *cleaning) cleanInto(w *cleanedWriter, v *view, first int, old []*segmen
 // segments.
 func (c *cleaning) cleanSegment(w *cleanedWriter, h *handle, s *segment, i, lastFull int, left int64) error {
 	size := s.size.Load()
+	if err := s.checkSums(h, size); err != nil { // the new segment's sums would confirm a wrong offset
+		return err
+	}
 	r := &c.reader
 	r.start(h.log, 0, size)
 	for r.next() {

@@ -19,6 +19,7 @@ type cleanedWriter struct {
 
 	file    vfs.File // nil until something has to be written
 	index   indexBuilder
+	sums    offsetSums
 	end     int64 // size of the new segment so far, in bytes
 	written int64 // bytes already written to file; the rest is in pending
 	pending []byte
@@ -32,20 +33,18 @@ func (w *cleanedWriter) path(suffix string) string {
 // addUnchanged adds an unchanged batch, which is at position pos of the first input segment.
 func (w *cleanedWriter) addUnchanged(b []byte, h *batch.Header, pos int64) error {
 	if w.file == nil && pos == w.end {
-		w.index.add(h.LastOffset(), indexedTime(h), int32(w.end), len(b))
-		w.end += int64(len(b))
+		w.record(h, len(b))
 		return nil
 	}
 	return w.add(b, h)
 }
 
-// add adds a batch. h must contain the batch's last offset and timestamp.
+// add adds a batch. h must contain the batch's offsets and timestamp.
 func (w *cleanedWriter) add(b []byte, h *batch.Header) error {
 	if err := w.createFile(); err != nil {
 		return err
 	}
-	w.index.add(h.LastOffset(), indexedTime(h), int32(w.end), len(b))
-	w.end += int64(len(b))
+	w.record(h, len(b))
 	if len(w.pending)+len(b) > cap(w.pending) {
 		if err := w.flush(); err != nil {
 			return err
@@ -56,6 +55,13 @@ func (w *cleanedWriter) add(b []byte, h *batch.Header) error {
 	}
 	w.pending = append(w.pending, b...)
 	return nil
+}
+
+// record accounts for the next batch of the new segment.
+func (w *cleanedWriter) record(h *batch.Header, size int) {
+	w.index.add(h.LastOffset(), indexedTime(h), int32(w.end), size)
+	w.sums.add(h.BaseOffset, w.end)
+	w.end += int64(size)
 }
 
 // createFile creates the .log file if it doesn't exist yet, and copies into it the batches that addUnchanged has
@@ -156,6 +162,7 @@ func (w *cleanedWriter) finish(txns []AbortedTxn, withTxns bool) (*segment, erro
 	}
 	s := newSegment(w.log, w.base)
 	s.size.Store(w.end)
+	s.sums = w.sums
 	maxTime := w.index.maxTime
 	s.maxTime.Store(&maxTime)
 	s.index.Store(x.written())

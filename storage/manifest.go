@@ -29,8 +29,8 @@ import (
 //	the bounds, as int64 (manifest_bounds.go)
 //	for the active segment, as int64: base offset; number of entries and CRC-32C of the .txnindex (txn_checksum.go)
 //	for each closed segment, oldest first, as int64: base offset; end offset; size and modification time (in
-//	nanoseconds) of the .log; number of entries and CRC-32C of the .txnindex; largest timestamp; flags; number of
-//	damaged ranges; each range's start and end
+//	nanoseconds) of the .log; number of entries and CRC-32C of the .txnindex; largest timestamp; two sums
+//	(offset_sums.go); flags; number of damaged ranges; each range's start and end
 
 const (
 	// manifestFile ends in .tmp because versions that don't maintain the manifest remove such files when they open a log.
@@ -38,13 +38,13 @@ const (
 	manifestFile    = "segment-manifest" + suffixTemp
 	manifestVersion = 2
 	// maxManifestBytes allows for a million segments.
-	maxManifestBytes = 72 << 20
+	maxManifestBytes = 88 << 20
 
 	// manifestBodyAt is the position after the version and the checksum.
 	manifestBodyAt     = 1 + 4
 	manifestFlagsAt    = manifestBodyAt + 8
 	manifestHeaderSize = manifestFlagsAt + 1 + (numBounds+3)*8
-	manifestEntrySize  = 9 * 8
+	manifestEntrySize  = 11 * 8
 	// flagStaleState is the stored form of segment.staleState.
 	flagStaleState = 1
 	// flagUnverifiedStart is the stored form of logStart.unverified.
@@ -58,6 +58,7 @@ type manifestEntry struct {
 	OffsetRange
 	bytes, modifiedNanos int64
 	txns                 txnChecksum
+	sums                 offsetSums
 	// maxTimestamp is the segment's largest timestamp or, if that wasn't known, its modification time in milliseconds.
 	maxTimestamp int64
 	// unsynced is true for an entry of unsyncedManifestFile.
@@ -115,8 +116,8 @@ func encodeManifest(h manifestHeader, entries []manifestEntry) []byte {
 		if e.staleState {
 			flags = flagStaleState
 		}
-		put(e.Start, e.End, e.bytes, e.modifiedNanos, e.txns.entries, int64(e.txns.crc), e.maxTimestamp, flags,
-			int64(len(e.damaged)))
+		put(e.Start, e.End, e.bytes, e.modifiedNanos, e.txns.entries, int64(e.txns.crc), e.maxTimestamp,
+			e.sums.plain, e.sums.weighted, flags, int64(len(e.damaged)))
 		for _, r := range e.damaged {
 			put(r.Start, r.End)
 		}
@@ -151,7 +152,8 @@ func decodeManifest(b []byte) (manifestHeader, []manifestEntry, error) {
 			return manifestHeader{}, nil, errBadManifest
 		}
 		e := manifestEntry{OffsetRange: OffsetRange{Start: next(), End: next()}, bytes: next(), modifiedNanos: next(),
-			txns: nextChecksum(), maxTimestamp: next(), staleState: next()&flagStaleState != 0}
+			txns: nextChecksum(), maxTimestamp: next(), sums: offsetSums{plain: next(), weighted: next()},
+			staleState: next()&flagStaleState != 0}
 		ranges := next()
 		if e.Start < previousEnd || e.empty() || ranges < 0 || ranges > int64(len(b)/16) {
 			return manifestHeader{}, nil, errBadManifest
@@ -245,7 +247,8 @@ func (s *segment) listedAsDurable() bool {
 
 // newManifestEntry describes a closed segment that ends at offset end.
 func (s *segment) newManifestEntry(end int64) (*manifestEntry, error) {
-	e := &manifestEntry{OffsetRange: OffsetRange{Start: s.base, End: end}, bytes: s.size.Load()}
+	e := &manifestEntry{OffsetRange: OffsetRange{Start: s.base, End: end}, bytes: s.size.Load(),
+		sums: s.sumsForManifest()}
 	switch info, err := s.stat(suffixLog); {
 	case err == nil:
 		e.modifiedNanos = info.ModTime().UnixNano()

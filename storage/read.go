@@ -182,6 +182,9 @@ func (l *Log) readFrom(s *segment, h *handle, size, end, offset, upTo, maxBytes 
 		}
 	}
 	if s.suspect.Load() || pos < s.unverifiedBytes.Load() {
+		if err := s.checkSums(h, size); err != nil {
+			return Records{}, err
+		}
 		valid, after, err := s.validPrefix(h, pos, limit, size, OffsetRange{Start: offset, End: end})
 		if err != nil {
 			return Records{}, err

@@ -69,6 +69,10 @@ type segment struct {
 	staleState atomic.Bool
 	// replayed is set if this process has derived state from the segment's batches without checking their checksums.
 	replayed atomic.Bool
+	// sums covers the batches if this process has written all of them. It is guarded by Log.mu until the segment is
+	// closed. sumsChecked is set once the batches were compared with the manifest's sums.
+	sums        offsetSums
+	sumsChecked atomic.Bool
 	// suspect makes reads verify their batches, until Verify has checked the segment.
 	suspect atomic.Bool
 	// unverifiedBytes does the same for the bytes that an earlier process wrote; see OpenOptions.VerifyReads.

@@ -41,6 +41,7 @@ type segmentScan struct {
 	file    fileWindow
 	index   []offsetEntry // loaded at the first invalid batch
 	found   []badExtent
+	sums    offsetSums // of the valid batches
 	// open is true while the last element of found has no end yet.
 	open       bool
 	gapQueries int
@@ -80,6 +81,9 @@ func (s *segment) scan(sc segmentScan) ([]badExtent, error) {
 		sc.missing, sc.found, sc.index = []OffsetRange{sc.offsets}, nil, nil
 		err = sc.run()
 	}
+	if expected, known := s.expectedSums(actual); err == nil && known && len(sc.found) == 0 && sc.sums != expected {
+		sc.found, err = []badExtent{sc.findShifted(expected)}, sc.file.err
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -89,12 +93,15 @@ func (s *segment) scan(sc segmentScan) ([]badExtent, error) {
 func (sc *segmentScan) run() error {
 	pos, next := sc.from, sc.offsets.Start
 	var last scannedBatch
+	sc.sums = offsetSums{}
 	for pos < sc.file.size {
 		h, ok := sc.headerAt(pos)
 		ok = ok && sc.file.validCRC(pos, &h)
 		if ok && !sc.open && belongsInGap(&last.Header, last.after, h.BaseOffset) {
 			next = last.after
 			sc.begin(last.pos, next)
+			// If the gap may be legitimate, either batch may be the wrong one.
+			ok = sc.segment.base >= sc.segment.log.manifest.bounds[gapsBelow].Load()
 		}
 		ok = ok && h.BaseOffset >= next && !sc.wrongEpoch(&h, pos, &last)
 		if ok && !sc.open && h.BaseOffset > next && sc.segment.mustBeGapless() {
@@ -110,6 +117,7 @@ func (sc *segmentScan) run() error {
 			continue
 		}
 		sc.finish(pos, OffsetRange{Start: next, End: h.BaseOffset})
+		sc.sums.add(h.BaseOffset, pos)
 		last = scannedBatch{Header: h, pos: pos, after: next}
 		pos, next = pos+int64(h.Size()), h.NextOffset()
 	}
