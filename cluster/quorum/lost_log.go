@@ -27,10 +27,12 @@ func openOrReplaceLog(cfg MemberConfig, voters []uint64) (*MetadataLog, controll
 	if cfg.Send == nil || !errors.Is(cause, ErrMetadataCorrupt) && !errors.Is(cause, errVoteLost) {
 		return log, state, cause
 	}
-	if stored := storedVoters(cfg.FS, dir); stored != nil {
-		voters = stored
+	stored := storedState(cfg.FS, dir)
+	if len(stored.Voters) > 0 {
+		voters = stored.Voters
 	}
-	others := slices.ContainsFunc(voters, func(id uint64) bool { return id != raftID(cfg.NodeID) })
+	isOther := func(id uint64) bool { return id != 0 && id != raftID(cfg.NodeID) }
+	others := slices.ContainsFunc(voters, isOther) || isOther(stored.Vote)
 	if len(voters) == 0 || !others && !hadSeveralVoters(cfg.FS, dir) {
 		return nil, controllerState{}, cause
 	}
@@ -43,14 +45,14 @@ func openOrReplaceLog(cfg MemberConfig, voters []uint64) (*MetadataLog, controll
 	return open(voters, true)
 }
 
-// storedVoters returns the initial voters in QuorumStateFile, or nil if the file is missing or corrupt.
-func storedVoters(fsys vfs.FS, dir string) []uint64 {
+// storedState returns the contents of QuorumStateFile, or the zero value if the file is missing or corrupt.
+func storedState(fsys vfs.FS, dir string) quorumState {
 	contents, err := vfs.ReadFile(fsys, path.Join(dir, QuorumStateFile), MaxStoredFileBytes)
 	var state quorumState
-	if err != nil || json.Unmarshal(contents, &state) != nil || state.Version != 1 || len(state.Voters) == 0 {
-		return nil
+	if err != nil || json.Unmarshal(contents, &state) != nil || state.Version != 1 {
+		return quorumState{}
 	}
-	return state.Voters
+	return state
 }
 
 // hadSeveralVoters reports whether the readable part of a metadata log proves that its quorum has had more than one

@@ -40,7 +40,7 @@ func ReadStoredQuorum(fsys vfs.FS, metadataDir string) (StoredQuorum, error) {
 		!errors.Is(err, fs.ErrNotExist) {
 		return q, err
 	}
-	q.Voters = nodesOfRaftIDs(storedVoters(fsys, dir))
+	q.Voters = nodesOfRaftIDs(storedState(fsys, dir).Voters)
 	if q.Exists && q.Voters == nil && hadSeveralVoters(fsys, dir) {
 		return StoredQuorum{}, nil
 	}
