@@ -111,6 +111,7 @@ func (s *Scrubber) repair(ctx context.Context, r Replica, l *storage.Log) error 
 	}
 	name, before := r.Name().String(), l.Damaged()
 	err := s.repairFromSources(ctx, r, l)
+	r.WakeAll() // a marker that was missing may have advanced the last stable offset
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}

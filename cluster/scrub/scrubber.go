@@ -43,6 +43,8 @@ type Replica interface {
 	Log() (*storage.Log, error)
 	// Stopped reports whether the replica was deleted, or the broker is shutting down.
 	Stopped() bool
+	// WakeAll makes the waiting fetches read again.
+	WakeAll()
 }
 
 // Source is another copy of a partition.

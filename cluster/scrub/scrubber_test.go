@@ -39,6 +39,7 @@ func (b *broker) Name() storage.TopicPartition { return partition }
 func (b *broker) OpenedLog() *storage.Log      { return b.log }
 func (b *broker) Log() (*storage.Log, error)   { return b.log, nil }
 func (b *broker) Stopped() bool                { return false }
+func (b *broker) WakeAll()                     {}
 
 // startBrokers starts n brokers with equal logs. Their files have one modification time, so that only reading them
 // reveals corruption, as with a failing disk.

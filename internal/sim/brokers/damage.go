@@ -166,6 +166,7 @@ func (l *life) repair(r *hostedReplica, info *metadata.PartitionInfo) {
 				wanted.End = min(wanted.End, source.p.HighWatermark())
 				return source.log.ReadIntact(wanted, 1<<20)
 			}})
+		r.p.WakeAll()
 		w.Note("node %d repairs %v from node %d: %v; %v is left", l.n.id, r.tp, id, err, r.log.Damaged())
 	}
 }

@@ -82,7 +82,7 @@ func (w *world) contents(l *life, r *hostedReplica, from, to int64) (values []st
 		result, err := r.p.Read(replica.ReadRequest{Offset: from, MaxBytes: 1 << 20, AtLeastOne: true,
 			CurrentLeaderEpoch: -1, LastFetchedEpoch: -1, ToLogEnd: true})
 		if err != nil {
-			if !l.Dead {
+			if !l.Dead && !errors.Is(err, replica.ErrShuttingDown) {
 				w.Broken("Durable", "%v can't be read at %d on node %d: %v", r.tp, from, l.n.id, err)
 			}
 			return values
