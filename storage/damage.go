@@ -175,6 +175,9 @@ func (l *Log) loadManifest(f *dirListing) error {
 		f.hasManifest = false
 		err = l.removeManifest()
 	}
+	if n := len(f.segments); !f.hasManifest && n > 1 && l.manifest.knowsBounds && l.compactedBelow() > 0 {
+		l.manifest.raise(gapsBelow, f.segments[n-1]) // without the manifest, a gap in a closed segment proves nothing
+	}
 	if n := len(entries); n > 0 {
 		f.durableEnd = entries[n-1].End
 	}

@@ -95,6 +95,22 @@ func TestGaps_ThatCompactionLeftAreNotDamageAfterATruncation(t *testing.T) {
 	l.want("1-1 1:b=1", "2-2 2:a=1")
 }
 
+func TestGaps_ThatCompactionLeftAreNotDamageWithoutTheManifest(t *testing.T) {
+	l := openClean(t, cleanConfig())
+	for _, key := range []string{"a", "b", "a", "c", "a"} {
+		l.put(kv{key, "1"})
+	}
+	l.newSegment()
+	l.compact()
+	testkit.Check(t, errors.Join(l.Close(testNow), l.fs.Remove(l.Dir()+"/"+manifestFile)))
+	for _, clean := range []bool{true, false} {
+		l.Log = openTest(t, l.fs, l.Config(), replicaOptions(clean, 0))
+		verifyAll(t, l.Log)
+		wantDamaged(t, l.Log)
+		l.want("1-1 1:b=1", "3-3 3:c=1", "4-4 4:a=1")
+	}
+}
+
 func TestDeletionsRemovedBelow_CoversTombstonesAndMarkers(t *testing.T) {
 	for name, write := range map[string]func(l *cleanLog){
 		"tombstone": func(l *cleanLog) {
