@@ -26,11 +26,8 @@ const (
 	repairReadTimeout = 10 * time.Second
 )
 
-// Errors of a request to another broker's scrubber.
-var (
-	ErrScrubUnsupported = errors.New("it runs a version without a scrubber")
-	ErrBrokerDown       = errors.New("it is down or doesn't respond")
-)
+// ErrBrokerDown is the error of a request to the scrubber of a broker that can't be reached.
+var ErrBrokerDown = errors.New("it is down or doesn't respond")
 
 // scrubCall is a request to another broker's scrubber. With Read, the response is a storage.IntactRecords. With Step,
 // it is a scrub.Progress. With neither, it is the list of damaged replicas.
@@ -127,7 +124,7 @@ func callScrubber[T any](ctx context.Context, n *Node, broker int32, call scrubC
 	case errors.Is(err, quorum.ErrNotController), errors.Is(err, quorum.ErrControllerMoved):
 		return result, ErrBrokerDown
 	case err != nil && strings.Contains(err.Error(), errBadCall.Error()):
-		return result, ErrScrubUnsupported
+		return result, scrub.ErrUnsupported
 	case err != nil:
 		return result, err
 	}

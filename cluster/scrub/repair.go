@@ -25,6 +25,9 @@ const (
 // errNoCopy means that every other copy has responded, and that none has the records.
 var errNoCopy = errors.New("no other copy has these records")
 
+// ErrUnsupported is the error of a Source on a broker that hasn't been upgraded yet.
+var ErrUnsupported = errors.New("it runs a version without a scrubber")
+
 // repairFailure is the result of an attempt that left damage.
 type repairFailure struct {
 	err     error
@@ -55,14 +58,15 @@ func (s *Scrubber) Damaged() (listed []Damage, total int) {
 	return listed, total
 }
 
-// Repairing returns the number of damaged replicas, without those whose records no other copy has.
+// Repairing returns the number of damaged replicas, without those whose records no other copy has, and those whose
+// repair needs another broker to be upgraded first.
 func (s *Scrubber) Repairing() (n int) {
 	for _, l := range s.openLogs {
 		if !l.NeedsRepair() {
 			continue
 		}
 		s.mu.Lock()
-		if !errors.Is(s.failures[l].err, errNoCopy) {
+		if err := s.failures[l].err; !errors.Is(err, errNoCopy) && !errors.Is(err, ErrUnsupported) {
 			n++
 		}
 		s.mu.Unlock()

@@ -3,6 +3,7 @@ package scrub
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"os"
 	"slices"
@@ -233,5 +234,20 @@ func TestPass_is_limited_and_ends_when_abandoned(t *testing.T) {
 			t.Errorf("%d bytes were read, then %d", read, b.Stats().VerifiedBytes)
 		}
 		testkit.Must(b.Advance(Step{ID: "b"}))
+	})
+}
+
+func TestRepairing_counts_damage_only_while_a_copy_may_have_the_records(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		brokers := startBrokers(t, 2, 0)
+		brokers[0].corrupt(t, 1)
+		brokers[1].corrupt(t, 1)
+		for _, down := range []bool{true, false} {
+			brokers[1].down.Store(down)
+			runPass(t, brokers, Step{ID: fmt.Sprint(down)})
+			if got := brokers[0].Repairing(); (got == 1) != down {
+				t.Errorf("the other broker is down: %v; %d replicas are being repaired", down, got)
+			}
+		}
 	})
 }

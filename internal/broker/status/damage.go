@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/kbroker/kbroker/cluster"
+	"github.com/kbroker/kbroker/cluster/scrub"
 	"github.com/kbroker/kbroker/internal/base/text"
 	"github.com/kbroker/kbroker/internal/httpapi"
 )
@@ -37,7 +38,7 @@ func addDamage(ctx context.Context, n *cluster.Node, status *httpapi.ClusterStat
 		}
 		// A fenced broker is already reported.
 		if info := n.Image().Broker(b.Broker); b.Err != nil && info != nil && !info.Fenced &&
-			!errors.Is(b.Err, cluster.ErrScrubUnsupported) {
+			!errors.Is(b.Err, scrub.ErrUnsupported) {
 			status.Warnings = append(status.Warnings,
 				fmt.Sprintf("it is unknown whether broker %d has damaged replicas: %v", b.Broker, b.Err))
 		}
