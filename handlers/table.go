@@ -62,7 +62,7 @@ func APIs() []API {
 	getTelemetry.Unadvertised, pushTelemetry.Unadvertised = true, true
 	apis := []API{
 		produce,
-		api(kmsg.Fetch, 4, 18, (*Handlers).fetch),
+		api(kmsg.Fetch, 4, 18, (*Handlers).fetch).withElementBytes(640),
 		api(kmsg.ListOffsets, 1, 11, (*Handlers).listOffsets),
 		blocking(kmsg.Metadata, 0, 13, (*Handlers).metadata), // may create topics
 		api(kmsg.OffsetCommit, 2, 10, (*Handlers).offsetCommit),
