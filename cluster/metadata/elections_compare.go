@@ -140,7 +140,8 @@ func (e *elections) hasFalseEpoch(latest comparedLog, logs []comparedLog) bool {
 			missesCommitted = missesCommitted || l.HighWatermark > latest.End && !l.Conflict && unclean <= l.LastEpoch
 		}
 	}
-	return longer >= 2 || missesCommitted
+	neverLed := latest.LastEpoch == latest.LeaderEpoch // the current epoch has no leader
+	return longer >= 2 || missesCommitted || longer == 1 && neverLed
 }
 
 func preferTrue(a, b bool) int {

@@ -221,6 +221,18 @@ func TestConflict(t *testing.T) {
 	})
 }
 
+func TestComparison_anEpochThatNobodyLedDoesNotOutweighALongerLog(t *testing.T) {
+	s := newReportingStage(t, "1,2,3 isr 1,2,3 leader 1 e4")
+	s.env.Observed.Absent = []int32{1, 2, 3}
+	s.apply(s.fence(1), s.fence(2), s.fence(3))
+	s.restart(1, 3)
+	epoch := s.partition().LeaderEpoch
+	s.apply(s.reports(1, logOf(epoch, 7)), s.reports(3, logOf(3, 10)))
+	if p := s.partition(); p.Leader != 3 {
+		t.Errorf("%+v", p)
+	}
+}
+
 func TestDamagedReplica_leadsOnlyIfNoOtherCan(t *testing.T) {
 	s := newReportingStage(t, "1,2,3 isr 1,2 leader 1 e4")
 	s.must(s.reports(1, LogReport{Damaged: true}), "1,2,3 isr 1,2 leader 2 e5")
