@@ -217,7 +217,9 @@ func (t *tieredPlanner) startEmpty(found *tier.Recovered) error {
 		index = max(index, topic.Index)
 	}
 	for _, name := range t.Topics {
-		named := func(topic *tier.RecoveredTopic) bool { return topic.Name == name || metadata.TopicDir(topic.ID) == name }
+		named := func(topic *tier.RecoveredTopic) bool {
+			return topic.Name == name || metadata.TopicDir(topic.ID) == name
+		}
 		if !slices.ContainsFunc(found.Topics, named) {
 			return fmt.Errorf("tiered storage has no topic %q", name)
 		}
