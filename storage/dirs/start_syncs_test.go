@@ -10,10 +10,22 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// disk is a file system in memory that is used like one on a disk.
-type disk struct{ *vfs.Mem }
+// slowDisk is a file system in memory that is used like one on a disk. Its directory syncs wait for release. A
+// vfs.Fault can't do that, because it runs under the file system's lock and would block all other calls.
+type slowDisk struct {
+	vfs.FS
+	release <-chan struct{}
+	failure error
+}
 
-func (disk) OnDisk() bool { return true }
+func (slowDisk) OnDisk() bool { return true }
+
+func (d slowDisk) SyncDir(name string) error {
+	if <-d.release; d.failure != nil {
+		return d.failure
+	}
+	return d.FS.SyncDir(name)
+}
 
 // On a disk, opening a Manager waits for no sync, but opening a log does: after a power loss, the previous clean
 // shutdown marker must not reappear once a log has been written to.
@@ -23,14 +35,7 @@ func TestManager_a_log_is_opened_once_the_directory_is_durable(t *testing.T) {
 			fsys := vfs.NewMem(vfs.MemOptions{})
 			testkit.Check(t, openTestManager(t, managerConfig(fsys)).Close())
 			release := make(chan struct{})
-			fsys.SetFault(func(op vfs.Op) error {
-				if op.Kind != vfs.OpSyncDir {
-					return nil
-				}
-				<-release
-				return failure
-			})
-			m := openTestManager(t, managerConfig(disk{fsys}))
+			m := openTestManager(t, managerConfig(slowDisk{FS: fsys, release: release, failure: failure}))
 			opened := make(chan error, 1)
 			go func() {
 				_, err := m.Open(testTP, testID, testConfig())
