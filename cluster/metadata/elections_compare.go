@@ -30,6 +30,8 @@ type comparison struct {
 	candidates int
 	// awaited is set if an active broker has yet to report. incomplete is set if any registered broker has yet to.
 	awaited, incomplete bool
+	// candidateDown is set if one of the brokers that have yet to report is a candidate.
+	candidateDown bool
 	// disputed is set if a replica has reported a conflict.
 	disputed bool
 }
@@ -43,6 +45,7 @@ func (e *elections) compareLogs(old, next *PartitionInfo) (c comparison) {
 		switch {
 		case !e.active(id):
 			c.incomplete = c.incomplete || e.img.Broker(id) != nil && (candidate || !slices.Contains(next.Adding, id))
+			c.candidateDown = c.candidateDown || e.img.Broker(id) != nil && candidate
 			continue
 		case slices.Contains(next.Offline, id), e.env.Observed.older(id):
 		case !reported || e.env.Observed.absent(id) || old.Leader != noBroker || r.LeaderEpoch != old.LeaderEpoch:
@@ -67,6 +70,15 @@ func (c comparison) conclusive() bool {
 		return true
 	}
 	return !c.awaited && (c.candidates >= 2 || !c.incomplete) && c.readableCandidates() > 0
+}
+
+// needsThirdLog reports whether the best log would make a candidate drop a longer log, only because of a leader epoch
+// that no other log has, while another candidate could settle that. No checksum covers an epoch.
+func (c comparison) needsThirdLog(best comparedLog) bool {
+	confirms := func(l comparedLog) bool { return l.broker != best.broker && l.LastEpoch >= best.LastEpoch }
+	longer := func(l comparedLog) bool { return l.candidate && l.End > best.End }
+	return c.candidateDown && !c.disputed && !best.Verified &&
+		slices.ContainsFunc(c.logs, longer) && !slices.ContainsFunc(c.logs, confirms)
 }
 
 func (c comparison) readableCandidates() (n int) {
@@ -125,12 +137,14 @@ func lostItsStart(log comparedLog, logs []comparedLog) bool {
 // hasFalseEpoch reports whether the log with the latest epoch must not be believed. No checksum covers an epoch, so one
 // that no other replica has doesn't outweigh longer logs that must hold all committed records: those of two candidates,
 // or that of one whose high watermark shows that records are missing. One isn't enough if it has started the dispute,
-// or may be a copy from before an unclean election.
+// or may be a copy from before an unclean election. Nor does the epoch outweigh two equal candidates of any length, if
+// following it would cost them committed records.
 func (e *elections) hasFalseEpoch(latest comparedLog, logs []comparedLog) bool {
 	unclean := e.img.UncleanEpoch(e.partition.id, e.partition.partition)
 	longer := 0
 	missesCommitted := false
 	for _, l := range logs {
+		missesCommitted = missesCommitted || l.broker != latest.broker && confirmedConflict(l, logs)
 		switch {
 		case l.broker == latest.broker:
 		case l.LastEpoch == latest.LastEpoch:
@@ -142,6 +156,14 @@ func (e *elections) hasFalseEpoch(latest comparedLog, logs []comparedLog) bool {
 	}
 	neverLed := latest.LastEpoch == latest.LeaderEpoch // the current epoch has no leader
 	return longer >= 2 || missesCommitted || longer == 1 && neverLed
+}
+
+// confirmedConflict reports whether a log is in conflict, and another candidate has reported a conflict too or ends at
+// the same place.
+func confirmedConflict(log comparedLog, logs []comparedLog) bool {
+	return log.Conflict && slices.ContainsFunc(logs, func(l comparedLog) bool {
+		return l.broker != log.broker && l.candidate && (l.Conflict || compareEnds(l.LogPosition, log.LogPosition) == 0)
+	})
 }
 
 func preferTrue(a, b bool) int {
@@ -175,7 +197,7 @@ func (e *elections) chooseWithoutISR(old, next *PartitionInfo, kind electionKind
 	if last := e.lastLeaderWithoutReport(next); last != noBroker && !c.awaited && !compared {
 		return choice{leader: last, unclean: true}
 	}
-	if c.conclusive() {
+	if c.conclusive() && !c.needsThirdLog(e.mostComplete(c.logs)) {
 		return e.chooseMostComplete(c)
 	}
 	if kind != electUnclean && (kind != electAny || !e.unclean || c.awaited) {

@@ -233,6 +233,31 @@ func TestComparison_anEpochThatNobodyLedDoesNotOutweighALongerLog(t *testing.T) 
 	}
 }
 
+func TestComparison_waitsForAThirdLogIfOnlyAnEpochSpeaksForTheShorterOne(t *testing.T) {
+	for third, leader := range map[LogReport]int32{logOf(3, 10): 2, logOf(4, 7): 1} {
+		s := newReportingStage(t, "1,2,3 isr 1,2,3 leader 1 e4")
+		s.env.Observed.Absent = []int32{1, 2, 3}
+		s.apply(s.fence(1), s.fence(2), s.fence(3))
+		s.restart(1, 2)
+		s.apply(s.reports(1, logOf(4, 7)), s.reports(2, logOf(3, 10)))
+		if p := s.partition(); p.Leader != noBroker {
+			t.Fatalf("with two logs: %+v", p)
+		}
+		s.restart(3)
+		s.apply(s.reports(3, third))
+		if p := s.partition(); p.Leader != leader {
+			t.Errorf("with %+v: %+v", third, p)
+		}
+	}
+}
+
+func TestConflict_twoFollowersOutweighALongerLogWithItsOwnEpoch(t *testing.T) {
+	s := newReportingStage(t, "1,2,3 isr 1 leader 1 e4 elr 2")
+	s.must(s.reports(3, LogReport{Conflict: true}), "1,2,3 e5 known 1,2,3")
+	s.apply(s.reports(1, logOf(3, 50)), s.reports(2, logOf(2, 9)))
+	s.must(s.reports(3, logOf(2, 9).with(conflicted).with(committed)), "1,2,3 isr 2,3 leader 2 e6")
+}
+
 func TestDamagedReplica_leadsOnlyIfNoOtherCan(t *testing.T) {
 	s := newReportingStage(t, "1,2,3 isr 1,2 leader 1 e4")
 	s.must(s.reports(1, LogReport{Damaged: true}), "1,2,3 isr 1,2 leader 2 e5")
