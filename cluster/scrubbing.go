@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -29,11 +30,12 @@ const (
 // ErrBrokerDown is the error of a request to the scrubber of a broker that can't be reached.
 var ErrBrokerDown = errors.New("it is down or doesn't respond")
 
-// scrubCall is a request to another broker's scrubber. With Read, the response is a storage.IntactRecords. With Step,
-// it is a scrub.Progress. With neither, it is the list of damaged replicas.
+// scrubCall is a request to another broker's scrubber. With Read, the response is a storage.IntactRecords. With
+// Compare, it is a storage.Fingerprints, and with Step a scrub.Progress. Otherwise it is the list of damaged replicas.
 type scrubCall struct {
-	Read *intactRead `json:"read,omitempty"`
-	Step *scrub.Step `json:"step,omitempty"`
+	Read    *intactRead `json:"read,omitempty"`
+	Compare *intactRead `json:"compare,omitempty"`
+	Step    *scrub.Step `json:"step,omitempty"`
 }
 
 type intactRead struct {
@@ -46,7 +48,7 @@ type intactRead struct {
 func (n *Node) newScrubber() *scrub.Scrubber {
 	return scrub.New(scrub.Config{
 		Rate: n.cfg.ScrubRate, Sources: n.repairSources, Behind: n.replicasBehind, NowMillis: n.cfg.Clock.NowMillis,
-		Logger: n.log,
+		Peers: n.comparisonPeers, Logger: n.log,
 		Replicas: func(yield func(scrub.Replica) bool) {
 			n.Partitions(func(p *replica.Partition) bool { return yield(p) })
 		},
@@ -88,6 +90,29 @@ func (n *Node) repairSources(r scrub.Replica) []scrub.Source {
 			}})
 	}
 	return append(inSync, others...)
+}
+
+// comparisonPeers returns the other in-sync replicas. They begin with this broker's successor in the ISR, so that every
+// broker serves as many comparisons as it requests.
+func (n *Node) comparisonPeers(r scrub.Replica) (peers []scrub.Peer, err error) {
+	tp := r.Name()
+	p, err := n.Partition(tp.Topic, tp.Partition)
+	info := n.latest.Load().Partition(tp.Topic, tp.Partition)
+	if err != nil || info == nil || len(info.Replicas) == 1 {
+		return nil, err
+	}
+	self := slices.Index(info.ISR, n.cfg.NodeID)
+	if self < 0 || len(info.ISR) == 1 || r.Stopped() {
+		return nil, scrub.ErrNotInSync
+	}
+	for _, id := range slices.Concat(info.ISR[self+1:], info.ISR[:self]) {
+		peers = append(peers, scrub.Peer{Name: fmt.Sprintf("broker %d", id),
+			Fingerprints: func(ctx context.Context, wanted storage.OffsetRange) (storage.Fingerprints, error) {
+				return callScrubber[storage.Fingerprints](ctx, n, id, scrubCall{Compare: &intactRead{Topic: tp.Topic,
+					TopicID: p.TopicID(), Partition: tp.Partition, Offsets: wanted}})
+			}})
+	}
+	return peers, nil
 }
 
 // replicasBehind returns the partitions that are assigned to this broker, but aren't in sync or aren't online here.
@@ -145,13 +170,16 @@ func (n *Node) serveScrubCall(call scrubCall) (any, error) {
 	default:
 		return nil, errNotRegistered // it doesn't host all its partitions yet
 	}
-	switch {
-	case call.Read != nil:
-		p, err := n.Partition(call.Read.Topic, call.Read.Partition)
-		if err != nil || p.TopicID() != call.Read.TopicID {
+	switch read := cmp.Or(call.Read, call.Compare); {
+	case read != nil:
+		p, err := n.Partition(read.Topic, read.Partition)
+		if err != nil || p.TopicID() != read.TopicID {
 			return nil, replica.ErrUnknownTopicOrPartition
 		}
-		return p.ReadIntact(call.Read.Offsets, repairChunkBytes)
+		if call.Compare != nil {
+			return p.Fingerprints(read.Offsets)
+		}
+		return p.ReadIntact(read.Offsets, repairChunkBytes)
 	case call.Step != nil:
 		return n.scrubber.Advance(*call.Step)
 	}

@@ -34,6 +34,8 @@ var ErrDamaged = fmt.Errorf("%w: the log is damaged", ErrCorruptMessage)
 type badExtent struct {
 	OffsetRange
 	pos, end int64
+	// valid is true if the bytes are valid batches after all, but not the right ones. A repair sets them aside.
+	valid bool
 }
 
 // Damaged returns the offsets that the log should hold but can't serve, because a closed segment is missing, shortened
@@ -55,6 +57,21 @@ func (l *Log) Damaged() []OffsetRange {
 		}
 	}
 	return ranges
+}
+
+// firstUndamaged returns the first part of the offsets that isn't damaged, or the zero range.
+func (l *Log) firstUndamaged(offsets OffsetRange) OffsetRange {
+	for _, r := range l.Damaged() {
+		if r.Start <= offsets.Start {
+			offsets.Start = max(offsets.Start, r.End)
+		} else {
+			offsets.End = min(offsets.End, r.Start)
+		}
+	}
+	if offsets.empty() {
+		return OffsetRange{}
+	}
+	return offsets
 }
 
 // appendRange appends r to sorted ranges, unless it is empty. It merges ranges that touch.
@@ -327,7 +344,7 @@ func (l *Log) compareWithManifest(v *view, i int, e manifestEntry, file fs.FileI
 	m := &l.manifest
 	if len(extents) == 0 && m.knowsBounds && file.Size() > e.bytes && s.base < m.bounds[deletionsRemovedBelow].Load() {
 		// A copy from before a compaction may have records whose tombstone or marker is gone.
-		extents = []badExtent{{OffsetRange: OffsetRange{Start: s.base, End: v.endOf(i)}, end: file.Size()}}
+		extents = []badExtent{{OffsetRange: OffsetRange{Start: s.base, End: v.endOf(i)}, end: file.Size(), valid: true}}
 	}
 	if len(extents) == 0 {
 		// The file was replaced by an intact one, whose indexes may differ, and which may not be compacted.

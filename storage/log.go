@@ -54,8 +54,9 @@ type Log struct {
 
 	manifest manifest
 	// everDamaged is true if any segment has been damaged or stale since the log was opened.
-	everDamaged atomic.Bool
-	hasSuspects atomic.Bool
+	everDamaged     atomic.Bool
+	hasSuspects     atomic.Bool
+	hasUnrecognized atomic.Bool
 	// repairs counts the completed repairs.
 	repairs atomic.Int64
 

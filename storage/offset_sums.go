@@ -71,7 +71,7 @@ func (s *segment) checkSums(h *handle, size int64) error {
 // findShifted returns the damaged place of a segment whose batches are valid, but have other sums than expected. That
 // is the whole segment, unless one batch explains the difference.
 func (sc *segmentScan) findShifted(expected offsetSums) badExtent {
-	place := badExtent{OffsetRange: sc.offsets, end: sc.size}
+	place := badExtent{OffsetRange: sc.offsets, end: sc.size, valid: true}
 	shifted, ok := sc.sums.shifted(expected)
 	for pos, next := int64(0), sc.offsets.Start; ok && pos <= shifted; {
 		h, valid := sc.headerAt(pos)

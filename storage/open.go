@@ -355,6 +355,8 @@ func (l *Log) loadSegments(f *dirListing, now int64) (*view, error) {
 				return nil, err
 			}
 			entries = entries[1:]
+		} else if l.manifest.replica && info.Size() > 0 {
+			s.markUnrecognized()
 		}
 	}
 	l.manifest.outdated.Store(len(v.segments) > 1)

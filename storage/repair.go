@@ -32,14 +32,7 @@ func (l *Log) compactedBelow() int64 {
 // ReadIntact returns the first undamaged part of the wanted offsets, of about maxBytes, with verified checksums. It is
 // how a replica helps another one to repair its log.
 func (l *Log) ReadIntact(wanted OffsetRange, maxBytes int64) (IntactRecords, error) {
-	covers := wanted.intersect(OffsetRange{Start: l.LogStartOffset(), End: l.LogEndOffset()})
-	for _, r := range l.Damaged() {
-		if r.Start <= covers.Start {
-			covers.Start = max(covers.Start, r.End)
-		} else {
-			covers.End = min(covers.End, r.Start)
-		}
-	}
+	covers := l.firstUndamaged(wanted.intersect(OffsetRange{Start: l.LogStartOffset(), End: l.LogEndOffset()}))
 	if covers.empty() {
 		return IntactRecords{}, nil
 	}

@@ -42,6 +42,9 @@ func (rp *logRepair) repairSegment(i int) error {
 			maxTime: timeEntry{timestamp: noTimestamp, rel: -1}}}
 	s, txns, err := r.write()
 	if err == nil && s != nil {
+		err = rp.log.setRejectedAside(old, h, rp.NowMillis)
+	}
+	if err == nil && s != nil {
 		if err = rp.log.swapIn(s, []*segment{old}, txns, rp.NowMillis, rp.truncationSeq); err == nil {
 			return nil
 		}

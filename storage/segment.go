@@ -77,6 +77,8 @@ type segment struct {
 	suspect atomic.Bool
 	// unverifiedBytes does the same for the bytes that an earlier process wrote; see OpenOptions.VerifyReads.
 	unverifiedBytes atomic.Int64
+	// unrecognized is set until Log.TakeUnrecognized has returned the segment.
+	unrecognized atomic.Bool
 	// wasRead is set by reads, and cleared by Verify.
 	wasRead atomic.Bool
 	// verifiedMillis is when this process created or last verified the segment, or 0.

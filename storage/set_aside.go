@@ -13,7 +13,7 @@ import (
 // After a crash, recovery ends the log at the first invalid batch that isn't known to have been durable. That is
 // normally a write that never reached the disk, but it could be corruption, so the valid batches behind it are set
 // aside instead of being deleted. Their files are named <first offset>.<time in milliseconds>.cut, and have the format
-// of a .log file.
+// of a .log file. A repair does the same with valid batches that it replaces.
 
 const (
 	suffixCut = ".cut"
@@ -21,8 +21,8 @@ const (
 	SetAsideMillis = 7 * 24 * 3600 * 1000
 )
 
-func (l *Log) cutFile(offset int64) string {
-	return offsetFile(offset, "."+strconv.FormatInt(l.nowMillis, 10)+suffixCut)
+func cutFileName(offset, millis int64) string {
+	return offsetFile(offset, "."+strconv.FormatInt(millis, 10)+suffixCut)
 }
 
 // parseCutFile returns the time at which a file was set aside, if the name is that of such a file.
@@ -55,7 +55,7 @@ func (l *Log) setAside(s *segment) error {
 	}
 	s.deleted.Store(true)
 	s.release()
-	name := l.cutFile(s.base)
+	name := cutFileName(s.base, l.nowMillis)
 	err := l.fs.Rename(s.path(suffixLog), l.dir+"/"+name)
 	if err == nil {
 		err = l.expireCutFile(name, l.nowMillis)
@@ -77,7 +77,7 @@ func (l *Log) setTailAside(s *segment, h *handle, pos, next int64) error {
 	if err != nil || len(extents) > 0 && extents[0].pos == pos && extents[0].end == size {
 		return err
 	}
-	name := l.cutFile(next)
+	name := cutFileName(next, l.nowMillis)
 	if err = copyPart(l.fs, h.log, l.dir+"/"+name, pos, size); err == nil {
 		return l.expireCutFile(name, l.nowMillis)
 	}
@@ -86,6 +86,28 @@ func (l *Log) setTailAside(s *segment, h *handle, pos, next int64) error {
 	}
 	if err := l.fs.Remove(l.dir + "/" + name); !errors.Is(err, fs.ErrNotExist) {
 		return err
+	}
+	return nil
+}
+
+// setRejectedAside copies the damaged places of s that hold valid batches. If it can't, they must not be replaced.
+func (l *Log) setRejectedAside(s *segment, h *handle, now int64) error {
+	for _, e := range s.badExtents() {
+		if !e.valid {
+			continue
+		}
+		name := cutFileName(e.Start, now)
+		if err := copyPart(l.fs, h.log, s.dir+"/"+name, e.pos, e.end); err != nil {
+			_ = l.fs.Remove(s.dir + "/" + name) // otherwise it expires after the next start
+			return err
+		}
+		l.mu.Lock()
+		l.nowMillis = max(l.nowMillis, now)
+		err := l.expireCutFile(name, now)
+		l.mu.Unlock()
+		if err != nil {
+			return err
+		}
 	}
 	return nil
 }

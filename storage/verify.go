@@ -40,6 +40,7 @@ func (s *segment) markSuspect() {
 	if !s.log.manifest.disabled {
 		s.suspect.Store(true)
 		s.log.hasSuspects.Store(true)
+		s.markUnrecognized()
 	}
 }
 
@@ -218,6 +219,16 @@ func (l *Log) recordVerified(s *segment, extents []badExtent, file fs.FileInfo, 
 	if !lostTxns && (len(extents) == 0 || slices.Equal(extents, s.badExtents())) {
 		return nil
 	}
+	return l.changeClosed(s, now, truncationSeq, func() {
+		s.reportDamage(extents)
+		if lostTxns || s.replayed.Load() {
+			s.markStaleState()
+		}
+	})
+}
+
+// changeClosed rolls s if it is active, calls change while it holds the log's locks, and makes the result durable.
+func (l *Log) changeClosed(s *segment, now, truncationSeq int64, change func()) error {
 	l.startMu.Lock()
 	defer l.startMu.Unlock()
 	l.syncMu.Lock()
@@ -228,10 +239,7 @@ func (l *Log) recordVerified(s *segment, extents []badExtent, file fs.FileInfo, 
 		err = l.roll(now, v.leo)
 	}
 	if err == nil {
-		s.reportDamage(extents)
-		if lostTxns || s.replayed.Load() {
-			s.markStaleState()
-		}
+		change()
 	}
 	l.mu.Unlock()
 	if err != nil {

@@ -26,6 +26,16 @@ func (p *Partition) ReadIntact(wanted storage.OffsetRange, maxBytes int64) (stor
 	return l.ReadIntact(wanted, maxBytes)
 }
 
+// Fingerprints describes batches for a comparison with another replica (see storage.Log.Fingerprints). It ignores the
+// high watermark: the other replica asks only for committed offsets, and may have learned of them first.
+func (p *Partition) Fingerprints(wanted storage.OffsetRange) (storage.Fingerprints, error) {
+	l, err := p.logNoWait()
+	if err != nil {
+		return storage.Fingerprints{}, err
+	}
+	return l.Fingerprints(wanted)
+}
+
 // ReadIntactRemote is like ReadIntact, for the partition's records in the object store. It blocks until they are
 // downloaded.
 func (p *Partition) ReadIntactRemote(

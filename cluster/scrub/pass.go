@@ -12,7 +12,7 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
-// A requested pass has two phases. All brokers verify their logs, and only then do they repair what is left. A broker
+// A requested pass has two phases. All brokers verify their logs, and only then compare and repair them. A broker
 // therefore never concludes that a log is beyond repair while another one doesn't know its own damage yet. The caller
 // drives the pass by repeating a Step, so a broker that restarts simply begins again.
 
@@ -53,6 +53,8 @@ type Progress struct {
 	Replicas   int   `json:"replicas"`
 	Bytes      int64 `json:"bytes"`
 	TotalBytes int64 `json:"totalBytes"`
+	// ComparedBytes is how much of TotalBytes the second phase has compared with other replicas.
+	ComparedBytes int64 `json:"comparedBytes,omitempty"`
 	// Repaired lists the replicas that were repaired, and Lost those whose loss was accepted.
 	Repaired []Damage `json:"repaired,omitempty"`
 	Lost     []Damage `json:"lost,omitempty"`
@@ -132,11 +134,15 @@ func (s *Scrubber) update(p *pass, change func(*Progress)) error {
 	return nil
 }
 
-func (s *Scrubber) verifyPass(ctx context.Context, p *pass, step Step) {
-	rate := newLimiter(max(s.cfg.Rate, UrgentRate))
+func (s *Scrubber) passLimiter(step Step) *limiter {
 	if step.Rate > 0 {
-		rate = newLimiter(max(step.Rate, MinRate))
+		return newLimiter(max(step.Rate, MinRate))
 	}
+	return newLimiter(max(s.cfg.Rate, UrgentRate))
+}
+
+func (s *Scrubber) verifyPass(ctx context.Context, p *pass, step Step) {
+	rate := s.passLimiter(step)
 	throttle := func(bytes int) error {
 		if err := s.update(p, func(progress *Progress) { progress.Bytes += int64(bytes) }); err != nil {
 			return err
@@ -183,10 +189,36 @@ func (s *Scrubber) verifyWhole(ctx context.Context, r Replica, throttle func(byt
 	return errors.Join(l.Err(), err, gapErr)
 }
 
+// comparePass compares the logs with their peers, and returns those whose comparison has failed.
+func (s *Scrubber) comparePass(ctx context.Context, p *pass, step Step) (unknown []Damage) {
+	wait := throttleParts(ctx, s.passLimiter(step))
+	throttle := func(part storage.Fingerprints) error {
+		return errors.Join(s.update(p, func(progress *Progress) { progress.ComparedBytes += part.Bytes }), wait(part))
+	}
+	for r, l := range s.openLogs {
+		err := s.compare(ctx, r, l, wholeLog(), throttle)
+		if errors.Is(err, errAbandoned) || ctx.Err() != nil {
+			break
+		}
+		// A dispute is reported as damage.
+		if err != nil && !isDispute(err) && !r.Stopped() {
+			unknown = appendListed(unknown, Damage{Partition: r.Name().String(), Error: err.Error()})
+		}
+	}
+	return unknown
+}
+
 func (s *Scrubber) repairPass(ctx context.Context, p *pass, step Step) {
+	uncompared := s.comparePass(ctx, p, step)
 	for attempt := 1; attempt <= repairAttempts; attempt++ {
 		left := false
 		for r, l := range s.openLogs {
+			if dispute, _ := s.difference(l); dispute != nil && attempt > 1 { // another broker's repair may have ended it
+				_ = s.compare(ctx, r, l, wholeLog(), throttleParts(ctx, s.passLimiter(step))) // an error leaves it open
+			}
+			if dispute, _ := s.difference(l); dispute != nil {
+				left = true
+			}
 			if !l.NeedsRepair() {
 				continue
 			}
@@ -211,6 +243,11 @@ func (s *Scrubber) repairPass(ctx context.Context, p *pass, step Step) {
 		progress.Damaged, progress.Done = damaged, true
 		for _, tp := range behind {
 			progress.Unknown = appendListed(progress.Unknown, Damage{Partition: tp.String(), Error: "it is not in sync"})
+		}
+		for _, d := range uncompared {
+			if !slices.ContainsFunc(progress.Unknown, func(listed Damage) bool { return listed.Partition == d.Partition }) {
+				progress.Unknown = appendListed(progress.Unknown, d)
+			}
 		}
 	})
 }

@@ -42,12 +42,14 @@ type Damage struct {
 	Offsets []storage.OffsetRange `json:"offsets"`
 	// Error is why the last repair failed. It is empty before the first attempt has ended.
 	Error string `json:"error,omitempty"`
+	// Disputed is true if the records are readable, but another replica has different ones.
+	Disputed bool `json:"disputed,omitempty"`
 }
 
 // Damaged lists the first MaxListed damaged replicas, sorted by name, and returns how many there are in all.
 func (s *Scrubber) Damaged() (listed []Damage, total int) {
 	for r, l := range s.openLogs {
-		if !l.NeedsRepair() {
+		if dispute, _ := s.difference(l); dispute == nil && !l.NeedsRepair() {
 			continue
 		}
 		if total++; total <= MaxListed {
@@ -81,6 +83,11 @@ func (s *Scrubber) damageOf(r Replica, l *storage.Log) Damage {
 	defer s.mu.Unlock()
 	if f, failed := s.failures[l]; failed {
 		d.Error = f.err.Error()
+	}
+	if dispute := s.differing[l]; dispute != nil && len(ranges) == 0 {
+		d.Offsets = []storage.OffsetRange{dispute.Offsets}
+		d.Error = dispute.Error()
+		d.Disputed = true
 	}
 	return d
 }
@@ -136,7 +143,7 @@ func (s *Scrubber) repair(ctx context.Context, r Replica, l *storage.Log) error 
 		s.cfg.Logger.Error("cannot repair a damaged log; retrying", "partition", name, "offsets", fmt.Sprint(l.Damaged()),
 			"error", err)
 	}
-	backoff := min(max(2*last.backoff, minRepairBackoff), maxRepairBackoff)
+	backoff := nextBackoff(last.backoff)
 	s.failures[l] = repairFailure{err: err, backoff: backoff, retryAt: time.Now().Add(backoff)}
 	return err
 }
@@ -162,6 +169,10 @@ func (s *Scrubber) repairFromSources(ctx context.Context, r Replica, l *storage.
 		}
 	}
 	return failure
+}
+
+func nextBackoff(last time.Duration) time.Duration {
+	return min(max(2*last, minRepairBackoff), maxRepairBackoff)
 }
 
 func sourceError(source Source, err error) error { return fmt.Errorf("%s: %w", source.Name, err) }

@@ -43,6 +43,7 @@ type Replica interface {
 	Log() (*storage.Log, error)
 	// Stopped reports whether the replica was deleted, or the broker is shutting down.
 	Stopped() bool
+	HighWatermark() int64
 	// WakeAll makes the waiting fetches read again.
 	WakeAll()
 }
@@ -65,6 +66,8 @@ type Config struct {
 	Replicas iter.Seq[Replica]
 	// Sources returns the other copies of a replica, the preferred one first.
 	Sources func(Replica) []Source
+	// Peers returns the other in-sync replicas of an in-sync replica, or ErrNotInSync. An only replica has none.
+	Peers func(Replica) ([]Peer, error)
 	// Behind returns the partitions that the metadata assigns to this broker, but that aren't in sync here.
 	Behind func() []storage.TopicPartition
 	// NowMillis is the clock that the logs use.
@@ -87,7 +90,9 @@ type Scrubber struct {
 	mu sync.Mutex
 	// failures has the logs whose last repair left damage.
 	failures map[*storage.Log]repairFailure
-	passes   []*pass
+	// differing has the logs that differed from their peers, each with its dispute if the peers didn't decide.
+	differing map[*storage.Log]*DisputeError
+	passes    []*pass
 	// passRequested is signaled when a pass has work to do.
 	passRequested chan struct{}
 }
@@ -95,7 +100,8 @@ type Scrubber struct {
 // New creates a Scrubber without starting it.
 func New(cfg Config) *Scrubber {
 	return &Scrubber{cfg: cfg, background: newLimiter(cfg.Rate), urgent: newLimiter(max(cfg.Rate, UrgentRate)),
-		failures: map[*storage.Log]repairFailure{}, passRequested: make(chan struct{}, 1)}
+		failures: map[*storage.Log]repairFailure{}, differing: map[*storage.Log]*DisputeError{},
+		passRequested: make(chan struct{}, 1)}
 }
 
 // Run runs the Scrubber until ctx is done.
@@ -103,6 +109,7 @@ func (s *Scrubber) Run(ctx context.Context) {
 	var loops sync.WaitGroup
 	loops.Go(func() { s.verifySuspects(ctx) })
 	loops.Go(func() { s.repairDamaged(ctx) })
+	loops.Go(func() { s.compareChanged(ctx) })
 	loops.Go(func() { s.runPasses(ctx) })
 	if s.cfg.Rate > 0 {
 		loops.Go(func() { s.verifyDaily(ctx) })
@@ -147,7 +154,12 @@ func (s *Scrubber) verifyDaily(ctx context.Context) {
 		complete := true
 		for _, r := range replicas {
 			l, err := r.Log()
-			complete = (err == nil && s.verifyInBackground(ctx, r, l, request, s.background) || r.Stopped()) && complete
+			verified := err == nil && s.verifyInBackground(ctx, r, l, request, s.background)
+			if verified {
+				// A difference is remembered. If a peer is down, the next pass compares the log.
+				_ = s.compare(ctx, r, l, wholeLog(), throttleParts(ctx, s.background))
+			}
+			complete = complete && (verified || r.Stopped())
 			if ctx.Err() != nil {
 				return
 			}

@@ -40,6 +40,7 @@ func (b *broker) Name() storage.TopicPartition { return partition }
 func (b *broker) OpenedLog() *storage.Log      { return b.log }
 func (b *broker) Log() (*storage.Log, error)   { return b.log, nil }
 func (b *broker) Stopped() bool                { return false }
+func (b *broker) HighWatermark() int64         { return b.log.LogEndOffset() }
 func (b *broker) WakeAll()                     {}
 
 // startBrokers starts n brokers with equal logs. Their files have one modification time, so that only reading them
@@ -61,6 +62,7 @@ func startBrokers(t *testing.T, n int, rate int64) []*broker {
 		b.Scrubber = New(Config{Rate: rate, Replicas: slices.Values([]Replica{b}), Logger: slog.New(slog.DiscardHandler),
 			NowMillis: func() int64 { return time.Now().UnixMilli() },
 			Behind:    func() []storage.TopicPartition { return nil },
+			Peers:     func(Replica) ([]Peer, error) { return peersOf(b, brokers), nil },
 			Sources:   func(Replica) []Source { return sourcesOf(b, brokers) }})
 		brokers[i] = b
 	}

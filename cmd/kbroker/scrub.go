@@ -39,8 +39,9 @@ func (p program) clusterScrubCommand() *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use: "scrub [HOST:PORT]", Short: "Verify every replica, and repair the damaged ones", Args: oneAddress,
-		Long: "Make every broker verify all its segments now, and repair missing or corrupt records from the other " +
-			"replicas or the object store. The command sends its requests to one broker, at the HTTP address HOST:PORT or " +
+		Long: "Make every broker verify all its segments now, compare them with the other replicas, and repair " +
+			"missing or corrupt records from those or the object store. " +
+			"The command sends its requests to one broker, at the HTTP address HOST:PORT or " +
 			"--http. It also works on a standalone broker.\n\nThe exit code is 0 only if every replica is intact or was " +
 			"repaired. It is 1 if a replica is still damaged, or couldn't be checked because its broker is down or too old.",
 		Example: "  kbroker cluster scrub\n  kbroker cluster scrub --accept-loss orders-0",
@@ -94,7 +95,11 @@ func runScrub(
 		for _, b := range response.Brokers {
 			verified = verified && (b.Verified || b.Error != "")
 			done = done && (b.Done || b.Error != "")
-			read, total = read+b.Bytes, total+max(b.Bytes, b.TotalBytes)
+			read += b.Bytes + b.ComparedBytes
+			total += max(b.Bytes, b.TotalBytes)
+			if len(response.Brokers) > 1 {
+				total += max(b.ComparedBytes, b.TotalBytes)
+			}
 		}
 		if done {
 			return response, raw, nil
@@ -171,6 +176,9 @@ func scrubVerdict(r httpapi.ScrubResponse) error {
 	case len(damaged) > 0 && unknown:
 		return fmt.Errorf("%s could not be repaired, and others could not be checked. Run the command again when all "+
 			"brokers are running and upgraded", text.Counted(len(damaged), "replica"))
+	case len(damaged) > 0 && damaged[0].Disputed:
+		return fmt.Errorf("the replicas of %s differ. Compare them with kbroker log dump, then stop the broker with the "+
+			"wrong records, move that partition's directory away, and start it", text.Printable(damaged[0].Partition))
 	case len(damaged) > 0:
 		return fmt.Errorf("%s could not be repaired. If no copy has the records, stop the broker and restore the "+
 			"segment file, or give them up with kbroker cluster scrub --accept-loss %s",

@@ -290,3 +290,43 @@ func TestCorruptLeaderEpoch_is_repaired(t *testing.T) {
 	}
 	wantRecords(t, c.Addrs(), "t", keys)
 }
+
+func TestForeignSegments_are_outvoted_or_reported(t *testing.T) {
+	t.Parallel()
+	c := proc.StartCluster(t, proc.ClusterConfig{Nodes: 3})
+	keys := fill(t, c.Addrs(), "t", 3)
+	fill(t, c.Addrs(), "pair", 2)
+	fill(t, c.Addrs(), "other", 3) // only the producer ID and the timestamps differ
+	files := func(b *proc.Broker, pattern string) []string {
+		return testkit.Must(filepath.Glob(filepath.Join(b.Dir, pattern)))
+	}
+	bad := c.Nodes[slices.IndexFunc(c.Nodes, func(b *proc.Broker) bool { return len(files(b, "pair-0")) > 0 })]
+	bad.Stop()
+	original := map[string][]byte{}
+	for _, i := range []int{1, 5} { // a closed segment, and the active one
+		foreign := testkit.Must(os.ReadFile(files(bad, "other-0/*.log")[i]))
+		path := files(bad, "t-0/*.log")[i]
+		original[path] = testkit.Must(os.ReadFile(path))
+		testkit.Check(t, os.WriteFile(path, foreign, 0o600))
+		testkit.Check(t, os.WriteFile(files(bad, "pair-0/*.log")[i], foreign, 0o600))
+	}
+	proc.StartTogether(t, bad)
+	for path, want := range original {
+		testkit.Await(t, timeout, "the repair of "+path, func() bool {
+			got, _ := os.ReadFile(path) // a repair may be replacing the file
+			return slices.Equal(got, want)
+		})
+	}
+	if kept := files(bad, "t-0/*.cut"); len(kept) != 2 {
+		t.Errorf("the replaced batches are in %v", kept)
+	}
+	wantRecords(t, c.Addrs(), "t", keys)
+	testkit.Eventually(t, timeout, func() error { return run(t, bad, false, "cluster status", "pair-0 is damaged") })
+	testkit.Eventually(t, timeout, func() error { return run(t, bad, false, "cluster scrub", "of pair-0 differ") })
+
+	bad.Stop()
+	testkit.Check(t, os.RemoveAll(filepath.Join(bad.Dir, "pair-0")))
+	proc.StartTogether(t, bad)
+	testkit.Check(t, c.AwaitWell(t.Context(), timeout))
+	testkit.Check(t, run(t, bad, true, "cluster scrub"))
+}

@@ -1,10 +1,12 @@
 package brokers
 
 import (
+	"context"
 	"slices"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/quorum"
+	"github.com/kbroker/kbroker/cluster/scrub"
 	"github.com/kbroker/kbroker/internal/sim/events"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/vfs"
@@ -140,6 +142,9 @@ func (l *life) scrub() {
 			request.VerifiedBeforeMillis = l.n.wall() + 1
 		}
 		r.verified = r.log.Verify(request) == nil && (r.verified || fullPass)
+		if fullPass && r.verified {
+			l.compare(r, info)
+		}
 		replaceable := info.Leader == l.n.id && len(info.ISR) > 1 && len(r.log.Damaged()) > 0
 		if r.log.NeedsRepair() && !replaceable && w.Chance(0.2) {
 			l.repair(r, info)
@@ -152,15 +157,42 @@ func (l *life) scrub() {
 	}
 }
 
+// compare compares an in-sync replica with those that it can reach.
+func (l *life) compare(r *hostedReplica, info *metadata.PartitionInfo) {
+	if !slices.Contains(info.ISR, l.n.id) {
+		return
+	}
+	c := scrub.Comparison{Log: r.log, NowMillis: l.n.wall()}
+	for _, id := range info.ISR {
+		if other := l.reachableReplica(id, r.tp); other != nil {
+			c.Peers = append(c.Peers, scrub.Peer{
+				Fingerprints: func(_ context.Context, wanted storage.OffsetRange) (storage.Fingerprints, error) {
+					return other.p.Fingerprints(wanted)
+				}})
+		}
+	}
+	if rejected, err := c.Run(context.Background(), storage.OffsetRange{End: r.p.HighWatermark()}); rejected {
+		l.w.Note("node %d is outvoted in %v: %v; %v is damaged", l.n.id, r.tp, err, r.log.Damaged())
+	}
+}
+
+// reachableReplica returns another node's replica, or nil if this node can't reach it.
+func (l *life) reachableReplica(id int32, tp storage.TopicPartition) *hostedReplica {
+	o := l.w.nodes[id-1].life
+	if o == nil || o == l || o.Dead || !l.w.reachable(id, l.n.id) {
+		return nil
+	}
+	return o.replicas[tp]
+}
+
 // repair fills a log's holes from the committed records of the replicas that it can reach.
 func (l *life) repair(r *hostedReplica, info *metadata.PartitionInfo) {
 	w := l.w
 	for _, id := range info.Replicas {
-		o := w.nodes[id-1].life
-		if o == nil || o == l || o.Dead || o.replicas[r.tp] == nil || !w.reachable(id, l.n.id) {
+		source := l.reachableReplica(id, r.tp)
+		if source == nil {
 			continue
 		}
-		source := o.replicas[r.tp]
 		err := r.log.Repair(storage.RepairRequest{NowMillis: l.n.wall(), InSync: slices.Contains(info.ISR, id),
 			Fetch: func(wanted storage.OffsetRange) (storage.IntactRecords, error) {
 				wanted.End = min(wanted.End, source.p.HighWatermark())

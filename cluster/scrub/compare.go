@@ -1,0 +1,114 @@
+package scrub
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/kbroker/kbroker/storage"
+)
+
+// Peer is another replica that is in sync, and therefore has every committed batch.
+type Peer struct {
+	// Name identifies the replica in messages, as in "broker 2".
+	Name string
+	// Fingerprints is like storage.Log.Fingerprints.
+	Fingerprints func(ctx context.Context, wanted storage.OffsetRange) (storage.Fingerprints, error)
+}
+
+// DisputeError means that a replica differs from a peer, and that no other peer decides which one is right.
+type DisputeError struct {
+	Offsets storage.OffsetRange
+	Peer    string
+}
+
+func (e *DisputeError) Error() string {
+	return e.Peer + " has other records there, and no third replica decides which are right"
+}
+
+// Comparison compares an in-sync replica with its peers. It has no goroutine and no clock.
+type Comparison struct {
+	Log       *storage.Log
+	Peers     []Peer
+	NowMillis int64
+	// Throttle, if set, is called for each part of the log. It may block, and an error from it ends the comparison.
+	Throttle func(part storage.Fingerprints) error
+}
+
+// Run compares committed offsets, and reports whether it has turned any into damage (storage.Log.Reject).
+func (c Comparison) Run(ctx context.Context, offsets storage.OffsetRange) (rejected bool, err error) {
+	for len(c.Peers) > 0 && offsets.Start < offsets.End {
+		own, err := c.Log.Fingerprints(offsets)
+		if err != nil || !overlap(own.Covers, offsets) {
+			return rejected, err
+		}
+		if c.Throttle != nil {
+			if err := c.Throttle(own); err != nil {
+				return rejected, err
+			}
+		}
+		wrong, found, err := c.vote(ctx, own)
+		if found {
+			rejected = true
+			err = c.Log.Reject(wrong, c.NowMillis)
+		}
+		if err != nil {
+			return rejected, err
+		}
+		offsets.Start = own.Covers.End
+	}
+	return rejected, nil
+}
+
+// vote asks one peer after the other, until one confirms this part of the log. If none does, it returns the batch that
+// they have outvoted, if any.
+func (c Comparison) vote(
+	ctx context.Context, own storage.Fingerprints,
+) (wrong storage.Fingerprint, found bool, err error) {
+	var against []contradiction
+	var dispute, failure error
+	for _, peer := range c.Peers {
+		switch v, err := askPeer(ctx, peer, own); {
+		case err != nil:
+			failure = fmt.Errorf("it couldn't be compared with %s: %w", peer.Name, err)
+		case v.contradiction != nil:
+			against = append(against, *v.contradiction)
+			dispute = &DisputeError{Offsets: v.contradiction.own.Offsets, Peer: peer.Name}
+		case v.complete:
+			return wrong, false, nil
+		}
+	}
+	if wrong, found = outvoted(against); found {
+		return wrong, true, nil
+	}
+	return wrong, false, cmp.Or(dispute, failure)
+}
+
+// verdict is what one peer says about part of a log.
+type verdict struct {
+	contradiction *contradiction
+	// complete is false if the peer lacks some of the offsets, because of damage or retention.
+	complete bool
+}
+
+func askPeer(ctx context.Context, peer Peer, own storage.Fingerprints) (verdict, error) {
+	complete := true
+	for wanted := own.Covers; wanted.Start < wanted.End; {
+		other, err := peer.Fingerprints(ctx, wanted)
+		if err != nil || !overlap(other.Covers, wanted) {
+			return verdict{}, err
+		}
+		if c, found := firstContradiction(own, other); found {
+			return verdict{contradiction: &c}, nil
+		}
+		complete = complete && other.Covers.Start == wanted.Start
+		wanted.Start = other.Covers.End
+	}
+	return verdict{complete: complete}, nil
+}
+
+func isDispute(err error) bool {
+	_, ok := errors.AsType[*DisputeError](err)
+	return ok
+}

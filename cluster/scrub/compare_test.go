@@ -1,0 +1,188 @@
+package scrub
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"math/rand/v2"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
+	"github.com/kbroker/kbroker/storage"
+	"github.com/kbroker/kbroker/storage/batch"
+	"github.com/kbroker/kbroker/storage/vfs"
+)
+
+func peersOf(self *broker, brokers []*broker) (peers []Peer) {
+	for _, b := range brokers {
+		list := func(_ context.Context, wanted storage.OffsetRange) (received storage.Fingerprints, err error) {
+			if b.down.Load() {
+				return received, errors.New("down")
+			}
+			sent, err := b.log.Fingerprints(wanted)
+			return received, errors.Join(err, json.Unmarshal(testkit.Must(json.Marshal(sent)), &received))
+		}
+		if b != self {
+			peers = append(peers, Peer{Name: "peer", Fingerprints: list})
+		}
+	}
+	return peers
+}
+
+// forge replaces the second batch of segment i with a valid one that has another value.
+func (b *broker) forge(t *testing.T, i int, mark string) {
+	value := make([]byte, valueBytes)
+	copy(value, "oops"+mark)
+	forged := batch.NewBuilder().Append(time.Now().UnixMilli(), nil, value).Build()
+	const magicAt = 16 // behind the offset, the length and the leader epoch
+	f := testkit.Must(b.fs.Open(segmentFile(i), os.O_RDWR))
+	testkit.Must(f.WriteAt(forged[magicAt:], int64(len(forged)+magicAt)))
+	testkit.Check(t, f.Close())
+}
+
+func (b *broker) setAside() (content string) {
+	for _, e := range testkit.Must(b.fs.ReadDir("/t-0")) {
+		if strings.HasSuffix(e.Name(), ".cut") {
+			content += string(testkit.Must(vfs.ReadFile(b.fs, "/t-0/"+e.Name(), 1<<30)))
+		}
+	}
+	return content
+}
+
+func TestPass_replaces_valid_batches_that_two_replicas_contradict(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		brokers := startBrokers(t, 3, 0)
+		for i, b := range brokers {
+			b.forge(t, i, "")
+		}
+		for i, p := range runPass(t, brokers, Step{ID: "a"}) {
+			if len(p.Repaired) != 1 || len(p.Damaged)+len(p.Unknown) > 0 || !brokers[i].intact(i) {
+				t.Errorf("broker %d: %+v", i, p)
+			}
+			if !strings.Contains(brokers[i].setAside(), "oops") {
+				t.Errorf("broker %d hasn't kept the batch", i)
+			}
+		}
+	})
+}
+
+func TestPass_changes_nothing_without_a_majority(t *testing.T) {
+	for _, n := range []int{2, 3} {
+		synctest.Test(t, func(t *testing.T) {
+			brokers := startBrokers(t, n, 0)
+			for i, b := range brokers[1:] {
+				b.forge(t, 2, strings.Repeat("!", i))
+			}
+			for i, p := range runPass(t, brokers, Step{ID: "a", AcceptLoss: []string{"t-0"}}) {
+				if len(p.Damaged) != 1 || !p.Damaged[0].Disputed || p.Damaged[0].Offsets[0].String() != "9..9" ||
+					brokers[i].log.NeedsRepair() || brokers[i].intact(2) != (i == 0) {
+					t.Errorf("broker %d of %d: %+v", i, n, p)
+				}
+			}
+		})
+	}
+}
+
+func TestPass_does_not_vouch_for_a_log_that_it_could_not_compare(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		brokers := startBrokers(t, 2, 0)
+		brokers[1].down.Store(true)
+		if p := runPass(t, brokers, Step{ID: "a"})[0]; len(p.Unknown) != 1 {
+			t.Errorf("%+v", p)
+		}
+	})
+}
+
+func TestScrubber_ends_a_dispute_when_the_third_replica_returns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		brokers := startBrokers(t, 3, 1<<20)
+		brokers[0].forge(t, 1, "")
+		for _, down := range []bool{true, false} {
+			brokers[2].down.Store(down)
+			time.Sleep(firstPassDelay + time.Minute)
+			for i, b := range brokers[:2] {
+				if _, n := b.Damaged(); (n == 1) != down || b.intact(1) != (i == 1 || !down) {
+					t.Fatalf("the third replica is down: %v; broker %d reports %d replicas", down, i, n)
+				}
+			}
+		}
+	})
+}
+
+func TestFirstContradiction(t *testing.T) {
+	whole := func(start, end int64, crc uint32) storage.Fingerprint {
+		return storage.Fingerprint{Offsets: storage.OffsetRange{Start: start, End: end}, CRC: crc, Whole: true}
+	}
+	own := whole(4, 6, 1)
+	for name, c := range map[string]struct {
+		other storage.FingerprintList
+		want  bool
+	}{
+		"the same batch":         {storage.FingerprintList{own}, false},
+		"a compacted batch":      {storage.FingerprintList{{Offsets: own.Offsets, CRC: 2}}, false},
+		"a removed batch":        {storage.FingerprintList{whole(0, 4, 2), whole(6, 9, 3)}, false},
+		"an equal, older batch":  {storage.FingerprintList{whole(0, 2, 1), own}, false},
+		"other records":          {storage.FingerprintList{whole(4, 6, 2)}, true},
+		"other boundaries":       {storage.FingerprintList{whole(3, 5, 1)}, true},
+		"another epoch":          {storage.FingerprintList{{Offsets: own.Offsets, LeaderEpoch: 1}}, true},
+		"a batch moved to a gap": {storage.FingerprintList{whole(0, 2, 1)}, true},
+	} {
+		a := storage.Fingerprints{Covers: wholeLog(), Batches: storage.FingerprintList{own}}
+		b := storage.Fingerprints{Covers: wholeLog(), Batches: c.other}
+		_, forward := firstContradiction(a, b)
+		_, backward := firstContradiction(b, a)
+		if forward != c.want || backward != c.want {
+			t.Errorf("%s: %v, and the other way round %v", name, forward, backward)
+		}
+	}
+}
+
+func TestComparison_accepts_replicas_that_roll_and_compact_at_different_times(t *testing.T) {
+	for seed := range uint64(20) {
+		random := rand.New(rand.NewPCG(seed, 0))
+		cfg := storage.DefaultLogConfig()
+		cfg.Compact = true
+		cfg.DeleteRetentionMillis = 50
+		brokers := []*broker{{}, {}}
+		for _, b := range brokers {
+			b.log = testkit.Must(storage.OpenLog(vfs.NewMem(vfs.MemOptions{}), "/t-0", partition, storage.TopicID{}, cfg,
+				storage.OpenOptions{}))
+		}
+		differed := false
+		for now := int64(1); now < 400; now++ {
+			builder := batch.NewBuilder()
+			for range 1 + random.IntN(2) { // few keys and one timestamp, so that many batches are equal
+				builder.Append(1, []byte{byte(random.IntN(8))}, [][]byte{nil, {1}}[random.IntN(2)])
+			}
+			built := builder.Build()
+			for _, b := range brokers {
+				parsed := testkit.Must(batch.Parse(slices.Clone(built)))
+				testkit.Must(b.log.AppendAsLeader(storage.LeaderAppend{NowMillis: now, Batch: parsed}))
+			}
+			if random.IntN(10) > 0 {
+				continue
+			}
+			b := brokers[random.IntN(2)]
+			compact(t, b.log, now)
+			differed = differed || brokers[0].log.Size() != brokers[1].log.Size()
+			if _, err := (Comparison{Log: b.log, Peers: peersOf(b, brokers)}).Run(t.Context(), wholeLog()); err != nil {
+				t.Fatalf("seed %d: %v", seed, err)
+			}
+		}
+		if !differed {
+			t.Fatalf("seed %d: nothing was compacted", seed)
+		}
+	}
+}
+
+func compact(t *testing.T, l *storage.Log, now int64) {
+	testkit.Must(l.RollActive(now, 1))
+	testkit.Check(t, l.Sync())
+	l.SetHighWatermark(l.LogEndOffset())
+	testkit.Must(l.Clean(storage.CleanRequest{NowMillis: now, Keys: storage.NewOffsetMap(1<<16, 0.9)}))
+}

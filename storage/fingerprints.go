@@ -1,0 +1,184 @@
+package storage
+
+import (
+	"encoding/base64"
+	"encoding/binary"
+	"fmt"
+	"slices"
+
+	"github.com/kbroker/kbroker/storage/batch"
+)
+
+// A checksum shows that a batch is valid, but not that it belongs where it is: it covers neither the offset nor the
+// leader epoch, and a file from another log has valid checksums too. Only the other replicas can tell. This file
+// describes batches for that comparison, and acts on its result. Package scrub decides.
+
+// Fingerprint identifies a batch. Compaction changes only Whole and CRC.
+type Fingerprint struct {
+	Offsets     OffsetRange
+	LeaderEpoch int32
+	CRC         uint32
+	// Whole is true if the batch has the bytes that its leader wrote.
+	Whole bool
+}
+
+func fingerprintOf(h *batch.Header) Fingerprint {
+	_, rewritten := h.DeleteHorizonMillis()
+	return Fingerprint{
+		Offsets:     OffsetRange{Start: h.BaseOffset, End: h.NextOffset()},
+		LeaderEpoch: h.LeaderEpoch,
+		CRC:         h.CRC,
+		Whole:       !rewritten && h.NumRecords == h.LastOffsetDelta+1,
+	}
+}
+
+// FingerprintList is sorted by offset. Its text form is the base64 encoding of the big-endian fields, because JSON
+// objects would be larger than small batches.
+type FingerprintList []Fingerprint
+
+// MarshalText implements encoding.TextMarshaler.
+func (f FingerprintList) MarshalText() ([]byte, error) {
+	b, err := binary.Append(nil, binary.BigEndian, []Fingerprint(f))
+	return base64.StdEncoding.AppendEncode(nil, b), err
+}
+
+// UnmarshalText implements encoding.TextUnmarshaler.
+func (f *FingerprintList) UnmarshalText(text []byte) error {
+	b, err := base64.StdEncoding.AppendDecode(nil, text)
+	if err != nil {
+		return err
+	}
+	size := binary.Size(Fingerprint{})
+	*f = make(FingerprintList, (len(b)+size-1)/size) // Decode rejects a partial one
+	_, err = binary.Decode(b, binary.BigEndian, []Fingerprint(*f))
+	return err
+}
+
+// Fingerprints describes part of a log.
+type Fingerprints struct {
+	// Covers are the offsets whose batches are all listed. It is empty if the log has none of the requested offsets.
+	Covers  OffsetRange     `json:"covers"`
+	Batches FingerprintList `json:"batches"`
+	// Bytes is the size of the batches. ReadBytes estimates how much of that was read to get their headers.
+	Bytes     int64 `json:"bytes"`
+	ReadBytes int   `json:"readBytes"`
+}
+
+const (
+	// maxFingerprints limits the batches of one call of Log.Fingerprints.
+	maxFingerprints = 512
+	// headerReadBytes is what a disk reads for the header of a large batch.
+	headerReadBytes = 4 << 10
+)
+
+// Fingerprints describes the first undamaged batches that have wanted offsets. It reads only headers.
+func (l *Log) Fingerprints(wanted OffsetRange) (found Fingerprints, err error) {
+	err = l.withView(func(v *view) error {
+		found = Fingerprints{Covers: l.firstUndamaged(wanted.intersect(OffsetRange{Start: v.start, End: v.leo}))}
+		if found.Covers.empty() {
+			return nil
+		}
+		i := v.floor(found.Covers.Start)
+		found.Covers.End = min(found.Covers.End, v.endOf(i))
+		if err := v.segments[i].addFingerprints(&found, v.sizeOf(i)); err != nil {
+			return l.readError(v.segments[i], err)
+		}
+		return nil
+	})
+	return found, err
+}
+
+func (s *segment) addFingerprints(to *Fingerprints, size int64) error {
+	h, err := s.acquire()
+	if err != nil {
+		return err
+	}
+	defer h.unref()
+	pos, err := s.position(h, size, to.Covers.Start)
+	if err != nil {
+		return err
+	}
+	w := s.newWalker(h, pos, size)
+	defer w.close()
+	next := s.base
+	for w.next() && w.header.BaseOffset < to.Covers.End {
+		if w.header.BaseOffset < next {
+			return fmt.Errorf("%w: base offset %d is too low", ErrInvalidBatch, w.header.BaseOffset)
+		}
+		if len(to.Batches) == maxFingerprints || to.ReadBytes >= scanBuffer {
+			to.Covers.End = next
+			break
+		}
+		to.Batches = append(to.Batches, fingerprintOf(&w.header))
+		to.Bytes += w.size
+		to.ReadBytes += min(int(w.size), headerReadBytes)
+		next = w.header.NextOffset()
+	}
+	return w.err
+}
+
+// markUnrecognized records that the manifest doesn't show the segment's file to be the one that this log wrote.
+func (s *segment) markUnrecognized() {
+	s.unrecognized.Store(true)
+	s.log.hasUnrecognized.Store(true)
+}
+
+// TakeUnrecognized returns, once, the first offset of each segment whose file may have been replaced: those that have
+// changed, and those that weren't in the manifest when the log was opened, such as the active one.
+func (l *Log) TakeUnrecognized() (offsets []int64) {
+	if !l.hasUnrecognized.Swap(false) {
+		return nil
+	}
+	v := l.view.Load()
+	for _, s := range v.segments[v.floor(v.start):] {
+		if s.unrecognized.Swap(false) {
+			offsets = append(offsets, max(s.base, v.start))
+		}
+	}
+	return offsets
+}
+
+// Reject turns a batch that the other replicas contradict into damage, together with the gap in front of it and the
+// rest of its segment. Repair then replaces these batches, and sets them aside. Reject fails if the log doesn't have
+// that batch any more.
+func (l *Log) Reject(wrong Fingerprint, now int64) error {
+	truncationSeq := l.truncationSeq.Load()
+	v := l.view.Load()
+	i := v.floor(max(wrong.Offsets.Start, v.start))
+	s := v.segments[i]
+	place, err := s.placeOf(wrong, v.sizeOf(i))
+	if err != nil {
+		return err
+	}
+	return l.changeClosed(s, now, truncationSeq, func() {
+		v := l.view.Load()
+		place.End = v.endOf(v.floor(s.base))
+		place.end = s.size.Load()
+		earlier := slices.DeleteFunc(slices.Clone(s.badExtents()), func(e badExtent) bool { return e.pos >= place.pos })
+		s.reportDamage(append(earlier, place))
+		s.markStaleState()
+	})
+}
+
+// placeOf returns a place that starts behind the predecessor of the given batch, and has no end yet.
+func (s *segment) placeOf(wanted Fingerprint, size int64) (badExtent, error) {
+	h, err := s.acquire()
+	if err != nil {
+		return badExtent{}, err
+	}
+	defer h.unref()
+	place := badExtent{OffsetRange: OffsetRange{Start: s.base}, valid: true}
+	w := s.newWalker(h, 0, size)
+	defer w.close()
+	for w.next() {
+		if fingerprintOf(&w.header) == wanted {
+			return place, nil
+		}
+		place.Start = w.header.NextOffset()
+		place.pos = w.pos + w.size
+	}
+	if w.err != nil {
+		return badExtent{}, s.log.readError(s, w.err)
+	}
+	return badExtent{}, errSegmentsGone
+}
