@@ -47,6 +47,25 @@ func withLatestMetadata(brokers []Broker) Broker {
 	})
 }
 
+// metadataSpreadTimeout is how long a call waits for a running broker to learn of its change.
+const metadataSpreadTimeout = 2 * time.Second
+
+// awaitMetadata waits until the undisturbed brokers have applied the metadata up to index, so that a test's next
+// request sees a change on any of them. The change is committed, so a broker that stays behind is no error.
+func (c *Control) awaitMetadata(ctx context.Context, index uint64) {
+	ctx, cancel := context.WithTimeout(ctx, metadataSpreadTimeout)
+	defer cancel()
+	running := map[int32]bool{}
+	for _, b := range c.listBrokers() {
+		running[b.ID] = b.State == BrokerRunning
+	}
+	for _, b := range c.cfg.Brokers() {
+		if running[b.Node().NodeID()] {
+			_ = b.Node().AwaitImage(ctx, func(img *metadata.Image) bool { return img.Index >= index })
+		}
+	}
+}
+
 // leaderOf returns the leader replica of a partition according to the latest metadata. A paused or disconnected broker
 // may still consider itself the leader, so its own view is not used.
 func leaderOf(brokers []Broker, topic string, partition int32) (*replica.Partition, error) {

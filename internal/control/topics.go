@@ -163,6 +163,7 @@ func (c *Control) CreateTopics(ctx context.Context, topics []NewTopic) ([]Topic,
 			}
 		}
 	}
+	c.awaitMetadata(ctx, b.Node().Image().Index)
 	all := []Topic{}
 	for _, t := range topics {
 		d, err := c.showTopic(ctx, TopicName{t.Name})
