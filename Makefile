@@ -23,6 +23,9 @@ CONCURRENT = $(shell grep -rlE --include='*.go' --exclude='*_test.go' '^\s+go [a
 	cluster groupcoord handlers internal storage wire | grep -vE '^internal/(sim|testutil)/' | sed 's|^|./|; s|/[^/]*$$||' | sort -u)
 # Tests that measure sizes or try every crash point. They are slow under the race detector, so only the nightly run adds it.
 SLOW_IN_RACE := every_operation|at_any_point|_anywhere_|in_each_way|AgreeWithAModel|TestLogStart|_CONN_22_t|TestDiskBudget_[ash]|_brings_a_node|_decompression_limit|_fails_during_the_move|_first_error_stops
+# Tests that analyze the source with Go's type checker, and those of kbrokertest that put whole brokers under load. CI runs them.
+ANALYSES := ./internal/testutil/deletions ./internal/testutil/mutate
+UNDER_LOAD := ^TestRequests_(unusual|CONN_22_t)|^TestReset_under_load|^TestCluster_(TXN|CGRP|accepts)
 # The suites with real clients that make test runs, and those that CI adds. make test-nightly runs all.
 QUICK_COMPAT := ./compat-tests/franzgo ./compat-tests/kcat
 CI_COMPAT := $(addprefix ./compat-tests/,chaos cluster crash scrub program)
@@ -68,8 +71,8 @@ test test-more: export RAPID_SEED ?= 1
 # With -short, a test of many seeds or crash points runs a sample of them.
 test: ## unit tests, franz-go and kcat (which it installs); needs only Go, and is quiet unless something fails
 	@compat-tests/kcat/install.sh & kcat=$$!; $(MAKE) --no-print-directory --silent build; built=$$?; wait $$kcat && exit $$built
-	@set -o pipefail; KBROKER_BIN=$(CURDIR)/$(BIN) $(GO) test -short -skip '$(KGO_SUITE)' -p 4 -timeout 10m \
-	$(WAITING) $(QUICK_COMPAT) $(filter-out $(SIMULATIONS),$(UNIT)) | \
+	@set -o pipefail; KBROKER_BIN=$(CURDIR)/$(BIN) $(GO) test -short -skip '$(KGO_SUITE)|$(UNDER_LOAD)' -p 4 -timeout 10m \
+	$(WAITING) $(QUICK_COMPAT) $(filter-out $(SIMULATIONS) $(subst ./,%/,$(ANALYSES)),$(UNIT)) | \
 	awk '/^ok  /{n++; next} /^\?/{next} {print; fflush()} /^FAIL\t/{f++} END{print "packages: " n+0 " passed, " f+0 " failed"}'
 
 test-all: ## everything that CI runs: make test, then make test-more
@@ -79,10 +82,11 @@ test-all: ## everything that CI runs: make test, then make test-more
 # The work that only computes runs at the lowest priority beside the tests that mostly wait. go list compiles what make race links.
 test-more: build ## the rest of CI: linters, the public API, simulations, clusters of real processes, franz-go's own tests, the race detector
 	{ CGO_ENABLED=1 nice -n 19 $(GO) list -race -export -deps -test $(CONCURRENT) >/dev/null; \
-	nice -n 19 $(GO) test -short -p 1 -timeout 30m $(SIMULATIONS); } & sims=$$!; \
+	nice -n 19 $(GO) test -short -p 1 -timeout 30m $(SIMULATIONS) $(ANALYSES); } & sims=$$!; \
 	nice -n 19 $(MAKE) --keep-going cross api APIFLAGS=-short VET_SYSTEMS= & types=$$!; \
 	nice -n 19 $(MAKE) lint LINT_SHORT=1 & checks=$$!; failed=0; \
 	$(COMPAT_TEST) -short $(CI_COMPAT) || failed=1; \
+	$(GO) test -short ./kbrokertest -run '$(UNDER_LOAD)' || failed=1; \
 	$(COMPAT_TEST) ./compat-tests/franzgo -run '$(KGO_SUITE).*cluster' || failed=1; \
 	$(MAKE) race RACEFLAGS='-short -skip "$(SLOW_IN_RACE)"' RACED='$(CONCURRENT)' || failed=1; \
 	wait $$sims || failed=1; wait $$types || failed=1; wait $$checks && exit $$failed
