@@ -6,20 +6,22 @@
 #   KPERF_KAFKA=1 bench/cluster.sh        and Kafka
 #   KPERF_TLS=1                           produce only, with TLS for clients and between the brokers
 #   KPERF_ROUNDS=10                       how often a node is killed, paused, restarted
-#   KPERF_ONLY="produce latency failover" some of: idle produce latency failover pause restart catchup many
+#   KPERF_ONLY="produce latency failover" some of: idle produce latency failover pause restart catchup scrub many full-restart
+#   KBROKER_BIN=path                      another build
 set -euo pipefail
 cd "$(dirname "$0")/.."
 work=$(mktemp -d)
 out=${KPERF_OUT:-bench/cluster.jsonl}
 rounds=${KPERF_ROUNDS:-3}
-only=" ${KPERF_ONLY:-idle produce latency failover pause restart catchup many} "
+only=" ${KPERF_ONLY:-idle produce latency failover pause restart catchup scrub many full-restart} "
 tls=() broker_tls=()
 if [ "${KPERF_TLS:-}" = 1 ]; then
   only=" produce " tls=(-tls) broker_tls=(--tls --cluster-key only-for-this-benchmark)
 fi
 : > "$out"
 go build -o "$work/kperf" ./bench/kperf
-[ -x bin/kbroker ] || make build
+kbroker=${KBROKER_BIN:-bin/kbroker}
+[ -x "$kbroker" ] || make build
 base=${KPERF_PORT:-27100}
 declare -A pid
 cleanup() {
@@ -34,11 +36,11 @@ trap cleanup EXIT
 join=127.0.0.1:$((base + 21)),127.0.0.1:$((base + 22)),127.0.0.1:$((base + 23))
 node() { # N: starts it, or starts it again
   local n=$1
-  bin/kbroker --node-id "$n" --listen "127.0.0.1:$((base + n))" --internal "127.0.0.1:$((base + 10 + n))" --gossip "127.0.0.1:$((base + 20 + n))" \
+  "$kbroker" --node-id "$n" --listen "127.0.0.1:$((base + n))" --internal "127.0.0.1:$((base + 10 + n))" --gossip "127.0.0.1:$((base + 20 + n))" \
     --http "127.0.0.1:$((base + 30 + n))" --bootstrap-expect 3 --join "$join" --data-dir "$work/n$n" --log-level warn "${broker_tls[@]}" >> "$work/n$n.log" 2>&1 &
   pid[$n]=$!
 }
-healthy() { bin/kbroker cluster status --http "127.0.0.1:$((base + 31))" >/dev/null 2>&1; }
+healthy() { "$kbroker" cluster status --http "127.0.0.1:$((base + 31))" >/dev/null 2>&1; }
 await() { for _ in $(seq 1200); do healthy && return; sleep 0.05; done; echo "the cluster isn't healthy after a minute" >&2; tail -n 5 "$work"/n*.log >&2; exit 1; }
 ours=127.0.0.1:$((base + 1)),127.0.0.1:$((base + 2)),127.0.0.1:$((base + 3))
 nodes() { echo "1=${pid[1]},2=${pid[2]},3=${pid[3]}"; }
@@ -116,9 +118,39 @@ if wanted catchup; then
   wait $waiter
   tee -a "$out" < "$work/caught"
 fi
+if wanted scrub; then
+  # Scrubs of 75 MB on each broker run back to back, at the command's default rate.
+  "$work/kperf" produce -brokers "$ours" -replicas 3 -topic scrubbed -batch 100 -records 700000 >/dev/null
+  settle
+  for _ in $(seq "$rounds"); do
+    measure kbroker "latency, no scrub" latency -brokers "$ours" -replicas 3 -topic lat3 -rate 1000 -seconds 5
+    touch "$work/scrubbing"
+    while [ -e "$work/scrubbing" ]; do "$kbroker" cluster scrub --http "127.0.0.1:$((base + 31))" >/dev/null; done &
+    measure kbroker "latency, during a scrub" latency -brokers "$ours" -replicas 3 -topic lat3 -rate 1000 -seconds 5
+    rm "$work/scrubbing"
+    wait $!
+  done
+fi
 if wanted many; then
   measure kbroker "1,000 partitions, node killed" failover -brokers "$ours" -nodes "$(nodes)" -partitions 1000 -every 200ms -settle 8s -watch 10s
   again "$(victim)"
+fi
+if wanted full-restart; then
+  # From the start of all brokers until 10,000 partitions, each with a few records, are in sync again.
+  for t in $(seq 10); do
+    "$kbroker" topic create "wide$t" -p 1000 -b "$ours" >/dev/null
+    seq 5000 | sed 's/$/:x/' | kcat -b "$ours" -P -t "wide$t" -K:
+  done
+  await
+  for _ in $(seq "$rounds"); do
+    kill "${pid[@]}"
+    wait "${pid[@]}" || true
+    settle
+    began=$(date +%s%3N)
+    for n in 1 2 3; do node $n; done
+    await
+    echo "{\"broker\":\"kbroker\",\"what\":\"full restart\",\"ms\":$(($(date +%s%3N) - began))}" | tee -a "$out"
+  done
 fi
 echo
 jq -rs 'group_by([.what, .broker]) | .[] | (.[0].what + " " + .[0].broker + ":") as $head | [ .[] | to_entries[] | select(.value | type == "number") ] | group_by(.key) | map(.[0].key + " " + ((map(.value) | sort | .[length / 2 | floor]) | tostring)) | $head + " " + join(", ")' "$out"

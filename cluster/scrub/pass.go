@@ -23,6 +23,8 @@ const (
 	passLease = 30 * time.Second
 	// repairAttempts is how often a pass tries to repair a log. A repair may need another broker's repair to end first.
 	repairAttempts = 3
+	// PassRate is the default rate of a requested pass. A higher one shows in the producers' latency on small machines.
+	PassRate = 32 << 20
 	// MinRate is the lowest rate of a requested pass, in bytes per second.
 	MinRate = 64 << 10
 )
@@ -36,7 +38,7 @@ var errAbandoned = errors.New("the pass was abandoned")
 type Step struct {
 	// ID identifies the pass. The caller chooses it at random.
 	ID string `json:"id"`
-	// Rate is the rate of the verification in bytes per second, or 0 for UrgentRate.
+	// Rate is the rate of the verification in bytes per second, or 0 for PassRate.
 	Rate int64 `json:"rate,omitempty"`
 	// Repair allows the second phase.
 	Repair bool `json:"repair,omitempty"`
@@ -138,7 +140,7 @@ func (s *Scrubber) passLimiter(step Step) *limiter {
 	if step.Rate > 0 {
 		return newLimiter(max(step.Rate, MinRate))
 	}
-	return newLimiter(max(s.cfg.Rate, UrgentRate))
+	return newLimiter(max(s.cfg.Rate, PassRate))
 }
 
 func (s *Scrubber) verifyPass(ctx context.Context, p *pass, step Step) {

@@ -17,7 +17,7 @@ import (
 
 const (
 	// UrgentRate is the rate, in bytes per second, at which suspect segments are verified and damaged ones are rewritten,
-	// unless Config.Rate is higher. It is also the default rate of a requested pass.
+	// unless Config.Rate is higher.
 	UrgentRate = 64 << 20
 	// tick is how often the Scrubber looks for suspect and damaged logs.
 	tick = time.Second
