@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -185,6 +186,42 @@ func readBothTiers(t testing.TB, p *replica.Partition, from int64) (values []str
 				return nil
 			}))
 			b = b[h.Size():]
+		}
+	}
+}
+
+// twoListings is longer than two listings of the store and the default file.delete.delay.ms.
+const twoListings = 320
+
+func (n *tieredNode) snapshot() *vfs.Mem { return n.fs.(*vfs.Mem).Clone() }
+
+func (n *tieredNode) wantStatus(want ...error) {
+	n.t.Helper()
+	got := n.status().Err
+	if !slices.ContainsFunc(want, func(err error) bool { return errors.Is(got, err) }) {
+		n.t.Fatalf("the status is %v, want one of %v", got, want)
+	}
+}
+
+// resolve applies an operator's decision, and checks that the remaining problems contain the given texts.
+func (n *tieredNode) resolve(action tier.Action, problems ...string) {
+	n.t.Helper()
+	report := testkit.Must(n.ResolveTier(n.t.Context(), action))
+	all := strings.Join(report.Problems, "\n")
+	if len(problems) == 0 && all != "" ||
+		slices.ContainsFunc(problems, func(p string) bool { return !strings.Contains(all, p) }) {
+		n.t.Fatalf("%s has done %q, and leaves the problems %q; want %q", action, report.Done, report.Problems, problems)
+	}
+}
+
+// wantObjectsKept checks that the store still has these objects much later.
+func (n *tieredNode) wantObjectsKept(keys []string) {
+	n.t.Helper()
+	rounds(twoListings)
+	stored := n.store.segments(n.Image())
+	for _, key := range keys {
+		if !slices.Contains(stored, key) {
+			n.t.Fatalf("%s was deleted", key)
 		}
 	}
 }

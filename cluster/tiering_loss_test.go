@@ -1,0 +1,135 @@
+package cluster
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/cluster/tier"
+	"github.com/kbroker/kbroker/internal/objectstore/storetest"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
+	"github.com/kbroker/kbroker/storage"
+	"github.com/kbroker/kbroker/storage/batch"
+	"github.com/kbroker/kbroker/storage/batch/batchtest"
+)
+
+func TestTiering_keeps_local_segments_whose_object_is_missing(t *testing.T) {
+	withTieredNode(t, []string{"retention.ms", "-1"}, func(n *tieredNode) {
+		n.write(4)
+		rounds(2)
+		testkit.Check(n.t, n.store.Delete(n.t.Context(), n.store.segments(n.Image())[1]))
+		rounds(125)
+		n.set(evictAtOnce...)
+		rounds(2)
+		n.want(0, 2, 6)
+
+		n.restart(n.kill(), n.store.faulty())
+		n.write(1)
+		rounds(5)
+		n.wantStatus(tier.ErrIncompleteStore)
+		n.want(0, 2, 6)
+		n.resolve(tier.Check, "t-0: the store lacks 1 object among offsets 2 to 3")
+		held := func() bool { return n.Image().ReplicasHeld(n.p().TopicID(), 0) }
+		if rounds(1); !held() {
+			n.t.Error("a reassignment could remove the last copy")
+		}
+		n.resolve(tier.AcceptLoss)
+		rounds(3)
+		if s := n.status(); s.Err != nil || s.MissingSegments != 0 || held() {
+			n.t.Errorf("after the object was replaced: %+v; reassignments wait: %v", s, held())
+		}
+		n.want(0, 8, 8)
+	})
+}
+
+func TestTiering_accepting_a_loss_replaces_a_corrupt_object(t *testing.T) {
+	withTieredNode(t, []string{"retention.ms", "-1"}, func(n *tieredNode) {
+		n.write(4)
+		rounds(2)
+		key := n.store.segments(n.Image())[1]
+		data := slices.Clone(testkit.Must(n.store.Get(n.t.Context(), key, 1<<20)))
+		data[100]++
+		testkit.Check(n.t, n.store.Put(n.t.Context(), key, data))
+		n.resolve(tier.AcceptLoss)
+		n.set(evictAtOnce...)
+		rounds(2)
+		n.want(0, 6, 6)
+	})
+}
+
+// The object can't be built again without its first record.
+func TestTiering_keeps_local_segments_whose_object_cannot_be_replaced(t *testing.T) {
+	withTieredNode(t, []string{"retention.ms", "-1"}, func(n *tieredNode) {
+		n.write(4)
+		rounds(2)
+		testkit.Must(n.p().DeleteRecords(1))
+		testkit.Check(n.t, n.store.Delete(n.t.Context(), n.store.segments(n.Image())[0]))
+		n.resolve(tier.AcceptLoss)
+		n.set(evictAtOnce...)
+		rounds(12)
+		if s := n.status(); s.Err != nil || s.MissingSegments != 1 || n.p().LocalLogStartOffset() != 1 {
+			n.t.Errorf("the local log starts at %d: %+v", n.p().LocalLogStartOffset(), s)
+		}
+		testkit.Must(n.p().DeleteRecords(2))
+		rounds(12)
+		n.want(2, 6, 6)
+	})
+}
+
+func TestTiering_a_check_that_misses_an_object_protects_its_local_segment(t *testing.T) {
+	withTieredNode(t, []string{"retention.ms", "-1"}, func(n *tieredNode) {
+		n.write(4)
+		rounds(2)
+		testkit.Check(n.t, n.store.Delete(n.t.Context(), n.store.segments(n.Image())[0]))
+		n.resolve(tier.Check, "t-0: the store lacks 1 object among offsets 0 to 1")
+		n.set(evictAtOnce...)
+		rounds(2)
+		n.want(0, 0, 6)
+	})
+}
+
+func TestTiering_copies_past_a_gap_only_when_its_loss_is_accepted(t *testing.T) {
+	withTieredNode(t, evictAtOnce, func(n *tieredNode) {
+		n.write(2)
+		rounds(2)
+		n.store.failSegments("put", storetest.Fail)
+		n.write(2)
+		testkit.Check(n.t, n.p().OpenedLog().AdvanceLogStart(4))
+		n.store.fault.Store(nil)
+		rounds(5)
+		n.wantStatus(tier.ErrLeaderLacksRecords)
+		n.resolve(tier.Check, "offsets 2 to 3 are neither in the store nor in the leader's log")
+		n.resolve(tier.AcceptLoss)
+		rounds(3)
+		n.wantStatus(nil)
+		if got := readBothTiers(n.t, n.p(), 0); !slices.Equal(got, slices.Delete(n.written, 2, 4)) {
+			n.t.Errorf("read %d records", len(got))
+		}
+	})
+}
+
+func TestTiering_a_transaction_whose_marker_was_lost_keeps_its_outcome(t *testing.T) {
+	for kind, want := range map[batch.ControlType]int{batch.ControlAbort: 1, batch.ControlCommit: 0} {
+		withTieredNode(t, evictAtOnce, func(n *tieredNode) {
+			testkit.Must(n.p().Append(replica.AppendRequest{Batch: producerBatch(0, true), Acks: -1}))
+			testkit.Check(n.t, n.RollTopic("t"))
+			marker := batchtest.Parse(batch.EndTxnMarker(n.WallMillis(), 7, 0, kind, 0))
+			testkit.Must(n.p().Append(replica.AppendRequest{Batch: marker, Acks: -1, Origin: storage.OriginCoordinator}))
+			rounds(2)
+			fs := n.kill()
+			for _, e := range testkit.Must(fs.ReadDir("/data/t-0")) {
+				if e.Name() != "partition.metadata" {
+					testkit.Check(n.t, fs.Remove("/data/t-0/"+e.Name()))
+				}
+			}
+			n.restart(fs, n.store.faulty())
+			rounds(2)
+			mustAppend(n.t, n.p(), "after")
+			aborted := testkit.Must(n.p().OpenedLog().AbortedTxns(1, 3))
+			if _, end, stable := n.p().Offsets(); end != 3 || stable != 3 || len(aborted) != want {
+				n.t.Errorf("marker %d: the log ends at %d, is stable up to %d, and has the aborted transactions %v", kind, end,
+					stable, aborted)
+			}
+		})
+	}
+}
