@@ -15,6 +15,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/quorum"
 	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/cluster/tier"
 	"github.com/kbroker/kbroker/internal/base/wake"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/dirs"
@@ -289,6 +290,8 @@ type earlyCandidate struct {
 	bytes int64
 	// taken is the number of segments that are already selected for deletion.
 	taken int
+	// dropped counts those that were deleted.
+	dropped earlyDrops
 }
 
 // next advances to the first segment that isn't selected yet. Segments are deleted in offset order, so a segment is
@@ -359,10 +362,51 @@ func (n *Node) dropEarly(ctx context.Context, bytes, limit int64) (dropped int64
 
 // dropOldest deletes approximately the given number of bytes of closed segments, and removes their files. Across all
 // logs, it starts with the segment whose largest timestamp is the oldest. eligible reports whether segments may be
-// deleted from a log, and up to which offset. dropOldest returns the amount deleted per topic.
+// deleted from a log, and up to which offset. dropOldest returns the amount deleted per topic. For a tiered
+// partition it blocks on the object store, and deletes only segments whose objects are intact.
 func (n *Node) dropOldest(ctx context.Context, bytes int64,
-	eligible func(*replica.Partition, *storage.Log) (below int64, ok bool)) map[string]*earlyDrops {
+	eligible func(*replica.Partition, *storage.Log) (below int64, ok bool)) map[string]earlyDrops {
 	now := n.cfg.Clock.NowMillis()
+	drop := func(c *earlyCandidate, below int64) (more bool) {
+		segments, bytes, err := c.l.DropOldest(now, min(below, c.p.HighWatermark()), c.taken-c.dropped.segments)
+		if segments > 0 {
+			c.dropped.segments += segments
+			c.dropped.bytes += bytes
+			c.p.WakeAll()
+			err = errors.Join(err, c.l.RemoveDeleted(math.MaxInt64)) // the next segment may wait long for the store
+		}
+		if err != nil && !errors.Is(err, storage.ErrClosed) {
+			c.p.HandleLogError(c.l, err)
+		}
+		return err == nil && c.dropped.segments < c.taken
+	}
+	chosen := n.chooseOldest(ctx, bytes, eligible)
+	var releases []tier.Release
+	for _, c := range chosen {
+		if c.p.RemoteLog() == nil {
+			drop(c, c.below)
+			continue
+		}
+		releases = append(releases, tier.Release{Partition: c.p, Drop: func(end int64) bool { return drop(c, end) }})
+	}
+	if n.tier != nil {
+		n.tier.Release(ctx, releases...)
+	}
+	n.removeDeletedNow()
+	topics := map[string]earlyDrops{}
+	for _, c := range chosen {
+		if t := topics[c.p.Name().Topic]; c.dropped.segments > 0 {
+			t.segments += c.dropped.segments
+			t.bytes += c.dropped.bytes
+			topics[c.p.Name().Topic] = t
+		}
+	}
+	return topics
+}
+
+// chooseOldest selects the segments that dropOldest deletes.
+func (n *Node) chooseOldest(ctx context.Context, bytes int64,
+	eligible func(*replica.Partition, *storage.Log) (below int64, ok bool)) []*earlyCandidate {
 	var candidates earlyHeap
 	n.eachOpen(ctx, func(p *replica.Partition) {
 		c := &earlyCandidate{p: p, l: p.OpenedLog(), maxTimestamp: math.MinInt64}
@@ -389,22 +433,5 @@ func (n *Node) dropOldest(ctx context.Context, bytes int64,
 			heap.Pop(&candidates)
 		}
 	}
-	topics := map[string]*earlyDrops{}
-	for _, c := range chosen {
-		segments, bytes, err := c.l.DropOldest(now, min(c.below, c.p.HighWatermark()), c.taken)
-		if segments > 0 {
-			t := topics[c.p.Name().Topic]
-			if t == nil {
-				t = &earlyDrops{}
-				topics[c.p.Name().Topic] = t
-			}
-			t.segments, t.bytes = t.segments+segments, t.bytes+bytes
-			c.p.WakeAll()
-		}
-		if err != nil && !errors.Is(err, storage.ErrClosed) {
-			c.p.HandleLogError(c.l, err)
-		}
-	}
-	n.removeDeletedNow()
-	return topics
+	return chosen
 }

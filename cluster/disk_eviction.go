@@ -13,23 +13,20 @@ import (
 // segments are being uploaded.
 const evictionPercent = 60
 
-// evictTiered deletes approximately the given number of bytes of local segments that are already in the object store,
+// evictTiered deletes approximately the given number of bytes of local segments that are intact in the object store,
 // oldest first and regardless of local retention. If that isn't enough, it triggers more uploads. It returns the bytes
 // that it deleted, and the bytes that those uploads will free. limit is the allowed total size of all logs.
 func (n *Node) evictTiered(ctx context.Context, bytes, limit int64) (evicted, soon int64) {
 	if n.tier == nil || n.Image().NumTieredPartitions() == 0 {
 		return 0, 0
 	}
-	evictable := false
-	n.eachOpen(ctx, func(p *replica.Partition) { evictable = evictable || p.CopiedEnd() > p.OpenedLog().LogStartOffset() })
-	if evictable {
-		n.tier.CheckBeforeEviction(ctx)
-	}
-	for _, dropped := range n.dropOldest(ctx, bytes, func(p *replica.Partition, _ *storage.Log) (int64, bool) {
-		return p.CopiedEnd(), p.RemoteLog() != nil
-	}) {
-		evicted += dropped.bytes
-	}
+	copied := func(p *replica.Partition, _ *storage.Log) (int64, bool) { return p.CopiedEnd(), p.RemoteLog() != nil }
+	evicted = n.tier.Evict(ctx, func(ctx context.Context) (total int64) {
+		for _, dropped := range n.dropOldest(ctx, bytes, copied) {
+			total += dropped.bytes
+		}
+		return total
+	})
 	if evicted >= bytes {
 		return evicted, 0
 	}

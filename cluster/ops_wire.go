@@ -70,6 +70,7 @@ func operations() []operationKind {
 		{"ChangeTombstones", metadata.ChangeTombstones{}, nil},
 		{"HoldReplicas", metadata.HoldReplicas{}, nil},
 		{"HandOverTieredPartition", metadata.HandOverTieredPartition{}, nil},
+		{name: "CompleteTieredReassignment", op: metadata.CompleteTieredReassignment{}},
 		{"AttachRemoteLogs", metadata.AttachRemoteLogs{}, nil},
 	}
 }

@@ -29,6 +29,8 @@ func releasedTieringOperations() []releasedCall {
 		call("ChangeTombstones", metadata.ChangeTombstones{Add: []string{"01ab"}, Remove: []string{"02cd/3"}}),
 		call("HoldReplicas", metadata.HoldReplicas{RemoteLogChange: change, Hold: true}),
 		call("HandOverTieredPartition", metadata.HandOverTieredPartition{RemoteLogChange: change, Leader: 3}),
+		call("CompleteTieredReassignment",
+			metadata.CompleteTieredReassignment{RemoteLogChange: change, PartitionEpoch: 9}),
 		call("AttachRemoteLogs", metadata.AttachRemoteLogs{StoreID: "m7ab", TopicID: someID(1), Name: "orders",
 			Configs: map[string]string{"retention.ms": "-1"}, Partitions: 3, ReplicationFactor: 2,
 			Logs: []metadata.AttachedLog{{Partition: 2, OldLeaderEpoch: 7, OldVersion: 3, LeaderEpoch: 9, Version: 4,

@@ -22,7 +22,7 @@ func (n *Node) setUpTiering() {
 		return
 	}
 	n.tier = tier.New(tier.Config{Node: n, Store: n.cfg.TieredStore, Static: n.cfg.Static, Clock: n.cfg.Clock, Log: n.log,
-		Standalone: n.cfg.Transport == nil})
+		Reader: n.host.Remote, Standalone: n.cfg.Transport == nil})
 	n.host.Tier = n.tier
 	n.host.OnRoleChange = func(p *replica.Partition) {
 		n.isr.Track(p)

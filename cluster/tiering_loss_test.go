@@ -42,21 +42,6 @@ func TestTiering_keeps_local_segments_whose_object_is_missing(t *testing.T) {
 	})
 }
 
-func TestTiering_accepting_a_loss_replaces_a_corrupt_object(t *testing.T) {
-	withTieredNode(t, []string{"retention.ms", "-1"}, func(n *tieredNode) {
-		n.write(4)
-		rounds(2)
-		key := n.store.segments(n.Image())[1]
-		data := slices.Clone(testkit.Must(n.store.Get(n.t.Context(), key, 1<<20)))
-		data[100]++
-		testkit.Check(n.t, n.store.Put(n.t.Context(), key, data))
-		n.resolve(tier.AcceptLoss)
-		n.set(evictAtOnce...)
-		rounds(2)
-		n.want(0, 6, 6)
-	})
-}
-
 // The object can't be built again without its first record.
 func TestTiering_keeps_local_segments_whose_object_cannot_be_replaced(t *testing.T) {
 	withTieredNode(t, []string{"retention.ms", "-1"}, func(n *tieredNode) {
@@ -64,7 +49,7 @@ func TestTiering_keeps_local_segments_whose_object_cannot_be_replaced(t *testing
 		rounds(2)
 		testkit.Must(n.p().DeleteRecords(1))
 		testkit.Check(n.t, n.store.Delete(n.t.Context(), n.store.segments(n.Image())[0]))
-		n.resolve(tier.AcceptLoss)
+		n.resolve(tier.AcceptLoss, "this broker has only some of its records")
 		n.set(evictAtOnce...)
 		rounds(12)
 		if s := n.status(); s.Err != nil || s.MissingSegments != 1 || n.p().LocalLogStartOffset() != 1 {

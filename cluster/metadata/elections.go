@@ -39,6 +39,8 @@ type elections struct {
 	unclean bool
 	// partition is the partition that is being resolved.
 	partition changedPartition
+	// objectsChecked is set by CompleteTieredReassignment.
+	objectsChecked bool
 }
 
 const noBroker int32 = -1
@@ -114,7 +116,7 @@ func (e *elections) resolve(t *TopicInfo, partition int32, next PartitionInfo, k
 	old := t.Partitions[partition]
 	e.partition = changedPartition{t.ID, partition}
 	e.loadTopicConfig(t)
-	if !e.img.holdsReplicas(t) && !e.awaitsRepair(&next) {
+	if !e.img.HoldsReplicas(t) && !e.awaitsRepair(&next) && !e.awaitsObjectCheck(old, &next) {
 		completeReassignment(&next)
 	}
 	e.updateELR(old, &next, lost)

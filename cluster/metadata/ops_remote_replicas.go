@@ -25,8 +25,8 @@ func (i *Image) ReplicasHeld(topic TopicID, partition int32) bool {
 	return held
 }
 
-// holdsReplicas reports whether the reassignments of a topic must wait before they remove replicas.
-func (i *Image) holdsReplicas(t *TopicInfo) bool {
+// HoldsReplicas reports whether the reassignments of a topic must wait before they remove replicas.
+func (i *Image) HoldsReplicas(t *TopicInfo) bool {
 	return len(t.Partitions) > 0 && t.Partitions[0].Remote.Active() && len(i.Configs(holdResource(t.ID))) > 0
 }
 
@@ -83,4 +83,37 @@ func (op HandOverTieredPartition) Decide(img *Image, env Env) (Decision, error) 
 	next.LeaderEpoch++
 	next.PartitionEpoch++
 	return Decision{Records: []Record{PartitionRecord{TopicID: t.ID, Partition: op.Partition, PartitionInfo: next}}}, nil
+}
+
+// awaitsObjectCheck reports whether only CompleteTieredReassignment may complete a partition's reassignment. A leader
+// of an older version never sends it.
+func (e *elections) awaitsObjectCheck(old, next *PartitionInfo) bool {
+	return len(next.Removing) > 0 && !old.Remote.Empty() && !e.objectsChecked && !e.env.Observed.older(old.Leader)
+}
+
+// ReadyToRemoveReplicas reports whether a reassignment has replicas to remove, and all the others are in sync.
+func (p *PartitionInfo) ReadyToRemoveReplicas() bool {
+	return len(p.Removing) > 0 && containsIDs(unionIDs(p.ISR, p.Removing), p.Replicas)
+}
+
+// CompleteTieredReassignment lets a reassignment remove replicas of a partition that has remote segments. The leader
+// sends it once it has checked the objects of the records that no remaining replica has on disk. It fails with
+// INVALID_UPDATE_VERSION if the partition has changed since, and has no result.
+type CompleteTieredReassignment struct {
+	RemoteLogChange
+	PartitionEpoch int32 `json:"PartitionEpoch"`
+}
+
+// Decide returns the record that completes the reassignment, unless it waits for something else.
+func (op CompleteTieredReassignment) Decide(img *Image, env Env) (Decision, error) {
+	t := img.TopicByID(op.TopicID)
+	if t == nil || op.Partition < 0 || int(op.Partition) >= len(t.Partitions) {
+		return Decision{}, &APIError{Kafka: kerr.UnknownTopicOrPartition}
+	}
+	if p := t.Partitions[op.Partition]; p.LeaderEpoch != op.LeaderEpoch || p.PartitionEpoch != op.PartitionEpoch {
+		return Decision{}, NewAPIError(kerr.InvalidUpdateVersion, "Partition %s-%d has changed.", t.Name, op.Partition)
+	}
+	e := newElections(img, env)
+	e.objectsChecked = true
+	return Decision{Records: e.change(nil, t, op.Partition, electAny, noLosses(), func(*PartitionInfo) {})}, nil
 }

@@ -44,19 +44,31 @@ func (p *Partition) RetentionDue(now int64) bool {
 }
 
 // ApplyRetention deletes segments that are too old or exceed the log's size limit, but none above the high watermark.
-// It returns the number of deleted segments. For a tiered partition it applies the local retention limits.
+// It returns the number of deleted segments. A tiered partition loses only segments below its log start offset.
 func (p *Partition) ApplyRetention(now int64) (segments int) {
+	if p.RemoteLog() != nil {
+		return p.ApplyLocalRetention(now, 0)
+	}
+	return p.retain(func(l *storage.Log) (int, error) { return l.ApplyRetention(now, p.highWatermark.Load()) })
+}
+
+// ApplyLocalRetention applies a tiered partition's local retention below intactEnd, and returns the number of deleted
+// segments. The caller must have just found the objects of those local records intact.
+func (p *Partition) ApplyLocalRetention(now, intactEnd int64) (segments int) {
+	remote := p.RemoteLog()
+	if remote == nil {
+		return 0
+	}
+	return p.retain(func(l *storage.Log) (int, error) { return p.retainTiered(l, remote, now, intactEnd) })
+}
+
+func (p *Partition) retain(apply func(*storage.Log) (segments int, err error)) int {
 	l := p.OpenedLog()
 	if l.Err() != nil {
 		return 0
 	}
 	before := l.LogStartOffset()
-	var err error
-	if remote := p.RemoteLog(); remote != nil {
-		segments, err = p.retainTiered(l, remote, now)
-	} else {
-		segments, err = l.ApplyRetention(now, p.highWatermark.Load())
-	}
+	segments, err := apply(l)
 	if l.LogStartOffset() != before {
 		p.WakeAll()
 	}

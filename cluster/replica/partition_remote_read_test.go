@@ -14,7 +14,7 @@ func TestReadContinuesInTheTierIfLocalRetentionOvertakesIt(t *testing.T) {
 		now := n.host.NowMillis
 		n.host.NowMillis = func() int64 {
 			n.host.NowMillis = now
-			n.p.ApplyRetention(1000)
+			n.p.ApplyLocalRetention(1000, 3)
 			return now()
 		}
 		got, err := released(n.p.ReadWait(t.Context(), consumerRead(1)))

@@ -18,9 +18,6 @@ type Tier interface {
 	// Verified reports whether this broker's object store has been verified to be the one that the cluster uses. Until
 	// then, no segment counts as copied.
 	Verified() bool
-	// Confirmed reports whether the store was found to have the latest objects a moment ago. Local retention waits for
-	// that, because the store may have been replaced by an older copy.
-	Confirmed() bool
 	// AdvanceLogStart asks the controller to advance a partition's log start offset, and waits until this node has applied
 	// the change.
 	AdvanceLogStart(p *Partition, leaderEpoch int32, offset int64) error
@@ -164,7 +161,7 @@ func reportLogStart(remote *metadata.RemoteLog, done []storage.Appended) {
 	}
 }
 
-// CopiedEnd returns the offset below which the local log may be deleted, because the object store has the same records.
+// CopiedEnd returns the offset below which the remote log has the same records as the local log.
 // After an unclean election, a follower may have different records at those offsets than the object store. CopiedEnd
 // then returns 0 until the follower has truncated its log.
 func (p *Partition) CopiedEnd() int64 {
@@ -212,15 +209,11 @@ func (p *Partition) followRemoteStart(l *storage.Log, remote *metadata.RemoteLog
 
 // retainTiered applies local retention only. The leader enforces retention.ms and retention.bytes separately, through
 // the controller.
-func (p *Partition) retainTiered(l *storage.Log, remote *metadata.RemoteLog, now int64) (segments int, err error) {
+func (p *Partition) retainTiered(l *storage.Log, remote *metadata.RemoteLog, now, intactEnd int64) (int, error) {
 	if err := p.followRemoteStart(l, remote); err != nil {
 		return 0, err
 	}
-	copied := p.CopiedEnd()
-	if copied > 0 && !p.host.Tier.Confirmed() {
-		copied = 0
-	}
-	return l.RetainLocal(now, p.highWatermark.Load(), copied)
+	return l.RetainLocal(now, p.highWatermark.Load(), min(p.CopiedEnd(), intactEnd))
 }
 
 // deleteRemoteRecords is DeleteRecords for a tiered partition, once the offset has been checked. No lock is held.

@@ -56,8 +56,6 @@ func (n *tieredNode) upload(epoch int32, millis int64) {
 
 func (n *tieredNode) Verified() bool { return !n.unverified }
 
-func (n *tieredNode) Confirmed() bool { return true }
-
 func (n *tieredNode) AdvanceLogStart(_ *replica.Partition, _ int32, offset int64) error {
 	if n.storeErr == nil {
 		n.remote.Start, n.remote.Segments = offset, n.remote.From(offset)
@@ -92,7 +90,7 @@ func withRemoteRecords(t *testing.T, timestamps []int64, test func(*testing.T, *
 				n.upload(0, millis)
 			}
 		}
-		n.p.ApplyRetention(timestamps[len(timestamps)-1] + 1000)
+		n.p.ApplyLocalRetention(timestamps[len(timestamps)-1]+1000, n.remote.End)
 		test(t, n)
 	})
 }
@@ -182,7 +180,8 @@ func TestAFollowerDeletesOnlyCommittedRecordsThatTheStoreHasToo(t *testing.T) {
 		n.p.Configure(&replica.LogSettings{Log: n.cfg})
 		n.upload(0, 1)
 		n.upload(c.secondEpoch, 1)
-		want(t, name, []any{n.p.CopiedEnd(), n.p.RetentionDue(1), n.p.ApplyRetention(1), n.p.RetentionDue(1)},
+		want(t, name+": deleted without evidence", n.p.ApplyRetention(1), 0)
+		want(t, name, []any{n.p.CopiedEnd(), n.p.RetentionDue(1), n.p.ApplyLocalRetention(1, 3), n.p.RetentionDue(1)},
 			[]any{c.want, c.want > 0, int(c.want), false})
 
 		testkit.Check(t, n.AdvanceLogStart(n.p, 0, 2))

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
-	"github.com/kbroker/kbroker/cluster/replica"
 )
 
 // A store can be replaced by an older copy of itself while the brokers run. Such a copy has the marker, and may have
@@ -20,7 +19,7 @@ const (
 	// latestObjects is how many partitions' last objects are looked for. One isn't enough, because concurrent uploads
 	// aren't committed in the order in which they reach the store.
 	latestObjects = maxUploads + 1
-	// confirmationTime is how long local segments may be deleted after the store was confirmed.
+	// confirmationTime is how long a confirmation serves the partitions that start to delete local segments.
 	confirmationTime = time.Second
 )
 
@@ -33,8 +32,6 @@ type confirmation struct {
 	// appended has the IDs of the partitions whose remote log has grown, the latest first. elements indexes it.
 	appended lists.List
 	elements map[partitionID]*lists.Element
-	// checked is closed when retainInBackground has checked the store. It is nil unless that task is running.
-	checked chan struct{}
 }
 
 // noteAppends records the partitions to which a metadata change has added objects.
@@ -165,10 +162,13 @@ func (m *Manager) hasLatestObjects(ctx context.Context) (bool, error) {
 	return err == nil, err
 }
 
-// Confirmed implements replica.Tier.
-func (m *Manager) Confirmed() bool {
-	at := m.confirmation.at.Load()
-	return at != nil && time.Since(*at) < confirmationTime
+// confirmUnlessRecent confirms the store, unless that was done a moment ago.
+func (m *Manager) confirmUnlessRecent(ctx context.Context) error {
+	if at := m.confirmation.at.Load(); at != nil && time.Since(*at) < confirmationTime {
+		return nil
+	}
+	_, err := m.confirmForDeletion(ctx)
+	return err
 }
 
 // confirmForDeletion is confirmStore for a caller that is about to delete local segments.
@@ -177,70 +177,4 @@ func (m *Manager) confirmForDeletion(ctx context.Context) (token string, err err
 		m.confirmation.at.Store(new(time.Now()))
 	}
 	return token, err
-}
-
-// confirmAndRetain applies local retention, after it has confirmed the store if that is necessary. It reports whether
-// the store could be confirmed.
-func (m *Manager) confirmAndRetain(p *replica.Partition) bool {
-	var err error
-	if m.awaitsConfirmation(p) {
-		_, err = m.confirmForDeletion(m.stopped)
-	}
-	m.retainLocal(p)
-	return err == nil
-}
-
-// awaitsConfirmation reports whether local retention is due, and has to wait until the store is confirmed.
-func (m *Manager) awaitsConfirmation(p *replica.Partition) bool {
-	return !m.Confirmed() && m.Verified() && p.OpenedLog() != nil && p.RetentionDue(m.cfg.Clock.NowMillis())
-}
-
-// retainInBackground confirms the store and then applies local retention to all partitions, unless that is in progress
-// already. The result is closed once the store has been checked.
-func (m *Manager) retainInBackground() <-chan struct{} {
-	c := &m.confirmation
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.checked != nil {
-		return c.checked
-	}
-	checked := make(chan struct{})
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if m.closed {
-		close(checked)
-		return checked
-	}
-	c.checked = checked
-	hold := m.cfg.Clock.Hold()
-	m.running.Go(func() {
-		defer hold.Release()
-		_, err := m.confirmForDeletion(m.stopped)
-		close(checked)
-		m.eachTiered(func(p *replica.Partition) bool {
-			if err != nil || !m.confirmAndRetain(p) {
-				return false
-			}
-			m.startCopier(p) // local retention may have rolled the active segment
-			return m.stopped.Err() == nil
-		})
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		c.checked = nil
-	})
-	return checked
-}
-
-// CheckBeforeEviction checks the store for a caller that is about to delete local segments because disk space is low.
-// If the store lacks objects, replica.Partition.CopiedEnd returns 0 afterwards. A store that is slow or down doesn't
-// hold the caller up, because the alternative is to reject writes or to delete records that have no other copy.
-func (m *Manager) CheckBeforeEviction(ctx context.Context) {
-	if m.Confirmed() || m.counts.confirmFailure.get() != nil {
-		return
-	}
-	select {
-	case <-m.retainInBackground():
-	case <-time.After(confirmationTime):
-	case <-ctx.Done():
-	}
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
-// ErrUnreadable means that a recovered object is missing or corrupt, although the store works.
+// ErrUnreadable means that an object is missing or corrupt, although the store works.
 var ErrUnreadable = errors.New("an object in tiered storage can't be read")
 
 // Contents reads the objects of a partition that Recover has returned.

@@ -2,6 +2,7 @@ package tier
 
 import (
 	"errors"
+	"maps"
 	"slices"
 	"time"
 
@@ -123,7 +124,7 @@ func (m *Manager) runCopier(p *replica.Partition, c *copier) {
 		case <-m.stopped.Done():
 		}
 		if copied {
-			m.confirmAndRetain(p)
+			m.checkAndRetain(p)
 		}
 		if !m.finishAttempt(p, c, copied, err) {
 			return
@@ -183,6 +184,7 @@ func (m *Manager) removeIdleCopiers() {
 	if m.failingCopier() == nil {
 		m.counts.copyFailure.clear()
 	}
+	maps.DeleteFunc(m.releasing, func(p *replica.Partition, _ lock) bool { return p.Stopped() })
 	for p, l := range m.leaderships {
 		if p.Stopped() || p.LeaderEpoch() != l.epoch {
 			delete(m.leaderships, p)

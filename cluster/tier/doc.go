@@ -19,7 +19,9 @@
 //   - An object's name is never used for other records, so no conditional write is needed.
 //   - A replica deletes a local segment only if the remote log has all its records or the log start offset has passed
 //     it. The broker must also have verified that it uses the cluster's object store (marker.go, location.go), and
-//     have just found the latest objects there (confirmation.go). Only a lack of disk space overrides a failed request.
+//     have just downloaded and checked that segment's objects (integrity.go, release.go), even if its disk is full. The
+//     same check precedes a reassignment that removes the last local copy (reassignment.go), and the reset of a replica
+//     that has fallen behind (remote_end.go).
 //   - An object is deleted only if the metadata records that decision, or another upload was committed in its place by
 //     a leader that had the object's records (audit.go). The topic's description shows a deletion before it happens.
 //   - Nothing is deleted while the store has an object or a claim that the metadata can't explain.

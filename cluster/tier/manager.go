@@ -12,6 +12,7 @@ import (
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/cluster/tier/object"
 	"github.com/kbroker/kbroker/internal/base/clock"
 	"github.com/kbroker/kbroker/internal/base/wake"
 	"github.com/kbroker/kbroker/internal/config"
@@ -45,6 +46,8 @@ type Config struct {
 	Static *config.Static
 	Clock  *clock.Clock
 	Log    *slog.Logger
+	// Reader serves the broker's remote reads. It is nil in a simulation.
+	Reader *object.Reader
 	// Standalone is set if the broker isn't part of a cluster. Such a broker doesn't sync every metadata change to disk.
 	Standalone bool
 	// Simulation is nil except in a simulation.
@@ -71,14 +74,16 @@ type Manager struct {
 	catalog  catalog
 
 	confirmation confirmation
+	bad          badObjects
+	failedCheck  atomic.Pointer[failedCheck]
 	// resolving is held while an operator's request runs. resolved is the last value of metadata.TieringResolved that
 	// Changed has seen.
 	resolving lock
 	resolved  string
 	quota     replica.ReplicationQuota
 	counts    counters
-	// uploads and stateLoads are semaphores that limit concurrent uploads and downloads of producer state.
-	uploads, stateLoads chan struct{}
+	// These semaphores limit concurrent uploads, downloads of producer state, and checks of objects.
+	uploads, stateLoads, checks chan struct{}
 	// urgentUntil is the time until which remote.copy.lag.* is ignored, in nanoseconds since Manager.started.
 	urgentUntil atomic.Int64
 	// elected signals that this broker may have been elected leader of a partition whose log must first be reset (see
@@ -86,14 +91,19 @@ type Manager struct {
 	elected chan struct{}
 	// startsChanged signals that the replicas of a partition may have different uncopied records (see replicasLoop).
 	startsChanged chan struct{}
-	running       sync.WaitGroup
+	// reassigned signals that a reassignment waits for this broker.
+	reassigned chan struct{}
+	running    sync.WaitGroup
 
 	mu sync.Mutex
 	// copiers has an entry for each partition that is being copied, or whose last copy failed.
 	copiers map[*replica.Partition]*copier
 	// leaderships has an entry for each partition that this broker has audited.
 	leaderships map[*replica.Partition]leadership
-	closed      bool
+	// releasing has an entry for each partition that Release has worked on.
+	releasing           map[*replica.Partition]lock
+	retaining, evicting backgroundTask
+	closed              bool
 }
 
 // New returns a Manager that does nothing until Run.
@@ -104,6 +114,10 @@ func New(cfg Config) *Manager {
 		interval:   replica.SaturatedMillis(cfg.Static.Long("remote.log.manager.task.interval.ms")),
 		uploads:    make(chan struct{}, uploads),
 		stateLoads: make(chan struct{}, maxStateLoads),
+		checks:     make(chan struct{}, maxChecks),
+		bad:        badObjects{checkedAt: map[metadata.RemoteKey]time.Time{}},
+		releasing:  map[*replica.Partition]lock{},
+		reassigned: make(chan struct{}, 1),
 		elected:    make(chan struct{}, 1), startsChanged: make(chan struct{}, 1),
 		copiers: map[*replica.Partition]*copier{}, leaderships: map[*replica.Partition]leadership{},
 		random: rand.Uint64, resolving: newLock(),
@@ -138,6 +152,7 @@ func (m *Manager) Run(ctx context.Context, started func()) {
 	m.running.Go(func() { m.sweepLoop(ctx) })
 	m.running.Go(func() { m.catalogLoop(ctx) })
 	m.running.Go(func() { m.replicasLoop(ctx) })
+	m.running.Go(func() { m.reassignmentLoop(ctx) })
 	m.running.Go(func() { eachRound(ctx, deletions, m.deleteDue) })
 	eachRound(ctx, rounds, m.round)
 }
@@ -169,10 +184,14 @@ func (m *Manager) Changed(d metadata.Delta, img *metadata.Image) {
 	if resolved := img.TieringState(metadata.TieringResolved); resolved != m.resolved {
 		m.resolved = resolved
 		m.sweeper.reset()
+		m.bad.checkAgain()
 		m.catalog.dirty.Store(true)
 	}
 	if slices.ContainsFunc(d.Partitions, enablesTiering) {
 		wake.Signal(m.startsChanged)
+	}
+	if slices.ContainsFunc(d.Partitions, func(c metadata.PartitionChange) bool { return m.awaitsThisLeader(c.New) }) {
+		wake.Signal(m.reassigned)
 	}
 	m.confirmation.noteAppends(d)
 	m.confirmation.forgetAppends(d.DeletedTopics)
@@ -226,7 +245,8 @@ func (m *Manager) due(now int64) (due bool) {
 // process, it doesn't wait for the store, so retention continues while the store is unresponsive.
 func (m *Manager) round(ctx context.Context) (worked bool) {
 	m.removeIdleCopiers()
-	controllerDown, unconfirmed := false, false
+	controllerDown := false
+	var releases []Release
 	m.eachTiered(func(p *replica.Partition) bool {
 		if !controllerDown {
 			moved, err := m.expire(ctx, p)
@@ -237,17 +257,20 @@ func (m *Manager) round(ctx context.Context) (worked bool) {
 			controllerDown = err != nil && !errors.As(err, &rejected)
 			worked = worked || moved
 		}
-		worked = m.retainLocal(p) || worked
-		unconfirmed = unconfirmed || m.awaitsConfirmation(p)
+		worked = m.retainLocal(p, 0) || worked
+		if m.awaitsRelease(p) {
+			releases = append(releases, m.localRetention(p))
+		}
 		m.rollForFullFollower(p)
 		// Failing uploads don't count as work. Otherwise, advancing the test clock would retry them once for every task
 		// interval that is skipped.
 		worked = m.startCopier(p) && m.counts.copyFailure.get() == nil || worked
 		return ctx.Err() == nil
 	})
-	if unconfirmed {
-		worked = worked || m.counts.confirmFailure.get() == nil
-		m.retainInBackground()
+	noneBad := len(m.bad.listed(m.node.Image())) == 0
+	if len(releases) > 0 {
+		worked = worked || noneBad && m.counts.confirmFailure.get() == nil && m.checkError() == nil
+		m.retainInBackground(releases)
 	}
 	return worked
 }
@@ -273,13 +296,6 @@ func (m *Manager) expire(ctx context.Context, p *replica.Partition) (moved bool,
 	}
 	m.cfg.Clock.RecordDue(clock.Due{SegmentsDeleted: segments})
 	return true, nil
-}
-
-// retainLocal applies local retention, and reports whether that deleted a segment.
-func (m *Manager) retainLocal(p *replica.Partition) bool {
-	segments := p.ApplyRetention(m.cfg.Clock.NowMillis())
-	m.cfg.Clock.RecordDue(clock.Due{SegmentsDeleted: segments})
-	return segments > 0
 }
 
 func changeOf(p *replica.Partition, leaderEpoch int32) metadata.RemoteLogChange {
@@ -315,9 +331,9 @@ func (m *Manager) Settle(p *replica.Partition) error {
 	if _, err := m.reconcileReplicas(m.stopped, p); err != nil && !superseded(err) {
 		return err
 	}
-	m.confirmAndRetain(p)
+	m.checkAndRetain(p)
 	m.startCopier(p)
 	err := m.awaitCopier(p)
-	m.confirmAndRetain(p)
+	m.checkAndRetain(p)
 	return err
 }

@@ -442,6 +442,9 @@ func (r *recovery) readEpochs(ctx context.Context, id partitionID, l *RecoveredL
 	switch {
 	case err == nil:
 		epochs = end.State.Epochs
+		if end.State.Producers == nil {
+			l.Losses = append(l.Losses, fmt.Sprintf("the producer state at offset %d is missing", l.End))
+		}
 	case isMissingOrCorrupt(err):
 		l.Losses = append(l.Losses, fmt.Sprintf("the producer state at offset %d is missing or corrupt", l.End))
 	default:

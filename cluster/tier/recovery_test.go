@@ -2,6 +2,7 @@ package tier
 
 import (
 	"context"
+	"encoding/binary"
 	"fmt"
 	"runtime"
 	"slices"
@@ -54,6 +55,13 @@ func (b *bucket) put(s segment, state []byte) segment {
 	return s
 }
 
+// sampleState returns a state whose snapshot, of version 1, has no producers.
+func sampleState(epochs ...storage.EpochStart) []byte {
+	count := make([]byte, 4)
+	header := binary.BigEndian.AppendUint32([]byte{0, 1}, checksum(count))
+	return storage.ResumeState{Epochs: epochs, Producers: append(header, count...)}.Encode()
+}
+
 // upload stores a complete upload of ten offsets that follows previous, which may be nil.
 func (b *bucket) upload(previous *segment, epoch int32) segment {
 	b.nonces++
@@ -61,7 +69,7 @@ func (b *bucket) upload(previous *segment, epoch int32) segment {
 	if previous != nil {
 		s.Base, s.End, s.Version = previous.End, previous.End+10, previous.Version+1
 	}
-	return b.put(s, storage.ResumeState{Epochs: []storage.EpochStart{{Epoch: epoch}}}.Encode())
+	return b.put(s, sampleState(storage.EpochStart{Epoch: epoch}))
 }
 
 func (b *bucket) uploads(previous *segment, n int) (chain []segment) {
@@ -117,14 +125,14 @@ func TestRecover_finds_the_remote_log_among_the_objects(t *testing.T) {
 			return log
 		}, ""},
 		"objects from before tiering was disabled": {func(b *bucket, _ []segment) []segment {
-			again := b.put(segment{Base: 20, End: 30, LeaderEpoch: 1, Version: 6}, storage.ResumeState{}.Encode())
+			again := b.put(segment{Base: 20, End: 30, LeaderEpoch: 1, Version: 6}, sampleState())
 			b.describe(20, []segment{again})
 			return []segment{again}
 		}, ""},
 		"objects of an older version": {func(b *bucket, _ []segment) (log []segment) {
 			for n := range int64(3) { // with random nonces, and gaps where compaction had emptied segments
 				log = append(log, b.put(segment{Base: 100 + 20*n, End: 110 + 20*n, LeaderEpoch: 1, Version: 10 + n,
-					Nonce: 1<<63 + uint64(n)}, storage.ResumeState{}.Encode()))
+					Nonce: 1<<63 + uint64(n)}, sampleState()))
 			}
 			b.describe(100, log[:2])
 			return log
@@ -141,6 +149,11 @@ func TestRecover_finds_the_remote_log_among_the_objects(t *testing.T) {
 			testkit.Check(b.t, b.Delete(b.t.Context(), sampleKey(log[3])))
 			return slices.Delete(log, 3, 4)
 		}, "no object has offsets 30 to 39"},
+		"a last object that was replaced without its producers": {arrange: func(b *bucket, log []segment) []segment {
+			state, _ := fitState(storage.ResumeState{}, 50)
+			b.put(log[4], state)
+			return log
+		}, loss: "the producer state at offset 50 is missing"},
 		"a corrupt object": {func(b *bucket, log []segment) []segment {
 			testkit.Check(b.t, b.Put(b.t.Context(), sampleKey(log[1]), make([]byte, 100)))
 			return slices.Delete(log, 1, 2)

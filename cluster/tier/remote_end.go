@@ -24,12 +24,17 @@ const (
 
 // LoadRemoteEnd implements replica.Tier.
 func (m *Manager) LoadRemoteEnd(ctx context.Context, p *replica.Partition, atLeast int64) (*replica.RemoteEnd, error) {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
 	// The leader may have deleted local segments because of metadata that this node hasn't applied yet.
-	if err := m.node.CatchUp(ctx); err != nil && p.RemoteLog() != nil {
+	catchUp, cancelCatchUp := context.WithTimeout(ctx, requestTimeout)
+	defer cancelCatchUp()
+	if err := m.node.CatchUp(catchUp); err != nil && p.RemoteLog() != nil {
 		return nil, err
 	}
+	if err := m.checkBeforeReset(ctx, p); err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
 	remote := p.RemoteLog()
 	if remote.Empty() || remote.End < atLeast {
 		return nil, nil //nolint:nilnil // the caller continues without the remote log
@@ -45,6 +50,26 @@ func (m *Manager) LoadRemoteEnd(ctx context.Context, p *replica.Partition, atLea
 		return nil, fmt.Errorf("loading the producer state at offset %d from tiered storage: %w", remote.End, err)
 	}
 	return end, nil
+}
+
+// checkBeforeReset checks the objects that a replica could replace, if it has fallen behind the remote log and is about
+// to drop its own. The other replicas may have deleted their copies long ago.
+func (m *Manager) checkBeforeReset(ctx context.Context, p *replica.Partition) error {
+	l := p.OpenedLog()
+	remote := p.RemoteLog()
+	if l == nil || remote.Empty() || l.LogEndOffset() >= remote.End {
+		return nil
+	}
+	var held []metadata.RemoteSegment
+	for _, s := range remote.From(l.LogStartOffset()) {
+		if hasRecordsOf(p, s) {
+			held = append(held, s)
+		}
+	}
+	if err := m.requireIntact(ctx, p, held...); err != nil {
+		return fmt.Errorf("keeping the local log, which may have the last copy of records: %w", err)
+	}
+	return nil
 }
 
 // loadEnd downloads the producer state and leader epochs at the end of a segment. If they are permanently lost, it
@@ -102,7 +127,7 @@ func readEnd(
 	end.Aborted, end.AbortedKnown = footer.Aborted, true
 	encoded, err := object.ReadState(ctx, store, key, s)
 	if err == nil {
-		end.State, err = storage.DecodeResumeState(encoded)
+		end.State, err = decodeState(encoded)
 	}
 	return err
 }

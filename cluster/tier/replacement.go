@@ -1,6 +1,7 @@
 package tier
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -9,7 +10,6 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/replica"
 	"github.com/kbroker/kbroker/cluster/tier/object"
-	"github.com/kbroker/kbroker/internal/objectstore"
 	"github.com/kbroker/kbroker/storage"
 )
 
@@ -17,65 +17,143 @@ import (
 // they would be gone once the machines have been replaced. The replica therefore builds the object again, under its
 // name and with its size. It waits until an operator has accepted the loss, because the store may be the wrong one.
 
-var errOtherRecords = errors.New("the local log doesn't have the same batches")
+var (
+	errOtherRecords = errors.New("the local log doesn't have the same batches")
+	errSomeRecords  = errors.New("this broker has only some of its records, and keeps them. Try the other replicas, " +
+		"or consume the records and then delete them")
+)
 
-// replaceLost uploads the lost objects among missing whose records this broker has. It returns those that it has
-// replaced, and those that are still missing.
-func (m *Manager) replaceLost(
-	ctx context.Context, img *metadata.Image, missing []metadata.RemoteKey,
-) (replaced, left []metadata.RemoteKey) {
-	if len(missing) == 0 || len(unaccepted(img, missing)) > 0 {
-		return nil, missing
-	}
+func (m *Manager) hostedByID() map[partitionID]*replica.Partition {
 	hosted := map[partitionID]*replica.Partition{}
 	m.eachTiered(func(p *replica.Partition) bool {
-		hosted[partitionID{p.TopicID(), p.Name().Partition}] = p
+		hosted[partitionID{topic: p.TopicID(), partition: p.Name().Partition}] = p
 		return true
 	})
+	return hosted
+}
+
+// replaceLost uploads the lost objects among missing whose records this broker has. It returns those that are still
+// missing, which Status reports.
+func (m *Manager) replaceLost(
+	ctx context.Context, img *metadata.Image, missing []metadata.RemoteKey,
+) (left []metadata.RemoteKey) {
+	if len(missing) == 0 || len(unaccepted(img, missing)) > 0 {
+		return missing
+	}
+	hosted := m.hostedByID()
 	for _, k := range missing {
-		p := hosted[partitionID{k.Topic, k.Partition}]
+		p := hosted[partitionID{topic: k.Topic, partition: k.Partition}]
 		if p == nil || !hasRecordsOf(p, k.Segment) {
 			left = append(left, k)
 			continue
 		}
 		key := keyOf(img.RemoteStoreID(), k)
-		if err := m.replace(ctx, img.RemoteStoreID(), p, k.Segment); err != nil {
+		hasProducers, err := m.replace(ctx, p, k.Segment)
+		if err != nil {
 			m.log.Warn("cannot replace a lost object with the local records", "object", key, "error", err)
 			left = append(left, k)
 			continue
 		}
-		m.log.Info("replaced a lost object with the local records", "object", key)
-		replaced = append(replaced, k)
+		m.log.Info("replaced a lost object with the local records", "object", key, "producer_state", hasProducers)
 	}
-	return replaced, left
+	return left
 }
 
-// hasRecordsOf reports whether a replica has the committed records of an object in the cluster's own directory.
+// hasRecordsOf reports whether a replica has the committed records of an object in the cluster's own directory. The
+// leader epoch proves that they are the same records, even above a high watermark that a crash has set back.
 func hasRecordsOf(p *replica.Partition, s metadata.RemoteSegment) bool {
 	l := p.OpenedLog()
-	return s.Origin == "" && l.LogStartOffset() <= s.Base && s.End <= p.HighWatermark() &&
+	return s.Origin == "" && l.LogStartOffset() <= s.Base && s.End <= l.LogEndOffset() &&
 		l.EpochOf(s.End-1) == s.LastEpoch
 }
 
-func (m *Manager) replace(ctx context.Context, storeID string, p *replica.Partition, s metadata.RemoteSegment) error {
+// replace uploads an object again, and checks the result. hasProducers is false if its producer state is lost.
+func (m *Manager) replace(
+	ctx context.Context, p *replica.Partition, s metadata.RemoteSegment,
+) (hasProducers bool, err error) {
+	if !hasRecordsOf(p, s) {
+		return false, errSomeRecords
+	}
 	select {
 	case m.uploads <- struct{}{}:
 		defer func() { <-m.uploads }()
 	case <-ctx.Done():
-		return ctx.Err()
+		return false, ctx.Err()
 	}
 	buffer := object.NewBuffer(s.ObjectBytes)
 	defer buffer.Free()
-	remote := p.RemoteLog()
-	data, err := rebuild(p.OpenedLog(), s, remote == nil || remote.End == s.End, buffer.Bytes)
+	u := &upload{m: m, p: p, storeID: m.node.Image().RemoteStoreID()}
+	data, err := rebuild(p.OpenedLog(), s, buffer.Bytes, func(size int) (state []byte, err error) {
+		state, hasProducers, err = u.replacementState(ctx, s, size)
+		return state, err
+	})
 	if err != nil {
-		return err
+		return false, err
 	}
-	return (&upload{m: m, p: p, storeID: storeID}).put(ctx, s, data)
+	if err := u.put(ctx, s, data); err != nil {
+		return false, err
+	}
+	return hasProducers, m.checkObject(ctx, remoteKey(p, s))
 }
 
-// rebuild builds an object that matches s in buf. last is true if s ends the remote log.
-func rebuild(l *storage.Log, s metadata.RemoteSegment, last bool, buf []byte) ([]byte, error) {
+// replacementState returns a state of the given size for an object: its own if that part is intact, or this replica's.
+func (u *upload) replacementState(
+	ctx context.Context, s metadata.RemoteSegment, size int,
+) (state []byte, hasProducers bool, err error) {
+	if size == 0 { // only the last object of a segment has a state
+		return nil, true, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	state, err = object.ReadState(ctx, u.m.cfg.Store, u.key(s), s)
+	if err != nil && !isMissingOrCorrupt(err) {
+		return nil, false, err
+	}
+	if stored, err := decodeState(state); err == nil && stored.Producers != nil && len(state) == size {
+		return state, true, nil
+	}
+	local, err := u.p.OpenedLog().StateAt(s.End)
+	if err != nil && !errors.Is(err, storage.ErrOffsetOutOfRange) { // inside a segment, only the epochs are known
+		return nil, false, err
+	}
+	state, hasProducers = fitState(local, size)
+	if state == nil {
+		return nil, false, errOtherRecords
+	}
+	// New replicas load the last object's state. An earlier one matters only to a restore that lacks all later objects,
+	// and which reports its absence, so the records take precedence.
+	if remote := u.p.RemoteLog(); !hasProducers && (remote == nil || remote.End == s.End) {
+		return nil, false, fmt.Errorf("this replica lacks the producer state at offset %d until a later upload", s.End)
+	}
+	return state, hasProducers, nil
+}
+
+// fitState encodes a state in exactly size bytes, or returns nil. Replicas expire producers and epochs at different
+// times, so their states differ in size. A short state is preceded by zeros. A long one loses its producers, and then
+// its oldest epochs.
+func fitState(state storage.ResumeState, size int) (encoded []byte, hasProducers bool) {
+	for encoded = state.Encode(); len(encoded) > size; encoded = state.Encode() {
+		switch {
+		case state.Producers != nil:
+			state.Producers = nil
+		case len(state.Epochs) > 0:
+			state.Epochs = state.Epochs[1:]
+		default:
+			return nil, false
+		}
+	}
+	return append(make([]byte, size-len(encoded), size), encoded...), state.Producers != nil
+}
+
+// decodeState decodes an object's state. An encoded state starts with its version, which is never zero.
+func decodeState(encoded []byte) (storage.ResumeState, error) {
+	return storage.DecodeResumeState(bytes.TrimLeft(encoded, "\x00"))
+}
+
+// rebuild builds an object that matches s in buf. stateOf returns its state, which must have the given size.
+func rebuild(
+	l *storage.Log, s metadata.RemoteSegment, buf []byte, stateOf func(size int) ([]byte, error),
+) ([]byte, error) {
 	w := object.NewWriter(buf)
 	for next := s.Base; next < s.End && w.Bytes() <= s.Bytes; {
 		part, err := l.ReadIntact(storage.OffsetRange{Start: next, End: s.End}, readBytes)
@@ -98,12 +176,9 @@ func rebuild(l *storage.Log, s metadata.RemoteSegment, last bool, buf []byte) ([
 	if w.Bytes() != s.Bytes || stateBytes < 0 {
 		return nil, errOtherRecords
 	}
-	// Only the last object's state is ever loaded. Another replica's state may have another size, so zeros stand in.
-	state := make([]byte, stateBytes)
-	if resume, err := l.StateAt(s.End); err == nil && len(resume.Encode()) == len(state) {
-		state = resume.Encode()
-	} else if last {
-		return nil, fmt.Errorf("this replica lacks the producer state at offset %d until a later upload", s.End)
+	state, err := stateOf(int(stateBytes))
+	if err != nil {
+		return nil, err
 	}
 	data, summary := w.Finish(aborted, state)
 	if summary.MaxTimestamp != s.MaxTimestamp {
@@ -112,36 +187,44 @@ func rebuild(l *storage.Log, s metadata.RemoteSegment, last bool, buf []byte) ([
 	return data, nil
 }
 
-// replaceCorrupt downloads the objects whose records this broker has, and replaces the corrupt ones.
-func (m *Manager) replaceCorrupt(ctx context.Context, f *findings, report *Report) error {
-	var hosted []*replica.Partition
-	m.eachTiered(func(p *replica.Partition) bool {
-		hosted = append(hosted, p)
-		return true
-	})
-	storeID, missing := f.img.RemoteStoreID(), groupByPartition(f.missing)
-	for _, p := range hosted {
-		for _, s := range p.RemoteLog().From(p.OpenedLog().LogStartOffset()) {
-			if !hasRecordsOf(p, s) || slices.Contains(missing[partitionID{p.TopicID(), p.Name().Partition}], s) {
-				continue
-			}
-			switch err := object.Verify(ctx, m.cfg.Store, s.Key(storeID, p.TopicID(), p.Name().Partition), s); {
-			case errors.Is(err, object.ErrCorrupt):
-				reportReplacement(p, s, m.replace(ctx, storeID, p, s), report)
-			case err != nil && !errors.Is(err, objectstore.ErrNotFound): // otherwise it has just expired
-				return err
-			}
+// replaceUnreadable replaces the missing and corrupt objects whose records this broker has. Each one that it can't
+// replace is a problem in the report.
+func (m *Manager) replaceUnreadable(ctx context.Context, f *findings, report *Report) error {
+	hosted := m.hostedByID()
+	missing := setOf(f.missing)
+	var lost, stored []metadata.RemoteKey
+	for _, k := range m.locallyHeld() {
+		if missing[k] {
+			lost = append(lost, k)
+		} else {
+			stored = append(stored, k)
 		}
 	}
-	return nil
-}
-
-func reportReplacement(p *replica.Partition, s metadata.RemoteSegment, err error, report *Report) {
-	corrupt := fmt.Sprintf("the corrupt object with offsets %d to %d", s.Base, s.End-1)
-	if err != nil {
-		report.Problems = append(report.Problems, fmt.Sprintf("%v: cannot replace %s: %v", p.Name(), corrupt, err))
-		return
+	corrupt, err := m.findUnreadable(ctx, stored)
+	var replaced, stateless []metadata.RemoteKey
+	for _, k := range slices.Concat(lost, corrupt) {
+		p := hosted[partitionID{topic: k.Topic, partition: k.Partition}]
+		if p == nil {
+			continue
+		}
+		hasProducers, err := m.replace(ctx, p, k.Segment)
+		if err != nil {
+			report.Problems = append(report.Problems, fmt.Sprintf("%v: cannot replace the object with offsets %d to "+
+				"%d: %v", p.Name(), k.Segment.Base, k.Segment.End-1, err))
+			continue
+		}
+		replaced = append(replaced, k)
+		if !hasProducers {
+			stateless = append(stateless, k)
+		}
 	}
-	report.Done = append(report.Done, fmt.Sprintf("%v: replaced %s with the records on this broker's disk", p.Name(),
-		corrupt))
+	eachPartition(replaced, func(k metadata.RemoteKey, objects string) {
+		report.Done = append(report.Done, fmt.Sprintf("%s-%d: replaced %s with the records on this broker's disk",
+			f.topicName(k.Topic), k.Partition, objects))
+	})
+	eachPartition(stateless, func(k metadata.RemoteKey, objects string) {
+		report.Notes = append(report.Notes, fmt.Sprintf("%s-%d: the producer state of %s is lost. Later objects have "+
+			"a newer one.", f.topicName(k.Topic), k.Partition, objects))
+	})
+	return err
 }

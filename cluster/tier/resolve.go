@@ -75,7 +75,9 @@ func (m *Manager) Resolve(ctx context.Context, action Action) (report Report, er
 	}
 	switch action {
 	case Check:
+		checkErr := m.checkContents(ctx, f, &report)
 		m.describeFindings(f, &report)
+		report.Problems = append(report.Problems, m.describeUnreadable(f)...)
 		lacking := undescribed(f.img, f.objects, topicsDir+"/")
 		if len(unaccepted(f.img, f.missing))+len(lacking) > 0 {
 			err = m.announceResolution(ctx, f)
@@ -83,14 +85,14 @@ func (m *Manager) Resolve(ctx context.Context, action Action) (report Report, er
 		if err == nil && len(lacking) > 0 {
 			err = m.awaitDescriptions(ctx, f.img, lacking, &report)
 		}
-		return report, err
+		return report, errors.Join(checkErr, err)
 	case Reattach:
 		err = m.reattach(ctx, f, &report)
 	case Discard:
 		err = m.discardUnexplained(ctx, f, &report)
 	case AcceptLoss:
 		if err = m.acceptLoss(ctx, f, &report); err == nil && len(f.disputed) == 0 {
-			err = m.replaceCorrupt(ctx, f, &report)
+			err = m.replaceUnreadable(ctx, f, &report)
 		}
 	case TakeOver:
 		err = m.takeOverOrigins(ctx, f, &report)
@@ -108,6 +110,7 @@ func (m *Manager) Resolve(ctx context.Context, action Action) (report Report, er
 		return report, err
 	}
 	m.describeFindings(f, &report)
+	report.Notes = append(report.Notes, m.describeUnreadable(f)...)
 	return report, m.announceResolution(ctx, f)
 }
 
@@ -347,15 +350,9 @@ func (m *Manager) acceptLoss(ctx context.Context, f *findings, report *Report) e
 	if err := m.setState(ctx, metadata.TieringAcceptedLoss, strconv.FormatInt(latest, 10)); err != nil {
 		return err
 	}
-	replaced, left := m.replaceLost(ctx, m.node.Image(), missing)
-	eachPartition(replaced, func(k metadata.RemoteKey, objects string) {
-		report.Done = append(report.Done, fmt.Sprintf("%s-%d: replaced %s with the records on this broker's disk",
-			f.topicName(k.Topic), k.Partition, objects))
-	})
-	eachPartition(left, func(k metadata.RemoteKey, objects string) {
-		report.Done = append(report.Done, fmt.Sprintf("%s-%d: accepted the loss of %s. A replica that still has their "+
-			"records uploads them again. Otherwise, reads of their offsets still fail", f.topicName(k.Topic), k.Partition,
-			objects))
+	eachPartition(missing, func(k metadata.RemoteKey, objects string) {
+		report.Done = append(report.Done, fmt.Sprintf("%s-%d: accepted the loss of %s", f.topicName(k.Topic),
+			k.Partition, objects))
 	})
 	return nil
 }

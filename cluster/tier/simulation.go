@@ -62,6 +62,7 @@ func (m *Manager) Step(ctx context.Context, task Task) {
 			_ = m.Settle(p)
 			return true
 		})
+		m.completeReassignments(ctx)
 	case task == TaskClaim && sweeps:
 		_, _ = m.checkClaims(ctx, keepClaim)
 	case task == TaskSweep && sweeps:

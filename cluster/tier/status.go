@@ -23,6 +23,7 @@ type Status struct {
 	// DeleteLagBytes and DeleteLagSegments describe the objects that are queued for deletion. MissingSegments counts the
 	// segments, of all partitions, that the last listing of the store didn't find. These fields are set on the one
 	// broker that deletes the cluster's objects (the sweeper). Other brokers set MissingSegments with ErrIncompleteStore.
+	// On every broker, MissingSegments includes the objects that its own checks have found missing or corrupt.
 	DeleteLagBytes, DeleteLagSegments int64
 	MissingSegments                   int
 	// Missing breaks MissingSegments down by partition, including partitions that this broker doesn't host.
@@ -89,7 +90,7 @@ func (m *Manager) Status() Status {
 	status := Status{
 		Err: cmp.Or(c.markerFailure.get(), m.marker.unanswered(), c.takeoverFailure.get(), c.claimFailure.get(),
 			c.unexplainedFailure.get(), c.copyFailure.get(), c.deleteFailure.get(), c.listFailure.get(),
-			c.catalogFailure.get(), c.confirmFailure.get()),
+			c.catalogFailure.get(), c.confirmFailure.get(), m.checkError()),
 		CopyBytes: c.copyBytes.Load(), CopyRequests: c.copyRequests.Load(), CopyErrors: c.copyErrors.Load(),
 		DeleteRequests: c.deleteRequests.Load(), DeleteErrors: c.deleteErrors.Load(),
 		StateRequests: c.stateRequests.Load(), StateErrors: c.stateErrors.Load(),
@@ -100,10 +101,7 @@ func (m *Manager) Status() Status {
 		status.DeleteLagBytes += g.bytes
 	}
 	m.sweeper.mu.Unlock()
-	missing, total := m.sweeper.missingByPartition(m.node.Image())
-	if !m.sweeper.active.Load() && m.Verified() { // so that a sum over all brokers counts each object once
-		missing, total = nil, 0
-	}
+	missing, total := m.unreadableByPartition()
 	status.Missing, status.MissingSegments = missing, total
 	now := m.cfg.Clock.NowMillis()
 	m.eachTiered(func(p *replica.Partition) bool {

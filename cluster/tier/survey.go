@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -87,14 +88,14 @@ func (m *Manager) sweepLoop(ctx context.Context) {
 		case !m.sweeper.active.Load():
 			m.counts.clearSweeperFailures() // a task may have been running when another broker took over
 			if m.recheckMissing(ctx, &resolved) {
-				next = time.After(min(m.interval, time.Hour) * recheckRounds)
+				next = time.After(m.recheckInterval())
 			}
 		case !m.Verified() || m.sweep(ctx) != nil:
 			if usesStore(m.node.Image()) {
 				next = time.After(m.interval)
 			}
 		case m.counts.unexplainedFailure.get() != nil || m.sweeper.hasMissing():
-			next = time.After(min(m.interval, time.Hour) * recheckRounds)
+			next = time.After(m.recheckInterval())
 		default:
 			next = time.After(m.listingInterval())
 		}
@@ -128,6 +129,8 @@ func (m *Manager) recheckMissing(ctx context.Context, resolved *string) (again b
 }
 
 func (m *Manager) listingInterval() time.Duration { return min(m.interval, time.Hour) * listingRounds }
+
+func (m *Manager) recheckInterval() time.Duration { return min(m.interval, time.Hour) * recheckRounds }
 
 // sweep compares the store with the metadata. It queues garbage for deletion, and reports missing and unexplained
 // objects. It logs its own errors.
@@ -179,8 +182,8 @@ func (m *Manager) sweep(ctx context.Context) error {
 // objects are still missing.
 func (m *Manager) handleMissing(ctx context.Context, s *surveyed) bool {
 	m.setMissing(s.img, s.missing)
-	replaced, left := m.replaceLost(ctx, s.img, s.missing)
-	if len(replaced) > 0 {
+	left := m.replaceLost(ctx, s.img, s.missing)
+	if len(left) < len(s.missing) {
 		m.setMissing(s.img, left)
 	}
 	return len(left) > 0
@@ -250,12 +253,17 @@ func (s *sweeper) missingEnd(img *metadata.Image, id partitionID) int64 {
 	return 0
 }
 
-// missingByPartition counts the missing segments that img still lists.
-func (s *sweeper) missingByPartition(img *metadata.Image) (counts map[storage.TopicPartition]int, total int) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+// unreadableByPartition counts the listed segments that a listing or a check has found missing or corrupt.
+func (m *Manager) unreadableByPartition() (counts map[storage.TopicPartition]int, total int) {
+	img := m.node.Image()
+	keys := m.bad.listed(img)
+	if m.sweeper.active.Load() || !m.Verified() { // so that a sum over all brokers counts a listing once
+		m.sweeper.mu.Lock()
+		maps.Copy(keys, setOf(m.sweeper.missing))
+		m.sweeper.mu.Unlock()
+	}
 	counts = map[storage.TopicPartition]int{}
-	for _, k := range s.missing {
+	for k := range keys {
 		if isListed(img, k) {
 			counts[storage.TopicPartition{Topic: img.TopicByID(k.Topic).Name, Partition: k.Partition}]++
 			total++

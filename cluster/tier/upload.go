@@ -27,9 +27,13 @@ const (
 	// after remote.log.manager.task.interval.ms.
 	putAttempts = 3
 	putBackoff  = 50 * time.Millisecond
-	// minUploadRate is the slowest tolerated upload rate, in bytes per second. An upload's timeout is derived from it.
-	minUploadRate = 64 << 10
+	// minTransferRate is the slowest tolerated upload or download, in bytes per second.
+	minTransferRate = 64 << 10
 )
+
+func transferTimeout(bytes int64) time.Duration {
+	return requestTimeout + time.Duration(bytes/minTransferRate)*time.Second
+}
 
 // upload is one attempt to copy one local segment.
 type upload struct {
@@ -269,7 +273,7 @@ func (u *upload) key(s metadata.RemoteSegment) string {
 func (u *upload) put(ctx context.Context, s metadata.RemoteSegment, data []byte) (err error) {
 	for attempt := 1; ; attempt++ {
 		u.m.counts.copyRequests.Add(1)
-		request, cancel := context.WithTimeout(ctx, requestTimeout+time.Duration(len(data)/minUploadRate)*time.Second)
+		request, cancel := context.WithTimeout(ctx, transferTimeout(int64(len(data))))
 		err = u.m.cfg.Store.Put(request, u.key(s), data)
 		if err == nil && !u.m.omits(ConfirmWrites) {
 			err = objectstore.Confirm(request, u.m.cfg.Store, u.key(s), data)

@@ -28,9 +28,10 @@ func (p program) tierCommand() *cobra.Command {
 			Example: "  kbroker tier " + string(action) + " --http broker-1:9644",
 			RunE:    func(cmd *cobra.Command, _ []string) error { return p.resolveTier(cmd, action) }})
 	}
-	add(tier.Check, "List unexplained and missing objects",
-		"List the objects that the metadata can't explain, those that are missing, and the uncopied records that this "+
-			"broker lacks as a leader. The command deletes nothing.")
+	add(tier.Check, "List unexplained, missing and corrupt objects",
+		"List the objects that the metadata can't explain, those that are missing or corrupt, and the uncopied "+
+			"records that this broker lacks as a leader. The command downloads up to 1 GiB or 2,000 objects, and "+
+			"compares only the sizes of the rest. It deletes nothing.")
 	add(tier.Reattach, "Add unexplained objects to their topics",
 		"Add the objects that the metadata can't explain to their topics, after the metadata was rolled back. The command "+
 			"also re-creates lost topics and restores their configs. It leaves a partition unchanged if its log has other "+

@@ -30,6 +30,6 @@ func (r *report) addTier(s *httpapi.TierStatus) {
 	}
 	if len(unreadable) > 0 {
 		r.problem("tiered storage objects of "+text.Some(unreadable, 3)+" are missing or corrupt",
-			"check the --tiered-storage location, then put the objects back; "+r.log+" lists them")
+			"check the --tiered-storage location, then run kbroker tier check; "+r.log+" lists them")
 	}
 }

@@ -1,0 +1,143 @@
+package tier
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"slices"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/base/text"
+	"github.com/kbroker/kbroker/storage"
+)
+
+// These limit what kbroker tier check downloads, so that it takes seconds for a history of any size.
+const (
+	checkBudgetBytes   = 1 << 30
+	checkBudgetObjects = 2000
+)
+
+// checkPriority is the order in which objects get a share of the budget.
+type checkPriority int8
+
+const (
+	priorityKnownBad checkPriority = iota
+	// priorityLocal is for objects that this broker could still replace.
+	priorityLocal
+	priorityOther
+	priorityNever
+)
+
+// chooseChecks returns the objects that fit the budget.
+func chooseChecks(
+	all iter.Seq[metadata.RemoteKey], priorityOf func(metadata.RemoteKey) checkPriority,
+) (chosen []metadata.RemoteKey) {
+	bytes := int64(0)
+	for priority := range priorityNever {
+		for k := range all {
+			if priorityOf(k) != priority {
+				continue
+			}
+			if bytes >= checkBudgetBytes || len(chosen) == checkBudgetObjects {
+				return chosen
+			}
+			bytes += k.Segment.ObjectBytes
+			chosen = append(chosen, k)
+		}
+	}
+	return chosen
+}
+
+func setOf(keys []metadata.RemoteKey) map[metadata.RemoteKey]bool {
+	set := make(map[metadata.RemoteKey]bool, len(keys))
+	for _, k := range keys {
+		set[k] = true
+	}
+	return set
+}
+
+// checkContents downloads as many objects as the budget allows, and notes how many it leaves out.
+func (m *Manager) checkContents(ctx context.Context, f *findings, report *Report) error {
+	missing := setOf(f.missing)
+	bad := m.knownBad()
+	local := setOf(m.locallyHeld())
+	chosen := chooseChecks(listedSegments(f.img), func(k metadata.RemoteKey) checkPriority {
+		switch {
+		case missing[k]:
+			return priorityNever
+		case bad[k]:
+			return priorityKnownBad
+		case local[k]:
+			return priorityLocal
+		}
+		return priorityOther
+	})
+	if _, err := m.findUnreadable(ctx, chosen); err != nil {
+		return err
+	}
+	stored := f.img.NumRemoteSegments() - len(missing)
+	note := fmt.Sprintf("Downloaded and checked %d of %s.", len(chosen), text.Counted(stored, "object"))
+	if len(chosen) < stored {
+		note += " The others have the right size, but their contents were not checked; kbroker log verify " +
+			"--tiered-storage does that."
+	}
+	report.Notes = append(report.Notes, note)
+	return nil
+}
+
+// locallyHeld returns the objects of which this broker has any records on disk.
+func (m *Manager) locallyHeld() (keys []metadata.RemoteKey) {
+	m.eachTiered(func(p *replica.Partition) bool {
+		local := storage.OffsetRange{Start: p.OpenedLog().LogStartOffset(), End: p.OpenedLog().LogEndOffset()}
+		for _, s := range overlapping(p.RemoteLog(), local) {
+			keys = append(keys, remoteKey(p, s))
+		}
+		return true
+	})
+	return keys
+}
+
+// findUnreadable downloads objects, and returns the missing and corrupt ones.
+func (m *Manager) findUnreadable(ctx context.Context, keys []metadata.RemoteKey) ([]metadata.RemoteKey, error) {
+	unreadable := make([]bool, len(keys))
+	err := forEach(ctx, min(m.parallelism(), maxChecks), len(keys), func(i int) error {
+		err := m.checkObject(ctx, keys[i])
+		unreadable[i] = errors.Is(err, ErrUnreadable)
+		if unreadable[i] || errors.Is(err, errSuperseded) {
+			return nil
+		}
+		return err
+	})
+	var found []metadata.RemoteKey
+	for i, k := range keys {
+		if unreadable[i] {
+			found = append(found, k)
+		}
+	}
+	return found, err
+}
+
+// describeUnreadable returns messages about the corrupt objects, and the missing ones whose loss was accepted.
+func (m *Manager) describeUnreadable(f *findings) (messages []string) {
+	missing := setOf(f.missing)
+	bad := m.knownBad()
+	var corrupt []metadata.RemoteKey
+	for k := range listedSegments(f.img) {
+		if bad[k] && !missing[k] {
+			corrupt = append(corrupt, k)
+		}
+	}
+	describe := func(keys []metadata.RemoteKey, verb string) {
+		eachPartition(keys, func(k metadata.RemoteKey, objects string) {
+			messages = append(messages, fmt.Sprintf("%s-%d: the store %s %s, such as %s. Reads fail there until you "+
+				"put them back, run kbroker tier accept-loss on a broker that has their records, or delete the records",
+				f.topicName(k.Topic), k.Partition, verb, objects, keyOf(f.img.RemoteStoreID(), k)))
+		})
+	}
+	describe(corrupt, "has corrupt data in")
+	open := setOf(unaccepted(f.img, f.missing))
+	describe(slices.DeleteFunc(slices.Clone(f.missing), func(k metadata.RemoteKey) bool { return open[k] }), "lacks")
+	return messages
+}

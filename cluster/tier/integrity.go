@@ -1,0 +1,210 @@
+package tier
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/cluster/tier/object"
+)
+
+// The only evidence that an object is intact is a download that passes its checksums. A size, an ETag or a modification
+// time stays the same when a disk below the store corrupts the bytes. The evidence is used at once and never cached.
+
+const (
+	// maxChecks limits concurrent checks, because each holds its object in memory.
+	maxChecks = 4
+	// checkAttempts is how many downloads must fail for a check to fail, so that one bad response decides nothing.
+	checkAttempts = 3
+	// maxBadObjects limits badObjects. A forgotten object is found again before it matters.
+	maxBadObjects = 10_000
+)
+
+// badObjects are the objects that were missing or corrupt at their last check.
+type badObjects struct {
+	mu sync.Mutex
+	// checkedAt has the time of each one's last check.
+	checkedAt map[metadata.RemoteKey]time.Time
+}
+
+// add records a failed check, and reports whether the object is new.
+func (b *badObjects) add(k metadata.RemoteKey, now time.Time) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	_, known := b.checkedAt[k]
+	if known || len(b.checkedAt) < maxBadObjects {
+		b.checkedAt[k] = now
+	}
+	return !known
+}
+
+func (b *badObjects) remove(k metadata.RemoteKey) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	delete(b.checkedAt, k)
+}
+
+// checkAgain ends the wait before the next checks, because an operator may have replaced the objects.
+func (b *badObjects) checkAgain() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for k := range b.checkedAt {
+		b.checkedAt[k] = time.Time{}
+	}
+}
+
+func (b *badObjects) lastCheck(k metadata.RemoteKey) (at time.Time, bad bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	at, bad = b.checkedAt[k]
+	return at, bad
+}
+
+// listed returns the objects that img lists, and forgets the others.
+func (b *badObjects) listed(img *metadata.Image) map[metadata.RemoteKey]bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	keys := map[metadata.RemoteKey]bool{}
+	for k := range b.checkedAt {
+		if isListed(img, k) {
+			keys[k] = true
+		} else {
+			delete(b.checkedAt, k)
+		}
+	}
+	return keys
+}
+
+// knownBad returns the objects that a check or a read has found missing or corrupt.
+func (m *Manager) knownBad() map[metadata.RemoteKey]bool {
+	img := m.node.Image()
+	keys := m.bad.listed(img)
+	if m.cfg.Reader != nil {
+		for _, u := range m.cfg.Reader.Stats(img).Unreadable {
+			keys[u.Key()] = true
+		}
+	}
+	return keys
+}
+
+func remoteKey(p *replica.Partition, s metadata.RemoteSegment) metadata.RemoteKey {
+	return metadata.RemoteKey{Topic: p.TopicID(), Partition: p.Name().Partition, Segment: s}
+}
+
+// checkObject downloads an object and records the result. It returns ErrUnreadable if the object is missing or corrupt,
+// errSuperseded if it has expired meanwhile, and another error if the store fails.
+func (m *Manager) checkObject(ctx context.Context, k metadata.RemoteKey) error {
+	storeID := m.node.Image().RemoteStoreID()
+	err := m.download(ctx, keyOf(storeID, k), k.Segment)
+	if err == nil {
+		m.bad.remove(k)
+		if m.cfg.Reader != nil {
+			m.cfg.Reader.ForgetUnreadable(k)
+		}
+	}
+	if !isMissingOrCorrupt(err) {
+		return err
+	}
+	if !isListed(m.node.Image(), k) {
+		return errSuperseded
+	}
+	if err := m.checkMarker(ctx, storeID); err != nil { // a maintenance page looks like a corrupt object
+		return err
+	}
+	if m.bad.add(k, time.Now()) {
+		m.log.Error("an object in tiered storage is missing or corrupt; keeping any local copy of its records. Run "+
+			"kbroker tier check", "error", err)
+	}
+	return asUnreadable(err)
+}
+
+// download reads an object with one request, which is what stores charge for, and verifies it.
+func (m *Manager) download(ctx context.Context, key string, s metadata.RemoteSegment) error {
+	select {
+	case m.checks <- struct{}{}:
+		defer func() { <-m.checks }()
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	buffer := object.NewBuffer(s.ObjectBytes)
+	defer buffer.Free()
+	ctx, cancel := context.WithTimeout(ctx, transferTimeout(s.ObjectBytes))
+	defer cancel()
+	for attempt := 1; ; attempt++ {
+		err := m.cfg.Store.ReadAt(ctx, key, buffer.Bytes, 0)
+		if err == nil {
+			err = object.Check(buffer.Bytes, s)
+		}
+		if err == nil {
+			return nil
+		}
+		if attempt == checkAttempts || ctx.Err() != nil {
+			return fmt.Errorf("checking %s: %w", key, err)
+		}
+	}
+}
+
+// requireIntact returns nil only if it has just found the objects of all the segments intact. Its callers retry often,
+// so it starts with the known bad objects, and downloads those only once per recheckRounds.
+func (m *Manager) requireIntact(ctx context.Context, p *replica.Partition, segments ...metadata.RemoteSegment) error {
+	var suspects, others []metadata.RemoteKey
+	for _, s := range segments {
+		k := remoteKey(p, s)
+		switch at, bad := m.bad.lastCheck(k); {
+		case !bad:
+			others = append(others, k)
+		case time.Since(at) < m.recheckInterval():
+			return fmt.Errorf("%w: %s", ErrUnreadable, keyOf(m.node.Image().RemoteStoreID(), k))
+		default:
+			suspects = append(suspects, k)
+		}
+	}
+	for _, k := range slices.Concat(suspects, others) {
+		err := m.checkObject(ctx, k)
+		if remote := p.RemoteLog(); errors.Is(err, errSuperseded) && remote != nil && k.Segment.End <= remote.Start {
+			continue // its records have expired
+		}
+		m.recordStoreResult(ctx, k, err)
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// failedCheck is a check that the store has failed, so that the object's state is unknown.
+type failedCheck struct {
+	key metadata.RemoteKey
+	err error
+	at  time.Time
+}
+
+// recordStoreResult updates checkError. The success of another object doesn't clear it, because a store can deny access
+// to single objects.
+func (m *Manager) recordStoreResult(ctx context.Context, k metadata.RemoteKey, err error) {
+	switch last := m.failedCheck.Load(); {
+	case err == nil || errors.Is(err, ErrUnreadable) || errors.Is(err, errSuperseded):
+		if last != nil && last.key == k {
+			m.failedCheck.CompareAndSwap(last, nil)
+		}
+	case ctx.Err() == nil:
+		if m.checkError() == nil {
+			m.log.Warn("cannot check an object in tiered storage; keeping its local copy and retrying", "error", err)
+		}
+		m.failedCheck.Store(&failedCheck{key: k, err: err, at: time.Now()})
+	}
+}
+
+// checkError returns the error of a recent failedCheck. An old one is ignored: nothing waits for that object any more.
+func (m *Manager) checkError() error {
+	last := m.failedCheck.Load()
+	if last == nil || time.Since(last.at) >= m.recheckInterval() || !isListed(m.node.Image(), last.key) {
+		return nil
+	}
+	return last.err
+}

@@ -1,0 +1,114 @@
+package tier
+
+import (
+	"context"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/storage"
+)
+
+// A new replica doesn't fetch the records that are in the store, so a reassignment can remove their last local copies.
+// The controller therefore leaves its last step to the leader, which first checks the objects of those records.
+
+// leavingOffsets returns the offsets that only the replicas which are being removed have on disk. starts includes the
+// leader. It returns false until the log start offsets of all in-sync replicas are known. A replica that has never
+// fetched from this leader doesn't count, because a dead broker must be removable.
+func leavingOffsets(removing []int32, starts []replica.FollowerStart) (leaving storage.OffsetRange, known bool) {
+	leaving = storage.OffsetRange{Start: math.MaxInt64, End: math.MaxInt64}
+	for _, r := range starts {
+		switch {
+		case r.Offset < 0 && r.InSync:
+			return leaving, false
+		case r.Offset < 0:
+		case slices.Contains(removing, r.ID):
+			leaving.Start = min(leaving.Start, r.Offset)
+		default:
+			leaving.End = min(leaving.End, r.Offset)
+		}
+	}
+	return leaving, true
+}
+
+// overlapping returns the segments that have offsets in a range.
+func overlapping(remote *metadata.RemoteLog, offsets storage.OffsetRange) []metadata.RemoteSegment {
+	segments := remote.From(offsets.Start)
+	for i, s := range segments {
+		if max(s.Base, offsets.Start) >= offsets.End {
+			return segments[:i]
+		}
+	}
+	return segments
+}
+
+// awaitsThisLeader reports whether this broker has to complete a partition's reassignment.
+func (m *Manager) awaitsThisLeader(info *metadata.PartitionInfo) bool {
+	return info != nil && info.Leader == m.node.NodeID() && info.Remote != nil && info.ReadyToRemoveReplicas()
+}
+
+// reassignmentLoop completes reassignments until ctx is done.
+func (m *Manager) reassignmentLoop(ctx context.Context) {
+	for {
+		var retry <-chan time.Time
+		if m.completeReassignments(ctx) {
+			retry = time.After(min(m.interval, retryInterval))
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-m.reassigned:
+		case <-retry:
+		}
+	}
+}
+
+// completeReassignments tries to complete the reassignments that wait for this broker, and reports whether there were
+// any. It includes partitions whose tiering was disabled while they waited.
+func (m *Manager) completeReassignments(ctx context.Context) bool {
+	img := m.node.Image()
+	var waiting []*replica.Partition
+	m.node.Partitions(func(p *replica.Partition) bool {
+		if m.awaitsThisLeader(img.Partition(p.Name().Topic, p.Name().Partition)) {
+			waiting = append(waiting, p)
+		}
+		return true
+	})
+	_ = forEach(ctx, min(m.parallelism(), maxChecks), len(waiting), func(i int) error {
+		_ = m.completeReassignment(ctx, waiting[i]) // it is retried, and Status reports the store's errors
+		return nil
+	})
+	return len(waiting) > 0
+}
+
+func (m *Manager) completeReassignment(ctx context.Context, p *replica.Partition) error {
+	l, err := p.Log()
+	if err != nil {
+		return err
+	}
+	img := m.node.Image()
+	info := img.Partition(p.Name().Topic, p.Name().Partition)
+	if !m.awaitsThisLeader(info) || img.HoldsReplicas(img.Topic(p.Name().Topic)) {
+		return nil
+	}
+	own := replica.FollowerStart{ID: info.Leader, Offset: l.LogStartOffset(), InSync: true}
+	starts := append(p.FollowerStarts(), own)
+	leaving, known := leavingOffsets(info.Removing, starts)
+	if !known || len(starts) < len(info.ISR) {
+		return nil
+	}
+	if segments := overlapping(info.Remote, leaving); len(segments) > 0 {
+		if err := m.confirmUnlessRecent(ctx); err != nil {
+			return err
+		}
+		if err := m.requireIntact(ctx, p, segments...); err != nil {
+			return err
+		}
+	}
+	return m.do(ctx, metadata.CompleteTieredReassignment{
+		RemoteLogChange: changeOf(p, info.LeaderEpoch),
+		PartitionEpoch:  info.PartitionEpoch,
+	})
+}

@@ -1,0 +1,159 @@
+package cluster
+
+import (
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/cluster/tier"
+	"github.com/kbroker/kbroker/internal/objectstore/storetest"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
+)
+
+// withBothCopies runs a test with a node that has offsets 0 to 5 on disk and in three objects. key is the second one.
+func withBothCopies(t *testing.T, test func(n *tieredNode, key string)) {
+	t.Helper()
+	withTieredNode(t, []string{"retention.ms", "-1"}, func(n *tieredNode) {
+		n.write(4)
+		rounds(2)
+		test(n, n.store.segments(n.Image())[1])
+	})
+}
+
+// flipBit corrupts a record in an object. A second call repairs it.
+func (n *tieredNode) flipBit(key string) {
+	data := testkit.Must(n.store.Get(n.t.Context(), key, 1<<20))
+	data[100] ^= 1
+	testkit.Check(n.t, n.store.Put(n.t.Context(), key, data))
+}
+
+func (n *tieredNode) loseObject(key string) { testkit.Check(n.t, n.store.Delete(n.t.Context(), key)) }
+
+var objectDamages = map[string]func(*tieredNode, string){
+	"corrupt": (*tieredNode).flipBit,
+	"missing": (*tieredNode).loseObject,
+}
+
+var localDeletions = map[string]func(*tieredNode){
+	"local retention": func(n *tieredNode) {
+		n.set(evictAtOnce...)
+		rounds(2)
+	},
+	"a full disk": func(n *tieredNode) { n.EvictTiered(n.t.Context()) },
+}
+
+func TestTiering_a_bad_object_keeps_its_local_segment_until_it_is_replaced(t *testing.T) {
+	for state, damage := range objectDamages {
+		for cause, deleteSegments := range localDeletions {
+			t.Run(state+" with "+cause, func(t *testing.T) {
+				withBothCopies(t, func(n *tieredNode, key string) {
+					damage(n, key)
+					deleteSegments(n)
+					n.want(0, 2, 6)
+					if s := n.status(); s.MissingSegments != 1 {
+						n.t.Errorf("the status is %+v", s)
+					}
+					n.resolve(tier.AcceptLoss)
+					deleteSegments(n)
+					n.want(0, 6, 6)
+					if s := n.status(); s.MissingSegments != 0 {
+						n.t.Errorf("after the replacement, the status is %+v", s)
+					}
+				})
+			})
+		}
+	}
+}
+
+func TestTiering_an_object_that_cannot_be_checked_keeps_its_local_segment(t *testing.T) {
+	for cause, deleteSegments := range localDeletions {
+		t.Run(cause, func(t *testing.T) {
+			withBothCopies(t, func(n *tieredNode, key string) {
+				n.store.fault.Store(new(func(c storetest.Call) storetest.Fault {
+					if c.Name == key {
+						return storetest.Fail
+					}
+					return storetest.None
+				}))
+				deleteSegments(n)
+				n.want(0, 2, 6)
+				n.wantStatus(storetest.ErrInjected)
+				if _, err := n.ResolveTier(n.t.Context(), tier.Check); err == nil {
+					n.t.Error("the check succeeds")
+				}
+				n.store.fault.Store(nil)
+				deleteSegments(n)
+				n.wantStatus(nil)
+				n.want(0, 6, 6)
+			})
+		})
+	}
+}
+
+func TestTiering_an_object_costs_one_request_once_its_segment_is_due(t *testing.T) {
+	withBothCopies(t, func(n *tieredNode, key string) {
+		var requests atomic.Int32
+		n.store.fault.Store(new(func(c storetest.Call) storetest.Fault {
+			if c.Name == key {
+				requests.Add(1)
+			}
+			return storetest.None
+		}))
+		n.set("local.retention.bytes", "900")
+		rounds(5)
+		n.want(0, 2, 6)
+		n.set(evictAtOnce...)
+		rounds(5)
+		if requests.Load() != 1 {
+			n.t.Errorf("%d requests", requests.Load())
+		}
+	})
+}
+
+func TestTiering_a_check_reports_a_corrupt_object_until_it_is_put_back(t *testing.T) {
+	withBothCopies(t, func(n *tieredNode, key string) {
+		n.EvictTiered(n.t.Context())
+		n.flipBit(key)
+		n.resolve(tier.Check, "t-0: the store has corrupt data in 1 object among offsets 2 to 3")
+		read := replica.ReadRequest{Offset: 2, MaxBytes: 1000, CurrentLeaderEpoch: -1, LastFetchedEpoch: -1}
+		if _, err := n.p().ReadWait(n.t.Context(), read); err == nil {
+			n.t.Fatal("the read succeeds")
+		}
+		n.flipBit(key)
+		report := testkit.Must(n.ResolveTier(n.t.Context(), tier.Check))
+		if len(report.Problems) > 0 || !strings.Contains(report.Notes[0], "checked 3 of 3 objects") {
+			n.t.Errorf("the report is %+v", report)
+		}
+		if reads, _ := n.RemoteReadStats(); len(reads.Unreadable)+n.status().MissingSegments > 0 {
+			n.t.Errorf("the object still counts as unreadable: %+v, %+v", reads, n.status())
+		}
+	})
+}
+
+func TestTiering_an_accepted_loss_hides_no_later_one_from_a_check(t *testing.T) {
+	withBothCopies(t, func(n *tieredNode, key string) {
+		n.loseObject(key)
+		n.resolve(tier.AcceptLoss)
+		n.EvictTiered(n.t.Context())
+		n.loseObject(n.store.segments(n.Image())[0])
+		n.resolve(tier.Check, "t-0: the store lacks 1 object among offsets 0 to 1")
+	})
+}
+
+func TestTiering_accepting_a_loss_fails_until_the_object_is_replaced(t *testing.T) {
+	for state, damage := range objectDamages {
+		t.Run(state, func(t *testing.T) {
+			withBothCopies(t, func(n *tieredNode, key string) {
+				damage(n, key)
+				for _, fault := range []storetest.Fault{storetest.Fail, storetest.Ignore} {
+					n.store.failSegments("put", fault)
+					n.resolve(tier.AcceptLoss, "cannot replace the object with offsets 2 to 3")
+				}
+				n.store.fault.Store(nil)
+				n.resolve(tier.AcceptLoss)
+				n.resolve(tier.Check)
+			})
+		})
+	}
+}
