@@ -39,6 +39,20 @@ func (c Contents) Aborted(ctx context.Context, s metadata.RemoteSegment) ([]stor
 	return footer.Aborted, nil
 }
 
+// Scan downloads and checks a segment, and calls fn with the batches of each block. It stops at fn's first error.
+func (c Contents) Scan(ctx context.Context, s metadata.RemoteSegment, fn func(batches []byte) error) error {
+	ctx, cancel := context.WithTimeout(ctx, transferTimeout(s.ObjectBytes))
+	defer cancel()
+	key := s.Key(s.Origin, c.Topic, c.Partition)
+	err := object.Scan(ctx, c.Store, key, s, func(batches []byte, _ []storage.AbortedTxn) error { return fn(batches) })
+	if isMissingOrCorrupt(err) {
+		if err := readMarker(ctx, c.Store, s.Origin); err != nil {
+			return err
+		}
+	}
+	return asUnreadable(err)
+}
+
 func asUnreadable(err error) error {
 	if isMissingOrCorrupt(err) {
 		return fmt.Errorf("%w: %w", ErrUnreadable, err)

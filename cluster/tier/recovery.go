@@ -95,6 +95,10 @@ type RecoveredLog struct {
 	Segments   []metadata.RemoteSegment
 	// Losses describes the records that should be in the store, but aren't.
 	Losses []string
+	// Described are the log's offsets according to its description, even if its first or last objects are lost.
+	Described storage.OffsetRange
+	// Unused counts the later objects that don't continue the log. Losses mentions them.
+	Unused int
 
 	// version and leaderEpoch are higher than those of all the partition's objects.
 	version     int64
@@ -103,14 +107,17 @@ type RecoveredLog struct {
 
 // Lacks reports whether the log has lost objects with offsets in the range [from, upTo).
 func (l *RecoveredLog) Lacks(from, upTo int64) bool {
-	next := l.Start
-	for _, s := range l.Segments {
-		if max(next, from) < min(s.Base, upTo) {
-			return len(l.Losses) > 0 // otherwise the gap was there before the upload
+	if len(l.Losses) == 0 { // any gap was there before the upload
+		return false
+	}
+	next := max(l.Described.Start, from)
+	for _, s := range (&metadata.RemoteLog{Segments: l.Segments}).From(next) {
+		if next >= upTo || s.Base > next {
+			return next < upTo
 		}
 		next = s.End
 	}
-	return false
+	return next < min(l.Described.End, upTo)
 }
 
 // Attach returns the operation that creates the topic with its configs, and without any of its logs. defaults are the
@@ -340,6 +347,7 @@ func (r *recovery) continueLog(
 	ctx context.Context, id partitionID, state logState, earlier []metadata.RemoteSegment,
 ) (RecoveredLog, error) {
 	l := RecoveredLog{Start: state.Start, version: state.Version, leaderEpoch: state.LeaderEpoch}
+	l.Described = storage.OffsetRange{Start: state.Start, End: state.End}
 	later, err := r.findLater(ctx, id, state)
 	if err != nil {
 		return l, err
@@ -347,19 +355,19 @@ func (r *recovery) continueLog(
 	for _, gap := range state.gapsBefore(later) {
 		l.Losses = append(l.Losses, fmt.Sprintf("no object has offsets %d to %d", gap[0], gap[1]))
 	}
-	reached, unused := state.Version, 0
+	reached := state.Version
 	if len(later) > 0 {
 		reached = later[len(later)-1].Version + 1
 	}
 	for _, s := range r.stored[""][id] {
 		l.version, l.leaderEpoch = max(l.version, s.Version+1), max(l.leaderEpoch, s.LeaderEpoch)
 		if s.Version > reached && s.End > state.Start {
-			unused++
+			l.Unused++
 		}
 	}
-	if unused > 0 {
+	if l.Unused > 0 {
 		l.Losses = append(l.Losses, fmt.Sprintf("%d later objects don't continue its log. A copy of the cluster may have "+
-			"written them", unused))
+			"written them", l.Unused))
 	}
 	l.leaderEpoch += EpochIncrement
 	l.Segments = append(earlier, later...)

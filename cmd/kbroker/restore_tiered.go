@@ -79,8 +79,11 @@ func (p program) printTiered(partitions []backup.TieredPartition) {
 		if t.NewestMillis >= 0 {
 			latest = time.UnixMilli(t.NewestMillis).UTC().Format(time.RFC3339)
 		}
+		objects := fmt.Sprintf("%s, %s", text.Counted(t.Objects, "object"), progress.Bytes(t.Bytes))
 		if !t.FromBackup {
-			source = fmt.Sprintf("%s, %s", text.Counted(t.Objects, "object"), progress.Bytes(t.Bytes))
+			source = objects
+		} else if t.Objects > 0 {
+			source += " and " + objects
 		}
 		fmt.Fprintf(w, "%s\t%d\t%d\t%d\t%s\t%s\n", t.Topic, t.Partition, t.Start, t.End, latest, source)
 	}

@@ -190,6 +190,54 @@ func TestTiered_a_restore_adds_what_was_uploaded_after_the_backup(t *testing.T) 
 	says(t, run(t, "topic", "list", "--broker", again.Nodes[0].Addr), "local", "later")
 }
 
+// The backup has offsets 0 to 4, and the store had one object for each of the offsets 0 to 7.
+func TestTiered_a_restore_fills_a_hole_in_the_store_from_the_backup(t *testing.T) {
+	t.Parallel()
+	complete := t.TempDir()
+	backups := t.TempDir()
+	original := proc.Start(t, tieredFlags(complete)...)
+	values := fillTier(t, original.Addr, 1)
+	run(t, "backup", backups, "--http", original.HTTP)
+	values = append(values, produce(t, uncompressed(t, original), 4, 600<<10)...)
+	awaitLocalStart(t, original.Addr, 8)
+	original.Stop()
+	original.Restart(t)
+	awaitDescribed(t, complete, `"end":8`, `"never"`)
+	original.Kill()
+	for name, c := range map[string]struct {
+		lost []int
+		end  int
+	}{
+		"in the middle":           {lost: []int{2}, end: 8},
+		"at the start":            {lost: []int{0}, end: 8},
+		"as long as the backup":   {lost: []int{0, 1, 2, 3, 4}, end: 8},
+		"and one after it":        {lost: []int{2, 6}, end: 6},
+		"beyond the backup's end": {lost: []int{4, 5, 6, 7}, end: 5},
+		"of all objects":          {lost: []int{0, 1, 2, 3, 4, 5, 6, 7}, end: 5},
+	} {
+		t.Run(name, func(t *testing.T) {
+			store := t.TempDir()
+			testkit.Check(t, os.CopyFS(store, os.DirFS(complete)))
+			objects := objectsIn(store)
+			for _, n := range c.lost {
+				testkit.Check(t, os.Remove(objects[n]))
+			}
+			args := []string{backups}
+			if c.end < len(objects) {
+				refused(t, "neither source has offset "+strconv.Itoa(c.end), "restore", backups,
+					"--from-tiered-storage", store, "--data-dir", t.TempDir())
+				args = append(args, "--accept-loss")
+			}
+			b, out := restoredFromTier(t, store, args...)
+			says(t, out, "orders 0 0 "+strconv.Itoa(c.end))
+			added := produce(t, uncompressed(t, b), 1, 600<<10)
+			awaitLocalStart(t, b.Addr, int64(c.end))
+			holds(t, b, append(values[:c.end:c.end], added...))
+			run(t, "tier", "check", "--http", b.HTTP)
+		})
+	}
+}
+
 func TestTiered_an_operator_reattaches_objects_after_a_rollback(t *testing.T) {
 	t.Parallel()
 	store := t.TempDir()

@@ -35,6 +35,8 @@ type plan struct {
 	revoked map[position]bool
 	// joins holds the partitions that start with chunks of an earlier backup.
 	joins map[storage.TopicPartition]*join
+	// merges holds the partitions that continue with records from tiered storage.
+	merges map[storage.TopicPartition]*merge
 }
 
 // position identifies a batch by its partition and offset.

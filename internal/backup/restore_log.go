@@ -57,12 +57,18 @@ func (r *restorer) writeLog(ctx context.Context, manager *dirs.Manager, p *parti
 	if err = cmp.Or(err, appendErr); err != nil {
 		return err
 	}
+	commits := func(id int64, epoch int16) bool { return r.plan.commits(tp, id, epoch) }
+	if m := r.plan.merges[tp]; m != nil {
+		if commits, err = m.appendTo(ctx, w); err != nil {
+			return err
+		}
+	}
 	if !w.started && end > 0 {
 		if err := l.Reset(end); err != nil {
 			return err
 		}
 	}
-	if err := w.finish(func(id int64, epoch int16) bool { return r.plan.commits(tp, id, epoch) }); err != nil {
+	if err := w.finish(commits); err != nil {
 		return err
 	}
 	l.SetHighWatermark(l.LogEndOffset())

@@ -145,7 +145,7 @@ func (t *tieredPlanner) applyOutcomes(all []*openTransactions) {
 		tp := o.backup.TopicPartition()
 		for _, txn := range o.open {
 			switch {
-			case t.replaced[tp]:
+			case t.replaced[tp] || t.plan.merges[tp] != nil:
 			case txn.outcome == outcomeCommitted:
 				t.plan.committedLater[tp] = append(t.plan.committedLater[tp], txn.id)
 			case txn.outcome == outcomeUnknown:
@@ -153,7 +153,7 @@ func (t *tieredPlanner) applyOutcomes(all []*openTransactions) {
 			}
 		}
 	}
-	if len(unknown) > 0 && len(t.replaced) > 0 {
+	if len(unknown) > 0 && len(t.replaced)+len(t.plan.merges) > 0 {
 		t.note("Transactions that were open at the backup were aborted in %s, because tiered storage doesn't show how "+
 			"they ended. If one was committed, only what it wrote to other partitions after the backup is restored.",
 			text.Some(slices.Compact(unknown), 10))

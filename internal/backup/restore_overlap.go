@@ -31,6 +31,8 @@ type overlap struct {
 	conflict int64
 	// unreadable is why they couldn't be compared, or nil.
 	unreadable error
+	// merge is nil if one of the two is enough.
+	merge *merge
 }
 
 // compareLogs compares the partitions that both sources have, and returns those of the topics that haven't diverged.
@@ -48,7 +50,13 @@ func (t *tieredPlanner) compareLogs(ctx context.Context, topics []*tier.Recovere
 				contents: tier.Contents{Store: t.Tiered.Store, Topic: topic.ID, Partition: p.Partition}})
 		}
 	}
-	if err := forEach(ctx, t.env, Workers, overlaps, t.compare); err != nil {
+	err := forEach(ctx, t.env, Workers, overlaps, func(ctx context.Context, o *overlap) error {
+		if err := t.compare(ctx, o); err != nil {
+			return err
+		}
+		return o.planMerge(ctx)
+	})
+	if err != nil {
 		return nil, err
 	}
 	var apart []string
@@ -60,7 +68,7 @@ func (t *tieredPlanner) compareLogs(ctx context.Context, topics []*tier.Recovere
 				p, offsets(p.Start, p.End), offsets(l.Start, l.End), o.conflict))
 		case o.unreadable != nil:
 			t.losses = append(t.losses, fmt.Sprintf("%v: it can't be compared with the backup: %v", p, o.unreadable))
-		case p.Start < p.End && p.End <= l.Start:
+		case p.Start < p.End && p.End <= l.Start && o.merge == nil:
 			apart = append(apart, fmt.Sprintf("%s of %v in the backup", offsets(p.Start, p.End), p))
 		case l.Start < l.End && l.End <= p.Start:
 			apart = append(apart, fmt.Sprintf("%s of %v in tiered storage", offsets(l.Start, l.End), p))

@@ -36,8 +36,16 @@ type TieredPartition struct {
 	Bytes      int64
 	// NewestMillis is the largest timestamp, or -1.
 	NewestMillis int64
-	// FromBackup is set if the backup reaches at least as far as tiered storage, and was used instead.
+	// FromBackup is set if the partition is restored to disk from the backup. Any objects were downloaded and appended.
 	FromBackup bool
+}
+
+func (p *TieredPartition) addObjects(segments []metadata.RemoteSegment) {
+	for _, s := range segments {
+		p.Objects++
+		p.Bytes += s.Bytes
+		p.NewestMillis = max(p.NewestMillis, s.MaxTimestamp)
+	}
 }
 
 // noteTiering adds notes that explain what happens to tiered topics. A backup contains all their records. The restored
@@ -72,15 +80,15 @@ type tieredPlanner struct {
 	// backup. diverged has the topics of those partitions.
 	losses, conflicts []string
 	diverged          map[string]bool
-	// backedUp has the backup's partitions, and replaced the partitions that are taken from tiered storage.
-	backedUp map[storage.TopicPartition]*partition
+	// overlaps has the partitions of both sources, and replaced the partitions that are taken from tiered storage.
+	overlaps map[storage.TopicPartition]*overlap
 	replaced map[storage.TopicPartition]bool
 }
 
 // prepareTiered replaces prepare if Tiered is set. From may be nil.
 func (r *restorer) prepareTiered(ctx context.Context) (err error) {
 	t := &tieredPlanner{restorer: r, source: &metadata.Image{}, diverged: map[string]bool{},
-		backedUp: map[storage.TopicPartition]*partition{}, replaced: map[storage.TopicPartition]bool{}}
+		overlaps: map[storage.TopicPartition]*overlap{}, replaced: map[storage.TopicPartition]bool{}}
 	if r.From != nil {
 		if err := r.prepare(ctx); err != nil {
 			return err
@@ -125,12 +133,13 @@ func (r *restorer) prepareTiered(ctx context.Context) (err error) {
 
 // combine adds the recovered topics to the backup's, if there is one.
 func (t *tieredPlanner) combine(ctx context.Context, topics []*tier.RecoveredTopic) error {
-	for _, p := range t.plan.partitions {
-		t.backedUp[p.TopicPartition()] = p
-	}
+	t.plan.merges = map[storage.TopicPartition]*merge{}
 	overlaps, err := t.compareLogs(ctx, topics)
 	if err != nil {
 		return err
+	}
+	for _, o := range overlaps {
+		t.overlaps[o.backup.TopicPartition()] = o
 	}
 	open, err := t.findOutcomes(ctx, overlaps)
 	if err != nil {
@@ -145,6 +154,9 @@ func (t *tieredPlanner) combine(ctx context.Context, topics []*tier.RecoveredTop
 	id, digest := t.image.Formation(), sha256.New()
 	digest.Write(t.image.EncodeSnapshot())
 	fmt.Fprint(digest, t.plan.committedLater)
+	for _, p := range t.result.Tiered {
+		fmt.Fprintln(digest, p.End)
+	}
 	if id == "" {
 		id = restored.IDPrefix + "none"
 	}
@@ -304,8 +316,10 @@ func (t *tieredPlanner) addTopic(topic *tier.RecoveredTopic) error {
 	}
 	for n := range topic.Logs {
 		tp := storage.TopicPartition{Topic: topic.Name, Partition: int32(n)}
-		if l := &topic.Logs[n]; t.usesLog(tp, l) {
-			op.Logs = append(op.Logs, l.Attached(tp.Partition, t.image.Partition(tp.Topic, tp.Partition)))
+		if o := t.overlaps[tp]; o != nil && (o.backup.End >= o.stored.End || o.merge != nil) {
+			t.useBackup(o, &op)
+		} else {
+			t.useStore(tp, &topic.Logs[n], &op)
 		}
 	}
 	d, err := op.Decide(t.image, metadata.Env{NodeID: -1, Static: t.Static})
@@ -327,27 +341,16 @@ func (t *tieredPlanner) addTopic(topic *tier.RecoveredTopic) error {
 	return nil
 }
 
-// usesLog reports whether a partition is taken from tiered storage rather than from the backup.
-func (t *tieredPlanner) usesLog(tp storage.TopicPartition, l *tier.RecoveredLog) bool {
-	p := TieredPartition{TopicPartition: tp, Start: l.Start, End: l.End, Objects: len(l.Segments), NewestMillis: -1}
-	if b := t.backedUp[tp]; b != nil && (b.End >= l.End || l.Lacks(b.Start, b.End)) {
-		if b.End < l.End {
-			t.losses = append(t.losses, fmt.Sprintf("%v: the store lacks records that the backup has, so the partition comes "+
-				"from the backup, without offsets %d to %d. To read those, restore without the backup", tp, b.End, l.End-1))
-		}
-		t.result.Tiered = append(t.result.Tiered, TieredPartition{TopicPartition: tp, Start: b.Start, End: b.End,
-			NewestMillis: -1, FromBackup: true})
-		return false
-	}
-	for _, s := range l.Segments {
-		p.Bytes += s.Bytes
-		p.NewestMillis = max(p.NewestMillis, s.MaxTimestamp)
-	}
+// useStore plans a partition whose records stay in tiered storage.
+func (t *tieredPlanner) useStore(tp storage.TopicPartition, l *tier.RecoveredLog, op *metadata.AttachRemoteLogs) {
+	p := TieredPartition{TopicPartition: tp, Start: l.Start, End: l.End, NewestMillis: -1}
+	p.addObjects(l.Segments)
 	for _, loss := range l.Losses {
 		t.losses = append(t.losses, fmt.Sprintf("%v: %s", tp, loss))
 	}
-	t.result.Tiered, t.replaced[tp] = append(t.result.Tiered, p), true
-	return true
+	t.result.Tiered = append(t.result.Tiered, p)
+	t.replaced[tp] = true
+	op.Logs = append(op.Logs, l.Attached(tp.Partition, t.image.Partition(tp.Topic, tp.Partition)))
 }
 
 // noteExpiring adds a note if retention will expire recovered records at once. That loses nothing, because their

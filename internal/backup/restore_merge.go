@@ -1,0 +1,128 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/cluster/tier"
+	"github.com/kbroker/kbroker/storage"
+	"github.com/kbroker/kbroker/storage/batch"
+)
+
+// If tiered storage has lost records that the backup has, the partition is restored from the backup, and the store's
+// later records are downloaded and appended. The hole can't be filled in place, because a restore only reads the store.
+
+// merge is the part of a partition that is downloaded from tiered storage.
+type merge struct {
+	contents tier.Contents
+	segments []metadata.RemoteSegment
+	// from is the end of the backup, which may be inside the first segment.
+	from int64
+}
+
+// end returns the offset after the last record of both sources.
+func (m *merge) end() int64 {
+	if len(m.segments) == 0 {
+		return m.from
+	}
+	return m.segments[len(m.segments)-1].End
+}
+
+// planMerge sets o.merge if tiered storage reaches further than the backup, but can't take its place.
+func (o *overlap) planMerge(ctx context.Context) error {
+	if o.conflict >= 0 || o.backup.End >= o.stored.End {
+		return nil
+	}
+	if intact, err := o.storeHasBackup(ctx); intact || err != nil {
+		return err
+	}
+	o.merge = &merge{contents: o.contents, from: o.backup.End}
+	// The merge ends at the next hole. An abort marker may be lost there, and its records would then look committed.
+	for _, s := range (&metadata.RemoteLog{Segments: o.stored.Segments}).From(o.backup.End) {
+		if o.stored.Lacks(o.merge.end(), s.End) {
+			break
+		}
+		if intact, err := o.isIntact(ctx, s); !intact {
+			return err
+		}
+		o.merge.segments = append(o.merge.segments, s)
+	}
+	return nil
+}
+
+// storeHasBackup reports whether intact objects hold all of the backup's records that haven't expired since.
+func (o *overlap) storeHasBackup(ctx context.Context) (bool, error) {
+	if o.stored.Lacks(o.backup.Start, o.backup.End) {
+		return false, nil
+	}
+	for _, s := range o.stored.Segments {
+		if max(s.Base, o.backup.Start) < min(s.End, o.backup.End) {
+			if intact, err := o.isIntact(ctx, s); !intact {
+				return false, err
+			}
+		}
+	}
+	return true, nil
+}
+
+func (o *overlap) isIntact(ctx context.Context, s metadata.RemoteSegment) (bool, error) {
+	err := o.contents.Scan(ctx, s, func([]byte) error { return nil })
+	if err != nil && !errors.Is(err, tier.ErrUnreadable) {
+		return false, fmt.Errorf("reading tiered storage: %w", err)
+	}
+	return err == nil, nil
+}
+
+// useBackup plans a partition whose records come from the backup, and from its merge if it has one.
+func (t *tieredPlanner) useBackup(o *overlap, op *metadata.AttachRemoteLogs) {
+	tp := o.backup.TopicPartition()
+	p := TieredPartition{TopicPartition: tp, Start: o.backup.Start, End: o.backup.End, NewestMillis: -1, FromBackup: true}
+	if m := o.merge; m != nil && len(m.segments) > 0 {
+		t.plan.merges[tp] = m
+		p.Start = max(p.Start, o.stored.Described.Start)
+		p.End = m.end()
+		p.addObjects(m.segments)
+		// The remote log stays empty, but the store knows the later log start offset and leader epochs.
+		attached := o.stored.Attached(tp.Partition, t.image.Partition(tp.Topic, tp.Partition))
+		attached.Start = p.Start
+		attached.Segments = nil
+		op.Logs = append(op.Logs, attached)
+	}
+	if end := max(o.stored.End, o.stored.Described.End); p.End < end {
+		t.losses = append(t.losses, fmt.Sprintf("%v: neither source has offset %d intact, so the partition ends "+
+			"there instead of at %d. To read any later records, restore without the backup", tp, p.End, end))
+	} else if o.merge != nil && o.stored.Unused > 0 {
+		t.losses = append(t.losses, fmt.Sprintf("%v: %d later objects don't continue its log", tp, o.stored.Unused))
+	}
+	t.result.Tiered = append(t.result.Tiered, p)
+}
+
+// appendTo appends the records after the backup's. Its result reports whether a transaction that is still open was
+// committed. The last object knows, because only records below the last stable offset are copied.
+func (m *merge) appendTo(ctx context.Context, w *logWriter) (commits func(int64, int16) bool, err error) {
+	for _, s := range m.segments {
+		err := m.contents.Scan(ctx, s, func(batches []byte) error {
+			for h := range batch.EachHeader(batches) {
+				if h.NextOffset() > m.from {
+					if err := w.append(h, batches[:h.Size()]); err != nil {
+						return err
+					}
+				}
+				batches = batches[h.Size():]
+			}
+			return nil
+		})
+		if err != nil {
+			return nil, fmt.Errorf("adding the records from tiered storage: %w", err)
+		}
+	}
+	aborted, err := m.contents.Aborted(ctx, m.segments[len(m.segments)-1])
+	return func(producerID int64, _ int16) bool {
+		return !slices.ContainsFunc(aborted, func(a storage.AbortedTxn) bool {
+			return a.ProducerID == producerID && a.LastOffset >= m.end()
+		})
+	}, err
+}
