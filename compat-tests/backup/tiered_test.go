@@ -77,7 +77,8 @@ func TestTiered_backup_has_all_records_and_its_restore_has_other_objects(t *test
 	says(t, run(t, "backup", backups, "--http", c.Nodes[1].HTTP), "of which 0 B are new")
 
 	b := proc.New(t, tieredFlags(store)...)
-	says(t, run(t, "restore", backups, "--alone", "--data-dir", b.Dir), "needs --tiered-storage", "former cluster")
+	says(t, run(t, "restore", backups, "--alone", "--data-dir", b.Dir), "needs --tiered-storage",
+		"Keep the former cluster's directory")
 	refused(t, "--tiered-storage", "--data-dir", b.Dir, "--listen", "127.0.0.1:0", "--http", "off")
 	b.Restart(t)
 	awaitLocalStart(t, b.Addr, 4)
@@ -114,6 +115,7 @@ func TestTiered_commands_show_both_tiers_and_report_damage(t *testing.T) {
 	b.Restart(t)
 	refused(t, "offsets 1 to 4 could not be read", "backup", t.TempDir(), "--http", b.HTTP, "--wait", "20s")
 	refused(t, "objects of orders are missing or corrupt", "status", b.HTTP)
+	refused(t, "corrupt data in 1 object among offsets 1 to 1", "tier", "check", "--http", b.HTTP)
 }
 
 func TestTiered_copy_of_a_data_directory_deletes_no_objects(t *testing.T) {
