@@ -6,17 +6,20 @@ import (
 	"net/http/httptest"
 	"os"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
 func TestCredentials(t *testing.T) {
+	var assumed atomic.Int32
 	sts := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.FormValue("ExternalId") != "outside" || !strings.Contains(r.Header.Get("Authorization"), "=PROFILE/") {
 			w.WriteHeader(http.StatusForbidden)
 			return
 		}
+		assumed.Add(1)
 		fmt.Fprint(w, `<AssumeRoleResponse><AssumeRoleResult><Credentials><AccessKeyId>ROLE</AccessKeyId>`+
 			`<SecretAccessKey>s</SecretAccessKey><SessionToken>t</SessionToken><Expiration>2999-01-01T00:00:00Z</Expiration>`+
 			`</Credentials></AssumeRoleResult></AssumeRoleResponse>`)
@@ -42,6 +45,14 @@ func TestCredentials(t *testing.T) {
 		"awsRoleAccessKeyId": "PROFILE", "awsRoleSecretAccessKey": "s"}
 	if got, err := Credentials(ownKey)(t.Context()); err != nil || got.AccessKey != "ROLE" {
 		t.Errorf("with awsRoleAccessKeyId: got the key %q, %v", got.AccessKey, err)
+	}
+	assumed.Store(0)
+	shared := Credentials(ownKey)
+	for range 3 {
+		testkit.Must(shared(t.Context()))
+	}
+	if n := assumed.Load(); n != 1 {
+		t.Errorf("three connections assumed the role %d times", n)
 	}
 	if _, err := Credentials(map[string]string{"awsProfileName": "missing"})(t.Context()); err == nil {
 		t.Error("a missing profile was accepted")
