@@ -43,9 +43,24 @@ func (n *Node) evictTiered(ctx context.Context, bytes, limit int64) (evicted, so
 	}
 	n.tier.CopyUrgently()
 	if !n.tier.Healthy() {
-		soon = 0
+		// Uploaded segments wait for the store to return. Records that have no other copy must not go in their place.
+		soon = n.uploadedBytes(ctx)
 	}
 	return evicted, soon
+}
+
+// uploadedBytes returns the size of the local segments that the remote logs cover.
+func (n *Node) uploadedBytes(ctx context.Context) (total int64) {
+	n.eachOpen(ctx, func(p *replica.Partition) {
+		for i, copied := 0, p.CopiedEnd(); copied > 0; i++ {
+			_, bytes, ok, err := p.OpenedLog().ClosedSegment(i, copied)
+			if !ok || err != nil {
+				return
+			}
+			total += bytes
+		}
+	})
+	return total
 }
 
 // maxEvictionRoll caps the size at which a tiered partition's active segment is rolled when disk space is low. Without

@@ -157,3 +157,29 @@ func TestTiering_accepting_a_loss_fails_until_the_object_is_replaced(t *testing.
 		})
 	}
 }
+
+func TestTiering_the_soft_limit_deletes_no_other_topic_in_place_of_uploaded_segments(t *testing.T) {
+	const budget = 8 << 20
+	withTieredNode(t, []string{"retention.ms", "-1"}, func(n *tieredNode) {
+		n.create("other", 1)
+		fill := func(topic string, percent int) {
+			for range percent {
+				mustAppend(n.t, n.partition(topic, 0), string(make([]byte, budget/100)))
+			}
+			testkit.Check(n.t, n.RollTopic(topic))
+			rounds(2)
+		}
+		fill(n.p().Name().Topic, 50)
+		down := func(storetest.Call) storetest.Fault { return storetest.Fail }
+		n.store.fault.Store(&down)
+		fill(n.p().Name().Topic, 1) // its upload fails
+		fill("other", 15)
+		fill("other", 20)
+		if s := n.DiskStats(); s.EarlyDroppedBytes > 0 || n.p().LocalLogStartOffset() > 0 {
+			n.t.Errorf("the local log starts at %d: %+v", n.p().LocalLogStartOffset(), s)
+		}
+	}, func(c *Config) {
+		c.DiskBudget = budget
+		c.DiskSoftBytes = budget / 10 * 8
+	})
+}
