@@ -124,7 +124,10 @@ func (s *segment) setDamage(extents []badExtent) {
 		latest.timestamp = e.maxTimestamp
 	}
 	if known := s.maxTime.Load(); known != nil && known.timestamp >= 0 {
-		latest.timestamp = known.timestamp
+		// A timestamp that was read from an earlier process's bytes may be the corrupt part.
+		if s.unverifiedBytes.Load() == 0 || known.timestamp > latest.timestamp {
+			latest.timestamp = known.timestamp
+		}
 	}
 	s.maxTime.Store(&latest)
 	s.log.everDamaged.Store(true)
@@ -179,7 +182,13 @@ func (l *Log) loadManifest(f *dirListing) error {
 	var err error
 	if f.hasManifest {
 		var header manifestHeader
-		if header, entries, err = readManifest(l.fs, l.dir); err == nil {
+		if header, entries, err = readManifest(l.fs, l.dir); err == nil && !l.owns(header) {
+			// The file stays until the next sync, because the whole directory may turn out to be another log's.
+			l.logger.Warn("ignoring the segment manifest of another log", "partition", l.name)
+			f.hasManifest = false
+			entries = nil
+			l.manifest.markChanged()
+		} else if err == nil {
 			f.start = header.start
 			l.manifest.activeTxns.Store(&header.activeTxns)
 			for i, offset := range header.bounds {
@@ -265,6 +274,15 @@ func (s *segment) hasOffset(offset int64) (bool, error) {
 	return err == nil && pos < size, err
 }
 
+// validBytes returns the size of segment i without its damaged places.
+func (v *view) validBytes(i int) int64 {
+	size := v.sizeOf(i)
+	for _, e := range v.segments[i].badExtents() {
+		size -= e.end - e.pos
+	}
+	return size
+}
+
 // addMissingSegment adds an empty, closed segment for offsets that the log should hold. They lie either in front of the
 // first segment, or at the damaged end of another. The caller holds startMu, syncMu and mu.
 func (l *Log) addMissingSegment(missing OffsetRange, start logStart) error {
@@ -323,7 +341,7 @@ func (l *Log) compareWithManifest(v *view, i int, e manifestEntry, file fs.FileI
 	known, stale := e.damaged, e.staleState
 	e.damaged, e.staleState = nil, false
 	s.entry.Store(&e)
-	otherTxns, err := s.hasOtherTxns(e.txns)
+	otherTxns, err := s.hasOtherClosedTxns(e.txns)
 	if err != nil {
 		return err
 	}

@@ -332,6 +332,10 @@ func (s *segment) rebuildIndexes(h *handle, cause error) (*segmentIndex, error) 
 	}
 	b.seal()
 	x := b.index()
+	if s.log.manifest.replica && w.pos > 0 {
+		s.timesUnverified.Store(true)
+		s.markSuspect()
+	}
 	if b.maxTime.timestamp != noTimestamp {
 		s.setMaxTime(b.maxTime)
 	}

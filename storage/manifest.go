@@ -22,10 +22,11 @@ import (
 //
 // The format, with big-endian numbers:
 //
-//	version  1 byte   2
+//	version  1 byte   3
 //	crc      4 bytes  CRC-32C of all that follows
 //	start    8 bytes  the log start offset
 //	flags    1 byte   flagUnverifiedStart
+//	the owner: topic ID, 16 bytes; partition, int64
 //	the bounds, as int64 (manifest_bounds.go)
 //	for the active segment, as int64: base offset; number of entries and CRC-32C of the .txnindex (txn_checksum.go)
 //	for each closed segment, oldest first, as int64: base offset; end offset; size and modification time (in
@@ -36,17 +37,19 @@ const (
 	// manifestFile ends in .tmp because versions that don't maintain the manifest remove such files when they open a log.
 	// After a downgrade, the manifest therefore can't list segments that the older version has deleted.
 	manifestFile    = "segment-manifest" + suffixTemp
-	manifestVersion = 2
+	manifestVersion = 3
 	// maxManifestBytes allows for a million segments.
 	maxManifestBytes = 88 << 20
 
 	// manifestBodyAt is the position after the version and the checksum.
 	manifestBodyAt     = 1 + 4
 	manifestFlagsAt    = manifestBodyAt + 8
-	manifestHeaderSize = manifestFlagsAt + 1 + (numBounds+3)*8
+	manifestHeaderSize = manifestFlagsAt + 1 + len(TopicID{}) + (1+numBounds+3)*8
 	manifestEntrySize  = 11 * 8
 	// flagStaleState is the stored form of segment.staleState.
 	flagStaleState = 1
+	// flagExactTime is the stored form of manifestEntry.exactTime.
+	flagExactTime = 2
 	// flagUnverifiedStart is the stored form of logStart.unverified.
 	flagUnverifiedStart = 1
 )
@@ -59,8 +62,9 @@ type manifestEntry struct {
 	bytes, modifiedNanos int64
 	txns                 txnChecksum
 	sums                 offsetSums
-	// maxTimestamp is the segment's largest timestamp or, if that wasn't known, its modification time in milliseconds.
+	// maxTimestamp is the segment's largest timestamp if exactTime is true, and otherwise its modification time.
 	maxTimestamp int64
+	exactTime    bool
 	// unsynced is true for an entry of unsyncedManifestFile.
 	unsynced bool
 
@@ -71,9 +75,24 @@ type manifestEntry struct {
 
 // manifestHeader is what a manifest has in front of its entries.
 type manifestHeader struct {
+	owner      manifestOwner
 	start      logStart
 	bounds     [numBounds]int64
 	activeTxns activeTxns
+}
+
+// manifestOwner identifies a manifest's log. With another log's manifest, a log would delete records up to that one's
+// start offset.
+type manifestOwner struct {
+	id        TopicID
+	partition int32
+}
+
+func (l *Log) asOwner() manifestOwner { return manifestOwner{id: l.id, partition: l.tp.Partition} }
+
+// owns reports whether a manifest is this log's. Without a topic ID on either side, it is taken to be.
+func (l *Log) owns(h manifestHeader) bool {
+	return h.owner == l.asOwner() || h.owner.id == (TopicID{}) || l.id == (TopicID{})
 }
 
 // manifest is the state of a log's manifest file. The entries are in the segments.
@@ -109,12 +128,17 @@ func encodeManifest(h manifestHeader, entries []manifestEntry) []byte {
 			b = binary.BigEndian.AppendUint64(b, uint64(n))
 		}
 	}
+	b = append(b, h.owner.id[:]...)
+	put(int64(h.owner.partition))
 	put(h.bounds[:]...)
 	put(h.activeTxns.base, h.activeTxns.entries, int64(h.activeTxns.crc))
 	for _, e := range entries {
 		flags := int64(0)
 		if e.staleState {
 			flags = flagStaleState
+		}
+		if e.exactTime {
+			flags |= flagExactTime
 		}
 		put(e.Start, e.End, e.bytes, e.modifiedNanos, e.txns.entries, int64(e.txns.crc), e.maxTimestamp,
 			e.sums.plain, e.sums.weighted, flags, int64(len(e.damaged)))
@@ -142,6 +166,8 @@ func decodeManifest(b []byte) (manifestHeader, []manifestEntry, error) {
 	}
 	nextChecksum := func() txnChecksum { return txnChecksum{entries: max(next(), 0), crc: uint32(next())} }
 	header := manifestHeader{start: start}
+	b = b[copy(header.owner.id[:], b):]
+	header.owner.partition = int32(next())
 	for i := range header.bounds {
 		header.bounds[i] = next()
 	}
@@ -152,8 +178,10 @@ func decodeManifest(b []byte) (manifestHeader, []manifestEntry, error) {
 			return manifestHeader{}, nil, errBadManifest
 		}
 		e := manifestEntry{OffsetRange: OffsetRange{Start: next(), End: next()}, bytes: next(), modifiedNanos: next(),
-			txns: nextChecksum(), maxTimestamp: next(), sums: offsetSums{plain: next(), weighted: next()},
-			staleState: next()&flagStaleState != 0}
+			txns: nextChecksum(), maxTimestamp: next(), sums: offsetSums{plain: next(), weighted: next()}}
+		flags := next()
+		e.staleState = flags&flagStaleState != 0
+		e.exactTime = flags&flagExactTime != 0
 		ranges := next()
 		if e.Start < previousEnd || e.empty() || ranges < 0 || ranges > int64(len(b)/16) {
 			return manifestHeader{}, nil, errBadManifest
@@ -258,6 +286,7 @@ func (s *segment) newManifestEntry(end int64) (*manifestEntry, error) {
 	}
 	if latest := s.maxTime.Load(); latest != nil && latest.timestamp >= 0 {
 		e.maxTimestamp = latest.timestamp
+		e.exactTime = true
 	}
 	var err error
 	if e.txns, err = s.checksumTxns(); err != nil {
@@ -293,6 +322,7 @@ func (l *Log) writeManifest() error {
 	if len(entries) == 0 && header == (manifestHeader{start: logStart{unverified: m.start.unverified}}) {
 		return l.removeManifest()
 	}
+	header.owner = l.asOwner()
 	name := l.dir + "/" + manifestFile
 	_, missing := l.fs.Stat(name)
 	if err := vfs.WriteFile(l.fs, name, encodeManifest(header, entries), true); err != nil || missing == nil {

@@ -43,7 +43,7 @@ func (l *Log) writeUnsyncedManifest() error {
 	if len(entries) > 0 {
 		m.hasUnsyncedFile = true
 		entries = entries[:min(len(entries), maxUnsyncedEntries)]
-		b := append([]byte(m.bootID), encodeManifest(manifestHeader{}, entries)...)
+		b := append([]byte(m.bootID), encodeManifest(manifestHeader{owner: l.asOwner()}, entries)...)
 		if vfs.WriteFile(l.fs, name, b, false) == nil {
 			return nil
 		}
@@ -67,8 +67,8 @@ func (l *Log) readUnsyncedManifest(from int64) ([]manifestEntry, error) {
 		return nil, err
 	}
 	b, sameBoot := bytes.CutPrefix(b, []byte(m.bootID))
-	_, entries, err := decodeManifest(b)
-	if !sameBoot || m.bootID == "" || err != nil {
+	header, entries, err := decodeManifest(b)
+	if !sameBoot || m.bootID == "" || err != nil || !l.owns(header) {
 		return nil, l.fs.Remove(name)
 	}
 	m.hasUnsyncedFile = true

@@ -339,6 +339,9 @@ func (l *Log) load(id TopicID, o *OpenOptions) error {
 // loadSegments returns a view that has only the segments, which it has compared with the manifest.
 func (l *Log) loadSegments(f *dirListing, now int64) (*view, error) {
 	v := &view{}
+	if err := l.setNestedAside(f); err != nil {
+		return nil, err
+	}
 	for _, base := range f.segments {
 		v.segments = append(v.segments, newSegment(l, base))
 	}

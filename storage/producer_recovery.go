@@ -191,6 +191,16 @@ func (s *segment) replaceTxns(txns []AbortedTxn) error {
 	// syncs the directory.
 	s.txnsUnsynced = len(txns) > 0
 	s.setTxnChecksum(txns)
+	known := s.knownTxns.Swap(&txnChecksum{}) // meanwhile, readers accept either file
+	err := s.writeTxnFile(txns)
+	if err == nil {
+		known = new(checksumOf(txns))
+	}
+	s.knownTxns.Store(known)
+	return err
+}
+
+func (s *segment) writeTxnFile(txns []AbortedTxn) error {
 	if len(txns) == 0 {
 		err := s.log.fs.Remove(s.path(suffixTxns))
 		if errors.Is(err, fs.ErrNotExist) {

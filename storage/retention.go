@@ -89,18 +89,18 @@ func (l *Log) segmentsBeyond(now, highWatermark, maxMillis, maxBytes int64) (int
 			largest, err := l.maxTimestampMillis(v, i)
 			// Kafka compares with > and so deletes one millisecond later. kbroker uses >=, because a test that advances the
 			// clock by exactly the retention time expects the records to be gone.
-			return now-largest >= maxMillis, err
+			return now-largest >= maxMillis && !v.segments[i].timesUnverified.Load(), err
 		}); err != nil {
 			return 0, err
 		}
 	}
 	if maxBytes >= 0 {
-		excess := v.closed + v.size - maxBytes
-		for i := range n {
-			excess -= v.sizeOf(i)
+		excess := -maxBytes
+		for i := n; i < len(v.segments); i++ {
+			excess += v.validBytes(i)
 		}
 		if err := next(func(i int) (bool, error) {
-			excess -= v.sizeOf(i)
+			excess -= v.validBytes(i)
 			return excess >= 0, nil
 		}); err != nil {
 			return 0, err
@@ -119,6 +119,9 @@ func (l *Log) maxTimestampMillis(v *view, i int) (int64, error) {
 	largest, err := l.maxTimeEntry(v, i)
 	if err != nil {
 		return 0, err
+	}
+	if e := s.entry.Load(); e != nil && e.exactTime { // unlike the time index, the manifest has a checksum
+		largest.timestamp = max(largest.timestamp, e.maxTimestamp)
 	}
 	if largest.timestamp >= 0 {
 		return largest.timestamp, nil

@@ -54,6 +54,8 @@ type segment struct {
 	// swapTxns is the transaction index of a segment that compaction is swapping in. If it is nil, the index is read from
 	// its file.
 	swapTxns atomic.Pointer[[]AbortedTxn]
+	// knownTxns describes the entries that this process has written to the transaction index, or first read from it.
+	knownTxns atomic.Pointer[txnChecksum]
 	// slot is the segment's index in FileCache.open, or noSlot. Guarded by the cache's mutex.
 	slot int
 
@@ -77,6 +79,9 @@ type segment struct {
 	suspect atomic.Bool
 	// unverifiedBytes does the same for the bytes that an earlier process wrote; see OpenOptions.VerifyReads.
 	unverifiedBytes atomic.Int64
+	// timesUnverified means that a replica has rebuilt the time index from headers that Verify has yet to check.
+	// The segment doesn't expire until then, because the other replicas would follow.
+	timesUnverified atomic.Bool
 	// unrecognized is set until Log.TakeUnrecognized has returned the segment.
 	unrecognized atomic.Bool
 	// wasRead is set by reads, and cleared by Verify.

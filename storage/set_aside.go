@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io/fs"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -53,6 +54,10 @@ func (l *Log) setAside(s *segment) error {
 	if l.manifest.disabled || s.size.Load() == 0 {
 		return l.removeFiles(s)
 	}
+	return l.renameToCut(s)
+}
+
+func (l *Log) renameToCut(s *segment) error {
 	s.deleted.Store(true)
 	s.release()
 	name := cutFileName(s.base, l.nowMillis)
@@ -64,6 +69,33 @@ func (l *Log) setAside(s *segment) error {
 		return err
 	}
 	return l.removeFiles(s)
+}
+
+// setNestedAside sets aside the segments that start within a complete segment of the manifest, as those of an older
+// copy do that compaction has merged since. They would hide the rest of that segment. The caller holds mu.
+func (l *Log) setNestedAside(f *dirListing) error {
+	for _, e := range f.manifest {
+		from, _ := slices.BinarySearch(f.segments, e.Start+1)
+		to, _ := slices.BinarySearch(f.segments, e.End)
+		if from == to || len(e.damaged) > 0 {
+			continue
+		}
+		file, err := l.fs.Stat(l.dir + "/" + offsetFile(e.Start, suffixLog))
+		if err != nil {
+			return err
+		}
+		if file.Size() != e.bytes {
+			continue
+		}
+		for _, base := range f.segments[from:to] {
+			l.logger.Warn("setting aside a segment that starts within another", "partition", l.name, "segment", base)
+			if err := l.renameToCut(newSegment(l, base)); err != nil {
+				return err
+			}
+		}
+		f.segments = slices.Delete(f.segments, from, to)
+	}
+	return nil
 }
 
 // setTailAside copies the bytes from pos on, which are about to be truncated, if they include a valid batch. next is

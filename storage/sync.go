@@ -3,6 +3,7 @@ package storage
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 	"math"
 
 	"github.com/kbroker/kbroker/internal/base/held"
@@ -96,7 +97,9 @@ func (l *Log) syncSmallFiles(segments []*segment, dir *bool) error {
 			return err
 		}
 		if s.txnsUnsynced {
-			if err := syncFile(l.fs, s.path(suffixTxns)); err != nil {
+			if err := syncFile(l.fs, s.path(suffixTxns)); errors.Is(err, fs.ErrNotExist) {
+				s.markStaleState()
+			} else if err != nil {
 				return err
 			}
 			s.txnsUnsynced = false

@@ -296,6 +296,7 @@ func (l *Log) truncate(v *view, offset int64) error {
 	s.sinceIndex = b.sinceIndex
 	s.index.Store(x.written())
 	s.txns, s.txnsUnsynced = old.txns, old.txnsUnsynced
+	s.knownTxns.Store(old.knownTxns.Load())
 	old.deleted.Store(true)
 	old.release()
 	if leo < offset { // the log ends before offset, because there was an offset gap before the truncated batch

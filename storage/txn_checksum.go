@@ -9,7 +9,8 @@ import (
 // Kafka's format of the transaction index has no checksum, and a wrong entry hides committed records from consumers.
 // The manifest therefore has a checksum for each closed segment's index, and for the active segment's as Close or, on a
 // replica, Snapshot left it. Later entries are compared with the batches that recovery replays. A mismatch only makes
-// the log rebuild its indexes (stale_state.go), so an outdated checksum does no harm.
+// the log rebuild its indexes (stale_state.go), so an outdated checksum does no harm. While the log is open, each
+// read is compared with segment.knownTxns.
 
 // txnChecksum describes the first entries of a transaction index.
 type txnChecksum struct {
@@ -23,8 +24,26 @@ type activeTxns struct {
 	txnChecksum
 }
 
-func checksumOf(txns []AbortedTxn) txnChecksum {
-	return txnChecksum{entries: int64(len(txns)), crc: crc32.Checksum(appendTxnEntries(nil, txns), castagnoli)}
+func checksumOf(txns []AbortedTxn) txnChecksum { return txnChecksum{}.with(txns) }
+
+// with returns the checksum after more entries.
+func (c txnChecksum) with(txns []AbortedTxn) txnChecksum {
+	buf := make([]byte, 0, min(len(txns), txnBlock)*txnEntrySize)
+	for block := range slices.Chunk(txns, txnBlock) {
+		c.crc = crc32.Update(c.crc, castagnoli, appendTxnEntries(buf, block))
+	}
+	c.entries += int64(len(txns))
+	return c
+}
+
+func (c txnChecksum) isPrefixOf(txns []AbortedTxn) bool {
+	return int64(len(txns)) >= c.entries && checksumOf(txns[:c.entries]) == c
+}
+
+// hasOtherClosedTxns reports whether a closed segment's index file differs from what c describes.
+func (s *segment) hasOtherClosedTxns(c txnChecksum) (bool, error) {
+	found, err := s.checksumTxns()
+	return err == nil && (found != c || found.entries == maxTxnFile), err
 }
 
 // checksumTxns returns the checksum of the segment's index file. That of an invalid file matches no file.
@@ -48,7 +67,7 @@ func (s *segment) hasOtherTxns(c txnChecksum) (bool, error) {
 	if err != nil && !errors.Is(err, errTxnIndexCorrupt) {
 		return false, err
 	}
-	return int64(len(txns)) < c.entries || checksumOf(txns[:c.entries]) != c, nil
+	return !c.isPrefixOf(txns), nil
 }
 
 // checksumActiveTxns makes the next sync store the checksum for the active segment. The caller holds mu.

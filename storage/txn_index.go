@@ -37,12 +37,27 @@ func appendTxnEntries(dst []byte, txns []AbortedTxn) []byte {
 // txnBlock is how many entries of a transaction index are read at a time.
 const txnBlock = 1024
 
-// readTxns returns the entries of a segment's transaction index file, or nil if there is no file. It fails at the first
-// invalid entry, so a large corrupt file doesn't cause a large allocation.
+// readTxns returns the entries of a segment's transaction index file, or nil if there is no file. A file that has lost
+// or changed entries while the log was open is corrupt.
 func (s *segment) readTxns() ([]AbortedTxn, error) {
 	if now := s.swapTxns.Load(); now != nil {
 		return slices.Clone(*now), nil
 	}
+	known := s.knownTxns.Load()
+	txns, err := s.readTxnFile()
+	switch {
+	case err != nil:
+		return nil, err
+	case known == nil:
+		s.knownTxns.CompareAndSwap(nil, new(checksumOf(txns)))
+	case !known.isPrefixOf(txns) && s.knownTxns.Load() == known && !s.renamingForDeletion.Load():
+		return nil, fmt.Errorf("%w: the file of segment %d has changed", errTxnIndexCorrupt, s.base)
+	}
+	return txns, nil
+}
+
+// readTxnFile fails at the first invalid entry, so a large corrupt file doesn't cause a large allocation.
+func (s *segment) readTxnFile() ([]AbortedTxn, error) {
 	f, err := s.openFile(suffixTxns, os.O_RDONLY)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
@@ -92,8 +107,17 @@ func (s *segment) flushTxns() error {
 	} else if !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
+	if off == 0 {
+		s.knownTxns.CompareAndSwap(nil, &txnChecksum{})
+	} else if s.knownTxns.Load() == nil {
+		_, _ = s.readTxns() // this sets knownTxns; readers report an error
+	}
+	known := s.knownTxns.Load()
 	if err := appendToFile(s.log.fs, s.path(suffixTxns), off, appendTxnEntries(nil, s.txns)); err != nil {
 		return err
+	}
+	if known != nil {
+		s.knownTxns.Store(new(known.with(s.txns)))
 	}
 	s.txns = nil
 	s.txnsUnsynced = true

@@ -158,6 +158,7 @@ func (l *Log) verifySegment(v *view, i int, r *VerifyRequest, truncationSeq int6
 	s.verifiedMillis.Store(r.NowMillis)
 	s.unverifiedBytes.Store(0)
 	s.suspect.Store(false)
+	s.timesUnverified.Store(false)
 	return nil
 }
 
@@ -214,7 +215,7 @@ func (l *Log) recordVerified(s *segment, extents []badExtent, file fs.FileInfo, 
 	}
 	lostTxns := false
 	if entry != nil && !s.staleState.Load() {
-		lostTxns, _ = s.hasOtherTxns(entry.txns) // readers report an index that can't be read
+		lostTxns, _ = s.hasOtherClosedTxns(entry.txns) // readers report an index that can't be read
 	}
 	if !lostTxns && (len(extents) == 0 || slices.Equal(extents, s.badExtents())) {
 		return nil

@@ -31,7 +31,7 @@ var destructive = map[string][]string{
 	"storage/dirs":         {"Delete", "discardDir"},
 	"storage": {"TruncateTo", "Reset", "ResetAsFollower", "ResetTo", "AdvanceLogStart", "ApplyRetention", "RetainLocal",
 		"DropOldest", "Clean", "Repair", "AcceptLoss", "truncate", "truncateLogFile", "truncateDurably", "restartAt",
-		"dropOldest", "swapIn", "removeFiles", "removeReserved", "setAside"},
+		"dropOldest", "swapIn", "removeFiles", "removeReserved", "setAside", "renameToCut"},
 }
 
 // notProduct are the directories whose code never runs on users' data.

@@ -1,0 +1,101 @@
+package storage
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
+	"github.com/kbroker/kbroker/storage/vfs"
+)
+
+// The other replicas adopt a leader's log start offset, so no wrong file may advance it.
+
+// closedReplica returns the files of a replica that has four segments, each with one record.
+func closedReplica(t *testing.T, id TopicID, start int64) vfs.FS {
+	fsys := testDirFS(t)
+	l := testkit.Must(OpenLog(fsys, "/data/t-0", testTP, id, testConfig(), replicaOptions(false, 0)))
+	for i := range 4 {
+		if i > 0 {
+			testkit.Check(t, rollNow(l, testNow))
+		}
+		mustAppend(t, l, produce{n: 1, size: 10, ts: testNow})
+	}
+	testkit.Check(t, l.AdvanceLogStart(start))
+	testkit.Check(t, l.Close(testNow))
+	return fsys
+}
+
+func TestRetention_deletes_nothing_because_of_a_wrong_file(t *testing.T) {
+	const manifest = "/data/t-0/" + manifestFile
+	zeroTimestamp := func(t *testing.T, fsys vfs.FS) {
+		first := files(t, fsys, suffixLog)[0]
+		b := slurp(t, fsys, first)
+		b[37] = 0
+		spit(t, fsys, first, b)
+		testkit.Check(t, fsys.Remove(files(t, fsys, suffixTimes)[0]))
+	}
+	for name, damage := range map[string]func(*testing.T, vfs.FS){
+		"another log's manifest": func(t *testing.T, fsys vfs.FS) {
+			spit(t, fsys, manifest, slurp(t, closedReplica(t, TopicID{9, 9}, 2), manifest))
+		},
+		"a corrupt timestamp without the time index": zeroTimestamp,
+		"the same without the manifest": func(t *testing.T, fsys vfs.FS) {
+			zeroTimestamp(t, fsys)
+			testkit.Check(t, fsys.Remove(manifest))
+		},
+		"garbage behind the batches": func(t *testing.T, fsys vfs.FS) {
+			path := files(t, fsys, suffixLog)[2]
+			spit(t, fsys, path, append(slurp(t, fsys, path), make([]byte, 20_000)...))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			fsys := closedReplica(t, testID, 0)
+			damage(t, fsys)
+			cfg := testConfig()
+			cfg.RetentionBytes = 10_000
+			l := openTest(t, fsys, cfg, replicaOptions(true, 4))
+			for range 2 {
+				testkit.Must(l.ApplyRetention(testNow, 4))
+				wantEqual(t, "log start offset", l.LogStartOffset(), int64(0))
+				testkit.Check(t, l.Sync())
+				verifyAll(t, l)
+			}
+			testkit.Must(l.ApplyRetention(2*testNow, 4))
+			wantEqual(t, "log start offset once all has expired", l.LogStartOffset(), int64(4))
+		})
+	}
+}
+
+func TestOpen_sets_aside_a_segment_that_starts_within_another(t *testing.T) {
+	fsys := testDirFS(t)
+	l := openTest(t, fsys, testConfig(), OpenOptions{})
+	workload(t, l)
+	testkit.Check(t, l.Close(testNow))
+	spit(t, fsys, "/data/t-0/"+offsetFile(1, suffixLog), nil)
+	l = openTest(t, fsys, testConfig(), OpenOptions{CleanShutdown: true})
+	testkit.Must(readUntilError(t, l, 1))
+	wantEqual(t, "files set aside", len(files(t, fsys, suffixCut)), 1)
+}
+
+func TestAbortedTxns_survive_a_change_of_their_index_while_the_log_is_open(t *testing.T) {
+	for name, change := range map[string]func(fsys vfs.FS, path string){
+		"emptied": func(fsys vfs.FS, path string) { spit(t, fsys, path, nil) },
+		"removed": func(fsys vfs.FS, path string) { testkit.Check(t, fsys.Remove(path)) },
+		"another producer": func(fsys vfs.FS, path string) {
+			b := slurp(t, fsys, path)
+			b[9] ^= 1
+			spit(t, fsys, path, b)
+		},
+	} {
+		fsys := testDirFS(t)
+		l := openTest(t, fsys, testConfig(), OpenOptions{})
+		workload(t, l)
+		want := testkit.Must(l.AbortedTxns(0, l.LogEndOffset()))
+		change(fsys, files(t, fsys, suffixTxns)[0])
+		testkit.Check(t, l.Sync())
+		testkit.Check(t, l.Repair(RepairRequest{NowMillis: testNow}))
+		if got := testkit.Must(l.AbortedTxns(0, l.LogEndOffset())); !slices.Equal(got, want) {
+			t.Errorf("%s: got %v, want %v", name, got, want)
+		}
+	}
+}
