@@ -25,7 +25,7 @@ type cleaner struct {
 	// logs calls fn for each log that may be compacted.
 	logs func(fn func(*storage.Log))
 	// find returns a partition's log, or nil if it must not be compacted, and replica.Partition.KeepsDeletions.
-	find  func(storage.TopicPartition) (l *storage.Log, keepDeletions bool)
+	find  func(context.Context, storage.TopicPartition) (l *storage.Log, keepDeletions bool)
 	clock *clock.Clock
 
 	throttler cleanerThrottler
@@ -102,6 +102,9 @@ func newCleaner(n *Node) *cleaner {
 	c := &cleaner{log: n.log, clock: n.cfg.Clock, changed: make(chan struct{})}
 	c.settings = func() cleanerSettings { return cleanerSettingsOf(n.layers(n.latest.Load(), "")) }
 	c.logs = func(fn func(*storage.Log)) {
+		if !n.hasLease() {
+			return
+		}
 		n.Partitions(func(p *replica.Partition) bool {
 			if l := p.Cleanable(); l != nil {
 				fn(l)
@@ -109,9 +112,9 @@ func newCleaner(n *Node) *cleaner {
 			return true
 		})
 	}
-	c.find = func(tp storage.TopicPartition) (*storage.Log, bool) {
+	c.find = func(ctx context.Context, tp storage.TopicPartition) (*storage.Log, bool) {
 		p, err := n.Partition(tp.Topic, tp.Partition)
-		if err != nil {
+		if err != nil || !n.configsAreCurrent(ctx) {
 			return nil, false
 		}
 		return p.Cleanable(), p.KeepsDeletions()
@@ -258,7 +261,7 @@ func (c *cleaner) due(wallMillis int64) (due bool) {
 func (c *cleaner) clean(ctx context.Context, s cleanerSettings, tp storage.TopicPartition) {
 	outcome, start := cleanDone, logStart{}
 	var err error
-	if l, keepDeletions := c.find(tp); l != nil {
+	if l, keepDeletions := c.find(ctx, tp); l != nil {
 		start = logStartOf(l)
 		outcome, err = c.cleanLog(ctx, s, l, keepDeletions)
 	}

@@ -251,7 +251,7 @@ func (n *Node) freeDiskSpace(ctx context.Context, used, soon int64) (freed bool)
 	freed = n.applyRetention(ctx) > 0
 	n.removeDeletedNow()
 	after := n.cfg.Manager.DiskBytes()
-	if n.disk.hard > 0 && after-soon > n.disk.soft {
+	if n.disk.hard > 0 && after-soon > n.disk.soft && n.configsAreCurrent(ctx) {
 		n.dropEarly(ctx, after-soon-n.disk.soft, n.disk.soft)
 		after = n.cfg.Manager.DiskBytes()
 	}

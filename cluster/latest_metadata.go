@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"time"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 )
@@ -43,3 +44,21 @@ func (n *Node) CatchUp(ctx context.Context) error {
 	index := n.latest.Load().Index
 	return n.AwaitImage(ctx, func(img *metadata.Image) bool { return img.Index >= index })
 }
+
+// configsAreCurrent reports whether this node has applied every config change that was committed before the call.
+// Nothing may be deleted because of a config until then: a broker that was paused or cut off may have missed a longer
+// retention, and the other replicas adopt its log start offset once it leads.
+func (n *Node) configsAreCurrent(ctx context.Context) bool {
+	if n.cfg.Transport == nil {
+		return true
+	}
+	ctx, cancel := context.WithTimeout(ctx, configCheckTimeout)
+	defer cancel()
+	return n.hasLease() && n.CatchUp(ctx) == nil
+}
+
+// configCheckTimeout limits the wait of configsAreCurrent, whose callers have other work too.
+const configCheckTimeout = 3 * time.Second
+
+// hasLease reports whether the controller has responded recently. A standalone node needs no lease.
+func (n *Node) hasLease() bool { return n.lifecycle == nil || n.lifecycle.mayLead() }

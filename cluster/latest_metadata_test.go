@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -13,6 +14,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/quorum"
 	"github.com/kbroker/kbroker/cluster/replica"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
+	"github.com/kbroker/kbroker/storage/batch"
 )
 
 // cutOff cuts a node off from the others, or connects it again.
@@ -104,6 +106,43 @@ func TestNode_CatchUp(t *testing.T) {
 		defer cancel()
 		if err := other.CatchUp(ctx); !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("cut off: %v", err)
+		}
+	})
+}
+
+func TestNode_deletes_nothing_by_configs_that_it_cannot_confirm(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		net, c, other := threeAndController(t)
+		configure := func(topic, key, value string) {
+			c.configure(metadata.ConfigResource{Type: metadata.ResourceTopic, Name: topic}, key, value)
+		}
+		kept := map[string]int{"raised": 2, "expired": 0, "uncompacted": 2, "compacted": 1}
+		for topic := range kept {
+			c.assign(topic, []int32{other.NodeID()})
+			if strings.HasSuffix(topic, "compacted") {
+				configure(topic, "cleanup.policy", "compact")
+				configure(topic, "min.compaction.lag.ms", "10000")
+			} else {
+				configure(topic, "retention.ms", "10000")
+			}
+			testkit.Check(t, other.CatchUp(t.Context()))
+			for range 2 {
+				b := batch.NewBuilder().Append(time.Now().UnixMilli(), []byte("key"), []byte("value")).Build()
+				testkit.Must(other.partition(topic, 0).Append(replica.AppendRequest{Batch: testkit.Must(batch.Parse(b))}))
+			}
+			testkit.Check(t, other.RollTopic(topic))
+		}
+		net.cutOff(other.NodeID(), true)
+		configure("raised", "retention.ms", "-1")
+		configure("uncompacted", "cleanup.policy", "delete")
+		time.Sleep(time.Minute)
+		net.cutOff(other.NodeID(), false)
+		time.Sleep(time.Minute)
+		other.ApplyRetention(t.Context())
+		for topic, want := range kept {
+			if got := contents(t, other.partition(topic, 0)); len(got) != want {
+				t.Errorf("%s has %d records, want %d", topic, len(got), want)
+			}
 		}
 	})
 }

@@ -125,6 +125,9 @@ func (n *Node) ApplyRetention(ctx context.Context) { n.applyRetention(ctx) }
 // applyRetention applies retention to every log and returns how many segments it deleted.
 func (n *Node) applyRetention(ctx context.Context) (segments int) {
 	now := n.cfg.Clock.NowMillis()
+	if !n.configsAreCurrent(ctx) {
+		return 0
+	}
 	n.eachOpen(ctx, func(p *replica.Partition) { segments += p.ApplyRetention(now) })
 	n.cfg.Clock.RecordDue(clock.Due{SegmentsDeleted: segments})
 	return segments
