@@ -186,9 +186,12 @@ func (c *Conn) resume() error {
 
 // readPlain is the reader of connections that have no file descriptor of their own (TLS, in-memory pipes).
 func (c *Conn) readPlain() error {
+	secure, encrypted := c.nc.(*secureConn)
 	for {
-		// The buffer is kept during the wait for input, but not the overdraft: all other large frames may be waiting for it.
-		if c.in.reservation.hasOverdraft {
+		// The wait for input needs a buffer. Taking it anew lets it grow with the connection's load, and shrink if others
+		// are waiting for memory. One that is too large for the pools is kept, unless it holds the overdraft: all other
+		// large frames may be waiting for that.
+		if in := &c.in; in.reservation.hasOverdraft || in.buf != nil && len(in.buf.b) <= bufferClasses[in.class] {
 			c.releaseEmptyBuffer()
 		}
 		space, err := c.readSpace()
@@ -197,7 +200,8 @@ func (c *Conn) readPlain() error {
 		}
 		n, err := c.nc.Read(space)
 		if n > 0 {
-			if !c.onBytesRead(n, n == len(space)) {
+			full := n == len(space) || encrypted && secure.input.filled // decryption shrinks the input
+			if !c.onBytesRead(n, full) {
 				return c.readErr
 			}
 		}

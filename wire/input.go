@@ -93,7 +93,7 @@ var (
 
 // readSpace returns the unused part of the buffer. The buffer grows if an incomplete frame fills it. For a large frame,
 // readSpace returns no more than the frame needs, so that the next frame starts in a new buffer and doesn't have to be
-// moved.
+// moved. Over TLS, it returns room for a whole number of such frames.
 func (c *Conn) readSpace() ([]byte, error) {
 	in := &c.in
 	if in.buf == nil {
@@ -113,7 +113,13 @@ func (c *Conn) readSpace() ([]byte, error) {
 	}
 	end := len(in.buf.b)
 	if in.need > retainFrameBytes {
-		end = min(end, in.r+in.need)
+		wanted := in.need
+		// A read over TLS rarely ends with a frame, so with room for only one, it would never get a second. The holder of
+		// the overdraft must stop at the frame's end, because only an empty buffer is released.
+		if _, encrypted := c.nc.(*secureConn); encrypted && !in.reservation.hasOverdraft {
+			wanted = max(1, (end-in.r)/in.need)*in.need + tlsOverheadBytes
+		}
+		end = min(end, in.r+wanted)
 	}
 	return in.buf.b[in.w:end], nil
 }

@@ -29,6 +29,8 @@ const (
 	closeNotifyTimeout = 100 * time.Millisecond
 	// tlsRecordBytes is the maximum payload of a TLS record.
 	tlsRecordBytes = 16 << 10
+	// tlsOverheadBytes is room for the headers and authentication tags of the full records in the largest pooled buffer.
+	tlsOverheadBytes = 2 << 10
 )
 
 // TLS configures the encryption of a listener.
@@ -57,13 +59,16 @@ func (l *encryptedListener) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &secureConn{Conn: nc, tls: l.tls, records: recordCoalescer{Conn: nc}}, nil
+	s := &secureConn{Conn: nc, tls: l.tls, input: recordReader{Conn: nc}}
+	s.records.Conn = &s.input
+	return s, nil
 }
 
 // secureConn is a TLS connection. Deadlines are those of the underlying connection.
 type secureConn struct {
 	net.Conn // the underlying connection
 	tls      *TLS
+	input    recordReader
 	records  recordCoalescer
 	// session is nil until the handshake is complete. Only the reader sets it.
 	session atomic.Pointer[tls.Conn]
@@ -84,7 +89,7 @@ func (s *secureConn) Read(p []byte) (int, error) {
 			return 0, err
 		}
 	}
-	return session.Read(p)
+	return s.input.readDecrypted(session, p)
 }
 
 // handshake establishes the TLS session and sets the connection's principal.
