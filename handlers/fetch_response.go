@@ -5,6 +5,7 @@ import (
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/base/yield"
 	"github.com/kbroker/kbroker/storage/vfs"
 	"github.com/kbroker/kbroker/wire"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -79,7 +80,9 @@ func (f *fetchCall) body(sessionID int32, rows []fetchRow) wire.Body {
 		i += n
 	}
 	f.nodeEndpoints(&out, img, leaders)
+	bulk := isBulk(rows)
 	body := out.finish(rows)
+	body.Bulk = bulk
 	if v >= 1 {
 		body.ThrottleMillis = body.Chunks[0].Bytes[:4]
 	}
@@ -258,4 +261,18 @@ func (e *fetchEncoder) finish(rows []fetchRow) wire.Body {
 		}
 	}
 	return body
+}
+
+// isBulk reports whether a response has many old records that must be copied from memory, as those from tiered storage
+// must. Their consumer is far behind, so it can give way to other clients.
+func isBulk(rows []fetchRow) bool {
+	var bytes int64
+	for i := range rows {
+		if read := &rows[i].read; read.OlderSegment {
+			for _, chunk := range read.Records.Chunks {
+				bytes += int64(len(chunk.Bytes))
+			}
+		}
+	}
+	return bytes > yield.EveryBytes
 }

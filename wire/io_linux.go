@@ -10,6 +10,7 @@ import (
 	"slices"
 	"syscall"
 
+	"github.com/kbroker/kbroker/internal/base/yield"
 	"github.com/kbroker/kbroker/storage/vfs"
 	"golang.org/x/sys/unix"
 )
@@ -98,6 +99,9 @@ func (c *Conn) writable(fd uintptr) bool {
 	}
 	progress := false
 	for b.sent < len(b.chunks) {
+		if b.bulk {
+			c.srv.giveWay()
+		}
 		n, err := b.sendSome(int(fd))
 		if n > 0 {
 			progress = true
@@ -153,6 +157,7 @@ func (b *responseBatch) sendSome(fd int) (int, error) {
 		return n, err
 	}
 	vectors := b.vectors[:0]
+	pieceLeft := yield.EveryBytes
 	i := b.sent
 	for ; i < len(b.chunks) && len(vectors) < maxVectors; i++ {
 		run := &b.chunks[i]
@@ -164,7 +169,12 @@ func (b *responseBatch) sendSome(fd int) (int, error) {
 				return 0, unix.EIO
 			}
 		}
+		if b.bulk && len(run.Bytes) > pieceLeft {
+			vectors = append(vectors, run.Bytes[:pieceLeft])
+			break
+		}
 		vectors = append(vectors, run.Bytes)
+		pieceLeft -= len(run.Bytes)
 	}
 	b.vectors = vectors
 	flags := 0

@@ -28,6 +28,7 @@ type responseBatch struct {
 	reservation    reservation // budget memory held by these responses
 	vectors        [][]byte    // reused for each system call
 	scratch        []byte      // file ranges that were read into memory
+	bulk           bool        // one of the responses has Body.Bulk
 }
 
 // maxPooledBatchBytes is the size of the largest buffer that is returned to the pool.
@@ -49,6 +50,7 @@ func (b *responseBatch) add(body Body) {
 			b.chunks = append(b.chunks, chunk)
 		}
 	}
+	b.bulk = b.bulk || body.Bulk
 	b.allocatedBytes += body.AllocatedBytes
 	if body.Release != nil {
 		b.releases = append(b.releases, body.Release)

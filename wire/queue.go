@@ -450,8 +450,8 @@ func (c *Conn) send(wait bool) {
 		c.mu.Unlock()
 		var done bool
 		var err error
-		if !wait && c.raw == nil && !c.socketless {
-			done = false // a write to net.Conn may block, so leave it to another goroutine
+		if !wait && (c.raw == nil || b.bulk) && !c.socketless {
+			done = false // a write to net.Conn may block and a bulk write yields, so leave it to another goroutine
 		} else {
 			done, err = c.write(b, wait)
 		}

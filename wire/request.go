@@ -64,6 +64,9 @@ type Body struct {
 	// fill in that field. ThrottleMillis is nil if the handler has already set the field, or if the version has no such
 	// field.
 	ThrottleMillis []byte
+	// Bulk marks a large in-memory body whose latency matters little. It is sent in pieces, between which other
+	// connections get the processor.
+	Bulk bool
 }
 
 // Listener is a named network listener on which a Server accepts connections.

@@ -52,6 +52,7 @@ import (
 	"time"
 
 	"github.com/kbroker/kbroker/internal/base/held"
+	"github.com/kbroker/kbroker/internal/base/yield"
 )
 
 // Config configures a Server.
@@ -88,6 +89,7 @@ type Server struct {
 	closures     closureHistory
 	hint         func(key, version int16) string
 	batches      sync.Pool
+	giveWay      func() // called before each piece of a bulk response (Body.Bulk)
 	clock        func() time.Time
 	start        time.Time
 	flexible     func(key, version int16) bool
@@ -134,6 +136,7 @@ func New(cfg Config) *Server {
 	}
 	s.start = s.clock()
 	s.changed.L = &s.mu
+	s.giveWay = new(yield.Yielder).Yield
 	s.flexible = s.flexibleRequest
 	if s.log == nil {
 		s.log = slog.New(slog.DiscardHandler)

@@ -170,6 +170,9 @@ func (s *secureConn) writeBatch(b *responseBatch) error {
 	defer responseBuffers.Put(out)
 	n := 0 // bytes used in out
 	write := func(p []byte) error {
+		if b.bulk {
+			s.conn.srv.giveWay()
+		}
 		s.conn.writeSince.Store(s.conn.srv.nanos())
 		if len(p) <= tlsRecordBytes {
 			_, err := s.Write(p)

@@ -30,6 +30,7 @@ import (
 	"github.com/aws/smithy-go/middleware"
 	smithyhttp "github.com/aws/smithy-go/transport/http"
 
+	"github.com/kbroker/kbroker/internal/base/yield"
 	"github.com/kbroker/kbroker/internal/objectstore"
 )
 
@@ -43,6 +44,7 @@ type Store struct {
 	client         *s3.Client
 	bucket, prefix string
 	options        objectstore.S3Options
+	downloads      yield.Yielder
 }
 
 func (s *Store) key(name string) string { return path.Join(s.prefix, name) }
@@ -173,7 +175,8 @@ func (s *Store) ReadAtWithCRC(ctx context.Context, name string, buf []byte, offs
 		if err != nil || first != offset {
 			return unexpected("the response doesn't have the requested range, so the server may not support range requests")
 		}
-		if received, sum, err = readBody(out.Body, buf); err == nil && received < min(last-first+1, length) {
+		received, sum, err = readBody(out.Body, buf, s.downloads.Yield)
+		if err == nil && received < min(last-first+1, length) {
 			return io.ErrUnexpectedEOF
 		}
 		return err
@@ -189,15 +192,19 @@ func (s *Store) ReadAtWithCRC(ctx context.Context, name string, buf []byte, offs
 	return sum, nil
 }
 
-// maxReadBytes limits one read from a connection, so that its bytes are still in the processor's cache when their
-// checksum is computed. It also bounds the time for which the goroutine can't be preempted.
-const maxReadBytes = 128 << 10
-
 // readBody reads a response body into buf. It returns the body's size, or len(buf)+1 if the body is larger than buf,
 // and its CRC-32C. Unlike io.ReadFull, it distinguishes a short body from a broken connection.
-func readBody(body io.Reader, buf []byte) (size int64, sum uint32, err error) {
+//
+// It reads in pieces and calls giveWay between them. A piece is small enough to be still in the processor's cache when
+// its checksum is computed.
+func readBody(body io.Reader, buf []byte, giveWay func()) (size int64, sum uint32, err error) {
+	pieceEnd := int64(yield.EveryBytes)
 	for castagnoli := crc32.MakeTable(crc32.Castagnoli); ; {
-		rest := buf[size:min(size+maxReadBytes, int64(len(buf)))]
+		if size == pieceEnd {
+			giveWay()
+			pieceEnd += yield.EveryBytes
+		}
+		rest := buf[size:min(pieceEnd, int64(len(buf)))]
 		if len(rest) == 0 {
 			rest = make([]byte, 1) // the connection is reused only if the body was read up to io.EOF
 		}
