@@ -46,15 +46,29 @@ CONF
 fi
 
 measure() { local name=$1 what=$2 line; shift 2; line=$("$work/kperf" "$@"); echo "{\"broker\":\"$name\",\"what\":\"$what\",${line#\{}" >> "$out"; }
-each() { # WHAT DIRECT COMMAND ARGS...: the same load on each, one after the other; DIRECT is a flag for the floor
-  local what=$1 direct=$2 cmd=$3; shift 3
-  measure floor "$what" "$cmd" -tls -brokers "127.0.0.1:$((port + 1))" -pid "$floor" "$direct" "$@"
-  measure kbroker "$what" "$cmd" -tls -brokers "127.0.0.1:$port" -pid "$ours" "$@"
-  [ -z "${kafka:-}" ] || measure kafka "$what" "$cmd" -tls -brokers "127.0.0.1:$((port + 3))" -pid "$kafka" "$@"
+# A virtual machine may return free memory to its host, and the next write to such a page costs more than all of the
+# server's work for it. Whether a server gets such pages is chance, so touch more of them than a produce load needs.
+warm_free_memory() {
+  dd if=/dev/zero of="$work/warm" bs=100K count=7000 status=none
+  rm "$work/warm"
 }
+each() { # WHAT DIRECT COMMAND ARGS...: the same load on each, one after the other; DIRECT is a flag for the floor
+  local what=$1 direct=$2 cmd=$3 name target; shift 3
+  for name in "${order[@]}" ${kafka:+kafka}; do
+    case $name in
+      floor) target=(-brokers "127.0.0.1:$((port + 1))" -pid "$floor" "$direct") ;;
+      kbroker) target=(-brokers "127.0.0.1:$port" -pid "$ours") ;;
+      kafka) target=(-brokers "127.0.0.1:$((port + 3))" -pid "$kafka") ;;
+    esac
+    [ "$cmd" != produce ] || warm_free_memory
+    measure "$name" "$what" "$cmd" -tls "${target[@]}" "$@"
+  done
+}
+order=(floor kbroker)
 for _ in $(seq "${KPERF_ROUNDS:-3}"); do
   each "produce 10 KB" -direct produce -topic p10 -batch 100 -records 2000000
   each "produce 100 KB" -direct produce -topic p100 -batch 1000 -records 5000000
   each "hot fetch" -direct=4 fetch -topic p10 -requests 500
+  order=("${order[1]}" "${order[0]}")
 done
 go run ./bench/table "$out" floor
