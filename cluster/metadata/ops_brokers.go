@@ -169,6 +169,9 @@ func (op UnfenceBroker) Decide(img *Image, env Env) (Decision, error) {
 		e.joins = op.BrokerID
 	}
 	records := append([]Record{BrokerRecord{next}}, e.leaderless()...)
+	if !env.Observed.older(b.ID) { // an older broker has no use for it
+		records = append(records, unfencedEpochRecord(b))
+	}
 	return Decision{Records: append(records, matchMinISR(img, env)...)}, nil
 }
 

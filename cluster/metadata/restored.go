@@ -6,7 +6,7 @@ package metadata
 func (r ConfigRecord) ForRestore(keepTopic func(name string) bool) []Record {
 	switch kind := r.Resource.Type; {
 	case kind == resourceController, kind == resourceFormation, kind == resourceBackup, kind == resourceTiering,
-		r.IsNodeMark():
+		kind == resourceUnfencedEpochs, r.IsNodeMark():
 		return nil
 	case (kind == ResourceTopic || kind == resourceMirrorTopic) && !keepTopic(r.Resource.Name):
 		return nil

@@ -78,8 +78,8 @@ func (c *controller) appliedBy(node int32) []byte {
 func (c *controller) unfencedEpochs(last uint64) map[int32]uint64 {
 	epochs := map[int32]uint64{}
 	add := func(b *metadata.BrokerInfo) {
-		if !b.Fenced && b.Epoch > 0 {
-			epochs[b.ID] = uint64(b.Epoch)
+		if epoch := c.image.UnfencedEpoch(b); epoch > 0 {
+			epochs[b.ID] = max(epochs[b.ID], uint64(epoch))
 		}
 	}
 	for _, b := range c.image.Brokers() {

@@ -93,4 +93,26 @@ func TestAnOlderCopyDoesNotOutvoteTheNodeThatHasEverything(t *testing.T) {
 	c.awaitRepaired(rolledBack, "orders")
 }
 
+func TestAnOlderCopyIsRecognizedByANodeThatLastSawItFenced(t *testing.T) {
+	c := newCluster(t).form(3)
+	intact, stale, rolledBack := c.nodes[0], c.nodes[1], c.nodes[2]
+	rolledBack.exit()
+	older := rolledBack.fs.Clone()
+	rolledBack.start()
+	c.await("the node is back", patience, func() bool { return rolledBack.CaughtUp() && c.healthy() })
+	rolledBack.exit()
+	c.run(10 * time.Second)
+	intact.losePower()
+	c.run(10 * time.Second)
+
+	rolledBack.fs = older
+	rolledBack.start()
+	c.run(20 * time.Second)
+	if c.controller() != nil {
+		t.Fatalf("node %d accepted the vote of an older copy", stale.id)
+	}
+	intact.start()
+	c.await("the cluster is healthy", patience, c.healthy)
+}
+
 func isStray(e fs.DirEntry) bool { return strings.HasSuffix(e.Name(), "-stray") }
