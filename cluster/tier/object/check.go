@@ -24,7 +24,7 @@ func Check(data []byte, seg metadata.RemoteSegment) error {
 	if checksum(data[seg.Bytes:][:t.stateBytes]) != t.stateChecksum {
 		return corrupt("wrong checksum for the producer state")
 	}
-	maxTimestamp := int64(batch.NoTimestamp)
+	maxTimestamp := batch.NoTimestamp
 	for _, b := range x.blocks {
 		if checksum(data[b.position:][:b.bytes]) != b.checksum {
 			return corrupt("wrong checksum for the block at byte %d", b.position)
