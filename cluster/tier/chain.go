@@ -25,6 +25,9 @@ const (
 	nonceMask = 1<<nonceBits - 1
 )
 
+// tagged reports whether an object's nonce has the form above.
+func tagged(s metadata.RemoteSegment) bool { return s.Nonce>>(2*nonceBits) == nonceTag }
+
 func linkTo(previous *metadata.RemoteSegment) uint64 {
 	if previous == nil {
 		return 0
@@ -40,7 +43,7 @@ func nextNonce(previous *metadata.RemoteSegment, random uint64) uint64 {
 // linked reports whether an object's nonce allows that it was uploaded after previous.
 func linked(s metadata.RemoteSegment, previous *metadata.RemoteSegment) bool {
 	link := s.Nonce >> nonceBits & nonceMask
-	return s.Nonce>>(2*nonceBits) != nonceTag || link == 0 || previous == nil || link == linkTo(previous)
+	return !tagged(s) || link == 0 || previous == nil || link == linkTo(previous)
 }
 
 // mayPrecede reports whether two objects can be in the same remote log in this order.
@@ -126,7 +129,7 @@ func (s logState) gapsBefore(chain []metadata.RemoteSegment) (gaps [][2]int64) {
 	next, version := max(s.Start, s.End), s.Version-1
 	for _, o := range chain {
 		// The first upload may start at any offset. Older brokers also skipped segments that compaction had emptied.
-		explained := o.Version == version+1 && (next == s.Start && s.End == 0 || o.Nonce>>(2*nonceBits) != nonceTag)
+		explained := o.Version == version+1 && (next == s.Start && s.End == 0 || !tagged(o))
 		if o.Base > next && !explained {
 			gaps = append(gaps, [2]int64{next, o.Base - 1})
 		}

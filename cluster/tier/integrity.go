@@ -100,7 +100,7 @@ func remoteKey(p *replica.Partition, s metadata.RemoteSegment) metadata.RemoteKe
 // errSuperseded if it has expired meanwhile, and another error if the store fails.
 func (m *Manager) checkObject(ctx context.Context, k metadata.RemoteKey) error {
 	storeID := m.node.Image().RemoteStoreID()
-	err := m.download(ctx, keyOf(storeID, k), k.Segment)
+	err := m.download(ctx, keyOf(storeID, k), k)
 	if err == nil {
 		m.bad.remove(k)
 		if m.cfg.Reader != nil {
@@ -124,7 +124,8 @@ func (m *Manager) checkObject(ctx context.Context, k metadata.RemoteKey) error {
 }
 
 // download reads an object with one request, which is what stores charge for, and verifies it.
-func (m *Manager) download(ctx context.Context, key string, s metadata.RemoteSegment) error {
+func (m *Manager) download(ctx context.Context, key string, k metadata.RemoteKey) error {
+	s := k.Segment
 	select {
 	case m.checks <- struct{}{}:
 		defer func() { <-m.checks }()
@@ -139,6 +140,9 @@ func (m *Manager) download(ctx context.Context, key string, s metadata.RemoteSeg
 		err := m.cfg.Store.ReadAt(ctx, key, buffer.Bytes, 0)
 		if err == nil {
 			err = object.Check(buffer.Bytes, s)
+		}
+		if err == nil && !tagged(s) {
+			err = m.compareWithLocal(k, buffer.Bytes[:s.Bytes])
 		}
 		if err == nil {
 			return nil

@@ -172,6 +172,9 @@ func rebuild(
 	if err != nil {
 		return nil, err
 	}
+	if tagged(s) && s.ObjectBytes-w.SizeWith(aborted) >= object.LabelBytes { // an older broker's object has no room
+		w.Label(s.Nonce)
+	}
 	stateBytes := s.ObjectBytes - w.SizeWith(aborted)
 	if w.Bytes() != s.Bytes || stateBytes < 0 {
 		return nil, errOtherRecords

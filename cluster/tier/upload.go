@@ -177,6 +177,7 @@ func (u *upload) build(ctx context.Context, base, limit, left int64) (s metadata
 	l, w := u.leader.Log, object.NewWriter(u.object.Bytes)
 	s = metadata.RemoteSegment{Base: base, End: base, LeaderEpoch: u.leader.LeaderEpoch, Version: u.leader.Remote.Version,
 		Nonce: nextNonce(u.previous(), u.m.random()), CopiedMillis: u.m.cfg.Clock.NowMillis()}
+	w.Label(s.Nonce)
 	if len(u.sent) == 0 {
 		s.Base = min(s.Base, u.base)
 	}

@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
-	"github.com/kbroker/kbroker/storage/batch"
 )
 
 // Check verifies every checksum of a whole object in memory, and that the object matches seg. It returns ErrCorrupt or
@@ -24,17 +23,12 @@ func Check(data []byte, seg metadata.RemoteSegment) error {
 	if checksum(data[seg.Bytes:][:t.stateBytes]) != t.stateChecksum {
 		return corrupt("wrong checksum for the producer state")
 	}
-	maxTimestamp := batch.NoTimestamp
 	for _, b := range x.blocks {
 		if checksum(data[b.position:][:b.bytes]) != b.checksum {
 			return corrupt("wrong checksum for the block at byte %d", b.position)
 		}
-		maxTimestamp = max(maxTimestamp, b.maxTimestamp)
 	}
-	if maxTimestamp != seg.MaxTimestamp {
-		return corrupt("the object's largest timestamp is %d instead of %d", maxTimestamp, seg.MaxTimestamp)
-	}
-	return nil
+	return x.checkTimestamp(seg)
 }
 
 // ForgetUnreadable removes a segment from Stats.Unreadable, because its object has passed Check since.

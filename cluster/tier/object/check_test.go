@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/objectstore"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/batch"
 )
@@ -25,5 +26,31 @@ func TestCheck_covers_every_byte(t *testing.T) {
 	seg.MaxTimestamp++
 	if err := Check(data, seg); !errors.Is(err, ErrCorrupt) {
 		t.Errorf("another object of the same size: %v", err)
+	}
+}
+
+func TestCheck_and_Verify_reject_another_object_of_the_same_size(t *testing.T) {
+	for name, c := range map[string]struct {
+		label     uint64
+		timestamp int64
+		want      error
+	}{
+		"the right object":  {label: 7, timestamp: 5},
+		"an older broker's": {timestamp: 5},
+		"another name":      {label: 8, timestamp: 5, want: ErrCorrupt},
+		"another timestamp": {timestamp: 6, want: ErrCorrupt},
+	} {
+		w := NewWriter(nil)
+		w.Label(c.label)
+		testkit.Check(t, w.Append(batch.NewBuilder().Append(c.timestamp, nil, []byte("value")).Build()))
+		data, summary := w.Finish(nil, nil)
+		seg := metadata.RemoteSegment{End: 1, Bytes: summary.Bytes, ObjectBytes: int64(len(data)), MaxTimestamp: 5, Nonce: 7}
+		store := &objectstore.Memory{}
+		testkit.Check(t, store.Put(t.Context(), "key", data))
+		for _, err := range []error{Check(data, seg), Verify(t.Context(), store, "key", seg)} {
+			if !errors.Is(err, c.want) {
+				t.Errorf("%s: %v", name, err)
+			}
+		}
 	}
 }

@@ -124,6 +124,10 @@ func Scan(ctx context.Context, store Store, key string, seg metadata.RemoteSegme
 	if err != nil {
 		return s.named(err)
 	}
+	return s.scan(ctx, x, fn)
+}
+
+func (s source) scan(ctx context.Context, x *index, fn func([]byte, []storage.AbortedTxn) error) error {
 	for _, info := range x.blocks {
 		b, err := s.block(ctx, info, make([]byte, info.bytes))
 		if err != nil {
@@ -136,10 +140,18 @@ func Scan(ctx context.Context, store Store, key string, seg metadata.RemoteSegme
 	return nil
 }
 
-// Verify downloads a whole object and checks every byte of it.
+// Verify downloads a whole object block by block, and rejects everything that Check does.
 func Verify(ctx context.Context, store Store, key string, seg metadata.RemoteSegment) error {
 	if _, err := ReadState(ctx, store, key, seg); err != nil {
 		return err
 	}
-	return Scan(ctx, store, key, seg, func([]byte, []storage.AbortedTxn) error { return nil })
+	s := source{store: store, key: key, seg: seg}
+	x, err := s.index(ctx)
+	if err == nil {
+		err = x.checkTimestamp(seg)
+	}
+	if err != nil {
+		return s.named(err)
+	}
+	return s.scan(ctx, x, func([]byte, []storage.AbortedTxn) error { return nil })
 }

@@ -3,10 +3,10 @@ package object
 import (
 	"context"
 	"encoding/binary"
+	"slices"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/storage"
-	"github.com/kbroker/kbroker/storage/batch"
 )
 
 // Footer is what an object records about itself. It lets a caller use an object that no metadata describes.
@@ -21,8 +21,8 @@ type Footer struct {
 	index  *index
 }
 
-// ReadFooter downloads an object's trailer and index, and none of its batches. It uses only the fields Base, End and
-// ObjectBytes of seg.
+// ReadFooter downloads an object's trailer and index, and none of its batches. It uses only the fields Base, End,
+// ObjectBytes and Nonce of seg.
 func ReadFooter(ctx context.Context, store Store, key string, seg metadata.RemoteSegment) (*Footer, error) {
 	s := source{store, key, seg}
 	f, err := s.footer(ctx)
@@ -50,12 +50,14 @@ func (s source) footer(ctx context.Context) (*Footer, error) {
 	if err != nil {
 		return nil, err
 	}
-	f := &Footer{Summary: Summary{Bytes: s.seg.Bytes, MaxTimestamp: batch.NoTimestamp}, StateBytes: int64(t.stateBytes),
+	f := &Footer{Summary: Summary{Bytes: s.seg.Bytes, MaxTimestamp: x.maxTimestamp()}, StateBytes: int64(t.stateBytes),
 		Aborted: x.aborted, source: s, index: x}
-	for _, b := range x.blocks {
-		f.MaxTimestamp = max(f.MaxTimestamp, b.maxTimestamp)
-	}
 	return f, nil
+}
+
+// SameBatches reports whether the checksums of two objects show that they have the same batches.
+func (f *Footer) SameBatches(other *Footer) bool {
+	return slices.Equal(f.index.blocks, other.index.blocks)
 }
 
 // BatchAt downloads the batch that contains the offset, or else the first batch after it. It returns nil if the object

@@ -19,6 +19,10 @@ const (
 	trailerBytes    = 16 + int64(len(magic))
 	blockEntryBytes = 24
 	txnEntryBytes   = 32
+	// LabelBytes is what Writer.Label adds to an object.
+	LabelBytes = txnEntryBytes
+	// labelMark is the producer ID and the offsets of a label. No transaction has them.
+	labelMark = -1
 )
 
 func checksum(b []byte) uint32 { return crc32.Checksum(b, crc32.MakeTable(crc32.Castagnoli)) }
@@ -38,6 +42,8 @@ type blockInfo struct {
 type index struct {
 	blocks  []blockInfo
 	aborted []storage.AbortedTxn
+	// nonce is that of the object's name, or 0 if the object has no label.
+	nonce uint64
 }
 
 func (x *index) appendTo(b []byte) []byte {
@@ -49,6 +55,9 @@ func (x *index) appendTo(b []byte) []byte {
 	}
 	for _, t := range x.aborted {
 		b = appendInt64s(b, t.ProducerID, t.FirstOffset, t.LastOffset, t.LastStableOffset)
+	}
+	if x.nonce != 0 {
+		b = appendInt64s(b, labelMark, labelMark, labelMark, int64(x.nonce))
 	}
 	return b
 }
@@ -128,7 +137,29 @@ func parseIndex(tail []byte, t trailer, seg metadata.RemoteSegment) (*index, err
 			LastOffset: int64At(b, 16), LastStableOffset: int64At(b, 24)}
 		b = b[txnEntryBytes:]
 	}
+	if last := len(x.aborted) - 1; last >= 0 && x.aborted[last].LastOffset == labelMark {
+		x.nonce = uint64(x.aborted[last].LastStableOffset)
+		x.aborted = x.aborted[:last]
+	}
+	if x.nonce != 0 && seg.Nonce != 0 && x.nonce != seg.Nonce {
+		return nil, corrupt("the object was written under another name, which ends with %016x.segment", x.nonce)
+	}
 	return x, nil
+}
+
+func (x *index) maxTimestamp() int64 {
+	largest := int64(batch.NoTimestamp)
+	for _, b := range x.blocks {
+		largest = max(largest, b.maxTimestamp)
+	}
+	return largest
+}
+
+func (x *index) checkTimestamp(seg metadata.RemoteSegment) error {
+	if largest := x.maxTimestamp(); largest != seg.MaxTimestamp {
+		return corrupt("the object's largest timestamp is %d instead of %d", largest, seg.MaxTimestamp)
+	}
+	return nil
 }
 
 // firstBatch returns the header of the batch at the start of b. It returns an error if the batch is incomplete.

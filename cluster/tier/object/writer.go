@@ -16,6 +16,7 @@ type Writer struct {
 	data       []byte
 	blocks     []blockInfo
 	blockBytes int64
+	nonce      uint64
 }
 
 // Summary describes a finished object.
@@ -28,6 +29,9 @@ type Summary struct {
 
 // NewWriter returns a Writer that reuses the memory of buf, which may be nil.
 func NewWriter(buf []byte) *Writer { return &Writer{data: buf[:0], blockBytes: maxBlockBytes} }
+
+// Label binds the object to the nonce in its name, so that it counts as corrupt under any other name.
+func (w *Writer) Label(nonce uint64) { w.nonce = nonce }
 
 // Bytes returns the size of the batches so far.
 func (w *Writer) Bytes() int64 { return int64(len(w.data)) }
@@ -67,7 +71,7 @@ func (w *Writer) nextOffset() int64 {
 
 // SizeWith returns the size that Finish would give the object without a state.
 func (w *Writer) SizeWith(aborted []storage.AbortedTxn) int64 {
-	return w.Bytes() + int64(len((&index{blocks: w.blocks, aborted: aborted}).appendTo(nil))) + trailerBytes
+	return w.Bytes() + int64(len((&index{blocks: w.blocks, aborted: aborted, nonce: w.nonce}).appendTo(nil))) + trailerBytes
 }
 
 // Finish returns the object. The aborted parameter must list every aborted transaction that overlaps the batches, in
@@ -82,7 +86,7 @@ func (w *Writer) Finish(aborted []storage.AbortedTxn, state []byte) ([]byte, Sum
 	}
 	data := append(w.data, state...)
 	indexStart := len(data)
-	data = (&index{blocks: w.blocks, aborted: aborted}).appendTo(data)
+	data = (&index{blocks: w.blocks, aborted: aborted, nonce: w.nonce}).appendTo(data)
 	encoded := data[indexStart:]
 	return trailer{uint32(len(state)), checksum(state), uint32(len(encoded)), checksum(encoded)}.appendTo(data), s
 }

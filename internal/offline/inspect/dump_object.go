@@ -49,6 +49,7 @@ func (d *dumper) object(name string) error {
 	footer, footerErr := tierobject.ReadFooter(d.ctx, objectFile{f}, name, seg)
 	if footerErr == nil {
 		fd.size, seg.Bytes = footer.Bytes, footer.Bytes
+		seg.MaxTimestamp = footer.MaxTimestamp
 		footerErr = tierobject.Verify(d.ctx, objectFile{f}, name, seg)
 	}
 	if err := fd.log(); err != nil && !errors.Is(err, errPastEnd) {

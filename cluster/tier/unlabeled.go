@@ -1,0 +1,54 @@
+package tier
+
+import (
+	"fmt"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/storage"
+	"github.com/kbroker/kbroker/storage/batch"
+)
+
+// compareWithLocal checks the batches of an older broker's object, which has no label that binds it to its name. A
+// difference doesn't count as corruption, because the local copy may be the wrong one and must not replace the object.
+func (m *Manager) compareWithLocal(k metadata.RemoteKey, batches []byte) error {
+	p := m.hostedByID()[partitionID{topic: k.Topic, partition: k.Partition}]
+	if p == nil {
+		return nil
+	}
+	wanted := storage.OffsetRange{Start: k.Segment.Base, End: min(k.Segment.End, p.CopiedEnd())}
+	for wanted.Start < wanted.End {
+		local, err := p.OpenedLog().Fingerprints(wanted)
+		if err != nil || local.Covers.End <= max(wanted.Start, local.Covers.Start) {
+			return nil //nolint:nilerr // a local copy that can't be read is no evidence against the object
+		}
+		if batches, err = matchBatches(batches, local.Batches); err != nil {
+			return err
+		}
+		wanted.Start = local.Covers.End
+	}
+	return nil
+}
+
+// matchBatches compares stored batches with local ones, and returns the stored batches that later ones may match. It
+// ignores what compaction or another leader epoch explains.
+func matchBatches(stored []byte, local storage.FingerprintList) (rest []byte, _ error) {
+	for len(stored) > 0 && len(local) > 0 {
+		h, err := batch.ParseHeader(stored)
+		if err != nil {
+			return nil, err
+		}
+		_, rewritten := h.DeleteHorizonMillis()
+		whole := !rewritten && h.NumRecords == h.LastOffsetDelta+1
+		switch l := local[0]; {
+		case h.NextOffset() <= l.Offsets.Start:
+			stored = stored[min(int(h.Size()), len(stored)):]
+		case h.BaseOffset < l.Offsets.End && whole && l.Whole && h.LeaderEpoch == l.LeaderEpoch && h.CRC != l.CRC:
+			return nil, fmt.Errorf("the object and the local log have different records at offset %d, so both are kept. "+
+				"Compare them with kbroker log dump. If the object is wrong, remove it and run kbroker tier accept-loss",
+				l.Offsets.Start)
+		default:
+			local = local[1:]
+		}
+	}
+	return stored, nil
+}
