@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/replica"
 	"github.com/kbroker/kbroker/cluster/tier"
 	"github.com/kbroker/kbroker/internal/objectstore/storetest"
@@ -182,4 +183,55 @@ func TestTiering_the_soft_limit_deletes_no_other_topic_in_place_of_uploaded_segm
 		c.DiskBudget = budget
 		c.DiskSoftBytes = budget / 10 * 8
 	})
+}
+
+func TestTiering_the_object_of_another_topic_keeps_the_local_segment(t *testing.T) {
+	withTieredNode(t, []string{"retention.ms", "-1"}, func(n *tieredNode) {
+		n.create("u", 1)
+		n.configure(metadata.ConfigResource{Type: metadata.ResourceTopic, Name: "u"}, metadata.RemoteStorageEnable, "true")
+		n.write(2)
+		for range 2 {
+			mustAppend(n.t, n.partition("u", 0), strings.Repeat("u", 100))
+		}
+		testkit.Check(n.t, n.RollTopic("u"))
+		rounds(2)
+		key := func(topic string) string {
+			img := n.Image()
+			return img.Partition(topic, 0).Remote.Segments[0].Key(img.RemoteStoreID(), img.Topic(topic).ID, 0)
+		}
+		other := testkit.Must(n.store.Get(n.t.Context(), key("u"), 1<<20))
+		testkit.Check(n.t, n.store.Put(n.t.Context(), key("t"), other))
+		n.set(evictAtOnce...)
+		rounds(2)
+		n.want(0, 0, 2)
+		n.resolve(tier.AcceptLoss)
+		rounds(2)
+		n.want(0, 2, 2)
+	})
+}
+
+func TestTiering_accepting_a_loss_fails_without_a_local_copy(t *testing.T) {
+	withBothCopies(t, func(n *tieredNode, key string) {
+		n.EvictTiered(n.t.Context())
+		n.flipBit(key)
+		n.resolve(tier.AcceptLoss, "has corrupt data in 1 object")
+	})
+}
+
+func TestTiering_a_corrupt_description_is_written_again(t *testing.T) {
+	for _, notice := range []func(n *tieredNode){
+		func(n *tieredNode) { n.resolve(tier.Check) },
+		func(*tieredNode) { rounds(125) },
+	} {
+		withBothCopies(t, func(n *tieredNode, _ string) {
+			rounds(5)
+			dir := n.Image().RemoteStoreID() + "/topics"
+			n.flipBit(dir + "/" + testkit.Must(n.store.List(n.t.Context(), dir))[0].Name)
+			notice(n)
+			found := testkit.Must(tier.Recover(n.t.Context(), n.store.faulty(), n.Image().RemoteStoreID(), nil))
+			if len(found.Topics) != 1 {
+				n.t.Errorf("a restore finds %+v", found)
+			}
+		})
+	}
 }

@@ -61,17 +61,47 @@ func (c *catalog) noteChange(d metadata.Delta, img *metadata.Image) {
 	}
 }
 
-// undescribed returns the names of the topics that have uploaded segments, but no description in the listing. A restore
-// wouldn't find them.
-func undescribed(img *metadata.Image, listing []objectstore.Object, prefix string) (names []string) {
+// undescribed returns the names of the topics that have uploaded segments, but no intact description in the listing. A
+// restore wouldn't find them.
+func (m *Manager) undescribed(
+	ctx context.Context, img *metadata.Image, listing []objectstore.Object, prefix string,
+) ([]string, error) {
 	stored := descriptionNames(listing, prefix)
 	uploaded := func(p *metadata.PartitionInfo) bool { return p.Remote.Active() && !p.Remote.Empty() }
-	for _, name := range img.TopicNames() {
-		if t := img.Topic(name); len(stored[t.ID]) == 0 && slices.ContainsFunc(t.Partitions, uploaded) {
-			names = append(names, name)
+	names := slices.DeleteFunc(slices.Clone(img.TopicNames()), func(name string) bool {
+		return !slices.ContainsFunc(img.Topic(name).Partitions, uploaded)
+	})
+	err := forEach(ctx, m.parallelism(), len(names), func(i int) error {
+		t := img.Topic(names[i])
+		if len(stored[t.ID]) == 0 {
+			return nil
 		}
+		d, err := readDescription(ctx, m.cfg.Store, img.RemoteStoreID(), stored[t.ID])
+		switch {
+		case errors.Is(err, errBadDescription) || err == nil && d.Tiered && d.Name != t.Name:
+		case err == nil || errors.Is(err, objectstore.ErrNotFound): // the sweeper may have just replaced it
+			names[i] = ""
+		default:
+			return err
+		}
+		return nil
+	})
+	return slices.DeleteFunc(names, func(name string) bool { return name == "" }), err
+}
+
+// checkDescriptions makes the next call of publish replace the descriptions that weren't found intact.
+func (m *Manager) checkDescriptions(ctx context.Context, s *surveyed) {
+	// After an error, the names include the unchecked topics, and publish reports it if the store keeps failing.
+	names, _ := m.undescribed(ctx, s.img, s.objects, topicsDir+"/")
+	if len(names) == 0 || m.catalog.busy.acquire(ctx) != nil {
+		return
 	}
-	return names
+	defer m.catalog.busy.release()
+	for _, name := range names {
+		delete(m.catalog.written, s.img.Topic(name).ID)
+	}
+	m.catalog.registered = "" // what has damaged the descriptions may have removed that object too
+	m.catalog.dirty.Store(true)
 }
 
 // awaitDescriptions waits for the sweeper to describe the named topics again, and reports the outcome.
@@ -82,17 +112,19 @@ func (m *Manager) awaitDescriptions(ctx context.Context, img *metadata.Image, to
 		if err != nil {
 			return err
 		}
-		left = undescribed(img, listing, "")
+		if left, err = m.undescribed(ctx, img, listing, ""); err != nil {
+			return err
+		}
 		if len(left) == 0 || time.Now().After(deadline) || !wake.Sleep(ctx, publishSpacing) {
 			break
 		}
 	}
 	for _, name := range topics {
 		if slices.Contains(left, name) {
-			report.Problems = append(report.Problems, name+": the store lacks the topic's description, which a restore "+
-				"needs. kbroker status shows why it can't be written")
+			report.Problems = append(report.Problems, name+": the topic's description, which a restore needs, is "+
+				"missing or corrupt. kbroker status shows why it can't be written")
 		} else {
-			report.Done = append(report.Done, name+": wrote the topic's description, which the store lacked")
+			report.Done = append(report.Done, name+": wrote the topic's description, which was missing or corrupt")
 		}
 	}
 	return nil
@@ -149,7 +181,7 @@ func (m *Manager) writeDescriptions(ctx context.Context) error {
 		return err
 	}
 	claimed, err := m.checkClaims(ctx, renewClaim)
-	if err != nil && !errors.Is(err, ErrSharedStore) {
+	if err != nil && !errors.Is(err, ErrSharedStore) && !errors.Is(err, ErrTakenOver) {
 		return err
 	}
 	c, img, stored := &m.catalog, m.node.Image(), descriptionNames(objects, "")
@@ -273,6 +305,7 @@ func (m *Manager) removeTombstones(ctx context.Context, s *surveyed) {
 	occupied := map[string]bool{}
 	for _, k := range s.garbage {
 		occupied[metadata.TopicDir(k.Topic)], occupied[partitionDir(k)] = true, true
+		occupied[objectTombstone(k)] = true
 	}
 	stored, emptySince := descriptionNames(s.objects, topicsDir+"/"), map[string]time.Time{}
 	var expired []string

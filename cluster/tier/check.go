@@ -58,6 +58,20 @@ func setOf(keys []metadata.RemoteKey) map[metadata.RemoteKey]bool {
 	return set
 }
 
+// check is the Check action.
+func (m *Manager) check(ctx context.Context, f *findings, report *Report) error {
+	checkErr := m.checkContents(ctx, f, report)
+	m.describeFindings(f, report)
+	lacking, err := m.undescribed(ctx, f.img, f.objects, topicsDir+"/")
+	if err == nil && len(unaccepted(f.img, f.missing))+len(lacking)+len(f.conflicting) > 0 {
+		err = m.announceResolution(ctx, f)
+	}
+	if err == nil && len(lacking) > 0 {
+		err = m.awaitDescriptions(ctx, f.img, lacking, report)
+	}
+	return errors.Join(checkErr, err)
+}
+
 // checkContents downloads as many objects as the budget allows, and notes how many it leaves out.
 func (m *Manager) checkContents(ctx context.Context, f *findings, report *Report) error {
 	missing := setOf(f.missing)

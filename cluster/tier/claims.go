@@ -22,15 +22,19 @@ import (
 // deleting. It also writes a new token, so that the other cluster's sweeper finds an unknown token and stops too. A new
 // sweeper delays its first deletion, to give another cluster time to write that token.
 //
-// The sweeper renews its claim whenever tiered topics have changed, so metadata that was rolled back to an earlier
-// state doesn't know the latest claim either. If the original cluster has been down since it was copied, the copy can't
-// be told apart from a data directory that was moved.
+// The sweeper renews its claim once per task interval, and whenever tiered topics have changed. A copy or a rolled-back
+// cluster therefore finds an unknown claim even if the original can't respond. Only if the original hasn't renewed its
+// claim since it was copied, and doesn't respond, is the copy taken for a data directory that was moved.
+//
+// A claim's object has two lines: the token, and the task interval by which others must wait for a response.
 
 const (
 	claimsDir = "claims"
 	// claimGraceRounds is how long a new sweeper waits for another cluster to respond to its claim, in multiples of
-	// remote.log.manager.task.interval.ms.
+	// the longer of the two clusters' task intervals.
 	claimGraceRounds = 3
+	// maxClaimInterval limits the time between two checks of the claims, and so the wait for another cluster.
+	maxClaimInterval = time.Minute
 )
 
 // ErrSharedStore means that the store has a claim that this cluster's metadata doesn't know.
@@ -39,7 +43,7 @@ var ErrSharedStore = errors.New("a copy of this cluster uses the same objects in
 
 // claim is this process's claim on the store.
 type claim struct {
-	// contested is set while the store has an unknown claim.
+	// contested is set while the store has an unknown claim, or another cluster's mark (ownership.go).
 	contested atomic.Bool
 	// current is set once this process has seen that the store has no unknown claim.
 	current atomic.Bool
@@ -55,6 +59,9 @@ type claim struct {
 	// graceEnd is the earliest time for a deletion. inGrace is set if the last check was before it.
 	graceEnd time.Time
 	inGrace  bool
+	// rivalInterval is the longest interval in the claims of other processes that may still respond. This process's claims
+	// repeat it, because they replace those claims and a restart must not shorten the wait.
+	rivalInterval time.Duration
 }
 
 func (c *claim) token() string { return fmt.Sprintf("%s-%d", c.process, c.number) }
@@ -91,9 +98,9 @@ func sortClaims(img *metadata.Image, objects []objectstore.Object) (own, foreign
 
 // claimLoop checks the claims once per task interval while this broker is the sweeper, until ctx is done.
 func (m *Manager) claimLoop(ctx context.Context) {
-	for wake.Sleep(ctx, m.interval) {
+	for wake.Sleep(ctx, m.claimInterval()) {
 		if m.sweeper.active.Load() && m.Verified() {
-			_, _ = m.checkClaims(ctx, keepClaim) // checkClaims logs its own errors
+			_, _ = m.checkClaims(ctx, m.periodicClaimMode()) // checkClaims logs its own errors
 		} else {
 			m.counts.claimFailure.clear()
 		}
@@ -108,6 +115,16 @@ const (
 	renewClaim
 )
 
+// periodicClaimMode spares a cluster the renewals while it has nothing to lose and no rival.
+func (m *Manager) periodicClaimMode() claimMode {
+	if m.node.Image().NumRemoteSegments() == 0 && !m.claim.contested.Load() {
+		return keepClaim
+	}
+	return renewClaim
+}
+
+func (m *Manager) claimInterval() time.Duration { return min(m.interval, maxClaimInterval) }
+
 // claimStatus is the result of checkClaims.
 type claimStatus struct {
 	token string
@@ -115,7 +132,8 @@ type claimStatus struct {
 	graceOver bool
 }
 
-// checkClaims claims the store if necessary. It returns ErrSharedStore if another cluster has claimed it too.
+// checkClaims claims the store if necessary. It returns ErrSharedStore if another cluster has claimed it too, and
+// ErrTakenOver if another cluster has taken objects over.
 func (m *Manager) checkClaims(ctx context.Context, mode claimMode) (claimStatus, error) {
 	c := &m.claim
 	if err := c.busy.acquire(ctx); err != nil {
@@ -127,6 +145,9 @@ func (m *Manager) checkClaims(ctx context.Context, mode claimMode) (claimStatus,
 		m.startGrace()
 	}
 	c.inGrace = time.Now().Before(c.graceEnd)
+	if err == nil && !c.inGrace {
+		c.rivalInterval = 0
+	}
 	if err == nil {
 		m.counts.claimFailure.clear()
 	} else if m.stopped.Err() == nil && m.counts.claimFailure.set(err) {
@@ -140,65 +161,103 @@ func (m *Manager) updateClaim(ctx context.Context, mode claimMode) error {
 	if err != nil {
 		return err
 	}
-	c, dir := &m.claim, storeID+"/"+claimsDir
-	own, foreign, err := m.listClaims(ctx, dir)
+	c := &m.claim
+	found, err := m.listClaims(ctx, storeID)
 	if err != nil {
 		return err
 	}
-	claiming := !c.written || !slices.Contains(own, c.token()) || len(foreign) > 0 && !c.responded
-	if claiming || mode == renewClaim && len(foreign) == 0 {
-		if err := m.writeClaim(ctx, dir, own); err != nil {
+	if err := m.noteRivalInterval(ctx, storeID, found); err != nil {
+		return err
+	}
+	claiming := !c.written || !slices.Contains(found.own, c.token()) || len(found.foreign) > 0 && !c.responded
+	if claiming || mode == renewClaim {
+		if err := m.writeClaim(ctx, claimsOf(storeID), found.own); err != nil {
 			return err
 		}
-		c.responded = len(foreign) > 0
+		c.responded = len(found.foreign) > 0
 	}
 	if claiming {
-		others := len(own) + len(foreign)
+		others := len(found.own) + len(found.foreign)
 		// A listing proves that there is no other claim only if it shows this one.
-		if own, foreign, err = m.listClaims(ctx, dir); err != nil || others > 0 || len(own) != 1 {
+		if found, err = m.listClaims(ctx, storeID); err != nil || others > 0 || len(found.own) != 1 {
 			m.startGrace()
 		}
-		if err == nil && !slices.Contains(own, c.token()) {
-			err = fmt.Errorf("listing %s: %w", dir, errForgedResponse)
+		if err == nil && !slices.Contains(found.own, c.token()) {
+			err = fmt.Errorf("listing %s: %w", claimsOf(storeID), errForgedResponse)
 		}
 		if err != nil {
 			return err
 		}
 	}
-	if contested := len(foreign) > 0; c.contested.Swap(contested) != contested {
+	if contested := found.conflict() != nil; c.contested.Swap(contested) != contested {
 		c.responded = c.responded && contested
 		m.startGrace() // if the other cluster is still running, it claims the store again
 		m.sweeper.reset()
 	}
-	if len(foreign) > 0 {
+	return found.conflict()
+}
+
+// noteRivalInterval reads the claims of other processes. Even a known one may be that of a running original.
+func (m *Manager) noteRivalInterval(ctx context.Context, storeID string, found storedClaims) error {
+	var keys []string
+	for _, name := range slices.Concat(found.own, found.foreign) {
+		if process, _, _ := parseClaim(name); process != m.claim.process {
+			keys = append(keys, claimsOf(storeID)+"/"+name)
+		}
+	}
+	interval, err := m.longestInterval(ctx, keys)
+	m.claim.rivalInterval = max(m.claim.rivalInterval, interval)
+	return err
+}
+
+func (m *Manager) startGrace() {
+	m.claim.graceEnd = time.Now().Add(max(m.claimInterval(), m.claim.rivalInterval) * claimGraceRounds)
+}
+
+func claimsOf(storeID string) string { return storeID + "/" + claimsDir }
+
+// storedClaims is what the store says about the clusters that use this cluster's objects.
+type storedClaims struct {
+	// own are the names of the claims that the metadata knows, and foreign those of the others.
+	own, foreign []string
+	// marks are those of other clusters, in the directories in which this cluster deletes objects.
+	marks []ownerMark
+}
+
+// conflict returns the reason why no objects may be deleted, or nil.
+func (s storedClaims) conflict() error {
+	switch {
+	case len(s.marks) > 0:
+		return s.marks[0].conflict()
+	case len(s.foreign) > 0:
 		return fmt.Errorf("%w. No objects are deleted. Stop the copy if one is running, then run kbroker tier check",
 			ErrSharedStore)
 	}
 	return nil
 }
 
-func (m *Manager) startGrace() {
-	m.claim.graceEnd = time.Now().Add(min(m.interval, time.Hour) * claimGraceRounds)
-}
-
-func (m *Manager) listClaims(ctx context.Context, dir string) (own, foreign []string, err error) {
-	objects, err := m.listSmall(ctx, dir)
+func (m *Manager) listClaims(ctx context.Context, storeID string) (found storedClaims, err error) {
+	objects, err := m.listSmall(ctx, claimsOf(storeID))
 	if err != nil {
-		return nil, nil, err
+		return found, err
 	}
+	if found.marks, err = m.listMarks(ctx, storeID, takenOver(m.node.Image())); err != nil {
+		return found, err
+	}
+	found.marks = append(found.marks, foreignMarks(storeID, storeID, objects)...)
 	ctx, cancel := context.WithTimeout(ctx, controllerTimeout)
 	defer cancel()
 	if err := m.node.CatchUp(ctx); err != nil {
-		return nil, nil, err
+		return found, err
 	}
-	own, foreign = sortClaims(m.node.Image(), objects)
+	found.own, found.foreign = sortClaims(m.node.Image(), objects)
 	if m.omits(DetectRollbacks) {
-		foreign = nil
+		found.foreign = nil
 	}
-	if len(foreign) == 0 {
+	if found.conflict() == nil {
 		m.claim.current.Store(true)
 	}
-	return own, foreign, nil
+	return found, nil
 }
 
 // checkRollback returns an error until this process has seen that its metadata knows all claims. A rollback needs a
@@ -213,11 +272,11 @@ func (m *Manager) checkRollback(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	_, foreign, err := m.listClaims(ctx, storeID+"/"+claimsDir)
-	if err == nil && len(foreign) > 0 {
-		return ErrSharedStore
+	found, err := m.listClaims(ctx, storeID)
+	if err != nil {
+		return err
 	}
-	return err
+	return found.conflict()
 }
 
 // writeClaim replaces this cluster's earlier tokens with a new one.
@@ -232,7 +291,8 @@ func (m *Manager) writeClaim(ctx context.Context, dir string, earlier []string) 
 	if err := m.do(ctx, metadata.ClaimRemoteStore{Token: c.token(), Keep: earlier}); err != nil {
 		return err
 	}
-	if err := putSmall(ctx, m.cfg.Store, dir+"/"+c.token(), []byte(c.token()+"\n")); err != nil {
+	content := encodeClaim(c.token(), max(m.claimInterval(), c.rivalInterval))
+	if err := putSmall(ctx, m.cfg.Store, dir+"/"+c.token(), content); err != nil {
 		return err
 	}
 	c.written = true

@@ -24,7 +24,8 @@
 //     that has fallen behind (remote_end.go).
 //   - An object is deleted only if the metadata records that decision, or another upload was committed in its place by
 //     a leader that had the object's records (audit.go). The topic's description shows a deletion before it happens.
-//   - Nothing is deleted while the store has an object or a claim that the metadata can't explain.
+//   - Nothing is deleted while the store has an object or a claim that the metadata can't explain, an object that
+//     conflicts with a remote log (conflicts.go), or the mark of another owner.
 //
 // # Objects
 //
@@ -33,6 +34,7 @@
 //	STORE/marker                                                   proves that a broker uses the cluster's store
 //	STORE/locations/TOKEN                                          tells that store from a copy of it; see location.go
 //	STORE/claims/TOKEN-NUMBER                                      detects a cloned or rolled-back cluster; see claims.go
+//	STORE/claims/owner-STORE                                       who has taken the directory over; see ownership.go
 //	STORE/topics/TOPIC-ID-INDEX.json                               a topic's description; see description.go
 //	STORE/TOPIC-ID/PARTITION/BASE-END-EPOCH-VERSION-NONCE.segment  one metadata.RemoteSegment
 //

@@ -97,7 +97,7 @@ type RecoveredLog struct {
 	Losses []string
 	// Described are the log's offsets according to its description, even if its first or last objects are lost.
 	Described storage.OffsetRange
-	// Unused counts the later objects that don't continue the log. Losses mentions them.
+	// Unused counts the objects that don't continue the log, or conflict with it. Losses mentions them.
 	Unused int
 
 	// version and leaderEpoch are higher than those of all the partition's objects.
@@ -286,8 +286,11 @@ func (r *recovery) recoverLogs(ctx context.Context, topics []*RecoveredTopic) er
 	}
 	return forEach(ctx, r.parallelism, len(tasks), func(i int) (err error) {
 		t, n := tasks[i].topic, tasks[i].partition
-		t.Logs[n], err = r.recoverLog(ctx, partitionID{t.ID, int32(n)}, t.state.Partitions[n])
-		return err
+		id := partitionID{topic: t.ID, partition: int32(n)}
+		if t.Logs[n], err = r.recoverLog(ctx, id, t.state.Partitions[n]); err != nil {
+			return err
+		}
+		return r.noteConflicting(ctx, id, &t.Logs[n])
 	})
 }
 

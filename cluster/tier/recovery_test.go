@@ -161,6 +161,7 @@ func TestRecover_finds_the_remote_log_among_the_objects(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			b := newBucket(t)
+			b.valueBytes = 2000
 			log := b.uploads(nil, 5)
 			b.describe(0, log[:3])
 			want := c.arrange(b, log)
@@ -173,7 +174,7 @@ func TestRecover_finds_the_remote_log_among_the_objects(t *testing.T) {
 			if losses := strings.Join(got.Losses, "; "); !strings.Contains(losses, c.loss) || c.loss == "" && losses != "" {
 				t.Errorf("the losses are %q, want %q", losses, c.loss)
 			}
-			if read := b.readBytes.Load(); read > 1000 {
+			if read := b.readBytes.Load(); read > int64(b.valueBytes) {
 				t.Errorf("%d bytes were read, which is more than one record", read)
 			}
 		})

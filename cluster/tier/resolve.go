@@ -29,6 +29,7 @@ const (
 	// AcceptLoss resumes copying although objects or uncopied records are missing.
 	AcceptLoss Action = "accept-loss"
 	// TakeOver lets the sweeper delete the objects in the directories of former clusters when their records expire.
+	// It also takes back what another cluster has taken over.
 	TakeOver Action = "take-over"
 )
 
@@ -46,6 +47,8 @@ type findings struct {
 	recovery *recovery
 	// foreignClaims are the names of the claims that the metadata doesn't know.
 	foreignClaims []string
+	// marks show that other clusters have taken objects over.
+	marks []ownerMark
 	// disputed has the unexplained objects by topic, including those that only a leader can recognize as such.
 	disputed map[metadata.TopicID][]metadata.RemoteKey
 	// superseded has the objects in whose place this cluster has committed others, if there are foreign claims. The other
@@ -69,23 +72,19 @@ func (m *Manager) Resolve(ctx context.Context, action Action) (report Report, er
 	if _, err := m.verify(ctx); err != nil && !errors.Is(err, ErrIncompleteStore) {
 		return report, err
 	}
+	if action == Discard {
+		if err := m.requireStopped(ctx, m.node.Image().RemoteStoreID()); err != nil {
+			return report, err
+		}
+	}
 	f, err := m.inspect(ctx)
 	if err != nil {
 		return report, err
 	}
 	switch action {
 	case Check:
-		checkErr := m.checkContents(ctx, f, &report)
-		m.describeFindings(f, &report)
-		report.Problems = append(report.Problems, m.describeUnreadable(f)...)
-		lacking := undescribed(f.img, f.objects, topicsDir+"/")
-		if len(unaccepted(f.img, f.missing))+len(lacking) > 0 {
-			err = m.announceResolution(ctx, f)
-		}
-		if err == nil && len(lacking) > 0 {
-			err = m.awaitDescriptions(ctx, f.img, lacking, &report)
-		}
-		return report, errors.Join(checkErr, err)
+		err = m.check(ctx, f, &report)
+		return report, err
 	case Reattach:
 		err = m.reattach(ctx, f, &report)
 	case Discard:
@@ -102,7 +101,10 @@ func (m *Manager) Resolve(ctx context.Context, action Action) (report Report, er
 	if err == nil {
 		f, err = m.inspect(ctx)
 	}
-	if err == nil && len(f.disputed)+len(report.Problems) == 0 &&
+	if err == nil && action == AcceptLoss { // the objects that this broker can't replace decide the outcome too
+		err = m.checkContents(ctx, f, &report)
+	}
+	if err == nil && len(f.disputed)+len(f.conflicting)+len(report.Problems) == 0 &&
 		(action == Discard || action == Reattach && len(f.superseded) == 0) {
 		err = m.removeForeignClaims(ctx, f, &report)
 	}
@@ -110,7 +112,6 @@ func (m *Manager) Resolve(ctx context.Context, action Action) (report Report, er
 		return report, err
 	}
 	m.describeFindings(f, &report)
-	report.Notes = append(report.Notes, m.describeUnreadable(f)...)
 	return report, m.announceResolution(ctx, f)
 }
 
@@ -124,9 +125,12 @@ func (m *Manager) inspect(ctx context.Context) (*findings, error) {
 		disputed: map[metadata.TopicID][]metadata.RemoteKey{}, descriptions: map[metadata.TopicID]*description{},
 		led: map[partitionID]*replica.Partition{}}
 	f.recovery.addListing("", s.objects)
-	if _, f.foreignClaims, err = m.listClaims(ctx, storeID+"/"+claimsDir); err != nil {
+	claims, err := m.listClaims(ctx, storeID)
+	if err != nil {
 		return nil, err
 	}
+	f.foreignClaims = claims.foreign
+	f.marks = claims.marks
 	m.node.Partitions(func(p *replica.Partition) bool {
 		info := s.img.Partition(p.Name().Topic, p.Name().Partition)
 		if info != nil && info.Leader == m.node.NodeID() && p.OpenedLog() != nil {
@@ -222,6 +226,9 @@ func (m *Manager) describeFindings(f *findings, report *Report) {
 	problem := func(format string, args ...any) {
 		report.Problems = append(report.Problems, fmt.Sprintf(format, args...))
 	}
+	for _, mark := range f.marks {
+		problem("%v", mark.conflict())
+	}
 	if len(f.foreignClaims) > 0 {
 		problem("%v. Stop the copy if one is running. Then kbroker tier reattach or discard resumes deletions",
 			ErrSharedStore)
@@ -232,6 +239,14 @@ func (m *Manager) describeFindings(f *findings, report *Report) {
 				"discard deletes them", f.topicName(id), k.Partition, objects)
 		})
 	}
+	conflicting := groupByPartition(f.conflicting)
+	eachPartition(f.conflicting, func(k metadata.RemoteKey, _ string) {
+		var keys []string
+		for _, s := range conflicting[partitionID{topic: k.Topic, partition: k.Partition}] {
+			keys = append(keys, s.Key(f.img.RemoteStoreID(), k.Topic, k.Partition))
+		}
+		problem("%s-%d: %s. kbroker tier discard deletes them", f.topicName(k.Topic), k.Partition, describeConflicting(keys))
+	})
 	eachPartition(f.superseded, func(k metadata.RemoteKey, objects string) {
 		problem("%s-%d: this cluster doesn't use %s. They are failed uploads, or the copy's. kbroker tier discard deletes "+
 			"them", f.topicName(k.Topic), k.Partition, objects)
@@ -250,6 +265,7 @@ func (m *Manager) describeFindings(f *findings, report *Report) {
 				g.lacking.Start, g.lacking.End-1, advice)
 		}
 	}
+	report.Problems = append(report.Problems, m.describeUnreadable(f)...)
 	for _, origin := range Origins(f.img) {
 		note := fmt.Sprintf("Restored records are in the directory %s of the former cluster. Don't delete it.", origin)
 		if !slices.Contains(takenOver(f.img), origin) {
@@ -286,7 +302,14 @@ func (m *Manager) gaps() (gaps []gap) {
 // discardUnexplained records the decision to delete the disputed objects. The sweeper deletes them after its usual
 // checks, so a copy of the cluster that is still running keeps them.
 func (m *Manager) discardUnexplained(ctx context.Context, f *findings, report *Report) error {
+	if len(f.marks) > 0 {
+		return f.marks[0].conflict()
+	}
 	var tombstones []string
+	for _, k := range f.conflicting {
+		tombstones = append(tombstones, objectTombstone(k))
+	}
+	discarded := slices.Concat(f.conflicting, f.superseded)
 	for _, id := range f.topics() {
 		t, versions := f.img.TopicByID(id), map[int32]int64{}
 		for _, k := range f.disputed[id] {
@@ -301,14 +324,18 @@ func (m *Manager) discardUnexplained(ctx context.Context, f *findings, report *R
 		} else if err := m.skipVersions(ctx, f.img, t, versions); err != nil {
 			return err
 		}
-		eachPartition(f.disputed[id], func(k metadata.RemoteKey, objects string) {
-			report.Done = append(report.Done, fmt.Sprintf("%s-%d: discarded %s", f.topicName(id), k.Partition, objects))
-		})
+		discarded = append(discarded, f.disputed[id]...)
 	}
-	if len(tombstones) == 0 {
-		return nil
+	if len(tombstones) > 0 {
+		if err := m.do(ctx, metadata.ChangeTombstones{Add: slices.Compact(tombstones)}); err != nil {
+			return err
+		}
 	}
-	return m.do(ctx, metadata.ChangeTombstones{Add: slices.Compact(tombstones)})
+	eachPartition(discarded, func(k metadata.RemoteKey, objects string) {
+		report.Done = append(report.Done, fmt.Sprintf("%s-%d: scheduled the deletion of %s", f.topicName(k.Topic),
+			k.Partition, objects))
+	})
+	return nil
 }
 
 // skipVersions raises the versions of a topic's remote logs, which turns the objects of earlier versions into garbage.
@@ -357,27 +384,6 @@ func (m *Manager) acceptLoss(ctx context.Context, f *findings, report *Report) e
 	return nil
 }
 
-func (m *Manager) takeOverOrigins(ctx context.Context, f *findings, report *Report) error {
-	origins := append(takenOver(f.img), Origins(f.img)...)
-	slices.Sort(origins)
-	origins = slices.Compact(origins)
-	for _, origin := range origins {
-		objects, err := list(ctx, m.cfg.Store, origin)
-		if err != nil {
-			return err
-		}
-		// Restores stop offering the former cluster, whose objects start to expire, unless it has records of its own.
-		if n := notAdopted(f.img, origin, objects); n > 0 {
-			report.Notes = append(report.Notes, fmt.Sprintf("The directory %s also has %s that this cluster doesn't use. "+
-				"They are kept; restore them with --tiered-directory %[1]s.", origin, text.Counted(n, "object")))
-		} else if err := m.deleteSmall(ctx, clusterKey(origin)); err != nil {
-			return err
-		}
-		report.Done = append(report.Done, "the objects in the directory "+origin+" now expire with their records")
-	}
-	return m.setState(ctx, metadata.TieringTakenOver, strings.Join(origins, " "))
-}
-
 func (m *Manager) setState(ctx context.Context, key metadata.TieringKey, value string) error {
 	err := m.do(ctx, metadata.SetTieringState{Key: key, Old: m.node.Image().TieringState(key), New: value})
 	if err == nil && m.node.Image().TieringState(key) != value {
@@ -390,7 +396,7 @@ func (m *Manager) setState(ctx context.Context, key metadata.TieringKey, value s
 // again before the sweeper's grace period is over.
 func (m *Manager) removeForeignClaims(ctx context.Context, f *findings, report *Report) error {
 	for _, name := range f.foreignClaims {
-		if err := m.deleteSmall(ctx, f.img.RemoteStoreID()+"/"+claimsDir+"/"+name); err != nil {
+		if err := m.deleteSmall(ctx, claimsOf(f.img.RemoteStoreID())+"/"+name); err != nil {
 			return err
 		}
 	}

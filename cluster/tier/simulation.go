@@ -64,7 +64,7 @@ func (m *Manager) Step(ctx context.Context, task Task) {
 		})
 		m.completeReassignments(ctx)
 	case task == TaskClaim && sweeps:
-		_, _ = m.checkClaims(ctx, keepClaim)
+		_, _ = m.checkClaims(ctx, m.periodicClaimMode())
 	case task == TaskSweep && sweeps:
 		_ = m.sweep(ctx)
 	case task == TaskPublish && sweeps && m.sweeper.surveyed.Load():

@@ -12,7 +12,7 @@ import (
 // Status is the state of tiered storage on one broker. The statistics of reads are in object.Stats.
 type Status struct {
 	// Err is the current error of a tiered storage task, or nil. It may wrap ErrWrongStore, ErrIncompleteStore,
-	// ErrSharedStore, ErrUnexplained or ErrLeaderLacksRecords.
+	// ErrSharedStore, ErrTakenOver, ErrUnexplained or ErrLeaderLacksRecords.
 	Err error
 	// The counters are totals since the broker started. CopyErrors counts segments whose copy failed; the other error
 	// counters count requests. StateRequests counts downloads of producer state, which a replica needs in order to start

@@ -36,6 +36,8 @@ func unexplainedError(storeID string, objects []metadata.RemoteKey) error {
 // surveyed is a listing of the store, compared with the metadata.
 type surveyed struct {
 	differences
+	// conflicting are the objects that have other records than the ones committed in their place (conflicts.go).
+	conflicting []metadata.RemoteKey
 	// objects is the listing of the cluster's own directory. img is newer than every one of them.
 	objects []objectstore.Object
 	img     *metadata.Image
@@ -75,8 +77,9 @@ func (m *Manager) survey(ctx context.Context, before *metadata.Image) (*surveyed
 	s := &surveyed{differences: compare(listings, before, after, time.Now()), objects: objects, img: after}
 	if m.omits(DetectRollbacks) {
 		s.garbage, s.unexplained = append(s.garbage, s.unexplained...), nil
+		return s, nil
 	}
-	return s, nil
+	return s, m.spareConflicting(ctx, s)
 }
 
 // sweepLoop lists the store periodically while this broker is the sweeper, until ctx is done.
@@ -152,9 +155,9 @@ func (m *Manager) sweep(ctx context.Context) error {
 	m.counts.listFailure.clear()
 	m.handleMissing(ctx, s)
 	storeID, found := s.img.RemoteStoreID(), map[string]garbage{}
-	if len(s.unexplained) == 0 {
+	if unexplained := slices.Concat(s.unexplained, s.conflicting); len(unexplained) == 0 {
 		m.counts.unexplainedFailure.clear()
-	} else if err := unexplainedError(storeID, s.unexplained); m.counts.unexplainedFailure.set(err) {
+	} else if err := unexplainedError(storeID, unexplained); m.counts.unexplainedFailure.set(err) {
 		m.log.Error("deletions from tiered storage are suspended", "error", err)
 	}
 	for _, k := range s.garbage {
@@ -168,9 +171,7 @@ func (m *Manager) sweep(ctx context.Context) error {
 		clear(found)
 	}
 	m.sweeper.finishSurvey(generation, found)
-	if len(undescribed(s.img, s.objects, topicsDir+"/")) > 0 {
-		m.catalog.dirty.Store(true)
-	}
+	m.checkDescriptions(ctx, s)
 	if m.catalog.dirty.Load() {
 		wake.Signal(m.catalog.wanted)
 	}

@@ -28,6 +28,8 @@ func (p program) tierCommand() *cobra.Command {
 			Example: "  kbroker tier " + string(action) + " --http broker-1:9644",
 			RunE:    func(cmd *cobra.Command, _ []string) error { return p.resolveTier(cmd, action) }})
 	}
+	const watches = " The command watches the store for three of the other cluster's task intervals (90 seconds by " +
+		"default), and fails if that cluster is running."
 	add(tier.Check, "List unexplained, missing and corrupt objects",
 		"List the objects that the metadata can't explain, those that are missing or corrupt, and the uncopied "+
 			"records that this broker lacks as a leader. The command downloads up to 1 GiB or 2,000 objects, and "+
@@ -38,14 +40,15 @@ func (p program) tierCommand() *cobra.Command {
 			"records at the same offsets. Stop any copy of the cluster first.")
 	add(tier.Discard, "Delete unexplained objects",
 		"Let the broker delete the objects that the metadata can't explain. They may hold the only copy of records. Stop "+
-			"any copy of the cluster first.")
+			"any copy of the cluster first."+watches)
 	add(tier.AcceptLoss, "Resume copying although objects or records are lost",
 		"Resume copying although objects are missing from tiered storage, or this broker lacks uncopied records of "+
 			"partitions that it leads. The broker downloads the objects whose records it still has, and uploads missing "+
 			"and corrupt ones again. Make sure first that it has the right --tiered-storage location.")
 	add(tier.TakeOver, "Let the objects of a restored cluster expire",
 		"Let a cluster that was restored from tiered storage delete the former cluster's objects when their records "+
-			"expire. The former cluster must be gone for good: it would lose those records.")
+			"expire. The former cluster must be gone for good: it would lose those records. If it returns, it deletes "+
+			"nothing until you run this command on it."+watches)
 	return cmd
 }
 

@@ -111,6 +111,33 @@ func TestTiered_the_store_alone_restores_the_topics(t *testing.T) {
 	holds(t, b, values[2:5])
 }
 
+func TestTiered_a_take_over_fences_the_former_owner(t *testing.T) {
+	t.Parallel()
+	store := t.TempDir()
+	original := proc.Start(t, tieredFlags(store)...)
+	values := fillTier(t, original.Addr, 1)
+	awaitDescribed(t, store, `"orders"`, `"never"`)
+	restored, _ := restoredFromTier(t, store)
+	refused(t, "another cluster is running", "tier", "take-over", "--http", restored.HTTP)
+	original.Kill()
+	run(t, "tier", "take-over", "--http", restored.HTTP)
+
+	original.Restart(t)
+	var before kadm.Offsets
+	before.AddOffset("orders", 0, 1, -1)
+	testkit.Must(kadm.NewClient(client(t, original.Addr)).DeleteRecords(t.Context(), before))
+	awaitTierStatus(t, original, "has taken over")
+	refused(t, "has taken over", "tier", "discard", "--http", original.HTTP)
+	refused(t, "another cluster is running", "tier", "take-over", "--http", original.HTTP)
+	holds(t, restored, values[:4])
+
+	restored.Kill()
+	run(t, "tier", "take-over", "--http", original.HTTP)
+	testkit.Await(t, patience, "the deletion of an object", func() bool { return len(objectsIn(store)) == 3 })
+	restored.Restart(t)
+	refused(t, "has taken over", "tier", "check", "--http", restored.HTTP)
+}
+
 func TestTiered_a_later_restore_overlooks_no_directory(t *testing.T) {
 	t.Parallel()
 	store, backup := t.TempDir(), t.TempDir()

@@ -1,0 +1,79 @@
+package cluster
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/kbroker/kbroker/cluster/metadata/metadatatest"
+	"github.com/kbroker/kbroker/cluster/tier"
+	"github.com/kbroker/kbroker/internal/objectstore/storetest"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
+	"github.com/kbroker/kbroker/storage/vfs"
+)
+
+// startCopy starts another node on the same objects. The store's faults don't apply to it.
+func (n *tieredNode) startCopy(fs vfs.FS) *tieredNode {
+	other := &tieredNode{store: n.store, testNode: n.testNode}
+	other.restart(fs, &n.store.Memory)
+	return other
+}
+
+func TestTiering_a_copy_waits_for_a_slower_original_even_after_a_restart(t *testing.T) {
+	withBothCopies(t, func(n *tieredNode, key string) {
+		n.testNode = runNode(n.t, n.kill(), withStore(n.t, n.store.faulty()), func(c *Config) {
+			c.Static = metadatatest.Static(n.t, "remote.log.storage.system.enable", "true")
+		})
+		rounds(2)
+		clone := n.startCopy(n.snapshot())
+		testkit.Must(clone.p().DeleteRecords(6))
+		rounds(10)
+		clone.restart(clone.kill(), n.store.faulty())
+		n.wantObjectsKept([]string{key})
+		clone.wantRefused(tier.Discard, "another cluster is running")
+	})
+}
+
+func TestTiering_a_copy_deletes_nothing_if_an_idle_original_ran_on_and_is_cut_off(t *testing.T) {
+	withBothCopies(t, func(n *tieredNode, key string) {
+		rounds(5)
+		earlier := n.snapshot()
+		rounds(2)
+		n.store.fault.Store(new(func(storetest.Call) storetest.Fault { return storetest.Fail }))
+		clone := n.startCopy(earlier)
+		testkit.Must(clone.p().DeleteRecords(6))
+		n.wantObjectsKept([]string{key})
+		clone.wantStatus(tier.ErrSharedStore)
+	})
+}
+
+func TestTiering_objects_that_return_after_a_rollback_of_the_store_are_kept(t *testing.T) {
+	withBothCopies(t, func(n *tieredNode, _ string) {
+		ctx := n.t.Context()
+		storeID := n.Image().RemoteStoreID()
+		earlier := n.snapshot()
+		mustAppend(n.t, n.p(), "lost")
+		n.write(1)
+		rounds(2)
+		key := n.store.segments(n.Image())[3]
+		lost := testkit.Must(n.store.Get(ctx, key, 1<<20))
+		n.stop()
+		n.loseObject(key)
+		testkit.Check(n.t, tier.RemoveAll(ctx, &n.store.Memory, storeID+"/claims"))
+		n.restart(earlier, n.store.faulty())
+		n.write(2)
+		rounds(5)
+
+		testkit.Check(n.t, n.store.Put(ctx, key, lost))
+		n.wantObjectsKept([]string{key})
+		n.wantStatus(tier.ErrUnexplained)
+		n.resolve(tier.Reattach, "other records than the log's", key)
+		losses := testkit.Must(tier.Recover(ctx, &n.store.Memory, storeID, nil)).Topics[0].Logs[0].Losses
+		if len(losses) != 1 || !strings.Contains(losses[0], key) {
+			n.t.Errorf("a restore reports %q", losses)
+		}
+		n.resolve(tier.Discard)
+		rounds(10)
+		n.wantStatus(nil)
+		n.wantNoGarbage()
+	})
+}
