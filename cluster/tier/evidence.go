@@ -206,11 +206,12 @@ func compare(listings map[string][]objectstore.Object, before, after *metadata.I
 		case objectListed:
 		}
 	}
+	adopted := adoptionOf(after)
 	for _, origin := range takenOver(after) {
 		for _, o := range listings[origin] {
 			k, ok := storedSegment(origin, o)
 			k.Segment.Origin = origin
-			if ok && deletedFromOrigin(after, k) {
+			if ok && adopted.deleted(after, k) {
 				d.garbage = append(d.garbage, k)
 			}
 		}
@@ -221,27 +222,6 @@ func compare(listings map[string][]objectstore.Object, before, after *metadata.I
 		}
 	}
 	return d
-}
-
-// deletedFromOrigin reports whether the metadata records the deletion of an object in a former cluster's directory. The
-// former cluster may have left objects there that the restore didn't use; those are kept.
-func deletedFromOrigin(img *metadata.Image, k metadata.RemoteKey) bool {
-	if p := partitionOf(img, k); p != nil {
-		return p.Remote != nil && k.Segment.End <= p.Remote.Start
-	}
-	return img.TopicByID(k.Topic) == nil && img.HasTombstone(metadata.TopicDir(k.Topic))
-}
-
-// notAdopted counts the objects in a former cluster's directory that this cluster neither lists nor has deleted.
-func notAdopted(img *metadata.Image, origin string, objects []objectstore.Object) (n int) {
-	for _, o := range objects {
-		k, ok := storedSegment(origin, o)
-		k.Segment.Origin = origin
-		if ok && !isListed(img, k) && !deletedFromOrigin(img, k) {
-			n++
-		}
-	}
-	return n
 }
 
 // isStored reports whether the listing of a directory has a segment's object, with the right size.

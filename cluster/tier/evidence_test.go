@@ -111,3 +111,14 @@ func TestSortClaims(t *testing.T) {
 		t.Errorf("own claims %q, foreign claims %q", known, foreign)
 	}
 }
+
+func TestAdoption_spares_what_the_former_cluster_uploaded_after_the_restore(t *testing.T) {
+	for name, topic := range map[string]int{"expired offsets": 1, "a deleted topic": 2} {
+		for end, want := range map[int64]bool{5: true, 8: false} {
+			k := metadata.RemoteKey{Topic: metadatatest.ID(topic), Segment: segment{End: end, Origin: "former"}}
+			if got := (adoption{originDir(k): 5}).deleted(sampleImage(t), k); got != want {
+				t.Errorf("%s: the object that ends at %d counts as deleted: %v", name, end, got)
+			}
+		}
+	}
+}

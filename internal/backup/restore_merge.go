@@ -95,7 +95,7 @@ func (t *tieredPlanner) useBackup(o *overlap, op *metadata.AttachRemoteLogs) {
 		t.losses = append(t.losses, fmt.Sprintf("%v: neither source has offset %d intact, so the partition ends "+
 			"there instead of at %d. To read any later records, restore without the backup", tp, p.End, end))
 	} else if o.merge != nil && o.stored.Unused > 0 {
-		t.losses = append(t.losses, fmt.Sprintf("%v: %d later objects don't continue its log", tp, o.stored.Unused))
+		t.losses = append(t.losses, fmt.Sprintf("%v: %d objects don't fit its log", tp, o.stored.Unused))
 	}
 	t.result.Tiered = append(t.result.Tiered, p)
 }

@@ -149,6 +149,13 @@ func (t *tieredPlanner) combine(ctx context.Context, topics []*tier.RecoveredTop
 		return err
 	}
 	t.applyOutcomes(open)
+	adoption, err := tier.RecordAdoption(t.image).Decide(t.image, metadata.Env{})
+	if err == nil {
+		err = t.apply(adoption.Records)
+	}
+	if err != nil {
+		return err
+	}
 
 	// The brokers of a cluster compare this ID, which shows whether the store changed between their restores.
 	id, digest := t.image.Formation(), sha256.New()

@@ -1,0 +1,57 @@
+package tier
+
+import (
+	"encoding/json"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/objectstore"
+)
+
+// adoptionKey is the value of metadata.Image.TieringState that holds an adoption, as JSON.
+const adoptionKey metadata.TieringKey = "adopted"
+
+// adoption has, for each partition directory of a former cluster, the offset up to which a restore has used its
+// objects. The former cluster may have uploaded later ones. Their offsets mean other records in the restored cluster,
+// so its retention says nothing about them.
+type adoption map[string]int64
+
+func originDir(k metadata.RemoteKey) string { return k.Segment.Origin + "/" + partitionDir(k) }
+
+// RecordAdoption returns the operation that records which objects a restore has added to img.
+func RecordAdoption(img *metadata.Image) metadata.SetTieringState {
+	a := adoption{}
+	for k := range listedSegments(img) {
+		a[originDir(k)] = k.Segment.End
+	}
+	value, _ := json.Marshal(a) // cannot fail for numbers and strings
+	return metadata.SetTieringState{Key: adoptionKey, Old: img.TieringState(adoptionKey), New: string(value)}
+}
+
+func adoptionOf(img *metadata.Image) (a adoption) {
+	_ = json.Unmarshal([]byte(img.TieringState(adoptionKey)), &a) // without a record, no object counts as adopted
+	return a
+}
+
+// deleted reports whether the metadata records the deletion of an object in a former cluster's directory.
+func (a adoption) deleted(img *metadata.Image, k metadata.RemoteKey) bool {
+	if k.Segment.End > a[originDir(k)] {
+		return false
+	}
+	if p := partitionOf(img, k); p != nil {
+		return p.Remote != nil && k.Segment.End <= p.Remote.Start
+	}
+	return img.TopicByID(k.Topic) == nil && img.HasTombstone(metadata.TopicDir(k.Topic))
+}
+
+// notAdopted counts the objects in a former cluster's directory that this cluster neither lists nor has deleted.
+func notAdopted(img *metadata.Image, origin string, objects []objectstore.Object) (n int) {
+	adopted := adoptionOf(img)
+	for _, o := range objects {
+		k, ok := storedSegment(origin, o)
+		k.Segment.Origin = origin
+		if ok && !isListed(img, k) && !adopted.deleted(img, k) {
+			n++
+		}
+	}
+	return n
+}
