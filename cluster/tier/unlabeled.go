@@ -41,7 +41,7 @@ func matchBatches(stored []byte, local storage.FingerprintList) (rest []byte, _ 
 		whole := !rewritten && h.NumRecords == h.LastOffsetDelta+1
 		switch l := local[0]; {
 		case h.NextOffset() <= l.Offsets.Start:
-			stored = stored[min(int(h.Size()), len(stored)):]
+			stored = stored[min(h.Size(), len(stored)):]
 		case h.BaseOffset < l.Offsets.End && whole && l.Whole && h.LeaderEpoch == l.LeaderEpoch && h.CRC != l.CRC:
 			return nil, fmt.Errorf("the object and the local log have different records at offset %d, so both are kept. "+
 				"Compare them with kbroker log dump. If the object is wrong, remove it and run kbroker tier accept-loss",

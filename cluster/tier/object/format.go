@@ -148,7 +148,7 @@ func parseIndex(tail []byte, t trailer, seg metadata.RemoteSegment) (*index, err
 }
 
 func (x *index) maxTimestamp() int64 {
-	largest := int64(batch.NoTimestamp)
+	largest := batch.NoTimestamp
 	for _, b := range x.blocks {
 		largest = max(largest, b.maxTimestamp)
 	}

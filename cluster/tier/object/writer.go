@@ -71,7 +71,8 @@ func (w *Writer) nextOffset() int64 {
 
 // SizeWith returns the size that Finish would give the object without a state.
 func (w *Writer) SizeWith(aborted []storage.AbortedTxn) int64 {
-	return w.Bytes() + int64(len((&index{blocks: w.blocks, aborted: aborted, nonce: w.nonce}).appendTo(nil))) + trailerBytes
+	x := &index{blocks: w.blocks, aborted: aborted, nonce: w.nonce}
+	return w.Bytes() + int64(len(x.appendTo(nil))) + trailerBytes
 }
 
 // Finish returns the object. The aborted parameter must list every aborted transaction that overlaps the batches, in
