@@ -137,7 +137,7 @@ func (p *produceCall) prepare(appends []rowAppend) []rowAppend {
 			default:
 				part, verified, err := p.check(req, name, i, j, sent, verification)
 				if err == nil {
-					appends = append(appends, rowAppend{p, i, j, part, verified, sent.Batch})
+					appends = append(appends, rowAppend{call: p, topic: i, row: j, part: part, verified: verified, batch: sent.Batch})
 					continue
 				}
 				p.fail(row, err)

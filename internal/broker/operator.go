@@ -38,12 +38,19 @@ func (b *Broker) ownOperator() control.Operator {
 	return b.operator
 }
 
-// Disturb simulates a failure of a ready broker. While paused is true, the broker doesn't respond to clients. While cut
-// is true, it resets their connections.
-func (b *Broker) Disturb(paused, cut bool) {
+// Disturbance is a simulated failure. The zero value is none.
+type Disturbance struct {
+	// Paused keeps the broker from responding to clients.
+	Paused bool
+	// CutOff makes it reset their connections.
+	CutOff bool
+}
+
+// Disturb simulates a failure of a ready broker, until the next call.
+func (b *Broker) Disturb(d Disturbance) {
 	if b.server != nil { // a dedicated controller has no client server
-		b.server.SetIsolated(cut)
-		b.server.SetSuspended(paused)
+		b.server.SetIsolated(d.CutOff)
+		b.server.SetSuspended(d.Paused)
 	}
 }
 
@@ -75,7 +82,7 @@ func (o *operator) change(do func() error) error {
 		return errStopped
 	}
 	err := do()
-	o.b.Disturb(o.paused, o.cut || o.down != nil)
+	o.b.Disturb(Disturbance{Paused: o.paused, CutOff: o.cut || o.down != nil})
 	o.b.control.BrokersChanged()
 	return err
 }
@@ -121,7 +128,7 @@ func (o *operator) end(c *reset.Cluster) error {
 	c.Running = []reset.Broker{b.Resettable()}
 	o.paused = false
 	b.control.BrokerDisconnected()
-	b.Disturb(false, o.cut || c.Crash)
+	b.Disturb(Disturbance{CutOff: o.cut || c.Crash})
 	down, ended := &outage{make(chan struct{}), make(chan error, 1)}, make(chan struct{})
 	go func() {
 		down.restarted <- c.Restart(context.Background(), func() {
@@ -193,7 +200,7 @@ func (o *operator) leave() {
 	defer o.mu.Unlock()
 	o.exiting = true
 	if o.paused {
-		o.b.Disturb(false, o.cut)
+		o.b.Disturb(Disturbance{CutOff: o.cut})
 	}
 	// If start returns an error, the broker has failed, and Stop reports that failure.
 	_ = o.start()

@@ -94,7 +94,7 @@ func (m *member) connect() {
 // its client connections itself. This is needed with Spec.Plain, because client connections then bypass the gate.
 func (m *member) applyGateState() {
 	if b := m.cluster.Broker(m.id); b != nil && m.spec.Plain {
-		b.Disturb(m.forClients.paused.Load(), m.forClients.isCut())
+		b.Disturb(broker.Disturbance{Paused: m.forClients.paused.Load(), CutOff: m.forClients.isCut()})
 	}
 }
 
