@@ -14,6 +14,7 @@ import (
 
 	"github.com/kbroker/kbroker/internal/base/progress"
 	"github.com/kbroker/kbroker/internal/base/text"
+	"github.com/kbroker/kbroker/internal/broker"
 	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/internal/offline/adopt"
 	"github.com/kbroker/kbroker/storage/vfs"
@@ -74,7 +75,8 @@ func (p program) adopt(cmd *cobra.Command, f *adoptFlags) error {
 		return err
 	}
 	o := adopt.Options{
-		FS: vfs.OS(), NodeID: cfg.NodeID, Static: cfg.Static, ClusterID: cfg.ClusterID, NoGroups: f.noGroups,
+		BootID: broker.BootID(),
+		FS:     vfs.OS(), NodeID: cfg.NodeID, Static: cfg.Static, ClusterID: cfg.ClusterID, NoGroups: f.noGroups,
 		NoTransactions: f.noTransactions, Link: f.link,
 		MissingEmpty: f.missingEmpty, AcceptLoss: f.acceptLoss, DryRun: f.dryRun, LockSource: adopt.LockSource,
 		Now: time.Now,

@@ -44,3 +44,9 @@ func (m *Manager) allOpen(d *dataDir) bool {
 	}
 	return true
 }
+
+// HasManifests reports whether a data directory's logs all have a manifest if they need one.
+func HasManifests(fsys vfs.FS, dir string) bool {
+	_, err := fsys.Stat(dir + "/" + manifestsFile)
+	return err == nil
+}

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/kbroker/kbroker/storage"
+	"github.com/kbroker/kbroker/storage/dirs"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
@@ -49,7 +50,7 @@ func (r *run) chooseSurvivor(p *partition, known *kafkaPartition, sources []*sou
 	}
 }
 
-// examine opens a replica as its broker would at startup, without changing any file.
+// examine opens a replica as its broker would at startup and verifies it, without changing any file.
 func (r *run) examine(p *partition, s *source) survivingReplica {
 	replica := survivingReplica{source: s, epoch: -1}
 	cfg := storage.DefaultLogConfig()
@@ -58,13 +59,18 @@ func (r *run) examine(p *partition, s *source) survivingReplica {
 	cfg.Compact = true
 	o := storage.OpenOptions{NowMillis: r.o.Now().UnixMilli(), Logger: slog.New(slog.DiscardHandler),
 		CleanShutdown: s.Clean, RecoveryPoint: s.recoveryPoint(p.tp), LogStart: s.LogStarts[p.tp], FirstDirty: math.MaxInt64}
+	o.BootID = r.o.BootID
+	o.ExpectManifest = dirs.HasManifests(r.o.FS, s.dir)
 	overlay := vfs.NewOverlay(r.o.FS, maxOverlayBytes, r.o.Now())
 	l, err := storage.OpenLog(overlay, s.dir+"/"+partitionName(p.tp), p.tp, p.id, cfg, o)
+	if err == nil {
+		defer l.Discard()
+		err = l.Verify(storage.VerifyRequest{NowMillis: o.NowMillis, VerifiedBeforeMillis: math.MaxInt64})
+	}
 	if err != nil {
 		replica.damage = fmt.Sprintf("the log in %s cannot be checked: %v", s.dir, err)
 		return replica
 	}
-	defer l.Discard()
 	if replica.end = l.LogEndOffset(); replica.end > 0 {
 		replica.epoch = l.EpochOf(replica.end - 1)
 	}
@@ -72,6 +78,8 @@ func (r *run) examine(p *partition, s *source) survivingReplica {
 		replica.damage = fmt.Sprintf("offsets %v are missing or corrupt in %s", holes, s.dir)
 	} else if point := s.recoveryPoint(p.tp); replica.end < point {
 		replica.damage = fmt.Sprintf("offsets %d to %d are missing or corrupt in %s", replica.end, point-1, s.dir)
+	} else if !l.StartVerified() && !cfg.Tiering.Enabled {
+		replica.damage = fmt.Sprintf("no deletion explains why the log in %s starts at offset %d", s.dir, l.LogStartOffset())
 	}
 	return replica
 }

@@ -47,6 +47,8 @@ type Options struct {
 	// AcceptLoss imports partitions even if records are lost: either because corruption makes the log end before the
 	// offset that Kafka had flushed, or because the oldest records are only in tiered storage.
 	AcceptLoss bool
+	// BootID is the boot ID of this machine (see storage.OpenOptions).
+	BootID string
 	// DryRun prints the plan and changes nothing.
 	DryRun bool
 	// LockSource prevents Kafka from using a directory. If it is nil, nothing is locked.
