@@ -165,10 +165,15 @@ func (s *segment) setTxnChecksum(txns []AbortedTxn) {
 	if a := m.loadActiveTxns(); a.base == s.base && a.entries > 0 {
 		m.setActiveTxns(activeTxns{base: s.base, txnChecksum: checksumOf(txns)})
 	}
-	if old := s.entry.Load(); old != nil && old.txns != checksumOf(txns) {
+	s.setListedTxns(checksumOf(txns))
+}
+
+// setListedTxns updates the checksum in the segment's manifest entry, if it has one.
+func (s *segment) setListedTxns(c txnChecksum) {
+	if old := s.entry.Load(); old != nil && old.txns != c {
 		e := *old
-		e.txns = checksumOf(txns)
+		e.txns = c
 		s.entry.Store(&e)
-		m.markChanged()
+		s.log.manifest.markChanged()
 	}
 }

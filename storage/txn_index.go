@@ -118,6 +118,7 @@ func (s *segment) flushTxns() error {
 	}
 	if known != nil {
 		s.knownTxns.Store(new(known.with(s.txns)))
+		s.setListedTxns(*s.knownTxns.Load()) // recovery adds entries to closed segments
 	}
 	s.txns = nil
 	s.txnsUnsynced = true

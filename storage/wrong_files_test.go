@@ -99,3 +99,13 @@ func TestAbortedTxns_survive_a_change_of_their_index_while_the_log_is_open(t *te
 		}
 	}
 }
+
+func TestVerify_accepts_the_transaction_indexes_that_recovery_has_rebuilt(t *testing.T) {
+	fsys := testDirFS(t)
+	l := openTest(t, fsys, testConfig(), OpenOptions{BootID: "boot"})
+	workload(t, l)
+	l.Discard()
+	l = openTest(t, fsys, testConfig(), OpenOptions{BootID: "boot"})
+	verifyAll(t, l)
+	wantEqual(t, "needs a repair", l.NeedsRepair(), false)
+}
