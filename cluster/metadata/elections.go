@@ -183,7 +183,13 @@ func (e *elections) damaged(id int32) bool {
 }
 
 // awaitsRepair reports whether a reassignment would keep only replicas with holes, and remove one that may fill them.
+// One broker's storage may be bad without knowing it, so a last copy must have been verified first.
 func (e *elections) awaitsRepair(p *PartitionInfo) bool {
+	if last := p.LastCopy(); last != noBroker && !e.env.Observed.older(last) {
+		if r, _ := e.env.Observed.report(e.img, last, e.partition); !r.Scrubbed || r.LeaderEpoch != p.LeaderEpoch {
+			return true
+		}
+	}
 	intact := func(id int32) bool { return !e.damaged(id) }
 	staysIntact := func(id int32) bool { return intact(id) && !slices.Contains(p.Removing, id) }
 	return slices.ContainsFunc(p.Removing, intact) && !slices.ContainsFunc(p.Replicas, staysIntact)
@@ -306,6 +312,14 @@ func completeReassignment(p *PartitionInfo) {
 	p.Replicas, p.ISR = replicas, isr
 	p.Adding, p.Removing = nil, nil
 	p.Offline = withinIDs(p.Offline, replicas)
+}
+
+// LastCopy returns the only replica that a reassignment keeps without adding any, or -1.
+func (p *PartitionInfo) LastCopy() int32 {
+	if len(p.Removing) == 0 || len(p.Adding) > 0 || len(p.Replicas)-len(p.Removing) != 1 {
+		return noBroker
+	}
+	return firstID(p.Replicas, func(id int32) bool { return !slices.Contains(p.Removing, id) })
 }
 
 // Reassigning reports whether a reassignment of the partition is in progress.

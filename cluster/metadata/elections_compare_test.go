@@ -274,5 +274,21 @@ func TestDamagedReplica_isRepairedBeforeAReassignmentRemovesTheOthers(t *testing
 	if p := s.partition(); len(p.Replicas) != 3 || !p.Reassigning() {
 		t.Fatalf("before the repair: %+v", p)
 	}
-	s.must(s.reports(1, LogReport{}), "1 isr 1 leader 1 e5")
+	for _, r := range []LogReport{{}, {Scrubbed: true, Damaged: true}} {
+		if s.apply(s.reports(1, r)); !s.partition().Reassigning() {
+			t.Fatalf("the reassignment has completed after %+v", r)
+		}
+	}
+	s.must(s.reports(1, LogReport{Scrubbed: true}), "1 isr 1 leader 1 e5")
+}
+
+func TestDamagedReplica_thatWonAComparisonIsComparedAgain(t *testing.T) {
+	s := newReportingStage(t, "1,2,3 isr 1,2,3 leader 1 e4")
+	s.env.Observed.Absent = []int32{1, 2, 3}
+	s.restart(1, 2, 3)
+	s.apply(s.reports(1, logOf(4, 17)), s.reports(2, logOf(4, 10)), s.reports(3, logOf(4, 10)))
+	s.must(s.reports(1, LogReport{Damaged: true, HighWatermark: 12}), "1,2,3 isr 1 leader 1 e6 known 2,3")
+	s.must(s.reports(1, LogReport{Damaged: true, HighWatermark: 7}), "1,2,3 e7 known 1,2,3")
+	s.apply(s.reports(1, logOf(6, 20).with(damaged)), s.reports(2, logOf(4, 16)))
+	s.must(s.reports(3, logOf(4, 16)), "1,2,3 isr 2,3 leader 2 e8")
 }

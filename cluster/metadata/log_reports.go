@@ -28,6 +28,8 @@ type LogReport struct {
 	Verified bool `json:"Verified,omitempty"`
 	// Damaged is set if records between Start and End are missing or corrupt.
 	Damaged bool `json:"Damaged,omitempty"`
+	// Scrubbed is set if the whole log has just been verified, because it is about to become the last copy.
+	Scrubbed bool `json:"Scrubbed,omitempty"`
 	// StartUnverified is set if records before Start may have been lost rather than deleted.
 	StartUnverified bool `json:"StartUnverified,omitempty"`
 	// Unreadable is set if the log can't be opened, or has failed.
@@ -129,13 +131,24 @@ func (op ReportLogs) Decide(img *Image, env Env) (Decision, error) {
 			continue // deleted or moved meanwhile
 		}
 		seen[key] = true
-		if r.Conflict && r.LeaderEpoch == p.LeaderEpoch && p.Leader != noBroker && p.Leader != op.BrokerID {
+		conflict := r.Conflict && p.Leader != noBroker && p.Leader != op.BrokerID
+		if r.LeaderEpoch == p.LeaderEpoch && (conflict || p.Leader == op.BrokerID && e.wonBeforeItsDamageShowed(p, r)) {
 			d.Records = append(d.Records, PartitionRecord{r.TopicID, r.Partition, p.inDispute(op.BrokerID)})
 			continue
 		}
 		d.Records = e.change(d.Records, img.TopicByID(r.TopicID), r.Partition, electAny, noLosses(), func(*PartitionInfo) {})
 	}
 	return d, nil
+}
+
+// wonBeforeItsDamageShowed reports whether a leader would have lost the comparison of logs with the damage that it now
+// reports. That may lie in uncommitted records, which no other replica could repair or fetch past.
+func (e *elections) wonBeforeItsDamageShowed(p *PartitionInfo, leader LogReport) bool {
+	return leader.Damaged && len(p.ISR) == 1 && slices.ContainsFunc(p.LastKnownELR, func(id int32) bool {
+		r, ok := e.env.Observed.report(e.img, id, changedPartition{id: leader.TopicID, partition: leader.Partition})
+		readable := ok && !r.Unreadable && r.LastEpoch <= r.LeaderEpoch
+		return readable && e.present(p, id) && !r.Damaged && r.End >= leader.HighWatermark
+	})
 }
 
 // inDispute returns the state of a partition after a follower has reported that the leader is missing committed

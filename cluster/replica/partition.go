@@ -83,7 +83,9 @@ type Partition struct {
 	foundEnd int64
 	// conflict is set while this follower refuses to truncate its log. See PrepareTruncation.
 	conflict atomic.Pointer[conflict]
-	tier     tierState
+	// scrubbedIn is the partition epoch in which the log was last verified for a reassignment.
+	scrubbedIn atomic.Pointer[int32]
+	tier       tierState
 }
 
 // partitionState is an immutable snapshot of a partition's state.

@@ -64,8 +64,8 @@ func (r *Reporter) Next(session ReportSession, partitions iter.Seq[*Partition]) 
 		}
 		report, ok := r.report(p)
 		opening = opening || !ok
-		// The controller must also learn that a log is no longer damaged or in conflict.
-		wanted := p.needsReport() || sent.Damaged || sent.Conflict
+		// The controller must also learn that a log is no longer damaged, in conflict or scrubbed.
+		wanted := p.needsReport() || sent.Damaged || sent.Conflict || sent.Scrubbed
 		if known && wanted {
 			kept[p.key()] = sent
 		}
@@ -88,7 +88,7 @@ func (r *Reporter) Sent(op metadata.ReportLogs) {
 func (p *Partition) needsReport() bool {
 	s, l := p.state.Load(), p.opened.Load()
 	return s.err == nil && len(s.info.Replicas) > 1 &&
-		(s.info.Leader < 0 || p.conflict.Load() != nil || l != nil && len(l.Damaged()) > 0)
+		(s.info.Leader < 0 || p.conflict.Load() != nil || p.scrubIsCurrent() || l != nil && len(l.Damaged()) > 0)
 }
 
 // report describes a replica's log. ok is false while the log is being opened.
@@ -100,7 +100,11 @@ func (r *Reporter) report(p *Partition) (report metadata.LogReport, ok bool) {
 		report.Unreadable = true
 		return report, l != nil || p.cannotOpen()
 	}
+	report.Scrubbed = p.scrubbed(l) // first, so that Damaged includes what the scrub has found
 	report.Damaged = len(l.Damaged()) > 0
+	if report.Damaged && len(s.info.ISR) < s.minISR { // the high watermark can't advance
+		report.HighWatermark = p.highWatermark.Load()
+	}
 	if c := p.conflict.Load(); c != nil {
 		// A conflict with an earlier leader says nothing about the current one.
 		report.Conflict = s.info.Leader < 0 || c.leaderEpoch == s.info.LeaderEpoch

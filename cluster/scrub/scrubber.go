@@ -5,6 +5,7 @@ import (
 	"errors"
 	"iter"
 	"log/slog"
+	"math"
 	"math/rand/v2"
 	"slices"
 	"sync"
@@ -44,6 +45,8 @@ type Replica interface {
 	// Stopped reports whether the replica was deleted, or the broker is shutting down.
 	Stopped() bool
 	HighWatermark() int64
+	// AwaitsScrub returns nil unless a reassignment waits for the log's verification. The result reports its end.
+	AwaitsScrub() (done func())
 	// WakeAll makes the waiting fetches read again.
 	WakeAll()
 }
@@ -110,6 +113,7 @@ func (s *Scrubber) Run(ctx context.Context) {
 	loops.Go(func() { s.verifySuspects(ctx) })
 	loops.Go(func() { s.repairDamaged(ctx) })
 	loops.Go(func() { s.compareChanged(ctx) })
+	loops.Go(func() { s.verifyLastCopies(ctx) })
 	loops.Go(func() { s.runPasses(ctx) })
 	if s.cfg.Rate > 0 {
 		loops.Go(func() { s.verifyDaily(ctx) })
@@ -139,6 +143,23 @@ func (s *Scrubber) verifySuspects(ctx context.Context) {
 		for r, l := range s.openLogs {
 			if l.HasSuspects() {
 				s.verifyInBackground(ctx, r, l, storage.VerifyRequest{}, s.urgent)
+			}
+		}
+	}
+}
+
+func (s *Scrubber) verifyLastCopies(ctx context.Context) {
+	for wake.Sleep(ctx, tick) {
+		for r, l := range s.openLogs {
+			done := r.AwaitsScrub()
+			everything := storage.VerifyRequest{VerifiedBeforeMillis: math.MaxInt64}
+			if done == nil || !s.verifyInBackground(ctx, r, l, everything, s.urgent) {
+				continue
+			}
+			// A reassignment must be able to remove dead replicas, and it is a way to settle a dispute.
+			err := s.compare(ctx, r, l, wholeLog(), throttleParts(ctx, s.urgent))
+			if err == nil || isDispute(err) || errors.Is(err, ErrNotInSync) || errors.Is(err, ErrUnsupported) {
+				done()
 			}
 		}
 	}

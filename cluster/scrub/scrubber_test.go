@@ -41,6 +41,7 @@ func (b *broker) OpenedLog() *storage.Log      { return b.log }
 func (b *broker) Log() (*storage.Log, error)   { return b.log, nil }
 func (b *broker) Stopped() bool                { return false }
 func (b *broker) HighWatermark() int64         { return b.log.LogEndOffset() }
+func (b *broker) AwaitsScrub() func()          { return nil }
 func (b *broker) WakeAll()                     {}
 
 // startBrokers starts n brokers with equal logs. Their files have one modification time, so that only reading them

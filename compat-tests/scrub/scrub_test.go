@@ -330,3 +330,35 @@ func TestForeignSegments_are_outvoted_or_reported(t *testing.T) {
 	testkit.Check(t, c.AwaitWell(t.Context(), timeout))
 	testkit.Check(t, run(t, bad, true, "cluster scrub"))
 }
+
+func TestReassignment_verifies_the_last_copy_before_it_removes_the_others(t *testing.T) {
+	t.Parallel()
+	c := proc.StartCluster(t, proc.ClusterConfig{Nodes: 3})
+	keys := fill(t, c.Addrs(), "t", 3)
+	corrupt(t, segment(t, c.Nodes[0], "t-0", 1))
+	admin := kadm.NewClient(client(t, c.Addrs()))
+	testkit.Must(admin.AlterPartitionAssignments(t.Context(), kadm.AlterPartitionAssignmentsReq{"t": {0: {1}}}))
+	testkit.Await(t, timeout, "the removal of the others", func() bool {
+		return logBytes(t, c.Nodes[1])+logBytes(t, c.Nodes[2]) == 0
+	})
+	wantRecords(t, c.Addrs(), "t", keys)
+}
+
+func TestAdopt_prefers_the_intact_survivor_of_a_crash(t *testing.T) {
+	t.Parallel()
+	c := proc.StartCluster(t, proc.ClusterConfig{Nodes: 3})
+	fill(t, c.Addrs(), "shortened", 3)
+	fill(t, c.Addrs(), "corrupt", 3)
+	killAll(c)
+	bad := c.Nodes[0]
+	removeSegment(t, segment(t, bad, "shortened-0", 0))
+	corrupt(t, segment(t, bad, "corrupt-0", 1))
+	adopt := []string{"adopt", "--node-id", "1", "--data-dir", t.TempDir(), "--from", bad.Dir}
+	if out, err := bad.Command(t, adopt...); err == nil || !strings.Contains(out, "--accept-loss") {
+		t.Fatalf("%v: %s", err, out)
+	}
+	out, err := bad.Command(t, append(adopt, "--from", c.Nodes[1].Dir)...)
+	if err != nil || strings.Count(out, "-0: offsets 0 to 12") != 2 {
+		t.Errorf("%v: %s", err, out)
+	}
+}
