@@ -40,6 +40,7 @@ func (p *Partition) Diverged(leaderEpoch int32, end storage.EpochEnd) error {
 		return l.TruncateTo(to)
 	})
 	p.wake(&w)
+	p.WakeAll() // the reloaded producer state may have a later last stable offset
 	return err
 }
 

@@ -33,6 +33,16 @@ func TestBrokers_damage(t *testing.T) {
 	}
 }
 
+// These seeds reach rare states: an elected log with corrupt uncommitted records, a truncation that advances the last
+// stable offset, and a rolled-back voter that was last seen fenced.
+func TestBrokers_damage_in_rare_states(t *testing.T) {
+	for _, seed := range []uint64{513849, 514488, 516727} {
+		if r := (Config{Damage: AllDamage()}).simulation().Run(seed, nil); len(r.Violations) > 0 {
+			t.Errorf("seed %d: %v", seed, r.Violations)
+		}
+	}
+}
+
 func TestBrokers_damage_in_larger_clusters(t *testing.T) {
 	larger := map[string]Topology{"7 brokers": {Brokers: 7}, "controllers": {Controllers: 3, Brokers: 3}}
 	for name, topology := range larger {
