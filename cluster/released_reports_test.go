@@ -6,7 +6,7 @@ import "github.com/kbroker/kbroker/cluster/metadata"
 func releasedReportCalls() []releasedCall {
 	report := metadata.LogReport{TopicID: someID(1), Partition: 2, LeaderEpoch: 7, HighWatermark: 180,
 		LogPosition: metadata.LogPosition{Start: 100, End: 200, LastEpoch: 6},
-		Verified:    true, Damaged: true, Unreadable: true, Conflict: true,
+		Verified:    true, Damaged: true, Unreadable: true, Conflict: true, Scrubbed: true,
 		StartUnverified: true}
 	return []releasedCall{
 		{"RegisterBroker-reports", callOperation, metadata.RegisterBroker{Reports: true},

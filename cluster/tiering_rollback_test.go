@@ -287,3 +287,20 @@ func TestTiering_uploads_after_a_rollback_are_restorable_although_the_topic_was_
 		})
 	}
 }
+
+func TestTiering_reattaching_keeps_what_a_rollback_has_brought_back(t *testing.T) {
+	withBothCopies(t, func(n *tieredNode, _ string) {
+		earlier := n.snapshot()
+		testkit.Must(n.p().DeleteRecords(4))
+		rounds(10)
+		n.stop()
+		n.restart(earlier, n.store.faulty())
+		rounds(2)
+		_, _ = n.tier.Resolve(n.t.Context(), tier.Reattach) // it reports the missing objects
+		n.resolve(tier.AcceptLoss)
+		rounds(10)
+		if got := readBothTiers(n.t, n.p(), 0); !slices.Equal(got, n.written) {
+			n.t.Errorf("got %q, want %q", got, n.written)
+		}
+	})
+}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"strings"
 
@@ -18,8 +19,8 @@ import (
 )
 
 // restoreAdvice ends a message about objects that can't be reattached.
-const restoreAdvice = "To read them, run kbroker restore --from-tiered-storage with another data directory before " +
-	"you discard them"
+const restoreAdvice = "To read them, run kbroker restore --from-tiered-storage with another data directory. It only " +
+	"refers to the objects, so consume or back up its records before you discard them"
 
 // reattachment is the part of the Reattach action that concerns one topic.
 type reattachment struct {
@@ -179,10 +180,52 @@ func (a *reattachment) deletedBelow(id partitionID, described logState) (offset 
 	return offset
 }
 
+// firstReadable returns the first offset that an object or a replica still has. Reattaching never deletes such records,
+// because the rollback may be meant to undo their deletion. Only the leader knows what the replicas have.
+func (a *reattachment) firstReadable(id partitionID, info *metadata.PartitionInfo) int64 {
+	first := int64(math.MaxInt64)
+	start := describeLog(info).Start
+	missing := map[metadata.RemoteSegment]bool{}
+	for _, s := range a.missing[id] {
+		missing[s] = true
+	}
+	for _, s := range info.Remote.From(start) {
+		if !missing[s] {
+			first = min(first, s.Base)
+		}
+	}
+	if p := a.f.led[id]; p != nil {
+		l, err := p.Log()
+		if err != nil {
+			return start
+		}
+		for _, r := range append(p.FollowerStarts(), replica.FollowerStart{Offset: l.LogStartOffset()}) {
+			if max(r.Offset, start) < l.LogEndOffset() { // an unknown start is negative, so it keeps everything
+				first = min(first, r.Offset)
+			}
+		}
+	}
+	return max(first, start)
+}
+
+func (a *reattachment) reject(id partitionID, format string, args ...any) {
+	a.problems = append(a.problems, fmt.Sprintf("%s-%d: ", a.op.Name, id.partition)+fmt.Sprintf(format, args...))
+}
+
+// leaderOf returns the partition if this broker leads it, and otherwise reports where to run the command.
+func (a *reattachment) leaderOf(id partitionID, info *metadata.PartitionInfo) *replica.Partition {
+	if a.f.led[id] == nil {
+		a.reject(id, "only its leader can reattach its objects. Run the command with the --http address of broker %d",
+			info.Leader)
+	}
+	return a.f.led[id]
+}
+
 // planStart expires the segments whose objects the other history has deleted.
 func (a *reattachment) planStart(id partitionID, info *metadata.PartitionInfo, described logState) {
 	own := describeLog(info)
-	if start := min(a.deletedBelow(id, described), own.End); start > own.Start {
+	start := min(a.deletedBelow(id, described), own.End, a.firstReadable(id, info))
+	if start > own.Start && a.leaderOf(id, info) != nil {
 		a.op.Logs = append(a.op.Logs, metadata.AttachedLog{Partition: id.partition, OldLeaderEpoch: info.LeaderEpoch,
 			OldVersion: own.Version, Start: start})
 		a.done = append(a.done, fmt.Sprintf("%s-%d: the records below offset %d had expired", a.op.Name, id.partition, start))
@@ -193,19 +236,24 @@ func (a *reattachment) planExistingLog(
 	ctx context.Context, id partitionID, info *metadata.PartitionInfo, described logState,
 ) error {
 	reject := func(format string, args ...any) error {
-		a.problems = append(a.problems, fmt.Sprintf("%s-%d: ", a.op.Name, id.partition)+fmt.Sprintf(format, args...))
+		a.reject(id, format, args...)
 		return nil
 	}
-	p := a.f.led[id]
+	p := a.leaderOf(id, info)
 	if p == nil {
-		return reject("only its leader can reattach its objects. Run the command with the --http address of broker %d",
-			info.Leader)
+		return nil
 	}
 	own := describeLog(info)
 	next := max(own.Start, own.End)
-	own.Start = max(own.Start, a.deletedBelow(id, described))
+	readable := a.firstReadable(id, info)
+	own.Start = max(own.Start, min(a.deletedBelow(id, described), readable))
 	l, err := a.f.recovery.continueLog(ctx, id, own, nil)
 	if err == nil && described.Start > own.Start && (len(l.Losses) > 0 || described.End > l.End) {
+		if readable < described.Start {
+			return reject("its objects continue a log that starts at offset %d, so reattaching them would delete the records "+
+				"from offset %d. Save those, delete them with kafka-delete-records, and run the command again",
+				described.Start, readable)
+		}
 		own.Start = described.Start // it has also deleted objects that this metadata never listed
 		l, err = a.f.recovery.continueLog(ctx, id, own, nil)
 	}

@@ -230,8 +230,8 @@ func (m *Manager) describeFindings(f *findings, report *Report) {
 		problem("%v", mark.conflict())
 	}
 	if len(f.foreignClaims) > 0 {
-		problem("%v. Stop the copy if one is running. Then kbroker tier reattach or discard resumes deletions",
-			ErrSharedStore)
+		problem("%v. Stop the copy if one is running. Then kbroker tier reattach or discard resumes deletions. "+
+			"Only reattach restores a longer retention that a rollback has undone", ErrSharedStore)
 	}
 	for _, id := range f.topics() {
 		eachPartition(f.disputed[id], func(k metadata.RemoteKey, objects string) {
