@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"io/fs"
 	"slices"
 
 	"github.com/kbroker/kbroker/storage/batch"
@@ -151,7 +152,7 @@ func (s *producerState) save(fsys vfs.FS, dir string, isBase func(offset int64) 
 	slices.Sort(s.snapshots)
 	for i := len(s.snapshots) - 1 - keptSnapshots; i >= 0; i-- {
 		if offset := s.snapshots[i]; !isBase(offset) {
-			if err := fsys.Remove(dir + "/" + offsetFile(offset, suffixSnapshot)); err != nil {
+			if err := ignoreMissing(fsys.Remove(dir + "/" + offsetFile(offset, suffixSnapshot))); err != nil {
 				return ignoreInUse(err)
 			}
 			s.snapshots = slices.Delete(s.snapshots, i, i+1)
@@ -165,13 +166,13 @@ func (s *producerState) syncSnapshot(fsys vfs.FS, dir string, offset int64) erro
 	if !slices.Contains(s.snapshots, offset) {
 		return nil
 	}
-	return syncFile(fsys, dir+"/"+offsetFile(offset, suffixSnapshot))
+	return ignoreMissing(syncFile(fsys, dir+"/"+offsetFile(offset, suffixSnapshot)))
 }
 
 // dropSnapshotsBelow removes the snapshots of offsets before start.
 func (s *producerState) dropSnapshotsBelow(fsys vfs.FS, dir string, start int64) error {
 	for len(s.snapshots) > 0 && s.snapshots[0] < start {
-		if err := fsys.Remove(dir + "/" + offsetFile(s.snapshots[0], suffixSnapshot)); err != nil {
+		if err := ignoreMissing(fsys.Remove(dir + "/" + offsetFile(s.snapshots[0], suffixSnapshot))); err != nil {
 			return err
 		}
 		s.snapshots = s.snapshots[1:]
@@ -182,7 +183,7 @@ func (s *producerState) dropSnapshotsBelow(fsys vfs.FS, dir string, start int64)
 // dropSnapshotsAbove removes the snapshots of offsets after end.
 func (s *producerState) dropSnapshotsAbove(fsys vfs.FS, dir string, end int64) error {
 	for n := len(s.snapshots); n > 0 && s.snapshots[n-1] > end; n-- {
-		if err := fsys.Remove(dir + "/" + offsetFile(s.snapshots[n-1], suffixSnapshot)); err != nil {
+		if err := ignoreMissing(fsys.Remove(dir + "/" + offsetFile(s.snapshots[n-1], suffixSnapshot))); err != nil {
 			return err
 		}
 		s.snapshots = s.snapshots[:n-1]
@@ -230,4 +231,12 @@ func WithoutIdleProducers(b []byte) []byte {
 	binary.BigEndian.PutUint32(kept[6:], n)
 	binary.BigEndian.PutUint32(kept[2:], crc32.Checksum(kept[6:], castagnoli))
 	return kept
+}
+
+// ignoreMissing drops the error for a snapshot that another program has removed, which is no failure of the disk.
+func ignoreMissing(err error) error {
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return err
 }

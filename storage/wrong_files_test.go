@@ -109,3 +109,15 @@ func TestVerify_accepts_the_transaction_indexes_that_recovery_has_rebuilt(t *tes
 	verifyAll(t, l)
 	wantEqual(t, "needs a repair", l.NeedsRepair(), false)
 }
+
+func TestLog_stays_online_if_its_snapshots_are_removed(t *testing.T) {
+	fsys := testDirFS(t)
+	l := openTest(t, fsys, testConfig(), OpenOptions{})
+	workload(t, l)
+	for _, path := range files(t, fsys, suffixSnapshot) {
+		testkit.Check(t, fsys.Remove(path))
+	}
+	testkit.Must(l.ApplyRetention(2*testNow, l.LogEndOffset()/3))
+	testkit.Check(t, l.TruncateTo(l.LogEndOffset()/2))
+	testkit.Check(t, l.Close(testNow))
+}
