@@ -11,6 +11,9 @@ import (
 	"github.com/kbroker/kbroker/cluster/tier"
 	"github.com/kbroker/kbroker/internal/objectstore/storetest"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
+	"github.com/kbroker/kbroker/storage"
+	"github.com/kbroker/kbroker/storage/batch"
+	"github.com/kbroker/kbroker/storage/batch/batchtest"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
@@ -303,4 +306,31 @@ func TestTiering_reattaching_keeps_what_a_rollback_has_brought_back(t *testing.T
 			n.t.Errorf("got %q, want %q", got, n.written)
 		}
 	})
+}
+
+func TestTiering_reattaching_rejects_another_outcome_of_a_transaction(t *testing.T) {
+	outcomes := []batch.ControlType{batch.ControlAbort, batch.ControlCommit}
+	for _, stored := range outcomes {
+		for _, local := range outcomes {
+			withBothCopies(t, func(n *tieredNode, _ string) {
+				end := func(outcome batch.ControlType) {
+					marker := batchtest.Parse(batch.EndTxnMarker(n.WallMillis(), 7, 0, outcome, 0))
+					testkit.Must(n.p().Append(replica.AppendRequest{Batch: marker, Acks: -1, Origin: storage.OriginCoordinator}))
+					rounds(2)
+				}
+				testkit.Must(n.p().Append(replica.AppendRequest{Batch: producerBatch(0, true), Acks: -1}))
+				testkit.Check(n.t, n.RollTopic("t"))
+				earlier := n.snapshot()
+				end(stored)
+				n.stop()
+				n.restart(earlier, n.store.faulty())
+				end(local)
+				if stored == local { // the records were uploaded again
+					n.resolve(tier.Reattach, "doesn't use 1 object")
+				} else {
+					n.resolve(tier.Reattach, "other transaction outcomes")
+				}
+			})
+		}
+	}
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"maps"
 	"path"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
@@ -126,11 +127,47 @@ func (m *Manager) explains(
 		return false, nil
 	}
 	r := &recovery{store: m.cfg.Store, storeID: img.RemoteStoreID()}
-	same, err := r.sameBatch(ctx, partitionID{k.Topic, k.Partition}, s, l, s.End-1)
+	same, err := r.sameHistory(ctx, partitionID{k.Topic, k.Partition}, s, l, s.End-1)
 	if isMissingOrCorrupt(err) { // its upload has failed, or its uploader has deleted it
 		return true, nil
 	}
 	return same, err
+}
+
+// sameHistory reports whether an object and a log have the same records up to an offset, with the same outcomes.
+func (r *recovery) sameHistory(
+	ctx context.Context, id partitionID, s metadata.RemoteSegment, l *storage.Log, offset int64,
+) (bool, error) {
+	if same, err := r.sameBatch(ctx, id, s, l, offset); err != nil || !same {
+		return false, err
+	}
+	footer, err := r.readFooter(ctx, id, s)
+	if err != nil {
+		return false, err
+	}
+	producers := l.Producers() // first, so that a transaction that is aborted meanwhile doesn't look committed
+	aborted, err := l.AbortedTxns(offset, offset+1)
+	return sameOutcomes(offset, footer.Aborted, aborted, producers), err
+}
+
+// sameOutcomes reports whether two histories that are equal up to an offset have ended the transactions that were open
+// there in the same way. One that is still open in the local log contradicts nothing yet.
+func sameOutcomes(offset int64, stored, local []storage.AbortedTxn, producers []storage.ProducerInfo) bool {
+	aborted := func(txns []storage.AbortedTxn) map[int64]bool {
+		ids := map[int64]bool{}
+		for _, t := range txns {
+			if t.FirstOffset <= offset && offset < t.LastOffset {
+				ids[t.ProducerID] = true
+			}
+		}
+		for _, p := range producers {
+			if p.CurrentTxnStartOffset >= 0 && p.CurrentTxnStartOffset <= offset {
+				delete(ids, p.ProducerID)
+			}
+		}
+		return ids
+	}
+	return maps.Equal(aborted(stored), aborted(local))
 }
 
 // sameBatch reports whether an object and a log have the same batch at an offset. If so, they have the same history up

@@ -282,8 +282,8 @@ func (a *reattachment) planExistingLog(
 		if err != nil {
 			return err
 		}
-		return reject("its log has other records than the objects with offsets %d to %d. %s", l.Segments[0].Base, l.End-1,
-			restoreAdvice)
+		return reject("its log has other records than the objects with offsets %d to %d, or other transaction outcomes. %s",
+			l.Segments[0].Base, l.End-1, restoreAdvice)
 	}
 	a.paused = append(a.paused, p)
 	l.leaderEpoch = max(l.leaderEpoch, local.LatestEpoch()+1)
@@ -303,7 +303,7 @@ func (a *reattachment) agrees(
 	if s.Base > last { // the objects to compare with have expired
 		return false, nil
 	}
-	return a.f.recovery.sameBatch(ctx, id, s, local, last)
+	return a.f.recovery.sameHistory(ctx, id, s, local, last)
 }
 
 func (a *reattachment) add(id partitionID, l *RecoveredLog, old *metadata.PartitionInfo) {
