@@ -96,3 +96,17 @@ func (r *stateRebuild) install() error {
 	l.manifest.markChanged()
 	return nil
 }
+
+// RebuildAbortedTxns derives all transaction indexes from the batches again. It is for a log that was opened without
+// the manifest, which has their checksums. A log with an invalid batch keeps its indexes.
+func (l *Log) RebuildAbortedTxns(now int64) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	active := l.view.Load().active()
+	active.staleState.Store(true)
+	defer active.staleState.Store(false)
+	if err := l.newStateRebuild(now).install(); !isInvalidBatch(err) {
+		return err
+	}
+	return nil
+}

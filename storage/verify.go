@@ -1,9 +1,13 @@
 package storage
 
 import (
+	"bytes"
 	"errors"
 	"io/fs"
+	"os"
 	"slices"
+
+	"github.com/kbroker/kbroker/storage/vfs"
 )
 
 // VerifyRequest has the parameters of Verify.
@@ -116,7 +120,7 @@ func (l *Log) verifySegment(v *view, i int, r *VerifyRequest, truncationSeq int6
 	}
 	s.wasRead.Store(false)
 	file, err := s.stat(suffixLog)
-	if errors.Is(err, fs.ErrNotExist) {
+	if errors.Is(err, fs.ErrNotExist) || err == nil && i == len(v.segments)-1 && s.fileWasReplaced() {
 		file, err = l.recreateFile(s, truncationSeq)
 	}
 	if err != nil {
@@ -162,8 +166,32 @@ func (l *Log) verifySegment(v *view, i int, r *VerifyRequest, truncationSeq int6
 	return nil
 }
 
-// recreateFile replaces a .log file that was removed while the log was open. If the file is still open, its bytes are
-// copied. Otherwise the new file is empty.
+// fileWasReplaced reports whether the active segment's name refers to a file that lacks the end of the open one. Reads
+// and appends would go on working, and the records would be gone after a restart.
+func (s *segment) fileWasReplaced() bool {
+	h := s.handle.Load()
+	if s != s.log.view.Load().active() || h == nil || !h.ref() {
+		return false
+	}
+	defer h.unref()
+	named, err := s.openFile(suffixLog, os.O_RDONLY)
+	if err != nil {
+		return false
+	}
+	defer func() { _ = named.Close() }()
+	size := s.size.Load()
+	from := max(size-walkBuffer, 0)
+	own := make([]byte, size-from)
+	if vfs.ReadFull(h.log, own, from) != nil {
+		return false // the scan reports it
+	}
+	other := make([]byte, len(own))
+	err = vfs.ReadFull(named, other, from)
+	return errors.Is(err, vfs.ErrShortRead) || err == nil && !bytes.Equal(own, other)
+}
+
+// recreateFile replaces a .log file that was removed or replaced while the log was open. If the file is still open, its
+// bytes are copied. Otherwise the new file is empty.
 func (l *Log) recreateFile(s *segment, truncationSeq int64) (fs.FileInfo, error) {
 	l.startMu.Lock()
 	defer l.startMu.Unlock()
@@ -175,12 +203,12 @@ func (l *Log) recreateFile(s *segment, truncationSeq int64) (fs.FileInfo, error)
 		return nil, err
 	}
 	name := s.path(suffixLog)
-	if info, err := l.fs.Stat(name); !errors.Is(err, fs.ErrNotExist) {
+	if info, err := l.fs.Stat(name); !errors.Is(err, fs.ErrNotExist) && !s.fileWasReplaced() {
 		return info, err // a compaction was swapping the file in
 	}
 	var err error
 	if h := s.handle.Load(); h != nil && h.ref() {
-		l.logger.Warn("a segment's file was removed; restoring it from the open file", "partition", l.name,
+		l.logger.Warn("a segment's file was removed or replaced; restoring it from the open file", "partition", l.name,
 			"segment", s.base)
 		err = s.replaceLogFile(h, s.size.Load())
 		h.unref()

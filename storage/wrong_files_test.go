@@ -121,3 +121,27 @@ func TestLog_stays_online_if_its_snapshots_are_removed(t *testing.T) {
 	testkit.Check(t, l.TruncateTo(l.LogEndOffset()/2))
 	testkit.Check(t, l.Close(testNow))
 }
+
+func TestRebuildAbortedTxns_restores_an_index_that_no_manifest_covers(t *testing.T) {
+	fsys := testDirFS(t)
+	l := openTest(t, fsys, testConfig(), OpenOptions{})
+	workload(t, l)
+	want := testkit.Must(l.AbortedTxns(0, l.LogEndOffset()))
+	testkit.Check(t, l.Close(testNow))
+	testkit.Check(t, fsys.Remove(files(t, fsys, suffixTxns)[0]))
+	l = openTest(t, fsys, testConfig(), OpenOptions{CleanShutdown: true, Gaps: true})
+	testkit.Check(t, l.RebuildAbortedTxns(testNow))
+	wantEqual(t, "aborted transactions", testkit.Must(l.AbortedTxns(0, l.LogEndOffset())), want)
+}
+
+func TestVerify_restores_an_active_segment_that_was_replaced(t *testing.T) {
+	fsys := testDirFS(t)
+	l := openTest(t, fsys, testConfig(), OpenOptions{})
+	mustAppend(t, l, produce{n: 1, size: 10, ts: testNow})
+	path := files(t, fsys, suffixLog)[0]
+	spit(t, fsys, "/data/older", slurp(t, fsys, path))
+	mustAppend(t, l, produce{n: 1, size: 10, ts: testNow})
+	testkit.Check(t, fsys.Rename("/data/older", path))
+	verifyAll(t, l)
+	wantEqual(t, "log end offset", reopenClean(t, l).LogEndOffset(), int64(2))
+}

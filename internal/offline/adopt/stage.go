@@ -312,6 +312,12 @@ func (r *run) openLog(p *partition, dir string, o storage.OpenOptions) error {
 	if err != nil {
 		return err
 	}
+	if r.recovery {
+		if err := l.RebuildAbortedTxns(o.NowMillis); err != nil {
+			l.Discard()
+			return err
+		}
+	}
 	p.log = logState{start: l.LogStartOffset(), end: l.LogEndOffset(), epoch: l.LatestEpoch()}
 	for _, producer := range l.Producers() {
 		if producer.CurrentTxnStartOffset >= 0 {
