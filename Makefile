@@ -15,9 +15,11 @@ MUTATESEED ?= 1
 MUTATE ?= storage cluster/replica cluster/quorum groupcoord internal/txncoord internal/clusterlink internal/backup \
 	internal/registry/catalog internal/console
 UNIT = $(shell $(GO) list ./... | grep -v /compat-tests/)
+# go test also compiles a package without tests, and some of the tools have large dependencies.
+WITH_TESTS = $(shell $(GO) list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./... | grep -v /compat-tests/)
 SIMULATIONS = $(shell $(GO) list ./internal/sim/...)
 # The unit tests that wait longest for real time. They start first, and wait while the others compile.
-WAITING := ./kbrokertest ./internal/broker
+WAITING := ./kbrokertest ./internal/broker ./wire ./storage
 # The packages whose own code starts goroutines.
 CONCURRENT = $(shell grep -rlE --include='*.go' --exclude='*_test.go' '^\s+go [a-z]|\.Go\W|AfterFunc\W' \
 	cluster groupcoord handlers internal storage wire | grep -vE '^internal/(sim|testutil)/' | sed 's|^|./|; s|/[^/]*$$||' | sort -u)
@@ -71,8 +73,8 @@ test test-more: export RAPID_SEED ?= 1
 # With -short, a test of many seeds or crash points runs a sample of them.
 test: ## unit tests, franz-go and kcat (which it installs); needs only Go, and is quiet unless something fails
 	@compat-tests/kcat/install.sh & kcat=$$!; $(MAKE) --no-print-directory --silent build; built=$$?; wait $$kcat && exit $$built
-	@set -o pipefail; KBROKER_BIN=$(CURDIR)/$(BIN) $(GO) test -short -skip '$(KGO_SUITE)|$(UNDER_LOAD)' -p 4 -timeout 10m \
-	$(WAITING) $(QUICK_COMPAT) $(filter-out $(SIMULATIONS) $(subst ./,%/,$(ANALYSES)),$(UNIT)) | \
+	@set -o pipefail; KBROKER_BIN=$(CURDIR)/$(BIN) $(GO) test -short -skip '$(KGO_SUITE)|$(UNDER_LOAD)' -p 5 -timeout 10m \
+	$(WAITING) $(QUICK_COMPAT) $(filter-out $(SIMULATIONS) $(subst ./,%/,$(ANALYSES)),$(WITH_TESTS)) | \
 	awk '/^ok  /{n++; next} /^\?/{next} {print; fflush()} /^FAIL\t/{f++} END{print "packages: " n+0 " passed, " f+0 " failed"}'
 
 test-all: ## everything that CI runs: make test, then make test-more
