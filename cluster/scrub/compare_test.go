@@ -114,6 +114,34 @@ func TestScrubber_ends_a_dispute_when_the_third_replica_returns(t *testing.T) {
 	})
 }
 
+func TestScrubber_holds_a_reassignment_until_a_dispute_ends(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		brokers := startBrokers(t, 3, 0)
+		brokers[0].forge(t, 1, "")
+		brokers[0].lastCopy.Store(true)
+		for _, down := range []bool{true, false} {
+			brokers[2].down.Store(down)
+			time.Sleep(5 * time.Minute)
+			if waits := brokers[0].lastCopy.Load(); waits != down || brokers[0].intact(1) == down {
+				t.Fatalf("the third replica is down: %v; the reassignment waits: %v", down, waits)
+			}
+		}
+	})
+}
+
+func TestScrubber_completes_the_daily_pass_once_it_could_compare(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		brokers := startBrokers(t, 2, 1<<20)
+		for _, down := range []bool{true, false} {
+			brokers[1].down.Store(down)
+			time.Sleep(passRetryInterval)
+			if ended := brokers[0].Stats().LastPassMillis; (ended == 0) != down {
+				t.Fatalf("the peer is down: %v; the last pass ended at %d", down, ended)
+			}
+		}
+	})
+}
+
 func TestFirstContradiction(t *testing.T) {
 	whole := func(start, end int64, crc uint32) storage.Fingerprint {
 		return storage.Fingerprint{Offsets: storage.OffsetRange{Start: start, End: end}, CRC: crc, Whole: true}

@@ -6,7 +6,6 @@ import (
 	"iter"
 	"log/slog"
 	"math"
-	"math/rand/v2"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -26,10 +25,6 @@ const (
 	// the checks take at most one part in fileCheckShare.
 	minFileCheckInterval = 5 * time.Second
 	fileCheckShare       = 200
-	// passInterval is the time from the start of one background pass to the next, unless a pass takes longer.
-	passInterval = 24 * time.Hour
-	// firstPassDelay keeps the first pass away from the load of a startup.
-	firstPassDelay = time.Minute
 	// readInterval is how long the verification of a segment that is being read stays valid. readTick is how often the
 	// Scrubber looks for such segments.
 	readInterval = time.Hour
@@ -151,45 +146,25 @@ func (s *Scrubber) verifySuspects(ctx context.Context) {
 func (s *Scrubber) verifyLastCopies(ctx context.Context) {
 	for wake.Sleep(ctx, tick) {
 		for r, l := range s.openLogs {
-			done := r.AwaitsScrub()
-			everything := storage.VerifyRequest{VerifiedBeforeMillis: math.MaxInt64}
-			if done == nil || !s.verifyInBackground(ctx, r, l, everything, s.urgent) {
-				continue
-			}
-			// A reassignment must be able to remove dead replicas, and it is a way to settle a dispute.
-			err := s.compare(ctx, r, l, wholeLog(), throttleParts(ctx, s.urgent))
-			if err == nil || isDispute(err) || errors.Is(err, ErrNotInSync) || errors.Is(err, ErrUnsupported) {
+			if done := r.AwaitsScrub(); done != nil && s.verifyLastCopy(ctx, r, l) {
 				done()
 			}
 		}
 	}
 }
 
-func (s *Scrubber) verifyDaily(ctx context.Context) {
-	for wait := firstPassDelay; wake.Sleep(ctx, wait); {
-		began := time.Now()
-		request := storage.VerifyRequest{VerifiedBeforeMillis: s.cfg.NowMillis()}
-		// The order is random, so that a broker that is restarted before a pass ends still gets to every log.
-		replicas := slices.Collect(s.cfg.Replicas)
-		rand.Shuffle(len(replicas), func(i, j int) { replicas[i], replicas[j] = replicas[j], replicas[i] })
-		complete := true
-		for _, r := range replicas {
-			l, err := r.Log()
-			verified := err == nil && s.verifyInBackground(ctx, r, l, request, s.background)
-			if verified {
-				// A difference is remembered. If a peer is down, the next pass compares the log.
-				_ = s.compare(ctx, r, l, wholeLog(), throttleParts(ctx, s.background))
-			}
-			complete = complete && (verified || r.Stopped())
-			if ctx.Err() != nil {
-				return
-			}
-		}
-		if complete {
-			s.lastPassMillis.Store(s.cfg.NowMillis())
-		}
-		wait = max(firstPassDelay, passInterval-time.Since(began))
+// verifyLastCopy reports whether a log has been verified, and no other replica is known to have other records.
+func (s *Scrubber) verifyLastCopy(ctx context.Context, r Replica, l *storage.Log) bool {
+	if _, differs := s.difference(l); differs {
+		return false // compareChanged notices when that ends
 	}
+	if !s.verifyInBackground(ctx, r, l, storage.VerifyRequest{VerifiedBeforeMillis: math.MaxInt64}, s.urgent) {
+		return false
+	}
+	err := s.compare(ctx, r, l, wholeLog(), throttleParts(ctx, s.urgent))
+	_, differs := s.difference(l)
+	// A reassignment must be able to remove replicas that are dead or full.
+	return !differs && (err == nil || errors.Is(err, ErrNotInSync) || errors.Is(err, ErrUnsupported))
 }
 
 // verifyRead verifies the segments that are being read. Fetches don't verify checksums, so these are the segments in

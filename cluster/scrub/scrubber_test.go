@@ -34,6 +34,8 @@ type broker struct {
 	fs   *vfs.Mem
 	log  *storage.Log
 	down atomic.Bool
+	// lastCopy is set while a reassignment waits for the verification.
+	lastCopy atomic.Bool
 }
 
 func (b *broker) Name() storage.TopicPartition { return partition }
@@ -41,8 +43,14 @@ func (b *broker) OpenedLog() *storage.Log      { return b.log }
 func (b *broker) Log() (*storage.Log, error)   { return b.log, nil }
 func (b *broker) Stopped() bool                { return false }
 func (b *broker) HighWatermark() int64         { return b.log.LogEndOffset() }
-func (b *broker) AwaitsScrub() func()          { return nil }
 func (b *broker) WakeAll()                     {}
+
+func (b *broker) AwaitsScrub() func() {
+	if !b.lastCopy.Load() {
+		return nil
+	}
+	return func() { b.lastCopy.Store(false) }
+}
 
 // startBrokers starts n brokers with equal logs. Their files have one modification time, so that only reading them
 // reveals corruption, as with a failing disk.
