@@ -20,13 +20,15 @@ const (
 )
 
 // maintain runs the periodic tasks for all logs: retention and rolling, checkpoints, producer ID expiration, and
-// flush.ms. One goroutine handles any number of logs. It calls started once the tasks are registered with the clock.
+// flush.ms. It calls started once the tasks are registered with the clock.
 func (n *Node) maintain(ctx context.Context, started func()) {
 	millis := func(name string) time.Duration { return replica.SaturatedMillis(n.cfg.Static.Long(name)) }
 	retention := millis("log.retention.check.interval.ms")
 	retain := n.cfg.Clock.Rounds(min(initialTaskDelay, retention), retention,
 		n.anyOpen(ctx, (*replica.Partition).RetentionDue))
-	defer retain.Stop()
+	var retaining sync.WaitGroup
+	defer retaining.Wait()
+	retaining.Go(func() { n.runRetention(ctx, retain) })
 	checkpoint := newTask(initialTaskDelay,
 		min(millis("log.flush.offset.checkpoint.interval.ms"), millis("log.flush.start.offset.checkpoint.interval.ms")))
 	expiry := millis("producer.id.expiration.check.interval.ms")
@@ -49,8 +51,6 @@ func (n *Node) maintain(ctx context.Context, started func()) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-retain.C:
-			retain.EndRound(n.applyRetention(ctx) > 0)
 		case <-checkpoint.timer.C:
 			if err := n.cfg.Manager.Checkpoint(); err != nil {
 				n.log.Error("cannot write recovery points; recovery after a crash will take longer", "error", err)
@@ -83,6 +83,19 @@ func (n *Node) maintain(ctx context.Context, started func()) {
 		}
 		if any {
 			flush.Reset(replica.SaturatedMillis(max(0, next-nowMillis())))
+		}
+	}
+}
+
+// runRetention has its own goroutine, because it may wait for the controller, and flush.ms must not.
+func (n *Node) runRetention(ctx context.Context, rounds *clock.Rounds) {
+	defer rounds.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-rounds.C:
+			rounds.EndRound(n.applyRetention(ctx) > 0)
 		}
 	}
 }
