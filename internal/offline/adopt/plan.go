@@ -44,6 +44,8 @@ type partition struct {
 	log   logState
 	// mayLack is the reason why the source of a recovery may not have all acknowledged records, or "".
 	mayLack string
+	// survivor is the replica that a recovery imports.
+	survivor survivingReplica
 }
 
 // logState is the state of a partition's log after it was opened.
@@ -286,7 +288,7 @@ func (r *run) readPartition(p *partition) (err error) {
 	if p.sourceFiles, err = readPartitionFiles(r.o.FS, p.sourceDir()); err != nil {
 		return fmt.Errorf("%v: %w", p.tp, err)
 	}
-	p.sourceFiles.remove(func(f sourceFile) bool { return !p.adoptsFile(f) })
+	p.sourceFiles.remove(func(f sourceFile) bool { return !p.adoptsFile(f) || p.survivor.setsAside(f) })
 	for _, f := range p.sourceFiles.files {
 		if strings.HasSuffix(f.targetName, suffixLog) {
 			if err := checkMagic(r.o.FS, p.sourceDir()+"/"+f.name, p.tp); err != nil {

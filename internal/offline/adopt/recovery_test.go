@@ -101,6 +101,19 @@ func TestRecovery_avoids_or_reports_a_replica_with_a_hole(t *testing.T) {
 	wantPartition(t, fsys, "/ours", "orders", 0, 30)
 }
 
+func TestRecovery_leaves_out_a_segment_that_starts_within_another(t *testing.T) {
+	fsys := vfs.NewMem(vfs.MemOptions{})
+	dir := survivor(t, fsys, 2, 30, 2)
+	const leftover = "/orders-0/00000000000000000002.log"
+	put(t, fsys, dir+leftover, nil)
+	_, _, err := adoptAll(t, fsys, from(dir))
+	testkit.Check(t, err)
+	if testkit.Must(exists(fsys, "/ours"+leftover)) {
+		t.Error("the segment was imported")
+	}
+	wantPartition(t, fsys, "/ours", "orders", 0, 30)
+}
+
 func TestRecovery_after_a_crash_anywhere_a_second_run_completes_it(t *testing.T) {
 	base := vfs.NewMem(vfs.MemOptions{TrackSync: true})
 	dir := survivor(t, base, 2, 5, 2)

@@ -23,6 +23,15 @@ type survivingReplica struct {
 	end   int64
 	// damage describes the records that the log should hold but doesn't. It is empty for an intact log.
 	damage string
+	// segments are the base offsets of the segments that remain once the log is open.
+	segments []int64
+}
+
+// setsAside reports whether a file belongs to a segment within the log that isn't part of it, such as a leftover of an
+// older copy. The import has no manifest, so it would take that segment's records for the log's.
+func (s survivingReplica) setsAside(f sourceFile) bool {
+	i, found := slices.BinarySearch(s.segments, f.base)
+	return !found && i > 0 && i < len(s.segments)
 }
 
 // chooseSurvivor chooses the replica from which a recovery imports a partition, and notes what that replica may lack.
@@ -44,6 +53,7 @@ func (r *run) chooseSurvivor(p *partition, known *kafkaPartition, sources []*sou
 		return cmp.Or(cmp.Compare(a.epoch, b.epoch), cmp.Compare(a.end, b.end), cmp.Compare(len(b.damage), len(a.damage)))
 	})
 	p.from = best.source
+	p.survivor = best
 	p.mayLack = best.damage
 	if p.mayLack == "" && !slices.ContainsFunc(replicas, inSync) {
 		p.mayLack = fmt.Sprintf("broker %d was not in sync", best.source.NodeID)
@@ -62,10 +72,16 @@ func (r *run) examine(p *partition, s *source) survivingReplica {
 	o.BootID = r.o.BootID
 	o.ExpectManifest = dirs.HasManifests(r.o.FS, s.dir)
 	overlay := vfs.NewOverlay(r.o.FS, maxOverlayBytes, r.o.Now())
-	l, err := storage.OpenLog(overlay, s.dir+"/"+partitionName(p.tp), p.tp, p.id, cfg, o)
+	dir := s.dir + "/" + partitionName(p.tp)
+	l, err := storage.OpenLog(overlay, dir, p.tp, p.id, cfg, o)
 	if err == nil {
 		defer l.Discard()
 		err = l.Verify(storage.VerifyRequest{NowMillis: o.NowMillis, VerifiedBeforeMillis: math.MaxInt64})
+	}
+	if err == nil {
+		var files partitionFiles
+		files, err = readPartitionFiles(overlay, dir)
+		replica.segments = files.bases
 	}
 	if err != nil {
 		replica.damage = fmt.Sprintf("the log in %s cannot be checked: %v", s.dir, err)
