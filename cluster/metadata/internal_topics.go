@@ -6,6 +6,9 @@ import (
 	"github.com/kbroker/kbroker/internal/config"
 )
 
+// minSegmentBytes is the smallest valid segment.bytes. The broker's configs for internal topics accept less.
+const minSegmentBytes = 1 << 20
+
 // InternalTopic returns the definition of an internal topic, which is created on first use. Its partition count,
 // replication factor and configs come from the broker's configs, but the replication factor is capped at the number of
 // registered brokers. ok is false if name isn't an internal topic.
@@ -15,7 +18,7 @@ func InternalTopic(name string, static *config.Static, img *Image) (t NewTopic, 
 	size := func(prefix string) {
 		t.Partitions = int32(static.Int(prefix + ".num.partitions"))
 		t.ReplicationFactor = int16(static.Int(prefix + ".replication.factor"))
-		set("segment.bytes", strconv.Itoa(static.Int(prefix+".segment.bytes")))
+		set("segment.bytes", strconv.Itoa(max(static.Int(prefix+".segment.bytes"), minSegmentBytes)))
 	}
 	// A topic whose replication factor was capped must still be writable while one replica is down, so its
 	// min.insync.replicas is capped too.

@@ -203,7 +203,8 @@ func TestCreateTopics_META_35_bounds(t *testing.T) {
 
 func TestInternalTopics_META_07_15_have_their_own_settings(t *testing.T) {
 	img := adminImage(t, 1)
-	static := staticOf(t, "offsets.topic.num.partitions", "7", "offsets.topic.segment.bytes", "2000000")
+	static := staticOf(t, "offsets.topic.num.partitions", "7", "offsets.topic.segment.bytes", "2000000",
+		"transaction.state.log.segment.bytes", "2000")
 	for name, want := range map[string]struct {
 		partitions int
 		settings   map[string]string
@@ -211,7 +212,7 @@ func TestInternalTopics_META_07_15_have_their_own_settings(t *testing.T) {
 		ConsumerOffsetsTopic: {7, map[string]string{"cleanup.policy": "compact", "compression.type": "producer",
 			"segment.bytes": "2000000"}},
 		TransactionStateTopic: {50, map[string]string{"cleanup.policy": "compact", "compression.type": "uncompressed",
-			"segment.bytes": "104857600", "min.insync.replicas": "1", "unclean.leader.election.enable": "false"}},
+			"segment.bytes": "1048576", "min.insync.replicas": "1", "unclean.leader.election.enable": "false"}},
 		ShareGroupStateTopic: {50, map[string]string{"cleanup.policy": "delete", "compression.type": "producer",
 			"segment.bytes": "104857600", "min.insync.replicas": "1", "retention.ms": "-1"}},
 	} {

@@ -218,7 +218,7 @@ var brokerClusterKeys = []Key{
 		Doc: "Replication factor of __transaction_state at creation, capped at the number of brokers."},
 	{Scope: Broker, Name: "transaction.state.log.segment.bytes", Type: TypeInt, Default: "104857600", HasDefault: true,
 		Valid: "[1,...]", Effect: true,
-		Doc: "Segment size of __transaction_state at creation."},
+		Doc: "Segment size of __transaction_state at creation; at least 1 MiB is used."},
 	{Scope: Broker, Name: "transaction.two.phase.commit.enable", Type: TypeBoolean, Default: "false", HasDefault: true,
 		Doc: "Whether an external coordinator may prepare transactions (two-phase commit)."},
 	{Scope: Broker, Name: "transactional.id.expiration.ms", Type: TypeInt, Default: "604800000", HasDefault: true,
