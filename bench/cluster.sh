@@ -119,15 +119,15 @@ if wanted catchup; then
   tee -a "$out" < "$work/caught"
 fi
 if wanted scrub; then
-  # Scrubs of 75 MB on each broker run back to back, at the command's default rate.
-  "$work/kperf" produce -brokers "$ours" -replicas 3 -topic scrubbed -batch 100 -records 700000 >/dev/null
+  # At the command's default rate, 210 MB on each broker take about 6 s to verify, and 5 s to compare.
+  "$work/kperf" produce -brokers "$ours" -replicas 3 -topic scrubbed -batch 100 -records 2000000 >/dev/null
   settle
   for _ in $(seq "$rounds"); do
-    measure kbroker "latency, no scrub" latency -brokers "$ours" -replicas 3 -topic lat3 -rate 1000 -seconds 5
-    touch "$work/scrubbing"
-    while [ -e "$work/scrubbing" ]; do "$kbroker" cluster scrub --http "127.0.0.1:$((base + 31))" >/dev/null; done &
-    measure kbroker "latency, during a scrub" latency -brokers "$ours" -replicas 3 -topic lat3 -rate 1000 -seconds 5
-    rm "$work/scrubbing"
+    measure kbroker "latency, no scrub" latency -brokers "$ours" -replicas 3 -topic lat3 -rate 1000 -seconds 9
+    "$kbroker" cluster scrub --http "127.0.0.1:$((base + 31))" >/dev/null &
+    sleep 0.5 # in production, the command doesn't start on the brokers' cores
+    measure kbroker "latency, during a scrub" latency -brokers "$ours" -replicas 3 -topic lat3 -rate 1000 -seconds 9
+    kill -0 $! || { echo "the scrub ended before the measurement" >&2; exit 1; }
     wait $!
   done
 fi

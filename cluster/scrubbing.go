@@ -31,10 +31,11 @@ const (
 var ErrBrokerDown = errors.New("it is down or doesn't respond")
 
 // scrubCall is a request to another broker's scrubber. With Read, the response is a storage.IntactRecords. With
-// Compare, it is a storage.Fingerprints, and with Step a scrub.Progress. Otherwise it is the list of damaged replicas.
+// Compare or Sum, it is a storage.Fingerprints, and with Step a scrub.Progress. Otherwise it lists the damaged replicas.
 type scrubCall struct {
 	Read    *intactRead `json:"read,omitempty"`
 	Compare *intactRead `json:"compare,omitempty"`
+	Sum     *intactRead `json:"sum,omitempty"`
 	Step    *scrub.Step `json:"step,omitempty"`
 }
 
@@ -105,11 +106,16 @@ func (n *Node) comparisonPeers(r scrub.Replica) (peers []scrub.Peer, err error) 
 	if self < 0 || len(info.ISR) == 1 || r.Stopped() {
 		return nil, scrub.ErrNotInSync
 	}
+	read := func(wanted storage.OffsetRange) *intactRead {
+		return &intactRead{Topic: tp.Topic, TopicID: p.TopicID(), Partition: tp.Partition, Offsets: wanted}
+	}
 	for _, id := range slices.Concat(info.ISR[self+1:], info.ISR[:self]) {
 		peers = append(peers, scrub.Peer{Name: fmt.Sprintf("broker %d", id),
 			Fingerprints: func(ctx context.Context, wanted storage.OffsetRange) (storage.Fingerprints, error) {
-				return callScrubber[storage.Fingerprints](ctx, n, id, scrubCall{Compare: &intactRead{Topic: tp.Topic,
-					TopicID: p.TopicID(), Partition: tp.Partition, Offsets: wanted}})
+				return callScrubber[storage.Fingerprints](ctx, n, id, scrubCall{Compare: read(wanted)})
+			},
+			FingerprintSum: func(ctx context.Context, wanted storage.OffsetRange) (storage.Fingerprints, error) {
+				return callScrubber[storage.Fingerprints](ctx, n, id, scrubCall{Sum: read(wanted)})
 			}})
 	}
 	return peers, nil
@@ -170,11 +176,14 @@ func (n *Node) serveScrubCall(call scrubCall) (any, error) {
 	default:
 		return nil, errNotRegistered // it doesn't host all its partitions yet
 	}
-	switch read := cmp.Or(call.Read, call.Compare); {
+	switch read := cmp.Or(call.Read, call.Compare, call.Sum); {
 	case read != nil:
 		p, err := n.Partition(read.Topic, read.Partition)
 		if err != nil || p.TopicID() != read.TopicID {
 			return nil, replica.ErrUnknownTopicOrPartition
+		}
+		if call.Sum != nil {
+			return p.FingerprintSum(read.Offsets)
 		}
 		if call.Compare != nil {
 			return p.Fingerprints(read.Offsets)

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/zeebo/xxh3"
+
 	"github.com/kbroker/kbroker/storage/batch"
 )
 
@@ -30,6 +32,15 @@ func fingerprintOf(h *batch.Header) Fingerprint {
 		CRC:         h.CRC,
 		Whole:       !rewritten && h.NumRecords == h.LastOffsetDelta+1,
 	}
+}
+
+// hash leaves out Whole, which the CRC covers.
+func (f Fingerprint) hash() uint64 {
+	b := make([]byte, 0, batch.HeaderSize)
+	b = binary.BigEndian.AppendUint64(b, uint64(f.Offsets.Start))
+	b = binary.BigEndian.AppendUint64(b, uint64(f.Offsets.End))
+	b = binary.BigEndian.AppendUint32(b, uint32(f.LeaderEpoch))
+	return xxh3.Hash(binary.BigEndian.AppendUint32(b, f.CRC))
 }
 
 // FingerprintList is sorted by offset. Its text form is the base64 encoding of the big-endian fields, because JSON
@@ -59,6 +70,8 @@ type Fingerprints struct {
 	// Covers are the offsets whose batches are all listed. It is empty if the log has none of the requested offsets.
 	Covers  OffsetRange     `json:"covers"`
 	Batches FingerprintList `json:"batches"`
+	// Sum adds up the batches' hashes, so it doesn't depend on how a replica has divided them into segments.
+	Sum uint64 `json:"sum"`
 	// Bytes is the size of the batches. ReadBytes estimates how much of that was read to get their headers.
 	Bytes     int64 `json:"bytes"`
 	ReadBytes int   `json:"readBytes"`
@@ -69,10 +82,21 @@ const (
 	maxFingerprints = 512
 	// headerReadBytes is what a disk reads for the header of a large batch.
 	headerReadBytes = 4 << 10
+	// minHeaderReadBytes is what a tiny batch counts as, because its cost is CPU time.
+	minHeaderReadBytes = scanBuffer / maxFingerprints
 )
 
 // Fingerprints describes the first undamaged batches that have wanted offsets. It reads only headers.
-func (l *Log) Fingerprints(wanted OffsetRange) (found Fingerprints, err error) {
+func (l *Log) Fingerprints(wanted OffsetRange) (Fingerprints, error) {
+	return l.fingerprints(wanted, func(to *Fingerprints, f Fingerprint) { to.Batches = append(to.Batches, f) })
+}
+
+// FingerprintSum is like Fingerprints, but leaves Batches empty.
+func (l *Log) FingerprintSum(wanted OffsetRange) (Fingerprints, error) {
+	return l.fingerprints(wanted, func(*Fingerprints, Fingerprint) {})
+}
+
+func (l *Log) fingerprints(wanted OffsetRange, list func(*Fingerprints, Fingerprint)) (found Fingerprints, err error) {
 	err = l.withView(func(v *view) error {
 		found = Fingerprints{Covers: l.firstUndamaged(wanted.intersect(OffsetRange{Start: v.start, End: v.leo}))}
 		if found.Covers.empty() {
@@ -80,7 +104,7 @@ func (l *Log) Fingerprints(wanted OffsetRange) (found Fingerprints, err error) {
 		}
 		i := v.floor(found.Covers.Start)
 		found.Covers.End = min(found.Covers.End, v.endOf(i))
-		if err := v.segments[i].addFingerprints(&found, v.sizeOf(i)); err != nil {
+		if err := v.segments[i].addFingerprints(&found, v.sizeOf(i), list); err != nil {
 			return l.readError(v.segments[i], err)
 		}
 		return nil
@@ -88,7 +112,7 @@ func (l *Log) Fingerprints(wanted OffsetRange) (found Fingerprints, err error) {
 	return found, err
 }
 
-func (s *segment) addFingerprints(to *Fingerprints, size int64) error {
+func (s *segment) addFingerprints(to *Fingerprints, size int64, list func(*Fingerprints, Fingerprint)) error {
 	h, err := s.acquire()
 	if err != nil {
 		return err
@@ -105,13 +129,15 @@ func (s *segment) addFingerprints(to *Fingerprints, size int64) error {
 		if w.header.BaseOffset < next {
 			return fmt.Errorf("%w: base offset %d is too low", ErrInvalidBatch, w.header.BaseOffset)
 		}
-		if len(to.Batches) == maxFingerprints || to.ReadBytes >= scanBuffer {
+		if to.ReadBytes >= scanBuffer {
 			to.Covers.End = next
 			break
 		}
-		to.Batches = append(to.Batches, fingerprintOf(&w.header))
+		f := fingerprintOf(&w.header)
+		list(to, f)
+		to.Sum += f.hash()
 		to.Bytes += w.size
-		to.ReadBytes += min(int(w.size), headerReadBytes)
+		to.ReadBytes += min(max(int(w.size), minHeaderReadBytes), headerReadBytes)
 		next = w.header.NextOffset()
 	}
 	return w.err

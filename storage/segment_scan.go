@@ -13,6 +13,8 @@ import (
 const (
 	// scanBuffer is how many bytes a scan reads at a time.
 	scanBuffer = 256 << 10
+	// throttledReadBytes replaces it in the background, so that requests never wait long for the processor.
+	throttledReadBytes = 64 << 10
 	// maxBadExtents limits the damaged places of one segment. The last one grows to include all further damage.
 	maxBadExtents = 1024
 	maxGapQueries = 64
@@ -238,7 +240,7 @@ func (w *fileWindow) close() {
 	}
 }
 
-// bytes returns the n bytes at pos, or nil if they can't be read. n is at most scanBuffer.
+// bytes returns the n bytes at pos, or nil if they can't be read. n is at most throttledReadBytes.
 func (w *fileWindow) bytes(pos int64, n int) []byte {
 	if w.err != nil || pos+int64(n) > w.size {
 		return nil
@@ -249,6 +251,7 @@ func (w *fileWindow) bytes(pos int64, n int) []byte {
 		}
 		w.pos, w.data = pos, w.buf[:min(scanBuffer, w.size-pos)]
 		if w.throttle != nil {
+			w.data = w.data[:min(len(w.data), throttledReadBytes)]
 			w.err = w.throttle(len(w.data))
 		}
 		if w.err == nil {
@@ -275,7 +278,7 @@ func (w *fileWindow) headerAt(pos int64) (batch.Header, bool) {
 func (w *fileWindow) validCRC(pos int64, h *batch.Header) bool {
 	crc := uint32(0)
 	for at, end := pos+attributesAt, pos+int64(h.Size()); at < end; {
-		n := min(end-at, scanBuffer)
+		n := min(end-at, throttledReadBytes)
 		if buffered := w.pos + int64(len(w.data)) - at; at >= w.pos && buffered > 0 {
 			n = min(n, buffered)
 		}

@@ -36,6 +36,15 @@ func (p *Partition) Fingerprints(wanted storage.OffsetRange) (storage.Fingerprin
 	return l.Fingerprints(wanted)
 }
 
+// FingerprintSum is like Fingerprints, but lists no batches.
+func (p *Partition) FingerprintSum(wanted storage.OffsetRange) (storage.Fingerprints, error) {
+	l, err := p.logNoWait()
+	if err != nil {
+		return storage.Fingerprints{}, err
+	}
+	return l.FingerprintSum(wanted)
+}
+
 // ReadIntactRemote is like ReadIntact, for the partition's records in the object store. It blocks until they are
 // downloaded.
 func (p *Partition) ReadIntactRemote(

@@ -13,8 +13,8 @@ import (
 type Peer struct {
 	// Name identifies the replica in messages, as in "broker 2".
 	Name string
-	// Fingerprints is like storage.Log.Fingerprints.
-	Fingerprints func(ctx context.Context, wanted storage.OffsetRange) (storage.Fingerprints, error)
+	// Fingerprints and FingerprintSum are like the methods of storage.Log.
+	Fingerprints, FingerprintSum func(ctx context.Context, wanted storage.OffsetRange) (storage.Fingerprints, error)
 }
 
 // DisputeError means that a replica differs from a peer, and that no other peer decides which one is right.
@@ -39,7 +39,7 @@ type Comparison struct {
 // Run compares committed offsets, and reports whether it has turned any into damage (storage.Log.Reject).
 func (c Comparison) Run(ctx context.Context, offsets storage.OffsetRange) (rejected bool, err error) {
 	for len(c.Peers) > 0 && offsets.Start < offsets.End {
-		own, err := c.Log.Fingerprints(offsets)
+		own, err := c.Log.FingerprintSum(offsets)
 		if err != nil || !overlap(own.Covers, offsets) {
 			return rejected, err
 		}
@@ -47,6 +47,13 @@ func (c Comparison) Run(ctx context.Context, offsets storage.OffsetRange) (rejec
 			if err := c.Throttle(own); err != nil {
 				return rejected, err
 			}
+		}
+		if hasSameSum(ctx, c.Peers[0], own) {
+			offsets.Start = own.Covers.End
+			continue
+		}
+		if own, err = c.Log.Fingerprints(offsets); err != nil || !overlap(own.Covers, offsets) {
+			return rejected, err
 		}
 		wrong, found, err := c.vote(ctx, own)
 		if found {
@@ -59,6 +66,21 @@ func (c Comparison) Run(ctx context.Context, offsets storage.OffsetRange) (rejec
 		offsets.Start = own.Covers.End
 	}
 	return rejected, nil
+}
+
+// hasSameSum reports whether a peer is known to have exactly the same batches. That is the usual case, and sending the
+// lists for it would cost more than reading the logs.
+func hasSameSum(ctx context.Context, peer Peer, own storage.Fingerprints) bool {
+	sum := uint64(0)
+	for wanted := own.Covers; wanted.Start < wanted.End; {
+		other, err := peer.FingerprintSum(ctx, wanted)
+		if err != nil || other.Covers.Start != wanted.Start || !overlap(other.Covers, wanted) {
+			return false
+		}
+		sum += other.Sum
+		wanted.Start = other.Covers.End
+	}
+	return sum == own.Sum
 }
 
 // vote asks one peer after the other, until one confirms this part of the log. If none does, it returns the batch that

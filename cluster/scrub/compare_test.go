@@ -28,7 +28,7 @@ func peersOf(self *broker, brokers []*broker) (peers []Peer) {
 			return received, errors.Join(err, json.Unmarshal(testkit.Must(json.Marshal(sent)), &received))
 		}
 		if b != self {
-			peers = append(peers, Peer{Name: "peer", Fingerprints: list})
+			peers = append(peers, Peer{Name: "peer", Fingerprints: list, FingerprintSum: list})
 		}
 	}
 	return peers
@@ -138,6 +138,20 @@ func TestScrubber_completes_the_daily_pass_once_it_could_compare(t *testing.T) {
 			if ended := brokers[0].Stats().LastPassMillis; (ended == 0) != down {
 				t.Fatalf("the peer is down: %v; the last pass ended at %d", down, ended)
 			}
+		}
+	})
+}
+
+func TestComparison_requests_no_lists_from_an_equal_replica(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		brokers := startBrokers(t, 2, 0)
+		peers := peersOf(brokers[0], brokers)
+		peers[0].Fingerprints = func(context.Context, storage.OffsetRange) (storage.Fingerprints, error) {
+			return storage.Fingerprints{}, errors.New("a list was requested")
+		}
+		rejected, err := Comparison{Log: brokers[0].log, Peers: peers}.Run(t.Context(), wholeLog())
+		if rejected || err != nil {
+			t.Errorf("rejected: %v, %v", rejected, err)
 		}
 	})
 }

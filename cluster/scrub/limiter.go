@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/kbroker/kbroker/internal/base/wake"
+	"github.com/kbroker/kbroker/internal/base/yield"
 )
 
 // maxBurst is how far a limiter may run ahead of its rate. It saves a sleep for each small read, and is short enough
@@ -15,6 +16,7 @@ const maxBurst = 5 * time.Millisecond
 // limiter limits the combined rate of its callers. Idle time earns no credit.
 type limiter struct {
 	bytesPerSecond int64
+	yielder        yield.Yielder
 
 	mu sync.Mutex
 	// paidAt is when the bytes so far will be within the rate.
@@ -38,5 +40,6 @@ func (l *limiter) wait(ctx context.Context, bytes int) error {
 	if ahead > maxBurst {
 		wake.Sleep(ctx, ahead)
 	}
+	l.yielder.Yield()
 	return ctx.Err()
 }

@@ -168,6 +168,9 @@ func (l *life) compare(r *hostedReplica, info *metadata.PartitionInfo) {
 			c.Peers = append(c.Peers, scrub.Peer{
 				Fingerprints: func(_ context.Context, wanted storage.OffsetRange) (storage.Fingerprints, error) {
 					return other.p.Fingerprints(wanted)
+				},
+				FingerprintSum: func(_ context.Context, wanted storage.OffsetRange) (storage.Fingerprints, error) {
+					return other.p.FingerprintSum(wanted)
 				}})
 		}
 	}
