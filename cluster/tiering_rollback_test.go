@@ -11,9 +11,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/tier"
 	"github.com/kbroker/kbroker/internal/objectstore/storetest"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
-	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/batch"
-	"github.com/kbroker/kbroker/storage/batch/batchtest"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
@@ -313,18 +311,13 @@ func TestTiering_reattaching_rejects_another_outcome_of_a_transaction(t *testing
 	for _, stored := range outcomes {
 		for _, local := range outcomes {
 			withBothCopies(t, func(n *tieredNode, _ string) {
-				end := func(outcome batch.ControlType) {
-					marker := batchtest.Parse(batch.EndTxnMarker(n.WallMillis(), 7, 0, outcome, 0))
-					testkit.Must(n.p().Append(replica.AppendRequest{Batch: marker, Acks: -1, Origin: storage.OriginCoordinator}))
-					rounds(2)
-				}
 				testkit.Must(n.p().Append(replica.AppendRequest{Batch: producerBatch(0, true), Acks: -1}))
 				testkit.Check(n.t, n.RollTopic("t"))
 				earlier := n.snapshot()
-				end(stored)
+				n.endTransaction(stored)
 				n.stop()
 				n.restart(earlier, n.store.faulty())
-				end(local)
+				n.endTransaction(local)
 				if stored == local { // the records were uploaded again
 					n.resolve(tier.Reattach, "doesn't use 1 object")
 				} else {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"maps"
 	"path"
+	"slices"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/replica"
@@ -111,7 +112,8 @@ func unchanged(p *replica.Partition, v replica.LeaderView) bool {
 	return ok && now.LeaderEpoch == v.LeaderEpoch && now.Remote.Version == v.Remote.Version
 }
 
-// explains reports whether the metadata accounts for an object, or the leader's log has all of its records.
+// explains reports whether the metadata accounts for an object, or the leader's log has all of its records and
+// their outcomes.
 func (m *Manager) explains(
 	ctx context.Context, img *metadata.Image, l *storage.Log, k metadata.RemoteKey,
 ) (bool, error) {
@@ -125,6 +127,9 @@ func (m *Manager) explains(
 	}
 	if max(s.Base, remote.Next()) < l.LogStartOffset() || s.End > l.LogEndOffset() {
 		return false, nil
+	}
+	if slices.ContainsFunc(l.Producers(), func(p storage.ProducerInfo) bool { return openAt(p, s.End-1) }) {
+		return false, nil // only the object knows how that transaction has ended
 	}
 	r := &recovery{store: m.cfg.Store, storeID: img.RemoteStoreID()}
 	same, err := r.sameHistory(ctx, partitionID{k.Topic, k.Partition}, s, l, s.End-1)
@@ -161,13 +166,18 @@ func sameOutcomes(offset int64, stored, local []storage.AbortedTxn, producers []
 			}
 		}
 		for _, p := range producers {
-			if p.CurrentTxnStartOffset >= 0 && p.CurrentTxnStartOffset <= offset {
+			if openAt(p, offset) {
 				delete(ids, p.ProducerID)
 			}
 		}
 		return ids
 	}
 	return maps.Equal(aborted(stored), aborted(local))
+}
+
+// openAt reports whether a producer has an open transaction that began at or before an offset.
+func openAt(p storage.ProducerInfo, offset int64) bool {
+	return p.CurrentTxnStartOffset >= 0 && p.CurrentTxnStartOffset <= offset
 }
 
 // sameBatch reports whether an object and a log have the same batch at an offset. If so, they have the same history up

@@ -61,6 +61,9 @@ func (r *recovery) conflicts(
 		}
 		footers = append(footers, footer)
 	}
+	if !sameOutcomes(offset, footers[0].Aborted, footers[1].Aborted, nil) {
+		return true, nil
+	}
 	if footers[0].SameBatches(footers[1]) {
 		return false, nil
 	}

@@ -1,0 +1,60 @@
+package cluster
+
+import (
+	"testing"
+
+	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/cluster/tier"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
+	"github.com/kbroker/kbroker/storage"
+	"github.com/kbroker/kbroker/storage/batch"
+	"github.com/kbroker/kbroker/storage/batch/batchtest"
+	"github.com/kbroker/kbroker/storage/vfs"
+)
+
+func (n *tieredNode) endTransaction(outcome batch.ControlType) {
+	marker := batchtest.Parse(batch.EndTxnMarker(n.WallMillis(), 7, 0, outcome, 0))
+	testkit.Must(n.p().Append(replica.AppendRequest{Batch: marker, Acks: -1, Origin: storage.OriginCoordinator}))
+	rounds(2)
+}
+
+// uploadTransaction uploads the record of a transaction without its marker, and stops the node. It returns the disk
+// from before the marker. Nothing but the object shows that this disk is outdated.
+func (n *tieredNode) uploadTransaction(outcome batch.ControlType) *vfs.Mem {
+	testkit.Must(n.p().Append(replica.AppendRequest{Batch: producerBatch(0, true), Acks: -1}))
+	testkit.Check(n.t, n.RollTopic("t"))
+	earlier := n.snapshot()
+	n.endTransaction(outcome)
+	n.stop()
+	testkit.Check(n.t, tier.RemoveAll(n.t.Context(), &n.store.Memory, n.Image().RemoteStoreID()+"/claims"))
+	return earlier
+}
+
+func TestTiering_reattaching_ends_a_reopened_transaction_as_its_object_records(t *testing.T) {
+	for stored, late := range map[batch.ControlType]batch.ControlType{
+		batch.ControlAbort: batch.ControlCommit, batch.ControlCommit: batch.ControlAbort,
+	} {
+		withBothCopies(t, func(n *tieredNode, _ string) {
+			n.restart(n.uploadTransaction(stored), n.store.faulty())
+			n.resolve(tier.Reattach)
+			n.endTransaction(late)
+			aborted := testkit.Must(n.p().OpenedLog().AbortedTxns(8, 9))
+			if (len(aborted) > 0) != (stored == batch.ControlAbort) {
+				n.t.Errorf("the object records the marker %d, and the log has aborted %v", stored, aborted)
+			}
+		})
+	}
+}
+
+func TestTiering_an_object_that_differs_only_in_an_outcome_is_kept(t *testing.T) {
+	withBothCopies(t, func(n *tieredNode, _ string) {
+		earlier := n.uploadTransaction(batch.ControlCommit)
+		key := n.store.segments(n.Image())[3]
+		committed := testkit.Must(n.store.Get(n.t.Context(), key, 1<<20))
+		n.loseObject(key)
+		n.restart(earlier, n.store.faulty())
+		n.endTransaction(batch.ControlAbort)
+		testkit.Check(n.t, n.store.Put(n.t.Context(), key, committed))
+		n.wantObjectsKept([]string{key})
+	})
+}
