@@ -58,3 +58,25 @@ func TestTiering_an_object_that_differs_only_in_an_outcome_is_kept(t *testing.T)
 		n.wantObjectsKept([]string{key})
 	})
 }
+
+func TestTiering_reattaching_keeps_the_local_records_before_the_first_object(t *testing.T) {
+	for name, firstUploaded := range map[string]int64{"they overlap": 1, "the local log ends earlier": 3} {
+		t.Run(name, func(t *testing.T) {
+			withTieredNode(t, []string{"retention.ms", "-1"}, func(n *tieredNode) {
+				n.write(1)
+				rounds(2)
+				earlier := n.snapshot()
+				n.write(2)
+				testkit.Must(n.p().DeleteRecords(firstUploaded))
+				rounds(2)
+				n.stop()
+				n.restart(earlier, n.store.faulty())
+				n.resolve(tier.Reattach, "would delete the records from offset 0")
+				testkit.Must(n.p().DeleteRecords(min(firstUploaded, 2)))
+				n.resolve(tier.Reattach)
+				n.written = n.written[:4]
+				n.want(firstUploaded, 4, 4)
+			})
+		})
+	}
+}

@@ -239,8 +239,7 @@ func (a *reattachment) planExistingLog(
 		a.reject(id, format, args...)
 		return nil
 	}
-	p := a.leaderOf(id, info)
-	if p == nil {
+	if a.leaderOf(id, info) == nil {
 		return nil
 	}
 	own := describeLog(info)
@@ -249,16 +248,14 @@ func (a *reattachment) planExistingLog(
 	own.Start = max(own.Start, min(a.deletedBelow(id, described), readable))
 	l, err := a.f.recovery.continueLog(ctx, id, own, nil)
 	if err == nil && described.Start > own.Start && (len(l.Losses) > 0 || described.End > l.End) {
-		if readable < described.Start {
-			return reject("its objects continue a log that starts at offset %d, so reattaching them would delete the records "+
-				"from offset %d. Save those, delete them with kafka-delete-records, and run the command again",
-				described.Start, readable)
-		}
 		own.Start = described.Start // it has also deleted objects that this metadata never listed
 		l, err = a.f.recovery.continueLog(ctx, id, own, nil)
 	}
 	if err != nil {
 		return err
+	}
+	if info.Remote.Empty() && len(l.Segments) > 0 && len(l.Losses) == 0 { // a remote log starts with its first object
+		l.Start = max(l.Start, l.Segments[0].Base)
 	}
 	if described.End > l.End {
 		l.Losses = append(l.Losses, fmt.Sprintf("no object continues its log at offset %d", l.End))
@@ -266,29 +263,45 @@ func (a *reattachment) planExistingLog(
 	if len(l.Losses) > 0 {
 		return reject("%s. %s", l.Losses[0], restoreAdvice)
 	}
+	if len(l.Segments) == 0 {
+		l.Start = own.Start
+	}
+	if readable < l.Start {
+		return reject("its objects continue a log that starts at offset %d, so reattaching them would delete the records "+
+			"from offset %d. Save those, delete them with kafka-delete-records, and run the command again", l.Start, readable)
+	}
 	if len(l.Segments) == 0 { // the objects are incomplete uploads, or expired
-		l.Start = min(own.Start, next)
+		l.Start = min(l.Start, next)
 		a.add(id, &l, info)
 		return nil
 	}
+	return a.planSegments(ctx, id, info, &l)
+}
+
+// planSegments adds the segments of l to a partition that this broker leads, unless that would lose local records.
+func (a *reattachment) planSegments(
+	ctx context.Context, id partitionID, info *metadata.PartitionInfo, l *RecoveredLog,
+) error {
+	p := a.f.led[id]
 	local, epoch, err := p.PauseLeading()
 	if err != nil || epoch != info.LeaderEpoch {
 		p.ResumeLeading()
-		return reject("its leadership is changing. Run the command again")
+		a.reject(id, "its leadership is changing. Run the command again")
+		return nil
 	}
-	same, err := a.agrees(ctx, id, local, next, l.Segments)
-	if err != nil || !same {
-		p.ResumeLeading()
-		if err != nil {
-			return err
-		}
-		return reject("its log has other records than the objects with offsets %d to %d, or other transaction outcomes. %s",
+	same, err := a.agrees(ctx, id, local, info.Remote.Next(), l.Segments)
+	if err == nil && same {
+		a.paused = append(a.paused, p)
+		l.leaderEpoch = max(l.leaderEpoch, local.LatestEpoch()+1)
+		a.add(id, l, info)
+		return nil
+	}
+	p.ResumeLeading()
+	if err == nil {
+		a.reject(id, "its log has other records than the objects with offsets %d to %d, or other transaction outcomes. %s",
 			l.Segments[0].Base, l.End-1, restoreAdvice)
 	}
-	a.paused = append(a.paused, p)
-	l.leaderEpoch = max(l.leaderEpoch, local.LatestEpoch()+1)
-	a.add(id, &l, info)
-	return nil
+	return err
 }
 
 // agrees reports whether attaching the segments loses none of a local log's records from the offset next on.
