@@ -3,6 +3,7 @@ package cluster
 import (
 	"testing"
 
+	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/replica"
 	"github.com/kbroker/kbroker/cluster/tier"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
@@ -79,4 +80,40 @@ func TestTiering_reattaching_keeps_the_local_records_before_the_first_object(t *
 			})
 		})
 	}
+}
+
+func TestTiering_reattaching_replaces_a_corrupt_object_with_the_local_records(t *testing.T) {
+	withBothCopies(t, func(n *tieredNode, _ string) {
+		earlier := n.snapshot()
+		n.write(2)
+		testkit.Check(n.t, n.RollTopic("t"))
+		rounds(2)
+		n.stop()
+		n.flipBit(n.store.segments(n.Image())[3])
+		n.restart(earlier, n.store.faulty())
+		n.resolve(tier.Reattach)
+		n.want(0, 12, 12)
+	})
+}
+
+func TestTiering_an_object_that_cannot_be_compared_stops_only_its_partition(t *testing.T) {
+	withBothCopies(t, func(n *tieredNode, _ string) {
+		earlier := n.snapshot()
+		mustAppend(n.t, n.p(), "only in the corrupt object")
+		testkit.Check(n.t, n.RollTopic("t"))
+		rounds(2)
+		n.flipBit(n.store.segments(n.Image())[3])
+		n.create("u", 1)
+		n.configure(metadata.ConfigResource{Type: metadata.ResourceTopic, Name: "u"}, metadata.RemoteStorageEnable, "true")
+		mustAppend(n.t, n.partition("u", 0), "a")
+		testkit.Check(n.t, n.RollTopic("u"))
+		rounds(2)
+		n.stop()
+		n.restart(earlier, n.store.faulty())
+		n.resolve(tier.Reattach, "t-0: its log may have the only copy")
+		n.want(0, 0, 6)
+		if got := readBothTiers(n.t, n.partition("u", 0), 0); len(got) != 1 {
+			n.t.Errorf("the other topic has %q", got)
+		}
+	})
 }

@@ -143,16 +143,33 @@ func (m *Manager) explains(
 func (r *recovery) sameHistory(
 	ctx context.Context, id partitionID, s metadata.RemoteSegment, l *storage.Log, offset int64,
 ) (bool, error) {
-	if same, err := r.sameBatch(ctx, id, s, l, offset); err != nil || !same {
-		return false, err
-	}
 	footer, err := r.readFooter(ctx, id, s)
 	if err != nil {
+		return false, err
+	}
+	same, err := r.sameBatch(ctx, id, s, l, offset)
+	if errors.Is(err, object.ErrCorrupt) && hasBlock(l, footer.SumAt(offset)) {
+		same, err = true, nil
+	}
+	if err != nil || !same {
 		return false, err
 	}
 	producers := l.Producers() // first, so that a transaction that is aborted meanwhile doesn't look committed
 	aborted, err := l.AbortedTxns(offset, offset+1)
 	return sameOutcomes(offset, footer.Aborted, aborted, producers), err
+}
+
+// hasBlock reports whether a log is known to have all the batches of a block.
+func hasBlock(l *storage.Log, sum object.BlockSum) bool {
+	var batches []byte
+	for rest := sum.Offsets; int64(len(batches)) < sum.Bytes; {
+		part, err := l.ReadIntact(rest, readBytes)
+		if err != nil || len(part.Records) == 0 {
+			return false
+		}
+		batches, rest.Start = append(batches, part.Records...), part.Covers.End
+	}
+	return sum.Matches(batches)
 }
 
 // sameOutcomes reports whether two histories that are equal up to an offset have ended the transactions that were open

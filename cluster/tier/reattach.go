@@ -290,6 +290,9 @@ func (a *reattachment) planSegments(
 		return nil
 	}
 	same, err := a.agrees(ctx, id, local, info.Remote.Next(), l.Segments)
+	if err == nil && same && local.LogEndOffset() < l.End {
+		err = a.secureLocalRecords(ctx, p, l)
+	}
 	if err == nil && same {
 		a.paused = append(a.paused, p)
 		l.leaderEpoch = max(l.leaderEpoch, local.LatestEpoch()+1)
@@ -297,11 +300,36 @@ func (a *reattachment) planSegments(
 		return nil
 	}
 	p.ResumeLeading()
+	if isMissingOrCorrupt(err) {
+		a.reject(id, "its log may have the only copy of some records: %v. Put that object back. The others stay in the "+
+			"store. %s", err, restoreAdvice)
+		return nil
+	}
 	if err == nil {
 		a.reject(id, "its log has other records than the objects with offsets %d to %d, or other transaction outcomes. %s",
 			l.Segments[0].Base, l.End-1, restoreAdvice)
 	}
 	return err
+}
+
+// secureLocalRecords checks the objects that are about to take the place of a local log with the same history, and
+// builds the corrupt ones again.
+func (a *reattachment) secureLocalRecords(ctx context.Context, p *replica.Partition, l *RecoveredLog) error {
+	local := storage.OffsetRange{Start: p.OpenedLog().LogStartOffset(), End: p.OpenedLog().LogEndOffset()}
+	for _, s := range overlapping(&metadata.RemoteLog{Segments: l.Segments}, local) {
+		k := remoteKey(p, s)
+		err := a.m.download(ctx, keyOf(a.op.StoreID, k), k)
+		if isMissingOrCorrupt(err) && hasRecordsOf(p, s) {
+			if _, replaceErr := a.m.replace(ctx, p, s); replaceErr != nil {
+				return fmt.Errorf("%w; replacing it: %w", err, replaceErr)
+			}
+			a.done = append(a.done, fmt.Sprintf("%v: replaced the corrupt object with offsets %d to %d with the records on "+
+				"this broker's disk", p.Name(), s.Base, s.End-1))
+		} else if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // agrees reports whether attaching the segments loses none of a local log's records from the offset next on.

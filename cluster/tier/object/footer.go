@@ -89,3 +89,26 @@ func (f *Footer) block(ctx context.Context, n int) (*block, error) {
 	b, err := f.source.block(ctx, info, make([]byte, info.bytes))
 	return b, f.source.named(err)
 }
+
+// BlockSum identifies the batches of a block, even if the block itself is corrupt.
+type BlockSum struct {
+	Offsets  storage.OffsetRange
+	Bytes    int64
+	checksum uint32
+}
+
+// SumAt describes the block that is nearest to the offset.
+func (f *Footer) SumAt(offset int64) BlockSum {
+	n := min(f.index.blockOf(offset), len(f.index.blocks)-1)
+	info, start := f.index.blocks[n], f.source.seg.Base
+	if n > 0 {
+		start = f.index.blocks[n-1].nextOffset
+	}
+	return BlockSum{Offsets: storage.OffsetRange{Start: start, End: info.nextOffset}, Bytes: info.bytes,
+		checksum: info.checksum}
+}
+
+// Matches reports whether these are the batches that were uploaded as the block.
+func (s BlockSum) Matches(batches []byte) bool {
+	return int64(len(batches)) == s.Bytes && checksum(batches) == s.checksum
+}
