@@ -87,7 +87,10 @@ func (n *Node) repairSources(r scrub.Replica) []scrub.Source {
 			Read: func(ctx context.Context, wanted storage.OffsetRange) (storage.IntactRecords, error) {
 				ctx, cancel := context.WithTimeout(ctx, repairReadTimeout)
 				defer cancel()
-				return p.ReadIntactRemote(ctx, wanted, repairChunkBytes)
+				if n.tier == nil {
+					return storage.IntactRecords{}, replica.ErrRemoteUnavailable
+				}
+				return n.tier.ReadIntact(ctx, p, wanted, repairChunkBytes)
 			}})
 	}
 	return append(inSync, others...)

@@ -10,6 +10,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/tier"
 	"github.com/kbroker/kbroker/internal/objectstore/storetest"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
+	"github.com/kbroker/kbroker/storage"
 )
 
 // withBothCopies runs a test with a node that has offsets 0 to 5 on disk and in three objects. key is the second one.
@@ -232,6 +233,30 @@ func TestTiering_a_corrupt_description_is_written_again(t *testing.T) {
 			if len(found.Topics) != 1 {
 				n.t.Errorf("a restore finds %+v", found)
 			}
+		})
+	}
+}
+
+// A scrub gives up records only if every source responds that it lacks them.
+func TestTiering_a_repair_tells_a_lost_object_from_a_failing_store(t *testing.T) {
+	for state, damage := range objectDamages {
+		t.Run(state, func(t *testing.T) {
+			withBothCopies(t, func(n *tieredNode, key string) {
+				damage(n, key)
+				read := func(end int64) (storage.IntactRecords, error) {
+					return n.repairSources(n.p())[0].Read(n.t.Context(), storage.OffsetRange{Start: 2, End: end})
+				}
+				if got, err := read(4); err != nil || got.Covers.End > got.Covers.Start {
+					n.t.Errorf("the lost offsets: %v, %v", got.Covers, err)
+				}
+				if got, err := read(6); err != nil || got.Covers != (storage.OffsetRange{Start: 4, End: 6}) {
+					n.t.Errorf("with the next object: %v, %v", got.Covers, err)
+				}
+				n.store.fault.Store(new(func(storetest.Call) storetest.Fault { return storetest.Fail }))
+				if _, err := read(4); err == nil {
+					n.t.Error("a store that is down counts as one without the records")
+				}
+			})
 		})
 	}
 }

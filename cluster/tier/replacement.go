@@ -158,7 +158,7 @@ func rebuild(
 	for next := s.Base; next < s.End && w.Bytes() <= s.Bytes; {
 		part, err := l.ReadIntact(storage.OffsetRange{Start: next, End: s.End}, readBytes)
 		if err == nil && (part.Covers.Start != next || part.Covers.End <= next) {
-			err = errOtherRecords
+			err = errSomeRecords
 		}
 		if err == nil {
 			err = w.Append(part.Records)
