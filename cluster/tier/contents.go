@@ -28,6 +28,16 @@ func (c Contents) BlockAt(ctx context.Context, s metadata.RemoteSegment, offset 
 	return batches, asUnreadable(err)
 }
 
+// SumAt describes the block that BlockAt returns.
+func (c Contents) SumAt(ctx context.Context, s metadata.RemoteSegment, offset int64) (object.BlockSum, error) {
+	r := &recovery{store: c.Store, storeID: s.Origin}
+	footer, err := r.readFooter(ctx, partitionID{c.Topic, c.Partition}, s)
+	if err != nil {
+		return object.BlockSum{}, asUnreadable(err)
+	}
+	return footer.SumAt(offset), nil
+}
+
 // Aborted returns the aborted transactions that overlap a segment. All other transactions in it were committed, because
 // only records below the last stable offset are copied.
 func (c Contents) Aborted(ctx context.Context, s metadata.RemoteSegment) ([]storage.AbortedTxn, error) {

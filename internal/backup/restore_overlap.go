@@ -89,10 +89,11 @@ func (t *tieredPlanner) compare(ctx context.Context, o *overlap) error {
 	}
 	last := min(o.backup.End, chunks[len(chunks)-1].End) - 1
 	before := sort.Search(len(segments), func(i int) bool { return segments[i].Base > last })
-	block, err := o.contents.BlockAt(ctx, segments[max(before-1, 0)], last)
+	nearest := segments[max(before-1, 0)]
+	block, err := o.contents.BlockAt(ctx, nearest, last)
 	if errors.Is(err, tier.ErrUnreadable) {
 		o.unreadable = err
-		return nil
+		return t.compareSum(ctx, o, nearest, last)
 	}
 	if err != nil {
 		return fmt.Errorf("reading tiered storage: %w", err)
@@ -107,6 +108,29 @@ func (t *tieredPlanner) compare(ctx context.Context, o *overlap) error {
 		return true
 	}})
 	o.conflict = firstConflict(backedUp, stored)
+	return err
+}
+
+// compareSum clears o.unreadable if the checksum of a corrupt block shows that the backup has all its batches.
+func (t *tieredPlanner) compareSum(ctx context.Context, o *overlap, s metadata.RemoteSegment, offset int64) error {
+	sum, err := o.contents.SumAt(ctx, s, offset)
+	if errors.Is(err, tier.ErrUnreadable) {
+		return nil
+	}
+	if err != nil {
+		return fmt.Errorf("reading tiered storage: %w", err)
+	}
+	var batches []byte
+	chunks := nearestChunks(t.plan.chunks(o.backup), sum.Offsets.Start, sum.Offsets.End)
+	err = t.runScan(ctx, &scan{chunks: chunks, visit: func(h batch.Header, b []byte) bool {
+		if h.NextOffset() > sum.Offsets.Start && h.BaseOffset <= offset {
+			batches = append(batches, b...)
+		}
+		return int64(len(batches)) < sum.Bytes
+	}})
+	if sum.Matches(batches) {
+		o.unreadable = nil
+	}
 	return err
 }
 
