@@ -16,6 +16,12 @@ type snapshot struct {
 	highWatermark, lastStable int64
 }
 
+// RetainedStart returns the offset below which retention deletes a remote log's records, whatever the local log has.
+func RetainedStart(remote *metadata.RemoteLog, config storage.LogConfig, now int64) int64 {
+	start, _ := (&snapshot{config: config, remote: remote}).retainedStart(now)
+	return start
+}
+
 // retainedStart returns the log start offset after retention.ms and retention.bytes are applied to both tiers, and how
 // many remote segments that removes. The offset is remote.Start if nothing has expired.
 func (s *snapshot) retainedStart(now int64) (start int64, segments int) {

@@ -108,7 +108,11 @@ func (r *run) makePlan() (err error) {
 			return err
 		}
 	}
-	return r.preserveRetention()
+	if err := r.preserveRetention(); err != nil {
+		return err
+	}
+	r.noteExpiringTiered()
+	return nil
 }
 
 // selectsTopic reports whether a topic is to be imported.

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/cluster/quorum"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
@@ -56,5 +58,24 @@ func TestRun_does_not_silently_leave_tiered_records_behind(t *testing.T) {
 				t.Errorf("with the loss accepted: %v\n%s", err, out)
 			}
 		})
+	}
+}
+
+func TestRecovery_warns_of_tiered_records_that_will_expire(t *testing.T) {
+	for retention, warns := range map[string]bool{"-1": false, "1000": true} {
+		fsys := vfs.NewMem(vfs.MemOptions{})
+		dir := survivor(t, fsys, 2, 9, 2)
+		orders := metadata.ConfigResource{Type: metadata.ResourceTopic, Name: "orders"}
+		img, _, err := testkit.Must(quorum.ReadImage(fsys, dir, 2)).Apply(30, []metadata.Record{
+			metadata.ConfigRecord{Resource: orders, Key: metadata.RemoteStorageEnable, Value: new("true")},
+			metadata.ConfigRecord{Resource: orders, Key: "retention.ms", Value: &retention},
+			metadata.RemoteLogRecord{TopicID: topicID("orders"), Version: 1, End: 4,
+				Added: []metadata.RemoteSegment{{End: 4, Bytes: 1, ObjectBytes: 2, MaxTimestamp: 1}}}})
+		testkit.Check(t, errors.Join(err, fsys.RemoveAll(dir+"/"+quorum.MetadataTopic+"-0")))
+		testkit.Check(t, quorum.SeedImage(fsys, dir, img, 2))
+		_, out, err := adoptAll(t, fsys, from(dir))
+		if err != nil || strings.Contains(out, "when the broker starts: orders-0 offsets 0 to 3") != warns {
+			t.Errorf("with retention.ms=%s: %v\n%s", retention, err, out)
+		}
 	}
 }
