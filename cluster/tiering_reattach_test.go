@@ -6,6 +6,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/replica"
 	"github.com/kbroker/kbroker/cluster/tier"
+	"github.com/kbroker/kbroker/internal/objectstore/storetest"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/batch"
@@ -114,6 +115,25 @@ func TestTiering_an_object_that_cannot_be_compared_stops_only_its_partition(t *t
 		n.want(0, 0, 6)
 		if got := readBothTiers(n.t, n.partition("u", 0), 0); len(got) != 1 {
 			n.t.Errorf("the other topic has %q", got)
+		}
+	})
+}
+
+func TestTiering_retention_waits_after_a_rollback_to_before_the_first_upload(t *testing.T) {
+	withTieredNode(t, []string{"retention.ms", "60000"}, func(n *tieredNode) {
+		n.write(1)
+		rounds(2)
+		earlier := n.snapshot()
+		n.set("retention.ms", "-1")
+		testkit.Check(n.t, n.RollTopic("t"))
+		rounds(100)
+		n.stop()
+		n.store.fault.Store(new(func(storetest.Call) storetest.Fault { return storetest.Fail }))
+		n.restart(earlier, n.store.faulty())
+		rounds(5)
+		n.store.fault.Store(nil)
+		if start := n.remote().Start; start != 0 {
+			n.t.Errorf("the log starts at %d", start)
 		}
 	})
 }

@@ -286,7 +286,7 @@ func (m *Manager) expire(ctx context.Context, p *replica.Partition) (moved bool,
 	if start == s.remote.Start {
 		return false, nil
 	}
-	if len(s.remote.Segments) > 0 {
+	if m.node.Image().RemoteStoreID() != "" { // even an empty remote log may have had objects before a rollback
 		if err := m.checkRollback(ctx); err != nil {
 			return false, err
 		}
