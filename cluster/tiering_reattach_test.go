@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
@@ -136,4 +137,31 @@ func TestTiering_retention_waits_after_a_rollback_to_before_the_first_upload(t *
 			n.t.Errorf("the log starts at %d", start)
 		}
 	})
+}
+
+func TestTiering_reattaching_deletes_no_object_that_it_leaves_out(t *testing.T) {
+	for _, uploads := range []int{1, 2} {
+		withBothCopies(t, func(n *tieredNode, _ string) {
+			earlier := n.snapshot()
+			n.store.fault.Store(new(func(c storetest.Call) storetest.Fault {
+				if c.Method == "put" && strings.Contains(c.Name, "/topics/") {
+					return storetest.Fail
+				}
+				return storetest.None
+			}))
+			mustAppend(n.t, n.p(), "later")
+			n.write(uploads)
+			rounds(2)
+			n.stop()
+			n.store.fault.Store(nil)
+			key := n.store.segments(n.Image())[2+uploads]
+			data := testkit.Must(n.store.Get(n.t.Context(), key, 1<<20))
+			testkit.Check(n.t, n.store.Put(n.t.Context(), key, data[:len(data)-1]))
+			n.restart(earlier, n.store.faulty())
+			n.resolve(tier.Reattach, "can't explain 1 object")
+			n.wantObjectsKept([]string{key})
+			testkit.Check(n.t, n.store.Put(n.t.Context(), key, data))
+			n.resolve(tier.Reattach)
+		})
+	}
 }

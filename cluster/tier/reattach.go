@@ -348,6 +348,12 @@ func (a *reattachment) agrees(
 }
 
 func (a *reattachment) add(id partitionID, l *RecoveredLog, old *metadata.PartitionInfo) {
+	// Skipping the version of an object makes it garbage. Only discard may do that to records that the log lacks.
+	for _, s := range a.f.recovery.stored[""][id] {
+		if s.End > l.End && s.Version >= l.nextVersion {
+			l.version = l.nextVersion
+		}
+	}
 	a.op.Logs = append(a.op.Logs, l.Attached(id.partition, old))
 	done := "has no complete objects to reattach"
 	if len(l.Segments) > 0 {

@@ -103,6 +103,8 @@ type RecoveredLog struct {
 	// version and leaderEpoch are higher than those of all the partition's objects.
 	version     int64
 	leaderEpoch int32
+	// nextVersion is the version of an upload that continues Segments.
+	nextVersion int64
 }
 
 // Lacks reports whether the log has lost objects with offsets in the range [from, upTo).
@@ -358,13 +360,13 @@ func (r *recovery) continueLog(
 	for _, gap := range state.gapsBefore(later) {
 		l.Losses = append(l.Losses, fmt.Sprintf("no object has offsets %d to %d", gap[0], gap[1]))
 	}
-	reached := state.Version
+	l.nextVersion = state.Version
 	if len(later) > 0 {
-		reached = later[len(later)-1].Version + 1
+		l.nextVersion = later[len(later)-1].Version + 1
 	}
 	for _, s := range r.stored[""][id] {
 		l.version, l.leaderEpoch = max(l.version, s.Version+1), max(l.leaderEpoch, s.LeaderEpoch)
-		if s.Version > reached && s.End > state.Start {
+		if s.Version > l.nextVersion && s.End > state.Start {
 			l.Unused++
 		}
 	}
