@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"path"
 	"strings"
 	"testing"
 
@@ -164,4 +165,24 @@ func TestTiering_reattaching_deletes_no_object_that_it_leaves_out(t *testing.T) 
 			n.resolve(tier.Reattach)
 		})
 	}
+}
+
+func TestTiering_reattaching_resumes_no_retention_that_a_corrupt_description_may_have_raised(t *testing.T) {
+	withTieredNode(t, []string{"retention.ms", "60000"}, func(n *tieredNode) {
+		n.write(2)
+		rounds(2)
+		earlier := n.snapshot()
+		n.set("retention.ms", "-1")
+		rounds(100)
+		n.stop()
+		dir := n.Image().RemoteStoreID() + "/topics"
+		description := dir + "/" + testkit.Must(n.store.List(n.t.Context(), dir))[0].Name
+		n.flipBit(description)
+		keys := n.store.segments(n.Image())
+		n.restart(earlier, n.store.faulty())
+		n.resolve(tier.Reattach, "may have had a longer retention", path.Base(description))
+		n.wantObjectsKept(keys)
+		n.loseObject(description)
+		n.resolve(tier.Reattach)
+	})
 }

@@ -38,6 +38,10 @@ type reattachment struct {
 }
 
 func (m *Manager) reattach(ctx context.Context, f *findings, report *Report) error {
+	for _, bad := range f.badDescriptions {
+		report.Problems = append(report.Problems, bad+". It may have had a longer retention. Check the topic's configs, "+
+			"then delete that description and run the command again")
+	}
 	missing := groupByPartition(f.missing)
 	for _, id := range f.topics() {
 		a := &reattachment{m: m, f: f, missing: missing, topic: f.img.TopicByID(id),

@@ -56,6 +56,8 @@ type findings struct {
 	superseded []metadata.RemoteKey
 	// descriptions has the descriptions of the topics in disputed, and those that another history has written.
 	descriptions map[metadata.TopicID]*description
+	// badDescriptions has a message for each description that may belong in descriptions, but is corrupt.
+	badDescriptions []string
 	// led has the partitions that this broker leads.
 	led map[partitionID]*replica.Partition
 }
@@ -179,7 +181,8 @@ func (m *Manager) readDisputedDescriptions(ctx context.Context, f *findings) err
 	if len(f.foreignClaims) == 0 { // then the sweeper may be replacing the others
 		maps.DeleteFunc(names, func(id metadata.TopicID, _ []string) bool { return f.disputed[id] == nil })
 	}
-	descriptions, _, err := f.recovery.readDescriptions(ctx, names)
+	descriptions, unreadable, err := f.recovery.readDescriptions(ctx, names)
+	f.badDescriptions = unreadable
 	for _, d := range descriptions {
 		if f.disputed[d.id] != nil || !knowsClaim(f.img, d.Claim) {
 			f.descriptions[d.id] = d
