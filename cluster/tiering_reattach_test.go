@@ -186,3 +186,19 @@ func TestTiering_reattaching_resumes_no_retention_that_a_corrupt_description_may
 		n.resolve(tier.Reattach)
 	})
 }
+
+func TestTiering_a_corrupt_block_does_not_make_other_records_garbage(t *testing.T) {
+	withBothCopies(t, func(n *tieredNode, _ string) {
+		earlier := n.snapshot()
+		mustAppend(n.t, n.p(), "lost")
+		n.write(1)
+		rounds(2)
+		n.stop()
+		testkit.Check(n.t, tier.RemoveAll(n.t.Context(), &n.store.Memory, n.Image().RemoteStoreID()+"/claims"))
+		key := n.store.segments(n.Image())[3]
+		n.flipBit(key)
+		n.restart(earlier, n.store.faulty())
+		n.write(2)
+		n.wantObjectsKept([]string{key})
+	})
+}

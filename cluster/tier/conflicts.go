@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -47,7 +48,8 @@ func (r *recovery) conflicts(
 	var footers []*object.Footer
 	var batches [][]byte
 	pair := []metadata.RemoteSegment{s, from[0]}
-	// An unreadable competitor has nothing to lose. If the listed object is unreadable, the competitor is the last copy.
+	// A competitor without a footer is a failed upload. If the listed object is unreadable, the competitor is the last
+	// copy.
 	failed := func(o metadata.RemoteSegment, err error) (bool, error) {
 		if isMissingOrCorrupt(err) {
 			return o != s, nil
@@ -69,6 +71,9 @@ func (r *recovery) conflicts(
 	}
 	for _, o := range pair {
 		b, err := r.readBatches(ctx, id, o, offset, (*object.Footer).BatchAt)
+		if errors.Is(err, object.ErrCorrupt) { // the checksums differ, and the other records may be intact
+			return true, nil
+		}
 		if err != nil {
 			return failed(o, err)
 		}
