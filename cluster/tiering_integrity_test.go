@@ -260,3 +260,23 @@ func TestTiering_a_repair_tells_a_lost_object_from_a_failing_store(t *testing.T)
 		})
 	}
 }
+
+func TestTiering_a_short_replica_keeps_its_part_of_a_corrupt_object(t *testing.T) {
+	withBothCopies(t, func(n *tieredNode, _ string) {
+		short := n.snapshot()
+		mustAppend(n.t, n.p(), "later")
+		n.write(1)
+		rounds(2)
+		key, current := n.store.segments(n.Image())[3], n.snapshot()
+		n.flipBit(key)
+		n.stop()
+		n.restart(n.replaceMetadata(short, current), n.store.faulty())
+		rounds(3)
+		if start := n.p().OpenedLog().LogStartOffset(); start != 0 {
+			n.t.Fatalf("the local log was reset to offset %d", start)
+		}
+		n.flipBit(key)
+		rounds(12)
+		testkit.Check(n.t, n.p().Serving())
+	})
+}

@@ -122,12 +122,16 @@ func TestTiering_retention_waits_for_the_first_response_of_the_store(t *testing.
 
 // withEarlierMetadata returns the current file system with the metadata log of an earlier one.
 func (n *tieredNode) withEarlierMetadata(earlier *vfs.Mem) vfs.FS {
+	return n.replaceMetadata(n.kill(), earlier)
+}
+
+// replaceMetadata gives fs the metadata log of another file system, and returns it.
+func (n *tieredNode) replaceMetadata(fs, other vfs.FS) vfs.FS {
 	const dir = "/data/__cluster_metadata-0"
-	fs := n.kill()
 	testkit.Check(n.t, errors.Join(fs.RemoveAll(dir), vfs.MakeDurableDir(fs, dir)))
-	for _, e := range testkit.Must(earlier.ReadDir(dir)) {
+	for _, e := range testkit.Must(other.ReadDir(dir)) {
 		name := dir + "/" + e.Name()
-		testkit.Check(n.t, vfs.WriteFile(fs, name, testkit.Must(vfs.ReadFile(earlier, name, 1<<30)), true))
+		testkit.Check(n.t, vfs.WriteFile(fs, name, testkit.Must(vfs.ReadFile(other, name, 1<<30)), true))
 	}
 	return fs
 }

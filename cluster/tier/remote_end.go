@@ -52,22 +52,18 @@ func (m *Manager) LoadRemoteEnd(ctx context.Context, p *replica.Partition, atLea
 	return end, nil
 }
 
-// checkBeforeReset checks the objects that a replica could replace, if it has fallen behind the remote log and is about
-// to drop its own. The other replicas may have deleted their copies long ago.
+// checkBeforeReset checks the objects of which a replica has any offsets, if it has fallen behind the remote log and is
+// about to drop its own. The other replicas may have deleted their copies long ago.
 func (m *Manager) checkBeforeReset(ctx context.Context, p *replica.Partition) error {
 	l := p.OpenedLog()
 	remote := p.RemoteLog()
 	if l == nil || remote.Empty() || l.LogEndOffset() >= remote.End {
 		return nil
 	}
-	var held []metadata.RemoteSegment
-	for _, s := range remote.From(l.LogStartOffset()) {
-		if hasRecordsOf(p, s) {
-			held = append(held, s)
-		}
-	}
+	held := overlapping(remote, storage.OffsetRange{Start: max(l.LogStartOffset(), remote.Start), End: l.LogEndOffset()})
 	if err := m.requireIntact(ctx, p, held...); err != nil {
-		return fmt.Errorf("keeping the local log, which may have the last copy of records: %w", err)
+		return fmt.Errorf("keeping the local log, which may have the last copy of records (to give them up, stop the "+
+			"broker and move the partition's directory away): %w", err)
 	}
 	return nil
 }
