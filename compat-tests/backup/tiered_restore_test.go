@@ -111,6 +111,22 @@ func TestTiered_the_store_alone_restores_the_topics(t *testing.T) {
 	holds(t, b, values[2:5])
 }
 
+func TestTiered_a_check_finds_the_loss_of_an_inherited_object(t *testing.T) {
+	t.Parallel()
+	store := t.TempDir()
+	original := proc.Start(t, tieredFlags(store)...)
+	fillTier(t, original.Addr, 1)
+	awaitDescribed(t, store, `"orders"`, `"never"`)
+	original.Kill()
+	restored, _ := restoredFromTier(t, store)
+	run(t, "tier", "check", "--http", restored.HTTP)
+	testkit.Check(t, os.Remove(objectsIn(store)[0]))
+	refused(t, "the store lacks 1 object", "tier", "check", "--http", restored.HTTP)
+	if out, _ := restored.Command(t, "status", restored.HTTP); strings.Contains(out, "Healthy.") {
+		t.Errorf("the status is:\n%s", out)
+	}
+}
+
 func TestTiered_a_take_over_fences_the_former_owner(t *testing.T) {
 	t.Parallel()
 	store := t.TempDir()
