@@ -56,6 +56,10 @@ func (p *Partition) applyMetadata(info *metadata.PartitionInfo, minInSyncReplica
 		s.checkTier(l)
 	}
 	p.writes.Begin(p.host.NowMillis)
+	if remote := old.remote(); remote != nil && s.remote() == nil {
+		// From now on, only the local log records the log start offset.
+		_ = p.followRemoteStart(l, remote) // the log reports its own error
+	}
 	switch {
 	case s.mirrorState.IsMirror():
 	case s.since >= 0 && (old.since < 0 || info.LeaderEpoch > old.info.LeaderEpoch):

@@ -264,3 +264,15 @@ func TestAnEmptyFollowerSkipsWhatTheStoreHas(t *testing.T) {
 	n.upload(0, 1)
 	want(t, "skips with records", skips(), false)
 }
+
+func TestDisablingTieringKeepsTheLogStart(t *testing.T) {
+	n := newTieredNode(t, 1)
+	for range 3 {
+		testkit.Must(n.p.Append(request(1, records(1))))
+	}
+	testkit.Check(t, n.AdvanceLogStart(n.p, 0, 2)) // as a former leader would
+	n.wantOffsets(2, 3, 3)
+	n.remote = metadata.RemoteLog{Version: 1}
+	n.publish()
+	n.wantOffsets(2, 3, 3)
+}

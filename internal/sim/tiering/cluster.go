@@ -290,21 +290,6 @@ func (c *cluster) repairReplicas() {
 				c.sim.note("%v repairs %s from %v: %v", b, name, other, err)
 			}
 		}
-		c.repeatDeletion(name)
-	}
-}
-
-// repeatDeletion deletes damaged records again that were deleted before. Once tiering is disabled, a crash can set a
-// replica's log start offset back, and no other replica has those records for a repair.
-func (c *cluster) repeatDeletion(name string) {
-	leader := c.leader(name)
-	if leader == nil {
-		return
-	}
-	for _, r := range leader.OpenedLog().Damaged() {
-		if r.End <= c.expected(name).start {
-			_, _ = leader.DeleteRecords(r.End) // the next repair tries again
-		}
 	}
 }
 
