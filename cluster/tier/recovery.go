@@ -292,8 +292,31 @@ func (r *recovery) recoverLogs(ctx context.Context, topics []*RecoveredTopic) er
 		if t.Logs[n], err = r.recoverLog(ctx, id, t.state.Partitions[n]); err != nil {
 			return err
 		}
+		if err := r.noteCorruptEnd(ctx, id, &t.Logs[n]); err != nil {
+			return err
+		}
 		return r.noteConflicting(ctx, id, &t.Logs[n])
 	})
+}
+
+// noteCorruptEnd adds a corrupt object after the end of a recovered log to its losses. It may have been committed since
+// the description was written.
+func (r *recovery) noteCorruptEnd(ctx context.Context, id partitionID, l *RecoveredLog) error {
+	for _, s := range r.stored[""][id] {
+		if s.End <= l.End || s.Version != l.nextVersion {
+			continue
+		}
+		if _, err := r.readFooter(ctx, id, s); errors.Is(err, object.ErrCorrupt) {
+			l.noteCorrupt(s)
+		} else if err != nil && !errors.Is(err, objectstore.ErrNotFound) { // a running broker deletes its failed uploads
+			return err
+		}
+	}
+	return nil
+}
+
+func (l *RecoveredLog) noteCorrupt(s metadata.RemoteSegment) {
+	l.Losses = append(l.Losses, fmt.Sprintf("the object with offsets %d to %d is corrupt", s.Base, s.End-1))
 }
 
 func (r *recovery) listOrigins(ctx context.Context, topic topicState) error {
@@ -440,7 +463,7 @@ func (r *recovery) readFooters(ctx context.Context, id partitionID, l *Recovered
 	})
 	l.Segments = slices.DeleteFunc(l.Segments, func(s metadata.RemoteSegment) bool {
 		if s.Bytes == 0 {
-			l.Losses = append(l.Losses, fmt.Sprintf("the object with offsets %d to %d is corrupt", s.Base, s.End-1))
+			l.noteCorrupt(s)
 		}
 		return s.Bytes == 0
 	})

@@ -154,6 +154,10 @@ func TestRecover_finds_the_remote_log_among_the_objects(t *testing.T) {
 			b.put(log[4], state)
 			return log
 		}, loss: "the producer state at offset 50 is missing"},
+		"a corrupt last object": {func(b *bucket, log []segment) []segment {
+			testkit.Check(b.t, b.Put(b.t.Context(), sampleKey(log[4]), make([]byte, 100)))
+			return log[:4]
+		}, "offsets 40 to 49 is corrupt"},
 		"a corrupt object": {func(b *bucket, log []segment) []segment {
 			testkit.Check(b.t, b.Put(b.t.Context(), sampleKey(log[1]), make([]byte, 100)))
 			return slices.Delete(log, 1, 2)
