@@ -64,6 +64,12 @@ func newElections(img *Image, env Env) *elections {
 		leaves: noBroker}
 }
 
+// selectPartition sets the partition that the following calls are about.
+func (e *elections) selectPartition(t *TopicInfo, partition int32) {
+	e.partition = changedPartition{t.ID, partition}
+	e.loadTopicConfig(t)
+}
+
 // loadTopicConfig loads the configs of a topic, unless they are loaded already.
 func (e *elections) loadTopicConfig(t *TopicInfo) {
 	if e.topic == t {
@@ -114,8 +120,7 @@ func noLosses() losses { return losses{unclean: noBroker, wiped: noBroker, resta
 func (e *elections) resolve(t *TopicInfo, partition int32, next PartitionInfo, kind electionKind,
 	lost losses) (settled PartitionInfo, changed bool) {
 	old := t.Partitions[partition]
-	e.partition = changedPartition{t.ID, partition}
-	e.loadTopicConfig(t)
+	e.selectPartition(t, partition)
 	if !e.img.HoldsReplicas(t) && !e.awaitsRepair(&next) && !e.awaitsObjectCheck(old, &next) {
 		completeReassignment(&next)
 	}

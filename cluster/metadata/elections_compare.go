@@ -28,7 +28,7 @@ type comparison struct {
 	logs []comparedLog
 	// candidates is the number of candidates that have nothing more to report.
 	candidates int
-	// awaited is set if an active broker has yet to report. incomplete is set if any registered broker has yet to.
+	// awaited is set if an active broker has yet to report. incomplete is set if any broker has yet to.
 	awaited, incomplete bool
 	// candidateDown is set if one of the brokers that have yet to report is a candidate.
 	candidateDown bool
@@ -43,9 +43,9 @@ func (e *elections) compareLogs(old, next *PartitionInfo) (c comparison) {
 		r, reported := e.env.Observed.report(e.img, id, e.partition)
 		c.disputed = c.disputed || r.Conflict
 		switch {
-		case !e.active(id):
-			c.incomplete = c.incomplete || e.img.Broker(id) != nil && (candidate || !slices.Contains(next.Adding, id))
-			c.candidateDown = c.candidateDown || e.img.Broker(id) != nil && candidate
+		case !e.active(id): // even an unregistered broker may return with its logs
+			c.incomplete = c.incomplete || candidate || !slices.Contains(next.Adding, id)
+			c.candidateDown = c.candidateDown || candidate
 			continue
 		case slices.Contains(next.Offline, id), e.env.Observed.older(id):
 		case !reported || e.env.Observed.absent(id) || old.Leader != noBroker || r.LeaderEpoch != old.LeaderEpoch:

@@ -104,6 +104,14 @@ func TestComparison_anyTwoOfAnISRThatWentDownTogetherAreEnough(t *testing.T) {
 	s.must(ElectMissingLeaders{}, "1,2,3 isr 1 leader 1 e6 elr 3 known 2")
 }
 
+func TestComparison_waitsForAnUnregisteredBroker(t *testing.T) {
+	s := newReportingStage(t, "1,2,3 isr 1 leader 1 e4 elr 2")
+	s.apply(s.fence(2), UnregisterBroker{BrokerID: 2})
+	s.restart(1, 3)
+	s.apply(s.reports(1, logOf(-1, 0)))
+	s.must(s.reports(3, logOf(4, 5)), "1,2,3 e5 elr 2 known 1")
+}
+
 func TestComparison_aBrokerThatNeverRestartedLeadsOnceItIsHeard(t *testing.T) {
 	s := newReportingStage(t, "1,2,3 isr 1,2,3 leader 3 e4")
 	s.env.Observed.Absent = []int32{1, 2, 3}

@@ -24,7 +24,7 @@ type TopicReassignment struct {
 // New replicas are added to the old ones first. Once all replicas of the new list are in sync, the others are removed.
 // A change that adds no replica (a different order, or fewer replicas) takes effect immediately if the remaining
 // replicas are in sync. If another reassignment is in progress, the new one starts from the original replicas: replicas
-// that only the earlier one added are removed immediately.
+// that only the earlier one added are removed immediately, unless too few others have their records.
 type AlterReassignments struct {
 	Topics []TopicReassignment
 	// KeepReplicationFactor rejects a change of the replication factor (KIP-860). If a reassignment is in progress, the
@@ -63,6 +63,7 @@ func (op AlterReassignments) reassign(e *elections, topic *TopicInfo, name strin
 		return next, false, NewAPIError(kerr.UnknownTopicOrPartition, "Unable to find partition %s:%d.", name, to.Partition)
 	}
 	p := topic.Partitions[to.Partition]
+	e.selectPartition(topic, to.Partition)
 	if to.Replicas == nil {
 		if next, r = e.cancelled(topic, to.Partition); r != nil {
 			return next, false, r
@@ -99,9 +100,8 @@ func (e *elections) reassigned(p *PartitionInfo, target []int32) PartitionInfo {
 	next.Removing = keepIDs(original, func(id int32) bool { return !slices.Contains(target, id) })
 	next.ISR, next.ELR, next.Offline = withinIDs(p.ISR, next.Replicas), withinIDs(p.ELR, next.Replicas),
 		withinIDs(p.Offline, next.Replicas)
-	if e.losesAllCopies(p, &next) {
-		// The only live replicas that have the records are those that the previous reassignment added. Keep them until other
-		// replicas have caught up.
+	if e.losesAllCopies(p, &next) || e.losesNeededCopy(p, &next) {
+		// Keep the replicas that the previous reassignment added, until others have caught up.
 		next.Replicas = unionIDs(next.Replicas, p.Replicas)
 		next.Removing = keepIDs(next.Replicas, func(id int32) bool { return !slices.Contains(target, id) })
 		next.ISR, next.ELR, next.Offline = p.ISR, p.ELR, p.Offline
@@ -124,7 +124,6 @@ func (e *elections) cancelled(t *TopicInfo, partition int32) (PartitionInfo, *AP
 	next.ISR, next.ELR, next.Offline = withinIDs(p.ISR, next.Replicas), withinIDs(p.ELR, next.Replicas),
 		withinIDs(p.Offline, next.Replicas)
 	if e.losesAllCopies(p, &next) {
-		e.loadTopicConfig(t)
 		if !e.unclean {
 			return next, NewAPIError(kerr.InvalidReplicaAssignment,
 				"Unable to revert partition assignment for %s:%d because it would require an unclean leader election.", t.Name,
@@ -136,5 +135,18 @@ func (e *elections) cancelled(t *TopicInfo, partition int32) (PartitionInfo, *AP
 				partition)
 		}
 	}
+	if !e.unclean && e.losesNeededCopy(p, &next) {
+		return next, NewAPIError(kerr.InvalidReplicaAssignment,
+			"Unable to revert partition assignment for %s:%d because too few of its original replicas are in sync and intact. "+
+				"Wait for them, or reassign the partition to other brokers.", t.Name, partition)
+	}
 	return next, nil
+}
+
+// losesNeededCopy reports whether the change from old to next would remove a replica that has all committed records,
+// and leave them on fewer than min.insync.replicas. A replica that is being added acknowledges writes like any other.
+func (e *elections) losesNeededCopy(old, next *PartitionInfo) bool {
+	intact := func(id int32) bool { return !e.damaged(id) }
+	return !containsIDs(next.Replicas, slices.Concat(old.ISR, old.ELR, old.LastKnownELR)) &&
+		len(keepIDs(next.ISR, intact)) < next.EffectiveMinISR(e.minISR)
 }

@@ -138,7 +138,21 @@ func TestAlterReassignments_REPL_08(t *testing.T) {
 		stage().must(reassign(1, 4), "1,4,2,3 isr 3 leader 3 e4 elr 2 adding 4 removing 2,3")
 		s := stage()
 		s.must(s.fence(3), "3,4,1,2 e5 elr 2,3 known 3 adding 3,4 removing 1,2")
-		s.must(reassign(), "1,2 e6 elr 2") // it has no leader anyway, and 2 can lead when it comes back
+		s.must(reassign(), "3,4,1,2 e5 elr 2,3 known 3 adding 3,4 removing 1,2") // 2 may come back without its records
+	})
+	t.Run("an added replica stays while it has one of too few copies", func(t *testing.T) {
+		const partition = "1,4,3,2 isr 1,4 leader 1 e4 adding 4 removing 2"
+		s := newReportingStage(t, partition)
+		wantAPIError(t, outcome(s.must(reassign(), partition)), kerr.InvalidReplicaAssignment, "")
+		s.must(reassign(1, 3), "1,3,2,4 isr 1,4 leader 1 e4 removing 2,4")
+		s.must(s.inSync(1, 3, 4), "1,3 isr 1,3 leader 1 e5")
+
+		const enough = "1,4,3,2 isr 1,2,4 leader 1 e4 adding 4 removing 2"
+		s = newReportingStage(t, enough)
+		s.apply(s.reports(2, LogReport{Damaged: true}))
+		s.must(reassign(), enough)
+		s.apply(s.reports(2, LogReport{}))
+		s.must(reassign(), "1,3,2 isr 1,2 leader 1 e5")
 	})
 	t.Run("KIP-860, the factor that the reassignment under way leads to counts", func(t *testing.T) {
 		s := newStage(t, "1 isr 1 leader 1 e4")
