@@ -162,12 +162,12 @@ func (n *Node) writeShutdownRecord() {
 func (n *Node) keepTruncated(l *storage.Log, from int64) {
 	dir, err := n.cfg.Manager.KeepTruncated(l, from)
 	if err != nil {
-		n.log.Error("truncating committed records to match the leader; cannot keep a copy", "partition",
+		n.log.Error("truncating possibly committed records to match the leader; cannot keep a copy", "partition",
 			l.Partition().String(), "from", from, "error", err)
 		return
 	}
-	n.log.Warn("truncating committed records to match the leader; a copy is kept for seven days", "partition",
-		l.Partition().String(), "from", from, "dir", dir)
+	n.log.Warn("truncating possibly committed records to match the leader; a copy is kept for seven days",
+		"partition", l.Partition().String(), "from", from, "dir", dir)
 }
 
 // expireTruncated removes the expired copies of truncated records until ctx is done.

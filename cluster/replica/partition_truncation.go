@@ -33,6 +33,8 @@ func (p *Partition) Diverged(leaderEpoch int32, end storage.EpochEnd) error {
 		if err := p.PrepareTruncation(leaderEpoch, to); err != nil {
 			return err
 		}
+	} else if p.cutByUncleanElection(l, to) && p.host.KeepTruncated != nil {
+		p.host.KeepTruncated(l, to)
 	}
 	var w wakeups
 	err = p.asFollower(leaderEpoch, func(l *storage.Log) error {
@@ -102,6 +104,9 @@ func (p *Partition) PrepareTruncation(leaderEpoch int32, end int64) error {
 		committed := p.highWatermark.Load()
 		// A mirror truncates committed records when its source does.
 		if max(end, l.LogStartOffset()) >= committed || p.state.Load().mirrorState.IsMirror() {
+			if p.cutByUncleanElection(l, end) {
+				keep = l
+			}
 			return nil
 		}
 		if !p.uncleanElectionSince(l.EpochOf(committed - 1)) {
@@ -121,6 +126,13 @@ func (p *Partition) PrepareTruncation(leaderEpoch int32, end int64) error {
 		p.conflict.Store(nil)
 	}
 	return err
+}
+
+// cutByUncleanElection reports whether a truncation removes records from before an unclean election. They may be
+// committed even above this replica's high watermark, which lags, and comes from a checkpoint after a crash.
+func (p *Partition) cutByUncleanElection(l *storage.Log, end int64) bool {
+	first := max(end, l.LogStartOffset())
+	return first < l.LogEndOffset() && !p.state.Load().mirrorState.IsMirror() && p.uncleanElectionSince(l.EpochOf(first))
 }
 
 // uncleanElectionSince reports whether an unclean election came after the given leader epoch, or after the conflict

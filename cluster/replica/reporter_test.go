@@ -66,6 +66,15 @@ func TestAFollowerTruncatesCommittedRecordsOnlyAfterAnUncleanElection(t *testing
 	want(t, "further reports", len(n.send(reporter, 2)), 0)
 }
 
+func TestAFollowerKeepsWhatAnUncleanElectionCutsAboveItsHighWatermark(t *testing.T) {
+	n, kept := newFollower(t), []int64{}
+	n.host.UncleanEpoch = func(metadata.TopicID, int32) int32 { return 2 }
+	n.host.KeepTruncated = func(l *storage.Log, from int64) { kept = append(kept, from, l.LogEndOffset()) }
+	n.elect(2)
+	testkit.Check(t, n.p.Diverged(2, storage.EpochEnd{Epoch: 1, EndOffset: 3}))
+	want(t, "the offsets that were kept", kept, []int64{3, 4})
+}
+
 func TestALogWithoutALeaderIsReportedOnceToEachController(t *testing.T) {
 	n, reporter := newFollower(t), replica.NewReporter(1, replica.ShutdownRecord{}, 10)
 	n.elect(-1)
