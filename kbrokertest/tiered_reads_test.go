@@ -15,7 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
-	"github.com/kbroker/kbroker/internal/kafkaclient"
+	"github.com/kbroker/kbroker/internal/cli/lookup"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/kbrokertest"
 )
@@ -134,7 +134,7 @@ func TestToolsDoNotMistakeASlowStoreForAGap(t *testing.T) {
 	topic := k.coldTopic(t)
 	release := k.store.hold()
 	details := testkit.Must(kadm.NewClient(k.cl).ListTopics(t.Context(), topic))
-	next, err := kafkaclient.NextRecord(t.Context(), testkit.ClientOf(t, k.addr), details[topic], 0, 1, false)
+	next, err := lookup.NextRecord(t.Context(), testkit.ClientOf(t, k.addr), details[topic], 0, 1, false)
 	if next != 1 || err != nil {
 		t.Errorf("the next record is said to be at %d: %v", next, err)
 	}

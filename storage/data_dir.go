@@ -19,8 +19,10 @@ type DataDir struct {
 	failed func(cause error)
 	// lastConfig is the config of the most recently opened log (see sharedConfig).
 	lastConfig atomic.Pointer[LogConfig]
-	// vacating is the set of partition directories for which SetVacating is in effect.
-	vacating sync.Map
+	// vacating is the set of partition directories for which SetVacating is in effect. A sync.Map here would be compiled
+	// again in every package that uses a Log.
+	vacating   map[string]bool
+	vacatingMu sync.Mutex
 
 	// changes counts the partition directories that were created in dir. The count is the sequence number of the latest
 	// change.
@@ -36,7 +38,7 @@ type DataDir struct {
 // NewDataDir returns the shared state for the logs in dir. Several data directories may share the same file cache and
 // byte counter.
 func NewDataDir(fsys vfs.FS, dir string, files *FileCache, bytes *atomic.Int64, failed func(cause error)) *DataDir {
-	return &DataDir{fs: fsys, dir: dir, files: files, bytes: bytes, failed: failed}
+	return &DataDir{fs: fsys, dir: dir, files: files, bytes: bytes, failed: failed, vacating: map[string]bool{}}
 }
 
 // standaloneDataDir returns a DataDir for a single log.

@@ -62,17 +62,20 @@ func (l *Log) checkNoSegments() error {
 // SetVacating sets whether a partition directory still has files of a deleted partition, which will be moved away. A
 // new log can't create its files there meanwhile.
 func (h *DataDir) SetVacating(dir string, vacating bool) {
+	h.vacatingMu.Lock()
+	defer h.vacatingMu.Unlock()
 	if vacating {
-		h.vacating.Store(strings.ToLower(dir), nil)
+		h.vacating[strings.ToLower(dir)] = true
 	} else {
-		h.vacating.Delete(strings.ToLower(dir))
+		delete(h.vacating, strings.ToLower(dir))
 	}
 }
 
 // Vacating returns the value that SetVacating has set. It ignores case, as the file system may.
 func (h *DataDir) Vacating(dir string) bool {
-	_, ok := h.vacating.Load(strings.ToLower(dir))
-	return ok
+	h.vacatingMu.Lock()
+	defer h.vacatingMu.Unlock()
+	return h.vacating[strings.ToLower(dir)]
 }
 
 // HasDir reports whether the log's directory exists. It is false until the first write if OpenOptions.LazyDir was

@@ -26,6 +26,7 @@ var movedPackages = strings.NewReplacer(
 	module+`/config"`, module+`/internal/config"`,
 	module+`/auth/sasl"`, module+`/internal/auth/sasl"`,
 	module+`/fleet"`, module+`/internal/localcluster"`,
+	`"`+module+`/internal/kafkaclient"`, `kafkaclient "`+module+`/internal/cli/lookup"`,
 	module+`/internal/testkit"`, module+`/internal/testutil/testkit"`,
 )
 

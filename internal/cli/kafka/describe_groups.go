@@ -11,15 +11,16 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/kbroker/kbroker/internal/cli/lookup"
 	"github.com/kbroker/kbroker/internal/kafkaclient"
 )
 
 // group fetches the description of a group. Its errors have the same wording as in Kafka's tool.
-func (c *call) group(name string) (kafkaclient.Group, error) {
+func (c *call) group(name string) (lookup.Group, error) {
 	if name == "" {
-		return kafkaclient.Group{}, errors.New("org.apache.kafka.common.errors.InvalidGroupIdException: The group id is invalid.")
+		return lookup.Group{}, errors.New("org.apache.kafka.common.errors.InvalidGroupIdException: The group id is invalid.")
 	}
-	g, err := kafkaclient.DescribeGroup(c.ctx, c.admin, name)
+	g, err := lookup.DescribeGroup(c.ctx, c.admin, name)
 	switch {
 	case err != nil, g.Err == nil:
 		return g, err
@@ -30,7 +31,7 @@ func (c *call) group(name string) (kafkaclient.Group, error) {
 }
 
 // epochIn formats the epoch of a group or member, or "-" for the classic protocol.
-func epochIn(g kafkaclient.Group, epoch int32) string {
+func epochIn(g lookup.Group, epoch int32) string {
 	if g.Classic {
 		return "-"
 	}
@@ -78,7 +79,7 @@ func (c *call) describeGroups() error {
 	return nil
 }
 
-func (c *call) printState(g kafkaclient.Group) {
+func (c *call) printState(g lookup.Group) {
 	coordinator := fmt.Sprintf("%s:%d  (%d)", g.Coordinator.Host, g.Coordinator.Port, g.Coordinator.NodeID)
 	width := max(25, len(coordinator))
 	if c.has("verbose") {
@@ -95,7 +96,7 @@ func (c *call) printState(g kafkaclient.Group) {
 		len(g.Members))
 }
 
-func (c *call) printMembers(g kafkaclient.Group) {
+func (c *call) printMembers(g lookup.Group) {
 	group, id, instance, host, client := columnWidth, columnWidth, 0, columnWidth, columnWidth
 	for _, m := range g.Members {
 		group, id, host, client = max(group, len(g.Name)), max(id, len(m.ID)), max(host, len(m.Host)),
@@ -140,7 +141,7 @@ func formatAssignment(set kadm.TopicsSet) string {
 	return cmp.Or(strings.Join(all, ";"), "-")
 }
 
-func (c *call) printOffsets(g kafkaclient.Group) error {
+func (c *call) printOffsets(g lookup.Group) error {
 	committed, err := c.admin.FetchOffsets(c.ctx, g.Name)
 	owners := g.Owners(committed)
 	if err != nil || len(owners) == 0 {
@@ -151,7 +152,7 @@ func (c *call) printOffsets(g kafkaclient.Group) error {
 		return err
 	}
 	groupWidth, topicWidth, idWidth, hostWidth := max(columnWidth, len(g.Name)), columnWidth, columnWidth, columnWidth
-	rows := map[topicPartition]kafkaclient.Member{}
+	rows := map[topicPartition]lookup.Member{}
 	for topic, partitions := range owners {
 		for p, m := range partitions {
 			rows[topicPartition{topic, p}] = m

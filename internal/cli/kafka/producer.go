@@ -12,6 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/kbroker/kbroker/internal/cli/lookup"
 	"github.com/kbroker/kbroker/internal/kafkaclient"
 )
 
@@ -64,13 +65,13 @@ func (c *call) produce() error {
 	if err != nil {
 		return err
 	}
-	limit := &kafkaclient.BatchLimit{}
+	limit := &lookup.BatchLimit{}
 	if err := c.connect(props, append(opts, limit.Option())...); err != nil {
 		return err
 	}
 	maximum, err := strconv.ParseInt(props["max.request.size"], 10, 64)
 	if err != nil {
-		maximum = kafkaclient.DefaultBatchBytes
+		maximum = lookup.DefaultBatchBytes
 	}
 	limit.SetFromTopic(c.ctx, c.admin, c.text("topic"), maximum)
 	encode, err := c.schemaReader(reader.props)

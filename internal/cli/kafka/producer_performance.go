@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/kbroker/kbroker/internal/base/wake"
+	"github.com/kbroker/kbroker/internal/cli/lookup"
 	"github.com/kbroker/kbroker/internal/kafkaclient"
 )
 
@@ -66,11 +67,11 @@ func (c *call) measureProducer() error {
 	if err != nil {
 		return err
 	}
-	limit := &kafkaclient.BatchLimit{}
+	limit := &lookup.BatchLimit{}
 	if err := c.connect(props, append(opts, limit.Option())...); err != nil {
 		return err
 	}
-	limit.SetFromTopic(c.ctx, c.admin, c.text("topic"), kafkaclient.DefaultBatchBytes)
+	limit.SetFromTopic(c.ctx, c.admin, c.text("topic"), lookup.DefaultBatchBytes)
 	ctx, cancel := kafkaclient.WithGracePeriod(c.ctx)
 	defer cancel()
 	began := time.Now()

@@ -15,8 +15,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/kbroker/kbroker/internal/base/offsets"
+	"github.com/kbroker/kbroker/internal/cli/lookup"
 	"github.com/kbroker/kbroker/internal/config"
-	"github.com/kbroker/kbroker/internal/kafkaclient"
 )
 
 // topicPartitions returns the partitions selected by --topic or, with --all-topics, those for which the group has
@@ -331,7 +331,7 @@ func (c *call) clampOffsets(offsets kadm.Offsets) (kadm.Offsets, error) {
 	}
 	moved, missing := kadm.Offsets{}, []string{}
 	for _, o := range offsets.Sorted() {
-		r, err := kafkaclient.OffsetRange(starts, ends, o.Topic, o.Partition)
+		r, err := lookup.OffsetRange(starts, ends, o.Topic, o.Partition)
 		switch {
 		case errors.Is(err, kerr.UnknownTopicOrPartition):
 			missing = append(missing, fmt.Sprintf("%s-%d", o.Topic, o.Partition))

@@ -12,6 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/kbroker/kbroker/internal/cli/lookup"
 	"github.com/kbroker/kbroker/internal/kafkaclient"
 	"github.com/kbroker/kbroker/internal/registry/client"
 	"github.com/kbroker/kbroker/internal/registry/schema"
@@ -47,7 +48,7 @@ func (c *call) registry(props map[string]string) (*client.Client, error) {
 	}
 	url := props["schema.registry.url"]
 	if url == "" {
-		if local, err := kafkaclient.LocalRegistry(c.ctx, c.admin, o); err == nil {
+		if local, err := lookup.LocalRegistry(c.ctx, c.admin, o); err == nil {
 			return local, nil
 		}
 	}

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/kbroker/kbroker/internal/kafkaclient"
+	"github.com/kbroker/kbroker/internal/cli/lookup"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -76,7 +76,7 @@ func (c *call) resetApplication() error {
 // members returns the members of a classic or consumer group as entries of a LeaveGroup request. The list is empty if
 // the group doesn't exist.
 func (c *call) members(name string) (all []kmsg.LeaveGroupRequestMember, err error) {
-	g, err := kafkaclient.DescribeGroup(c.ctx, c.admin, name)
+	g, err := lookup.DescribeGroup(c.ctx, c.admin, name)
 	if err = cmp.Or(err, g.Err); errors.Is(err, kerr.GroupIDNotFound) {
 		return nil, nil
 	}
@@ -225,7 +225,7 @@ func (c *call) inputOffsets(topics []string) (kadm.Offsets, error) {
 	}
 	offsets := kadm.Offsets{}
 	for _, start := range starts.Offsets().Sorted() {
-		r, err := kafkaclient.OffsetRange(starts, ends, start.Topic, start.Partition)
+		r, err := lookup.OffsetRange(starts, ends, start.Topic, start.Partition)
 		if err != nil {
 			return nil, err
 		}

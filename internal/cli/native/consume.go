@@ -21,7 +21,7 @@ import (
 	"github.com/kbroker/kbroker/internal/base/errno"
 	"github.com/kbroker/kbroker/internal/base/offsets"
 	"github.com/kbroker/kbroker/internal/base/text"
-	"github.com/kbroker/kbroker/internal/kafkaclient"
+	"github.com/kbroker/kbroker/internal/cli/lookup"
 )
 
 const (
@@ -301,7 +301,7 @@ func (r *consumeRun) skipGaps(ctx context.Context) bool {
 		if !r.isAssigned(p) {
 			continue
 		}
-		next, err := kafkaclient.NextRecord(ctx, r.client, t, p, open[p].at, r.committed)
+		next, err := lookup.NextRecord(ctx, r.client, t, p, open[p].at, r.committed)
 		if err != nil {
 			r.lastErr = fmt.Errorf("partition %d: %w", p, err)
 		} else if next > open[p].at {

@@ -11,7 +11,7 @@ import (
 	"github.com/kbroker/kbroker/internal/base/groups"
 	"github.com/kbroker/kbroker/internal/base/offsets"
 	"github.com/kbroker/kbroker/internal/base/text"
-	"github.com/kbroker/kbroker/internal/kafkaclient"
+	"github.com/kbroker/kbroker/internal/cli/lookup"
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -118,7 +118,7 @@ func (s *Session) listGroups(ctx context.Context, _ []string) error {
 
 // describe returns a group's state, offsets and lag.
 func (s *Session) describe(ctx context.Context, name string) (group, error) {
-	found, err := kafkaclient.DescribeAnyGroup(ctx, s.client, name)
+	found, err := lookup.DescribeAnyGroup(ctx, s.client, name)
 	g := group{Name: name, Kind: found.Type, State: found.State, Members: len(found.Members)}
 	switch {
 	case errors.Is(err, kerr.GroupIDNotFound):
@@ -186,7 +186,7 @@ func (s *Session) addProgress(ctx context.Context, g *group, found groups.Group)
 			row.Host = p.Owner.Host
 			row.member = p.Owner.ID
 		}
-		if r, err := kafkaclient.OffsetRange(starts, ends, p.Topic, p.Partition); err == nil {
+		if r, err := lookup.OffsetRange(starts, ends, p.Topic, p.Partition); err == nil {
 			row.End = r.End
 			if found.Type != groups.Share {
 				row.Lag = r.Lag(row.Committed)

@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/kbroker/kbroker/internal/base/text"
+	"github.com/kbroker/kbroker/internal/cli/lookup"
 	"github.com/kbroker/kbroker/internal/kafkaclient"
 	"github.com/kbroker/kbroker/internal/registry/schema"
 )
@@ -126,7 +127,7 @@ const progressInterval = 500 * time.Millisecond
 
 func (s *Session) produce(ctx context.Context, template kgo.Record, values []string, separator string,
 	e *recordEncoder) error {
-	limit := &kafkaclient.BatchLimit{}
+	limit := &lookup.BatchLimit{}
 	if err := s.connect(ctx, kgo.AllowAutoTopicCreation(), limit.Option()); err != nil {
 		return err
 	}

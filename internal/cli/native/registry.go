@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/pflag"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/kbroker/kbroker/internal/cli/lookup"
 	"github.com/kbroker/kbroker/internal/kafkaclient"
 	"github.com/kbroker/kbroker/internal/registry/client"
 	"github.com/kbroker/kbroker/internal/registry/schema"
@@ -50,13 +51,13 @@ func (s *Session) registry(ctx context.Context) (*client.Client, error) {
 		return client.New(url, o)
 	}
 	if s.admin != nil {
-		local, err := kafkaclient.LocalRegistry(ctx, s.admin, o)
+		local, err := lookup.LocalRegistry(ctx, s.admin, o)
 		if err != nil {
 			return nil, fmt.Errorf("%w. Pass --registry-url to use another registry", err)
 		}
 		return local, nil
 	}
-	url, encryption := kafkaclient.LocalRegistryURL()
+	url, encryption := lookup.LocalRegistryURL()
 	o.TLS = cmp.Or(o.TLS, encryption)
 	return client.New(url, o)
 }

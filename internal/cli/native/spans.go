@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/kbroker/kbroker/internal/base/offsets"
-	"github.com/kbroker/kbroker/internal/kafkaclient"
+	"github.com/kbroker/kbroker/internal/cli/lookup"
 )
 
 // span holds a partition's start and end offsets at one moment. at is a read position between them.
@@ -50,7 +50,7 @@ func (s *Session) spans(ctx context.Context, topic string, only []int32, at offs
 				return nil, fmt.Errorf("cannot list the offsets of partition %d of %s: %w", p, topic, listErr)
 			}
 			results := found[p]
-			if results[i], err = kafkaclient.ListedOffset(listed, topic, p); err != nil {
+			if results[i], err = lookup.ListedOffset(listed, topic, p); err != nil {
 				return nil, err
 			}
 			found[p] = results

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/kbroker/kbroker/internal/base/text"
+	"github.com/kbroker/kbroker/internal/cli/lookup"
 	"github.com/kbroker/kbroker/internal/kafkaclient"
 )
 
@@ -132,7 +133,7 @@ func (s *Session) offsets(ctx context.Context, topics ...string) (starts, ends k
 // partitionOffsets returns a partition's start and end offset and their difference. All three are unknown (-1) if the
 // partition is unavailable.
 func partitionOffsets(starts, ends kadm.ListedOffsets, topic string, partition int32) (start, end, records int64) {
-	r, err := kafkaclient.OffsetRange(starts, ends, topic, partition)
+	r, err := lookup.OffsetRange(starts, ends, topic, partition)
 	if err != nil {
 		return unknown, unknown, unknown
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/kbroker/kbroker/internal/base/errno"
+	"github.com/kbroker/kbroker/internal/cli/lookup"
 	"github.com/kbroker/kbroker/internal/kafkaclient"
 )
 
@@ -170,7 +171,7 @@ func (r *consumeRun) skipGaps(topics []string) {
 	found, _ := r.admin.ListTopicsWithInternal(r.ctx, topics...)
 	for at, s := range r.left {
 		if t := found[at.topic]; len(t.Partitions) > 0 {
-			next, _ := kafkaclient.NextRecord(r.ctx, r.client, t, at.partition, s.at, r.committed)
+			next, _ := lookup.NextRecord(r.ctx, r.client, t, at.partition, s.at, r.committed)
 			r.advance(at, next)
 		}
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/kbroker/kbroker/internal/cli/lookup"
 	"github.com/kbroker/kbroker/internal/kafkaclient"
 )
 
@@ -82,7 +83,7 @@ func (c *call) produce(topic string, p produceRun) error {
 	if err := cmp.Or(err, err2, err3, err4); err != nil {
 		return err
 	}
-	limit := &kafkaclient.BatchLimit{}
+	limit := &lookup.BatchLimit{}
 	if err := c.connect(append(opts, limit.Option())...); err != nil {
 		return err
 	}

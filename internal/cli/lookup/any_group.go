@@ -1,4 +1,4 @@
-package kafkaclient
+package lookup
 
 import (
 	"context"
