@@ -11,6 +11,7 @@ import (
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/batch"
 	"github.com/kbroker/kbroker/storage/batch/batchtest"
+	"github.com/kbroker/kbroker/storage/vfs"
 )
 
 func TestTiering_keeps_local_segments_whose_object_is_missing(t *testing.T) {
@@ -117,4 +118,15 @@ func TestTiering_a_transaction_whose_marker_was_lost_keeps_its_outcome(t *testin
 			}
 		})
 	}
+}
+
+func TestTiering_a_check_reports_damage_that_stops_the_copying(t *testing.T) {
+	withTieredNode(t, evictAtOnce, func(n *tieredNode) {
+		n.store.failSegments("put", storetest.Fail)
+		n.write(3)
+		testkit.Check(n.t, vfs.WriteFile(n.fs, "/data/t-0/"+storage.SegmentFileName(2, storage.FileLog), nil, true))
+		rounds(20)
+		n.store.fault.Store(nil)
+		n.resolve(tier.Check, "t-0: offsets 2..3 are damaged")
+	})
 }

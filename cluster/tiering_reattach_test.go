@@ -202,3 +202,35 @@ func TestTiering_a_corrupt_block_does_not_make_other_records_garbage(t *testing.
 		n.wantObjectsKept([]string{key})
 	})
 }
+
+func TestTiering_reattaching_hides_no_object_behind_a_compacted_log(t *testing.T) {
+	for _, compacted := range []bool{false, true} {
+		withBothCopies(t, func(n *tieredNode, _ string) {
+			topic := metadata.ConfigResource{Type: metadata.ResourceTopic, Name: "u"}
+			n.create("u", 1)
+			n.configure(topic, "min.compaction.lag.ms", "86400000")
+			n.configure(topic, "cleanup.policy", "compact")
+			for range 3 {
+				b := batch.NewBuilder().Append(n.WallMillis(), []byte("key"), []byte("value")).Build()
+				testkit.Must(n.partition("u", 0).Append(replica.AppendRequest{Batch: batchtest.Parse(b), Acks: -1}))
+			}
+			testkit.Check(n.t, n.RollTopic("u"))
+			earlier := n.snapshot()
+			n.configure(topic, "cleanup.policy", "delete")
+			n.configure(topic, metadata.RemoteStorageEnable, "true")
+			rounds(2)
+			n.stop()
+			n.restart(earlier, n.store.faulty())
+			testkit.Must(n.partition("u", 0).Log())
+			problems := []string{"this cluster doesn't use 1 object"} // it has uploaded the same records again
+			if compacted {
+				n.configure(topic, "min.compaction.lag.ms", "0")
+				testkit.Must(n.CompactTopic(n.t.Context(), "u"))
+				problems = []string{"its log has other records"}
+			}
+			n.resolve(tier.Reattach, "once cleanup.policy is delete")
+			rounds(3)
+			n.resolve(tier.Reattach, problems...)
+		})
+	}
+}

@@ -132,7 +132,11 @@ func (m *Manager) explains(
 		return false, nil // only the object knows how that transaction has ended
 	}
 	r := &recovery{store: m.cfg.Store, storeID: img.RemoteStoreID()}
-	same, err := r.sameHistory(ctx, partitionID{k.Topic, k.Partition}, s, l, s.End-1)
+	id := partitionID{topic: k.Topic, partition: k.Partition}
+	same, err := r.sameHistory(ctx, id, s, l, s.End-1)
+	if same && err == nil {
+		same, err = r.survivedCompaction(ctx, id, l, s)
+	}
 	if isMissingOrCorrupt(err) { // its upload has failed, or its uploader has deleted it
 		return true, nil
 	}
@@ -157,6 +161,31 @@ func (r *recovery) sameHistory(
 	producers := l.Producers() // first, so that a transaction that is aborted meanwhile doesn't look committed
 	aborted, err := l.AbortedTxns(offset, offset+1)
 	return sameOutcomes(offset, footer.Aborted, aborted, producers), err
+}
+
+// survivedCompaction reports whether the compacted part of a local log still has all that the objects have there.
+// Otherwise it would hide their records from reads, or replace them when it is uploaded.
+func (r *recovery) survivedCompaction(
+	ctx context.Context, id partitionID, local *storage.Log, segments ...metadata.RemoteSegment,
+) (bool, error) {
+	compacted := storage.OffsetRange{Start: local.LogStartOffset(), End: local.FirstDirtyOffset()}
+	for _, s := range overlapping(&metadata.RemoteLog{Segments: segments}, compacted) {
+		footer, err := r.readFooter(ctx, id, s)
+		if err != nil {
+			return false, err
+		}
+		for offset := max(s.Base, compacted.Start); offset < min(s.End, compacted.End); {
+			sum := footer.SumAt(offset)
+			if sum.Offsets.End <= offset { // the object ends with a gap
+				break
+			}
+			if !hasBlock(local, sum) {
+				return false, nil
+			}
+			offset = sum.Offsets.End
+		}
+	}
+	return true, nil
 }
 
 // hasBlock reports whether a log is known to have all the batches of a block.

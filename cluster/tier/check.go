@@ -62,6 +62,7 @@ func setOf(keys []metadata.RemoteKey) map[metadata.RemoteKey]bool {
 func (m *Manager) check(ctx context.Context, f *findings, report *Report) error {
 	checkErr := m.checkContents(ctx, f, report)
 	m.describeFindings(f, report)
+	m.setMissing(f.img, f.missing) // some may have been put back
 	lacking, err := m.undescribed(ctx, f.img, f.objects, topicsDir+"/")
 	if err == nil && len(unaccepted(f.img, f.missing))+len(lacking)+len(f.conflicting) > 0 {
 		err = m.announceResolution(ctx, f)

@@ -287,6 +287,10 @@ func (a *reattachment) planSegments(
 	ctx context.Context, id partitionID, info *metadata.PartitionInfo, l *RecoveredLog,
 ) error {
 	p := a.f.led[id]
+	if p.OpenedLog().Config().Compact {
+		a.reject(id, "its log may be compacted at any time. Run the command again once cleanup.policy is delete")
+		return nil
+	}
 	local, epoch, err := p.PauseLeading()
 	if err != nil || epoch != info.LeaderEpoch {
 		p.ResumeLeading()
@@ -296,6 +300,8 @@ func (a *reattachment) planSegments(
 	same, err := a.agrees(ctx, id, local, info.Remote.Next(), l.Segments)
 	if err == nil && same && local.LogEndOffset() < l.End {
 		err = a.secureLocalRecords(ctx, p, l)
+	} else if err == nil && same {
+		same, err = a.f.recovery.survivedCompaction(ctx, id, local, l.Segments...)
 	}
 	if err == nil && same {
 		a.paused = append(a.paused, p)

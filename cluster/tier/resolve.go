@@ -268,7 +268,7 @@ func (m *Manager) describeFindings(f *findings, report *Report) {
 				g.lacking.Start, g.lacking.End-1, advice)
 		}
 	}
-	report.Problems = append(report.Problems, m.describeUnreadable(f)...)
+	report.Problems = slices.Concat(report.Problems, m.describeUncopiedDamage(), m.describeUnreadable(f))
 	for _, origin := range Origins(f.img) {
 		note := fmt.Sprintf("Restored records are in the directory %s of the former cluster. Don't delete it.", origin)
 		if !slices.Contains(takenOver(f.img), origin) {
@@ -276,6 +276,20 @@ func (m *Manager) describeFindings(f *findings, report *Report) {
 		}
 		report.Notes = append(report.Notes, note)
 	}
+}
+
+// describeUncopiedDamage lists the holes in this broker's logs at which copying stops.
+func (m *Manager) describeUncopiedDamage() (problems []string) {
+	m.eachTiered(func(p *replica.Partition) bool {
+		holes := p.OpenedLog().Damaged()
+		if v, ok := p.TieredLeader(); ok && len(holes) > 0 && holes[len(holes)-1].End > v.Remote.Next() {
+			problems = append(problems, fmt.Sprintf("%v: offsets %v are damaged, so they can't be copied. Run kbroker "+
+				"cluster scrub", p.Name(), holes[len(holes)-1]))
+		}
+		return true
+	})
+	slices.Sort(problems)
+	return problems
 }
 
 // gap is a partition whose copying waits for records that its leader lacks.
