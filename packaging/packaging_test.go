@@ -15,6 +15,7 @@ import (
 
 	"github.com/kbroker/kbroker/internal/cli/kafka"
 	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/internal/config/sources"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
@@ -84,7 +85,7 @@ func TestSettings_keep_data_where_the_unit_lets_the_broker_write(t *testing.T) {
 	flags := pflag.NewFlagSet("", pflag.ContinueOnError)
 	config.AddFlags(flags)
 	testkit.Check(t, flags.Parse([]string{"--config", "server.properties"}))
-	cfg, err := config.Load(flags)
+	cfg, err := sources.Load(flags)
 	testkit.Check(t, err)
 	if want := "/var/lib/" + setting(t, unit, "StateDirectory"); !slices.Equal(cfg.DataDirs, []string{want}) {
 		t.Errorf("the data are in %q, want %s", cfg.DataDirs, want)

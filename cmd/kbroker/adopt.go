@@ -16,6 +16,7 @@ import (
 	"github.com/kbroker/kbroker/internal/base/text"
 	"github.com/kbroker/kbroker/internal/broker"
 	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/internal/config/sources"
 	"github.com/kbroker/kbroker/internal/offline/adopt"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
@@ -70,7 +71,7 @@ func (p program) adoptCommand() *cobra.Command {
 }
 
 func (p program) adopt(cmd *cobra.Command, f *adoptFlags) error {
-	cfg, err := config.Load(cmd.Flags())
+	cfg, err := sources.Load(cmd.Flags())
 	if err != nil {
 		return err
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/kbroker/kbroker/internal/base/progress"
 	"github.com/kbroker/kbroker/internal/base/text"
 	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/internal/config/sources"
 	"github.com/kbroker/kbroker/internal/kafkaclient"
 	"github.com/kbroker/kbroker/internal/objectstore"
 	"github.com/kbroker/kbroker/internal/objectstore/s3store"
@@ -135,7 +136,7 @@ func openBackups(ctx context.Context, location string, s3 objectstore.S3Options)
 }
 
 func (p program) backup(cmd *cobra.Command, location string, f backupFlags) error {
-	cfg, err := config.Load(cmd.Flags())
+	cfg, err := sources.Load(cmd.Flags())
 	if err != nil {
 		return err
 	}

@@ -22,6 +22,7 @@ import (
 	"github.com/kbroker/kbroker/internal/base/text"
 	"github.com/kbroker/kbroker/internal/cli/native"
 	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/internal/config/sources"
 )
 
 // brokerFunc runs a broker until its context is canceled.
@@ -136,7 +137,7 @@ func groupConnectionFlags(clients []*cobra.Command) {
 
 // serve runs the broker.
 func (p program) serve(ctx context.Context, cmd *cobra.Command) error {
-	cfg, err := config.Load(cmd.Flags())
+	cfg, err := sources.Load(cmd.Flags())
 	if err != nil {
 		return err
 	}
@@ -242,7 +243,7 @@ func (p program) healthCommand() *cobra.Command {
 			"listener at HOST:PORT or --http. If HTTP is disabled, it sends a Kafka request to --listen.",
 		Example: "  kbroker healthcheck\n  kbroker healthcheck localhost:9644 --timeout 10s",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			cfg, err := config.Load(cmd.Flags())
+			cfg, err := sources.Load(cmd.Flags())
 			if err != nil {
 				return err
 			}

@@ -19,6 +19,7 @@ import (
 	"github.com/kbroker/kbroker/internal/base/logger"
 	"github.com/kbroker/kbroker/internal/broker"
 	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/internal/config/sources"
 	"github.com/kbroker/kbroker/internal/control"
 	"github.com/kbroker/kbroker/internal/localcluster"
 )
@@ -142,7 +143,7 @@ func testConfig(flags *pflag.FlagSet) (*config.Config, error) {
 	if err := errors.Join(errs...); err != nil {
 		return nil, err
 	}
-	cfg, err := config.Load(flags)
+	cfg, err := sources.Load(flags)
 	switch {
 	case err != nil:
 		return nil, err
@@ -170,7 +171,7 @@ func secureTestConfig(cfg *config.Config, flags *pflag.FlagSet) (*config.Config,
 		err = errors.Join(err, os.Setenv("KAFKA_"+strings.ToUpper(strings.ReplaceAll(name, ".", "_")), value))
 	}
 	if err == nil {
-		cfg, err = config.Load(flags)
+		cfg, err = sources.Load(flags)
 	}
 	if err != nil {
 		return nil, nil, errors.Join(err, security.Close())

@@ -17,7 +17,7 @@ import (
 	"github.com/kbroker/kbroker/internal/backup"
 	"github.com/kbroker/kbroker/internal/base/progress"
 	"github.com/kbroker/kbroker/internal/base/text"
-	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/internal/config/sources"
 	"github.com/kbroker/kbroker/internal/objectstore"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
@@ -101,7 +101,7 @@ func (f restoreFlags) parse(cmd *cobra.Command) (o backup.RestoreOptions, err er
 }
 
 func (p program) restore(cmd *cobra.Command, location string, f restoreFlags) error {
-	cfg, err := config.Load(cmd.Flags())
+	cfg, err := sources.Load(cmd.Flags())
 	if err != nil {
 		return err
 	}

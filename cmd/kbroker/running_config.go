@@ -13,6 +13,7 @@ import (
 
 	"github.com/kbroker/kbroker/internal/base/text"
 	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/internal/config/sources"
 	"github.com/kbroker/kbroker/internal/httpapi"
 )
 
@@ -24,7 +25,7 @@ const settingsTimeout = 5 * time.Second
 // the configuration of the broker at --http. If running is false, it is computed from the command line.
 func (p program) settingsToShow(cmd *cobra.Command, running, all bool) (httpapi.Settings, error) {
 	if !targetsService(cmd) {
-		cfg, err := config.Load(cmd.Flags())
+		cfg, err := sources.Load(cmd.Flags())
 		if err != nil {
 			return httpapi.Settings{}, err
 		}

@@ -19,6 +19,7 @@ import (
 	"github.com/kbroker/kbroker/internal/base/text"
 	"github.com/kbroker/kbroker/internal/base/wake"
 	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/internal/config/sources"
 	"github.com/kbroker/kbroker/internal/httpapi"
 )
 
@@ -46,7 +47,7 @@ func (p program) clusterScrubCommand() *cobra.Command {
 			"repaired. It is 1 if a replica is still damaged, or couldn't be checked because its broker is down or too old.",
 		Example: "  kbroker cluster scrub\n  kbroker cluster scrub --accept-loss orders-0",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			cfg, err := config.Load(cmd.Flags())
+			cfg, err := sources.Load(cmd.Flags())
 			if err != nil {
 				return err
 			}

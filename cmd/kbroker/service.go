@@ -14,6 +14,7 @@ import (
 
 	"github.com/kbroker/kbroker/internal/base/text"
 	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/internal/config/sources"
 )
 
 // serviceDir is the configuration directory of the systemd service. Tests override it.
@@ -53,7 +54,7 @@ func serviceConfig() (*config.Config, error) {
 	if err := flags.Set("config", filepath.Join(serviceDir, "server.properties")); err != nil {
 		return nil, err
 	}
-	cfg, err := config.LoadFrom(flags, slices.Concat(serviceEnvironment, environmentFile(lines)))
+	cfg, err := sources.LoadFrom(flags, slices.Concat(serviceEnvironment, environmentFile(lines)))
 	return cfg, withSudo(err)
 }
 

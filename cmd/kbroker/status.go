@@ -16,6 +16,7 @@ import (
 
 	"github.com/kbroker/kbroker/internal/base/text"
 	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/internal/config/sources"
 	"github.com/kbroker/kbroker/internal/httpapi"
 )
 
@@ -39,7 +40,7 @@ func (p program) statusCommand() *cobra.Command {
 			"installed.\n\nThe exit code is 0 if the broker is healthy, and 1 otherwise.",
 		Example: "  kbroker status\n  kbroker status broker-2:9644",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			cfg, err := config.Load(cmd.Flags())
+			cfg, err := sources.Load(cmd.Flags())
 			if err != nil {
 				return err
 			}

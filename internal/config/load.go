@@ -2,12 +2,10 @@ package config
 
 import (
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 
 	"github.com/spf13/pflag"
-	"github.com/spf13/viper"
 )
 
 // AddFlags defines the program's flags.
@@ -49,15 +47,19 @@ func (v *flagValue) String() string { return strings.Join(v.values, ",") }
 // Type returns the argument's name in the usage text.
 func (v *flagValue) Type() string { return v.setting.argument }
 
-// Load builds the program's configuration from the flags (defined by AddFlags), the environment and the --config file.
-// Flags override the environment, which overrides the file, which overrides the profile and the defaults. Errors are a
-// single line that names the setting and its valid values.
-func Load(flags *pflag.FlagSet) (*Config, error) { return LoadFrom(flags, os.Environ()) }
+// Merger combines the values of flags, variables and a file. Package sources supplies viper.
+type Merger interface {
+	BindPFlag(key string, flag *pflag.Flag) error
+	Set(key string, value any)
+	MergeConfigMap(values map[string]any) error
+	InConfig(key string) bool
+	Get(key string) any
+	GetString(key string) string
+}
 
-// LoadFrom is like Load, with the environment of another process, as NAME=VALUE. If a name occurs twice, the later
-// value applies.
-func LoadFrom(flags *pflag.FlagSet, variables []string) (*Config, error) {
-	b, err := readSources(flags, variables)
+// Load implements sources.LoadFrom. v must be empty.
+func Load(v Merger, flags *pflag.FlagSet, variables []string) (*Config, error) {
+	b, err := readSources(v, flags, variables)
 	if err != nil {
 		return nil, err
 	}
@@ -65,7 +67,7 @@ func LoadFrom(flags *pflag.FlagSet, variables []string) (*Config, error) {
 }
 
 // readSources collects the settings of the flags, the environment and the configuration file.
-func readSources(flags *pflag.FlagSet, variables []string) (*builder, error) {
+func readSources(v Merger, flags *pflag.FlagSet, variables []string) (*builder, error) {
 	environ, err := withFiles(variables)
 	if err != nil {
 		return nil, err
@@ -75,8 +77,6 @@ func readSources(flags *pflag.FlagSet, variables []string) (*builder, error) {
 	if err := b.readEnvironment(environ); err != nil {
 		return nil, err
 	}
-	// Change the key delimiter, because the default "." would split Kafka's property names into nested keys.
-	v := viper.NewWithOptions(viper.KeyDelimiter("\x00"))
 	for _, o := range ownSettings {
 		if err := v.BindPFlag(o.name, flags.Lookup(o.name)); err != nil {
 			return nil, err

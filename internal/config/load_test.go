@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/spf13/pflag"
+	"github.com/spf13/viper"
 
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
@@ -48,7 +49,7 @@ func load(t *testing.T, g given) (*Config, error) {
 	flags := pflag.NewFlagSet("kbroker", pflag.ContinueOnError)
 	AddFlags(flags)
 	testkit.Check(t, flags.Parse(args))
-	return Load(flags)
+	return Load(newMerger(), flags, os.Environ())
 }
 
 func mustLoad(t *testing.T, g given) *Config {
@@ -548,3 +549,5 @@ func TestMachineMemory(t *testing.T) {
 		})
 	}
 }
+
+func newMerger() Merger { return viper.NewWithOptions(viper.KeyDelimiter("\x00")) }

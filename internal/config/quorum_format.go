@@ -40,8 +40,8 @@ type loadedFormat struct {
 
 // SaveQuorumFormat stores f in the metadata directory of the node that is configured by flags and the environment. It
 // stores nothing if the node has run before, or if it would run standalone anyway.
-func SaveQuorumFormat(flags *pflag.FlagSet, f QuorumFormat) error {
-	b, err := readSources(flags, os.Environ())
+func SaveQuorumFormat(v Merger, flags *pflag.FlagSet, f QuorumFormat) error {
+	b, err := readSources(v, flags, os.Environ())
 	if err != nil {
 		return err
 	}

@@ -39,7 +39,7 @@ func loadFormatted(t *testing.T, roles, servers string, f *QuorumFormat, more ma
 		}
 		flags := pflag.NewFlagSet("", pflag.ContinueOnError)
 		AddFlags(flags)
-		if err := SaveQuorumFormat(flags, *f); err != nil {
+		if err := SaveQuorumFormat(newMerger(), flags, *f); err != nil {
 			return nil, err
 		}
 	}

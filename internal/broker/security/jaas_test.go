@@ -12,6 +12,7 @@ import (
 
 	"github.com/kbroker/kbroker/internal/auth/sasl"
 	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/internal/config/sources"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
@@ -28,7 +29,7 @@ func serversWithJAASFile(t *testing.T, text string, args ...string) (map[string]
 	config.AddFlags(flags)
 	testkit.Check(t, flags.Parse(append([]string{"--listen=A://127.0.0.1:1,B://127.0.0.1:2",
 		"--set=listener.security.protocol.map=A:SASL_PLAINTEXT,B:SASL_PLAINTEXT"}, args...)))
-	cfg, err := config.Load(flags)
+	cfg, err := sources.Load(flags)
 	testkit.Check(t, err)
 	return saslServersOf(cfg, scramUsers{}, slog.New(slog.DiscardHandler))
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/kbroker/kbroker/internal/auth/firstusers"
 	"github.com/kbroker/kbroker/internal/auth/sasl"
 	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/internal/config/sources"
 )
 
 // storageTool returns kafka-storage, which generates cluster IDs and prepares a node's first startup. kbroker formats
@@ -67,7 +68,7 @@ func (c *call) format() error {
 			return err
 		}
 	}
-	if err := config.SaveQuorumFormat(flags, f); err != nil || len(users) == 0 {
+	if err := config.SaveQuorumFormat(sources.NewMerger(), flags, f); err != nil || len(users) == 0 {
 		return err
 	}
 	return c.addUsers(flags, users)
@@ -76,7 +77,7 @@ func (c *call) format() error {
 // addUsers stores SCRAM users, which the broker creates at its first startup. The broker's data directory is determined
 // from the flags and the environment.
 func (c *call) addUsers(flags *pflag.FlagSet, texts []string) error {
-	cfg, err := config.Load(flags)
+	cfg, err := sources.Load(flags)
 	if err != nil {
 		return err
 	}
