@@ -18,6 +18,8 @@ type Inventory struct {
 	NodeID    int32
 	// Clean is true if the directory was shut down cleanly.
 	Clean bool
+	// Starts is the number in StartsFile, or 0.
+	Starts int64
 	// Partitions are sorted by topic and number. Deleted and stray directories are excluded.
 	Partitions []StoredLog
 	// The contents of the checkpoint files, by partition.
@@ -28,7 +30,7 @@ type Inventory struct {
 // of recovery points or high watermarks is also treated as empty, because a broker can do without those offsets. A
 // corrupt log-start-offset-checkpoint is an error, because deleted records would become readable again without it.
 func ReadInventory(fsys vfs.FS, dir string) (Inventory, error) {
-	inv := Inventory{NodeID: -1}
+	inv := Inventory{NodeID: -1, Starts: readStarts(fsys, dir)}
 	entries, err := fsys.ReadDir(dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return inv, err

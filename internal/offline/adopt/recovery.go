@@ -137,6 +137,7 @@ func (r *run) printRecovery() {
 	risks := slices.Clone(r.losses)
 	if img.NumBrokers()+len(img.Controllers()) > 1 {
 		risks = append(risks, "records that were acknowledged with acks=1, and not replicated yet",
+			"records that the only surviving in-sync replica has lost without a trace, as an older copy of its disk has",
 			fmt.Sprintf("records and changes that the cluster accepted without these nodes, after metadata offset %d",
 				img.Index))
 	}

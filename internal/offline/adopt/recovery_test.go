@@ -101,6 +101,33 @@ func TestRecovery_avoids_or_reports_a_replica_with_a_hole(t *testing.T) {
 	wantPartition(t, fsys, "/ours", "orders", 0, 30)
 }
 
+func TestRecovery_reports_a_survivor_that_has_lost_its_end(t *testing.T) {
+	const dir = "/broker-2"
+	for name, harm := range map[string]func(fsys vfs.FS){
+		"a later high watermark": func(fsys vfs.FS) {
+			put(t, fsys, dir+"/"+dirs.HighWatermarkCheckpoint, []byte("0\n1\norders 0 9\n"))
+		},
+		"an invalid batch": func(fsys vfs.FS) {
+			const file = dir + "/orders-0/00000000000000000000.log"
+			put(t, fsys, file, append(testkit.Must(vfs.ReadFile(fsys, file, 1<<20)), strings.Repeat("x", 100)...))
+		},
+		"a missed startup": func(fsys vfs.FS) { put(t, fsys, "/second-disk/"+dirs.StartsFile, []byte("2\n")) },
+	} {
+		fsys := vfs.NewMem(vfs.MemOptions{})
+		survivor(t, fsys, 2, 3, 1, 2)
+		behind := survivor(t, fsys, 3, 4, 1, 2)
+		testkit.Check(t, fsys.MkdirAll("/second-disk"))
+		testkit.Check(t, dirs.WriteIdentity(fsys, "/second-disk",
+			dirs.Identity{ClusterID: "lost", NodeID: 2, DirectoryID: dirs.NewDirectoryID()}))
+		harm(fsys)
+		for _, sources := range [][]string{{dir, "/second-disk"}, {dir, "/second-disk", behind}} {
+			if _, _, err := adoptAll(t, fsys.Clone(), from(sources...)); !errors.Is(err, errRecoveryLoss) {
+				t.Errorf("%s, from %v: %v", name, sources, err)
+			}
+		}
+	}
+}
+
 func TestRecovery_leaves_out_a_segment_that_starts_within_another(t *testing.T) {
 	fsys := vfs.NewMem(vfs.MemOptions{})
 	dir := survivor(t, fsys, 2, 30, 2)

@@ -46,7 +46,8 @@ func (r *run) chooseSurvivor(p *partition, known *kafkaPartition, sources []*sou
 	}
 	inSync := func(replica survivingReplica) bool { return known.hasCommittedRecords(replica.source.NodeID) }
 	damaged := func(replica survivingReplica) bool { return replica.damage != "" }
-	if intact := slices.DeleteFunc(slices.Clone(replicas), damaged); slices.ContainsFunc(intact, inSync) {
+	intact := slices.DeleteFunc(slices.Clone(replicas), damaged)
+	if slices.ContainsFunc(intact, inSync) {
 		replicas = intact
 	}
 	best := slices.MaxFunc(replicas, func(a, b survivingReplica) int {
@@ -55,7 +56,13 @@ func (r *run) chooseSurvivor(p *partition, known *kafkaPartition, sources []*sou
 	p.from = best.source
 	p.survivor = best
 	p.mayLack = best.damage
-	if p.mayLack == "" && !slices.ContainsFunc(replicas, inSync) {
+	for _, s := range sources {
+		if committed := s.HighWatermarks[p.tp]; p.mayLack == "" && best.end < committed {
+			p.mayLack = fmt.Sprintf("%s lacks offsets %d to %d, which %s has recorded as committed", best.source.dir, best.end,
+				committed-1, s.dir)
+		}
+	}
+	if p.mayLack == "" && !slices.ContainsFunc(intact, inSync) {
 		p.mayLack = fmt.Sprintf("broker %d was not in sync", best.source.NodeID)
 	}
 }
@@ -71,6 +78,8 @@ func (r *run) examine(p *partition, s *source) survivingReplica {
 		CleanShutdown: s.Clean, RecoveryPoint: s.recoveryPoint(p.tp), LogStart: s.LogStarts[p.tp], FirstDirty: math.MaxInt64}
 	o.BootID = r.o.BootID
 	o.ExpectManifest = dirs.HasManifests(r.o.FS, s.dir)
+	truncated := false
+	o.OnTruncation = func(t storage.Truncation) { truncated = truncated || !t.Padding }
 	overlay := vfs.NewOverlay(r.o.FS, maxOverlayBytes, r.o.Now())
 	dir := s.dir + "/" + partitionName(p.tp)
 	l, err := storage.OpenLog(overlay, dir, p.tp, p.id, cfg, o)
@@ -92,8 +101,12 @@ func (r *run) examine(p *partition, s *source) survivingReplica {
 	}
 	if holes := l.Damaged(); len(holes) > 0 {
 		replica.damage = fmt.Sprintf("offsets %v are missing or corrupt in %s", holes, s.dir)
-	} else if point := s.recoveryPoint(p.tp); replica.end < point {
+	} else if point := max(s.recoveryPoint(p.tp), s.HighWatermarks[p.tp]); replica.end < point {
 		replica.damage = fmt.Sprintf("offsets %d to %d are missing or corrupt in %s", replica.end, point-1, s.dir)
+	} else if truncated {
+		replica.damage = fmt.Sprintf("the log in %s is invalid from offset %d on", s.dir, replica.end)
+	} else if slices.ContainsFunc(r.sources, s.olderThan) {
+		replica.damage = s.dir + " has missed a startup of its broker, so it may be an older copy"
 	} else if !l.StartVerified() && !cfg.Tiering.Enabled {
 		replica.damage = fmt.Sprintf("no deletion explains why the log in %s starts at offset %d", s.dir, l.LogStartOffset())
 	}

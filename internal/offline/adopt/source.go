@@ -97,6 +97,11 @@ func (s *source) state() string {
 // recoveryPoint returns the offset below which a partition's log is synced to disk.
 func (s *source) recoveryPoint(tp storage.TopicPartition) int64 { return s.RecoveryPoints[tp] }
 
+// olderThan reports whether the same broker has used the other directory in a later run.
+func (s *source) olderThan(other *source) bool {
+	return s.NodeID == other.NodeID && s.Starts < other.Starts
+}
+
 // derivedTopicID returns an ID for a topic that has none because it was created before Kafka 2.8. The same topic always
 // gets the same ID, so that a second run recognizes what the first one created.
 func derivedTopicID(clusterID, topic string) (id storage.TopicID) {
