@@ -168,3 +168,25 @@ func (pl *planner) noteExpiringOffsets() {
 			"a larger value.", setting, minutes)
 	}
 }
+
+func (t *tieredPlanner) logConfig(topic string) storage.LogConfig {
+	return metadata.LogConfig(t.image.Layers(t.Static, -1, topic))
+}
+
+// keepRetention returns the records that undo a shorter retention from tiered storage. The backup's records were
+// checked for expiry only against the backup's configs.
+func (t *tieredPlanner) keepRetention(
+	topic metadata.ConfigResource, backedUp storage.LogConfig,
+) (records []metadata.Record) {
+	keep := func(key string, earlier, later int64) {
+		if later >= 0 && (earlier < 0 || later < earlier) {
+			records = append(records, metadata.ConfigRecord{Resource: topic, Key: key, Value: new(fmt.Sprint(earlier))})
+			t.note("%s keeps %s=%d, because the later value %d could expire the backup's records.", topic.Name, key,
+				earlier, later)
+		}
+	}
+	stored := t.logConfig(topic.Name)
+	keep("retention.ms", backedUp.RetentionMillis, stored.RetentionMillis)
+	keep("retention.bytes", backedUp.RetentionBytes, stored.RetentionBytes)
+	return records
+}

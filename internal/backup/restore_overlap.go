@@ -68,7 +68,7 @@ func (t *tieredPlanner) compareLogs(ctx context.Context, topics []*tier.Recovere
 				p, offsets(p.Start, p.End), offsets(l.Start, l.End), o.conflict))
 		case o.unreadable != nil:
 			t.losses = append(t.losses, fmt.Sprintf("%v: it can't be compared with the backup: %v", p, o.unreadable))
-		case p.Start < p.End && p.End <= l.Start && o.merge == nil:
+		case p.Start < p.End && p.End <= l.Start && p.End < l.End && o.merge == nil:
 			apart = append(apart, fmt.Sprintf("%s of %v in the backup", offsets(p.Start, p.End), p))
 		case l.Start < l.End && l.End <= p.Start:
 			apart = append(apart, fmt.Sprintf("%s of %v in tiered storage", offsets(l.Start, l.End), p))

@@ -321,22 +321,28 @@ func (t *tieredPlanner) addTopic(topic *tier.RecoveredTopic) error {
 			"topic is restored. To get the new one, restore without the backup", topic.Name))
 		return nil
 	}
+	usesBackup := false
 	for n := range topic.Logs {
 		tp := storage.TopicPartition{Topic: topic.Name, Partition: int32(n)}
 		if o := t.overlaps[tp]; o != nil && (o.backup.End >= o.stored.End || o.merge != nil) {
 			t.useBackup(o, &op)
+			usesBackup = usesBackup || o.backup.Start < o.backup.End
 		} else {
 			t.useStore(tp, &topic.Logs[n], &op)
 		}
 	}
+	backedUp := t.logConfig(topic.Name)
 	d, err := op.Decide(t.image, metadata.Env{NodeID: -1, Static: t.Static})
 	if err == nil {
 		err = t.apply(d.Records)
 	}
+	if err == nil && usesBackup && t.Expired != DropExpired {
+		err = t.apply(t.keepRetention(resource, backedUp))
+	}
 	if err != nil {
 		return err
 	}
-	cfg := metadata.LogConfig(t.image.Layers(t.Static, -1, topic.Name))
+	cfg := t.logConfig(topic.Name)
 	if !cfg.Delete || cfg.RetentionMillis < 0 {
 		return nil
 	}
