@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"errors"
 	"path"
 	"strings"
 	"testing"
@@ -233,4 +234,17 @@ func TestTiering_reattaching_hides_no_object_behind_a_compacted_log(t *testing.T
 			n.resolve(tier.Reattach, problems...)
 		})
 	}
+}
+
+func TestTiering_a_reused_epoch_is_no_duplicate_of_a_reattached_transaction(t *testing.T) {
+	withBothCopies(t, func(n *tieredNode, _ string) {
+		earlier := n.snapshot()
+		n.uploadTransaction(batch.ControlCommit)
+		n.restart(earlier, n.store.faulty())
+		n.resolve(tier.Reattach)
+		_, err := n.p().Append(replica.AppendRequest{Batch: producerBatch(0, true), Acks: -1})
+		if !errors.Is(err, storage.ErrOutOfOrderSequence) {
+			n.t.Errorf("got %v", err)
+		}
+	})
 }

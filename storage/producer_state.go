@@ -85,7 +85,9 @@ func (p *producer) add(b batchMetadata) {
 	p.batches = append(p.batches, b)
 }
 
-// duplicateOf returns the cached batch that has the same epoch and sequences, if there is one.
+// duplicateOf returns the cached batch that has the same epoch and sequences, if there is one. A batch of an ended
+// transaction doesn't count. No client waits for its retry, and after a rollback, a coordinator may give its epoch to
+// a producer with other records.
 func (p *producer) duplicateOf(h *batch.Header) (batchMetadata, bool) {
 	if p.epoch != h.ProducerEpoch {
 		return batchMetadata{}, false
@@ -93,7 +95,7 @@ func (p *producer) duplicateOf(h *batch.Header) (batchMetadata, bool) {
 	last := h.LastSequence()
 	for _, b := range p.batches {
 		if b.lastSequence == last && b.firstSequence() == h.BaseSequence {
-			return b, true
+			return b, !h.IsTransactional() || p.txnFirstOffset >= 0 && p.txnFirstOffset <= b.lastOffset
 		}
 	}
 	return batchMetadata{}, false

@@ -13,6 +13,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/replica"
 	"github.com/kbroker/kbroker/internal/base/text"
 	"github.com/kbroker/kbroker/internal/base/wake"
+	"github.com/kbroker/kbroker/internal/objectstore"
 )
 
 // Action is an operator's decision about the contents of the store. Each is a subcommand of kbroker tier.
@@ -117,7 +118,19 @@ func (m *Manager) Resolve(ctx context.Context, action Action) (report Report, er
 	return report, m.announceResolution(ctx, f)
 }
 
-func (m *Manager) inspect(ctx context.Context) (*findings, error) {
+// maxInspections limits the attempts of inspect. The sweeper may replace a description right after it was listed.
+const maxInspections = 3
+
+func (m *Manager) inspect(ctx context.Context) (f *findings, err error) {
+	for range maxInspections {
+		if f, err = m.inspectOnce(ctx); !errors.Is(err, objectstore.ErrNotFound) {
+			break
+		}
+	}
+	return f, err
+}
+
+func (m *Manager) inspectOnce(ctx context.Context) (*findings, error) {
 	s, err := m.survey(ctx, m.node.Image())
 	if err != nil {
 		return nil, err
