@@ -31,7 +31,7 @@ const (
 var ErrBrokerDown = errors.New("it is down or doesn't respond")
 
 // scrubCall is a request to another broker's scrubber. With Read, the response is a storage.IntactRecords. With
-// Compare or Sum, it is a storage.Fingerprints, and with Step a scrub.Progress. Otherwise it lists the damaged replicas.
+// Compare or Sum, it is a storage.Fingerprints, and with Step a scrub.Progress. Otherwise it lists damaged replicas.
 type scrubCall struct {
 	Read    *intactRead `json:"read,omitempty"`
 	Compare *intactRead `json:"compare,omitempty"`

@@ -34,9 +34,9 @@ func TestBrokers_damage(t *testing.T) {
 }
 
 // These seeds reach rare states: an elected log with corrupt uncommitted records, a truncation that advances the last
-// stable offset, and a rolled-back voter that was last seen fenced.
+// stable offset, a rolled-back voter that was last seen fenced, and a first voter that has lost the others' promotions.
 func TestBrokers_damage_in_rare_states(t *testing.T) {
-	for _, seed := range []uint64{513849, 514488, 516727} {
+	for _, seed := range []uint64{513849, 514488, 516727, 713917} {
 		if r := (Config{Damage: AllDamage()}).simulation().Run(seed, nil); len(r.Violations) > 0 {
 			t.Errorf("seed %d: %v", seed, r.Violations)
 		}
