@@ -56,7 +56,20 @@ func ReadLog(l *storage.Log, broker int32, r ReadRequest, maxBytes int64) (Respo
 	case resp.CleanerState != cleanerStateOf(l, broker):
 		return resp, fmt.Errorf("%v was compacted during the read", r.PartitionID)
 	}
+	correctEpochs(l, resp.Batches)
 	return validated(resp, r), nil
+}
+
+// correctEpochs gives batches the leader epochs that their log has recorded. No checksum covers an epoch, and a corrupt
+// one would stop the consumers of the restored log.
+func correctEpochs(l *storage.Log, batches []byte) {
+	at := 0
+	for h := range batch.EachHeader(batches) {
+		if recorded := l.EpochOf(h.BaseOffset); recorded >= 0 && h.LeaderEpoch != batch.NoLeaderEpoch {
+			batch.SetLeaderEpoch(batches[at:], recorded)
+		}
+		at += h.Size()
+	}
 }
 
 // validated checks a response's batches, and truncates them at the first invalid batch or at the response size limit.

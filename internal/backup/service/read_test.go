@@ -158,3 +158,18 @@ func TestABrokerThatIsNotReady(t *testing.T) {
 		t.Errorf("got %+v, or IsCall is wrong", r)
 	}
 }
+
+func TestReadLog_corrects_a_corrupt_leader_epoch(t *testing.T) {
+	fsys := vfs.NewMem(vfs.MemOptions{})
+	l := testkit.Must(storage.OpenLog(fsys, "/t-0", storage.TopicPartition{Topic: "t"}, storage.TopicID{},
+		storage.DefaultLogConfig(), storage.OpenOptions{}))
+	written := pair(0, nil)
+	batch.SetLeaderEpoch(written, 3)
+	testkit.Must(l.AppendAsFollower(1, written))
+	corrupt := slices.Clone(written)
+	batch.SetLeaderEpoch(corrupt, 1<<20)
+	testkit.Check(t, vfs.WriteFile(fsys, "/t-0/"+storage.SegmentFileName(0, storage.FileLog), corrupt, false))
+	if r := testkit.Must(ReadLog(l, 7, ReadRequest{End: 2}, readBytes)); !slices.Equal(r.Batches, written) {
+		t.Errorf("got %+v", r)
+	}
+}
