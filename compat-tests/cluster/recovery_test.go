@@ -103,3 +103,32 @@ func TestAdopt_recovers_a_cluster_from_its_only_survivor(t *testing.T) {
 		t.Errorf("the committed offset is %d, and the users are %v", offset.At, users)
 	}
 }
+
+func TestAdopt_fences_a_transaction_that_has_lost_records(t *testing.T) {
+	t.Parallel()
+	c := start(t, "--set", "transaction.state.log.num.partitions=1")
+	survivor := c.Nodes[0]
+	testkit.CreateTopic(t, client(t, c), "orders", 1, 3)
+	write := func(cl *kgo.Client, value string) {
+		testkit.Check(t, cl.ProduceSync(t.Context(), &kgo.Record{Topic: "orders", Value: []byte(value)}).FirstErr())
+	}
+	running := client(t, c, kgo.TransactionalID("billing"))
+	testkit.Check(t, running.BeginTransaction())
+	write(running, "debit")
+	awaitWell(t, c)
+	survivor.Kill()
+	write(running, "credit")
+	c.Nodes[1].Kill()
+	c.Nodes[2].Kill()
+	target := t.TempDir()
+	wantAdopt(t, survivor, true, "it is aborted", "--data-dir", target, "--node-id", "1")
+	survivor.Dir = target
+	survivor.Restart(t)
+	if err := running.EndTransaction(t.Context(), kgo.TryCommit); err == nil {
+		t.Error("half of a transaction was committed")
+	}
+	next := client(t, &proc.Cluster{Nodes: c.Nodes[:1]}, kgo.TransactionalID("billing"))
+	testkit.Check(t, next.BeginTransaction())
+	write(next, "again")
+	testkit.Check(t, next.EndTransaction(t.Context(), kgo.TryCommit))
+}

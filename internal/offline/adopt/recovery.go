@@ -135,7 +135,7 @@ func (r *run) printRecovery() {
 			text.Counted(n, "partition"))
 	}
 	risks := slices.Clone(r.losses)
-	if img.NumBrokers()+len(img.Controllers()) > 1 {
+	if r.recoversCluster() {
 		risks = append(risks, "records that were acknowledged with acks=1, and not replicated yet",
 			"records that the only surviving in-sync replica has lost without a trace, as an older copy of its disk has",
 			fmt.Sprintf("records and changes that the cluster accepted without these nodes, after metadata offset %d",

@@ -62,6 +62,13 @@ func (r *run) chooseSurvivor(p *partition, known *kafkaPartition, sources []*sou
 				committed-1, s.dir)
 		}
 	}
+	for _, other := range intact {
+		// No checksum covers the epoch by which the shorter log has won.
+		if p.mayLack == "" && inSync(other) && other.end > best.end {
+			p.mayLack = fmt.Sprintf("%s ends in a later leader epoch, but lacks offsets %d to %d of %s", best.source.dir,
+				best.end, other.end-1, other.source.dir)
+		}
+	}
 	if p.mayLack == "" && !slices.ContainsFunc(intact, inSync) {
 		p.mayLack = fmt.Sprintf("broker %d was not in sync", best.source.NodeID)
 	}

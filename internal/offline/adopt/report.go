@@ -68,7 +68,9 @@ func (r *run) printSummary() {
 	for _, p := range r.partitions() {
 		for _, txn := range p.log.openTxns {
 			ends := "it stays open until its producer commits or aborts it, or it times out"
-			if r.o.NoTransactions {
+			if r.recoversCluster() {
+				ends = "it is aborted, unless its commit was recorded"
+			} else if r.o.NoTransactions {
 				ends =
 					"its transactional ID is not imported, so it blocks read_committed consumers until you abort it with " +
 						"kafka-transactions"

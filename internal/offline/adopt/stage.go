@@ -313,10 +313,14 @@ func (r *run) openLog(p *partition, dir string, o storage.OpenOptions) error {
 		return err
 	}
 	if r.recovery {
-		if err := l.RebuildAbortedTxns(o.NowMillis); err != nil {
-			l.Discard()
-			return err
-		}
+		err = l.RebuildAbortedTxns(o.NowMillis)
+	}
+	if err == nil && r.recoversCluster() && p.tp.Topic == metadata.TransactionStateTopic {
+		err = r.fenceProducers(l, o.NowMillis)
+	}
+	if err != nil {
+		l.Discard()
+		return err
 	}
 	p.log = logState{start: l.LogStartOffset(), end: l.LogEndOffset(), epoch: l.LatestEpoch()}
 	for _, producer := range l.Producers() {

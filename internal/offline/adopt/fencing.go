@@ -1,0 +1,65 @@
+package adopt
+
+import (
+	"bytes"
+	"maps"
+	"math"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/kbroker/kbroker/internal/coord/schema"
+	"github.com/kbroker/kbroker/storage"
+	"github.com/kbroker/kbroker/storage/batch"
+)
+
+// recoversCluster reports whether other nodes may have accepted writes that the sources lack.
+func (r *run) recoversCluster() bool {
+	return r.recovery && r.ownImage().NumBrokers()+len(r.ownImage().Controllers()) > 1
+}
+
+// fenceProducers fences all producers of a partition of __transaction_state. One that kept running could otherwise
+// commit a transaction that has lost records, or one that it had aborted.
+func (r *run) fenceProducers(l *storage.Log, now int64) error {
+	latest := map[string][]byte{}
+	err := eachBatchIn(r.o.FS, l.Dir(), func(_ batch.Header, b []byte) error {
+		return batch.EachRecord(b, maxRecordBytes, func(_ int, record batch.Record) error {
+			latest[string(record.Key)] = bytes.Clone(record.Value)
+			return nil
+		})
+	})
+	if err != nil {
+		return err
+	}
+	for _, key := range slices.Sorted(maps.Keys(latest)) {
+		value, err := fencedValue([]byte(key), latest[key])
+		if value != nil {
+			b := batch.NewBuilder().Append(now, []byte(key), value).Build()
+			batch.SetBaseOffset(b, l.LogEndOffset())
+			batch.SetLeaderEpoch(b, max(l.LatestEpoch(), 0))
+			_, err = l.AppendAsFollower(now, b)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// fencedValue returns the value that must follow a transactional ID's last record, or nil. It aborts an ongoing
+// transaction and exhausts the epoch, because the producer's real epoch is unknown. The next producer gets a new ID.
+func fencedValue(key, value []byte) ([]byte, error) {
+	const exhausted = math.MaxInt16 - 1
+	if _, ok, err := schema.ReadTxnMetadataKey(key); !ok || value == nil {
+		return nil, err
+	}
+	v, err := schema.ReadTxnMetadata(value)
+	if err != nil || v.ProducerEpoch >= exhausted && v.State != kmsg.TransactionStateOngoing {
+		return nil, err
+	}
+	if v.State == kmsg.TransactionStateOngoing {
+		v.State = kmsg.TransactionStatePrepareAbort
+	}
+	v.ProducerEpoch = max(min(v.ProducerEpoch, exhausted)+1, exhausted)
+	return v.AppendTo(nil), nil
+}
