@@ -72,13 +72,13 @@ func (c comparison) conclusive() bool {
 	return !c.awaited && (c.candidates >= 2 || !c.incomplete) && c.readableCandidates() > 0
 }
 
-// needsThirdLog reports whether the best log would make a candidate drop a longer log, only because of a leader epoch
-// that no other log has, while another candidate could settle that. No checksum covers an epoch.
+// needsThirdLog reports whether the best log would make a candidate drop records, only because of a leader epoch
+// that no other log has, while another candidate could settle that. The epoch may be corrupt or abandoned.
 func (c comparison) needsThirdLog(best comparedLog) bool {
 	confirms := func(l comparedLog) bool { return l.broker != best.broker && l.LastEpoch >= best.LastEpoch }
-	longer := func(l comparedLog) bool { return l.candidate && l.End > best.End }
+	loses := func(l comparedLog) bool { return l.candidate && (l.End > best.End || l.contradictsLastEpoch(best)) }
 	return c.candidateDown && !c.disputed && !best.Verified &&
-		slices.ContainsFunc(c.logs, longer) && !slices.ContainsFunc(c.logs, confirms)
+		slices.ContainsFunc(c.logs, loses) && !slices.ContainsFunc(c.logs, confirms)
 }
 
 func (c comparison) readableCandidates() (n int) {
@@ -91,7 +91,7 @@ func (c comparison) readableCandidates() (n int) {
 }
 
 // compareEnds orders logs by how up to date they are, as Raft does: a log whose last record has a later epoch holds
-// everything that was committed in earlier epochs. A log that retention has emptied has no last epoch.
+// everything that was committed before that epoch. A log that retention has emptied has no last epoch.
 func compareEnds(a, b LogPosition) int {
 	if a.LastEpoch < 0 || b.LastEpoch < 0 {
 		return cmp.Compare(a.End, b.End)
@@ -106,6 +106,8 @@ func (e *elections) mostComplete(logs []comparedLog) comparedLog {
 			preferTrue(!a.StartUnverified, !b.StartUnverified), preferTrue(a.End > a.Start, b.End > b.Start),
 			preferTrue(a.candidate, b.candidate), preferTrue(!e.full(a.broker), !e.full(b.broker)))
 	}
+	all := logs
+	logs = slices.DeleteFunc(slices.Clone(all), func(l comparedLog) bool { return endsInAbandonedEpoch(l, all) })
 	best := slices.MaxFunc(logs, better)
 	if e.hasFalseEpoch(best, logs) {
 		logs = slices.DeleteFunc(slices.Clone(logs), func(l comparedLog) bool { return l.broker == best.broker })
@@ -124,6 +126,31 @@ func (e *elections) mostComplete(logs []comparedLog) comparedLog {
 		return best
 	}
 	return slices.MaxFunc(intact, better)
+}
+
+// contradictsLastEpoch reports whether l has records of an earlier epoch where the other log has those of its last one,
+// of which none is known to be committed.
+func (l comparedLog) contradictsLastEpoch(other comparedLog) bool {
+	start := other.End - other.LastEpochLength
+	return other.LastEpochLength > 0 && other.HighWatermark <= start &&
+		l.LastEpoch >= 0 && l.LastEpoch < other.LastEpoch && l.End > start
+}
+
+// endsInAbandonedEpoch reports whether a log's last epoch must not count. Unlike in Raft, a leader commits the records of
+// earlier epochs without writing any. They can therefore be committed after a leader in between has written others in
+// their place, and has failed. That is assumed if the logs with the earlier records have the better claim to be complete.
+func endsInAbandonedEpoch(log comparedLog, logs []comparedLog) bool {
+	objections := 0
+	for _, l := range logs {
+		if !l.candidate || l.Conflict || !l.contradictsLastEpoch(log) {
+			continue
+		}
+		if l.Verified || !log.candidate && !l.Damaged {
+			return true
+		}
+		objections++
+	}
+	return objections >= 2
 }
 
 // lostItsStart reports whether a log seems to have lost its first segments, and starts beyond the end of all other
@@ -237,7 +264,7 @@ func (e *elections) chooseMostComplete(c comparison) choice {
 		case l.broker == best.broker:
 		case !same:
 			chosen.unclean = chosen.unclean || l.Conflict
-		case l.candidate && !l.Damaged:
+		case l.candidate && !l.Damaged && (!l.StartUnverified || l.Start <= best.Start):
 			chosen.inSync = append(chosen.inSync, l.broker)
 		}
 	}

@@ -55,6 +55,25 @@ func damaged(r *LogReport)    { r.Damaged = true }
 func committed(r *LogReport)  { r.HighWatermark = r.End }
 func conflicted(r *LogReport) { r.Conflict = true }
 
+func epochFrom(start int64) func(*LogReport) {
+	return func(r *LogReport) { r.LastEpochLength = r.End - start }
+}
+
+func TestComparison_aReplicaThatWasOutOfSyncDoesNotWinByAnAbandonedEpoch(t *testing.T) {
+	for outOfSync, leader := range map[LogReport]int32{
+		logOf(3, 12).with(epochFrom(8)):                 1,
+		logOf(3, 12).with(epochFrom(8)).with(committed): 2, // broker 1 is an older copy
+		logOf(3, 12).with(epochFrom(9)):                 2, // broker 1 may have lost its tail
+	} {
+		s := newReportingStage(t, "1,2 isr 1 leader 1 e4")
+		s.restart(1, 2)
+		s.apply(s.reports(1, logOf(2, 9)), s.reports(2, outOfSync))
+		if p := s.partition(); p.Leader != leader {
+			t.Errorf("with %+v: %+v", outOfSync, p)
+		}
+	}
+}
+
 func TestComparison_electsTheMostCompleteLog(t *testing.T) {
 	for name, c := range map[string]struct {
 		logs [3]LogReport
@@ -77,6 +96,10 @@ func TestComparison_electsTheMostCompleteLog(t *testing.T) {
 		"a lost start that no other log reaches": {[3]LogReport{
 			{LogPosition: LogPosition{Start: 15, End: 16, LastEpoch: 3}, HighWatermark: 15, StartUnverified: true},
 			logOf(3, 14), logOf(3, 14)}, "isr 2,3 leader 2 e6"},
+		"a lost start": {[3]LogReport{logOf(3, 9), logOf(3, 9),
+			{LogPosition: LogPosition{Start: 5, End: 9, LastEpoch: 3}, StartUnverified: true}}, "isr 1,2 leader 1 e6"},
+		"an older copy with an abandoned epoch": {[3]LogReport{logOf(3, 12).with(epochFrom(8)), logOf(2, 9), logOf(2, 9)},
+			"isr 2,3 leader 2 e6"},
 		"logs that retention has emptied": {[3]LogReport{logOf(3, 5),
 			{LogPosition: LogPosition{Start: 9, End: 9, LastEpoch: -1}}, logOf(3, 5)}, "isr 2 leader 2 e6 known 1,3"},
 	} {

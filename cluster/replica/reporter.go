@@ -111,6 +111,9 @@ func (r *Reporter) report(p *Partition) (report metadata.LogReport, ok bool) {
 	}
 	if s.info.Leader < 0 {
 		report.LogPosition, report.HighWatermark = logPosition(l), p.highWatermark.Load()
+		if previous := l.EndOffsetForEpoch(report.LastEpoch - 1); report.LastEpoch > 0 && previous.EndOffset >= 0 {
+			report.LastEpochLength = report.End - previous.EndOffset
+		}
 		report.StartUnverified = !l.StartVerified() && p.RemoteLog() == nil
 		before, recorded := r.previous[p.key()]
 		// A log can't grow while its broker is down. No checksum covers a batch's offset, so the last one is corrupt.
