@@ -17,6 +17,11 @@ func (l *Log) epochsReplayOffset(f *dirListing, o *OpenOptions, replayFrom int64
 	if replayFrom < 0 {
 		trusted = v.leo
 	}
+	for _, d := range slices.Backward(l.Damaged()) { // only a batch that can be read tells its epoch
+		if d.Start < trusted && trusted <= d.End {
+			trusted = d.Start
+		}
+	}
 	asClosed := replayFrom < 0 && o.RecoveryPoint <= v.leo && slices.Contains(f.snapshots, v.leo)
 	outdated := !asClosed && trusted > v.start && l.BatchEpoch(trusted-1) > l.epochs.epochAt(trusted-1)
 	if !outdated && !(l.manifest.replica && l.lastEpochIsWrong(f.lastEpoch)) {

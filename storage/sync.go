@@ -203,7 +203,7 @@ func (s *segment) rewriteUnconfirmed(h *handle) error {
 	}
 	b := make([]byte, min(end-from, recoverBuffer))
 	if s.syncDroppedData {
-		w := newWalker(h.log, from, end)
+		w := s.newWalker(h, from, end)
 		defer w.close()
 		for w.next() {
 			if ok, err := w.validCRC(b); err != nil || !ok {
