@@ -33,12 +33,19 @@ func TestBrokers_damage(t *testing.T) {
 	}
 }
 
-// These seeds reach rare states: an elected log with corrupt uncommitted records, a truncation that advances the last
-// stable offset, a rolled-back voter that was last seen fenced, and a first voter that has lost the others' promotions.
 func TestBrokers_damage_in_rare_states(t *testing.T) {
-	for _, seed := range []uint64{513849, 514488, 516727, 713917} {
+	for seed, state := range map[uint64]string{
+		513849: "an elected log with corrupt uncommitted records",
+		514488: "a truncation that advances the last stable offset",
+		516727: "a rolled-back voter that was last seen fenced",
+		713917: "a first voter that has lost the others' promotions",
+		716916: "records that were committed after an abandoned epoch",
+		718708: "a full disk under a damaged log",
+		718965: "outdated leader epochs and a missing last segment",
+		719370: "a lost start in a log that is as long as the others",
+	} {
 		if r := (Config{Damage: AllDamage()}).simulation().Run(seed, nil); len(r.Violations) > 0 {
-			t.Errorf("seed %d: %v", seed, r.Violations)
+			t.Errorf("seed %d, %s: %v", seed, state, r.Violations)
 		}
 	}
 }

@@ -70,6 +70,18 @@ func (l *life) watchDisk() {
 	l.turn()
 }
 
+// onDirFailure ends the process, as the failure of a node's only directory does. A full disk can cause that, if the
+// unsynced records turn out to be corrupt. On a disk without damage, it must not happen.
+func (l *life) onDirFailure(string, error) {
+	if l.n != l.w.damaged || l.Dead {
+		return
+	}
+	l.Later(0, "directory failure", func() {
+		l.Die(false)
+		l.onExit()
+	})
+}
+
 // runDiskJob implements quorum.MemberConfig.Disk.
 func (l *life) runDiskJob(job func()) {
 	w := l.w

@@ -189,6 +189,7 @@ func (l *life) open() (err error) {
 	if err != nil {
 		return err
 	}
+	l.manager.OnDirFailure(l.onDirFailure)
 	l.coordinate(logger)
 	static := w.static
 	if n.controllerOnly {

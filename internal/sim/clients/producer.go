@@ -188,8 +188,8 @@ func (s *sender) onResponse(o *outgoing, offset int64, err error) {
 		s.known[o.tp] = true
 		if at >= 0 {
 			s.queue = append(s.queue[:at:at], s.queue[at+1:]...)
+			s.last = o
 		}
-		s.last = o
 	case at < 0: // a deliberate duplicate from resend
 		if errors.Is(err, kerr.OutOfOrderSequenceNumber) && s.last == o && s.failed == nil && !s.c.w.History.Lossy {
 			s.c.w.Broken("Dedup survives", "%s sends its last batch to %v again, and is told: %v", s.c.Name, o.tp, err)

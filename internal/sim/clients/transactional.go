@@ -145,6 +145,7 @@ func (p *transactional) end(t *history.Transaction, commit bool) {
 		t.Outcome = history.Rejected
 	}
 	clear(p.added)
+	p.last = nil // a batch isn't deduplicated once its transaction has ended
 	r, attempts, responded := p.endTxn(commit)
 	switch {
 	case !responded:

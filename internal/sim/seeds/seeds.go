@@ -37,9 +37,14 @@ const (
 	maxSearched = 1000
 	// gcPercent makes garbage collections rarer, because a run allocates much and keeps little.
 	gcPercent = 400
+	// memoryLimit keeps the heap of a long series of seeds from growing by that percentage.
+	memoryLimit = 2 << 30
 )
 
-func init() { debug.SetGCPercent(gcPercent) }
+func init() {
+	debug.SetGCPercent(gcPercent)
+	debug.SetMemoryLimit(memoryLimit)
+}
 
 // Count returns the number of seeds to run: the flag's value, or else the given default.
 func Count(usual int) int {
