@@ -50,6 +50,10 @@ func TestBrokers_damage_in_rare_states(t *testing.T) {
 	}
 }
 
+func TestBrokers_damage_with_canceled_reassignments(t *testing.T) {
+	Config{Damage: AllDamage(), Cancellations: true}.simulation().Check(t, seeds.Count(200)/25)
+}
+
 func TestBrokers_damage_in_larger_clusters(t *testing.T) {
 	larger := map[string]Topology{"7 brokers": {Brokers: 7}, "controllers": {Controllers: 3, Brokers: 3}}
 	for name, topology := range larger {

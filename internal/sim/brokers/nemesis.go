@@ -8,6 +8,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/quorum"
 	"github.com/kbroker/kbroker/internal/sim/clients"
 	"github.com/kbroker/kbroker/internal/sim/events"
+	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
@@ -79,6 +80,9 @@ func (w *world) nemesis() {
 		w.calm = max(w.calm, 3*events.Second)
 		faults = append(faults, []fault{{15, "add", w.add}, {20, "replace", w.replace}, {15, "unregister", w.unregister},
 			{20, "dismiss", w.dismiss}}...)
+	}
+	if w.cfg.Cancellations {
+		faults = append(faults, fault{weight: 50, name: "reassign and cancel", f: w.reassignAndCancel})
 	}
 	if len(w.cfg.Damage) > 0 {
 		faults = append(faults, w.damageFaults()...)
@@ -198,7 +202,26 @@ func (w *world) reassign(l *life) {
 		replicas = replicas[:numNodes-1]
 	}
 	all := w.partitions()
-	tp := all[w.Rand.IntN(len(all))]
+	w.reassignTo(l, all[w.Rand.IntN(len(all))], replicas)
+}
+
+// reassignAndCancel moves the first partition to two brokers, and then cancels that or chooses two others.
+func (w *world) reassignAndCancel(l *life) {
+	first := w.someReplicas()
+	second := w.someReplicas()
+	if len(first) < numNodes {
+		return
+	}
+	second = second[:minISR]
+	if w.Chance(0.5) {
+		second = nil
+	}
+	tp := w.partitions(topicName)[0]
+	w.reassignTo(l, tp, first[:minISR])
+	l.Later(w.Between(0, 2*events.Second), "cancel", func() { w.reassignTo(l, tp, second) })
+}
+
+func (w *world) reassignTo(l *life, tp storage.TopicPartition, replicas []int32) {
 	op := metadata.AlterReassignments{Topics: []metadata.TopicReassignment{{Topic: tp.Topic,
 		Partitions: []metadata.Reassignment{{Partition: tp.Partition, Replicas: replicas}}}}}
 	l.Decide(op, func(_ any, err error) {

@@ -27,6 +27,8 @@ type Config struct {
 	Topology Topology
 	// Damage lists what a broker's storage may come back as, in addition to the other random faults.
 	Damage []DamageKind
+	// Cancellations adds reassignments that are canceled or replaced soon after they have started.
+	Cancellations bool
 	// Incident, unless empty, replaces the random faults. It needs a Topology.
 	Incident Incident
 	// Trace, if set, receives a line for each event.
