@@ -2,6 +2,8 @@ package replica
 
 import (
 	"errors"
+	"fmt"
+
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/storage"
 )
@@ -112,9 +114,25 @@ func (p *Partition) localStartMoved(l *storage.Log, v view) bool {
 	return p.RemoteLog() != nil && l.LogStartOffset() != v.localStart
 }
 
+// lastStableUnknown reports whether a transaction may only seem open, because its marker is among damaged offsets that
+// another replica can repair. A consumer would take its start for the end of the partition.
+func (p *Partition) lastStableUnknown(l *storage.Log, v view) bool {
+	if v.lastStable == v.highWatermark {
+		return false
+	}
+	damaged := l.Damaged()
+	return len(damaged) > 0 && damaged[len(damaged)-1].End > v.lastStable && len(p.state.Load().info.Replicas) > 1
+}
+
 func (p *Partition) read(l *storage.Log, v view, r *ReadRequest) (result ReadResult, err error) {
 	result = ReadResult{Records: noRecords(r.Offset), HighWatermark: v.highWatermark, LastStableOffset: v.lastStable,
 		LogStartOffset: v.start}
+	if p.lastStableUnknown(l, v) {
+		if r.Isolation == ReadCommitted {
+			return ReadResult{}, fmt.Errorf("%w: a transaction's marker may be missing from %v", storage.ErrDamaged, p.tp)
+		}
+		result.LastStableOffset = -1
+	}
 	if r.Isolation == ReadCommitted {
 		result.Aborted = []storage.AbortedTxn{}
 	}

@@ -43,6 +43,7 @@ func TestBrokers_damage_in_rare_states(t *testing.T) {
 		718708: "a full disk under a damaged log",
 		718965: "outdated leader epochs and a missing last segment",
 		719370: "a lost start in a log that is as long as the others",
+		800724: "a leader with a corrupt transaction marker",
 	} {
 		if r := (Config{Damage: AllDamage()}).simulation().Run(seed, nil); len(r.Violations) > 0 {
 			t.Errorf("seed %d, %s: %v", seed, state, r.Violations)
