@@ -153,4 +153,8 @@ func (r *run) printRecovery() {
 func (r *run) printNextSteps() {
 	r.printf("Start the broker on the new directory with --node-id %d. Never start the old directories again. To get a "+
 		"cluster back, add brokers with empty directories, and run 'kbroker cluster spread'.\n", r.o.NodeID)
+	if r.ownImage().NumRemoteSegments() > 0 {
+		r.printf("Keep every broker's old directories until 'kbroker tier check' has found all objects intact: they may " +
+			"have the last copy of tiered records.\n")
+	}
 }

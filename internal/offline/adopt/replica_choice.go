@@ -18,9 +18,9 @@ const maxOverlayBytes = 256 << 20
 // survivingReplica is a partition's log in one of the sources of a recovery.
 type survivingReplica struct {
 	source *source
-	// epoch is the leader epoch of the last record, or -1. end is the log end offset.
-	epoch int32
-	end   int64
+	// epoch is the leader epoch of the last record, or -1. start and end are the offsets of the local log.
+	epoch      int32
+	start, end int64
 	// damage describes the records that the log should hold but doesn't. It is empty for an intact log.
 	damage string
 	// segments are the base offsets of the segments that remain once the log is open.
@@ -38,12 +38,14 @@ func (s survivingReplica) setsAside(f sourceFile) bool {
 //
 // The replica that ends in the latest leader epoch and, within that epoch, at the highest offset has every committed
 // record that any of the others has. The leader in the metadata is no guide, because the metadata may be older than the
-// logs, and a leader may have lost records in a power failure.
+// logs, and a leader may have lost records in a power failure. Among equal replicas of a tiered partition, the one that
+// starts first wins, because it may have the last copy of records whose objects are lost.
 func (r *run) chooseSurvivor(p *partition, known *kafkaPartition, sources []*source) {
 	var replicas []survivingReplica
 	for _, s := range sources {
 		replicas = append(replicas, r.examine(p, s))
 	}
+	all, remote := replicas, r.remoteLog(p)
 	inSync := func(replica survivingReplica) bool { return known.hasCommittedRecords(replica.source.NodeID) }
 	damaged := func(replica survivingReplica) bool { return replica.damage != "" }
 	intact := slices.DeleteFunc(slices.Clone(replicas), damaged)
@@ -51,8 +53,20 @@ func (r *run) chooseSurvivor(p *partition, known *kafkaPartition, sources []*sou
 		replicas = intact
 	}
 	best := slices.MaxFunc(replicas, func(a, b survivingReplica) int {
-		return cmp.Or(cmp.Compare(a.epoch, b.epoch), cmp.Compare(a.end, b.end), cmp.Compare(len(b.damage), len(a.damage)))
+		order := cmp.Or(cmp.Compare(a.epoch, b.epoch), cmp.Compare(a.end, b.end), cmp.Compare(len(b.damage), len(a.damage)))
+		if order == 0 && remote != nil {
+			return cmp.Compare(b.start, a.start)
+		}
+		return order
 	})
+	if !remote.Empty() {
+		for _, other := range all {
+			if from, to := max(other.start, remote.Start), min(other.end, best.start, remote.End); from < to {
+				r.note("%v: offsets %d to %d are left to tiered storage, which was not checked. If it has lost them, %s "+
+					"still has a copy", p.tp, from, to-1, other.source.dir)
+			}
+		}
+	}
 	p.from = best.source
 	p.survivor = best
 	p.mayLack = best.damage
@@ -103,6 +117,7 @@ func (r *run) examine(p *partition, s *source) survivingReplica {
 		replica.damage = fmt.Sprintf("the log in %s cannot be checked: %v", s.dir, err)
 		return replica
 	}
+	replica.start = l.LogStartOffset()
 	if replica.end = l.LogEndOffset(); replica.end > 0 {
 		replica.epoch = l.EpochOf(replica.end - 1)
 	}

@@ -79,3 +79,33 @@ func TestRecovery_warns_of_tiered_records_that_will_expire(t *testing.T) {
 		}
 	}
 }
+
+// tieredSurvivor is like survivor, with the offsets below 20 in tiered storage.
+func tieredSurvivor(t *testing.T, fsys vfs.FS, node int32, records int) string {
+	t.Helper()
+	dir := survivor(t, fsys, node, records, 2, 3)
+	orders := metadata.ConfigResource{Type: metadata.ResourceTopic, Name: "orders"}
+	img, _, err := testkit.Must(quorum.ReadImage(fsys, dir, node)).Apply(30, []metadata.Record{
+		metadata.ConfigRecord{Resource: orders, Key: metadata.RemoteStorageEnable, Value: new("true")},
+		metadata.RemoteLogRecord{TopicID: topicID("orders"), Version: 1, End: 20,
+			Added: []metadata.RemoteSegment{{End: 20, Bytes: 1, ObjectBytes: 2, MaxTimestamp: 1}}}})
+	testkit.Check(t, errors.Join(err, fsys.RemoveAll(dir+"/"+quorum.MetadataTopic+"-0")))
+	testkit.Check(t, quorum.SeedImage(fsys, dir, img, 2, 3))
+	return dir
+}
+
+func TestRecovery_keeps_or_names_the_local_copy_of_tiered_records(t *testing.T) {
+	for records, want := range map[int]string{30: "orders-0: offsets 0 to 30", 25: "/broker-3 still has a copy"} {
+		fsys := vfs.NewMem(vfs.MemOptions{})
+		late, early := tieredSurvivor(t, fsys, 2, 30), tieredSurvivor(t, fsys, 3, records)
+		for _, name := range []string{"00000000000000000000.log", "segment-manifest.tmp"} {
+			testkit.Check(t, fsys.RemoveAll(late+"/orders-0/"+name))
+		}
+		for _, sources := range [][]string{{late, early}, {early, late}} {
+			_, out, err := adoptAll(t, fsys.Clone(), from(sources...))
+			if err != nil || !strings.Contains(out, want) || !strings.Contains(out, "kbroker tier check") {
+				t.Errorf("from %v: %v, want %q in:\n%s", sources, err, want, out)
+			}
+		}
+	}
+}
