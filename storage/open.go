@@ -242,7 +242,14 @@ func (l *Log) load(id TopicID, o *OpenOptions) error {
 	l.hasAborted.Store(f.hasTxns)
 
 	if len(f.segments) == 0 {
-		return l.createFirstSegment(f, o)
+		base := max(f.start.offset, 0)
+		if !l.hasLostEnd(OffsetRange{Start: base, End: base}, o) {
+			return l.createFirstSegment(f, o)
+		}
+		if err := l.createEmptyFile(l.dir + "/" + offsetFile(base, suffixLog)); err != nil {
+			return err
+		}
+		f.segments = []int64{base}
 	}
 	v, err := l.loadSegments(&f, o.NowMillis)
 	if err != nil {
@@ -289,6 +296,11 @@ func (l *Log) load(id TopicID, o *OpenOptions) error {
 			l.durableFirstBase.Store(base)
 		}
 	}
+	lostEnd := l.hasLostEnd(OffsetRange{Start: v.active().base, End: max(v.leo, f.start.offset)}, o)
+	if lostEnd {
+		markLostEnd(v, o.RecoveryPoint)
+		recoveryPoint = v.leo
+	}
 	for _, s := range v.segments[:len(v.segments)-1] {
 		v.closed += s.size.Load()
 	}
@@ -326,6 +338,11 @@ func (l *Log) load(id TopicID, o *OpenOptions) error {
 	}
 	if err := l.loadProducers(clean, recoveryPoint, o.NowMillis); err != nil {
 		return err
+	}
+	if lostEnd {
+		if err := l.listLostEnd(v); err != nil {
+			return err
+		}
 	}
 	if v.active().badExtents() != nil {
 		return l.roll(o.NowMillis, v.leo) // only a closed segment can be repaired

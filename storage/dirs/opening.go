@@ -178,6 +178,7 @@ func (m *Manager) openLog(ml *managedLog, d *dataDir, id storage.TopicID, cfg st
 		if point, ok := d.saved[recoveryPoints][tp]; ok {
 			o.RecoveryPoint = point
 		}
+		o.OnlyCopy = !m.cfg.Replicated
 		o.VerifyReads = m.cfg.Replicated
 		o.ExpectManifest = m.cfg.Replicated && d.hasManifests
 	}

@@ -1,0 +1,64 @@
+package storage
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
+	"github.com/kbroker/kbroker/storage/vfs"
+)
+
+// closedOnlyCopy returns a closed log whose active segment has several batches, and the options to open it again.
+func closedOnlyCopy(t *testing.T, rolled bool) (vfs.FS, OpenOptions) {
+	t.Helper()
+	fsys := testDirFS(t)
+	l := openTest(t, fsys, DefaultLogConfig(), OpenOptions{})
+	if rolled {
+		testkit.Must(appendAsLeader(l, testNow, 0, OriginClient, produce{n: 1, size: 90, ts: testNow}.batch()))
+		testkit.Must(l.RollActive(testNow, 1))
+	}
+	workload(t, l)
+	testkit.Check(t, l.Close(testNow))
+	return fsys, OpenOptions{OnlyCopy: true, RecoveryPoint: l.LogEndOffset(), BootID: "boot"}
+}
+
+func TestLostEnd_is_damage_until_its_loss_is_accepted(t *testing.T) {
+	for _, f := range segmentFaults[:5] { // those that remove a segment's end
+		for _, clean := range []bool{true, false} {
+			for active := range 2 {
+				t.Run(fmt.Sprintf("segment %d %s, clean %v", active, f.name, clean), func(t *testing.T) {
+					fsys, o := closedOnlyCopy(t, active > 0)
+					lost := applyFault(t, fsys, f, active)
+					o.CleanShutdown = clean
+					l := openTest(t, fsys, DefaultLogConfig(), o)
+					wantDamaged(t, l, lost)
+					l.Discard()
+
+					o.CleanShutdown, o.BootID = false, "next boot"
+					l = openTest(t, fsys, DefaultLogConfig(), o)
+					wantReadsAround(t, l, lost)
+					testkit.Check(t, l.AcceptLoss(testNow))
+					testkit.Check(t, l.Close(testNow))
+
+					l = openTest(t, fsys, DefaultLogConfig(), o)
+					defer l.Discard()
+					verifyAll(t, l)
+					wantDamaged(t, l)
+					wantEqual(t, "log end offset", l.LogEndOffset(), lost.End)
+				})
+			}
+		}
+	}
+}
+
+func TestLostEnd_is_repaired_by_putting_the_file_back(t *testing.T) {
+	fsys, o := closedOnlyCopy(t, false)
+	path := files(t, fsys, suffixLog)[0]
+	content := slurp(t, fsys, path)
+	testkit.Check(t, fsys.Remove(path))
+	testkit.Check(t, openTest(t, fsys, DefaultLogConfig(), o).Close(testNow))
+	spit(t, fsys, path, content)
+	l := openTest(t, fsys, DefaultLogConfig(), o)
+	defer l.Discard()
+	wantEqual(t, "offset reached", testkit.Must(readUntilError(t, l, 0)), o.RecoveryPoint)
+}
