@@ -248,3 +248,18 @@ func TestTiering_a_reused_epoch_is_no_duplicate_of_a_reattached_transaction(t *t
 		}
 	})
 }
+
+func TestTiering_reattaching_fails_if_a_corrupt_older_object_keeps_the_partition_offline(t *testing.T) {
+	withBothCopies(t, func(n *tieredNode, key string) {
+		earlier := n.snapshot()
+		n.write(2)
+		testkit.Check(n.t, n.RollTopic("t"))
+		rounds(2)
+		n.stop()
+		n.flipBit(key)
+		n.restart(earlier, n.store.faulty())
+		n.resolve(tier.Reattach, "The partition is offline", "kbroker tier accept-loss")
+		n.resolve(tier.AcceptLoss)
+		n.want(0, 12, 12)
+	})
+}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
@@ -62,8 +63,9 @@ func (m *Manager) checkBeforeReset(ctx context.Context, p *replica.Partition) er
 	}
 	held := overlapping(remote, storage.OffsetRange{Start: max(l.LogStartOffset(), remote.Start), End: l.LogEndOffset()})
 	if err := m.requireIntact(ctx, p, held...); err != nil {
-		return fmt.Errorf("keeping the local log, which may have the last copy of records (to give them up, stop the "+
-			"broker and move the partition's directory away): %w", err)
+		return fmt.Errorf("keeping the local log, which may have the last copy of records (kbroker tier accept-loss on "+
+			"this broker uploads them again; if it can't, give them up by stopping the broker and moving the partition's "+
+			"directory away): %w", err)
 	}
 	return nil
 }
@@ -160,15 +162,19 @@ func (m *Manager) takeoverLoop(ctx context.Context) {
 	}
 }
 
-// takeOverAll calls takeOver for the partitions that need it, and reports whether there were any.
-func (m *Manager) takeOverAll(ctx context.Context) bool {
-	var behind []*replica.Partition
+func (m *Manager) behindTier() (behind []*replica.Partition) {
 	m.node.Partitions(func(p *replica.Partition) bool {
 		if p.BehindTier() {
 			behind = append(behind, p)
 		}
 		return true
 	})
+	return behind
+}
+
+// takeOverAll calls takeOver for the partitions that need it, and reports whether there were any.
+func (m *Manager) takeOverAll(ctx context.Context) bool {
+	behind := m.behindTier()
 	errs := make([]error, len(behind))
 	_ = forEach(ctx, m.parallelism(), len(behind), func(i int) error {
 		errs[i] = m.takeOver(ctx, behind[i]) // one partition's failure doesn't stop the others
@@ -181,6 +187,17 @@ func (m *Manager) takeOverAll(ctx context.Context) bool {
 			"offset; the partition is offline until a retry succeeds", "error", err)
 	}
 	return len(behind) > 0
+}
+
+// describeOffline lists the partitions that this broker should lead, but for which takeOver fails.
+func (m *Manager) describeOffline(ctx context.Context) (problems []string) {
+	for _, p := range m.behindTier() {
+		if err := m.takeOver(ctx, p); err != nil && p.BehindTier() {
+			problems = append(problems, fmt.Sprintf("%v. The partition is offline", err))
+		}
+	}
+	slices.Sort(problems)
+	return problems
 }
 
 func (m *Manager) takeOver(ctx context.Context, p *replica.Partition) error {

@@ -115,7 +115,11 @@ func (m *Manager) Resolve(ctx context.Context, action Action) (report Report, er
 		return report, err
 	}
 	m.describeFindings(f, &report)
-	return report, m.announceResolution(ctx, f)
+	if err := m.announceResolution(ctx, f); err != nil {
+		return report, err
+	}
+	report.Problems = append(report.Problems, m.describeOffline(ctx)...)
+	return report, nil
 }
 
 // maxInspections limits the attempts of inspect. The sweeper may replace a description right after it was listed.
