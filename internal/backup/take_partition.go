@@ -204,6 +204,9 @@ func (t *taker) readThrottled(ctx context.Context, request service.ReadRequest) 
 	if err != nil {
 		return r, err
 	}
+	if r.BadObject {
+		t.warn("An object of %v in tiered storage is missing or corrupt. Run kbroker tier check.", request.PartitionID)
+	}
 	for _, broker := range r.CorruptReplicas {
 		t.warn("The replica of %v on broker %d is corrupt, so another replica was read. Run kbroker log verify on "+
 			"that broker.",

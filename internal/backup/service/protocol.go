@@ -113,6 +113,9 @@ type Response struct {
 	Corrupt string `json:"corrupt,omitempty"`
 	// CorruptReplicas are the brokers whose corrupt replica was skipped in favor of an intact one.
 	CorruptReplicas []int32 `json:"corrupt_replicas,omitempty"`
+	// BadObject means that a replica couldn't read the records because their object in tiered storage is missing or
+	// corrupt. That replica is not in CorruptReplicas.
+	BadObject bool `json:"bad_object,omitempty"`
 	// More means that the batch continues in the next response.
 	More    bool   `json:"more,omitempty"`
 	Batches []byte `json:"-"`

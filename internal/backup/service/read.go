@@ -129,7 +129,12 @@ func ReadIntactReplica(leader int32, isr []int32, read func(broker int32) (Respo
 	if err != nil || !first.suspect() {
 		return first, err
 	}
-	corrupt, unreachable := []int32{leader}, error(nil)
+	var corrupt []int32
+	var unreachable error
+	badObject := first.BadObject
+	if !badObject {
+		corrupt = append(corrupt, leader)
+	}
 	for _, broker := range isr {
 		if broker == leader {
 			continue
@@ -139,15 +144,17 @@ func ReadIntactReplica(leader int32, isr []int32, read func(broker int32) (Respo
 		case err != nil:
 			unreachable = err
 		case resp.Start > first.Start && len(resp.Batches) == 0: // this replica has already deleted the records
+		case resp.BadObject:
+			badObject = true
 		case resp.Corrupt != "":
 			corrupt = append(corrupt, broker)
 		case !resp.suspect() || first.Corrupt != "":
-			resp.CorruptReplicas = corrupt
+			resp.CorruptReplicas, resp.BadObject = corrupt, badObject
 			return resp, nil
 		}
 	}
 	if first.Corrupt != "" && unreachable != nil {
-		return Response{}, fmt.Errorf("the leader replica is corrupt (%s), and no other replica can be read: %w",
+		return Response{}, fmt.Errorf("the leader's data is corrupt (%s), and no other replica can be read: %w",
 			first.Corrupt, unreachable)
 	}
 	return first, nil

@@ -121,7 +121,7 @@ func TestReadSoundReplica(t *testing.T) {
 		"corrupt corrupt corrupt": "2 []",
 		"gap gap sound":           "3 [2]",
 		"gap gap down":            "2 []",
-		"corrupt corrupt down":    "the leader replica is corrupt (defect), and no other replica can be read: down",
+		"corrupt corrupt down":    "the leader's data is corrupt (defect), and no other replica can be read: down",
 		"sound down sound":        "down",
 	} {
 		r, err := ReadIntactReplica(2, []int32{1, 2, 3}, func(broker int32) (Response, error) {
@@ -171,5 +171,17 @@ func TestReadLog_corrects_a_corrupt_leader_epoch(t *testing.T) {
 	testkit.Check(t, vfs.WriteFile(fsys, "/t-0/"+storage.SegmentFileName(0, storage.FileLog), corrupt, false))
 	if r := testkit.Must(ReadLog(l, 7, ReadRequest{End: 2}, readBytes)); !slices.Equal(r.Batches, written) {
 		t.Errorf("got %+v", r)
+	}
+}
+
+func TestReadIntactReplica_blames_no_replica_for_a_bad_object(t *testing.T) {
+	r, err := ReadIntactReplica(1, []int32{1, 2, 3}, func(broker int32) (Response, error) {
+		if broker == 3 {
+			return Response{Batches: []byte("local")}, nil
+		}
+		return Response{Corrupt: "not found", BadObject: true}, nil
+	})
+	if err != nil || string(r.Batches) != "local" || !r.BadObject || len(r.CorruptReplicas) > 0 {
+		t.Errorf("got %+v, %v", r, err)
 	}
 }

@@ -38,7 +38,7 @@ func (s *Service) readTiered(p *replica.Partition, l *storage.Log, r ReadRequest
 		resp.Batches = nil
 		return resp, nil
 	case errors.Is(err, replica.ErrRemoteUnavailable) && s.isUnreadable(p, r.Offset):
-		resp.Corrupt = err.Error()
+		resp.Corrupt, resp.BadObject = err.Error(), true
 		return resp, nil
 	case err != nil:
 		return resp, fmt.Errorf("%v: %w", r.PartitionID, err)
