@@ -345,6 +345,12 @@ func (m *Manager) discardUnexplained(ctx context.Context, f *findings, report *R
 	}
 	discarded := slices.Concat(f.conflicting, f.superseded)
 	for _, id := range f.topics() {
+		discarded = append(discarded, f.disputed[id]...)
+	}
+	if err := m.requireUnused(ctx, f.img.RemoteStoreID(), discarded); err != nil {
+		return err
+	}
+	for _, id := range f.topics() {
 		t, versions := f.img.TopicByID(id), map[int32]int64{}
 		for _, k := range f.disputed[id] {
 			if t != nil && partitionOf(f.img, k) == nil {
@@ -358,7 +364,6 @@ func (m *Manager) discardUnexplained(ctx context.Context, f *findings, report *R
 		} else if err := m.skipVersions(ctx, f.img, t, versions); err != nil {
 			return err
 		}
-		discarded = append(discarded, f.disputed[id]...)
 	}
 	if len(tombstones) > 0 {
 		if err := m.do(ctx, metadata.ChangeTombstones{Add: slices.Compact(tombstones)}); err != nil {

@@ -309,6 +309,30 @@ func TestTiered_an_operator_reattaches_objects_after_a_rollback(t *testing.T) {
 	awaitTierStatus(t, copied, "Start all brokers with the --tiered-storage location")
 }
 
+func TestTiered_discarding_spares_the_objects_of_a_restored_cluster(t *testing.T) {
+	t.Parallel()
+	store := t.TempDir()
+	original := proc.Start(t, tieredFlags(store)...)
+	testkit.CreateTopic(t, client(t, original.Addr), "first", 1, 1, "remote.storage.enable=true")
+	awaitDescribed(t, store, `"first"`, `"never"`)
+	original.Stop()
+	rolledBack := proc.New(t, tieredFlags(store)...)
+	testkit.Check(t, os.CopyFS(rolledBack.Dir, os.DirFS(original.Dir)))
+	original.Restart(t)
+	values := fillTier(t, original.Addr, 1)
+	awaitDescribed(t, store, `"orders"`, `"never"`)
+	original.Stop()
+	restored, _ := restoredFromTier(t, store)
+	awaitDescribed(t, store, `"Origin"`, `"never"`)
+
+	rolledBack.Restart(t)
+	refused(t, "Delete its topic orders first", "tier", "discard", "--http", rolledBack.HTTP)
+	holds(t, restored, values[:4])
+	run(t, "topic", "delete", "orders", "--broker", restored.Addr)
+	awaitDescribed(t, store, `"first"`, `"Origin"`)
+	says(t, run(t, "tier", "discard", "--http", rolledBack.HTTP), "scheduled the deletion of 4 objects")
+}
+
 // $KBROKER_RELEASED_BIN is a release that doesn't describe its topics in the store (`make upgrade`).
 func TestTiered_objects_of_the_last_release_can_be_restored_after_an_upgrade(t *testing.T) {
 	released := os.Getenv("KBROKER_RELEASED_BIN")
