@@ -66,17 +66,42 @@ func (c *catalog) noteChange(d metadata.Delta, img *metadata.Image) {
 func (m *Manager) undescribed(
 	ctx context.Context, img *metadata.Image, listing []objectstore.Object, prefix string,
 ) ([]string, error) {
-	stored := descriptionNames(listing, prefix)
+	return findUndescribed(ctx, m.cfg.Store, m.parallelism(), img, descriptionNames(listing, prefix))
+}
+
+// Undescribed returns the names of the topics whose description in the store is missing or corrupt. It leaves out the
+// topics whose objects are all from a version that wrote no descriptions.
+func Undescribed(ctx context.Context, store objectstore.Store, img *metadata.Image) ([]string, error) {
+	if img.RemoteStoreID() == "" { // a restored cluster gets its directory when it starts
+		return nil, nil
+	}
+	listing, err := list(ctx, store, img.RemoteStoreID()+"/"+topicsDir)
+	if err != nil {
+		return nil, err
+	}
+	names, err := findUndescribed(ctx, store, parallelRequests, img, descriptionNames(listing, ""))
+	hasTagged := func(p *metadata.PartitionInfo) bool {
+		return !p.Remote.Empty() && slices.ContainsFunc(p.Remote.Segments, tagged)
+	}
+	return slices.DeleteFunc(names, func(name string) bool {
+		return !slices.ContainsFunc(img.Topic(name).Partitions, hasTagged)
+	}), err
+}
+
+func findUndescribed(
+	ctx context.Context, store objectstore.Store, parallelism int, img *metadata.Image,
+	stored map[metadata.TopicID][]string,
+) ([]string, error) {
 	uploaded := func(p *metadata.PartitionInfo) bool { return p.Remote.Active() && !p.Remote.Empty() }
 	names := slices.DeleteFunc(slices.Clone(img.TopicNames()), func(name string) bool {
 		return !slices.ContainsFunc(img.Topic(name).Partitions, uploaded)
 	})
-	err := forEach(ctx, m.parallelism(), len(names), func(i int) error {
+	err := forEach(ctx, parallelism, len(names), func(i int) error {
 		t := img.Topic(names[i])
 		if len(stored[t.ID]) == 0 {
 			return nil
 		}
-		d, err := readDescription(ctx, m.cfg.Store, img.RemoteStoreID(), stored[t.ID])
+		d, err := readDescription(ctx, store, img.RemoteStoreID(), stored[t.ID])
 		switch {
 		case errors.Is(err, errBadDescription) || err == nil && d.Tiered && d.Name != t.Name:
 		case err == nil || errors.Is(err, objectstore.ErrNotFound): // the sweeper may have just replaced it

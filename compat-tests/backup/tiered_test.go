@@ -100,9 +100,12 @@ func TestTiered_commands_show_both_tiers_and_report_damage(t *testing.T) {
 	says(t, callHTTP(t, b, http.MethodGet, "/ui/api/topic?topic=orders", ""), `"records":5,`, `"remote":{"records":4,`,
 		`"localStart":4`)
 
+	awaitDescribed(t, store, `"orders"`, `"never"`)
 	b.Stop()
 	says(t, run(t, "log", "verify", b.Dir), "offsets 0 to 3 are in 4 segments in tiered storage", "remote_unchecked=4")
 	says(t, run(t, "log", "verify", b.Dir, "--tiered-storage", store), "remote_segments=4")
+	testkit.Check(t, os.RemoveAll(testkit.Must(filepath.Glob(store + "/*/topics"))[0]))
+	refused(t, "remote-undescribed", "log", "verify", b.Dir, "--tiered-storage", store)
 	objects := objectsIn(store)
 	data := testkit.Must(os.ReadFile(objects[1]))
 	data[1000] ^= 1

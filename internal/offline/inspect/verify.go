@@ -13,7 +13,7 @@ import (
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/quorum"
-	tierobject "github.com/kbroker/kbroker/cluster/tier/object"
+	"github.com/kbroker/kbroker/internal/objectstore"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/dirs"
 	"github.com/kbroker/kbroker/storage/vfs"
@@ -33,7 +33,7 @@ type VerifyOptions struct {
 	// Records makes Verify read the records in each batch, instead of only checking the batch's checksum.
 	Records bool
 	// Store is the broker's tiered storage. If it is nil, remote segments aren't checked.
-	Store tierobject.Store
+	Store objectstore.Store
 }
 
 // Verify checks a data directory or a single partition directory. It runs the checks of log recovery as well as
@@ -83,6 +83,8 @@ type verifier struct {
 	report Report
 	dir    dirState
 	counts map[string]int // number of findings, by file and code
+	// undescribed has, by store ID, the topics whose bad description in tiered storage hasn't been reported yet.
+	undescribed map[string][]string
 }
 
 // dirState is what the files of a data directory record about its partitions.

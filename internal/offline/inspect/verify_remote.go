@@ -3,8 +3,10 @@ package inspect
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/cluster/tier"
 	tierobject "github.com/kbroker/kbroker/cluster/tier/object"
 	"github.com/kbroker/kbroker/internal/base/text"
 	"github.com/kbroker/kbroker/internal/objectstore"
@@ -33,7 +35,26 @@ func (p *partition) checkRemote() error {
 			return err
 		}
 	}
-	return nil
+	return p.checkDescription(img)
+}
+
+// checkDescription reports, once per topic, that a restore from tiered storage wouldn't find the topic.
+func (p *partition) checkDescription(img *metadata.Image) (err error) {
+	storeID := img.RemoteStoreID()
+	topics, listed := p.undescribed[storeID]
+	if !listed {
+		if topics, err = tier.Undescribed(p.ctx, p.o.Store, img); err != nil {
+			return fmt.Errorf("tiered storage can't be checked: %w", err)
+		}
+		p.undescribed = map[string][]string{storeID: topics}
+	}
+	i := slices.Index(topics, p.tp.Topic)
+	if i < 0 {
+		return nil
+	}
+	p.undescribed[storeID] = slices.Delete(topics, i, i+1)
+	return p.reportFile("", Corruption, "remote-undescribed", -1, -1, "the topic's description in tiered storage, which "+
+		"a restore needs, is missing or corrupt. kbroker tier check writes it again")
 }
 
 func (p *partition) checkRemoteSegment(key string, s metadata.RemoteSegment) error {
