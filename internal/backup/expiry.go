@@ -35,6 +35,9 @@ func (pl *planner) logConfig(topic string) storage.LogConfig {
 // was passed to the restore, the broker may later be started with either the defaults or the original broker's
 // configuration, so the shorter of these two retention times is returned.
 func (pl *planner) retentionMillis(p *partition) int64 {
+	if millis, ok := pl.raised[p.Topic]; ok {
+		return millis
+	}
 	millis := int64(-1)
 	if cfg := pl.logConfig(p.Topic); cfg.Delete {
 		millis = cfg.RetentionMillis

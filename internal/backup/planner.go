@@ -90,7 +90,9 @@ type planner struct {
 	// losses describes the requested records that are not in any backup. expiring describes those that retention would
 	// delete.
 	losses, expiring []string
-	notes            []string
+	// raised has, by topic, a longer retention.ms from tiered storage that replaces the backup's.
+	raised map[string]int64
+	notes  []string
 }
 
 // scanner runs scans to completion, and reports whether it succeeded.

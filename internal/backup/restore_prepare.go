@@ -14,29 +14,40 @@ const maxSearchedBackups = 100
 
 // prepare runs the planner, and reads the manifests and chunks that it needs.
 func (r *restorer) prepare(ctx context.Context) error {
-	names, err := Names(ctx, r.From)
+	pl, err := r.startPlan(ctx)
 	if err != nil {
 		return err
 	}
+	return r.finishPlan(ctx, pl)
+}
+
+// startPlan chooses the backup, and checks the request against it.
+func (r *restorer) startPlan(ctx context.Context) (*planner, error) {
+	names, err := Names(ctx, r.From)
+	if err != nil {
+		return nil, err
+	}
 	m, err := r.loadRequested(ctx, names)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	r.result.Backup = m
 	older := names[:slices.Index(names, m.Name)]
 	var earlier *Manifest
 	if r.rewinds(m) {
 		if earlier, err = r.loadEarlier(ctx, older); err != nil {
-			return err
+			return nil, err
 		}
 	}
 	pl, err := newPlanner(r.RestoreRequest, m, earlier, r.env.now())
 	if missing, ok := errors.AsType[*missingTopicError](err); ok {
-		return fmt.Errorf("%w%s", err, r.lastBackupWith(ctx, missing.topic, older))
+		return nil, fmt.Errorf("%w%s", err, r.lastBackupWith(ctx, missing.topic, older))
 	}
-	if err != nil {
-		return err
-	}
+	return pl, err
+}
+
+// finishPlan runs the planner's scans, and keeps its result.
+func (r *restorer) finishPlan(ctx context.Context, pl *planner) error {
 	files, err := listChunks(ctx, r.From)
 	if err != nil {
 		return err
@@ -56,7 +67,7 @@ func (r *restorer) prepare(ctx context.Context) error {
 		return err
 	}
 	r.plan, r.NodeID = pl.plan, pl.NodeID
-	r.result = Restored{Backup: m, NodeID: pl.NodeID, Brokers: pl.brokers, Notes: pl.notes,
+	r.result = Restored{Backup: pl.backup, NodeID: pl.NodeID, Brokers: pl.brokers, Notes: pl.notes,
 		Accepted: slices.Concat(pl.losses, pl.expiring)}
 	return nil
 }

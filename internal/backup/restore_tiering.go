@@ -69,6 +69,22 @@ func (pl *planner) noteTiering() {
 	}
 }
 
+// raiseRetention finds the topics whose retention.ms was raised after the backup.
+func (pl *planner) raiseRetention(topics []*tier.RecoveredTopic) {
+	pl.raised = map[string]int64{}
+	for _, topic := range topics {
+		if known := pl.source.Topic(topic.Name); known == nil || known.ID != topic.ID || topic.Index <= pl.source.Index {
+			continue
+		}
+		layers := pl.source.Layers(pl.Static, -1, "")
+		layers.Topic = topic.Attach("", layers).Configs
+		earlier, later := pl.logConfig(topic.Name).RetentionMillis, metadata.LogConfig(layers).RetentionMillis
+		if earlier >= 0 && (later < 0 || later > earlier) {
+			pl.raised[topic.Name] = later
+		}
+	}
+}
+
 // tieredPlanner adds the topics of tiered storage to a restore. The restored cluster gets a directory of its own in the
 // store. It reads the recovered objects where they are, and never changes them unless an operator takes them over.
 type tieredPlanner struct {
@@ -83,19 +99,20 @@ type tieredPlanner struct {
 	// overlaps has the partitions of both sources, and replaced the partitions that are taken from tiered storage.
 	overlaps map[storage.TopicPartition]*overlap
 	replaced map[storage.TopicPartition]bool
+	// raised is planner.raised.
+	raised map[string]int64
 }
 
 // prepareTiered replaces prepare if Tiered is set. From may be nil.
 func (r *restorer) prepareTiered(ctx context.Context) (err error) {
 	t := &tieredPlanner{restorer: r, source: &metadata.Image{}, diverged: map[string]bool{},
 		overlaps: map[storage.TopicPartition]*overlap{}, replaced: map[storage.TopicPartition]bool{}}
+	var pl *planner
 	if r.From != nil {
-		if err := r.prepare(ctx); err != nil {
+		if pl, err = r.startPlan(ctx); err != nil {
 			return err
 		}
-		if t.source, err = metadata.DecodeSnapshot(r.result.Backup.Metadata); err != nil {
-			return err
-		}
+		t.source = pl.source
 	}
 	if t.storeID, err = t.chooseCluster(ctx); err != nil {
 		return err
@@ -109,6 +126,10 @@ func (r *restorer) prepareTiered(ctx context.Context) (err error) {
 	} else if found.ClusterID != "" && found.ClusterID != t.source.ClusterID {
 		err = fmt.Errorf("the backup is of cluster %s, but the directory %s in tiered storage is of cluster %s",
 			t.source.ClusterID, t.storeID, found.ClusterID)
+	} else {
+		pl.raiseRetention(found.Topics)
+		t.raised = pl.raised
+		err = r.finishPlan(ctx, pl)
 	}
 	if err != nil {
 		return err
@@ -309,6 +330,11 @@ func (t *tieredPlanner) addTopic(topic *tier.RecoveredTopic) error {
 	resource := metadata.ConfigResource{Type: metadata.ResourceTopic, Name: topic.Name}
 	switch same := existing != nil && existing.ID == topic.ID; {
 	case t.diverged[topic.Name]:
+		if millis, ok := t.raised[topic.Name]; ok && t.Expired != KeepExpired { // expiry was checked against this value
+			t.note("%s gets the longer retention.ms=%d from tiered storage.", topic.Name, millis)
+			return t.apply([]metadata.Record{
+				metadata.ConfigRecord{Resource: resource, Key: "retention.ms", Value: new(fmt.Sprint(millis))}})
+		}
 		return nil
 	case !newer && (!same || !existing.Partitions[0].Remote.Active()):
 		t.note("The objects of %s were left out, because the backup is newer and has no such tiered topic. If it wasn't "+
