@@ -280,3 +280,31 @@ func TestTiering_a_short_replica_keeps_its_part_of_a_corrupt_object(t *testing.T
 		testkit.Check(n.t, n.p().Serving())
 	})
 }
+
+func TestTiering_a_corrupt_object_is_remembered_across_restarts(t *testing.T) {
+	for finder, find := range map[string]func(n *tieredNode){
+		"a check": func(n *tieredNode) { n.resolve(tier.Check, "corrupt data") },
+		"a read": func(n *tieredNode) {
+			_, _ = n.p().ReadWait(n.t.Context(),
+				replica.ReadRequest{Offset: 2, MaxBytes: 1000, CurrentLeaderEpoch: -1, LastFetchedEpoch: -1})
+			rounds(1)
+		},
+	} {
+		withBothCopies(t, func(n *tieredNode, key string) {
+			wantAfterRestart := func(want int) {
+				n.restart(n.kill(), n.store.faulty())
+				rounds(1)
+				if got := n.status().MissingSegments; got != want {
+					n.t.Fatalf("after %s and a restart, %d objects are unreadable, want %d", finder, got, want)
+				}
+			}
+			n.EvictTiered(n.t.Context())
+			n.flipBit(key)
+			find(n)
+			wantAfterRestart(1)
+			wantAfterRestart(1)
+			n.flipBit(key)
+			wantAfterRestart(0)
+		})
+	}
+}

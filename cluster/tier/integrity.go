@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
@@ -27,7 +28,9 @@ const (
 
 // badObjects are the objects that were missing or corrupt at their last check.
 type badObjects struct {
-	mu sync.Mutex
+	// loaded is true once the objects that the previous process recorded have been added.
+	loaded atomic.Bool
+	mu     sync.Mutex
 	// checkedAt has the time of each one's last check.
 	checkedAt map[metadata.RemoteKey]time.Time
 }

@@ -148,6 +148,7 @@ func (m *Manager) Run(ctx context.Context, started func()) {
 	started()
 	m.running.Go(func() { m.verifyLoop(ctx) })
 	m.running.Go(func() { m.takeoverLoop(ctx) })
+	m.running.Go(func() { m.badRecordLoop(ctx) })
 	m.running.Go(func() { m.claimLoop(ctx) })
 	m.running.Go(func() { m.sweepLoop(ctx) })
 	m.running.Go(func() { m.catalogLoop(ctx) })

@@ -72,6 +72,7 @@ func (m *Manager) Resolve(ctx context.Context, action Action) (report Report, er
 	if !usesStore(m.node.Image()) {
 		return Report{Notes: []string{"No topic has been tiered yet."}}, m.probe(ctx)
 	}
+	defer m.saveBadRecord(ctx)
 	if _, err := m.verify(ctx); err != nil && !errors.Is(err, ErrIncompleteStore) {
 		return report, err
 	}
