@@ -72,6 +72,7 @@ func (m *Manager) Resolve(ctx context.Context, action Action) (report Report, er
 	if !usesStore(m.node.Image()) {
 		return Report{Notes: []string{"No topic has been tiered yet."}}, m.probe(ctx)
 	}
+	defer m.saveBadRecord(ctx)
 	if _, err := m.verify(ctx); err != nil && !errors.Is(err, ErrIncompleteStore) {
 		return report, err
 	}
@@ -115,7 +116,11 @@ func (m *Manager) Resolve(ctx context.Context, action Action) (report Report, er
 		return report, err
 	}
 	m.describeFindings(f, &report)
-	return report, m.announceResolution(ctx, f)
+	if err := m.announceResolution(ctx, f); err != nil {
+		return report, err
+	}
+	report.Problems = append(report.Problems, m.describeOffline(ctx)...)
+	return report, nil
 }
 
 // maxInspections limits the attempts of inspect. The sweeper may replace a description right after it was listed.
@@ -341,6 +346,12 @@ func (m *Manager) discardUnexplained(ctx context.Context, f *findings, report *R
 	}
 	discarded := slices.Concat(f.conflicting, f.superseded)
 	for _, id := range f.topics() {
+		discarded = append(discarded, f.disputed[id]...)
+	}
+	if err := m.requireUnused(ctx, f.img.RemoteStoreID(), discarded); err != nil {
+		return err
+	}
+	for _, id := range f.topics() {
 		t, versions := f.img.TopicByID(id), map[int32]int64{}
 		for _, k := range f.disputed[id] {
 			if t != nil && partitionOf(f.img, k) == nil {
@@ -354,7 +365,6 @@ func (m *Manager) discardUnexplained(ctx context.Context, f *findings, report *R
 		} else if err := m.skipVersions(ctx, f.img, t, versions); err != nil {
 			return err
 		}
-		discarded = append(discarded, f.disputed[id]...)
 	}
 	if len(tombstones) > 0 {
 		if err := m.do(ctx, metadata.ChangeTombstones{Add: slices.Compact(tombstones)}); err != nil {
