@@ -128,6 +128,15 @@ func TestRecovery_reports_a_survivor_that_has_lost_its_end(t *testing.T) {
 	}
 }
 
+func TestRecovery_believes_the_manifest_rather_than_the_log_start_checkpoint(t *testing.T) {
+	fsys := vfs.NewMem(vfs.MemOptions{})
+	dir := survivor(t, fsys, 2, 30, 2, 3)
+	put(t, fsys, dir+"/log-start-offset-checkpoint", []byte("0\n1\norders 0 9\n"))
+	if _, out, err := adoptAll(t, fsys, from(dir)); err != nil || !strings.Contains(out, "orders-0: offsets 0 to 30") {
+		t.Errorf("%v\n%s", err, out)
+	}
+}
+
 func TestRecovery_leaves_out_a_segment_that_starts_within_another(t *testing.T) {
 	fsys := vfs.NewMem(vfs.MemOptions{})
 	dir := survivor(t, fsys, 2, 30, 2)

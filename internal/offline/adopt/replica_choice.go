@@ -34,12 +34,22 @@ func (s survivingReplica) setsAside(f sourceFile) bool {
 	return !found && i > 0 && i < len(s.segments)
 }
 
+// sourceLogStart returns the log start offset of a partition in its source. That of an examined replica is from its
+// manifest, which unlike the checkpoint file has a checksum.
+func (p *partition) sourceLogStart() int64 {
+	if p.survivor.end > 0 {
+		return p.survivor.start
+	}
+	return p.from.LogStarts[p.tp]
+}
+
 // chooseSurvivor chooses the replica from which a recovery imports a partition, and notes what that replica may lack.
 //
 // The replica that ends in the latest leader epoch and, within that epoch, at the highest offset has every committed
 // record that any of the others has. The leader in the metadata is no guide, because the metadata may be older than the
-// logs, and a leader may have lost records in a power failure. Among equal replicas of a tiered partition, the one that
-// starts first wins, because it may have the last copy of records whose objects are lost.
+// logs, and a leader may have lost records in a power failure. Among equal replicas, the one that starts first wins,
+// because it may have the last copy of records that the others have given up for space or left to a lost object. A
+// replica that was out of sync doesn't win that way, unless it is tiered: it may have missed a deletion.
 func (r *run) chooseSurvivor(p *partition, known *kafkaPartition, sources []*source) {
 	var replicas []survivingReplica
 	for _, s := range sources {
@@ -54,7 +64,7 @@ func (r *run) chooseSurvivor(p *partition, known *kafkaPartition, sources []*sou
 	}
 	best := slices.MaxFunc(replicas, func(a, b survivingReplica) int {
 		order := cmp.Or(cmp.Compare(a.epoch, b.epoch), cmp.Compare(a.end, b.end), cmp.Compare(len(b.damage), len(a.damage)))
-		if order == 0 && remote != nil {
+		if order == 0 && (remote != nil || inSync(a) && inSync(b)) {
 			return cmp.Compare(b.start, a.start)
 		}
 		return order

@@ -251,7 +251,7 @@ func (r *run) stage(ctx context.Context, p *partition) error {
 		if found {
 			r.o.Meter.Add(p.sourceFiles.bytes)
 			return r.openLog(p, p.targetDir(),
-				storage.OpenOptions{CleanShutdown: true, RecoveryPoint: -1, LogStart: p.from.LogStarts[p.tp], Gaps: true})
+				storage.OpenOptions{CleanShutdown: true, RecoveryPoint: -1, LogStart: p.sourceLogStart(), Gaps: true})
 		}
 	}
 	partial := p.staged() + partialSuffix
@@ -276,7 +276,7 @@ func (r *run) stage(ctx context.Context, p *partition) error {
 		return err
 	}
 	err := r.openLog(p, partial, storage.OpenOptions{
-		CleanShutdown: p.from.Clean, RecoveryPoint: p.from.recoveryPoint(p.tp), LogStart: p.from.LogStarts[p.tp], Gaps: true,
+		CleanShutdown: p.from.Clean, RecoveryPoint: p.from.recoveryPoint(p.tp), LogStart: p.sourceLogStart(), Gaps: true,
 	})
 	if err != nil {
 		return err

@@ -517,7 +517,7 @@ func (p *partition) checkSnapshots() error {
 			}
 		case offset > p.next && !p.report.Running:
 			if err := p.reportFile(name, s, "snapshot", -1, offset,
-				"the producer snapshot is beyond the log end offset %d; startup removes it", p.next); err != nil {
+				"the producer snapshot is beyond the log end offset %d", p.next); err != nil {
 				return err
 			}
 		}
