@@ -128,6 +128,7 @@ func (l *life) scrub() {
 	if w.damaged != l.n || l.n.damageDue || l.ownEpoch == 0 {
 		return
 	}
+	defer w.endDead()
 	q := l.member.q.Quorum()
 	whole := l.n.ready() && len(l.missing) == 0 && q.LeaderID >= 0 && len(q.Voters)%2 == 1
 	for _, r := range l.sorted() {
@@ -154,6 +155,15 @@ func (l *life) scrub() {
 	if whole && !l.Dead {
 		w.Note("-- node %d is repaired", l.n.id)
 		w.damaged = nil
+	}
+}
+
+// endDead ends the processes that have crashed while another node's scrub was reading their logs.
+func (w *world) endDead() {
+	for _, n := range w.nodes {
+		if n != w.damaged && n.life != nil && n.life.Dead {
+			n.life.onExit()
+		}
 	}
 }
 
