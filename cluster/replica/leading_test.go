@@ -263,6 +263,27 @@ func TestDeleteRecordsReportsTheLowWatermarkOfLiveReplicas(t *testing.T) {
 	want(t, "in-sync followers with offset 0", n.p.SyncFollowers(0), nil)
 }
 
+func TestAFollowerExpiresOnlyWhatItsLeaderHasDeleted(t *testing.T) {
+	n := newNode(t)
+	n.cfg.SegmentBytes = int(batchBytes)
+	n.cfg.RetentionBytes = 0
+	n.create(2, 1, 2).elect(2)
+	for offset := range int64(3) {
+		testkit.Check(t, n.p.Replicated(1, stored(offset, 1), offset+1, 0))
+	}
+	want(t, "segments deleted by its own retention", n.p.ApplyLeadersRetention(5000), 0)
+	n.host.Disk = fullDisk{}
+	wantErr(t, "an append", n.p.Replicated(1, stored(3, 1), 3, 2), storage.ErrNoSpace)
+	want(t, "the size after the leader's deletion", n.p.Size(), batchBytes)
+	n.elect(1)
+	want(t, "segments deleted as leader", n.p.ApplyLeadersRetention(5000), 1)
+}
+
+type fullDisk struct{}
+
+func (fullDisk) Admit(storage.Origin, int) error { return storage.ErrNoSpace }
+func (fullDisk) RecordNoSpace(error)             {}
+
 func TestRetentionStopsAtTheHighWatermark(t *testing.T) {
 	n := newNode(t)
 	n.cfg.SegmentBytes, n.cfg.RetentionMillis = int(batchBytes), 100

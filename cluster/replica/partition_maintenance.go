@@ -52,6 +52,15 @@ func (p *Partition) ApplyRetention(now int64) (segments int) {
 	return p.retain(func(l *storage.Log) (int, error) { return l.ApplyRetention(now, p.highWatermark.Load()) })
 }
 
+// ApplyLeadersRetention is ApplyRetention on the leader. Another replica deletes only what a leader has deleted. With a
+// wrong clock or broker setting, it would otherwise lose records unnoticed, and spread that loss once it leads.
+func (p *Partition) ApplyLeadersRetention(now int64) (segments int) {
+	if p.RemoteLog() != nil || p.state.Load().info.Leader == p.host.NodeID {
+		return p.ApplyRetention(now)
+	}
+	return p.retain(func(l *storage.Log) (int, error) { return l.ApplyRetention(now, l.LogStartOffset()) })
+}
+
 // ApplyLocalRetention applies a tiered partition's local retention below intactEnd, and returns the number of deleted
 // segments. The caller must have just found the objects of those local records intact.
 func (p *Partition) ApplyLocalRetention(now, intactEnd int64) (segments int) {

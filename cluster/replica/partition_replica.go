@@ -244,6 +244,10 @@ func (p *Partition) Replicated(leaderEpoch int32, records []byte, highWatermark,
 	var w wakeups
 	err := p.asFollower(leaderEpoch, func(l *storage.Log) error {
 		if records = withoutAppended(records, l.LogEndOffset()); len(records) > 0 {
+			// This comes first, because a full disk may have no space for the records otherwise.
+			if err := p.followLogStart(l, logStart, &w); err != nil {
+				return err
+			}
 			if err := p.host.admit(storage.OriginCoordinator, len(records)); err != nil {
 				return err
 			}
@@ -297,21 +301,31 @@ func (p *Partition) updateFromLeader(l *storage.Log, highWatermark, logStart int
 	own := p.highWatermark.Load()
 	if hw := followerHighWatermark(own, highWatermark, l.LogEndOffset()); hw != own {
 		p.setFollowerHighWatermark(l, hw, w)
-		own = hw
 	}
 	if err := p.compareStart(l, logStart); err != nil {
 		return err
 	}
+	return p.followLogStart(l, logStart, w)
+}
+
+// followLogStart adopts a leader's log start offset, and deletes the segments below it without waiting for the next
+// retention run. The leadership lock is held for reading.
+func (p *Partition) followLogStart(l *storage.Log, leaderStart int64, w *wakeups) error {
 	before := l.LogStartOffset()
-	if start := followerLogStart(before, logStart, own); start > before {
-		if err := l.AdvanceLogStart(start); err != nil {
-			return err
-		}
-		p.mu.Lock()
-		p.collectWatchers(w)
-		p.mu.Unlock()
+	start := followerLogStart(before, leaderStart, p.highWatermark.Load())
+	if start <= before {
+		return nil
 	}
-	return nil
+	if err := l.AdvanceLogStart(start); err != nil {
+		return err
+	}
+	p.mu.Lock()
+	p.collectWatchers(w)
+	p.mu.Unlock()
+	if p.RemoteLog() == nil {
+		_, _ = l.ApplyRetention(p.host.wallMillis(), start) // the next retention run tries again
+	}
+	return l.Err()
 }
 
 // setFollowerHighWatermark sets a follower's high watermark.
