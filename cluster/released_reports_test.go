@@ -7,7 +7,7 @@ func releasedReportCalls() []releasedCall {
 	report := metadata.LogReport{TopicID: someID(1), Partition: 2, LeaderEpoch: 7, HighWatermark: 180,
 		LogPosition: metadata.LogPosition{Start: 100, End: 200, LastEpoch: 6},
 		Verified:    true, Damaged: true, Unreadable: true, Conflict: true, Scrubbed: true,
-		StartUnverified: true}
+		StartUnverified: true, LastEpochLength: 30}
 	return []releasedCall{
 		{"RegisterBroker-reports", callOperation, metadata.RegisterBroker{Reports: true},
 			metadata.BrokerRegistration{Epoch: 31}},
