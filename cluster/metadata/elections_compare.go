@@ -136,9 +136,9 @@ func (l comparedLog) contradictsLastEpoch(other comparedLog) bool {
 		l.LastEpoch >= 0 && l.LastEpoch < other.LastEpoch && l.End > start
 }
 
-// endsInAbandonedEpoch reports whether a log's last epoch must not count. Unlike in Raft, a leader commits the records of
-// earlier epochs without writing any. They can therefore be committed after a leader in between has written others in
-// their place, and has failed. That is assumed if the logs with the earlier records have the better claim to be complete.
+// endsInAbandonedEpoch reports whether a log's last epoch must not count. Unlike in Raft, a leader commits the records
+// of earlier epochs without writing any. They can therefore be committed after a leader in between has written others
+// in their place, and has failed. That is assumed if the logs with the earlier records are more credible.
 func endsInAbandonedEpoch(log comparedLog, logs []comparedLog) bool {
 	objections := 0
 	for _, l := range logs {
