@@ -33,6 +33,8 @@ type sourceFile struct {
 	base int64
 }
 
+func (f sourceFile) compareTarget(name string) int { return strings.Compare(f.targetName, name) }
+
 // partitionFiles lists the files to import from a partition's directory.
 type partitionFiles struct {
 	files []sourceFile

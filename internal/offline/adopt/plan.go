@@ -174,7 +174,7 @@ func (r *run) chooseTopics() error {
 	}
 	for _, name := range slices.Sorted(maps.Keys(unknown)) {
 		if found[name] == nil {
-			r.note("%s is skipped: the topic is not in the source's metadata, which means that it was deleted", name)
+			r.note("%s is skipped: the topic is not in the source's metadata, probably because it was deleted", name)
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(found)) {

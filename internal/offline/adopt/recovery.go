@@ -62,12 +62,36 @@ func (r *run) checkRecoveryLosses() error {
 			rejected = append(rejected, loss)
 		}
 	}
+	unlisted := r.unlistedPartitions()
+	r.losses = append(r.losses, unlisted...)
+	if !r.o.AcceptLoss {
+		rejected = append(rejected, unlisted...)
+	}
 	if len(rejected) == 0 {
 		return nil
 	}
 	return fmt.Errorf("%w of %s: %s. Nothing was changed. Pass the directories of all surviving brokers with --from, or "+
 		"pass --accept-loss to recover what is there", errRecoveryLoss, text.Counted(len(rejected), "partition"),
 		joinNames(rejected))
+}
+
+// unlistedPartitions describes the partitions that a source has, but the metadata doesn't. Only older metadata that
+// still lists a topic shows that it was deleted. Otherwise the metadata may have lost its latest entries.
+func (r *run) unlistedPartitions() (losses []string) {
+	for _, s := range r.sources {
+		for _, p := range s.Partitions {
+			img := r.ownImage()
+			listed := img.Partition(p.TP.Topic, p.TP.Partition) != nil &&
+				(p.TopicID == storage.TopicID{} || img.TopicByID(p.TopicID) != nil)
+			deleted := img.TopicByID(p.TopicID) == nil &&
+				slices.ContainsFunc(r.sources, func(o *source) bool { return o.topics[p.TopicID] != nil })
+			if !listed && !deleted && r.selectsTopic(p.TP.Topic) {
+				losses = append(losses, fmt.Sprintf("%v (is left out: %s has it, but the metadata doesn't. Unless it was "+
+					"deleted, import it like a stray directory)", p.TP, s.dir))
+			}
+		}
+	}
+	return losses
 }
 
 // recoveryLoss describes which of a partition's acknowledged records may be missing, or returns "" if the metadata

@@ -137,6 +137,41 @@ func TestRecovery_believes_the_manifest_rather_than_the_log_start_checkpoint(t *
 	}
 }
 
+func TestRecovery_loses_only_the_corrupt_batches_that_no_survivor_has(t *testing.T) {
+	fsys := vfs.NewMem(vfs.MemOptions{})
+	sources := []string{survivor(t, fsys, 2, 30, 2, 3), survivor(t, fsys, 3, 30, 2, 3)}
+	for i, dir := range sources {
+		file := fmt.Sprintf("%s/orders-0/%020d.log", dir, testkit.Must(readPartitionFiles(fsys, dir+"/orders-0")).bases[i])
+		b := testkit.Must(vfs.ReadFile(fsys, file, 1<<20))
+		b[65]++
+		put(t, fsys, file, b)
+		testkit.Check(t, errors.Join(fsys.Remove(dir+"/.kafka_cleanshutdown"),
+			fsys.Remove(dir+"/"+dirs.RecoveryPointCheckpoint)))
+	}
+	_, out, err := adoptAll(t, fsys.Clone(), func(o *Options) { o.From, o.AcceptLoss = sources[:1], true })
+	if err != nil || !strings.Contains(out, "orders-0: offsets 0 to 30") {
+		t.Errorf("from one survivor: %v\n%s", err, out)
+	}
+	_, _, err = adoptAll(t, fsys, func(o *Options) { o.From, o.AcceptLoss = sources, true })
+	testkit.Check(t, err)
+	wantPartition(t, fsys, "/ours", "orders", 0, 30)
+}
+
+func TestRecovery_reports_a_partition_that_the_metadata_lacks(t *testing.T) {
+	for _, topic := range []string{"orders", "later"} {
+		fsys := vfs.NewMem(vfs.MemOptions{})
+		dir := survivor(t, fsys, 2, 3, 2, 3)
+		other := newKafkaDir(t, fsys, "/other", 2)
+		other.partition(topic, 1, 3)
+		other.stop(true)
+		testkit.Check(t, fsys.Rename("/other/"+topic+"-1", dir+"/"+topic+"-1"))
+		_, _, err := adoptAll(t, fsys, from(dir))
+		if !errors.Is(err, errRecoveryLoss) || !strings.Contains(err.Error(), topic+"-1 (is left out") {
+			t.Errorf("%s: %v", topic, err)
+		}
+	}
+}
+
 func TestRecovery_leaves_out_a_segment_that_starts_within_another(t *testing.T) {
 	fsys := vfs.NewMem(vfs.MemOptions{})
 	dir := survivor(t, fsys, 2, 30, 2)

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"math"
 	"slices"
+	"strings"
 
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/dirs"
@@ -23,6 +24,8 @@ type survivingReplica struct {
 	start, end int64
 	// damage describes the records that the log should hold but doesn't. It is empty for an intact log.
 	damage string
+	// needsSalvage is true if the log has holes or corrupt bytes before its end.
+	needsSalvage bool
 	// segments are the base offsets of the segments that remain once the log is open.
 	segments []int64
 }
@@ -98,9 +101,8 @@ func (r *run) chooseSurvivor(p *partition, known *kafkaPartition, sources []*sou
 	}
 }
 
-// examine opens a replica as its broker would at startup and verifies it, without changing any file.
-func (r *run) examine(p *partition, s *source) survivingReplica {
-	replica := survivingReplica{source: s, epoch: -1}
+// survivorOptions returns the parameters with which a replica's broker would open it.
+func (r *run) survivorOptions(p *partition, s *source) (storage.LogConfig, storage.OpenOptions) {
 	cfg := storage.DefaultLogConfig()
 	cfg.Tiering.Enabled = r.remoteLog(p) != nil
 	// Only the log's own manifest counts as evidence of a hole. Any other gap may be the work of compaction.
@@ -109,14 +111,24 @@ func (r *run) examine(p *partition, s *source) survivingReplica {
 		CleanShutdown: s.Clean, RecoveryPoint: s.recoveryPoint(p.tp), LogStart: s.LogStarts[p.tp], FirstDirty: math.MaxInt64}
 	o.BootID = r.o.BootID
 	o.ExpectManifest = dirs.HasManifests(r.o.FS, s.dir)
+	return cfg, o
+}
+
+// overlay returns a file system whose changes stay in memory.
+func (r *run) overlay() vfs.FS { return vfs.NewOverlay(r.o.FS, maxOverlayBytes, r.o.Now()) }
+
+// examine opens a replica as its broker would at startup and verifies it, without changing any file.
+func (r *run) examine(p *partition, s *source) survivingReplica {
+	replica := survivingReplica{source: s, epoch: -1}
+	cfg, o := r.survivorOptions(p, s)
 	truncated := false
 	o.OnTruncation = func(t storage.Truncation) { truncated = truncated || !t.Padding }
-	overlay := vfs.NewOverlay(r.o.FS, maxOverlayBytes, r.o.Now())
+	overlay := r.overlay()
 	dir := s.dir + "/" + partitionName(p.tp)
 	l, err := storage.OpenLog(overlay, dir, p.tp, p.id, cfg, o)
 	if err == nil {
 		defer l.Discard()
-		err = l.Verify(storage.VerifyRequest{NowMillis: o.NowMillis, VerifiedBeforeMillis: math.MaxInt64})
+		err = verifyAll(l, o.NowMillis)
 	}
 	if err == nil {
 		var files partitionFiles
@@ -131,16 +143,29 @@ func (r *run) examine(p *partition, s *source) survivingReplica {
 	if replica.end = l.LogEndOffset(); replica.end > 0 {
 		replica.epoch = l.EpochOf(replica.end - 1)
 	}
-	if holes := l.Damaged(); len(holes) > 0 {
-		replica.damage = fmt.Sprintf("offsets %v are missing or corrupt in %s", holes, s.dir)
-	} else if point := max(s.recoveryPoint(p.tp), s.HighWatermarks[p.tp]); replica.end < point {
-		replica.damage = fmt.Sprintf("offsets %d to %d are missing or corrupt in %s", replica.end, point-1, s.dir)
-	} else if truncated {
-		replica.damage = fmt.Sprintf("the log in %s is invalid from offset %d on", s.dir, replica.end)
-	} else if slices.ContainsFunc(r.sources, s.olderThan) {
-		replica.damage = s.dir + " has missed a startup of its broker, so it may be an older copy"
-	} else if !l.StartVerified() && !cfg.Tiering.Enabled {
-		replica.damage = fmt.Sprintf("no deletion explains why the log in %s starts at offset %d", s.dir, l.LogStartOffset())
-	}
+	replica.needsSalvage = l.NeedsRepair()
+	replica.damage = strings.Join(r.describeDamage(l, s, truncated), "; ")
 	return replica
+}
+
+// describeDamage lists all that a verified log lacks. truncated is true if opening it has cut off its end.
+func (r *run) describeDamage(l *storage.Log, s *source, truncated bool) (found []string) {
+	add := func(format string, args ...any) { found = append(found, fmt.Sprintf(format, args...)) }
+	end := l.LogEndOffset()
+	if holes := l.Damaged(); len(holes) > 0 {
+		add("offsets %v are missing or corrupt in %s", holes, s.dir)
+	}
+	if point := max(s.recoveryPoint(l.Partition()), s.HighWatermarks[l.Partition()]); end < point {
+		add("offsets %d to %d are missing or corrupt in %s", end, point-1, s.dir)
+	}
+	if truncated {
+		add("the log in %s is invalid from offset %d on", s.dir, end)
+	}
+	if slices.ContainsFunc(r.sources, s.olderThan) {
+		add("%s has missed a startup of its broker, so it may be an older copy", s.dir)
+	}
+	if !l.StartVerified() && !l.Config().Tiering.Enabled {
+		add("no deletion explains why the log in %s starts at offset %d", s.dir, l.LogStartOffset())
+	}
+	return found
 }

@@ -25,6 +25,8 @@ type source struct {
 	own        bool
 	id         storage.TopicID
 	partitions map[storage.TopicPartition]storage.TopicID
+	// topics are those of the directory's own metadata log, which may be older than the run's.
+	topics map[storage.TopicID]*kafkaTopic
 }
 
 // openSources locks and reads Kafka's directories.
@@ -69,6 +71,9 @@ func (r *run) openSources() error {
 		metadata, err := s.readMetadata(r.o.FS)
 		if err != nil {
 			return fmt.Errorf("source directory %s: %w", dir, err)
+		}
+		if metadata != nil {
+			s.topics = metadata.topics
 		}
 		// The directories may come from several nodes, each with its own metadata log. Use the most recent one.
 		if metadata != nil && metadata.newer(r.metadata) {

@@ -275,17 +275,8 @@ func (r *run) stage(ctx context.Context, p *partition) error {
 	if err := fsys.SyncDir(partial); err != nil {
 		return err
 	}
-	err := r.openLog(p, partial, storage.OpenOptions{
-		CleanShutdown: p.from.Clean, RecoveryPoint: p.from.recoveryPoint(p.tp), LogStart: p.sourceLogStart(), Gaps: true,
-	})
-	if err != nil {
+	if err := r.recoverCopy(p, partial); err != nil {
 		return err
-	}
-	if point := p.from.recoveryPoint(p.tp); p.log.end < point && !r.o.AcceptLoss {
-		return fmt.Errorf(
-			"%w: the source had flushed the log up to offset %d, but its valid records end at %d. Run 'kbroker log verify' for "+
-				"details. Pass --accept-loss to import the valid part, or select only other topics with --topic",
-			storage.ErrCorruptMessage, point, p.log.end)
 	}
 	if now, err := readPartitionFiles(fsys, p.sourceDir()); err != nil || now.fingerprint != p.sourceFiles.fingerprint {
 		return errors.Join(errors.New("the source changed while it was being copied. Make sure that Kafka is "+
@@ -299,6 +290,33 @@ func (r *run) stage(ctx context.Context, p *partition) error {
 		return err
 	}
 	return fsys.SyncDir(p.dir + "/" + stagingDir)
+}
+
+// recoverCopy recovers the copy of a partition in dir, and checks that it reaches as far as its source.
+func (r *run) recoverCopy(p *partition, dir string) error {
+	o := storage.OpenOptions{CleanShutdown: p.from.Clean, RecoveryPoint: p.from.recoveryPoint(p.tp),
+		LogStart: p.sourceLogStart(), Gaps: true}
+	if p.survivor.needsSalvage {
+		if err := r.salvage(p, dir); err != nil {
+			return err
+		}
+		o.CleanShutdown = true
+		o.RecoveryPoint = -1
+	}
+	if err := r.openLog(p, dir, o); err != nil {
+		return err
+	}
+	if p.log.end < p.survivor.end {
+		return fmt.Errorf("%w: the copy ends at offset %d, but the log in %s reaches %d", storage.ErrCorruptMessage,
+			p.log.end, p.from.dir, p.survivor.end)
+	}
+	if point := p.from.recoveryPoint(p.tp); p.log.end < point && !r.o.AcceptLoss {
+		return fmt.Errorf(
+			"%w: the source had flushed the log up to offset %d, but its valid records end at %d. Run 'kbroker log verify' for "+
+				"details. Pass --accept-loss to import the valid part, or select only other topics with --topic",
+			storage.ErrCorruptMessage, point, p.log.end)
+	}
+	return nil
 }
 
 // openLog opens a partition's log, which recovers it if necessary. It records the log's state and closes it.

@@ -1,0 +1,80 @@
+package adopt
+
+import (
+	"errors"
+	"math"
+	"slices"
+
+	"github.com/kbroker/kbroker/storage"
+)
+
+// salvageReadBytes is how much is read from another survivor at a time.
+const salvageReadBytes = 1 << 20
+
+// salvage fills the holes of a survivor's copy in dir from the other survivors, and turns what they lack too into
+// gaps. Log recovery would otherwise cut off everything behind the first corrupt batch.
+func (r *run) salvage(p *partition, dir string) error {
+	if err := r.copyEvidence(p, dir); err != nil {
+		return err
+	}
+	cfg, o := r.survivorOptions(p, p.from)
+	l, err := storage.OpenLog(r.o.FS, dir, p.tp, p.id, cfg, o)
+	if err != nil {
+		return err
+	}
+	if err = verifyAll(l, o.NowMillis); err == nil {
+		for _, s := range r.sources {
+			if _, has := s.partitions[p.tp]; has && s != p.from {
+				r.repairFrom(l, p, s)
+			}
+		}
+		err = l.AcceptLoss(o.NowMillis)
+	}
+	return errors.Join(err, l.Close(o.NowMillis))
+}
+
+// copyEvidence adds the files that an import normally leaves out: the manifests, which tell a hole from the log's end,
+// and the offset indexes, which lead to the valid batches behind corrupt ones.
+func (r *run) copyEvidence(p *partition, dir string) error {
+	entries, err := r.o.FS.ReadDir(p.sourceDir())
+	if err != nil {
+		return err
+	}
+	for _, e := range entries {
+		name := e.Name()
+		_, suffix, _ := storage.SplitFileName(name)
+		_, copied := slices.BinarySearchFunc(p.sourceFiles.files, name, sourceFile.compareTarget)
+		if copied || !storage.IsManifest(name) && suffix != ".index" {
+			continue
+		}
+		if err := copyFile(r.o.FS, p.sourceDir()+"/"+name, dir+"/"+name); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// repairFrom fills holes with another survivor's batches of the same leader epochs. A failure leaves the holes, whose
+// loss the operator has accepted.
+func (r *run) repairFrom(l *storage.Log, p *partition, s *source) {
+	cfg, o := r.survivorOptions(p, s)
+	other, err := storage.OpenLog(r.overlay(), s.dir+"/"+partitionName(p.tp), p.tp, p.id, cfg, o)
+	if err == nil {
+		defer other.Discard()
+		err = verifyAll(other, o.NowMillis)
+	}
+	if err == nil {
+		err = l.Repair(storage.RepairRequest{NowMillis: o.NowMillis,
+			Fetch: func(wanted storage.OffsetRange) (storage.IntactRecords, error) {
+				return other.ReadIntact(wanted, salvageReadBytes)
+			}})
+	}
+	if err != nil {
+		r.o.Logger.Warn("failed to repair a log from another survivor", "partition", p.tp.String(), "from", s.dir,
+			"err", err)
+	}
+}
+
+func verifyAll(l *storage.Log, now int64) error {
+	return l.Verify(storage.VerifyRequest{NowMillis: now, VerifiedBeforeMillis: math.MaxInt64})
+}
