@@ -177,6 +177,18 @@ func (c *leaderEpochs) restore(epoch int32, start int64) {
 	c.set(slices.Concat(entries[:before], []epochEntry{{epoch: epoch, start: start}}, entries[after:]))
 }
 
+// postponeLater moves a higher epoch that begins among a batch's offsets to its end. Such an epoch had no records, and
+// a crash kept the file from being rewritten when the batch was appended.
+func (c *leaderEpochs) postponeLater(epoch int32, batch OffsetRange) {
+	if epoch < 0 || c.epochAt(batch.End-1) <= epoch || c.epochAt(batch.Start-1) > epoch {
+		return
+	}
+	entries := c.load()
+	first := sort.Search(len(entries), func(i int) bool { return entries[i].epoch > epoch })
+	after := sort.Search(len(entries), func(i int) bool { return entries[i].start > batch.End })
+	c.set(slices.Concat(entries[:first], []epochEntry{{epoch: c.epochAt(batch.End), start: batch.End}}, entries[after:]))
+}
+
 // needsAssign reports whether assign has to be called for a batch at the log end offset. It allocates nothing.
 func (c *leaderEpochs) needsAssign(epoch int32) bool {
 	entries := c.load()

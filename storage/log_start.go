@@ -38,12 +38,19 @@ func (l *Log) loadStart(found int64, f *dirListing, o *OpenOptions) {
 	case l.manifest.disabled:
 		l.manifest.setStart(logStart{offset: found})
 	case !f.hasManifest:
-		l.recordStartLater(logStart{offset: found, unverified: o.ExpectManifest})
+		l.recordStartLater(logStart{offset: found, unverified: o.ExpectManifest || o.Replica && !l.epochsStartAt(found)})
 	case found != f.start.offset:
 		l.recordStartLater(logStart{offset: found, unverified: true})
 	default:
 		l.manifest.setStart(f.start)
 	}
+}
+
+// epochsStartAt reports whether the leader epoch checkpoint has no entry below an offset. That is the only record of a
+// deletion that versions without a manifest leave.
+func (l *Log) epochsStartAt(offset int64) bool {
+	stored := leaderEpochs{path: l.epochs.path}
+	return l.cfg.Load().Tiering.Enabled || stored.read(l.fs) == nil && stored.epochAt(offset-1) < 0
 }
 
 // StartVerified reports whether the log start offset is known not to be the result of damage. Otherwise the log must

@@ -75,6 +75,15 @@ func TestLostManifest_MissingFirstSegmentsAreFoundByComparingStarts(t *testing.T
 	}
 }
 
+func TestLostManifest_AnOlderVersionsStartNeedsTrimmedEpochs(t *testing.T) {
+	lost, _, _ := withoutSegments(t, 0, 1)
+	wantEqual(t, "verified", openTest(t, lost, testConfig(), OpenOptions{Replica: true}).StartVerified(), false)
+	fsys, good, hole := withoutSegments(t, 0, 1)
+	trimmed := fmt.Appendf(nil, "0\n1\n%d %d\n", good.EpochOf(hole.End), hole.End)
+	testkit.Check(t, vfs.WriteFile(fsys, good.Dir()+"/"+leaderEpochFile, trimmed, false))
+	wantEqual(t, "verified", openTest(t, fsys, testConfig(), OpenOptions{Replica: true}).StartVerified(), true)
+}
+
 func abortedIn(t *testing.T, l *Log) (all []AbortedTxn) {
 	for _, s := range l.view.Load().segments {
 		all = append(append(all, testkit.Must(s.readTxns())...), s.txns...)

@@ -183,6 +183,7 @@ func (r *segmentRepair) verifyFetched(records []byte, covers OffsetRange, end in
 		}
 	}
 	epochs := &r.log.epochs
+	previous := epochs.epochAt(covers.Start - 1)
 	for _, b := range batches {
 		if b.BaseOffset < r.next || b.LastOffset() < covers.Start || b.LastOffset() >= covers.End ||
 			b.LastOffset()-r.old.base > MaxRelativeOffset {
@@ -190,9 +191,11 @@ func (r *segmentRepair) verifyFetched(records []byte, covers OffsetRange, end in
 		}
 		lowest := epochs.epochAt(b.LastOffset())
 		highest := lowest
-		if r.InSync { // this log's epochs may have been rebuilt without the damaged batches
+		if r.InSync { // this log's epochs may have been rebuilt without the damaged batches, or not yet reflect them
+			lowest = min(lowest, previous)
 			highest = epochs.epochAt(end)
 		}
+		previous = b.LeaderEpoch
 		if b.LeaderEpoch >= 0 && highest >= 0 && (b.LeaderEpoch < lowest || b.LeaderEpoch > highest) {
 			return nil, fmt.Errorf("the batch at offset %d has leader epoch %d, but this log has epoch %d there",
 				b.BaseOffset, b.LeaderEpoch, lowest)
@@ -250,6 +253,7 @@ func (r *segmentRepair) restoreEpochs(batches []verifiedBatch) {
 		return
 	}
 	for _, b := range batches {
+		l.epochs.postponeLater(b.LeaderEpoch, OffsetRange{Start: b.BaseOffset, End: b.NextOffset()})
 		l.epochs.restore(b.LeaderEpoch, max(b.BaseOffset, l.LogStartOffset()))
 	}
 }

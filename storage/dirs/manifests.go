@@ -2,10 +2,13 @@ package dirs
 
 import "github.com/kbroker/kbroker/storage/vfs"
 
-// manifestsFile is an empty file in a cluster node's data directory. It shows that each log has been synced by a
+// manifestsFile is a file in a cluster node's data directory. It shows that each log has been synced by a
 // version that keeps manifests, so that a missing manifest was lost (storage.OpenOptions.ExpectManifest). Without the
 // file, logs are taken as they are found.
 const manifestsFile = "kbroker-manifests"
+
+// manifestsText keeps manifestsFile from being cleaned up as empty.
+const manifestsText = "Keep this file. The broker needs it to notice lost segments.\n"
 
 // markManifests creates manifestsFile. If that fails, the next checkpoint tries again. The caller doesn't hold mu.
 func (m *Manager) markManifests(d *dataDir) {
@@ -15,7 +18,8 @@ func (m *Manager) markManifests(d *dataDir) {
 	if !needed {
 		return
 	}
-	if vfs.WriteFile(m.cfg.FS, d.path+"/"+manifestsFile, nil, true) != nil || m.cfg.FS.SyncDir(d.path) != nil {
+	if vfs.WriteFile(m.cfg.FS, d.path+"/"+manifestsFile, []byte(manifestsText), true) != nil ||
+		m.cfg.FS.SyncDir(d.path) != nil {
 		return
 	}
 	m.mu.Lock()
