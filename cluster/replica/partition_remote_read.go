@@ -168,3 +168,26 @@ func (p *Partition) ReadWait(ctx context.Context, r ReadRequest) (ReadResult, er
 	r.Unmetered = true
 	return AwaitRemote(ctx, p, func() (ReadResult, error) { return p.Read(r) })
 }
+
+// RemoteAborted returns the IDs of the producers whose transaction is open after the batch at an offset, and was
+// aborted according to tiered storage. known is false if no object has that offset. It blocks like ReadWait.
+func (p *Partition) RemoteAborted(ctx context.Context, offset int64) (producerIDs []int64, known bool, err error) {
+	segments := p.RemoteLog().From(offset)
+	if len(segments) == 0 || segments[0].Base > offset || p.host.Remote == nil {
+		return nil, false, nil
+	}
+	found, err := AwaitRemote(ctx, p, func() (object.Result, error) {
+		return p.host.Remote.Read(p.objectLog(segments[:1]), object.Request{Offset: offset, UpTo: segments[0].End,
+			MaxBytes: 1, AtLeastOne: true, Aborted: true, Unmetered: true})
+	})
+	if err != nil {
+		return nil, false, err
+	}
+	defer found.Records.Release()
+	for _, txn := range found.Aborted {
+		if txn.FirstOffset <= offset && txn.LastOffset > offset {
+			producerIDs = append(producerIDs, txn.ProducerID)
+		}
+	}
+	return producerIDs, found.Records.Bytes > 0, nil
+}

@@ -57,6 +57,8 @@ type Manifest struct {
 type partition struct {
 	service.Extent
 	Chunks []chunk `json:"pieces,omitempty"`
+	// Holes are sorted by offset. Older versions ignore them.
+	Holes []service.Hole `json:"holes,omitempty"`
 	// Missing describes the records at or after End that could not be copied. It is empty if the partition is complete.
 	Missing string `json:"missing,omitempty"`
 }

@@ -22,6 +22,8 @@ type logWriter struct {
 	started bool
 	// open holds the epochs of the producers that have an open transaction, by producer ID.
 	open map[int64]int16
+	// coordinatorEpochs holds the coordinator epoch of each producer's last marker.
+	coordinatorEpochs map[int64]int32
 	// offsets finds the committed offsets that need a correction. It is nil unless the partition belongs to
 	// __consumer_offsets.
 	offsets *offsetCorrector
@@ -37,11 +39,15 @@ func (r *restorer) writeLog(ctx context.Context, manager *dirs.Manager, p *parti
 		return err
 	}
 	w := &logWriter{log: l, now: r.env.now().UnixMilli(), timestamp: r.plan.millis, start: p.Start,
-		open: map[int64]int16{}}
+		open: map[int64]int16{}, coordinatorEpochs: map[int64]int32{}}
 	if p.Topic == metadata.ConsumerOffsetsTopic {
 		w.offsets = newOffsetCorrector(r.plan.ends, r.plan.omitted)
 	}
 	end := r.plan.ends[tp]
+	holes, err := r.findLostMarkers(ctx, p)
+	if err != nil {
+		return err
+	}
 	var appendErr error
 	err = r.runScan(ctx, &scan{chunks: r.plan.chunks(p), visit: func(h batch.Header, b []byte) bool {
 		r.Meter.Add(int64(len(b)))
@@ -52,6 +58,9 @@ func (r *restorer) writeLog(ctx context.Context, manager *dirs.Manager, p *parti
 			b = toAbortMarker(h, b)
 		}
 		appendErr = w.append(h, b)
+		if hole := holes[h.NextOffset()]; hole != nil && appendErr == nil {
+			appendErr = w.fill(hole)
+		}
 		return appendErr == nil
 	}})
 	if err = cmp.Or(err, appendErr); err != nil {
@@ -92,6 +101,8 @@ func (w *logWriter) append(h batch.Header, b []byte) error {
 	}
 	if h.IsControl() {
 		delete(w.open, h.ProducerID)
+		_, epoch := readMarker(h, b)
+		w.coordinatorEpochs[h.ProducerID] = max(epoch, 0)
 	} else if h.IsTransactional() {
 		w.open[h.ProducerID] = h.ProducerEpoch
 	}
@@ -112,18 +123,19 @@ func (w *logWriter) add(b []byte) error {
 	return w.append(h, b)
 }
 
+// addMarker ends a producer's transaction.
+func (w *logWriter) addMarker(p producer, commits bool, millis int64) error {
+	kind := batch.ControlAbort
+	if commits {
+		kind = batch.ControlCommit
+	}
+	return w.add(batch.EndTxnMarker(millis, p.id, p.epoch, kind, w.coordinatorEpochs[p.id]))
+}
+
 // finish ends the open transactions, and corrects committed offsets.
 func (w *logWriter) finish(commits func(producerID int64, epoch int16) bool) error {
-	epochs := map[int64]int32{}
-	for _, p := range w.log.Producers() {
-		epochs[p.ProducerID] = p.CoordinatorEpoch
-	}
 	for _, id := range slices.Sorted(maps.Keys(w.open)) {
-		kind := batch.ControlAbort
-		if commits(id, w.open[id]) {
-			kind = batch.ControlCommit
-		}
-		if err := w.add(batch.EndTxnMarker(w.timestamp, id, w.open[id], kind, max(epochs[id], 0))); err != nil {
+		if err := w.addMarker(producer{id, w.open[id]}, commits(id, w.open[id]), w.timestamp); err != nil {
 			return err
 		}
 	}

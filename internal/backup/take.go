@@ -305,9 +305,11 @@ func (t *taker) inherit(p, previous *partition, compactionChecked bool) {
 	case p.Unavailable != "": // the partition can't be read, so keep the previous backup's data
 		reason := p.Unavailable
 		p.Extent, p.Chunks = previous.Extent, slices.Clone(previous.Chunks)
+		p.Holes = slices.Clone(previous.Holes)
 		p.Unavailable = reason
 	case compactionChecked && previous.Unavailable == "" || !p.mayBeCompacted() && !previous.mayBeCompacted():
 		p.Chunks = reusableChunks(previous, p.Extent, int64(t.chunkBytes/smallChunkRatio))
+		p.Holes = slices.Clone(previous.Holes)
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
@@ -152,6 +153,10 @@ func (t *taker) copyRecords(ctx context.Context, p *partition, round int) error 
 		r, err := t.readThrottled(ctx, c.request())
 		if err != nil {
 			return err
+		}
+		p.Holes = slices.DeleteFunc(p.Holes, func(h service.Hole) bool { return h.Start <= c.Start || h.Start >= c.next })
+		if r.Hole != nil {
+			p.Holes = append(p.Holes, *r.Hole)
 		}
 		o := c.apply(r)
 		p.Extent, buffer = c.Extent, append(buffer, o.batches...)

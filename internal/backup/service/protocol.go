@@ -108,6 +108,8 @@ type Response struct {
 	CleanerState
 	// Gap means that offsets are missing before or between the batches.
 	Gap bool `json:"gap,omitempty"`
+	// Hole is set if offsets are missing before the batches, and tiered storage has earlier records.
+	Hole *Hole `json:"hole,omitempty"`
 	// Corrupt describes the corruption that follows the returned batches. It is set only if no replica has an intact copy
 	// of that data.
 	Corrupt string `json:"corrupt,omitempty"`
@@ -119,6 +121,17 @@ type Response struct {
 	// More means that the batch continues in the next response.
 	More    bool   `json:"more,omitempty"`
 	Batches []byte `json:"-"`
+}
+
+// Hole is a range of offsets that a tiered log has lost, possibly with transaction markers. It is stored in the
+// backup's manifest.
+type Hole struct {
+	Start int64 `json:"start"`
+	End   int64 `json:"end"`
+	// Tiered storage has the outcomes of the transactions that are open at Start and began below DecidedBelow. Aborted
+	// has the producer IDs of the aborted ones; the others were committed.
+	DecidedBelow int64   `json:"decided_below"`
+	Aborted      []int64 `json:"aborted,omitempty"`
 }
 
 // CleanerState describes how far a replica's log is compacted. If two reads return the same state, no new compaction

@@ -44,7 +44,30 @@ func (s *Service) readTiered(p *replica.Partition, l *storage.Log, r ReadRequest
 		return resp, fmt.Errorf("%v: %w", r.PartitionID, err)
 	}
 	resp.Batches = batchesBelow(resp.Batches, r.End)
+	if err := s.describeHole(ctx, p, r.Offset, &resp); err != nil {
+		return Response{}, fmt.Errorf("%v: %w", r.PartitionID, err)
+	}
 	return validated(resp, r), nil
+}
+
+// describeHole sets resp.Hole if the batches start after the requested offset. A read stays within one segment, so that
+// finds every lost segment.
+func (s *Service) describeHole(ctx context.Context, p *replica.Partition, offset int64, resp *Response) error {
+	remote := p.RemoteLog()
+	first, parseErr := batch.ParseHeader(resp.Batches)
+	if isHole := parseErr == nil && first.BaseOffset > offset && offset >= resp.Cleaned; !isHole || remote.Empty() {
+		return nil
+	}
+	hole := &Hole{Start: offset, End: first.BaseOffset, DecidedBelow: min(offset, remote.End)}
+	aborted, known, err := p.RemoteAborted(ctx, hole.DecidedBelow-1)
+	if errors.Is(err, replica.ErrRemoteUnavailable) && s.isUnreadable(p, hole.DecidedBelow-1) {
+		resp.BadObject = true
+		return nil
+	}
+	if known {
+		hole.Aborted, resp.Hole = aborted, hole
+	}
+	return err
 }
 
 // isUnreadable reports whether the remote object that contains an offset is missing or corrupt. Other object store
