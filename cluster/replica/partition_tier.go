@@ -316,15 +316,36 @@ func lostMarkers(l *storage.Log, remote *metadata.RemoteLog) []storage.ProducerI
 	})
 }
 
+// LostMarkerMillis returns the timestamp for a lost marker that follows the segments: that of their latest record, or
+// fallback if it has none. A point-in-time restore takes it for the time at which the transaction ended.
+func LostMarkerMillis(segments []metadata.RemoteSegment, fallback int64) int64 {
+	if len(segments) == 0 || segments[len(segments)-1].MaxTimestamp <= 0 {
+		return fallback
+	}
+	last := segments[len(segments)-1]
+	if last.CopiedMillis > 0 { // the transaction ended before the upload, whatever timestamps its producer has set
+		return min(last.MaxTimestamp, last.CopiedMillis)
+	}
+	return last.MaxTimestamp
+}
+
 // WriteLostMarkers ends the transactions that began in the remote log and are still open in l. Each gets the
 // outcome that the last remote segment records, or is aborted if that is lost. Nothing else may append to l meanwhile.
 func WriteLostMarkers(l *storage.Log, remote *metadata.RemoteLog, end *RemoteEnd, leaderEpoch int32, now int64) error {
-	for _, p := range lostMarkers(l, remote) {
+	lost := lostMarkers(l, remote)
+	if len(lost) == 0 {
+		return nil
+	}
+	millis := LostMarkerMillis(remote.Segments, now)
+	if local, err := l.MaxTimestamp(l.LogEndOffset()); err == nil {
+		millis = max(millis, min(local.TimestampMillis, now))
+	}
+	for _, p := range lost {
 		kind := batch.ControlAbort
 		if end.committed(p.ProducerID) {
 			kind = batch.ControlCommit
 		}
-		marker := batch.EndTxnMarker(now, p.ProducerID, p.ProducerEpoch, kind, max(p.CoordinatorEpoch, 0))
+		marker := batch.EndTxnMarker(millis, p.ProducerID, p.ProducerEpoch, kind, max(p.CoordinatorEpoch, 0))
 		batch.SetBaseOffset(marker, l.LogEndOffset())
 		batch.SetLeaderEpoch(marker, leaderEpoch)
 		if _, err := l.AppendAsFollower(now, marker); err != nil {

@@ -5,9 +5,11 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -196,9 +198,16 @@ func TestTiered_a_restore_keeps_the_outcomes_of_transactions(t *testing.T) {
 	awaitDescribed(t, store, `"orders"`, `"never"`)
 	original.Kill()
 
+	beforeRestore := time.Now().UTC().Format(time.RFC3339Nano)
 	b, _ := restoredFromTier(t, store)
-	committed = append(committed, produce(t, client(t, b.Addr), 1, 10)...)
-	holds(t, b, committed, kgo.FetchIsolationLevel(kgo.ReadCommitted()))
+	backups, rewound := t.TempDir(), proc.New(t, tieredFlags(store)...)
+	run(t, "backup", backups, "--http", b.HTTP)
+	run(t, "restore", backups, "--until", beforeRestore, "--data-dir", rewound.Dir)
+	rewound.Restart(t)
+	for _, b := range []*proc.Broker{b, rewound} {
+		added := produce(t, client(t, b.Addr), 1, 10)
+		holds(t, b, slices.Concat(committed, added), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
+	}
 }
 
 func TestTiered_a_restore_adds_what_was_uploaded_after_the_backup(t *testing.T) {

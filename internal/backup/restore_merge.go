@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/cluster/replica"
 	"github.com/kbroker/kbroker/cluster/tier"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/batch"
@@ -119,6 +120,7 @@ func (m *merge) appendTo(ctx context.Context, w *logWriter) (commits func(int64,
 			return nil, fmt.Errorf("adding the records from tiered storage: %w", err)
 		}
 	}
+	w.timestamp = max(w.timestamp, replica.LostMarkerMillis(m.segments, w.timestamp))
 	aborted, err := m.contents.Aborted(ctx, m.segments[len(m.segments)-1])
 	return func(producerID int64, _ int16) bool {
 		return !slices.ContainsFunc(aborted, func(a storage.AbortedTxn) bool {
