@@ -173,7 +173,12 @@ func Recover(ctx context.Context, store objectstore.Store, storeID string, only 
 	}
 	r.addListing("", objects)
 	result := &Recovered{}
-	if len(only) == 0 {
+	isUndescribed := func(name string) bool {
+		return !slices.ContainsFunc(descriptions, func(d *description) bool {
+			return d.Name == name || metadata.TopicDir(d.id) == name
+		})
+	}
+	if len(only) == 0 || slices.ContainsFunc(only, isUndescribed) { // a lost description may be that of a wanted topic
 		result.Losses = append(unreadable, r.undescribed(names)...)
 	}
 	slices.SortStableFunc(descriptions, func(a, b *description) int {

@@ -191,6 +191,9 @@ func TestRecover_reports_objects_without_a_description(t *testing.T) {
 	if got := b.recover(); len(got.Topics) > 0 || len(got.Losses) != 1 {
 		t.Errorf("without a description: %+v", got)
 	}
+	if got := testkit.Must(Recover(t.Context(), b, "s", []string{"t"})); len(got.Losses) != 1 {
+		t.Errorf("without the description of a wanted topic: %+v", got)
+	}
 	name := "s/topics/" + descriptionName(metadatatest.ID(1), 8)
 	for content, losses := range map[string]int{string((&description{}).encode()): 0, "<html>": 1} {
 		b.describe(0, nil)
