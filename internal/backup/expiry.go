@@ -193,3 +193,28 @@ func (t *tieredPlanner) keepRetention(
 	keep("retention.bytes", backedUp.RetentionBytes, stored.RetentionBytes)
 	return records
 }
+
+// checkRetentionBytes names the partitions that exceed retention.bytes, or with KeepExpired lifts that limit.
+func (t *tieredPlanner) checkRetentionBytes(topic metadata.ConfigResource, partitions []TieredPartition) error {
+	cfg := t.logConfig(topic.Name)
+	var oversized []string
+	for _, p := range partitions {
+		bytes := p.Bytes
+		if p.FromBackup {
+			bytes += totalBytes(t.overlaps[p.TopicPartition].backup.Chunks)
+		}
+		if cfg.Delete && cfg.RetentionBytes >= 0 && bytes > cfg.RetentionBytes {
+			oversized = append(oversized, p.String())
+		}
+	}
+	switch {
+	case len(oversized) == 0:
+	case t.Expired == KeepExpired:
+		t.note("The restore set retention.bytes=-1 on %s (was %d).", topic.Name, cfg.RetentionBytes)
+		return t.apply([]metadata.Record{metadata.ConfigRecord{Resource: topic, Key: "retention.bytes", Value: new("-1")}})
+	default:
+		t.note("These partitions exceed retention.bytes=%d, so their oldest records may expire when the broker starts: %s. "+
+			"To keep them, restore with --keep-expired.", cfg.RetentionBytes, text.Some(oversized, 10))
+	}
+	return nil
+}

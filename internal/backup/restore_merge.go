@@ -13,7 +13,7 @@ import (
 	"github.com/kbroker/kbroker/storage/batch"
 )
 
-// If tiered storage has lost records that the backup has, the partition is restored from the backup, and the store's
+// If tiered storage lacks records that the backup has, the partition is restored from the backup, and the store's
 // later records are downloaded and appended. The hole can't be filled in place, because a restore only reads the store.
 
 // merge is the part of a partition that is downloaded from tiered storage.
@@ -33,12 +33,15 @@ func (m *merge) end() int64 {
 }
 
 // planMerge sets o.merge if tiered storage reaches further than the backup, but can't take its place.
-func (o *overlap) planMerge(ctx context.Context) error {
+func (o *overlap) planMerge(ctx context.Context, expired ExpiredPolicy) error {
 	if o.conflict >= 0 || o.backup.End >= o.stored.End {
 		return nil
 	}
-	if intact, err := o.storeHasBackup(ctx); intact || err != nil {
-		return err
+	extendsStore := o.backup.Start < o.stored.Start && o.stored.Start <= o.backup.End
+	if !extendsStore || expired == DropExpired {
+		if intact, err := o.storeHasBackup(ctx); intact || err != nil {
+			return err
+		}
 	}
 	o.merge = &merge{contents: o.contents, from: o.backup.End}
 	// The merge ends at the next hole. An abort marker may be lost there, and its records would then look committed.
@@ -77,16 +80,18 @@ func (o *overlap) isIntact(ctx context.Context, s metadata.RemoteSegment) (bool,
 	return err == nil, nil
 }
 
+// usesBackup reports whether the partition starts with the backup's records.
+func (o *overlap) usesBackup() bool { return o.backup.End >= o.stored.End || o.merge != nil }
+
 // useBackup plans a partition whose records come from the backup, and from its merge if it has one.
 func (t *tieredPlanner) useBackup(o *overlap, op *metadata.AttachRemoteLogs) {
 	tp := o.backup.TopicPartition()
 	p := TieredPartition{TopicPartition: tp, Start: o.backup.Start, End: o.backup.End, NewestMillis: -1, FromBackup: true}
 	if m := o.merge; m != nil && len(m.segments) > 0 {
 		t.plan.merges[tp] = m
-		p.Start = max(p.Start, o.stored.Described.Start)
 		p.End = m.end()
 		p.addObjects(m.segments)
-		// The remote log stays empty, but the store knows the later log start offset and leader epochs.
+		// The remote log stays empty, but the store knows the later leader epochs.
 		attached := o.stored.Attached(tp.Partition, t.image.Partition(tp.Topic, tp.Partition))
 		attached.Start = p.Start
 		attached.Segments = nil

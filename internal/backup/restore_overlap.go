@@ -54,12 +54,11 @@ func (t *tieredPlanner) compareLogs(ctx context.Context, topics []*tier.Recovere
 		if err := t.compare(ctx, o); err != nil {
 			return err
 		}
-		return o.planMerge(ctx)
+		return o.planMerge(ctx, t.Expired)
 	})
 	if err != nil {
 		return nil, err
 	}
-	var apart []string
 	for _, o := range overlaps {
 		switch p, l := o.backup, o.stored; {
 		case o.conflict >= 0:
@@ -68,17 +67,34 @@ func (t *tieredPlanner) compareLogs(ctx context.Context, topics []*tier.Recovere
 				p, offsets(p.Start, p.End), offsets(l.Start, l.End), o.conflict))
 		case o.unreadable != nil:
 			t.losses = append(t.losses, fmt.Sprintf("%v: it can't be compared with the backup: %v", p, o.unreadable))
-		case p.Start < p.End && p.End <= l.Start && p.End < l.End && o.merge == nil:
-			apart = append(apart, fmt.Sprintf("%s of %v in the backup", offsets(p.Start, p.End), p))
-		case l.Start < l.End && l.End <= p.Start:
-			apart = append(apart, fmt.Sprintf("%s of %v in tiered storage", offsets(l.Start, l.End), p))
 		}
 	}
-	if len(apart) > 0 {
-		t.note("These records were left out, because the other source's log starts after them: %s. If they shouldn't "+
-			"have expired, restore that source alone.", text.Some(apart, 10))
+	overlaps = slices.DeleteFunc(overlaps, func(o *overlap) bool { return t.diverged[o.backup.Topic] })
+	t.reportEarlierRecords(overlaps)
+	return overlaps, nil
+}
+
+// reportEarlierRecords names the records that one source has below the log start offset of the source that is used.
+func (t *tieredPlanner) reportEarlierRecords(overlaps []*overlap) {
+	var omitted []string
+	for _, o := range overlaps {
+		switch p, l := o.backup, o.stored; {
+		case o.usesBackup():
+			if end := min(l.End, p.Start); l.Start < end {
+				omitted = append(omitted, fmt.Sprintf("%s of %v in tiered storage", offsets(l.Start, end), p))
+			}
+		case p.Start >= min(p.End, l.Start):
+		case t.Expired == DropExpired:
+			omitted = append(omitted, fmt.Sprintf("%s of %v in the backup", offsets(p.Start, min(p.End, l.Start)), p))
+		default:
+			t.losses = append(t.losses, fmt.Sprintf("%v: neither source has %s, so the backup's records (%s) are left out. "+
+				"To read them, restore the backup alone", p, offsets(p.End, l.Start), offsets(p.Start, p.End)))
+		}
 	}
-	return slices.DeleteFunc(overlaps, func(o *overlap) bool { return t.diverged[o.backup.Topic] }), nil
+	if len(omitted) > 0 {
+		t.note("These records were left out, because the other source's log starts after them: %s. If they shouldn't "+
+			"have expired, restore that source alone.", text.Some(omitted, len(omitted)))
+	}
 }
 
 // compare reads the block of tiered storage that is nearest to the backup's end, and the chunks that are nearest to it.

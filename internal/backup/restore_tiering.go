@@ -350,7 +350,7 @@ func (t *tieredPlanner) addTopic(topic *tier.RecoveredTopic) error {
 	usesBackup := false
 	for n := range topic.Logs {
 		tp := storage.TopicPartition{Topic: topic.Name, Partition: int32(n)}
-		if o := t.overlaps[tp]; o != nil && (o.backup.End >= o.stored.End || o.merge != nil) {
+		if o := t.overlaps[tp]; o != nil && o.usesBackup() {
 			t.useBackup(o, &op)
 			usesBackup = usesBackup || o.backup.Start < o.backup.End
 		} else {
@@ -362,8 +362,11 @@ func (t *tieredPlanner) addTopic(topic *tier.RecoveredTopic) error {
 	if err == nil {
 		err = t.apply(d.Records)
 	}
-	if err == nil && usesBackup && t.Expired != DropExpired {
+	if err == nil && usesBackup {
 		err = t.apply(t.keepRetention(resource, backedUp))
+	}
+	if err == nil {
+		err = t.checkRetentionBytes(resource, t.result.Tiered[len(t.result.Tiered)-len(topic.Logs):])
 	}
 	if err != nil {
 		return err

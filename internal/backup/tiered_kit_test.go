@@ -38,7 +38,7 @@ func (w *world) upload(topic *testTopic, end int64) {
 	w.tiered.uploaded[topic] = append(earlier, s)
 
 	description := fmt.Appendf(nil, `{"tiered":true,"name":%q,"replicationFactor":1,"index":1000,"partitions":[{}],`+
-		`"configs":{"remote.storage.enable":"true"}}`, topic.name)
+		`"configs":{"remote.storage.enable":"true","retention.bytes":"%d"}}`, topic.name, l.Config().RetentionBytes)
 	description = fmt.Appendf(nil, `{"format":1,"crc":%d,"topic":%s}`,
 		crc32.Checksum(description, crc32.MakeTable(crc32.Castagnoli)), description)
 	ctx, name := w.t.Context(), fmt.Sprintf("%s/topics/%s-%020d.json", testStoreID, metadata.TopicDir(id), 1000)
