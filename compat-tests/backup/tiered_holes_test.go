@@ -2,8 +2,10 @@ package backup
 
 import (
 	"os"
+	"path/filepath"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/kbroker/kbroker/compat-tests/proc"
@@ -16,10 +18,10 @@ func TestTiered_a_backup_keeps_an_outcome_whose_marker_is_lost(t *testing.T) {
 	for name, outcome := range map[string]kgo.TransactionEndTry{"commit": kgo.TryCommit, "abort": kgo.TryAbort} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			store, backups := t.TempDir(), t.TempDir()
+			store, backups, beforeHole := t.TempDir(), t.TempDir(), t.TempDir()
 			original := proc.Start(t, tieredFlags(store)...)
 			testkit.CreateTopic(t, client(t, original.Addr), "orders", 1, 1, "remote.storage.enable=true",
-				"local.retention.bytes=1")
+				"local.retention.bytes=0")
 			long := client(t, original.Addr, kgo.TransactionalID("long"))
 			testkit.Check(t, long.BeginTransaction())
 			committed := produce(t, long, 1, 10)
@@ -28,6 +30,9 @@ func TestTiered_a_backup_keeps_an_outcome_whose_marker_is_lost(t *testing.T) {
 				testkit.Check(t, c.BeginTransaction())
 				if values := produce(t, c, 1, 10); end == kgo.TryCommit {
 					committed = append(committed, values...)
+				}
+				if end == outcome {
+					run(t, "backup", beforeHole, "--http", original.HTTP)
 				}
 				callHTTP(t, original, "POST", "/v1/topics/orders/roll", "{}")
 				testkit.Check(t, c.EndTransaction(t.Context(), end))
@@ -45,12 +50,25 @@ func TestTiered_a_backup_keeps_an_outcome_whose_marker_is_lost(t *testing.T) {
 			b, out := restoredFromTier(t, store, "--accept-loss")
 			says(t, out, "offsets 2 to 2")
 			committed = append(committed, produce(t, client(t, b.Addr), 1, 10)...)
+			callHTTP(t, b, "POST", "/v1/topics/orders/roll", "{}")
+			awaitLocalStart(t, b.Addr, 7)
 			run(t, "backup", backups, "--http", b.HTTP)
 			run(t, "backup", backups, "--http", b.HTTP) // reuses the chunks
-			again := proc.New(t, tieredFlags(store)...)
+			again := proc.New(t, tieredFlags(t.TempDir())...)
 			run(t, "restore", backups, "--data-dir", again.Dir)
 			again.Restart(t)
 			holds(t, again, committed, kgo.FetchIsolationLevel(kgo.ReadCommitted()))
+
+			// Only the earlier backup has offset 0 now, so the objects behind the hole are appended to it.
+			var before kadm.Offsets
+			before.AddOffset("orders", 0, 1, -1)
+			testkit.Must(kadm.NewClient(client(t, b.Addr)).DeleteRecords(t.Context(), before))
+			awaitDescribed(t, store, `"start":1`, `"never"`)
+			b.Kill()
+			latest := testkit.Must(filepath.Glob(store + "/*/*/0/*06-7-*.segment"))[0]
+			merged, _ := restoredFromTier(t, store, beforeHole, "--tiered-directory",
+				filepath.Base(filepath.Dir(filepath.Dir(filepath.Dir(latest)))))
+			holds(t, merged, committed, kgo.FetchIsolationLevel(kgo.ReadCommitted()))
 		})
 	}
 }

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -45,13 +46,20 @@ type holeScan struct {
 func (r *restorer) findLostMarkers(ctx context.Context, p *partition) (map[int64]*holeMarkers, error) {
 	s := &holeScan{holes: map[int64]service.Hole{}, found: map[int64]*holeMarkers{},
 		open: map[int64]openTransaction{}, awaiting: map[int64]*lostMarker{}}
-	if len(p.Holes) == 0 {
-		return s.found, nil
-	}
-	for _, hole := range p.Holes {
+	m := cmp.Or(r.plan.merges[p.TopicPartition()], &merge{})
+	for _, hole := range slices.Concat(p.Holes, m.holes) {
 		s.holes[hole.Start] = hole
 	}
-	return s.found, r.runScan(ctx, &scan{chunks: p.Chunks, visit: s.visit})
+	if len(s.holes) == 0 {
+		return s.found, nil
+	}
+	if err := r.runScan(ctx, &scan{chunks: p.Chunks, visit: s.visit}); err != nil {
+		return nil, err
+	}
+	return s.found, m.scan(ctx, func(h batch.Header, b []byte) error {
+		s.visit(h, b)
+		return nil
+	})
 }
 
 func (s *holeScan) visit(h batch.Header, b []byte) bool {
@@ -90,8 +98,12 @@ func (s *holeScan) endTransactions(hole service.Hole) {
 	s.found[hole.Start] = found
 }
 
-// fill writes as many of a hole's markers as it has offsets, the optional ones last. The log must end at the hole.
-func (w *logWriter) fill(hole *holeMarkers) error {
+// appendAndFill appends a batch. If a hole follows, it adds as many of its markers as fit, the optional ones last.
+func (w *logWriter) appendAndFill(h batch.Header, b []byte) error {
+	hole := w.holes[h.NextOffset()]
+	if err := w.append(h, b); err != nil || hole == nil {
+		return err
+	}
 	for _, optional := range []bool{false, true} {
 		for _, m := range hole.markers {
 			if m.optional != optional || w.log.LogEndOffset() >= hole.End {

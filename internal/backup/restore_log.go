@@ -24,6 +24,8 @@ type logWriter struct {
 	open map[int64]int16
 	// coordinatorEpochs holds the coordinator epoch of each producer's last marker.
 	coordinatorEpochs map[int64]int32
+	// holes is the result of findLostMarkers.
+	holes map[int64]*holeMarkers
 	// offsets finds the committed offsets that need a correction. It is nil unless the partition belongs to
 	// __consumer_offsets.
 	offsets *offsetCorrector
@@ -44,8 +46,7 @@ func (r *restorer) writeLog(ctx context.Context, manager *dirs.Manager, p *parti
 		w.offsets = newOffsetCorrector(r.plan.ends, r.plan.omitted)
 	}
 	end := r.plan.ends[tp]
-	holes, err := r.findLostMarkers(ctx, p)
-	if err != nil {
+	if w.holes, err = r.findLostMarkers(ctx, p); err != nil {
 		return err
 	}
 	var appendErr error
@@ -57,10 +58,7 @@ func (r *restorer) writeLog(ctx context.Context, manager *dirs.Manager, p *parti
 		if r.plan.revoked[position{tp, h.BaseOffset}] {
 			b = toAbortMarker(h, b)
 		}
-		appendErr = w.append(h, b)
-		if hole := holes[h.NextOffset()]; hole != nil && appendErr == nil {
-			appendErr = w.fill(hole)
-		}
+		appendErr = w.appendAndFill(h, b)
 		return appendErr == nil
 	}})
 	if err = cmp.Or(err, appendErr); err != nil {

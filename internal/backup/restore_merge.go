@@ -9,6 +9,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/replica"
 	"github.com/kbroker/kbroker/cluster/tier"
+	"github.com/kbroker/kbroker/internal/backup/service"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/batch"
 )
@@ -22,6 +23,8 @@ type merge struct {
 	segments []metadata.RemoteSegment
 	// from is the end of the backup, which may be inside the first segment.
 	from int64
+	// holes are the gaps before the segments, whose loss an earlier command has accepted.
+	holes []service.Hole
 }
 
 // end returns the offset after the last record of both sources.
@@ -52,7 +55,53 @@ func (o *overlap) planMerge(ctx context.Context, expired ExpiredPolicy) error {
 		if intact, err := o.isIntact(ctx, s); !intact {
 			return err
 		}
+		if err := o.addHoleBefore(ctx, s); errors.Is(err, tier.ErrUnreadable) {
+			break
+		} else if err != nil {
+			return fmt.Errorf("reading tiered storage: %w", err)
+		}
 		o.merge.segments = append(o.merge.segments, s)
+	}
+	return nil
+}
+
+// addHoleBefore records the outcomes of the open transactions, if there is a gap between the merge and s.
+func (o *overlap) addHoleBefore(ctx context.Context, s metadata.RemoteSegment) error {
+	end := o.merge.end()
+	previous, found := o.segmentOf(end-1, end-1)
+	if s.Base <= end || !found {
+		return nil
+	}
+	aborted, err := o.contents.Aborted(ctx, previous)
+	if err != nil {
+		return err
+	}
+	hole := service.Hole{Start: end, End: s.Base, DecidedBelow: end}
+	for _, txn := range aborted {
+		if txn.FirstOffset < end && txn.LastOffset >= end {
+			hole.Aborted = append(hole.Aborted, txn.ProducerID)
+		}
+	}
+	o.merge.holes = append(o.merge.holes, hole)
+	return nil
+}
+
+// scan downloads the batches after the backup's, and calls visit for each.
+func (m *merge) scan(ctx context.Context, visit func(batch.Header, []byte) error) error {
+	for _, s := range m.segments {
+		err := m.contents.Scan(ctx, s, func(batches []byte) error {
+			for h, b := range eachBatch(batches) {
+				if h.NextOffset() > m.from {
+					if err := visit(h, b); err != nil {
+						return err
+					}
+				}
+			}
+			return nil
+		})
+		if err != nil {
+			return fmt.Errorf("adding the records from tiered storage: %w", err)
+		}
 	}
 	return nil
 }
@@ -109,23 +158,10 @@ func (t *tieredPlanner) useBackup(o *overlap, op *metadata.AttachRemoteLogs) {
 // appendTo appends the records after the backup's. Its result reports whether a transaction that is still open was
 // committed. The last object knows, because only records below the last stable offset are copied.
 func (m *merge) appendTo(ctx context.Context, w *logWriter) (commits func(int64, int16) bool, err error) {
-	for _, s := range m.segments {
-		err := m.contents.Scan(ctx, s, func(batches []byte) error {
-			for h := range batch.EachHeader(batches) {
-				if h.NextOffset() > m.from {
-					if err := w.append(h, batches[:h.Size()]); err != nil {
-						return err
-					}
-				}
-				batches = batches[h.Size():]
-			}
-			return nil
-		})
-		if err != nil {
-			return nil, fmt.Errorf("adding the records from tiered storage: %w", err)
-		}
-	}
 	w.timestamp = max(w.timestamp, replica.LostMarkerMillis(m.segments, w.timestamp))
+	if err := m.scan(ctx, w.appendAndFill); err != nil {
+		return nil, err
+	}
 	aborted, err := m.contents.Aborted(ctx, m.segments[len(m.segments)-1])
 	return func(producerID int64, _ int16) bool {
 		return !slices.ContainsFunc(aborted, func(a storage.AbortedTxn) bool {
