@@ -40,7 +40,7 @@ func (p program) clusterScrubCommand() *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use: "scrub [HOST:PORT]", Short: "Verify every replica, and repair the damaged ones", Args: oneAddress,
-		Long: "Make every broker verify all its segments now, compare them with the other replicas, and repair " +
+		Long: "Make every broker verify its local segments now, compare them with the other replicas, and repair " +
 			"missing or corrupt records from those or the object store. " +
 			"The command sends its requests to one broker, at the HTTP address HOST:PORT or " +
 			"--http. It also works on a standalone broker.\n\nThe exit code is 0 only if every replica is intact or was " +
@@ -159,7 +159,7 @@ func printScrub(out io.Writer, r httpapi.ScrubResponse) error {
 		}
 	}
 	if scrubVerdict(r) == nil {
-		b.WriteString("Every replica is intact.\n")
+		b.WriteString("Every local log is intact. For tiered storage, run kbroker tier check.\n")
 	}
 	_, err := io.WriteString(out, b.String())
 	return err
