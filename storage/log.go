@@ -320,6 +320,18 @@ func (l *Log) Producers() []ProducerInfo {
 	return l.producers.list()
 }
 
+// LastOffsetOf returns the offset of a producer's last record, or -1.
+func (l *Log) LastOffsetOf(producerID int64) int64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	p, ok := l.producers.producers[producerID]
+	if !ok {
+		return -1
+	}
+	last, _ := p.last()
+	return last.lastOffset
+}
+
 // TxnPoint reports whether the producer has an open transaction with that epoch in this log. It also returns the
 // producer's current state in the log, which the caller must pass as LeaderAppend.Verified when it appends the
 // transactional batch.

@@ -363,6 +363,43 @@ func (s *partitionState) checkTier(l *storage.Log) {
 	}
 }
 
+// LossAccepted must be called after the log has given up damaged offsets, of which lostFrom is the first. If they held
+// the markers of remote records, a leader stops leading until LeadFromRemoteEnd has written them again.
+func (p *Partition) LossAccepted(lostFrom int64) {
+	var w wakeups
+	if p.resignForLostMarkers(lostFrom, &w) {
+		p.wake(&w)
+		p.host.notifyRoleChange(p)
+	}
+}
+
+func (p *Partition) resignForLostMarkers(lostFrom int64, w *wakeups) bool {
+	p.leadership.Lock()
+	defer p.leadership.Unlock()
+	p.activateMu.Lock()
+	defer p.activateMu.Unlock()
+	s, l := *p.state.Load(), p.opened.Load()
+	if s.err != nil || s.since < 0 || l == nil || p.host.Tier == nil {
+		return false
+	}
+	// A marker would also end the producer's next transaction, if that has begun.
+	wroteLater := func(producer storage.ProducerInfo) bool { return l.LastOffsetOf(producer.ProducerID) >= lostFrom }
+	if lost := lostMarkers(l, s.remote()); len(lost) == 0 || slices.ContainsFunc(lost, wroteLater) {
+		return false
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.leader.change.open() { // resigning would forget it, although the leader epoch continues
+		return false
+	}
+	s.since, s.behindTier = -1, true
+	p.state.Store(&s)
+	w.err, w.waiters = ErrNotLeader, p.waiters.takeAll(w.waiters)
+	p.applyRole(l, &s, w)
+	p.collectWatchers(w)
+	return true
+}
+
 // BehindTier reports whether this node was elected leader, but can't lead until LeadFromRemoteEnd has repaired its log.
 func (p *Partition) BehindTier() bool { return p.state.Load().behindTier }
 

@@ -260,6 +260,9 @@ func (s *Scrubber) acceptLoss(p *pass, r Replica, l *storage.Log) {
 	lost := s.damageOf(r, l)
 	lost.Error = ""
 	err := l.AcceptLoss(s.cfg.NowMillis())
+	if err == nil && len(lost.Offsets) > 0 {
+		r.LossAccepted(lost.Offsets[0].Start)
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err != nil {

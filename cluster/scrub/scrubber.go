@@ -44,6 +44,8 @@ type Replica interface {
 	AwaitsScrub() (done func())
 	// WakeAll makes the waiting fetches read again.
 	WakeAll()
+	// LossAccepted reports that the log has given up damaged offsets, of which lostFrom is the first.
+	LossAccepted(lostFrom int64)
 }
 
 // Source is another copy of a partition.

@@ -43,6 +43,7 @@ func (b *broker) OpenedLog() *storage.Log      { return b.log }
 func (b *broker) Log() (*storage.Log, error)   { return b.log, nil }
 func (b *broker) Stopped() bool                { return false }
 func (b *broker) HighWatermark() int64         { return b.log.LogEndOffset() }
+func (b *broker) LossAccepted(int64)           {}
 func (b *broker) WakeAll()                     {}
 
 func (b *broker) AwaitsScrub() func() {
