@@ -131,7 +131,12 @@ func (l *Log) deletableLocalSegments(now, highWatermark, copied int64) (n int, r
 	}
 	oversized := !cfg.CopyDisabled && cfg.LocalRetentionBytes >= 0 &&
 		v.size > max(cfg.LocalRetentionBytes, minLocalRollBytes)
-	return n, (due == len(v.segments) || oversized) && v.active().base <= copied, nil
+	// An accepted loss can leave empty segments, which are copied only together with a later one.
+	uncopied := v.floor(copied)
+	for uncopied < len(v.segments)-1 && v.sizeOf(uncopied) == 0 {
+		uncopied++
+	}
+	return n, (due == len(v.segments) || oversized) && uncopied == len(v.segments)-1, nil
 }
 
 // minLocalRollBytes is the size up to which local.retention.bytes doesn't roll the active segment. It is the minimum of

@@ -12,7 +12,8 @@ import (
 
 func TestTiered_accepting_the_loss_of_a_marker_leaves_no_transaction_open(t *testing.T) {
 	t.Parallel()
-	b := proc.Start(t, tieredFlags(t.TempDir())...)
+	store := t.TempDir()
+	b := proc.Start(t, tieredFlags(store)...)
 	testkit.CreateTopic(t, client(t, b.Addr), "orders", 1, 1, "remote.storage.enable=true", "local.retention.bytes=1")
 	c := client(t, b.Addr, kgo.TransactionalID("commits"))
 	testkit.Check(t, c.BeginTransaction())
@@ -26,6 +27,7 @@ func TestTiered_accepting_the_loss_of_a_marker_leaves_no_transaction_open(t *tes
 
 	out := run(t, "cluster", "scrub", "--accept-loss", "orders-0", "--http", b.HTTP)
 	says(t, out, "offsets 1..1", "Every local log is intact", "kbroker tier check")
-	values = append(values, produce(t, client(t, b.Addr), 1, 10)...)
+	values = append(values, produce(t, uncompressed(t, b), 2, 600<<10)...)
+	testkit.Await(t, patience, "the next upload", func() bool { return len(objectsIn(store)) > 1 })
 	holds(t, b, values, kgo.FetchIsolationLevel(kgo.ReadCommitted()))
 }
