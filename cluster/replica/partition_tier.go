@@ -316,15 +316,36 @@ func lostMarkers(l *storage.Log, remote *metadata.RemoteLog) []storage.ProducerI
 	})
 }
 
+// LostMarkerMillis returns the timestamp for a lost marker that follows the segments: that of their latest record, or
+// fallback if it has none. A point-in-time restore takes it for the time at which the transaction ended.
+func LostMarkerMillis(segments []metadata.RemoteSegment, fallback int64) int64 {
+	if len(segments) == 0 || segments[len(segments)-1].MaxTimestamp <= 0 {
+		return fallback
+	}
+	last := segments[len(segments)-1]
+	if last.CopiedMillis > 0 { // the transaction ended before the upload, whatever timestamps its producer has set
+		return min(last.MaxTimestamp, last.CopiedMillis)
+	}
+	return last.MaxTimestamp
+}
+
 // WriteLostMarkers ends the transactions that began in the remote log and are still open in l. Each gets the
 // outcome that the last remote segment records, or is aborted if that is lost. Nothing else may append to l meanwhile.
 func WriteLostMarkers(l *storage.Log, remote *metadata.RemoteLog, end *RemoteEnd, leaderEpoch int32, now int64) error {
-	for _, p := range lostMarkers(l, remote) {
+	lost := lostMarkers(l, remote)
+	if len(lost) == 0 {
+		return nil
+	}
+	millis := LostMarkerMillis(remote.Segments, now)
+	if local, err := l.MaxTimestamp(l.LogEndOffset()); err == nil {
+		millis = max(millis, min(local.TimestampMillis, now))
+	}
+	for _, p := range lost {
 		kind := batch.ControlAbort
 		if end.committed(p.ProducerID) {
 			kind = batch.ControlCommit
 		}
-		marker := batch.EndTxnMarker(now, p.ProducerID, p.ProducerEpoch, kind, max(p.CoordinatorEpoch, 0))
+		marker := batch.EndTxnMarker(millis, p.ProducerID, p.ProducerEpoch, kind, max(p.CoordinatorEpoch, 0))
 		batch.SetBaseOffset(marker, l.LogEndOffset())
 		batch.SetLeaderEpoch(marker, leaderEpoch)
 		if _, err := l.AppendAsFollower(now, marker); err != nil {
@@ -340,6 +361,43 @@ func (s *partitionState) checkTier(l *storage.Log) {
 	if s.since >= 0 && (conflictsWithRemote(l, s.remote()) || len(lostMarkers(l, s.remote())) > 0) {
 		s.since, s.behindTier = -1, true
 	}
+}
+
+// LossAccepted must be called after the log has given up damaged offsets, of which lostFrom is the first. If they held
+// the markers of remote records, a leader stops leading until LeadFromRemoteEnd has written them again.
+func (p *Partition) LossAccepted(lostFrom int64) {
+	var w wakeups
+	if p.resignForLostMarkers(lostFrom, &w) {
+		p.wake(&w)
+		p.host.notifyRoleChange(p)
+	}
+}
+
+func (p *Partition) resignForLostMarkers(lostFrom int64, w *wakeups) bool {
+	p.leadership.Lock()
+	defer p.leadership.Unlock()
+	p.activateMu.Lock()
+	defer p.activateMu.Unlock()
+	s, l := *p.state.Load(), p.opened.Load()
+	if s.err != nil || s.since < 0 || l == nil || p.host.Tier == nil {
+		return false
+	}
+	// A marker would also end the producer's next transaction, if that has begun.
+	wroteLater := func(producer storage.ProducerInfo) bool { return l.LastOffsetOf(producer.ProducerID) >= lostFrom }
+	if lost := lostMarkers(l, s.remote()); len(lost) == 0 || slices.ContainsFunc(lost, wroteLater) {
+		return false
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.leader.change.open() { // resigning would forget it, although the leader epoch continues
+		return false
+	}
+	s.since, s.behindTier = -1, true
+	p.state.Store(&s)
+	w.err, w.waiters = ErrNotLeader, p.waiters.takeAll(w.waiters)
+	p.applyRole(l, &s, w)
+	p.collectWatchers(w)
+	return true
 }
 
 // BehindTier reports whether this node was elected leader, but can't lead until LeadFromRemoteEnd has repaired its log.

@@ -7,12 +7,14 @@ import (
 	"slices"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/cluster/replica"
 	"github.com/kbroker/kbroker/cluster/tier"
+	"github.com/kbroker/kbroker/internal/backup/service"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/batch"
 )
 
-// If tiered storage has lost records that the backup has, the partition is restored from the backup, and the store's
+// If tiered storage lacks records that the backup has, the partition is restored from the backup, and the store's
 // later records are downloaded and appended. The hole can't be filled in place, because a restore only reads the store.
 
 // merge is the part of a partition that is downloaded from tiered storage.
@@ -21,6 +23,8 @@ type merge struct {
 	segments []metadata.RemoteSegment
 	// from is the end of the backup, which may be inside the first segment.
 	from int64
+	// holes are the gaps before the segments, whose loss an earlier command has accepted.
+	holes []service.Hole
 }
 
 // end returns the offset after the last record of both sources.
@@ -32,12 +36,15 @@ func (m *merge) end() int64 {
 }
 
 // planMerge sets o.merge if tiered storage reaches further than the backup, but can't take its place.
-func (o *overlap) planMerge(ctx context.Context) error {
+func (o *overlap) planMerge(ctx context.Context, expired ExpiredPolicy) error {
 	if o.conflict >= 0 || o.backup.End >= o.stored.End {
 		return nil
 	}
-	if intact, err := o.storeHasBackup(ctx); intact || err != nil {
-		return err
+	extendsStore := o.backup.Start < o.stored.Start && o.stored.Start <= o.backup.End
+	if !extendsStore || expired == DropExpired {
+		if intact, err := o.storeHasBackup(ctx); intact || err != nil {
+			return err
+		}
 	}
 	o.merge = &merge{contents: o.contents, from: o.backup.End}
 	// The merge ends at the next hole. An abort marker may be lost there, and its records would then look committed.
@@ -48,7 +55,53 @@ func (o *overlap) planMerge(ctx context.Context) error {
 		if intact, err := o.isIntact(ctx, s); !intact {
 			return err
 		}
+		if err := o.addHoleBefore(ctx, s); errors.Is(err, tier.ErrUnreadable) {
+			break
+		} else if err != nil {
+			return fmt.Errorf("reading tiered storage: %w", err)
+		}
 		o.merge.segments = append(o.merge.segments, s)
+	}
+	return nil
+}
+
+// addHoleBefore records the outcomes of the open transactions, if there is a gap between the merge and s.
+func (o *overlap) addHoleBefore(ctx context.Context, s metadata.RemoteSegment) error {
+	end := o.merge.end()
+	previous, found := o.segmentOf(end-1, end-1)
+	if s.Base <= end || !found {
+		return nil
+	}
+	aborted, err := o.contents.Aborted(ctx, previous)
+	if err != nil {
+		return err
+	}
+	hole := service.Hole{Start: end, End: s.Base, DecidedBelow: end}
+	for _, txn := range aborted {
+		if txn.FirstOffset < end && txn.LastOffset >= end {
+			hole.Aborted = append(hole.Aborted, txn.ProducerID)
+		}
+	}
+	o.merge.holes = append(o.merge.holes, hole)
+	return nil
+}
+
+// scan downloads the batches after the backup's, and calls visit for each.
+func (m *merge) scan(ctx context.Context, visit func(batch.Header, []byte) error) error {
+	for _, s := range m.segments {
+		err := m.contents.Scan(ctx, s, func(batches []byte) error {
+			for h, b := range eachBatch(batches) {
+				if h.NextOffset() > m.from {
+					if err := visit(h, b); err != nil {
+						return err
+					}
+				}
+			}
+			return nil
+		})
+		if err != nil {
+			return fmt.Errorf("adding the records from tiered storage: %w", err)
+		}
 	}
 	return nil
 }
@@ -76,16 +129,18 @@ func (o *overlap) isIntact(ctx context.Context, s metadata.RemoteSegment) (bool,
 	return err == nil, nil
 }
 
+// usesBackup reports whether the partition starts with the backup's records.
+func (o *overlap) usesBackup() bool { return o.backup.End >= o.stored.End || o.merge != nil }
+
 // useBackup plans a partition whose records come from the backup, and from its merge if it has one.
 func (t *tieredPlanner) useBackup(o *overlap, op *metadata.AttachRemoteLogs) {
 	tp := o.backup.TopicPartition()
 	p := TieredPartition{TopicPartition: tp, Start: o.backup.Start, End: o.backup.End, NewestMillis: -1, FromBackup: true}
 	if m := o.merge; m != nil && len(m.segments) > 0 {
 		t.plan.merges[tp] = m
-		p.Start = max(p.Start, o.stored.Described.Start)
 		p.End = m.end()
 		p.addObjects(m.segments)
-		// The remote log stays empty, but the store knows the later log start offset and leader epochs.
+		// The remote log stays empty, but the store knows the later leader epochs.
 		attached := o.stored.Attached(tp.Partition, t.image.Partition(tp.Topic, tp.Partition))
 		attached.Start = p.Start
 		attached.Segments = nil
@@ -103,21 +158,9 @@ func (t *tieredPlanner) useBackup(o *overlap, op *metadata.AttachRemoteLogs) {
 // appendTo appends the records after the backup's. Its result reports whether a transaction that is still open was
 // committed. The last object knows, because only records below the last stable offset are copied.
 func (m *merge) appendTo(ctx context.Context, w *logWriter) (commits func(int64, int16) bool, err error) {
-	for _, s := range m.segments {
-		err := m.contents.Scan(ctx, s, func(batches []byte) error {
-			for h := range batch.EachHeader(batches) {
-				if h.NextOffset() > m.from {
-					if err := w.append(h, batches[:h.Size()]); err != nil {
-						return err
-					}
-				}
-				batches = batches[h.Size():]
-			}
-			return nil
-		})
-		if err != nil {
-			return nil, fmt.Errorf("adding the records from tiered storage: %w", err)
-		}
+	w.timestamp = max(w.timestamp, replica.LostMarkerMillis(m.segments, w.timestamp))
+	if err := m.scan(ctx, w.appendAndFill); err != nil {
+		return nil, err
 	}
 	aborted, err := m.contents.Aborted(ctx, m.segments[len(m.segments)-1])
 	return func(producerID int64, _ int16) bool {
