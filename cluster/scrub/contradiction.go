@@ -37,6 +37,31 @@ func firstContradiction(own, other storage.Fingerprints) (contradiction, bool) {
 	return contradiction{}, false
 }
 
+// FirstDifference returns the first offset at which two undamaged logs contradict each other.
+func FirstDifference(a, b *storage.Log) (offset int64, differs bool, err error) {
+	wanted := storage.OffsetRange{Start: max(a.LogStartOffset(), b.LogStartOffset()),
+		End: min(a.LogEndOffset(), b.LogEndOffset())}
+	for wanted.Start < wanted.End {
+		own, err := a.Fingerprints(wanted)
+		if err != nil {
+			return 0, false, err
+		}
+		other, err := b.Fingerprints(wanted)
+		if err != nil {
+			return 0, false, err
+		}
+		if c, found := firstContradiction(own, other); found {
+			return min(c.own.Offsets.Start, c.other.Offsets.Start), true, nil
+		}
+		next := min(own.Covers.End, other.Covers.End)
+		if next <= wanted.Start {
+			return 0, false, storage.ErrDamaged
+		}
+		wanted.Start = next
+	}
+	return 0, false, nil
+}
+
 func overlap(a, b storage.OffsetRange) bool { return a.Start < b.End && b.Start < a.End }
 
 // lacks reports whether a replica is known to have a gap in place of a batch.

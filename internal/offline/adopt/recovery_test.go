@@ -172,6 +172,24 @@ func TestRecovery_reports_a_partition_that_the_metadata_lacks(t *testing.T) {
 	}
 }
 
+func TestRecovery_compares_the_survivors(t *testing.T) {
+	fsys := vfs.NewMem(vfs.MemOptions{})
+	var sources []string
+	for node := range int32(3) {
+		sources = append(sources, survivor(t, fsys, node+1, 2, 1, 2, 3))
+	}
+	newKafkaDir(t, fsys, "/other", 1).partition("others", 0, 3)
+	const segment = "-0/00000000000000000000.log"
+	put(t, fsys, sources[0]+"/orders"+segment, testkit.Must(vfs.ReadFile(fsys, "/other/others"+segment, 1<<20)))
+	_, _, err := adoptAll(t, fsys, from(sources[:2]...))
+	if !errors.Is(err, errRecoveryLoss) || !strings.Contains(err.Error(), "different records at offset 0") {
+		t.Fatalf("with one against one: %v", err)
+	}
+	_, _, err = adoptAll(t, fsys, from(sources...))
+	testkit.Check(t, err)
+	wantPartition(t, fsys, "/ours", "orders", 0, 2)
+}
+
 func TestRecovery_leaves_out_a_segment_that_starts_within_another(t *testing.T) {
 	fsys := vfs.NewMem(vfs.MemOptions{})
 	dir := survivor(t, fsys, 2, 30, 2)

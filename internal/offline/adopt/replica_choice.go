@@ -72,17 +72,18 @@ func (r *run) chooseSurvivor(p *partition, known *kafkaPartition, sources []*sou
 		}
 		return order
 	})
-	if !remote.Empty() {
-		for _, other := range all {
-			if from, to := max(other.start, remote.Start), min(other.end, best.start, remote.End); from < to {
-				r.note("%v: offsets %d to %d are left to tiered storage, which was not checked. If it has lost them, %s "+
-					"still has a copy", p.tp, from, to-1, other.source.dir)
-			}
+	p.mayLack = best.damage
+	if best.damage == "" {
+		var outvoted bool
+		if outvoted, p.mayLack = r.crossCheck(p, known, best, intact); outvoted {
+			r.note("%v: the log in %s is left out, because two other replicas contradict it", p.tp, best.source.dir)
+			r.chooseSurvivor(p, known, slices.DeleteFunc(sources, func(s *source) bool { return s == best.source }))
+			return
 		}
 	}
+	r.noteEarlierCopies(p, best, all)
 	p.from = best.source
 	p.survivor = best
-	p.mayLack = best.damage
 	for _, s := range sources {
 		if committed := s.HighWatermarks[p.tp]; p.mayLack == "" && best.end < committed {
 			p.mayLack = fmt.Sprintf("%s lacks offsets %d to %d, which %s has recorded as committed", best.source.dir, best.end,
@@ -101,6 +102,23 @@ func (r *run) chooseSurvivor(p *partition, known *kafkaPartition, sources []*sou
 	}
 }
 
+// noteEarlierCopies names the survivors that have records from before the start of the chosen one.
+func (r *run) noteEarlierCopies(p *partition, chosen survivingReplica, all []survivingReplica) {
+	remote := r.remoteLog(p)
+	for _, other := range all {
+		to := min(other.end, chosen.start)
+		switch {
+		case other.start >= to:
+		case remote.Empty():
+			r.note("%v: %s has deleted offsets %d to %d, which %s still has", p.tp, chosen.source.dir, other.start, to-1,
+				other.source.dir)
+		case max(other.start, remote.Start) < min(to, remote.End):
+			r.note("%v: offsets %d to %d are left to tiered storage, which was not checked. If it has lost them, %s "+
+				"still has a copy", p.tp, max(other.start, remote.Start), min(to, remote.End)-1, other.source.dir)
+		}
+	}
+}
+
 // survivorOptions returns the parameters with which a replica's broker would open it.
 func (r *run) survivorOptions(p *partition, s *source) (storage.LogConfig, storage.OpenOptions) {
 	cfg := storage.DefaultLogConfig()
@@ -116,6 +134,12 @@ func (r *run) survivorOptions(p *partition, s *source) (storage.LogConfig, stora
 
 // overlay returns a file system whose changes stay in memory.
 func (r *run) overlay() vfs.FS { return vfs.NewOverlay(r.o.FS, maxOverlayBytes, r.o.Now()) }
+
+// openSurvivor opens a replica without changing any file.
+func (r *run) openSurvivor(p *partition, s *source) (*storage.Log, error) {
+	cfg, o := r.survivorOptions(p, s)
+	return storage.OpenLog(r.overlay(), s.dir+"/"+partitionName(p.tp), p.tp, p.id, cfg, o)
+}
 
 // examine opens a replica as its broker would at startup and verifies it, without changing any file.
 func (r *run) examine(p *partition, s *source) survivingReplica {

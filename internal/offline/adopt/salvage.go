@@ -57,14 +57,14 @@ func (r *run) copyEvidence(p *partition, dir string) error {
 // repairFrom fills holes with another survivor's batches of the same leader epochs. A failure leaves the holes, whose
 // loss the operator has accepted.
 func (r *run) repairFrom(l *storage.Log, p *partition, s *source) {
-	cfg, o := r.survivorOptions(p, s)
-	other, err := storage.OpenLog(r.overlay(), s.dir+"/"+partitionName(p.tp), p.tp, p.id, cfg, o)
+	now := r.o.Now().UnixMilli()
+	other, err := r.openSurvivor(p, s)
 	if err == nil {
 		defer other.Discard()
-		err = verifyAll(other, o.NowMillis)
+		err = verifyAll(other, now)
 	}
 	if err == nil {
-		err = l.Repair(storage.RepairRequest{NowMillis: o.NowMillis,
+		err = l.Repair(storage.RepairRequest{NowMillis: now,
 			Fetch: func(wanted storage.OffsetRange) (storage.IntactRecords, error) {
 				return other.ReadIntact(wanted, salvageReadBytes)
 			}})
