@@ -385,7 +385,11 @@ func (n *Node) rejoin(ctx context.Context, fatal chan<- error) {
 		}
 		err := error(nil)
 		if q := n.Quorum(); q.LeaderID < 0 {
-			err = n.requestJoin(ctx, q.Voters)
+			var discovered []int32
+			if n.cfg.Discovered != nil {
+				discovered = n.cfg.Discovered()
+			}
+			err = n.requestJoin(ctx, q.JoinTargets(discovered))
 		}
 		switch {
 		case err == nil:
@@ -401,14 +405,14 @@ func (n *Node) rejoin(ctx context.Context, fatal chan<- error) {
 	}
 }
 
-// requestJoin sends a join request to each voter in turn. ErrNodeIDTaken means that the ID belongs to another node.
-func (n *Node) requestJoin(ctx context.Context, voters []int32) error {
+// requestJoin sends a join request to each target in turn. ErrNodeIDTaken means that the ID belongs to another node.
+func (n *Node) requestJoin(ctx context.Context, targets []int32) error {
 	r := JoinRequest{NodeID: n.cfg.NodeID, Directory: n.cfg.Directory, Internal: n.cfg.Internal}
 	if err := n.inLoop(ctx, func(m *quorum.Member) { r.Formation = m.Formation() }); err != nil {
 		return err
 	}
 	err := quorum.ErrNotController
-	for _, id := range voters {
+	for _, id := range targets {
 		if id == n.cfg.NodeID {
 			continue
 		}

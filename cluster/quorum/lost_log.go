@@ -108,3 +108,15 @@ func readableEntries(fsys vfs.FS, dir string) (entries []*raftpb.Entry) {
 	}
 	return entries
 }
+
+// JoinTargets returns the nodes that a node without a leader asks to add it to the quorum again. An empty log knows
+// only the initial voters, which may be this node or retired, so the discovered nodes follow them.
+func (q Quorum) JoinTargets(discovered []int32) []int32 {
+	targets := slices.Clone(q.Voters)
+	for _, id := range discovered {
+		if q.LogEndOffset == 0 && !slices.Contains(targets, id) {
+			targets = append(targets, id)
+		}
+	}
+	return targets
+}

@@ -196,6 +196,7 @@ func (m *membership) configure(s *state, c *cluster.Config) {
 		c.DialReplica = m.peers.Dial
 		c.DisconnectClients = func() { s.broker.server.DisconnectAll() }
 	}
+	c.Discovered = m.discovered
 	c.Voters, c.Internal, c.Directory = m.formed.Voters, m.address, m.formation.Directory()
 	c.JoinedExisting = m.formed.JoinedExisting()
 	c.Endpoints = listen.RegisteredEndpoints(s.broker.cfg.Listeners, m.host, s.broker.boundPort)
@@ -289,6 +290,16 @@ func (m *membership) Lost(exit peers.Exit) {
 	if n := m.node.Load(); n != nil {
 		n.Lost(quorum.ProcessExit(exit))
 	}
+}
+
+// discovered implements cluster.Config.Discovered.
+func (m *membership) discovered() (nodes []int32) {
+	for _, member := range m.discovery.members() {
+		if member.Formed && member.ClusterID == m.formed.ClusterID {
+			nodes = append(nodes, member.NodeID)
+		}
+	}
+	return nodes
 }
 
 // addressOf returns the address of another broker's internal port. It prefers gossip, which is the most recent source,

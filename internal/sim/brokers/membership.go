@@ -89,7 +89,7 @@ const (
 	readyWithin = 20 * events.Second
 )
 
-// rejoin sends a join request to the known voters if the node has no leader, because the cluster may have removed it
+// rejoin sends a join request to the known nodes if the node has no leader, because the cluster may have removed it
 // while it was down.
 func (l *life) rejoin() {
 	l.Later(l.Virtual(rejoinMillis), "rejoin", l.rejoin)
@@ -97,7 +97,11 @@ func (l *life) rejoin() {
 	if q.LeaderID >= 0 {
 		return
 	}
-	for _, id := range q.Voters {
+	var discovered []int32
+	for _, n := range l.w.present() {
+		discovered = append(discovered, n.id)
+	}
+	for _, id := range q.JoinTargets(discovered) {
 		if id == l.n.id {
 			continue
 		}
