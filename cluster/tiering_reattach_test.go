@@ -184,7 +184,9 @@ func TestTiering_reattaching_resumes_no_retention_that_a_corrupt_description_may
 		n.resolve(tier.Reattach, "may have had a longer retention", path.Base(description))
 		n.wantObjectsKept(keys)
 		n.loseObject(description)
-		n.resolve(tier.Reattach)
+		n.resolve(tier.Reattach, "would delete offsets 0 to", "--drop-expired")
+		n.wantObjectsKept(keys)
+		n.resolve(tier.ReattachAndExpire)
 	})
 }
 

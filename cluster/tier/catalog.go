@@ -75,6 +75,9 @@ func Undescribed(ctx context.Context, store objectstore.Store, img *metadata.Ima
 	if img.RemoteStoreID() == "" { // a restored cluster gets its directory when it starts
 		return nil, nil
 	}
+	if err := readMarker(ctx, store, img.RemoteStoreID()); err != nil {
+		return nil, err
+	}
 	listing, err := list(ctx, store, img.RemoteStoreID()+"/"+topicsDir)
 	if err != nil {
 		return nil, err

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"maps"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -80,7 +81,11 @@ func retentionConfigs() []string {
 // effective returns the value of one of retentionConfigs.
 func effective(l config.Layers, name string) string {
 	if name == "cleanup.policy" {
-		return strings.Join(l.List(config.Topic, name), ",")
+		// A tiered topic may inherit compact, which has no effect on it and can't be set.
+		if slices.Contains(l.List(config.Topic, name), "delete") {
+			return "delete"
+		}
+		return ""
 	}
 	return strconv.FormatInt(l.Long(config.Topic, name), 10)
 }
@@ -126,7 +131,7 @@ func (s *topicState) configsFor(defaults config.Layers) map[string]string {
 	configs := maps.Clone(s.Configs)
 	defaults.Topic = s.Configs
 	for name, value := range s.Retention {
-		if effective(defaults, name) != value && !strings.Contains(value, "compact") {
+		if effective(defaults, name) != value {
 			configs[name] = value
 		}
 	}
@@ -222,5 +227,8 @@ func keepLongerRetention(configs map[string]string, current config.Layers) {
 		if then >= 0 && (now < 0 || now > then) {
 			configs[name] = strconv.FormatInt(now, 10)
 		}
+	}
+	if effective(current, "cleanup.policy") == "" && effective(next, "cleanup.policy") != "" {
+		configs["cleanup.policy"] = ""
 	}
 }

@@ -63,6 +63,37 @@ func (m *Manager) reattach(ctx context.Context, f *findings, report *Report) err
 	return nil
 }
 
+// describeExpiring lists the records that retention would delete as soon as deletions resume. The store may never have
+// learned of a longer retention that the rollback has undone.
+func (m *Manager) describeExpiring(f *findings) (problems []string) {
+	for _, name := range f.img.TopicNames() {
+		t := f.img.Topic(name)
+		if !t.Partitions[0].Remote.Active() {
+			continue
+		}
+		config := metadata.LogConfig(f.img.Layers(m.cfg.Static, m.node.NodeID(), name))
+		var ranges []string
+		for n, info := range t.Partitions {
+			s := &snapshot{config: config, remote: info.Remote}
+			if p := f.led[partitionID{topic: t.ID, partition: int32(n)}]; p != nil {
+				if _, led, ok := leaderSnapshot(p); ok {
+					s.local = led.local
+					s.highWatermark = led.highWatermark
+				}
+			}
+			if start, _ := s.retainedStart(m.cfg.Clock.NowMillis()); start > info.Remote.Start {
+				ranges = append(ranges, fmt.Sprintf("%d to %d of partition %d", info.Remote.Start, start-1, n))
+			}
+		}
+		if len(ranges) > 0 {
+			problems = append(problems, fmt.Sprintf("%s: retention.ms=%d and retention.bytes=%d, which may have been rolled "+
+				"back, would delete offsets %s. Raise them and run the command again, or pass --drop-expired", name,
+				config.RetentionMillis, config.RetentionBytes, text.Some(ranges, 4)))
+		}
+	}
+	return problems
+}
+
 func (a *reattachment) run(ctx context.Context) error {
 	tiered := a.topic != nil && a.topic.Partitions[0].Remote.Active()
 	switch {

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
@@ -154,7 +155,8 @@ type recovery struct {
 // or directories of the wanted topics. The segments of the result have an Origin.
 func Recover(ctx context.Context, store objectstore.Store, storeID string, only []string) (*Recovered, error) {
 	if err := readMarker(ctx, store, storeID); errors.Is(err, ErrWrongStore) {
-		return nil, fmt.Errorf("the location has no cluster directory %s, or that directory has lost its marker", storeID)
+		return nil, fmt.Errorf("the location has no cluster directory %s, or that directory has lost its marker. In "+
+			"that case, create the object %[1]s/%s with the line %q", storeID, markerName, strings.TrimSpace(markerText))
 	} else if err != nil {
 		return nil, err
 	}

@@ -23,8 +23,10 @@ type Action string
 const (
 	// Check decides nothing. If objects are missing, the brokers keep their local copies from then on.
 	Check Action = "check"
-	// Reattach adds unexplained objects to their topics.
+	// Reattach adds unexplained objects to their topics. Deletions stay suspended if retention would delete records.
 	Reattach Action = "reattach"
+	// ReattachAndExpire is Reattach with --drop-expired.
+	ReattachAndExpire Action = "reattach-and-expire"
 	// Discard lets the sweeper delete unexplained objects.
 	Discard Action = "discard"
 	// AcceptLoss resumes copying although objects or uncopied records are missing.
@@ -89,7 +91,7 @@ func (m *Manager) Resolve(ctx context.Context, action Action) (report Report, er
 	case Check:
 		err = m.check(ctx, f, &report)
 		return report, err
-	case Reattach:
+	case Reattach, ReattachAndExpire:
 		err = m.reattach(ctx, f, &report)
 	case Discard:
 		err = m.discardUnexplained(ctx, f, &report)
@@ -108,9 +110,8 @@ func (m *Manager) Resolve(ctx context.Context, action Action) (report Report, er
 	if err == nil && action == AcceptLoss { // the objects that this broker can't replace decide the outcome too
 		err = m.checkContents(ctx, f, &report)
 	}
-	if err == nil && len(f.disputed)+len(f.conflicting)+len(report.Problems) == 0 &&
-		(action == Discard || action == Reattach && len(f.superseded) == 0) {
-		err = m.removeForeignClaims(ctx, f, &report)
+	if err == nil {
+		err = m.resumeDeletions(ctx, action, f, &report)
 	}
 	if err != nil {
 		return report, err
@@ -121,6 +122,18 @@ func (m *Manager) Resolve(ctx context.Context, action Action) (report Report, er
 	}
 	report.Problems = append(report.Problems, m.describeOffline(ctx)...)
 	return report, nil
+}
+
+// resumeDeletions removes the foreign claims if the action has left nothing to decide.
+func (m *Manager) resumeDeletions(ctx context.Context, action Action, f *findings, report *Report) error {
+	if action == Reattach && len(f.foreignClaims) > 0 {
+		report.Problems = append(report.Problems, m.describeExpiring(f)...)
+	}
+	reattached := (action == Reattach || action == ReattachAndExpire) && len(f.superseded) == 0
+	if len(f.disputed)+len(f.conflicting)+len(report.Problems) > 0 || action != Discard && !reattached {
+		return nil
+	}
+	return m.removeForeignClaims(ctx, f, report)
 }
 
 // maxInspections limits the attempts of inspect. The sweeper may replace a description right after it was listed.

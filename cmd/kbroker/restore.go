@@ -42,7 +42,8 @@ func (p program) restoreCommand() *cobra.Command {
 			"starts, the command lists those records, restores nothing and exits with code 1. To restore anyway, see " +
 			"--accept-loss, --keep-expired and --drop-expired. If the command is interrupted, run it again.\n\nWith " +
 			"--from-tiered-storage, the command rebuilds the tiered topics up to their last uploaded offsets, without " +
-			"downloading their records or changing the location. A backup is then optional.\n\n" + s3Help,
+			"downloading their records or changing the location. Records that expire but stay in the location are only " +
+			"listed. A backup is then optional.\n\n" + s3Help,
 		Example: "  kbroker restore /var/backups/kbroker --list\n" +
 			"  kbroker restore /var/backups/kbroker --data-dir /var/lib/kbroker --drop-expired\n" +
 			"  kbroker restore /var/backups/kbroker --data-dir old --standalone --only-topic orders --keep-expired\n" +

@@ -23,10 +23,12 @@ func (p program) tierCommand() *cobra.Command {
 			"differences. Each command lists the problems that remain, and exits with code 0 only if there are none.",
 		Args: noArguments, RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	add := func(action tier.Action, short, long string) {
-		cmd.AddCommand(&cobra.Command{Use: string(action), Short: short, Long: long, Args: noArguments,
+	add := func(action tier.Action, short, long string) *cobra.Command {
+		sub := &cobra.Command{Use: string(action), Short: short, Long: long, Args: noArguments,
 			Example: "  kbroker tier " + string(action) + " --http broker-1:9644",
-			RunE:    func(cmd *cobra.Command, _ []string) error { return p.resolveTier(cmd, action) }})
+			RunE:    func(cmd *cobra.Command, _ []string) error { return p.resolveTier(cmd, action) }}
+		cmd.AddCommand(sub)
+		return sub
 	}
 	const watches = " The command watches the store for three of the other cluster's task intervals (90 seconds by " +
 		"default), and fails if that cluster is running."
@@ -34,10 +36,11 @@ func (p program) tierCommand() *cobra.Command {
 		"List the objects that the metadata can't explain, those that are missing or corrupt, and the uncopied "+
 			"records that this broker lacks as a leader. The command downloads up to 1 GiB or 2,000 objects, and "+
 			"compares only the sizes of the rest. It deletes nothing.")
-	add(tier.Reattach, "Add unexplained objects to their topics",
+	reattach := add(tier.Reattach, "Add unexplained objects to their topics",
 		"Add the objects that the metadata can't explain to their topics, after the metadata was rolled back. The command "+
 			"also re-creates lost topics and restores their configs. It leaves a partition unchanged if its log has other "+
 			"records at the same offsets. Stop any copy of the cluster first.")
+	reattach.Flags().Bool("drop-expired", false, "Resume retention although it will delete records at once")
 	add(tier.Discard, "Delete unexplained objects",
 		"Let the broker delete the objects that the metadata can't explain. They may hold the only copy of records. Stop "+
 			"any copy of the cluster first."+watches)
@@ -56,6 +59,9 @@ func (p program) resolveTier(cmd *cobra.Command, action tier.Action) error {
 	client, err := newAdminClient(cmd)
 	if err != nil {
 		return err
+	}
+	if drop, _ := cmd.Flags().GetBool("drop-expired"); drop { // only reattach has the flag
+		action = tier.ReattachAndExpire
 	}
 	raw, err := client.call(cmd.Context(), http.MethodPost, "/tier/"+string(action), nil, maxTierResponseBytes)
 	if err != nil {

@@ -213,6 +213,9 @@ func isWithin(path, parent string) bool {
 		parent = abs
 	}
 	for !sameDirectory(path, parent) {
+		if target, err := filepath.EvalSymlinks(path); err == nil && target != path && isWithin(target, parent) {
+			return true
+		}
 		if filepath.Dir(path) == path {
 			return false
 		}

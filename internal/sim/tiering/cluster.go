@@ -344,7 +344,7 @@ func (c *cluster) resolve() {
 	}
 	if all(tier.Check) > 0 {
 		s.stats.Reattachments++
-		all(tier.Reattach)
+		all(tier.ReattachAndExpire)
 	}
 	if all(tier.Check) > 0 {
 		s.stats.Discards++
