@@ -279,6 +279,18 @@ func TestAFollowerExpiresOnlyWhatItsLeaderHasDeleted(t *testing.T) {
 	want(t, "segments deleted as leader", n.p.ApplyLeadersRetention(5000), 1)
 }
 
+func TestARestartedReplicaIsCompactedOnceItHasBeenInSync(t *testing.T) {
+	n := newFollower(t)
+	n.create(2, 1, 2).setISR(2)
+	n.cfg.Compact = true
+	testkit.Must(n.p.Log()).SetConfig(n.cfg)
+	want(t, "before", n.p.Cleanable() != nil, false)
+	n.setISR(1, 2)
+	want(t, "in sync", n.p.Cleanable() != nil, true)
+	n.setISR(2)
+	want(t, "afterwards", n.p.Cleanable() != nil, true)
+}
+
 type fullDisk struct{}
 
 func (fullDisk) Admit(storage.Origin, int) error { return storage.ErrNoSpace }

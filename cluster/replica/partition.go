@@ -81,6 +81,8 @@ type Partition struct {
 	noSkipBefore atomic.Int32
 	// foundEnd is the log end offset at the time when the log was opened. It is written before opened.
 	foundEnd int64
+	// seenInSync is the latched result of highWatermarkConfirmed.
+	seenInSync atomic.Bool
 	// conflict is set while this follower refuses to truncate its log. See PrepareTruncation.
 	conflict atomic.Pointer[conflict]
 	// scrubbedIn is the partition epoch in which the log was last verified for a reassignment.

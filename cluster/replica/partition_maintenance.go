@@ -1,6 +1,10 @@
 package replica
 
-import "github.com/kbroker/kbroker/storage"
+import (
+	"slices"
+
+	"github.com/kbroker/kbroker/storage"
+)
 
 // OpenedLog returns the partition's log, or nil while it isn't open.
 func (p *Partition) OpenedLog() *storage.Log { return p.opened.Load() }
@@ -8,17 +12,29 @@ func (p *Partition) OpenedLog() *storage.Log { return p.opened.Load() }
 // HighWatermark returns the offset up to which the log is committed, according to this replica.
 func (p *Partition) HighWatermark() int64 { return p.highWatermark.Load() }
 
-// Cleanable returns the log if it can be compacted now: it is open, hasn't failed, isn't being moved, and its topic is
-// compacted. Otherwise it returns nil.
+// Cleanable returns the log if it can be compacted now: it is open, hasn't failed, isn't being moved, its topic is
+// compacted, and its high watermark is confirmed. Otherwise it returns nil.
 func (p *Partition) Cleanable() *storage.Log {
 	l := p.opened.Load()
 	if l == nil || p.state.Load().err != nil || l.Err() != nil || l.Moving() {
 		return nil
 	}
-	if cfg := l.Config(); !cfg.Compact {
+	if cfg := l.Config(); !cfg.Compact || !p.highWatermarkConfirmed() {
 		return nil
 	}
 	return l
+}
+
+// highWatermarkConfirmed reports whether this process has been in an ISR that can commit. Until then, the high
+// watermark may be a wrong one from the checkpoint file, and compaction could let records that will be truncated
+// supersede committed ones.
+func (p *Partition) highWatermarkConfirmed() bool {
+	registered := p.host.registered() // first, so that the state isn't the previous process's
+	s := p.state.Load()
+	if p.foundEnd == 0 || registered && slices.Contains(s.info.ISR, p.host.NodeID) && len(s.info.ISR) >= s.minISR {
+		p.seenInSync.Store(true)
+	}
+	return p.seenInSync.Load()
 }
 
 // KeepsDeletions reports whether compaction must keep tombstones and transaction markers, because a replica may not
