@@ -11,6 +11,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/tier"
 	"github.com/kbroker/kbroker/internal/base/wake"
 	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/storage"
 )
 
 // announceRetry is the backoff after the controller has rejected AnnounceTiering, which older versions don't support.
@@ -22,7 +23,10 @@ func (n *Node) setUpTiering() {
 		return
 	}
 	n.tier = tier.New(tier.Config{Node: n, Store: n.cfg.TieredStore, Static: n.cfg.Static, Clock: n.cfg.Clock, Log: n.log,
-		Reader: n.host.Remote, Standalone: n.cfg.Transport == nil})
+		Reader: n.host.Remote, Standalone: n.cfg.Transport == nil,
+		Dispute: func(ctx context.Context, p *replica.Partition, offsets storage.OffsetRange) error {
+			return n.scrubber.Dispute(ctx, p, p.OpenedLog(), offsets)
+		}})
 	n.host.Tier = n.tier
 	n.host.OnRoleChange = func(p *replica.Partition) {
 		n.isr.Track(p)

@@ -17,6 +17,8 @@ type VerifyRequest struct {
 	// ReadVerifiedBeforeMillis does the same, but only for segments that have been read since their verification. If both
 	// are 0, the suspect segments are selected.
 	VerifiedBeforeMillis, ReadVerifiedBeforeMillis int64
+	// Within, unless empty, limits the selection to the segments that have some of these offsets.
+	Within OffsetRange
 	// IsMissing, if set, is asked about gaps in a log that isn't compacted. It returns true if another copy has records
 	// there. This finds the holes that are older than the manifest.
 	IsMissing func(gap OffsetRange) bool
@@ -80,7 +82,10 @@ func (l *Log) Verify(r VerifyRequest) error {
 	}
 	v := l.view.Load()
 	last := v.active().base // segments that are created from here on are new enough
-	for offset := v.start; ; {
+	if !r.Within.empty() {
+		last = v.segments[v.floor(max(r.Within.End-1, v.start))].base
+	}
+	for offset := max(v.start, r.Within.Start); ; {
 		truncationSeq := l.truncationSeq.Load()
 		v = l.view.Load()
 		i := v.floor(max(offset, v.start))

@@ -58,6 +58,15 @@ func (s *Scrubber) compare(
 	return err
 }
 
+// Dispute compares some offsets with the other replicas now, and returns a difference that no majority settles. Batches
+// that are outvoted become damage. Replicas that can't be asked are no error.
+func (s *Scrubber) Dispute(ctx context.Context, r Replica, l *storage.Log, offsets storage.OffsetRange) error {
+	if dispute, ok := errors.AsType[*DisputeError](s.compare(ctx, r, l, offsets, nil)); ok {
+		return dispute
+	}
+	return nil
+}
+
 // throttleParts returns a Comparison.Throttle. Each read counts twice, because this broker serves as many to its peers.
 func throttleParts(ctx context.Context, rate *limiter) func(storage.Fingerprints) error {
 	return func(part storage.Fingerprints) error { return rate.wait(ctx, 2*part.ReadBytes) }

@@ -144,7 +144,7 @@ func (m *Manager) download(ctx context.Context, key string, k metadata.RemoteKey
 		if err == nil {
 			err = object.Check(buffer.Bytes, s)
 		}
-		if err == nil && !tagged(s) {
+		if err == nil {
 			err = m.compareWithLocal(k, buffer.Bytes[:s.Bytes])
 		}
 		if err == nil {

@@ -17,6 +17,7 @@ import (
 	"github.com/kbroker/kbroker/internal/base/wake"
 	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/internal/objectstore"
+	"github.com/kbroker/kbroker/storage"
 )
 
 const (
@@ -41,6 +42,9 @@ type Node interface {
 
 // Config holds the dependencies of a Manager.
 type Config struct {
+	// Dispute, if set, compares offsets of a leader's log with the other replicas. It marks outvoted batches as damaged,
+	// and returns an error for a difference that no majority settles.
+	Dispute func(context.Context, *replica.Partition, storage.OffsetRange) error
 	Node   Node
 	Store  objectstore.Store
 	Static *config.Static

@@ -108,7 +108,7 @@ func (u *upload) check(ctx context.Context, starts replicaStarts) error {
 			return err
 		}
 	}
-	return u.m.checkDamage(u.leader.Log, u.base, u.segment.End)
+	return u.checkSegment(ctx)
 }
 
 // commit appends the uploaded objects to the remote log. Once the controller has been asked, they may become part of it

@@ -1,15 +1,40 @@
 package tier
 
 import (
+	"cmp"
+	"context"
 	"fmt"
+	"math"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/batch"
 )
 
-// compareWithLocal checks the batches of an older broker's object, which has no label that binds it to its name. A
-// difference doesn't count as corruption, because the local copy may be the wrong one and must not replace the object.
+// verifyLocal adds what is wrong with some offsets of a log to its damage.
+func (m *Manager) verifyLocal(l *storage.Log, offsets storage.OffsetRange) error {
+	return l.Verify(storage.VerifyRequest{NowMillis: m.cfg.Clock.NowMillis(), VerifiedBeforeMillis: math.MaxInt64,
+		Within: offsets})
+}
+
+// checkSegment verifies the segment and compares it with the other replicas, which will delete theirs once it is
+// uploaded. The batches' checksums aren't enough, because they cover neither offsets nor epochs.
+func (u *upload) checkSegment(ctx context.Context) error {
+	l := u.leader.Log
+	if err := u.m.checkDamage(l, u.base, u.segment.End); err != nil {
+		return err
+	}
+	offsets := storage.OffsetRange{Start: u.base, End: u.segment.End}
+	err := u.m.verifyLocal(l, offsets)
+	if err == nil && u.m.cfg.Dispute != nil {
+		err = u.m.cfg.Dispute(ctx, u.p, offsets)
+	}
+	return cmp.Or(err, u.m.checkDamage(l, u.base, u.segment.End))
+}
+
+// compareWithLocal checks an object's batches against this replica's. The object may come from a bad replica, or have
+// no label that binds it to its name. A difference doesn't count as corruption, because the local copy may be the wrong
+// one and must not replace the object.
 func (m *Manager) compareWithLocal(k metadata.RemoteKey, batches []byte) error {
 	p := m.hostedByID()[partitionID{topic: k.Topic, partition: k.Partition}]
 	if p == nil {
@@ -22,6 +47,7 @@ func (m *Manager) compareWithLocal(k metadata.RemoteKey, batches []byte) error {
 			return nil //nolint:nilerr // a local copy that can't be read is no evidence against the object
 		}
 		if batches, err = matchBatches(batches, local.Batches); err != nil {
+			_ = m.verifyLocal(p.OpenedLog(), local.Covers) // the next attempt skips local damage
 			return err
 		}
 		wanted.Start = local.Covers.End
