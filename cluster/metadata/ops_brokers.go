@@ -73,7 +73,9 @@ func (op RegisterBroker) Decide(img *Image, env Env) (Decision, error) {
 					"Each broker needs its own directory, which must not be a copy of another broker's.", other.ID, id)
 		}
 	}
-	b.Epoch, b.Fenced, b.Draining, b.Full = int64(img.Index)+1, true, false, false
+	// The epoch is the index of this very entry, which no copy of the broker's disk from before its restart has.
+	b.Epoch = int64(max(img.Index, env.Applied)) + 1
+	b.Fenced, b.Draining, b.Full = true, false, false
 	wiped := false
 	if old != nil {
 		wiped = old.Directory != b.Directory && old.Directory != (TopicID{})

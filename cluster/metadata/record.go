@@ -86,6 +86,8 @@ type Env struct {
 	NowMillis int64
 	// NewUUID returns a random UUID that is neither zero nor reserved, and whose text form doesn't begin with '-'.
 	NewUUID func() TopicID
+	// Applied is the index of the latest entry. It exceeds the image's if entries without records have followed.
+	Applied uint64
 	// NodeID is the controller's node ID.
 	NodeID int32
 	// Static is the configuration that this node was started with.

@@ -37,6 +37,7 @@ func (c *controller) decide(op metadata.Operation, env metadata.Env) (decision, 
 	if !c.Leads() || c.busy() {
 		return decision{}, ErrNotController
 	}
+	env.Applied = c.applied
 	d, err := op.Decide(c.image, env)
 	if err != nil || len(d.Records) == 0 {
 		return decision{result: d.Result}, err

@@ -17,10 +17,10 @@ import (
 // and can't tell. The other nodes can, in two ways:
 //
 //   - A leader's heartbeat has a commit index that never exceeds what the node has acknowledged.
-//   - A candidate's pre-vote has, as its context, an index that the node is known to have applied. Older nodes ignore
-//     it.
+//   - A candidate's pre-vote has, as its context, an index that the node is known to have applied, and that entry's
+//     term if the candidate still has it. Older nodes ignore it.
 //
-// If its log ends before that index, the node abstains: it doesn't vote until it has caught up. A leader never resends
+// If its log doesn't have that entry, the node abstains: it doesn't vote until it has caught up. A leader never resends
 // entries that it has seen acknowledged, so the node also rejects its heartbeats. The leader then removes the node from
 // the quorum and adds it again as a learner.
 
@@ -29,14 +29,23 @@ const rejectionsBeforeReadmission = 3
 
 // checkNothingLost returns ErrLogBehind if a message proves that this node has lost entries.
 func (c *controller) checkNothingLost(m *raftpb.Message) error {
-	var had uint64
+	var had, term uint64
 	switch {
 	case m.GetType() == raftpb.MsgHeartbeat && m.GetTerm() >= c.currentTerm():
 		had = m.GetCommit() // Raft would panic if this is beyond the log's end
 	case m.GetType() == raftpb.MsgPreVote && c.Leader() == 0:
-		had, _ = binary.Uvarint(m.GetContext())
+		var n int
+		if had, n = binary.Uvarint(m.GetContext()); n > 0 {
+			term, _ = binary.Uvarint(m.GetContext()[n:])
+		}
 	default:
 		return nil
+	}
+	if term > 0 { // an older copy may end with uncommitted entries that were replaced later
+		if own, err := c.storage.Term(had); err == nil && own != term {
+			return fmt.Errorf("%w: the node had entry %d of term %d earlier, but now has one of term %d", ErrLogBehind, had,
+				term, own)
+		}
 	}
 	last, err := c.storage.LastIndex()
 	if err != nil || had <= last {
@@ -69,7 +78,8 @@ func (c *controller) appliedBy(node int32) []byte {
 		c.known = appliedIndexes{last: last, byBroker: c.unfencedEpochs(last)}
 	}
 	if index := c.known.byBroker[node]; index > 0 {
-		return binary.AppendUvarint(nil, index)
+		term, _ := c.storage.Term(index) // 0 if a snapshot has replaced the entry
+		return binary.AppendUvarint(binary.AppendUvarint(nil, index), term)
 	}
 	return nil
 }

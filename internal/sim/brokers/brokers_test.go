@@ -46,6 +46,7 @@ func TestBrokers_damage_in_rare_states(t *testing.T) {
 		800724: "a leader with a corrupt transaction marker",
 		810173: "a hole where the checkpoint has an epoch without records",
 		827455: "a first voter without metadata whose readmission is interrupted",
+		830262: "a voter's older copy that ends just before its next registration",
 	} {
 		if r := (Config{Damage: AllDamage()}).simulation().Run(seed, nil); len(r.Violations) > 0 {
 			t.Errorf("seed %d, %s: %v", seed, state, r.Violations)

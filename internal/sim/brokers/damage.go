@@ -21,8 +21,8 @@ const maxCopies = 4
 // diskCopy is an older copy of a node's disk.
 type diskCopy struct {
 	fs *vfs.Mem
-	// lastEntry is the index of the copy's last metadata entry.
-	lastEntry int64
+	// brokerEpoch is the broker's latest epoch at the time of the copy.
+	brokerEpoch int64
 }
 
 func (w *world) damageFaults() []fault {
@@ -57,7 +57,7 @@ func (l *life) copyDisk() {
 		i := l.w.Rand.IntN(maxCopies)
 		n.copies = slices.Delete(n.copies, i, i+1)
 	}
-	n.copies = append(n.copies, diskCopy{fs: n.fs.Clone(), lastEntry: l.member.q.Quorum().LogEndOffset})
+	n.copies = append(n.copies, diskCopy{fs: n.fs.Clone(), brokerEpoch: l.ownEpoch})
 }
 
 // damage stops or kills some nodes, and has the disk of l's node damaged before it starts again.
@@ -82,10 +82,10 @@ func (w *world) damage(l *life, down []*node) {
 	}
 }
 
-// mayRollBackQuorum reports whether the cluster can survive it if a voter's metadata log becomes a copy with the given
-// last entry. That is the case if the other nodes have all that the voter had, or know that it registered again. If
+// mayRollBackQuorum reports whether the cluster can survive it if a voter's metadata log becomes a copy from the given
+// broker epoch. That is the case if the other nodes have all that the voter had, or know that it registered again. If
 // neither holds, the voter and a node that has missed the same entries are exactly a majority of an earlier time.
-func (w *world) mayRollBackQuorum(n *node, lastEntry int64) bool {
+func (w *world) mayRollBackQuorum(n *node, brokerEpoch int64) bool {
 	if len(n.quorum.Voters) < numNodes {
 		return false
 	}
@@ -97,7 +97,7 @@ func (w *world) mayRollBackQuorum(n *node, lastEntry int64) bool {
 		q := o.quorum
 		covered = covered && q.LeaderID >= 0 && q.LeaderEpoch >= n.quorum.LeaderEpoch &&
 			min(q.HighWatermark, q.LogEndOffset) >= n.quorum.LogEndOffset
-		known = known && o.unfenced[n.id] > lastEntry
+		known = known && o.unfenced[n.id] > brokerEpoch
 	}
 	return covered || known
 }

@@ -58,7 +58,7 @@ func (d diskDamage) check(err error) {
 func (d diskDamage) applyOne() {
 	w, n := d.w, d.n
 	kind := w.cfg.Damage[w.Rand.IntN(len(w.cfg.Damage))]
-	old := diskCopy{fs: n.fs.Clone(), lastEntry: math.MaxInt64}
+	old := diskCopy{fs: n.fs.Clone(), brokerEpoch: math.MaxInt64}
 	if len(n.copies) > 0 {
 		old = n.copies[w.Rand.IntN(len(n.copies))]
 	}
@@ -67,7 +67,7 @@ func (d diskDamage) applyOne() {
 	case OlderDisk:
 		now := n.fs
 		n.fs = old.fs.Clone()
-		if !w.mayRollBackQuorum(n, old.lastEntry) {
+		if !w.mayRollBackQuorum(n, old.brokerEpoch) {
 			d.replaceDir(now, metadataDir)
 		}
 	case LostMetadata:
@@ -124,7 +124,7 @@ func (d diskDamage) damageMetadata(old diskCopy) {
 		d.corrupt(segments[w.Rand.IntN(len(segments))])
 	case how == 3 && mayShorten:
 		d.loseTail(segments[len(segments)-1:])
-	case w.mayRollBackQuorum(n, old.lastEntry):
+	case w.mayRollBackQuorum(n, old.brokerEpoch):
 		d.replaceDir(old.fs, metadataDir)
 	}
 }
