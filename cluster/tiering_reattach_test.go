@@ -265,3 +265,28 @@ func TestTiering_reattaching_fails_if_a_corrupt_older_object_keeps_the_partition
 		n.want(0, 12, 12)
 	})
 }
+
+func TestTiering_a_deletion_after_a_rollback_does_not_take_the_unexplained_objects(t *testing.T) {
+	for problem, remove := range map[string]func(n *tieredNode){
+		"may have other records": func(n *tieredNode) {
+			n.write(4)
+			testkit.Must(n.p().DeleteRecords(n.p().HighWatermark()))
+		},
+		"records that it never had": func(n *tieredNode) {
+			n.do(metadata.DeleteTopics{Topics: []metadata.TopicRef{{Name: new("t")}}})
+		},
+	} {
+		withBothCopies(t, func(n *tieredNode, _ string) {
+			earlier := n.snapshot()
+			mustAppend(n.t, n.p(), "lost")
+			n.write(2)
+			rounds(5)
+			keys := n.store.segments(n.Image())
+			n.restart(earlier, n.store.faulty())
+			rounds(2)
+			remove(n)
+			n.resolve(tier.Reattach, problem, "--drop-expired")
+			n.wantObjectsKept(keys)
+		})
+	}
+}

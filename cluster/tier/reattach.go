@@ -24,8 +24,9 @@ const restoreAdvice = "To read them, run kbroker restore --from-tiered-storage w
 
 // reattachment is the part of the Reattach action that concerns one topic.
 type reattachment struct {
-	m *Manager
-	f *findings
+	m      *Manager
+	f      *findings
+	action Action
 	// topic is nil if the metadata doesn't have it. description is nil if the store has none, or the topic isn't tiered
 	// in it.
 	topic       *metadata.TopicInfo
@@ -37,14 +38,14 @@ type reattachment struct {
 	done, problems []string
 }
 
-func (m *Manager) reattach(ctx context.Context, f *findings, report *Report) error {
+func (m *Manager) reattach(ctx context.Context, action Action, f *findings, report *Report) error {
 	for _, bad := range f.badDescriptions {
 		report.Problems = append(report.Problems, bad+". It may have had a longer retention. Check the topic's configs, "+
 			"then delete that description and run the command again")
 	}
 	missing := groupByPartition(f.missing)
 	for _, id := range f.topics() {
-		a := &reattachment{m: m, f: f, missing: missing, topic: f.img.TopicByID(id),
+		a := &reattachment{m: m, f: f, action: action, missing: missing, topic: f.img.TopicByID(id),
 			op: metadata.AttachRemoteLogs{StoreID: f.img.RemoteStoreID(), TopicID: id, Name: f.topicName(id)}}
 		if d := f.descriptions[id]; d != nil && d.Tiered {
 			a.description = d
@@ -61,37 +62,6 @@ func (m *Manager) reattach(ctx context.Context, f *findings, report *Report) err
 		report.Done = append(report.Done, a.done...)
 	}
 	return nil
-}
-
-// describeExpiring lists the records that retention would delete as soon as deletions resume. The store may never have
-// learned of a longer retention that the rollback has undone.
-func (m *Manager) describeExpiring(f *findings) (problems []string) {
-	for _, name := range f.img.TopicNames() {
-		t := f.img.Topic(name)
-		if !t.Partitions[0].Remote.Active() {
-			continue
-		}
-		config := metadata.LogConfig(f.img.Layers(m.cfg.Static, m.node.NodeID(), name))
-		var ranges []string
-		for n, info := range t.Partitions {
-			s := &snapshot{config: config, remote: info.Remote}
-			if p := f.led[partitionID{topic: t.ID, partition: int32(n)}]; p != nil {
-				if _, led, ok := leaderSnapshot(p); ok {
-					s.local = led.local
-					s.highWatermark = led.highWatermark
-				}
-			}
-			if start, _ := s.retainedStart(m.cfg.Clock.NowMillis()); start > info.Remote.Start {
-				ranges = append(ranges, fmt.Sprintf("%d to %d of partition %d", info.Remote.Start, start-1, n))
-			}
-		}
-		if len(ranges) > 0 {
-			problems = append(problems, fmt.Sprintf("%s: retention.ms=%d and retention.bytes=%d, which may have been rolled "+
-				"back, would delete offsets %s. Raise them and run the command again, or pass --drop-expired", name,
-				config.RetentionMillis, config.RetentionBytes, text.Some(ranges, 4)))
-		}
-	}
-	return problems
 }
 
 func (a *reattachment) run(ctx context.Context) error {
@@ -278,6 +248,11 @@ func (a *reattachment) planExistingLog(
 		return nil
 	}
 	own := describeLog(info)
+	from := max(own.End, described.Start)
+	if upTo := min(own.Start, described.End); from < upTo && a.action == Reattach {
+		return reject("offsets %d to %d are deleted here, but the objects may have other records there. Pass "+
+			"--drop-expired to give them up. %s", from, upTo-1, restoreAdvice)
+	}
 	next := max(own.Start, own.End)
 	readable := a.firstReadable(id, info)
 	own.Start = max(own.Start, min(a.deletedBelow(id, described), readable))

@@ -23,7 +23,7 @@ type Action string
 const (
 	// Check decides nothing. If objects are missing, the brokers keep their local copies from then on.
 	Check Action = "check"
-	// Reattach adds unexplained objects to their topics. Deletions stay suspended if retention would delete records.
+	// Reattach adds unexplained objects to their topics. Deletions stay suspended if resuming them would delete records.
 	Reattach Action = "reattach"
 	// ReattachAndExpire is Reattach with --drop-expired.
 	ReattachAndExpire Action = "reattach-and-expire"
@@ -92,7 +92,7 @@ func (m *Manager) Resolve(ctx context.Context, action Action) (report Report, er
 		err = m.check(ctx, f, &report)
 		return report, err
 	case Reattach, ReattachAndExpire:
-		err = m.reattach(ctx, f, &report)
+		err = m.reattach(ctx, action, f, &report)
 	case Discard:
 		err = m.discardUnexplained(ctx, f, &report)
 	case AcceptLoss:
@@ -122,18 +122,6 @@ func (m *Manager) Resolve(ctx context.Context, action Action) (report Report, er
 	}
 	report.Problems = append(report.Problems, m.describeOffline(ctx)...)
 	return report, nil
-}
-
-// resumeDeletions removes the foreign claims if the action has left nothing to decide.
-func (m *Manager) resumeDeletions(ctx context.Context, action Action, f *findings, report *Report) error {
-	if action == Reattach && len(f.foreignClaims) > 0 {
-		report.Problems = append(report.Problems, m.describeExpiring(f)...)
-	}
-	reattached := (action == Reattach || action == ReattachAndExpire) && len(f.superseded) == 0
-	if len(f.disputed)+len(f.conflicting)+len(report.Problems) > 0 || action != Discard && !reattached {
-		return nil
-	}
-	return m.removeForeignClaims(ctx, f, report)
 }
 
 // maxInspections limits the attempts of inspect. The sweeper may replace a description right after it was listed.

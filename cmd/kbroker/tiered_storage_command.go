@@ -40,7 +40,7 @@ func (p program) tierCommand() *cobra.Command {
 		"Add the objects that the metadata can't explain to their topics, after the metadata was rolled back. The command "+
 			"also re-creates lost topics and restores their configs. It leaves a partition unchanged if its log has other "+
 			"records at the same offsets. Stop any copy of the cluster first.")
-	reattach.Flags().Bool("drop-expired", false, "Resume retention although it will delete records at once")
+	reattach.Flags().Bool("drop-expired", false, "Resume deletions although expired or deleted records will go at once")
 	add(tier.Discard, "Delete unexplained objects",
 		"Let the broker delete the objects that the metadata can't explain. They may hold the only copy of records. Stop "+
 			"any copy of the cluster first."+watches)
