@@ -37,7 +37,8 @@ func TestTiering_a_rolled_back_broker_keeps_and_reattaches_later_objects(t *test
 		n.wantObjectsKept(keys)
 		n.wantStatus(tier.ErrSharedStore)
 		n.resolve(tier.Check, "later-1: the metadata can't explain 1 object", "t-0: the metadata can't explain 4 objects")
-		n.resolve(tier.Reattach)
+		n.resolve(tier.Reattach, "covers 1 object among offsets 0 to 1")
+		n.resolve(tier.ReattachAndExpire)
 		n.wantStatus(nil)
 		n.want(2, 10, 10)
 		if got := readBothTiers(n.t, n.partition("later", 1), 0); !slices.Equal(got, []string{"a", "b"}) ||

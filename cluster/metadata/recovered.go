@@ -1,6 +1,9 @@
 package metadata
 
-import "strconv"
+import (
+	"strconv"
+	"strings"
+)
 
 // recoveryEpochGap is added to the leader and partition epochs of a recovered cluster. The lost brokers may have
 // reached higher epochs than the survivor knows, and running clients ignore metadata with lower epochs.
@@ -62,6 +65,8 @@ func (r ConfigRecord) forRecovery(nodeID int32) []Record {
 	switch resource := r.Resource; {
 	case resource.Type == resourceTiering && resource != tieringNodes:
 		return []Record{r}
+	case resource.Type == ResourceBroker && strings.HasPrefix(r.Key, "log."):
+		// A broker that takes a lost one's ID must not fall back to a shorter retention.
 	case resource.Type == ResourceBroker && resource.Name != "" &&
 		(resource.Name != strconv.Itoa(int(nodeID)) || r.Key == cordonedLogDirs):
 		return nil

@@ -70,8 +70,8 @@ func matchBatches(stored []byte, local storage.FingerprintList) (rest []byte, _ 
 			stored = stored[min(h.Size(), len(stored)):]
 		case h.BaseOffset < l.Offsets.End && whole && l.Whole && h.LeaderEpoch == l.LeaderEpoch && h.CRC != l.CRC:
 			return nil, fmt.Errorf("the object and the local log have different records at offset %d, so both are kept. "+
-				"Compare them with kbroker log dump. If the object is wrong, remove it and run kbroker tier accept-loss",
-				l.Offsets.Start)
+				"Compare them with kbroker log dump. If the local log is wrong, stop the broker and move that segment away. "+
+				"If the object is wrong, move it away and run kbroker tier accept-loss", l.Offsets.Start)
 		default:
 			local = local[1:]
 		}

@@ -45,11 +45,11 @@ type Config struct {
 	// Dispute, if set, compares offsets of a leader's log with the other replicas. It marks outvoted batches as damaged,
 	// and returns an error for a difference that no majority settles.
 	Dispute func(context.Context, *replica.Partition, storage.OffsetRange) error
-	Node   Node
-	Store  objectstore.Store
-	Static *config.Static
-	Clock  *clock.Clock
-	Log    *slog.Logger
+	Node    Node
+	Store   objectstore.Store
+	Static  *config.Static
+	Clock   *clock.Clock
+	Log     *slog.Logger
 	// Reader serves the broker's remote reads. It is nil in a simulation.
 	Reader *object.Reader
 	// Standalone is set if the broker isn't part of a cluster. Such a broker doesn't sync every metadata change to disk.

@@ -33,6 +33,7 @@ func survivor(t *testing.T, fsys vfs.FS, node int32, records int, isr ...int32) 
 		metadata.PartitionRecord{TopicID: topicID("orders"),
 			PartitionInfo: metadata.PartitionInfo{Replicas: all, ISR: isr, Leader: isr[0], LeaderEpoch: 7}},
 		set(metadata.ResourceTopic, "orders", "retention.ms", "-1"),
+		set(metadata.ResourceBroker, "4", "log.retention.ms", "-1"),
 		set(metadata.ResourceBroker, "1", "cordoned.log.dirs", "*")}
 	for _, id := range all {
 		stored = append(stored, metadata.BrokerRecord{BrokerInfo: metadata.BrokerInfo{ID: id}})
@@ -59,6 +60,9 @@ func TestRecovery_takes_the_most_complete_replica_and_the_metadata(t *testing.T)
 		len(p.Replicas) != 1 || p.LeaderEpoch < 1000 || img.Cordoned(1, metadata.Env{NodeID: 1, Static: testStatic(t)}) {
 		t.Errorf("cluster %s of formation %q has the brokers %v and the partition %+v", img.ClusterID, img.Formation(),
 			img.Brokers(), p)
+	}
+	if got := img.Layers(nil, 4, "").Broker; got["log.retention.ms"] != "-1" {
+		t.Errorf("a lost broker has the configs %v", got)
 	}
 	if !strings.Contains(out, "may be lost:\n  records that were acknowledged with acks=1") {
 		t.Errorf("the output is:\n%s", out)
