@@ -36,23 +36,28 @@ func (m *merge) end() int64 {
 }
 
 // planMerge sets o.merge if tiered storage reaches further than the backup, but can't take its place.
-func (o *overlap) planMerge(ctx context.Context, expired ExpiredPolicy) error {
+func (t *tieredPlanner) planMerge(ctx context.Context, o *overlap) error {
 	if o.conflict >= 0 || o.backup.End >= o.stored.End {
 		return nil
 	}
 	extendsStore := o.backup.Start < o.stored.Start && o.stored.Start <= o.backup.End
-	if !extendsStore || expired == DropExpired {
-		if intact, err := o.storeHasBackup(ctx); intact || err != nil {
+	if !extendsStore || t.Expired == DropExpired {
+		if intact, err := t.storeHasBackup(ctx, o); intact || err != nil {
 			return err
 		}
 	}
+	return o.mergeLaterObjects(ctx)
+}
+
+// mergeLaterObjects sets o.merge to the objects that continue the backup.
+func (o *overlap) mergeLaterObjects(ctx context.Context) error {
 	o.merge = &merge{contents: o.contents, from: o.backup.End}
 	// The merge ends at the next hole. An abort marker may be lost there, and its records would then look committed.
 	for _, s := range (&metadata.RemoteLog{Segments: o.stored.Segments}).From(o.backup.End) {
-		if o.stored.Lacks(o.merge.end(), s.End) {
+		if o.stored.Lacks(o.merge.end(), s.End) || o.endsInGap(s) {
 			break
 		}
-		if intact, err := o.isIntact(ctx, s); !intact {
+		if intact, err := o.scanObject(ctx, s, func(batch.Header) {}); !intact {
 			return err
 		}
 		if err := o.addHoleBefore(ctx, s); errors.Is(err, tier.ErrUnreadable) {
@@ -106,27 +111,12 @@ func (m *merge) scan(ctx context.Context, visit func(batch.Header, []byte) error
 	return nil
 }
 
-// storeHasBackup reports whether intact objects hold all of the backup's records that haven't expired since.
-func (o *overlap) storeHasBackup(ctx context.Context) (bool, error) {
-	if o.stored.Lacks(o.backup.Start, o.backup.End) {
-		return false, nil
-	}
-	for _, s := range o.stored.Segments {
-		if max(s.Base, o.backup.Start) < min(s.End, o.backup.End) {
-			if intact, err := o.isIntact(ctx, s); !intact {
-				return false, err
-			}
-		}
-	}
-	return true, nil
-}
-
-func (o *overlap) isIntact(ctx context.Context, s metadata.RemoteSegment) (bool, error) {
-	err := o.contents.Scan(ctx, s, func([]byte) error { return nil })
-	if err != nil && !errors.Is(err, tier.ErrUnreadable) {
-		return false, fmt.Errorf("reading tiered storage: %w", err)
-	}
-	return err == nil, nil
+// endsInGap reports whether the merge ends inside a gap before s. No object then has the outcomes of the transactions
+// that are open there.
+func (o *overlap) endsInGap(s metadata.RemoteSegment) bool {
+	end := o.merge.end()
+	_, found := o.segmentOf(end-1, end-1)
+	return s.Base > end && !found
 }
 
 // usesBackup reports whether the partition starts with the backup's records.
@@ -151,6 +141,10 @@ func (t *tieredPlanner) useBackup(o *overlap, op *metadata.AttachRemoteLogs) {
 			"there instead of at %d. To read any later records, restore without the backup", tp, p.End, end))
 	} else if o.merge != nil && o.stored.Unused > 0 {
 		t.losses = append(t.losses, fmt.Sprintf("%v: %d objects don't fit its log", tp, o.stored.Unused))
+	}
+	if len(o.onlyStored) > 0 {
+		t.losses = append(t.losses, fmt.Sprintf("%v: it comes from the backup, which lacks %v. Tiered storage has those "+
+			"records; to read them, restore without the backup", tp, o.onlyStored))
 	}
 	t.result.Tiered = append(t.result.Tiered, p)
 }

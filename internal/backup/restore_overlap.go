@@ -33,6 +33,8 @@ type overlap struct {
 	unreadable error
 	// merge is nil if one of the two is enough.
 	merge *merge
+	// onlyStored has the store's records in the backup's gaps, if the partition comes from the backup.
+	onlyStored offsetSet
 }
 
 // compareLogs compares the partitions that both sources have, and returns those of the topics that haven't diverged.
@@ -54,7 +56,10 @@ func (t *tieredPlanner) compareLogs(ctx context.Context, topics []*tier.Recovere
 		if err := t.compare(ctx, o); err != nil {
 			return err
 		}
-		return o.planMerge(ctx, t.Expired)
+		if err := t.planMerge(ctx, o); err != nil {
+			return err
+		}
+		return t.findOnlyStored(ctx, o)
 	})
 	if err != nil {
 		return nil, err

@@ -199,7 +199,7 @@ func (t *tieredPlanner) checkLosses() error {
 		remedies = append(remedies, divergenceSummary)
 	}
 	if len(t.losses) > 0 {
-		remedies = append(remedies, "records are missing from tiered storage. Pass --accept-loss to restore the rest")
+		remedies = append(remedies, "records are missing from "+t.lackingSource()+". Pass --accept-loss to restore the rest")
 	}
 	all := slices.Concat(t.conflicts, t.losses)
 	if len(all) > 0 && !t.AcceptLoss {
@@ -207,6 +207,15 @@ func (t *tieredPlanner) checkLosses() error {
 	}
 	t.result.Accepted = append(t.result.Accepted, all...)
 	return nil
+}
+
+func (t *tieredPlanner) lackingSource() string {
+	for _, o := range t.overlaps {
+		if len(o.onlyStored) > 0 {
+			return "the backup"
+		}
+	}
+	return "tiered storage"
 }
 
 func (t *tieredPlanner) note(format string, args ...any) {

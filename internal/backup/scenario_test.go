@@ -126,6 +126,8 @@ func (s *script) changeCluster(c scenario.Command) bool {
 		testkit.Must(topic.log.RollActive(s.tick(), 0))
 	case "upload":
 		s.upload(topic, c.Number(1))
+	case "lose":
+		s.loseBatch(topic, c.Number(1))
 	case "corrupt-object":
 		s.corruptObject(topic)
 	case "corrupt":

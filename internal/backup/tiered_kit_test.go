@@ -55,3 +55,17 @@ func (w *world) corruptObject(topic *testTopic) {
 	data[0] ^= 1
 	testkit.Check(w.t, w.tiered.Put(w.t.Context(), key, data))
 }
+
+// loseBatch leaves a gap in place of the batch at an offset of the last segment with records, as an accepted loss does.
+func (w *world) loseBatch(topic *testTopic, offset int64) {
+	l := topic.log
+	records := testkit.Must(l.Read(offset, l.LogEndOffset(), 1<<20, true))
+	batches := testkit.Must(metadata.AppendRecords(nil, records))
+	testkit.Check(w.t, l.TruncateTo(offset))
+	for h, b := range eachBatch(batches) {
+		if h.BaseOffset > offset {
+			testkit.Must(l.AppendAsFollower(w.millis, b))
+		}
+	}
+	l.SetHighWatermark(l.LogEndOffset())
+}
