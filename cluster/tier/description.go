@@ -125,17 +125,45 @@ func describeLog(p *metadata.PartitionInfo) logState {
 	return s
 }
 
-// configsFor returns the topic's configs for a broker with the given defaults. If those defaults would change the
-// topic's retention, the former values become topic configs.
+// configsFor returns the topic's configs for a broker with the given defaults, including those of pinnedFor.
 func (s *topicState) configsFor(defaults config.Layers) map[string]string {
 	configs := maps.Clone(s.Configs)
+	maps.Copy(configs, s.pinnedFor(defaults))
+	return configs
+}
+
+// pinnedFor returns the former brokers' defaults that retain more of the topic than the given ones.
+func (s *topicState) pinnedFor(defaults config.Layers) map[string]string {
+	pinned := map[string]string{}
 	defaults.Topic = s.Configs
 	for name, value := range s.Retention {
-		if effective(defaults, name) != value {
-			configs[name] = value
+		if retainsMore(name, value, defaults) {
+			pinned[name] = value
 		}
 	}
-	return configs
+	return pinned
+}
+
+// retainsMore reports whether a value of one of retentionConfigs keeps records that l would delete.
+func retainsMore(name, value string, l config.Layers) bool {
+	if name == "cleanup.policy" {
+		return value == "" && effective(l, name) != ""
+	}
+	limit, err := strconv.ParseInt(value, 10, 64)
+	other := l.Long(config.Topic, name)
+	return err == nil && other >= 0 && (limit < 0 || limit > other)
+}
+
+// describePinned returns a message for each config of pinnedFor that is among the topic's final configs.
+func (s *topicState) describePinned(defaults config.Layers, final map[string]string) (messages []string) {
+	pinned := s.pinnedFor(defaults)
+	for _, name := range slices.Sorted(maps.Keys(pinned)) {
+		if value, ok := final[name]; ok && value == pinned[name] {
+			messages = append(messages, fmt.Sprintf("%s: the former default %s=%s is now a topic config, because this "+
+				"broker's default retains less. Changing the default won't affect the topic", s.Name, name, value))
+		}
+	}
+	return messages
 }
 
 // descriptionName returns a description's name in topicsDir. The latest one of a topic sorts last.

@@ -142,7 +142,8 @@ func (a *reattachment) plan(ctx context.Context, tiered bool) error {
 // one, and the shorter would expire records, so the longer applies.
 func (a *reattachment) planConfigs(d *description, tiered bool) {
 	img := a.f.img
-	configs := d.configsFor(img.Layers(a.m.cfg.Static, a.m.node.NodeID(), ""))
+	defaults := img.Layers(a.m.cfg.Static, a.m.node.NodeID(), "")
+	configs := d.configsFor(defaults)
 	if a.topic != nil {
 		keepLongerRetention(configs, img.Layers(a.m.cfg.Static, a.m.node.NodeID(), a.topic.Name))
 	}
@@ -160,6 +161,7 @@ func (a *reattachment) planConfigs(d *description, tiered bool) {
 		}
 		a.done = append(a.done, fmt.Sprintf("%s: set the configs to %s", d.Name, strings.Join(settings, ", ")))
 	}
+	a.done = append(a.done, d.describePinned(defaults, a.op.Configs)...)
 }
 
 func (a *reattachment) planNewLog(ctx context.Context, id partitionID, state logState) error {

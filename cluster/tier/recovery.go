@@ -130,6 +130,11 @@ func (t *RecoveredTopic) Attach(storeID string, defaults config.Layers) metadata
 		Partitions: int32(len(t.state.Partitions)), ReplicationFactor: t.state.ReplicationFactor}
 }
 
+// DescribePinned returns a message for each former default that Attach adds to the configs, if final still has it.
+func (t *RecoveredTopic) DescribePinned(defaults config.Layers, final map[string]string) []string {
+	return t.state.describePinned(defaults, final)
+}
+
 // Attached returns the entry of AttachRemoteLogs for this log. old is nil if the partition doesn't exist yet.
 func (l *RecoveredLog) Attached(partition int32, old *metadata.PartitionInfo) metadata.AttachedLog {
 	a := metadata.AttachedLog{Partition: partition, OldLeaderEpoch: -1, LeaderEpoch: l.leaderEpoch, Version: l.version,

@@ -214,6 +214,30 @@ func TestDescription_keeps_the_retention_of_the_former_brokers(t *testing.T) {
 	}
 }
 
+func TestDescription_pins_and_names_only_a_default_that_retains_more(t *testing.T) {
+	for _, c := range []struct {
+		name, former, current string
+		want                  bool
+	}{
+		{"retention.ms", "1000", "-1", false},
+		{"retention.ms", "1000", "2000", false},
+		{"retention.ms", "2000", "1000", true},
+		{"retention.bytes", "1000", "-1", false},
+		{"retention.bytes", "-1", "1000", true},
+		{"cleanup.policy", "delete", "compact", false},
+		{"cleanup.policy", "", "delete", true},
+	} {
+		d := sampleDescription(0, nil)
+		d.Retention = map[string]string{c.name: c.former}
+		defaults := config.Layers{Static: metadatatest.Static(t, "log."+c.name, c.current)}
+		configs := d.configsFor(defaults)
+		messages := d.describePinned(defaults, configs)
+		if _, pinned := configs[c.name]; pinned != c.want || (len(messages) == 1) != c.want {
+			t.Errorf("%+v: configs %v, messages %q", c, configs, messages)
+		}
+	}
+}
+
 func TestReleased_description(t *testing.T) {
 	d := sampleDescription(15, []segment{{Base: 10, End: 20, Version: 1, Nonce: 5, Origin: "k3xq"}, afterGap})
 	form := released.Form(t, "description.json", d.encode())

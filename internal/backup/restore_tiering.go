@@ -311,6 +311,7 @@ func (t *tieredPlanner) addTopics(topics []*tier.RecoveredTopic) (err error) {
 		if err := t.addTopic(topic); err != nil {
 			return fmt.Errorf("topic %s: %w", topic.Name, err)
 		}
+		t.notePinned(topic)
 	}
 	for _, p := range t.result.Tiered {
 		if info := *t.image.Partition(p.Topic, p.Partition); len(t.result.Brokers) > 1 && info.Leader >= 0 {
@@ -323,6 +324,17 @@ func (t *tieredPlanner) addTopics(topics []*tier.RecoveredTopic) (err error) {
 		return t.replaced[p.TopicPartition()]
 	})
 	return t.apply(asRestored)
+}
+
+// notePinned names the former brokers' defaults that have become configs of a topic.
+func (t *tieredPlanner) notePinned(topic *tier.RecoveredTopic) {
+	if topic.Index <= t.source.Index { // the configs are the backup's
+		return
+	}
+	configs := t.image.Configs(metadata.ConfigResource{Type: metadata.ResourceTopic, Name: topic.Name})
+	for _, message := range topic.DescribePinned(t.image.Layers(t.Static, -1, ""), configs) {
+		t.note("%s.", message)
+	}
 }
 
 func (t *tieredPlanner) apply(records []metadata.Record) error {
