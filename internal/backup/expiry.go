@@ -194,7 +194,8 @@ func (t *tieredPlanner) keepRetention(
 	return records
 }
 
-// checkRetentionBytes names the partitions that exceed retention.bytes, or with KeepExpired lifts that limit.
+// checkRetentionBytes names the partitions that exceed retention.bytes. KeepExpired lifts that limit even if none
+// does, because new records would displace the restored ones.
 func (t *tieredPlanner) checkRetentionBytes(topic metadata.ConfigResource, partitions []TieredPartition) error {
 	cfg := t.logConfig(topic.Name)
 	var oversized []string
@@ -203,16 +204,16 @@ func (t *tieredPlanner) checkRetentionBytes(topic metadata.ConfigResource, parti
 		if p.FromBackup {
 			bytes += totalBytes(t.overlaps[p.TopicPartition].backup.Chunks)
 		}
-		if cfg.Delete && cfg.RetentionBytes >= 0 && bytes > cfg.RetentionBytes {
+		if bytes > cfg.RetentionBytes {
 			oversized = append(oversized, p.String())
 		}
 	}
 	switch {
-	case len(oversized) == 0:
+	case !cfg.Delete || cfg.RetentionBytes < 0:
 	case t.Expired == KeepExpired:
 		t.note("The restore set retention.bytes=-1 on %s (was %d).", topic.Name, cfg.RetentionBytes)
 		return t.apply([]metadata.Record{metadata.ConfigRecord{Resource: topic, Key: "retention.bytes", Value: new("-1")}})
-	default:
+	case len(oversized) > 0:
 		t.note("These partitions exceed retention.bytes=%d, so their oldest records may expire when the broker starts: %s. "+
 			"To keep them, restore with --keep-expired.", cfg.RetentionBytes, text.Some(oversized, 10))
 	}
