@@ -89,6 +89,8 @@ type taker struct {
 	inventory     *inventory
 	started       time.Time
 	read, written atomic.Int64
+	// latest is the result of latestReadable at the start. It is nil for a stream.
+	latest *Manifest
 
 	mu       sync.Mutex
 	warnings []string
@@ -128,12 +130,32 @@ func (t *taker) run(ctx context.Context, result *Taken) error {
 	if streaming {
 		return nil
 	}
+	t.checkRollback(m)
 	err = t.prune(ctx, pruner{}, result)
 	if err != nil && t.Keep == 0 {
 		t.warn("Unused files could not be deleted: %v", err)
 		return nil
 	}
 	return err
+}
+
+// checkRollback warns and keeps all backups if a partition of m ends before it did in the previous backup.
+func (t *taker) checkRollback(m *Manifest) {
+	var shorter []string
+	earlier := t.latest.byPartition()
+	for _, p := range m.Partitions {
+		// An incomplete partition is reported separately, and every restore empties the transaction state.
+		explained := p.Missing != "" || p.Topic == metadata.TransactionStateTopic
+		if e := earlier[p.PartitionID]; e != nil && p.End < e.End && !explained {
+			shorter = append(shorter, fmt.Sprintf("%s of %v", offsets(p.End, e.End), p))
+		}
+	}
+	if len(shorter) == 0 {
+		return
+	}
+	t.Keep = 0
+	t.warn("Backup %s reaches further than the cluster, which may have been rolled back: %s. It was kept, but the next "+
+		"run with --keep can remove it. Restore it or copy the location first.", t.latest.Name, text.Some(shorter, 10))
 }
 
 func (t *taker) prune(ctx context.Context, p pruner, result *Taken) error {
@@ -148,10 +170,10 @@ func (t *taker) takeToStore(ctx context.Context, result *Taken) (*Manifest, erro
 	if err != nil {
 		return nil, err
 	}
-	previous, err := t.latestReadable(ctx, names)
-	if err != nil {
+	if t.latest, err = t.latestReadable(ctx, names); err != nil {
 		return nil, err
 	}
+	previous := t.latest
 	if t.Full {
 		previous = &Manifest{Cluster: previous.Cluster}
 	}
