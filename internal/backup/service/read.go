@@ -100,7 +100,7 @@ func ScanBatches(batches []byte, offset, end int64) Scan {
 	s := Scan{Next: offset, Gap: len(batches) == 0}
 	previous := s
 	for h := range batch.EachHeader(batches) {
-		if !batch.ValidCRC(batches[s.Bytes : s.Bytes+h.Size()]) {
+		if h.Magic != batch.Magic || !batch.ValidCRC(batches[s.Bytes:s.Bytes+h.Size()]) { // no checksum covers the magic
 			break
 		}
 		// The CRC doesn't cover the base offset. If two batches overlap, either of them can have the wrong base offset.

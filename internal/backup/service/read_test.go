@@ -21,6 +21,14 @@ func pair(offset int64, value []byte) []byte {
 		Append(1, []byte("k"), nil).Build()
 }
 
+func TestScanBatches_rejects_another_magic(t *testing.T) {
+	b := batch.NewBuilder().Append(1, nil, []byte("v")).Build()
+	b[16] = 0
+	if s := ScanBatches(b, 0, 1); s.Bytes > 0 || s.Defect == "" {
+		t.Errorf("%+v", s)
+	}
+}
+
 func TestScanBatches(t *testing.T) {
 	at := func(offsets ...int64) (batches []byte) {
 		for _, offset := range offsets {
