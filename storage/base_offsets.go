@@ -1,9 +1,11 @@
 package storage
 
 import (
+	"encoding/binary"
 	"fmt"
 
 	"github.com/kbroker/kbroker/storage/batch"
+	"github.com/kbroker/kbroker/storage/vfs"
 )
 
 // A batch's checksum doesn't cover its base offset, so only its neighbours can reveal a corrupt one. A base offset that
@@ -64,4 +66,20 @@ func (w *fileWindow) overlapsFollowing(pos int64, h *batch.Header) bool {
 	}
 	following, err := batch.ParseHeader(b)
 	return err == nil && following.Magic == batch.Magic && following.BaseOffset < h.NextOffset()
+}
+
+// checkFirstOffset returns an error if a replica's segment starts with a batch from below it. A read from there walks
+// no headers, and its reader would skip that batch as one that it already has.
+func (s *segment) checkFirstOffset(h *handle) error {
+	if s.base == 0 || !s.log.manifest.replica {
+		return nil
+	}
+	var b [8]byte
+	if err := vfs.ReadFull(h.log, b[:], 0); err != nil {
+		return err
+	}
+	if first := int64(binary.BigEndian.Uint64(b[:])); first < s.base {
+		return fmt.Errorf("%w: base offset %d is below that of its segment", ErrInvalidBatch, first)
+	}
+	return nil
 }

@@ -159,6 +159,11 @@ func (l *Log) readFrom(s *segment, h *handle, size, end, offset, upTo, maxBytes 
 	if pos >= size {
 		return Records{}, nil
 	}
+	if pos == 0 {
+		if err := s.checkFirstOffset(h); err != nil {
+			return Records{}, err
+		}
+	}
 	limit, next := size, end
 	if upTo < end {
 		if limit, err = s.position(h, size, upTo); err != nil {

@@ -43,7 +43,7 @@ func (l *Log) ReadIntact(wanted OffsetRange, maxBytes int64) (IntactRecords, err
 	defer records.Release()
 	b, err := records.Copy()
 	if err == nil {
-		_, err = splitVerified(b)
+		err = verifyBatchesAt(covers.Start, b)
 	}
 	if err != nil {
 		v := l.view.Load()

@@ -162,3 +162,9 @@ func TestAMirrorAcceptsLocalWritesOnlyAfterItsPromotion(t *testing.T) {
 		})
 	}
 }
+
+func TestAFollowerSkipsNoBatchWithALoweredOffset(t *testing.T) {
+	n := newFollower(t)
+	wantErr(t, "offset 4 as 0", n.p.Replicated(1, append(stored(0, 1), stored(5, 1)...), 3, 0), storage.ErrCorruptMessage)
+	testkit.Check(t, n.p.Replicated(1, append(stored(3, 1), stored(5, 1)...), 3, 0)) // a resent batch before a real gap
+}

@@ -243,7 +243,11 @@ func (p *Partition) asFollower(leaderEpoch int32, fn func(l *storage.Log) error)
 func (p *Partition) Replicated(leaderEpoch int32, records []byte, highWatermark, logStart int64) error {
 	var w wakeups
 	err := p.asFollower(leaderEpoch, func(l *storage.Log) error {
-		if records = withoutAppended(records, l.LogEndOffset()); len(records) > 0 {
+		records, err := withoutAppended(records, l)
+		if err != nil {
+			return err
+		}
+		if len(records) > 0 {
 			// This comes first, because a full disk may have no space for the records otherwise.
 			if err := p.followLogStart(l, logStart, &w); err != nil {
 				return err
@@ -280,20 +284,35 @@ func (p *Partition) resetToBatchStart(l *storage.Log, records []byte, w *wakeups
 	return l.ResetAsFollower(h.BaseOffset)
 }
 
-// withoutAppended strips the leading batches that are already in a log with the given end offset. Such batches arrive
-// when the leader resends what a follower appended but could not sync.
-func withoutAppended(records []byte, end int64) []byte {
+// withoutAppended strips the leading batches that are already in the log. Such batches arrive when the leader resends
+// what a follower appended but could not sync. They end where the log does; otherwise a base offset is corrupt, and
+// stripping that batch would leave a gap.
+func withoutAppended(records []byte, l *storage.Log) ([]byte, error) {
+	end := l.LogEndOffset()
+	var stripped *batch.Header
 	for len(records) > 0 {
 		b, more, ok, err := batch.Split(records)
 		if err != nil || !ok {
 			break
 		}
-		if h, err := batch.ParseHeader(b); err != nil || h.LastOffset() >= end {
+		h, err := batch.ParseHeader(b)
+		if err == nil && stripped != nil && h.BaseOffset > end && !endsWith(l, stripped) {
+			return nil, fmt.Errorf("%w: the leader sent offset %d for offset %d", storage.ErrCorruptMessage,
+				stripped.BaseOffset, end)
+		}
+		if err != nil || h.LastOffset() >= end {
 			break
 		}
+		stripped = new(h)
 		records = more
 	}
-	return records
+	return records, nil
+}
+
+// endsWith reports whether h describes the log's last batch.
+func endsWith(l *storage.Log, h *batch.Header) bool {
+	own, err := l.Fingerprints(storage.OffsetRange{Start: h.LastOffset(), End: l.LogEndOffset()})
+	return err == nil && len(own.Batches) == 1 && own.Batches[0].CRC == h.CRC
 }
 
 // updateFromLeader adopts a leader's high watermark and log start offset. The leadership lock is held for reading.
