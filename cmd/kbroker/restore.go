@@ -38,9 +38,9 @@ func (p program) restoreCommand() *cobra.Command {
 		Long: "Restore the latest backup from the given directory, S3 path or archive into an empty --data-dir. You can " +
 			"then start a broker with that directory. For a cluster, stop all brokers and run this command for each broker, " +
 			"with that broker's --node-id. Use the same backup and the same options for all of them.\n\nIf some of the " +
-			"requested records are missing from the backups, or if retention would delete restored records when the broker " +
-			"starts, the command lists those records, restores nothing and exits with code 1. To restore anyway, see " +
-			"--accept-loss, --keep-expired and --drop-expired. If the command is interrupted, run it again.\n\nWith " +
+			"requested records are missing from the backups, or if retention.ms would delete restored records when the " +
+			"broker starts, the command lists those records, restores nothing and exits with code 1. To restore anyway, " +
+			"see --accept-loss, --keep-expired and --drop-expired. If the command is interrupted, run it again.\n\nWith " +
 			"--from-tiered-storage, the command rebuilds the tiered topics up to their last uploaded offsets, without " +
 			"downloading their records or changing the location. Records that expire but stay in the location are only " +
 			"listed. A backup is then optional.\n\n" + s3Help,

@@ -110,16 +110,29 @@ func (pl *planner) findExpiring(run scanner) {
 		pl.expiring = append(pl.expiring, fmt.Sprintf("%s: records are older than retention.ms=%d: %s", topic,
 			retention[topic], text.Some(ranges[topic], 4)))
 	}
-	for _, topic := range pl.oversizedTopics() {
+	for _, topic := range pl.oversizedTopics(pl.isJoined) {
 		pl.expiring = append(pl.expiring, fmt.Sprintf("%s: including the records from the earlier backup, the topic is "+
 			"larger than retention.bytes=%d", topic, pl.logConfig(topic).RetentionBytes))
 	}
+	if topics := pl.oversizedTopics(pl.inheritsSizeLimit); len(topics) > 0 {
+		pl.note("These topics exceed log.retention.bytes, so their oldest records may expire when the broker starts: %s. "+
+			"To keep them, restore with --keep-expired.", text.Some(topics, 10))
+	}
 }
 
-// oversizedTopics returns the topics that are restored from two backups and together exceed retention.bytes.
-func (pl *planner) oversizedTopics() (topics []string) {
+// isJoined reports whether a partition is restored from two backups.
+func (pl *planner) isJoined(p *partition) bool { return pl.plan.joins[p.TopicPartition()] != nil }
+
+// inheritsSizeLimit reports whether a partition may get a retention.bytes that it didn't have before.
+func (pl *planner) inheritsSizeLimit(p *partition) bool {
+	_, own := pl.source.Layers(pl.Static, -1, p.Topic).Topic["retention.bytes"]
+	return !own && !metadata.IsInternalTopic(p.Topic) && pl.Static.IsSet("log.retention.bytes")
+}
+
+// oversizedTopics returns the topics of which a selected partition exceeds retention.bytes.
+func (pl *planner) oversizedTopics(selected func(*partition) bool) (topics []string) {
 	for _, p := range pl.plan.partitions {
-		if pl.plan.joins[p.TopicPartition()] == nil {
+		if !selected(p) {
 			continue
 		}
 		cfg := pl.logConfig(p.Topic)
@@ -155,7 +168,8 @@ func (pl *planner) disableRetention() (records []metadata.Record) {
 		}
 	}
 	disable("retention.ms", slices.Compact(topics))
-	disable("retention.bytes", pl.oversizedTopics())
+	disable("retention.bytes",
+		pl.oversizedTopics(func(p *partition) bool { return pl.isJoined(p) || pl.inheritsSizeLimit(p) }))
 	return records
 }
 

@@ -103,6 +103,11 @@ func (r *run) noteExpiringTiered() {
 
 // hadOlderSegment reports whether the oldest segment of a partition was already older than age when Kafka was stopped.
 func (r *run) hadOlderSegment(p *partition, age time.Duration) (bool, error) {
+	if remote := r.remoteLog(p); r.recovery && !remote.Empty() {
+		// Unlike local files, the objects aren't copied, so their expiry can't be undone.
+		oldest := remote.Segments[0].MaxTimestamp
+		return oldest > 0 && time.UnixMilli(oldest).Add(age).Before(r.o.Now()), nil
+	}
 	if p.from == nil || len(p.sourceFiles.bases) == 0 || !p.from.Clean &&
 		!p.sourceFiles.closedBelow(p.sourceFiles.bases[0], p.from.recoveryPoint(p.tp)) {
 		return false, nil // there is no segment, or a crash may have left its time index incomplete

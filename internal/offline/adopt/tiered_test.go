@@ -62,13 +62,17 @@ func TestRun_does_not_silently_leave_tiered_records_behind(t *testing.T) {
 }
 
 func TestRecovery_warns_of_tiered_records_that_will_expire(t *testing.T) {
-	for retention, warns := range map[string]bool{"-1": false, "1000": true} {
+	for retention, warns := range map[string]bool{"-1": false, "1000": true, "": false} {
+		value := &retention
+		if retention == "" { // the default would expire them, so the topic gets unlimited retention
+			value = nil
+		}
 		fsys := vfs.NewMem(vfs.MemOptions{})
 		dir := survivor(t, fsys, 2, 9, 2)
 		orders := metadata.ConfigResource{Type: metadata.ResourceTopic, Name: "orders"}
 		img, _, err := testkit.Must(quorum.ReadImage(fsys, dir, 2)).Apply(30, []metadata.Record{
 			metadata.ConfigRecord{Resource: orders, Key: metadata.RemoteStorageEnable, Value: new("true")},
-			metadata.ConfigRecord{Resource: orders, Key: "retention.ms", Value: &retention},
+			metadata.ConfigRecord{Resource: orders, Key: "retention.ms", Value: value},
 			metadata.RemoteLogRecord{TopicID: topicID("orders"), Version: 1, End: 4,
 				Added: []metadata.RemoteSegment{{End: 4, Bytes: 1, ObjectBytes: 2, MaxTimestamp: 1}}}})
 		testkit.Check(t, errors.Join(err, fsys.RemoveAll(dir+"/"+quorum.MetadataTopic+"-0")))
