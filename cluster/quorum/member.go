@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"slices"
 	"time"
 
 	"go.etcd.io/raft/v3"
@@ -284,13 +283,7 @@ func (m *Member) Receive(from int32, b []byte) {
 			message.GetType().String())
 		return
 	}
-	// A leader knows all members of its quorum, so an unknown sender must belong to another cluster.
-	if m.core.Leads() && !m.core.Member(from) {
-		if m.secondCluster(message) {
-			m.failed = fmt.Errorf("%w: node %d belongs to the original cluster, but this node's data directory no "+
-				"longer has that cluster's metadata. Restart this node with its original data directory, or with an empty one "+
-				"while the other nodes are running", ErrSecondCluster, from)
-		}
+	if m.fromAnotherCluster(from, message) {
 		return
 	}
 	if len(m.disk.queued) >= maxQueuedDiskJobs && needsDisk(message.GetType()) {
@@ -318,19 +311,6 @@ func (m *Member) Receive(from int32, b []byte) {
 // needsDisk reports whether the response to a Raft message has to wait for the disk.
 func needsDisk(t raftpb.MessageType) bool {
 	return t == raftpb.MsgApp || t == raftpb.MsgSnap || t == raftpb.MsgVote || t == raftpb.MsgPreVote
-}
-
-// ErrSecondCluster is the fatal error of a controller that has bootstrapped a new cluster while all other nodes of its
-// previous cluster were down.
-var ErrSecondCluster = errors.New("this node has bootstrapped a second cluster with the same cluster ID")
-
-// secondCluster reports whether an unknown node treats this node as a voter while this node's own cluster is still
-// empty. That means that this node has bootstrapped a duplicate of the sender's cluster.
-func (m *Member) secondCluster(message *raftpb.Message) bool {
-	img := m.core.Image()
-	toVoter := []raftpb.MessageType{raftpb.MsgPreVote, raftpb.MsgVote, raftpb.MsgApp, raftpb.MsgHeartbeat}
-	return slices.Contains(toVoter, message.GetType()) && len(img.Brokers()) == 0 && img.NumTopics() == 0 &&
-		len(m.core.quorum().Voters) == 1
 }
 
 // Busy reports whether a proposal is in flight. Propose must not be called until that proposal is finished or

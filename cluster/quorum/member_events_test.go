@@ -212,7 +212,7 @@ func TestMember_DropsMessagesThatNeedAnOverloadedDisk(t *testing.T) {
 	}
 }
 
-func TestMember_StopsOnlyAnEmptyClusterThatAnotherOneClaims(t *testing.T) {
+func TestMember_StopsOnlyAnEmptyOrOutgrownClusterThatAnotherOneClaims(t *testing.T) {
 	broker := metadatatest.Records(metadata.BrokerRecord{BrokerInfo: metadata.BrokerInfo{ID: 1}})
 	for name, c := range map[string]struct {
 		nodes int
@@ -223,7 +223,8 @@ func TestMember_StopsOnlyAnEmptyClusterThatAnotherOneClaims(t *testing.T) {
 		"empty":        {1, metadatatest.Records(), raftpb.MsgVote, ErrSecondCluster},
 		"a response":   {1, metadatatest.Records(), raftpb.MsgAppResp, nil},
 		"with a topic": {1, topicOperation(1), raftpb.MsgVote, nil}, "with a broker": {1, broker, raftpb.MsgVote, nil},
-		"with other voters": {3, metadatatest.Records(), raftpb.MsgVote, nil},
+		"under another controller": {1, broker, raftpb.MsgHeartbeat, errOutgrown},
+		"with other voters":        {3, metadatatest.Records(), raftpb.MsgVote, nil},
 	} {
 		g := formedMembers(t, c.nodes)
 		g.commit(c.op)

@@ -303,8 +303,10 @@ func (s *script) runRestore(c scenario.Command) {
 	if until := c.Optional("until"); until != nil {
 		o.Until = time.UnixMilli(s.times[*until])
 	}
-	if retention := c.Optional("log.retention.ms"); retention != nil {
-		o.Static = metadatatest.Static(s.t, "log.retention.ms", *retention)
+	for _, name := range []string{"log.retention.ms", "log.retention.bytes"} {
+		if retention := c.Optional(name); retention != nil {
+			o.Static = metadatatest.Static(s.t, name, *retention)
+		}
 	}
 	if c.Has("tiered") {
 		o.Tiered = &TieredSource{Store: s.tiered, StoreID: testStoreID}
