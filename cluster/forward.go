@@ -5,11 +5,13 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/quorum"
 	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/base/wake"
 )
 
 // Nodes send each other requests with Transport.Call. A request is one byte for its kind, followed by JSON. The
@@ -402,6 +404,23 @@ func (n *Node) rejoin(ctx context.Context, fatal chan<- error) {
 			fail(fatal, fmt.Errorf("the cluster rejected this node: %w", err))
 			return
 		}
+	}
+}
+
+// otherControllerWait is how long another controller is given to reach a node that has just started.
+const otherControllerWait = 3 * time.Second
+
+// awaitOtherController delays the start of an only voter if gossip shows nodes of its cluster that its metadata doesn't
+// know. If it is a copy from before the cluster grew, their controller then stops it before it acknowledges records.
+func (n *Node) awaitOtherController(ctx context.Context) {
+	if n.cfg.Discovered == nil {
+		return
+	}
+	discovered := n.cfg.Discovered() // first, because a node is a member before gossip says so
+	q := n.Quorum()
+	unknown := func(id int32) bool { return id != n.cfg.NodeID && !slices.Contains(q.Learners, id) }
+	if slices.Equal(q.Voters, []int32{n.cfg.NodeID}) && slices.ContainsFunc(discovered, unknown) {
+		wake.Sleep(ctx, otherControllerWait)
 	}
 }
 

@@ -393,6 +393,7 @@ func (n *Node) Run(ctx context.Context) (err error) {
 				fail(fatal, err)
 				return
 			}
+			n.awaitOtherController(ctx)
 			close(n.ready)
 			n.runLifecycle(ctx, fatal)
 			select {
