@@ -290,3 +290,20 @@ func TestTiering_a_deletion_after_a_rollback_does_not_take_the_unexplained_objec
 		})
 	}
 }
+
+func TestTiering_a_check_replaces_a_description_with_earlier_configs(t *testing.T) {
+	withBothCopies(t, func(n *tieredNode, _ string) {
+		ctx, dir := n.t.Context(), n.Image().RemoteStoreID()+"/topics"
+		key := func() string { return dir + "/" + testkit.Must(n.store.List(ctx, dir))[0].Name }
+		oldKey := key()
+		old := testkit.Must(n.store.Get(ctx, oldKey, 1<<20))
+		n.set("retention.ms", "987654321")
+		rounds(5)
+		n.loseObject(key())
+		testkit.Check(n.t, n.store.Put(ctx, oldKey, old))
+		n.resolve(tier.Check)
+		if got := string(testkit.Must(n.store.Get(ctx, key(), 1<<20))); !strings.Contains(got, "987654321") {
+			n.t.Errorf("the description is %s", got)
+		}
+	})
+}

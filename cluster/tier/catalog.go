@@ -66,7 +66,9 @@ func (c *catalog) noteChange(d metadata.Delta, img *metadata.Image) {
 func (m *Manager) undescribed(
 	ctx context.Context, img *metadata.Image, listing []objectstore.Object, prefix string,
 ) ([]string, error) {
-	return findUndescribed(ctx, m.cfg.Store, m.parallelism(), img, descriptionNames(listing, prefix))
+	// While deletions are suspended, the stored descriptions are kept on purpose.
+	return findUndescribed(ctx, m.cfg.Store, m.parallelism(), img, descriptionNames(listing, prefix),
+		func(d *description) bool { return !m.suspended() && d.hasEarlierConfigs(img) })
 }
 
 // Undescribed returns the names of the topics whose description in the store is missing or corrupt. It leaves out the
@@ -82,7 +84,8 @@ func Undescribed(ctx context.Context, store objectstore.Store, img *metadata.Ima
 	if err != nil {
 		return nil, err
 	}
-	names, err := findUndescribed(ctx, store, parallelRequests, img, descriptionNames(listing, ""))
+	names, err := findUndescribed(ctx, store, parallelRequests, img, descriptionNames(listing, ""),
+		func(d *description) bool { return d.hasEarlierConfigs(img) })
 	hasTagged := func(p *metadata.PartitionInfo) bool {
 		return !p.Remote.Empty() && slices.ContainsFunc(p.Remote.Segments, tagged)
 	}
@@ -93,7 +96,7 @@ func Undescribed(ctx context.Context, store objectstore.Store, img *metadata.Ima
 
 func findUndescribed(
 	ctx context.Context, store objectstore.Store, parallelism int, img *metadata.Image,
-	stored map[metadata.TopicID][]string,
+	stored map[metadata.TopicID][]string, outdated func(*description) bool,
 ) ([]string, error) {
 	uploaded := func(p *metadata.PartitionInfo) bool { return p.Remote.Active() && !p.Remote.Empty() }
 	names := slices.DeleteFunc(slices.Clone(img.TopicNames()), func(name string) bool {
@@ -107,6 +110,7 @@ func findUndescribed(
 		d, err := readDescription(ctx, store, img.RemoteStoreID(), stored[t.ID])
 		switch {
 		case errors.Is(err, errBadDescription) || err == nil && d.Tiered && d.Name != t.Name:
+		case err == nil && outdated(d):
 		case err == nil || errors.Is(err, objectstore.ErrNotFound): // the sweeper may have just replaced it
 			names[i] = ""
 		default:
@@ -150,9 +154,9 @@ func (m *Manager) awaitDescriptions(ctx context.Context, img *metadata.Image, to
 	for _, name := range topics {
 		if slices.Contains(left, name) {
 			report.Problems = append(report.Problems, name+": the topic's description, which a restore needs, is "+
-				"missing or corrupt. kbroker status shows why it can't be written")
+				"missing, outdated or corrupt. kbroker status shows why it can't be written")
 		} else {
-			report.Done = append(report.Done, name+": wrote the topic's description, which was missing or corrupt")
+			report.Done = append(report.Done, name+": wrote the topic's description, which was missing, outdated or corrupt")
 		}
 	}
 	return nil

@@ -166,6 +166,12 @@ func (s *topicState) describePinned(defaults config.Layers, final map[string]str
 	return messages
 }
 
+// hasEarlierConfigs reports whether the topic's configs have changed since d was written.
+func (d *description) hasEarlierConfigs(img *metadata.Image) bool {
+	return d.Tiered && d.Index < img.Index &&
+		!maps.Equal(d.Configs, img.Configs(metadata.ConfigResource{Type: metadata.ResourceTopic, Name: d.Name}))
+}
+
 // descriptionName returns a description's name in topicsDir. The latest one of a topic sorts last.
 func descriptionName(topic metadata.TopicID, index uint64) string {
 	return fmt.Sprintf("%s-%020d.json", metadata.TopicDir(topic), index)

@@ -45,6 +45,8 @@ func foreignMarks(storeID, dir string, listing []objectstore.Object) (marks []ow
 	return marks
 }
 
+// listMarks returns the foreign marks in some directories. If one that this cluster has taken over has no mark at all,
+// as in an older copy of the store, it writes its own again.
 func (m *Manager) listMarks(ctx context.Context, storeID string, dirs []string) (marks []ownerMark, _ error) {
 	for _, dir := range dirs {
 		listing, err := m.listSmall(ctx, claimsOf(dir))
@@ -52,8 +54,23 @@ func (m *Manager) listMarks(ctx context.Context, storeID string, dirs []string) 
 			return nil, err
 		}
 		marks = append(marks, foreignMarks(storeID, dir, listing)...)
+		if len(foreignMarks("", dir, listing)) > 0 || !slices.Contains(takenOver(m.node.Image()), dir) {
+			continue
+		}
+		if err := m.restoreMark(ctx, ownerMark{dir: dir, owner: storeID}); err != nil {
+			return nil, err
+		}
 	}
 	return marks, nil
+}
+
+func (m *Manager) restoreMark(ctx context.Context, k ownerMark) error {
+	if err := readMarker(ctx, m.cfg.Store, k.dir); errors.Is(err, ErrWrongStore) {
+		return nil // the directory is gone
+	} else if err != nil {
+		return err
+	}
+	return putSmall(ctx, m.cfg.Store, k.key(), []byte(markText))
 }
 
 // markOwned makes this cluster the owner of the origins and of its own directory, unless an earlier owner is running.

@@ -54,7 +54,7 @@ func (p *partition) checkDescription(img *metadata.Image) (err error) {
 	}
 	p.undescribed[storeID] = slices.Delete(topics, i, i+1)
 	return p.reportFile("", Corruption, "remote-undescribed", -1, -1, "the topic's description in tiered storage, which "+
-		"a restore needs, is missing or corrupt. kbroker tier check writes it again")
+		"a restore needs, is missing, outdated or corrupt. kbroker tier check writes it again")
 }
 
 func (p *partition) checkRemoteSegment(key string, s metadata.RemoteSegment) error {
