@@ -139,6 +139,9 @@ func TestTiered_a_take_over_fences_the_former_owner(t *testing.T) {
 	refused(t, "another cluster is running", "tier", "take-over", "--http", restored.HTTP)
 	original.Kill()
 	run(t, "tier", "take-over", "--http", restored.HTTP)
+	// An older copy of the store lacks the owner's mark.
+	testkit.Check(t, os.Remove(testkit.Must(filepath.Glob(store + "/*/claims/owner-*"))[0]))
+	run(t, "tier", "check", "--http", restored.HTTP)
 
 	original.Restart(t)
 	var before kadm.Offsets
@@ -370,4 +373,23 @@ func TestTiered_objects_of_the_last_release_can_be_restored_after_an_upgrade(t *
 	}
 	b, _ := restoredFromTier(t, store)
 	holds(t, b, values[:len(values)-1])
+}
+
+func TestTiered_a_backup_copies_records_that_have_returned_to_a_hole(t *testing.T) {
+	t.Parallel()
+	store, damaged, backups := t.TempDir(), t.TempDir(), t.TempDir()
+	original := proc.Start(t, tieredFlags(store)...)
+	values := fillTier(t, original.Addr, 1)
+	awaitDescribed(t, store, `"end":4`, `"never"`)
+	original.Kill()
+	testkit.Check(t, os.CopyFS(damaged, os.DirFS(store)))
+	testkit.Check(t, os.Remove(objectsIn(damaged)[1]))
+	for _, from := range []string{damaged, store} {
+		b, _ := restoredFromTier(t, from, "--accept-loss")
+		run(t, "backup", backups, "--http", b.HTTP)
+	}
+	b := proc.New(t, tieredFlags(t.TempDir())...)
+	restoreInto(t, b, backups)
+	b.Restart(t)
+	holds(t, b, values[:4])
 }

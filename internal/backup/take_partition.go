@@ -25,7 +25,10 @@ func (t *taker) copyPartition(ctx context.Context, p *partition, round int) erro
 		p.Missing = fmt.Sprintf("all records at or after offset %d are missing: %s", p.End, p.Unavailable)
 		return err
 	}
-	err := t.dropDivergedChunks(ctx, p)
+	err := t.dropChunksBehindFilledHole(ctx, p)
+	if err == nil {
+		err = t.dropDivergedChunks(ctx, p)
+	}
 	if err == nil {
 		err = t.checkChunks(ctx, p)
 	}
@@ -37,6 +40,26 @@ func (t *taker) copyPartition(ctx context.Context, p *partition, round int) erro
 	}
 	p.Unavailable = err.Error()
 	return t.copyPartition(ctx, p, round)
+}
+
+// dropChunksBehindFilledHole makes the copy resume before a hole of the previous backup whose records the log has
+// again.
+func (t *taker) dropChunksBehindFilledHole(ctx context.Context, p *partition) error {
+	for _, hole := range p.Holes {
+		from := max(hole.Start, p.Start)
+		if from >= min(hole.End, p.nextOffset()) {
+			continue
+		}
+		r, err := t.From.Read(ctx, service.ReadRequest{PartitionID: p.PartitionID, Offset: from, End: p.End, One: true})
+		if err != nil {
+			return err
+		}
+		if h, err := batch.ParseHeader(r.Batches); err == nil && h.BaseOffset < hole.End {
+			p.Chunks = slices.DeleteFunc(slices.Clone(p.Chunks), func(c chunk) bool { return c.End > hole.Start })
+			return nil
+		}
+	}
+	return nil
 }
 
 // dropDivergedChunks drops chunks from the end of p.Chunks until the last batch of the last chunk matches the broker's
