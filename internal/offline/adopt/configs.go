@@ -2,6 +2,7 @@ package adopt
 
 import (
 	"fmt"
+	"maps"
 	"strings"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
@@ -16,6 +17,9 @@ var retainAllConfigs = map[string]string{"cleanup.policy": "delete", "retention.
 // provided it, or else from Kafka's metadata log. Configs given as NAME:KEY=VALUE override both.
 func (r *run) chooseConfigs(t *topic) error {
 	t.configs = map[string]string{}
+	if r.recovery { // the recovered metadata keeps the configs that aren't overridden
+		maps.Copy(t.configs, r.metadata.configs[metadata.ConfigResource{Type: metadata.ResourceTopic, Name: t.name}])
+	}
 	kafkaConfigs, known := r.o.TopicSettings.Described[t.name]
 	if !known && r.metadata != nil {
 		kafkaConfigs, known = r.metadata.configs[metadata.ConfigResource{Type: metadata.ResourceTopic, Name: t.name}], true

@@ -77,7 +77,10 @@ func TestRecovery_warns_of_tiered_records_that_will_expire(t *testing.T) {
 				Added: []metadata.RemoteSegment{{End: 4, Bytes: 1, ObjectBytes: 2, MaxTimestamp: 1}}}})
 		testkit.Check(t, errors.Join(err, fsys.RemoveAll(dir+"/"+quorum.MetadataTopic+"-0")))
 		testkit.Check(t, quorum.SeedImage(fsys, dir, img, 2))
-		_, out, err := adoptAll(t, fsys, from(dir))
+		_, out, err := adoptAll(t, fsys, func(o *Options) {
+			o.From = []string{dir}
+			o.TopicSettings.Described = map[string]map[string]string{"orders": {}} // it removes no config
+		})
 		if err != nil || strings.Contains(out, "when the broker starts: orders-0 offsets 0 to 3") != warns {
 			t.Errorf("with retention.ms=%s: %v\n%s", retention, err, out)
 		}

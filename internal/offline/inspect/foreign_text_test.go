@@ -39,7 +39,7 @@ func TestDump_and_verify_escape_untrusted_text(t *testing.T) {
 
 func TestVerify_knows_all_files_that_a_broker_writes(t *testing.T) {
 	fsys := dataDir(t)
-	for _, name := range []string{"unsynced", "cluster-formation", "bootstrap.checkpoint"} {
+	for _, name := range []string{"unsynced", "kbroker-manifests", "cluster-formation", "bootstrap.checkpoint"} {
 		f, err := fsys.Open("/data/"+name, os.O_RDWR|os.O_CREATE)
 		testkit.Check(t, err)
 		f.Close()
