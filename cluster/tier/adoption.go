@@ -2,18 +2,20 @@ package tier
 
 import (
 	"encoding/json"
+	"slices"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/internal/objectstore"
+	"github.com/kbroker/kbroker/storage"
 )
 
 // adoptionKey is the value of metadata.Image.TieringState that holds an adoption, as JSON.
 const adoptionKey metadata.TieringKey = "adopted"
 
-// adoption has, for each partition directory of a former cluster, the offset up to which a restore has used its
-// objects. The former cluster may have uploaded later ones. Their offsets mean other records in the restored cluster,
-// so its retention says nothing about them.
-type adoption map[string]int64
+// adoption has, for each partition directory of a former cluster, the offsets whose objects a restore has used. The
+// former cluster may have uploaded later ones, and missing ones may return. The restored cluster has never had their
+// records, so its log start offset says nothing about them.
+type adoption map[string][]storage.OffsetRange
 
 func originDir(k metadata.RemoteKey) string { return k.Segment.Origin + "/" + partitionDir(k) }
 
@@ -21,7 +23,12 @@ func originDir(k metadata.RemoteKey) string { return k.Segment.Origin + "/" + pa
 func RecordAdoption(img *metadata.Image) metadata.SetTieringState {
 	a := adoption{}
 	for k := range listedSegments(img) {
-		a[originDir(k)] = k.Segment.End
+		dir := originDir(k)
+		if n := len(a[dir]); n > 0 && a[dir][n-1].End >= k.Segment.Base {
+			a[dir][n-1].End = k.Segment.End
+		} else {
+			a[dir] = append(a[dir], storage.OffsetRange{Start: k.Segment.Base, End: k.Segment.End})
+		}
 	}
 	value, _ := json.Marshal(a) // cannot fail for numbers and strings
 	return metadata.SetTieringState{Key: adoptionKey, Old: img.TieringState(adoptionKey), New: string(value)}
@@ -34,7 +41,8 @@ func adoptionOf(img *metadata.Image) (a adoption) {
 
 // deleted reports whether the metadata records the deletion of an object in a former cluster's directory.
 func (a adoption) deleted(img *metadata.Image, k metadata.RemoteKey) bool {
-	if k.Segment.End > a[originDir(k)] {
+	covers := func(r storage.OffsetRange) bool { return r.Start <= k.Segment.Base && k.Segment.End <= r.End }
+	if !slices.ContainsFunc(a[originDir(k)], covers) {
 		return false
 	}
 	if p := partitionOf(img, k); p != nil {

@@ -116,7 +116,10 @@ func TestAdoption_spares_what_the_former_cluster_uploaded_after_the_restore(t *t
 	for name, topic := range map[string]int{"expired offsets": 1, "a deleted topic": 2} {
 		for end, want := range map[int64]bool{5: true, 8: false} {
 			k := metadata.RemoteKey{Topic: metadatatest.ID(topic), Segment: segment{End: end, Origin: "former"}}
-			if got := (adoption{originDir(k): 5}).deleted(sampleImage(t), k); got != want {
+			if (adoption{originDir(k): {{Start: k.Segment.End, End: 100}}}).deleted(sampleImage(t), k) {
+				t.Errorf("%v counts as deleted, although the restored log starts after it", k)
+			}
+			if got := (adoption{originDir(k): {{End: 5}}}).deleted(sampleImage(t), k); got != want {
 				t.Errorf("%s: the object that ends at %d counts as deleted: %v", name, end, got)
 			}
 		}
