@@ -57,6 +57,10 @@ func (l *Log) epochsStartAt(offset int64) bool {
 // not tell other replicas to delete records, until CompareStart has been called. It takes no lock.
 func (l *Log) StartVerified() bool { return !l.manifest.startUnverified.Load() }
 
+// maxStraddledOffsets is how far below the log start offset a re-created first segment begins. After DeleteRecords,
+// that offset can lie within a batch, which the repair must be able to store whole.
+const maxStraddledOffsets = 1 << 24
+
 // CompareStart verifies the log start offset, given that of a replica that has all committed records from there on. If
 // that replica starts earlier, so does this log from now on, and the offsets in between are damaged.
 func (l *Log) CompareStart(other int64) error {
@@ -79,7 +83,7 @@ func (l *Log) CompareStart(other int64) error {
 	l.durableFirstBase.Store(-1)
 	l.copy.Load().truncatedTo(0)
 	if first := v.segments[0].base; other < first {
-		return l.addMissingSegment(OffsetRange{Start: other, End: first}, logStart{offset: other})
+		return l.addMissingSegment(OffsetRange{Start: max(other-maxStraddledOffsets, 0), End: first}, logStart{offset: other})
 	}
 	lowered := *v
 	lowered.start = other

@@ -84,6 +84,23 @@ func TestLostManifest_AnOlderVersionsStartNeedsTrimmedEpochs(t *testing.T) {
 	wantEqual(t, "verified", openTest(t, fsys, testConfig(), OpenOptions{Replica: true}).StartVerified(), true)
 }
 
+func TestLostManifest_ALostStartIsRepairedWhereverItLies(t *testing.T) {
+	for start := int64(1); start < 4; start++ {
+		fsys, good, _ := withoutSegments(t, 0, 2)
+		l := openTest(t, fsys, testConfig(), replicaOptions(false, good.LogEndOffset()))
+		testkit.Check(t, l.CompareStart(start))
+		repair := repairFrom(good)
+		repair.InSync = true
+		testkit.Check(t, l.Repair(repair))
+		testkit.Check(t, l.Close(testNow))
+		l = openTest(t, fsys, testConfig(), replicaOptions(true, good.LogEndOffset()))
+		testkit.Check(t, l.Verify(VerifyRequest{NowMillis: testNow, VerifiedBeforeMillis: testNow + 1}))
+		wantDamaged(t, l)
+		wantEqual(t, "log start", l.LogStartOffset(), start)
+		wantEqual(t, "end of reading", testkit.Must(readUntilError(t, l, start)), good.LogEndOffset())
+	}
+}
+
 func abortedIn(t *testing.T, l *Log) (all []AbortedTxn) {
 	for _, s := range l.view.Load().segments {
 		all = append(append(all, testkit.Must(s.readTxns())...), s.txns...)
