@@ -194,6 +194,18 @@ func TestRecovery_compares_the_survivors(t *testing.T) {
 	wantPartition(t, fsys, "/ours", "orders", 0, 2)
 }
 
+func TestRecovery_fills_a_lost_start_from_another_survivor(t *testing.T) {
+	fsys := vfs.NewMem(vfs.MemOptions{})
+	sources := []string{survivor(t, fsys, 2, 30, 1, 2), survivor(t, fsys, 3, 25, 1, 2)}
+	put(t, fsys, sources[0]+"/kbroker-manifests", nil)
+	for _, name := range []string{"00000000000000000000.log", "segment-manifest.tmp"} {
+		testkit.Check(t, fsys.Remove(sources[0]+"/orders-0/"+name))
+	}
+	_, _, err := adoptAll(t, fsys, func(o *Options) { o.From, o.AcceptLoss = sources, true })
+	testkit.Check(t, err)
+	wantPartition(t, fsys, "/ours", "orders", 0, 30)
+}
+
 func TestRecovery_leaves_out_a_segment_that_starts_within_another(t *testing.T) {
 	fsys := vfs.NewMem(vfs.MemOptions{})
 	dir := survivor(t, fsys, 2, 30, 2)

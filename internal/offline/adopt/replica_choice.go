@@ -108,7 +108,7 @@ func (r *run) noteEarlierCopies(p *partition, chosen survivingReplica, all []sur
 	for _, other := range all {
 		to := min(other.end, chosen.start)
 		switch {
-		case other.start >= to:
+		case other.start >= to, chosen.needsSalvage && remote.Empty():
 		case remote.Empty():
 			r.note("%v: %s has deleted offsets %d to %d, which %s still has", p.tp, chosen.source.dir, other.start, to-1,
 				other.source.dir)
@@ -167,7 +167,7 @@ func (r *run) examine(p *partition, s *source) survivingReplica {
 	if replica.end = l.LogEndOffset(); replica.end > 0 {
 		replica.epoch = l.EpochOf(replica.end - 1)
 	}
-	replica.needsSalvage = l.NeedsRepair()
+	replica.needsSalvage = l.NeedsRepair() || lostItsStart(l)
 	replica.damage = strings.Join(r.describeDamage(l, s, truncated), "; ")
 	return replica
 }
@@ -188,7 +188,7 @@ func (r *run) describeDamage(l *storage.Log, s *source, truncated bool) (found [
 	if slices.ContainsFunc(r.sources, s.olderThan) {
 		add("%s has missed a startup of its broker, so it may be an older copy", s.dir)
 	}
-	if !l.StartVerified() && !l.Config().Tiering.Enabled {
+	if lostItsStart(l) {
 		add("no deletion explains why the log in %s starts at offset %d", s.dir, l.LogStartOffset())
 	}
 	return found

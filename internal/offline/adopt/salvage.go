@@ -4,6 +4,7 @@ import (
 	"errors"
 	"math"
 	"slices"
+	"sort"
 
 	"github.com/kbroker/kbroker/storage"
 )
@@ -29,6 +30,7 @@ func (r *run) salvage(p *partition, dir string) error {
 			}
 		}
 		err = l.AcceptLoss(o.NowMillis)
+		p.survivor.start = l.LogStartOffset()
 	}
 	return errors.Join(err, l.Close(o.NowMillis))
 }
@@ -63,9 +65,14 @@ func (r *run) repairFrom(l *storage.Log, p *partition, s *source) {
 		defer other.Discard()
 		err = verifyAll(other, now)
 	}
+	if err == nil && lostItsStart(l) && other.LogStartOffset() < l.LogStartOffset() {
+		err = l.CompareStart(other.LogStartOffset())
+	}
 	if err == nil {
+		end := commonEnd(l, other)
 		err = l.Repair(storage.RepairRequest{NowMillis: now,
 			Fetch: func(wanted storage.OffsetRange) (storage.IntactRecords, error) {
+				wanted.End = min(wanted.End, end)
 				return other.ReadIntact(wanted, salvageReadBytes)
 			}})
 	}
@@ -73,6 +80,19 @@ func (r *run) repairFrom(l *storage.Log, p *partition, s *source) {
 		r.o.Logger.Warn("failed to repair a log from another survivor", "partition", p.tp.String(), "from", s.dir,
 			"err", err)
 	}
+}
+
+// lostItsStart reports whether no deletion explains where a log starts.
+func lostItsStart(l *storage.Log) bool { return !l.StartVerified() && !l.Config().Tiering.Enabled }
+
+// commonEnd returns the offset from which two logs have different leader epochs, as a crashed leader's tail has.
+func commonEnd(a, b *storage.Log) int64 {
+	start := max(a.LogStartOffset(), b.LogStartOffset())
+	length := max(min(a.LogEndOffset(), b.LogEndOffset())-start, 0)
+	return start + int64(sort.Search(int(length), func(i int) bool {
+		own := a.EpochOf(start + int64(i))
+		return own >= 0 && own != b.EpochOf(start+int64(i))
+	}))
 }
 
 func verifyAll(l *storage.Log, now int64) error {

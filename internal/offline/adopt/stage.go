@@ -302,6 +302,7 @@ func (r *run) recoverCopy(p *partition, dir string) error {
 		}
 		o.CleanShutdown = true
 		o.RecoveryPoint = -1
+		o.LogStart = p.sourceLogStart()
 	}
 	if err := r.openLog(p, dir, o); err != nil {
 		return err
