@@ -97,7 +97,9 @@ func TestLostManifest_ALostStartIsRepairedWhereverItLies(t *testing.T) {
 		testkit.Check(t, l.Verify(VerifyRequest{NowMillis: testNow, VerifiedBeforeMillis: testNow + 1}))
 		wantDamaged(t, l)
 		wantEqual(t, "log start", l.LogStartOffset(), start)
-		wantEqual(t, "end of reading", testkit.Must(readUntilError(t, l, start)), good.LogEndOffset())
+		first := testkit.Must(l.ReadIntact(OffsetRange{Start: start, End: l.LogEndOffset()}, 1))
+		wantEqual(t, "first batch", string(first.Records), string(testkit.Must(good.ReadIntact(first.Covers, 1)).Records))
+		wantEqual(t, "end of reading", testkit.Must(readUntilError(t, l, first.Covers.End)), good.LogEndOffset())
 	}
 }
 
