@@ -247,8 +247,13 @@ func (s *Service) endSession(x *session) {
 		}
 	}
 	s.evictGroup(x.group)
-	s.mu.Unlock()
+	// Under mu, the member can't have opened another session yet, whose records would be released too.
+	var releases []func()
 	for _, p := range held {
-		p.release(x.member, func() { s.evictIfUnused(p) })
+		releases = append(releases, p.release(x.member, func() { s.evictIfUnused(p) }))
+	}
+	s.mu.Unlock()
+	for _, finish := range releases {
+		finish()
 	}
 }

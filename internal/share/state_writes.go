@@ -36,8 +36,9 @@ func (p *GroupPartition) Acknowledge(member string, acks []Acknowledgement, done
 	p.save()
 }
 
-// release releases all records that a member holds. done is called once they are available.
-func (p *GroupPartition) release(member string, done func()) {
+// release releases all records that a member holds. The caller must call the result once it holds no lock. done is
+// called when the records are available.
+func (p *GroupPartition) release(member string, done func()) (finish func()) {
 	p.mu.Lock()
 	save := p.failed == nil && p.state != nil && p.state.releaseAll(member, &p.group.settings.Load().Rules)
 	if save {
@@ -45,10 +46,9 @@ func (p *GroupPartition) release(member string, done func()) {
 	}
 	p.mu.Unlock()
 	if !save {
-		done()
-		return
+		return done
 	}
-	p.save()
+	return p.save
 }
 
 // save sends the pending changes to the share coordinator. If a write is already in flight, they are sent with the next
