@@ -256,13 +256,9 @@ func readDescription(
 func keepLongerRetention(configs map[string]string, current config.Layers) {
 	next := current
 	next.Topic = configs
-	for _, name := range []string{"retention.ms", "retention.bytes"} {
-		now, then := current.Long(config.Topic, name), next.Long(config.Topic, name)
-		if then >= 0 && (now < 0 || now > then) {
-			configs[name] = strconv.FormatInt(now, 10)
+	for _, name := range retentionConfigs() {
+		if value := effective(current, name); retainsMore(name, value, next) {
+			configs[name] = value
 		}
-	}
-	if effective(current, "cleanup.policy") == "" && effective(next, "cleanup.policy") != "" {
-		configs["cleanup.policy"] = ""
 	}
 }
