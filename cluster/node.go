@@ -394,6 +394,9 @@ func (n *Node) Run(ctx context.Context) (err error) {
 				return
 			}
 			n.awaitOtherController(ctx)
+			if ctx.Err() != nil {
+				return
+			}
 			close(n.ready)
 			n.runLifecycle(ctx, fatal)
 			select {
