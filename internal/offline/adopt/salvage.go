@@ -2,6 +2,7 @@ package adopt
 
 import (
 	"errors"
+	"fmt"
 	"math"
 	"slices"
 	"sort"
@@ -29,7 +30,11 @@ func (r *run) salvage(p *partition, dir string) error {
 				r.repairFrom(l, p, s)
 			}
 		}
-		err = l.AcceptLoss(o.NowMillis)
+		if holes := l.Damaged(); len(holes) > 0 && !r.o.AcceptLoss {
+			err = fmt.Errorf("%w: offsets %v of the copy are missing or corrupt", storage.ErrCorruptMessage, holes)
+		} else {
+			err = l.AcceptLoss(o.NowMillis)
+		}
 		p.survivor.start = l.LogStartOffset()
 	}
 	return errors.Join(err, l.Close(o.NowMillis))
