@@ -198,13 +198,15 @@ func (n *Node) openAll(ctx context.Context) {
 // openLog implements replica.Host.Open.
 func (n *Node) openLog(p *replica.Partition) (*storage.Log, error) {
 	img := n.latest.Load()
-	if tp := p.Name(); n.awaitsDir(tp, img.Partition(tp.Topic, tp.Partition)) {
+	info := img.Partition(p.Name().Topic, p.Name().Partition)
+	if n.awaitsDir(p.Name(), info) {
 		return nil, replica.ErrDirMissing
 	}
 	layers := n.layers(img, p.Name().Topic)
 	c := logConfig(img, p.Name().Topic, layers)
 	p.SetFlush(c)
-	l, err := n.cfg.Manager.OpenAs(p.Name(), p.TopicID(), c, dirs.Opening{New: p.IsNew, Canceled: p.Stopped})
+	l, err := n.cfg.Manager.OpenAs(p.Name(), p.TopicID(), c, dirs.Opening{New: p.IsNew, Canceled: p.Stopped,
+		OnlyReplica: info != nil && len(info.Replicas) == 1})
 	if err == nil {
 		l.SetProducerExpiry(metadata.ProducerExpiryMillis(layers))
 	}

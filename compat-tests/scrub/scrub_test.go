@@ -225,6 +225,25 @@ func TestStandalone_reports_a_hole_until_its_loss_is_accepted(t *testing.T) {
 	wantRecords(t, b.Addr, "t", slices.Delete(keys, 2, 4))
 }
 
+func TestOnlyReplica_reports_its_lost_end_and_reuses_no_offset(t *testing.T) {
+	t.Parallel()
+	c := proc.StartCluster(t, proc.ClusterConfig{Nodes: 3})
+	keys := fill(t, c.Addrs(), "t", 1)
+	bad := c.Nodes[slices.IndexFunc(c.Nodes, func(b *proc.Broker) bool { return logBytes(t, b) > 0 })]
+	bad.Stop()
+	testkit.Check(t, os.Truncate(filepath.Join(bad.Dir, "t-0", "00000000000000000010.log"), 0))
+	proc.StartTogether(t, bad)
+	testkit.Eventually(t, timeout, func() error { return run(t, bad, false, "cluster status", "t-0 is damaged") })
+	next := record("t", records)
+	testkit.Produce(t, client(t, c.Addrs()), next)
+	if next.Offset != records {
+		t.Errorf("the next record has offset %d", next.Offset)
+	}
+	testkit.Check(t, run(t, bad, false, "cluster scrub", "offsets 10..11", "--accept-loss t-0"))
+	testkit.Check(t, run(t, bad, true, "cluster scrub --accept-loss t-0", "offsets 10..11"))
+	wantRecords(t, c.Addrs(), "t", append(keys[:10], string(next.Key)))
+}
+
 func TestStandalone_repairs_a_tiered_topic_from_the_object_store(t *testing.T) {
 	t.Parallel()
 	b := proc.Start(t, "--tiered-storage", t.TempDir(), "--set", "remote.log.manager.task.interval.ms=100")

@@ -19,6 +19,8 @@ type managedLog struct {
 	err   error
 	// canceled holds the caller's Opening.Canceled function while the log is being opened.
 	canceled func() bool
+	// onlyReplica is the caller's Opening.OnlyReplica.
+	onlyReplica bool
 }
 
 // Open returns a partition's log. If necessary it opens the log, or creates it in the directory with the fewest
@@ -39,6 +41,8 @@ func (m *Manager) OpenKnown(tp storage.TopicPartition, id storage.TopicID,
 type Opening struct {
 	// New is true for a new partition. OpenAs then works like Open, and otherwise like OpenKnown.
 	New bool
+	// OnlyReplica is true if no other broker has the partition, so that no leader will refill a lost end.
+	OnlyReplica bool
 	// Canceled is polled during log recovery, which can take minutes. Once it returns true, OpenAs returns
 	// storage.ErrClosed and leaves the files in the same state as a crash would. It may be nil.
 	Canceled func() bool
@@ -76,7 +80,8 @@ func (m *Manager) OpenAs(tp storage.TopicPartition, id storage.TopicID, cfg stor
 			return nil, err
 		}
 		_, exists := d.stored[tp]
-		ml := &managedLog{m: m, tp: tp, dir: d, ready: make(chan struct{}), canceled: how.Canceled}
+		ml := &managedLog{m: m, tp: tp, dir: d, ready: make(chan struct{}), canceled: how.Canceled,
+			onlyReplica: how.OnlyReplica}
 		m.logs[tp] = ml
 		if !exists {
 			d.logs++
@@ -178,7 +183,7 @@ func (m *Manager) openLog(ml *managedLog, d *dataDir, id storage.TopicID, cfg st
 		if point, ok := d.saved[recoveryPoints][tp]; ok {
 			o.RecoveryPoint = point
 		}
-		o.OnlyCopy = !m.cfg.Replicated
+		o.OnlyCopy = !m.cfg.Replicated || ml.onlyReplica
 		o.VerifyReads = m.cfg.Replicated
 		o.ExpectManifest = m.cfg.Replicated && d.hasManifests
 	}
