@@ -3,9 +3,18 @@ package cluster
 import (
 	"context"
 	"errors"
+	"fmt"
+	"time"
 
 	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/base/wake"
 	"github.com/kbroker/kbroker/storage"
+)
+
+// How long and how often on-demand compaction checks whether a leader's log has become cleanable.
+const (
+	cleanableTimeout = 10 * time.Second
+	cleanablePoll    = 10 * time.Millisecond
 )
 
 // RemovedRecords counts what on-demand retention or compaction removed from the partitions that this node leads.
@@ -53,8 +62,8 @@ func (n *Node) CompactTopic(ctx context.Context, topic string) (removed RemovedR
 	s := cleanerSettingsOf(n.layers(n.latest.Load(), ""))
 	now := n.WallMillis()
 	err = n.eachLog(topic, func(p *replica.Partition, l *storage.Log) error {
-		if p.Cleanable() == nil {
-			return nil
+		if err := awaitCleanable(ctx, p, l); err != nil || p.Cleanable() == nil {
+			return err
 		}
 		if _, err := l.RollActive(now, 0); err != nil {
 			return err
@@ -76,6 +85,20 @@ func (n *Node) CompactTopic(ctx context.Context, topic string) (removed RemovedR
 		}
 	})
 	return removed, err
+}
+
+// awaitCleanable waits while p is the leader of a compacted partition and can't be compacted.
+func awaitCleanable(ctx context.Context, p *replica.Partition, l *storage.Log) error {
+	ctx, cancel := context.WithTimeout(ctx, cleanableTimeout)
+	defer cancel()
+	for l.Config().Compact && p.Serving() == nil && p.Cleanable() == nil {
+		if ctx.Err() != nil {
+			return fmt.Errorf("%v can't be compacted while it moves, or until enough replicas are in sync after a restart",
+				p.Name())
+		}
+		wake.Sleep(ctx, cleanablePoll)
+	}
+	return nil
 }
 
 // eachLog calls fn for each of a topic's logs on this node, and returns all errors, joined.
