@@ -103,6 +103,9 @@ func (p *Partition) replicaFetched(l *storage.Log, r ReplicaRead, w *wakeups) (R
 		compare = mirrorDivergence
 	}
 	diverging, err := compare(l, v, r.Offset, r.LastFetchedEpoch)
+	if diverging != nil {
+		err = p.mayAnnounceDivergence(l, *diverging)
+	}
 	if err != nil {
 		return ReadResult{}, err
 	}

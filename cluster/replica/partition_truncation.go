@@ -27,6 +27,10 @@ func (p *Partition) Diverged(leaderEpoch int32, end storage.EpochEnd) error {
 		return err
 	}
 	to := max(truncationOffset(end, l.LogEndOffset(), l.EndOffsetForEpoch), 0)
+	if p.cutByUncleanElection(l, to) {
+		// The records that are cut off may have superseded earlier ones, which count again, and which only the leader has.
+		to = l.FirstCompacted(to)
+	}
 	// If compaction removed all records of an epoch before the leader fetched them, the leader doesn't know that epoch. It
 	// then seems to diverge early, although it has all committed offsets.
 	if compacted := l.Config().Compact && end.EndOffset >= p.highWatermark.Load(); !compacted {
@@ -44,6 +48,16 @@ func (p *Partition) Diverged(leaderEpoch int32, end storage.EpochEnd) error {
 	p.wake(&w)
 	p.WakeAll() // the reloaded producer state may have a later last stable offset
 	return err
+}
+
+// mayAnnounceDivergence returns an error while a leader needs a follower's records for a repair, and Diverged may
+// remove those too.
+func (p *Partition) mayAnnounceDivergence(l *storage.Log, end storage.EpochEnd) error {
+	holes := l.Damaged()
+	if len(holes) > 0 && holes[0].Start < end.EndOffset && l.Config().Compact && p.uncleanElectionSince(end.Epoch) {
+		return storage.ErrDamaged
+	}
+	return nil
 }
 
 // StartAt drops the whole log and restarts it at offset, the start or end of the leader's log. Errors are those of

@@ -75,6 +75,27 @@ func TestAFollowerKeepsWhatAnUncleanElectionCutsAboveItsHighWatermark(t *testing
 	want(t, "the offsets that were kept", kept, []int64{3, 4})
 }
 
+func TestAFollowerRefetchesWhatTheRecordsOfAnUncleanElectionMayHaveSuperseded(t *testing.T) {
+	for name, c := range map[string]struct {
+		unclean             int32
+		second, leader, end int64
+	}{
+		"a gap":                   {unclean: 2, second: 2, leader: 3, end: 1},
+		"no gap":                  {unclean: 2, second: 1, leader: 3, end: 3},
+		"no unclean election":     {unclean: -1, second: 2, leader: 3, end: 3},
+		"a gap across the offset": {unclean: 2, second: 4, leader: 3, end: 1},
+	} {
+		n := newNode(t)
+		n.cfg.Compact = true
+		n.create(2, 1, 2).elect(2)
+		testkit.Check(t, n.p.Replicated(1, append(stored(0, 0), stored(c.second, 0, 0, 0)...), 3, 0))
+		n.host.UncleanEpoch = func(metadata.TopicID, int32) int32 { return c.unclean }
+		n.elect(2)
+		testkit.Check(t, n.p.Diverged(2, storage.EpochEnd{Epoch: 0, EndOffset: c.leader}))
+		want(t, name, n.p.OpenedLog().LogEndOffset(), c.end)
+	}
+}
+
 func TestALogWithoutALeaderIsReportedOnceToEachController(t *testing.T) {
 	n, reporter := newFollower(t), replica.NewReporter(1, replica.ShutdownRecord{}, 10)
 	n.elect(-1)

@@ -39,3 +39,15 @@ func TestUnverifiedStart_only_an_in_sync_follower_verifies_it(t *testing.T) {
 	}
 	want(t, "the start for an outdated follower", n.fetch(3, 5).LogStartOffset, 5)
 }
+
+func TestUnverifiedStart_a_leader_with_a_hole_does_not_make_a_follower_refetch_a_compacted_log(t *testing.T) {
+	n, l := withUnverifiedStart(t)
+	testkit.Check(t, n.p.Replicated(n.info.LeaderEpoch, stored(5, 0), 6, 2))
+	n.elect(1)
+	r := n.replicaRead(2, 9)
+	r.LastFetchedEpoch = 0
+	want(t, "diverging", testkit.Must(n.p.ReadAsReplica(r)).Diverging, &storage.EpochEnd{EndOffset: 6})
+	n.cfg.Compact = true
+	l.SetConfig(n.cfg)
+	wantErr(t, "compacted", errOf(n.p.ReadAsReplica(r)), storage.ErrDamaged)
+}
