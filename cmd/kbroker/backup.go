@@ -62,7 +62,7 @@ func (p program) backupCommand() *cobra.Command {
 	flags.BoolVar(&f.options.SkipVerify, "skip-verify", false, "Reuse the files of earlier backups without verifying "+
 		"their checksums. Faster, but corruption goes unnoticed until you run 'kbroker backup verify'.")
 	flags.BoolVar(&f.options.AcceptLoss, "accept-loss", false, "Create the backup even if some partitions are "+
-		"offline or corrupt.")
+		"offline or corrupt. If none is, let --keep delete the backups that earlier runs kept for their lost records.")
 	flags.StringVar(&f.rate, "rate", "", "Maximum read rate from the brokers, as a `SIZE` per second, such as 50MiB.")
 	flags.Var(text.NewDurationFlag(&f.wait, 2*time.Minute), "wait", "How long to wait for a broker to restart or "+
 		"for a partition to get a leader.")

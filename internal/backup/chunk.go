@@ -43,6 +43,9 @@ type chunk struct {
 
 	// from is the offset below which load skips batches, or 0. A restore sets it when it combines two backups.
 	from int64
+	// extends is the checksum of the previous backup's chunk with which this one starts, if the running backup has merged
+	// that with new records. It saves a lossCheck from downloading both.
+	extends string
 }
 
 func newChunk(batches []byte) chunk {

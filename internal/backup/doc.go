@@ -24,6 +24,11 @@
 // cleaner and copies compacted partitions first, so both cases are rare. partitionCopy detects both, even if a broker
 // resumed compaction early.
 //
+// # Lost records
+//
+// Before it commits, a backup compares itself with the previous one. Its manifest lists the records that it lacks
+// without a sign of deletion, and the earlier losses that remain. Pruners spare the backups that have those records.
+//
 // # Concurrent commands
 //
 // No command waits for a lock or depends on conditional writes.
@@ -54,7 +59,7 @@
 //
 // # Code structure
 //
-// The decision logic does no I/O and reads no clock. It is in partitionCopy, reusableChunks, retention, planner and
-// offsetCorrector. The remaining code receives the source cluster, the store, the file system and the clock as
-// arguments, so that tests can simulate them.
+// The decision logic does no I/O and reads no clock. It is in partitionCopy, reusableChunks, lossCheck, retention,
+// planner and offsetCorrector. The remaining code receives the source cluster, the store, the file system and the clock
+// as arguments, so that tests can simulate them.
 package backup

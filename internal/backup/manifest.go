@@ -51,6 +51,8 @@ type Manifest struct {
 	// CompactionChecked is false in backups taken by older versions, which didn't detect that compaction had removed
 	// tombstones or abort markers during the copy.
 	CompactionChecked bool `json:"compaction_checked,omitempty"`
+	// Losses are the lost records that earlier backups have. Older versions ignore them.
+	Losses []loss `json:"losses,omitempty"`
 }
 
 // partition is the backed-up data of one partition. Its first chunk may start before Start.
@@ -61,6 +63,9 @@ type partition struct {
 	Holes []service.Hole `json:"holes,omitempty"`
 	// Missing describes the records at or after End that could not be copied. It is empty if the partition is complete.
 	Missing string `json:"missing,omitempty"`
+
+	// previousLast is the partition's last chunk in the previous backup. Only a running backup sets it.
+	previousLast chunk
 }
 
 // nextOffset returns the first offset that the chunks don't cover.

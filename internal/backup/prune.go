@@ -36,12 +36,18 @@ type retention struct {
 	keep int
 	// complete and restorable count the backups that have been seen so far.
 	complete, restorable int
+	// latest is the latest readable manifest, or nil.
+	latest *Manifest
 }
 
 // expires reports whether the next older backup should be deleted. A complete or corrupt backup expires once there are
 // r.keep newer complete backups. Newer incomplete backups don't count, because the older backup may contain records
-// that they are missing. They count only toward the expiry of another incomplete backup.
-func (r *retention) expires(c backupState) bool {
+// that they are missing. They count only toward the expiry of another incomplete backup. A backup that the latest one
+// spares never expires. m is empty if it can't be read.
+func (r *retention) expires(name string, m *Manifest, c backupState) bool {
+	if r.latest == nil && m.Name != "" {
+		r.latest = m
+	}
 	later := r.complete
 	if c == incomplete {
 		later = r.restorable
@@ -52,7 +58,7 @@ func (r *retention) expires(c backupState) bool {
 	if c != corrupted {
 		r.restorable++
 	}
-	return r.keep > 0 && later >= r.keep
+	return r.keep > 0 && later >= r.keep && !r.latest.spares(name)
 }
 
 // pruner deletes expired backups, and files that no backup uses. The package comment explains why that is safe without
@@ -159,7 +165,7 @@ func (p pruner) plan(ctx context.Context, marked map[string]bool) (expired, unus
 		if err != nil {
 			return nil, nil, err
 		}
-		if !r.expires(state) {
+		if !r.expires(name, m, state) {
 			keepChunks(m)
 			continue
 		}

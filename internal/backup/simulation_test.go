@@ -237,6 +237,9 @@ func (s *simulation) checkExit(p *process) {
 	s.promised = max(s.promised, p.started)
 	s.checkStore()
 	m := p.taken.Backup
+	if len(m.Losses) > 0 {
+		s.t.Fatalf("nothing was lost, but backup %s reports %+v", m.Name, m.Losses)
+	}
 	if !slices.Contains(testkit.Must(Names(s.t.Context(), s.store)), m.Name) {
 		return // a later one has replaced it
 	}

@@ -50,7 +50,8 @@ type TakeOptions struct {
 	Full bool
 	// SkipVerify reuses the chunks of earlier backups without reading them to verify their checksums.
 	SkipVerify bool
-	// AcceptLoss stores the backup even if some partitions can't be copied completely.
+	// AcceptLoss stores the backup even if some partitions can't be copied completely. If all can, it gives up the
+	// lost records that the previous backup has reported.
 	AcceptLoss bool
 	// BytesPerSecond limits how fast records are read from the brokers; 0 means no limit.
 	BytesPerSecond int64
@@ -130,32 +131,13 @@ func (t *taker) run(ctx context.Context, result *Taken) error {
 	if streaming {
 		return nil
 	}
-	t.checkRollback(m)
+	t.reportLosses(m)
 	err = t.prune(ctx, pruner{}, result)
 	if err != nil && t.Keep == 0 {
 		t.warn("Unused files could not be deleted: %v", err)
 		return nil
 	}
 	return err
-}
-
-// checkRollback warns and keeps all backups if a partition of m ends before it did in the previous backup.
-func (t *taker) checkRollback(m *Manifest) {
-	var shorter []string
-	earlier := t.latest.byPartition()
-	for _, p := range m.Partitions {
-		// An incomplete partition is reported separately, and every restore empties the transaction state.
-		explained := p.Missing != "" || p.Topic == metadata.TransactionStateTopic
-		if e := earlier[p.PartitionID]; e != nil && p.End < e.End && !explained {
-			shorter = append(shorter, fmt.Sprintf("%s of %v", offsets(p.End, e.End), p))
-		}
-	}
-	if len(shorter) == 0 {
-		return
-	}
-	t.Keep = 0
-	t.warn("Backup %s reaches further than the cluster, which may have been rolled back: %s. It was kept, but the next "+
-		"run with --keep can remove it. Restore it or copy the location first.", t.latest.Name, text.Some(shorter, 10))
 }
 
 func (t *taker) prune(ctx context.Context, p pruner, result *Taken) error {
@@ -181,7 +163,12 @@ func (t *taker) takeToStore(ctx context.Context, result *Taken) (*Manifest, erro
 		return nil, err
 	}
 	lastName := slices.Max(append(names, ""))
-	commit := func(ctx context.Context, m *Manifest) error { return t.commit(ctx, m, lastName) }
+	commit := func(ctx context.Context, m *Manifest) error {
+		if err := t.findLosses(ctx, m, names); err != nil {
+			return err
+		}
+		return t.commit(ctx, m, lastName)
+	}
 	for reclaimed := false; ; reclaimed = true {
 		if err := t.inventory.refresh(ctx); err != nil {
 			return nil, err
@@ -331,6 +318,9 @@ func (t *taker) inherit(p, previous *partition, compactionChecked bool) {
 		p.Unavailable = reason
 	case compactionChecked && previous.Unavailable == "" || !p.mayBeCompacted() && !previous.mayBeCompacted():
 		p.Chunks = reusableChunks(previous, p.Extent, int64(t.chunkBytes/smallChunkRatio))
+		if n := len(previous.Chunks); n > 0 {
+			p.previousLast = previous.Chunks[n-1]
+		}
 		p.Holes = slices.Clone(previous.Holes)
 	}
 }

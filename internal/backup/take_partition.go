@@ -254,6 +254,9 @@ func (t *taker) addChunk(ctx context.Context, p *partition, batches []byte) erro
 		return nil
 	}
 	c := newChunk(batches)
+	if e := p.previousLast; e.First == c.First && e.Bytes < c.Bytes && checksum(batches[:e.Bytes]) == e.SHA256 {
+		c.extends = e.SHA256
+	}
 	ok, err := t.isIntact(ctx, c)
 	if err == nil && !ok {
 		c, err = t.write(ctx, c, batches)

@@ -1,0 +1,169 @@
+package backup
+
+import (
+	"cmp"
+	"slices"
+	"sort"
+
+	"github.com/kbroker/kbroker/internal/backup/service"
+	"github.com/kbroker/kbroker/storage/batch"
+)
+
+// maxLostRanges limits the ranges of one loss. The last range covers all further ones.
+const maxLostRanges = 100
+
+// loss describes records that the cluster lacks without a sign of deletion. Each manifest passes it on to the next.
+type loss struct {
+	// Backup is the last backup that has the records.
+	Backup string `json:"backup"`
+	service.PartitionID
+	Offsets offsetSet `json:"offsets"`
+	// LogStart is the log start offset when the loss was found. It may result from the loss, so only a higher one is a
+	// sign of deletion.
+	LogStart int64 `json:"log_start"`
+}
+
+// spares reports whether an earlier backup must be kept, because it has records that the cluster had lost by m's time.
+func (m *Manifest) spares(name string) bool {
+	return slices.ContainsFunc(m.Losses, func(l loss) bool { return l.Backup == name })
+}
+
+// lossCheck decides which records of an earlier backup's partition are lost in a new one. It does no I/O: the caller
+// passes the batches of each chunk in suspects to compare.
+type lossCheck struct {
+	// loss is the result.
+	loss
+	earlier, later *partition
+	// wanted are the offsets to check.
+	wanted offsetSet
+	// known is set if the wanted offsets were lost before. They stay lost unless the same batches are back.
+	known bool
+	// expiredMillis is the timestamp below which retention explains that a batch is below the log start offset.
+	expiredMillis int64
+}
+
+// newLossCheck looks for a new loss at or after the offset from. A higher log start offset is a sign of deletion,
+// unless the log was rebuilt from tiered storage, whose first objects may have been missing. millis is the new
+// backup's time.
+func newLossCheck(backup string, earlier, later *partition, from, millis int64, rebuilt bool) *lossCheck {
+	c := &lossCheck{loss: loss{Backup: backup, PartitionID: later.PartitionID, LogStart: later.Start},
+		earlier: earlier, later: later, expiredMillis: -1}
+	from, upTo := max(from, earlier.Start, min(later.Cleaned, later.End)), earlier.End
+	if !rebuilt {
+		from = max(from, later.Start)
+	}
+	if later.Missing != "" { // the rest is checked once it can be read
+		upTo = min(upTo, later.End)
+	}
+	if retention := later.RetentionMillis; retention != nil && *retention >= 0 {
+		c.expiredMillis = millis - *retention
+	}
+	c.wanted.add(from, upTo)
+	return c
+}
+
+// recheck returns the check for what remains of a known loss.
+func (l loss) recheck(earlier, later *partition) *lossCheck {
+	c := &lossCheck{loss: l, earlier: earlier, later: later, known: true}
+	c.Offsets = nil
+	for _, r := range l.Offsets {
+		if later.Start > l.LogStart {
+			r.Start = max(r.Start, later.Start)
+		}
+		c.wanted.add(r.Start, r.End)
+	}
+	return c
+}
+
+// suspects returns the earlier chunks that have wanted offsets, except those that the new backup is known to contain.
+func (c *lossCheck) suspects() []chunk {
+	contained := map[string]bool{}
+	for _, later := range c.later.Chunks {
+		contained[later.SHA256], contained[later.extends] = true, true
+	}
+	return slices.DeleteFunc(slices.Clone(c.earlier.Chunks), func(e chunk) bool {
+		if contained[e.SHA256] { // a restore omits the part below the log start offset
+			e.End = min(e.End, c.later.Start)
+		}
+		return e.First >= e.End || !c.wanted.overlaps(e.First, e.End)
+	})
+}
+
+// counterparts returns the new chunks that overlap an earlier one.
+func (c *lossCheck) counterparts(e chunk) []chunk {
+	all := c.later.Chunks
+	all = all[sort.Search(len(all), func(i int) bool { return all[i].End > e.First }):]
+	return all[:sort.Search(len(all), func(i int) bool { return all[i].First >= e.End })]
+}
+
+// compare checks the batches of a suspect against those of its counterparts.
+func (c *lossCheck) compare(earlier, later []batch.Header) {
+	for _, h := range earlier {
+		for len(later) > 0 && later[0].NextOffset() <= max(h.BaseOffset, c.later.Start) {
+			later = later[1:]
+		}
+		var found *batch.Header
+		if len(later) > 0 && later[0].BaseOffset < h.NextOffset() {
+			found = &later[0]
+		}
+		if h.NumRecords > 0 && c.isLost(h, found) {
+			c.add(h.BaseOffset, h.NextOffset())
+		}
+	}
+}
+
+// unreadable replaces compare for a suspect that is corrupt or missing. That neither shows a loss nor ends one.
+func (c *lossCheck) unreadable(e chunk) {
+	if c.known {
+		c.add(e.First, e.End)
+	}
+}
+
+// isLost reports whether an earlier batch is lost. found is the new backup's first batch at its offsets, or nil.
+func (c *lossCheck) isLost(h batch.Header, found *batch.Header) bool {
+	sameOffsets := found != nil && found.BaseOffset == h.BaseOffset && found.NextOffset() == h.NextOffset()
+	switch {
+	case sameOffsets && (found.CRC == h.CRC || found.IsControl() && h.IsControl()): // lost markers are written again
+		return false
+	case c.known, h.BaseOffset >= c.later.End:
+		return true
+	case h.NextOffset() <= c.later.Start:
+		return h.MaxTimestamp >= c.expiredMillis
+	case !c.earlier.Compact && !c.later.Compact:
+		return true
+	}
+	// A replica may have fetched records that its leader had compacted, so any gap may be due to compaction.
+	return found != nil && (!sameOffsets || isUncompacted(h) && isUncompacted(*found))
+}
+
+func isUncompacted(h batch.Header) bool {
+	_, rewritten := h.DeleteHorizonMillis()
+	return h.NumRecords > h.LastOffsetDelta && !rewritten
+}
+
+// add adds the wanted part of a range to the result.
+func (c *lossCheck) add(from, upTo int64) {
+	for _, r := range c.wanted {
+		start, end := max(from, r.Start), min(upTo, r.End)
+		if start >= end {
+			continue
+		}
+		if n := len(c.Offsets); n == maxLostRanges {
+			start = c.Offsets[n-1].End
+		}
+		c.Offsets.add(start, end)
+	}
+}
+
+// byBackup groups losses by the backup that has their records, oldest first.
+func byBackup(losses []loss) (groups [][]loss) {
+	byName := func(a, b loss) int { return cmp.Compare(a.Backup, b.Backup) }
+	for _, l := range slices.SortedStableFunc(slices.Values(losses), byName) {
+		if n := len(groups); n > 0 && groups[n-1][0].Backup == l.Backup {
+			groups[n-1] = append(groups[n-1], l)
+		} else {
+			groups = append(groups, []loss{l})
+		}
+	}
+	return groups
+}
