@@ -292,6 +292,11 @@ func (t *taker) point(ctx context.Context) (*Manifest, error) {
 		return nil, fmt.Errorf("the broker's response has %d partitions, but its metadata has %d",
 			len(resp.Extents), img.NumPartitions())
 	}
+	if resp.Unexplained {
+		t.Keep = 0
+		t.warn("Tiered storage has unexplained objects, whose records this backup may lack. Until that is resolved, " +
+			"--keep deletes no backups. Run kbroker tier check.")
+	}
 	m := &Manifest{Time: time.UnixMilli(resp.Millis).UTC(), Cluster: img.ClusterID, Metadata: resp.Metadata,
 		CompactionChecked: true}
 	for _, b := range img.Brokers() {

@@ -100,6 +100,8 @@ type Response struct {
 	Millis   int64    `json:"millis,omitempty"`
 	Metadata []byte   `json:"metadata,omitempty"`
 	Extents  []Extent `json:"extents,omitempty"`
+	// Unexplained means that tiered storage has objects that the metadata can't explain. Older brokers don't set it.
+	Unexplained bool `json:"unexplained,omitempty"`
 
 	// The remaining fields are set only for reads. Gone means that the topic was deleted.
 	Gone bool `json:"gone,omitempty"`

@@ -49,6 +49,8 @@ type call struct {
 	Hold    bool          `json:"hold,omitempty"`
 	Release bool          `json:"release,omitempty"`
 	Pause   *PauseRequest `json:"pause,omitempty"`
+	// Unexplained requests Response.Unexplained. Older brokers ignore it.
+	Unexplained bool `json:"unexplained,omitempty"`
 
 	Extents []PartitionID `json:"extents,omitempty"`
 	PointRequest
@@ -137,6 +139,8 @@ func (s *Service) execute(c call) (resp Response, err error) {
 		s.Node.ResumeCompaction(c.Pause.Holder)
 	case c.Pause != nil:
 		s.Node.PauseCompaction(c.Pause.Holder, PauseLease)
+	case c.Unexplained:
+		resp.Unexplained = s.foundUnexplained()
 	case c.Read != nil:
 		return s.readLocal(c)
 	}
@@ -272,6 +276,7 @@ func (s *Service) point(ctx context.Context, r PointRequest) (resp Response, err
 		return resp, errTopicsChanged
 	}
 	resp.Extents, resp.Metadata = search.result(), img.EncodeSnapshot()
+	resp.Unexplained = s.anyFoundUnexplained(ctx, img)
 	return resp, nil
 }
 
@@ -308,13 +313,17 @@ func (s *Service) runSearch(ctx context.Context, search *pointSearch, r PointReq
 func (s *Service) pause(ctx context.Context, r PauseRequest) (Response, error) {
 	ctx, cancel := context.WithTimeout(ctx, pauseTimeout)
 	defer cancel()
+	return Response{}, s.broadcast(ctx, activeBrokers(s.Node.Image()), call{Pause: &r})
+}
+
+func activeBrokers(img *metadata.Image) byLeader {
 	brokers := byLeader{}
-	for _, b := range s.Node.Image().Brokers() {
+	for _, b := range img.Brokers() {
 		if !b.Fenced {
 			brokers[b.ID] = nil
 		}
 	}
-	return Response{}, s.broadcast(ctx, brokers, call{Pause: &r})
+	return brokers
 }
 
 func (s *Service) done(ctx context.Context, r DoneRequest) (Response, error) {
