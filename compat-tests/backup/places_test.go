@@ -80,7 +80,8 @@ func TestLaterBackupsShareAndPrune(t *testing.T) {
 	var start kadm.Offsets
 	start.AddOffset("orders", 0, 2, -1)
 	testkit.Must(kadm.NewClient(c).DeleteRecords(t.Context(), start))
-	take(back, "--keep", "1")
+	says(t, take(back, "--keep", "1"), "Older backups removed: 3.", "lost: offset 2 of orders-0")
+	take(back, "--keep", "1", "--accept-loss")
 	holds(t, restored(t, store), values[2:])
 	pieces := testkit.Must(filepath.Glob(store + "/records/*"))
 	if list := run(t, "restore", store, "--list"); len(pieces) != 1 || strings.Count(list, "\n") != 2 {
