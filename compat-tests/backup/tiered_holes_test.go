@@ -45,7 +45,7 @@ func TestTiered_a_backup_keeps_an_outcome_whose_marker_is_lost(t *testing.T) {
 			original.Restart(t)
 			awaitDescribed(t, store, `"end":6`, `"never"`)
 			original.Kill()
-			testkit.Check(t, os.Remove(objectsIn(store)[1]))
+			testkit.Check(t, os.Remove(testkit.Must(filepath.Glob(store + "/*/*/0/*02-3-*.segment"))[0]))
 
 			b, out := restoredFromTier(t, store, "--accept-loss")
 			says(t, out, "offsets 2 to 2")
