@@ -116,9 +116,10 @@ func (m *Manager) locallyHeld() (keys []metadata.RemoteKey) {
 
 // findUnreadable downloads objects, and returns the missing and corrupt ones.
 func (m *Manager) findUnreadable(ctx context.Context, keys []metadata.RemoteKey) ([]metadata.RemoteKey, error) {
+	hosted := m.hostedByID()
 	unreadable := make([]bool, len(keys))
 	err := forEach(ctx, min(m.parallelism(), maxChecks), len(keys), func(i int) error {
-		err := m.checkObject(ctx, keys[i])
+		err := m.checkObject(ctx, hosted[partitionID{topic: keys[i].Topic, partition: keys[i].Partition}], keys[i])
 		unreadable[i] = errors.Is(err, ErrUnreadable)
 		if unreadable[i] || errors.Is(err, errSuperseded) {
 			return nil

@@ -100,10 +100,10 @@ func remoteKey(p *replica.Partition, s metadata.RemoteSegment) metadata.RemoteKe
 }
 
 // checkObject downloads an object and records the result. It returns ErrUnreadable if the object is missing or corrupt,
-// errSuperseded if it has expired meanwhile, and another error if the store fails.
-func (m *Manager) checkObject(ctx context.Context, k metadata.RemoteKey) error {
+// errSuperseded if it has expired meanwhile, and another error if the store fails. p is the local replica, or nil.
+func (m *Manager) checkObject(ctx context.Context, p *replica.Partition, k metadata.RemoteKey) error {
 	storeID := m.node.Image().RemoteStoreID()
-	err := m.download(ctx, keyOf(storeID, k), k)
+	err := m.download(ctx, p, keyOf(storeID, k), k)
 	if err == nil {
 		m.bad.remove(k)
 		if m.cfg.Reader != nil {
@@ -127,7 +127,7 @@ func (m *Manager) checkObject(ctx context.Context, k metadata.RemoteKey) error {
 }
 
 // download reads an object with one request, which is what stores charge for, and verifies it.
-func (m *Manager) download(ctx context.Context, key string, k metadata.RemoteKey) error {
+func (m *Manager) download(ctx context.Context, p *replica.Partition, key string, k metadata.RemoteKey) error {
 	s := k.Segment
 	select {
 	case m.checks <- struct{}{}:
@@ -145,7 +145,7 @@ func (m *Manager) download(ctx context.Context, key string, k metadata.RemoteKey
 			err = object.Check(buffer.Bytes, s)
 		}
 		if err == nil {
-			err = m.compareWithLocal(k, buffer.Bytes[:s.Bytes])
+			err = m.compareWithLocal(p, k, buffer.Bytes[:s.Bytes])
 		}
 		if err == nil {
 			return nil
@@ -172,7 +172,7 @@ func (m *Manager) requireIntact(ctx context.Context, p *replica.Partition, segme
 		}
 	}
 	for _, k := range slices.Concat(suspects, others) {
-		err := m.checkObject(ctx, k)
+		err := m.checkObject(ctx, p, k)
 		if remote := p.RemoteLog(); errors.Is(err, errSuperseded) && remote != nil && k.Segment.End <= remote.Start {
 			continue // its records have expired
 		}

@@ -7,6 +7,7 @@ import (
 	"math"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/cluster/replica"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/batch"
 )
@@ -34,10 +35,9 @@ func (u *upload) checkSegment(ctx context.Context) error {
 
 // compareWithLocal checks an object's batches against this replica's. The object may come from a bad replica, or have
 // no label that binds it to its name. A difference doesn't count as corruption, because the local copy may be the wrong
-// one and must not replace the object.
-func (m *Manager) compareWithLocal(k metadata.RemoteKey, batches []byte) error {
-	p := m.hostedByID()[partitionID{topic: k.Topic, partition: k.Partition}]
-	if p == nil {
+// one and must not replace the object. p is nil if this broker has no replica.
+func (m *Manager) compareWithLocal(p *replica.Partition, k metadata.RemoteKey, batches []byte) error {
+	if p == nil || !isOpenTiered(p) {
 		return nil
 	}
 	wanted := storage.OffsetRange{Start: k.Segment.Base, End: min(k.Segment.End, p.CopiedEnd())}

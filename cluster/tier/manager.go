@@ -215,8 +215,12 @@ func (m *Manager) eachTiered(fn func(*replica.Partition) bool) {
 		return
 	}
 	m.node.Partitions(func(p *replica.Partition) bool {
-		return p.RemoteLog() == nil || p.OpenedLog() == nil || p.Stopped() || fn(p)
+		return !isOpenTiered(p) || fn(p)
 	})
+}
+
+func isOpenTiered(p *replica.Partition) bool {
+	return p.RemoteLog() != nil && p.OpenedLog() != nil && !p.Stopped()
 }
 
 // leaderSnapshot returns a partition's current state. It returns false unless this broker is the leader and can read

@@ -336,7 +336,7 @@ func (a *reattachment) secureLocalRecords(ctx context.Context, p *replica.Partit
 	local := storage.OffsetRange{Start: p.OpenedLog().LogStartOffset(), End: p.OpenedLog().LogEndOffset()}
 	for _, s := range overlapping(&metadata.RemoteLog{Segments: l.Segments}, local) {
 		k := remoteKey(p, s)
-		err := a.m.download(ctx, keyOf(a.op.StoreID, k), k)
+		err := a.m.download(ctx, p, keyOf(a.op.StoreID, k), k)
 		if isMissingOrCorrupt(err) && hasRecordsOf(p, s) {
 			if _, replaceErr := a.m.replace(ctx, p, s); replaceErr != nil {
 				return fmt.Errorf("%w; replacing it: %w", err, replaceErr)

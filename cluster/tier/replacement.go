@@ -93,7 +93,7 @@ func (m *Manager) replace(
 	if err := u.put(ctx, s, data); err != nil {
 		return false, err
 	}
-	return hasProducers, m.checkObject(ctx, remoteKey(p, s))
+	return hasProducers, m.checkObject(ctx, p, remoteKey(p, s))
 }
 
 // replacementState returns a state of the given size for an object: its own if that part is intact, or this replica's.
