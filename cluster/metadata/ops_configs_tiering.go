@@ -43,9 +43,8 @@ func checkTopicTiering(img *Image, env Env, current, set map[string]string) *API
 			return r
 		}
 	}
-	if slices.Contains(l.List(config.Topic, "cleanup.policy"), "compact") {
-		return NewAPIError(kerr.InvalidConfig,
-			"Remote log storage only supports topics with cleanup.policy=delete or cleanup.policy being an empty list.")
+	if r := CheckTieredPolicy(l); r != nil {
+		return r
 	}
 	bytes, millis := topicRetention(l, "bytes"), topicRetention(l, "ms")
 	for _, r := range []*APIError{bytes.checkLocal(), millis.checkLocal(), bytes.checkCopyLag(), millis.checkCopyLag()} {
@@ -63,6 +62,15 @@ func checkTopicTiering(img *Image, env Env, current, set map[string]string) *API
 					"to the identical value because there will be no more logs copied to the remote storage.", r.localName,
 				r.totalName)
 		}
+	}
+	return nil
+}
+
+// CheckTieredPolicy rejects compaction if the topic is tiered.
+func CheckTieredPolicy(l config.Layers) *APIError {
+	if enablesTiering(l.Topic) && slices.Contains(l.List(config.Topic, "cleanup.policy"), "compact") {
+		return NewAPIError(kerr.InvalidConfig,
+			"Remote log storage only supports topics with cleanup.policy=delete or cleanup.policy being an empty list.")
 	}
 	return nil
 }

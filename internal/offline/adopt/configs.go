@@ -20,6 +20,7 @@ func (r *run) chooseConfigs(t *topic) error {
 	if r.recovery { // the recovered metadata keeps the configs that aren't overridden
 		maps.Copy(t.configs, r.metadata.configs[metadata.ConfigResource{Type: metadata.ResourceTopic, Name: t.name}])
 	}
+	recovered := maps.Clone(t.configs)
 	kafkaConfigs, known := r.o.TopicSettings.Described[t.name]
 	if !known && r.metadata != nil {
 		kafkaConfigs, known = r.metadata.configs[metadata.ConfigResource{Type: metadata.ResourceTopic, Name: t.name}], true
@@ -57,7 +58,7 @@ func (r *run) chooseConfigs(t *topic) error {
 		}
 		t.configs[key] = value
 	}
-	return nil
+	return r.checkTieredConfigs(t, recovered)
 }
 
 // unsupportedConfig returns the reason why a Kafka topic config can't be imported, or "" if it can.

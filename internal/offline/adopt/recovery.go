@@ -33,8 +33,7 @@ func (r *run) chooseMode() error {
 	}
 	for name, configs := range r.o.TopicSettings.Given {
 		if _, given := configs[metadata.RemoteStorageEnable]; given {
-			return fmt.Errorf("topic-config: %s: %s cannot be changed in a recovery. Change it once the broker is running",
-				name, metadata.RemoteStorageEnable)
+			return tieringChangeError(name)
 		}
 	}
 	return nil

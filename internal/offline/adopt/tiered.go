@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
@@ -46,6 +48,27 @@ func (r *run) checkTiered() error {
 		}
 	}
 	return nil
+}
+
+// checkTieredConfigs rejects overrides that contradict a topic's tiering. recovered has the configs that a recovery
+// would keep without them.
+func (r *run) checkTieredConfigs(t *topic, recovered map[string]string) error {
+	before := r.image.Layers(r.o.Static, r.o.NodeID, "")
+	after := before
+	before.Topic, after.Topic = recovered, t.configs
+	const key = metadata.RemoteStorageEnable
+	if r.recovery && before.Bool(config.Topic, key) != after.Bool(config.Topic, key) {
+		return tieringChangeError(t.name)
+	}
+	if err := metadata.CheckTieredPolicy(after); err != nil && t.configs["cleanup.policy"] != recovered["cleanup.policy"] {
+		return fmt.Errorf("topic-config: %s: %w", t.name, err)
+	}
+	return nil
+}
+
+func tieringChangeError(topic string) error {
+	return fmt.Errorf("topic-config: %s: %s cannot be changed in a recovery. Change it once the broker is running", topic,
+		metadata.RemoteStorageEnable)
 }
 
 // onlyTiered returns the range of a partition's offsets that are in tiered storage but not in the source directory.

@@ -116,3 +116,20 @@ func TestRecovery_keeps_or_names_the_local_copy_of_tiered_records(t *testing.T) 
 		}
 	}
 }
+
+func TestRecovery_rejects_configs_that_contradict_tiering(t *testing.T) {
+	for want, configs := range map[string]map[string]string{
+		"only supports topics with cleanup.policy=delete": {"cleanup.policy": "compact"},
+		"cannot be changed in a recovery":                 {"cleanup.policy": "compact", "remote.storage.enable": "false"},
+	} {
+		orders := map[string]map[string]string{"orders": configs}
+		for _, settings := range []TopicSettings{{Given: orders}, {Described: orders}} {
+			fsys := vfs.NewMem(vfs.MemOptions{})
+			dir := tieredSurvivor(t, fsys, 2, 30)
+			_, _, err := adoptAll(t, fsys, func(o *Options) { o.From, o.TopicSettings = []string{dir}, settings })
+			if err == nil || !strings.Contains(err.Error(), want) {
+				t.Errorf("with %v: %v, want %q", settings, err, want)
+			}
+		}
+	}
+}
