@@ -20,6 +20,12 @@ const publishSpacing = 250 * time.Millisecond
 // describeTimeout is how long a check waits for a missing description to be written.
 const describeTimeout = 10 * time.Second
 
+// maxDescriptionDelay is how long the descriptions may wait for a listing of the store before Status reports that.
+const maxDescriptionDelay = 5 * time.Minute
+
+var errDescriptionsDelayed = errors.New("the topics' descriptions wait for a slow listing of the object store, so a " +
+	"restore may apply earlier configs")
+
 // catalog is the state with which the sweeper keeps a description of every tiered topic in the store.
 type catalog struct {
 	// dirty is set if the metadata has changed since the descriptions were written.
@@ -56,9 +62,15 @@ func (c *catalog) noteChange(d metadata.Delta, img *metadata.Image) {
 		urgent = urgent || p.Old == nil || p.Old.Remote == nil || p.Old.Remote.Start != p.New.Remote.Start
 	}
 	if urgent {
-		c.dirty.Store(true)
-		wake.Signal(c.wanted)
+		c.refresh()
 	}
+}
+
+// refresh makes the sweeper compare the stored descriptions with the metadata now. That is also needed after a failure
+// of the store, which may have returned without the latest writes.
+func (c *catalog) refresh() {
+	c.dirty.Store(true)
+	wake.Signal(c.wanted)
 }
 
 // undescribed returns the names of the topics that have uploaded segments, but no intact description in the listing. A
@@ -164,12 +176,21 @@ func (m *Manager) awaitDescriptions(ctx context.Context, img *metadata.Image, to
 
 // catalogLoop keeps the descriptions up to date while this broker is the sweeper, until ctx is done.
 func (m *Manager) catalogLoop(ctx context.Context) {
+	var waitingSince time.Time
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-m.catalog.wanted:
 		case <-time.After(m.interval):
+		}
+		switch {
+		case !m.sweeper.active.Load() || m.sweeper.surveyed.Load() || !m.catalog.dirty.Load() || !m.Verified():
+			waitingSince = time.Time{}
+		case waitingSince.IsZero():
+			waitingSince = time.Now()
+		case time.Since(waitingSince) >= maxDescriptionDelay:
+			m.counts.catalogFailure.set(errDescriptionsDelayed)
 		}
 		if !m.sweeper.active.Load() {
 			m.counts.catalogFailure.clear()
@@ -203,6 +224,9 @@ func (m *Manager) publish(ctx context.Context) error {
 
 func (m *Manager) writeDescriptions(ctx context.Context) error {
 	storeID, err := m.verify(ctx)
+	if err == nil { // writes succeed even if a directory was unmounted
+		err = m.checkMarker(ctx, storeID)
+	}
 	if err != nil {
 		return err
 	}
@@ -242,6 +266,9 @@ func (m *Manager) writeDescriptions(ctx context.Context) error {
 	err = forEach(ctx, m.parallelism(), len(outdated), func(i int) error {
 		return m.replaceDescription(ctx, dir, outdated[i], stored[outdated[i].id])
 	})
+	if err == nil && len(outdated) > 0 {
+		err = m.checkMarker(ctx, storeID)
+	}
 	if err != nil {
 		for _, d := range outdated {
 			delete(current, d.id)

@@ -169,7 +169,11 @@ func (m *Manager) updateClaim(ctx context.Context, mode claimMode) error {
 	if err := m.noteRivalInterval(ctx, storeID, found); err != nil {
 		return err
 	}
-	claiming := !c.written || !slices.Contains(found.own, c.token()) || len(found.foreign) > 0 && !c.responded
+	lost := !slices.Contains(found.own, c.token())
+	if lost && c.written { // the store may have lost the descriptions that were written since, too
+		m.catalog.dirty.Store(true)
+	}
+	claiming := !c.written || lost || len(found.foreign) > 0 && !c.responded
 	if claiming || mode == renewClaim {
 		if err := m.writeClaim(ctx, claimsOf(storeID), found.own); err != nil {
 			return err

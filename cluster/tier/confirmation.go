@@ -106,9 +106,10 @@ func (m *Manager) confirmStore(ctx context.Context) (token string, err error) {
 			continue
 		}
 		same, err := m.isSameStore(ctx, storeID, verified)
-		if err == nil {
-			m.counts.confirmFailure.clear()
-		} else if m.stopped.Err() == nil && m.counts.confirmFailure.set(err) {
+		if err == nil && m.counts.confirmFailure.clear() {
+			m.catalog.refresh()
+		}
+		if err != nil && m.stopped.Err() == nil && m.counts.confirmFailure.set(err) {
 			m.log.Warn("cannot check tiered storage; keeping local segments and retrying", "error", err)
 		}
 		if same || err != nil {

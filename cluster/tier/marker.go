@@ -152,6 +152,7 @@ func (m *Manager) verify(ctx context.Context) (storeID string, err error) {
 func (m *Manager) recordCheck(ctx context.Context, err error) error {
 	if err == nil && m.counts.markerFailure.clear() {
 		m.log.Info("tiered storage is available")
+		m.catalog.refresh()
 	}
 	if err != nil && ctx.Err() == nil && m.counts.markerFailure.set(err) {
 		m.log.Error("cannot use tiered storage; nothing is copied, and local segments are kept", "error", err)

@@ -1,0 +1,77 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/kbroker/kbroker/cluster/tier"
+	"github.com/kbroker/kbroker/internal/objectstore"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
+)
+
+func (n *tieredNode) wantDescribed() {
+	n.t.Helper()
+	if stale := testkit.Must(tier.Undescribed(n.t.Context(), n.store, n.Image())); len(stale) > 0 {
+		n.t.Fatalf("the descriptions of %v are outdated", stale)
+	}
+	n.wantStatus(nil)
+}
+
+func TestTiering_a_description_is_repeated_when_the_store_returns_without_it(t *testing.T) {
+	for _, unmounted := range []bool{true, false} {
+		t.Run(fmt.Sprint("unmounted ", unmounted), func(t *testing.T) {
+			withTieredNode(t, nil, func(n *tieredNode) {
+				n.write(2)
+				rounds(5)
+				dir := n.Image().RemoteStoreID()
+				earlier := copyOfStore(n.t, n.store, dir)
+				if unmounted {
+					n.store.replaceContents(n.t, &testStore{}, dir)
+				}
+				n.set("retention.ms", "-1")
+				rounds(3)
+				n.store.replaceContents(n.t, earlier, dir)
+				rounds(4)
+				n.wantDescribed()
+			})
+		})
+	}
+}
+
+// slowListing delays the listings of a directory until release is closed.
+type slowListing struct {
+	objectstore.Store
+	dir     string
+	slow    atomic.Bool
+	release chan struct{}
+}
+
+func (s *slowListing) List(ctx context.Context, dir string) ([]objectstore.Object, error) {
+	if dir == s.dir && s.slow.Swap(true) { // the first listing verifies the store
+		select {
+		case <-s.release:
+		case <-ctx.Done():
+		}
+	}
+	return s.Store.List(ctx, dir)
+}
+
+func TestTiering_the_status_reports_descriptions_that_wait_for_a_listing(t *testing.T) {
+	withTieredNode(t, nil, func(n *tieredNode) {
+		n.write(2)
+		rounds(5)
+		store := &slowListing{Store: n.store, dir: n.Image().RemoteStoreID(), release: make(chan struct{})}
+		n.restart(n.kill(), store)
+		n.set("retention.ms", "-1")
+		rounds(310)
+		if err := n.status().Err; err == nil || !strings.Contains(err.Error(), "may apply earlier configs") {
+			n.t.Errorf("the status is %v", err)
+		}
+		close(store.release)
+		rounds(3)
+		n.wantDescribed()
+	})
+}
