@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/metadata/metadatatest"
 	"github.com/kbroker/kbroker/cluster/tier"
 	"github.com/kbroker/kbroker/internal/objectstore/storetest"
@@ -75,5 +76,23 @@ func TestTiering_objects_that_return_after_a_rollback_of_the_store_are_kept(t *t
 		rounds(10)
 		n.wantStatus(nil)
 		n.wantNoGarbage()
+	})
+}
+
+func TestTiering_a_deleted_topic_keeps_its_tombstone_until_the_take_over(t *testing.T) {
+	withTieredNode(t, nil, func(n *tieredNode) {
+		rounds(2)
+		dir := metadata.TopicDir(metadata.TopicID{1})
+		adoption := tier.RecordAdoption(n.Image())
+		adoption.New = `{"` + tier.NewStoreID() + "/" + dir + `/0": [{"Start": 0, "End": 2}]}`
+		testkit.Must(n.Do(n.t.Context(), adoption))
+		testkit.Must(n.Do(n.t.Context(), metadata.ChangeTombstones{Add: []string{dir}}))
+		for _, want := range []bool{true, false} {
+			rounds(twoListings)
+			if got := n.Image().HasTombstone(dir); got != want {
+				n.t.Fatalf("HasTombstone returns %v, want %v", got, want)
+			}
+			n.resolve(tier.TakeOver)
+		}
 	})
 }

@@ -307,3 +307,29 @@ func TestTiering_a_check_replaces_a_description_with_earlier_configs(t *testing.
 		}
 	})
 }
+
+func TestTiering_reattaching_without_a_foreign_claim_expires_nothing(t *testing.T) {
+	withTieredNode(t, []string{"retention.ms", "60000"}, func(n *tieredNode) {
+		n.write(2)
+		rounds(2)
+		earlier := n.snapshot()
+		n.write(3)
+		rounds(3)
+		n.stop()
+		keys, claims := n.store.segments(n.Image()), n.Image().RemoteStoreID()+"/claims"
+		for _, o := range testkit.Must(n.store.List(n.t.Context(), claims)) {
+			n.loseObject(claims + "/" + o.Name)
+		}
+		n.restart(earlier, n.store.faulty())
+		n.wantObjectsKept(keys)
+		n.resolve(tier.Reattach, "would delete offsets 0 to", "--drop-expired")
+		n.restart(n.kill(), n.store.faulty())
+		n.wantObjectsKept(keys)
+		n.wantStatus(tier.ErrDeletionsHeld)
+		n.resolve(tier.Check, "are suspended")
+		n.set("retention.ms", "-1")
+		n.resolve(tier.Reattach)
+		n.wantStatus(nil)
+		n.wantObjectsKept(keys)
+	})
+}

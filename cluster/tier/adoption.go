@@ -2,7 +2,9 @@ package tier
 
 import (
 	"encoding/json"
+	"path"
 	"slices"
+	"strings"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/internal/objectstore"
@@ -49,6 +51,45 @@ func (a adoption) deleted(img *metadata.Image, k metadata.RemoteKey) bool {
 		return p.Remote != nil && k.Segment.End <= p.Remote.Start
 	}
 	return img.TopicByID(k.Topic) == nil && img.HasTombstone(metadata.TopicDir(k.Topic))
+}
+
+// deletedIn returns the objects in the listing of a former cluster's directory whose deletion the metadata records.
+func (a adoption) deletedIn(
+	img *metadata.Image, origin string, objects []objectstore.Object,
+) (keys []metadata.RemoteKey) {
+	for _, o := range objects {
+		k, ok := storedSegment(origin, o)
+		k.Segment.Origin = origin
+		if ok && a.deleted(img, k) {
+			keys = append(keys, k)
+		}
+	}
+	return keys
+}
+
+// formerDirs returns the directories from which the cluster was restored, sorted. Unlike Origins, it includes those
+// whose records the cluster has all deleted.
+func formerDirs(img *metadata.Image) []string {
+	dirs := append(takenOver(img), Origins(img)...)
+	for dir := range adoptionOf(img) {
+		if origin, _, _ := strings.Cut(dir, "/"); origin != "" {
+			dirs = append(dirs, origin)
+		}
+	}
+	slices.Sort(dirs)
+	return slices.Compact(dirs)
+}
+
+// awaitingTakeOver returns the directories of the topics with adopted objects that this cluster doesn't own yet. If
+// such a topic is deleted, its tombstone is the evidence on which a take-over deletes them.
+func awaitingTakeOver(img *metadata.Image) (topicDirs []string) {
+	owned := takenOver(img)
+	for dir := range adoptionOf(img) {
+		if origin, partition, _ := strings.Cut(dir, "/"); !slices.Contains(owned, origin) {
+			topicDirs = append(topicDirs, path.Dir(partition))
+		}
+	}
+	return topicDirs
 }
 
 // notAdopted counts the objects in a former cluster's directory that this cluster neither lists nor has deleted.

@@ -366,6 +366,9 @@ func (m *Manager) removeTombstones(ctx context.Context, s *surveyed) {
 		occupied[metadata.TopicDir(k.Topic)], occupied[partitionDir(k)] = true, true
 		occupied[objectTombstone(k)] = true
 	}
+	for _, dir := range awaitingTakeOver(s.img) {
+		occupied[dir] = true
+	}
 	stored, emptySince := descriptionNames(s.objects, topicsDir+"/"), map[string]time.Time{}
 	var expired []string
 	for _, dir := range tombstones {

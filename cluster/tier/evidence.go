@@ -208,13 +208,7 @@ func compare(listings map[string][]objectstore.Object, before, after *metadata.I
 	}
 	adopted := adoptionOf(after)
 	for _, origin := range takenOver(after) {
-		for _, o := range listings[origin] {
-			k, ok := storedSegment(origin, o)
-			k.Segment.Origin = origin
-			if ok && adopted.deleted(after, k) {
-				d.garbage = append(d.garbage, k)
-			}
-		}
+		d.garbage = append(d.garbage, adopted.deletedIn(after, origin, listings[origin])...)
 	}
 	for k := range listedSegments(before) {
 		if !isStored(listings[k.Segment.Origin], k) && isListed(after, k) {

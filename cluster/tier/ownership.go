@@ -73,19 +73,10 @@ func (m *Manager) restoreMark(ctx context.Context, k ownerMark) error {
 	return putSmall(ctx, m.cfg.Store, k.key(), []byte(markText))
 }
 
-// markOwned makes this cluster the owner of the origins and of its own directory, unless an earlier owner is running.
-func (m *Manager) markOwned(ctx context.Context, storeID string, origins []string, report *Report) error {
-	others, err := m.listMarks(ctx, storeID, append([]string{storeID}, origins...))
-	if err != nil {
-		return err
-	}
-	rivals := slices.Clone(origins)
-	for _, k := range others {
-		rivals = append(rivals, k.owner)
-	}
-	if err := m.requireStopped(ctx, rivals...); err != nil {
-		return err
-	}
+// markOwned makes this cluster the owner of the origins and of its own directory, in place of the others.
+func (m *Manager) markOwned(
+	ctx context.Context, storeID string, origins []string, others []ownerMark, report *Report,
+) error {
 	dirs := slices.Clone(origins)
 	if slices.ContainsFunc(others, func(k ownerMark) bool { return k.dir == storeID }) {
 		dirs = append(dirs, storeID)
@@ -108,11 +99,55 @@ func (m *Manager) markOwned(ctx context.Context, storeID string, origins []strin
 	return nil
 }
 
-func (m *Manager) takeOverOrigins(ctx context.Context, f *findings, report *Report) error {
-	origins := append(takenOver(f.img), Origins(f.img)...)
-	slices.Sort(origins)
-	origins = slices.Compact(origins)
-	if err := m.markOwned(ctx, f.img.RemoteStoreID(), origins, report); err != nil {
+// checkTakeOver returns an error if the take-over needs --drop-expired. rivals are the store IDs of earlier owners.
+func (m *Manager) checkTakeOver(ctx context.Context, rivals []string, report *Report) error {
+	f, err := m.inspect(ctx) // retention has continued while the rivals were watched
+	if err != nil {
+		return err
+	}
+	gained := slices.DeleteFunc(formerDirs(f.img), func(dir string) bool { return slices.Contains(takenOver(f.img), dir) })
+	if len(gained)+len(f.marks) == 0 {
+		return nil
+	}
+	var released []metadata.RemoteKey
+	for _, origin := range gained {
+		objects, err := list(ctx, m.cfg.Store, origin)
+		if err != nil {
+			return err
+		}
+		released = append(released, adoptionOf(f.img).deletedIn(f.img, origin, objects)...)
+	}
+	others, unreadable, err := m.readOtherDescriptions(ctx, f.img, rivals)
+	if err != nil {
+		return err
+	}
+	problems := m.forecast(f).ofTakeOver(others, released)
+	for _, bad := range unreadable {
+		problems = append(problems, bad+". It may have had a longer retention. Check the topic's configs, then pass "+
+			"--drop-expired")
+	}
+	return report.refuse(problems)
+}
+
+func (m *Manager) takeOverOrigins(ctx context.Context, action Action, img *metadata.Image, report *Report) error {
+	storeID, origins := img.RemoteStoreID(), formerDirs(img)
+	others, err := m.listMarks(ctx, storeID, append([]string{storeID}, origins...))
+	if err != nil {
+		return err
+	}
+	rivals := slices.Clone(origins)
+	for _, k := range others {
+		rivals = append(rivals, k.owner)
+	}
+	if err := m.requireStopped(ctx, rivals...); err != nil {
+		return err
+	}
+	if action == TakeOver {
+		if err := m.checkTakeOver(ctx, rivals, report); err != nil {
+			return err
+		}
+	}
+	if err := m.markOwned(ctx, storeID, origins, others, report); err != nil {
 		return err
 	}
 	for _, origin := range origins {
@@ -121,7 +156,7 @@ func (m *Manager) takeOverOrigins(ctx context.Context, f *findings, report *Repo
 			return err
 		}
 		// Restores stop offering the former cluster, whose objects start to expire, unless it has records of its own.
-		if n := notAdopted(f.img, origin, objects); n > 0 {
+		if n := notAdopted(img, origin, objects); n > 0 {
 			report.Notes = append(report.Notes, fmt.Sprintf("The directory %s also has %s that this cluster doesn't use. "+
 				"They are kept; restore them with --tiered-directory %[1]s.", origin, text.Counted(n, "object")))
 		} else if err := m.deleteSmall(ctx, clusterKey(origin)); err != nil {

@@ -39,6 +39,9 @@ type reattachment struct {
 }
 
 func (m *Manager) reattach(ctx context.Context, action Action, f *findings, report *Report) error {
+	if err := m.holdDeletions(ctx, action, f); err != nil {
+		return err
+	}
 	for _, bad := range f.badDescriptions {
 		report.Problems = append(report.Problems, bad+". It may have had a longer retention. Check the topic's configs, "+
 			"then delete that description and run the command again")

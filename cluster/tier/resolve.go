@@ -27,14 +27,20 @@ const (
 	Reattach Action = "reattach"
 	// ReattachAndExpire is Reattach with --drop-expired.
 	ReattachAndExpire Action = "reattach-and-expire"
-	// Discard lets the sweeper delete unexplained objects.
+	// Discard lets the sweeper delete unexplained objects. It changes nothing if retention would delete others.
 	Discard Action = "discard"
+	// DiscardAndExpire is Discard with --drop-expired.
+	DiscardAndExpire Action = "discard-and-expire"
 	// AcceptLoss resumes copying although objects or uncopied records are missing.
 	AcceptLoss Action = "accept-loss"
 	// TakeOver lets the sweeper delete the objects in the directories of former clusters when their records expire.
-	// It also takes back what another cluster has taken over.
+	// It also takes back what another cluster has taken over. It changes nothing if objects would be deleted at once.
 	TakeOver Action = "take-over"
+	// TakeOverAndExpire is TakeOver with --drop-expired.
+	TakeOverAndExpire Action = "take-over-and-expire"
 )
+
+func (a Action) discards() bool { return a == Discard || a == DiscardAndExpire }
 
 // Report is the result of Resolve. Its entries are messages for the operator.
 type Report struct {
@@ -78,7 +84,7 @@ func (m *Manager) Resolve(ctx context.Context, action Action) (report Report, er
 	if _, err := m.verify(ctx); err != nil && !errors.Is(err, ErrIncompleteStore) {
 		return report, err
 	}
-	if action == Discard {
+	if action.discards() {
 		if err := m.requireStopped(ctx, m.node.Image().RemoteStoreID()); err != nil {
 			return report, err
 		}
@@ -93,14 +99,14 @@ func (m *Manager) Resolve(ctx context.Context, action Action) (report Report, er
 		return report, err
 	case Reattach, ReattachAndExpire:
 		err = m.reattach(ctx, action, f, &report)
-	case Discard:
-		err = m.discardUnexplained(ctx, f, &report)
+	case Discard, DiscardAndExpire:
+		err = m.discardUnexplained(ctx, action, f, &report)
 	case AcceptLoss:
 		if err = m.acceptLoss(ctx, f, &report); err == nil && len(f.disputed) == 0 {
 			err = m.replaceUnreadable(ctx, f, &report)
 		}
-	case TakeOver:
-		err = m.takeOverOrigins(ctx, f, &report)
+	case TakeOver, TakeOverAndExpire:
+		err = m.takeOverOrigins(ctx, action, f.img, &report)
 	default:
 		err = fmt.Errorf("unknown action %q", action)
 	}
@@ -255,6 +261,9 @@ func (m *Manager) describeFindings(f *findings, report *Report) {
 		problem("%v. Stop the copy if one is running. Then kbroker tier reattach or discard resumes deletions. "+
 			"Only reattach restores a longer retention that a rollback has undone", ErrSharedStore)
 	}
+	if err := holdError(m.node.Image()); err != nil {
+		problem("%v", err)
+	}
 	for _, id := range f.topics() {
 		eachPartition(f.disputed[id], func(k metadata.RemoteKey, objects string) {
 			problem("%s-%d: the metadata can't explain %s. kbroker tier reattach adds them to the topic, and kbroker tier "+
@@ -337,7 +346,7 @@ func (m *Manager) gaps() (gaps []gap) {
 
 // discardUnexplained records the decision to delete the disputed objects. The sweeper deletes them after its usual
 // checks, so a copy of the cluster that is still running keeps them.
-func (m *Manager) discardUnexplained(ctx context.Context, f *findings, report *Report) error {
+func (m *Manager) discardUnexplained(ctx context.Context, action Action, f *findings, report *Report) error {
 	if len(f.marks) > 0 {
 		return f.marks[0].conflict()
 	}
@@ -351,6 +360,11 @@ func (m *Manager) discardUnexplained(ctx context.Context, f *findings, report *R
 	}
 	if err := m.requireUnused(ctx, f.img.RemoteStoreID(), discarded); err != nil {
 		return err
+	}
+	if action == Discard {
+		if err := report.refuse(m.forecast(f).ofDiscard()); err != nil {
+			return err
+		}
 	}
 	for _, id := range f.topics() {
 		t, versions := f.img.TopicByID(id), map[int32]int64{}

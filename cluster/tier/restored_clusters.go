@@ -49,6 +49,43 @@ func (m *Manager) requireUnused(ctx context.Context, storeID string, keys []meta
 	return nil
 }
 
+// readOtherDescriptions returns other clusters' descriptions of this cluster's topics by store ID, and a message for
+// each corrupt one. Besides dirs, it reads all clusters of the location: after a rollback to a restored data directory
+// that had never been started, one of them is this cluster's lost history.
+func (m *Manager) readOtherDescriptions(
+	ctx context.Context, img *metadata.Image, dirs []string,
+) (others map[string][]*description, unreadable []string, _ error) {
+	clusters, err := m.listSmall(ctx, clustersDir)
+	if err != nil {
+		return nil, nil, err
+	}
+	dirs = slices.Clone(dirs)
+	for _, c := range clusters {
+		if isToken(c.Name) && c.Name != img.RemoteStoreID() {
+			dirs = append(dirs, c.Name)
+		}
+	}
+	slices.Sort(dirs)
+	others = map[string][]*description{}
+	for _, dir := range slices.Compact(dirs) {
+		listing, err := m.listSmall(ctx, dir+"/"+topicsDir)
+		if err != nil {
+			return nil, nil, err
+		}
+		names := descriptionNames(listing, "")
+		maps.DeleteFunc(names, func(id metadata.TopicID, _ []string) bool {
+			return img.TopicByID(id) == nil && !img.HasTombstone(metadata.TopicDir(id))
+		})
+		r := &recovery{store: m.cfg.Store, storeID: dir, parallelism: m.parallelism()}
+		descriptions, corrupt, err := r.readDescriptions(ctx, names)
+		if err != nil {
+			return nil, nil, err
+		}
+		others[dir], unreadable = descriptions, append(unreadable, corrupt...)
+	}
+	return others, unreadable, nil
+}
+
 // uses reports whether an object in the directory origin lies within one of the topic's runs.
 func (s *topicState) uses(origin string, k metadata.RemoteKey) bool {
 	if int(k.Partition) >= len(s.Partitions) {

@@ -12,7 +12,7 @@ import (
 // Status is the state of tiered storage on one broker. The statistics of reads are in object.Stats.
 type Status struct {
 	// Err is the current error of a tiered storage task, or nil. It may wrap ErrWrongStore, ErrIncompleteStore,
-	// ErrSharedStore, ErrTakenOver, ErrUnexplained or ErrLeaderLacksRecords.
+	// ErrSharedStore, ErrTakenOver, ErrUnexplained, ErrDeletionsHeld or ErrLeaderLacksRecords.
 	Err error
 	// The counters are totals since the broker started. CopyErrors counts segments whose copy failed; the other error
 	// counters count requests. StateRequests counts downloads of producer state, which a replica needs in order to start
@@ -90,7 +90,7 @@ func (m *Manager) Status() Status {
 	status := Status{
 		Err: cmp.Or(c.markerFailure.get(), m.marker.unanswered(), c.takeoverFailure.get(), c.claimFailure.get(),
 			c.unexplainedFailure.get(), c.copyFailure.get(), c.deleteFailure.get(), c.listFailure.get(),
-			c.catalogFailure.get(), c.confirmFailure.get(), m.checkError()),
+			c.catalogFailure.get(), c.confirmFailure.get(), m.checkError(), holdError(m.node.Image())),
 		CopyBytes: c.copyBytes.Load(), CopyRequests: c.copyRequests.Load(), CopyErrors: c.copyErrors.Load(),
 		DeleteRequests: c.deleteRequests.Load(), DeleteErrors: c.deleteErrors.Load(),
 		StateRequests: c.stateRequests.Load(), StateErrors: c.stateErrors.Load(),

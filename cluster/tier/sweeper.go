@@ -127,9 +127,11 @@ func (s *sweeper) due(now int64) bool {
 	return false
 }
 
-// suspended reports whether this broker has found something in the store that the metadata can't explain.
+// suspended reports whether this broker has found something in the store that the metadata can't explain, or a
+// reattachment is unfinished.
 func (m *Manager) suspended() bool {
-	return m.claim.contested.Load() || m.counts.unexplainedFailure.get() != nil || m.leaderFoundUnexplained()
+	return m.claim.contested.Load() || m.counts.unexplainedFailure.get() != nil || m.leaderFoundUnexplained() ||
+		held(m.node.Image())
 }
 
 // deletionTime returns the earliest time at which a topic's object may be deleted if it is queued now. The delay gives

@@ -16,6 +16,13 @@ import (
 // maxTierResponseBytes is enough for a message about each of 200,000 partitions.
 const maxTierResponseBytes = 64 << 20
 
+// withDropExpired has the actions that accept --drop-expired, and what the flag turns them into.
+var withDropExpired = map[tier.Action]tier.Action{
+	tier.Reattach: tier.ReattachAndExpire,
+	tier.Discard:  tier.DiscardAndExpire,
+	tier.TakeOver: tier.TakeOverAndExpire,
+}
+
 func (p program) tierCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "tier", Short: "Check tiered storage against the cluster's metadata",
@@ -23,24 +30,27 @@ func (p program) tierCommand() *cobra.Command {
 			"differences. Each command lists the problems that remain, and exits with code 0 only if there are none.",
 		Args: noArguments, RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	add := func(action tier.Action, short, long string) *cobra.Command {
+	add := func(action tier.Action, short, long string) {
 		sub := &cobra.Command{Use: string(action), Short: short, Long: long, Args: noArguments,
 			Example: "  kbroker tier " + string(action) + " --http broker-1:9644",
 			RunE:    func(cmd *cobra.Command, _ []string) error { return p.resolveTier(cmd, action) }}
+		if withDropExpired[action] != "" {
+			sub.Flags().Bool("drop-expired", false, "Proceed although this cluster's retention or earlier deletions will "+
+				"delete objects")
+		}
 		cmd.AddCommand(sub)
-		return sub
 	}
 	const watches = " The command watches the store for three of the other cluster's task intervals (90 seconds by " +
-		"default), and fails if that cluster is running."
+		"default), and fails if that cluster is running. Without --drop-expired, it also fails if records would " +
+		"expire at once, or the other cluster's retention is longer."
 	add(tier.Check, "List unexplained, missing and corrupt objects",
 		"List the objects that the metadata can't explain, those that are missing or corrupt, and the uncopied "+
 			"records that this broker lacks as a leader. The command downloads up to 1 GiB or 2,000 objects, and "+
 			"compares only the sizes of the rest. It deletes nothing.")
-	reattach := add(tier.Reattach, "Add unexplained objects to their topics",
+	add(tier.Reattach, "Add unexplained objects to their topics",
 		"Add the objects that the metadata can't explain to their topics, after the metadata was rolled back. The command "+
 			"also re-creates lost topics and restores their configs. It leaves a partition unchanged if its log has other "+
 			"records at the same offsets. Stop any copy of the cluster first.")
-	reattach.Flags().Bool("drop-expired", false, "Resume deletions although expired or deleted records will go at once")
 	add(tier.Discard, "Delete unexplained objects",
 		"Let the broker delete the objects that the metadata can't explain. They may hold the only copy of records. Stop "+
 			"any copy of the cluster first."+watches)
@@ -60,8 +70,8 @@ func (p program) resolveTier(cmd *cobra.Command, action tier.Action) error {
 	if err != nil {
 		return err
 	}
-	if drop, _ := cmd.Flags().GetBool("drop-expired"); drop { // only reattach has the flag
-		action = tier.ReattachAndExpire
+	if drop, _ := cmd.Flags().GetBool("drop-expired"); drop {
+		action = withDropExpired[action]
 	}
 	raw, err := client.call(cmd.Context(), http.MethodPost, "/tier/"+string(action), nil, maxTierResponseBytes)
 	if err != nil {

@@ -108,7 +108,8 @@ func TestTiered_the_store_alone_restores_the_topics(t *testing.T) {
 	if !maps.Equal(files, filesIn(t, dir)) {
 		t.Error("a restored cluster has changed the directory of the original")
 	}
-	run(t, "tier", "take-over", "--http", b.HTTP)
+	refused(t, "--drop-expired", "tier", "take-over", "--http", b.HTTP)
+	run(t, "tier", "take-over", "--drop-expired", "--http", b.HTTP)
 	testkit.Await(t, patience, "the deletion of the expired objects", func() bool { return len(objectsIn(store)) == 3 })
 	holds(t, b, values[2:5])
 }
@@ -153,7 +154,8 @@ func TestTiered_a_take_over_fences_the_former_owner(t *testing.T) {
 	holds(t, restored, values[:4])
 
 	restored.Kill()
-	run(t, "tier", "take-over", "--http", original.HTTP)
+	refused(t, "--drop-expired", "tier", "take-over", "--http", original.HTTP)
+	run(t, "tier", "take-over", "--drop-expired", "--http", original.HTTP)
 	testkit.Await(t, patience, "the deletion of an object", func() bool { return len(objectsIn(store)) == 3 })
 	restored.Restart(t)
 	refused(t, "has taken over", "tier", "check", "--http", restored.HTTP)

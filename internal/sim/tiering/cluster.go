@@ -351,7 +351,7 @@ func (c *cluster) resolve() {
 		for _, key := range s.store.segments(c.image.RemoteStoreID()) {
 			c.discarded[key] = true
 		}
-		all(tier.Discard)
+		all(tier.DiscardAndExpire)
 		all(tier.AcceptLoss)
 	}
 	c.unresolved, c.earlier = false, nil
