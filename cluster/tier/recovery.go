@@ -9,7 +9,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/tier/object"
@@ -22,51 +21,6 @@ import (
 // EpochIncrement is added to the leader epochs of recovered partitions. Clients that have kept running may have seen
 // higher epochs than the store records, and would ignore metadata with lower ones.
 const EpochIncrement = 1000
-
-// StoredCluster is a cluster that has described its tiered topics in a store.
-type StoredCluster struct {
-	StoreID, ClusterID string
-	// Topics are the names of its tiered topics, sorted.
-	Topics []string
-	// Written is the time of its latest description.
-	Written time.Time
-}
-
-// FindClusters returns the clusters that have tiered topics in a store.
-func FindClusters(ctx context.Context, store objectstore.Store) (clusters []StoredCluster, err error) {
-	entries, err := list(ctx, store, clustersDir)
-	if err != nil {
-		return nil, err
-	}
-	for _, e := range entries {
-		if !isToken(e.Name) {
-			continue
-		}
-		objects, err := list(ctx, store, e.Name+"/"+topicsDir)
-		if err != nil {
-			return nil, err
-		}
-		r := &recovery{store: store, storeID: e.Name, parallelism: parallelRequests}
-		descriptions, unreadable, err := r.readDescriptions(ctx, descriptionNames(objects, ""))
-		if err != nil {
-			return nil, err
-		}
-		c := StoredCluster{StoreID: e.Name}
-		for _, d := range descriptions {
-			if written := time.UnixMilli(d.WrittenMillis); written.After(c.Written) {
-				c.ClusterID, c.Written = d.ClusterID, written
-			}
-			if d.Tiered {
-				c.Topics = append(c.Topics, d.Name)
-			}
-		}
-		slices.Sort(c.Topics)
-		if len(c.Topics)+len(unreadable) > 0 {
-			clusters = append(clusters, c)
-		}
-	}
-	return clusters, nil
-}
 
 // Recovered is what a cluster's directory in the store holds.
 type Recovered struct {

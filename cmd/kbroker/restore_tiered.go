@@ -73,7 +73,7 @@ func (p program) printTiered(partitions []backup.TieredPartition) {
 		return
 	}
 	w := tabwriter.NewWriter(p.out, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, "TOPIC\tPARTITION\tSTART\tEND\tLATEST RECORD\tSOURCE")
+	fmt.Fprintln(w, "TOPIC\tPARTITION\tSTART\tEND\tLATEST RECORD\tSOURCE\tRETENTION.MS\tRETENTION.BYTES")
 	for _, t := range partitions {
 		latest, source := "-", "backup"
 		if t.NewestMillis >= 0 {
@@ -85,7 +85,8 @@ func (p program) printTiered(partitions []backup.TieredPartition) {
 		} else if t.Objects > 0 {
 			source += " and " + objects
 		}
-		fmt.Fprintf(w, "%s\t%d\t%d\t%d\t%s\t%s\n", t.Topic, t.Partition, t.Start, t.End, latest, source)
+		fmt.Fprintf(w, "%s\t%d\t%d\t%d\t%s\t%s\t%d\t%d\n", t.Topic, t.Partition, t.Start, t.End, latest, source,
+			t.RetentionMillis, t.RetentionBytes)
 	}
 	_ = w.Flush() // the restore has succeeded even if its report can't be written
 }

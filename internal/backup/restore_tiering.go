@@ -38,6 +38,8 @@ type TieredPartition struct {
 	NewestMillis int64
 	// FromBackup is set if the partition is restored to disk from the backup. Any objects were downloaded and appended.
 	FromBackup bool
+	// RetentionMillis and RetentionBytes are the limits that the restored broker applies, or -1.
+	RetentionMillis, RetentionBytes int64
 }
 
 func (p *TieredPartition) addObjects(segments []metadata.RemoteSegment) {
@@ -144,12 +146,23 @@ func (r *restorer) prepareTiered(ctx context.Context) (err error) {
 	if err := dirs.CheckTopicNames(r.FS, r.DataDirs, r.image.TopicNames()); err != nil {
 		return err
 	}
+	t.reportRetention()
 	t.note("Start the broker with this location as --tiered-storage.")
 	for _, origin := range tier.Origins(r.image) {
 		t.note("Don't delete the directory %s there: the restored records stay in it. The broker only reads it. Once the "+
 			"former cluster is gone for good, run kbroker tier take-over, so that its objects expire.", origin)
 	}
 	return nil
+}
+
+func (t *tieredPlanner) reportRetention() {
+	for i := range t.result.Tiered {
+		p := &t.result.Tiered[i]
+		p.RetentionMillis, p.RetentionBytes = -1, -1
+		if cfg := t.logConfig(p.Topic); cfg.Delete {
+			p.RetentionMillis, p.RetentionBytes = cfg.RetentionMillis, cfg.RetentionBytes
+		}
+	}
 }
 
 // combine adds the recovered topics to the backup's, if there is one.
@@ -240,8 +253,7 @@ func (t *tieredPlanner) chooseCluster(ctx context.Context) (string, error) {
 			return own, nil
 		}
 		return "", fmt.Errorf("the backup uses the directory %s, but an earlier restore of this cluster has continued in "+
-			"%s (last changed %s). Choose one with --tiered-directory", own, clusters[i].StoreID,
-			clusters[i].Written.UTC().Format(time.RFC3339))
+			"%s. Choose one with --tiered-directory: %s", own, clusters[i].StoreID, t.describeClusters(ctx, clusters))
 	}
 	switch len(clusters) {
 	case 0:
@@ -250,13 +262,24 @@ func (t *tieredPlanner) chooseCluster(ctx context.Context) (string, error) {
 	case 1:
 		return clusters[0].StoreID, nil
 	}
+	return "", fmt.Errorf("the location has the directories of several clusters. Choose one with --tiered-directory: %s",
+		t.describeClusters(ctx, clusters))
+}
+
+// describeClusters returns what an operator needs to choose one of the clusters.
+func (t *tieredPlanner) describeClusters(ctx context.Context, clusters []tier.StoredCluster) string {
 	var lines []string
 	for _, c := range clusters {
-		lines = append(lines, fmt.Sprintf("%s (cluster %s, last changed %s, with %s)", c.StoreID, c.ClusterID,
-			c.Written.UTC().Format(time.RFC3339), text.Some(c.Topics, 5)))
+		latest := "unknown"
+		if millis, err := c.NewestMillis(ctx, t.Tiered.Store); err != nil {
+			latest += ": " + err.Error()
+		} else if millis >= 0 {
+			latest = time.UnixMilli(millis).UTC().Format(time.RFC3339)
+		}
+		lines = append(lines, fmt.Sprintf("%s (cluster %s, with %s, latest record %s)", c.StoreID, c.ClusterID,
+			text.Some(c.Topics, 5), latest))
 	}
-	return "", fmt.Errorf("the location has the directories of several clusters. Choose one with --tiered-directory: %s",
-		strings.Join(lines, "; "))
+	return strings.Join(lines, "; ")
 }
 
 // startEmpty plans a standalone broker without topics, for a restore without a backup.
