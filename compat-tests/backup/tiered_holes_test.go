@@ -20,8 +20,7 @@ func TestTiered_a_backup_keeps_an_outcome_whose_marker_is_lost(t *testing.T) {
 			t.Parallel()
 			store, backups, beforeHole := t.TempDir(), t.TempDir(), t.TempDir()
 			original := proc.Start(t, tieredFlags(store)...)
-			testkit.CreateTopic(t, client(t, original.Addr), "orders", 1, 1, "remote.storage.enable=true",
-				"local.retention.bytes=0")
+			testkit.CreateTopic(t, client(t, original.Addr), "orders", 1, 1, "remote.storage.enable=true")
 			long := client(t, original.Addr, kgo.TransactionalID("long"))
 			testkit.Check(t, long.BeginTransaction())
 			committed := produce(t, long, 1, 10)
@@ -40,6 +39,9 @@ func TestTiered_a_backup_keeps_an_outcome_whose_marker_is_lost(t *testing.T) {
 			}
 			testkit.Check(t, long.EndTransaction(t.Context(), kgo.TryCommit))
 			callHTTP(t, original, "POST", "/v1/topics/orders/roll", "{}")
+			// This also rolls the active segment, so setting it earlier would change the objects' offsets.
+			run(t, "kafka-configs", "--bootstrap-server", original.Addr, "--alter", "--topic", "orders", "--add-config",
+				"local.retention.bytes=0")
 			awaitLocalStart(t, original.Addr, 6)
 			original.Stop()
 			original.Restart(t)
