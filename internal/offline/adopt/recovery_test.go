@@ -10,6 +10,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/quorum"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
+	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/dirs"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
@@ -192,6 +193,26 @@ func TestRecovery_compares_the_survivors(t *testing.T) {
 	_, _, err = adoptAll(t, fsys, from(sources...))
 	testkit.Check(t, err)
 	wantPartition(t, fsys, "/ours", "orders", 0, 2)
+}
+
+func TestRecovery_prefers_the_survivor_that_was_not_compacted(t *testing.T) {
+	for compacted := range 2 {
+		fsys := vfs.NewMem(vfs.MemOptions{})
+		sources := []string{survivor(t, fsys, 1, 30, 1, 2), survivor(t, fsys, 2, 30, 1, 2)}
+		cfg := smallSegments()
+		cfg.Compact = true
+		l := testkit.Must(storage.OpenLog(fsys, sources[compacted]+"/orders-0", storage.TopicPartition{Topic: "orders"},
+			topicID("orders"), cfg, storage.OpenOptions{NowMillis: testNow}))
+		l.SetHighWatermark(30)
+		r := testkit.Must(l.Clean(storage.CleanRequest{NowMillis: testNow, Keys: storage.NewOffsetMap(1<<10, 0.9)}))
+		if r.RecordsKept == r.RecordsRead {
+			t.Fatal("the compaction removed nothing")
+		}
+		testkit.Check(t, l.Close(testNow))
+		_, _, err := adoptAll(t, fsys, from(sources...))
+		testkit.Check(t, err)
+		wantPartition(t, fsys, "/ours", "orders", 0, 30)
+	}
 }
 
 func TestRecovery_fills_a_lost_start_from_another_survivor(t *testing.T) {

@@ -22,6 +22,7 @@ type survivingReplica struct {
 	// epoch is the leader epoch of the last record, or -1. start and end are the offsets of the local log.
 	epoch      int32
 	start, end int64
+	bytes      int64
 	// damage describes the records that the log should hold but doesn't. It is empty for an intact log.
 	damage string
 	// needsSalvage is true if the log has holes or corrupt bytes before its end.
@@ -52,7 +53,8 @@ func (p *partition) sourceLogStart() int64 {
 // record that any of the others has. The leader in the metadata is no guide, because the metadata may be older than the
 // logs, and a leader may have lost records in a power failure. Among equal replicas, the one that starts first wins,
 // because it may have the last copy of records that the others have given up for space or left to a lost object. A
-// replica that was out of sync doesn't win that way, unless it is tiered: it may have missed a deletion.
+// replica that was out of sync doesn't win that way, unless it is tiered: it may have missed a deletion. Then the
+// largest wins, because the others may have been compacted by a setting that only their broker had.
 func (r *run) chooseSurvivor(p *partition, known *kafkaPartition, sources []*source) {
 	var replicas []survivingReplica
 	for _, s := range sources {
@@ -68,7 +70,7 @@ func (r *run) chooseSurvivor(p *partition, known *kafkaPartition, sources []*sou
 	best := slices.MaxFunc(replicas, func(a, b survivingReplica) int {
 		order := cmp.Or(cmp.Compare(a.epoch, b.epoch), cmp.Compare(a.end, b.end), cmp.Compare(len(b.damage), len(a.damage)))
 		if order == 0 && (remote != nil || inSync(a) && inSync(b)) {
-			return cmp.Compare(b.start, a.start)
+			return cmp.Or(cmp.Compare(b.start, a.start), cmp.Compare(a.bytes, b.bytes))
 		}
 		return order
 	})
@@ -164,6 +166,7 @@ func (r *run) examine(p *partition, s *source) survivingReplica {
 		return replica
 	}
 	replica.start = l.LogStartOffset()
+	replica.bytes = l.Size()
 	if replica.end = l.LogEndOffset(); replica.end > 0 {
 		replica.epoch = l.EpochOf(replica.end - 1)
 	}
