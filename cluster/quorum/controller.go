@@ -261,6 +261,11 @@ func (c *controller) step(m *raftpb.Message) error {
 		if c.joining {
 			return nil
 		}
+		if m.GetType() == raftpb.MsgPreVote {
+			if err := c.learnPromotion(m); err != nil {
+				return err
+			}
+		}
 	case raftpb.MsgReadIndex:
 		if c.commitIndexIsStale() {
 			return nil // drop the request; the sender will retry it

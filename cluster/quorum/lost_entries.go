@@ -2,7 +2,6 @@ package quorum
 
 import (
 	"context"
-	"encoding/binary"
 	"fmt"
 	"maps"
 	"math"
@@ -17,8 +16,7 @@ import (
 // and can't tell. The other nodes can, in two ways:
 //
 //   - A leader's heartbeat has a commit index that never exceeds what the node has acknowledged.
-//   - A candidate's pre-vote has, as its context, an index that the node is known to have applied, and that entry's
-//     term if the candidate still has it. Older nodes ignore it.
+//   - A candidate's pre-vote names an entry that the node is known to have applied (pre_vote.go).
 //
 // If its log doesn't have that entry, the node abstains: it doesn't vote until it has caught up. A leader never resends
 // entries that it has seen acknowledged, so the node also rejects its heartbeats. The leader then removes the node from
@@ -34,10 +32,8 @@ func (c *controller) checkNothingLost(m *raftpb.Message) error {
 	case m.GetType() == raftpb.MsgHeartbeat && m.GetTerm() >= c.currentTerm():
 		had = m.GetCommit() // Raft would panic if this is beyond the log's end
 	case m.GetType() == raftpb.MsgPreVote && c.Leader() == 0:
-		var n int
-		if had, n = binary.Uvarint(m.GetContext()); n > 0 {
-			term, _ = binary.Uvarint(m.GetContext()[n:])
-		}
+		applied := decodePreVoteContext(m.GetContext()).receiver
+		had, term = applied.index, applied.term
 	default:
 		return nil
 	}
@@ -67,21 +63,17 @@ type appliedIndexes struct {
 	byBroker map[int32]uint64
 }
 
-// appliedBy returns the context of a pre-vote for a node. A broker is unfenced only after it has applied the entry
+// appliedBy returns an index that a node has applied, or 0. A broker is unfenced only after it has applied the entry
 // whose index is its broker epoch. That holds even if the entry that unfences it was never committed.
-func (c *controller) appliedBy(node int32) []byte {
+func (c *controller) appliedBy(node int32) uint64 {
 	last, err := c.storage.LastIndex()
 	if err != nil {
-		return nil
+		return 0
 	}
 	if c.known.byBroker == nil || c.known.last != last {
 		c.known = appliedIndexes{last: last, byBroker: c.unfencedEpochs(last)}
 	}
-	if index := c.known.byBroker[node]; index > 0 {
-		term, _ := c.storage.Term(index) // 0 if a snapshot has replaced the entry
-		return binary.AppendUvarint(binary.AppendUvarint(nil, index), term)
-	}
-	return nil
+	return c.known.byBroker[node]
 }
 
 // unfencedEpochs returns the latest epoch in which each broker was unfenced, in the image or in a later entry.

@@ -450,7 +450,7 @@ func (m *Member) send(messages []*raftpb.Message) {
 			return
 		}
 		if message.GetType() == raftpb.MsgPreVote {
-			message.Context = m.core.appliedBy(nodeOfRaftID(message.GetTo()))
+			message.Context = m.core.preVoteContextFor(nodeOfRaftID(message.GetTo()))
 		}
 		b, err := proto.Marshal(message)
 		if err != nil {
