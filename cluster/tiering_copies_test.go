@@ -79,6 +79,34 @@ func TestTiering_objects_that_return_after_a_rollback_of_the_store_are_kept(t *t
 	})
 }
 
+func TestTiering_an_object_that_returns_after_its_rival_has_expired_is_kept(t *testing.T) {
+	withBothCopies(t, func(n *tieredNode, _ string) {
+		earlier := n.snapshot()
+		mustAppend(n.t, n.p(), "lost", "lost")
+		n.write(1)
+		rounds(4)
+		key := n.store.segments(n.Image())[3]
+		lost := testkit.Must(n.store.Get(n.t.Context(), key, 1<<20))
+		n.stop()
+		n.loseObject(key)
+		n.restart(earlier, n.store.faulty())
+		n.resolve(tier.Reattach, "offsets 6 to 9 were uploaded, but their objects are missing")
+		n.resolve(tier.Discard)
+		n.write(1)
+		rounds(5)
+		testkit.Must(n.p().DeleteRecords(8))
+
+		testkit.Check(n.t, n.store.Put(n.t.Context(), key, lost))
+		n.wantObjectsKept([]string{key}) // there is nothing to compare it with yet
+		n.write(2)
+		n.wantObjectsKept([]string{key})
+		n.wantStatus(tier.ErrUnexplained)
+		n.resolve(tier.Discard)
+		rounds(10)
+		n.wantNoGarbage()
+	})
+}
+
 func TestTiering_a_deleted_topic_keeps_its_tombstone_until_the_take_over(t *testing.T) {
 	withTieredNode(t, nil, func(n *tieredNode) {
 		rounds(2)

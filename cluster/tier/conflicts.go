@@ -20,8 +20,11 @@ import (
 
 // competes reports whether another upload was committed in the place of an object whose offsets haven't expired.
 func competes(r *metadata.RemoteLog, s metadata.RemoteSegment) bool {
-	if r.Empty() || s.End <= r.Start {
+	if r == nil || s.End <= r.Start {
 		return false
+	}
+	if rivalMayHaveExpired(r, s) {
+		return true
 	}
 	if from := r.From(s.End - 1); len(from) > 0 && sameObject(from[0], s) {
 		return false
@@ -30,6 +33,12 @@ func competes(r *metadata.RemoteLog, s metadata.RemoteSegment) bool {
 		return cmp.Compare(listed.Version, version)
 	})
 	return found
+}
+
+// rivalMayHaveExpired reports whether the upload with an object's version may have left the remote log. It may have
+// had lower offsets than the object.
+func rivalMayHaveExpired(r *metadata.RemoteLog, s metadata.RemoteSegment) bool {
+	return r.Active() && r.Start > 0 && (r.Empty() || s.Version < r.Segments[0].Version)
 }
 
 // objectTombstone returns the tombstone that records the decision to discard one object of the cluster's directory.

@@ -133,6 +133,7 @@ func (a *reattachment) plan(ctx context.Context, tiered bool) error {
 			err = a.planExistingLog(ctx, id, existing[n], state)
 		default:
 			a.planStart(id, existing[n], state)
+			a.requireDescribedEnd(id, existing[n], state)
 		}
 		if err != nil {
 			return err
@@ -239,6 +240,17 @@ func (a *reattachment) planStart(id partitionID, info *metadata.PartitionInfo, d
 		a.op.Logs = append(a.op.Logs, metadata.AttachedLog{Partition: id.partition, OldLeaderEpoch: info.LeaderEpoch,
 			OldVersion: own.Version, Start: start})
 		a.done = append(a.done, fmt.Sprintf("%s-%d: the records below offset %d had expired", a.op.Name, id.partition, start))
+	}
+}
+
+// requireDescribedEnd reports a partition for which the other history has uploaded more, if those objects are all gone.
+func (a *reattachment) requireDescribedEnd(id partitionID, info *metadata.PartitionInfo, described logState) {
+	own := describeLog(info)
+	from := max(own.Start, own.End, described.Start)
+	reaches := func(s metadata.RemoteSegment) bool { return s.End >= described.End }
+	if from < described.End && !slices.ContainsFunc(a.f.recovery.stored[""][id], reaches) {
+		a.reject(id, "offsets %d to %d were uploaded, but their objects are missing. Put them back, or run kbroker tier "+
+			"discard if they are lost", from, described.End-1)
 	}
 }
 

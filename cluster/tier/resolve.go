@@ -369,7 +369,11 @@ func (m *Manager) discardUnexplained(ctx context.Context, action Action, f *find
 	for _, id := range f.topics() {
 		t, versions := f.img.TopicByID(id), map[int32]int64{}
 		for _, k := range f.disputed[id] {
-			if t != nil && partitionOf(f.img, k) == nil {
+			p := partitionOf(f.img, k)
+			if p != nil && rivalMayHaveExpired(p.Remote, k.Segment) { // a skipped version is then no evidence
+				tombstones = append(tombstones, objectTombstone(k))
+			}
+			if t != nil && p == nil {
 				tombstones = append(tombstones, partitionDir(k))
 			} else {
 				versions[k.Partition] = max(versions[k.Partition], k.Segment.Version+1)
