@@ -108,6 +108,8 @@ func (e *elections) mostComplete(logs []comparedLog) comparedLog {
 	}
 	all := logs
 	logs = slices.DeleteFunc(slices.Clone(all), func(l comparedLog) bool { return endsInAbandonedEpoch(l, all) })
+	all = slices.Clone(logs)
+	logs = slices.DeleteFunc(logs, func(l comparedLog) bool { return e.emptiedInAbandonedHistory(l, all) })
 	best := slices.MaxFunc(logs, better)
 	if e.hasFalseEpoch(best, logs) {
 		logs = slices.DeleteFunc(slices.Clone(logs), func(l comparedLog) bool { return l.broker == best.broker })
@@ -151,6 +153,27 @@ func endsInAbandonedEpoch(log comparedLog, logs []comparedLog) bool {
 		objections++
 	}
 	return objections >= 2
+}
+
+// emptiedInAbandonedHistory reports whether an empty log's end must not count. It has no epoch, so it may be from
+// before an unclean election that has given its deleted offsets to other records. That is assumed unless more
+// candidates have deleted those offsets than would lose records to it.
+func (e *elections) emptiedInAbandonedHistory(log comparedLog, logs []comparedLog) bool {
+	if log.End > log.Start || log.candidate && log.Verified ||
+		e.img.UncleanEpoch(e.partition.id, e.partition.partition) < 0 {
+		return false
+	}
+	var agree, lose int
+	for _, l := range logs {
+		switch {
+		case !l.candidate:
+		case l.Start >= log.Start:
+			agree++
+		case l.End > l.Start:
+			lose++
+		}
+	}
+	return lose > 0 && lose >= agree
 }
 
 // lostItsStart reports whether a log seems to have lost its first segments, and starts beyond the end of all other

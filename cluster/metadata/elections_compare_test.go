@@ -117,6 +117,22 @@ func TestComparison_electsTheMostCompleteLog(t *testing.T) {
 	}
 }
 
+func TestComparison_anEmptyLogMayBeFromBeforeAnUncleanElection(t *testing.T) {
+	empty := LogReport{LogPosition: LogPosition{Start: 35, End: 35, LastEpoch: -1}}
+	for second, leader := range map[LogReport]int32{logOf(4, 15): 2, logOf(-1, 0): 3, empty: 1} {
+		s := newReportingStage(t, "1,2,3 isr 1,2,3 leader 3 e4")
+		var err error
+		s.img, _, err = s.img.Apply(s.img.Index+1, []Record{ConfigRecord{uncleanEpochsOf(testID(1)), "0", new("4")}})
+		testkit.Check(t, err)
+		s.env.Observed.Absent = []int32{1, 2, 3}
+		s.restart(1, 2, 3)
+		s.apply(s.reports(1, empty), s.reports(2, second), s.reports(3, logOf(4, 15)))
+		if p := s.partition(); p.Leader != leader {
+			t.Errorf("with %+v: %+v", second, p)
+		}
+	}
+}
+
 func TestComparison_anyTwoOfAnISRThatWentDownTogetherAreEnough(t *testing.T) {
 	s := newReportingStage(t, "1,2,3 isr 1,2,3 leader 3 e4")
 	s.env.Observed.Absent = []int32{1, 2, 3}

@@ -105,6 +105,8 @@ func (p *Partition) replicaFetched(l *storage.Log, r ReplicaRead, w *wakeups) (R
 	diverging, err := compare(l, v, r.Offset, r.LastFetchedEpoch)
 	if diverging != nil {
 		err = p.mayAnnounceDivergence(l, *diverging)
+	} else if err == nil && p.mayStartInAbandonedHistory(s, v, r) {
+		diverging = &storage.EpochEnd{Epoch: -1, EndOffset: v.start}
 	}
 	if err != nil {
 		return ReadResult{}, err

@@ -3,6 +3,7 @@ package replica_test
 import (
 	"testing"
 
+	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage"
 )
@@ -50,4 +51,20 @@ func TestUnverifiedStart_a_leader_with_a_hole_does_not_make_a_follower_refetch_a
 	n.cfg.Compact = true
 	l.SetConfig(n.cfg)
 	wantErr(t, "compacted", errOf(n.p.ReadAsReplica(r)), storage.ErrDamaged)
+}
+
+func TestAnEmptyFollowerThatStartsLaterRefetchesAfterAnUncleanElection(t *testing.T) {
+	n := newNode(t).create(1, 1, 2)
+	n.setISR(1)
+	n.append(1, 5)
+	r := n.replicaRead(2, 3)
+	r.LogStart = 3
+	r.LastFetchedEpoch = -1
+	for unclean, end := range map[int32]*storage.EpochEnd{-1: nil, 0: {Epoch: -1}} {
+		n.host.UncleanEpoch = func(metadata.TopicID, int32) int32 { return unclean }
+		want(t, "diverging", testkit.Must(released(n.p.ReadAsReplica(r))).Diverging, end)
+	}
+	follower, _ := withUnverifiedStart(t)
+	testkit.Check(t, follower.p.Diverged(follower.info.LeaderEpoch, storage.EpochEnd{Epoch: -1}))
+	follower.wantOffsets(0, 0, 0)
 }
