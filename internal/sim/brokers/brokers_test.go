@@ -48,6 +48,7 @@ func TestBrokers_damage_in_rare_states(t *testing.T) {
 		827455: "a first voter without metadata whose readmission is interrupted",
 		830262: "a voter's older copy that ends just before its next registration",
 		863307: "a second voter with the longer log that takes itself for a learner",
+		865568: "a lost start that a delayed fetch response reveals",
 	} {
 		if r := (Config{Damage: AllDamage()}).simulation().Run(seed, nil); len(r.Violations) > 0 {
 			t.Errorf("seed %d, %s: %v", seed, state, r.Violations)

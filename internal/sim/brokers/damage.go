@@ -150,7 +150,8 @@ func (l *life) scrub() {
 		if r.log.NeedsRepair() && !replaceable && w.Chance(0.2) {
 			l.repair(r, info)
 		}
-		whole = whole && r.verified && !r.log.NeedsRepair() && slices.Contains(info.ISR, l.n.id) && len(info.ISR) >= minISR
+		whole = whole && r.verified && !r.log.NeedsRepair() && r.log.StartVerified() &&
+			slices.Contains(info.ISR, l.n.id) && len(info.ISR) >= minISR
 	}
 	if whole && !l.Dead {
 		w.Note("-- node %d is repaired", l.n.id)
