@@ -62,7 +62,8 @@ func (p program) restoreCommand() *cobra.Command {
 		"that holds all partitions.")
 	acceptFormerName(flags, "alone", "standalone")
 	flags.BoolVar(&f.keepExpired, "keep-expired", false, "Keep records that are older than retention.ms, by "+
-		"setting retention.ms=-1 on the restored topics. Topics from tiered storage also get retention.bytes=-1.")
+		"setting retention.ms=-1 on the restored topics that have a time limit. Topics from tiered storage always get "+
+		"it, and retention.bytes=-1 if they have a size limit.")
 	flags.BoolVar(&f.dropExpired, "drop-expired", false, "Restore even if some records are older than "+
 		"retention.ms. The broker deletes those records at startup.")
 	flags.BoolVar(&f.options.AcceptLoss, "accept-loss", false, "Restore even if some of the requested records are "+

@@ -27,3 +27,10 @@ func TestTiered_a_restore_shows_the_retention_and_the_latest_record_of_each_dire
 	refused(t, "latest record "+latest.Format(time.RFC3339), "restore", "--from-tiered-storage", store, "--data-dir",
 		t.TempDir())
 }
+
+func TestTiered_keep_expired_does_not_rely_on_a_broker_setting(t *testing.T) {
+	t.Parallel()
+	_, store := stoppedWithTier(t)
+	restored, _ := restoredFromTier(t, store, "--keep-expired", "--set", "log.retention.ms=-1")
+	says(t, run(t, "topic", "describe", "orders", "-b", restored.Addr), " retention.ms=-1")
+}

@@ -416,14 +416,16 @@ func (t *tieredPlanner) addTopic(topic *tier.RecoveredTopic) error {
 		return err
 	}
 	cfg := t.logConfig(topic.Name)
-	if !cfg.Delete || cfg.RetentionMillis < 0 {
-		return nil
-	}
-	if t.Expired == KeepExpired {
-		t.note("The restore set retention.ms=-1 on %s (was %d).", topic.Name, cfg.RetentionMillis)
+	expires := cfg.Delete && cfg.RetentionMillis >= 0
+	if t.Expired == KeepExpired { // even if the topic inherits -1, because the broker may be started without that setting
+		if expires {
+			t.note("The restore set retention.ms=-1 on %s (was %d).", topic.Name, cfg.RetentionMillis)
+		}
 		return t.apply([]metadata.Record{metadata.ConfigRecord{Resource: resource, Key: "retention.ms", Value: new("-1")}})
 	}
-	t.noteExpiring(topic.Name, op.Logs, cfg.RetentionMillis)
+	if expires {
+		t.noteExpiring(topic.Name, op.Logs, cfg.RetentionMillis)
+	}
 	return nil
 }
 
