@@ -372,7 +372,7 @@ func (n *Node) dropOldest(ctx context.Context, bytes int64,
 		if segments > 0 {
 			c.dropped.segments += segments
 			c.dropped.bytes += bytes
-			c.p.WakeAll()
+			c.p.OldestDeleted()
 			err = errors.Join(err, c.l.RemoveDeleted(math.MaxInt64)) // the next segment may wait long for the store
 		}
 		if err != nil && !errors.Is(err, storage.ErrClosed) {

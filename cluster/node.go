@@ -251,6 +251,7 @@ func New(cfg Config) *Node {
 	}
 	if n.replication = n.newReplication(); n.replication != nil {
 		n.Subscribe(n.followLeaders)
+		n.host.OnLocalDeletion = n.replication.Follow
 	}
 	return n
 }

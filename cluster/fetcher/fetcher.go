@@ -195,7 +195,8 @@ func New(cfg Config) *Fetcher {
 }
 
 // Follow starts to replicate a partition from position at, the end of the local log. If the partition is already
-// followed, its position is reset only if the leader epoch has changed or the partition has failed.
+// followed, its position is reset only if the leader epoch has changed or the partition has failed. A higher log start
+// offset is always passed on to the leader.
 func (f *Fetcher) Follow(p *replica.Partition, at replica.FollowerPosition, throttled bool) {
 	f.follow(p.Name(), p.TopicID(), positionOf(at), throttled)
 }
@@ -232,6 +233,12 @@ func (f *Fetcher) follow(tp storage.TopicPartition, topic metadata.TopicID, at p
 		f.partitions[key] = p
 	case f.Follows(key, at.leaderEpoch):
 		p.throttled = throttled
+		if at.offset == p.at.offset && at.logStart > p.at.logStart {
+			p.at.logStart = at.logStart
+			if p.state == followedRequested {
+				f.markChanged(p)
+			}
+		}
 		return
 	}
 	p.throttled, p.at, p.failures, p.since = throttled, at, 0, 0

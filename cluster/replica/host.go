@@ -51,6 +51,8 @@ type Host struct {
 	// OnRoleChange, if set, is called when this node may have gained or lost the leadership of the partition, or the set
 	// of followers may have changed. No lock is held.
 	OnRoleChange func(p *Partition)
+	// OnLocalDeletion, if set, is called when this replica has deleted its oldest segments. No lock is held.
+	OnLocalDeletion func(p *Partition)
 	// HasLease reports whether this node holds a lease: the controller's promise not to fence it for missed heartbeats
 	// yet. Without a lease, the node doesn't serve clients as a leader. HasLease is nil for a standalone node.
 	HasLease func() bool

@@ -95,10 +95,19 @@ func (p *Partition) retain(apply func(*storage.Log) (segments int, err error)) i
 	before := l.LogStartOffset()
 	segments, err := apply(l)
 	if l.LogStartOffset() != before {
-		p.WakeAll()
+		p.OldestDeleted()
 	}
 	if err != nil && p.state.Load().err == nil {
 		p.fail(l, err) // the log has already logged the error
 	}
 	return segments
+}
+
+// OldestDeleted must be called after the log's oldest segments were deleted. A follower tells its leader, which would
+// otherwise count on this copy of their records until the next append.
+func (p *Partition) OldestDeleted() {
+	p.WakeAll()
+	if p.host.OnLocalDeletion != nil {
+		p.host.OnLocalDeletion(p)
+	}
 }

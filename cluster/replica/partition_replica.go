@@ -96,6 +96,7 @@ func (p *Partition) replicaFetched(l *storage.Log, r ReplicaRead, w *wakeups) (R
 	result := ReadResult{Records: noRecords(r.Offset)}
 	if r.Offset >= v.start && r.Offset < v.localStart {
 		result.HighWatermark, result.LastStableOffset, result.LogStartOffset = v.highWatermark, -1, v.start
+		p.recordFollowerStart(r)
 		return result, ErrOffsetMovedToTieredStorage
 	}
 	compare := divergence

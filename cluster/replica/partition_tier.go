@@ -94,6 +94,15 @@ type FollowerStart struct {
 	InSync bool
 }
 
+// recordFollowerStart notes where the log of a follower starts that can't fetch from this leader's local log.
+func (p *Partition) recordFollowerStart(r ReplicaRead) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if m := p.leader.member(r.ReplicaID); m != nil {
+		m.start = r.LogStart
+	}
+}
+
 // FollowerStarts describes the followers whose data directory works. It returns nil unless this node is the leader.
 func (p *Partition) FollowerStarts() (starts []FollowerStart) {
 	p.mu.Lock()

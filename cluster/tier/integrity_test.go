@@ -27,14 +27,17 @@ func TestLeavingOffsets(t *testing.T) {
 	for name, c := range map[string]struct {
 		removed replica.FollowerStart
 		objects int
+		running bool
 		unknown bool
 	}{
 		"has older records":   {removed: replica.FollowerStart{Offset: 9}, objects: 2},
 		"has the same":        {removed: replica.FollowerStart{Offset: 15}},
 		"is dead":             {removed: replica.FollowerStart{Offset: -1}},
+		"has just started":    {removed: replica.FollowerStart{Offset: -1}, running: true, unknown: true},
 		"has not fetched yet": {removed: replica.FollowerStart{Offset: -1, InSync: true}, unknown: true},
 	} {
-		leaving, known := leavingOffsets([]int32{0}, []replica.FollowerStart{c.removed, {ID: 1, Offset: 15}})
+		leaving, known := leavingOffsets([]int32{0}, []replica.FollowerStart{c.removed, {ID: 1, Offset: 15}},
+			func(int32) bool { return c.running })
 		if known == c.unknown || len(overlapping(remote, leaving)) != c.objects {
 			t.Errorf("the removed replica %s: got %+v, %v", name, leaving, known)
 		}

@@ -15,13 +15,15 @@ import (
 // The controller therefore leaves its last step to the leader, which first checks the objects of those records.
 
 // leavingOffsets returns the offsets that only the replicas which are being removed have on disk. starts includes the
-// leader. It returns false until the log start offsets of all in-sync replicas are known. A replica that has never
-// fetched from this leader doesn't count, because a dead broker must be removable.
-func leavingOffsets(removing []int32, starts []replica.FollowerStart) (leaving storage.OffsetRange, known bool) {
+// leader. It returns false until the log start offsets of all replicas are known that are in sync or on a running
+// broker. Another one that has never fetched from this leader doesn't count, because a dead broker must be removable.
+func leavingOffsets(
+	removing []int32, starts []replica.FollowerStart, running func(broker int32) bool,
+) (leaving storage.OffsetRange, known bool) {
 	leaving = storage.OffsetRange{Start: math.MaxInt64, End: math.MaxInt64}
 	for _, r := range starts {
 		switch {
-		case r.Offset < 0 && r.InSync:
+		case r.Offset < 0 && (r.InSync || running(r.ID)):
 			return leaving, false
 		case r.Offset < 0:
 		case slices.Contains(removing, r.ID):
@@ -95,7 +97,10 @@ func (m *Manager) completeReassignment(ctx context.Context, p *replica.Partition
 	}
 	own := replica.FollowerStart{ID: info.Leader, Offset: l.LogStartOffset(), InSync: true}
 	starts := append(p.FollowerStarts(), own)
-	leaving, known := leavingOffsets(info.Removing, starts)
+	leaving, known := leavingOffsets(info.Removing, starts, func(id int32) bool {
+		b := img.Broker(id)
+		return b != nil && b.Active()
+	})
 	if !known || len(starts) < len(info.ISR) {
 		return nil
 	}

@@ -102,6 +102,35 @@ func TestCorruptObject_a_follower_that_returns_keeps_the_last_copy(t *testing.T)
 	})
 }
 
+// An idle follower has to report what it deletes, and one that can't catch up has to report what it keeps.
+func TestCorruptObject_a_reassignment_keeps_the_last_copy_on_a_follower(t *testing.T) {
+	for name, newLeader := range map[string]bool{"the same leader": false, "a new leader": true} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w := newWorld(t, 1)
+				w.move(1, 2, 3)
+				values := w.fill(w.client(), "a", 20)
+				testkit.Check(t, w.Stop(3))
+				values = append(values, w.fill(w.client(), "b", 20)...)
+				w.shortenLocalRetention()
+				w.corruptFirstObject()
+				testkit.Check(t, w.Start(t.Context(), 3))
+				w.wantLastCopy(3)
+				if newLeader {
+					leader := int(w.info(0).Leader)
+					testkit.Check(t, w.Stop(leader))
+					testkit.Check(t, w.Start(t.Context(), leader))
+				}
+				testkit.Check(t, w.reassign(0, 1, 2))
+				w.wantLastCopy(3)
+				w.acceptLoss(3)
+				w.awaitInSync(0, 1, 2)
+				w.wantRecords(values)
+			})
+		})
+	}
+}
+
 // The follower has no segment that ends where the object does, and so no producer snapshot there.
 func TestCorruptObject_its_replacement_keeps_the_producer_state(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
