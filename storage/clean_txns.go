@@ -48,7 +48,7 @@ func (c *cleanedTxns) advanceTo(offset int64) {
 		if c.aborted == nil {
 			c.aborted = map[int64]*abortedTxnState{}
 		}
-		if c.aborted[t.ProducerID] == nil {
+		if earlier := c.aborted[t.ProducerID]; earlier == nil || earlier.LastOffset < t.FirstOffset {
 			c.aborted[t.ProducerID] = &abortedTxnState{AbortedTxn: t}
 		}
 	}
@@ -61,7 +61,7 @@ func (c *cleanedTxns) onDataBatch(h *batch.Header) bool {
 	if !h.IsTransactional() {
 		return false
 	}
-	if t := c.aborted[h.ProducerID]; t != nil {
+	if t := c.aborted[h.ProducerID]; t != nil && h.BaseOffset < t.LastOffset { // its marker may have been lost
 		t.seen = true
 		return true
 	}

@@ -164,3 +164,17 @@ func TestClean_COMPACT_08_the_last_batch_of_each_producer_stays(t *testing.T) {
 	l.want(want...)
 	check()
 }
+
+func TestClean_an_aborted_transaction_ends_even_if_its_marker_is_lost(t *testing.T) {
+	var txns cleanedTxns
+	txns.add([]AbortedTxn{{ProducerID: 1, FirstOffset: 0, LastOffset: 1}, {ProducerID: 1, FirstOffset: 4, LastOffset: 5}})
+	l := openClean(t, cleanConfig())
+	l.send(send{records: []kv{{"a", "1"}}, pid: 1, txn: true})
+	h := testkit.Must(batch.ParseHeader(testkit.Must(l.ReadIntact(OffsetRange{End: 1}, 1<<10)).Records))
+	for i, aborted := range []bool{true, false, true} {
+		h.BaseOffset = int64(2 * i)
+		if got := txns.onDataBatch(&h); got != aborted {
+			t.Errorf("offset %d counts as aborted: %v", h.BaseOffset, got)
+		}
+	}
+}

@@ -161,8 +161,8 @@ func (r *run) printRecovery() {
 	if r.recoversCluster() {
 		risks = append(risks, "records that were acknowledged with acks=1, and not replicated yet",
 			"records that the only surviving in-sync replica has lost without a trace, as an older copy of its disk has",
-			fmt.Sprintf("records and changes that the cluster accepted without these nodes, after metadata offset %d",
-				img.Index))
+			fmt.Sprintf("records that the cluster accepted without these nodes, and changes after metadata offset %d, "+
+				"such as a longer retention", img.Index))
 	}
 	if slices.ContainsFunc(r.sources, func(s *source) bool { return !s.Clean && len(s.Partitions) > 0 }) {
 		risks = append(risks, "the latest records, if a source ran with --durability os and its machine lost power")
