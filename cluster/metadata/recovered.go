@@ -14,6 +14,8 @@ type Recovery struct {
 	// ClusterID and NodeID identify the new broker.
 	ClusterID string
 	NodeID    int32
+	// Survivor is the former broker whose log configs the new one gets, if no broker had its ID.
+	Survivor int32
 	// Formation tells the recovered cluster apart from the lost one; see Image.Formation.
 	Formation string
 	// Topics holds the configs and the lowest new leader epochs of every topic in the image.
@@ -30,6 +32,9 @@ func (i *Image) Recovered(r Recovery) (*Image, error) {
 	records := []Record{ClusterRecord{ClusterID: r.ClusterID}, FormationRecord(r.Formation),
 		BrokerRecord{BrokerInfo{ID: r.NodeID, Epoch: int64(index)}},
 		ProducerIDsRecord{Next: max(i.NextProducerID, r.NextProducerID)}}
+	if i.Broker(r.NodeID) == nil {
+		records = append(records, i.inheritedLogConfigs(r)...)
+	}
 	epochs := map[TopicID][]int32{}
 	for _, t := range r.Topics {
 		epochs[t.ID] = t.LeaderEpochs
@@ -60,12 +65,26 @@ func (i *Image) Recovered(r Recovery) (*Image, error) {
 	return recovered, err
 }
 
+// inheritedLogConfigs keeps a survivor that changes its ID from falling back to a shorter retention.
+func (i *Image) inheritedLogConfigs(r Recovery) (records []Record) {
+	own := ConfigResource{Type: ResourceBroker, Name: strconv.Itoa(int(r.NodeID))}
+	former := i.Configs(ConfigResource{Type: ResourceBroker, Name: strconv.Itoa(int(r.Survivor))})
+	for _, key := range sortedKeys(former) {
+		if isLogConfig(key) {
+			records = append(records, ConfigRecord{Resource: own, Key: key, Value: new(former[key])})
+		}
+	}
+	return records
+}
+
+func isLogConfig(key string) bool { return strings.HasPrefix(key, "log.") }
+
 // forRecovery returns the records that replace a config record in the metadata of a recovered broker.
 func (r ConfigRecord) forRecovery(nodeID int32) []Record {
 	switch resource := r.Resource; {
 	case resource.Type == resourceTiering && resource != tieringNodes:
 		return []Record{r}
-	case resource.Type == ResourceBroker && strings.HasPrefix(r.Key, "log."):
+	case resource.Type == ResourceBroker && isLogConfig(r.Key):
 		// A broker that takes a lost one's ID must not fall back to a shorter retention.
 	case resource.Type == ResourceBroker && resource.Name != "" &&
 		(resource.Name != strconv.Itoa(int(nodeID)) || r.Key == cordonedLogDirs):

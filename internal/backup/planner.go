@@ -258,6 +258,10 @@ func (pl *planner) finish() (*metadata.Image, error) {
 	if len(rejected) > 0 {
 		return nil, &LossError{Differences: rejected, Summary: "nothing was restored: " + strings.Join(remedies, ". Also, ")}
 	}
+	for _, losses := range byBackup(pl.backup.Losses) {
+		pl.note("Backup %s has records that the cluster had lost by the time of this one, such as %v of %v.",
+			losses[0].Backup, losses[0].Offsets, losses[0].PartitionID)
+	}
 	pl.noteExpiringOffsets()
 	pl.noteTiering()
 	return pl.restoredImage()

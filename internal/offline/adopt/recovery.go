@@ -129,7 +129,8 @@ func (r *run) seedMetadata() error {
 	if r.image.ClusterID == "" {
 		op := r.operation(r.topics)
 		img, err := r.ownImage().Recovered(metadata.Recovery{ClusterID: r.manager.ClusterID(), NodeID: r.o.NodeID,
-			Formation: r.recoveredFormation(), Topics: op.Topics, NextProducerID: op.NextProducerID})
+			Formation: r.recoveredFormation(), Topics: op.Topics, NextProducerID: op.NextProducerID,
+			Survivor: r.survivingBroker()})
 		if err != nil {
 			return fmt.Errorf("recovering the metadata: %w", err)
 		}
@@ -146,6 +147,16 @@ func (r *run) seedMetadata() error {
 		}
 	}
 	return nil
+}
+
+// survivingBroker returns the node ID of the first source that has partitions, or -1.
+func (r *run) survivingBroker() int32 {
+	for _, s := range r.sources {
+		if len(s.Partitions) > 0 {
+			return s.NodeID
+		}
+	}
+	return -1
 }
 
 // printRecovery prints what a recovery keeps, and what it may lose.

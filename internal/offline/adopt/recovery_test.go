@@ -73,6 +73,16 @@ func TestRecovery_takes_the_most_complete_replica_and_the_metadata(t *testing.T)
 	}
 }
 
+func TestRecovery_under_a_new_ID_keeps_the_brokers_retention(t *testing.T) {
+	fsys := vfs.NewMem(vfs.MemOptions{})
+	source := survivor(t, fsys, 4, 3, 4)
+	_, _, err := adoptAll(t, fsys, func(o *Options) { o.From, o.NodeID = []string{source}, 9 })
+	testkit.Check(t, err)
+	if got := ourImage(t, fsys).Layers(nil, 9, "").Broker; got["log.retention.ms"] != "-1" {
+		t.Errorf("the broker has the configs %v", got)
+	}
+}
+
 func TestRecovery_from_a_replica_that_was_not_in_sync_must_be_accepted(t *testing.T) {
 	fsys := vfs.NewMem(vfs.MemOptions{})
 	dir := survivor(t, fsys, 3, 5, 1, 2)
