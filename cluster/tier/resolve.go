@@ -279,8 +279,8 @@ func (m *Manager) describeFindings(f *findings, report *Report) {
 		problem("%s-%d: %s. kbroker tier discard deletes them", f.topicName(k.Topic), k.Partition, describeConflicting(keys))
 	})
 	eachPartition(f.superseded, func(k metadata.RemoteKey, objects string) {
-		problem("%s-%d: this cluster doesn't use %s. They are failed uploads, or the copy's. kbroker tier discard deletes "+
-			"them", f.topicName(k.Topic), k.Partition, objects)
+		problem("%s-%d: this cluster doesn't use %s. They are failed uploads, or have the other history's records. "+
+			"kbroker tier discard deletes them", f.topicName(k.Topic), k.Partition, objects)
 	})
 	eachPartition(unaccepted(f.img, f.missing), func(k metadata.RemoteKey, objects string) {
 		problem("%s-%d: the store lacks %s. Put them back, or run kbroker tier accept-loss if they are lost",
@@ -355,6 +355,9 @@ func (m *Manager) discardUnexplained(ctx context.Context, action Action, f *find
 		tombstones = append(tombstones, objectTombstone(k))
 	}
 	discarded := slices.Concat(f.conflicting, f.superseded)
+	if f.awaitsResumption() { // a deletion after a rollback may cover objects that were unexplained until then
+		discarded = append(discarded, m.forecast(f).unconfirmedGarbage()...)
+	}
 	for _, id := range f.topics() {
 		discarded = append(discarded, f.disputed[id]...)
 	}

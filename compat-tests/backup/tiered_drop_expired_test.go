@@ -98,3 +98,13 @@ func TestTiered_reattaching_deletes_objects_at_once_only_with_drop_expired(t *te
 	run(t, "tier", "reattach", "--drop-expired", "--http", b.HTTP)
 	awaitNoObjects(t, store)
 }
+
+func TestTiered_discarding_spares_a_restored_topic_that_was_deleted_after_the_rollback(t *testing.T) {
+	t.Parallel()
+	b, store := stoppedWithTier(t)
+	b = rollBackRaisedRetention(t, b, store)
+	run(t, "topic", "delete", "orders", "--broker", b.Addr)
+	restoredFromTier(t, store)
+	awaitDescribed(t, store, `"Origin"`, `"never"`)
+	refused(t, "Delete its topic orders first", "tier", "discard", "--http", b.HTTP)
+}
