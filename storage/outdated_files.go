@@ -43,7 +43,11 @@ func (l *Log) lastEpochIsWrong(last int32) bool {
 		last = l.BatchEpoch(v.leo - 1)
 	}
 	e := entries[len(entries)-1]
-	return last >= 0 && last != e.Epoch && l.BatchEpoch(max(e.StartOffset, v.start)) == last
+	if last < 0 || last == e.Epoch {
+		return false
+	}
+	first := l.BatchEpoch(max(e.StartOffset, v.start))
+	return first >= 0 && first <= last && first != e.Epoch
 }
 
 // lastIndexedTxns caches the offset of the last entry in the transaction index file of each segment.

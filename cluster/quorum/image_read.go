@@ -18,9 +18,8 @@ import (
 // ReadImage returns the image that results from a node's metadata log, or an empty image if there is no log. The node
 // must not be running. ReadImage works on a copy in memory and changes nothing.
 func ReadImage(fsys vfs.FS, metadataDir string, nodeID int32) (*metadata.Image, error) {
-	const dir = "/metadata"
-	dirPath := path.Join(metadataDir, MetadataTopic+"-0")
-	files, err := fsys.ReadDir(dirPath)
+	dir := path.Join(metadataDir, MetadataTopic+"-0") // the copy has this path too, because errors name it
+	files, err := fsys.ReadDir(dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return &metadata.Image{}, nil
 	}
@@ -35,7 +34,7 @@ func ReadImage(fsys vfs.FS, metadataDir string, nodeID int32) (*metadata.Image, 
 		if f.IsDir() {
 			continue
 		}
-		b, err := vfs.ReadFile(fsys, path.Join(dirPath, f.Name()), MaxStoredFileBytes)
+		b, err := vfs.ReadFile(fsys, path.Join(dir, f.Name()), MaxStoredFileBytes)
 		if err == nil {
 			err = writeWholeFile(mem, path.Join(dir, f.Name()), b)
 		}

@@ -155,6 +155,9 @@ func (p *Partition) uncleanElectionSince(epoch int32) bool {
 	if p.host.UncleanEpoch == nil {
 		return true
 	}
+	if epoch > p.LeaderEpoch() { // it is corrupt, and no comparison would count this log or end its conflict
+		epoch = -1
+	}
 	if c := p.conflict.Load(); c != nil {
 		epoch = min(epoch, c.leaderEpoch)
 	}

@@ -96,6 +96,15 @@ func TestAFollowerRefetchesWhatTheRecordsOfAnUncleanElectionMayHaveSuperseded(t 
 	}
 }
 
+func TestAFollowerWithAnImpossibleEpochYieldsToAnUncleanElection(t *testing.T) {
+	n := newFollower(t)
+	testkit.Must(n.p.OpenedLog().AppendAsFollower(0, stored(4, 1500)))
+	testkit.Check(t, n.p.Replicated(1, nil, 5, 0))
+	n.host.UncleanEpoch = func(metadata.TopicID, int32) int32 { return 2 }
+	n.elect(2)
+	testkit.Check(t, n.p.Diverged(2, storage.EpochEnd{Epoch: 0, EndOffset: 1}))
+}
+
 func TestALogWithoutALeaderIsReportedOnceToEachController(t *testing.T) {
 	n, reporter := newFollower(t), replica.NewReporter(1, replica.ShutdownRecord{}, 10)
 	n.elect(-1)

@@ -6,6 +6,8 @@ import (
 
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage"
+	"github.com/kbroker/kbroker/storage/batch"
+	"github.com/kbroker/kbroker/storage/batch/batchtest"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
@@ -96,5 +98,20 @@ func TestReplica_the_directory_of_a_deleted_topic_is_set_aside_without_partition
 	testkit.Check(t, fsys.Remove("/data/"+tp.String()+"/partition.metadata"))
 	if l := testkit.Must(openReplicated(t, fsys).OpenKnown(tp, storage.TopicID{9, 9}, cfg)); l.LogEndOffset() != 0 {
 		t.Errorf("%v has the records of the deleted topic", tp)
+	}
+}
+
+func TestReplica_a_last_epoch_that_no_batch_has_is_rebuilt(t *testing.T) {
+	fsys := vfs.NewMem(vfs.MemOptions{})
+	m := openReplicated(t, fsys)
+	l := openIn(t, m, testConfig())
+	for epoch := range int32(3) {
+		testkit.Must(l.AppendAsLeader(storage.LeaderAppend{LeaderEpoch: epoch,
+			Batch: batchtest.Parse(batch.NewBuilder().Append(0, nil, nil).Build())}))
+	}
+	testkit.Check(t, m.Close())
+	testkit.Check(t, vfs.WriteFile(fsys, l.Dir()+"/leader-epoch-checkpoint", []byte("0\n2\n0 0\n1500 1\n"), true))
+	if l := openIn(t, openReplicated(t, fsys), testConfig()); l.EpochOf(1) != 1 || l.LatestEpoch() != 2 {
+		t.Errorf("the epochs are %d and %d", l.EpochOf(1), l.LatestEpoch())
 	}
 }
