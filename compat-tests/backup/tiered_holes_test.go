@@ -74,3 +74,11 @@ func TestTiered_a_backup_keeps_an_outcome_whose_marker_is_lost(t *testing.T) {
 		})
 	}
 }
+
+func TestTiered_a_backup_saves_the_records_before_a_local_hole(t *testing.T) {
+	t.Parallel()
+	b, _ := stoppedWithTier(t)
+	testkit.Check(t, os.Truncate(filepath.Join(b.Dir, "orders-0", "00000000000000000004.log"), 0))
+	b.Restart(t)
+	says(t, run(t, "backup", t.TempDir(), "--accept-loss", "--http", b.HTTP), "offset 4 could not be read")
+}

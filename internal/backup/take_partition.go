@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -174,6 +175,9 @@ func (t *taker) copyRecords(ctx context.Context, p *partition, round int) error 
 	c, restarts := newPartitionCopy(p), 0
 	for !c.done() {
 		r, err := t.readThrottled(ctx, c.request())
+		if _, unavailable := errors.AsType[*UnavailableError](err); unavailable && t.AcceptLoss {
+			return cmp.Or(t.addChunk(ctx, p, buffer), err)
+		}
 		if err != nil {
 			return err
 		}

@@ -40,6 +40,9 @@ func (s *Service) readTiered(p *replica.Partition, l *storage.Log, r ReadRequest
 	case errors.Is(err, replica.ErrRemoteUnavailable) && s.isUnreadable(p, r.Offset):
 		resp.Corrupt, resp.BadObject = err.Error(), true
 		return resp, nil
+	case errors.Is(err, storage.ErrCorruptMessage):
+		resp.Corrupt = err.Error()
+		return resp, nil
 	case err != nil:
 		return resp, fmt.Errorf("%v: %w", r.PartitionID, err)
 	}
