@@ -31,6 +31,16 @@ func (l *Log) recordStartLater(start logStart) {
 	l.manifest.markChanged()
 }
 
+// ignoreUnfoundedStart keeps a cluster's only replica from deleting records on the word of the checkpoint file alone.
+// No other replica could correct that start.
+func (l *Log) ignoreUnfoundedStart(f *dirListing, o *OpenOptions) {
+	if o.OnlyCopy && o.ExpectManifest && !f.hasManifest && f.start.offset > 0 && !l.epochsStartAt(f.start.offset) {
+		l.logger.Warn("ignoring a checkpointed log start offset that no deletion explains", "partition", l.name,
+			"start", f.start.offset)
+		f.start = logStart{}
+	}
+}
+
 // loadStart compares the offset at which an opened log starts with the one that was stored.
 func (l *Log) loadStart(found int64, f *dirListing, o *OpenOptions) {
 	switch {

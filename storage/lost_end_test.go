@@ -62,3 +62,14 @@ func TestLostEnd_is_repaired_by_putting_the_file_back(t *testing.T) {
 	defer l.Discard()
 	wantEqual(t, "offset reached", testkit.Must(readUntilError(t, l, 0)), o.RecoveryPoint)
 }
+
+func TestOnlyCopy_ignores_a_log_start_offset_that_only_the_checkpoint_has(t *testing.T) {
+	fsys, o := closedOnlyCopy(t, false)
+	l := openTest(t, fsys, DefaultLogConfig(), o)
+	l.Discard()
+	testkit.Check(t, l.removeManifest())
+	o.ExpectManifest, o.LogStart = true, o.RecoveryPoint+1
+	l = openTest(t, fsys, DefaultLogConfig(), o)
+	defer l.Discard()
+	wantEqual(t, "log start offset", l.LogStartOffset(), 0)
+}

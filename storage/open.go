@@ -227,6 +227,7 @@ func (l *Log) load(id TopicID, o *OpenOptions) error {
 		f.start = logStart{offset: o.LogStart}
 		f.hasManifest = false
 	}
+	l.ignoreUnfoundedStart(&f, o)
 	if l.manifest.replica {
 		if err := l.checkPartitionMarks(f.partitionMarks, o.StoredID); err != nil {
 			return err
@@ -460,6 +461,9 @@ func (l *Log) findEnd(v *view, f *dirListing, recoveryPoint int64) error {
 	}
 	if w.err != nil {
 		return w.err
+	}
+	if v.leo <= s.base {
+		return fmt.Errorf("%w: segment %d ends at offset %d", ErrInvalidBatch, s.base, v.leo)
 	}
 	s.maxTime.Store(&largest)
 	f.lastEpoch = w.header.LeaderEpoch

@@ -73,6 +73,17 @@ func (r Records) Copy() ([]byte, error) {
 	return b, nil
 }
 
+// MayBeTransactional reports whether a batch belongs to a transaction, or can't be read.
+func (r Records) MayBeTransactional() bool {
+	b, err := r.Copy()
+	for h := range batch.EachHeader(b) {
+		if h.IsTransactional() {
+			return true
+		}
+	}
+	return err != nil
+}
+
 // verifiedBatch is a batch whose header and checksum are valid.
 type verifiedBatch struct {
 	batch.Header

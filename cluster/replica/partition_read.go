@@ -174,6 +174,9 @@ func (p *Partition) read(l *storage.Log, v view, r *ReadRequest) (result ReadRes
 	result.Records = records
 	if r.Isolation == ReadCommitted && records.Bytes > 0 {
 		aborted, err := l.AbortedTxns(offset, records.Next)
+		if errors.Is(err, storage.ErrDamaged) && !records.MayBeTransactional() {
+			err = nil // the outcomes that a later hole hides don't concern these records
+		}
 		if err != nil {
 			records.Release()
 			return ReadResult{}, p.Reason(l, err)

@@ -234,6 +234,7 @@ func TestOnlyReplica_reports_its_lost_end_and_reuses_no_offset(t *testing.T) {
 	testkit.Check(t, os.Truncate(filepath.Join(bad.Dir, "t-0", "00000000000000000010.log"), 0))
 	proc.StartTogether(t, bad)
 	testkit.Eventually(t, timeout, func() error { return run(t, bad, false, "cluster status", "t-0 is damaged") })
+	wantRecords(t, c.Addrs(), "t", keys[:10])
 	next := record("t", records)
 	testkit.Produce(t, client(t, c.Addrs()), next)
 	if next.Offset != records {
@@ -292,6 +293,19 @@ func logBytes(t *testing.T, b *proc.Broker) (n int64) {
 		}
 	}
 	return n
+}
+
+func TestActiveSegment_with_a_wrong_name_is_repaired(t *testing.T) {
+	t.Parallel()
+	c := proc.StartCluster(t, proc.ClusterConfig{Nodes: 3})
+	keys := fill(t, c.Addrs(), "t", 3)
+	bad := c.Nodes[0]
+	bad.Stop()
+	prefix := filepath.Join(bad.Dir, "t-0", "00000000000000000")
+	testkit.Check(t, os.Rename(prefix+"010.log", prefix+"900.log"))
+	proc.StartTogether(t, bad)
+	testkit.Eventually(t, timeout, func() error { return run(t, bad, true, "cluster scrub") })
+	wantRecords(t, c.Addrs(), "t", keys)
 }
 
 func TestCorruptLeaderEpoch_is_repaired(t *testing.T) {
