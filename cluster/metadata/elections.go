@@ -366,8 +366,10 @@ func (e *elections) removeFromISR(p *PartitionInfo, broker int32) {
 	}
 }
 
-// leaderless returns the records that elect leaders for partitions without one, where possible.
-func (e *elections) leaderless() (records []Record) {
+// leaderless returns the records that elect leaders for partitions without one, where possible. It is called when a
+// broker has returned, so it also deposes the damaged leaders that this broker may replace.
+func (e *elections) leaderless() []Record {
+	records := e.deposeDamagedLeaders()
 	for t, n := range e.img.partitionsWhere(func(p *PartitionInfo) bool { return p.Leader == noBroker }) {
 		records = e.change(records, t, n, electAny, noLosses(), func(*PartitionInfo) {})
 	}

@@ -146,11 +146,29 @@ func (op ReportLogs) Decide(img *Image, env Env) (Decision, error) {
 // wonBeforeItsDamageShowed reports whether a leader would have lost the comparison of logs with the damage that it now
 // reports. That may lie in uncommitted records, which no other replica could repair or fetch past.
 func (e *elections) wonBeforeItsDamageShowed(p *PartitionInfo, leader LogReport) bool {
-	return leader.Damaged && len(p.ISR) == 1 && slices.ContainsFunc(p.LastKnownELR, func(id int32) bool {
+	if !leader.Damaged || leader.LeaderEpoch != p.LeaderEpoch || len(p.ISR) != 1 {
+		return false
+	}
+	return slices.ContainsFunc(unionIDs(p.ELR, p.LastKnownELR), func(id int32) bool {
 		r, ok := e.env.Observed.report(e.img, id, changedPartition{id: leader.TopicID, partition: leader.Partition})
-		readable := ok && !r.Unreadable && r.LastEpoch <= r.LeaderEpoch
-		return readable && e.present(p, id) && !r.Damaged && r.End >= leader.HighWatermark
+		better := !r.Unreadable && r.LastEpoch <= r.LeaderEpoch && !r.Damaged && r.End >= leader.HighWatermark
+		// A candidate that was down at the election reports only in the next comparison.
+		return e.present(p, id) && (ok && better || !ok && !e.env.Observed.older(id))
 	})
+}
+
+// deposeDamagedLeaders returns the records that repeat the comparison of logs wherever wonBeforeItsDamageShowed.
+func (e *elections) deposeDamagedLeaders() (records []Record) {
+	for t, n := range e.img.partitionsWhere(func(p *PartitionInfo) bool {
+		return p.Leader != noBroker && len(p.ELR)+len(p.LastKnownELR) > 0
+	}) {
+		p := t.Partitions[n]
+		r, _ := e.env.Observed.report(e.img, p.Leader, changedPartition{id: t.ID, partition: n})
+		if e.wonBeforeItsDamageShowed(p, r) {
+			records = append(records, PartitionRecord{TopicID: t.ID, Partition: n, PartitionInfo: p.inDispute(p.Leader)})
+		}
+	}
+	return records
 }
 
 // inDispute returns the state of a partition after a follower has reported that the leader is missing committed
