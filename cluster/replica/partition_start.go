@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"fmt"
 	"slices"
 
 	"github.com/kbroker/kbroker/storage"
@@ -29,10 +30,28 @@ func (p *Partition) compareStartWithFollower(l *storage.Log, s *partitionState, 
 	start := l.LogStartOffset()
 	hasEarlier := r.LogStart < start && r.Offset >= start
 	agrees := r.LogStart >= start && slices.Contains(s.info.ISR, r.ReplicaID)
-	if !hasEarlier && !agrees {
-		return nil
+	if hasEarlier || agrees {
+		return p.compareStart(l, r.LogStart)
 	}
-	return p.compareStart(l, r.LogStart)
+	if r.Offset < start && s.remote() == nil && p.expectsBetterWitness(s, r.ReplicaID) {
+		return errStartUnverified
+	}
+	return nil
+}
+
+// errStartUnverified delays a follower that would drop its log to restart at its leader's start.
+var errStartUnverified = fmt.Errorf("%w: its log start offset is not verified yet", ErrNotLeader)
+
+// expectsBetterWitness reports whether a running follower has all committed records, unlike the given one.
+func (p *Partition) expectsBetterWitness(s *partitionState, follower int32) bool {
+	complete := slices.Concat(s.info.ISR, s.info.ELR, s.info.LastKnownELR)
+	if p.host.Broker == nil || slices.Contains(complete, follower) {
+		return false
+	}
+	return slices.ContainsFunc(complete, func(id int32) bool {
+		b := p.host.Broker(id)
+		return id != p.host.NodeID && b != nil && b.Active() && !slices.Contains(s.info.Offline, id)
+	})
 }
 
 // mayStartInAbandonedHistory reports whether a follower may have deleted offsets that an unclean election has since
