@@ -329,6 +329,19 @@ func TestDamagedReplica_isRepairedBeforeAReassignmentRemovesTheOthers(t *testing
 	s.must(s.reports(1, LogReport{Scrubbed: true}), "1 isr 1 leader 1 e5")
 }
 
+func TestLastCopy_isVerifiedBeforeAReassignmentIsCancelledOrReversed(t *testing.T) {
+	for _, target := range [][]int32{nil, {1}} {
+		s := newReportingStage(t, "1,2,3 isr 1,2 leader 1 e4")
+		s.partition().Adding = []int32{2, 3}
+		s.apply(AlterReassignments{Topics: []TopicReassignment{{Topic: s.img.TopicByID(testID(1)).Name,
+			Partitions: []Reassignment{{Replicas: target}}}}})
+		if p := s.partition(); p.LastCopy() != 1 || len(p.ISR) != 2 {
+			t.Fatalf("with the target %v: %+v", target, p)
+		}
+		s.must(s.reports(1, LogReport{Scrubbed: true}), "1 isr 1 leader 1 e5")
+	}
+}
+
 func TestDamagedReplica_thatWonAComparisonIsComparedAgain(t *testing.T) {
 	s := newReportingStage(t, "1,2,3 isr 1,2,3 leader 1 e4")
 	s.env.Observed.Absent = []int32{1, 2, 3}

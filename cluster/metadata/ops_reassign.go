@@ -100,7 +100,7 @@ func (e *elections) reassigned(p *PartitionInfo, target []int32) PartitionInfo {
 	next.Removing = keepIDs(original, func(id int32) bool { return !slices.Contains(target, id) })
 	next.ISR, next.ELR, next.Offline = withinIDs(p.ISR, next.Replicas), withinIDs(p.ELR, next.Replicas),
 		withinIDs(p.Offline, next.Replicas)
-	if e.losesAllCopies(p, &next) || e.losesNeededCopy(p, &next) {
+	if e.losesAllCopies(p, &next) || e.losesNeededCopy(p, &next) || e.leavesOneCopy(p, &next) {
 		// Keep the replicas that the previous reassignment added, until others have caught up.
 		next.Replicas = unionIDs(next.Replicas, p.Replicas)
 		next.Removing = keepIDs(next.Replicas, func(id int32) bool { return !slices.Contains(target, id) })
@@ -140,7 +140,16 @@ func (e *elections) cancelled(t *TopicInfo, partition int32) (PartitionInfo, *AP
 			"Unable to revert partition assignment for %s:%d because too few of its original replicas are in sync and intact. "+
 				"Wait for them, or reassign the partition to other brokers.", t.Name, partition)
 	}
+	if len(next.Replicas) == 1 && e.leavesOneCopy(p, &next) { // it is verified first; see awaitsRepair
+		return e.reassigned(p, next.Replicas), nil
+	}
 	return next, nil
+}
+
+// leavesOneCopy reports whether the change from old to next would remove all in-sync replicas but one, whose storage
+// may be bad without anyone knowing.
+func (e *elections) leavesOneCopy(old, next *PartitionInfo) bool {
+	return len(old.ISR) > 1 && len(next.ISR) == 1 && !e.env.Observed.older(next.ISR[0])
 }
 
 // losesNeededCopy reports whether the change from old to next would remove a replica that has all committed records,
