@@ -258,7 +258,8 @@ func (t *tieredPlanner) chooseCluster(ctx context.Context) (string, error) {
 	switch len(clusters) {
 	case 0:
 		return "", errors.New("the location describes no tiered topics. Pass the --tiered-storage location that the " +
-			"brokers used. Objects from before format version 9 can be restored once a later broker has run on them")
+			"brokers used, or --tiered-directory for a directory that was taken over or has lost its descriptions. " +
+			"Objects from before format version 9 can be restored once a later broker has run on them")
 	case 1:
 		return clusters[0].StoreID, nil
 	}

@@ -26,6 +26,13 @@ func (r *run) chooseMode() error {
 	}
 	whole := r.o.Topics == nil && !r.o.NoGroups && !r.o.NoTransactions
 	r.recovery = whole && (r.image.ClusterID == "" || r.image.Formation() == r.recoveredFormation())
+	if strings.HasPrefix(r.image.Formation(), r.recoveredFormationPrefix()) {
+		if whole && !r.recovery {
+			return errors.New("the target was already recovered from other directories of this cluster, and records can't " +
+				"be added to its topics. Nothing was changed. Pass all survivors with --from, and a new --data-dir")
+		}
+		r.note("the target was already recovered, and gets no records from further survivors. Use a new directory for that")
+	}
 	if !r.recovery {
 		r.note("users, ACLs, quotas and cluster links are not imported. To recover them, import everything into a new " +
 			"directory")
@@ -42,8 +49,11 @@ func (r *run) chooseMode() error {
 // recoveredFormation returns the formation ID of the recovered cluster. It keeps the lost cluster's brokers from
 // joining with their old data, and lets a repeated run recognize its result.
 func (r *run) recoveredFormation() string {
-	img := r.ownImage()
-	return fmt.Sprintf("recovered from %s at %d", img.ClusterID, img.Index)
+	return fmt.Sprint(r.recoveredFormationPrefix(), r.ownImage().Index)
+}
+
+func (r *run) recoveredFormationPrefix() string {
+	return "recovered from " + r.ownImage().ClusterID + " at "
 }
 
 // checkRecoveryLosses lists the partitions in which acknowledged records may be missing, and rejects the plan unless

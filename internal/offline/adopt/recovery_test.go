@@ -83,6 +83,23 @@ func TestRecovery_under_a_new_ID_keeps_the_brokers_retention(t *testing.T) {
 	}
 }
 
+func TestRecovery_says_that_a_forgotten_survivor_needs_a_new_directory(t *testing.T) {
+	fsys := vfs.NewMem(vfs.MemOptions{})
+	first, forgotten := survivor(t, fsys, 2, 9, 2, 3), survivor(t, fsys, 3, 13, 2, 3)
+	_, _, err := adoptAll(t, fsys, from(first))
+	testkit.Check(t, err)
+	if _, out, _ := adoptAll(t, fsys, from(first, forgotten)); !strings.Contains(out, "Use a new directory") {
+		t.Errorf("the output is:\n%s", out)
+	}
+	later, _, err := testkit.Must(quorum.ReadImage(fsys, forgotten, 3)).Apply(30, nil)
+	testkit.Check(t, err)
+	testkit.Check(t, fsys.RemoveAll(forgotten+"/"+quorum.MetadataTopic+"-0"))
+	testkit.Check(t, quorum.SeedImage(fsys, forgotten, later, 1, 2, 3))
+	if _, _, err := adoptAll(t, fsys, from(first, forgotten)); err == nil || !strings.Contains(err.Error(), "new --data") {
+		t.Errorf("with later metadata: %v", err)
+	}
+}
+
 func TestRecovery_from_a_replica_that_was_not_in_sync_must_be_accepted(t *testing.T) {
 	fsys := vfs.NewMem(vfs.MemOptions{})
 	dir := survivor(t, fsys, 3, 5, 1, 2)
