@@ -148,9 +148,24 @@ func (n *Node) reconcilePartitions(d metadata.Delta, img *metadata.Image, isNew 
 	}
 	n.hosted.Store(&hosted.M)
 	for _, p := range gone {
-		n.remove(p, replica.ErrNotLeader)
+		n.removeMoved(p, img)
 	}
 	return added
+}
+
+// removeMoved removes a replica that has moved to other brokers. While this broker was fenced or draining, the leader
+// couldn't check the objects of its tiered records, so they are kept as if the broker had been down.
+func (n *Node) removeMoved(p *replica.Partition, img *metadata.Image) {
+	if self := img.Broker(n.cfg.NodeID); self != nil && self.Active() || p.RemoteLog().Empty() {
+		n.remove(p, replica.ErrNotLeader)
+		return
+	}
+	p.Stop(replica.ErrNotLeader)
+	n.log.Warn("keeping a moved replica in a stray directory; remove it once kbroker tier check succeeds",
+		"partition", p.Name().String())
+	if err := n.cfg.Manager.KeepAsStray(p.Name()); err != nil {
+		n.log.Error("cannot rename a stray partition directory", "partition", p.Name().String(), "error", err)
+	}
 }
 
 // remove stops a replica and deletes its log. From then on, the replica's methods return err.

@@ -124,3 +124,19 @@ func TestTiering_a_deleted_topic_keeps_its_tombstone_until_the_take_over(t *test
 		}
 	})
 }
+
+func TestTiering_a_replica_that_moves_while_its_broker_is_fenced_is_kept(t *testing.T) {
+	withBothCopies(t, func(n *tieredNode, _ string) {
+		self := *n.Image().Broker(1)
+		self.Fenced = true
+		n.do(metadatatest.Records(metadata.BrokerRecord{BrokerInfo: self}))
+		n.info("t", 0, func(p *metadata.PartitionInfo) { p.Replicas, p.ISR, p.Leader = []int32{2}, []int32{2}, 2 })
+		rounds(twoListings)
+		for _, entry := range testkit.Must(n.fs.ReadDir("/data")) {
+			if strings.HasPrefix(entry.Name(), "t-0.") && strings.HasSuffix(entry.Name(), "-stray") {
+				return
+			}
+		}
+		n.t.Error("there is no stray directory")
+	})
+}

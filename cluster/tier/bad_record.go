@@ -17,8 +17,21 @@ import (
 // maxRecordedBad limits a broker's record. One object is enough to fail its status.
 const maxRecordedBad = 100
 
-func (m *Manager) badRecordKey() metadata.TieringKey {
-	return metadata.TieringKey(fmt.Sprintf("unreadable-%d", m.node.NodeID()))
+func (m *Manager) badRecordKey() metadata.TieringKey { return badRecordKeyOf(m.node.NodeID()) }
+
+func badRecordKeyOf(broker int32) metadata.TieringKey {
+	return metadata.TieringKey(fmt.Sprintf("unreadable-%d", broker))
+}
+
+// recordedBad returns the objects among keys that one of the brokers has recorded.
+func recordedBad(img *metadata.Image, brokers []int32, keys []metadata.RemoteKey) []metadata.RemoteKey {
+	var recorded []string
+	for _, id := range brokers {
+		recorded = append(recorded, strings.Fields(img.TieringState(badRecordKeyOf(id)))...)
+	}
+	return slices.DeleteFunc(keys, func(k metadata.RemoteKey) bool {
+		return len(recorded) == 0 || !slices.Contains(recorded, keyOf(img.RemoteStoreID(), k))
+	})
 }
 
 // badRecordLoop loads the previous process's record, and then keeps it up to date until ctx is done.

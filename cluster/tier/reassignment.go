@@ -104,11 +104,19 @@ func (m *Manager) completeReassignment(ctx context.Context, p *replica.Partition
 	if !known || len(starts) < len(info.ISR) {
 		return nil
 	}
-	if segments := overlapping(info.Remote, leaving); len(segments) > 0 {
+	segments := overlapping(info.Remote, leaving)
+	mayReturn := func(r replica.FollowerStart) bool {
+		return r.Offset < 0 && slices.Contains(info.Removing, r.ID) && img.Broker(r.ID) != nil
+	}
+	if slices.ContainsFunc(starts, mayReturn) {
+		segments = slices.Concat(badBelow(img, p, info, leaving.End), segments)
+	}
+	if len(segments) > 0 {
 		if err := m.confirmUnlessRecent(ctx); err != nil {
 			return err
 		}
 		if err := m.requireIntact(ctx, p, segments...); err != nil {
+			m.saveBadRecord(ctx) // for the next leader
 			return err
 		}
 	}
@@ -116,4 +124,19 @@ func (m *Manager) completeReassignment(ctx context.Context, p *replica.Partition
 		RemoteLogChange: changeOf(p, info.LeaderEpoch),
 		PartitionEpoch:  info.PartitionEpoch,
 	})
+}
+
+// badBelow returns the segments below an offset whose objects a replica has found bad. A broker that is down may have
+// their last copy.
+func badBelow(
+	img *metadata.Image, p *replica.Partition, info *metadata.PartitionInfo, end int64,
+) (segments []metadata.RemoteSegment) {
+	var keys []metadata.RemoteKey
+	for _, s := range overlapping(info.Remote, storage.OffsetRange{End: end}) {
+		keys = append(keys, remoteKey(p, s))
+	}
+	for _, k := range unaccepted(img, recordedBad(img, info.Replicas, keys)) {
+		segments = append(segments, k.Segment)
+	}
+	return segments
 }

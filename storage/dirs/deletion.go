@@ -28,7 +28,12 @@ type deletedDir struct {
 // Delete closes a partition's log, if it is open, and adds the suffix -delete to the name of its directory. The files
 // are removed by RemoveDeleted after file.delete.delay.ms, or at the next startup. It is not an error if the partition
 // doesn't exist. If another program has one of its files open, RemoveDeleted finishes the renaming later.
-func (m *Manager) Delete(tp storage.TopicPartition) error {
+func (m *Manager) Delete(tp storage.TopicPartition) error { return m.retire(tp, deleteSuffix) }
+
+// KeepAsStray is like Delete, but leaves the files in a stray directory.
+func (m *Manager) KeepAsStray(tp storage.TopicPartition) error { return m.retire(tp, straySuffix) }
+
+func (m *Manager) retire(tp storage.TopicPartition, suffix string) error {
 	m.cancelMove(tp)
 	m.mu.Lock()
 	ml := m.logs[tp]
@@ -41,7 +46,7 @@ func (m *Manager) Delete(tp storage.TopicPartition) error {
 	m.mu.Lock()
 	if m.logs[tp] != ml {
 		m.mu.Unlock()
-		return m.Delete(tp)
+		return m.retire(tp, suffix)
 	}
 	delay := int64(defaultFileDeleteMillis)
 	var d *dataDir
@@ -79,7 +84,10 @@ func (m *Manager) Delete(tp storage.TopicPartition) error {
 		return nil // a later startup that can read the directory treats the partition as a stray
 	}
 	from := d.path + "/" + tp.String()
-	to := d.path + "/" + uniqueDirName(tp, deleteSuffix)
+	to := d.path + "/" + uniqueDirName(tp, suffix)
+	if suffix == straySuffix {
+		return vfs.RenameWhenFree(m.cfg.FS, from, to)
+	}
 	err := renameDir(m.cfg.FS, from, to)
 	if err != nil && !vfs.InUse(err) {
 		if errors.Is(err, fs.ErrNotExist) {

@@ -131,6 +131,24 @@ func TestCorruptObject_a_reassignment_keeps_the_last_copy_on_a_follower(t *testi
 	}
 }
 
+func TestCorruptObject_a_restart_does_not_release_a_reassignment(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 1)
+		w.move(1)
+		values := w.fill(w.client(), "a", 30)
+		w.corruptFirstObject()
+		testkit.Check(t, w.reassign(0, 2))
+		w.wantLastCopy(1)
+		testkit.Check(t, w.Stop(1))
+		time.Sleep(5 * time.Second)
+		testkit.Check(t, w.Start(t.Context(), 1))
+		w.wantLastCopy(1)
+		w.acceptLoss(1)
+		w.awaitInSync(0, 2)
+		w.wantRecords(values)
+	})
+}
+
 // The follower has no segment that ends where the object does, and so no producer snapshot there.
 func TestCorruptObject_its_replacement_keeps_the_producer_state(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
