@@ -82,3 +82,27 @@ func ParseID(s string) (id TopicID, err error) {
 	copy(id[:], b)
 	return id, nil
 }
+
+// restoreTopicID rewrites a replica's partition.metadata if its ID has changed since the log was opened. The next start
+// would take the directory for another topic's. If segments have changed too, that may be right.
+func (l *Log) restoreTopicID() error {
+	if !l.manifest.replica || l.id == (TopicID{}) {
+		return nil
+	}
+	if stored, _ := ReadTopicID(l.fs, l.Dir()); stored == l.id || stored == (TopicID{}) { // a start rewrites the latter
+		return nil
+	}
+	if l.CheckFiles(); l.HasSuspects() || l.NeedsRepair() {
+		return nil
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if err := l.writable(); err != nil {
+		return err
+	}
+	l.logger.Warn("the topic ID in partition.metadata has changed; rewriting it", "partition", l.name)
+	if err := l.checkTopicID(l.id, TopicID{}, false); err != nil {
+		return err
+	}
+	return syncFile(l.fs, l.dir+"/"+partitionMetadataFile)
+}

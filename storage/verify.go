@@ -79,6 +79,8 @@ func (l *Log) Verify(r VerifyRequest) error {
 	}
 	if r.onlySuspects() {
 		l.hasSuspects.Store(false)
+	} else if err := l.restoreTopicID(); err != nil {
+		return err
 	}
 	v := l.view.Load()
 	last := v.active().base // segments that are created from here on are new enough

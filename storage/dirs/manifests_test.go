@@ -115,3 +115,14 @@ func TestReplica_a_last_epoch_that_no_batch_has_is_rebuilt(t *testing.T) {
 		t.Errorf("the epochs are %d and %d", l.EpochOf(1), l.LatestEpoch())
 	}
 }
+
+func TestReplica_a_verification_restores_a_changed_topic_ID(t *testing.T) {
+	fsys, cfg, _ := closedLog(t, 0)
+	l := openIn(t, openReplicated(t, fsys), cfg)
+	other := "version: 0\ntopic_id: " + storage.FormatID(storage.TopicID{9, 9})
+	testkit.Check(t, vfs.WriteFile(fsys, l.Dir()+"/partition.metadata", []byte(other), true))
+	testkit.Check(t, l.Verify(storage.VerifyRequest{VerifiedBeforeMillis: 1}))
+	if id := testkit.Must(storage.ReadTopicID(fsys, l.Dir())); id != l.TopicID() {
+		t.Errorf("the file has the ID %v", id)
+	}
+}
