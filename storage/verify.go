@@ -79,8 +79,11 @@ func (l *Log) Verify(r VerifyRequest) error {
 	}
 	if r.onlySuspects() {
 		l.hasSuspects.Store(false)
-	} else if err := l.restoreTopicID(); err != nil {
-		return err
+	}
+	if r.VerifiedBeforeMillis != 0 { // the other requests come every few seconds
+		if err := l.restoreTopicID(); err != nil {
+			return err
+		}
 	}
 	v := l.view.Load()
 	last := v.active().base // segments that are created from here on are new enough
