@@ -15,7 +15,8 @@ import (
 // Raft relies on every voter keeping its entries and its vote. A node whose directory is an older copy has lost both,
 // and can't tell. The other nodes can, in two ways:
 //
-//   - A leader's heartbeat has a commit index that never exceeds what the node has acknowledged.
+//   - A leader's heartbeat has a commit index that never exceeds what the node has acknowledged, and that entry's
+//     term, which Raft and older nodes ignore.
 //   - A candidate's pre-vote names an entry that the node is known to have applied (pre_vote.go).
 //
 // If its log doesn't have that entry, the node abstains: it doesn't vote until it has caught up. A leader never resends
@@ -31,6 +32,7 @@ func (c *controller) checkNothingLost(m *raftpb.Message) error {
 	switch {
 	case m.GetType() == raftpb.MsgHeartbeat && m.GetTerm() >= c.currentTerm():
 		had = m.GetCommit() // Raft would panic if this is beyond the log's end
+		term = m.GetLogTerm()
 	case m.GetType() == raftpb.MsgPreVote && c.Leader() == 0:
 		applied := decodePreVoteContext(m.GetContext()).receiver
 		had, term = applied.index, applied.term

@@ -452,6 +452,9 @@ func (m *Member) send(messages []*raftpb.Message) {
 		if message.GetType() == raftpb.MsgPreVote {
 			message.Context = m.core.preVoteContextFor(nodeOfRaftID(message.GetTo()))
 		}
+		if message.GetType() == raftpb.MsgHeartbeat {
+			message.LogTerm = new(m.core.entryAt(message.GetCommit()).term)
+		}
 		b, err := proto.Marshal(message)
 		if err != nil {
 			m.cfg.Logger.Error("cannot encode a Raft message", "error", err)
