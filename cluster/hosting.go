@@ -154,14 +154,16 @@ func (n *Node) reconcilePartitions(d metadata.Delta, img *metadata.Image, isNew 
 }
 
 // removeMoved removes a replica that has moved to other brokers. While this broker was fenced or draining, the leader
-// couldn't check the objects of its tiered records, so they are kept as if the broker had been down.
+// couldn't check the objects of its tiered records, and an unclean election may have passed it over. Such a replica is
+// kept as if the broker had been down.
 func (n *Node) removeMoved(p *replica.Partition, img *metadata.Image) {
-	if self := img.Broker(n.cfg.NodeID); self != nil && self.Active() || p.RemoteLog().Empty() {
+	mayBeLastCopy := !p.RemoteLog().Empty() || img.UncleanEpoch(p.TopicID(), p.Name().Partition) >= 0
+	if self := img.Broker(n.cfg.NodeID); self != nil && self.Active() || !mayBeLastCopy {
 		n.remove(p, replica.ErrNotLeader)
 		return
 	}
 	p.Stop(replica.ErrNotLeader)
-	n.log.Warn("keeping a moved replica in a stray directory; remove it once kbroker tier check succeeds",
+	n.log.Warn("keeping a moved replica in a stray directory, because it may have the last copy of records",
 		"partition", p.Name().String())
 	if err := n.cfg.Manager.KeepAsStray(p.Name()); err != nil {
 		n.log.Error("cannot rename a stray partition directory", "partition", p.Name().String(), "error", err)
