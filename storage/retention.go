@@ -61,7 +61,11 @@ func (l *Log) deletableSegments(now, highWatermark int64) (int, error) {
 	if !cfg.Delete {
 		return l.segmentsBeyond(now, highWatermark, -1, -1)
 	}
-	return l.segmentsBeyond(now, highWatermark, cfg.RetentionMillis, cfg.RetentionBytes)
+	maxBytes := cfg.RetentionBytes
+	if v := l.view.Load(); maxBytes >= 0 && l.Size() > maxBytes && highWatermark >= v.endOf(0) {
+		maxBytes += v.bytesFrom(highWatermark) // records that may still be truncated must not displace committed ones
+	}
+	return l.segmentsBeyond(now, highWatermark, cfg.RetentionMillis, maxBytes)
 }
 
 // segmentsBeyond returns how many of the oldest segments exceed an age or size limit, or lie below the log start
@@ -110,6 +114,27 @@ func (l *Log) segmentsBeyond(now, highWatermark, maxMillis, maxBytes int64) (int
 		return i < len(v.segments)-1 && v.segments[i+1].base <= v.start, nil
 	})
 	return n, err
+}
+
+// bytesFrom returns the size of the batches from an offset on. A segment that can't be searched counts as a whole.
+func (v *view) bytesFrom(offset int64) (bytes int64) {
+	if offset >= v.leo {
+		return 0
+	}
+	first := v.floor(offset)
+	for i := first; i < len(v.segments); i++ {
+		bytes += v.validBytes(i)
+	}
+	h, err := v.segments[first].acquire()
+	if err != nil {
+		return bytes
+	}
+	defer h.unref()
+	pos, err := v.segments[first].position(h, v.sizeOf(first), offset)
+	if err != nil {
+		return bytes
+	}
+	return max(bytes-pos, 0)
 }
 
 // maxTimestampMillis returns the largest timestamp of segment i. If its batches have no timestamps, it returns the time

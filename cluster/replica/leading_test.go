@@ -323,6 +323,17 @@ func TestRetentionStopsAtTheHighWatermark(t *testing.T) {
 	want(t, "cleanable after Stop", n.p.Cleanable(), nil)
 }
 
+func TestRetentionBySizeCountsOnlyCommittedRecords(t *testing.T) {
+	n := newNode(t)
+	n.cfg.SegmentBytes, n.cfg.RetentionBytes, n.cfg.RetentionMillis = 2*int(batchBytes), 3*batchBytes, -1
+	n.create(1, 1, 2)
+	n.append(1, 8)
+	n.fetch(2, 4)
+	want(t, "with four committed", n.p.ApplyRetention(0), 0)
+	n.fetch(2, 5)
+	want(t, "with five", n.p.ApplyRetention(0), 1)
+}
+
 func TestSkipToMovesAnEmptyLog(t *testing.T) {
 	n := newNode(t).create(1, 1, 2)
 	n.fetch(2, 0)

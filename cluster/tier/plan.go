@@ -31,7 +31,9 @@ func (s *snapshot) retainedStart(now int64) (start int64, segments int) {
 	}
 	size := s.remote.Bytes
 	for _, l := range s.local {
-		size += l.Bytes
+		if l.End <= s.highWatermark { // records that may still be truncated must not displace committed ones
+			size += l.Bytes
+		}
 	}
 	expires := func(end, bytes, maxTimestamp int64) bool {
 		tooOld := s.config.RetentionMillis >= 0 && now-maxTimestamp >= s.config.RetentionMillis
