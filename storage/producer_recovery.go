@@ -116,6 +116,9 @@ func replayInto(l *Log, p *producerState, v *view, now int64, aborted func(s *se
 			if err := s.verifyReplayed(w, buf[:]); err != nil {
 				return err
 			}
+			if l.manifest.replica && h.BaseOffset >= v.endOf(i) { // as a transaction's start, it would hide all open ones
+				return fmt.Errorf("%w: base offset %d is beyond its segment", ErrInvalidBatch, h.BaseOffset)
+			}
 			if h.BaseOffset < from || !h.HasProducerID() {
 				return nil
 			}

@@ -51,6 +51,7 @@ func TestBrokers_damage_in_rare_states(t *testing.T) {
 		865568: "a lost start that a delayed fetch response reveals",
 		886844: "a leader with a corrupt uncommitted record, elected while the other candidate was fenced",
 		887345: "a lost start in the longest log, beyond a lagging replica's end",
+		899382: "a transaction that begins with a corrupt base offset, in a log without its manifest",
 		899823: "a voter's older copy with another entry at the index that it has acknowledged",
 	} {
 		if r := (Config{Damage: AllDamage()}).simulation().Run(seed, nil); len(r.Violations) > 0 {
