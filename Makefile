@@ -153,7 +153,7 @@ fuzz: ## every fuzz target for FUZZTIME (20s)
 
 bench: build ## Go benchmarks, then kperf against this broker beside the floor, how cost grows, and what compaction and tiered storage cost (docs/reference/performance.md)
 	$(GO) test -run '^$$' -bench . -benchtime 1s ./storage/... ./wire/... ./handlers/...
-	$(GO) test -run '^$$' -bench Recover -benchtime 10x ./cluster/tier
+	KBROKER_BIN=$(CURDIR)/$(BIN) $(GO) test -run '^$$' -bench Recover -benchtime 10x ./cluster/tier
 	bench/run.sh
 	bench/growth.sh
 	bench/clean.sh
