@@ -7,6 +7,7 @@ import (
 
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/batch"
+	"github.com/kbroker/kbroker/storage/vfs"
 )
 
 func TestClean_COMPACT_06_COMPACT_07_aborted_transactions_and_markers(t *testing.T) {
@@ -177,4 +178,12 @@ func TestClean_an_aborted_transaction_ends_even_if_its_marker_is_lost(t *testing
 			t.Errorf("offset %d counts as aborted: %v", h.BaseOffset, got)
 		}
 	}
+}
+
+func TestRecords_that_are_corrupt_may_be_transactional(t *testing.T) {
+	b := batch.NewBuilder().Append(1, nil, []byte("v")).Build()
+	records := Records{Chunks: []vfs.Chunk{{Bytes: b}}}
+	wantEqual(t, "an intact batch", records.MayBeTransactional(), false)
+	b[len(b)-1]++
+	wantEqual(t, "a corrupt batch", records.MayBeTransactional(), true)
 }

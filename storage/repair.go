@@ -73,15 +73,14 @@ func (r Records) Copy() ([]byte, error) {
 	return b, nil
 }
 
-// MayBeTransactional reports whether a batch belongs to a transaction, or can't be read.
+// MayBeTransactional reports whether a batch belongs to a transaction, or is unreadable or corrupt.
 func (r Records) MayBeTransactional() bool {
 	b, err := r.Copy()
-	for h := range batch.EachHeader(b) {
-		if h.IsTransactional() {
-			return true
-		}
+	if err != nil {
+		return true
 	}
-	return err != nil
+	batches, err := splitVerified(b)
+	return err != nil || slices.ContainsFunc(batches, func(b verifiedBatch) bool { return b.IsTransactional() })
 }
 
 // verifiedBatch is a batch whose header and checksum are valid.
