@@ -61,8 +61,10 @@ func (n *Node) RetainTopic(topic string) (removed RemovedRecords, err error) {
 func (n *Node) CompactTopic(ctx context.Context, topic string) (removed RemovedRecords, err error) {
 	s := cleanerSettingsOf(n.layers(n.latest.Load(), ""))
 	now := n.WallMillis()
+	waiting, cancel := context.WithTimeout(ctx, cleanableTimeout)
+	defer cancel()
 	err = n.eachLog(topic, func(p *replica.Partition, l *storage.Log) error {
-		if err := awaitCleanable(ctx, p, l); err != nil || p.Cleanable() == nil {
+		if err := awaitCleanable(waiting, p, l); err != nil || p.Cleanable() == nil {
 			return err
 		}
 		if _, err := l.RollActive(now, 0); err != nil {
@@ -89,8 +91,6 @@ func (n *Node) CompactTopic(ctx context.Context, topic string) (removed RemovedR
 
 // awaitCleanable waits while p is the leader of a compacted partition and can't be compacted.
 func awaitCleanable(ctx context.Context, p *replica.Partition, l *storage.Log) error {
-	ctx, cancel := context.WithTimeout(ctx, cleanableTimeout)
-	defer cancel()
 	for l.Config().Compact && p.Serving() == nil && p.Cleanable() == nil {
 		if ctx.Err() != nil {
 			return fmt.Errorf("%v can't be compacted while it moves, or until enough replicas are in sync after a restart",
