@@ -126,7 +126,7 @@ func (m *Manager) checkTakeOver(ctx context.Context, rivals []string, report *Re
 		problems = append(problems, bad+". It may have had a longer retention. Check the topic's configs, then pass "+
 			"--drop-expired")
 	}
-	return report.refuse(problems)
+	return report.reject(problems)
 }
 
 func (m *Manager) takeOverOrigins(ctx context.Context, action Action, img *metadata.Image, report *Report) error {

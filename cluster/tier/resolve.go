@@ -365,7 +365,7 @@ func (m *Manager) discardUnexplained(ctx context.Context, action Action, f *find
 		return err
 	}
 	if action == Discard {
-		if err := report.refuse(m.forecast(f).ofDiscard()); err != nil {
+		if err := report.reject(m.forecast(f).ofDiscard()); err != nil {
 			return err
 		}
 	}

@@ -25,8 +25,8 @@ func holdError(img *metadata.Image) error {
 	return nil
 }
 
-// refuse adds the problems of a forecast to the report, and returns an error if there are any.
-func (r *Report) refuse(problems []string) error {
+// reject adds the problems of a forecast to the report, and returns an error if there are any.
+func (r *Report) reject(problems []string) error {
 	if len(problems) == 0 {
 		return nil
 	}
