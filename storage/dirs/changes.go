@@ -19,7 +19,7 @@ import (
 //	the order changes, A keeps the metadata       continues
 //	an empty directory is added after A           continues
 //	partitions were moved by hand                 continues
-//	a partition's directory was removed           continues, with a warning                       warnAboutMissingLogs
+//	a partition's directory was removed           continues, with a warning                       findMissingLogs
 //	B is omitted, and had no partitions           continues
 //	B,A or NEW,A,B, or metadata.log.dir is new    is rejected                                     metadataElsewhere
 //	A is omitted or not mounted                   is rejected                                     metadata(Dir)Missing

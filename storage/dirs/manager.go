@@ -87,6 +87,8 @@ type Manager struct {
 	moves map[storage.TopicPartition]*Move
 	// preferred maps partitions that don't exist yet to the data directory in which to create them.
 	preferred map[storage.TopicPartition]*dataDir
+	// missingEnds has the high watermarks of the partitions whose directories were missing at startup.
+	missingEnds map[storage.TopicPartition]int64
 	// cordoned directories get no new partitions.
 	cordoned map[*dataDir]bool
 	// avoidEmpty makes new partitions go to non-empty directories in preference to empty ones (see SpareEmptyDirs).
@@ -173,7 +175,7 @@ func OpenManager(ctx context.Context, cfg ManagerConfig) (*Manager, error) {
 	}
 	m.indexSpellings()
 	m.discardExtraFutures()
-	m.warnAboutMissingLogs()
+	m.findMissingLogs()
 	return m, nil
 }
 

@@ -1,6 +1,7 @@
 package dirs
 
 import (
+	"fmt"
 	"log/slog"
 	"strings"
 	"testing"
@@ -36,5 +37,36 @@ func TestOpenManager_warns_of_a_directory_that_is_gone(t *testing.T) {
 				t.Errorf("the log says: %s", &said)
 			}
 		})
+	}
+}
+
+func TestOpenAs_reports_the_removed_directory_of_an_only_replica_as_damage(t *testing.T) {
+	for name, c := range map[string]struct {
+		inCluster bool
+		how       Opening
+		damaged   string
+	}{
+		"an only replica": {true, Opening{OnlyReplica: true}, "[0..2]"},
+		"one of several":  {true, Opening{}, "[]"},
+		"a new topic":     {true, Opening{OnlyReplica: true, New: true}, "[]"},
+		"standalone":      {false, Opening{OnlyReplica: true}, "[]"},
+	} {
+		fs := vfs.NewMem(vfs.MemOptions{})
+		m := openTwoDirs(t, fs)
+		l := openIn(t, m, testConfig())
+		fill(t, l, 3)
+		l.SetHighWatermark(3)
+		testkit.Check(t, m.Close())
+		testkit.Check(t, fs.RemoveAll(l.Dir()))
+
+		cfg := managerConfig(fs, "/a", "/b")
+		cfg.Replicated = c.inCluster
+		for start := range 2 {
+			m = openTestManager(t, cfg)
+			if got := fmt.Sprint(testkit.Must(m.OpenAs(testTP, l.TopicID(), testConfig(), c.how)).Damaged()); got != c.damaged {
+				t.Errorf("%s, start %d: damaged offsets %s, want %s", name, start, got, c.damaged)
+			}
+			testkit.Check(t, m.Close())
+		}
 	}
 }

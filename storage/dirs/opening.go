@@ -21,6 +21,8 @@ type managedLog struct {
 	canceled func() bool
 	// onlyReplica is the caller's Opening.OnlyReplica.
 	onlyReplica bool
+	// lostEnd is the result of Manager.lostEnd.
+	lostEnd int64
 }
 
 // Open returns a partition's log. If necessary it opens the log, or creates it in the directory with the fewest
@@ -81,7 +83,7 @@ func (m *Manager) OpenAs(tp storage.TopicPartition, id storage.TopicID, cfg stor
 		}
 		_, exists := d.stored[tp]
 		ml := &managedLog{m: m, tp: tp, dir: d, ready: make(chan struct{}), canceled: how.Canceled,
-			onlyReplica: how.OnlyReplica}
+			onlyReplica: how.OnlyReplica, lostEnd: m.lostEnd(tp, &cfg, how)}
 		m.logs[tp] = ml
 		if !exists {
 			d.logs++
@@ -186,9 +188,12 @@ func (m *Manager) openLog(ml *managedLog, d *dataDir, id storage.TopicID, cfg st
 		o.OnlyCopy = !m.cfg.Replicated || ml.onlyReplica
 		o.VerifyReads = m.cfg.Replicated
 		o.ExpectManifest = m.cfg.Replicated && d.hasManifests
+	} else if ml.lostEnd > 0 {
+		o.OnlyCopy, o.RecoveryPoint = true, ml.lostEnd
 	}
 	m.mu.Unlock()
-	o.LazyDir = !exists && (m.cfg.LazyDirs && len(m.dirs) == 1 || d.shared.Vacating(d.path+"/"+tp.String()))
+	o.LazyDir = !exists && ml.lostEnd == 0 &&
+		(m.cfg.LazyDirs && len(m.dirs) == 1 || d.shared.Vacating(d.path+"/"+tp.String()))
 	o.Checkpointer, o.Canceled, o.OnMoveMark = ml, ml.canceled, func() { l.marked = true }
 	l.Log, err = storage.OpenLog(m.cfg.FS, d.path+"/"+tp.String(), tp, id, cfg, o)
 	return l, err
