@@ -252,7 +252,7 @@ func (l *Log) load(id TopicID, o *OpenOptions) error {
 		}
 		f.segments = []int64{base}
 	}
-	v, err := l.loadSegments(&f, o.NowMillis)
+	v, err := l.loadSegments(&f, o)
 	if err != nil {
 		return err
 	}
@@ -355,9 +355,9 @@ func (l *Log) load(id TopicID, o *OpenOptions) error {
 }
 
 // loadSegments returns a view that has only the segments, which it has compared with the manifest.
-func (l *Log) loadSegments(f *dirListing, now int64) (*view, error) {
+func (l *Log) loadSegments(f *dirListing, o *OpenOptions) (*view, error) {
 	v := &view{}
-	if err := l.setNestedAside(f); err != nil {
+	if err := l.setNestedAside(f, o.Replica && !o.OnlyCopy); err != nil {
 		return nil, err
 	}
 	for _, base := range f.segments {
@@ -370,7 +370,7 @@ func (l *Log) loadSegments(f *dirListing, now int64) (*view, error) {
 			return nil, err
 		}
 		s.size.Store(info.Size())
-		s.createdMillis = min(now, info.ModTime().UnixMilli())
+		s.createdMillis = min(o.NowMillis, info.ModTime().UnixMilli())
 		if len(entries) > 0 && entries[0].Start == s.base {
 			if err := l.compareWithManifest(v, i, entries[0], info); err != nil {
 				return nil, err

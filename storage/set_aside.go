@@ -1,9 +1,11 @@
 package storage
 
 import (
+	"encoding/binary"
 	"errors"
 	"io/fs"
 	"math"
+	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -72,30 +74,49 @@ func (l *Log) renameToCut(s *segment) error {
 }
 
 // setNestedAside sets aside the segments that start within a complete segment of the manifest, as those of an older
-// copy do that compaction has merged since. They would hide the rest of that segment. The caller holds mu.
-func (l *Log) setNestedAside(f *dirListing) error {
+// copy do that compaction has merged since. They would hide the rest of that segment. Where another replica can repair
+// the log, it does the same with a misnamed file within an incomplete segment: a repair can't end within a batch. The
+// caller holds mu.
+func (l *Log) setNestedAside(f *dirListing, repairable bool) error {
 	for _, e := range f.manifest {
 		from, _ := slices.BinarySearch(f.segments, e.Start+1)
 		to, _ := slices.BinarySearch(f.segments, e.End)
-		if from == to || len(e.damaged) > 0 {
+		if from == to {
 			continue
 		}
 		file, err := l.fs.Stat(l.dir + "/" + offsetFile(e.Start, suffixLog))
 		if err != nil {
 			return err
 		}
-		if file.Size() != e.bytes {
-			continue
-		}
-		for _, base := range f.segments[from:to] {
+		complete := file.Size() == e.bytes && len(e.damaged) == 0
+		for i := to - 1; i >= from; i-- {
+			base := f.segments[i]
+			if !complete && (!repairable || l.startsAt(base)) {
+				continue
+			}
 			l.logger.Warn("setting aside a segment that starts within another", "partition", l.name, "segment", base)
 			if err := l.renameToCut(newSegment(l, base)); err != nil {
 				return err
 			}
+			f.segments = slices.Delete(f.segments, i, i+1)
 		}
-		f.segments = slices.Delete(f.segments, from, to)
 	}
 	return nil
+}
+
+// startsAt reports whether the first batch of a segment's file has the offset in its name. An unreadable file counts as
+// doing so.
+func (l *Log) startsAt(base int64) bool {
+	f, err := l.fs.Open(l.dir+"/"+offsetFile(base, suffixLog), os.O_RDONLY)
+	if err != nil {
+		return true
+	}
+	defer func() { _ = f.Close() }()
+	var first [8]byte
+	if err := vfs.ReadFull(f, first[:], 0); err != nil {
+		return !errors.Is(err, vfs.ErrShortRead)
+	}
+	return int64(binary.BigEndian.Uint64(first[:])) == base
 }
 
 // setTailAside copies the bytes from pos on, which are about to be truncated, if they include a valid batch. next is
