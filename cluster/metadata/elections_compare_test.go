@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
+	"github.com/kbroker/kbroker/storage"
 )
 
 // newReportingStage is newStage for brokers that report their logs, with min.insync.replicas=2.
@@ -351,4 +352,17 @@ func TestDamagedReplica_thatWonAComparisonIsComparedAgain(t *testing.T) {
 	s.must(s.reports(1, LogReport{Damaged: true, HighWatermark: 7}), "1,2,3 e7 known 1,2,3")
 	s.apply(s.reports(1, logOf(6, 20).with(damaged)), s.reports(2, logOf(4, 16)))
 	s.must(s.reports(3, logOf(4, 16)), "1,2,3 isr 2,3 leader 2 e8")
+}
+
+func TestAnOnlyReplicaLeadsWhenItsDiskReturnsDuringAReassignment(t *testing.T) {
+	for returned, leader := range map[int32]int32{1: 1, 2: noBroker} {
+		s := newReportingStage(t, "2,1 adding 2 removing 1")
+		op := s.starts(returned, false)
+		op.Reports, op.Returned = true, []storage.TopicPartition{{Topic: "t"}}
+		s.apply(op)
+		s.apply(s.unfence(returned))
+		if p := s.partition(); p.Leader != leader {
+			t.Errorf("after broker %d's disk has returned: %s", returned, textOf(p))
+		}
+	}
 }

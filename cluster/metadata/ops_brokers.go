@@ -127,7 +127,7 @@ func (op RegisterBroker) Decide(img *Image, env Env) (Decision, error) {
 		}
 		d.Records = e.change(d.Records, t, n, electAny, lost, func(next *PartitionInfo) {
 			e.removeFromISR(next, id)
-			if returned[tp] && t.Partitions[n].recoversFromReturnedDir() {
+			if returned[tp] && t.Partitions[n].recoversFromReturnedDir(id) {
 				next.ISR = []int32{id}
 			}
 			next.Offline = withoutID(next.Offline, id)

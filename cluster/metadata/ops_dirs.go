@@ -45,5 +45,7 @@ func (p *PartitionInfo) Abandoned() bool {
 
 // recoversFromReturnedDir reports whether a replica is sure to have all of the partition's records when its missing
 // data directory is restored. That is the case only if it is the partition's only replica, because other replicas may
-// have accepted writes in the meantime.
-func (p *PartitionInfo) recoversFromReturnedDir() bool { return p.Abandoned() && len(p.Replicas) == 1 }
+// have accepted writes in the meantime. Those that a reassignment is adding don't count.
+func (p *PartitionInfo) recoversFromReturnedDir(broker int32) bool {
+	return p.Abandoned() && slices.Equal(p.originalReplicas(), []int32{broker})
+}

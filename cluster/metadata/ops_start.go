@@ -108,7 +108,7 @@ func (s StartNode) Decide(img *Image, env Env) (Decision, error) {
 		next, losses := *old, noLosses()
 		next.Offline = withoutID(old.Offline, b.ID)
 		switch {
-		case returned[tp] && old.recoversFromReturnedDir():
+		case returned[tp] && old.recoversFromReturnedDir(b.ID):
 			next.ISR = []int32{b.ID}
 		case lost[tp]:
 			next.ISR, next.Offline = withoutID(old.ISR, b.ID), append(next.Offline, b.ID)
