@@ -37,7 +37,7 @@ func (p *Partition) Diverged(leaderEpoch int32, end storage.EpochEnd) error {
 		if err := p.PrepareTruncation(leaderEpoch, to); err != nil {
 			return err
 		}
-	} else if p.cutByUncleanElection(l, to) && p.host.KeepTruncated != nil {
+	} else if (p.cutByUncleanElection(l, to) || p.cutsFoundRecords(l, to)) && p.host.KeepTruncated != nil {
 		p.host.KeepTruncated(l, to)
 	}
 	var w wakeups
@@ -118,7 +118,7 @@ func (p *Partition) PrepareTruncation(leaderEpoch int32, end int64) error {
 		committed := p.highWatermark.Load()
 		// A mirror truncates committed records when its source does.
 		if max(end, l.LogStartOffset()) >= committed || p.state.Load().mirrorState.IsMirror() {
-			if p.cutByUncleanElection(l, end) {
+			if p.cutByUncleanElection(l, end) || p.cutsFoundRecords(l, end) {
 				keep = l
 			}
 			return nil
@@ -147,6 +147,13 @@ func (p *Partition) PrepareTruncation(leaderEpoch int32, end int64) error {
 func (p *Partition) cutByUncleanElection(l *storage.Log, end int64) bool {
 	first := max(end, l.LogStartOffset())
 	return first < l.LogEndOffset() && !p.state.Load().mirrorState.IsMirror() && p.uncleanElectionSince(l.EpochOf(first))
+}
+
+// cutsFoundRecords reports whether a truncation removes records that the log had at startup, other than the tail that a
+// crash leaves. Their directory may have been put back, and the checkpointed high watermark says nothing about it.
+func (p *Partition) cutsFoundRecords(l *storage.Log, end int64) bool {
+	start := l.LogStartOffset()
+	return max(end, start) < min(p.foundEnd, l.LogEndOffset()) && (!p.needsRecovery() || end <= start)
 }
 
 // uncleanElectionSince reports whether an unclean election came after the given leader epoch, or after the conflict

@@ -75,6 +75,28 @@ func TestAFollowerKeepsWhatAnUncleanElectionCutsAboveItsHighWatermark(t *testing
 	want(t, "the offsets that were kept", kept, []int64{3, 4})
 }
 
+func TestAFollowerKeepsWhatItFoundAtStartupUnlessACrashExplainsIt(t *testing.T) {
+	for name, c := range map[string]struct {
+		crashed bool
+		end     int64
+		kept    bool
+	}{
+		"a tail after a shutdown": {end: 1, kept: true},
+		"a tail after a crash":    {crashed: true, end: 1},
+		"all after a crash":       {crashed: true, kept: true},
+	} {
+		n, kept := newFollower(t), false
+		n.host.UncleanEpoch = func(metadata.TopicID, int32) int32 { return -1 }
+		n.host.KeepTruncated = func(*storage.Log, int64) { kept = true }
+		if c.crashed {
+			n.host.Recover(1)
+		}
+		n.create(2, 1, 2).elect(2)
+		testkit.Check(t, n.p.Diverged(1, storage.EpochEnd{Epoch: 0, EndOffset: c.end}))
+		want(t, name, kept, c.kept)
+	}
+}
+
 func TestAFollowerRefetchesWhatTheRecordsOfAnUncleanElectionMayHaveSuperseded(t *testing.T) {
 	for name, c := range map[string]struct {
 		unclean             int32
