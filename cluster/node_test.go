@@ -467,6 +467,25 @@ func TestStrays(t *testing.T) {
 	}
 }
 
+func TestAMovedReplicaIsKeptIfAnUncleanElectionPassedItOver(t *testing.T) {
+	for _, unclean := range []bool{true, false} {
+		fs := newMem()
+		n := runNode(t, fs)
+		n.create("a", 1)
+		mustAppend(t, n.partition("a", 0), "only here")
+		self := *n.Image().Broker(1)
+		self.Fenced = true
+		n.do(metadatatest.Records(metadata.BrokerRecord{BrokerInfo: self}))
+		n.info("a", 0, func(p *metadata.PartitionInfo) {
+			p.Replicas, p.ISR, p.Leader, p.Recovering = []int32{2}, []int32{2}, 2, unclean
+		})
+		isStray := func(e iofs.DirEntry) bool { return strings.HasSuffix(e.Name(), "-stray") }
+		if kept := slices.ContainsFunc(testkit.Must(fs.ReadDir("/data")), isStray); kept != unclean {
+			t.Errorf("unclean election %v, but stray directory %v", unclean, kept)
+		}
+	}
+}
+
 func TestFailedMetadataLogEndsRun(t *testing.T) {
 	fs := newMem()
 	n, err := newTestNode(t, fs)

@@ -38,6 +38,7 @@ func TestRetainedStart(t *testing.T) {
 		"the rest is large enough":    {func(s *snapshot) { s.config.RetentionBytes = 300 }, 10},
 		"both tiers by size":          {func(s *snapshot) { s.config.RetentionBytes = 1 }, 30},
 		"uncommitted records":         {func(s *snapshot) { s.config.RetentionMillis, s.highWatermark = 0, 39 }, 30},
+		"uncommitted bytes":           {func(s *snapshot) { s.config.RetentionBytes, s.highWatermark = 300, 39 }, 3},
 		"a policy without delete":     {func(s *snapshot) { s.config.RetentionMillis, s.config.Delete = 0, false }, 3},
 		"a newer segment comes first": {func(s *snapshot) {
 			s.config.RetentionMillis, s.remote.Segments[0].MaxTimestamp = 10, sampleNow
