@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/kbroker/kbroker/cluster"
+	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/scrub"
 	"github.com/kbroker/kbroker/internal/base/text"
 	"github.com/kbroker/kbroker/internal/httpapi"
@@ -23,24 +24,30 @@ const (
 func addDamage(ctx context.Context, n *cluster.Node, status *httpapi.ClusterStatus) {
 	ctx, cancel := context.WithTimeout(ctx, damageQueryTimeout)
 	defer cancel()
-	for _, b := range n.DamagedReplicas(ctx) {
+	results := n.DamagedReplicas(ctx)
+	status.Problems = append(status.Problems, damageProblems(n.Image(), results)...)
+	status.Healthy = len(status.Problems) == 0
+}
+
+func damageProblems(img *metadata.Image, results []cluster.BrokerResult[[]scrub.Damage]) (problems []string) {
+	for _, b := range results {
 		for _, d := range b.Result[:min(len(b.Result), damageShown)] {
 			problem := fmt.Sprintf("%s is damaged on broker %d (%s", d.Partition, b.Broker, httpapi.DescribeOffsets(d))
 			if d.Error != "" {
 				problem += "; " + d.Error
 			}
-			status.Problems = append(status.Problems, problem+")")
-			status.Healthy = false
+			problems = append(problems, problem+")")
 		}
 		if more := len(b.Result) - damageShown; more > 0 {
-			status.Problems = append(status.Problems, fmt.Sprintf("the damaged replicas on broker %d include %s",
+			problems = append(problems, fmt.Sprintf("the damaged replicas on broker %d include %s",
 				b.Broker, text.Counted(more, "other partition")))
 		}
 		// A fenced broker is already reported.
-		if info := n.Image().Broker(b.Broker); b.Err != nil && info != nil && !info.Fenced &&
+		if info := img.Broker(b.Broker); b.Err != nil && info != nil && !info.Fenced &&
 			!errors.Is(b.Err, scrub.ErrUnsupported) {
-			status.Warnings = append(status.Warnings,
+			problems = append(problems,
 				fmt.Sprintf("it is unknown whether broker %d has damaged replicas: %v", b.Broker, b.Err))
 		}
 	}
+	return problems
 }
