@@ -242,6 +242,23 @@ func TestRecovery_prefers_the_survivor_that_was_not_compacted(t *testing.T) {
 	}
 }
 
+func TestRecovery_reports_records_that_only_a_follower_has_deleted(t *testing.T) {
+	for leader, want := range map[int32]error{1: errRecoveryLoss, 2: nil} {
+		fsys := vfs.NewMem(vfs.MemOptions{})
+		sources := []string{survivor(t, fsys, 2, 30, leader, 3-leader), survivor(t, fsys, 3, 25, leader, 3-leader)}
+		cfg := smallSegments()
+		cfg.RetentionBytes, cfg.RetentionMillis = 1, -1
+		l := testkit.Must(storage.OpenLog(fsys, sources[0]+"/orders-0", storage.TopicPartition{Topic: "orders"},
+			topicID("orders"), cfg, storage.OpenOptions{NowMillis: testNow}))
+		testkit.Must(l.ApplyRetention(testNow, 30))
+		testkit.Check(t, l.Close(testNow))
+		_, out, err := adoptAll(t, fsys, from(sources...))
+		if !errors.Is(err, want) || !strings.Contains(fmt.Sprint(out, err), "which /broker-3 still has") {
+			t.Errorf("leader %d: %v\n%s", leader, err, out)
+		}
+	}
+}
+
 func TestRecovery_fills_a_lost_start_from_another_survivor(t *testing.T) {
 	fsys := vfs.NewMem(vfs.MemOptions{})
 	sources := []string{survivor(t, fsys, 2, 30, 1, 2), survivor(t, fsys, 3, 25, 1, 2)}

@@ -83,7 +83,6 @@ func (r *run) chooseSurvivor(p *partition, known *kafkaPartition, sources []*sou
 			return
 		}
 	}
-	r.noteEarlierCopies(p, best, all)
 	p.from = best.source
 	p.survivor = best
 	for _, s := range sources {
@@ -102,18 +101,28 @@ func (r *run) chooseSurvivor(p *partition, known *kafkaPartition, sources []*sou
 	if p.mayLack == "" && !slices.ContainsFunc(intact, inSync) {
 		p.mayLack = fmt.Sprintf("broker %d was not in sync", best.source.NodeID)
 	}
+	r.noteEarlierCopies(p, known, best, all)
 }
 
-// noteEarlierCopies names the survivors that have records from before the start of the chosen one.
-func (r *run) noteEarlierCopies(p *partition, chosen survivingReplica, all []survivingReplica) {
+// noteEarlierCopies names the survivors that have records from before the start of the chosen one. Leaving those
+// out is a loss unless the leader has deleted them too, because a follower may have done so for its own disk budget.
+func (r *run) noteEarlierCopies(p *partition, known *kafkaPartition, chosen survivingReplica, all []survivingReplica) {
 	remote := r.remoteLog(p)
+	deletedByLeader := slices.ContainsFunc(all, func(s survivingReplica) bool {
+		return known != nil && s.source.NodeID == known.leader && s.start >= chosen.start
+	})
 	for _, other := range all {
 		to := min(other.end, chosen.start)
 		switch {
 		case other.start >= to, chosen.needsSalvage && remote.Empty():
 		case remote.Empty():
-			r.note("%v: %s has deleted offsets %d to %d, which %s still has", p.tp, chosen.source.dir, other.start, to-1,
-				other.source.dir)
+			deleted := fmt.Sprintf("%s has deleted offsets %d to %d, which %s still has", chosen.source.dir, other.start,
+				to-1, other.source.dir)
+			if deletedByLeader || p.mayLack != "" {
+				r.note("%v: %s", p.tp, deleted)
+			} else {
+				p.mayLack = deleted
+			}
 		case max(other.start, remote.Start) < min(to, remote.End):
 			r.note("%v: offsets %d to %d are left to tiered storage, which was not checked. If it has lost them, %s "+
 				"still has a copy", p.tp, max(other.start, remote.Start), min(to, remote.End)-1, other.source.dir)
