@@ -65,6 +65,7 @@ func (l *leader) propose() bool {
 		m.joining = !l.recovering && !m.inISR && m.eligible && m.end >= max(l.highWatermark, l.epochStart) && caughtUp &&
 			!l.unavailable(m)
 		m.leaving = m.inISR && !caughtUp
+		m.proposedEpoch = m.brokerEpoch
 		changed = changed || m.joining || m.leaving
 	}
 	if l.removeUnavailable() {
@@ -88,11 +89,19 @@ func (l *leader) take() (metadata.AlterPartition, bool) {
 	a.ISR = append(a.ISR, metadata.ISRMember{BrokerID: l.self, BrokerEpoch: -1})
 	for i := range l.members {
 		if m := &l.members[i]; m.inISR && (!m.leaving || l.change.reverting) || m.joining && !l.change.reverting {
-			a.ISR = append(a.ISR, metadata.ISRMember{BrokerID: m.id, BrokerEpoch: m.brokerEpoch})
+			a.ISR = append(a.ISR, metadata.ISRMember{BrokerID: m.id, BrokerEpoch: m.epochInChange()})
 		}
 	}
 	slices.SortFunc(a.ISR, func(a, b metadata.ISRMember) int { return cmp.Compare(a.BrokerID, b.BrokerID) })
 	return a, true
+}
+
+// epochInChange returns the broker epoch with which an ISR change lists the member.
+func (m *member) epochInChange() int64 {
+	if m.joining {
+		return m.proposedEpoch
+	}
+	return m.brokerEpoch
 }
 
 // changeOutcome is the controller's response to a change.

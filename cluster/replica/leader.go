@@ -67,6 +67,9 @@ type member struct {
 	end, start int64
 	// brokerEpoch is the broker epoch in its last fetch, -1 while unknown (KIP-903).
 	brokerEpoch int64
+	// proposedEpoch is brokerEpoch at the time when the pending ISR change was proposed. A retry must not vouch for a
+	// later process, whose log may be shorter.
+	proposedEpoch int64
 	// caughtUpMillis is when the follower was last fully caught up.
 	caughtUpMillis int64
 	// fetchMillis is the time of its last fetch. fetchEnd is the leader's log end at that time, -1 before the first
@@ -128,8 +131,8 @@ func (l *leader) updateMetadata(info *metadata.PartitionInfo, minISR int, eligib
 		if id == l.self {
 			continue
 		}
-		m := member{id: id, end: -1, start: -1, brokerEpoch: -1, caughtUpMillis: neverMillis, fetchEnd: -1,
-			repeatedOffset: -1}
+		m := member{id: id, end: -1, start: -1, brokerEpoch: -1, proposedEpoch: -1, caughtUpMillis: neverMillis,
+			fetchEnd: -1, repeatedOffset: -1}
 		i := slices.IndexFunc(old, func(o member) bool { return o.id == id })
 		if i >= 0 {
 			m = old[i]

@@ -18,7 +18,7 @@ import (
 //	lead ISR [replicas=1,2,3] [end=0] [hw=0] [recovering]      begins a leader epoch
 //	isr ISR [offline=ID]                             the metadata of the next partition epoch
 //	append END [bytes=100]                           sync END
-//	fetch ID OFFSET [start=0] [again]                again: it was sent these records before
+//	fetch ID OFFSET [start=0] [epoch=N] [again]      again: it was sent these records before
 //	answer taken|stale|ineligible|unknown [to=LEADER_EPOCH,PARTITION_EPOCH]
 //	broker ID fenced|stopping|restarted|full|gone|up
 //	tick MILLIS                                      the leader looks once, after that time
@@ -78,7 +78,7 @@ func (d *leaderDriver) run(line string) []string {
 		if c.Has("again") {
 			l.recordRepeatedFetch(d.now, id, offset, d.host.full(id))
 		}
-		d.settle("", l.fetched(d.now, id, 10*int64(id), offset, c.Int("start", 0), eligible))
+		d.settle("", l.fetched(d.now, id, c.Int("epoch", 10*int64(id)), offset, c.Int("start", 0), eligible))
 	case "answer":
 		to := c.IDs(c.Text("to", fmt.Sprintf("%d,%d", l.epoch, l.change.partitionEpoch)))
 		d.settle("", l.onChangeResponse(d.now, to[0], to[1], changeAnswers[c.Words[0]]))
