@@ -46,6 +46,7 @@ func (n *Node) setUpLogReports(incarnation metadata.TopicID) {
 	r.incarnation, r.due = incarnation, make(chan struct{}, 1)
 	n.host.Registered = func() bool { return r.epoch.Load() != 0 }
 	n.host.OnConflict = func() { wake.Signal(r.due) }
+	n.host.OnAbandonedEpochs = n.host.OnConflict
 	n.host.KeepTruncated = n.keepTruncated
 	n.host.UncleanEpoch = func(topic metadata.TopicID, partition int32) int32 {
 		return n.applying.Load().UncleanEpoch(topic, partition)

@@ -106,7 +106,7 @@ func (e *elections) mostComplete(logs []comparedLog) comparedLog {
 			preferTrue(!a.StartUnverified, !b.StartUnverified), preferTrue(a.End > a.Start, b.End > b.Start),
 			preferTrue(a.candidate, b.candidate), preferTrue(!e.full(a.broker), !e.full(b.broker)))
 	}
-	all := logs
+	all := e.withoutSuperseded(logs)
 	logs = slices.DeleteFunc(slices.Clone(all), func(l comparedLog) bool { return endsInAbandonedEpoch(l, all) })
 	all = slices.Clone(logs)
 	logs = slices.DeleteFunc(logs, func(l comparedLog) bool { return e.emptiedInAbandonedHistory(l, all) })
@@ -128,6 +128,16 @@ func (e *elections) mostComplete(logs []comparedLog) comparedLog {
 		return best
 	}
 	return slices.MaxFunc(intact, better)
+}
+
+// withoutSuperseded returns the logs without those whose last epoch a leader has reported as abandoned.
+func (e *elections) withoutSuperseded(logs []comparedLog) []comparedLog {
+	abandoned := e.img.abandonedEpochs(e.partition)
+	return slices.DeleteFunc(slices.Clone(logs), func(old comparedLog) bool {
+		return slices.ContainsFunc(logs, func(l comparedLog) bool {
+			return abandoned.supersedes(l.LogPosition, old.LogPosition)
+		})
+	})
 }
 
 // contradictsLastEpoch reports whether l has records of an earlier epoch where the other log has those of its last one,

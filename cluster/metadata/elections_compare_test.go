@@ -75,6 +75,30 @@ func TestComparison_aReplicaThatWasOutOfSyncDoesNotWinByAnAbandonedEpoch(t *test
 	}
 }
 
+func TestComparison_anOlderCopyDoesNotWinByAnEpochThatALeaderHasAbandoned(t *testing.T) {
+	for name, c := range map[string]struct {
+		first, second LogReport
+		leader        int32
+	}{
+		"an abandoned epoch":       {logOf(1, 9), logOf(2, 9).with(epochFrom(8)).with(committed), 1},
+		"the leader's own epoch":   {logOf(1, 9), logOf(4, 10).with(epochFrom(9)), 2},
+		"the other has lost a bit": {logOf(1, 8), logOf(2, 9).with(epochFrom(8)), 2},
+	} {
+		s := newReportingStage(t, "1,2 isr 1,2 leader 1 e4")
+		report := s.reports(1, LogReport{Abandoned: AbandonedEpochs{After: 1, Before: 4, End: 9}})
+		s.apply(report)
+		if again := testkit.Must(report.Decide(s.img, s.env)); len(again.Records) > 0 {
+			t.Errorf("a repeated report stores %+v", again.Records)
+		}
+		s.env.Observed.Absent = []int32{1, 2}
+		s.restart(1, 2)
+		s.apply(s.reports(1, c.first), s.reports(2, c.second))
+		if p := s.partition(); p.Leader != c.leader {
+			t.Errorf("%s: %+v", name, p)
+		}
+	}
+}
+
 func TestComparison_electsTheMostCompleteLog(t *testing.T) {
 	for name, c := range map[string]struct {
 		logs [3]LogReport

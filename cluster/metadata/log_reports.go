@@ -38,6 +38,8 @@ type LogReport struct {
 	Unreadable bool `json:"Unreadable,omitempty"`
 	// Conflict is set if following the leader would have required the replica to truncate committed records.
 	Conflict bool `json:"Conflict,omitempty"`
+	// Abandoned is set by a leader whose follower has truncated records of these epochs.
+	Abandoned AbandonedEpochs `json:"Abandoned,omitzero"`
 }
 
 // Observations holds what the active controller knows about the brokers, but doesn't store in the metadata log. A new
@@ -133,6 +135,7 @@ func (op ReportLogs) Decide(img *Image, env Env) (Decision, error) {
 			continue // deleted or moved meanwhile
 		}
 		seen[key] = true
+		d.Records = append(d.Records, img.abandonedRecords(r)...)
 		conflict := r.Conflict && p.Leader != noBroker && p.Leader != op.BrokerID
 		if r.LeaderEpoch == p.LeaderEpoch && (conflict || p.Leader == op.BrokerID && e.wonBeforeItsDamageShowed(p, r)) {
 			d.Records = append(d.Records, PartitionRecord{r.TopicID, r.Partition, p.inDispute(op.BrokerID)})

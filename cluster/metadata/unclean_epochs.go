@@ -8,8 +8,8 @@ import (
 
 // The leader epoch of each partition's latest unclean election is stored as a config of a private resource type, which
 // older brokers preserve and ignore. The resource's name is the topic ID in hexadecimal, and the key is the partition.
-// No operation writes these configs. Every node derives them from the partition records that it applies, so they also
-// cover the elections of an older controller.
+// No operation writes these keys. Every node derives them from the partition records that it applies, so they also
+// cover the elections of an older controller. abandoned_epochs.go adds keys of its own.
 const resourceUncleanEpochs int8 = -24
 
 func uncleanEpochsOf(topic TopicID) ConfigResource {

@@ -64,6 +64,8 @@ type Host struct {
 	UncleanEpoch func(topic metadata.TopicID, partition int32) int32
 	// OnConflict, if set, is called when a follower has refused to truncate committed records. No lock is held.
 	OnConflict func()
+	// OnAbandonedEpochs, if set, is called when a leader has metadata.AbandonedEpochs to report. No lock is held.
+	OnAbandonedEpochs func()
 	// KeepTruncated, if set, is called before a follower truncates committed records from the given offset on. No lock is
 	// held.
 	KeepTruncated func(l *storage.Log, from int64)

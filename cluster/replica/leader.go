@@ -62,6 +62,8 @@ type member struct {
 	// eligible is set if the metadata allows the replica in the ISR: its broker isn't fenced or stopping and hasn't
 	// restarted since its last fetch, and its data directory works. offline is set if its data directory has failed.
 	eligible, offline bool
+	// divergedAhead is set if its log had an epoch that the leader abandons, and truncated by its next valid fetch.
+	divergedAhead, truncated bool
 	// end is the follower's log end offset, or -1 before its first fetch in this epoch. start is its log start offset, or
 	// -1 while that is unknown.
 	end, start int64
@@ -174,7 +176,7 @@ func (l *leader) fetched(now int64, id int32, brokerEpoch, offset, start int64, 
 		// the time of that fetch.
 		m.caughtUpMillis = max(m.caughtUpMillis, m.fetchMillis)
 	}
-	m.end, m.start, m.brokerEpoch = offset, start, brokerEpoch
+	m.end, m.start, m.brokerEpoch, m.truncated = offset, start, brokerEpoch, m.divergedAhead
 	m.fetchMillis, m.fetchEnd, m.idleMillis = l.nowMillis, l.end, 0
 	m.eligible = !m.offline && eligible(id, brokerEpoch)
 	return l.advance()

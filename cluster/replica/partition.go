@@ -85,6 +85,8 @@ type Partition struct {
 	seenInSync atomic.Bool
 	// conflict is set while this follower refuses to truncate its log. See PrepareTruncation.
 	conflict atomic.Pointer[conflict]
+	// abandoned is what this replica has last found to be abandoned, as a leader.
+	abandoned atomic.Pointer[metadata.AbandonedEpochs]
 	// scrubbedIn is the partition epoch in which the log was last verified for a reassignment.
 	scrubbedIn atomic.Pointer[int32]
 	tier       tierState
@@ -166,6 +168,7 @@ type wakeups struct {
 	readable        int64 // bytes that became readable; 0 means that watchers must check the partition
 	epoch           int32 // leader epoch of the append
 	propose         bool  // request an ISR change
+	abandoned       bool  // report abandoned epochs
 	singlePartition bool  // no other partition is part of the same request
 	err             error // result for the waiters; nil means committed
 	waiters         []*commitWaiter
@@ -223,6 +226,9 @@ func (p *Partition) wake(w *wakeups) {
 	}
 	if w.propose && p.host.OnISRChange != nil {
 		p.host.OnISRChange(p)
+	}
+	if w.abandoned && p.host.OnAbandonedEpochs != nil {
+		p.host.OnAbandonedEpochs()
 	}
 }
 

@@ -113,6 +113,7 @@ func (p *Partition) publishLeaderChanges(l *storage.Log, before int64, w *wakeup
 	if p.leader.highWatermark != before {
 		p.publishHighWatermark(l, w)
 	}
+	p.publishAbandonedEpochs(l, w)
 	if !p.isrQueued && p.leader.propose() {
 		p.isrQueued, w.propose = true, true
 	}

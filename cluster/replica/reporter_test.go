@@ -137,6 +137,25 @@ func TestALogWithoutALeaderIsReportedOnceToEachController(t *testing.T) {
 	want(t, "for another controller", n.send(reporter, 2), report)
 }
 
+func TestALeaderReportsAbandonedEpochsOnceTheISRHasTruncatedThem(t *testing.T) {
+	n, reporter := newNode(t).create(2, 1, 2, 3), replica.NewReporter(1, replica.ShutdownRecord{}, 10)
+	wakes := 0
+	n.host.OnAbandonedEpochs = func() { wakes++ }
+	testkit.Check(t, n.p.Replicated(0, stored(0, 0, 0), 1, 0))
+	n.elect(2)
+	n.elect(1)
+	ahead := n.replicaRead(2, 2)
+	ahead.LastFetchedEpoch = 1
+	want(t, "diverging", testkit.Must(n.p.ReadAsReplica(ahead)).Diverging, &storage.EpochEnd{EndOffset: 2})
+	n.fetch(2, 2)
+	want(t, "while broker 3 may have them", n.send(reporter, 1), nil)
+	n.fetch(3, 2)
+	n.fetch(3, 2)
+	want(t, "the report", n.send(reporter, 1), []metadata.LogReport{{TopicID: n.p.TopicID(), LeaderEpoch: 2,
+		Abandoned: metadata.AbandonedEpochs{After: 0, Before: 2, End: 2}}})
+	want(t, "wakes", wakes, 1)
+}
+
 func TestALogIsReportedOnceItIsOpenOrHasFailed(t *testing.T) {
 	n, reporter := newNode(t).create(-1, 1, 2), replica.NewReporter(1, replica.ShutdownRecord{}, 10)
 	op, opening := reporter.Next(replica.ReportSession{}, n.partitions)

@@ -57,6 +57,7 @@ func (l *life) guardTruncations(host *replica.Host, tp storage.TopicPartition) {
 	if !w.cfg.Faulty.ServeUnregistered {
 		host.Registered = func() bool { return l.ownEpoch != 0 }
 	}
+	host.OnAbandonedEpochs = func() { l.Later(0, "abandoned epochs", l.report) }
 	if w.cfg.Faulty.TruncateCommitted {
 		return
 	}
