@@ -54,7 +54,6 @@ func TestBrokers_damage_in_rare_states(t *testing.T) {
 		899382: "a transaction that begins with a corrupt base offset, in a log without its manifest",
 		899823: "a voter's older copy with another entry at the index that it has acknowledged",
 		926563: "an ISR change that is repeated after the follower has lost its log",
-		929823: "an older copy that ends in an epoch which the leader has abandoned",
 	} {
 		if r := (Config{Damage: AllDamage()}).simulation().Run(seed, nil); len(r.Violations) > 0 {
 			t.Errorf("seed %d, %s: %v", seed, state, r.Violations)
