@@ -461,7 +461,8 @@ func (p *partition) checkEnds() error {
 	}
 	if p.hasLogStart && p.logStart > p.next {
 		if err := p.reportFile("", Repairable, "log-start", -1, p.logStart,
-			"the log ends at offset %d, below the log start offset %d; startup resets the log to the log start offset",
+			"the log ends at offset %d, below the log start offset %d; startup resets the log to the log start offset, "+
+				"unless the manifest has another than the checkpoint",
 			p.next, p.logStart); err != nil {
 			return err
 		}
