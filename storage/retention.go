@@ -55,6 +55,18 @@ func (l *Log) RetentionDue(now, highWatermark int64) bool {
 	return n > 0 && err == nil
 }
 
+// RetainedStart returns the log start offset that a retention run would leave if all records were committed.
+func (l *Log) RetainedStart(now int64) int64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	v := l.view.Load()
+	n, err := l.deletableSegments(now, v.leo)
+	if n == 0 || err != nil {
+		return v.start
+	}
+	return max(v.start, v.endOf(n-1))
+}
+
 // deletableSegments returns how many of the oldest segments retention may delete. It may be all of them.
 func (l *Log) deletableSegments(now, highWatermark int64) (int, error) {
 	cfg := l.cfg.Load()

@@ -65,7 +65,7 @@ func (p program) adoptCommand() *cobra.Command {
 		"Create an empty partition for each partition that is not found in any --from directory.")
 	flags.BoolVar(&f.acceptLoss, "accept-loss", false,
 		"Import partitions even if some of their records would be lost, because files are corrupt, the records "+
-			"exist only in tiered storage, or no surviving replica was in sync.")
+			"exist only in tiered storage or have all expired, or no surviving replica was in sync.")
 	flags.BoolVar(&f.dryRun, "dry-run", false, "Print what would be done, and change nothing.")
 	return cmd
 }

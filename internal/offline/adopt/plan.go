@@ -108,11 +108,12 @@ func (r *run) makePlan() (err error) {
 			return err
 		}
 	}
-	if err := r.preserveRetention(); err != nil {
+	if err := r.preserveRetention(); err != nil || !r.recovery {
 		return err
 	}
+	r.noteDefaultConfigs()
 	r.noteExpiringTiered()
-	return nil
+	return r.checkExpiringLocal()
 }
 
 // selectsTopic reports whether a topic is to be imported.

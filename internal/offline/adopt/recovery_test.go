@@ -6,6 +6,7 @@ import (
 	"maps"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/quorum"
@@ -18,6 +19,12 @@ import (
 // survivor creates the directory of a node of a five-broker cluster, and returns its path. The cluster has one
 // partition, orders-0, of which the node has the given number of records.
 func survivor(t *testing.T, fsys vfs.FS, node int32, records int, isr ...int32) string {
+	t.Helper()
+	return survivorWith(t, fsys, node, records, isr)
+}
+
+// survivorWith is survivor with further metadata.
+func survivorWith(t *testing.T, fsys vfs.FS, node int32, records int, isr []int32, more ...metadata.Record) string {
 	t.Helper()
 	dir := fmt.Sprintf("/broker-%d", node)
 	k := newKafkaDir(t, fsys, dir, int(node))
@@ -39,7 +46,7 @@ func survivor(t *testing.T, fsys vfs.FS, node int32, records int, isr ...int32) 
 	for _, id := range all {
 		stored = append(stored, metadata.BrokerRecord{BrokerInfo: metadata.BrokerInfo{ID: id}})
 	}
-	img, _, err := (&metadata.Image{}).Apply(20, stored)
+	img, _, err := (&metadata.Image{}).Apply(20, append(stored, more...))
 	testkit.Check(t, err)
 	testkit.Check(t, quorum.SeedImage(fsys, dir, img, all...))
 	return dir
@@ -80,6 +87,39 @@ func TestRecovery_under_a_new_ID_keeps_the_brokers_retention(t *testing.T) {
 	testkit.Check(t, err)
 	if got := ourImage(t, fsys).Layers(nil, 9, "").Broker; got["log.retention.ms"] != "-1" {
 		t.Errorf("the broker has the configs %v", got)
+	}
+}
+
+func TestRecovery_does_not_let_an_outdated_default_expire_a_whole_partition(t *testing.T) {
+	fsys := vfs.NewMem(vfs.MemOptions{})
+	source := survivorWith(t, fsys, 2, 3, []int32{2},
+		metadata.ConfigRecord{Resource: metadata.ConfigResource{Type: metadata.ResourceTopic, Name: "orders"},
+			Key: "retention.ms"},
+		metadata.ConfigRecord{Resource: metadata.ConfigResource{Type: metadata.ResourceBroker}, Key: "log.retention.ms",
+			Value: new("60000")})
+	adopt := func(after time.Duration, change func(*Options)) (string, error) {
+		_, out, err := adoptAll(t, fsys, func(o *Options) {
+			o.From, o.DryRun = []string{source}, true
+			o.Now = func() time.Time { return time.UnixMilli(testNow).Add(after) }
+			change(o)
+		})
+		return out, err
+	}
+	if out, err := adopt(0, func(*Options) {}); err != nil || !strings.Contains(out, "defaults: log.retention.ms=60000") {
+		t.Errorf("within the retention: %v\n%s", err, out)
+	}
+	if _, err := adopt(time.Hour, func(*Options) {}); !errors.Is(err, errExpiresAll) {
+		t.Errorf("beyond the retention: %v", err)
+	}
+	out, err := adopt(time.Hour, func(o *Options) { o.AcceptLoss = true })
+	if err != nil || !strings.Contains(out, "when the broker starts: orders-0 offsets 0 to 2") {
+		t.Errorf("with --accept-loss: %v\n%s", err, out)
+	}
+	out, err = adopt(time.Hour, func(o *Options) {
+		o.TopicSettings.Given = map[string]map[string]string{"orders": {"retention.ms": "-1"}}
+	})
+	if err != nil || strings.Contains(out, "retention will delete") {
+		t.Errorf("with a longer retention: %v\n%s", err, out)
 	}
 }
 

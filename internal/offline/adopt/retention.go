@@ -1,14 +1,12 @@
 package adopt
 
 import (
-	"fmt"
 	"os"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
-	"github.com/kbroker/kbroker/cluster/tier"
 	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/dirs"
@@ -72,33 +70,6 @@ func (r *run) preserveRetention() error {
 			joinNames(names))
 	}
 	return nil
-}
-
-// noteExpiringTiered warns of the tiered records that the recovered broker will delete as soon as it starts. The lost
-// brokers may have had a longer default retention, which their metadata doesn't record.
-func (r *run) noteExpiringTiered() {
-	if !r.recovery {
-		return
-	}
-	var expiring []string
-	for _, t := range r.topics {
-		layers := r.ownImage().Layers(r.o.Static, r.o.NodeID, t.name)
-		layers.Topic = t.configs
-		for _, p := range t.partitions {
-			remote := r.remoteLog(p)
-			if remote.Empty() {
-				continue
-			}
-			if start := tier.RetainedStart(remote, metadata.LogConfig(layers), r.o.Now().UnixMilli()); start > remote.Start {
-				expiring = append(expiring, fmt.Sprintf("%v offsets %d to %d", p.tp, remote.Start, start-1))
-			}
-		}
-	}
-	if len(expiring) > 0 {
-		r.note("retention will delete these records from tiered storage when the broker starts: %s. To keep them, start "+
-			"it with the former brokers' log.retention.* settings, or import with a longer retention in --topic-config",
-			joinNames(expiring))
-	}
 }
 
 // hadOlderSegment reports whether the oldest segment of a partition was already older than age when Kafka was stopped.
