@@ -37,7 +37,7 @@ func (p *Partition) Diverged(leaderEpoch int32, end storage.EpochEnd) error {
 		if err := p.PrepareTruncation(leaderEpoch, to); err != nil {
 			return err
 		}
-	} else if (p.cutByUncleanElection(l, to) || p.cutsFoundRecords(l, to)) && p.host.KeepTruncated != nil {
+	} else if p.mayCutCommitted(l, to) && p.host.KeepTruncated != nil {
 		p.host.KeepTruncated(l, to)
 	}
 	var w wakeups
@@ -118,7 +118,7 @@ func (p *Partition) PrepareTruncation(leaderEpoch int32, end int64) error {
 		committed := p.highWatermark.Load()
 		// A mirror truncates committed records when its source does.
 		if max(end, l.LogStartOffset()) >= committed || p.state.Load().mirrorState.IsMirror() {
-			if p.cutByUncleanElection(l, end) || p.cutsFoundRecords(l, end) {
+			if p.mayCutCommitted(l, end) {
 				keep = l
 			}
 			return nil
@@ -140,6 +140,12 @@ func (p *Partition) PrepareTruncation(leaderEpoch int32, end int64) error {
 		p.conflict.Store(nil)
 	}
 	return err
+}
+
+// mayCutCommitted reports whether a truncation may remove committed records although the high watermark doesn't show
+// it. A copy of them is kept.
+func (p *Partition) mayCutCommitted(l *storage.Log, end int64) bool {
+	return p.cutByUncleanElection(l, end) || p.cutsFoundRecords(l, end)
 }
 
 // cutByUncleanElection reports whether a truncation removes records from before an unclean election. They may be
