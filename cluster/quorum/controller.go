@@ -76,6 +76,8 @@ type controller struct {
 
 	// known caches what appliedBy has read from the log.
 	known appliedIndexes
+	// campaignEnd is the last entry that this process had when it last requested votes.
+	campaignEnd entryID
 
 	// inFlight is the proposed operation, or nil.
 	inFlight *inFlight
@@ -255,6 +257,10 @@ func (c *controller) step(m *raftpb.Message) error {
 		c.addSelfToSnapshot(m.GetSnapshot().GetMetadata().GetConfState())
 	case raftpb.MsgAppResp:
 		if c.isFromPreviousNode(m) || c.rejectsAcknowledged(m) {
+			return nil
+		}
+	case raftpb.MsgVoteResp:
+		if c.isVoteForLostLog(m) {
 			return nil
 		}
 	case raftpb.MsgVote, raftpb.MsgPreVote, raftpb.MsgTimeoutNow:

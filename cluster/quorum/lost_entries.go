@@ -1,6 +1,7 @@
 package quorum
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -25,6 +26,30 @@ import (
 
 // rejectionsBeforeReadmission is how many heartbeats in a row a node must reject. Fewer may be delayed messages.
 const rejectionsBeforeReadmission = 3
+
+// addEvidence adds to an outgoing message what lets its receiver notice that it has lost entries.
+func (c *controller) addEvidence(m *raftpb.Message) {
+	switch m.GetType() {
+	case raftpb.MsgPreVote:
+		m.Context = c.preVoteContextFor(nodeOfRaftID(m.GetTo()))
+	case raftpb.MsgHeartbeat:
+		m.LogTerm = new(c.entryAt(m.GetCommit()).term)
+	case raftpb.MsgVote:
+		c.campaignEnd = entryID{index: m.GetIndex(), term: m.GetLogTerm()}
+	case raftpb.MsgVoteResp:
+		if last, err := c.storage.LastIndex(); err == nil {
+			m.Index, m.LogTerm = &last, new(c.entryAt(last).term)
+		}
+	default:
+	}
+}
+
+// isVoteForLostLog reports whether a vote was granted to an earlier process of this node, which campaigned in the same
+// term with more entries. A vote names the voter's last entry, and no voter votes for a log that is behind its own.
+func (c *controller) isVoteForLostLog(m *raftpb.Message) bool {
+	own := c.campaignEnd
+	return !m.GetReject() && cmp.Or(cmp.Compare(m.GetLogTerm(), own.term), cmp.Compare(m.GetIndex(), own.index)) > 0
+}
 
 // checkNothingLost returns ErrLogBehind if a message proves that this node has lost entries.
 func (c *controller) checkNothingLost(m *raftpb.Message) error {

@@ -449,12 +449,7 @@ func (m *Member) send(messages []*raftpb.Message) {
 		if m.cfg.Send == nil {
 			return
 		}
-		if message.GetType() == raftpb.MsgPreVote {
-			message.Context = m.core.preVoteContextFor(nodeOfRaftID(message.GetTo()))
-		}
-		if message.GetType() == raftpb.MsgHeartbeat {
-			message.LogTerm = new(m.core.entryAt(message.GetCommit()).term)
-		}
+		m.core.addEvidence(message)
 		b, err := proto.Marshal(message)
 		if err != nil {
 			m.cfg.Logger.Error("cannot encode a Raft message", "error", err)
