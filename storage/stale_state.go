@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/kbroker/kbroker/internal/base/held"
+	"github.com/kbroker/kbroker/storage/batch"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
@@ -17,6 +18,27 @@ type stateRebuild struct {
 }
 
 func hasStaleState(s *segment) bool { return s.staleState.Load() }
+
+// MayMissBatchesOf reports whether the producer state can't tell if a client's batch is a duplicate or in sequence,
+// because its producer's latest batches may lie in damaged segments. A batch that starts a sequence doesn't count, so
+// that a new producer can write to a log that nobody repairs.
+func (l *Log) MayMissBatchesOf(h *batch.Header) bool {
+	if !l.everDamaged.Load() || !h.HasProducerID() || h.BaseSequence <= 0 {
+		return false
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	v := l.view.Load()
+	from := v.start
+	if p := l.producers.producers[h.ProducerID]; p != nil {
+		for _, known := range p.batches {
+			if known.firstSequence() <= h.BaseSequence {
+				from = max(from, known.lastOffset)
+			}
+		}
+	}
+	return slices.ContainsFunc(v.segments[v.floor(from):len(v.segments)-1], hasStaleState)
+}
 
 // newStateRebuild starts a rebuild at the first segment. The caller holds mu.
 func (l *Log) newStateRebuild(now int64) *stateRebuild {

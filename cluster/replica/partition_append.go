@@ -1,6 +1,8 @@
 package replica
 
 import (
+	"fmt"
+
 	"github.com/kbroker/kbroker/storage"
 )
 
@@ -67,7 +69,7 @@ func (p *Partition) append(l *storage.Log, rs []AppendRequest, done []storage.Ap
 		rejectAll(done, ErrFencedLeaderEpoch)
 		return
 	}
-	if err := p.admit(s, rs); err != nil {
+	if err := p.admit(l, s, rs); err != nil {
 		recordRejected(l, rs)
 		rejectAll(done, err)
 		return
@@ -107,13 +109,17 @@ func (p *Partition) append(l *storage.Log, rs []AppendRequest, done []storage.Ap
 	p.flushLater()
 }
 
-// admit returns an error unless enough replicas are in sync and there is disk space.
-func (p *Partition) admit(s *partitionState, rs []AppendRequest) error {
+// admit returns an error unless enough replicas are in sync and there is disk space. It also delays the producers whose
+// sequence numbers can't be checked until another replica has repaired the log.
+func (p *Partition) admit(l *storage.Log, s *partitionState, rs []AppendRequest) error {
 	if rs[0].Acks == -1 && len(s.info.ISR) < s.minISR {
 		return ErrNotEnoughReplicas
 	}
 	bytes := 0
 	for i := range rs {
+		if len(s.info.Replicas) > 1 && rs[i].Origin == storage.OriginClient && l.MayMissBatchesOf(&rs[i].Batch.Header) {
+			return fmt.Errorf("%w: the producer's latest batches may be missing from %v", storage.ErrDamaged, p.tp)
+		}
 		bytes += len(rs[i].Batch.Bytes())
 	}
 	return p.host.admit(rs[0].Origin, bytes)
