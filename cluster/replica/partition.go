@@ -83,6 +83,8 @@ type Partition struct {
 	foundEnd int64
 	// seenInSync is the latched result of highWatermarkConfirmed.
 	seenInSync atomic.Bool
+	// highWatermarkReached is set once this process has led, or a leader's high watermark has reached this replica's.
+	highWatermarkReached atomic.Bool
 	// conflict is set while this follower refuses to truncate its log. See PrepareTruncation.
 	conflict atomic.Pointer[conflict]
 	// abandoned is what this replica has last found to be abandoned, as a leader.

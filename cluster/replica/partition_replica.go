@@ -326,6 +326,9 @@ func endsWith(l *storage.Log, h *batch.Header) bool {
 // updateFromLeader adopts a leader's high watermark and log start offset. The leadership lock is held for reading.
 func (p *Partition) updateFromLeader(l *storage.Log, highWatermark, logStart int64, w *wakeups) error {
 	own := p.highWatermark.Load()
+	if highWatermark >= own {
+		p.highWatermarkReached.Store(true)
+	}
 	if hw := followerHighWatermark(own, highWatermark, l.LogEndOffset()); hw != own {
 		p.setFollowerHighWatermark(l, hw, w)
 	}

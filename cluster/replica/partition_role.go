@@ -93,6 +93,7 @@ func (p *Partition) applyRole(l *storage.Log, s *partitionState, w *wakeups) {
 	case !p.leads || s.info.LeaderEpoch != p.leader.epoch:
 		p.leads = true
 		p.conflict.Store(nil)
+		p.highWatermarkReached.Store(p.highWatermarkReached.Load() || p.host.registered())
 		p.leader.lead(p.host.NowMillis(), s.info, s.minISR, l.LogEndOffset(), l.DurableEndOffset(), p.highWatermark.Load(),
 			p.host.eligible)
 	default:

@@ -9,6 +9,7 @@ import (
 	forms "github.com/kbroker/kbroker/internal/testutil/released"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage"
+	"github.com/kbroker/kbroker/storage/batch"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
@@ -40,6 +41,19 @@ func TestABrokerServesNobodyUntilItHasRegistered(t *testing.T) {
 	wantErr(t, "a consumer's fetch", errOf(n.read(r)), replica.ErrNotLeader)
 	registered = true
 	n.fetch(2, 0)
+	testkit.Must(n.read(r))
+}
+
+func TestAFollowerServesConsumersOnlyOnceALeaderHasReachedItsCheckpoint(t *testing.T) {
+	n := newFollower(t)
+	n.host.CheckpointedHighWatermark = func(storage.TopicPartition) (int64, bool) { return 3, true }
+	n.create(2, 1, 2).elect(2)
+	r := consumerRead(0)
+	r.FromFollower = true
+	wantErr(t, "after the restart", errOf(n.read(r)), replica.ErrNotLeader)
+	testkit.Check(t, n.p.Replicated(1, nil, 2, 0))
+	wantErr(t, "while the leader's is lower", errOf(n.read(r)), replica.ErrNotLeader)
+	testkit.Check(t, n.p.Replicated(1, nil, 3, 0))
 	testkit.Must(n.read(r))
 }
 
@@ -201,6 +215,23 @@ func TestALogThatHasGrownSinceTheShutdownIsDamaged(t *testing.T) {
 	want(t, "after it has followed a leader", n.send(replica.NewReporter(1, record, 10), 1)[0].Damaged, false)
 	testkit.Must(n.create(-1, 1, 2).p.Log())
 	want(t, "when it was opened", n.send(replica.NewReporter(1, record, 10), 1)[0].Damaged, true)
+}
+
+func TestALeaderDelaysTheProducersWhoseLatestBatchesMayBeInItsHole(t *testing.T) {
+	n, l := withUnverifiedStart(t)
+	testkit.Check(t, n.p.Replicated(n.info.LeaderEpoch, nil, 5, 2))
+	n.elect(1)
+	want(t, "the damage", l.Damaged(), []storage.OffsetRange{{Start: 2, End: 5}})
+	produce := func(producer int64, sequence int32) error {
+		b := batch.NewBuilder().SetProducer(producer, 0, sequence).Append(n.now, nil, []byte("value")).Build()
+		return errOf(n.p.Append(request(1, b)))
+	}
+	wantErr(t, "an earlier producer", produce(7, 3), storage.ErrDamaged)
+	for _, sequence := range []int32{0, 1, 1, 2} {
+		testkit.Check(t, produce(8, sequence))
+	}
+	testkit.Check(t, l.AcceptLoss(n.now))
+	testkit.Check(t, produce(7, 3))
 }
 
 func TestACoordinatorDoesNotLoadCorruptBatches(t *testing.T) {
