@@ -171,6 +171,27 @@ func TestDamage_IsFoundKeptAndRepaired(t *testing.T) {
 	}
 }
 
+func TestDamage_ATornSwapFileReplacesNoSegment(t *testing.T) {
+	for _, originalIsGone := range []bool{false, true} {
+		fsys, good, hole := damagedLog(t, segmentFault{
+			apply: func(t *testing.T, fsys vfs.FS, path string, h []batch.Header) OffsetRange {
+				spit(t, fsys, path+suffixSwap, slurp(t, fsys, path)[:h[0].Size()+30])
+				if originalIsGone {
+					testkit.Check(t, fsys.Remove(path))
+				}
+				return spanOf(h[1:])
+			}}, 1)
+		l := openTest(t, fsys, testConfig(), OpenOptions{CleanShutdown: true})
+		if originalIsGone {
+			wantDamaged(t, l, hole)
+			testkit.Check(t, l.Repair(repairFrom(good)))
+		}
+		if got, want := state(t, l), state(t, good); got != want {
+			t.Fatal(diffLines(got, want))
+		}
+	}
+}
+
 func TestDamage_IsFoundWhileTheLogIsOpen(t *testing.T) {
 	for _, f := range segmentFaults[2:] {
 		t.Run(f.name, func(t *testing.T) {

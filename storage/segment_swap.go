@@ -206,8 +206,15 @@ func (l *Log) finishSwaps(entries []fs.DirEntry) (bool, error) {
 func (l *Log) finishSwapAt(base int64, bases map[int64]bool) error {
 	name := l.dir + "/" + offsetFile(base, suffixLog)
 	end, err := l.endOfFile(name+suffixSwap, base)
-	if err != nil {
-		return err
+	switch {
+	case !isInvalidBatch(err) || l.manifest.disabled:
+		if err != nil {
+			return err
+		}
+	case bases[base]: // no old segment has been removed yet
+		l.logger.Warn("discarding a corrupt replacement of a segment", "partition", l.name, "segment", base, "cause", err)
+		return l.fs.Remove(name + suffixSwap)
+	default: // the valid part is all that is left, and the manifest shows what is missing
 	}
 	for other := range bases {
 		if other >= base && other < max(end, base+1) {
