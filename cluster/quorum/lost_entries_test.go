@@ -93,6 +93,31 @@ func TestAnOlderCopyDoesNotOutvoteTheNodeThatHasEverything(t *testing.T) {
 	c.awaitRepaired(rolledBack, "orders")
 }
 
+func TestALogThatHasLostItsEndDoesNotOutvoteTheNodeThatHasEverything(t *testing.T) {
+	const segment = logDir + "/00000000000000000000.log"
+	c := newCluster(t).form(3)
+	intact, stale, shortened := c.nodes[0], c.nodes[1], c.nodes[2]
+	stale.exit()
+	before := testkit.Must(vfs.ReadFile(shortened.fs, segment, 1<<20))
+	testkit.Check(t, intact.do(createTopic("orders")))
+	intact.losePower()
+	shortened.Member = nil // only its process is killed
+
+	testkit.Check(t, vfs.WriteFile(shortened.fs, segment, before, true))
+	stale.start()
+	for range 2 {
+		shortened.start()
+		c.run(10 * time.Second)
+		if c.controller() != nil {
+			t.Fatal("a controller was elected without the only node that has the topic")
+		}
+		shortened.Member = nil
+	}
+	shortened.start()
+	intact.start()
+	c.awaitRepaired(shortened, "orders")
+}
+
 func TestAnOlderCopyIsRecognizedByANodeThatLastSawItFenced(t *testing.T) {
 	c := newCluster(t).form(3)
 	intact, stale, rolledBack := c.nodes[0], c.nodes[1], c.nodes[2]

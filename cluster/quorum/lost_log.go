@@ -20,8 +20,12 @@ import (
 func openOrReplaceLog(cfg MemberConfig, voters []uint64) (*MetadataLog, controllerState, error) {
 	dir := path.Join(cfg.MetadataDir, MetadataTopic+"-0")
 	open := func(voters []uint64, joining bool) (*MetadataLog, controllerState, error) {
-		return openMetadataLog(cfg.FS, dir, raftID(cfg.NodeID), voters, joining, cfg.Send != nil || cfg.Sync,
+		log, state, err := openMetadataLog(cfg.FS, dir, raftID(cfg.NodeID), voters, joining, cfg.Send != nil || cfg.Sync,
 			cfg.WallMillis, cfg.Logger)
+		if err == nil && cfg.Send != nil {
+			log.trackSyncedEnd(&state)
+		}
+		return log, state, err
 	}
 	log, state, cause := open(voters, cfg.JoinedExisting)
 	if cfg.Send == nil || !errors.Is(cause, ErrMetadataCorrupt) && !errors.Is(cause, errVoteLost) {

@@ -44,6 +44,7 @@ const (
 //     and the value of its only record is the entry's type (one byte) and data.
 //   - quorum-state, JSON that is replaced atomically: term and vote, the initial voters, the latest voter change that
 //     is known to be committed, and whether the node has just joined and is catching up.
+//   - SyncedEndFile, in a cluster.
 //   - <index>-<term>.checkpoint, the snapshots: the CRC-32C of what follows (4 bytes), the number of voters and the
 //     voters (uvarints), the same for the learners if there are any, then the image (Image.EncodeSnapshot). The
 //     previous snapshot is kept, with the entries that follow it, in case the latest one is corrupted.
@@ -75,6 +76,8 @@ type MetadataLog struct {
 	voters []uint64
 	// joining mirrors the controller's field of the same name.
 	joining bool
+	// end is maintained only in a cluster.
+	end     syncedEnd
 	builder *batch.Builder
 	value   []byte
 }
@@ -280,6 +283,9 @@ func (m *MetadataLog) Write(w *logWrite) error {
 }
 
 func (m *MetadataLog) write(w *logWrite) error {
+	if err := m.prepareSyncedEnd(w); err != nil {
+		return err
+	}
 	if w.snapshot != nil {
 		if err := m.installSnapshot(w.snapshot); err != nil {
 			return err
@@ -319,6 +325,7 @@ func (m *MetadataLog) write(w *logWrite) error {
 			return err
 		}
 		m.maybeUnsynced = false
+		m.end.raise(uint64(m.log.LogEndOffset()))
 	}
 	if w.changed > m.stored.Committed && m.stored.Version != 0 {
 		return m.writeQuorumState(m.stored.Term, m.stored.Vote, w.changed)

@@ -118,7 +118,8 @@ func (p *partition) list(entries []fs.DirEntry) error {
 		case !ok:
 			_, checkpoint := parseMetadataCheckpoint(e.Name())
 			if p.tp.Topic == quorum.MetadataTopic &&
-				(checkpoint || e.Name() == "quorum-state" || e.Name() == quorum.MetadataReserveFile) {
+				(checkpoint || e.Name() == "quorum-state" || e.Name() == quorum.MetadataReserveFile ||
+					e.Name() == quorum.SyncedEndFile) {
 				if checkpoint {
 					if err := p.checkMetadataCheckpoint(e.Name()); err != nil {
 						return err

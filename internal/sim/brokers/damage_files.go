@@ -1,6 +1,7 @@
 package brokers
 
 import (
+	"encoding/binary"
 	"errors"
 	"io/fs"
 	"math"
@@ -114,7 +115,7 @@ func (d diskDamage) damageMetadata(old diskCopy) {
 		return // the node may be the only voter
 	}
 	// A corrupt last entry looks like an interrupted write, and is dropped like a lost tail.
-	mayShorten := w.mayRollBackQuorum(n, math.MaxInt64)
+	mayShorten := d.knowsSyncedEnd() || w.mayRollBackQuorum(n, math.MaxInt64)
 	switch how := w.Rand.IntN(5); {
 	case how == 0:
 		d.check(n.fs.RemoveAll(metadataDir))
@@ -127,6 +128,12 @@ func (d diskDamage) damageMetadata(old diskCopy) {
 	case w.mayRollBackQuorum(n, old.brokerEpoch):
 		d.replaceDir(old.fs, metadataDir)
 	}
+}
+
+// knowsSyncedEnd reports whether the disk shows where the metadata log ends. A power failure may take that away.
+func (d diskDamage) knowsSyncedEnd() bool {
+	b, err := vfs.ReadFile(d.n.fs, path.Join(metadataDir, quorum.SyncedEndFile), math.MaxInt32)
+	return err == nil && len(b) >= 8 && !d.n.lostPower && int64(binary.BigEndian.Uint64(b)) >= d.n.quorum.LogEndOffset
 }
 
 // segments returns the paths of a directory's .log files, oldest first.

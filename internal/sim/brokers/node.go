@@ -33,6 +33,8 @@ type node struct {
 	life  *life // nil while it is down
 	lives int
 	boots int // how often it has lost power
+	// lostPower is set if a power failure ended the last process.
+	lostPower bool
 	// rate is the speed of the node's clock. jump is the offset of its wall clock, in ms.
 	rate float64
 	jump int64
@@ -347,6 +349,7 @@ func (l *life) onExit() {
 	}
 	w.Note("node %d has ended", n.id)
 	n.fs = l.DiskAfterCrash(n.fs)
+	n.lostPower = l.LostPower
 	if l.LostPower {
 		w.stats.PowerCuts++
 		n.boots++

@@ -1,0 +1,104 @@
+package quorum
+
+import (
+	"encoding/binary"
+	"errors"
+	"hash/crc32"
+	"os"
+	"path"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/storage/vfs"
+)
+
+// SyncedEndFile shows that a cluster node's metadata log has lost its end, which otherwise looks like a shorter log or
+// an interrupted write. It holds the index of an entry that was synced (8 bytes, big-endian), and the CRC-32C of that.
+// It is only a lower bound, so it is overwritten without a sync, except before the log shrinks.
+const SyncedEndFile = "synced-end"
+
+const syncedEndBytes = 12
+
+// syncedEnd maintains SyncedEndFile. The zero value does nothing.
+type syncedEnd struct {
+	fs   vfs.FS
+	name string
+	// index is at least the value in the file.
+	index uint64
+}
+
+// readSyncedEnd reads the file in dir. A missing or corrupt one proves nothing.
+func readSyncedEnd(fsys vfs.FS, dir string) syncedEnd {
+	e := syncedEnd{fs: fsys, name: path.Join(dir, SyncedEndFile)}
+	b, err := vfs.ReadFile(fsys, e.name, syncedEndBytes)
+	if err == nil && len(b) == syncedEndBytes &&
+		binary.BigEndian.Uint32(b[8:]) == crc32.Checksum(b[:8], metadata.Castagnoli) {
+		e.index = binary.BigEndian.Uint64(b)
+	}
+	return e
+}
+
+// raise records that the entries up to index are synced. If that fails, the file's old value still holds.
+func (e *syncedEnd) raise(index uint64) {
+	if e.fs != nil && index > e.index {
+		e.index = index
+		_ = e.write(index, func(vfs.File) error { return nil })
+	}
+}
+
+// lower must succeed before the entries after index are removed.
+func (e *syncedEnd) lower(index uint64) error {
+	if index >= e.index {
+		return nil
+	}
+	if err := e.write(index, vfs.File.Sync); err != nil {
+		return vfs.PlainNoSpace(err)
+	}
+	e.index = index
+	return nil
+}
+
+func (e *syncedEnd) write(index uint64, finish func(vfs.File) error) error {
+	f, err := e.fs.Open(e.name, os.O_RDWR|os.O_CREATE)
+	if err != nil {
+		return err
+	}
+	b := binary.BigEndian.AppendUint64(nil, index)
+	if _, err = f.WriteAt(binary.BigEndian.AppendUint32(b, crc32.Checksum(b, metadata.Castagnoli)), 0); err == nil {
+		err = finish(f)
+	}
+	return errors.Join(err, f.Close())
+}
+
+// trackSyncedEnd starts to maintain SyncedEndFile in a log that has just been opened. If the log has lost entries that
+// other nodes may rely on, the node doesn't vote until it has caught up.
+func (m *MetadataLog) trackSyncedEnd(s *controllerState) {
+	m.end = readSyncedEnd(m.fs, m.dir)
+	last := uint64(m.log.LogEndOffset())
+	if last >= m.end.index || len(s.voters) < 2 && m.stored.Committed == 0 {
+		return
+	}
+	m.out.Warn("the metadata log has lost its end; this node doesn't vote until it has caught up, which needs a majority "+
+		"of the voters without it. If no other node has the entries, remove the file and restart",
+		"last_entry", last, "synced_entry", m.end.index, "file", m.end.name)
+	m.joining, s.joining = true, true
+}
+
+// prepareSyncedEnd must succeed before w changes the log.
+func (m *MetadataLog) prepareSyncedEnd(w *logWrite) error {
+	keep := uint64(m.log.LogEndOffset())
+	if w.snapshot != nil {
+		keep = min(keep, w.snapshot.GetMetadata().GetIndex())
+	}
+	if len(w.entries) > 0 {
+		keep = min(keep, w.entries[0].GetIndex()-1)
+	}
+	if keep >= m.end.index {
+		return nil
+	}
+	if m.joining { // the file may be the only reason
+		if err := m.markJoining(); err != nil {
+			return err
+		}
+	}
+	return m.end.lower(keep)
+}
