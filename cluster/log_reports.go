@@ -119,6 +119,20 @@ func (n *Node) sendReports(ctx context.Context) time.Duration {
 	return 0
 }
 
+// retryOpens opens the logs that a comparison waits for, until ctx is done. Without a leader, no fetch would do so.
+func (n *Node) retryOpens(ctx context.Context) {
+	for pause := reportInterval; ctx.Err() == nil; {
+		wake.Sleep(ctx, pause)
+		started := time.Now()
+		for p := range n.Partitions {
+			if ctx.Err() == nil && p.OpenedLog() == nil && p.Leaderless() && p.OpenPostponed() {
+				_, _ = p.Log()
+			}
+		}
+		pause = max(reportInterval, time.Since(started)) // each attempt may repeat a long recovery
+	}
+}
+
 // leaderlessWatch logs once that partitions are waiting for a comparison of logs.
 type leaderlessWatch struct {
 	since  time.Time // zero while no partition waits

@@ -15,5 +15,7 @@ func releasedReportCalls() []releasedCall {
 			metadata.ReportLogs{BrokerID: 2, BrokerEpoch: 31, Logs: []metadata.LogReport{report}}, nil},
 		{"ReportLogs-abandoned", callOperation, metadata.ReportLogs{BrokerID: 2, BrokerEpoch: 31, Logs: []metadata.LogReport{
 			{TopicID: someID(1), LeaderEpoch: 7, Abandoned: metadata.AbandonedEpochs{After: 3, Before: 7, End: 200}}}}, nil},
+		{"ReportLogs-postponed", callOperation, metadata.ReportLogs{BrokerID: 2, BrokerEpoch: 31, Logs: []metadata.LogReport{
+			{TopicID: someID(1), LeaderEpoch: 7, Unreadable: true, Postponed: true}}}, nil},
 	}
 }

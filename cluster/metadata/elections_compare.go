@@ -42,8 +42,9 @@ func (e *elections) compareLogs(old, next *PartitionInfo) (c comparison) {
 		candidate := slices.Contains(next.ELR, id) || slices.Contains(next.LastKnownELR, id)
 		r, reported := e.env.Observed.report(e.img, id, e.partition)
 		c.disputed = c.disputed || r.Conflict
+		postponed := r.Postponed && r.LeaderEpoch == old.LeaderEpoch
 		switch {
-		case !e.active(id): // even an unregistered broker may return with its logs
+		case !e.active(id) || postponed: // even an unregistered broker may return with its logs
 			c.incomplete = c.incomplete || candidate || !slices.Contains(next.Adding, id)
 			c.candidateDown = c.candidateDown || candidate
 			continue

@@ -229,6 +229,21 @@ func TestComparison_oneRestartedCandidateIsNotBelieved(t *testing.T) {
 	})
 }
 
+func TestComparison_waitsForALogThatAFullDiskKeepsClosed(t *testing.T) {
+	s := newReportingStage(t, "1,2,3 isr 1,2 leader 1 e4")
+	s.env.Observed.Absent = []int32{1, 2}
+	s.restart(1, 2, 3)
+	s.apply(s.reports(1, logOf(2, 5)), s.reports(3, logOf(2, 5)),
+		s.reports(2, LogReport{Unreadable: true, Postponed: true}))
+	if p := s.partition(); p.Leader != noBroker {
+		t.Fatalf("while the log is closed: %+v", p)
+	}
+	s.apply(s.reports(2, logOf(4, 9)))
+	if p := s.partition(); p.Leader != 2 {
+		t.Errorf("once it is open: %+v", p)
+	}
+}
+
 func TestComparison_theOnlyISRMemberIsComparedWithAllReplicas(t *testing.T) {
 	for _, level := range []int16{0, 1} {
 		s := newReportingStage(t, "1,2,3 isr 3 leader 3 e4", MinInsyncReplicas, "1")

@@ -143,6 +143,25 @@ func (p *Partition) Recovering() bool {
 	return errors.Is(err, ErrRecovering)
 }
 
+// OpenPostponed reports whether the log is there, but couldn't be opened for a reason that may pass.
+func (p *Partition) OpenPostponed() bool {
+	_, postponed := p.cannotOpen()
+	return postponed && !p.Stopped()
+}
+
+// cannotOpen reports whether the last attempt to open the log has failed, and whether that is only for now.
+func (p *Partition) cannotOpen() (failed, postponed bool) {
+	if p.offline.Load() != nil {
+		return true, false
+	}
+	if !p.openMu.TryLock() {
+		return false, false
+	}
+	defer p.openMu.Unlock()
+	failed = p.opened.Load() == nil && (p.openErr != nil || p.retriableOpenErr != nil)
+	return failed, failed && p.openErr == nil && !errors.Is(p.retriableOpenErr, ErrDirMissing)
+}
+
 func (p *Partition) open(w *wakeups) (*storage.Log, error) {
 	p.openMu.Lock()
 	defer p.openMu.Unlock()

@@ -127,6 +127,9 @@ func (p *Partition) AwaitsComparison() bool {
 	return info.Leader < 0 && slices.Contains(info.LastKnownELR, p.host.NodeID)
 }
 
+// Leaderless reports whether the partition has no leader.
+func (p *Partition) Leaderless() bool { return p.state.Load().info.Leader < 0 }
+
 // Stopped reports whether the partition was stopped.
 func (p *Partition) Stopped() bool { return p.state.Load().err != nil }
 

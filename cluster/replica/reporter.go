@@ -99,7 +99,11 @@ func (r *Reporter) report(p *Partition) (report metadata.LogReport, ok bool) {
 	report = metadata.LogReport{TopicID: p.topicID, Partition: p.tp.Partition, LeaderEpoch: s.info.LeaderEpoch}
 	if l == nil || l.Err() != nil || p.offline.Load() != nil {
 		report.Unreadable = true
-		return report, l != nil || p.cannotOpen()
+		if l != nil {
+			return report, true
+		}
+		ok, report.Postponed = p.cannotOpen()
+		return report, ok
 	}
 	report.Scrubbed = p.scrubbed(l) // first, so that Damaged includes what the scrub has found
 	report.Damaged = len(l.Damaged()) > 0
@@ -123,18 +127,6 @@ func (r *Reporter) report(p *Partition) (report metadata.LogReport, ok bool) {
 		report.Verified = !report.Damaged && recorded && report.LogPosition == before
 	}
 	return report, true
-}
-
-// cannotOpen reports whether the last attempt to open the log has failed.
-func (p *Partition) cannotOpen() bool {
-	if p.offline.Load() != nil {
-		return true
-	}
-	if !p.openMu.TryLock() {
-		return false
-	}
-	defer p.openMu.Unlock()
-	return p.opened.Load() == nil && (p.openErr != nil || p.retriableOpenErr != nil)
 }
 
 func logPosition(l *storage.Log) metadata.LogPosition {

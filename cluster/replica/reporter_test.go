@@ -1,6 +1,7 @@
 package replica_test
 
 import (
+	"errors"
 	"os"
 	"testing"
 
@@ -174,9 +175,13 @@ func TestALogIsReportedOnceItIsOpenOrHasFailed(t *testing.T) {
 	n, reporter := newNode(t).create(-1, 1, 2), replica.NewReporter(1, replica.ShutdownRecord{}, 10)
 	op, opening := reporter.Next(replica.ReportSession{}, n.partitions)
 	want(t, "reports, opening", []any{len(op.Logs), opening}, []any{0, true})
-	n.openErr = storage.ErrStorage
-	wantErr(t, "opening", errOf(n.p.Log()), storage.ErrStorage)
-	want(t, "unreadable", n.send(reporter, 1)[0].Unreadable, true)
+	for _, err := range []error{storage.ErrNoSpace, storage.ErrStorage} {
+		n.openErr = err
+		wantErr(t, "opening", errOf(n.p.Log()), err)
+		report := n.send(reporter, 1)[0]
+		want(t, "unreadable", report.Unreadable, true)
+		want(t, "postponed", report.Postponed, errors.Is(err, storage.ErrNoSpace))
+	}
 }
 
 func TestALogIsVerifiedByTheRecordOfThePreviousProcess(t *testing.T) {
