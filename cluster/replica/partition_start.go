@@ -42,15 +42,15 @@ func (p *Partition) compareStartWithFollower(l *storage.Log, s *partitionState, 
 // errStartUnverified delays a follower that would drop its log to restart at its leader's start.
 var errStartUnverified = fmt.Errorf("%w: its log start offset is not verified yet", ErrNotLeader)
 
-// expectsBetterWitness reports whether a running follower has all committed records, unlike the given one.
+// expectsBetterWitness reports whether another follower has all committed records, unlike the given one. It counts even
+// while it is down: the given one would copy the leader's start and then confirm it, and the other would delete to match.
 func (p *Partition) expectsBetterWitness(s *partitionState, follower int32) bool {
 	complete := slices.Concat(s.info.ISR, s.info.ELR, s.info.LastKnownELR)
 	if p.host.Broker == nil || slices.Contains(complete, follower) {
 		return false
 	}
 	return slices.ContainsFunc(complete, func(id int32) bool {
-		b := p.host.Broker(id)
-		return id != p.host.NodeID && b != nil && b.Active() && !slices.Contains(s.info.Offline, id)
+		return id != p.host.NodeID && p.host.Broker(id) != nil && !slices.Contains(s.info.Offline, id)
 	})
 }
 

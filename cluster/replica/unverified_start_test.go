@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/cluster/replica"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage"
 )
@@ -39,6 +40,17 @@ func TestUnverifiedStart_only_an_in_sync_follower_verifies_it(t *testing.T) {
 		want(t, "verified", l.StartVerified(), follower == 2)
 	}
 	want(t, "the start for an outdated follower", n.fetch(3, 5).LogStartOffset, 5)
+}
+
+func TestUnverifiedStart_a_lagging_follower_waits_even_for_a_witness_that_is_down(t *testing.T) {
+	n, _ := withUnverifiedStart(t)
+	n.brokers[3].Fenced = true
+	n.info.LastKnownELR = []int32{3}
+	n.setISR(1)
+	n.elect(1)
+	wantErr(t, "while it may return", errOf(n.p.ReadAsReplica(n.replicaRead(2, 2))), replica.ErrNotLeader)
+	delete(n.brokers, 3)
+	wantErr(t, "once it is unregistered", errOf(n.p.ReadAsReplica(n.replicaRead(2, 2))), storage.ErrOffsetOutOfRange)
 }
 
 func TestUnverifiedStart_a_leader_with_a_hole_does_not_make_a_follower_refetch_a_compacted_log(t *testing.T) {
