@@ -101,6 +101,34 @@ func (l *Log) setNestedAside(f *dirListing, repairable bool) error {
 			f.segments = slices.Delete(f.segments, i, i+1)
 		}
 	}
+	if !repairable || f.hasManifest {
+		return nil
+	}
+	return l.dropEmptyNested(f)
+}
+
+// dropEmptyNested removes the empty segments that start within the batches of the previous one. Without the manifest,
+// nothing else shows that they don't belong to the log. The caller holds mu.
+func (l *Log) dropEmptyNested(f *dirListing) error {
+	for i := len(f.segments) - 2; i > 0; i-- {
+		s, previous := newSegment(l, f.segments[i]), f.segments[i-1]
+		file, err := l.fs.Stat(s.path(suffixLog))
+		if err != nil {
+			return err
+		}
+		if file.Size() > 0 {
+			continue
+		}
+		end, err := l.endOfFile(l.dir+"/"+offsetFile(previous, suffixLog), previous)
+		if err != nil || end <= s.base || end > f.segments[i+1] {
+			continue
+		}
+		l.logger.Warn("removing an empty segment that starts within another", "partition", l.name, "segment", s.base)
+		if err := l.removeFiles(s); err != nil {
+			return err
+		}
+		f.segments = slices.Delete(f.segments, i, i+1)
+	}
 	return nil
 }
 
