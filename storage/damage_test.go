@@ -208,6 +208,21 @@ func TestDamage_AnEmptyFileWithinASegmentIsDroppedWithoutTheManifest(t *testing.
 	}
 }
 
+func TestDamage_ALogWithoutAnyBatchGetsItsLeaderEpochsBack(t *testing.T) {
+	good := openTest(t, testDirFS(t), testConfig(), OpenOptions{})
+	workload(t, good)
+	l := openTest(t, testDirFS(t), testConfig(), OpenOptions{Replica: true})
+	testkit.Check(t, l.ResetAsFollower(good.LogEndOffset()))
+	testkit.Check(t, l.CompareStart(0))
+	testkit.Check(t, l.Repair(repairFrom(good)))
+	for range 2 {
+		if got, want := l.epochs.load(), good.epochs.load(); len(want) < 2 || !slices.Equal(got, want) {
+			t.Fatalf("the epochs are %v, want %v", got, want)
+		}
+		l = reopenClean(t, l)
+	}
+}
+
 func TestDamage_IsFoundWhileTheLogIsOpen(t *testing.T) {
 	for _, f := range segmentFaults[2:] {
 		t.Run(f.name, func(t *testing.T) {

@@ -177,6 +177,23 @@ func (c *leaderEpochs) restore(epoch int32, start int64) {
 	c.set(slices.Concat(entries[:before], []epochEntry{{epoch: epoch, start: start}}, entries[after:]))
 }
 
+// prepend adds those of the given entries that precede the first one.
+func (c *leaderEpochs) prepend(earlier []epochEntry) {
+	entries := c.load()
+	if len(entries) > 0 {
+		earlier = slices.DeleteFunc(slices.Clone(earlier), func(e epochEntry) bool {
+			return e.start >= entries[0].start || e.epoch > entries[0].epoch
+		})
+	}
+	if len(earlier) == 0 {
+		return
+	}
+	if len(entries) > 0 && earlier[len(earlier)-1].epoch == entries[0].epoch {
+		entries = entries[1:]
+	}
+	c.set(slices.Concat(earlier, entries))
+}
+
 // postponeLater moves a higher epoch that begins among a batch's offsets to its end. Such an epoch had no records, and
 // a crash kept the file from being rewritten when the batch was appended.
 func (c *leaderEpochs) postponeLater(epoch int32, batch OffsetRange) {

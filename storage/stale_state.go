@@ -15,6 +15,8 @@ type stateRebuild struct {
 	now       int64
 	producers *producerState
 	aborted   map[*segment][]AbortedTxn
+	// epochs are the leader epochs of the batches that the log's own epochs don't reach back to.
+	epochs []epochEntry
 }
 
 func hasStaleState(s *segment) bool { return s.staleState.Load() }
@@ -54,11 +56,34 @@ func (l *Log) newStateRebuild(now int64) *stateRebuild {
 
 // replay applies the batches of v that the rebuild hasn't seen yet. It needs no lock.
 func (r *stateRebuild) replay(v *view) error {
+	if err := r.collectEpochs(v, r.producers.end); err != nil {
+		return err
+	}
 	err := replayInto(r.log, r.producers, v, r.now, func(s *segment, t AbortedTxn) {
 		r.aborted[s] = append(r.aborted[s], t)
 	})
 	r.producers.end = v.leo
 	return err
+}
+
+// collectEpochs reads the leader epochs of the batches from an offset on, as far as the log has none for them. A log
+// that had lost all its batches has no later epoch, before which a repair could restore them.
+func (r *stateRebuild) collectEpochs(v *view, from int64) error {
+	l := r.log
+	from = max(from, v.start)
+	for i := v.floor(from); i < len(v.segments) && l.epochs.epochAt(max(from, v.segments[i].base)) < 0; i++ {
+		err := l.walkSegment(v, i, from, func(w *walker) error {
+			h, n := &w.header, len(r.epochs)
+			if h.LeaderEpoch >= 0 && (n == 0 || h.LeaderEpoch > r.epochs[n-1].epoch) {
+				r.epochs = append(r.epochs, epochEntry{epoch: h.LeaderEpoch, start: max(h.BaseOffset, v.start)})
+			}
+			return nil
+		})
+		if err != nil && !isInvalidBatch(err) { // the replay reports an invalid batch
+			return err
+		}
+	}
+	return nil
 }
 
 // replayClosed is like replay, for the closed segments.
@@ -87,6 +112,7 @@ func (r *stateRebuild) install() error {
 	if err := r.replay(v); err != nil {
 		return err
 	}
+	l.epochs.prepend(r.epochs)
 	for _, s := range v.segments {
 		if stored, err := s.readTxns(); err == nil && len(s.txns) == 0 && slices.Equal(stored, r.aborted[s]) {
 			s.setTxnChecksum(stored)
