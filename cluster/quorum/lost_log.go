@@ -68,10 +68,10 @@ func hadSeveralVoters(fsys vfs.FS, dir string) bool {
 		return true
 	}
 	entries := readableEntries(fsys, dir)
-	changed := storedState(fsys, dir).Committed
-	if changed > snapshot.GetMetadata().GetIndex() &&
-		!slices.ContainsFunc(entries, func(e *raftpb.Entry) bool { return e.GetIndex() >= changed }) {
-		return true // the lost end had a change of the voters
+	had := max(storedState(fsys, dir).Committed, readSyncedEnd(fsys, dir).index)
+	if had > snapshot.GetMetadata().GetIndex() &&
+		!slices.ContainsFunc(entries, func(e *raftpb.Entry) bool { return e.GetIndex() >= had }) {
+		return true // the lost end may have had a change of the voters
 	}
 	joined := map[int32]bool{}
 	for _, e := range entries {

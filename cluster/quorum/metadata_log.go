@@ -325,7 +325,9 @@ func (m *MetadataLog) write(w *logWrite) error {
 			return err
 		}
 		m.maybeUnsynced = false
-		m.end.raise(uint64(m.log.LogEndOffset()))
+		if len(m.voters) > 1 || m.stored.Committed > 0 { // a node that is alone has nobody to catch up with
+			m.end.raise(uint64(m.log.LogEndOffset()))
+		}
 	}
 	if w.changed > m.stored.Committed && m.stored.Version != 0 {
 		return m.writeQuorumState(m.stored.Term, m.stored.Vote, w.changed)

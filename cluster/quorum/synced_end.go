@@ -13,7 +13,8 @@ import (
 
 // SyncedEndFile shows that a cluster node's metadata log has lost its end, which otherwise looks like a shorter log or
 // an interrupted write. It holds the index of an entry that was synced (8 bytes, big-endian), and the CRC-32C of that.
-// It is only a lower bound, so it is overwritten without a sync, except before the log shrinks.
+// It is only a lower bound, so it is overwritten without a sync, except before the log shrinks. It is written once
+// the quorum has other nodes.
 const SyncedEndFile = "synced-end"
 
 const syncedEndBytes = 12
@@ -74,7 +75,7 @@ func (e *syncedEnd) write(index uint64, finish func(vfs.File) error) error {
 func (m *MetadataLog) trackSyncedEnd(s *controllerState) {
 	m.end = readSyncedEnd(m.fs, m.dir)
 	last := uint64(m.log.LogEndOffset())
-	if last >= m.end.index || len(s.voters) < 2 && m.stored.Committed == 0 {
+	if last >= m.end.index {
 		return
 	}
 	m.out.Warn("the metadata log has lost its end; this node doesn't vote until it has caught up, which needs a majority "+
