@@ -23,12 +23,21 @@ func (l *Log) Err() error {
 // or file descriptors, a file that another program has open, corrupt data that was read without an I/O error, and a
 // closed log.
 func DiskFailed(err error) bool {
-	return err != nil && !vfs.OutOfSpace(err) && !vfs.NoSpaceToSync(err) && !vfs.InUse(err) &&
+	return BlamesStorage(err) && !errors.Is(err, ErrCorruptMessage) && !errors.Is(err, ErrInconsistentTopicID) &&
+		!isInvalidBatch(err) && !errors.Is(err, ErrOtherPartition)
+}
+
+// OutOfDescriptors reports whether err means that the process or the system has too many open files.
+func OutOfDescriptors(err error) bool {
+	return errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE)
+}
+
+// BlamesStorage reports whether err shows that a log's disk or files are bad. After any other error, such as a lack of
+// space or descriptors, the log may be intact.
+func BlamesStorage(err error) bool {
+	return err != nil && !OutOfDescriptors(err) && !vfs.OutOfSpace(err) && !vfs.NoSpaceToSync(err) && !vfs.InUse(err) &&
 		!errors.Is(err, ErrMemoryBudget) && !errors.Is(err, ErrNoSpace) && !errors.Is(err, ErrFileInUse) &&
-		!errors.Is(err, ErrClosed) && !errors.Is(err, fs.ErrClosed) &&
-		!errors.Is(err, ErrCorruptMessage) && !errors.Is(err, ErrInconsistentTopicID) && !isInvalidBatch(err) &&
-		!errors.Is(err, ErrOtherPartition) &&
-		!errors.Is(err, syscall.EMFILE) && !errors.Is(err, syscall.ENFILE)
+		!errors.Is(err, ErrClosed) && !errors.Is(err, fs.ErrClosed)
 }
 
 // fail handles a failed operation, and returns the error to report. It takes the log offline, unless the cause was a

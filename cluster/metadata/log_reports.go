@@ -36,7 +36,7 @@ type LogReport struct {
 	StartUnverified bool `json:"StartUnverified,omitempty"`
 	// Unreadable is set if the log can't be opened, or has failed.
 	Unreadable bool `json:"Unreadable,omitempty"`
-	// Postponed is set with Unreadable if the log may be intact, and can be opened later: its disk is full, for example.
+	// Postponed is set with Unreadable if the log may be intact, but its broker is short of space or descriptors.
 	Postponed bool `json:"Postponed,omitempty"`
 	// Conflict is set if following the leader would have required the replica to truncate committed records.
 	Conflict bool `json:"Conflict,omitempty"`

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"time"
@@ -158,8 +159,9 @@ func (p *Partition) cannotOpen() (failed, postponed bool) {
 		return false, false
 	}
 	defer p.openMu.Unlock()
-	failed = p.opened.Load() == nil && (p.openErr != nil || p.retriableOpenErr != nil)
-	return failed, failed && p.openErr == nil && !errors.Is(p.retriableOpenErr, ErrDirMissing)
+	err := cmp.Or(p.openErr, p.retriableOpenErr)
+	failed = p.opened.Load() == nil && err != nil
+	return failed, failed && !storage.BlamesStorage(err)
 }
 
 func (p *Partition) open(w *wakeups) (*storage.Log, error) {
@@ -182,6 +184,10 @@ func (p *Partition) open(w *wakeups) (*storage.Log, error) {
 		if errors.Is(err, ErrDirMissing) || errors.Is(err, storage.ErrFileInUse) {
 			p.retriableOpenErr = err
 			return nil, err
+		}
+		if storage.OutOfDescriptors(err) {
+			p.retriableOpenErr = fmt.Errorf("%w: %w", storage.ErrStorage, err)
+			return nil, p.retriableOpenErr
 		}
 		if errors.Is(err, storage.ErrMemoryBudget) || errors.Is(err, storage.ErrNoSpace) {
 			p.host.recordNoSpace(err)

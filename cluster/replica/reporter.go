@@ -100,6 +100,7 @@ func (r *Reporter) report(p *Partition) (report metadata.LogReport, ok bool) {
 	if l == nil || l.Err() != nil || p.offline.Load() != nil {
 		report.Unreadable = true
 		if l != nil {
+			report.Postponed = p.offline.Load() == nil && !storage.BlamesStorage(l.Err())
 			return report, true
 		}
 		ok, report.Postponed = p.cannotOpen()

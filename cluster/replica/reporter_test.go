@@ -3,6 +3,7 @@ package replica_test
 import (
 	"errors"
 	"os"
+	"syscall"
 	"testing"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
@@ -175,12 +176,12 @@ func TestALogIsReportedOnceItIsOpenOrHasFailed(t *testing.T) {
 	n, reporter := newNode(t).create(-1, 1, 2), replica.NewReporter(1, replica.ShutdownRecord{}, 10)
 	op, opening := reporter.Next(replica.ReportSession{}, n.partitions)
 	want(t, "reports, opening", []any{len(op.Logs), opening}, []any{0, true})
-	for _, err := range []error{storage.ErrNoSpace, storage.ErrStorage} {
+	for i, err := range []error{storage.ErrNoSpace, syscall.EMFILE, storage.ErrStorage} {
 		n.openErr = err
 		wantErr(t, "opening", errOf(n.p.Log()), err)
-		report := n.send(reporter, 1)[0]
+		report := n.send(reporter, int32(i+1))[0]
 		want(t, "unreadable", report.Unreadable, true)
-		want(t, "postponed", report.Postponed, errors.Is(err, storage.ErrNoSpace))
+		want(t, "postponed", report.Postponed, !errors.Is(err, storage.ErrStorage))
 	}
 }
 
