@@ -1,5 +1,7 @@
 package metadata
 
+import "strings"
+
 // Two clusters can have the same cluster ID: if all controllers lose their data, they bootstrap a new cluster with the
 // configured ID. To tell such clusters apart, the first records of a cluster include a formation ID, which is unique to
 // each bootstrap. It is stored as a config of a private resource type, so that older brokers preserve it. Clusters
@@ -13,6 +15,18 @@ const (
 // empty.
 func (i *Image) Formation() string {
 	return i.Configs(ConfigResource{Type: resourceFormation})[formationKey]
+}
+
+// The formation IDs of clusters that weren't bootstrapped start with one of these.
+const (
+	RestoredFormationPrefix  = "backup "
+	RecoveredFormationPrefix = "recovered from "
+)
+
+// IsRestored reports whether the cluster stems from a restore, or from a recovery after the loss of its majority.
+func (i *Image) IsRestored() bool {
+	f := i.Formation()
+	return strings.HasPrefix(f, RestoredFormationPrefix) || strings.HasPrefix(f, RecoveredFormationPrefix)
 }
 
 // FormationOf returns the formation ID in records, or "" if they have none.

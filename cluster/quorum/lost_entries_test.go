@@ -1,12 +1,14 @@
 package quorum_test
 
 import (
+	"fmt"
 	"io/fs"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/quorum"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/vfs"
@@ -116,6 +118,40 @@ func TestALogThatHasLostItsEndDoesNotOutvoteTheNodeThatHasEverything(t *testing.
 	shortened.start()
 	intact.start()
 	c.awaitRepaired(shortened, "orders")
+}
+
+func TestADirectoryFromBeforeARestoreDoesNotTakeOver(t *testing.T) {
+	c := newCluster(t).form(3)
+	outdated := c.nodes[0]
+	records := slices.DeleteFunc(outdated.image.Records(), func(r metadata.Record) bool {
+		_, broker := r.(metadata.BrokerRecord)
+		return broker
+	})
+	restored, _, err := (&metadata.Image{}).Apply(outdated.image.Index,
+		append(records, metadata.FormationRecord(metadata.RestoredFormationPrefix+"x")))
+	testkit.Check(t, err)
+	for i := range 20 {
+		testkit.Check(t, c.controller().do(topicRecords(fmt.Sprint("later", i), 100+i)))
+	}
+	for _, n := range c.nodes {
+		n.exit()
+	}
+	for _, n := range c.nodes[1:] {
+		n.fs = vfs.NewMem(vfs.MemOptions{})
+		testkit.Check(t, quorum.SeedImage(n.fs, "/m", restored, 0, 1, 2))
+	}
+	outdated.start()
+	c.nodes[1].start()
+	c.run(10 * time.Second)
+	if c.controller() != nil {
+		t.Fatal("a restored node and an outdated one have elected a controller")
+	}
+	c.nodes[2].start()
+	c.await("the restored nodes elect one", patience, func() bool { return c.controller() != nil })
+	c.run(10 * time.Second)
+	if n := c.controller(); n == outdated || n.has("later0") {
+		t.Errorf("node %d leads with the topics %v", n.id, n.image.TopicNames())
+	}
 }
 
 func TestAnOlderCopyIsRecognizedByANodeThatLastSawItFenced(t *testing.T) {

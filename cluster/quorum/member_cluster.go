@@ -295,8 +295,8 @@ func (m *Member) JoinStep(r JoinRequest) (change *VoterChange, a JoinResponse, e
 	}
 	if f := img.Formation(); f != "" && r.Formation != "" && f != r.Formation {
 		return nil, a, fmt.Errorf(
-			"%w: the data of node %d belongs to an earlier cluster with ID %s, whose controllers have lost their data. "+
-				"Restore those controllers' data, or start this node with an empty data directory",
+			"%w: the data of node %d belongs to an earlier cluster with ID %s, from before a restore or before its "+
+				"controllers lost their data. Restore those controllers' data, or start this node with an empty data directory",
 			ErrNodeIDTaken, r.NodeID, img.ClusterID)
 	}
 	if img.Decommissioned(r.NodeID, r.Directory) {

@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"fmt"
 	"strings"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
 )
 
 // Every restored replica is considered in sync, so brokers that were restored with different data would form a cluster
@@ -76,4 +78,4 @@ func (id Identity) Compare(ids map[int32]string) (a Agreement) {
 }
 
 // IDPrefix is the prefix of every Identity.ID.
-const IDPrefix = "backup "
+const IDPrefix = metadata.RestoredFormationPrefix

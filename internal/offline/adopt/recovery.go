@@ -53,7 +53,7 @@ func (r *run) recoveredFormation() string {
 }
 
 func (r *run) recoveredFormationPrefix() string {
-	return "recovered from " + r.ownImage().ClusterID + " at "
+	return metadata.RecoveredFormationPrefix + r.ownImage().ClusterID + " at "
 }
 
 // checkRecoveryLosses lists the partitions in which acknowledged records may be missing, and rejects the plan unless

@@ -1,0 +1,73 @@
+package quorum
+
+import (
+	"hash/fnv"
+
+	"go.etcd.io/raft/v3/raftpb"
+	"google.golang.org/protobuf/encoding/protowire"
+)
+
+// A restored cluster has the original's ID, node IDs and Raft indexes, but another history. Raft would mix the two if a
+// node came back with its directory from before the restore. Each message therefore names its sender's lineage, in a
+// field that older nodes ignore.
+
+// lineage identifies the restore or recovery that a metadata log stems from.
+type lineage uint64
+
+const (
+	// unknownLineage is that of an empty log, which may join any cluster.
+	unknownLineage lineage = iota
+	// originalLineage is that of a log that starts with a bootstrap.
+	originalLineage
+)
+
+const (
+	lineageField protowire.Number = 1000
+	// lineageWarningMillis is the minimum time between two warnings about other lineages.
+	lineageWarningMillis = 10_000
+)
+
+func (c *controller) lineage() lineage {
+	if c.image.IsRestored() {
+		digest := fnv.New64a()
+		_, _ = digest.Write([]byte(c.image.Formation()))
+		return lineage(digest.Sum64() | 1<<63)
+	}
+	// A restored log starts with a snapshot, so it never has the first entry.
+	if c.image.ClusterID != "" || c.entryAt(1).term > 0 {
+		return originalLineage
+	}
+	return unknownLineage
+}
+
+// appendTo adds the lineage to an encoded message.
+func (l lineage) appendTo(b []byte) []byte {
+	return protowire.AppendVarint(protowire.AppendTag(b, lineageField, protowire.VarintType), uint64(l))
+}
+
+// takeLineage removes the sender's lineage from a message, and returns it.
+func takeLineage(m *raftpb.Message) lineage {
+	b := m.ProtoReflect().GetUnknown()
+	m.ProtoReflect().SetUnknown(nil)
+	field, kind, n := protowire.ConsumeTag(b)
+	if n < 0 || field != lineageField || kind != protowire.VarintType {
+		return unknownLineage
+	}
+	value, _ := protowire.ConsumeVarint(b[n:])
+	return lineage(value)
+}
+
+// fromAnotherLineage reports whether a message must be dropped. The side without a controller then asks to join, and
+// is rejected.
+func (m *Member) fromAnotherLineage(from int32, message *raftpb.Message) bool {
+	theirs, own := takeLineage(message), m.core.lineage()
+	if theirs == unknownLineage || own == unknownLineage || theirs == own {
+		return false
+	}
+	if now := m.cfg.NowMillis(); now >= m.warnOfLineageAt {
+		m.warnOfLineageAt = now + lineageWarningMillis
+		m.cfg.Logger.Warn("ignoring a node, because its data directory or this node's is from before a restore or "+
+			"recovery; start the outdated one with an empty directory", "node", from)
+	}
+	return true
+}
