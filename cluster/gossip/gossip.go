@@ -140,6 +140,7 @@ func (g *Gossip) Run(ctx context.Context) error {
 	var announcing sync.WaitGroup
 	announcing.Go(func() { g.broadcastUpdates(ctx, list) })
 	announcing.Go(func() { g.joinKnownPeers(ctx, list) })
+	announcing.Go(func() { g.refreshUnformed(ctx, list) })
 	g.joinOthers(ctx, list)
 	announcing.Wait()
 	if g.skipLeave.Load() {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/hashicorp/memberlist"
 
@@ -49,5 +50,27 @@ func (g *Gossip) joinPeer(ctx context.Context, list *memberlist.Memberlist, peer
 	if err != nil {
 		g.log.Debug("cannot contact a node at its last known address; retrying", "node", peer.NodeID,
 			"address", peer.Address, "error", err)
+	}
+}
+
+// refreshInterval is the time until a member that seems to have no cluster is first asked for its state.
+const refreshInterval = time.Second
+
+// refreshUnformed exchanges state with the members that don't seem to be in a cluster yet, until ctx is done. A
+// broadcast can miss a member. A new node and its controller then couldn't reach each other until memberlist's next
+// periodic exchange with the right member, which may take minutes.
+func (g *Gossip) refreshUnformed(ctx context.Context, list *memberlist.Memberlist) {
+	for pause := refreshInterval; wake.Sleep(ctx, pause); {
+		unformed := slices.DeleteFunc(g.Members(), func(m Member) bool { return m.Formed })
+		if len(unformed) == 0 || !g.Self().Formed {
+			pause = refreshInterval
+			continue
+		}
+		var attempts sync.WaitGroup
+		for _, m := range unformed[:min(len(unformed), maxConcurrentJoins)] {
+			attempts.Go(func() { g.joinPeer(ctx, list, Peer{NodeID: m.NodeID, Address: m.Gossip}) })
+		}
+		attempts.Wait()
+		pause = min(2*pause, maxBackoff)
 	}
 }
