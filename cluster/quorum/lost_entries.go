@@ -14,7 +14,7 @@ import (
 )
 
 // Raft relies on every voter keeping its entries and its vote. A node whose directory is an older copy has lost both,
-// and can't tell. The other nodes can, in two ways:
+// and can't tell (but see SyncedEndFile). The other nodes can, in two ways:
 //
 //   - A leader's heartbeat has a commit index that never exceeds what the node has acknowledged, and that entry's
 //     term, which Raft and older nodes ignore.
