@@ -43,7 +43,7 @@ func (p *Partition) compareStartWithFollower(l *storage.Log, s *partitionState, 
 var errStartUnverified = fmt.Errorf("%w: its log start offset is not verified yet", ErrNotLeader)
 
 // expectsBetterWitness reports whether another follower has all committed records, unlike the given one. It counts even
-// while it is down: the given one would copy the leader's start and then confirm it, and the other would delete to match.
+// while it is down: the given one would copy the leader's start and confirm it, and the other would delete to match.
 func (p *Partition) expectsBetterWitness(s *partitionState, follower int32) bool {
 	complete := slices.Concat(s.info.ISR, s.info.ELR, s.info.LastKnownELR)
 	if p.host.Broker == nil || slices.Contains(complete, follower) {

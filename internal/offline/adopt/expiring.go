@@ -67,7 +67,7 @@ func (r *run) noteExpiringTiered() {
 	}
 }
 
-// checkExpiringLocal warns of the untiered records that expire at once. The oldest ones do so after any outage. But if a
+// checkExpiringLocal warns of the untiered records that expire at once. The oldest ones do so after any outage. If a
 // whole partition would, and the configs may be outdated, it rejects the plan unless the options accept that.
 func (r *run) checkExpiringLocal() error {
 	var expiring, emptied []string
