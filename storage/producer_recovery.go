@@ -49,8 +49,12 @@ func (l *Log) loadProducers(clean bool, recoveryPoint, now int64) error {
 	})
 	// Without a snapshot, the replay doesn't know the transactions that began before the first segment.
 	if err == nil && !l.manifest.disabled && (from == 0 || slices.Contains(l.producers.snapshots, from)) {
-		for s, txns := range replayed {
-			s.compareWithReplayed(from, txns)
+		for _, s := range v.segments[v.floor(from):] {
+			// Compaction leaves index entries whose batches are gone. Without a checksum, those can't be trusted either.
+			unchecked := l.manifest.knowsBounds && s != v.active() && s.entry.Load() == nil && l.hasAborted.Load()
+			if len(replayed[s]) > 0 || unchecked {
+				s.compareWithReplayed(from, replayed[s])
+			}
 		}
 	}
 	if err == nil && outdated {

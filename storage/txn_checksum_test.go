@@ -52,6 +52,21 @@ func TestTxnIndex_AWrongEntryIsRebuilt(t *testing.T) {
 	}
 }
 
+// Compaction has removed the aborted records, so no replay finds their transaction.
+func TestTxnIndex_AnEntryWithoutBatchesIsNotBelievedWithoutTheManifest(t *testing.T) {
+	o := newObservedLog(t, DefaultLogConfig())
+	mustAppend(t, o.Log, txn(1, 0, 0))
+	endTxn(t, o.Log, 1, 0, batch.ControlCommit, 0)
+	endTxn(t, o.Log, 1, 0, batch.ControlAbort, 0)
+	o.rollSegment()
+	testkit.Check(t, o.Close(testNow))
+	spit(t, o.mem, o.fileName(0, suffixTxns),
+		appendTxnEntries(nil, []AbortedTxn{{ProducerID: 1, LastOffset: 2, LastStableOffset: 3}}))
+	testkit.Check(t, o.mem.Remove(o.Dir()+"/"+manifestFile))
+	o.open(DefaultLogConfig(), replicaOptions(true, 3))
+	wantEqual(t, "aborted transactions", len(testkit.Must(o.AbortedTxns(0, 3))), 0)
+}
+
 // A copy of a running broker's partition lacks the entries that were in memory. The clean-shutdown marker is newer.
 func TestTxnIndex_EntriesThatAnOlderCopyLackedSurviveACrash(t *testing.T) {
 	o := newObservedLog(t, DefaultLogConfig())
