@@ -194,32 +194,30 @@ func (c *controller) campaign() error {
 // Image returns the latest metadata, with everything that this node knows to be committed.
 func (c *controller) Image() *metadata.Image { return c.image }
 
-// firstFormation returns the formation ID (see metadata.Image.Formation) in the log's first entries, or "" if they have
-// none.
-func (c *controller) firstFormation() string {
+// firstRecords returns the records in the log's first entries, committed or not. They identify the cluster, unless a
+// snapshot has replaced them.
+func (c *controller) firstRecords() (all []metadata.Record) {
 	first, err := c.storage.FirstIndex()
 	last, e := c.storage.LastIndex()
 	if err != nil || e != nil || last < first {
-		return ""
+		return nil
 	}
 	entries, err := c.storage.Entries(first, min(last, first+formationEntries)+1, maxProposalBytes)
 	if err != nil {
-		return ""
+		return nil
 	}
 	for _, entry := range entries {
 		if entry.GetType() != raftpb.EntryNormal || len(entry.GetData()) == 0 {
 			continue
 		}
 		if records, err := metadata.DecodeRecords(entry.GetData()); err == nil {
-			if f := metadata.FormationOf(records); f != "" {
-				return f
-			}
+			all = append(all, records...)
 		}
 	}
-	return ""
+	return all
 }
 
-// formationEntries is how many entries firstFormation searches. A small number is enough, because the formation ID is
+// formationEntries is how many entries firstRecords searches. A small number is enough, because the formation ID is
 // written by metadata.FormatCluster, which is a cluster's first operation.
 const formationEntries = 16
 
@@ -259,6 +257,8 @@ func (c *controller) step(m *raftpb.Message) error {
 		if c.isFromPreviousNode(m) || c.rejectsAcknowledged(m) {
 			return nil
 		}
+	case msgReminder:
+		return nil
 	case raftpb.MsgVoteResp:
 		if c.isVoteForLostLog(m) {
 			return nil

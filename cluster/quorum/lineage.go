@@ -1,10 +1,14 @@
 package quorum
 
 import (
+	"fmt"
 	"hash/fnv"
 
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/encoding/protowire"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/storage/dirs"
 )
 
 // A restored cluster has the original's ID, node IDs and Raft indexes, but another history. Raft would mix the two if a
@@ -70,4 +74,20 @@ func (m *Member) fromAnotherLineage(from int32, message *raftpb.Message) bool {
 			"recovery; start the outdated one with an empty directory", "node", from)
 	}
 	return true
+}
+
+// checkOwnCluster rejects another cluster's metadata log before the node sends a message. Its terms and indexes would
+// convince the other voters that they have lost entries.
+func (m *Member) checkOwnCluster() error {
+	stored := m.core.image.ClusterID
+	for _, r := range m.core.firstRecords() {
+		if c, ok := r.(metadata.ClusterRecord); ok && stored == "" {
+			stored = c.ClusterID
+		}
+	}
+	if stored == "" || m.cfg.ClusterID == "" || stored == m.cfg.ClusterID {
+		return nil
+	}
+	return fmt.Errorf("%w: the metadata belongs to cluster %s, but cluster %s is configured. If this node is a member of "+
+		"the latter, move %s out of the data directory", dirs.ErrForeignCluster, stored, m.cfg.ClusterID, m.log.dir)
 }

@@ -18,7 +18,8 @@ import (
 //
 //   - A leader's heartbeat has a commit index that never exceeds what the node has acknowledged, and that entry's
 //     term, which Raft and older nodes ignore.
-//   - A candidate's pre-vote names an entry that the node is known to have applied (pre_vote.go).
+//   - A candidate's pre-vote names an entry that the node is known to have applied (pre_vote.go). A voter without a
+//     leader also sends that at every tick, or the node could help an outdated voter win before any pre-vote arrives.
 //
 // If its log doesn't have that entry, the node abstains: it doesn't vote until it has caught up. A leader never resends
 // entries that it has seen acknowledged, so the node also rejects its heartbeats. The leader then removes the node from
@@ -27,10 +28,26 @@ import (
 // rejectionsBeforeReadmission is how many heartbeats in a row a node must reject. Fewer may be delayed messages.
 const rejectionsBeforeReadmission = 3
 
+// msgReminder is a message with only the context of a pre-vote. Raft doesn't know the type, so older nodes ignore it.
+const msgReminder raftpb.MessageType = 100
+
+// reminders returns the messages that a voter without a leader sends to the other voters.
+func (c *controller) reminders() (messages []*raftpb.Message) {
+	if c.Leader() != 0 {
+		return nil
+	}
+	for _, id := range c.conf.GetVoters() {
+		if id != c.id && c.appliedBy(nodeOfRaftID(id)) > 0 {
+			messages = append(messages, &raftpb.Message{Type: msgReminder.Enum(), From: new(c.id), To: new(id)})
+		}
+	}
+	return messages
+}
+
 // addEvidence adds to an outgoing message what lets its receiver notice that it has lost entries.
 func (c *controller) addEvidence(m *raftpb.Message) {
 	switch m.GetType() {
-	case raftpb.MsgPreVote:
+	case raftpb.MsgPreVote, msgReminder:
 		m.Context = c.preVoteContextFor(nodeOfRaftID(m.GetTo()))
 	case raftpb.MsgHeartbeat:
 		m.LogTerm = new(c.entryAt(m.GetCommit()).term)
@@ -58,7 +75,7 @@ func (c *controller) checkNothingLost(m *raftpb.Message) error {
 	case m.GetType() == raftpb.MsgHeartbeat && m.GetTerm() >= c.currentTerm():
 		had = m.GetCommit() // Raft would panic if this is beyond the log's end
 		term = m.GetLogTerm()
-	case m.GetType() == raftpb.MsgPreVote && c.Leader() == 0:
+	case (m.GetType() == raftpb.MsgPreVote || m.GetType() == msgReminder) && c.Leader() == 0:
 		applied := decodePreVoteContext(m.GetContext()).receiver
 		had, term = applied.index, applied.term
 	default:

@@ -154,6 +154,32 @@ func TestADirectoryFromBeforeARestoreDoesNotTakeOver(t *testing.T) {
 	}
 }
 
+// The stale node hasn't seen the other one restart, so only the intact one can tell it.
+func TestAnOlderCopyIsRecognizedByARunningNodeBeforeAnyElection(t *testing.T) {
+	c := newCluster(t).form(3)
+	intact, stale, rolledBack := c.nodes[0], c.nodes[1], c.nodes[2]
+	rolledBack.exit()
+	older := rolledBack.fs.Clone()
+	stale.exit()
+	rolledBack.start()
+	c.await("the node is back", patience, func() bool { return c.controller() != nil && c.healthy() })
+	testkit.Check(t, c.controller().do(createTopic("orders")))
+	rolledBack.exit()
+	c.run(10 * time.Second)
+
+	rolledBack.fs = older
+	rolledBack.start()
+	c.run(2 * quorum.RaftTick)
+	intact.isolated = true
+	stale.start()
+	c.run(10 * time.Second)
+	if c.controller() != nil {
+		t.Fatal("a controller was elected without the only node that has the topic")
+	}
+	intact.isolated = false
+	c.awaitRepaired(rolledBack, "orders")
+}
+
 func TestAnOlderCopyIsRecognizedByANodeThatLastSawItFenced(t *testing.T) {
 	c := newCluster(t).form(3)
 	intact, stale, rolledBack := c.nodes[0], c.nodes[1], c.nodes[2]

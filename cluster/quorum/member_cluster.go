@@ -23,6 +23,9 @@ const firstAssignedID int32 = 1
 // StartInCluster starts a node in a cluster. The only voter of a quorum campaigns immediately, and so does the first
 // voter of a new quorum.
 func (m *Member) StartInCluster(ctx context.Context) error {
+	if err := m.checkOwnCluster(); err != nil {
+		return err
+	}
 	if err := m.Drive(ctx); err != nil { // committed entries must be applied first: they determine the voters
 		return err
 	}
@@ -41,6 +44,7 @@ func (m *Member) Tick() {
 	for range m.clock.ticks(m.clockState()) {
 		m.core.Tick()
 	}
+	m.send(m.core.reminders())
 	now := m.cfg.NowMillis()
 	for id, since := range m.snapshotsTo {
 		if now-since > snapshotTimeout.Milliseconds() {
@@ -390,7 +394,7 @@ func (m *Member) Formation() string {
 	if f := m.core.Image().Formation(); f != "" {
 		return f
 	}
-	return m.core.firstFormation()
+	return metadata.FormationOf(m.core.firstRecords())
 }
 
 // Successor returns the change that transfers the controller role to another voter. It returns nil if this node isn't

@@ -416,11 +416,13 @@ func TestANodeStopsRatherThanHarmTheCluster(t *testing.T) {
 		c := newCluster(t).form(3)
 		for id, configured := range map[int]string{1: "", 2: "other"} {
 			c.nodes[id].losePower()
-			c.nodes[id].start(func(cfg *quorum.MemberConfig) { cfg.ClusterID = configured })
+			testkit.Check(t, c.nodes[id].open(func(cfg *quorum.MemberConfig) { cfg.ClusterID = configured }))
 		}
+		wantErr(t, "a node with another ID", c.nodes[2].StartInCluster(t.Context()), dirs.ErrForeignCluster)
+		c.nodes[2].losePower()
+		testkit.Check(t, c.nodes[1].StartInCluster(t.Context()))
 		c.run(time.Second)
 		wantErr(t, "a node without a cluster ID", c.nodes[1].failure, nil)
-		wantErr(t, "a node with another one", c.nodes[2].failure, dirs.ErrForeignCluster)
 	})
 	t.Run("it has formed a second cluster", func(t *testing.T) {
 		c := newCluster(t)
