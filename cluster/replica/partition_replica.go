@@ -109,6 +109,9 @@ func (p *Partition) replicaFetched(l *storage.Log, r ReplicaRead, w *wakeups) (R
 	} else if err == nil && p.mayStartInAbandonedHistory(s, v, r) {
 		diverging = &storage.EpochEnd{Epoch: -1, EndOffset: v.start}
 	}
+	if err == nil {
+		err = p.checkCommonPrefix(l, s, r, diverging)
+	}
 	if err != nil {
 		return ReadResult{}, err
 	}

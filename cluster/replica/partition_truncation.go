@@ -3,6 +3,7 @@ package replica
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/kbroker/kbroker/storage"
 )
@@ -58,6 +59,34 @@ func (p *Partition) mayAnnounceDivergence(l *storage.Log, end storage.EpochEnd) 
 		return storage.ErrDamaged
 	}
 	return nil
+}
+
+// checkCommonPrefix delays the first fetch of a follower that may have diverged, if the leader can't read the last
+// batch that they seem to share. Only the leader epoch checkpoint vouches for it then, which has no checksum. The
+// follower would take its own records for committed, and repair the leader with them.
+func (p *Partition) checkCommonPrefix(l *storage.Log, s *partitionState, r ReplicaRead,
+	diverging *storage.EpochEnd) error {
+	end := r.Offset
+	if diverging != nil {
+		end = min(end, diverging.EndOffset)
+	}
+	if slices.Contains(s.info.ISR, r.ReplicaID) || r.LastFetchedEpoch < 0 || end <= l.LogStartOffset() ||
+		!p.expectsBetterWitness(s, r.ReplicaID) || p.hasFetched(r.ReplicaID) {
+		return nil
+	}
+	last, err := l.ReadIntact(storage.OffsetRange{Start: end - 1, End: l.LogEndOffset()}, 1)
+	if err == nil && (last.Covers.Start != end-1 || last.Covers.End < end) {
+		return fmt.Errorf("%w: offset %d of %v can't be compared with a follower's", storage.ErrDamaged, end-1, p.tp)
+	}
+	return err
+}
+
+// hasFetched reports whether the leader has accepted a follower's position in this epoch.
+func (p *Partition) hasFetched(follower int32) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	m := p.leader.member(follower)
+	return m != nil && m.end >= 0
 }
 
 // StartAt drops the whole log and restarts it at offset, the start or end of the leader's log. Errors are those of

@@ -65,6 +65,22 @@ func TestUnverifiedStart_a_leader_with_a_hole_does_not_make_a_follower_refetch_a
 	wantErr(t, "compacted", errOf(n.p.ReadAsReplica(r)), storage.ErrDamaged)
 }
 
+func TestALeaderDoesNotVouchForAFollowerWhoseLogEndsInItsHole(t *testing.T) {
+	n, _ := withUnverifiedStart(t)
+	testkit.Check(t, n.p.Replicated(n.info.LeaderEpoch, stored(5, 0), 6, 2))
+	n.info.ELR = []int32{3}
+	n.setISR(1)
+	n.elect(1)
+	fetch := func(follower int32, offset int64) error {
+		r := n.replicaRead(follower, offset)
+		r.LogStart, r.LastFetchedEpoch = 2, 0
+		return errOf(released(n.p.ReadAsReplica(r)))
+	}
+	wantErr(t, "a follower that was out of sync", fetch(2, 5), storage.ErrDamaged)
+	testkit.Check(t, fetch(3, 5))
+	testkit.Check(t, fetch(2, 6))
+}
+
 func TestAnEmptyFollowerThatStartsLaterRefetchesAfterAnUncleanElection(t *testing.T) {
 	n := newNode(t).create(1, 1, 2)
 	n.setISR(1)
