@@ -144,6 +144,9 @@ func (h *Handlers) listOffset(version int16, topic string, p *kmsg.ListOffsetsRe
 	if err == nil && replicaID != debugReplica { // see rule LOFF-09 in kafka-rules.md
 		err = part.Serving()
 	}
+	if err == nil && replicaID == consumerReplica {
+		err = part.StartKnown()
+	}
 	if err != nil {
 		return err
 	}

@@ -75,6 +75,8 @@ type Partition interface {
 	RemoteLog() *metadata.RemoteLog
 	// OffsetsKnown returns ErrOffsetNotAvailable until a new leader has established its high watermark.
 	OffsetsKnown() error
+	// StartKnown returns a retriable error while the log start offset may be the result of damage.
+	StartKnown() error
 	// CheckEpoch returns ErrFencedLeaderEpoch or ErrUnknownLeaderEpoch if the argument differs from the partition's leader
 	// epoch. Negative epochs aren't checked.
 	CheckEpoch(currentLeaderEpoch int32) error

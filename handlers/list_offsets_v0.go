@@ -45,6 +45,9 @@ func (h *Handlers) offsetsBefore(topic string, partition int32, timestamp int64,
 	if err == nil && replicaID != debugReplica {
 		err = part.Serving()
 	}
+	if err == nil && replicaID == consumerReplica {
+		err = part.StartKnown()
+	}
 	if err != nil {
 		return nil, err
 	}

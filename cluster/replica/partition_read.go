@@ -96,6 +96,9 @@ func (p *Partition) Read(r ReadRequest) (ReadResult, error) {
 	if err := p.CheckEpoch(r.CurrentLeaderEpoch); err != nil {
 		return ReadResult{}, err
 	}
+	if err := p.StartKnown(); err != nil && !r.ToLogEnd {
+		return ReadResult{}, err
+	}
 	if r.Acknowledged {
 		p.syncAcknowledged(l)
 	}

@@ -39,7 +39,17 @@ func (p *Partition) compareStartWithFollower(l *storage.Log, s *partitionState, 
 	return nil
 }
 
-// errStartUnverified delays a follower that would drop its log to restart at its leader's start.
+// StartKnown returns an error while the log start offset may be that of a lost segment, and another replica is expected
+// to tell. A consumer would skip the records before it.
+func (p *Partition) StartKnown() error {
+	s, l := p.state.Load(), p.opened.Load()
+	if l != nil && !l.StartVerified() && s.remote() == nil && p.expectsBetterWitness(s, -1) {
+		return errStartUnverified
+	}
+	return nil
+}
+
+// errStartUnverified delays consumers, and a follower that would drop its log to restart at its leader's start.
 var errStartUnverified = fmt.Errorf("%w: its log start offset is not verified yet", ErrNotLeader)
 
 // expectsBetterWitness reports whether another follower has all committed records, unlike the given one. It counts even

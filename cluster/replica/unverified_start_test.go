@@ -49,7 +49,9 @@ func TestUnverifiedStart_a_lagging_follower_waits_even_for_a_witness_that_is_dow
 	n.setISR(1)
 	n.elect(1)
 	wantErr(t, "while it may return", errOf(n.p.ReadAsReplica(n.replicaRead(2, 2))), replica.ErrNotLeader)
+	wantErr(t, "a consumer", errOf(n.read(consumerRead(0))), replica.ErrNotLeader)
 	delete(n.brokers, 3)
+	wantErr(t, "a consumer, later", errOf(n.read(consumerRead(0))), storage.ErrOffsetOutOfRange)
 	wantErr(t, "once it is unregistered", errOf(n.p.ReadAsReplica(n.replicaRead(2, 2))), storage.ErrOffsetOutOfRange)
 }
 
