@@ -51,8 +51,9 @@ func (o *observer) watch(ctx context.Context, addr string) {
 		panic(err) // options that don't fit
 	}
 	defer cl.Close()
+	epochs := map[string]int32{}
 	for ctx.Err() == nil {
-		if ends, err := endsOf(ctx, kadm.NewClient(cl), topics...); err == nil {
+		if ends, err := endsOf(ctx, kadm.NewClient(cl), epochs, topics...); err == nil {
 			o.mu.Lock()
 			o.ends = append(o.ends, ends...)
 			o.mu.Unlock()
@@ -62,8 +63,9 @@ func (o *observer) watch(ctx context.Context, addr string) {
 }
 
 // endsOf asks for the last stable offsets first. The marks have no Begin, so they aren't compared with what was
-// acknowledged meanwhile: a leader that is cut off may still respond.
-func endsOf(ctx context.Context, adm *kadm.Client, of ...string) ([]history.Marks, error) {
+// acknowledged meanwhile: a leader that is cut off may still respond. It may do so even after its successor has, if
+// the change was planned. That is an error here: epochs has the latest leader epoch seen in each partition.
+func endsOf(ctx context.Context, adm *kadm.Client, epochs map[string]int32, of ...string) ([]history.Marks, error) {
 	stable, err := adm.ListCommittedOffsets(ctx, of...)
 	if err != nil || stable.Error() != nil {
 		return nil, fmt.Errorf("last stable offsets: %w", errors.Join(err, stable.Error()))
@@ -74,19 +76,24 @@ func endsOf(ctx context.Context, adm *kadm.Client, of ...string) ([]history.Mark
 	}
 	var ends []history.Marks
 	high.Each(func(h kadm.ListedOffset) {
-		if s, ok := stable.Lookup(h.Topic, h.Partition); ok {
-			ends = append(ends, history.Marks{Partition: partitionName(h.Topic, h.Partition), LogStart: -1,
+		s, ok := stable.Lookup(h.Topic, h.Partition)
+		name := partitionName(h.Topic, h.Partition)
+		epochs[name] = max(epochs[name], h.LeaderEpoch, s.LeaderEpoch)
+		if ok && min(h.LeaderEpoch, s.LeaderEpoch) < epochs[name] {
+			err = fmt.Errorf("a former leader of %s has responded", name)
+		} else if ok {
+			ends = append(ends, history.Marks{Partition: name, LogStart: -1,
 				LastStable: s.Offset, HighWatermark: h.Offset, At: now()})
 		}
 	})
-	return ends, nil
+	return ends, err
 }
 
 // settle waits, for limit at most, until no partition has an open transaction. It returns the ends.
 func settle(ctx context.Context, adm *kadm.Client, limit time.Duration, of ...string) ([]history.Marks, error) {
 	var ends []history.Marks
 	err := testkit.Retry(ctx, limit, func() (err error) {
-		if ends, err = endsOf(ctx, adm, of...); err != nil {
+		if ends, err = endsOf(ctx, adm, map[string]int32{}, of...); err != nil {
 			return err
 		}
 		for _, e := range ends {
