@@ -228,6 +228,7 @@ func (l *Log) loadManifest(f *dirListing) error {
 			if err := l.createEmptyFile(l.dir + "/" + offsetFile(base, suffixLog)); err != nil {
 				return err
 			}
+			l.dirUnsynced = true // the file may become the active segment, whose records a sync must make durable
 			f.segments = slices.Insert(f.segments, i, base)
 		}
 	}
