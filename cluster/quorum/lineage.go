@@ -76,15 +76,23 @@ func (m *Member) fromAnotherLineage(from int32, message *raftpb.Message) bool {
 	return true
 }
 
+// storedClusterID returns the cluster ID in the snapshot or the log's first entries, or "".
+func (c *controller) storedClusterID() string {
+	if c.image.ClusterID != "" {
+		return c.image.ClusterID
+	}
+	for _, r := range c.firstRecords() {
+		if cluster, ok := r.(metadata.ClusterRecord); ok {
+			return cluster.ClusterID
+		}
+	}
+	return ""
+}
+
 // checkOwnCluster rejects another cluster's metadata log before the node sends a message. Its terms and indexes would
 // convince the other voters that they have lost entries.
 func (m *Member) checkOwnCluster() error {
-	stored := m.core.image.ClusterID
-	for _, r := range m.core.firstRecords() {
-		if c, ok := r.(metadata.ClusterRecord); ok && stored == "" {
-			stored = c.ClusterID
-		}
-	}
+	stored := m.core.storedClusterID()
 	if stored == "" || m.cfg.ClusterID == "" || stored == m.cfg.ClusterID {
 		return nil
 	}
