@@ -150,7 +150,7 @@ func (p *Partition) OpenPostponed() bool {
 	return postponed && !p.Stopped()
 }
 
-// cannotOpen reports whether the last attempt to open the log has failed, and whether that is only for now.
+// cannotOpen reports whether the last attempt to open the log has failed, and whether the cause is transient.
 func (p *Partition) cannotOpen() (failed, postponed bool) {
 	if p.offline.Load() != nil {
 		return true, false
