@@ -184,6 +184,13 @@ func (r *segmentRepair) verifyFetched(records []byte, covers OffsetRange, end in
 	}
 	epochs := &r.log.epochs
 	previous := epochs.epochAt(covers.Start - 1)
+	following := epochs.epochAt(end)
+	if r.InSync { // no checksum covers the checkpoint, so the batches around the place count too
+		if before := r.log.BatchEpoch(covers.Start - 1); before >= 0 {
+			previous = min(previous, before)
+		}
+		following = max(following, r.log.BatchEpoch(end))
+	}
 	for _, b := range batches {
 		if b.BaseOffset < r.next || b.LastOffset() < covers.Start || b.LastOffset() >= covers.End ||
 			b.LastOffset()-r.old.base > MaxRelativeOffset {
@@ -193,7 +200,7 @@ func (r *segmentRepair) verifyFetched(records []byte, covers OffsetRange, end in
 		highest := lowest
 		if r.InSync { // this log's epochs may have been rebuilt without the damaged batches, or not yet reflect them
 			lowest = min(lowest, previous)
-			highest = epochs.epochAt(end)
+			highest = following
 		}
 		previous = b.LeaderEpoch
 		if b.LeaderEpoch >= 0 && highest >= 0 && (b.LeaderEpoch < lowest || b.LeaderEpoch > highest) {

@@ -63,6 +63,27 @@ func TestRepair_RejectsWhatItCannotVerify(t *testing.T) {
 	}
 }
 
+func TestRepair_AWrongEpochCheckpointDoesNotRejectTheIntactCopy(t *testing.T) {
+	for name, shift := range map[string]int64{"epoch begins too late": 1, "epoch begins too early": -1} {
+		t.Run(name, func(t *testing.T) {
+			l, good, hole := openDamaged(t, corruptRecords, map[int64]int{1: 3, -1: 1}[shift])
+			epoch := good.EpochOf(hole.Start)
+			wrong := slices.Clone(l.epochs.load())
+			if shift > 0 {
+				wrong[epoch].start = hole.End + 1
+			} else {
+				wrong[epoch+1].start = hole.Start - 1
+			}
+			l.epochs.set(wrong)
+			request := repairFrom(good)
+			request.InSync = true
+			testkit.Check(t, l.Repair(request))
+			wantDamaged(t, l)
+			wantEqual(t, "the batches", readAll(t, l, 1<<20), readAll(t, good, 1<<20))
+		})
+	}
+}
+
 func TestRepair_AGapInTheOtherCopyRepairsNothing_ButAcceptLossDoes(t *testing.T) {
 	l, _, hole := openDamaged(t, removeSegment, 1)
 	gap := func(r OffsetRange) (IntactRecords, error) { return IntactRecords{Covers: r}, nil }
