@@ -16,6 +16,7 @@ type Partition interface {
 	Read(r replica.ReadRequest) (replica.ReadResult, error)
 	OffsetsNoSync() (logStart, highWatermark, lastStable int64)
 	LogRange() (start, end int64, err error)
+	StartKnown() error
 	Size() int64
 	Serving() error
 	CheckEpoch(currentLeaderEpoch int32) error
@@ -33,7 +34,14 @@ type partitionLog struct {
 	maxBatchBytes func() int
 }
 
+// LogStartOffset fails while the log may have lost its first records, because a shard would load without their state.
 func (l *partitionLog) LogStartOffset() (int64, error) {
+	if _, _, err := l.p.LogRange(); err != nil { // wait until the log is open
+		return 0, err
+	}
+	if err := l.p.StartKnown(); err != nil {
+		return 0, fmt.Errorf("%w: %w", storage.ErrDamaged, err)
+	}
 	start, _, err := l.p.LogRange()
 	return start, err
 }

@@ -1,6 +1,7 @@
 package coord_test
 
 import (
+	"errors"
 	"log/slog"
 	"testing"
 	"time"
@@ -45,5 +46,37 @@ func TestPartitionLog_a_lazy_marker_is_done_before_it_is_synced(t *testing.T) {
 		if result := <-done; result != nil || log.DurableEndOffset() != c.durable {
 			t.Errorf("lazy %v: %v, synced up to %d, want %d", c.lazy, result, log.DurableEndOffset(), c.durable)
 		}
+	}
+}
+
+// lateStart is a partition that starts at offset 5, until a comparison with another replica lowers that to 0.
+type lateStart struct {
+	coord.Partition
+	compared bool
+}
+
+func (p *lateStart) LogRange() (start, end int64, err error) {
+	if p.compared {
+		return 0, 9, nil
+	}
+	return 5, 9, nil
+}
+
+func (p *lateStart) StartKnown() error {
+	if p.compared {
+		return nil
+	}
+	return replica.ErrNotLeader
+}
+
+func TestPartitionLog_has_no_start_offset_until_that_is_verified(t *testing.T) {
+	p := &lateStart{}
+	l := coord.PartitionLog(p, 0, nil)
+	if start, err := l.LogStartOffset(); !errors.Is(err, storage.ErrDamaged) {
+		t.Errorf("before the comparison: %d, %v", start, err)
+	}
+	p.compared = true
+	if start, err := l.LogStartOffset(); start != 0 || err != nil {
+		t.Errorf("after the comparison: %d, %v", start, err)
 	}
 }
