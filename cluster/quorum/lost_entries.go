@@ -3,6 +3,7 @@ package quorum
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"math"
@@ -51,6 +52,8 @@ func (c *controller) addEvidence(m *raftpb.Message) {
 		m.Context = c.preVoteContextFor(nodeOfRaftID(m.GetTo()))
 	case raftpb.MsgHeartbeat:
 		m.LogTerm = new(c.entryAt(m.GetCommit()).term)
+	case raftpb.MsgApp:
+		c.highestSent = max(c.highestSent, m.GetIndex()+uint64(len(m.GetEntries())))
 	case raftpb.MsgVote:
 		c.campaignEnd = entryID{index: m.GetIndex(), term: m.GetLogTerm()}
 	case raftpb.MsgVoteResp:
@@ -98,6 +101,27 @@ func (c *controller) checkNothingLost(m *raftpb.Message) error {
 // resend the same entries without pause.
 func (c *controller) rejectsAcknowledged(m *raftpb.Message) bool {
 	return m.GetReject() && m.GetIndex() <= c.progress(nil)[nodeOfRaftID(m.GetFrom())].Match
+}
+
+// errOutdatedMajority is the fatal error of a controller that was elected although it lacks committed entries.
+var errOutdatedMajority = errors.New("a majority of the voters has outdated metadata")
+
+// ledByOutdatedMajority stops a controller if a follower has committed entries beyond the end of its log. Going on
+// would replace them.
+func (m *Member) ledByOutdatedMajority(from int32, message *raftpb.Message) bool {
+	if message.GetType() != raftpb.MsgAppResp || message.GetReject() || !m.core.Leads() ||
+		message.GetTerm() != m.core.currentTerm() {
+		return false
+	}
+	stored, err := m.core.storage.LastIndex()
+	last := max(stored, m.core.highestSent)
+	if err != nil || message.GetIndex() <= last {
+		return false
+	}
+	m.failed = fmt.Errorf("%w: node %d has committed entry %d, but this controller's log ends with entry %d. To keep "+
+		"what only node %d has, stop the other nodes and recover the cluster from it with kbroker adopt; to give that up, "+
+		"start it with an empty directory", errOutdatedMajority, from, message.GetIndex(), last, from)
+	return true
 }
 
 // appliedIndexes maps each broker to the latest index that it is known to have applied, according to a log that ends

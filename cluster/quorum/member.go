@@ -285,7 +285,8 @@ func (m *Member) Receive(from int32, b []byte) {
 			message.GetType().String())
 		return
 	}
-	if m.fromAnotherCluster(from, message) || m.fromAnotherLineage(from, message) {
+	if m.fromAnotherCluster(from, message) || m.fromAnotherLineage(from, message) ||
+		m.ledByOutdatedMajority(from, message) {
 		return
 	}
 	if len(m.disk.queued) >= maxQueuedDiskJobs && needsDisk(message.GetType()) {

@@ -234,6 +234,16 @@ func TestMember_StopsOnlyAnEmptyOrOutgrownClusterThatAnotherOneClaims(t *testing
 	}
 }
 
+func TestMember_StopsAControllerWhoseFollowerHasCommittedMore(t *testing.T) {
+	for ahead, want := range map[uint64]error{0: nil, 1: errOutdatedMajority} {
+		g := formedMembers(t, 3)
+		m := g.members[0]
+		m.Receive(2, testkit.Must(proto.Marshal(&raftpb.Message{Type: raftpb.MsgAppResp.Enum(), From: new(raftID(2)),
+			To: new(raftID(0)), Term: new(m.core.currentTerm()), Index: new(testkit.Must(m.core.storage.LastIndex()) + ahead)})))
+		wantError(t, fmt.Sprint(ahead, " ahead"), m.Drive(t.Context()), want)
+	}
+}
+
 func TestMember_CampaignsAgainOnlyAgainstACompetitor(t *testing.T) {
 	for name, c := range map[string]struct {
 		kind              raftpb.MessageType

@@ -326,7 +326,7 @@ func (m *MetadataLog) write(w *logWrite) error {
 		}
 		m.maybeUnsynced = false
 		if len(m.voters) > 1 || m.stored.Committed > 0 { // a node that is alone has nobody to catch up with
-			m.end.raise(uint64(m.log.LogEndOffset()))
+			m.raiseSyncedEnd()
 		}
 	}
 	if w.changed > m.stored.Committed && m.stored.Version != 0 {

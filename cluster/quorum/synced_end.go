@@ -25,6 +25,8 @@ type syncedEnd struct {
 	name string
 	// index is at least the value in the file.
 	index uint64
+	// failing is true if the last raise has failed.
+	failing bool
 }
 
 // readSyncedEnd reads the file in dir. A missing or corrupt one proves nothing.
@@ -38,12 +40,19 @@ func readSyncedEnd(fsys vfs.FS, dir string) syncedEnd {
 	return e
 }
 
-// raise records that the entries up to index are synced. If that fails, the file's old value still holds.
-func (e *syncedEnd) raise(index uint64) {
-	if e.fs != nil && index > e.index {
-		e.index = index
-		_ = e.write(index, func(vfs.File) error { return nil })
+// raise records that the entries up to index are synced. If that fails, the file's old value still holds. It
+// returns only the first error of a series.
+func (e *syncedEnd) raise(index uint64) error {
+	if e.fs == nil || index <= e.index {
+		return nil
 	}
+	e.index = index
+	err := e.write(index, func(vfs.File) error { return nil })
+	repeated := e.failing
+	if e.failing = err != nil; repeated {
+		return nil
+	}
+	return err
 }
 
 // lower must succeed before the entries after index are removed.
@@ -102,4 +111,12 @@ func (m *MetadataLog) prepareSyncedEnd(w *logWrite) error {
 		}
 	}
 	return m.end.lower(keep)
+}
+
+// raiseSyncedEnd is called after the log has been synced.
+func (m *MetadataLog) raiseSyncedEnd() {
+	if err := m.end.raise(uint64(m.log.LogEndOffset())); err != nil {
+		m.out.Warn("cannot record the metadata log's end; a restart may not notice if the log has lost it", "file",
+			m.end.name, "error", err)
+	}
 }
