@@ -80,7 +80,10 @@ func (r *run) checkExpiringLocal() error {
 			if p.from == nil || r.remoteLog(p) != nil {
 				continue
 			}
-			start := r.retainedStart(p, cfg)
+			start, err := r.retainedStart(p, cfg)
+			if err != nil && p.survivor.end > p.survivor.start { // examine has reported a log that was never readable
+				return fmt.Errorf("checking which records of %v expire: %w", p.tp, err)
+			}
 			if start <= p.survivor.start {
 				continue
 			}
@@ -100,14 +103,13 @@ func (r *run) checkExpiringLocal() error {
 	return nil
 }
 
-// retainedStart returns the log start offset that retention would leave in the chosen survivor. No file is changed. It
-// returns 0 for a log that can't be read, which examine has reported.
-func (r *run) retainedStart(p *partition, cfg storage.LogConfig) int64 {
+// retainedStart returns the log start offset that retention would leave in the chosen survivor. No file is changed.
+func (r *run) retainedStart(p *partition, cfg storage.LogConfig) (int64, error) {
 	l, err := r.openSurvivor(p, p.from)
 	if err != nil {
-		return 0
+		return 0, err
 	}
 	defer l.Discard()
 	l.SetConfig(cfg)
-	return l.RetainedStart(r.o.Now().UnixMilli())
+	return l.RetainedStart(r.o.Now().UnixMilli()), nil
 }
