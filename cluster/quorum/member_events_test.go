@@ -244,6 +244,20 @@ func TestMember_StopsAControllerWhoseFollowerHasCommittedMore(t *testing.T) {
 	}
 }
 
+// A released node passes every message to Raft.
+func TestRaft_IgnoresRemindersAndLineages(t *testing.T) {
+	for _, m := range formedMembers(t, 3).members[:2] {
+		sent := &raftpb.Message{Type: msgReminder.Enum(), From: new(raftID(2)), To: new(raftID(m.cfg.NodeID))}
+		m.core.addEvidence(sent)
+		received := &raftpb.Message{}
+		testkit.Check(t, proto.Unmarshal(originalLineage.appendTo(testkit.Must(proto.Marshal(sent))), received))
+		term, leader := m.core.currentTerm(), m.core.Leader()
+		testkit.Check(t, m.core.raft.Step(received))
+		wantEqual(t, "has work", m.core.raft.HasReady(), false)
+		wantEqual(t, "term and leader", []uint64{m.core.currentTerm(), m.core.Leader()}, []uint64{term, leader})
+	}
+}
+
 func TestMember_CampaignsAgainOnlyAgainstACompetitor(t *testing.T) {
 	for name, c := range map[string]struct {
 		kind              raftpb.MessageType
