@@ -23,5 +23,5 @@ func (p *Partition) scrubIsCurrent() bool {
 
 // scrubbed reports whether all damage of the log is known. A lost start shows only beside another replica.
 func (p *Partition) scrubbed(l *storage.Log) bool {
-	return p.scrubIsCurrent() && (l.StartVerified() || p.RemoteLog() != nil)
+	return p.scrubIsCurrent() && !StartInDoubt(l, p.RemoteLog())
 }

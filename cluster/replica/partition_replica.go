@@ -335,7 +335,7 @@ func (p *Partition) updateFromLeader(l *storage.Log, highWatermark, logStart int
 	if hw := followerHighWatermark(own, highWatermark, l.LogEndOffset()); hw != own {
 		p.setFollowerHighWatermark(l, hw, w)
 	}
-	if err := p.compareStart(l, logStart); err != nil {
+	if err := p.compareStartWithLeader(l, logStart); err != nil {
 		return err
 	}
 	return p.followLogStart(l, logStart, w)

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/storage"
 )
 
@@ -11,29 +12,45 @@ import (
 // compares it with another replica's at the first fetch, as leader or as follower. If the other has earlier records,
 // they are repaired like any other damage.
 
-// compareStart verifies the log start offset, given that of another replica. Replicas of a tiered partition start
-// wherever their local retention has left them, and only the metadata moves the partition's start.
-func (p *Partition) compareStart(l *storage.Log, other int64) error {
+// StartInDoubt reports whether a log may have lost its first records. Those that are in tiered storage, or that the
+// metadata has deleted, don't count: each replica of a tiered partition starts where its local retention has left it.
+func StartInDoubt(l *storage.Log, remote *metadata.RemoteLog) bool {
+	return !l.StartVerified() && l.LogStartOffset() > remote.Next()
+}
+
+// compareStartWithLeader verifies a follower's log start offset. The leader of a tiered partition doesn't send its
+// local one, so the scrubber asks for the DoubtfulOffsets instead.
+func (p *Partition) compareStartWithLeader(l *storage.Log, other int64) error {
 	if l.StartVerified() || other < 0 || p.RemoteLog() != nil {
 		return nil
 	}
 	return l.CompareStart(other)
 }
 
-// compareStartWithFollower is compareStart for a leader. A follower is evidence of a loss if it has the records in
-// front of the leader's first. It is evidence against one only if it is in sync, because a new follower copies the
+// DoubtfulOffsets returns the offsets in front of a tiered partition's local log that the replica may have lost, and
+// that aren't in tiered storage.
+func (p *Partition) DoubtfulOffsets() storage.OffsetRange {
+	l, remote := p.opened.Load(), p.RemoteLog()
+	if l == nil || remote == nil || !StartInDoubt(l, remote) {
+		return storage.OffsetRange{}
+	}
+	return storage.OffsetRange{Start: remote.Next(), End: l.LogStartOffset()}
+}
+
+// compareStartWithFollower verifies a leader's log start offset. A follower is evidence of a loss if it has the records
+// in front of the leader's first. It is evidence against one only if it is in sync, because a new follower copies the
 // leader's start.
 func (p *Partition) compareStartWithFollower(l *storage.Log, s *partitionState, r ReplicaRead) error {
-	if l.StartVerified() || !slices.Contains(s.info.Replicas, r.ReplicaID) {
+	if !StartInDoubt(l, s.remote()) || !slices.Contains(s.info.Replicas, r.ReplicaID) {
 		return nil
 	}
 	start := l.LogStartOffset()
 	hasEarlier := r.LogStart < start && r.Offset >= start
 	agrees := r.LogStart >= start && slices.Contains(s.info.ISR, r.ReplicaID)
-	if hasEarlier || agrees {
-		return p.compareStart(l, r.LogStart)
+	if r.LogStart >= 0 && (hasEarlier || agrees) {
+		return l.CompareStart(max(r.LogStart, s.remote().Next()))
 	}
-	if r.Offset < start && s.remote() == nil && p.expectsBetterWitness(s, r.ReplicaID) {
+	if r.Offset < start && p.expectsBetterWitness(s, r.ReplicaID) {
 		return errStartUnverified
 	}
 	return nil
@@ -43,7 +60,7 @@ func (p *Partition) compareStartWithFollower(l *storage.Log, s *partitionState, 
 // to tell. A consumer would skip the records before it.
 func (p *Partition) StartKnown() error {
 	s, l := p.state.Load(), p.opened.Load()
-	if l != nil && !l.StartVerified() && s.remote() == nil && p.expectsBetterWitness(s, -1) {
+	if l != nil && StartInDoubt(l, s.remote()) && p.expectsBetterWitness(s, -1) {
 		return errStartUnverified
 	}
 	return nil

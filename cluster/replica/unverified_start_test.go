@@ -98,3 +98,31 @@ func TestAnEmptyFollowerThatStartsLaterRefetchesAfterAnUncleanElection(t *testin
 	testkit.Check(t, follower.p.Diverged(follower.info.LeaderEpoch, storage.EpochEnd{Epoch: -1}))
 	follower.wantOffsets(0, 0, 0)
 }
+
+// tieredWithUnverifiedStart is like withUnverifiedStart, with the given number of records in tiered storage.
+func tieredWithUnverifiedStart(t *testing.T, uploaded int) (*tieredNode, *storage.Log) {
+	n := newTieredNode(t, 2)
+	testkit.Check(t, n.p.StartAt(n.info.LeaderEpoch, 5))
+	for range uploaded {
+		n.upload(0, 1)
+	}
+	return n, testkit.Must(n.p.Log())
+}
+
+func TestUnverifiedStart_of_a_tiered_follower_concerns_only_uncopied_records(t *testing.T) {
+	for uploaded, doubtful := range map[int]storage.OffsetRange{0: {End: 5}, 2: {Start: 2, End: 5}, 5: {}} {
+		n, l := tieredWithUnverifiedStart(t, uploaded)
+		want(t, "the offsets", n.p.DoubtfulOffsets(), doubtful)
+		want(t, "in doubt", replica.StartInDoubt(l, n.p.RemoteLog()), uploaded < 5)
+	}
+}
+
+func TestUnverifiedStart_a_tiered_leader_waits_for_a_witness(t *testing.T) {
+	n, l := tieredWithUnverifiedStart(t, 2)
+	n.info.ELR = []int32{2}
+	n.setISR(1)
+	n.elect(1)
+	wantErr(t, "a consumer", n.p.StartKnown(), replica.ErrNotLeader)
+	n.fetch(2, 5)
+	want(t, "the damage", l.Damaged(), []storage.OffsetRange{{Start: 2, End: 5}})
+}

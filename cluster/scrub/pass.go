@@ -184,11 +184,12 @@ func (s *Scrubber) verifyWhole(ctx context.Context, r Replica, throttle func(byt
 	if err != nil {
 		return err
 	}
+	startErr := s.verifyStart(ctx, r, l)
 	gapErr, err := s.verify(ctx, r, l, storage.VerifyRequest{VerifiedBeforeMillis: math.MaxInt64}, throttle)
 	if gapErr != nil {
 		gapErr = fmt.Errorf("its log has a gap that couldn't be compared with %w", gapErr)
 	}
-	return errors.Join(l.Err(), err, gapErr)
+	return errors.Join(l.Err(), err, gapErr, startErr)
 }
 
 // comparePass compares the logs with their peers, and returns those whose comparison has failed.

@@ -42,6 +42,8 @@ type Replica interface {
 	HighWatermark() int64
 	// AwaitsScrub returns nil unless a reassignment waits for the log's verification. The result reports its end.
 	AwaitsScrub() (done func())
+	// DoubtfulOffsets returns the offsets in front of the log that it may have lost, if no fetch would show that.
+	DoubtfulOffsets() storage.OffsetRange
 	// WakeAll makes the waiting fetches read again.
 	WakeAll()
 	// LossAccepted reports that the log has given up damaged offsets, of which lostFrom is the first.
@@ -108,6 +110,7 @@ func New(cfg Config) *Scrubber {
 func (s *Scrubber) Run(ctx context.Context) {
 	var loops sync.WaitGroup
 	loops.Go(func() { s.verifySuspects(ctx) })
+	loops.Go(func() { s.verifyStarts(ctx) })
 	loops.Go(func() { s.repairDamaged(ctx) })
 	loops.Go(func() { s.compareChanged(ctx) })
 	loops.Go(func() { s.verifyLastCopies(ctx) })

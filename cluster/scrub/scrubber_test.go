@@ -46,6 +46,13 @@ func (b *broker) HighWatermark() int64         { return b.log.LogEndOffset() }
 func (b *broker) LossAccepted(int64)           {}
 func (b *broker) WakeAll()                     {}
 
+func (b *broker) DoubtfulOffsets() storage.OffsetRange {
+	if b.log.StartVerified() {
+		return storage.OffsetRange{}
+	}
+	return storage.OffsetRange{End: b.log.LogStartOffset()}
+}
+
 func (b *broker) AwaitsScrub() func() {
 	if !b.lastCopy.Load() {
 		return nil
@@ -150,6 +157,23 @@ func TestPass_repairs_three_replicas_that_are_each_corrupt_elsewhere(t *testing.
 			if len(p.Repaired) != 1 || len(p.Damaged)+len(p.Unknown) > 0 || p.Replicas != 1 || !brokers[i].intact(i) {
 				t.Errorf("broker %d: %+v", i, p)
 			}
+		}
+	})
+}
+
+func TestPass_restores_a_lost_start_once_another_copy_responds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		brokers := startBrokers(t, 2, 0)
+		b, end := brokers[0], brokers[0].log.LogEndOffset()
+		brokers[1].down.Store(true)
+		testkit.Check(t, b.log.ResetAsFollower(end))
+		if p := runPass(t, brokers[:1], Step{ID: "a"})[0]; len(p.Unknown) != 1 || b.log.StartVerified() {
+			t.Fatalf("while the other copy is down: %+v", p)
+		}
+		brokers[1].down.Store(false)
+		time.Sleep(2 * maxRepairBackoff)
+		if start := b.log.LogStartOffset(); start != 0 || b.log.NeedsRepair() || b.log.Size() != brokers[1].log.Size() {
+			t.Errorf("the log starts at %d, has %d bytes and lacks %v", start, b.log.Size(), b.log.Damaged())
 		}
 	})
 }

@@ -104,6 +104,9 @@ func (m *Manager) completeReassignment(ctx context.Context, p *replica.Partition
 	if !known || len(starts) < len(info.ISR) {
 		return nil
 	}
+	if info.Remote.Active() && max(leaving.Start, info.Remote.Next()) < leaving.End {
+		return nil // only the leaving replicas have these records, until one of them has copied them
+	}
 	segments := overlapping(info.Remote, leaving)
 	mayReturn := func(r replica.FollowerStart) bool {
 		return r.Offset < 0 && slices.Contains(info.Removing, r.ID) && img.Broker(r.ID) != nil

@@ -179,13 +179,13 @@ func (r *run) examine(p *partition, s *source) survivingReplica {
 	if replica.end = l.LogEndOffset(); replica.end > 0 {
 		replica.epoch = l.EpochOf(replica.end - 1)
 	}
-	replica.needsSalvage = l.NeedsRepair() || lostItsStart(l)
-	replica.damage = strings.Join(r.describeDamage(l, s, truncated), "; ")
+	replica.needsSalvage = l.NeedsRepair() || r.lostItsStart(p, l)
+	replica.damage = strings.Join(r.describeDamage(p, l, s, truncated), "; ")
 	return replica
 }
 
 // describeDamage lists all that a verified log lacks. truncated is true if opening it has cut off its end.
-func (r *run) describeDamage(l *storage.Log, s *source, truncated bool) (found []string) {
+func (r *run) describeDamage(p *partition, l *storage.Log, s *source, truncated bool) (found []string) {
 	add := func(format string, args ...any) { found = append(found, fmt.Sprintf(format, args...)) }
 	end := l.LogEndOffset()
 	if holes := l.Damaged(); len(holes) > 0 {
@@ -200,7 +200,7 @@ func (r *run) describeDamage(l *storage.Log, s *source, truncated bool) (found [
 	if slices.ContainsFunc(r.sources, s.olderThan) {
 		add("%s has missed a startup of its broker, so it may be an older copy", s.dir)
 	}
-	if lostItsStart(l) {
+	if r.lostItsStart(p, l) {
 		add("no deletion explains why the log in %s starts at offset %d", s.dir, l.LogStartOffset())
 	}
 	return found

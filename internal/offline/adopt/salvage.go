@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sort"
 
+	"github.com/kbroker/kbroker/cluster/replica"
 	"github.com/kbroker/kbroker/storage"
 )
 
@@ -70,8 +71,8 @@ func (r *run) repairFrom(l *storage.Log, p *partition, s *source) {
 		defer other.Discard()
 		err = verifyAll(other, now)
 	}
-	if err == nil && lostItsStart(l) && other.LogStartOffset() < l.LogStartOffset() {
-		err = l.CompareStart(other.LogStartOffset())
+	if err == nil && r.lostItsStart(p, l) && other.LogStartOffset() < l.LogStartOffset() {
+		err = l.CompareStart(max(other.LogStartOffset(), r.remoteLog(p).Next()))
 	}
 	if err == nil {
 		end := commonEnd(l, other)
@@ -88,7 +89,7 @@ func (r *run) repairFrom(l *storage.Log, p *partition, s *source) {
 }
 
 // lostItsStart reports whether no deletion explains where a log starts.
-func lostItsStart(l *storage.Log) bool { return !l.StartVerified() && !l.Config().Tiering.Enabled }
+func (r *run) lostItsStart(p *partition, l *storage.Log) bool { return replica.StartInDoubt(l, r.remoteLog(p)) }
 
 // commonEnd returns the offset from which two logs have different leader epochs, as a crashed leader's tail has.
 func commonEnd(a, b *storage.Log) int64 {

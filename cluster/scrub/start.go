@@ -1,0 +1,57 @@
+package scrub
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/kbroker/kbroker/internal/base/wake"
+	"github.com/kbroker/kbroker/storage"
+)
+
+// errOnlyOutOfSync means that a copy has doubtful offsets, but may have diverged or missed their deletion.
+var errOnlyOutOfSync = errors.New("it has them, but is not in sync")
+
+// verifyStarts looks for the logs that have lost their first records, until ctx is done.
+func (s *Scrubber) verifyStarts(ctx context.Context) {
+	for pause := time.Duration(0); wake.Sleep(ctx, max(pause, tick)); {
+		undecided := false
+		for r, l := range s.openLogs {
+			undecided = s.verifyStart(ctx, r, l) != nil || undecided // a pass reports the error
+		}
+		if pause = nextBackoff(pause); !undecided {
+			pause = 0
+		}
+	}
+}
+
+// verifyStart asks the other copies for a replica's DoubtfulOffsets. They become damage if an in-sync copy has them,
+// and count as deleted if no copy does. An error means that they stay in doubt.
+func (s *Scrubber) verifyStart(ctx context.Context, r Replica, l *storage.Log) error {
+	doubtful := r.DoubtfulOffsets()
+	if doubtful.Start >= doubtful.End {
+		return nil
+	}
+	start := doubtful.End
+	var undecided error
+	for _, source := range s.cfg.Sources(r) {
+		found, err := source.Read(ctx, doubtful)
+		switch {
+		case err != nil:
+			undecided = sourceError(source, err)
+		case found.Covers.Start >= found.Covers.End:
+		case source.InSync:
+			start = min(start, found.Covers.Start)
+		default:
+			undecided = sourceError(source, errOnlyOutOfSync)
+		}
+	}
+	if undecided != nil && start == doubtful.End {
+		return fmt.Errorf("its log may have lost offsets %v, which couldn't be compared with %w", doubtful, undecided)
+	}
+	if r.DoubtfulOffsets() != doubtful { // the log was reset, or more was uploaded
+		return s.verifyStart(ctx, r, l)
+	}
+	return l.CompareStart(start)
+}
