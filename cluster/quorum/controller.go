@@ -78,8 +78,6 @@ type controller struct {
 	known appliedIndexes
 	// campaignEnd is the last entry that this process had when it last requested votes.
 	campaignEnd entryID
-	// highestSent is the highest index that this node has sent to a follower. Its own disk may not have that entry yet.
-	highestSent uint64
 
 	// inFlight is the proposed operation, or nil.
 	inFlight *inFlight

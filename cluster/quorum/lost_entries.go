@@ -53,7 +53,7 @@ func (c *controller) addEvidence(m *raftpb.Message) {
 	case raftpb.MsgHeartbeat:
 		m.LogTerm = new(c.entryAt(m.GetCommit()).term)
 	case raftpb.MsgApp:
-		c.highestSent = max(c.highestSent, m.GetIndex()+uint64(len(m.GetEntries())))
+		m.Context = c.earlierChecksums(m)
 	case raftpb.MsgVote:
 		c.campaignEnd = entryID{index: m.GetIndex(), term: m.GetLogTerm()}
 	case raftpb.MsgVoteResp:
@@ -114,7 +114,7 @@ func (m *Member) ledByOutdatedMajority(from int32, message *raftpb.Message) bool
 		return false
 	}
 	stored, err := m.core.storage.LastIndex()
-	last := max(stored, m.core.highestSent)
+	last := max(stored, m.core.lastIndex) // a follower may store an entry before its leader does
 	if err != nil || message.GetIndex() <= last {
 		return false
 	}

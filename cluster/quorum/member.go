@@ -286,7 +286,7 @@ func (m *Member) Receive(from int32, b []byte) {
 		return
 	}
 	if m.fromAnotherCluster(from, message) || m.fromAnotherLineage(from, message) ||
-		m.ledByOutdatedMajority(from, message) {
+		m.ledByOutdatedMajority(from, message) || m.fromForkedHistory(from, message) {
 		return
 	}
 	if len(m.disk.queued) >= maxQueuedDiskJobs && needsDisk(message.GetType()) {
