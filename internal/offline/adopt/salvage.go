@@ -89,7 +89,9 @@ func (r *run) repairFrom(l *storage.Log, p *partition, s *source) {
 }
 
 // lostItsStart reports whether no deletion explains where a log starts.
-func (r *run) lostItsStart(p *partition, l *storage.Log) bool { return replica.StartInDoubt(l, r.remoteLog(p)) }
+func (r *run) lostItsStart(p *partition, l *storage.Log) bool {
+	return replica.StartInDoubt(l, r.remoteLog(p))
+}
 
 // commonEnd returns the offset from which two logs have different leader epochs, as a crashed leader's tail has.
 func commonEnd(a, b *storage.Log) int64 {
