@@ -45,7 +45,8 @@ func (e *elections) compareLogs(old, next *PartitionInfo) (c comparison) {
 		postponed := r.Postponed && r.LeaderEpoch == old.LeaderEpoch
 		switch {
 		case !e.active(id) || postponed: // even an unregistered broker may return with its logs
-			c.incomplete = c.incomplete || candidate || !slices.Contains(next.Adding, id)
+			// A replica that is being added may have been in sync, but it isn't awaited once its broker is unregistered.
+			c.incomplete = c.incomplete || candidate || !slices.Contains(next.Adding, id) || e.img.Broker(id) != nil
 			c.candidateDown = c.candidateDown || candidate
 			continue
 		case slices.Contains(next.Offline, id), e.env.Observed.older(id):

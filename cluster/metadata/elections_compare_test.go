@@ -405,3 +405,25 @@ func TestAnOnlyReplicaLeadsWhenItsDiskReturnsDuringAReassignment(t *testing.T) {
 		}
 	}
 }
+
+func TestAnOnlyInSyncReplicaIsComparedWithThoseThatAreBeingAdded(t *testing.T) {
+	s := newReportingStage(t, "1,2,3 isr 1 leader 1 e4 adding 2,3")
+	s.apply(s.fence(2))
+	s.restart(1)
+	s.apply(s.reports(3, logOf(4, 2)))
+	s.must(s.reports(1, logOf(4, 3)), "1,2,3 e5 known 1 adding 2,3")
+	s.restart(2)
+	s.apply(s.reports(2, logOf(4, 21)))
+	if p := s.partition(); p.Leader != 2 {
+		t.Errorf("after the comparison: %s", textOf(p))
+	}
+}
+
+func TestACancellationKeepsTheOtherCopiesOfADamagedLeader(t *testing.T) {
+	const growing = "1,2,3 isr 1 leader 1 e4 adding 2,3"
+	s := newReportingStage(t, growing)
+	s.apply(s.reports(1, LogReport{Damaged: true}))
+	s.must(reassign(), growing)
+	s.apply(s.reports(1, LogReport{}))
+	s.must(reassign(), "1 isr 1 leader 1 e5")
+}

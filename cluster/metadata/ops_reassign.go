@@ -154,8 +154,12 @@ func (e *elections) leavesOneCopy(old, next *PartitionInfo) bool {
 
 // losesNeededCopy reports whether the change from old to next would remove a replica that has all committed records,
 // and leave them on fewer than min.insync.replicas. A replica that is being added acknowledges writes like any other.
+// If all that stay in sync are damaged, any replica may be needed.
 func (e *elections) losesNeededCopy(old, next *PartitionInfo) bool {
-	intact := func(id int32) bool { return !e.damaged(id) }
+	intact := len(keepIDs(next.ISR, func(id int32) bool { return !e.damaged(id) }))
+	if intact == 0 && len(next.ISR) > 0 {
+		return !containsIDs(next.Replicas, old.Replicas)
+	}
 	return !containsIDs(next.Replicas, slices.Concat(old.ISR, old.ELR, old.LastKnownELR)) &&
-		len(keepIDs(next.ISR, intact)) < next.EffectiveMinISR(e.minISR)
+		intact < next.EffectiveMinISR(e.minISR)
 }
