@@ -121,6 +121,9 @@ func (l *Log) prepareLeaderAppend(r *LeaderAppend, cfg *LogConfig, b *validatedB
 	if b.HasProducerID() {
 		if p := l.producers.producers[b.ProducerID]; p != nil && r.Origin == OriginClient {
 			if sent, ok := p.duplicateOf(&b.Header); ok {
+				if err := l.confirmDuplicate(v, &b.Header, sent.lastOffset); err != nil {
+					return AppendInfo{}, err
+				}
 				info.FirstOffset, info.LastOffset = sent.lastOffset-int64(sent.delta), sent.lastOffset
 				info.LogAppendTimeMillis = sent.timestamp
 				info.Duplicate = true

@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"fmt"
 	"slices"
 
 	"github.com/kbroker/kbroker/internal/base/held"
@@ -40,6 +41,31 @@ func (l *Log) MayMissBatchesOf(h *batch.Header) bool {
 		}
 	}
 	return slices.ContainsFunc(v.segments[v.floor(from):len(v.segments)-1], hasStaleState)
+}
+
+// confirmDuplicate returns an error if the log has another batch where the producer state has that of a client, which
+// would then be acknowledged but never written. The snapshot may be another log's, so the state is rebuilt. The caller
+// holds mu.
+func (l *Log) confirmDuplicate(v *view, h *batch.Header, lastOffset int64) error {
+	held.Check(&l.mu)
+	if lastOffset < v.start || l.manifest.disabled {
+		return nil
+	}
+	i, contradicted := v.floor(lastOffset), lastOffset >= v.leo
+	_ = l.walkSegment(v, i, lastOffset, func(w *walker) error { // compaction or damage may have removed the batch
+		stored := &w.header
+		contradicted = contradicted || stored.BaseOffset <= lastOffset &&
+			(stored.ProducerID != h.ProducerID || stored.BaseSequence != h.BaseSequence)
+		return errFound
+	})
+	if !contradicted {
+		return nil
+	}
+	if !v.segments[i].staleState.Load() {
+		l.logger.Error("the producer state contradicts the log; rebuilding it", "partition", l.name, "offset", lastOffset)
+		v.segments[i].markStaleState()
+	}
+	return fmt.Errorf("%w: the producer state of %v contradicts offset %d", ErrDamaged, l.tp, lastOffset)
 }
 
 // newStateRebuild starts a rebuild at the first segment. The caller holds mu.

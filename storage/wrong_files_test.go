@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"errors"
 	"slices"
 	"testing"
 
@@ -160,4 +161,27 @@ func TestVerify_restores_an_active_segment_that_was_replaced(t *testing.T) {
 	testkit.Check(t, fsys.Rename("/data/older", path))
 	verifyAll(t, l)
 	wantEqual(t, "log end offset", reopenClean(t, l).LogEndOffset(), int64(2))
+}
+
+func TestAnotherLogsSnapshot_does_not_make_a_new_batch_a_duplicate(t *testing.T) {
+	send := func(l *Log, pid int64, seq int32) (AppendInfo, error) {
+		p := produce{n: 1, ts: testNow, producer: true, pid: pid, seq: seq}
+		return appendAsLeader(l, testNow, 0, OriginClient, p.batch())
+	}
+	fsys, otherFS := testDirFS(t), testDirFS(t)
+	l, other := openTest(t, fsys, testConfig(), OpenOptions{}), openTest(t, otherFS, testConfig(), OpenOptions{})
+	testkit.Must(send(l, 1, 0))
+	testkit.Must(send(l, 2, 0))
+	testkit.Must(send(other, 1, 0))
+	testkit.Must(send(other, 1, 1))
+	testkit.Check(t, errors.Join(l.Close(testNow), other.Close(testNow)))
+	name := files(t, fsys, suffixSnapshot)[0]
+	testkit.Check(t, vfs.WriteFile(fsys, name, slurp(t, otherFS, name), true))
+
+	l = openTest(t, fsys, testConfig(), OpenOptions{CleanShutdown: true})
+	_, err := send(l, 1, 1)
+	wantError(t, "with the wrong state", err, ErrDamaged)
+	testkit.Check(t, l.Repair(RepairRequest{NowMillis: testNow}))
+	wantEqual(t, "the offset after the rebuild", testkit.Must(send(l, 1, 1)).FirstOffset, 2)
+	wantEqual(t, "a real duplicate", testkit.Must(send(l, 2, 0)).Duplicate, true)
 }
