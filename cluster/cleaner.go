@@ -24,8 +24,9 @@ type cleaner struct {
 	settings func() cleanerSettings
 	// logs calls fn for each log that may be compacted.
 	logs func(fn func(*storage.Log))
-	// find returns a partition's log, or nil if it must not be compacted, and replica.Partition.KeepsDeletions.
-	find  func(context.Context, storage.TopicPartition) (l *storage.Log, keepDeletions bool)
+	// find returns a partition's log, or nil if it must not be compacted, and replica.Partition.KeepsDeletions. An
+	// error means that the log's compaction has to be postponed.
+	find  func(context.Context, storage.TopicPartition) (l *storage.Log, keepDeletions bool, err error)
 	clock *clock.Clock
 
 	throttler cleanerThrottler
@@ -112,12 +113,20 @@ func newCleaner(n *Node) *cleaner {
 			return true
 		})
 	}
-	c.find = func(ctx context.Context, tp storage.TopicPartition) (*storage.Log, bool) {
+	c.find = func(ctx context.Context, tp storage.TopicPartition) (*storage.Log, bool, error) {
 		p, err := n.Partition(tp.Topic, tp.Partition)
-		if err != nil || !n.configsAreCurrent(ctx) {
-			return nil, false
+		if err != nil {
+			return nil, false, nil //nolint:nilerr // it was deleted or moved
 		}
-		return p.Cleanable(), p.KeepsDeletions()
+		if l := p.Cleanable(); l != nil {
+			if err := n.confirmBeforeCompaction(ctx, p, l); err != nil && ctx.Err() == nil {
+				return l, false, err
+			}
+		}
+		if ctx.Err() != nil || !n.configsAreCurrent(ctx) {
+			return nil, false, nil
+		}
+		return p.Cleanable(), p.KeepsDeletions(), nil
 	}
 	return c
 }
@@ -260,10 +269,12 @@ func (c *cleaner) due(wallMillis int64) (due bool) {
 // clean compacts a partition's log if it still needs compaction.
 func (c *cleaner) clean(ctx context.Context, s cleanerSettings, tp storage.TopicPartition) {
 	outcome, start := cleanDone, logStart{}
-	var err error
-	if l, keepDeletions := c.find(ctx, tp); l != nil {
-		start = logStartOf(l)
-		outcome, err = c.cleanLog(ctx, s, l, keepDeletions)
+	l, keepDeletions, err := c.find(ctx, tp)
+	if l != nil {
+		outcome, start = cleanFailed, logStartOf(l)
+		if err == nil {
+			outcome, err = c.cleanLog(ctx, s, l, keepDeletions)
+		}
 	}
 	c.mu.Lock()
 	first := c.queue.done(c.clock.NowMillis(), tp, outcome, start)

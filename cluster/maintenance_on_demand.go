@@ -67,6 +67,12 @@ func (n *Node) CompactTopic(ctx context.Context, topic string) (removed RemovedR
 		if err := awaitCleanable(waiting, p, l); err != nil || p.Cleanable() == nil {
 			return err
 		}
+		switch err := n.confirmBeforeCompaction(ctx, p, l); {
+		case err != nil && p.Serving() == nil:
+			return fmt.Errorf("%v can't be compacted: %w", p.Name(), err)
+		case err != nil:
+			return nil // the cleaner compacts this follower later
+		}
 		if _, err := l.RollActive(now, 0); err != nil {
 			return err
 		}

@@ -83,6 +83,8 @@ type Partition struct {
 	foundEnd int64
 	// seenInSync is the latched result of highWatermarkConfirmed.
 	seenInSync atomic.Bool
+	// foundCompared is set once the records below foundEnd have been compared with the other replicas'.
+	foundCompared atomic.Bool
 	// highWatermarkReached is set once this process has led, or a leader's high watermark has reached this replica's.
 	highWatermarkReached atomic.Bool
 	// conflict is set while this follower refuses to truncate its log. See PrepareTruncation.

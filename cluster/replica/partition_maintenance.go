@@ -37,6 +37,15 @@ func (p *Partition) highWatermarkConfirmed() bool {
 	return p.seenInSync.Load()
 }
 
+// UncomparedRecords returns the end offset of the records that this process has found on disk, until compared is
+// called. Then, and for an only replica, it returns 0.
+func (p *Partition) UncomparedRecords() (end int64, compared func()) {
+	if l := p.opened.Load(); l != nil && !p.foundCompared.Load() && len(p.state.Load().info.Replicas) > 1 {
+		end = min(p.foundEnd, l.LogEndOffset())
+	}
+	return end, func() { p.foundCompared.Store(true) }
+}
+
 // KeepsDeletions reports whether compaction must keep tombstones and transaction markers, because a replica may not
 // have them yet. Without them, that replica would keep a deleted key, and never learn how a transaction ended.
 func (p *Partition) KeepsDeletions() bool {

@@ -20,6 +20,10 @@ const (
 	sampleOffsets = 256
 	// samplePause follows each sampled log, so that the samples don't slow down a broker that has just started.
 	samplePause = 5 * time.Millisecond
+	// commitWait is how long Confirm waits for a high watermark that comes from a checkpoint, and commitPoll how often it
+	// looks.
+	commitWait = time.Second
+	commitPoll = 20 * time.Millisecond
 )
 
 // ErrNotInSync means that a replica can't be compared now, because it is out of sync or all others are.
@@ -65,6 +69,30 @@ func (s *Scrubber) Dispute(ctx context.Context, r Replica, l *storage.Log, offse
 		return dispute
 	}
 	return nil
+}
+
+// errUnsettled means that a log's comparison has to wait for a repair, or for its high watermark.
+var errUnsettled = errors.New("the log is being repaired, or its records aren't known to be committed yet")
+
+// Confirm returns nil if the other replicas contradict no batch below end, and none that was compared earlier.
+func (s *Scrubber) Confirm(ctx context.Context, r Replica, l *storage.Log, end int64) error {
+	for waited := time.Duration(0); end > r.HighWatermark() && waited < commitWait && wake.Sleep(ctx, commitPoll); {
+		waited += commitPoll
+	}
+	if end > r.HighWatermark() || end > 0 && l.NeedsRepair() {
+		return errUnsettled
+	}
+	var err error
+	if end > 0 {
+		err = s.compare(ctx, r, l, storage.OffsetRange{End: end}, throttleParts(ctx, s.urgent))
+	}
+	switch dispute, differs := s.difference(l); {
+	case dispute != nil:
+		return dispute
+	case differs:
+		return errUnsettled
+	}
+	return err
 }
 
 // throttleParts returns a Comparison.Throttle. Each read counts twice, because this broker serves as many to its peers.
