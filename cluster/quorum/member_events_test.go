@@ -238,8 +238,9 @@ func TestMember_StopsAControllerWhoseFollowerHasCommittedMore(t *testing.T) {
 	for ahead, want := range map[uint64]error{0: nil, 1: errOutdatedMajority} {
 		g := formedMembers(t, 3)
 		m := g.members[0]
+		index := testkit.Must(m.core.storage.LastIndex()) + ahead
 		m.Receive(2, testkit.Must(proto.Marshal(&raftpb.Message{Type: raftpb.MsgAppResp.Enum(), From: new(raftID(2)),
-			To: new(raftID(0)), Term: new(m.core.currentTerm()), Index: new(testkit.Must(m.core.storage.LastIndex()) + ahead)})))
+			To: new(raftID(0)), Term: new(m.core.currentTerm()), Index: &index})))
 		wantError(t, fmt.Sprint(ahead, " ahead"), m.Drive(t.Context()), want)
 	}
 }
