@@ -115,14 +115,17 @@ func replayInto(l *Log, p *producerState, v *view, now int64, aborted func(s *se
 	defer scanBuffers.Put(buf)
 	for i := v.floor(from); i < len(v.segments); i++ {
 		s := v.segments[i]
+		next := s.base
 		err := l.walkSegment(v, i, from, func(w *walker) error {
 			h := &w.header
 			if err := s.verifyReplayed(w, buf[:]); err != nil {
 				return err
 			}
-			if l.manifest.replica && h.BaseOffset >= v.endOf(i) { // as a transaction's start, it would hide all open ones
-				return fmt.Errorf("%w: base offset %d is beyond its segment", ErrInvalidBatch, h.BaseOffset)
+			// As a transaction's start, a wrong offset would hide all open transactions, or abort committed ones.
+			if l.manifest.replica && (h.BaseOffset >= v.endOf(i) || h.BaseOffset < next) {
+				return fmt.Errorf("%w: base offset %d is out of place", ErrInvalidBatch, h.BaseOffset)
 			}
+			next = h.NextOffset()
 			if h.BaseOffset < from || !h.HasProducerID() {
 				return nil
 			}

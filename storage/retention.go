@@ -110,7 +110,9 @@ func (l *Log) segmentsBeyond(now, highWatermark, maxMillis, maxBytes int64) (int
 			return 0, err
 		}
 	}
-	if maxBytes >= 0 {
+	// Until it is verified, a suspect segment's size may be that of invalid bytes.
+	suspect := func(s *segment) bool { return s.suspect.Load() }
+	if maxBytes >= 0 && !(l.manifest.replica && slices.ContainsFunc(v.segments[v.floor(v.start):], suspect)) {
 		excess := -maxBytes
 		for i := n; i < len(v.segments); i++ {
 			excess += v.validBytes(i)

@@ -85,6 +85,9 @@ func (r *stateRebuild) replay(v *view) error {
 	if err := r.collectEpochs(v, r.producers.end); err != nil {
 		return err
 	}
+	for _, s := range v.segments[v.floor(r.producers.end):] {
+		s.replayed.Store(true) // damage that is found later makes this state stale again
+	}
 	err := replayInto(r.log, r.producers, v, r.now, func(s *segment, t AbortedTxn) {
 		r.aborted[s] = append(r.aborted[s], t)
 	})

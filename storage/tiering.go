@@ -126,7 +126,8 @@ func (l *Log) deletableLocalSegments(now, highWatermark, copied int64) (n int, r
 	}
 	due := max(tooLarge, tooOld)
 	copied = max(copied, v.start)
-	for n < due && v.endOf(n) <= copied {
+	// A stale segment stays until the producer state is rebuilt, because nothing else records that need.
+	for n < due && v.endOf(n) <= copied && (v.endOf(n) <= v.start || !hasStaleState(v.segments[n])) {
 		n++
 	}
 	oversized := !cfg.CopyDisabled && cfg.LocalRetentionBytes >= 0 &&

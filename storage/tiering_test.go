@@ -139,3 +139,11 @@ func TestTruncateTo_the_start_of_a_tiered_log_keeps_the_state_there(t *testing.T
 		t.Errorf("end %d, epochs %v, producers %v", l.LogEndOffset(), l.epochs.load(), l.Producers())
 	}
 }
+
+func TestRetainLocal_keeps_a_segment_until_the_producer_state_is_rebuilt(t *testing.T) {
+	l := tieredLog(t, TieringConfig{LocalRetentionMillis: 1000, LocalRetentionBytes: -1})
+	l.view.Load().segments[0].markStaleState()
+	wantEqual(t, "deleted while stale", testkit.Must(l.RetainLocal(testNow+1000, 8, 3)), 0)
+	testkit.Check(t, l.Repair(RepairRequest{NowMillis: testNow}))
+	wantEqual(t, "deleted after the rebuild", testkit.Must(l.RetainLocal(testNow+1000, 8, 3)), 1)
+}

@@ -3,9 +3,11 @@ package storage
 import (
 	"errors"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
+	"github.com/kbroker/kbroker/storage/batch"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
@@ -184,4 +186,40 @@ func TestAnotherLogsSnapshot_does_not_make_a_new_batch_a_duplicate(t *testing.T)
 	testkit.Check(t, l.Repair(RepairRequest{NowMillis: testNow}))
 	wantEqual(t, "the offset after the rebuild", testkit.Must(send(l, 1, 1)).FirstOffset, 2)
 	wantEqual(t, "a real duplicate", testkit.Must(send(l, 2, 0)).Duplicate, true)
+}
+
+func TestSizeRetention_waits_for_the_verification_of_a_suspect_segment(t *testing.T) {
+	cfg := testConfig()
+	cfg.RetentionBytes = 1
+	l := testkit.Must(OpenLog(closedReplica(t, TopicID{1}, 0), "/data/t-0", testTP, TopicID{1}, cfg,
+		replicaOptions(true, 4)))
+	l.view.Load().active().markSuspect()
+	wantEqual(t, "deleted while suspect", testkit.Must(l.ApplyRetention(testNow, 4)), 0)
+	testkit.Check(t, l.Verify(VerifyRequest{}))
+	wantEqual(t, "deleted after the verification", testkit.Must(l.ApplyRetention(testNow, 4)), 3)
+}
+
+func TestTxnIndex_is_not_rebuilt_from_a_corrupt_base_offset(t *testing.T) {
+	good, fsys := openTest(t, testDirFS(t), testConfig(), OpenOptions{}), testDirFS(t)
+	workload(t, good)
+	l := openTest(t, fsys, testConfig(), replicaOptions(false, 0))
+	workload(t, l)
+	testkit.Check(t, l.Close(testNow))
+	index := files(t, fsys, suffixTxns)[0]
+	first := testkit.Must(good.AbortedTxns(0, good.LogEndOffset()))[0].FirstOffset
+	path := strings.TrimSuffix(index, suffixTxns) + suffixLog
+	b, pos := slurp(t, fsys, path), 0
+	for _, h := range headersOf(t, b) {
+		if h.BaseOffset == first {
+			batch.SetBaseOffset(b[pos:], 1)
+		}
+		pos += h.Size()
+	}
+	spit(t, fsys, path, b)
+	testkit.Check(t, fsys.Remove(index))
+
+	l = openTest(t, fsys, testConfig(), replicaOptions(true, good.LogEndOffset()))
+	verifyAll(t, l)
+	testkit.Check(t, l.Repair(repairFrom(good)))
+	wantSameState(t, l, good)
 }
