@@ -127,6 +127,11 @@ func (p *Partition) TruncateCorruptEpochs(leaderEpoch int32) error {
 	if to < 0 {
 		return nil
 	}
+	for _, hole := range l.Damaged() {
+		if hole.Start < to && to < hole.End { // the offset may lie within a missing batch
+			to = hole.Start
+		}
+	}
 	if to < p.highWatermark.Load() && p.host.KeepTruncated != nil {
 		p.host.KeepTruncated(l, to)
 	}
