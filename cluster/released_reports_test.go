@@ -15,6 +15,8 @@ func releasedReportCalls() []releasedCall {
 			metadata.ReportLogs{BrokerID: 2, BrokerEpoch: 31, Logs: []metadata.LogReport{report}}, nil},
 		{"ReportLogs-abandoned", callOperation, metadata.ReportLogs{BrokerID: 2, BrokerEpoch: 31, Logs: []metadata.LogReport{
 			{TopicID: someID(1), LeaderEpoch: 7, Abandoned: metadata.AbandonedEpochs{After: 3, Before: 7, End: 200}}}}, nil},
+		{"ReportLogs-epoch-age", callOperation, metadata.ReportLogs{BrokerID: 2, BrokerEpoch: 31, Logs: []metadata.LogReport{
+			{TopicID: someID(1), LeaderEpoch: 7, EpochAge: 80}}}, nil},
 		{"ReportLogs-postponed", callOperation, metadata.ReportLogs{BrokerID: 2, BrokerEpoch: 31, Logs: []metadata.LogReport{
 			{TopicID: someID(1), LeaderEpoch: 7, Unreadable: true, Postponed: true}}}, nil},
 	}

@@ -150,15 +150,21 @@ func (s *segment) markUnrecognized() {
 }
 
 // TakeUnrecognized returns, once, the first offset of each segment whose file may have been replaced: those that have
-// changed, and those that weren't in the manifest when the log was opened, such as the active one.
+// changed, and those that weren't in the manifest when the log was opened, such as the active one. For a closed
+// segment it also returns the last offset, because an older copy of the file may differ only in its tail.
 func (l *Log) TakeUnrecognized() (offsets []int64) {
 	if !l.hasUnrecognized.Swap(false) {
 		return nil
 	}
 	v := l.view.Load()
-	for _, s := range v.segments[v.floor(v.start):] {
-		if s.unrecognized.Swap(false) {
-			offsets = append(offsets, max(s.base, v.start))
+	for i := v.floor(v.start); i < len(v.segments); i++ {
+		s := v.segments[i]
+		if !s.unrecognized.Swap(false) {
+			continue
+		}
+		offsets = append(offsets, max(s.base, v.start))
+		if s != v.active() {
+			offsets = append(offsets, v.endOf(i)-1)
 		}
 	}
 	return offsets

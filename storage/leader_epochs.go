@@ -286,3 +286,15 @@ func (c *leaderEpochs) endOffset(epoch int32, leo int64) EpochEnd {
 	}
 	return EpochEnd{Epoch: entries[i-1].epoch, EndOffset: entries[i].start}
 }
+
+// EpochAge adds up, over all offsets, how far their leader epoch is below that of the last record. Copies of one log
+// have the same sum.
+func (l *Log) EpochAge() (sum int64) {
+	v := l.view.Load()
+	entries := l.epochsBefore(v.leo)
+	for i := 1; i < len(entries); i++ {
+		below := max(entries[i].StartOffset-v.start, 0)
+		sum += below * int64(entries[i].Epoch-entries[i-1].Epoch)
+	}
+	return sum
+}

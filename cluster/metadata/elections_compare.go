@@ -101,12 +101,22 @@ func compareEnds(a, b LogPosition) int {
 	return cmp.Or(cmp.Compare(a.LastEpoch, b.LastEpoch), cmp.Compare(a.End, b.End))
 }
 
+// compareHistories orders logs with the same offsets and last epoch. If one has older epochs further back, an older
+// file among newer ones may have brought back a tail that was truncated.
+func compareHistories(a, b LogReport) int {
+	if a.LogPosition != b.LogPosition {
+		return 0
+	}
+	return cmp.Compare(b.EpochAge, a.EpochAge)
+}
+
 // mostComplete returns the log that should lead. There must be at least one.
 func (e *elections) mostComplete(logs []comparedLog) comparedLog {
 	better := func(a, b comparedLog) int {
 		return cmp.Or(compareEnds(a.LogPosition, b.LogPosition), preferTrue(!a.Damaged, !b.Damaged),
 			preferTrue(!a.StartUnverified, !b.StartUnverified), preferTrue(a.End > a.Start, b.End > b.Start),
-			preferTrue(a.candidate, b.candidate), preferTrue(!e.full(a.broker), !e.full(b.broker)))
+			preferTrue(a.candidate, b.candidate), compareHistories(a.LogReport, b.LogReport),
+			preferTrue(!e.full(a.broker), !e.full(b.broker)))
 	}
 	all := e.withoutSuperseded(logs)
 	logs = slices.DeleteFunc(slices.Clone(all), func(l comparedLog) bool { return endsInAbandonedEpoch(l, all) })

@@ -427,3 +427,15 @@ func TestACancellationKeepsTheOtherCopiesOfADamagedLeader(t *testing.T) {
 	s.apply(s.reports(1, LogReport{}))
 	s.must(reassign(), "1 isr 1 leader 1 e5")
 }
+
+func TestOfLogsWithEqualEndsThatWithTheNewerHistoryLeads(t *testing.T) {
+	s := newReportingStage(t, "1,2 isr 1,2 leader 1 e4")
+	s.env.Observed.Absent = []int32{1, 2}
+	s.restart(1, 2)
+	for id, age := range map[int32]int64{1: 90, 2: 70} {
+		s.apply(s.reports(id, logOf(4, 50).with(func(r *LogReport) { r.EpochAge = age })))
+	}
+	if p := s.partition(); p.Leader != 2 {
+		t.Errorf("after the comparison: %s", textOf(p))
+	}
+}

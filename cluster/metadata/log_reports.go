@@ -25,6 +25,8 @@ type LogReport struct {
 	HighWatermark int64 `json:"HighWatermark,omitempty"`
 	// LastEpochLength is the number of offsets that LastEpoch has in the log.
 	LastEpochLength int64 `json:"LastEpochLength,omitempty"`
+	// EpochAge is storage.Log.EpochAge.
+	EpochAge int64 `json:"EpochAge,omitempty"`
 	// Verified is set if the log is known to hold all that it held when the replica was last in sync or an eligible
 	// leader: it matches what the broker's previous process recorded at its shutdown.
 	Verified bool `json:"Verified,omitempty"`

@@ -121,6 +121,7 @@ func (r *Reporter) report(p *Partition) (report metadata.LogReport, ok bool) {
 		if previous := l.EndOffsetForEpoch(report.LastEpoch - 1); report.LastEpoch > 0 && previous.EndOffset >= 0 {
 			report.LastEpochLength = report.End - previous.EndOffset
 		}
+		report.EpochAge = l.EpochAge()
 		report.StartUnverified = StartInDoubt(l, s.remote())
 		before, recorded := r.previous[p.key()]
 		// A log can't grow while its broker is down. No checksum covers a batch's offset, so the last one is corrupt.

@@ -147,6 +147,7 @@ func TestALogWithoutALeaderIsReportedOnceToEachController(t *testing.T) {
 	n, reporter := newFollower(t), replica.NewReporter(1, replica.ShutdownRecord{}, 10)
 	n.elect(-1)
 	report := []metadata.LogReport{{TopicID: n.p.TopicID(), LeaderEpoch: 2, HighWatermark: 3, LastEpochLength: 2,
+		EpochAge:    2,
 		LogPosition: metadata.LogPosition{End: 4, LastEpoch: 1}}}
 	want(t, "the first report", n.send(reporter, 1), report)
 	want(t, "the second", n.send(reporter, 1), nil)

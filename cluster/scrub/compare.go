@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/kbroker/kbroker/storage"
 )
@@ -101,10 +102,19 @@ func (c Comparison) vote(
 			return wrong, false, nil
 		}
 	}
-	if wrong, found = outvoted(against); found {
+	wrong, found = outvoted(against)
+	if found && !slices.ContainsFunc(against, c.mayBeStaleTail) {
 		return wrong, true, nil
 	}
 	return wrong, false, cmp.Or(dispute, failure)
+}
+
+// mayBeStaleTail reports whether a peer has other records of an older epoch in place of a batch whose epoch is as this
+// log recorded it. They may be a tail that the peer had truncated, and that an older file has brought back. A replica
+// that has copied them from there is no second witness.
+func (c Comparison) mayBeStaleTail(a contradiction) bool {
+	return a.other.LeaderEpoch < a.own.LeaderEpoch && a.other.CRC != a.own.CRC &&
+		c.Log.EpochOf(a.own.Offsets.Start) == a.own.LeaderEpoch
 }
 
 // verdict is what one peer says about part of a log.

@@ -16,7 +16,7 @@ import (
 // restart leaves such a file in each log. A log that differs is compared as a whole, until it no longer does.
 
 const (
-	// sampleOffsets is the length of a sample, from the start of its segment.
+	// sampleOffsets is the length of a sample.
 	sampleOffsets = 256
 	// samplePause follows each sampled log, so that the samples don't slow down a broker that has just started.
 	samplePause = 5 * time.Millisecond
@@ -110,7 +110,7 @@ func (s *Scrubber) difference(l *storage.Log) (dispute *DisputeError, differs bo
 
 // pendingComparison is what remains to be compared of one log.
 type pendingComparison struct {
-	// samples are the first offsets of segments.
+	// samples are the offsets at which the samples start.
 	samples []int64
 	backoff time.Duration
 	retryAt time.Time

@@ -71,6 +71,31 @@ func TestPass_replaces_valid_batches_that_two_replicas_contradict(t *testing.T) 
 	})
 }
 
+// logWithEpochs returns a broker whose log has one batch for each epoch. Only the epochs make them differ.
+func logWithEpochs(t *testing.T, epochs ...int32) *broker {
+	l := testkit.Must(storage.OpenLog(vfs.NewMem(vfs.MemOptions{}), "/t-0", partition, storage.TopicID{},
+		storage.DefaultLogConfig(), storage.OpenOptions{}))
+	for _, epoch := range epochs {
+		parsed := testkit.Must(batch.Parse(batch.NewBuilder().Append(1, nil, []byte{byte(epoch)}).Build()))
+		testkit.Must(l.AppendAsLeader(storage.LeaderAppend{NowMillis: 1, LeaderEpoch: epoch, Batch: parsed}))
+	}
+	return &broker{log: l}
+}
+
+func TestComparison_a_truncated_tail_that_came_back_outvotes_nobody(t *testing.T) {
+	intact, spliced := []int32{0, 1, 2}, []int32{0, 0, 2}
+	compare := func(own, others []int32) (bool, error) {
+		all := []*broker{logWithEpochs(t, own...), logWithEpochs(t, others...), logWithEpochs(t, others...)}
+		return Comparison{Log: all[0].log, Peers: peersOf(all[0], all)}.Run(t.Context(), wholeLog())
+	}
+	if rejected, err := compare(intact, spliced); rejected || !isDispute(err) {
+		t.Errorf("the intact log: rejected %v, %v", rejected, err)
+	}
+	if rejected, err := compare(spliced, intact); !rejected || err != nil {
+		t.Errorf("the spliced log: rejected %v, %v", rejected, err)
+	}
+}
+
 func TestPass_changes_nothing_without_a_majority(t *testing.T) {
 	for _, n := range []int{2, 3} {
 		synctest.Test(t, func(t *testing.T) {
