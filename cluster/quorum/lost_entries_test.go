@@ -96,6 +96,11 @@ func TestAnOlderCopyDoesNotOutvoteTheNodeThatHasEverything(t *testing.T) {
 }
 
 func TestALogThatHasLostItsEndDoesNotOutvoteTheNodeThatHasEverything(t *testing.T) {
+	t.Run("with an intact synced-end", func(t *testing.T) { lostEndOutvotesNobody(t, false) })
+	t.Run("with a corrupt one", func(t *testing.T) { lostEndOutvotesNobody(t, true) })
+}
+
+func lostEndOutvotesNobody(t *testing.T, corrupt bool) {
 	const segment = logDir + "/00000000000000000000.log"
 	c := newCluster(t).form(3)
 	intact, stale, shortened := c.nodes[0], c.nodes[1], c.nodes[2]
@@ -106,6 +111,9 @@ func TestALogThatHasLostItsEndDoesNotOutvoteTheNodeThatHasEverything(t *testing.
 	shortened.Member = nil // only its process is killed
 
 	testkit.Check(t, vfs.WriteFile(shortened.fs, segment, before, true))
+	if corrupt {
+		testkit.Check(t, vfs.WriteFile(shortened.fs, logDir+"/synced-end", []byte("both copies are corrupt."), true))
+	}
 	stale.start()
 	for range 2 {
 		shortened.start()

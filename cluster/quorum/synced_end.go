@@ -3,20 +3,24 @@ package quorum
 import (
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"hash/crc32"
+	"math"
 	"os"
 	"path"
+	"slices"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
 // SyncedEndFile shows that a cluster node's metadata log has lost its end, which otherwise looks like a shorter log or
-// an interrupted write. It holds the index of an entry that was synced (8 bytes, big-endian), and the CRC-32C of that.
-// It is only a lower bound, so it is overwritten without a sync, except before the log shrinks. It is written once
-// the quorum has other nodes.
+// an interrupted write. It holds the index of an entry that was synced (8 bytes, big-endian), and the CRC-32C of that,
+// twice, so that a torn write leaves a valid copy. It is only a lower bound, so it is overwritten without a sync,
+// except before the log shrinks. It is written once the quorum has other nodes.
 const SyncedEndFile = "synced-end"
 
+// syncedEndBytes is the size of one copy.
 const syncedEndBytes = 12
 
 // syncedEnd maintains SyncedEndFile. The zero value does nothing.
@@ -29,13 +33,22 @@ type syncedEnd struct {
 	failing bool
 }
 
-// readSyncedEnd reads the file in dir. A missing or corrupt one proves nothing.
+// unknownEnd is the index of a corrupt file, which may have had any.
+const unknownEnd = math.MaxUint64
+
+// readSyncedEnd reads the file in dir. A missing, short or zeroed one proves nothing, because a power failure can leave
+// that on all nodes.
 func readSyncedEnd(fsys vfs.FS, dir string) syncedEnd {
 	e := syncedEnd{fs: fsys, name: path.Join(dir, SyncedEndFile)}
-	b, err := vfs.ReadFile(fsys, e.name, syncedEndBytes)
-	if err == nil && len(b) == syncedEndBytes &&
-		binary.BigEndian.Uint32(b[8:]) == crc32.Checksum(b[:8], metadata.Castagnoli) {
-		e.index = binary.BigEndian.Uint64(b)
+	b, _ := vfs.ReadFile(fsys, e.name, 2*syncedEndBytes)
+	valid := false
+	for c := range slices.Chunk(b, syncedEndBytes) {
+		if len(c) == syncedEndBytes && binary.BigEndian.Uint32(c[8:]) == crc32.Checksum(c[:8], metadata.Castagnoli) {
+			e.index, valid = max(e.index, binary.BigEndian.Uint64(c)), true
+		}
+	}
+	if !valid && len(b) == 2*syncedEndBytes && slices.Max(b) > 0 {
+		e.index = unknownEnd
 	}
 	return e
 }
@@ -73,7 +86,8 @@ func (e *syncedEnd) write(index uint64, finish func(vfs.File) error) error {
 		return err
 	}
 	b := binary.BigEndian.AppendUint64(nil, index)
-	if _, err = f.WriteAt(binary.BigEndian.AppendUint32(b, crc32.Checksum(b, metadata.Castagnoli)), 0); err == nil {
+	b = binary.BigEndian.AppendUint32(b, crc32.Checksum(b, metadata.Castagnoli))
+	if _, err = f.WriteAt(slices.Repeat(b, 2), 0); err == nil {
 		err = finish(f)
 	}
 	return errors.Join(err, f.Close())
@@ -87,9 +101,13 @@ func (m *MetadataLog) trackSyncedEnd(s *controllerState) {
 	if last >= m.end.index {
 		return
 	}
-	m.out.Warn("the metadata log has lost its end; this node doesn't vote until it has caught up, which needs a majority "+
-		"of the voters without it. If no other node has the entries, remove the file and restart",
-		"last_entry", last, "synced_entry", m.end.index, "file", m.end.name)
+	cause := fmt.Sprintf("entry %d was synced", m.end.index)
+	if m.end.index == unknownEnd {
+		cause = "the file is corrupt"
+	}
+	m.out.Warn("the metadata log may have lost its end; this node doesn't vote until it has caught up, which needs a "+
+		"majority of the voters without it. If no other node has the entries, remove the file and restart",
+		"last_entry", last, "file", m.end.name, "cause", cause)
 	m.joining, s.joining = true, true
 }
 
