@@ -78,6 +78,7 @@ type controller struct {
 	known appliedIndexes
 	// campaignEnd is the last entry that this process had when it last requested votes.
 	campaignEnd entryID
+	earlyVotes  earlyVotes
 
 	// inFlight is the proposed operation, or nil.
 	inFlight *inFlight
@@ -260,7 +261,7 @@ func (c *controller) step(m *raftpb.Message) error {
 	case msgReminder:
 		return nil
 	case raftpb.MsgVoteResp:
-		if c.isVoteForLostLog(m) {
+		if c.isVoteForLostLog(m) || c.holdEarlyVote(m) {
 			return nil
 		}
 	case raftpb.MsgVote, raftpb.MsgPreVote, raftpb.MsgTimeoutNow:
@@ -482,6 +483,9 @@ func (c *controller) written(w *raftWrite) (out controllerOutput, err error) {
 		c.logged(e)
 	}
 	c.deliver(w.responses, &out)
+	if w.isVote {
+		c.releaseEarlyVotes(w.term)
+	}
 	return out, nil
 }
 

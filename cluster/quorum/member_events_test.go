@@ -259,6 +259,23 @@ func TestRaft_IgnoresRemindersAndLineages(t *testing.T) {
 	}
 }
 
+func TestMember_LeadsOnlyOnceItHasStoredItsTerm(t *testing.T) {
+	g := openMembers(t, 3, func(*MemberConfig) {})
+	m := g.members[0]
+	g.isolated = map[int32]bool{1: true, 2: true}
+	g.settle()
+	g.hung[0] = true
+	g.receive(raftpb.MsgPreVoteResp, 1, 0, 1, false)
+	g.settle()
+	g.receive(raftpb.MsgVoteResp, 1, 0, 1, false)
+	g.receive(raftpb.MsgVoteResp, 2, 0, 1, false)
+	g.settle()
+	wantEqual(t, "the leader while the disk hangs", m.core.Leader(), 0)
+	g.hung[0] = false
+	g.settle()
+	wantEqual(t, "the leader afterwards", m.core.Leader(), raftID(0))
+}
+
 func TestMember_CampaignsAgainOnlyAgainstACompetitor(t *testing.T) {
 	for name, c := range map[string]struct {
 		kind              raftpb.MessageType

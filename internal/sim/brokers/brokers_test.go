@@ -61,6 +61,7 @@ func TestBrokers_damage_in_rare_states(t *testing.T) {
 		1131647: "a leader that was repaired while it had no batch and no leader epoch",
 		1303224: "a consumer of a leader that has lost its first segment and manifest",
 		1404863: "a power failure after a follower has refilled its missing active segment",
+		1804167: "a candidate whose disk hangs while both other voters elect it",
 	} {
 		if r := (Config{Damage: AllDamage()}).simulation().Run(seed, nil); len(r.Violations) > 0 {
 			t.Errorf("seed %d, %s: %v", seed, state, r.Violations)
