@@ -75,6 +75,8 @@ type Fingerprints struct {
 	// Bytes is the size of the batches. ReadBytes estimates how much of that was read to get their headers.
 	Bytes     int64 `json:"bytes"`
 	ReadBytes int   `json:"readBytes"`
+	// DeletionsRemovedBelow is Log.DeletionsRemovedBelow.
+	DeletionsRemovedBelow int64 `json:"deletionsRemovedBelow,omitempty"`
 }
 
 const (
@@ -102,6 +104,7 @@ func (l *Log) fingerprints(wanted OffsetRange, list func(*Fingerprints, Fingerpr
 		if found.Covers.empty() {
 			return nil
 		}
+		found.DeletionsRemovedBelow = l.DeletionsRemovedBelow()
 		i := v.floor(found.Covers.Start)
 		found.Covers.End = min(found.Covers.End, v.endOf(i))
 		if err := v.segments[i].addFingerprints(&found, v.sizeOf(i), list); err != nil {

@@ -49,7 +49,7 @@ func (c Comparison) Run(ctx context.Context, offsets storage.OffsetRange) (rejec
 				return rejected, err
 			}
 		}
-		if hasSameSum(ctx, c.Peers[0], own) {
+		if c.hasSameSum(ctx, c.Peers[0], own) {
 			offsets.Start = own.Covers.End
 			continue
 		}
@@ -71,13 +71,15 @@ func (c Comparison) Run(ctx context.Context, offsets storage.OffsetRange) (rejec
 
 // hasSameSum reports whether a peer is known to have exactly the same batches. That is the usual case, and sending the
 // lists for it would cost more than reading the logs.
-func hasSameSum(ctx context.Context, peer Peer, own storage.Fingerprints) bool {
+func (c Comparison) hasSameSum(ctx context.Context, peer Peer, own storage.Fingerprints) bool {
 	sum := uint64(0)
 	for wanted := own.Covers; wanted.Start < wanted.End; {
 		other, err := peer.FingerprintSum(ctx, wanted)
 		if err != nil || other.Covers.Start != wanted.Start || !overlap(other.Covers, wanted) {
 			return false
 		}
+		// Only the manifest has this bound, so a replica that has lost it learns the bound again here.
+		c.Log.InheritRemovedDeletions(other.DeletionsRemovedBelow)
 		sum += other.Sum
 		wanted.Start = other.Covers.End
 	}

@@ -96,6 +96,15 @@ func TestComparison_a_truncated_tail_that_came_back_outvotes_nobody(t *testing.T
 	}
 }
 
+func TestComparison_restores_the_bound_of_removed_deletions(t *testing.T) {
+	all := []*broker{logWithEpochs(t, 0, 0, 0), logWithEpochs(t, 0, 0, 0)}
+	all[1].log.InheritRemovedDeletions(2)
+	testkit.Must(Comparison{Log: all[0].log, Peers: peersOf(all[0], all)}.Run(t.Context(), storage.OffsetRange{End: 1}))
+	if got := all[0].log.DeletionsRemovedBelow(); got != 2 {
+		t.Errorf("the bound is %d", got)
+	}
+}
+
 func TestPass_changes_nothing_without_a_majority(t *testing.T) {
 	for _, n := range []int{2, 3} {
 		synctest.Test(t, func(t *testing.T) {
