@@ -18,6 +18,8 @@ type IntactRecords struct {
 	Records []byte
 	// DeletionsRemovedBelow is that copy's Log.DeletionsRemovedBelow.
 	DeletionsRemovedBelow int64
+	// CompactedBelow bounds the offsets from which compaction may have removed records of that copy.
+	CompactedBelow int64 `json:",omitempty"`
 }
 
 // compactedBelow bounds the offsets from which compaction may have removed records. If the topic is compacted, that is
@@ -53,7 +55,8 @@ func (l *Log) ReadIntact(wanted OffsetRange, maxBytes int64) (IntactRecords, err
 	if len(b) > 0 {
 		covers.End = min(covers.End, records.Next)
 	}
-	return IntactRecords{Covers: covers, Records: b, DeletionsRemovedBelow: l.DeletionsRemovedBelow()}, nil
+	return IntactRecords{Covers: covers, Records: b, DeletionsRemovedBelow: l.DeletionsRemovedBelow(),
+		CompactedBelow: l.compactedBelow()}, nil
 }
 
 // Copy returns the bytes of the batches.
@@ -121,6 +124,9 @@ type RepairRequest struct {
 	// InSync is true if the other copy is known not to have diverged from this log. Otherwise its batches must have
 	// exactly the leader epochs that this log expects.
 	InSync bool
+	// CompactedBelow is IntactRecords.CompactedBelow of an in-sync copy. A log that is no longer compacted may have lost
+	// the files which show that it once was.
+	CompactedBelow int64
 	// Throttle, if set, is called before bytes are read or written. It may block, and an error from it ends the call.
 	Throttle func(bytes int) error
 }
@@ -217,7 +223,7 @@ func (rp *logRepair) run() error {
 // planReconciliation decides whether compaction may have reached the damage that the other copy can fill.
 func (rp *logRepair) planReconciliation() error {
 	l := rp.log
-	rp.trustGapsBelow = l.compactedBelow()
+	rp.trustGapsBelow = max(l.compactedBelow(), rp.CompactedBelow)
 	for _, r := range l.Damaged() {
 		if rp.Fetch == nil || r.Start >= rp.trustGapsBelow {
 			break

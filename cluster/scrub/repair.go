@@ -158,9 +158,7 @@ func (s *Scrubber) repairFromSources(ctx context.Context, r Replica, l *storage.
 	}
 	failure := errNoCopy
 	for _, source := range s.cfg.Sources(r) {
-		request.InSync = source.InSync
-		request.Fetch = func(wanted storage.OffsetRange) (storage.IntactRecords, error) { return source.Read(ctx, wanted) }
-		err := l.Repair(request)
+		err := repairFrom(ctx, l, source, request)
 		if !l.NeedsRepair() {
 			return nil
 		}
@@ -169,6 +167,23 @@ func (s *Scrubber) repairFromSources(ctx context.Context, r Replica, l *storage.
 		}
 	}
 	return failure
+}
+
+// repairFrom repairs a log from one copy. If that turns out to be compacted, its gaps count in a second attempt.
+func repairFrom(ctx context.Context, l *storage.Log, source Source, request storage.RepairRequest) error {
+	compactedBelow := int64(0)
+	request.InSync = source.InSync
+	request.Fetch = func(wanted storage.OffsetRange) (storage.IntactRecords, error) {
+		found, err := source.Read(ctx, wanted)
+		compactedBelow = max(compactedBelow, found.CompactedBelow)
+		return found, err
+	}
+	err := l.Repair(request)
+	if left := l.Damaged(); err != nil || !source.InSync || len(left) == 0 || left[0].Start >= compactedBelow {
+		return err
+	}
+	request.CompactedBelow = compactedBelow
+	return l.Repair(request)
 }
 
 func nextBackoff(last time.Duration) time.Duration {

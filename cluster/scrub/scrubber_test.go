@@ -178,6 +178,29 @@ func TestPass_restores_a_lost_start_once_another_copy_responds(t *testing.T) {
 	})
 }
 
+func TestRepair_accepts_the_gaps_of_an_in_sync_copy_that_was_compacted(t *testing.T) {
+	for _, c := range []struct {
+		inSync         bool
+		compactedBelow int64
+		repaired       bool
+	}{{true, 100, true}, {false, 100, false}, {true, 0, false}} {
+		synctest.Test(t, func(t *testing.T) {
+			b := startBrokers(t, 1, 0)[0]
+			b.corrupt(t, 1)
+			runPass(t, []*broker{b}, Step{ID: "a"})
+			gap := func(_ context.Context, wanted storage.OffsetRange) (storage.IntactRecords, error) {
+				return storage.IntactRecords{Covers: wanted, CompactedBelow: c.compactedBelow}, nil
+			}
+			b.repairMu.Lock()
+			defer b.repairMu.Unlock()
+			testkit.Check(t, repairFrom(t.Context(), b.log, Source{InSync: c.inSync, Read: gap}, storage.RepairRequest{}))
+			if b.log.NeedsRepair() == c.repaired {
+				t.Errorf("%+v: the log lacks %v", c, b.log.Damaged())
+			}
+		})
+	}
+}
+
 func TestPass_gives_up_records_only_if_asked_and_if_every_copy_has_responded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		brokers := startBrokers(t, 2, 0)
