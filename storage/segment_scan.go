@@ -303,8 +303,12 @@ func (c *leaderEpochs) contradict(h *batch.Header) bool {
 func (s *segment) validPrefix(f *handle, pos, limit, size int64, offsets OffsetRange) (end, next int64, err error) {
 	w := fileWindow{file: f.log, size: min(limit+batch.HeaderSize, size)}
 	defer w.close()
+	gapless := s.mustBeGapless()
 	for pos < limit {
 		h, ok := w.headerAt(pos)
+		if gapless && h.BaseOffset > max(next, offsets.Start, s.base) {
+			break // a reader would skip the missing batches, and a follower would take the gap for compaction's
+		}
 		if !ok || h.LastOffset() < offsets.Start || h.LastOffset() >= offsets.End || !w.validCRC(pos, &h) ||
 			h.BaseOffset < s.base || w.overlapsFollowing(pos, &h) || s.log.epochs.contradict(&h) {
 			break
