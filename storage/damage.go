@@ -129,6 +129,13 @@ func (s *segment) setDamage(extents []badExtent) {
 			latest.timestamp = known.timestamp
 		}
 	}
+	// So may the manifest's, if the segment was listed after its time index had been rebuilt from those bytes.
+	if e := s.entry.Load(); e != nil && s.timesUnverified.Load() && s.createdMillis > latest.timestamp {
+		latest.timestamp = s.createdMillis
+		corrected := *e
+		corrected.maxTimestamp = latest.timestamp
+		s.entry.Store(&corrected)
+	}
 	s.maxTime.Store(&latest)
 	s.log.everDamaged.Store(true)
 	s.damage.Store(&extents)

@@ -223,3 +223,43 @@ func TestTxnIndex_is_not_rebuilt_from_a_corrupt_base_offset(t *testing.T) {
 	testkit.Check(t, l.Repair(repairFrom(good)))
 	wantSameState(t, l, good)
 }
+
+func TestRead_does_not_skip_a_batch_that_was_cut_out_of_the_active_segment(t *testing.T) {
+	cfg := testConfig()
+	cfg.SegmentBytes = 1 << 20
+	fsys := testDirFS(t)
+	l := openTest(t, fsys, cfg, replicaOptions(false, 0))
+	workload(t, l)
+	testkit.Check(t, l.Close(testNow))
+	path := files(t, fsys, suffixLog)[0]
+	b := slurp(t, fsys, path)
+	h := headersOf(t, b)
+	spit(t, fsys, path, slices.Delete(b, h[0].Size(), h[0].Size()+h[1].Size()))
+	testkit.Check(t, fsys.Remove(files(t, fsys, suffixIndex)[0]))
+
+	l = openTest(t, fsys, cfg, replicaOptions(true, l.LogEndOffset()))
+	if reached, err := readUntilError(t, l, 0); reached != h[1].BaseOffset || !errors.Is(err, ErrDamaged) {
+		t.Errorf("reading ended at offset %d with %v, want ErrDamaged at %d", reached, err, h[1].BaseOffset)
+	}
+}
+
+func TestRetention_ignores_a_corrupt_timestamp_in_the_active_segment(t *testing.T) {
+	fsys := testDirFS(t)
+	l := openTest(t, fsys, testConfig(), replicaOptions(false, 0))
+	mustAppend(t, l, produce{n: 1, size: 10, ts: testNow, producer: true, pid: 1}) // its snapshot saves a replay
+	testkit.Check(t, l.Close(testNow))
+	path := files(t, fsys, suffixLog)[0]
+	b := slurp(t, fsys, path)
+	b[37] = 0
+	spit(t, fsys, path, b)
+	testkit.Check(t, fsys.Remove(files(t, fsys, suffixTimes)[0]))
+	for range 2 {
+		o := replicaOptions(true, 1)
+		o.BootID = "boot"
+		l = openTest(t, fsys, testConfig(), o)
+		verifyAll(t, l)
+		testkit.Must(l.ApplyRetention(testNow, 1))
+		wantDamaged(t, l, OffsetRange{End: 1})
+		testkit.Check(t, l.Close(testNow))
+	}
+}
