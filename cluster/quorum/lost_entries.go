@@ -109,8 +109,8 @@ var errOutdatedMajority = errors.New("a majority of the voters has outdated meta
 // ledByOutdatedMajority stops a controller if a follower has committed entries beyond the end of its log. Going on
 // would replace them.
 func (m *Member) ledByOutdatedMajority(from int32, message *raftpb.Message) bool {
-	if message.GetType() != raftpb.MsgAppResp || message.GetReject() || !m.core.Leads() ||
-		message.GetTerm() != m.core.currentTerm() {
+	if message.GetType() != raftpb.MsgAppResp || message.GetReject() || m.core.Leader() != m.core.id ||
+		message.GetTerm() != m.core.currentTerm() || !m.core.Member(from) {
 		return false
 	}
 	stored, err := m.core.storage.LastIndex()

@@ -53,8 +53,8 @@ func readSyncedEnd(fsys vfs.FS, dir string) syncedEnd {
 	return e
 }
 
-// raise records that the entries up to index are synced. If that fails, the file's old value still holds. It
-// returns only the first error of a series.
+// raise records that the entries up to index are synced. If that fails, the file's old value still holds. It returns
+// only the first error of a series.
 func (e *syncedEnd) raise(index uint64) error {
 	if e.fs == nil || index <= e.index {
 		return nil
