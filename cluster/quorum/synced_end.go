@@ -36,7 +36,7 @@ type syncedEnd struct {
 // unknownEnd is the index of a corrupt file, which may have had any.
 const unknownEnd = math.MaxUint64
 
-// readSyncedEnd reads the file in dir. A missing, short or zeroed one proves nothing, because a power failure can leave
+// readSyncedEnd reads the file in dir. A missing, zeroed or torn one proves nothing, because power failures can leave
 // that on all nodes.
 func readSyncedEnd(fsys vfs.FS, dir string) syncedEnd {
 	e := syncedEnd{fs: fsys, name: path.Join(dir, SyncedEndFile)}
@@ -47,7 +47,7 @@ func readSyncedEnd(fsys vfs.FS, dir string) syncedEnd {
 			e.index, valid = max(e.index, binary.BigEndian.Uint64(c)), true
 		}
 	}
-	if !valid && len(b) == 2*syncedEndBytes && slices.Max(b) > 0 {
+	if !valid && len(b) >= 2 && binary.BigEndian.Uint16(b) != 0 { // no write, however torn, starts with such an index
 		e.index = unknownEnd
 	}
 	return e

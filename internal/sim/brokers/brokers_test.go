@@ -62,6 +62,7 @@ func TestBrokers_damage_in_rare_states(t *testing.T) {
 		1303224: "a consumer of a leader that has lost its first segment and manifest",
 		1404863: "a power failure after a follower has refilled its missing active segment",
 		1804167: "a candidate whose disk hangs while both other voters elect it",
+		2107314: "one of two voters whose synced-end was torn by two power failures",
 	} {
 		if r := (Config{Damage: AllDamage()}).simulation().Run(seed, nil); len(r.Violations) > 0 {
 			t.Errorf("seed %d, %s: %v", seed, state, r.Violations)
