@@ -124,8 +124,8 @@ type RepairRequest struct {
 	// InSync is true if the other copy is known not to have diverged from this log. Otherwise its batches must have
 	// exactly the leader epochs that this log expects.
 	InSync bool
-	// CompactedBelow is IntactRecords.CompactedBelow of an in-sync copy. A log that is no longer compacted may have lost
-	// the files which show that it once was.
+	// CompactedBelow is IntactRecords.CompactedBelow of an in-sync copy. It counts if this log has lost its own record
+	// of compaction.
 	CompactedBelow int64
 	// Throttle, if set, is called before bytes are read or written. It may block, and an error from it ends the call.
 	Throttle func(bytes int) error
