@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 
@@ -52,12 +53,16 @@ func (l *Log) confirmDuplicate(v *view, h *batch.Header, lastOffset int64) error
 		return nil
 	}
 	i, contradicted := v.floor(lastOffset), lastOffset >= v.leo
-	_ = l.walkSegment(v, i, lastOffset, func(w *walker) error { // compaction or damage may have removed the batch
+	err := l.walkSegment(v, i, lastOffset, func(w *walker) error {
 		stored := &w.header
 		contradicted = contradicted || stored.BaseOffset <= lastOffset &&
 			(stored.ProducerID != h.ProducerID || stored.BaseSequence != h.BaseSequence)
 		return errFound
 	})
+	// A batch that is compacted away or corrupt contradicts nothing, but a failed read leaves the question open.
+	if err != nil && !errors.Is(err, errFound) && !isInvalidBatch(err) {
+		return l.readError(v.segments[i], err)
+	}
 	if !contradicted {
 		return nil
 	}
