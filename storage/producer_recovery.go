@@ -27,11 +27,13 @@ func (l *Log) loadProducers(clean bool, recoveryPoint, now int64) error {
 		l.loadSnapshot(v, checked, now)
 	}
 	rebuilt := false
-	if !clean && l.hasAborted.Load() {
+	// Even after a clean shutdown, the log may have lost its end, and other batches will take those offsets.
+	if l.hasAborted.Load() {
 		err := l.trimTxnIndexes(v, trusted)
-		if errors.Is(err, errTxnIndexCorrupt) {
-			rebuilt = true
+		if rebuilt = !clean && errors.Is(err, errTxnIndexCorrupt); rebuilt {
 			err = l.rebuildTxnIndexes(err)
+		} else if errors.Is(err, errTxnIndexCorrupt) {
+			err = nil // the first read rebuilds the indexes
 		}
 		if err != nil {
 			return err

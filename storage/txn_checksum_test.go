@@ -110,3 +110,20 @@ func TestTxnIndex_IsNotDerivedFromCorruptBatches(t *testing.T) {
 		})
 	}
 }
+
+// The new history aborts the transaction earlier, so the old entry would hide the producer's next transaction.
+func TestTxnIndex_LosesTheEntriesOfALostEnd(t *testing.T) {
+	o := newObservedLog(t, DefaultLogConfig())
+	mustAppend(t, o.Log, txn(1, 0, 0))
+	kept := slurp(t, o.mem, o.fileName(0, suffixLog))
+	mustAppend(t, o.Log, txn(2, 0, 0))
+	endTxn(t, o.Log, 1, 0, batch.ControlAbort, 0)
+	testkit.Check(t, o.Close(testNow))
+	spit(t, o.mem, o.fileName(0, suffixLog), kept)
+
+	o.open(DefaultLogConfig(), replicaOptions(true, 3))
+	endTxn(t, o.Log, 1, 0, batch.ControlAbort, 0)
+	mustAppend(t, o.Log, txn(1, 0, 1))
+	endTxn(t, o.Log, 1, 0, batch.ControlCommit, 0)
+	wantEqual(t, "aborted transactions", len(testkit.Must(o.AbortedTxns(2, 4))), 0)
+}
