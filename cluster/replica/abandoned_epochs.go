@@ -18,19 +18,23 @@ func (l *leader) divergedAhead(id int32) {
 	}
 }
 
-// abandonsEpochs reports whether such a follower has truncated its log, and no replica that could be elected has those
-// records anymore. A follower that reports a conflict never gets that far.
+// abandonsEpochs reports whether a follower may have had records of such an epoch, and no replica that could be elected
+// has them anymore. A follower that reports a conflict never gets that far.
+//
+// A follower that copies inherited records may have lost its own together with its storage, or have truncated them for
+// an earlier leader. That only matters until this epoch has records.
 func (l *leader) abandonsEpochs() bool {
-	return slices.ContainsFunc(l.members, func(m member) bool { return m.truncated }) && !l.belowMinISR() &&
+	replaced := l.copiedInherited && l.end == l.epochStart && l.isrSize > 1 ||
+		slices.ContainsFunc(l.members, func(m member) bool { return m.truncated })
+	return replaced && !l.belowMinISR() &&
 		!slices.ContainsFunc(l.members, func(m member) bool { return m.inISR && m.end < l.epochStart })
 }
 
 // noteDivergence is called when a follower's log has diverged from the leader's. mu is held.
-func (p *Partition) noteDivergence(l *storage.Log, s *partitionState, r ReplicaRead) {
+func (p *Partition) noteDivergence(l *storage.Log, r ReplicaRead) {
 	held.Check(&p.mu)
 	inherited := l.EpochOf(p.leader.epochStart - 1)
-	if inherited >= 0 && inherited < r.LastFetchedEpoch && r.LastFetchedEpoch < p.leader.epoch &&
-		!s.mirrorState.IsMirror() {
+	if inherited >= 0 && inherited < r.LastFetchedEpoch && r.LastFetchedEpoch < p.leader.epoch {
 		p.leader.divergedAhead(r.ReplicaID)
 	}
 }
@@ -38,10 +42,11 @@ func (p *Partition) noteDivergence(l *storage.Log, s *partitionState, r ReplicaR
 // publishAbandonedEpochs passes the abandoned epochs to the Reporter, once they are certain. mu is held.
 func (p *Partition) publishAbandonedEpochs(l *storage.Log, w *wakeups) {
 	held.Check(&p.mu)
-	if !p.leader.abandonsEpochs() || p.abandonedIn(p.leader.epoch) != (metadata.AbandonedEpochs{}) {
+	if !p.leader.abandonsEpochs() || p.abandonedIn(p.leader.epoch) != (metadata.AbandonedEpochs{}) ||
+		p.state.Load().mirrorState.IsMirror() {
 		return
 	}
-	if inherited := l.EpochOf(p.leader.epochStart - 1); inherited >= 0 {
+	if inherited := l.EpochOf(p.leader.epochStart - 1); inherited >= 0 && inherited+1 < p.leader.epoch {
 		p.abandoned.Store(&metadata.AbandonedEpochs{After: inherited, Before: p.leader.epoch, End: p.leader.epochStart})
 		w.abandoned = true
 	}

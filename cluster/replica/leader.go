@@ -33,6 +33,8 @@ type leader struct {
 	// epochStart is the log end offset at the start of the leader epoch. All records acknowledged in earlier epochs are
 	// below it.
 	epochStart int64
+	// copiedInherited is set once a follower has fetched below epochStart.
+	copiedInherited bool
 	// isrSize is the size of the ISR, this node included. minISR is the effective min.insync.replicas.
 	isrSize, minISR int
 	// recovering is set for an uncleanly elected leader until the controller knows that it has recovered (KIP-704).
@@ -106,7 +108,7 @@ func (m *member) caughtUp(end, now, lag int64) bool {
 func (l *leader) lead(now int64, info *metadata.PartitionInfo, minISR int, end, durable, highWatermark int64,
 	eligible eligibility) (readable int64) {
 	l.nowMillis = max(l.nowMillis, now)
-	l.epoch, l.epochStart = info.LeaderEpoch, end
+	l.epoch, l.epochStart, l.copiedInherited = info.LeaderEpoch, end, false
 	l.end, l.durable, l.highWatermark = end, durable, highWatermark
 	l.members, l.unread = nil, nil
 	l.change, l.checkedMillis = isrChange{}, 0
@@ -177,6 +179,7 @@ func (l *leader) fetched(now int64, id int32, brokerEpoch, offset, start int64, 
 		m.caughtUpMillis = max(m.caughtUpMillis, m.fetchMillis)
 	}
 	m.end, m.start, m.brokerEpoch, m.truncated = offset, start, brokerEpoch, m.divergedAhead
+	l.copiedInherited = l.copiedInherited || offset < l.epochStart
 	m.fetchMillis, m.fetchEnd, m.idleMillis = l.nowMillis, l.end, 0
 	m.eligible = !m.offline && eligible(id, brokerEpoch)
 	return l.advance()

@@ -134,7 +134,7 @@ func (p *Partition) replicaFetched(l *storage.Log, r ReplicaRead, w *wakeups) (R
 		w.readable = p.leader.fetched(p.host.NowMillis(), r.ReplicaID, r.ReplicaEpoch, r.Offset, r.LogStart, p.host.eligible)
 		p.publishLeaderChanges(l, before, w)
 	} else {
-		p.noteDivergence(l, s, r)
+		p.noteDivergence(l, r)
 	}
 	v = p.view(l)
 	result.HighWatermark, result.LastStableOffset, result.LogStartOffset, result.EndSegment = v.highWatermark,

@@ -173,6 +173,23 @@ func TestALeaderReportsAbandonedEpochsOnceTheISRHasTruncatedThem(t *testing.T) {
 	want(t, "wakes", wakes, 1)
 }
 
+func TestALeaderReportsAbandonedEpochsOnceAWipedFollowerHasCaughtUp(t *testing.T) {
+	n, reporter := newNode(t).create(2, 1, 2, 3), replica.NewReporter(1, replica.ShutdownRecord{}, 10)
+	testkit.Check(t, n.p.Replicated(0, stored(0, 0, 0), 1, 0))
+	n.elect(2)
+	n.elect(1)
+	n.fetch(2, 2)
+	n.fetch(3, 2)
+	want(t, "while no follower has lost anything", n.send(reporter, 1), nil)
+	n.elect(1)
+	n.fetch(2, 2)
+	n.fetch(3, 0)
+	want(t, "while broker 3 copies the log", n.send(reporter, 1), nil)
+	n.fetch(3, 2)
+	want(t, "the report", n.send(reporter, 1), []metadata.LogReport{{TopicID: n.p.TopicID(), LeaderEpoch: 3,
+		Abandoned: metadata.AbandonedEpochs{After: 0, Before: 3, End: 2}}})
+}
+
 func TestALogIsReportedOnceItIsOpenOrHasFailed(t *testing.T) {
 	n, reporter := newNode(t).create(-1, 1, 2), replica.NewReporter(1, replica.ShutdownRecord{}, 10)
 	op, opening := reporter.Next(replica.ReportSession{}, n.partitions)

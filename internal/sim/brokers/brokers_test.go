@@ -62,6 +62,8 @@ func TestBrokers_damage_in_rare_states(t *testing.T) {
 		1303224: "a consumer of a leader that has lost its first segment and manifest",
 		1404863: "a power failure after a follower has refilled its missing active segment",
 		1804167: "a candidate whose disk hangs while both other voters elect it",
+		2104178: "a transaction index that outlives the end of its log",
+		2106738: "an abandoned tail in a copy from before its replica was wiped",
 		2107314: "one of two voters whose synced-end was torn by two power failures",
 	} {
 		if r := (Config{Damage: AllDamage()}).simulation().Run(seed, nil); len(r.Violations) > 0 {
