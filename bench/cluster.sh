@@ -41,7 +41,8 @@ node() { # N: starts it, or starts it again
   pid[$n]=$!
 }
 healthy() { "$kbroker" cluster status --http "127.0.0.1:$((base + 31))" >/dev/null 2>&1; }
-await() { for _ in $(seq 1200); do healthy && return; sleep 0.05; done; echo "the cluster isn't healthy after a minute" >&2; tail -n 5 "$work"/n*.log >&2; exit 1; }
+ready() { "$kbroker" healthcheck --http "127.0.0.1:$((base + 30 + $1))" >/dev/null 2>&1; }
+await() { for _ in $(seq 1200); do "${@:-healthy}" && return; sleep 0.05; done; echo "the cluster isn't healthy after a minute" >&2; tail -n 5 "$work"/n*.log >&2; exit 1; }
 ours=127.0.0.1:$((base + 1)),127.0.0.1:$((base + 2)),127.0.0.1:$((base + 3))
 nodes() { echo "1=${pid[1]},2=${pid[2]},3=${pid[3]}"; }
 pids() { echo "${pid[1]},${pid[2]},${pid[3]}"; }
@@ -148,6 +149,8 @@ if wanted full-restart; then
     settle
     began=$(date +%s%3N)
     for n in 1 2 3; do node $n; done
+    # Until a broker has registered, older versions report the health from before the restart.
+    for n in 1 2 3; do await ready $n; done
     await
     echo "{\"broker\":\"kbroker\",\"what\":\"full restart\",\"ms\":$(($(date +%s%3N) - began))}" | tee -a "$out"
   done
