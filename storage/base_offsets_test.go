@@ -3,6 +3,7 @@ package storage
 import (
 	"encoding/binary"
 	"fmt"
+	"slices"
 	"testing"
 
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
@@ -77,22 +78,48 @@ func TestLeaderEpochs_AWrongLastEpochInTheCheckpointIsCorrected(t *testing.T) {
 	}
 }
 
+// gappedLog returns a replica with a closed segment that has one batch at each of the offsets.
+func gappedLog(t *testing.T, offsets []int64) *observedLog {
+	o := newObservedLog(t, cleanConfig())
+	o.open(cleanConfig(), replicaOptions(false, 0))
+	for _, offset := range offsets {
+		o.replicate(offset, 1, 0, testNow)
+	}
+	o.rollSegment()
+	return o
+}
+
+func TestBaseOffset_SwappedBatchesAmongGapsAreRepaired(t *testing.T) {
+	offsets := []int64{0, 1, 6, 7, 8, 12, 15}
+	good := gappedLog(t, offsets)
+	name := good.fileName(0, suffixLog)
+	intact := slurp(t, good.mem, name)
+	for second := range offsets {
+		for first := range second {
+			t.Run(fmt.Sprint(first, second), func(t *testing.T) {
+				o := gappedLog(t, offsets)
+				testkit.Check(t, o.Close(testNow))
+				batches := slices.Collect(slices.Chunk(intact, len(intact)/len(offsets)))
+				batches[first], batches[second] = batches[second], batches[first]
+				spit(t, o.mem, name, slices.Concat(batches...))
+
+				o.open(cleanConfig(), replicaOptions(true, 16))
+				verifyAll(t, o.Log)
+				testkit.Check(t, o.Repair(repairFrom(good.Log)))
+				wantDamaged(t, o.Log)
+				wantEqual(t, "batches", headersOf(t, slurp(t, o.mem, name)), headersOf(t, intact))
+			})
+		}
+	}
+}
+
 func TestBaseOffset_ACorruptOneAmongGapsIsFoundAndRepaired(t *testing.T) {
 	offsets := []int64{0, 1, 6, 7, 8, 12, 15}
-	fill := func(t *testing.T) *observedLog {
-		o := newObservedLog(t, cleanConfig())
-		o.open(cleanConfig(), replicaOptions(false, 0))
-		for _, offset := range offsets {
-			o.replicate(offset, 1, 0, testNow)
-		}
-		o.rollSegment()
-		return o
-	}
-	good := fill(t)
+	good := gappedLog(t, offsets)
 	for corrupt, offset := range offsets {
 		for bit := range 4 {
 			t.Run(fmt.Sprintf("offset=%d bit=%d", offset, bit), func(t *testing.T) {
-				o := fill(t)
+				o := gappedLog(t, offsets)
 				testkit.Check(t, o.Close(testNow))
 				b := slurp(t, o.mem, o.fileName(0, suffixLog))
 				b[corrupt*len(b)/len(offsets)+7] ^= 1 << bit

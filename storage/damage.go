@@ -21,6 +21,14 @@ func (r OffsetRange) intersect(o OffsetRange) OffsetRange {
 	return OffsetRange{Start: max(r.Start, o.Start), End: min(r.End, o.End)}
 }
 
+// span returns the smallest range that includes both. o must not be empty.
+func (r OffsetRange) span(o OffsetRange) OffsetRange {
+	if r.empty() {
+		return o
+	}
+	return OffsetRange{Start: min(r.Start, o.Start), End: max(r.End, o.End)}
+}
+
 // String returns the first and the last offset, as in "40..59".
 func (r OffsetRange) String() string { return fmt.Sprintf("%d..%d", r.Start, r.End-1) }
 

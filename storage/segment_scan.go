@@ -44,6 +44,8 @@ type segmentScan struct {
 	index   []offsetEntry // loaded at the first invalid batch
 	found   []badExtent
 	sums    offsetSums // of the valid batches
+	// displaced spans the offsets of the batches that are valid, but out of order.
+	displaced OffsetRange
 	// open is true while the last element of found has no end yet.
 	open       bool
 	gapQueries int
@@ -77,6 +79,11 @@ func (s *segment) scan(sc segmentScan) ([]badExtent, error) {
 	sc.file = fileWindow{file: h.log, size: min(actual, sc.size), throttle: sc.throttle}
 	defer sc.file.close()
 	err = sc.run()
+	if err == nil && !sc.displaced.empty() {
+		// A repair drops those batches, so the gaps that they may belong in aren't compaction's.
+		sc.missing, sc.found, sc.index = append(slices.Clip(sc.missing), sc.displaced), nil, nil
+		err = sc.run()
+	}
 	explained := len(sc.missing) > 0 || slices.ContainsFunc(sc.found, func(e badExtent) bool { return !e.empty() })
 	if err == nil && sc.shortened && !explained {
 		// Whole batches were removed from the middle, so no gap in this segment can be trusted.
@@ -103,7 +110,12 @@ func (sc *segmentScan) run() error {
 			next = last.after
 			sc.begin(last.pos, next)
 			// If the gap may be legitimate, either batch may be the wrong one.
-			ok = sc.segment.base >= sc.segment.log.manifest.bounds[gapsBelow].Load()
+			if ok = sc.segment.base >= sc.segment.log.manifest.bounds[gapsBelow].Load(); !ok {
+				sc.displaced = sc.displaced.span(OffsetRange{Start: next, End: last.NextOffset()})
+			}
+		}
+		if ok && h.BaseOffset < next {
+			sc.displaced = sc.displaced.span(OffsetRange{Start: h.BaseOffset, End: h.NextOffset()})
 		}
 		ok = ok && h.BaseOffset >= next && !sc.wrongEpoch(&h, pos, &last)
 		if ok && !sc.open && h.BaseOffset > next && sc.segment.mustBeGapless() {
