@@ -14,7 +14,8 @@ import (
 )
 
 const (
-	// minRepairBackoff and maxRepairBackoff bound the time between attempts to repair a log. It doubles with each attempt.
+	// minRepairBackoff and maxRepairBackoff bound the time between attempts to repair a log. It doubles with each attempt
+	// that changes nothing.
 	minRepairBackoff = time.Second
 	maxRepairBackoff = 30 * time.Second
 	// MaxListed limits the partitions in each list of a response, and maxListedRanges the offset ranges of each.
@@ -142,6 +143,9 @@ func (s *Scrubber) repair(ctx context.Context, r Replica, l *storage.Log) error 
 	if !repeated || last.err.Error() != err.Error() {
 		s.cfg.Logger.Error("cannot repair a damaged log; retrying", "partition", name, "offsets", fmt.Sprint(l.Damaged()),
 			"error", err)
+	}
+	if !slices.Equal(before, l.Damaged()) { // a repair may reveal the next damaged segment
+		last.backoff = 0
 	}
 	backoff := nextBackoff(last.backoff)
 	s.failures[l] = repairFailure{err: err, backoff: backoff, retryAt: time.Now().Add(backoff)}

@@ -178,6 +178,28 @@ func TestPass_restores_a_lost_start_once_another_copy_responds(t *testing.T) {
 	})
 }
 
+func TestRepair_backs_off_only_while_it_makes_no_progress(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		brokers := startBrokers(t, 2, 0)
+		b, other := brokers[0], brokers[1]
+		other.down.Store(true)
+		other.corrupt(t, 1)
+		b.corrupt(t, 0)
+		b.corrupt(t, 1)
+		runPass(t, brokers[:1], Step{ID: "a"})
+		time.Sleep(10 * maxRepairBackoff)
+		other.down.Store(false)
+		if b.repair(t.Context(), b, b.log) == nil {
+			t.Fatal("no copy has the second segment's batch")
+		}
+		b.mu.Lock()
+		defer b.mu.Unlock()
+		if backoff := b.failures[b.log].backoff; !b.intact(0) || backoff != minRepairBackoff {
+			t.Errorf("the log lacks %v, and the next attempt comes after %v", b.log.Damaged(), backoff)
+		}
+	})
+}
+
 func TestRepair_accepts_the_gaps_of_an_in_sync_copy_that_was_compacted(t *testing.T) {
 	for _, c := range []struct {
 		inSync         bool
