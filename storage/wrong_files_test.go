@@ -188,6 +188,15 @@ func TestAnotherLogsSnapshot_does_not_make_a_new_batch_a_duplicate(t *testing.T)
 	wantEqual(t, "a real duplicate", testkit.Must(send(l, 2, 0)).Duplicate, true)
 }
 
+func TestADuplicate_is_not_acknowledged_while_its_original_cannot_be_read(t *testing.T) {
+	o := newObservedLog(t, DefaultLogConfig())
+	p := produce{n: 1, ts: testNow, producer: true, pid: 1}
+	mustAppend(t, o.Log, p)
+	o.mem.SetFault(vfs.FailWhere(func(op vfs.Op) bool { return op.Kind == vfs.OpRead }, errors.New("input/output error")))
+	_, err := appendAsLeader(o.Log, testNow, 0, OriginClient, p.batch())
+	wantError(t, "the retry", err, ErrStorage)
+}
+
 func TestSizeRetention_waits_for_the_verification_of_a_suspect_segment(t *testing.T) {
 	cfg := testConfig()
 	cfg.RetentionBytes = 1

@@ -1,0 +1,144 @@
+package storage
+
+import (
+	"fmt"
+	"hash/fnv"
+	"math"
+	"os"
+
+	"github.com/kbroker/kbroker/internal/base/held"
+)
+
+// jitter returns a deterministic per-segment delay below limit (segment.jitter.ms). It keeps logs that were created at
+// the same time from all rolling their segments at the same time.
+func (l *Log) jitter(base, limit int64) int64 {
+	if limit <= 0 {
+		return 0
+	}
+	h := fnv.New64a()
+	_, _ = fmt.Fprintf(h, "%v/%d", l.tp, base) // writing to a hash never fails
+	return int64(h.Sum64()>>1) % limit
+}
+
+// rollDue reports whether the active segment must be rolled before appending a batch of size bytes that ends at
+// lastOffset (Kafka's LogSegment.shouldRoll; LOG-05, LOG-07).
+func (l *Log) rollDue(v *view, cfg *LogConfig, now, timestamp, lastOffset int64, size int) bool {
+	s := v.active()
+	if lastOffset-s.base > math.MaxInt32 {
+		return true
+	}
+	if v.size == 0 {
+		return false
+	}
+	if v.size+int64(size) > int64(cfg.SegmentBytes) {
+		return true
+	}
+	if x := s.index.Load(); x != nil {
+		if x.numOffsets() >= cfg.SegmentIndexBytes/offsetEntrySize || x.numTimes() >= cfg.SegmentIndexBytes/timeEntrySize-1 {
+			return true
+		}
+	}
+	return l.age(s, now, timestamp) > cfg.maxSegmentMillis()-l.jitter(s.base,
+		min(cfg.SegmentJitterMillis, cfg.SegmentMillis))
+}
+
+// age returns a segment's age in milliseconds, for time-based rolling. The age is the new batch's timestamp minus that
+// of the segment's first batch. If either batch has no timestamp, it is the time since the segment was created.
+func (l *Log) age(s *segment, now, timestamp int64) int64 {
+	if s.firstMillis == noTimestamp {
+		s.readFirstMillis()
+	}
+	if s.firstMillis >= 0 && timestamp >= 0 {
+		return timestamp - s.firstMillis
+	}
+	return now - s.createdMillis
+}
+
+// readFirstMillis reads the timestamp of the segment's first batch, and caches it in firstMillis.
+func (s *segment) readFirstMillis() {
+	h, err := s.acquire()
+	if err != nil {
+		return // skip rolling by time for now; if the error persists, the append fails
+	}
+	defer h.unref()
+	w := s.newWalker(h, 0, s.size.Load())
+	defer w.close()
+	if w.next() {
+		s.firstMillis = w.header.MaxTimestamp
+	}
+}
+
+// roll closes the active segment and starts a new one at base. base is normally the log end offset. It is the next
+// batch's base offset if that batch is too far ahead for the 32-bit relative offsets of an index. After an error the
+// log is unchanged. The caller holds mu.
+func (l *Log) roll(now, base int64) error {
+	held.Check(&l.mu)
+	v := l.view.Load()
+	old := v.active()
+	if v.size == 0 && old.base == base {
+		return nil
+	}
+	if err := l.repairBeforeAppend(); err != nil {
+		return err
+	}
+	if _, err := l.indexOf(old); err != nil {
+		return l.fail("closing a segment", err)
+	}
+	if err := old.flushIndexes(true); err != nil {
+		return l.fail("closing a segment", err)
+	}
+	if err := old.flushTxns(); err != nil {
+		return l.fail("closing a segment", err)
+	}
+	if err := l.saveSnapshot(); err != nil {
+		return l.fail("writing a producer snapshot", err)
+	}
+	if err := l.truncateZeroPadding(old); err != nil {
+		return err
+	}
+	s, err := l.createSegment(base, now)
+	if err != nil {
+		return l.fail("creating a segment", err)
+	}
+	segments := make([]*segment, len(v.segments)+1)
+	copy(segments, v.segments)
+	segments[len(v.segments)] = s
+	l.view.Store(&view{segments: segments, start: v.start, leo: v.leo, size: 0, closed: v.closed + v.size})
+	old.timesUnsynced.Store(true)
+	l.manifest.outdated.Store(true)
+	l.listUnsynced(old, base)
+	return nil
+}
+
+// createSegment creates an empty segment and its .log file. The caller holds mu.
+func (l *Log) createSegment(base, now int64) (*segment, error) {
+	held.Check(&l.mu)
+	s := newSegment(l, base)
+	s.createdMillis = now
+	s.verifiedMillis.Store(now)
+	s.setEmpty()
+	if _, err := s.open(os.O_RDWR | os.O_CREATE | os.O_TRUNC); err != nil {
+		return nil, err
+	}
+	l.dirUnsynced = true
+	return s, nil
+}
+
+// setEmpty initializes the index of a segment without batches.
+func (s *segment) setEmpty() {
+	s.index.Store(&segmentIndex{lastTime: noTimestamp})
+	s.maxTime.Store(&timeEntry{timestamp: noTimestamp, rel: -1})
+}
+
+// indexOf returns a segment's index, loading it if necessary.
+func (l *Log) indexOf(s *segment) (*segmentIndex, error) {
+	if x := s.index.Load(); x != nil {
+		return x, nil
+	}
+	h, err := s.acquire()
+	if err != nil {
+		return nil, err
+	}
+	defer h.unref()
+	return s.loadIndex(h)
+}
