@@ -49,6 +49,7 @@ type peer struct {
 	Formed    bool
 	Expect    int
 	Internal  string
+	Formation uint64 // see gossip.Member.Formation
 }
 
 // state is the persistent state of a node.

@@ -409,7 +409,7 @@ func (f *Formation) peersOf(members []gossip.Member) []peer {
 	for _, m := range members {
 		peers = append(peers, peer{
 			Directory: DirectoryText(m.Directory), NodeID: m.NodeID, ClusterID: m.ClusterID, Formed: m.Formed, Expect: m.Expect,
-			Internal: m.Internal,
+			Internal: m.Internal, Formation: m.Formation,
 		})
 	}
 	slices.SortFunc(peers, func(a, b peer) int { return strings.Compare(string(a.Directory), string(b.Directory)) })

@@ -16,6 +16,20 @@ func (c *core) clusterMembers() (members []peer) {
 	return members
 }
 
+// splitCluster returns two of the members if they belong to different clusters with the same ID.
+func splitCluster(members []peer) (a, b peer, split bool) {
+	for _, m := range members {
+		switch {
+		case m.Formation == 0:
+		case a.Formation == 0:
+			a = m
+		case m.Formation != a.Formation:
+			return a, m, true
+		}
+	}
+	return a, b, false
+}
+
 // join sends a join request to a cluster that is known from gossip. It returns false if there is none.
 func (c *core) join(now int64) bool {
 	members := c.clusterMembers()
@@ -28,6 +42,11 @@ func (c *core) join(now int64) bool {
 				members[0].ClusterID, members[0].Internal, m.ClusterID, m.Internal)
 			return true
 		}
+	}
+	if a, b, split := splitCluster(members); split {
+		c.logWaiting(now, "nodes %d and %d belong to two different clusters with the ID %s; stop the nodes of the one "+
+			"that is empty, or from before a restore", a.NodeID, b.NodeID, a.ClusterID)
+		return true
 	}
 	for _, s := range c.open {
 		if s.kind == kindJoin {

@@ -38,6 +38,15 @@ func TestFormation_no_bootstrap_after_a_previous_run_or_with_an_existing_cluster
 			}},
 		{name: "it is to be of another cluster", clusterID: "other", says: "belongs to cluster living",
 			gossip: func(m *fakeMembers) { m.set(living); close(m.tried) }},
+		{name: "two clusters have its ID", clusterID: "living", says: "nodes 2 and 7 belong to two different clusters",
+			gossip: func(m *fakeMembers) {
+				restored, starting, empty := living, living, living
+				restored.Formation = 1
+				starting.Directory, starting.NodeID = [16]byte{2}, 3
+				empty.Directory, empty.NodeID, empty.Formation = [16]byte{3}, 7, 2
+				m.set(restored, starting, empty)
+				close(m.tried)
+			}},
 		{name: "a founder's metadata log was deleted", says: "has run before", disk: func(t *testing.T, fs *vfs.Mem) {
 			first, err := open(t, &network{at: map[string]*Formation{}}, fs, "a", func(c *Config) { c.Expect = 1 })
 			if err == nil {

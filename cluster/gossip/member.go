@@ -29,14 +29,16 @@ type Member struct {
 	// DeletedEarlyBytes counts the bytes that the process has deleted before their retention expired, to stay within its
 	// disk budget.
 	DeletedEarlyBytes int64
+	// Formation tells clusters with the same ID apart (metadata.Image.FormationDigest). It is 0 while it is unknown.
+	Formation uint64
 	// Gossip is the broker's gossip address. It isn't part of the encoded metadata.
 	Gossip string
 }
 
 // The encoded metadata consists of a version byte, the 16-byte directory ID, varints for the node ID, Expect, flags,
-// load and start time, and length-prefixed strings for the cluster ID, internal address, rack and version. A varint
-// for DeletedEarlyBytes follows unless it is 0. Later versions may append fields. Strings are truncated to keep the
-// total below memberlist's limit of 512 bytes.
+// load and start time, and length-prefixed strings for the cluster ID, internal address, rack and version. Varints
+// for DeletedEarlyBytes and Formation follow, without trailing zeros. Later versions may append fields. Strings are
+// truncated to keep the total below memberlist's limit of 512 bytes.
 const (
 	memberFormat = 1
 	flagFormed   = 1
@@ -69,8 +71,11 @@ func (m Member) encode() []byte {
 		text := s.text[:min(len(s.text), s.limit)]
 		b = append(binary.AppendUvarint(b, uint64(len(text))), text...)
 	}
-	if m.DeletedEarlyBytes != 0 {
+	if m.DeletedEarlyBytes != 0 || m.Formation != 0 {
 		b = binary.AppendVarint(b, m.DeletedEarlyBytes)
+	}
+	if m.Formation != 0 {
+		b = binary.AppendUvarint(b, m.Formation)
 	}
 	return b
 }
@@ -86,6 +91,9 @@ func decodeMember(b []byte) (m Member, err error) {
 	m.ClusterID, m.Internal, m.Rack, m.Version = d.text(), d.text(), d.text(), d.text()
 	if len(d.b) > 0 {
 		m.DeletedEarlyBytes = d.varint()
+	}
+	if len(d.b) > 0 {
+		m.Formation = d.uvarint()
 	}
 	if d.bad || node < -1 || node > 1<<31-1 || expect > 1<<10 || load > 1<<32-1 {
 		return Member{}, errBadMember

@@ -20,6 +20,9 @@ func TestReleased_members(t *testing.T) {
 	want.DeletedEarlyBytes = 1 << 40
 	form = released.Form(t, "member-deleted-early.bin", want.encode())
 	released.Same(t, "member-deleted-early.bin", testkit.Must(decodeMember(form)), want)
+	want.Formation = 1<<63 | 5
+	form = released.Form(t, "member-formation.bin", want.encode())
+	released.Same(t, "member-formation.bin", testkit.Must(decodeMember(form)), want)
 	want.Gossip = "where it comes from, which isn't sent"
 	released.Filled(t, want)
 	if got, err = decodeMember(append(form, "what a later version adds"...)); err != nil || got.Version != want.Version {

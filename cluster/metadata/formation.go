@@ -1,6 +1,9 @@
 package metadata
 
-import "strings"
+import (
+	"hash/fnv"
+	"strings"
+)
 
 // Two clusters can have the same cluster ID: if all controllers lose their data, they bootstrap a new cluster with the
 // configured ID. To tell such clusters apart, the first records of a cluster include a formation ID, which is unique to
@@ -15,6 +18,16 @@ const (
 // empty.
 func (i *Image) Formation() string {
 	return i.Configs(ConfigResource{Type: resourceFormation})[formationKey]
+}
+
+// FormationDigest returns a hash of the formation ID whose highest bit is set, or 0 if the image is empty.
+func (i *Image) FormationDigest() uint64 {
+	if i.ClusterID == "" {
+		return 0
+	}
+	digest := fnv.New64a()
+	_, _ = digest.Write([]byte(i.Formation()))
+	return digest.Sum64() | 1<<63
 }
 
 // The formation IDs of clusters that weren't bootstrapped start with one of these.

@@ -2,7 +2,6 @@ package quorum
 
 import (
 	"fmt"
-	"hash/fnv"
 
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/encoding/protowire"
@@ -33,9 +32,7 @@ const (
 
 func (c *controller) lineage() lineage {
 	if c.image.IsRestored() {
-		digest := fnv.New64a()
-		_, _ = digest.Write([]byte(c.image.Formation()))
-		return lineage(digest.Sum64() | 1<<63)
+		return lineage(c.image.FormationDigest())
 	}
 	// A restored log starts with a snapshot, so it never has the first entry.
 	if c.image.ClusterID != "" || c.entryAt(1).term > 0 {

@@ -148,7 +148,7 @@ func (d *gossipDiscovery) reportLoad(ctx context.Context, n *cluster.Node) error
 		d.gossip.Update(func(s *gossip.Member) {
 			s.Load = load
 			s.DeletedEarlyBytes = deleted
-			s.ClusterID = cmp.Or(s.ClusterID, img.ClusterID)
+			s.ClusterID, s.Formation = cmp.Or(s.ClusterID, img.ClusterID), img.FormationDigest()
 		})
 		for due := false; !due; {
 			d.rememberPeers(n.Image())

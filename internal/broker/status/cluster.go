@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/kbroker/kbroker/cluster/gossip"
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/quorum"
 	"github.com/kbroker/kbroker/internal/base/text"
@@ -35,6 +36,25 @@ type statusBuilder struct {
 	versions  map[int32]string // versions of the other running nodes; nil if unknown
 	// deletedEarly holds, by broker, the bytes that were deleted before their retention expired.
 	deletedEarly map[int32]int64
+	// splitOff lists the running nodes of other clusters with the same ID.
+	splitOff []int32
+}
+
+// setMembers records what the other running nodes say about themselves. img must be set.
+func (m *statusBuilder) setMembers(members []gossip.Member) {
+	m.versions = map[int32]string{}
+	own := m.img.FormationDigest()
+	for _, other := range members {
+		switch {
+		case other.NodeID < 0 || !other.Formed:
+		case own != 0 && other.Formation != 0 && other.Formation != own:
+			m.splitOff = append(m.splitOff, other.NodeID)
+		default:
+			m.versions[other.NodeID] = other.Version
+			m.deletedEarly[other.NodeID] = other.DeletedEarlyBytes
+		}
+	}
+	slices.Sort(m.splitOff)
 }
 
 // partitionState holds the health problems of a partition.
@@ -126,6 +146,10 @@ func (m statusBuilder) status() httpapi.ClusterStatus {
 	m.addCordons(&s)
 	m.addReassignments(&s)
 	s.Problems = append(s.Problems, m.problems(&s)...)
+	for _, id := range m.splitOff {
+		s.Problems = append(s.Problems, fmt.Sprintf("node %d belongs to another cluster with the same ID and has "+
+			"separate data; stop the nodes of the cluster that is empty, or from before a restore", id))
+	}
 	for _, id := range m.nonMembers() {
 		// If this cluster has only one node, a non-member is reported as a problem instead of a warning. It and this node
 		// were most likely meant to form one cluster, but each formed its own.

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/kbroker/kbroker/cluster/gossip"
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/quorum"
 	"github.com/kbroker/kbroker/cluster/replica"
@@ -162,6 +163,19 @@ func TestClusterStatus_shows_nodes_and_quorum(t *testing.T) {
 		if r.Lag != nil || r.SilentMillis != nil {
 			t.Errorf("how far %d is isn't known, but told", r.ID)
 		}
+	}
+}
+
+func TestClusterStatus_reports_another_cluster_with_the_same_ID(t *testing.T) {
+	m := statusOf(t, testImage(t, nil), goodQuorum())
+	m.deletedEarly = map[int32]int64{}
+	m.setMembers([]gossip.Member{
+		{NodeID: 2, Formed: true, Formation: m.img.FormationDigest()}, {NodeID: 3, Formed: true},
+		{NodeID: 7, Formed: true, Formation: 1},
+	})
+	s := m.status()
+	if s.Healthy || len(s.Warnings) > 0 || len(s.Problems) != 1 || !strings.HasPrefix(s.Problems[0], "node 7 belongs") {
+		t.Errorf("healthy %v, problems %q, warnings %q", s.Healthy, s.Problems, s.Warnings)
 	}
 }
 

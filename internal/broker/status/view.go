@@ -145,13 +145,7 @@ func (v *View) Status(ctx context.Context, most int) (httpapi.ClusterStatus, boo
 	s.img = n.Image()
 	s.deletedEarly = map[int32]int64{}
 	if members := v.members.Load(); members != nil {
-		s.versions = map[int32]string{}
-		for _, m := range (*members)() {
-			if m.NodeID >= 0 && m.Formed {
-				s.versions[m.NodeID] = m.Version
-				s.deletedEarly[m.NodeID] = m.DeletedEarlyBytes
-			}
-		}
+		s.setMembers((*members)())
 	}
 	s.deletedEarly[s.self] = n.DiskStats().EarlyDroppedBytes
 	status := s.status()
