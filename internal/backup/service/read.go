@@ -3,6 +3,7 @@ package service
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/storage"
@@ -149,6 +150,9 @@ func ReadIntactReplica(leader int32, isr []int32, read func(broker int32) (Respo
 		case resp.Corrupt != "":
 			corrupt = append(corrupt, broker)
 		case !resp.suspect() || first.Corrupt != "":
+			if first.Corrupt == "" && resp.Gap { // the leader may have copied the gap from a compacted replica
+				corrupt = slices.DeleteFunc(corrupt, func(id int32) bool { return id == leader })
+			}
 			resp.CorruptReplicas, resp.BadObject = corrupt, badObject
 			return resp, nil
 		}

@@ -193,3 +193,16 @@ func TestReadIntactReplica_blames_no_replica_for_a_bad_object(t *testing.T) {
 		t.Errorf("got %+v, %v", r, err)
 	}
 }
+
+func TestReadIntactReplica_blames_no_new_replica_for_the_gaps_of_a_compacted_one(t *testing.T) {
+	r, err := ReadIntactReplica(1, []int32{1, 2}, func(broker int32) (Response, error) {
+		resp := Response{Gap: true, CleanerState: CleanerState{Broker: broker}}
+		if broker == 2 {
+			resp.Cleaned = 10
+		}
+		return resp, nil
+	})
+	if err != nil || r.Broker != 2 || len(r.CorruptReplicas) > 0 {
+		t.Errorf("got %+v, %v", r, err)
+	}
+}
