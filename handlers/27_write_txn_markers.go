@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/kbroker/kbroker/cluster/interbroker"
 	"github.com/kbroker/kbroker/internal/coord"
 	"github.com/kbroker/kbroker/internal/txncoord"
 	"github.com/kbroker/kbroker/storage"
@@ -73,6 +74,7 @@ func (h *Handlers) writeMarkers(req *kmsg.WriteTxnMarkersRequest, resp *kmsg.Wri
 				if response.sent() {
 					return
 				}
+				marker.LeaderEpoch = interbroker.MarkerEpoch(&t, k)
 				row := &resp.Markers[i].Topics[j].Partitions[k]
 				h.Markers.WriteMarker(storage.TopicPartition{Topic: t.Topic, Partition: n}, marker,
 					func(err error) { response.done(&row.ErrorCode, h.markerCode(err)) })

@@ -5,6 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/kbroker/kbroker/cluster/interbroker"
 	"github.com/kbroker/kbroker/cluster/replica"
 	"github.com/kbroker/kbroker/internal/coord"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
@@ -51,9 +52,17 @@ func TestWriteTxnMarkers_TXN_23_a_marker_that_arrives_late_ends_no_other_transac
 		transaction(1)
 		row = do[*kmsg.WriteTxnMarkersResponse](first, 1, marker()).Markers[0].Topics[0].Partitions[0]
 		wantCode(t, "the one that comes late", row.ErrorCode, kerr.RequestTimedOut.Code)
+		// If the retry went to another leader in between, this broker has seen no newer connection.
+		send := func(leaderEpoch int32) int16 {
+			r := marker()
+			interbroker.SetMarkerEpochs(&r.Markers[0].Topics[0], []int32{leaderEpoch})
+			return do[*kmsg.WriteTxnMarkersResponse](second, 2, r).Markers[0].Topics[0].Partitions[0].ErrorCode
+		}
+		wantCode(t, "one for another leader epoch", send(p.LeaderEpoch()-1), kerr.FencedLeaderEpoch.Code)
 		if _, _, lastStable := p.Offsets(); lastStable != 2 {
 			t.Errorf("the last stable offset is %d, the open transaction begins at 2", lastStable)
 		}
+		wantCode(t, "one for this leader epoch", send(p.LeaderEpoch()), 0)
 	})
 }
 

@@ -59,7 +59,8 @@ func (s *state) newCoordinators(dial func(ctx context.Context, node int32) (net.
 		EndTransaction: c.groups.EndTransaction,
 		WallMillis:     s.broker.options.Clock.NowMillis,
 	}
-	c.markers = txncoord.NewClusterMarkers(s.broker.cfg.NodeID, c.local, s.leaderOf, s.newPeerClient(interbroker.Config{}))
+	c.markers = txncoord.NewClusterMarkers(s.broker.cfg.NodeID, c.local, s.leadershipOf,
+		s.newPeerClient(interbroker.Config{}))
 	var own txncoord.OwnMarkers
 	// If own is set, the transaction coordinator omits some records from __transaction_state, which saves fsyncs. The
 	// drawback concerns downgrades: kbroker's first release can't reconstruct the omitted records after a crash. So own is
@@ -100,12 +101,18 @@ func (s *state) newPeerClient(cfg interbroker.Config) interbroker.Requester {
 // leaderOf returns the leader of a partition, or -1 if it has none. ok is false if the partition doesn't exist. A
 // partition that exists on this node but not yet in the metadata image is reported as leaderless.
 func (s *state) leaderOf(tp storage.TopicPartition) (node int32, ok bool) {
+	node, _, ok = s.leadershipOf(tp)
+	return node, ok
+}
+
+// leadershipOf is like leaderOf, and returns the leader epoch too.
+func (s *state) leadershipOf(tp storage.TopicPartition) (node, epoch int32, ok bool) {
 	p := s.node.Image().Partition(tp.Topic, tp.Partition)
 	if p == nil {
 		_, err := s.node.Partition(tp.Topic, tp.Partition)
-		return -1, !errors.Is(err, replica.ErrUnknownTopicOrPartition)
+		return -1, -1, !errors.Is(err, replica.ErrUnknownTopicOrPartition)
 	}
-	return p.Leader, true
+	return p.Leader, p.LeaderEpoch, true
 }
 
 // numPartitions returns how many partitions a topic has; 0 if it doesn't exist.

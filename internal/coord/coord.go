@@ -129,6 +129,8 @@ type Marker struct {
 	// Lazy makes the write complete as soon as the marker is appended. The marker is committed together with later
 	// records.
 	Lazy bool
+	// LeaderEpoch, if set, is the partition's leader epoch for which another broker has sent the marker.
+	LeaderEpoch *int32
 }
 
 // Write is an operation's request to append to the log.

@@ -40,6 +40,10 @@ func (l *LocalMarkers) WriteMarker(tp TopicPartition, m coord.Marker, done func(
 		done(err)
 		return
 	}
+	if m.LeaderEpoch != nil && *m.LeaderEpoch != p.LeaderEpoch() { // see MarkerOrder
+		done(replica.ErrFencedLeaderEpoch)
+		return
+	}
 	if m.RaisedEpoch {
 		done = detectNextTxn(done, p, m)
 	}
@@ -57,7 +61,7 @@ func (l *LocalMarkers) WriteMarker(tp TopicPartition, m coord.Marker, done func(
 		return
 	}
 	info, err := p.Append(replica.AppendRequest{Batch: marker, Acks: -1, Origin: storage.OriginCoordinator,
-		BumpedEpoch: m.RaisedEpoch, Lazy: m.Lazy})
+		BumpedEpoch: m.RaisedEpoch, Lazy: m.Lazy, LeaderEpoch: m.LeaderEpoch})
 	if err != nil {
 		done(err)
 		return

@@ -7,8 +7,9 @@ import "sync"
 // was acknowledged and the producer's next transaction has started. In transaction version 1, the late marker would be
 // indistinguishable from the next transaction's marker, and would end that transaction.
 //
-// A request is therefore accepted only if the same broker has not sent a request on a newer connection. The zero value
-// is ready to use. A MarkerOrder is safe for concurrent use.
+// A request is therefore accepted only if the same broker has not sent a request on a newer connection. The retry may
+// also have gone to another leader, so a marker is only valid in the leader epoch that it was sent for
+// (coord.Marker.LeaderEpoch). The zero value is ready to use. A MarkerOrder is safe for concurrent use.
 type MarkerOrder struct {
 	mu      sync.Mutex
 	senders map[string]*markerSender

@@ -48,7 +48,7 @@ func BenchmarkAdmission(b *testing.B) {
 // transactions share a request.
 func BenchmarkClusterMarkers(b *testing.B) {
 	peers := &brokers{}
-	c := NewClusterMarkers(1, nil, func(TopicPartition) (int32, bool) { return 2, true }, peers)
+	c := NewClusterMarkers(1, nil, func(TopicPartition) (int32, int32, bool) { return 2, 0, true }, peers)
 	done := 0
 	count := func(_ TopicPartition, err error) {
 		if err == nil {

@@ -36,13 +36,16 @@ type MarkerWriter interface {
 type ClusterMarkers struct {
 	nodeID int32
 	local  MarkerWriter
-	leader func(tp TopicPartition) (node int32, ok bool)
+	leader LeaderLookup
 	remote interbroker.Queue[queuedMarker]
 }
 
-// NewClusterMarkers returns a ClusterMarkers. local writes into this broker's partitions. leader returns the broker
-// that leads a partition, or -1 if it has no leader; ok is false if the partition doesn't exist.
-func NewClusterMarkers(nodeID int32, local MarkerWriter, leader func(tp TopicPartition) (node int32, ok bool),
+// LeaderLookup returns the broker that leads a partition, or -1 if it has no leader, and the leader epoch. ok is false
+// if the partition doesn't exist.
+type LeaderLookup func(tp TopicPartition) (node, epoch int32, ok bool)
+
+// NewClusterMarkers returns a ClusterMarkers. local writes into this broker's partitions.
+func NewClusterMarkers(nodeID int32, local MarkerWriter, leader LeaderLookup,
 	peers interbroker.Requester) *ClusterMarkers {
 	c := &ClusterMarkers{nodeID: nodeID, local: local, leader: leader}
 	c.remote.Peers, c.remote.MaxWaiting = peers, maxQueuedMarkers
@@ -51,9 +54,10 @@ func NewClusterMarkers(nodeID int32, local MarkerWriter, leader func(tp TopicPar
 }
 
 type queuedMarker struct {
-	tp   TopicPartition
-	m    coord.Marker
-	done func(tp TopicPartition, err error)
+	tp          TopicPartition
+	m           coord.Marker
+	done        func(tp TopicPartition, err error)
+	leaderEpoch int32
 }
 
 // WriteMarkers implements MarkersWriter.
@@ -61,7 +65,7 @@ func (c *ClusterMarkers) WriteMarkers(tps []TopicPartition, m coord.Marker, done
 	local := make([]TopicPartition, 0, len(tps))
 	remote := map[int32][]queuedMarker{}
 	for _, tp := range tps {
-		leader, ok := c.leader(tp)
+		leader, epoch, ok := c.leader(tp)
 		switch {
 		case !ok:
 			done(tp, ErrMarkerNotNeeded)
@@ -73,7 +77,7 @@ func (c *ClusterMarkers) WriteMarkers(tps []TopicPartition, m coord.Marker, done
 			if remote[leader] == nil {
 				remote[leader] = make([]queuedMarker, 0, min(len(tps), 16))
 			}
-			remote[leader] = append(remote[leader], queuedMarker{tp, m, done})
+			remote[leader] = append(remote[leader], queuedMarker{tp, m, done, epoch})
 		}
 	}
 	for _, node := range slices.Sorted(maps.Keys(remote)) {
@@ -139,6 +143,7 @@ func markersRequest(waiting []queuedMarker) (r kmsg.Request, n int) {
 		topic string
 	}
 	markers, topics := map[coord.Marker]int{}, map[topicOf]int{}
+	epochs := map[[2]int][]int32{} // by the indexes of marker and topic
 	for _, x := range waiting[:n] {
 		i, ok := markers[x.m]
 		if !ok {
@@ -162,6 +167,10 @@ func markersRequest(waiting []queuedMarker) (r kmsg.Request, n int) {
 			m.Topics = append(m.Topics, t)
 		}
 		m.Topics[j].Partitions = append(m.Topics[j].Partitions, x.tp.Partition)
+		epochs[[2]int{i, j}] = append(epochs[[2]int{i, j}], x.leaderEpoch)
+	}
+	for at, ofTopic := range epochs {
+		interbroker.SetMarkerEpochs(&req.Markers[at[0]].Topics[at[1]], ofTopic)
 	}
 	return req, n
 }

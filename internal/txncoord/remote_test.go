@@ -106,9 +106,9 @@ func (k *markersKit) WriteMarker(tp TopicPartition, m coord.Marker, done func(er
 
 func newMarkersKit(t *testing.T) *markersKit {
 	k := &markersKit{peers: &brokers{t: t}, leaders: map[TopicPartition]int32{}}
-	k.ClusterMarkers = NewClusterMarkers(1, k, func(tp TopicPartition) (int32, bool) {
+	k.ClusterMarkers = NewClusterMarkers(1, k, func(tp TopicPartition) (int32, int32, bool) {
 		node, ok := k.leaders[tp]
-		return node, ok
+		return node, 10 + tp.Partition, ok
 	}, k.peers)
 	return k
 }
@@ -151,6 +151,9 @@ func TestClusterMarkers_TXN_23_are_batched_per_leader(t *testing.T) {
 	}
 	if got, want := markersText(other), "to 3: 7/3 commit=true v2 from 9: t[2]"; got != want {
 		t.Errorf("got %s, want %s", got, want)
+	}
+	if topic := &first.req.(*kmsg.WriteTxnMarkersRequest).Markers[0].Topics[0]; *interbroker.MarkerEpoch(topic, 1) != 13 {
+		t.Errorf("t-3 has leader epoch %d", *interbroker.MarkerEpoch(topic, 1))
 	}
 	respondToMarkers(first, nil)
 	k.want(t, "t-1: <nil>", "t-3: <nil>")

@@ -65,7 +65,8 @@ func (l *life) coordinate(logger *slog.Logger) {
 		Markers: txncoord.NewClusterMarkers(l.n.id, t.local, l.leaderOf, l.newPeers()),
 	})
 	t.admission = txncoord.NewAdmission(l.n.id, t.Service, func(partition int32) (int32, bool) {
-		return l.leaderOf(storage.TopicPartition{Topic: txncoord.StateTopic, Partition: partition})
+		node, _, ok := l.leaderOf(storage.TopicPartition{Topic: txncoord.StateTopic, Partition: partition})
+		return node, ok
 	}, l.newPeers(), host)
 	t.transactions, t.offsets = l.coordinatorTopic(txncoord.StateTopic), l.coordinatorTopic(groupcoord.OffsetsTopic)
 }
@@ -115,12 +116,12 @@ func (l *life) hosted(tp storage.TopicPartition) (*replica.Partition, error) {
 	return l.replicas[tp].p, nil
 }
 
-func (l *life) leaderOf(tp storage.TopicPartition) (node int32, ok bool) {
+func (l *life) leaderOf(tp storage.TopicPartition) (node, epoch int32, ok bool) {
 	p := l.img.Partition(tp.Topic, tp.Partition)
 	if p == nil {
-		return -1, false
+		return -1, -1, false
 	}
-	return p.Leader, true
+	return p.Leader, p.LeaderEpoch, true
 }
 
 // NextProducerID is part of txncoord.ProducerIDs. The controller allocates blocks of IDs, and never reuses one.

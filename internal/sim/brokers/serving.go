@@ -120,7 +120,8 @@ func (p checkedPartition) ReadAsReplica(r replica.ReplicaRead) (replica.ReadResu
 type countedMarkers struct{ l *life }
 
 func (m countedMarkers) WriteMarker(tp storage.TopicPartition, marker coord.Marker, done func(error)) {
-	m.l.w.Note("node %d: marker for %v: %+v", m.l.n.id, tp, marker)
+	m.l.w.Note("node %d: marker for %v: producer %d epoch %d, commit %v", m.l.n.id, tp, marker.ProducerID, marker.Epoch,
+		marker.Commit)
 	m.l.w.stats.RemoteMarkers++
 	m.l.coordinators.local.WriteMarker(tp, marker, done)
 }
