@@ -64,6 +64,7 @@ func (h *Handlers) writeTxnMarkers(r *wire.Request) {
 // many retried requests would all write the same markers after a long disk stall.
 func (h *Handlers) writeMarkers(req *kmsg.WriteTxnMarkersRequest, resp *kmsg.WriteTxnMarkersResponse,
 	response *markersResponse) {
+	epochs := interbroker.MarkerEpochs(req)
 	for i, m := range req.Markers {
 		marker := coord.Marker{
 			ProducerID: m.ProducerID, Epoch: m.ProducerEpoch, Commit: m.Committed, CoordinatorEpoch: m.CoordinatorEpoch,
@@ -74,7 +75,9 @@ func (h *Handlers) writeMarkers(req *kmsg.WriteTxnMarkersRequest, resp *kmsg.Wri
 				if response.sent() {
 					return
 				}
-				marker.LeaderEpoch = interbroker.MarkerEpoch(&t, k)
+				if marker.LeaderEpoch = nil; len(epochs) > 0 {
+					marker.LeaderEpoch, epochs = &epochs[0], epochs[1:]
+				}
 				row := &resp.Markers[i].Topics[j].Partitions[k]
 				h.Markers.WriteMarker(storage.TopicPartition{Topic: t.Topic, Partition: n}, marker,
 					func(err error) { response.done(&row.ErrorCode, h.markerCode(err)) })

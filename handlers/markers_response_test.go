@@ -55,7 +55,7 @@ func TestWriteTxnMarkers_TXN_23_a_marker_that_arrives_late_ends_no_other_transac
 		// If the retry went to another leader in between, this broker has seen no newer connection.
 		send := func(leaderEpoch int32) int16 {
 			r := marker()
-			interbroker.SetMarkerEpochs(&r.Markers[0].Topics[0], []int32{leaderEpoch})
+			interbroker.SetMarkerEpochs(r, []int32{leaderEpoch})
 			return do[*kmsg.WriteTxnMarkersResponse](second, 2, r).Markers[0].Topics[0].Partitions[0].ErrorCode
 		}
 		wantCode(t, "one for another leader epoch", send(p.LeaderEpoch()-1), kerr.FencedLeaderEpoch.Code)

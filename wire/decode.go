@@ -61,11 +61,11 @@ func newServedAPI(a API) (*servedAPI, error) {
 	if a.Key == apiVersionsKey {
 		s.responseFlexibleFrom = neverFlexible
 	}
-	s.hasBytes = !a.ReusesFrame && hasBytes(reflect.TypeOf(req))
+	s.hasBytes = !a.ReusesFrame && (hasBytes(reflect.TypeOf(req)) || guard.KeepsTags(a.Key))
 	return s, nil
 }
 
-// hasBytes reports whether a type contains byte slices. Unknown tagged fields are ignored, because they are never read.
+// hasBytes reports whether a type contains byte slices, other than in unknown tagged fields.
 func hasBytes(t reflect.Type) bool {
 	switch t.Kind() {
 	case reflect.Pointer:

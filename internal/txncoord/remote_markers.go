@@ -169,9 +169,13 @@ func markersRequest(waiting []queuedMarker) (r kmsg.Request, n int) {
 		m.Topics[j].Partitions = append(m.Topics[j].Partitions, x.tp.Partition)
 		epochs[[2]int{i, j}] = append(epochs[[2]int{i, j}], x.leaderEpoch)
 	}
-	for at, ofTopic := range epochs {
-		interbroker.SetMarkerEpochs(&req.Markers[at[0]].Topics[at[1]], ofTopic)
+	listed := make([]int32, 0, n)
+	for i := range req.Markers {
+		for j := range req.Markers[i].Topics {
+			listed = append(listed, epochs[[2]int{i, j}]...)
+		}
 	}
+	interbroker.SetMarkerEpochs(req, listed)
 	return req, n
 }
 

@@ -152,8 +152,8 @@ func TestClusterMarkers_TXN_23_are_batched_per_leader(t *testing.T) {
 	if got, want := markersText(other), "to 3: 7/3 commit=true v2 from 9: t[2]"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
-	if topic := &first.req.(*kmsg.WriteTxnMarkersRequest).Markers[0].Topics[0]; *interbroker.MarkerEpoch(topic, 1) != 13 {
-		t.Errorf("t-3 has leader epoch %d", *interbroker.MarkerEpoch(topic, 1))
+	if got := interbroker.MarkerEpochs(first.req.(*kmsg.WriteTxnMarkersRequest)); !slices.Equal(got, []int32{11, 13}) {
+		t.Errorf("the leader epochs are %v", got)
 	}
 	respondToMarkers(first, nil)
 	k.want(t, "t-1: <nil>", "t-3: <nil>")

@@ -9,8 +9,8 @@
 //   - a body that would take more memory, once decoded, than Factor times its size plus FreeBytes.
 //
 // The check takes time linear in the size of the body, and keeps no state. It allocates only if the body has unknown
-// tagged fields. The broker never reads such fields, but kmsg would allocate a map for them, so where possible the
-// guard returns a copy of the body that omits them.
+// tagged fields. kmsg would allocate a map for them, so where possible the guard returns a copy of the body that omits
+// them, except for the APIs of KeepsTags.
 //
 // The guard doesn't inspect byte fields (records, group metadata). Code that decodes them must apply its own limits.
 package guard
@@ -93,14 +93,15 @@ type request struct {
 
 // walker is the state of one Check.
 type walker struct {
-	src      []byte
-	at       int
-	version  int16
-	flexible bool
-	nested   int // number of enclosing tagged fields; nothing may be dropped inside one
-	cost     int // bytes of memory that the decoded body takes, so far
-	elements int
-	limit    int // maximum cost
+	src       []byte
+	at        int
+	version   int16
+	flexible  bool
+	keepsTags bool
+	nested    int // number of enclosing tagged fields; nothing may be dropped inside one
+	cost      int // bytes of memory that the decoded body takes, so far
+	elements  int
+	limit     int // maximum cost
 
 	out    []byte // src[:copied] without unknown tagged fields
 	copied int
@@ -112,6 +113,13 @@ type Size struct {
 	Elements int // total number of array elements
 }
 
+// KeepsTags reports whether a handler reads the unknown tagged fields of an API's requests. Only WriteTxnMarkers has
+// one, which brokers send each other.
+func KeepsTags(key int16) bool {
+	const writeTxnMarkers = 27
+	return key == writeTxnMarkers
+}
+
 // Check validates the body of a request, and returns the body to decode: either body itself, or a copy without unknown
 // tagged fields. Trailing bytes are allowed, as in Kafka.
 func Check(key, version int16, body []byte) ([]byte, Size, error) {
@@ -120,7 +128,7 @@ func Check(key, version int16, body []byte) ([]byte, Size, error) {
 	}
 	r := requests[key]
 	w := walker{
-		src: body, version: version, flexible: version >= r.flexibleFrom,
+		src: body, version: version, flexible: version >= r.flexibleFrom, keepsTags: KeepsTags(key),
 		cost: int(r.body.size), limit: FreeBytes + Factor*len(body),
 	}
 	if err := w.object(&r.body); err != nil {
@@ -267,7 +275,7 @@ func (w *walker) tags(o *object) error {
 	if count > maxTags {
 		return errTooMany
 	}
-	unknown, drop := 0, w.nested == 0
+	unknown, drop := 0, w.nested == 0 && !w.keepsTags
 	var known [16][2]int
 	kept := known[:0]
 	for range count {

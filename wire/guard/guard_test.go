@@ -158,8 +158,9 @@ func TestCheck_CONN_11_removes_unknown_tags(t *testing.T) {
 		if err := again.ReadFrom(got); err != nil {
 			t.Fatalf("%s: %v", name(req, version), err)
 		}
-		if tags := reflect.ValueOf(again).Elem().FieldByName("UnknownTags").Interface().(kmsg.Tags); tags.Len() > 0 {
-			t.Errorf("%s: unknown tags are left", name(req, version))
+		tags := reflect.ValueOf(again).Elem().FieldByName("UnknownTags").Interface().(kmsg.Tags)
+		if (tags.Len() > 0) != KeepsTags(req.Key()) {
+			t.Errorf("%s: %d unknown tags are left", name(req, version), tags.Len())
 		}
 		tagEverything(reflect.ValueOf(again).Elem(), false)
 		if plain := again.AppendTo(nil); !bytes.Equal(plain, body) {

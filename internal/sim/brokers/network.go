@@ -19,9 +19,9 @@ import (
 var errNoResponse = errors.New("no answer in time")
 
 // message sends a message from a process to another node. It may be delayed, duplicated or lost.
-func (w *world) message(from *life, to int32, what string, f func(l *life)) {
+func (w *world) message(from *life, to int32, what string, f func(l *life)) (sent bool) {
 	if from.Dead { // the sender died during this event
-		return
+		return false
 	}
 	target := w.nodes[to-1]
 	arrive := func() {
@@ -34,14 +34,15 @@ func (w *world) message(from *life, to int32, what string, f func(l *life)) {
 	switch {
 	case from.n == target:
 		w.After(10, what, arrive)
-		return
+		return true
 	case !w.reachable(from.n.id, to), !w.Healing && w.Chance(w.Loss):
-		return
+		return false
 	}
 	w.After(w.Delay(), what, arrive)
 	if !w.Healing && w.Chance(w.Loss) {
 		w.After(w.Delay()+w.Between(0, events.Second), what+" again", arrive)
 	}
+	return true
 }
 
 // reply delivers a response to the requesting process, if it is still running.
@@ -71,16 +72,20 @@ func (l *life) sendRaft(to int32, message []byte) {
 		return
 	}
 	from := l.n.id
-	if snapshot, ignored := l.w.snapshotFor(to, message); ignored {
+	snapshot, ignored := l.w.snapshotFor(to, message)
+	if ignored {
 		return
 	} else if snapshot {
 		l.w.stats.SnapshotsSent++
 	}
-	l.w.message(l, to, "raft", func(t *life) {
+	sent := l.w.message(l, to, "raft", func(t *life) {
 		t.meet(l)
 		t.member.q.Receive(from, message)
 		t.turn()
 	})
+	if snapshot && !sent { // it is sent again only after a timeout, so the loss stands in a joining node's way
+		l.w.nodes[to-1].waited = 0
+	}
 }
 
 // awaitLatestMetadata calls done once this node has applied everything that is committed now.
