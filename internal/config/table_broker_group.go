@@ -189,7 +189,8 @@ var brokerGroupKeys = []Key{
 		Doc: "Interval between checks for expired committed offsets."},
 	{Scope: Broker, Name: "offsets.retention.minutes", Type: TypeInt, Default: "10080", HasDefault: true,
 		Valid: "[1,...]", Effect: true,
-		Doc: "How long an empty group keeps its committed offsets."},
+		Doc: "How long an unused committed offset is kept, from its commit or from when its " +
+			"classic group became empty."},
 	{Scope: Broker, Name: "offsets.topic.compression.codec", Type: TypeInt, Default: "0", HasDefault: true, Effect: true,
 		Doc: "Codec of the records in __consumer_offsets, by number: 0 none, 1 gzip, 2 snappy, 3 lz4, 4 zstd."},
 	{Scope: Broker, Name: "offsets.topic.num.partitions", Type: TypeInt, Default: "50", HasDefault: true,
