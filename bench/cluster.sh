@@ -120,8 +120,8 @@ if wanted catchup; then
   tee -a "$out" < "$work/caught"
 fi
 if wanted scrub; then
-  # At the command's default rate, 210 MB on each broker take about 6 s to verify, and 5 s to compare.
-  "$work/kperf" produce -brokers "$ours" -replicas 3 -topic scrubbed -batch 100 -records 2000000 >/dev/null
+  # At the command's default rate, 105 MB on each broker take about 6 s to verify, and 5 s to compare.
+  "$work/kperf" produce -brokers "$ours" -replicas 3 -topic scrubbed -batch 100 -records 1000000 >/dev/null
   settle
   for _ in $(seq "$rounds"); do
     measure kbroker "latency, no scrub" latency -brokers "$ours" -replicas 3 -topic lat3 -rate 1000 -seconds 9

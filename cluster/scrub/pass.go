@@ -24,7 +24,7 @@ const (
 	// repairAttempts is how often a pass tries to repair a log. A repair may need another broker's repair to end first.
 	repairAttempts = 3
 	// PassRate is the default rate of a requested pass. A higher one shows in the producers' latency on small machines.
-	PassRate = 32 << 20
+	PassRate = 16 << 20
 	// MinRate is the lowest rate of a requested pass, in bytes per second.
 	MinRate = 64 << 10
 )

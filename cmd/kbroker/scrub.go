@@ -75,7 +75,7 @@ func (p program) clusterScrubCommand() *cobra.Command {
 			return errors.Join(err, scrubVerdict(response))
 		},
 	}
-	cmd.Flags().StringVar(&rate, "rate", "", "Read at most `SIZE` per second on each broker. The default is 32MiB.")
+	cmd.Flags().StringVar(&rate, "rate", "", "Read at most `SIZE` per second on each broker. The default is 16MiB.")
 	cmd.Flags().StringSliceVar(&step.AcceptLoss, "accept-loss", nil, "If no copy has the damaged records of this "+
 		"`TOPIC-PARTITION`, give them up, so that consumers skip them. Repeatable.")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "Print JSON.")
