@@ -113,6 +113,20 @@ func TestBaseOffset_SwappedBatchesAmongGapsAreRepaired(t *testing.T) {
 	}
 }
 
+func TestBaseOffset_ARepeatedBatchDoesNotExplainAShortenedSegment(t *testing.T) {
+	offsets := []int64{0, 1, 6, 7, 8, 12, 15}
+	good, o := gappedLog(t, offsets), gappedLog(t, offsets)
+	testkit.Check(t, o.Close(testNow))
+	name := o.fileName(0, suffixLog)
+	intact := slurp(t, good.mem, name)
+	b := slices.Collect(slices.Chunk(intact, len(intact)/len(offsets)))
+	spit(t, o.mem, name, slices.Concat(b[0], b[0], b[1], b[2], b[3], b[6]))
+
+	o.open(cleanConfig(), replicaOptions(true, 16))
+	testkit.Check(t, o.Repair(repairFrom(good.Log)))
+	wantEqual(t, "batches", headersOf(t, slurp(t, o.mem, name)), headersOf(t, intact))
+}
+
 func TestBaseOffset_ACorruptOneAmongGapsIsFoundAndRepaired(t *testing.T) {
 	offsets := []int64{0, 1, 6, 7, 8, 12, 15}
 	good := gappedLog(t, offsets)

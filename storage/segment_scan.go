@@ -78,13 +78,14 @@ func (s *segment) scan(sc segmentScan) ([]badExtent, error) {
 	sc.offsets.End = min(sc.offsets.End-s.base, MaxRelativeOffset+1) + s.base
 	sc.file = fileWindow{file: h.log, size: min(actual, sc.size), throttle: sc.throttle}
 	defer sc.file.close()
+	explained := len(sc.missing) > 0
 	err = sc.run()
 	if err == nil && !sc.displaced.empty() {
 		// A repair drops those batches, so the gaps that they may belong in aren't compaction's.
 		sc.missing, sc.found, sc.index = append(slices.Clip(sc.missing), sc.displaced), nil, nil
 		err = sc.run()
 	}
-	explained := len(sc.missing) > 0 || slices.ContainsFunc(sc.found, func(e badExtent) bool { return !e.empty() })
+	explained = explained || slices.ContainsFunc(sc.found, func(e badExtent) bool { return !e.empty() })
 	if err == nil && sc.shortened && !explained {
 		// Whole batches were removed from the middle, so no gap in this segment can be trusted.
 		sc.missing, sc.found, sc.index = []OffsetRange{sc.offsets}, nil, nil
