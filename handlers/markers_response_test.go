@@ -63,6 +63,11 @@ func TestWriteTxnMarkers_TXN_23_a_marker_that_arrives_late_ends_no_other_transac
 			t.Errorf("the last stable offset is %d, the open transaction begins at 2", lastStable)
 		}
 		wantCode(t, "one for this leader epoch", send(p.LeaderEpoch()), 0)
+
+		local := b.h.Markers.(*txncoord.LocalMarkers)
+		local.OffsetsTopic, local.EndTransaction = "t", func(_ int32, _ coord.Marker, done func(error)) { done(nil) }
+		wantCode(t, "offsets, for another leader epoch", send(p.LeaderEpoch()-1), kerr.FencedLeaderEpoch.Code)
+		wantCode(t, "offsets, for this leader epoch", send(p.LeaderEpoch()), 0)
 	})
 }
 

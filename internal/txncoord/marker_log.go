@@ -40,14 +40,14 @@ func (l *LocalMarkers) WriteMarker(tp TopicPartition, m coord.Marker, done func(
 		done(err)
 		return
 	}
-	if m.LeaderEpoch != nil && *m.LeaderEpoch != p.LeaderEpoch() { // see MarkerOrder
-		done(replica.ErrFencedLeaderEpoch)
-		return
-	}
 	if m.RaisedEpoch {
 		done = detectNextTxn(done, p, m)
 	}
 	if tp.Topic == l.OffsetsTopic {
+		if m.LeaderEpoch != nil && *m.LeaderEpoch != p.LeaderEpoch() { // the group coordinator appends in its own epoch
+			done(replica.ErrFencedLeaderEpoch)
+			return
+		}
 		l.EndTransaction(tp.Partition, m, done)
 		return
 	}
