@@ -188,6 +188,7 @@ func TestRepair_backs_off_only_while_it_makes_no_progress(t *testing.T) {
 		b.corrupt(t, 1)
 		runPass(t, brokers[:1], Step{ID: "a"})
 		time.Sleep(10 * maxRepairBackoff)
+		synctest.Wait() // the repair loop may wake at the same instant
 		other.down.Store(false)
 		if b.repair(t.Context(), b, b.log) == nil {
 			t.Fatal("no copy has the second segment's batch")
