@@ -16,6 +16,9 @@ import (
 	"github.com/kbroker/kbroker/internal/sim/server"
 )
 
+// snapshotRetry is how long a lost snapshot stands in a joining node's way, until the controller sends it again.
+const snapshotRetry = 10 * events.Second
+
 var errNoResponse = errors.New("no answer in time")
 
 // message sends a message from a process to another node. It may be delayed, duplicated or lost.
@@ -83,8 +86,8 @@ func (l *life) sendRaft(to int32, message []byte) {
 		t.member.q.Receive(from, message)
 		t.turn()
 	})
-	if snapshot && !sent { // it is sent again only after a timeout, so the loss stands in a joining node's way
-		l.w.nodes[to-1].waited = 0
+	if n := l.w.nodes[to-1]; snapshot && !sent {
+		n.waited = max(0, n.waited-snapshotRetry)
 	}
 }
 
