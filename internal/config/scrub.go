@@ -5,6 +5,9 @@ import (
 	"strings"
 )
 
+// StopOnDataLoss is the setting that makes a partition wait for an operator where records may have been lost.
+const StopOnDataLoss = "kbroker.stop.on.data.loss"
+
 const (
 	ownScrubRate = "scrub-rate"
 	// productionScrubRate verifies about 700 GiB a day.

@@ -12,6 +12,11 @@ var brokerHiddenKeys = []Key{
 	{Scope: Broker, Name: "kbroker.num.partitions", Type: TypeInt, Valid: "[1,...]",
 		UpdateMode: ClusterWide, Own: true, DynamicOnly: true, Effect: true,
 		Doc: "Overrides num.partitions without a restart. Set it as a cluster-wide dynamic config."},
+	{Scope: Broker, Name: StopOnDataLoss, Type: TypeBoolean, Default: "false", HasDefault: true,
+		UpdateMode: ClusterWide, Own: true, Effect: true,
+		Doc: "Whether to wait for an operator where Kafka would continue although records may be lost. Consumers then " +
+			"stop at deleted segments, and a partition's only in-sync replica leads after a crash only once its log has " +
+			"been compared with another replica's."},
 	{Scope: Broker, Name: openWithoutACL, Sensitive: true, Hidden: true, Effect: true,
 		Doc: "Whether all operations are allowed on resources that have no ACLs."},
 	{Scope: Broker, Name: "follower.replication.throttled.rate", Type: TypeLong, Default: "9223372036854775807",
