@@ -164,7 +164,7 @@ func (e *fetchEncoder) aborted(row *fetchRow) {
 }
 
 // rowTags encodes a partition's tagged fields. Tag 0 is the diverging epoch, and tag 1 is the current leader (from v16
-// on, as in KIP-951). The last one is kbroker's own, for followers.
+// on, as in KIP-951). The others are kbroker's own, for followers.
 func (e *fetchEncoder) rowTags(row *fetchRow, leader *metadata.PartitionInfo) {
 	tags := 0
 	if row.read.Diverging != nil {
@@ -173,8 +173,11 @@ func (e *fetchEncoder) rowTags(row *fetchRow, leader *metadata.PartitionInfo) {
 	if leader != nil {
 		tags++
 	}
-	removedBelow := row.read.DeletionsRemovedBelow
+	removedBelow, cleanedBelow := row.read.Compaction.DeletionsRemovedBelow, row.read.Compaction.CleanedBelow
 	if removedBelow > 0 {
+		tags++
+	}
+	if cleanedBelow > 0 {
 		tags++
 	}
 	e.uvarint(tags)
@@ -196,6 +199,11 @@ func (e *fetchEncoder) rowTags(row *fetchRow, leader *metadata.PartitionInfo) {
 		e.uvarint(replica.DeletionsRemovedTag)
 		e.uvarint(8)
 		e.int64(removedBelow)
+	}
+	if cleanedBelow > 0 {
+		e.uvarint(replica.CleanedTag)
+		e.uvarint(8)
+		e.int64(cleanedBelow)
 	}
 }
 

@@ -16,7 +16,8 @@ const (
 	// deletionsRemovedBelow: no tombstone or transaction marker at or after this offset has been removed.
 	deletionsRemovedBelow
 	// cleanedBelow limits the first dirty offset, whose checkpoint may be newer than the partition's directory.
-	// Compaction would then remove a tombstone, and keep the record that it deletes.
+	// Compaction would then remove a tombstone, and keep the record that it deletes. It lies beyond the log's end
+	// while a compacted log is being copied.
 	cleanedBelow
 	// txnsCheckedBelow: the manifest's checksums cover all aborted transactions that end below this offset.
 	txnsCheckedBelow
@@ -33,6 +34,19 @@ func (l *Log) DeletionsRemovedBelow() int64 {
 // InheritRemovedDeletions records that the log's batches were copied from a log with the given DeletionsRemovedBelow.
 func (l *Log) InheritRemovedDeletions(below int64) {
 	l.manifest.raise(deletionsRemovedBelow, min(below, l.LogEndOffset()))
+}
+
+// CleanedBelow returns how far the log's records have been compacted, here or in the log that they were copied from. No
+// tombstone or abort marker below this offset applies to any of them, even if the log hasn't reached it yet.
+func (l *Log) CleanedBelow() int64 { return l.manifest.bounds[cleanedBelow].Load() }
+
+// InheritCleaned must be called before batches are appended from a log with the given CleanedBelow.
+func (l *Log) InheritCleaned(below int64) {
+	v := l.view.Load()
+	if v.start == v.leo {
+		l.manifest.raise(cleanedBelow, below)
+	}
+	l.manifest.lower(cleanedBelow, max(below, v.leo))
 }
 
 // raise raises a bound. The next write of the manifest stores it.
@@ -71,10 +85,11 @@ func (m *manifest) inheritBounds(other *manifest) {
 // derives them from the log instead, because the next start will rely on them.
 func (l *Log) loadBounds(v *view) {
 	m := &l.manifest
-	m.truncateBounds(v.leo)
+	m.lower(deletionsRemovedBelow, v.leo)
+	m.lower(txnsCheckedBelow, v.leo)
 	switch {
 	case m.knowsBounds:
-		l.firstDirty.Store(min(l.firstDirty.Load(), m.bounds[cleanedBelow].Load()))
+		l.firstDirty.Store(min(l.firstDirty.Load(), m.bounds[cleanedBelow].Load(), v.leo))
 	case m.replica && v.leo > 0:
 		m.raise(gapsBelow, v.active().base+1)
 		m.raise(cleanedBelow, min(l.firstDirty.Load(), v.leo))

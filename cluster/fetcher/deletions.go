@@ -8,21 +8,21 @@ import (
 	"github.com/kbroker/kbroker/cluster/replica"
 )
 
-// deletionsRemovedBelow returns the leader's replica.ReadResult.DeletionsRemovedBelow, or 0.
-func deletionsRemovedBelow(row *kmsg.FetchResponseTopicPartition) (below int64) {
+// compactionOf decodes the tagged fields that describe the leader's compaction.
+func compactionOf(row *kmsg.FetchResponseTopicPartition) (c replica.Compaction) {
 	row.UnknownTags.Each(func(tag uint32, value []byte) {
-		if tag == replica.DeletionsRemovedTag && len(value) == 8 {
-			below = int64(binary.BigEndian.Uint64(value))
+		switch {
+		case len(value) != 8:
+		case tag == replica.DeletionsRemovedTag:
+			c.DeletionsRemovedBelow = int64(binary.BigEndian.Uint64(value))
+		case tag == replica.CleanedTag:
+			c.CleanedBelow = int64(binary.BigEndian.Uint64(value))
 		}
 	})
-	return below
+	return c
 }
 
-// missesDeletions reports whether the log may have records whose tombstone or marker the leader has removed. It has
-// none if it was empty when this leader had already removed them.
-func (p *followedPartition) missesDeletions(removedBelow int64) bool {
-	if p.at.offset <= p.at.logStart {
-		p.emptyAfterRemoval = removedBelow
-	}
-	return removedBelow > max(p.at.offset, p.emptyAfterRemoval)
+// missesDeletions reports whether the log may have records whose tombstone or marker the leader has removed.
+func (at position) missesDeletions(removedBelow int64) bool {
+	return at.offset > at.logStart && removedBelow > max(at.offset, at.cleanedBelow)
 }

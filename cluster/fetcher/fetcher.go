@@ -97,6 +97,7 @@ func KeyOf(topic metadata.TopicID, partition int32) Key { return Key{topic, part
 type position struct {
 	leaderEpoch      int32
 	offset, logStart int64
+	cleanedBelow     int64
 	lastFetchedEpoch int32 // -1 if the log is empty
 	skipsRemote      bool  // the local log should restart at the end of the remote (tiered) log
 }
@@ -121,8 +122,6 @@ type followedPartition struct {
 	tp        storage.TopicPartition
 	at        position
 	throttled bool
-	// emptyAfterRemoval is the leader's DeletionsRemovedBelow when the log was last seen empty.
-	emptyAfterRemoval int64
 
 	state     followedState
 	inSession bool  // the partition is in the leader's fetch session
@@ -166,7 +165,8 @@ type Work struct {
 	highWatermark, logStart int64
 	diverging               storage.EpochEnd
 	startAt                 int64
-	deletionsRemovedBelow   int64
+	lastStable              int64
+	compaction              replica.Compaction
 	// remoteEnd is set by Prepare if the log restarts at the end of the remote log.
 	remoteEnd *replica.RemoteEnd
 }

@@ -131,10 +131,10 @@ func (f *Fetcher) handlePartitionResponse(now, serial int64, p *followedPartitio
 		w.diverging = storage.EpochEnd{Epoch: row.DivergingEpoch.Epoch, EndOffset: row.DivergingEpoch.EndOffset}
 	case p.at.skipsRemote:
 		w.kind, w.startAt = fetchedSkipRemote, p.at.offset
-	case p.missesDeletions(deletionsRemovedBelow(row)):
+	case p.at.missesDeletions(compactionOf(row).DeletionsRemovedBelow):
 		w.kind = fetchedOutdated
 	default:
-		w.records, w.deletionsRemovedBelow = row.RecordBatches, deletionsRemovedBelow(row)
+		w.records, w.lastStable, w.compaction = row.RecordBatches, row.LastStableOffset, compactionOf(row)
 		if p.throttled {
 			f.cfg.Quota.Take(now, int64(len(w.records)))
 		}

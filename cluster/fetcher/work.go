@@ -90,11 +90,8 @@ func (w *Work) Apply(p *replica.Partition) error {
 		return p.DiscardOutdated(w.leaderEpoch, w.logStart)
 	case fetchedRecords:
 	}
-	err := p.Replicated(w.leaderEpoch, w.records, w.highWatermark, w.logStart)
-	if err != nil || w.deletionsRemovedBelow == 0 {
-		return err
-	}
-	return p.InheritRemovedDeletions(w.leaderEpoch, w.deletionsRemovedBelow)
+	return p.ApplyFetched(w.leaderEpoch, replica.Fetched{Records: w.records, HighWatermark: w.highWatermark,
+		LastStable: w.lastStable, LogStart: w.logStart, Compaction: w.compaction})
 }
 
 // Truncates reports whether the work removes records. Removing records requires fsyncs, so the caller should run such
@@ -128,5 +125,5 @@ func (f *Fetcher) Report(now int64, w *Work, at replica.FollowerPosition, follow
 
 func positionOf(at replica.FollowerPosition) position {
 	return position{leaderEpoch: at.LeaderEpoch, offset: at.Offset, logStart: at.LogStart,
-		lastFetchedEpoch: at.LastFetchedEpoch, skipsRemote: at.SkipsRemote}
+		lastFetchedEpoch: at.LastFetchedEpoch, skipsRemote: at.SkipsRemote, cleanedBelow: at.CleanedBelow}
 }

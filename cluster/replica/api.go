@@ -90,8 +90,8 @@ type ReadResult struct {
 	// EndSegment is the base offset of the segment in which the readable records end. A fetch that is waiting for records
 	// repeats its read when this value changes.
 	EndSegment int64
-	// DeletionsRemovedBelow is set for a follower that fetches below it: see storage.Log.DeletionsRemovedBelow.
-	DeletionsRemovedBelow int64
+	// Compaction is set only for followers.
+	Compaction Compaction
 }
 
 // Watcher is notified when a partition may have new data for a reader. Wake is called without any partition lock held.

@@ -93,6 +93,7 @@ type Partition struct {
 	abandoned atomic.Pointer[metadata.AbandonedEpochs]
 	// scrubbedIn is the partition epoch in which the log was last verified for a reassignment.
 	scrubbedIn atomic.Pointer[int32]
+	markers    markerCheck
 	tier       tierState
 }
 

@@ -1,14 +1,54 @@
 package replica
 
-import "github.com/kbroker/kbroker/storage"
+import (
+	"sync/atomic"
 
-// Tombstones and markers are removed only while all replicas are in sync (KeepsDeletions). A follower that ends before
-// one that was removed has therefore lost records since, as an older copy of its disk has, or it was still copying
-// the log from another leader. Either way it has records whose deletion it can't fetch any more.
+	"github.com/kbroker/kbroker/storage"
+)
 
-// DeletionsRemovedTag is the tagged field for ReadResult.DeletionsRemovedBelow, an int64, in a partition of a Fetch
-// response. Only followers receive it, and Kafka's own tags are far lower.
-const DeletionsRemovedTag = 10_000
+// A follower that ends before a tombstone or marker that its leader has removed may have records whose deletion it
+// can't fetch any more. It then copies the log again. That isn't necessary if its records were already compacted that
+// far when it fetched them, so an interrupted copy resumes, from any leader.
+
+// The tagged fields for Compaction, each an int64, in a partition of a Fetch response. Only followers receive them, and
+// Kafka's own tags are far lower.
+const (
+	DeletionsRemovedTag = 10_000
+	CleanedTag          = 10_001
+)
+
+// Compaction tells a follower how far the leader's log is compacted: see the methods of storage.Log with these names.
+// An offset is 0 if the follower has passed it.
+type Compaction struct {
+	DeletionsRemovedBelow, CleanedBelow int64
+}
+
+// markerCheck finds the one deletion that a resumed copy can miss: the marker of a committed transaction whose records
+// the leader has compacted since they were copied. The transaction would stay open forever.
+type markerCheck struct {
+	// due is set from a fetch below removed deletions until the follower has caught up.
+	due atomic.Bool
+	// notBefore is the first leader epoch in which the check may fail again, so that no log is copied endlessly.
+	notBefore atomic.Int32
+}
+
+// missesMarker is called after each fetch response has been applied. It reports whether the log has caught up, and
+// has an open transaction that has ended on the leader. The follower's next fetch would make it join the ISR.
+func (c *markerCheck) missesMarker(l *storage.Log, leaderEpoch int32, f Fetched) bool {
+	if f.DeletionsRemovedBelow > 0 {
+		c.due.Store(true)
+	}
+	caughtUp := len(f.Records) > 0 && l.LogEndOffset() >= f.HighWatermark
+	if !caughtUp || !c.due.Swap(false) || leaderEpoch < c.notBefore.Load() {
+		return false
+	}
+	first, open := l.FirstUnstableOffset()
+	if !open || first >= min(f.LastStable, l.DeletionsRemovedBelow()) {
+		return false
+	}
+	c.notBefore.Store(leaderEpoch + 1)
+	return true
+}
 
 // DiscardOutdated drops a log that ends below the leader's DeletionsRemovedBelow, and restarts it at the leader's log
 // start offset. A copy is kept. Errors are those of Replicated.
@@ -22,13 +62,4 @@ func (p *Partition) DiscardOutdated(leaderEpoch int32, leaderStart int64) error 
 		p.host.KeepTruncated(l, l.LogStartOffset())
 	}
 	return p.resetAsFollower(leaderEpoch, leaderStart)
-}
-
-// InheritRemovedDeletions must be called after Replicated if the leader has sent its DeletionsRemovedBelow, so that
-// this replica can do the same once it leads.
-func (p *Partition) InheritRemovedDeletions(leaderEpoch int32, below int64) error {
-	return p.asFollower(leaderEpoch, func(l *storage.Log) error {
-		l.InheritRemovedDeletions(below)
-		return nil
-	})
 }

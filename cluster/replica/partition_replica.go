@@ -53,6 +53,10 @@ func (p *Partition) ReadAsReplica(r ReplicaRead) (ReadResult, error) {
 	if err != nil || result.Diverging != nil || r.Offset >= result.EndSegment {
 		return result, err
 	}
+	// This comes before the read, because compaction raises the bound after it has removed records.
+	if below := min(l.CleanedBelow(), result.EndSegment); r.Offset < below {
+		result.Compaction.CleanedBelow = below
+	}
 	p.reads.Begin(p.host.NowMillis)
 	if r.Again {
 		verifyRefetched(l, r)
@@ -64,7 +68,7 @@ func (p *Partition) ReadAsReplica(r ReplicaRead) (ReadResult, error) {
 	}
 	// This comes after the read, because compaction raises the bound before it removes anything.
 	if below := min(l.DeletionsRemovedBelow(), result.HighWatermark); r.Offset < below {
-		result.DeletionsRemovedBelow = below
+		result.Compaction.DeletionsRemovedBelow = below
 	}
 	return result, nil
 }
@@ -189,6 +193,8 @@ type FollowerPosition struct {
 	Offset, LogStart int64
 	// LastFetchedEpoch is the leader epoch of the last record, or -1 if there is none.
 	LastFetchedEpoch int32
+	// CleanedBelow is storage.Log.CleanedBelow.
+	CleanedBelow int64
 	// InSync is set if this replica is in the ISR.
 	InSync bool
 	// Unsynced is set if SyncFollower must be called before the next fetch, because a fetch acknowledges the log's records
@@ -213,6 +219,7 @@ func (p *Partition) Following() (f FollowerPosition, ok bool) {
 	}
 	f = FollowerPosition{Leader: s.info.Leader, LeaderEpoch: s.info.LeaderEpoch, LogStart: l.LogStartOffset(),
 		Offset: l.LogEndOffset(), InSync: slices.Contains(s.info.ISR, p.host.NodeID), Unsynced: p.unsynced()}
+	f.CleanedBelow = l.CleanedBelow()
 	f.SkipsRemote = p.skipsRemote(l, s)
 	f.LastFetchedEpoch = l.LatestEpoch()
 	if f.Offset > f.LogStart {
@@ -247,20 +254,33 @@ func (p *Partition) asFollower(leaderEpoch int32, fn func(l *storage.Log) error)
 	return nil
 }
 
-// Replicated appends the records of a fetch response, and adopts the leader's high watermark and log start offset. The
-// records parameter holds zero or more whole batches with their offsets and epochs; an incomplete last batch is
-// ignored, and so are batches that an earlier call in the same epoch appended. ErrFencedLeaderEpoch means that this
-// node is not a follower in leaderEpoch, and nothing was changed. Other errors are those of an append.
+// Fetched is a partition's part of a leader's fetch response.
+type Fetched struct {
+	// Records holds zero or more whole batches with their offsets and epochs. An incomplete last batch is ignored, and so
+	// are batches that were already appended in the same epoch.
+	Records                             []byte
+	HighWatermark, LastStable, LogStart int64
+	Compaction
+}
+
+// Replicated is ApplyFetched for a log that isn't compacted.
 func (p *Partition) Replicated(leaderEpoch int32, records []byte, highWatermark, logStart int64) error {
+	return p.ApplyFetched(leaderEpoch, Fetched{Records: records, HighWatermark: highWatermark, LogStart: logStart})
+}
+
+// ApplyFetched appends the records of a fetch response, and adopts the leader's high watermark and log start offset.
+// ErrFencedLeaderEpoch means that this node is not a follower in leaderEpoch, and nothing was changed. Other errors are
+// those of an append.
+func (p *Partition) ApplyFetched(leaderEpoch int32, f Fetched) error {
 	var w wakeups
 	err := p.asFollower(leaderEpoch, func(l *storage.Log) error {
-		records, err := withoutAppended(records, l)
+		records, err := withoutAppended(f.Records, l)
 		if err != nil {
 			return err
 		}
 		if len(records) > 0 {
 			// This comes first, because a full disk may have no space for the records otherwise.
-			if err := p.followLogStart(l, logStart, &w); err != nil {
+			if err := p.followLogStart(l, f.LogStart, &w); err != nil {
 				return err
 			}
 			if err := p.host.admit(storage.OriginCoordinator, len(records)); err != nil {
@@ -269,17 +289,22 @@ func (p *Partition) Replicated(leaderEpoch int32, records []byte, highWatermark,
 			if err := p.resetToBatchStart(l, records, &w); err != nil {
 				return err
 			}
+			l.InheritCleaned(max(f.CleanedBelow, f.DeletionsRemovedBelow)) // older leaders send only the second
 			if _, err := l.AppendAsFollower(p.host.wallMillis(), records); err != nil {
 				return err
 			}
+			l.InheritRemovedDeletions(f.DeletionsRemovedBelow)
 			p.flushLater()
 		}
 		if p.conflict.Load() != nil { // this leader has all records of this log
 			p.conflict.Store(nil)
 		}
-		return p.updateFromLeader(l, highWatermark, logStart, &w)
+		return p.updateFromLeader(l, f.HighWatermark, f.LogStart, &w)
 	})
 	p.wake(&w)
+	if err == nil && p.markers.missesMarker(p.OpenedLog(), leaderEpoch, f) {
+		return p.resetAsFollower(leaderEpoch, f.LogStart)
+	}
 	return err
 }
 

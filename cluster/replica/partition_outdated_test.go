@@ -1,0 +1,38 @@
+package replica_test
+
+import (
+	"testing"
+
+	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
+	"github.com/kbroker/kbroker/storage/batch"
+)
+
+func TestACopyIsAsCompactedAsTheLeastCompactedOfItsLeaders(t *testing.T) {
+	n := newNode(t).create(2, 1, 2)
+	for offset, c := range []struct{ leaders, own int64 }{{50, 50}, {70, 50}, {40, 40}, {0, 3}} {
+		n.elect(2)
+		testkit.Check(t, n.p.ApplyFetched(n.info.LeaderEpoch, replica.Fetched{Records: stored(int64(offset), 0),
+			HighWatermark: 99, Compaction: replica.Compaction{CleanedBelow: c.leaders}}))
+		at, _ := n.p.Following()
+		want(t, "cleaned below", at.CleanedBelow, c.own)
+	}
+}
+
+func TestACopyThatHasMissedAMarkerStartsAgainOnce(t *testing.T) {
+	n := newNode(t).create(2, 1, 2)
+	copyLog := func(lastStable int64) {
+		b := batch.NewBuilder().SetProducer(7, 0, 0).SetTransactional()
+		for _, records := range [][]byte{storedBatch(b.Append(1, []byte("k"), nil).Build(), 0, 0), stored(5, 0)} {
+			testkit.Check(t, n.p.ApplyFetched(0, replica.Fetched{Records: records, HighWatermark: 6, LastStable: lastStable,
+				Compaction: replica.Compaction{DeletionsRemovedBelow: 3}}))
+		}
+	}
+	copyLog(0) // the transaction is open on the leader too
+	n.wantOffsets(0, 6, 6)
+	testkit.Check(t, n.p.StartAt(0, 0))
+	copyLog(6)
+	n.wantOffsets(0, 0, 0)
+	copyLog(6)
+	n.wantOffsets(0, 6, 6)
+}
