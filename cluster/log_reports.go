@@ -51,6 +51,9 @@ func (n *Node) setUpLogReports(incarnation metadata.TopicID) {
 	n.host.UncleanEpoch = func(topic metadata.TopicID, partition int32) int32 {
 		return n.applying.Load().UncleanEpoch(topic, partition)
 	}
+	n.host.UncomparedEpochs = func(topic metadata.TopicID, partition int32) metadata.UncomparedEpochs {
+		return n.applying.Load().UncomparedEpochs(topic, partition)
+	}
 	n.Subscribe(n.trackReports)
 }
 

@@ -34,11 +34,14 @@ type elections struct {
 	// and leaves counts as not live. Either may be noBroker.
 	joins, leaves int32
 
-	topic   *TopicInfo // the topic for which minISR and unclean were loaded
-	minISR  int
-	unclean bool
+	topic      *TopicInfo // the topic for which the next three configs were loaded
+	minISR     int
+	unclean    bool
+	stopOnLoss bool
 	// partition is the partition that is being resolved.
 	partition changedPartition
+	// uncompared is that of the partition's election, if it had one.
+	uncompared UncomparedEpochs
 	// objectsChecked is set by CompleteTieredReassignment.
 	objectsChecked bool
 }
@@ -77,6 +80,7 @@ func (e *elections) loadTopicConfig(t *TopicInfo) {
 	}
 	l := e.img.Layers(e.env.Static, e.env.NodeID, t.Name)
 	e.topic, e.minISR, e.unclean = t, MinInSyncReplicasOf(l), l.Bool(config.Topic, uncleanElection)
+	e.stopOnLoss = l.Bool(config.Broker, config.StopOnDataLoss)
 }
 
 // active reports whether a broker may lead and be in the ISR.
@@ -224,7 +228,7 @@ func (e *elections) elect(old, next *PartitionInfo, kind electionKind) {
 	if chosen.leader == noBroker {
 		chosen = e.chooseWithoutISR(old, next, kind)
 	}
-	next.Leader = chosen.leader
+	next.Leader, e.uncompared = chosen.leader, chosen.uncompared
 	if chosen.leader == old.Leader {
 		return
 	}
@@ -337,9 +341,17 @@ func (e *elections) change(records []Record, t *TopicInfo, partition int32, kind
 	next := *t.Partitions[partition]
 	edit(&next)
 	if settled, changed := e.resolve(t, partition, next, kind, lost); changed {
-		return append(records, PartitionRecord{TopicID: t.ID, Partition: partition, PartitionInfo: settled})
+		return e.appendResolved(records, settled)
 	}
 	return records
+}
+
+// appendResolved appends the records for the state that resolve has just returned.
+func (e *elections) appendResolved(records []Record, settled PartitionInfo) []Record {
+	if e.uncompared != (UncomparedEpochs{}) {
+		records = append(records, e.img.uncomparedRecord(e.partition, e.uncompared))
+	}
+	return append(records, PartitionRecord{e.partition.id, e.partition.partition, settled})
 }
 
 // leave returns the records that remove a broker from all ISRs and end its leadership of all partitions.
@@ -385,7 +397,7 @@ func electionsAfter(img *Image, env Env, records []Record) []Record {
 	for _, r := range records {
 		switch r := r.(type) {
 		case ConfigRecord:
-			if r.Key == uncleanElection || r.Key == MinInsyncReplicas {
+			if r.Key == uncleanElection || r.Key == MinInsyncReplicas || r.Key == config.StopOnDataLoss {
 				matters, everywhere = true, everywhere || r.Resource.Type == ResourceBroker
 				topics[r.Resource.Name] = true
 			}

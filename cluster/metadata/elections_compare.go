@@ -14,6 +14,8 @@ import (
 //   - two candidates.
 //
 // If all replicas are compared, there is no better copy to wait for. In each case, the most complete log leads.
+//
+// An only candidate doesn't wait for brokers that are down, unless it is damaged or kbroker.stop.on.data.loss is set.
 
 // comparedLog is the log of one replica in a comparison.
 type comparedLog struct {
@@ -83,6 +85,12 @@ func (c comparison) needsThirdLog(best comparedLog) bool {
 		slices.ContainsFunc(c.logs, loses) && !slices.ContainsFunc(c.logs, confirms)
 }
 
+// hasOnlyCandidateIntact reports whether just one replica had all committed records, and it knows of no damage.
+func (c comparison) hasOnlyCandidateIntact(p *PartitionInfo) bool {
+	return len(p.ISR)+len(unionIDs(p.ELR, p.LastKnownELR)) == 1 &&
+		slices.ContainsFunc(c.logs, func(l comparedLog) bool { return l.candidate && !l.Damaged })
+}
+
 func (c comparison) readableCandidates() (n int) {
 	for _, l := range c.logs {
 		if l.candidate {
@@ -142,12 +150,14 @@ func (e *elections) mostComplete(logs []comparedLog) comparedLog {
 	return slices.MaxFunc(intact, better)
 }
 
-// withoutSuperseded returns the logs without those whose last epoch a leader has reported as abandoned.
+// withoutSuperseded returns the logs without those whose last epoch a leader has reported as abandoned, or has
+// written over after an election without them.
 func (e *elections) withoutSuperseded(logs []comparedLog) []comparedLog {
 	abandoned := e.img.abandonedEpochs(e.partition)
+	uncompared := e.img.UncomparedEpochs(e.partition.id, e.partition.partition)
 	return slices.DeleteFunc(slices.Clone(logs), func(old comparedLog) bool {
 		return slices.ContainsFunc(logs, func(l comparedLog) bool {
-			return abandoned.supersedes(l.LogPosition, old.LogPosition)
+			return abandoned.supersedes(l.LogPosition, old.LogPosition) || uncompared.overrules(l, old)
 		})
 	})
 }
@@ -255,6 +265,8 @@ type choice struct {
 	unclean bool
 	// inSync are the other replicas that are known to have the same records as the leader.
 	inSync []int32
+	// uncompared is set if the leader's log couldn't be compared with enough others.
+	uncompared UncomparedEpochs
 }
 
 // chooseWithoutISR chooses the leader of a partition of which no live replica is in the ISR or the ELR.
@@ -271,6 +283,11 @@ func (e *elections) chooseWithoutISR(old, next *PartitionInfo, kind electionKind
 	}
 	if c.conclusive() && !c.needsThirdLog(e.mostComplete(c.logs)) {
 		return e.chooseMostComplete(c)
+	}
+	if !e.stopOnLoss && !c.awaited && c.hasOnlyCandidateIntact(next) {
+		chosen := e.chooseMostComplete(c)
+		chosen.uncompared = UncomparedEpochs{From: e.mostComplete(c.logs).LastEpoch, Before: old.LeaderEpoch + 1}
+		return chosen
 	}
 	if kind != electUnclean && (kind != electAny || !e.unclean || c.awaited) {
 		return choice{leader: noBroker}

@@ -3,6 +3,7 @@ package metadata
 import (
 	"testing"
 
+	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage"
 )
@@ -244,11 +245,61 @@ func TestComparison_waitsForALogThatAFullDiskKeepsClosed(t *testing.T) {
 	}
 }
 
-func TestComparison_theOnlyISRMemberIsComparedWithAllReplicas(t *testing.T) {
+func (s *stage) stopOnLoss(value string) Operation {
+	return s.set(ConfigResource{Type: ResourceBroker}, config.StopOnDataLoss, value)
+}
+
+func TestTheOnlyInSyncReplica(t *testing.T) {
+	const waiting, leading = "1,2,3 e5 known 1", "1,2,3 isr 1 leader 1 e6"
+	crashed := func(t *testing.T, elrLevel int16) *stage {
+		s := newReportingStage(t, "1,2,3 isr 1,2,3 leader 1 e4", MinInsyncReplicas, "1")
+		s.img, _ = mustApply(t, s.img, FeatureRecord{FeatureEligibleLeaderReplicas, elrLevel})
+		s.apply(s.fence(2), s.fence(3))
+		s.restart(1)
+		return s
+	}
+	t.Run("leads again without the others", func(t *testing.T) {
+		for elrLevel := range int16(2) {
+			s := crashed(t, elrLevel)
+			s.must(s.reports(1, logOf(4, 9)), leading)
+			s.restart(1)
+			s.must(s.reports(1, logOf(6, 12)), "1,2,3 isr 1 leader 1 e8")
+			if got := s.img.UncomparedEpochs(testID(1), 0); got != (UncomparedEpochs{From: 4, Before: 8}) {
+				t.Errorf("the uncompared epochs are %+v", got)
+			}
+		}
+	})
+	t.Run("waits if it is damaged", func(t *testing.T) {
+		s := crashed(t, 1)
+		s.must(s.reports(1, logOf(4, 9).with(damaged)), waiting)
+	})
+	t.Run("waits while the setting says so", func(t *testing.T) {
+		s := crashed(t, 1)
+		s.apply(s.stopOnLoss("true"))
+		s.must(s.reports(1, logOf(4, 9)), waiting)
+		s.must(s.stopOnLoss("false"), leading)
+	})
+	t.Run("after a rollback, yields only if it has accepted no records", func(t *testing.T) {
+		for log, want := range map[LogReport]string{
+			logOf(4, 3): "1,2,3 isr 2 leader 2 e8",
+			logOf(6, 5).with(epochFrom(3)).with(committed): "1,2,3 isr 1 leader 1 e8 recovering",
+		} {
+			s := crashed(t, 1)
+			s.must(s.reports(1, logOf(4, 3)), leading)
+			s.restart(2, 3)
+			s.apply(s.reports(2, LogReport{Conflict: true}))
+			returned := logOf(4, 9).with(committed).with(conflicted)
+			s.apply(s.reports(1, log), s.reports(2, returned), s.reports(3, returned))
+			s.is("the dispute", want)
+		}
+	})
+}
+
+func TestComparison_theOnlyISRMemberIsComparedWithAllReplicasOnRequest(t *testing.T) {
 	for _, level := range []int16{0, 1} {
 		s := newReportingStage(t, "1,2,3 isr 3 leader 3 e4", MinInsyncReplicas, "1")
 		s.img, _ = mustApply(t, s.img, FeatureRecord{FeatureEligibleLeaderReplicas, level})
-		s.apply(s.fence(2))
+		s.apply(s.stopOnLoss("true"), s.fence(2))
 		s.restart(3)
 		s.apply(s.reports(1, logOf(3, 5)))
 		s.must(s.reports(3, logOf(-1, 0)), "1,2,3 e5 known 3")
@@ -408,7 +459,7 @@ func TestAnOnlyReplicaLeadsWhenItsDiskReturnsDuringAReassignment(t *testing.T) {
 
 func TestAnOnlyInSyncReplicaIsComparedWithThoseThatAreBeingAdded(t *testing.T) {
 	s := newReportingStage(t, "1,2,3 isr 1 leader 1 e4 adding 2,3")
-	s.apply(s.fence(2))
+	s.apply(s.stopOnLoss("true"), s.fence(2))
 	s.restart(1)
 	s.apply(s.reports(3, logOf(4, 2)))
 	s.must(s.reports(1, logOf(4, 3)), "1,2,3 e5 known 1 adding 2,3")

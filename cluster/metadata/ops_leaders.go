@@ -58,7 +58,7 @@ func (op ElectLeaders) Decide(img *Image, env Env) (Decision, error) {
 		next, r := e.electLeader(topic, partition, op.Type)
 		if r == nil {
 			elected[changedPartition{topic.ID, partition}] = true
-			d.Records = append(d.Records, PartitionRecord{TopicID: topic.ID, Partition: partition, PartitionInfo: next})
+			d.Records = e.appendResolved(d.Records, next)
 		}
 		return r
 	}
@@ -138,7 +138,7 @@ func (op BalanceLeaders) Decide(img *Image, env Env) (Decision, error) {
 		}
 		next, changed := e.resolve(t, n, *p, how, noLosses())
 		if changed && next.Leader != p.Leader && next.Leader != noBroker {
-			d.Records = append(d.Records, PartitionRecord{TopicID: t.ID, Partition: n, PartitionInfo: next})
+			d.Records = e.appendResolved(d.Records, next)
 			balance.Elected++
 		}
 	}

@@ -62,6 +62,8 @@ type Host struct {
 	// UncleanEpoch is metadata.Image.UncleanEpoch of the image that is being applied. If it is nil, followers truncate
 	// whatever their leaders don't have.
 	UncleanEpoch func(topic metadata.TopicID, partition int32) int32
+	// UncomparedEpochs, if set, is metadata.Image.UncomparedEpochs of the same image.
+	UncomparedEpochs func(topic metadata.TopicID, partition int32) metadata.UncomparedEpochs
 	// OnConflict, if set, is called when a follower has refused to truncate committed records. No lock is held.
 	OnConflict func()
 	// OnAbandonedEpochs, if set, is called when a leader has metadata.AbandonedEpochs to report. No lock is held.

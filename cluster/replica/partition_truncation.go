@@ -179,7 +179,14 @@ func (p *Partition) PrepareTruncation(leaderEpoch int32, end int64) error {
 // mayCutCommitted reports whether a truncation may remove committed records although the high watermark doesn't show
 // it. A copy of them is kept.
 func (p *Partition) mayCutCommitted(l *storage.Log, end int64) bool {
-	return p.cutByUncleanElection(l, end) || p.cutsFoundRecords(l, end)
+	return p.cutByUncleanElection(l, end) || p.cutsFoundRecords(l, end) || p.cutsUncompared(l, end)
+}
+
+// cutsUncompared reports whether a truncation removes records that a leader may have lost before it was elected alone.
+func (p *Partition) cutsUncompared(l *storage.Log, end int64) bool {
+	first := max(end, l.LogStartOffset())
+	return first < l.LogEndOffset() && p.host.UncomparedEpochs != nil &&
+		p.host.UncomparedEpochs(p.topicID, p.tp.Partition).Contains(l.EpochOf(first))
 }
 
 // cutByUncleanElection reports whether a truncation removes records from before an unclean election. They may be

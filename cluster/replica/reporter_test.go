@@ -91,6 +91,21 @@ func TestAFollowerKeepsWhatAnUncleanElectionCutsAboveItsHighWatermark(t *testing
 	want(t, "the offsets that were kept", kept, []int64{3, 4})
 }
 
+func TestAFollowerKeepsWhatAnUncomparedLeaderMayHaveLost(t *testing.T) {
+	for leadersLastEpoch, keeps := range map[int32]bool{1: true, 2: false} {
+		n, kept := newFollower(t), false
+		n.host.UncleanEpoch = func(metadata.TopicID, int32) int32 { return -1 }
+		n.host.UncomparedEpochs = func(metadata.TopicID, int32) metadata.UncomparedEpochs {
+			return metadata.UncomparedEpochs{From: leadersLastEpoch, Before: 3}
+		}
+		n.host.KeepTruncated = func(*storage.Log, int64) { kept = true }
+		n.elect(2)
+		n.elect(2)
+		testkit.Check(t, n.p.Diverged(3, storage.EpochEnd{Epoch: 1, EndOffset: 3}))
+		want(t, "a copy is kept", kept, keeps)
+	}
+}
+
 func TestAFollowerKeepsWhatItFoundAtStartupUnlessACrashExplainsIt(t *testing.T) {
 	for name, c := range map[string]struct {
 		crashed bool
