@@ -17,7 +17,6 @@ import (
 //
 // Hosts are quoted as in Go; names and principals extend to the end of the string and may contain spaces. A broker
 // ignores entries with unknown keywords, since they refer to features that it doesn't support.
-const resourceACL int8 = -2
 
 // Kafka's codes for the ACL resource types, pattern types and permission types that this package uses.
 const (
@@ -82,8 +81,7 @@ func aclNumber(names []string, name string) (int8, bool) {
 
 // resource returns the config resource under which the pattern's entries are stored.
 func (p ACLPattern) resource() ConfigResource {
-	return ConfigResource{Type: resourceACL,
-		Name: aclName(aclResources, p.ResourceType) + " " + aclName(aclPatterns, p.PatternType) + " " + p.Name}
+	return resourceACL.named(aclName(aclResources, p.ResourceType) + " " + aclName(aclPatterns, p.PatternType) + " " + p.Name)
 }
 
 func parseACLPattern(s string) (p ACLPattern, ok bool) {
@@ -118,7 +116,7 @@ func parseACLEntry(s string) (e ACLEntry, ok bool) {
 
 // ACLPatternOf returns the ACL pattern for a resource in Delta.Configs. ok is false if the resource doesn't store ACLs.
 func ACLPatternOf(r ConfigResource) (p ACLPattern, ok bool) {
-	if r.Type != resourceACL {
+	if !r.is(resourceACL) {
 		return p, false
 	}
 	return parseACLPattern(r.Name)

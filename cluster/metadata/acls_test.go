@@ -79,8 +79,8 @@ func TestACLs_with_words_of_later_versions_are_passed_over(t *testing.T) {
 	key := "ALLOW TELEPORT \"*\" User:a"
 	img, _ := mustApply(t, withACLs(t, reader("orders")),
 		ConfigRecord{reader("orders").resource(), key, new("")},
-		ConfigRecord{ConfigResource{resourceACL, "PLANET LITERAL mars"}, key, new("")},
-		ConfigRecord{ConfigResource{resourceACL, ""}, "", new("")})
+		ConfigRecord{resourceACL.named("PLANET LITERAL mars"), key, new("")},
+		ConfigRecord{resourceACL.named(""), "", new("")})
 	if got := slices.Collect(img.ACLs(ACLFilter{anyType, aclPatternAny, nil, nil, nil, anyOp, aclAny})); len(got) != 1 ||
 		got[0] != reader("orders") {
 		t.Error(got)

@@ -9,8 +9,7 @@ import "github.com/twmb/franz-go/pkg/kerr"
 //	key          its private key, which the brokers have encrypted with the cluster's key
 //	restored     set by a restore; cleared by the next ShareAuthority operation
 const (
-	resourceCA    int8 = -8
-	caRestoredKey      = "restored"
+	caRestoredKey = "restored"
 )
 
 // maxCABytes is the maximum size of the CA certificate, and of its key.
@@ -18,14 +17,14 @@ const maxCABytes = 32767
 
 // Authority returns the certificate and encrypted key of the cluster's CA. Both are empty if it has none.
 func (i *Image) Authority() (certificate, sealedKey string) {
-	settings := i.Configs(ConfigResource{Type: resourceCA})
+	settings := i.Configs(resourceCA.single())
 	return settings["certificate"], settings["key"]
 }
 
 // AuthorityRestored reports whether the CA comes from a backup and no broker has used it yet. If the restored cluster
 // has a different cluster key than the original, it can't decrypt the CA's private key.
 func (i *Image) AuthorityRestored() bool {
-	return i.Configs(ConfigResource{Type: resourceCA})[caRestoredKey] != ""
+	return i.Configs(resourceCA.single())[caRestoredKey] != ""
 }
 
 // ShareAuthority stores a CA as the cluster's CA, unless a different one is in use. If the same certificate is already
@@ -43,7 +42,7 @@ func (op ShareAuthority) Decide(img *Image, _ Env) (d Decision, err error) {
 		return d, NewAPIError(kerr.InvalidRequest,
 			"Cannot store the cluster's CA: its certificate or key is empty, or longer than %d bytes.", maxCABytes)
 	}
-	r := ConfigResource{Type: resourceCA}
+	r := resourceCA.single()
 	if stored, _ := img.Authority(); stored == "" || stored == op.Certificate || img.AuthorityRestored() {
 		d.Records = []Record{ConfigRecord{r, "certificate", &op.Certificate}, ConfigRecord{r, "key", &op.SealedKey}}
 	}

@@ -33,8 +33,7 @@ type ControllerInfo struct {
 // INTERNAL", with both IDs in hexadecimal. If the controller has a rack, the URL-encoded rack follows as a fifth field,
 // which older brokers ignore.
 const (
-	resourceController int8 = -6
-	controllerKey           = "controller"
+	controllerKey = "controller"
 )
 
 // maxControllers is the maximum number of dedicated controllers in a cluster.
@@ -57,7 +56,7 @@ func (c *ControllerInfo) record() Record {
 }
 
 func controllerResource(id int32) ConfigResource {
-	return ConfigResource{Type: resourceController, Name: strconv.Itoa(int(id))}
+	return resourceController.named(strconv.Itoa(int(id)))
 }
 
 // removeController returns the record that unregisters a controller.

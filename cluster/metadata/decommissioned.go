@@ -18,9 +18,8 @@ import (
 // This state is stored as a config of a private resource type, which older brokers preserve and ignore. The key is the
 // broker ID, and the value is the ID of its metadata directory in hexadecimal. The config is removed when another node
 // registers with the broker ID.
-const resourceDecommissioned int8 = -11
 
-var decommissionedBrokers = ConfigResource{Type: resourceDecommissioned}
+var decommissionedBrokers = resourceDecommissioned.single()
 
 const cordonedLogDirs = "cordoned.log.dirs"
 

@@ -18,8 +18,7 @@ type ExpectedTopic struct {
 // Expected topics are stored as configs of a private resource type, which clients can neither see nor change. Older
 // brokers preserve them.
 const (
-	resourceExpectedTopic int8 = -1
-	expectedTopicKey           = "topic"
+	expectedTopicKey = "topic"
 )
 
 // maxExpectedTopics is the maximum number of ExpectedTopic entries in a cluster.
@@ -27,7 +26,7 @@ const maxExpectedTopics = 100_000
 
 // ExpectedTopic returns an expected topic by name. ok is false if the topic isn't expected.
 func (i *Image) ExpectedTopic(name string) (e ExpectedTopic, ok bool) {
-	value, ok := i.Configs(ConfigResource{resourceExpectedTopic, name})[expectedTopicKey]
+	value, ok := i.Configs(resourceExpectedTopic.named(name))[expectedTopicKey]
 	if !ok {
 		return e, false
 	}
@@ -42,7 +41,7 @@ func (i *Image) ExpectedTopic(name string) (e ExpectedTopic, ok bool) {
 // ExpectedTopicIDs returns the IDs of all expected topics.
 func (i *Image) ExpectedTopicIDs() map[[16]byte]bool {
 	ids := map[[16]byte]bool{}
-	for _, name := range i.ConfigResources(resourceExpectedTopic) {
+	for _, name := range i.namesOf(resourceExpectedTopic) {
 		if e, ok := i.ExpectedTopic(name); ok {
 			ids[e.ID] = true
 		}
@@ -52,10 +51,10 @@ func (i *Image) ExpectedTopicIDs() map[[16]byte]bool {
 
 func expectTopic(name string, e ExpectedTopic) Record {
 	value := fmt.Sprintf("%s %d", hex.EncodeToString(e.ID[:]), e.TakenMillis)
-	return ConfigRecord{Resource: ConfigResource{resourceExpectedTopic, name}, Key: expectedTopicKey, Value: &value}
+	return ConfigRecord{Resource: resourceExpectedTopic.named(name), Key: expectedTopicKey, Value: &value}
 }
 
 // removeExpectedTopic returns the record that removes a topic from the expected topics.
 func removeExpectedTopic(name string) Record {
-	return ConfigRecord{Resource: ConfigResource{resourceExpectedTopic, name}, Key: expectedTopicKey}
+	return ConfigRecord{Resource: resourceExpectedTopic.named(name), Key: expectedTopicKey}
 }

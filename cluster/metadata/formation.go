@@ -10,14 +10,13 @@ import (
 // each bootstrap. It is stored as a config of a private resource type, so that older brokers preserve it. Clusters
 // bootstrapped by older versions have none.
 const (
-	resourceFormation int8 = -7
-	formationKey           = "formation"
+	formationKey = "formation"
 )
 
 // Formation returns the formation ID, which distinguishes this cluster from others with the same cluster ID. It may be
 // empty.
 func (i *Image) Formation() string {
-	return i.Configs(ConfigResource{Type: resourceFormation})[formationKey]
+	return i.Configs(resourceFormation.single())[formationKey]
 }
 
 // FormationDigest returns a hash of the formation ID whose highest bit is set, or 0 if the image is empty.
@@ -45,7 +44,7 @@ func (i *Image) IsRestored() bool {
 // FormationOf returns the formation ID in records, or "" if they have none.
 func FormationOf(records []Record) string {
 	for _, r := range records {
-		if c, ok := r.(ConfigRecord); ok && c.Resource.Type == resourceFormation && c.Key == formationKey && c.Value != nil {
+		if c, ok := r.(ConfigRecord); ok && c.Resource.is(resourceFormation) && c.Key == formationKey && c.Value != nil {
 			return *c.Value
 		}
 	}

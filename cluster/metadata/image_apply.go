@@ -274,14 +274,14 @@ func (e *imageEdit) setConfig(r ConfigRecord) {
 	if !set && r.Value == nil {
 		return
 	}
-	if r.Resource.Type == resourceACL && set != (r.Value != nil) {
+	if r.Resource.is(resourceACL) && set != (r.Value != nil) {
 		if set {
 			e.acls--
 		} else {
 			e.acls++
 		}
 	}
-	if r.Resource.Type == resourceController {
+	if r.Resource.is(resourceController) {
 		e.setController(r)
 	}
 	if own := e.freshConfigs[r.Resource]; own != nil {

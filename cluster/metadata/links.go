@@ -8,20 +8,17 @@ import (
 )
 
 // Cluster links, the states of their topics, and their notes (small key-value entries, see LinkNote) are stored as
-// configs of private resource types.
+// configs of private resource types:
+//
+//   - resourceLinks has a single resource. Each config key is a link's name, and its value is the link as JSON.
+//   - resourceMirrorTopic has a resource for each topic, with the three keys below.
+//   - resourceLinkNote has a resource LINK/NOTE for each note.
 const (
-	// resourceLinks has a single resource. Each config key is a link's name, and its value is the link as JSON.
-	resourceLinks int8 = -16
-	// resourceMirrorTopic has a resource for each topic, with the three keys below.
-	resourceMirrorTopic int8 = -17
-	// resourceLinkNote has a resource LINK/NOTE for each note.
-	resourceLinkNote int8 = -18
-
 	mirrorLinkKey, mirrorStateKey, mirrorDetailsKey = "link", "state", "details"
 	noteKey                                         = "note"
 )
 
-var allLinks = ConfigResource{Type: resourceLinks}
+var allLinks = resourceLinks.single()
 
 // Link is a cluster link: it describes what this cluster mirrors from another cluster, called the source.
 type Link struct {
@@ -147,20 +144,20 @@ func (i *Image) Links() (links []Link) {
 
 // MirrorState returns a topic's state and its link. It allocates nothing.
 func (i *Image) MirrorState(topic string) (state MirrorState, link string) {
-	c := i.Configs(ConfigResource{resourceMirrorTopic, topic})
+	c := i.Configs(resourceMirrorTopic.named(topic))
 	return MirrorState(c[mirrorStateKey]), c[mirrorLinkKey]
 }
 
 // MirrorTopic returns the mirroring state of a topic. ok is false if the topic doesn't belong to a link.
 func (i *Image) MirrorTopic(topic string) (f MirrorTopic, ok bool) {
-	details, ok := i.Configs(ConfigResource{resourceMirrorTopic, topic})[mirrorDetailsKey]
+	details, ok := i.Configs(resourceMirrorTopic.named(topic))[mirrorDetailsKey]
 	f.State, f.Link = i.MirrorState(topic)
 	return f, ok && json.Unmarshal([]byte(details), &f) == nil
 }
 
 // MirrorTopics lists a link's topics, sorted.
 func (i *Image) MirrorTopics(link string) (topics []string) {
-	for _, name := range i.ConfigResources(resourceMirrorTopic) {
+	for _, name := range i.namesOf(resourceMirrorTopic) {
 		if _, of := i.MirrorState(name); of == link {
 			topics = append(topics, name)
 		}
@@ -171,12 +168,12 @@ func (i *Image) MirrorTopics(link string) (topics []string) {
 // MirrorTopicOf returns the topic whose mirroring state is stored in a config resource. ok is false for other
 // resources.
 func MirrorTopicOf(r ConfigResource) (topic string, ok bool) {
-	return r.Name, r.Type == resourceMirrorTopic
+	return r.Name, r.is(resourceMirrorTopic)
 }
 
 // IsLinkResource reports whether a config resource stores a link, the state of its topics, or its notes.
 func IsLinkResource(r ConfigResource) bool {
-	return r.Type == resourceLinks || r.Type == resourceMirrorTopic || r.Type == resourceLinkNote
+	return r.is(resourceLinks) || r.is(resourceMirrorTopic) || r.is(resourceLinkNote)
 }
 
 // LinkNote returns one of a link's notes: a small key-value entry that is shared by all brokers.
@@ -189,7 +186,7 @@ func (i *Image) LinkNote(link, name string) (text string, ok bool) {
 func (i *Image) LinkNotes(link, prefix string) map[string]string {
 	notes, whole := map[string]string{}, link+"/"+prefix
 	for r, c := range i.configs.All() {
-		if r.Type == resourceLinkNote && len(r.Name) >= len(whole) && r.Name[:len(whole)] == whole {
+		if r.is(resourceLinkNote) && len(r.Name) >= len(whole) && r.Name[:len(whole)] == whole {
 			notes[r.Name[len(whole):]] = c[noteKey]
 		}
 	}
@@ -214,19 +211,19 @@ func ReadOnlyMirrorError(topic, link string) *APIError {
 }
 
 func noteResource(link, name string) ConfigResource {
-	return ConfigResource{resourceLinkNote, link + "/" + name}
+	return resourceLinkNote.named(link + "/" + name)
 }
 
 func (f MirrorTopic) records(topic string) []Record {
 	details, _ := json.Marshal(f) // marshaling this type can't fail
-	r := ConfigResource{resourceMirrorTopic, topic}
+	r := resourceMirrorTopic.named(topic)
 	return []Record{ConfigRecord{r, mirrorLinkKey, &f.Link}, ConfigRecord{r, mirrorStateKey, new(string(f.State))},
 		ConfigRecord{r, mirrorDetailsKey, new(string(details))}}
 }
 
 // unlinkTopicRecords returns the records that remove a topic from its link.
 func unlinkTopicRecords(img *Image, topic string) (records []Record) {
-	r := ConfigResource{resourceMirrorTopic, topic}
+	r := resourceMirrorTopic.named(topic)
 	for _, key := range sortedKeys(img.Configs(r)) {
 		records = append(records, ConfigRecord{Resource: r, Key: key})
 	}

@@ -17,5 +17,5 @@ func (op RecordBackup) Decide(img *Image, env Env) (Decision, error) {
 		return Decision{}, nil
 	}
 	value := strconv.FormatInt(millis, 10)
-	return Decision{Records: []Record{ConfigRecord{ConfigResource{Type: resourceBackup}, lastBackupKey, &value}}}, nil
+	return Decision{Records: []Record{ConfigRecord{resourceBackup.single(), lastBackupKey, &value}}}, nil
 }

@@ -113,7 +113,7 @@ func (op SetLinkNotes) Decide(img *Image, _ Env) (d Decision, _ error) {
 		}
 		d.Records = append(d.Records, r)
 	}
-	if added > 0 && img.configs.n+added > maxLinkNotes && len(img.ConfigResources(resourceLinkNote))+added > maxLinkNotes {
+	if added > 0 && img.configs.n+added > maxLinkNotes && len(img.namesOf(resourceLinkNote))+added > maxLinkNotes {
 		return Decision{}, NewAPIError(kerr.PolicyViolation,
 			"the cluster links would exceed their limit of %d metadata entries. Mirror fewer topics, groups, ACLs or quotas",
 			maxLinkNotes)

@@ -52,7 +52,7 @@ func (op FormatCluster) Decide(img *Image, env Env) (Decision, error) {
 	d.Records = append(d.Records, ConfigRecord{Resource: ConfigResource{Type: ResourceBroker}, Key: MinInsyncReplicas,
 		Value: &op.MinInSyncReplicas})
 	if op.Formation != "" {
-		d.Records = append(d.Records, ConfigRecord{Resource: ConfigResource{Type: resourceFormation}, Key: formationKey,
+		d.Records = append(d.Records, ConfigRecord{Resource: resourceFormation.single(), Key: formationKey,
 			Value: &op.Formation})
 	}
 	return d, nil

@@ -25,7 +25,6 @@ import (
 //	client-id=my+app&user=alice    alice's clients with client ID "my app"
 //	client-id&user                 the default client ID of the default user
 //	ip=10.1.2.3                    an address
-const resourceQuota int8 = -4
 
 // maxQuotaEntities is how many entities may have quotas.
 const maxQuotaEntities = 100_000
@@ -86,13 +85,13 @@ func (e QuotaEntity) resource() ConfigResource {
 		}
 		parts = append(parts, kind)
 	}
-	return ConfigResource{resourceQuota, strings.Join(parts, "&")}
+	return resourceQuota.named(strings.Join(parts, "&"))
 }
 
 // QuotaEntityOf returns the entity whose quotas are stored as the configs of a resource. ok is false if the resource
 // is something else.
 func QuotaEntityOf(r ConfigResource) (e QuotaEntity, ok bool) {
-	if r.Type != resourceQuota {
+	if !r.is(resourceQuota) {
 		return e, false
 	}
 	for text := range strings.SplitSeq(r.Name, "&") {
@@ -188,7 +187,7 @@ func (op AlterClientQuotas) Decide(img *Image, _ Env) (Decision, error) {
 		}
 		if len(current) == 0 && len(records) > 0 {
 			if remaining < 0 {
-				remaining = max(0, maxQuotaEntities-len(img.ConfigResources(resourceQuota)))
+				remaining = max(0, maxQuotaEntities-len(img.namesOf(resourceQuota)))
 			}
 			if remaining == 0 {
 				results[i] = NewAPIError(kerr.PolicyViolation, "The limit of %d entities with quotas has been reached.",

@@ -52,7 +52,7 @@ func TestQuotas_are_stored_as_released_versions_store_them(t *testing.T) {
 	img := adminImage(t, 1)
 	for line := range strings.Lines(string(released.Form(t, "client-quotas.txt", []byte(text.String())))) {
 		f := strings.Fields(line)
-		img, _ = mustApply(t, img, ConfigRecord{Resource: ConfigResource{resourceQuota, f[1]}, Key: f[2], Value: &f[3]})
+		img, _ = mustApply(t, img, ConfigRecord{Resource: resourceQuota.named(f[1]), Key: f[2], Value: &f[3]})
 	}
 	for _, a := range op.Entities {
 		e, rejection := quotaEntity(a.Entity)

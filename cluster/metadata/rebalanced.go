@@ -4,9 +4,8 @@ import "strconv"
 
 // The brokers that an automatic rebalance has taken into account are stored as configs of a private resource type,
 // which older brokers keep and ignore. The key is the broker ID.
-const resourceRebalanced int8 = -10
 
-var rebalancedBrokers = ConfigResource{Type: resourceRebalanced}
+var rebalancedBrokers = resourceRebalanced.single()
 
 // Rebalanced reports whether an automatic rebalance has completed since the broker joined the cluster.
 func (i *Image) Rebalanced(id int32) bool {

@@ -5,12 +5,12 @@ package metadata
 // keepTopic returns false.
 func (r ConfigRecord) ForRestore(keepTopic func(name string) bool) []Record {
 	switch kind := r.Resource.Type; {
-	case kind == resourceController, kind == resourceFormation, kind == resourceBackup, kind == resourceTiering,
-		kind == resourceUnfencedEpochs, r.IsNodeMark():
+	case r.Resource.is(resourceController), r.Resource.is(resourceFormation), r.Resource.is(resourceBackup),
+		r.Resource.is(resourceTieredStorage), r.Resource.is(resourceUnfencedEpochs), r.IsNodeMark():
 		return nil
-	case (kind == ResourceTopic || kind == resourceMirrorTopic) && !keepTopic(r.Resource.Name):
+	case (kind == ResourceTopic || r.Resource.is(resourceMirrorTopic)) && !keepTopic(r.Resource.Name):
 		return nil
-	case kind == resourceCA && r.Key == "certificate":
+	case r.Resource.is(resourceCA) && r.Key == "certificate":
 		return []Record{r, ConfigRecord{r.Resource, caRestoredKey, new("true")}}
 	}
 	return []Record{r}
@@ -18,5 +18,5 @@ func (r ConfigRecord) ForRestore(keepTopic func(name string) bool) []Record {
 
 // FormationRecord returns the record that sets Image.Formation.
 func FormationRecord(formation string) Record {
-	return ConfigRecord{ConfigResource{Type: resourceFormation}, formationKey, &formation}
+	return ConfigRecord{resourceFormation.single(), formationKey, &formation}
 }

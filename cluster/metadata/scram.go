@@ -18,7 +18,6 @@ import (
 // is the salted credential in the format that Kafka used in ZooKeeper, with bytes in base64:
 //
 //	salt=...,stored_key=...,server_key=...,iterations=4096
-const resourceScram int8 = -3
 
 const (
 	// maxScramUsers is how many users may have credentials.
@@ -82,7 +81,7 @@ func decodeScram(text string) (c ScramCredential, ok bool) {
 
 // ScramCredential returns a user's credential for the mechanism with this name.
 func (i *Image) ScramCredential(mechanism, user string) (ScramCredential, bool) {
-	text, ok := i.Configs(ConfigResource{resourceScram, user})[mechanism]
+	text, ok := i.Configs(resourceScram.named(user))[mechanism]
 	if !ok {
 		return ScramCredential{}, false
 	}
@@ -108,7 +107,7 @@ func (i *Image) ScramMechanisms(user string) (list []ScramMechanism) {
 
 // ScramUsers ranges over the users that have credentials, in no particular order.
 func (i *Image) ScramUsers() iter.Seq[string] {
-	return slices.Values(i.ConfigResources(resourceScram))
+	return slices.Values(i.namesOf(resourceScram))
 }
 
 // AlterScramCredentials sets and removes credentials. A user may appear only once. The result is []ScramResult, one for
@@ -156,7 +155,7 @@ func (op AlterScramCredentials) Decide(img *Image, _ Env) (Decision, error) {
 	for _, d := range op.Deletions {
 		add(d.User, func() (Record, *APIError) { return d.decide(img) })
 	}
-	remaining := max(0, maxScramUsers-len(img.ConfigResources(resourceScram)))
+	remaining := max(0, maxScramUsers-len(img.namesOf(resourceScram)))
 	for _, u := range op.Upsertions {
 		add(u.User, func() (Record, *APIError) { return u.decide(img, &remaining) })
 	}
@@ -183,7 +182,7 @@ func (d ScramDeletion) decide(img *Image) (Record, *APIError) {
 	if r := checkScramUser(d.User, d.Mechanism); r != nil {
 		return nil, r
 	}
-	resource, key := ConfigResource{resourceScram, d.User}, scramMechanisms[d.Mechanism]
+	resource, key := resourceScram.named(d.User), scramMechanisms[d.Mechanism]
 	if _, ok := img.Configs(resource)[key]; !ok {
 		return nil, NewAPIError(kerr.ResourceNotFound, "Attempt to delete a user credential that does not exist")
 	}
@@ -194,7 +193,7 @@ func (u ScramUpsertion) decide(img *Image, remaining *int) (Record, *APIError) {
 	if r := checkScramUser(u.User, u.Mechanism); r != nil {
 		return nil, r
 	}
-	resource, c := ConfigResource{resourceScram, u.User}, u.Credential
+	resource, c := resourceScram.named(u.User), u.Credential
 	switch {
 	case c.Iterations < minScramIterations:
 		return nil, NewAPIError(kerr.UnacceptableCredential, "Too few iterations")

@@ -40,7 +40,7 @@ func TestScram_credentials_are_stored_as_released_versions_store_them(t *testing
 	img := adminImage(t, 1)
 	for line := range strings.Lines(string(released.Form(t, "scram-credentials.txt", []byte(text.String())))) {
 		f := strings.Split(strings.TrimSuffix(line, "\n"), "|")
-		img, _ = mustApply(t, img, ConfigRecord{Resource: ConfigResource{resourceScram, f[1]}, Key: f[2], Value: &f[3]})
+		img, _ = mustApply(t, img, ConfigRecord{Resource: resourceScram.named(f[1]), Key: f[2], Value: &f[3]})
 	}
 	for user, mechanism := range map[string]string{"alice": "SCRAM-SHA-256", "CN=Zoë,O=x y": "SCRAM-SHA-512"} {
 		if got, ok := img.ScramCredential(mechanism, user); !ok || !reflect.DeepEqual(got, someCredential) {

@@ -22,7 +22,6 @@ import (
 //	max        the time beyond which it can't be renewed
 //
 // The token's secret isn't stored: it is derived from the ID and the brokers' delegation.token.secret.key.
-const resourceToken int8 = -5
 
 const (
 	// maxTokens is how many delegation tokens a cluster may have.
@@ -50,10 +49,10 @@ func (t *Token) CanBeRenewedBy(principal string) bool {
 // expired reports whether the token has expired.
 func (t *Token) expired(nowMillis int64) bool { return min(t.ExpiresMillis, t.MaxMillis) < nowMillis }
 
-func tokenResource(id string) ConfigResource { return ConfigResource{resourceToken, id} }
+func tokenResource(id string) ConfigResource { return resourceToken.named(id) }
 
 // TokenID returns the ID of the token that a config resource stores. ok is false for other resources.
-func TokenID(r ConfigResource) (id string, ok bool) { return r.Name, r.Type == resourceToken }
+func TokenID(r ConfigResource) (id string, ok bool) { return r.Name, r.is(resourceToken) }
 
 // Token returns a delegation token; ok is false if there is none.
 func (i *Image) Token(id string) (t Token, ok bool) {
@@ -139,7 +138,7 @@ func (op CreateToken) Decide(img *Image, env Env) (Decision, error) {
 			maxRenewers, maxTokenPrincipals)
 	case slices.ContainsFunc(op.Renewers, func(p string) bool { return strings.Contains(p, "\n") }):
 		return Decision{}, NewAPIError(kerr.InvalidRequest, "A renewer's name must not contain a line break.")
-	case len(img.ConfigResources(resourceToken)) >= maxTokens:
+	case len(img.namesOf(resourceToken)) >= maxTokens:
 		return Decision{}, NewAPIError(kerr.PolicyViolation, "The limit of %d delegation tokens has been reached.",
 			maxTokens)
 	}
@@ -183,7 +182,7 @@ type RemoveExpiredTokens struct{}
 
 // Decide returns the records that remove the tokens.
 func (RemoveExpiredTokens) Decide(img *Image, env Env) (d Decision, err error) {
-	for _, id := range img.ConfigResources(resourceToken) {
+	for _, id := range img.namesOf(resourceToken) {
 		if t, ok := img.Token(id); ok && t.expired(env.NowMillis) {
 			d.Records = append(d.Records, removeToken(id, img.Configs(tokenResource(id)))...)
 		}

@@ -77,8 +77,8 @@ func TestTokens_DTOK_04_renewed_and_ended(t *testing.T) {
 		if _, exists := next.Token(made.ID); exists != left || (img.ExpiredTokens(now) > 0) == left {
 			t.Errorf("at %d the token is there: %v", now, exists)
 		}
-		if !left && !reflect.DeepEqual(next.ConfigResources(resourceToken), []string(nil)) {
-			t.Errorf("settings are left of %v", next.ConfigResources(resourceToken))
+		if !left && !reflect.DeepEqual(next.namesOf(resourceToken), []string(nil)) {
+			t.Errorf("settings are left of %v", next.namesOf(resourceToken))
 		}
 	}
 }

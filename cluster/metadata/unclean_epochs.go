@@ -10,10 +10,9 @@ import (
 // older brokers preserve and ignore. The resource's name is the topic ID in hexadecimal, and the key is the partition.
 // No operation writes these keys. Every node derives them from the partition records that it applies, so they also
 // cover the elections of an older controller. abandoned_epochs.go adds keys of its own.
-const resourceUncleanEpochs int8 = -24
 
 func uncleanEpochsOf(topic TopicID) ConfigResource {
-	return ConfigResource{Type: resourceUncleanEpochs, Name: hex.EncodeToString(topic[:])}
+	return resourceUncleanEpochs.named(hex.EncodeToString(topic[:]))
 }
 
 // UncleanEpoch returns the leader epoch that the latest unclean election of a replicated partition began, or -1 if

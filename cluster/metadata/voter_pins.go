@@ -20,9 +20,8 @@ const (
 )
 
 // Pins are stored as configs of a private resource type, which older brokers keep and ignore. The key is the node ID.
-const resourceVoterPins int8 = -9
 
-var voterPins = ConfigResource{Type: resourceVoterPins}
+var voterPins = resourceVoterPins.single()
 
 // maxPinnedVoters is the maximum number of voters that an operator can configure.
 const maxPinnedVoters = 9
