@@ -226,6 +226,7 @@ func (n *Node) openLog(p *replica.Partition) (*storage.Log, error) {
 		OnlyReplica: info != nil && len(info.Replicas) == 1})
 	if err == nil {
 		l.SetProducerExpiry(metadata.ProducerExpiryMillis(layers))
+		l.Losses().Set(img.LogLosses(p.TopicID(), p.Name().Partition))
 	}
 	return l, err
 }
@@ -256,11 +257,14 @@ func (n *Node) configure(d metadata.Delta, img *metadata.Image) {
 	}
 	if !d.ChangesBrokerSettings(n.cfg.NodeID) {
 		for _, r := range d.Configs {
-			if _, followed := metadata.MirrorTopicOf(r); r.Type != metadata.ResourceTopic && !followed {
+			name := r.Name
+			if lossy := img.TopicOfLosses(r); lossy != nil {
+				name = lossy.Name
+			} else if _, followed := metadata.MirrorTopicOf(r); r.Type != metadata.ResourceTopic && !followed {
 				continue
 			}
-			if t, ok := n.hosted.Load().Get(metadata.ShardOfString(r.Name), r.Name); ok {
-				n.configureTopic(img, r.Name, t)
+			if t, ok := n.hosted.Load().Get(metadata.ShardOfString(name), name); ok {
+				n.configureTopic(img, name, t)
 			}
 		}
 		return
@@ -273,14 +277,15 @@ func (n *Node) configure(d metadata.Delta, img *metadata.Image) {
 
 func (n *Node) configureTopic(img *metadata.Image, name string, t *hostedTopic) {
 	l := n.layers(img, name)
-	settings, minISR := &replica.LogSettings{Log: logConfig(img, name, l),
+	settings, minISR := replica.LogSettings{Log: logConfig(img, name, l),
 		ProducerExpiryMillis: metadata.ProducerExpiryMillis(l)}, metadata.MinInSyncReplicasOf(l)
 	for i, p := range t.partitions {
 		info := img.Partition(name, int32(i))
 		if p == nil || info == nil {
 			continue
 		}
-		p.Configure(settings)
+		settings.Losses = img.LogLosses(t.id, int32(i))
+		p.Configure(new(settings))
 		p.Update(info, minISR)
 	}
 }

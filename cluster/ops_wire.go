@@ -44,6 +44,7 @@ func operations() []operationKind {
 		{"RegisterBroker", metadata.RegisterBroker{}, metadata.BrokerRegistration{}},
 		{"RegisterController", metadata.RegisterController{}, nil},
 		{"AlterPartitions", metadata.AlterPartitions{}, []metadata.AlteredPartition(nil)},
+		{"ChangeLosses", metadata.ChangeLosses{}, nil},
 		{"ReportLogs", metadata.ReportLogs{}, nil},
 		{"CreateACLs", metadata.CreateACLs{}, []*metadata.APIError(nil)},
 		{"DeleteACLs", metadata.DeleteACLs{}, []metadata.DeletedACLs(nil)},

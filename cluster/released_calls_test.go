@@ -47,6 +47,8 @@ func someID(n byte) (id metadata.TopicID) {
 func releasedOperations() []releasedCall {
 	refused := metadata.NewAPIError(kerr.InvalidReplicationFactor,
 		"Replication factor: 4 larger than available brokers: 3.")
+	losses := []metadata.Loss{{TopicID: metadata.TopicID{1}, Partition: 2, Object: "orders/40", MayLackMarkers: true,
+		Loss: storage.Loss{OffsetRange: storage.OffsetRange{Start: 40, End: 60}, Acknowledged: true}}}
 	orders := []storage.TopicPartition{{Topic: "orders", Partition: 2}, {Topic: "payments", Partition: 1}}
 	elections := []metadata.TopicElections{{Topic: "orders",
 		Partitions: []metadata.PartitionOutcome{{Partition: 1},
@@ -156,6 +158,8 @@ func releasedOperations() []releasedCall {
 		call("ShareAuthority", metadata.ShareAuthority{Certificate: "-----BEGIN CERTIFICATE-----", SealedKey: "c2VhbGVk"},
 			nil),
 		call("RecordBackup", metadata.RecordBackup{Millis: 1772334004120}, nil),
+		call("ChangeLosses", metadata.ChangeLosses{TopicID: metadata.TopicID{1}, Partition: 2, Remove: losses, Add: losses},
+			nil),
 		call("PinVoter", metadata.PinVoter{NodeID: 4, Pin: metadata.VoterAdded, Voters: []int32{1, 2, 3}}, nil),
 		call("MarkRebalanced", metadata.MarkRebalanced{Brokers: []int32{1, 2, 3}}, nil),
 		call("RegisterController", metadata.RegisterController{TakesOver: true, Controller: metadata.ControllerInfo{

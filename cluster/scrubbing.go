@@ -49,7 +49,8 @@ type intactRead struct {
 func (n *Node) newScrubber() *scrub.Scrubber {
 	return scrub.New(scrub.Config{
 		Rate: n.cfg.ScrubRate, Sources: n.repairSources, Behind: n.replicasBehind, NowMillis: n.cfg.Clock.NowMillis,
-		Peers: n.comparisonPeers, Logger: n.log,
+		Peers: n.comparisonPeers, Logger: n.log, ChangeLosses: n.changeLosses, StopsOnLoss: n.stopsOnLoss,
+		Space: n.spaceFor,
 		Replicas: func(yield func(scrub.Replica) bool) {
 			n.Partitions(func(p *replica.Partition) bool { return yield(p) })
 		},

@@ -177,7 +177,15 @@ func (c *cleaning) run() error {
 	}
 	l.compactionReach.Store(max(reached, l.compactionReach.Load()))
 	c.filter.from, c.filter.to = from, reached
-	first := v.floor(v.start)
+	start, ok := l.losses.cleanableFrom(v)
+	if !ok || start > from { // the damage has changed meanwhile
+		return errSegmentsGone
+	}
+	afterHoles := start > v.start
+	// Lost records may come back, and those in front of a hole aren't compacted.
+	c.filter.txns.keepAll = afterHoles
+	c.filter.keepDeletions = c.filter.keepDeletions || afterHoles || l.losses.unacknowledged()
+	first := v.floor(start)
 	last := first // index after the last segment that has something to clean
 	for last < len(v.segments)-1 && v.segments[last].base < reached {
 		last++
@@ -197,7 +205,9 @@ func (c *cleaning) run() error {
 		}
 		first += n
 	}
-	if err := l.setCleanedOffset(reached, c.truncationSeq); err != nil {
+	if afterHoles {
+		l.losses.cleanedTo.Store(reached)
+	} else if err := l.setCleanedOffset(reached, c.truncationSeq); err != nil {
 		return err
 	}
 	c.result.CleanedTo = reached

@@ -20,6 +20,8 @@ type cleanedTxns struct {
 	// kept are the aborted transactions that still have at least one batch. They must stay in the transaction index of the
 	// segment that holds their marker, so that consumers can filter out those batches.
 	kept []AbortedTxn
+	// keepAll keeps every marker, because the scan starts after batches that may belong to its transaction.
+	keepAll bool
 }
 
 type abortedTxnState struct {
@@ -86,7 +88,10 @@ func (c *cleanedTxns) onControlBatch(h *batch.Header, b []byte) bool {
 	if m.abort {
 		t := c.aborted[h.ProducerID]
 		delete(c.aborted, h.ProducerID)
-		if t != nil && t.seen {
+		if t == nil {
+			return !c.keepAll
+		}
+		if t.seen || c.keepAll {
 			c.kept = append(c.kept, t.AbortedTxn)
 			return false
 		}
@@ -94,5 +99,5 @@ func (c *cleanedTxns) onControlBatch(h *batch.Header, b []byte) bool {
 	}
 	_, had := c.committed[h.ProducerID]
 	delete(c.committed, h.ProducerID)
-	return !had
+	return !had && !c.keepAll
 }

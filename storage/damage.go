@@ -44,6 +44,9 @@ type badExtent struct {
 	pos, end int64
 	// valid is true if the bytes are valid batches after all, but not the right ones. A repair sets them aside.
 	valid bool
+	// differs is true if the only evidence is that other replicas have other batches here. Such a place never stops a
+	// consumer, isn't stored in the manifest, and changes only once its whole replacement has been fetched.
+	differs bool
 }
 
 // Damaged returns the offsets that the log should hold but can't serve, because a closed segment is missing, shortened
@@ -114,8 +117,22 @@ func (s *segment) badExtents() []badExtent {
 	return nil
 }
 
-func (s *segment) damagedRanges() (ranges []OffsetRange) {
-	for _, e := range s.badExtents() {
+func isDifference(e badExtent) bool { return e.differs }
+
+// holes returns the damaged places that can't be read.
+func (s *segment) holes() []badExtent {
+	extents := s.badExtents()
+	if slices.ContainsFunc(extents, isDifference) {
+		return slices.DeleteFunc(slices.Clone(extents), isDifference)
+	}
+	return extents
+}
+
+// damagedRanges returns the offsets of the holes.
+func (s *segment) damagedRanges() []OffsetRange { return rangesOf(s.holes()) }
+
+func rangesOf(extents []badExtent) (ranges []OffsetRange) {
+	for _, e := range extents {
 		ranges = appendRange(ranges, e.OffsetRange)
 	}
 	return ranges
@@ -157,6 +174,11 @@ func (s *segment) reportDamage(extents []badExtent) {
 		return
 	}
 	s.setDamage(extents)
+	if len(s.holes()) == 0 {
+		s.log.logger.Warn("a segment differs from the other replicas; fetching their records", "partition", s.log.name,
+			"segment", s.base, "offsets", fmt.Sprint(rangesOf(extents)))
+		return
+	}
 	s.log.logger.Error("a segment is missing, incomplete or corrupt", "partition", s.log.name, "segment", s.base,
 		"offsets", fmt.Sprint(s.damagedRanges()))
 }
@@ -293,7 +315,7 @@ func (s *segment) hasOffset(offset int64) (bool, error) {
 // validBytes returns the size of segment i without its damaged places.
 func (v *view) validBytes(i int) int64 {
 	size := v.sizeOf(i)
-	for _, e := range v.segments[i].badExtents() {
+	for _, e := range v.segments[i].holes() {
 		size -= e.end - e.pos
 	}
 	return size

@@ -119,9 +119,10 @@
 // damage too (manifest_bounds.go). A missing segment is replaced by an empty file, and a damaged active segment is
 // rolled, so damage is always a list of places in a closed segment (badExtent). The manifest remembers their offsets.
 //
-// Walkers step over these places, so that the rest of the log stays usable, but readers never do: see Damaged. State
+// Walkers step over these places, so that the rest of the log stays usable, but readers stop there: see Damaged. State
 // that was derived while batches were missing is marked as stale, and rebuilt after the repair (stale_state.go). A
-// damaged log is neither compacted nor moved. Repair fills the places from another copy.
+// damaged log is neither compacted nor moved. Repair fills the places from another copy. If there is none, the metadata
+// records a loss: clients and followers then skip those places, and compaction resumes after them (see Losses).
 //
 // # Moving
 //

@@ -174,8 +174,8 @@ func (l *Log) TakeUnrecognized() (offsets []int64) {
 }
 
 // Reject turns a batch that the other replicas contradict into damage, together with the gap in front of it and the
-// rest of its segment. Repair then replaces these batches, and sets them aside. Reject fails if the log doesn't have
-// that batch any more.
+// rest of its segment. Repair then replaces these batches, and sets them aside. Consumers read them until then.
+// Reject fails if the log doesn't have that batch any more.
 func (l *Log) Reject(wrong Fingerprint, now int64) error {
 	truncationSeq := l.truncationSeq.Load()
 	v := l.view.Load()
@@ -190,8 +190,8 @@ func (l *Log) Reject(wrong Fingerprint, now int64) error {
 		place.End = v.endOf(v.floor(s.base))
 		place.end = s.size.Load()
 		earlier := slices.DeleteFunc(slices.Clone(s.badExtents()), func(e badExtent) bool { return e.pos >= place.pos })
+		place.differs = !slices.ContainsFunc(s.holes(), func(e badExtent) bool { return e.pos >= place.pos })
 		s.reportDamage(append(earlier, place))
-		s.markStaleState()
 	})
 }
 

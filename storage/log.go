@@ -45,6 +45,7 @@ type Log struct {
 	copy atomic.Pointer[Copy]
 
 	manifest manifest
+	losses   Losses
 	// everDamaged is true if any segment has been damaged or stale since the log was opened.
 	everDamaged     atomic.Bool
 	hasSuspects     atomic.Bool

@@ -26,9 +26,13 @@ func noRelease() {}
 // Read takes no lock, except to wait for a concurrent truncation of the data that it reads. It also works on an offline
 // log.
 func (l *Log) Read(offset, upTo, maxBytes int64, atLeastOne bool) (Records, error) {
+	return l.readAs(copier, offset, upTo, maxBytes, atLeastOne)
+}
+
+func (l *Log) readAs(who reader, offset, upTo, maxBytes int64, atLeastOne bool) (Records, error) {
 	var r Records
 	err := l.withView(func(v *view) (err error) {
-		r, err = l.read(v, offset, upTo, maxBytes, atLeastOne)
+		r, err = l.read(v, who, offset, upTo, maxBytes, atLeastOne)
 		return err
 	})
 	return r, err
@@ -63,7 +67,7 @@ func (l *Log) withView(fn func(v *view) error) error {
 	}
 }
 
-func (l *Log) read(v *view, offset, upTo, maxBytes int64, atLeastOne bool) (Records, error) {
+func (l *Log) read(v *view, who reader, offset, upTo, maxBytes int64, atLeastOne bool) (Records, error) {
 	if offset < v.start || offset > v.leo {
 		return Records{}, fmt.Errorf("%w: offset %d is outside the range [%d, %d] of %s", ErrOffsetOutOfRange, offset,
 			v.start, v.leo,
@@ -76,7 +80,7 @@ func (l *Log) read(v *view, offset, upTo, maxBytes int64, atLeastOne bool) (Reco
 	}
 	// The offset may lie in an offset gap at the end of a segment. In that case, continue with the next segment.
 	for i := v.floor(offset); i < len(v.segments) && v.segments[i].base < upTo; i++ {
-		r, err := l.readSegment(v, i, offset, upTo, max(maxBytes, 0), atLeastOne)
+		r, err := l.readSegment(v, i, who, offset, upTo, max(maxBytes, 0), atLeastOne)
 		if err != nil {
 			return Records{}, err
 		}
@@ -84,16 +88,23 @@ func (l *Log) read(v *view, offset, upTo, maxBytes int64, atLeastOne bool) (Reco
 			return r, nil
 		}
 	}
+	if who != copier && l.losses.Cover(OffsetRange{Start: upTo - 1, End: upTo}) {
+		return l.losses.emptyBatchAt(upTo - 1), nil
+	}
 	return empty, nil
 }
 
 // readSegment reads from segment i. If the segment has no batch at or after offset, the result's Release is nil.
-func (l *Log) readSegment(v *view, i int, offset, upTo, maxBytes int64, atLeastOne bool) (Records, error) {
+func (l *Log) readSegment(v *view, i int, who reader, offset, upTo, maxBytes int64, atLeastOne bool) (Records, error) {
 	s := v.segments[i]
 	if !s.wasRead.Load() {
 		s.wasRead.Store(true)
 	}
-	for _, e := range s.badExtents() {
+	extents := s.badExtents()
+	if who == consumer {
+		extents = s.holes()
+	}
+	for _, e := range extents {
 		if e.End <= max(offset, s.base) {
 			continue
 		}
@@ -102,7 +113,12 @@ func (l *Log) readSegment(v *view, i int, offset, upTo, maxBytes int64, atLeastO
 				return r, err
 			}
 		}
-		return Records{}, l.damagedError(e.OffsetRange)
+		if who == copier || !l.losses.Cover(e.OffsetRange) {
+			return Records{}, l.damagedError(e.OffsetRange)
+		}
+		if offset = e.End; offset >= min(upTo, v.endOf(i)) {
+			return Records{}, nil
+		}
 	}
 	return l.readUpTo(s, v.sizeOf(i), v.endOf(i), offset, upTo, maxBytes, atLeastOne)
 }

@@ -148,14 +148,11 @@ func (l *Log) Repair(r RepairRequest) error {
 
 // AcceptLoss gives up the damaged offsets: they become an ordinary gap, which readers skip.
 func (l *Log) AcceptLoss(now int64) error {
-	nothing := func(wanted OffsetRange) (IntactRecords, error) { return IntactRecords{Covers: wanted}, nil }
-	return l.withRepair(RepairRequest{NowMillis: now, Fetch: nothing}, func(rp *logRepair) error {
-		if lost := l.Damaged(); len(lost) > 0 {
-			l.logger.Warn("accepting the loss of damaged records", "partition", l.name, "offsets", fmt.Sprint(lost))
-		}
-		rp.trustGapsBelow = math.MaxInt64
-		return rp.repairDamagedSegments()
-	})
+	lost := l.Damaged()
+	if len(lost) > 0 {
+		l.logger.Warn("accepting the loss of damaged records", "partition", l.name, "offsets", fmt.Sprint(lost))
+	}
+	return l.losses.GiveUp(lost, now)
 }
 
 // logRepair is one call of Repair. Like a compaction, it ends when the log is truncated or closed.
@@ -258,10 +255,11 @@ func (rp *logRepair) repairDamagedSegments() error {
 	return nil
 }
 
-// rebuildState rebuilds stale state once no damage is left. Appends wait only while the active segment is read.
+// rebuildState rebuilds stale state once all damage is repaired or skipped. Appends wait only while the active
+// segment is read.
 func (rp *logRepair) rebuildState() error {
 	l := rp.log
-	if !l.NeedsRepair() || len(l.Damaged()) > 0 {
+	if !slices.ContainsFunc(l.view.Load().segments, hasStaleState) || len(l.losses.Unskipped()) > 0 {
 		return nil
 	}
 	l.mu.Lock()
@@ -276,7 +274,7 @@ func (rp *logRepair) rebuildState() error {
 	defer l.syncMu.Unlock()
 	l.mu.Lock()
 	err := l.unchanged(v.active(), rp.truncationSeq)
-	if err == nil && len(l.Damaged()) == 0 {
+	if err == nil && len(l.losses.Unskipped()) == 0 {
 		err = rebuild.install()
 	}
 	l.mu.Unlock()

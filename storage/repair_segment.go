@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 
 	"github.com/kbroker/kbroker/storage/batch"
 )
@@ -36,6 +37,7 @@ func (rp *logRepair) repairSegment(i int) error {
 	r := &segmentRepair{logRepair: rp, old: old, offsets: OffsetRange{Start: old.base, End: rp.view.endOf(i)},
 		local: old.newWalker(h, 0, old.size.Load()), next: old.base}
 	defer r.local.close()
+	r.local.bad = old.badExtents()
 	r.hasLocal = r.local.next()
 	r.writer = cleanedWriter{log: rp.log, dir: old.dir, base: old.base, source: h.log, buf: rp.out, throttle: rp.beforeIO,
 		index: indexBuilder{interval: rp.cfg.IndexIntervalBytes, base: old.base,
@@ -94,7 +96,7 @@ func (r *segmentRepair) shouldSplit(h *batch.Header) bool {
 func (r *segmentRepair) write() (*segment, []AbortedTxn, error) {
 	readable := OffsetRange{Start: max(r.offsets.Start, r.view.start), End: r.offsets.End}
 	var damaged []OffsetRange
-	for _, d := range r.old.damagedRanges() {
+	for _, d := range rangesOf(r.old.badExtents()) {
 		damaged = appendRange(damaged, d.intersect(readable))
 	}
 	wanted := damaged
@@ -106,7 +108,10 @@ func (r *segmentRepair) write() (*segment, []AbortedTxn, error) {
 			return nil, nil, err
 		}
 	}
-	missing := subtractRanges(damaged, r.settled)
+	missing := SubtractRanges(damaged, r.settled)
+	if len(SubtractRanges(missing, r.old.damagedRanges())) > 0 {
+		return nil, nil, nil // a place that consumers can read must not become a hole
+	}
 	onlyBadBytes := len(damaged) == 0 && r.old.badExtents() != nil
 	if !r.reconciled && !onlyBadBytes && countOffsets(missing) == countOffsets(damaged) {
 		return nil, nil, nil
@@ -121,12 +126,14 @@ func (r *segmentRepair) write() (*segment, []AbortedTxn, error) {
 	if err != nil && !errors.Is(err, errTxnIndexCorrupt) {
 		return nil, nil, err
 	}
-	stale := err != nil || r.old.staleState.Load() || r.old.base < r.reconcileBelow
+	otherBatches := slices.ContainsFunc(r.old.badExtents(), func(e badExtent) bool { return e.differs || e.valid })
+	stale := err != nil || r.old.staleState.Load() || r.old.base < r.reconcileBelow || otherBatches
 	s, err := r.writer.finish(txns, true)
 	if err != nil {
 		return nil, nil, err
 	}
-	if stale {
+	// A rebuild would reopen the transactions that a lost segment had ended, which the producer snapshots know better.
+	if wholeSegmentLost := r.writer.end == 0 && r.log.losses.skipAll(r.old); stale && !wholeSegmentLost {
 		s.markStaleState()
 	}
 	if len(missing) == 0 {
@@ -267,6 +274,9 @@ func (r *segmentRepair) restoreEpochs(batches []verifiedBatch) {
 
 // settle records which offsets the other copy has accounted for, with a batch or with a gap that can be trusted.
 func (r *segmentRepair) settle(batches []verifiedBatch, covers OffsetRange) {
+	if r.InSync && len(r.old.holes()) == 0 { // no record is known to be missing
+		r.settled = appendRange(r.settled, covers)
+	}
 	r.settled = appendRange(r.settled, covers.intersect(OffsetRange{End: r.trustGapsBelow}))
 	for _, b := range batches {
 		r.settled = appendRange(r.settled, OffsetRange{Start: b.BaseOffset, End: b.NextOffset()})
@@ -330,8 +340,8 @@ func (r *segmentRepair) reserve(h *batch.Header) error {
 	return nil
 }
 
-// subtractRanges returns the offsets that are in a, but not in b. Both are sorted.
-func subtractRanges(a, b []OffsetRange) (rest []OffsetRange) {
+// SubtractRanges returns the offsets that are in a, but not in b. Both are sorted.
+func SubtractRanges(a, b []OffsetRange) (rest []OffsetRange) {
 	for _, r := range a {
 		for _, minus := range b {
 			if !minus.intersect(r).empty() {

@@ -186,16 +186,9 @@ func (l *Log) maxTimeEntry(v *view, i int) (timeEntry, error) {
 		return *n, nil
 	}
 	// The time index is empty: no batch has a timestamp, or the index was lost.
-	largest := timeEntry{timestamp: noTimestamp, rel: -1}
-	w := s.newWalker(h, 0, v.sizeOf(i))
-	defer w.close()
-	for w.next() {
-		if t := indexedTime(&w.header); t > largest.timestamp {
-			largest = timeEntry{timestamp: t, rel: int32(w.header.LastOffset() - s.base)}
-		}
-	}
-	if w.err != nil {
-		return timeEntry{}, w.err
+	largest, err := s.scanMaxTime(v.sizeOf(i))
+	if err != nil {
+		return timeEntry{}, err
 	}
 	s.maxTime.CompareAndSwap(nil, &largest)
 	return largest, nil

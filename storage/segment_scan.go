@@ -17,7 +17,6 @@ const (
 	throttledReadBytes = 64 << 10
 	// maxBadExtents limits the damaged places of one segment. The last one grows to include all further damage.
 	maxBadExtents = 1024
-	maxGapQueries = 64
 )
 
 var scanBuffers = sync.Pool{New: func() any { return new([scanBuffer]byte) }}
@@ -30,7 +29,7 @@ type segmentScan struct {
 	from, size int64
 	// missing are offsets that are already known to be damaged. Any other gap between valid batches is legitimate.
 	missing []OffsetRange
-	// isMissing, if set, is asked about the first maxGapQueries of those other gaps.
+	// isMissing, if set, is asked about those other gaps.
 	isMissing func(gap OffsetRange) bool
 	// shortened means that the file has lost bytes, so a gap after its last batch isn't legitimate either.
 	shortened bool
@@ -47,8 +46,7 @@ type segmentScan struct {
 	// displaced spans the offsets of the batches that are valid, but out of order.
 	displaced OffsetRange
 	// open is true while the last element of found has no end yet.
-	open       bool
-	gapQueries int
+	open bool
 }
 
 // scannedBatch is the last batch that a scan has accepted.
@@ -148,6 +146,7 @@ func (sc *segmentScan) begin(pos, offset int64) {
 	if n := len(sc.found); !sc.open && (n == 0 || sc.found[n-1].end < pos && n < maxBadExtents) {
 		sc.found = append(sc.found, badExtent{OffsetRange: OffsetRange{Start: offset}, pos: pos})
 	}
+	sc.found[len(sc.found)-1].differs = false
 	sc.open = true
 }
 
@@ -158,11 +157,8 @@ func (sc *segmentScan) finish(pos int64, gap OffsetRange) {
 			sc.begin(pos, gap.Start)
 		}
 	}
-	if !sc.open && !gap.empty() && sc.isMissing != nil && sc.gapQueries < maxGapQueries {
-		sc.gapQueries++
-		if sc.isMissing(gap) {
-			sc.begin(pos, gap.Start)
-		}
+	if !sc.open && !gap.empty() && sc.isMissing != nil && len(sc.found) < maxBadExtents && sc.isMissing(gap) {
+		sc.found = append(sc.found, badExtent{OffsetRange: gap, pos: pos, end: pos, differs: true})
 	}
 	if sc.open {
 		e := &sc.found[len(sc.found)-1]

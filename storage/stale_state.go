@@ -21,7 +21,8 @@ type stateRebuild struct {
 	epochs []epochEntry
 }
 
-func hasStaleState(s *segment) bool { return s.staleState.Load() }
+// hasStaleState reports whether a rebuild can improve the state that s has contributed. It can't for skipped holes.
+func hasStaleState(s *segment) bool { return s.staleState.Load() && !s.log.losses.skipAll(s) }
 
 // MayMissBatchesOf reports whether the producer state can't tell if a client's batch is a duplicate or in sequence,
 // because its producer's latest batches may lie in damaged segments. A batch that starts a sequence doesn't count, so
@@ -173,7 +174,7 @@ func (r *stateRebuild) install() error {
 		return l.failStop("reloading the producer state", err)
 	}
 	for _, s := range v.segments {
-		s.staleState.Store(false)
+		s.staleState.Store(l.losses.skipAll(s)) // its batches may still come back
 	}
 	l.manifest.markChanged()
 	return nil

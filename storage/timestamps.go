@@ -36,7 +36,7 @@ func (l *Log) offsetForTimestamp(v *view, timestampMillis, upTo int64) (Timestam
 		if err != nil {
 			return timestampNotFound, l.readError(v.segments[i], err)
 		}
-		for _, r := range v.segments[i].damagedRanges() {
+		for _, r := range l.losses.Unrecorded(v.segments[i].damagedRanges()) {
 			if r.End > v.start && r.Start < upTo && (found.Offset < 0 || found.Offset > r.Start) {
 				return timestampNotFound, l.damagedError(r) // the first match may be among the missing records
 			}
@@ -131,8 +131,11 @@ func (l *Log) MaxTimestamp(upTo int64) (found TimestampOffset, err error) {
 
 func (l *Log) maxTimestamp(v *view, upTo int64) (TimestampOffset, error) {
 	best, at := timeEntry{timestamp: noTimestamp}, -1
-	for i := range v.segments {
+	for i, s := range v.segments {
 		latest, err := l.maxTimeEntry(v, i)
+		if l.losses.skipAll(s) { // the stored timestamp may be that of a lost record
+			latest, err = s.scanMaxTime(v.sizeOf(i))
+		}
 		if err != nil {
 			return timestampNotFound, l.readError(v.segments[i], err)
 		}
@@ -143,7 +146,7 @@ func (l *Log) maxTimestamp(v *view, upTo int64) (TimestampOffset, error) {
 	if at < 0 {
 		return timestampNotFound, nil
 	}
-	if missing := v.segments[at].damagedRanges(); len(missing) > 0 {
+	if missing := v.segments[at].damagedRanges(); len(missing) > 0 && !l.losses.skipAll(v.segments[at]) {
 		return timestampNotFound, l.damagedError(missing[0])
 	}
 	found, err := l.firstWithMaxTimestamp(v, at, best)
@@ -180,4 +183,22 @@ func (l *Log) firstWithMaxTimestamp(v *view, i int, latest timeEntry) (Timestamp
 		}
 	}
 	return timestampNotFound, w.err
+}
+
+// scanMaxTime returns the largest timestamp in the headers of the segment's valid batches.
+func (s *segment) scanMaxTime(size int64) (timeEntry, error) {
+	h, err := s.acquire()
+	if err != nil {
+		return timeEntry{}, err
+	}
+	defer h.unref()
+	largest := timeEntry{timestamp: noTimestamp, rel: -1}
+	w := s.newWalker(h, 0, size)
+	defer w.close()
+	for w.next() {
+		if t := indexedTime(&w.header); t > largest.timestamp {
+			largest = timeEntry{timestamp: t, rel: int32(w.header.LastOffset() - s.base)}
+		}
+	}
+	return largest, w.err
 }

@@ -184,7 +184,7 @@ func (l *Log) collectAborted(from, upTo int64) (found []AbortedTxn, changed bool
 	found = []AbortedTxn{}
 	for i := v.floor(from); i < len(v.segments); i++ {
 		s := v.segments[i]
-		if s.staleState.Load() {
+		if hasStaleState(s) {
 			return nil, false, fmt.Errorf("%w: the aborted transactions in segment %d of %s are unknown", ErrDamaged,
 				s.base, l.name)
 		}

@@ -19,8 +19,9 @@ type VerifyRequest struct {
 	VerifiedBeforeMillis, ReadVerifiedBeforeMillis int64
 	// Within, unless empty, limits the selection to the segments that have some of these offsets.
 	Within OffsetRange
-	// IsMissing, if set, is asked about gaps in a log that isn't compacted. It returns true if another copy has records
-	// there. This finds the holes that are older than the manifest.
+	// IsMissing, if set, is asked about the gaps that compaction doesn't explain: recorded losses, and those at the end
+	// of a segment, which a file leaves that was lost before there was a manifest. It returns true if another copy has
+	// records there. Repair then fetches them, and consumers skip the gap meanwhile.
 	IsMissing func(gap OffsetRange) bool
 	// Throttle, if set, is called before each read. It may block, and an error from it ends the call.
 	Throttle func(bytes int) error
@@ -152,11 +153,8 @@ func (l *Log) verifySegment(v *view, i int, r *VerifyRequest, truncationSeq int6
 		}}
 	if r.IsMissing != nil && l.compactedBelow() <= s.base {
 		scan.isMissing = func(gap OffsetRange) bool {
-			missing := r.IsMissing(gap)
-			if missing {
-				s.markStaleState() // the transaction index of those batches is gone, or never existed here
-			}
-			return missing
+			mayBeLoss := gap.End == v.endOf(i) || l.losses.Cover(gap)
+			return mayBeLoss && r.IsMissing(gap)
 		}
 	}
 	extents, err := s.scan(scan)
@@ -260,7 +258,8 @@ func (l *Log) recordVerified(s *segment, extents []badExtent, file fs.FileInfo, 
 	}
 	return l.changeClosed(s, now, truncationSeq, func() {
 		s.reportDamage(extents)
-		if lostTxns || s.replayed.Load() {
+		replayedOverHole := s.replayed.Load() && len(s.holes()) > 0
+		if lostTxns || replayedOverHole {
 			s.markStaleState()
 		}
 	})

@@ -57,8 +57,7 @@ func newWalker(f vfs.File, pos, end int64) walker { return walker{file: f, pos: 
 
 // newWalker returns a walker for the segment's .log file, which h holds open. It steps over known damage.
 func (s *segment) newWalker(h *handle, pos, end int64) walker {
-	bad := s.badExtents()
-	return walker{file: h.log, pos: pos, end: end, bad: bad, gapless: bad == nil && s.mustBeGapless()}
+	return walker{file: h.log, pos: pos, end: end, bad: s.holes(), gapless: s.badExtents() == nil && s.mustBeGapless()}
 }
 
 func (w *walker) close() {

@@ -248,7 +248,8 @@ func (e *imageEdit) removeTopic(id TopicID) error {
 	}
 	e.recordTieredDeletion(t)
 	delete(e.fresh, id)
-	e.removeUncleanEpochs(id)
+	e.removeResource(uncleanEpochsOf(id))
+	e.removeResource(lossesOf(id))
 	r := ConfigResource{Type: ResourceTopic, Name: t.Name}
 	e.configs.Remove(shardOfResource(r), r)
 	clear(e.freshConfigs[r])
@@ -405,4 +406,11 @@ func (i *Image) resources() []ConfigResource {
 		return cmp.Or(cmp.Compare(a.Type, b.Type), cmp.Compare(a.Name, b.Name))
 	})
 	return resources
+}
+
+// removeResource removes all configs of a resource.
+func (e *imageEdit) removeResource(r ConfigResource) {
+	if _, stored := e.configs.Get(shardOfResource(r), r); stored {
+		e.configs.Remove(shardOfResource(r), r)
+	}
 }

@@ -33,11 +33,3 @@ func (e *imageEdit) recordUncleanElection(old *PartitionInfo, r PartitionRecord)
 			new(strconv.Itoa(int(r.LeaderEpoch)))})
 	}
 }
-
-// removeUncleanEpochs removes the epochs of a deleted topic.
-func (e *imageEdit) removeUncleanEpochs(topic TopicID) {
-	r := uncleanEpochsOf(topic)
-	if _, stored := e.configs.Get(shardOfResource(r), r); stored {
-		e.configs.Remove(shardOfResource(r), r)
-	}
-}

@@ -40,6 +40,8 @@ func (h *Host) EndRecoveryWait() {
 type LogSettings struct {
 	Log                  storage.LogConfig
 	ProducerExpiryMillis int64
+	// Losses are the partition's recorded losses.
+	Losses []storage.Loss
 }
 
 // Log returns the log, and opens it first if necessary. It blocks until any recovery is complete.
@@ -282,5 +284,6 @@ func (p *Partition) Configure(s *LogSettings) {
 func (p *Partition) applySettings(l *storage.Log, s *LogSettings) {
 	p.SetFlush(s.Log)
 	l.SetConfig(s.Log)
+	l.Losses().Set(s.Losses)
 	l.SetProducerExpiry(s.ProducerExpiryMillis)
 }

@@ -129,7 +129,7 @@ func (p *Partition) lastStableUnknown(l *storage.Log, v view) bool {
 	if v.lastStable == v.highWatermark {
 		return false
 	}
-	damaged := l.Damaged()
+	damaged := l.Losses().Unreadable()
 	return len(damaged) > 0 && damaged[len(damaged)-1].End > v.lastStable && len(p.state.Load().info.Replicas) > 1
 }
 
@@ -168,7 +168,7 @@ func (p *Partition) read(l *storage.Log, v view, r *ReadRequest) (result ReadRes
 	}
 	result.OlderSegment = l.SegmentBaseOf(offset) < result.EndSegment
 	p.reads.Begin(p.host.NowMillis)
-	records, err := l.Read(offset, upTo, r.MaxBytes, r.AtLeastOne)
+	records, err := l.Losses().ReadAsConsumer(offset, upTo, r.MaxBytes, r.AtLeastOne)
 	p.reads.End(p.host.NowMillis)
 	if err != nil {
 		return ReadResult{}, p.Reason(l, err)
@@ -216,10 +216,14 @@ func (p *Partition) OffsetsNoSync() (logStart, highWatermark, lastStable int64) 
 		return 0, 0, 0
 	}
 	v := p.view(l)
-	return v.start, v.highWatermark, v.lastStable
+	if v.remote == nil {
+		v.start = min(l.Losses().Start(), v.highWatermark)
+	}
+	return v.start, v.highWatermark, max(v.start, v.lastStable)
 }
 
-// LogRange returns the log start offset and the log end offset, or an error if the log can't be opened.
+// LogRange returns the log start offset and the log end offset, or an error if the log can't be opened. Unlike with
+// Offsets, the range includes oldest segments that are lost.
 func (p *Partition) LogRange() (start, end int64, err error) {
 	l, err := p.Log()
 	if err != nil {

@@ -61,7 +61,7 @@ func (p *Partition) ReadAsReplica(r ReplicaRead) (ReadResult, error) {
 	if r.Again {
 		verifyRefetched(l, r)
 	}
-	result.Records, err = l.Read(r.Offset, result.EndSegment, r.MaxBytes, r.AtLeastOne)
+	result.Records, err = l.Losses().ReadAsFollower(r.Offset, result.EndSegment, r.MaxBytes, r.AtLeastOne)
 	p.reads.End(p.host.NowMillis)
 	if err != nil {
 		return ReadResult{}, p.Reason(l, err)

@@ -54,7 +54,7 @@ func (p *Partition) Diverged(leaderEpoch int32, end storage.EpochEnd) error {
 // mayAnnounceDivergence returns an error while a leader needs a follower's records for a repair, and Diverged may
 // remove those too.
 func (p *Partition) mayAnnounceDivergence(l *storage.Log, end storage.EpochEnd) error {
-	holes := l.Damaged()
+	holes := l.Losses().Unskipped()
 	if len(holes) > 0 && holes[0].Start < end.EndOffset && l.Config().Compact && p.uncleanElectionSince(end.Epoch) {
 		return storage.ErrDamaged
 	}
@@ -71,7 +71,8 @@ func (p *Partition) checkCommonPrefix(l *storage.Log, s *partitionState, r Repli
 		end = min(end, diverging.EndOffset)
 	}
 	if slices.Contains(s.info.ISR, r.ReplicaID) || r.LastFetchedEpoch < 0 || end <= l.LogStartOffset() ||
-		!p.expectsBetterWitness(s, r.ReplicaID) || p.hasFetched(r.ReplicaID) {
+		!p.expectsBetterWitness(s, r.ReplicaID) || p.hasFetched(r.ReplicaID) ||
+		l.Losses().Cover(storage.OffsetRange{Start: end - 1, End: end}) {
 		return nil
 	}
 	last, err := l.ReadIntact(storage.OffsetRange{Start: end - 1, End: l.LogEndOffset()}, 1)

@@ -88,7 +88,8 @@ func (r *Reporter) Sent(op metadata.ReportLogs) {
 func (p *Partition) needsReport() bool {
 	s, l := p.state.Load(), p.opened.Load()
 	return s.err == nil && len(s.info.Replicas) > 1 &&
-		(s.info.Leader < 0 || p.conflict.Load() != nil || p.scrubIsCurrent() || l != nil && len(l.Damaged()) > 0 ||
+		(s.info.Leader < 0 || p.conflict.Load() != nil || p.scrubIsCurrent() ||
+			l != nil && len(l.Losses().Unskipped()) > 0 ||
 			p.abandonedIn(s.info.LeaderEpoch) != metadata.AbandonedEpochs{})
 }
 
@@ -107,7 +108,7 @@ func (r *Reporter) report(p *Partition) (report metadata.LogReport, ok bool) {
 		return report, ok
 	}
 	report.Scrubbed = p.scrubbed(l) // first, so that Damaged includes what the scrub has found
-	report.Damaged = len(l.Damaged()) > 0
+	report.Damaged = len(l.Losses().Unskipped()) > 0
 	report.Abandoned = p.abandonedIn(s.info.LeaderEpoch)
 	if report.Damaged && len(s.info.ISR) < s.minISR { // the high watermark can't advance
 		report.HighWatermark = p.highWatermark.Load()

@@ -13,7 +13,6 @@
 //
 // Nothing is stored: the logs remember their own damage, and a restart begins a new daily pass.
 //
-// Damage is never given up automatically. Only an operator's Step.AcceptLoss does that, and only after every other copy
-// has responded that it doesn't have the records. A valid batch is replaced only if no in-sync replica confirms it, and
-// two agree on another one.
+// losses.go lists what happens to damage that no copy can repair. A valid batch is replaced only if no in-sync replica
+// confirms it, and two agree on another one.
 package scrub

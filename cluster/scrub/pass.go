@@ -222,17 +222,21 @@ func (s *Scrubber) repairPass(ctx context.Context, p *pass, step Step) {
 			if dispute, _ := s.difference(l); dispute != nil {
 				left = true
 			}
-			if !l.NeedsRepair() {
-				continue
+			if l.NeedsRepair() && s.repair(ctx, r, l) != nil {
+				left = true
 			}
-			err := s.repair(ctx, r, l)
-			if errors.Is(err, errNoCopy) && attempt == repairAttempts && slices.Contains(step.AcceptLoss, r.Name().String()) {
-				s.acceptLoss(p, r, l)
-			}
-			left = left || err != nil
 		}
-		if !left || attempt < repairAttempts && !wake.Sleep(ctx, minRepairBackoff) {
+		if !left || attempt == repairAttempts || !wake.Sleep(ctx, minRepairBackoff) {
 			break
+		}
+	}
+	for r, l := range s.openLogs {
+		if !slices.Contains(step.AcceptLoss, r.Name().String()) {
+			continue
+		}
+		if err := s.acceptLoss(ctx, r, l); err != nil {
+			uncompared = appendListed(uncompared, Damage{Partition: r.Name().String(),
+				Error: "accepting the loss: " + err.Error()})
 		}
 	}
 	if ctx.Err() != nil {
@@ -253,22 +257,4 @@ func (s *Scrubber) repairPass(ctx context.Context, p *pass, step Step) {
 			}
 		}
 	})
-}
-
-func (s *Scrubber) acceptLoss(p *pass, r Replica, l *storage.Log) {
-	s.repairMu.Lock()
-	defer s.repairMu.Unlock()
-	lost := s.damageOf(r, l)
-	lost.Error = ""
-	err := l.AcceptLoss(s.cfg.NowMillis())
-	if err == nil && len(lost.Offsets) > 0 {
-		r.LossAccepted(lost.Offsets[0].Start)
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if err != nil {
-		s.failures[l] = repairFailure{err: err}
-	} else if len(lost.Offsets) > 0 {
-		p.progress.Lost = appendListed(p.progress.Lost, lost)
-	}
 }

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/kbroker/kbroker/internal/base/wake"
@@ -18,85 +17,38 @@ const (
 	// that changes nothing.
 	minRepairBackoff = time.Second
 	maxRepairBackoff = 30 * time.Second
-	// MaxListed limits the partitions in each list of a response, and maxListedRanges the offset ranges of each.
-	MaxListed       = 1000
-	maxListedRanges = 16
+	// handOverWait is how long a leader defers a repair, so that an intact replica can take over. If none does, consumers
+	// need the records here.
+	handOverWait = 5 * time.Second
 )
 
-// errNoCopy means that every other copy has responded, and that none has the records.
-var errNoCopy = errors.New("no other copy has these records")
-
 // ErrUnsupported is the error of a Source on a broker that hasn't been upgraded yet.
-var ErrUnsupported = errors.New("it runs a version without a scrubber")
+var ErrUnsupported = errors.New("it runs an older version")
 
 // repairFailure is the result of an attempt that left damage.
 type repairFailure struct {
-	err     error
+	err error
+	// since is when the first attempt failed.
+	since   time.Time
 	backoff time.Duration
 	retryAt time.Time
 }
 
-// Damage describes a damaged replica.
-type Damage struct {
-	Partition string `json:"partition"`
-	// Offsets are the first of the damaged ranges. It is empty if only the transaction index has to be rebuilt.
-	Offsets []storage.OffsetRange `json:"offsets"`
-	// Error is why the last repair failed. It is empty before the first attempt has ended.
-	Error string `json:"error,omitempty"`
-	// Disputed is true if the records are readable, but another replica has different ones.
-	Disputed bool `json:"disputed,omitempty"`
-}
-
-// Damaged lists the first MaxListed damaged replicas, sorted by name, and returns how many there are in all.
-func (s *Scrubber) Damaged() (listed []Damage, total int) {
-	for r, l := range s.openLogs {
-		if dispute, _ := s.difference(l); dispute == nil && !l.NeedsRepair() {
-			continue
-		}
-		if total++; total <= MaxListed {
-			listed = append(listed, s.damageOf(r, l))
-		}
-	}
-	slices.SortFunc(listed, func(a, b Damage) int { return strings.Compare(a.Partition, b.Partition) })
-	return listed, total
-}
-
-// Repairing returns the number of damaged replicas, without those whose records no other copy has, and those whose
-// repair needs another broker to be upgraded first.
-func (s *Scrubber) Repairing() (n int) {
-	for _, l := range s.openLogs {
-		if !l.NeedsRepair() {
-			continue
-		}
-		s.mu.Lock()
-		if err := s.failures[l].err; !errors.Is(err, errNoCopy) && !errors.Is(err, ErrUnsupported) {
-			n++
-		}
-		s.mu.Unlock()
-	}
-	return n
-}
-
-func (s *Scrubber) damageOf(r Replica, l *storage.Log) Damage {
-	ranges := l.Damaged()
-	d := Damage{Partition: r.Name().String(), Offsets: ranges[:min(len(ranges), maxListedRanges)]}
+// failure returns why the last repair of a log has left damage.
+func (s *Scrubber) failure(l *storage.Log) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if f, failed := s.failures[l]; failed {
-		d.Error = f.err.Error()
-	}
-	if dispute := s.differing[l]; dispute != nil && len(ranges) == 0 {
-		d.Offsets = []storage.OffsetRange{dispute.Offsets}
-		d.Error = dispute.Error()
-		d.Disputed = true
-	}
-	return d
+	return s.failures[l].err
 }
 
 func (s *Scrubber) repairDamaged(ctx context.Context) {
 	for wake.Sleep(ctx, tick) {
 		damaged := map[*storage.Log]bool{}
+		s.countAbsentBytes()
 		for r, l := range s.openLogs {
+			if len(l.Losses().Recorded()) > 0 && r.Serving() == nil {
+				_ = s.reviewLosses(ctx, r, l) // the next tick tries again
+			}
 			if !l.NeedsRepair() {
 				continue
 			}
@@ -121,85 +73,53 @@ func (s *Scrubber) repair(ctx context.Context, r Replica, l *storage.Log) error 
 	if !l.NeedsRepair() {
 		return nil
 	}
-	name, before := r.Name().String(), l.Damaged()
-	err := s.repairFromSources(ctx, r, l)
+	before := l.Damaged()
+	s.mu.Lock()
+	last, repeated := s.failures[l]
+	s.mu.Unlock()
+	if !repeated {
+		last.since = time.Now()
+	}
+	mayDefer := r.Serving() != nil || time.Since(last.since) < handOverWait
+	err := Attempt{Log: l, Sources: s.cfg.Sources(r), NowMillis: s.cfg.NowMillis(), Deferred: mayDefer && s.wouldRefill(l),
+		Throttle: func(bytes int) error { return s.urgent.wait(ctx, bytes) }}.Run(ctx)
+	switch {
+	case err == nil:
+		s.reportRepaired(r, before)
+	case errors.Is(err, ErrNoCopy):
+		err = s.continueWithout(ctx, r, l, before)
+	}
 	r.WakeAll() // a marker that was missing may have advanced the last stable offset
 	if ctx.Err() != nil {
 		return ctx.Err()
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if err == nil {
-		delete(s.failures, l)
-		s.repaired.Add(1)
-		for _, p := range s.passes {
-			p.progress.Repaired = appendListed(p.progress.Repaired, Damage{Partition: name,
-				Offsets: before[:min(len(before), maxListedRanges)]})
-		}
-		s.cfg.Logger.Info("repaired a damaged log", "partition", name, "offsets", fmt.Sprint(before))
-		return nil
-	}
-	last, repeated := s.failures[l]
-	if !repeated || last.err.Error() != err.Error() {
-		s.cfg.Logger.Error("cannot repair a damaged log; retrying", "partition", name, "offsets", fmt.Sprint(l.Damaged()),
-			"error", err)
 	}
 	if !slices.Equal(before, l.Damaged()) { // a repair may reveal the next damaged segment
 		last.backoff = 0
 	}
 	backoff := nextBackoff(last.backoff)
-	s.failures[l] = repairFailure{err: err, backoff: backoff, retryAt: time.Now().Add(backoff)}
+	s.mu.Lock()
+	if delete(s.failures, l); err != nil {
+		s.failures[l] = repairFailure{err: err, since: last.since, backoff: backoff, retryAt: time.Now().Add(backoff)}
+	}
+	s.mu.Unlock()
+	if d := s.damageOf(r, l); err != nil && !d.Skipped && fmt.Sprint(last.err) != err.Error() {
+		s.cfg.Logger.Error("cannot repair a damaged log", "partition", d.Partition, "offsets", fmt.Sprint(d.Offsets),
+			"cause", err, "remedy", d.Remedy)
+	}
 	return err
 }
 
-func (s *Scrubber) repairFromSources(ctx context.Context, r Replica, l *storage.Log) error {
-	request := storage.RepairRequest{NowMillis: s.cfg.NowMillis(),
-		Throttle: func(bytes int) error { return s.urgent.wait(ctx, bytes) }}
-	if len(l.Damaged()) == 0 {
-		if err := l.Repair(request); err != nil || !l.NeedsRepair() {
-			return err
-		}
+func (s *Scrubber) reportRepaired(r Replica, offsets []storage.OffsetRange) {
+	name := r.Name().String()
+	s.cfg.Logger.Info("repaired a damaged log", "partition", name, "offsets", fmt.Sprint(offsets))
+	s.repaired.Add(1)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, p := range s.passes {
+		p.progress.Repaired = appendListed(p.progress.Repaired, Damage{Partition: name, Offsets: listedRanges(offsets)})
 	}
-	failure := errNoCopy
-	for _, source := range s.cfg.Sources(r) {
-		err := repairFrom(ctx, l, source, request)
-		if !l.NeedsRepair() {
-			return nil
-		}
-		if err != nil {
-			failure = sourceError(source, err)
-		}
-	}
-	return failure
-}
-
-// repairFrom repairs a log from one copy. If that turns out to be compacted, its gaps count in a second attempt.
-func repairFrom(ctx context.Context, l *storage.Log, source Source, request storage.RepairRequest) error {
-	compactedBelow := int64(0)
-	request.InSync = source.InSync
-	request.Fetch = func(wanted storage.OffsetRange) (storage.IntactRecords, error) {
-		found, err := source.Read(ctx, wanted)
-		compactedBelow = max(compactedBelow, found.CompactedBelow)
-		return found, err
-	}
-	err := l.Repair(request)
-	if left := l.Damaged(); err != nil || !source.InSync || len(left) == 0 || left[0].Start >= compactedBelow {
-		return err
-	}
-	request.CompactedBelow = compactedBelow
-	return l.Repair(request)
 }
 
 func nextBackoff(last time.Duration) time.Duration {
 	return min(max(2*last, minRepairBackoff), maxRepairBackoff)
-}
-
-func sourceError(source Source, err error) error { return fmt.Errorf("%s: %w", source.Name, err) }
-
-// appendListed appends to a list that has at most MaxListed elements.
-func appendListed[T any](list []T, element T) []T {
-	if len(list) >= MaxListed {
-		return list
-	}
-	return append(list, element)
 }

@@ -39,7 +39,11 @@ type Replica interface {
 	Log() (*storage.Log, error)
 	// Stopped reports whether the replica was deleted, or the broker is shutting down.
 	Stopped() bool
+	// Serving returns nil if this broker leads the partition.
+	Serving() error
 	HighWatermark() int64
+	// LogRange returns the partition's offsets, including those in tiered storage.
+	LogRange() (start, end int64, err error)
 	// AwaitsScrub returns nil unless a reassignment waits for the log's verification. The result reports its end.
 	AwaitsScrub() (done func())
 	// DoubtfulOffsets returns the offsets in front of the log that it may have lost, if no fetch would show that.
@@ -72,6 +76,12 @@ type Config struct {
 	Peers func(Replica) ([]Peer, error)
 	// Behind returns the partitions that the metadata assigns to this broker, but that aren't in sync here.
 	Behind func() []storage.TopicPartition
+	// ChangeLosses changes a partition's losses in the metadata. When it returns, they apply to this broker's log.
+	ChangeLosses func(context.Context, Replica, LossChange) error
+	// StopsOnLoss reports whether only an operator may record a loss.
+	StopsOnLoss func() bool
+	// Space returns the limits that apply to a log's size.
+	Space func(*storage.Log) []Space
 	// NowMillis is the clock that the logs use.
 	NowMillis func() int64
 	Logger    *slog.Logger
@@ -83,6 +93,8 @@ type Scrubber struct {
 	background, urgent *limiter
 
 	verifiedBytes, repaired atomic.Int64
+	// absentBytes is the latest result of countAbsentBytes.
+	absentBytes atomic.Int64
 	// lastPassMillis is when the last complete pass ended.
 	lastPassMillis atomic.Int64
 

@@ -35,7 +35,8 @@ type broker struct {
 	log  *storage.Log
 	down atomic.Bool
 	// lastCopy is set while a reassignment waits for the verification.
-	lastCopy atomic.Bool
+	lastCopy                       atomic.Bool
+	leads, stopsOnLoss, nearlyFull atomic.Bool
 }
 
 func (b *broker) Name() storage.TopicPartition { return partition }
@@ -71,16 +72,18 @@ func startBrokers(t *testing.T, n int, rate int64) []*broker {
 	})
 	began := time.Now()
 	brokers := make([]*broker, n)
+	changeLosses := metadataOf(brokers)
 	for i := range brokers {
 		b := &broker{fs: vfs.NewMem(vfs.MemOptions{Now: func() time.Time { return began }})}
 		b.log = testkit.Must(storage.OpenLog(b.fs, "/t-0", partition, storage.TopicID{}, storage.DefaultLogConfig(),
 			storage.OpenOptions{}))
 		fill(t, b.log)
 		b.Scrubber = New(Config{Rate: rate, Replicas: slices.Values([]Replica{b}), Logger: slog.New(slog.DiscardHandler),
-			NowMillis: func() int64 { return time.Now().UnixMilli() },
-			Behind:    func() []storage.TopicPartition { return nil },
-			Peers:     func(Replica) ([]Peer, error) { return peersOf(b, brokers), nil },
-			Sources:   func(Replica) []Source { return sourcesOf(b, brokers) }})
+			NowMillis:    func() int64 { return time.Now().UnixMilli() },
+			ChangeLosses: changeLosses, StopsOnLoss: b.stopsOnLoss.Load, Space: b.space,
+			Behind:  func() []storage.TopicPartition { return nil },
+			Peers:   func(Replica) ([]Peer, error) { return peersOf(b, brokers), nil },
+			Sources: func(Replica) []Source { return sourcesOf(b, brokers) }})
 		brokers[i] = b
 	}
 	for _, b := range brokers {
@@ -216,7 +219,7 @@ func TestRepair_accepts_the_gaps_of_an_in_sync_copy_that_was_compacted(t *testin
 			}
 			b.repairMu.Lock()
 			defer b.repairMu.Unlock()
-			testkit.Check(t, repairFrom(t.Context(), b.log, Source{InSync: c.inSync, Read: gap}, storage.RepairRequest{}))
+			testkit.Check(t, Attempt{Log: b.log}.repairFrom(t.Context(), Source{InSync: c.inSync, Read: gap}))
 			if b.log.NeedsRepair() == c.repaired {
 				t.Errorf("%+v: the log lacks %v", c, b.log.Damaged())
 			}
@@ -235,8 +238,8 @@ func TestPass_gives_up_records_only_if_asked_and_if_every_copy_has_responded(t *
 			down    bool
 			damaged string
 		}{
-			{Step{ID: "a"}, false, errNoCopy.Error()},
-			{Step{ID: "b", AcceptLoss: []string{"t-1"}}, false, errNoCopy.Error()},
+			{Step{ID: "a"}, false, ErrNoCopy.Error()},
+			{Step{ID: "b", AcceptLoss: []string{"t-1"}}, false, ErrNoCopy.Error()},
 			{Step{ID: "c", AcceptLoss: accept}, true, "peer: repairing t-0: down"},
 		} {
 			brokers[0].down.Store(c.down)

@@ -76,8 +76,9 @@ func (p program) clusterScrubCommand() *cobra.Command {
 		},
 	}
 	cmd.Flags().StringVar(&rate, "rate", "", "Read at most `SIZE` per second on each broker. The default is 16MiB.")
-	cmd.Flags().StringSliceVar(&step.AcceptLoss, "accept-loss", nil, "If no copy has the damaged records of this "+
-		"`TOPIC-PARTITION`, give them up, so that consumers skip them. Repeatable.")
+	cmd.Flags().StringSliceVar(&step.AcceptLoss, "accept-loss", nil, "Let consumers skip the records of this "+
+		"`TOPIC-PARTITION` that can't be repaired. If every copy confirms that they are lost, acknowledge the loss. "+
+		"Repeatable.")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "Print JSON.")
 	return cmd
 }
@@ -174,6 +175,9 @@ func scrubVerdict(r httpapi.ScrubResponse) error {
 		unknown = unknown || b.Error != "" || !b.Done || len(b.Unknown) > 0
 	}
 	switch {
+	case len(damaged) > 0 && damaged[0].Remedy != "" && !damaged[0].Disputed:
+		problem := text.Counted(len(damaged), "replica") + " could not be repaired"
+		return errors.New(httpapi.WithRemedy(problem, text.Printable(damaged[0].Remedy)))
 	case len(damaged) > 0 && unknown:
 		return fmt.Errorf("%s could not be repaired, and others could not be checked. Run the command again when all "+
 			"brokers are running and upgraded", text.Counted(len(damaged), "replica"))

@@ -198,7 +198,9 @@ func (r *report) addCluster(s httpapi.ClusterStatus) {
 	}
 	slices.SortStableFunc(problems, func(a, b string) int { return rank(a) - rank(b) })
 	for _, problem := range problems {
-		if i := rank(problem); i < len(clusterAdvice) {
+		if cause, remedy, found := httpapi.CutRemedy(problem); found {
+			r.problem(cause, remedy)
+		} else if i := rank(problem); i < len(clusterAdvice) {
 			r.problem(problem, clusterAdvice[i].advice)
 		} else {
 			r.problem(problem, "run kbroker cluster status for details")

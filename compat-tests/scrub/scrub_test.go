@@ -200,9 +200,9 @@ func repairsHoles(t *testing.T, durability string) {
 	}
 }
 
-func TestStandalone_reports_a_hole_until_its_loss_is_accepted(t *testing.T) {
+func TestStandalone_can_stop_at_a_hole_until_its_loss_is_accepted(t *testing.T) {
 	t.Parallel()
-	b := proc.Start(t)
+	b := proc.Start(t, "--set", "kbroker.stop.on.data.loss=true")
 	keys := fill(t, b.Addr, "t", 1)
 	b.Stop()
 	removeSegment(t, segment(t, b, "t-0", 1))
@@ -233,7 +233,7 @@ func TestOnlyReplica_reports_its_lost_end_and_reuses_no_offset(t *testing.T) {
 	bad.Stop()
 	testkit.Check(t, os.Truncate(filepath.Join(bad.Dir, "t-0", "00000000000000000010.log"), 0))
 	proc.StartTogether(t, bad)
-	testkit.Eventually(t, timeout, func() error { return run(t, bad, false, "cluster status", "t-0 is damaged") })
+	testkit.Eventually(t, timeout, func() error { return run(t, bad, false, "cluster status", "lost records in t-0") })
 	wantRecords(t, c.Addrs(), "t", keys[:10])
 	next := record("t", records)
 	testkit.Produce(t, client(t, c.Addrs()), next)

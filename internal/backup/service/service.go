@@ -165,7 +165,11 @@ func (s *Service) extent(id PartitionID) (Extent, error) {
 	if err != nil {
 		return Extent{}, err
 	}
-	start, end, lastStable := p.Offsets()
+	start, _, err := p.LogRange() // a backup must not take lost segments for expired ones
+	if err != nil {
+		return Extent{}, err
+	}
+	_, end, lastStable := p.Offsets()
 	e := ExtentOf(id, l, start, end, lastStable)
 	e.Bytes += remoteOnlyBytes(p.RemoteLog(), l)
 	// Check the leadership again: if this broker has become a follower meanwhile, the high watermark may be stale.

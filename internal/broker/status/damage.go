@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/kbroker/kbroker/cluster"
@@ -11,6 +12,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/scrub"
 	"github.com/kbroker/kbroker/internal/base/text"
 	"github.com/kbroker/kbroker/internal/httpapi"
+	"github.com/kbroker/kbroker/storage"
 )
 
 const (
@@ -18,6 +20,8 @@ const (
 	damageQueryTimeout = 700 * time.Millisecond
 	// damageShown is how many damaged replicas of each broker the cluster status describes.
 	damageShown = 3
+	// lossesShown is how many partitions with lost records it describes, and names in the command that acknowledges them.
+	lossesShown = 100
 )
 
 // addDamage adds the damaged replicas of all brokers to the cluster status.
@@ -26,17 +30,19 @@ func addDamage(ctx context.Context, n *cluster.Node, status *httpapi.ClusterStat
 	defer cancel()
 	results := n.DamagedReplicas(ctx)
 	status.Problems = append(status.Problems, damageProblems(n.Image(), results)...)
+	status.Problems = append(status.Problems, lossProblems(n.Image())...)
 	status.Healthy = len(status.Problems) == 0
 }
 
 func damageProblems(img *metadata.Image, results []cluster.BrokerResult[[]scrub.Damage]) (problems []string) {
 	for _, b := range results {
+		b.Result = slices.DeleteFunc(b.Result, func(d scrub.Damage) bool { return d.Skipped }) // see lossProblems
 		for _, d := range b.Result[:min(len(b.Result), damageShown)] {
 			problem := fmt.Sprintf("%s is damaged on broker %d (%s", d.Partition, b.Broker, httpapi.DescribeOffsets(d))
 			if d.Error != "" {
 				problem += "; " + d.Error
 			}
-			problems = append(problems, problem+")")
+			problems = append(problems, httpapi.WithRemedy(problem+")", d.Remedy))
 		}
 		if more := len(b.Result) - damageShown; more > 0 {
 			problems = append(problems, fmt.Sprintf("the damaged replicas on broker %d include %s",
@@ -50,4 +56,36 @@ func damageProblems(img *metadata.Image, results []cluster.BrokerResult[[]scrub.
 		}
 	}
 	return problems
+}
+
+// lossProblems describes the lost local records that no operator has acknowledged, as one problem with one remedy.
+func lossProblems(img *metadata.Image) []string {
+	var partitions []string
+	offsets := map[string][]storage.OffsetRange{}
+	warning := ""
+	for t := range img.Topics() {
+		for _, loss := range img.TopicLosses(t.ID) {
+			if loss.Acknowledged || loss.Object != "" {
+				continue
+			}
+			name := storage.TopicPartition{Topic: t.Name, Partition: loss.Partition}.String()
+			if offsets[name] == nil {
+				partitions = append(partitions, name)
+			}
+			offsets[name] = append(offsets[name], loss.OffsetRange)
+			if loss.MayLackMarkers {
+				warning = "; transaction markers may be missing, so earlier transactions may hang or change their outcome"
+			}
+		}
+	}
+	if len(partitions) == 0 {
+		return nil
+	}
+	slices.Sort(partitions)
+	described := make([]string, len(partitions))
+	for i, name := range partitions {
+		described[i] = fmt.Sprintf("%s (%s)", name, httpapi.DescribeOffsets(scrub.Damage{Offsets: offsets[name]}))
+	}
+	problem := "consumers skip lost records in " + text.Some(described, lossesShown) + warning
+	return []string{httpapi.WithRemedy(problem, scrub.LossRemedy(partitions[:min(len(partitions), lossesShown)]...))}
 }

@@ -30,7 +30,8 @@ var destructive = map[string][]string{
 	"internal/objectstore": {"Delete"},
 	"storage/dirs":         {"Delete", "discardDir"},
 	"storage": {"TruncateTo", "Reset", "ResetAsFollower", "ResetTo", "AdvanceLogStart", "ApplyRetention", "RetainLocal",
-		"DropOldest", "Clean", "Repair", "AcceptLoss", "truncate", "truncateLogFile", "truncateDurably", "restartAt",
+		"DropOldest", "Clean", "Repair", "AcceptLoss", "GiveUp",
+		"truncate", "truncateLogFile", "truncateDurably", "restartAt",
 		"dropOldest", "swapIn", "removeFiles", "removeReserved", "setAside", "renameToCut"},
 }
 

@@ -1,0 +1,152 @@
+package scrub
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/kbroker/kbroker/storage"
+	"github.com/kbroker/kbroker/storage/batch"
+)
+
+// What happens to damage that can't be repaired:
+//
+//	the records are   the other copies     without an operator        with Step.AcceptLoss
+//	absent            don't have them      the leader records a loss  it is acknowledged
+//	corrupt           don't have them      consumers wait             an acknowledged loss is recorded
+//	either            don't all respond    consumers wait             a loss is recorded
+//
+// Consumers skip a recorded loss. Only an acknowledged one changes files: each replica turns it into an ordinary gap.
+
+// LossChange changes the recorded losses of a partition.
+type LossChange struct{ Remove, Add []storage.Loss }
+
+// AcceptLossCommand is followed by the names of partitions.
+const AcceptLossCommand = "kbroker cluster scrub --accept-loss "
+
+func asLosses(ranges []storage.OffsetRange, acknowledged bool) (losses []storage.Loss) {
+	for _, r := range ranges {
+		losses = append(losses, storage.Loss{OffsetRange: r, Acknowledged: acknowledged})
+	}
+	return losses
+}
+
+func recordedOffsets(l *storage.Log, acknowledged bool) (ranges []storage.OffsetRange) {
+	for _, loss := range l.Losses().Recorded() {
+		if loss.Acknowledged == acknowledged {
+			ranges = append(ranges, loss.OffsetRange)
+		}
+	}
+	return ranges
+}
+
+// intersect returns the offsets that are in both sorted lists.
+func intersect(a, b []storage.OffsetRange) []storage.OffsetRange {
+	return storage.SubtractRanges(a, storage.SubtractRanges(a, b))
+}
+
+// continueWithout acts on the damage of which all copies have just confirmed that they can't repair it. It returns
+// ErrNoCopy if damage is left.
+func (s *Scrubber) continueWithout(ctx context.Context, r Replica, l *storage.Log, asked []storage.OffsetRange) error {
+	absent, _ := l.Losses().Absent()
+	if absent = intersect(absent, asked); len(absent) > 0 && r.Serving() == nil && !s.cfg.StopsOnLoss() {
+		if err := s.recordLoss(ctx, r, absent); err != nil {
+			return fmt.Errorf("%w, and the loss can't be recorded: %w", ErrNoCopy, err)
+		}
+	}
+	if err := s.giveUp(r, l, intersect(asked, recordedOffsets(l, true))); err != nil || !l.NeedsRepair() {
+		return err
+	}
+	return ErrNoCopy
+}
+
+func (s *Scrubber) recordLoss(ctx context.Context, r Replica, offsets []storage.OffsetRange) error {
+	if err := s.cfg.ChangeLosses(ctx, r, LossChange{Add: asLosses(offsets, false)}); err != nil {
+		return err
+	}
+	name := r.Name().String()
+	s.cfg.Logger.Warn("records are lost, and consumers skip them", "partition", name, "offsets", fmt.Sprint(offsets),
+		"remedy", LossRemedy(name))
+	return nil
+}
+
+// giveUp turns the damage within the offsets into an ordinary gap.
+func (s *Scrubber) giveUp(r Replica, l *storage.Log, offsets []storage.OffsetRange) error {
+	if offsets = intersect(l.Damaged(), offsets); len(offsets) == 0 {
+		return nil
+	}
+	if err := l.Losses().GiveUp(offsets, s.cfg.NowMillis()); err != nil {
+		return err
+	}
+	r.LossAccepted(offsets[0].Start)
+	s.reportGivenUp(r, offsets)
+	return nil
+}
+
+func (s *Scrubber) reportGivenUp(r Replica, offsets []storage.OffsetRange) {
+	name := r.Name().String()
+	s.cfg.Logger.Info("the loss of records is acknowledged", "partition", name, "offsets", fmt.Sprint(offsets))
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, p := range s.passes {
+		p.progress.Lost = appendListed(p.progress.Lost, Damage{Partition: name, Offsets: listedRanges(offsets)})
+	}
+}
+
+// acceptLoss applies Step.AcceptLoss to one replica.
+func (s *Scrubber) acceptLoss(ctx context.Context, r Replica, l *storage.Log) error {
+	asked := l.Damaged()
+	failure := s.repair(ctx, r, l)
+	s.repairMu.Lock()
+	defer s.repairMu.Unlock()
+	defer r.WakeAll()
+	unreadable := intersect(l.Losses().Unreadable(), asked)
+	leads := r.Serving() == nil
+	if failure != nil && !errors.Is(failure, ErrNoCopy) {
+		if !leads || len(unreadable) == 0 || errors.Is(failure, errDeferred) {
+			return nil
+		}
+		return s.recordLoss(ctx, r, unreadable)
+	}
+	skipped := recordedOffsets(l, false)
+	lost := slices.Concat(skipped, unreadable)
+	if len(lost) == 0 {
+		return nil
+	}
+	// Under an older controller, the gap itself is the only record.
+	err := s.cfg.ChangeLosses(ctx, r, LossChange{Add: asLosses(lost, true)})
+	if err != nil && !errors.Is(err, ErrUnsupported) {
+		return err
+	}
+	if withoutHole := storage.SubtractRanges(skipped, l.Damaged()); len(withoutHole) > 0 {
+		s.reportGivenUp(r, withoutHole)
+	}
+	return errors.Join(s.giveUp(r, l, skipped), s.giveUp(r, l, unreadable))
+}
+
+// reviewLosses makes a leader remove the losses whose records are back, and the acknowledged ones that have expired.
+func (s *Scrubber) reviewLosses(ctx context.Context, r Replica, l *storage.Log) error {
+	start, _, err := r.LogRange()
+	if err != nil {
+		return err
+	}
+	var change LossChange
+	for _, loss := range l.Losses().Recorded() {
+		found, err := l.ReadIntact(loss.OffsetRange, 1)
+		if err != nil {
+			return err
+		}
+		expired := loss.Acknowledged && loss.End <= start
+		if isBack := len(found.Records) > batch.HeaderSize; !isBack && !expired {
+			continue
+		}
+		change.Remove = append(change.Remove, loss)
+		left := intersect(l.Damaged(), []storage.OffsetRange{loss.OffsetRange})
+		change.Add = append(change.Add, asLosses(left, loss.Acknowledged)...)
+	}
+	if len(change.Remove) == 0 {
+		return nil
+	}
+	return s.cfg.ChangeLosses(ctx, r, change)
+}

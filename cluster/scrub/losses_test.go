@@ -1,0 +1,170 @@
+package scrub
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
+	"github.com/kbroker/kbroker/storage"
+	"github.com/kbroker/kbroker/storage/batch"
+	"github.com/kbroker/kbroker/storage/vfs"
+)
+
+func (b *broker) LogRange() (start, end int64, err error) {
+	return b.log.LogStartOffset(), b.log.LogEndOffset(), nil
+}
+
+func (b *broker) Serving() error {
+	if !b.leads.Load() {
+		return errors.New("not the leader")
+	}
+	return nil
+}
+
+func (b *broker) space(*storage.Log) []Space {
+	if b.nearlyFull.Load() {
+		return []Space{{Capacity: 1 << 30, Free: (batchesPerSegment + 1) * valueBytes}}
+	}
+	return nil
+}
+
+// metadataOf returns a Config.ChangeLosses that applies to all brokers.
+func metadataOf(brokers []*broker) func(context.Context, Replica, LossChange) error {
+	var mu sync.Mutex
+	return func(_ context.Context, r Replica, change LossChange) error {
+		mu.Lock()
+		defer mu.Unlock()
+		losses := slices.Clone(r.OpenedLog().Losses().Recorded())
+		for _, replaced := range slices.Concat(change.Remove, change.Add) {
+			losses = slices.DeleteFunc(losses, func(l storage.Loss) bool { return l.OffsetRange == replaced.OffsetRange })
+		}
+		losses = append(losses, change.Add...)
+		slices.SortFunc(losses, func(a, b storage.Loss) int { return cmp.Compare(a.Start, b.Start) })
+		for _, b := range brokers {
+			b.log.Losses().Set(losses)
+		}
+		return nil
+	}
+}
+
+func (b *broker) empty(t *testing.T, i int) {
+	f := testkit.Must(b.fs.Open(segmentFile(i), os.O_RDWR))
+	testkit.Check(t, errors.Join(f.Truncate(0), f.Close()))
+}
+
+// wantLosses waits for the background work, and compares the unacknowledged losses.
+func (b *broker) wantLosses(t *testing.T, want string) {
+	t.Helper()
+	time.Sleep(3 * maxRepairBackoff)
+	if got := fmt.Sprint(recordedOffsets(b.log, false)); got != want {
+		t.Fatalf("the unacknowledged losses are %s, want %s", got, want)
+	}
+}
+
+func TestLoss_is_recorded_only_for_absent_records_that_no_copy_has(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		brokers := startBrokers(t, 2, 1<<30)
+		leader, other := brokers[0], brokers[1]
+		leader.leads.Store(true)
+		other.down.Store(true)
+		leader.empty(t, 1)
+		for _, b := range brokers {
+			b.empty(t, 0)
+			b.corrupt(t, 3)
+		}
+		leader.wantLosses(t, "[]")
+		leader.stopsOnLoss.Store(true)
+		other.down.Store(false)
+		leader.wantLosses(t, "[]")
+		leader.stopsOnLoss.Store(false)
+		leader.wantLosses(t, "[0..3]")
+		if listed, _ := leader.Damaged(); fmt.Sprint(listed[0].Offsets) != "[12..12]" ||
+			!strings.HasSuffix(listed[0].Remedy, "--accept-loss t-0") {
+			t.Errorf("%+v", listed)
+		}
+
+		runPass(t, brokers, Step{ID: "a", AcceptLoss: []string{"t-0"}})
+		leader.wantLosses(t, "[]")
+		for _, b := range brokers {
+			b.empty(t, 2)
+		}
+		leader.wantLosses(t, "[8..11]")
+	})
+}
+
+func TestLoss_that_was_accepted_without_a_copy_ends_when_the_copy_returns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		brokers := startBrokers(t, 2, 0)
+		leader := brokers[0]
+		leader.leads.Store(true)
+		brokers[1].down.Store(true)
+		leader.empty(t, 1)
+		runPass(t, brokers[:1], Step{ID: "a", AcceptLoss: []string{"t-0"}})
+		leader.wantLosses(t, "[4..7]")
+		brokers[1].down.Store(false)
+		leader.wantLosses(t, "[]")
+		if !leader.intact(1) {
+			t.Error("the segment isn't repaired")
+		}
+	})
+}
+
+func TestRepair_does_not_refill_the_disk_of_a_follower(t *testing.T) {
+	for name, end := range map[string]func(*broker){
+		"until there is space": func(b *broker) { b.nearlyFull.Store(false) },
+		"until it has to lead": func(b *broker) { b.leads.Store(true) },
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			b := startBrokers(t, 2, 0)[0]
+			b.nearlyFull.Store(true)
+			b.empty(t, 0)
+			b.wantLosses(t, "[]")
+			if listed, _ := b.Damaged(); b.intact(0) || b.Repairing() > 0 || listed[0].Error != errDeferred.Error() {
+				t.Fatalf("%s: %+v", name, listed)
+			}
+			end(b)
+			b.wantLosses(t, "[]")
+			if !b.intact(0) {
+				t.Errorf("%s: the segment isn't repaired", name)
+			}
+		})
+	}
+}
+
+// logWithOffsets returns a broker that has copied these batches from a leader.
+func logWithOffsets(t *testing.T, offsets ...int64) *broker {
+	b := &broker{fs: vfs.NewMem(vfs.MemOptions{})}
+	b.log = testkit.Must(storage.OpenLog(b.fs, "/t-0", partition, storage.TopicID{}, storage.DefaultLogConfig(),
+		storage.OpenOptions{}))
+	for _, offset := range offsets {
+		testkit.Must(b.log.AppendAsFollower(1, batch.NewBuilder().SetBaseOffset(offset).Append(1, nil, nil).Build()))
+	}
+	testkit.Must(b.log.RollActive(1, 1))
+	testkit.Check(t, b.log.Sync())
+	return b
+}
+
+func TestGaps_of_an_earlier_compaction_are_no_damage(t *testing.T) {
+	all := []*broker{logWithOffsets(t, 1, 3, 5), logWithOffsets(t, 1, 2, 3, 5)}
+	b := all[0]
+	request := storage.VerifyRequest{VerifiedBeforeMillis: 9, IsMissing: func(storage.OffsetRange) bool { return true }}
+	testkit.Check(t, b.log.Verify(request))
+	if b.log.NeedsRepair() {
+		t.Fatalf("%v is damaged", b.log.Damaged())
+	}
+	b.empty(t, 0)
+	testkit.Check(t, b.log.Verify(request))
+	testkit.Check(t, Attempt{Log: b.log, Sources: sourcesOf(b, all)}.Run(t.Context()))
+	if got, want := b.log.Size(), all[1].log.Size(); got != want {
+		t.Errorf("the repaired log has %d of %d bytes", got, want)
+	}
+}

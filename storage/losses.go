@@ -1,0 +1,228 @@
+package storage
+
+import (
+	"math"
+	"slices"
+	"sync/atomic"
+
+	"github.com/kbroker/kbroker/storage/batch"
+	"github.com/kbroker/kbroker/storage/vfs"
+)
+
+// Loss is a range of offsets whose records no copy of the log has.
+type Loss struct {
+	OffsetRange
+	// Acknowledged is true once an operator has given the records up.
+	Acknowledged bool `json:"acknowledged,omitempty"`
+}
+
+// Losses is a log as its clients see it, given the losses that the cluster's metadata records. Damage that a recorded
+// loss covers is skipped. It remains damage, so it is still repaired if a copy appears, and Log.Read, which backups and
+// repairs use, still fails there. A loss has no effect on offsets that the log has. No method takes a lock.
+type Losses struct {
+	log      *Log
+	recorded atomic.Pointer[recordedLosses]
+	// cleanedTo stands in for the first dirty offset while only the segments after the last hole are compacted.
+	cleanedTo atomic.Int64
+}
+
+type recordedLosses struct {
+	list []Loss
+	// offsets is the union of the list's ranges.
+	offsets []OffsetRange
+}
+
+// Losses returns the log's recorded losses.
+func (l *Log) Losses() *Losses { return &l.losses }
+
+// Set replaces the recorded losses, which must be sorted by offset.
+func (ls *Losses) Set(losses []Loss) {
+	if len(losses) == 0 {
+		ls.recorded.Store(nil)
+		return
+	}
+	r := &recordedLosses{list: losses}
+	for _, loss := range losses {
+		r.offsets = appendRange(r.offsets, loss.OffsetRange)
+	}
+	ls.recorded.Store(r)
+}
+
+// Recorded returns the losses that were last set. The caller must not modify them.
+func (ls *Losses) Recorded() []Loss {
+	if r := ls.recorded.Load(); r != nil {
+		return r.list
+	}
+	return nil
+}
+
+// Unrecorded returns the part of the sorted ranges that no recorded loss covers.
+func (ls *Losses) Unrecorded(ranges []OffsetRange) []OffsetRange {
+	if r := ls.recorded.Load(); r != nil {
+		return SubtractRanges(ranges, r.offsets)
+	}
+	return ranges
+}
+
+// Unskipped returns the damaged offsets that no recorded loss covers.
+func (ls *Losses) Unskipped() []OffsetRange { return ls.Unrecorded(ls.log.Damaged()) }
+
+// Unreadable returns the offsets at which consumers stop: those of Unskipped that aren't mere differences.
+func (ls *Losses) Unreadable() (offsets []OffsetRange) {
+	if !ls.log.NeedsRepair() {
+		return nil
+	}
+	v := ls.log.view.Load()
+	for _, s := range v.segments {
+		for _, e := range s.holes() {
+			offsets = appendRange(offsets, e.intersect(OffsetRange{Start: v.start, End: v.leo}))
+		}
+	}
+	return ls.Unrecorded(offsets)
+}
+
+// Cover reports whether all of the offsets are recorded as lost, apart from those below the log start offset.
+func (ls *Losses) Cover(offsets OffsetRange) bool {
+	if ls.recorded.Load() == nil || offsets.empty() {
+		return false
+	}
+	offsets.Start = max(offsets.Start, ls.log.LogStartOffset())
+	return len(ls.Unrecorded([]OffsetRange{offsets})) == 0
+}
+
+func (ls *Losses) unacknowledged() bool {
+	return slices.ContainsFunc(ls.Recorded(), func(l Loss) bool { return !l.Acknowledged })
+}
+
+// skipAll reports whether s is damaged, but only at recorded losses.
+func (ls *Losses) skipAll(s *segment) bool {
+	unskipped := func(e badExtent) bool { return !ls.Cover(e.OffsetRange) }
+	extents := s.badExtents()
+	return len(extents) > 0 && !slices.ContainsFunc(extents, unskipped)
+}
+
+// Absent returns the unskipped damage whose bytes are gone, because a file was removed or shortened. Kafka would skip
+// these offsets, unlike those of a corrupt batch. bytes estimates how much their repair would add to the log.
+func (ls *Losses) Absent() (offsets []OffsetRange, bytes int64) {
+	v := ls.log.view.Load()
+	var unlisted []OffsetRange
+	for _, s := range v.segments[v.floor(v.start):] {
+		absent, shortBy := s.absentOffsets()
+		absent = ls.Unrecorded(SubtractRanges(absent, []OffsetRange{{End: v.start}}))
+		if len(absent) == 0 {
+			continue
+		}
+		if bytes += shortBy; shortBy == 0 {
+			unlisted = append(unlisted, absent...)
+		}
+		for _, r := range absent {
+			offsets = appendRange(offsets, r)
+		}
+	}
+	bytesPerOffset := float64(v.closed+v.size) / float64(max(v.leo-v.start-countOffsets(offsets), 1))
+	return offsets, bytes + int64(bytesPerOffset*float64(countOffsets(unlisted)))
+}
+
+// absentOffsets returns the holes of s that have no corrupt batch, and how many bytes its file is known to have lost.
+func (s *segment) absentOffsets() (offsets []OffsetRange, shortBy int64) {
+	holes := s.holes()
+	if len(holes) == 0 {
+		return nil, 0
+	}
+	file, err := s.stat(suffixLog)
+	if err != nil {
+		return nil, 0
+	}
+	expected := s.size.Load()
+	if e := s.entry.Load(); e != nil {
+		expected = max(expected, e.bytes)
+	}
+	shortBy = max(expected-file.Size(), 0)
+	for _, e := range holes {
+		cutOff := shortBy > 0 && e.end >= file.Size()
+		if e.pos == e.end || cutOff {
+			offsets = appendRange(offsets, e.OffsetRange)
+		}
+	}
+	return offsets, shortBy
+}
+
+// Start returns the log start offset for clients, which lies after the oldest segments if those are lost.
+func (ls *Losses) Start() int64 {
+	v := ls.log.view.Load()
+	start := v.start
+	for i := v.floor(start); i < len(v.segments)-1 && v.validBytes(i) == 0; i++ {
+		if !ls.Cover(OffsetRange{Start: start, End: v.endOf(i)}) {
+			break
+		}
+		start = v.endOf(i)
+	}
+	return start
+}
+
+// reader determines which damage stops a read.
+type reader int
+
+const (
+	// A copier stops at all damage.
+	copier reader = iota
+	// A follower skips recorded losses. It stops where other replicas differ, so that it doesn't spread the difference.
+	follower
+	// A consumer skips recorded losses, and reads valid batches even if other replicas differ.
+	consumer
+)
+
+// ReadAsConsumer is like Log.Read, but skips recorded losses. If they reach up to upTo, it returns an empty batch that
+// ends there, as compaction would leave one. Without it, the reader would never arrive at the end of the log.
+func (ls *Losses) ReadAsConsumer(offset, upTo, maxBytes int64, atLeastOne bool) (Records, error) {
+	return ls.log.readAs(consumer, offset, upTo, maxBytes, atLeastOne)
+}
+
+// ReadAsFollower is like ReadAsConsumer, but fails at offsets where other replicas have different batches.
+func (ls *Losses) ReadAsFollower(offset, upTo, maxBytes int64, atLeastOne bool) (Records, error) {
+	return ls.log.readAs(follower, offset, upTo, maxBytes, atLeastOne)
+}
+
+// emptyBatchAt returns a batch without records in place of a lost offset.
+func (ls *Losses) emptyBatchAt(offset int64) Records {
+	b := batch.Header{BaseOffset: offset, Length: batch.HeaderSize - batch.Overhead, Magic: batch.Magic,
+		LeaderEpoch: ls.log.epochs.epochAt(offset), BaseTimestamp: noTimestamp, MaxTimestamp: noTimestamp,
+		ProducerID: batch.NoProducerID, ProducerEpoch: -1, BaseSequence: -1}.AppendTo(nil)
+	batch.SetCRC(b)
+	return Records{Chunks: []vfs.Chunk{{Bytes: b}}, Bytes: int64(len(b)), Next: offset + 1,
+		Release: noRelease}
+}
+
+// cleanableFrom returns the offset at which compaction starts: after the last segment with a skipped hole. ok is false
+// while a repair is pending, because compaction could remove a tombstone or a marker that a missing record needs.
+func (ls *Losses) cleanableFrom(v *view) (offset int64, ok bool) {
+	if !ls.log.NeedsRepair() {
+		return v.start, true
+	}
+	offset = v.start
+	for i := v.floor(v.start); i < len(v.segments); i++ {
+		switch s := v.segments[i]; {
+		case ls.skipAll(s):
+			offset = v.endOf(i)
+		case s.badExtents() != nil || hasStaleState(s):
+			return v.start, false
+		}
+	}
+	return offset, true
+}
+
+// GiveUp turns the damage within the sorted ranges into an ordinary gap. Unlike Set, it rewrites segments.
+func (ls *Losses) GiveUp(ranges []OffsetRange, now int64) error {
+	nothing := func(wanted OffsetRange) (IntactRecords, error) {
+		for _, r := range ranges {
+			if covers := r.intersect(wanted); !covers.empty() {
+				return IntactRecords{Covers: covers}, nil
+			}
+		}
+		return IntactRecords{}, nil
+	}
+	return ls.log.withRepair(RepairRequest{NowMillis: now, Fetch: nothing}, func(rp *logRepair) error {
+		rp.trustGapsBelow = math.MaxInt64
+		return rp.repairDamagedSegments()
+	})
+}

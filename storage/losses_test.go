@@ -1,0 +1,103 @@
+package storage
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
+	"github.com/kbroker/kbroker/storage/batch"
+)
+
+// consumeAll reads a log as a read_committed consumer would.
+func consumeAll(t *testing.T, l *Log, upTo int64) (all []batch.Header) {
+	t.Helper()
+	for offset := l.LogStartOffset(); offset < upTo; {
+		r := testkit.Must(l.Losses().ReadAsConsumer(offset, upTo, 1<<20, true))
+		if r.Bytes == 0 {
+			t.Fatalf("the consumer is stalled at offset %d", offset)
+		}
+		testkit.Must(l.AbortedTxns(offset, r.Next))
+		all = append(all, headersOf(t, testkit.Must(r.Copy()))...)
+		r.Release()
+		offset = all[len(all)-1].NextOffset()
+	}
+	return all
+}
+
+func TestLosses_AreSkippedUntilTheyAreRepaired(t *testing.T) {
+	for _, f := range segmentFaults {
+		for i := range 3 {
+			t.Run(fmt.Sprint(f.name, " ", i), func(t *testing.T) {
+				l, good, hole := openDamaged(t, f, i)
+				absent, bytes := l.Losses().Absent()
+				wantEqual(t, "absent", len(absent) > 0 && bytes > 0, f.atOpen)
+				l.Losses().Set([]Loss{{OffsetRange: hole}})
+				want := slices.DeleteFunc(readAll(t, good, 1<<20), func(h batch.Header) bool {
+					return hole.Start <= h.BaseOffset && h.BaseOffset < hole.End
+				})
+				wantEqual(t, "the batches", consumeAll(t, l, l.LogEndOffset()), want)
+				wantEqual(t, "the start", l.Losses().Start(), want[0].BaseOffset)
+				testkit.Must(l.OffsetForTimestamp(0, l.LogEndOffset()))
+				testkit.Must(l.MaxTimestamp(l.LogEndOffset()))
+				upToHole := consumeAll(t, l, hole.End)
+				wantEqual(t, "records in the last batch", upToHole[len(upToHole)-1].NumRecords, 0)
+				_, err := l.Read(hole.Start, hole.End, 1, true)
+				wantError(t, "a backup's read", err, ErrDamaged)
+
+				testkit.Check(t, l.Repair(repairFrom(good)))
+				wantSameState(t, l, good)
+				wantEqual(t, "after the repair", consumeAll(t, l, l.LogEndOffset()), readAll(t, good, 1<<20))
+			})
+		}
+	}
+}
+
+func TestLosses_CompactionContinuesAfterThemAndKeepsTombstones(t *testing.T) {
+	cfg := testConfig()
+	cfg.Compact, cfg.DeleteRetentionMillis = true, 0
+	fsys := testDirFS(t)
+	l := openTest(t, fsys, cfg, OpenOptions{})
+	write := func(key string, value []byte) {
+		b := testkit.Must(batch.Parse(batch.NewBuilder().Append(testNow, []byte(key), value).Build()))
+		testkit.Must(l.AppendAsLeader(LeaderAppend{NowMillis: testNow, Batch: b}))
+		testkit.Must(l.RollActive(testNow, 1))
+	}
+	compactTwice := func() (offsets []int64) {
+		for i := range int64(2) {
+			write("b", []byte("v"))
+			l.SetHighWatermark(l.LogEndOffset())
+			testkit.Must(l.Clean(CleanRequest{NowMillis: testNow + i, Keys: tinyMap(9)}))
+		}
+		for _, h := range consumeAll(t, l, l.LogEndOffset()) {
+			if h.NumRecords > 0 {
+				offsets = append(offsets, h.BaseOffset)
+			}
+		}
+		return offsets
+	}
+	write("a", []byte("v"))
+	write("lost", []byte("v"))
+	write("a", nil)
+	testkit.Check(t, l.Close(testNow))
+	hole := applyFault(t, fsys, removeSegment, 1)
+	l = openTest(t, fsys, cfg, OpenOptions{CleanShutdown: true})
+	l.Losses().Set([]Loss{{OffsetRange: hole}})
+	wantEqual(t, "before the acknowledgement", compactTwice(), []int64{0, 2, 4})
+	wantDamaged(t, l, hole)
+
+	l.Losses().Set([]Loss{{OffsetRange: hole, Acknowledged: true}})
+	testkit.Check(t, l.Losses().GiveUp([]OffsetRange{hole}, testNow))
+	wantEqual(t, "after it", compactTwice(), []int64{6})
+}
+
+func TestReject_StopsNoConsumerAndWithdrawsNothingWithoutItsReplacement(t *testing.T) {
+	partial, l, hole := openDamaged(t, corruptRecords, 1)
+	want := readAll(t, l, 1<<20)
+	before := OffsetRange{Start: hole.Start - 1, End: hole.End}
+	testkit.Check(t, l.Reject(testkit.Must(l.Fingerprints(before)).Batches[0], testNow))
+	testkit.Check(t, l.Repair(repairFrom(partial)))
+	wantEqual(t, "the batches", consumeAll(t, l, l.LogEndOffset()), want)
+	_, err := l.Losses().ReadAsFollower(hole.Start, hole.End, 1, true)
+	wantError(t, "a follower's read", err, ErrDamaged)
+}
