@@ -177,6 +177,7 @@ func (b *builder) ownFields(c *Config) (err error) {
 		return err
 	}
 	c.LogFormat, c.ReadyText = LogFormat(format), b.own[ownReadyText].joined()
+	c.Setup = b.own[ownSetup].joined()
 	if c.Topics, err = b.own[ownTopic].topics(); err != nil {
 		return err
 	}
@@ -225,6 +226,9 @@ func (b *builder) checkProperties() error {
 		k, ok := LookupBroker(name)
 		switch {
 		case !ok && isIgnoredProperty(name):
+		case !ok && slices.Contains(formerProperties, name):
+			b.warn(s.Origin, "ignoring %s, which Kafka no longer has%s", name, hintFor(s))
+			delete(b.kafka, name)
 		case !ok || k.DynamicOnly:
 			return unknownProperty(s)
 		case !k.HasDefault && trim(s.Value) == "":

@@ -38,6 +38,7 @@ const (
 	ownConfig       = "config"
 	ownNodeID       = "node-id"
 	ownTopic        = "topic"
+	ownSetup        = "setup"
 	ownSet          = "set"
 	ownOverride     = "override"
 	ownMemoryBudget = "memory-budget"
@@ -109,6 +110,9 @@ var configurationSettings = []ownSetting{
 		doc: "Create this topic at startup if it doesn't exist. To also set the replication factor and the cleanup policy, " +
 			"use NAME:PARTITIONS:REPLICAS:POLICY, such as orders:3:1:compact. Repeatable. The environment " +
 			"variable " + createTopics + " is accepted as an alternative to this flag."},
+	{name: ownSetup, argument: "FILE",
+		doc: "YAML or JSON file that declares topics with their records, schemas and ACLs. Those that don't exist are " +
+			"created before the broker is ready. Nothing is changed or deleted."},
 }
 
 var listenerSettings = []ownSetting{

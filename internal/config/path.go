@@ -54,7 +54,7 @@ func unquote(s string) string {
 // pathProperties are the Kafka properties that name directories.
 var (
 	pathSettings = []string{ownDataDir, ownClusterKeyFile, ownInternalCert, ownInternalCertKey, ownInternalCA, ownTLSCert,
-		ownTLSKey, ownUserFile}
+		ownTLSKey, ownUserFile, ownSetup}
 	pathProperties = []string{"log.dirs", "log.dir", "metadata.log.dir"}
 )
 

@@ -70,6 +70,8 @@ type Config struct {
 	Durability Durability
 	// Topics are created before the broker is ready, if they don't exist.
 	Topics []SeedTopic
+	// Setup is the path of the setup file, or empty if there is none.
+	Setup string
 	// MemoryBudget is the memory limit for in-flight requests, in bytes. On an in-memory broker, it also covers the stored
 	// records. It is 0 if the limit isn't known.
 	MemoryBudget int64

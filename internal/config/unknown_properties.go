@@ -10,6 +10,12 @@ import (
 // plugins and old versions. In sources written for Kafka (a server.properties, KAFKA_ variables, --override) they are
 // ignored with a warning. In sources written for kbroker (--set, a YAML file) they are errors.
 
+// formerProperties lists properties that Kafka has removed, and that are still copied from test to test. They cause a
+// warning in every source.
+var formerProperties = []string{"port", "host.name", "advertised.port", "advertised.host.name",
+	"controlled.shutdown.max.retries", "controlled.shutdown.retry.backoff.ms", "log.cleanup.interval.mins",
+	"quota.consumer.default", "quota.producer.default", "replica.lag.max.messages"}
+
 // addFromKafka adds a property that was written for Kafka.
 func (b *builder) addFromKafka(s Setting) {
 	k, ok := Lookup(Broker, s.Name)
