@@ -361,7 +361,7 @@ func (n *Node) Run(ctx context.Context) (err error) {
 	}
 	defer func() { err = errors.Join(err, m.Close(replica.ErrShuttingDown)) }()
 	defer close(n.stopped)
-	if err := n.detectUncleanStart(); err != nil {
+	if err := m.WithReserve(n.detectUncleanStart); err != nil {
 		return err
 	}
 	fatal := make(chan error, 1)

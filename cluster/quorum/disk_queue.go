@@ -101,6 +101,7 @@ func (m *Member) advanceDisk(stop <-chan struct{}) (bool, error) {
 	run, needsIO := job.jobs[0].run, true
 	if run == nil {
 		w := combineWrites(job.jobs)
+		w.partitions = m.core.image.NumPartitions()
 		run, needsIO = func() error { return m.store(stop, w) }, !w.empty()
 		// An empty write needs no I/O. It was queued only so that its Raft responses are sent after the earlier writes.
 		if d.background && !needsIO {

@@ -183,12 +183,13 @@ func TestMetadataSpace_UsesItsReserveOnlyForSmallChangesWithoutPartitions(t *tes
 			return nil
 		})
 		s.vote(s.stored.Term+1, 1)
-		wantEqual(t, "the reserve is used and restored", []bool{full, newMetadataSpace(fs, damagedDir).reserved},
-			[]bool{false, true})
+		wantEqual(t, "the reserve is used and restored", []any{full, newMetadataSpace(fs, damagedDir).reserved},
+			[]any{false, int64(metadataReserve)})
 	}
-	wantEqual(t, "released", []bool{s.space.releaseReserve(), s.space.releaseReserve()}, []bool{true, false})
+	wantEqual(t, "released", []bool{s.space.releaseReserve(metadataReserve), s.space.releaseReserve(1)},
+		[]bool{true, false})
 	testkit.Check(t, vfs.ReplaceFile(fs, damagedDir, MetadataReserveFile, []byte("short")))
-	wantEqual(t, "a short reserve counts", newMetadataSpace(fs, damagedDir).reserved, false)
+	wantEqual(t, "a short reserve", newMetadataSpace(fs, damagedDir).reserved, int64(len("short")))
 }
 
 func TestFindCorruption_AcrossSegments(t *testing.T) {

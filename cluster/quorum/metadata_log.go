@@ -111,6 +111,7 @@ func openMetadataLog(fsys vfs.FS, dir string, self uint64, voters []uint64, join
 		if err := m.createDir(); err != nil {
 			return err
 		}
+		m.space.fs = m.fs
 		if state.Snapshot, corrupt, err = m.latestSnapshot(); err != nil {
 			return err
 		}
@@ -123,15 +124,10 @@ func openMetadataLog(fsys vfs.FS, dir string, self uint64, voters []uint64, join
 		return err
 	}
 	m.space = newMetadataSpace(fsys, dir)
-	err := open()
-	if isOutOfSpace(err) && m.space.releaseReserve() { // make space for opening the log
-		err = open()
-	}
+	err := m.space.withReserve(open)
 	if err != nil {
 		return nil, controllerState{}, fmt.Errorf("metadata log: %w", err)
 	}
-	m.space.fs = m.fs
-	m.space.ensureReserve()
 	if err = m.checkLogCovers(corrupt); err == nil {
 		err = m.load(&state, voters)
 	}
@@ -176,7 +172,7 @@ func (m *MetadataLog) load(s *controllerState, voters []uint64) (err error) {
 // markJoining persists that the node must catch up before it votes again.
 func (m *MetadataLog) markJoining() error {
 	m.joining = true
-	return m.writeQuorumState(m.stored.Term, m.stored.Vote, m.stored.Committed)
+	return m.space.withReserve(m.storeJoining)
 }
 
 // markCaughtUp persists that the node has caught up after joining.
@@ -185,6 +181,10 @@ func (m *MetadataLog) markCaughtUp() error {
 		return nil
 	}
 	m.joining = false
+	return m.space.withReserve(m.storeJoining)
+}
+
+func (m *MetadataLog) storeJoining() error {
 	return m.writeQuorumState(m.stored.Term, m.stored.Vote, m.stored.Committed)
 }
 
@@ -272,14 +272,8 @@ func (m *MetadataLog) Admit(bytes, newPartitions int) error {
 // Write stores w. If the disk is full, it uses the reserved space (MetadataReserveFile). It clears each part of w once
 // that part is stored, so after an error it may be called again with the same w.
 func (m *MetadataLog) Write(w *logWrite) error {
-	err := m.write(w)
-	if isOutOfSpace(err) && m.space.releaseReserve() {
-		err = m.write(w)
-	}
-	if !isOutOfSpace(err) {
-		m.space.ensureReserve()
-	}
-	return err
+	m.space.setPartitions(w.partitions)
+	return m.space.withReserve(func() error { return m.write(w) })
 }
 
 func (m *MetadataLog) write(w *logWrite) error {
@@ -349,6 +343,8 @@ type logWrite struct {
 
 	// durable forces an fsync of the entries on a standalone node that otherwise does not fsync.
 	durable bool
+	// partitions is the number of partitions in the cluster, on which the size of the reserve depends.
+	partitions int
 	// appended is set once entries have been appended, which may need an fsync.
 	appended bool
 }

@@ -12,15 +12,20 @@ import (
 )
 
 const (
-	// MetadataReserveFile is a placeholder file, called the reserve. It is deleted to make space for metadata when the
-	// disk is full.
+	// MetadataReserveFile is a placeholder file, called the reserve. It shrinks to make space for metadata when the disk
+	// is full.
 	MetadataReserveFile = "reserve"
 	// ProbeFile is written to test for free space.
 	ProbeFile = "probe.tmp"
-	// metadataReserve is the size of MetadataReserveFile in bytes. Deleting the reserve makes space for the metadata
-	// changes that free up a full disk, such as deleting a topic or lowering its retention. Each of those takes a few
-	// hundred bytes.
+	// metadataReserve is the minimum size of a complete reserve in bytes. It is for elections, and for the changes that
+	// free up a full disk, such as deleting a topic or lowering its retention. Each of those takes a few hundred bytes.
 	metadataReserve = 256 << 10
+	// reservePerPartition makes the reserve grow with the cluster, up to maxMetadataReserve, because each restart of a
+	// broker writes several records for each of its partitions.
+	reservePerPartition = 2 << 10
+	maxMetadataReserve  = 64 << 20
+	// reserveStep is how many bytes the reserve releases at first.
+	reserveStep = 4 << 10
 	// metadataSlack is the estimated overhead of a change in bytes, in addition to its records.
 	metadataSlack = 16 << 10
 	// partitionFiles is the estimated size in bytes of a new partition's files.
@@ -33,18 +38,30 @@ const (
 type metadataSpace struct {
 	fs  vfs.FS
 	dir string
-	// reserved is set if the reserve exists.
-	reserved bool
-	filler   []byte // data for the fill method; random, because some file systems store zeros without using space
+	// reserved is the size of the reserve in bytes, and wanted is its size when it is complete.
+	reserved, wanted int64
+	filler           []byte // data for the fill method; random, because some file systems store zeros without using space
 }
 
 // newMetadataSpace returns a metadataSpace that reuses the reserve file of an earlier process, if there is one.
 func newMetadataSpace(fsys vfs.FS, dir string) *metadataSpace {
-	r := &metadataSpace{fs: fsys, dir: dir}
-	if info, err := fsys.Stat(path.Join(dir, MetadataReserveFile)); err == nil && info.Size() == metadataReserve {
-		r.reserved = true
-	}
+	r := &metadataSpace{fs: fsys, dir: dir, wanted: metadataReserve}
+	r.measureReserve()
 	return r
+}
+
+func (r *metadataSpace) reservePath() string { return path.Join(r.dir, MetadataReserveFile) }
+
+func (r *metadataSpace) measureReserve() {
+	r.reserved = 0
+	if info, err := r.fs.Stat(r.reservePath()); err == nil {
+		r.reserved = info.Size()
+	}
+}
+
+// setPartitions sizes the reserve for a cluster with that many partitions.
+func (r *metadataSpace) setPartitions(n int) {
+	r.wanted = min(max(metadataReserve, int64(n)*reservePerPartition), maxMetadataReserve)
 }
 
 // isOutOfSpace reports whether an error means that the disk or the memory budget is full.
@@ -56,11 +73,11 @@ func isOutOfSpace(err error) bool {
 // admit returns ErrNoSpace if there is no space for a change, and ErrStorage if the test fails.
 func (r *metadataSpace) admit(bytes, newPartitions int) error {
 	r.ensureReserve()
-	if newPartitions == 0 && r.reserved && bytes+metadataSlack <= metadataReserve {
+	if newPartitions == 0 && int64(bytes+metadataSlack) <= r.reserved {
 		return nil
 	}
 	probe := path.Join(r.dir, ProbeFile)
-	err := r.fill(probe, bytes+metadataSlack+newPartitions*partitionFiles)
+	err := r.fill(probe, 0, int64(bytes+metadataSlack+newPartitions*partitionFiles))
 	if rerr := r.fs.Remove(probe); err == nil {
 		err = rerr
 	}
@@ -74,43 +91,60 @@ func (r *metadataSpace) admit(bytes, newPartitions int) error {
 	return nil
 }
 
-// releaseReserve deletes the reserve. It returns false if there was none.
-func (r *metadataSpace) releaseReserve() bool {
-	if !r.reserved {
-		return false
+// withReserve calls write, and repeats it with more and more of the reserve while the disk is full. It takes back what
+// write hasn't used, because the partitions or another program would fill that space immediately.
+func (r *metadataSpace) withReserve(write func() error) error {
+	err := write()
+	for step := int64(reserveStep); isOutOfSpace(err) && r.releaseReserve(step); step *= 2 {
+		err = write()
 	}
-	r.reserved = false
-	return r.fs.Remove(path.Join(r.dir, MetadataReserveFile)) == nil
+	if err == nil || isOutOfSpace(err) {
+		r.ensureReserve()
+	}
+	return err
 }
 
-// ensureReserve creates the reserve if it is missing and there is space.
+// releaseReserve shrinks the reserve by n bytes, or deletes it if that is impossible. It returns false if it has
+// released nothing.
+func (r *metadataSpace) releaseReserve(n int64) bool {
+	r.reserved = max(r.reserved-n, 0)
+	if r.reserved > 0 {
+		f, err := r.fs.Open(r.reservePath(), os.O_RDWR)
+		if err == nil && errors.Join(f.Truncate(r.reserved), f.Close()) == nil {
+			return true
+		}
+	}
+	r.reserved = 0
+	return r.fs.Remove(r.reservePath()) == nil
+}
+
+// ensureReserve completes the reserve, as far as there is space.
 func (r *metadataSpace) ensureReserve() {
-	if r.reserved {
-		return
+	if r.reserved < r.wanted {
+		_ = r.fill(r.reservePath(), r.reserved, r.wanted) // the next write tries again
+		r.measureReserve()
 	}
-	name := path.Join(r.dir, MetadataReserveFile)
-	if r.fill(name, metadataReserve) == nil {
-		r.reserved = true
-		return
-	}
-	_ = r.fs.Remove(name)
 }
 
-// fill creates a file that occupies n bytes. On a disk, it writes incompressible bytes.
-func (r *metadataSpace) fill(name string, n int) error {
-	f, err := r.fs.Open(name, os.O_RDWR|os.O_CREATE|os.O_TRUNC)
+// fill makes a file occupy n bytes, of which it has those before from. On a disk, it writes incompressible bytes.
+func (r *metadataSpace) fill(name string, from, n int64) error {
+	f, err := r.fs.Open(name, os.O_RDWR|os.O_CREATE)
 	if err != nil {
 		return err
 	}
-	if ok, err := vfs.Allocate(f, int64(n)); ok {
+	if ok, err := vfs.Allocate(f, n); ok {
 		return errors.Join(err, f.Close())
 	}
 	if r.filler == nil {
 		r.filler = make([]byte, 64<<10)
 		_, _ = rand.NewChaCha8([32]byte{}).Read(r.filler) // it never fails
 	}
-	for at := 0; at < n && err == nil; at += len(r.filler) {
-		_, err = f.WriteAt(r.filler[:min(len(r.filler), n-at)], int64(at))
+	for at := from; at < n && err == nil; at += int64(len(r.filler)) {
+		_, err = f.WriteAt(r.filler[:min(int64(len(r.filler)), n-at)], at)
 	}
 	return errors.Join(err, f.Close())
 }
+
+// WithReserve calls write, which stores a small file that the node needs to start. If the disk is full, it repeats the
+// call with space that is reserved for metadata. It may only be called before the Member is started.
+func (m *Member) WithReserve(write func() error) error { return m.log.space.withReserve(write) }

@@ -27,3 +27,33 @@ func TestMetadataSpace_errors(t *testing.T) {
 		}
 	}
 }
+
+// Whatever a write leaves of the released space is taken by another program.
+func TestMetadataSpace_a_write_costs_the_reserve_little_more_than_its_size(t *testing.T) {
+	files := vfs.NewMem(vfs.MemOptions{})
+	testkit.Check(t, files.MkdirAll("/data"))
+	space := newMetadataSpace(files, "/data")
+	space.ensureReserve()
+	files.SetFault(vfs.FailWhere(func(op vfs.Op) bool { return op.Kind == vfs.OpWrite }, syscall.ENOSPC))
+	write := func() error {
+		before := newMetadataSpace(files, "/data").reserved
+		return space.withReserve(func() error {
+			if before-newMetadataSpace(files, "/data").reserved < 10_000 {
+				return syscall.ENOSPC
+			}
+			return nil
+		})
+	}
+	for range metadataReserve / (3 * reserveStep) {
+		testkit.Check(t, write())
+	}
+	wantEqual(t, "out of space without a reserve", isOutOfSpace(write()), true)
+}
+
+func TestMetadataSpace_the_reserve_grows_with_the_partitions(t *testing.T) {
+	for partitions, want := range map[int]int64{1: metadataReserve, 1024: 2 << 20, 1_000_000: maxMetadataReserve} {
+		files := vfs.NewMem(vfs.MemOptions{})
+		testkit.Check(t, openStored(t, files, true).Write(&logWrite{partitions: partitions}))
+		wantEqual(t, "the reserve", newMetadataSpace(files, damagedDir).reserved, want)
+	}
+}

@@ -124,7 +124,7 @@ func (m *MetadataLog) prepareSyncedEnd(w *logWrite) error {
 		return nil
 	}
 	if m.joining { // the file may be the only reason
-		if err := m.markJoining(); err != nil {
+		if err := m.storeJoining(); err != nil {
 			return err
 		}
 	}
