@@ -21,8 +21,8 @@ type KafkaDir struct {
 }
 
 // FindKafkaDirs returns those of the node's data and metadata directories that belong to Apache Kafka. It omits
-// directories that Kafka has formatted but never used, since they contain no data. It changes nothing and takes no
-// lock.
+// directories that Kafka has formatted but never used, and those with neither meta.properties nor records, since they
+// contain no data. It changes nothing and takes no lock.
 //
 // Call it before anything is written: Kafka's partitions have the same files as kbroker's, so they would be mistaken
 // for stray partitions and renamed.
@@ -49,7 +49,8 @@ func FindKafkaDirs(fsys vfs.FS, dataDirs []string, metadataDir string, nodeID in
 			func(p dirs.StoredLog) bool { return p.TP.Topic == quorum.MetadataTopic })
 		// If there is no Kafka metadata log, use the partitions to decide whether the directory belongs to Kafka.
 		if !theirs {
-			if len(inv.Partitions) == 0 {
+			onlyRemains := inv.NodeID < 0 && !dirs.MayHaveRecords(fsys, dir)
+			if len(inv.Partitions) == 0 || onlyRemains {
 				continue
 			}
 			if ours, err := holdsKbrokerPartitions(fsys, paths, metadataDir, nodeID, inv.Partitions); err != nil || ours {

@@ -41,8 +41,11 @@ func TestFindKafkaDirs(t *testing.T) {
 		{"of ZooKeeper's time", map[string]string{
 			"/a/meta.properties":                   "#\n#Sun\nbroker.id=1\nversion=0\ncluster.id=theirs\n",
 			"/a/orders-0/00000000000000000000.log": ""}, nil, []string{"/a"}},
-		{"a copy without meta.properties", map[string]string{"/a/orders-0/00000000000000000000.log": ""}, nil,
+		{"a copy without meta.properties", map[string]string{"/a/orders-0/00000000000000000000.log": "x"}, nil,
 			[]string{"/a"}},
+		{"neither meta.properties nor records", map[string]string{"/a/orders-0/00000000000000000000.log": ""}, nil, nil},
+		{"ours after a checkout with CRLF", map[string]string{"/a/meta.properties": "#\r\n#\r\nnode.id=1\r\nversion=1\r\n",
+			"/a/orders-0/partition.metadata": topic}, nil, nil},
 		{"several", map[string]string{
 			"/a/meta.properties": theirMeta, "/a/orders-0/partition.metadata": topic, "/b/meta.properties": theirMeta,
 			"/b/orders-1/partition.metadata": topic,

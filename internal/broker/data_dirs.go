@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -75,7 +76,8 @@ func (s *state) layout() dirs.Layout {
 	return dirs.Layout{FS: s.fs, Data: s.dirs, Metadata: s.metadataDir}
 }
 
-// checkDirs rejects directories that don't match the metadata, before anything is written.
+// checkDirs rejects directories that don't match the metadata, before anything is written. If they pass, it calls
+// createDevDir.
 func (s *state) checkDirs() error {
 	// Skip the check after a reset or restore, which reuses the directories and may have emptied them.
 	if s.broker.cfg.InMemory() || s.replaces {
@@ -93,7 +95,28 @@ func (s *state) checkDirs() error {
 	if err := dirs.Check(s.layout(), role); err != nil {
 		return dataDirProblem(err)
 	}
+	if role == dirs.Standalone && s.layout().Emptied() {
+		s.broker.log.Warn("the data directory has neither records nor a metadata log; starting without any topics, "+
+			"configs, users or ACLs that it had before", "dir", s.dataName())
+	}
+	s.createDevDir()
 	return nil
+}
+
+// devDataDir is the default data directory.
+const devDataDir = "kbroker-data"
+
+// createDevDir creates the dev profile's default data directory with a .gitignore, because it is often inside a
+// repository. It leaves an existing directory as it is.
+func (s *state) createDevDir() {
+	cfg, dir := s.broker.cfg, s.dirs[0]
+	if cfg.Profile != config.ProfileDev || filepath.Clean(cfg.DataDirs[0]) != devDataDir {
+		return
+	}
+	if _, err := s.fs.Stat(dir); errors.Is(err, fs.ErrNotExist) && vfs.MakeDurableDir(s.fs, dir) == nil {
+		// If the directory isn't writable, opening it reports that.
+		_ = vfs.WriteFile(s.fs, dir+"/.gitignore", []byte("*\n"), false)
+	}
 }
 
 // countStart increments the startup counter in all data directories. A directory that is later replaced by an outdated

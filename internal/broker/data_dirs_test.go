@@ -2,6 +2,7 @@ package broker
 
 import (
 	"errors"
+	"io/fs"
 	"log/slog"
 	"maps"
 	"os"
@@ -178,4 +179,42 @@ func TestDataDirs_two_killed_resets(t *testing.T) {
 		}
 	}
 	d.whole("a,b", nil)
+}
+
+func TestDataDirs_a_broker_without_records_to_protect_starts_empty(t *testing.T) {
+	topic := map[string]string{"topic": "t:2"}
+	for _, names := range []string{"a", "a,b"} {
+		for _, suffix := range []string{"", ".log"} {
+			d := &disks{T: t, root: t.TempDir()}
+			d.with(names, topic, func(b *Broker) { d.produce(b, 0); d.produce(b, 0); d.produce(b, 1) })
+			d.must(filepath.WalkDir(d.root, func(name string, e fs.DirEntry, err error) error {
+				if err != nil || e.IsDir() || !strings.HasSuffix(name, suffix) {
+					return err
+				}
+				return os.Remove(name)
+			}))
+			for want := range int64(2) {
+				d.with(names, topic, func(b *Broker) {
+					if first, second := d.produce(b, 0), d.produce(b, 1); first != want || second != want {
+						t.Errorf("%s without *%s: the offsets are %d and %d, want %d", names, suffix, first, second, want)
+					}
+				})
+			}
+			if aside, _ := filepath.Glob(d.path("*/*-stray")); suffix == "" && len(aside) > 0 {
+				t.Errorf("empty directories were kept: %v", aside)
+			}
+		}
+	}
+}
+
+func TestDataDirs_only_a_new_default_directory_gets_a_gitignore(t *testing.T) {
+	t.Chdir(t.TempDir())
+	d := &disks{T: t, root: "."}
+	for _, c := range []struct{ dir, want string }{{devDataDir, "*\n"}, {devDataDir, ""}, {"other", ""}} {
+		d.with(c.dir, nil, func(*Broker) {})
+		if got, _ := os.ReadFile(c.dir + "/.gitignore"); string(got) != c.want {
+			t.Errorf("%s has %q, want %q", c.dir, got, c.want)
+		}
+		d.must(os.RemoveAll(c.dir + "/.gitignore"))
+	}
 }

@@ -75,10 +75,14 @@ func kafkaDirsError(kafkaDirs []cluster.KafkaDir, static *config.Static) error {
 		command += " --from " + k.Dir
 		partitions += len(k.Partitions)
 	}
-	return fmt.Errorf(
-		"data-dir: %s is an Apache Kafka data directory (cluster %s, node %d, %d partitions); nothing was changed. Adopt "+
-			"it into a new directory with: %s --data-dir NEW_DIR; or in place, by starting with --adopt",
-		kafkaDirs[0].Dir, kafkaDirs[0].ClusterID, kafkaDirs[0].NodeID, partitions, command)
+	first := kafkaDirs[0]
+	found := fmt.Sprintf("is an Apache Kafka data directory (cluster %s, node %d, %d partitions)", first.ClusterID,
+		first.NodeID, partitions)
+	if first.NodeID < 0 {
+		found = "has data in Kafka's format, but no meta.properties"
+	}
+	return fmt.Errorf("data-dir: %s %s; nothing was changed. Adopt it into a new directory with: %s --data-dir NEW_DIR; "+
+		"or in place, by starting with --adopt", first.Dir, found, command)
 }
 
 // lineLog logs each line that is written to it.

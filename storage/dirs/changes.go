@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/kbroker/kbroker/storage"
+	"github.com/kbroker/kbroker/storage/vfs"
 )
 
 // This file decides what happens at startup if the directories have changed since the previous startup. In the table, A
@@ -24,6 +25,7 @@ import (
 //	B,A or NEW,A,B, or metadata.log.dir is new    is rejected                                     metadataElsewhere
 //	A is omitted or not mounted                   is rejected                                     metadata(Dir)Missing
 //	A has lost its log                            is rejected; a cluster node rejoins             metadataMissing
+//	the same, and no partition has records        continues, with a warning                       nothingLeft
 //	A's metadata is older than B's partitions     is rejected; a cluster node catches up          metadataOlder
 //	B is another cluster's or another node's      is rejected                                     OpenManager
 //	B is another broker's, with the same IDs      is rejected                                     checkForeignDir
@@ -66,7 +68,7 @@ func Check(l Layout, role Role) error {
 	if role == InCluster {
 		return metadataDirMissing(all)
 	}
-	if err := metadataMissing(all); err != nil {
+	if err := metadataMissing(l.FS, all); err != nil {
 		return err
 	}
 	return metadataOlder(all)
@@ -94,13 +96,13 @@ func metadataElsewhere(all []contents) error {
 }
 
 // metadataMissing rejects a startup that would bootstrap a new cluster on directories that a broker has already used.
-func metadataMissing(all []contents) error {
+func metadataMissing(fsys vfs.FS, all []contents) error {
 	own := all[0]
 	// A power loss during the very first run may leave partition directories next to an empty metadata log, if nothing was
 	// synced.
 	firstRun := len(all) == 1 && own.log.dirExists && !own.log.state && !own.cleanShutdown && own.starts == 0
 	used := slices.IndexFunc(all, contents.used)
-	if own.log.entries || used < 0 || firstRun {
+	if own.log.entries || used < 0 || firstRun || nothingLeft(fsys, all) {
 		return nil
 	}
 	from := ""
@@ -118,6 +120,29 @@ func metadataMissing(all []contents) error {
 		"contains %s must be listed first, or set as metadata.log.dir. If the metadata is permanently lost, %s",
 		ErrMismatch, all[used].path, own.path, metadataDirName,
 		ifLost)
+}
+
+// nothingLeft reports whether a broker without a metadata log has no records to protect either, as after a clean-up
+// script, or in a git checkout that ignores *.log.
+func nothingLeft(fsys vfs.FS, all []contents) bool {
+	own := all[0]
+	onlyDir := len(all) == 1 && own.starts == 0
+	mayBeUnmounted := !own.log.dirExists && !onlyDir
+	return !mayBeUnmounted && !own.wasClusterNode &&
+		!slices.ContainsFunc(all, func(c contents) bool { return MayHaveRecords(fsys, c.path) })
+}
+
+// Emptied reports whether the directories have remains of an earlier broker, but neither its metadata log nor records.
+func (l Layout) Emptied() bool {
+	own, err := readMetadataLog(l.FS, l.Metadata)
+	if err != nil || own.entries {
+		return false
+	}
+	hasRemains := own.state || slices.ContainsFunc(l.Data, func(dir string) bool {
+		names, _ := partitionDirs(l.FS, dir)
+		return len(names) > 0
+	})
+	return hasRemains && nothingLeft(l.FS, l.scan())
 }
 
 // metadataDirMissing rejects the startup of a cluster node whose metadata directory is missing. If the node rejoined

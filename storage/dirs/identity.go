@@ -91,6 +91,7 @@ func HasOwnIdentity(fsys vfs.FS, dir string) (bool, error) {
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil
 	}
+	b = bytes.ReplaceAll(b, []byte("\r\n"), []byte("\n")) // git may have changed the line endings
 	return bytes.HasPrefix(b, []byte(metaHeader)), err
 }
 

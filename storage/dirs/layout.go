@@ -106,16 +106,48 @@ func readContents(fsys vfs.FS, dir string) contents {
 	c := contents{path: dir, starts: readStarts(fsys, dir)}
 	c.log, _ = readMetadataLog(fsys, dir)
 	own, _ := HasOwnIdentity(fsys, dir)
+	usedByKbroker := own || c.starts > 0
 	entries, _ := fsys.ReadDir(dir)
 	for _, e := range entries {
-		_, partition := storage.ParsePartitionDir(e.Name())
-		if partition && e.IsDir() && e.Name() != metadataDirName && (own || c.starts > 0) {
+		if usedByKbroker && isPartitionDir(e) {
 			c.partitions++
 		}
 		c.cleanShutdown = c.cleanShutdown || e.Name() == cleanShutdownFile
 		c.wasClusterNode = c.wasClusterNode || e.Name() == FormationFile || e.Name() == UnsyncedFile
 	}
 	return c
+}
+
+// isPartitionDir reports whether an entry of a data directory is a partition other than the metadata log.
+func isPartitionDir(e fs.DirEntry) bool {
+	_, partition := storage.ParsePartitionDir(e.Name())
+	return partition && e.IsDir() && e.Name() != metadataDirName
+}
+
+// partitionDirs lists the partitions in a data directory. A missing directory has none.
+func partitionDirs(fsys vfs.FS, dir string) ([]fs.DirEntry, error) {
+	entries, err := fsys.ReadDir(dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	return slices.DeleteFunc(entries, func(e fs.DirEntry) bool { return !isPartitionDir(e) }), err
+}
+
+// MayHaveRecords reports whether a partition in a data directory has a segment that isn't empty, or can't be read.
+func MayHaveRecords(fsys vfs.FS, dir string) bool {
+	partitions, err := partitionDirs(fsys, dir)
+	return err != nil || slices.ContainsFunc(partitions, func(p fs.DirEntry) bool {
+		files, err := fsys.ReadDir(path.Join(dir, p.Name()))
+		return err != nil || slices.ContainsFunc(files, mayBeFilledSegment)
+	})
+}
+
+func mayBeFilledSegment(file fs.DirEntry) bool {
+	if !strings.HasSuffix(strings.TrimSuffix(file.Name(), ".swap"), ".log") {
+		return false
+	}
+	info, err := file.Info()
+	return err != nil || info.Size() > 0
 }
 
 // scan returns the contents of all directories, in the order of All.

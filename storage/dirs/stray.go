@@ -61,18 +61,26 @@ func (m *Manager) setForeignLogAside(tp storage.TopicPartition, d *dataDir, caus
 	return err
 }
 
-// renameStray renames a partition's directory and logs both names, so that an operator can find it. The caller holds
-// mu.
+// renameStray renames a partition's directory and logs both names, so that an operator can find it. An empty directory
+// is removed instead. The caller holds mu.
 func (m *Manager) renameStray(tp storage.TopicPartition, d *dataDir) error {
 	held.Check(&m.mu)
 	from, to := d.path+"/"+tp.String(), d.path+"/"+uniqueDirName(tp, straySuffix)
-	if err := vfs.RenameWhenFree(m.cfg.FS, from, to); err != nil {
-		return fmt.Errorf("%w: marking %v as stray: %w", storage.ErrStorage, tp, err)
+	if !removeIfEmpty(m.cfg.FS, from) {
+		if err := vfs.RenameWhenFree(m.cfg.FS, from, to); err != nil {
+			return fmt.Errorf("%w: marking %v as stray: %w", storage.ErrStorage, tp, err)
+		}
+		m.cfg.Logger.Warn("renamed a stray partition directory", "from", from, "to", to)
 	}
-	m.cfg.Logger.Warn("renamed a stray partition directory", "from", from, "to", to)
 	// The partition's offsets are removed from the checkpoint files at their next write, which happens before a partition
 	// with the same name is created.
 	delete(d.stored, tp)
 	d.logs--
 	return m.cfg.FS.SyncDir(d.path)
+}
+
+// removeIfEmpty removes a directory without files, and reports whether it did.
+func removeIfEmpty(fsys vfs.FS, dir string) bool {
+	entries, err := fsys.ReadDir(dir)
+	return err == nil && len(entries) == 0 && fsys.Remove(dir) == nil
 }
