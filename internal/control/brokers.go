@@ -14,7 +14,7 @@ import (
 type Operator interface {
 	// States lists all brokers, ordered by ID.
 	States() []BrokerState
-	// Start returns when the broker is ready.
+	// Start returns when the broker is ready, or immediately if it has to wait for other brokers to be started.
 	Start(ctx context.Context, id int) error
 	Stop(id int) error
 	Kill(id int) error
@@ -39,6 +39,8 @@ const (
 	BrokerStopped = "stopped"
 	BrokerPaused  = "paused"
 	BrokerCutOff  = "cutOff"
+	// BrokerStarting is the state of a broker that isn't ready yet, usually because too few other brokers are running.
+	BrokerStarting = "starting"
 )
 
 // BrokerState is a broker's run state, as reported by an Operator.
@@ -71,7 +73,7 @@ func (c *Control) brokerRoutes() []rest.Route {
 type BrokerInfo struct {
 	ID        int32    `json:"id"`
 	Addresses []string `json:"addresses" jsonschema:"where clients connect, as HOST:PORT"`
-	State     string   `json:"state" jsonschema:"running, stopped, paused or cutOff"`
+	State     string   `json:"state" jsonschema:"running, starting, stopped, paused or cutOff"`
 }
 
 // ListBrokers lists the cluster's brokers, ordered by ID.
@@ -102,7 +104,7 @@ type BrokerRef struct {
 	ID int `json:"id" jsonschema:"the broker's node ID"`
 }
 
-// startBroker starts a broker that was stopped or killed, and returns when it is ready.
+// startBroker starts a broker that was stopped or killed.
 func (c *Control) startBroker(ctx context.Context, r BrokerRef) (BrokerInfo, error) {
 	return c.operate(r.ID, func(o Operator) error { return o.Start(ctx, r.ID) })
 }
