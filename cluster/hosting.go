@@ -87,7 +87,8 @@ func (n *Node) removeTopic(t *metadata.TopicInfo) {
 		if p == nil {
 			continue
 		}
-		n.remove(p, replica.ErrUnknownTopicOrPartition)
+		p.Stop(replica.ErrUnknownTopicOrPartition)
+		n.remove(p.Name())
 	}
 }
 
@@ -153,16 +154,23 @@ func (n *Node) reconcilePartitions(d metadata.Delta, img *metadata.Image, isNew 
 	return added
 }
 
-// removeMoved removes a replica that has moved to other brokers. While this broker was fenced or draining, the leader
-// couldn't check the objects of its tiered records, and an unclean election may have passed it over. Such a replica is
-// kept as if the broker had been down.
+// mayBeLastCopy reports whether a replica that has moved while its broker was away may have records that no other has.
+// The leader couldn't check the objects of its tiered records, and an election may have passed it over.
+func mayBeLastCopy(img *metadata.Image, topic metadata.TopicID, partition int32, remote *metadata.RemoteLog) bool {
+	return !remote.Empty() || img.UncleanEpoch(topic, partition) >= 0 ||
+		img.UncomparedEpochs(topic, partition) != metadata.UncomparedEpochs{}
+}
+
+// removeMoved removes a replica that has moved to other brokers.
 func (n *Node) removeMoved(p *replica.Partition, img *metadata.Image) {
-	mayBeLastCopy := !p.RemoteLog().Empty() || img.UncleanEpoch(p.TopicID(), p.Name().Partition) >= 0
-	if self := img.Broker(n.cfg.NodeID); self != nil && self.Active() || !mayBeLastCopy {
-		n.remove(p, replica.ErrNotLeader)
+	self := img.Broker(n.cfg.NodeID)
+	away := self == nil || !self.Active()
+	keep := away && mayBeLastCopy(img, p.TopicID(), p.Name().Partition, p.RemoteLog())
+	p.Stop(replica.ErrNotLeader)
+	if !keep {
+		n.remove(p.Name())
 		return
 	}
-	p.Stop(replica.ErrNotLeader)
 	n.log.Warn("keeping a moved replica in a stray directory, because it may have the last copy of records",
 		"partition", p.Name().String())
 	if err := n.cfg.Manager.KeepAsStray(p.Name()); err != nil {
@@ -170,11 +178,10 @@ func (n *Node) removeMoved(p *replica.Partition, img *metadata.Image) {
 	}
 }
 
-// remove stops a replica and deletes its log. From then on, the replica's methods return err.
-func (n *Node) remove(p *replica.Partition, err error) {
-	p.Stop(err)
-	if err := n.cfg.Manager.Delete(p.Name()); err != nil {
-		n.log.Error("cannot remove the log of a deleted partition", "partition", p.Name().String(), "error", err)
+// remove deletes the log of a replica, which must be stopped.
+func (n *Node) remove(tp storage.TopicPartition) {
+	if err := n.cfg.Manager.Delete(tp); err != nil {
+		n.log.Error("cannot remove the log of a deleted partition", "partition", tp.String(), "error", err)
 	}
 }
 
@@ -309,12 +316,13 @@ func (n *Node) stopPartitions() {
 
 // moveStrays renames the directories of partitions that the metadata does not assign to this node. Such directories
 // exist if a crash interrupted their deletion, or if their metadata was lost. The node never opens or deletes them. It
-// logs their old and new names.
+// logs their old and new names. Replicas that have safely moved to other brokers are deleted instead.
 func (n *Node) moveStrays(img *metadata.Image) {
 	n.cfg.Manager.RenameOrphanedFutures(func(tp storage.TopicPartition, id storage.TopicID) bool {
 		t, info := img.Topic(tp.Topic), img.Partition(tp.Topic, tp.Partition)
 		return info != nil && hosts(info, n.cfg.NodeID) && (id == t.ID || id == storage.TopicID{})
 	})
+	var moved []storage.TopicPartition
 	for _, stored := range n.cfg.Manager.Existing() {
 		if stored.TP.Topic == quorum.MetadataTopic {
 			continue
@@ -324,9 +332,27 @@ func (n *Node) moveStrays(img *metadata.Image) {
 		if info != nil && hosts(info, n.cfg.NodeID) && (stored.TopicID == t.ID || stored.TopicID == metadata.TopicID{}) {
 			continue
 		}
+		if n.cfg.Transport != nil && hasSafelyMoved(img, stored) {
+			moved = append(moved, stored.TP)
+			continue
+		}
 		if err := n.cfg.Manager.RenameToStray(stored.TP, stored.Dir); err != nil {
 			n.log.Error("cannot rename a stray partition directory", "partition", stored.TP.String(), "dir",
 				stored.Dir, "error", err)
 		}
 	}
+	for _, tp := range moved { // last, because a stray in another data directory may have had the same name
+		n.log.Info("deleting a replica that has moved to other brokers", "partition", tp.String())
+		n.remove(tp)
+	}
+}
+
+// hasSafelyMoved reports whether a log that isn't assigned to this node belongs to a partition whose replicas are all
+// in sync, and have lost nothing. An only replica doesn't show that, because its unclean elections aren't recorded.
+func hasSafelyMoved(img *metadata.Image, stored dirs.StoredLog) bool {
+	id, partition := stored.TopicID, stored.TP.Partition
+	info := img.Partition(stored.TP.Topic, partition)
+	return info != nil && img.Topic(stored.TP.Topic).ID == id && info.Leader >= 0 && len(info.Replicas) > 1 &&
+		len(info.ISR) == len(info.Replicas) && len(img.LogLosses(id, partition)) == 0 &&
+		!mayBeLastCopy(img, id, partition, info.Remote)
 }

@@ -48,6 +48,7 @@ func (n *Node) setUpLogReports(incarnation metadata.TopicID) {
 	n.host.OnConflict = func() { wake.Signal(r.due) }
 	n.host.OnAbandonedEpochs = n.host.OnConflict
 	n.host.KeepTruncated = n.keepTruncated
+	n.host.CheckpointedRecoveryPoint = n.cfg.Manager.CheckpointedRecoveryPoint
 	n.host.UncleanEpoch = func(topic metadata.TopicID, partition int32) int32 {
 		return n.applying.Load().UncleanEpoch(topic, partition)
 	}

@@ -46,6 +46,8 @@ type Host struct {
 	Broker func(id int32) *metadata.BrokerInfo
 	// CheckpointedHighWatermark returns the high watermark that was last stored on disk; may be nil.
 	CheckpointedHighWatermark func(tp storage.TopicPartition) (int64, bool)
+	// CheckpointedRecoveryPoint returns the recovery point that was last stored on disk, or -1; may be nil.
+	CheckpointedRecoveryPoint func(tp storage.TopicPartition) int64
 	// OnISRChange, if set, is called when Partition.ISRChange has a change to send. No lock is held.
 	OnISRChange func(p *Partition)
 	// OnRoleChange, if set, is called when this node may have gained or lost the leadership of the partition, or the set

@@ -81,6 +81,8 @@ type Partition struct {
 	noSkipBefore atomic.Int32
 	// foundEnd is the log end offset at the time when the log was opened. It is written before opened.
 	foundEnd int64
+	// checkpointedEnd is the recovery point from before the log was opened. It is written before opened.
+	checkpointedEnd int64
 	// seenInSync is the latched result of highWatermarkConfirmed.
 	seenInSync atomic.Bool
 	// foundCompared is set once the records below foundEnd have been compared with the other replicas'.

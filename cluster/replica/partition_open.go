@@ -216,6 +216,9 @@ func (p *Partition) openAndActivate(w *wakeups) (*storage.Log, error) {
 		p.writes.Begin(p.host.NowMillis)
 		defer p.writes.End(p.host.NowMillis)
 	}
+	if p.host.CheckpointedRecoveryPoint != nil {
+		p.checkpointedEnd = p.host.CheckpointedRecoveryPoint(p.tp)
+	}
 	l, err := p.host.Open(p)
 	if err != nil {
 		return nil, err

@@ -198,10 +198,13 @@ func (p *Partition) cutByUncleanElection(l *storage.Log, end int64) bool {
 }
 
 // cutsFoundRecords reports whether a truncation removes records that the log had at startup, other than the tail that a
-// crash leaves. Their directory may have been put back, and the checkpointed high watermark says nothing about it.
+// shutdown or a crash leaves. Their directory may have been put back, and the checkpointed high watermark says nothing
+// about it.
 func (p *Partition) cutsFoundRecords(l *storage.Log, end int64) bool {
 	start := l.LogStartOffset()
-	return max(end, start) < min(p.foundEnd, l.LogEndOffset()) && (!p.needsRecovery() || end <= start)
+	asCheckpointed := p.foundEnd == p.checkpointedEnd
+	tailOfCrash := p.needsRecovery() && end > start
+	return max(end, start) < min(p.foundEnd, l.LogEndOffset()) && !asCheckpointed && !tailOfCrash
 }
 
 // uncleanElectionSince reports whether an unclean election came after the given leader epoch, or after the conflict

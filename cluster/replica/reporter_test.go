@@ -106,19 +106,22 @@ func TestAFollowerKeepsWhatAnUncomparedLeaderMayHaveLost(t *testing.T) {
 	}
 }
 
-func TestAFollowerKeepsWhatItFoundAtStartupUnlessACrashExplainsIt(t *testing.T) {
+func TestAFollowerKeepsWhatItFoundAtStartupUnlessAShutdownOrCrashExplainsIt(t *testing.T) {
 	for name, c := range map[string]struct {
-		crashed bool
-		end     int64
-		kept    bool
+		crashed           bool
+		checkpointed, end int64
+		kept              bool
 	}{
-		"a tail after a shutdown": {end: 1, kept: true},
-		"a tail after a crash":    {crashed: true, end: 1},
-		"all after a crash":       {crashed: true, kept: true},
+		"a tail after a shutdown":       {checkpointed: 4, end: 1},
+		"all after a shutdown":          {checkpointed: 4},
+		"a directory that was put back": {checkpointed: 2, end: 1, kept: true},
+		"a tail after a crash":          {crashed: true, end: 1},
+		"all after a crash":             {crashed: true, kept: true},
 	} {
 		n, kept := newFollower(t), false
 		n.host.UncleanEpoch = func(metadata.TopicID, int32) int32 { return -1 }
 		n.host.KeepTruncated = func(*storage.Log, int64) { kept = true }
+		n.host.CheckpointedRecoveryPoint = func(storage.TopicPartition) int64 { return c.checkpointed }
 		if c.crashed {
 			n.host.Recover(1)
 		}
