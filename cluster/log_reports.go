@@ -47,7 +47,7 @@ func (n *Node) setUpLogReports(incarnation metadata.TopicID) {
 	n.host.Registered = func() bool { return r.epoch.Load() != 0 }
 	n.host.OnConflict = func() { wake.Signal(r.due) }
 	n.host.OnAbandonedEpochs = n.host.OnConflict
-	n.host.KeepTruncated = n.keepTruncated
+	n.host.KeepTruncated, n.host.KeepOutdated = n.keepTruncated, n.keepOutdated
 	n.host.CheckpointedRecoveryPoint = n.cfg.Manager.CheckpointedRecoveryPoint
 	n.host.UncleanEpoch = func(topic metadata.TopicID, partition int32) int32 {
 		return n.applying.Load().UncleanEpoch(topic, partition)
@@ -56,6 +56,7 @@ func (n *Node) setUpLogReports(incarnation metadata.TopicID) {
 		return n.applying.Load().UncomparedEpochs(topic, partition)
 	}
 	n.Subscribe(n.trackReports)
+	n.Subscribe(func(_ metadata.Delta, img *metadata.Image) { n.host.ObserveBrokers(img.Brokers()) })
 }
 
 // trackReports is called with each change of the metadata, after the partitions have applied it.
@@ -187,6 +188,16 @@ func (n *Node) keepTruncated(l *storage.Log, from int64) {
 	}
 	n.log.Warn("truncating possibly committed records to match the leader; a copy is kept for seven days",
 		"partition", l.Partition().String(), "from", from, "dir", dir)
+}
+
+// keepOutdated implements replica.Host.KeepOutdated. Nothing is known to be lost, so the copy is only a precaution.
+func (n *Node) keepOutdated(l *storage.Log) {
+	dir, err := n.cfg.Manager.KeepTruncated(l, l.LogStartOffset())
+	if err != nil {
+		n.log.Warn("cannot keep a copy of an outdated log", "partition", l.Partition().String(), "error", err)
+		return
+	}
+	n.log.Info("keeping a copy of an outdated log for seven days", "partition", l.Partition().String(), "dir", dir)
 }
 
 // expireTruncated removes the expired copies of truncated records until ctx is done.

@@ -73,6 +73,9 @@ type Host struct {
 	// KeepTruncated, if set, is called before a follower truncates committed records from the given offset on. No lock is
 	// held.
 	KeepTruncated func(l *storage.Log, from int64)
+	// KeepOutdated, if set, is called before a follower discards what may be the only other copy of its leader's records.
+	// No lock is held.
+	KeepOutdated func(l *storage.Log)
 	// Superseded reports whether this node's leadership in leaderEpoch has ended according to metadata that is committed
 	// but not applied yet. It is nil if metadata is applied to partitions without delay.
 	Superseded func(p *Partition, leaderEpoch int32) bool
@@ -80,6 +83,7 @@ type Host struct {
 	// links.
 	MirrorState func(topic string) (state metadata.MirrorState, link string)
 
+	absences absences
 	recovery *recovery // nil unless the previous process crashed
 	// replicated is set once any partition has more than one replica.
 	replicated atomic.Bool

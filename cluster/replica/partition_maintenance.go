@@ -46,11 +46,13 @@ func (p *Partition) UncomparedRecords() (end int64, compared func()) {
 	return end, func() { p.foundCompared.Store(true) }
 }
 
-// KeepsDeletions reports whether compaction must keep tombstones and transaction markers, because a replica may not
-// have them yet. Without them, that replica would keep a deleted key, and never learn how a transaction ended.
+// KeepsDeletions reports whether compaction must keep tombstones and transaction markers, because a replica that may
+// not have them yet is catching up, or is expected back. Without them, that replica has to copy the whole log again.
 func (p *Partition) KeepsDeletions() bool {
 	info := p.state.Load().info
-	return len(info.ISR) < len(info.Replicas)
+	return slices.ContainsFunc(info.Replicas, func(id int32) bool {
+		return !slices.Contains(info.ISR, id) && !slices.Contains(info.Offline, id) && !p.host.longGone(id)
+	})
 }
 
 // TakeOffline fails all waiters and all later calls with the given storage error.

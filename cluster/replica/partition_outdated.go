@@ -51,15 +51,15 @@ func (c *markerCheck) missesMarker(l *storage.Log, leaderEpoch int32, f Fetched)
 }
 
 // DiscardOutdated drops a log that ends below the leader's DeletionsRemovedBelow, and restarts it at the leader's log
-// start offset. A copy is kept. Errors are those of Replicated.
+// start offset. A copy is kept if no second replica is in sync. Errors are those of Replicated.
 func (p *Partition) DiscardOutdated(leaderEpoch int32, leaderStart int64) error {
 	l, err := p.Log()
 	if err != nil {
 		return err
 	}
 	unfinishedCopy := l.DeletionsRemovedBelow() == l.LogEndOffset()
-	if !unfinishedCopy && p.host.KeepTruncated != nil {
-		p.host.KeepTruncated(l, l.LogStartOffset())
+	if !unfinishedCopy && len(p.state.Load().info.ISR) < 2 && p.host.KeepOutdated != nil {
+		p.host.KeepOutdated(l)
 	}
 	return p.resetAsFollower(leaderEpoch, leaderStart)
 }

@@ -3,8 +3,10 @@ package replica_test
 import (
 	"testing"
 
+	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/replica"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
+	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/batch"
 )
 
@@ -35,4 +37,34 @@ func TestACopyThatHasMissedAMarkerStartsAgainOnce(t *testing.T) {
 	n.wantOffsets(0, 0, 0)
 	copyLog(6)
 	n.wantOffsets(0, 6, 6)
+}
+
+func TestDeletionsAreKeptOnlyForAReplicaThatIsExpectedBack(t *testing.T) {
+	n := newNode(t).create(1, 1, 2)
+	keepsAfter := func(b metadata.BrokerInfo, millis int64) bool {
+		n.host.ObserveBrokers([]*metadata.BrokerInfo{&b})
+		n.now += millis
+		return n.p.KeepsDeletions()
+	}
+	const limit = 10 * lagMillis
+	want(t, "in sync", n.p.KeepsDeletions(), false)
+	n.setISR(1)
+	for _, away := range []metadata.BrokerInfo{{ID: 2, Fenced: true}, {ID: 2, Full: true}} {
+		want(t, "away for a while", keepsAfter(away, limit-1), true)
+		want(t, "away for long", keepsAfter(away, 1), false)
+		want(t, "catching up", keepsAfter(metadata.BrokerInfo{ID: 2}, limit), true)
+	}
+	delete(n.brokers, 2)
+	want(t, "unregistered", n.p.KeepsDeletions(), false)
+}
+
+func TestAnOutdatedLogIsKeptIfOnlyTheLeaderIsInSync(t *testing.T) {
+	for keeps, isr := range map[bool][]int32{true: {2}, false: {2, 3}} {
+		n, kept := newFollower(t), false
+		n.host.KeepOutdated = func(*storage.Log) { kept = true }
+		n.setISR(isr...)
+		testkit.Check(t, n.p.DiscardOutdated(1, 0))
+		n.wantOffsets(0, 0, 0)
+		want(t, "a copy is kept", kept, keeps)
+	}
 }

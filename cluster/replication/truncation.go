@@ -35,7 +35,7 @@ func (f *leaderFetcher) truncate(w *fetcher.Work, p *replica.Partition) error {
 		log.Error("the log has a leader epoch that the partition has never had; fetching its records again")
 	}
 	if w.Outdated() {
-		log.Warn("the log ends before tombstones or transaction markers that compaction has removed; copying it again")
+		log.Info("the log ends before tombstones or transaction markers that compaction has removed; copying it again")
 	}
 	if offset, ok := w.RemoteEnd(); ok {
 		log.Info("discarding the follower's local log and resuming replication from the remote log end offset",

@@ -93,11 +93,7 @@ func TestTheCopyOfACompactedLogResumesAfterRestarts(t *testing.T) {
 	for i := range 50 {
 		testkit.Produce(t, cl, kgo.KeySliceRecord([]byte(strconv.Itoa(i)), make([]byte, 50_000)))
 	}
-	testkit.Produce(t, cl, kgo.KeySliceRecord([]byte("0"), nil))
-	testkit.Await(t, patience, "the tombstone is removed", func() bool {
-		testkit.Produce(t, cl, kgo.KeyStringRecord("roll", "x"))
-		return !slices.ContainsFunc(readAll(t, c, "t"), func(r *kgo.Record) bool { return string(r.Key) == "0" })
-	})
+	deleteKey(t, c, cl, "0")
 	throttle := func(bytesPerSecond string) {
 		testkit.Must(admin.AlterBrokerConfigs(t.Context(),
 			[]kadm.AlterConfig{{Name: "follower.replication.throttled.rate", Value: &bytesPerSecond}}, 3))
@@ -118,5 +114,38 @@ func TestTheCopyOfACompactedLogResumesAfterRestarts(t *testing.T) {
 	awaitISR(t, cl, 1, 2, 3)
 	if strings.Contains(added.Output(), "copying it again") {
 		t.Error("the copy has started again")
+	}
+}
+
+func hasKey(t *testing.T, c *proc.Cluster, key string) bool {
+	return slices.ContainsFunc(readAll(t, c, "t"), func(r *kgo.Record) bool { return string(r.Key) == key })
+}
+
+// deleteKey writes a tombstone to topic t, and waits until compaction has removed it.
+func deleteKey(t *testing.T, c *proc.Cluster, cl *kgo.Client, key string) {
+	t.Helper()
+	testkit.Produce(t, cl, kgo.KeySliceRecord([]byte(key), nil))
+	testkit.Await(t, patience, "the tombstone is removed", func() bool {
+		testkit.Produce(t, cl, kgo.KeyStringRecord("roll", "x"))
+		return !hasKey(t, c, key)
+	})
+}
+
+func TestTombstonesAreRemovedWhileABrokerIsAway(t *testing.T) {
+	t.Parallel()
+	c := start(t, "--set", "log.cleaner.backoff.ms=100", "--set", "replica.lag.time.max.ms=1000", "--set",
+		"replica.fetch.wait.max.ms=100")
+	cl := client(t, c, kgo.DefaultProduceTopic("t"))
+	testkit.CreateTopic(t, cl, "t", 1, 3, "cleanup.policy=compact", "segment.ms=200", "delete.retention.ms=0",
+		"min.cleanable.dirty.ratio=0")
+	testkit.Produce(t, cl, kgo.KeyStringRecord("deleted", "x"), kgo.KeyStringRecord("kept", "x"))
+	c.Nodes[2].Stop()
+	deleteKey(t, c, cl, "deleted")
+	c.Nodes[2].Restart(t)
+	awaitISR(t, cl, 1, 2, 3)
+	assign(t, cl, 3)
+	awaitISR(t, cl, 3)
+	if deleted, kept := hasKey(t, c, "deleted"), hasKey(t, c, "kept"); deleted || !kept {
+		t.Errorf("the broker that was away has the deleted key: %v; the other key: %v", deleted, kept)
 	}
 }
