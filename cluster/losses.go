@@ -19,7 +19,7 @@ func (n *Node) changeLosses(ctx context.Context, r scrub.Replica, change scrub.L
 	if err != nil {
 		return err
 	}
-	op := metadata.ChangeLosses{TopicID: r.OpenedLog().TopicID(), Partition: r.Name().Partition}
+	op := metadata.ChangeLosses{TopicID: r.TopicID(), Partition: r.Name().Partition}
 	for _, loss := range change.Remove {
 		op.Remove = append(op.Remove, metadata.Loss{Loss: loss})
 	}

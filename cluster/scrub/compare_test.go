@@ -138,7 +138,7 @@ func TestScrubber_ends_a_dispute_when_the_third_replica_returns(t *testing.T) {
 		brokers[0].forge(t, 1, "")
 		for _, down := range []bool{true, false} {
 			brokers[2].down.Store(down)
-			time.Sleep(firstPassDelay + time.Minute)
+			time.Sleep(coverageInterval + time.Minute)
 			for i, b := range brokers[:2] {
 				if _, n := b.Damaged(); (n == 1) != down || b.intact(1) != (i == 1 || !down) {
 					t.Fatalf("the third replica is down: %v; broker %d reports %d replicas", down, i, n)

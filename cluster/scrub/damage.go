@@ -73,7 +73,7 @@ func (s *Scrubber) Damaged() (listed []Damage, total int) {
 // Repairing returns the number of damaged replicas, without those whose repair has to wait for an operator.
 func (s *Scrubber) Repairing() (n int) {
 	for _, l := range s.openLogs {
-		if !l.NeedsRepair() || allSkipped(l) {
+		if !awaitsRepair(l) {
 			continue
 		}
 		if err := s.failure(l); !errors.Is(err, ErrNoCopy) && !errors.Is(err, ErrUnsupported) &&
@@ -83,6 +83,9 @@ func (s *Scrubber) Repairing() (n int) {
 	}
 	return n
 }
+
+// awaitsRepair reports whether a log has damage other than recorded losses.
+func awaitsRepair(l *storage.Log) bool { return l.NeedsRepair() && !allSkipped(l) }
 
 func allSkipped(l *storage.Log) bool { return len(l.Damaged()) > 0 && len(l.Losses().Unskipped()) == 0 }
 

@@ -125,6 +125,13 @@ func (s *Scrubber) acceptLoss(ctx context.Context, r Replica, l *storage.Log) er
 	return errors.Join(s.giveUp(r, l, skipped), s.giveUp(r, l, unreadable))
 }
 
+// lossReviewInterval is how often a leader calls reviewLosses.
+const lossReviewInterval = 3 * tick
+
+func leadsWithLosses(r Replica, l *storage.Log) bool {
+	return len(l.Losses().Recorded()) > 0 && r.Serving() == nil
+}
+
 // reviewLosses makes a leader remove the losses whose records are back, and the acknowledged ones that have expired.
 func (s *Scrubber) reviewLosses(ctx context.Context, r Replica, l *storage.Log) error {
 	start, _, err := r.LogRange()

@@ -160,9 +160,13 @@ func (s *Scrubber) verifyPass(ctx context.Context, p *pass, step Step) {
 		if s.update(p, func(progress *Progress) { progress.TotalBytes = total }) != nil || ctx.Err() != nil {
 			return
 		}
+		started := s.cfg.NowMillis()
 		err := s.verifyWhole(ctx, r, throttle)
 		if r.Stopped() {
 			continue
+		}
+		if err == nil {
+			s.recordVerified(r, started)
 		}
 		complete = complete && err == nil
 		_ = s.update(p, func(progress *Progress) { // the next update notices an abandoned pass too
@@ -174,7 +178,9 @@ func (s *Scrubber) verifyPass(ctx context.Context, p *pass, step Step) {
 		})
 	}
 	if ctx.Err() == nil && s.update(p, func(progress *Progress) { progress.Verified = true }) == nil && complete {
-		s.lastPassMillis.Store(s.cfg.NowMillis())
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.schedule.coverage.LastPassMillis = s.cfg.NowMillis()
 	}
 }
 

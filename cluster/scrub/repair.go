@@ -8,7 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/kbroker/kbroker/internal/base/wake"
 	"github.com/kbroker/kbroker/storage"
 )
 
@@ -29,9 +28,7 @@ var ErrUnsupported = errors.New("it runs an older version")
 type repairFailure struct {
 	err error
 	// since is when the first attempt failed.
-	since   time.Time
-	backoff time.Duration
-	retryAt time.Time
+	since time.Time
 }
 
 // failure returns why the last repair of a log has left damage.
@@ -41,29 +38,28 @@ func (s *Scrubber) failure(l *storage.Log) error {
 	return s.failures[l].err
 }
 
-func (s *Scrubber) repairDamaged(ctx context.Context) {
-	for wake.Sleep(ctx, tick) {
-		damaged := map[*storage.Log]bool{}
-		s.countAbsentBytes()
-		for r, l := range s.openLogs {
-			if len(l.Losses().Recorded()) > 0 && r.Serving() == nil {
-				_ = s.reviewLosses(ctx, r, l) // the next tick tries again
-			}
-			if !l.NeedsRepair() {
-				continue
-			}
+func (s *Scrubber) findDamaged(want wantFunc) {
+	damaged := map[*storage.Log]bool{}
+	for r, l := range s.openLogs {
+		if l.NeedsRepair() {
 			damaged[l] = true
-			s.mu.Lock()
-			due := !time.Now().Before(s.failures[l].retryAt)
-			s.mu.Unlock()
-			if due {
-				_ = s.repair(ctx, r, l) // the error is logged, and is part of the status
-			}
+			want(r, 0)
 		}
-		s.mu.Lock()
-		maps.DeleteFunc(s.failures, func(l *storage.Log, _ repairFailure) bool { return !damaged[l] })
-		s.mu.Unlock()
 	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	maps.DeleteFunc(s.failures, func(l *storage.Log, _ repairFailure) bool { return !damaged[l] })
+}
+
+func (s *Scrubber) repairInBackground(ctx context.Context, r Replica, l *storage.Log) outcome {
+	before := l.Damaged()
+	switch {
+	case s.repair(ctx, r, l) == nil: // an error is logged, and is part of the status
+		return done
+	case slices.Equal(before, l.Damaged()):
+		return stalled
+	}
+	return progressed // a repair may reveal the next damaged segment
 }
 
 // repair tries each copy in turn, until the log needs no repair. It returns why damage is left.
@@ -93,13 +89,10 @@ func (s *Scrubber) repair(ctx context.Context, r Replica, l *storage.Log) error 
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
-	if !slices.Equal(before, l.Damaged()) { // a repair may reveal the next damaged segment
-		last.backoff = 0
-	}
-	backoff := nextBackoff(last.backoff)
 	s.mu.Lock()
-	if delete(s.failures, l); err != nil {
-		s.failures[l] = repairFailure{err: err, since: last.since, backoff: backoff, retryAt: time.Now().Add(backoff)}
+	delete(s.failures, l)
+	if err != nil {
+		s.failures[l] = repairFailure{err: err, since: last.since}
 	}
 	s.mu.Unlock()
 	if d := s.damageOf(r, l); err != nil && !d.Skipped && fmt.Sprint(last.err) != err.Error() {
@@ -118,8 +111,4 @@ func (s *Scrubber) reportRepaired(r Replica, offsets []storage.OffsetRange) {
 	for _, p := range s.passes {
 		p.progress.Repaired = appendListed(p.progress.Repaired, Damage{Partition: name, Offsets: listedRanges(offsets)})
 	}
-}
-
-func nextBackoff(last time.Duration) time.Duration {
-	return min(max(2*last, minRepairBackoff), maxRepairBackoff)
 }

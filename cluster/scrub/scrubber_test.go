@@ -14,6 +14,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/batch"
@@ -42,6 +43,7 @@ type broker struct {
 func (b *broker) Name() storage.TopicPartition { return partition }
 func (b *broker) OpenedLog() *storage.Log      { return b.log }
 func (b *broker) Log() (*storage.Log, error)   { return b.log, nil }
+func (b *broker) TopicID() metadata.TopicID    { return metadata.TopicID{1} }
 func (b *broker) Stopped() bool                { return false }
 func (b *broker) HighWatermark() int64         { return b.log.LogEndOffset() }
 func (b *broker) LossAccepted(int64)           {}
@@ -80,7 +82,7 @@ func startBrokers(t *testing.T, n int, rate int64) []*broker {
 		fill(t, b.log)
 		b.Scrubber = New(Config{Rate: rate, Replicas: slices.Values([]Replica{b}), Logger: slog.New(slog.DiscardHandler),
 			NowMillis:    func() int64 { return time.Now().UnixMilli() },
-			ChangeLosses: changeLosses, StopsOnLoss: b.stopsOnLoss.Load, Space: b.space,
+			ChangeLosses: changeLosses, StopsOnLoss: b.stopsOnLoss.Load, Space: b.space, FS: b.fs, Dir: "/",
 			Behind:  func() []storage.TopicPartition { return nil },
 			Peers:   func(Replica) ([]Peer, error) { return peersOf(b, brokers), nil },
 			Sources: func(Replica) []Source { return sourcesOf(b, brokers) }})
@@ -193,13 +195,10 @@ func TestRepair_backs_off_only_while_it_makes_no_progress(t *testing.T) {
 		time.Sleep(10 * maxRepairBackoff)
 		synctest.Wait() // the repair loop may wake at the same instant
 		other.down.Store(false)
-		if b.repair(t.Context(), b, b.log) == nil {
-			t.Fatal("no copy has the second segment's batch")
-		}
-		b.mu.Lock()
-		defer b.mu.Unlock()
-		if backoff := b.failures[b.log].backoff; !b.intact(0) || backoff != minRepairBackoff {
-			t.Errorf("the log lacks %v, and the next attempt comes after %v", b.log.Damaged(), backoff)
+		for _, want := range []outcome{progressed, stalled} { // no copy has the second segment's batch
+			if got := b.repairInBackground(t.Context(), b, b.log); got != want || !b.intact(0) {
+				t.Errorf("the log lacks %v, and the outcome is %v instead of %v", b.log.Damaged(), got, want)
+			}
 		}
 	})
 }
@@ -264,7 +263,7 @@ func TestScrubber_finds_corruption_in_the_background_within_its_rate(t *testing.
 		brokers := startBrokers(t, 2, rate)
 		b := brokers[0]
 		b.corrupt(t, 3)
-		time.Sleep(firstPassDelay + 5*time.Second)
+		time.Sleep(coverageInterval + 5*time.Second)
 		// A read is counted before it waits for its turn.
 		if read := b.Stats().VerifiedBytes; read < 5*rate || read > 5*rate+256<<10 || b.intact(3) {
 			t.Fatalf("%d bytes were verified in five seconds", read)

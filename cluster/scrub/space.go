@@ -1,6 +1,11 @@
 package scrub
 
-import "github.com/kbroker/kbroker/storage"
+import (
+	"slices"
+	"time"
+
+	"github.com/kbroker/kbroker/storage"
+)
 
 // ampleFreeShare: a disk with this part of its capacity free isn't about to be full.
 const ampleFreeShare = 5
@@ -13,25 +18,30 @@ func (s Space) refilledBy(bytes int64) bool {
 	return s.Free-bytes < min(bytes, s.Capacity/ampleFreeShare)
 }
 
-// wouldRefill reports whether a log's files were deleted, and restoring those of all logs would fill the disk again.
-func (s *Scrubber) wouldRefill(l *storage.Log) bool {
-	_, own := l.Losses().Absent()
-	for _, space := range s.cfg.Space(l) {
-		if own > 0 && space.refilledBy(max(own, s.absentBytes.Load())) {
-			return true
-		}
-	}
-	return false
+// absentBytes is how much the pending repairs would add to this broker's logs.
+type absentBytes struct {
+	total     int64
+	countedAt time.Time
 }
 
-// countAbsentBytes updates how many bytes the pending repairs would add to this broker's logs.
-func (s *Scrubber) countAbsentBytes() {
-	total := int64(0)
-	for _, l := range s.openLogs {
-		if l.NeedsRepair() {
-			_, bytes := l.Losses().Absent()
-			total += bytes
-		}
+// wouldRefill reports whether a log's files were deleted, and restoring those of all logs would fill the disk again.
+// The caller holds repairMu.
+func (s *Scrubber) wouldRefill(l *storage.Log) bool {
+	_, own := l.Losses().Absent()
+	if own == 0 {
+		return false
 	}
-	s.absentBytes.Store(total)
+	if time.Since(s.absent.countedAt) >= tick {
+		s.absent.total = 0
+		for _, other := range s.openLogs {
+			if other.NeedsRepair() {
+				_, bytes := other.Losses().Absent()
+				s.absent.total += bytes
+			}
+		}
+		s.absent.countedAt = time.Now()
+	}
+	return slices.ContainsFunc(s.cfg.Space(l), func(space Space) bool {
+		return space.refilledBy(max(own, s.absent.total))
+	})
 }

@@ -4,26 +4,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
 
-	"github.com/kbroker/kbroker/internal/base/wake"
 	"github.com/kbroker/kbroker/storage"
 )
 
 // errOnlyOutOfSync means that a copy has doubtful offsets, but may have diverged or missed their deletion.
 var errOnlyOutOfSync = errors.New("it has them, but is not in sync")
 
-// verifyStarts looks for the logs that have lost their first records, until ctx is done.
-func (s *Scrubber) verifyStarts(ctx context.Context) {
-	for pause := time.Duration(0); wake.Sleep(ctx, max(pause, tick)); {
-		undecided := false
-		for r, l := range s.openLogs {
-			undecided = s.verifyStart(ctx, r, l) != nil || undecided // a pass reports the error
-		}
-		if pause = nextBackoff(pause); !undecided {
-			pause = 0
-		}
-	}
+func hasDoubtfulStart(r Replica, _ *storage.Log) bool {
+	doubtful := r.DoubtfulOffsets()
+	return doubtful.Start < doubtful.End
 }
 
 // verifyStart asks the other copies for a replica's DoubtfulOffsets. They become damage if an in-sync copy has them,

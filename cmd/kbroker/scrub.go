@@ -34,6 +34,20 @@ const (
 // damageAdvice is the remedy that kbroker status suggests for a damaged replica.
 const damageAdvice = "the broker repairs it if there is another copy; run kbroker cluster scrub for details"
 
+// addScrub adds the coverage of the background verification to kbroker status.
+func (r *report) addScrub(c *scrub.Coverage) {
+	if c == nil {
+		return
+	}
+	age := approximateDuration(time.Duration(c.OldestUnverifiedMillis) * time.Millisecond)
+	if c.NeverVerified > 0 {
+		r.fact("scrub", "%s not verified yet; the oldest unverified segment has waited %s",
+			text.Counted(c.NeverVerified, "replica"), age)
+	} else {
+		r.fact("scrub", "every segment was written or verified in the last %s", age)
+	}
+}
+
 func (p program) clusterScrubCommand() *cobra.Command {
 	var step scrub.Step
 	var rate string

@@ -121,6 +121,7 @@ func (r *report) collect(ctx context.Context, cfg *config.Config, address string
 	}
 	r.addCluster(cluster)
 	r.addDisks(self.Capacities)
+	r.addScrub(self.Scrub)
 	r.addTier(self.Tier)
 	if !cluster.LastBackup.IsZero() && known {
 		r.fact("backup", "%s ago (%s)", approximateDuration(max(self.Now.Sub(cluster.LastBackup), 0)),

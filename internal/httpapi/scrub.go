@@ -90,6 +90,11 @@ func (s *Server) collectScrub(m metricWriter) {
 	m.counter("kbroker_scrub_verified_bytes_total", "Bytes of segments that the scrubber has verified.",
 		float64(stats.VerifiedBytes))
 	m.gauge("kbroker_scrub_last_pass_timestamp_seconds",
-		"When the scrubber last finished verifying all replicas; 0 if it hasn't since the broker started.",
+		"When the scrubber last finished verifying all replicas; 0 if it hasn't yet.",
 		float64(stats.LastPassMillis)/1000)
+	if stats.Coverage != nil {
+		m.gauge("kbroker_scrub_oldest_unverified_age_seconds",
+			"The longest time that a segment may have gone without verification. Absent if --scrub-rate is off.",
+			float64(stats.Coverage.OldestUnverifiedMillis)/1000)
+	}
 }

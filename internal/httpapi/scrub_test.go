@@ -12,7 +12,9 @@ import (
 
 type fakeScrub struct{ steps []scrub.Step }
 
-func (f *fakeScrub) Stats() (scrub.Stats, int) { return scrub.Stats{Repaired: 1}, 2 }
+func (f *fakeScrub) Stats() (scrub.Stats, int) {
+	return scrub.Stats{Repaired: 1, Coverage: &scrub.Coverage{}}, 2
+}
 
 func (f *fakeScrub) Advance(_ context.Context, step scrub.Step) (ScrubResponse, int, error) {
 	f.steps = append(f.steps, step)

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/kbroker/kbroker/cluster/scrub"
 	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/internal/httpapi/prom"
 )
@@ -40,6 +41,8 @@ type BrokerStatus struct {
 	Warnings int `json:"settingsWarnings"`
 	// Tier is nil without tiered storage.
 	Tier *TierStatus `json:"tieredStorage,omitempty"`
+	// Scrub is nil if segments aren't verified in the background.
+	Scrub *scrub.Coverage `json:"scrub,omitempty"`
 }
 
 // Capacity is the size and free space of a data directory's disk, or of a budget.

@@ -32,6 +32,7 @@ func (s self) Status() httpapi.BrokerStatus {
 	if live == nil {
 		return status
 	}
+	status.Scrub = live.Node.Scrubber().Stats().Coverage
 	status.Tier = tierStatus(live.Node)
 	status.Capacities = append(status.Capacities, live.Capacities()...)
 	return status

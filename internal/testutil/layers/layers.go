@@ -53,7 +53,7 @@ var rules = []rule{
 	{"cluster/replication", []string{metadata, "cluster/replica cluster/fetcher cluster/interbroker"}},
 	{"cluster/tier/object", []string{metadata, "internal/objectstore"}},
 	{"cluster/tier", []string{metadata, "cluster/replica cluster/tier/object internal/objectstore"}},
-	{"cluster/scrub", []string{logs}},
+	{"cluster/scrub", []string{metadata}},
 	{"cluster", []string{metadata, "cluster/quorum cluster/replica cluster/fetcher cluster/replication cluster/scrub",
 		"cluster/tier/... internal/objectstore"}},
 	{"cluster/formation", []string{metadata, "cluster cluster/quorum cluster/gossip"}},

@@ -43,7 +43,7 @@ func (s *Scrubber) compare(
 	if err != nil {
 		return err
 	}
-	damaged := l.NeedsRepair() // the damaged offsets can't be compared yet
+	damaged := awaitsRepair(l) // the damaged offsets can't be compared yet
 	comparison := Comparison{Log: l, Peers: peers, NowMillis: s.cfg.NowMillis(), Throttle: throttle}
 	rejected, err := comparison.Run(ctx, offsets)
 	dispute, disputed := errors.AsType[*DisputeError](err)
@@ -79,7 +79,8 @@ func (s *Scrubber) Confirm(ctx context.Context, r Replica, l *storage.Log, end i
 	for waited := time.Duration(0); end > r.HighWatermark() && waited < commitWait && wake.Sleep(ctx, commitPoll); {
 		waited += commitPoll
 	}
-	if end > r.HighWatermark() || end > 0 && l.NeedsRepair() {
+	repairComesFirst := end > 0 && awaitsRepair(l)
+	if end > r.HighWatermark() || repairComesFirst {
 		return errUnsettled
 	}
 	var err error
@@ -108,69 +109,66 @@ func (s *Scrubber) difference(l *storage.Log) (dispute *DisputeError, differs bo
 	return dispute, differs
 }
 
-// pendingComparison is what remains to be compared of one log.
-type pendingComparison struct {
-	// samples are the offsets at which the samples start.
-	samples []int64
-	backoff time.Duration
-	retryAt time.Time
-}
-
-func (s *Scrubber) compareChanged(ctx context.Context) {
-	var pending map[*storage.Log]pendingComparison
-	for wake.Sleep(ctx, tick) {
-		left := map[*storage.Log]pendingComparison{}
-		for r, l := range s.openLogs {
-			p := pending[l]
-			p.samples = append(p.samples, l.TakeUnrecognized()...)
-			if _, differs := s.difference(l); !differs && len(p.samples) == 0 {
-				continue
-			}
-			slices.Sort(p.samples)
-			p.samples = slices.Compact(p.samples)
-			if !time.Now().Before(p.retryAt) && !l.NeedsRepair() && ctx.Err() == nil {
-				s.comparePending(ctx, r, l, &p)
-			}
-			left[l] = p
-		}
-		pending = left
-		s.dropClosedDifferences()
-	}
-}
-
-func (s *Scrubber) comparePending(ctx context.Context, r Replica, l *storage.Log, p *pendingComparison) {
-	throttle := throttleParts(ctx, s.urgent)
-	// A high watermark that comes from a checkpoint may not have reached the sample yet.
-	for len(p.samples) > 0 && min(p.samples[0]+1, l.LogEndOffset()) <= r.HighWatermark() {
-		sample := storage.OffsetRange{Start: p.samples[0], End: p.samples[0] + sampleOffsets}
-		if s.compare(ctx, r, l, sample, throttle) != nil {
-			break
-		}
-		p.samples = p.samples[1:]
-		wake.Sleep(ctx, samplePause)
-	}
-	// While a dispute lasts, the log isn't read up to it again and again.
-	dispute, differs := s.difference(l)
-	if differs && (dispute == nil || s.compare(ctx, r, l, dispute.Offsets, throttle) == nil) {
-		_ = s.compare(ctx, r, l, wholeLog(), throttle) // after an error, the log still counts as differing
-	}
-	p.backoff = nextBackoff(p.backoff)
-	p.retryAt = time.Now().Add(p.backoff)
-}
-
-func (s *Scrubber) dropClosedDifferences() {
+// findChanged finds the logs that differ, or have files that may have been replaced.
+func (s *Scrubber) findChanged(want wantFunc) {
 	s.mu.Lock()
-	closed := maps.Clone(s.differing)
+	closedSamples, closedDifferences := maps.Clone(s.samples), maps.Clone(s.differing)
 	s.mu.Unlock()
-	if len(closed) == 0 {
-		return
-	}
-	for _, l := range s.openLogs {
-		delete(closed, l)
+	for r, l := range s.openLogs {
+		unrecognized := l.TakeUnrecognized()
+		s.addSamples(l, unrecognized)
+		_, differs := closedDifferences[l]
+		pending := differs || len(unrecognized)+len(closedSamples[l]) > 0
+		if pending && !awaitsRepair(l) {
+			want(r, 0)
+		}
+		delete(closedSamples, l)
+		delete(closedDifferences, l)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for l := range closed {
+	for l := range closedSamples {
+		delete(s.samples, l)
+	}
+	for l := range closedDifferences {
 		delete(s.differing, l)
 	}
+}
+
+func (s *Scrubber) addSamples(l *storage.Log, offsets []int64) {
+	if len(offsets) == 0 {
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	offsets = slices.Concat(s.samples[l], offsets)
+	slices.Sort(offsets)
+	s.samples[l] = slices.Compact(offsets)
+}
+
+func (s *Scrubber) compareChanged(ctx context.Context, r Replica, l *storage.Log) outcome {
+	s.mu.Lock()
+	samples := s.samples[l]
+	delete(s.samples, l)
+	s.mu.Unlock()
+	throttle := throttleParts(ctx, s.urgent)
+	// A high watermark that comes from a checkpoint may not have reached the sample yet.
+	for len(samples) > 0 && min(samples[0]+1, l.LogEndOffset()) <= r.HighWatermark() {
+		if s.compare(ctx, r, l, storage.OffsetRange{Start: samples[0], End: samples[0] + sampleOffsets}, throttle) != nil {
+			break
+		}
+		samples = samples[1:]
+		wake.Sleep(ctx, samplePause)
+	}
+	s.addSamples(l, samples)
+	dispute, differs := s.difference(l)
+	// While a dispute lasts, the log isn't read up to it again and again.
+	disputeLasts := dispute != nil && s.compare(ctx, r, l, dispute.Offsets, throttle) != nil
+	if differs && !disputeLasts {
+		_ = s.compare(ctx, r, l, wholeLog(), throttle) // after an error, the log still counts as differing
+	}
+	if differs || len(samples) > 0 {
+		return stalled
+	}
+	return done
 }

@@ -1,0 +1,134 @@
+package scrub
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/kbroker/kbroker/internal/base/wake"
+	"github.com/kbroker/kbroker/storage"
+)
+
+// job is a kind of background work.
+type job struct {
+	policy
+	// interval is how often find is called. It is a multiple of tick.
+	interval time.Duration
+	// find calls want for each replica that needs the job. It doesn't wait for a disk read or another broker.
+	find func(want wantFunc)
+	run  func(context.Context, Replica) outcome
+}
+
+// wantFunc requests a task. Of a job's tasks, the one with the lowest sinceMillis runs first.
+type wantFunc func(r Replica, sinceMillis int64)
+
+// jobs lists all background work.
+func (s *Scrubber) jobs() []*job {
+	on := func(w worker, priority int) policy {
+		return policy{worker: w, priority: priority, minBackoff: minRepairBackoff, maxBackoff: maxRepairBackoff}
+	}
+	jobs := []*job{
+		{on(repairWorker, 2), tick, s.logsWhere(hasDoubtfulStart), retried(s.verifyStart)},
+		{on(repairWorker, 1), tick, s.findDamaged, withLog(s.repairInBackground)},
+		{on(repairWorker, 0), lossReviewInterval, s.logsWhere(leadsWithLosses), retried(s.reviewLosses)},
+		{on(suspectWorker, 1), tick, s.findFileCheck, s.checkFiles},
+		{on(suspectWorker, 0), tick, s.logsWhere(hasSuspects), retried(s.verifySuspects)},
+		{on(comparisonWorker, 1), tick, s.logsWhere(becomesLastCopy), withLog(s.verifyLastCopy)},
+		{on(comparisonWorker, 0), tick, s.findChanged, withLog(s.compareChanged)},
+	}
+	if s.cfg.Rate == 0 {
+		return jobs
+	}
+	routine := policy{worker: routineWorker, minBackoff: passRetryInterval, maxBackoff: passRetryInterval}
+	return append(jobs,
+		&job{on(readWorker, 0), readTick, always, s.verifyRead},
+		&job{on(routineWorker, 1), coverageInterval, always, s.saveCoverageIfDue},
+		&job{routine, coverageInterval, s.findUnverified, s.verifyNextSegment})
+}
+
+func always(want wantFunc) { want(nil, 0) }
+
+// logsWhere returns a job.find for the open logs that meet a condition.
+func (s *Scrubber) logsWhere(needs func(Replica, *storage.Log) bool) func(wantFunc) {
+	return func(want wantFunc) {
+		for r, l := range s.openLogs {
+			if needs(r, l) {
+				want(r, 0)
+			}
+		}
+	}
+}
+
+// withLog returns a job.run that does nothing if the log has been closed since its task was queued.
+func withLog(run func(context.Context, Replica, *storage.Log) outcome) func(context.Context, Replica) outcome {
+	return func(ctx context.Context, r Replica) outcome {
+		if l := onlineLog(r); l != nil {
+			return run(ctx, r, l)
+		}
+		return done
+	}
+}
+
+// retried is like withLog, for work that is retried until it succeeds.
+func retried(run func(context.Context, Replica, *storage.Log) error) func(context.Context, Replica) outcome {
+	return withLog(func(ctx context.Context, r Replica, l *storage.Log) outcome {
+		if run(ctx, r, l) != nil {
+			return stalled
+		}
+		return done
+	})
+}
+
+// Run runs the Scrubber until ctx is done.
+func (s *Scrubber) Run(ctx context.Context) {
+	if s.cfg.Rate > 0 {
+		s.loadCoverage()
+		defer s.saveCoverage()
+	}
+	var workers sync.WaitGroup
+	defer workers.Wait()
+	workers.Go(func() { s.runPasses(ctx) })
+	jobs := s.jobs()
+	for elapsed := tick; wake.Sleep(ctx, tick); elapsed += tick {
+		for _, j := range jobs {
+			if elapsed%j.interval == 0 && s.queueTasks(j) {
+				workers.Go(func() { s.work(ctx, j.worker) })
+			}
+		}
+	}
+}
+
+// queueTasks queues a job's tasks, and reports whether the caller must start its worker.
+func (s *Scrubber) queueTasks(j *job) (start bool) {
+	now := time.Now()
+	j.find(func(r Replica, sinceMillis int64) {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.schedule.want(task{job: j, replica: r}, sinceMillis, now)
+	})
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.schedule.dropUnwanted(j)
+	if s.working[j.worker] || len(s.schedule.queues[j.worker]) == 0 {
+		return false
+	}
+	s.working[j.worker] = true
+	return true
+}
+
+// work runs a worker's tasks until it has none.
+func (s *Scrubber) work(ctx context.Context, w worker) {
+	for ctx.Err() == nil {
+		s.mu.Lock()
+		t, ok := s.schedule.next(w)
+		s.working[w] = ok
+		s.mu.Unlock()
+		if !ok {
+			return
+		}
+		result := t.job.run(ctx, t.replica)
+		s.mu.Lock()
+		s.schedule.finish(t, result, time.Now())
+		s.mu.Unlock()
+	}
+}
