@@ -188,6 +188,4 @@ const (
 	copyBytes = 2 << 10
 	// maxHeaderTags is the maximum number of tagged fields in a request header.
 	maxHeaderTags = 10_000
-	// maxNonCompactString is the longest string in a non-compact encoding (rule CONN-23 in kafka-rules.md).
-	maxNonCompactString = 1<<15 - 1
 )

@@ -1,7 +1,6 @@
 package wire
 
 import (
-	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -96,8 +95,7 @@ func TestQueue_CONN_22_large_responses_to_small_requests_have_the_same_bound(t *
 				return
 			}
 			resp := r.Body.ResponseKind().(*kmsg.FindCoordinatorResponse)
-			message := strings.Repeat("x", responseBytes)
-			resp.ErrorMessage = &message
+			resp.UnknownTags.Set(100, make([]byte, responseBytes))
 			responded.Add(1)
 			r.Reply(resp)
 		}})

@@ -3,8 +3,8 @@ package wire
 import (
 	"bytes"
 	"encoding/binary"
+	"errors"
 	"fmt"
-	"reflect"
 	"runtime/debug"
 	"sync/atomic"
 	"time"
@@ -146,6 +146,9 @@ func (r *Request) markCompleted() bool {
 	return true
 }
 
+// errStringTooLong is why a response's AppendTo returns nil (rule CONN-23 in kafka-rules.md).
+var errStringTooLong = errors.New("cannot encode the response: it has a string of more than 32767 bytes")
+
 func (r *Request) respond(resp kmsg.Response, b Body) {
 	c := r.Conn
 	c.mu.Lock()
@@ -167,13 +170,11 @@ func (r *Request) respond(resp kmsg.Response, b Body) {
 	if c.head == r && !r.isHeld() {
 		out := c.output()
 		start := len(out.buf)
-		out.buf = r.appendHead(out.buf, 0)
-		out.buf = resp.AppendTo(out.buf)
-		if err := checkStrings(resp, len(out.buf)-start); err != nil {
-			out.buf = out.buf[:start]
-			r.state.closes, r.state.err = true, err
+		if buf := resp.AppendTo(r.appendHead(out.buf, 0)); buf == nil {
+			r.state.closes, r.state.err = true, errStringTooLong
 			c.discardInput.Store(true)
 		} else {
+			out.buf = buf
 			binary.BigEndian.PutUint32(out.buf[start:], uint32(len(out.buf)-start-4))
 			r.observe(len(out.buf) - start - 4)
 			c.pop()
@@ -182,8 +183,8 @@ func (r *Request) respond(resp kmsg.Response, b Body) {
 		return
 	}
 	head := resp.AppendTo(r.appendHead(nil, 0))
-	if err := checkStrings(resp, len(head)); err != nil {
-		r.state.closes, r.state.err = true, err
+	if head == nil {
+		r.state.closes, r.state.err = true, errStringTooLong
 		c.discardInput.Store(true)
 	} else {
 		binary.BigEndian.PutUint32(head, uint32(len(head)-4))
@@ -511,42 +512,4 @@ func (c *Conn) callRecovering(f func()) (ok bool) {
 	}()
 	f()
 	return true
-}
-
-// checkStrings returns an error if a response has a string that is too long for a non-compact encoding, whose 16-bit
-// length would overflow (rule CONN-23 in kafka-rules.md). size is the size of the encoded response. Small responses and
-// flexible versions aren't affected.
-func checkStrings(resp kmsg.Response, size int) error {
-	if size <= maxNonCompactString || resp.IsFlexible() {
-		return nil
-	}
-	if n := longestString(reflect.ValueOf(resp)); n > maxNonCompactString {
-		return fmt.Errorf("cannot encode the response: it has a string of %d bytes, which is too long for API version %d",
-			n, resp.GetVersion())
-	}
-	return nil
-}
-
-func longestString(v reflect.Value) int {
-	n := 0
-	switch v.Kind() {
-	case reflect.String:
-		return v.Len()
-	case reflect.Pointer:
-		if !v.IsNil() {
-			return longestString(v.Elem())
-		}
-	case reflect.Struct:
-		for i := range v.NumField() {
-			n = max(n, longestString(v.Field(i)))
-		}
-	case reflect.Slice:
-		switch v.Type().Elem().Kind() {
-		case reflect.String, reflect.Pointer, reflect.Struct, reflect.Slice:
-			for i := range v.Len() {
-				n = max(n, longestString(v.Index(i)))
-			}
-		}
-	}
-	return n
 }

@@ -248,10 +248,13 @@ func (l *saslSession) fail(r *Request, resp kmsg.Response, cause error) {
 	l.sasl.Failed.Add(1)
 	l.stopTimeout()
 	respond := func() { r.Close(cause) }
+	var encoded []byte // stays nil if the response can't be encoded
 	if resp != nil {
 		resp.SetVersion(r.Version)
-		body := Body{Chunks: []vfs.Chunk{{Bytes: resp.AppendTo(nil)}}} // encode it now, because r.Body may be reused
-		respond = func() { r.ReplyBody(body) }
+		encoded = resp.AppendTo(nil) // encode it now, because r.Body may be reused
+	}
+	if encoded != nil {
+		respond = func() { r.ReplyBody(Body{Chunks: []vfs.Chunk{{Bytes: encoded}}}) }
 		c.reject(cause) // closes the connection after the response is sent
 	} else {
 		c.discardInput.Store(true)

@@ -26,6 +26,7 @@ type Conn struct {
 
 	out  []byte // encoded requests that aren't flushed yet
 	sent int32  // correlation ID of the last request
+	err  error  // why a request couldn't be encoded; every later Flush returns it
 
 	in       []byte // read buffer: the last response, possibly followed by more bytes
 	used     int    // length of the last response in the read buffer
@@ -66,13 +67,19 @@ func (c *Conn) Add(r kmsg.Request) {
 	b = binary.BigEndian.AppendUint16(b, uint16(len(c.clientID)))
 	b = append(b, c.clientID...)
 	b = append(b, 0) // no tagged fields
-	b = r.AppendTo(b)
+	if b = r.AppendTo(b); b == nil {
+		c.err = fmt.Errorf("cannot encode a %s request: it has a string of more than 32767 bytes", kmsg.NameForKey(r.Key()))
+		return
+	}
 	binary.BigEndian.PutUint32(b[start:], uint32(len(b)-start-4))
 	c.out = b
 }
 
 // Flush sends the added requests with one write, subject to the timeout.
 func (c *Conn) Flush(timeout time.Duration) error {
+	if c.err != nil {
+		return c.err
+	}
 	b := c.out
 	c.out = b[:0]
 	if cap(b) > maxKeptBufferBytes {

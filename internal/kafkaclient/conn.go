@@ -132,8 +132,10 @@ func (c *Conn) Send(r kmsg.Request) error {
 		return fmt.Errorf("%w %s", ErrUnsupportedAPI, kmsg.NameForKey(r.Key()))
 	}
 	r.SetVersion(min(r.MaxVersion(), highest))
+	if c.out = c.frames.AppendRequest(c.out[:0], r, c.sent+1); c.out == nil {
+		return fmt.Errorf("cannot encode a %s request: it has a string of more than 32767 bytes", kmsg.NameForKey(r.Key()))
+	}
 	c.sent++
-	c.out = c.frames.AppendRequest(c.out[:0], r, c.sent)
 	_, err := c.nc.Write(c.out)
 	return err
 }

@@ -116,11 +116,12 @@ func TestJournal_is_bounded_and_counts_evictions(t *testing.T) {
 		t.Error("heartbeats have pushed out a commit")
 	}
 
-	large := commit(strings.Repeat("x", maxMessageBytes-1000), 0, 0)
-	for range maxBytes/maxMessageBytes + 5 {
+	const groupBytes = 32767 // the longest string
+	large := commit(strings.Repeat("x", groupBytes), 0, 0)
+	for range maxBytes/groupBytes + 5 {
 		j.add(large)
 	}
-	if s := &j.buffers[0]; s.bytes > maxBytes || len(s.entries) < 50 {
+	if s := &j.buffers[0]; s.bytes > maxBytes || len(s.entries) < 100 {
 		t.Errorf("%d requests take %d bytes", len(s.entries), s.bytes)
 	}
 	tooLarge := commit(strings.Repeat("x", maxMessageBytes), 0, 0)
