@@ -17,7 +17,7 @@ const uncleanElection = "unclean.leader.election.enable"
 //   - A broker whose disk is full leads a partition only if no other broker that could lead it has free space. The
 //     same holds for a replica whose log is damaged.
 //   - A broker that has restarted is in neither the ISR nor the ELR. If it was in one of them, it is in LastKnownELR
-//     until the high watermark can advance again, and leads only after a comparison of logs (elections_compare.go).
+//     until the high watermark can advance again, and leads only after a comparison of logs (election_rules.go).
 //   - The ISR and the ELR are disjoint subsets of the partition's replicas.
 //   - If ELR is enabled (KIP-966), a replica joins the ELR if it is the last to leave the ISR, or leaves while the ISR
 //     is too small for the high watermark to advance. If ELR is disabled, the last member stays in the ISR. Either way,
@@ -224,10 +224,7 @@ func (e *elections) losesAllCopies(old, next *PartitionInfo) bool {
 
 // elect chooses the partition's leader and stores it in next.
 func (e *elections) elect(old, next *PartitionInfo, kind electionKind) {
-	chosen := choice{leader: e.chooseEligible(old, next, kind)}
-	if chosen.leader == noBroker {
-		chosen = e.chooseWithoutISR(old, next, kind)
-	}
+	chosen := (&election{elections: e, old: old, next: next, kind: kind}).decide()
 	next.Leader, e.uncompared = chosen.leader, chosen.uncompared
 	if chosen.leader == old.Leader {
 		return
@@ -250,28 +247,6 @@ func (e *elections) elect(old, next *PartitionInfo, kind electionKind) {
 			next.ELR = nil
 		}
 	}
-}
-
-// chooseEligible returns the leader among the live replicas of the ISR or the ELR, or noBroker.
-func (e *elections) chooseEligible(old, next *PartitionInfo, kind electionKind) int32 {
-	pick := func(ok func(int32) bool) int32 {
-		switch {
-		case kind == electPreferred && ok(next.Replicas[0]):
-			return next.Replicas[0]
-		case ok(old.Leader):
-			return old.Leader
-		default:
-			return firstID(next.Replicas, ok)
-		}
-	}
-	leader := pick(func(id int32) bool { return e.mayLeadWithSpace(next, id) && !e.damaged(id) })
-	if leader == noBroker {
-		leader = pick(func(id int32) bool { return e.mayLeadWithSpace(next, id) })
-	}
-	if leader == noBroker {
-		leader = pick(func(id int32) bool { return e.mayLead(next, id) })
-	}
-	return leader
 }
 
 // updateLastKnownELR adds two kinds of replica to LastKnownELR: a member of the ISR or the ELR that has restarted, and,

@@ -5,17 +5,11 @@ import (
 	"slices"
 )
 
-// This file elects the leader of a partition whose in-sync replicas were all down. The candidates are the replicas in
-// the ELR and in LastKnownELR: each had every committed record when its broker stopped. But a broker's storage may come
-// back as anything, so a restarted candidate isn't believed. At most one broker's storage is assumed to be bad. One of
-// the compared logs is therefore intact if they include
-//
-//   - a verified candidate (LogReport.Verified), or
-//   - two candidates.
-//
-// If all replicas are compared, there is no better copy to wait for. In each case, the most complete log leads.
-//
-// An only candidate doesn't wait for brokers that are down, unless it is damaged or kbroker.stop.on.data.loss is set.
+// This file compares the logs of a partition whose in-sync replicas were all down, for the rules in election_rules.go.
+// The candidates are the replicas in the ELR and in LastKnownELR: each had every committed record when its broker
+// stopped, but may have lost some since. At most one broker's storage is assumed to be bad. One of the compared logs is
+// therefore intact if they include a verified candidate (LogReport.Verified), or two candidates. If all replicas are
+// compared, there is no better copy to wait for.
 
 // comparedLog is the log of one replica in a comparison.
 type comparedLog struct {
@@ -73,22 +67,20 @@ func (c comparison) conclusive() bool {
 	if !c.disputed && slices.ContainsFunc(c.logs, func(l comparedLog) bool { return l.candidate && l.Verified }) {
 		return true
 	}
-	return !c.awaited && (c.candidates >= 2 || !c.incomplete) && c.readableCandidates() > 0
+	enough := c.candidates >= 2 || !c.incomplete
+	return !c.awaited && enough && c.readableCandidates() > 0
 }
 
 // needsThirdLog reports whether the best log would make a candidate drop records, only because of a leader epoch
 // that no other log has, while another candidate could settle that. The epoch may be corrupt or abandoned.
 func (c comparison) needsThirdLog(best comparedLog) bool {
 	confirms := func(l comparedLog) bool { return l.broker != best.broker && l.LastEpoch >= best.LastEpoch }
-	loses := func(l comparedLog) bool { return l.candidate && (l.End > best.End || l.contradictsLastEpoch(best)) }
+	loses := func(l comparedLog) bool {
+		truncates := l.End > best.End || l.contradictsLastEpoch(best)
+		return l.candidate && truncates
+	}
 	return c.candidateDown && !c.disputed && !best.Verified &&
 		slices.ContainsFunc(c.logs, loses) && !slices.ContainsFunc(c.logs, confirms)
-}
-
-// hasOnlyCandidateIntact reports whether just one replica had all committed records, and it knows of no damage.
-func (c comparison) hasOnlyCandidateIntact(p *PartitionInfo) bool {
-	return len(p.ISR)+len(unionIDs(p.ELR, p.LastKnownELR)) == 1 &&
-		slices.ContainsFunc(c.logs, func(l comparedLog) bool { return l.candidate && !l.Damaged })
 }
 
 func (c comparison) readableCandidates() (n int) {
@@ -118,47 +110,39 @@ func compareHistories(a, b LogReport) int {
 	return cmp.Compare(b.EpochAge, a.EpochAge)
 }
 
-// mostComplete returns the log that should lead. There must be at least one.
-func (e *elections) mostComplete(logs []comparedLog) comparedLog {
-	better := func(a, b comparedLog) int {
-		return cmp.Or(compareEnds(a.LogPosition, b.LogPosition), preferTrue(!a.Damaged, !b.Damaged),
-			preferTrue(!a.StartUnverified, !b.StartUnverified), preferTrue(a.End > a.Start, b.End > b.Start),
-			preferTrue(a.candidate, b.candidate), compareHistories(a.LogReport, b.LogReport),
-			preferTrue(!e.full(a.broker), !e.full(b.broker)))
-	}
-	all := e.withoutSuperseded(logs)
-	logs = slices.DeleteFunc(slices.Clone(all), func(l comparedLog) bool { return endsInAbandonedEpoch(l, all) })
-	all = slices.Clone(logs)
-	logs = slices.DeleteFunc(logs, func(l comparedLog) bool { return e.emptiedInAbandonedHistory(l, all) })
-	best := slices.MaxFunc(logs, better)
-	if e.hasFalseEpoch(best, logs) {
-		logs = slices.DeleteFunc(slices.Clone(logs), func(l comparedLog) bool { return l.broker == best.broker })
-		best = slices.MaxFunc(logs, better)
-	}
-	if !best.Damaged && !lostItsStart(best, logs) {
-		return best
-	}
-	// The longest log is the bad one, so the other candidates have all committed records. Its holes may lie beyond their
-	// ends, where nobody could repair them.
-	intact := slices.DeleteFunc(slices.Clone(logs), func(l comparedLog) bool {
-		return l.broker == best.broker || l.Damaged || !l.candidate ||
-			l.End < best.HighWatermark && !lostItsStart(best, logs)
-	})
-	if len(intact) == 0 {
-		return best
-	}
-	return slices.MaxFunc(intact, better)
+// compareCompleteness orders logs by how well they would lead.
+func (e *elections) compareCompleteness(a, b comparedLog) int {
+	return cmp.Or(compareEnds(a.LogPosition, b.LogPosition), preferTrue(!a.Damaged, !b.Damaged),
+		preferTrue(!a.StartUnverified, !b.StartUnverified), preferTrue(a.End > a.Start, b.End > b.Start),
+		preferTrue(a.candidate, b.candidate), compareHistories(a.LogReport, b.LogReport),
+		preferTrue(!e.full(a.broker), !e.full(b.broker)))
 }
 
-// withoutSuperseded returns the logs without those whose last epoch a leader has reported as abandoned, or has
-// written over after an election without them.
-func (e *elections) withoutSuperseded(logs []comparedLog) []comparedLog {
+// best returns the most complete of the logs, if all of them are believed.
+func (e *elections) best(logs []comparedLog) comparedLog {
+	return slices.MaxFunc(logs, e.compareCompleteness)
+}
+
+// yieldsToIntactCandidate reports whether the longest log is the bad one, and log isn't one of the intact candidates
+// that must then have all committed records. The holes may lie beyond their ends, where nobody could repair them.
+func (e *elections) yieldsToIntactCandidate(log comparedLog, logs []comparedLog) bool {
+	longest := e.best(logs)
+	lostStart := lostItsStart(longest, logs)
+	intact := func(l comparedLog) bool {
+		hasCommitted := lostStart || l.End >= longest.HighWatermark
+		return l.broker != longest.broker && l.candidate && !l.Damaged && hasCommitted
+	}
+	bad := longest.Damaged || lostStart
+	return bad && !intact(log) && slices.ContainsFunc(logs, intact)
+}
+
+// superseded reports whether a leader has reported a log's last epoch as abandoned, or has written over it after an
+// election without that log.
+func (e *elections) superseded(log comparedLog, logs []comparedLog) bool {
 	abandoned := e.img.abandonedEpochs(e.partition)
 	uncompared := e.img.UncomparedEpochs(e.partition.id, e.partition.partition)
-	return slices.DeleteFunc(slices.Clone(logs), func(old comparedLog) bool {
-		return slices.ContainsFunc(logs, func(l comparedLog) bool {
-			return abandoned.supersedes(l.LogPosition, old.LogPosition) || uncompared.overrules(l, old)
-		})
+	return slices.ContainsFunc(logs, func(l comparedLog) bool {
+		return abandoned.supersedes(l.LogPosition, log.LogPosition) || uncompared.overrules(l, log)
 	})
 }
 
@@ -173,13 +157,14 @@ func (l comparedLog) contradictsLastEpoch(other comparedLog) bool {
 // endsInAbandonedEpoch reports whether a log's last epoch must not count. Unlike in Raft, a leader commits the records
 // of earlier epochs without writing any. They can therefore be committed after a leader in between has written others
 // in their place, and has failed. That is assumed if the logs with the earlier records are more credible.
-func endsInAbandonedEpoch(log comparedLog, logs []comparedLog) bool {
+func (*elections) endsInAbandonedEpoch(log comparedLog, logs []comparedLog) bool {
 	objections := 0
 	for _, l := range logs {
 		if !l.candidate || l.Conflict || !l.contradictsLastEpoch(log) {
 			continue
 		}
-		if l.Verified || !log.candidate && !l.Damaged {
+		outranks := !log.candidate && !l.Damaged
+		if l.Verified || outranks {
 			return true
 		}
 		objections++
@@ -191,8 +176,8 @@ func endsInAbandonedEpoch(log comparedLog, logs []comparedLog) bool {
 // before an unclean election that has given its deleted offsets to other records. That is assumed unless more
 // candidates have deleted those offsets than would lose records to it.
 func (e *elections) emptiedInAbandonedHistory(log comparedLog, logs []comparedLog) bool {
-	if log.End > log.Start || log.candidate && log.Verified ||
-		e.img.UncleanEpoch(e.partition.id, e.partition.partition) < 0 {
+	believed := log.candidate && log.Verified
+	if log.End > log.Start || believed || e.img.UncleanEpoch(e.partition.id, e.partition.partition) < 0 {
 		return false
 	}
 	var agree, lose int
@@ -222,29 +207,38 @@ func lostItsStart(log comparedLog, logs []comparedLog) bool {
 // or may be a copy from before an unclean election. Nor does the epoch outweigh two equal candidates of any length, if
 // following it would cost them committed records.
 func (e *elections) hasFalseEpoch(latest comparedLog, logs []comparedLog) bool {
+	if latest.broker != e.best(logs).broker {
+		return false
+	}
 	unclean := e.img.UncleanEpoch(e.partition.id, e.partition.partition)
 	longer := 0
 	missesCommitted := false
 	for _, l := range logs {
-		missesCommitted = missesCommitted || l.broker != latest.broker && confirmedConflict(l, logs)
+		objects := l.broker != latest.broker && confirmedConflict(l, logs)
+		missesCommitted = missesCommitted || objects
 		switch {
 		case l.broker == latest.broker:
 		case l.LastEpoch == latest.LastEpoch:
 			return false
 		case l.candidate && !l.Damaged && l.End > latest.End:
 			longer++
-			missesCommitted = missesCommitted || l.HighWatermark > latest.End && !l.Conflict && unclean <= l.LastEpoch
+			showsLoss := l.HighWatermark > latest.End && !l.Conflict && unclean <= l.LastEpoch
+			missesCommitted = missesCommitted || showsLoss
 		}
 	}
-	neverLed := latest.LastEpoch == latest.LeaderEpoch // the current epoch has no leader
-	return longer >= 2 || missesCommitted || longer == 1 && neverLed
+	needed := 2
+	if latest.LastEpoch == latest.LeaderEpoch { // the current epoch has no leader
+		needed = 1
+	}
+	return longer >= needed || missesCommitted
 }
 
 // confirmedConflict reports whether a log is in conflict, and another candidate has reported a conflict too or ends at
 // the same place.
 func confirmedConflict(log comparedLog, logs []comparedLog) bool {
 	return log.Conflict && slices.ContainsFunc(logs, func(l comparedLog) bool {
-		return l.broker != log.broker && l.candidate && (l.Conflict || compareEnds(l.LogPosition, log.LogPosition) == 0)
+		agrees := l.Conflict || compareEnds(l.LogPosition, log.LogPosition) == 0
+		return l.broker != log.broker && l.candidate && agrees
 	})
 }
 
@@ -258,75 +252,18 @@ func preferTrue(a, b bool) int {
 	return -1
 }
 
-// choice is the outcome of an election.
-type choice struct {
-	leader int32
-	// unclean is set if the leader may be missing committed records.
-	unclean bool
-	// inSync are the other replicas that are known to have the same records as the leader.
-	inSync []int32
-	// uncompared is set if the leader's log couldn't be compared with enough others.
-	uncompared UncomparedEpochs
-}
-
-// chooseWithoutISR chooses the leader of a partition of which no live replica is in the ISR or the ELR.
-func (e *elections) chooseWithoutISR(old, next *PartitionInfo, kind electionKind) choice {
-	present := func(id int32) bool { return e.present(next, id) }
-	var c comparison
-	if len(next.Replicas) > 1 {
-		c = e.compareLogs(old, next)
-	}
-	// In a dispute, one readable candidate may be just the follower that started it.
-	compared := c.readableCandidates() > 1 || c.readableCandidates() == 1 && !c.disputed
-	if last := e.lastLeaderWithoutReport(next); last != noBroker && !c.awaited && !compared {
-		return choice{leader: last, unclean: true}
-	}
-	if c.conclusive() && !c.needsThirdLog(e.mostComplete(c.logs)) {
-		return e.chooseMostComplete(c)
-	}
-	if !e.stopOnLoss && !c.awaited && c.hasOnlyCandidateIntact(next) {
-		chosen := e.chooseMostComplete(c)
-		chosen.uncompared = UncomparedEpochs{From: e.mostComplete(c.logs).LastEpoch, Before: old.LeaderEpoch + 1}
-		return chosen
-	}
-	if kind != electUnclean && (kind != electAny || !e.unclean || c.awaited) {
-		return choice{leader: noBroker}
-	}
-	if len(c.logs) > 0 {
-		return choice{leader: e.mostComplete(c.logs).broker, unclean: true}
-	}
-	// Replicas that a reassignment is adding are tried last, because they may have no records yet.
-	for _, ids := range [][]int32{next.ELR, next.LastKnownELR, next.originalReplicas(), next.Replicas} {
-		if leader := firstID(ids, present); leader != noBroker {
-			return choice{leader: leader, unclean: true}
-		}
-	}
-	return choice{leader: noBroker}
-}
-
-// lastLeaderWithoutReport returns the last leader if no replica is eligible and its log can't be compared, because it
-// is the only replica or runs an older version. Otherwise it returns noBroker.
-func (e *elections) lastLeaderWithoutReport(p *PartitionInfo) int32 {
-	if !e.eligible || len(p.ISR)+len(p.ELR) > 0 || len(p.LastKnownELR) == 0 {
-		return noBroker
-	}
-	if last := p.LastKnownELR[0]; e.present(p, last) && (len(p.Replicas) == 1 || e.env.Observed.older(last)) {
-		return last
-	}
-	return noBroker
-}
-
 // chooseMostComplete returns the outcome of a conclusive comparison. The election is unclean if it overrules a replica
 // that has reported a conflict, because that replica must then truncate records that it considers committed.
 func (e *elections) chooseMostComplete(c comparison) choice {
 	best := e.mostComplete(c.logs)
 	chosen := choice{leader: best.broker}
 	for _, l := range c.logs {
+		hasStart := !l.StartUnverified || l.Start <= best.Start
 		switch same := l.End == best.End && l.LastEpoch == best.LastEpoch; {
 		case l.broker == best.broker:
 		case !same:
 			chosen.unclean = chosen.unclean || l.Conflict
-		case l.candidate && !l.Damaged && (!l.StartUnverified || l.Start <= best.Start):
+		case l.candidate && !l.Damaged && hasStart:
 			chosen.inSync = append(chosen.inSync, l.broker)
 		}
 	}
