@@ -22,8 +22,6 @@ const (
 	reportRetry = 25 * time.Millisecond
 	// reportTimeout is how long to wait for the controller's response.
 	reportTimeout = 5 * time.Second
-	// leaderlessWarning is how long partitions wait for other replicas before the broker logs why.
-	leaderlessWarning = 10 * time.Second
 	// truncatedCheckInterval is how often expired copies of truncated records are removed.
 	truncatedCheckInterval = time.Hour
 )
@@ -79,7 +77,6 @@ func (n *Node) trackReports(d metadata.Delta, img *metadata.Image) {
 func (n *Node) reportLogs(ctx context.Context) {
 	timer := time.NewTimer(reportInterval)
 	defer timer.Stop()
-	var waiting leaderlessWatch
 	for {
 		controllerMoved := n.leaderChanged.Wait()
 		timer.Reset(n.sendReports(ctx))
@@ -89,7 +86,6 @@ func (n *Node) reportLogs(ctx context.Context) {
 		case <-n.reports.due:
 		case <-controllerMoved:
 		case <-timer.C:
-			waiting.check(n)
 		}
 	}
 }
@@ -135,34 +131,6 @@ func (n *Node) retryOpens(ctx context.Context) {
 			}
 		}
 		pause = max(reportInterval, time.Since(started)) // each attempt may repeat a long recovery
-	}
-}
-
-// leaderlessWatch logs once that partitions are waiting for a comparison of logs.
-type leaderlessWatch struct {
-	since  time.Time // zero while no partition waits
-	logged bool
-}
-
-func (w *leaderlessWatch) check(n *Node) {
-	var first storage.TopicPartition
-	count := 0
-	for p := range n.Partitions {
-		if p.AwaitsComparison() {
-			first = p.Name()
-			count++
-		}
-	}
-	switch {
-	case count == 0:
-		*w = leaderlessWatch{}
-	case w.since.IsZero():
-		w.since = time.Now()
-	case !w.logged && time.Since(w.since) >= leaderlessWarning:
-		w.logged = true
-		n.log.Warn("partitions have no leader until this broker's logs can be compared with another replica's. Start the "+
-			"other brokers that have replicas. If they are permanently lost, run kafka-leader-election with "+
-			"--election-type unclean", "partitions", count, "example", first.String())
 	}
 }
 

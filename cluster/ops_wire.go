@@ -45,6 +45,7 @@ func operations() []operationKind {
 		{"RegisterController", metadata.RegisterController{}, nil},
 		{"AlterPartitions", metadata.AlterPartitions{}, []metadata.AlteredPartition(nil)},
 		{"ChangeLosses", metadata.ChangeLosses{}, nil},
+		{"ExplainOffline", metadata.ExplainOffline{}, []metadata.OfflineCause(nil)},
 		{"ReportLogs", metadata.ReportLogs{}, nil},
 		{"CreateACLs", metadata.CreateACLs{}, []*metadata.APIError(nil)},
 		{"DeleteACLs", metadata.DeleteACLs{}, []metadata.DeletedACLs(nil)},

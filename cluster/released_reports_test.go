@@ -2,7 +2,7 @@ package cluster
 
 import "github.com/kbroker/kbroker/cluster/metadata"
 
-// releasedReportCalls are the forms that format version 9 adds for the comparison of logs.
+// releasedReportCalls are the forms for the comparison of logs.
 func releasedReportCalls() []releasedCall {
 	report := metadata.LogReport{TopicID: someID(1), Partition: 2, LeaderEpoch: 7, HighWatermark: 180,
 		LogPosition: metadata.LogPosition{Start: 100, End: 200, LastEpoch: 6},
@@ -11,6 +11,8 @@ func releasedReportCalls() []releasedCall {
 	return []releasedCall{
 		{"RegisterBroker-reports", callOperation, metadata.RegisterBroker{Reports: true},
 			metadata.BrokerRegistration{Epoch: 31}},
+		{"ExplainOffline", callOperation, metadata.ExplainOffline{},
+			[]metadata.OfflineCause{{Topic: "orders", Partition: 2, Count: 3, Cause: "why", Remedy: "how"}}},
 		{"ReportLogs", callOperation,
 			metadata.ReportLogs{BrokerID: 2, BrokerEpoch: 31, Logs: []metadata.LogReport{report}}, nil},
 		{"ReportLogs-abandoned", callOperation, metadata.ReportLogs{BrokerID: 2, BrokerEpoch: 31, Logs: []metadata.LogReport{

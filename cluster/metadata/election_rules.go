@@ -1,6 +1,10 @@
 package metadata
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/kbroker/kbroker/internal/config"
+)
 
 // fault names the event that a rule exists for.
 type fault string
@@ -29,6 +33,35 @@ var electionRules = []struct {
 	{"the only in-sync replica", faultCrash, (*election).onlyInSync},
 	{"unclean: the most complete running log", faultLostDisk, (*election).uncleanMostComplete},
 	{"unclean: any running replica", faultLostDisk, (*election).uncleanAny},
+}
+
+// offlineRules explain why no election rule has chosen a leader. The first rule that names brokers applies, and they
+// replace BROKERS in its texts.
+var offlineRules = []struct {
+	fault         fault
+	brokers       func(*election) []int32
+	cause, remedy string
+	// passes is set if waiting is enough, so that no unclean election is suggested.
+	passes bool
+}{
+	{fault: faultCrash, brokers: (*election).stoppedCandidates,
+		cause: "the latest records may be only on BROKERS, which the controller cannot reach", remedy: "start BROKERS"},
+	{fault: faultCrash, brokers: (*election).recovering, passes: true,
+		cause: "the logs on BROKERS are still being opened", remedy: "wait for the recovery to finish"},
+	{fault: faultFullDisk, brokers: (*election).postponed,
+		cause:  "BROKERS cannot open the log for lack of disk space or file descriptors",
+		remedy: "free disk space on BROKERS, or raise the limit of open files"},
+	{fault: faultLostDisk, brokers: (*election).unreadableCandidates,
+		cause: "the log or its data directory on BROKERS is unreadable", remedy: "repair the disk and restart BROKERS"},
+	{fault: faultDeletedFiles, brokers: (*election).stoppedBesideDamage,
+		cause: "the last in-sync log has holes, and BROKERS may have the missing records", remedy: "start BROKERS"},
+	{fault: faultOldSnapshot, brokers: (*election).stoppedOnRequest,
+		cause: config.StopOnDataLoss + " requires a comparison with the log on BROKERS", remedy: "start BROKERS"},
+	{fault: faultLostDisk, brokers: (*election).stopped,
+		cause: "no running replica is known to have all records", remedy: "start BROKERS"},
+	{fault: faultLostDisk, brokers: (*election).replicas,
+		cause:  "no replica on BROKERS is known to have all records, because a disk was lost or replaced",
+		remedy: "if the disk is only unmounted, mount it and restart its broker"},
 }
 
 // exclusionRules decide which logs can't be the most complete one, however long they are. Each rule sees the logs that
@@ -126,7 +159,7 @@ func (e *election) pick(ok func(int32) bool) choice {
 // lastLeader applies if the last leader is the only replica, or runs a version that doesn't report its logs.
 func (e *election) lastLeader() choice {
 	p, c := e.next, e.compared()
-	if !e.eligible || len(p.ISR)+len(p.ELR) > 0 || len(p.LastKnownELR) == 0 || c.awaited {
+	if !e.eligible || len(p.ISR)+len(p.ELR) > 0 || len(p.LastKnownELR) == 0 || len(c.awaited) > 0 {
 		return nobody()
 	}
 	needed := 1
@@ -153,7 +186,7 @@ func (e *election) winnerOfComparison() choice {
 func (e *election) onlyInSync() choice {
 	c := e.compared()
 	intact := slices.ContainsFunc(c.logs, func(l comparedLog) bool { return l.candidate && !l.Damaged })
-	if len(e.candidates()) != 1 || !intact || c.awaited || e.stopOnLoss {
+	if len(e.candidates()) != 1 || !intact || len(c.awaited) > 0 || e.stopOnLoss {
 		return nobody()
 	}
 	chosen := e.chooseMostComplete(c)
@@ -163,7 +196,7 @@ func (e *election) onlyInSync() choice {
 
 // mayBeUnclean reports whether an operator or the topic's config allows an unclean election now.
 func (e *election) mayBeUnclean() bool {
-	automatic := e.kind == electAny && e.unclean && !e.compared().awaited
+	automatic := e.kind == electAny && e.unclean && len(e.compared().awaited) == 0
 	return e.kind == electUnclean || automatic
 }
 

@@ -186,9 +186,12 @@ func (e *elections) mayLead(p *PartitionInfo, id int32) bool {
 }
 
 // damaged reports whether a broker has reported holes in its log of the partition that is being resolved.
-func (e *elections) damaged(id int32) bool {
+func (e *elections) damaged(id int32) bool { return e.reportOf(id).Damaged }
+
+// reportOf returns a broker's latest report about the partition that is being resolved, or the zero value.
+func (e *elections) reportOf(id int32) LogReport {
 	r, _ := e.env.Observed.report(e.img, id, e.partition)
-	return r.Damaged
+	return r
 }
 
 // awaitsRepair reports whether a reassignment would keep only replicas with holes, and remove one that may fill them.

@@ -24,8 +24,10 @@ type comparison struct {
 	logs []comparedLog
 	// candidates is the number of candidates that have nothing more to report.
 	candidates int
-	// awaited is set if an active broker has yet to report. incomplete is set if any broker has yet to.
-	awaited, incomplete bool
+	// awaited are the active brokers that have yet to report.
+	awaited []int32
+	// incomplete is set if any broker has yet to report.
+	incomplete bool
 	// candidateDown is set if one of the brokers that have yet to report is a candidate.
 	candidateDown bool
 	// disputed is set if a replica has reported a conflict.
@@ -47,7 +49,7 @@ func (e *elections) compareLogs(old, next *PartitionInfo) (c comparison) {
 			continue
 		case slices.Contains(next.Offline, id), e.env.Observed.older(id):
 		case !reported || e.env.Observed.absent(id) || old.Leader != noBroker || r.LeaderEpoch != old.LeaderEpoch:
-			c.awaited, c.incomplete = true, true
+			c.awaited, c.incomplete = append(c.awaited, id), true
 			continue
 		case r.Unreadable:
 		case r.LastEpoch > old.LeaderEpoch: // no checksum covers a batch's epoch, and this one can't be right
@@ -68,7 +70,7 @@ func (c comparison) conclusive() bool {
 		return true
 	}
 	enough := c.candidates >= 2 || !c.incomplete
-	return !c.awaited && enough && c.readableCandidates() > 0
+	return len(c.awaited) == 0 && enough && c.readableCandidates() > 0
 }
 
 // needsThirdLog reports whether the best log would make a candidate drop records, only because of a leader epoch

@@ -125,6 +125,7 @@ type supervisor struct {
 	// the partitions without a leader were last looked at.
 	observed     metadata.Observations
 	electionsDue bool
+	offline      offlineWatch
 }
 
 // brokerSession is the controller's in-memory state for a registered broker. Its times are on the supervisor's clock

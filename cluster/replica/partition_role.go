@@ -1,8 +1,6 @@
 package replica
 
 import (
-	"slices"
-
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/internal/base/held"
 	"github.com/kbroker/kbroker/storage"
@@ -118,13 +116,6 @@ func (p *Partition) publishLeaderChanges(l *storage.Log, before int64, w *wakeup
 	if !p.isrQueued && p.leader.propose() {
 		p.isrQueued, w.propose = true, true
 	}
-}
-
-// AwaitsComparison reports whether the partition has no leader although this replica had all committed records before
-// its broker restarted.
-func (p *Partition) AwaitsComparison() bool {
-	info := p.state.Load().info
-	return info.Leader < 0 && slices.Contains(info.LastKnownELR, p.host.NodeID)
 }
 
 // Leaderless reports whether the partition has no leader.

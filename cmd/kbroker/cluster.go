@@ -70,10 +70,10 @@ func (p program) clusterStatusCommand() *cobra.Command {
 			if asJSON {
 				_, err = p.out.Write(text.PrintableJSON(raw))
 			} else {
-				err = printCluster(p.out, status)
+				err = errors.Join(printCluster(p.out, status), printRemedies(p.out, status.Problems))
 			}
 			if err == nil && !status.Healthy {
-				err = errors.New("the cluster is unhealthy: " + strings.Join(status.Problems, ", "))
+				err = unhealthyError(status.Problems)
 			}
 			return err
 		},
@@ -81,6 +81,27 @@ func (p program) clusterStatusCommand() *cobra.Command {
 	cmd.Flags().Var(text.NewDurationFlag(&timeout, 2*time.Second), "timeout", "How long to wait for the response.")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "Print JSON.")
 	return cmd
+}
+
+// printRemedies prints the problems that have a remedy, so that each command ends a line and can be copied.
+func printRemedies(out io.Writer, problems []string) error {
+	var b strings.Builder
+	for _, problem := range problems {
+		if cause, remedy, found := httpapi.CutRemedy(text.Printable(problem)); found {
+			fmt.Fprintf(&b, "\n%s\n  To resolve this: %s\n", cause, remedy)
+		}
+	}
+	_, err := io.WriteString(out, b.String())
+	return err
+}
+
+// unhealthyError lists the problems without their remedies.
+func unhealthyError(problems []string) error {
+	causes := make([]string, len(problems))
+	for i, problem := range problems {
+		causes[i], _, _ = httpapi.CutRemedy(problem)
+	}
+	return errors.New("the cluster is unhealthy: " + strings.Join(causes, ", "))
 }
 
 // fetchClusterStatus requests the cluster status from a broker. It also returns the raw JSON response.

@@ -190,6 +190,9 @@ func (r *report) addCluster(s httpapi.ClusterStatus) {
 	// Order the problems so that causes are listed before their consequences.
 	problems := slices.Clone(s.Problems)
 	rank := func(problem string) int {
+		if _, _, found := httpapi.CutRemedy(problem); found {
+			return 0 // so that it is never omitted
+		}
 		for i, a := range clusterAdvice {
 			if strings.Contains(problem, a.words) {
 				return i

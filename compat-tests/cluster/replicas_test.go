@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -148,4 +149,52 @@ func TestTombstonesAreRemovedWhileABrokerIsAway(t *testing.T) {
 	if deleted, kept := hasKey(t, c, "deleted"), hasKey(t, c, "kept"); deleted || !kept {
 		t.Errorf("the broker that was away has the deleted key: %v; the other key: %v", deleted, kept)
 	}
+}
+
+// runAdvisedElection checks that both status commands name a cause, and runs the election that they advise.
+func runAdvisedElection(t *testing.T, b *proc.Broker, cause string) {
+	t.Helper()
+	var command string
+	for _, args := range [][]string{{"status"}, {"cluster", "status"}} {
+		testkit.Eventually(t, patience, func() error {
+			out, _ := b.Command(t, append(args, "--http", b.HTTP)...)
+			command = regexp.MustCompile(`kafka-leader-election .*`).FindString(out)
+			if command == "" || !strings.Contains(out, cause) {
+				return fmt.Errorf("%v printed:\n%s", args, out)
+			}
+			return nil
+		})
+	}
+	if out, err := b.Command(t, strings.Fields(command)...); err != nil {
+		t.Fatalf("%s: %v\n%s", command, err, out)
+	}
+}
+
+func TestAnOfflinePartitionHasACauseAndACommand(t *testing.T) {
+	t.Parallel()
+	t.Run("its in-sync replica is down", func(t *testing.T) {
+		const cause = "the latest records may be only on broker 1"
+		c := start(t)
+		cl := client(t, c)
+		testkit.CreateTopic(t, cl, "t", 1, 2, "min.insync.replicas=1")
+		assign(t, cl, 1, 2)
+		awaitISR(t, cl, 1, 2)
+		c.Nodes[1].Stop()
+		awaitISR(t, cl, 1)
+		c.Nodes[0].Kill()
+		c.Nodes[1].Restart(t)
+		runAdvisedElection(t, c.Nodes[2], cause)
+		awaitISR(t, cl, 2)
+	})
+	t.Run("a standalone broker has lost a disk", func(t *testing.T) {
+		b, second := proc.New(t), t.TempDir()
+		b.With("--data-dir", b.Dir+","+second)
+		b.Restart(t)
+		testkit.CreateTopic(t, testkit.ClientOf(t, b.Addr), "t", 6, 1)
+		b.Stop()
+		testkit.Check(t, os.RemoveAll(second))
+		b.Restart(t)
+		runAdvisedElection(t, b, "a disk was lost or replaced")
+		wantStatus(t, b, 0, "offline 0")
+	})
 }

@@ -149,6 +149,7 @@ func (v *View) Status(ctx context.Context, most int) (httpapi.ClusterStatus, boo
 	}
 	s.deletedEarly[s.self] = n.DiskStats().EarlyDroppedBytes
 	status := s.status()
+	v.explainOffline(ctx, n, &status)
 	addDamage(ctx, n, &status)
 	for i := range status.Nodes {
 		if status.Nodes[i].ID == n.NodeID() {

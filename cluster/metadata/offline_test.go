@@ -1,0 +1,67 @@
+package metadata
+
+import (
+	"strconv"
+	"strings"
+	"testing"
+)
+
+func TestOfflineCauses(t *testing.T) {
+	intact := logOf(4, 9)
+	for cause, c := range map[string]struct {
+		partition string     // broker 2 is fenced
+		log       *LogReport // on broker 1
+		electable bool
+	}{
+		"may be only on broker 2":            {"1,2 e5 elr 2", &intact, true},
+		"broker 2, which the controller":     {"2 e5 elr 2", nil, false},
+		"on broker 1 are still being opened": {"1,2 e5 known 1", nil, false},
+		"broker 1 cannot open":               {"1,2 e5 known 1", &LogReport{Unreadable: true, Postponed: true}, false},
+		"on broker 1 is unreadable":          {"1,2 e5 known 1", &LogReport{Unreadable: true}, false},
+		"on broker 3 is unreadable":          {"1,3 e5 elr 3 offline 3", &intact, true},
+		"has holes, and broker 2":            {"1,2 e5 known 1", new(intact.with(damaged)), true},
+		"kbroker.stop.on.data.loss":          {"1,2 e5 known 1", &intact, true},
+		"no running replica":                 {"1,2 e5", &intact, true},
+		"lost or replaced":                   {"1 e5", nil, true},
+	} {
+		t.Run(cause, func(t *testing.T) {
+			s := newReportingStage(t, c.partition)
+			s.apply(s.fence(2), s.stopOnLoss("true"))
+			if c.log != nil {
+				s.apply(s.reports(1, *c.log))
+			}
+			got := ExplainOffline{}.Causes(s.img, s.env)
+			if len(got) != 1 || !strings.Contains(got[0].Cause, cause) ||
+				strings.HasSuffix(got[0].Remedy, "unclean --topic=t --partition=0") != c.electable {
+				t.Fatalf("%+v", got)
+			}
+			s.apply(ElectLeaders{Type: UncleanElection})
+			if c.electable && s.partition().Leader != 1 {
+				t.Errorf("after the advised election: %s", textOf(s.partition()))
+			}
+		})
+	}
+}
+
+func TestOfflineCauses_theCommandAffectsNoPartitionWithAnotherCause(t *testing.T) {
+	s := newReportingStage(t, "1 e5")
+	add := func(partition int32, state string) []OfflineCause {
+		s.img, _ = mustApply(t, s.img, PartitionRecord{testID(1), partition, partitionOf(t, state)})
+		return ExplainOffline{}.Causes(s.img, s.env)
+	}
+	if got := add(1, "1 e5"); got[0].Count != 2 || !strings.HasSuffix(got[0].Remedy, "--all-topic-partitions") {
+		t.Errorf("with one cause: %+v", got)
+	}
+	for topic, want := range map[string]int{"t": 1, "other": 0} {
+		if got := (ExplainOffline{Topic: topic}).Causes(s.img, s.env); len(got) != want {
+			t.Errorf("for the topic %s: %+v", topic, got)
+		}
+	}
+	for n := range int32(maxOfflineCauses) {
+		broker := strconv.Itoa(int(10 + n))
+		got := add(2+n, broker+" e5 elr "+broker)
+		if len(got) != min(int(n)+2, maxOfflineCauses) || !strings.HasSuffix(got[0].Remedy, "--partition=0") {
+			t.Errorf("with several causes: %+v", got)
+		}
+	}
+}
