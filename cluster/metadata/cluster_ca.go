@@ -8,9 +8,7 @@ import "github.com/twmb/franz-go/pkg/kerr"
 //	certificate  the CA certificate, in PEM
 //	key          its private key, which the brokers have encrypted with the cluster's key
 //	restored     set by a restore; cleared by the next ShareAuthority operation
-const (
-	caRestoredKey = "restored"
-)
+const caRestoredKey = "restored"
 
 // maxCABytes is the maximum size of the CA certificate, and of its key.
 const maxCABytes = 32767

@@ -32,9 +32,7 @@ type ControllerInfo struct {
 // resource name is the node ID. The resource has a single config, whose value is "EPOCH DIRECTORY INCARNATION
 // INTERNAL", with both IDs in hexadecimal. If the controller has a rack, the URL-encoded rack follows as a fifth field,
 // which older brokers ignore.
-const (
-	controllerKey = "controller"
-)
+const controllerKey = "controller"
 
 // maxControllers is the maximum number of dedicated controllers in a cluster.
 const maxControllers = 64

@@ -17,9 +17,7 @@ type ExpectedTopic struct {
 
 // Expected topics are stored as configs of a private resource type, which clients can neither see nor change. Older
 // brokers preserve them.
-const (
-	expectedTopicKey = "topic"
-)
+const expectedTopicKey = "topic"
 
 // maxExpectedTopics is the maximum number of ExpectedTopic entries in a cluster.
 const maxExpectedTopics = 100_000

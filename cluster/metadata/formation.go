@@ -9,9 +9,7 @@ import (
 // configured ID. To tell such clusters apart, the first records of a cluster include a formation ID, which is unique to
 // each bootstrap. It is stored as a config of a private resource type, so that older brokers preserve it. Clusters
 // bootstrapped by older versions have none.
-const (
-	formationKey = "formation"
-)
+const formationKey = "formation"
 
 // Formation returns the formation ID, which distinguishes this cluster from others with the same cluster ID. It may be
 // empty.

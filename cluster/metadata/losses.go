@@ -15,7 +15,6 @@ import (
 
 // Losses are stored as configs of a private resource type, so they outlast a downgrade. The resource's name is the
 // topic ID in hexadecimal, the key is the partition, and the value is a JSON array of Loss.
-const resourceLosses int8 = -40
 
 // MaxLosses limits the recorded losses of one partition.
 const MaxLosses = 4096
@@ -38,12 +37,12 @@ func compareLosses(a, b Loss) int {
 }
 
 func lossesOf(topic TopicID) ConfigResource {
-	return ConfigResource{Type: resourceLosses, Name: hex.EncodeToString(topic[:])}
+	return resourceLosses.named(hex.EncodeToString(topic[:]))
 }
 
 // TopicOfLosses returns the topic whose losses a resource stores, or nil.
 func (i *Image) TopicOfLosses(r ConfigResource) *TopicInfo {
-	if r.Type != resourceLosses {
+	if !r.is(resourceLosses) {
 		return nil
 	}
 	id, err := hex.DecodeString(r.Name)

@@ -24,6 +24,7 @@ const (
 	resourceTieredStorage  resourceType = -19 // ops_remote.go
 	resourceUncleanEpochs  resourceType = -24 // unclean_epochs.go
 	resourceUnfencedEpochs resourceType = -30 // unfenced_epochs.go
+	resourceLosses         resourceType = -40 // losses.go
 )
 
 // named returns one of the type's resources.
