@@ -223,7 +223,7 @@ func (p *Partition) ISRChange() (metadata.AlterPartition, bool) {
 	if !ok {
 		return metadata.AlterPartition{}, false
 	}
-	a.TopicID, a.Partition = p.topicID, p.tp.Partition
+	a.TopicID, a.Partition = p.key.topic, p.tp.Partition
 	for i, m := range a.ISR {
 		// If an in-sync replica hasn't fetched yet, use its broker epoch from the metadata. That is safe: if the broker had
 		// restarted, the controller would have removed it from the ISR.

@@ -29,10 +29,10 @@ import (
 // No lock is held while a watcher or waiter is called. Applying metadata takes openMu only to stop the partition. That
 // doesn't block for long, because stopping the partition aborts an open that is in progress.
 type Partition struct {
-	tp      storage.TopicPartition
-	topicID metadata.TopicID
-	host    *Host
-	stats   *TopicStats
+	tp    storage.TopicPartition
+	key   replicaKey
+	host  *Host
+	stats *TopicStats
 
 	leadership sync.RWMutex
 	state      atomic.Pointer[partitionState]
@@ -79,24 +79,15 @@ type Partition struct {
 	// noSkipBefore is the first leader epoch in which this follower may again skip to the end of the remote log. See
 	// FetchRemoteRecords.
 	noSkipBefore atomic.Int32
-	// foundEnd is the log end offset at the time when the log was opened. It is written before opened.
-	foundEnd int64
-	// checkpointedEnd is the recovery point from before the log was opened. It is written before opened.
-	checkpointedEnd int64
-	// seenInSync is the latched result of highWatermarkConfirmed.
-	seenInSync atomic.Bool
-	// foundCompared is set once the records below foundEnd have been compared with the other replicas'.
-	foundCompared atomic.Bool
-	// highWatermarkReached is set once this process has led, or a leader's high watermark has reached this replica's.
-	highWatermarkReached atomic.Bool
-	// conflict is set while this follower refuses to truncate its log. See PrepareTruncation.
-	conflict atomic.Pointer[conflict]
 	// abandoned is what this replica has last found to be abandoned, as a leader.
 	abandoned atomic.Pointer[metadata.AbandonedEpochs]
 	// scrubbedIn is the partition epoch in which the log was last verified for a reassignment.
 	scrubbedIn atomic.Pointer[int32]
-	markers    markerCheck
-	tier       tierState
+
+	found   foundLog
+	guard   truncationGuard
+	markers markerCheck
+	tier    tierState
 }
 
 // partitionState is an immutable snapshot of a partition's state.
@@ -117,7 +108,8 @@ type partitionState struct {
 
 func NewPartition(h *Host, tp storage.TopicPartition, id metadata.TopicID, info *metadata.PartitionInfo,
 	minInSyncReplicas int, stats *TopicStats) *Partition {
-	p := &Partition{tp: tp, topicID: id, host: h, stats: stats}
+	p := &Partition{tp: tp, key: replicaKey{id, tp.Partition}, host: h, stats: stats}
+	p.guard = truncationGuard{host: h, key: p.key, found: &p.found}
 	p.state.Store(p.nextState(nil, info, minInSyncReplicas))
 	p.leader = leader{self: h.NodeID, fsync: h.Fsync, lagMillis: h.LagMillis, unreachableMillis: h.UnreachableMillis}
 	p.SetFlush(storage.DefaultLogConfig())
@@ -129,7 +121,7 @@ func NewPartition(h *Host, tp storage.TopicPartition, id metadata.TopicID, info 
 func (p *Partition) Name() storage.TopicPartition { return p.tp }
 
 // TopicID returns the ID of the topic that the partition belongs to.
-func (p *Partition) TopicID() metadata.TopicID { return p.topicID }
+func (p *Partition) TopicID() metadata.TopicID { return p.key.topic }
 
 // String describes the partition: its name and, if this node leads it, the state of the followers and of the pending
 // ISR change.

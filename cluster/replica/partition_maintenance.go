@@ -19,31 +19,22 @@ func (p *Partition) Cleanable() *storage.Log {
 	if l == nil || p.state.Load().err != nil || l.Err() != nil || l.Moving() {
 		return nil
 	}
-	if cfg := l.Config(); !cfg.Compact || !p.highWatermarkConfirmed() {
+	registered := p.host.registered() // first, so that the state isn't the previous process's
+	s := p.state.Load()
+	inSync := registered && slices.Contains(s.info.ISR, p.host.NodeID) && len(s.info.ISR) >= s.minISR
+	if !l.Config().Compact || !p.found.mayCompact(inSync) {
 		return nil
 	}
 	return l
 }
 
-// highWatermarkConfirmed reports whether this process has been in an ISR that can commit. Until then, the high
-// watermark may be a wrong one from the checkpoint file, and compaction could let records that will be truncated
-// supersede committed ones.
-func (p *Partition) highWatermarkConfirmed() bool {
-	registered := p.host.registered() // first, so that the state isn't the previous process's
-	s := p.state.Load()
-	if p.foundEnd == 0 || registered && slices.Contains(s.info.ISR, p.host.NodeID) && len(s.info.ISR) >= s.minISR {
-		p.seenInSync.Store(true)
-	}
-	return p.seenInSync.Load()
-}
-
 // UncomparedRecords returns the end offset of the records that this process has found on disk, until compared is
 // called. Then, and for an only replica, it returns 0.
 func (p *Partition) UncomparedRecords() (end int64, compared func()) {
-	if l := p.opened.Load(); l != nil && !p.foundCompared.Load() && len(p.state.Load().info.Replicas) > 1 {
-		end = min(p.foundEnd, l.LogEndOffset())
+	if l := p.opened.Load(); l != nil && !p.found.compared.Load() && len(p.state.Load().info.Replicas) > 1 {
+		end = min(p.found.end, l.LogEndOffset())
 	}
-	return end, func() { p.foundCompared.Store(true) }
+	return end, func() { p.found.compared.Store(true) }
 }
 
 // KeepsDeletions reports whether compaction must keep tombstones and transaction markers, because a replica that may

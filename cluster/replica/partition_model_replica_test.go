@@ -243,7 +243,7 @@ func (m *replicaModel) restart(n *modelReplica) {
 // readFrom reads all values of a replica from the log start up to its high watermark.
 func (m *replicaModel) readFrom(n *modelReplica) (start int64, values []string) {
 	start, _, _ = n.p.Offsets()
-	n.p.highWatermarkReached.Store(true) // these disks only lose unsynced bytes, so even a checkpoint must be right
+	n.p.found.highWatermarkReached.Store(true) // these disks only lose unsynced bytes, so even a checkpoint must be right
 	for offset := start; ; {
 		r, err := n.p.Read(ReadRequest{Offset: offset, MaxBytes: 1 << 20, AtLeastOne: true, CurrentLeaderEpoch: -1,
 			LastFetchedEpoch: -1, FromFollower: true})

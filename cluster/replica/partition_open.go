@@ -217,7 +217,7 @@ func (p *Partition) openAndActivate(w *wakeups) (*storage.Log, error) {
 		defer p.writes.End(p.host.NowMillis)
 	}
 	if p.host.CheckpointedRecoveryPoint != nil {
-		p.checkpointedEnd = p.host.CheckpointedRecoveryPoint(p.tp)
+		p.found.checkpointedEnd = p.host.CheckpointedRecoveryPoint(p.tp)
 	}
 	l, err := p.host.Open(p)
 	if err != nil {
@@ -268,7 +268,7 @@ func (p *Partition) activate(l *storage.Log, w *wakeups) error {
 	l.SetHighWatermark(highWatermark)
 	p.applyRole(l, s, w)
 	p.mu.Unlock()
-	p.foundEnd = l.LogEndOffset()
+	p.found.end, p.found.afterCrash = l.LogEndOffset(), p.needsRecovery()
 	p.opened.Store(l)
 	return nil
 }

@@ -87,10 +87,12 @@ func (p *Partition) Read(r ReadRequest) (ReadResult, error) {
 		return ReadResult{}, err
 	}
 	s := p.state.Load()
+	asLeader := s.since >= 0 && p.host.mayLead()
+	asFollower := r.FromFollower && p.host.registered() && p.found.mayServe()
 	switch {
 	case s.err != nil:
 		return ReadResult{}, s.err
-	case (s.since < 0 || !p.host.mayLead()) && !r.ToLogEnd && (!r.FromFollower || !p.servesAsFollower()):
+	case !asLeader && !asFollower && !r.ToLogEnd:
 		return ReadResult{}, ErrNotLeader
 	}
 	if err := p.CheckEpoch(r.CurrentLeaderEpoch); err != nil {
@@ -109,12 +111,6 @@ func (p *Partition) Read(r ReadRequest) (ReadResult, error) {
 			return result, err
 		}
 	}
-}
-
-// servesAsFollower reports whether consumers may read from this replica although it doesn't lead. A checkpointed high
-// watermark isn't enough: with an older copy of the log, it covers records that were never committed.
-func (p *Partition) servesAsFollower() bool {
-	return p.host.registered() && (p.foundEnd == 0 || p.highWatermarkReached.Load())
 }
 
 // localStartMoved reports whether local segments of a tiered partition have been deleted since v was loaded. Their

@@ -109,8 +109,8 @@ func (p *Partition) replicaFetched(l *storage.Log, r ReplicaRead, w *wakeups) (R
 	}
 	diverging, err := compare(l, v, r.Offset, r.LastFetchedEpoch)
 	if diverging != nil {
-		err = p.mayAnnounceDivergence(l, *diverging)
-	} else if err == nil && p.mayStartInAbandonedHistory(s, v, r) {
+		err = p.guard.mayAnnounceDivergence(s, l, *diverging)
+	} else if err == nil && p.guard.mayStartInAbandonedHistory(s, v, r) {
 		diverging = &storage.EpochEnd{Epoch: -1, EndOffset: v.start}
 	}
 	if err == nil {
@@ -296,9 +296,7 @@ func (p *Partition) ApplyFetched(leaderEpoch int32, f Fetched) error {
 			l.InheritRemovedDeletions(f.DeletionsRemovedBelow)
 			p.flushLater()
 		}
-		if p.conflict.Load() != nil { // this leader has all records of this log
-			p.conflict.Store(nil)
-		}
+		p.guard.endConflict() // this leader has all records of this log
 		return p.updateFromLeader(l, f.HighWatermark, f.LogStart, &w)
 	})
 	p.wake(&w)
@@ -355,7 +353,7 @@ func endsWith(l *storage.Log, h *batch.Header) bool {
 func (p *Partition) updateFromLeader(l *storage.Log, highWatermark, logStart int64, w *wakeups) error {
 	own := p.highWatermark.Load()
 	if highWatermark >= own {
-		p.highWatermarkReached.Store(true)
+		p.found.highWatermarkReached.Store(true)
 	}
 	if hw := followerHighWatermark(own, highWatermark, l.LogEndOffset()); hw != own {
 		p.setFollowerHighWatermark(l, hw, w)

@@ -90,8 +90,8 @@ func (p *Partition) applyRole(l *storage.Log, s *partitionState, w *wakeups) {
 		return
 	case !p.leads || s.info.LeaderEpoch != p.leader.epoch:
 		p.leads = true
-		p.conflict.Store(nil)
-		p.highWatermarkReached.Store(p.highWatermarkReached.Load() || p.host.registered())
+		p.guard.endConflict()
+		p.found.highWatermarkReached.Store(p.found.highWatermarkReached.Load() || p.host.registered())
 		p.leader.lead(p.host.NowMillis(), s.info, s.minISR, l.LogEndOffset(), l.DurableEndOffset(), p.highWatermark.Load(),
 			p.host.eligible)
 	default:

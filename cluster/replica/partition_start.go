@@ -80,10 +80,3 @@ func (p *Partition) expectsBetterWitness(s *partitionState, follower int32) bool
 		return id != p.host.NodeID && p.host.Broker(id) != nil && !slices.Contains(s.info.Offline, id)
 	})
 }
-
-// mayStartInAbandonedHistory reports whether a follower may have deleted offsets that an unclean election has since
-// given to other records. If its log is empty, no leader epoch shows that.
-func (p *Partition) mayStartInAbandonedHistory(s *partitionState, v view, r ReplicaRead) bool {
-	return r.Offset == r.LogStart && r.LogStart > v.start && !slices.Contains(s.info.ISR, r.ReplicaID) &&
-		s.remote() == nil && p.host.UncleanEpoch != nil && p.host.UncleanEpoch(p.topicID, p.tp.Partition) >= 0
-}

@@ -8,16 +8,6 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
-// ErrConflict means that a follower has not truncated its log, because it would have lost committed records. The
-// Reporter tells the controller, which then compares the replicas' logs.
-var ErrConflict = errors.New("the leader is missing committed records, and no unclean election explains that")
-
-// conflict records that a follower has refused to truncate its log.
-type conflict struct {
-	// leaderEpoch is the epoch of the leader that was missing records.
-	leaderEpoch int32
-}
-
 // Diverged truncates the log to the prefix that it shares with the leader's log. The parameter end is the diverging
 // epoch from the fetch response, with its end offset (KIP-595). If the leader's log ends below this log's start offset,
 // this log restarts at the leader's end offset, as in Kafka (UnifiedLog.truncateTo). Diverged returns ErrConflict, or
@@ -27,8 +17,9 @@ func (p *Partition) Diverged(leaderEpoch int32, end storage.EpochEnd) error {
 	if err != nil {
 		return err
 	}
+	s := p.state.Load()
 	to := max(truncationOffset(end, l.LogEndOffset(), l.EndOffsetForEpoch), 0)
-	if p.cutByUncleanElection(l, to) {
+	if p.guard.cutByUncleanElection(s, l, to) {
 		// The records that are cut off may have superseded earlier ones, which count again, and which only the leader has.
 		to = l.FirstCompacted(to)
 	}
@@ -38,7 +29,7 @@ func (p *Partition) Diverged(leaderEpoch int32, end storage.EpochEnd) error {
 		if err := p.PrepareTruncation(leaderEpoch, to); err != nil {
 			return err
 		}
-	} else if p.mayCutCommitted(l, to) && p.host.KeepTruncated != nil {
+	} else if p.guard.mayCutCommitted(s, l, to) && p.host.KeepTruncated != nil {
 		p.host.KeepTruncated(l, to)
 	}
 	var w wakeups
@@ -49,16 +40,6 @@ func (p *Partition) Diverged(leaderEpoch int32, end storage.EpochEnd) error {
 	p.wake(&w)
 	p.WakeAll() // the reloaded producer state may have a later last stable offset
 	return err
-}
-
-// mayAnnounceDivergence returns an error while a leader needs a follower's records for a repair, and Diverged may
-// remove those too.
-func (p *Partition) mayAnnounceDivergence(l *storage.Log, end storage.EpochEnd) error {
-	holes := l.Losses().Unskipped()
-	if len(holes) > 0 && holes[0].Start < end.EndOffset && l.Config().Compact && p.uncleanElectionSince(end.Epoch) {
-		return storage.ErrDamaged
-	}
-	return nil
 }
 
 // checkCommonPrefix delays the first fetch of a follower that may have diverged, if the leader can't read the last
@@ -150,20 +131,11 @@ func (p *Partition) TruncateCorruptEpochs(leaderEpoch int32) error {
 func (p *Partition) PrepareTruncation(leaderEpoch int32, end int64) error {
 	var keep *storage.Log
 	err := p.asFollower(leaderEpoch, func(l *storage.Log) error {
-		committed := p.highWatermark.Load()
-		// A mirror truncates committed records when its source does.
-		if max(end, l.LogStartOffset()) >= committed || p.state.Load().mirrorState.IsMirror() {
-			if p.mayCutCommitted(l, end) {
-				keep = l
-			}
-			return nil
+		keeps, err := p.guard.check(p.state.Load(), l, end, p.highWatermark.Load())
+		if keeps {
+			keep = l
 		}
-		if !p.uncleanElectionSince(l.EpochOf(committed - 1)) {
-			p.conflict.Store(&conflict{leaderEpoch: leaderEpoch})
-			return fmt.Errorf("%w: offsets %d to %d", ErrConflict, max(end, l.LogStartOffset()), committed-1)
-		}
-		keep = l
-		return nil
+		return err
 	})
 	switch {
 	case errors.Is(err, ErrConflict) && p.host.OnConflict != nil:
@@ -172,53 +144,7 @@ func (p *Partition) PrepareTruncation(leaderEpoch int32, end int64) error {
 		p.host.KeepTruncated(keep, end) // this may take long, so no lock is held
 	}
 	if err == nil {
-		p.conflict.Store(nil)
+		p.guard.endConflict()
 	}
 	return err
-}
-
-// mayCutCommitted reports whether a truncation may remove committed records although the high watermark doesn't show
-// it. A copy of them is kept.
-func (p *Partition) mayCutCommitted(l *storage.Log, end int64) bool {
-	return p.cutByUncleanElection(l, end) || p.cutsFoundRecords(l, end) || p.cutsUncompared(l, end)
-}
-
-// cutsUncompared reports whether a truncation removes records that a leader may have lost before it was elected alone.
-func (p *Partition) cutsUncompared(l *storage.Log, end int64) bool {
-	first := max(end, l.LogStartOffset())
-	return first < l.LogEndOffset() && p.host.UncomparedEpochs != nil &&
-		p.host.UncomparedEpochs(p.topicID, p.tp.Partition).Contains(l.EpochOf(first))
-}
-
-// cutByUncleanElection reports whether a truncation removes records from before an unclean election. They may be
-// committed even above this replica's high watermark, which lags, and comes from a checkpoint after a crash.
-func (p *Partition) cutByUncleanElection(l *storage.Log, end int64) bool {
-	first := max(end, l.LogStartOffset())
-	return first < l.LogEndOffset() && !p.state.Load().mirrorState.IsMirror() && p.uncleanElectionSince(l.EpochOf(first))
-}
-
-// cutsFoundRecords reports whether a truncation removes records that the log had at startup, other than the tail that a
-// shutdown or a crash leaves. Their directory may have been put back, and the checkpointed high watermark says nothing
-// about it.
-func (p *Partition) cutsFoundRecords(l *storage.Log, end int64) bool {
-	start := l.LogStartOffset()
-	asCheckpointed := p.foundEnd == p.checkpointedEnd
-	tailOfCrash := p.needsRecovery() && end > start
-	return max(end, start) < min(p.foundEnd, l.LogEndOffset()) && !asCheckpointed && !tailOfCrash
-}
-
-// uncleanElectionSince reports whether an unclean election came after the given leader epoch, or after the conflict
-// that this follower has reported.
-func (p *Partition) uncleanElectionSince(epoch int32) bool {
-	if p.host.UncleanEpoch == nil {
-		return true
-	}
-	if epoch > p.LeaderEpoch() { // it is corrupt, and no comparison would count this log or end its conflict
-		epoch = -1
-	}
-	if c := p.conflict.Load(); c != nil {
-		epoch = min(epoch, c.leaderEpoch)
-	}
-	unclean := p.host.UncleanEpoch(p.topicID, p.tp.Partition)
-	return unclean >= 0 && unclean > epoch
 }

@@ -17,8 +17,6 @@ type replicaKey struct {
 	partition int32
 }
 
-func (p *Partition) key() replicaKey { return replicaKey{p.topicID, p.tp.Partition} }
-
 // Reporter decides what a broker tells the controller about its logs (metadata.ReportLogs). The controller keeps
 // reports only in memory, so each new controller gets all of them again. A Reporter has no goroutine, clock or I/O, and
 // isn't safe for concurrent use.
@@ -58,7 +56,7 @@ func (r *Reporter) Next(session ReportSession, partitions iter.Seq[*Partition]) 
 	op = metadata.ReportLogs{BrokerID: r.nodeID, BrokerEpoch: session.BrokerEpoch}
 	kept := make(map[replicaKey]metadata.LogReport, len(r.sent))
 	for p := range partitions {
-		sent, known := r.sent[p.key()]
+		sent, known := r.sent[p.key]
 		if !known && !p.needsReport() {
 			continue
 		}
@@ -67,7 +65,7 @@ func (r *Reporter) Next(session ReportSession, partitions iter.Seq[*Partition]) 
 		// The controller must also learn that a log is no longer damaged, in conflict or scrubbed.
 		wanted := p.needsReport() || sent.Damaged || sent.Conflict || sent.Scrubbed
 		if known && wanted {
-			kept[p.key()] = sent
+			kept[p.key] = sent
 		}
 		if ok && wanted && (!known || report != sent) && len(op.Logs) < maxReportedLogs {
 			op.Logs = append(op.Logs, report)
@@ -88,7 +86,7 @@ func (r *Reporter) Sent(op metadata.ReportLogs) {
 func (p *Partition) needsReport() bool {
 	s, l := p.state.Load(), p.opened.Load()
 	return s.err == nil && len(s.info.Replicas) > 1 &&
-		(s.info.Leader < 0 || p.conflict.Load() != nil || p.scrubIsCurrent() ||
+		(s.info.Leader < 0 || p.guard.conflict.Load() != nil || p.scrubIsCurrent() ||
 			l != nil && len(l.Losses().Unskipped()) > 0 ||
 			p.abandonedIn(s.info.LeaderEpoch) != metadata.AbandonedEpochs{})
 }
@@ -97,7 +95,7 @@ func (p *Partition) needsReport() bool {
 func (r *Reporter) report(p *Partition) (report metadata.LogReport, ok bool) {
 	// The state is loaded first. If it has no leader, all appends and truncations have completed.
 	s, l := p.state.Load(), p.opened.Load()
-	report = metadata.LogReport{TopicID: p.topicID, Partition: p.tp.Partition, LeaderEpoch: s.info.LeaderEpoch}
+	report = metadata.LogReport{TopicID: p.key.topic, Partition: p.tp.Partition, LeaderEpoch: s.info.LeaderEpoch}
 	if l == nil || l.Err() != nil || p.offline.Load() != nil {
 		report.Unreadable = true
 		if l != nil {
@@ -113,7 +111,7 @@ func (r *Reporter) report(p *Partition) (report metadata.LogReport, ok bool) {
 	if report.Damaged && len(s.info.ISR) < s.minISR { // the high watermark can't advance
 		report.HighWatermark = p.highWatermark.Load()
 	}
-	if c := p.conflict.Load(); c != nil {
+	if c := p.guard.conflict.Load(); c != nil {
 		// A conflict with an earlier leader says nothing about the current one.
 		report.Conflict = s.info.Leader < 0 || c.leaderEpoch == s.info.LeaderEpoch
 	}
@@ -124,9 +122,9 @@ func (r *Reporter) report(p *Partition) (report metadata.LogReport, ok bool) {
 		}
 		report.EpochAge = l.EpochAge()
 		report.StartUnverified = StartInDoubt(l, s.remote())
-		before, recorded := r.previous[p.key()]
+		before, recorded := r.previous[p.key]
 		// A log can't grow while its broker is down. No checksum covers a batch's offset, so the last one is corrupt.
-		report.Damaged = report.Damaged || recorded && p.foundEnd > before.End && report.End == p.foundEnd
+		report.Damaged = report.Damaged || recorded && p.found.end > before.End && report.End == p.found.end
 		report.Verified = !report.Damaged && recorded && report.LogPosition == before
 	}
 	return report, true
@@ -143,16 +141,16 @@ func (r *Reporter) ShutdownRecord(brokerEpoch int64, partitions iter.Seq[*Partit
 	record := ShutdownRecord{brokerEpoch: brokerEpoch, logs: map[replicaKey]metadata.LogPosition{}}
 	for p := range partitions {
 		info, l := p.state.Load().info, p.opened.Load()
-		before, known := r.previous[p.key()]
+		before, known := r.previous[p.key]
 		switch {
 		case len(info.Replicas) < 2:
 		case slices.Contains(info.ISR, r.nodeID) || slices.Contains(info.ELR, r.nodeID):
 			if l != nil && l.Err() == nil {
-				record.logs[p.key()] = logPosition(l)
+				record.logs[p.key] = logPosition(l)
 			}
 		case known && slices.Contains(info.LastKnownELR, r.nodeID) && (l == nil || logPosition(l) == before):
 			// This process was never in sync, so it can only pass on what it was told.
-			record.logs[p.key()] = before
+			record.logs[p.key] = before
 		}
 	}
 	return record
