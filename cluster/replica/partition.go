@@ -79,15 +79,12 @@ type Partition struct {
 	// noSkipBefore is the first leader epoch in which this follower may again skip to the end of the remote log. See
 	// FetchRemoteRecords.
 	noSkipBefore atomic.Int32
-	// abandoned is what this replica has last found to be abandoned, as a leader.
-	abandoned atomic.Pointer[metadata.AbandonedEpochs]
-	// scrubbedIn is the partition epoch in which the log was last verified for a reassignment.
-	scrubbedIn atomic.Pointer[int32]
 
-	found   foundLog
-	guard   truncationGuard
-	markers markerCheck
-	tier    tierState
+	found    foundLog
+	guard    truncationGuard
+	findings findings
+	markers  markerCheck
+	tier     tierState
 }
 
 // partitionState is an immutable snapshot of a partition's state.

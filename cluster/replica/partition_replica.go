@@ -138,7 +138,7 @@ func (p *Partition) replicaFetched(l *storage.Log, r ReplicaRead, w *wakeups) (R
 		w.readable = p.leader.fetched(p.host.NowMillis(), r.ReplicaID, r.ReplicaEpoch, r.Offset, r.LogStart, p.host.eligible)
 		p.publishLeaderChanges(l, before, w)
 	} else {
-		p.noteDivergence(l, r)
+		p.leader.diverged(r.ReplicaID, r.LastFetchedEpoch, l.EpochOf(p.leader.epochStart-1))
 	}
 	v = p.view(l)
 	result.HighWatermark, result.LastStableOffset, result.LogStartOffset, result.EndSegment = v.highWatermark,

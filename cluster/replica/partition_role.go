@@ -112,7 +112,9 @@ func (p *Partition) publishLeaderChanges(l *storage.Log, before int64, w *wakeup
 	if p.leader.highWatermark != before {
 		p.publishHighWatermark(l, w)
 	}
-	p.publishAbandonedEpochs(l, w)
+	if p.leader.abandonsEpochs() && !p.state.Load().mirrorState.IsMirror() {
+		w.abandoned = p.findings.abandon(l, p.leader.epoch, p.leader.epochStart) || w.abandoned
+	}
 	if !p.isrQueued && p.leader.propose() {
 		p.isrQueued, w.propose = true, true
 	}

@@ -85,10 +85,11 @@ func (r *Reporter) Sent(op metadata.ReportLogs) {
 // needsReport reports whether the controller needs to know about this replica's log.
 func (p *Partition) needsReport() bool {
 	s, l := p.state.Load(), p.opened.Load()
-	return s.err == nil && len(s.info.Replicas) > 1 &&
-		(s.info.Leader < 0 || p.guard.conflict.Load() != nil || p.scrubIsCurrent() ||
-			l != nil && len(l.Losses().Unskipped()) > 0 ||
-			p.abandonedIn(s.info.LeaderEpoch) != metadata.AbandonedEpochs{})
+	if s.err != nil || len(s.info.Replicas) < 2 {
+		return false
+	}
+	damaged := l != nil && len(l.Losses().Unskipped()) > 0
+	return s.info.Leader < 0 || damaged || p.guard.conflict.Load() != nil || p.findings.current(s.info)
 }
 
 // report describes a replica's log. ok is false while the log is being opened.
@@ -105,9 +106,10 @@ func (r *Reporter) report(p *Partition) (report metadata.LogReport, ok bool) {
 		ok, report.Postponed = p.cannotOpen()
 		return report, ok
 	}
-	report.Scrubbed = p.scrubbed(l) // first, so that Damaged includes what the scrub has found
+	// First, so that Damaged includes what the scrub has found. A lost start shows only beside another replica.
+	report.Scrubbed = p.findings.scrubbedIn(s.info.PartitionEpoch) && !StartInDoubt(l, s.remote())
 	report.Damaged = len(l.Losses().Unskipped()) > 0
-	report.Abandoned = p.abandonedIn(s.info.LeaderEpoch)
+	report.Abandoned = p.findings.abandonedIn(s.info.LeaderEpoch)
 	if report.Damaged && len(s.info.ISR) < s.minISR { // the high watermark can't advance
 		report.HighWatermark = p.highWatermark.Load()
 	}
@@ -124,7 +126,8 @@ func (r *Reporter) report(p *Partition) (report metadata.LogReport, ok bool) {
 		report.StartUnverified = StartInDoubt(l, s.remote())
 		before, recorded := r.previous[p.key]
 		// A log can't grow while its broker is down. No checksum covers a batch's offset, so the last one is corrupt.
-		report.Damaged = report.Damaged || recorded && p.found.end > before.End && report.End == p.found.end
+		grew := recorded && p.found.end > before.End && report.End == p.found.end
+		report.Damaged = report.Damaged || grew
 		report.Verified = !report.Damaged && recorded && report.LogPosition == before
 	}
 	return report, true
