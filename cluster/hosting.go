@@ -228,7 +228,6 @@ func (n *Node) openLog(p *replica.Partition) (*storage.Log, error) {
 	}
 	layers := n.layers(img, p.Name().Topic)
 	c := logConfig(img, p.Name().Topic, layers)
-	p.SetFlush(c)
 	l, err := n.cfg.Manager.OpenAs(p.Name(), p.TopicID(), c, dirs.Opening{New: p.IsNew, Canceled: p.Stopped,
 		OnlyReplica: info != nil && len(info.Replicas) == 1})
 	if err == nil {

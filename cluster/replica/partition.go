@@ -3,7 +3,6 @@ package replica
 import (
 	"errors"
 	"fmt"
-	"math"
 	"sync"
 	"sync/atomic"
 
@@ -22,12 +21,12 @@ import (
 //
 //   - leadership is held for reading by every append and for writing by every change of state, so nothing is appended
 //     under an old leader epoch or to a deleted log.
-//   - openMu is held while the log is being opened, which may take minutes after a crash.
+//   - opener.mu is held while the log is being opened, which may take minutes after a crash.
 //   - activateMu is held while the latest metadata and configs are applied to the log.
 //   - mu guards the leader state machine, the commit waiters and the watchers.
 //
-// No lock is held while a watcher or waiter is called. Applying metadata takes openMu only to stop the partition. That
-// doesn't block for long, because stopping the partition aborts an open that is in progress.
+// No lock is held while a watcher or waiter is called. Applying metadata takes opener.mu only to stop the partition.
+// That doesn't block for long, because stopping the partition aborts an open that is in progress.
 type Partition struct {
 	tp    storage.TopicPartition
 	key   replicaKey
@@ -37,12 +36,10 @@ type Partition struct {
 	leadership sync.RWMutex
 	state      atomic.Pointer[partitionState]
 
-	openMu           sync.Mutex
-	openErr          error // permanent error from opening the log
-	retriableOpenErr error // last transient error from opening the log, such as a full disk
-	activateMu       sync.Mutex
-	opened           atomic.Pointer[storage.Log]
-	pendingSettings  *LogSettings // settings that arrived while the log was being opened
+	opener          opener
+	activateMu      sync.Mutex
+	opened          atomic.Pointer[storage.Log]
+	pendingSettings *LogSettings // settings that arrived while the log was being opened
 	// offline holds the error with which the data directory failed. The partition can't be read or written until the next
 	// restart.
 	offline atomic.Pointer[error]
@@ -52,9 +49,6 @@ type Partition struct {
 	// highWatermark is the leader's high watermark, or the last one that this follower received. It is written with mu
 	// held.
 	highWatermark atomic.Int64
-	// acknowledgedEnd is the end offset of the records that were acknowledged before they were synced (acks 0 and 1 with
-	// fsync durability). Written with mu held.
-	acknowledgedEnd atomic.Int64
 
 	mu sync.Mutex
 	// leads is true while the log is open and this node leads. Only then is the leader state machine in use.
@@ -71,11 +65,6 @@ type Partition struct {
 	// duplicate calls of OnISRChange.
 	isrQueued bool
 
-	// writes, syncs and reads track the disk operations that clients or followers wait for.
-	writes, syncs, reads PendingIO
-
-	flushMillis atomic.Int64 // flush.ms; maxFlushMillis means never
-	flushQueued atomic.Bool
 	// noSkipBefore is the first leader epoch in which this follower may again skip to the end of the remote log. See
 	// FetchRemoteRecords.
 	noSkipBefore atomic.Int32
@@ -83,6 +72,8 @@ type Partition struct {
 	found    foundLog
 	guard    truncationGuard
 	findings findings
+	flusher  flusher
+	io       diskIO
 	markers  markerCheck
 	tier     tierState
 }
@@ -109,7 +100,7 @@ func NewPartition(h *Host, tp storage.TopicPartition, id metadata.TopicID, info 
 	p.guard = truncationGuard{host: h, key: p.key, found: &p.found}
 	p.state.Store(p.nextState(nil, info, minInSyncReplicas))
 	p.leader = leader{self: h.NodeID, fsync: h.Fsync, lagMillis: h.LagMillis, unreachableMillis: h.UnreachableMillis}
-	p.SetFlush(storage.DefaultLogConfig())
+	p.flusher = flusher{fsync: h.Fsync, later: func(afterMillis int64) { h.FlushLater(p, afterMillis) }}
 	p.host.notifyRoleChange(p)
 	return p
 }
@@ -369,6 +360,3 @@ func (p *Partition) WakeAll() {
 	p.mu.Unlock()
 	p.wake(&w)
 }
-
-// maxFlushMillis is Kafka's default for flush.ms, which means never.
-const maxFlushMillis = math.MaxInt64

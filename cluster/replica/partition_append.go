@@ -81,9 +81,9 @@ func (p *Partition) append(l *storage.Log, rs []AppendRequest, done []storage.Ap
 		batches[i] = storage.LeaderAppend{NowMillis: now, LeaderEpoch: s.info.LeaderEpoch, Origin: r.Origin,
 			Verified: rs[i].Verified, BumpedEpoch: r.BumpedEpoch, Batch: rs[i].Batch}
 	}
-	p.writes.Begin(p.host.NowMillis)
+	p.io.writes.Begin(p.host.NowMillis)
 	l.AppendBatches(batches, done)
-	p.writes.End(p.host.NowMillis)
+	p.io.writes.End(p.host.NowMillis)
 	info, lastOffset := combineResults(done)
 	if remote := s.remote(); remote != nil {
 		reportLogStart(remote, done)
@@ -93,7 +93,7 @@ func (p *Partition) append(l *storage.Log, rs []AppendRequest, done []storage.Ap
 	}
 	if info.Bytes == 0 {
 		p.mu.Lock()
-		p.recordAcknowledged(r, lastOffset)
+		p.flusher.recordAcknowledged(r, lastOffset)
 		p.mu.Unlock()
 		return
 	}
@@ -101,12 +101,10 @@ func (p *Partition) append(l *storage.Log, rs []AppendRequest, done []storage.Ap
 	p.stats.BytesIn.Add(int64(info.Bytes))
 	p.appended(l, r, info, w)
 	if r.Lazy && p.host.Fsync {
-		if p.flushQueued.CompareAndSwap(false, true) {
-			p.host.FlushLater(p, LazySyncMillis)
-		}
+		p.flusher.schedule(LazySyncMillis)
 		return
 	}
-	p.flushLater()
+	p.flusher.appended()
 }
 
 // admit returns an error unless enough replicas are in sync and there is disk space. It also delays the producers whose
@@ -152,7 +150,7 @@ func combineResults(done []storage.Appended) (info storage.AppendInfo, lastOffse
 func (p *Partition) appended(l *storage.Log, r *AppendRequest, info storage.AppendInfo, w *wakeups) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.recordAcknowledged(r, info.LastOffset)
+	p.flusher.recordAcknowledged(r, info.LastOffset)
 	before := p.leader.highWatermark
 	bytes := int64(info.Bytes)
 	rolled := info.FirstOffset > info.LogStartOffset && l.SegmentBaseOf(info.LastOffset) >= info.FirstOffset

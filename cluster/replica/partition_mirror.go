@@ -107,7 +107,7 @@ func (p *Partition) appendMirrored(l *storage.Log, from MirrorPosition, records 
 	p.stats.MessagesIn.Add(count)
 	p.stats.BytesIn.Add(int64(info.Bytes))
 	p.appended(l, &AppendRequest{Acks: -1, Origin: storage.OriginCoordinator}, info, w)
-	p.flushLater()
+	p.flusher.appended()
 	return nil
 }
 

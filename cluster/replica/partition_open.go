@@ -1,7 +1,6 @@
 package replica
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"time"
@@ -87,15 +86,8 @@ func (p *Partition) logNoWait() (*storage.Log, error) {
 	if err := p.state.Load().err; err != nil {
 		return nil, err
 	}
-	if !p.openMu.TryLock() {
-		return nil, ErrRecovering
-	}
-	err, retryErr := p.openErr, ErrRecovering
-	if p.retriableOpenErr != nil {
-		retryErr = p.retriableOpenErr
-	}
-	p.openMu.Unlock()
-	if err != nil {
+	retry, err := p.opener.outcome()
+	if !retry {
 		return nil, err
 	}
 	select {
@@ -106,7 +98,7 @@ func (p *Partition) logNoWait() (*storage.Log, error) {
 		})
 	default: // too many logs are being opened; the caller tries again
 	}
-	return nil, retryErr
+	return nil, err
 }
 
 // RecoveryWait is how long after startup client requests wait for logs that are being recovered. Most logs are open by
@@ -148,32 +140,18 @@ func (p *Partition) Recovering() bool {
 
 // OpenPostponed reports whether the log is there, but couldn't be opened for a reason that may pass.
 func (p *Partition) OpenPostponed() bool {
-	_, postponed := p.cannotOpen()
-	return postponed && !p.Stopped()
-}
-
-// cannotOpen reports whether the last attempt to open the log has failed, and whether the cause is transient.
-func (p *Partition) cannotOpen() (failed, postponed bool) {
-	if p.offline.Load() != nil {
-		return true, false
-	}
-	if !p.openMu.TryLock() {
-		return false, false
-	}
-	defer p.openMu.Unlock()
-	err := cmp.Or(p.openErr, p.retriableOpenErr)
-	failed = p.opened.Load() == nil && err != nil
-	return failed, failed && !storage.BlamesStorage(err)
+	_, postponed := p.opener.failed()
+	return postponed && p.offline.Load() == nil && !p.Stopped()
 }
 
 func (p *Partition) open(w *wakeups) (*storage.Log, error) {
-	p.openMu.Lock()
-	defer p.openMu.Unlock()
+	p.opener.mu.Lock()
+	defer p.opener.mu.Unlock()
 	if l := p.opened.Load(); l != nil {
 		return l, nil
 	}
-	if p.openErr != nil {
-		return nil, p.openErr
+	if p.opener.permanent != nil {
+		return nil, p.opener.permanent
 	}
 	if err := p.state.Load().err; err != nil {
 		return nil, err
@@ -183,29 +161,17 @@ func (p *Partition) open(w *wakeups) (*storage.Log, error) {
 		if gone := p.state.Load().err; gone != nil {
 			return nil, gone
 		}
-		if errors.Is(err, ErrDirMissing) || errors.Is(err, storage.ErrFileInUse) {
-			p.retriableOpenErr = err
-			return nil, err
-		}
-		if storage.OutOfDescriptors(err) {
-			p.retriableOpenErr = fmt.Errorf("%w: %w", storage.ErrStorage, err)
-			return nil, p.retriableOpenErr
-		}
-		if errors.Is(err, storage.ErrMemoryBudget) || errors.Is(err, storage.ErrNoSpace) {
-			p.host.recordNoSpace(err)
-			p.retriableOpenErr = err // the next attempt may succeed
-			return nil, err
-		}
-		p.openErr = fmt.Errorf("%w: %w", storage.ErrStorage, err)
-		if p.host.OnOpenFailure != nil {
+		reported := p.opener.recordFailure(p.host, err)
+		if p.opener.permanent != nil && p.host.OnOpenFailure != nil {
 			p.host.OnOpenFailure(p, err)
 		}
-		return nil, p.openErr
+		return nil, reported
 	}
+	p.opener.transient = nil
 	return l, nil
 }
 
-// openAndActivate opens the log, including any recovery, and activates it. openMu is held.
+// openAndActivate opens the log, including any recovery, and activates it. opener.mu is held.
 func (p *Partition) openAndActivate(w *wakeups) (*storage.Log, error) {
 	p.activateMu.Lock()
 	// Discard the pending settings, because Host.Open reads the latest ones itself.
@@ -213,8 +179,8 @@ func (p *Partition) openAndActivate(w *wakeups) (*storage.Log, error) {
 	p.activateMu.Unlock()
 	// A new log has nothing to recover, so if opening it takes long, that counts as a disk stall.
 	if p.IsNew {
-		p.writes.Begin(p.host.NowMillis)
-		defer p.writes.End(p.host.NowMillis)
+		p.io.writes.Begin(p.host.NowMillis)
+		defer p.io.writes.End(p.host.NowMillis)
 	}
 	if p.host.CheckpointedRecoveryPoint != nil {
 		p.found.checkpointedEnd = p.host.CheckpointedRecoveryPoint(p.tp)
@@ -239,6 +205,7 @@ func (p *Partition) activate(l *storage.Log, w *wakeups) error {
 	if s.err != nil {
 		return s.err
 	}
+	p.flusher.intervalMillis.Store(l.Config().FlushMillis)
 	if p.pendingSettings != nil {
 		p.applySettings(l, p.pendingSettings)
 		p.pendingSettings = nil
@@ -285,7 +252,7 @@ func (p *Partition) Configure(s *LogSettings) {
 }
 
 func (p *Partition) applySettings(l *storage.Log, s *LogSettings) {
-	p.SetFlush(s.Log)
+	p.flusher.intervalMillis.Store(s.Log.FlushMillis)
 	l.SetConfig(s.Log)
 	l.Losses().Set(s.Losses)
 	l.SetProducerExpiry(s.ProducerExpiryMillis)

@@ -163,9 +163,9 @@ func (p *Partition) read(l *storage.Log, v view, r *ReadRequest) (result ReadRes
 		offset = v.localStart
 	}
 	result.OlderSegment = l.SegmentBaseOf(offset) < result.EndSegment
-	p.reads.Begin(p.host.NowMillis)
+	p.io.reads.Begin(p.host.NowMillis)
 	records, err := l.Losses().ReadAsConsumer(offset, upTo, r.MaxBytes, r.AtLeastOne)
-	p.reads.End(p.host.NowMillis)
+	p.io.reads.End(p.host.NowMillis)
 	if err != nil {
 		return ReadResult{}, p.Reason(l, err)
 	}

@@ -57,12 +57,12 @@ func (p *Partition) ReadAsReplica(r ReplicaRead) (ReadResult, error) {
 	if below := min(l.CleanedBelow(), result.EndSegment); r.Offset < below {
 		result.Compaction.CleanedBelow = below
 	}
-	p.reads.Begin(p.host.NowMillis)
+	p.io.reads.Begin(p.host.NowMillis)
 	if r.Again {
 		verifyRefetched(l, r)
 	}
 	result.Records, err = l.Losses().ReadAsFollower(r.Offset, result.EndSegment, r.MaxBytes, r.AtLeastOne)
-	p.reads.End(p.host.NowMillis)
+	p.io.reads.End(p.host.NowMillis)
 	if err != nil {
 		return ReadResult{}, p.Reason(l, err)
 	}
@@ -243,9 +243,9 @@ func (p *Partition) asFollower(leaderEpoch int32, fn func(l *storage.Log) error)
 	case s.info.Leader == p.host.NodeID || s.info.Leader < 0 || s.info.LeaderEpoch != leaderEpoch:
 		err = ErrFencedLeaderEpoch
 	default:
-		p.writes.Begin(p.host.NowMillis)
+		p.io.writes.Begin(p.host.NowMillis)
 		err = fn(l)
-		p.writes.End(p.host.NowMillis)
+		p.io.writes.End(p.host.NowMillis)
 	}
 	p.leadership.RUnlock()
 	if err != nil {
@@ -294,7 +294,7 @@ func (p *Partition) ApplyFetched(leaderEpoch int32, f Fetched) error {
 				return err
 			}
 			l.InheritRemovedDeletions(f.DeletionsRemovedBelow)
-			p.flushLater()
+			p.flusher.appended()
 		}
 		p.guard.endConflict() // this leader has all records of this log
 		return p.updateFromLeader(l, f.HighWatermark, f.LogStart, &w)
@@ -414,7 +414,7 @@ func (p *Partition) SyncFollower() error {
 	if err != nil || !p.unsynced() {
 		return err
 	}
-	if err := p.syncTracked(l); err != nil {
+	if err := p.io.sync(l, p.host.NowMillis); err != nil {
 		p.onSyncFailure(l, err)
 		return err
 	}

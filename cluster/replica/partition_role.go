@@ -53,7 +53,7 @@ func (p *Partition) applyMetadata(info *metadata.PartitionInfo, minInSyncReplica
 	if old.since < 0 || info.LeaderEpoch > old.info.LeaderEpoch {
 		s.checkTier(l)
 	}
-	p.writes.Begin(p.host.NowMillis)
+	p.io.writes.Begin(p.host.NowMillis)
 	if remote := old.remote(); remote != nil && s.remote() == nil {
 		// From now on, only the local log records the log start offset.
 		_ = p.followRemoteStart(l, remote) // the log reports its own error
@@ -65,7 +65,7 @@ func (p *Partition) applyMetadata(info *metadata.PartitionInfo, minInSyncReplica
 	case s.since < 0 && old.since >= 0:
 		l.RemoveIdleEpochs()
 	}
-	p.writes.End(p.host.NowMillis)
+	p.io.writes.End(p.host.NowMillis)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.state.Store(s)
@@ -85,7 +85,7 @@ func (p *Partition) applyRole(l *storage.Log, s *partitionState, w *wakeups) {
 		if p.leads {
 			p.leads = false
 			p.leader.resign()
-			p.acknowledgedEnd.Store(0)
+			p.flusher.acknowledgedEnd.Store(0)
 		}
 		return
 	case !p.leads || s.info.LeaderEpoch != p.leader.epoch:
@@ -134,8 +134,8 @@ func (p *Partition) Stop(err error) {
 		p.state.Store(&partitionState{info: old.info, minISR: old.minISR, since: old.since, err: err})
 	}
 	p.leadership.Unlock()
-	p.openMu.Lock()   // wait until a concurrent open has returned
-	p.openMu.Unlock() //nolint:staticcheck // the lock is taken only to wait for its holder
+	p.opener.mu.Lock()   // wait until a concurrent open has returned
+	p.opener.mu.Unlock() //nolint:staticcheck // the lock is taken only to wait for its holder
 	p.host.notifyRoleChange(p)
 	p.failWaiters(err)
 }

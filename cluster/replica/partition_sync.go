@@ -27,7 +27,7 @@ const LazySyncMillis = 1000
 // sync syncs the log until nothing is left to sync. All appends that arrive during one sync share the next one.
 func (p *Partition) sync(l *storage.Log) {
 	for more := true; more; {
-		err := p.syncTracked(l)
+		err := p.io.sync(l, p.host.NowMillis)
 		var w wakeups
 		p.mu.Lock()
 		more = err == nil && p.synced(l, &w)
@@ -39,13 +39,6 @@ func (p *Partition) sync(l *storage.Log) {
 		}
 		p.wake(&w)
 	}
-}
-
-// syncTracked syncs the log, and tracks the sync for the detection of stalled disks.
-func (p *Partition) syncTracked(l *storage.Log) error {
-	p.syncs.Begin(p.host.NowMillis)
-	defer p.syncs.End(p.host.NowMillis)
-	return l.Sync()
 }
 
 // synced passes the durable end offset to the leader state machine, and reports whether there is more to sync. mu is
@@ -63,20 +56,11 @@ func (p *Partition) synced(l *storage.Log, w *wakeups) (more bool) {
 	return p.leader.unsynced()
 }
 
-// recordAcknowledged updates acknowledgedEnd if a batch is acknowledged before it is synced, such as a transaction
-// marker that the client does not wait for. The parameter last is the batch's last offset. mu is held.
-func (p *Partition) recordAcknowledged(r *AppendRequest, last int64) {
-	held.Check(&p.mu)
-	if p.host.Fsync && (r.Lazy && r.Batch.IsControl() || r.Acks != -1 && r.Origin == storage.OriginClient) {
-		p.acknowledgedEnd.Store(max(p.acknowledgedEnd.Load(), last+1))
-	}
-}
-
 // syncAcknowledged syncs records that were acknowledged before they were synced, so that they become readable. It does
 // nothing if the high watermark is waiting for followers rather than for the sync. It waits for a running sync, and
 // starts another if that one doesn't cover the records.
 func (p *Partition) syncAcknowledged(l *storage.Log) {
-	acknowledged := p.acknowledgedEnd.Load()
+	acknowledged := p.flusher.acknowledgedEnd.Load()
 	if acknowledged <= p.highWatermark.Load() {
 		return
 	}
@@ -109,14 +93,12 @@ func (p *Partition) onSyncFailure(l *storage.Log, err error) {
 		return
 	}
 	p.HandleLogError(l, err)
-	if p.flushQueued.CompareAndSwap(false, true) {
-		p.host.FlushLater(p, SyncRetryMillis)
-	}
+	p.flusher.schedule(SyncRetryMillis)
 }
 
 // Flush syncs the log. Host.FlushLater schedules it.
 func (p *Partition) Flush() {
-	p.flushQueued.Store(false)
+	p.flusher.queued.Store(false)
 	l := p.opened.Load()
 	if l == nil || l.DurableEndOffset() >= l.LogEndOffset() || l.Err() != nil {
 		return
@@ -129,16 +111,5 @@ func (p *Partition) Flush() {
 	}
 	if err := l.Sync(); err != nil {
 		p.onSyncFailure(l, err)
-	}
-}
-
-// SetFlush applies flush.ms, the only log config that is implemented by the partition rather than by the log.
-func (p *Partition) SetFlush(cfg storage.LogConfig) { p.flushMillis.Store(cfg.FlushMillis) }
-
-// flushLater schedules a sync after flush.ms, if that is set. The log itself implements flush.messages.
-func (p *Partition) flushLater() {
-	if after := p.flushMillis.Load(); after < maxFlushMillis && !p.host.Fsync &&
-		p.flushQueued.CompareAndSwap(false, true) {
-		p.host.FlushLater(p, after)
 	}
 }

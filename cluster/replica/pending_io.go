@@ -1,6 +1,10 @@
 package replica
 
-import "sync/atomic"
+import (
+	"sync/atomic"
+
+	"github.com/kbroker/kbroker/storage"
+)
 
 // PendingIO tracks disk operations of one kind, to detect when they hang. It is safe for concurrent use.
 type PendingIO struct {
@@ -33,9 +37,19 @@ func (io *PendingIO) WaitMillis(now int64) int64 {
 	return max(now-io.progressMillis.Load(), 0)
 }
 
+// diskIO tracks the disk operations of a partition that clients or followers wait for.
+type diskIO struct{ writes, syncs, reads PendingIO }
+
+// sync syncs the log as a tracked operation.
+func (io *diskIO) sync(l *storage.Log, nowMillis func() int64) error {
+	io.syncs.Begin(nowMillis)
+	defer io.syncs.End(nowMillis)
+	return l.Sync()
+}
+
 // DiskWaitMillis returns how long the partition has been waiting for its disk: for an append, a truncation, a read, or
 // an fsync that acknowledgements depend on. Recovery and background flushes may take long on a healthy disk, and do not
 // count.
 func (p *Partition) DiskWaitMillis(now int64) int64 {
-	return max(p.writes.WaitMillis(now), p.syncs.WaitMillis(now), p.reads.WaitMillis(now))
+	return max(p.io.writes.WaitMillis(now), p.io.syncs.WaitMillis(now), p.io.reads.WaitMillis(now))
 }

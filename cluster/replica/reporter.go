@@ -99,11 +99,14 @@ func (r *Reporter) report(p *Partition) (report metadata.LogReport, ok bool) {
 	report = metadata.LogReport{TopicID: p.key.topic, Partition: p.tp.Partition, LeaderEpoch: s.info.LeaderEpoch}
 	if l == nil || l.Err() != nil || p.offline.Load() != nil {
 		report.Unreadable = true
-		if l != nil {
-			report.Postponed = p.offline.Load() == nil && !storage.BlamesStorage(l.Err())
+		if p.offline.Load() != nil {
 			return report, true
 		}
-		ok, report.Postponed = p.cannotOpen()
+		if l != nil {
+			report.Postponed = !storage.BlamesStorage(l.Err())
+			return report, true
+		}
+		ok, report.Postponed = p.opener.failed()
 		return report, ok
 	}
 	// First, so that Damaged includes what the scrub has found. A lost start shows only beside another replica.
