@@ -8,6 +8,10 @@
 //	Reporter    what the controller must know about logs that have no leader, are damaged or are in conflict
 //	ISRChanges  sends the ISR changes of many partitions to the controller in one request
 //
+// A Partition keeps the locks and the order of steps. Its parts own the state for one question each: opener (why the
+// log isn't open), foundLog (what is confirmed since startup), truncationGuard (what may be truncated), flusher (when
+// to sync), findings (what to report) and tierState.
+//
 // # Invariants
 //
 //   - Consumers read nothing above the high watermark, and with read_committed nothing above the last stable offset. A
@@ -31,7 +35,7 @@
 //
 // # Damaged storage
 //
-// A broker's storage may come back from a restart as anything, so the broker serves nobody until it has registered,
+// A broker's storage may have lost records during a restart, so the broker serves nobody until it has registered,
 // which takes it out of all ISRs. If a partition then has no leader, the Reporter tells the controller where the log
 // ends, and whether that matches the ShutdownRecord. As a second safeguard, a follower truncates committed records only
 // after an unclean election. Otherwise it reports a conflict (see Partition.PrepareTruncation).

@@ -65,10 +65,6 @@ type Partition struct {
 	// duplicate calls of OnISRChange.
 	isrQueued bool
 
-	// noSkipBefore is the first leader epoch in which this follower may again skip to the end of the remote log. See
-	// FetchRemoteRecords.
-	noSkipBefore atomic.Int32
-
 	found    foundLog
 	guard    truncationGuard
 	findings findings
@@ -76,22 +72,6 @@ type Partition struct {
 	io       diskIO
 	markers  markerCheck
 	tier     tierState
-}
-
-// partitionState is an immutable snapshot of a partition's state.
-type partitionState struct {
-	info   *metadata.PartitionInfo
-	minISR int // effective min.insync.replicas
-	// since is the first leader epoch of this node's uninterrupted leadership, or -1 while it doesn't lead.
-	since int32
-	// mirrorState and link are set if the partition is mirrored from another cluster.
-	mirrorState metadata.MirrorState
-	link        string
-	// behindTier is set while this node is the elected leader but its log conflicts with the remote log. During that time,
-	// the since field is -1.
-	behindTier bool
-	// err is set once the partition has been stopped permanently; all methods then return it.
-	err error
 }
 
 func NewPartition(h *Host, tp storage.TopicPartition, id metadata.TopicID, info *metadata.PartitionInfo,
@@ -198,7 +178,7 @@ func (p *Partition) wake(w *wakeups) {
 	if len(w.waiters) > 0 {
 		err := w.err
 		if err == nil {
-			err = p.afterCommit()
+			err = p.state.Load().afterCommit()
 		}
 		for _, waiter := range w.waiters {
 			waiter.done(err)
@@ -217,15 +197,6 @@ func (p *Partition) wake(w *wakeups) {
 	if w.abandoned && p.host.OnAbandonedEpochs != nil {
 		p.host.OnAbandonedEpochs()
 	}
-}
-
-// afterCommit returns ErrNotEnoughReplicasAfterAppend if the ISR has shrunk below min.insync.replicas since the append
-// (rule PROD-23 in docs/contributing/kafka-rules.md).
-func (p *Partition) afterCommit() error {
-	if s := p.state.Load(); s.err == nil && len(s.info.ISR) < s.minISR {
-		return ErrNotEnoughReplicasAfterAppend
-	}
-	return nil
 }
 
 // Reason returns the error to report after an operation on the log l failed with err. If the log was closed because the
@@ -285,13 +256,9 @@ func (p *Partition) failWaiters(err error) {
 func (p *Partition) Committed(offset int64, leaderEpoch int32) bool {
 	// Load the high watermark before the state. If the state then shows that this node has led without interruption, the
 	// high watermark can't have come from another leader.
-	return p.highWatermark.Load() > offset && p.state.Load().ledSince(leaderEpoch) && p.afterCommit() == nil
-}
-
-// ledSince reports whether this node has been the leader without interruption since leaderEpoch. If not, the records
-// that it appended in that epoch may have been replaced.
-func (s *partitionState) ledSince(leaderEpoch int32) bool {
-	return s.since >= 0 && s.since <= leaderEpoch && leaderEpoch <= s.info.LeaderEpoch
+	highWatermark := p.highWatermark.Load()
+	s := p.state.Load()
+	return highWatermark > offset && s.ledSince(leaderEpoch) && s.afterCommit() == nil
 }
 
 // AwaitCommitted calls done(nil) once the high watermark is above the given offset. It calls done with an error if that
@@ -317,7 +284,7 @@ func (p *Partition) AwaitCommitted(offset int64, leaderEpoch int32, done func(er
 		err = ErrNotLeader
 	} else if err == nil {
 		// Fail now if the ISR is too small, because the high watermark would not advance.
-		err = p.afterCommit()
+		err = s.afterCommit()
 	}
 	if err == nil && p.highWatermark.Load() <= offset {
 		p.waiters.add(w)

@@ -93,7 +93,7 @@ func (p *Partition) replicaFetched(l *storage.Log, r ReplicaRead, w *wakeups) (R
 				r.ReplicaEpoch, known.Epoch)
 		}
 	}
-	if err := p.compareStartWithFollower(l, s, r); err != nil {
+	if err := s.compareStartWithFollower(p.host, l, r); err != nil {
 		return ReadResult{}, err
 	}
 	v := p.view(l)
@@ -220,7 +220,7 @@ func (p *Partition) Following() (f FollowerPosition, ok bool) {
 	f = FollowerPosition{Leader: s.info.Leader, LeaderEpoch: s.info.LeaderEpoch, LogStart: l.LogStartOffset(),
 		Offset: l.LogEndOffset(), InSync: slices.Contains(s.info.ISR, p.host.NodeID), Unsynced: p.unsynced()}
 	f.CleanedBelow = l.CleanedBelow()
-	f.SkipsRemote = p.skipsRemote(l, s)
+	f.SkipsRemote = p.tier.skipsRemote(p.host, l, s)
 	f.LastFetchedEpoch = l.LatestEpoch()
 	if f.Offset > f.LogStart {
 		f.LastFetchedEpoch = l.EpochOf(f.Offset - 1)
@@ -358,7 +358,7 @@ func (p *Partition) updateFromLeader(l *storage.Log, highWatermark, logStart int
 	if hw := followerHighWatermark(own, highWatermark, l.LogEndOffset()); hw != own {
 		p.setFollowerHighWatermark(l, hw, w)
 	}
-	if err := p.compareStartWithLeader(l, logStart); err != nil {
+	if err := p.state.Load().compareStartWithLeader(l, logStart); err != nil {
 		return err
 	}
 	return p.followLogStart(l, logStart, w)

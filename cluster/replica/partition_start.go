@@ -20,8 +20,8 @@ func StartInDoubt(l *storage.Log, remote *metadata.RemoteLog) bool {
 
 // compareStartWithLeader verifies a follower's log start offset. The leader of a tiered partition doesn't send its
 // local one, so the scrubber asks for the DoubtfulOffsets instead.
-func (p *Partition) compareStartWithLeader(l *storage.Log, other int64) error {
-	if l.StartVerified() || other < 0 || p.RemoteLog() != nil {
+func (s *partitionState) compareStartWithLeader(l *storage.Log, other int64) error {
+	if l.StartVerified() || other < 0 || s.remote() != nil {
 		return nil
 	}
 	return l.CompareStart(other)
@@ -40,17 +40,18 @@ func (p *Partition) DoubtfulOffsets() storage.OffsetRange {
 // compareStartWithFollower verifies a leader's log start offset. A follower is evidence of a loss if it has the records
 // in front of the leader's first. It is evidence against one only if it is in sync, because a new follower copies the
 // leader's start.
-func (p *Partition) compareStartWithFollower(l *storage.Log, s *partitionState, r ReplicaRead) error {
+func (s *partitionState) compareStartWithFollower(h *Host, l *storage.Log, r ReplicaRead) error {
 	if !StartInDoubt(l, s.remote()) || !slices.Contains(s.info.Replicas, r.ReplicaID) {
 		return nil
 	}
 	start := l.LogStartOffset()
 	hasEarlier := r.LogStart < start && r.Offset >= start
 	agrees := r.LogStart >= start && slices.Contains(s.info.ISR, r.ReplicaID)
-	if r.LogStart >= 0 && (hasEarlier || agrees) {
+	witness := hasEarlier || agrees
+	if r.LogStart >= 0 && witness {
 		return l.CompareStart(max(r.LogStart, s.remote().Next()))
 	}
-	if r.Offset < start && p.expectsBetterWitness(s, r.ReplicaID) {
+	if r.Offset < start && s.expectsBetterWitness(h, r.ReplicaID) {
 		return errStartUnverified
 	}
 	return nil
@@ -60,7 +61,7 @@ func (p *Partition) compareStartWithFollower(l *storage.Log, s *partitionState, 
 // to tell. A consumer would skip the records before it.
 func (p *Partition) StartKnown() error {
 	s, l := p.state.Load(), p.opened.Load()
-	if l != nil && StartInDoubt(l, s.remote()) && p.expectsBetterWitness(s, -1) {
+	if l != nil && StartInDoubt(l, s.remote()) && s.expectsBetterWitness(p.host, -1) {
 		return errStartUnverified
 	}
 	return nil
@@ -71,12 +72,12 @@ var errStartUnverified = fmt.Errorf("%w: its log start offset is not verified ye
 
 // expectsBetterWitness reports whether another follower has all committed records, unlike the given one. It counts even
 // while it is down: the given one would copy the leader's start and confirm it, and the other would delete to match.
-func (p *Partition) expectsBetterWitness(s *partitionState, follower int32) bool {
+func (s *partitionState) expectsBetterWitness(h *Host, follower int32) bool {
 	complete := slices.Concat(s.info.ISR, s.info.ELR, s.info.LastKnownELR)
-	if p.host.Broker == nil || slices.Contains(complete, follower) {
+	if h.Broker == nil || slices.Contains(complete, follower) {
 		return false
 	}
 	return slices.ContainsFunc(complete, func(id int32) bool {
-		return id != p.host.NodeID && p.host.Broker(id) != nil && !slices.Contains(s.info.Offline, id)
+		return id != h.NodeID && h.Broker(id) != nil && !slices.Contains(s.info.Offline, id)
 	})
 }

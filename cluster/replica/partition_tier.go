@@ -48,6 +48,9 @@ type tierState struct {
 	pausedBefore atomic.Int32
 	// keepFrom is the first offset of an object that is missing from the store, or nil. See KeepLocalFrom.
 	keepFrom atomic.Pointer[int64]
+	// noSkipBefore is the first leader epoch in which this follower may again skip to the end of the remote log. See
+	// FetchRemoteRecords.
+	noSkipBefore atomic.Int32
 }
 
 func (t *tierState) pauses(s *partitionState) bool {
@@ -306,10 +309,13 @@ func conflictsWithRemote(l *storage.Log, remote *metadata.RemoteLog) bool {
 // skipsRemote reports whether a follower should discard its log and continue at the end of the remote log. A follower
 // with an empty log does so if it is behind that offset. A follower with records does so only if it is behind and its
 // disk is full, because it could not catch up otherwise.
-func (p *Partition) skipsRemote(l *storage.Log, s *partitionState) bool {
+func (t *tierState) skipsRemote(h *Host, l *storage.Log, s *partitionState) bool {
 	remote := s.remote()
-	return !remote.Empty() && s.info.LeaderEpoch >= p.noSkipBefore.Load() &&
-		(needsResetToRemoteEnd(l, remote) || l.LogEndOffset() < remote.End && p.host.full(p.host.NodeID))
+	if remote.Empty() || s.info.LeaderEpoch < t.noSkipBefore.Load() {
+		return false
+	}
+	behindAndFull := l.LogEndOffset() < remote.End && h.full(h.NodeID)
+	return needsResetToRemoteEnd(l, remote) || behindAndFull
 }
 
 // lostMarkers returns the producers whose transaction began in the remote log and is still open in a leader's log. Only
@@ -491,7 +497,7 @@ func (p *Partition) LoadRemoteEnd(ctx context.Context, offset int64) (*RemoteEnd
 
 // FetchRemoteRecords makes a follower fetch tiered records from its leader instead of skipping them, for the rest of
 // this leader epoch. It is called when the object store fails.
-func (p *Partition) FetchRemoteRecords(leaderEpoch int32) { p.noSkipBefore.Store(leaderEpoch + 1) }
+func (p *Partition) FetchRemoteRecords(leaderEpoch int32) { p.tier.noSkipBefore.Store(leaderEpoch + 1) }
 
 // StartAtRemoteEnd drops a follower's log and restarts it at the end of the remote log. Errors are those of Replicated.
 func (p *Partition) StartAtRemoteEnd(leaderEpoch int32, end *RemoteEnd) error {

@@ -52,7 +52,7 @@ func (p *Partition) checkCommonPrefix(l *storage.Log, s *partitionState, r Repli
 		end = min(end, diverging.EndOffset)
 	}
 	if slices.Contains(s.info.ISR, r.ReplicaID) || r.LastFetchedEpoch < 0 || end <= l.LogStartOffset() ||
-		!p.expectsBetterWitness(s, r.ReplicaID) || p.hasFetched(r.ReplicaID) ||
+		!s.expectsBetterWitness(p.host, r.ReplicaID) || p.hasFetched(r.ReplicaID) ||
 		l.Losses().Cover(storage.OffsetRange{Start: end - 1, End: end}) {
 		return nil
 	}
