@@ -12,10 +12,12 @@ func TestHasSafelyMoved(t *testing.T) {
 	for name, change := range map[string]func(*metadata.PartitionInfo, *dirs.StoredLog){
 		"safe":                     func(*metadata.PartitionInfo, *dirs.StoredLog) {},
 		"a replica is out of sync": func(p *metadata.PartitionInfo, _ *dirs.StoredLog) { p.ISR = p.ISR[:1] },
-		"an only replica":          func(p *metadata.PartitionInfo, _ *dirs.StoredLog) { p.Replicas, p.ISR = p.ISR[:1], p.ISR[:1] },
-		"an unclean election":      func(p *metadata.PartitionInfo, _ *dirs.StoredLog) { p.Recovering = true },
-		"another topic ID":         func(_ *metadata.PartitionInfo, l *dirs.StoredLog) { l.TopicID[0]++ },
-		"an unknown topic":         func(_ *metadata.PartitionInfo, l *dirs.StoredLog) { l.TP.Topic = "b" },
+		"an only replica": func(p *metadata.PartitionInfo, _ *dirs.StoredLog) {
+			p.Replicas, p.ISR = p.ISR[:1], p.ISR[:1]
+		},
+		"an unclean election": func(p *metadata.PartitionInfo, _ *dirs.StoredLog) { p.Recovering = true },
+		"another topic ID":    func(_ *metadata.PartitionInfo, l *dirs.StoredLog) { l.TopicID[0]++ },
+		"an unknown topic":    func(_ *metadata.PartitionInfo, l *dirs.StoredLog) { l.TP.Topic = "b" },
 	} {
 		n := runNode(t, newMem())
 		n.create("a", 1)

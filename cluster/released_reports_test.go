@@ -13,6 +13,7 @@ func releasedReportCalls() []releasedCall {
 			metadata.BrokerRegistration{Epoch: 31}},
 		{"ExplainOffline", callOperation, metadata.ExplainOffline{},
 			[]metadata.OfflineCause{{Topic: "orders", Partition: 2, Count: 3, Cause: "why", Remedy: "how"}}},
+		{"ExplainOffline-topic", callOperation, metadata.ExplainOffline{Topic: "orders"}, []metadata.OfflineCause(nil)},
 		{"ReportLogs", callOperation,
 			metadata.ReportLogs{BrokerID: 2, BrokerEpoch: 31, Logs: []metadata.LogReport{report}}, nil},
 		{"ReportLogs-abandoned", callOperation, metadata.ReportLogs{BrokerID: 2, BrokerEpoch: 31, Logs: []metadata.LogReport{

@@ -81,7 +81,8 @@ func aclNumber(names []string, name string) (int8, bool) {
 
 // resource returns the config resource under which the pattern's entries are stored.
 func (p ACLPattern) resource() ConfigResource {
-	return resourceACL.named(aclName(aclResources, p.ResourceType) + " " + aclName(aclPatterns, p.PatternType) + " " + p.Name)
+	return resourceACL.named(
+		aclName(aclResources, p.ResourceType) + " " + aclName(aclPatterns, p.PatternType) + " " + p.Name)
 }
 
 func parseACLPattern(s string) (p ACLPattern, ok bool) {
