@@ -1,16 +1,11 @@
 package kbrokertest
 
 import (
-	"cmp"
-	"encoding/json"
 	"fmt"
-	"slices"
-	"strings"
 
 	"github.com/kbroker/kbroker/internal/base/text"
 	"github.com/kbroker/kbroker/internal/localcluster"
 	"github.com/kbroker/kbroker/internal/registry/catalog"
-	"github.com/kbroker/kbroker/internal/registry/schema"
 )
 
 // RegistryURL returns the URL of the schema registry, for schema.registry.url. The first call makes the registry listen
@@ -36,36 +31,9 @@ func Schema(subject, content string, references ...SchemaReference) Option {
 	if decoded, err := text.Decode([]byte(content)); err == nil { // an embedded file may have a BOM, or be UTF-16
 		content = decoded
 	}
-	s := localcluster.Schema{Subject: subject}
-	var isBody bool
-	if s.Content, isBody = catalog.ParseRequestBody(content); !isBody {
-		s.Content = catalog.Content{Text: content}
-	}
-	s.Type = cmp.Or(s.Type, languageOf(s.Text))
+	s := localcluster.Schema{Subject: subject, Content: catalog.DetectContent(content)}
 	for _, r := range references {
 		s.References = append(s.References, catalog.Reference{Name: r.Name, Subject: r.Subject, Version: catalog.Latest})
 	}
 	return func(o *options) { o.schemas = append(o.schemas, s) }
-}
-
-// languageOf detects a schema's language from its text, which may be invalid.
-func languageOf(content string) schema.Type {
-	if start := strings.TrimSpace(content); start != "" && !strings.ContainsAny(start[:1], `{["`) {
-		return schema.Protobuf
-	}
-	var object map[string]any
-	if json.Unmarshal([]byte(content), &object) != nil {
-		return schema.Avro
-	}
-	kind, named := object["type"].(string)
-	items, _ := object["items"].(map[string]any)
-	switch {
-	case object["$schema"] != nil, !named, slices.Contains([]string{"object", "integer", "number"}, kind):
-		return schema.JSON
-	case kind == "array" && items != nil:
-		// This can't fail, because items was decoded from JSON.
-		inner, _ := json.Marshal(items)
-		return languageOf(string(inner))
-	}
-	return schema.Avro
 }

@@ -6,17 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-	"time"
 
 	"github.com/kbroker/kbroker/cluster/interbroker"
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/replica"
 	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/internal/share/deadletter"
-	"github.com/kbroker/kbroker/storage"
-	"github.com/kbroker/kbroker/storage/batch"
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // deadLetterTopics finds the dead-letter topics of share groups and appends to them (deadletter.Cluster).
@@ -95,69 +91,15 @@ func (t deadLetterTopics) TopicName(id [16]byte) string {
 
 // Append implements deadletter.Cluster.
 func (t deadLetterTopics) Append(ctx context.Context, topic string, partition int32, raw []byte) error {
-	leader, ok := t.s.leaderOf(storage.TopicPartition{Topic: topic, Partition: partition})
-	appended := make(chan error, 1)
-	switch {
-	case !ok:
-		return replica.ErrUnknownTopicOrPartition
-	case leader < 0:
-		return deadletter.ErrTryAgain
-	case leader == t.s.broker.cfg.NodeID:
-		p, err := t.s.node.Partition(topic, partition)
-		if err != nil {
-			return markRetriable(err)
-		}
-		parsed, err := batch.Parse(raw)
-		if err != nil {
-			return err
-		}
-		info, err := p.Append(replica.AppendRequest{Batch: parsed, Acks: -1})
-		if err != nil {
-			return markRetriable(err)
-		}
-		if already, _ := p.AwaitCommitted(info.LastOffset, info.LeaderEpoch, func(err error) { appended <- err }); already {
-			return nil
-		}
-	default:
-		t.peers.Request(leader, produceOf(topic, partition, raw), func(r kmsg.Response, err error) {
-			if resp, ok := r.(*kmsg.ProduceResponse); ok && err == nil {
-				appended <- kerr.ErrorForCode(resp.Topics[0].Partitions[0].ErrorCode)
-				return
-			}
-			appended <- errors.Join(deadletter.ErrTryAgain, err)
-		})
-	}
-	select {
-	case err := <-appended:
-		return markRetriable(err)
-	case <-ctx.Done():
-		return ctx.Err()
-	}
+	return markRetriable(t.s.appendOnLeader(ctx, t.peers, topic, partition, raw))
 }
 
 // markRetriable marks an error as retriable if it was caused by a leader change.
 func markRetriable(err error) error {
 	if errors.Is(err, replica.ErrNotLeader) || errors.Is(err, kerr.NotLeaderForPartition) ||
-		errors.Is(err, replica.ErrNotEnoughReplicas) || errors.Is(err, kerr.NotEnoughReplicas) {
+		errors.Is(err, replica.ErrNotEnoughReplicas) || errors.Is(err, kerr.NotEnoughReplicas) ||
+		errors.Is(err, errLeaderUnavailable) {
 		return errors.Join(deadletter.ErrTryAgain, err)
 	}
 	return err
-}
-
-// produceVersion is the version of the Produce requests for dead letters. They need no feature of a later version.
-const produceVersion = 9
-
-// deadLetterCommitTimeout is how long another broker may take to commit dead letters. It is much longer than the time
-// needed to fence a failed follower, because a retry can duplicate the records.
-const deadLetterCommitTimeout = 30 * time.Second
-
-func produceOf(topic string, partition int32, raw []byte) *kmsg.ProduceRequest {
-	r := kmsg.NewPtrProduceRequest()
-	r.Version, r.Acks, r.TimeoutMillis = produceVersion, -1, int32(deadLetterCommitTimeout.Milliseconds())
-	p := kmsg.NewProduceRequestTopicPartition()
-	p.Partition, p.Records = partition, raw
-	t := kmsg.NewProduceRequestTopic()
-	t.Topic, t.Partitions = topic, []kmsg.ProduceRequestTopicPartition{p}
-	r.Topics = []kmsg.ProduceRequestTopic{t}
-	return r
 }

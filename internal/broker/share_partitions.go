@@ -27,7 +27,7 @@ const deadLetterConnections = 16
 
 func (s *state) newSharePartitions() {
 	ctx, stop := context.WithCancel(context.Background())
-	peers := s.newPeerClient(interbroker.Config{Timeout: deadLetterCommitTimeout + interbroker.DefaultTimeout,
+	peers := s.newPeerClient(interbroker.Config{Timeout: remoteCommitTimeout + interbroker.DefaultTimeout,
 		Connections: deadLetterConnections})
 	letters := deadletter.New(ctx, deadLetterTopics{s, peers}, s.broker.log, s.broker.options.Clock.Now)
 	s.sharePartitions = sharePartitions{stop: stop,

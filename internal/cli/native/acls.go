@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -12,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/kbroker/kbroker/internal/auth/aclsyntax"
 	"github.com/kbroker/kbroker/internal/kafkaclient"
 )
 
@@ -71,12 +71,6 @@ func aclError(code int16, message *string) error {
 	return kafkaclient.ResponseError(code, message)
 }
 
-// resourceTypes are the short names of resource types.
-var resourceTypes = map[string]kmsg.ACLResourceType{
-	"topic": kmsg.ACLResourceTypeTopic, "group": kmsg.ACLResourceTypeGroup,
-	"cluster": kmsg.ACLResourceTypeCluster, "txn": kmsg.ACLResourceTypeTransactionalId,
-	"token": kmsg.ACLResourceTypeDelegationToken, "user": kmsg.ACLResourceTypeUser}
-
 func (s *Session) listACLs(ctx context.Context, _ []string) error {
 	request := kmsg.NewPtrDescribeACLsRequest()
 	request.ResourceType, request.ResourcePatternType = kmsg.ACLResourceTypeAny, kmsg.ACLResourcePatternTypeAny
@@ -91,7 +85,7 @@ func (s *Session) listACLs(ctx context.Context, _ []string) error {
 	all := []aclRow{}
 	for _, r := range response.Resources {
 		on := strings.ToLower(r.ResourceType.String())
-		for short, kind := range resourceTypes {
+		for short, kind := range aclsyntax.ResourceTypes {
 			if kind == r.ResourceType {
 				on = short
 			}
@@ -123,43 +117,22 @@ func (s *Session) listACLs(ctx context.Context, _ []string) error {
 
 // aclSpec is an ACL as the command line specifies it.
 type aclSpec struct {
+	aclsyntax.Resource
 	principal string
 	operation kmsg.ACLOperation
-	kind      kmsg.ACLResourceType
-	name      string
-	pattern   kmsg.ACLResourcePatternType
 }
 
 // parseACLSpecs parses USER OPERATION,... RESOURCE.
 func parseACLSpecs(args []string) (all []aclSpec, err error) {
-	r := aclSpec{principal: args[0], pattern: kmsg.ACLResourcePatternTypeLiteral}
-	if !strings.Contains(r.principal, ":") {
-		r.principal = "User:" + r.principal
+	resource, err := aclsyntax.ParseResource(args[2])
+	if err != nil {
+		return nil, err
 	}
-	kind, name, _ := strings.Cut(args[2], ":")
-	known := false
-	if r.kind, known = resourceTypes[strings.ToLower(kind)]; !known {
-		return nil, fmt.Errorf("invalid resource %q: must be topic:NAME, group:NAME, txn:ID, token:ID, user:NAME or "+
-			"cluster", args[2])
+	operations, err := aclsyntax.ParseOperations(args[1])
+	for _, operation := range operations {
+		all = append(all, aclSpec{resource, aclsyntax.Principal(args[0]), operation})
 	}
-	if r.kind == kmsg.ACLResourceTypeCluster {
-		name = "kafka-cluster"
-	}
-	if prefix, ok := strings.CutSuffix(name, "*"); ok && prefix != "" {
-		name, r.pattern = prefix, kmsg.ACLResourcePatternTypePrefixed
-	}
-	r.name = name
-	if name == "" {
-		return nil, fmt.Errorf("resource %q has no name: must be %s:NAME", args[2], kind)
-	}
-	for operation := range strings.SplitSeq(args[1], ",") {
-		if r.operation, err = kmsg.ParseACLOperation(strings.TrimSpace(operation)); err != nil {
-			return nil, fmt.Errorf("unknown operation %q: use read, write, create, delete, alter, describe, all, or another "+
-				"Kafka ACL operation", operation)
-		}
-		all = append(all, r)
-	}
-	return all, nil
+	return all, err
 }
 
 func (s *Session) createACLs(ctx context.Context, permission string, args []string, from string) error {
@@ -174,7 +147,7 @@ func (s *Session) createACLs(ctx context.Context, permission string, args []stri
 		if permission == "deny" {
 			c.PermissionType = kmsg.ACLPermissionTypeDeny
 		}
-		c.ResourceType, c.ResourceName, c.ResourcePatternType = r.kind, r.name, r.pattern
+		c.ResourceType, c.ResourceName, c.ResourcePatternType = r.Type, r.Name, r.Pattern
 		request.Creations = append(request.Creations, c)
 	}
 	response, err := request.RequestWith(ctx, s.client)
@@ -198,7 +171,7 @@ func (s *Session) deleteACLs(ctx context.Context, args []string) error {
 	for _, r := range specs {
 		f := kmsg.NewDeleteACLsRequestFilter()
 		f.Principal, f.Operation, f.PermissionType = &r.principal, r.operation, kmsg.ACLPermissionTypeAny
-		f.ResourceType, f.ResourceName, f.ResourcePatternType = r.kind, &r.name, r.pattern
+		f.ResourceType, f.ResourceName, f.ResourcePatternType = r.Type, &r.Name, r.Pattern
 		request.Filters = append(request.Filters, f)
 	}
 	response, err := request.RequestWith(ctx, s.client)
