@@ -80,6 +80,7 @@ func sharedFlagsByCommand() map[string]sharedFlags {
 		"kbroker log *":          ignored,
 		"kbroker version":        ignored,
 		"kbroker config":         {},
+		"kbroker exec":           {},
 		"kbroker for-tests":      {},
 		"kbroker healthcheck":    overHTTP.with(kafkaListener("if HTTP is disabled")),
 		"kbroker status":         overHTTP,

@@ -50,6 +50,9 @@ const rootExample = `  # Run a broker on localhost:9092, with its data in ./kbro
   # Run an in-memory broker with a topic of three partitions
   kbroker --data-dir memory: --topic orders:3
 
+  # Run a test suite with a temporary broker
+  kbroker exec -- mvn test
+
   # Run with an existing Kafka configuration
   kbroker --profile production --config server.properties
 
@@ -107,7 +110,8 @@ func (p program) root() *cobra.Command {
 	addCommandGroup(root, "Operations commands", settings, p.statusCommand(), p.healthCommand(), p.clusterCommand(),
 		p.logCommand(), p.backupCommand(), p.restoreCommand(), p.tierCommand())
 	addCommandGroup(root, "Migration commands", p.adoptCommand(), p.followCommand())
-	root.AddCommand(p.forTestsCommand(os.Stdin), p.versionCommand(), p.docsCommand(), p.manualCommand())
+	addCommandGroup(root, "Test commands", p.execCommand(), p.forTestsCommand(os.Stdin))
+	root.AddCommand(p.versionCommand(), p.docsCommand(), p.manualCommand())
 	root.InitDefaultHelpCmd()
 	root.InitDefaultCompletionCmd()
 	shareBrokerFlags(root, ofBroker, sharedFlagsByCommand())

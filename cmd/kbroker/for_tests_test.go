@@ -1,7 +1,6 @@
 package main
 
 import (
-	"os"
 	"strings"
 	"testing"
 
@@ -11,21 +10,14 @@ import (
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
-// configForTests calls testConfig, and restores the environment when the test ends.
+// configForTests calls testConfig as for-tests does.
 func configForTests(t *testing.T, args ...string) (*config.Config, error) {
 	t.Helper()
-	before := os.Environ()
-	t.Cleanup(func() {
-		os.Clearenv()
-		for _, entry := range before {
-			name, value, _ := strings.Cut(entry, "=")
-			os.Setenv(name, value)
-		}
-	})
 	flags := pflag.NewFlagSet("", pflag.ContinueOnError)
 	config.AddFlags(flags)
 	testkit.Check(t, flags.Parse(args))
-	return testConfig(flags)
+	cfg, _, err := testConfig(flags, testAddresses{kafka: freeAddress, http: freeAddress})
+	return cfg, err
 }
 
 func TestForTests_ignores_the_variables_of_other_brokers_and_of_the_service(t *testing.T) {

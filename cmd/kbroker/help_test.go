@@ -97,7 +97,7 @@ func TestHelp_appends_the_default_unless_the_description_explains_it(t *testing.
 func TestHelp_of_a_client_does_not_describe_flags_as_the_server_does(t *testing.T) {
 	server := brokerFlags()
 	eachCommand(newRoot(), func(cmd *cobra.Command) {
-		if slices.Contains([]string{"kbroker", "kbroker config", "kbroker for-tests"}, cmd.CommandPath()) {
+		if slices.Contains([]string{"kbroker", "kbroker config", "kbroker exec", "kbroker for-tests"}, cmd.CommandPath()) {
 			return
 		}
 		for _, name := range []string{"user", "http", "data-dir", "tls", "listen", "config"} {
@@ -120,6 +120,9 @@ func TestHelp_examples_use_commands_and_flags_that_exist(t *testing.T) {
 				continue
 			}
 			for _, arg := range args {
+				if arg == "--" { // the rest belongs to the command of exec
+					break
+				}
 				name, isFlag := strings.CutPrefix(arg, "--")
 				name, _, _ = strings.Cut(name, "=")
 				if isFlag && found.Flag(name) == nil {

@@ -1,7 +1,7 @@
 // Command kbroker runs the broker. Its subcommands are clients and tools for operators.
 //
 // Exit codes: 0 on success or after a clean shutdown, 1 on failure (with a one-line message on standard error), 2 for
-// an invalid command line.
+// an invalid command line. "kbroker exec" exits with the code of its command.
 package main
 
 import (
@@ -97,6 +97,9 @@ func (p program) main(ctx context.Context, args []string) int {
 	cmd, err := root.ExecuteContextC(ctx)
 	if err == nil {
 		return 0
+	}
+	if code, ok := errors.AsType[exitCode](err); ok {
+		return int(code)
 	}
 	if usage := (usageError{}); errors.As(err, &usage) {
 		fmt.Fprintf(p.errOut, "kbroker: %s (see '%s --help')\n", text.Printable(oneLine(err)), cmd.CommandPath())

@@ -109,6 +109,8 @@ type Options struct {
 	Clock *clock.Clock
 	// Ready, if set, is called once when clients can connect and produce. It must not block.
 	Ready func(*Broker)
+	// FallbackHTTP, if set, is the address of the HTTP server if the configured one is unavailable.
+	FallbackHTTP string
 	Deps
 }
 
@@ -296,6 +298,9 @@ func (b *Broker) Addrs() []string {
 
 // HTTPAddr returns the address of the HTTP server, or nil if HTTP is disabled.
 func (b *Broker) HTTPAddr() net.Addr { return b.httpAddr }
+
+// AcceptedConnections returns how many connections the Kafka listeners have accepted.
+func (b *Broker) AcceptedConnections() uint64 { return b.server.Stats().ConnectionsTotal }
 
 // Failed returns a channel that is closed when a component fails at run time. Stop then returns the reason.
 func (b *Broker) Failed() <-chan struct{} { return b.failed.Done() }

@@ -52,6 +52,9 @@ func (b *Broker) startHTTP(ctx context.Context) error {
 	b.stopHTTP = stop
 	if b.cfg.HTTP != "" {
 		listeners, err := listen.All(ctx, b.cfg.HTTP)
+		if err != nil && b.options.FallbackHTTP != "" {
+			listeners, err = listen.All(ctx, b.options.FallbackHTTP)
+		}
 		if err != nil {
 			return listen.Error("http", b.cfg.HTTP, err, "choose another address, or pass --http off")
 		}

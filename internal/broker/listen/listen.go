@@ -37,10 +37,17 @@ func listenerSpecs(cfg *config.Config) []listenerSpec {
 	return specs
 }
 
+// InUseError reports that another program listens at an address.
+type InUseError struct{ Setting, Address, Remedy string }
+
+func (e *InUseError) Error() string {
+	return fmt.Sprintf("%s: the address %s is in use by another program; %s", e.Setting, e.Address, e.Remedy)
+}
+
 // Error returns a bind error that includes the address, the setting that it came from, and a remedy.
 func Error(setting, address string, err error, allowed string) error {
 	if addressInUse(err) {
-		return fmt.Errorf("%s: the address %s is in use by another program; %s", setting, address, allowed)
+		return &InUseError{Setting: setting, Address: address, Remedy: allowed}
 	}
 	if op := (*net.OpError)(nil); errors.As(err, &op) {
 		err = op.Err

@@ -12,9 +12,11 @@ package rest
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"reflect"
+	"strings"
 )
 
 // Route is one HTTP endpoint.
@@ -106,6 +108,14 @@ type Problem struct {
 }
 
 func (p *Problem) Error() string { return p.Text }
+
+// Explain returns an error's message, followed by the valid values if it is a Problem that lists them.
+func Explain(err error) string {
+	if p, ok := errors.AsType[*Problem](err); ok && len(p.Allowed) > 0 {
+		return err.Error() + ": must be one of " + strings.Join(p.Allowed, ", ")
+	}
+	return err.Error()
+}
 
 // BadRequest returns a Problem with status 400.
 func BadRequest(format string, args ...any) *Problem {

@@ -1,0 +1,192 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"net"
+	"net/netip"
+	"net/url"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/pflag"
+
+	"github.com/kbroker/kbroker/internal/base/logger"
+	"github.com/kbroker/kbroker/internal/broker"
+	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/internal/config/sources"
+	"github.com/kbroker/kbroker/internal/localcluster"
+)
+
+const (
+	securityFlag = "security-protocol"
+	freeAddress  = "127.0.0.1:0"
+)
+
+func addSecurityFlag(flags *pflag.FlagSet) {
+	flags.String(securityFlag, "", "Security `PROTOCOL`: SSL, SASL_PLAINTEXT or SASL_SSL. The command generates "+
+		"the TLS certificate and the SASL user that the protocol needs.")
+}
+
+// testBroker is the temporary broker of the commands exec and for-tests.
+type testBroker struct {
+	*broker.Broker
+	cfg      *config.Config
+	security *localcluster.Security
+	clusters *localcluster.Host
+}
+
+// testAddresses holds a test broker's defaults for --listen and --http. An empty address means the usual default.
+type testAddresses struct{ kafka, http string }
+
+// startTestBroker starts a test broker, and returns when it is ready.
+func (p program) startTestBroker(ctx context.Context, flags *pflag.FlagSet, at testAddresses) (*testBroker, error) {
+	cfg, security, err := testConfig(flags, at)
+	if err != nil {
+		return nil, err
+	}
+	cfg.Version = p.version
+	limitMemory()
+	log := newLogger(cfg, p.errOut)
+	if !flags.Changed("log-level") {
+		log = slog.New(quietHandler{log.Handler()})
+	}
+	b := &testBroker{cfg: cfg, security: security, clusters: &localcluster.Host{Address: hostOf(cfg),
+		Logger: logger.New(log.Handler(), cfg.LogLevel).Logger(logger.Root)}}
+	options := broker.Options{Deps: broker.Deps{Clusters: b.clusters}}
+	if !flags.Changed("http") {
+		options.FallbackHTTP = freeAddress
+	}
+	if options.TieredStore, err = openTieredBucket(ctx, cfg); err != nil {
+		return nil, errors.Join(err, security.Close())
+	}
+	if b.Broker, err = broker.StartWith(ctx, cfg, log, options); err != nil {
+		return nil, errors.Join(err, security.Close())
+	}
+	if err := security.ServeRegistry(hostOf(cfg), b.RegistryHandler()); err != nil {
+		return nil, errors.Join(err, b.close())
+	}
+	return b, nil
+}
+
+// info returns what clients need to connect.
+func (b *testBroker) info() testBrokerInfo {
+	info := newTestBrokerInfo(b.cfg, b.Addrs()[0], b.HTTPAddr().String())
+	info.Security = b.security.ForClients(b.cfg)
+	return info
+}
+
+// close prepares for the exit of the process. If the broker has failed, it returns the reason.
+func (b *testBroker) close() error {
+	// These calls are only needed to remove temporary files.
+	_, _ = b.clusters.CloseAll(), b.security.Close()
+	select {
+	case <-b.Failed():
+	default:
+		if b.cfg.InMemory() {
+			return nil // there is no data to save, and a graceful shutdown would wait for clients
+		}
+	}
+	return b.Stop()
+}
+
+// testConfig returns the configuration of a test broker, with the certificate and the user that --security-protocol or
+// --tls need. Its defaults are passed as environment variables, so that flags override them.
+func testConfig(flags *pflag.FlagSet, at testAddresses) (*config.Config, *localcluster.Security, error) {
+	variables := slices.Concat(slices.DeleteFunc(os.Environ(), isForOtherProgram), testDefaults(at))
+	cfg, err := sources.LoadFrom(flags, variables)
+	switch {
+	case err != nil:
+		return nil, nil, err
+	case cfg.HTTP == "" || !cfg.Control || cfg.TLS().HTTP:
+		return nil, nil, errors.New("a test broker needs the control API over plain HTTP. Remove --http off, " +
+			"--control off or --http-tls")
+	case cfg.Cluster != nil || len(cfg.Listeners) == 0:
+		return nil, nil, errors.New("a test broker can't join a cluster. To get a test cluster, start a test broker and " +
+			"send it POST /v1/clusters")
+	}
+	protocol, _ := flags.GetString(securityFlag)
+	security, err := localcluster.NewSecurity(protocol, cfg)
+	if err != nil || len(security.Flags) == 0 {
+		return cfg, security, err
+	}
+	variables = append(variables, asVariables(security.Flags, security.Settings)...)
+	if cfg, err = sources.LoadFrom(flags, variables); err != nil {
+		return nil, nil, errors.Join(err, security.Close())
+	}
+	return cfg, security, nil
+}
+
+// isForOtherProgram reports whether an entry of the environment looks like a setting. Such an entry is usually meant
+// for the application under test, or for a broker with real data.
+func isForOtherProgram(entry string) bool {
+	name, _, _ := strings.Cut(entry, "=")
+	if name == config.Environment("kafka-version") { // this variable lets CI run a suite against several releases
+		return false
+	}
+	return strings.HasPrefix(name, "KAFKA_") || strings.HasPrefix(name, "KBROKER_") || name == "CLUSTER_ID"
+}
+
+// testDefaults returns the defaults of a test broker as environment variables.
+func testDefaults(at testAddresses) []string {
+	properties := map[string]string{"group.streams.initial.rebalance.delay.ms": "0"}
+	// When a test resets the broker, group members notice only at their next heartbeat, so shorten the default interval of
+	// 5 seconds.
+	for _, group := range []string{"consumer", "share", "streams"} {
+		properties["group."+group+".heartbeat.interval.ms"] = "100"
+		properties["group."+group+".min.heartbeat.interval.ms"] = "1"
+	}
+	return asVariables(map[string]string{"listen": at.kafka, "http": at.http, "control": "on",
+		"data-dir": config.MemoryDataDir, "log-level": "warn"}, properties)
+}
+
+// asVariables converts flags and Kafka properties to entries of the environment.
+func asVariables(flags, properties map[string]string) (variables []string) {
+	for flag, value := range flags {
+		variables = append(variables, config.Environment(flag)+"="+value)
+	}
+	for name, value := range properties {
+		variables = append(variables, "KAFKA_"+strings.ToUpper(strings.ReplaceAll(name, ".", "_"))+"="+value)
+	}
+	return variables
+}
+
+// keptWarnings lists the log messages that quietHandler keeps, because a test has no other way to learn of the problem.
+var keptWarnings = []string{"closing connection", "setting may not have the intended effect"}
+
+// quietHandler drops warnings, because most of them report events that tests cause on purpose, such as killed brokers.
+type quietHandler struct{ slog.Handler }
+
+func (h quietHandler) Handle(ctx context.Context, r slog.Record) error {
+	if r.Level == slog.LevelWarn && !slices.Contains(keptWarnings, r.Message) {
+		return nil
+	}
+	return h.Handler.Handle(ctx, r)
+}
+
+func (h quietHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
+	return quietHandler{h.Handler.WithAttrs(attrs)}
+}
+func (h quietHandler) WithGroup(name string) slog.Handler {
+	return quietHandler{h.Handler.WithGroup(name)}
+}
+
+// newTestBrokerInfo returns the connection details of a broker that listens on these addresses.
+func newTestBrokerInfo(cfg *config.Config, kafka, http string) testBrokerInfo {
+	u := url.URL{Scheme: "http", Host: dialable(http)}
+	if user, password := cfg.FirstUser(); user != "" {
+		u.User = url.UserPassword(user, string(password))
+	}
+	return testBrokerInfo{Bootstrap: dialable(kafka), URL: u.String()}
+}
+
+// dialable replaces a wildcard host with the loopback address.
+func dialable(address string) string {
+	if at, err := netip.ParseAddrPort(address); err == nil && at.Addr().IsUnspecified() {
+		return net.JoinHostPort("127.0.0.1", strconv.Itoa(int(at.Port())))
+	}
+	return address
+}

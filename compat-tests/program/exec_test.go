@@ -1,0 +1,129 @@
+package program
+
+import (
+	"bufio"
+	"io"
+	"os"
+	"os/exec"
+	"runtime"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/kbroker/kbroker/compat-tests/proc"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
+)
+
+// execCommand returns "kbroker exec" on free ports. In a script, $K is the kbroker binary.
+func execCommand(t *testing.T, args ...string) *exec.Cmd {
+	bin := proc.Binary(t)
+	flags := []string{"exec", "--http=127.0.0.1:0"}
+	if !slices.Contains(args, "--listen") {
+		flags = append(flags, "--listen=localhost:0")
+	}
+	cmd := exec.CommandContext(testkit.Within(t, 2*time.Minute), bin, append(flags, args...)...)
+	cmd.Dir = t.TempDir()
+	cmd.Env = append(os.Environ(), "K="+bin, "TMPDIR="+cmd.Dir, "KAFKA_BOOTSTRAP_SERVERS=inherited",
+		"KAFKA_NUM_PARTITIONS=many", "KBROKER_DATA_DIR=data")
+	return cmd
+}
+
+func TestExec(t *testing.T) {
+	t.Parallel()
+	script := func(text string, flags ...string) []string { return append(flags, "--", "sh", "-c", text) }
+	const withoutAcks = `$K kafka-console-producer --bootstrap-server $KAFKA_BROKERS --topic a \
+		--producer-property acks=0 >/dev/null && until $K consume a | grep -q input; do :; done`
+	for _, c := range []struct {
+		name        string
+		args        []string
+		code        int
+		out, errOut string // all of standard output, and a part of standard error
+	}{
+		{"passes the streams on", script("$K produce a >&2 && $K consume a && echo done >&2", "--topic=a"), 0, "input\n",
+			"done"},
+		{"passes arguments as they are", []string{"echo", "$HOME", "--topic", "*"}, 0, "$HOME --topic *\n",
+			"no Kafka client connected to localhost:"},
+		{"reports a failure", script("exit 7", "--topic=orders:3"), 7, "", "orders: 3 partitions"},
+		{"reports a signal", script("kill -9 $$"), 137, "", "exited with code 137"},
+		{"replaces addresses, and keeps other variables",
+			script(`echo ${KAFKA_BOOTSTRAP_SERVERS%:*} ${SCHEMA_REGISTRY_URL#$KBROKER_URL} $KAFKA_NUM_PARTITIONS`), 0,
+			"localhost /registry many\n", ""},
+		{"sets more variables", script(`test "$A $B" = "$KAFKA_BROKERS k://$A"`, "--env=A", "--env=B=k://{host}:{port}"), 0,
+			"", ""},
+		{"provides the CA", script(`head -n 1 "$CA"`, "--security-protocol=SSL", "--env=CA={ca}"), 0,
+			"-----BEGIN CERTIFICATE-----\n", ""},
+		{"prints warnings", script(withoutAcks), 0, "", "warning: acks-0"},
+		{"fails on warnings", script(withoutAcks, "--fail-on-warnings"), 1, "", "because of 1 warning"},
+		{"warns of a former property", script("true", "--set=port=9092"), 0, "", "ignoring port"},
+		{"applies a scenario", script("$K produce a x >&2; true", "--topic=a", "--scenario=offset-gaps"), 0, "",
+			"scenario offset-gaps"},
+		{"reports a scenario without effect", script("true", "--scenario=redelivery"), 0, "", "had no effect"},
+		{"rejects an unknown scenario", script("echo ran", "--scenario=x"), 2, "", "must be one of redelivery"},
+		{"rejects a port in use", script("echo ran", "--listen", testkit.HeldAddr(t)), 1, "", "--listen localhost:0"},
+		{"rejects a quoted command", []string{"echo ran"}, 127, "", "without a shell"},
+		{"rejects a file that isn't a program", []string{os.DevNull}, 126, "", "permission denied"},
+		{"needs a command", nil, 2, "", "COMMAND"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			cmd := execCommand(t, c.args...)
+			var errOut strings.Builder
+			cmd.Stdin, cmd.Stderr = strings.NewReader("input\n"), &errOut
+			out, _ := cmd.Output()
+			code := cmd.ProcessState.ExitCode()
+			if code != c.code || string(out) != c.out || !strings.Contains(errOut.String(), c.errOut) {
+				t.Errorf("exit code %d, output %q, standard error:\n%s", code, out, &errOut)
+			}
+			connects := strings.Contains(strings.Join(c.args, " "), "$K ")
+			if connects && strings.Contains(errOut.String(), "no Kafka client") {
+				t.Error("the client went unnoticed")
+			}
+			if left := testkit.Must(os.ReadDir(cmd.Dir)); len(left) > 0 {
+				t.Errorf("left behind: %v", left)
+			}
+		})
+	}
+}
+
+func TestExec_uses_a_free_HTTP_port_if_the_usual_one_is_taken(t *testing.T) {
+	t.Parallel()
+	taken := testkit.HeldAddr(t)
+	file := testkit.TempFile(t, "kbroker.yaml", "http: "+taken)
+	out := proc.Run(t, proc.Binary(t), "exec", "--listen=localhost:0", "--config", file, "printenv", "KBROKER_URL")
+	if !strings.Contains(out, "http://127.0.0.1:") || strings.Contains(out, taken) {
+		t.Errorf("%s is taken, and the output is %q", taken, out)
+	}
+}
+
+// signalExec sends a signal to exec while its command runs. It returns what the command's handler prints.
+func signalExec(t *testing.T, s syscall.Signal, handler string) (out string, code int) {
+	cmd := execCommand(t, "--topic=orders", "sh", "-c",
+		"trap '"+handler+"' INT TERM USR1; echo ready; for i in $(seq 1200); do sleep 0.1; done")
+	lines := bufio.NewReader(testkit.Must(cmd.StdoutPipe()))
+	testkit.Check(t, cmd.Start())
+	testkit.Must(lines.ReadString('\n'))
+	testkit.Check(t, cmd.Process.Signal(s))
+	rest := testkit.Must(io.ReadAll(lines))
+	cmd.Wait()
+	return string(rest), cmd.ProcessState.ExitCode()
+}
+
+func TestExec_passes_signals_on_and_serves_the_cleanup(t *testing.T) {
+	t.Parallel()
+	for _, s := range []syscall.Signal{syscall.SIGINT, syscall.SIGTERM, syscall.SIGUSR1} {
+		if out, code := signalExec(t, s, "$K topic list; exit 5"); code != 5 || !strings.Contains(out, "orders") {
+			t.Errorf("%v: exit code %d, output %q", s, code, out)
+		}
+	}
+}
+
+func TestExec_stops_its_command_when_it_is_killed(t *testing.T) {
+	if runtime.GOOS == "darwin" {
+		t.Skip("macOS doesn't signal a process when its parent dies")
+	}
+	t.Parallel()
+	if out, _ := signalExec(t, syscall.SIGKILL, `trap "" TERM; echo stopped; exit`); !strings.HasPrefix(out, "stopped") {
+		t.Errorf("output %q", out)
+	}
+}
