@@ -55,6 +55,10 @@ func Topic(name string, partitions int) Option {
 	return func(o *options) { o.given.Own["topic"] = append(o.given.Own["topic"], name) }
 }
 
+// Setup applies a YAML or JSON file that declares topics, records, schemas and ACLs, before Start returns and again
+// after each reset.
+func Setup(path string) Option { return Flag("setup", path) }
+
 // Set sets one of Kafka's broker properties.
 func Set(property, value string) Option {
 	return func(o *options) { o.given.Kafka[property] = value }

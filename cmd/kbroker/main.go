@@ -57,7 +57,7 @@ func main() {
 			if err != nil {
 				return err
 			}
-			clusters := &localcluster.Host{Address: hostOf(cfg), Logger: log}
+			clusters := &localcluster.Host{Address: hostOf(cfg), Logger: log, Setup: cfg.Setup}
 			// The error is ignored, because the process is about to exit.
 			defer func() { _ = clusters.CloseAll() }()
 			ready := func(b *broker.Broker) {

@@ -18,6 +18,7 @@ import (
 	"github.com/kbroker/kbroker/internal/broker"
 	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/internal/config/sources"
+	"github.com/kbroker/kbroker/internal/control/setup"
 	"github.com/kbroker/kbroker/internal/localcluster"
 )
 
@@ -55,7 +56,7 @@ func (p program) startTestBroker(ctx context.Context, flags *pflag.FlagSet, at t
 		log = slog.New(quietHandler{log.Handler()})
 	}
 	b := &testBroker{cfg: cfg, security: security, clusters: &localcluster.Host{Address: hostOf(cfg),
-		Logger: logger.New(log.Handler(), cfg.LogLevel).Logger(logger.Root)}}
+		Logger: logger.New(log.Handler(), cfg.LogLevel).Logger(logger.Root), Setup: cfg.Setup}}
 	options := broker.Options{Deps: broker.Deps{Clusters: b.clusters}}
 	if !flags.Changed("http") {
 		options.FallbackHTTP = freeAddress
@@ -155,7 +156,7 @@ func asVariables(flags, properties map[string]string) (variables []string) {
 }
 
 // keptWarnings lists the log messages that quietHandler keeps, because a test has no other way to learn of the problem.
-var keptWarnings = []string{"closing connection", "setting may not have the intended effect"}
+var keptWarnings = []string{"closing connection", "setting may not have the intended effect", setup.DifferenceMessage}
 
 // quietHandler drops warnings, because most of them report events that tests cause on purpose, such as killed brokers.
 type quietHandler struct{ slog.Handler }

@@ -9,7 +9,7 @@
 //  5. Lock the data directories and read their checkpoints. After a crash, recover the logs.
 //  6. Start the node (cluster.Node). It loads the cluster's metadata and opens the partitions.
 //  7. Load the coordinators' partitions. In a cluster, wait until the controller unfences this broker. Create the
-//     topics of --topic.
+//     topics of --topic, and apply the file of --setup.
 //  8. Open the Kafka port. From then on, produce requests succeed.
 //
 // Stop works in the opposite order, so that no write is acknowledged while it could still be lost:
@@ -47,6 +47,7 @@ import (
 	"github.com/kbroker/kbroker/internal/broker/status"
 	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/internal/control"
+	"github.com/kbroker/kbroker/internal/control/setup"
 	"github.com/kbroker/kbroker/internal/httpapi"
 	"github.com/kbroker/kbroker/internal/reset"
 	"github.com/kbroker/kbroker/wire"
@@ -90,6 +91,8 @@ type Broker struct {
 	stateLock chan struct{}
 	up        atomic.Bool // set once all components exist, so that metrics may read them
 	ready     atomic.Bool
+	setup     *setup.File // nil without --setup
+	settingUp atomic.Bool // set until the setup file has been applied at startup
 
 	startErr   error           // why Start failed
 	components *errgroup.Group // all running components
@@ -183,6 +186,9 @@ func (b *Broker) start(ctx context.Context) (err error) {
 	if err := security.CheckSASL(b.cfg); err != nil {
 		return err
 	}
+	if err := b.readSetup(); err != nil {
+		return err
+	}
 	if err := b.openTieredStore(); err != nil {
 		return err
 	}
@@ -238,6 +244,7 @@ func (b *Broker) startServingClients(ctx context.Context, s *state) (err error) 
 	if b.saslServers, err = security.NewSASLServers(b.cfg, b.storedCredentials, b.log); err != nil {
 		return err
 	}
+	before := s.node.Image()
 	if err := s.serve(ctx); err != nil {
 		return err
 	}
@@ -247,6 +254,12 @@ func (b *Broker) startServingClients(ctx context.Context, s *state) (err error) 
 	users := security.FirstUsers{Config: b.cfg, Node: s.node, MetadataDir: s.metadataDir, Log: b.log}
 	if err := users.Add(ctx); err != nil {
 		return fmt.Errorf("importing the users added by kafka-storage format: %w", err)
+	}
+	if err := b.newWireServer(ctx); err != nil {
+		return err
+	}
+	if err := s.applySetupAtStart(ctx, before); err != nil {
+		return err
 	}
 	return b.startWire(ctx)
 }

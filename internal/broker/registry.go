@@ -52,7 +52,8 @@ func (b *Broker) forRegistry() registry.Broker {
 	found := registry.Broker{Node: s.node, Static: s.broker.cfg.Static, Topic: b.registry.topic}
 	// A reset is in progress if stateLock is held and the broker is ready. A shutdown also holds the lock, but clears the
 	// ready flag first.
-	found.Resetting = len(b.stateLock) > 0 && b.ready.Load()
+	resetting := len(b.stateLock) > 0 && b.ready.Load()
+	found.Resetting = resetting || b.settingUp.Load()
 	found.BeforeChange = s.links.BeforeSchemaChange
 	found.AfterMiss = s.links.RefreshSchemas
 	if s.membership != nil {

@@ -37,7 +37,7 @@ func (b *Broker) standalone() (*reset.Cluster, error) {
 	if b.cfg.Cluster != nil {
 		return nil, errSeveralProcesses
 	}
-	return &reset.Cluster{Running: []reset.Broker{b.Resettable()}}, b.operator.restore()
+	return &reset.Cluster{Running: []reset.Broker{b.Resettable()}, Fill: b.ApplySetup}, b.operator.restore()
 }
 
 // Reset implements control.States.

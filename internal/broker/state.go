@@ -117,7 +117,8 @@ func (s *state) serve(ctx context.Context) error {
 		return err
 	}
 	s.awaitSeedBrokers(ctx)
-	return seedTopics(ctx, s.handlers.SeedTopic, s.broker.cfg.Topics)
+	inSetupFile := func(t config.SeedTopic) bool { return s.broker.setup.HasTopic(t.Name) }
+	return seedTopics(ctx, s.handlers.SeedTopic, slices.DeleteFunc(slices.Clone(s.broker.cfg.Topics), inSetupFile))
 }
 
 // awaitUnfenced waits until the controller unfences this broker. A standalone broker is never fenced.

@@ -12,8 +12,8 @@ import (
 	"github.com/kbroker/kbroker/wire"
 )
 
-// startWire opens the Kafka listeners.
-func (b *Broker) startWire(ctx context.Context) error {
+// newWireServer creates the server for clients, which is the last component.
+func (b *Broker) newWireServer(ctx context.Context) error {
 	limits, err := b.wireLimits(ctx, config.Layers{Static: b.cfg.Static})
 	if err != nil {
 		return err
@@ -28,6 +28,11 @@ func (b *Broker) startWire(ctx context.Context) error {
 	b.use(s)
 	b.watchNode(s.node)
 	b.up.Store(true)
+	return nil
+}
+
+// startWire opens the Kafka listeners.
+func (b *Broker) startWire(ctx context.Context) error {
 	reserved := b.reserved
 	b.reserved = nil
 	bound, err := reserved.Open()

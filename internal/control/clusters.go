@@ -46,6 +46,7 @@ type ClusterRequest struct {
 	Config       map[string]string `json:"config,omitempty" jsonschema:"Kafka broker properties"`
 	Security     string            `json:"security,omitempty" jsonschema:"the security protocol: PLAINTEXT (default), SSL, SASL_PLAINTEXT or SASL_SSL"`
 	KafkaVersion string            `json:"kafkaVersion,omitempty" jsonschema:"the Kafka release to behave as, such as 3.6; the latest by default"`
+	Setup        bool              `json:"setup,omitempty" jsonschema:"applies the file that this broker was given with --setup, if any"`
 }
 
 // ClusterInfo describes an in-process cluster.

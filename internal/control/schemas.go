@@ -119,18 +119,22 @@ func (p *Production) encoded(ctx context.Context, brokers []Broker) ([]NewRecord
 	e := encoders{ctx, codecOf(brokers), map[serde.Target]*serde.Encoder{}}
 	records := slices.Clone(p.Records)
 	for i := range records {
-		r := &records[i]
-		key := serde.Target{Subject: cmp.Or(r.KeySchema, p.KeySchema), Message: cmp.Or(r.KeyMessage, p.KeyMessage)}
-		value := serde.Target{Subject: cmp.Or(r.ValueSchema, p.ValueSchema), Message: cmp.Or(r.ValueMessage, p.ValueMessage)}
-		var err error
-		if r.Key, err = e.encode(key, r.Key, r.keyIsString, "the key", i); err != nil {
-			return nil, err
-		}
-		if r.Value, err = e.encode(value, r.Value, r.valueIsString, "the value", i); err != nil {
+		if err := e.encodeRecord(&records[i], p.Schemas, i); err != nil {
 			return nil, err
 		}
 	}
 	return records, nil
+}
+
+// encodeRecord replaces a record's key and value with their encoded bytes. d holds the default schemas.
+func (e *encoders) encodeRecord(r *NewRecord, d Schemas, index int) (err error) {
+	key := serde.Target{Subject: cmp.Or(r.KeySchema, d.KeySchema), Message: cmp.Or(r.KeyMessage, d.KeyMessage)}
+	value := serde.Target{Subject: cmp.Or(r.ValueSchema, d.ValueSchema), Message: cmp.Or(r.ValueMessage, d.ValueMessage)}
+	if r.Key, err = e.encode(key, r.Key, r.keyIsString, "the key", index); err != nil {
+		return err
+	}
+	r.Value, err = e.encode(value, r.Value, r.valueIsString, "the value", index)
+	return err
 }
 
 // encode encodes a part of a record. null stays null, as in Confluent's serializers.

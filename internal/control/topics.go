@@ -112,6 +112,17 @@ type NewTopic struct {
 	Records    []NewRecord       `json:"records,omitempty" jsonschema:"records to produce, unless the topic already exists"`
 }
 
+// Definition returns a topic in the form that the controller takes.
+func Definition(t NewTopic) metadata.NewTopic {
+	n := metadata.NewTopic{Name: t.Name, Partitions: orDefault(t.Partitions), ReplicationFactor: orDefault(t.Replicas),
+		ClampReplicas: t.Replicas == 0}
+	for _, name := range slices.Sorted(maps.Keys(t.Config)) {
+		value := t.Config[name]
+		n.Configs = append(n.Configs, metadata.ConfigValue{Key: name, Value: &value})
+	}
+	return n
+}
+
 // CreateTopics creates topics and produces their records. If any step fails, the new topics are not kept. An existing
 // topic is left unchanged and gets no records.
 func (c *Control) CreateTopics(ctx context.Context, topics []NewTopic) ([]Topic, error) {
@@ -124,18 +135,12 @@ func (c *Control) CreateTopics(ctx context.Context, topics []NewTopic) ([]Topic,
 		if b.Node().Image().Topic(t.Name) != nil {
 			continue
 		}
-		n := metadata.NewTopic{Name: t.Name, Partitions: orDefault(t.Partitions), ReplicationFactor: orDefault(t.Replicas),
-			ClampReplicas: t.Replicas == 0}
-		for _, name := range slices.Sorted(maps.Keys(t.Config)) {
-			value := t.Config[name]
-			n.Configs = append(n.Configs, metadata.ConfigValue{Key: name, Value: &value})
-		}
 		for i := range t.Records {
 			if err := t.Records[i].check(); err != nil {
 				return nil, err
 			}
 		}
-		created.Topics = append(created.Topics, n)
+		created.Topics = append(created.Topics, Definition(t))
 	}
 	fresh := map[string]bool{}
 	for _, created.ValidateOnly = range []bool{true, false} {

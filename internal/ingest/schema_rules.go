@@ -49,7 +49,11 @@ var (
 
 // SchemaRulesOf returns the rules that a topic's configs define. These configs have no broker-wide defaults.
 func SchemaRulesOf(img *metadata.Image, topic string) SchemaRules {
-	set := img.Configs(metadata.ConfigResource{Type: metadata.ResourceTopic, Name: topic})
+	return SchemaRulesFrom(img.Configs(metadata.ConfigResource{Type: metadata.ResourceTopic, Name: topic}))
+}
+
+// SchemaRulesFrom returns the rules of a topic with these configs.
+func SchemaRulesFrom(set map[string]string) SchemaRules {
 	if len(set) == 0 {
 		return SchemaRules{}
 	}

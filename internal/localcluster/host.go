@@ -30,6 +30,8 @@ type Host struct {
 	// Address is the host that the brokers listen on. The default is 127.0.0.1.
 	Address string
 	Logger  *slog.Logger // may be nil
+	// Setup is the setup file of the broker that runs the Host, or empty.
+	Setup string
 
 	mu           sync.Mutex
 	clusters     map[string]*hostedCluster
@@ -143,6 +145,9 @@ func (h *Host) start(ctx context.Context, r control.ClusterRequest) (*Cluster, e
 			"listen": {net.JoinHostPort(cmp.Or(h.Address, "127.0.0.1"), "0")}, "log-level": {"warn"}}}
 	if r.KafkaVersion != "" {
 		spec.Flags["kafka-version"] = []string{r.KafkaVersion}
+	}
+	if r.Setup {
+		spec.Flags["setup"] = []string{h.Setup}
 	}
 	if h.Logger != nil {
 		spec.Logger = h.Logger.With("in", r.ID)

@@ -25,7 +25,7 @@ func (c *Cluster) replace(ctx context.Context, do func(*reset.Cluster) error) er
 	}
 	defer c.control.BrokersChanged()
 	var stopped []*member
-	t := &reset.Cluster{Fill: c.fill}
+	t := &reset.Cluster{Fill: c.refill}
 	for _, m := range c.members {
 		b := c.Broker(m.id)
 		if b == nil {
@@ -74,6 +74,16 @@ func (c *Cluster) replace(ctx context.Context, do func(*reset.Cluster) error) er
 		}
 	}
 	return do(t)
+}
+
+// refill creates the initial data after a reset. Each broker applies the setup file, so that each has its metadata.
+func (c *Cluster) refill(ctx context.Context) error {
+	for _, m := range c.members {
+		if err := c.Broker(m.id).ApplySetup(ctx); err != nil {
+			return err
+		}
+	}
+	return c.fill(ctx)
 }
 
 // unreachable reports whether the broker is paused or cut off.

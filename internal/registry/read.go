@@ -60,6 +60,9 @@ func (g *scan) isOf(node *cluster.Node) bool {
 
 // catchUp reads the topic up to the current high watermark.
 func (r *Registry) catchUp(ctx context.Context, b Broker) error {
+	if r.isPreview {
+		return nil
+	}
 	startedBefore := r.readsStarted.Load()
 	if err := r.readLock.lock(ctx); err != nil {
 		return err

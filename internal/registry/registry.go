@@ -87,6 +87,8 @@ type Config struct {
 // Registry serves queries about schemas and applies changes. It is safe for concurrent use.
 type Registry struct {
 	cfg Config
+	// isPreview is set in a Preview, which never reads the topic.
+	isPreview bool
 	// readLock lets one goroutine at a time read the topic, and writeLock lets the leader apply one change at a time.
 	// forwardLock ensures that changes are forwarded to the leader one at a time, so that they never starve this broker's
 	// requests to the controller.

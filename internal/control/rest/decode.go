@@ -32,14 +32,20 @@ func argument[In any](w http.ResponseWriter, r *http.Request) (in In, err error)
 	if given, err = withParameters(given, t, r); err != nil || given == nil {
 		return in, err
 	}
-	fitting, err := coerce(given, t, "")
+	return Unmarshal[In](given)
+}
+
+// Unmarshal decodes valid JSON by the rules for request bodies: unknown fields are errors, and unambiguous values are
+// converted.
+func Unmarshal[T any](given json.RawMessage) (v T, err error) {
+	fitting, err := coerce(given, reflect.TypeFor[T](), "")
 	if err != nil {
-		return in, err
+		return v, err
 	}
-	if err := json.Unmarshal(document(fitting), &in); err != nil {
-		return in, BadRequest("%s", strings.TrimPrefix(err.Error(), "json: "))
+	if err := json.Unmarshal(document(fitting), &v); err != nil {
+		return v, BadRequest("%s", strings.TrimPrefix(err.Error(), "json: "))
 	}
-	return in, nil
+	return v, nil
 }
 
 // withParameters merges the path and query parameters into a body. If the call takes a list, the parameters form a

@@ -1,0 +1,39 @@
+package control
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/ingest"
+	"github.com/kbroker/kbroker/internal/registry/schema"
+	"github.com/kbroker/kbroker/internal/registry/serde"
+)
+
+// RecordPreparer encodes and partitions records as Produce does, for a topic that need not exist yet. Records without
+// a key start at partition 0, so the same records always get the same partitions.
+type RecordPreparer struct {
+	topic       *metadata.TopicInfo
+	defaults    Schemas
+	encoders    encoders
+	partitioner Control // only its counter of records without a key is used
+}
+
+// NewRecordPreparer returns a RecordPreparer for one topic. schemas is nil if the registry is disabled.
+func NewRecordPreparer(ctx context.Context, t NewTopic, defaults Schemas, schemas serde.Source) *RecordPreparer {
+	p := &RecordPreparer{defaults: defaults, encoders: encoders{ctx: ctx, known: map[serde.Target]*serde.Encoder{}},
+		topic: &metadata.TopicInfo{Name: t.Name, Partitions: make([]*metadata.PartitionInfo, t.Partitions)}}
+	if schemas != nil {
+		p.encoders.codec = serde.New(schemas, schema.Readable)
+	}
+	return p
+}
+
+// Prepare returns the topic's next record with its partition. index is the record's position, for error messages.
+func (p *RecordPreparer) Prepare(r NewRecord, index int, nowMillis int64) (ingest.Record, int32, error) {
+	if err := cmp.Or(r.check(), p.encoders.encodeRecord(&r, p.defaults, index)); err != nil {
+		return ingest.Record{}, 0, err
+	}
+	partition, err := p.partitioner.partitionOf(p.topic, &r)
+	return ingestRecords([]NewRecord{r}, nowMillis)[0], partition, err
+}

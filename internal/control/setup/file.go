@@ -1,0 +1,271 @@
+// Package setup reads and applies the file of --setup, which declares topics with their records, schemas and ACLs.
+//
+// Applying a file only creates what is missing, and validates all of it first. Any number of brokers may apply the same
+// file at once: registering a schema and creating an ACL are idempotent, and a topic's records are written only by the
+// broker whose request created the topic.
+package setup
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/auth/aclsyntax"
+	"github.com/kbroker/kbroker/internal/base/text"
+	"github.com/kbroker/kbroker/internal/control"
+	"github.com/kbroker/kbroker/internal/control/rest"
+	"github.com/kbroker/kbroker/internal/registry/catalog"
+	"github.com/kbroker/kbroker/internal/registry/schema"
+)
+
+// maxFileBytes limits the size of a setup file, and of each file that it names.
+const maxFileBytes = 32 << 20
+
+var errTooLarge = fmt.Errorf("the file is larger than %d MiB", maxFileBytes>>20)
+
+// File is a setup file, with the contents of the files that it names. It is immutable.
+type File struct {
+	topics  []topic
+	schemas []subjectVersion
+	acls    []acl
+}
+
+type topic struct {
+	control.NewTopic
+	schemas control.Schemas
+	source  *node
+	// recordSources has an entry for each record.
+	recordSources []*node
+}
+
+type subjectVersion struct {
+	subject string
+	draft   catalog.Draft
+	source  *node
+}
+
+type acl struct {
+	metadata.ACL
+	source *node
+}
+
+// HasTopic reports whether the file declares a topic. f may be nil.
+func (f *File) HasTopic(name string) bool {
+	return f != nil && slices.ContainsFunc(f.topics, func(t topic) bool { return t.Name == name })
+}
+
+// Read reads a setup file.
+func Read(path string) (*File, error) {
+	content, err := readText(path)
+	if err != nil {
+		return nil, err
+	}
+	documents, err := parse(path, content)
+	if err != nil {
+		return nil, err
+	}
+	f := new(File)
+	for _, document := range documents {
+		if err := f.addDocument(document); err != nil {
+			return nil, err
+		}
+	}
+	return f, nil
+}
+
+func readText(path string) (string, error) {
+	file, err := os.Open(path)
+	if err != nil {
+		return "", err
+	}
+	defer file.Close()
+	raw, err := io.ReadAll(io.LimitReader(file, maxFileBytes+1))
+	if err != nil {
+		return "", err
+	}
+	if len(raw) > maxFileBytes {
+		return "", fmt.Errorf("%s: %w", path, errTooLarge)
+	}
+	content, err := text.Decode(raw)
+	if err = cmp.Or(err, text.CheckUTF8(content)); err != nil {
+		return "", fmt.Errorf("%s: %w", path, err)
+	}
+	return content, nil
+}
+
+// parse parses JSON or, unless the file's extension promises JSON, YAML.
+func parse(path, content string) ([]*node, error) {
+	values, err := parseJSON(path, content)
+	if err == nil || strings.Contains(strings.ToLower(filepath.Ext(path)), "json") {
+		return values, err
+	}
+	return parseYAML(path, content)
+}
+
+// readNamedFile reads the file that a string names, relative to the setup file.
+func readNamedFile(n *node) (path, content string, err error) {
+	if path, err = rest.Text(n.json); err != nil {
+		return "", "", n.errorf("%w", err)
+	}
+	if !filepath.IsAbs(path) {
+		path = filepath.Join(filepath.Dir(n.file), path)
+	}
+	if content, err = readText(path); err != nil {
+		return "", "", n.errorf("%w", err)
+	}
+	return path, content, nil
+}
+
+func (f *File) addDocument(n *node) error {
+	if _, err := decode[struct {
+		Topics  json.RawMessage `json:"topics"`
+		Schemas json.RawMessage `json:"schemas"`
+		ACLs    json.RawMessage `json:"acls"`
+	}](n); err != nil {
+		return err
+	}
+	return cmp.Or(each(n.field("topics"), f.addTopic), each(n.field("schemas"), f.addSchema),
+		each(n.field("acls"), f.addACLs))
+}
+
+func each(list *node, add func(*node) error) error {
+	for _, item := range list.items() {
+		if err := add(item); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (f *File) addTopic(n *node) error {
+	given, err := decode[struct {
+		Name       string            `json:"name"`
+		Partitions int32             `json:"partitions"`
+		Replicas   int16             `json:"replicas"`
+		Config     map[string]string `json:"config"`
+		Records    json.RawMessage   `json:"records"`
+		control.Schemas
+	}](n, "name")
+	switch {
+	case err != nil:
+		return err
+	case metadata.IsInternalTopic(given.Name):
+		return n.at("name").errorf("%s is an internal topic, which the broker creates itself", given.Name)
+	}
+	for _, other := range f.topics { // the controller compares a name only with the topics that exist
+		if strings.ReplaceAll(other.Name, ".", "_") == strings.ReplaceAll(given.Name, ".", "_") {
+			return n.at("name").errorf("topic %s collides with topic %s in line %d", given.Name, other.Name, other.source.line)
+		}
+	}
+	t := topic{source: n, schemas: given.Schemas, NewTopic: control.NewTopic{Name: given.Name,
+		Partitions: given.Partitions, Replicas: given.Replicas, Config: given.Config}}
+	if t.recordSources, err = recordsOf(n.field("records")); err != nil {
+		return err
+	}
+	for _, source := range t.recordSources {
+		r, err := decode[control.NewRecord](source)
+		if err != nil {
+			return err
+		}
+		t.Records = append(t.Records, r)
+	}
+	f.topics = append(f.topics, t)
+	return nil
+}
+
+// recordsOf returns the records that a field lists, or those of the file that it names.
+func recordsOf(n *node) (records []*node, err error) {
+	if n == nil || !n.isString() {
+		return n.items(), nil
+	}
+	path, content, err := readNamedFile(n)
+	if err != nil {
+		return nil, err
+	}
+	values, err := parse(path, content)
+	for _, v := range values {
+		records = append(records, v.items()...)
+	}
+	return records, err
+}
+
+func (f *File) addSchema(n *node) error {
+	given, err := decode[struct {
+		Subject    string              `json:"subject"`
+		Schema     json.RawMessage     `json:"schema"`
+		Type       string              `json:"schemaType"`
+		References []catalog.Reference `json:"references"`
+	}](n, "subject", "schema")
+	if err != nil {
+		return err
+	}
+	schemaText, err := schemaTextOf(n.field("schema"))
+	if err != nil {
+		return err
+	}
+	content := catalog.DetectContent(schemaText)
+	content.Type = cmp.Or(schema.Type(strings.ToUpper(given.Type)), content.Type)
+	for _, r := range given.References {
+		r.Version = cmp.Or(r.Version, catalog.Latest)
+		content.References = append(content.References, r)
+	}
+	f.schemas = append(f.schemas, subjectVersion{subject: catalog.Qualify(catalog.DefaultContext, given.Subject),
+		draft: catalog.Draft{Content: content}, source: n.field("schema")})
+	return nil
+}
+
+// schemaTextOf returns a schema that is given as a structure, as text, or as the name of a file.
+func schemaTextOf(n *node) (string, error) {
+	if !n.isString() {
+		return string(n.json), nil
+	}
+	// Every schema has one of these characters.
+	if inline, err := rest.Text(n.json); err == nil && strings.ContainsAny(inline, `{";`) {
+		return inline, nil
+	}
+	_, content, err := readNamedFile(n)
+	return content, err
+}
+
+var permissions = map[string]kmsg.ACLPermissionType{"": kmsg.ACLPermissionTypeAllow,
+	"allow": kmsg.ACLPermissionTypeAllow, "deny": kmsg.ACLPermissionTypeDeny}
+
+func (f *File) addACLs(n *node) error {
+	given, err := decode[struct {
+		User       string   `json:"user"`
+		Operations []string `json:"operations"`
+		Resource   string   `json:"resource"`
+		Permission string   `json:"permission"`
+		Host       string   `json:"host"`
+	}](n, "user", "operations", "resource")
+	if err != nil {
+		return err
+	}
+	r, err := aclsyntax.ParseResource(given.Resource)
+	if err != nil {
+		return n.at("resource").errorf("%w", err)
+	}
+	operations, err := aclsyntax.ParseOperations(strings.Join(given.Operations, ","))
+	if err != nil {
+		return n.at("operations").errorf("%w", err)
+	}
+	permission, known := permissions[strings.ToLower(given.Permission)]
+	if !known {
+		return n.at("permission").errorf("must be allow or deny, not %q", given.Permission)
+	}
+	for _, operation := range operations {
+		f.acls = append(f.acls, acl{source: n, ACL: metadata.ACL{
+			ACLPattern: metadata.ACLPattern{ResourceType: int8(r.Type), PatternType: int8(r.Pattern), Name: r.Name},
+			ACLEntry: metadata.ACLEntry{Principal: aclsyntax.Principal(given.User), Host: cmp.Or(given.Host, "*"),
+				Operation: int8(operation), Permission: int8(permission)}}})
+	}
+	return nil
+}
