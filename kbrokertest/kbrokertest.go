@@ -141,7 +141,7 @@ func specOf(lines slog.Handler, opts []Option) localcluster.Spec {
 }
 
 // Addr returns the broker's address as HOST:PORT.
-func (b *Broker) Addr() string { return b.b.Addrs()[0] }
+func (b *Broker) Addr() string { return b.in.Addr(b.id) }
 
 // Port returns the port of Addr.
 func (b *Broker) Port() int {
@@ -157,8 +157,8 @@ func (b *Broker) Port() int {
 // HTTPAddr returns the address of the broker's HTTP server as HOST:PORT, if Flag("http", "127.0.0.1:0") was given;
 // otherwise "".
 func (b *Broker) HTTPAddr() string {
-	if a := cmp.Or(b.in.Broker(b.id), b.b).HTTPAddr(); a != nil {
-		return a.String()
+	if running := cmp.Or(b.in.Broker(b.id), b.b); running != nil && running.HTTPAddr() != nil {
+		return running.HTTPAddr().String()
 	}
 	return ""
 }

@@ -7,13 +7,13 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
-	"slices"
 	"strconv"
 	"sync"
 	"time"
 
 	"github.com/kbroker/kbroker/cluster/formation"
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/cluster/quorum"
 	"github.com/kbroker/kbroker/internal/base/clock"
 	"github.com/kbroker/kbroker/internal/broker"
 	"github.com/kbroker/kbroker/internal/config"
@@ -61,7 +61,11 @@ type member struct {
 	running *broker.Broker
 	// stopping holds the broker during its controlled shutdown, while it still participates in the cluster.
 	stopping *broker.Broker
-	address  string // the client address; empty before the first start
+	// startup is the latest startup by Cluster.Start, or nil if the broker was stopped since.
+	startup *startup
+	// quorum is what the broker knew of the metadata quorum when it last stopped.
+	quorum  quorum.Quorum
+	address string // the client address; empty before the first start
 }
 
 // Start starts a cluster, and returns when all its brokers are ready. If a broker fails to start, the others are
@@ -183,6 +187,8 @@ func (c *Cluster) States() []control.BrokerState {
 	for _, m := range c.members {
 		s := control.BrokerState{ID: m.id, Address: c.Addr(m.id), State: control.BrokerRunning}
 		switch {
+		case m.isStarting():
+			s.State = control.BrokerStarting
 		case c.Broker(m.id) == nil:
 			s.State = control.BrokerStopped
 		case m.forBrokers.paused.Load():
@@ -240,29 +246,6 @@ func (c *Cluster) Addrs() []string {
 // its dial function, for example with kgo.Dialer.
 func (c *Cluster) Dial(ctx context.Context, network, address string) (net.Conn, error) {
 	return c.clients.DialContext(ctx, network, address)
-}
-
-// Start starts a broker that was stopped or killed, with its data and at the same address. It returns when the broker
-// is ready and appears in the metadata of the other running brokers. This requires a majority of the brokers to be
-// running.
-func (c *Cluster) Start(ctx context.Context, id int) error {
-	m, err := c.member(id)
-	if err != nil {
-		return err
-	}
-	m.lifecycleMu.Lock()
-	defer m.lifecycleMu.Unlock()
-	if c.Broker(id) != nil {
-		return nil
-	}
-	if err := m.listen(); err != nil {
-		return err
-	}
-	if err := m.start(ctx); err != nil {
-		return err
-	}
-	c.awaitListed(ctx, id)
-	return nil
 }
 
 // listedTimeout is the timeout of awaitListed, which could otherwise block forever if a broker is paused or
@@ -340,6 +323,7 @@ func (c *Cluster) Stop(id int) error {
 	}
 	m.lifecycleMu.Lock()
 	defer m.lifecycleMu.Unlock()
+	m.abortStartup()
 	if c.hasNoQuorum() {
 		return m.kill()
 	}
@@ -363,28 +347,16 @@ func (m *member) setStopping(b *broker.Broker) {
 // hasNoQuorum reports whether several brokers are running, but too few to elect a controller. Leadership can't be
 // transferred then, so a controlled shutdown would block until its timeout.
 func (c *Cluster) hasNoQuorum() bool {
-	var voters []int32
-	var running []control.Broker
-	voting := 0
+	var running []*member
 	for _, m := range c.members {
 		m.mu.Lock()
 		b := cmp.Or(m.running, m.stopping)
 		m.mu.Unlock()
 		if b != nil {
-			running = append(running, b.ControlledBrokers()...)
+			running = append(running, m)
 		}
 	}
-	for _, b := range running {
-		if q := b.Node().Quorum(); len(q.Voters) > 0 {
-			voters = q.Voters
-		}
-	}
-	for _, b := range running {
-		if slices.Contains(voters, b.Node().NodeID()) {
-			voting++
-		}
-	}
-	return len(running) > 1 && voting <= len(voters)/2
+	return len(running) > 1 && !c.isMajority(running)
 }
 
 // Kill stops a broker abruptly, like kill -9: it transfers no leadership, sends no more responses and flushes nothing.
@@ -400,6 +372,7 @@ func (c *Cluster) Kill(id int) error {
 }
 
 func (m *member) kill() error {
+	m.abortStartup()
 	b := m.markStopping()
 	if b == nil {
 		return nil
@@ -425,6 +398,7 @@ func (m *member) kill() error {
 func (m *member) markStopping() *broker.Broker {
 	m.mu.Lock()
 	b := m.running
+	m.quorum = m.knownQuorum()
 	m.running, m.stopping = nil, b
 	m.mu.Unlock()
 	m.cluster.control.BrokerDisconnected()

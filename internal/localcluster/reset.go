@@ -22,6 +22,7 @@ func (c *Cluster) replace(ctx context.Context, do func(*reset.Cluster) error) er
 	for _, m := range c.members {
 		m.lifecycleMu.Lock()
 		defer m.lifecycleMu.Unlock()
+		m.abortStartup()
 	}
 	defer c.control.BrokersChanged()
 	var stopped []*member
