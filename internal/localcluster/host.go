@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net"
 	"net/http"
 	"net/netip"
@@ -14,6 +15,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/internal/control"
 	"github.com/kbroker/kbroker/internal/control/rest"
 )
@@ -59,6 +61,9 @@ func (h *Host) Make(ctx context.Context, r control.ClusterRequest) (control.Clus
 		return control.ClusterInfo{}, rest.BadRequest("cannot assign %d consecutive ports starting at %d: the first port must "+
 			"be between 1 and %d",
 			n, r.Port, 65536-n)
+	}
+	if onePerBroker := r.Port == 0 && len(r.Ports) == max(r.Brokers, 1); len(r.Ports) > 0 && !onePerBroker {
+		return control.ClusterInfo{}, rest.BadRequest("ports must list one port for each broker, and port must not be set")
 	}
 	if !validName(r.ID) {
 		return control.ClusterInfo{}, rest.BadRequest("invalid cluster ID %q: use at most %d letters, digits, '-' and '_'",
@@ -140,8 +145,8 @@ func (h *Host) findOrAdd(r *control.ClusterRequest) (c *hostedCluster, first boo
 }
 
 func (h *Host) start(ctx context.Context, r control.ClusterRequest) (*Cluster, error) {
-	spec := Spec{Brokers: r.Brokers, Settings: r.Config, Port: r.Port, Filled: r.Topics, Logger: h.Logger,
-		Security: r.Security, Flags: map[string][]string{
+	spec := Spec{Brokers: r.Brokers, Settings: h.settingsOf(r), Port: r.Port, Ports: r.Ports, Filled: r.Topics,
+		Logger: h.Logger, Security: r.Security, Flags: map[string][]string{
 			"listen": {net.JoinHostPort(cmp.Or(h.Address, "127.0.0.1"), "0")}, "log-level": {"warn"}}}
 	if r.KafkaVersion != "" {
 		spec.Flags["kafka-version"] = []string{r.KafkaVersion}
@@ -160,6 +165,21 @@ func (h *Host) start(ctx context.Context, r control.ClusterRequest) (*Cluster, e
 		return nil, errors.Join(err, c.Close())
 	}
 	return c, nil
+}
+
+// settingsOf returns a request's broker properties, without the unknown ones of Override.
+func (h *Host) settingsOf(r control.ClusterRequest) map[string]string {
+	settings := map[string]string{}
+	for name, value := range r.Override {
+		if k, known := config.LookupBroker(name); known && !k.DynamicOnly {
+			settings[name] = value
+		} else if h.Logger != nil {
+			h.Logger.Warn("setting may not have the intended effect", "in", r.ID, "setting", name,
+				"reason", "ignoring unknown broker property")
+		}
+	}
+	maps.Copy(settings, r.Config)
+	return settings
 }
 
 // validName reports whether an ID can be used in a path. "" is valid, and means that an ID is generated.

@@ -39,6 +39,8 @@ type Spec struct {
 	// Port is the port of broker 1; the other brokers use consecutive ports. 0 means the configured ports or, if there are
 	// none, free ports.
 	Port int
+	// Ports, if not empty, has the port of each broker, and replaces Port.
+	Ports []int
 	// InProcess restricts access to clients that use Dial. No TCP port is used, and no goroutine waits for anything
 	// outside the process, so the cluster and its clients can run in a testing/synctest bubble.
 	InProcess bool
@@ -76,17 +78,28 @@ func (s *Spec) config(id, n int) (*config.Config, error) {
 			own["data-dir"] = append(own["data-dir"], filepath.Join(d, "broker-"+strconv.Itoa(id)))
 		}
 	}
-	if s.Port > 0 {
+	if port := s.portOf(id); port != 0 {
 		host, _, err := net.SplitHostPort(own["listen"][0])
 		if err != nil {
 			return nil, fmt.Errorf("listen: %w", err)
 		}
-		own["listen"] = []string{net.JoinHostPort(host, strconv.Itoa(s.Port+id-1))}
+		own["listen"] = []string{net.JoinHostPort(host, strconv.Itoa(port))}
 	}
 	for _, t := range s.Topics {
 		own["topic"] = append(own["topic"][:len(own["topic"]):len(own["topic"])], t.String())
 	}
 	return config.New(config.Given{Own: own, Kafka: settings})
+}
+
+// portOf returns the port that the spec gives a broker, or 0.
+func (s *Spec) portOf(id int) int {
+	switch {
+	case len(s.Ports) > 0:
+		return s.Ports[id-1]
+	case s.Port > 0:
+		return s.Port + id - 1
+	}
+	return 0
 }
 
 // secure adds TLS and SASL configuration to the spec of n brokers.
