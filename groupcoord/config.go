@@ -26,6 +26,9 @@ type Config struct {
 	OffsetMetadataMaxChars int32
 	// ExactCommitEpoch makes the members of a consumer group commit with their current epoch, as in Kafka before 4.3.
 	ExactCommitEpoch bool
+	// OmitTopicIDs stores offsets as OffsetCommitValue v3, as in Kafka before 4.1. Tools that read __consumer_offsets
+	// and were written for those releases can't decode v4.
+	OmitTopicIDs bool
 	// CommitTimeoutMillis is offsets.commit.timeout.ms.
 	CommitTimeoutMillis int32
 	// Codec is offsets.topic.compression.codec.

@@ -76,8 +76,8 @@ func TestLoad_OFFS_18_keeps_offsets_of_expected_topics(t *testing.T) {
 			topic string
 			id    [16]byte
 		}{{"gone", [16]byte{}}, {"later", [16]byte{}}, {"later-id", was}, {"later-other", [16]byte{7}}} {
-			r := offsetRecord("g", o.topic, 0, &offset{offset: 5, leaderEpoch: -1, commitWall: expectedSince, expireWall: -1,
-				topicID: o.id})
+			r := Config{}.offsetRecord("g", o.topic, 0, &offset{offset: 5, leaderEpoch: -1, commitWall: expectedSince,
+				expireWall: -1, topicID: o.id})
 			records.Append(expectedSince, r.Key, r.Value)
 		}
 		w.logs[0].Put(records.Build())

@@ -149,7 +149,7 @@ func (s *Shard) offsetRecords(out *coord.Output, group string, rows []partitionC
 		if hasEpoch {
 			o.leaderEpoch = row.partition.LeaderEpoch
 		}
-		records = append(records, offsetRecord(group, row.topic, row.partition.Partition, o))
+		records = append(records, s.cfg.offsetRecord(group, row.topic, row.partition.Partition, o))
 	}
 	return records
 }

@@ -11,9 +11,10 @@ import (
 
 // The schema versions in which record values are written.
 const (
-	valueOffset       = 4 // a flexible version that includes the topic ID
-	valueOffsetExpiry = 1 // the only version with an expiry time for each offset
-	valueGroup        = 3
+	valueOffset          = 4 // a flexible version that includes the topic ID
+	valueOffsetExpiry    = 1 // the only version with an expiry time for each offset
+	valueOffsetWithoutID = 3
+	valueGroup           = 3
 )
 
 func offsetKey(group, topic string, partition int32) []byte {
@@ -22,9 +23,12 @@ func offsetKey(group, topic string, partition int32) []byte {
 	return k.AppendTo(nil)
 }
 
-func offsetRecord(group, topic string, partition int32, o *offset) coord.Record {
+func (c Config) offsetRecord(group, topic string, partition int32, o *offset) coord.Record {
 	v := kmsg.NewOffsetCommitValue()
 	v.Version = valueOffset
+	if c.OmitTopicIDs {
+		v.Version = valueOffsetWithoutID
+	}
 	v.Offset, v.LeaderEpoch, v.Metadata, v.CommitTimestamp, v.TopicID = o.offset, o.leaderEpoch, o.metadata, o.commitWall,
 		o.topicID
 	if o.expireWall >= 0 {

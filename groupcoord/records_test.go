@@ -9,10 +9,10 @@ import (
 )
 
 func FuzzDecodeRecord(f *testing.F) {
-	o := offsetRecord("g", "t", 1, &offset{offset: 5, leaderEpoch: 2, metadata: "m", commitWall: 1, expireWall: -1,
-		topicID: [16]byte{1}})
+	o := Config{}.offsetRecord("g", "t", 1, &offset{offset: 5, leaderEpoch: 2, metadata: "m", commitWall: 1,
+		expireWall: -1, topicID: [16]byte{1}})
 	f.Add(o.Key, o.Value)
-	e := offsetRecord("g", "t", 1, &offset{offset: 5, leaderEpoch: -1, commitWall: 1, expireWall: 7})
+	e := Config{}.offsetRecord("g", "t", 1, &offset{offset: 5, leaderEpoch: -1, commitWall: 1, expireWall: 7})
 	f.Add(e.Key, e.Value)
 	m := &member{id: "m", clientID: "c", protocols: []protocol{{"range", []byte("x")}}, instanceID: new("i")}
 	g := groupRecord("g", groupMetadata{protocolType: "consumer", protocol: new("range"), generation: 3, leader: "m",
@@ -34,8 +34,8 @@ func TestRecords_OFFS_19_use_the_same_versions_as_Kafka(t *testing.T) {
 		r          coord.Record
 		key, value int
 	}{
-		"offset":                {offsetRecord("g", "t", 0, &offset{expireWall: -1}), 1, 4},
-		"offset with an expiry": {offsetRecord("g", "t", 0, &offset{expireWall: 5}), 1, 1},
+		"offset":                {Config{}.offsetRecord("g", "t", 0, &offset{expireWall: -1}), 1, 4},
+		"offset with an expiry": {Config{}.offsetRecord("g", "t", 0, &offset{expireWall: 5}), 1, 1},
 		"group":                 {groupRecord("g", groupMetadata{}), 2, 3},
 	} {
 		if int(c.r.Key[1]) != c.key || int(c.r.Value[1]) != c.value {

@@ -20,6 +20,7 @@ func groupConfig(s *config.Static) groupcoord.Config {
 	c.OffsetMetadataMaxChars = int32(s.Int("offset.metadata.max.bytes"))
 	c.CommitTimeoutMillis = int32(s.Int("offsets.commit.timeout.ms"))
 	c.ExactCommitEpoch = s.KafkaVersion() < config.Kafka43
+	c.OmitTopicIDs = s.KafkaVersion() < config.Kafka41
 	c.Codec = batch.Codec(s.Int("offsets.topic.compression.codec"))
 	return c
 }
