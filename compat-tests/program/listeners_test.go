@@ -75,7 +75,7 @@ func TestListen_by_default_on_both_families_of_loopback_and_nowhere_else(t *test
 	}
 	wantTold(t, "127.0.0.1:"+port, "127.0.0.1:"+port)
 	if hasIPv6(t) {
-		wantTold(t, "[::1]:"+port, "[::1]:"+port)
+		wantTold(t, "[::1]:"+port, "localhost:"+port)
 	}
 	ifaces, err := net.InterfaceAddrs()
 	if err != nil {

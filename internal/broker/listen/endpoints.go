@@ -1,11 +1,14 @@
 package listen
 
 import (
+	"context"
 	"net"
 	"net/netip"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
+	"time"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/internal/config"
@@ -24,7 +27,7 @@ type hostPort struct {
 // Endpoints decides which addresses are advertised to a client. For other brokers, it uses the addresses that they
 // registered. For this broker, it uses the listener's run-time override if there is one, then the configured address,
 // and otherwise the automatic address ("auto"). The automatic address is the one that the client connected to. If the
-// client came through a container's published port, it is localhost with the listener's port.
+// client came through a container's published port or ::1, it is localhost with the listener's port.
 //
 // If the cluster has several brokers, this broker's registered address is used instead of the automatic one. Otherwise
 // different brokers would give a client different addresses for this broker, and KafkaJS would conclude that the broker
@@ -36,6 +39,8 @@ type Endpoints struct {
 	container func() containerNetwork
 	hasPeers  func() bool
 	listeners []string
+	// keepsIPv6Loopback reports whether local clients couldn't reach the broker by the name localhost.
+	keepsIPv6Loopback func() bool
 
 	mu         sync.RWMutex
 	configured map[string]hostPort // by listener; absent means auto
@@ -47,6 +52,9 @@ type Endpoints struct {
 func NewEndpoints(cfg *config.Config, hasPeers func() bool) *Endpoints {
 	e := &Endpoints{nodeID: cfg.NodeID, container: sync.OnceValue(findContainerNetwork), hasPeers: hasPeers,
 		configured: map[string]hostPort{}, override: map[string]hostPort{}}
+	e.keepsIPv6Loopback = sync.OnceValue(func() bool {
+		return slices.ContainsFunc(cfg.Listeners, bindsIPv6Loopback) && !localhostHasIPv6()
+	})
 	for _, l := range cfg.Listeners {
 		e.listeners = append(e.listeners, l.Name)
 		if l.AdvertisedHost != "" {
@@ -105,11 +113,29 @@ func (e *Endpoints) auto(localAddr, remoteAddr net.Addr) (string, int32, bool) {
 		return "localhost", 9092, true
 	}
 	address := normalizeAddr(local.Addr())
+	// A tunnel such as "ssh -L" often connects to ::1, while its other end listens only on 127.0.0.1.
+	if address == netip.IPv6Loopback() && !e.keepsIPv6Loopback() {
+		return "localhost", int32(local.Port()), true
+	}
 	remote, err := netip.ParseAddrPort(remoteAddr.String())
 	if err == nil && !address.IsLoopback() && e.container().published(address, normalizeAddr(remote.Addr())) {
 		return "localhost", int32(local.Port()), true
 	}
 	return address.String(), int32(local.Port()), true
+}
+
+func bindsIPv6Loopback(l config.Listener) bool {
+	return slices.ContainsFunc(l.Addresses, func(address string) bool { return strings.HasPrefix(address, "[::1]:") })
+}
+
+// localhostLookupTimeout limits the lookup of localhost, which is normally in the hosts file.
+const localhostLookupTimeout = time.Second
+
+func localhostHasIPv6() bool {
+	ctx, cancel := context.WithTimeout(context.Background(), localhostLookupTimeout)
+	defer cancel()
+	found, _ := net.DefaultResolver.LookupNetIP(ctx, "ip", "localhost")
+	return slices.Contains(found, netip.IPv6Loopback())
 }
 
 // normalizeAddr normalizes an address: it unmaps IPv4-mapped addresses and removes the zone.

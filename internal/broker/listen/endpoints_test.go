@@ -22,7 +22,7 @@ func TestEndpoints_auto_is_the_address_at_which_the_client_came_in(t *testing.T)
 		port                      int32
 	}{
 		{"loopback", "127.0.0.1:9092", "127.0.0.1:50000", "127.0.0.1", 9092},
-		{"loopback, IPv6", "[::1]:9092", "[::1]:50000", "::1", 9092},
+		{"loopback, IPv6", "[::1]:9092", "[::1]:50000", "localhost", 9092},
 		{"another machine", "192.168.1.5:9093", "192.168.1.77:50000", "192.168.1.5", 9093},
 		{"another container", "172.17.0.2:9092", "172.17.0.3:50000", "172.17.0.2", 9092},
 		{"the host, through a published port", "172.17.0.2:9092", "172.17.0.1:50000", "localhost", 9092},
