@@ -39,7 +39,7 @@ func main() {
 	ctx, reexec := signalContext()
 	if tool, args := kafkaTool(os.Args); tool != "" {
 		os.Exit(kafka.Call(ctx, tool, args, kafka.IO{In: os.Stdin, Out: os.Stdout, Err: os.Stderr,
-			Version: programVersion()}))
+			Version: programVersion(), DescribeController: describeController}))
 	}
 	if len(os.Args) > 1 && os.Args[1] == "rpk" {
 		os.Exit(rpk.Call(ctx, os.Args[2:], os.Stdin, os.Stdout, os.Stderr))

@@ -85,6 +85,8 @@ var posted = map[string]struct {
 
 	"init-scripts.yml":      {clients: []client{{address: "kafka:9092"}}, data: "/tmp/from-script"},
 	"init-script-fails.yml": {ends: "the init script /docker-entrypoint-initdb.d/fails.sh failed with exit code 3"},
+	"controller-probe.yml":  {clients: []client{{address: "broker:9092"}}},
+	"setup-file.yml":        {clients: []client{{address: "kafka:9092"}}},
 	"daemon.yml":            {clients: []client{{address: "kafka:9092"}}},
 	"derived-settings.yml":  {clients: []client{{address: "kafka:9092"}}, data: "/tmp/overridden"},
 	"format-users.yml":      {clients: []client{{address: "kafka:9092", login: "SCRAM-SHA-256 app app-secret"}}},

@@ -32,6 +32,8 @@ type IO struct {
 	Out, Err io.Writer
 	// Version is kbroker's version.
 	Version string
+	// DescribeController queries the kbroker node that has the controller listener HOST:PORT. It may be nil.
+	DescribeController func(ctx context.Context, address string) (Quorum, error)
 }
 
 // tool is one of Kafka's tools.

@@ -15,6 +15,7 @@ import (
 
 func quorumTool() tool {
 	return tool{"This tool describes kraft metadata quorum status.", slices.Concat(connection, []option{
+		{"bootstrap-controller", "<HOST:PORT,...>", "For describe: query this kbroker node, through its HTTP listener."},
 		{"describe", "", "Describe the metadata quorum."},
 		{"status", "", "Show a summary of the quorum status."},
 		{"replication", "", "Show the replication state of each node."},
@@ -39,9 +40,37 @@ func quorumTool() tool {
 	}}
 }
 
+// Quorum is the state of a cluster's metadata quorum.
+type Quorum struct {
+	ClusterID string
+	kmsg.DescribeQuorumResponseTopicPartition
+}
+
+// describeThroughController describes the quorum as the first controller that responds sees it.
+func (c *call) describeThroughController() error {
+	addresses, err := kafkaclient.Addresses(c.text("bootstrap-controller"))
+	if err != nil {
+		return usageErrorf("%v", err)
+	}
+	for _, address := range addresses {
+		var q Quorum
+		if q, err = c.DescribeController(c.ctx, address); err != nil {
+			continue
+		}
+		if c.has("replication") {
+			return c.printReplication(q.DescribeQuorumResponseTopicPartition)
+		}
+		return c.printQuorum(q, nil)
+	}
+	return err
+}
+
 func (c *call) describeQuorum() error {
 	if c.has("status") == c.has("replication") {
 		return errors.New("One of --status or --replication must be specified with describe sub-command")
+	}
+	if c.has("bootstrap-controller") && c.DescribeController != nil {
+		return c.describeThroughController()
 	}
 	if err := c.connectAdmin(); err != nil {
 		return err
@@ -67,14 +96,14 @@ func (c *call) describeQuorum() error {
 	if c.has("replication") {
 		return c.printReplication(quorum)
 	}
-	return c.printQuorum(quorum, response.Nodes)
-}
-
-func (c *call) printQuorum(q kmsg.DescribeQuorumResponseTopicPartition, nodes []kmsg.DescribeQuorumResponseNode) error {
 	cluster, err := c.admin.BrokerMetadata(c.ctx)
 	if err != nil {
 		return err
 	}
+	return c.printQuorum(Quorum{cluster.Cluster, quorum}, response.Nodes)
+}
+
+func (c *call) printQuorum(q Quorum, nodes []kmsg.DescribeQuorumResponseNode) error {
 	var leader, slowest kmsg.DescribeQuorumResponseTopicPartitionReplicaState
 	for i, r := range slices.Concat(q.CurrentVoters, q.Observers) {
 		if r.ReplicaID == q.LeaderID {
@@ -87,8 +116,11 @@ func (c *call) printQuorum(q kmsg.DescribeQuorumResponseTopicPartition, nodes []
 	lagTime := int64(0)
 	if slowest.ReplicaID != leader.ReplicaID {
 		lagTime = max(leader.LastCaughtUpTimestamp-slowest.LastCaughtUpTimestamp, 0)
+		if slowest.LastCaughtUpTimestamp < 0 {
+			lagTime = -1 // unknown
+		}
 	}
-	for _, row := range [][2]any{{"ClusterId", cluster.Cluster}, {"LeaderId", q.LeaderID}, {"LeaderEpoch", q.LeaderEpoch},
+	for _, row := range [][2]any{{"ClusterId", q.ClusterID}, {"LeaderId", q.LeaderID}, {"LeaderEpoch", q.LeaderEpoch},
 		{"HighWatermark", q.HighWatermark}, {"MaxFollowerLag", leader.LogEndOffset - slowest.LogEndOffset},
 		{"MaxFollowerLagTimeMs", lagTime}, {"CurrentVoters", replicas(q.CurrentVoters, nodes)},
 		{"CurrentObservers", replicas(q.Observers, nodes)}} {

@@ -1,0 +1,2 @@
+topics:
+  - {name: rates, records: [{key: EUR, value: 1}]}
