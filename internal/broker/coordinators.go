@@ -131,6 +131,9 @@ func (s *state) startCoordinators() {
 		coord.ApplyDelta(c.groups.Runtime(), offsets, d, fresh)
 		coord.ApplyDelta(c.transactions.Runtime(), transactions, d, fresh)
 		c.deleteOffsetsOfDeletedTopics(d)
+		if fresh && s.broker.cfg.Profile == config.ProfileDev {
+			c.rebalanceForCreatedTopics(d)
+		}
 		fresh = true
 	})
 	s.node.OnLeaseEnd(c.groups.LeaseEnded)
@@ -163,6 +166,16 @@ func (c *coordinators) deleteOffsetsOfDeletedTopics(d metadata.Delta) {
 	}
 	if len(gone) > 0 {
 		c.groups.DeletedTopics(gone)
+	}
+}
+
+func (c *coordinators) rebalanceForCreatedTopics(d metadata.Delta) {
+	var created []string
+	for _, t := range d.CreatedTopics {
+		created = append(created, t.Name)
+	}
+	if len(created) > 0 {
+		c.groups.RebalanceForCreatedTopics(created)
 	}
 }
 

@@ -1,0 +1,33 @@
+package groupcoord
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/kbroker/kbroker/internal/base/groups"
+	"github.com/kbroker/kbroker/internal/coord"
+)
+
+// RebalanceForCreatedTopics rebalances the stable classic groups that subscribe to one of these topics, and have none
+// of its partitions. Kafka leaves that to the group's leader. librdkafka never does it for a topic that it still had in
+// its cache when it joined, as it has after the restart of an in-memory broker.
+func (s *Service) RebalanceForCreatedTopics(topics []string) {
+	for _, partition := range s.runtime.Partitions() {
+		// A shard that is unavailable is skipped, which is Kafka's behaviour.
+		_ = s.runtime.Do(partition, func(m *Shard, out *coord.Output) {
+			for _, id := range slices.Sorted(maps.Keys(m.groups)) {
+				if g := m.groups[id]; g.in(stable) && slices.ContainsFunc(topics, g.awaitsTopic) {
+					m.prepareRebalance(out, g, "a subscribed topic was created")
+				}
+			}
+		})
+	}
+}
+
+// awaitsTopic reports whether the group subscribes to a topic of which no partition is assigned.
+func (g *group) awaitsTopic(topic string) bool {
+	_, subscribed := g.subscribed[topic]
+	return subscribed && !slices.ContainsFunc(g.members, func(m *member) bool {
+		return len(groups.ClassicAssignment("consumer", m.assignment)[topic]) > 0
+	})
+}
