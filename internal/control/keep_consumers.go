@@ -33,7 +33,7 @@ type EndedGroup struct {
 	Membership *groupcoord.Membership
 	// LongLived is set if all members are connected, and were already connected at the previous reset or snapshot. Any
 	// other member may be a consumer that a test failed to close, and keeping it would block the rebalances of the next
-	// test.
+	// test. During a rebalance, one such member is enough.
 	LongLived bool
 }
 

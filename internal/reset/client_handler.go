@@ -76,13 +76,13 @@ func (rt *ClientHandler) handle(r *wire.Request) {
 		rt.keepCoordinator(r)
 		rt.adjustOffsetFetch(r, req)
 	case *kmsg.JoinGroupRequest:
-		rt.memberRequest(r, req.Group)
+		rt.memberRequest(r, memberKey{req.Group, req.MemberID})
 		absent.joins(r.Conn, req.Group)
 	case *kmsg.SyncGroupRequest:
 		rt.keepCoordinator(r)
 		rt.noteRejoined(r, req.Group, req.MemberID)
 	case *kmsg.HeartbeatRequest:
-		rt.memberRequest(r, req.Group)
+		rt.memberRequest(r, memberKey{req.Group, req.MemberID})
 		absent.recordOldID(r.Conn, req.Group, req.MemberID)
 	case *kmsg.OffsetCommitRequest:
 		rt.keepCoordinator(r)
@@ -96,14 +96,14 @@ func (rt *ClientHandler) handle(r *wire.Request) {
 			r.OnCompletion(acknowledgeOldCommit)
 		}
 	case *kmsg.ConsumerGroupHeartbeatRequest:
-		rt.modernHeartbeat(r, req.Group)
+		rt.modernHeartbeat(r, memberKey{req.Group, req.MemberID})
 	case *kmsg.ShareGroupHeartbeatRequest:
-		rt.modernHeartbeat(r, req.GroupID)
+		rt.modernHeartbeat(r, memberKey{req.GroupID, req.MemberID})
 	case *kmsg.StreamsGroupHeartbeatRequest:
 		// Keep the configured heartbeat interval. Frequent heartbeats would increase the risk of the race described at
 		// acknowledgeOldCommit. Transactional applications remain exposed to that race, because their old commits can't be
 		// acknowledged and must fail.
-		rt.memberRequest(r, req.Group)
+		rt.memberRequest(r, memberKey{req.Group, req.MemberID})
 	case *kmsg.LeaveGroupRequest, *kmsg.TxnOffsetCommitRequest, *kmsg.AddOffsetsToTxnRequest,
 		*kmsg.DescribeGroupsRequest, *kmsg.ConsumerGroupDescribeRequest, *kmsg.DeleteGroupsRequest:
 		rt.keepCoordinator(r)
@@ -132,10 +132,10 @@ func acknowledgeOldCommit(a *wire.Completion) {
 
 // memberRequest handles a heartbeat or join request. If the sender is a member that the reset removed, the response
 // will make it rejoin, so memberRequest marks the member as notified.
-func (rt *ClientHandler) memberRequest(r *wire.Request, group string) {
+func (rt *ClientHandler) memberRequest(r *wire.Request, from memberKey) {
 	rt.keepCoordinator(r)
 	c := rt.history.conns.entryOf(r.Conn)
-	rt.history.removed.contacted(c, rt.history.conns.isOld(c), group, r.ClientID, time.Now())
+	rt.history.removed.contacted(c, rt.history.conns.isOld(c), from, r.ClientID, time.Now())
 }
 
 func (rt *ClientHandler) noteRejoined(r *wire.Request, group, member string) {
@@ -151,8 +151,8 @@ func (rt *ClientHandler) noteRejoined(r *wire.Request, group, member string) {
 	})
 }
 
-func (rt *ClientHandler) modernHeartbeat(r *wire.Request, group string) {
-	rt.memberRequest(r, group)
+func (rt *ClientHandler) modernHeartbeat(r *wire.Request, from memberKey) {
+	rt.memberRequest(r, from)
 	if conns := &rt.history.conns; !conns.isOld(conns.entryOf(r.Conn)) {
 		return
 	}

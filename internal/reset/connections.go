@@ -31,14 +31,23 @@ type connection struct {
 	members map[string]string
 }
 
+// lostConnection stands for the connection of a member that has none.
+func lostConnection() *connection {
+	c := new(connection)
+	c.closed.Store(true)
+	return c
+}
+
 // memberKey identifies a group member.
 type memberKey struct{ group, id string }
 
 // observe updates the state of a request's connection.
 func (cs *connections) observe(r *wire.Request) {
 	switch req := r.Body.(type) {
-	case *kmsg.ApiVersionsRequest, *kmsg.MetadataRequest, *kmsg.FetchRequest, *kmsg.JoinGroupRequest:
+	case *kmsg.ApiVersionsRequest, *kmsg.MetadataRequest, *kmsg.FetchRequest:
 		cs.entryOf(r.Conn)
+	case *kmsg.JoinGroupRequest:
+		cs.entryOf(r.Conn).noteMember(req.Group, req.MemberID)
 	case *kmsg.SyncGroupRequest:
 		cs.entryOf(r.Conn).noteMember(req.Group, req.MemberID)
 	case *kmsg.HeartbeatRequest:

@@ -66,6 +66,9 @@ func (h *History) Watch(node *cluster.Node, groups *groupcoord.Service, transact
 	groups.Runtime().OnUnload(func(partition, leaderEpoch int32, s *groupcoord.Shard) {
 		var ended []control.EndedGroup
 		for _, g := range control.GroupsWithMembers(s, node.Image()) {
+			if isRebalancing(g) {
+				assignSubscriptions(g, s, node.Image())
+			}
 			ended = append(ended, control.EndedGroup{Group: g, Offsets: s.Offsets(g.ID), Membership: s.Membership(g.ID)})
 		}
 		h.groups.record(partition, leaderEpoch, ended, nil)
@@ -73,6 +76,25 @@ func (h *History) Watch(node *cluster.Node, groups *groupcoord.Service, transact
 	transactions.Runtime().OnUnload(func(partition, leaderEpoch int32, s *txncoord.Shard) {
 		h.producers.record(partition, leaderEpoch, s.Owners(), inheritLastEpochs)
 	})
+}
+
+func isRebalancing(g control.Group) bool { return g.State != "Stable" }
+
+// assignSubscriptions gives each member all partitions that the group subscribes to. During a rebalance, assignments
+// are missing or incomplete, and any member may be reading any of these partitions.
+func assignSubscriptions(g control.Group, s *groupcoord.Shard, img *metadata.Image) {
+	for t := range img.Topics() {
+		if !s.Subscribes(g.ID, t.Name) {
+			continue
+		}
+		partitions := make([]int32, len(t.Partitions))
+		for i := range partitions {
+			partitions[i] = int32(i)
+		}
+		for _, m := range g.Members {
+			m.Partitions[t.Name] = partitions
+		}
+	}
 }
 
 func (h *History) clearShards() {

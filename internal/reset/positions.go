@@ -47,10 +47,11 @@ func (rt *ClientHandler) topicName(name string, id [16]byte) string {
 // adjustFetch corrects the fetch of a consumer whose position is from before the reset.
 func (rt *ClientHandler) adjustFetch(r *wire.Request, req *kmsg.FetchRequest) {
 	r.OnCompletion(delayFailedFetch)
-	if rt.carryover.absent.has(r.ClientID) {
-		r.OnCompletion(keepPosition)
-	}
 	oldConn := rt.history.conns.isOld(rt.history.conns.entryOf(r.Conn))
+	if rt.carryover.absent.has(r.ClientID) {
+		stale, everywhere := rt.history.removed.stalePositions(r.ClientID, oldConn, len(rt.node.Image().Brokers()))
+		r.OnCompletion(func(a *wire.Completion) { rt.keepPosition(a, stale, everywhere) })
+	}
 	// Decide whether to withhold records when the request arrives. The fetch carries the old position even if the member
 	// rejoins before the response is sent.
 	if withheld := rt.history.removed.withholding(r.ClientID, oldConn, time.Now()); len(withheld) > 0 {
@@ -86,21 +87,26 @@ func (rt *ClientHandler) adjustPositions(req *kmsg.FetchRequest) {
 // withholdRecords removes the records of some partitions from a fetch response. The client fetches them again.
 func (rt *ClientHandler) withholdRecords(a *wire.Completion, withheld []map[string][]int32) {
 	affected := func(t *kmsg.FetchResponseTopic, p *kmsg.FetchResponseTopicPartition) bool {
-		name := rt.topicName(t.Topic, t.TopicID)
-		return len(p.RecordBatches) > 0 &&
-			slices.ContainsFunc(withheld, func(m map[string][]int32) bool { return slices.Contains(m[name], p.Partition) })
+		return len(p.RecordBatches) > 0 && rt.isAssigned(withheld, t, p.Partition)
 	}
 	changeFetch(a, affected, func(p *kmsg.FetchResponseTopicPartition) {
 		p.RecordBatches, p.AbortedTransactions = []byte{}, nil
 	})
 }
 
+// isAssigned reports whether one of the assignments has a partition.
+func (rt *ClientHandler) isAssigned(all []map[string][]int32, t *kmsg.FetchResponseTopic, partition int32) bool {
+	name := rt.topicName(t.Topic, t.TopicID)
+	return slices.ContainsFunc(all, func(m map[string][]int32) bool { return slices.Contains(m[name], partition) })
+}
+
 // keepPosition makes a member retry a fetch whose position is beyond the log end offset. It replaces
 // OFFSET_OUT_OF_RANGE, which would make the member read the partition from the start, with NOT_LEADER_OR_FOLLOWER. The
 // member then retries until it has rejoined, and continues at the group's committed offset.
-func keepPosition(a *wire.Completion) {
-	outOfRange := func(_ *kmsg.FetchResponseTopic, p *kmsg.FetchResponseTopicPartition) bool {
-		return p.ErrorCode == kerr.OffsetOutOfRange.Code
+func (rt *ClientHandler) keepPosition(a *wire.Completion, stale []map[string][]int32, everywhere bool) {
+	outOfRange := func(t *kmsg.FetchResponseTopic, p *kmsg.FetchResponseTopicPartition) bool {
+		isStale := everywhere || rt.isAssigned(stale, t, p.Partition)
+		return isStale && p.ErrorCode == kerr.OffsetOutOfRange.Code
 	}
 	changeFetch(a, outOfRange, func(p *kmsg.FetchResponseTopicPartition) { p.ErrorCode = kerr.NotLeaderForPartition.Code })
 }

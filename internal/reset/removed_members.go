@@ -28,11 +28,18 @@ type removedMembers struct {
 }
 
 type removedMember struct {
-	group, clientID string
-	partitions      map[string][]int32
-	conn            *connection // the connection to its coordinator
-	// streamsID is its member ID if it was in a streams group.
-	streamsID string
+	group, id, clientID string
+	partitions          map[string][]int32
+	conn                *connection // the connection to its coordinator
+	// streams is set if it was in a streams group.
+	streams bool
+	// opaque is set if its group's protocol isn't "consumer", so that it is unknown what it reads, and how.
+	opaque bool
+	// disconnected is set if it had no connection at the time of the reset.
+	disconnected bool
+	// rejoining is set while it is between two assignments: it was in a rebalance or has been notified, and hasn't fetched
+	// its offsets since.
+	rejoining bool
 	// awaited is set if the reset call waits for this member to rejoin.
 	awaited bool
 	// notified is set once the member has learned that it was removed.
@@ -51,11 +58,34 @@ func (rm *removedMembers) add(m removedMember, now time.Time) {
 	rm.all = append(rm.all, &m)
 }
 
-// prune is called at each reset. It keeps only the members that still haven't detected an earlier reset.
+// prune is called at each reset. It keeps only the members that still haven't detected an earlier reset, or are still
+// rejoining after it. They may be in no group, so this reset wouldn't find them.
 func (rm *removedMembers) prune(now time.Time) {
 	rm.mu.Lock()
 	defer rm.mu.Unlock()
-	rm.all = slices.DeleteFunc(rm.all, func(m *removedMember) bool { return m.notified || now.After(m.expires) })
+	rm.all = slices.DeleteFunc(rm.all, func(m *removedMember) bool {
+		stillRejoining := m.rejoining && !m.conn.closed.Load()
+		finished := m.notified && !stillRejoining
+		return finished || now.After(m.expires)
+	})
+}
+
+// stalePositions returns the partitions, by topic, in which a fetching client may have a position from before the
+// reset. Many clients share a default client ID, so a new connection counts only if the member has a reason to open
+// one: it had lost its connections, or the cluster has other brokers.
+func (rm *removedMembers) stalePositions(clientID string, oldConn bool, brokers int) (
+	partitions []map[string][]int32, everywhere bool) {
+	rm.mu.Lock()
+	defer rm.mu.Unlock()
+	for _, m := range rm.all {
+		mayReconnect := m.disconnected || brokers > 1 || m.opaque
+		ownsNewConn := mayReconnect && !m.sharesClientID
+		ownsConn := oldConn || ownsNewConn
+		if m.clientID == clientID && ownsConn {
+			partitions, everywhere = append(partitions, m.partitions), everywhere || m.opaque
+		}
+	}
+	return partitions, everywhere
 }
 
 // withholding returns the partitions, by topic, whose records a client must not get yet. oldConn is set if the client
@@ -77,31 +107,51 @@ func (rm *removedMembers) hasOnlyOldOffsets(group, memberID string, now time.Tim
 	rm.mu.Lock()
 	defer rm.mu.Unlock()
 	return memberID != "" && slices.ContainsFunc(rm.all, func(m *removedMember) bool {
-		return m.group == group && m.streamsID == memberID && now.Before(m.withholdUntil)
+		return m.group == group && m.streams && m.id == memberID && now.Before(m.withholdUntil)
 	})
 }
 
 // contacted records a heartbeat or join request. The response to that request makes a removed member rejoin.
-func (rm *removedMembers) contacted(c *connection, oldConn bool, group, clientID string, now time.Time) {
+func (rm *removedMembers) contacted(c *connection, oldConn bool, from memberKey, clientID string, now time.Time) {
 	rm.mu.Lock()
 	defer rm.mu.Unlock()
+	var namesakes []*removedMember
 	for _, m := range rm.all {
+		if m.clientID == clientID && !now.After(m.expires) {
+			namesakes = append(namesakes, m)
+		}
+	}
+	own := connectionOf(namesakes, c, from)
+	for _, m := range namesakes {
 		switch {
-		case m.clientID != clientID || now.After(m.expires):
-		case m.conn == c && m.group == group:
-			if !m.notified {
-				m.notified, m.withholdUntil, m.expires = true, now.Add(notifiedWithholdTime), now.Add(rejoinTimeout)
-			}
-		case m.notified && m.group == group && m.conn.closed.Load():
-			// Treat the new connection as the removed member's, because some clients, such as kafka-go, open a new connection
-			// for each generation.
-			c.era.Store(m.conn.era.Load())
+		case m.conn == own && m.group == from.group:
+			c.era.Store(min(c.era.Load(), own.era.Load()))
 			m.conn = c
-			return
-		case !oldConn:
+			if !m.notified {
+				m.notified, m.rejoining = true, true
+				m.withholdUntil, m.expires = now.Add(notifiedWithholdTime), now.Add(rejoinTimeout)
+			}
+		case own == nil && !oldConn:
 			m.sharesClientID = true
 		}
 	}
+}
+
+// connectionOf returns the last known connection of the removed member that has sent a request on c, or nil if none of
+// the members has sent it.
+func connectionOf(members []*removedMember, c *connection, from memberKey) (own *connection) {
+	for _, m := range members {
+		// Some clients, such as kafka-go, discard their member ID and open a new connection for each generation.
+		mayReconnect := m.notified || m.rejoining
+		switch {
+		case m.group != from.group:
+		case m.conn == c, m.id == from.id:
+			return m.conn
+		case mayReconnect && m.conn.closed.Load():
+			own = m.conn
+		}
+	}
+	return own
 }
 
 // fetchesOffsets records that a client has requested a group's committed offsets, and has therefore discarded its old
@@ -112,7 +162,7 @@ func (rm *removedMembers) fetchesOffsets(group, clientID string, now time.Time) 
 	defer rm.mu.Unlock()
 	for _, m := range rm.all {
 		if m.notified && m.group == group && m.clientID == clientID && now.Before(m.expires) {
-			m.withholdUntil = now
+			m.withholdUntil, m.rejoining = now, false
 			unawaited = unawaited || !m.awaited
 		}
 	}

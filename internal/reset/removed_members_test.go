@@ -18,16 +18,16 @@ func TestRemovedMembers(t *testing.T) {
 		"not if it is gone":    {func(_ *removedMembers, own *connection) { own.closed.Store(true) }, 0, false, false},
 		"across another reset": {func(rm *removedMembers, _ *connection) { rm.prune(at(1)) }, 2, true, true},
 		"not from a new member with its client ID": {func(rm *removedMembers, _ *connection) {
-			rm.contacted(new(connection), false, "other", "app", at(1))
+			rm.contacted(new(connection), false, memberKey{group: "other"}, "app", at(1))
 		}, 2, true, false},
 		"briefly after its heartbeat": {func(rm *removedMembers, own *connection) {
-			rm.contacted(own, true, "billing", "app", at(1))
+			rm.contacted(own, true, memberKey{group: "billing"}, "app", at(1))
 		}, 1.5, true, true},
 		"not long after its heartbeat": {func(rm *removedMembers, own *connection) {
-			rm.contacted(own, true, "billing", "app", at(1))
+			rm.contacted(own, true, memberKey{group: "billing"}, "app", at(1))
 		}, 2.5, false, false},
 		"not after it has fetched its offsets": {func(rm *removedMembers, own *connection) {
-			rm.contacted(own, true, "billing", "app", at(1))
+			rm.contacted(own, true, memberKey{group: "billing"}, "app", at(1))
 			rm.fetchesOffsets("billing", "app", at(1))
 		}, 1, false, false},
 		"if offsets are fetched before its heartbeat": {func(rm *removedMembers, _ *connection) {

@@ -1,7 +1,9 @@
 package reset
 
 import (
+	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"time"
 
@@ -23,6 +25,8 @@ func (c *Cluster) Reset(ctx context.Context, r control.Replacement) error {
 		}
 		contents = s.contents
 	}
+	// Some clients disconnect when the reset fails their pending JoinGroup, so note the connections first.
+	connsBefore := shared.History.conns.byMember()
 	var ended control.EndedState
 	return c.replace(ctx, NoData, func(all swaps, next *Carryover) (err error) {
 		if next.contents, err = contents(c.brokers(all), next); err != nil {
@@ -47,20 +51,19 @@ func (c *Cluster) Reset(ctx context.Context, r control.Replacement) error {
 				return err
 			}
 		}
-		return c.handOverClients(ctx, r, ended)
+		return c.handOverClients(ctx, r, ended, connsBefore)
 	})
 }
 
 // handOverClients calls r.Finish, which may keep some groups across the reset. It then tracks the members of all other
 // groups as removed.
-func (c *Cluster) handOverClients(ctx context.Context, r control.Replacement, ended control.EndedState) error {
+func (c *Cluster) handOverClients(ctx context.Context, r control.Replacement, ended control.EndedState,
+	connsBefore map[memberKey]*connection) error {
 	h := c.shared().History
 	carryover, conns := h.Latest(), h.conns.byMember()
+	maps.Copy(conns, connsBefore)
 	for i, g := range ended.Groups {
-		ended.Groups[i].LongLived = !slices.ContainsFunc(g.Members, func(m control.Member) bool {
-			conn := conns[memberKey{g.ID, m.ID}]
-			return conn == nil || !h.conns.isOld(conn)
-		})
+		ended.Groups[i].LongLived = h.isLongLived(g.Group, conns)
 	}
 	h.conns.era.Add(1)
 	h.removed.prune(time.Now())
@@ -83,19 +86,31 @@ func (c *Cluster) handOverClients(ctx context.Context, r control.Replacement, en
 			continue
 		}
 		for _, m := range g.Members {
-			removed := removedMember{group: g.ID, clientID: m.ClientID, partitions: m.Partitions,
-				conn: conns[memberKey{g.ID, m.ID}], awaited: r.Awaited.Includes(g.ID)}
-			if g.Type == modern.Streams {
-				removed.streamsID = m.ID
-			}
-			if removed.conn != nil {
-				h.removed.add(removed, time.Now())
-			}
+			conn := conns[memberKey{g.ID, m.ID}]
+			h.removed.add(removedMember{group: g.ID, id: m.ID, clientID: m.ClientID, partitions: m.Partitions,
+				conn: cmp.Or(conn, lostConnection()), disconnected: conn == nil, awaited: r.Awaited.Includes(g.ID),
+				streams: g.Type == modern.Streams, rejoining: conn != nil && isRebalancing(g.Group),
+				opaque: g.Type == "classic" && !isRebalancing(g.Group) && g.Membership == nil}, time.Now())
 		}
 	}
 	topics, err := c.shared().Control.ListTopics(ctx, control.TopicFilter{})
 	carryover.starts.Store(&logStarts{startOffsetsOf(topics), continued})
 	return err
+}
+
+// isLongLived computes control.EndedGroup.LongLived. A rebalancing group keeps only its topics and not its members, so
+// one long-lived member is enough. The rebalance is often caused by a new one.
+func (h *History) isLongLived(g control.Group, conns map[memberKey]*connection) bool {
+	longLived := 0
+	for _, m := range g.Members {
+		if conn := conns[memberKey{g.ID, m.ID}]; conn != nil && h.conns.isOld(conn) {
+			longLived++
+		}
+	}
+	if isRebalancing(g) {
+		return longLived > 0
+	}
+	return longLived == len(g.Members)
 }
 
 // startOffsetsOf computes logStarts.offsets for the given topics.
