@@ -98,10 +98,6 @@ type quorumState struct {
 // if it is empty, this node is the only voter. The joining parameter is true if the node joins an existing cluster.
 func openMetadataLog(fsys vfs.FS, dir string, self uint64, voters []uint64, joining, sync bool, now func() int64,
 	out *slog.Logger) (*MetadataLog, controllerState, error) {
-	cfg := storage.DefaultLogConfig()
-	cfg.SegmentBytes, cfg.SegmentMillis = metadataSegmentBytes, math.MaxInt64
-	cfg.RetentionMillis, cfg.RetentionBytes, cfg.FileDeleteDelayMillis = -1, -1, 0
-	cfg.MaxMessageBytes = maxProposalBytes + metadataReadBytes
 	m := &MetadataLog{fs: fsys, dir: dir, sync: sync, self: self, maybeUnsynced: true, now: now, out: out,
 		joining: joining,
 		builder: batch.NewBuilder()}
@@ -119,9 +115,7 @@ func openMetadataLog(fsys vfs.FS, dir string, self uint64, voters []uint64, join
 		if err := findCorruption(m.fs, dir, int64(m.checkpoint), out); err != nil {
 			return err
 		}
-		m.log, err = storage.OpenLog(m.fs, dir, storage.TopicPartition{Topic: MetadataTopic}, metadataTopicID, cfg,
-			storage.OpenOptions{NowMillis: now(), Logger: out})
-		return err
+		return m.openLog()
 	}
 	m.space = newMetadataSpace(fsys, dir)
 	err := m.space.withReserve(open)
@@ -135,6 +129,34 @@ func openMetadataLog(fsys vfs.FS, dir string, self uint64, voters []uint64, join
 		return nil, controllerState{}, errors.Join(fmt.Errorf("metadata log in %s: %w", dir, err), m.log.Close(now()))
 	}
 	return m, state, nil
+}
+
+// openLog opens and recovers the segments.
+func (m *MetadataLog) openLog() error {
+	cfg := storage.DefaultLogConfig()
+	cfg.SegmentBytes, cfg.SegmentMillis = metadataSegmentBytes, math.MaxInt64
+	cfg.RetentionMillis, cfg.RetentionBytes, cfg.FileDeleteDelayMillis = -1, -1, 0
+	cfg.MaxMessageBytes = maxProposalBytes + metadataReadBytes
+	log, err := storage.OpenLog(m.fs, m.dir, storage.TopicPartition{Topic: MetadataTopic}, metadataTopicID, cfg,
+		storage.OpenOptions{NowMillis: m.now(), Logger: m.out})
+	if err == nil {
+		m.log = log
+	}
+	return err
+}
+
+// reopenIfInterrupted recovers the log, as a restart would, if a full disk has interrupted its truncation.
+func (m *MetadataLog) reopenIfInterrupted() error {
+	if !vfs.NoSpace(m.log.Err()) {
+		return nil
+	}
+	m.log.Discard()
+	m.maybeUnsynced = true
+	if err := m.openLog(); err != nil {
+		return err
+	}
+	m.out.Info("recovered the metadata log after the disk was full; no restart is needed")
+	return nil
 }
 
 // createDir creates the directory if necessary, and makes it inaccessible to other users, because the metadata contains
@@ -277,6 +299,9 @@ func (m *MetadataLog) Write(w *logWrite) error {
 }
 
 func (m *MetadataLog) write(w *logWrite) error {
+	if err := m.reopenIfInterrupted(); err != nil {
+		return err
+	}
 	if err := m.prepareSyncedEnd(w); err != nil {
 		return err
 	}

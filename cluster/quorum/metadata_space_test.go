@@ -57,3 +57,19 @@ func TestMetadataSpace_the_reserve_grows_with_the_partitions(t *testing.T) {
 		wantEqual(t, "the reserve", newMetadataSpace(files, damagedDir).reserved, want)
 	}
 }
+
+func TestMetadataLog_replaces_entries_on_a_full_disk(t *testing.T) {
+	files := vfs.NewMem(vfs.MemOptions{})
+	m, _, err := openQuietly(files, []uint64{1, 2, 3}, false)
+	testkit.Check(t, err)
+	testkit.Check(t, m.Write(&logWrite{entries: append(entriesOf(1, 1, 2), entriesOf(2, 3, 4)...), durable: true}))
+	files.SetFault(vfs.FailWhere(func(op vfs.Op) bool {
+		return op.Kind == vfs.OpWrite && m.space.reserved > metadataReserve/2
+	}, syscall.ENOSPC))
+	testkit.Check(t, m.Write(&logWrite{entries: entriesOf(3, 3)}))
+	files.SetFault(nil)
+	testkit.Check(t, m.Close())
+	_, state, err := openQuietly(files, nil, false)
+	testkit.Check(t, err)
+	wantEqual(t, "entries and last term", []any{len(state.Entries), state.term}, []any{3, uint64(3)})
+}
