@@ -399,7 +399,7 @@ func (s *supervisor) mayStop(img *metadata.Image, info *metadata.BrokerInfo, b *
 	if s.at-b.drainFrom >= drainTimeoutMillis {
 		return true
 	}
-	if !s.drained(img, info.ID, b) {
+	if !s.drained(img, info.ID, b) || slices.Contains(s.voters.awaitingThird, info.ID) {
 		return false
 	}
 	// If the broker is this controller and another voter can take over, it must hand over first. The next controller then

@@ -46,6 +46,9 @@ type voterWatch struct {
 	proposedAt int64
 	// canTransferLeader is set if another voter could become the controller.
 	canTransferLeader bool
+	// awaitingThird holds both voters while a learner is about to become the third, as after a broker was replaced. The
+	// quorum would stop with either of them.
+	awaitingThird []int32
 }
 
 // memberWatch is the observed state of a voter or learner.
@@ -107,6 +110,14 @@ func (w *voterWatch) update(s *supervisor, now int64, img *metadata.Image, q Quo
 		w.evenSince = s.at
 	}
 	w.canTransferLeader = w.successor(s, img, q) >= 0
+	w.awaitingThird = nil
+	mayVoteSoon := func(id int32) bool {
+		m := w.member(s, img, q, id)
+		return m.live && m.serves && m.pin != metadata.VoterRemoved
+	}
+	if len(q.Voters) == 2 && slices.ContainsFunc(q.Learners, mayVoteSoon) {
+		w.awaitingThird = slices.Clone(q.Voters)
+	}
 }
 
 // next returns the voter change to make now, if any, and when to check again (0 for no particular time). Changes are
