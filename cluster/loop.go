@@ -36,7 +36,7 @@ func (n *Node) memberConfig() quorum.MemberConfig {
 		FoldsCase: n.foldsCase(),
 	}
 	if n.cfg.Transport != nil {
-		cfg.Send = n.cfg.Transport.Send
+		cfg.Send, cfg.ReplayDeletion = n.cfg.Transport.Send, n.replayDeletion
 	}
 	return cfg
 }
@@ -95,6 +95,7 @@ func (n *Node) loadImage(img *metadata.Image) error {
 	if n.host.Fsync || !n.singleDir() {
 		n.cfg.Manager.AwaitStartupSyncs()
 	}
+	n.applyMissedDeletions(img)
 	n.createInitialPartitions(img)
 	close(n.caughtUp)
 	return nil

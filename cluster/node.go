@@ -176,6 +176,8 @@ type Node struct {
 	counts      controllerCounts
 	background  sync.WaitGroup
 	dirFailures chan dirFailure
+	// missedDeletions is used by the loop, until the node has caught up.
+	missedDeletions missedDeletions
 	// awaitingDir holds the partitions that are waiting for a missing data directory. Only the goroutine that applies
 	// changes uses this map.
 	awaitingDir map[storage.TopicPartition]bool

@@ -394,6 +394,8 @@ type appliedBatch struct {
 	Delta metadata.Delta
 	// Own is set for the operation that was proposed on this node.
 	Own bool
+	// FromSnapshot is set if Delta is the difference to a snapshot, and not the effect of records.
+	FromSnapshot bool
 }
 
 // hasWork reports whether calling work would return any output.
@@ -474,7 +476,7 @@ func (c *controller) written(w *raftWrite) (out controllerOutput, err error) {
 		if err := c.restore(w.snapshot); err != nil {
 			return out, err
 		}
-		out.applied = append(out.applied, appliedBatch{Image: c.image, Delta: c.image.Since(before)})
+		out.applied = append(out.applied, appliedBatch{Image: c.image, Delta: c.image.Since(before), FromSnapshot: true})
 	}
 	if err := c.storage.Append(w.entries); err != nil {
 		return out, fmt.Errorf("raft: %w", err)

@@ -90,6 +90,8 @@ type MemberConfig struct {
 	NowMillis, WallMillis func() int64
 	// Send sends a Raft message to another node without blocking; nil for a standalone node.
 	Send func(to int32, message []byte)
+	// ReplayDeletion, if set, is called for each committed record that deletes a topic, until the node has caught up.
+	ReplayDeletion func(metadata.TopicID)
 	// LoadImage receives the first image, once the node has caught up. Apply receives each later change, in order.
 	LoadImage func(*metadata.Image) error
 	Apply     func(Committed)
@@ -275,8 +277,11 @@ func (m *Member) markCaughtUp() {
 // Receive passes another node's message to Raft, unless it is malformed.
 func (m *Member) Receive(from int32, b []byte) {
 	message := &raftpb.Message{}
-	if err := proto.Unmarshal(b, message); err != nil || message.GetFrom() != raftID(from) ||
-		message.GetTo() != raftID(m.cfg.NodeID) {
+	err := proto.Unmarshal(b, message)
+	if err == nil && message.GetType() == raftpb.MsgReadIndex && message.GetFrom() != raftID(from) {
+		return // a former controller has forwarded it, and its origin repeats it
+	}
+	if err != nil || message.GetFrom() != raftID(from) || message.GetTo() != raftID(m.cfg.NodeID) {
 		m.cfg.Logger.Warn("dropping a malformed Raft message", "node", from, "error", err)
 		return
 	}
@@ -301,7 +306,7 @@ func (m *Member) Receive(from int32, b []byte) {
 	if m.trackRejections(from, message) {
 		return
 	}
-	err := m.core.step(message)
+	err = m.core.step(message)
 	if errors.Is(err, ErrLogBehind) {
 		m.abstain(message, err)
 		return
@@ -433,6 +438,11 @@ func (m *Member) committed(b appliedBatch) {
 	}
 	if p != nil && m.cfg.Send != nil {
 		logPartitionChanges(m.cfg.Logger, p.op, b.Delta)
+	}
+	if m.replaying && !b.FromSnapshot && m.cfg.ReplayDeletion != nil {
+		for _, t := range b.Delta.DeletedTopics {
+			m.cfg.ReplayDeletion(t.ID)
+		}
 	}
 	if !m.replaying && len(b.Delta.Brokers) > 0 {
 		m.sessions.observe(m.cfg.NowMillis(), b.Image)
