@@ -20,7 +20,7 @@ import (
 // its records. So before its first upload, a leader lists its partition's directory, and proceeds only if its own log
 // has the records of every unlisted object.
 
-// leadership is what this broker knows about a partition in one leader epoch. Manager.mu guards it.
+// leadership is what this broker knows about a partition in one leader epoch. uploader.mu guards it.
 type leadership struct {
 	epoch   int32
 	audited bool
@@ -30,31 +30,31 @@ type leadership struct {
 	skipTo int64
 }
 
-func (m *Manager) leadership(p *replica.Partition, epoch int32) leadership {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if l := m.leaderships[p]; l.epoch == epoch {
+func (up *uploader) leadership(p *replica.Partition, epoch int32) leadership {
+	up.mu.Lock()
+	defer up.mu.Unlock()
+	if l := up.leaderships[p]; l.epoch == epoch {
 		return l
 	}
 	return leadership{epoch: epoch}
 }
 
-func (m *Manager) updateLeadership(p *replica.Partition, epoch int32, update func(*leadership)) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	l := m.leaderships[p]
+func (up *uploader) updateLeadership(p *replica.Partition, epoch int32, update func(*leadership)) {
+	up.mu.Lock()
+	defer up.mu.Unlock()
+	l := up.leaderships[p]
 	if l.epoch != epoch {
 		l = leadership{epoch: epoch}
 	}
 	update(&l)
-	m.leaderships[p] = l
+	up.leaderships[p] = l
 }
 
 // leaderFoundUnexplained reports whether the audit of a partition has failed with ErrUnexplained.
-func (m *Manager) leaderFoundUnexplained() bool {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	for _, c := range m.copiers {
+func (up *uploader) leaderFoundUnexplained() bool {
+	up.mu.Lock()
+	defer up.mu.Unlock()
+	for _, c := range up.copiers {
 		if errors.Is(c.err, ErrUnexplained) {
 			return true
 		}
@@ -63,25 +63,25 @@ func (m *Manager) leaderFoundUnexplained() bool {
 }
 
 // audit returns ErrUnexplained if the partition's directory has unlisted objects with records that the leader lacks.
-func (m *Manager) audit(ctx context.Context, storeID string, p *replica.Partition, v replica.LeaderView) error {
-	if m.leadership(p, v.LeaderEpoch).audited || m.omits(DetectRollbacks) {
+func (up *uploader) audit(ctx context.Context, storeID string, p *replica.Partition, v replica.LeaderView) error {
+	if up.leadership(p, v.LeaderEpoch).audited {
 		return nil
 	}
-	_ = m.checkRollback(ctx) // so that retention doesn't depend on the store later; expire tries again
+	_ = up.ownership.checkRollback(ctx) // so that retention doesn't depend on the store later; expire tries again
 	dir := metadata.RemoteDir(storeID, p.TopicID(), p.Name().Partition)
-	objects, err := list(ctx, m.cfg.Store, dir)
+	objects, err := list(ctx, up.cfg.Store, dir)
 	if err == nil && len(objects) == 0 { // believe an empty listing only from a store that is responding properly
-		if err = m.checkMarker(ctx, storeID); err == nil {
-			objects, err = list(ctx, m.cfg.Store, dir)
+		if err = up.identity.checkMarker(ctx, storeID); err == nil {
+			objects, err = list(ctx, up.cfg.Store, dir)
 		}
 	}
 	if err == nil {
-		err = m.node.CatchUp(ctx)
+		err = up.node.CatchUp(ctx)
 	}
 	if err != nil {
 		return err
 	}
-	img := m.node.Image()
+	img := up.node.Image()
 	var unexplained []metadata.RemoteKey
 	for _, o := range objects {
 		o.Name = path.Join(dir[len(storeID)+1:], o.Name)
@@ -89,7 +89,7 @@ func (m *Manager) audit(ctx context.Context, storeID string, p *replica.Partitio
 		if !ok {
 			continue
 		}
-		switch explained, err := m.explains(ctx, img, v.Log, k); {
+		switch explained, err := up.explains(ctx, img, v.Log, k); {
 		case err != nil:
 			return err
 		case !explained:
@@ -102,7 +102,7 @@ func (m *Manager) audit(ctx context.Context, storeID string, p *replica.Partitio
 	if len(unexplained) > 0 {
 		return unexplainedError(storeID, unexplained)
 	}
-	m.updateLeadership(p, v.LeaderEpoch, func(l *leadership) { l.audited = true })
+	up.updateLeadership(p, v.LeaderEpoch, func(l *leadership) { l.audited = true })
 	return nil
 }
 
@@ -114,7 +114,7 @@ func unchanged(p *replica.Partition, v replica.LeaderView) bool {
 
 // explains reports whether the metadata accounts for an object, or the leader's log has all of its records and
 // their outcomes.
-func (m *Manager) explains(
+func (up *uploader) explains(
 	ctx context.Context, img *metadata.Image, l *storage.Log, k metadata.RemoteKey,
 ) (bool, error) {
 	state := classify(img, k)
@@ -131,7 +131,7 @@ func (m *Manager) explains(
 	if slices.ContainsFunc(l.Producers(), func(p storage.ProducerInfo) bool { return openAt(p, s.End-1) }) {
 		return false, nil // only the object knows how that transaction has ended
 	}
-	r := &recovery{store: m.cfg.Store, storeID: img.RemoteStoreID()}
+	r := &recovery{store: up.cfg.Store, storeID: img.RemoteStoreID()}
 	id := partitionID{topic: k.Topic, partition: k.Partition}
 	same, err := r.sameHistory(ctx, id, s, l, s.End-1)
 	if same && err == nil {

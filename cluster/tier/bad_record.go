@@ -17,7 +17,7 @@ import (
 // maxRecordedBad limits a broker's record. One object is enough to fail its status.
 const maxRecordedBad = 100
 
-func (m *Manager) badRecordKey() metadata.TieringKey { return badRecordKeyOf(m.node.NodeID()) }
+func (ck *checker) badRecordKey() metadata.TieringKey { return badRecordKeyOf(ck.node.NodeID()) }
 
 func badRecordKeyOf(broker int32) metadata.TieringKey {
 	return metadata.TieringKey(fmt.Sprintf("unreadable-%d", broker))
@@ -35,29 +35,29 @@ func recordedBad(img *metadata.Image, brokers []int32, keys []metadata.RemoteKey
 }
 
 // badRecordLoop loads the previous process's record, and then keeps it up to date until ctx is done.
-func (m *Manager) badRecordLoop(ctx context.Context) {
-	for m.node.CatchUp(ctx) != nil {
-		if !wake.Sleep(ctx, min(m.interval, retryInterval)) {
+func (ck *checker) badRecordLoop(ctx context.Context) {
+	for ck.node.CatchUp(ctx) != nil {
+		if !wake.Sleep(ctx, min(ck.interval, retryInterval)) {
 			return
 		}
 	}
-	_, _ = m.findUnreadable(ctx, m.loadBadRecord()) // an object that can't be checked still counts as bad
-	for wake.Sleep(ctx, m.interval) {
-		m.saveBadRecord(ctx)
+	_, _ = ck.findUnreadable(ctx, ck.loadBadRecord()) // an object that can't be checked still counts as bad
+	for wake.Sleep(ctx, ck.interval) {
+		ck.saveBadRecord(ctx)
 	}
 }
 
 // loadBadRecord adds the recorded objects to the bad ones, and returns them.
-func (m *Manager) loadBadRecord() (keys []metadata.RemoteKey) {
-	defer m.bad.loaded.Store(true)
-	img := m.node.Image()
-	recorded := strings.Fields(img.TieringState(m.badRecordKey()))
+func (ck *checker) loadBadRecord() (keys []metadata.RemoteKey) {
+	defer ck.bad.loaded.Store(true)
+	img := ck.node.Image()
+	recorded := strings.Fields(img.TieringState(ck.badRecordKey()))
 	if len(recorded) == 0 {
 		return nil
 	}
 	for k := range listedSegments(img) {
 		if _, found := slices.BinarySearch(recorded, keyOf(img.RemoteStoreID(), k)); found {
-			m.bad.add(k, time.Time{})
+			ck.bad.add(k, time.Time{})
 			keys = append(keys, k)
 		}
 	}
@@ -65,17 +65,17 @@ func (m *Manager) loadBadRecord() (keys []metadata.RemoteKey) {
 }
 
 // saveBadRecord updates the record if it is outdated.
-func (m *Manager) saveBadRecord(ctx context.Context) {
-	if !m.bad.loaded.Load() {
+func (ck *checker) saveBadRecord(ctx context.Context) {
+	if !ck.bad.loaded.Load() {
 		return
 	}
-	img := m.node.Image()
+	img := ck.node.Image()
 	var keys []string
-	for k := range m.knownBad() {
+	for k := range ck.knownBad() {
 		keys = append(keys, keyOf(img.RemoteStoreID(), k))
 	}
 	slices.Sort(keys)
-	if value := strings.Join(keys[:min(len(keys), maxRecordedBad)], " "); value != img.TieringState(m.badRecordKey()) {
-		_ = m.setState(ctx, m.badRecordKey(), value) // badRecordLoop retries
+	if value := strings.Join(keys[:min(len(keys), maxRecordedBad)], " "); value != img.TieringState(ck.badRecordKey()) {
+		_ = ck.setState(ctx, ck.badRecordKey(), value) // badRecordLoop retries
 	}
 }

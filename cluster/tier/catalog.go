@@ -26,12 +26,15 @@ const maxDescriptionDelay = 5 * time.Minute
 var errDescriptionsDelayed = errors.New("the topics' descriptions wait for a slow listing of the object store, so a " +
 	"restore may apply earlier configs")
 
-// catalog is the state with which the sweeper keeps a description of every tiered topic in the store.
+// catalog keeps a description of every tiered topic in the store, while this broker is the sweeper.
 type catalog struct {
-	// dirty is set if the metadata has changed since the descriptions were written.
-	dirty atomic.Bool
-	// wanted signals a change that shouldn't wait for the next task interval.
-	wanted chan struct{}
+	*env
+	queue     *deletionQueue
+	changes   *catalogChanges
+	identity  *storeIdentity
+	ownership *ownership
+
+	failure failure
 
 	// busy is held while descriptions are written or deleted. It guards the fields below.
 	busy lock
@@ -43,9 +46,17 @@ type catalog struct {
 	emptySince map[string]time.Time
 }
 
+// catalogChanges tells the catalog that the stored descriptions may be outdated.
+type catalogChanges struct {
+	// dirty is set if the metadata has changed since the descriptions were written.
+	dirty atomic.Bool
+	// wanted signals a change that shouldn't wait for the next task interval.
+	wanted chan struct{}
+}
+
 // noteChange marks the descriptions as outdated if a metadata change concerns a tiered topic. New segments can wait,
 // because a restore finds them without a description.
-func (c *catalog) noteChange(d metadata.Delta, img *metadata.Image) {
+func (c *catalogChanges) noteChange(d metadata.Delta, img *metadata.Image) {
 	wasTiered := func(t *metadata.TopicInfo) bool {
 		return t != nil && len(t.Partitions) > 0 && t.Partitions[0].Remote != nil
 	}
@@ -68,19 +79,19 @@ func (c *catalog) noteChange(d metadata.Delta, img *metadata.Image) {
 
 // refresh makes the sweeper compare the stored descriptions with the metadata now. That is also needed after a failure
 // of the store, which may have returned without the latest writes.
-func (c *catalog) refresh() {
+func (c *catalogChanges) refresh() {
 	c.dirty.Store(true)
 	wake.Signal(c.wanted)
 }
 
 // undescribed returns the names of the topics that have uploaded segments, but no intact description in the listing. A
 // restore wouldn't find them.
-func (m *Manager) undescribed(
+func (ct *catalog) undescribed(
 	ctx context.Context, img *metadata.Image, listing []objectstore.Object, prefix string,
 ) ([]string, error) {
 	// While deletions are suspended, the stored descriptions are kept on purpose.
-	return findUndescribed(ctx, m.cfg.Store, m.parallelism(), img, descriptionNames(listing, prefix),
-		func(d *description) bool { return !m.suspended() && d.hasEarlierConfigs(img) })
+	return findUndescribed(ctx, ct.cfg.Store, ct.parallelism, img, descriptionNames(listing, prefix),
+		func(d *description) bool { return !ct.ownership.suspended() && d.hasEarlierConfigs(img) })
 }
 
 // Undescribed returns the names of the topics whose description in the store is missing or corrupt. It leaves out the
@@ -134,29 +145,29 @@ func findUndescribed(
 }
 
 // checkDescriptions makes the next call of publish replace the descriptions that weren't found intact.
-func (m *Manager) checkDescriptions(ctx context.Context, s *surveyed) {
+func (ct *catalog) checkDescriptions(ctx context.Context, s *surveyed) {
 	// After an error, the names include the unchecked topics, and publish reports it if the store keeps failing.
-	names, _ := m.undescribed(ctx, s.img, s.objects, topicsDir+"/")
-	if len(names) == 0 || m.catalog.busy.acquire(ctx) != nil {
+	names, _ := ct.undescribed(ctx, s.img, s.objects, topicsDir+"/")
+	if len(names) == 0 || ct.busy.acquire(ctx) != nil {
 		return
 	}
-	defer m.catalog.busy.release()
+	defer ct.busy.release()
 	for _, name := range names {
-		delete(m.catalog.written, s.img.Topic(name).ID)
+		delete(ct.written, s.img.Topic(name).ID)
 	}
-	m.catalog.registered = "" // what has damaged the descriptions may have removed that object too
-	m.catalog.dirty.Store(true)
+	ct.registered = "" // what has damaged the descriptions may have removed that object too
+	ct.changes.dirty.Store(true)
 }
 
 // awaitDescriptions waits for the sweeper to describe the named topics again, and reports the outcome.
-func (m *Manager) awaitDescriptions(ctx context.Context, img *metadata.Image, topics []string, report *Report) error {
+func (ct *catalog) awaitDescriptions(ctx context.Context, img *metadata.Image, topics []string, report *Report) error {
 	var left []string
 	for deadline := time.Now().Add(describeTimeout); ; {
-		listing, err := m.listSmall(ctx, img.RemoteStoreID()+"/"+topicsDir)
+		listing, err := ct.listSmall(ctx, img.RemoteStoreID()+"/"+topicsDir)
 		if err != nil {
 			return err
 		}
-		if left, err = m.undescribed(ctx, img, listing, ""); err != nil {
+		if left, err = ct.undescribed(ctx, img, listing, ""); err != nil {
 			return err
 		}
 		if len(left) == 0 || time.Now().After(deadline) || !wake.Sleep(ctx, publishSpacing) {
@@ -174,121 +185,121 @@ func (m *Manager) awaitDescriptions(ctx context.Context, img *metadata.Image, to
 	return nil
 }
 
-// catalogLoop keeps the descriptions up to date while this broker is the sweeper, until ctx is done.
-func (m *Manager) catalogLoop(ctx context.Context) {
+// publishLoop keeps the descriptions up to date while this broker is the sweeper, until ctx is done.
+func (ct *catalog) publishLoop(ctx context.Context) {
 	var waitingSince time.Time
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-m.catalog.wanted:
-		case <-time.After(m.interval):
+		case <-ct.changes.wanted:
+		case <-time.After(ct.interval):
 		}
 		switch {
-		case !m.sweeper.active.Load() || m.sweeper.surveyed.Load() || !m.catalog.dirty.Load() || !m.Verified():
+		case !ct.queue.active.Load() || ct.queue.surveyed.Load() || !ct.changes.dirty.Load() || !ct.identity.verified():
 			waitingSince = time.Time{}
 		case waitingSince.IsZero():
 			waitingSince = time.Now()
 		case time.Since(waitingSince) >= maxDescriptionDelay:
-			m.counts.catalogFailure.set(errDescriptionsDelayed)
+			ct.failure.set(errDescriptionsDelayed)
 		}
-		if !m.sweeper.active.Load() {
-			m.counts.catalogFailure.clear()
-		} else if m.sweeper.surveyed.Load() && m.catalog.dirty.Load() {
-			_ = m.publish(ctx) // publish logs its own errors
-			wake.Sleep(ctx, min(m.interval, publishSpacing))
+		if !ct.queue.active.Load() {
+			ct.failure.clear()
+		} else if ct.queue.surveyed.Load() && ct.changes.dirty.Load() {
+			_ = ct.publish(ctx) // publish logs its own errors
+			wake.Sleep(ctx, min(ct.interval, publishSpacing))
 		}
 	}
 }
 
 // publish writes the descriptions that are out of date. The store must have been surveyed.
-func (m *Manager) publish(ctx context.Context) error {
-	if err := m.catalog.busy.acquire(ctx); err != nil {
+func (ct *catalog) publish(ctx context.Context) error {
+	if err := ct.busy.acquire(ctx); err != nil {
 		return err
 	}
-	defer m.catalog.busy.release()
-	if !m.catalog.dirty.Swap(false) {
+	defer ct.busy.release()
+	if !ct.changes.dirty.Swap(false) {
 		return nil
 	}
-	err := m.writeDescriptions(ctx)
-	if err != nil || m.suspended() {
-		m.catalog.dirty.Store(true)
+	err := ct.writeDescriptions(ctx)
+	if err != nil || ct.ownership.suspended() {
+		ct.changes.dirty.Store(true)
 	}
 	if err == nil {
-		m.counts.catalogFailure.clear()
-	} else if ctx.Err() == nil && m.counts.catalogFailure.set(err) {
-		m.log.Warn("cannot describe the tiered topics in the object store; retrying", "error", err)
+		ct.failure.clear()
+	} else if ctx.Err() == nil && ct.failure.set(err) {
+		ct.log.Warn("cannot describe the tiered topics in the object store; retrying", "error", err)
 	}
 	return err
 }
 
-func (m *Manager) writeDescriptions(ctx context.Context) error {
-	storeID, err := m.verify(ctx)
+func (ct *catalog) writeDescriptions(ctx context.Context) error {
+	storeID, err := ct.identity.verify(ctx)
 	if err == nil { // writes succeed even if a directory was unmounted
-		err = m.checkMarker(ctx, storeID)
+		err = ct.identity.checkMarker(ctx, storeID)
 	}
 	if err != nil {
 		return err
 	}
 	// The listing comes first, so that img is newer than every description that it replaces.
 	dir := storeID + "/" + topicsDir
-	objects, err := m.listSmall(ctx, dir)
+	objects, err := ct.listSmall(ctx, dir)
 	if err != nil {
 		return err
 	}
-	claimed, err := m.checkClaims(ctx, renewClaim)
+	claimed, err := ct.ownership.checkClaims(ctx, renewClaim)
 	if err != nil && !errors.Is(err, ErrSharedStore) && !errors.Is(err, ErrTakenOver) {
 		return err
 	}
-	c, img, stored := &m.catalog, m.node.Image(), descriptionNames(objects, "")
+	img, stored := ct.node.Image(), descriptionNames(objects, "")
 	// After a rollback, the stored descriptions are the newer ones, and a reattachment needs them.
-	keepStored := m.suspended() || !m.sweeper.surveyed.Load()
-	if c.registered != storeID || len(stored) < len(c.written) { // what has removed descriptions may have removed it too
-		if err := putSmall(ctx, m.cfg.Store, clusterKey(storeID), []byte(clusterText)); err != nil {
+	keepStored := ct.ownership.suspended() || !ct.queue.surveyed.Load()
+	if ct.registered != storeID || len(stored) < len(ct.written) { // what has removed descriptions may have removed it too
+		if err := putSmall(ctx, ct.cfg.Store, clusterKey(storeID), []byte(clusterText)); err != nil {
 			return err
 		}
-		c.registered = storeID
+		ct.registered = storeID
 	}
 	current := map[metadata.TopicID]*description{}
 	var outdated []*description
-	for _, d := range m.describe(img, claimed.token) {
-		last := c.written[d.id]
+	for _, d := range ct.describe(img, claimed.token) {
+		last := ct.written[d.id]
 		switch {
 		case last != nil && slices.Equal(stored[d.id], []string{descriptionName(d.id, last.Index)}) &&
 			reflect.DeepEqual(last.topicState, d.topicState):
 			current[d.id] = last
 		case keepStored && len(stored[d.id]) > 0:
-			c.dirty.Store(true)
+			ct.changes.dirty.Store(true)
 		default:
 			current[d.id], outdated = d, append(outdated, d)
 		}
 	}
-	err = forEach(ctx, m.parallelism(), len(outdated), func(i int) error {
-		return m.replaceDescription(ctx, dir, outdated[i], stored[outdated[i].id])
+	err = forEach(ctx, ct.parallelism, len(outdated), func(i int) error {
+		return ct.replaceDescription(ctx, dir, outdated[i], stored[outdated[i].id])
 	})
 	if err == nil && len(outdated) > 0 {
-		err = m.checkMarker(ctx, storeID)
+		err = ct.identity.checkMarker(ctx, storeID)
 	}
 	if err != nil {
 		for _, d := range outdated {
 			delete(current, d.id)
 		}
 	}
-	c.written = current
+	ct.written = current
 	return err
 }
 
 // ensureDescribed writes a topic's description if the sweeper hasn't yet. A leader calls it before a partition's first
 // upload, because objects without a description can be neither restored nor reattached.
-func (m *Manager) ensureDescribed(ctx context.Context, storeID string, topic metadata.TopicID) error {
+func (ct *catalog) ensureDescribed(ctx context.Context, storeID string, topic metadata.TopicID) error {
 	dir := storeID + "/" + topicsDir
-	objects, err := m.listSmall(ctx, dir)
+	objects, err := ct.listSmall(ctx, dir)
 	if err != nil {
 		return err
 	}
 	var firstIndex uint64
 	if names := descriptionNames(objects, "")[topic]; len(names) > 0 {
-		stored, err := readDescription(ctx, m.cfg.Store, storeID, names)
+		stored, err := readDescription(ctx, ct.cfg.Store, storeID, names)
 		replaced := errors.Is(err, objectstore.ErrNotFound) || errors.Is(err, errBadDescription)
 		if err == nil && stored.Tiered || err != nil && !replaced {
 			return err
@@ -297,7 +308,7 @@ func (m *Manager) ensureDescribed(ctx context.Context, storeID string, topic met
 			firstIndex = stored.Index + 1
 		}
 	}
-	img := m.node.Image()
+	img := ct.node.Image()
 	t := img.TopicByID(topic)
 	if t == nil {
 		return errSuperseded
@@ -306,46 +317,46 @@ func (m *Manager) ensureDescribed(ctx context.Context, storeID string, topic met
 	if claims := img.RemoteStoreClaims(); len(claims) > 0 {
 		claim = claims[len(claims)-1]
 	}
-	d := m.describeOne(img, claim, t.ID)
+	d := ct.describeOne(img, claim, t.ID)
 	d.Index = max(d.Index, firstIndex)
-	return m.replaceDescription(ctx, dir, d, nil)
+	return ct.replaceDescription(ctx, dir, d, nil)
 }
 
 // describeOne returns the description of a topic, which may have been deleted.
-func (m *Manager) describeOne(img *metadata.Image, claim string, id metadata.TopicID) *description {
-	d := &description{ClusterID: img.ClusterID, Index: img.Index, Claim: claim, WrittenMillis: m.cfg.Clock.NowMillis(),
+func (ct *catalog) describeOne(img *metadata.Image, claim string, id metadata.TopicID) *description {
+	d := &description{ClusterID: img.ClusterID, Index: img.Index, Claim: claim, WrittenMillis: ct.cfg.Clock.NowMillis(),
 		id: id}
 	if t := img.TopicByID(id); t != nil {
-		d.topicState = describeTopic(t, img.Layers(m.cfg.Static, m.node.NodeID(), t.Name))
+		d.topicState = describeTopic(t, img.Layers(ct.cfg.Static, ct.node.NodeID(), t.Name))
 	}
 	return d
 }
 
 // describe returns the descriptions of all topics that are or were tiered.
-func (m *Manager) describe(img *metadata.Image, claim string) (all []*description) {
+func (ct *catalog) describe(img *metadata.Image, claim string) (all []*description) {
 	for _, name := range img.TopicNames() {
 		if t := img.Topic(name); len(t.Partitions) > 0 && t.Partitions[0].Remote != nil {
-			all = append(all, m.describeOne(img, claim, t.ID))
+			all = append(all, ct.describeOne(img, claim, t.ID))
 		}
 	}
 	for _, dir := range img.Tombstones() {
 		if id, ok := parseTopicDir(dir); ok && img.TopicByID(id) == nil {
-			all = append(all, m.describeOne(img, claim, id))
+			all = append(all, ct.describeOne(img, claim, id))
 		}
 	}
 	return all
 }
 
-func (m *Manager) replaceDescription(ctx context.Context, dir string, d *description, earlier []string) error {
+func (ct *catalog) replaceDescription(ctx context.Context, dir string, d *description, earlier []string) error {
 	name := descriptionName(d.id, d.Index)
-	if err := putSmall(ctx, m.cfg.Store, dir+"/"+name, d.encode()); err != nil {
+	if err := putSmall(ctx, ct.cfg.Store, dir+"/"+name, d.encode()); err != nil {
 		return err
 	}
 	for _, old := range earlier {
 		if old == name {
 			continue
 		}
-		if err := m.deleteSmall(ctx, dir+"/"+old); err != nil {
+		if err := ct.deleteSmall(ctx, dir+"/"+old); err != nil {
 			return err
 		}
 	}
@@ -355,12 +366,12 @@ func (m *Manager) replaceDescription(ctx context.Context, dir string, d *descrip
 // removeTombstones removes the tombstones and descriptions of directories that have been empty for a whole listing
 // interval. An upload that was in progress at the deletion has arrived by then. After a failure, the next listing tries
 // again.
-func (m *Manager) removeTombstones(ctx context.Context, s *surveyed) {
-	c, tombstones := &m.catalog, s.img.Tombstones()
-	if len(tombstones) == 0 || m.suspended() || c.busy.acquire(ctx) != nil {
+func (ct *catalog) removeTombstones(ctx context.Context, s *surveyed) {
+	tombstones := s.img.Tombstones()
+	if len(tombstones) == 0 || ct.ownership.suspended() || ct.busy.acquire(ctx) != nil {
 		return
 	}
-	defer c.busy.release()
+	defer ct.busy.release()
 	occupied := map[string]bool{}
 	for _, k := range s.garbage {
 		occupied[metadata.TopicDir(k.Topic)], occupied[partitionDir(k)] = true, true
@@ -372,29 +383,29 @@ func (m *Manager) removeTombstones(ctx context.Context, s *surveyed) {
 	stored, emptySince := descriptionNames(s.objects, topicsDir+"/"), map[string]time.Time{}
 	var expired []string
 	for _, dir := range tombstones {
-		since, known := c.emptySince[dir]
+		since, known := ct.emptySince[dir]
 		switch {
 		case occupied[dir]:
 		case !known:
 			emptySince[dir] = time.Now()
-		case time.Since(since) >= m.listingInterval() && m.deleteDescriptions(ctx, s.img, dir, stored) == nil:
+		case time.Since(since) >= ct.listingInterval() && ct.deleteDescriptions(ctx, s.img, dir, stored) == nil:
 			expired = append(expired, dir)
 		default:
 			emptySince[dir] = since
 		}
 	}
-	c.emptySince = emptySince
+	ct.emptySince = emptySince
 	if len(expired) > 0 {
-		_ = m.do(ctx, metadata.ChangeTombstones{Remove: expired})
+		_ = ct.do(ctx, metadata.ChangeTombstones{Remove: expired})
 	}
 }
 
-func (m *Manager) deleteDescriptions(
+func (ct *catalog) deleteDescriptions(
 	ctx context.Context, img *metadata.Image, dir string, stored map[metadata.TopicID][]string,
 ) (err error) {
 	if id, ok := parseTopicDir(dir); ok && img.TopicByID(id) == nil {
 		for _, name := range stored[id] {
-			err = errors.Join(err, m.deleteSmall(ctx, strings.Join([]string{img.RemoteStoreID(), topicsDir, name}, "/")))
+			err = errors.Join(err, ct.deleteSmall(ctx, strings.Join([]string{img.RemoteStoreID(), topicsDir, name}, "/")))
 		}
 	}
 	return err

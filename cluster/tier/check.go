@@ -8,9 +8,7 @@ import (
 	"slices"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
-	"github.com/kbroker/kbroker/cluster/replica"
 	"github.com/kbroker/kbroker/internal/base/text"
-	"github.com/kbroker/kbroker/storage"
 )
 
 // These limit what kbroker tier check downloads, so that it takes seconds for a history of any size.
@@ -59,25 +57,25 @@ func setOf(keys []metadata.RemoteKey) map[metadata.RemoteKey]bool {
 }
 
 // check is the Check action.
-func (m *Manager) check(ctx context.Context, f *findings, report *Report) error {
-	checkErr := m.checkContents(ctx, f, report)
-	m.describeFindings(f, report)
-	m.setMissing(f.img, f.missing) // some may have been put back
-	lacking, err := m.undescribed(ctx, f.img, f.objects, topicsDir+"/")
+func (rs *resolver) check(ctx context.Context, f *findings, report *Report) error {
+	checkErr := rs.checkContents(ctx, f, report)
+	rs.describeFindings(f, report)
+	rs.missing.set(f.img, f.missing) // some may have been put back
+	lacking, err := rs.catalog.undescribed(ctx, f.img, f.objects, topicsDir+"/")
 	if err == nil && len(unaccepted(f.img, f.missing))+len(lacking)+len(f.conflicting) > 0 {
-		err = m.announceResolution(ctx, f)
+		err = rs.announceResolution(ctx, f)
 	}
 	if err == nil && len(lacking) > 0 {
-		err = m.awaitDescriptions(ctx, f.img, lacking, report)
+		err = rs.catalog.awaitDescriptions(ctx, f.img, lacking, report)
 	}
 	return errors.Join(checkErr, err)
 }
 
 // checkContents downloads as many objects as the budget allows, and notes how many it leaves out.
-func (m *Manager) checkContents(ctx context.Context, f *findings, report *Report) error {
+func (rs *resolver) checkContents(ctx context.Context, f *findings, report *Report) error {
 	missing := setOf(f.missing)
-	bad := m.knownBad()
-	local := setOf(m.locallyHeld())
+	bad := rs.checker.knownBad()
+	local := setOf(rs.locallyHeld())
 	chosen := chooseChecks(listedSegments(f.img), func(k metadata.RemoteKey) checkPriority {
 		switch {
 		case missing[k]:
@@ -89,7 +87,7 @@ func (m *Manager) checkContents(ctx context.Context, f *findings, report *Report
 		}
 		return priorityOther
 	})
-	if _, err := m.findUnreadable(ctx, chosen); err != nil {
+	if _, err := rs.checker.findUnreadable(ctx, chosen); err != nil {
 		return err
 	}
 	stored := f.img.NumRemoteSegments() - len(missing)
@@ -102,43 +100,10 @@ func (m *Manager) checkContents(ctx context.Context, f *findings, report *Report
 	return nil
 }
 
-// locallyHeld returns the objects of which this broker has any records on disk.
-func (m *Manager) locallyHeld() (keys []metadata.RemoteKey) {
-	m.eachTiered(func(p *replica.Partition) bool {
-		local := storage.OffsetRange{Start: p.OpenedLog().LogStartOffset(), End: p.OpenedLog().LogEndOffset()}
-		for _, s := range overlapping(p.RemoteLog(), local) {
-			keys = append(keys, remoteKey(p, s))
-		}
-		return true
-	})
-	return keys
-}
-
-// findUnreadable downloads objects, and returns the missing and corrupt ones.
-func (m *Manager) findUnreadable(ctx context.Context, keys []metadata.RemoteKey) ([]metadata.RemoteKey, error) {
-	hosted := m.hostedByID()
-	unreadable := make([]bool, len(keys))
-	err := forEach(ctx, min(m.parallelism(), maxChecks), len(keys), func(i int) error {
-		err := m.checkObject(ctx, hosted[partitionID{topic: keys[i].Topic, partition: keys[i].Partition}], keys[i])
-		unreadable[i] = errors.Is(err, ErrUnreadable)
-		if unreadable[i] || errors.Is(err, errSuperseded) {
-			return nil
-		}
-		return err
-	})
-	var found []metadata.RemoteKey
-	for i, k := range keys {
-		if unreadable[i] {
-			found = append(found, k)
-		}
-	}
-	return found, err
-}
-
 // describeUnreadable returns messages about the corrupt objects, and the missing ones whose loss was accepted.
-func (m *Manager) describeUnreadable(f *findings) (messages []string) {
+func (rs *resolver) describeUnreadable(f *findings) (messages []string) {
 	missing := setOf(f.missing)
-	bad := m.knownBad()
+	bad := rs.checker.knownBad()
 	var corrupt []metadata.RemoteKey
 	for k := range listedSegments(f.img) {
 		if bad[k] && !missing[k] {

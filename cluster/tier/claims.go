@@ -97,12 +97,12 @@ func sortClaims(img *metadata.Image, objects []objectstore.Object) (own, foreign
 }
 
 // claimLoop checks the claims once per task interval while this broker is the sweeper, until ctx is done.
-func (m *Manager) claimLoop(ctx context.Context) {
-	for wake.Sleep(ctx, m.claimInterval()) {
-		if m.sweeper.active.Load() && m.Verified() {
-			_, _ = m.checkClaims(ctx, m.periodicClaimMode()) // checkClaims logs its own errors
+func (ow *ownership) claimLoop(ctx context.Context) {
+	for wake.Sleep(ctx, ow.claimInterval()) {
+		if ow.queue.active.Load() && ow.identity.verified() {
+			_, _ = ow.checkClaims(ctx, ow.periodicClaimMode()) // checkClaims logs its own errors
 		} else {
-			m.counts.claimFailure.clear()
+			ow.claimFailure.clear()
 		}
 	}
 }
@@ -116,14 +116,14 @@ const (
 )
 
 // periodicClaimMode spares a cluster the renewals while it has nothing to lose and no rival.
-func (m *Manager) periodicClaimMode() claimMode {
-	if m.node.Image().NumRemoteSegments() == 0 && !m.claim.contested.Load() {
+func (ow *ownership) periodicClaimMode() claimMode {
+	if ow.node.Image().NumRemoteSegments() == 0 && !ow.claim.contested.Load() {
 		return keepClaim
 	}
 	return renewClaim
 }
 
-func (m *Manager) claimInterval() time.Duration { return min(m.interval, maxClaimInterval) }
+func (ow *ownership) claimInterval() time.Duration { return min(ow.interval, maxClaimInterval) }
 
 // claimStatus is the result of checkClaims.
 type claimStatus struct {
@@ -134,48 +134,48 @@ type claimStatus struct {
 
 // checkClaims claims the store if necessary. It returns ErrSharedStore if another cluster has claimed it too, and
 // ErrTakenOver if another cluster has taken objects over.
-func (m *Manager) checkClaims(ctx context.Context, mode claimMode) (claimStatus, error) {
-	c := &m.claim
+func (ow *ownership) checkClaims(ctx context.Context, mode claimMode) (claimStatus, error) {
+	c := &ow.claim
 	if err := c.busy.acquire(ctx); err != nil {
 		return claimStatus{}, err
 	}
 	defer c.busy.release()
-	err := m.updateClaim(ctx, mode)
+	err := ow.updateClaim(ctx, mode)
 	if err != nil && c.inGrace { // another cluster may be unable to respond for the same reason
-		m.startGrace()
+		ow.startGrace()
 	}
 	c.inGrace = time.Now().Before(c.graceEnd)
 	if err == nil && !c.inGrace {
 		c.rivalInterval = 0
 	}
 	if err == nil {
-		m.counts.claimFailure.clear()
-	} else if m.stopped.Err() == nil && m.counts.claimFailure.set(err) {
-		m.log.Warn("deletions from tiered storage are suspended", "error", err)
+		ow.claimFailure.clear()
+	} else if ow.stopped.Err() == nil && ow.claimFailure.set(err) {
+		ow.log.Warn("deletions from tiered storage are suspended", "error", err)
 	}
 	return claimStatus{token: c.token(), graceOver: !c.inGrace}, err
 }
 
-func (m *Manager) updateClaim(ctx context.Context, mode claimMode) error {
-	storeID, err := m.verify(ctx)
+func (ow *ownership) updateClaim(ctx context.Context, mode claimMode) error {
+	storeID, err := ow.identity.verify(ctx)
 	if err != nil {
 		return err
 	}
-	c := &m.claim
-	found, err := m.listClaims(ctx, storeID)
+	c := &ow.claim
+	found, err := ow.listClaims(ctx, storeID)
 	if err != nil {
 		return err
 	}
-	if err := m.noteRivalInterval(ctx, storeID, found); err != nil {
+	if err := ow.noteRivalInterval(ctx, storeID, found); err != nil {
 		return err
 	}
 	lost := !slices.Contains(found.own, c.token())
 	if lost && c.written { // the store may have lost the descriptions that were written since, too
-		m.catalog.dirty.Store(true)
+		ow.changes.dirty.Store(true)
 	}
 	claiming := !c.written || lost || len(found.foreign) > 0 && !c.responded
 	if claiming || mode == renewClaim {
-		if err := m.writeClaim(ctx, claimsOf(storeID), found.own); err != nil {
+		if err := ow.writeClaim(ctx, claimsOf(storeID), found.own); err != nil {
 			return err
 		}
 		c.responded = len(found.foreign) > 0
@@ -183,8 +183,8 @@ func (m *Manager) updateClaim(ctx context.Context, mode claimMode) error {
 	if claiming {
 		others := len(found.own) + len(found.foreign)
 		// A listing proves that there is no other claim only if it shows this one.
-		if found, err = m.listClaims(ctx, storeID); err != nil || others > 0 || len(found.own) != 1 {
-			m.startGrace()
+		if found, err = ow.listClaims(ctx, storeID); err != nil || others > 0 || len(found.own) != 1 {
+			ow.startGrace()
 		}
 		if err == nil && !slices.Contains(found.own, c.token()) {
 			err = fmt.Errorf("listing %s: %w", claimsOf(storeID), errForgedResponse)
@@ -195,27 +195,27 @@ func (m *Manager) updateClaim(ctx context.Context, mode claimMode) error {
 	}
 	if contested := found.conflict() != nil; c.contested.Swap(contested) != contested {
 		c.responded = c.responded && contested
-		m.startGrace() // if the other cluster is still running, it claims the store again
-		m.sweeper.reset()
+		ow.startGrace() // if the other cluster is still running, it claims the store again
+		ow.queue.reset()
 	}
 	return found.conflict()
 }
 
 // noteRivalInterval reads the claims of other processes. Even a known one may be that of a running original.
-func (m *Manager) noteRivalInterval(ctx context.Context, storeID string, found storedClaims) error {
+func (ow *ownership) noteRivalInterval(ctx context.Context, storeID string, found storedClaims) error {
 	var keys []string
 	for _, name := range slices.Concat(found.own, found.foreign) {
-		if process, _, _ := parseClaim(name); process != m.claim.process {
+		if process, _, _ := parseClaim(name); process != ow.claim.process {
 			keys = append(keys, claimsOf(storeID)+"/"+name)
 		}
 	}
-	interval, err := m.longestInterval(ctx, keys)
-	m.claim.rivalInterval = max(m.claim.rivalInterval, interval)
+	interval, err := ow.longestInterval(ctx, keys)
+	ow.claim.rivalInterval = max(ow.claim.rivalInterval, interval)
 	return err
 }
 
-func (m *Manager) startGrace() {
-	m.claim.graceEnd = time.Now().Add(max(m.claimInterval(), m.claim.rivalInterval) * claimGraceRounds)
+func (ow *ownership) startGrace() {
+	ow.claim.graceEnd = time.Now().Add(max(ow.claimInterval(), ow.claim.rivalInterval) * claimGraceRounds)
 }
 
 func claimsOf(storeID string) string { return storeID + "/" + claimsDir }
@@ -240,43 +240,40 @@ func (s storedClaims) conflict() error {
 	return nil
 }
 
-func (m *Manager) listClaims(ctx context.Context, storeID string) (found storedClaims, err error) {
-	objects, err := m.listSmall(ctx, claimsOf(storeID))
+func (ow *ownership) listClaims(ctx context.Context, storeID string) (found storedClaims, err error) {
+	objects, err := ow.listSmall(ctx, claimsOf(storeID))
 	if err != nil {
 		return found, err
 	}
-	if found.marks, err = m.listMarks(ctx, storeID, takenOver(m.node.Image())); err != nil {
+	if found.marks, err = ow.listMarks(ctx, storeID, takenOver(ow.node.Image())); err != nil {
 		return found, err
 	}
 	found.marks = append(found.marks, foreignMarks(storeID, storeID, objects)...)
 	ctx, cancel := context.WithTimeout(ctx, controllerTimeout)
 	defer cancel()
-	if err := m.node.CatchUp(ctx); err != nil {
+	if err := ow.node.CatchUp(ctx); err != nil {
 		return found, err
 	}
-	found.own, found.foreign = sortClaims(m.node.Image(), objects)
-	if m.omits(DetectRollbacks) {
-		found.foreign = nil
-	}
+	found.own, found.foreign = sortClaims(ow.node.Image(), objects)
 	if found.conflict() == nil {
-		m.claim.current.Store(true)
+		ow.claim.current.Store(true)
 	}
 	return found, nil
 }
 
 // checkRollback returns an error until this process has seen that its metadata knows all claims. A rollback needs a
 // restart, so once is enough. Unlike checkClaims, it writes nothing, so any broker can call it.
-func (m *Manager) checkRollback(ctx context.Context) error {
-	if m.claim.current.Load() {
+func (ow *ownership) checkRollback(ctx context.Context) error {
+	if ow.claim.current.Load() {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, controllerTimeout)
 	defer cancel()
-	storeID, err := m.verify(ctx)
+	storeID, err := ow.identity.verify(ctx)
 	if err != nil {
 		return err
 	}
-	found, err := m.listClaims(ctx, storeID)
+	found, err := ow.listClaims(ctx, storeID)
 	if err != nil {
 		return err
 	}
@@ -284,25 +281,25 @@ func (m *Manager) checkRollback(ctx context.Context) error {
 }
 
 // writeClaim replaces this cluster's earlier tokens with a new one.
-func (m *Manager) writeClaim(ctx context.Context, dir string, earlier []string) error {
-	c := &m.claim
+func (ow *ownership) writeClaim(ctx context.Context, dir string, earlier []string) error {
+	c := &ow.claim
 	if c.process == "" {
-		c.process = m.newToken()
+		c.process = ow.newToken()
 	}
 	// Even a token that was never written isn't used again. A copy that was taken since its commit would accept it.
 	c.number++
 	c.written = false
-	if err := m.do(ctx, metadata.ClaimRemoteStore{Token: c.token(), Keep: earlier}); err != nil {
+	if err := ow.do(ctx, metadata.ClaimRemoteStore{Token: c.token(), Keep: earlier}); err != nil {
 		return err
 	}
-	content := encodeClaim(c.token(), max(m.claimInterval(), c.rivalInterval))
-	if err := putSmall(ctx, m.cfg.Store, dir+"/"+c.token(), content); err != nil {
+	content := encodeClaim(c.token(), max(ow.claimInterval(), c.rivalInterval))
+	if err := putSmall(ctx, ow.cfg.Store, dir+"/"+c.token(), content); err != nil {
 		return err
 	}
 	c.written = true
 	for _, token := range earlier {
 		if token != c.token() {
-			_ = m.deleteSmall(ctx, dir+"/"+token) // if this fails, the next claim retries it
+			_ = ow.deleteSmall(ctx, dir+"/"+token) // if this fails, the next claim retries it
 		}
 	}
 	return nil

@@ -92,25 +92,25 @@ func (c *confirmation) latest(img *metadata.Image) (keys []metadata.RemoteKey) {
 	return keys
 }
 
-// confirmStore checks that this broker's store is still the cluster's, and returns the location token that it has.
+// confirm checks that this broker's store is still the cluster's, and returns the location token that it has.
 // Uploads succeed even if a directory was unmounted, or a bucket was emptied or rolled back.
-func (m *Manager) confirmStore(ctx context.Context) (token string, err error) {
+func (si *storeIdentity) confirm(ctx context.Context) (token string, err error) {
 	for range locationAttempts {
-		storeID, err := m.verify(ctx)
+		storeID, err := si.verify(ctx)
 		if err != nil {
-			m.counts.confirmFailure.clear() // verify has recorded its own error
+			si.confirmFailure.clear() // verify has recorded its own error
 			return "", err
 		}
-		verified := m.location.verified.Load()
+		verified := si.location.verified.Load()
 		if verified == nil {
 			continue
 		}
-		same, err := m.isSameStore(ctx, storeID, verified)
-		if err == nil && m.counts.confirmFailure.clear() {
-			m.catalog.refresh()
+		same, err := si.isSameStore(ctx, storeID, verified)
+		if err == nil && si.confirmFailure.clear() {
+			si.changes.refresh()
 		}
-		if err != nil && m.stopped.Err() == nil && m.counts.confirmFailure.set(err) {
-			m.log.Warn("cannot check tiered storage; keeping local segments and retrying", "error", err)
+		if err != nil && si.stopped.Err() == nil && si.confirmFailure.set(err) {
+			si.log.Warn("cannot check tiered storage; keeping local segments and retrying", "error", err)
 		}
 		if same || err != nil {
 			return *verified, err
@@ -121,38 +121,38 @@ func (m *Manager) confirmStore(ctx context.Context) (token string, err error) {
 
 // isSameStore reports whether the store still has the marker, the verified token and the latest objects. If it returns
 // false without an error, the store must be verified again.
-func (m *Manager) isSameStore(ctx context.Context, storeID string, verified *string) (bool, error) {
-	if err := m.checkMarker(ctx, storeID); err != nil {
+func (si *storeIdentity) isSameStore(ctx context.Context, storeID string, verified *string) (bool, error) {
+	if err := si.checkMarker(ctx, storeID); err != nil {
 		return false, err
 	}
-	found, err := m.hasToken(ctx, storeID, *verified)
+	found, err := si.hasToken(ctx, storeID, *verified)
 	if err != nil {
 		return false, err
 	}
 	if !found {
-		m.location.verified.CompareAndSwap(verified, nil)
+		si.location.verified.CompareAndSwap(verified, nil)
 		return false, nil
 	}
-	if found, err = m.hasLatestObjects(ctx); found || err != nil {
+	if found, err = si.hasLatestObjects(ctx); found || err != nil {
 		return found, err
 	}
-	if err := m.marker.busy.acquire(ctx); err != nil {
+	if err := si.marker.busy.acquire(ctx); err != nil {
 		return false, err
 	}
-	defer m.marker.busy.release()
-	m.location.verified.Store(nil)
-	m.location.previous = nil
-	m.confirmation.reset() // the complete check covers these objects, and its new token then stands for them
+	defer si.marker.busy.release()
+	si.location.verified.Store(nil)
+	si.location.previous = nil
+	si.confirmation.reset() // the complete check covers these objects, and its new token then stands for them
 	return false, nil
 }
 
-func (m *Manager) hasLatestObjects(ctx context.Context) (bool, error) {
-	img := m.node.Image()
-	keys := m.confirmation.latest(img)
+func (si *storeIdentity) hasLatestObjects(ctx context.Context) (bool, error) {
+	img := si.node.Image()
+	keys := si.confirmation.latest(img)
 	var missing atomic.Bool
-	err := forEach(ctx, m.parallelism(), len(keys), func(i int) error {
-		found, err := m.hasSegment(ctx, img, keys[i])
-		if err == nil && !found && isListed(m.node.Image(), keys[i]) { // otherwise it has just expired
+	err := forEach(ctx, si.parallelism, len(keys), func(i int) error {
+		found, err := si.hasSegment(ctx, img, keys[i])
+		if err == nil && !found && isListed(si.node.Image(), keys[i]) { // otherwise it has just expired
 			missing.Store(true)
 		}
 		return err
@@ -164,18 +164,18 @@ func (m *Manager) hasLatestObjects(ctx context.Context) (bool, error) {
 }
 
 // confirmUnlessRecent confirms the store, unless that was done a moment ago.
-func (m *Manager) confirmUnlessRecent(ctx context.Context) error {
-	if at := m.confirmation.at.Load(); at != nil && time.Since(*at) < confirmationTime {
+func (si *storeIdentity) confirmUnlessRecent(ctx context.Context) error {
+	if at := si.confirmation.at.Load(); at != nil && time.Since(*at) < confirmationTime {
 		return nil
 	}
-	_, err := m.confirmForDeletion(ctx)
+	_, err := si.confirmForDeletion(ctx)
 	return err
 }
 
-// confirmForDeletion is confirmStore for a caller that is about to delete local segments.
-func (m *Manager) confirmForDeletion(ctx context.Context) (token string, err error) {
-	if token, err = m.confirmStore(ctx); err == nil {
-		m.confirmation.at.Store(new(time.Now()))
+// confirmForDeletion is confirm for a caller that is about to delete local segments.
+func (si *storeIdentity) confirmForDeletion(ctx context.Context) (token string, err error) {
+	if token, err = si.confirm(ctx); err == nil {
+		si.confirmation.at.Store(new(time.Now()))
 	}
 	return token, err
 }

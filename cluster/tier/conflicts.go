@@ -92,8 +92,8 @@ func (r *recovery) conflicts(
 }
 
 // spareConflicting moves the objects that have other records than their remote log from s.garbage to s.conflicting.
-func (m *Manager) spareConflicting(ctx context.Context, s *surveyed) error {
-	r := &recovery{store: m.cfg.Store, storeID: s.img.RemoteStoreID()}
+func (si *storeIdentity) spareConflicting(ctx context.Context, s *surveyed) error {
+	r := &recovery{store: si.cfg.Store, storeID: s.img.RemoteStoreID()}
 	var unneeded []metadata.RemoteKey
 	for _, k := range s.garbage {
 		p := partitionOf(s.img, k)

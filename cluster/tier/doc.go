@@ -19,7 +19,7 @@
 //   - An object's name is never used for other records, so no conditional write is needed.
 //   - A replica deletes a local segment only if the remote log has all its records or the log start offset has passed
 //     it. The broker must also have verified that it uses the cluster's object store (marker.go, location.go), and
-//     have just downloaded and checked that segment's objects (integrity.go, release.go), even if its disk is full. The
+//     have just downloaded and checked that segment's objects (checker.go, release.go), even if its disk is full. The
 //     same check precedes a reassignment that removes the last local copy (reassignment.go), and the reset of a replica
 //     that has fallen behind (remote_end.go).
 //   - An object is deleted only if the metadata records that decision, or another upload was committed in its place by

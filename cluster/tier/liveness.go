@@ -37,11 +37,11 @@ func intervalOfClaim(content []byte) time.Duration {
 }
 
 // longestInterval returns the longest interval in the claims with the given keys.
-func (m *Manager) longestInterval(ctx context.Context, keys []string) (longest time.Duration, _ error) {
+func (ow *ownership) longestInterval(ctx context.Context, keys []string) (longest time.Duration, _ error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	for _, key := range keys {
-		switch content, err := m.cfg.Store.Get(ctx, key, maxMarkerBytes); {
+		switch content, err := ow.cfg.Store.Get(ctx, key, maxMarkerBytes); {
 		case errors.Is(err, objectstore.ErrNotFound): // it was renewed, and the next listing shows that
 		case err != nil && !errors.Is(err, objectstore.ErrTooLarge):
 			return 0, fmt.Errorf("reading %s: %w", key, err)
@@ -54,18 +54,18 @@ func (m *Manager) longestInterval(ctx context.Context, keys []string) (longest t
 
 // requireStopped watches the unknown claims in the directories for as long as their writers may take to renew them. It
 // returns errRivalRunning as soon as one does.
-func (m *Manager) requireStopped(ctx context.Context, dirs ...string) error {
-	first, err := m.unknownClaims(ctx, dirs)
+func (ow *ownership) requireStopped(ctx context.Context, dirs ...string) error {
+	first, err := ow.unknownClaims(ctx, dirs)
 	if err != nil || len(first) == 0 {
 		return err
 	}
-	interval, err := m.longestInterval(ctx, first)
+	interval, err := ow.longestInterval(ctx, first)
 	if err != nil {
 		return err
 	}
 	for deadline := time.Now().Add(interval * claimGraceRounds); wake.Sleep(ctx, watchSpacing); {
 		over := !time.Now().Before(deadline)
-		latest, err := m.unknownClaims(ctx, dirs)
+		latest, err := ow.unknownClaims(ctx, dirs)
 		if err != nil {
 			return err
 		}
@@ -82,16 +82,16 @@ func (m *Manager) requireStopped(ctx context.Context, dirs ...string) error {
 }
 
 // unknownClaims returns the keys of the claims in the directories that the metadata doesn't know.
-func (m *Manager) unknownClaims(ctx context.Context, dirs []string) (keys []string, _ error) {
+func (ow *ownership) unknownClaims(ctx context.Context, dirs []string) (keys []string, _ error) {
 	for _, dir := range dirs {
-		objects, err := m.listSmall(ctx, claimsOf(dir))
+		objects, err := ow.listSmall(ctx, claimsOf(dir))
 		if err == nil {
-			err = m.node.CatchUp(ctx)
+			err = ow.node.CatchUp(ctx)
 		}
 		if err != nil {
 			return nil, err
 		}
-		_, foreign := sortClaims(m.node.Image(), objects)
+		_, foreign := sortClaims(ow.node.Image(), objects)
 		for _, name := range foreign {
 			keys = append(keys, claimsOf(dir)+"/"+name)
 		}

@@ -13,8 +13,8 @@ import (
 )
 
 // verifyLocal adds what is wrong with some offsets of a log to its damage.
-func (m *Manager) verifyLocal(l *storage.Log, offsets storage.OffsetRange) error {
-	return l.Verify(storage.VerifyRequest{NowMillis: m.cfg.Clock.NowMillis(), VerifiedBeforeMillis: math.MaxInt64,
+func (e *env) verifyLocal(l *storage.Log, offsets storage.OffsetRange) error {
+	return l.Verify(storage.VerifyRequest{NowMillis: e.cfg.Clock.NowMillis(), VerifiedBeforeMillis: math.MaxInt64,
 		Within: offsets})
 }
 
@@ -22,21 +22,21 @@ func (m *Manager) verifyLocal(l *storage.Log, offsets storage.OffsetRange) error
 // uploaded. The batches' checksums aren't enough, because they cover neither offsets nor epochs.
 func (u *upload) checkSegment(ctx context.Context) error {
 	l := u.leader.Log
-	if err := u.m.checkDamage(l, u.base, u.segment.End); err != nil {
+	if err := checkDamage(l, u.base, u.segment.End); err != nil {
 		return err
 	}
 	offsets := storage.OffsetRange{Start: u.base, End: u.segment.End}
-	err := u.m.verifyLocal(l, offsets)
-	if err == nil && u.m.cfg.Dispute != nil {
-		err = u.m.cfg.Dispute(ctx, u.p, offsets)
+	err := u.up.verifyLocal(l, offsets)
+	if err == nil && u.up.cfg.Dispute != nil {
+		err = u.up.cfg.Dispute(ctx, u.p, offsets)
 	}
-	return cmp.Or(err, u.m.checkDamage(l, u.base, u.segment.End))
+	return cmp.Or(err, checkDamage(l, u.base, u.segment.End))
 }
 
 // compareWithLocal checks an object's batches against this replica's. The object may come from a bad replica, or have
 // no label that binds it to its name. A difference doesn't count as corruption, because the local copy may be the wrong
 // one and must not replace the object. p is nil if this broker has no replica.
-func (m *Manager) compareWithLocal(p *replica.Partition, k metadata.RemoteKey, batches []byte) error {
+func (ck *checker) compareWithLocal(p *replica.Partition, k metadata.RemoteKey, batches []byte) error {
 	if p == nil || !isOpenTiered(p) {
 		return nil
 	}
@@ -47,7 +47,7 @@ func (m *Manager) compareWithLocal(p *replica.Partition, k metadata.RemoteKey, b
 			return nil //nolint:nilerr // a local copy that can't be read is no evidence against the object
 		}
 		if batches, err = matchBatches(batches, local.Batches); err != nil {
-			_ = m.verifyLocal(p.OpenedLog(), local.Covers) // the next attempt skips local damage
+			_ = ck.verifyLocal(p.OpenedLog(), local.Covers) // the next attempt skips local damage
 			return err
 		}
 		wanted.Start = local.Covers.End

@@ -50,62 +50,62 @@ func (l *location) is(token string) bool {
 func locationKey(storeID, token string) string { return storeID + "/" + locationsDir + "/" + token }
 
 // checkLocation is the part of verify that concerns the location token. The caller holds marker.busy.
-func (m *Manager) checkLocation(ctx context.Context, storeID string) error {
+func (si *storeIdentity) checkLocation(ctx context.Context, storeID string) error {
 	for range locationAttempts {
-		if err := m.node.CatchUp(ctx); err != nil {
+		if err := si.node.CatchUp(ctx); err != nil {
 			return err
 		}
-		token, err := m.findOrReplaceToken(ctx, storeID, m.node.Image())
+		token, err := si.findOrReplaceToken(ctx, storeID, si.node.Image())
 		if errors.Is(err, errLocationChanged) {
 			continue
 		}
 		if err == nil {
-			m.location.verified.Store(&token)
-			m.location.previous = &token
+			si.location.verified.Store(&token)
+			si.location.previous = &token
 		}
 		return err
 	}
 	return errLocationChanged
 }
 
-func (m *Manager) findOrReplaceToken(ctx context.Context, storeID string, img *metadata.Image) (string, error) {
+func (si *storeIdentity) findOrReplaceToken(ctx context.Context, storeID string, img *metadata.Image) (string, error) {
 	token := img.TieringState(metadata.TieringLocation)
-	if m.location.previous == nil {
-		return m.replaceToken(ctx, storeID, img)
+	if si.location.previous == nil {
+		return si.replaceToken(ctx, storeID, img)
 	}
-	if found, err := m.hasToken(ctx, storeID, token); found || err != nil {
+	if found, err := si.hasToken(ctx, storeID, token); found || err != nil {
 		return token, err
 	}
-	if err := m.node.CatchUp(ctx); err != nil {
+	if err := si.node.CatchUp(ctx); err != nil {
 		return "", err
 	}
-	if m.node.Image().TieringState(metadata.TieringLocation) != token {
+	if si.node.Image().TieringState(metadata.TieringLocation) != token {
 		return "", errLocationChanged
 	}
 	// A broker that replaces a token deletes the old one, but only in its own store.
-	switch stale, err := m.hasToken(ctx, storeID, *m.location.previous); {
+	switch stale, err := si.hasToken(ctx, storeID, *si.location.previous); {
 	case err != nil:
 		return "", err
 	case stale:
 		return "", fmt.Errorf("%w: another broker has started with a copy of it, and the cluster now uses that copy. "+
 			"Restart this broker with the same --tiered-storage location", ErrWrongStore)
 	}
-	return m.replaceToken(ctx, storeID, img) // a copy of this cluster has deleted the token
+	return si.replaceToken(ctx, storeID, img) // a copy of this cluster has deleted the token
 }
 
 // hasToken reports whether the store has a location token. Every store has the empty token of a cluster that has none.
-func (m *Manager) hasToken(ctx context.Context, storeID, token string) (bool, error) {
+func (si *storeIdentity) hasToken(ctx context.Context, storeID, token string) (bool, error) {
 	if token == "" {
 		return true, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	key := locationKey(storeID, token)
-	content, err := m.cfg.Store.Get(ctx, key, maxMarkerBytes)
+	content, err := si.cfg.Store.Get(ctx, key, maxMarkerBytes)
 	if errors.Is(err, objectstore.ErrNotFound) {
 		return false, nil
 	}
-	if err == nil && string(content) != token+"\n" && !m.omits(ConfirmWrites) {
+	if err == nil && string(content) != token+"\n" {
 		err = errForgedResponse
 	}
 	if err != nil {
@@ -115,62 +115,62 @@ func (m *Manager) hasToken(ctx context.Context, storeID, token string) (bool, er
 }
 
 // replaceToken makes this broker's store the one that the cluster uses, if it has all the objects that img lists.
-func (m *Manager) replaceToken(ctx context.Context, storeID string, img *metadata.Image) (string, error) {
-	old, token := img.TieringState(metadata.TieringLocation), m.newToken()
-	if err := m.checkComplete(ctx, img); err != nil {
+func (si *storeIdentity) replaceToken(ctx context.Context, storeID string, img *metadata.Image) (string, error) {
+	old, token := img.TieringState(metadata.TieringLocation), si.newToken()
+	if err := si.checkComplete(ctx, img); err != nil {
 		return "", err
 	}
-	if err := putSmall(ctx, m.cfg.Store, locationKey(storeID, token), []byte(token+"\n")); err != nil {
+	if err := putSmall(ctx, si.cfg.Store, locationKey(storeID, token), []byte(token+"\n")); err != nil {
 		return "", err
 	}
-	err := m.do(ctx, metadata.SetTieringState{Key: metadata.TieringLocation, Old: old, New: token})
+	err := si.do(ctx, metadata.SetTieringState{Key: metadata.TieringLocation, Old: old, New: token})
 	if errors.Is(err, kerr.UnsupportedVersion) { // the controller restarts during the upgrade, and a token is set then
-		return old, m.deleteSmall(ctx, locationKey(storeID, token))
+		return old, si.deleteSmall(ctx, locationKey(storeID, token))
 	}
 	if err != nil {
 		return "", err
 	}
-	after := m.node.Image()
+	after := si.node.Image()
 	if after.TieringState(metadata.TieringLocation) != token {
-		_ = m.deleteSmall(ctx, locationKey(storeID, token)) // a token that is left over is harmless
+		_ = si.deleteSmall(ctx, locationKey(storeID, token)) // a token that is left over is harmless
 		return "", errLocationChanged
 	}
 	// Until the token was replaced, brokers with another store could still add objects.
-	if err := m.checkAdded(ctx, img, after); err != nil {
+	if err := si.checkAdded(ctx, img, after); err != nil {
 		return "", err
 	}
 	if old != "" {
-		_ = m.deleteSmall(ctx, locationKey(storeID, old))
+		_ = si.deleteSmall(ctx, locationKey(storeID, old))
 	}
 	return token, nil
 }
 
 // checkComplete returns ErrIncompleteStore if the store lacks an object that img lists.
-func (m *Manager) checkComplete(ctx context.Context, img *metadata.Image) error {
-	l, resolved := &m.location, img.TieringState(metadata.TieringResolved)
+func (si *storeIdentity) checkComplete(ctx context.Context, img *metadata.Image) error {
+	l, resolved := &si.location, img.TieringState(metadata.TieringResolved)
 	if img.NumRemoteSegments() == 0 {
-		m.setMissing(img, nil)
+		si.missing.set(img, nil)
 		return nil
 	}
 	if l.incomplete != nil && l.resolved == resolved && time.Now().Before(l.retryAt) {
 		return l.incomplete
 	}
-	s, err := m.survey(ctx, img)
+	s, err := si.survey(ctx, img)
 	if err != nil {
 		return err
 	}
-	m.setMissing(s.img, s.missing)
-	l.incomplete, l.retryAt, l.resolved = incompleteError(s.img, s.missing), time.Now().Add(m.interval), resolved
+	si.missing.set(s.img, s.missing)
+	l.incomplete, l.retryAt, l.resolved = incompleteError(s.img, s.missing), time.Now().Add(si.interval), resolved
 	return l.incomplete
 }
 
 // checkAdded returns ErrIncompleteStore if the store lacks an object that was listed between two images.
-func (m *Manager) checkAdded(ctx context.Context, before, after *metadata.Image) error {
+func (si *storeIdentity) checkAdded(ctx context.Context, before, after *metadata.Image) error {
 	for k := range listedSegments(after) {
 		if isListed(before, k) {
 			continue
 		}
-		found, err := m.hasSegment(ctx, after, k)
+		found, err := si.hasSegment(ctx, after, k)
 		if err == nil && !found {
 			err = incompleteError(after, []metadata.RemoteKey{k})
 		}
@@ -182,11 +182,11 @@ func (m *Manager) checkAdded(ctx context.Context, before, after *metadata.Image)
 }
 
 // hasSegment reports whether the store has the last byte of a segment's object.
-func (m *Manager) hasSegment(ctx context.Context, img *metadata.Image, k metadata.RemoteKey) (bool, error) {
+func (si *storeIdentity) hasSegment(ctx context.Context, img *metadata.Image, k metadata.RemoteKey) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	key := keyOf(img.RemoteStoreID(), k)
-	switch err := m.cfg.Store.ReadAt(ctx, key, make([]byte, 1), k.Segment.ObjectBytes-1); {
+	switch err := si.cfg.Store.ReadAt(ctx, key, make([]byte, 1), k.Segment.ObjectBytes-1); {
 	case isMissingOrCorrupt(err):
 		return false, nil
 	case err != nil:

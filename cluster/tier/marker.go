@@ -49,7 +49,7 @@ type marker struct {
 	// askedAt is when the first request was sent. It is nil before that, and once the request has completed.
 	askedAt atomic.Pointer[time.Time]
 
-	// busy is held during a check. It guards the fields below, and Manager.location.
+	// busy is held during a check. It guards the fields below, and storeIdentity.location.
 	busy lock
 	// proposed is the store ID for which this process has written a marker. settled is set once the controller has decided
 	// whether to use that ID. A process proposes only one ID. Otherwise, brokers with different stores would keep
@@ -71,114 +71,44 @@ func (k *marker) unanswered() error {
 	return nil
 }
 
-func usesStore(img *metadata.Image) bool {
-	return img.NumTieredPartitions() > 0 || img.RemoteStoreID() != ""
-}
-
-// Verified implements replica.Tier.
-func (m *Manager) Verified() bool { return m.verifiedIn(m.node.Image()) }
-
-func (m *Manager) verifiedIn(img *metadata.Image) bool {
-	return m.marker.is(img.RemoteStoreID()) && m.location.is(img.TieringState(metadata.TieringLocation))
-}
-
-// verifyLoop checks the store at startup, once per task interval and whenever that is needed, until ctx is done.
-func (m *Manager) verifyLoop(ctx context.Context) {
-	m.marker.askedAt.Store(new(time.Now()))
-	for {
-		var next <-chan time.Time
-		if usesStore(m.node.Image()) {
-			wait := m.interval
-			if _, err := m.confirmStore(ctx); err != nil {
-				wait = min(wait, retryInterval)
-			}
-			next = time.After(wait)
-		} else if m.recordCheck(ctx, m.probe(ctx)) != nil {
-			next = time.After(m.interval)
-		}
-		m.marker.askedAt.Store(nil)
-		select {
-		case <-ctx.Done():
-			return
-		case <-m.marker.wanted:
-		case <-next:
-		}
-	}
-}
-
 // probe writes, reads, lists and deletes an object, so that a wrong bucket, endpoint or secret is reported before the
 // first topic is tiered.
-func (m *Manager) probe(ctx context.Context) error {
-	token := m.newToken()
+func (si *storeIdentity) probe(ctx context.Context) error {
+	token := si.newToken()
 	key := probesDir + "/" + token
-	if err := putSmall(ctx, m.cfg.Store, key, []byte(token+"\n")); err != nil {
+	if err := putSmall(ctx, si.cfg.Store, key, []byte(token+"\n")); err != nil {
 		return err
 	}
-	listed, err := m.listSmall(ctx, probesDir)
+	listed, err := si.listSmall(ctx, probesDir)
 	if err == nil && !hasObject(listed, token) {
 		err = fmt.Errorf("listing %s: %w", probesDir, errForgedResponse)
 	}
-	return errors.Join(err, m.deleteSmall(ctx, key))
+	return errors.Join(err, si.deleteSmall(ctx, key))
 }
 
 func hasObject(listed []objectstore.Object, name string) bool {
 	return slices.ContainsFunc(listed, func(o objectstore.Object) bool { return o.Name == name })
 }
 
-// verify checks that this broker's store is the one that the cluster uses, and returns the cluster's store ID. It
-// creates the ID and the marker if the cluster has none yet.
-func (m *Manager) verify(ctx context.Context) (storeID string, err error) {
-	if err := m.marker.busy.acquire(ctx); err != nil {
-		return "", err
-	}
-	defer m.marker.busy.release()
-	if img := m.node.Image(); m.verifiedIn(img) {
-		return img.RemoteStoreID(), nil
-	}
-	if storeID, err = m.findMarker(ctx); err == nil {
-		m.marker.askedAt.Store(nil)
-		err = m.checkLocation(ctx, storeID)
-	}
-	if err := m.recordCheck(ctx, err); err != nil {
-		return "", err
-	}
-	if !m.sweeper.surveyed.Load() {
-		wake.Signal(m.sweeper.wanted)
-	}
-	return storeID, nil
-}
-
-// recordCheck stores the result of a check for Status, and returns it.
-func (m *Manager) recordCheck(ctx context.Context, err error) error {
-	if err == nil && m.counts.markerFailure.clear() {
-		m.log.Info("tiered storage is available")
-		m.catalog.refresh()
-	}
-	if err != nil && ctx.Err() == nil && m.counts.markerFailure.set(err) {
-		m.log.Error("cannot use tiered storage; nothing is copied, and local segments are kept", "error", err)
-	}
-	return err
-}
-
 // findMarker is the part of verify that concerns the marker. The caller holds marker.busy.
-func (m *Manager) findMarker(ctx context.Context) (storeID string, err error) {
-	img := m.node.Image()
+func (si *storeIdentity) findMarker(ctx context.Context) (storeID string, err error) {
+	img := si.node.Image()
 	storeID = img.RemoteStoreID()
-	if m.marker.is(storeID) {
+	if si.marker.is(storeID) {
 		return storeID, nil
 	}
 	if storeID != "" {
-		err = m.checkMarker(ctx, storeID)
+		err = si.checkMarker(ctx, storeID)
 	}
 	// A cluster may switch to another store as long as it has no records in the old one.
-	unused := img.NumTieredPartitions() == 0 || m.cfg.Standalone && img.NumRemoteSegments() == 0
-	if storeID == "" || errors.Is(err, ErrWrongStore) && unused && !m.marker.settled {
-		storeID, err = m.createMarker(ctx, img)
+	unused := img.NumTieredPartitions() == 0 || si.cfg.Standalone && img.NumRemoteSegments() == 0
+	if storeID == "" || errors.Is(err, ErrWrongStore) && unused && !si.marker.settled {
+		storeID, err = si.createMarker(ctx, img)
 	}
 	if err != nil {
 		return "", err
 	}
-	m.marker.found.Store(&storeID)
+	si.marker.found.Store(&storeID)
 	return storeID, nil
 }
 
@@ -191,38 +121,35 @@ func WriteMarker(ctx context.Context, store objectstore.Store, storeID string) e
 }
 
 // createMarker proposes a new store ID to replace that of img, and returns the ID that the controller has chosen.
-func (m *Manager) createMarker(ctx context.Context, img *metadata.Image) (string, error) {
+func (si *storeIdentity) createMarker(ctx context.Context, img *metadata.Image) (string, error) {
 	// A cluster that was restored from tiered storage must create its directory next to those of its objects.
 	for _, origin := range Origins(img) {
-		if err := m.checkMarker(ctx, origin); err != nil {
+		if err := si.checkMarker(ctx, origin); err != nil {
 			return "", err
 		}
 	}
-	if m.marker.proposed == "" {
-		m.marker.proposed = m.newToken()
+	if si.marker.proposed == "" {
+		si.marker.proposed = si.newToken()
 	}
-	if err := WriteMarker(ctx, m.cfg.Store, m.marker.proposed); err != nil {
+	if err := WriteMarker(ctx, si.cfg.Store, si.marker.proposed); err != nil {
 		return "", err
 	}
-	if err := m.do(ctx, metadata.SetRemoteStoreID{Old: img.RemoteStoreID(), New: m.marker.proposed}); err != nil {
+	if err := si.do(ctx, metadata.SetRemoteStoreID{Old: img.RemoteStoreID(), New: si.marker.proposed}); err != nil {
 		return "", err
 	}
-	m.marker.settled = true
-	storeID := m.node.Image().RemoteStoreID()
-	if storeID != m.marker.proposed { // another broker's proposal arrived first
-		_ = m.deleteSmall(ctx, m.marker.proposed+"/"+markerName) // a marker that is left over is harmless
+	si.marker.settled = true
+	storeID := si.node.Image().RemoteStoreID()
+	if storeID != si.marker.proposed { // another broker's proposal arrived first
+		_ = si.deleteSmall(ctx, si.marker.proposed+"/"+markerName) // a marker that is left over is harmless
 	}
-	return storeID, m.checkMarker(ctx, storeID)
+	return storeID, si.checkMarker(ctx, storeID)
 }
 
 // checkMarker reads the marker. If the marker is missing, the store no longer counts as verified.
-func (m *Manager) checkMarker(ctx context.Context, storeID string) error {
-	err := readMarker(ctx, m.cfg.Store, storeID)
-	if errors.Is(err, errForgedResponse) && m.omits(ConfirmWrites) {
-		return nil
-	}
-	if errors.Is(err, ErrWrongStore) && m.marker.found.Swap(nil) != nil {
-		wake.Signal(m.marker.wanted)
+func (si *storeIdentity) checkMarker(ctx context.Context, storeID string) error {
+	err := readMarker(ctx, si.cfg.Store, storeID)
+	if errors.Is(err, ErrWrongStore) && si.marker.found.Swap(nil) != nil {
+		wake.Signal(si.marker.wanted)
 	}
 	return err
 }

@@ -47,21 +47,21 @@ func overlapping(remote *metadata.RemoteLog, offsets storage.OffsetRange) []meta
 }
 
 // awaitsThisLeader reports whether this broker has to complete a partition's reassignment.
-func (m *Manager) awaitsThisLeader(info *metadata.PartitionInfo) bool {
-	return info != nil && info.Leader == m.node.NodeID() && info.Remote != nil && info.ReadyToRemoveReplicas()
+func (rl *releaser) awaitsThisLeader(info *metadata.PartitionInfo) bool {
+	return info != nil && info.Leader == rl.node.NodeID() && info.Remote != nil && info.ReadyToRemoveReplicas()
 }
 
 // reassignmentLoop completes reassignments until ctx is done.
-func (m *Manager) reassignmentLoop(ctx context.Context) {
+func (rl *releaser) reassignmentLoop(ctx context.Context) {
 	for {
 		var retry <-chan time.Time
-		if m.completeReassignments(ctx) {
-			retry = time.After(min(m.interval, retryInterval))
+		if rl.completeReassignments(ctx) {
+			retry = time.After(min(rl.interval, retryInterval))
 		}
 		select {
 		case <-ctx.Done():
 			return
-		case <-m.reassigned:
+		case <-rl.reassigned:
 		case <-retry:
 		}
 	}
@@ -69,30 +69,30 @@ func (m *Manager) reassignmentLoop(ctx context.Context) {
 
 // completeReassignments tries to complete the reassignments that wait for this broker, and reports whether there were
 // any. It includes partitions whose tiering was disabled while they waited.
-func (m *Manager) completeReassignments(ctx context.Context) bool {
-	img := m.node.Image()
+func (rl *releaser) completeReassignments(ctx context.Context) bool {
+	img := rl.node.Image()
 	var waiting []*replica.Partition
-	m.node.Partitions(func(p *replica.Partition) bool {
-		if m.awaitsThisLeader(img.Partition(p.Name().Topic, p.Name().Partition)) {
+	rl.node.Partitions(func(p *replica.Partition) bool {
+		if rl.awaitsThisLeader(img.Partition(p.Name().Topic, p.Name().Partition)) {
 			waiting = append(waiting, p)
 		}
 		return true
 	})
-	_ = forEach(ctx, min(m.parallelism(), maxChecks), len(waiting), func(i int) error {
-		_ = m.completeReassignment(ctx, waiting[i]) // it is retried, and Status reports the store's errors
+	_ = forEach(ctx, min(rl.parallelism, maxChecks), len(waiting), func(i int) error {
+		_ = rl.completeReassignment(ctx, waiting[i]) // it is retried, and Status reports the store's errors
 		return nil
 	})
 	return len(waiting) > 0
 }
 
-func (m *Manager) completeReassignment(ctx context.Context, p *replica.Partition) error {
+func (rl *releaser) completeReassignment(ctx context.Context, p *replica.Partition) error {
 	l, err := p.Log()
 	if err != nil {
 		return err
 	}
-	img := m.node.Image()
+	img := rl.node.Image()
 	info := img.Partition(p.Name().Topic, p.Name().Partition)
-	if !m.awaitsThisLeader(info) || img.HoldsReplicas(img.Topic(p.Name().Topic)) {
+	if !rl.awaitsThisLeader(info) || img.HoldsReplicas(img.Topic(p.Name().Topic)) {
 		return nil
 	}
 	own := replica.FollowerStart{ID: info.Leader, Offset: l.LogStartOffset(), InSync: true}
@@ -115,15 +115,15 @@ func (m *Manager) completeReassignment(ctx context.Context, p *replica.Partition
 		segments = slices.Concat(badBelow(img, p, info, leaving.End), segments)
 	}
 	if len(segments) > 0 {
-		if err := m.confirmUnlessRecent(ctx); err != nil {
+		if err := rl.identity.confirmUnlessRecent(ctx); err != nil {
 			return err
 		}
-		if err := m.requireIntact(ctx, p, segments...); err != nil {
-			m.saveBadRecord(ctx) // for the next leader
+		if err := rl.checker.requireIntact(ctx, p, segments...); err != nil {
+			rl.checker.saveBadRecord(ctx) // for the next leader
 			return err
 		}
 	}
-	return m.do(ctx, metadata.CompleteTieredReassignment{
+	return rl.do(ctx, metadata.CompleteTieredReassignment{
 		RemoteLogChange: changeOf(p, info.LeaderEpoch),
 		PartitionEpoch:  info.PartitionEpoch,
 	})

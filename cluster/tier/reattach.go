@@ -24,7 +24,7 @@ const restoreAdvice = "To read them, run kbroker restore --from-tiered-storage w
 
 // reattachment is the part of the Reattach action that concerns one topic.
 type reattachment struct {
-	m      *Manager
+	rs     *resolver
 	f      *findings
 	action Action
 	// topic is nil if the metadata doesn't have it. description is nil if the store has none, or the topic isn't tiered
@@ -38,8 +38,8 @@ type reattachment struct {
 	done, problems []string
 }
 
-func (m *Manager) reattach(ctx context.Context, action Action, f *findings, report *Report) error {
-	if err := m.holdDeletions(ctx, action, f); err != nil {
+func (rs *resolver) reattach(ctx context.Context, action Action, f *findings, report *Report) error {
+	if err := rs.holdDeletions(ctx, action, f); err != nil {
 		return err
 	}
 	for _, bad := range f.badDescriptions {
@@ -48,7 +48,7 @@ func (m *Manager) reattach(ctx context.Context, action Action, f *findings, repo
 	}
 	missing := groupByPartition(f.missing)
 	for _, id := range f.topics() {
-		a := &reattachment{m: m, f: f, action: action, missing: missing, topic: f.img.TopicByID(id),
+		a := &reattachment{rs: rs, f: f, action: action, missing: missing, topic: f.img.TopicByID(id),
 			op: metadata.AttachRemoteLogs{StoreID: f.img.RemoteStoreID(), TopicID: id, Name: f.topicName(id)}}
 		if d := f.descriptions[id]; d != nil && d.Tiered {
 			a.description = d
@@ -82,7 +82,7 @@ func (a *reattachment) run(ctx context.Context) error {
 	// The partitions stay paused while the operation may still be committed. A repetition ends that uncertainty: if it
 	// is rejected, so is any earlier attempt that hasn't succeeded already.
 	for {
-		err := a.m.do(a.m.stopped, a.op)
+		err := a.rs.do(a.rs.stopped, a.op)
 		if _, rejected := errors.AsType[*metadata.APIError](err); err == nil || rejected {
 			a.resume()
 			return err
@@ -146,10 +146,10 @@ func (a *reattachment) plan(ctx context.Context, tiered bool) error {
 // one, and the shorter would expire records, so the longer applies.
 func (a *reattachment) planConfigs(d *description, tiered bool) {
 	img := a.f.img
-	defaults := img.Layers(a.m.cfg.Static, a.m.node.NodeID(), "")
+	defaults := img.Layers(a.rs.cfg.Static, a.rs.node.NodeID(), "")
 	configs := d.configsFor(defaults)
 	if a.topic != nil {
-		keepLongerRetention(configs, img.Layers(a.m.cfg.Static, a.m.node.NodeID(), a.topic.Name))
+		keepLongerRetention(configs, img.Layers(a.rs.cfg.Static, a.rs.node.NodeID(), a.topic.Name))
 	}
 	current := img.Configs(metadata.ConfigResource{Type: metadata.ResourceTopic, Name: d.Name})
 	switch {
@@ -351,9 +351,9 @@ func (a *reattachment) secureLocalRecords(ctx context.Context, p *replica.Partit
 	local := storage.OffsetRange{Start: p.OpenedLog().LogStartOffset(), End: p.OpenedLog().LogEndOffset()}
 	for _, s := range overlapping(&metadata.RemoteLog{Segments: l.Segments}, local) {
 		k := remoteKey(p, s)
-		err := a.m.download(ctx, p, keyOf(a.op.StoreID, k), k)
+		err := a.rs.checker.download(ctx, p, keyOf(a.op.StoreID, k), k)
 		if isMissingOrCorrupt(err) && hasRecordsOf(p, s) {
-			if _, replaceErr := a.m.replace(ctx, p, s); replaceErr != nil {
+			if _, replaceErr := a.rs.uploader.replace(ctx, p, s); replaceErr != nil {
 				return fmt.Errorf("%w; replacing it: %w", err, replaceErr)
 			}
 			a.done = append(a.done, fmt.Sprintf("%v: replaced the corrupt object with offsets %d to %d with the records on "+

@@ -2,6 +2,8 @@ package tier
 
 import (
 	"context"
+	"maps"
+	"sync"
 	"time"
 
 	"github.com/kbroker/kbroker/cluster/replica"
@@ -18,21 +20,35 @@ type Release struct {
 	Drop func(intactEnd int64) (more bool)
 }
 
-// Release checks the objects of each partition's oldest local records in order, and calls Drop after each intact one.
-// It blocks on the store, and works on several partitions concurrently. Errors are reported by Status.
-func (m *Manager) Release(ctx context.Context, releases ...Release) {
-	_ = forEach(ctx, min(m.parallelism(), maxChecks), len(releases), func(i int) error {
-		if err := m.confirmUnlessRecent(ctx); err != nil {
+// releaser gives up local copies of records that the store has: for local retention, for the disk budget, and for
+// reassignments (reassignment.go).
+type releaser struct {
+	*env
+	identity *storeIdentity
+	checker  *checker
+
+	// reassigned signals that a reassignment waits for this broker.
+	reassigned chan struct{}
+
+	mu sync.Mutex
+	// releasing has an entry for each partition that release has worked on.
+	releasing           map[*replica.Partition]lock
+	retaining, evicting backgroundTask
+}
+
+func (rl *releaser) releaseAll(ctx context.Context, releases ...Release) {
+	_ = forEach(ctx, min(rl.parallelism, maxChecks), len(releases), func(i int) error {
+		if err := rl.identity.confirmUnlessRecent(ctx); err != nil {
 			return err
 		}
-		m.release(ctx, releases[i])
+		rl.release(ctx, releases[i])
 		return nil
 	})
 }
 
-func (m *Manager) release(ctx context.Context, r Release) {
+func (rl *releaser) release(ctx context.Context, r Release) {
 	p := r.Partition
-	busy := m.releaseLock(p)
+	busy := rl.releaseLock(p)
 	if busy.acquire(ctx) != nil {
 		return
 	}
@@ -41,65 +57,70 @@ func (m *Manager) release(ctx context.Context, r Release) {
 		return
 	}
 	for _, s := range p.RemoteLog().From(p.OpenedLog().LogStartOffset()) {
-		if s.End > p.CopiedEnd() || m.requireIntact(ctx, p, s) != nil || !r.Drop(min(s.End, p.CopiedEnd())) {
+		if s.End > p.CopiedEnd() || rl.checker.requireIntact(ctx, p, s) != nil || !r.Drop(min(s.End, p.CopiedEnd())) {
 			return
 		}
 	}
 }
 
 // releaseLock returns the lock that keeps two tasks from downloading the same objects of a partition.
-func (m *Manager) releaseLock(p *replica.Partition) lock {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if m.releasing[p] == nil {
-		m.releasing[p] = newLock()
+func (rl *releaser) releaseLock(p *replica.Partition) lock {
+	rl.mu.Lock()
+	defer rl.mu.Unlock()
+	if rl.releasing[p] == nil {
+		rl.releasing[p] = newLock()
 	}
-	return m.releasing[p]
+	return rl.releasing[p]
+}
+
+func (rl *releaser) forgetStopped() {
+	rl.mu.Lock()
+	defer rl.mu.Unlock()
+	maps.DeleteFunc(rl.releasing, func(p *replica.Partition, _ lock) bool { return p.Stopped() })
 }
 
 // awaitsRelease reports whether local retention is due for segments that are copied.
-func (m *Manager) awaitsRelease(p *replica.Partition) bool {
-	return m.Verified() && p.OpenedLog() != nil && p.RetentionDue(m.cfg.Clock.NowMillis())
+func (rl *releaser) awaitsRelease(p *replica.Partition) bool {
+	return rl.identity.verified() && p.OpenedLog() != nil && p.RetentionDue(rl.cfg.Clock.NowMillis())
 }
 
 // localRetention returns the Release that applies local.retention.*.
-func (m *Manager) localRetention(p *replica.Partition) Release {
+func (rl *releaser) localRetention(p *replica.Partition) Release {
 	return Release{Partition: p, Drop: func(intactEnd int64) bool {
-		m.retainLocal(p, intactEnd)
-		return m.awaitsRelease(p)
+		rl.retainLocal(p, intactEnd)
+		return rl.awaitsRelease(p)
 	}}
 }
 
 // retainLocal applies local retention below intactEnd, and reports whether that deleted a segment.
-func (m *Manager) retainLocal(p *replica.Partition, intactEnd int64) bool {
-	segments := p.ApplyLocalRetention(m.cfg.Clock.NowMillis(), intactEnd)
-	m.cfg.Clock.RecordDue(clock.Due{SegmentsDeleted: segments})
+func (rl *releaser) retainLocal(p *replica.Partition, intactEnd int64) bool {
+	segments := p.ApplyLocalRetention(rl.cfg.Clock.NowMillis(), intactEnd)
+	rl.cfg.Clock.RecordDue(clock.Due{SegmentsDeleted: segments})
 	return segments > 0
 }
 
 // checkAndRetain applies local retention to a partition. It blocks on the store if a copied segment is due.
-func (m *Manager) checkAndRetain(p *replica.Partition) {
-	if r := m.localRetention(p); r.Drop(0) {
-		m.Release(m.stopped, r)
+func (rl *releaser) checkAndRetain(p *replica.Partition) {
+	if r := rl.localRetention(p); r.Drop(0) {
+		rl.releaseAll(rl.stopped, r)
 	}
 }
 
-// retainInBackground runs the releases of a round, unless those of an earlier round are still running.
-func (m *Manager) retainInBackground(releases []Release) {
-	m.startOnce(&m.retaining, func() {
-		m.Release(m.stopped, releases...)
+// retainInBackground runs the releases of a round, unless those of an earlier round are still running. It then calls
+// after for each partition.
+func (rl *releaser) retainInBackground(releases []Release, after func(*replica.Partition)) {
+	rl.startOnce(&rl.retaining, func() {
+		rl.releaseAll(rl.stopped, releases...)
 		for _, r := range releases {
-			m.startCopier(r.Partition) // local retention may have rolled the active segment
+			after(r.Partition)
 		}
 	})
 }
 
-// Evict runs evict, which calls Release to free disk space, and returns its result. If the store is slow, evict
-// continues in the background and Evict returns 0, so that the caller can free space in other ways.
-func (m *Manager) Evict(ctx context.Context, evict func(context.Context) (bytes int64)) int64 {
+func (rl *releaser) evict(ctx context.Context, evict func(context.Context) (bytes int64)) int64 {
 	result := make(chan int64, 1)
 	select {
-	case <-m.startOnce(&m.evicting, func() { result <- evict(m.stopped) }):
+	case <-rl.startOnce(&rl.evicting, func() { result <- evict(rl.stopped) }):
 	case <-time.After(evictionWait):
 	case <-ctx.Done():
 	}
@@ -109,33 +130,31 @@ func (m *Manager) Evict(ctx context.Context, evict func(context.Context) (bytes 
 	return <-result
 }
 
-// backgroundTask is work of which one instance runs at a time. Manager.mu guards it.
+// backgroundTask is work of which one instance runs at a time. releaser.mu guards it.
 type backgroundTask struct {
 	// done is nil unless the task is running.
 	done chan struct{}
 }
 
 // startOnce starts work unless the task is running. The result is closed when the task has ended.
-func (m *Manager) startOnce(t *backgroundTask, work func()) <-chan struct{} {
-	m.mu.Lock()
-	defer m.mu.Unlock()
+func (rl *releaser) startOnce(t *backgroundTask, work func()) <-chan struct{} {
+	rl.mu.Lock()
+	defer rl.mu.Unlock()
 	if t.done != nil {
 		return t.done
 	}
 	done := make(chan struct{})
-	if m.closed {
-		close(done)
-		return done
-	}
-	t.done = done
-	hold := m.cfg.Clock.Hold()
-	m.running.Go(func() {
-		defer hold.Release()
+	started := rl.spawn(func() {
 		work()
-		m.mu.Lock()
-		defer m.mu.Unlock()
+		rl.mu.Lock()
+		defer rl.mu.Unlock()
 		t.done = nil
 		close(done)
 	})
+	if started {
+		t.done = done
+	} else {
+		close(done)
+	}
 	return done
 }

@@ -11,7 +11,6 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/replica"
 	"github.com/kbroker/kbroker/cluster/tier/object"
-	"github.com/kbroker/kbroker/internal/base/wake"
 	"github.com/kbroker/kbroker/internal/objectstore"
 	"github.com/kbroker/kbroker/storage"
 )
@@ -23,15 +22,29 @@ const (
 	stateAttempts = 3
 )
 
-// LoadRemoteEnd implements replica.Tier.
-func (m *Manager) LoadRemoteEnd(ctx context.Context, p *replica.Partition, atLeast int64) (*replica.RemoteEnd, error) {
+// logResetter restarts a replica's log at the end of the remote log.
+type logResetter struct {
+	*env
+	identity *storeIdentity
+	checker  *checker
+
+	// stateLoads is a semaphore that limits concurrent downloads of producer state.
+	stateLoads chan struct{}
+	// elected signals that this broker may have been elected leader of a partition whose log must first be reset.
+	elected chan struct{}
+	failure failure
+}
+
+func (lr *logResetter) loadRemoteEnd(
+	ctx context.Context, p *replica.Partition, atLeast int64,
+) (*replica.RemoteEnd, error) {
 	// The leader may have deleted local segments because of metadata that this node hasn't applied yet.
 	catchUp, cancelCatchUp := context.WithTimeout(ctx, requestTimeout)
 	defer cancelCatchUp()
-	if err := m.node.CatchUp(catchUp); err != nil && p.RemoteLog() != nil {
+	if err := lr.node.CatchUp(catchUp); err != nil && p.RemoteLog() != nil {
 		return nil, err
 	}
-	if err := m.checkBeforeReset(ctx, p); err != nil {
+	if err := lr.checkBeforeReset(ctx, p); err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
@@ -41,12 +54,12 @@ func (m *Manager) LoadRemoteEnd(ctx context.Context, p *replica.Partition, atLea
 		return nil, nil //nolint:nilnil // the caller continues without the remote log
 	}
 	select {
-	case m.stateLoads <- struct{}{}:
-		defer func() { <-m.stateLoads }()
+	case lr.stateLoads <- struct{}{}:
+		defer func() { <-lr.stateLoads }()
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
-	end, err := m.loadEnd(ctx, p, remote.Segments[len(remote.Segments)-1])
+	end, err := lr.loadEnd(ctx, p, remote.Segments[len(remote.Segments)-1])
 	if err != nil {
 		return nil, fmt.Errorf("loading the producer state at offset %d from tiered storage: %w", remote.End, err)
 	}
@@ -55,14 +68,14 @@ func (m *Manager) LoadRemoteEnd(ctx context.Context, p *replica.Partition, atLea
 
 // checkBeforeReset checks the objects of which a replica has any offsets, if it has fallen behind the remote log and is
 // about to drop its own. The other replicas may have deleted their copies long ago.
-func (m *Manager) checkBeforeReset(ctx context.Context, p *replica.Partition) error {
+func (lr *logResetter) checkBeforeReset(ctx context.Context, p *replica.Partition) error {
 	l := p.OpenedLog()
 	remote := p.RemoteLog()
 	if l == nil || remote.Empty() || l.LogEndOffset() >= remote.End {
 		return nil
 	}
 	held := overlapping(remote, storage.OffsetRange{Start: max(l.LogStartOffset(), remote.Start), End: l.LogEndOffset()})
-	if err := m.requireIntact(ctx, p, held...); err != nil {
+	if err := lr.checker.requireIntact(ctx, p, held...); err != nil {
 		return fmt.Errorf("keeping the local log, which may have the last copy of records (kbroker tier accept-loss on "+
 			"this broker uploads them again; if it can't, give them up by stopping the broker and moving the partition's "+
 			"directory away): %w", err)
@@ -72,23 +85,23 @@ func (m *Manager) checkBeforeReset(ctx context.Context, p *replica.Partition) er
 
 // loadEnd downloads the producer state and leader epochs at the end of a segment. If they are permanently lost, it
 // returns an empty producer state, because the replica could otherwise never start.
-func (m *Manager) loadEnd(ctx context.Context, p *replica.Partition, last metadata.RemoteSegment) (
+func (lr *logResetter) loadEnd(ctx context.Context, p *replica.Partition, last metadata.RemoteSegment) (
 	*replica.RemoteEnd, error,
 ) {
-	key := last.Key(m.node.Image().RemoteStoreID(), p.TopicID(), p.Name().Partition)
-	m.counts.stateRequests.Add(1)
-	end, err := ReadRemoteEnd(ctx, m.cfg.Store, key, last)
+	key := last.Key(lr.node.Image().RemoteStoreID(), p.TopicID(), p.Name().Partition)
+	lr.counts.stateRequests.Add(1)
+	end, err := ReadRemoteEnd(ctx, lr.cfg.Store, key, last)
 	if err == nil {
 		return end, nil
 	}
-	m.counts.stateErrors.Add(1)
+	lr.counts.stateErrors.Add(1)
 	if !isMissingOrCorrupt(err) {
 		return nil, err
 	}
-	if _, err := m.confirmStore(ctx); err != nil {
+	if _, err := lr.identity.confirm(ctx); err != nil {
 		return nil, err
 	}
-	m.log.Error("the last remote segment is missing or corrupt; starting the replica without its producer state",
+	lr.log.Error("the last remote segment is missing or corrupt; starting the replica without its producer state",
 		"partition", p.Name().String(), "object", key, "error", err)
 	return end, nil
 }
@@ -135,35 +148,25 @@ func isMissingOrCorrupt(err error) bool {
 		errors.Is(err, object.ErrCorrupt) || errors.Is(err, storage.ErrBadResumeState)
 }
 
-// RoleChanged must be called when this broker may have been elected leader of a partition.
-func (m *Manager) RoleChanged(p *replica.Partition) {
-	if p.BehindTier() {
-		wake.Signal(m.elected)
-	}
-	if l, remote := p.OpenedLog(), p.RemoteLog(); l != nil && remote != nil && l.LogStartOffset() > remote.Next() {
-		wake.Signal(m.startsChanged)
-	}
-}
-
-// takeoverLoop handles newly elected leaders whose local log conflicts with the remote log: it restarts their logs at
+// resetLoop handles newly elected leaders whose local log conflicts with the remote log: it restarts their logs at
 // the end of the remote log. It runs until ctx is done.
-func (m *Manager) takeoverLoop(ctx context.Context) {
+func (lr *logResetter) resetLoop(ctx context.Context) {
 	for {
 		var retry <-chan time.Time
-		if m.takeOverAll(ctx) {
-			retry = time.After(min(m.interval, retryInterval))
+		if lr.resetAll(ctx) {
+			retry = time.After(min(lr.interval, retryInterval))
 		}
 		select {
 		case <-ctx.Done():
 			return
-		case <-m.elected:
+		case <-lr.elected:
 		case <-retry:
 		}
 	}
 }
 
-func (m *Manager) behindTier() (behind []*replica.Partition) {
-	m.node.Partitions(func(p *replica.Partition) bool {
+func (lr *logResetter) behindTier() (behind []*replica.Partition) {
+	lr.node.Partitions(func(p *replica.Partition) bool {
 		if p.BehindTier() {
 			behind = append(behind, p)
 		}
@@ -172,27 +175,27 @@ func (m *Manager) behindTier() (behind []*replica.Partition) {
 	return behind
 }
 
-// takeOverAll calls takeOver for the partitions that need it, and reports whether there were any.
-func (m *Manager) takeOverAll(ctx context.Context) bool {
-	behind := m.behindTier()
+// resetAll calls reset for the partitions that need it, and reports whether there were any.
+func (lr *logResetter) resetAll(ctx context.Context) bool {
+	behind := lr.behindTier()
 	errs := make([]error, len(behind))
-	_ = forEach(ctx, m.parallelism(), len(behind), func(i int) error {
-		errs[i] = m.takeOver(ctx, behind[i]) // one partition's failure doesn't stop the others
+	_ = forEach(ctx, lr.parallelism, len(behind), func(i int) error {
+		errs[i] = lr.reset(ctx, behind[i]) // one partition's failure doesn't stop the others
 		return nil
 	})
 	if err := cmp.Or(errs...); err == nil {
-		m.counts.takeoverFailure.clear()
-	} else if ctx.Err() == nil && m.counts.takeoverFailure.set(err) {
-		m.log.Error("this broker became a partition's leader but cannot reset its log to the remote log end "+
+		lr.failure.clear()
+	} else if ctx.Err() == nil && lr.failure.set(err) {
+		lr.log.Error("this broker became a partition's leader but cannot reset its log to the remote log end "+
 			"offset; the partition is offline until a retry succeeds", "error", err)
 	}
 	return len(behind) > 0
 }
 
-// describeOffline lists the partitions that this broker should lead, but for which takeOver fails.
-func (m *Manager) describeOffline(ctx context.Context) (problems []string) {
-	for _, p := range m.behindTier() {
-		if err := m.takeOver(ctx, p); err != nil && p.BehindTier() {
+// describeOffline lists the partitions that this broker should lead, but for which reset fails.
+func (lr *logResetter) describeOffline(ctx context.Context) (problems []string) {
+	for _, p := range lr.behindTier() {
+		if err := lr.reset(ctx, p); err != nil && p.BehindTier() {
 			problems = append(problems, fmt.Sprintf("%v. The partition is offline", err))
 		}
 	}
@@ -200,13 +203,13 @@ func (m *Manager) describeOffline(ctx context.Context) (problems []string) {
 	return problems
 }
 
-func (m *Manager) takeOver(ctx context.Context, p *replica.Partition) error {
+func (lr *logResetter) reset(ctx context.Context, p *replica.Partition) error {
 	before := p.LogEndOffset()
 	if err := p.LeadFromRemoteEnd(ctx); err != nil {
 		return fmt.Errorf("partition %v: %w", p.Name(), err)
 	}
 	if v, ok := p.TieredLeader(); ok {
-		m.log.Warn("this broker became leader with a local log that conflicts with tiered storage or lacks its "+
+		lr.log.Warn("this broker became leader with a local log that conflicts with tiered storage or lacks its "+
 			"transaction markers; continued from the remote log",
 			"partition", p.Name().String(), "old_end", before, "new_end", v.Log.LogEndOffset())
 	}

@@ -10,9 +10,7 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
-// ReadIntact returns the first part of the wanted offsets that the store has intact, for the repair of a local log.
-// Like a replica, it skips what it is known to lack. If that is unknown, it returns an error.
-func (m *Manager) ReadIntact(
+func (ck *checker) readIntact(
 	ctx context.Context, p *replica.Partition, wanted storage.OffsetRange, maxBytes int64,
 ) (storage.IntactRecords, error) {
 	for wanted.Start < wanted.End {
@@ -21,7 +19,7 @@ func (m *Manager) ReadIntact(
 		if !errors.Is(readErr, replica.ErrRemoteUnavailable) || len(segments) == 0 {
 			return records, readErr
 		}
-		next, err := m.skipLost(ctx, remoteKey(p, segments[0]), wanted.Start)
+		next, err := ck.skipLost(ctx, remoteKey(p, segments[0]), wanted.Start)
 		if err != nil {
 			return storage.IntactRecords{}, err
 		}
@@ -34,8 +32,8 @@ func (m *Manager) ReadIntact(
 }
 
 // skipLost returns the end of the missing or corrupt part of an object at an offset, or that offset if there is none.
-func (m *Manager) skipLost(ctx context.Context, k metadata.RemoteKey, offset int64) (int64, error) {
-	r := &recovery{store: m.cfg.Store, storeID: m.node.Image().RemoteStoreID()}
+func (ck *checker) skipLost(ctx context.Context, k metadata.RemoteKey, offset int64) (int64, error) {
+	r := &recovery{store: ck.cfg.Store, storeID: ck.node.Image().RemoteStoreID()}
 	id, end := partitionID{k.Topic, k.Partition}, k.Segment.End
 	footer, err := r.readFooter(ctx, id, k.Segment)
 	if err == nil {
@@ -45,7 +43,7 @@ func (m *Manager) skipLost(ctx context.Context, k metadata.RemoteKey, offset int
 	if !isMissingOrCorrupt(err) {
 		return offset, err
 	}
-	if _, err := m.confirmStore(ctx); err != nil {
+	if _, err := ck.identity.confirm(ctx); err != nil {
 		return offset, err
 	}
 	return end, nil

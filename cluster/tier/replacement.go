@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/replica"
@@ -23,24 +22,15 @@ var (
 		"or consume the records and then delete them")
 )
 
-func (m *Manager) hostedByID() map[partitionID]*replica.Partition {
-	hosted := map[partitionID]*replica.Partition{}
-	m.eachTiered(func(p *replica.Partition) bool {
-		hosted[partitionID{topic: p.TopicID(), partition: p.Name().Partition}] = p
-		return true
-	})
-	return hosted
-}
-
 // replaceLost uploads the lost objects among missing whose records this broker has. It returns those that are still
 // missing, which Status reports.
-func (m *Manager) replaceLost(
+func (up *uploader) replaceLost(
 	ctx context.Context, img *metadata.Image, missing []metadata.RemoteKey,
 ) (left []metadata.RemoteKey) {
 	if len(missing) == 0 || len(unaccepted(img, missing)) > 0 {
 		return missing
 	}
-	hosted := m.hostedByID()
+	hosted := up.hostedByID()
 	for _, k := range missing {
 		p := hosted[partitionID{topic: k.Topic, partition: k.Partition}]
 		if p == nil || !hasRecordsOf(p, k.Segment) {
@@ -48,13 +38,13 @@ func (m *Manager) replaceLost(
 			continue
 		}
 		key := keyOf(img.RemoteStoreID(), k)
-		hasProducers, err := m.replace(ctx, p, k.Segment)
+		hasProducers, err := up.replace(ctx, p, k.Segment)
 		if err != nil {
-			m.log.Warn("cannot replace a lost object with the local records", "object", key, "error", err)
+			up.log.Warn("cannot replace a lost object with the local records", "object", key, "error", err)
 			left = append(left, k)
 			continue
 		}
-		m.log.Info("replaced a lost object with the local records", "object", key, "producer_state", hasProducers)
+		up.log.Info("replaced a lost object with the local records", "object", key, "producer_state", hasProducers)
 	}
 	return left
 }
@@ -68,21 +58,21 @@ func hasRecordsOf(p *replica.Partition, s metadata.RemoteSegment) bool {
 }
 
 // replace uploads an object again, and checks the result. hasProducers is false if its producer state is lost.
-func (m *Manager) replace(
+func (up *uploader) replace(
 	ctx context.Context, p *replica.Partition, s metadata.RemoteSegment,
 ) (hasProducers bool, err error) {
 	if !hasRecordsOf(p, s) {
 		return false, errSomeRecords
 	}
 	select {
-	case m.uploads <- struct{}{}:
-		defer func() { <-m.uploads }()
+	case up.uploads <- struct{}{}:
+		defer func() { <-up.uploads }()
 	case <-ctx.Done():
 		return false, ctx.Err()
 	}
 	buffer := object.NewBuffer(s.ObjectBytes)
 	defer buffer.Free()
-	u := &upload{m: m, p: p, storeID: m.node.Image().RemoteStoreID()}
+	u := &upload{up: up, p: p, storeID: up.node.Image().RemoteStoreID()}
 	data, err := rebuild(p.OpenedLog(), s, buffer.Bytes, func(size int) (state []byte, err error) {
 		state, hasProducers, err = u.replacementState(ctx, s, size)
 		return state, err
@@ -93,7 +83,7 @@ func (m *Manager) replace(
 	if err := u.put(ctx, s, data); err != nil {
 		return false, err
 	}
-	return hasProducers, m.checkObject(ctx, p, remoteKey(p, s))
+	return hasProducers, up.checker.checkObject(ctx, p, remoteKey(p, s))
 }
 
 // replacementState returns a state of the given size for an object: its own if that part is intact, or this replica's.
@@ -105,7 +95,7 @@ func (u *upload) replacementState(
 	}
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	state, err = object.ReadState(ctx, u.m.cfg.Store, u.key(s), s)
+	state, err = object.ReadState(ctx, u.up.cfg.Store, u.key(s), s)
 	if err != nil && !isMissingOrCorrupt(err) {
 		return nil, false, err
 	}
@@ -188,46 +178,4 @@ func rebuild(
 		return nil, errOtherRecords
 	}
 	return data, nil
-}
-
-// replaceUnreadable replaces the missing and corrupt objects whose records this broker has. Each one that it can't
-// replace is a problem in the report.
-func (m *Manager) replaceUnreadable(ctx context.Context, f *findings, report *Report) error {
-	hosted := m.hostedByID()
-	missing := setOf(f.missing)
-	var lost, stored []metadata.RemoteKey
-	for _, k := range m.locallyHeld() {
-		if missing[k] {
-			lost = append(lost, k)
-		} else {
-			stored = append(stored, k)
-		}
-	}
-	corrupt, err := m.findUnreadable(ctx, stored)
-	var replaced, stateless []metadata.RemoteKey
-	for _, k := range slices.Concat(lost, corrupt) {
-		p := hosted[partitionID{topic: k.Topic, partition: k.Partition}]
-		if p == nil {
-			continue
-		}
-		hasProducers, err := m.replace(ctx, p, k.Segment)
-		if err != nil {
-			report.Problems = append(report.Problems, fmt.Sprintf("%v: cannot replace the object with offsets %d to "+
-				"%d: %v", p.Name(), k.Segment.Base, k.Segment.End-1, err))
-			continue
-		}
-		replaced = append(replaced, k)
-		if !hasProducers {
-			stateless = append(stateless, k)
-		}
-	}
-	eachPartition(replaced, func(k metadata.RemoteKey, objects string) {
-		report.Done = append(report.Done, fmt.Sprintf("%s-%d: replaced %s with the records on this broker's disk",
-			f.topicName(k.Topic), k.Partition, objects))
-	})
-	eachPartition(stateless, func(k metadata.RemoteKey, objects string) {
-		report.Notes = append(report.Notes, fmt.Sprintf("%s-%d: the producer state of %s is lost. Later objects have "+
-			"a newer one.", f.topicName(k.Topic), k.Partition, objects))
-	})
-	return err
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -85,7 +86,7 @@ func (s replicaStarts) check() error {
 }
 
 // starts compares the log start offsets of a partition's replicas.
-func (m *Manager) starts(p *replica.Partition, v replica.LeaderView) replicaStarts {
+func (up *uploader) starts(p *replica.Partition, v replica.LeaderView) replicaStarts {
 	// The remote log is loaded last, so that it includes every segment that a replica has deleted.
 	localStart, followers := v.Log.LogStartOffset(), p.FollowerStarts()
 	remote := p.RemoteLog()
@@ -93,21 +94,18 @@ func (m *Manager) starts(p *replica.Partition, v replica.LeaderView) replicaStar
 		remote = v.Remote
 	}
 	s := compareStarts(remote, localStart, followers)
-	if skipTo := m.leadership(p, v.LeaderEpoch).skipTo; s.lacks() && skipTo >= s.lacking.End {
+	if skipTo := up.leadership(p, v.LeaderEpoch).skipTo; s.lacks() && skipTo >= s.lacking.End {
 		// The loss is accepted. The next upload records that in the remote log, so it is urgent.
 		s = replicaStarts{successor: -1, unevenUpTo: max(s.unevenUpTo, localStart+1)}
-	}
-	if m.omits(RejectGaps) {
-		s = replicaStarts{successor: -1}
 	}
 	return s
 }
 
 // checkDamage returns an error if the leader's log has lost records in the offset range [from, upTo). If the rest were
 // uploaded, the other replicas would delete their intact copies.
-func (m *Manager) checkDamage(l *storage.Log, from, upTo int64) error {
+func checkDamage(l *storage.Log, from, upTo int64) error {
 	for _, r := range l.Damaged() {
-		if r.Start < upTo && r.End > from && !m.omits(RejectGaps) {
+		if r.Start < upTo && r.End > from {
 			return fmt.Errorf("%w: offsets %d to %d of its log are missing or corrupt. Copying resumes once kbroker "+
 				"cluster scrub has repaired the log", ErrLeaderLacksRecords, r.Start, r.End-1)
 		}
@@ -117,55 +115,80 @@ func (m *Manager) checkDamage(l *storage.Log, from, upTo int64) error {
 
 // reconcileReplicas protects the records that only some replicas of a partition have. It keeps reassignments from
 // removing replicas, and hands the leadership to a follower that has records which this leader lacks.
-func (m *Manager) reconcileReplicas(ctx context.Context, p *replica.Partition) (replicaStarts, error) {
+func (up *uploader) reconcileReplicas(ctx context.Context, p *replica.Partition) (replicaStarts, error) {
 	v, ok := p.TieredLeader()
 	if !ok {
 		return replicaStarts{}, nil
 	}
-	s, change := m.starts(p, v), changeOf(p, v.LeaderEpoch)
-	held := m.node.Image().ReplicasHeld(change.TopicID, change.Partition)
-	missingEnd := m.sweeper.missingEnd(m.node.Image(), partitionID{change.TopicID, change.Partition})
+	s, change := up.starts(p, v), changeOf(p, v.LeaderEpoch)
+	held := up.node.Image().ReplicasHeld(change.TopicID, change.Partition)
+	missingEnd := up.missing.end(up.node.Image(), partitionID{change.TopicID, change.Partition})
 	// Until the store is verified, this broker doesn't know which objects are missing.
-	hold := s.hold(held) || held && !m.Verified() || haveLastCopies(missingEnd, v.Log.LogStartOffset(), p.FollowerStarts())
+	unknown := held && !up.identity.verified()
+	hold := s.hold(held) || unknown || haveLastCopies(missingEnd, v.Log.LogStartOffset(), p.FollowerStarts())
 	if hold != held {
-		err := m.do(ctx, metadata.HoldReplicas{RemoteLogChange: change, Hold: hold})
+		err := up.do(ctx, metadata.HoldReplicas{RemoteLogChange: change, Hold: hold})
 		if err != nil && !errors.Is(err, kerr.UnsupportedVersion) {
 			return s, err
 		}
 	}
 	if s.successor >= 0 {
-		m.log.Info("handing the leadership to a replica that has older records, so that it copies them to tiered storage",
+		up.log.Info("handing the leadership to a replica that has older records, so that it copies them to tiered storage",
 			"partition", p.Name().String(), "new_leader", s.successor)
-		return s, m.do(ctx, metadata.HandOverTieredPartition{RemoteLogChange: change, Leader: s.successor})
+		return s, up.do(ctx, metadata.HandOverTieredPartition{RemoteLogChange: change, Leader: s.successor})
 	}
 	if s.unevenUpTo > v.Log.SegmentBaseOf(v.Log.LogEndOffset()) && !v.Log.Config().Tiering.CopyDisabled {
-		p.RollEarly(v.Log, m.cfg.Clock.NowMillis(), 0)
+		p.RollEarly(v.Log, up.cfg.Clock.NowMillis(), 0)
 	}
 	return s, nil
 }
 
 // replicasLoop calls reconcileReplicas without waiting for the next round, when tiering was enabled or a leader lacks
 // records. It runs until ctx is done.
-func (m *Manager) replicasLoop(ctx context.Context) {
+func (up *uploader) replicasLoop(ctx context.Context) {
 	var retry <-chan time.Time
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-m.startsChanged:
+		case <-up.startsChanged:
 		case <-retry:
 		}
 		retry = nil
-		m.eachTiered(func(p *replica.Partition) bool {
-			s, err := m.reconcileReplicas(ctx, p)
-			if s.unevenUpTo > 0 && !m.failedRecently(p) {
-				m.startCopier(p)
+		up.eachTiered(func(p *replica.Partition) bool {
+			s, err := up.reconcileReplicas(ctx, p)
+			if s.unevenUpTo > 0 && !up.failedRecently(p) {
+				up.startCopier(p)
 			}
 			if err != nil || s.lacks() && s.awaited {
-				retry = time.After(min(m.interval, retryInterval))
+				retry = time.After(min(up.interval, retryInterval))
 			}
 			var rejected *metadata.APIError
 			return err == nil || errors.As(err, &rejected)
 		})
 	}
+}
+
+// gap is a partition whose copying waits for records that its leader lacks.
+type gap struct {
+	replicaStarts
+	partition   *replica.Partition
+	leaderEpoch int32
+}
+
+// gaps returns the gaps in the partitions that this broker leads, sorted by name.
+func (up *uploader) gaps() (gaps []gap) {
+	up.eachTiered(func(p *replica.Partition) bool {
+		if v, ok := p.TieredLeader(); ok {
+			// If an in-sync follower may have the records, the leadership is about to move there.
+			if s := up.starts(p, v); s.check() != nil && s.successor < 0 && !s.awaited {
+				gaps = append(gaps, gap{s, p, v.LeaderEpoch})
+			}
+		}
+		return true
+	})
+	slices.SortFunc(gaps, func(a, b gap) int {
+		return strings.Compare(a.partition.Name().String(), b.partition.Name().String())
+	})
+	return gaps
 }

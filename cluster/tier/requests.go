@@ -37,10 +37,10 @@ func putSmall(ctx context.Context, store objectstore.Store, key string, data []b
 }
 
 // listSmall lists a directory that has few objects.
-func (m *Manager) listSmall(ctx context.Context, dir string) ([]objectstore.Object, error) {
+func (e *env) listSmall(ctx context.Context, dir string) ([]objectstore.Object, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	return list(ctx, m.cfg.Store, dir)
+	return list(ctx, e.cfg.Store, dir)
 }
 
 func list(ctx context.Context, store objectstore.Store, dir string) ([]objectstore.Object, error) {
@@ -54,21 +54,13 @@ func list(ctx context.Context, store objectstore.Store, dir string) ([]objectsto
 }
 
 // deleteSmall deletes an object that holds no records.
-func (m *Manager) deleteSmall(ctx context.Context, key string) error {
+func (e *env) deleteSmall(ctx context.Context, key string) error {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	if err := m.cfg.Store.Delete(ctx, key); err != nil {
+	if err := e.cfg.Store.Delete(ctx, key); err != nil {
 		return fmt.Errorf("deleting %s: %w", key, err)
 	}
 	return nil
-}
-
-// parallelism returns how many small requests one of the Manager's tasks may send at the same time.
-func (m *Manager) parallelism() int {
-	if m.cfg.Simulation != nil {
-		return 1
-	}
-	return parallelRequests
 }
 
 // forEach calls fn for the numbers below n, at most limit at a time, and stops after the first error.
@@ -109,14 +101,26 @@ const (
 )
 
 // newToken returns a name that has never been used.
-func (m *Manager) newToken() string {
+func (e *env) newToken() string {
 	token := make([]byte, tokenLength)
 	for i := range token {
-		token[i] = tokenAlphabet[m.random()%uint64(len(tokenAlphabet))]
+		token[i] = tokenAlphabet[e.random()%uint64(len(tokenAlphabet))]
 	}
 	return string(token)
 }
 
 func isToken(name string) bool {
 	return len(name) == tokenLength && len(bytes.Trim([]byte(name), tokenAlphabet)) == 0
+}
+
+// deleteObject deletes an object that holds records.
+func (e *env) deleteObject(ctx context.Context, key string) error {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	e.counts.deleteRequests.Add(1)
+	if err := e.cfg.Store.Delete(ctx, key); err != nil {
+		e.counts.deleteErrors.Add(1)
+		return fmt.Errorf("deleting %s: %w", key, err)
+	}
+	return nil
 }

@@ -11,7 +11,7 @@ import (
 
 // requireUnused returns an error if a restored cluster uses any of these objects in the directory storeID. Such a
 // cluster writes nothing there until it takes the directory over, but its own descriptions name the objects.
-func (m *Manager) requireUnused(ctx context.Context, storeID string, keys []metadata.RemoteKey) error {
+func (rs *resolver) requireUnused(ctx context.Context, storeID string, keys []metadata.RemoteKey) error {
 	if len(keys) == 0 {
 		return nil
 	}
@@ -19,7 +19,7 @@ func (m *Manager) requireUnused(ctx context.Context, storeID string, keys []meta
 	for _, k := range keys {
 		byTopic[k.Topic] = append(byTopic[k.Topic], k)
 	}
-	clusters, err := m.listSmall(ctx, clustersDir)
+	clusters, err := rs.listSmall(ctx, clustersDir)
 	if err != nil {
 		return err
 	}
@@ -27,7 +27,7 @@ func (m *Manager) requireUnused(ctx context.Context, storeID string, keys []meta
 		if !isToken(c.Name) || c.Name == storeID {
 			continue
 		}
-		listing, err := m.listSmall(ctx, c.Name+"/"+topicsDir)
+		listing, err := rs.listSmall(ctx, c.Name+"/"+topicsDir)
 		if err != nil {
 			return err
 		}
@@ -35,7 +35,7 @@ func (m *Manager) requireUnused(ctx context.Context, storeID string, keys []meta
 		maps.DeleteFunc(names, func(id metadata.TopicID, _ []string) bool { return byTopic[id] == nil })
 		for _, id := range slices.SortedFunc(maps.Keys(names), compareIDs) {
 			remedy := "If that cluster is gone for good, remove the object " + clusterKey(c.Name)
-			d, err := readDescription(ctx, m.cfg.Store, c.Name, names[id])
+			d, err := readDescription(ctx, rs.cfg.Store, c.Name, names[id])
 			if err != nil {
 				return fmt.Errorf("nothing was changed, because a restored cluster may use these objects: %w. Try again. %s",
 					err, remedy)
@@ -52,10 +52,10 @@ func (m *Manager) requireUnused(ctx context.Context, storeID string, keys []meta
 // readOtherDescriptions returns other clusters' descriptions of this cluster's topics by store ID, and a message for
 // each corrupt one. Besides dirs, it reads all clusters of the location: after a rollback to a restored data directory
 // that had never been started, one of them is this cluster's lost history.
-func (m *Manager) readOtherDescriptions(
+func (rs *resolver) readOtherDescriptions(
 	ctx context.Context, img *metadata.Image, dirs []string,
 ) (others map[string][]*description, unreadable []string, _ error) {
-	clusters, err := m.listSmall(ctx, clustersDir)
+	clusters, err := rs.listSmall(ctx, clustersDir)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -68,7 +68,7 @@ func (m *Manager) readOtherDescriptions(
 	slices.Sort(dirs)
 	others = map[string][]*description{}
 	for _, dir := range slices.Compact(dirs) {
-		listing, err := m.listSmall(ctx, dir+"/"+topicsDir)
+		listing, err := rs.listSmall(ctx, dir+"/"+topicsDir)
 		if err != nil {
 			return nil, nil, err
 		}
@@ -76,7 +76,7 @@ func (m *Manager) readOtherDescriptions(
 		maps.DeleteFunc(names, func(id metadata.TopicID, _ []string) bool {
 			return img.TopicByID(id) == nil && !img.HasTombstone(metadata.TopicDir(id))
 		})
-		r := &recovery{store: m.cfg.Store, storeID: dir, parallelism: m.parallelism()}
+		r := &recovery{store: rs.cfg.Store, storeID: dir, parallelism: rs.parallelism}
 		descriptions, corrupt, err := r.readDescriptions(ctx, names)
 		if err != nil {
 			return nil, nil, err

@@ -39,32 +39,32 @@ func (f *findings) awaitsResumption() bool { return len(f.foreignClaims) > 0 || 
 
 // holdDeletions keeps deletions suspended until resumeDeletions. Without a foreign claim, they would resume as soon as
 // the objects are reattached.
-func (m *Manager) holdDeletions(ctx context.Context, action Action, f *findings) error {
+func (rs *resolver) holdDeletions(ctx context.Context, action Action, f *findings) error {
 	if action != Reattach || len(f.disputed) == 0 || f.awaitsResumption() {
 		return nil
 	}
-	return m.setState(ctx, holdKey, string(action))
+	return rs.setState(ctx, holdKey, string(action))
 }
 
 // resumeDeletions removes the hold and the foreign claims if the action has left nothing to decide.
-func (m *Manager) resumeDeletions(ctx context.Context, action Action, f *findings, report *Report) error {
+func (rs *resolver) resumeDeletions(ctx context.Context, action Action, f *findings, report *Report) error {
 	if action == Reattach {
-		report.Problems = append(report.Problems, m.forecast(f).ofReattachment()...)
+		report.Problems = append(report.Problems, rs.forecast(f).ofReattachment()...)
 	}
 	reattached := (action == Reattach || action == ReattachAndExpire) && len(f.superseded) == 0
 	if len(f.disputed)+len(f.conflicting)+len(report.Problems) > 0 || !action.discards() && !reattached {
 		return nil
 	}
 	if held(f.img) {
-		if err := m.setState(ctx, holdKey, ""); err != nil {
+		if err := rs.setState(ctx, holdKey, ""); err != nil {
 			return err
 		}
 	}
-	return m.removeForeignClaims(ctx, f, report)
+	return rs.removeForeignClaims(ctx, f, report)
 }
 
-func (m *Manager) forecast(f *findings) forecast {
-	c := forecast{findings: f, static: m.cfg.Static, nodeID: m.node.NodeID(), nowMillis: m.cfg.Clock.NowMillis(),
+func (rs *resolver) forecast(f *findings) forecast {
+	c := forecast{findings: f, static: rs.cfg.Static, nodeID: rs.node.NodeID(), nowMillis: rs.cfg.Clock.NowMillis(),
 		leaders: map[partitionID]*snapshot{}}
 	for id, p := range f.led {
 		if _, s, ok := leaderSnapshot(p); ok {

@@ -2,6 +2,7 @@ package tier
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"sync/atomic"
 
@@ -71,36 +72,21 @@ type counters struct {
 	copyBytes, copyRequests, copyErrors atomic.Int64
 	deleteRequests, deleteErrors        atomic.Int64
 	stateRequests, stateErrors          atomic.Int64
-
-	markerFailure, takeoverFailure, copyFailure, claimFailure, deleteFailure, listFailure failure
-	unexplainedFailure, catalogFailure, confirmFailure                                    failure
-}
-
-// clearSweeperFailures forgets the errors of the tasks that only the sweeper runs.
-func (c *counters) clearSweeperFailures() {
-	for _, f := range []*failure{&c.claimFailure, &c.deleteFailure, &c.listFailure, &c.unexplainedFailure,
-		&c.catalogFailure} {
-		f.clear()
-	}
 }
 
 // Status returns the current state.
 func (m *Manager) Status() Status {
 	c := &m.counts
 	status := Status{
-		Err: cmp.Or(c.markerFailure.get(), m.marker.unanswered(), c.takeoverFailure.get(), c.claimFailure.get(),
-			c.unexplainedFailure.get(), c.copyFailure.get(), c.deleteFailure.get(), c.listFailure.get(),
-			c.catalogFailure.get(), c.confirmFailure.get(), m.checkError(), holdError(m.node.Image())),
+		Err: cmp.Or(m.identity.verifyFailure.get(), m.identity.marker.unanswered(), m.resetter.failure.get(),
+			m.ownership.claimFailure.get(), m.ownership.unexplained.get(), m.uploader.failure.get(),
+			m.sweeper.deleteFailure.get(), m.sweeper.listFailure.get(), m.catalog.failure.get(),
+			m.identity.confirmFailure.get(), m.checker.checkError(), holdError(m.node.Image())),
 		CopyBytes: c.copyBytes.Load(), CopyRequests: c.copyRequests.Load(), CopyErrors: c.copyErrors.Load(),
 		DeleteRequests: c.deleteRequests.Load(), DeleteErrors: c.deleteErrors.Load(),
 		StateRequests: c.stateRequests.Load(), StateErrors: c.stateErrors.Load(),
 	}
-	m.sweeper.mu.Lock()
-	for _, g := range m.sweeper.garbage {
-		status.DeleteLagSegments++
-		status.DeleteLagBytes += g.bytes
-	}
-	m.sweeper.mu.Unlock()
+	status.DeleteLagSegments, status.DeleteLagBytes = m.queue.size()
 	missing, total := m.unreadableByPartition()
 	status.Missing, status.MissingSegments = missing, total
 	now := m.cfg.Clock.NowMillis()
@@ -114,7 +100,7 @@ func (m *Manager) Status() Status {
 		start := remote.LogStart(localStart)
 		ps := PartitionStatus{Partition: p.Name(), LogStartOffset: start, LocalLogStartOffset: max(start, localStart),
 			RemoteEndOffset: remote.End, LocalBytes: l.Size(), RemoteBytes: remote.Bytes,
-			RemoteSegments: len(remote.Segments), MissingSegments: missing[p.Name()], Err: m.copyError(p)}
+			RemoteSegments: len(remote.Segments), MissingSegments: missing[p.Name()], Err: m.uploader.copyError(p)}
 		if _, s, ok := leaderSnapshot(p); ok {
 			ps.Leader = true
 			ps.CopyLagSegments, ps.CopyLagBytes = s.copyLag(now)
@@ -127,4 +113,21 @@ func (m *Manager) Status() Status {
 			cmp.Compare(a.Partition.Partition, b.Partition.Partition))
 	})
 	return status
+}
+
+// unreadableByPartition counts the listed segments that a listing or a check has found missing or corrupt.
+func (m *Manager) unreadableByPartition() (counts map[storage.TopicPartition]int, total int) {
+	img := m.node.Image()
+	keys := m.checker.bad.listed(img)
+	if m.queue.active.Load() || !m.identity.verified() { // so that a sum over all brokers counts a listing once
+		maps.Copy(keys, setOf(m.missing.all()))
+	}
+	counts = map[storage.TopicPartition]int{}
+	for k := range keys {
+		if isListed(img, k) {
+			counts[storage.TopicPartition{Topic: img.TopicByID(k.Topic).Name, Partition: k.Partition}]++
+			total++
+		}
+	}
+	return counts, total
 }

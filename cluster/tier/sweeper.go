@@ -3,10 +3,8 @@ package tier
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
-	"sync"
-	"sync/atomic"
+	"time"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/internal/base/wake"
@@ -14,160 +12,171 @@ import (
 	"github.com/kbroker/kbroker/internal/objectstore"
 )
 
-// maxGarbage limits the deletion queue. Objects that don't fit are found again by a later listing.
-const maxGarbage = 250_000
-
-// sweeper holds the queue of objects to delete. Only one broker of a cluster deletes objects, and that broker is also
-// called the sweeper (see sweeperOf). Most objects are queued when a metadata change removes them from a remote log.
-// The sweeper finds the rest by listing the store periodically (survey.go): uploads that were never appended to a
-// remote log, and objects that a previous sweeper didn't delete.
+// sweeper deletes objects. Only one broker of a cluster does that, and that broker is also called the sweeper (see
+// sweeperOf). Most objects are queued when a metadata change removes them from a remote log. The sweeper finds the rest
+// by listing the store periodically: uploads that were never appended to a remote log, and objects that a previous
+// sweeper didn't delete.
 type sweeper struct {
-	// active is set while this broker is the cluster's sweeper.
-	active atomic.Bool
-	// surveyed is set once the store has been listed since the last call of reset. Nothing is deleted before that.
-	surveyed atomic.Bool
-	// wanted signals that the store should be listed now.
-	wanted chan struct{}
+	*env
+	queue     *deletionQueue
+	changes   *catalogChanges
+	missing   *missingObjects
+	identity  *storeIdentity
+	ownership *ownership
+	catalog   *catalog
+	uploader  *uploader
+
 	// busy is held during a listing.
-	busy lock
-
-	mu      sync.Mutex
-	resets  int
-	garbage map[string]garbage
-	// missing are the segments in the metadata that the last listing didn't find, or found with the wrong size.
-	missing []metadata.RemoteKey
-	// lastMissing has the last of them for each partition.
-	lastMissing map[partitionID]metadata.RemoteKey
+	busy                       lock
+	listFailure, deleteFailure failure
 }
 
-type garbage struct{ dueMillis, bytes int64 }
-
-func (s *sweeper) add(key string, g garbage) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.addLocked(key, g)
-}
-
-func (s *sweeper) addLocked(key string, g garbage) {
-	if _, known := s.garbage[key]; known || len(s.garbage) >= maxGarbage {
-		return
-	}
-	if s.garbage == nil {
-		s.garbage = map[string]garbage{}
-	}
-	s.garbage[key] = g
-}
-
-func (s *sweeper) remove(key string) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	delete(s.garbage, key)
-	if len(s.garbage) == 0 {
-		s.garbage = nil
+// clearFailures forgets the errors of the tasks that only the sweeper runs.
+func (sw *sweeper) clearFailures() {
+	for _, f := range []*failure{&sw.listFailure, &sw.deleteFailure, &sw.ownership.claimFailure,
+		&sw.ownership.unexplained, &sw.catalog.failure} {
+		f.clear()
 	}
 }
 
-func (s *sweeper) clearGarbage() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.garbage = nil
-}
-
-// reset discards what earlier listings have found, and requests a new one.
-func (s *sweeper) reset() {
-	s.mu.Lock()
-	s.garbage = nil
-	s.resets++
-	s.surveyed.Store(false)
-	s.mu.Unlock()
-	wake.Signal(s.wanted)
-}
-
-// generation returns a number that each call of reset changes.
-func (s *sweeper) generation() int {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.resets
-}
-
-// finishSurvey queues what a listing has found, unless reset was called since the listing began.
-func (s *sweeper) finishSurvey(generation int, found map[string]garbage) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.resets != generation {
-		return
-	}
-	for key, g := range found {
-		s.addLocked(key, g)
-	}
-	s.surveyed.Store(true)
-}
-
-func (s *sweeper) dueKeys(now int64) (keys []string) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for key, g := range s.garbage {
-		if now >= g.dueMillis {
-			keys = append(keys, key)
+// sweepLoop lists the store periodically while this broker is the sweeper, until ctx is done.
+func (sw *sweeper) sweepLoop(ctx context.Context) {
+	resolved := sw.node.Image().TieringState(metadata.TieringResolved)
+	for {
+		var next <-chan time.Time
+		switch {
+		case !sw.queue.active.Load():
+			sw.clearFailures() // a task may have been running when another broker took over
+			if sw.recheckMissing(ctx, &resolved) {
+				next = time.After(sw.recheckInterval())
+			}
+		case !sw.identity.verified() || sw.sweep(ctx) != nil:
+			if usesStore(sw.node.Image()) {
+				next = time.After(sw.interval)
+			}
+		case sw.ownership.unexplained.get() != nil || sw.missing.any():
+			next = time.After(sw.recheckInterval())
+		default:
+			next = time.After(sw.listingInterval())
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-sw.queue.wanted:
+		case <-next:
 		}
 	}
-	slices.Sort(keys)
-	return keys
 }
 
-// due reports whether any object can be deleted at the given time.
-func (s *sweeper) due(now int64) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for _, g := range s.garbage {
-		if now >= g.dueMillis {
-			return true
-		}
+// recheckMissing updates the missing objects on a broker that isn't the sweeper, and reports whether to call it again.
+// It lists the store only while objects are missing, and once after an operator's command, which may have found some.
+// resolved is the value of metadata.TieringResolved at the last listing.
+func (sw *sweeper) recheckMissing(ctx context.Context, resolved *string) (again bool) {
+	img := sw.node.Image()
+	latest := img.TieringState(metadata.TieringResolved)
+	if latest == *resolved && !sw.missing.any() {
+		return false
 	}
-	return false
+	if !sw.identity.verified() {
+		return true
+	}
+	s, err := sw.identity.survey(ctx, img)
+	if err != nil {
+		return true
+	}
+	*resolved = latest
+	return sw.handleMissing(ctx, s)
 }
 
-// suspended reports whether this broker has found something in the store that the metadata can't explain, or a
-// reattachment is unfinished.
-func (m *Manager) suspended() bool {
-	return m.claim.contested.Load() || m.counts.unexplainedFailure.get() != nil || m.leaderFoundUnexplained() ||
-		held(m.node.Image())
+// sweep compares the store with the metadata. It queues garbage for deletion, and reports missing and unexplained
+// objects. It logs its own errors.
+func (sw *sweeper) sweep(ctx context.Context) error {
+	if err := sw.busy.acquire(ctx); err != nil {
+		return err
+	}
+	defer sw.busy.release()
+	// A new sweeper claims the store now, instead of at its first deletion.
+	_, _ = sw.ownership.checkClaims(ctx, keepClaim)
+	generation := sw.queue.generation()
+	s, err := sw.identity.survey(ctx, sw.node.Image())
+	if err != nil {
+		if ctx.Err() == nil && sw.listFailure.set(err) {
+			sw.log.Warn("cannot list the objects in tiered storage; retrying", "error", err)
+		}
+		return err
+	}
+	sw.listFailure.clear()
+	sw.handleMissing(ctx, s)
+	storeID, found := s.img.RemoteStoreID(), map[string]garbage{}
+	if unexplained := slices.Concat(s.unexplained, s.conflicting); len(unexplained) == 0 {
+		sw.ownership.unexplained.clear()
+	} else if err := unexplainedError(storeID, unexplained); sw.ownership.unexplained.set(err) {
+		sw.log.Error("deletions from tiered storage are suspended", "error", err)
+	}
+	for _, k := range s.garbage {
+		found[keyOf(storeID, k)] = garbage{sw.deletionTime(s.img, k.Topic), k.Segment.ObjectBytes}
+	}
+	for _, name := range s.unfinished {
+		found[name] = garbage{}
+	}
+	if sw.ownership.suspended() {
+		sw.queue.clearGarbage()
+		clear(found)
+	}
+	sw.queue.finishSurvey(generation, found)
+	sw.catalog.checkDescriptions(ctx, s)
+	if sw.changes.dirty.Load() {
+		wake.Signal(sw.changes.wanted)
+	}
+	sw.catalog.removeTombstones(ctx, s)
+	return nil
+}
+
+// handleMissing protects the local copies of the missing objects, and uploads them if it may. It reports whether any
+// objects are still missing.
+func (sw *sweeper) handleMissing(ctx context.Context, s *surveyed) bool {
+	sw.missing.set(s.img, s.missing)
+	left := sw.uploader.replaceLost(ctx, s.img, s.missing)
+	if len(left) < len(s.missing) {
+		sw.missing.set(s.img, left)
+	}
+	return len(left) > 0
 }
 
 // deletionTime returns the earliest time at which a topic's object may be deleted if it is queued now. The delay gives
 // reads that started with older metadata time to finish.
-func (m *Manager) deletionTime(img *metadata.Image, topic metadata.TopicID) int64 {
+func (sw *sweeper) deletionTime(img *metadata.Image, topic metadata.TopicID) int64 {
 	name := ""
 	if t := img.TopicByID(topic); t != nil {
 		name = t.Name
 	}
-	now, delay := m.cfg.Clock.NowMillis(), img.Layers(m.cfg.Static, m.node.NodeID(), name).Long(config.Topic,
+	now, delay := sw.cfg.Clock.NowMillis(), img.Layers(sw.cfg.Static, sw.node.NodeID(), name).Long(config.Topic,
 		"file.delete.delay.ms")
 	return max(now+delay, delay) // max guards against an overflow of the sum
 }
 
 // queueRemovals queues the objects that a metadata change has removed from remote logs, if this broker is the sweeper.
-func (m *Manager) queueRemovals(d metadata.Delta, img *metadata.Image) {
+func (sw *sweeper) queueRemovals(d metadata.Delta, img *metadata.Image) {
 	if len(d.Brokers)+len(d.Configs) > 0 {
 		// A former sweeper must stop deleting. Otherwise the two would keep replacing each other's claim on the store.
-		if active := sweeperOf(img) == m.node.NodeID(); m.sweeper.active.Swap(active) != active {
-			m.sweeper.reset()
-			m.catalog.dirty.Store(true)
-			m.counts.clearSweeperFailures()
+		if active := sweeperOf(img) == sw.node.NodeID(); sw.queue.active.Swap(active) != active {
+			sw.queue.reset()
+			sw.changes.dirty.Store(true)
+			sw.clearFailures()
 		}
 	}
 	storeID := img.RemoteStoreID()
-	if storeID == "" || !m.sweeper.active.Load() {
+	if storeID == "" || !sw.queue.active.Load() {
 		return
 	}
 	queue := func(topic metadata.TopicID, partition int32, segments []metadata.RemoteSegment) {
 		if len(segments) == 0 {
 			return
 		}
-		due := m.deletionTime(img, topic)
+		due := sw.deletionTime(img, topic)
 		for _, s := range segments {
 			if owns(img, s) {
-				m.sweeper.add(s.Key(storeID, topic, partition), garbage{due, s.ObjectBytes})
+				sw.queue.add(s.Key(storeID, topic, partition), garbage{due, s.ObjectBytes})
 			}
 		}
 	}
@@ -185,62 +194,50 @@ func (m *Manager) queueRemovals(d metadata.Delta, img *metadata.Image) {
 
 // deleteDue deletes the queued objects whose delay has elapsed. It returns true if there was at least one such object
 // and all of them were deleted. Objects that could not be deleted stay queued.
-func (m *Manager) deleteDue(ctx context.Context) bool {
-	now := m.cfg.Clock.NowMillis()
-	if !m.sweeper.active.Load() || !m.sweeper.due(now) {
-		m.counts.deleteFailure.clear()
+func (sw *sweeper) deleteDue(ctx context.Context) bool {
+	now := sw.cfg.Clock.NowMillis()
+	if !sw.queue.active.Load() || !sw.queue.due(now) {
+		sw.deleteFailure.clear()
 		return false
 	}
-	if !m.sweeper.surveyed.Load() && (!m.Verified() || m.sweep(ctx) != nil) {
+	if !sw.queue.surveyed.Load() && (!sw.identity.verified() || sw.sweep(ctx) != nil) {
 		return false
 	}
-	generation, keys := m.sweeper.generation(), m.sweeper.dueKeys(now)
+	generation, keys := sw.queue.generation(), sw.queue.dueKeys(now)
 	// The descriptions must show the deletions first. Otherwise a restore would take the deleted objects for lost.
-	if m.publish(ctx) != nil {
+	if sw.catalog.publish(ctx) != nil {
 		return false
 	}
-	claimed, err := m.checkClaims(ctx, keepClaim) // this, publish and sweep log their own errors
-	if err != nil || !claimed.graceOver || m.suspended() || m.sweeper.generation() != generation {
+	claimed, err := sw.ownership.checkClaims(ctx, keepClaim) // this, publish and sweep log their own errors
+	if err != nil || !claimed.graceOver || sw.ownership.suspended() || sw.queue.generation() != generation {
 		return false
 	}
-	err = m.syncMetadata(ctx)
+	err = sw.syncMetadata(ctx)
 	if err == nil {
-		err = forEach(ctx, m.parallelism(), len(keys), func(i int) error {
-			err := m.deleteObject(ctx, keys[i])
+		err = forEach(ctx, sw.parallelism, len(keys), func(i int) error {
+			err := sw.deleteObject(ctx, keys[i])
 			if err == nil {
-				m.sweeper.remove(keys[i])
+				sw.queue.remove(keys[i])
 			}
 			return err
 		})
 	}
 	if err == nil {
-		m.counts.deleteFailure.clear()
-	} else if ctx.Err() == nil && m.counts.deleteFailure.set(err) {
-		m.log.Warn("cannot delete from tiered storage; retrying", "error", err)
+		sw.deleteFailure.clear()
+	} else if ctx.Err() == nil && sw.deleteFailure.set(err) {
+		sw.log.Warn("cannot delete from tiered storage; retrying", "error", err)
 	}
 	return err == nil
 }
 
 // syncMetadata makes the metadata durable, so that a power failure can't bring back a topic whose objects were deleted.
 // It does so with an operation that changes nothing but is always synced.
-func (m *Manager) syncMetadata(ctx context.Context) error {
-	if !m.cfg.Standalone { // a cluster syncs every change
+func (sw *sweeper) syncMetadata(ctx context.Context) error {
+	if !sw.cfg.Standalone { // a cluster syncs every change
 		return nil
 	}
-	storeID := m.node.Image().RemoteStoreID()
-	return m.do(ctx, metadata.SetRemoteStoreID{Old: storeID, New: storeID})
-}
-
-// deleteObject deletes an object that holds records.
-func (m *Manager) deleteObject(ctx context.Context, key string) error {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
-	m.counts.deleteRequests.Add(1)
-	if err := m.cfg.Store.Delete(ctx, key); err != nil {
-		m.counts.deleteErrors.Add(1)
-		return fmt.Errorf("deleting %s: %w", key, err)
-	}
-	return nil
+	storeID := sw.node.Image().RemoteStoreID()
+	return sw.do(ctx, metadata.SetRemoteStoreID{Old: storeID, New: storeID})
 }
 
 // RemoveAll deletes all objects of a cluster that no longer exists. storeID is that cluster's

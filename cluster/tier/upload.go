@@ -37,7 +37,7 @@ func transferTimeout(bytes int64) time.Duration {
 
 // upload is one attempt to copy one local segment.
 type upload struct {
-	m       *Manager
+	up      *uploader
 	p       *replica.Partition
 	leader  replica.LeaderView
 	storeID string
@@ -52,23 +52,25 @@ type upload struct {
 }
 
 // copyNext copies the partition's next segment if one is due.
-func (m *Manager) copyNext(ctx context.Context, p *replica.Partition) (copied bool, err error) {
+func (up *uploader) copyNext(ctx context.Context, p *replica.Partition) (copied bool, err error) {
 	v, s, ok := leaderSnapshot(p)
 	if !ok {
 		return false, nil
 	}
-	starts := m.starts(p, v)
+	starts := up.starts(p, v)
 	if starts.successor >= 0 || starts.lacks() && starts.awaited {
 		return false, errSuperseded // reconcileReplicas is about to move the leadership, or may be
 	}
-	u := &upload{m: m, p: p, leader: v, base: v.Remote.Next()}
+	u := &upload{up: up, p: p, leader: v, base: v.Remote.Next()}
 	if v.Remote.End == 0 {
 		u.base = max(u.base, v.Log.LogStartOffset())
 	}
-	if u.segment, ok = s.nextCopy(m.cfg.Clock.NowMillis(), m.urgent(p, starts)); !ok && (starts.first || !starts.lacks()) {
+	u.segment, ok = s.nextCopy(up.cfg.Clock.NowMillis(), up.urgent(p, starts))
+	hasGap := starts.lacks() && !starts.first
+	if !ok && !hasGap {
 		return false, nil
 	}
-	if u.storeID, err = m.verify(ctx); err != nil {
+	if u.storeID, err = up.identity.verify(ctx); err != nil {
 		return false, err
 	}
 	if err := u.check(ctx, starts); err != nil {
@@ -85,26 +87,26 @@ func (m *Manager) copyNext(ctx context.Context, p *replica.Partition) (copied bo
 // check returns an error if the segment must not be uploaded.
 func (u *upload) check(ctx context.Context, starts replicaStarts) error {
 	if len(starts.holders) == 0 { // otherwise the unlisted objects may be a holder's
-		if err := u.m.audit(ctx, u.storeID, u.p, u.leader); err != nil {
+		if err := u.up.audit(ctx, u.storeID, u.p, u.leader); err != nil {
 			return err
 		}
 	}
 	if err := starts.check(); err != nil {
 		return err
 	}
-	if u.m.node.Image().NumRemoteSegments()+int(u.segment.Bytes/objectBytes) >= metadata.MaxRemoteSegments {
+	if u.up.node.Image().NumRemoteSegments()+int(u.segment.Bytes/objectBytes) >= metadata.MaxRemoteSegments {
 		return metadata.ErrTooManyRemoteSegments()
 	}
 	// After a rollback, the store may describe the topic as deleted.
-	if u.leader.Remote.End == 0 || u.m.suspended() && !u.m.leadership(u.p, u.leader.LeaderEpoch).described {
-		if err := u.m.ensureDescribed(ctx, u.storeID, u.p.TopicID()); err != nil {
+	if u.leader.Remote.End == 0 || u.up.ownership.suspended() && !u.up.leadership(u.p, u.leader.LeaderEpoch).described {
+		if err := u.up.catalog.ensureDescribed(ctx, u.storeID, u.p.TopicID()); err != nil {
 			return err
 		}
-		u.m.updateLeadership(u.p, u.leader.LeaderEpoch, func(l *leadership) { l.described = true })
+		u.up.updateLeadership(u.p, u.leader.LeaderEpoch, func(l *leadership) { l.described = true })
 	}
 	// A reassignment must not remove this replica once the remote log depends on it to continue.
 	if starts.unevenUpTo > 0 {
-		if _, err := u.m.reconcileReplicas(ctx, u.p); err != nil {
+		if _, err := u.up.reconcileReplicas(ctx, u.p); err != nil {
 			return err
 		}
 	}
@@ -118,16 +120,16 @@ func (u *upload) commit(ctx context.Context) error {
 		Segments: u.sent}
 	for attempt := 1; ; attempt++ {
 		var err error
-		if op.Location, err = u.m.confirmForDeletion(ctx); err != nil {
+		if op.Location, err = u.up.identity.confirmForDeletion(ctx); err != nil {
 			if attempt == 1 {
 				u.discard(ctx)
 			}
 			return err
 		}
-		err = u.m.do(ctx, op)
+		err = u.up.do(ctx, op)
 		// The operation is also rejected if another broker has just started and replaced the location token.
 		if !errors.Is(err, kerr.InvalidUpdateVersion) || attempt == locationAttempts ||
-			u.m.node.CatchUp(ctx) != nil || u.m.node.Image().TieringState(metadata.TieringLocation) == op.Location {
+			u.up.node.CatchUp(ctx) != nil || u.up.node.Image().TieringState(metadata.TieringLocation) == op.Location {
 			return err
 		}
 	}
@@ -157,7 +159,7 @@ func (u *upload) send(ctx context.Context) error {
 		}
 		base, left = s.End, left-s.Bytes
 	}
-	return u.m.checkDamage(u.leader.Log, u.base, u.segment.End) // it may have been found during the upload
+	return checkDamage(u.leader.Log, u.base, u.segment.End) // it may have been found during the upload
 }
 
 // previous returns the object that the next one follows in the remote log, or nil.
@@ -176,7 +178,7 @@ func (u *upload) build(ctx context.Context, base, limit, left int64) (s metadata
 	err error) {
 	l, w := u.leader.Log, object.NewWriter(u.object.Bytes)
 	s = metadata.RemoteSegment{Base: base, End: base, LeaderEpoch: u.leader.LeaderEpoch, Version: u.leader.Remote.Version,
-		Nonce: nextNonce(u.previous(), u.m.random()), CopiedMillis: u.m.cfg.Clock.NowMillis()}
+		Nonce: nextNonce(u.previous(), u.up.random()), CopiedMillis: u.up.cfg.Clock.NowMillis()}
 	w.Label(s.Nonce)
 	if len(u.sent) == 0 {
 		s.Base = min(s.Base, u.base)
@@ -199,7 +201,7 @@ func (u *upload) build(ctx context.Context, base, limit, left int64) (s metadata
 			return s, nil, fmt.Errorf("the local log is corrupt at offset %d: %w", s.End, err)
 		}
 		s.End, s.Bytes = next, s.Bytes+int64(len(batches))
-		u.m.quota.Take(u.m.nowMillis(), int64(len(batches)))
+		u.up.quota.Take(u.up.nowMillis(), int64(len(batches)))
 	}
 	if s.Bytes == 0 {
 		return s, nil, errSuperseded // a compaction that started before the topic was tiered has replaced the segment
@@ -247,16 +249,12 @@ func (u *upload) read(offset int64) (batches []byte, next int64, err error) {
 	return batches, records.Next, nil
 }
 
-func (m *Manager) nowMillis() int64 {
-	return m.started.UnixMilli() + time.Since(m.started).Milliseconds()
-}
-
 // awaitQuota waits until remote.log.manager.copy.max.bytes.per.second allows the next read. It rechecks periodically,
 // because the quota may change.
 func (u *upload) awaitQuota(ctx context.Context) error {
 	for ctx.Err() == nil {
-		now := u.m.nowMillis()
-		wait := time.Duration(u.m.quota.Until(now)-now) * time.Millisecond
+		now := u.up.nowMillis()
+		wait := time.Duration(u.up.quota.Until(now)-now) * time.Millisecond
 		if wait <= 0 {
 			break
 		}
@@ -273,16 +271,16 @@ func (u *upload) key(s metadata.RemoteSegment) string {
 // attempt reaches the store late.
 func (u *upload) put(ctx context.Context, s metadata.RemoteSegment, data []byte) (err error) {
 	for attempt := 1; ; attempt++ {
-		u.m.counts.copyRequests.Add(1)
+		u.up.counts.copyRequests.Add(1)
 		request, cancel := context.WithTimeout(ctx, transferTimeout(int64(len(data))))
-		err = u.m.cfg.Store.Put(request, u.key(s), data)
-		if err == nil && !u.m.omits(ConfirmWrites) {
-			err = objectstore.Confirm(request, u.m.cfg.Store, u.key(s), data)
+		err = u.up.cfg.Store.Put(request, u.key(s), data)
+		if err == nil {
+			err = objectstore.Confirm(request, u.up.cfg.Store, u.key(s), data)
 		}
 		timedOut := request.Err() != nil
 		cancel()
 		if err == nil {
-			u.m.counts.copyBytes.Add(s.Bytes)
+			u.up.counts.copyBytes.Add(s.Bytes)
 			return nil
 		}
 		if attempt == putAttempts || timedOut {
@@ -296,7 +294,7 @@ func (u *upload) put(ctx context.Context, s metadata.RemoteSegment, data []byte)
 // deletes them once another upload has been committed in their place.
 func (u *upload) discard(ctx context.Context) {
 	for _, s := range u.sent {
-		if u.m.deleteObject(ctx, u.key(s)) != nil {
+		if u.up.deleteObject(ctx, u.key(s)) != nil {
 			return
 		}
 	}

@@ -69,8 +69,8 @@ func (b *broker) start() {
 	if s.Config.Trace != nil {
 		log = slog.New(slog.NewTextHandler(s.Config.Trace, nil)).With("broker", b.String())
 	}
-	p.manager = tier.New(tier.Config{Node: p, Store: connection{&s.store.objects, p}, Static: c.static, Clock: clock.New(),
-		Log: log, Standalone: len(c.brokers) == 1, Simulation: &tier.Simulation{Random: s.Rand.Uint64, Omitted: s.Omitted}})
+	p.manager = tier.New(tier.Config{Node: p, Store: p.connect(), Static: c.static, Clock: clock.New(),
+		Log: log, Standalone: len(c.brokers) == 1, Random: s.Rand.Uint64, ParallelRequests: 1})
 	p.host = &replica.Host{NodeID: b.id, NowMillis: nowMillis, Tier: p.manager, LagMillis: time.Hour.Milliseconds(),
 		Background: func(f func()) { f() }, FlushLater: func(*replica.Partition, int64) {},
 		Open: func(r *replica.Partition) (*storage.Log, error) {
@@ -200,6 +200,9 @@ func (p *process) fetch(h *hosted, leader *hosted) bool {
 		at, following := h.Following()
 		if !following {
 			return false
+		}
+		if p.sim.Sabotage == HideLongerReplicas {
+			at.LogStart = max(at.LogStart, leader.LocalLogStartOffset())
 		}
 		result, err := leader.ReadAsReplica(replica.ReplicaRead{ReplicaID: p.broker.id, ReplicaEpoch: -1, Offset: at.Offset,
 			LogStart: at.LogStart, MaxBytes: 1 << 20, AtLeastOne: true, CurrentLeaderEpoch: at.LeaderEpoch,

@@ -30,7 +30,7 @@
 //   - Settles: in the end, no broker reports a failure, and the store has no unlisted objects.
 //   - Restore: in the end, tier.Recover finds in the store what the metadata lists.
 //
-// Config can take a safeguard out. The tests show that the simulation detects the resulting loss.
+// Config can defeat a safeguard. The tests show that the simulation detects the resulting loss.
 //
 // # Whole brokers
 //

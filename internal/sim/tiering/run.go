@@ -41,8 +41,8 @@ const (
 type Config struct {
 	Seed      uint64
 	Incidents Incidents
-	// Omitted are the safeguards of package tier that are taken out.
-	Omitted tier.Safeguard
+	// Sabotage defeats one safeguard of package tier.
+	Sabotage Sabotage
 	// HideDamage keeps a log from noticing that it has lost a segment.
 	HideDamage bool
 	// Trace, if set, receives a line for each event.

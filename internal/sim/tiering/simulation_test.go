@@ -5,7 +5,6 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/kbroker/kbroker/cluster/tier"
 	"github.com/kbroker/kbroker/internal/sim/history"
 	"github.com/kbroker/kbroker/internal/sim/seeds"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
@@ -36,12 +35,12 @@ func TestTiering_finds_what_is_broken_on_purpose(t *testing.T) {
 		seed  uint64
 		shows string
 	}{
-		{"a copy deletes later objects", Config{Incidents: Copies, Omitted: tier.DetectRollbacks}, 2, "Evidence"},
-		{"truncated metadata deletes later objects", Config{Incidents: TruncatedMetadata, Omitted: tier.DetectRollbacks}, 9,
+		{"a copy deletes later objects", Config{Incidents: Copies, Sabotage: HideRollbacks}, 2, "Evidence"},
+		{"truncated metadata deletes later objects", Config{Incidents: TruncatedMetadata, Sabotage: HideRollbacks}, 9,
 			"Evidence"},
 		{"a leader uploads around a lost segment", Config{Incidents: LostSegments, HideDamage: true}, 7, "LocalCopy"},
-		{"a short leader uploads past a gap", Config{Incidents: ShortReplicas, Omitted: tier.RejectGaps}, 2, "LocalCopy"},
-		{"a maintenance page counts as an upload", Config{Omitted: tier.ConfirmWrites}, 1, "Confirmed"},
+		{"a short leader uploads past a gap", Config{Incidents: ShortReplicas, Sabotage: HideLongerReplicas}, 2, "LocalCopy"},
+		{"a maintenance page counts as an upload", Config{Sabotage: EchoWrites}, 1, "Confirmed"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			inVirtualTime(t, c.cfg).Finds(t, inVirtualTime(t, Config{Incidents: c.cfg.Incidents}), c.seed, c.shows)

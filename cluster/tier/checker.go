@@ -26,6 +26,17 @@ const (
 	maxBadObjects = 10_000
 )
 
+// checker downloads and verifies objects, and remembers the bad ones (bad_record.go).
+type checker struct {
+	*env
+	identity *storeIdentity
+
+	// checks is a semaphore that limits concurrent downloads.
+	checks      chan struct{}
+	bad         badObjects
+	failedCheck atomic.Pointer[failedCheck]
+}
+
 // badObjects are the objects that were missing or corrupt at their last check.
 type badObjects struct {
 	// loaded is true once the objects that the previous process recorded have been added.
@@ -84,11 +95,11 @@ func (b *badObjects) listed(img *metadata.Image) map[metadata.RemoteKey]bool {
 }
 
 // knownBad returns the objects that a check or a read has found missing or corrupt.
-func (m *Manager) knownBad() map[metadata.RemoteKey]bool {
-	img := m.node.Image()
-	keys := m.bad.listed(img)
-	if m.cfg.Reader != nil {
-		for _, u := range m.cfg.Reader.Stats(img).Unreadable {
+func (ck *checker) knownBad() map[metadata.RemoteKey]bool {
+	img := ck.node.Image()
+	keys := ck.bad.listed(img)
+	if ck.cfg.Reader != nil {
+		for _, u := range ck.cfg.Reader.Stats(img).Unreadable {
 			keys[u.Key()] = true
 		}
 	}
@@ -101,37 +112,37 @@ func remoteKey(p *replica.Partition, s metadata.RemoteSegment) metadata.RemoteKe
 
 // checkObject downloads an object and records the result. It returns ErrUnreadable if the object is missing or corrupt,
 // errSuperseded if it has expired meanwhile, and another error if the store fails. p is the local replica, or nil.
-func (m *Manager) checkObject(ctx context.Context, p *replica.Partition, k metadata.RemoteKey) error {
-	storeID := m.node.Image().RemoteStoreID()
-	err := m.download(ctx, p, keyOf(storeID, k), k)
+func (ck *checker) checkObject(ctx context.Context, p *replica.Partition, k metadata.RemoteKey) error {
+	storeID := ck.node.Image().RemoteStoreID()
+	err := ck.download(ctx, p, keyOf(storeID, k), k)
 	if err == nil {
-		m.bad.remove(k)
-		if m.cfg.Reader != nil {
-			m.cfg.Reader.ForgetUnreadable(k)
+		ck.bad.remove(k)
+		if ck.cfg.Reader != nil {
+			ck.cfg.Reader.ForgetUnreadable(k)
 		}
 	}
 	if !isMissingOrCorrupt(err) {
 		return err
 	}
-	if !isListed(m.node.Image(), k) {
+	if !isListed(ck.node.Image(), k) {
 		return errSuperseded
 	}
-	if err := m.checkMarker(ctx, storeID); err != nil { // a maintenance page looks like a corrupt object
+	if err := ck.identity.checkMarker(ctx, storeID); err != nil { // a maintenance page looks like a corrupt object
 		return err
 	}
-	if m.bad.add(k, time.Now()) {
-		m.log.Error("an object in tiered storage is missing or corrupt; keeping any local copy of its records. Run "+
+	if ck.bad.add(k, time.Now()) {
+		ck.log.Error("an object in tiered storage is missing or corrupt; keeping any local copy of its records. Run "+
 			"kbroker tier check", "error", err)
 	}
 	return asUnreadable(err)
 }
 
 // download reads an object with one request, which is what stores charge for, and verifies it.
-func (m *Manager) download(ctx context.Context, p *replica.Partition, key string, k metadata.RemoteKey) error {
+func (ck *checker) download(ctx context.Context, p *replica.Partition, key string, k metadata.RemoteKey) error {
 	s := k.Segment
 	select {
-	case m.checks <- struct{}{}:
-		defer func() { <-m.checks }()
+	case ck.checks <- struct{}{}:
+		defer func() { <-ck.checks }()
 	case <-ctx.Done():
 		return ctx.Err()
 	}
@@ -140,12 +151,12 @@ func (m *Manager) download(ctx context.Context, p *replica.Partition, key string
 	ctx, cancel := context.WithTimeout(ctx, transferTimeout(s.ObjectBytes))
 	defer cancel()
 	for attempt := 1; ; attempt++ {
-		err := m.cfg.Store.ReadAt(ctx, key, buffer.Bytes, 0)
+		err := ck.cfg.Store.ReadAt(ctx, key, buffer.Bytes, 0)
 		if err == nil {
 			err = object.Check(buffer.Bytes, s)
 		}
 		if err == nil {
-			err = m.compareWithLocal(p, k, buffer.Bytes[:s.Bytes])
+			err = ck.compareWithLocal(p, k, buffer.Bytes[:s.Bytes])
 		}
 		if err == nil {
 			return nil
@@ -156,27 +167,48 @@ func (m *Manager) download(ctx context.Context, p *replica.Partition, key string
 	}
 }
 
+// findUnreadable downloads objects, and returns the missing and corrupt ones.
+func (ck *checker) findUnreadable(ctx context.Context, keys []metadata.RemoteKey) ([]metadata.RemoteKey, error) {
+	hosted := ck.hostedByID()
+	unreadable := make([]bool, len(keys))
+	err := forEach(ctx, min(ck.parallelism, maxChecks), len(keys), func(i int) error {
+		err := ck.checkObject(ctx, hosted[partitionID{topic: keys[i].Topic, partition: keys[i].Partition}], keys[i])
+		unreadable[i] = errors.Is(err, ErrUnreadable)
+		if unreadable[i] || errors.Is(err, errSuperseded) {
+			return nil
+		}
+		return err
+	})
+	var found []metadata.RemoteKey
+	for i, k := range keys {
+		if unreadable[i] {
+			found = append(found, k)
+		}
+	}
+	return found, err
+}
+
 // requireIntact returns nil only if it has just found the objects of all the segments intact. Its callers retry often,
 // so it starts with the known bad objects, and downloads those only once per recheckRounds.
-func (m *Manager) requireIntact(ctx context.Context, p *replica.Partition, segments ...metadata.RemoteSegment) error {
+func (ck *checker) requireIntact(ctx context.Context, p *replica.Partition, segments ...metadata.RemoteSegment) error {
 	var suspects, others []metadata.RemoteKey
 	for _, s := range segments {
 		k := remoteKey(p, s)
-		switch at, bad := m.bad.lastCheck(k); {
+		switch at, bad := ck.bad.lastCheck(k); {
 		case !bad:
 			others = append(others, k)
-		case time.Since(at) < m.recheckInterval():
-			return fmt.Errorf("%w: %s", ErrUnreadable, keyOf(m.node.Image().RemoteStoreID(), k))
+		case time.Since(at) < ck.recheckInterval():
+			return fmt.Errorf("%w: %s", ErrUnreadable, keyOf(ck.node.Image().RemoteStoreID(), k))
 		default:
 			suspects = append(suspects, k)
 		}
 	}
 	for _, k := range slices.Concat(suspects, others) {
-		err := m.checkObject(ctx, p, k)
+		err := ck.checkObject(ctx, p, k)
 		if remote := p.RemoteLog(); errors.Is(err, errSuperseded) && remote != nil && k.Segment.End <= remote.Start {
 			continue // its records have expired
 		}
-		m.recordStoreResult(ctx, k, err)
+		ck.recordStoreResult(ctx, k, err)
 		if err != nil {
 			return err
 		}
@@ -193,24 +225,24 @@ type failedCheck struct {
 
 // recordStoreResult updates checkError. The success of another object doesn't clear it, because a store can deny access
 // to single objects.
-func (m *Manager) recordStoreResult(ctx context.Context, k metadata.RemoteKey, err error) {
-	switch last := m.failedCheck.Load(); {
+func (ck *checker) recordStoreResult(ctx context.Context, k metadata.RemoteKey, err error) {
+	switch last := ck.failedCheck.Load(); {
 	case err == nil || errors.Is(err, ErrUnreadable) || errors.Is(err, errSuperseded):
 		if last != nil && last.key == k {
-			m.failedCheck.CompareAndSwap(last, nil)
+			ck.failedCheck.CompareAndSwap(last, nil)
 		}
 	case ctx.Err() == nil:
-		if m.checkError() == nil {
-			m.log.Warn("cannot check an object in tiered storage; keeping its local copy and retrying", "error", err)
+		if ck.checkError() == nil {
+			ck.log.Warn("cannot check an object in tiered storage; keeping its local copy and retrying", "error", err)
 		}
-		m.failedCheck.Store(&failedCheck{key: k, err: err, at: time.Now()})
+		ck.failedCheck.Store(&failedCheck{key: k, err: err, at: time.Now()})
 	}
 }
 
 // checkError returns the error of a recent failedCheck. An old one is ignored: nothing waits for that object any more.
-func (m *Manager) checkError() error {
-	last := m.failedCheck.Load()
-	if last == nil || time.Since(last.at) >= m.recheckInterval() || !isListed(m.node.Image(), last.key) {
+func (ck *checker) checkError() error {
+	last := ck.failedCheck.Load()
+	if last == nil || time.Since(last.at) >= ck.recheckInterval() || !isListed(ck.node.Image(), last.key) {
 		return nil
 	}
 	return last.err

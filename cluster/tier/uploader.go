@@ -2,8 +2,9 @@ package tier
 
 import (
 	"errors"
-	"maps"
 	"slices"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -20,7 +21,34 @@ const (
 	minFollowerRollBytes = 1 << 20
 )
 
-// copier is the state of one partition's uploads. Manager.mu guards it.
+// uploader copies the segments of the partitions that this broker leads (upload.go), once it has compared its log with
+// the store (audit.go) and with the other replicas (replicas.go). It also uploads lost objects again (replacement.go).
+type uploader struct {
+	*env
+	missing   *missingObjects
+	identity  *storeIdentity
+	ownership *ownership
+	checker   *checker
+	releaser  *releaser
+	catalog   *catalog
+
+	quota replica.ReplicationQuota
+	// uploads is a semaphore that limits concurrent uploads.
+	uploads chan struct{}
+	// urgentUntil is the time until which remote.copy.lag.* is ignored, in nanoseconds since env.started.
+	urgentUntil atomic.Int64
+	// startsChanged signals that the replicas of a partition may have different uncopied records (see replicasLoop).
+	startsChanged chan struct{}
+	failure       failure
+
+	mu sync.Mutex
+	// copiers has an entry for each partition that is being copied, or whose last copy failed.
+	copiers map[*replica.Partition]*copier
+	// leaderships has an entry for each partition that this broker has audited.
+	leaderships map[*replica.Partition]leadership
+}
+
+// copier is the state of one partition's uploads. uploader.mu guards it.
 type copier struct {
 	// done is closed when the copier's goroutine exits. It is nil if no goroutine is running.
 	done chan struct{}
@@ -34,29 +62,24 @@ type copier struct {
 	failedAt time.Time
 }
 
-// CopyUrgently starts copying all closed segments, regardless of remote.copy.lag.*. It is called when disk space is
-// low.
-func (m *Manager) CopyUrgently() {
-	m.urgentUntil.Store(int64(time.Since(m.started) + urgentTime))
-	m.eachTiered(func(p *replica.Partition) bool {
-		if !m.failedRecently(p) {
-			m.startCopier(p)
+func (up *uploader) copyUrgently() {
+	up.urgentUntil.Store(int64(time.Since(up.started) + urgentTime))
+	up.eachTiered(func(p *replica.Partition) bool {
+		if !up.failedRecently(p) {
+			up.startCopier(p)
 		}
 		return true
 	})
 }
 
-// Healthy reports whether this broker's object store is the one that the cluster uses, and the last upload succeeded.
-func (m *Manager) Healthy() bool { return m.Verified() && m.counts.copyFailure.get() == nil }
-
 // urgent reports whether disk space is low on the broker of any replica, or a replica lacks uncopied records.
-func (m *Manager) urgent(p *replica.Partition, starts replicaStarts) bool {
-	return int64(time.Since(m.started)) < m.urgentUntil.Load() || m.replicaFull(p) || starts.unevenUpTo > 0
+func (up *uploader) urgent(p *replica.Partition, starts replicaStarts) bool {
+	return int64(time.Since(up.started)) < up.urgentUntil.Load() || up.replicaFull(p) || starts.unevenUpTo > 0
 }
 
 // replicaFull reports whether a replica of the partition is on a broker whose disk is full.
-func (m *Manager) replicaFull(p *replica.Partition) bool {
-	img := m.node.Image()
+func (up *uploader) replicaFull(p *replica.Partition) bool {
+	img := up.node.Image()
 	info := img.Partition(p.Name().Topic, p.Name().Partition)
 	return info != nil && slices.ContainsFunc(info.Replicas, func(id int32) bool {
 		b := img.Broker(id)
@@ -66,90 +89,85 @@ func (m *Manager) replicaFull(p *replica.Partition) bool {
 
 // rollForFullFollower rolls the leader's active segment if a follower's disk is full. A follower can delete only the
 // segments that its leader has copied.
-func (m *Manager) rollForFullFollower(p *replica.Partition) {
-	if v, ok := p.TieredLeader(); ok && m.replicaFull(p) && !v.Log.Config().Tiering.CopyDisabled {
-		p.RollEarly(v.Log, m.cfg.Clock.NowMillis(), minFollowerRollBytes)
+func (up *uploader) rollForFullFollower(p *replica.Partition) {
+	if v, ok := p.TieredLeader(); ok && up.replicaFull(p) && !v.Log.Config().Tiering.CopyDisabled {
+		p.RollEarly(v.Log, up.cfg.Clock.NowMillis(), minFollowerRollBytes)
 	}
 }
 
-func (m *Manager) failedRecently(p *replica.Partition) bool {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	c := m.copiers[p]
+func (up *uploader) failedRecently(p *replica.Partition) bool {
+	up.mu.Lock()
+	defer up.mu.Unlock()
+	c := up.copiers[p]
 	return c != nil && c.err != nil && time.Since(c.failedAt) < retryInterval
 }
 
 // startCopier starts copying a partition's eligible segments in the background, and reports whether there are any.
-func (m *Manager) startCopier(p *replica.Partition) bool {
+func (up *uploader) startCopier(p *replica.Partition) bool {
 	v, s, due := leaderSnapshot(p)
 	if due {
-		starts := m.starts(p, v)
-		_, due = s.nextCopy(m.cfg.Clock.NowMillis(), m.urgent(p, starts))
+		starts := up.starts(p, v)
+		_, due = s.nextCopy(up.cfg.Clock.NowMillis(), up.urgent(p, starts))
 		due = due || starts.lacks() && !starts.first // the attempt reports the gap
 	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	c := m.copiers[p]
-	if !due || m.closed {
+	up.mu.Lock()
+	defer up.mu.Unlock()
+	c := up.copiers[p]
+	if !due {
 		if c != nil && c.done == nil {
-			delete(m.copiers, p) // nothing is left to copy, so forget the error of any earlier attempt
+			delete(up.copiers, p) // nothing is left to copy, so forget the error of any earlier attempt
 		}
 		return false
 	}
 	if c == nil {
 		c = &copier{}
-		m.copiers[p] = c
+		up.copiers[p] = c
 	}
 	c.again, c.until = true, v.Log.LogEndOffset()
-	if c.done == nil {
+	if c.done == nil && up.spawn(func() { up.runCopier(p, c) }) {
 		c.done = make(chan struct{})
-		hold := m.cfg.Clock.Hold()
-		m.running.Go(func() {
-			defer hold.Release()
-			m.runCopier(p, c)
-		})
 	}
-	return true
+	return c.done != nil
 }
 
 // runCopier copies the eligible segments up to c.until, unless an attempt fails. It acquires an upload slot for each
 // segment separately, so that a long backlog doesn't delay other partitions.
-func (m *Manager) runCopier(p *replica.Partition, c *copier) {
+func (up *uploader) runCopier(p *replica.Partition, c *copier) {
 	for {
-		copied, err := false, m.stopped.Err()
+		copied, err := false, up.stopped.Err()
 		select {
-		case m.uploads <- struct{}{}:
-			copied, err = m.copyNext(m.stopped, p)
-			<-m.uploads
-		case <-m.stopped.Done():
+		case up.uploads <- struct{}{}:
+			copied, err = up.copyNext(up.stopped, p)
+			<-up.uploads
+		case <-up.stopped.Done():
 		}
 		if copied {
-			m.checkAndRetain(p)
+			up.releaser.checkAndRetain(p)
 		}
-		if !m.finishAttempt(p, c, copied, err) {
+		if !up.finishAttempt(p, c, copied, err) {
 			return
 		}
 	}
 }
 
 // finishAttempt records the result of an attempt, and reports whether the copier should make another one.
-func (m *Manager) finishAttempt(p *replica.Partition, c *copier, copied bool, err error) bool {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if m.stopped.Err() != nil || superseded(err) {
+func (up *uploader) finishAttempt(p *replica.Partition, c *copier, copied bool, err error) bool {
+	up.mu.Lock()
+	defer up.mu.Unlock()
+	if up.stopped.Err() != nil || superseded(err) {
 		copied, err, c.again = false, nil, false
 	}
 	if err != nil {
-		m.counts.copyErrors.Add(1)
-		if m.counts.copyFailure.set(err) {
-			m.log.Warn("cannot copy to tiered storage; keeping the segments on disk and retrying", "partition",
+		up.counts.copyErrors.Add(1)
+		if up.failure.set(err) {
+			up.log.Warn("cannot copy to tiered storage; keeping the segments on disk and retrying", "partition",
 				p.Name().String(), "error", err)
 		}
 	}
 	failedBefore := c.err != nil
 	c.err, c.failedAt = err, time.Now()
-	if copied && failedBefore && m.failingCopier() == nil && m.counts.copyFailure.clear() {
-		m.log.Info("copying to tiered storage has resumed")
+	if copied && failedBefore && up.failingCopier() == nil && up.failure.clear() {
+		up.log.Info("copying to tiered storage has resumed")
 	}
 	remote := p.RemoteLog()
 	if err == nil && (copied && remote != nil && remote.End < c.until || c.again) {
@@ -162,8 +180,8 @@ func (m *Manager) finishAttempt(p *replica.Partition, c *copier, copied bool, er
 }
 
 // failingCopier returns the error of any partition whose last attempt failed. The caller holds mu.
-func (m *Manager) failingCopier() error {
-	for _, c := range m.copiers {
+func (up *uploader) failingCopier() error {
+	for _, c := range up.copiers {
 		if c.err != nil {
 			return c.err
 		}
@@ -173,44 +191,43 @@ func (m *Manager) failingCopier() error {
 
 // removeIdleCopiers removes the copiers that aren't running. It keeps a copier that holds an error if this broker still
 // hosts the partition and the partition is still tiered.
-func (m *Manager) removeIdleCopiers() {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	for p, c := range m.copiers {
+func (up *uploader) removeIdleCopiers() {
+	up.mu.Lock()
+	defer up.mu.Unlock()
+	for p, c := range up.copiers {
 		if c.done == nil && (c.err == nil || p.Stopped() || p.RemoteLog() == nil) {
-			delete(m.copiers, p)
+			delete(up.copiers, p)
 		}
 	}
-	if m.failingCopier() == nil {
-		m.counts.copyFailure.clear()
+	if up.failingCopier() == nil {
+		up.failure.clear()
 	}
-	maps.DeleteFunc(m.releasing, func(p *replica.Partition, _ lock) bool { return p.Stopped() })
-	for p, l := range m.leaderships {
+	for p, l := range up.leaderships {
 		if p.Stopped() || p.LeaderEpoch() != l.epoch {
-			delete(m.leaderships, p)
+			delete(up.leaderships, p)
 		}
 	}
 }
 
 // awaitCopier waits for a partition's uploads, and returns the error of the last one.
-func (m *Manager) awaitCopier(p *replica.Partition) error {
-	m.mu.Lock()
-	c := m.copiers[p]
+func (up *uploader) awaitCopier(p *replica.Partition) error {
+	up.mu.Lock()
+	c := up.copiers[p]
 	var done chan struct{}
 	if c != nil {
 		done = c.done
 	}
-	m.mu.Unlock()
+	up.mu.Unlock()
 	if done != nil {
 		<-done
 	}
-	return m.copyError(p)
+	return up.copyError(p)
 }
 
-func (m *Manager) copyError(p *replica.Partition) error {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if c := m.copiers[p]; c != nil {
+func (up *uploader) copyError(p *replica.Partition) error {
+	up.mu.Lock()
+	defer up.mu.Unlock()
+	if c := up.copiers[p]; c != nil {
 		return c.err
 	}
 	return nil
@@ -229,10 +246,10 @@ func superseded(err error) bool {
 
 var errSuperseded = errors.New("the partition's leader or remote log has changed")
 
-func (m *Manager) forgetCopyError(p *replica.Partition) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if c := m.copiers[p]; c != nil {
+func (up *uploader) forgetCopyError(p *replica.Partition) {
+	up.mu.Lock()
+	defer up.mu.Unlock()
+	if c := up.copiers[p]; c != nil {
 		c.err = nil
 	}
 }
