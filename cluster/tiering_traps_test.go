@@ -60,3 +60,17 @@ func TestTiering_a_deleted_object_that_reappears_is_deleted_again(t *testing.T) 
 		n.wantNoGarbage()
 	})
 }
+
+func TestTiering_a_steady_trickle_is_uploaded_within_the_local_retention(t *testing.T) {
+	withTieredNode(t, []string{"retention.ms", "-1", "local.retention.ms", "10000"}, func(n *tieredNode) {
+		var oldest int64
+		for range 60 {
+			mustAppend(n.t, n.p(), "a")
+			rounds(1)
+			oldest = max(oldest, n.status().Partitions[0].UncopiedMillis)
+		}
+		if r := n.remote(); r.End < 48 || len(r.Segments) > 6 || oldest < 9000 || oldest > 12000 {
+			n.t.Errorf("%d records are in %d objects, and one has waited for %d ms", r.End, len(r.Segments), oldest)
+		}
+	})
+}

@@ -68,7 +68,7 @@ func (l *Log) segmentInfo(v *view, i int, from int64) (info SegmentInfo, err err
 // local.retention.bytes, but deletes a segment only if all its records are in remote storage or below the log start
 // offset. The parameter copied is the offset up to which the log is in remote storage. If all closed segments are
 // copied and the active segment exceeds the local retention, RetainLocal rolls the active segment so that its records
-// can be copied too.
+// can be copied too. For that, the age of its first batch counts.
 func (l *Log) RetainLocal(now, highWatermark, copied int64) (deletedSegments int, err error) {
 	l.startMu.Lock()
 	defer l.startMu.Unlock()
@@ -137,7 +137,22 @@ func (l *Log) deletableLocalSegments(now, highWatermark, copied int64) (n int, r
 	for uncopied < len(v.segments)-1 && v.sizeOf(uncopied) == 0 {
 		uncopied++
 	}
-	return n, (due == len(v.segments) || oversized) && uncopied == len(v.segments)-1, nil
+	overdue := !cfg.CopyDisabled && cfg.LocalRetentionMillis >= 0 && v.size > 0 &&
+		now-v.active().oldestMillis(now) >= cfg.LocalRetentionMillis
+	exceedsRetention := due == len(v.segments) || oversized || overdue
+	return n, exceedsRetention && uncopied == len(v.segments)-1, nil
+}
+
+// oldestMillis returns the timestamp of the segment's first batch. If that is missing or in the future, it returns the
+// segment's creation time. The caller holds Log.mu.
+func (s *segment) oldestMillis(now int64) int64 {
+	if s.firstMillis == noTimestamp {
+		s.readFirstMillis()
+	}
+	if s.firstMillis < 0 || s.firstMillis > now {
+		return s.createdMillis
+	}
+	return s.firstMillis
 }
 
 // minLocalRollBytes is the size up to which local.retention.bytes doesn't roll the active segment. It is the minimum of
@@ -205,6 +220,19 @@ func (l *Log) BatchEpoch(offset int64) (epoch int32) {
 		})
 	})
 	return epoch
+}
+
+// BatchMillis returns the largest timestamp of the first batch at or after offset in that offset's segment, or -1 if
+// there is none or it can't be read.
+func (l *Log) BatchMillis(offset int64) int64 {
+	millis := int64(-1)
+	_ = l.withView(func(v *view) error {
+		return l.walkSegment(v, v.floor(offset), offset, func(w *walker) error {
+			millis = w.header.MaxTimestamp
+			return errFound
+		})
+	})
+	return millis
 }
 
 // ResumeState is the state that a replica needs to start its log at an offset without reading the earlier records.

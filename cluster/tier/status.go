@@ -46,6 +46,8 @@ type PartitionStatus struct {
 	// them.
 	CopyLagBytes    int64
 	CopyLagSegments int
+	// UncopiedMillis is the age of the first record that isn't copied, by its timestamp, or 0. Only the leader sets it.
+	UncopiedMillis int64
 	// MissingSegments is this partition's share of Status.MissingSegments.
 	MissingSegments int
 	// Err is the error of the last attempt to copy a segment, or nil.
@@ -104,6 +106,7 @@ func (m *Manager) Status() Status {
 		if _, s, ok := leaderSnapshot(p); ok {
 			ps.Leader = true
 			ps.CopyLagSegments, ps.CopyLagBytes = s.copyLag(now)
+			ps.UncopiedMillis = uncopiedMillis(l, s, now)
 		}
 		status.Partitions = append(status.Partitions, ps)
 		return true
@@ -130,4 +133,15 @@ func (m *Manager) unreadableByPartition() (counts map[storage.TopicPartition]int
 		}
 	}
 	return counts, total
+}
+
+func uncopiedMillis(l *storage.Log, s *snapshot, now int64) int64 {
+	if len(s.local) == 0 {
+		return 0
+	}
+	oldest := l.BatchMillis(s.local[0].Base)
+	if oldest < 0 {
+		oldest = s.local[0].NewestMillis
+	}
+	return max(now-oldest, 0)
 }

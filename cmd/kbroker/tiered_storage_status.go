@@ -1,6 +1,8 @@
 package main
 
 import (
+	"time"
+
 	"github.com/kbroker/kbroker/internal/base/text"
 	"github.com/kbroker/kbroker/internal/httpapi"
 )
@@ -10,9 +12,13 @@ func (r *report) addTier(s *httpapi.TierStatus) {
 		return
 	}
 	var lag int64
+	var oldest httpapi.TierTopic
 	var unreadable, failing []string
 	for _, t := range s.Topics {
 		lag += t.CopyLagBytes
+		if t.UncopiedMillis > oldest.UncopiedMillis {
+			oldest = t
+		}
 		if t.UnreadableSegments > 0 {
 			unreadable = append(unreadable, t.Name)
 		}
@@ -22,6 +28,10 @@ func (r *report) addTier(s *httpapi.TierStatus) {
 	}
 	r.fact("tier", "%s of %s in the object store, %s to copy from this broker", formatBytes(s.Bytes),
 		text.Counted(s.Partitions, "partition"), formatBytes(lag))
+	if oldest.UncopiedMillis > 0 {
+		r.fact("not uploaded", "the last %v of %s, the longest among the partitions that this broker leads",
+			(time.Duration(oldest.UncopiedMillis) * time.Millisecond).Round(time.Second), oldest.Name)
+	}
 	// The store's error comes first: a wrong location also makes objects look lost.
 	if s.Error != "" {
 		r.problem("tiered storage is failing ("+s.Error+")", "records stay on disk until they are copied; see "+r.log)

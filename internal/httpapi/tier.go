@@ -25,6 +25,8 @@ type TierTopic struct {
 	CopyLagBytes    int64  `json:"copyLagBytes"`
 	CopyLagSegments int    `json:"copyLagSegments"`
 	Error           string `json:"error,omitempty"`
+	// UncopiedMillis is the age of the oldest record that isn't copied, or 0.
+	UncopiedMillis int64 `json:"uncopiedMillis,omitempty"`
 	// UnreadableSegments counts the remote segments that this broker has found to be missing or corrupt.
 	UnreadableSegments int `json:"unreadableSegments"`
 }
@@ -70,6 +72,8 @@ func (s *TierStatus) collect(m metricWriter) {
 	segments := m.gauges("kbroker_tier_remote_segments", "Segments of a topic in the object store"+led, "topic")
 	lagBytes := m.gauges("kbroker_tier_copy_lag_bytes", "Bytes of a topic that are not yet copied to the object store"+led, "topic")
 	lagSegments := m.gauges("kbroker_tier_copy_lag_segments", "Segments of a topic that are not yet copied to the object store"+led, "topic")
+	uncopied := m.gauges("kbroker_tier_uncopied_age_seconds",
+		"Age of a topic's oldest record that is not yet copied to the object store"+led, "topic")
 	unreadable := m.gauges("kbroker_tier_unreadable_segments",
 		"Remote segments of a topic that this broker has found missing or corrupt.", "topic")
 	for _, t := range s.Topics {
@@ -77,6 +81,7 @@ func (s *TierStatus) collect(m metricWriter) {
 		segments(float64(t.RemoteSegments), t.Name)
 		lagBytes(float64(t.CopyLagBytes), t.Name)
 		lagSegments(float64(t.CopyLagSegments), t.Name)
+		uncopied(float64(t.UncopiedMillis)/1000, t.Name)
 		unreadable(float64(t.UnreadableSegments), t.Name)
 	}
 }

@@ -61,6 +61,7 @@ func summarizeTier(img *metadata.Image, s tier.Status, reads object.Stats) *http
 			if p.Leader {
 				t.RemoteBytes, t.RemoteSegments = t.RemoteBytes+p.RemoteBytes, t.RemoteSegments+p.RemoteSegments
 				t.CopyLagBytes, t.CopyLagSegments = t.CopyLagBytes+p.CopyLagBytes, t.CopyLagSegments+p.CopyLagSegments
+				t.UncopiedMillis = max(t.UncopiedMillis, p.UncopiedMillis)
 			}
 			if p.Err != nil {
 				t.Error = p.Err.Error()
