@@ -6,6 +6,8 @@
 # are on other machines; bench/kperf/tiered_producers.go has the method. ack_p99_ratio_to_four_gets compares the
 # producers' p99 beside the consumer with their p99 beside four plain GETs; the goal is at most 1.3.
 #
+# Further lines give what a store charges three brokers for. Those brokers run in virtual time on a store in memory.
+#
 #   KPERF_TIERED_MIB=256,1024 bench/tiered.sh      other sizes
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -14,3 +16,4 @@ trap 'rm -rf "$work"' EXIT
 go build -o "$work/kperf" ./bench/kperf
 [ -x bin/kbroker ] || make build
 "$work/kperf" tiered -brokers "127.0.0.1:${KPERF_PORT:-29596}" -dir "$work" -mib "${KPERF_TIERED_MIB:-1024,10240}" bin/kbroker
+go test ./internal/sim/tiering -count=1 -v -run TestBill | sed -n 's/.* bill: //p'

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"strings"
-	"sync/atomic"
 	"testing"
 
 	"github.com/kbroker/kbroker/cluster/tier"
@@ -45,12 +44,14 @@ func TestTiering_a_description_is_repeated_when_the_store_returns_without_it(t *
 type slowListing struct {
 	objectstore.Store
 	dir     string
-	slow    atomic.Bool
+	address string
 	release chan struct{}
 }
 
+func (s *slowListing) Address() string { return s.address }
+
 func (s *slowListing) List(ctx context.Context, dir string) ([]objectstore.Object, error) {
-	if dir == s.dir && s.slow.Swap(true) { // the first listing verifies the store
+	if dir == s.dir {
 		select {
 		case <-s.release:
 		case <-ctx.Done():
@@ -74,4 +75,25 @@ func TestTiering_the_status_reports_descriptions_that_wait_for_a_listing(t *test
 		rounds(3)
 		n.wantDescribed()
 	})
+}
+
+func TestTiering_uploads_wait_for_a_listing_only_in_another_or_an_older_store(t *testing.T) {
+	for name, c := range map[string]struct {
+		address string
+		loses   bool
+		end     int64
+	}{"the same": {end: 8}, "another": {address: "copy", end: 6}, "an older": {loses: true, end: 6}} {
+		withBothCopies(t, func(n *tieredNode, _ string) {
+			fs := n.kill()
+			if c.loses {
+				n.loseObject(n.store.segments(n.Image())[2])
+			}
+			n.restart(fs, &slowListing{Store: n.store, dir: n.Image().RemoteStoreID(), address: c.address})
+			n.write(1)
+			rounds(3)
+			if n.remote().End != c.end {
+				n.t.Errorf("%s store has the records below offset %d, want %d", name, n.remote().End, c.end)
+			}
+		})
+	}
 }

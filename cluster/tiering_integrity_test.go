@@ -8,6 +8,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/replica"
 	"github.com/kbroker/kbroker/cluster/tier"
+	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/internal/objectstore/storetest"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage"
@@ -307,4 +308,16 @@ func TestTiering_a_corrupt_object_is_remembered_across_restarts(t *testing.T) {
 			wantAfterRestart(0)
 		})
 	}
+}
+
+func TestTiering_without_downloads_a_missing_object_still_keeps_its_local_segment(t *testing.T) {
+	withBothCopies(t, func(n *tieredNode, key string) {
+		n.testNode = runNode(n.t, n.kill(), withStore(n.t, n.store.faulty(), config.RemoteVerifyDownload, "false"))
+		n.want(0, 0, 6)
+		rounds(2)
+		n.loseObject(key)
+		n.set(evictAtOnce...)
+		rounds(2)
+		n.want(0, 2, 6)
+	})
 }

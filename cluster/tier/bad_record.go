@@ -2,7 +2,6 @@ package tier
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -19,9 +18,7 @@ const maxRecordedBad = 100
 
 func (ck *checker) badRecordKey() metadata.TieringKey { return badRecordKeyOf(ck.node.NodeID()) }
 
-func badRecordKeyOf(broker int32) metadata.TieringKey {
-	return metadata.TieringKey(fmt.Sprintf("unreadable-%d", broker))
-}
+func badRecordKeyOf(broker int32) metadata.TieringKey { return brokerKey("unreadable", broker) }
 
 // recordedBad returns the objects among keys that one of the brokers has recorded.
 func recordedBad(img *metadata.Image, brokers []int32, keys []metadata.RemoteKey) []metadata.RemoteKey {
@@ -75,7 +72,6 @@ func (ck *checker) saveBadRecord(ctx context.Context) {
 		keys = append(keys, keyOf(img.RemoteStoreID(), k))
 	}
 	slices.Sort(keys)
-	if value := strings.Join(keys[:min(len(keys), maxRecordedBad)], " "); value != img.TieringState(ck.badRecordKey()) {
-		_ = ck.setState(ctx, ck.badRecordKey(), value) // badRecordLoop retries
-	}
+	value := strings.Join(keys[:min(len(keys), maxRecordedBad)], " ")
+	_ = ck.updateState(ctx, ck.badRecordKey(), value) // badRecordLoop retries
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"reflect"
 	"slices"
+	"sort"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -16,6 +17,9 @@ import (
 
 // publishSpacing is the least time between two updates of the descriptions, so that a burst of changes shares one.
 const publishSpacing = 250 * time.Millisecond
+
+// descriptionsPerSweep is how many descriptions a periodic listing of the store downloads.
+const descriptionsPerSweep = 16
 
 // describeTimeout is how long a check waits for a missing description to be written.
 const describeTimeout = 10 * time.Second
@@ -42,6 +46,8 @@ type catalog struct {
 	registered string
 	// written has the descriptions that this process wrote last.
 	written map[metadata.TopicID]*description
+	// lastChecked is the last topic whose description checkDescriptions has downloaded.
+	lastChecked string
 	// emptySince is when a listing first showed no objects in a directory with a tombstone.
 	emptySince map[string]time.Time
 }
@@ -84,13 +90,12 @@ func (c *catalogChanges) refresh() {
 	wake.Signal(c.wanted)
 }
 
-// undescribed returns the names of the topics that have uploaded segments, but no intact description in the listing. A
-// restore wouldn't find them.
+// undescribed returns those of the topics that have no intact description. A restore wouldn't find them.
 func (ct *catalog) undescribed(
-	ctx context.Context, img *metadata.Image, listing []objectstore.Object, prefix string,
+	ctx context.Context, img *metadata.Image, topics []string, stored map[metadata.TopicID][]string,
 ) ([]string, error) {
 	// While deletions are suspended, the stored descriptions are kept on purpose.
-	return findUndescribed(ctx, ct.cfg.Store, ct.parallelism, img, descriptionNames(listing, prefix),
+	return findUndescribed(ctx, ct.cfg.Store, ct.parallelism, img, topics, stored,
 		func(d *description) bool { return !ct.ownership.suspended() && d.hasEarlierConfigs(img) })
 }
 
@@ -107,7 +112,7 @@ func Undescribed(ctx context.Context, store objectstore.Store, img *metadata.Ima
 	if err != nil {
 		return nil, err
 	}
-	names, err := findUndescribed(ctx, store, parallelRequests, img, descriptionNames(listing, ""),
+	names, err := findUndescribed(ctx, store, parallelRequests, img, uploadedTopics(img), descriptionNames(listing, ""),
 		func(d *description) bool { return d.hasEarlierConfigs(img) })
 	hasTagged := func(p *metadata.PartitionInfo) bool {
 		return !p.Remote.Empty() && slices.ContainsFunc(p.Remote.Segments, tagged)
@@ -117,14 +122,19 @@ func Undescribed(ctx context.Context, store objectstore.Store, img *metadata.Ima
 	}), err
 }
 
-func findUndescribed(
-	ctx context.Context, store objectstore.Store, parallelism int, img *metadata.Image,
-	stored map[metadata.TopicID][]string, outdated func(*description) bool,
-) ([]string, error) {
+// uploadedTopics returns the names of the topics that have objects, sorted.
+func uploadedTopics(img *metadata.Image) []string {
 	uploaded := func(p *metadata.PartitionInfo) bool { return p.Remote.Active() && !p.Remote.Empty() }
-	names := slices.DeleteFunc(slices.Clone(img.TopicNames()), func(name string) bool {
+	return slices.DeleteFunc(slices.Clone(img.TopicNames()), func(name string) bool {
 		return !slices.ContainsFunc(img.Topic(name).Partitions, uploaded)
 	})
+}
+
+func findUndescribed(
+	ctx context.Context, store objectstore.Store, parallelism int, img *metadata.Image, topics []string,
+	stored map[metadata.TopicID][]string, outdated func(*description) bool,
+) ([]string, error) {
+	names := slices.Clone(topics)
 	err := forEach(ctx, parallelism, len(names), func(i int) error {
 		t := img.Topic(names[i])
 		if len(stored[t.ID]) == 0 {
@@ -144,19 +154,31 @@ func findUndescribed(
 	return slices.DeleteFunc(names, func(name string) bool { return name == "" }), err
 }
 
-// checkDescriptions makes the next call of publish replace the descriptions that weren't found intact.
-func (ct *catalog) checkDescriptions(ctx context.Context, s *surveyed) {
-	// After an error, the names include the unchecked topics, and publish reports it if the store keeps failing.
-	names, _ := ct.undescribed(ctx, s.img, s.objects, topicsDir+"/")
-	if len(names) == 0 || ct.busy.acquire(ctx) != nil {
+// checkDescriptions makes the next call of publish replace the descriptions that weren't found intact. It downloads
+// at most limit of them, and continues where the last call ended.
+func (ct *catalog) checkDescriptions(ctx context.Context, s *surveyed, limit int) {
+	if ct.busy.acquire(ctx) != nil {
 		return
 	}
 	defer ct.busy.release()
+	all, stored := uploadedTopics(s.img), descriptionNames(s.objects, topicsDir+"/")
+	next := sort.Search(len(all), func(i int) bool { return all[i] > ct.lastChecked })
+	var chosen []string
+	for n, name := range slices.Concat(all[next:], all[:next]) {
+		if n < limit {
+			ct.lastChecked = name
+		}
+		if n < limit || len(stored[s.img.Topic(name).ID]) == 0 {
+			chosen = append(chosen, name)
+		}
+	}
+	// After an error, the names include the unchecked topics, and publish reports it if the store keeps failing.
+	names, _ := ct.undescribed(ctx, s.img, chosen, stored)
 	for _, name := range names {
 		delete(ct.written, s.img.Topic(name).ID)
+		ct.registered = "" // what has damaged the descriptions may have removed that object too
+		ct.changes.dirty.Store(true)
 	}
-	ct.registered = "" // what has damaged the descriptions may have removed that object too
-	ct.changes.dirty.Store(true)
 }
 
 // awaitDescriptions waits for the sweeper to describe the named topics again, and reports the outcome.
@@ -167,7 +189,7 @@ func (ct *catalog) awaitDescriptions(ctx context.Context, img *metadata.Image, t
 		if err != nil {
 			return err
 		}
-		if left, err = ct.undescribed(ctx, img, listing, ""); err != nil {
+		if left, err = ct.undescribed(ctx, img, topics, descriptionNames(listing, "")); err != nil {
 			return err
 		}
 		if len(left) == 0 || time.Now().After(deadline) || !wake.Sleep(ctx, publishSpacing) {

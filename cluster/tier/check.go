@@ -61,7 +61,7 @@ func (rs *resolver) check(ctx context.Context, f *findings, report *Report) erro
 	checkErr := rs.checkContents(ctx, f, report)
 	rs.describeFindings(f, report)
 	rs.missing.set(f.img, f.missing) // some may have been put back
-	lacking, err := rs.catalog.undescribed(ctx, f.img, f.objects, topicsDir+"/")
+	lacking, err := rs.catalog.undescribed(ctx, f.img, uploadedTopics(f.img), descriptionNames(f.objects, topicsDir+"/"))
 	if err == nil && len(unaccepted(f.img, f.missing))+len(lacking)+len(f.conflicting) > 0 {
 		err = rs.announceResolution(ctx, f)
 	}

@@ -12,10 +12,11 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/replica"
 	"github.com/kbroker/kbroker/cluster/tier/object"
+	"github.com/kbroker/kbroker/internal/config"
 )
 
 // The only evidence that an object is intact is a download that passes its checksums. A size, an ETag or a modification
-// time stays the same when a disk below the store corrupts the bytes. The evidence is used at once and never cached.
+// time stays the same when a disk below the store corrupts the bytes. Replicas share it (shared_checks.go).
 
 const (
 	// maxChecks limits concurrent checks, because each holds its object in memory.
@@ -30,6 +31,7 @@ const (
 type checker struct {
 	*env
 	identity *storeIdentity
+	shared   *sharedChecks
 
 	// checks is a semaphore that limits concurrent downloads.
 	checks      chan struct{}
@@ -213,6 +215,30 @@ func (ck *checker) requireIntact(ctx context.Context, p *replica.Partition, segm
 			return err
 		}
 	}
+	return nil
+}
+
+// requireReleasable is requireIntact for a replica that is about to delete an object's records. It avoids the download
+// if another replica has just done that, or the operator relies on the store's checksums.
+func (ck *checker) requireReleasable(ctx context.Context, p *replica.Partition, s metadata.RemoteSegment) error {
+	img, k := ck.node.Image(), remoteKey(p, s)
+	info := partitionOf(img, k)
+	download := func() error { return ck.requireIntact(ctx, p, s) }
+	switch {
+	case info == nil || ck.knownBad()[k] || len(recordedBad(img, info.Replicas, []metadata.RemoteKey{k})) > 0:
+		return download()
+	case !ck.cfg.Static.Bool(config.RemoteVerifyDownload):
+	case len(info.Replicas) == 1:
+		return download()
+	default:
+		if downloaded, err := ck.shared.downloadOnce(ctx, k, download); downloaded {
+			return err
+		}
+	}
+	if !ck.indexMatches(ctx, p, k) { // only the records can tell why
+		return download()
+	}
+	ck.recordStoreResult(ctx, k, nil)
 	return nil
 }
 

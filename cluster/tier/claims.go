@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path"
 	"slices"
 	"strconv"
 	"strings"
@@ -12,7 +13,6 @@ import (
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/internal/base/wake"
-	"github.com/kbroker/kbroker/internal/objectstore"
 )
 
 // A cluster that is started from a copy of another cluster's data directories has the same store ID, and so uses the
@@ -26,7 +26,8 @@ import (
 // cluster therefore finds an unknown claim even if the original can't respond. Only if the original hasn't renewed its
 // claim since it was copied, and doesn't respond, is the copy taken for a data directory that was moved.
 //
-// A claim's object has two lines: the token, and the task interval by which others must wait for a response.
+// A claim's object has two lines: the token, and the task interval by which others must wait for a response. A periodic
+// renewal writes its token into the existing object, because a deletion leaves a marker in a versioned bucket.
 
 const (
 	claimsDir = "claims"
@@ -35,6 +36,12 @@ const (
 	claimGraceRounds = 3
 	// maxClaimInterval limits the time between two checks of the claims, and so the wait for another cluster.
 	maxClaimInterval = time.Minute
+	// maxRewrites limits the renewals in one object, because stores limit an object's versions. An idle cluster keeps
+	// up to maxIdleClaims of the earlier objects.
+	maxRewrites   = 900
+	maxIdleClaims = 100
+	// markRounds is how many periodic renewals pass between two listings of the directories that were taken over.
+	markRounds = 20
 )
 
 // ErrSharedStore means that the store has a claim that this cluster's metadata doesn't know.
@@ -48,12 +55,15 @@ type claim struct {
 	// current is set once this process has seen that the store has no unknown claim.
 	current atomic.Bool
 
+	// process is the first part of this process's tokens.
+	process string
+
 	// busy is held while the claims are checked. It guards the fields below.
 	busy lock
-	// The tokens of this process are PROCESS-NUMBER. written is set once the latest token's object exists.
-	process string
-	number  uint64
-	written bool
+	// The tokens of this process are PROCESS-NUMBER. written is set once the latest token is stored, in the
+	// object that is named after the token with the number named.
+	number, named uint64
+	written       bool
 	// responded is set if the token was written after another cluster's token was found.
 	responded bool
 	// graceEnd is the earliest time for a deletion. inGrace is set if the last check was before it.
@@ -65,6 +75,8 @@ type claim struct {
 }
 
 func (c *claim) token() string { return fmt.Sprintf("%s-%d", c.process, c.number) }
+
+func (c *claim) name() string { return fmt.Sprintf("%s-%d", c.process, c.named) }
 
 // parseClaim returns false for a name that no broker writes, such as .DS_Store. Older brokers write no number.
 func parseClaim(name string) (process string, number uint64, ok bool) {
@@ -80,20 +92,6 @@ func knowsClaim(img *metadata.Image, name string) bool {
 		p, n, _ := parseClaim(token)
 		return p == process && n >= number
 	})
-}
-
-// sortClaims divides the listing of the claims directory into the claims that img knows and the others.
-func sortClaims(img *metadata.Image, objects []objectstore.Object) (own, foreign []string) {
-	for _, o := range objects {
-		switch _, _, ok := parseClaim(o.Name); {
-		case !ok:
-		case knowsClaim(img, o.Name):
-			own = append(own, o.Name)
-		default:
-			foreign = append(foreign, o.Name)
-		}
-	}
-	return own, foreign
 }
 
 // claimLoop checks the claims once per task interval while this broker is the sweeper, until ctx is done.
@@ -112,15 +110,20 @@ type claimMode int8
 
 const (
 	keepClaim claimMode = iota
+	// rewriteClaim renews the claim within its object, and renewClaim in a new one.
+	rewriteClaim
 	renewClaim
 )
 
 // periodicClaimMode spares a cluster the renewals while it has nothing to lose and no rival.
 func (ow *ownership) periodicClaimMode() claimMode {
-	if ow.node.Image().NumRemoteSegments() == 0 && !ow.claim.contested.Load() {
+	switch {
+	case ow.claim.contested.Load(): // the rival may be an older version, which compares only names
+		return renewClaim
+	case ow.node.Image().NumRemoteSegments() == 0:
 		return keepClaim
 	}
-	return renewClaim
+	return rewriteClaim
 }
 
 func (ow *ownership) claimInterval() time.Duration { return min(ow.interval, maxClaimInterval) }
@@ -162,20 +165,28 @@ func (ow *ownership) updateClaim(ctx context.Context, mode claimMode) error {
 		return err
 	}
 	c := &ow.claim
-	found, err := ow.listClaims(ctx, storeID)
+	origins := takenOver(ow.node.Image())
+	if mode == rewriteClaim && c.number%markRounds != 0 && !c.contested.Load() { // a deletion checks them first
+		origins = nil
+	}
+	found, err := ow.listClaimsWith(ctx, storeID, origins)
 	if err != nil {
 		return err
 	}
-	if err := ow.noteRivalInterval(ctx, storeID, found); err != nil {
-		return err
-	}
-	lost := !slices.Contains(found.own, c.token())
+	// Even a known claim of another process may be that of a running original.
+	c.rivalInterval = max(c.rivalInterval, longestInterval(slices.Concat(found.own, found.foreign)))
+	lost := !found.has(c.name())
 	if lost && c.written { // the store may have lost the descriptions that were written since, too
 		ow.changes.dirty.Store(true)
+		ow.identity.confirmSoon()
 	}
-	claiming := !c.written || lost || len(found.foreign) > 0 && !c.responded
-	if claiming || mode == renewClaim {
-		if err := ow.writeClaim(ctx, claimsOf(storeID), found.own); err != nil {
+	challenged := len(found.foreign) > 0 && !c.responded
+	claiming := !c.written || lost || challenged
+	if claiming {
+		mode = renewClaim
+	}
+	if mode != keepClaim {
+		if err := ow.writeClaim(ctx, claimsOf(storeID), mode, found.own); err != nil {
 			return err
 		}
 		c.responded = len(found.foreign) > 0
@@ -186,7 +197,7 @@ func (ow *ownership) updateClaim(ctx context.Context, mode claimMode) error {
 		if found, err = ow.listClaims(ctx, storeID); err != nil || others > 0 || len(found.own) != 1 {
 			ow.startGrace()
 		}
-		if err == nil && !slices.Contains(found.own, c.token()) {
+		if err == nil && !found.has(c.name()) {
 			err = fmt.Errorf("listing %s: %w", claimsOf(storeID), errForgedResponse)
 		}
 		if err != nil {
@@ -201,19 +212,6 @@ func (ow *ownership) updateClaim(ctx context.Context, mode claimMode) error {
 	return found.conflict()
 }
 
-// noteRivalInterval reads the claims of other processes. Even a known one may be that of a running original.
-func (ow *ownership) noteRivalInterval(ctx context.Context, storeID string, found storedClaims) error {
-	var keys []string
-	for _, name := range slices.Concat(found.own, found.foreign) {
-		if process, _, _ := parseClaim(name); process != ow.claim.process {
-			keys = append(keys, claimsOf(storeID)+"/"+name)
-		}
-	}
-	interval, err := ow.longestInterval(ctx, keys)
-	ow.claim.rivalInterval = max(ow.claim.rivalInterval, interval)
-	return err
-}
-
 func (ow *ownership) startGrace() {
 	ow.claim.graceEnd = time.Now().Add(max(ow.claimInterval(), ow.claim.rivalInterval) * claimGraceRounds)
 }
@@ -222,8 +220,8 @@ func claimsOf(storeID string) string { return storeID + "/" + claimsDir }
 
 // storedClaims is what the store says about the clusters that use this cluster's objects.
 type storedClaims struct {
-	// own are the names of the claims that the metadata knows, and foreign those of the others.
-	own, foreign []string
+	// own are the claims that the metadata knows, and foreign the others.
+	own, foreign []storedClaim
 	// marks are those of other clusters, in the directories in which this cluster deletes objects.
 	marks []ownerMark
 }
@@ -240,25 +238,32 @@ func (s storedClaims) conflict() error {
 	return nil
 }
 
-func (ow *ownership) listClaims(ctx context.Context, storeID string) (found storedClaims, err error) {
+func (s storedClaims) has(name string) bool {
+	return slices.ContainsFunc(s.own, func(c storedClaim) bool { return path.Base(c.key) == name })
+}
+
+func (ow *ownership) listClaims(ctx context.Context, storeID string) (storedClaims, error) {
+	found, err := ow.listClaimsWith(ctx, storeID, takenOver(ow.node.Image()))
+	if err == nil && found.conflict() == nil {
+		ow.claim.current.Store(true)
+	}
+	return found, err
+}
+
+// listClaimsWith returns the claims and marks in the cluster's directory, and the marks in the origins.
+func (ow *ownership) listClaimsWith(
+	ctx context.Context, storeID string, origins []string,
+) (found storedClaims, err error) {
 	objects, err := ow.listSmall(ctx, claimsOf(storeID))
 	if err != nil {
 		return found, err
 	}
-	if found.marks, err = ow.listMarks(ctx, storeID, takenOver(ow.node.Image())); err != nil {
+	if found.marks, err = ow.listMarks(ctx, storeID, origins); err != nil {
 		return found, err
 	}
 	found.marks = append(found.marks, foreignMarks(storeID, storeID, objects)...)
-	ctx, cancel := context.WithTimeout(ctx, controllerTimeout)
-	defer cancel()
-	if err := ow.node.CatchUp(ctx); err != nil {
-		return found, err
-	}
-	found.own, found.foreign = sortClaims(ow.node.Image(), objects)
-	if found.conflict() == nil {
-		ow.claim.current.Store(true)
-	}
-	return found, nil
+	found.own, found.foreign, err = ow.readClaims(ctx, storeID, objects)
+	return found, err
 }
 
 // checkRollback returns an error until this process has seen that its metadata knows all claims. A rollback needs a
@@ -281,25 +286,32 @@ func (ow *ownership) checkRollback(ctx context.Context) error {
 }
 
 // writeClaim replaces this cluster's earlier tokens with a new one.
-func (ow *ownership) writeClaim(ctx context.Context, dir string, earlier []string) error {
+func (ow *ownership) writeClaim(ctx context.Context, dir string, mode claimMode, earlier []storedClaim) error {
 	c := &ow.claim
-	if c.process == "" {
-		c.process = ow.newToken()
-	}
 	// Even a token that was never written isn't used again. A copy that was taken since its commit would accept it.
 	c.number++
 	c.written = false
-	if err := ow.do(ctx, metadata.ClaimRemoteStore{Token: c.token(), Keep: earlier}); err != nil {
+	op := metadata.ClaimRemoteStore{Token: c.token()}
+	for _, e := range earlier {
+		op.Keep = append(op.Keep, e.token)
+	}
+	if err := ow.do(ctx, op); err != nil {
 		return err
 	}
-	content := encodeClaim(c.token(), max(ow.claimInterval(), c.rivalInterval))
-	if err := putSmall(ctx, ow.cfg.Store, dir+"/"+c.token(), content); err != nil {
+	put := putUnconfirmed // the listing has just shown that the store works, and has this object
+	if mode == renewClaim || c.number-c.named >= maxRewrites {
+		c.named, put = c.number, putSmall
+	}
+	key := dir + "/" + c.name()
+	if err := put(ctx, ow.cfg.Store, key, encodeClaim(c.token(), max(ow.claimInterval(), c.rivalInterval))); err != nil {
 		return err
 	}
 	c.written = true
-	for _, token := range earlier {
-		if token != c.token() {
-			_ = ow.deleteSmall(ctx, dir+"/"+token) // if this fails, the next claim retries it
+	keepsOwn := mode == rewriteClaim && len(earlier) < maxIdleClaims
+	for _, e := range earlier {
+		spared := keepsOwn && strings.HasPrefix(e.token, c.process)
+		if e.key != key && !spared {
+			_ = ow.deleteSmall(ctx, e.key) // if this fails, the next claim retries it
 		}
 	}
 	return nil

@@ -8,12 +8,14 @@ import (
 	"time"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/base/wake"
 )
 
 // A store can be replaced by an older copy of itself while the brokers run. Such a copy has the marker, and may have
 // the location token. But if it lacks any object that was committed since the token was written, it lacks the latest
 // ones. So a broker looks for those objects before it commits an upload, before it deletes local segments, and once per
-// task interval. If one is missing, the store isn't used until it passes the complete check of a broker's start.
+// task interval while the cluster uploads. If one is missing, the store isn't used until a listing shows every object.
+// In an idle cluster, the sweeper notices an older copy because that lacks its claim.
 
 const (
 	// latestObjects is how many partitions' last objects are looked for. One isn't enough, because concurrent uploads
@@ -21,12 +23,18 @@ const (
 	latestObjects = maxUploads + 1
 	// confirmationTime is how long a confirmation serves the partitions that start to delete local segments.
 	confirmationTime = time.Second
+	// busyRounds is how many task intervals after an upload the cluster counts as idle. A broker then reads only the
+	// location token, once per idleRounds.
+	busyRounds = 4
+	idleRounds = 4
 )
 
 // confirmation is the state of the checks that a verified store is still the cluster's.
 type confirmation struct {
 	// at is when a check last allowed the deletion of local segments, or nil.
 	at atomic.Pointer[time.Time]
+	// quietRounds counts the periodic checks since the last upload.
+	quietRounds atomic.Int64
 
 	mu sync.Mutex
 	// appended has the IDs of the partitions whose remote log has grown, the latest first. elements indexes it.
@@ -44,6 +52,7 @@ func (c *confirmation) noteAppends(d metadata.Delta) {
 }
 
 func (c *confirmation) noteAppend(id partitionID) {
+	c.quietRounds.Store(0)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if e := c.elements[id]; e != nil {
@@ -119,6 +128,27 @@ func (si *storeIdentity) confirm(ctx context.Context) (token string, err error) 
 	return "", errLocationChanged
 }
 
+// confirmPeriodically is confirm for each task interval. It spares an idle cluster most of the requests.
+func (si *storeIdentity) confirmPeriodically(ctx context.Context) error {
+	img, quiet := si.node.Image(), si.confirmation.quietRounds.Add(1)
+	if quiet > busyRounds && si.verifiedIn(img) && si.confirmFailure.get() == nil {
+		if quiet%idleRounds != 0 {
+			return nil
+		}
+		if found, _ := si.hasToken(ctx, img.RemoteStoreID(), img.TieringState(metadata.TieringLocation)); found {
+			return nil
+		}
+	}
+	_, err := si.confirm(ctx)
+	return err
+}
+
+// confirmSoon requests a complete confirmation, because the store has lost something.
+func (si *storeIdentity) confirmSoon() {
+	si.confirmation.quietRounds.Store(0)
+	wake.Signal(si.marker.wanted)
+}
+
 // isSameStore reports whether the store still has the marker, the verified token and the latest objects. If it returns
 // false without an error, the store must be verified again.
 func (si *storeIdentity) isSameStore(ctx context.Context, storeID string, verified *string) (bool, error) {
@@ -133,7 +163,7 @@ func (si *storeIdentity) isSameStore(ctx context.Context, storeID string, verifi
 		si.location.verified.CompareAndSwap(verified, nil)
 		return false, nil
 	}
-	if found, err = si.hasLatestObjects(ctx); found || err != nil {
+	if found, err = si.hasSegments(ctx, si.confirmation.latest(si.node.Image())); found || err != nil {
 		return found, err
 	}
 	if err := si.marker.busy.acquire(ctx); err != nil {
@@ -141,14 +171,13 @@ func (si *storeIdentity) isSameStore(ctx context.Context, storeID string, verifi
 	}
 	defer si.marker.busy.release()
 	si.location.verified.Store(nil)
-	si.location.previous = nil
+	si.location.previous, si.location.suspect = nil, true
 	si.confirmation.reset() // the complete check covers these objects, and its new token then stands for them
 	return false, nil
 }
 
-func (si *storeIdentity) hasLatestObjects(ctx context.Context) (bool, error) {
+func (si *storeIdentity) hasSegments(ctx context.Context, keys []metadata.RemoteKey) (bool, error) {
 	img := si.node.Image()
-	keys := si.confirmation.latest(img)
 	var missing atomic.Bool
 	err := forEach(ctx, si.parallelism, len(keys), func(i int) error {
 		found, err := si.hasSegment(ctx, img, keys[i])

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"math/rand/v2"
 	"sync"
@@ -96,6 +97,19 @@ func (e *env) setState(ctx context.Context, key metadata.TieringKey, value strin
 		err = errors.New("another kbroker tier command is running; try again")
 	}
 	return err
+}
+
+// updateState is setState, unless this broker's metadata already has the value.
+func (e *env) updateState(ctx context.Context, key metadata.TieringKey, value string) error {
+	if e.node.Image().TieringState(key) == value {
+		return nil
+	}
+	return e.setState(ctx, key, value)
+}
+
+// brokerKey returns the key of a value of metadata.Image.TieringState that each broker has for itself.
+func brokerKey(name string, broker int32) metadata.TieringKey {
+	return metadata.TieringKey(fmt.Sprintf("%s-%d", name, broker))
 }
 
 // eachTiered calls fn for each hosted tiered partition whose log is open, until fn returns false.

@@ -98,15 +98,19 @@ func TestCompare(t *testing.T) {
 	}
 }
 
-func TestSortClaims(t *testing.T) {
+func TestKnowsClaim(t *testing.T) {
 	own, other := strings.Repeat("a", tokenLength), strings.Repeat("b", tokenLength)
 	d, _ := metadata.ClaimRemoteStore{Token: own + "-5"}.Decide(&metadata.Image{}, metadata.Env{})
-	var objects []objectstore.Object
+	img := metadatatest.Image(t, 1, d.Records...)
+	var known, foreign []string
 	for _, name := range []string{own + "-4", own + "-5", own + "-6", other, ".DS_Store", "Thumbs.db", "._" + other,
 		"unfinished-123", other + "-copy"} {
-		objects = append(objects, objectstore.Object{Name: name})
+		if _, _, ok := parseClaim(name); ok && knowsClaim(img, name) {
+			known = append(known, name)
+		} else if ok {
+			foreign = append(foreign, name)
+		}
 	}
-	known, foreign := sortClaims(metadatatest.Image(t, 1, d.Records...), objects)
 	if !slices.Equal(known, []string{own + "-4", own + "-5"}) || !slices.Equal(foreign, []string{own + "-6", other}) {
 		t.Errorf("own claims %q, foreign claims %q", known, foreign)
 	}

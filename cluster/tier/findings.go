@@ -17,8 +17,8 @@ import (
 type findings struct {
 	*surveyed
 	recovery *recovery
-	// foreignClaims are the names of the claims that the metadata doesn't know.
-	foreignClaims []string
+	// foreignClaims are the claims that the metadata doesn't know.
+	foreignClaims []storedClaim
 	// marks show that other clusters have taken objects over.
 	marks []ownerMark
 	// disputed has the unexplained objects by topic, including those that only a leader can recognize as such.

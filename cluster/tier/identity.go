@@ -40,7 +40,7 @@ func (si *storeIdentity) verifyLoop(ctx context.Context) {
 		var next <-chan time.Time
 		if usesStore(si.node.Image()) {
 			wait := si.interval
-			if _, err := si.confirm(ctx); err != nil {
+			if err := si.confirmPeriodically(ctx); err != nil {
 				wait = min(wait, retryInterval)
 			}
 			next = time.After(wait)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/cluster/tier/object"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/batch"
 )
@@ -31,6 +32,24 @@ func (u *upload) checkSegment(ctx context.Context) error {
 		err = u.up.cfg.Dispute(ctx, u.p, offsets)
 	}
 	return cmp.Or(err, checkDamage(l, u.base, u.segment.End))
+}
+
+// indexMatches reports whether an object exists, and its index has the checksums of this replica's batches. It skips
+// the blocks that start below the local log.
+func (ck *checker) indexMatches(ctx context.Context, p *replica.Partition, k metadata.RemoteKey) bool {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	footer, err := object.ReadFooter(ctx, ck.cfg.Store, keyOf(ck.node.Image().RemoteStoreID(), k), k.Segment)
+	if err != nil || footer.Bytes != k.Segment.Bytes {
+		return false
+	}
+	l := p.OpenedLog()
+	for sum := range footer.Sums() {
+		if sum.Offsets.Start >= l.LogStartOffset() && !hasBlock(l, sum) {
+			return false
+		}
+	}
+	return true
 }
 
 // compareWithLocal checks an object's batches against this replica's. The object may come from a bad replica, or have

@@ -1,9 +1,12 @@
 package tier
 
 import (
+	"cmp"
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -18,11 +21,15 @@ import (
 // It then writes a new location token there, and commits the token to the metadata. The controller accepts uploads only
 // from brokers that have found the latest token in their store. So either the copy was complete and the brokers that
 // still use the old bucket stop uploading, or the restarted broker never starts to.
+//
+// A broker that restarts with the same address needs no listing, as long as it finds the token and the latest objects.
 
 const (
 	locationsDir = "locations"
 	// locationAttempts is how often a check is repeated because another broker has replaced the token meanwhile.
 	locationAttempts = 8
+	// incompleteKey is the value of metadata.Image.TieringState that is set while the last listing has missed objects.
+	incompleteKey metadata.TieringKey = "incomplete"
 )
 
 // ErrIncompleteStore means that a broker has stopped using its store, because it lacks objects that the metadata lists.
@@ -36,6 +43,8 @@ type location struct {
 	verified atomic.Pointer[string]
 	// previous is the last value of verified. It is nil while the store needs a complete check.
 	previous *string
+	// suspect is set once this process has missed one of the latest objects.
+	suspect bool
 	// incomplete is the result of the last listing. It is returned until retryAt, unless the operator has acted.
 	incomplete error
 	retryAt    time.Time
@@ -139,6 +148,7 @@ func (si *storeIdentity) replaceToken(ctx context.Context, storeID string, img *
 	if err := si.checkAdded(ctx, img, after); err != nil {
 		return "", err
 	}
+	_ = si.updateState(ctx, si.addressKey(), si.address()) // without it, the next start lists the store
 	if old != "" {
 		_ = si.deleteSmall(ctx, locationKey(storeID, old))
 	}
@@ -155,6 +165,9 @@ func (si *storeIdentity) checkComplete(ctx context.Context, img *metadata.Image)
 	if l.incomplete != nil && l.resolved == resolved && time.Now().Before(l.retryAt) {
 		return l.incomplete
 	}
+	if same, err := si.isSameAsBefore(ctx, img); same || err != nil {
+		return err
+	}
 	s, err := si.survey(ctx, img)
 	if err != nil {
 		return err
@@ -162,6 +175,52 @@ func (si *storeIdentity) checkComplete(ctx context.Context, img *metadata.Image)
 	si.missing.set(s.img, s.missing)
 	l.incomplete, l.retryAt, l.resolved = incompleteError(s.img, s.missing), time.Now().Add(si.interval), resolved
 	return l.incomplete
+}
+
+func (si *storeIdentity) addressKey() metadata.TieringKey {
+	return brokerKey("address", si.node.NodeID())
+}
+
+// address is a digest, because an endpoint may contain a password.
+func (si *storeIdentity) address() string {
+	return fmt.Sprintf("%x", sha256.Sum256([]byte(objectstore.Address(si.cfg.Store))))
+}
+
+// isSameAsBefore reports whether the store is the one that this broker's previous process has used, and nothing
+// suggests that it lacks objects.
+func (si *storeIdentity) isSameAsBefore(ctx context.Context, img *metadata.Image) (bool, error) {
+	lacksObjects := si.location.suspect || si.missing.any() || img.TieringState(incompleteKey) != ""
+	if lacksObjects || img.TieringState(si.addressKey()) != si.address() {
+		return false, nil
+	}
+	token := img.TieringState(metadata.TieringLocation)
+	found, err := si.hasToken(ctx, img.RemoteStoreID(), token)
+	if found {
+		return si.hasSegments(ctx, lastCopied(img))
+	}
+	if err == nil {
+		err = si.node.CatchUp(ctx)
+	}
+	if err == nil && si.node.Image().TieringState(metadata.TieringLocation) != token {
+		err = errLocationChanged
+	}
+	return false, err
+}
+
+// lastCopied returns the last objects of the partitions that have uploaded most recently.
+func lastCopied(img *metadata.Image) (keys []metadata.RemoteKey) {
+	for _, name := range img.TopicNames() {
+		t := img.Topic(name)
+		for n, p := range t.Partitions {
+			if segments := p.Remote.From(0); len(segments) > 0 {
+				keys = append(keys, metadata.RemoteKey{Topic: t.ID, Partition: int32(n), Segment: segments[len(segments)-1]})
+			}
+		}
+	}
+	slices.SortStableFunc(keys, func(a, b metadata.RemoteKey) int {
+		return cmp.Compare(b.Segment.CopiedMillis, a.Segment.CopiedMillis)
+	})
+	return keys[:min(len(keys), latestObjects)]
 }
 
 // checkAdded returns ErrIncompleteStore if the store lacks an object that was listed between two images.

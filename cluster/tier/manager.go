@@ -89,9 +89,10 @@ func New(cfg Config) *Manager {
 	m.identity = &storeIdentity{env: e, queue: m.queue, changes: m.changes, missing: m.missing,
 		marker: marker{busy: newLock(), wanted: newSignal()}}
 	m.ownership = &ownership{env: e, queue: m.queue, changes: m.changes, identity: m.identity,
-		claim: claim{busy: newLock()}}
+		claim: claim{busy: newLock(), process: e.newToken()}}
 	m.checker = &checker{env: e, identity: m.identity, checks: make(chan struct{}, maxChecks),
-		bad: badObjects{checkedAt: map[metadata.RemoteKey]time.Time{}}}
+		shared: &sharedChecks{env: e, intact: map[string]time.Time{}},
+		bad:    badObjects{checkedAt: map[metadata.RemoteKey]time.Time{}}}
 	m.releaser = &releaser{env: e, identity: m.identity, checker: m.checker, reassigned: newSignal(),
 		releasing: map[*replica.Partition]lock{}}
 	m.resetter = &logResetter{env: e, identity: m.identity, checker: m.checker, elected: newSignal(),
@@ -163,6 +164,9 @@ func (m *Manager) Changed(d metadata.Delta, img *metadata.Image) {
 	awaitsThisLeader := func(c metadata.PartitionChange) bool { return m.releaser.awaitsThisLeader(c.New) }
 	if slices.ContainsFunc(d.Partitions, awaitsThisLeader) {
 		wake.Signal(m.releaser.reassigned)
+	}
+	if len(d.Configs) > 0 {
+		m.checker.shared.observe(img)
 	}
 	m.identity.confirmation.noteAppends(d)
 	m.identity.confirmation.forgetAppends(d.DeletedTopics)

@@ -57,7 +57,7 @@ func (rl *releaser) release(ctx context.Context, r Release) {
 		return
 	}
 	for _, s := range p.RemoteLog().From(p.OpenedLog().LogStartOffset()) {
-		if s.End > p.CopiedEnd() || rl.checker.requireIntact(ctx, p, s) != nil || !r.Drop(min(s.End, p.CopiedEnd())) {
+		if s.End > p.CopiedEnd() || rl.checker.requireReleasable(ctx, p, s) != nil || !r.Drop(min(s.End, p.CopiedEnd())) {
 			return
 		}
 	}

@@ -14,8 +14,8 @@ import (
 // parallelRequests is how many small requests one task sends at the same time.
 const parallelRequests = 8
 
-// putSmall writes a small object, and reads it back.
-func putSmall(ctx context.Context, store objectstore.Store, key string, data []byte) error {
+// putUnconfirmed writes a small object.
+func putUnconfirmed(ctx context.Context, store objectstore.Store, key string, data []byte) error {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	err := store.Put(ctx, key, data)
@@ -25,9 +25,19 @@ func putSmall(ctx context.Context, store objectstore.Store, key string, data []b
 	if err != nil {
 		return fmt.Errorf("writing %s: %w", key, err)
 	}
+	return nil
+}
+
+// putSmall writes a small object, and reads it back.
+func putSmall(ctx context.Context, store objectstore.Store, key string, data []byte) error {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	if err := putUnconfirmed(ctx, store, key, data); err != nil {
+		return err
+	}
 	stored, err := store.Get(ctx, key, int64(len(data)))
-	if errors.Is(err, objectstore.ErrNotFound) || errors.Is(err, objectstore.ErrTooLarge) ||
-		err == nil && !bytes.Equal(stored, data) {
+	differs := err == nil && !bytes.Equal(stored, data)
+	if differs || errors.Is(err, objectstore.ErrNotFound) || errors.Is(err, objectstore.ErrTooLarge) {
 		err = errForgedResponse
 	}
 	if err != nil {

@@ -196,8 +196,8 @@ func (rs *resolver) skipVersions(
 // removeForeignClaims ends the suspension of deletions. If the other cluster is still running, it claims the store
 // again before the sweeper's grace period is over.
 func (rs *resolver) removeForeignClaims(ctx context.Context, f *findings, report *Report) error {
-	for _, name := range f.foreignClaims {
-		if err := rs.deleteSmall(ctx, claimsOf(f.img.RemoteStoreID())+"/"+name); err != nil {
+	for _, c := range f.foreignClaims {
+		if err := rs.deleteSmall(ctx, c.key); err != nil {
 			return err
 		}
 	}

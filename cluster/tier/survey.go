@@ -71,6 +71,11 @@ func (si *storeIdentity) survey(ctx context.Context, before *metadata.Image) (*s
 		return nil, errSuperseded
 	}
 	s := &surveyed{differences: compare(listings, before, after, time.Now()), objects: objects, img: after}
+	incomplete := ""
+	if len(s.missing) > 0 {
+		incomplete = "true"
+	}
+	_ = si.updateState(ctx, incompleteKey, incomplete) // the next listing tries again
 	return s, si.spareConflicting(ctx, s)
 }
 

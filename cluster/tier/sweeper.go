@@ -3,6 +3,7 @@ package tier
 import (
 	"context"
 	"errors"
+	"math"
 	"slices"
 	"time"
 
@@ -123,8 +124,12 @@ func (sw *sweeper) sweep(ctx context.Context) error {
 		sw.queue.clearGarbage()
 		clear(found)
 	}
+	limit := descriptionsPerSweep
+	if !sw.queue.surveyed.Load() { // an operator's command may have found a corrupt one
+		limit = math.MaxInt
+	}
 	sw.queue.finishSurvey(generation, found)
-	sw.catalog.checkDescriptions(ctx, s)
+	sw.catalog.checkDescriptions(ctx, s, limit)
 	if sw.changes.dirty.Load() {
 		wake.Signal(sw.changes.wanted)
 	}

@@ -12,6 +12,10 @@ var brokerRemoteKeys = []Key{
 	{Scope: Broker, Name: RemoteCacheBytes, Type: TypeLong, Default: "134217728", HasDefault: true,
 		Valid: "[16777216,...]", Own: true, Effect: true,
 		Doc: "Memory for records that are read from tiered storage. By default at most a quarter of --memory-budget."},
+	{Scope: Broker, Name: RemoteVerifyDownload, Type: TypeBoolean, Default: "true", HasDefault: true, Own: true,
+		Effect: true,
+		Doc: "Whether one replica downloads each object before its local records are deleted. If false, only the " +
+			"object's index is read, so the store itself must verify checksums."},
 	{Scope: Broker, Name: "log.local.retention.bytes", Type: TypeLong, Default: "-2", HasDefault: true, Valid: "[-2,...]",
 		UpdateMode: ClusterWide,
 		Effect:     true,

@@ -18,6 +18,8 @@ const (
 	TieredByDefault = "kbroker.log.remote.storage.enable"
 	// RemoteCacheBytes is the setting that limits the memory for reads from tiered storage.
 	RemoteCacheBytes = "kbroker.remote.log.cache.bytes"
+	// RemoteVerifyDownload is the setting that makes brokers download an object before they delete its local records.
+	RemoteVerifyDownload = "kbroker.remote.log.verify.download"
 	// minRemoteCacheBytes is the minimum size of the read cache. It has room for the block of a remote segment that one
 	// consumer is reading, and for the blocks that are read ahead.
 	minRemoteCacheBytes = 16 << 20

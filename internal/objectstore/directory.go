@@ -20,6 +20,9 @@ const TempPrefix = "unfinished-"
 // their owner.
 type Directory string
 
+// Address returns the directory's path.
+func (d Directory) Address() string { return string(d) }
+
 func (d Directory) path(name string) string {
 	return filepath.Join(string(d), filepath.FromSlash(name))
 }

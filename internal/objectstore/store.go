@@ -38,6 +38,14 @@ type Store interface {
 	Delete(ctx context.Context, name string) error
 }
 
+// Address returns where a store keeps its objects, or "" if it has no Address method.
+func Address(s Store) string {
+	if addressed, ok := s.(interface{ Address() string }); ok {
+		return addressed.Address()
+	}
+	return ""
+}
+
 // Object is an entry of a listing.
 type Object struct {
 	// Name is relative to the listed directory.

@@ -3,6 +3,7 @@ package object
 import (
 	"context"
 	"encoding/binary"
+	"iter"
 	"slices"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
@@ -106,6 +107,17 @@ func (f *Footer) SumAt(offset int64) BlockSum {
 	}
 	return BlockSum{Offsets: storage.OffsetRange{Start: start, End: info.nextOffset}, Bytes: info.bytes,
 		checksum: info.checksum}
+}
+
+// Sums describes all blocks, in order.
+func (f *Footer) Sums() iter.Seq[BlockSum] {
+	return func(yield func(BlockSum) bool) {
+		for _, b := range f.index.blocks {
+			if !yield(f.SumAt(b.nextOffset - 1)) {
+				return
+			}
+		}
+	}
 }
 
 // Matches reports whether these are the batches that were uploaded as the block.

@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -131,5 +132,21 @@ func TestTheChecksumCoversOnlyTheLastAttempt(t *testing.T) {
 	sum := testkit.Must(open(t, objectstore.S3Options{}).ReadAtWithCRC(t.Context(), "a/b", buf, 3))
 	if !bytes.Equal(buf, data[3:]) || sum != crc32.Checksum(buf, crc32.MakeTable(crc32.Castagnoli)) {
 		t.Error("wrong bytes or checksum")
+	}
+}
+
+func TestADownloadFromGoogleCloudStorageCostsOneRequest(t *testing.T) {
+	m, _ := startMock(t, (*httptest.Server).Start)
+	setKeys(t)
+	m.objects["our shop/a/b"] = []byte("data")
+	var requests atomic.Int32
+	m.always(m.rewriting(func(r *httptest.ResponseRecorder) {
+		requests.Add(1)
+		r.Header().Del("X-Amz-Request-Id")
+		r.Header().Set("X-Goog-Generation", "1")
+	}))
+	got, err := open(t, objectstore.S3Options{}).Get(t.Context(), "a/b", 10)
+	if string(got) != "data" || requests.Load() != 1 {
+		t.Errorf("got %q, %v, with %d requests", got, err, requests.Load())
 	}
 }

@@ -49,6 +49,11 @@ type Store struct {
 
 func (s *Store) key(name string) string { return path.Join(s.prefix, name) }
 
+// Address returns the endpoint, the bucket and the path.
+func (s *Store) Address() string {
+	return aws.ToString(s.client.Options().BaseEndpoint) + "/" + path.Join(s.bucket, s.prefix)
+}
+
 // isDirectoryBucket reports whether a bucket belongs to S3 Express One Zone.
 func isDirectoryBucket(bucket string) bool { return strings.HasSuffix(bucket, "--x-s3") }
 
@@ -125,7 +130,7 @@ func (s *Store) Get(ctx context.Context, name string, maxBytes int64) ([]byte, e
 		body.Reset()
 		body.Grow(int(min(max(aws.ToInt64(out.ContentLength), 0), maxBytes)) + bytes.MinRead)
 		size, err := body.ReadFrom(io.LimitReader(out.Body, limit))
-		if err != nil || rawResponse(out.ResultMetadata).Header.Get("X-Amz-Request-Id") != "" {
+		if err != nil || isFromBucket(rawResponse(out.ResultMetadata).Header) {
 			return err
 		}
 		return s.checkListedSize(ctx, name, size, limit)
@@ -137,6 +142,11 @@ func (s *Store) Get(ctx context.Context, name string, maxBytes int64) ([]byte, e
 		return nil, objectstore.TooLarge(name, maxBytes)
 	}
 	return body.Bytes(), nil
+}
+
+// isFromBucket reports whether a download has a header that S3 or Google Cloud Storage adds to every object.
+func isFromBucket(h http.Header) bool {
+	return h.Get("X-Amz-Request-Id") != "" || h.Get("X-Goog-Generation") != "" || h.Get("X-Guploader-Uploadid") != ""
 }
 
 // checkListedSize checks that the bucket has an object of the size that was downloaded. The download stopped at limit.

@@ -40,10 +40,16 @@ type store struct {
 	faulty, down atomic.Bool
 	faults       atomic.Int64
 	late         sync.WaitGroup
+	// delayMillis is added to each request.
+	delayMillis atomic.Int64
+	meter
 }
 
 // call runs a request with a random fault.
 func (s *store) call(ctx context.Context, request func(context.Context) error) error {
+	if millis := s.delayMillis.Load(); millis > 0 {
+		wake.Sleep(ctx, time.Duration(millis)*time.Millisecond)
+	}
 	if s.down.Load() {
 		return storetest.ErrInjected
 	}
@@ -90,23 +96,28 @@ func result[T any](ctx context.Context, s *store, request func(context.Context) 
 }
 
 func (s *store) Put(ctx context.Context, name string, data []byte) error {
+	s.count(bill{Puts: 1, UploadedBytes: len(data)})
 	data = slices.Clone(data)
 	return s.call(ctx, func(ctx context.Context) error { return s.Memory.Put(ctx, name, data) })
 }
 
 func (s *store) Delete(ctx context.Context, name string) error {
+	s.count(bill{Deletes: 1})
 	return s.call(ctx, func(ctx context.Context) error { return s.Memory.Delete(ctx, name) })
 }
 
 func (s *store) List(ctx context.Context, dir string) ([]objectstore.Object, error) {
+	s.countListing(dir)
 	return result(ctx, s, func(ctx context.Context) ([]objectstore.Object, error) { return s.Memory.List(ctx, dir) })
 }
 
 func (s *store) Get(ctx context.Context, name string, maxBytes int64) ([]byte, error) {
+	s.count(bill{Gets: 1})
 	return result(ctx, s, func(ctx context.Context) ([]byte, error) { return s.Memory.Get(ctx, name, maxBytes) })
 }
 
 func (s *store) ReadAt(ctx context.Context, name string, buf []byte, offset int64) error {
+	s.count(bill{Gets: 1, DownloadedBytes: len(buf)})
 	size := len(buf)
 	b, err := result(ctx, s, func(ctx context.Context) ([]byte, error) {
 		b := make([]byte, size) // a delayed request runs after ReadAt has returned, so it must not write to buf
@@ -136,12 +147,18 @@ func newWorld(t *testing.T, partitions int32, settings ...string) *world {
 
 func newWorldWith(t *testing.T, flags map[string][]string, partitions int32, settings ...string) *world {
 	w := &world{t: t, store: &store{}}
+	properties := map[string]string{"remote.log.manager.task.interval.ms": "250", "offsets.topic.num.partitions": "1",
+		"transaction.state.log.num.partitions": "1", "log.segment.delete.delay.ms": "1000"}
+	for _, property := range flags["set"] {
+		name, value, _ := strings.Cut(property, "=")
+		properties[name] = value
+	}
+	delete(flags, "set")
 	var err error
 	w.Cluster, err = localcluster.StartWithStore(t.Context(), localcluster.Spec{Brokers: 3, InProcess: true,
-		Flags: flags,
-		Settings: map[string]string{"remote.log.manager.task.interval.ms": "250", "offsets.topic.num.partitions": "1",
-			"transaction.state.log.num.partitions": "1", "log.segment.delete.delay.ms": "1000"},
-		Logger: w.logger(),
+		Flags:    flags,
+		Settings: properties,
+		Logger:   w.logger(),
 	}, w.store)
 	testkit.Check(t, err)
 	t.Cleanup(func() {
