@@ -16,6 +16,7 @@ func (n *Node) newRemoteReader() *object.Reader {
 	r := object.NewReader(object.Config{
 		Store:      n.cfg.TieredStore,
 		StoreID:    func() string { return n.latest.Load().RemoteStoreID() },
+		Image:      n.latest.Load,
 		CacheBytes: n.cfg.Static.Long(config.RemoteCacheBytes),
 		Log:        n.log,
 		Now:        func() time.Duration { return time.Since(n.started) },

@@ -212,7 +212,7 @@ func TestTiering_the_object_of_another_topic_keeps_the_local_segment(t *testing.
 	})
 }
 
-func TestTiering_accepting_a_loss_fails_without_a_local_copy(t *testing.T) {
+func TestTiering_accepting_a_loss_gives_up_no_corrupt_object_that_was_never_reported(t *testing.T) {
 	withBothCopies(t, func(n *tieredNode, key string) {
 		n.EvictTiered(n.t.Context())
 		n.flipBit(key)

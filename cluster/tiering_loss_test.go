@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"errors"
 	"slices"
 	"testing"
 
@@ -128,5 +129,84 @@ func TestTiering_a_check_reports_damage_that_stops_the_copying(t *testing.T) {
 		rounds(20)
 		n.store.fault.Store(nil)
 		n.resolve(tier.Check, "t-0: offsets 2..3 are damaged")
+	})
+}
+
+func (n *tieredNode) wantReadFailure(offset int64) {
+	n.t.Helper()
+	_, err := n.p().ReadWait(n.t.Context(),
+		replica.ReadRequest{Offset: offset, MaxBytes: 1000, CurrentLeaderEpoch: -1, LastFetchedEpoch: -1})
+	if !errors.Is(err, replica.ErrRemoteUnavailable) {
+		n.t.Fatalf("a read of offset %d returns %v", offset, err)
+	}
+}
+
+func TestTiering_reads_skip_an_accepted_loss_until_the_object_is_back(t *testing.T) {
+	for state, damage := range objectDamages {
+		withBothCopies(t, func(n *tieredNode, key string) {
+			n.EvictTiered(n.t.Context())
+			intact := testkit.Must(n.store.Get(n.t.Context(), key, 1<<20))
+			damage(n, key)
+			n.wantReadFailure(2)
+			n.resolve(tier.AcceptLoss)
+			for range 2 {
+				got := readBothTiers(n.t, n.p(), 0)
+				rounds(2)
+				reads, _ := n.RemoteReadStats()
+				s := n.status()
+				if !slices.Equal(got, slices.Concat(n.written[:2], n.written[4:])) || s.Err != nil ||
+					s.MissingSegments+len(reads.Unreadable) > 0 {
+					n.t.Fatalf("with a %s object, read %d records: %+v, %+v", state, len(got), s, reads)
+				}
+				n.resolve(tier.Check)
+				n.restart(n.kill(), n.store.faulty())
+			}
+			testkit.Check(n.t, n.store.Put(n.t.Context(), key, intact))
+			n.resolve(tier.Check)
+			n.want(0, 6, 6)
+		})
+	}
+}
+
+func TestTiering_an_accepted_loss_covers_no_older_object_and_expires_with_its_own(t *testing.T) {
+	withBothCopies(t, func(n *tieredNode, key string) {
+		n.EvictTiered(n.t.Context())
+		n.loseObject(key)
+		n.resolve(tier.AcceptLoss)
+		n.loseObject(n.store.segments(n.Image())[0])
+		n.restart(n.kill(), n.store.faulty())
+		rounds(2)
+		n.wantStatus(tier.ErrIncompleteStore)
+		n.wantReadFailure(0)
+		n.resolve(tier.Check, "lacks 1 object among offsets 0 to 1. Put them back")
+		testkit.Must(n.p().DeleteRecords(4))
+		rounds(2)
+		if losses := n.Image().TopicLosses(n.p().TopicID()); len(losses) > 0 {
+			n.t.Errorf("the metadata still has %+v", losses)
+		}
+	})
+}
+
+func TestTiering_only_the_corrupt_block_of_an_object_is_given_up(t *testing.T) {
+	withTieredNode(t, []string{"local.retention.bytes", "0"}, func(n *tieredNode) {
+		for range 10 {
+			mustAppend(n.t, n.p(), string(make([]byte, 600<<10)))
+		}
+		rounds(3)
+		key := n.store.segments(n.Image())[0]
+		data := testkit.Must(n.store.Get(n.t.Context(), key, 8<<20))
+		data[n.remote().Bytes-1] ^= 1
+		testkit.Check(n.t, n.store.Put(n.t.Context(), key, data))
+		n.wantReadFailure(9)
+		n.resolve(tier.AcceptLoss)
+		lost := n.Image().TopicLosses(n.p().TopicID())[0]
+		if got := len(readBothTiers(n.t, n.p(), 0)); got == 0 || int64(got) != lost.Start || lost.End != 10 {
+			n.t.Errorf("read %d records, and lost %+v", got, lost)
+		}
+		last := testkit.Must(n.p().Read(
+			replica.ReadRequest{Offset: lost.Start, MaxBytes: 1000, CurrentLeaderEpoch: -1, LastFetchedEpoch: -1}))
+		if last.Records.Next != 10 {
+			n.t.Errorf("a consumer stays at offset %d", last.Records.Next)
+		}
 	})
 }

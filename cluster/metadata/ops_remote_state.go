@@ -15,7 +15,8 @@ type TieringKey string
 const (
 	// TieringLocation is a token that only the object store in use has.
 	TieringLocation TieringKey = "location"
-	// TieringAcceptedLoss identifies the objects whose loss an operator has accepted.
+	// TieringAcceptedLoss is the latest RemoteSegment.CopiedMillis among the objects whose loss was accepted before format
+	// version 10. Later versions record a Loss instead.
 	TieringAcceptedLoss TieringKey = "accepted-loss"
 	// TieringResolved changes whenever an operator has decided about the contents of the store.
 	TieringResolved TieringKey = "resolved"

@@ -52,22 +52,33 @@ func (p *Partition) objectLog(segments []metadata.RemoteSegment) *object.Log {
 	return &object.Log{Name: p.Name(), TopicID: p.TopicID(), Segments: segments, Waiter: remoteWaiter{p}}
 }
 
+// consumedLog is objectLog for readers that skip acknowledged losses.
+func (p *Partition) consumedLog(segments []metadata.RemoteSegment) *object.Log {
+	l := p.objectLog(segments)
+	l.Lost = p.host.Remote.Lost(l.TopicID, l.Name.Partition)
+	return l
+}
+
 // readRemote fills in the records for a read below the local log start offset. It returns false if there are no records
 // between the requested offset and the local log start offset, which happens after compaction. Offsets that were
-// never copied are an error, so that consumers don't skip them.
+// never copied are an error, so that consumers don't skip them, until their loss is recorded.
 func (p *Partition) readRemote(v view, r *ReadRequest, upTo int64, result *ReadResult) (bool, error) {
 	if p.host.Remote == nil {
 		return true, errNoRemoteReader
 	}
-	found, err := p.host.Remote.Read(p.objectLog(v.remoteOnly()), object.Request{Offset: r.Offset, UpTo: upTo,
+	found, err := p.host.Remote.Read(p.consumedLog(v.remoteOnly()), object.Request{Offset: r.Offset, UpTo: upTo,
 		MaxBytes: r.MaxBytes, AtLeastOne: r.AtLeastOne, Enough: r.Enough, Aborted: r.Isolation == ReadCommitted,
 		Unmetered: r.Unmetered})
-	switch from := v.remote.Next(); {
+	l, from := p.opened.Load(), v.remote.Next()
+	uncopied := []storage.OffsetRange{{Start: from, End: v.localStart}}
+	switch {
 	case err != nil:
 		return true, err
-	case found.Exhausted && from < v.localStart:
+	case found.Exhausted && from < v.localStart && len(l.Losses().Unrecorded(uncopied)) > 0:
 		return true, fmt.Errorf("%w: offsets %d to %d of %v are neither in tiered storage nor in this replica's log",
 			ErrRemoteUnavailable, from, v.localStart-1, p.tp)
+	case found.Exhausted && v.localStart >= upTo && !r.Unmetered: // a consumer must arrive at the end of the log
+		found.Records = l.EmptyBatchAt(upTo - 1)
 	case found.Exhausted:
 		return false, nil
 	}
@@ -86,7 +97,7 @@ func (p *Partition) remoteOffsetForTimestamp(v view, timestampMillis, from int64
 	case p.host.Remote == nil:
 		return noTimestampOffset, errNoRemoteReader
 	}
-	return p.host.Remote.OffsetForTimestamp(p.objectLog(segments), timestampMillis, from)
+	return p.host.Remote.OffsetForTimestamp(p.consumedLog(segments), timestampMillis, from)
 }
 
 func (p *Partition) offsetForTimestamp(l *storage.Log, v view, timestampMillis, upTo int64) (storage.TimestampOffset,

@@ -1,47 +1,146 @@
 package tier
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
-	"strconv"
+	"time"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/base/text"
+	"github.com/kbroker/kbroker/internal/base/wake"
+	"github.com/kbroker/kbroker/storage"
 )
 
+// settleTimeout is how long accept-loss waits for the other replicas to upload or give up the lost objects.
+const settleTimeout = 30 * time.Second
+
+// acceptLoss is the AcceptLoss action.
 func (rs *resolver) acceptLoss(ctx context.Context, f *findings, report *Report) error {
 	if len(f.disputed) > 0 {
 		report.Problems = append(report.Problems, "no loss was accepted, because unexplained objects may hold the records")
 		return nil
 	}
-	for _, g := range rs.uploader.gaps() {
-		rs.uploader.updateLeadership(g.partition, g.leaderEpoch, func(l *leadership) { l.skipTo = g.lacking.End })
-		rs.log.Warn("accepting the loss of records that were never copied to tiered storage", "partition",
-			g.partition.Name().String(), "first_offset", g.lacking.Start, "last_offset", g.lacking.End-1)
-		report.Done = append(report.Done, fmt.Sprintf("%v: consumers skip offsets %d to %d from the next upload on",
-			g.partition.Name(), g.lacking.Start, g.lacking.End-1))
-	}
-	missing := unaccepted(f.img, f.missing)
-	if len(missing) == 0 {
-		return nil
-	}
-	latest := missing[0].Segment.CopiedMillis
-	for _, k := range missing {
-		latest = max(latest, k.Segment.CopiedMillis)
-	}
-	if err := rs.setState(ctx, metadata.TieringAcceptedLoss, strconv.FormatInt(latest, 10)); err != nil {
+	if err := rs.acceptGaps(ctx, report); err != nil {
 		return err
 	}
-	eachPartition(missing, func(k metadata.RemoteKey, objects string) {
-		report.Done = append(report.Done, fmt.Sprintf("%s-%d: accepted the loss of %s", f.topicName(k.Topic),
-			k.Partition, objects))
+	replaced, err := rs.replaceUnreadable(ctx, f, report)
+	if err != nil {
+		return err
+	}
+	// Only the corrupt objects that a broker has already reported are given up.
+	missing, reported := setOf(f.missing), setOf(rs.checker.reportedByAny())
+	maps.DeleteFunc(reported, func(k metadata.RemoteKey, _ bool) bool { return missing[k] })
+	corrupt, err := rs.checker.findUnreadable(ctx, listedAmong(f.img, reported))
+	if err != nil {
+		return err
+	}
+	lost := slices.DeleteFunc(slices.Concat(rs.unsettled(f.missing), corrupt),
+		func(k metadata.RemoteKey) bool { return replaced[k] })
+	if err := rs.recordLosses(ctx, lost, missing); err != nil {
+		return err
+	}
+	if err := rs.updateState(ctx, metadata.TieringAcceptedLoss, ""); err != nil || len(lost) == 0 {
+		return err
+	}
+	return rs.awaitSettled(ctx, f, lost, report)
+}
+
+// acceptGaps gives up the records that were never copied, in the partitions that this broker leads.
+func (rs *resolver) acceptGaps(ctx context.Context, report *Report) error {
+	for _, g := range rs.uploader.gaps() {
+		name := g.partition.Name()
+		err := rs.do(ctx, metadata.ChangeLosses{TopicID: g.partition.TopicID(), Partition: name.Partition,
+			Add: []metadata.Loss{{Loss: storage.Loss{OffsetRange: g.lacking, Acknowledged: true}}}})
+		if err != nil {
+			return fmt.Errorf("recording the loss in %v: %w", name, err)
+		}
+		rs.log.Warn("accepting the loss of records that were never copied to tiered storage", "partition", name.String(),
+			"first_offset", g.lacking.Start, "last_offset", g.lacking.End-1)
+		report.Done = append(report.Done, fmt.Sprintf("%v: consumers skip offsets %d to %d", name, g.lacking.Start,
+			g.lacking.End-1))
+	}
+	return nil
+}
+
+// recordLosses records what can't be read of each object.
+func (rs *resolver) recordLosses(
+	ctx context.Context, lost []metadata.RemoteKey, missing map[metadata.RemoteKey]bool,
+) (err error) {
+	var ops []metadata.ChangeLosses
+	for _, k := range lost {
+		ranges := []storage.OffsetRange{offsetsOf(k.Segment)}
+		if !missing[k] {
+			if ranges, err = rs.checker.lostOffsets(ctx, k); err != nil {
+				return err
+			}
+		}
+		if n := len(ops); n == 0 || ops[n-1].TopicID != k.Topic || ops[n-1].Partition != k.Partition {
+			ops = append(ops, metadata.ChangeLosses{TopicID: k.Topic, Partition: k.Partition})
+		}
+		op, key := &ops[len(ops)-1], keyOf(rs.node.Image().RemoteStoreID(), k)
+		for _, r := range ranges {
+			op.Add = append(op.Add, metadata.Loss{Loss: storage.Loss{OffsetRange: r}, Object: key})
+		}
+	}
+	for _, op := range ops {
+		if err := rs.do(ctx, op); err != nil {
+			return fmt.Errorf("recording the loss of %s: %w", op.Add[0].Object, err)
+		}
+	}
+	return nil
+}
+
+// awaitSettled waits until each lost object is replaced or given up, and reports the outcomes.
+func (rs *resolver) awaitSettled(ctx context.Context, f *findings, lost []metadata.RemoteKey, report *Report) error {
+	if err := rs.announce(ctx); err != nil {
+		return err
+	}
+	rs.uploader.reviewLosses(ctx)
+	isPending := func(l metadata.Loss) bool { return !l.Acknowledged }
+	var replaced, skipped []metadata.RemoteKey
+	var losses lossIndex
+	for deadline := time.Now().Add(settleTimeout); ; {
+		replaced, skipped, losses = nil, nil, indexLosses(rs.node.Image())
+		for _, k := range lost {
+			if len(losses.of(k)) == 0 {
+				replaced = append(replaced, k)
+			} else if !slices.ContainsFunc(losses.of(k), isPending) {
+				skipped = append(skipped, k)
+			}
+		}
+		done := len(replaced)+len(skipped) == len(lost) || len(report.Problems) > 0
+		if done || time.Now().After(deadline) || !wake.Sleep(ctx, publishSpacing) {
+			break
+		}
+	}
+	eachPartition(replaced, func(k metadata.RemoteKey, objects string) {
+		report.Done = append(report.Done, fmt.Sprintf("%s-%d: another replica has uploaded %s again",
+			f.topicName(k.Topic), k.Partition, objects))
+	})
+	byPartition := groupByPartition(skipped)
+	eachPartition(skipped, func(k metadata.RemoteKey, objects string) {
+		var ranges []string
+		for _, k.Segment = range byPartition[partitionID{k.Topic, k.Partition}] {
+			for _, l := range losses.of(k) {
+				if l.Start < l.End {
+					ranges = append(ranges, fmt.Sprintf("offsets %d to %d", l.Start, l.End-1))
+				}
+			}
+		}
+		report.Done = append(report.Done, fmt.Sprintf("%s-%d: accepted the loss of %s. Consumers skip %s",
+			f.topicName(k.Topic), k.Partition, objects, cmp.Or(text.Some(ranges, maxNamedConflicts), "nothing")))
 	})
 	return nil
 }
 
-// replaceUnreadable replaces the missing and corrupt objects whose records this broker has. Each one that it can't
-// replace is a problem in the report.
-func (rs *resolver) replaceUnreadable(ctx context.Context, f *findings, report *Report) error {
+// replaceUnreadable replaces the missing and corrupt objects whose records this broker has, and returns them. Each
+// one that it can't replace is a problem in the report.
+func (rs *resolver) replaceUnreadable(
+	ctx context.Context, f *findings, report *Report,
+) (map[metadata.RemoteKey]bool, error) {
 	hosted := rs.hostedByID()
 	missing := setOf(f.missing)
 	var lost, stored []metadata.RemoteKey
@@ -78,5 +177,5 @@ func (rs *resolver) replaceUnreadable(ctx context.Context, f *findings, report *
 		report.Notes = append(report.Notes, fmt.Sprintf("%s-%d: the producer state of %s is lost. Later objects have "+
 			"a newer one.", f.topicName(k.Topic), k.Partition, objects))
 	})
-	return err
+	return setOf(replaced), err
 }

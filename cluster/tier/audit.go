@@ -26,8 +26,6 @@ type leadership struct {
 	audited bool
 	// described is set once the store is known to describe the topic as tiered.
 	described bool
-	// skipTo is the offset below which an operator has accepted the loss of records that were never copied.
-	skipTo int64
 }
 
 func (up *uploader) leadership(p *replica.Partition, epoch int32) leadership {

@@ -31,6 +31,25 @@ func recordedBad(img *metadata.Image, brokers []int32, keys []metadata.RemoteKey
 	})
 }
 
+// reportedByAny returns the objects that this broker knows to be bad, or another one has recorded.
+func (ck *checker) reportedByAny() (keys []metadata.RemoteKey) {
+	img, bad, recorded := ck.node.Image(), ck.knownBad(), map[string]bool{}
+	for _, b := range img.Brokers() {
+		for key := range strings.FieldsSeq(img.TieringState(badRecordKeyOf(b.ID))) {
+			recorded[key] = true
+		}
+	}
+	if len(recorded) == 0 {
+		return listedAmong(img, bad)
+	}
+	for k := range listedSegments(img) {
+		if bad[k] || recorded[keyOf(img.RemoteStoreID(), k)] {
+			keys = append(keys, k)
+		}
+	}
+	return keys
+}
+
 // badRecordLoop loads the previous process's record, and then keeps it up to date until ctx is done.
 func (ck *checker) badRecordLoop(ctx context.Context) {
 	for ck.node.CatchUp(ctx) != nil {
@@ -39,7 +58,14 @@ func (ck *checker) badRecordLoop(ctx context.Context) {
 		}
 	}
 	_, _ = ck.findUnreadable(ctx, ck.loadBadRecord()) // an object that can't be checked still counts as bad
-	for wake.Sleep(ctx, ck.interval) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-ck.resolved:
+			_, _ = ck.findUnreadable(ctx, ck.suspects())
+		case <-time.After(ck.interval):
+		}
 		ck.saveBadRecord(ctx)
 	}
 }

@@ -74,13 +74,13 @@ func (rs *resolver) check(ctx context.Context, f *findings, report *Report) erro
 // checkContents downloads as many objects as the budget allows, and notes how many it leaves out.
 func (rs *resolver) checkContents(ctx context.Context, f *findings, report *Report) error {
 	missing := setOf(f.missing)
-	bad := rs.checker.knownBad()
+	bad, losses := setOf(rs.checker.reportedByAny()), indexLosses(f.img)
 	local := setOf(rs.locallyHeld())
 	chosen := chooseChecks(listedSegments(f.img), func(k metadata.RemoteKey) checkPriority {
 		switch {
 		case missing[k]:
 			return priorityNever
-		case bad[k]:
+		case bad[k] || len(losses.of(k)) > 0:
 			return priorityKnownBad
 		case local[k]:
 			return priorityLocal
@@ -100,25 +100,29 @@ func (rs *resolver) checkContents(ctx context.Context, f *findings, report *Repo
 	return nil
 }
 
-// describeUnreadable returns messages about the corrupt objects, and the missing ones whose loss was accepted.
+// describeUnreadable returns messages about the corrupt objects, and the lost ones of which a replica has records.
 func (rs *resolver) describeUnreadable(f *findings) (messages []string) {
-	missing := setOf(f.missing)
-	bad := rs.checker.knownBad()
+	missing, open, losses := setOf(f.missing), setOf(unaccepted(f.img, f.missing)), indexLosses(rs.node.Image())
+	local, isPending := setOf(rs.locallyHeld()), func(l metadata.Loss) bool { return !l.Acknowledged }
+	pending := slices.DeleteFunc(rs.unsettled(f.missing), func(k metadata.RemoteKey) bool { return open[k] })
 	var corrupt []metadata.RemoteKey
-	for k := range listedSegments(f.img) {
-		if bad[k] && !missing[k] {
+	for _, k := range rs.checker.suspects() {
+		switch {
+		case missing[k]:
+		case slices.ContainsFunc(losses.of(k), isPending), local[k] && len(losses.of(k)) > 0:
+			pending = append(pending, k)
+		default:
 			corrupt = append(corrupt, k)
 		}
 	}
-	describe := func(keys []metadata.RemoteKey, verb string) {
+	describe := func(keys []metadata.RemoteKey, state, advice string) {
 		eachPartition(keys, func(k metadata.RemoteKey, objects string) {
-			messages = append(messages, fmt.Sprintf("%s-%d: the store %s %s, such as %s. Reads fail there until you "+
-				"put them back, run kbroker tier accept-loss on a broker that has their records, or delete the records",
-				f.topicName(k.Topic), k.Partition, verb, objects, keyOf(f.img.RemoteStoreID(), k)))
+			messages = append(messages, fmt.Sprintf("%s-%d: the store %s %s, such as %s. %s", f.topicName(k.Topic),
+				k.Partition, state, objects, keyOf(f.img.RemoteStoreID(), k), advice))
 		})
 	}
-	describe(corrupt, "has corrupt data in")
-	open := setOf(unaccepted(f.img, f.missing))
-	describe(slices.DeleteFunc(slices.Clone(f.missing), func(k metadata.RemoteKey) bool { return open[k] }), "lacks")
+	describe(corrupt, "has corrupt data in", "Reads fail there until you put them back or run kbroker tier accept-loss")
+	describe(pending, "has lost", "A replica may still have their records, but hasn't uploaded them. Run kbroker tier "+
+		"accept-loss on each replica's broker to see why, or delete the records")
 	return messages
 }

@@ -33,6 +33,8 @@ type checker struct {
 	identity *storeIdentity
 	shared   *sharedChecks
 
+	// resolved signals that an operator's command may have changed the state of the bad objects.
+	resolved chan struct{}
 	// checks is a semaphore that limits concurrent downloads.
 	checks      chan struct{}
 	bad         badObjects
@@ -108,6 +110,19 @@ func (ck *checker) knownBad() map[metadata.RemoteKey]bool {
 	return keys
 }
 
+// forget removes an object from knownBad.
+func (ck *checker) forget(k metadata.RemoteKey) {
+	ck.bad.remove(k)
+	if ck.cfg.Reader != nil {
+		ck.cfg.Reader.ForgetUnreadable(k)
+	}
+}
+
+// suspects returns knownBad in the order of listedSegments.
+func (ck *checker) suspects() []metadata.RemoteKey {
+	return listedAmong(ck.node.Image(), ck.knownBad())
+}
+
 func remoteKey(p *replica.Partition, s metadata.RemoteSegment) metadata.RemoteKey {
 	return metadata.RemoteKey{Topic: p.TopicID(), Partition: p.Name().Partition, Segment: s}
 }
@@ -118,10 +133,8 @@ func (ck *checker) checkObject(ctx context.Context, p *replica.Partition, k meta
 	storeID := ck.node.Image().RemoteStoreID()
 	err := ck.download(ctx, p, keyOf(storeID, k), k)
 	if err == nil {
-		ck.bad.remove(k)
-		if ck.cfg.Reader != nil {
-			ck.cfg.Reader.ForgetUnreadable(k)
-		}
+		ck.forget(k)
+		return ck.removeLosses(ctx, k)
 	}
 	if !isMissingOrCorrupt(err) {
 		return err
@@ -132,7 +145,9 @@ func (ck *checker) checkObject(ctx context.Context, p *replica.Partition, k meta
 	if err := ck.identity.checkMarker(ctx, storeID); err != nil { // a maintenance page looks like a corrupt object
 		return err
 	}
-	if ck.bad.add(k, time.Now()) {
+	if ck.isSettled(ctx, p, k) {
+		ck.forget(k)
+	} else if ck.bad.add(k, time.Now()) {
 		ck.log.Error("an object in tiered storage is missing or corrupt; keeping any local copy of its records. Run "+
 			"kbroker tier check", "error", err)
 	}

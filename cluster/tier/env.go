@@ -72,6 +72,16 @@ func (e *env) close() {
 // newSignal returns a channel for wake.Signal.
 func newSignal() chan struct{} { return make(chan struct{}, 1) }
 
+// awaitSignal waits for a signal or a timeout. It returns false once ctx is done.
+func awaitSignal(ctx context.Context, signal <-chan struct{}, timeout time.Duration) bool {
+	select {
+	case <-ctx.Done():
+	case <-signal:
+	case <-time.After(timeout):
+	}
+	return ctx.Err() == nil
+}
+
 func (e *env) nowMillis() int64 {
 	return e.started.UnixMilli() + time.Since(e.started).Milliseconds()
 }
@@ -105,6 +115,15 @@ func (e *env) updateState(ctx context.Context, key metadata.TieringKey, value st
 		return nil
 	}
 	return e.setState(ctx, key, value)
+}
+
+// announce makes all brokers check the store again. If another broker does that at the same time, that is as good.
+func (e *env) announce(ctx context.Context) error {
+	if err := e.node.CatchUp(ctx); err != nil {
+		return err
+	}
+	old := e.node.Image().TieringState(metadata.TieringResolved)
+	return e.do(ctx, metadata.SetTieringState{Key: metadata.TieringResolved, Old: old, New: e.newToken()})
 }
 
 // brokerKey returns the key of a value of metadata.Image.TieringState that each broker has for itself.

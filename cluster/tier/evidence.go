@@ -122,6 +122,19 @@ func listedSegments(img *metadata.Image) iter.Seq[metadata.RemoteKey] {
 	}
 }
 
+// listedAmong returns the objects of a set that img lists, in the order of listedSegments.
+func listedAmong(img *metadata.Image, set map[metadata.RemoteKey]bool) (keys []metadata.RemoteKey) {
+	if len(set) == 0 {
+		return nil
+	}
+	for k := range listedSegments(img) {
+		if set[k] {
+			keys = append(keys, k)
+		}
+	}
+	return keys
+}
+
 // Origins returns the directories of former clusters in which a restored cluster still has objects, sorted.
 func Origins(img *metadata.Image) (origins []string) {
 	for k := range listedSegments(img) {
@@ -156,15 +169,6 @@ func removedSegments(before, after *metadata.RemoteLog) []metadata.RemoteSegment
 		}
 	}
 	return before.Segments
-}
-
-// unaccepted returns the missing objects whose loss no operator has accepted. metadata.TieringAcceptedLoss is the
-// latest CopiedMillis of the accepted ones.
-func unaccepted(img *metadata.Image, missing []metadata.RemoteKey) []metadata.RemoteKey {
-	accepted, err := strconv.ParseInt(img.TieringState(metadata.TieringAcceptedLoss), 10, 64)
-	return slices.DeleteFunc(slices.Clone(missing), func(k metadata.RemoteKey) bool {
-		return err == nil && k.Segment.CopiedMillis <= accepted
-	})
 }
 
 // storedSegment parses an entry of the listing of a cluster's directory.

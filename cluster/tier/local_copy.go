@@ -23,7 +23,7 @@ func (e *env) verifyLocal(l *storage.Log, offsets storage.OffsetRange) error {
 // uploaded. The batches' checksums aren't enough, because they cover neither offsets nor epochs.
 func (u *upload) checkSegment(ctx context.Context) error {
 	l := u.leader.Log
-	if err := checkDamage(l, u.base, u.segment.End); err != nil {
+	if err := u.checkDamage(); err != nil {
 		return err
 	}
 	offsets := storage.OffsetRange{Start: u.base, End: u.segment.End}
@@ -31,7 +31,7 @@ func (u *upload) checkSegment(ctx context.Context) error {
 	if err == nil && u.up.cfg.Dispute != nil {
 		err = u.up.cfg.Dispute(ctx, u.p, offsets)
 	}
-	return cmp.Or(err, checkDamage(l, u.base, u.segment.End))
+	return cmp.Or(err, u.checkDamage())
 }
 
 // indexMatches reports whether an object exists, and its index has the checksums of this replica's batches. It skips

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"sync/atomic"
 	"time"
 
@@ -189,7 +190,7 @@ func (si *storeIdentity) address() string {
 // isSameAsBefore reports whether the store is the one that this broker's previous process has used, and nothing
 // suggests that it lacks objects.
 func (si *storeIdentity) isSameAsBefore(ctx context.Context, img *metadata.Image) (bool, error) {
-	lacksObjects := si.location.suspect || si.missing.any() || img.TieringState(incompleteKey) != ""
+	lacksObjects := si.location.suspect || len(si.missing.all()) > 0 || img.TieringState(incompleteKey) != ""
 	if lacksObjects || img.TieringState(si.addressKey()) != si.address() {
 		return false, nil
 	}
@@ -256,7 +257,12 @@ func (si *storeIdentity) hasSegment(ctx context.Context, img *metadata.Image, k 
 
 // incompleteError returns ErrIncompleteStore, unless an operator has accepted the loss of all the missing objects.
 func incompleteError(img *metadata.Image, missing []metadata.RemoteKey) error {
-	if missing = unaccepted(img, missing); len(missing) == 0 {
+	missing = unaccepted(img, missing)
+	// An upgrade must not stop the uploads that an earlier version's acceptance has resumed.
+	if millis, err := strconv.ParseInt(img.TieringState(metadata.TieringAcceptedLoss), 10, 64); err == nil {
+		missing = slices.DeleteFunc(missing, func(k metadata.RemoteKey) bool { return k.Segment.CopiedMillis <= millis })
+	}
+	if len(missing) == 0 {
 		return nil
 	}
 	return fmt.Errorf("%w: it lacks %d of the cluster's objects, such as %s. If it is a copy, copy the rest or go "+

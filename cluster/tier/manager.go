@@ -90,7 +90,7 @@ func New(cfg Config) *Manager {
 		marker: marker{busy: newLock(), wanted: newSignal()}}
 	m.ownership = &ownership{env: e, queue: m.queue, changes: m.changes, identity: m.identity,
 		claim: claim{busy: newLock(), process: e.newToken()}}
-	m.checker = &checker{env: e, identity: m.identity, checks: make(chan struct{}, maxChecks),
+	m.checker = &checker{env: e, identity: m.identity, checks: make(chan struct{}, maxChecks), resolved: newSignal(),
 		shared: &sharedChecks{env: e, intact: map[string]time.Time{}},
 		bad:    badObjects{checkedAt: map[metadata.RemoteKey]time.Time{}}}
 	m.releaser = &releaser{env: e, identity: m.identity, checker: m.checker, reassigned: newSignal(),
@@ -101,10 +101,11 @@ func New(cfg Config) *Manager {
 		busy: newLock()}
 	m.uploader = &uploader{env: e, missing: m.missing, identity: m.identity, ownership: m.ownership, checker: m.checker,
 		releaser: m.releaser, catalog: m.catalog, uploads: make(chan struct{}, uploads), startsChanged: startsChanged,
-		copiers: map[*replica.Partition]*copier{}, leaderships: map[*replica.Partition]leadership{}}
+		lossesChanged: newSignal(),
+		copiers:       map[*replica.Partition]*copier{}, leaderships: map[*replica.Partition]leadership{}}
 	m.ownership.auditFailed = m.uploader.leaderFoundUnexplained
 	m.sweeper = &sweeper{env: e, queue: m.queue, changes: m.changes, missing: m.missing, identity: m.identity,
-		ownership: m.ownership, catalog: m.catalog, uploader: m.uploader, busy: newLock()}
+		ownership: m.ownership, catalog: m.catalog, busy: newLock()}
 	m.resolver = &resolver{env: e, queue: m.queue, missing: m.missing, identity: m.identity, ownership: m.ownership,
 		checker: m.checker, resetter: m.resetter, catalog: m.catalog, uploader: m.uploader, sweeper: m.sweeper,
 		busy: newLock()}
@@ -131,6 +132,7 @@ func (m *Manager) Run(ctx context.Context, started func()) {
 	m.running.Go(func() { m.sweeper.sweepLoop(ctx) })
 	m.running.Go(func() { m.catalog.publishLoop(ctx) })
 	m.running.Go(func() { m.uploader.replicasLoop(ctx) })
+	m.running.Go(func() { m.uploader.lossLoop(ctx) })
 	m.running.Go(func() { m.releaser.reassignmentLoop(ctx) })
 	m.running.Go(func() { eachRound(ctx, deletions, m.sweeper.deleteDue) })
 	eachRound(ctx, rounds, m.round)
@@ -156,6 +158,8 @@ func (m *Manager) Changed(d metadata.Delta, img *metadata.Image) {
 		m.resolved = resolved
 		m.queue.reset()
 		m.checker.bad.checkAgain()
+		wake.Signal(m.checker.resolved)
+		wake.Signal(m.uploader.lossesChanged)
 		m.changes.dirty.Store(true)
 	}
 	if slices.ContainsFunc(d.Partitions, enablesTiering) {

@@ -2,6 +2,7 @@ package tier
 
 import (
 	"sync"
+	"sync/atomic"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/replica"
@@ -13,6 +14,8 @@ type missingObjects struct {
 	*env
 	// changed is signaled when a replica may have the last copy of other records than before.
 	changed chan struct{}
+	// keepsLocal is set if the last call of set has made a replica keep its records.
+	keepsLocal atomic.Bool
 
 	mu   sync.Mutex
 	keys []metadata.RemoteKey
@@ -32,24 +35,25 @@ func (mo *missingObjects) set(img *metadata.Image, missing []metadata.RemoteKey)
 		}
 	}
 	mo.mu.Unlock()
-	if len(missing) > known {
+	if open := mo.unsettled(missing); len(missing) > known && len(open) > 0 {
 		mo.log.Error("objects are missing from tiered storage or have the wrong size; their records can't be read",
-			"objects", len(missing), "first", keyOf(img.RemoteStoreID(), missing[0]))
+			"objects", len(open), "first", keyOf(img.RemoteStoreID(), open[0]))
 	}
 	if known+len(missing) == 0 {
 		return
 	}
-	byPartition := groupByPartition(missing)
+	byPartition, keeps := groupByPartition(missing), false
 	mo.node.Partitions(func(p *replica.Partition) bool {
 		var keepFrom *int64
 		for _, s := range byPartition[partitionID{p.TopicID(), p.Name().Partition}] {
 			if l := p.OpenedLog(); keepFrom == nil && (l == nil || s.End > l.LogStartOffset()) {
-				keepFrom = &s.Base
+				keepFrom, keeps = &s.Base, true
 			}
 		}
 		p.KeepLocalFrom(keepFrom)
 		return true
 	})
+	mo.keepsLocal.Store(keeps)
 	wake.Signal(mo.changed)
 }
 
@@ -69,4 +73,7 @@ func (mo *missingObjects) all() []metadata.RemoteKey {
 	return mo.keys
 }
 
-func (mo *missingObjects) any() bool { return len(mo.all()) > 0 }
+// needsRecheck reports whether objects may be put back, or a local copy is kept for them.
+func (mo *missingObjects) needsRecheck() bool {
+	return len(mo.unsettled(mo.all())) > 0 || mo.keepsLocal.Load()
+}

@@ -138,8 +138,11 @@ func badBelow(
 	for _, s := range overlapping(info.Remote, storage.OffsetRange{End: end}) {
 		keys = append(keys, remoteKey(p, s))
 	}
-	for _, k := range unaccepted(img, recordedBad(img, info.Replicas, keys)) {
-		segments = append(segments, k.Segment)
+	losses := indexLosses(img)
+	for _, k := range recordedBad(img, info.Replicas, keys) {
+		if len(losses.of(k)) == 0 {
+			segments = append(segments, k.Segment)
+		}
 	}
 	return segments
 }

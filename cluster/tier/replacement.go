@@ -22,33 +22,6 @@ var (
 		"or consume the records and then delete them")
 )
 
-// replaceLost uploads the lost objects among missing whose records this broker has. It returns those that are still
-// missing, which Status reports.
-func (up *uploader) replaceLost(
-	ctx context.Context, img *metadata.Image, missing []metadata.RemoteKey,
-) (left []metadata.RemoteKey) {
-	if len(missing) == 0 || len(unaccepted(img, missing)) > 0 {
-		return missing
-	}
-	hosted := up.hostedByID()
-	for _, k := range missing {
-		p := hosted[partitionID{topic: k.Topic, partition: k.Partition}]
-		if p == nil || !hasRecordsOf(p, k.Segment) {
-			left = append(left, k)
-			continue
-		}
-		key := keyOf(img.RemoteStoreID(), k)
-		hasProducers, err := up.replace(ctx, p, k.Segment)
-		if err != nil {
-			up.log.Warn("cannot replace a lost object with the local records", "object", key, "error", err)
-			left = append(left, k)
-			continue
-		}
-		up.log.Info("replaced a lost object with the local records", "object", key, "producer_state", hasProducers)
-	}
-	return left
-}
-
 // hasRecordsOf reports whether a replica has the committed records of an object in the cluster's own directory. The
 // leader epoch proves that they are the same records, even above a high watermark that a crash has set back.
 func hasRecordsOf(p *replica.Partition, s metadata.RemoteSegment) bool {

@@ -94,20 +94,32 @@ func (up *uploader) starts(p *replica.Partition, v replica.LeaderView) replicaSt
 		remote = v.Remote
 	}
 	s := compareStarts(remote, localStart, followers)
-	if skipTo := up.leadership(p, v.LeaderEpoch).skipTo; s.lacks() && skipTo >= s.lacking.End {
+	if s.lacks() && s.successor < 0 && !s.awaited && isGivenUp(up.node.Image(), p, s.lacking) {
 		// The loss is accepted. The next upload records that in the remote log, so it is urgent.
 		s = replicaStarts{successor: -1, unevenUpTo: max(s.unevenUpTo, localStart+1)}
 	}
 	return s
 }
 
-// checkDamage returns an error if the leader's log has lost records in the offset range [from, upTo). If the rest were
+// isGivenUp reports whether an operator has acknowledged the loss of offsets that were never copied.
+func isGivenUp(img *metadata.Image, p *replica.Partition, offsets storage.OffsetRange) bool {
+	left := []storage.OffsetRange{offsets}
+	for _, l := range img.LogLosses(p.TopicID(), p.Name().Partition) {
+		if l.Acknowledged {
+			left = storage.SubtractRanges(left, []storage.OffsetRange{l.OffsetRange})
+		}
+	}
+	return len(left) == 0
+}
+
+// checkDamage returns an error if the leader's log has lost records among the upload's offsets. If the rest were
 // uploaded, the other replicas would delete their intact copies.
-func checkDamage(l *storage.Log, from, upTo int64) error {
-	for _, r := range l.Damaged() {
-		if r.Start < upTo && r.End > from {
-			return fmt.Errorf("%w: offsets %d to %d of its log are missing or corrupt. Copying resumes once kbroker "+
-				"cluster scrub has repaired the log", ErrLeaderLacksRecords, r.Start, r.End-1)
+func (u *upload) checkDamage() error {
+	for _, r := range u.leader.Log.Damaged() {
+		if r.Start < u.segment.End && r.End > u.base {
+			return fmt.Errorf("%w: offsets %d to %d of its log are missing or corrupt. Copying resumes once they are "+
+				"repaired, or given up with kbroker cluster scrub --accept-loss %v", ErrLeaderLacksRecords, r.Start, r.End-1,
+				u.p.Name())
 		}
 	}
 	return nil
@@ -172,8 +184,7 @@ func (up *uploader) replicasLoop(ctx context.Context) {
 // gap is a partition whose copying waits for records that its leader lacks.
 type gap struct {
 	replicaStarts
-	partition   *replica.Partition
-	leaderEpoch int32
+	partition *replica.Partition
 }
 
 // gaps returns the gaps in the partitions that this broker leads, sorted by name.
@@ -182,7 +193,7 @@ func (up *uploader) gaps() (gaps []gap) {
 		if v, ok := p.TieredLeader(); ok {
 			// If an in-sync follower may have the records, the leadership is about to move there.
 			if s := up.starts(p, v); s.check() != nil && s.successor < 0 && !s.awaited {
-				gaps = append(gaps, gap{s, p, v.LeaderEpoch})
+				gaps = append(gaps, gap{s, p})
 			}
 		}
 		return true

@@ -27,7 +27,7 @@ const (
 	Discard Action = "discard"
 	// DiscardAndExpire is Discard with --drop-expired.
 	DiscardAndExpire Action = "discard-and-expire"
-	// AcceptLoss resumes copying although objects or uncopied records are missing.
+	// AcceptLoss replaces or gives up missing and corrupt objects, and gives up lost records that were never copied.
 	AcceptLoss Action = "accept-loss"
 	// TakeOver lets the sweeper delete the objects in the directories of former clusters when their records expire.
 	// It also takes back what another cluster has taken over. It changes nothing if objects would be deleted at once.
@@ -93,9 +93,7 @@ func (rs *resolver) resolve(ctx context.Context, action Action) (report Report, 
 	case Discard, DiscardAndExpire:
 		err = rs.discardUnexplained(ctx, action, f, &report)
 	case AcceptLoss:
-		if err = rs.acceptLoss(ctx, f, &report); err == nil && len(f.disputed) == 0 {
-			err = rs.replaceUnreadable(ctx, f, &report)
-		}
+		err = rs.acceptLoss(ctx, f, &report)
 	case TakeOver, TakeOverAndExpire:
 		err = rs.takeOverOrigins(ctx, action, f.img, &report)
 	default:
@@ -211,7 +209,7 @@ func (rs *resolver) removeForeignClaims(ctx context.Context, f *findings, report
 // announceResolution makes all brokers check the store again. This broker does so before the call returns, so that its
 // status agrees with the report.
 func (rs *resolver) announceResolution(ctx context.Context, f *findings) error {
-	if err := rs.setState(ctx, metadata.TieringResolved, rs.newToken()); err != nil {
+	if err := rs.announce(ctx); err != nil {
 		return err
 	}
 	if _, err := rs.identity.verify(ctx); err != nil {

@@ -123,7 +123,7 @@ func (m *Manager) unreadableByPartition() (counts map[storage.TopicPartition]int
 	img := m.node.Image()
 	keys := m.checker.bad.listed(img)
 	if m.queue.active.Load() || !m.identity.verified() { // so that a sum over all brokers counts a listing once
-		maps.Copy(keys, setOf(m.missing.all()))
+		maps.Copy(keys, setOf(m.unsettled(m.missing.all())))
 	}
 	counts = map[storage.TopicPartition]int{}
 	for k := range keys {

@@ -37,6 +37,7 @@ func (m *Manager) Step(ctx context.Context, task Task) {
 			_ = m.Settle(p)
 			return true
 		})
+		m.uploader.reviewLosses(ctx)
 		m.releaser.completeReassignments(ctx)
 	case task == TaskClaim && sweeps:
 		_, _ = m.ownership.checkClaims(ctx, m.ownership.periodicClaimMode())

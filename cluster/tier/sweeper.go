@@ -25,7 +25,6 @@ type sweeper struct {
 	identity  *storeIdentity
 	ownership *ownership
 	catalog   *catalog
-	uploader  *uploader
 
 	// busy is held during a listing.
 	busy                       lock
@@ -55,7 +54,7 @@ func (sw *sweeper) sweepLoop(ctx context.Context) {
 			if usesStore(sw.node.Image()) {
 				next = time.After(sw.interval)
 			}
-		case sw.ownership.unexplained.get() != nil || sw.missing.any():
+		case sw.ownership.unexplained.get() != nil || sw.missing.needsRecheck():
 			next = time.After(sw.recheckInterval())
 		default:
 			next = time.After(sw.listingInterval())
@@ -75,7 +74,7 @@ func (sw *sweeper) sweepLoop(ctx context.Context) {
 func (sw *sweeper) recheckMissing(ctx context.Context, resolved *string) (again bool) {
 	img := sw.node.Image()
 	latest := img.TieringState(metadata.TieringResolved)
-	if latest == *resolved && !sw.missing.any() {
+	if latest == *resolved && !sw.missing.needsRecheck() {
 		return false
 	}
 	if !sw.identity.verified() {
@@ -86,7 +85,8 @@ func (sw *sweeper) recheckMissing(ctx context.Context, resolved *string) (again 
 		return true
 	}
 	*resolved = latest
-	return sw.handleMissing(ctx, s)
+	sw.missing.set(s.img, s.missing)
+	return sw.missing.needsRecheck()
 }
 
 // sweep compares the store with the metadata. It queues garbage for deletion, and reports missing and unexplained
@@ -107,7 +107,7 @@ func (sw *sweeper) sweep(ctx context.Context) error {
 		return err
 	}
 	sw.listFailure.clear()
-	sw.handleMissing(ctx, s)
+	sw.missing.set(s.img, s.missing)
 	storeID, found := s.img.RemoteStoreID(), map[string]garbage{}
 	if unexplained := slices.Concat(s.unexplained, s.conflicting); len(unexplained) == 0 {
 		sw.ownership.unexplained.clear()
@@ -135,17 +135,6 @@ func (sw *sweeper) sweep(ctx context.Context) error {
 	}
 	sw.catalog.removeTombstones(ctx, s)
 	return nil
-}
-
-// handleMissing protects the local copies of the missing objects, and uploads them if it may. It reports whether any
-// objects are still missing.
-func (sw *sweeper) handleMissing(ctx context.Context, s *surveyed) bool {
-	sw.missing.set(s.img, s.missing)
-	left := sw.uploader.replaceLost(ctx, s.img, s.missing)
-	if len(left) < len(s.missing) {
-		sw.missing.set(s.img, left)
-	}
-	return len(left) > 0
 }
 
 // deletionTime returns the earliest time at which a topic's object may be deleted if it is queued now. The delay gives

@@ -159,7 +159,7 @@ func (u *upload) send(ctx context.Context) error {
 		}
 		base, left = s.End, left-s.Bytes
 	}
-	return checkDamage(u.leader.Log, u.base, u.segment.End) // it may have been found during the upload
+	return u.checkDamage() // it may have been found during the upload
 }
 
 // previous returns the object that the next one follows in the remote log, or nil.

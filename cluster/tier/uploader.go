@@ -39,6 +39,8 @@ type uploader struct {
 	urgentUntil atomic.Int64
 	// startsChanged signals that the replicas of a partition may have different uncopied records (see replicasLoop).
 	startsChanged chan struct{}
+	// lossesChanged signals that an operator may have accepted a loss.
+	lossesChanged chan struct{}
 	failure       failure
 
 	mu sync.Mutex

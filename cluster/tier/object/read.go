@@ -49,7 +49,7 @@ func (r *Reader) Read(l *Log, q Request) (Result, error) {
 		return result, nil
 	}
 	r.mu.Lock()
-	x, err := r.read(l, q, &result.Records)
+	x, err := r.read(l, &q, &result.Records)
 	r.mu.Unlock()
 	result.Exhausted = x == nil && err == nil
 	if q.Aborted && result.Records.Bytes > 0 {
@@ -58,9 +58,14 @@ func (r *Reader) Read(l *Log, q Request) (Result, error) {
 	return result, err
 }
 
-// read fills in the records, and returns the index section of the segment that they come from.
-func (r *Reader) read(l *Log, q Request, records *storage.Records) (*index, error) {
+// read fills in the records, and returns the index section of the segment that they come from. It moves q.Offset
+// past lost offsets, so that no transaction is reported as aborted whose marker the reader would never see.
+func (r *Reader) read(l *Log, q *Request, records *storage.Records) (*index, error) {
 	for segments := l.from(q.Offset); len(segments) > 0; segments = segments[1:] {
+		q.Offset = skipLost(l.Lost, max(q.Offset, segments[0].Base))
+		if q.Offset >= segments[0].End {
+			continue
+		}
 		if !q.Unmetered && r.quota.exceeded(r.cfg.Now(), &r.settings) {
 			r.postpone(l.Waiter)
 			return nil, ErrThrottled
@@ -78,7 +83,7 @@ func (r *Reader) read(l *Log, q Request, records *storage.Records) (*index, erro
 		if err != nil {
 			return nil, err
 		}
-		r.takeBlocks(l, segments, x, e, q, records)
+		r.takeBlocks(l, segments, x, e, *q, records)
 		if !q.Unmetered {
 			r.quota.charge(records.Bytes, r.cfg.Now(), &r.settings)
 			r.stats.FetchedBytes += records.Bytes
@@ -193,7 +198,7 @@ func (r *Reader) OffsetForTimestamp(l *Log, timestampMillis, from int64) (storag
 // parameter is the offset at which the search starts. The caller must release the block's buffer.
 func (r *Reader) blockForTimestamp(l *Log, timestampMillis, from int64) (*entry, error) {
 	for _, seg := range l.from(from) {
-		if seg.MaxTimestamp < timestampMillis {
+		if seg.MaxTimestamp < timestampMillis || skipLost(l.Lost, seg.Base) >= seg.End {
 			continue
 		}
 		if e, err := r.blockOfSegment(l, seg, timestampMillis, from); e != nil || err != nil {
@@ -211,7 +216,8 @@ func (r *Reader) blockOfSegment(l *Log, seg metadata.RemoteSegment, timestampMil
 		return nil, err
 	}
 	for n := e.index.blockOf(from); n < len(e.index.blocks); n++ {
-		if info := e.index.blocks[n]; info.maxTimestamp >= timestampMillis {
+		info := e.index.blocks[n]
+		if info.maxTimestamp >= timestampMillis && skipLost(l.Lost, info.nextOffset-1) < info.nextOffset {
 			found, err := r.demand(part{l, seg, n, info})
 			if err == nil {
 				found.block.buffer.retain()

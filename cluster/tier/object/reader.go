@@ -48,7 +48,9 @@ type Log struct {
 	TopicID metadata.TopicID
 	// Segments are in ascending order.
 	Segments []metadata.RemoteSegment
-	Waiter   Waiter
+	// Lost are the offsets that reads skip, sorted.
+	Lost   []storage.OffsetRange
+	Waiter Waiter
 }
 
 // Config holds the dependencies of a Reader.
@@ -56,6 +58,8 @@ type Config struct {
 	Store Store
 	// StoreID returns metadata.Image.RemoteStoreID.
 	StoreID func() string
+	// Image, if set, returns the metadata with the acknowledged losses.
+	Image func() *metadata.Image
 	// CacheBytes limits the memory of cached blocks and indexes, including running downloads.
 	CacheBytes int64
 	Log        *slog.Logger

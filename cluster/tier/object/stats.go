@@ -75,6 +75,9 @@ func (r *Reader) record(e *entry, err error) {
 		s.Err = nil
 		return
 	}
+	if r.isLost(e) {
+		return
+	}
 	s.Errors++
 	missing := errors.Is(err, objectstore.ErrNotFound)
 	if !missing && !errors.Is(err, ErrCorrupt) && !errors.Is(err, objectstore.ErrRange) {

@@ -166,3 +166,21 @@ func TestCorruptObject_its_replacement_keeps_the_producer_state(t *testing.T) {
 		}
 	})
 }
+
+func TestCorruptObject_is_not_given_up_while_another_replica_has_its_records(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 1)
+		w.move(1)
+		values := w.fill(w.client(), "a", 30)
+		w.move(1, 2)
+		testkit.Check(t, w.Stop(1))
+		testkit.Check(t, w.Start(t.Context(), 1))
+		w.awaitInSync(0, 1, 2)
+		w.corruptFirstObject()
+		testkit.Must(w.node(2).ResolveTier(t.Context(), tier.Check))
+		time.Sleep(time.Second)
+		w.acceptLoss(3)
+		w.shortenLocalRetention()
+		w.wantRecords(values)
+	})
+}
