@@ -12,15 +12,14 @@ import (
 // The cluster-wide state of tiered storage is stored as configs of a private resource type, which older brokers
 // preserve and ignore.
 const (
-	resourceTiering int8 = -19
-	remoteStoreKey       = "id"
-	remoteClaimsKey      = "claims"
+	remoteStoreKey  = "id"
+	remoteClaimsKey = "claims"
 )
 
 var (
-	remoteStoreResource = ConfigResource{Type: resourceTiering, Name: "store"}
+	remoteStoreResource = resourceTieredStorage.named("store")
 	// tieringNodes maps a node's ID to the incarnation ID of its process that announced support for tiered storage.
-	tieringNodes = ConfigResource{Type: resourceTiering, Name: "nodes"}
+	tieringNodes = resourceTieredStorage.named("nodes")
 )
 
 // MaxRemoteSegments is the maximum number of remote segments in a cluster. If all segments have the full size, that is

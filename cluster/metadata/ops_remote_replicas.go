@@ -12,7 +12,7 @@ import (
 // and let them copy the records.
 
 func holdResource(topic TopicID) ConfigResource {
-	return ConfigResource{Type: resourceTiering, Name: "hold/" + TopicDir(topic)}
+	return resourceTieredStorage.named("hold/" + TopicDir(topic))
 }
 
 func holdRecord(topic TopicID, partition int32, value *string) ConfigRecord {

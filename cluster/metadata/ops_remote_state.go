@@ -66,7 +66,7 @@ const (
 func TopicDir(id TopicID) string { return fmt.Sprintf("%x", id[:]) }
 
 func tombstoneResource(dir string) ConfigResource {
-	return ConfigResource{Type: resourceTiering, Name: tombstonePrefix + dir[:min(len(dir), 2)]}
+	return resourceTieredStorage.named(tombstonePrefix + dir[:min(len(dir), 2)])
 }
 
 // HasTombstone reports whether the metadata records the deletion of a directory of the object store.
@@ -77,9 +77,9 @@ func (i *Image) HasTombstone(dir string) bool {
 
 // Tombstones returns the directories that have a tombstone, sorted.
 func (i *Image) Tombstones() (dirs []string) {
-	for _, name := range i.ConfigResources(resourceTiering) {
+	for _, name := range i.ConfigResources(int8(resourceTieredStorage)) {
 		if strings.HasPrefix(name, tombstonePrefix) {
-			dirs = append(dirs, sortedKeys(i.Configs(ConfigResource{Type: resourceTiering, Name: name}))...)
+			dirs = append(dirs, sortedKeys(i.Configs(resourceTieredStorage.named(name)))...)
 		}
 	}
 	return dirs

@@ -82,7 +82,7 @@ func isLogConfig(key string) bool { return strings.HasPrefix(key, "log.") }
 // forRecovery returns the records that replace a config record in the metadata of a recovered broker.
 func (r ConfigRecord) forRecovery(nodeID int32) []Record {
 	switch resource := r.Resource; {
-	case resource.Type == resourceTiering && resource != tieringNodes:
+	case resource.is(resourceTieredStorage) && resource != tieringNodes:
 		return []Record{r}
 	case resource.Type == ResourceBroker && isLogConfig(r.Key):
 		// A broker that takes a lost one's ID must not fall back to a shorter retention.
