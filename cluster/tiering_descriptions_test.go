@@ -4,10 +4,14 @@ import (
 	"context"
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"time"
 
+	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/tier"
 	"github.com/kbroker/kbroker/internal/objectstore"
+	"github.com/kbroker/kbroker/internal/objectstore/storetest"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
@@ -96,4 +100,26 @@ func TestTiering_uploads_wait_for_a_listing_only_in_another_or_an_older_store(t 
 			}
 		})
 	}
+}
+
+// Virtual time would let the writers send the same bytes, so each request takes a little longer than the one before.
+func TestTiering_concurrent_writes_of_a_description_are_no_failure(t *testing.T) {
+	withTieredNode(t, nil, func(n *tieredNode) {
+		n.create("u", 4)
+		for partition := range int32(4) {
+			mustAppend(n.t, n.partition("u", partition), "a")
+		}
+		testkit.Check(n.t, n.RollTopic("u"))
+		var requests atomic.Int64
+		time.Sleep(2*tierRound - time.Millisecond)
+		n.store.fault.Store(new(func(storetest.Call) storetest.Fault {
+			time.Sleep(time.Duration(100+requests.Add(1)%20) * time.Millisecond)
+			return storetest.None
+		}))
+		n.configure(metadata.ConfigResource{Type: metadata.ResourceTopic, Name: "u"}, metadata.RemoteStorageEnable, "true")
+		rounds(10)
+		if s := n.status(); s.CopyErrors > 0 || n.Image().NumRemoteSegments() != 4 {
+			n.t.Errorf("the status is %+v", s)
+		}
+	})
 }

@@ -3,6 +3,7 @@ package tier
 import (
 	"context"
 	"errors"
+	"path"
 	"reflect"
 	"slices"
 	"sort"
@@ -371,7 +372,11 @@ func (ct *catalog) describe(img *metadata.Image, claim string) (all []*descripti
 
 func (ct *catalog) replaceDescription(ctx context.Context, dir string, d *description, earlier []string) error {
 	name := descriptionName(d.id, d.Index)
-	if err := putSmall(ctx, ct.cfg.Store, dir+"/"+name, d.encode()); err != nil {
+	err := putSmall(ctx, ct.cfg.Store, dir+"/"+name, d.encode())
+	if errors.Is(err, errForgedResponse) && ct.isOvertaken(ctx, dir, d, earlier) {
+		err = nil
+	}
+	if err != nil {
 		return err
 	}
 	for _, old := range earlier {
@@ -383,6 +388,26 @@ func (ct *catalog) replaceDescription(ctx context.Context, dir string, d *descri
 		}
 	}
 	return nil
+}
+
+// isOvertaken reports whether another writer has just replaced d with a description that is at least as recent. The
+// sweeper and the leaders of a new topic write at the same time.
+func (ct *catalog) isOvertaken(ctx context.Context, dir string, d *description, earlier []string) bool {
+	own := descriptionName(d.id, d.Index)
+	for range maxInspections {
+		listing, err := ct.listSmall(ctx, dir)
+		names := slices.DeleteFunc(descriptionNames(listing, "")[d.id], func(name string) bool {
+			outdated := name != own && slices.Contains(earlier, name)
+			return name < own || outdated
+		})
+		if err != nil || len(names) == 0 {
+			return false
+		}
+		if _, err = readDescription(ctx, ct.cfg.Store, path.Dir(dir), names); !errors.Is(err, objectstore.ErrNotFound) {
+			return err == nil
+		}
+	}
+	return false
 }
 
 // removeTombstones removes the tombstones and descriptions of directories that have been empty for a whole listing
