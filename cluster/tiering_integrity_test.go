@@ -8,10 +8,13 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/replica"
 	"github.com/kbroker/kbroker/cluster/tier"
+	"github.com/kbroker/kbroker/cluster/tier/object"
 	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/internal/objectstore/storetest"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage"
+	"github.com/kbroker/kbroker/storage/batch"
+	"github.com/kbroker/kbroker/storage/vfs"
 )
 
 // withBothCopies runs a test with a node that has offsets 0 to 5 on disk and in three objects. key is the second one.
@@ -319,5 +322,49 @@ func TestTiering_without_downloads_a_missing_object_still_keeps_its_local_segmen
 		n.set(evictAtOnce...)
 		rounds(2)
 		n.want(0, 2, 6)
+	})
+}
+
+func TestTiering_a_difference_stays_recorded_until_it_is_solved(t *testing.T) {
+	withBothCopies(t, func(n *tieredNode, key string) {
+		name := "/data/t-0/" + storage.SegmentFileName(2, storage.FileLog)
+		s, intact := n.remote().Segments[1], testkit.Must(n.store.Get(n.t.Context(), key, 1<<20))
+		batches := testkit.Must(vfs.ReadFile(n.fs, name, 1<<20))[:s.Bytes]
+		h := testkit.Must(batch.ParseHeader(batches))
+		copy(batches, batch.NewBuilder().SetBaseOffset(2).SetLeaderEpoch(h.LeaderEpoch).
+			Append(h.MaxTimestamp, nil, make([]byte, 100)).Build())
+		w := object.NewWriter(nil)
+		w.Label(s.Nonce)
+		testkit.Check(n.t, w.Append(batches))
+		other, _ := w.Finish(nil, testkit.Must(object.ReadState(n.t.Context(), n.store, key, s)))
+		testkit.Check(n.t, n.store.Put(n.t.Context(), key, other))
+
+		n.resolve(tier.Check, "different records in 1 object among offsets 2 to 3")
+		n.restart(n.kill(), n.store.faulty())
+		rounds(25)
+		if problem := tier.CheckProblem(n.Image()); !strings.Contains(problem, "different records") {
+			n.t.Errorf("after a restart, the problem is %q", problem)
+		}
+		testkit.Check(n.t, n.store.Put(n.t.Context(), key, intact))
+		rounds(11)
+		if problem := tier.CheckProblem(n.Image()); problem != "" {
+			n.t.Errorf("with the right object, the problem is %q", problem)
+		}
+	})
+}
+
+func TestTiering_a_later_check_finds_what_the_first_one_did_not_reach(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it uploads more objects than one check downloads")
+	}
+	withTieredNode(t, evictAtOnce, func(n *tieredNode) {
+		for range 41 {
+			n.write(50)
+			rounds(1)
+		}
+		n.flipBit(n.store.segments(n.Image())[2040])
+		n.resolve(tier.Check)
+		n.restart(n.kill(), n.store.faulty())
+		n.resolve(tier.Check, "corrupt data")
 	})
 }

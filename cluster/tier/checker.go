@@ -1,9 +1,11 @@
 package tier
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -25,7 +27,11 @@ const (
 	checkAttempts = 3
 	// maxBadObjects limits badObjects. A forgotten object is found again before it matters.
 	maxBadObjects = 10_000
+	// maxUnchecked is how many failed downloads findUnreadable continues past.
+	maxUnchecked = 100
 )
+
+var errSomeUnchecked = errors.New("the store works, but not all objects could be checked")
 
 // checker downloads and verifies objects, and remembers the bad ones (bad_record.go).
 type checker struct {
@@ -36,8 +42,10 @@ type checker struct {
 	// resolved signals that an operator's command may have changed the state of the bad objects.
 	resolved chan struct{}
 	// checks is a semaphore that limits concurrent downloads.
-	checks      chan struct{}
-	bad         badObjects
+	checks chan struct{}
+	bad    badObjects
+	// differing are the intact objects that have other records than the local log.
+	differing   badObjects
 	failedCheck atomic.Pointer[failedCheck]
 }
 
@@ -76,6 +84,11 @@ func (b *badObjects) checkAgain() {
 	}
 }
 
+func (b *badObjects) has(k metadata.RemoteKey) bool {
+	_, bad := b.lastCheck(k)
+	return bad
+}
+
 func (b *badObjects) lastCheck(k metadata.RemoteKey) (at time.Time, bad bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -98,10 +111,11 @@ func (b *badObjects) listed(img *metadata.Image) map[metadata.RemoteKey]bool {
 	return keys
 }
 
-// knownBad returns the objects that a check or a read has found missing or corrupt.
+// knownBad returns the objects that a check or a read has found missing, corrupt or different.
 func (ck *checker) knownBad() map[metadata.RemoteKey]bool {
 	img := ck.node.Image()
 	keys := ck.bad.listed(img)
+	maps.Copy(keys, ck.differing.listed(img))
 	if ck.cfg.Reader != nil {
 		for _, u := range ck.cfg.Reader.Stats(img).Unreadable {
 			keys[u.Key()] = true
@@ -113,6 +127,7 @@ func (ck *checker) knownBad() map[metadata.RemoteKey]bool {
 // forget removes an object from knownBad.
 func (ck *checker) forget(k metadata.RemoteKey) {
 	ck.bad.remove(k)
+	ck.differing.remove(k)
 	if ck.cfg.Reader != nil {
 		ck.cfg.Reader.ForgetUnreadable(k)
 	}
@@ -136,9 +151,14 @@ func (ck *checker) checkObject(ctx context.Context, p *replica.Partition, k meta
 		ck.forget(k)
 		return ck.removeLosses(ctx, k)
 	}
+	if errors.Is(err, errDifferentRecords) {
+		ck.bad.remove(k)
+		ck.differing.add(k, time.Now())
+	}
 	if !isMissingOrCorrupt(err) {
 		return err
 	}
+	ck.differing.remove(k)
 	if !isListed(ck.node.Image(), k) {
 		return errSuperseded
 	}
@@ -188,13 +208,19 @@ func (ck *checker) download(ctx context.Context, p *replica.Partition, key strin
 func (ck *checker) findUnreadable(ctx context.Context, keys []metadata.RemoteKey) ([]metadata.RemoteKey, error) {
 	hosted := ck.hostedByID()
 	unreadable := make([]bool, len(keys))
+	var unchecked failure
+	var failures atomic.Int32
 	err := forEach(ctx, min(ck.parallelism, maxChecks), len(keys), func(i int) error {
 		err := ck.checkObject(ctx, hosted[partitionID{topic: keys[i].Topic, partition: keys[i].Partition}], keys[i])
 		unreadable[i] = errors.Is(err, ErrUnreadable)
-		if unreadable[i] || errors.Is(err, errSuperseded) {
+		if err == nil || unreadable[i] || errors.Is(err, errSuperseded) || errors.Is(err, errDifferentRecords) {
 			return nil
 		}
-		return err
+		unchecked.set(fmt.Errorf("%w: %w", errSomeUnchecked, err))
+		if failures.Add(1) > maxUnchecked {
+			return unchecked.get()
+		}
+		return ck.identity.checkMarker(ctx, ck.node.Image().RemoteStoreID())
 	})
 	var found []metadata.RemoteKey
 	for i, k := range keys {
@@ -202,7 +228,7 @@ func (ck *checker) findUnreadable(ctx context.Context, keys []metadata.RemoteKey
 			found = append(found, k)
 		}
 	}
-	return found, err
+	return found, cmp.Or(err, unchecked.get())
 }
 
 // requireIntact returns nil only if it has just found the objects of all the segments intact. Its callers retry often,

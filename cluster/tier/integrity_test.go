@@ -2,6 +2,7 @@ package tier
 
 import (
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
@@ -9,16 +10,26 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
-func TestChooseChecks_spends_the_budget_by_priority(t *testing.T) {
-	priorities := []checkPriority{priorityOther, priorityNever, priorityLocal, priorityKnownBad}
-	var all []metadata.RemoteKey
-	for n := range priorities {
-		half := metadata.RemoteSegment{ObjectBytes: checkBudgetBytes / 2}
-		all = append(all, metadata.RemoteKey{Partition: int32(n), Segment: half})
+func TestPlanCheck_continues_until_it_has_covered_every_object(t *testing.T) {
+	all := func(yield func(checkCursor, metadata.RemoteKey) bool) {
+		for n := range int32(5) {
+			half := metadata.RemoteSegment{ObjectBytes: checkBudgetBytes / 2}
+			yield(checkCursor{Topic: "t", Partition: n}, metadata.RemoteKey{Partition: n, Segment: half})
+		}
 	}
-	got := chooseChecks(slices.Values(all), func(k metadata.RemoteKey) checkPriority { return priorities[k.Partition] })
-	if !slices.Equal(got, []metadata.RemoteKey{all[3], all[2]}) {
-		t.Errorf("chose %+v", got)
+	cursor := checkCursor{Topic: "vanished"}
+	for _, want := range []struct {
+		chosen   []int32
+		coverage string
+	}{{[]int32{0, 1, 3}, "(40%)"}, {[]int32{2, 3}, "(80%)"}, {[]int32{3, 4}, "(100%)"}, {[]int32{0, 1, 3}, "(40%)"}} {
+		plan := planCheck(all, cursor, func(k metadata.RemoteKey) bool { return k.Partition == 3 })
+		same := slices.EqualFunc(plan.chosen, want.chosen, func(k metadata.RemoteKey, n int32) bool {
+			return k.Partition == n
+		})
+		if !same || !strings.Contains(plan.coverage(), want.coverage) {
+			t.Fatalf("from %+v, the plan is %+v, want %+v", cursor, plan, want)
+		}
+		cursor = plan.next
 	}
 }
 

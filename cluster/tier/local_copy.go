@@ -3,6 +3,7 @@ package tier
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"math"
 
@@ -12,6 +13,11 @@ import (
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/batch"
 )
+
+var errDifferentRecords = errors.New("the object and the local log have different records")
+
+const differenceAdvice = "Compare them with kbroker log dump. If the local log is wrong, stop the broker and move " +
+	"that segment away. If the object is wrong, move it away and run kbroker tier accept-loss"
 
 // verifyLocal adds what is wrong with some offsets of a log to its damage.
 func (e *env) verifyLocal(l *storage.Log, offsets storage.OffsetRange) error {
@@ -88,9 +94,8 @@ func matchBatches(stored []byte, local storage.FingerprintList) (rest []byte, _ 
 		case h.NextOffset() <= l.Offsets.Start:
 			stored = stored[min(h.Size(), len(stored)):]
 		case h.BaseOffset < l.Offsets.End && whole && l.Whole && h.LeaderEpoch == l.LeaderEpoch && h.CRC != l.CRC:
-			return nil, fmt.Errorf("the object and the local log have different records at offset %d, so both are kept. "+
-				"Compare them with kbroker log dump. If the local log is wrong, stop the broker and move that segment away. "+
-				"If the object is wrong, move it away and run kbroker tier accept-loss", l.Offsets.Start)
+			return nil, fmt.Errorf("%w at offset %d, so both are kept. %s", errDifferentRecords, l.Offsets.Start,
+				differenceAdvice)
 		default:
 			local = local[1:]
 		}

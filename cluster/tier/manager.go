@@ -91,8 +91,9 @@ func New(cfg Config) *Manager {
 	m.ownership = &ownership{env: e, queue: m.queue, changes: m.changes, identity: m.identity,
 		claim: claim{busy: newLock(), process: e.newToken()}}
 	m.checker = &checker{env: e, identity: m.identity, checks: make(chan struct{}, maxChecks), resolved: newSignal(),
-		shared: &sharedChecks{env: e, intact: map[string]time.Time{}},
-		bad:    badObjects{checkedAt: map[metadata.RemoteKey]time.Time{}}}
+		shared:    &sharedChecks{env: e, intact: map[string]time.Time{}},
+		bad:       badObjects{checkedAt: map[metadata.RemoteKey]time.Time{}},
+		differing: badObjects{checkedAt: map[metadata.RemoteKey]time.Time{}}}
 	m.releaser = &releaser{env: e, identity: m.identity, checker: m.checker, reassigned: newSignal(),
 		releasing: map[*replica.Partition]lock{}}
 	m.resetter = &logResetter{env: e, identity: m.identity, checker: m.checker, elected: newSignal(),
@@ -108,7 +109,7 @@ func New(cfg Config) *Manager {
 		ownership: m.ownership, catalog: m.catalog, busy: newLock()}
 	m.resolver = &resolver{env: e, queue: m.queue, missing: m.missing, identity: m.identity, ownership: m.ownership,
 		checker: m.checker, resetter: m.resetter, catalog: m.catalog, uploader: m.uploader, sweeper: m.sweeper,
-		busy: newLock()}
+		busy: newLock(), resolved: newSignal()}
 	return m
 }
 
@@ -133,6 +134,8 @@ func (m *Manager) Run(ctx context.Context, started func()) {
 	m.running.Go(func() { m.catalog.publishLoop(ctx) })
 	m.running.Go(func() { m.uploader.replicasLoop(ctx) })
 	m.running.Go(func() { m.uploader.lossLoop(ctx) })
+	m.running.Go(func() { m.resolver.verdictLoop(ctx) })
+	m.running.Go(func() { m.defaultsLoop(ctx) })
 	m.running.Go(func() { m.releaser.reassignmentLoop(ctx) })
 	m.running.Go(func() { eachRound(ctx, deletions, m.sweeper.deleteDue) })
 	eachRound(ctx, rounds, m.round)
@@ -159,6 +162,7 @@ func (m *Manager) Changed(d metadata.Delta, img *metadata.Image) {
 		m.queue.reset()
 		m.checker.bad.checkAgain()
 		wake.Signal(m.checker.resolved)
+		wake.Signal(m.resolver.resolved)
 		wake.Signal(m.uploader.lossesChanged)
 		m.changes.dirty.Store(true)
 	}

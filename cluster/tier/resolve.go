@@ -61,6 +61,8 @@ type resolver struct {
 
 	// busy is held while a command runs.
 	busy lock
+	// resolved signals that an operator's command may have solved the problems that this broker has recorded.
+	resolved chan struct{}
 }
 
 func (rs *resolver) resolve(ctx context.Context, action Action) (report Report, err error) {
@@ -111,7 +113,9 @@ func (rs *resolver) resolve(ctx context.Context, action Action) (report Report, 
 	if err != nil {
 		return report, err
 	}
-	rs.describeFindings(f, &report)
+	if err := rs.reportFindings(ctx, f, &report); err != nil {
+		return report, err
+	}
 	if err := rs.announceResolution(ctx, f); err != nil {
 		return report, err
 	}

@@ -15,6 +15,8 @@ type Status struct {
 	// Err is the current error of a tiered storage task, or nil. It may wrap ErrWrongStore, ErrIncompleteStore,
 	// ErrSharedStore, ErrTakenOver, ErrUnexplained, ErrDeletionsHeld or ErrLeaderLacksRecords.
 	Err error
+	// Warnings are risks that don't stop any task.
+	Warnings []string
 	// The counters are totals since the broker started. CopyErrors counts segments whose copy failed; the other error
 	// counters count requests. StateRequests counts downloads of producer state, which a replica needs in order to start
 	// at the end of the remote log.
@@ -84,6 +86,7 @@ func (m *Manager) Status() Status {
 			m.ownership.claimFailure.get(), m.ownership.unexplained.get(), m.uploader.failure.get(),
 			m.sweeper.deleteFailure.get(), m.sweeper.listFailure.get(), m.catalog.failure.get(),
 			m.identity.confirmFailure.get(), m.checker.checkError(), holdError(m.node.Image())),
+		Warnings:  retentionWarnings(m.node.Image()),
 		CopyBytes: c.copyBytes.Load(), CopyRequests: c.copyRequests.Load(), CopyErrors: c.copyErrors.Load(),
 		DeleteRequests: c.deleteRequests.Load(), DeleteErrors: c.deleteErrors.Load(),
 		StateRequests: c.stateRequests.Load(), StateErrors: c.stateErrors.Load(),

@@ -195,6 +195,10 @@ func (p program) reportBackup(out io.Writer, taken backup.Taken, err error) erro
 	}
 	p.printDifferences(err)
 	switch {
+	case err == nil && taken.TierProblem != "":
+		return fmt.Errorf("the backup was stored, but it may lack records or have wrong ones, because a check of tiered "+
+			"storage has failed (%s). Run kbroker tier check on that broker. Until then, --keep deletes no backups",
+			taken.TierProblem)
 	case err == nil:
 		return nil
 	case m == nil:

@@ -45,8 +45,8 @@ func (p program) tierCommand() *cobra.Command {
 		"expire at once, or the other cluster's retention is longer."
 	add(tier.Check, "List unexplained, missing and corrupt objects",
 		"List the objects that the metadata can't explain, those that are missing or corrupt, and the uncopied "+
-			"records that this broker lacks as a leader. The command downloads up to 1 GiB or 2,000 objects, and "+
-			"compares only the sizes of the rest. It deletes nothing.")
+			"records that this broker lacks as a leader. The command downloads up to 1 GiB or 2,000 objects, starting "+
+			"where the last check ended, and prints its coverage. It compares only the sizes of the rest, and deletes nothing.")
 	add(tier.Reattach, "Add unexplained objects to their topics",
 		"Add the objects that the metadata can't explain to their topics, after the metadata was rolled back. The command "+
 			"also re-creates lost topics and restores their configs. It leaves a partition unchanged if its log has other "+
@@ -54,10 +54,11 @@ func (p program) tierCommand() *cobra.Command {
 	add(tier.Discard, "Delete unexplained objects",
 		"Let the broker delete the objects that the metadata can't explain. They may hold the only copy of records. Stop "+
 			"any copy of the cluster first."+watches)
-	add(tier.AcceptLoss, "Resume copying although objects or records are lost",
-		"Resume copying although objects are missing from tiered storage, or this broker lacks uncopied records of "+
-			"partitions that it leads. The broker downloads the objects whose records it still has, and uploads missing "+
-			"and corrupt ones again. Make sure first that it has the right --tiered-storage location.")
+	add(tier.AcceptLoss, "Upload lost objects again, or let consumers skip them",
+		"Accept the loss of the missing objects, and of the corrupt ones that a broker has reported. A replica that "+
+			"still has their records uploads them again; otherwise consumers skip those offsets. The command also gives up "+
+			"the uncopied records that this broker lacks as a leader. Make sure first that the broker has the right "+
+			"--tiered-storage location.")
 	add(tier.TakeOver, "Let the objects of a restored cluster expire",
 		"Let a cluster that was restored from tiered storage delete the former cluster's objects when their records "+
 			"expire. The former cluster must be gone for good: it would lose those records. If it returns, it deletes "+

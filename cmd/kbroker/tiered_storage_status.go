@@ -38,6 +38,10 @@ func (r *report) addTier(s *httpapi.TierStatus) {
 	} else if len(failing) > 0 {
 		r.problem("copying to tiered storage fails for "+text.Some(failing, 1), "see "+r.log)
 	}
+	if s.CheckProblem != "" {
+		r.problem("a check of tiered storage has failed ("+s.CheckProblem+")", "run kbroker tier check on that broker")
+	}
+	r.warnings = append(r.warnings, s.Warnings...)
 	if len(unreadable) > 0 {
 		r.problem("tiered storage objects of "+text.Some(unreadable, 3)+" are missing or corrupt",
 			"check the --tiered-storage location, then run kbroker tier check; "+r.log+" lists them")

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/cluster/tier"
 	"github.com/kbroker/kbroker/internal/backup/service"
 	"github.com/kbroker/kbroker/internal/base/progress"
 	"github.com/kbroker/kbroker/internal/base/text"
@@ -72,6 +73,8 @@ type Taken struct {
 	Pruned []string
 	// Warnings are messages for the user, as complete sentences.
 	Warnings []string
+	// TierProblem is the result of tier.CheckProblem. If it is set, no backups were deleted.
+	TierProblem string
 }
 
 // LossError means that a backup or restore was rejected, because records would be missing or would expire. Differences
@@ -91,7 +94,8 @@ type taker struct {
 	started       time.Time
 	read, written atomic.Int64
 	// latest is the result of latestReadable at the start. It is nil for a stream.
-	latest *Manifest
+	latest      *Manifest
+	tierProblem string
 
 	mu       sync.Mutex
 	warnings []string
@@ -106,6 +110,7 @@ func Take(ctx context.Context, o TakeOptions) (result Taken, err error) {
 		inventory: &inventory{store: o.To, files: chunkFiles{}, verified: map[string]bool{}}}
 	err = t.run(ctx, &result)
 	result.WrittenBytes, result.Warnings = t.written.Load(), t.warnings
+	result.TierProblem = t.tierProblem
 	return result, err
 }
 
@@ -291,6 +296,9 @@ func (t *taker) point(ctx context.Context) (*Manifest, error) {
 	if len(resp.Extents) != img.NumPartitions() {
 		return nil, fmt.Errorf("the broker's response has %d partitions, but its metadata has %d",
 			len(resp.Extents), img.NumPartitions())
+	}
+	if t.tierProblem = tier.CheckProblem(img); t.tierProblem != "" {
+		t.Keep = 0
 	}
 	if resp.Unexplained {
 		t.Keep = 0

@@ -8,6 +8,9 @@ type TierStatus struct {
 	Bytes      int64 `json:"bytes"`
 	// Error is this broker's current problem with the object store, if any.
 	Error string `json:"error,omitempty"`
+	// CheckProblem is an unsolved problem that kbroker tier has found on any broker.
+	CheckProblem string   `json:"checkProblem,omitempty"`
+	Warnings     []string `json:"warnings,omitempty"`
 	// Topics are the tiered topics, sorted by name.
 	Topics []TierTopic `json:"topics"`
 

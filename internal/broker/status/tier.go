@@ -24,6 +24,7 @@ func tierStatus(node *cluster.Node) *httpapi.TierStatus {
 
 func summarizeTier(img *metadata.Image, s tier.Status, reads object.Stats) *httpapi.TierStatus {
 	status := &httpapi.TierStatus{Partitions: img.NumTieredPartitions(), Segments: img.NumRemoteSegments(),
+		CheckProblem: tier.CheckProblem(img), Warnings: s.Warnings,
 		Topics: []httpapi.TierTopic{}, Counters: httpapi.TierCounters{
 			Copy:        httpapi.TierRequests{Total: s.CopyRequests, Failed: s.CopyErrors},
 			Read:        httpapi.TierRequests{Total: reads.Downloads, Failed: reads.Errors},
