@@ -51,11 +51,22 @@ func (s *Service) BumpEpoch(group string) error {
 // CommitMissing commits those of the offsets whose partitions have none yet, even if the group has members. It doesn't
 // wait for its write.
 func (s *Service) CommitMissing(group string, offsets []CommittedOffset) error {
+	return s.commitIf(group, offsets, func(m *Shard, o CommittedOffset) bool {
+		return m.offsets.committed[group].get(o.Topic, o.Partition) == nil
+	})
+}
+
+// ReplaceOffsets is like CommitMissing, and also replaces existing offsets.
+func (s *Service) ReplaceOffsets(group string, offsets []CommittedOffset) error {
+	return s.commitIf(group, offsets, func(*Shard, CommittedOffset) bool { return true })
+}
+
+func (s *Service) commitIf(group string, offsets []CommittedOffset, wanted func(*Shard, CommittedOffset) bool) error {
 	return s.runtime.Do(s.PartitionFor(group), func(m *Shard, out *coord.Output) {
 		var rows []partitionCommit
 		for _, o := range offsets {
 			id, exists := s.topicID(o.Topic)
-			if !exists || m.offsets.committed[group].get(o.Topic, o.Partition) != nil {
+			if !exists || !wanted(m, o) {
 				continue
 			}
 			partition := kmsg.OffsetCommitRequestTopicPartition{Partition: o.Partition, Offset: o.Offset}

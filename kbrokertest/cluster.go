@@ -1,6 +1,7 @@
 package kbrokertest
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"net"
@@ -46,7 +47,7 @@ func StartCluster(t testing.TB, n int, opts ...Option) *Cluster {
 			t.Errorf("kbrokertest: failed to stop the cluster: %v", err)
 		}
 	})
-	c.ReportOnFailure(t)
+	c.beginTest(t)
 	return c
 }
 
@@ -91,7 +92,9 @@ func (c *Cluster) Dial(ctx context.Context, network, address string) (net.Conn, 
 	return c.c.Dial(ctx, network, address)
 }
 
-// Start restarts a stopped broker at the same address and with its data. It returns when the broker is ready.
+// Start restarts a stopped broker at the same address and with its data. It returns when the broker is ready, or
+// immediately if too few brokers are running to elect a controller. The call that completes the majority waits for all
+// of them.
 func (c *Cluster) Start(id int) *Broker {
 	c.t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), clusterStartTimeout)
@@ -99,7 +102,7 @@ func (c *Cluster) Start(id int) *Broker {
 	if err := c.c.Start(ctx, id); err != nil {
 		c.t.Fatalf("kbrokertest: failed to start broker %d: %v", id, err)
 	}
-	return c.Broker(id)
+	return cmp.Or(c.Broker(id), &Broker{Control: c.Control, in: c.c, id: id})
 }
 
 // Stop stops a broker as SIGTERM does: the leadership of its partitions first moves to other brokers. Stopping it again

@@ -1,7 +1,8 @@
 // Package kbrokertest starts a broker for a Go test within milliseconds. The broker runs in the test's process, keeps
 // its data in memory, and listens on a free port of 127.0.0.1. Any number of brokers can run side by side. These
 // brokers read neither the environment nor configuration files. When the test ends, the broker stops and leaves no
-// goroutines or files behind.
+// goroutines or files behind. The variables KBROKER_SCENARIO and KBROKER_FAIL_ON_WARNINGS apply to each test that
+// starts or resets a broker.
 //
 //	b := kbrokertest.Start(t, kbrokertest.Topic("orders", 3))
 //	cl, err := kgo.NewClient(kgo.SeedBrokers(b.Addr()))
@@ -113,7 +114,7 @@ func Start(t testing.TB, opts ...Option) *Broker {
 			t.Errorf("kbrokertest: %v", err)
 		}
 	})
-	b.ReportOnFailure(t)
+	b.beginTest(t)
 	return b
 }
 

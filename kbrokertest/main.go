@@ -23,6 +23,7 @@ func Main(m interface{ Run() int }, b **Broker, opts ...Option) {
 	c := startMain(spec)
 	defer stopMain(c)
 	*b = &Broker{newControl(c), c.Broker(1), c, 1}
+	defer (*b).runs.printSummary()
 	// When TestMain returns, the testing package exits with the result of Run.
 	m.Run()
 }
@@ -34,6 +35,7 @@ func MainCluster(m interface{ Run() int }, c **Cluster, n int, opts ...Option) {
 	brokers := startMain(spec)
 	defer stopMain(brokers)
 	*c = &Cluster{Control: newControl(brokers), t: noTest{}, c: brokers, brokers: make([]*Broker, n)}
+	defer (*c).runs.printSummary()
 	m.Run()
 }
 

@@ -57,6 +57,7 @@ func (c *Control) ResetWith(t testing.TB, r ResetRequest) {
 		_, err = c.c.Reset(t.Context(), r)
 	}
 	check(t, err)
+	c.beginTest(t)
 }
 
 // Baseline takes a snapshot of the current data, and makes every reset return to that snapshot until t ends. Call it
@@ -97,4 +98,5 @@ func (c *Control) restore(t testing.TB, snapshot []byte, back control.Comeback) 
 	if _, err := c.c.Restore(t.Context(), snapshot, back); err != nil {
 		t.Fatalf("kbrokertest: failed to restore the snapshot: %v", err)
 	}
+	c.beginTest(t)
 }

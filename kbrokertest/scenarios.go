@@ -1,7 +1,6 @@
 package kbrokertest
 
 import (
-	"context"
 	"testing"
 
 	"github.com/kbroker/kbroker/internal/control/rest"
@@ -26,7 +25,8 @@ const (
 
 type (
 	// Scenario is a situation that Kafka produces in production: its Name and, optionally, the Group and Topic that it
-	// applies to. With OffsetGaps, Aborted adds an aborted copy of each record.
+	// applies to. With OffsetGaps, Aborted adds an aborted copy of each record. Deferred, which KBROKER_SCENARIO sets,
+	// takes partitions from a group only during a wait or FinishScenario.
 	Scenario = scenarios.Scenario
 	// ScenarioState is a Scenario and what it has done: TookEffect, InProgress, Ended, a Summary and the Evidence.
 	ScenarioState = scenarios.State
@@ -37,19 +37,12 @@ type (
 )
 
 // StartScenario starts a scenario, before or after the service has started. It lasts until the test ends, the next
-// scenario starts, or the broker is reset. If it has had no effect by the end of the test, the test's log says so.
+// scenario starts, or the broker is reset. At the end of the test, FinishScenario is called.
 func (c *Control) StartScenario(t testing.TB, s Scenario) {
 	t.Helper()
 	_, err := c.c.StartScenario(t.Context(), s)
 	check(t, err)
-	t.Cleanup(func() {
-		// Neither call can fail.
-		all, _ := c.c.ListScenarios(context.Background(), rest.Nothing{})
-		_, _ = c.c.EndScenario(context.Background(), rest.Nothing{})
-		if n := len(all); n > 0 && !all[n-1].Ended && !all[n-1].TookEffect {
-			t.Logf("kbrokertest: scenario %s had no effect: %s", all[n-1].Name, all[n-1].Summary)
-		}
-	})
+	t.Cleanup(func() { c.FinishScenario(t) })
 }
 
 // EachScenario runs a test once under each of the given scenarios, as a subtest with the scenario's name. The default
@@ -64,6 +57,7 @@ func (c *Control) EachScenario(t *testing.T, test func(t *testing.T), only ...Sc
 	defer c.baseline.Store(c.baseline.Swap(&snapshot))
 	for _, s := range only {
 		t.Run(s.Name, func(t *testing.T) {
+			c.NoScenario(t)
 			c.Reset(t)
 			c.StartScenario(t, s)
 			test(t)

@@ -23,10 +23,12 @@ type Control struct {
 	reporting *sync.Map
 	// baseline is the snapshot that resets return to, or nil.
 	baseline *atomic.Pointer[[]byte]
+	runs     *testRuns
 }
 
 func newControl(c *localcluster.Cluster) *Control {
-	return &Control{c: c.Control(), in: c, reporting: new(sync.Map), baseline: new(atomic.Pointer[[]byte])}
+	return &Control{c: c.Control(), in: c, reporting: new(sync.Map), baseline: new(atomic.Pointer[[]byte]),
+		runs: new(testRuns)}
 }
 
 // Condition is something that Wait waits for. Its methods return a narrower condition, so that they can be chained:

@@ -79,8 +79,20 @@ func appendConsumers(all []traffic.Group, s *groupcoord.Shard, id string) []traf
 }
 
 func (a clusterAccess) CommitMissing(group string, offsets traffic.Offsets) {
+	if _, _, b := describeGroup(a.c.cfg.Brokers(), group); b != nil {
+		_ = b.Groups().CommitMissing(group, a.inRange(offsets))
+	}
+}
+
+func (a clusterAccess) Commit(group string, offsets traffic.Offsets) {
+	if _, _, b := describeGroup(a.c.cfg.Brokers(), group); b != nil {
+		_ = b.Groups().ReplaceOffsets(group, a.inRange(offsets))
+	}
+}
+
+// inRange returns the offsets that lie within their partitions' logs.
+func (a clusterAccess) inRange(offsets traffic.Offsets) (known []groupcoord.CommittedOffset) {
 	brokers := a.c.cfg.Brokers()
-	var known []groupcoord.CommittedOffset
 	for p, offset := range offsets {
 		leader, err := leaderOf(brokers, p.Topic, p.Index)
 		if err != nil {
@@ -94,9 +106,11 @@ func (a clusterAccess) CommitMissing(group string, offsets traffic.Offsets) {
 			known = append(known, groupcoord.CommittedOffset{Topic: p.Topic, Partition: p.Index, Offset: offset})
 		}
 	}
-	if _, _, b := describeGroup(brokers, group); b != nil {
-		_ = b.Groups().CommitMissing(group, known)
-	}
+	return known
+}
+
+func (a clusterAccess) Warn(d scenarios.Duplicate) {
+	a.c.warnings.NoteDuplicate(d.Group, d.MemberID, d.Topic)
 }
 
 func (a clusterAccess) Evict(group, memberID string) {

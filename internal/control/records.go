@@ -17,6 +17,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/replica"
 	"github.com/kbroker/kbroker/internal/control/record"
 	"github.com/kbroker/kbroker/internal/control/rest"
+	"github.com/kbroker/kbroker/internal/control/scenarios"
 	"github.com/kbroker/kbroker/internal/control/traffic"
 	"github.com/kbroker/kbroker/internal/ingest"
 	"github.com/kbroker/kbroker/storage"
@@ -139,6 +140,7 @@ func (c *Control) Produce(ctx context.Context, p Production) ([]Written, error) 
 		return nil, err
 	}
 	written := make([]Written, len(p.Records))
+	defer c.scenarios.Enter(scenarios.Writing)()
 	for i, gaps := range c.scenarios.BeforeWrite(partitions) {
 		to := partitions[i]
 		if p.Transaction != "" || gaps.Transactions {

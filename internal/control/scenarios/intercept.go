@@ -173,6 +173,9 @@ func (l *List) produce(active *run, r *wire.Request, req *kmsg.ProduceRequest, t
 		}
 		for _, p := range t.Partitions {
 			w.partitions = append(w.partitions, traffic.Partition{Topic: name, Index: p.Partition})
+			if active.stage.Name == Redelivery {
+				w.fingerprints = append(w.fingerprints, traffic.Fingerprints(p.Records))
+			}
 		}
 	}
 	var changes []writeChange

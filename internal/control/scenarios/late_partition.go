@@ -67,7 +67,7 @@ func (l *latePartition) deliver(f fetch, records []traffic.Delivery) (change fet
 			}
 			if l.omittedAt.IsZero() {
 				l.omittedAt = l.now
-				l.waitFor(otherWriteLimit, fmt.Sprintf("%v is held back until the other partitions are delivered", *l.late))
+				l.waitFor(graceTime, fmt.Sprintf("%v is held back until the other partitions are delivered", *l.late))
 			}
 		case written && !delivered && !l.released:
 			l.others[d.Partition] = true
@@ -107,6 +107,13 @@ func (l *latePartition) advance() {
 }
 
 func (l *latePartition) releaseAt() time.Time {
+	// A partition that overtakes the late one within the grace time gets that time as its lead.
+	start := earlier(later(l.omittedAt, l.overtakenAt), l.omittedAt.Add(graceTime))
+	return l.test.holdUntil(start, l.wantedRelease())
+}
+
+// wantedRelease is when the late partition is released if the test waits.
+func (l *latePartition) wantedRelease() time.Time {
 	limit := l.omittedAt.Add(lateLimit)
 	for p, delivered := range l.others {
 		if !delivered && l.isConsumed(p) {
@@ -116,8 +123,5 @@ func (l *latePartition) releaseAt() time.Time {
 	if l.overtakenAt.IsZero() {
 		return l.omittedAt.Add(otherWriteLimit)
 	}
-	if after := l.overtakenAt.Add(leadTime); after.Before(limit) {
-		return after
-	}
-	return limit
+	return earlier(l.overtakenAt.Add(leadTime), limit)
 }

@@ -1,7 +1,6 @@
 package scenarios
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -25,6 +24,8 @@ type Cluster interface {
 	// CommitMissing commits offsets for the partitions that have none. UnknownOffset is used only in an empty partition,
 	// where it means the end.
 	CommitMissing(group string, offsets traffic.Offsets)
+	// Commit replaces offsets, even if the group has members.
+	Commit(group string, offsets traffic.Offsets)
 	Evict(group, memberID string)
 	// Rebalance makes a group of either type compute a new assignment.
 	Rebalance(group string)
@@ -34,6 +35,8 @@ type Cluster interface {
 	LogEndOffset(p traffic.Partition) int64
 	// AppendMarker appends the marker of an empty transaction, and returns its offset.
 	AppendMarker(p traffic.Partition) (offset int64, ok bool)
+	// Warn adds a warning.
+	Warn(d Duplicate)
 }
 
 // List runs the scenarios of a cluster. It is safe for concurrent use.
@@ -51,6 +54,7 @@ type List struct {
 	mu        sync.Mutex
 	history   []*run
 	settledAt time.Time
+	test      testActivity
 }
 
 // run is the shell around one script.
@@ -91,30 +95,35 @@ func (l *List) Start(s Scenario) (State, error) {
 	return r.state(), nil
 }
 
-// End ends the active scenario, and reports whether there was one. Its State remains in the List.
-func (l *List) End() bool {
+// End ends the active scenario, and returns its State, which remains in the List. It returns nil if there is none.
+func (l *List) End() *State {
 	l.stepMu.Lock()
 	defer l.stepMu.Unlock()
 	return l.endActive()
 }
 
 // endActive implements End. The caller holds l.stepMu.
-func (l *List) endActive() bool {
+func (l *List) endActive() *State {
 	r := l.active.Load()
 	if r == nil {
-		return false
+		return nil
 	}
+	var last State
 	l.apply(r, l.decide(r, func() {
 		r.script.end()
+		for _, d := range r.stage.duplicates {
+			r.stage.change(func(c Cluster) { c.Warn(d) })
+		}
 		r.stage.settle(r.stage.Summary)
 		r.stage.Ended = true
 		r.stage.groups = nil
+		last = r.state()
 	}))
 	l.active.Store(nil)
 	for _, g := range r.gates {
 		g.open()
 	}
-	return true
+	return &last
 }
 
 // Clear ends the active scenario, and empties the List.
@@ -151,10 +160,24 @@ func (l *List) InProgress() (description string, settledAt time.Time) {
 	l.step(r, func() {})
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if r != nil && r.stage.InProgress {
+	if r != nil && r.stage.InProgress && !r.stage.deferring() {
 		description = "scenario " + r.stage.Name + " is in progress: " + r.stage.Summary
 	}
 	return description, l.settledAt
+}
+
+// Enter tells the scenarios that the test is in a call of the control API, until leave is called.
+func (l *List) Enter(call Call) (leave func()) {
+	l.mu.Lock()
+	l.test.calls[call]++
+	l.mu.Unlock()
+	return func() {
+		l.mu.Lock()
+		l.test.calls[call]--
+		l.test.returnedAt = time.Now()
+		l.mu.Unlock()
+		l.step(l.active.Load(), func() {})
+	}
 }
 
 // Withheld lists the partitions that have no owner in a group because of a scenario.
@@ -214,7 +237,11 @@ func (l *List) groupsOf(r *run) []traffic.Group {
 	if r.stage.Name == RejectedBatch {
 		return l.cluster.Consumers("")
 	}
-	return l.cluster.Consumers(cmp.Or(r.stage.focus, r.stage.Group))
+	groups, focus := l.cluster.Consumers(r.stage.Group), r.stage.focus
+	if focus != "" && !slices.ContainsFunc(groups, func(g traffic.Group) bool { return g.ID == focus }) {
+		groups = append(groups, l.cluster.Consumers(focus)...)
+	}
+	return groups
 }
 
 // step reads the groups, passes an event to the script, and applies its changes. It does nothing if r is nil or has
@@ -251,7 +278,7 @@ func (l *List) decide(r *run, event func()) decisions {
 	if s.Ended {
 		return decisions{}
 	}
-	s.now = time.Now()
+	s.now, s.test = time.Now(), l.test
 	wasInProgress, wakeAt := s.InProgress, s.wakeAt
 	event()
 	if wasInProgress && !s.InProgress {

@@ -9,8 +9,8 @@ import (
 )
 
 const (
-	// A member's first records are held until its next heartbeat, for a little longer than the default heartbeat
-	// interval of its type of group. Some clients send no heartbeat while they wait for a fetch.
+	// While the test waits, a member's first records are held until its next heartbeat, for a little longer than the
+	// default heartbeat interval of its type of group. Some clients send no heartbeat while they wait for a fetch.
 	classicHoldLimit  = 3500 * time.Millisecond
 	consumerHoldLimit = 5500 * time.Millisecond
 	// In a classic group, the response to that heartbeat is held until the member's next fetch shows that it has taken
@@ -34,6 +34,9 @@ const (
 // rebalance makes a member learn of a rebalance just after it has received its first records. Half of the partitions
 // that had records leave the group's assignment, as if another member had taken them, and return in a second
 // rebalance.
+//
+// A deferred rebalance takes the partitions only once the test waits. Until then, the only member of a classic group
+// goes through a rebalance in which it gets all its partitions back, which costs it two round trips.
 type rebalance struct {
 	*stage
 	starts starts
@@ -43,8 +46,10 @@ type rebalance struct {
 	// held describes the records that the member received just before the rebalance.
 	held    []traffic.Delivery
 	leaving []traffic.Partition
-	// releaseAt is when the held records are sent even without a heartbeat.
-	releaseAt time.Time
+	// The records are held from heldAt. At releaseAt, they are sent even without a heartbeat.
+	heldAt, releaseAt time.Time
+	// rejoining is set once a deferred rebalance has made the member rejoin, and left once the partitions have left it.
+	rejoining, left bool
 	// handedOverAt is when the heartbeat response may be sent, or zero while the member hasn't taken the records.
 	handedOverAt time.Time
 	// leftAt is when the partitions were last taken out of an assignment.
@@ -53,8 +58,13 @@ type rebalance struct {
 }
 
 func newRebalance(s *stage) *rebalance {
-	s.Summary = "no member of a stable consumer group has fetched records"
+	s.Summary = "no member of a stable consumer group has fetched records of the test"
 	return &rebalance{stage: s, starts: starts{}}
+}
+
+func (r *rebalance) write(w write) []writeChange {
+	r.noteInput(w)
+	return nil
 }
 
 func (r *rebalance) fetch(f fetch) {
@@ -98,8 +108,8 @@ func (r *rebalance) deliver(f fetch, records []traffic.Delivery) fetchChange {
 // chooseMember starts the scenario if a member of a stable group is about to receive records.
 func (r *rebalance) chooseMember(f fetch, records []traffic.Delivery) {
 	for _, d := range records {
-		for _, g := range r.readers(f.clientID, d.Partition) {
-			if !g.Stable || !r.covers(d.Topic) {
+		for _, g := range r.targets(f.clientID, d.Partition) {
+			if !g.Stable {
 				continue
 			}
 			r.phase = holdingRecords
@@ -110,8 +120,8 @@ func (r *rebalance) chooseMember(f fetch, records []traffic.Delivery) {
 			if g.Classic {
 				r.releaseAt = r.now.Add(classicHoldLimit)
 			}
-			r.giveUpAt = r.now.Add(stepLimit)
-			r.waitFor(stepLimit, "waiting for a heartbeat of member "+r.memberID)
+			r.heldAt, r.giveUpAt = r.now, r.now.Add(stepLimit)
+			r.waitFor(graceTime, "waiting for a heartbeat of member "+r.memberID)
 			return
 		}
 	}
@@ -121,6 +131,8 @@ func (r *rebalance) heartbeat(group, memberID string) hold {
 	g := r.group(group)
 	switch {
 	case group != r.groupID || g == nil:
+	case r.phase == holdingRecords && r.deferring():
+		r.rejoin(g)
 	case r.phase == holdingRecords && memberID == r.memberID && !g.Classic:
 		// librdkafka abandons a heartbeat of this protocol after one interval, and then misses its new assignment. So no
 		// response is held: one heartbeat releases the records, and the next one revokes the partitions.
@@ -136,7 +148,7 @@ func (r *rebalance) heartbeat(group, memberID string) hold {
 			return hold{gate: heartbeatGate, limit: takeLimit + handOverTime}
 		}
 		return hold{gate: heartbeatGate, limit: handOverTime}
-	case r.phase == partitionsAway && r.TookEffect && g.Stable && !r.now.Before(r.leftAt.Add(minAwayTime)):
+	case r.phase == partitionsAway && r.left && g.Stable && !r.now.Before(r.leftAt.Add(minAwayTime)):
 		r.returnPartitions()
 	}
 	return hold{}
@@ -145,16 +157,30 @@ func (r *rebalance) heartbeat(group, memberID string) hold {
 // commit starts the rebalance if the member has received its records, and commits before it sends a heartbeat.
 func (r *rebalance) commit(c traffic.Commit) traffic.Offsets {
 	g := r.group(c.Group)
-	if g != nil && r.phase == holdingRecords && c.MemberID == r.memberID && !r.now.Before(r.releaseAt) {
+	switch {
+	case g == nil || r.phase != holdingRecords || c.MemberID != r.memberID || r.now.Before(r.releaseAt):
+	case r.deferring():
+		r.rejoin(g)
+	default:
 		r.takePartitions(g)
 	}
 	return nil
 }
 
+// rejoin starts one rebalance that takes no partitions, if the member has its records and needn't wait for others.
+func (r *rebalance) rejoin(g *traffic.Group) {
+	if r.rejoining || !g.Classic || len(g.Members) > 1 || r.now.Before(r.releaseAt) {
+		return
+	}
+	r.rejoining = true
+	r.starts.commit(r.stage, g)
+	r.change(func(c Cluster) { c.Rebalance(g.ID) })
+}
+
 func (r *rebalance) takePartitions(g *traffic.Group) {
 	r.phase = partitionsAway
 	r.focus = g.ID
-	r.leftAt = r.now
+	r.leftAt, r.wakeAt = r.now, r.giveUpAt
 	r.opened = append(r.opened, recordsGate)
 	// Kafka Streams fails if its partitions don't match its tasks, so it rebalances without losing any.
 	if !g.Streams {
@@ -173,6 +199,10 @@ func (r *rebalance) takePartitions(g *traffic.Group) {
 }
 
 func (r *rebalance) assign(group string) []traffic.Partition {
+	if group == r.groupID && r.phase == holdingRecords && r.rejoining {
+		r.noteEffect()
+		r.Summary = r.describe("it got its partitions back")
+	}
 	if group != r.groupID || r.phase != partitionsAway {
 		return nil
 	}
@@ -199,6 +229,9 @@ func (r *rebalance) advance() {
 	if r.phase == awaitingRecords || r.phase == rebalanceOver {
 		return
 	}
+	if r.phase == holdingRecords {
+		r.limitHold()
+	}
 	if r.wakeAt.Equal(r.handedOverAt) && r.timedOut() {
 		r.opened = append(r.opened, heartbeatGate)
 		r.wakeAt = r.giveUpAt
@@ -211,18 +244,14 @@ func (r *rebalance) advance() {
 		}
 	}
 	stable := g != nil && g.Stable
+	stopped := r.test.finishing() && (g == nil || len(g.Members) == 0)
+	memberLeft := r.phase == holdingRecords && g != nil && g.Member(r.memberID) == nil
 	switch {
-	case r.phase == holdingRecords && g != nil && g.Member(r.memberID) == nil:
-		r.finish("member " + r.memberID + " left its group before the rebalance could begin")
-	case r.phase == partitionsAway && !r.TookEffect && stable && owned == 0:
-		r.TookEffect = true
-		for i, d := range r.held {
-			what := "fetched just before the rebalance"
-			if i < len(r.leaving) {
-				what = "fetched just before the partition was revoked"
-			}
-			r.note(what, d.Partition, d.First, d.Next)
-		}
+	case stopped || memberLeft:
+		r.finish("member " + r.memberID + " left its group before the scenario was over")
+	case r.phase == partitionsAway && !r.left && stable && owned == 0:
+		r.left = true
+		r.noteEffect()
 	case r.phase == partitionsReturning && stable && owned == len(r.leaving) && g.Reached(r.heldEnds()):
 		r.finish(r.describe("the group is stable again"))
 	case r.now.Before(r.giveUpAt):
@@ -230,6 +259,32 @@ func (r *rebalance) advance() {
 		r.finish(fmt.Sprintf("member %s sent no heartbeat within %v", r.memberID, stepLimit))
 	default:
 		r.finish(r.describe(fmt.Sprintf("the group didn't rejoin and commit them within %v", stepLimit)))
+	}
+}
+
+// limitHold releases the held records early if the test doesn't wait.
+func (r *rebalance) limitHold() {
+	if r.deferring() {
+		r.giveUpAt = r.now.Add(stepLimit)
+	}
+	r.wakeAt = r.giveUpAt
+	if until := r.test.holdUntil(r.heldAt, r.releaseAt); r.now.Before(until) {
+		r.wakeAt = until
+	} else if r.now.Before(r.releaseAt) {
+		r.releaseAt = r.now
+		r.opened = append(r.opened, recordsGate)
+	}
+}
+
+func (r *rebalance) noteEffect() {
+	r.TookEffect = true
+	r.Evidence = nil
+	for i, d := range r.held {
+		what := "fetched just before the rebalance"
+		if i < len(r.leaving) {
+			what = "fetched just before the partition was revoked"
+		}
+		r.note(what, d.Partition, d.First, d.Next)
 	}
 }
 
@@ -256,6 +311,6 @@ func (r *rebalance) end() {
 }
 
 func (r *rebalance) describe(outcome string) string {
-	return fmt.Sprintf("group %s began to rebalance before member %s had committed its first records; %s",
+	return fmt.Sprintf("group %s began to rebalance after member %s had received its first records; %s",
 		r.groupID, r.memberID, outcome)
 }

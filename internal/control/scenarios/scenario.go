@@ -7,6 +7,9 @@
 //
 // A script changes the coordinator's state instead of forging errors, so clients recover as they would from the real
 // event.
+//
+// Many tests poll with a deadline of their own, so a script holds records for more than graceTime only while the test
+// is in a call of the control API.
 package scenarios
 
 import (
@@ -29,11 +32,15 @@ const (
 
 // Scenario selects a scenario, and what it applies to.
 type Scenario struct {
-	Name    string `json:"name" jsonschema:"redelivery, rebalance, offset-gaps, late-partition or rejected-batch"`
-	Group   string `json:"group,omitempty" jsonschema:"affects only this consumer group; rejected-batch ignores it"`
-	Topic   string `json:"topic,omitempty" jsonschema:"affects only this topic"`
-	Aborted bool   `json:"aborted,omitempty" jsonschema:"for offset-gaps: writes an aborted copy before each record of the records call"`
+	Name     string `json:"name" jsonschema:"redelivery, rebalance, offset-gaps, late-partition or rejected-batch"`
+	Group    string `json:"group,omitempty" jsonschema:"affects only this consumer group; rejected-batch ignores it"`
+	Topic    string `json:"topic,omitempty" jsonschema:"affects only this topic"`
+	Aborted  bool   `json:"aborted,omitempty" jsonschema:"for offset-gaps: writes an aborted copy before each record of the records call"`
+	Deferred bool   `json:"deferred,omitempty" jsonschema:"for tests with deadlines of their own: redelivery and rebalance take partitions from a group only during a wait or POST /scenarios/finish"`
 }
+
+// Duplicate is a topic that was written to again after a member's records were delivered again.
+type Duplicate struct{ Group, MemberID, Topic string }
 
 // State is a scenario and what it has done.
 type State struct {
@@ -50,8 +57,8 @@ type Evidence struct {
 	What        string `json:"what" jsonschema:"what happened to the offsets, such as 'fetched twice'"`
 	Topic       string `json:"topic"`
 	Partition   int32  `json:"partition"`
-	FirstOffset int64  `json:"firstOffset" jsonschema:"-1 for a rejected batch"`
-	LastOffset  int64  `json:"lastOffset" jsonschema:"-1 for a rejected batch"`
+	FirstOffset int64  `json:"firstOffset" jsonschema:"-1 for a batch that was rejected or written again"`
+	LastOffset  int64  `json:"lastOffset" jsonschema:"-1 for a batch that was rejected or written again"`
 }
 
 // maxEvidence is how many ranges of offsets a State lists.

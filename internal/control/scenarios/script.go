@@ -75,6 +75,8 @@ type write struct {
 	// byTest is set for a records call. A client may be the test or the service.
 	byTest        bool
 	transactional bool
+	// fingerprints identifies a client's records in each partition. Only redelivery gets them.
+	fingerprints [][]uint64
 }
 
 // writeChange is what happens to the records that are written to one partition.
@@ -89,10 +91,15 @@ const (
 // stage is what a script knows about the cluster, and what it has decided.
 type stage struct {
 	State
-	now time.Time
+	now   time.Time
+	test  testActivity
+	input input
+	// duplicates become warnings when the scenario ends.
+	duplicates []Duplicate
 	// groups holds the groups that the scenario applies to, as they were at the latest request.
 	groups []traffic.Group
-	// focus is the only group that the script still needs, or "". It may be set only where changes may be added.
+	// focus is a group that the script needs even while it is empty, or "". It may be set only where changes may be
+	// added.
 	focus string
 	// wakeAt is when advance must be called even if no request arrives, or zero.
 	wakeAt time.Time
@@ -202,14 +209,12 @@ func (st starts) add(s *stage, clientID string, p traffic.Partition, offset int6
 // for a while would have done. Otherwise a member with auto.offset.reset=latest would skip records when it rejoins.
 func (st starts) commit(s *stage, g *traffic.Group) {
 	offsets := traffic.Offsets{}
-	for _, m := range g.Members {
-		for _, p := range m.Assigned {
-			offset, known := st[groupPartition{g.ID, p}]
-			if !known {
-				offset = UnknownOffset
-			}
-			offsets[p] = offset
+	for _, p := range g.Assigned() {
+		offset, known := st[groupPartition{g.ID, p}]
+		if !known {
+			offset = UnknownOffset
 		}
+		offsets[p] = offset
 	}
 	id := g.ID
 	s.change(func(c Cluster) { c.CommitMissing(id, offsets) })

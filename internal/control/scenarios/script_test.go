@@ -130,6 +130,7 @@ func TestRedelivery_needs_a_commit_of_records_that_the_member_has_fetched(t *tes
 func TestLatePartition_waits_for_an_assigned_partition_up_to_its_limit(t *testing.T) {
 	s := newStage()
 	l := newLatePartition(s)
+	s.test.calls[Waiting]++
 	l.write(write{partitions: []traffic.Partition{customers, orders}})
 	start := s.now
 	for _, after := range []time.Duration{0, lateLimit - time.Millisecond, lateLimit} {
@@ -154,5 +155,55 @@ func TestScripts_bound_what_they_track(t *testing.T) {
 	}
 	if len(l.others) != maxPartitions || len(s.Evidence) != maxEvidence {
 		t.Errorf("%d partitions, %d pieces of evidence", len(l.others), len(s.Evidence))
+	}
+}
+
+func TestOutputs_need_a_copy_and_a_surplus_if_new_records_were_delivered_too(t *testing.T) {
+	for name, tt := range map[string]struct {
+		after []uint64
+		want  bool
+	}{
+		"a copy, then the new output":      {[]uint64{1, 2}, true},
+		"equal output for the new record":  {[]uint64{1}, false},
+		"several outputs for a new record": {[]uint64{2, 3}, false},
+	} {
+		var o outputs
+		got := o.add("invoices", []uint64{1}, firstDelivery, 1)
+		for _, f := range tt.after {
+			got = o.add("invoices", []uint64{f}, eitherDelivery, 2)
+		}
+		if got != tt.want {
+			t.Errorf("%s: duplicate is %v", name, got)
+		}
+	}
+}
+
+func TestOutputs_and_input_are_bounded(t *testing.T) {
+	var o outputs
+	var in input
+	for i := range maxPartitions + 1 {
+		o.add(fmt.Sprint(i), []uint64{1, 2}, firstDelivery, 0)
+		in.add(fmt.Sprint(i))
+	}
+	if len(o.topics) != maxPartitions || len(o.seen) != maxFingerprints || len(in.topics) != maxPartitions {
+		t.Errorf("%d output topics, %d records, %d input topics", len(o.topics), len(o.seen), len(in.topics))
+	}
+}
+
+func TestRedelivery_never_undoes_the_commit_of_a_transaction(t *testing.T) {
+	s := newStage()
+	s.Deferred = true
+	r := newRedelivery(s)
+	r.write(write{partitions: []traffic.Partition{orders}, byTest: true})
+	r.deliver(fetch{clientID: "c"}, threeRecords(orders))
+	c := commitOf(3)
+	c.Transactional = true
+	r.commit(c)
+	s.groups[0].Committed = c.Offsets
+	s.test.calls[Finishing]++
+	r.advance()
+	wantChanges(t, s)
+	if s.InProgress {
+		t.Error(s.Summary)
 	}
 }

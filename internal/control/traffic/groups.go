@@ -56,6 +56,14 @@ func (g *Group) Owner(p Partition) *Member {
 	return g.find(func(m Member) bool { return slices.Contains(m.Assigned, p) })
 }
 
+// Assigned lists the partitions of all members.
+func (g *Group) Assigned() (all []Partition) {
+	for _, m := range g.Members {
+		all = append(all, m.Assigned...)
+	}
+	return all
+}
+
 func (g *Group) find(match func(Member) bool) *Member {
 	if g == nil {
 		return nil

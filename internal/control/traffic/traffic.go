@@ -116,8 +116,9 @@ func delivery(p *kmsg.FetchResponseTopicPartition) (d Delivery, found bool) {
 type Commit struct {
 	Group string
 	// MemberID is empty if the client isn't a member of the group.
-	MemberID string
-	Offsets  Offsets
+	MemberID      string
+	Offsets       Offsets
+	Transactional bool
 }
 
 // CommitOf describes an OffsetCommit or TxnOffsetCommit request.
@@ -128,6 +129,7 @@ func CommitOf(req kmsg.Request, topics Topics) Commit {
 		c.Group, c.MemberID = req.Group, req.MemberID
 	case *kmsg.TxnOffsetCommitRequest:
 		c.Group, c.MemberID = req.Group, req.MemberID
+		c.Transactional = true
 	}
 	EachCommitted(req, topics, func(p Partition, offset *int64) { c.Offsets[p] = *offset })
 	return c

@@ -89,3 +89,15 @@ func (d *Detector) noteAcksZero(clientID, topic string) {
 		Advice:  "Set acks=all (in kafka-go, RequiredAcks: kafka.RequireAll)",
 	})
 }
+
+// NoteDuplicate records that a topic was written to again after a scenario had redelivered a member's records.
+func (d *Detector) NoteDuplicate(group, memberID, topic string) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.warn(memberID, topic, Warning{
+		Kind:    DuplicateWrite,
+		Message: fmt.Sprintf("after group %s received the same records again, topic %s was written to again", group, topic),
+		Advice: "Skip records that were already handled, or commit the offsets in the producer's transaction, " +
+			"unless the topic's consumers tolerate duplicates",
+	})
+}

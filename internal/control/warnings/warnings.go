@@ -34,11 +34,12 @@ const (
 	AbortedDelivered    = "aborted-delivered"
 	FormerOwnerCommit   = "former-owner-commit"
 	CommitOffByOne      = "commit-off-by-one"
+	DuplicateWrite      = "duplicate-write"
 )
 
 // Warning is a probable mistake of the application.
 type Warning struct {
-	Kind    string `json:"kind" jsonschema:"unassigned-partition, acks-0, split-key, aborted-delivered, former-owner-commit or commit-off-by-one"`
+	Kind    string `json:"kind" jsonschema:"unassigned-partition, acks-0, split-key, aborted-delivered, former-owner-commit, commit-off-by-one or duplicate-write"`
 	Message string `json:"message" jsonschema:"what happened"`
 	Advice  string `json:"advice" jsonschema:"what to change"`
 }
@@ -86,6 +87,8 @@ type Detector struct {
 // findings is what a Detector has seen since the last reset.
 type findings struct {
 	warnings []Warning
+	// taken is how many warnings TakeNew has returned.
+	taken int
 	// subjects holds what the warnings are about, so that each is given once.
 	subjects map[subject]bool
 	keys     map[topicKey]keyWrite
@@ -129,6 +132,17 @@ func (d *Detector) All() List {
 		Warnings: append([]Warning{}, d.warnings...),
 		Partial:  d.skipped.Load() || !d.produced.left() || !d.fetched.left() || !d.committed.left(),
 	}
+}
+
+// TakeNew lists the warnings that it hasn't returned before, so that tests which share a broker each get their own.
+func (d *Detector) TakeNew() []Warning {
+	d.CheckAssignments("")
+	d.resolveTransactions()
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	fresh := append([]Warning{}, d.warnings[d.taken:]...)
+	d.taken = len(d.warnings)
+	return fresh
 }
 
 // warn adds a warning, unless there is one of its kind about the same client or group (who) and topic. The caller holds

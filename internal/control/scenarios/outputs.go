@@ -1,0 +1,77 @@
+package scenarios
+
+// maxFingerprints is how many records a redelivery remembers, in order to recognize their copies.
+const maxFingerprints = 10_000
+
+// cause is what may have made a client write, judging by what the service's group has received at that time.
+type cause int
+
+const (
+	// firstDelivery: the group has received its records once.
+	firstDelivery cause = iota
+	// noDelivery: the member has been without its partitions for a while.
+	noDelivery
+	// secondDelivery: the group has received records again, and has no others to handle.
+	secondDelivery
+	// eitherDelivery: the group has received records again, and new ones too.
+	eitherDelivery
+)
+
+// outputs recognizes the writes that a redelivery has caused. The zero value is ready for use.
+type outputs struct {
+	topics map[string]*output
+	seen   map[outputRecord]bool
+}
+
+// output describes the writes to one topic.
+type output struct {
+	records int64
+	// answersInput is set if the first delivery was followed by a write, and independent if there was one without a
+	// delivery, as from a timer.
+	answersInput, independent bool
+	// hasCopy is set if a record after the redelivery had the key and value of one before it.
+	hasCopy bool
+}
+
+type outputRecord struct {
+	topic       string
+	fingerprint uint64
+}
+
+// add records a batch, and reports whether it repeats earlier output. inputs is the number of different records that
+// the group has received.
+//
+// A duplicate often has a new ID or timestamp, so any write counts if nothing but the redelivery explains it. Otherwise
+// it must have the key and value of an earlier record, and the topic must have more records than the input.
+func (o *outputs) add(topic string, fingerprints []uint64, why cause, inputs int64) (duplicate bool) {
+	if o.topics == nil {
+		o.topics, o.seen = map[string]*output{}, map[outputRecord]bool{}
+	}
+	t := o.topics[topic]
+	if t == nil {
+		if len(o.topics) == maxPartitions {
+			return false
+		}
+		t = &output{}
+		o.topics[topic] = t
+	}
+	t.records += int64(len(fingerprints))
+	if why == firstDelivery || why == noDelivery {
+		t.answersInput = t.answersInput || why == firstDelivery
+		t.independent = t.independent || why == noDelivery
+		for _, f := range fingerprints {
+			if len(o.seen) < maxFingerprints {
+				o.seen[outputRecord{topic, f}] = true
+			}
+		}
+		return false
+	}
+	if !t.answersInput || t.independent {
+		return false
+	}
+	for _, f := range fingerprints {
+		t.hasCopy = t.hasCopy || o.seen[outputRecord{topic, f}]
+	}
+	copied := t.hasCopy && t.records > inputs
+	return why == secondDelivery || copied
+}
