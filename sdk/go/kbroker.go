@@ -40,12 +40,19 @@ type Option func(*options)
 type options struct {
 	topics, flags          []string
 	security, kafkaVersion string
+	setup                  string
+	// hostSetup makes a cluster start with the setup file of the broker at KBROKER_URL, which it stands in for.
+	hostSetup bool
 }
 
 // Topics creates topics, given as "orders" or "orders:3", at startup and again after each Clean.
 func Topics(topics ...string) Option {
 	return func(o *options) { o.topics = append(o.topics, topics...) }
 }
+
+// Setup names a file that declares topics, records, schemas and ACLs. Each Clean returns to them. If KBROKER_URL is
+// set, start that broker with --setup instead.
+func Setup(file string) Option { return func(o *options) { o.setup = file } }
 
 // Flags passes flags such as "--set=num.partitions=3" to kbroker. They are ignored if KBROKER_URL is set.
 func Flags(flags ...string) Option { return func(o *options) { o.flags = append(o.flags, flags...) } }
@@ -81,6 +88,7 @@ func Main(m *testing.M, kafka **Kafka, with ...Option) {
 	defer k.Close()
 	*kafka = k
 	m.Run() // the test binary exits with its result
+	printSummary()
 }
 
 // urlBrokerInUse is set from when Open returns the broker at KBROKER_URL until the caller closes it.
@@ -109,6 +117,9 @@ func Open(with ...Option) (*Kafka, error) {
 	if o.kafkaVersion != "" {
 		flags = append(flags, "--kafka-version="+o.kafkaVersion)
 	}
+	if o.setup != "" {
+		flags = append(flags, "--setup="+o.setup)
+	}
 	hello, stop, err := startProgram(append(flags, o.flags...))
 	if err != nil {
 		return nil, err
@@ -135,9 +146,13 @@ func connect(address string, o options) (*Kafka, error) {
 	if err != nil {
 		return nil, err
 	}
+	if o.setup != "" {
+		fmt.Fprintln(os.Stderr, "kbroker: KBROKER_URL is set, so start that broker with --setup", o.setup)
+	}
 	// Start a separate cluster if the running broker is in use, or if the options set a security protocol or Kafka
 	// version, which a running broker can't change.
 	if o.security != "" || o.kafkaVersion != "" || urlBrokerInUse.Swap(true) {
+		o.hostSetup = true
 		return s.startCluster(1, specs, o)
 	}
 	k := &Kafka{server: s, root: "/v1", bootstrap: cmp.Or(os.Getenv("KBROKER_BOOTSTRAP"), listening), topics: specs,
@@ -218,7 +233,8 @@ func (k *Kafka) Cluster(t testing.TB, brokers int, topics ...string) *Kafka {
 	t.Helper()
 	specs, err := newTopics(topics)
 	check(t, err)
-	cluster, err := k.server.startCluster(brokers, specs, k.options)
+	cluster, err := k.server.startCluster(brokers, specs,
+		options{security: k.options.security, kafkaVersion: k.options.kafkaVersion})
 	check(t, err)
 	t.Cleanup(cluster.Close)
 	cluster.reportOnFailure(t)

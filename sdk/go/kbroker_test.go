@@ -95,3 +95,15 @@ func TestTheNamedBrokerIsUsedByOneTestAtATime(t *testing.T) {
 		t.Errorf("the broker is at %s, its tests at %s and %s", named.Bootstrap(), first.Bootstrap(), second.Bootstrap())
 	}
 }
+
+func TestCleanReturnsToTheSetupFile(t *testing.T) {
+	kafka := Start(t, Setup("../testdata/setup.yaml"))
+	t.Setenv("KBROKER_URL", kafka.URL())
+	for _, k := range []*Kafka{Start(t), Start(t)} { // the second is a cluster in the first
+		k.ProduceText(t, "rates", "added")
+		k.Clean(t)
+		if got := k.Records(t, "rates", 1); len(got) != 1 || string(got[0].Value) != "seeded" {
+			t.Errorf("records: %+v", got)
+		}
+	}
+}

@@ -35,6 +35,7 @@ func (k *Kafka) Clean(t testing.TB, groups ...string) {
 	k.baselines.mu.Unlock()
 	k.Call(t, "POST", "/reset", k.timed(request), nil)
 	k.ClearRequests(t)
+	k.beginTest(t)
 }
 
 // Baseline takes a snapshot of the current data. Until t ends, Clean restores that snapshot. Call it after the setup

@@ -24,6 +24,8 @@ type Scenario struct {
 	Topic string `json:"topic,omitempty"`
 	// Aborted makes OffsetGaps write an aborted copy before each record of Produce.
 	Aborted bool `json:"aborted,omitempty"`
+	// Deferred, which KBROKER_SCENARIO sets, takes partitions from a group only during a wait or FinishScenario.
+	Deferred bool `json:"deferred,omitempty"`
 }
 
 // ScenarioState is a scenario and what it has done.
@@ -46,18 +48,11 @@ type Evidence struct {
 type Warning struct{ Kind, Message, Advice string }
 
 // StartScenario starts a scenario, before or after the service has started. It lasts until the test ends, the next
-// scenario starts, or the broker is reset. If it has had no effect by the end of the test, the test's log says so.
+// scenario starts, or the broker is reset. At the end of the test, FinishScenario is called.
 func (k *Kafka) StartScenario(t testing.TB, s Scenario) {
 	t.Helper()
 	k.Call(t, "POST", "/scenarios", s, nil)
-	t.Cleanup(func() {
-		t.Helper()
-		all := k.Scenarios(t)
-		k.Call(t, "DELETE", "/scenarios", nil, nil)
-		if n := len(all); n > 0 && !all[n-1].Ended && !all[n-1].TookEffect {
-			t.Logf("kbroker: scenario %s had no effect: %s", all[n-1].Name, all[n-1].Summary)
-		}
-	})
+	t.Cleanup(func() { k.FinishScenario(t) })
 }
 
 // EachScenario runs a test once under each of the given scenarios, as a subtest with the scenario's name. The default
@@ -71,6 +66,7 @@ func (k *Kafka) EachScenario(t *testing.T, test func(t *testing.T), only ...Scen
 	k.Baseline(t)
 	for _, s := range only {
 		t.Run(s.Name, func(t *testing.T) {
+			k.NoScenario(t)
 			k.Clean(t)
 			k.StartScenario(t, s)
 			test(t)

@@ -24,3 +24,24 @@ func TestEachScenarioNamesItsSubtestsAndStartsEachWithTheSameData(t *testing.T) 
 		t.Errorf("ran %q, want %q", ran, want)
 	}
 }
+
+func TestTheScenarioOfTheRunAppliesToEachTestThatDoesNotOptOut(t *testing.T) {
+	t.Setenv("KBROKER_SCENARIO", OffsetGaps)
+	before := run.effective
+	for _, want := range []int64{2, 1} {
+		t.Run("", func(t *testing.T) {
+			kafka := Start(t)
+			if want == 1 {
+				kafka.NoScenario(t)
+				kafka.Clean(t)
+			}
+			kafka.ProduceText(t, "orders", "a", "b")
+			if got := kafka.Records(t, "orders", 2)[1].Offset; got != want {
+				t.Errorf("offset %d, want %d", got, want)
+			}
+		})
+	}
+	if got := run.effective - before; got != 1 {
+		t.Errorf("%d scenarios took effect", got)
+	}
+}

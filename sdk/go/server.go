@@ -123,7 +123,8 @@ func (s *server) startCluster(brokers int, topics []NewTopic, o options) (*Kafka
 		Topics       []NewTopic `json:"topics,omitempty"`
 		Security     string     `json:"security,omitempty"`
 		KafkaVersion string     `json:"kafkaVersion,omitempty"`
-	}{brokers, topics, o.security, cmp.Or(o.kafkaVersion, os.Getenv("KBROKER_KAFKA_VERSION"))}
+		Setup        bool       `json:"setup,omitempty"`
+	}{brokers, topics, o.security, cmp.Or(o.kafkaVersion, os.Getenv("KBROKER_KAFKA_VERSION")), o.hostSetup}
 	var created struct {
 		Control  string
 		Security Security

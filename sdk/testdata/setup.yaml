@@ -1,0 +1,3 @@
+# The tests of each package start a broker with this file.
+topics:
+  - {name: rates, records: [{value: seeded}]}
