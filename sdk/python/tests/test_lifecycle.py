@@ -230,3 +230,17 @@ SERVICE = """
 )
 def test_a_service_on_the_tests_event_loop(pytester: pytest.Pytester, mark: str, fixture: str, other: str) -> None:
     passes(pytester, 5, "-p", f"no:{other}", test_async=SERVICE.format(mark=mark, fixture=fixture))
+
+
+def test_each_test_starts_with_the_setup_file(pytester: pytest.Pytester, monkeypatch: pytest.MonkeyPatch) -> None:
+    pytester.makeini("[pytest]\nkbroker_setup = kafka.yaml")
+    pytester.makefile(".yaml", kafka="topics: [{name: rates, records: [{value: seeded}]}]")
+    tests = pytester.makepyfile("""
+        import pytest
+        @pytest.mark.parametrize("value", ["a", "b"])
+        def test_it(kafka, value):
+            kafka.produce("rates", value)
+            assert [record.text for record in kafka.records("rates")] == ["seeded", value]
+    """)
+    monkeypatch.chdir(pytester.mkdir("elsewhere"))
+    pytester.runpytest_subprocess(tests).assert_outcomes(passed=2)

@@ -59,3 +59,54 @@ def test_each_run_is_named_after_its_scenario(pytester: pytest.Pytester, options
 def test_an_unknown_scenario_is_an_error(pytester: pytest.Pytester) -> None:
     pytester.makepyfile("import pytest\n@pytest.mark.kbroker_scenarios('chaos')\ndef test_it(): pass")
     pytester.runpytest_subprocess().stdout.fnmatch_lines(['*unknown scenario "chaos" (valid values: redelivery*'])
+
+
+OWN_CLIENTS = """
+import asyncio, aiokafka, pytest, pytest_asyncio
+
+@pytest_asyncio.fixture
+async def billed(kbroker):
+    kbroker.create_topic("orders")
+    settings = {"group_id": "billing", "auto_offset_reset": "earliest", "heartbeat_interval_ms": 100}
+    done = asyncio.Event()
+    async with (
+        aiokafka.AIOKafkaConsumer("orders", bootstrap_servers=kbroker.bootstrap, **settings) as consumer,
+        aiokafka.AIOKafkaProducer(bootstrap_servers=kbroker.bootstrap) as producer,
+    ):
+        async def bill():
+            async for order in consumer:
+                await producer.send_and_wait("invoices", order.value)
+                await consumer.commit()
+                done.set()
+        task = asyncio.create_task(bill())
+        yield done
+        task.cancel()
+
+@pytest.mark.asyncio
+async def test_bills(kbroker, billed):
+    kbroker.produce("orders", "a")
+    await billed.wait()
+
+@pytest.mark.kbroker_no_scenario
+def test_opts_out(kbroker):
+    assert all(state["ended"] for state in kbroker.scenarios())
+
+def test_idle(kbroker):
+    pass
+"""
+
+
+def test_a_duplicate_after_the_body_fails_its_test(pytester: pytest.Pytester, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("KBROKER_SCENARIO", "redelivery")
+    monkeypatch.setenv("KBROKER_FAIL_ON_WARNINGS", "true")
+    pytester.makepyfile(OWN_CLIENTS)
+    result = pytester.runpytest_subprocess()
+    result.assert_outcomes(passed=2, failed=1)
+    result.stdout.fnmatch_lines(
+        ["*test_bills: duplicate-write: *topic invoices*", "kbroker: 1 of 2 scenarios took effect, 1 warning"]
+    )
+
+
+def test_a_run_says_that_it_had_no_test_to_repeat(pytester: pytest.Pytester) -> None:
+    pytester.makepyfile("def test_it(kbroker): pass")
+    pytester.runpytest_subprocess("--kbroker-scenarios").stdout.fnmatch_lines(["kbroker: 0 of 0 *KBROKER_SCENARIO*"])

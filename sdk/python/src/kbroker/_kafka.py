@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import sys
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING, Any, Literal, cast
@@ -46,24 +47,33 @@ POSITION_SECONDS = 2
 
 
 def start(
-    *topics: str, flags: Sequence[str] = (), security: SecurityProtocol | None = None, kafka_version: str | None = None
+    *topics: str,
+    flags: Sequence[str] = (),
+    security: SecurityProtocol | None = None,
+    kafka_version: str | None = None,
+    setup: str | os.PathLike[str] | None = None,
 ) -> Kafka:
     """Starts an in-memory broker on free ports, or connects to the one that KBROKER_URL names.
 
     `topics`, such as "orders" or "orders:3", exist at the start and after each `clean`. `flags` are passed to kbroker.
     `security` enables TLS, SASL or both; see `Kafka.client_config`. `kafka_version`, such as "3.6", makes the broker
-    behave as that release. The broker stops with `close`, or when this process exits.
+    behave as that release. `setup` is a file that declares topics, records, schemas and ACLs.
+
+    The broker stops with `close`, or when this process exits.
     """
     if url := os.environ.get("KBROKER_URL"):
         server = Server(url)
         kafka = Kafka(server, "/v1", os.environ.get("KBROKER_BOOTSTRAP") or _bootstrap(server, "/v1"), lambda: None)
+        if setup:
+            print(f"kbroker: KBROKER_URL is set, so start that broker with --setup {setup}", file=sys.stderr)
         if security or kafka_version:  # a running broker can't change these
-            return kafka.cluster(1, *topics, security=security, kafka_version=kafka_version)
+            return kafka.cluster(1, *topics, security=security, kafka_version=kafka_version, setup=True)
         kafka._topics = [_topic(text) for text in topics]
         if topics:
             kafka.call("POST", "/topics", kafka._topics)
         return kafka
     named = [("security-protocol", security), ("kafka-version", kafka_version), *(("topic", t) for t in topics)]
+    named.append(("setup", os.fspath(setup or "")))
     program = Program([*(f"--{flag}={value}" for flag, value in named if value), *flags])
     kafka = Kafka(Server(program.url), "/v1", program.bootstrap, program.stop)
     kafka._configure(program.security, security, kafka_version)
@@ -312,14 +322,19 @@ class Kafka:
         config: Mapping[str, str] | None = None,
         security: SecurityProtocol | None = None,
         kafka_version: str | None = None,
+        setup: bool = False,
     ) -> Kafka:
-        """Starts a separate cluster. `config` has Kafka broker properties; the other options default to this one's."""
+        """Starts a separate cluster. `config` has Kafka broker properties, and `setup` applies the broker's setup file.
+
+        The other options default to this one's.
+        """
         security, kafka_version = security or self._protocol, kafka_version or self._kafka_version
         request = {
             "brokers": brokers,
             "topics": [_topic(text) for text in topics],
             "config": dict(config or {}),
             "security": security,
+            "setup": setup or None,
             "kafka_version": kafka_version or os.environ.get("KBROKER_KAFKA_VERSION"),
         }
         created = self._server.call("POST", "/v1/clusters", fields(request))

@@ -5,13 +5,13 @@ from __future__ import annotations
 import functools
 import inspect
 import os
-from collections.abc import Generator, Iterator
-from contextlib import suppress
+from collections.abc import Callable, Generator, Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import Any, get_args
 
 import pytest
 
+from . import _scenarios
 from ._async import AsyncKafka, in_thread
 from ._kafka import Kafka, start
 from ._lifecycle import Lifecycle
@@ -52,8 +52,8 @@ _PENDING = pytest.StashKey[list[str]]()
 _USUAL_SCENARIOS = ["redelivery", "rebalance", "offset-gaps", "late-partition"]
 """All except rejected-batch, after which a correct service may stop."""
 
-_NO_EFFECT = "kbroker_scenario_without_effect"
-"""The name of a test's property that says why its scenario had no effect."""
+_WATCHED = pytest.StashKey[Kafka]()
+"""On a test's item: the broker whose scenario and warnings are to be collected after the test's body."""
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -71,6 +71,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         help="run each test that resets the broker under this scenario; can be repeated",
     )
     parser.addini("kbroker_topics", "topics that each test starts with, such as orders or orders:3", type="args")
+    parser.addini("kbroker_setup", "a file that declares topics, records, schemas and ACLs, relative to this one")
     parser.addini("kbroker_flags", "flags for kbroker, such as --set num.partitions=3", type="args")
     parser.addini("kbroker_security", "kbroker's security protocol: SSL, SASL_PLAINTEXT or SASL_SSL")
     parser.addini("kbroker_kafka_version", "the Kafka release that kbroker behaves as, such as 3.6")
@@ -85,6 +86,9 @@ def pytest_configure(config: pytest.Config) -> None:
     config.addinivalue_line(
         "markers", "kbroker_scenarios(*names, group=None, topic=None): run the test under each scenario, or under these"
     )
+    config.addinivalue_line(
+        "markers", "kbroker_no_scenario: exempt the test from KBROKER_SCENARIO and from the scenario options"
+    )
     if not any(line.split(":")[0].split("(")[0].strip() == "kafka" for line in config.getini("markers")):
         config.addinivalue_line("markers", "kafka(groups=[], timeout=10): like kbroker, if the test uses its fixtures")
 
@@ -94,11 +98,13 @@ def kbroker(pytestconfig: pytest.Config) -> Iterator[Kafka]:
     """The broker of this run, or of this xdist worker, for fixtures that outlive a test."""
     topics = pytestconfig.getini("kbroker_topics")
     options = {name: pytestconfig.getini(f"kbroker_{name}") or None for name in ("security", "kafka_version")}
+    directory = pytestconfig.inipath.parent if pytestconfig.inipath else pytestconfig.rootpath
+    setup = directory / name if (name := pytestconfig.getini("kbroker_setup")) else None
     if os.environ.get("KBROKER_URL") and hasattr(pytestconfig, "workerinput"):
-        with start() as shared, shared.cluster(1, *topics, **options) as own:
+        with start(setup=setup) as shared, shared.cluster(1, *topics, setup=True, **options) as own:
             yield own
     else:
-        with start(*topics, flags=pytestconfig.getini("kbroker_flags"), **options) as own:
+        with start(*topics, flags=pytestconfig.getini("kbroker_flags"), setup=setup, **options) as own:
             yield own
 
 
@@ -137,21 +143,32 @@ def _kbroker_reset(kbroker: Kafka, request: pytest.FixtureRequest) -> Kafka:
 
 
 @pytest.fixture(autouse=True)
-def _kbroker_reset_first(request: pytest.FixtureRequest) -> Iterator[None]:
+def _kbroker_reset_first(request: pytest.FixtureRequest) -> None:
     """Resets the broker and starts the test's scenario, before the test's other fixtures run."""
     __tracebackhide__ = True
-    kafka: Kafka | None = request.getfixturevalue("_kbroker_reset") if _resets(request.node) else None
-    scenario = getattr(request, "param", None)
-    if not (kafka and scenario):
-        yield
+    item = request.node
+    kafka = request.getfixturevalue("_kbroker_reset") if _resets(item) else None
+    repeated = getattr(request, "param", None)
+    name = "" if item.get_closest_marker("kbroker_no_scenario") else _scenarios.scenario_of_run()
+    if not (repeated or name or _scenarios.fails_on_warnings()):
         return
-    kafka.start_scenario(**scenario)
-    yield
-    with suppress(ConnectionError):  # the test may have stopped the broker
-        request.node.user_properties += [
-            (_NO_EFFECT, state["summary"]) for state in kafka.scenarios()[-1:] if not state["tookEffect"]
-        ]
-        kafka.call("DELETE", "/scenarios")
+    if not kafka and "kbroker" in _fixtures(item):
+        kafka = request.getfixturevalue("kbroker")
+    if not isinstance(kafka, Kafka):
+        return
+    if repeated:
+        kafka.start_scenario(**repeated)
+    elif name:
+        kafka.call("POST", "/scenarios", {"name": name, "deferred": True})
+    item.stash[_WATCHED] = kafka
+    item.addfinalizer(lambda: _finish(item))  # in case the body doesn't run
+
+
+def _finish(item: pytest.Item) -> None:
+    """Lets the test's scenario run to its end, once."""
+    if kafka := item.stash.get(_WATCHED, None):
+        del item.stash[_WATCHED]
+        item.user_properties += _scenarios.finish(kafka)
 
 
 def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
@@ -159,6 +176,8 @@ def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
     marker = metafunc.definition.get_closest_marker("kbroker_scenarios")
     if marker:
         names = list(marker.args) or _USUAL_SCENARIOS
+    elif metafunc.definition.get_closest_marker("kbroker_no_scenario"):
+        names = []
     else:
         usual = _USUAL_SCENARIOS if metafunc.config.getoption("kbroker_scenarios") else []
         names = list(dict.fromkeys([*usual, *metafunc.config.getoption("kbroker_scenario")]))
@@ -167,17 +186,10 @@ def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
         metafunc.parametrize("_kbroker_reset_first", scenarios, ids=names, indirect=True)
 
 
-def pytest_terminal_summary(terminalreporter: Any) -> None:
-    """Lists the tests that have passed or failed without meeting their scenario."""
-    lines = [
-        f"{report.nodeid}: {summary}"
-        for report in terminalreporter.getreports("")
-        for name, summary in getattr(report, "user_properties", [])
-        if name == _NO_EFFECT
-    ]
-    if lines:
-        terminalreporter.section("kbroker: scenarios without effect")
-        terminalreporter.line("\n".join(lines))
+def pytest_terminal_summary(terminalreporter: Any, config: pytest.Config) -> None:
+    reports = [r for kind in terminalreporter.stats.values() for r in kind if getattr(r, "when", "") == "teardown"]
+    options = config.getoption("kbroker_scenarios") or config.getoption("kbroker_scenario")
+    _scenarios.summarize(terminalreporter, reports, requested=bool(options or _scenarios.scenario_of_run()))
 
 
 def _fixtures(item: pytest.Item) -> list[str]:
@@ -270,26 +282,44 @@ def pytest_runtest_call(item: pytest.Item) -> None:
     run.item = None
     if run.lifecycle:
         run.lifecycle.test_runs()
-    if not (groups := item.stash.get(_PENDING, None)):
-        return
-    await_groups = functools.partial(item.stash[_USED]._await, groups, _options(item).timeout)
-    if not (_is_async(item) and isinstance(item, pytest.Function)):
-        await_groups()
+    steps = []
+    if groups := item.stash.get(_PENDING, None):
+        await_groups = functools.partial(item.stash[_USED]._await, groups, _options(item).timeout)
+        if _is_async(item):
+            steps.append(await_groups)
+        else:
+            await_groups()
+    if steps or _WATCHED in item.stash:
+        _wrap_coroutine(item, steps)
+
+
+def _wrap_coroutine(item: pytest.Item, before: Sequence[Callable[[], None]]) -> None:
+    """Moves the waits before and after an asynchronous test onto its event loop, where its service may be running."""
+    if not (isinstance(item, pytest.Function) and inspect.iscoroutinefunction(item.obj)):
         return
     test = item.obj
 
     @functools.wraps(test)
-    async def after_groups(*args: object, **kwargs: object) -> object:
-        await in_thread(await_groups)
-        return await test(*args, **kwargs)
+    async def wrapped(*args: object, **kwargs: object) -> object:
+        for step in before:
+            await in_thread(step)
+        try:
+            return await test(*args, **kwargs)
+        finally:
+            await in_thread(lambda: _finish(item))
 
-    item.obj = after_groups
+    item.obj = wrapped
     item.addfinalizer(lambda: setattr(item, "obj", test))
 
 
 @pytest.hookimpl(hookwrapper=True)
 def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, Any, None]:
     report = (yield).get_result()
+    if report.when == "call":  # the test's fixtures, and so its service, are still there
+        _finish(item)
+        warnings = [f"kbroker: warning {text}" for name, text in item.user_properties if name == _scenarios.WARNING]
+        if warnings and report.passed and _scenarios.fails_on_warnings():
+            report.outcome, report.longrepr = "failed", "\n".join(warnings)
     used = item.stash.get(_USED, None) or (getattr(item, "funcargs", None) or {}).get("kbroker")
     if report.failed and report.when != "teardown" and isinstance(used, Kafka):
         report.sections.append(("kbroker", used.report()))

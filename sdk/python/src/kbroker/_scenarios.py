@@ -1,0 +1,56 @@
+"""What a pytest run reports about its scenarios and warnings."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterable
+from contextlib import suppress
+from typing import Any
+
+from ._kafka import Kafka
+
+# The names of a test's properties. Properties also travel from xdist's workers to its controller.
+EFFECT = "kbroker_scenario_with_effect"
+NO_EFFECT = "kbroker_scenario_without_effect"
+WARNING = "kbroker_warning"
+
+
+def scenario_of_run() -> str:
+    return os.environ.get("KBROKER_SCENARIO", "").strip()
+
+
+def fails_on_warnings() -> bool:
+    return os.environ.get("KBROKER_FAIL_ON_WARNINGS", "").strip().lower() not in ("", "0", "false", "no", "off")
+
+
+def finish(kafka: Kafka) -> list[tuple[str, object]]:
+    """Lets the current scenario run to its end, and returns the test's properties."""
+    found: list[tuple[str, object]] = []
+    with suppress(ConnectionError, AssertionError):  # the test may have stopped the broker or cluster
+        outcome = kafka.call("POST", "/scenarios/finish")
+        if state := outcome.get("scenario"):
+            found.append((EFFECT if state["tookEffect"] else NO_EFFECT, state["summary"]))
+        found += [(WARNING, f"{w['kind']}: {w['message']}. {w['advice']}.") for w in outcome["warnings"]]
+    return found
+
+
+def summarize(terminal: Any, reports: Iterable[Any], *, requested: bool) -> None:
+    """Lists the scenarios without effect and the warnings, and counts them in a last line."""
+    lines: dict[str, list[str]] = {EFFECT: [], NO_EFFECT: [], WARNING: []}
+    for report in reports:
+        for name, text in report.user_properties:
+            if name in lines:
+                lines[name].append(f"{report.nodeid}: {text}")
+    for name, title in ((NO_EFFECT, "scenarios without effect"), (WARNING, "warnings")):
+        if lines[name]:
+            terminal.section(f"kbroker: {title}")
+            terminal.line("\n".join(lines[name]))
+    effective, warnings = len(lines[EFFECT]), len(lines[WARNING])
+    if total := effective + len(lines[NO_EFFECT]):
+        noun = "warning" if warnings == 1 else "warnings"
+        terminal.line(f"kbroker: {effective} of {total} scenarios took effect, {warnings} {noun}")
+    elif requested:
+        terminal.line(
+            "kbroker: 0 of 0 scenarios took effect; --kbroker-scenarios repeats the tests that use the fixture kafka, "
+            "and KBROKER_SCENARIO=NAME also covers those that use kbroker"
+        )
