@@ -7,6 +7,7 @@ const kafka = await startKbroker(); // never stopped: it mustn't keep this proce
 beforeEach(kafka.clean());
 
 test("values come back as they were written", async () => {
+  await kafka.noScenario();
   await kafka.produce("t", Buffer.from([0, 255]), "größe\n", "", null, { base64: "AP8=" }, 0);
   const wanted = [Buffer.from([0, 255]), "größe\n", "", null, '{"base64":"AP8="}', "0"];
   const values = (await kafka.records("t")).map((record) => record.value);
@@ -44,6 +45,13 @@ test("the named broker is used, and a further worker has a cluster in it", async
   await using second = await startKbroker({ topics: ["orders"] });
   await second.produce("orders", "x");
   assert.deepEqual(await first.records("orders"), []);
+});
+
+test("a reset returns to the setup file", async () => {
+  await using seeded = await startKbroker({ setup: "../../testdata/setup.yaml" });
+  await seeded.produce("rates", "added");
+  await seeded.reset();
+  assert.deepEqual((await seeded.records("rates")).map((record) => record.text), ["seeded"]);
 });
 
 test("a test that fails shows the broker's report", { skip: !process.env.SHOW_REPORT }, async () => {

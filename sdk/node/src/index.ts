@@ -4,6 +4,7 @@ import { topicJson } from "./json";
 import { bootstrapOf, Kafka, startCluster, type Endpoint } from "./kafka";
 import { startProgram } from "./program";
 import { isFurtherWorker } from "./runners";
+import { printSummary } from "./scenarios";
 import { Server } from "./server";
 import type { StartOptions } from "./types";
 
@@ -17,26 +18,37 @@ export type * from "./types";
  * `await` isn't available, as under Jest.
  */
 export function startKbroker(options: StartOptions = {}): Kafka & PromiseLike<Kafka> {
-  const ready = start(options);
+  // Jest and Vitest don't run a test file's exit handlers, so stop prints the summary too.
+  process.off("exit", printSummary).once("exit", printSummary);
+  const ready = start(options).then((endpoint) => ({ ...endpoint, stop: () => stop(endpoint) }));
   const started = ready.then((endpoint) => new Kafka(ready, endpoint));
   started.catch(() => {}); // awaiting it, or any call, reports the error
   // oxlint-disable-next-line unicorn/no-thenable
   return Object.assign(new Kafka(ready), { then: started.then.bind(started) });
 }
 
-async function start({ topics = [], flags = [], security, kafkaVersion }: StartOptions): Promise<Endpoint> {
+async function stop(endpoint: Endpoint): Promise<void> {
+  await endpoint.stop().finally(() => endpoint.server.release());
+  printSummary();
+}
+
+async function start({ topics = [], flags = [], security, kafkaVersion, setup }: StartOptions): Promise<Endpoint> {
   const options = { security, kafkaVersion };
   const named = process.env.KBROKER_URL;
   if (!named) {
     const own = topics.map((topic) => `--topic=${topic}`);
     if (security) own.push(`--security-protocol=${security}`);
     if (kafkaVersion) own.push(`--kafka-version=${kafkaVersion}`);
+    if (setup) own.push(`--setup=${setup}`);
     const { url, ...program } = await startProgram([...own, ...flags]);
     return { server: new Server(url), root: "/v1", options, topics: [], pristine: true, ...program };
   }
   const server = new Server(named);
+  if (setup) console.warn(`kbroker: KBROKER_URL is set, so start that broker with --setup ${setup}`);
   // A running broker can't change its options.
-  if (isFurtherWorker() || security || kafkaVersion) return await startCluster(server, { topics, ...options });
+  if (isFurtherWorker() || security || kafkaVersion) {
+    return await startCluster(server, { topics, setup: true, ...options });
+  }
   const listening = await bootstrapOf(server, "/v1");
   const created = topics.map(topicJson);
   if (created.length > 0) await server.call("POST", "/v1/topics", created);

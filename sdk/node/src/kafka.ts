@@ -1,7 +1,8 @@
 // The calls of the control API.
 import { Agent } from "node:https";
 import { fields, newRecordJson, recordOf, topicJson, type RecordJson } from "./json";
-import { note, reportOnFailure } from "./runners";
+import { afterTest, collectingJest, reportOnFailure, scenarioMillis } from "./runners";
+import { failsOnWarnings, printSummary, recordOutcome, scenarioOfRun, type Outcome } from "./scenarios";
 import type { Server } from "./server";
 import type * as t from "./types";
 
@@ -27,9 +28,6 @@ const maxReports = 5;
 /** The maximum number of records that the broker returns in one response. */
 const maxRecords = 10_000;
 
-/** The timeout of a test under a scenario in Jest and Vitest, whose default of 5 seconds is too short for one. */
-const scenarioTestMillis = 120_000;
-
 const part = encodeURIComponent;
 
 /** @internal The brokers' addresses. A wildcard address is replaced with the URL's host. */
@@ -40,14 +38,13 @@ export async function bootstrapOf(server: Server, root: string): Promise<string>
 
 /** @internal */
 export async function startCluster(server: Server, given: t.ClusterOptions): Promise<Endpoint> {
-  const { brokers, topics = [], config } = given;
+  const { brokers, topics = [], config, setup } = given;
   const options = { security: given.security, kafkaVersion: given.kafkaVersion ?? process.env.KBROKER_KAFKA_VERSION };
-  const request = { brokers, config, topics: topics.map(topicJson), ...options };
+  const request = { brokers, config, setup, topics: topics.map(topicJson), ...options };
   const created = await server.call<{ control: string; security?: t.Security }>("POST", "/v1/clusters", request);
   const { control: root, security } = created;
-  const hold = await server.open("GET", `${root}/hold`); // the cluster stops when this connection closes
-  hold.on("error", () => {}).socket.unref().setTimeout(0);
-  const stop = (): Promise<unknown> => server.call("DELETE", root).finally(() => hold.destroy());
+  await server.hold(`${root}/hold`); // the cluster stops when this connection closes
+  const stop = (): Promise<unknown> => server.call("DELETE", root);
   const bootstrap = await bootstrapOf(server, root);
   return { server, root, bootstrap, security, options, topics: [], pristine: true, stop };
 }
@@ -147,16 +144,34 @@ export class Kafka implements AsyncDisposable {
    * has set up before its first test becomes the baseline.
    */
   clean(...groups: string[]): () => Promise<void> {
-    const report = (): Promise<string> => this.report();
-    const reset = async (): Promise<void> => {
+    return this.#beforeEach(async () => {
       const isFirst = (await this.#ready).pristine;
       if (isFirst && this.#baselines.length === 0) await this.baseline();
       await this.#reset(isFirst && groups.length === 0 ? "data" : "consumers", groups);
+    });
+  }
+
+  /** Like `clean`, but without the reset: the tests share their data, and still get the report and their scenario. */
+  keepData(): () => Promise<void> {
+    return this.#beforeEach(async () => {});
+  }
+
+  #beforeEach(prepare: () => Promise<void>): () => Promise<void> {
+    const name = scenarioOfRun();
+    const watched = name !== "" || failsOnWarnings();
+    if (watched) {
+      collectingJest()?.afterEach(() => this.#finishScenario(), scenarioMillis);
+      collectingJest()?.afterAll(printSummary);
+    }
+    const begin = async (context: unknown): Promise<void> => {
+      reportOnFailure(context, () => this.report());
+      if (watched) afterTest(context, () => this.#finishScenario(context));
+      await prepare();
+      if (name) await this.call("POST", "/scenarios", { name, deferred: true });
     };
     // The hook declares no parameter: Jest would treat one as a callback, and Vitest as a request for fixtures.
     return function () {
-      reportOnFailure(arguments[0], report);
-      return reset();
+      return begin(arguments[0]);
     };
   }
 
@@ -266,8 +281,7 @@ export class Kafka implements AsyncDisposable {
         await this.startScenario(scenario);
         try {
           await body(context as never);
-          const state = (await this.scenarios()).at(-1);
-          if (state && !state.tookEffect) note(context, `kbroker: ${state.name} had no effect: ${state.summary}`);
+          await this.#finishScenario(context);
         } finally {
           await this.call("DELETE", "/scenarios").catch(() => {}); // the test's own failure matters more
         }
@@ -276,8 +290,25 @@ export class Kafka implements AsyncDisposable {
       const withContext = function (): Promise<void> {
         return run(arguments[0]);
       };
-      test(`${title} [${scenario.name}]`, withContext, scenarioTestMillis);
+      test(`${title} [${scenario.name}]`, withContext, scenarioMillis);
     }
+  }
+
+  /** Exempts the running test from the scenario that KBROKER_SCENARIO names. Call it before the test produces. */
+  async noScenario(): Promise<void> {
+    await this.call("DELETE", "/scenarios");
+  }
+
+  /**
+   * Lets the current scenario run to its end, and reports the test's warnings. This happens by itself after a test that
+   * has a scenario. Call it earlier if the service has stopped by then.
+   */
+  async finishScenario(): Promise<void> {
+    await this.#finishScenario();
+  }
+
+  async #finishScenario(context?: unknown): Promise<void> {
+    if (!this.#stopped) recordOutcome(context, await this.call<Outcome>("POST", "/scenarios/finish"));
   }
 
   /** The scenarios since the last reset, and whether each took effect. */

@@ -1,4 +1,4 @@
-// How each test runner gets the broker's report of a failed test.
+// How each test runner gets the broker's report of a failed test, and runs code after a test.
 
 export type Report = () => Promise<string>;
 
@@ -8,6 +8,7 @@ export const jestReports = Symbol.for("kbroker.reports");
 /** The used parts of the argument that Vitest and node:test pass to a beforeEach hook. Jest passes none. */
 interface Context {
   onTestFailed?(hook: (context: Context) => Promise<void>): void;
+  onTestFinished?(hook: () => Promise<void>, timeoutMillis: number): void;
   task?: { result?: { errors?: { message: string }[] } };
   after?(hook: (context: Context) => Promise<void>): void;
   passed?: boolean;
@@ -29,6 +30,29 @@ export function reportOnFailure(given: unknown, report: Report): void {
   } else {
     (globalThis as { [jestReports]?: Report[] })[jestReports]?.push(report);
   }
+}
+
+/** The timeout of a test or hook under a scenario in Jest and Vitest, whose defaults are too short for one. */
+export const scenarioMillis = 120_000;
+
+/** Runs a hook after the test of this context, in Vitest and node:test. */
+export function afterTest(given: unknown, hook: () => Promise<void>): void {
+  const context = given as Context | undefined;
+  if (context?.onTestFinished) context.onTestFinished(hook, scenarioMillis);
+  else context?.after?.(hook);
+}
+
+interface JestGlobals {
+  afterEach(hook: () => Promise<void>, timeoutMillis: number): void;
+  afterAll(hook: () => void): void;
+  expect: { getState(): { currentTestName?: string } };
+}
+
+/** Jest's functions, if Jest is collecting a file's tests. It accepts hooks only then. */
+export function collectingJest(): JestGlobals | undefined {
+  const jest = globalThis as unknown as JestGlobals;
+  const isJest = process.env.JEST_WORKER_ID && "afterEach" in jest;
+  return isJest && !jest.expect.getState().currentTestName ? jest : undefined;
 }
 
 /** Adds a line to a test's output. */

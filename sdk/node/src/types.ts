@@ -26,12 +26,16 @@ export interface StartOptions extends BrokerOptions {
   topics?: string[];
   /** Flags for kbroker, such as ["--set", "num.partitions=3"]. */
   flags?: string[];
+  /** A file that declares topics, records, schemas and ACLs. Each reset returns to them. */
+  setup?: string;
 }
 
 export interface ClusterOptions extends BrokerOptions {
   brokers?: number;
   /** Such as "orders" or "orders:3". */
   topics?: string[];
+  /** Applies the setup file of the broker that hosts the cluster. */
+  setup?: boolean;
   /** Kafka broker properties. */
   config?: Record<string, string>;
 }
