@@ -119,21 +119,29 @@ compress() {
 
 # build_java creates a Maven repository.
 build_java() {
-  sources java pom.xml src
+  sources java pom.xml pom-junit.xml src embedded-kafka
   cd "$work/java"
+  rm -rf embedded-kafka/target
   local junit=$out/java/io/github/kbroker/kbroker-junit/$version/kbroker-junit-$version
   local binary=$out/java/io/github/kbroker/kbroker-binary/$version/kbroker-binary-$version
-  mkdir -p "${junit%/*}" "${binary%/*}"
-  sed -i.old "s|<version>0.0.0-dev</version>.*|<version>$version</version>|" pom.xml
+  local embedded=$out/java/io/github/kbroker/kbroker-embedded-kafka/$version/kbroker-embedded-kafka-$version
+  mkdir -p "${junit%/*}" "${binary%/*}" "${embedded%/*}"
+  sed -i.old "s|<version>0.0.0-dev</version>.*|<version>$version</version>|" pom-junit.xml embedded-kafka/pom.xml
   cp LICENSE src/main/resources/META-INF
+  cp LICENSE embedded-kafka/src/main/resources/META-INF
   mvn --batch-mode --quiet -Dexec.skip -Dmaven.test.skip package source:jar-no-fork javadoc:jar
   cp "target/kbroker-junit-$version"*.jar "${junit%/*}"
+  cp "embedded-kafka/target/kbroker-embedded-kafka-$version"*.jar "${embedded%/*}"
   {
-    sed '/The rest is for building/,$d; s/kbroker-junit/kbroker-binary/; s/ for JUnit and Spring/ binary/' pom.xml
+    sed '/The rest is for building/,$d' embedded-kafka/pom.xml
+    printf '  </dependencies>\n</project>\n'
+  } >"$embedded.pom"
+  {
+    sed '/The rest is for building/,$d; s/kbroker-junit/kbroker-binary/; s/ for JUnit and Spring/ binary/' pom-junit.xml
     printf '  <packaging>pom</packaging>\n</project>\n'
   } >"$binary.pom"
   {
-    sed '/The rest is for building/,$d' pom.xml
+    sed '/The rest is for building/,$d' pom-junit.xml
     echo '  <profiles>'
     for system in $systems; do
       names "$system"

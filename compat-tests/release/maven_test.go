@@ -84,6 +84,8 @@ func TestMaven_succeeds_only_once_the_deployment_is_published(t *testing.T) {
 	sh.run(`mkdir -p java/${FILE%/*}; echo pom >java/$FILE.pom; echo jar >java/$FILE.jar`)
 
 	const publish = "$SCRIPTS/maven.sh java"
+	sh.fails(publish, "has no kbroker-embedded-kafka 1.2.3")
+	sh.run(`other=java/${FILE//junit/embedded-kafka}; mkdir -p ${other%/*}; echo pom >$other.pom`)
 	sh.prints("RELEASE_TAG=v1.2.3-rc.1 "+publish, "1.2.3-rc.1 is a pre-release, so it isn't uploaded to Maven Central")
 	sh.fails("MAVEN_GPG_KEY= "+publish, "MAVEN_GPG_KEY is not set")
 	sh.fails("MAVEN_TOKEN=wrong "+publish, "the upload failed: invalid token")

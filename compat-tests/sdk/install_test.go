@@ -104,7 +104,7 @@ func installJava(sh shell, commands string) {
 	sh = sh.with("XDG_CACHE_HOME=" + t.TempDir())
 	home, _ := os.UserHomeDir()
 	t.Cleanup(func() { // the next run must not find them
-		for _, artifact := range []string{"kbroker-junit", "kbroker-binary"} {
+		for _, artifact := range []string{"kbroker-junit", "kbroker-embedded-kafka", "kbroker-binary"} {
 			os.RemoveAll(filepath.Join(home, ".m2/repository/io/github/kbroker", artifact, version))
 		}
 	})
@@ -118,7 +118,22 @@ func installJava(sh shell, commands string) {
 	sh.write("pom.xml", pom(dependency, "org.springframework.boot:spring-boot-starter-kafka",
 		"org.springframework.boot:spring-boot-starter-test", "org.springframework.boot:spring-boot-testcontainers"))
 	contains(t, sh.run("mvn", "--batch-mode", "test"), "Tests run: 11, Failures: 0")
+
+	// The oldest and the latest Spring Boot, with spring-kafka-test before and after kbroker on the classpath.
+	sh.run("rm", "-r", "src/test/java", "target")
+	sh.run("mkdir", "src/test/java")
+	sh.run("cp", "-R", inRepository(t, "sdk/java/embedded-kafka/src/test/java/example/embedded"), "src/test/java")
+	embedded := codeBlocks(t, "java", "xml")[1]
+	spring := "<dependency><groupId>org.springframework.kafka</groupId><artifactId>spring-kafka-test</artifactId></dependency>"
+	for _, boot := range []string{"3.0.0", latestBoot} {
+		for _, dependencies := range []string{spring + embedded, embedded + spring} {
+			sh.write("pom.xml", strings.Replace(pom(dependencies), latestBoot, boot, 1))
+			contains(t, sh.run("mvn", "--batch-mode", "clean", "test"), "kbroker serves", "Tests run: 4, Failures: 0")
+		}
+	}
 }
+
+const latestBoot = "4.2.1"
 
 func pom(dependencies string, others ...string) string {
 	for _, other := range append(others, "org.junit.jupiter:junit-jupiter") {
@@ -130,10 +145,10 @@ func pom(dependencies string, others ...string) string {
   <modelVersion>4.0.0</modelVersion>
   <parent>
     <groupId>org.springframework.boot</groupId><artifactId>spring-boot-starter-parent</artifactId>
-    <version>4.2.1</version>
+    <version>%s</version>
   </parent>
   <artifactId>orders</artifactId>
   <properties><argLine>-XX:TieredStopAtLevel=1</argLine></properties>
   <dependencies>%s</dependencies>
-</project>`, dependencies)
+</project>`, latestBoot, dependencies)
 }

@@ -28,8 +28,12 @@ func TestNode(t *testing.T) {
 	contains(t, sh.run("node", "--test", "--test-reporter=tap", "build/billing.test.js"), "# pass 14")
 	contains(t, sh.run("node", "--test", "--test-reporter=tap", "build/lifecycle.test.js"), "# pass 9")
 	contains(t, sh.run("node", "--test", "--test-reporter=tap", "build/scenarios.test.js"), "# pass 7")
+	contains(t, sh.run("node", "--test", "--test-reporter=tap", "build/mocks.test.js"), "# pass 1")
+	for script, count := range map[string]string{"test:package": "1 of 4", "test:jest": "4 of 4", "test:vitest": "4 of 4"} {
+		contains(t, sh.with("KBROKER_SCENARIO=offset-gaps").run("npm", "run", script), count+" scenarios took effect")
+	}
 	// Under each runner one test fails on purpose, and the others pass.
-	for script, summary := range map[string]string{"test:package": "# pass 4\n# fail 1\n",
+	for script, summary := range map[string]string{"test:package": "# pass 5\n# fail 1\n",
 		"test:jest": "1 failed, 4 passed", "test:vitest": "1 failed | 4 passed"} {
 		out, _ := sh.with("SHOW_REPORT=1").command("npm", "run", script).CombinedOutput()
 		contains(t, string(out), summary, "after 1ms: group billing has no assignment or offsets yet")
@@ -65,7 +69,8 @@ func TestJava(t *testing.T) {
 	t.Parallel()
 	sh := in(t, "sdk/java", "mvn", "java")
 	contains(t, sh.run("mvn", "--batch-mode", "--no-transfer-progress", "-Dexec.skip", "test"), "example.BillingTest",
-		"example.spring.AnnotationTest", "example.spring.DefaultsTest", "ServiceConnectionTest$AsField")
+		"example.spring.AnnotationTest", "example.spring.DefaultsTest", "ServiceConnectionTest$AsField",
+		"example.embedded.WithContextTest", "scenarios took effect")
 	killed(sh, "java", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData", "-cp", "target/classes",
 		inRepository(t, "compat-tests/sdk/testdata/Killed.java"))
 }

@@ -16,7 +16,9 @@ if prerelease; then
   exit
 fi
 for name in MAVEN_UPLOAD_URL MAVEN_TOKEN MAVEN_GPG_KEY; do [ "${!name:-}" ] || fail "$name is not set"; done
-[ -f "$1/io/github/kbroker/kbroker-junit/$version/kbroker-junit-$version.pom" ] || fail "$1 has no kbroker-junit $version"
+for name in kbroker-junit kbroker-embedded-kafka; do
+  [ -f "$1/io/github/kbroker/$name/$version/$name-$version.pom" ] || fail "$1 has no $name $version"
+done
 
 # api PATH [CURL OPTION]...: prints the response. The token is passed in a file, because other users can read arguments.
 api() {

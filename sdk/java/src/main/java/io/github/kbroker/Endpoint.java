@@ -68,7 +68,11 @@ final class Endpoint {
 
   static Endpoint start(KbrokerOptions options) {
     String url = Kbroker.setting("KBROKER_URL");
-    if (url != null) return named(new Server(url), options);
+    return url == null ? launch(options) : named(new Server(url), options);
+  }
+
+  /** Starts a process, even if KBROKER_URL is set. */
+  static Endpoint launch(KbrokerOptions options) {
     Program program = new Program(options.commandLine());
     Endpoint endpoint = new Endpoint(new Server(program.url), "/v1", program.bootstrap, options, program.security,
         new Semaphore(1, true));
@@ -77,11 +81,14 @@ final class Endpoint {
   }
 
   private static Endpoint named(Server server, KbrokerOptions options) {
+    if (!options.setup().isEmpty()) {
+      System.err.println("kbroker: KBROKER_URL is set, so start that broker with --setup " + options.setup());
+    }
     String listening = server.bootstrap("/v1");
     String given = Kbroker.setting("KBROKER_BOOTSTRAP");
     Endpoint endpoint = new Endpoint(server, "/v1", given == null ? listening : given, options, null, NAMED_TURN);
     if (!options.security().isEmpty() || !options.kafkaVersion().isEmpty()) { // a running broker can't change these
-      return endpoint.cluster(1, options, Map.of());
+      return endpoint.cluster(1, options, Map.of("setup", true));
     }
     List<Object> topics = topicsJson(options.topics());
     topics.forEach(topic -> endpoint.topics.put(Json.map(topic).get("name"), topic));
@@ -89,9 +96,10 @@ final class Endpoint {
     return endpoint;
   }
 
-  Endpoint cluster(int brokers, KbrokerOptions own, Map<String, String> config) {
+  /** {@code fields} has further fields for POST /clusters. */
+  Endpoint cluster(int brokers, KbrokerOptions own, Map<String, Object> fields) {
     String version = own.kafkaVersion().isEmpty() ? System.getenv("KBROKER_KAFKA_VERSION") : own.kafkaVersion();
-    Object request = Json.object("brokers", brokers, "topics", topicsJson(own.topics()), "config", config,
+    Object request = Json.with(fields, "brokers", brokers, "topics", topicsJson(own.topics()),
         "security", own.security(), "kafkaVersion", version);
     Map<?, ?> created = Json.map(server.call("POST", "/v1/clusters", request));
     String path = (String) created.get("control");

@@ -278,7 +278,7 @@ public class Kbroker implements AutoCloseable {
   public final Kbroker cluster(int brokers, List<String> topics, Map<String, String> config) {
     KbrokerOptions own = new KbrokerOptions(topics, List.of(), endpoint.options.security(),
         endpoint.options.kafkaVersion());
-    return new Kbroker(endpoint.cluster(brokers, own, config), timeout);
+    return new Kbroker(endpoint.cluster(brokers, own, Json.object("config", config)), timeout);
   }
 
   /** The ID of the broker that leads a partition. */

@@ -10,12 +10,19 @@ import java.util.List;
  * @param flags flags for kbroker, such as {@code "--set=num.partitions=3"}
  * @param security SSL, SASL_PLAINTEXT or SASL_SSL, with a generated certificate and user; empty for PLAINTEXT
  * @param kafkaVersion the Kafka release to behave as, such as {@code "3.6"}; empty for the latest
+ * @param setup a file that declares topics, records, schemas and ACLs; empty for none
  */
-public record KbrokerOptions(List<String> topics, List<String> flags, String security, String kafkaVersion) {
+public record KbrokerOptions(List<String> topics, List<String> flags, String security, String kafkaVersion,
+    String setup) {
   /** The order of the topics doesn't matter. */
   public KbrokerOptions {
     topics = topics.stream().sorted().toList();
     flags = List.copyOf(flags);
+  }
+
+  /** Options without a setup file. */
+  public KbrokerOptions(List<String> topics, List<String> flags, String security, String kafkaVersion) {
+    this(topics, flags, security, kafkaVersion, "");
   }
 
   /** A broker with these topics. */
@@ -25,25 +32,31 @@ public record KbrokerOptions(List<String> topics, List<String> flags, String sec
 
   /** The broker that an annotation describes. */
   public static KbrokerOptions of(KbrokerTest test) {
-    return new KbrokerOptions(List.of(test.topics()), List.of(test.flags()), test.security(), test.kafkaVersion());
+    return new KbrokerOptions(List.of(test.topics()), List.of(test.flags()), test.security(), test.kafkaVersion(),
+        test.setup());
   }
 
   public KbrokerOptions withFlags(String... all) {
-    return new KbrokerOptions(topics, List.of(all), security, kafkaVersion);
+    return new KbrokerOptions(topics, List.of(all), security, kafkaVersion, setup);
   }
 
   public KbrokerOptions withSecurity(String protocol) {
-    return new KbrokerOptions(topics, flags, protocol, kafkaVersion);
+    return new KbrokerOptions(topics, flags, protocol, kafkaVersion, setup);
   }
 
   public KbrokerOptions withKafkaVersion(String version) {
-    return new KbrokerOptions(topics, flags, security, version);
+    return new KbrokerOptions(topics, flags, security, version, setup);
+  }
+
+  public KbrokerOptions withSetup(String file) {
+    return new KbrokerOptions(topics, flags, security, kafkaVersion, file);
   }
 
   List<String> commandLine() {
     List<String> all = new ArrayList<>(topics.stream().map(topic -> "--topic=" + topic).toList());
     if (!security.isEmpty()) all.add("--security-protocol=" + security);
     if (!kafkaVersion.isEmpty()) all.add("--kafka-version=" + kafkaVersion);
+    if (!setup.isEmpty()) all.add("--setup=" + setup);
     all.addAll(flags);
     return all;
   }

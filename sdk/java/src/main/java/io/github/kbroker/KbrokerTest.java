@@ -22,6 +22,9 @@ public @interface KbrokerTest {
   /** Topics that each test starts with, such as {@code "orders"} or {@code "orders:3"}. */
   String[] topics() default {};
 
+  /** A file that declares topics, records, schemas and ACLs, relative to the working directory. */
+  String setup() default "";
+
   /** Flags for kbroker, such as {@code "--set=num.partitions=3"}. */
   String[] flags() default {};
 

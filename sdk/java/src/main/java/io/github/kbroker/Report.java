@@ -1,10 +1,16 @@
 package io.github.kbroker;
 
+import org.opentest4j.TestAbortedException;
+
 /** Carries the broker's report into a test's failure, where every runner and IDE shows it. */
 final class Report extends Exception {
   private static final long serialVersionUID = 1;
 
-  Report(String text) {
+  static void addTo(Throwable failure, Kbroker kafka) {
+    if (!(failure instanceof TestAbortedException)) failure.addSuppressed(new Report(kafka.report()));
+  }
+
+  private Report(String text) {
     super("\n" + text, null, false, false);
   }
 }

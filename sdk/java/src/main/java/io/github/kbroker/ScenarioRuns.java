@@ -3,7 +3,6 @@ package io.github.kbroker;
 import java.util.Arrays;
 import java.util.List;
 import java.util.stream.Stream;
-import org.junit.jupiter.api.extension.AfterEachCallback;
 import org.junit.jupiter.api.extension.BeforeEachCallback;
 import org.junit.jupiter.api.extension.Extension;
 import org.junit.jupiter.api.extension.ExtensionConfigurationException;
@@ -25,9 +24,9 @@ final class ScenarioRuns implements TestTemplateInvocationContextProvider {
     return Arrays.stream(given.value()).map(scenario -> new Run(context.getDisplayName(), scenario, given));
   }
 
-  /** One run of a test. Its callbacks run inside those of the class's extension, which resets the broker. */
+  /** One run of a test. The class's extension resets the broker before it, and finishes the scenario. */
   private record Run(String test, Scenario scenario, KafkaScenarios given)
-      implements TestTemplateInvocationContext, BeforeEachCallback, AfterEachCallback {
+      implements TestTemplateInvocationContext, BeforeEachCallback {
     @Override
     public String getDisplayName(int index) {
       return test + " [" + scenario + "]";
@@ -43,16 +42,7 @@ final class ScenarioRuns implements TestTemplateInvocationContextProvider {
       Kbroker kafka = TestCycle.resetFor(context).orElseThrow(() ->
           new ExtensionConfigurationException("@KafkaScenarios needs @KbrokerTest or a KbrokerExtension"));
       kafka.startScenario(scenario, given.group(), given.topic());
-    }
-
-    @Override
-    public void afterEach(ExtensionContext context) {
-      TestCycle.resetFor(context).ifPresent(kafka -> {
-        List<ScenarioState> all = kafka.scenarios();
-        kafka.call("DELETE", "/scenarios", null);
-        if (all.isEmpty() || all.get(all.size() - 1).tookEffect()) return;
-        context.publishReportEntry("kbroker", scenario + " had no effect: " + all.get(all.size() - 1).summary());
-      });
+      TestRun.of(context).watch(kafka);
     }
   }
 }

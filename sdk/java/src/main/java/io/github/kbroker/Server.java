@@ -7,18 +7,23 @@ import java.io.InputStream;
 import java.io.OutputStream;
 import java.io.UncheckedIOException;
 import java.net.HttpURLConnection;
+import java.net.MalformedURLException;
 import java.net.Proxy;
 import java.net.URI;
+import java.net.URL;
 import java.util.Base64;
 import java.util.List;
 import java.util.Map;
 import java.util.stream.Collectors;
 
-/** Requests to the broker's HTTP port. They bypass proxies, which couldn't reach local ports. */
+/** Requests to the broker's HTTP port. They bypass the proxies, caches and URL handlers that HTTP mocks install. */
 final class Server {
   private static final int CONNECT_MILLIS = 10_000;
   /** How long a response may take. The broker itself times out each wait, after at most an hour. */
   private static final int RESPONSE_MILLIS = 3_660_000;
+
+  /** A URL that is resolved against one of these keeps the handler from before the first broker started. */
+  private static final URL HTTP = baseOf("http"), HTTPS = baseOf("https");
 
   final String url;
   final String urlWithCredentials;
@@ -43,7 +48,9 @@ final class Server {
   /** Sends a request, and returns when the response starts. */
   HttpURLConnection open(String method, String path, Object body) {
     try {
-      HttpURLConnection http = (HttpURLConnection) URI.create(url + path).toURL().openConnection(Proxy.NO_PROXY);
+      URL target = new URL(url.startsWith("https:") ? HTTPS : HTTP, url + path);
+      HttpURLConnection http = (HttpURLConnection) target.openConnection(Proxy.NO_PROXY);
+      http.setUseCaches(false);
       http.setRequestMethod(method);
       http.setConnectTimeout(CONNECT_MILLIS);
       http.setReadTimeout(RESPONSE_MILLIS);
@@ -97,6 +104,14 @@ final class Server {
         .map(broker -> (String) ((List<?>) broker.get("addresses")).get(0))
         .map(address -> address.replaceFirst("^(0\\.0\\.0\\.0|\\[::]|):", host + ":"))
         .collect(Collectors.joining(","));
+  }
+
+  private static URL baseOf(String scheme) {
+    try {
+      return URI.create(scheme + "://localhost/").toURL();
+    } catch (MalformedURLException e) {
+      throw new UncheckedIOException(e);
+    }
   }
 
   private UncheckedIOException noResponse(IOException cause) {

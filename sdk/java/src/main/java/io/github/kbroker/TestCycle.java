@@ -10,6 +10,7 @@ import java.util.stream.Stream;
 import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.extension.AfterAllCallback;
 import org.junit.jupiter.api.extension.AfterEachCallback;
+import org.junit.jupiter.api.extension.AfterTestExecutionCallback;
 import org.junit.jupiter.api.extension.BeforeAllCallback;
 import org.junit.jupiter.api.extension.BeforeEachCallback;
 import org.junit.jupiter.api.extension.BeforeTestExecutionCallback;
@@ -18,11 +19,10 @@ import org.junit.jupiter.api.extension.ParameterContext;
 import org.junit.jupiter.api.extension.ParameterResolver;
 import org.junit.platform.commons.support.AnnotationSupport;
 import org.junit.platform.commons.support.HierarchyTraversalMode;
-import org.opentest4j.TestAbortedException;
 
 /** The callbacks around each class and test. Concurrent tests use a shared broker one at a time. */
 interface TestCycle extends BeforeAllCallback, BeforeEachCallback, BeforeTestExecutionCallback, AfterEachCallback,
-    AfterAllCallback, ParameterResolver {
+    AfterTestExecutionCallback, AfterAllCallback, ParameterResolver {
   /** How long a test waits for exclusive use of the broker. */
   int TURN_MINUTES = 30;
 
@@ -63,6 +63,7 @@ interface TestCycle extends BeforeAllCallback, BeforeEachCallback, BeforeTestExe
     List<String> pending = reset(context, timed, groups(context), fresh);
     store(context).put(Kbroker.class, kafka);
     store(context).put(kafka.endpoint, (Runnable) () -> timed.awaitGroups(pending));
+    TestRun.of(context).begin(kafka);
   }
 
   /** All BeforeEach methods have run by now, so a service may also be started for each test. */
@@ -72,14 +73,18 @@ interface TestCycle extends BeforeAllCallback, BeforeEachCallback, BeforeTestExe
     if (awaitGroups != null) awaitGroups.run();
   }
 
+  /** No AfterEach method has run yet, so the service is still there. */
+  @Override
+  default void afterTestExecution(ExtensionContext context) {
+    TestRun.of(context).finish();
+  }
+
   @Override
   default void afterEach(ExtensionContext context) {
     Kbroker kafka = kbroker(context);
     if (store(context).remove(kafka.endpoint.turn) == null) return;
     try {
-      context.getExecutionException()
-          .filter(failure -> !(failure instanceof TestAbortedException))
-          .ifPresent(failure -> failure.addSuppressed(new Report(kafka.report())));
+      context.getExecutionException().ifPresent(failure -> Report.addTo(failure, kafka));
     } finally {
       kafka.endpoint.turn.release();
     }

@@ -6,10 +6,16 @@ import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 import static org.junit.platform.engine.discovery.DiscoverySelectors.selectClass;
 
+import java.net.URL;
+import java.net.URLConnection;
+import java.net.URLStreamHandler;
 import java.time.Duration;
 import java.util.Arrays;
 import java.util.List;
 import java.util.Map;
+import org.apache.kafka.clients.producer.KafkaProducer;
+import org.apache.kafka.clients.producer.ProducerRecord;
+import org.apache.kafka.common.serialization.StringSerializer;
 import org.junit.jupiter.api.RepeatedTest;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.parallel.Execution;
@@ -23,7 +29,7 @@ import org.junit.platform.launcher.listeners.SummaryGeneratingListener;
 import org.junit.platform.launcher.listeners.TestExecutionSummary;
 
 /** Edge cases: unusual values, errors, and the extension's own behaviour. */
-@Isolated // one test sets a system property
+@Isolated // some tests set system properties
 class KbrokerPackageTest {
   @Test
   void valuesComeBackAsTheyWereWritten() {
@@ -96,11 +102,69 @@ class KbrokerPackageTest {
     assertEquals(20, run(Concurrent.class).getTestsSucceededCount());
   }
 
+  @Test
+  void aResetReturnsToTheSetupFile() {
+    try (Kbroker kafka = Kbroker.start(KbrokerOptions.of().withSetup("../testdata/setup.yaml"))) {
+      kafka.produce("rates", "added");
+      kafka.clean();
+      assertEquals(List.of("seeded"), kafka.records("rates", 1).stream().map(KafkaRecord::text).toList());
+    }
+  }
+
+  @Test
+  void aMockedUrlHandlerSeesNoCalls() {
+    Kbroker kafka = Kbroker.shared();
+    URL.setURLStreamHandlerFactory(scheme -> !scheme.equals("http") ? null : new URLStreamHandler() {
+      @Override
+      protected URLConnection openConnection(URL url) {
+        throw new IllegalStateException("mocked");
+      }
+    });
+    assertThrows(IllegalStateException.class, () -> new URL(kafka.url()).openConnection());
+    assertTrue(kafka.report().contains("topics:"));
+  }
+
+  @Test
+  void theScenarioOfTheRunAppliesToEachTestAndAWarningFailsItsTest() {
+    Map<String, String> settings = Map.of("kbroker.scenario", "offset-gaps", "kbroker.fail.on.warnings", "true");
+    settings.forEach(System::setProperty);
+    try {
+      TestExecutionSummary summary = run(UnderScenario.class);
+      assertEquals(2, summary.getTestsSucceededCount());
+      assertTrue(summary.getFailures().get(0).getException().getMessage().contains("acks-0"));
+    } finally {
+      settings.keySet().forEach(System::clearProperty);
+    }
+  }
+
   private static TestExecutionSummary run(Class<?> tests) {
     SummaryGeneratingListener listener = new SummaryGeneratingListener();
     LauncherFactory.create()
         .execute(LauncherDiscoveryRequestBuilder.request().selectors(selectClass(tests)).build(), listener);
     return listener.getSummary();
+  }
+
+  @KbrokerTest(topics = "orders")
+  static class UnderScenario {
+    @Test
+    void hasIt(Kbroker kafka) {
+      assertEquals("offset-gaps", kafka.scenarios().get(0).name());
+    }
+
+    @Test
+    @NoKafkaScenario
+    void optsOut(Kbroker kafka) {
+      assertEquals(List.of(), kafka.scenarios());
+    }
+
+    @Test
+    void warns(Kbroker kafka) {
+      Map<String, Object> config = Json.with(kafka.clientConfig(), "acks", "0");
+      try (var producer = new KafkaProducer<>(config, new StringSerializer(), new StringSerializer())) {
+        producer.send(new ProducerRecord<>("orders", "a"));
+        kafka.records("orders", 1);
+      }
+    }
   }
 
   @KbrokerTest
