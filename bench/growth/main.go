@@ -18,14 +18,14 @@ import (
 type point struct {
 	Broker, Curve, Unit string
 	N                   int
-	Cost                float64
+	Cost, Written       float64
 }
 
 // curve is one broker's cost per operation as a function of the scale n.
 type curve struct {
 	name, unit, broker string
 	n                  []int
-	cost               []float64 // medians
+	cost, written      []float64 // medians of the CPU time, and of the bytes written to files and sockets
 }
 
 func main() {
@@ -57,7 +57,7 @@ func read(path string) (curves []*curve, err error) {
 		curve, broker string
 		n             int
 	}
-	costs := map[key][]float64{}
+	costs, written := map[key][]float64{}, map[key][]float64{}
 	lines := bufio.NewScanner(f)
 	for lines.Scan() {
 		var p point
@@ -74,16 +74,19 @@ func read(path string) (curves []*curve, err error) {
 		}
 		k := key{p.Curve, p.Broker, p.N}
 		costs[k] = append(costs[k], p.Cost)
+		written[k] = append(written[k], p.Written)
 	}
 	for _, c := range curves {
 		slices.Sort(c.n)
 		for _, n := range c.n {
-			all := slices.Sorted(slices.Values(costs[key{c.name, c.broker, n}]))
-			c.cost = append(c.cost, all[len(all)/2])
+			k := key{c.name, c.broker, n}
+			c.cost, c.written = append(c.cost, median(costs[k])), append(c.written, median(written[k]))
 		}
 	}
 	return curves, lines.Err()
 }
+
+func median(values []float64) float64 { return slices.Sorted(slices.Values(values))[len(values)/2] }
 
 // The layout in pixels: a grid of small charts.
 const (
@@ -196,7 +199,8 @@ func list(out io.Writer, curves []*curve) error {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	for _, c := range curves {
 		for i, n := range c.n {
-			fmt.Fprintf(w, "%s\t%s\t%d\t%.1f %s\t%.2f\n", c.name, c.broker, n, c.cost[i], c.unit, c.cost[i]/c.cost[0])
+			fmt.Fprintf(w, "%s\t%s\t%d\t%.1f %s\t%.2f\t%.0f bytes written\n", c.name, c.broker, n, c.cost[i], c.unit,
+				c.cost[i]/c.cost[0], c.written[i])
 		}
 	}
 	return w.Flush()

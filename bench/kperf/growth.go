@@ -18,6 +18,7 @@ func growth(args []string) (any, error) {
 	what := fs.String("of", "", "dimension to scale: "+strings.Join(slices.Sorted(maps.Keys(growths)), ", "))
 	n := fs.Int("n", 10, "size of that dimension")
 	fs.BoolVar(&overTLS, "tls", false, "connect with TLS, without verifying the certificate")
+	fs.StringVar(&metricsAddress, "http", "", "the broker's HTTP address, for -of scrape")
 	fs.Parse(args)
 	g, ok := growths[*what]
 	if !ok || len(*pid) != 1 || *n < 1 {
@@ -31,13 +32,14 @@ func growth(args []string) (any, error) {
 		defer load.end()
 	}
 	time.Sleep(growthRest) // let background work from the setup finish
-	before, startedAt := cpuTime((*pid)[0]), time.Now()
+	before, written, startedAt := cpuTime((*pid)[0]), writtenBytes((*pid)[0]), time.Now()
 	if err := load.run(); err != nil {
 		return nil, err
 	}
 	used := cpuTime((*pid)[0]) - before
 	return map[string]any{"cmd": "growth", "of": *what, "n": *n, "unit": "us of CPU per " + g.unit,
 		"cost":    float64(used.Nanoseconds()) / 1000 / float64(load.operations),
+		"written": (writtenBytes((*pid)[0]) - written) / int64(load.operations),
 		"seconds": time.Since(startedAt).Seconds(), "rss_mb": pid.usage().rssMB}, nil
 }
 
@@ -57,6 +59,18 @@ var growths = map[string]struct {
 	"topics":       {"new topic", manyTopics},
 	"records-lz4":  {"KB", recompressed("lz4")},
 	"records-zstd": {"KB", recompressed("zstd")},
+
+	"segments-committed":   {"fetch", manySegments(readCommitted)},
+	"segments-uncommitted": {"fetch", manySegments(readUncommitted)},
+	"aborts":               {"fetch", manyAborts},
+	"rolls":                {"roll", rollingLog},
+	"session":              {"record", largeSession},
+	"delete-records":       {"partition", manyDeletions},
+	"creation":             {"partition", firstCreation},
+	"recreation":           {"partition", recreation},
+	"configured-topics":    {"new topic", manyConfiguredTopics},
+	"deleted-topics":       {"topic", topicsBesideGroups},
+	"scrape":               {"group", scrapedGroups},
 }
 
 // growthLoad is a prepared workload.

@@ -103,51 +103,13 @@ func manyConsumers(addr string, n int) (growthLoad, error) {
 	return growthLoad{operations: megabytes, end: end, run: func() error {
 		return parallel(n, max(n, megabytes), func(w int, numbers []int) error {
 			for i := range numbers {
-				if err := fetchOne(conns[w], t.name, int64(i%stored*100)); err != nil {
+				if err := fetchRecords(conns[w], fetchRequest(t.name, 0, int64(i%stored*100))); err != nil {
 					return err
 				}
 			}
 			return nil
 		})
 	}}, nil
-}
-
-// manyGroups commits offsets of n groups in turn.
-func manyGroups(addr string, n int) (growthLoad, error) {
-	const commits, workers = 20_000, 4
-	t, err := ensureTopic([]string{addr}, "kperf-groups", 1, 1)
-	if err != nil {
-		return growthLoad{}, err
-	}
-	conns, end, err := dialMany(addr, workers)
-	if err != nil {
-		return growthLoad{}, err
-	}
-	commit := func(count int) error {
-		return parallel(workers, count, func(w int, numbers []int) error {
-			for _, i := range numbers {
-				if err := commitOne(conns[w], fmt.Sprintf("kperf-group-%d", i%n), t.name, int64(i)); err != nil {
-					return err
-				}
-			}
-			return nil
-		})
-	}
-	err = errors.New("no coordinator")
-	for limit := time.Now().Add(30 * time.Second); err != nil &&
-		time.Now().Before(limit); time.Sleep(50 * time.Millisecond) {
-		find := kmsg.NewPtrFindCoordinatorRequest() // the first request creates __consumer_offsets
-		find.SetVersion(4)
-		find.CoordinatorKeys = []string{"kperf-group-0"}
-		if err = roundTrip(conns[0], find, kmsg.NewPtrFindCoordinatorResponse()); err == nil {
-			err = commit(n)
-		}
-	}
-	if err != nil {
-		end()
-		return growthLoad{}, err
-	}
-	return growthLoad{operations: commits, end: end, run: func() error { return commit(commits) }}, nil
 }
 
 // growingGroup forms a KIP-848 consumer group of n members, with two partitions per member.
@@ -169,7 +131,14 @@ func growingGroup(addr string, n int) (growthLoad, error) {
 }
 
 // manyTopics creates topics sequentially on a broker that already has n topics.
-func manyTopics(addr string, n int) (growthLoad, error) {
+func manyTopics(addr string, n int) (growthLoad, error) { return manyTopicsWith(addr, n, nil) }
+
+// manyConfiguredTopics is manyTopics for topics with a config.
+func manyConfiguredTopics(addr string, n int) (growthLoad, error) {
+	return manyTopicsWith(addr, n, map[string]*string{"cleanup.policy": new("compact")})
+}
+
+func manyTopicsWith(addr string, n int, configs map[string]*string) (growthLoad, error) {
 	const made = 200
 	cl, err := clientOf([]string{addr})
 	if err != nil {
@@ -183,7 +152,7 @@ func manyTopics(addr string, n int) (growthLoad, error) {
 		return growthLoad{}, err
 	}
 	create := func(names ...string) error {
-		responses, err := adm.CreateTopics(ctx, 1, 1, nil, names...)
+		responses, err := adm.CreateTopics(ctx, 1, 1, configs, names...)
 		if err == nil {
 			err = responses.Error()
 		}
@@ -266,42 +235,32 @@ func produceOne(c *conn, raw []byte) error {
 	return kerr.ErrorForCode(resp.Topics[0].Partitions[0].ErrorCode)
 }
 
-// fetchOne reads a megabyte of partition 0.
-func fetchOne(c *conn, topic string, offset int64) error {
+// fetchRequest returns a request for a megabyte of one partition, without a session.
+func fetchRequest(topic string, partition int32, offset int64) *kmsg.FetchRequest {
 	req := kmsg.NewPtrFetchRequest()
 	req.SetVersion(12)
 	req.MinBytes, req.MaxBytes, req.SessionEpoch = 1, 1<<20, -1
 	rt := kmsg.NewFetchRequestTopic()
 	rt.Topic = topic
 	rp := kmsg.NewFetchRequestTopicPartition()
-	rp.FetchOffset, rp.PartitionMaxBytes = offset, 1<<20
+	rp.Partition, rp.FetchOffset, rp.PartitionMaxBytes = partition, offset, 1<<20
 	rt.Partitions = append(rt.Partitions, rp)
 	req.Topics = append(req.Topics, rt)
+	return req
+}
+
+// fetchRecords sends a fetch, and fails unless the response's first partition has records.
+func fetchRecords(c *conn, req *kmsg.FetchRequest) error {
 	resp := kmsg.NewPtrFetchResponse()
 	if err := roundTrip(c, req, resp); err != nil {
 		return err
+	}
+	if len(resp.Topics) == 0 {
+		return fmt.Errorf("the fetch returned no partitions, and error code %d", resp.ErrorCode)
 	}
 	p := resp.Topics[0].Partitions[0]
 	if len(p.RecordBatches) == 0 && p.ErrorCode == 0 {
 		return errors.New("the fetch returned no records")
 	}
 	return kerr.ErrorForCode(p.ErrorCode)
-}
-
-// commitOne commits an offset of partition 0 for a group without members.
-func commitOne(c *conn, group, topic string, offset int64) error {
-	req := kmsg.NewPtrOffsetCommitRequest()
-	req.SetVersion(8)
-	req.Group, req.Generation = group, -1
-	rt := kmsg.NewOffsetCommitRequestTopic()
-	rt.Topic = topic
-	rp := kmsg.NewOffsetCommitRequestTopicPartition()
-	rp.Offset = offset
-	rt.Partitions = append(rt.Partitions, rp)
-	req.Topics = append(req.Topics, rt)
-	resp := kmsg.NewPtrOffsetCommitResponse()
-	if err := roundTrip(c, req, resp); err != nil {
-		return err
-	}
-	return kerr.ErrorForCode(resp.Topics[0].Partitions[0].ErrorCode)
 }
