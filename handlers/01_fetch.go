@@ -105,7 +105,8 @@ func (h *Handlers) fetch(r *wire.Request) {
 		return
 	}
 	f.resolve(requested, img)
-	if len(f.rows) > 0 && f.isolation != replica.ReadUncommitted && f.isolation != replica.ReadCommitted {
+	anyReadable := len(f.rows) > 0 || f.ctx.skipsIdle
+	if anyReadable && f.isolation != replica.ReadUncommitted && f.isolation != replica.ReadCommitted {
 		f.respondError(kerr.InvalidRequest.Code, errorRows(req, kerr.InvalidRequest.Code))
 		return
 	}
@@ -114,7 +115,7 @@ func (h *Handlers) fetch(r *wire.Request) {
 	if f.downloading {
 		f.maxWait, f.minBytes = time.Duration(h.settings.remoteFetchMaxWait.Load()), max(f.minBytes, 1)
 	}
-	if len(f.rows) == 0 || f.maxWait <= 0 || f.satisfied() {
+	if !anyReadable || f.maxWait <= 0 || f.satisfied() {
 		f.respond()
 		return
 	}

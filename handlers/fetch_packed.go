@@ -90,6 +90,8 @@ func (p *parkedFetch) unwatch() {
 		return
 	}
 	for i := range p.rows {
-		p.rows[i].part.Unwatch(p)
+		if part := p.rows[i].part; part != nil {
+			part.Unwatch(p)
+		}
 	}
 }

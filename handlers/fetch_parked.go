@@ -24,9 +24,7 @@ func (f *fetchCall) park() {
 	p := &parkedFetch{fetchCall: f}
 	p.mu.Lock()
 	p.woken.Store(true)
-	for i := range f.rows {
-		f.rows[i].part.Watch(p)
-	}
+	p.watch()
 	p.startWait(f.h, f.maxWait, p.expire)
 	current := p.ctx.setParked(p)
 	p.mu.Unlock()
@@ -38,6 +36,15 @@ func (f *fetchCall) park() {
 		return
 	}
 	p.poll(false)
+}
+
+// watch starts watching the partitions in p.rows.
+func (p *parkedFetch) watch() {
+	for i := range p.rows {
+		if part := p.rows[i].part; part != nil {
+			part.Watch(p)
+		}
+	}
 }
 
 // Wake is called when a partition has changed (replica.Watcher).
@@ -76,8 +83,9 @@ func (p *parkedFetch) pollLocked(last bool) {
 		// Bytes that arrive during the read may be counted twice. That can cause an extra poll, but never a missed one.
 		p.missing.Store(p.minBytes)
 		p.finalRead = last
+		anyGone := p.addActivated()
 		p.read()
-		if last || p.satisfied() {
+		if last || anyGone || p.satisfied() {
 			p.endWait()
 			p.end()
 			p.reauthorize()

@@ -47,6 +47,7 @@ type sessionKey struct {
 
 // fetchSession is one session. mu guards its fields, except for those that fetchSessionCache.mu guards.
 type fetchSession struct {
+	host    Host
 	id      int32
 	byID    bool
 	created time.Time
@@ -62,7 +63,9 @@ type fetchSession struct {
 	sessionPartitions
 	// parked is the session's parked request, if any. Only one is allowed, because a small incremental request can wait on
 	// thousands of partitions and so use a lot of memory.
-	parked *parkedFetch
+	parked     *parkedFetch
+	fullReadAt time.Time // when a fetch has to read the idle partitions again
+	dropped    bool      // the session is no longer in the cache
 }
 
 // fetchContext describes how a fetch uses sessions.
@@ -72,6 +75,8 @@ type fetchContext struct {
 	epoch   int32         // the session must still have this epoch when the response is sent
 	creates bool          // the fetch opens a session
 	byID    bool
+	// skipsIdle is true if the fetch has started without some of its session's partitions.
+	skipsIdle bool
 }
 
 func nextEpoch(epoch int32) int32 {
@@ -111,7 +116,8 @@ func (f *fetchCall) open(req *kmsg.FetchRequest, img *metadata.Image) (requested
 		f.h.fetches.remove(s.id)
 		return fullFetch(req), 0
 	}
-	if !f.h.fetches.touch(s, len(s.partitions), f.h.Now()) {
+	now := f.h.Now()
+	if !f.h.fetches.touch(s, len(s.partitions), now) {
 		return nil, kerr.FetchSessionIDNotFound.Code
 	}
 	s.epoch = nextEpoch(s.epoch)
@@ -121,20 +127,12 @@ func (f *fetchCall) open(req *kmsg.FetchRequest, img *metadata.Image) (requested
 		f.h.Host.Go(s.parked.superseded)
 		s.parked = nil
 	}
-	requested = make([]fetchPartition, 0, len(s.partitions))
-	for i := range s.order {
-		p := &s.order[i]
-		if p.removed {
-			continue
-		}
-		t := &s.topics[p.topic]
-		if s.byID && t.resolved == "" {
-			if known := img.TopicByID(t.id); known != nil {
-				t.resolved = known.Name
-			}
-		}
-		requested = append(requested, p.toFetchPartition(t))
+	if f.maxWait <= 0 || f.replicaID != consumerReplica || !now.Before(s.fullReadAt) {
+		s.fullReadAt = now.Add(fullReadInterval)
+		s.activateAll()
 	}
+	requested = s.takeActive(img)
+	f.ctx.skipsIdle = len(requested) < len(s.partitions)
 	return requested, 0
 }
 
@@ -202,6 +200,7 @@ func (s *fetchSession) update(req *kmsg.FetchRequest) bool {
 			fp := requestedPartition(t, &t.Partitions[j])
 			if at := s.find(fp.topic, fp.id, fp.partition); at >= 0 {
 				s.order[at].applyRequest(&fp)
+				s.activate(&s.order[at])
 				continue
 			}
 			s.add(&fp)
@@ -271,6 +270,7 @@ func (s *fetchSession) finish(epoch int32, rows *[]fetchRow) (id int32, code int
 			kept = append(kept, row)
 			continue
 		}
+		s.updateActivity(&s.order[at], &row)
 		if s.order[at].recordSent(&row) {
 			kept = append(kept, row)
 		} else {
@@ -306,6 +306,7 @@ func (c *fetchSessionCache) drop(s *fetchSession) {
 	delete(c.sessions, s.id)
 	c.byUse.Remove(s.used)
 	c.partitions -= s.size
+	s.host.Go(s.stopWatching) // the caller may hold s.mu
 }
 
 // touch updates the last-used time and the size of a session. If the session's growth would exceed
@@ -331,7 +332,7 @@ func (c *fetchSessionCache) touch(s *fetchSession, size int, now time.Time) bool
 func (c *fetchSessionCache) create(ctx *fetchContext, rows []fetchRow) int32 {
 	now := ctx.h.Now()
 	s := &fetchSession{byID: ctx.byID, epoch: 1, sessionPartitions: newSessionPartitions(len(rows)), created: now,
-		lastUsed: now, size: len(rows)}
+		lastUsed: now, size: len(rows), host: ctx.h.Host}
 	for i := range rows {
 		if len(rows[i].request.topic) > maxSessionTopicName {
 			return 0

@@ -10,6 +10,8 @@ type sessionPartitions struct {
 	// called.
 	order      []sessionPartition
 	partitions map[sessionPartitionKey]int32 // indexes into order
+	// active has the keys of all active partitions (fetch_session_idle.go), and may have duplicates and obsolete keys.
+	active []sessionPartitionKey
 
 	topics    []sessionTopic
 	topicAt   map[topicKey]int32 // indexes into topics
@@ -26,7 +28,9 @@ type sessionPartition struct {
 	maxBytes           int32
 	currentLeaderEpoch int32
 	lastFetchedEpoch   int32
-	removed            bool
+	takenIn            int32 // session epoch of the last fetch that has read the partition
+	removed, active    bool
+	watch              *idleWatch // never nil while the partition is idle
 }
 
 // sessionPartitionKey identifies a partition by its topic's index in sessionPartitions.topics.
@@ -88,6 +92,7 @@ func (s *sessionPartitions) add(fp *fetchPartition) *sessionPartition {
 	s.order = append(s.order, sessionPartition{sessionPartitionKey: place, highWatermark: -1, logStart: -1})
 	p := &s.order[len(s.order)-1]
 	p.applyRequest(fp)
+	s.activate(p)
 	return p
 }
 
@@ -95,6 +100,7 @@ func (s *sessionPartitions) add(fp *fetchPartition) *sessionPartition {
 func (s *sessionPartitions) remove(at int) {
 	p := &s.order[at]
 	p.removed = true
+	p.unwatch()
 	delete(s.partitions, p.sessionPartitionKey)
 	t := &s.topics[p.topic]
 	t.partitions--
@@ -108,7 +114,7 @@ func (s *sessionPartitions) remove(at int) {
 // moveToEnd moves the partition s.order[at] to the end of the read order.
 func (s *sessionPartitions) moveToEnd(at int) {
 	moved := s.order[at]
-	s.order[at].removed = true
+	s.order[at] = sessionPartition{removed: true}
 	s.partitions[moved.sessionPartitionKey] = int32(len(s.order))
 	s.order = append(s.order, moved)
 }

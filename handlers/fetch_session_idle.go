@@ -1,0 +1,176 @@
+package handlers
+
+import (
+	"slices"
+	"time"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+)
+
+// A fetch in a large session reads only the session's active partitions, so its cost doesn't depend on how many are
+// idle. When the consumer has read all of a partition, the session starts to watch it. If the next fetch finds nothing
+// there either, the partition is idle until it changes or a request lists it.
+//
+// Some changes wake no watcher, such as a revoked ACL. All partitions are therefore read when a fetch times out, and by
+// one fetch in each fullReadInterval.
+
+const (
+	// minWatchedSession is the number of partitions from which a session watches its idle ones.
+	minWatchedSession = 16
+	fullReadInterval  = time.Second
+)
+
+// idleWatch watches one partition for a session.
+type idleWatch struct {
+	s    *fetchSession
+	key  sessionPartitionKey
+	part Partition
+	// fired is set once the partition has changed. s.mu guards it.
+	fired bool
+}
+
+// Wake activates the partition, and passes the change on to the session's parked fetch (replica.Watcher).
+func (w *idleWatch) Wake(more int64, mayServe bool) {
+	s := w.s
+	s.mu.Lock()
+	parked := s.parked
+	if at, ok := s.partitions[w.key]; ok && s.order[at].watch == w {
+		w.fired = true
+		s.activate(&s.order[at])
+		if parked == nil { // the consumer may be gone, and appends shouldn't pay for its session
+			s.order[at].unwatch()
+		}
+	}
+	s.mu.Unlock()
+	if parked != nil {
+		parked.Wake(more, mayServe)
+	}
+}
+
+// activate makes fetches read a partition.
+func (s *sessionPartitions) activate(p *sessionPartition) {
+	if !p.active {
+		p.active = true
+		s.active = append(s.active, p.sessionPartitionKey)
+	}
+}
+
+func (p *sessionPartition) unwatch() {
+	if p.watch != nil {
+		p.watch.part.Unwatch(p.watch)
+		p.watch = nil
+	}
+}
+
+// updateActivity decides from the latest read whether a partition is active. It becomes idle only if it was watched
+// before that read, so no change is missed. s.mu is held.
+func (s *fetchSession) updateActivity(p *sessionPartition, row *fetchRow) {
+	caughtUp := row.code == 0 && !row.hasRecords() && !row.hasPreferred && row.read.Diverging == nil &&
+		p.offset >= row.read.HighWatermark
+	switch {
+	case !caughtUp || s.dropped || len(s.partitions) < minWatchedSession:
+		p.unwatch()
+		s.activate(p)
+	case p.watch == nil:
+		p.watch = &idleWatch{s: s, key: p.sessionPartitionKey, part: row.part}
+		row.part.Watch(p.watch)
+	case !p.watch.fired:
+		p.active = false
+	}
+}
+
+// activeIndexes returns the sorted indexes of the active partitions in s.order, and drops obsolete keys from s.active.
+func (s *sessionPartitions) activeIndexes() []int32 {
+	indexes := make([]int32, 0, len(s.active))
+	for _, key := range s.active {
+		if at, ok := s.partitions[key]; ok && s.order[at].active {
+			indexes = append(indexes, at)
+		}
+	}
+	slices.Sort(indexes)
+	indexes = slices.Compact(indexes)
+	s.active = s.active[:len(indexes)]
+	for i, at := range indexes {
+		s.active[i] = s.order[at].sessionPartitionKey
+	}
+	return indexes
+}
+
+// activateAll makes the current fetch read all partitions.
+func (s *sessionPartitions) activateAll() {
+	for i := range s.order {
+		if p := &s.order[i]; !p.removed {
+			s.activate(p)
+		}
+	}
+}
+
+// takeActive returns the active partitions that the current fetch doesn't have yet, in read order. s.mu is held.
+func (s *fetchSession) takeActive(img *metadata.Image) []fetchPartition {
+	indexes := slices.DeleteFunc(s.activeIndexes(), func(at int32) bool { return s.order[at].takenIn == s.epoch })
+	taken := make([]fetchPartition, len(indexes))
+	for i, at := range indexes {
+		p := &s.order[at]
+		p.takenIn = s.epoch
+		if p.watch != nil && p.watch.fired {
+			p.unwatch()
+		}
+		t := &s.topics[p.topic]
+		if s.byID && t.resolved == "" {
+			if known := img.TopicByID(t.id); known != nil {
+				t.resolved = known.Name
+			}
+		}
+		taken[i] = p.toFetchPartition(t)
+	}
+	return taken
+}
+
+// stopWatching ends the watches of a session that is no longer in the cache. A parked fetch takes them over.
+func (s *fetchSession) stopWatching() {
+	s.mu.Lock()
+	s.dropped = true
+	s.activateAll()
+	for i := range s.order {
+		s.order[i].unwatch()
+	}
+	parked := s.parked
+	s.mu.Unlock()
+	if parked != nil {
+		parked.Wake(0, false)
+	}
+}
+
+// addActivated adds the partitions that have become active since the fetch arrived, or all before its final read. It
+// reports whether one of them no longer exists or may no longer be read, which ends the wait.
+func (p *parkedFetch) addActivated() (anyGone bool) {
+	if !p.ctx.skipsIdle {
+		return false
+	}
+	s, img := p.ctx.session, p.h.Metadata.Image()
+	var activated []fetchPartition
+	s.mu.Lock()
+	if s.epoch == p.ctx.epoch {
+		if p.finalRead {
+			s.activateAll()
+		}
+		activated = s.takeActive(img)
+	}
+	s.mu.Unlock()
+	if len(activated) == 0 {
+		return false
+	}
+	readable, rejected := p.rows, p.all[len(p.rows):]
+	p.resolve(activated, img)
+	anyGone = len(p.rows) < len(activated)
+	if !p.finalRead {
+		p.watch()
+	}
+	if len(readable)+len(rejected) > 0 {
+		found := len(readable) + len(p.rows)
+		p.all = slices.Concat(readable, p.all, rejected)
+		p.rows = p.all[:found:found]
+	}
+	p.packed = nil
+	return anyGone
+}

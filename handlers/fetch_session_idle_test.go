@@ -1,0 +1,183 @@
+package handlers
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// idleSession is a consumer's session on the topic t, all of whose partitions are idle.
+type idleSession struct {
+	b         *dataBroker
+	id, epoch int32
+
+	mu      sync.Mutex
+	calls   int // reads and watches of the partitions
+	watches map[[2]any]bool
+}
+
+type sessionProbe struct {
+	Partition
+	s *idleSession
+}
+
+func (s *idleSession) record(change func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.calls++
+	change()
+}
+
+func (p sessionProbe) Read(r replica.ReadRequest) (replica.ReadResult, error) {
+	p.s.record(func() {})
+	return p.Partition.Read(r)
+}
+
+func (p sessionProbe) Watch(w replica.Watcher) {
+	p.s.record(func() { p.s.watches[[2]any{p, w}] = true })
+	p.Partition.Watch(w)
+}
+
+func (p sessionProbe) Unwatch(w replica.Watcher) {
+	p.s.record(func() { delete(p.s.watches, [2]any{p, w}) })
+	p.Partition.Unwatch(w)
+}
+
+func newIdleSession(b *dataBroker, partitions int32) *idleSession {
+	s := &idleSession{b: b, watches: map[[2]any]bool{}}
+	b.create("t", partitions)
+	var positions []int64
+	for p := range partitions {
+		positions = append(positions, int64(p), 0)
+		b.faults.wrap("t", p, func(p Partition) (Partition, error) { return sessionProbe{p, s}, nil })
+	}
+	s.id = b.client.opened(12, fetchTopicOf("t", positions...))
+	for range 2 {
+		s.epoch++
+		b.client.wantRows("an idle session", 12, inSession(s.id, s.epoch), "")
+	}
+	s.calls = 0
+	return s
+}
+
+// poll sends a fetch that waits for up to 500 ms.
+func (s *idleSession) poll(minBytes int32, partitionsAndOffsets ...int64) waiting[*kmsg.FetchResponse] {
+	s.epoch++
+	req := inSession(s.id, s.epoch, fetchTopicOf("t", partitionsAndOffsets...))
+	req.MaxWaitMillis, req.MinBytes = 500, minBytes
+	return send[*kmsg.FetchResponse](s.b.client, 12, req)
+}
+
+func (s *idleSession) wantImmediately(w waiting[*kmsg.FetchResponse], want string) {
+	s.b.t.Helper()
+	if resp, took := w.get(); offsets(s.b.t, resp) != want || took != 0 {
+		s.b.t.Fatalf("%q after %v, want %q immediately", offsets(s.b.t, resp), took, want)
+	}
+	synctest.Wait()
+}
+
+func TestFetchSession_a_record_costs_the_same_beside_more_idle_partitions(t *testing.T) {
+	calls := map[int32]int{}
+	for _, partitions := range []int32{20, 200} {
+		bubble(t, func(b *dataBroker) {
+			s := newIdleSession(b, partitions)
+			var moved []int64
+			for p := range int32(20) {
+				w := s.poll(1, moved...)
+				synctest.Wait()
+				b.fill("t", p, 10)
+				s.wantImmediately(w, fmt.Sprintf("%d:[0] ", p))
+				moved = []int64{int64(p), 1}
+			}
+			calls[partitions] = s.calls
+		})
+	}
+	if calls[200] != calls[20] {
+		t.Errorf("calls by number of partitions: %v", calls)
+	}
+}
+
+func TestFetchSession_no_record_of_an_idle_partition_waits_for_the_timeout(t *testing.T) {
+	bubble(t, func(b *dataBroker) {
+		s, random := newIdleSession(b, 20), rand.New(rand.NewPCG(1, 1))
+		var ends [20]int64
+		var moved []int64
+		for range 300 {
+			p, appendsFirst := random.Int32N(20), random.IntN(2) == 0
+			if appendsFirst {
+				b.fill("t", p, 10)
+			}
+			w := s.poll(1, moved...)
+			if !appendsFirst {
+				b.fill("t", p, 10) // races with the fetch
+			}
+			s.wantImmediately(w, fmt.Sprintf("%d:[%d] ", p, ends[p]))
+			ends[p]++
+			moved = []int64{int64(p), ends[p]}
+		}
+	})
+}
+
+func TestFetchSession_idle_partitions_count_towards_min_bytes(t *testing.T) {
+	bubble(t, func(b *dataBroker) {
+		s := newIdleSession(b, 20)
+		w := s.poll(3000)
+		for _, p := range []int32{7, 3, 7} {
+			synctest.Wait()
+			b.fill("t", p, 1000)
+		}
+		s.wantImmediately(w, "3:[0] 7:[0 1] ")
+	})
+}
+
+func TestFetchSession_reports_errors_of_idle_partitions(t *testing.T) {
+	wantError := func(t *testing.T, w waiting[*kmsg.FetchResponse], code *kerr.Error, after time.Duration) {
+		t.Helper()
+		resp, took := w.get()
+		if len(resp.Topics) == 0 || resp.Topics[0].Partitions[0].ErrorCode != code.Code || took != after {
+			t.Errorf("%+v after %v, want %v after %v", resp.Topics, took, code, after)
+		}
+	}
+	bubble(t, func(b *dataBroker) {
+		s := newIdleSession(b, 20)
+		b.faults.broken("t", 5, replica.ErrNotLeader) // wakes no watcher
+		wantError(b.t, s.poll(1), kerr.NotLeaderForPartition, 500*time.Millisecond)
+	})
+	bubble(t, func(b *dataBroker) {
+		s := newIdleSession(b, 20)
+		b.faults.broken("t", 5, replica.ErrNotLeader)
+		time.Sleep(fullReadInterval)
+		wantError(b.t, s.poll(1), kerr.NotLeaderForPartition, 0)
+	})
+	bubble(t, func(b *dataBroker) {
+		w := newIdleSession(b, 20).poll(1)
+		synctest.Wait()
+		b.client = b.dial()
+		b.delete("t")
+		wantError(b.t, w, kerr.UnknownTopicOrPartition, 0)
+	})
+}
+
+func TestFetchSession_a_closed_session_watches_nothing(t *testing.T) {
+	bubble(t, func(b *dataBroker) {
+		s := newIdleSession(b, 20)
+		s.epoch++
+		b.client.wantRows("forgetting", 12, forget(inSession(s.id, s.epoch), "t", 0), "")
+		w := s.poll(1)
+		synctest.Wait()
+		b.dial().wantRows("closing", 12, inSession(s.id, finalEpoch), "")
+		synctest.Wait()
+		b.fill("t", 4, 10)
+		s.wantImmediately(w, "4:[0] ")
+		if len(s.watches) > 0 {
+			t.Errorf("%d watches are left", len(s.watches))
+		}
+	})
+}
