@@ -1,6 +1,7 @@
 package groupcoord
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/kbroker/kbroker/groupcoord/modern"
@@ -173,8 +174,12 @@ func (s *Shard) Group(id string, count groups.PartitionCounts) (g groups.Group, 
 		g.ID = id // a description that fails has neither ID nor state
 		g.State = m.State()
 	}
-	for _, o := range s.Offsets(id) {
-		g.AddOffset(o.Topic, o.Partition, o.Offset)
+	offsets := s.offsets.committed[id]
+	for _, topic := range offsets.topics() {
+		g.Partitions = slices.Grow(g.Partitions, len(offsets[topic]))
+		for _, p := range offsets.partitions(topic) {
+			g.AddOffset(topic, p, offsets.get(topic, p).offset)
+		}
 	}
 	return g, true
 }

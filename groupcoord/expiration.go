@@ -1,8 +1,6 @@
 package groupcoord
 
 import (
-	"slices"
-
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/groupcoord/modern"
 	"github.com/kbroker/kbroker/internal/coord"
@@ -108,7 +106,12 @@ func (s *Shard) expiredOffsetsOf(group string, wall int64, subscribed func(topic
 
 // deleteTopics deletes the offsets of deleted topics in all groups (OFFS-18).
 func (s *Shard) deleteTopics(out *coord.Output, topics []string) {
-	s.tombstoneDeletedTopics(out, func(topic string, _ *offset) bool { return slices.Contains(topics, topic) })
+	deleted := map[string]bool{}
+	for _, topic := range topics {
+		deleted[topic] = true
+	}
+	s.tombstoneDeletedTopics(out, s.offsets.possibleReaders(deleted),
+		func(topic string, _ *offset) bool { return deleted[topic] })
 	s.deleteShareTopics(out)
 }
 
@@ -121,7 +124,7 @@ func (s *Shard) deleteMissedTopics(out *coord.Output) {
 		exists, expected bool // whether the topic exists, and whether it has yet to be imported
 	}
 	known := map[string]topicStatus{}
-	s.tombstoneDeletedTopics(out, func(topic string, o *offset) bool {
+	s.tombstoneDeletedTopics(out, s.allIDs(), func(topic string, o *offset) bool {
 		a, requested := known[topic]
 		if !requested {
 			if a.id, a.exists = s.topic(topic); !a.exists {
@@ -139,9 +142,10 @@ func (s *Shard) deleteMissedTopics(out *coord.Output) {
 	s.deleteShareTopics(out)
 }
 
-// tombstoneDeletedTopics writes tombstones for the offsets of deleted topics, including the pending offsets of open
-// transactions.
-func (s *Shard) tombstoneDeletedTopics(out *coord.Output, isDeleted func(topic string, o *offset) bool) {
+// tombstoneDeletedTopics writes tombstones for the groups' offsets of deleted topics, including the pending offsets of
+// open transactions.
+func (s *Shard) tombstoneDeletedTopics(out *coord.Output, groups []string,
+	isDeleted func(topic string, o *offset) bool) {
 	type row struct {
 		group, topic string
 		partition    int32
@@ -154,7 +158,7 @@ func (s *Shard) tombstoneDeletedTopics(out *coord.Output, isDeleted func(topic s
 			records = append(records, offsetTombstone(group, topic, partition))
 		}
 	}
-	for _, group := range s.allIDs() {
+	for _, group := range groups {
 		offsets := s.offsets.committed[group]
 		for _, topic := range offsets.topics() {
 			for _, p := range offsets.partitions(topic) {

@@ -72,16 +72,24 @@ func (s *Shard) getOrCreateModern(out *coord.Output, groupType, id string, creat
 // dropIfUnwritten removes a modern group that has no records because the join that created it was rejected.
 func (s *Shard) dropIfUnwritten(id string) {
 	if g := s.modern[id]; g != nil && g.IsDeleted() {
-		g.Close()
-		delete(s.modern, id)
+		s.dropModern(id, g)
 	}
 }
 
 func (s *Shard) putModern(id string, g modern.Group) {
 	if s.modern == nil {
-		s.modern = map[string]modern.Group{}
+		s.modern, s.shareIDs = map[string]modern.Group{}, map[string]struct{}{}
 	}
 	s.modern[id] = g
+	if g.Type() == modern.Share {
+		s.shareIDs[id] = struct{}{}
+	}
+}
+
+func (s *Shard) dropModern(id string, g modern.Group) {
+	g.Close()
+	delete(s.modern, id)
+	delete(s.shareIDs, id)
 }
 
 // replayModern applies a record of a modern group. If an empty classic group has the same ID, the modern group replaces
@@ -116,8 +124,7 @@ func (s *Shard) replayModern(key, value []byte) error {
 		}
 		return nil
 	}
-	g.Close()
-	delete(s.modern, id)
+	s.dropModern(id, g)
 	if s.groups[id] == nil && s.offsets.has(id) {
 		s.put(newGroup(id, -1)) // an empty classic group keeps the offsets until they expire
 		s.groups[id].inLog = true

@@ -1,6 +1,7 @@
 package groupcoord
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 )
@@ -21,25 +22,37 @@ type groupOffsets map[string]map[int32]*offset
 
 func (o groupOffsets) get(topic string, partition int32) *offset { return o[topic][partition] }
 
-func (o groupOffsets) topics() []string { return slices.Sorted(maps.Keys(o)) }
+func (o groupOffsets) topics() []string { return sortedKeys(o) }
 
-func (o groupOffsets) partitions(topic string) []int32 { return slices.Sorted(maps.Keys(o[topic])) }
+func (o groupOffsets) partitions(topic string) []int32 { return sortedKeys(o[topic]) }
+
+// sortedKeys allocates only once, unlike slices.Sorted.
+func sortedKeys[K cmp.Ordered, V any](m map[K]V) []K {
+	keys := make([]K, 0, len(m))
+	for key := range m {
+		keys = append(keys, key)
+	}
+	slices.Sort(keys)
+	return keys
+}
 
 // offsetsByGroup is keyed by group ID. It contains no empty maps.
 type offsetsByGroup map[string]groupOffsets
 
-func (o offsetsByGroup) put(group, topic string, partition int32, x *offset) {
+func (o offsetsByGroup) put(group, topic string, partition int32, x *offset) (newTopic bool) {
 	g := o[group]
 	if g == nil {
 		g = groupOffsets{}
 		o[group] = g
 	}
 	t := g[topic]
-	if t == nil {
+	newTopic = t == nil
+	if newTopic {
 		t = map[int32]*offset{}
 		g[topic] = t
 	}
 	t[partition] = x
+	return newTopic
 }
 
 func (o offsetsByGroup) remove(group, topic string, partition int32) {
@@ -54,14 +67,37 @@ func (o offsetsByGroup) remove(group, topic string, partition int32) {
 	}
 }
 
+// setsByKey maps keys to sets. It contains no empty sets.
+type setsByKey[K, V comparable] map[K]map[V]struct{}
+
+func (s *setsByKey[K, V]) add(key K, value V) {
+	if *s == nil {
+		*s = setsByKey[K, V]{}
+	}
+	if (*s)[key] == nil {
+		(*s)[key] = map[V]struct{}{}
+	}
+	(*s)[key][value] = struct{}{}
+}
+
+func (s *setsByKey[K, V]) remove(key K, value V) {
+	delete((*s)[key], value)
+	if len((*s)[key]) == 0 {
+		delete(*s, key)
+	}
+}
+
 // offsetStore holds a shard's committed offsets, and the pending offsets of open transactions, which take effect when
 // their transaction commits (rule OFFS-12 in kafka-rules.md).
 type offsetStore struct {
 	committed offsetsByGroup
+	// readers holds, for each topic, the groups that have committed offsets in it.
+	readers setsByKey[string, string]
 	// pending is keyed by producer ID.
 	pending map[int64]offsetsByGroup
-	// open holds, for each group, the IDs of the producers that have pending offsets.
-	open map[string]map[int64]struct{}
+	// open holds, for each group, the IDs of the producers that have pending offsets. openGroups is its inverse.
+	open       setsByKey[string, int64]
+	openGroups setsByKey[int64, string]
 }
 
 func (s *offsetStore) put(producerID int64, group, topic string, partition int32, x *offset) {
@@ -69,11 +105,13 @@ func (s *offsetStore) put(producerID int64, group, topic string, partition int32
 		if s.committed == nil {
 			s.committed = offsetsByGroup{}
 		}
-		s.committed.put(group, topic, partition, x)
+		if s.committed.put(group, topic, partition, x) {
+			s.readers.add(topic, group)
+		}
 		return
 	}
 	if s.pending == nil {
-		s.pending, s.open = map[int64]offsetsByGroup{}, map[string]map[int64]struct{}{}
+		s.pending = map[int64]offsetsByGroup{}
 	}
 	p := s.pending[producerID]
 	if p == nil {
@@ -81,10 +119,18 @@ func (s *offsetStore) put(producerID int64, group, topic string, partition int32
 		s.pending[producerID] = p
 	}
 	p.put(group, topic, partition, x)
-	if s.open[group] == nil {
-		s.open[group] = map[int64]struct{}{}
+	s.open.add(group, producerID)
+	s.openGroups.add(producerID, group)
+}
+
+// possibleReaders lists the groups that may have offsets in one of the topics, sorted by ID.
+func (s *offsetStore) possibleReaders(topics map[string]bool) []string {
+	groups := slices.Collect(maps.Keys(s.open))
+	for topic := range topics {
+		groups = slices.AppendSeq(groups, maps.Keys(s.readers[topic]))
 	}
-	s.open[group][producerID] = struct{}{}
+	slices.Sort(groups)
+	return slices.Compact(groups)
 }
 
 // has reports whether the group has offsets, committed or pending.
@@ -95,6 +141,9 @@ func (s *offsetStore) has(group string) bool {
 // remove removes a partition's committed offset, and its pending offsets in open transactions.
 func (s *offsetStore) remove(group, topic string, partition int32) {
 	s.committed.remove(group, topic, partition)
+	if s.committed[group][topic] == nil {
+		s.readers.remove(topic, group)
+	}
 	for producerID := range s.open[group] {
 		s.pending[producerID].remove(group, topic, partition)
 	}
@@ -125,12 +174,10 @@ func (s *offsetStore) eachPending(group string, fn func(topic string, partition 
 func (s *offsetStore) endTransaction(producerID int64, committed bool) {
 	ended := s.pending[producerID]
 	delete(s.pending, producerID)
-	for group, open := range s.open {
-		delete(open, producerID)
-		if len(open) == 0 {
-			delete(s.open, group)
-		}
+	for group := range s.openGroups[producerID] {
+		s.open.remove(group, producerID)
 	}
+	delete(s.openGroups, producerID)
 	if !committed {
 		return
 	}

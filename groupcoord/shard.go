@@ -29,6 +29,8 @@ type Shard struct {
 	groups map[string]*group
 	// modern holds the consumer, share and streams groups. A group ID is in at most one of the two maps.
 	modern map[string]modern.Group
+	// shareIDs has the IDs of the share groups in modern.
+	shareIDs map[string]struct{}
 	// lastCreated is the ID of the most recently created modern group. That group may have no records in
 	// __consumer_offsets yet; all other modern groups do.
 	lastCreated string
@@ -167,8 +169,7 @@ func (s *Shard) replayGroup(r *replayedGroup) {
 	// If a modern group has the same ID, the classic group replaces it. This happens if an older kbroker version, which
 	// supported only classic groups, reused the group ID.
 	if m := s.modern[r.group]; m != nil {
-		m.Close()
-		delete(s.modern, r.group)
+		s.dropModern(r.group, m)
 	}
 	g := newGroup(r.group, v.CurrentStateTimestamp)
 	g.generation, g.protocol, g.inLog = v.Generation, v.Protocol, true
@@ -231,7 +232,7 @@ func (s *Shard) Loaded(out *coord.Output) {
 // coordinator (CGRP-41).
 func (s *Shard) Unloaded(out *coord.Output) {
 	s.failDelayedRequests(out)
-	s.groups, s.modern = nil, nil
+	s.groups, s.modern, s.shareIDs = nil, nil, nil
 }
 
 // failDelayedRequests fails all delayed requests with NOT_COORDINATOR. The groups are kept, because this broker may

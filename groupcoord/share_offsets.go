@@ -381,8 +381,8 @@ func (s *Service) deleteRemainingGroups(partition int32, ids []string, failed ma
 // deleteShareTopics removes the share groups' state for deleted topics.
 func (s *Shard) deleteShareTopics(out *coord.Output) {
 	var records []coord.Record
-	for _, id := range s.modernIDs() {
-		if g, ok := s.modern[id].(*share.Group); ok {
+	for _, id := range sortedKeys(s.shareIDs) {
+		if g, ok := s.modernGroup(id).(*share.Group); ok {
 			records = append(records, g.RemoveDeletedTopics(func(id [16]byte, name string) bool {
 				if _, ok := s.host.Topics.TopicByID(id); ok {
 					return false
