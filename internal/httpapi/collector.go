@@ -3,6 +3,7 @@ package httpapi
 import (
 	"cmp"
 	"maps"
+	"slices"
 	"strconv"
 
 	"github.com/kbroker/kbroker/cluster/replica"
@@ -34,6 +35,8 @@ func (c *stateCollector) collect(page *prom.Page) {
 	if c.deps.Groups != nil {
 		var groups []Group
 		c.deps.Groups.EachGroup(func(g Group) { groups = append(groups, g) })
+		// Sorting the groups is much cheaper than leaving it to the page to sort their samples.
+		slices.SortFunc(groups, func(a, b Group) int { return cmp.Compare(a.ID, b.ID) })
 		c.addRemoteEnds(groups, ends)
 		left += c.collectGroups(m, groups, ends)
 	}
@@ -261,6 +264,7 @@ func (c *stateCollector) collectGroups(m metricWriter, all []Group, ends map[Par
 	lagSum := m.gauges("kafka_consumergroup_lag_sum", "Sum of a group's lag in a topic.", "consumergroup", "topic")
 	states, labels := map[string]int{}, map[string]bool{}
 	shown := 0
+	var row []string // the labels of one partition
 	for _, g := range all {
 		states[g.State]++
 		name := label(g.ID)
@@ -278,12 +282,12 @@ func (c *stateCollector) collectGroups(m metricWriter, all []Group, ends map[Par
 				left++
 				continue
 			}
-			number := strconv.Itoa(int(o.Partition))
-			offset(float64(o.Committed), name, o.Topic, number)
+			row = append(row[:0], name, o.Topic, strconv.Itoa(int(o.Partition)))
+			offset(float64(o.Committed), row...)
 			sums[o.Topic] += max(o.Committed, 0)
 			behind := g.lag(o, ends)
 			lags[o.Topic] += max(behind, 0)
-			lag(float64(behind), name, o.Topic, number)
+			lag(float64(behind), row...)
 		}
 		for topic, sum := range sums {
 			offsetSum(float64(sum), name, topic)

@@ -1,10 +1,11 @@
 package httpapi
 
 import (
-	"compress/gzip"
 	"io"
 	"net/http"
 	"strings"
+
+	"github.com/klauspost/compress/gzip"
 
 	"github.com/kbroker/kbroker/internal/httpapi/prom"
 )
@@ -44,8 +45,8 @@ func (s *Server) metrics(w http.ResponseWriter, r *http.Request) {
 	to := io.Writer(w)
 	if acceptsGzip(r) {
 		w.Header().Set("Content-Encoding", "gzip")
-		packed := gzip.NewWriter(w)
-		defer func() { _ = packed.Close() }() // fails if the client has disconnected
+		packed, _ := gzip.NewWriterLevel(w, gzip.BestSpeed) // fails only for an invalid level
+		defer func() { _ = packed.Close() }()               // fails if the client has disconnected
 		to = packed
 	}
 	_ = page.Write(to)

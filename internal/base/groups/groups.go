@@ -85,44 +85,48 @@ func (g *Group) Topics() []string {
 //
 // A share group has no unread partitions, because where it starts to read depends on share.auto.offset.reset.
 func (g *Group) Complete(count PartitionCounts, maxUnread int) (unread int) {
-	type key struct {
-		topic     string
-		partition int32
-	}
-	rows := make(map[key]Partition, len(g.Partitions))
-	for _, p := range g.Partitions {
-		rows[key{topic: p.Topic, partition: p.Partition}] = p
-	}
-	rowOf := func(k key) (Partition, bool) {
-		if p, found := rows[k]; found {
-			return p, true
+	rows := g.Partitions
+	slices.SortFunc(rows, comparePartitions)
+	// Only rows[:sorted] is searched. New rows are appended behind it.
+	sorted := len(rows)
+	findOrAdd := func(topic string, partition int32) (index int, found bool) {
+		p := Partition{Topic: topic, Partition: partition, Committed: Unknown, ShareLag: Unknown}
+		if index, found = slices.BinarySearchFunc(rows[:sorted], p, comparePartitions); !found {
+			index, rows = len(rows), append(rows, p)
 		}
-		return Partition{Topic: k.topic, Partition: k.partition, Committed: Unknown, ShareLag: Unknown}, false
+		return index, found
 	}
 	for i := range g.Members {
 		for topic, partitions := range g.Members[i].Partitions {
 			for _, n := range partitions {
-				k := key{topic: topic, partition: n}
-				p, _ := rowOf(k)
-				p.Owner = &g.Members[i]
-				rows[k] = p
+				at, _ := findOrAdd(topic, n)
+				rows[at].Owner = &g.Members[i]
 			}
 		}
 	}
+	slices.SortFunc(rows, comparePartitions)
+	rows = slices.CompactFunc(rows, func(a, b Partition) bool { return comparePartitions(a, b) == 0 })
+	sorted = len(rows)
+	g.Partitions = rows
 	counts := map[string]int32{}
 	for _, topic := range g.Topics() {
 		counts[topic] = count(topic)
 		for n := int32(0); n < counts[topic] && unread < maxUnread && g.Type != Share; n++ {
-			k := key{topic: topic, partition: n}
-			if p, found := rowOf(k); !found {
-				rows[k] = p
+			if _, found := findOrAdd(topic, n); !found {
 				unread++
 			}
 		}
 	}
-	maps.DeleteFunc(rows, func(k key, _ Partition) bool { return k.partition < 0 || k.partition >= counts[k.topic] })
-	g.Partitions = slices.SortedFunc(maps.Values(rows), func(a, b Partition) int {
-		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
+	slices.SortFunc(rows, comparePartitions)
+	g.Partitions = slices.DeleteFunc(rows, func(p Partition) bool {
+		return p.Partition < 0 || p.Partition >= counts[p.Topic]
 	})
 	return unread
+}
+
+func comparePartitions(a, b Partition) int {
+	if a.Topic != b.Topic {
+		return cmp.Compare(a.Topic, b.Topic)
+	}
+	return cmp.Compare(a.Partition, b.Partition)
 }

@@ -14,7 +14,10 @@ import (
 // control characters with Go escape sequences, because a terminal could interpret them as commands. Other text is
 // unchanged.
 func Printable(s string) string {
-	if strings.IndexFunc(s, isNotPrintableASCII) < 0 || utf8.ValidString(s) && strings.IndexFunc(s, isHidden) < 0 {
+	if isPrintableASCII(s) {
+		return s
+	}
+	if utf8.ValidString(s) && strings.IndexFunc(s, isHidden) < 0 {
 		return s
 	}
 	var b strings.Builder
@@ -34,8 +37,14 @@ func Printable(s string) string {
 	return b.String()
 }
 
-// isNotPrintableASCII reports whether r is outside the printable ASCII range.
-func isNotPrintableASCII(r rune) bool { return r < ' ' || r > '~' }
+func isPrintableASCII(s string) bool {
+	for i := range len(s) {
+		if s[i] < ' ' || s[i] > '~' {
+			return false
+		}
+	}
+	return true
+}
 
 // isHidden reports whether a character is invisible, or changes how others are displayed. Zero-width joiners are
 // allowed, because words and emoji contain them.

@@ -2,6 +2,7 @@ package status
 
 import (
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -25,13 +26,14 @@ func (m Metrics) EachGroup(fn func(httpapi.Group)) {
 		return
 	}
 	count := live.Node.Image().PartitionCount
-	var all []groups.Group
+	var shards [][]groups.Group
 	for _, partition := range live.Groups.Runtime().Partitions() {
 		// Shards that are loading or being unloaded have no metrics.
 		_ = live.Groups.Runtime().Do(partition, func(s *groupcoord.Shard, _ *coord.Output) {
-			all = append(all, s.Groups(count)...)
+			shards = append(shards, s.Groups(count))
 		})
 	}
+	all := slices.Concat(shards...)
 	addShareOffsets(live.Groups, all)
 	consumed := map[httpapi.PartitionID]bool{}
 	remaining := maxUnreadRows

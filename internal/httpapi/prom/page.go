@@ -7,12 +7,12 @@ package prom
 
 import (
 	"bufio"
+	"bytes"
 	"cmp"
 	"io"
 	"math"
 	"slices"
 	"strconv"
-	"strings"
 )
 
 // ContentType is the media type of a written Page.
@@ -40,10 +40,24 @@ func New(name, help string, labels ...string) *Metric {
 type Page struct {
 	families map[*Metric]*family
 
+	// text has the formatted labels and lines of all samples. A page can have hundreds of thousands, and without pointers
+	// they cost the garbage collector nothing.
+	text []byte
+
 	// Formatted labels are long, and often the same for several consecutive metrics, so the most recently formatted labels
 	// are cached.
 	lastNames, lastValues []string
-	lastLabels            string
+	lastLabels            span
+}
+
+// span is a part of Page.text.
+type span struct{ start, end uint32 }
+
+func (p *Page) textOf(s span) []byte { return p.text[s.start:s.end] }
+
+// textSince returns what has been appended since the text had the given length.
+func (p *Page) textSince(length int) span {
+	return span{start: uint32(length), end: uint32(len(p.text))}
 }
 
 // family holds the samples of a metric.
@@ -56,9 +70,9 @@ type family struct {
 // sample is a metric's output for one set of labels: one line for a gauge or counter, and several for a histogram or
 // summary.
 type sample struct {
-	labels string // in exposition format, without braces
+	labels span // in exposition format, without braces
 	value  float64
-	lines  string
+	lines  span
 }
 
 // Gauge adds the value of a gauge.
@@ -92,20 +106,29 @@ func (p *Page) Summary(m *Metric, quantiles []Bucket, sum float64, count uint64,
 
 func (p *Page) distribution(m *Metric, kind, suffix, bound string, buckets []Bucket, sum float64, count uint64,
 	values []string) {
-	labels := p.join(m, values)
-	comma := ""
-	if labels != "" {
-		comma = ","
+	joined := p.join(m, values)
+	labels, start := p.textOf(joined), len(p.text)
+	bucket := m.name + suffix + "{" + string(labels)
+	if len(labels) > 0 {
+		bucket += ","
 	}
-	var lines []byte
+	bucket += bound + `="`
 	for _, b := range buckets {
-		lines = append(lines, m.name+suffix+"{"+labels+comma+bound+`="`...)
-		lines = append(appendNumber(lines, b.Bound), `"} `...)
-		lines = append(appendNumber(lines, b.Value), '\n')
+		p.text = append(appendNumber(append(p.text, bucket...), b.Bound), `"} `...)
+		p.text = append(appendNumber(p.text, b.Value), '\n')
 	}
-	lines = appendLine(lines, m.name+"_sum", labels, sum)
-	lines = appendLine(lines, m.name+"_count", labels, float64(count))
-	p.add(m, kind, sample{labels: labels, lines: string(lines)})
+	p.text = appendLine(p.text, m.name+"_sum", labels, sum)
+	p.text = appendLine(p.text, m.name+"_count", labels, float64(count))
+	p.add(m, kind, sample{labels: joined, lines: p.textSince(start)})
+}
+
+// withRoom doubles the capacity of a slice that has no room for n more elements. append adds only a quarter to a large
+// slice, and so allocates five times its final size.
+func withRoom[T any](s []T, n int) []T {
+	if cap(s)-len(s) >= n {
+		return s
+	}
+	return slices.Grow(s, len(s)+n)
 }
 
 func (p *Page) add(m *Metric, kind string, s sample) {
@@ -117,36 +140,43 @@ func (p *Page) add(m *Metric, kind string, s sample) {
 		f = &family{Metric: m, kind: kind}
 		p.families[m] = f
 	}
-	f.samples = append(f.samples, s)
+	f.samples = append(withRoom(f.samples, 1), s)
 }
 
-// escaped escapes a label value for the exposition format.
-func escaped(value string) string {
-	if !strings.ContainsAny(value, "\\\n\"") {
-		return value
+// appendEscaped appends a label value in the exposition format.
+func appendEscaped(b []byte, value string) []byte {
+	for i := range len(value) {
+		switch c := value[i]; c {
+		case '\\', '"':
+			b = append(b, '\\', c)
+		case '\n':
+			b = append(b, `\n`...)
+		default:
+			b = append(b, c)
+		}
 	}
-	return strings.NewReplacer(`\`, `\\`, "\n", `\n`, `"`, `\"`).Replace(value)
+	return b
 }
 
 // join formats labels for the exposition format.
-func (p *Page) join(m *Metric, values []string) string {
+func (p *Page) join(m *Metric, values []string) span {
 	if len(m.labels) == 0 {
-		return ""
+		return span{}
 	}
 	if slices.Equal(p.lastNames, m.labels) && slices.Equal(p.lastValues, values) {
 		return p.lastLabels
 	}
-	var b strings.Builder
+	const usualMaxBytes = 1024
+	start, b := len(p.text), withRoom(p.text, usualMaxBytes)
 	for i, l := range m.byName {
 		if i > 0 {
-			b.WriteByte(',')
+			b = append(b, ',')
 		}
-		b.WriteString(m.labels[l])
-		b.WriteString(`="`)
-		b.WriteString(escaped(values[l]))
-		b.WriteByte('"')
+		b = append(append(b, m.labels[l]...), `="`...)
+		b = append(appendEscaped(b, values[l]), '"')
 	}
-	p.lastNames, p.lastValues, p.lastLabels = m.labels, append(p.lastValues[:0], values...), b.String()
+	p.text = b
+	p.lastNames, p.lastValues, p.lastLabels = m.labels, append(p.lastValues[:0], values...), p.textSince(start)
 	return p.lastLabels
 }
 
@@ -158,26 +188,27 @@ func (p *Page) Write(to io.Writer) error {
 		families = append(families, f)
 	}
 	slices.SortFunc(families, func(a, b *family) int { return cmp.Compare(a.name, b.name) })
-	w := bufio.NewWriter(to)
+	w := bufio.NewWriterSize(to, 32<<10)
+	byLabels := func(a, b sample) int { return bytes.Compare(p.textOf(a.labels), p.textOf(b.labels)) }
 	for _, f := range families {
 		_, _ = w.WriteString("# HELP " + f.name + " " + f.help + "\n# TYPE " + f.name + " " + f.kind + "\n")
-		slices.SortStableFunc(f.samples, func(a, b sample) int { return cmp.Compare(a.labels, b.labels) })
+		slices.SortStableFunc(f.samples, byLabels)
 		for i, s := range f.samples {
 			switch {
-			case i > 0 && s.labels == f.samples[i-1].labels:
-			case s.lines != "":
-				_, _ = w.WriteString(s.lines)
+			case i > 0 && byLabels(s, f.samples[i-1]) == 0:
+			case s.lines != span{}:
+				_, _ = w.Write(p.textOf(s.lines))
 			default:
-				_, _ = w.Write(appendLine(w.AvailableBuffer(), f.name, s.labels, s.value))
+				_, _ = w.Write(appendLine(w.AvailableBuffer(), f.name, p.textOf(s.labels), s.value))
 			}
 		}
 	}
 	return w.Flush() // returns the error of any earlier write
 }
 
-func appendLine(line []byte, name, labels string, v float64) []byte {
+func appendLine(line []byte, name string, labels []byte, v float64) []byte {
 	line = append(line, name...)
-	if labels != "" {
+	if len(labels) > 0 {
 		line = append(line, '{')
 		line = append(line, labels...)
 		line = append(line, '}')
