@@ -93,7 +93,7 @@ func (k *memoryMonitor) freeUntilAvailable(ctx context.Context, node *cluster.No
 	for {
 		node.ApplyRetention(ctx)
 		node.EvictTiered(ctx)
-		k.removeDeleted(manager)
+		k.removeNow(manager.RemoveDeleted)
 		pause.Reset(freeMemoryInterval)
 		select {
 		case <-ctx.Done():
@@ -115,9 +115,14 @@ func (k *memoryMonitor) freeUntilAvailable(ctx context.Context, node *cluster.No
 	}
 }
 
-// removeDeleted frees the memory of deleted logs.
+// removeDeleted frees the memory of deleted partitions.
 func (k *memoryMonitor) removeDeleted(manager *dirs.Manager) {
-	if err := manager.RemoveDeleted(math.MaxInt64); err != nil {
+	k.removeNow(manager.RemoveDeletedPartitions)
+}
+
+// removeNow removes deleted files without waiting for file.delete.delay.ms.
+func (k *memoryMonitor) removeNow(remove func(nowMillis int64) error) {
+	if err := remove(math.MaxInt64); err != nil {
 		k.log.Error("failed to remove the files of deleted logs", "error", err)
 	}
 }

@@ -95,7 +95,9 @@ func appendOffsets(b []byte, m offsets) []byte {
 	keys := slices.SortedFunc(maps.Keys(m), storage.TopicPartition.Compare)
 	b = fmt.Appendf(b, "0\n%d\n", len(keys))
 	for _, tp := range keys {
-		b = fmt.Appendf(b, "%s %d %d\n", tp.Topic, tp.Partition, m[tp])
+		b = append(append(b, tp.Topic...), ' ')
+		b = append(strconv.AppendInt(b, int64(tp.Partition), 10), ' ')
+		b = append(strconv.AppendInt(b, m[tp], 10), '\n')
 	}
 	return b
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 
 	"github.com/kbroker/kbroker/internal/base/held"
 	"github.com/kbroker/kbroker/storage"
@@ -70,19 +71,25 @@ func (m *Manager) currentCheckpoints(d *dataDir) (now checkpoints) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for c, saved := range d.saved {
-		now[c] = make(offsets, len(saved)+1)
-		for tp, offset := range saved {
-			if _, ok := d.stored[tp]; ok {
-				now[c][tp] = offset
-			}
-		}
+		now[c] = d.ofStored(saved)
 	}
-	for _, l := range m.openLogs(d) {
-		if l.HasDir() {
-			now.set(l.Partition(), l.OffsetsToSave())
+	for tp, ml := range m.logs {
+		if ml.log != nil && ml.dir == d && ml.log.HasDir() {
+			now.set(tp, ml.log.OffsetsToSave())
 		}
 	}
 	return now
+}
+
+// ofStored returns a copy of a checkpoint with only the partitions that are in the directory. The caller holds mu.
+func (d *dataDir) ofStored(saved offsets) offsets {
+	kept := make(offsets, len(saved)+1)
+	for tp, offset := range saved {
+		if _, ok := d.stored[tp]; ok {
+			kept[tp] = offset
+		}
+	}
+	return kept
 }
 
 // clone returns a copy that may be changed.
@@ -168,14 +175,37 @@ func (ml *managedLog) LowerRecoveryPoint(offset int64) error { return ml.lower(r
 func (ml *managedLog) LowerHighWatermark(offset int64) error { return ml.lower(highWatermarks, offset) }
 
 // lower durably lowers the partition's offset in one checkpoint file. It does nothing unless the stored offset is
-// higher.
+// higher. After a failover, many logs are truncated at once, so one write serves all calls that are waiting.
 func (ml *managedLog) lower(c checkpoint, offset int64) error {
+	m, own := ml.m, &lowering{log: ml, file: c, offset: offset}
+	m.mu.Lock()
+	m.lowerings = append(m.lowerings, own)
+	m.mu.Unlock()
 	d := ml.lockDir()
-	defer ml.m.checkpointMu.Unlock()
-	if saved, ok := d.saved[c][ml.tp]; !ok || saved <= offset {
+	defer m.checkpointMu.Unlock()
+	var next offsets
+	m.mu.Lock()
+	if d.saved[c][ml.tp] > offset {
+		next = maps.Clone(d.saved[c])
+		for _, w := range m.lowerings {
+			if w.log.dir == d && w.file == c && next[w.log.tp] > w.offset {
+				next[w.log.tp] = w.offset
+			}
+		}
+	}
+	m.lowerings = slices.DeleteFunc(m.lowerings, func(w *lowering) bool { return w == own })
+	m.mu.Unlock()
+	if next == nil {
 		return nil
 	}
-	return ml.m.put(d, c, ml.tp, offset)
+	return m.write(d, c, next)
+}
+
+// lowering is a call of managedLog.lower that is waiting for checkpointMu.
+type lowering struct {
+	log    *managedLog
+	file   checkpoint
+	offset int64
 }
 
 // lowerToEnd lowers a log's checkpointed recovery point and high watermark to its log end offset. This is necessary if
@@ -196,7 +226,8 @@ func (m *Manager) lowerToEnd(ml *managedLog, l *storage.Log) error {
 	return nil
 }
 
-// removeFromCheckpoints removes a partition from a directory's checkpoint files.
+// removeFromCheckpoints removes a partition from a directory's checkpoint files. The same write removes all other
+// partitions that have left the directory, so that a re-created topic needs only one.
 func (m *Manager) removeFromCheckpoints(d *dataDir, tp storage.TopicPartition) error {
 	m.checkpointMu.Lock()
 	defer m.checkpointMu.Unlock()
@@ -204,7 +235,9 @@ func (m *Manager) removeFromCheckpoints(d *dataDir, tp storage.TopicPartition) e
 		if _, ok := saved[tp]; !ok {
 			continue
 		}
-		next := maps.Clone(saved)
+		m.mu.Lock()
+		next := d.ofStored(saved)
+		m.mu.Unlock()
 		delete(next, tp)
 		if err := m.write(d, checkpoint(c), next); err != nil {
 			return fmt.Errorf("%w: %w", storage.ErrStorage, err)

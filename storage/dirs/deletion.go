@@ -155,6 +155,17 @@ func (m *Manager) RemovalDue(now int64) bool {
 // RemoveDeleted removes the directories of deleted partitions and the files of deleted segments whose
 // file.delete.delay.ms has elapsed.
 func (m *Manager) RemoveDeleted(now int64) error {
+	errs := []error{m.RemoveDeletedPartitions(now)}
+	for _, l := range m.Logs() {
+		if err := l.RemoveDeleted(now); err != nil && l.Err() == nil && !errors.Is(err, storage.ErrClosed) {
+			errs = append(errs, err)
+		}
+	}
+	return joinFirstErrors(errs...)
+}
+
+// RemoveDeletedPartitions is the part of RemoveDeleted whose cost doesn't depend on the number of open logs.
+func (m *Manager) RemoveDeletedPartitions(now int64) error {
 	m.mu.Lock()
 	var due []deletedDir
 	kept := m.deleted[:0]
@@ -181,11 +192,6 @@ func (m *Manager) RemoveDeleted(now int64) error {
 				m.failDir(d.in, err)
 			}
 			errs = append(errs, fmt.Errorf("removing a deleted partition: %w", err))
-		}
-	}
-	for _, l := range m.Logs() {
-		if err := l.RemoveDeleted(now); err != nil && l.Err() == nil && !errors.Is(err, storage.ErrClosed) {
-			errs = append(errs, err)
 		}
 	}
 	return joinFirstErrors(errs...)

@@ -83,6 +83,8 @@ type Manager struct {
 	mu           sync.Mutex
 	clusterID    string
 	logs         map[storage.TopicPartition]*managedLog
+	// lowerings has at most one entry for each log.
+	lowerings []*lowering
 	// moves holds the partitions that are being moved to another directory.
 	moves map[storage.TopicPartition]*Move
 	// preferred maps partitions that don't exist yet to the data directory in which to create them.
