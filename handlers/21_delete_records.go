@@ -16,6 +16,9 @@ import (
 // highWatermark is the special DeleteRecords offset that deletes all committed records.
 const highWatermark = -1
 
+// maxConcurrentDeletions is how many partitions of a request are handled at a time. These share their fsyncs.
+const maxConcurrentDeletions = 64
+
 // DeleteRecords (key 21) advances the log start offset of partitions (KIP-107). v2 is flexible. The fields are the same
 // in all versions. As in Kafka, if a partition is listed twice, the offset in its last entry is used. The response has
 // one entry per topic, and omits topics that were listed without partitions. The response is sent when all live
@@ -32,7 +35,7 @@ func (h *Handlers) deleteRecords(r *wire.Request) {
 		}
 	}
 	rows := map[string]int{}
-	var pending []pendingDeletion
+	var deletions []pendingDeletion
 	for _, t := range req.Topics {
 		for _, p := range t.Partitions {
 			tp := storage.TopicPartition{Topic: t.Topic, Partition: p.Partition}
@@ -53,21 +56,26 @@ func (h *Handlers) deleteRecords(r *wire.Request) {
 			row.Partition, row.LowWatermark = p.Partition, invalidLowWatermark
 			if !permissions.may(t.Topic) {
 				row.ErrorCode = kerr.TopicAuthorizationFailed.Code
-				resp.Topics[at].Partitions = append(resp.Topics[at].Partitions, row)
-				continue
-			}
-			part, deleted, err := h.deleteRecordsOf(img, t.Topic, p.Partition, offset)
-			row.ErrorCode = h.code(err)
-			if err == nil {
-				row.LowWatermark = deleted.LowWatermark
-				if deleted.LowWatermark < deleted.Before {
-					pending = append(pending, pendingDeletion{part: part, before: deleted.Before, topic: at,
-						row: len(resp.Topics[at].Partitions)})
-				}
+			} else {
+				deletions = append(deletions, pendingDeletion{before: offset, topic: at, row: len(resp.Topics[at].Partitions)})
 			}
 			resp.Topics[at].Partitions = append(resp.Topics[at].Partitions, row)
 		}
 	}
+	h.concurrently(len(deletions), maxConcurrentDeletions, func(i int) {
+		d := &deletions[i]
+		row := &resp.Topics[d.topic].Partitions[d.row]
+		part, deleted, err := h.deleteRecordsOf(img, resp.Topics[d.topic].Topic, row.Partition, d.before)
+		row.ErrorCode = h.code(err)
+		if err != nil {
+			return
+		}
+		row.LowWatermark = deleted.LowWatermark
+		if deleted.LowWatermark < deleted.Before {
+			d.part, d.before = part, deleted.Before
+		}
+	})
+	pending := slices.DeleteFunc(deletions, func(d pendingDeletion) bool { return d.part == nil })
 	if len(pending) == 0 {
 		r.Reply(resp)
 		return
