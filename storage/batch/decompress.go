@@ -128,18 +128,24 @@ func (r *snappyReader) reset(src []byte, limit int) {
 }
 
 func (r *snappyReader) Read(p []byte) (int, error) {
+	block, err := r.readBlock()
+	n := copy(p, block)
+	r.out = block[n:]
+	return n, err
+}
+
+func (r *snappyReader) readBlock() (out []byte, err error) {
 	for len(r.out) == 0 {
 		block, err := r.nextBlock()
 		if err != nil {
-			return 0, corrupt(Snappy, err)
+			return nil, corrupt(Snappy, err)
 		}
 		if err := r.unpack(block); err != nil {
-			return 0, corrupt(Snappy, err)
+			return nil, corrupt(Snappy, err)
 		}
 	}
-	n := copy(p, r.out)
-	r.out = r.out[n:]
-	return n, nil
+	out, r.out = r.out, nil
+	return out, nil
 }
 
 func (r *snappyReader) nextBlock() ([]byte, error) {

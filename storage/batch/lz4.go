@@ -79,17 +79,23 @@ func (r *lz4Reader) reset(src []byte) error {
 }
 
 func (r *lz4Reader) Read(p []byte) (int, error) {
+	block, err := r.readBlock()
+	n := copy(p, block)
+	r.out = block[n:]
+	return n, err
+}
+
+func (r *lz4Reader) readBlock() (out []byte, err error) {
 	for len(r.out) == 0 {
 		if r.done {
-			return 0, io.EOF
+			return nil, io.EOF
 		}
 		if err := r.nextBlock(); err != nil {
-			return 0, corrupt(LZ4, err)
+			return nil, corrupt(LZ4, err)
 		}
 	}
-	n := copy(p, r.out)
-	r.out = r.out[n:]
-	return n, nil
+	out, r.out = r.out, nil
+	return out, nil
 }
 
 func (r *lz4Reader) nextBlock() error {

@@ -186,3 +186,36 @@ func BenchmarkRecords(b *testing.B) {
 		}
 	}
 }
+
+// Recompression reads each record on the slow path, so it must come to the same result.
+func TestValidate_PROD_12_the_fast_scan_of_compressed_batches_agrees_with_the_thorough_one(t *testing.T) {
+	rnd := rand.New(rand.NewPCG(3, 4))
+	for i := range 600 {
+		rs, r := usual(rnd, 1+rnd.IntN([]int{5, 5, 700}[i%3])), defaultRules()
+		codec, misplaced := Gzip+Codec(i%4), false
+		switch odd := &rs[rnd.IntN(len(rs))]; rnd.IntN(6) {
+		case 0:
+			r.CompactedTopic = true
+		case 1:
+			odd.TimestampDelta, r.TimestampAfterMaxMillis = 5000+rnd.Int64N(2), 5000
+		case 2:
+			odd.Value, r.MaxDecompressedBytes = make([]byte, 900), 900+rnd.IntN(200)
+		case 3:
+			odd.OffsetDelta, misplaced = odd.OffsetDelta^1<<rnd.IntN(10), true
+		}
+		b := kmsgBatch(t, plainHeader(now, now), codec, rs)
+		h := testkit.Must(ParseHeader(b))
+		fast, fastErr := Validate(Batch{bytes: bytes.Clone(b), Header: h}, r)
+		if misplaced { // recompression would renumber the records
+			if fastErr == nil {
+				t.Fatalf("batch %d is accepted with a wrong offset delta", i)
+			}
+			continue
+		}
+		r.TargetCodec = None
+		slow, slowErr := Validate(Batch{bytes: b, Header: h}, r)
+		if fmt.Sprint(fastErr) != fmt.Sprint(slowErr) || fast.MaxTimestamp != slow.MaxTimestamp {
+			t.Fatalf("batch %d: %d, %v; want %d, %v", i, fast.MaxTimestamp, fastErr, slow.MaxTimestamp, slowErr)
+		}
+	}
+}

@@ -17,25 +17,37 @@ type recordStream struct {
 	total int // how many bytes src has returned
 	err   error
 
-	buf        []byte
-	start, end int // the part of buf that wasn't consumed yet
+	own        []byte // has streamWindow bytes
+	buf        []byte // own, or the first block of a blockReader
+	start, end int    // the part of buf that wasn't consumed yet
 
 	prefix []byte // buffer in which rewriter.begin encodes a record's length and deltas
 }
 
 // streams is a pool of recordStreams.
 var streams = sync.Pool{New: func() any {
-	return &recordStream{buf: make([]byte, streamWindow), prefix: make([]byte, 0, maxHeadSize)}
+	return &recordStream{own: make([]byte, streamWindow), prefix: make([]byte, 0, maxHeadSize)}
 }}
 
 func openStream(src io.Reader, limit int) *recordStream {
 	s := streams.Get().(*recordStream)
 	s.src, s.limit, s.total, s.err, s.start, s.end = src, limit, 0, nil, 0, 0
+	s.buf = s.own
+	if blocks, ok := src.(blockReader); ok { // most batches are a single block, which then needn't be copied
+		s.buf, s.err = blocks.readBlock()
+		s.received(len(s.buf))
+	}
 	return s
 }
 
+// blockReader is a decompressor that works a block at a time.
+type blockReader interface {
+	// readBlock is like Read, but returns the next block in place. The block is valid until the next read.
+	readBlock() ([]byte, error)
+}
+
 func (s *recordStream) release() {
-	s.src, s.err = nil, nil
+	s.src, s.err, s.buf = nil, nil, nil
 	streams.Put(s)
 }
 
@@ -45,21 +57,27 @@ func (s *recordStream) ensure(n int) {
 	if s.end-s.start >= n {
 		return
 	}
-	if s.start > 0 {
-		s.end = copy(s.buf, s.buf[s.start:s.end])
-		s.start = 0
-	}
+	s.end = copy(s.own, s.buffered())
+	s.buf, s.start = s.own, 0
 	for s.end < n && s.err == nil {
 		var got int
 		got, s.err = s.src.Read(s.buf[s.end:])
-		s.end += got
-		s.total += got
-		if s.total > s.limit {
-			s.err = tooManyBytes(s.limit)
-			s.end = s.start
-		}
+		s.received(got)
 	}
 }
+
+// received adds n bytes from the source to the window.
+func (s *recordStream) received(n int) {
+	s.end += n
+	s.total += n
+	if s.total > s.limit {
+		s.err = tooManyBytes(s.limit)
+		s.end = s.start
+	}
+}
+
+// buffered returns the bytes that are available without reading.
+func (s *recordStream) buffered() []byte { return s.buf[s.start:s.end] }
 
 // window returns the next n bytes, or fewer if the stream ends first.
 func (s *recordStream) window(n int) []byte {

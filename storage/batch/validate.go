@@ -315,7 +315,14 @@ func (c *checker) checkStream(payload []byte, out *rewriter) error {
 		kind = "DefaultRecord"
 	}
 	var s span
-	for range c.h.NumRecords {
+	for skims := out == nil && c.maySkim(); c.index < c.h.NumRecords; {
+		if skims {
+			var size int
+			if size, skims = c.skimDecompressed(st.buffered(), maxDecompressed); size > 0 {
+				st.start += size
+				continue
+			}
+		}
 		left, err := st.head(maxDecompressed, &s)
 		if err != nil {
 			return err
