@@ -70,17 +70,20 @@ func (p program) execCommand() *cobra.Command {
 	flags.StringVar(&o.scenario.Name, "scenario", "", "Run the command under the scenario with this `NAME`: redelivery, "+
 		"rebalance, offset-gaps, late-partition or rejected-batch.")
 	flags.StringVar(&o.scenario.Group, "scenario-group", "", "Apply the scenario only to this consumer `GROUP`.")
-	flags.BoolVar(&o.failOnWarnings, "fail-on-warnings", false, "Exit with code 1 if the command succeeds but the "+
-		"broker has warnings about its clients.")
+	strict, _ := strconv.ParseBool(os.Getenv("KBROKER_FAIL_ON_WARNINGS"))
+	flags.BoolVar(&o.failOnWarnings, "fail-on-warnings", strict, "Exit with code 1 if the command succeeds but the "+
+		"broker has warnings about its clients. KBROKER_FAIL_ON_WARNINGS=true does the same.")
 	addSecurityFlag(flags)
 	return cmd
 }
 
-// runWithBroker runs the command, and then prints what the broker has observed.
+// runWithBroker runs the command under its scenario, if any.
 func (p program) runWithBroker(ctx context.Context, b *testBroker, o execOptions, args []string) error {
 	at := addressesOf(b)
 	inherited := os.Environ()
 	if o.scenario.Name != "" {
+		// Without a test's end to defer it to, a redelivery has to happen during the test.
+		o.scenario.Deferred = !strings.EqualFold(o.scenario.Name, scenarios.Redelivery)
 		if _, err := b.Control().StartScenario(ctx, o.scenario); err != nil {
 			return usageError{fmt.Errorf("--scenario: %s", rest.Explain(err))}
 		}
@@ -93,11 +96,17 @@ func (p program) runWithBroker(ctx context.Context, b *testBroker, o execOptions
 		p.notef("%v", err)
 		return exitCode(code)
 	}
-	// The calls below only read the broker's state, and can't fail.
+	return p.reportRun(ctx, b, o, code)
+}
+
+// reportRun prints what the broker has observed, and returns the result of a run whose command exited with code.
+func (p program) reportRun(ctx context.Context, b *testBroker, o execOptions, code int) error {
+	// None of these calls can fail. Ending the scenario may add warnings.
+	_, _ = b.Control().EndScenario(ctx, rest.Nothing{})
 	found, _ := b.Control().ListWarnings(ctx, rest.Nothing{})
 	if code != 0 {
 		report, _ := b.Control().Report(ctx, rest.Nothing{}) // it includes the warnings
-		p.notef("%s exited with code %d. The broker's state:", args[0], code)
+		p.notef("the command exited with code %d. The broker's state:", code)
 		fmt.Fprint(p.errOut, report.Text)
 	} else {
 		for _, w := range found.Warnings {
@@ -106,11 +115,15 @@ func (p program) runWithBroker(ctx context.Context, b *testBroker, o execOptions
 	}
 	if b.AcceptedConnections() == 0 {
 		p.notef("no Kafka client connected to %s. If the tests read the address from a variable of their own, name it "+
-			"with --env", at.bootstrap)
+			"with --env", addressesOf(b).bootstrap)
 	}
 	if o.scenario.Name != "" {
 		states, _ := b.Control().ListScenarios(ctx, rest.Nothing{})
-		p.notef("%s", scenarioResult(o.scenario.Name, states))
+		description, tookEffect := scenarioResult(o.scenario.Name, states)
+		p.notef("%s", description)
+		p.notef("%d of 1 scenarios took effect, %s", tookEffect, text.Counted(len(found.Warnings), "warning"))
+	} else if name := os.Getenv("KBROKER_SCENARIO"); name != "" {
+		p.notef("KBROKER_SCENARIO applies only to tests that use a kbroker package. For others, pass --scenario %s", name)
 	}
 	switch {
 	case code != 0:
@@ -121,17 +134,17 @@ func (p program) runWithBroker(ctx context.Context, b *testBroker, o execOptions
 	return nil
 }
 
-// scenarioResult describes in one line whether the scenario of a run took effect.
-func scenarioResult(name string, states []scenarios.State) string {
+// scenarioResult describes what the scenario of a run did. tookEffect is 1 or 0.
+func scenarioResult(name string, states []scenarios.State) (description string, tookEffect int) {
 	i := slices.IndexFunc(states, func(s scenarios.State) bool { return strings.EqualFold(s.Name, name) })
 	switch {
 	case i < 0:
 		return fmt.Sprintf("scenario %s was ended by a reset. For tests that use a kbroker package, set "+
-			"KBROKER_SCENARIO=%[1]s instead", name)
+			"KBROKER_SCENARIO=%[1]s instead", name), 0
 	case states[i].TookEffect:
-		return fmt.Sprintf("scenario %s took effect: %s", name, states[i].Summary)
+		return fmt.Sprintf("scenario %s took effect: %s", name, states[i].Summary), 1
 	}
-	return fmt.Sprintf("scenario %s had no effect: %s", name, states[i].Summary)
+	return fmt.Sprintf("scenario %s had no effect: %s", name, states[i].Summary), 0
 }
 
 // notef prints a line to standard error.
