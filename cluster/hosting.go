@@ -258,10 +258,8 @@ func (n *Node) layers(img *metadata.Image, topic string) config.Layers {
 
 // configure applies changed configs to the hosted partitions (rule LOG-15 in docs/contributing/kafka-rules.md).
 func (n *Node) configure(d metadata.Delta, img *metadata.Image) {
-	if len(d.Configs) > 0 {
-		defer n.cleaner.settingsChanged()
-	}
 	if !d.ChangesBrokerSettings(n.cfg.NodeID) {
+		mayCompact := false
 		for _, r := range d.Configs {
 			name := r.Name
 			if lossy := img.TopicOfLosses(r); lossy != nil {
@@ -271,7 +269,11 @@ func (n *Node) configure(d metadata.Delta, img *metadata.Image) {
 			}
 			if t, ok := n.hosted.Load().Get(metadata.ShardOfString(name), name); ok {
 				n.configureTopic(img, name, t)
+				mayCompact = mayCompact || slices.ContainsFunc(t.partitions, hasRecordsToCompact)
 			}
+		}
+		if mayCompact { // the cleaner then looks at all logs
+			n.cleaner.settingsChanged()
 		}
 		return
 	}
@@ -279,6 +281,11 @@ func (n *Node) configure(d metadata.Delta, img *metadata.Image) {
 	for name, t := range n.hosted.Load().All() {
 		n.configureTopic(img, name, t)
 	}
+	n.cleaner.settingsChanged()
+}
+
+func hasRecordsToCompact(p *replica.Partition) bool {
+	return p != nil && p.Cleanable() != nil && p.OpenedLog().Size() > 0
 }
 
 func (n *Node) configureTopic(img *metadata.Image, name string, t *hostedTopic) {
