@@ -167,6 +167,7 @@ type Work struct {
 	startAt                 int64
 	lastStable              int64
 	compaction              replica.Compaction
+	advancesStart           bool
 	// remoteEnd is set by Prepare if the log restarts at the end of the remote log.
 	remoteEnd *replica.RemoteEnd
 }

@@ -106,7 +106,7 @@ func (f *Fetcher) handleRequestError(now int64, sent sentRequest, code int16) {
 func (f *Fetcher) handlePartitionResponse(now, serial int64, p *followedPartition,
 	row *kmsg.FetchResponseTopicPartition, work []Work) []Work {
 	w := Work{key: p.key, leaderEpoch: p.at.leaderEpoch, highWatermark: row.HighWatermark,
-		logStart: row.LogStartOffset}
+		logStart: row.LogStartOffset, advancesStart: row.LogStartOffset > p.at.logStart}
 	if p.state != followedRequested || serial < p.listedIn { // the response is for an outdated position
 		if p.since == 0 || serial < p.since || row.ErrorCode != 0 || len(row.RecordBatches) > 0 ||
 			row.DivergingEpoch.EndOffset >= 0 {

@@ -98,6 +98,9 @@ func (w *Work) Apply(p *replica.Partition) error {
 // work in the background, where it doesn't block other partitions.
 func (w *Work) Truncates() bool { return w.kind != fetchedRecords }
 
+// AdvancesStart reports whether the work may advance the log start offset, which takes an fsync.
+func (w *Work) AdvancesStart() bool { return w.advancesStart }
+
 // Moves reports whether the work changes the log end offset.
 func (w *Work) Moves() bool { return w.kind != fetchedRecords || len(w.records) > 0 }
 

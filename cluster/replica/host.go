@@ -18,7 +18,7 @@ type Host struct {
 	WallMillis func() int64
 	// Open opens the partition's log, or creates it.
 	Open func(p *Partition) (*storage.Log, error)
-	// Background runs f asynchronously. It is used to sync and open logs.
+	// Background runs f asynchronously. It is used to sync and open logs, and to delete segments.
 	Background func(f func())
 	// FlushLater schedules a call of Partition.Flush after a delay.
 	FlushLater func(p *Partition, afterMillis int64)
@@ -83,8 +83,9 @@ type Host struct {
 	// links.
 	MirrorState func(topic string) (state metadata.MirrorState, link string)
 
-	absences absences
-	recovery *recovery // nil unless the previous process crashed
+	absences  absences
+	recovery  *recovery // nil unless the previous process crashed
+	deletions deletionQueue
 	// replicated is set once any partition has more than one replica.
 	replicated atomic.Bool
 }

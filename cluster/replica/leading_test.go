@@ -274,6 +274,7 @@ func TestAFollowerExpiresOnlyWhatItsLeaderHasDeleted(t *testing.T) {
 	want(t, "segments deleted by its own retention", n.p.ApplyLeadersRetention(5000), 0)
 	n.host.Disk = fullDisk{}
 	wantErr(t, "an append", n.p.Replicated(1, stored(3, 1), 3, 2), storage.ErrNoSpace)
+	n.runBackground()
 	want(t, "the size after the leader's deletion", n.p.Size(), batchBytes)
 	n.elect(1)
 	want(t, "segments deleted as leader", n.p.ApplyLeadersRetention(5000), 1)

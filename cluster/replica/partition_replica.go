@@ -364,8 +364,8 @@ func (p *Partition) updateFromLeader(l *storage.Log, highWatermark, logStart int
 	return p.followLogStart(l, logStart, w)
 }
 
-// followLogStart adopts a leader's log start offset, and deletes the segments below it without waiting for the next
-// retention run. The leadership lock is held for reading.
+// followLogStart adopts a leader's log start offset, and has the segments below it deleted without waiting for the
+// next retention run. The leadership lock is held for reading.
 func (p *Partition) followLogStart(l *storage.Log, leaderStart int64, w *wakeups) error {
 	before := l.LogStartOffset()
 	start := followerLogStart(before, leaderStart, p.highWatermark.Load())
@@ -378,10 +378,13 @@ func (p *Partition) followLogStart(l *storage.Log, leaderStart int64, w *wakeups
 	p.mu.Lock()
 	p.collectWatchers(w)
 	p.mu.Unlock()
-	if p.RemoteLog() == nil {
-		_, _ = l.ApplyRetention(p.host.wallMillis(), start) // the next retention run tries again
+	if p.RemoteLog() == nil && l.RetentionDue(p.host.wallMillis(), start) {
+		p.host.deletions.add(p, func() {
+			_, err := l.ApplyRetention(p.host.wallMillis(), l.LogStartOffset()) // the next retention run tries again
+			p.HandleLogError(l, err)
+		})
 	}
-	return l.Err()
+	return nil
 }
 
 // setFollowerHighWatermark sets a follower's high watermark.

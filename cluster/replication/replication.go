@@ -10,6 +10,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/kbroker/kbroker/cluster/fetcher"
 	"github.com/kbroker/kbroker/cluster/interbroker"
 	"github.com/kbroker/kbroker/cluster/metadata"
@@ -74,6 +76,8 @@ const (
 	replicaLinger = 3 * time.Second
 	// replicaSyncs is how many follower logs are fsynced concurrently.
 	replicaSyncs = 16
+	// maxConcurrentAdvances is how many log start offsets a fetcher advances concurrently.
+	maxConcurrentAdvances = 256
 	// keepBufferResponses is the number of consecutive small responses after which a fetcher frees its large read buffer.
 	// On an idle connection with the default replica.fetch.wait.max.ms, that takes 16 s.
 	keepBufferResponses = 32
@@ -378,11 +382,35 @@ func (f *leaderFetcher) serve(ctx context.Context, c *interbroker.Conn, polls *p
 			f.lost = false
 			f.r.cfg.Log.Info("fetching from leader again", "leader", f.leader)
 		}
-		for i := range f.work {
-			f.do(ctx, &f.work[i])
-		}
-		clear(f.work)
+		f.doAll(ctx)
 	}
+}
+
+// doAll applies f.work. Logs whose start offsets advance concurrently share their fsyncs, and the other partitions are
+// acknowledged before that.
+func (f *leaderFetcher) doAll(ctx context.Context) {
+	defer clear(f.work)
+	var advancing []*fetcher.Work
+	for i := range f.work {
+		if w := &f.work[i]; w.AdvancesStart() {
+			advancing = append(advancing, w)
+		} else {
+			f.do(ctx, w)
+		}
+	}
+	if len(advancing) == 0 {
+		return
+	}
+	f.send()
+	var g errgroup.Group
+	g.SetLimit(maxConcurrentAdvances)
+	for _, w := range advancing {
+		g.Go(func() error {
+			f.do(ctx, w)
+			return nil
+		})
+	}
+	_ = g.Wait() // the goroutines always return nil
 }
 
 // handleResponse passes a response to the fetcher, which fills f.work.
