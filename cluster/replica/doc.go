@@ -10,7 +10,7 @@
 //
 // A Partition keeps the locks and the order of steps. Its parts own the state for one question each: opener (why the
 // log isn't open), foundLog (what is confirmed since startup), truncationGuard (what may be truncated), flusher (when
-// to sync), findings (what to report) and tierState.
+// to sync), findings (what to report), watchers (whom to wake), tierState and tieredReader.
 //
 // # Invariants
 //

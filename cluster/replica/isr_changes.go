@@ -204,7 +204,7 @@ func (p *Partition) Tick(now int64) {
 		w.readable = p.leader.tick(now, p.host.eligible)
 		p.publishLeaderChanges(l, before, &w)
 		// Wake the watchers of the low watermark: a broker may have died, and the low watermark ignores dead replicas.
-		p.collectStartWatchers(&w)
+		p.watchers.starts.collect(&w)
 	}
 	p.mu.Unlock()
 	p.wake(&w)

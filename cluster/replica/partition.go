@@ -55,12 +55,8 @@ type Partition struct {
 	leads    bool
 	leader   leader
 	waiters  commitWaiters
-	watchers *watcherSet
-	// endWatchers are follower fetches that are waiting for the log to grow.
-	endWatchers *watcherSet
-	// startWatchers wait until the log start offset of a follower changes.
-	startWatchers *watcherSet
-	syncing       bool
+	watchers watchers
+	syncing  bool
 	// isrQueued is set between the call of Host.OnISRChange and the call of ISRChange. Its only purpose is to prevent
 	// duplicate calls of OnISRChange.
 	isrQueued bool
@@ -70,6 +66,7 @@ type Partition struct {
 	findings findings
 	flusher  flusher
 	io       diskIO
+	tiered   tieredReader
 	markers  markerCheck
 	tier     tierState
 }
@@ -78,6 +75,7 @@ func NewPartition(h *Host, tp storage.TopicPartition, id metadata.TopicID, info 
 	minInSyncReplicas int, stats *TopicStats) *Partition {
 	p := &Partition{tp: tp, key: replicaKey{id, tp.Partition}, host: h, stats: stats}
 	p.guard = truncationGuard{host: h, key: p.key, found: &p.found}
+	p.tiered = tieredReader{host: h, tp: tp, topicID: id, waiter: remoteWaiter{p}}
 	p.state.Store(p.nextState(nil, info, minInSyncReplicas))
 	p.leader = leader{self: h.NodeID, fsync: h.Fsync, lagMillis: h.LagMillis, unreachableMillis: h.UnreachableMillis}
 	p.flusher = flusher{fsync: h.Fsync, later: func(afterMillis int64) { h.FlushLater(p, afterMillis) }}
@@ -162,15 +160,7 @@ func (p *Partition) publishHighWatermark(l *storage.Log, w *wakeups) {
 	if p.waiters.first != nil {
 		w.waiters = p.waiters.take(w.waiters, p.leader.highWatermark)
 	}
-	p.collectWatchers(w)
-}
-
-// collectWatchers collects all watchers. mu is held.
-func (p *Partition) collectWatchers(w *wakeups) {
-	held.Check(&p.mu)
 	p.watchers.collect(w)
-	p.endWatchers.collect(w)
-	p.collectStartWatchers(w)
 }
 
 // wake calls the collected waiters and watchers. No lock is held.
@@ -308,14 +298,14 @@ func (p *Partition) AwaitCommitted(offset int64, leaderEpoch int32, done func(er
 // Watch registers w to be woken whenever there may be more to read, until Unwatch is called. It is idempotent.
 func (p *Partition) Watch(w Watcher) {
 	p.mu.Lock()
-	p.watchers = p.watchers.with(w)
+	p.watchers.readers = p.watchers.readers.with(w)
 	p.mu.Unlock()
 }
 
 // Unwatch removes a watcher. A call of Wake may still be running when Unwatch returns.
 func (p *Partition) Unwatch(w Watcher) {
 	p.mu.Lock()
-	p.watchers.remove(w)
+	p.watchers.readers.remove(w)
 	p.mu.Unlock()
 }
 
@@ -323,7 +313,7 @@ func (p *Partition) Unwatch(w Watcher) {
 func (p *Partition) WakeAll() {
 	p.mu.Lock()
 	var w wakeups
-	p.collectWatchers(&w)
+	p.watchers.collect(&w)
 	p.mu.Unlock()
 	p.wake(&w)
 }

@@ -169,5 +169,5 @@ func (p *Partition) appended(l *storage.Log, r *AppendRequest, info storage.Appe
 		p.publishHighWatermark(l, w)
 		return
 	}
-	p.endWatchers.collect(w)
+	p.watchers.followers.collect(w)
 }

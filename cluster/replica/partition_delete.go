@@ -1,9 +1,6 @@
 package replica
 
-import (
-	"github.com/kbroker/kbroker/internal/base/held"
-	"github.com/kbroker/kbroker/storage"
-)
+import "github.com/kbroker/kbroker/storage"
 
 // DeletedRecords is the result of DeleteRecords.
 type DeletedRecords struct {
@@ -99,19 +96,13 @@ func (p *Partition) lowWatermark(l *storage.Log) int64 {
 // until UnwatchStarts is called. It is idempotent.
 func (p *Partition) WatchStarts(w Watcher) {
 	p.mu.Lock()
-	p.startWatchers = p.startWatchers.with(w)
+	p.watchers.starts = p.watchers.starts.with(w)
 	p.mu.Unlock()
 }
 
 // UnwatchStarts undoes WatchStarts. A call of Wake may still be running when UnwatchStarts returns.
 func (p *Partition) UnwatchStarts(w Watcher) {
 	p.mu.Lock()
-	p.startWatchers.remove(w)
+	p.watchers.starts.remove(w)
 	p.mu.Unlock()
-}
-
-// collectStartWatchers collects the watchers of the low watermark. mu is held.
-func (p *Partition) collectStartWatchers(w *wakeups) {
-	held.Check(&p.mu)
-	p.startWatchers.collect(w)
 }

@@ -8,7 +8,7 @@ func (p *Partition) LeaseEnded() {
 	if p.leads {
 		w.err = ErrNotLeader
 		w.waiters = p.waiters.takeAll(w.waiters)
-		p.collectWatchers(&w)
+		p.watchers.collect(&w)
 	}
 	p.mu.Unlock()
 	p.wake(&w)

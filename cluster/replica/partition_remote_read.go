@@ -5,9 +5,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/tier/object"
-	"github.com/kbroker/kbroker/storage"
 )
 
 // Errors of reads from tiered storage.
@@ -31,105 +29,9 @@ type remoteWaiter struct{ p *Partition }
 func (r remoteWaiter) RemoteReady() {
 	var w wakeups
 	r.p.mu.Lock()
-	r.p.watchers.collect(&w)
+	r.p.watchers.readers.collect(&w)
 	r.p.mu.Unlock()
 	r.p.wake(&w)
-}
-
-// remoteOnly returns the remote segments that have offsets below the local log.
-func (v view) remoteOnly() []metadata.RemoteSegment {
-	if v.remote == nil || v.start >= v.localStart {
-		return nil
-	}
-	alsoLocal := v.remote.From(v.localStart)
-	if len(alsoLocal) > 0 && alsoLocal[0].Base < v.localStart {
-		alsoLocal = alsoLocal[1:]
-	}
-	return v.remote.Segments[:len(v.remote.Segments)-len(alsoLocal)]
-}
-
-func (p *Partition) objectLog(segments []metadata.RemoteSegment) *object.Log {
-	return &object.Log{Name: p.Name(), TopicID: p.TopicID(), Segments: segments, Waiter: remoteWaiter{p}}
-}
-
-// consumedLog is objectLog for readers that skip acknowledged losses.
-func (p *Partition) consumedLog(segments []metadata.RemoteSegment) *object.Log {
-	l := p.objectLog(segments)
-	l.Lost = p.host.Remote.Lost(l.TopicID, l.Name.Partition)
-	return l
-}
-
-// readRemote fills in the records for a read below the local log start offset. It returns false if there are no records
-// between the requested offset and the local log start offset, which happens after compaction. Offsets that were
-// never copied are an error, so that consumers don't skip them, until their loss is recorded.
-func (p *Partition) readRemote(v view, r *ReadRequest, upTo int64, result *ReadResult) (bool, error) {
-	if p.host.Remote == nil {
-		return true, errNoRemoteReader
-	}
-	found, err := p.host.Remote.Read(p.consumedLog(v.remoteOnly()), object.Request{Offset: r.Offset, UpTo: upTo,
-		MaxBytes: r.MaxBytes, AtLeastOne: r.AtLeastOne, Enough: r.Enough, Aborted: r.Isolation == ReadCommitted,
-		Unmetered: r.Unmetered})
-	l, from := p.opened.Load(), v.remote.Next()
-	uncopied := []storage.OffsetRange{{Start: from, End: v.localStart}}
-	switch {
-	case err != nil:
-		return true, err
-	case found.Exhausted && from < v.localStart && len(l.Losses().Unrecorded(uncopied)) > 0:
-		return true, fmt.Errorf("%w: offsets %d to %d of %v are neither in tiered storage nor in this replica's log",
-			ErrRemoteUnavailable, from, v.localStart-1, p.tp)
-	case found.Exhausted && v.localStart >= upTo && !r.Unmetered: // a consumer must arrive at the end of the log
-		found.Records = l.EmptyBatchAt(upTo - 1)
-	case found.Exhausted:
-		return false, nil
-	}
-	result.Records, result.Aborted = found.Records, append(result.Aborted, found.Aborted...)
-	result.OlderSegment = true
-	return true, nil
-}
-
-// remoteOffsetForTimestamp is like storage.Log.OffsetForTimestamp, for the records that are only in tiered storage. The
-// from parameter is the offset at which the search starts.
-func (p *Partition) remoteOffsetForTimestamp(v view, timestampMillis, from int64) (storage.TimestampOffset, error) {
-	segments := v.remoteOnly()
-	switch {
-	case len(segments) == 0:
-		return noTimestampOffset, nil
-	case p.host.Remote == nil:
-		return noTimestampOffset, errNoRemoteReader
-	}
-	return p.host.Remote.OffsetForTimestamp(p.consumedLog(segments), timestampMillis, from)
-}
-
-func (p *Partition) offsetForTimestamp(l *storage.Log, v view, timestampMillis, upTo int64) (storage.TimestampOffset,
-	error) {
-	found, err := p.remoteOffsetForTimestamp(v, timestampMillis, v.start)
-	if err == nil && found.Offset < 0 {
-		found, err = l.OffsetForTimestamp(timestampMillis, upTo)
-	}
-	if found.Offset >= upTo {
-		found = noTimestampOffset
-	}
-	return found, err
-}
-
-// maxTimestamp is like storage.Log.MaxTimestamp, across both tiers. It reads from the object store only if the record
-// is there.
-func (p *Partition) maxTimestamp(l *storage.Log, v view) (storage.TimestampOffset, error) {
-	largest := int64(-1)
-	for _, s := range v.remoteOnly() {
-		largest = max(largest, s.MaxTimestamp)
-	}
-	if largest < 0 {
-		return l.MaxTimestamp(v.highWatermark)
-	}
-	found, err := l.MaxTimestamp(v.end)
-	if err == nil && found.TimestampMillis <= largest {
-		found, err = p.remoteOffsetForTimestamp(v, largest, 0)
-	}
-	if found.Offset >= v.highWatermark {
-		found = noTimestampOffset
-	}
-	return found, err
 }
 
 // Watchable is a source of records that wakes watchers when there may be more to read. *Partition implements it.
@@ -188,8 +90,8 @@ func (p *Partition) RemoteAborted(ctx context.Context, offset int64) (producerID
 		return nil, false, nil
 	}
 	found, err := AwaitRemote(ctx, p, func() (object.Result, error) {
-		return p.host.Remote.Read(p.objectLog(segments[:1]), object.Request{Offset: offset, UpTo: segments[0].End,
-			MaxBytes: 1, AtLeastOne: true, Aborted: true, Unmetered: true})
+		return p.host.Remote.Read(p.tiered.objectLog(segments[:1]), object.Request{Offset: offset,
+			UpTo: segments[0].End, MaxBytes: 1, AtLeastOne: true, Aborted: true, Unmetered: true})
 	})
 	if err != nil {
 		return nil, false, err

@@ -130,7 +130,7 @@ func (p *Partition) replicaFetched(l *storage.Log, r ReplicaRead, w *wakeups) (R
 	if diverging == nil {
 		before := p.leader.highWatermark
 		if member.start != r.LogStart {
-			p.collectStartWatchers(w)
+			p.watchers.starts.collect(w)
 		}
 		if r.Again {
 			p.leader.recordRepeatedFetch(p.host.NowMillis(), r.ReplicaID, r.Offset, p.host.full(r.ReplicaID))
@@ -175,14 +175,14 @@ func hasEpochAt(l *storage.Log, v view, offset int64, epoch int32) bool {
 // or the high watermark has moved. The registration lasts until UnwatchEnd is called. WatchEnd is idempotent.
 func (p *Partition) WatchEnd(w Watcher) {
 	p.mu.Lock()
-	p.endWatchers = p.endWatchers.with(w)
+	p.watchers.followers = p.watchers.followers.with(w)
 	p.mu.Unlock()
 }
 
 // UnwatchEnd undoes WatchEnd. A call of Wake may still be running when UnwatchEnd returns.
 func (p *Partition) UnwatchEnd(w Watcher) {
 	p.mu.Lock()
-	p.endWatchers.remove(w)
+	p.watchers.followers.remove(w)
 	p.mu.Unlock()
 }
 
@@ -376,7 +376,7 @@ func (p *Partition) followLogStart(l *storage.Log, leaderStart int64, w *wakeups
 		return err
 	}
 	p.mu.Lock()
-	p.collectWatchers(w)
+	p.watchers.collect(w)
 	p.mu.Unlock()
 	if p.RemoteLog() == nil && l.RetentionDue(p.host.wallMillis(), start) {
 		p.host.deletions.add(p, func() {
@@ -393,7 +393,7 @@ func (p *Partition) setFollowerHighWatermark(l *storage.Log, highWatermark int64
 	defer p.mu.Unlock()
 	p.highWatermark.Store(highWatermark)
 	l.SetHighWatermark(highWatermark)
-	p.collectWatchers(w)
+	p.watchers.collect(w)
 }
 
 // lowerHighWatermark lowers the high watermark before the log is truncated below it, so that readers don't see the

@@ -74,7 +74,7 @@ func (p *Partition) applyMetadata(info *metadata.PartitionInfo, minInSyncReplica
 		w.waiters = p.waiters.takeAll(w.waiters)
 	}
 	p.applyRole(l, s, w)
-	p.collectWatchers(w)
+	p.watchers.collect(w)
 }
 
 // applyRole updates the leader state machine to match s. mu is held, and no append is in progress.

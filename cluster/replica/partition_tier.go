@@ -411,7 +411,7 @@ func (p *Partition) resignForLostMarkers(lostFrom int64, w *wakeups) bool {
 	p.state.Store(&s)
 	w.err, w.waiters = ErrNotLeader, p.waiters.takeAll(w.waiters)
 	p.applyRole(l, &s, w)
-	p.collectWatchers(w)
+	p.watchers.collect(w)
 	return true
 }
 
@@ -471,7 +471,7 @@ func (p *Partition) leadFrom(l *storage.Log, before *partitionState, end *Remote
 	defer p.mu.Unlock()
 	p.state.Store(&s)
 	p.applyRole(l, &s, w)
-	p.collectWatchers(w)
+	p.watchers.collect(w)
 	return nil
 }
 

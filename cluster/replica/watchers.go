@@ -9,6 +9,20 @@ const (
 	spareWatchers = 4
 )
 
+// watchers holds the requests that wait for a partition to change. Partition.mu guards it.
+type watchers struct {
+	// readers wait for committed records, followers for the log to grow, and starts for a follower's log start offset to
+	// change.
+	readers, followers, starts *watcherSet
+}
+
+// collect adds all watchers to those that w will wake.
+func (all *watchers) collect(w *wakeups) {
+	all.readers.collect(w)
+	all.followers.collect(w)
+	all.starts.collect(w)
+}
+
 // watcherSet is a set of watchers; nil is an empty set. One fetch may watch thousands of partitions, so small sets must
 // be cheap. They are stored in a slice, because the smallest map takes more memory than a slice of ten watchers.
 type watcherSet struct {
