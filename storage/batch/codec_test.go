@@ -87,7 +87,7 @@ func TestCodecs_PROD_13_snappy_raw_and_xerial(t *testing.T) {
 		"part of a block's length":    append(bytes.Clone(one), 0, 0),
 		"a block longer than there":   append(bytes.Clone(one), 0x7f, 0xff, 0xff, 0xff, 1),
 		"an empty block":              append(bytes.Clone(one), 0, 0, 0, 0),
-		"a repeat that only s2 knows": {8, 0, 'x', 0x15, 0},
+		"a repeat that only s2 knows": {9, 0, 'x', 1, 1, 1, 0},
 	} {
 		if _, err := Decompress(nil, bad, Snappy, 1<<20); err == nil {
 			t.Errorf("%s was accepted", name)

@@ -9,8 +9,8 @@ import (
 	"math/bits"
 	"sync"
 
+	"github.com/golang/snappy"
 	"github.com/klauspost/compress/gzip"
-	"github.com/klauspost/compress/snappy"
 	"github.com/klauspost/compress/zstd"
 )
 
@@ -188,9 +188,9 @@ func (r *snappyReader) unpack(block []byte) error {
 		return tooManyBytes(r.limit)
 	}
 	r.left -= size
-	// Use the strict decoder. The lenient one also accepts this library's extensions of snappy, which consumers can't
-	// decode.
-	out, err := snappy.DecodeStrict(r.buf[:0], block)
+	// Of klauspost's decoders, the fast one accepts extensions of snappy that consumers can't decode, and the strict one
+	// takes twice as long as this one.
+	out, err := snappy.Decode(r.buf[:cap(r.buf)], block)
 	if err != nil {
 		return err
 	}
