@@ -6,14 +6,15 @@
 #   KPERF_KAFKA=1 bench/cluster.sh        and Kafka
 #   KPERF_TLS=1                           produce only, with TLS for clients and between the brokers
 #   KPERF_ROUNDS=10                       how often a node is killed, paused, restarted
-#   KPERF_ONLY="produce latency failover" some of: idle produce latency failover pause restart catchup scrub many full-restart
+#   KPERF_ONLY="produce latency failover" some of: idle produce latency failover pause restart catchup scrub retention many full-restart
+#   KPERF_PARTITIONS=500                  how many partitions lose a segment to retention
 #   KBROKER_BIN=path                      another build
 set -euo pipefail
 cd "$(dirname "$0")/.."
 work=$(mktemp -d)
 out=${KPERF_OUT:-bench/cluster.jsonl}
 rounds=${KPERF_ROUNDS:-3}
-only=" ${KPERF_ONLY:-idle produce latency failover pause restart catchup scrub many full-restart} "
+only=" ${KPERF_ONLY:-idle produce latency failover pause restart catchup scrub retention many full-restart} "
 tls=() broker_tls=()
 if [ "${KPERF_TLS:-}" = 1 ]; then
   only=" produce " tls=(-tls) broker_tls=(--tls --cluster-key only-for-this-benchmark)
@@ -34,10 +35,10 @@ cleanup() {
 trap cleanup EXIT
 
 join=127.0.0.1:$((base + 21)),127.0.0.1:$((base + 22)),127.0.0.1:$((base + 23))
-node() { # N: starts it, or starts it again
+node() { # N [FLAGS...]: starts it, or starts it again
   local n=$1
   "$kbroker" --node-id "$n" --listen "127.0.0.1:$((base + n))" --internal "127.0.0.1:$((base + 10 + n))" --gossip "127.0.0.1:$((base + 20 + n))" \
-    --http "127.0.0.1:$((base + 30 + n))" --bootstrap-expect 3 --join "$join" --data-dir "$work/n$n" --log-level warn "${broker_tls[@]}" >> "$work/n$n.log" 2>&1 &
+    --http "127.0.0.1:$((base + 30 + n))" --bootstrap-expect 3 --join "$join" --data-dir "$work/n$n" --log-level warn "${broker_tls[@]}" "${@:2}" >> "$work/n$n.log" 2>&1 &
   pid[$n]=$!
 }
 healthy() { "$kbroker" cluster status --http "127.0.0.1:$((base + 31))" >/dev/null 2>&1; }
@@ -50,6 +51,13 @@ measure() { local name=$1 what=$2 line; shift 2; line=$("$work/kperf" "$@") || {
 wanted() { [[ $only == *" $1 "* ]]; }
 # again VICTIM: restarts the killed or stopped node, and waits until all replicas are in sync
 again() { wait "${pid[$1]}" 2>/dev/null || true; node "$1"; await; sleep 1; }
+restart_all() { # FLAGS...
+  kill "${pid[@]}"
+  wait "${pid[@]}" || true
+  for n in 1 2 3; do node $n "$@"; done
+  for n in 1 2 3; do await ready $n; done
+  await
+}
 victim() { tail -n 1 "$out" | sed 's/.*"victim":\([0-9]*\).*/\1/'; }
 
 for n in 1 2 3; do node $n; done
@@ -131,6 +139,11 @@ if wanted scrub; then
     kill -0 $! || { echo "the scrub ended before the measurement" >&2; exit 1; }
     wait $!
   done
+fi
+if wanted retention; then
+  restart_all --set log.retention.check.interval.ms=1000
+  for _ in $(seq "$rounds"); do measure kbroker retention retention -brokers "$ours" -partitions "${KPERF_PARTITIONS:-500}"; done
+  restart_all
 fi
 if wanted many; then
   measure kbroker "1,000 partitions, node killed" failover -brokers "$ours" -nodes "$(nodes)" -partitions 1000 -every 200ms -settle 8s -watch 10s

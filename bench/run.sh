@@ -7,6 +7,11 @@
 #   KPERF_PEERS="kfake=127.0.0.1:29092=PID" bench/run.sh   and peers, name=address=process id, separated by spaces
 #   KPERF_ROUNDS=5                                     rounds; the table shows medians
 #   KPERF_TXNS=300                                     transactions of each kind and round
+#   KPERF_ONLY="codecs txn"                            some of: memory start produce fetch codecs latency admin txn group conns scale
+#   KPERF_PERCENT=10                                   smaller loads
+#   KBROKER_BIN=path KPERF_BASELINE=path               another build, and an earlier one to measure beside it
+#   KPERF_START="kfake -port {port} -data {dir}"       a peer's command, to measure its start
+#   KPERF_OVER=baseline                                the table's ratios are to this broker instead of the floor
 set -euo pipefail
 cd "$(dirname "$0")/.."
 work=$(mktemp -d)
@@ -14,7 +19,11 @@ out=${KPERF_OUT:-bench/results.jsonl}
 rounds=${KPERF_ROUNDS:-3}
 : > "$out"
 go build -o "$work/kperf" ./bench/kperf
-[ -x bin/kbroker ] || make build
+declare -A builds=([kbroker]=${KBROKER_BIN:-bin/kbroker})
+[ -x "${builds[kbroker]}" ] || make build
+[ -z "${KPERF_BASELINE:-}" ] || builds[baseline]=$KPERF_BASELINE
+percent=${KPERF_PERCENT:-100}
+wanted() { [[ " ${KPERF_ONLY:-$1} " == *" $1 "* ]]; }
 port=${KPERF_PORT:-29592} floor_port=$((${KPERF_PORT:-29592} + 1))
 read -ra peers <<< "${KPERF_PEERS:-}"
 # alone PID: pauses the other peers, because an idle JVM takes CPU, too. A peer that resumes gets time to recover from the pause.
@@ -32,58 +41,82 @@ cleanup() { alone all; kill "${pids[@]}" 2>/dev/null || true; wait 2>/dev/null |
 trap cleanup EXIT
 
 up() { for _ in $(seq 500); do (exec 3<>"/dev/tcp/127.0.0.1/$1") 2>/dev/null && return; sleep 0.02; done; echo "nothing listens on $1" >&2; exit 1; }
-start_ours() { bin/kbroker --listen "127.0.0.1:$port" --http off --data-dir "$1" --log-level warn & ours=$!; pids+=("$ours"); up "$port"; }
+command_of() { command=("${builds[$1]}" --listen "127.0.0.1:$2" --http off --data-dir "$3" --log-level warn); } # BUILD PORT DIR
+ours=()
+start_ours() { command_of "$1" "$2" "$work/$1"; "${command[@]}" & pids+=($!); ours+=("$1=127.0.0.1:$2=$!"); up "$2"; }
 start_floor() { mkdir -p "$work/floor"; "$work/kperf" floor -listen "127.0.0.1:$floor_port" -dir "$work/floor" 2>/dev/null & floor=$!; pids+=("$floor"); up "$floor_port"; }
 # measure NAME WHAT ARGS...: one JSON line with the name and what it is
 measure() { local name=$1 what=$2 line; shift 2; line=$("$work/kperf" "$@") || { echo "$name $what failed" >&2; return 0; }; echo "{\"broker\":\"$name\",\"what\":\"$what\",${line#\{}" >> "$out"; }
 
-each() { # WHAT FLOOR-ARGS... -- ARGS...: the same load on every broker, one after the other
+real() { # WHAT CMD ARGS...: the same load on every broker, one after the other
   local what=$1 cmd=$2; shift 2
-  alone "$floor"
-  measure floor "$what" "$cmd" -brokers "127.0.0.1:$floor_port" -pid "$floor" "${direct[@]}" "$@"
-  measure kbroker "$what" "$cmd" -brokers "127.0.0.1:$port" -pid "$ours" "$@"
-  for p in "${peers[@]}"; do IFS='=' read -r name addr pid <<< "$p"; alone "$pid"; measure "$name" "$what" "$cmd" -brokers "$addr" -pid "$pid" "$@"; done
-}
-real() { # WHAT CMD ARGS...: what only a broker can do
-  local what=$1 cmd=$2; shift 2
-  alone "$ours"
-  measure kbroker "$what" "$cmd" -brokers "127.0.0.1:$port" ${with_pid:+-pid "$ours"} "$@"
-  for p in "${peers[@]}"; do IFS='=' read -r name addr pid <<< "$p"; alone "$pid"; measure "$name" "$what" "$cmd" -brokers "$addr" ${with_pid:+-pid "$pid"} "$@"; done
-}
-
-bench/memory.sh >> "$out"
-alone none
-for dir in memory: disk; do
-  for _ in $(seq "$rounds"); do
-    rm -rf "$work/start"; d=$work/start; [ $dir = memory: ] && d=memory:
-    measure kbroker "start $dir" start -brokers "127.0.0.1:$((port + 2))" -- bin/kbroker --listen "127.0.0.1:$((port + 2))" --http off --data-dir "$d" --log-level warn
+  for p in "${ours[@]}" "${peers[@]}"; do
+    IFS='=' read -r name addr pid <<< "$p"
+    alone "$pid"
+    measure "$name" "$what" "$cmd" -brokers "$addr" ${with_pid:+-pid "$pid"} "$@"
   done
-done
-start_ours "$work/data"
+}
+each() { # WHAT CMD ARGS...: the same, and on the floor
+  alone "$floor"
+  measure floor "$1" "$2" -brokers "127.0.0.1:$floor_port" -pid "$floor" "${direct[@]}" "${@:3}"
+  real "$@"
+}
+starts() {
+  local at=$((port + 2)) peer=${KPERF_START:-}
+  for build in "${!builds[@]}"; do
+    command_of "$build" $at memory:
+    measure "$build" "start memory:" start -brokers "127.0.0.1:$at" -settle 100ms -- "${command[@]}"
+    command_of "$build" $at "$(mktemp -u -p "$work")"
+    measure "$build" "start disk" start -brokers "127.0.0.1:$at" -settle 100ms -- "${command[@]}"
+  done
+  [ -n "$peer" ] || return 0
+  peer=${peer//'{port}'/$at}
+  read -ra command <<< "${peer//'{dir}'/$(mktemp -u -p "$work")}"
+  measure "${command[0]##*/}" "start disk" start -brokers "127.0.0.1:$at" -settle 100ms -- "${command[@]}"
+}
+codecs=(none gzip snappy lz4 zstd)
+json() { each "produce JSON, $1" produce -topic json -json "$1" -batch 1000 -records $((10000 * percent)); }
+
+if wanted memory; then
+  KBROKER_BIN=${builds[kbroker]} bench/memory.sh >> "$out"
+  [ -z "${KPERF_BASELINE:-}" ] || KPERF_PEERS='' KBROKER_BIN=$KPERF_BASELINE bench/memory.sh | sed 's/"kbroker"/"baseline"/' >> "$out"
+fi
+alone none
+if wanted start; then for _ in $(seq $((7 * rounds))); do starts; done; fi
+start_ours kbroker "$port"
+[ -z "${KPERF_BASELINE:-}" ] || start_ours baseline $((port + 4))
 start_floor
 sleep 1
+with_pid=1 direct=(-direct)
+# A first pass doesn't count: Java compiles what runs often, and the dev profile examines the first records.
+if wanted codecs; then for codec in "${codecs[@]}"; do out=/dev/null percent=$((3 * percent)) json "$codec"; done; fi
 for _ in $(seq "$rounds"); do
   direct=(-direct)
-  each "produce 1 KB" produce -topic p1 -batch 10 -records 1000000
-  each "produce 10 KB" produce -topic p10 -batch 100 -records 5000000
-  each "produce 100 KB" produce -topic p100 -batch 1000 -records 10000000
-  direct=(-direct 4)
-  each "hot fetch" fetch -topic p10 -requests 1000
-  with_pid=1
-  real "fetch to the end" fetch -topic p10
-  real latency latency -topic lat -rate 1000 -seconds 5
-  real "create topic" admin -topics 50
-  real transactions txn -n "${KPERF_TXNS:-1000}"
-  with_pid=
-  real "group of 10" group -members 10
+  if wanted produce || wanted fetch; then
+    each "produce 1 KB" produce -topic p1 -batch 10 -records $((10000 * percent))
+    each "produce 10 KB" produce -topic p10 -batch 100 -records $((50000 * percent))
+  fi
+  if wanted produce; then each "produce 100 KB" produce -topic p100 -batch 1000 -records $((100000 * percent)); fi
+  if wanted codecs; then for codec in "${codecs[@]}"; do json "$codec"; done; fi
+  if wanted fetch; then
+    direct=(-direct 4)
+    each "hot fetch" fetch -topic p10 -requests $((10 * percent))
+    real "fetch to the end" fetch -topic p10
+  fi
+  if wanted latency; then real latency latency -topic lat -rate 1000 -seconds 5; fi
+  if wanted admin; then real "create topic" admin -topics 50; fi
+  if wanted txn; then real transactions txn -n "${KPERF_TXNS:-1000}"; fi
+  if wanted group; then with_pid='' real "group of 10" group -members 10; fi
 done
-with_pid=1
-real "idle connections" conns -n 8000
-for n in 5000 10000; do
-  rm -rf "$work/scale"; kill_mb=1024; [ $n = 5000 ] || kill_mb=0
-  measure kbroker "$n partitions" scale -partitions $n -kill-mb $kill_mb -brokers "127.0.0.1:$((port + 3))" -- \
-    bin/kbroker --listen "127.0.0.1:$((port + 3))" --http off --data-dir "$work/scale" --log-level warn
+if wanted conns; then real "idle connections" conns -n $((80 * percent)); fi
+for build in "${!builds[@]}"; do
+  for n in $((50 * percent)) $((100 * percent)); do
+    wanted scale || break
+    command_of "$build" $((port + 3)) "$work/scale"
+    measure "$build" "$n partitions" scale -partitions $n -kill-mb $((n == 50 * percent ? 1024 * percent / 100 : 0)) \
+      -brokers "127.0.0.1:$((port + 3))" -- "${command[@]}"
+    rm -rf "$work/scale"
+  done
+  wc -c < "${builds[$build]}" | awk -v name="$build" '{printf "{\"broker\":\"%s\",\"what\":\"binary\",\"binary_mb\":%.1f}\n", name, $1/1048576}' >> "$out"
 done
-rm -rf "$work/scale"
-ls -l bin/kbroker | awk '{printf "{\"broker\":\"kbroker\",\"what\":\"binary\",\"binary_mb\":%.1f}\n", $5/1048576}' >> "$out"
-go run ./bench/table "$out"
+go run ./bench/table "$out" "${KPERF_OVER:-floor}"

@@ -13,7 +13,8 @@ import (
 
 // figures lists the results that the table shows for each measurement, in this order.
 var figures = []string{
-	"broker_cpu_us_per_batch", "mb_per_s", "broker_cpu_s_per_gb", "first_record_ms", "rss_mb", "e2e_p50_ms", "e2e_p99_ms",
+	"broker_cpu_us_per_batch", "mb_per_s", "broker_cpu_s_per_gb", "first_record_ms", "rss_mb", "anon_mb",
+	"e2e_p50_ms", "e2e_p99_ms",
 	"create_p50_ms", "form_s", "produce_per_s", "produce_broker_cpu_us", "copy_per_s", "copy_broker_cpu_us", "mend_s",
 	"kb_per_conn", "binary_mb", "copy_p99_ms", "work_ms", "longest_wait_ms",
 	"filled_kb_per_partition", "filled_files", "stop_s", "clean_ready_s", "clean_all_open_s", "clean_read_mb",
