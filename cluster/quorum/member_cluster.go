@@ -158,6 +158,7 @@ func (m *Member) Poll(ctx context.Context) error {
 	if err := m.supervise(ctx); err != nil {
 		return err
 	}
+	m.logOffline(now)
 	return m.readmit(ctx)
 }
 
