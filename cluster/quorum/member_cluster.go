@@ -317,7 +317,9 @@ func (m *Member) JoinStep(r JoinRequest) (change *VoterChange, a JoinResponse, e
 	// requesting node, running is true if it is still alive, and at is its address.
 	other, running, at, epoch := false, false, "", int64(-1)
 	if b := img.Broker(id); b != nil {
-		other, running, at, epoch = b.Directory != r.Directory, !b.Fenced, b.Internal, b.Epoch
+		// A restore registers its brokers without directories. The formation shows that the node is one of them.
+		restored := b.Directory == metadata.TopicID{} && b.Fenced && r.Formation != "" && r.Formation == img.Formation()
+		other, running, at, epoch = b.Directory != r.Directory && !restored, !b.Fenced, b.Internal, b.Epoch
 	}
 	if c := img.Controller(id); c != nil {
 		heard, known := m.heard[id]

@@ -326,6 +326,11 @@ func TestJoinStepAdmitsANodeOnlyWithAnIDThatIsFree(t *testing.T) {
 		"a dedicated controller":  {addDedicated, quorum.JoinRequest{NodeID: -1, Directory: dedicated}, 3, 0},
 		"beside a dedicated one":  {addDedicated, quorum.JoinRequest{NodeID: -1, Directory: fresh, New: true}, 4, 1},
 		"a dedicated one's disk":  {addDedicated, quorum.JoinRequest{NodeID: 3, Directory: fresh, New: true}, 3, 2},
+		"a restored broker that has not registered yet": {func(c *cluster) {
+			stopThird(c)
+			restored := metadata.BrokerRecord{BrokerInfo: metadata.BrokerInfo{ID: 2, Fenced: true}}
+			testkit.Check(t, c.nodes[0].do(metadatatest.Records(restored)))
+		}, quorum.JoinRequest{NodeID: 2, Directory: third}, 2, 0},
 		"an ID that was promised": {func(c *cluster) {
 			_, _, _ = c.nodes[0].JoinStep(quorum.JoinRequest{NodeID: -1, Directory: dedicated, New: true})
 		}, quorum.JoinRequest{NodeID: -1, Directory: fresh, New: true}, 4, 1},
