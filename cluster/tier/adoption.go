@@ -21,30 +21,47 @@ type adoption map[string][]storage.OffsetRange
 
 func originDir(k metadata.RemoteKey) string { return k.Segment.Origin + "/" + partitionDir(k) }
 
-// RecordAdoption returns the operation that records which objects a restore has added to img.
-func RecordAdoption(img *metadata.Image) metadata.SetTieringState {
+// RecordAdoption returns the operation that records which objects a restore has used: those that img lists, and those
+// whose records it has written to disk. All of them have an Origin.
+func RecordAdoption(img *metadata.Image, onDisk ...metadata.RemoteKey) metadata.SetTieringState {
 	a := adoption{}
 	for k := range listedSegments(img) {
-		dir := originDir(k)
-		if n := len(a[dir]); n > 0 && a[dir][n-1].End >= k.Segment.Base {
-			a[dir][n-1].End = k.Segment.End
-		} else {
-			a[dir] = append(a[dir], storage.OffsetRange{Start: k.Segment.Base, End: k.Segment.End})
-		}
+		a.add(k)
 	}
-	value, _ := json.Marshal(a) // cannot fail for numbers and strings
-	return metadata.SetTieringState{Key: adoptionKey, Old: img.TieringState(adoptionKey), New: string(value)}
+	for _, k := range onDisk {
+		a.add(k)
+	}
+	return metadata.SetTieringState{Key: adoptionKey, Old: img.TieringState(adoptionKey), New: a.encode()}
 }
 
-func adoptionOf(img *metadata.Image) (a adoption) {
+func (a adoption) add(k metadata.RemoteKey) {
+	dir := originDir(k)
+	if n := len(a[dir]); n > 0 && a[dir][n-1].End == k.Segment.Base {
+		a[dir][n-1].End = k.Segment.End
+	} else {
+		a[dir] = append(a[dir], offsetsOf(k.Segment))
+	}
+}
+
+func (a adoption) has(k metadata.RemoteKey) bool {
+	covers := func(r storage.OffsetRange) bool { return r.Start <= k.Segment.Base && k.Segment.End <= r.End }
+	return slices.ContainsFunc(a[originDir(k)], covers)
+}
+
+func (a adoption) encode() string {
+	value, _ := json.Marshal(a) // cannot fail for numbers and strings
+	return string(value)
+}
+
+func adoptionOf(img *metadata.Image) adoption {
+	a := adoption{}
 	_ = json.Unmarshal([]byte(img.TieringState(adoptionKey)), &a) // without a record, no object counts as adopted
 	return a
 }
 
 // deleted reports whether the metadata records the deletion of an object in a former cluster's directory.
 func (a adoption) deleted(img *metadata.Image, k metadata.RemoteKey) bool {
-	covers := func(r storage.OffsetRange) bool { return r.Start <= k.Segment.Base && k.Segment.End <= r.End }
-	if !slices.ContainsFunc(a[originDir(k)], covers) {
+	if !a.has(k) {
 		return false
 	}
 	if p := partitionOf(img, k); p != nil {
@@ -92,15 +109,15 @@ func awaitingTakeOver(img *metadata.Image) (topicDirs []string) {
 	return topicDirs
 }
 
-// notAdopted counts the objects in a former cluster's directory that this cluster neither lists nor has deleted.
-func notAdopted(img *metadata.Image, origin string, objects []objectstore.Object) (n int) {
+// notAdopted returns the objects in a former cluster's directory that this cluster neither lists nor has adopted.
+func notAdopted(img *metadata.Image, origin string, objects []objectstore.Object) (keys []metadata.RemoteKey) {
 	adopted := adoptionOf(img)
 	for _, o := range objects {
 		k, ok := storedSegment(origin, o)
 		k.Segment.Origin = origin
-		if ok && !isListed(img, k) && !adopted.deleted(img, k) {
-			n++
+		if ok && !isListed(img, k) && !adopted.has(k) {
+			keys = append(keys, k)
 		}
 	}
-	return n
+	return keys
 }

@@ -78,6 +78,9 @@ func (rs *resolver) resolve(ctx context.Context, action Action) (report Report, 
 		return report, err
 	}
 	if action.discards() {
+		if err := rs.checkDiscardEarly(ctx, action, &report); err != nil {
+			return report, err
+		}
 		if err := rs.ownership.requireStopped(ctx, rs.node.Image().RemoteStoreID()); err != nil {
 			return report, err
 		}
@@ -123,15 +126,21 @@ func (rs *resolver) resolve(ctx context.Context, action Action) (report Report, 
 	return report, nil
 }
 
-// discardUnexplained records the decision to delete the disputed objects. The sweeper deletes them after its usual
-// checks, so a copy of the cluster that is still running keeps them.
-func (rs *resolver) discardUnexplained(ctx context.Context, action Action, f *findings, report *Report) error {
-	if len(f.marks) > 0 {
-		return f.marks[0].conflict()
+// checkDiscardEarly rejects what it can before the long wait for another cluster.
+func (rs *resolver) checkDiscardEarly(ctx context.Context, action Action, report *Report) error {
+	f, err := rs.inspect(ctx)
+	if err == nil {
+		_, err = rs.planDiscard(ctx, action, f, report)
 	}
-	var tombstones []string
-	for _, k := range f.conflicting {
-		tombstones = append(tombstones, objectTombstone(k))
+	return err
+}
+
+// planDiscard returns the objects to delete, or the reason why nothing may be discarded.
+func (rs *resolver) planDiscard(
+	ctx context.Context, action Action, f *findings, report *Report,
+) ([]metadata.RemoteKey, error) {
+	if len(f.marks) > 0 {
+		return nil, f.marks[0].conflict()
 	}
 	discarded := slices.Concat(f.conflicting, f.superseded)
 	if f.awaitsResumption() { // a deletion after a rollback may cover objects that were unexplained until then
@@ -141,12 +150,26 @@ func (rs *resolver) discardUnexplained(ctx context.Context, action Action, f *fi
 		discarded = append(discarded, f.disputed[id]...)
 	}
 	if err := rs.requireUnused(ctx, f.img.RemoteStoreID(), discarded); err != nil {
-		return err
+		return nil, err
 	}
 	if action == Discard {
 		if err := report.reject(rs.forecast(f).ofDiscard()); err != nil {
-			return err
+			return nil, err
 		}
+	}
+	return discarded, nil
+}
+
+// discardUnexplained records the decision to delete the disputed objects. The sweeper deletes them after its usual
+// checks, so a copy of the cluster that is still running keeps them.
+func (rs *resolver) discardUnexplained(ctx context.Context, action Action, f *findings, report *Report) error {
+	discarded, err := rs.planDiscard(ctx, action, f, report)
+	if err != nil {
+		return err
+	}
+	var tombstones []string
+	for _, k := range f.conflicting {
+		tombstones = append(tombstones, objectTombstone(k))
 	}
 	for _, id := range f.topics() {
 		t, versions := f.img.TopicByID(id), map[int32]int64{}

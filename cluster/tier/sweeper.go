@@ -5,6 +5,7 @@ import (
 	"errors"
 	"math"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
@@ -175,6 +176,9 @@ func (sw *sweeper) queueRemovals(d metadata.Delta, img *metadata.Image) {
 		}
 	}
 	for _, t := range d.DeletedTopics {
+		if len(takenOver(img)) > 0 && strings.Contains(img.TieringState(adoptionKey), metadata.TopicDir(t.ID)) {
+			wake.Signal(sw.queue.wanted) // only a listing finds the adopted objects that no remote log has
+		}
 		for n, p := range t.Partitions {
 			queue(t.ID, int32(n), removedSegments(p.Remote, nil))
 		}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/internal/base/text"
+	"github.com/kbroker/kbroker/internal/objectstore"
 )
 
 func (rs *resolver) takeOverOrigins(ctx context.Context, action Action, img *metadata.Image, report *Report) error {
@@ -20,13 +21,20 @@ func (rs *resolver) takeOverOrigins(ctx context.Context, action Action, img *met
 	for _, k := range others {
 		rivals = append(rivals, k.owner)
 	}
+	check := func() error {
+		if action == TakeOverAndExpire {
+			return nil
+		}
+		return rs.checkTakeOver(ctx, rivals, report)
+	}
+	if err := check(); err != nil { // before the long wait
+		return err
+	}
 	if err := rs.ownership.requireStopped(ctx, rivals...); err != nil {
 		return err
 	}
-	if action == TakeOver {
-		if err := rs.checkTakeOver(ctx, rivals, report); err != nil {
-			return err
-		}
+	if err := check(); err != nil { // retention has continued meanwhile
+		return err
 	}
 	if err := rs.ownership.markOwned(ctx, storeID, origins, others, report); err != nil {
 		return err
@@ -36,8 +44,11 @@ func (rs *resolver) takeOverOrigins(ctx context.Context, action Action, img *met
 		if err != nil {
 			return err
 		}
+		if err := rs.adoptLeftovers(ctx, origin, objects); err != nil {
+			return err
+		}
 		// Restores stop offering the former cluster, whose objects start to expire, unless it has records of its own.
-		if n := notAdopted(img, origin, objects); n > 0 {
+		if n := len(notAdopted(rs.node.Image(), origin, objects)); n > 0 {
 			report.Notes = append(report.Notes, fmt.Sprintf("The directory %s also has %s that this cluster doesn't use. "+
 				"They are kept; restore them with --tiered-directory %[1]s.", origin, text.Counted(n, "object")))
 		} else if err := rs.deleteSmall(ctx, clusterKey(origin)); err != nil {
@@ -50,7 +61,7 @@ func (rs *resolver) takeOverOrigins(ctx context.Context, action Action, img *met
 
 // checkTakeOver returns an error if the take-over needs --drop-expired. rivals are the store IDs of earlier owners.
 func (rs *resolver) checkTakeOver(ctx context.Context, rivals []string, report *Report) error {
-	f, err := rs.inspect(ctx) // retention has continued while the rivals were watched
+	f, err := rs.inspect(ctx)
 	if err != nil {
 		return err
 	}
@@ -76,4 +87,66 @@ func (rs *resolver) checkTakeOver(ctx context.Context, rivals []string, report *
 			"--drop-expired")
 	}
 	return report.reject(problems)
+}
+
+// adoptLeftovers adopts the objects of a former cluster that no restore would use: those whose deletion its
+// descriptions record, and an upload that it never finished. Like all adopted objects, they are deleted once this
+// cluster has deleted their offsets.
+func (rs *resolver) adoptLeftovers(ctx context.Context, origin string, objects []objectstore.Object) error {
+	img := rs.node.Image()
+	r := &recovery{store: rs.cfg.Store, storeID: origin, parallelism: rs.parallelism}
+	descriptions, _, err := r.readDescriptions(ctx, descriptionNames(objects, topicsDir+"/"))
+	if err != nil {
+		return err
+	}
+	described := map[metadata.TopicID]*description{}
+	for _, d := range descriptions {
+		described[d.id] = d
+	}
+	adopted, left := adoptionOf(img), notAdopted(img, origin, objects)
+	var tombstones []string
+	var later []metadata.RemoteKey
+	for _, k := range left {
+		switch d := described[k.Topic]; {
+		case d == nil:
+		case !d.Tiered:
+			adopted.add(k)
+			if img.TopicByID(k.Topic) == nil {
+				tombstones = append(tombstones, metadata.TopicDir(k.Topic))
+			}
+		case partitionOf(img, k) == nil || int(k.Partition) >= len(d.Partitions):
+		case k.Segment.End <= d.Partitions[k.Partition].Start:
+			adopted.add(k)
+		case k.Segment.End > d.Partitions[k.Partition].End:
+			later = append(later, k)
+		}
+	}
+	if later, err = r.unfinishedUploads(ctx, later); err != nil {
+		return err
+	}
+	for _, k := range later {
+		adopted.add(k)
+	}
+	if len(tombstones) > 0 {
+		if err := rs.do(ctx, metadata.ChangeTombstones{Add: slices.Compact(tombstones)}); err != nil {
+			return err
+		}
+	}
+	return rs.updateState(ctx, adoptionKey, adopted.encode())
+}
+
+// unfinishedUploads returns the objects of the partitions in which none of them may complete an upload.
+func (r *recovery) unfinishedUploads(ctx context.Context, keys []metadata.RemoteKey) ([]metadata.RemoteKey, error) {
+	finished := map[partitionID]bool{}
+	for _, k := range keys {
+		if id := (partitionID{k.Topic, k.Partition}); !finished[id] {
+			footer, err := r.readFooter(ctx, id, k.Segment)
+			if err != nil && !isMissingOrCorrupt(err) {
+				return nil, err
+			}
+			finished[id] = err != nil || footer.StateBytes > 0
+		}
+	}
+	isFinished := func(k metadata.RemoteKey) bool { return finished[partitionID{k.Topic, k.Partition}] }
+	return slices.DeleteFunc(keys, isFinished), nil
 }

@@ -150,7 +150,8 @@ func TestTiered_a_take_over_fences_the_former_owner(t *testing.T) {
 	testkit.Must(kadm.NewClient(client(t, original.Addr)).DeleteRecords(t.Context(), before))
 	awaitTierStatus(t, original, "has taken over")
 	refused(t, "has taken over", "tier", "discard", "--http", original.HTTP)
-	refused(t, "another cluster is running", "tier", "take-over", "--http", original.HTTP)
+	refused(t, "--drop-expired", "tier", "take-over", "--http", original.HTTP) // before it watches the other cluster
+	refused(t, "another cluster is running", "tier", "take-over", "--drop-expired", "--http", original.HTTP)
 	holds(t, restored, values[:4])
 
 	restored.Kill()

@@ -146,6 +146,11 @@ func (t *tieredPlanner) useBackup(o *overlap, op *metadata.AttachRemoteLogs) {
 		t.losses = append(t.losses, fmt.Sprintf("%v: it comes from the backup, which lacks %v. Tiered storage has those "+
 			"records; to read them, restore without the backup", tp, o.onlyStored))
 	}
+	for _, s := range o.stored.Segments {
+		if s.End <= p.End && o.unreadable == nil && !o.onlyStored.overlaps(s.Base, s.End) {
+			t.onDisk = append(t.onDisk, metadata.RemoteKey{Topic: o.contents.Topic, Partition: tp.Partition, Segment: s})
+		}
+	}
 	t.result.Tiered = append(t.result.Tiered, p)
 }
 

@@ -101,6 +101,8 @@ type tieredPlanner struct {
 	// overlaps has the partitions of both sources, and replaced the partitions that are taken from tiered storage.
 	overlaps map[storage.TopicPartition]*overlap
 	replaced map[storage.TopicPartition]bool
+	// onDisk are the objects whose records are restored to disk.
+	onDisk []metadata.RemoteKey
 	// raised is planner.raised.
 	raised map[string]int64
 }
@@ -148,6 +150,9 @@ func (r *restorer) prepareTiered(ctx context.Context) (err error) {
 	}
 	t.reportRetention()
 	t.note("Start the broker with this location as --tiered-storage.")
+	if len(t.onDisk) > 0 && len(tier.Origins(r.image)) == 0 {
+		t.note("Once the former cluster is gone for good, run kbroker tier take-over, so that its objects expire.")
+	}
 	for _, origin := range tier.Origins(r.image) {
 		t.note("Don't delete the directory %s there: the restored records stay in it. The broker only reads it. Once the "+
 			"former cluster is gone for good, run kbroker tier take-over, so that its objects expire.", origin)
@@ -183,7 +188,7 @@ func (t *tieredPlanner) combine(ctx context.Context, topics []*tier.RecoveredTop
 		return err
 	}
 	t.applyOutcomes(open)
-	adoption, err := tier.RecordAdoption(t.image).Decide(t.image, metadata.Env{})
+	adoption, err := tier.RecordAdoption(t.image, t.onDisk...).Decide(t.image, metadata.Env{})
 	if err == nil {
 		err = t.apply(adoption.Records)
 	}
