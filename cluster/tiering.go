@@ -38,6 +38,13 @@ func (n *Node) setUpTiering() {
 	})
 }
 
+// SetSchemaSource sets the schema registry of which tiered storage keeps a copy. It must be called before Run.
+func (n *Node) SetSchemaSource(source tier.SchemaSource) {
+	if n.tier != nil {
+		n.tier.SetSchemaSource(source)
+	}
+}
+
 // startTiering starts the background tasks of tiered storage.
 func (n *Node) startTiering(ctx context.Context) {
 	if n.tier == nil {

@@ -202,7 +202,7 @@ func descriptionNames(objects []objectstore.Object, prefix string) map[metadata.
 	return names
 }
 
-// envelope is the stored form of a description. CRC is the CRC-32C of the bytes of Topic.
+// envelope is the stored form of a description, and of Schemas. CRC is the CRC-32C of the bytes of Topic.
 type envelope struct {
 	Format int             `json:"format"`
 	CRC    uint32          `json:"crc"`
@@ -211,22 +211,36 @@ type envelope struct {
 
 func checksum(b []byte) uint32 { return crc32.Checksum(b, crc32.MakeTable(crc32.Castagnoli)) }
 
-func (d *description) encode() []byte {
-	topic, _ := json.Marshal(d) // cannot fail for numbers and strings
+func (d *description) encode() []byte { return seal(d) }
+
+// seal returns a value in its envelope.
+func seal(v any) []byte {
+	topic, _ := json.Marshal(v) // cannot fail for numbers and strings
 	b, _ := json.Marshal(envelope{Format: descriptionFormat, CRC: checksum(topic), Topic: topic})
 	return append(b, '\n')
 }
 
-func decodeDescription(b []byte) (*description, error) {
+// unseal is the inverse of seal. It returns errCorrupt if b is no intact envelope.
+func unseal(b []byte, v any, errCorrupt error) error {
 	var e envelope
 	if err := json.Unmarshal(b, &e); err != nil || checksum(e.Topic) != e.CRC || len(e.Topic) == 0 {
-		return nil, errBadDescription
+		return errCorrupt
 	}
 	if e.Format != descriptionFormat {
-		return nil, fmt.Errorf("the description has format %d; use a later version of kbroker", e.Format)
+		return fmt.Errorf("the description has format %d; use a later version of kbroker", e.Format)
 	}
+	if json.Unmarshal(e.Topic, v) != nil {
+		return errCorrupt
+	}
+	return nil
+}
+
+func decodeDescription(b []byte) (*description, error) {
 	d := &description{}
-	if err := json.Unmarshal(e.Topic, d); err != nil || d.Tiered && (len(d.Partitions) == 0 || d.Configs == nil) {
+	if err := unseal(b, d, errBadDescription); err != nil {
+		return nil, err
+	}
+	if incomplete := len(d.Partitions) == 0 || d.Configs == nil; d.Tiered && incomplete {
 		return nil, errBadDescription
 	}
 	return d, nil

@@ -72,6 +72,7 @@ type Manager struct {
 	releaser  *releaser
 	resetter  *logResetter
 	catalog   *catalog
+	schemas   *schemaSaver
 	uploader  *uploader
 	sweeper   *sweeper
 	resolver  *resolver
@@ -100,10 +101,11 @@ func New(cfg Config) *Manager {
 		stateLoads: make(chan struct{}, maxStateLoads)}
 	m.catalog = &catalog{env: e, queue: m.queue, changes: m.changes, identity: m.identity, ownership: m.ownership,
 		busy: newLock()}
+	m.schemas = &schemaSaver{env: e, queue: m.queue, identity: m.identity, ownership: m.ownership, busy: newLock()}
 	m.uploader = &uploader{env: e, missing: m.missing, identity: m.identity, ownership: m.ownership, checker: m.checker,
 		releaser: m.releaser, catalog: m.catalog, uploads: make(chan struct{}, uploads), startsChanged: startsChanged,
-		lossesChanged: newSignal(),
-		copiers:       map[*replica.Partition]*copier{}, leaderships: map[*replica.Partition]leadership{}}
+		schemas: m.schemas, lossesChanged: newSignal(),
+		copiers: map[*replica.Partition]*copier{}, leaderships: map[*replica.Partition]leadership{}}
 	m.ownership.auditFailed = m.uploader.leaderFoundUnexplained
 	m.sweeper = &sweeper{env: e, queue: m.queue, changes: m.changes, missing: m.missing, identity: m.identity,
 		ownership: m.ownership, catalog: m.catalog, busy: newLock()}
@@ -112,6 +114,9 @@ func New(cfg Config) *Manager {
 		busy: newLock(), resolved: newSignal()}
 	return m
 }
+
+// SetSchemaSource sets the registry of which the store gets a copy. It must be called before Run.
+func (m *Manager) SetSchemaSource(source SchemaSource) { m.schemas.source = source }
 
 // SetCopyRate sets remote.log.manager.copy.max.bytes.per.second.
 func (m *Manager) SetCopyRate(bytesPerSecond int64) { m.uploader.quota.SetRate(bytesPerSecond) }
@@ -136,6 +141,7 @@ func (m *Manager) Run(ctx context.Context, started func()) {
 	m.running.Go(func() { m.uploader.lossLoop(ctx) })
 	m.running.Go(func() { m.resolver.verdictLoop(ctx) })
 	m.running.Go(func() { m.defaultsLoop(ctx) })
+	m.running.Go(func() { m.schemas.saveLoop(ctx) })
 	m.running.Go(func() { m.releaser.reassignmentLoop(ctx) })
 	m.running.Go(func() { eachRound(ctx, deletions, m.sweeper.deleteDue) })
 	eachRound(ctx, rounds, m.round)

@@ -25,6 +25,8 @@ const EpochIncrement = 1000
 // Recovered is what a cluster's directory in the store holds.
 type Recovered struct {
 	ClusterID string
+	// WrittenMillis is the time of the latest description.
+	WrittenMillis int64
 	// Topics are sorted by name.
 	Topics []*RecoveredTopic
 	// Losses describes the objects that belong to no topic, because its description is missing or corrupt.
@@ -83,6 +85,9 @@ func (t *RecoveredTopic) Attach(storeID string, defaults config.Layers) metadata
 	return metadata.AttachRemoteLogs{StoreID: storeID, TopicID: t.ID, Name: t.Name, Configs: t.state.configsFor(defaults),
 		Partitions: int32(len(t.state.Partitions)), ReplicationFactor: t.state.ReplicationFactor}
 }
+
+// Replicated reports whether the topic had several replicas.
+func (t *RecoveredTopic) Replicated() bool { return t.state.ReplicationFactor > 1 }
 
 // DescribePinned returns a message for each former default that Attach adds to the configs, if final still has it.
 func (t *RecoveredTopic) DescribePinned(defaults config.Layers, final map[string]string) []string {
@@ -146,7 +151,7 @@ func Recover(ctx context.Context, store objectstore.Store, storeID string, only 
 		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(b.Index, a.Index))
 	})
 	for _, d := range descriptions {
-		result.ClusterID = d.ClusterID
+		result.ClusterID, result.WrittenMillis = d.ClusterID, max(result.WrittenMillis, d.WrittenMillis)
 		dir, n := metadata.TopicDir(d.id), len(result.Topics)
 		switch {
 		case !d.Tiered || len(only) > 0 && !slices.Contains(only, d.Name) && !slices.Contains(only, dir):

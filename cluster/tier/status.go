@@ -91,6 +91,9 @@ func (m *Manager) Status() Status {
 		DeleteRequests: c.deleteRequests.Load(), DeleteErrors: c.deleteErrors.Load(),
 		StateRequests: c.stateRequests.Load(), StateErrors: c.stateErrors.Load(),
 	}
+	if err := m.schemas.failure.get(); err != nil {
+		status.Warnings = append(status.Warnings, "a restore from tiered storage may lack the latest schemas: "+err.Error())
+	}
 	status.DeleteLagSegments, status.DeleteLagBytes = m.queue.size()
 	missing, total := m.unreadableByPartition()
 	status.Missing, status.MissingSegments = missing, total

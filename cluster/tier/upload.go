@@ -104,6 +104,9 @@ func (u *upload) check(ctx context.Context, starts replicaStarts) error {
 		}
 		u.up.updateLeadership(u.p, u.leader.LeaderEpoch, func(l *leadership) { l.described = true })
 	}
+	if err := u.up.schemas.save(ctx, u.storeID); err != nil {
+		return err
+	}
 	// A reassignment must not remove this replica once the remote log depends on it to continue.
 	if starts.unevenUpTo > 0 {
 		if _, err := u.up.reconcileReplicas(ctx, u.p); err != nil {

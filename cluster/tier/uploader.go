@@ -31,6 +31,7 @@ type uploader struct {
 	checker   *checker
 	releaser  *releaser
 	catalog   *catalog
+	schemas   *schemaSaver
 
 	quota replica.ReplicationQuota
 	// uploads is a semaphore that limits concurrent uploads.

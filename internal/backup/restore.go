@@ -10,6 +10,7 @@ import (
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/quorum"
+	"github.com/kbroker/kbroker/cluster/tier"
 	"github.com/kbroker/kbroker/internal/backup/restored"
 	"github.com/kbroker/kbroker/internal/base/progress"
 	"github.com/kbroker/kbroker/internal/objectstore"
@@ -60,6 +61,8 @@ type restorer struct {
 	// image and plan are the metadata and the records to write.
 	image *metadata.Image
 	plan  *plan
+	// schemas are appended to the registry's topic.
+	schemas []tier.SchemaRecord
 }
 
 // Restore creates a broker's directories from a backup. The directories must be empty, or contain only the files of an

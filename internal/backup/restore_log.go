@@ -78,6 +78,11 @@ func (r *restorer) writeLog(ctx context.Context, manager *dirs.Manager, p *parti
 	if err := w.finish(commits); err != nil {
 		return err
 	}
+	if tp == r.schemasPartition() {
+		if err := w.addSchemas(r.schemas); err != nil {
+			return err
+		}
+	}
 	l.SetHighWatermark(l.LogEndOffset())
 	if start := min(p.Start, l.LogEndOffset()); start > l.LogStartOffset() {
 		return l.AdvanceLogStart(start)

@@ -139,6 +139,9 @@ func (r *restorer) prepareTiered(ctx context.Context) (err error) {
 		return err
 	}
 	t.losses = found.Losses
+	if err := t.planSchemas(ctx, found); err != nil {
+		return err
+	}
 	if err := t.combine(ctx, found.Topics); err != nil {
 		return err
 	}
@@ -200,6 +203,9 @@ func (t *tieredPlanner) combine(ctx context.Context, topics []*tier.RecoveredTop
 	id, digest := t.image.Formation(), sha256.New()
 	digest.Write(t.image.EncodeSnapshot())
 	fmt.Fprint(digest, t.plan.committedLater)
+	for _, r := range t.schemas {
+		fmt.Fprintf(digest, "%d %s %s\n", r.Millis, r.Key, r.Value)
+	}
 	for _, p := range t.result.Tiered {
 		fmt.Fprintln(digest, p.End)
 	}

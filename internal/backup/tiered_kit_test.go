@@ -43,6 +43,10 @@ func (w *world) upload(topic *testTopic, end int64) {
 		crc32.Checksum(description, crc32.MakeTable(crc32.Castagnoli)), description)
 	ctx, name := w.t.Context(), fmt.Sprintf("%s/topics/%s-%020d.json", testStoreID, metadata.TopicDir(id), 1000)
 	testkit.Check(w.t, tier.WriteMarker(ctx, w.tiered, testStoreID))
+	noSchemas := fmt.Appendf(nil, `{"format":1,"crc":%d,"topic":{}}`,
+		crc32.Checksum([]byte("{}"), crc32.MakeTable(crc32.Castagnoli)))
+	testkit.Check(w.t, w.tiered.Put(ctx, fmt.Sprintf("%s/schemas/%020d-%020d-%032d-0.json", testStoreID, 0, 0, 0),
+		noSchemas))
 	testkit.Check(w.t, w.tiered.Put(ctx, name, description))
 	testkit.Check(w.t, w.tiered.Put(ctx, s.Key(testStoreID, id, 0), data))
 }

@@ -162,6 +162,7 @@ func (s *state) startNode(ctx context.Context) (err error) {
 	s.membership.configure(s, &nodeConfig)
 	nodeConfig.Succession = s.nodeSuccession()
 	s.node = cluster.New(nodeConfig)
+	s.node.SetSchemaSource(s.broker.registry.service)
 	s.broker.view.SetNode(s.node)
 	nodeCtx, stop := context.WithCancel(context.WithoutCancel(ctx))
 	s.stopNode = stop

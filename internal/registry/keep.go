@@ -38,7 +38,7 @@ func Keep(ctx context.Context, all []*Registry, reset func() error) (err error) 
 	var records []catalog.Record
 	for _, r := range all { // some brokers may be unable to reach the leader
 		if err = r.retry(ctx, readTimeout, func(ctx context.Context, b Broker) (err error) {
-			records, err = r.committedRecords(ctx, b)
+			records, err = r.committedRecords(ctx, b, maxKeptBytes)
 			return err
 		}); err == nil {
 			break
@@ -56,7 +56,7 @@ func Keep(ctx context.Context, all []*Registry, reset func() error) (err error) 
 }
 
 // committedRecords returns the topic's committed records.
-func (r *Registry) committedRecords(ctx context.Context, b Broker) (all []catalog.Record, err error) {
+func (r *Registry) committedRecords(ctx context.Context, b Broker, maxBytes int) (all []catalog.Record, err error) {
 	t, err := b.topic(ctx)
 	for at, size := (position{}), 0; t != nil; {
 		p, err := r.readChunk(ctx, b, t, at)
@@ -81,9 +81,9 @@ func (r *Registry) committedRecords(ctx context.Context, b Broker) (all []catalo
 			if err != nil {
 				return nil, err
 			}
-			if size > maxKeptBytes {
-				return nil, catalog.Errorf(catalog.TooLarge, "A broker reset cannot keep more than %d "+
-					"MiB of schemas", maxKeptBytes>>20)
+			if size > maxBytes {
+				return nil, catalog.Errorf(catalog.TooLarge, "Cannot keep a copy of more than %d MiB of schemas",
+					maxBytes>>20)
 			}
 			at.Next, at.Epoch, rest = h.NextOffset(), h.LeaderEpoch, rest[h.Size():]
 		}

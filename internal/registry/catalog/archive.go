@@ -180,6 +180,9 @@ func (c *Catalog) highestID(context string) (id int32) {
 	if x := c.contexts[context]; x != nil {
 		id = x.highestID
 	}
+	if all := c.contexts[contextOf(globalContext)]; all != nil { // see ReserveIDs
+		id = max(id, all.highestID)
+	}
 	if c.archive != nil {
 		id = max(id, c.archive.highestID[context])
 	}

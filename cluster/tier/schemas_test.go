@@ -1,0 +1,26 @@
+package tier
+
+import (
+	"bytes"
+	"testing"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/objectstore"
+	"github.com/kbroker/kbroker/internal/testutil/released"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
+)
+
+func TestSchemas_Released(t *testing.T) {
+	s := &Schemas{SchemasVersion: SchemasVersion{TopicID: metadata.TopicID{1}, End: 2, LeaderEpoch: -1}, Index: 4,
+		Records: []SchemaRecord{{Millis: 5, Key: []byte("k"), Value: []byte("v")}, {Offset: 1, Key: []byte("k")}}}
+	form, store := released.Form(t, "schemas.json", seal(s)), &objectstore.Memory{}
+	testkit.Check(t, WriteMarker(t.Context(), store, "s"))
+	for number, content := range [][]byte{form, bytes.Replace(form, []byte(`"end":2`), []byte(`"end":3`), 1)} {
+		testkit.Check(t, store.Put(t.Context(), schemasName{uint64(number), s.SchemasVersion}.key("s"), content))
+		copies, complete, err := RecoverSchemas(t.Context(), store, "s")
+		if err != nil || len(copies) != 1 || complete != (number == 0) {
+			t.Fatalf("after object %d: %v, %v, %v", number, copies, complete, err)
+		}
+		released.Same(t, "the copy", copies[0], s)
+	}
+}

@@ -1,0 +1,30 @@
+package registry
+
+import (
+	"context"
+
+	"github.com/kbroker/kbroker/cluster/tier"
+	"github.com/kbroker/kbroker/internal/registry/catalog"
+)
+
+// SchemasVersion implements tier.SchemaSource.
+func (r *Registry) SchemasVersion(ctx context.Context) (v tier.SchemasVersion, err error) {
+	err = r.Query(ctx, func(*catalog.Catalog) error {
+		v = tier.SchemasVersion{TopicID: r.known.at.Topic, End: r.known.at.Next, LeaderEpoch: r.known.at.Epoch}
+		return nil
+	})
+	return v, err
+}
+
+// SchemaRecords implements tier.SchemaSource.
+func (r *Registry) SchemaRecords(ctx context.Context) (exported []tier.SchemaRecord, err error) {
+	var records []catalog.Record
+	err = r.retry(ctx, requestTimeout, func(ctx context.Context, b Broker) (err error) {
+		records, err = r.committedRecords(ctx, b, tier.MaxSchemaBytes)
+		return err
+	})
+	for _, c := range records {
+		exported = append(exported, tier.SchemaRecord{Offset: c.Offset, Millis: c.Millis, Key: c.Key, Value: c.Value})
+	}
+	return exported, err
+}
