@@ -99,7 +99,6 @@ func (rs *resolver) awaitSettled(ctx context.Context, f *findings, lost []metada
 		return err
 	}
 	rs.uploader.reviewLosses(ctx)
-	isPending := func(l metadata.Loss) bool { return !l.Acknowledged }
 	var replaced, skipped []metadata.RemoteKey
 	var losses lossIndex
 	for deadline := time.Now().Add(settleTimeout); ; {

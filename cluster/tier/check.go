@@ -148,7 +148,7 @@ func (rs *resolver) checkContents(ctx context.Context, f *findings, report *Repo
 // describeUnreadable returns messages about the corrupt objects, and the lost ones of which a replica has records.
 func (rs *resolver) describeUnreadable(f *findings) (messages []string) {
 	missing, open, losses := setOf(f.missing), setOf(unaccepted(f.img, f.missing)), indexLosses(rs.node.Image())
-	local, isPending := setOf(rs.locallyHeld()), func(l metadata.Loss) bool { return !l.Acknowledged }
+	local := setOf(rs.locallyHeld())
 	pending := slices.DeleteFunc(rs.unsettled(f.missing), func(k metadata.RemoteKey) bool { return open[k] })
 	var corrupt, differing []metadata.RemoteKey
 	for _, k := range rs.checker.suspects() {

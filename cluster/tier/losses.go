@@ -59,6 +59,8 @@ func (x lossIndex) covering(k metadata.RemoteKey, offsets storage.OffsetRange) (
 	return metadata.Loss{}, false
 }
 
+func isPending(l metadata.Loss) bool { return !l.Acknowledged }
+
 func offsetsOf(s metadata.RemoteSegment) storage.OffsetRange {
 	return storage.OffsetRange{Start: s.Base, End: s.End}
 }
@@ -156,6 +158,10 @@ func (up *uploader) reviewLossesOf(ctx context.Context, p *replica.Partition) (c
 	img := up.node.Image()
 	op := metadata.ChangeLosses{TopicID: p.TopicID(), Partition: p.Name().Partition}
 	losses := objectLosses(img, partitionID{op.TopicID, op.Partition})
+	if len(losses) == 0 {
+		return false
+	}
+	before, leads := p.TieredLeader() // only a leader knows what the followers have
 	for _, key := range slices.Sorted(maps.Keys(losses)) {
 		k, listed := lostObject(img, losses[key][0])
 		mayHave := func(f replica.FollowerStart) bool {
@@ -178,8 +184,7 @@ func (up *uploader) reviewLossesOf(ctx context.Context, p *replica.Partition) (c
 	if len(op.Add)+len(op.Remove) == 0 {
 		return changed
 	}
-	_, leads := p.TieredLeader()
-	acknowledged := leads && up.do(ctx, op) == nil && len(op.Add) > 0
+	acknowledged := leads && unchanged(p, before) && up.do(ctx, op) == nil && len(op.Add) > 0
 	return changed || acknowledged
 }
 
