@@ -218,7 +218,7 @@ func (ck *checker) findUnreadable(ctx context.Context, keys []metadata.RemoteKey
 		}
 		unchecked.set(fmt.Errorf("%w: %w", errSomeUnchecked, err))
 		if failures.Add(1) > maxUnchecked {
-			return unchecked.get()
+			return err
 		}
 		return ck.identity.checkMarker(ctx, ck.node.Image().RemoteStoreID())
 	})
