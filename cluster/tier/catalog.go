@@ -324,7 +324,8 @@ func (ct *catalog) ensureDescribed(ctx context.Context, storeID string, topic me
 	if names := descriptionNames(objects, "")[topic]; len(names) > 0 {
 		stored, err := readDescription(ctx, ct.cfg.Store, storeID, names)
 		replaced := errors.Is(err, objectstore.ErrNotFound) || errors.Is(err, errBadDescription)
-		if err == nil && stored.Tiered || err != nil && !replaced {
+		described, failed := err == nil && stored.Tiered, err != nil && !replaced
+		if described || failed {
 			return err
 		}
 		if err == nil { // the new description must sort last, even if the metadata was rolled back

@@ -1,10 +1,13 @@
 // Package tier copies the closed segments of tiered topics to an object store, and deletes them there when they expire
 // (KIP-405). Package object defines the format of the objects and reads them.
 //
-// Each broker has one Manager. Once per remote.log.manager.task.interval.ms it runs a round, which applies retention
-// and starts uploads. One broker of the cluster, called the sweeper, also deletes the objects that are no longer
-// needed, and describes the tiered topics in the store. The decisions are pure functions: plan.go decides what to copy
-// and where the log starts, evidence.go which objects can be deleted, and chain.go which objects form a remote log.
+// Each broker has one Manager, which connects the parts listed in manager.go. Each part has its own state and locks.
+// Once per remote.log.manager.task.interval.ms the Manager runs a round (round.go), which applies local and remote
+// retention and starts uploads. One broker of the cluster, called the sweeper, also deletes the objects that are no
+// longer needed, and describes the tiered topics in the store.
+//
+// The decisions are pure functions: plan.go decides what to copy and where the log starts, evidence.go which objects
+// can be deleted, and chain.go which objects form a remote log.
 //
 // Recover rebuilds topics from the store alone, for a restore. Manager.Resolve uses the same code to reattach objects
 // after a rollback.
@@ -19,9 +22,10 @@
 //   - An object's name is never used for other records, so no conditional write is needed.
 //   - A replica deletes a local segment only if the remote log has all its records or the log start offset has passed
 //     it. The broker must also have verified that it uses the cluster's object store (marker.go, location.go), and
-//     have just downloaded and checked that segment's objects (checker.go, release.go), even if its disk is full. The
-//     same check precedes a reassignment that removes the last local copy (reassignment.go), and the reset of a replica
-//     that has fallen behind (remote_end.go).
+//     have just checked that segment's objects (checker.go, release.go), even if its disk is full. The replicas share
+//     the download (shared_checks.go). A download also precedes a reassignment that removes the last local copy
+//     (reassignment.go), and the reset of a replica that has fallen behind (remote_end.go).
+//   - Reads skip an object's offsets only if an operator has accepted their loss (losses.go).
 //   - An object is deleted only if the metadata records that decision, or another upload was committed in its place by
 //     a leader that had the object's records (audit.go). The topic's description shows a deletion before it happens.
 //   - Nothing is deleted while the store has an object or a claim that the metadata can't explain, an object that
@@ -36,6 +40,7 @@
 //	STORE/claims/TOKEN-NUMBER                                      detects a cloned or rolled-back cluster; see claims.go
 //	STORE/claims/owner-STORE                                       who has taken the directory over; see ownership.go
 //	STORE/topics/TOPIC-ID-INDEX.json                               a topic's description; see description.go
+//	STORE/schemas/NUMBER-END-TOPIC-ID-EPOCH.json                   a copy of the schema registry; see schemas.go
 //	STORE/TOPIC-ID/PARTITION/BASE-END-EPOCH-VERSION-NONCE.segment  one metadata.RemoteSegment
 //
 // STORE is metadata.Image.RemoteStoreID, so several clusters can share a location. Other names are ignored.

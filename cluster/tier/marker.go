@@ -101,8 +101,10 @@ func (si *storeIdentity) findMarker(ctx context.Context) (storeID string, err er
 		err = si.checkMarker(ctx, storeID)
 	}
 	// A cluster may switch to another store as long as it has no records in the old one.
-	unused := img.NumTieredPartitions() == 0 || si.cfg.Standalone && img.NumRemoteSegments() == 0
-	if storeID == "" || errors.Is(err, ErrWrongStore) && unused && !si.marker.settled {
+	emptyStandalone := si.cfg.Standalone && img.NumRemoteSegments() == 0
+	unused := img.NumTieredPartitions() == 0 || emptyStandalone
+	switches := errors.Is(err, ErrWrongStore) && unused && !si.marker.settled
+	if storeID == "" || switches {
 		storeID, err = si.createMarker(ctx, img)
 	}
 	if err != nil {

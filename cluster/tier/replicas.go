@@ -59,6 +59,12 @@ func compareStarts(remote *metadata.RemoteLog, localStart int64, followers []rep
 
 func (s replicaStarts) lacks() bool { return s.lacking.Start < s.lacking.End }
 
+// hasGap reports whether the leader's log doesn't continue the remote log.
+func (s replicaStarts) hasGap() bool { return s.lacks() && !s.first }
+
+// awaitsHolder reports whether an in-sync follower that hasn't fetched yet may have what the leader lacks.
+func (s replicaStarts) awaitsHolder() bool { return s.lacks() && s.awaited }
+
 // hold returns whether the partition's replicas must be kept, given whether they are kept now.
 func (s replicaStarts) hold(held bool) bool {
 	undecided := s.awaited || s.lacks() && len(s.silent) > 0
@@ -172,7 +178,7 @@ func (up *uploader) replicasLoop(ctx context.Context) {
 			if s.unevenUpTo > 0 && !up.failedRecently(p) {
 				up.startCopier(p)
 			}
-			if err != nil || s.lacks() && s.awaited {
+			if err != nil || s.awaitsHolder() {
 				retry = time.After(min(up.interval, retryInterval))
 			}
 			var rejected *metadata.APIError

@@ -51,8 +51,10 @@ func (rs *resolver) resumeDeletions(ctx context.Context, action Action, f *findi
 	if action == Reattach {
 		report.Problems = append(report.Problems, rs.forecast(f).ofReattachment()...)
 	}
-	reattached := (action == Reattach || action == ReattachAndExpire) && len(f.superseded) == 0
-	if len(f.disputed)+len(f.conflicting)+len(report.Problems) > 0 || !action.discards() && !reattached {
+	reattaches := action == Reattach || action == ReattachAndExpire
+	reattached := reattaches && len(f.superseded) == 0
+	decided := action.discards() || reattached
+	if len(f.disputed)+len(f.conflicting)+len(report.Problems) > 0 || !decided {
 		return nil
 	}
 	if held(f.img) {

@@ -58,7 +58,7 @@ func (up *uploader) copyNext(ctx context.Context, p *replica.Partition) (copied 
 		return false, nil
 	}
 	starts := up.starts(p, v)
-	if starts.successor >= 0 || starts.lacks() && starts.awaited {
+	if starts.successor >= 0 || starts.awaitsHolder() {
 		return false, errSuperseded // reconcileReplicas is about to move the leadership, or may be
 	}
 	u := &upload{up: up, p: p, leader: v, base: v.Remote.Next()}
@@ -66,8 +66,7 @@ func (up *uploader) copyNext(ctx context.Context, p *replica.Partition) (copied 
 		u.base = max(u.base, v.Log.LogStartOffset())
 	}
 	u.segment, ok = s.nextCopy(up.cfg.Clock.NowMillis(), up.urgent(p, starts))
-	hasGap := starts.lacks() && !starts.first
-	if !ok && !hasGap {
+	if !ok && !starts.hasGap() {
 		return false, nil
 	}
 	if u.storeID, err = up.identity.verify(ctx); err != nil {
@@ -98,7 +97,8 @@ func (u *upload) check(ctx context.Context, starts replicaStarts) error {
 		return metadata.ErrTooManyRemoteSegments()
 	}
 	// After a rollback, the store may describe the topic as deleted.
-	if u.leader.Remote.End == 0 || u.up.ownership.suspended() && !u.up.leadership(u.p, u.leader.LeaderEpoch).described {
+	mayBeDeleted := u.up.ownership.suspended() && !u.up.leadership(u.p, u.leader.LeaderEpoch).described
+	if u.leader.Remote.End == 0 || mayBeDeleted {
 		if err := u.up.catalog.ensureDescribed(ctx, u.storeID, u.p.TopicID()); err != nil {
 			return err
 		}

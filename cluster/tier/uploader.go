@@ -111,7 +111,7 @@ func (up *uploader) startCopier(p *replica.Partition) bool {
 	if due {
 		starts := up.starts(p, v)
 		_, due = s.nextCopy(up.cfg.Clock.NowMillis(), up.urgent(p, starts))
-		due = due || starts.lacks() && !starts.first // the attempt reports the gap
+		due = due || starts.hasGap() // the attempt reports the gap
 	}
 	up.mu.Lock()
 	defer up.mu.Unlock()
@@ -173,7 +173,8 @@ func (up *uploader) finishAttempt(p *replica.Partition, c *copier, copied bool, 
 		up.log.Info("copying to tiered storage has resumed")
 	}
 	remote := p.RemoteLog()
-	if err == nil && (copied && remote != nil && remote.End < c.until || c.again) {
+	unfinished := copied && remote != nil && remote.End < c.until
+	if more := unfinished || c.again; err == nil && more {
 		c.again = false
 		return true
 	}
@@ -198,7 +199,8 @@ func (up *uploader) removeIdleCopiers() {
 	up.mu.Lock()
 	defer up.mu.Unlock()
 	for p, c := range up.copiers {
-		if c.done == nil && (c.err == nil || p.Stopped() || p.RemoteLog() == nil) {
+		reportsError := c.err != nil && !p.Stopped() && p.RemoteLog() != nil
+		if c.done == nil && !reportsError {
 			delete(up.copiers, p)
 		}
 	}

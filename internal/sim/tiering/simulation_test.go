@@ -35,12 +35,12 @@ func TestTiering_finds_what_is_broken_on_purpose(t *testing.T) {
 		seed  uint64
 		shows string
 	}{
-		{"a copy deletes later objects", Config{Incidents: Copies, Sabotage: HideRollbacks}, 2, "Evidence"},
-		{"truncated metadata deletes later objects", Config{Incidents: TruncatedMetadata, Sabotage: HideRollbacks}, 9,
+		{"a copy deletes later objects", Config{Incidents: Copies, Sabotage: HideRollbacks}, 1, "Evidence"},
+		{"truncated metadata deletes later objects", Config{Incidents: TruncatedMetadata, Sabotage: HideRollbacks}, 2,
 			"Evidence"},
-		{"a leader uploads around a lost segment", Config{Incidents: LostSegments, HideDamage: true}, 7, "LocalCopy"},
+		{"a leader uploads around a lost segment", Config{Incidents: LostSegments, HideDamage: true}, 1, "LocalCopy"},
 		{"a short leader uploads past a gap", Config{Incidents: ShortReplicas, Sabotage: HideLongerReplicas}, 2, "LocalCopy"},
-		{"a maintenance page counts as an upload", Config{Sabotage: EchoWrites}, 1, "Confirmed"},
+		{"a maintenance page counts as an upload", Config{Sabotage: EchoWrites}, 2, "Confirmed"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			inVirtualTime(t, c.cfg).Finds(t, inVirtualTime(t, Config{Incidents: c.cfg.Incidents}), c.seed, c.shows)
