@@ -26,6 +26,7 @@ import (
 type restoreFlags struct {
 	options                        backup.RestoreOptions
 	until, tiered, tieredDirectory string
+	brokerIDs                      []int32
 	list, keepExpired, dropExpired bool
 	s3                             objectstore.S3Options
 }
@@ -43,12 +44,14 @@ func (p program) restoreCommand() *cobra.Command {
 			"see --accept-loss, --keep-expired and --drop-expired. If the command is interrupted, run it again.\n\nWith " +
 			"--from-tiered-storage, the command rebuilds the tiered topics up to their last uploaded offsets, without " +
 			"downloading their records or changing the location. Records that expire but stay in the location are only " +
-			"listed. A backup is then optional.\n\n" + s3Help,
+			"listed. It also restores the schemas. A backup is then optional; without one, a cluster needs " +
+			"--broker-ids.\n\n" + s3Help,
 		Example: "  kbroker restore /var/backups/kbroker --list\n" +
 			"  kbroker restore /var/backups/kbroker --data-dir /var/lib/kbroker --drop-expired\n" +
 			"  kbroker restore /var/backups/kbroker --data-dir old --standalone --only-topic orders --keep-expired\n" +
 			"  kbroker restore /var/backups/kbroker --data-dir before --until '2026-03-01 14:30'\n" +
-			"  kbroker restore --from-tiered-storage s3://my-bucket/kbroker --data-dir /var/lib/kbroker",
+			"  kbroker restore --from-tiered-storage s3://my-bucket/kbroker --data-dir /var/lib/kbroker\n" +
+			"  kbroker restore --from-tiered-storage s3://my-bucket/kbroker --data-dir data --broker-ids 1,2,3 --node-id 1",
 		RunE: func(cmd *cobra.Command, args []string) error { return p.restore(cmd, strings.Join(args, ""), f) },
 	}
 	flags := cmd.Flags()
@@ -72,6 +75,8 @@ func (p program) restoreCommand() *cobra.Command {
 		"brokers' --tiered-storage. With a backup, add what was uploaded after it.")
 	flags.StringVar(&f.tieredDirectory, "tiered-directory", "", "If several clusters share that location, restore the "+
 		"one whose directory has this `NAME`.")
+	flags.Int32SliceVar(&f.brokerIDs, "broker-ids", nil, "Without a backup, restore one broker of a cluster whose "+
+		"brokers have these node `IDS`, such as 1,2,3.")
 	addS3AddressingFlag(flags, &f.s3)
 	return cmd
 }
@@ -172,7 +177,10 @@ func (p program) reportRestore(o backup.RestoreOptions, r backup.Restored) {
 	if len(r.Brokers) == 1 {
 		return
 	}
-	same := "--backup " + r.Backup.Name
+	same := "the same --broker-ids"
+	if r.Backup != nil {
+		same = "--backup " + r.Backup.Name
+	}
 	if !o.Until.IsZero() {
 		same += " --until " + o.Until.UTC().Format(time.RFC3339Nano)
 	}

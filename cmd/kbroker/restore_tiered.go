@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"text/tabwriter"
 	"time"
@@ -31,6 +32,13 @@ func restoreArguments(cmd *cobra.Command, args []string) error {
 func (f restoreFlags) checkTiered(cmd *cobra.Command, backups string) error {
 	changed := cmd.Flags().Changed
 	switch {
+	case changed("broker-ids") && backups != "":
+		return errors.New("--broker-ids can't be combined with a backup, which names its own brokers")
+	case changed("broker-ids") && f.options.Alone:
+		return errors.New("--broker-ids and --standalone can't be combined")
+	case len(f.brokerIDs) > 0 && slices.Min(f.brokerIDs) < 0,
+		len(slices.Compact(slices.Sorted(slices.Values(f.brokerIDs)))) < len(f.brokerIDs):
+		return fmt.Errorf("--broker-ids must be different node IDs, such as 1,2,3, but is %v", f.brokerIDs)
 	case !changed(fromTieredFlag) && changed("tiered-directory"):
 		return errors.New("--tiered-directory needs --from-tiered-storage")
 	case !changed(fromTieredFlag):
@@ -53,7 +61,7 @@ func (f restoreFlags) checkTiered(cmd *cobra.Command, backups string) error {
 // openTiered opens --from-tiered-storage. If the broker's configuration names the same location, the broker's endpoint
 // and credentials apply.
 func (f restoreFlags) openTiered(cmd *cobra.Command, cfg *config.Config) (*backup.TieredSource, error) {
-	source := &backup.TieredSource{StoreID: f.tieredDirectory}
+	source := &backup.TieredSource{StoreID: f.tieredDirectory, Brokers: slices.Sorted(slices.Values(f.brokerIDs))}
 	var err error
 	switch {
 	case !objectstore.IsS3URL(f.tiered):

@@ -18,11 +18,7 @@ const epochIncrement = 1000
 // leaders are elected when the brokers register.
 func (pl *planner) restoredImage() (*metadata.Image, error) {
 	brokers, index := pl.brokers, max(pl.source.Index, 1)
-	var records []metadata.Record
-	for _, id := range brokers {
-		info := metadata.BrokerInfo{ID: id, Epoch: int64(index), Fenced: len(brokers) > 1}
-		records = append(records, metadata.BrokerRecord{BrokerInfo: info})
-	}
+	records := restoredBrokers(brokers, index)
 	keepTopic := func(name string) bool { return !pl.plan.omitted[name] }
 	for _, record := range pl.source.Records() {
 		switch old := record.(type) {
@@ -53,6 +49,14 @@ func (pl *planner) restoredImage() (*metadata.Image, error) {
 		return nil, fmt.Errorf("the backup's metadata is %w: %w", errCorrupt, err)
 	}
 	return img, nil
+}
+
+func restoredBrokers(brokers []int32, index uint64) (records []metadata.Record) {
+	for _, id := range brokers {
+		info := metadata.BrokerInfo{ID: id, Epoch: int64(index), Fenced: len(brokers) > 1}
+		records = append(records, metadata.BrokerRecord{BrokerInfo: info})
+	}
+	return records
 }
 
 func restoredPartition(old metadata.PartitionInfo, brokers []int32) metadata.PartitionInfo {

@@ -25,6 +25,8 @@ type TieredSource struct {
 	Store objectstore.Store
 	// StoreID selects one of the clusters in the location. It may be empty if there is only one, or a backup names it.
 	StoreID string
+	// Brokers are the node IDs of the cluster to create if there is no backup, sorted. Empty means a standalone broker.
+	Brokers []int32
 }
 
 // TieredPartition describes how far a partition that was restored from tiered storage reaches.
@@ -294,7 +296,7 @@ func (t *tieredPlanner) describeClusters(ctx context.Context, clusters []tier.St
 	return strings.Join(lines, "; ")
 }
 
-// startEmpty plans a standalone broker without topics, for a restore without a backup.
+// startEmpty plans a cluster without topics, for a restore without a backup.
 func (t *tieredPlanner) startEmpty(found *tier.Recovered) error {
 	index := uint64(1)
 	for _, topic := range found.Topics {
@@ -312,8 +314,8 @@ func (t *tieredPlanner) startEmpty(found *tier.Recovered) error {
 		return &LossError{Differences: found.Losses, Summary: fmt.Sprintf("nothing was restored: the directory %s "+
 			"describes no tiered topics", t.storeID)}
 	}
-	if t.NodeID < 0 {
-		t.NodeID = 1
+	if err := t.chooseBrokers(found); err != nil {
+		return err
 	}
 	minISR := strconv.Itoa(t.Static.Int(metadata.MinInsyncReplicas))
 	format, err := metadata.FormatCluster{ClusterID: found.ClusterID, MinInSyncReplicas: minISR}.Decide(t.source,
@@ -321,11 +323,32 @@ func (t *tieredPlanner) startEmpty(found *tier.Recovered) error {
 	if err != nil {
 		return err
 	}
-	broker := metadata.BrokerRecord{BrokerInfo: metadata.BrokerInfo{ID: t.NodeID, Epoch: int64(index)}}
-	t.image, _, err = t.source.Apply(index, append(format.Records, broker))
-	t.plan = newPlan(&Manifest{Time: t.env.now()}, t.wantsTopic)
-	t.result = Restored{NodeID: t.NodeID, Brokers: []int32{t.NodeID}}
+	t.image, _, err = t.source.Apply(index, append(format.Records, restoredBrokers(t.result.Brokers, index)...))
+	// All brokers must write the same batches, so their timestamps can't come from the clock.
+	t.plan = newPlan(&Manifest{Time: time.UnixMilli(found.WrittenMillis)}, t.wantsTopic)
 	return err
+}
+
+// chooseBrokers decides which brokers a restore without a backup has.
+func (t *tieredPlanner) chooseBrokers(found *tier.Recovered) error {
+	brokers, replicated := t.Tiered.Brokers, slices.ContainsFunc(found.Topics, (*tier.RecoveredTopic).Replicated)
+	switch {
+	case slices.Contains(brokers, t.NodeID):
+		t.result = Restored{NodeID: t.NodeID, Brokers: brokers}
+		return nil
+	case len(brokers) > 0:
+		return fmt.Errorf("--node-id must be one of the --broker-ids %v", brokers)
+	case t.NodeID < 0:
+		t.NodeID = 1
+	case replicated && !t.Alone:
+		return errors.New("tiered storage is from a cluster, and each broker would become a cluster of its own. Pass the " +
+			"node IDs of all brokers, such as --broker-ids 1,2,3, or --standalone for a single broker")
+	}
+	t.result = Restored{NodeID: t.NodeID, Brokers: []int32{t.NodeID}}
+	if !t.Alone {
+		t.note("This is a standalone broker. For a cluster, restore each broker with --broker-ids and its --node-id.")
+	}
+	return nil
 }
 
 // addTopics adds the recovered topics to the metadata, and drops the backup's records of the partitions that they

@@ -72,6 +72,7 @@ backup:
 restore:
   enabled: false
   backup: "" # the name of a backup
+  fromTieredStorage: false # adds the topics and schemas in tieredStorage.location; a backup is then optional
   extraArgs: []
 
 # A rolling update and the disruption budget wait for this probe. /ready does not wait for replicas to catch up.

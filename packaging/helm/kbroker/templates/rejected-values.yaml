@@ -24,11 +24,14 @@
 {{- if and (.Values.external).enabled (not .Values.external.insecure) (not (and .Values.tls.enabled (include "kbroker.usersSecret" .))) }}
 {{- fail "external.enabled would expose the brokers without TLS or authentication. Set tls.enabled and users, or external.insecure" }}
 {{- end }}
-{{- if and (or (.Values.backup).enabled (.Values.restore).enabled) (not (.Values.backup).location) }}
+{{- if and (or (.Values.backup).enabled (and (.Values.restore).enabled (or .Values.restore.backup (not .Values.restore.fromTieredStorage)))) (not (.Values.backup).location) }}
 {{- fail "backup.location is empty. Set it to s3://BUCKET/PATH, or to a path in one of backup.extraVolumeMounts" }}
 {{- end }}
-{{- if and (.Values.restore).enabled (not .Values.restore.backup) }}
-{{- fail "restore.backup is empty, but all brokers must restore the same backup. kbroker restore LOCATION --list shows the names" }}
+{{- if and (.Values.restore).fromTieredStorage (not (.Values.tieredStorage).location) }}
+{{- fail "restore.fromTieredStorage is set, but tieredStorage.location is empty. Set it to the former cluster's location" }}
+{{- end }}
+{{- if and (.Values.restore).enabled (not .Values.restore.backup) (not .Values.restore.fromTieredStorage) }}
+{{- fail "restore.backup is empty, but all brokers must restore the same backup. kbroker restore LOCATION --list shows the names. Without a backup, set restore.fromTieredStorage" }}
 {{- end }}
 {{- with .Values.tieredStorage }}
 {{- if and .existingSecret (not .location) }}

@@ -1,7 +1,30 @@
 {{- /* While restore.enabled is set, the StatefulSet has no pods, and one Job restores the volume of each broker. */ -}}
 {{- if (.Values.restore).enabled }}
 {{- $name := include "kbroker.name" . }}
-{{- $args := concat (list "restore" .Values.backup.location "--backup" .Values.restore.backup "--data-dir" "/data" "--profile" "production") (.Values.restore.extraArgs | default list) }}
+{{- $args := list "restore" }}
+{{- /* $sources are the values with which the Jobs reach the backup and tiered storage. */}}
+{{- $sources := list }}
+{{- $account := .Values.serviceAccountName }}
+{{- if .Values.restore.fromTieredStorage }}
+{{- $args = concat $args (list "--from-tiered-storage" .Values.tieredStorage.location "--tiered-storage" .Values.tieredStorage.location) }}
+{{- $sources = append $sources (merge (pick .Values "extraVolumes" "extraVolumeMounts") .Values.tieredStorage) }}
+{{- end }}
+{{- if .Values.restore.backup }}
+{{- $args = concat $args (list .Values.backup.location "--backup" .Values.restore.backup) }}
+{{- $sources = append $sources .Values.backup }}
+{{- $account = .Values.backup.serviceAccountName | default $account }}
+{{- else }}
+{{- $args = concat $args (list "--broker-ids" (until (int .Values.replicas) | join ",")) }}
+{{- end }}
+{{- $args = concat $args (list "--data-dir" "/data" "--profile" "production") (.Values.restore.extraArgs | default list) }}
+{{- $secrets := list }}
+{{- $volumes := list }}
+{{- $mounts := list }}
+{{- range $sources }}
+{{- with .existingSecret }}{{ $secrets = append $secrets (dict "secretRef" (dict "name" .)) }}{{ end }}
+{{- $volumes = concat $volumes (.extraVolumes | default list) }}
+{{- $mounts = concat $mounts (.extraVolumeMounts | default list) }}
+{{- end }}
 {{- range $index := until (int .Values.replicas) }}
 {{- $claim := printf "data-%s-%d" $name $index }}
 {{- if not (lookup "v1" "PersistentVolumeClaim" $.Release.Namespace $claim) }}
@@ -31,7 +54,7 @@ spec:
     spec:
       restartPolicy: Never
       {{- include "kbroker.podSettings" $ | nindent 6 }}
-      {{- with $.Values.backup.serviceAccountName | default $.Values.serviceAccountName }}
+      {{- with $account }}
       serviceAccountName: {{ quote . }}
       {{- end }}
       affinity: # a local volume stays on the node of the first pod that uses it
@@ -50,14 +73,25 @@ spec:
       {{- end }}
       containers:
         - name: restore
-          {{- include "kbroker.backupContainer" $ | nindent 10 }}
+          {{- include "kbroker.container" $ | nindent 10 }}
+          {{- with uniq $secrets }}
+          envFrom: {{ toJson . }}
+          {{- end }}
+          {{- with ($.Values.backup).resources }}
+          resources: {{ toJson . }}
+          {{- end }}
           args: {{ concat $args (list "--node-id" (toString $index)) | toJson }}
           env: {{- include "kbroker.settings" $ | nindent 12 }}
+            {{- range $.Values.env }}
+            {{- if and $.Values.restore.fromTieredStorage (regexMatch "^AWS_|(?i)_PROXY$" .name) }}
+            - {{ toJson . }}
+            {{- end }}
+            {{- end }}
           volumeMounts:
             - {name: data, mountPath: /data}
-            {{- with $.Values.backup.extraVolumeMounts }}{{ toYaml . | nindent 12 }}{{ end }}
+            {{- with uniq $mounts }}{{ toYaml . | nindent 12 }}{{ end }}
       volumes:
         - {name: data, persistentVolumeClaim: {claimName: {{ $claim }}}}
-        {{- with $.Values.backup.extraVolumes }}{{ toYaml . | nindent 8 }}{{ end }}
+        {{- with uniq $volumes }}{{ toYaml . | nindent 8 }}{{ end }}
 {{- end }}
 {{- end }}
