@@ -348,7 +348,7 @@ func TestTiered_discarding_spares_the_objects_of_a_restored_cluster(t *testing.T
 	says(t, run(t, "tier", "discard", "--http", rolledBack.HTTP), "scheduled the deletion of 4 objects")
 }
 
-// $KBROKER_RELEASED_BIN is a release that doesn't describe its topics in the store (`make upgrade`).
+// $KBROKER_RELEASED_BIN is an earlier release (`make upgrade`).
 func TestTiered_objects_of_the_last_release_can_be_restored_after_an_upgrade(t *testing.T) {
 	released := os.Getenv("KBROKER_RELEASED_BIN")
 	if released == "" {
@@ -362,7 +362,13 @@ func TestTiered_objects_of_the_last_release_can_be_restored_after_an_upgrade(t *
 	}
 	proc.StartTogether(t, c.Nodes...)
 	values := fillTier(t, c.Nodes[0].Addr, 3)
-	refused(t, "describes no tiered topics", "restore", "--from-tiered-storage", store, "--data-dir", t.TempDir())
+	restore := []string{"restore", "--from-tiered-storage", store, "--data-dir", t.TempDir()}
+	if len(testkit.Must(filepath.Glob(store+"/*/topics"))) == 0 { // before format version 9
+		refused(t, "describes no tiered topics", restore...)
+	} else {
+		awaitDescribed(t, store, `"end":4`, `"never"`)
+		says(t, run(t, restore...), "orders 0 0 4")
+	}
 	for _, b := range c.Nodes {
 		b.Stop()
 		b.Use(proc.Binary(t))

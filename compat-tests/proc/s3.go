@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -12,23 +13,23 @@ import (
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
-// weed returns the program of SeaweedFS: $KBROKER_WEED, or one that the first run installs in the user's cache.
-func weed(t *testing.T) string {
-	if bin := os.Getenv("KBROKER_WEED"); bin != "" {
+// s3Server returns the program in an environment variable, or one that the first run installs in the user's cache.
+func s3Server(t *testing.T, variable, condaPackage, program string) string {
+	if bin := os.Getenv(variable); bin != "" {
 		return bin
 	}
-	dir := filepath.Join(testkit.Must(os.UserCacheDir()), "kbroker", "seaweedfs-4.18")
-	bin := filepath.Join(dir, "bin", "weed")
+	dir := filepath.Join(testkit.Must(os.UserCacheDir()), "kbroker", strings.Replace(condaPackage, "=", "-", 1))
+	bin := filepath.Join(dir, "bin", program)
 	if _, err := os.Stat(bin); err == nil {
 		return bin
 	}
 	if _, err := exec.LookPath("micromamba"); err != nil {
-		t.Skip("there is no micromamba to install SeaweedFS, the S3 server of this test; or set KBROKER_WEED")
+		t.Skipf("there is no micromamba to install %s, the S3 server of this test; or set %s", condaPackage, variable)
 	}
 	out, err := exec.CommandContext(t.Context(), "micromamba", "create", "-y", "-q", "-p", dir, "-c", "conda-forge",
-		"seaweedfs=4.18").CombinedOutput()
+		condaPackage).CombinedOutput()
 	if err != nil {
-		t.Fatalf("installing SeaweedFS: %v\n%s", err, out)
+		t.Fatalf("installing %s: %v\n%s", condaPackage, err, out)
 	}
 	return bin
 }
@@ -51,7 +52,23 @@ func StartS3(t *testing.T) {
 		_, port, _ := net.SplitHostPort(endpoint)
 		args = append(args, "-"+name+"="+port)
 	}
-	server, log := exec.CommandContext(t.Context(), weed(t), args...), testkit.Must(os.Create(dir+"/log"))
+	runS3(t, exec.CommandContext(t.Context(), s3Server(t, "KBROKER_WEED", "seaweedfs=4.18", "weed"), args...), endpoint)
+}
+
+// StartMinIO is like StartS3, for MinIO with one bucket.
+func StartMinIO(t *testing.T, bucket string) {
+	dir, endpoint := t.TempDir(), testkit.FreeAddr(t)
+	testkit.Check(t, os.Mkdir(filepath.Join(dir, bucket), 0o700))
+	server := exec.CommandContext(t.Context(), s3Server(t, "KBROKER_MINIO", "minio-server=2025.01.20", "minio"),
+		"server", dir, "--quiet", "--address", endpoint)
+	server.Env = []string{"HOME=" + t.TempDir(), "MINIO_ROOT_USER=testers-key", "MINIO_ROOT_PASSWORD=testers/secret+",
+		"MINIO_UPDATE=off", "MINIO_BROWSER=off"}
+	runS3(t, server, endpoint)
+}
+
+func runS3(t *testing.T, server *exec.Cmd, endpoint string) {
+	dir := t.TempDir()
+	log := testkit.Must(os.Create(dir + "/log"))
 	server.Dir, server.Stderr = dir, log
 	testkit.Check(t, server.Start())
 	t.Cleanup(func() {
