@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"io"
+	"sync"
 
 	"github.com/klauspost/compress/gzip"
 	"github.com/klauspost/compress/s2"
@@ -23,6 +24,9 @@ type floorDecoder struct {
 	zstd       *zstd.Decoder
 }
 
+// floorDecoders keeps the cost of allocating buffers out of the measurements.
+var floorDecoders = sync.Pool{New: func() any { return new(floorDecoder) }}
+
 // newFloorDecoder returns a decoder for Produce frames like the given one.
 func newFloorDecoder(frame []byte) (*floorDecoder, error) {
 	const clientIDAt = 10
@@ -33,8 +37,9 @@ func newFloorDecoder(frame []byte) (*floorDecoder, error) {
 	var b kmsg.RecordBatch
 	err := b.ReadFrom(req.Topics[0].Partitions[0].Records)
 	start := bytes.Index(frame, b.Records)
-	d := &floorDecoder{codec: kgo.CompressionCodecType(b.Attributes & 7), start: start, end: start + len(b.Records)}
-	if err == nil && d.codec != kgo.CodecNone {
+	d := floorDecoders.Get().(*floorDecoder)
+	d.codec, d.start, d.end = kgo.CompressionCodecType(b.Attributes&7), start, start+len(b.Records)
+	if err == nil && d.codec != kgo.CodecNone && d.out == nil {
 		d.out = make([]byte, 4<<20)
 		d.zstd, err = zstd.NewReader(nil, zstd.WithDecoderConcurrency(1))
 	}
