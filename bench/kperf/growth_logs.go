@@ -214,7 +214,7 @@ func recreation(addr string, n int) (growthLoad, error) {
 	return onNewTopic(addr, n, nil, func(l *logLoad) (growthLoad, error) {
 		name := uniqueName("recreated")
 		err := errors.Join(l.fill(l.topic, 1), l.createFilled(name))
-		time.Sleep(checkpointInterval)
+		time.Sleep(3 * checkpointInterval) // the first checkpoint of new partitions takes a while
 		return growthLoad{operations: createdPartitions, run: func() error {
 			_, err := l.admin.DeleteTopic(context.Background(), name)
 			return errors.Join(err, l.createFilled(name))
