@@ -40,7 +40,10 @@
         <dependency>
           <groupId>org.springframework.kafka</groupId><artifactId>spring-kafka-test</artifactId>
           <version>3.3.16</version><scope>test</scope>
-          <exclusions><exclusion><groupId>org.rocksdb</groupId><artifactId>*</artifactId></exclusion></exclusions>
+          <exclusions>
+            <exclusion><groupId>org.rocksdb</groupId><artifactId>*</artifactId></exclusion>
+            <exclusion><groupId>ch.qos.logback</groupId><artifactId>*</artifactId></exclusion>
+          </exclusions>
         </dependency>
       </dependencies>
     </profile>
