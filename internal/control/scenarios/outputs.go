@@ -3,6 +3,9 @@ package scenarios
 // maxFingerprints is how many records a redelivery remembers, in order to recognize their copies.
 const maxFingerprints = 10_000
 
+// minSample is how many records show that a service writes at most one record for each that it receives.
+const minSample = 10
+
 // cause is what may have made a client write, judging by what the service's group has received at that time.
 type cause int
 
@@ -25,7 +28,10 @@ type outputs struct {
 
 // output describes the writes to one topic.
 type output struct {
-	records int64
+	// records counts all records, and before those before the second delivery.
+	records, before int64
+	// fansOut is set if the topic had more records than the input before the second delivery.
+	fansOut bool
 	// answersInput is set if the first delivery was followed by a write, and independent if there was one without a
 	// delivery, as from a timer.
 	answersInput, independent bool
@@ -42,7 +48,8 @@ type outputRecord struct {
 // the group has received.
 //
 // A duplicate often has a new ID or timestamp, so any write counts if nothing but the redelivery explains it. Otherwise
-// it must have the key and value of an earlier record, and the topic must have more records than the input.
+// the topic must have more records than the input, and either have a copy of an earlier record, or never have had more
+// records before.
 func (o *outputs) add(topic string, fingerprints []uint64, why cause, inputs int64) (duplicate bool) {
 	if o.topics == nil {
 		o.topics, o.seen = map[string]*output{}, map[outputRecord]bool{}
@@ -57,6 +64,8 @@ func (o *outputs) add(topic string, fingerprints []uint64, why cause, inputs int
 	}
 	t.records += int64(len(fingerprints))
 	if why == firstDelivery || why == noDelivery {
+		t.before = t.records
+		t.fansOut = t.fansOut || t.records > inputs
 		t.answersInput = t.answersInput || why == firstDelivery
 		t.independent = t.independent || why == noDelivery
 		for _, f := range fingerprints {
@@ -72,6 +81,10 @@ func (o *outputs) add(topic string, fingerprints []uint64, why cause, inputs int
 	for _, f := range fingerprints {
 		t.hasCopy = t.hasCopy || o.seen[outputRecord{topic, f}]
 	}
-	copied := t.hasCopy && t.records > inputs
-	return why == secondDelivery || copied
+	if why == secondDelivery {
+		return true
+	}
+	oneForOne := t.before >= minSample && !t.fansOut
+	suspect := t.hasCopy || oneForOne
+	return suspect && t.records > inputs
 }

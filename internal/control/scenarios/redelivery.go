@@ -260,7 +260,7 @@ func (r *redelivery) write(w write) []writeChange {
 	if w.transactional && r.aborted {
 		return nil
 	}
-	why, inputs := r.causeOfWrites()
+	why, inputs := r.causeOfWrites(), r.countInputs()
 	for i, p := range w.partitions {
 		consumed := slices.ContainsFunc(r.consumed, func(c traffic.Partition) bool { return c.Topic == p.Topic })
 		if r.input.topics[p.Topic] || consumed || !r.outputs.add(p.Topic, w.fingerprints[i], why, inputs) {
@@ -275,27 +275,37 @@ func (r *redelivery) write(w write) []writeChange {
 	return nil
 }
 
-// causeOfWrites also returns how many different records the removed member's group has received.
-func (r *redelivery) causeOfWrites() (why cause, inputs int64) {
-	if r.phase == awaitingCommit || r.now.Before(r.removedAt.Add(writeLag)) {
-		return firstDelivery, 0
+// countInputs returns how many different records the group with the most has received.
+func (r *redelivery) countInputs() (most int64) {
+	for _, got := range r.received {
+		var n int64
+		for p, next := range got.next {
+			n += next - got.first[p]
+		}
+		most = max(most, n)
 	}
-	got, unhandled := r.received[r.groupID], false
-	for p, next := range got.next {
-		inputs += next - got.first[p]
+	return most
+}
+
+func (r *redelivery) causeOfWrites() cause {
+	if r.phase == awaitingCommit || r.now.Before(r.removedAt.Add(writeLag)) {
+		return firstDelivery
+	}
+	unhandled := false
+	for p, next := range r.received[r.groupID].next {
 		unhandled = unhandled || next > r.handled[p]
 	}
 	switch refetched := len(r.refetched) > 0; {
 	case refetched && r.now.Before(r.removedAt.Add(pauseTime)):
-		return noDelivery, inputs
+		return noDelivery
 	case refetched && unhandled:
-		return eitherDelivery, inputs
+		return eitherDelivery
 	case refetched:
-		return secondDelivery, inputs
+		return secondDelivery
 	case unhandled:
-		return firstDelivery, inputs
+		return firstDelivery
 	}
-	return noDelivery, inputs
+	return noDelivery
 }
 
 func (r *redelivery) advance() {

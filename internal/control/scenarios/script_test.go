@@ -207,3 +207,25 @@ func TestRedelivery_never_undoes_the_commit_of_a_transaction(t *testing.T) {
 		t.Error(s.Summary)
 	}
 }
+
+func TestOutputs_take_a_surplus_for_duplicates_if_the_service_never_had_one(t *testing.T) {
+	for perInput, want := range map[int]bool{1: true, 2: false} {
+		var o outputs
+		o.add("sums", make([]uint64, perInput*minSample), firstDelivery, minSample)
+		if o.add("sums", []uint64{1}, eitherDelivery, minSample+1) {
+			t.Errorf("%d for each input: the output for a new record is a duplicate", perInput)
+		}
+		if got := o.add("sums", []uint64{2}, eitherDelivery, minSample+1); got != want {
+			t.Errorf("%d for each input: duplicate is %v", perInput, got)
+		}
+	}
+}
+
+func TestTargets_spare_a_group_that_watches_the_input_and_the_output(t *testing.T) {
+	s := newStage()
+	watcher := traffic.Member{ID: "w", ClientID: "c", Assigned: []traffic.Partition{orders, customers, {Topic: "dlq"}}}
+	s.groups = append(s.groups, traffic.Group{ID: "validator", Members: []traffic.Member{watcher}})
+	if got := s.targets("c", orders); len(got) != 1 || got[0].ID != "billing" {
+		t.Errorf("targets: %+v", got)
+	}
+}

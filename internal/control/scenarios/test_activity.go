@@ -88,9 +88,25 @@ func (s *stage) targets(clientID string, p traffic.Partition) []*traffic.Group {
 	}
 	if s.Group == "" && s.Topic == "" {
 		groups = slices.DeleteFunc(groups, func(g *traffic.Group) bool {
-			return !slices.ContainsFunc(g.Assigned(), func(p traffic.Partition) bool { return s.input.topics[p.Topic] })
+			// A deferred scenario doesn't disturb the test's body, so it needn't guess.
+			observer := !s.Deferred && s.readsMoreThanAnother(g)
+			return observer || !s.readsInput(g)
 		})
 	}
 	s.input.received = s.input.received || len(groups) > 0
 	return groups
+}
+
+func (s *stage) readsInput(g *traffic.Group) bool {
+	return slices.ContainsFunc(g.Assigned(), func(p traffic.Partition) bool { return s.input.topics[p.Topic] })
+}
+
+// readsMoreThanAnother reports whether a group has all partitions of another group that reads the input, and further
+// ones. That is typical of a test's consumer that watches both the input and the output.
+func (s *stage) readsMoreThanAnother(g *traffic.Group) bool {
+	return slices.ContainsFunc(s.groups, func(other traffic.Group) bool {
+		theirs := other.Assigned()
+		return len(theirs) < len(g.Assigned()) && s.readsInput(&other) &&
+			!slices.ContainsFunc(theirs, func(p traffic.Partition) bool { return g.Owner(p) == nil })
+	})
 }
