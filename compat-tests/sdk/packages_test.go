@@ -29,7 +29,8 @@ func TestNode(t *testing.T) {
 	contains(t, sh.run("node", "--test", "--test-reporter=tap", "build/lifecycle.test.js"), "# pass 9")
 	contains(t, sh.run("node", "--test", "--test-reporter=tap", "build/scenarios.test.js"), "# pass 7")
 	contains(t, sh.run("node", "--test", "--test-reporter=tap", "build/mocks.test.js"), "# pass 1")
-	for script, count := range map[string]string{"test:package": "1 of 4", "test:jest": "4 of 4", "test:vitest": "4 of 4"} {
+	for script, count := range map[string]string{"test:package": "1 of 4", "test:jest": "4 of 4",
+		"test:vitest": "4 of 4"} {
 		contains(t, sh.with("KBROKER_SCENARIO=offset-gaps").run("npm", "run", script), count+" scenarios took effect")
 	}
 	// Under each runner one test fails on purpose, and the others pass.

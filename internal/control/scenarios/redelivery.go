@@ -64,9 +64,9 @@ type receipts struct {
 
 // removal is the progress of the redelivery to one group.
 type removal struct {
-	phase             redeliveryPhase
-	groupID, memberID string
-	removedAt         time.Time
+	phase                       redeliveryPhase
+	groupID, memberID, clientID string
+	removedAt                   time.Time
 	// assigned lists the partitions that are withheld from the group, and consumed all that the group had.
 	assigned, consumed []traffic.Partition
 	// lost holds the offsets of the commit that failed, and handled adds the group's other committed offsets.
@@ -97,6 +97,10 @@ func (r *redelivery) deliver(f fetch, records []traffic.Delivery) (change fetchC
 			r.noteReceipt(g.ID, f, d)
 		}
 		if r.phase != awaitingCommit {
+			// The removed member goes on fetching until it learns of its removal.
+			if f.clientID == r.clientID && slices.Contains(r.consumed, d.Partition) {
+				r.noteReceipt(r.groupID, f, d)
+			}
 			r.noteRefetch(f, d)
 			if r.refetched[d.Partition] {
 				change.delay = hold{gate: untilEnd, limit: r.removedAt.Add(pauseTime).Sub(r.now)}
@@ -202,8 +206,9 @@ func (r *redelivery) undoCommits(g *traffic.Group) bool {
 }
 
 func (r *redelivery) removeMember(g *traffic.Group, m *traffic.Member, lost traffic.Offsets) {
-	r.removal = removal{phase: partitionsAssignable, groupID: g.ID, memberID: m.ID, removedAt: r.now,
-		consumed: g.Assigned(), lost: lost, handled: maps.Clone(g.Committed), refetched: map[traffic.Partition]bool{}}
+	r.removal = removal{phase: partitionsAssignable, groupID: g.ID, memberID: m.ID, clientID: m.ClientID,
+		removedAt: r.now, consumed: g.Assigned(), lost: lost, handled: maps.Clone(g.Committed),
+		refetched: map[traffic.Partition]bool{}}
 	maps.Copy(r.handled, lost)
 	r.received[g.ID].final = true
 	r.focus = g.ID // the group may become empty

@@ -229,3 +229,16 @@ func TestTargets_spare_a_group_that_watches_the_input_and_the_output(t *testing.
 		t.Errorf("targets: %+v", got)
 	}
 }
+
+func TestRedelivery_counts_what_the_removed_member_still_fetches_as_input(t *testing.T) {
+	s := newStage()
+	r := newRedelivery(s)
+	r.deliver(fetch{clientID: "c"}, threeRecords(orders))
+	r.commit(commitOf(3))
+	s.groups[0].Members = nil
+	s.now = s.now.Add(writeLag)
+	r.deliver(fetch{clientID: "c"}, []traffic.Delivery{{Partition: orders, First: 3, Next: 5}})
+	if r.countInputs() != 5 || r.causeOfWrites() != firstDelivery {
+		t.Errorf("%d inputs, cause %d", r.countInputs(), r.causeOfWrites())
+	}
+}
