@@ -13,11 +13,11 @@ func TestDeleteTopics_costs_the_same_beside_more_groups(t *testing.T) {
 	allocations := func(others int) float64 {
 		s := newShard(DefaultConfig(), slog.New(slog.DiscardHandler), func() string { return "" }, anyTopic)
 		replay := func(r coord.Record) { testkit.Check(t, s.Replay(coord.Position{ProducerID: -1}, r.Key, r.Value)) }
-		replay(offsetRecord("reader", "deleted", 0, &offset{expireWall: -1}))
+		replay(s.cfg.offsetRecord("reader", "deleted", 0, &offset{expireWall: -1}))
 		for i := range others {
 			group := fmt.Sprint("former reader ", i)
-			replay(offsetRecord(group, "other", 0, &offset{expireWall: -1}))
-			replay(offsetRecord(group, "deleted", 0, &offset{expireWall: -1}))
+			replay(s.cfg.offsetRecord(group, "other", 0, &offset{expireWall: -1}))
+			replay(s.cfg.offsetRecord(group, "deleted", 0, &offset{expireWall: -1}))
 			replay(offsetTombstone(group, "deleted", 0))
 		}
 		return testing.AllocsPerRun(10, func() { s.deleteTopics(&coord.Output{}, []string{"deleted"}) })
