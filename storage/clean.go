@@ -137,7 +137,7 @@ func (c *cleaning) toCleanError(err error) error {
 	case errors.Is(err, ErrCleaningAborted), errors.Is(err, ErrStorage), errors.Is(err, ErrClosed):
 	case c.log.shutDown.Load():
 		return fmt.Errorf("%w: the log was closed", ErrCleaningAborted)
-	case isInvalidBatch(err) && !errors.Is(err, ErrCorruptMessage):
+	case isBadData(err) && !errors.Is(err, ErrCorruptMessage):
 		err = fmt.Errorf("%w: %w", ErrCorruptMessage, err)
 	}
 	return fmt.Errorf("cleaning %v: %w", c.log.tp, err)

@@ -6,6 +6,8 @@ import (
 	"io/fs"
 	"os"
 	"slices"
+
+	"github.com/kbroker/kbroker/storage/vfs"
 )
 
 // OffsetRange is the offsets from Start up to, but not including, End.
@@ -47,6 +49,8 @@ type badExtent struct {
 	// differs is true if the only evidence is that other replicas have other batches here. Such a place never stops a
 	// consumer, isn't stored in the manifest, and changes only once its whole replacement has been fetched.
 	differs bool
+	// unreadable is true if the disk couldn't deliver some of the bytes.
+	unreadable bool
 }
 
 // Damaged returns the offsets that the log should hold but can't serve, because a closed segment is missing, shortened
@@ -168,6 +172,13 @@ func (s *segment) setDamage(extents []badExtent) {
 	s.log.manifest.markChanged()
 }
 
+// clearDamage forgets the segment's damaged places.
+func (s *segment) clearDamage() {
+	s.damage.Store(nil)
+	s.hints.clear()
+	s.log.manifest.markChanged()
+}
+
 // reportDamage is setDamage for damage that was just found.
 func (s *segment) reportDamage(extents []badExtent) {
 	if len(extents) == 0 || slices.Equal(extents, s.badExtents()) {
@@ -180,7 +191,7 @@ func (s *segment) reportDamage(extents []badExtent) {
 		return
 	}
 	s.log.logger.Error("a segment is missing, incomplete or corrupt", "partition", s.log.name, "segment", s.base,
-		"offsets", fmt.Sprint(s.damagedRanges()))
+		"offsets", fmt.Sprint(s.damagedRanges()), "unreadable", slices.ContainsFunc(extents, isUnreadable))
 }
 
 // setMaxTime stores the largest timestamp of the segment's valid batches, unless a missing batch may have a larger one.
@@ -233,6 +244,11 @@ func (l *Log) loadManifest(f *dirListing) error {
 			}
 		}
 	}
+	if vfs.Unreadable(err) {
+		if err := checkDisk(l.fs, l.dir); err != nil {
+			return err
+		}
+	}
 	if errors.Is(err, errBadManifest) {
 		l.logger.Warn("rebuilding the segment manifest from the segments that exist", "partition", l.name, "cause", err)
 		f.hasManifest = false
@@ -281,7 +297,7 @@ func (l *Log) findGapsBehindUnlisted(v *view) error {
 			continue
 		}
 		complete, err := s.hasOffset(v.endOf(i) - 1)
-		if err != nil && !isInvalidBatch(err) {
+		if err != nil && !isBadData(err) {
 			return err
 		}
 		if complete {

@@ -98,7 +98,7 @@
 //
 // A crash can't explain a bad batch below the recovery point, or in a segment that the manifest lists. Such a batch is
 // damage (see below), and the log keeps everything behind it. Only if no valid batch follows is the log truncated
-// there.
+// there. A crash never explains an unreadable batch, so that is damage at any offset (unreadable.go).
 //
 // The bytes that recovery has read are rewritten in place before the next sync of their file. This is necessary because
 // a sync by the previous process may have failed, in which case the kernel has marked pages as clean although they
@@ -114,8 +114,8 @@
 //
 // # Damage
 //
-// A log is damaged if a closed segment is missing, shortened or corrupt. The manifest reveals the first two when the
-// log is opened, and recovery or Verify finds the third. In a cluster, a gap that the manifest doesn't explain is
+// A log is damaged if a closed segment is missing, shortened, corrupt or unreadable. The manifest reveals the first two
+// at startup, and recovery or Verify finds the others. In a cluster, a gap that the manifest doesn't explain is
 // damage too (manifest_bounds.go). A missing segment is replaced by an empty file, and a damaged active segment is
 // rolled, so damage is always a list of places in a closed segment (badExtent). The manifest remembers their offsets.
 //

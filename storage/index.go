@@ -68,7 +68,7 @@ func searchFile(f vfs.File, n, size int, out []byte, ok func(entry []byte) bool)
 	for hi-lo > perBlock {
 		mid := lo + (hi-lo)/2
 		if err := vfs.ReadFull(f, out[:size], int64(mid)*int64(size)); err != nil {
-			return -1, err
+			return -1, unreadableAs(errIndexCorrupt, err)
 		}
 		if ok(out[:size]) {
 			lo = mid + 1
@@ -85,7 +85,7 @@ func searchFile(f vfs.File, n, size int, out []byte, ok func(entry []byte) bool)
 	defer indexBlocks.Put(block)
 	b := block[:count*size]
 	if err := vfs.ReadFull(f, b, int64(from)*int64(size)); err != nil {
-		return -1, err
+		return -1, unreadableAs(errIndexCorrupt, err)
 	}
 	i := sort.Search(count, func(i int) bool { return !ok(b[i*size : (i+1)*size]) }) - 1
 	if i < 0 {
@@ -205,7 +205,7 @@ func readIndexFile(fsys vfs.FS, path string, limit int) ([]byte, error) {
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, vfs.ErrTooLarge) {
 		return nil, fmt.Errorf("%w: %w", errIndexCorrupt, err)
 	}
-	return b, err
+	return b, unreadableAs(errIndexCorrupt, err)
 }
 
 // indexSlack is the number of bytes by which an index file may exceed segment.index.bytes, because that config may have
@@ -267,7 +267,7 @@ func (s *segment) statIndexes(h *handle) (*segmentIndex, error) {
 		}
 		var b [timeEntrySize]byte
 		if err := vfs.ReadFull(f, b[:entry], n-entry); err != nil {
-			return nil, err
+			return nil, unreadableAs(errIndexCorrupt, err)
 		}
 		if suffix == suffixIndex {
 			e := decodeOffsetEntry(b[:])
@@ -309,7 +309,7 @@ func (s *segment) checkLastTime(h *handle, from, lastTime int64) error {
 				errIndexCorrupt, s.base)
 		}
 	}
-	if isInvalidBatch(w.err) {
+	if isBadData(w.err) {
 		return nil
 	}
 	return w.err

@@ -83,7 +83,7 @@ const (
 func (c *leaderEpochs) read(fsys vfs.FS) error {
 	b, err := vfs.ReadFile(fsys, c.path, maxEpochFile)
 	if err != nil {
-		return err
+		return unreadableAs(ErrBadCheckpoint, err)
 	}
 	lines, err := ParseLeaderEpochs(b)
 	if err != nil {

@@ -216,6 +216,9 @@ type OpenOptions struct {
 	future bool
 }
 
+// canRefetch reports whether a leader can refill the log.
+func (o *OpenOptions) canRefetch() bool { return o.Replica && !o.OnlyCopy }
+
 const (
 	// defaultProducerExpiryMillis is the default of producer.id.expiration.ms.
 	defaultProducerExpiryMillis = 24 * 3600 * 1000

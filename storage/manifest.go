@@ -198,7 +198,7 @@ func decodeManifest(b []byte) (manifestHeader, []manifestEntry, error) {
 // readManifest returns the contents of the manifest in a partition's directory.
 func readManifest(fsys vfs.FS, dir string) (manifestHeader, []manifestEntry, error) {
 	b, err := vfs.ReadFile(fsys, dir+"/"+manifestFile, maxManifestBytes)
-	if errors.Is(err, vfs.ErrTooLarge) {
+	if errors.Is(err, vfs.ErrTooLarge) || vfs.Unreadable(err) {
 		return manifestHeader{}, nil, fmt.Errorf("%w: %w", errBadManifest, err)
 	}
 	if err != nil {

@@ -63,7 +63,7 @@ func (l *Log) writeUnsyncedManifest() error {
 func (l *Log) readUnsyncedManifest(from int64) ([]manifestEntry, error) {
 	m, name := &l.manifest, l.dir+"/"+unsyncedManifestFile
 	b, err := vfs.ReadFile(l.fs, name, maxManifestBytes)
-	if err != nil && !errors.Is(err, vfs.ErrTooLarge) {
+	if err != nil && !errors.Is(err, vfs.ErrTooLarge) && !vfs.Unreadable(err) {
 		return nil, err
 	}
 	b, sameBoot := bytes.CutPrefix(b, []byte(m.bootID))

@@ -18,8 +18,8 @@ import (
 // belongs to a topic with another ID.
 func OpenLog(fsys vfs.FS, dir string, tp TopicPartition, id TopicID, cfg LogConfig, o OpenOptions) (*Log, error) {
 	l, err := openLog(fsys, dir, tp, id, cfg, o)
-	if isInvalidBatch(err) && hasManifest(tp, &o) {
-		// A batch below the recovery point is corrupt. Find all damage, so that the log can be opened around it.
+	if isBadData(err) && hasManifest(tp, &o) {
+		// A batch below the recovery point is bad. Find all damage, so that the log can be opened around it.
 		o.verifyAll = true
 		return openLog(fsys, dir, tp, id, cfg, o)
 	}

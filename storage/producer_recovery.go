@@ -148,7 +148,7 @@ func replayInto(l *Log, p *producerState, v *view, now int64, aborted func(s *se
 			}
 			return nil
 		})
-		if isInvalidBatch(err) {
+		if isBadData(err) {
 			s.markSuspect()
 		}
 		if err != nil {

@@ -148,7 +148,7 @@ func (l *Log) readError(s *segment, err error) error {
 	if errors.Is(err, ErrClosed) {
 		return ErrClosed
 	}
-	if isInvalidBatch(err) || l.fileVanished(s, err) {
+	if isInvalidBatch(err) || s.isDamage(err) || l.fileVanished(s, err) {
 		s.markSuspect()
 		return fmt.Errorf("%w: %s segment %d: %w", ErrDamaged, l.name, s.base, err)
 	}
@@ -220,6 +220,9 @@ func (l *Log) readFrom(s *segment, h *handle, size, end, offset, upTo, maxBytes 
 	chunks, err := h.log.Chunks(make([]vfs.Chunk, 0, 1), pos, limit-pos)
 	if err != nil {
 		return Records{}, err
+	}
+	for i := range chunks {
+		chunks[i].Owner = s
 	}
 	s.hints.add(&hint{offset: offset, pos: pos, nextOffset: next, end: limit, maxBytes: maxBytes, bounded: bounded})
 	return Records{Chunks: chunks, Bytes: limit - pos, Next: next}, nil

@@ -175,7 +175,7 @@ func TestReadErrors_NeverBecomeWrongResults(t *testing.T) {
 }
 
 func TestRead_ReportsOnlyDiskFailuresToTheDataDirectory(t *testing.T) {
-	for cause, want := range map[error]int{syscall.EIO: 1, syscall.EMFILE: 0, syscall.ENFILE: 0} {
+	for cause, want := range map[error]int{syscall.ENXIO: 1, syscall.EMFILE: 0, syscall.ENFILE: 0} {
 		o, _ := logWithGaps(t)
 		failures := 0
 		o.dataDir.Load().failed = func(error) { failures++ }
@@ -220,8 +220,8 @@ func TestAbortedTxns_ListsThoseThatOverlapTheRange(t *testing.T) {
 		}
 		o.reopen(false)
 	}
-	o.failing = failingOps(vfs.OpRead, offsetFile(3, suffixTxns), syscall.EIO)
+	o.failing = failingOps(vfs.OpRead, offsetFile(3, suffixTxns), syscall.ENXIO)
 	_, err := o.AbortedTxns(0, 6)
-	wantError(t, "an unreadable index", err, syscall.EIO)
+	wantError(t, "an index on a missing device", err, syscall.ENXIO)
 	wantEqual(t, "warnings", o.takeWarnings(), 0)
 }

@@ -9,15 +9,17 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
+var errUnreadableSegment = errors.New("no batch of the last segment is readable")
+
 // recoverBuffer is how many bytes recovery reads at a time to verify checksums.
 const recoverBuffer = 256 << 10
 
 // recoverSegment verifies a segment's batches from the recovery point on, or all of them if the indexes can't locate
 // the recovery point. It returns the offset after the last valid batch (next), the offset at which reading started
 // (first), and whether bytes were removed from the segment. An invalid batch below intactEnd can't be the result of the
-// crash, so it is recorded as damage, and the batches behind it are kept.
+// crash, so it is recorded as damage, and the batches behind it are kept. So is an unreadable batch at any offset.
 func (l *Log) recoverSegment(
-	v *view, i int, recoveryPoint, intactEnd int64,
+	v *view, i int, recoveryPoint, intactEnd int64, o *OpenOptions,
 ) (next, first int64, truncated bool, err error) {
 	s, last := v.segments[i], i == len(v.segments)-1
 	h, err := s.acquire()
@@ -44,7 +46,7 @@ func (l *Log) recoverSegment(
 		bad := error(nil)
 		switch ok, err := w.validCRC(buf); {
 		case err != nil && !errors.Is(err, vfs.ErrShortRead):
-			return 0, 0, false, err
+			bad = err
 		case !ok:
 			bad = fmt.Errorf("%w: wrong checksum", ErrInvalidBatch)
 		case s.entry.Load() != nil && w.header.LastOffset() >= v.endOf(i):
@@ -63,24 +65,31 @@ func (l *Log) recoverSegment(
 		b.addCurrent(&w)
 		next = w.header.NextOffset()
 	}
-	if err := w.err; err != nil && !isInvalidBatch(err) {
-		return 0, 0, false, err
-	}
-	if w.err != nil && next < intactEnd && s.badExtents() == nil {
-		if err := l.findDamage(v, i, intactEnd); err != nil {
+	corrupt := isInvalidBatch(w.err) && next < intactEnd && s.badExtents() == nil
+	unreadable := vfs.Unreadable(w.err) && s.isDamage(w.err)
+	if corrupt || unreadable {
+		known := s.badExtents()
+		if err := l.findDamage(v, i, intactEnd, o); err != nil {
 			return 0, 0, false, err
 		}
-		if s.badExtents() != nil {
-			return l.recoverSegment(v, i, recoveryPoint, intactEnd)
+		if !slices.Equal(known, s.badExtents()) {
+			return l.recoverSegment(v, i, recoveryPoint, intactEnd, o)
 		}
+	}
+	if w.err != nil && !isInvalidBatch(w.err) {
+		return 0, 0, false, w.err
 	}
 	if damage := s.badExtents(); damage != nil && w.err == nil {
 		next = max(next, damage[len(damage)-1].End)
+		if last && next == s.base { // a segment without offsets can't be rolled and repaired
+			s.clearDamage()
+			w.pos, w.err = 0, errUnreadableSegment
+		}
 	}
 	if w.err != nil {
 		isPadding := false
 		if last && errors.Is(w.err, ErrZeroedBatch) {
-			if isPadding, err = EndsWithZeroPadding(h.log, w.pos, size); err != nil {
+			if isPadding, err = EndsWithZeroPadding(h.log, w.pos, size); err != nil && !s.isDamage(err) {
 				return 0, 0, false, err
 			}
 		}
@@ -118,9 +127,9 @@ func (l *Log) recoverSegment(
 	return next, first, truncated, nil
 }
 
-// findDamage scans segment i, and records its damage. In the last segment, that is only the damage that starts
-// below intactEnd and has valid batches behind it. Recovery truncates the rest.
-func (l *Log) findDamage(v *view, i int, intactEnd int64) error {
+// findDamage scans segment i, and records its damage. In the last segment, that is only what a crash
+// can't explain.
+func (l *Log) findDamage(v *view, i int, intactEnd int64, o *OpenOptions) error {
 	s, last := v.segments[i], i == len(v.segments)-1
 	offsets := OffsetRange{Start: s.base, End: math.MaxInt64}
 	if !last {
@@ -128,13 +137,35 @@ func (l *Log) findDamage(v *view, i int, intactEnd int64) error {
 	}
 	extents, err := s.scan(segmentScan{offsets: offsets, missing: s.damagedRanges(),
 		throttle: func(int) error { return l.checkCanceled() }})
+	if slices.ContainsFunc(extents, isUnreadable) {
+		if err := checkDisk(l.fs, l.dir); err != nil {
+			return err
+		}
+	}
 	if last {
-		extents = slices.DeleteFunc(extents, func(e badExtent) bool {
-			return e.Start >= intactEnd || e.end == s.size.Load()
-		})
+		extents = unexplainedByCrash(extents, s.size.Load(), intactEnd, o.canRefetch())
 	}
 	s.reportDamage(extents)
 	return err
+}
+
+// unexplainedByCrash returns those bad places of a log's last segment that are damage: the unreadable ones, and those
+// that start below intactEnd and have valid batches behind them. Recovery truncates the segment at the first other one.
+func unexplainedByCrash(extents []badExtent, size, intactEnd int64, canRefetch bool) []badExtent {
+	for i := range extents {
+		e := &extents[i]
+		atEnd := e.end == size
+		mayBeTorn := atEnd || e.Start >= intactEnd
+		switch {
+		case !e.unreadable && mayBeTorn:
+			return extents[:i]
+		case atEnd && canRefetch: // no batch shows where the log ended, and the leader has the rest
+			e.End = min(e.End, max(intactEnd, e.Start))
+		case atEnd: // at least one record is missing, and must be reported
+			e.End = min(e.End, max(intactEnd, e.Start+1))
+		}
+	}
+	return extents
 }
 
 // MaxRelativeOffset is the largest distance of an offset from its segment's base offset.

@@ -24,7 +24,7 @@ func (l *Log) recover(v *view, intactEnd int64, indexed []int64, o *OpenOptions)
 		last := i == len(v.segments)-1
 		if !last && v.segments[i+1].base <= recoveryPoint {
 			if o.verifyAll {
-				if err := l.findDamage(v, i, intactEnd); err != nil {
+				if err := l.findDamage(v, i, intactEnd, o); err != nil {
 					return 0, err
 				}
 			}
@@ -35,7 +35,7 @@ func (l *Log) recover(v *view, intactEnd int64, indexed []int64, o *OpenOptions)
 		if s.size.Load() == 0 && !slices.Contains(indexed, s.base) && s.badExtents() == nil {
 			next, first = s.base, s.base // the segment is new and empty, so there is nothing to read or repair
 			s.setEmpty()
-		} else if next, first, truncated, err = l.recoverSegment(v, i, readFrom, intactEnd); err != nil {
+		} else if next, first, truncated, err = l.recoverSegment(v, i, readFrom, intactEnd, o); err != nil {
 			return 0, err
 		}
 		if from < 0 {
@@ -98,7 +98,7 @@ func (l *Log) recover(v *view, intactEnd int64, indexed []int64, o *OpenOptions)
 // s means that records were lost.
 func (l *Log) fitsRelativeOffsets(offset int64, s *segment) (bool, error) {
 	end, err := l.endOfFile(s.path(suffixLog), s.base)
-	if err != nil && !isInvalidBatch(err) {
+	if err != nil && !isBadData(err) {
 		return false, err
 	}
 	return end-1-offset <= MaxRelativeOffset, nil

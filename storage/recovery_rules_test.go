@@ -79,7 +79,7 @@ func TestOpenLog_ReportsEveryReadErrorAndCancellation(t *testing.T) {
 	o.rollSegment()
 	endTxn(t, o.Log, 1, 0, batch.ControlAbort, 0)
 	o.Discard()
-	for _, cause := range []error{syscall.EIO, ErrClosed} {
+	for _, cause := range []error{syscall.ENXIO, ErrClosed} {
 		for n, reached := 1, true; reached; n++ {
 			mem, left := o.mem.Clone(), n
 			due := func() bool { left--; return left == 0 }

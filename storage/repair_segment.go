@@ -57,7 +57,7 @@ func (rp *logRepair) repairSegment(i int) error {
 	if errors.Is(err, errSegmentSplit) {
 		return r.split()
 	}
-	if isInvalidBatch(err) && !errors.Is(err, ErrBadRepairSource) {
+	if isBadData(err) && !errors.Is(err, ErrBadRepairSource) {
 		return rp.log.readError(old, err)
 	}
 	return err

@@ -17,6 +17,9 @@ const (
 	throttledReadBytes = 64 << 10
 	// maxBadExtents limits the damaged places of one segment. The last one grows to include all further damage.
 	maxBadExtents = 1024
+	// maxFailedReads limits the unreadable places that one scan tries, because a disk may take seconds for each. The rest
+	// of the file then counts as unreadable.
+	maxFailedReads = 1024
 )
 
 var scanBuffers = sync.Pool{New: func() any { return new([scanBuffer]byte) }}
@@ -57,7 +60,7 @@ type scannedBatch struct {
 	after int64
 }
 
-// scan returns the damaged places of the segment. An error is a failure to read, never corruption.
+// scan returns the damaged places of the segment. Neither corrupt nor unreadable bytes are an error.
 func (s *segment) scan(sc segmentScan) ([]badExtent, error) {
 	h, err := s.acquire()
 	if err != nil {
@@ -103,6 +106,7 @@ func (sc *segmentScan) run() error {
 	var last scannedBatch
 	sc.sums = offsetSums{}
 	for pos < sc.file.size {
+		failedReads := sc.file.failedReads
 		h, ok := sc.headerAt(pos)
 		ok = ok && sc.file.validCRC(pos, &h)
 		if ok && !sc.open && belongsInGap(&last.Header, last.after, h.BaseOffset) {
@@ -126,6 +130,9 @@ func (sc *segmentScan) run() error {
 		}
 		if !ok {
 			sc.begin(pos, next)
+			if sc.file.failedReads > failedReads {
+				sc.found[len(sc.found)-1].unreadable = true
+			}
 			pos = sc.resync(pos)
 			continue
 		}
@@ -230,12 +237,16 @@ func (sc *segmentScan) resync(pos int64) int64 {
 	return sc.file.size
 }
 
-// fileWindow reads a .log file up to size through a buffer. After an error, all further reads fail.
+// fileWindow reads a .log file up to size through a buffer. After an error, all further reads fail. Unreadable bytes
+// are only counted.
 type fileWindow struct {
-	file     vfs.File
-	size     int64
-	throttle func(bytes int) error // may be nil
-	err      error
+	file        vfs.File
+	size        int64
+	throttle    func(bytes int) error // may be nil
+	err         error
+	failedReads int
+	// exactUntil is the end of the last read-ahead that was unreadable. Up to there, only the wanted bytes are read.
+	exactUntil int64
 
 	buf  *[scanBuffer]byte
 	pos  int64 // position of data in the file
@@ -254,23 +265,51 @@ func (w *fileWindow) bytes(pos int64, n int) []byte {
 	if w.err != nil || pos+int64(n) > w.size {
 		return nil
 	}
-	if pos < w.pos || pos+int64(n) > w.pos+int64(len(w.data)) {
-		if w.buf == nil {
-			w.buf = scanBuffers.Get().(*[scanBuffer]byte)
-		}
-		w.pos, w.data = pos, w.buf[:min(scanBuffer, w.size-pos)]
-		if w.throttle != nil {
-			w.data = w.data[:min(len(w.data), throttledReadBytes)]
-			w.err = w.throttle(len(w.data))
-		}
-		if w.err == nil {
-			w.err = vfs.ReadFull(w.file, w.data, pos)
-		}
-		if w.err != nil {
-			return nil
-		}
+	buffered := pos >= w.pos && pos+int64(n) <= w.pos+int64(len(w.data))
+	if !buffered && !w.readAhead(pos) && !w.fill(pos, int64(n)) {
+		w.failedReads++
+		return nil
 	}
 	return w.data[pos-w.pos:][:n]
+}
+
+// readAhead fills the whole buffer, unless there is a bad sector nearby.
+func (w *fileWindow) readAhead(pos int64) bool {
+	if pos < w.exactUntil {
+		return false
+	}
+	n := min(scanBuffer, w.size-pos)
+	if w.throttle != nil {
+		n = min(n, throttledReadBytes)
+	}
+	if w.fill(pos, n) {
+		return true
+	}
+	w.exactUntil = pos + n
+	return false
+}
+
+// fill reads the n bytes at pos into the buffer, and reports whether it could.
+func (w *fileWindow) fill(pos, n int64) bool {
+	w.data = nil
+	if w.err != nil || w.failedReads >= maxFailedReads {
+		return false
+	}
+	if w.throttle != nil {
+		if w.err = w.throttle(int(n)); w.err != nil {
+			return false
+		}
+	}
+	if w.buf == nil {
+		w.buf = scanBuffers.Get().(*[scanBuffer]byte)
+	}
+	err := vfs.ReadFull(w.file, w.buf[:n], pos)
+	if err == nil {
+		w.pos, w.data = pos, w.buf[:n]
+	} else if !vfs.Unreadable(err) {
+		w.err = err
+	}
+	return err == nil
 }
 
 // headerAt returns the header at pos, if it is valid and its batch fits into the file.

@@ -207,7 +207,7 @@ func (l *Log) finishSwapAt(base int64, bases map[int64]bool) error {
 	name := l.dir + "/" + offsetFile(base, suffixLog)
 	end, err := l.endOfFile(name+suffixSwap, base)
 	switch {
-	case !isInvalidBatch(err) || l.manifest.disabled:
+	case !isBadData(err) || l.manifest.disabled:
 		if err != nil {
 			return err
 		}

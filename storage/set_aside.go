@@ -159,7 +159,7 @@ func (l *Log) setTailAside(s *segment, h *handle, pos, next int64) error {
 		return err
 	}
 	name := cutFileName(next, l.nowMillis)
-	if err = copyPart(l.fs, h.log, l.dir+"/"+name, pos, size); err == nil {
+	if err = copyPart(l.fs, h.log, l.dir+"/"+name, pos, size); err == nil || vfs.Unreadable(err) {
 		return l.expireCutFile(name, l.nowMillis)
 	}
 	if !vfs.OutOfSpace(vfs.PlainNoSpace(err)) {

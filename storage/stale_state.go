@@ -114,7 +114,7 @@ func (r *stateRebuild) collectEpochs(v *view, from int64) error {
 			}
 			return nil
 		})
-		if err != nil && !isInvalidBatch(err) { // the replay reports an invalid batch
+		if err != nil && !isBadData(err) { // the replay reports a bad batch
 			return err
 		}
 	}

@@ -214,12 +214,23 @@ func (s *segment) rewriteUnconfirmed(h *handle) error {
 			return fmt.Errorf("%w: %w", errDropped, w.err)
 		}
 	}
-	for from < end {
-		n := min(end-from, int64(len(b)))
-		if _, err := h.log.ReadAt(b[:n], from); err != nil {
+	for _, e := range s.badExtents() {
+		if err := rewrite(h.log, from, min(e.pos, end), b); err != nil {
 			return err
 		}
-		if _, err := h.log.WriteAt(b[:n], from); err != nil {
+		from = max(from, e.end)
+	}
+	return rewrite(h.log, from, end, b)
+}
+
+// rewrite reads the bytes between two positions through the buffer b, and writes them back.
+func rewrite(f vfs.File, from, end int64, b []byte) error {
+	for from < end {
+		n := min(end-from, int64(len(b)))
+		if _, err := f.ReadAt(b[:n], from); err != nil {
+			return err
+		}
+		if _, err := f.WriteAt(b[:n], from); err != nil {
 			return err
 		}
 		from += n

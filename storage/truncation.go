@@ -74,7 +74,7 @@ func (l *Log) removeIdleEpochs() { l.epochs.truncateIdle(l.view.Load().leo) }
 func (l *Log) truncationPoint(v *view, offset int64) (int64, error) {
 	find := func(offset int64) (int64, error) {
 		base, err := l.batchBase(v, offset)
-		if !isInvalidBatch(err) || l.manifest.disabled {
+		if !v.active().isDamage(err) {
 			return base, err
 		}
 		i := v.floor(offset)
@@ -270,7 +270,7 @@ func (l *Log) truncate(v *view, offset int64) error {
 		return err
 	}
 	b, leo, err := s.indexPrefix(h, pos)
-	if isInvalidBatch(err) && !l.manifest.disabled {
+	if s.isDamage(err) {
 		if err := s.findCorruption(offset); err != nil {
 			return err
 		}
@@ -320,7 +320,7 @@ func (l *Log) truncate(v *view, offset int64) error {
 		return err
 	}
 	err = l.truncateProducers(next, l.nowMillis)
-	if isInvalidBatch(err) && !l.manifest.disabled {
+	if s.isDamage(err) {
 		if err = findCorruptionInSuspects(next); err == nil {
 			err = l.truncateProducers(next, l.nowMillis)
 		}

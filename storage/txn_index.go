@@ -83,7 +83,7 @@ func (s *segment) readTxnFile() ([]AbortedTxn, error) {
 	for pos := int64(0); pos < size; pos += int64(len(block)) {
 		block = block[:min(int64(len(block)), size-pos)]
 		if err := vfs.ReadFull(f, block, pos); err != nil {
-			return nil, err
+			return nil, unreadableAs(errTxnIndexCorrupt, err)
 		}
 		for b := block; len(b) > 0; b = b[txnEntrySize:] {
 			t, version := DecodeTxnIndexEntry(b)

@@ -253,10 +253,15 @@ func (l *Log) recordVerified(s *segment, extents []badExtent, file fs.FileInfo, 
 	if entry != nil && !s.staleState.Load() {
 		lostTxns, _ = s.hasOtherClosedTxns(entry.txns) // readers report an index that can't be read
 	}
-	if !lostTxns && (len(extents) == 0 || slices.Equal(extents, s.badExtents())) {
+	newDamage := len(extents) > 0 && !slices.Equal(extents, s.badExtents())
+	readableAgain := len(extents) == 0 && onlyUnreadable(s.badExtents())
+	if !lostTxns && !newDamage && !readableAgain {
 		return nil
 	}
 	return l.changeClosed(s, now, truncationSeq, func() {
+		if readableAgain {
+			s.clearDamage()
+		}
 		s.reportDamage(extents)
 		replayedOverHole := s.replayed.Load() && len(s.holes()) > 0
 		if lostTxns || replayedOverHole {

@@ -152,8 +152,15 @@ func (w *walker) bytes(n int) ([]byte, error) {
 		if w.header.Size() >= walkBuffer/2 {
 			want = batch.HeaderSize
 		}
+		if len(w.bad) > 0 {
+			want = min(want, w.bad[0].pos-w.pos)
+		}
 		want = max(int64(n), min(want, w.end-w.pos))
+		w.bufLen = 0
 		m, err := w.file.ReadAt(w.buf[:want], w.pos)
+		if m < n && vfs.Unreadable(err) { // the bad sector may lie behind the wanted bytes
+			m, err = w.file.ReadAt(w.buf[:n], w.pos)
+		}
 		if m < n {
 			if err == nil || errors.Is(err, io.EOF) {
 				err = ErrTornBatch

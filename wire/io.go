@@ -38,7 +38,7 @@ func (c *Conn) writePlain(b *responseBatch) error {
 		}
 		for run.N > 0 {
 			p := b.scratch[:min(run.N, maxPooledBatchBytes)]
-			if n, err := run.File.ReadAt(p, run.Off); n < len(p) {
+			if n, err := run.ReadAt(p, run.Off); n < len(p) {
 				return fmt.Errorf("reading %d bytes from a log file for a response: %w", len(p), err)
 			}
 			if err := c.writeAll(p); err != nil {
@@ -77,7 +77,7 @@ func (b *responseBatch) load(run *vfs.Chunk) error {
 	}
 	at := len(b.scratch)
 	p := b.scratch[at : at+n : at+n]
-	if got, err := run.File.ReadAt(p, run.Off); got < n {
+	if got, err := run.ReadAt(p, run.Off); got < n {
 		return fmt.Errorf("reading %d bytes from a log file for a response: %w", n, err)
 	}
 	b.scratch = b.scratch[:at+n]

@@ -154,6 +154,9 @@ func (b *responseBatch) sendSome(fd int) (int, error) {
 		if n == 0 && err == nil {
 			err = unix.EIO // sendfile found no bytes, so the file must have been truncated
 		}
+		if errors.Is(err, unix.EIO) {
+			run.ReportUnreadable()
+		}
 		return n, err
 	}
 	vectors := b.vectors[:0]

@@ -208,7 +208,7 @@ func (s *secureConn) writeBatch(b *responseBatch) error {
 				}
 			} else {
 				free = free[:min(int64(len(free)), run.N)]
-				if got, err := run.File.ReadAt(free, run.Off); got < len(free) {
+				if got, err := run.ReadAt(free, run.Off); got < len(free) {
 					return fmt.Errorf("reading %d bytes from a log file for a response: %w", len(free), err)
 				}
 				run.Off += int64(len(free))

@@ -63,6 +63,8 @@ type Mem struct {
 type memNode struct {
 	content  *memContent  // nil for a directory
 	modified atomic.Int64 // Unix time in ns
+	// unreadable is set by Mem.SetUnreadable, or nil.
+	unreadable atomic.Pointer[byteRange]
 
 	// The mutex write is held while the file's bytes change. It guards durable and pending.
 	write   sync.Mutex

@@ -5,8 +5,10 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
+	"os"
 	"slices"
 	"sync/atomic"
+	"syscall"
 
 	"github.com/kbroker/kbroker/internal/base/held"
 )
@@ -143,11 +145,30 @@ func (m *Mem) before(op Op) error {
 	return m.checkFault(op)
 }
 
-func (m *Mem) beforeRead(name string, off, n int64) error {
-	if m.fault.Load() == nil {
+// byteRange is the positions from start up to, but not including, end.
+type byteRange struct{ start, end int64 }
+
+// SetUnreadable simulates bad sectors: a read fails with EIO if it includes any of the n existing bytes at position
+// off. That lasts through renames and crashes, until the file is replaced, the bytes are truncated, or the next call
+// for the file.
+func (m *Mem) SetUnreadable(name string, off, n int64) error {
+	f, err := m.Open(name, os.O_RDONLY)
+	if err != nil {
+		return err
+	}
+	node := f.(*memFile).node
+	node.unreadable.Store(&byteRange{start: off, end: min(off+n, node.content.size.Load())})
+	return f.Close()
+}
+
+func (f *memFile) beforeRead(off, n int64) error {
+	if bad := f.node.unreadable.Load(); bad != nil && max(off, bad.start) < min(off+n, bad.end) {
+		return syscall.EIO
+	}
+	if f.fs.fault.Load() == nil {
 		return nil
 	}
-	return m.checkFault(Op{Kind: OpRead, Name: name, Off: off, Len: n})
+	return f.fs.checkFault(Op{Kind: OpRead, Name: f.name, Off: off, Len: n})
 }
 
 func (m *Mem) checkFault(op Op) error {
@@ -256,6 +277,7 @@ func (m *Mem) recover(old *memNode, opts CrashOptions, rng *rand.Rand) *memNode 
 	}
 	n.durable = n.content.clone()
 	n.modified.Store(old.modified.Load())
+	n.unreadable.Store(old.unreadable.Load())
 	m.budget.used.Add(n.content.allocated())
 	return n
 }
@@ -371,6 +393,7 @@ func (m *Mem) copyNode(old *memNode, nodes map[*memNode]*memNode) *memNode {
 	n := &memNode{linked: old.linked}
 	nodes[old] = n
 	n.modified.Store(old.modified.Load())
+	n.unreadable.Store(old.unreadable.Load())
 	if old.content != nil {
 		old.write.Lock()
 		defer old.write.Unlock()

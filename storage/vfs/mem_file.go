@@ -43,7 +43,7 @@ func (f *memFile) ReadAt(p []byte, off int64) (int, error) {
 		err = fs.ErrInvalid
 	}
 	if err == nil {
-		err = f.fs.beforeRead(f.name, off, int64(len(p)))
+		err = f.beforeRead(off, int64(len(p)))
 	}
 	if err != nil {
 		return 0, pathError("read", f.name, err)
@@ -57,10 +57,10 @@ func (f *memFile) Chunks(dst []Chunk, off, n int64) ([]Chunk, error) {
 		err = fs.ErrInvalid
 	}
 	if err == nil {
-		err = f.fs.beforeRead(f.name, off, n)
+		err = f.beforeRead(off, n)
 	}
 	if err != nil {
-		return dst, pathError("chunks", f.name, err)
+		return dst, pathError("read", f.name, err)
 	}
 	return f.node.content.chunks(dst, off, n), nil
 }
@@ -132,6 +132,9 @@ func (f *memFile) Truncate(size int64) error {
 		return pathError("truncate", f.name, err)
 	}
 	n.content.truncate(size, &f.fs.budget)
+	if bad := n.unreadable.Load(); bad != nil {
+		n.unreadable.Store(&byteRange{start: bad.start, end: min(bad.end, size)})
+	}
 	if n.durable != nil {
 		n.pending = append(n.pending, memWrite{size: size})
 	}

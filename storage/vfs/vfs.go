@@ -61,6 +61,7 @@ type Chunk struct {
 	File  *os.File
 	Off   int64
 	N     int64
+	Owner ChunkOwner // may be nil
 }
 
 // Len returns the chunk's length in bytes.
