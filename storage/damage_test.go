@@ -3,7 +3,6 @@ package storage
 import (
 	"errors"
 	"fmt"
-	"path"
 	"slices"
 	"strings"
 	"testing"
@@ -190,21 +189,6 @@ func TestDamage_ATornSwapFileReplacesNoSegment(t *testing.T) {
 		if got, want := state(t, l), state(t, good); got != want {
 			t.Fatal(diffLines(got, want))
 		}
-	}
-}
-
-func TestDamage_AnEmptyFileWithinASegmentIsDroppedWithoutTheManifest(t *testing.T) {
-	fsys, good, _ := damagedLog(t, segmentFault{
-		apply: func(t *testing.T, fsys vfs.FS, name string, h []batch.Header) OffsetRange {
-			spit(t, fsys, path.Join(path.Dir(name), offsetFile(h[1].LastOffset(), suffixLog)), nil)
-			testkit.Check(t, fsys.Remove(path.Join(path.Dir(name), manifestFile)))
-			return OffsetRange{}
-		}}, 1)
-	l := openTest(t, fsys, testConfig(), OpenOptions{CleanShutdown: true, Replica: true})
-	verifyAll(t, l)
-	wantDamaged(t, l)
-	if got, want := state(t, l), state(t, good); got != want {
-		t.Fatal(diffLines(got, want))
 	}
 }
 

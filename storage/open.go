@@ -358,7 +358,7 @@ func (l *Log) load(id TopicID, o *OpenOptions) error {
 // loadSegments returns a view that has only the segments, which it has compared with the manifest.
 func (l *Log) loadSegments(f *dirListing, o *OpenOptions) (*view, error) {
 	v := &view{}
-	if err := l.setNestedAside(f, o.Replica && !o.OnlyCopy); err != nil {
+	if err := l.setNestedAside(f); err != nil {
 		return nil, err
 	}
 	for _, base := range f.segments {

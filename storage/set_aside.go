@@ -1,11 +1,9 @@
 package storage
 
 import (
-	"encoding/binary"
 	"errors"
 	"io/fs"
 	"math"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -74,10 +72,8 @@ func (l *Log) renameToCut(s *segment) error {
 }
 
 // setNestedAside sets aside the segments that start within a complete segment of the manifest, as those of an older
-// copy do that compaction has merged since. They would hide the rest of that segment. Where another replica can repair
-// the log, it does the same with a misnamed file within an incomplete segment: a repair can't end within a batch. The
-// caller holds mu.
-func (l *Log) setNestedAside(f *dirListing, repairable bool) error {
+// copy do that compaction has merged since. They would hide the rest of that segment. The caller holds mu.
+func (l *Log) setNestedAside(f *dirListing) error {
 	for _, e := range f.manifest {
 		from, _ := slices.BinarySearch(f.segments, e.Start+1)
 		to, _ := slices.BinarySearch(f.segments, e.End)
@@ -88,12 +84,11 @@ func (l *Log) setNestedAside(f *dirListing, repairable bool) error {
 		if err != nil {
 			return err
 		}
-		complete := file.Size() == e.bytes && len(e.damaged) == 0
+		if file.Size() != e.bytes || len(e.damaged) > 0 {
+			continue
+		}
 		for i := to - 1; i >= from; i-- {
 			base := f.segments[i]
-			if !complete && (!repairable || l.startsAt(base)) {
-				continue
-			}
 			l.logger.Warn("setting aside a segment that starts within another", "partition", l.name, "segment", base)
 			if err := l.renameToCut(newSegment(l, base)); err != nil {
 				return err
@@ -101,50 +96,7 @@ func (l *Log) setNestedAside(f *dirListing, repairable bool) error {
 			f.segments = slices.Delete(f.segments, i, i+1)
 		}
 	}
-	if !repairable || f.hasManifest {
-		return nil
-	}
-	return l.dropEmptyNested(f)
-}
-
-// dropEmptyNested removes the empty segments that start within the batches of the previous one. Without the manifest,
-// nothing else shows that they don't belong to the log. The caller holds mu.
-func (l *Log) dropEmptyNested(f *dirListing) error {
-	for i := len(f.segments) - 2; i > 0; i-- {
-		s, previous := newSegment(l, f.segments[i]), f.segments[i-1]
-		file, err := l.fs.Stat(s.path(suffixLog))
-		if err != nil {
-			return err
-		}
-		if file.Size() > 0 {
-			continue
-		}
-		end, err := l.endOfFile(l.dir+"/"+offsetFile(previous, suffixLog), previous)
-		if err != nil || end <= s.base || end > f.segments[i+1] {
-			continue
-		}
-		l.logger.Warn("removing an empty segment that starts within another", "partition", l.name, "segment", s.base)
-		if err := l.removeFiles(s); err != nil {
-			return err
-		}
-		f.segments = slices.Delete(f.segments, i, i+1)
-	}
 	return nil
-}
-
-// startsAt reports whether the first batch of a segment's file has the offset in its name. An unreadable file counts as
-// doing so.
-func (l *Log) startsAt(base int64) bool {
-	f, err := l.fs.Open(l.dir+"/"+offsetFile(base, suffixLog), os.O_RDONLY)
-	if err != nil {
-		return true
-	}
-	defer func() { _ = f.Close() }()
-	var first [8]byte
-	if err := vfs.ReadFull(f, first[:], 0); err != nil {
-		return !errors.Is(err, vfs.ErrShortRead)
-	}
-	return int64(binary.BigEndian.Uint64(first[:])) == base
 }
 
 // setTailAside copies the bytes from pos on, which are about to be truncated, if they include a valid batch. next is

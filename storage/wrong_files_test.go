@@ -80,22 +80,6 @@ func TestOpen_sets_aside_a_segment_that_starts_within_another(t *testing.T) {
 	wantEqual(t, "files set aside", len(files(t, fsys, suffixCut)), 1)
 }
 
-func TestOpen_sets_aside_a_renamed_segment_unless_it_is_the_only_copy(t *testing.T) {
-	for onlyCopy, setAside := range map[bool]int{false: 1, true: 0} {
-		fsys := testDirFS(t)
-		l := openTest(t, fsys, testConfig(), OpenOptions{})
-		workload(t, l)
-		first := OffsetRange{End: l.view.Load().endOf(0)}
-		testkit.Check(t, l.Close(testNow))
-		testkit.Check(t, fsys.Rename(files(t, fsys, suffixLog)[0], "/data/t-0/"+offsetFile(1, suffixLog)))
-		l = openTest(t, fsys, testConfig(), OpenOptions{CleanShutdown: true, Replica: true, OnlyCopy: onlyCopy})
-		wantEqual(t, "files set aside", len(files(t, fsys, suffixCut)), setAside)
-		if !onlyCopy {
-			wantDamaged(t, l, first)
-		}
-	}
-}
-
 func TestAbortedTxns_survive_a_change_of_their_index_while_the_log_is_open(t *testing.T) {
 	for name, change := range map[string]func(fsys vfs.FS, path string){
 		"emptied": func(fsys vfs.FS, path string) { spit(t, fsys, path, nil) },
