@@ -11,6 +11,7 @@ import (
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/batch"
 	"github.com/kbroker/kbroker/storage/batch/batchtest"
+	"github.com/kbroker/kbroker/storage/manifest"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
@@ -96,7 +97,7 @@ func sameFiles(t *testing.T, a, b string) {
 		t.Fatal(len(files), err)
 	}
 	for _, f := range files {
-		if f.Name() == manifestFile { // it has modification times
+		if f.Name() == manifest.File { // it has modification times
 			continue
 		}
 		x, err := os.ReadFile(a + "/" + f.Name())

@@ -71,7 +71,7 @@ func (w *fileWindow) overlapsFollowing(pos int64, h *batch.Header) bool {
 // checkFirstOffset returns an error if a replica's segment starts with a batch from below it. A read from there walks
 // no headers, and its reader would skip that batch as one that it already has.
 func (s *segment) checkFirstOffset(h *handle) error {
-	if s.base == 0 || !s.log.manifest.replica {
+	if s.base == 0 || !s.log.replica {
 		return nil
 	}
 	var b [8]byte

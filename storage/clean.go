@@ -7,6 +7,7 @@ import (
 	"math"
 
 	"github.com/kbroker/kbroker/storage/batch"
+	"github.com/kbroker/kbroker/storage/manifest"
 )
 
 // ErrCleaningAborted means that a compaction ended early because the log was truncated, moved, deleted or closed, or
@@ -223,8 +224,9 @@ func (l *Log) setCleanedOffset(offset, truncationSeq int64) error {
 		return errSegmentsGone
 	}
 	l.firstDirty.Store(offset)
-	if l.manifest.replica {
-		l.manifest.raise(cleanedBelow, offset) // if a crash comes before the next sync, the section is compacted again
+	if l.replica {
+		// If a crash comes before the next sync, the section is compacted again.
+		l.manifest.Raise(manifest.CleanedBelow, offset)
 	}
 	l.mu.Unlock()
 	return l.checkpointer.SaveFirstDirty()
@@ -348,7 +350,7 @@ func (c *cleaning) cleanGroup(v *view, first, last int) error {
 	c.filter.txns.kept = nil
 	cleaned, err := c.cleanInto(&w, v, first, old)
 	if err == nil && cleaned != nil {
-		l.manifest.raise(deletionsRemovedBelow, c.filter.deletionsRemovedBelow)
+		l.manifest.Raise(manifest.DeletionsRemovedBelow, c.filter.deletionsRemovedBelow)
 		if err = l.dropProducerSnapshotsUpTo(c.filter.lastMarkerDropped); err == nil {
 			err = l.swapIn(cleaned, old, c.filter.txns.kept, c.now, c.truncationSeq)
 		}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/batch"
+	"github.com/kbroker/kbroker/storage/manifest"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
@@ -199,7 +200,7 @@ func checkCleanAfterCrash(t *testing.T, fsys *vfs.Mem, h *cleanHistory, truncati
 	wantDamaged(t, l)
 	for _, name := range dirOf(t, fsys, "/data/t-0") {
 		if strings.HasSuffix(name, suffixCleaned) || strings.HasSuffix(name, suffixSwap) ||
-			strings.HasSuffix(name, suffixTemp) && name != manifestFile {
+			strings.HasSuffix(name, suffixTemp) && name != manifest.File {
 			t.Fatal(name, "stayed behind")
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"os"
 
 	"github.com/kbroker/kbroker/storage/batch"
+	"github.com/kbroker/kbroker/storage/manifest"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
@@ -19,7 +20,7 @@ type cleanedWriter struct {
 
 	file    vfs.File // nil until something has to be written
 	index   indexBuilder
-	sums    offsetSums
+	sums    manifest.OffsetSums
 	end     int64 // size of the new segment so far, in bytes
 	written int64 // bytes already written to file; the rest is in pending
 	pending []byte
@@ -60,7 +61,7 @@ func (w *cleanedWriter) add(b []byte, h *batch.Header) error {
 // record accounts for the next batch of the new segment.
 func (w *cleanedWriter) record(h *batch.Header, size int) {
 	w.index.add(h.LastOffset(), indexedTime(h), int32(w.end), size)
-	w.sums.add(h.BaseOffset, w.end)
+	w.sums.Add(h.BaseOffset, w.end)
 	w.end += int64(size)
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/batch"
+	"github.com/kbroker/kbroker/storage/manifest"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
@@ -112,7 +113,7 @@ func TestOpenLog_CompletesASwapOfExactlyTheSegmentsThatItCovers(t *testing.T) {
 			content = append(content, slurp(t, o.mem, o.fileName(base, suffixLog))...)
 		}
 		o.reopen(true, func() {
-			testkit.Check(t, o.removeManifest()) // a compaction withdraws its segments first
+			testkit.Check(t, o.fs.Remove(o.Dir()+"/"+manifest.File)) // a compaction withdraws its segments first
 			spit(t, o.mem, o.fileName(1, suffixLog)+suffixSwap, content)
 			spit(t, o.mem, o.fileName(3, suffixIndex)+suffixSwap, nil)
 		})

@@ -90,7 +90,7 @@ func (c *Copy) complete(now int64) error {
 			return err
 		}
 	}
-	f.manifest.inheritBounds(&l.manifest)
+	f.manifest.InheritBounds(l.manifest)
 	if err := f.Sync(); err != nil {
 		return err
 	}
@@ -98,7 +98,7 @@ func (c *Copy) complete(now int64) error {
 	epochs.set(l.epochs.load())
 	err := epochs.sync(fsys)
 	if err == nil {
-		err = f.withdrawAndStartAt(nil, l.recordedStart())
+		err = f.withdraw(nil, l.manifest.Start())
 	}
 	if err == nil && v.leo > 0 {
 		err = vfs.WriteFile(fsys, f.dir+"/"+offsetFile(v.leo, suffixSnapshot), l.producers.encode(), true)
@@ -174,10 +174,7 @@ func (c *Copy) switchDir(name string) {
 		l.producers.snapshots = append(l.producers.snapshots, v.leo)
 		slices.Sort(l.producers.snapshots)
 	}
-	l.manifest.inheritBounds(&f.manifest)
-	if f.manifest.outdated.Load() {
-		l.manifest.markChanged()
-	}
+	l.manifest.SwitchTo(name, f.manifest)
 	l.epochs.moved(name + "/" + leaderEpochFile)
 	l.durable.Store(v.leo)
 	l.durableFirstBase.Store(fv.segments[0].base)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/batch"
+	"github.com/kbroker/kbroker/storage/manifest"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
@@ -320,7 +321,7 @@ func TestRecovery_a_bad_batch_or_a_hole_that_was_not_durable_ends_the_log(t *tes
 			before := readAll(t, l, 1<<20)
 			testkit.Check(t, l.Close(testNow))
 			logs := files(t, fsys, suffixLog)
-			testkit.Check(t, l.removeManifest()) // as if no segment had been synced
+			testkit.Check(t, l.fs.Remove(l.Dir()+"/"+manifest.File)) // as if no segment had been synced
 			c.damage(t, fsys, logs[1])
 			var later [][]byte
 			for _, path := range logs[2:] {

@@ -1,12 +1,12 @@
 package storage
 
 import (
-	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"slices"
 
+	"github.com/kbroker/kbroker/storage/manifest"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
@@ -149,8 +149,8 @@ func (s *segment) setDamage(extents []badExtent) {
 	}
 	// Retention and lookups by time must still count the missing records.
 	latest := timeEntry{timestamp: s.createdMillis}
-	if e := s.entry.Load(); e != nil {
-		latest.timestamp = e.maxTimestamp
+	if e := s.listing.Entry(); e != nil {
+		latest.timestamp = e.MaxTimestamp
 	}
 	if known := s.maxTime.Load(); known != nil && known.timestamp >= 0 {
 		// A timestamp that was read from an earlier process's bytes may be the corrupt part.
@@ -159,24 +159,22 @@ func (s *segment) setDamage(extents []badExtent) {
 		}
 	}
 	// So may the manifest's, if the segment was listed after its time index had been rebuilt from those bytes.
-	if e := s.entry.Load(); e != nil && s.timesUnverified.Load() && s.createdMillis > latest.timestamp {
+	if e := s.listing.Entry(); e != nil && s.timesUnverified.Load() && s.createdMillis > latest.timestamp {
 		latest.timestamp = s.createdMillis
-		corrected := *e
-		corrected.maxTimestamp = latest.timestamp
-		s.entry.Store(&corrected)
+		s.amendEntry(func(e *manifest.Entry) { e.MaxTimestamp = latest.timestamp })
 	}
 	s.maxTime.Store(&latest)
 	s.log.everDamaged.Store(true)
 	s.damage.Store(&extents)
 	s.hints.clear()
-	s.log.manifest.markChanged()
+	s.log.manifest.MarkChanged()
 }
 
 // clearDamage forgets the segment's damaged places.
 func (s *segment) clearDamage() {
 	s.damage.Store(nil)
 	s.hints.clear()
-	s.log.manifest.markChanged()
+	s.log.manifest.MarkChanged()
 }
 
 // reportDamage is setDamage for damage that was just found.
@@ -205,7 +203,7 @@ func (s *segment) setMaxTime(latest timeEntry) {
 func (s *segment) markStaleState() {
 	s.log.everDamaged.Store(true)
 	s.staleState.Store(true)
-	s.log.manifest.markChanged()
+	s.log.manifest.MarkChanged()
 }
 
 // markReplayOverDamage must be called when state is derived from the batches at and after the given offset.
@@ -226,50 +224,29 @@ func (l *Log) damagedError(r OffsetRange) error {
 // missing. The rest of the package can therefore treat a missing segment like a shortened one. The manifest's log start
 // offset replaces the checkpoint's, which has no checksum.
 func (l *Log) loadManifest(f *dirListing) error {
-	var entries []manifestEntry
-	var err error
-	if f.hasManifest {
-		var header manifestHeader
-		if header, entries, err = readManifest(l.fs, l.dir); err == nil && !l.owns(header) {
-			// The file stays until the next sync, because the whole directory may turn out to be another log's.
-			l.logger.Warn("ignoring the segment manifest of another log", "partition", l.name)
-			f.hasManifest = false
-			entries = nil
-			l.manifest.markChanged()
-		} else if err == nil {
-			f.start = header.start
-			l.manifest.activeTxns.Store(&header.activeTxns)
-			for i, offset := range header.bounds {
-				l.manifest.bounds[i].Store(offset)
-			}
-		}
-	}
-	if vfs.Unreadable(err) {
-		if err := checkDisk(l.fs, l.dir); err != nil {
-			return err
-		}
-	}
-	if errors.Is(err, errBadManifest) {
-		l.logger.Warn("rebuilding the segment manifest from the segments that exist", "partition", l.name, "cause", err)
-		f.hasManifest = false
-		err = l.removeManifest()
-	}
-	if n := len(f.segments); !f.hasManifest && n > 1 && l.manifest.knowsBounds && l.compactedBelow() > 0 {
-		l.manifest.raise(gapsBelow, f.segments[n-1]) // without the manifest, a gap in a closed segment proves nothing
-	}
-	if n := len(entries); n > 0 {
-		f.durableEnd = entries[n-1].End
-	}
-	if err == nil && f.hasUnsyncedManifest {
-		var unsynced []manifestEntry
-		unsynced, err = l.readUnsyncedManifest(f.durableEnd)
-		entries = append(entries, unsynced...)
+	stored, err := l.manifest.Read(f.manifestFiles)
+	if vfs.Unreadable(stored.Problem) {
+		err = checkDisk(l.fs, l.dir)
 	}
 	if err != nil {
 		return err
 	}
-	for _, e := range entries {
-		if e.End <= f.start.offset {
+	if stored.Problem != nil {
+		l.logger.Warn("rebuilding the segment manifest from the segments that exist", "partition", l.name,
+			"cause", stored.Problem)
+	}
+	if err := l.manifest.Restore(&stored); err != nil {
+		return err
+	}
+	f.hasManifest, f.durableEnd = stored.Found, stored.DurableEnd
+	if stored.Found {
+		f.start = stored.Start
+	}
+	if n := len(f.segments); !f.hasManifest && n > 1 && l.manifest.KnowsBounds() && l.compactedBelow() > 0 {
+		l.manifest.Raise(manifest.GapsBelow, f.segments[n-1]) // without the manifest, a gap in a closed segment proves nothing
+	}
+	for _, e := range stored.Records {
+		if e.End <= f.start.Offset {
 			continue
 		}
 		f.manifest = append(f.manifest, e)
@@ -293,7 +270,7 @@ func (l *Log) loadManifest(f *dirListing) error {
 func (l *Log) findGapsBehindUnlisted(v *view) error {
 	for i := v.floor(v.start); i < len(v.segments)-1; i++ {
 		s := v.segments[i]
-		if s.entry.Load() != nil || v.endOf(i)-s.base > MaxRelativeOffset {
+		if s.listing.Entry() != nil || v.endOf(i)-s.base > MaxRelativeOffset {
 			continue
 		}
 		complete, err := s.hasOffset(v.endOf(i) - 1)
@@ -339,12 +316,11 @@ func (v *view) validBytes(i int) int64 {
 
 // addMissingSegment adds an empty, closed segment for offsets that the log should hold. They lie either in front of the
 // first segment, or at the damaged end of another. The caller holds startMu, syncMu and mu.
-func (l *Log) addMissingSegment(missing OffsetRange, start logStart) error {
+func (l *Log) addMissingSegment(missing OffsetRange, start manifest.Start) error {
 	l.truncationSeq.Add(1) // ends a running compaction or repair
 	defer l.truncationSeq.Add(1)
 	s := newSegment(l, missing.Start)
 	s.createdMillis = l.nowMillis
-	s.entry.Store(&manifestEntry{OffsetRange: missing, maxTimestamp: l.nowMillis})
 	s.setDamage([]badExtent{{OffsetRange: missing}})
 	s.markStaleState()
 	next := *l.view.Load()
@@ -354,10 +330,11 @@ func (l *Log) addMissingSegment(missing OffsetRange, start logStart) error {
 		next.segments[at-1].endAt(missing.Start)
 	}
 	next.segments = slices.Insert(slices.Clone(next.segments), at, s)
-	next.start = start.offset
+	next.start = start.Offset
 	l.view.Store(&next)
+	l.manifest.Add(&s.listing, manifest.Entry{Start: missing.Start, End: missing.End, MaxTimestamp: l.nowMillis})
 	// The manifest comes first, because an empty file alone would look like an ordinary gap after a crash.
-	err := l.withdrawAndStartAt(nil, start)
+	err := l.withdraw(nil, start)
 	if err == nil {
 		err = l.createEmptyFile(s.path(suffixLog))
 	}
@@ -373,11 +350,7 @@ func (s *segment) endAt(offset int64) {
 	extents := slices.Clone(s.badExtents())
 	extents[len(extents)-1].End = offset
 	s.setDamage(extents)
-	if listed := s.entry.Load(); listed != nil {
-		e := *listed
-		e.End = offset
-		s.entry.Store(&e)
-	}
+	s.amendEntry(func(e *manifest.Entry) { e.End = offset })
 }
 
 func (l *Log) createEmptyFile(name string) error {
@@ -390,45 +363,43 @@ func (l *Log) createEmptyFile(name string) error {
 
 // compareWithManifest compares segment i with its entry when the log is opened. It reads the segment only if the size
 // differs or damage is already known.
-func (l *Log) compareWithManifest(v *view, i int, e manifestEntry, file fs.FileInfo) error {
+func (l *Log) compareWithManifest(v *view, i int, e manifest.Record, file fs.FileInfo) error {
 	s := v.segments[i]
-	known, stale := e.damaged, e.staleState
-	e.damaged, e.staleState = nil, false
-	s.entry.Store(&e)
-	otherTxns, err := s.hasOtherClosedTxns(e.txns)
+	var known []OffsetRange
+	for _, r := range e.Missing {
+		known = append(known, OffsetRange(r))
+	}
+	l.manifest.Attach(&s.listing, e.Entry)
+	otherTxns, err := s.hasOtherClosedTxns(e.Txns)
 	if err != nil {
 		return err
 	}
-	if stale || otherTxns {
+	if e.StaleState || otherTxns {
 		s.markStaleState()
 	}
-	if len(known) > 0 || !e.describes(file) {
+	if len(known) > 0 || !e.Describes(file) {
 		s.markSuspect()
 	}
-	if len(known) == 0 && file.Size() == e.bytes {
+	if len(known) == 0 && file.Size() == e.Bytes {
 		return nil
 	}
 	extents, err := s.scan(segmentScan{offsets: OffsetRange{Start: s.base, End: v.endOf(i)}, missing: known,
-		shortened: file.Size() < e.bytes})
+		shortened: file.Size() < e.Bytes})
 	if err != nil {
 		return err
 	}
-	m := &l.manifest
-	if len(extents) == 0 && m.knowsBounds && file.Size() > e.bytes && s.base < m.bounds[deletionsRemovedBelow].Load() {
+	m := l.manifest
+	predatesCompaction := m.KnowsBounds() && file.Size() > e.Bytes && s.base < m.Bound(manifest.DeletionsRemovedBelow)
+	if len(extents) == 0 && predatesCompaction {
 		// A copy from before a compaction may have records whose tombstone or marker is gone.
 		extents = []badExtent{{OffsetRange: OffsetRange{Start: s.base, End: v.endOf(i)}, end: file.Size(), valid: true}}
 	}
 	if len(extents) == 0 {
 		// The file was replaced by an intact one, whose indexes may differ, and which may not be compacted.
-		m.lower(cleanedBelow, s.base)
-		s.entry.Store(nil)
+		m.Lower(manifest.CleanedBelow, s.base)
+		m.Unlist(&s.listing)
 		s.markStaleState()
 	}
 	s.reportDamage(extents)
 	return nil
-}
-
-// describes reports whether a .log file still has the size and the modification time of its entry.
-func (e *manifestEntry) describes(file fs.FileInfo) bool {
-	return file.Size() == e.bytes && file.ModTime().UnixNano() == e.modifiedNanos
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/batch"
+	"github.com/kbroker/kbroker/storage/manifest"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
@@ -250,7 +251,7 @@ func TestDamage_RetentionTruncationAndResetAreNotDamage(t *testing.T) {
 
 func TestDamage_ALogWithoutAManifestIsTakenAsItIs(t *testing.T) {
 	fsys, _, _ := damagedLog(t, segmentFaults[1], 1) // like a gap from Kafka's compaction
-	testkit.Check(t, fsys.Remove("/data/t-0/"+manifestFile))
+	testkit.Check(t, fsys.Remove("/data/t-0/"+manifest.File))
 	l := reopenClean(t, openTest(t, fsys, testConfig(), OpenOptions{CleanShutdown: true}))
 	verifyAll(t, l)
 	wantDamaged(t, l)

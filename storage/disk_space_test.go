@@ -11,6 +11,7 @@ import (
 
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/batch"
+	"github.com/kbroker/kbroker/storage/manifest"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
@@ -145,7 +146,7 @@ func TestSyncLogs_LeavesToCloseWhatItHasNotSynced(t *testing.T) {
 	usual, _ := closeAfter(func(*Log) {})
 	afterSuccess, _ := closeAfter(together(true))
 	wantEqual(t, "synced after a success", afterSuccess,
-		map[string]bool{"/data/t-0/" + manifestFile + suffixTemp: true, "/data/t-0": true}) // the manifest is new
+		map[string]bool{"/data/t-0/" + manifest.File + suffixTemp: true, "/data/t-0": true}) // the manifest is new
 	afterFailure, fsys := closeAfter(together(false))
 	wantEqual(t, "synced after a failure", afterFailure, usual)
 	l := openTest(t, fsys.Crash(vfs.CrashOptions{}), testConfig(), OpenOptions{CleanShutdown: true, RecoveryPoint: 5})

@@ -28,7 +28,7 @@
 //	            once the .log has this suffix
 //
 // The directory also holds leader-epoch-checkpoint and partition.metadata, and two kinds of files that Kafka doesn't
-// have: the manifest (manifest.go) and .cut files (set_aside.go).
+// have: the manifest (package manifest) and .cut files (set_aside.go).
 //
 // # Ownership and locks
 //

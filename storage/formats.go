@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/kbroker/kbroker/storage/batch"
+	"github.com/kbroker/kbroker/storage/manifest"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
@@ -33,13 +34,13 @@ const (
 	// FileMoveMark is an empty file that marks a future replica as complete.
 	FileMoveMark FileKind = moveMark
 	// FileManifest lists the closed segments.
-	FileManifest FileKind = manifestFile
+	FileManifest FileKind = manifest.File
 	// FileCut has batches that log recovery has set aside.
 	FileCut FileKind = "cut"
 )
 
 // IsManifest reports whether a file in a partition directory lists segments.
-func IsManifest(name string) bool { return name == manifestFile || name == unsyncedManifestFile }
+func IsManifest(name string) bool { return manifest.IsFile(name) }
 
 // FileName is a parsed file name.
 type FileName struct {

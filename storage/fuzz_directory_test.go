@@ -11,6 +11,7 @@ import (
 
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/batch"
+	"github.com/kbroker/kbroker/storage/manifest"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
@@ -143,7 +144,7 @@ func checkCorruptDir(t *testing.T, built *vfs.Mem, changes []damage, recoveryPoi
 	const dir = "/data/t-0"
 	fsys := built.Clone()
 	if !clean && recoveryPoint <= 0 {
-		testkit.Check(t, fsys.Remove(dir+"/"+manifestFile)) // nothing is known to be durable
+		testkit.Check(t, fsys.Remove(dir+"/"+manifest.File)) // nothing is known to be durable
 	}
 	plain := true
 	for _, d := range changes {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/batch"
+	"github.com/kbroker/kbroker/storage/manifest"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
@@ -47,7 +48,7 @@ func FuzzRecovery_LOG_03(f *testing.F) {
 		}
 		spit(t, fsys, path, content)
 		if !clean && recoveryPoint <= 0 {
-			_ = fsys.Remove("/data/t-0/" + manifestFile) // nothing is known to be durable
+			_ = fsys.Remove("/data/t-0/" + manifest.File) // nothing is known to be durable
 		}
 		o := OpenOptions{NowMillis: testNow, CleanShutdown: clean, RecoveryPoint: recoveryPoint}
 		l, err := OpenLog(fsys, "/data/t-0", testTP, TopicID{}, testConfig(), o)

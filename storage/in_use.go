@@ -6,6 +6,7 @@ import (
 	"io/fs"
 
 	"github.com/kbroker/kbroker/internal/base/held"
+	"github.com/kbroker/kbroker/storage/manifest"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
@@ -44,8 +45,7 @@ func pathsOf(segments []*segment, endings ...string) (names []string) {
 
 // reserve reserves the named files and the manifest, from which segments are withdrawn before they change.
 func (l *Log) reserve(names []string) (release func(), err error) {
-	manifest := l.dir + "/" + manifestFile
-	return vfs.Reserve(l.fs, append(names, manifest, manifest+suffixTemp)...)
+	return vfs.Reserve(l.fs, append(names, manifest.FilesToReserve(l.dir)...)...)
 }
 
 // reserveOldest reserves the files of up to n of the oldest segments for deletion, and returns the number of segments.

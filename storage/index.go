@@ -332,7 +332,7 @@ func (s *segment) rebuildIndexes(h *handle, cause error) (*segmentIndex, error) 
 	}
 	b.seal()
 	x := b.index()
-	if s.log.manifest.replica && w.pos > 0 {
+	if s.log.replica && w.pos > 0 {
 		s.timesUnverified.Store(true)
 		s.markSuspect()
 	}

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"github.com/kbroker/kbroker/storage/batch"
+	"github.com/kbroker/kbroker/storage/manifest"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
@@ -44,7 +45,9 @@ type Log struct {
 	// copy is the Copy that is moving the log to another data directory, or nil.
 	copy atomic.Pointer[Copy]
 
-	manifest manifest
+	// replica is OpenOptions.Replica, for a log that has a manifest.
+	replica  bool
+	manifest *manifest.Manifest
 	losses   Losses
 	// everDamaged is true if any segment has been damaged or stale since the log was opened.
 	everDamaged     atomic.Bool

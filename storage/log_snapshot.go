@@ -10,7 +10,7 @@ import (
 // Snapshot writes a producer snapshot, so that recovery after a crash has less to read. It does nothing if the log has
 // unsynced records.
 func (l *Log) Snapshot() error {
-	if err := l.snapshotIfDurable(); err != nil || !l.manifest.replica || !l.manifest.outdated.Load() {
+	if err := l.snapshotIfDurable(); err != nil || !l.replica || !l.manifest.Pending() {
 		return err
 	}
 	return l.SyncClosed() // stores the checksum, without which a restart wouldn't use the snapshot
@@ -27,7 +27,7 @@ func (l *Log) snapshotIfDurable() error {
 	}
 	isNew := !slices.Contains(l.producers.snapshots, l.producers.end)
 	err := l.saveSnapshot()
-	if err == nil && isNew && l.manifest.replica {
+	if err == nil && isNew && l.replica {
 		err = l.checksumActiveTxns()
 	}
 	if err != nil {

@@ -1,58 +1,34 @@
 package storage
 
+import "github.com/kbroker/kbroker/storage/manifest"
+
 // A log start offset that is too high deletes records on all replicas once its broker leads. So the first segment's
 // name and the checkpoint file aren't evidence enough: the offset is verified only if the manifest shows that retention
 // or AdvanceLogStart has set it, or once it has been compared with another replica's.
 
-// logStart is a log start offset, as the manifest stores it.
-type logStart struct {
-	offset int64
-	// unverified means that the loss of the records below offset may be the only reason why the log starts there.
-	unverified bool
-}
-
-// setStart changes what the next write of the manifest stores. The caller holds mu.
-func (m *manifest) setStart(start logStart) {
-	m.start = start
-	m.startUnverified.Store(start.unverified && start.offset > 0)
-}
-
-func (l *Log) recordedStart() logStart {
-	l.manifest.mu.Lock()
-	defer l.manifest.mu.Unlock()
-	return l.manifest.start
-}
-
-// recordStartLater leaves it to the next sync to store a log start offset.
-func (l *Log) recordStartLater(start logStart) {
-	l.manifest.mu.Lock()
-	defer l.manifest.mu.Unlock()
-	l.manifest.setStart(start)
-	l.manifest.markChanged()
-}
-
 // ignoreUnfoundedStart keeps a cluster's only replica from deleting records on the word of the checkpoint file alone.
 // No other replica could correct that start.
 func (l *Log) ignoreUnfoundedStart(f *dirListing, o *OpenOptions) {
-	if o.OnlyCopy && o.ExpectManifest && !f.hasManifest && f.start.offset > 0 && !l.epochsStartAt(f.start.offset) {
+	if o.OnlyCopy && o.ExpectManifest && !f.hasManifest && f.start.Offset > 0 && !l.epochsStartAt(f.start.Offset) {
 		l.logger.Warn("ignoring a checkpointed log start offset that no deletion explains", "partition", l.name,
-			"start", f.start.offset)
-		f.start = logStart{}
+			"start", f.start.Offset)
+		f.start = manifest.Start{}
 	}
 }
 
 // loadStart compares the offset at which an opened log starts with the one that was stored.
 func (l *Log) loadStart(found int64, f *dirListing, o *OpenOptions) {
+	start := manifest.Start{Offset: found}
 	switch {
-	case found == 0:
-	case l.manifest.disabled:
-		l.manifest.setStart(logStart{offset: found})
+	case found == 0, l.manifest.Disabled():
 	case !f.hasManifest:
-		l.recordStartLater(logStart{offset: found, unverified: o.ExpectManifest || o.Replica && !l.epochsStartAt(found)})
-	case found != f.start.offset:
-		l.recordStartLater(logStart{offset: found, unverified: true})
+		unexplained := o.Replica && !o.ExpectManifest && !l.epochsStartAt(found)
+		start.Unverified = o.ExpectManifest || unexplained
 	default:
-		l.manifest.setStart(f.start)
+		start.Unverified = f.start.Unverified || found != f.start.Offset
+	}
+	if start != l.manifest.Start() {
+		l.manifest.SetStart(start)
 	}
 }
 
@@ -65,7 +41,10 @@ func (l *Log) epochsStartAt(offset int64) bool {
 
 // StartVerified reports whether the log start offset is known not to be the result of damage. Otherwise the log must
 // not tell other replicas to delete records, until CompareStart has been called. It takes no lock.
-func (l *Log) StartVerified() bool { return !l.manifest.startUnverified.Load() }
+func (l *Log) StartVerified() bool {
+	start := l.manifest.Start()
+	return !start.Unverified || start.Offset <= 0
+}
 
 // maxStraddledOffsets is how far below the log start offset a re-created first segment begins. After DeleteRecords,
 // that offset can lie within a batch, which the repair must be able to store whole.
@@ -85,7 +64,7 @@ func (l *Log) CompareStart(other int64) error {
 	}
 	v := l.view.Load()
 	if other >= v.start {
-		l.recordStartLater(logStart{offset: v.start})
+		l.manifest.SetStart(manifest.Start{Offset: v.start})
 		return nil
 	}
 	l.logger.Error("the log starts later than another replica's, and no deletion explains that", "partition", l.name,
@@ -93,11 +72,12 @@ func (l *Log) CompareStart(other int64) error {
 	l.durableFirstBase.Store(-1)
 	l.copy.Load().truncatedTo(0)
 	if first := v.segments[0].base; other < first {
-		return l.addMissingSegment(OffsetRange{Start: max(other-maxStraddledOffsets, 0), End: first}, logStart{offset: other})
+		missing := OffsetRange{Start: max(other-maxStraddledOffsets, 0), End: first}
+		return l.addMissingSegment(missing, manifest.Start{Offset: other})
 	}
 	lowered := *v
 	lowered.start = other
 	l.view.Store(&lowered)
-	l.recordStartLater(logStart{offset: other})
+	l.manifest.SetStart(manifest.Start{Offset: other})
 	return nil
 }

@@ -134,8 +134,8 @@ func (s *segment) absentOffsets() (offsets []OffsetRange, shortBy int64) {
 		return nil, 0
 	}
 	expected := s.size.Load()
-	if e := s.entry.Load(); e != nil {
-		expected = max(expected, e.bytes)
+	if e := s.listing.Entry(); e != nil {
+		expected = max(expected, e.Bytes)
 	}
 	shortBy = max(expected-file.Size(), 0)
 	for _, e := range holes {

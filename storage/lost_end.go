@@ -4,7 +4,7 @@ import "slices"
 
 // hasLostEnd reports whether a last segment with the given offsets lacks durable records that must count as damage.
 func (l *Log) hasLostEnd(last OffsetRange, o *OpenOptions) bool {
-	return o.OnlyCopy && !l.manifest.disabled && last.End < o.RecoveryPoint &&
+	return o.OnlyCopy && !l.manifest.Disabled() && last.End < o.RecoveryPoint &&
 		o.RecoveryPoint-last.Start <= MaxRelativeOffset
 }
 
@@ -21,15 +21,10 @@ func markLostEnd(v *view, end int64) {
 // listLostEnd adds the active segment to the manifest. That must precede its roll, because the lost offsets would look
 // like an ordinary gap after a crash.
 func (l *Log) listLostEnd(v *view) error {
-	l.manifest.mu.Lock()
-	defer l.manifest.mu.Unlock()
 	e, err := v.active().newManifestEntry(v.leo)
 	if err != nil {
 		return err
 	}
-	v.active().entry.Store(e)
-	if err := l.writeManifest(); err != nil {
-		return err
-	}
-	return l.fs.SyncDir(l.dir)
+	l.manifest.Add(&v.active().listing, e)
+	return l.manifest.Store()
 }

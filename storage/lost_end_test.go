@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
+	"github.com/kbroker/kbroker/storage/manifest"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
@@ -67,7 +68,7 @@ func TestOnlyCopy_ignores_a_log_start_offset_that_only_the_checkpoint_has(t *tes
 	fsys, o := closedOnlyCopy(t, false)
 	l := openTest(t, fsys, DefaultLogConfig(), o)
 	l.Discard()
-	testkit.Check(t, l.removeManifest())
+	testkit.Check(t, l.fs.Remove(l.Dir()+"/"+manifest.File))
 	o.ExpectManifest, o.LogStart = true, o.RecoveryPoint+1
 	l = openTest(t, fsys, DefaultLogConfig(), o)
 	defer l.Discard()

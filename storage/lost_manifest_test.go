@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
+	"github.com/kbroker/kbroker/storage/manifest"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
@@ -15,7 +16,7 @@ func withoutSegments(t *testing.T, i, n int) (vfs.FS, *Log, OffsetRange) {
 	for range n - 1 {
 		hole.End = applyFault(t, fsys, segmentFaults[1], i).End
 	}
-	testkit.Check(t, fsys.Remove(good.Dir()+"/"+manifestFile))
+	testkit.Check(t, fsys.Remove(good.Dir()+"/"+manifest.File))
 	return fsys, good, hole
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/batch"
+	"github.com/kbroker/kbroker/storage/manifest"
 )
 
 // replicaOptions are the options with which a cluster node opens a log.
@@ -59,7 +60,7 @@ func TestGaps_ThatAFollowerFetchedAreNotDamage(t *testing.T) {
 	for name, stop := range map[string]func(o *observedLog){
 		"after a crash": func(o *observedLog) { o.Discard() },
 		"after an upgrade": func(o *observedLog) {
-			o.reopen(true, func() { testkit.Check(t, o.mem.Remove(o.Dir()+"/"+manifestFile)) })
+			o.reopen(true, func() { testkit.Check(t, o.mem.Remove(o.Dir()+"/"+manifest.File)) })
 			o.Discard()
 			o.open(cleanConfig(), OpenOptions{Replica: true})
 			testkit.Check(t, o.SyncClosed())
@@ -102,7 +103,7 @@ func TestGaps_ThatCompactionLeftAreNotDamageWithoutTheManifest(t *testing.T) {
 	}
 	l.newSegment()
 	l.compact()
-	testkit.Check(t, errors.Join(l.Close(testNow), l.fs.Remove(l.Dir()+"/"+manifestFile)))
+	testkit.Check(t, errors.Join(l.Close(testNow), l.fs.Remove(l.Dir()+"/"+manifest.File)))
 	for _, clean := range []bool{true, false} {
 		l.Log = openTest(t, l.fs, l.Config(), replicaOptions(clean, 0))
 		verifyAll(t, l.Log)
@@ -190,8 +191,8 @@ func TestTxnsCheckedBelow_ALostIndexIsRebuilt(t *testing.T) {
 		lost        []string
 	}{
 		"after a crash":                 {},
-		"with the manifest":             {clean: true, lost: []string{manifestFile}},
-		"with a closed segment's entry": {roll: true, clean: true, lost: []string{manifestFile}},
+		"with the manifest":             {clean: true, lost: []string{manifest.File}},
+		"with a closed segment's entry": {roll: true, clean: true, lost: []string{manifest.File}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			o := newObservedLog(t, DefaultLogConfig())

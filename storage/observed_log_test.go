@@ -12,6 +12,7 @@ import (
 
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/batch"
+	"github.com/kbroker/kbroker/storage/manifest"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
@@ -103,7 +104,7 @@ func (o *observedLog) syncsOf(do func() error) string {
 			name = fmt.Sprint(base, suffix)
 		}
 		names = append(names,
-			strings.NewReplacer(leaderEpochFile, "epochs", manifestFile+suffixTemp, "manifest").Replace(name))
+			strings.NewReplacer(leaderEpochFile, "epochs", manifest.File+suffixTemp, "manifest").Replace(name))
 	}
 	return strings.Join(names, " ")
 }

@@ -1,52 +1,36 @@
 package storage
 
-import "fmt"
+import (
+	"fmt"
+
+	"github.com/kbroker/kbroker/storage/manifest"
+)
 
 // In a segment with gaps, a corrupt base offset can move a batch into a gap, where no neighbour reveals it. A replica's
 // manifest therefore has two sums for such a segment, which together identify the batch.
 
-// offsetSums are sums over a segment's batches. They may wrap around. The zero value means that they are unknown.
-type offsetSums struct {
-	// plain is the sum of the base offsets plus one. In weighted, each term is multiplied by the batch's position.
-	plain, weighted int64
-}
-
-func (o *offsetSums) add(base, pos int64) {
-	o.plain += base + 1
-	o.weighted += (base + 1) * pos
-}
-
-// shifted returns the position of the batch whose base offset explains the difference from the expected sums.
-func (o offsetSums) shifted(expected offsetSums) (pos int64, ok bool) {
-	shift, weighted := o.plain-expected.plain, o.weighted-expected.weighted
-	if shift == 0 || weighted%shift != 0 {
-		return 0, false
-	}
-	return weighted / shift, true
-}
-
 // addToSums adds an appended batch to the segment's sums, if it has all earlier ones. The caller holds Log.mu.
 func (s *segment) addToSums(base, pos int64) {
-	if pos == 0 || s.sums != (offsetSums{}) {
-		s.sums.add(base, pos)
+	if pos == 0 || s.sums != (manifest.OffsetSums{}) {
+		s.sums.Add(base, pos)
 	}
 }
 
 // sumsForManifest returns the sums of a closed segment if it needs them.
-func (s *segment) sumsForManifest() offsetSums {
-	if m := &s.log.manifest; !m.replica || s.base >= m.bounds[gapsBelow].Load() {
-		return offsetSums{}
+func (s *segment) sumsForManifest() manifest.OffsetSums {
+	if !s.log.replica || s.base >= s.log.manifest.Bound(manifest.GapsBelow) {
+		return manifest.OffsetSums{}
 	}
 	return s.sums
 }
 
 // expectedSums returns the sums that the segment's file must have if it has the given size.
-func (s *segment) expectedSums(size int64) (sums offsetSums, known bool) {
-	e := s.entry.Load()
-	if e == nil || e.bytes != size {
-		return offsetSums{}, false
+func (s *segment) expectedSums(size int64) (sums manifest.OffsetSums, known bool) {
+	e := s.listing.Entry()
+	if e == nil || e.Bytes != size {
+		return manifest.OffsetSums{}, false
 	}
-	return e.sums, e.sums != offsetSums{}
+	return e.Sums, e.Sums != manifest.OffsetSums{}
 }
 
 // checkSums returns ErrInvalidBatch if a batch has moved. It reads all headers, once.
@@ -55,11 +39,11 @@ func (s *segment) checkSums(h *handle, size int64) error {
 	if !known || s.sumsChecked.Load() || s.badExtents() != nil {
 		return nil
 	}
-	var found offsetSums
+	var found manifest.OffsetSums
 	w := s.newWalker(h, 0, size)
 	defer w.close()
 	for w.next() {
-		found.add(w.header.BaseOffset, w.pos)
+		found.Add(w.header.BaseOffset, w.pos)
 	}
 	if w.err == nil && found != expected {
 		return fmt.Errorf("%w: a base offset has changed", ErrInvalidBatch)
@@ -70,9 +54,9 @@ func (s *segment) checkSums(h *handle, size int64) error {
 
 // findShifted returns the damaged place of a segment whose batches are valid, but have other sums than expected. That
 // is the whole segment, unless one batch explains the difference.
-func (sc *segmentScan) findShifted(expected offsetSums) badExtent {
+func (sc *segmentScan) findShifted(expected manifest.OffsetSums) badExtent {
 	place := badExtent{OffsetRange: sc.offsets, end: sc.size, valid: true}
-	shifted, ok := sc.sums.shifted(expected)
+	shifted, ok := sc.sums.Shifted(expected)
 	for pos, next := int64(0), sc.offsets.Start; ok && pos <= shifted; {
 		h, valid := sc.headerAt(pos)
 		if !valid {

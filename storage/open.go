@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/kbroker/kbroker/storage/manifest"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
@@ -62,9 +63,9 @@ func openLog(fsys vfs.FS, dir string, tp TopicPartition, id TopicID, cfg LogConf
 	l.firstDirty.Store(max(o.FirstDirty, 0))
 	l.durableFirstBase.Store(-1)
 	l.startCeiling.Store(noCeiling)
-	l.manifest.disabled, l.manifest.bootID = !hasManifest(tp, &o), o.BootID
-	l.manifest.replica = o.Replica && !l.manifest.disabled
-	l.manifest.knowsBounds = o.ExpectManifest && !l.manifest.disabled
+	l.manifest = manifest.New(fsys, dir, manifest.Options{Owner: manifest.Owner{TopicID: id, Partition: tp.Partition},
+		BootID: o.BootID, Disabled: !hasManifest(tp, &o), KnowsBounds: o.ExpectManifest})
+	l.replica = o.Replica && !l.manifest.Disabled()
 	l.canceled = o.Canceled
 	err := l.load(id, &o)
 	l.canceled = nil
@@ -109,11 +110,12 @@ type dirListing struct {
 	marked                          bool // the directory contains moveMark
 	partitionMarks                  []string
 
-	hasManifest, hasUnsyncedManifest bool
+	manifestFiles []string
+	hasManifest   bool
 	// start is the manifest's log start offset or, without one, the checkpoint's.
-	start logStart
+	start manifest.Start
 	// manifest has the entries of both files. durableEnd is the end of the last durable one, or 0.
-	manifest   []manifestEntry
+	manifest   []manifest.Record
 	durableEnd int64
 	// lastEpoch is the leader epoch of the last batch if findEnd has read it, and otherwise -1.
 	lastEpoch int32
@@ -121,7 +123,7 @@ type dirListing struct {
 
 // listAndTidyDir reads the directory, finishes interrupted swaps of segments, and removes leftover files.
 func (l *Log) listAndTidyDir(checkpointedStart int64) (dirListing, error) {
-	f := dirListing{start: logStart{offset: checkpointedStart}, lastEpoch: -1}
+	f := dirListing{start: manifest.Start{Offset: checkpointedStart}, lastEpoch: -1}
 	entries, err := l.fs.ReadDir(l.dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		if err := l.fs.MkdirAll(l.dir); err != nil {
@@ -151,11 +153,8 @@ func (l *Log) listAndTidyDir(checkpointedStart int64) (dirListing, error) {
 		case name == partitionMetadataFile:
 			f.hasMetadata = true
 			continue
-		case name == manifestFile && !l.manifest.disabled:
-			f.hasManifest = true
-			continue
-		case name == unsyncedManifestFile && !l.manifest.disabled:
-			f.hasUnsyncedManifest = true
+		case manifest.IsFile(name) && !l.manifest.Disabled():
+			f.manifestFiles = append(f.manifestFiles, name)
 			continue
 		case isPartitionMark(name):
 			f.partitionMarks = append(f.partitionMarks, name)
@@ -225,11 +224,11 @@ func (l *Log) load(id TopicID, o *OpenOptions) error {
 		return err
 	}
 	if o.future {
-		f.start = logStart{offset: o.LogStart}
+		f.start = manifest.Start{Offset: o.LogStart}
 		f.hasManifest = false
 	}
 	l.ignoreUnfoundedStart(&f, o)
-	if l.manifest.replica {
+	if l.replica {
 		if err := l.checkPartitionMarks(f.partitionMarks, o.StoredID); err != nil {
 			return err
 		}
@@ -244,7 +243,7 @@ func (l *Log) load(id TopicID, o *OpenOptions) error {
 	l.hasAborted.Store(f.hasTxns)
 
 	if len(f.segments) == 0 {
-		base := max(f.start.offset, 0)
+		base := max(f.start.Offset, 0)
 		if !l.hasLostEnd(OffsetRange{Start: base, End: base}, o) {
 			return l.createFirstSegment(f, o)
 		}
@@ -288,7 +287,7 @@ func (l *Log) load(id TopicID, o *OpenOptions) error {
 		}
 		// The previous process may have deleted segments or replaced the manifest without syncing the directory. Readers are
 		// about to see the resulting log start offset, so another crash must not undo that.
-		if base := v.segments[0].base; base > 0 || f.start.offset > 0 {
+		if base := v.segments[0].base; base > 0 || f.start.Offset > 0 {
 			if err := l.dataDir.Load().sync(l.dirCreatedChange); err != nil {
 				return err
 			}
@@ -298,7 +297,7 @@ func (l *Log) load(id TopicID, o *OpenOptions) error {
 			l.durableFirstBase.Store(base)
 		}
 	}
-	lostEnd := l.hasLostEnd(OffsetRange{Start: v.active().base, End: max(v.leo, f.start.offset)}, o)
+	lostEnd := l.hasLostEnd(OffsetRange{Start: v.active().base, End: max(v.leo, f.start.Offset)}, o)
 	if lostEnd {
 		markLostEnd(v, o.RecoveryPoint)
 		recoveryPoint = v.leo
@@ -306,13 +305,13 @@ func (l *Log) load(id TopicID, o *OpenOptions) error {
 	for _, s := range v.segments[:len(v.segments)-1] {
 		v.closed += s.size.Load()
 	}
-	if o.VerifyReads && !l.manifest.disabled {
+	if o.VerifyReads && !l.manifest.Disabled() {
 		for _, s := range v.segments {
 			s.unverifiedBytes.Store(s.size.Load())
 		}
 	}
 	v.size = v.active().size.Load()
-	v.start = max(f.start.offset, v.segments[0].base)
+	v.start = max(f.start.Offset, v.segments[0].base)
 	l.loadStart(v.start, &f, o)
 	if v.start > v.leo {
 		// The log start offset was durable, but some records before it weren't, and were lost in the crash. Restart the log
@@ -321,7 +320,7 @@ func (l *Log) load(id TopicID, o *OpenOptions) error {
 			"start",
 			v.start)
 		l.view.Store(v)
-		if err := l.restartAt(l.recordedStart(), o.NowMillis); err != nil {
+		if err := l.restartAt(l.manifest.Start(), o.NowMillis); err != nil {
 			return err
 		}
 		l.durable.Store(v.start)
@@ -330,7 +329,7 @@ func (l *Log) load(id TopicID, o *OpenOptions) error {
 	l.view.Store(v)
 	l.durable.Store(min(max(recoveryPoint, v.segments[0].base), v.leo))
 	l.loadBounds(v)
-	if l.manifest.knowsBounds {
+	if l.manifest.KnowsBounds() {
 		if err := l.findGapsBehindUnlisted(v); err != nil {
 			return err
 		}
@@ -377,17 +376,17 @@ func (l *Log) loadSegments(f *dirListing, o *OpenOptions) (*view, error) {
 				return nil, err
 			}
 			entries = entries[1:]
-		} else if l.manifest.replica && info.Size() > 0 {
+		} else if l.replica && info.Size() > 0 {
 			s.markUnrecognized()
 		}
 	}
-	l.manifest.outdated.Store(len(v.segments) > 1)
+	l.manifest.SetPending(len(v.segments) > 1)
 	return v, l.compareActiveTxns(v)
 }
 
 // createFirstSegment creates the first segment in an empty directory.
 func (l *Log) createFirstSegment(f dirListing, o *OpenOptions) error {
-	base := max(f.start.offset, 0)
+	base := max(f.start.Offset, 0)
 	l.loadStart(base, &f, o)
 	s, err := l.createSegment(base, o.NowMillis)
 	if err != nil {

@@ -24,7 +24,7 @@ func (l *Log) epochsReplayOffset(f *dirListing, o *OpenOptions, replayFrom int64
 	}
 	asClosed := replayFrom < 0 && o.RecoveryPoint <= v.leo && slices.Contains(f.snapshots, v.leo)
 	outdated := !asClosed && trusted > v.start && l.BatchEpoch(trusted-1) > l.epochs.epochAt(trusted-1)
-	if !outdated && !(l.manifest.replica && l.lastEpochIsWrong(f.lastEpoch)) {
+	if !outdated && !(l.replica && l.lastEpochIsWrong(f.lastEpoch)) {
 		return replayFrom
 	}
 	l.logger.Warn("the leader epoch checkpoint disagrees with the log; rebuilding it", "partition", l.name)

@@ -86,7 +86,7 @@ func ParseID(s string) (id TopicID, err error) {
 // restoreTopicID rewrites a replica's partition.metadata if its ID has changed since the log was opened. The next start
 // would take the directory for another topic's. If segments have changed too, that may be right.
 func (l *Log) restoreTopicID() error {
-	if !l.manifest.replica || l.id == (TopicID{}) {
+	if !l.replica || l.id == (TopicID{}) {
 		return nil
 	}
 	if stored, _ := ReadTopicID(l.fs, l.Dir()); stored == l.id || stored == (TopicID{}) { // a start rewrites the latter

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/kbroker/kbroker/internal/base/held"
+	"github.com/kbroker/kbroker/storage/manifest"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
@@ -50,10 +51,10 @@ func (l *Log) loadProducers(clean bool, recoveryPoint, now int64) error {
 		}
 	})
 	// Without a snapshot, the replay doesn't know the transactions that began before the first segment.
-	if err == nil && !l.manifest.disabled && (from == 0 || slices.Contains(l.producers.snapshots, from)) {
+	if err == nil && !l.manifest.Disabled() && (from == 0 || slices.Contains(l.producers.snapshots, from)) {
 		for _, s := range v.segments[v.floor(from):] {
 			// Compaction leaves index entries whose batches are gone. Without a checksum, those can't be trusted either.
-			unchecked := l.manifest.knowsBounds && s != v.active() && s.entry.Load() == nil && l.hasAborted.Load()
+			unchecked := l.manifest.KnowsBounds() && s != v.active() && s.listing.Entry() == nil && l.hasAborted.Load()
 			if len(replayed[s]) > 0 || unchecked {
 				s.compareWithReplayed(from, replayed[s])
 			}
@@ -124,7 +125,7 @@ func replayInto(l *Log, p *producerState, v *view, now int64, aborted func(s *se
 				return err
 			}
 			// As a transaction's start, a wrong offset would hide all open transactions, or abort committed ones.
-			if l.manifest.replica && (h.BaseOffset >= v.endOf(i) || h.BaseOffset < next) {
+			if l.replica && (h.BaseOffset >= v.endOf(i) || h.BaseOffset < next) {
 				return fmt.Errorf("%w: base offset %d is out of place", ErrInvalidBatch, h.BaseOffset)
 			}
 			next = h.NextOffset()
@@ -203,7 +204,7 @@ func (s *segment) replaceTxns(txns []AbortedTxn) error {
 	// syncs the directory.
 	s.txnsUnsynced = len(txns) > 0
 	s.setTxnChecksum(txns)
-	known := s.knownTxns.Swap(&txnChecksum{}) // meanwhile, readers accept either file
+	known := s.knownTxns.Swap(&manifest.TxnChecksum{}) // meanwhile, readers accept either file
 	err := s.writeTxnFile(txns)
 	if err == nil {
 		known = new(checksumOf(txns))

@@ -158,7 +158,7 @@ func (l *Log) readError(s *segment, err error) error {
 // fileVanished reports whether err means that another program has removed or shortened the .log file of s. That is
 // damage to one log, and no failure of the disk, as long as the partition's directory is still there.
 func (l *Log) fileVanished(s *segment, err error) bool {
-	if !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, vfs.ErrShortRead) || l.manifest.disabled ||
+	if !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, vfs.ErrShortRead) || l.manifest.Disabled() ||
 		s.deleted.Load() || s.renamingForDeletion.Load() || l.Err() != nil {
 		return false
 	}

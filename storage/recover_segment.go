@@ -49,7 +49,7 @@ func (l *Log) recoverSegment(
 			bad = err
 		case !ok:
 			bad = fmt.Errorf("%w: wrong checksum", ErrInvalidBatch)
-		case s.entry.Load() != nil && w.header.LastOffset() >= v.endOf(i):
+		case s.listing.Entry() != nil && w.header.LastOffset() >= v.endOf(i):
 			bad = fmt.Errorf("%w: offset %d belongs to the next segment", ErrInvalidBatch, w.header.LastOffset())
 		case w.header.LastOffset()-s.base > MaxRelativeOffset:
 			bad = fmt.Errorf("%w: offset %d is too far from the segment's base offset", ErrInvalidBatch, w.header.LastOffset())
@@ -110,7 +110,7 @@ func (l *Log) recoverSegment(
 		size = w.pos
 		s.size.Store(size)
 	}
-	if !s.listedAsDurable() { // the previous process may not have synced these bytes
+	if !s.listing.Durable() { // the previous process may not have synced these bytes
 		s.dirty.Store(true)
 		s.unconfirmedRange = [2]int64{from, size}
 	}

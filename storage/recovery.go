@@ -15,7 +15,7 @@ func (l *Log) recover(v *view, intactEnd int64, indexed []int64, o *OpenOptions)
 	if o.verifyAll {
 		readFrom = v.segments[0].base
 	}
-	if l.manifest.disabled {
+	if l.manifest.Disabled() {
 		intactEnd = -1
 	}
 	from = -1
@@ -45,7 +45,7 @@ func (l *Log) recover(v *view, intactEnd int64, indexed []int64, o *OpenOptions)
 		if last {
 			break
 		}
-		if s.entry.Load() != nil { // the segment was compared with the manifest, so a gap behind it is legitimate
+		if s.listing.Entry() != nil { // the segment was compared with the manifest, so a gap behind it is legitimate
 			continue
 		}
 		// A gap between segments normally means data loss. There are two exceptions. First, Kafka's compaction leaves gaps
@@ -111,6 +111,7 @@ func (l *Log) reportTruncation(c Truncation) {
 }
 
 func (l *Log) removeFiles(s *segment) error {
+	l.manifest.Unlist(&s.listing)
 	s.deleted.Store(true)
 	s.release()
 	for _, suffix := range []string{suffixLog, suffixIndex, suffixTimes, suffixTxns} {

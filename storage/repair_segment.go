@@ -75,7 +75,7 @@ func (r *segmentRepair) split() error {
 	if err := l.unchanged(r.old, r.truncationSeq); err != nil {
 		return err
 	}
-	if err := l.addMissingSegment(OffsetRange{Start: r.next, End: r.offsets.End}, l.recordedStart()); err != nil {
+	if err := l.addMissingSegment(OffsetRange{Start: r.next, End: r.offsets.End}, l.manifest.Start()); err != nil {
 		return err
 	}
 	return errSegmentSplit

@@ -7,6 +7,7 @@ import (
 
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/batch"
+	"github.com/kbroker/kbroker/storage/manifest"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
@@ -101,7 +102,7 @@ func TestRepair_AGapInTheOtherCopyRepairsNothing_ButAcceptLossDoes(t *testing.T)
 
 func TestVerify_FindsAHoleThatIsOlderThanTheManifest(t *testing.T) {
 	fsys, good, hole := damagedLog(t, removeSegment, 1)
-	testkit.Check(t, fsys.Remove("/data/t-0/"+manifestFile))
+	testkit.Check(t, fsys.Remove("/data/t-0/"+manifest.File))
 	l := openTest(t, fsys, testConfig(), OpenOptions{CleanShutdown: true})
 	testkit.Check(t, l.Verify(VerifyRequest{VerifiedBeforeMillis: 1, IsMissing: func(gap OffsetRange) bool {
 		return len(testkit.Must(good.ReadIntact(gap, 1)).Records) > 0

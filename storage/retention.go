@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/kbroker/kbroker/internal/base/held"
+	"github.com/kbroker/kbroker/storage/manifest"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
@@ -112,7 +113,7 @@ func (l *Log) segmentsBeyond(now, highWatermark, maxMillis, maxBytes int64) (int
 	}
 	// Until it is verified, a suspect segment's size may be that of invalid bytes.
 	suspect := func(s *segment) bool { return s.suspect.Load() }
-	if maxBytes >= 0 && !(l.manifest.replica && slices.ContainsFunc(v.segments[v.floor(v.start):], suspect)) {
+	if maxBytes >= 0 && !(l.replica && slices.ContainsFunc(v.segments[v.floor(v.start):], suspect)) {
 		excess := -maxBytes
 		for i := n; i < len(v.segments); i++ {
 			excess += v.validBytes(i)
@@ -159,8 +160,8 @@ func (l *Log) maxTimestampMillis(v *view, i int) (int64, error) {
 	if err != nil {
 		return 0, err
 	}
-	if e := s.entry.Load(); e != nil && e.exactTime { // unlike the time index, the manifest has a checksum
-		largest.timestamp = max(largest.timestamp, e.maxTimestamp)
+	if e := s.listing.Entry(); e != nil && e.ExactTime { // unlike the time index, the manifest has a checksum
+		largest.timestamp = max(largest.timestamp, e.MaxTimestamp)
 	}
 	if largest.timestamp >= 0 {
 		return largest.timestamp, nil
@@ -211,12 +212,12 @@ func (l *Log) dropOldest(n int, dueMillis int64) (segments int, bytes int64, err
 	if err := l.producers.syncSnapshot(l.fs, l.dir, first); err != nil {
 		return 0, 0, l.fail("deleting a segment", err)
 	}
-	start := l.recordedStart()
-	if first > start.offset {
-		start = logStart{offset: first}
+	start := l.manifest.Start()
+	if first > start.Offset {
+		start = manifest.Start{Offset: first}
 	}
 	l.mu.Unlock()
-	err = l.withdrawAndStartAt(v.segments[:n], start)
+	err = l.withdraw(v.segments[:n], start)
 	l.mu.Lock()
 	if err != nil {
 		return 0, 0, l.failStop("deleting a segment", err)
@@ -383,9 +384,9 @@ func (l *Log) AdvanceLogStart(offset int64) error {
 	if offset <= v.start {
 		return nil
 	}
-	before := l.recordedStart()
+	before := l.manifest.Start()
 	if err := l.saveLogStart(offset); err != nil {
-		l.recordStartLater(logStart{offset: l.LogStartOffset(), unverified: before.unverified})
+		l.manifest.SetStart(manifest.Start{Offset: l.LogStartOffset(), Unverified: before.Unverified})
 		return err
 	}
 	if _, _, err := l.publishStart(offset, v.segments[0].base, 0); err != nil {
@@ -400,7 +401,7 @@ func (l *Log) saveLogStart(offset int64) error {
 	l.startFloor.Store(offset)
 	defer l.startFloor.Store(0)
 	l.mu.Unlock()
-	err := l.withdrawAndStartAt(nil, logStart{offset: offset})
+	err := l.withdraw(nil, manifest.Start{Offset: offset})
 	if err == nil {
 		err = l.checkpointer.SaveLogStart(offset)
 	}

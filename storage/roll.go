@@ -105,8 +105,7 @@ func (l *Log) roll(now, base int64) error {
 	segments[len(v.segments)] = s
 	l.view.Store(&view{segments: segments, start: v.start, leo: v.leo, size: 0, closed: v.closed + v.size})
 	old.timesUnsynced.Store(true)
-	l.manifest.outdated.Store(true)
-	l.listUnsynced(old, base)
+	old.listAsUnsynced(base)
 	return nil
 }
 

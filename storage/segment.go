@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/kbroker/kbroker/storage/batch"
+	"github.com/kbroker/kbroker/storage/manifest"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
@@ -55,14 +56,11 @@ type segment struct {
 	// its file.
 	swapTxns atomic.Pointer[[]AbortedTxn]
 	// knownTxns describes the entries that this process has written to the transaction index, or first read from it.
-	knownTxns atomic.Pointer[txnChecksum]
+	knownTxns atomic.Pointer[manifest.TxnChecksum]
 	// slot is the segment's index in FileCache.open, or noSlot. Guarded by the cache's mutex.
 	slot int
 
-	// entry is the segment's entry in the manifest, or nil if it has none yet. withdrawn excludes the segment from the
-	// manifest, and is guarded by manifest.mu.
-	entry     atomic.Pointer[manifestEntry]
-	withdrawn bool
+	listing manifest.Listing
 	// timesUnsynced means that this process has written the time index, and hasn't synced it.
 	timesUnsynced atomic.Bool
 	// damage lists the damaged places of a closed segment, or is nil.
@@ -73,7 +71,7 @@ type segment struct {
 	replayed atomic.Bool
 	// sums covers the batches if this process has written all of them. It is guarded by Log.mu until the segment is
 	// closed. sumsChecked is set once the batches were compared with the manifest's sums.
-	sums        offsetSums
+	sums        manifest.OffsetSums
 	sumsChecked atomic.Bool
 	// suspect makes reads verify their batches, until Verify has checked the segment.
 	suspect atomic.Bool
@@ -110,7 +108,9 @@ type segment struct {
 const noTimestamp = batch.NoTimestamp
 
 func newSegment(l *Log, base int64) *segment {
-	return &segment{log: l, dir: l.dir, base: base, firstMillis: noTimestamp, slot: noSlot}
+	s := &segment{log: l, dir: l.dir, base: base, firstMillis: noTimestamp, slot: noSlot}
+	s.listing.Segment = s
+	return s
 }
 
 func (s *segment) path(suffix string) string { return s.dir + "/" + offsetFile(s.base, suffix) }

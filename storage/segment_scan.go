@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/kbroker/kbroker/storage/batch"
+	"github.com/kbroker/kbroker/storage/manifest"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
@@ -45,7 +46,7 @@ type segmentScan struct {
 	file    fileWindow
 	index   []offsetEntry // loaded at the first invalid batch
 	found   []badExtent
-	sums    offsetSums // of the valid batches
+	sums    manifest.OffsetSums // of the valid batches
 	// displaced spans the offsets of the batches that are valid, but out of order.
 	displaced OffsetRange
 	// open is true while the last element of found has no end yet.
@@ -104,7 +105,7 @@ func (s *segment) scan(sc segmentScan) ([]badExtent, error) {
 func (sc *segmentScan) run() error {
 	pos, next := sc.from, sc.offsets.Start
 	var last scannedBatch
-	sc.sums = offsetSums{}
+	sc.sums = manifest.OffsetSums{}
 	for pos < sc.file.size {
 		failedReads := sc.file.failedReads
 		h, ok := sc.headerAt(pos)
@@ -113,7 +114,7 @@ func (sc *segmentScan) run() error {
 			next = last.after
 			sc.begin(last.pos, next)
 			// If the gap may be legitimate, either batch may be the wrong one.
-			if ok = sc.segment.base >= sc.segment.log.manifest.bounds[gapsBelow].Load(); !ok {
+			if ok = sc.segment.base >= sc.segment.log.manifest.Bound(manifest.GapsBelow); !ok {
 				sc.displaced = sc.displaced.span(OffsetRange{Start: next, End: last.NextOffset()})
 			}
 		}
@@ -137,7 +138,7 @@ func (sc *segmentScan) run() error {
 			continue
 		}
 		sc.finish(pos, OffsetRange{Start: next, End: h.BaseOffset})
-		sc.sums.add(h.BaseOffset, pos)
+		sc.sums.Add(h.BaseOffset, pos)
 		last = scannedBatch{Header: h, pos: pos, after: next}
 		pos, next = pos+int64(h.Size()), h.NextOffset()
 	}

@@ -6,6 +6,8 @@ import (
 	"io/fs"
 	"os"
 	"strings"
+
+	"github.com/kbroker/kbroker/storage/manifest"
 )
 
 // A cleaned segment replaces the original segments in four steps. A crash at any point leaves either the old segments
@@ -58,16 +60,16 @@ func (l *Log) swapIn(s *segment, old []*segment, txns []AbortedTxn, now, truncat
 	}
 	defer release()
 
-	l.manifest.raise(gapsBelow, s.base+1)
+	l.manifest.Raise(manifest.GapsBelow, s.base+1)
 
 	// A damaged segment stays in the manifest while it is repaired, so that a crash can't hide the damage.
 	if old[0].badExtents() == nil {
 		defer func() {
 			if !old[0].deleted.Load() {
-				l.reinstate(old)
+				l.manifest.Reinstate(listingsOf(old))
 			}
 		}()
-		if err := l.withdraw(old); err != nil {
+		if err := l.withdraw(old, l.manifest.Start()); err != nil {
 			return err
 		}
 	}
@@ -87,7 +89,7 @@ func (l *Log) swapIn(s *segment, old []*segment, txns []AbortedTxn, now, truncat
 	if err := l.finishSwap(s, old, txns, now, at); err != nil {
 		return l.failStop("swapping in a cleaned segment", err)
 	}
-	l.manifest.markChanged()
+	l.manifest.MarkChanged()
 	return l.updateManifest(l.durable.Load())
 }
 
@@ -129,6 +131,7 @@ func (l *Log) finishSwap(s *segment, old []*segment, txns []AbortedTxn, now int6
 	closed := v.closed + s.size.Load()
 	for _, o := range old {
 		closed -= o.size.Load()
+		l.manifest.Unlist(&o.listing)
 	}
 	l.view.Store(&view{segments: segments, start: v.start, leo: v.leo, size: v.size, closed: closed})
 	due := max(l.nowMillis, now) + l.cfg.Load().FileDeleteDelayMillis
@@ -207,7 +210,7 @@ func (l *Log) finishSwapAt(base int64, bases map[int64]bool) error {
 	name := l.dir + "/" + offsetFile(base, suffixLog)
 	end, err := l.endOfFile(name+suffixSwap, base)
 	switch {
-	case !isBadData(err) || l.manifest.disabled:
+	case !isBadData(err) || l.manifest.Disabled():
 		if err != nil {
 			return err
 		}

@@ -51,7 +51,7 @@ func (l *Log) expireCutFile(name string, millis int64) error {
 
 // setAside takes a whole segment out of the log's directory listing. The caller holds mu.
 func (l *Log) setAside(s *segment) error {
-	if l.manifest.disabled || s.size.Load() == 0 {
+	if l.manifest.Disabled() || s.size.Load() == 0 {
 		return l.removeFiles(s)
 	}
 	return l.renameToCut(s)
@@ -84,7 +84,7 @@ func (l *Log) setNestedAside(f *dirListing) error {
 		if err != nil {
 			return err
 		}
-		if file.Size() != e.bytes || len(e.damaged) > 0 {
+		if file.Size() != e.Bytes || len(e.Missing) > 0 {
 			continue
 		}
 		for i := to - 1; i >= from; i-- {
@@ -102,7 +102,7 @@ func (l *Log) setNestedAside(f *dirListing) error {
 // setTailAside copies the bytes from pos on, which are about to be truncated, if they include a valid batch. next is
 // the offset at pos. On a full disk it keeps nothing. The caller holds mu.
 func (l *Log) setTailAside(s *segment, h *handle, pos, next int64) error {
-	if l.manifest.disabled {
+	if l.manifest.Disabled() {
 		return nil
 	}
 	size := s.size.Load()

@@ -50,7 +50,7 @@ func (l *Log) MayMissBatchesOf(h *batch.Header) bool {
 // holds mu.
 func (l *Log) confirmDuplicate(v *view, h *batch.Header, lastOffset int64) error {
 	held.Check(&l.mu)
-	if lastOffset < v.start || l.manifest.disabled {
+	if lastOffset < v.start || l.manifest.Disabled() {
 		return nil
 	}
 	i, contradicted := v.floor(lastOffset), lastOffset >= v.leo
@@ -176,7 +176,7 @@ func (r *stateRebuild) install() error {
 	for _, s := range v.segments {
 		s.staleState.Store(l.losses.skipAll(s)) // its batches may still come back
 	}
-	l.manifest.markChanged()
+	l.manifest.MarkChanged()
 	return nil
 }
 

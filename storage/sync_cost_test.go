@@ -9,6 +9,7 @@ import (
 
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/batch"
+	"github.com/kbroker/kbroker/storage/manifest"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
@@ -92,7 +93,7 @@ func TestAppend_RetriesASyncWithoutSpaceAfterASecond(t *testing.T) {
 	})
 	wantEqual(t, "rewritten", []int64{writes[0].Off, writes[0].Len}, []int64{recordBytes, 2 * recordBytes})
 	for _, op := range o.opsOf(vfs.OpWrite, func() { testkit.Check(t, o.Sync()) }) {
-		wantEqual(t, "written by the next sync", op.Name, "/data/t-0/"+manifestFile+suffixTemp)
+		wantEqual(t, "written by the next sync", op.Name, "/data/t-0/"+manifest.File+suffixTemp)
 	}
 }
 

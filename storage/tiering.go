@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/kbroker/kbroker/storage/manifest"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
@@ -388,7 +389,7 @@ func (l *Log) restartKeepingState(offset int64) error {
 }
 
 func (l *Log) restartWith(offset int64, state ResumeState) error {
-	if err := l.restartAndCheckpoint(logStart{offset: offset}); err != nil {
+	if err := l.restartAndCheckpoint(manifest.Start{Offset: offset}); err != nil {
 		return err
 	}
 	if err := l.resume(offset, state); err != nil {

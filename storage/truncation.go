@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/kbroker/kbroker/internal/base/held"
+	"github.com/kbroker/kbroker/storage/manifest"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
@@ -154,7 +155,7 @@ func (l *Log) lowerOffsets(end int64) error {
 	if err := l.lowerRecoveryPoint(end); err != nil {
 		return fmt.Errorf("writing the recovery point: %w", err)
 	}
-	l.manifest.truncateBounds(end)
+	l.manifest.TruncateBounds(end)
 	if err := l.lowerFirstDirty(end); err != nil {
 		return fmt.Errorf("writing the cleaner checkpoint: %w", err)
 	}
@@ -204,7 +205,7 @@ func (l *Log) lowerFirstDirty(offset int64) error {
 		return nil
 	}
 	l.firstDirty.Store(offset)
-	l.manifest.lower(cleanedBelow, offset)
+	l.manifest.Lower(manifest.CleanedBelow, offset)
 	return l.checkpointer.SaveFirstDirty()
 }
 
@@ -227,7 +228,7 @@ func (l *Log) truncate(v *view, offset int64) error {
 	if v.segments[i].base == offset {
 		i-- // segment i is removed entirely, so the previous one becomes the active segment
 	}
-	if err := l.withdraw(v.segments[i:]); err != nil {
+	if err := l.withdraw(v.segments[i:], l.manifest.Start()); err != nil {
 		return err
 	}
 	// Remove the segments from newest to oldest, so that a crash leaves no gap in the log.
@@ -375,22 +376,22 @@ func (l *Log) truncateProducers(v *view, now int64) error {
 }
 
 // startAfterTruncation returns the start of a log that a truncation has emptied, and that restarts at offset.
-func (l *Log) startAfterTruncation(offset int64) logStart {
-	return logStart{offset: offset, unverified: !l.StartVerified() || offset != l.recordedStart().offset}
+func (l *Log) startAfterTruncation(offset int64) manifest.Start {
+	return manifest.Start{Offset: offset, Unverified: !l.StartVerified() || offset != l.manifest.Start().Offset}
 }
 
 // Reset removes all records and restarts the log at offset, like Kafka's truncateFullyAndStartAt. The high watermark is
 // set to offset.
-func (l *Log) Reset(offset int64) error { return l.reset(logStart{offset: offset}) }
+func (l *Log) Reset(offset int64) error { return l.reset(manifest.Start{Offset: offset}) }
 
 // ResetAsFollower is Reset for a follower, which calls it with the leader's log start offset or log end offset. The
 // leader may have records below that offset, so the start is unverified.
 func (l *Log) ResetAsFollower(offset int64) error {
-	return l.reset(logStart{offset: offset, unverified: true})
+	return l.reset(manifest.Start{Offset: offset, Unverified: true})
 }
 
-func (l *Log) reset(start logStart) error {
-	if offset := start.offset; offset < 0 {
+func (l *Log) reset(start manifest.Start) error {
+	if offset := start.Offset; offset < 0 {
 		return fmt.Errorf("%w: can't reset %s to the negative offset %d", ErrOffsetOutOfRange, l.name, offset)
 	}
 	l.startMu.Lock()
@@ -405,8 +406,8 @@ func (l *Log) reset(start logStart) error {
 	return l.restartAndCheckpoint(start)
 }
 
-func (l *Log) restartAndCheckpoint(start logStart) error {
-	offset := start.offset
+func (l *Log) restartAndCheckpoint(start manifest.Start) error {
+	offset := start.Offset
 	release, err := l.reserveFrom(0)
 	if err != nil {
 		return err
@@ -436,15 +437,15 @@ func (l *Log) restartAndCheckpoint(start logStart) error {
 }
 
 // restartAt removes all segments, creates a new one at start, and aborts a running compaction. The caller holds mu.
-func (l *Log) restartAt(start logStart, now int64) error {
+func (l *Log) restartAt(start manifest.Start, now int64) error {
 	held.Check(&l.mu)
-	offset := start.offset
+	offset := start.Offset
 	if err := l.createDir(); err != nil {
 		return err
 	}
 	l.truncationSeq.Add(1)
 	defer l.truncationSeq.Add(1)
-	if err := l.withdrawAndStartAt(l.view.Load().segments, start); err != nil {
+	if err := l.withdraw(l.view.Load().segments, start); err != nil {
 		return err
 	}
 	// Remove the segments from newest to oldest, so that a crash leaves no gap in the log.
@@ -469,8 +470,8 @@ func (l *Log) restartAt(start logStart, now int64) error {
 	l.producers.reset(offset)
 	l.durable.Store(min(l.durable.Load(), offset))
 	l.hasAborted.Store(false)
-	l.manifest.lower(gapsBelow, 0)
-	l.manifest.truncateBounds(0)
+	l.manifest.Lower(manifest.GapsBelow, 0)
+	l.manifest.TruncateBounds(0)
 	l.epochs.set(nil)
 	return l.epochs.save(l.fs)
 }

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"hash/crc32"
 	"slices"
+
+	"github.com/kbroker/kbroker/storage/manifest"
 )
 
 // Kafka's format of the transaction index has no checksum, and a wrong entry hides committed records from consumers.
@@ -12,62 +14,53 @@ import (
 // the log rebuild its indexes (stale_state.go), so an outdated checksum does no harm. While the log is open, each
 // read is compared with segment.knownTxns.
 
-// txnChecksum describes the first entries of a transaction index.
-type txnChecksum struct {
-	entries int64
-	crc     uint32
+func checksumOf(txns []AbortedTxn) manifest.TxnChecksum {
+	return extendChecksum(manifest.TxnChecksum{}, txns)
 }
 
-// activeTxns is the checksum for the segment with the given base offset, which isn't in the manifest yet.
-type activeTxns struct {
-	base int64
-	txnChecksum
-}
-
-func checksumOf(txns []AbortedTxn) txnChecksum { return txnChecksum{}.with(txns) }
-
-// with returns the checksum after more entries.
-func (c txnChecksum) with(txns []AbortedTxn) txnChecksum {
+// extendChecksum returns the checksum after more entries.
+func extendChecksum(c manifest.TxnChecksum, txns []AbortedTxn) manifest.TxnChecksum {
 	buf := make([]byte, 0, min(len(txns), txnBlock)*txnEntrySize)
 	for block := range slices.Chunk(txns, txnBlock) {
-		c.crc = crc32.Update(c.crc, castagnoli, appendTxnEntries(buf, block))
+		c.CRC = crc32.Update(c.CRC, castagnoli, appendTxnEntries(buf, block))
 	}
-	c.entries += int64(len(txns))
+	c.Entries += int64(len(txns))
 	return c
 }
 
-func (c txnChecksum) isPrefixOf(txns []AbortedTxn) bool {
-	return int64(len(txns)) >= c.entries && checksumOf(txns[:c.entries]) == c
+// describesPrefix reports whether c is the checksum of the first entries of txns.
+func describesPrefix(c manifest.TxnChecksum, txns []AbortedTxn) bool {
+	return int64(len(txns)) >= c.Entries && checksumOf(txns[:c.Entries]) == c
 }
 
 // hasOtherClosedTxns reports whether a closed segment's index file differs from what c describes.
-func (s *segment) hasOtherClosedTxns(c txnChecksum) (bool, error) {
+func (s *segment) hasOtherClosedTxns(c manifest.TxnChecksum) (bool, error) {
 	found, err := s.checksumTxns()
-	return err == nil && (found != c || found.entries == maxTxnFile), err
+	return err == nil && (found != c || found.Entries == maxTxnFile), err
 }
 
 // checksumTxns returns the checksum of the segment's index file. That of an invalid file matches no file.
-func (s *segment) checksumTxns() (txnChecksum, error) {
+func (s *segment) checksumTxns() (manifest.TxnChecksum, error) {
 	if !s.log.hasAborted.Load() {
-		return txnChecksum{}, nil
+		return manifest.TxnChecksum{}, nil
 	}
 	txns, err := s.readTxns()
 	if errors.Is(err, errTxnIndexCorrupt) {
-		return txnChecksum{entries: maxTxnFile}, nil
+		return manifest.TxnChecksum{Entries: maxTxnFile}, nil
 	}
 	return checksumOf(txns), err
 }
 
 // hasOtherTxns reports whether the segment's index file has lost or changed any of the entries that c describes.
-func (s *segment) hasOtherTxns(c txnChecksum) (bool, error) {
-	if c.entries == 0 {
+func (s *segment) hasOtherTxns(c manifest.TxnChecksum) (bool, error) {
+	if c.Entries == 0 {
 		return false, nil
 	}
 	txns, err := s.readTxns()
 	if err != nil && !errors.Is(err, errTxnIndexCorrupt) {
 		return false, err
 	}
-	return !c.isPrefixOf(txns), nil
+	return !describesPrefix(c, txns), nil
 }
 
 // checksumActiveTxns makes the next sync store the checksum for the active segment. The caller holds mu.
@@ -80,9 +73,9 @@ func (l *Log) checksumActiveTxns() error {
 	if err != nil {
 		return err
 	}
-	l.manifest.setActiveTxns(activeTxns{base: s.base, txnChecksum: c})
-	if l.manifest.replica && l.hasTransactions() {
-		l.manifest.raise(txnsCheckedBelow, l.view.Load().leo)
+	l.manifest.SetActiveTxns(manifest.ActiveTxns{Base: s.base, TxnChecksum: c})
+	if l.replica && l.hasTransactions() {
+		l.manifest.Raise(manifest.TxnsCheckedBelow, l.view.Load().leo)
 	}
 	return nil
 }
@@ -101,45 +94,28 @@ func (l *Log) hasTransactions() bool {
 // checkedSnapshotEnd returns the highest offset from which a replay finds every aborted transaction that the manifest
 // has no checksum for. The producer state is that of the latest snapshot.
 func (l *Log) checkedSnapshotEnd(v *view) int64 {
-	if !l.manifest.knowsBounds {
+	if !l.manifest.KnowsBounds() {
 		return v.leo
 	}
 	for _, s := range v.segments[:len(v.segments)-1] {
-		if s.entry.Load() == nil {
+		if s.listing.Entry() == nil {
 			return s.base
 		}
 	}
 	if l.hasTransactions() {
-		return max(v.active().base, l.manifest.bounds[txnsCheckedBelow].Load())
+		return max(v.active().base, l.manifest.Bound(manifest.TxnsCheckedBelow))
 	}
 	return v.leo
 }
 
-func (m *manifest) loadActiveTxns() activeTxns {
-	if a := m.activeTxns.Load(); a != nil {
-		return *a
-	}
-	return activeTxns{}
-}
-
-func (m *manifest) setActiveTxns(a activeTxns) {
-	if a.entries == 0 {
-		a = activeTxns{}
-	}
-	if a != m.loadActiveTxns() {
-		m.activeTxns.Store(&a)
-		m.markChanged()
-	}
-}
-
 // compareActiveTxns compares the stored checksum with its segment's index file, when the log is opened.
 func (l *Log) compareActiveTxns(v *view) error {
-	a := l.manifest.loadActiveTxns()
-	s := v.segments[v.floor(a.base)]
-	if s.base != a.base || s.entry.Load() != nil {
+	a := l.manifest.ActiveTxns()
+	s := v.segments[v.floor(a.Base)]
+	if s.base != a.Base || s.listing.Entry() != nil {
 		return nil
 	}
-	changed, err := s.hasOtherTxns(a.txnChecksum)
+	changed, err := s.hasOtherTxns(a.TxnChecksum)
 	if changed {
 		s.markStaleState()
 	}
@@ -161,19 +137,14 @@ func (s *segment) compareWithReplayed(from int64, replayed []AbortedTxn) {
 
 // setTxnChecksum updates the segment's checksum, if it has one, for the new contents of its index file.
 func (s *segment) setTxnChecksum(txns []AbortedTxn) {
-	m := &s.log.manifest
-	if a := m.loadActiveTxns(); a.base == s.base && a.entries > 0 {
-		m.setActiveTxns(activeTxns{base: s.base, txnChecksum: checksumOf(txns)})
+	m := s.log.manifest
+	if a := m.ActiveTxns(); a.Base == s.base && a.Entries > 0 {
+		m.SetActiveTxns(manifest.ActiveTxns{Base: s.base, TxnChecksum: checksumOf(txns)})
 	}
 	s.setListedTxns(checksumOf(txns))
 }
 
 // setListedTxns updates the checksum in the segment's manifest entry, if it has one.
-func (s *segment) setListedTxns(c txnChecksum) {
-	if old := s.entry.Load(); old != nil && old.txns != c {
-		e := *old
-		e.txns = c
-		s.entry.Store(&e)
-		s.log.manifest.markChanged()
-	}
+func (s *segment) setListedTxns(c manifest.TxnChecksum) {
+	s.amendEntry(func(e *manifest.Entry) { e.Txns = c })
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/batch"
+	"github.com/kbroker/kbroker/storage/manifest"
 )
 
 func TestTxnIndex_AWrongEntryIsRebuilt(t *testing.T) {
@@ -62,7 +63,7 @@ func TestTxnIndex_AnEntryWithoutBatchesIsNotBelievedWithoutTheManifest(t *testin
 	testkit.Check(t, o.Close(testNow))
 	spit(t, o.mem, o.fileName(0, suffixTxns),
 		appendTxnEntries(nil, []AbortedTxn{{ProducerID: 1, LastOffset: 2, LastStableOffset: 3}}))
-	testkit.Check(t, o.mem.Remove(o.Dir()+"/"+manifestFile))
+	testkit.Check(t, o.mem.Remove(o.Dir()+"/"+manifest.File))
 	o.open(DefaultLogConfig(), replicaOptions(true, 3))
 	wantEqual(t, "aborted transactions", len(testkit.Must(o.AbortedTxns(0, 3))), 0)
 }

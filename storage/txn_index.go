@@ -8,6 +8,7 @@ import (
 	"os"
 	"slices"
 
+	"github.com/kbroker/kbroker/storage/manifest"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
@@ -50,7 +51,7 @@ func (s *segment) readTxns() ([]AbortedTxn, error) {
 		return nil, err
 	case known == nil:
 		s.knownTxns.CompareAndSwap(nil, new(checksumOf(txns)))
-	case !known.isPrefixOf(txns) && s.knownTxns.Load() == known && !s.renamingForDeletion.Load():
+	case !describesPrefix(*known, txns) && s.knownTxns.Load() == known && !s.renamingForDeletion.Load():
 		return nil, fmt.Errorf("%w: the file of segment %d has changed", errTxnIndexCorrupt, s.base)
 	}
 	return txns, nil
@@ -108,7 +109,7 @@ func (s *segment) flushTxns() error {
 		return err
 	}
 	if off == 0 {
-		s.knownTxns.CompareAndSwap(nil, &txnChecksum{})
+		s.knownTxns.CompareAndSwap(nil, &manifest.TxnChecksum{})
 	} else if s.knownTxns.Load() == nil {
 		_, _ = s.readTxns() // this sets knownTxns; readers report an error
 	}
@@ -117,7 +118,7 @@ func (s *segment) flushTxns() error {
 		return err
 	}
 	if known != nil {
-		s.knownTxns.Store(new(known.with(s.txns)))
+		s.knownTxns.Store(new(extendChecksum(*known, s.txns)))
 		s.setListedTxns(*s.knownTxns.Load()) // recovery adds entries to closed segments
 	}
 	s.txns = nil

@@ -15,7 +15,7 @@ import (
 func isBadData(err error) bool { return isInvalidBatch(err) || vfs.Unreadable(err) }
 
 // isDamage reports whether err is bad data that the segment's log can record and step over.
-func (s *segment) isDamage(err error) bool { return isBadData(err) && !s.log.manifest.disabled }
+func (s *segment) isDamage(err error) bool { return isBadData(err) && !s.log.manifest.Disabled() }
 
 // unreadableAs wraps the error for unreadable bytes of a derived file in the error for corrupt ones.
 func unreadableAs(corrupt, err error) error {

@@ -7,6 +7,7 @@ import (
 	"os"
 	"slices"
 
+	"github.com/kbroker/kbroker/storage/manifest"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
@@ -44,7 +45,7 @@ func (r *VerifyRequest) selects(s *segment) bool {
 func (l *Log) HasSuspects() bool { return l.hasSuspects.Load() }
 
 func (s *segment) markSuspect() {
-	if !s.log.manifest.disabled {
+	if !s.log.manifest.Disabled() {
 		s.suspect.Store(true)
 		s.log.hasSuspects.Store(true)
 		s.markUnrecognized()
@@ -63,9 +64,9 @@ func (l *Log) CheckFiles() {
 			continue
 		}
 		file, err := s.stat(suffixLog)
-		entry := s.entry.Load()
+		entry := s.listing.Entry()
 		if errors.Is(err, fs.ErrNotExist) ||
-			err == nil && (file.Size() < v.sizeOf(i) || entry != nil && !entry.describes(file)) {
+			err == nil && (file.Size() < v.sizeOf(i) || entry != nil && !entry.Describes(file)) {
 			s.markSuspect()
 		}
 	}
@@ -75,7 +76,7 @@ func (l *Log) CheckFiles() {
 // finds to Damaged. If the active segment is damaged, it is rolled, because only a closed segment can be repaired.
 // Verify holds no lock while it reads.
 func (l *Log) Verify(r VerifyRequest) error {
-	if l.manifest.disabled || !l.HasDir() {
+	if l.manifest.Disabled() || !l.HasDir() {
 		return nil
 	}
 	if r.onlySuspects() {
@@ -137,7 +138,7 @@ func (l *Log) verifySegment(v *view, i int, r *VerifyRequest, truncationSeq int6
 	if err != nil {
 		return err
 	}
-	if entry := s.entry.Load(); entry != nil && !entry.describes(file) && !l.segmentChanged(s, truncationSeq) {
+	if entry := s.listing.Entry(); entry != nil && !entry.Describes(file) && !l.segmentChanged(s, truncationSeq) {
 		s.release() // the name may refer to another file now
 	}
 	var throttleErr error
@@ -242,16 +243,13 @@ func (l *Log) unchanged(s *segment, truncationSeq int64) error {
 
 // recordVerified stores the result of a scan of s, whose .log is described by file.
 func (l *Log) recordVerified(s *segment, extents []badExtent, file fs.FileInfo, now, truncationSeq int64) error {
-	entry := s.entry.Load()
-	if entry != nil && len(extents) == 0 && !entry.describes(file) {
-		touched := *entry
-		touched.modifiedNanos = file.ModTime().UnixNano()
-		s.entry.CompareAndSwap(entry, &touched)
-		l.manifest.markChanged()
+	entry := s.listing.Entry()
+	if entry != nil && len(extents) == 0 && !entry.Describes(file) {
+		s.amendEntry(func(e *manifest.Entry) { e.ModifiedNanos = file.ModTime().UnixNano() })
 	}
 	lostTxns := false
 	if entry != nil && !s.staleState.Load() {
-		lostTxns, _ = s.hasOtherClosedTxns(entry.txns) // readers report an index that can't be read
+		lostTxns, _ = s.hasOtherClosedTxns(entry.Txns) // readers report an index that can't be read
 	}
 	newDamage := len(extents) > 0 && !slices.Equal(extents, s.badExtents())
 	readableAgain := len(extents) == 0 && onlyUnreadable(s.badExtents())

@@ -8,6 +8,7 @@ import (
 
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/batch"
+	"github.com/kbroker/kbroker/storage/manifest"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
@@ -29,7 +30,7 @@ func closedReplica(t *testing.T, id TopicID, start int64) vfs.FS {
 }
 
 func TestRetention_deletes_nothing_because_of_a_wrong_file(t *testing.T) {
-	const manifest = "/data/t-0/" + manifestFile
+	const name = "/data/t-0/" + manifest.File
 	zeroTimestamp := func(t *testing.T, fsys vfs.FS) {
 		first := files(t, fsys, suffixLog)[0]
 		b := slurp(t, fsys, first)
@@ -39,12 +40,12 @@ func TestRetention_deletes_nothing_because_of_a_wrong_file(t *testing.T) {
 	}
 	for name, damage := range map[string]func(*testing.T, vfs.FS){
 		"another log's manifest": func(t *testing.T, fsys vfs.FS) {
-			spit(t, fsys, manifest, slurp(t, closedReplica(t, TopicID{9, 9}, 2), manifest))
+			spit(t, fsys, name, slurp(t, closedReplica(t, TopicID{9, 9}, 2), name))
 		},
 		"a corrupt timestamp without the time index": zeroTimestamp,
 		"the same without the manifest": func(t *testing.T, fsys vfs.FS) {
 			zeroTimestamp(t, fsys)
-			testkit.Check(t, fsys.Remove(manifest))
+			testkit.Check(t, fsys.Remove(name))
 		},
 		"garbage behind the batches": func(t *testing.T, fsys vfs.FS) {
 			path := files(t, fsys, suffixLog)[2]

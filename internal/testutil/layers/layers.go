@@ -40,7 +40,8 @@ var rules = []rule{
 
 	{"storage/vfs", nil},
 	{"storage/batch/...", nil},
-	{"storage", []string{"storage/batch storage/vfs"}},
+	{"storage/manifest", []string{"storage/vfs"}},
+	{"storage", []string{"storage/batch storage/manifest storage/vfs"}},
 	{"storage/dirs", []string{"storage/..."}},
 
 	{"cluster/gossip", nil},

@@ -1,0 +1,88 @@
+package manifest
+
+import (
+	"slices"
+
+	"github.com/kbroker/kbroker/storage/vfs"
+)
+
+// Flush stores the changes since the last write. After an error, the next call tries again.
+func (m *Manifest) Flush() error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if !m.changed.Swap(false) {
+		return nil
+	}
+	err := m.write()
+	if err == nil {
+		err = m.writeUnsynced()
+	}
+	if err != nil {
+		m.MarkChanged()
+	}
+	return err
+}
+
+// Store makes the manifest durable at once.
+func (m *Manifest) Store() error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.writeDurably()
+}
+
+// Withdraw durably removes segments before they are deleted or changed, and stores a log start offset in the same
+// write. It needs no disk space.
+func (m *Manifest) Withdraw(listings []*Listing, start Start) error {
+	if m.Disabled() {
+		return nil
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.start.Store(&start)
+	if err := m.exclude(listings); err != nil {
+		return err
+	}
+	err := m.write()
+	if vfs.OutOfSpace(err) {
+		m.MarkChanged()
+		err = m.remove(File)
+	}
+	if err != nil {
+		return err
+	}
+	return m.fs.SyncDir(m.dir)
+}
+
+// exclude takes segments out of the list, and out of the file of unsynced segments.
+func (m *Manifest) exclude(listings []*Listing) error {
+	for _, l := range listings {
+		l.withdrawn.Store(true)
+	}
+	m.listed = slices.DeleteFunc(m.listed, (*Listing).Withdrawn)
+	return m.writeUnsynced()
+}
+
+func (m *Manifest) writeDurably() error {
+	if err := m.write(); err != nil {
+		return err
+	}
+	return m.fs.SyncDir(m.dir)
+}
+
+// write replaces the main file, or removes it if it would say nothing. The directory is synced only if the file is new.
+func (m *Manifest) write() error {
+	durable := records(m.listed, (*Listing).Durable)
+	h := header{start: m.Start(), activeTxns: m.ActiveTxns()}
+	for i := range h.bounds {
+		h.bounds[i] = m.bounds[i].Load()
+	}
+	if len(durable) == 0 && h == (header{start: Start{Unverified: h.start.Unverified}}) {
+		return m.remove(File)
+	}
+	h.owner = m.options.Owner
+	_, missing := m.fs.Stat(m.path(File))
+	if err := vfs.WriteFile(m.fs, m.path(File), encode(h, durable), true); err != nil || missing == nil {
+		return err
+	}
+	return m.fs.SyncDir(m.dir)
+}
