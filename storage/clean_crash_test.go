@@ -162,7 +162,7 @@ func cleanScript(fsys vfs.FS, h *cleanHistory) error {
 func offsetsOf(l *Log) map[int64]bool {
 	there := map[int64]bool{}
 	v := l.view.Load()
-	_ = l.walk(v, v.segments[0].base, func(w *walker) error {
+	_ = v.walk(v.segments[0].base, func(w *walker) error {
 		b, err := w.batch()
 		if err != nil {
 			return err

@@ -56,7 +56,7 @@ func (m *cleanModel) raw() (segments [][]stored, bases []int64) {
 	v := m.l.view.Load()
 	for i, s := range v.segments {
 		var b []byte
-		if err := m.l.walkSegment(v, i, s.base, func(w *walker) error {
+		if err := v.walkSegment(i, s.base, func(w *walker) error {
 			one, err := w.batch()
 			b = append(b, one...)
 			return err

@@ -150,7 +150,7 @@ func (c *Copy) matchingEndOffset(f *Log) (end int64, err error) {
 	next, stop := iter.Pull(headers(l, v, first))
 	defer stop()
 	end = fv.leo
-	err = f.walk(fv, first, func(w *walker) error {
+	err = fv.walk(first, func(w *walker) error {
 		if h, ok := next(); !ok || h != w.header {
 			end = w.header.BaseOffset
 			return errFound
@@ -167,7 +167,7 @@ func (c *Copy) matchingEndOffset(f *Log) (end int64, err error) {
 // silently at the first unreadable header; the error is reported later, when that batch is copied.
 func headers(l *Log, v *view, from int64) iter.Seq[batch.Header] {
 	return func(yield func(batch.Header) bool) {
-		_ = l.walk(v, from, func(w *walker) error {
+		_ = v.walk(from, func(w *walker) error {
 			if !yield(w.header) {
 				return errFound
 			}

@@ -2,12 +2,10 @@ package storage
 
 import (
 	"fmt"
-	"io/fs"
 	"os"
 	"slices"
 
 	"github.com/kbroker/kbroker/storage/manifest"
-	"github.com/kbroker/kbroker/storage/vfs"
 )
 
 // OffsetRange is the offsets from Start up to, but not including, End.
@@ -192,6 +190,12 @@ func (s *segment) reportDamage(extents []badExtent) {
 		"offsets", fmt.Sprint(s.damagedRanges()), "unreadable", slices.ContainsFunc(extents, isUnreadable))
 }
 
+// reportMissingEnd reports offsets that should follow the segment's last byte.
+func (s *segment) reportMissingEnd(missing OffsetRange) {
+	size := s.size.Load()
+	s.reportDamage(append(slices.Clone(s.badExtents()), badExtent{OffsetRange: missing, pos: size, end: size}))
+}
+
 // setMaxTime stores the largest timestamp of the segment's valid batches, unless a missing batch may have a larger one.
 func (s *segment) setMaxTime(latest timeEntry) {
 	if known := s.maxTime.Load(); s.badExtents() == nil || known == nil || known.timestamp < latest.timestamp {
@@ -218,100 +222,6 @@ func markReplayOverDamage(v *view, from int64) {
 
 func (l *Log) damagedError(r OffsetRange) error {
 	return fmt.Errorf("%w: offsets %v of %s are missing or corrupt", ErrDamaged, r, l.name)
-}
-
-// loadManifest reads the manifest when the log is opened, and creates an empty .log file for each segment that is
-// missing. The rest of the package can therefore treat a missing segment like a shortened one. The manifest's log start
-// offset replaces the checkpoint's, which has no checksum.
-func (l *Log) loadManifest(f *dirListing) error {
-	stored, err := l.manifest.Read(f.manifestFiles)
-	if vfs.Unreadable(stored.Problem) {
-		err = checkDisk(l.fs, l.dir)
-	}
-	if err != nil {
-		return err
-	}
-	if stored.Problem != nil {
-		l.logger.Warn("rebuilding the segment manifest from the segments that exist", "partition", l.name,
-			"cause", stored.Problem)
-	}
-	if err := l.manifest.Restore(&stored); err != nil {
-		return err
-	}
-	f.hasManifest, f.durableEnd = stored.Found, stored.DurableEnd
-	if stored.Found {
-		f.start = stored.Start
-	}
-	if n := len(f.segments); !f.hasManifest && n > 1 && l.manifest.KnowsBounds() && l.compactedBelow() > 0 {
-		l.manifest.Raise(manifest.GapsBelow, f.segments[n-1]) // without the manifest, a gap in a closed segment proves nothing
-	}
-	for _, e := range stored.Records {
-		if e.End <= f.start.Offset {
-			continue
-		}
-		f.manifest = append(f.manifest, e)
-		for _, base := range []int64{e.Start, e.End} { // a closed segment always has a successor
-			i, exists := slices.BinarySearch(f.segments, base)
-			if exists {
-				continue
-			}
-			if err := l.createEmptyFile(l.dir + "/" + offsetFile(base, suffixLog)); err != nil {
-				return err
-			}
-			l.dirUnsynced = true // the file may become the active segment, whose records a sync must make durable
-			f.segments = slices.Insert(f.segments, i, base)
-		}
-	}
-	return nil
-}
-
-// findGapsBehindUnlisted finds the segments that were lost together with the manifest. It may only be used for a log
-// that has always had one, because Kafka's compaction leaves gaps between segments.
-func (l *Log) findGapsBehindUnlisted(v *view) error {
-	for i := v.floor(v.start); i < len(v.segments)-1; i++ {
-		s := v.segments[i]
-		if s.listing.Entry() != nil || v.endOf(i)-s.base > MaxRelativeOffset {
-			continue
-		}
-		complete, err := s.hasOffset(v.endOf(i) - 1)
-		if err != nil && !isBadData(err) {
-			return err
-		}
-		if complete {
-			continue
-		}
-		extents, err := s.scan(segmentScan{offsets: OffsetRange{Start: s.base, End: v.endOf(i)}, missing: s.damagedRanges(),
-			shortened: true})
-		if err != nil {
-			return err
-		}
-		if len(extents) > 0 {
-			s.reportDamage(extents)
-			s.markStaleState() // the transaction index of the missing batches is gone
-		}
-	}
-	return nil
-}
-
-// hasOffset reports whether a batch of a closed segment ends at or after the given offset.
-func (s *segment) hasOffset(offset int64) (bool, error) {
-	h, err := s.acquire()
-	if err != nil {
-		return false, err
-	}
-	defer h.unref()
-	size := s.size.Load()
-	pos, err := s.position(h, size, offset)
-	return err == nil && pos < size, err
-}
-
-// validBytes returns the size of segment i without its damaged places.
-func (v *view) validBytes(i int) int64 {
-	size := v.sizeOf(i)
-	for _, e := range v.segments[i].holes() {
-		size -= e.end - e.pos
-	}
-	return size
 }
 
 // addMissingSegment adds an empty, closed segment for offsets that the log should hold. They lie either in front of the
@@ -359,47 +269,4 @@ func (l *Log) createEmptyFile(name string) error {
 		return err
 	}
 	return f.Close()
-}
-
-// compareWithManifest compares segment i with its entry when the log is opened. It reads the segment only if the size
-// differs or damage is already known.
-func (l *Log) compareWithManifest(v *view, i int, e manifest.Record, file fs.FileInfo) error {
-	s := v.segments[i]
-	var known []OffsetRange
-	for _, r := range e.Missing {
-		known = append(known, OffsetRange(r))
-	}
-	l.manifest.Attach(&s.listing, e.Entry)
-	otherTxns, err := s.hasOtherClosedTxns(e.Txns)
-	if err != nil {
-		return err
-	}
-	if e.StaleState || otherTxns {
-		s.markStaleState()
-	}
-	if len(known) > 0 || !e.Describes(file) {
-		s.markSuspect()
-	}
-	if len(known) == 0 && file.Size() == e.Bytes {
-		return nil
-	}
-	extents, err := s.scan(segmentScan{offsets: OffsetRange{Start: s.base, End: v.endOf(i)}, missing: known,
-		shortened: file.Size() < e.Bytes})
-	if err != nil {
-		return err
-	}
-	m := l.manifest
-	predatesCompaction := m.KnowsBounds() && file.Size() > e.Bytes && s.base < m.Bound(manifest.DeletionsRemovedBelow)
-	if len(extents) == 0 && predatesCompaction {
-		// A copy from before a compaction may have records whose tombstone or marker is gone.
-		extents = []badExtent{{OffsetRange: OffsetRange{Start: s.base, End: v.endOf(i)}, end: file.Size(), valid: true}}
-	}
-	if len(extents) == 0 {
-		// The file was replaced by an intact one, whose indexes may differ, and which may not be compacted.
-		m.Lower(manifest.CleanedBelow, s.base)
-		m.Unlist(&s.listing)
-		s.markStaleState()
-	}
-	s.reportDamage(extents)
-	return nil
 }

@@ -86,6 +86,9 @@
 //
 // # Startup
 //
+// A log lists its directory, plans what to do, and applies the plan (see opener). open_plan.go says what happens to
+// each kind of file.
+//
 // After a clean shutdown, a log reads its directory listing, the leader epochs, and the last producer snapshot. From
 // the active segment, it reads only the last index entry and the few batch headers after that entry.
 //

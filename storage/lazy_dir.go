@@ -8,17 +8,6 @@ import (
 	"github.com/kbroker/kbroker/internal/base/held"
 )
 
-// startWithoutDir starts an empty log whose directory doesn't exist. The first write creates the directory (see
-// createDir), so thousands of new partitions cause no disk I/O until they are used.
-func (l *Log) startWithoutDir(now int64) {
-	s := newSegment(l, 0)
-	s.createdMillis = now
-	s.setEmpty()
-	l.producers.reset(0)
-	l.dirMissing.Store(true)
-	l.view.Store(&view{segments: []*segment{s}})
-}
-
 // createDir creates the directory and files of a log that was opened without them. If it fails, the next call retries
 // all steps. The caller holds mu.
 func (l *Log) createDir() error {

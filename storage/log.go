@@ -2,7 +2,6 @@ package storage
 
 import (
 	"log/slog"
-	"sort"
 	"sync"
 	"sync/atomic"
 
@@ -25,8 +24,6 @@ type Log struct {
 	// dataDir is the data directory that holds dir. It changes with dir.
 	dataDir      atomic.Pointer[DataDir]
 	checkpointer Checkpointer
-	// onTruncation is called for each truncation during recovery. It may be nil.
-	onTruncation func(Truncation)
 
 	// cfg is the log's current config. SetConfig replaces it as a whole; it is never modified in place.
 	cfg    atomic.Pointer[LogConfig]
@@ -120,42 +117,6 @@ type pendingDeletion struct {
 	bytes  int64
 	// dueMillis is the earliest time at which the files may be removed.
 	dueMillis int64
-}
-
-// view is an immutable snapshot of the log for readers. Every change publishes a new one.
-type view struct {
-	segments []*segment // sorted by base offset and never empty; the last one is the active segment
-	start    int64      // log start offset
-	leo      int64      // log end offset
-	size     int64      // size of the active segment in bytes
-	closed   int64      // total size of all other segments in bytes
-}
-
-func (v *view) active() *segment { return v.segments[len(v.segments)-1] }
-
-// sizeOf returns the size of segment i in bytes, as of this view.
-func (v *view) sizeOf(i int) int64 {
-	if i == len(v.segments)-1 {
-		return v.size
-	}
-	return v.segments[i].size.Load()
-}
-
-// endOf returns the offset after segment i.
-func (v *view) endOf(i int) int64 {
-	if i == len(v.segments)-1 {
-		return v.leo
-	}
-	return v.segments[i+1].base
-}
-
-// floor returns the index of the last segment that begins at or before offset, or 0 if there is none.
-func (v *view) floor(offset int64) int {
-	n := len(v.segments)
-	if v.segments[n-1].base <= offset {
-		return n - 1
-	}
-	return max(sort.Search(n, func(i int) bool { return v.segments[i].base > offset })-1, 0)
 }
 
 // TopicID is a topic's ID; the zero value means no ID.

@@ -31,21 +31,6 @@ func (l *Log) InheritCleaned(below int64) {
 	l.manifest.Lower(manifest.CleanedBelow, max(below, v.leo))
 }
 
-// loadBounds applies the bounds to a log that is being opened. If an older version has written a replica's log, it
-// derives them from the log instead, because the next start will rely on them.
-func (l *Log) loadBounds(v *view) {
-	m := l.manifest
-	m.Lower(manifest.DeletionsRemovedBelow, v.leo)
-	m.Lower(manifest.TxnsCheckedBelow, v.leo)
-	switch {
-	case m.KnowsBounds():
-		l.firstDirty.Store(min(l.firstDirty.Load(), m.Bound(manifest.CleanedBelow), v.leo))
-	case l.replica && v.leo > 0:
-		m.Raise(manifest.GapsBelow, v.active().base+1)
-		m.Raise(manifest.CleanedBelow, min(l.firstDirty.Load(), v.leo))
-	}
-}
-
 // mustBeGapless reports whether a gap between the segment's batches is damage.
 func (s *segment) mustBeGapless() bool {
 	m := s.log.manifest

@@ -11,8 +11,8 @@ import (
 
 // epochsReplayOffset returns the offset from which the leader epochs must be read from the batches, or -1 if that isn't
 // necessary. replayFrom is that offset according to the recovery point. The epochs are loaded.
-func (l *Log) epochsReplayOffset(f *dirListing, o *OpenOptions, replayFrom int64) int64 {
-	v := l.view.Load()
+func (op *opener) epochsReplayOffset(replayFrom int64) int64 {
+	l, v := op.log, op.view
 	trusted := replayFrom
 	if replayFrom < 0 {
 		trusted = v.leo
@@ -22,9 +22,9 @@ func (l *Log) epochsReplayOffset(f *dirListing, o *OpenOptions, replayFrom int64
 			trusted = d.Start
 		}
 	}
-	asClosed := replayFrom < 0 && o.RecoveryPoint <= v.leo && slices.Contains(f.snapshots, v.leo)
+	asClosed := replayFrom < 0 && op.options.RecoveryPoint <= v.leo && slices.Contains(l.producers.snapshots, v.leo)
 	outdated := !asClosed && trusted > v.start && l.BatchEpoch(trusted-1) > l.epochs.epochAt(trusted-1)
-	if !outdated && !(l.replica && l.lastEpochIsWrong(f.lastEpoch)) {
+	if !outdated && !(l.replica && op.lastEpochIsWrong(op.lastEpoch)) {
 		return replayFrom
 	}
 	l.logger.Warn("the leader epoch checkpoint disagrees with the log; rebuilding it", "partition", l.name)
@@ -33,8 +33,8 @@ func (l *Log) epochsReplayOffset(f *dirListing, o *OpenOptions, replayFrom int64
 
 // lastEpochIsWrong reports whether the checkpoint's last epoch is that of neither its first batch nor its last one. A
 // replica with such an epoch would seem to have diverged. last is the last batch's epoch, or -1 if it hasn't been read.
-func (l *Log) lastEpochIsWrong(last int32) bool {
-	v := l.view.Load()
+func (op *opener) lastEpochIsWrong(last int32) bool {
+	l, v := op.log, op.view
 	entries := l.epochsBefore(v.leo)
 	if len(entries) == 0 || v.leo <= v.start {
 		return false

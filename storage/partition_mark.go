@@ -21,14 +21,17 @@ func isPartitionMark(name string) bool {
 
 // checkPartitionMarks compares the marks that the directory has with the log's partition, and adds a missing one.
 // stored is the topic ID in partition.metadata, which takes precedence, or zero.
-func (l *Log) checkPartitionMarks(found []string, stored TopicID) error {
-	if l.id == (TopicID{}) || stored != (TopicID{}) && stored != l.id {
+func (op *opener) checkPartitionMarks(found []string, stored TopicID) error {
+	l := op.log
+	otherTopic := stored != (TopicID{}) && stored != l.id
+	if l.id == (TopicID{}) || otherTopic {
 		return nil // checkTopicID rejects another topic's directory
 	}
 	number := fmt.Sprintf("%s%d.", partitionMarkPrefix, l.tp.Partition)
 	own, marked := fmt.Sprintf("%s%x%s", number, l.id, suffixTemp), false
 	for _, name := range found {
-		if !strings.HasPrefix(name, number) || name != own && stored != l.id {
+		otherID := name != own && stored != l.id
+		if !strings.HasPrefix(name, number) || otherID {
 			return fmt.Errorf("%w: it has the file %s", ErrOtherPartition, name)
 		}
 		marked = marked || name == own

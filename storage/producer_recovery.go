@@ -4,74 +4,11 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"slices"
 
 	"github.com/kbroker/kbroker/internal/base/held"
 	"github.com/kbroker/kbroker/storage/manifest"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
-
-// loadProducers loads the latest trusted snapshot and replays the batches after it. After a crash, snapshots above the
-// recovery point aren't trusted. The exception is the snapshot at the first segment's base offset, which was synced
-// before the earlier segments were deleted. Transaction indexes are rebuilt from the recovery point on.
-func (l *Log) loadProducers(clean bool, recoveryPoint, now int64) error {
-	v := l.view.Load()
-	trusted := v.leo
-	if !clean {
-		trusted = min(max(recoveryPoint, v.segments[0].base), v.leo)
-	}
-	if err := l.producers.dropSnapshotsAbove(l.fs, l.dir, trusted); err != nil {
-		return err
-	}
-	l.loadSnapshot(v, v.leo, now)
-	if checked := l.checkedSnapshotEnd(v); checked < l.producers.end {
-		l.loadSnapshot(v, checked, now)
-	}
-	rebuilt := false
-	// Even after a clean shutdown, the log may have lost its end, and other batches will take those offsets.
-	if l.hasAborted.Load() {
-		err := l.trimTxnIndexes(v, trusted)
-		if rebuilt = !clean && errors.Is(err, errTxnIndexCorrupt); rebuilt {
-			err = l.rebuildTxnIndexes(err)
-		} else if errors.Is(err, errTxnIndexCorrupt) {
-			err = nil // the first read rebuilds the indexes
-		}
-		if err != nil {
-			return err
-		}
-	}
-	indexed, replayed, from := lastIndexedTxns{}, map[*segment][]AbortedTxn{}, l.producers.end
-	outdated := false
-	err := l.replayProducers(v, now, func(s *segment, t AbortedTxn) {
-		replayed[s] = append(replayed[s], t)
-		if !rebuilt && (!clean && t.LastOffset >= trusted || indexed.lacks(s, t)) {
-			outdated = outdated || t.LastOffset < trusted
-			s.txns = append(s.txns, t)
-			l.hasAborted.Store(true)
-		}
-	})
-	// Without a snapshot, the replay doesn't know the transactions that began before the first segment.
-	if err == nil && !l.manifest.Disabled() && (from == 0 || slices.Contains(l.producers.snapshots, from)) {
-		for _, s := range v.segments[v.floor(from):] {
-			// Compaction leaves index entries whose batches are gone. Without a checksum, those can't be trusted either.
-			unchecked := l.manifest.KnowsBounds() && s != v.active() && s.listing.Entry() == nil && l.hasAborted.Load()
-			if len(replayed[s]) > 0 || unchecked {
-				s.compareWithReplayed(from, replayed[s])
-			}
-		}
-	}
-	if err == nil && outdated {
-		return l.syncRecoveredTxns(v)
-	}
-	for _, s := range v.segments[:len(v.segments)-1] {
-		if err == nil {
-			// Write the buffered transaction index entries of the closed segments, because readers look for buffered entries
-			// only in the active segment.
-			err = s.flushTxns()
-		}
-	}
-	return err
-}
 
 // loadSnapshot restores the producer state from the latest usable snapshot at or below end.
 func (l *Log) loadSnapshot(v *view, end, now int64) {
@@ -79,23 +16,6 @@ func (l *Log) loadSnapshot(v *view, end, now int64) {
 		l.logger.Warn("ignoring an unusable producer snapshot; rebuilding the producer state from the log",
 			"partition", l.name, "offset", offset, "cause", err)
 	})
-}
-
-// syncRecoveredTxns makes the entries durable that an outdated transaction index was missing. They lie below the
-// recovery point, so no sync would write them before the next snapshot hides their markers from a replay.
-func (l *Log) syncRecoveredTxns(v *view) error {
-	for _, s := range v.segments {
-		if len(s.txns) == 0 {
-			continue
-		}
-		if err := s.flushTxns(); err != nil {
-			return err
-		}
-		if err := syncFile(l.fs, s.path(suffixTxns)); err != nil {
-			return err
-		}
-	}
-	return l.fs.SyncDir(l.dir)
 }
 
 // replayProducers brings the producer state up to the log end offset, by applying the batches that the state doesn't
@@ -119,7 +39,7 @@ func replayInto(l *Log, p *producerState, v *view, now int64, aborted func(s *se
 	for i := v.floor(from); i < len(v.segments); i++ {
 		s := v.segments[i]
 		next := s.base
-		err := l.walkSegment(v, i, from, func(w *walker) error {
+		err := v.walkSegment(i, from, func(w *walker) error {
 			h := &w.header
 			if err := s.verifyReplayed(w, buf[:]); err != nil {
 				return err

@@ -18,9 +18,8 @@ const recoverBuffer = 256 << 10
 // the recovery point. It returns the offset after the last valid batch (next), the offset at which reading started
 // (first), and whether bytes were removed from the segment. An invalid batch below intactEnd can't be the result of the
 // crash, so it is recorded as damage, and the batches behind it are kept. So is an unreadable batch at any offset.
-func (l *Log) recoverSegment(
-	v *view, i int, recoveryPoint, intactEnd int64, o *OpenOptions,
-) (next, first int64, truncated bool, err error) {
+func (r *recovery) recoverSegment(i int, recoveryPoint int64) (next, first int64, truncated bool, err error) {
+	l, v := r.log, r.view
 	s, last := v.segments[i], i == len(v.segments)-1
 	h, err := s.acquire()
 	if err != nil {
@@ -30,7 +29,7 @@ func (l *Log) recoverSegment(
 	size := s.size.Load()
 	b := indexBuilder{interval: l.cfg.Load().IndexIntervalBytes, base: s.base,
 		maxTime: timeEntry{timestamp: noTimestamp, rel: -1}}
-	from, lastTrusted := l.trustedStart(s, h, size, recoveryPoint, &b)
+	from, lastTrusted := s.trustedStart(h, size, recoveryPoint, &b)
 	next, first = s.base, s.base
 	if lastTrusted >= 0 {
 		next, first = lastTrusted, lastTrusted
@@ -54,7 +53,7 @@ func (l *Log) recoverSegment(
 		case w.header.LastOffset()-s.base > MaxRelativeOffset:
 			bad = fmt.Errorf("%w: offset %d is too far from the segment's base offset", ErrInvalidBatch, w.header.LastOffset())
 		case last && !w.skipped:
-			bad = w.checkBaseOffsetAtStartup(next, intactEnd)
+			bad = w.checkBaseOffsetAtStartup(next, r.intactEnd)
 		default:
 			bad = w.checkBaseOffset(next)
 		}
@@ -65,15 +64,15 @@ func (l *Log) recoverSegment(
 		b.addCurrent(&w)
 		next = w.header.NextOffset()
 	}
-	corrupt := isInvalidBatch(w.err) && next < intactEnd && s.badExtents() == nil
+	corrupt := isInvalidBatch(w.err) && next < r.intactEnd && s.badExtents() == nil
 	unreadable := vfs.Unreadable(w.err) && s.isDamage(w.err)
 	if corrupt || unreadable {
 		known := s.badExtents()
-		if err := l.findDamage(v, i, intactEnd, o); err != nil {
+		if err := r.findDamage(i); err != nil {
 			return 0, 0, false, err
 		}
 		if !slices.Equal(known, s.badExtents()) {
-			return l.recoverSegment(v, i, recoveryPoint, intactEnd, o)
+			return r.recoverSegment(i, recoveryPoint)
 		}
 	}
 	if w.err != nil && !isInvalidBatch(w.err) {
@@ -98,11 +97,11 @@ func (l *Log) recoverSegment(
 			l.logger.Warn("truncating the log after its last valid batch", "partition", l.name, "segment", s.base,
 				"position", w.pos,
 				"offset", next, "bytes", size-w.pos, "cause", w.err)
-			if err := l.setTailAside(s, h, w.pos, next); err != nil {
+			if err := r.setTailAside(s, h, w.pos, next); err != nil {
 				return 0, 0, false, err
 			}
 		}
-		l.reportTruncation(Truncation{Segment: s.base, Position: w.pos, Offset: next, Bytes: size - w.pos, Cause: w.err,
+		r.reportTruncation(Truncation{Segment: s.base, Position: w.pos, Offset: next, Bytes: size - w.pos, Cause: w.err,
 			Padding: isPadding})
 		if err := s.truncateLogFile(h, w.pos); err != nil {
 			return 0, 0, false, err
@@ -129,7 +128,8 @@ func (l *Log) recoverSegment(
 
 // findDamage scans segment i, and records its damage. In the last segment, that is only what a crash
 // can't explain.
-func (l *Log) findDamage(v *view, i int, intactEnd int64, o *OpenOptions) error {
+func (r *recovery) findDamage(i int) error {
+	l, v := r.log, r.view
 	s, last := v.segments[i], i == len(v.segments)-1
 	offsets := OffsetRange{Start: s.base, End: math.MaxInt64}
 	if !last {
@@ -143,7 +143,7 @@ func (l *Log) findDamage(v *view, i int, intactEnd int64, o *OpenOptions) error 
 		}
 	}
 	if last {
-		extents = unexplainedByCrash(extents, s.size.Load(), intactEnd, o.canRefetch())
+		extents = unexplainedByCrash(extents, s.size.Load(), r.intactEnd, r.options.canRefetch())
 	}
 	s.reportDamage(extents)
 	return err
@@ -175,7 +175,7 @@ const MaxRelativeOffset = 1<<31 - 1
 // indexed batch below the recovery point, provided that the indexes are intact and the batch is at the indexed
 // position. trustedStart copies the index entries before that batch into b. lastTrusted is the batch's base offset, or
 // -1 if recovery begins at the start of the segment.
-func (l *Log) trustedStart(s *segment, h *handle, size, recoveryPoint int64, b *indexBuilder) (from,
+func (s *segment) trustedStart(h *handle, size, recoveryPoint int64, b *indexBuilder) (from,
 	lastTrusted int64) {
 	if recoveryPoint <= s.base || size == 0 {
 		return 0, -1

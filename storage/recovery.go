@@ -1,14 +1,22 @@
 package storage
 
-import (
-	"errors"
-	"io/fs"
-	"slices"
-)
+import "slices"
 
-// recover verifies everything after the checkpointed recovery point, truncates the log at the first invalid batch that
+// recovery checks the end of a log that wasn't closed cleanly. It changes the view before the log has it.
+type recovery struct {
+	log     *Log
+	view    *view
+	options *OpenOptions
+	// intactEnd is openPlan.intactEnd.
+	intactEnd int64
+	// indexed are the base offsets of the segments that have an index file.
+	indexed []int64
+}
+
+// run verifies everything after the checkpointed recovery point, truncates the log at the first invalid batch that
 // isn't below intactEnd, and rebuilds the indexes. It returns the offset at which it started reading.
-func (l *Log) recover(v *view, intactEnd int64, indexed []int64, o *OpenOptions) (from int64, err error) {
+func (r *recovery) run() (from int64, err error) {
+	l, v, o := r.log, r.view, r.options
 	known := o.RecoveryPoint >= 0
 	recoveryPoint := max(o.RecoveryPoint, v.segments[0].base)
 	readFrom := recoveryPoint
@@ -16,7 +24,7 @@ func (l *Log) recover(v *view, intactEnd int64, indexed []int64, o *OpenOptions)
 		readFrom = v.segments[0].base
 	}
 	if l.manifest.Disabled() {
-		intactEnd = -1
+		r.intactEnd = -1
 	}
 	from = -1
 	for i := 0; i < len(v.segments); i++ {
@@ -24,7 +32,7 @@ func (l *Log) recover(v *view, intactEnd int64, indexed []int64, o *OpenOptions)
 		last := i == len(v.segments)-1
 		if !last && v.segments[i+1].base <= recoveryPoint {
 			if o.verifyAll {
-				if err := l.findDamage(v, i, intactEnd, o); err != nil {
+				if err := r.findDamage(i); err != nil {
 					return 0, err
 				}
 			}
@@ -32,10 +40,10 @@ func (l *Log) recover(v *view, intactEnd int64, indexed []int64, o *OpenOptions)
 		}
 		var next, first int64
 		var truncated bool
-		if s.size.Load() == 0 && !slices.Contains(indexed, s.base) && s.badExtents() == nil {
+		if s.size.Load() == 0 && !slices.Contains(r.indexed, s.base) && s.badExtents() == nil {
 			next, first = s.base, s.base // the segment is new and empty, so there is nothing to read or repair
 			s.setEmpty()
-		} else if next, first, truncated, err = l.recoverSegment(v, i, readFrom, intactEnd, o); err != nil {
+		} else if next, first, truncated, err = r.recoverSegment(i, readFrom); err != nil {
 			return 0, err
 		}
 		if from < 0 {
@@ -55,31 +63,29 @@ func (l *Log) recover(v *view, intactEnd int64, indexed []int64, o *OpenOptions)
 		compacted := !known && l.cfg.Load().Compact && v.segments[i+1].base <= l.firstDirty.Load()
 		gap := next != v.segments[i+1].base && !o.Gaps && !compacted && v.segments[i+1].base-s.base <= MaxRelativeOffset
 		if gap && !truncated {
-			if gap, err = l.fitsRelativeOffsets(next, v.segments[i+1]); err != nil {
+			if gap, err = v.segments[i+1].fitsRelativeOffsets(next); err != nil {
 				return 0, err
 			}
 		}
 		if !truncated && !gap {
 			continue
 		}
-		if !truncated && next < min(o.RecoveryPoint, intactEnd, v.endOf(i)) { // durable records are missing
-			size := s.size.Load()
-			s.reportDamage(append(slices.Clone(s.badExtents()),
-				badExtent{OffsetRange: OffsetRange{Start: next, End: v.endOf(i)}, pos: size, end: size}))
+		if !truncated && next < min(o.RecoveryPoint, r.intactEnd, v.endOf(i)) { // durable records are missing
+			s.reportMissingEnd(OffsetRange{Start: next, End: v.endOf(i)})
 			continue
 		}
-		if !truncated && v.endOf(i) <= intactEnd {
+		if !truncated && v.endOf(i) <= r.intactEnd {
 			continue // a compaction or a repair had withdrawn the segment from the manifest
 		}
 		l.logger.Warn("setting aside the segments that follow a truncated or incomplete segment", "partition", l.name, "end",
 			next, "segments",
 			len(v.segments)-i-1,
 			"first", v.segments[i+1].base)
-		l.reportTruncation(Truncation{Segment: s.base, Position: s.size.Load(), Offset: next,
+		r.reportTruncation(Truncation{Segment: s.base, Position: s.size.Load(), Offset: next,
 			Segments: len(v.segments) - i - 1})
 		// Remove the segments from newest to oldest, so that a crash leaves no gap in the log.
 		for _, lost := range slices.Backward(v.segments[i+1:]) {
-			if err := l.setAside(lost); err != nil {
+			if err := r.setAside(lost); err != nil {
 				return 0, err
 			}
 		}
@@ -96,28 +102,16 @@ func (l *Log) recover(v *view, intactEnd int64, indexed []int64, o *OpenOptions)
 // fitsRelativeOffsets reports whether the batches of s would fit into a segment with the given base offset, without
 // overflowing a relative offset. If so, prepareAppend had no reason to skip offsets when it created s, and a gap before
 // s means that records were lost.
-func (l *Log) fitsRelativeOffsets(offset int64, s *segment) (bool, error) {
-	end, err := l.endOfFile(s.path(suffixLog), s.base)
+func (s *segment) fitsRelativeOffsets(offset int64) (bool, error) {
+	end, err := endOfFile(s.log.fs, s.path(suffixLog), s.base)
 	if err != nil && !isBadData(err) {
 		return false, err
 	}
 	return end-1-offset <= MaxRelativeOffset, nil
 }
 
-func (l *Log) reportTruncation(c Truncation) {
-	if l.onTruncation != nil {
-		l.onTruncation(c)
+func (r *recovery) reportTruncation(c Truncation) {
+	if r.options.OnTruncation != nil {
+		r.options.OnTruncation(c)
 	}
-}
-
-func (l *Log) removeFiles(s *segment) error {
-	l.manifest.Unlist(&s.listing)
-	s.deleted.Store(true)
-	s.release()
-	for _, suffix := range []string{suffixLog, suffixIndex, suffixTimes, suffixTxns} {
-		if err := l.fs.Remove(s.path(suffix)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return err
-		}
-	}
-	return nil
 }

@@ -310,3 +310,15 @@ func (hs *hints) findBounded(pos, maxBytes int64) *hint {
 	}
 	return nil
 }
+
+func (s *segment) removeFiles() error {
+	s.log.manifest.Unlist(&s.listing)
+	s.deleted.Store(true)
+	s.release()
+	for _, suffix := range []string{suffixLog, suffixIndex, suffixTimes, suffixTxns} {
+		if err := s.log.fs.Remove(s.path(suffix)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+	}
+	return nil
+}

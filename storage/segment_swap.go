@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"strings"
 
 	"github.com/kbroker/kbroker/storage/manifest"
+	"github.com/kbroker/kbroker/storage/vfs"
 )
 
 // A cleaned segment replaces the original segments in four steps. A crash at any point leaves either the old segments
@@ -73,7 +73,7 @@ func (l *Log) swapIn(s *segment, old []*segment, txns []AbortedTxn, now, truncat
 			return err
 		}
 	}
-	if err := l.renameIndexes(s.base, suffixCleaned, suffixSwap); err != nil {
+	if err := s.renameIndexes(suffixCleaned, suffixSwap); err != nil {
 		return err
 	}
 	if err := l.fs.SyncDir(l.dir); err != nil {
@@ -143,19 +143,7 @@ func (l *Log) finishSwap(s *segment, old []*segment, txns []AbortedTxn, now int6
 	}
 	l.mu.Unlock()
 	if err == nil {
-		err = l.fs.SyncDir(l.dir)
-	}
-	if err == nil {
-		err = l.renameIndexes(s.base, suffixSwap, "")
-	}
-	if err == nil {
-		err = l.fs.SyncDir(l.dir)
-	}
-	if err == nil {
-		err = l.fs.Rename(s.path(suffixLog)+suffixSwap, s.path(suffixLog))
-	}
-	if err == nil {
-		err = l.fs.SyncDir(l.dir)
+		err = s.takeFinalNames()
 	}
 	if err != nil {
 		return err
@@ -169,82 +157,37 @@ func (l *Log) finishSwap(s *segment, old []*segment, txns []AbortedTxn, now int6
 	return nil
 }
 
+// takeFinalNames makes the removal of the old segments durable, and performs step 4.
+func (s *segment) takeFinalNames() error {
+	fsys := s.log.fs
+	if err := fsys.SyncDir(s.dir); err != nil {
+		return err
+	}
+	if err := s.renameIndexes(suffixSwap, ""); err != nil {
+		return err
+	}
+	if err := fsys.SyncDir(s.dir); err != nil {
+		return err
+	}
+	if err := fsys.Rename(s.path(suffixLog)+suffixSwap, s.path(suffixLog)); err != nil {
+		return err
+	}
+	return fsys.SyncDir(s.dir)
+}
+
 // renameIndexes renames a segment's index files, if they exist, from one suffix to another.
-func (l *Log) renameIndexes(base int64, from, to string) error {
+func (s *segment) renameIndexes(from, to string) error {
 	for _, suffix := range indexSuffixes {
-		name := l.dir + "/" + offsetFile(base, suffix)
-		if err := l.fs.Rename(name+from, name+to); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := ignoreMissing(s.log.fs.Rename(s.path(suffix)+from, s.path(suffix)+to)); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// finishSwaps runs at startup, and completes the swaps that a crash interrupted after step 2 (see the top of this
-// file). It reports whether there were any.
-func (l *Log) finishSwaps(entries []fs.DirEntry) (bool, error) {
-	bases := map[int64]bool{}
-	var swaps []int64
-	for _, e := range entries {
-		name, swapped := strings.CutSuffix(e.Name(), suffixSwap)
-		base, suffix, ok := SplitFileName(name)
-		if !ok || suffix != suffixLog {
-			continue
-		}
-		if swapped {
-			swaps = append(swaps, base)
-		} else {
-			bases[base] = true
-		}
-	}
-	for _, base := range swaps {
-		if err := l.finishSwapAt(base, bases); err != nil {
-			return false, err
-		}
-	}
-	return len(swaps) > 0, nil
-}
-
-// finishSwapAt completes one swap. bases are the base offsets of the existing segments.
-func (l *Log) finishSwapAt(base int64, bases map[int64]bool) error {
-	name := l.dir + "/" + offsetFile(base, suffixLog)
-	end, err := l.endOfFile(name+suffixSwap, base)
-	switch {
-	case !isBadData(err) || l.manifest.Disabled():
-		if err != nil {
-			return err
-		}
-	case bases[base]: // no old segment has been removed yet
-		l.logger.Warn("discarding a corrupt replacement of a segment", "partition", l.name, "segment", base, "cause", err)
-		return l.fs.Remove(name + suffixSwap)
-	default: // the valid part is all that is left, and the manifest shows what is missing
-	}
-	for other := range bases {
-		if other >= base && other < max(end, base+1) {
-			if err := l.fs.Remove(l.dir + "/" + offsetFile(other, suffixLog)); err != nil {
-				return err
-			}
-			delete(bases, other)
-		}
-	}
-	if err := l.fs.SyncDir(l.dir); err != nil {
-		return err
-	}
-	if err := l.renameIndexes(base, suffixSwap, ""); err != nil {
-		return err
-	}
-	if err := l.fs.SyncDir(l.dir); err != nil {
-		return err
-	}
-	if err := l.fs.Rename(name+suffixSwap, name); err != nil {
-		return err
-	}
-	return l.fs.SyncDir(l.dir)
-}
-
 // endOfFile returns the offset after the last batch of a .log file, or base if it has none.
-func (l *Log) endOfFile(name string, base int64) (int64, error) {
-	f, err := l.fs.Open(name, os.O_RDONLY)
+func endOfFile(fsys vfs.FS, name string, base int64) (int64, error) {
+	f, err := fsys.Open(name, os.O_RDONLY)
 	if err != nil {
 		return 0, err
 	}

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"io/fs"
 	"math"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -50,14 +49,15 @@ func (l *Log) expireCutFile(name string, millis int64) error {
 }
 
 // setAside takes a whole segment out of the log's directory listing. The caller holds mu.
-func (l *Log) setAside(s *segment) error {
-	if l.manifest.Disabled() || s.size.Load() == 0 {
-		return l.removeFiles(s)
+func (r *recovery) setAside(s *segment) error {
+	if r.log.manifest.Disabled() || s.size.Load() == 0 {
+		return s.removeFiles()
 	}
-	return l.renameToCut(s)
+	return s.renameToCut()
 }
 
-func (l *Log) renameToCut(s *segment) error {
+func (s *segment) renameToCut() error {
+	l := s.log
 	s.deleted.Store(true)
 	s.release()
 	name := cutFileName(s.base, l.nowMillis)
@@ -68,40 +68,13 @@ func (l *Log) renameToCut(s *segment) error {
 	if err != nil && !vfs.OutOfSpace(err) {
 		return err
 	}
-	return l.removeFiles(s)
-}
-
-// setNestedAside sets aside the segments that start within a complete segment of the manifest, as those of an older
-// copy do that compaction has merged since. They would hide the rest of that segment. The caller holds mu.
-func (l *Log) setNestedAside(f *dirListing) error {
-	for _, e := range f.manifest {
-		from, _ := slices.BinarySearch(f.segments, e.Start+1)
-		to, _ := slices.BinarySearch(f.segments, e.End)
-		if from == to {
-			continue
-		}
-		file, err := l.fs.Stat(l.dir + "/" + offsetFile(e.Start, suffixLog))
-		if err != nil {
-			return err
-		}
-		if file.Size() != e.Bytes || len(e.Missing) > 0 {
-			continue
-		}
-		for i := to - 1; i >= from; i-- {
-			base := f.segments[i]
-			l.logger.Warn("setting aside a segment that starts within another", "partition", l.name, "segment", base)
-			if err := l.renameToCut(newSegment(l, base)); err != nil {
-				return err
-			}
-			f.segments = slices.Delete(f.segments, i, i+1)
-		}
-	}
-	return nil
+	return s.removeFiles()
 }
 
 // setTailAside copies the bytes from pos on, which are about to be truncated, if they include a valid batch. next is
 // the offset at pos. On a full disk it keeps nothing. The caller holds mu.
-func (l *Log) setTailAside(s *segment, h *handle, pos, next int64) error {
+func (r *recovery) setTailAside(s *segment, h *handle, pos, next int64) error {
+	l := r.log
 	if l.manifest.Disabled() {
 		return nil
 	}

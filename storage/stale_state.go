@@ -54,7 +54,7 @@ func (l *Log) confirmDuplicate(v *view, h *batch.Header, lastOffset int64) error
 		return nil
 	}
 	i, contradicted := v.floor(lastOffset), lastOffset >= v.leo
-	err := l.walkSegment(v, i, lastOffset, func(w *walker) error {
+	err := v.walkSegment(i, lastOffset, func(w *walker) error {
 		stored := &w.header
 		contradicted = contradicted || stored.BaseOffset <= lastOffset &&
 			(stored.ProducerID != h.ProducerID || stored.BaseSequence != h.BaseSequence)
@@ -107,7 +107,7 @@ func (r *stateRebuild) collectEpochs(v *view, from int64) error {
 	l := r.log
 	from = max(from, v.start)
 	for i := v.floor(from); i < len(v.segments) && l.epochs.epochAt(max(from, v.segments[i].base)) < 0; i++ {
-		err := l.walkSegment(v, i, from, func(w *walker) error {
+		err := v.walkSegment(i, from, func(w *walker) error {
 			h, n := &w.header, len(r.epochs)
 			if h.LeaderEpoch >= 0 && (n == 0 || h.LeaderEpoch > r.epochs[n-1].epoch) {
 				r.epochs = append(r.epochs, epochEntry{epoch: h.LeaderEpoch, start: max(h.BaseOffset, v.start)})

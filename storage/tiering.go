@@ -216,7 +216,7 @@ func (l *Log) EmptyBatchAt(offset int64) Records { return l.Losses().emptyBatchA
 func (l *Log) BatchEpoch(offset int64) (epoch int32) {
 	_ = l.withView(func(v *view) error {
 		epoch = -1
-		return l.walkSegment(v, v.floor(offset), offset, func(w *walker) error {
+		return v.walkSegment(v.floor(offset), offset, func(w *walker) error {
 			if w.header.BaseOffset <= offset {
 				epoch = w.header.LeaderEpoch
 			}

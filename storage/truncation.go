@@ -233,7 +233,7 @@ func (l *Log) truncate(v *view, offset int64) error {
 	}
 	// Remove the segments from newest to oldest, so that a crash leaves no gap in the log.
 	for _, s := range slices.Backward(v.segments[i+1:]) {
-		if err := l.removeFiles(s); err != nil {
+		if err := s.removeFiles(); err != nil {
 			return err
 		}
 	}
@@ -450,7 +450,7 @@ func (l *Log) restartAt(start manifest.Start, now int64) error {
 	}
 	// Remove the segments from newest to oldest, so that a crash leaves no gap in the log.
 	for _, s := range slices.Backward(l.view.Load().segments) {
-		if err := l.removeFiles(s); err != nil {
+		if err := s.removeFiles(); err != nil {
 			return err
 		}
 	}

@@ -91,37 +91,6 @@ func (l *Log) hasTransactions() bool {
 	return l.hasAborted.Load()
 }
 
-// checkedSnapshotEnd returns the highest offset from which a replay finds every aborted transaction that the manifest
-// has no checksum for. The producer state is that of the latest snapshot.
-func (l *Log) checkedSnapshotEnd(v *view) int64 {
-	if !l.manifest.KnowsBounds() {
-		return v.leo
-	}
-	for _, s := range v.segments[:len(v.segments)-1] {
-		if s.listing.Entry() == nil {
-			return s.base
-		}
-	}
-	if l.hasTransactions() {
-		return max(v.active().base, l.manifest.Bound(manifest.TxnsCheckedBelow))
-	}
-	return v.leo
-}
-
-// compareActiveTxns compares the stored checksum with its segment's index file, when the log is opened.
-func (l *Log) compareActiveTxns(v *view) error {
-	a := l.manifest.ActiveTxns()
-	s := v.segments[v.floor(a.Base)]
-	if s.base != a.Base || s.listing.Entry() != nil {
-		return nil
-	}
-	changed, err := s.hasOtherTxns(a.TxnChecksum)
-	if changed {
-		s.markStaleState()
-	}
-	return err
-}
-
 // compareWithReplayed compares the segment's index file with the aborted transactions that a replay has found at or
 // after offset from. The file may lack the last ones.
 func (s *segment) compareWithReplayed(from int64, replayed []AbortedTxn) {
