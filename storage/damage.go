@@ -59,7 +59,7 @@ type badExtent struct {
 // has read them. Damage is remembered across restarts, until Repair, AcceptLoss, retention or a truncation removes it.
 // Damaged takes no lock and does no I/O.
 func (l *Log) Damaged() []OffsetRange {
-	if !l.everDamaged.Load() {
+	if !l.findings.everDamaged.Load() {
 		return nil
 	}
 	v := l.view.Load()
@@ -102,21 +102,13 @@ func appendRange(ranges []OffsetRange, r OffsetRange) []OffsetRange {
 // NeedsRepair reports whether Repair has work to do. That is the case if Damaged isn't empty, but also if the log only
 // has invalid bytes or a stale transaction index, which Repair fixes without another copy.
 func (l *Log) NeedsRepair() bool {
-	if !l.everDamaged.Load() {
+	if !l.findings.everDamaged.Load() {
 		return false
 	}
 	v := l.view.Load()
 	return slices.ContainsFunc(v.segments[v.floor(v.start):], func(s *segment) bool {
-		return s.badExtents() != nil || s.staleState.Load()
+		return s.badExtents() != nil || s.integrity().staleState
 	})
-}
-
-// badExtents returns the segment's damaged places, in order, or nil if none is known.
-func (s *segment) badExtents() []badExtent {
-	if p := s.damage.Load(); p != nil {
-		return *p
-	}
-	return nil
 }
 
 func isDifference(e badExtent) bool { return e.differs }
@@ -152,27 +144,17 @@ func (s *segment) setDamage(extents []badExtent) {
 	}
 	if known := s.maxTime.Load(); known != nil && known.timestamp >= 0 {
 		// A timestamp that was read from an earlier process's bytes may be the corrupt part.
-		if s.unverifiedBytes.Load() == 0 || known.timestamp > latest.timestamp {
+		if s.integrity().unverifiedBytes == 0 || known.timestamp > latest.timestamp {
 			latest.timestamp = known.timestamp
 		}
 	}
 	// So may the manifest's, if the segment was listed after its time index had been rebuilt from those bytes.
-	if e := s.listing.Entry(); e != nil && s.timesUnverified.Load() && s.createdMillis > latest.timestamp {
+	if e := s.listing.Entry(); e != nil && s.integrity().timesUnverified && s.createdMillis > latest.timestamp {
 		latest.timestamp = s.createdMillis
 		s.amendEntry(func(e *manifest.Entry) { e.MaxTimestamp = latest.timestamp })
 	}
 	s.maxTime.Store(&latest)
-	s.log.everDamaged.Store(true)
-	s.damage.Store(&extents)
-	s.hints.clear()
-	s.log.manifest.MarkChanged()
-}
-
-// clearDamage forgets the segment's damaged places.
-func (s *segment) clearDamage() {
-	s.damage.Store(nil)
-	s.hints.clear()
-	s.log.manifest.MarkChanged()
+	s.markDamaged(extents)
 }
 
 // reportDamage is setDamage for damage that was just found.
@@ -203,17 +185,10 @@ func (s *segment) setMaxTime(latest timeEntry) {
 	}
 }
 
-// markStaleState records that the producer state or the transaction indexes don't reflect all of the segment's batches.
-func (s *segment) markStaleState() {
-	s.log.everDamaged.Store(true)
-	s.staleState.Store(true)
-	s.log.manifest.MarkChanged()
-}
-
 // markReplayOverDamage must be called when state is derived from the batches at and after the given offset.
 func markReplayOverDamage(v *view, from int64) {
 	for _, s := range v.segments[v.floor(from):] {
-		s.replayed.Store(true)
+		s.markReplayed()
 		if ranges := s.damagedRanges(); len(ranges) > 0 && ranges[len(ranges)-1].End > from {
 			s.markStaleState()
 		}

@@ -146,23 +146,17 @@ func (s *segment) addFingerprints(to *Fingerprints, size int64, list func(*Finge
 	return w.err
 }
 
-// markUnrecognized records that the manifest doesn't show the segment's file to be the one that this log wrote.
-func (s *segment) markUnrecognized() {
-	s.unrecognized.Store(true)
-	s.log.hasUnrecognized.Store(true)
-}
-
 // TakeUnrecognized returns, once, the first offset of each segment whose file may have been replaced: those that have
 // changed, and those that weren't in the manifest when the log was opened, such as the active one. For a closed
 // segment it also returns the last offset, because an older copy of the file may differ only in its tail.
 func (l *Log) TakeUnrecognized() (offsets []int64) {
-	if !l.hasUnrecognized.Swap(false) {
+	if !l.findings.hasUnrecognized.Swap(false) {
 		return nil
 	}
 	v := l.view.Load()
 	for i := v.floor(v.start); i < len(v.segments); i++ {
 		s := v.segments[i]
-		if !s.unrecognized.Swap(false) {
+		if !s.takeUnrecognized() {
 			continue
 		}
 		offsets = append(offsets, max(s.base, v.start))

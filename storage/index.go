@@ -333,8 +333,7 @@ func (s *segment) rebuildIndexes(h *handle, cause error) (*segmentIndex, error) 
 	b.seal()
 	x := b.index()
 	if s.log.replica && w.pos > 0 {
-		s.timesUnverified.Store(true)
-		s.markSuspect()
+		s.markTimesUnverified()
 	}
 	if b.maxTime.timestamp != noTimestamp {
 		s.setMaxTime(b.maxTime)

@@ -46,10 +46,7 @@ type Log struct {
 	replica  bool
 	manifest *manifest.Manifest
 	losses   Losses
-	// everDamaged is true if any segment has been damaged or stale since the log was opened.
-	everDamaged     atomic.Bool
-	hasSuspects     atomic.Bool
-	hasUnrecognized atomic.Bool
+	findings findings
 	// repairs counts the completed repairs.
 	repairs atomic.Int64
 

@@ -36,7 +36,7 @@ func (s *segment) expectedSums(size int64) (sums manifest.OffsetSums, known bool
 // checkSums returns ErrInvalidBatch if a batch has moved. It reads all headers, once.
 func (s *segment) checkSums(h *handle, size int64) error {
 	expected, known := s.expectedSums(size)
-	if !known || s.sumsChecked.Load() || s.badExtents() != nil {
+	if !known || s.integrity().sumsChecked || s.badExtents() != nil {
 		return nil
 	}
 	var found manifest.OffsetSums
@@ -48,7 +48,9 @@ func (s *segment) checkSums(h *handle, size int64) error {
 	if w.err == nil && found != expected {
 		return fmt.Errorf("%w: a base offset has changed", ErrInvalidBatch)
 	}
-	s.sumsChecked.Store(w.err == nil)
+	if w.err == nil {
+		s.markSumsChecked()
+	}
 	return w.err
 }
 

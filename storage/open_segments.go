@@ -198,7 +198,7 @@ func (op *opener) publishView() {
 	}
 	if op.options.VerifyReads && !l.manifest.Disabled() {
 		for _, s := range v.segments {
-			s.unverifiedBytes.Store(s.size.Load())
+			s.markUnverified()
 		}
 	}
 	v.start, v.size = op.plan.start.Offset, v.active().size.Load()

@@ -82,7 +82,7 @@ func replayInto(l *Log, p *producerState, v *view, now int64, aborted func(s *se
 // verifyReplayed checks the current batch if it may have been corrupted while the broker was down. State derived from
 // a corrupt header would outlast the batch's repair. Recovery has checked the batches that aren't durable yet.
 func (s *segment) verifyReplayed(w *walker, buf []byte) error {
-	if w.pos >= s.unverifiedBytes.Load() || w.header.BaseOffset >= s.log.durable.Load() {
+	if w.pos >= s.integrity().unverifiedBytes || w.header.BaseOffset >= s.log.durable.Load() {
 		return nil
 	}
 	ok, err := w.validCRC(buf)

@@ -97,9 +97,7 @@ func (l *Log) read(v *view, who reader, offset, upTo, maxBytes int64, atLeastOne
 // readSegment reads from segment i. If the segment has no batch at or after offset, the result's Release is nil.
 func (l *Log) readSegment(v *view, i int, who reader, offset, upTo, maxBytes int64, atLeastOne bool) (Records, error) {
 	s := v.segments[i]
-	if !s.wasRead.Load() {
-		s.wasRead.Store(true)
-	}
+	s.markRead()
 	extents := s.badExtents()
 	if who == consumer {
 		extents = s.holes()
@@ -202,7 +200,7 @@ func (l *Log) readFrom(s *segment, h *handle, size, end, offset, upTo, maxBytes 
 			return Records{Next: offset, Release: noRelease}, nil
 		}
 	}
-	if s.suspect.Load() || pos < s.unverifiedBytes.Load() {
+	if s.integrity().mustVerifyRead(pos) {
 		if err := s.checkSums(h, size); err != nil {
 			return Records{}, err
 		}

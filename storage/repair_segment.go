@@ -127,7 +127,7 @@ func (r *segmentRepair) write() (*segment, []AbortedTxn, error) {
 		return nil, nil, err
 	}
 	otherBatches := slices.ContainsFunc(r.old.badExtents(), func(e badExtent) bool { return e.differs || e.valid })
-	stale := err != nil || r.old.staleState.Load() || r.old.base < r.reconcileBelow || otherBatches
+	stale := err != nil || r.old.integrity().staleState || r.old.base < r.reconcileBelow || otherBatches
 	s, err := r.writer.finish(txns, true)
 	if err != nil {
 		return nil, nil, err

@@ -106,13 +106,13 @@ func (l *Log) segmentsBeyond(now, highWatermark, maxMillis, maxBytes int64) (int
 			largest, err := l.maxTimestampMillis(v, i)
 			// Kafka compares with > and so deletes one millisecond later. kbroker uses >=, because a test that advances the
 			// clock by exactly the retention time expects the records to be gone.
-			return now-largest >= maxMillis && !v.segments[i].timesUnverified.Load(), err
+			return now-largest >= maxMillis && !v.segments[i].integrity().timesUnverified, err
 		}); err != nil {
 			return 0, err
 		}
 	}
 	// Until it is verified, a suspect segment's size may be that of invalid bytes.
-	suspect := func(s *segment) bool { return s.suspect.Load() }
+	suspect := func(s *segment) bool { return s.integrity().suspect }
 	if maxBytes >= 0 && !(l.replica && slices.ContainsFunc(v.segments[v.floor(v.start):], suspect)) {
 		excess := -maxBytes
 		for i := n; i < len(v.segments); i++ {

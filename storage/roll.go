@@ -114,7 +114,7 @@ func (l *Log) createSegment(base, now int64) (*segment, error) {
 	held.Check(&l.mu)
 	s := newSegment(l, base)
 	s.createdMillis = now
-	s.verifiedMillis.Store(now)
+	s.markWritten(now)
 	s.setEmpty()
 	if _, err := s.open(os.O_RDWR | os.O_CREATE | os.O_TRUNC); err != nil {
 		return nil, err

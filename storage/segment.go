@@ -63,29 +63,11 @@ type segment struct {
 	listing manifest.Listing
 	// timesUnsynced means that this process has written the time index, and hasn't synced it.
 	timesUnsynced atomic.Bool
-	// damage lists the damaged places of a closed segment, or is nil.
-	damage atomic.Pointer[[]badExtent]
-	// staleState means that the producer state or the transaction indexes may not reflect the segment's batches.
-	staleState atomic.Bool
-	// replayed is set if this process has derived state from the segment's batches without checking their checksums.
-	replayed atomic.Bool
+	// state is what integrity returns, or nil for the zero value.
+	state atomic.Pointer[integrity]
 	// sums covers the batches if this process has written all of them. It is guarded by Log.mu until the segment is
-	// closed. sumsChecked is set once the batches were compared with the manifest's sums.
-	sums        manifest.OffsetSums
-	sumsChecked atomic.Bool
-	// suspect makes reads verify their batches, until Verify has checked the segment.
-	suspect atomic.Bool
-	// unverifiedBytes does the same for the bytes that an earlier process wrote; see OpenOptions.VerifyReads.
-	unverifiedBytes atomic.Int64
-	// timesUnverified means that a replica has rebuilt the time index from headers that Verify has yet to check.
-	// The segment doesn't expire until then, because the other replicas would follow.
-	timesUnverified atomic.Bool
-	// unrecognized is set until Log.TakeUnrecognized has returned the segment.
-	unrecognized atomic.Bool
-	// wasRead is set by reads, and cleared by Verify.
-	wasRead atomic.Bool
-	// verifiedMillis is when this process created or last verified the segment, or 0.
-	verifiedMillis atomic.Int64
+	// closed.
+	sums manifest.OffsetSums
 
 	// The fields below are guarded by Log.mu.
 

@@ -122,7 +122,7 @@ func (l *Log) finishSwap(s *segment, old []*segment, txns []AbortedTxn, now int6
 	l.mu.Lock()
 	last := old[len(old)-1]
 	s.createdMillis = last.createdMillis
-	s.verifiedMillis.Store(now)
+	s.markWritten(now)
 	v := l.view.Load()
 	segments := make([]*segment, 0, len(v.segments)-len(old)+1)
 	segments = append(segments, v.segments[:at]...)

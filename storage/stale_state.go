@@ -11,7 +11,7 @@ import (
 )
 
 // stateRebuild derives the producer state and the transaction indexes from all batches again, once a log with stale
-// segments (segment.staleState) has no damage left.
+// segments (integrity.staleState) has no damage left.
 type stateRebuild struct {
 	log       *Log
 	now       int64
@@ -22,13 +22,13 @@ type stateRebuild struct {
 }
 
 // hasStaleState reports whether a rebuild can improve the state that s has contributed. It can't for skipped holes.
-func hasStaleState(s *segment) bool { return s.staleState.Load() && !s.log.losses.skipAll(s) }
+func hasStaleState(s *segment) bool { return s.integrity().staleState && !s.log.losses.skipAll(s) }
 
 // MayMissBatchesOf reports whether the producer state can't tell if a client's batch is a duplicate or in sequence,
 // because its producer's latest batches may lie in damaged segments. A batch that starts a sequence doesn't count, so
 // that a new producer can write to a log that nobody repairs.
 func (l *Log) MayMissBatchesOf(h *batch.Header) bool {
-	if !l.everDamaged.Load() || !h.HasProducerID() || h.BaseSequence <= 0 {
+	if !l.findings.everDamaged.Load() || !h.HasProducerID() || h.BaseSequence <= 0 {
 		return false
 	}
 	l.mu.Lock()
@@ -67,7 +67,7 @@ func (l *Log) confirmDuplicate(v *view, h *batch.Header, lastOffset int64) error
 	if !contradicted {
 		return nil
 	}
-	if !v.segments[i].staleState.Load() {
+	if !v.segments[i].integrity().staleState {
 		l.logger.Error("the producer state contradicts the log; rebuilding it", "partition", l.name, "offset", lastOffset)
 		v.segments[i].markStaleState()
 	}
@@ -92,7 +92,7 @@ func (r *stateRebuild) replay(v *view) error {
 		return err
 	}
 	for _, s := range v.segments[v.floor(r.producers.end):] {
-		s.replayed.Store(true) // damage that is found later makes this state stale again
+		s.markReplayed() // damage that is found later makes this state stale again
 	}
 	err := replayInto(r.log, r.producers, v, r.now, func(s *segment, t AbortedTxn) {
 		r.aborted[s] = append(r.aborted[s], t)
@@ -174,7 +174,7 @@ func (r *stateRebuild) install() error {
 		return l.failStop("reloading the producer state", err)
 	}
 	for _, s := range v.segments {
-		s.staleState.Store(l.losses.skipAll(s)) // its batches may still come back
+		s.setStaleState(l.losses.skipAll(s)) // its batches may still come back
 	}
 	l.manifest.MarkChanged()
 	return nil
@@ -186,8 +186,8 @@ func (l *Log) RebuildAbortedTxns(now int64) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	active := l.view.Load().active()
-	active.staleState.Store(true)
-	defer active.staleState.Store(false)
+	active.setStaleState(true)
+	defer active.setStaleState(false)
 	if err := l.newStateRebuild(now).install(); !isInvalidBatch(err) {
 		return err
 	}

@@ -100,7 +100,7 @@ func (s *segment) findCorruption(end int64) error {
 
 // findCorruptionInSuspects records the damage of the segments from the first suspect one on.
 func findCorruptionInSuspects(v *view) error {
-	first := slices.IndexFunc(v.segments, func(s *segment) bool { return s.suspect.Load() })
+	first := slices.IndexFunc(v.segments, func(s *segment) bool { return s.integrity().suspect })
 	for i := max(first, 0); i < len(v.segments); i++ {
 		if err := v.segments[i].findCorruption(v.endOf(i)); err != nil {
 			return err
@@ -260,9 +260,8 @@ func (l *Log) truncate(v *view, offset int64) error {
 	s := newSegment(l, old.base)
 	s.createdMillis = old.createdMillis
 	s.size.Store(pos)
-	s.unverifiedBytes.Store(min(old.unverifiedBytes.Load(), pos))
+	s.inheritIntegrity(old)
 	s.setDamage(damage)
-	s.staleState.Store(old.staleState.Load())
 	s.dirty.Store(true)
 	s.unconfirmedRange = [2]int64{min(old.unconfirmedRange[0], pos), min(old.unconfirmedRange[1], pos)}
 	s.synced, s.syncDroppedData = min(old.synced, pos), old.syncDroppedData

@@ -171,7 +171,7 @@ func (s *segment) hasTxns() (bool, error) {
 // collectAborted makes one attempt to collect the aborted transactions. changed is true if a segment was replaced
 // concurrently, in which case the caller must retry.
 func (l *Log) collectAborted(from, upTo int64) (found []AbortedTxn, changed bool, err error) {
-	if !l.hasAborted.Load() && !l.everDamaged.Load() {
+	if !l.hasAborted.Load() && !l.findings.everDamaged.Load() {
 		return []AbortedTxn{}, false, nil
 	}
 	// Reading the buffered entries requires mu. Logs without aborted transactions have returned above, without taking the

@@ -34,23 +34,16 @@ func (r *VerifyRequest) onlySuspects() bool {
 
 func (r *VerifyRequest) selects(s *segment) bool {
 	if r.onlySuspects() {
-		return s.suspect.Load()
+		return s.integrity().suspect
 	}
-	verified := s.verifiedMillis.Load()
-	return verified < r.VerifiedBeforeMillis || verified < r.ReadVerifiedBeforeMillis && s.wasRead.Load()
+	state := s.integrity()
+	readAndDue := state.wasRead && state.verifiedMillis < r.ReadVerifiedBeforeMillis
+	return state.verifiedMillis < r.VerifiedBeforeMillis || readAndDue
 }
 
 // HasSuspects reports whether a segment is suspect: its file has changed, or a read has found an invalid batch in it.
 // Reads of a suspect segment verify their batches, until Verify has checked it.
-func (l *Log) HasSuspects() bool { return l.hasSuspects.Load() }
-
-func (s *segment) markSuspect() {
-	if !s.log.manifest.Disabled() {
-		s.suspect.Store(true)
-		s.log.hasSuspects.Store(true)
-		s.markUnrecognized()
-	}
-}
+func (l *Log) HasSuspects() bool { return l.findings.hasSuspects.Load() }
 
 // CheckFiles marks the segments as suspect whose files another program has removed or changed. It reads no file.
 func (l *Log) CheckFiles() {
@@ -80,7 +73,7 @@ func (l *Log) Verify(r VerifyRequest) error {
 		return nil
 	}
 	if r.onlySuspects() {
-		l.hasSuspects.Store(false)
+		l.findings.hasSuspects.Store(false)
 	}
 	if r.VerifiedBeforeMillis != 0 { // the other requests come every few seconds
 		if err := l.restoreTopicID(); err != nil {
@@ -107,7 +100,7 @@ func (l *Log) Verify(r VerifyRequest) error {
 			continue // verify the segment that holds these offsets now
 		case err != nil:
 			if r.onlySuspects() {
-				l.hasSuspects.Store(true)
+				l.findings.hasSuspects.Store(true)
 			}
 			return err
 		case i == len(v.segments)-1 || v.segments[i].base >= last:
@@ -127,10 +120,10 @@ func (l *Log) segmentChanged(s *segment, truncationSeq int64) bool {
 func (l *Log) verifySegment(v *view, i int, r *VerifyRequest, truncationSeq int64) error {
 	s, size := v.segments[i], v.sizeOf(i)
 	if size == 0 && i == len(v.segments)-1 {
-		s.suspect.Store(false)
+		s.clearSuspect()
 		return nil
 	}
-	s.wasRead.Store(false)
+	s.beginVerification()
 	file, err := s.stat(suffixLog)
 	if errors.Is(err, fs.ErrNotExist) || err == nil && i == len(v.segments)-1 && s.fileWasReplaced() {
 		file, err = l.recreateFile(s, truncationSeq)
@@ -168,10 +161,7 @@ func (l *Log) verifySegment(v *view, i int, r *VerifyRequest, truncationSeq int6
 	if err := l.recordVerified(s, extents, file, r.NowMillis, truncationSeq); err != nil {
 		return err
 	}
-	s.verifiedMillis.Store(r.NowMillis)
-	s.unverifiedBytes.Store(0)
-	s.suspect.Store(false)
-	s.timesUnverified.Store(false)
+	s.markVerified(r.NowMillis)
 	return nil
 }
 
@@ -248,7 +238,7 @@ func (l *Log) recordVerified(s *segment, extents []badExtent, file fs.FileInfo, 
 		s.amendEntry(func(e *manifest.Entry) { e.ModifiedNanos = file.ModTime().UnixNano() })
 	}
 	lostTxns := false
-	if entry != nil && !s.staleState.Load() {
+	if entry != nil && !s.integrity().staleState {
 		lostTxns, _ = s.hasOtherClosedTxns(entry.Txns) // readers report an index that can't be read
 	}
 	newDamage := len(extents) > 0 && !slices.Equal(extents, s.badExtents())
@@ -261,7 +251,7 @@ func (l *Log) recordVerified(s *segment, extents []badExtent, file fs.FileInfo, 
 			s.clearDamage()
 		}
 		s.reportDamage(extents)
-		replayedOverHole := s.replayed.Load() && len(s.holes()) > 0
+		replayedOverHole := s.integrity().replayed && len(s.holes()) > 0
 		if lostTxns || replayedOverHole {
 			s.markStaleState()
 		}
