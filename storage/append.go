@@ -86,7 +86,7 @@ func (l *Log) prepareAppend(cfg *LogConfig, now, timestamp, firstOffset, lastOff
 	}
 	v := l.view.Load()
 	s := v.active()
-	x, err := l.indexOf(s)
+	x, err := s.currentIndex()
 	if err != nil {
 		return l.fail("reading the index of the active segment", err)
 	}
@@ -103,7 +103,7 @@ func (l *Log) prepareAppend(cfg *LogConfig, now, timestamp, firstOffset, lastOff
 		}
 		l.dirUnsynced = true
 	}
-	if len(s.txns) >= maxTxnTail {
+	if len(s.txns.tail) >= maxTxnTail {
 		if err := s.flushTxns(); err != nil {
 			return l.fail("writing a transaction index", err)
 		}
@@ -122,7 +122,7 @@ func (l *Log) write(parts [][]byte) error {
 		return l.fail("opening the active segment", err)
 	}
 	defer h.unref()
-	s.dirty.Store(true)
+	s.durability.dirty.Store(true)
 	l.writeZeroPadding(s, h, parts)
 	n, err := vfs.WriteParts(h.log, parts, v.size)
 	if err == nil {
@@ -155,8 +155,8 @@ func (l *Log) applyBatch(now int64, h *batch.Header, m *marker, pos int64, inter
 	l.epochs.idle = false
 	done, lastStable, ok := l.producers.apply(now, h, m)
 	if ok && done.aborted {
-		s.txns = append(s.txns, AbortedTxn{ProducerID: done.producerID, FirstOffset: done.first, LastOffset: done.last,
-			LastStableOffset: lastStable})
+		s.txns.tail = append(s.txns.tail, AbortedTxn{ProducerID: done.producerID, FirstOffset: done.first,
+			LastOffset: done.last, LastStableOffset: lastStable})
 		l.hasAborted.Store(true)
 	}
 }

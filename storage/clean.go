@@ -208,7 +208,7 @@ func (c *cleaning) run() error {
 	}
 	if afterHoles {
 		l.losses.cleanedTo.Store(reached)
-	} else if err := l.setCleanedOffset(reached, c.truncationSeq); err != nil {
+	} else if err := c.setCleanedOffset(reached); err != nil {
 		return err
 	}
 	c.result.CleanedTo = reached
@@ -217,9 +217,10 @@ func (c *cleaning) run() error {
 
 // setCleanedOffset stores the offset up to which the log is clean. It fails if the log was truncated during the
 // compaction.
-func (l *Log) setCleanedOffset(offset, truncationSeq int64) error {
+func (c *cleaning) setCleanedOffset(offset int64) error {
+	l := c.log
 	l.mu.Lock()
-	if l.truncationSeq.Load() != truncationSeq {
+	if l.truncationSeq.Load() != c.truncationSeq {
 		l.mu.Unlock()
 		return errSegmentsGone
 	}
@@ -351,8 +352,8 @@ func (c *cleaning) cleanGroup(v *view, first, last int) error {
 	cleaned, err := c.cleanInto(&w, v, first, old)
 	if err == nil && cleaned != nil {
 		l.manifest.Raise(manifest.DeletionsRemovedBelow, c.filter.deletionsRemovedBelow)
-		if err = l.dropProducerSnapshotsUpTo(c.filter.lastMarkerDropped); err == nil {
-			err = l.swapIn(cleaned, old, c.filter.txns.kept, c.now, c.truncationSeq)
+		if err = c.dropProducerSnapshotsUpTo(c.filter.lastMarkerDropped); err == nil {
+			err = c.swapIn(cleaned, old, c.filter.txns.kept)
 		}
 	}
 	if err != nil {
@@ -376,7 +377,8 @@ func (c *cleaning) cleanGroup(v *view, first, last int) error {
 // dropProducerSnapshotsUpTo removes the producer snapshots up to the offset of a marker that is about to be removed.
 // Those snapshots show the marker's transaction as open, so if recovery loaded one of them and found no marker after
 // it, the transaction would never end.
-func (l *Log) dropProducerSnapshotsUpTo(marker int64) error {
+func (c *cleaning) dropProducerSnapshotsUpTo(marker int64) error {
+	l := c.log
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.producers.dropSnapshotsBelow(l.fs, l.dir, marker+1)

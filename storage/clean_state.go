@@ -69,9 +69,9 @@ func (l *Log) cleanState(v *view, now int64) (CleanState, error) {
 			break
 		}
 		if cfg.MinCompactionLagMillis > 0 {
-			latest, err := l.maxTimeEntry(v, i)
+			latest, err := v.maxTimeEntry(i)
 			if err != nil {
-				return s, l.readError(c, err)
+				return s, c.readError(err)
 			}
 			if latest.timestamp > now-cfg.MinCompactionLagMillis {
 				break
@@ -80,7 +80,7 @@ func (l *Log) cleanState(v *view, now int64) (CleanState, error) {
 		s.FirstUncleanable = v.endOf(i)
 		s.CleanableBytes += c.size.Load()
 		if cfg.MaxCompactionLagMillis < math.MaxInt64 {
-			if t := l.firstMillisOf(c); t > 0 {
+			if t := c.firstBatchMillis(); t > 0 {
 				oldest = min(oldest, t)
 			}
 		}
@@ -105,10 +105,10 @@ func (l *Log) lastStable(v *view) int64 {
 	return limit
 }
 
-// firstMillisOf returns the timestamp of the segment's first batch, reading it from the file if it isn't cached.
-func (l *Log) firstMillisOf(s *segment) int64 {
-	l.mu.Lock()
-	defer l.mu.Unlock()
+// firstBatchMillis returns the timestamp of the segment's first batch, reading it from the file if it isn't cached.
+func (s *segment) firstBatchMillis() int64 {
+	s.log.mu.Lock()
+	defer s.log.mu.Unlock()
 	if s.firstMillis == noTimestamp {
 		s.readFirstMillis()
 	}

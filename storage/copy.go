@@ -249,7 +249,7 @@ func (c *Copy) copyBatches(now, limit int64) (int64, error) {
 			}
 			b, err := c.readSegment(s, size, next, limit)
 			if err != nil {
-				return l.readError(s, err)
+				return s.readError(err)
 			}
 			if len(b) == 0 {
 				continue

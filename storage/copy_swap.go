@@ -133,7 +133,7 @@ func (c *Copy) copyTxnIndexes(v *view) error {
 		}
 		txns, err := s.readTxns()
 		if err != nil {
-			return l.readError(s, err)
+			return s.readError(err)
 		}
 		for _, t := range txns {
 			to := fv.segments[fv.floor(t.LastOffset)]
@@ -178,8 +178,7 @@ func (c *Copy) switchDir(name string) {
 	l.epochs.moved(name + "/" + leaderEpochFile)
 	l.durable.Store(v.leo)
 	l.durableFirstBase.Store(fv.segments[0].base)
-	l.pendingDeletions, f.pendingDeletions = f.pendingDeletions, nil
-	l.pendingDeletionBytes.Store(f.pendingDeletionBytes.Load())
+	l.deletions.replaceWith(&f.deletions)
 	l.dirUnsynced, l.dirCreatedChange, l.needsTruncation = false, 0, false
 	c.Cancel()
 	c.future.Store(nil)

@@ -337,7 +337,7 @@ func TestTruncation_SurvivesCorruptionThatIsNotKnownYet(t *testing.T) {
 	_, good, hole := damagedLog(t, overwriteSecondBatch("", 16, 9), 2)
 	v := good.view.Load()
 	for offset := hole.Start - 2; offset <= v.endOf(2)+2; offset++ {
-		if testkit.Must(good.batchBase(v, offset)) != offset { // a leader names only the ends of batches
+		if testkit.Must(v.batchBase(offset)) != offset { // a leader names only the ends of batches
 			continue
 		}
 		fsys, _, _ := damagedLog(t, overwriteSecondBatch("", 16, 9), 2)

@@ -5,7 +5,7 @@ import "os"
 // DiskBytes returns the total size of the log's files, including indexes and deleted segments that are still on disk.
 func (l *Log) DiskBytes() int64 {
 	v := l.view.Load()
-	n := v.closed + v.size + l.pendingDeletionBytes.Load()
+	n := v.closed + v.size + l.deletions.bytes.Load()
 	for i, s := range v.segments {
 		n += s.indexBytes(i < len(v.segments)-1)
 	}

@@ -7,7 +7,7 @@ func (l *Log) ClosedSegment(i int, highWatermark int64) (newestMillis, bytes int
 	if i >= len(v.segments)-1 || v.endOf(i) > highWatermark {
 		return 0, 0, false, nil
 	}
-	latest, err := l.maxTimestampMillis(v, i)
+	latest, err := v.maxTimestampMillis(i)
 	if err != nil {
 		return 0, 0, false, err
 	}

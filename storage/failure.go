@@ -91,7 +91,7 @@ func (l *Log) repairBeforeAppend() error {
 	if err := l.createDir(); err != nil {
 		return err
 	}
-	due := l.view.Load().active().syncAgainMillis.Load()
+	due := l.view.Load().active().durability.syncAgainMillis.Load()
 	if due == 0 && !l.needsTruncation {
 		return nil
 	}
@@ -123,7 +123,7 @@ func (l *Log) truncateFailedAppend() error {
 		return fmt.Errorf("%w: %v: rolling back a failed append: %w", ErrStorage, l.tp, err)
 	}
 	if err := h.log.Sync(); err != nil {
-		v.active().syncDroppedData = vfs.NoSpaceToSync(err)
+		v.active().durability.syncDroppedData = vfs.NoSpaceToSync(err)
 		return l.syncError(v.segments[len(v.segments)-1:], err)
 	}
 	l.needsTruncation, v.active().padding.end = false, 0

@@ -70,7 +70,7 @@ func (c *FileCache) evict(limit, steps int, unsynced bool) (closed bool) {
 		c.hand = (c.hand + 1) % len(c.open)
 		old := c.open[c.hand]
 		h := old.handle.Load()
-		if h == nil || !unsynced && old.dirty.Load() || h.refs.Load() > 1 || h.used.Swap(false) {
+		if h == nil || !unsynced && old.durability.dirty.Load() || h.refs.Load() > 1 || h.used.Swap(false) {
 			continue
 		}
 		if old.handle.CompareAndSwap(h, nil) {

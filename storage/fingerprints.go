@@ -108,7 +108,7 @@ func (l *Log) fingerprints(wanted OffsetRange, list func(*Fingerprints, Fingerpr
 		i := v.floor(found.Covers.Start)
 		found.Covers.End = min(found.Covers.End, v.endOf(i))
 		if err := v.segments[i].addFingerprints(&found, v.sizeOf(i), list); err != nil {
-			return l.readError(v.segments[i], err)
+			return v.segments[i].readError(err)
 		}
 		return nil
 	})
@@ -207,7 +207,7 @@ func (s *segment) placeOf(wanted Fingerprint, size int64) (badExtent, error) {
 		place.pos = w.pos + w.size
 	}
 	if w.err != nil {
-		return badExtent{}, s.log.readError(s, w.err)
+		return badExtent{}, s.readError(w.err)
 	}
 	return badExtent{}, errSegmentsGone
 }

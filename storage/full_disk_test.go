@@ -444,10 +444,10 @@ func TestFullDisk_a_failed_removal_is_repeated_and_counted_once(t *testing.T) {
 	cfg.SegmentBytes, cfg.RetentionBytes = 400, 400
 	_, l := openCrashLog(t, fsys, cfg)
 	fill(t, l, 10)
-	if n, err := l.ApplyRetention(testNow, 10); err != nil || len(l.pendingDeletions) < 2 {
+	if n, err := l.ApplyRetention(testNow, 10); err != nil || len(l.deletions.pending) < 2 {
 		t.Fatal(n, err)
 	}
-	second := l.pendingDeletions[1].files[0]
+	second := l.deletions.pending[1].files[0]
 	fsys.SetFault(func(op vfs.Op) error {
 		if op.Kind == vfs.OpRemove && op.Name == second {
 			return syscall.ENOSPC
@@ -460,7 +460,7 @@ func TestFullDisk_a_failed_removal_is_repeated_and_counted_once(t *testing.T) {
 	}
 	fsys.SetFault(nil)
 	testkit.Check(t, l.RemoveDeleted(due))
-	if left := l.pendingDeletionBytes.Load(); left != 0 {
+	if left := l.deletions.bytes.Load(); left != 0 {
 		t.Errorf("%d bytes are counted as waiting for removal", left)
 	}
 }

@@ -71,10 +71,10 @@ func (l *Log) reserveOldest(n int) (reserved int, release func()) {
 }
 
 // reserveSwap reserves the files that swapIn renames when the cleaned segment s replaces the old ones.
-func (l *Log) reserveSwap(s *segment, old []*segment) (release func(), err error) {
+func (c *cleaning) reserveSwap(s *segment, old []*segment) (release func(), err error) {
 	names := append(pathsOf(old, "", suffixDeleted), pathsOf([]*segment{s}, suffixCleaned, suffixSwap)...)
-	if release, err = l.reserve(names); err != nil {
-		return nil, l.inUse("swapping in a cleaned segment", err)
+	if release, err = c.log.reserve(names); err != nil {
+		return nil, c.log.inUse("swapping in a cleaned segment", err)
 	}
 	return release, nil
 }

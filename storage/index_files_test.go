@@ -133,7 +133,7 @@ func TestIndexFiles_AreRebuiltOnlyIfTheirLastEntryIsImpossible(t *testing.T) {
 		spit(t, o.mem, o.fileName(100, c.suffix), c.content)
 		s := o.view.Load().segments[0]
 		_, _, err := s.readIndexes(int64(size))
-		testkit.Must(o.indexOf(s))
+		testkit.Must(s.currentIndex())
 		wantEqual(t, fmt.Sprintf("%s %v: rebuilt, readable", c.suffix, c.content),
 			[]bool{o.takeWarnings() == 1, !errors.Is(err, errIndexCorrupt)}, []bool{c.rebuilt, c.readable})
 		if c.rebuilt {

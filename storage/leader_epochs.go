@@ -291,10 +291,20 @@ func (c *leaderEpochs) endOffset(epoch int32, leo int64) EpochEnd {
 // have the same sum.
 func (l *Log) EpochAge() (sum int64) {
 	v := l.view.Load()
-	entries := l.epochsBefore(v.leo)
+	entries := l.epochs.before(v.leo)
 	for i := 1; i < len(entries); i++ {
 		below := max(entries[i].StartOffset-v.start, 0)
 		sum += below * int64(entries[i].Epoch-entries[i-1].Epoch)
 	}
 	return sum
+}
+
+// before returns the epochs that start below an offset.
+func (c *leaderEpochs) before(offset int64) (epochs []EpochStart) {
+	for _, e := range c.load() {
+		if e.start < offset && e.epoch >= 0 {
+			epochs = append(epochs, EpochStart{Epoch: e.epoch, StartOffset: e.start})
+		}
+	}
+	return epochs
 }

@@ -80,8 +80,6 @@ type Log struct {
 	// start offset above that base offset can't be derived from the file names, and must be stored in
 	// log-start-offset-checkpoint.
 	durableFirstBase atomic.Int64
-	// pendingDeletionBytes is the total size of the files in pendingDeletions.
-	pendingDeletionBytes atomic.Int64
 	// syncMu serializes syncs and truncations. It is taken before mu, and is held during the fsync.
 	syncMu sync.Mutex
 	// mu serializes appends and guards the fields below.
@@ -104,16 +102,8 @@ type Log struct {
 	views    slab[view]
 	maxTimes slab[timeEntry]
 	indexes  slab[segmentIndex]
-	// pendingDeletions are deleted segments whose files are still on disk.
-	pendingDeletions []pendingDeletion
-}
 
-type pendingDeletion struct {
-	handle *handle  // the segment's open files, which readers may still be using; nil if none were open
-	files  []string // the current paths of the files
-	bytes  int64
-	// dueMillis is the earliest time at which the files may be removed.
-	dueMillis int64
+	deletions deletionQueue
 }
 
 // TopicID is a topic's ID; the zero value means no ID.

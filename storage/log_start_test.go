@@ -189,7 +189,7 @@ func TestModel_LOG_04_08_09_10_11_DREC_02_04_05_of_the_log_start(t *testing.T) {
 						// The oldest segment is still there, so a record in it must be young enough or above the high
 						// watermark.
 						v := l.view.Load()
-						latest, _ := l.maxTimestampMillis(v, 0)
+						latest, _ := v.maxTimestampMillis(0)
 						if now-latest > c.RetentionMillis && v.endOf(0) <= high && v.sizeOf(0) > 0 {
 							t.Fatalf("segment %d outlived %d ms by %d", v.segments[0].base, c.RetentionMillis, now-latest)
 						}

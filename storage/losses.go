@@ -175,12 +175,12 @@ const (
 // ReadAsConsumer is like Log.Read, but skips recorded losses. If they reach up to upTo, it returns an empty batch that
 // ends there, as compaction would leave one. Without it, the reader would never arrive at the end of the log.
 func (ls *Losses) ReadAsConsumer(offset, upTo, maxBytes int64, atLeastOne bool) (Records, error) {
-	return ls.log.readAs(consumer, offset, upTo, maxBytes, atLeastOne)
+	return readRequest{consumer, offset, upTo, maxBytes, atLeastOne}.from(ls.log)
 }
 
 // ReadAsFollower is like ReadAsConsumer, but fails at offsets where other replicas have different batches.
 func (ls *Losses) ReadAsFollower(offset, upTo, maxBytes int64, atLeastOne bool) (Records, error) {
-	return ls.log.readAs(follower, offset, upTo, maxBytes, atLeastOne)
+	return readRequest{follower, offset, upTo, maxBytes, atLeastOne}.from(ls.log)
 }
 
 // emptyBatchAt returns a batch without records in place of a lost offset.

@@ -106,7 +106,7 @@ func TestLostManifest_ALostStartIsRepairedWhereverItLies(t *testing.T) {
 
 func abortedIn(t *testing.T, l *Log) (all []AbortedTxn) {
 	for _, s := range l.view.Load().segments {
-		all = append(append(all, testkit.Must(s.readTxns())...), s.txns...)
+		all = append(append(all, testkit.Must(s.readTxns())...), s.txns.tail...)
 	}
 	return all
 }

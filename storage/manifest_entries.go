@@ -21,7 +21,7 @@ func (l *Log) updateManifest(durableEnd int64) error {
 	for i := 0; i < len(v.segments)-1 && err == nil; i++ {
 		switch s := v.segments[i]; {
 		case s.listing.Withdrawn():
-		case v.endOf(i) > durableEnd || s.dirty.Load():
+		case v.endOf(i) > durableEnd || s.durability.dirty.Load():
 			m.SetPending(true)
 		default:
 			err = s.listAsDurable(v.endOf(i))
@@ -62,19 +62,6 @@ func (s *segment) listAsUnsynced(end int64) {
 	if e, err := s.newManifestEntry(end); err == nil {
 		m.AddUnsynced(&s.listing, e)
 	}
-}
-
-// syncTimeIndex syncs a closed segment's time index before the recovery point passes the segment. Recovery won't
-// rebuild the index after that, and retention relies on its last entry.
-func (s *segment) syncTimeIndex() error {
-	if !s.timesUnsynced.Load() {
-		return nil
-	}
-	if err := syncFile(s.log.fs, s.path(suffixTimes)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	s.timesUnsynced.Store(false)
-	return nil
 }
 
 // newManifestEntry describes a closed segment that ends at offset end.

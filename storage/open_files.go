@@ -110,7 +110,7 @@ func (op *opener) applyToFiles() error {
 	}
 	for _, name := range d.names[roleSetAside] {
 		millis, _ := parseCutFile(name)
-		if err := l.expireCutFile(name, millis); err != nil {
+		if err := l.deletions.addCutFile(l.fs, l.dir+"/"+name, min(millis, l.nowMillis)); err != nil {
 			return err
 		}
 	}

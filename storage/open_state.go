@@ -102,7 +102,7 @@ func (op *opener) loadProducers() error {
 	rebuilt := false
 	// Even after a clean shutdown, the log may have lost its end, and other batches will take those offsets.
 	if l.hasAborted.Load() {
-		err := l.trimTxnIndexes(v, trusted)
+		err := v.trimTxnIndexes(trusted)
 		if rebuilt = !clean && errors.Is(err, errTxnIndexCorrupt); rebuilt {
 			err = l.rebuildTxnIndexes(err)
 		} else if errors.Is(err, errTxnIndexCorrupt) {
@@ -122,7 +122,7 @@ func (op *opener) loadProducers() error {
 		trimmed := !clean && t.LastOffset >= trusted
 		if trimmed || indexed.lacks(s, t) {
 			outdated = outdated || t.LastOffset < trusted
-			s.txns = append(s.txns, t)
+			s.txns.tail = append(s.txns.tail, t)
 			l.hasAborted.Store(true)
 		}
 	})
@@ -155,7 +155,7 @@ func (op *opener) loadProducers() error {
 func (op *opener) syncRecoveredTxns() error {
 	l := op.log
 	for _, s := range op.view.segments {
-		if len(s.txns) == 0 {
+		if len(s.txns.tail) == 0 {
 			continue
 		}
 		if err := s.flushTxns(); err != nil {

@@ -35,7 +35,7 @@ func (op *opener) epochsReplayOffset(replayFrom int64) int64 {
 // replica with such an epoch would seem to have diverged. last is the last batch's epoch, or -1 if it hasn't been read.
 func (op *opener) lastEpochIsWrong(last int32) bool {
 	l, v := op.log, op.view
-	entries := l.epochsBefore(v.leo)
+	entries := l.epochs.before(v.leo)
 	if len(entries) == 0 || v.leo <= v.start {
 		return false
 	}

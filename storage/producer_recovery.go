@@ -93,7 +93,7 @@ func (s *segment) verifyReplayed(w *walker, buf []byte) error {
 }
 
 // trimTxnIndexes removes the entries of transactions that ended at or after offset end.
-func (l *Log) trimTxnIndexes(v *view, end int64) error {
+func (v *view) trimTxnIndexes(end int64) error {
 	for i, s := range v.segments {
 		if i < len(v.segments)-1 && v.segments[i+1].base <= end {
 			continue
@@ -119,17 +119,17 @@ func (l *Log) trimTxnIndexes(v *view, end int64) error {
 // replaceTxns replaces a segment's transaction index atomically. A partially written index would lose aborted
 // transactions, because recovery doesn't reread batches below the recovery point.
 func (s *segment) replaceTxns(txns []AbortedTxn) error {
-	s.txns = nil
+	s.txns.tail = nil
 	// The file is synced below, but its directory isn't. Mark the index as unsynced, so that the next sync of the log also
 	// syncs the directory.
-	s.txnsUnsynced = len(txns) > 0
+	s.txns.unsynced = len(txns) > 0
 	s.setTxnChecksum(txns)
-	known := s.knownTxns.Swap(&manifest.TxnChecksum{}) // meanwhile, readers accept either file
+	known := s.txns.known.Swap(&manifest.TxnChecksum{}) // meanwhile, readers accept either file
 	err := s.writeTxnFile(txns)
 	if err == nil {
 		known = new(checksumOf(txns))
 	}
-	s.knownTxns.Store(known)
+	s.txns.known.Store(known)
 	return err
 }
 

@@ -26,13 +26,20 @@ func noRelease() {}
 // Read takes no lock, except to wait for a concurrent truncation of the data that it reads. It also works on an offline
 // log.
 func (l *Log) Read(offset, upTo, maxBytes int64, atLeastOne bool) (Records, error) {
-	return l.readAs(copier, offset, upTo, maxBytes, atLeastOne)
+	return readRequest{copier, offset, upTo, maxBytes, atLeastOne}.from(l)
 }
 
-func (l *Log) readAs(who reader, offset, upTo, maxBytes int64, atLeastOne bool) (Records, error) {
-	var r Records
-	err := l.withView(func(v *view) (err error) {
-		r, err = l.read(v, who, offset, upTo, maxBytes, atLeastOne)
+// readRequest has the parameters of Read.
+type readRequest struct {
+	who                    reader
+	offset, upTo, maxBytes int64
+	atLeastOne             bool
+}
+
+func (q readRequest) from(l *Log) (r Records, err error) {
+	q.maxBytes = max(q.maxBytes, 0)
+	err = l.withView(func(v *view) (err error) {
+		r, err = q.fromView(l, v)
 		return err
 	})
 	return r, err
@@ -67,20 +74,20 @@ func (l *Log) withView(fn func(v *view) error) error {
 	}
 }
 
-func (l *Log) read(v *view, who reader, offset, upTo, maxBytes int64, atLeastOne bool) (Records, error) {
-	if offset < v.start || offset > v.leo {
-		return Records{}, fmt.Errorf("%w: offset %d is outside the range [%d, %d] of %s", ErrOffsetOutOfRange, offset,
-			v.start, v.leo,
-			l.name)
+func (q readRequest) fromView(l *Log, v *view) (Records, error) {
+	if q.offset < v.start || q.offset > v.leo {
+		return Records{}, fmt.Errorf("%w: offset %d is outside the range [%d, %d] of %s", ErrOffsetOutOfRange, q.offset,
+			v.start, v.leo, l.name)
 	}
-	empty := Records{Next: offset, Release: noRelease}
-	upTo = min(upTo, v.leo)
-	if offset >= upTo || maxBytes <= 0 && !atLeastOne {
+	empty := Records{Next: q.offset, Release: noRelease}
+	q.upTo = min(q.upTo, v.leo)
+	wantsNothing := q.maxBytes == 0 && !q.atLeastOne
+	if q.offset >= q.upTo || wantsNothing {
 		return empty, nil
 	}
 	// The offset may lie in an offset gap at the end of a segment. In that case, continue with the next segment.
-	for i := v.floor(offset); i < len(v.segments) && v.segments[i].base < upTo; i++ {
-		r, err := l.readSegment(v, i, who, offset, upTo, max(maxBytes, 0), atLeastOne)
+	for i := v.floor(q.offset); i < len(v.segments) && v.segments[i].base < q.upTo; i++ {
+		r, err := q.fromSegment(v, i)
 		if err != nil {
 			return Records{}, err
 		}
@@ -88,53 +95,53 @@ func (l *Log) read(v *view, who reader, offset, upTo, maxBytes int64, atLeastOne
 			return r, nil
 		}
 	}
-	if who != copier && l.losses.Cover(OffsetRange{Start: upTo - 1, End: upTo}) {
-		return l.losses.emptyBatchAt(upTo - 1), nil
+	if q.who != copier && l.losses.Cover(OffsetRange{Start: q.upTo - 1, End: q.upTo}) {
+		return l.losses.emptyBatchAt(q.upTo - 1), nil
 	}
 	return empty, nil
 }
 
-// readSegment reads from segment i. If the segment has no batch at or after offset, the result's Release is nil.
-func (l *Log) readSegment(v *view, i int, who reader, offset, upTo, maxBytes int64, atLeastOne bool) (Records, error) {
+// fromSegment reads from segment i. If the segment has no batch at or after offset, the result's Release is nil.
+func (q readRequest) fromSegment(v *view, i int) (Records, error) {
 	s := v.segments[i]
 	s.markRead()
 	extents := s.badExtents()
-	if who == consumer {
+	if q.who == consumer {
 		extents = s.holes()
 	}
 	for _, e := range extents {
-		if e.End <= max(offset, s.base) {
+		if e.End <= max(q.offset, s.base) {
 			continue
 		}
-		if e.Start > offset { // the read ends where the damage begins
-			if r, err := l.readUpTo(s, e.pos, e.Start, offset, upTo, maxBytes, atLeastOne); err != nil || r.Release != nil {
+		if e.Start > q.offset { // the read ends where the damage begins
+			if r, err := q.fromPrefix(s, e.pos, e.Start); err != nil || r.Release != nil {
 				return r, err
 			}
 		}
-		if who == copier || !l.losses.Cover(e.OffsetRange) {
-			return Records{}, l.damagedError(e.OffsetRange)
+		if q.who == copier || !s.log.losses.Cover(e.OffsetRange) {
+			return Records{}, s.log.damagedError(e.OffsetRange)
 		}
-		if offset = e.End; offset >= min(upTo, v.endOf(i)) {
+		if q.offset = e.End; q.offset >= min(q.upTo, v.endOf(i)) {
 			return Records{}, nil
 		}
 	}
-	return l.readUpTo(s, v.sizeOf(i), v.endOf(i), offset, upTo, maxBytes, atLeastOne)
+	return q.fromPrefix(s, v.sizeOf(i), v.endOf(i))
 }
 
-// readUpTo is like readSegment, for the part of s that ends at position size and at offset end.
-func (l *Log) readUpTo(s *segment, size, end, offset, upTo, maxBytes int64, atLeastOne bool) (Records, error) {
+// fromPrefix is like fromSegment, for the part of s that ends at position size and at offset end.
+func (q readRequest) fromPrefix(s *segment, size, end int64) (Records, error) {
 	if size == 0 {
 		return Records{}, nil
 	}
 	h, err := s.acquire()
 	if err != nil {
-		return Records{}, l.readError(s, err)
+		return Records{}, s.readError(err)
 	}
-	r, err := l.readFrom(s, h, size, end, offset, upTo, maxBytes, atLeastOne)
+	r, err := q.fromFile(s, h, size, end)
 	if err != nil || len(r.Chunks) == 0 {
 		h.unref()
 		if err != nil {
-			return Records{}, l.readError(s, err)
+			return Records{}, s.readError(err)
 		}
 		return r, nil
 	}
@@ -142,11 +149,12 @@ func (l *Log) readUpTo(s *segment, size, end, offset, upTo, maxBytes int64, atLe
 	return r, nil
 }
 
-func (l *Log) readError(s *segment, err error) error {
+func (s *segment) readError(err error) error {
+	l := s.log
 	if errors.Is(err, ErrClosed) {
 		return ErrClosed
 	}
-	if isInvalidBatch(err) || s.isDamage(err) || l.fileVanished(s, err) {
+	if isInvalidBatch(err) || s.isDamage(err) || s.fileVanished(err) {
 		s.markSuspect()
 		return fmt.Errorf("%w: %s segment %d: %w", ErrDamaged, l.name, s.base, err)
 	}
@@ -155,7 +163,8 @@ func (l *Log) readError(s *segment, err error) error {
 
 // fileVanished reports whether err means that another program has removed or shortened the .log file of s. That is
 // damage to one log, and no failure of the disk, as long as the partition's directory is still there.
-func (l *Log) fileVanished(s *segment, err error) bool {
+func (s *segment) fileVanished(err error) bool {
+	l := s.log
 	if !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, vfs.ErrShortRead) || l.manifest.Disabled() ||
 		s.deleted.Load() || s.renamingForDeletion.Load() || l.Err() != nil {
 		return false
@@ -164,9 +173,8 @@ func (l *Log) fileVanished(s *segment, err error) bool {
 	return err == nil
 }
 
-func (l *Log) readFrom(s *segment, h *handle, size, end, offset, upTo, maxBytes int64, atLeastOne bool) (Records,
-	error) {
-	pos, err := s.position(h, size, offset)
+func (q readRequest) fromFile(s *segment, h *handle, size, end int64) (Records, error) {
+	pos, err := s.position(h, size, q.offset)
 	if err != nil {
 		return Records{}, err
 	}
@@ -179,32 +187,31 @@ func (l *Log) readFrom(s *segment, h *handle, size, end, offset, upTo, maxBytes 
 		}
 	}
 	limit, next := size, end
-	if upTo < end {
-		if limit, err = s.position(h, size, upTo); err != nil {
+	if q.upTo < end {
+		if limit, err = s.position(h, size, q.upTo); err != nil {
 			return Records{}, err
 		}
-		next = upTo
+		next = q.upTo
 		if limit <= pos {
-			return Records{Next: offset, Release: noRelease}, nil
+			return Records{Next: q.offset, Release: noRelease}, nil
 		}
 	}
-	bounded := limit-pos > maxBytes
+	bounded := limit-pos > q.maxBytes
 	if bounded {
-		if known := s.hints.findBounded(pos, maxBytes); known != nil && known.end <= limit &&
-			(atLeastOne || known.end-pos <= maxBytes) {
+		if known := s.hints.findBounded(pos, q.maxBytes); known != nil && known.end <= limit && q.allows(known.end-pos) {
 			limit, next = known.end, known.nextOffset
-		} else if limit, next, err = s.lastWithin(h, size, pos, limit, maxBytes, atLeastOne); err != nil {
+		} else if limit, next, err = s.lastWithin(h, size, pos, limit, q.maxBytes, q.atLeastOne); err != nil {
 			return Records{}, err
 		}
 		if limit <= pos {
-			return Records{Next: offset, Release: noRelease}, nil
+			return Records{Next: q.offset, Release: noRelease}, nil
 		}
 	}
 	if s.integrity().mustVerifyRead(pos) {
 		if err := s.checkSums(h, size); err != nil {
 			return Records{}, err
 		}
-		valid, after, err := s.validPrefix(h, pos, limit, size, OffsetRange{Start: offset, End: end})
+		valid, after, err := s.validPrefix(h, pos, limit, size, OffsetRange{Start: q.offset, End: end})
 		if err != nil {
 			return Records{}, err
 		}
@@ -222,9 +229,12 @@ func (l *Log) readFrom(s *segment, h *handle, size, end, offset, upTo, maxBytes 
 	for i := range chunks {
 		chunks[i].Owner = s
 	}
-	s.hints.add(&hint{offset: offset, pos: pos, nextOffset: next, end: limit, maxBytes: maxBytes, bounded: bounded})
+	s.hints.add(&hint{offset: q.offset, pos: pos, nextOffset: next, end: limit, maxBytes: q.maxBytes, bounded: bounded})
 	return Records{Chunks: chunks, Bytes: limit - pos, Next: next}, nil
 }
+
+// allows reports whether the request accepts what an earlier read with the same maxBytes has returned.
+func (q readRequest) allows(bytes int64) bool { return q.atLeastOne || bytes <= q.maxBytes }
 
 // position returns the position of the first batch that ends at or after offset, or size if there is no such batch.
 func (s *segment) position(h *handle, size, offset int64) (int64, error) {

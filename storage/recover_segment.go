@@ -110,10 +110,9 @@ func (r *recovery) recoverSegment(i int, recoveryPoint int64) (next, first int64
 		s.size.Store(size)
 	}
 	if !s.listing.Durable() { // the previous process may not have synced these bytes
-		s.dirty.Store(true)
-		s.unconfirmedRange = [2]int64{from, size}
+		s.durability.markUnconfirmed(from, size)
 	}
-	s.timesUnsynced.Store(true)
+	s.durability.timesUnsynced.Store(true)
 	s.setMaxTime(b.maxTime)
 	s.sinceIndex = b.sinceIndex
 	b.seal()

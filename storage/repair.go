@@ -180,7 +180,7 @@ func (l *Log) withRepair(r RepairRequest, repair func(*logRepair) error) error {
 		return err
 	}
 	rp := &logRepair{RepairRequest: r,
-		cleaning: cleaning{log: l, cfg: l.cfg.Load(), out: make([]byte, 0, defaultCleanBuffer)}}
+		cleaning: cleaning{log: l, now: r.NowMillis, cfg: l.cfg.Load(), out: make([]byte, 0, defaultCleanBuffer)}}
 	if r.Throttle != nil {
 		rp.throttle = func(bytes int) (bool, error) { return false, r.Throttle(bytes) }
 	}

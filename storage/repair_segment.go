@@ -44,10 +44,10 @@ func (rp *logRepair) repairSegment(i int) error {
 			maxTime: timeEntry{timestamp: noTimestamp, rel: -1}}}
 	s, txns, err := r.write()
 	if err == nil && s != nil {
-		err = rp.log.setRejectedAside(old, h, rp.NowMillis)
+		err = rp.setRejectedAside(old, h)
 	}
 	if err == nil && s != nil {
-		if err = rp.log.swapIn(s, []*segment{old}, txns, rp.NowMillis, rp.truncationSeq); err == nil {
+		if err = rp.swapIn(s, []*segment{old}, txns); err == nil {
 			return nil
 		}
 	}
@@ -58,7 +58,7 @@ func (rp *logRepair) repairSegment(i int) error {
 		return r.split()
 	}
 	if isBadData(err) && !errors.Is(err, ErrBadRepairSource) {
-		return rp.log.readError(old, err)
+		return old.readError(err)
 	}
 	return err
 }

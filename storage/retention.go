@@ -1,9 +1,7 @@
 package storage
 
 import (
-	"errors"
 	"fmt"
-	"io/fs"
 	"slices"
 
 	"github.com/kbroker/kbroker/internal/base/held"
@@ -93,7 +91,7 @@ func (l *Log) segmentsBeyond(now, highWatermark, maxMillis, maxBytes int64) (int
 			}
 			ok, err := due(n)
 			if err != nil {
-				return l.readError(v.segments[n], err)
+				return v.segments[n].readError(err)
 			}
 			if !ok {
 				return nil
@@ -103,7 +101,7 @@ func (l *Log) segmentsBeyond(now, highWatermark, maxMillis, maxBytes int64) (int
 	}
 	if maxMillis >= 0 {
 		if err := next(func(i int) (bool, error) {
-			largest, err := l.maxTimestampMillis(v, i)
+			largest, err := v.maxTimestampMillis(i)
 			// Kafka compares with > and so deletes one millisecond later. kbroker uses >=, because a test that advances the
 			// clock by exactly the retention time expects the records to be gone.
 			return now-largest >= maxMillis && !v.segments[i].integrity().timesUnverified, err
@@ -152,49 +150,6 @@ func (v *view) bytesFrom(offset int64) (bytes int64) {
 	return max(bytes-pos, 0)
 }
 
-// maxTimestampMillis returns the largest timestamp of segment i. If its batches have no timestamps, it returns the time
-// at which the segment was created or last modified.
-func (l *Log) maxTimestampMillis(v *view, i int) (int64, error) {
-	s := v.segments[i]
-	largest, err := l.maxTimeEntry(v, i)
-	if err != nil {
-		return 0, err
-	}
-	if e := s.listing.Entry(); e != nil && e.ExactTime { // unlike the time index, the manifest has a checksum
-		largest.timestamp = max(largest.timestamp, e.MaxTimestamp)
-	}
-	if largest.timestamp >= 0 {
-		return largest.timestamp, nil
-	}
-	return s.createdMillis, nil
-}
-
-// maxTimeEntry returns the largest timestamp of segment i.
-func (l *Log) maxTimeEntry(v *view, i int) (timeEntry, error) {
-	s := v.segments[i]
-	if n := s.maxTime.Load(); n != nil {
-		return *n, nil
-	}
-	h, err := s.acquire()
-	if err != nil {
-		return timeEntry{}, err
-	}
-	defer h.unref()
-	if _, err := s.loadIndex(h); err != nil {
-		return timeEntry{}, err
-	}
-	if n := s.maxTime.Load(); n != nil {
-		return *n, nil
-	}
-	// The time index is empty: no batch has a timestamp, or the index was lost.
-	largest, err := s.scanMaxTime(v.sizeOf(i))
-	if err != nil {
-		return timeEntry{}, err
-	}
-	s.maxTime.CompareAndSwap(nil, &largest)
-	return largest, nil
-}
-
 // dropOldest deletes the n oldest segments; at least one segment must remain. Their files are removed once the time
 // dueMillis is reached. The log start offset advances only after the files have been renamed and the directory synced,
 // so a log start offset that a reader has seen survives a crash. While the files are being renamed and synced, readers
@@ -226,7 +181,7 @@ func (l *Log) dropOldest(n int, dueMillis int64) (segments int, bytes int64, err
 		return 0, 0, ErrClosed
 	}
 	for _, s := range v.segments[:n] {
-		if err := l.renameForDeletion(s); err != nil {
+		if err := s.renameForDeletion(); err != nil {
 			return 0, 0, l.failStop("deleting a segment", err)
 		}
 	}
@@ -270,7 +225,7 @@ func (l *Log) publishStart(start, kept, dueMillis int64) (segments int, bytes in
 	l.trimEpochs(start)
 	l.producers.replicatedTo(start)
 	for _, s := range v.segments[:n] {
-		b, err := l.scheduleDeletion(s, dueMillis)
+		b, err := l.deletions.addSegment(s, dueMillis)
 		if err != nil {
 			return segments, bytes, err
 		}
@@ -280,89 +235,6 @@ func (l *Log) publishStart(start, kept, dueMillis int64) (segments int, bytes in
 		return segments, bytes, err
 	}
 	return segments, bytes, ignoreInUse(l.producers.dropSnapshotsBelow(l.fs, l.dir, v.segments[n].base))
-}
-
-var segmentFiles = [...]string{suffixLog, suffixIndex, suffixTimes, suffixTxns}
-
-// renameForDeletion adds the suffix .deleted to a segment's files. If the disk is too full for the rename, it removes
-// the files immediately.
-func (l *Log) renameForDeletion(s *segment) error {
-	s.indexBytes(true) // cache the size of the indexes before they are renamed
-	s.renamingForDeletion.Store(true)
-	for _, suffix := range segmentFiles {
-		err := l.fs.Rename(s.path(suffix), s.path(suffix)+suffixDeleted)
-		if vfs.OutOfSpace(err) {
-			err = l.fs.Remove(s.path(suffix))
-		}
-		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return err
-		}
-	}
-	return nil
-}
-
-// scheduleDeletion schedules the removal of a segment's files. The segment must no longer be in the log's view.
-func (l *Log) scheduleDeletion(s *segment, dueMillis int64) (bytes int64, err error) {
-	if !s.renamingForDeletion.Load() {
-		if err := l.renameForDeletion(s); err != nil {
-			return 0, err
-		}
-	}
-	d := pendingDeletion{handle: s.handle.Load(), bytes: s.size.Load() + s.indexBytes(true), dueMillis: dueMillis}
-	for _, suffix := range segmentFiles {
-		d.files = append(d.files, s.path(suffix)+suffixDeleted)
-	}
-	s.deleted.Store(true)
-	s.release()
-	l.pendingDeletions = append(l.pendingDeletions, d)
-	l.pendingDeletionBytes.Add(d.bytes)
-	return d.bytes, nil
-}
-
-// removeScheduled removes the files of each deleted segment whose delay has elapsed and that has no readers.
-func (l *Log) removeScheduled(now int64) error {
-	var failure error
-	l.pendingDeletions = slices.DeleteFunc(l.pendingDeletions, func(d pendingDeletion) bool {
-		if failure != nil || now < d.dueMillis || d.handle.open() {
-			return false
-		}
-		if err := removeReserved(l.fs, d.files); err != nil {
-			failure = ignoreInUse(err)
-			return false
-		}
-		l.pendingDeletionBytes.Add(-d.bytes)
-		l.dataDir.Load().bytes.Add(-d.bytes)
-		return true
-	})
-	if len(l.pendingDeletions) == 0 {
-		l.pendingDeletions = nil
-	}
-	if failure != nil {
-		return l.fail("removing a deleted segment", failure)
-	}
-	return nil
-}
-
-// RemovalDue reports whether RemoveDeleted would remove something.
-func (l *Log) RemovalDue(now int64) bool {
-	if l.pendingDeletionBytes.Load() == 0 {
-		return false
-	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return slices.ContainsFunc(l.pendingDeletions, func(d pendingDeletion) bool {
-		return now >= d.dueMillis && !d.handle.open()
-	})
-}
-
-// RemoveDeleted removes the files of deleted segments whose delay has elapsed.
-func (l *Log) RemoveDeleted(now int64) error {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if err := l.writable(); err != nil {
-		return err
-	}
-	return l.removeScheduled(now)
 }
 
 // AdvanceLogStart advances the log start offset to offset (rules DREC-02, DREC-04 and DREC-05). Readers see the new

@@ -38,13 +38,13 @@ func (l *Log) rollDue(v *view, cfg *LogConfig, now, timestamp, lastOffset int64,
 			return true
 		}
 	}
-	return l.age(s, now, timestamp) > cfg.maxSegmentMillis()-l.jitter(s.base,
+	return s.age(now, timestamp) > cfg.maxSegmentMillis()-l.jitter(s.base,
 		min(cfg.SegmentJitterMillis, cfg.SegmentMillis))
 }
 
 // age returns a segment's age in milliseconds, for time-based rolling. The age is the new batch's timestamp minus that
 // of the segment's first batch. If either batch has no timestamp, it is the time since the segment was created.
-func (l *Log) age(s *segment, now, timestamp int64) int64 {
+func (s *segment) age(now, timestamp int64) int64 {
 	if s.firstMillis == noTimestamp {
 		s.readFirstMillis()
 	}
@@ -81,7 +81,7 @@ func (l *Log) roll(now, base int64) error {
 	if err := l.repairBeforeAppend(); err != nil {
 		return err
 	}
-	if _, err := l.indexOf(old); err != nil {
+	if _, err := old.currentIndex(); err != nil {
 		return l.fail("closing a segment", err)
 	}
 	if err := old.flushIndexes(true); err != nil {
@@ -104,7 +104,7 @@ func (l *Log) roll(now, base int64) error {
 	copy(segments, v.segments)
 	segments[len(v.segments)] = s
 	l.view.Store(&view{segments: segments, start: v.start, leo: v.leo, size: 0, closed: v.closed + v.size})
-	old.timesUnsynced.Store(true)
+	old.durability.timesUnsynced.Store(true)
 	old.listAsUnsynced(base)
 	return nil
 }
@@ -129,8 +129,8 @@ func (s *segment) setEmpty() {
 	s.maxTime.Store(&timeEntry{timestamp: noTimestamp, rel: -1})
 }
 
-// indexOf returns a segment's index, loading it if necessary.
-func (l *Log) indexOf(s *segment) (*segmentIndex, error) {
+// currentIndex returns a segment's index, loading it if necessary.
+func (s *segment) currentIndex() (*segmentIndex, error) {
 	if x := s.index.Load(); x != nil {
 		return x, nil
 	}

@@ -30,20 +30,6 @@ type segment struct {
 	hints hints
 	// maxTime is the segment's largest timestamp, with the last offset of its batch, or nil if unknown.
 	maxTime atomic.Pointer[timeEntry]
-	// dirty is true if the .log file has unsynced bytes.
-	dirty atomic.Bool
-	// unconfirmedRange is a byte range that must be rewritten before the next sync, because the kernel may have marked its
-	// pages as clean although they never reached the disk. Such pages can exist if an earlier process wrote the range, or
-	// if a sync ran out of space. Guarded by syncMu.
-	unconfirmedRange [2]int64
-	// synced is the position up to which this process has made the file durable. Guarded by syncMu.
-	synced int64
-	// syncDroppedData means that the last sync ran out of space, so the operating system may have discarded the unwritten
-	// bytes. Guarded by syncMu.
-	syncDroppedData bool
-	// syncAgainMillis is the earliest time at which an append may retry a sync that ran out of space, or 0 if no retry is
-	// pending. Only the active segment's value is used.
-	syncAgainMillis atomic.Int64
 	// deleted means that the files were renamed or removed.
 	deleted atomic.Bool
 	// renamingForDeletion means that the files are being renamed for removal while the segment is still in the log's view.
@@ -52,17 +38,12 @@ type segment struct {
 	// indexBytesPlusOne caches the total size of a closed segment's index files. It holds the size plus one, so that 0 can
 	// mean that the size is unknown.
 	indexBytesPlusOne atomic.Int64
-	// swapTxns is the transaction index of a segment that compaction is swapping in. If it is nil, the index is read from
-	// its file.
-	swapTxns atomic.Pointer[[]AbortedTxn]
-	// knownTxns describes the entries that this process has written to the transaction index, or first read from it.
-	knownTxns atomic.Pointer[manifest.TxnChecksum]
 	// slot is the segment's index in FileCache.open, or noSlot. Guarded by the cache's mutex.
 	slot int
 
-	listing manifest.Listing
-	// timesUnsynced means that this process has written the time index, and hasn't synced it.
-	timesUnsynced atomic.Bool
+	durability durability
+	txns       txnIndex
+	listing    manifest.Listing
 	// state is what integrity returns, or nil for the zero value.
 	state atomic.Pointer[integrity]
 	// sums covers the batches if this process has written all of them. It is guarded by Log.mu until the segment is
@@ -79,11 +60,7 @@ type segment struct {
 	createdMillis int64
 	// sinceIndex is how many bytes were appended since the last entry of the offset index.
 	sinceIndex int
-	// txns holds the transaction index entries that haven't been written to the file yet.
-	txns []AbortedTxn
-	// txnsUnsynced means that the transaction index file has entries that aren't synced yet.
-	txnsUnsynced bool
-	padding      zeroPadding
+	padding    zeroPadding
 }
 
 // noTimestamp represents a missing timestamp, as in Kafka.

@@ -36,7 +36,8 @@ var indexSuffixes = [...]string{suffixIndex, suffixTimes, suffixTxns}
 // the log was truncated since the compaction started (see Log.truncationSeq), it does nothing and returns
 // errSegmentsGone. Any other error leaves the log unchanged if it occurs before step 2 is complete, and takes the log
 // offline if it occurs after that.
-func (l *Log) swapIn(s *segment, old []*segment, txns []AbortedTxn, now, truncationSeq int64) error {
+func (c *cleaning) swapIn(s *segment, old []*segment, txns []AbortedTxn) error {
+	l := c.log
 	l.startMu.Lock()
 	defer l.startMu.Unlock()
 	l.syncMu.Lock()
@@ -47,14 +48,15 @@ func (l *Log) swapIn(s *segment, old []*segment, txns []AbortedTxn, now, truncat
 	if err == nil {
 		at = indexOfSegments(l.view.Load(), old)
 	}
-	if err == nil && (at < 0 || l.Moving() || l.truncationSeq.Load() != truncationSeq) {
+	gone := at < 0 || l.Moving() || l.truncationSeq.Load() != c.truncationSeq
+	if err == nil && gone {
 		err = errSegmentsGone
 	}
 	l.mu.Unlock()
 	if err != nil {
 		return err
 	}
-	release, err := l.reserveSwap(s, old)
+	release, err := c.reserveSwap(s, old)
 	if err != nil {
 		return err
 	}
@@ -86,7 +88,7 @@ func (l *Log) swapIn(s *segment, old []*segment, txns []AbortedTxn, now, truncat
 	if err := l.fs.SyncDir(l.dir); err != nil {
 		return l.failStop("swapping in a cleaned segment", err)
 	}
-	if err := l.finishSwap(s, old, txns, now, at); err != nil {
+	if err := c.finishSwap(s, old, txns, at); err != nil {
 		return l.failStop("swapping in a cleaned segment", err)
 	}
 	l.manifest.MarkChanged()
@@ -110,19 +112,20 @@ func indexOfSegments(v *view, old []*segment) int {
 
 // finishSwap publishes the new segment to readers, and performs steps 3 and 4 of the procedure at the top of this file.
 // The caller holds startMu and syncMu.
-func (l *Log) finishSwap(s *segment, old []*segment, txns []AbortedTxn, now int64, at int) error {
+func (c *cleaning) finishSwap(s *segment, old []*segment, txns []AbortedTxn, at int) error {
+	l := c.log
 	// The segment's files can't be reopened until they have their final names. Hold a reference to keep them open.
 	h := s.handle.Load()
 	h.ref()
 	defer h.unref()
-	s.swapTxns.Store(&txns)
+	s.txns.swapped.Store(&txns)
 	l.dataDir.Load().files.add(s, -1)
 	l.dataDir.Load().bytes.Add(s.size.Load() + s.indexBytesPlusOne.Load() - 1)
 
 	l.mu.Lock()
 	last := old[len(old)-1]
 	s.createdMillis = last.createdMillis
-	s.markWritten(now)
+	s.markWritten(c.now)
 	v := l.view.Load()
 	segments := make([]*segment, 0, len(v.segments)-len(old)+1)
 	segments = append(segments, v.segments[:at]...)
@@ -134,10 +137,10 @@ func (l *Log) finishSwap(s *segment, old []*segment, txns []AbortedTxn, now int6
 		l.manifest.Unlist(&o.listing)
 	}
 	l.view.Store(&view{segments: segments, start: v.start, leo: v.leo, size: v.size, closed: closed})
-	due := max(l.nowMillis, now) + l.cfg.Load().FileDeleteDelayMillis
+	due := max(l.nowMillis, c.now) + l.cfg.Load().FileDeleteDelayMillis
 	var err error
 	for _, o := range old {
-		if _, err = l.scheduleDeletion(o, due); err != nil {
+		if _, err = l.deletions.addSegment(o, due); err != nil {
 			break
 		}
 	}
@@ -148,7 +151,7 @@ func (l *Log) finishSwap(s *segment, old []*segment, txns []AbortedTxn, now int6
 	if err != nil {
 		return err
 	}
-	s.swapTxns.Store(nil)
+	s.txns.swapped.Store(nil)
 	if len(txns) == 0 {
 		if err := l.fs.Remove(s.path(suffixTxns)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err

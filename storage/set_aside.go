@@ -36,18 +36,6 @@ func parseCutFile(name string) (millis int64, ok bool) {
 	return millis, err == nil
 }
 
-// expireCutFile schedules the removal of a file that was set aside at the given time. The caller holds mu.
-func (l *Log) expireCutFile(name string, millis int64) error {
-	info, err := l.fs.Stat(l.dir + "/" + name)
-	if err != nil {
-		return err
-	}
-	l.pendingDeletions = append(l.pendingDeletions, pendingDeletion{files: []string{l.dir + "/" + name},
-		bytes: info.Size(), dueMillis: min(millis, l.nowMillis) + SetAsideMillis})
-	l.pendingDeletionBytes.Add(info.Size())
-	return nil
-}
-
 // setAside takes a whole segment out of the log's directory listing. The caller holds mu.
 func (r *recovery) setAside(s *segment) error {
 	if r.log.manifest.Disabled() || s.size.Load() == 0 {
@@ -63,7 +51,7 @@ func (s *segment) renameToCut() error {
 	name := cutFileName(s.base, l.nowMillis)
 	err := l.fs.Rename(s.path(suffixLog), l.dir+"/"+name)
 	if err == nil {
-		err = l.expireCutFile(name, l.nowMillis)
+		err = l.deletions.addCutFile(l.fs, l.dir+"/"+name, l.nowMillis)
 	}
 	if err != nil && !vfs.OutOfSpace(err) {
 		return err
@@ -85,7 +73,7 @@ func (r *recovery) setTailAside(s *segment, h *handle, pos, next int64) error {
 	}
 	name := cutFileName(next, l.nowMillis)
 	if err = copyPart(l.fs, h.log, l.dir+"/"+name, pos, size); err == nil || vfs.Unreadable(err) {
-		return l.expireCutFile(name, l.nowMillis)
+		return l.deletions.addCutFile(l.fs, l.dir+"/"+name, l.nowMillis)
 	}
 	if !vfs.OutOfSpace(vfs.PlainNoSpace(err)) {
 		return err
@@ -97,7 +85,8 @@ func (r *recovery) setTailAside(s *segment, h *handle, pos, next int64) error {
 }
 
 // setRejectedAside copies the damaged places of s that hold valid batches. If it can't, they must not be replaced.
-func (l *Log) setRejectedAside(s *segment, h *handle, now int64) error {
+func (rp *logRepair) setRejectedAside(s *segment, h *handle) error {
+	l, now := rp.log, rp.now
 	for _, e := range s.badExtents() {
 		if !e.valid {
 			continue
@@ -109,7 +98,7 @@ func (l *Log) setRejectedAside(s *segment, h *handle, now int64) error {
 		}
 		l.mu.Lock()
 		l.nowMillis = max(l.nowMillis, now)
-		err := l.expireCutFile(name, now)
+		err := l.deletions.addCutFile(l.fs, l.dir+"/"+name, now)
 		l.mu.Unlock()
 		if err != nil {
 			return err

@@ -62,7 +62,7 @@ func (l *Log) confirmDuplicate(v *view, h *batch.Header, lastOffset int64) error
 	})
 	// A batch that is compacted away or corrupt contradicts nothing, but a failed read leaves the question open.
 	if err != nil && !errors.Is(err, errFound) && !isInvalidBatch(err) {
-		return l.readError(v.segments[i], err)
+		return v.segments[i].readError(err)
 	}
 	if !contradicted {
 		return nil
@@ -149,7 +149,7 @@ func (r *stateRebuild) install() error {
 	}
 	l.epochs.prepend(r.epochs)
 	for _, s := range v.segments {
-		if stored, err := s.readTxns(); err == nil && len(s.txns) == 0 && slices.Equal(stored, r.aborted[s]) {
+		if stored, err := s.readTxns(); err == nil && len(s.txns.tail) == 0 && slices.Equal(stored, r.aborted[s]) {
 			s.setTxnChecksum(stored)
 			continue
 		}

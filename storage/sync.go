@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"math"
 
 	"github.com/kbroker/kbroker/internal/base/held"
 	"github.com/kbroker/kbroker/storage/vfs"
@@ -69,7 +68,7 @@ func (l *Log) sync(all bool) error {
 		return l.syncError(rest, err)
 	}
 	if all {
-		v.active().syncAgainMillis.Store(0)
+		v.active().durability.syncAgainMillis.Store(0)
 	}
 	if err := l.updateManifest(end); err != nil {
 		return err
@@ -96,13 +95,13 @@ func (l *Log) syncSmallFiles(segments []*segment, dir *bool) error {
 		if err := s.flushTxns(); err != nil {
 			return err
 		}
-		if s.txnsUnsynced {
+		if s.txns.unsynced {
 			if err := syncFile(l.fs, s.path(suffixTxns)); errors.Is(err, fs.ErrNotExist) {
 				s.markStaleState()
 			} else if err != nil {
 				return err
 			}
-			s.txnsUnsynced = false
+			s.txns.unsynced = false
 			*dir = true
 		}
 	}
@@ -113,7 +112,7 @@ func (l *Log) syncSmallFiles(segments []*segment, dir *bool) error {
 // set the flags again.
 func takeDirty(segments []*segment) (dirty []*segment) {
 	for _, s := range segments {
-		if s.dirty.Swap(false) {
+		if s.durability.dirty.Swap(false) {
 			dirty = append(dirty, s)
 		}
 	}
@@ -143,9 +142,9 @@ func (l *Log) syncError(rest []*segment, err error) error {
 		return l.failStop("syncing", err)
 	}
 	for _, s := range rest {
-		s.dirty.Store(true)
+		s.durability.dirty.Store(true)
 	}
-	l.view.Load().active().syncAgainMillis.Store(l.nowMillis + unsyncedRetryMillis)
+	l.view.Load().active().durability.syncAgainMillis.Store(l.nowMillis + unsyncedRetryMillis)
 	return fmt.Errorf("%w: %v: syncing: %w", ErrNoSpace, l.tp, err)
 }
 
@@ -155,85 +154,6 @@ func (l *Log) retrySync() error {
 	if rest, err := syncSegments(takeDirty(v.segments)); err != nil {
 		return l.syncError(rest, err)
 	}
-	v.active().syncAgainMillis.Store(0)
-	return nil
-}
-
-func (s *segment) sync() error {
-	h, err := s.acquire()
-	if err != nil {
-		// A deleted segment needs no sync. Its files may be gone before s.deleted is set, because on a full disk they are
-		// removed instead of renamed.
-		if s.deleted.Load() || s.wasRenamedForDeletion(err) {
-			return nil
-		}
-		return err
-	}
-	defer h.unref()
-	if s.syncDroppedData {
-		if s.unconfirmedRange[0] >= s.unconfirmedRange[1] {
-			s.unconfirmedRange[0] = s.synced
-		}
-		s.unconfirmedRange[1] = math.MaxInt64
-	}
-	end := s.size.Load()
-	if err = s.rewriteUnconfirmed(h); err == nil {
-		err = h.log.Sync()
-	}
-	if err != nil {
-		s.syncDroppedData = vfs.NoSpaceToSync(err) || vfs.NoSpace(err)
-		return err
-	}
-	s.synced, s.unconfirmedRange, s.syncDroppedData = end, [2]int64{}, false
-	s.padding.syncs.Add(1)
-	return nil
-}
-
-// errDropped means that the file system lost records after it had accepted the write.
-var errDropped = errors.New("the file system ran out of space and dropped records that were written but not yet synced")
-
-// rewriteUnconfirmed reads the bytes in s.unconfirmedRange and writes them back, so that the next sync includes them.
-// After a failed sync, the kernel marks pages as clean even though they never reached the disk. These pages can usually
-// still be read, but a later sync skips them. If the kernel may have discarded some of them (s.syncDroppedData), all
-// batches in the range are verified first.
-func (s *segment) rewriteUnconfirmed(h *handle) error {
-	from, end := s.unconfirmedRange[0], min(s.unconfirmedRange[1], s.size.Load())
-	if from >= end {
-		return nil
-	}
-	b := make([]byte, min(end-from, recoverBuffer))
-	if s.syncDroppedData {
-		w := s.newWalker(h, from, end)
-		defer w.close()
-		for w.next() {
-			if ok, err := w.validCRC(b); err != nil || !ok {
-				return errors.Join(errDropped, err)
-			}
-		}
-		if w.err != nil {
-			return fmt.Errorf("%w: %w", errDropped, w.err)
-		}
-	}
-	for _, e := range s.badExtents() {
-		if err := rewrite(h.log, from, min(e.pos, end), b); err != nil {
-			return err
-		}
-		from = max(from, e.end)
-	}
-	return rewrite(h.log, from, end, b)
-}
-
-// rewrite reads the bytes between two positions through the buffer b, and writes them back.
-func rewrite(f vfs.File, from, end int64, b []byte) error {
-	for from < end {
-		n := min(end-from, int64(len(b)))
-		if _, err := f.ReadAt(b[:n], from); err != nil {
-			return err
-		}
-		if _, err := f.WriteAt(b[:n], from); err != nil {
-			return err
-		}
-		from += n
-	}
+	v.active().durability.syncAgainMillis.Store(0)
 	return nil
 }

@@ -59,9 +59,9 @@ func beginSync(l *Log) *pendingSync {
 		return nil
 	}
 	for _, s := range p.view.segments {
-		if s.txnsUnsynced {
+		if s.txns.unsynced {
 			p.txns = append(p.txns, s)
-			s.txnsUnsynced = false
+			s.txns.unsynced = false
 		}
 	}
 	p.dirty = takeDirty(p.view.segments)
@@ -83,10 +83,10 @@ func (p *pendingSync) write() bool {
 		return false
 	}
 	for _, s := range p.view.segments {
-		if s.renamingForDeletion.Load() || s.syncDroppedData || s.flushTxns() != nil {
+		if s.renamingForDeletion.Load() || s.durability.syncDroppedData || s.flushTxns() != nil {
 			return false
 		}
-		if !s.dirty.Load() || s.unconfirmedRange[0] >= s.unconfirmedRange[1] {
+		if !s.durability.dirty.Load() || !s.durability.hasUnconfirmed() {
 			continue
 		}
 		h, err := s.acquire()
@@ -125,20 +125,20 @@ func (p *pendingSync) end(done bool) {
 	defer l.mu.Unlock()
 	if done {
 		for i, s := range p.dirty {
-			s.synced, s.unconfirmedRange = p.sizes[i], [2]int64{}
+			s.durability.markSynced(p.sizes[i])
 		}
 		for _, s := range p.view.segments[:len(p.view.segments)-1] {
-			s.timesUnsynced.Store(false)
+			s.durability.timesUnsynced.Store(false)
 		}
 		l.durableFirstBase.Store(p.view.segments[0].base)
 		l.durable.Store(max(l.durable.Load(), p.view.leo))
 		return
 	}
 	for _, s := range p.dirty {
-		s.dirty.Store(true)
+		s.durability.dirty.Store(true)
 	}
 	for _, s := range p.txns {
-		s.txnsUnsynced = true
+		s.txns.unsynced = true
 	}
 	l.epochs.unsynced = l.epochs.unsynced || p.epochs
 	l.dirUnsynced = l.dirUnsynced || p.dir

@@ -30,9 +30,9 @@ func (l *Log) SegmentsFrom(offset int64) (segments []SegmentInfo, err error) {
 		segments = nil
 		from := max(offset, v.start)
 		for i := v.floor(from); i < len(v.segments); i++ {
-			info, err := l.segmentInfo(v, i, from)
+			info, err := v.segmentInfo(i, from)
 			if err != nil {
-				return l.readError(v.segments[i], err)
+				return v.segments[i].readError(err)
 			}
 			if info.Bytes > 0 {
 				segments = append(segments, info)
@@ -43,7 +43,7 @@ func (l *Log) SegmentsFrom(offset int64) (segments []SegmentInfo, err error) {
 	return segments, err
 }
 
-func (l *Log) segmentInfo(v *view, i int, from int64) (info SegmentInfo, err error) {
+func (v *view) segmentInfo(i int, from int64) (info SegmentInfo, err error) {
 	s := v.segments[i]
 	info = SegmentInfo{Base: max(s.base, from), End: v.endOf(i), Bytes: v.sizeOf(i), Active: i == len(v.segments)-1}
 	if info.Bytes == 0 || info.Base >= info.End {
@@ -61,7 +61,7 @@ func (l *Log) segmentInfo(v *view, i int, from int64) (info SegmentInfo, err err
 		}
 		info.Bytes -= pos
 	}
-	info.NewestMillis, err = l.maxTimestampMillis(v, i)
+	info.NewestMillis, err = v.maxTimestampMillis(i)
 	return info, err
 }
 
@@ -121,7 +121,7 @@ func (l *Log) deletableLocalSegments(now, highWatermark, copied int64) (n int, r
 	if err != nil {
 		return 0, false, err
 	}
-	tooOld, err := l.outlivedSegments(v, now, highWatermark, cfg.LocalRetentionMillis)
+	tooOld, err := v.outlivedSegments(now, highWatermark, cfg.LocalRetentionMillis)
 	if err != nil {
 		return 0, false, err
 	}
@@ -163,12 +163,12 @@ const minLocalRollBytes = 1 << 20
 // outlivedSegments returns how many of the oldest segments exceed local.retention.ms. If a segment has a timestamp in
 // the future, its age counts from its last write instead. Otherwise one such record would keep the segment and all
 // later ones on disk (KAFKA-20609).
-func (l *Log) outlivedSegments(v *view, now, highWatermark, maxMillis int64) (n int, err error) {
+func (v *view) outlivedSegments(now, highWatermark, maxMillis int64) (n int, err error) {
 	last := len(v.segments) - 1
 	for ; maxMillis >= 0 && n <= last && v.endOf(n) <= highWatermark && (n < last || v.size > 0); n++ {
-		newest, err := l.maxTimestampMillis(v, n)
+		newest, err := v.maxTimestampMillis(n)
 		if err != nil {
-			return 0, l.readError(v.segments[n], err)
+			return 0, v.segments[n].readError(err)
 		}
 		if newest > now {
 			newest = v.segments[min(n+1, last)].createdMillis // a segment is written until the next one is created
@@ -294,21 +294,12 @@ func DecodeResumeState(b []byte) (ResumeState, error) {
 // StateAt returns the state at offset, which must be the end of a closed segment. If the producer snapshot there is
 // missing or corrupt, StateAt rebuilds it from the batches.
 func (l *Log) StateAt(offset int64) (state ResumeState, err error) {
-	state.Epochs = l.epochsBefore(offset)
+	state.Epochs = l.epochs.before(offset)
 	err = l.withView(func(v *view) (err error) {
 		state.Producers, err = l.producersAt(v, offset)
 		return err
 	})
 	return state, err
-}
-
-func (l *Log) epochsBefore(offset int64) (epochs []EpochStart) {
-	for _, e := range l.epochs.load() {
-		if e.start < offset && e.epoch >= 0 {
-			epochs = append(epochs, EpochStart{Epoch: e.epoch, StartOffset: e.start})
-		}
-	}
-	return epochs
 }
 
 func (l *Log) producersAt(v *view, offset int64) ([]byte, error) {
@@ -337,7 +328,7 @@ func (l *Log) producersAt(v *view, offset int64) ([]byte, error) {
 	}
 	closed := &view{segments: v.segments[:last+1], start: v.start, leo: offset, size: v.sizeOf(last)}
 	if err := replayInto(l, p, closed, now, func(*segment, AbortedTxn) {}); err != nil {
-		return nil, l.readError(v.segments[last], err)
+		return nil, v.segments[last].readError(err)
 	}
 	b := p.encode()
 	l.keepSnapshot(offset, b, truncationSeq)
@@ -385,7 +376,7 @@ func (l *Log) restartKeepingState(offset int64) error {
 	if err != nil || new(producerState).decode(snapshot, offset, 0) != nil {
 		return l.restartAndCheckpoint(l.startAfterTruncation(offset))
 	}
-	return l.restartWith(offset, ResumeState{Epochs: l.epochsBefore(offset), Producers: snapshot})
+	return l.restartWith(offset, ResumeState{Epochs: l.epochs.before(offset), Producers: snapshot})
 }
 
 func (l *Log) restartWith(offset int64, state ResumeState) error {

@@ -25,16 +25,16 @@ func (l *Log) OffsetForTimestamp(timestampMillis, upTo int64) (found TimestampOf
 
 func (l *Log) offsetForTimestamp(v *view, timestampMillis, upTo int64) (TimestampOffset, error) {
 	for i := v.floor(v.start); i < len(v.segments); i++ {
-		latest, err := l.maxTimeEntry(v, i)
+		latest, err := v.maxTimeEntry(i)
 		if err != nil {
-			return timestampNotFound, l.readError(v.segments[i], err)
+			return timestampNotFound, v.segments[i].readError(err)
 		}
 		if latest.timestamp < timestampMillis {
 			continue
 		}
-		found, err := l.firstAtOrAfter(v, i, timestampMillis)
+		found, err := v.firstAtOrAfter(i, timestampMillis)
 		if err != nil {
-			return timestampNotFound, l.readError(v.segments[i], err)
+			return timestampNotFound, v.segments[i].readError(err)
 		}
 		for _, r := range l.losses.Unrecorded(v.segments[i].damagedRanges()) {
 			if r.End > v.start && r.Start < upTo && (found.Offset < 0 || found.Offset > r.Start) {
@@ -53,7 +53,7 @@ func (l *Log) offsetForTimestamp(v *view, timestampMillis, upTo int64) (Timestam
 
 // firstAtOrAfter returns the first record of segment i whose timestamp is at least timestampMillis. It ignores records
 // below the log start offset.
-func (l *Log) firstAtOrAfter(v *view, i int, timestampMillis int64) (TimestampOffset, error) {
+func (v *view) firstAtOrAfter(i int, timestampMillis int64) (TimestampOffset, error) {
 	s, size := v.segments[i], v.sizeOf(i)
 	found := timestampNotFound
 	if size == 0 {
@@ -86,7 +86,7 @@ func (l *Log) firstAtOrAfter(v *view, i int, timestampMillis int64) (TimestampOf
 		if w.header.MaxTimestamp < timestampMillis || w.header.LastOffset() < v.start {
 			continue
 		}
-		found, err = l.firstRecord(&w, func(ts, offset int64) bool { return ts >= timestampMillis && offset >= v.start })
+		found, err = w.firstRecord(func(ts, offset int64) bool { return ts >= timestampMillis && offset >= v.start })
 		if err != nil || found.Offset >= 0 {
 			return found, err
 		}
@@ -96,7 +96,7 @@ func (l *Log) firstAtOrAfter(v *view, i int, timestampMillis int64) (TimestampOf
 
 // firstRecord returns the first record of the walker's batch that matches. The returned offset is computed from the
 // record's offset delta. As in Kafka, that delta is whatever the client sent if the batch is uncompressed.
-func (l *Log) firstRecord(w *walker, fits func(timestamp, offset int64) bool) (TimestampOffset, error) {
+func (w *walker) firstRecord(fits func(timestamp, offset int64) bool) (TimestampOffset, error) {
 	found := timestampNotFound
 	b, err := w.batch()
 	if err != nil {
@@ -132,12 +132,12 @@ func (l *Log) MaxTimestamp(upTo int64) (found TimestampOffset, err error) {
 func (l *Log) maxTimestamp(v *view, upTo int64) (TimestampOffset, error) {
 	best, at := timeEntry{timestamp: noTimestamp}, -1
 	for i, s := range v.segments {
-		latest, err := l.maxTimeEntry(v, i)
+		latest, err := v.maxTimeEntry(i)
 		if l.losses.skipAll(s) { // the stored timestamp may be that of a lost record
 			latest, err = s.scanMaxTime(v.sizeOf(i))
 		}
 		if err != nil {
-			return timestampNotFound, l.readError(v.segments[i], err)
+			return timestampNotFound, v.segments[i].readError(err)
 		}
 		if latest.timestamp > best.timestamp {
 			best, at = latest, i
@@ -149,9 +149,9 @@ func (l *Log) maxTimestamp(v *view, upTo int64) (TimestampOffset, error) {
 	if missing := v.segments[at].damagedRanges(); len(missing) > 0 && !l.losses.skipAll(v.segments[at]) {
 		return timestampNotFound, l.damagedError(missing[0])
 	}
-	found, err := l.firstWithMaxTimestamp(v, at, best)
+	found, err := v.firstWithMaxTimestamp(at, best)
 	if err != nil {
-		return timestampNotFound, l.readError(v.segments[at], err)
+		return timestampNotFound, v.segments[at].readError(err)
 	}
 	if found.Offset >= upTo {
 		return timestampNotFound, nil
@@ -160,7 +160,7 @@ func (l *Log) maxTimestamp(v *view, upTo int64) (TimestampOffset, error) {
 }
 
 // firstWithMaxTimestamp returns the first record of segment i that has the segment's largest timestamp.
-func (l *Log) firstWithMaxTimestamp(v *view, i int, latest timeEntry) (TimestampOffset, error) {
+func (v *view) firstWithMaxTimestamp(i int, latest timeEntry) (TimestampOffset, error) {
 	s, size := v.segments[i], v.sizeOf(i)
 	h, err := s.acquire()
 	if err != nil {
@@ -177,7 +177,7 @@ func (l *Log) firstWithMaxTimestamp(v *view, i int, latest timeEntry) (Timestamp
 		if w.header.MaxTimestamp < latest.timestamp {
 			continue
 		}
-		found, err := l.firstRecord(&w, func(ts, _ int64) bool { return ts == latest.timestamp })
+		found, err := w.firstRecord(func(ts, _ int64) bool { return ts == latest.timestamp })
 		if err != nil || found.Offset >= 0 {
 			return found, err
 		}
@@ -201,4 +201,47 @@ func (s *segment) scanMaxTime(size int64) (timeEntry, error) {
 		}
 	}
 	return largest, w.err
+}
+
+// maxTimestampMillis returns the largest timestamp of segment i. If its batches have no timestamps, it returns the time
+// at which the segment was created or last modified.
+func (v *view) maxTimestampMillis(i int) (int64, error) {
+	s := v.segments[i]
+	largest, err := v.maxTimeEntry(i)
+	if err != nil {
+		return 0, err
+	}
+	if e := s.listing.Entry(); e != nil && e.ExactTime { // unlike the time index, the manifest has a checksum
+		largest.timestamp = max(largest.timestamp, e.MaxTimestamp)
+	}
+	if largest.timestamp >= 0 {
+		return largest.timestamp, nil
+	}
+	return s.createdMillis, nil
+}
+
+// maxTimeEntry returns the largest timestamp of segment i.
+func (v *view) maxTimeEntry(i int) (timeEntry, error) {
+	s := v.segments[i]
+	if n := s.maxTime.Load(); n != nil {
+		return *n, nil
+	}
+	h, err := s.acquire()
+	if err != nil {
+		return timeEntry{}, err
+	}
+	defer h.unref()
+	if _, err := s.loadIndex(h); err != nil {
+		return timeEntry{}, err
+	}
+	if n := s.maxTime.Load(); n != nil {
+		return *n, nil
+	}
+	// The time index is empty: no batch has a timestamp, or the index was lost.
+	largest, err := s.scanMaxTime(v.sizeOf(i))
+	if err != nil {
+		return timeEntry{}, err
+	}
+	s.maxTime.CompareAndSwap(nil, &largest)
+	return largest, nil
 }

@@ -33,7 +33,7 @@ func (l *Log) TruncateTo(offset int64) error {
 	if offset <= v.start {
 		return l.restartKeepingState(max(offset, 0))
 	}
-	offset, err := l.truncationPoint(v, offset)
+	offset, err := v.truncationPoint(offset)
 	if err != nil {
 		return l.fail("truncating", err)
 	}
@@ -72,9 +72,9 @@ func (l *Log) removeIdleEpochs() { l.epochs.truncateIdle(l.view.Load().leo) }
 
 // truncationPoint is batchBase for a truncation. It records the corruption that would keep the truncation from finding
 // that offset, or the end of the batch before it.
-func (l *Log) truncationPoint(v *view, offset int64) (int64, error) {
+func (v *view) truncationPoint(offset int64) (int64, error) {
 	find := func(offset int64) (int64, error) {
-		base, err := l.batchBase(v, offset)
+		base, err := v.batchBase(offset)
 		if !v.active().isDamage(err) {
 			return base, err
 		}
@@ -82,7 +82,7 @@ func (l *Log) truncationPoint(v *view, offset int64) (int64, error) {
 		if err := v.segments[i].findCorruption(v.endOf(i)); err != nil {
 			return 0, err
 		}
-		return l.batchBase(v, offset)
+		return v.batchBase(offset)
 	}
 	base, err := find(offset)
 	if err == nil && base > v.start {
@@ -124,7 +124,7 @@ func (s *segment) indexPrefix(h *handle, size int64) (b indexBuilder, end int64,
 }
 
 // batchBase returns the base offset of the batch that contains offset, or offset if none does.
-func (l *Log) batchBase(v *view, offset int64) (int64, error) {
+func (v *view) batchBase(offset int64) (int64, error) {
 	i := v.floor(offset)
 	s, size := v.segments[i], v.sizeOf(i)
 	if size == 0 {
@@ -262,10 +262,8 @@ func (l *Log) truncate(v *view, offset int64) error {
 	s.size.Store(pos)
 	s.inheritIntegrity(old)
 	s.setDamage(damage)
-	s.dirty.Store(true)
-	s.unconfirmedRange = [2]int64{min(old.unconfirmedRange[0], pos), min(old.unconfirmedRange[1], pos)}
-	s.synced, s.syncDroppedData = min(old.synced, pos), old.syncDroppedData
-	s.syncAgainMillis.Store(v.active().syncAgainMillis.Load())
+	s.durability.inherit(&old.durability, pos)
+	s.durability.syncAgainMillis.Store(v.active().durability.syncAgainMillis.Load())
 	if err := old.truncateLogFile(h, pos); err != nil {
 		return err
 	}
@@ -295,8 +293,7 @@ func (l *Log) truncate(v *view, offset int64) error {
 	s.setMaxTime(b.maxTime)
 	s.sinceIndex = b.sinceIndex
 	s.index.Store(x.written())
-	s.txns, s.txnsUnsynced = old.txns, old.txnsUnsynced
-	s.knownTxns.Store(old.knownTxns.Load())
+	s.txns.inherit(&old.txns)
 	old.deleted.Store(true)
 	old.release()
 	if leo < offset { // the log ends before offset, because there was an offset gap before the truncated batch
@@ -353,7 +350,7 @@ func (l *Log) truncateProducers(v *view, now int64) error {
 	if err := s.flushTxns(); err != nil {
 		return err
 	}
-	if err := l.trimTxnIndexes(v, v.leo); err != nil {
+	if err := v.trimTxnIndexes(v.leo); err != nil {
 		if !errors.Is(err, errTxnIndexCorrupt) {
 			return err
 		}

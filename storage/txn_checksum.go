@@ -12,7 +12,7 @@ import (
 // The manifest therefore has a checksum for each closed segment's index, and for the active segment's as Close or, on a
 // replica, Snapshot left it. Later entries are compared with the batches that recovery replays. A mismatch only makes
 // the log rebuild its indexes (stale_state.go), so an outdated checksum does no harm. While the log is open, each
-// read is compared with segment.knownTxns.
+// read is compared with txnIndex.known.
 
 func checksumOf(txns []AbortedTxn) manifest.TxnChecksum {
 	return extendChecksum(manifest.TxnChecksum{}, txns)

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"slices"
+	"sync/atomic"
 
 	"github.com/kbroker/kbroker/storage/manifest"
 	"github.com/kbroker/kbroker/storage/vfs"
@@ -22,6 +23,24 @@ const (
 )
 
 var errTxnIndexCorrupt = errors.New("transaction index is corrupt")
+
+// txnIndex is what a segment has in memory of its transaction index.
+type txnIndex struct {
+	// known describes the entries that this process has written to the file, or first read from it.
+	known atomic.Pointer[manifest.TxnChecksum]
+	// swapped has the entries while compaction is swapping the segment in. If it is nil, they are read from the file.
+	swapped atomic.Pointer[[]AbortedTxn]
+	// tail has the entries that haven't been written yet. unsynced means that the file has entries that aren't synced
+	// yet. Both are guarded by Log.mu.
+	tail     []AbortedTxn
+	unsynced bool
+}
+
+// inherit takes over the state of the same file.
+func (x *txnIndex) inherit(old *txnIndex) {
+	x.tail, x.unsynced = old.tail, old.unsynced
+	x.known.Store(old.known.Load())
+}
 
 func appendTxnEntries(dst []byte, txns []AbortedTxn) []byte {
 	be := binary.BigEndian
@@ -41,17 +60,17 @@ const txnBlock = 1024
 // readTxns returns the entries of a segment's transaction index file, or nil if there is no file. A file that has lost
 // or changed entries while the log was open is corrupt.
 func (s *segment) readTxns() ([]AbortedTxn, error) {
-	if now := s.swapTxns.Load(); now != nil {
+	if now := s.txns.swapped.Load(); now != nil {
 		return slices.Clone(*now), nil
 	}
-	known := s.knownTxns.Load()
+	known := s.txns.known.Load()
 	txns, err := s.readTxnFile()
 	switch {
 	case err != nil:
 		return nil, err
 	case known == nil:
-		s.knownTxns.CompareAndSwap(nil, new(checksumOf(txns)))
-	case !describesPrefix(*known, txns) && s.knownTxns.Load() == known && !s.renamingForDeletion.Load():
+		s.txns.known.CompareAndSwap(nil, new(checksumOf(txns)))
+	case !describesPrefix(*known, txns) && s.txns.known.Load() == known && !s.renamingForDeletion.Load():
 		return nil, fmt.Errorf("%w: the file of segment %d has changed", errTxnIndexCorrupt, s.base)
 	}
 	return txns, nil
@@ -99,7 +118,7 @@ func (s *segment) readTxnFile() ([]AbortedTxn, error) {
 
 // flushTxns writes the buffered entries to the file. The caller holds Log.mu.
 func (s *segment) flushTxns() error {
-	if len(s.txns) == 0 {
+	if len(s.txns.tail) == 0 {
 		return nil
 	}
 	off := int64(0)
@@ -109,20 +128,20 @@ func (s *segment) flushTxns() error {
 		return err
 	}
 	if off == 0 {
-		s.knownTxns.CompareAndSwap(nil, &manifest.TxnChecksum{})
-	} else if s.knownTxns.Load() == nil {
-		_, _ = s.readTxns() // this sets knownTxns; readers report an error
+		s.txns.known.CompareAndSwap(nil, &manifest.TxnChecksum{})
+	} else if s.txns.known.Load() == nil {
+		_, _ = s.readTxns() // this sets known; readers report an error
 	}
-	known := s.knownTxns.Load()
-	if err := appendToFile(s.log.fs, s.path(suffixTxns), off, appendTxnEntries(nil, s.txns)); err != nil {
+	known := s.txns.known.Load()
+	if err := appendToFile(s.log.fs, s.path(suffixTxns), off, appendTxnEntries(nil, s.txns.tail)); err != nil {
 		return err
 	}
 	if known != nil {
-		s.knownTxns.Store(new(extendChecksum(*known, s.txns)))
-		s.setListedTxns(*s.knownTxns.Load()) // recovery adds entries to closed segments
+		s.txns.known.Store(new(extendChecksum(*known, s.txns.tail)))
+		s.setListedTxns(*s.txns.known.Load()) // recovery adds entries to closed segments
 	}
-	s.txns = nil
-	s.txnsUnsynced = true
+	s.txns.tail = nil
+	s.txns.unsynced = true
 	return nil
 }
 
@@ -179,7 +198,7 @@ func (l *Log) collectAborted(from, upTo int64) (found []AbortedTxn, changed bool
 	l.mu.Lock()
 	v := l.view.Load()
 	active := v.active()
-	tail := append([]AbortedTxn(nil), active.txns...)
+	tail := append([]AbortedTxn(nil), active.txns.tail...)
 	l.mu.Unlock()
 
 	found = []AbortedTxn{}

@@ -58,8 +58,9 @@ func (l *Log) CheckFiles() {
 		}
 		file, err := s.stat(suffixLog)
 		entry := s.listing.Entry()
-		if errors.Is(err, fs.ErrNotExist) ||
-			err == nil && (file.Size() < v.sizeOf(i) || entry != nil && !entry.Describes(file)) {
+		shortened := err == nil && file.Size() < v.sizeOf(i)
+		changed := err == nil && entry != nil && !entry.Describes(file)
+		if errors.Is(err, fs.ErrNotExist) || shortened || changed {
 			s.markSuspect()
 		}
 	}
@@ -86,17 +87,18 @@ func (l *Log) Verify(r VerifyRequest) error {
 		last = v.segments[v.floor(max(r.Within.End-1, v.start))].base
 	}
 	for offset := max(v.start, r.Within.Start); ; {
-		truncationSeq := l.truncationSeq.Load()
+		check := verification{log: l, request: &r, truncationSeq: l.truncationSeq.Load()}
 		v = l.view.Load()
 		i := v.floor(max(offset, v.start))
+		check.segment = v.segments[i]
 		var err error
-		if r.selects(v.segments[i]) {
-			err = l.verifySegment(v, i, &r, truncationSeq)
+		if r.selects(check.segment) {
+			err = check.run(v, i)
 		}
 		switch {
 		case l.shutDown.Load():
 			return ErrClosed
-		case err != nil && l.Err() == nil && l.segmentChanged(v.segments[i], truncationSeq):
+		case err != nil && l.Err() == nil && check.segmentChanged():
 			continue // verify the segment that holds these offsets now
 		case err != nil:
 			if r.onlySuspects() {
@@ -110,28 +112,41 @@ func (l *Log) Verify(r VerifyRequest) error {
 	}
 }
 
-// segmentChanged reports whether s has left the log, or the log was truncated. It waits for a running change.
-func (l *Log) segmentChanged(s *segment, truncationSeq int64) bool {
-	l.startMu.Lock()
-	defer l.startMu.Unlock()
-	return s.deleted.Load() || l.truncationSeq.Load() != truncationSeq
+// verification is the check of one segment.
+type verification struct {
+	log     *Log
+	request *VerifyRequest
+	segment *segment
+	// truncationSeq is Log.truncationSeq from before the segment was selected.
+	truncationSeq int64
 }
 
-func (l *Log) verifySegment(v *view, i int, r *VerifyRequest, truncationSeq int64) error {
-	s, size := v.segments[i], v.sizeOf(i)
+// segmentChanged reports whether the segment has left the log, or the log was truncated. It waits for a running change.
+func (c *verification) segmentChanged() bool {
+	l := c.log
+	l.startMu.Lock()
+	defer l.startMu.Unlock()
+	return c.segment.deleted.Load() || l.truncationSeq.Load() != c.truncationSeq
+}
+
+// run verifies the segment, which is segment i of v.
+func (c *verification) run(v *view, i int) error {
+	l, s, r := c.log, c.segment, c.request
+	size := v.sizeOf(i)
 	if size == 0 && i == len(v.segments)-1 {
 		s.clearSuspect()
 		return nil
 	}
 	s.beginVerification()
 	file, err := s.stat(suffixLog)
-	if errors.Is(err, fs.ErrNotExist) || err == nil && i == len(v.segments)-1 && s.fileWasReplaced() {
-		file, err = l.recreateFile(s, truncationSeq)
+	replaced := err == nil && s == v.active() && s.fileWasReplaced()
+	if errors.Is(err, fs.ErrNotExist) || replaced {
+		file, err = c.recreateFile()
 	}
 	if err != nil {
 		return err
 	}
-	if entry := s.listing.Entry(); entry != nil && !entry.Describes(file) && !l.segmentChanged(s, truncationSeq) {
+	if entry := s.listing.Entry(); entry != nil && !entry.Describes(file) && !c.segmentChanged() {
 		s.release() // the name may refer to another file now
 	}
 	var throttleErr error
@@ -156,9 +171,9 @@ func (l *Log) verifySegment(v *view, i int, r *VerifyRequest, truncationSeq int6
 		return throttleErr
 	}
 	if err != nil {
-		return l.readError(s, err)
+		return s.readError(err)
 	}
-	if err := l.recordVerified(s, extents, file, r.NowMillis, truncationSeq); err != nil {
+	if err := c.record(extents, file); err != nil {
 		return err
 	}
 	s.markVerified(r.NowMillis)
@@ -191,14 +206,15 @@ func (s *segment) fileWasReplaced() bool {
 
 // recreateFile replaces a .log file that was removed or replaced while the log was open. If the file is still open, its
 // bytes are copied. Otherwise the new file is empty.
-func (l *Log) recreateFile(s *segment, truncationSeq int64) (fs.FileInfo, error) {
+func (c *verification) recreateFile() (fs.FileInfo, error) {
+	l, s := c.log, c.segment
 	l.startMu.Lock()
 	defer l.startMu.Unlock()
 	l.syncMu.Lock()
 	defer l.syncMu.Unlock()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if err := l.unchanged(s, truncationSeq); err != nil {
+	if err := l.unchanged(s, c.truncationSeq); err != nil {
 		return nil, err
 	}
 	name := s.path(suffixLog)
@@ -231,8 +247,9 @@ func (l *Log) unchanged(s *segment, truncationSeq int64) error {
 	return nil
 }
 
-// recordVerified stores the result of a scan of s, whose .log is described by file.
-func (l *Log) recordVerified(s *segment, extents []badExtent, file fs.FileInfo, now, truncationSeq int64) error {
+// record stores the result of the scan. file describes the .log file.
+func (c *verification) record(extents []badExtent, file fs.FileInfo) error {
+	s := c.segment
 	entry := s.listing.Entry()
 	if entry != nil && len(extents) == 0 && !entry.Describes(file) {
 		s.amendEntry(func(e *manifest.Entry) { e.ModifiedNanos = file.ModTime().UnixNano() })
@@ -246,7 +263,7 @@ func (l *Log) recordVerified(s *segment, extents []badExtent, file fs.FileInfo, 
 	if !lostTxns && !newDamage && !readableAgain {
 		return nil
 	}
-	return l.changeClosed(s, now, truncationSeq, func() {
+	return c.log.changeClosed(s, c.request.NowMillis, c.truncationSeq, func() {
 		if readableAgain {
 			s.clearDamage()
 		}
