@@ -56,8 +56,8 @@ func (m *Manifest) InheritBounds(other *Manifest) {
 
 // RaiseDurably raises a bound and stores it at once. After an error, the bound is unchanged.
 func (m *Manifest) RaiseDurably(b Bound, to int64) error {
-	m.mu.Lock()
-	defer m.mu.Unlock()
+	m.writeMu.Lock()
+	defer m.writeMu.Unlock()
 	before := m.Bound(b)
 	m.bounds[b].Store(max(before, to))
 	err := m.writeDurably()

@@ -50,8 +50,11 @@ type Manifest struct {
 	activeTxns       atomic.Pointer[ActiveTxns]
 	bounds           [numBounds]atomic.Int64
 
-	// mu serializes writes of the files, and guards the fields below.
-	mu  sync.Mutex
+	// writeMu is held while the durable files are written and synced. It is taken before mu.
+	writeMu sync.Mutex
+	// mu guards the fields below and the file of unsynced segments. A roll takes it, so it is never held during an fsync.
+	mu sync.Mutex
+	// dir changes only with both locks held.
 	dir string
 	// listed is sorted by offset. Each listing has an entry, and none is withdrawn.
 	listed          []*Listing
@@ -117,6 +120,8 @@ func (m *Manifest) SetActiveTxns(a ActiveTxns) {
 // SwitchTo takes over the segments and files of a complete copy of the log, which is now in dir. Nothing may use the
 // copy's manifest any more.
 func (m *Manifest) SwitchTo(dir string, copied *Manifest) {
+	m.writeMu.Lock()
+	defer m.writeMu.Unlock()
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.dir, m.listed, m.hasUnsyncedFile = dir, copied.listed, copied.hasUnsyncedFile

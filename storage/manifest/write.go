@@ -8,14 +8,16 @@ import (
 
 // Flush stores the changes since the last write. After an error, the next call tries again.
 func (m *Manifest) Flush() error {
-	m.mu.Lock()
-	defer m.mu.Unlock()
+	m.writeMu.Lock()
+	defer m.writeMu.Unlock()
 	if !m.changed.Swap(false) {
 		return nil
 	}
 	err := m.write()
 	if err == nil {
+		m.mu.Lock()
 		err = m.writeUnsynced()
+		m.mu.Unlock()
 	}
 	if err != nil {
 		m.MarkChanged()
@@ -25,8 +27,8 @@ func (m *Manifest) Flush() error {
 
 // Store makes the manifest durable at once.
 func (m *Manifest) Store() error {
-	m.mu.Lock()
-	defer m.mu.Unlock()
+	m.writeMu.Lock()
+	defer m.writeMu.Unlock()
 	return m.writeDurably()
 }
 
@@ -36,8 +38,8 @@ func (m *Manifest) Withdraw(listings []*Listing, start Start) error {
 	if m.Disabled() {
 		return nil
 	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
+	m.writeMu.Lock()
+	defer m.writeMu.Unlock()
 	m.start.Store(&start)
 	if err := m.exclude(listings); err != nil {
 		return err
@@ -55,6 +57,8 @@ func (m *Manifest) Withdraw(listings []*Listing, start Start) error {
 
 // exclude takes segments out of the list, and out of the file of unsynced segments.
 func (m *Manifest) exclude(listings []*Listing) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
 	for _, l := range listings {
 		l.withdrawn.Store(true)
 	}
@@ -71,7 +75,9 @@ func (m *Manifest) writeDurably() error {
 
 // write replaces the main file, or removes it if it would say nothing. The directory is synced only if the file is new.
 func (m *Manifest) write() error {
+	m.mu.Lock()
 	durable := records(m.listed, (*Listing).Durable)
+	m.mu.Unlock()
 	h := header{start: m.Start(), activeTxns: m.ActiveTxns()}
 	for i := range h.bounds {
 		h.bounds[i] = m.bounds[i].Load()
