@@ -34,3 +34,34 @@ func TestRoll_DoesNotWaitForTheManifestsSync(t *testing.T) {
 	hole := applyFault(t, o.mem, removeAllFiles, 1)
 	wantDamaged(t, openTest(t, o.mem, o.Config(), OpenOptions{BootID: "boot"}), hole)
 }
+
+func TestRoll_WritesManifestBytesInProportionToTheSegments(t *testing.T) {
+	written := func(rolls int, synced bool) (bytes int64) {
+		o := newObservedLog(t, DefaultLogConfig())
+		o.open(o.Config(), OpenOptions{BootID: "boot"})
+		for i := range rolls + 50 {
+			if i == 50 { // a small manifest is rewritten
+				o.ops = nil
+			}
+			mustAppend(t, o.Log, produce{})
+			o.rollSegment()
+			if synced {
+				testkit.Check(t, o.Sync())
+			}
+		}
+		for _, op := range o.ops {
+			if op.Kind == vfs.OpWrite && strings.Contains(op.Name, "segment") {
+				bytes += op.Len
+			}
+		}
+		o.Discard()
+		hole := applyFault(t, o.mem, removeAllFiles, rolls+49)
+		wantDamaged(t, openTest(t, o.mem, o.Config(), OpenOptions{BootID: "boot"}), hole)
+		return bytes
+	}
+	for _, synced := range []bool{false, true} {
+		few, many := written(20, synced), written(200, synced)
+		t.Logf("synced %v: %d bytes for 20 rolls, %d for 200", synced, few, many)
+		wantEqual(t, "bytes for ten times the rolls", many, 10*few)
+	}
+}

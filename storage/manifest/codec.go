@@ -9,8 +9,8 @@ import (
 const (
 	version = 3
 
-	// bodyAt is the position after the version and the checksum.
-	bodyAt     = 1 + 4
+	crcAt      = 1
+	bodyAt     = crcAt + crc32.Size
 	flagsAt    = bodyAt + 8
 	headerSize = flagsAt + 1 + len(Owner{}.TopicID) + (1+numBounds+3)*8
 	recordSize = 11 * 8
@@ -49,7 +49,7 @@ func encode(h header, records []Record) []byte {
 	for _, r := range records {
 		b = appendRecord(b, r)
 	}
-	binary.BigEndian.PutUint32(b[1:], crc32.Checksum(b[bodyAt:], castagnoli))
+	binary.BigEndian.PutUint32(b[crcAt:], crc32.Checksum(b[bodyAt:], castagnoli))
 	return b
 }
 
@@ -77,7 +77,7 @@ func appendNumbers(b []byte, numbers ...int64) []byte {
 }
 
 func decode(b []byte) (header, []Record, error) {
-	if len(b) < headerSize || b[0] != version || binary.BigEndian.Uint32(b[1:]) != crc32.Checksum(b[bodyAt:], castagnoli) {
+	if len(b) < headerSize || b[0] != version || storedCRC(b) != crc32.Checksum(b[bodyAt:], castagnoli) {
 		return header{}, nil, ErrCorrupt
 	}
 	var h header
@@ -99,6 +99,9 @@ func decode(b []byte) (header, []Record, error) {
 	}
 	return h, records, nil
 }
+
+// storedCRC returns the checksum in the result of encode.
+func storedCRC(b []byte) uint32 { return binary.BigEndian.Uint32(b[crcAt:]) }
 
 // endOf returns the end of the last record, or 0.
 func endOf(records []Record) int64 {

@@ -26,7 +26,11 @@
 //	nanoseconds) of the .log; number of entries and CRC-32C of the .txnindex; largest timestamp; the two OffsetSums;
 //	flags; number of damaged ranges; each range's start and end
 //
+// added-segments.tmp is a journal that continues a large main file, so that adding a segment doesn't rewrite the list.
+// Each record has the format above, followed by a CRC-32C that extends the previous record's, or the main file's. Any
+// other change rewrites the main file and removes the journal.
+//
 // unsynced-segments.tmp lists the closed segments that aren't durable yet, which can take a minute. Only a restart of
 // the machine loses their bytes, so the file is never synced, and counts only during the boot that wrote it. It has the
-// boot ID, followed by the format above.
+// boot ID, followed by the format of the main file.
 package manifest

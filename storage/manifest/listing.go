@@ -42,8 +42,10 @@ func (m *Manifest) Attach(l *Listing, e Entry) {
 
 // Add lists a durable segment. The next Flush stores it.
 func (m *Manifest) Add(l *Listing, e Entry) {
-	m.Attach(l, e)
-	m.changed.Store(true)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.put(l, &e)
+	m.added = append(m.added, l)
 }
 
 // put sets a listing's entry, and lists it unless it is withdrawn. The caller holds mu.

@@ -46,19 +46,25 @@ type Manifest struct {
 	// pending is true if the log's next sync has to look for segments to add, and call Flush. changed is true if Flush has
 	// to rewrite the files even if none was added.
 	pending, changed atomic.Bool
-	start            atomic.Pointer[Start]
-	activeTxns       atomic.Pointer[ActiveTxns]
-	bounds           [numBounds]atomic.Int64
+	// unsyncedChanged is like changed, for the next write of the unsynced segments.
+	unsyncedChanged atomic.Bool
+	start           atomic.Pointer[Start]
+	activeTxns      atomic.Pointer[ActiveTxns]
+	bounds          [numBounds]atomic.Int64
 
 	// writeMu is held while the durable files are written and synced. It is taken before mu.
 	writeMu sync.Mutex
+	journal journal // guarded by writeMu
+
 	// mu guards the fields below and the file of unsynced segments. A roll takes it, so it is never held during an fsync.
 	mu sync.Mutex
 	// dir changes only with both locks held.
 	dir string
 	// listed is sorted by offset. Each listing has an entry, and none is withdrawn.
-	listed          []*Listing
-	hasUnsyncedFile bool
+	listed []*Listing
+	// added are the durable listings that no file has yet.
+	added    []*Listing
+	unsynced appendedFile
 }
 
 // New returns an empty manifest for the log in dir. It does no I/O: see Read and Restore.
@@ -80,6 +86,7 @@ func (m *Manifest) SetPending(pending bool) { m.pending.Store(pending) }
 
 // MarkChanged makes the next Flush rewrite the files.
 func (m *Manifest) MarkChanged() {
+	m.unsyncedChanged.Store(true)
 	m.changed.Store(true)
 	m.pending.Store(true)
 }
@@ -124,7 +131,8 @@ func (m *Manifest) SwitchTo(dir string, copied *Manifest) {
 	defer m.writeMu.Unlock()
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.dir, m.listed, m.hasUnsyncedFile = dir, copied.listed, copied.hasUnsyncedFile
+	m.dir, m.listed, m.added = dir, copied.listed, copied.added
+	m.journal, m.unsynced = copied.journal, copied.unsynced
 	m.InheritBounds(copied)
 	if copied.Pending() {
 		m.MarkChanged()

@@ -23,6 +23,7 @@ type Stored struct {
 	DurableEnd int64
 
 	header header
+	crc    uint32 // of the main file
 	// used are the files that count, and obsolete those that Restore removes.
 	used, obsolete []string
 }
@@ -36,6 +37,7 @@ func (m *Manifest) Read(names []string) (Stored, error) {
 		parse func(s *Stored, b []byte, o *Options) bool
 	}{
 		{File, (*Stored).parseMain},
+		{journalFile, (*Stored).parseJournal},
 		{unsyncedFile, (*Stored).parseUnsynced},
 	} {
 		if !slices.Contains(names, file.name) {
@@ -67,7 +69,7 @@ func (s *Stored) parseMain(b []byte, o *Options) bool {
 		s.Problem = ErrOtherLog
 		return true // until the next Flush, because the whole directory may turn out to be another log's
 	}
-	s.Found, s.header, s.Start = true, h, h.start
+	s.Found, s.header, s.Start, s.crc = true, h, h.start, storedCRC(b)
 	s.Records, s.DurableEnd = records, endOf(records)
 	return true
 }
@@ -100,7 +102,8 @@ func (m *Manifest) Restore(s *Stored) error {
 	if errors.Is(s.Problem, ErrOtherLog) {
 		m.MarkChanged()
 	}
-	m.hasUnsyncedFile = slices.Contains(s.used, unsyncedFile)
+	m.journal.exists = slices.Contains(s.used, journalFile)
+	m.unsynced.exists = slices.Contains(s.used, unsyncedFile)
 	for _, name := range s.obsolete {
 		if err := m.remove(name); err != nil {
 			return err

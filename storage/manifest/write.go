@@ -10,10 +10,21 @@ import (
 func (m *Manifest) Flush() error {
 	m.writeMu.Lock()
 	defer m.writeMu.Unlock()
-	if !m.changed.Swap(false) {
+	m.mu.Lock()
+	added := records(m.added, func(l *Listing) bool { return l.Durable() && !l.Withdrawn() })
+	m.added = nil
+	m.mu.Unlock()
+	var err error
+	switch changed := m.changed.Swap(false); {
+	case changed:
+		err = m.write()
+	case len(added) == 0:
 		return nil
+	case m.journal.accepts(added):
+		err = m.appendToJournal(added)
+	default:
+		err = m.write()
 	}
-	err := m.write()
 	if err == nil {
 		m.mu.Lock()
 		err = m.writeUnsynced()
@@ -47,7 +58,7 @@ func (m *Manifest) Withdraw(listings []*Listing, start Start) error {
 	err := m.write()
 	if vfs.OutOfSpace(err) {
 		m.MarkChanged()
-		err = m.remove(File)
+		err = m.removeDurableFiles()
 	}
 	if err != nil {
 		return err
@@ -75,6 +86,7 @@ func (m *Manifest) writeDurably() error {
 
 // write replaces the main file, or removes it if it would say nothing. The directory is synced only if the file is new.
 func (m *Manifest) write() error {
+	m.journal.close()
 	m.mu.Lock()
 	durable := records(m.listed, (*Listing).Durable)
 	m.mu.Unlock()
@@ -83,12 +95,32 @@ func (m *Manifest) write() error {
 		h.bounds[i] = m.bounds[i].Load()
 	}
 	if len(durable) == 0 && h == (header{start: Start{Unverified: h.start.Unverified}}) {
-		return m.remove(File)
+		return m.removeDurableFiles()
 	}
 	h.owner = m.options.Owner
 	_, missing := m.fs.Stat(m.path(File))
-	if err := vfs.WriteFile(m.fs, m.path(File), encode(h, durable), true); err != nil || missing == nil {
+	b := encode(h, durable)
+	if err := vfs.WriteFile(m.fs, m.path(File), b, true); err != nil {
 		return err
 	}
+	if err := m.removeSuperseded(); err != nil {
+		return err
+	}
+	m.journal.follow(b, durable)
+	if missing == nil {
+		return nil
+	}
 	return m.fs.SyncDir(m.dir)
+}
+
+// removeSuperseded removes the files whose contents a new main file includes.
+func (m *Manifest) removeSuperseded() error {
+	return m.removeIf(&m.journal.exists, journalFile)
+}
+
+func (m *Manifest) removeDurableFiles() error {
+	if err := m.remove(File); err != nil {
+		return err
+	}
+	return m.removeSuperseded()
 }
