@@ -102,7 +102,7 @@ func listingsOf(segments []*segment) (listings []*manifest.Listing) {
 	return listings
 }
 
-// withdraw durably removes segments from the manifest before they are deleted or changed, and stores a log start
+// withdraw durably removes segments from the manifest before they are deleted or truncated, and stores a log start
 // offset. It needs no disk space. The caller holds startMu.
 func (l *Log) withdraw(segments []*segment, start manifest.Start) error {
 	if len(l.view.Load().segments) == 1 && start == l.manifest.Start() {

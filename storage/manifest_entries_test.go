@@ -2,6 +2,7 @@ package storage
 
 import (
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
@@ -63,5 +64,31 @@ func TestRoll_WritesManifestBytesInProportionToTheSegments(t *testing.T) {
 		few, many := written(20, synced), written(200, synced)
 		t.Logf("synced %v: %d bytes for 20 rolls, %d for 200", synced, few, many)
 		wantEqual(t, "bytes for ten times the rolls", many, 10*few)
+	}
+}
+
+// fullDisk fails every write.
+var fullDisk = failingOps(vfs.OpWrite, "", syscall.ENOSPC)
+
+func TestDamage_IsRememberedThroughRetentionOnAFullDisk(t *testing.T) {
+	for _, stored := range []bool{false, true} {
+		fsys, good, hole := damagedLog(t, removeAllFiles, 2)
+		mem, end := fsys.(*vfs.Mem), good.LogEndOffset()
+		testkit.Check(t, mem.SyncDir("/"))
+		l := openTest(t, mem, testConfig(), OpenOptions{CleanShutdown: true, RecoveryPoint: end, OnlyCopy: true})
+		if stored {
+			testkit.Check(t, l.Sync())
+		}
+		for i, want := range [][]OffsetRange{{hole}, {hole}, nil} {
+			mem.SetFault(fullDisk)
+			_, _, err := l.DropOldest(testNow, end, 1)
+			testkit.Check(t, err)
+			mem = mem.Crash(vfs.CrashOptions{})
+			l = openTest(t, mem, testConfig(), OpenOptions{RecoveryPoint: end, OnlyCopy: true})
+			wantDamaged(t, l, want...)
+			wantEqual(t, "log start offset", l.LogStartOffset(), good.view.Load().endOf(i))
+		}
+		testkit.Check(t, l.Sync())
+		wantEqual(t, "manifests once there is space", files(t, mem, suffixTemp), []string{l.Dir() + "/" + manifest.File})
 	}
 }

@@ -176,13 +176,28 @@ func planOpen(d *dirListing, o *OpenOptions) openPlan {
 
 // planListedSegments finds the segments that the manifest requires.
 func (p *openPlan) planListedSegments(d *dirListing) {
-	for _, r := range d.manifest.Records {
+	for _, r := range append(p.rememberedDamage(d), d.manifest.Records...) {
 		if r.End > p.start.Offset {
 			p.records = append(p.records, r)
 			p.require(r.Start)
 			p.require(r.End) // a closed segment always has a successor
 		}
 	}
+}
+
+// rememberedDamage returns those records of an outdated manifest that show damage, and whose segments still have the
+// same offsets. A missing segment that was known has an empty file.
+func (p *openPlan) rememberedDamage(d *dirListing) (records []manifest.Record) {
+	for _, r := range d.manifest.Outdated {
+		i, exists := slices.BinarySearch(p.segments, r.Start)
+		sameOffsets := exists && i+1 < len(p.segments) && p.segments[i+1] == r.End
+		damaged := len(r.Missing) > 0 || r.StaleState || d.logBytes(r.Start) < r.Bytes
+		relisted := len(d.manifest.Records) > 0 && d.manifest.Records[0].Start < r.End
+		if sameOffsets && damaged && !relisted {
+			records = append(records, r)
+		}
+	}
+	return records
 }
 
 func (p *openPlan) require(base int64) {

@@ -71,7 +71,7 @@ func (c *cleaning) swapIn(s *segment, old []*segment, txns []AbortedTxn) error {
 				l.manifest.Reinstate(listingsOf(old))
 			}
 		}()
-		if err := l.withdraw(old, l.manifest.Start()); err != nil {
+		if err := l.manifest.WithdrawToReplace(listingsOf(old)); err != nil {
 			return err
 		}
 	}

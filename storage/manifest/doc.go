@@ -30,6 +30,9 @@
 // Each record has the format above, followed by a CRC-32C that extends the previous record's, or the main file's. Any
 // other change rewrites the main file and removes the journal.
 //
+// outdated-segments.tmp is the main file, renamed because a full disk had no space for its replacement. It requires no
+// segment to exist, but still shows the damage of those that do.
+//
 // unsynced-segments.tmp lists the closed segments that aren't durable yet, which can take a minute. Only a restart of
 // the machine loses their bytes, so the file is never synced, and counts only during the boot that wrote it. It has the
 // boot ID, followed by the format of the main file.

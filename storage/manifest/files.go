@@ -11,6 +11,7 @@ const (
 	// File is the name of the main file.
 	File         = "segment-manifest" + vfs.TempSuffix
 	journalFile  = "added-segments" + vfs.TempSuffix
+	outdatedFile = "outdated-segments" + vfs.TempSuffix
 	unsyncedFile = "unsynced-segments" + vfs.TempSuffix
 
 	// maxFileBytes allows for a million segments.
@@ -18,7 +19,9 @@ const (
 )
 
 // IsFile reports whether a file in a partition's directory belongs to the manifest.
-func IsFile(name string) bool { return name == File || name == journalFile || name == unsyncedFile }
+func IsFile(name string) bool {
+	return name == File || name == outdatedFile || name == journalFile || name == unsyncedFile
+}
 
 // FilesToReserve returns the paths that Withdraw replaces or removes (see vfs.Reserve).
 func FilesToReserve(dir string) []string {

@@ -77,19 +77,16 @@ func (m *Manifest) appendToJournal(records []Record) error {
 	return err
 }
 
-// parseJournal adds the records up to the first invalid one, which a crash may have torn.
-func (s *Stored) parseJournal(b []byte, _ *Options) bool {
-	if len(s.Records) == 0 {
-		return false
-	}
-	for crc := s.crc; ; {
+// decodeJournal extends the records of the main file with the given checksum. It stops at the first invalid record,
+// which a crash may have torn.
+func decodeJournal(records []Record, crc uint32, b []byte) []Record {
+	for {
 		d := decoder(b)
 		r, ok := d.record()
 		crc = crc32.Update(crc, castagnoli, b[:len(b)-len(d)])
-		if !ok || len(d) < crc32.Size || binary.BigEndian.Uint32(d) != crc || r.Start != s.DurableEnd {
-			return true
+		if !ok || len(d) < crc32.Size || binary.BigEndian.Uint32(d) != crc || r.Start != endOf(records) {
+			return records
 		}
-		s.Records, s.DurableEnd = append(s.Records, r), r.End
-		b = d[crc32.Size:]
+		records, b = append(records, r), d[crc32.Size:]
 	}
 }

@@ -53,8 +53,9 @@ type Manifest struct {
 	bounds          [numBounds]atomic.Int64
 
 	// writeMu is held while the durable files are written and synced. It is taken before mu.
-	writeMu sync.Mutex
-	journal journal // guarded by writeMu
+	writeMu         sync.Mutex
+	journal         journal // guarded by writeMu
+	hasOutdatedFile bool    // guarded by writeMu
 
 	// mu guards the fields below and the file of unsynced segments. A roll takes it, so it is never held during an fsync.
 	mu sync.Mutex
@@ -132,7 +133,7 @@ func (m *Manifest) SwitchTo(dir string, copied *Manifest) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.dir, m.listed, m.added = dir, copied.listed, copied.added
-	m.journal, m.unsynced = copied.journal, copied.unsynced
+	m.journal, m.unsynced, m.hasOutdatedFile = copied.journal, copied.unsynced, copied.hasOutdatedFile
 	m.InheritBounds(copied)
 	if copied.Pending() {
 		m.MarkChanged()

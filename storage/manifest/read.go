@@ -21,6 +21,9 @@ type Stored struct {
 	// Records are sorted and don't overlap. DurableEnd is the end of the last durable one, or 0.
 	Records    []Record
 	DurableEnd int64
+	// Outdated takes the place of the durable records if a full disk kept Withdraw from writing. The log may have deleted
+	// or truncated any of these segments since.
+	Outdated []Record
 
 	header header
 	crc    uint32 // of the main file
@@ -37,6 +40,7 @@ func (m *Manifest) Read(names []string) (Stored, error) {
 		parse func(s *Stored, b []byte, o *Options) bool
 	}{
 		{File, (*Stored).parseMain},
+		{outdatedFile, (*Stored).parseOutdated},
 		{journalFile, (*Stored).parseJournal},
 		{unsyncedFile, (*Stored).parseUnsynced},
 	} {
@@ -74,6 +78,15 @@ func (s *Stored) parseMain(b []byte, o *Options) bool {
 	return true
 }
 
+func (s *Stored) parseOutdated(b []byte, o *Options) bool {
+	h, records, err := decode(b)
+	if s.Found || err != nil || !o.Owner.matches(h.owner) {
+		return false
+	}
+	s.Outdated, s.crc = records, storedCRC(b)
+	return true
+}
+
 func (s *Stored) parseUnsynced(b []byte, o *Options) bool {
 	b, sameBoot := bytes.CutPrefix(b, []byte(o.BootID))
 	h, records, err := decode(b)
@@ -89,6 +102,19 @@ func (s *Stored) parseUnsynced(b []byte, o *Options) bool {
 	return true
 }
 
+func (s *Stored) parseJournal(b []byte, _ *Options) bool {
+	switch {
+	case s.Found:
+		s.Records = decodeJournal(s.Records, s.crc, b)
+		s.DurableEnd = endOf(s.Records)
+	case s.Outdated != nil:
+		s.Outdated = decodeJournal(s.Outdated, s.crc, b)
+	default:
+		return false
+	}
+	return true
+}
+
 // Restore continues from what Read has returned, and removes the unusable files. The caller then attaches the segments.
 // It must be called before the manifest is shared.
 func (m *Manifest) Restore(s *Stored) error {
@@ -99,9 +125,10 @@ func (m *Manifest) Restore(s *Stored) error {
 			m.bounds[i].Store(offset)
 		}
 	}
-	if errors.Is(s.Problem, ErrOtherLog) {
+	if errors.Is(s.Problem, ErrOtherLog) || slices.Contains(s.used, outdatedFile) {
 		m.MarkChanged()
 	}
+	m.hasOutdatedFile = slices.Contains(s.used, outdatedFile)
 	m.journal.exists = slices.Contains(s.used, journalFile)
 	m.unsynced.exists = slices.Contains(s.used, unsyncedFile)
 	for _, name := range s.obsolete {

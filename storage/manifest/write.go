@@ -1,6 +1,8 @@
 package manifest
 
 import (
+	"errors"
+	"io/fs"
 	"slices"
 
 	"github.com/kbroker/kbroker/storage/vfs"
@@ -43,9 +45,19 @@ func (m *Manifest) Store() error {
 	return m.writeDurably()
 }
 
-// Withdraw durably removes segments before they are deleted or changed, and stores a log start offset in the same
+// Withdraw durably removes segments before they are deleted or truncated, and stores a log start offset in the same
 // write. It needs no disk space.
 func (m *Manifest) Withdraw(listings []*Listing, start Start) error {
+	return m.withdraw(listings, start, func(error) error { return m.markOutdated() })
+}
+
+// WithdrawToReplace is for segments that compaction replaces. It fails on a full disk, because their smaller
+// replacement would contradict an outdated file.
+func (m *Manifest) WithdrawToReplace(listings []*Listing) error {
+	return m.withdraw(listings, m.Start(), func(err error) error { return err })
+}
+
+func (m *Manifest) withdraw(listings []*Listing, start Start, onFullDisk func(error) error) error {
 	if m.Disabled() {
 		return nil
 	}
@@ -58,12 +70,22 @@ func (m *Manifest) Withdraw(listings []*Listing, start Start) error {
 	err := m.write()
 	if vfs.OutOfSpace(err) {
 		m.MarkChanged()
-		err = m.removeDurableFiles()
+		err = onFullDisk(err)
 	}
 	if err != nil {
 		return err
 	}
 	return m.fs.SyncDir(m.dir)
+}
+
+// markOutdated withdraws all segments without writing, and keeps the evidence of damage (see Stored.Outdated).
+func (m *Manifest) markOutdated() error {
+	m.hasOutdatedFile = true
+	err := m.fs.Rename(m.path(File), m.path(outdatedFile))
+	if vfs.OutOfSpace(err) || errors.Is(err, fs.ErrNotExist) {
+		return m.remove(File)
+	}
+	return err
 }
 
 // exclude takes segments out of the list, and out of the file of unsynced segments.
@@ -115,7 +137,7 @@ func (m *Manifest) write() error {
 
 // removeSuperseded removes the files whose contents a new main file includes.
 func (m *Manifest) removeSuperseded() error {
-	return m.removeIf(&m.journal.exists, journalFile)
+	return errors.Join(m.removeIf(&m.journal.exists, journalFile), m.removeIf(&m.hasOutdatedFile, outdatedFile))
 }
 
 func (m *Manifest) removeDurableFiles() error {
