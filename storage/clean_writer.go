@@ -164,7 +164,7 @@ func (w *cleanedWriter) finish(txns []AbortedTxn, withTxns bool) (*segment, erro
 	s := newSegment(w.log, w.base)
 	s.size.Store(w.end)
 	s.sums = w.sums
-	s.txns.known.Store(new(checksumOf(txns)))
+	s.txns.known.Store(noTxns.with(txns))
 	maxTime := w.index.maxTime
 	s.maxTime.Store(&maxTime)
 	s.index.Store(x.written())

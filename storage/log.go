@@ -88,8 +88,9 @@ type Log struct {
 	// needsTruncation is true if a failed append may have left bytes after the log end that still have to be truncated.
 	needsTruncation bool
 	// nowMillis is the latest time that a caller passed in.
-	nowMillis int64
-	producers producerState
+	nowMillis   int64
+	producers   producerState
+	txnSegments txnSegments
 	// dirUnsynced is true if files were created or removed since the directory was last synced.
 	dirUnsynced bool
 	// dirMissing means that the partition's directory doesn't exist yet. Changed with mu held.

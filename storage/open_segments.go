@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"slices"
 
 	"github.com/kbroker/kbroker/storage/manifest"
 )
@@ -14,11 +15,14 @@ func (op *opener) loadSegments() error {
 	for _, base := range op.plan.segments {
 		v.segments = append(v.segments, newSegment(l, base))
 	}
-	records := op.plan.records
+	records, withTxns := op.plan.records, op.listing.offsets(roleTxnIndex)
 	for i, s := range v.segments {
 		file := op.listing.logFiles[s.base]
 		s.size.Store(file.Size())
 		s.createdMillis = min(op.options.NowMillis, file.ModTime().UnixMilli())
+		if _, found := slices.BinarySearch(withTxns, s.base); !found {
+			s.txns.known.Store(noTxns)
+		}
 		if len(records) > 0 && records[0].Start == s.base {
 			if err := op.compareWithManifest(i, records[0], file); err != nil {
 				return err

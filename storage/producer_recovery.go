@@ -6,7 +6,6 @@ import (
 	"io/fs"
 
 	"github.com/kbroker/kbroker/internal/base/held"
-	"github.com/kbroker/kbroker/storage/manifest"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
@@ -124,12 +123,13 @@ func (s *segment) replaceTxns(txns []AbortedTxn) error {
 	// syncs the directory.
 	s.txns.unsynced = len(txns) > 0
 	s.setTxnChecksum(txns)
-	known := s.txns.known.Swap(&manifest.TxnChecksum{}) // meanwhile, readers accept either file
+	known := s.txns.known.Swap(noTxns) // meanwhile, readers accept either file
 	err := s.writeTxnFile(txns)
 	if err == nil {
-		known = new(checksumOf(txns))
+		s.setKnownTxns(txns)
+	} else {
+		s.txns.known.Store(known)
 	}
-	s.txns.known.Store(known)
 	return err
 }
 

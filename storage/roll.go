@@ -115,6 +115,7 @@ func (l *Log) createSegment(base, now int64) (*segment, error) {
 	s := newSegment(l, base)
 	s.createdMillis = now
 	s.markWritten(now)
+	s.txns.known.Store(noTxns)
 	s.setEmpty()
 	if _, err := s.open(os.O_RDWR | os.O_CREATE | os.O_TRUNC); err != nil {
 		return nil, err

@@ -151,6 +151,7 @@ func (r *stateRebuild) install() error {
 	for _, s := range v.segments {
 		if stored, err := s.readTxns(); err == nil && len(s.txns.tail) == 0 && slices.Equal(stored, r.aborted[s]) {
 			s.setTxnChecksum(stored)
+			s.setKnownTxns(stored)
 			continue
 		}
 		l.hasAborted.Store(true)

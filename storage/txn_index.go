@@ -9,7 +9,6 @@ import (
 	"slices"
 	"sync/atomic"
 
-	"github.com/kbroker/kbroker/storage/manifest"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
@@ -27,7 +26,7 @@ var errTxnIndexCorrupt = errors.New("transaction index is corrupt")
 // txnIndex is what a segment has in memory of its transaction index.
 type txnIndex struct {
 	// known describes the entries that this process has written to the file, or first read from it.
-	known atomic.Pointer[manifest.TxnChecksum]
+	known atomic.Pointer[txnSummary]
 	// swapped has the entries while compaction is swapping the segment in. If it is nil, they are read from the file.
 	swapped atomic.Pointer[[]AbortedTxn]
 	// tail has the entries that haven't been written yet. unsynced means that the file has entries that aren't synced
@@ -69,8 +68,8 @@ func (s *segment) readTxns() ([]AbortedTxn, error) {
 	case err != nil:
 		return nil, err
 	case known == nil:
-		s.txns.known.CompareAndSwap(nil, new(checksumOf(txns)))
-	case !describesPrefix(*known, txns) && s.txns.known.Load() == known && !s.renamingForDeletion.Load():
+		s.txns.known.CompareAndSwap(nil, noTxns.with(txns))
+	case !describesPrefix(known.TxnChecksum, txns) && s.txns.known.Load() == known && !s.renamingForDeletion.Load():
 		return nil, fmt.Errorf("%w: the file of segment %d has changed", errTxnIndexCorrupt, s.base)
 	}
 	return txns, nil
@@ -128,7 +127,7 @@ func (s *segment) flushTxns() error {
 		return err
 	}
 	if off == 0 {
-		s.txns.known.CompareAndSwap(nil, &manifest.TxnChecksum{})
+		s.txns.known.CompareAndSwap(nil, noTxns)
 	} else if s.txns.known.Load() == nil {
 		_, _ = s.readTxns() // this sets known; readers report an error
 	}
@@ -137,45 +136,12 @@ func (s *segment) flushTxns() error {
 		return err
 	}
 	if known != nil {
-		s.txns.known.Store(new(extendChecksum(*known, s.txns.tail)))
-		s.setListedTxns(*s.txns.known.Load()) // recovery adds entries to closed segments
+		s.txns.known.Store(known.with(s.txns.tail))
+		s.setListedTxns(s.txns.known.Load().TxnChecksum) // recovery adds entries to closed segments
 	}
 	s.txns.tail = nil
 	s.txns.unsynced = true
 	return nil
-}
-
-// AbortedTxns lists the aborted transactions that overlap the offset range [from, upTo), in the order of their markers,
-// like Kafka's UnifiedLog.collectAbortedTransactions. ErrOffsetOutOfRange means that the segment that held the start of
-// the range has been deleted, along with its transaction index. A caller that has read records from that segment must
-// not deliver them, because it can't tell which of them were aborted.
-func (l *Log) AbortedTxns(from, upTo int64) ([]AbortedTxn, error) {
-	txns, err := l.abortedTxns(from, upTo)
-	if errors.Is(err, errTxnIndexCorrupt) {
-		l.mu.Lock()
-		err = l.rebuildTxnIndexes(err)
-		l.mu.Unlock()
-		if err != nil {
-			return nil, err
-		}
-		txns, err = l.abortedTxns(from, upTo)
-	}
-	if err == nil && from < l.view.Load().segments[0].base {
-		return nil, fmt.Errorf("%w: offset %d is below the first segment of %s", ErrOffsetOutOfRange, from, l.name)
-	}
-	return txns, err
-}
-
-func (l *Log) abortedTxns(from, upTo int64) ([]AbortedTxn, error) {
-	for {
-		found, changed, err := l.collectAborted(from, upTo)
-		if !changed {
-			return found, err
-		}
-		if err := l.Err(); err != nil { // a truncation failed halfway, so the view won't change any more
-			return nil, err
-		}
-	}
 }
 
 // hasTxns reports whether the segment has a transaction index file. The file may be empty.
@@ -185,52 +151,4 @@ func (s *segment) hasTxns() (bool, error) {
 		return false, nil
 	}
 	return err == nil, err
-}
-
-// collectAborted makes one attempt to collect the aborted transactions. changed is true if a segment was replaced
-// concurrently, in which case the caller must retry.
-func (l *Log) collectAborted(from, upTo int64) (found []AbortedTxn, changed bool, err error) {
-	if !l.hasAborted.Load() && !l.findings.everDamaged.Load() {
-		return []AbortedTxn{}, false, nil
-	}
-	// Reading the buffered entries requires mu. Logs without aborted transactions have returned above, without taking the
-	// lock.
-	l.mu.Lock()
-	v := l.view.Load()
-	active := v.active()
-	tail := append([]AbortedTxn(nil), active.txns.tail...)
-	l.mu.Unlock()
-
-	found = []AbortedTxn{}
-	for i := v.floor(from); i < len(v.segments); i++ {
-		s := v.segments[i]
-		if hasStaleState(s) {
-			return nil, false, fmt.Errorf("%w: the aborted transactions in segment %d of %s are unknown", ErrDamaged,
-				s.base, l.name)
-		}
-		txns, err := s.readTxns()
-		if s.deleted.Load() {
-			return nil, true, nil
-		}
-		if err != nil {
-			return nil, false, err
-		}
-		if s == active {
-			// Add the buffered entries, except those that were written to the file in the meantime.
-			for _, t := range tail {
-				if n := len(txns); n == 0 || txns[n-1].LastOffset < t.LastOffset {
-					txns = append(txns, t)
-				}
-			}
-		}
-		for _, t := range txns {
-			if t.LastOffset >= from && t.FirstOffset < upTo {
-				found = append(found, t)
-			}
-			if t.LastStableOffset >= upTo {
-				return found, false, nil
-			}
-		}
-	}
-	return found, false, nil
 }
