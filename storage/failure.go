@@ -40,6 +40,14 @@ func BlamesStorage(err error) bool {
 		!errors.Is(err, ErrClosed) && !errors.Is(err, fs.ErrClosed)
 }
 
+// ignoreOutOfSpace drops the error of a write that is repeated later anyway.
+func ignoreOutOfSpace(err error) error {
+	if vfs.OutOfSpace(err) {
+		return nil
+	}
+	return err
+}
+
 // fail handles a failed operation, and returns the error to report. It takes the log offline, unless the cause was a
 // lack of space or a file in use. An operation that can fail in these ways must therefore leave the log unchanged, or
 // call failStop instead.

@@ -464,3 +464,34 @@ func TestFullDisk_a_failed_removal_is_repeated_and_counted_once(t *testing.T) {
 		t.Errorf("%d bytes are counted as waiting for removal", left)
 	}
 }
+
+func TestFullDisk_a_log_is_recovered_read_and_shortened_without_space(t *testing.T) {
+	good := openTest(t, testDirFS(t), testConfig(), OpenOptions{})
+	workload(t, good)
+	end := good.LogEndOffset()
+	for recoveryPoint := int64(0); recoveryPoint <= end; recoveryPoint += 9 {
+		fsys := testDirFS(t).(*vfs.Mem)
+		o := OpenOptions{RecoveryPoint: recoveryPoint, BootID: "boot", Replica: true, ExpectManifest: true}
+		l := openTest(t, fsys, testConfig(), o)
+		workload(t, l)
+		if recoveryPoint > 0 {
+			testkit.Check(t, l.Sync())
+		}
+		l.Discard()
+		fsys.SetFault(fullDisk)
+		l = openTest(t, fsys, testConfig(), o)
+		wantSameState(t, l, good)
+		for range 2 {
+			deleted, _, err := l.DropOldest(testNow, end, 1)
+			wantEqual(t, "deleted segments", testkit.Must(deleted, err), 1)
+			l.Discard()
+			l = openTest(t, fsys, testConfig(), o)
+		}
+		fsys.SetFault(nil)
+		mustAppend(t, l, produce{})
+		l = reopenClean(t, l)
+		start := l.LogStartOffset()
+		wantEqual(t, "end of reading", testkit.Must(readUntilError(t, l, start)), end+1)
+		wantEqual(t, "aborted", testkit.Must(l.AbortedTxns(start, end)), testkit.Must(good.AbortedTxns(start, end)))
+	}
+}

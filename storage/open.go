@@ -217,7 +217,7 @@ func (op *opener) createFirstSegment() error {
 		}
 		l.epochs.truncateEnd(base)
 		l.trimEpochs(base)
-		return l.epochs.save(l.fs)
+		return ignoreOutOfSpace(l.epochs.save(l.fs))
 	}
 	return nil
 }

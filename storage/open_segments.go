@@ -268,7 +268,7 @@ func (op *opener) settleDamage() error {
 		return l.roll(op.options.NowMillis, v.leo)
 	}
 	if l.NeedsRepair() && len(l.Damaged()) == 0 {
-		return l.newStateRebuild(op.options.NowMillis).install()
+		return ignoreOutOfSpace(l.newStateRebuild(op.options.NowMillis).install()) // Repair tries again
 	}
 	return nil
 }

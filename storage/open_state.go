@@ -62,7 +62,8 @@ func (op *opener) loadEpochs(from int64) error {
 	}
 	if l.epochs.unsaved && !l.epochs.idle {
 		// Save now. Otherwise, after another crash, the file's stale epochs would be attributed to newly appended batches.
-		if err := l.epochs.save(l.fs); err != nil {
+		// On a full disk, that is left to the replay from the recovery point, which can't advance until they are saved.
+		if err := ignoreOutOfSpace(l.epochs.save(l.fs)); err != nil {
 			return err
 		}
 		l.dirUnsynced = true
@@ -142,9 +143,7 @@ func (op *opener) loadProducers() error {
 	}
 	for _, s := range v.segments[:len(v.segments)-1] {
 		if err == nil {
-			// Write the buffered transaction index entries of the closed segments, because readers look for buffered entries
-			// only in the active segment.
-			err = s.flushTxns()
+			err = ignoreOutOfSpace(s.flushTxns())
 		}
 	}
 	return err

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"os"
 
 	"github.com/kbroker/kbroker/internal/base/held"
 	"github.com/kbroker/kbroker/storage/vfs"
@@ -108,7 +109,11 @@ func (v *view) trimTxnIndexes(end int64) error {
 		if keep == len(txns) {
 			continue
 		}
-		if err := s.replaceTxns(txns[:keep]); err != nil {
+		err = s.replaceTxns(txns[:keep])
+		if vfs.OutOfSpace(err) {
+			err = s.truncateTxnFile(txns[:keep])
+		}
+		if err != nil {
 			return err
 		}
 	}
@@ -131,6 +136,16 @@ func (s *segment) replaceTxns(txns []AbortedTxn) error {
 		s.txns.known.Store(known)
 	}
 	return err
+}
+
+// truncateTxnFile keeps the given first entries of the segment's index file. It needs no disk space.
+func (s *segment) truncateTxnFile(kept []AbortedTxn) error {
+	f, err := s.openFile(suffixTxns, os.O_RDWR)
+	if err != nil {
+		return err
+	}
+	s.setKnownTxns(kept)
+	return errors.Join(truncateDurably(f, int64(len(kept))*txnEntrySize), f.Close())
 }
 
 func (s *segment) writeTxnFile(txns []AbortedTxn) error {
