@@ -209,6 +209,16 @@ func (l *Log) lowerFirstDirty(offset int64) error {
 	return l.checkpointer.SaveFirstDirty()
 }
 
+// removeSegments removes a log's last segments from newest to oldest, so that a crash leaves no gap.
+func removeSegments(segments []*segment) error {
+	for i := len(segments) - 1; i >= 0; i-- {
+		if err := segments[i].removeFiles(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // syncRemovals makes the removal of segments and snapshots durable, so that they can't reappear in a crash after new
 // records have been appended.
 func (l *Log) syncRemovals() error {
@@ -231,11 +241,8 @@ func (l *Log) truncate(v *view, offset int64) error {
 	if err := l.withdraw(v.segments[i:], l.manifest.Start()); err != nil {
 		return err
 	}
-	// Remove the segments from newest to oldest, so that a crash leaves no gap in the log.
-	for _, s := range slices.Backward(v.segments[i+1:]) {
-		if err := s.removeFiles(); err != nil {
-			return err
-		}
+	if err := removeSegments(v.segments[i+1:]); err != nil {
+		return err
 	}
 	if err := l.producers.dropSnapshotsAbove(l.fs, l.dir, offset); err != nil {
 		return err
@@ -444,11 +451,8 @@ func (l *Log) restartAt(start manifest.Start, now int64) error {
 	if err := l.withdraw(l.view.Load().segments, start); err != nil {
 		return err
 	}
-	// Remove the segments from newest to oldest, so that a crash leaves no gap in the log.
-	for _, s := range slices.Backward(l.view.Load().segments) {
-		if err := s.removeFiles(); err != nil {
-			return err
-		}
+	if err := removeSegments(l.view.Load().segments); err != nil {
+		return err
 	}
 	if err := l.producers.dropSnapshotsAbove(l.fs, l.dir, -1); err != nil {
 		return err
