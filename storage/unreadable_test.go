@@ -122,3 +122,11 @@ func TestUnreadable_AChunkThatCannotBeSentMakesItsSegmentSuspect(t *testing.T) {
 	records.Chunks[0].ReportUnreadable()
 	wantEqual(t, "suspects", l.HasSuspects(), true)
 }
+
+func TestVerify_ContinuesAfterASegmentThatItCannotCheck(t *testing.T) {
+	fsys, _, hole := damagedLog(t, corruptRecords, 2)
+	l := openTest(t, fsys, testConfig(), OpenOptions{CleanShutdown: true})
+	fsys.(*vfs.Mem).SetFault(failingOps(vfs.OpRead, offsetFile(0, suffixLog), errBoom))
+	wantError(t, "verify", l.Verify(VerifyRequest{NowMillis: testNow, VerifiedBeforeMillis: testNow}), errBoom)
+	wantDamaged(t, l, hole)
+}

@@ -2,6 +2,7 @@ package storage
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"io/fs"
 	"os"
@@ -68,7 +69,7 @@ func (l *Log) CheckFiles() {
 
 // Verify checks the checksums, offsets and leader epochs of the batches in the selected segments, and adds what it
 // finds to Damaged. If the active segment is damaged, it is rolled, because only a closed segment can be repaired.
-// Verify holds no lock while it reads.
+// Verify holds no lock while it reads. It continues after a segment that it can't check, and returns the first error.
 func (l *Log) Verify(r VerifyRequest) error {
 	if l.manifest.Disabled() || !l.HasDir() {
 		return nil
@@ -86,6 +87,7 @@ func (l *Log) Verify(r VerifyRequest) error {
 	if !r.Within.empty() {
 		last = v.segments[v.floor(max(r.Within.End-1, v.start))].base
 	}
+	var failure error
 	for offset := max(v.start, r.Within.Start); ; {
 		check := verification{log: l, request: &r, truncationSeq: l.truncationSeq.Load()}
 		v = l.view.Load()
@@ -104,9 +106,13 @@ func (l *Log) Verify(r VerifyRequest) error {
 			if r.onlySuspects() {
 				l.findings.hasSuspects.Store(true)
 			}
-			return err
-		case i == len(v.segments)-1 || v.segments[i].base >= last:
-			return nil
+			failure = cmp.Or(failure, err)
+		}
+		if check.throttleErr != nil {
+			return check.throttleErr
+		}
+		if i == len(v.segments)-1 || v.segments[i].base >= last {
+			return failure
 		}
 		offset = v.endOf(i)
 	}
@@ -119,6 +125,8 @@ type verification struct {
 	segment *segment
 	// truncationSeq is Log.truncationSeq from before the segment was selected.
 	truncationSeq int64
+	// throttleErr is the error of VerifyRequest.Throttle.
+	throttleErr error
 }
 
 // segmentChanged reports whether the segment has left the log, or the log was truncated. It waits for a running change.
@@ -149,16 +157,15 @@ func (c *verification) run(v *view, i int) error {
 	if entry := s.listing.Entry(); entry != nil && !entry.Describes(file) && !c.segmentChanged() {
 		s.release() // the name may refer to another file now
 	}
-	var throttleErr error
 	scan := segmentScan{offsets: OffsetRange{Start: s.base, End: v.endOf(i)}, size: size, missing: s.damagedRanges(),
 		epochs: &l.epochs, throttle: func(bytes int) error {
 			if l.shutDown.Load() {
 				return ErrClosed
 			}
 			if r.Throttle != nil {
-				throttleErr = r.Throttle(bytes)
+				c.throttleErr = r.Throttle(bytes)
 			}
-			return throttleErr
+			return c.throttleErr
 		}}
 	if r.IsMissing != nil && l.compactedBelow() <= s.base {
 		scan.isMissing = func(gap OffsetRange) bool {
@@ -167,8 +174,8 @@ func (c *verification) run(v *view, i int) error {
 		}
 	}
 	extents, err := s.scan(scan)
-	if throttleErr != nil {
-		return throttleErr
+	if c.throttleErr != nil {
+		return c.throttleErr
 	}
 	if err != nil {
 		return s.readError(err)
