@@ -495,3 +495,20 @@ func TestFullDisk_a_log_is_recovered_read_and_shortened_without_space(t *testing
 		wantEqual(t, "aborted", testkit.Must(l.AbortedTxns(start, end)), testkit.Must(good.AbortedTxns(start, end)))
 	}
 }
+
+func TestFullDisk_a_truncation_leaves_the_log_online(t *testing.T) {
+	for offset := int64(0); offset < 160; offset += 7 {
+		good, l := openTest(t, testDirFS(t), testConfig(), OpenOptions{}), newObservedLog(t, testConfig())
+		workload(t, good)
+		workload(t, l.Log)
+		testkit.Check(t, l.SyncClosed())
+		l.failing = fullDisk
+		testkit.Check(t, errors.Join(good.TruncateTo(offset), l.TruncateTo(offset)))
+		wantSameState(t, l.Log, good)
+		l.failing = nil
+		appendInEpoch(t, good, 9, produce{n: 100})
+		appendInEpoch(t, l.Log, 9, produce{n: 100})
+		l.reopen(offset%2 == 0)
+		wantSameState(t, l.Log, reopenClean(t, good))
+	}
+}

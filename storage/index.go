@@ -355,6 +355,20 @@ func (s *segment) writeIndexes(x *segmentIndex) error {
 	return vfs.WriteFile(s.log.fs, s.path(suffixTimes), appendTimeEntries(nil, x.timeTail), false)
 }
 
+// replaceIndexes replaces the index files. On a full disk it removes them and keeps the entries in memory, because
+// only a log that is online can free space.
+func (s *segment) replaceIndexes(x *segmentIndex) error {
+	s.closeIndexFiles()
+	err := s.writeIndexes(x)
+	if !vfs.OutOfSpace(err) {
+		s.index.Store(x.written())
+		return err
+	}
+	s.index.Store(x)
+	fsys := s.log.fs
+	return errors.Join(ignoreMissing(fsys.Remove(s.path(suffixIndex))), ignoreMissing(fsys.Remove(s.path(suffixTimes))))
+}
+
 // indexBuilder decides which batches get index entries (Kafka's LogSegment.append): those that begin more than
 // interval bytes after the beginning of the last indexed batch.
 type indexBuilder struct {

@@ -116,21 +116,7 @@ func (r *recovery) recoverSegment(i int, recoveryPoint int64) (next, first int64
 	s.setMaxTime(b.maxTime)
 	s.sinceIndex = b.sinceIndex
 	b.seal()
-	return next, first, truncated, s.setRecoveredIndex(b.index())
-}
-
-// setRecoveredIndex replaces the index files. On a full disk it removes them and keeps the entries in memory, because
-// only an open log can free space.
-func (s *segment) setRecoveredIndex(x *segmentIndex) error {
-	s.closeIndexFiles()
-	err := s.writeIndexes(x)
-	if !vfs.OutOfSpace(err) {
-		s.index.Store(x.written())
-		return err
-	}
-	s.index.Store(x)
-	fsys := s.log.fs
-	return errors.Join(ignoreMissing(fsys.Remove(s.path(suffixIndex))), ignoreMissing(fsys.Remove(s.path(suffixTimes))))
+	return next, first, truncated, s.replaceIndexes(b.index())
 }
 
 // findDamage scans segment i, and records its damage. In the last segment, that is only what a crash

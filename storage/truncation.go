@@ -289,17 +289,16 @@ func (l *Log) truncate(v *view, offset int64) error {
 		leo = max(leo, damage[len(damage)-1].End)
 	}
 	x := b.index()
-	err = s.writeIndexes(x)
+	err = s.replaceIndexes(x)
 	if vfs.InUse(err) { // on Windows, only NTFS can replace a file that is open
 		old.closeIndexFiles()
-		err = s.writeIndexes(x)
+		err = s.replaceIndexes(x)
 	}
 	if err != nil {
 		return err
 	}
 	s.setMaxTime(b.maxTime)
 	s.sinceIndex = b.sinceIndex
-	s.index.Store(x.written())
 	s.txns.inherit(&old.txns)
 	old.deleted.Store(true)
 	old.release()
@@ -320,7 +319,7 @@ func (l *Log) truncate(v *view, offset int64) error {
 	l.copy.Load().truncatedTo(offset)
 	l.dirUnsynced = true
 	l.epochs.truncateEnd(leo)
-	if err := l.epochs.save(l.fs); err != nil {
+	if err := ignoreOutOfSpace(l.epochs.save(l.fs)); err != nil {
 		return err
 	}
 	err = l.truncateProducers(next, l.nowMillis)
@@ -354,7 +353,8 @@ func damageBelow(extents []badExtent, offset, pos int64) (kept []badExtent, size
 // truncateProducers restores the producer state and the transaction index as of the log's new end.
 func (l *Log) truncateProducers(v *view, now int64) error {
 	s := v.active()
-	if err := s.flushTxns(); err != nil {
+	s.txns.tail = slices.DeleteFunc(slices.Clone(s.txns.tail), func(t AbortedTxn) bool { return t.LastOffset >= v.leo })
+	if err := ignoreOutOfSpace(s.flushTxns()); err != nil {
 		return err
 	}
 	if err := v.trimTxnIndexes(v.leo); err != nil {
@@ -473,5 +473,5 @@ func (l *Log) restartAt(start manifest.Start, now int64) error {
 	l.manifest.Lower(manifest.GapsBelow, 0)
 	l.manifest.TruncateBounds(0)
 	l.epochs.set(nil)
-	return l.epochs.save(l.fs)
+	return ignoreOutOfSpace(l.epochs.save(l.fs))
 }
