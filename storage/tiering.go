@@ -231,7 +231,7 @@ func (l *Log) BatchEpoch(offset int64) (epoch int32) {
 func (l *Log) BatchMillis(offset int64) int64 {
 	millis := int64(-1)
 	_ = l.withView(func(v *view) error {
-		return l.walkSegment(v, v.floor(offset), offset, func(w *walker) error {
+		return v.walkSegment(v.floor(offset), offset, func(w *walker) error {
 			millis = w.header.MaxTimestamp
 			return errFound
 		})
