@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"bytes"
 	"encoding/base64"
 	"errors"
 	"fmt"
@@ -17,6 +18,7 @@ func (l *Log) checkTopicID(id, known TopicID, has bool) error {
 	if has && known != (TopicID{}) && (id == known || id == (TopicID{})) {
 		return nil
 	}
+	contents := fmt.Appendf(nil, "version: 0\ntopic_id: %s", FormatID(id))
 	if has {
 		stored, err := ReadTopicID(l.fs, l.dir)
 		if err == nil && (id == TopicID{} || stored == id) {
@@ -30,7 +32,10 @@ func (l *Log) checkTopicID(id, known TopicID, has bool) error {
 		if !errors.Is(err, ErrBadCheckpoint) {
 			return err
 		}
-		l.logger.Warn("partition.metadata is corrupt; rewriting it", "partition", l.name, "cause", err)
+		found, readErr := vfs.ReadFile(l.fs, l.dir+"/"+partitionMetadataFile, int64(len(contents)))
+		if readErr != nil || !bytes.HasPrefix(contents, found) { // a crash may leave a prefix
+			l.logger.Warn("partition.metadata is corrupt; rewriting it", "partition", l.name, "cause", err)
+		}
 	}
 	if id == (TopicID{}) {
 		return nil
@@ -41,7 +46,7 @@ func (l *Log) checkTopicID(id, known TopicID, has bool) error {
 	if err != nil {
 		return err
 	}
-	_, err = f.WriteAt(fmt.Appendf(nil, "version: 0\ntopic_id: %s", FormatID(id)), 0)
+	_, err = f.WriteAt(contents, 0)
 	if cerr := f.Close(); err == nil {
 		err = cerr
 	}

@@ -167,7 +167,7 @@ func (c *verification) run(v *view, i int) error {
 			}
 			return c.throttleErr
 		}}
-	if r.IsMissing != nil && l.compactedBelow() <= s.base {
+	if r.IsMissing != nil && max(l.compactedBelow(), l.CleanedBelow()) <= s.base {
 		scan.isMissing = func(gap OffsetRange) bool {
 			mayBeLoss := gap.End == v.endOf(i) || l.losses.Cover(gap)
 			return mayBeLoss && r.IsMissing(gap)
