@@ -191,7 +191,7 @@ ecosystem: build ## Kafka Connect, Debezium, MirrorMaker 2, Flink and Spark agai
 
 upgrade: build ## replace the brokers of an older commit (FROM) by this one, one after the other, while clients work
 	@dir=$$(mktemp -d); trap 'rm -rf $$dir' EXIT; git archive $(FROM) | tar -x -C $$dir && (cd $$dir && $(GO) build -o released ./cmd/kbroker) && \
-	KBROKER_BIN=$(CURDIR)/$(BIN) KBROKER_RELEASED_BIN=$$dir/released $(GO) test -count=1 -v ./compat-tests/cluster ./compat-tests/backup -run 'TestUpgrade|TestTiered_objects_of_the_last_release'
+	KBROKER_BIN=$(CURDIR)/$(BIN) KBROKER_RELEASED_BIN=$$dir/released $(GO) test -count=1 -v ./compat-tests/cluster ./compat-tests/backup ./compat-tests/routine -run 'TestUpgrade|TestTiered_objects_of_the_last_release'
 
 compose: ## build and run docker-compose.yml's three brokers, kill one after the other under load, and check; needs a Docker engine and ports 9092, 9192 and 9292
 	KBROKER_COMPOSE=1 $(GO) test -count=1 -timeout 20m -v ./compat-tests/cluster -run TestComposeUp

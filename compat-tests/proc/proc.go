@@ -30,6 +30,8 @@ type Broker struct {
 	Addr string // Kafka's port, as clients reach it
 	HTTP string
 	Dir  string
+	// Tee, if set, gets all output of the processes that are started afterwards.
+	Tee io.Writer
 
 	listen string // Kafka's port itself: Addr, or what a front at Addr leads to
 	bin    string
@@ -183,7 +185,7 @@ func (b *Broker) Begin() error {
 		}
 	}
 	b.ready = &readyWatcher{}
-	output := io.MultiWriter(b.log, b.ready)
+	output := io.MultiWriter(b.log, cmp.Or(b.Tee, io.Discard), b.ready)
 	b.cmd.Stderr, b.cmd.Stdout = output, output
 	b.cmd.Env = append(os.Environ(), "KBROKER_READY_TEXT="+readyText+"(for the test)")
 	if err := b.cmd.Start(); err != nil {
