@@ -72,7 +72,9 @@ func (w *world) start() {
 	}
 	w.broker = b
 	w.Note("broker %d starts, leader epoch %d", b.life, b.epoch)
-	logger := b.Logger(slog.LevelDebug)
+	logger := w.WatchAlarms(b.Logger(slog.LevelDebug), func() bool {
+		return b.Dead || w.cfg.HeldFiles || w.stats.DiskErrors+w.stats.FullDisks+w.stats.PowerCuts > 0
+	})
 	m, err := dirs.OpenManager(context.Background(), dirs.ManagerConfig{
 		FS: b.fs, Dirs: []string{dataDir}, ClusterID: "sim", NodeID: nodeID, NowMillis: w.WallMillis, Logger: logger,
 		ProducerExpiryMillis: producerExpiryMillis, LazyDirs: true,

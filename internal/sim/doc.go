@@ -30,6 +30,9 @@
 //   - Logs are compacted, trimmed, retained and checkpointed at any time. Coordinator loads and syncs take time.
 //   - Clients are suspended in the middle of a transaction, and continue after another instance has replaced them.
 //
+// Before the first fault of its disk, the broker must log no error and no warning of loss. After the last fault, each
+// partition must accept records and be readable to its end.
+//
 // Config.Groups uses different clients: members of a group that read a topic, some with the classic protocol and some
 // with the consumer protocol. They join, leave, crash, pause and switch protocols, so the group migrates between the
 // protocols. With Config.Streams they are instances of a Kafka Streams application: the coordinator assigns tasks to

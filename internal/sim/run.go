@@ -276,19 +276,14 @@ func (w *world) heal() {
 			}
 		}
 	}
-	deadline := w.Now + healTimeout
-	for w.Now < deadline {
-		limit := w.Now + 500*millisecond
-		for w.step(limit) {
-		}
-		w.Now = limit
-		if w.settled() == "" {
-			break
+	w.settle()
+	for _, t := range []string{"in", "events", "keyed"} {
+		for _, tp := range w.topic(t).all() {
+			w.Spawn("producer of "+tp.String(),
+				func(t *clients.Task) { clients.IdempotentProducer(t, []storage.TopicPartition{tp}, 1) })
 		}
 	}
-	if left := w.settled(); left != "" {
-		w.Broken("Progress", "%d ms after the last fault %s", healTimeout/millisecond, left)
-	}
+	w.settle()
 	w.Over = true
 	for limit := w.Now + 10*second; w.step(limit); {
 	}
@@ -303,6 +298,21 @@ func (w *world) heal() {
 			}
 		}
 	}
+}
+
+// settle waits until all work is complete.
+func (w *world) settle() {
+	deadline := w.Now + healTimeout
+	for w.Now < deadline {
+		limit := w.Now + 500*millisecond
+		for w.step(limit) {
+		}
+		w.Now = limit
+		if w.settled() == "" {
+			return
+		}
+	}
+	w.Broken("Progress", "%d ms after the last fault %s", healTimeout/millisecond, w.settled())
 }
 
 // settled describes the work that is still incomplete, or returns "" if there is none.

@@ -2,6 +2,7 @@ package brokers
 
 import (
 	"io"
+	"slices"
 	"testing"
 
 	"github.com/kbroker/kbroker/internal/sim/seeds"
@@ -21,7 +22,8 @@ func TestBrokers(t *testing.T) {
 	n := seeds.Count(200)
 	total := Config{}.simulation().Check(t, n)
 	total.MemberChanges *= 5 // few runs are long enough for a broker to leave in good order
-	total.Damages = n        // see TestBrokers_damage
+
+	total.Damages, total.Cleanings, total.CleanUps = n, n, n // other tests have these
 	seeds.Often(t, total, n, 10)
 }
 
@@ -33,7 +35,38 @@ func TestBrokers_damage(t *testing.T) {
 	}
 }
 
+// Crashes, restarts, reassignments and replaced brokers raise no alarm.
+func TestBrokers_sound_disks(t *testing.T) {
+	Config{SoundDisks: true}.simulation().Check(t, seeds.Count(200)/8)
+}
+
+func TestBrokers_compaction(t *testing.T) {
+	for name, c := range map[string]Config{"sound disks": {SoundDisks: true}, "damage": {Damage: AllDamage()}} {
+		t.Run(name, func(t *testing.T) {
+			c.Compaction = true
+			n := seeds.Count(200) / 8
+			if total := c.simulation().Check(t, n); total.Cleanings < n {
+				t.Errorf("only %d compactions in %d seeds", total.Cleanings, n)
+			}
+		})
+	}
+}
+
+func TestBrokers_read_errors(t *testing.T) {
+	Config{Damage: []DamageKind{UnreadableSectors, CorruptSegments}}.simulation().Check(t, seeds.Count(200)/8)
+}
+
+// A script removes segments on all brokers.
+func TestBrokers_clean_up(t *testing.T) {
+	n := seeds.Count(200) / 8
+	if total := (Config{CleanUp: true}).simulation().Check(t, n); total.CleanUps < n/4 {
+		t.Errorf("segments were removed only %d times in %d seeds", total.CleanUps, n)
+	}
+}
+
 func TestBrokers_damage_in_rare_states(t *testing.T) {
+	// A seed leads to its state only with the faults with which it was found.
+	kinds := slices.DeleteFunc(AllDamage(), func(k DamageKind) bool { return k == UnreadableSectors })
 	for seed, state := range map[uint64]string{
 		513849:  "an elected log with corrupt uncommitted records",
 		514488:  "a truncation that advances the last stable offset",
@@ -66,7 +99,7 @@ func TestBrokers_damage_in_rare_states(t *testing.T) {
 		2106738: "an abandoned tail in a copy from before its replica was wiped",
 		2107314: "one of two voters whose synced-end was torn by two power failures",
 	} {
-		if r := (Config{Damage: AllDamage()}).simulation().Run(seed, nil); len(r.Violations) > 0 {
+		if r := (Config{Damage: kinds}).simulation().Run(seed, nil); len(r.Violations) > 0 {
 			t.Errorf("seed %d, %s: %v", seed, state, r.Violations)
 		}
 	}

@@ -64,4 +64,4 @@ func (w *world) Recorded(topic string) bool {
 }
 
 // Compacted is part of clients.Cluster.
-func (w *world) Compacted(string) bool { return false }
+func (w *world) Compacted(string) bool { return w.cfg.Compaction }

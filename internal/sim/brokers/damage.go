@@ -1,14 +1,11 @@
 package brokers
 
 import (
-	"context"
+	"path"
 	"slices"
 
-	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/quorum"
-	"github.com/kbroker/kbroker/cluster/scrub"
 	"github.com/kbroker/kbroker/internal/sim/events"
-	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
@@ -26,7 +23,7 @@ type diskCopy struct {
 }
 
 func (w *world) damageFaults() []fault {
-	return []fault{
+	faults := []fault{
 		{14, "damage", func(l *life) { w.damage(l, []*node{l.n}) }},
 		{14, "damage while all are down", func(l *life) { w.damage(l, w.present()) }},
 		{8, "damage while two are down", func(l *life) {
@@ -34,6 +31,10 @@ func (w *world) damageFaults() []fault {
 			w.damage(l, []*node{others[w.Rand.IntN(len(others))], l.n})
 		}},
 	}
+	if slices.Contains(w.cfg.Damage, UnreadableSectors) {
+		faults = append(faults, fault{6, "decay", w.decay})
+	}
+	return faults
 }
 
 // copyDisks copies a running broker's disk now and then, as a snapshot of its machine would.
@@ -120,99 +121,15 @@ func (n *node) applyDamage() (rejoin bool) {
 	return !stored.Exists
 }
 
-// scrub stands in for the scrubber's goroutine on a damaged broker, and ends the damage once everything is repaired. A
-// leader isn't repaired while another replica could take over, so that the run shows whether one does. Suspect
-// segments are verified at once, the others only after a while, so that the broker meets their corruption first.
-func (l *life) scrub() {
-	w := l.w
-	if w.damaged != l.n || l.n.damageDue || l.ownEpoch == 0 {
+// decay makes sectors of a running broker's disk unreadable.
+func (w *world) decay(l *life) {
+	if l.n.controllerOnly || l.ownEpoch == 0 || w.damaged != nil {
 		return
 	}
-	defer w.endDead()
-	q := l.member.q.Quorum()
-	whole := l.n.ready() && len(l.missing) == 0 && q.LeaderID >= 0 && len(q.Voters)%2 == 1
+	w.damaged = l.n
+	w.stats.Damages++
 	for _, r := range l.sorted() {
-		info := l.img.Partition(r.tp.Topic, r.tp.Partition)
-		if r.log == nil {
-			whole = false
-			continue
-		}
-		request := storage.VerifyRequest{NowMillis: l.n.wall()}
-		fullPass := !r.verified && w.Chance(0.1)
-		if fullPass {
-			request.VerifiedBeforeMillis = l.n.wall() + 1
-		}
-		r.verified = r.log.Verify(request) == nil && (r.verified || fullPass)
-		if fullPass && r.verified {
-			l.compare(r, info)
-		}
-		replaceable := info.Leader == l.n.id && len(info.ISR) > 1 && len(r.log.Damaged()) > 0
-		if r.log.NeedsRepair() && !replaceable && w.Chance(0.2) {
-			l.repair(r, info)
-		}
-		whole = whole && r.verified && !r.log.NeedsRepair() && r.log.StartVerified() &&
-			slices.Contains(info.ISR, l.n.id) && len(info.ISR) >= minISR
-	}
-	if whole && !l.Dead {
-		w.Note("-- node %d is repaired", l.n.id)
-		w.damaged = nil
-	}
-}
-
-// endDead ends the processes that have crashed while another node's scrub was reading their logs.
-func (w *world) endDead() {
-	for _, n := range w.nodes {
-		if n != w.damaged && n.life != nil && n.life.Dead {
-			n.life.onExit()
-		}
-	}
-}
-
-// compare compares an in-sync replica with those that it can reach.
-func (l *life) compare(r *hostedReplica, info *metadata.PartitionInfo) {
-	if !slices.Contains(info.ISR, l.n.id) {
-		return
-	}
-	c := scrub.Comparison{Log: r.log, NowMillis: l.n.wall()}
-	for _, id := range info.ISR {
-		if other := l.reachableReplica(id, r.tp); other != nil {
-			c.Peers = append(c.Peers, scrub.Peer{
-				Fingerprints: func(_ context.Context, wanted storage.OffsetRange) (storage.Fingerprints, error) {
-					return other.p.Fingerprints(wanted)
-				},
-				FingerprintSum: func(_ context.Context, wanted storage.OffsetRange) (storage.Fingerprints, error) {
-					return other.p.FingerprintSum(wanted)
-				}})
-		}
-	}
-	if rejected, err := c.Run(context.Background(), storage.OffsetRange{End: r.p.HighWatermark()}); rejected {
-		l.w.Note("node %d is outvoted in %v: %v; %v is damaged", l.n.id, r.tp, err, r.log.Damaged())
-	}
-}
-
-// reachableReplica returns another node's replica, or nil if this node can't reach it.
-func (l *life) reachableReplica(id int32, tp storage.TopicPartition) *hostedReplica {
-	o := l.w.nodes[id-1].life
-	if o == nil || o == l || o.Dead || !l.w.reachable(id, l.n.id) {
-		return nil
-	}
-	return o.replicas[tp]
-}
-
-// repair fills a log's holes from the committed records of the replicas that it can reach.
-func (l *life) repair(r *hostedReplica, info *metadata.PartitionInfo) {
-	w := l.w
-	for _, id := range info.Replicas {
-		source := l.reachableReplica(id, r.tp)
-		if source == nil {
-			continue
-		}
-		err := r.log.Repair(storage.RepairRequest{NowMillis: l.n.wall(), InSync: slices.Contains(info.ISR, id),
-			Fetch: func(wanted storage.OffsetRange) (storage.IntactRecords, error) {
-				wanted.End = min(wanted.End, source.p.HighWatermark())
-				return source.log.ReadIntact(wanted, 1<<20)
-			}})
-		r.p.WakeAll()
-		w.Note("node %d repairs %v from node %d: %v; %v is left", l.n.id, r.tp, id, err, r.log.Damaged())
+		r.verified = false
+		diskDamage{w, l.n}.damageLog(UnreadableSectors, diskCopy{}, path.Join(dataDir, r.tp.String()))
 	}
 }

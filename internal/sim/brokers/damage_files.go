@@ -32,6 +32,8 @@ const (
 	LostManifests DamageKind = "lost manifests"
 	// CorruptSegments overwrites four bytes in some logs.
 	CorruptSegments DamageKind = "corrupt segments"
+	// UnreadableSectors makes reads of one sector fail in some logs. That also happens while the broker runs.
+	UnreadableSectors DamageKind = "unreadable sectors"
 	// LostMetadata removes the metadata log or its vote, corrupts it, or replaces it with an older copy.
 	LostMetadata DamageKind = "lost metadata"
 )
@@ -39,7 +41,7 @@ const (
 // AllDamage lists all kinds of damage.
 func AllDamage() []DamageKind {
 	return []DamageKind{OlderDisk, OlderPartitions, MissingPartitions, LostTails, MissingSegments, LostManifests,
-		CorruptSegments, LostMetadata}
+		CorruptSegments, LostMetadata, UnreadableSectors}
 }
 
 const metadataDir = dataDir + "/" + quorum.MetadataTopic + "-0"
@@ -51,7 +53,7 @@ type diskDamage struct {
 }
 
 func (d diskDamage) check(err error) {
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err != nil && !errors.Is(err, fs.ErrNotExist) && !vfs.Unreadable(err) {
 		d.w.Broken("Recovery", "the disk of node %d can't be damaged: %v", d.n.id, err)
 	}
 }
@@ -99,6 +101,8 @@ func (d diskDamage) damageLog(kind DamageKind, old diskCopy, dir string) {
 		d.loseTail(segments[max(len(segments)-1-w.Rand.IntN(2), 0):])
 	case kind == CorruptSegments:
 		d.corrupt(segments[w.Rand.IntN(len(segments))])
+	case kind == UnreadableSectors:
+		d.loseSector(segments[w.Rand.IntN(len(segments))])
 	case w.Chance(0.5):
 		d.check(disk.Remove(segments[w.Rand.IntN(len(segments))]))
 	default:
@@ -174,11 +178,20 @@ func (d diskDamage) corrupt(name string) {
 	})
 }
 
-// edit rewrites a file, unless it is empty.
+func (d diskDamage) loseSector(name string) {
+	const sectorBytes = 512
+	if info, err := d.n.fs.Stat(name); err == nil && info.Size() > 0 {
+		from := d.w.Rand.Int64N(info.Size()) / sectorBytes * sectorBytes
+		d.w.Note("%s on node %d is unreadable at byte %d of %d", name, d.n.id, from, info.Size())
+		d.check(d.n.fs.SetUnreadable(name, from, min(sectorBytes, info.Size()-from)))
+	}
+}
+
+// edit rewrites a file, unless it is empty or unreadable.
 func (d diskDamage) edit(name string, change func([]byte) []byte) {
 	b, err := vfs.ReadFile(d.n.fs, name, math.MaxInt32)
 	d.check(err)
-	if len(b) > 0 {
+	if err == nil && len(b) > 0 {
 		d.check(vfs.WriteFile(d.n.fs, name, change(slices.Clone(b)), false))
 	}
 }

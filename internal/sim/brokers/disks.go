@@ -31,10 +31,12 @@ func (d *disk) fsyncDelay(now int64) int64 {
 }
 
 func (w *world) slowDisk(n *node, fsyncTime, duration int64) {
+	w.stats.SlowDisks++
 	n.disk.fsyncTime, n.disk.slowUntil = fsyncTime, w.Now+duration
 }
 
 func (w *world) hangDisk(n *node, duration int64) {
+	w.stats.HangingDisks++
 	if n.disk.hangsUntil <= w.Now {
 		n.disk.hangsFrom = w.Now
 	}

@@ -9,7 +9,7 @@
 //     (quorum.Member)
 //   - all operations on the metadata
 //   - partitions, as leaders and followers, over dirs.Manager and vfs.Mem (replica.Partition)
-//   - what brokers report about their logs (replica.Reporter), and how a log is verified and repaired
+//   - what brokers report about their logs (replica.Reporter), and how a log is compacted, verified and repaired
 //   - the followers' fetch requests (fetcher.Fetcher)
 //   - the coordinators of transactions and groups, which follow the leaders of their replicated topics (txncoord,
 //     groupcoord, coord.Follow)
@@ -32,6 +32,8 @@
 //   - A node is reported dead although it isn't.
 //   - With Config.Damage, one broker at a time comes back with other storage than it had (see DamageKind). It must be
 //     repaired without an operator.
+//   - With Config.CleanUp, a script removes segments on all brokers. Their loss must be recorded, and reads skip it.
+//   - With Config.Compaction, each replica is compacted at its own pace, and cleanup.policy changes.
 //
 // Meanwhile, partitions are reassigned and leaders elected. In some runs, an operator changes the cluster's members,
 // when the metadata already have snapshots: brokers join, are replaced under the same id with an empty disk, are
@@ -45,10 +47,15 @@
 //
 // Only the simulation can see these:
 //   - Only one leader appends in an epoch, and only one node is the controller in a term.
-//   - A high watermark never decreases within one process.
+//   - A high watermark never decreases within one process, unless a follower has missed deletions and copies its log
+//     again.
 //   - What was once below a high watermark never changes. When it is committed, every member of the ISR has it.
 //   - Clients get no UNKNOWN_SERVER_ERROR from the controller.
-//   - After the last fault, the cluster recovers completely. Then the run ends.
+//   - After the last fault, the cluster recovers completely: each partition accepts records, consumers reach its end,
+//     and a scrub finds nothing.
+//   - Before the first storage fault, no broker logs an error or a warning of loss, reports damage or sets records
+//     aside.
+//   - No replica of a compacted partition keeps a deleted key.
 //
 // Faulty injects bugs. For each bug, the tests list a seed that detects it. A bug in the node's goroutines or I/O, such
 // as Faulty.BlockingTruncation, is injected into this package's replacement for them. That shows what the real state

@@ -33,7 +33,7 @@ func TestBrokers_finds_what_is_broken_on_purpose(t *testing.T) {
 			Faulty{IgnoreOlderSnapshots: true}, 11, []string{"Progress"}},
 		{"a group's last coordinator doesn't ask whether there is another one", Faulty{OldOffsets: true}, 18,
 			[]string{"Commit register", "EOS copy"}},
-		{"followers tell of what they haven't synced", Faulty{AckBeforeFollowerSync: true}, 254,
+		{"followers tell of what they haven't synced", Faulty{AckBeforeFollowerSync: true}, 119,
 			[]string{"Lost write", "One value", "In sync", "Durable"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -100,6 +100,9 @@ func TestBrokers_finds_the_cause_of_each_incident(t *testing.T) {
 			Faulty{FetchesNeedLease: true}, 1, "Stable"},
 		{"lag is measured on the wall clock", Config{Topology: three, Incident: ClockJump},
 			Faulty{WallClockLag: true}, 1, "Stable"},
+		{"an interrupted copy of a compacted log starts again", Config{Compaction: true, SoundDisks: true},
+			Faulty{HideCompaction: true}, 20, "Progress"},
+		{"consumers wait for segments that no broker has", Config{CleanUp: true}, Faulty{StopOnLoss: true}, 1, "Progress"},
 		{"a new topic gets no replica in a rack that is down", Config{Topology: seven, Incident: RackLoss},
 			Faulty{PlaceOnActiveBrokers: true}, 1, "Placement"},
 	} {

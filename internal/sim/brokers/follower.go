@@ -210,6 +210,9 @@ func (k *link) do(w *fetcher.Work) {
 // apply applies work to its partition, syncs the log if necessary, and reports the result to the fetcher.
 func (k *link) apply(w *fetcher.Work, p *replica.Partition) {
 	err := w.Apply(p)
+	if w.Outdated() {
+		k.checkRestartedCopy(p.Name())
+	}
 	if err != nil || !w.Moves() || !k.l.syncsFollowers() {
 		k.report(w, p, err)
 		return

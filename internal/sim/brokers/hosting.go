@@ -51,6 +51,7 @@ func (l *life) applied(d metadata.Delta, img *metadata.Image) {
 	}
 	if len(d.Brokers) > 0 {
 		for _, r := range l.sorted() {
+			r.host.ObserveBrokers(img.Brokers())
 			r.p.Tick(l.now())
 		}
 	}
@@ -62,6 +63,7 @@ func (l *life) applied(d metadata.Delta, img *metadata.Image) {
 		l.server.Changed(d, img)
 	}
 	for _, r := range l.sorted() {
+		r.p.Configure(l.logSettings(r))
 		l.follow(r)
 	}
 	waiting := l.waiting
@@ -96,9 +98,9 @@ func (l *life) change(c metadata.PartitionChange, img *metadata.Image, first boo
 		}
 		return
 	case r == nil:
-		if first { // an older copy of the disk may have a replica that has moved away
-			if err := l.manager.RenameToStray(tp, dataDir); err != nil && !l.Dead {
-				w.Broken("Recovery", "node %d can't set %v aside: %v", l.n.id, tp, err)
+		if first { // the replica may have moved away meanwhile. A node keeps it as a stray if in doubt
+			if err := l.manager.Delete(tp); err != nil && !l.Dead {
+				w.Broken("Recovery", "node %d can't delete %v: %v", l.n.id, tp, err)
 			}
 		}
 		return
@@ -120,8 +122,6 @@ func (l *life) change(c metadata.PartitionChange, img *metadata.Image, first boo
 func (l *life) host(tp storage.TopicPartition, c metadata.PartitionChange, known bool) {
 	w := l.w
 	r := &hostedReplica{tp: tp, leader: c.New.Leader, epoch: c.New.LeaderEpoch}
-	cfg := storage.DefaultLogConfig()
-	cfg.SegmentBytes, cfg.IndexIntervalBytes = 2000, 200
 	later := func(f func()) { l.afterSync("sync", f) }
 	host := &replica.Host{
 		NodeID: l.n.id, Fsync: w.fsync, NowMillis: l.now, WallMillis: l.n.wall, LagMillis: w.lagMillis,
@@ -132,20 +132,31 @@ func (l *life) host(tp storage.TopicPartition, c metadata.PartitionChange, known
 			if known {
 				open = l.manager.OpenKnown
 			}
-			log, err := open(tp, c.Topic.ID, cfg)
+			settings := l.logSettings(r)
+			log, err := open(tp, c.Topic.ID, settings.Log)
+			if err == nil {
+				log.Losses().Set(settings.Losses)
+			}
 			r.log = log
 			return log, err
 		},
 		Background:                later,
 		FlushLater:                func(p *replica.Partition, _ int64) { later(p.Flush) },
 		CheckpointedHighWatermark: l.manager.CheckpointedHighWatermark,
+		CheckpointedRecoveryPoint: l.manager.CheckpointedRecoveryPoint,
 		OnISRChange:               l.isrChanged,
 		HasLease:                  func() bool { return l.member.life.MayLead(l.member.now()) },
 	}
+	r.host = host
+	if known && l.crashed {
+		host.Recover(1)
+		host.EndRecoveryWait()
+	}
+	host.ObserveBrokers(l.img.Brokers())
 	l.guardTruncations(host, tp)
 	r.p = replica.NewPartition(host, tp, c.Topic.ID, c.New, minISR, &replica.TopicStats{})
 	l.replicas[tp] = r
-	if err := r.p.Serving(); err != nil && !errors.Is(err, replica.ErrNotLeader) && !l.Dead {
+	if _, err := r.p.Log(); err != nil && !errors.Is(err, replica.ErrNotLeader) && !l.Dead {
 		w.Broken("Recovery", "node %d can't open %v: %v", l.n.id, tp, err)
 	}
 }

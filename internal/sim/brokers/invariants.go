@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"cmp"
 	"errors"
+	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -29,23 +31,35 @@ func (l *life) checkReplica(r *hostedReplica) {
 	}
 	from := r.highWatermark
 	r.highWatermark = highWatermark
-	known := w.committed[r.tp]
-	for i, v := range w.contents(l, r, from, highWatermark) {
-		offset := from + int64(i)
-		switch {
-		case offset < int64(len(known)) && known[offset] != v:
-			w.Broken("One value", "%v at %d: %q on node %d, and %q was committed", r.tp, offset, v, l.n.id, known[offset])
-		case offset == int64(len(known)):
-			known = append(known, v)
-			w.checkOnAllISR(l, r, offset, v)
+	if w.cleanedUp(r.tp) {
+		from = max(from, w.removed.End)
+	}
+	if w.committed[r.tp] == nil {
+		w.committed[r.tp] = map[int64]record{}
+	}
+	for _, found := range w.contents(l, r, from, highWatermark) {
+		switch committed, known := w.committed[r.tp][found.offset]; {
+		case !known:
+			w.committed[r.tp][found.offset] = found
+			w.checkOnAllISR(l, r, found)
+		case committed != found:
+			w.Broken("One value", "%v: %v on node %d, and %v was committed", r.tp, found, l.n.id, committed)
 		}
 	}
-	w.committed[r.tp] = known
 }
+
+// record is a record in a log. A tombstone's value is empty.
+type record struct {
+	offset     int64
+	key, value string
+}
+
+func (r record) String() string { return fmt.Sprintf("%q at %d", r.value, r.offset) }
 
 // checkOnAllISR checks that a record that was just committed is on every replica in the leader's ISR. For a node that
 // is down, it checks the node's disk.
-func (w *world) checkOnAllISR(l *life, r *hostedReplica, offset int64, value string) {
+func (w *world) checkOnAllISR(l *life, r *hostedReplica, committed record) {
+	offset := committed.offset
 	info := l.img.Partition(r.tp.Topic, r.tp.Partition)
 	if info == nil || info.Leader != l.n.id {
 		return
@@ -69,15 +83,15 @@ func (w *world) checkOnAllISR(l *life, r *hostedReplica, offset int64, value str
 				id, info.ISR, other.log.LogEndOffset())
 			continue
 		}
-		if got := w.contents(o, other, offset, offset+1); len(got) == 1 && got[0] != value {
-			w.Broken("In sync", "%v at %d is %q on node %d, and %q on node %d of the ISR", r.tp, offset, value, l.n.id, got[0],
-				id)
+		if got := w.contents(o, other, offset, offset+1); len(got) == 1 && got[0] != committed {
+			w.Broken("In sync", "%v has %v on node %d, and %v on node %d of the ISR", r.tp, committed, l.n.id, got[0], id)
 		}
 	}
 }
 
-// contents reads a replica's log, committed or not.
-func (w *world) contents(l *life, r *hostedReplica, from, to int64) (values []string) {
+// contents reads a replica's log, committed or not. Only a compacted log may have gaps.
+func (w *world) contents(l *life, r *hostedReplica, from, to int64) (values []record) {
+	wanted := storage.OffsetRange{Start: from, End: to}
 	for from < to {
 		result, err := r.p.Read(replica.ReadRequest{Offset: from, MaxBytes: 1 << 20, AtLeastOne: true,
 			CurrentLeaderEpoch: -1, LastFetchedEpoch: -1, ToLogEnd: true})
@@ -95,7 +109,7 @@ func (w *world) contents(l *life, r *hostedReplica, from, to int64) (values []st
 			}
 			return batch.EachRecord(raw, 1<<20, func(_ int, r batch.Record) error {
 				if offset := h.BaseOffset + int64(r.OffsetDelta); offset >= from && offset < to {
-					values = append(values, string(r.Value))
+					values = append(values, record{offset, string(r.Key), string(r.Value)})
 				}
 				return nil
 			})
@@ -105,6 +119,9 @@ func (w *world) contents(l *life, r *hostedReplica, from, to int64) (values []st
 			return values
 		}
 		from = next
+	}
+	if !w.cfg.Compaction && int64(len(values)) < wanted.End-wanted.Start {
+		w.Broken("Durable", "%v has only %d records at %v on node %d", r.tp, len(values), wanted, l.n.id)
 	}
 	return values
 }
@@ -141,6 +158,9 @@ func (w *world) settled() string {
 				return tp.String() + " has a leader and an ISR that aren't whole"
 			}
 			if r := node.life.replicas[tp]; r != nil {
+				if r.log != nil && len(r.log.Losses().Unskipped()) > 0 {
+					return tp.String() + " has damage that is neither repaired nor skipped"
+				}
 				_, highWatermark, lastStable := r.p.Offsets()
 				ends = append(ends, r.p.LogEndOffset(), highWatermark, lastStable)
 			}
@@ -203,15 +223,28 @@ func (w *world) oneImage() {
 	}
 }
 
-// final reads a whole partition from its leader, and checks that every replica has the same records.
+// final reads a whole partition from its leader, and checks that every replica has the same records. Of a
+// compacted partition, every replica must have the latest committed record of each key.
 func (w *world) final(tp storage.TopicPartition) {
 	l := w.serving(tp)
 	r := l.replicas[tp]
-	w.History.Finals = append(w.History.Finals, w.Final(r.p))
-	start, highWatermark, _ := r.p.Offsets()
-	values := w.contents(l, r, start, highWatermark)
+	final := w.Final(r.p)
+	w.History.Finals = append(w.History.Finals, final)
+	want := w.contents(l, r, final.LogStart, final.End)
+	if w.cfg.Compaction {
+		want = nil
+		for _, read := range final.Committed {
+			want = append(want, record{read.Offset, read.Key, read.Value})
+		}
+		want = slices.Collect(maps.Values(latestValues(want)))
+	}
 	for _, n := range w.present() {
-		if o := n.life.replicas[tp]; o != nil && !slices.Equal(w.contents(n.life, o, start, highWatermark), values) {
+		o := n.life.replicas[tp]
+		if o == nil {
+			continue
+		}
+		got := w.contents(n.life, o, final.LogStart, final.End)
+		if slices.ContainsFunc(want, func(r record) bool { return !slices.Contains(got, r) }) {
 			w.Broken("In sync", "%v on node %d isn't what it is on node %d", tp, n.id, l.n.id)
 		}
 	}

@@ -21,9 +21,13 @@ type fault struct {
 
 // nemesis injects one fault at a time, at random moments, until the healing phase starts.
 func (w *world) nemesis() {
+	onDisks := 1
+	if w.cfg.SoundDisks {
+		onDisks = 0
+	}
 	faults := []fault{
-		{6, "kill", func(l *life) { l.Die(w.fsync && w.Chance(0.6)); l.onExit() }},
-		{3, "crash in an operation", func(l *life) { l.DieWithin(l.n.fs, w.fsync && w.Chance(0.6)) }},
+		{6, "kill", func(l *life) { l.Die(w.losesPower()); l.onExit() }},
+		{3, "crash in an operation", func(l *life) { l.DieWithin(l.n.fs, w.losesPower()) }},
 		{4, "pause", func(l *life) {
 			l.Pause(w.Now + w.Between(0, 6*events.Second))
 			w.stats.Pauses++
@@ -59,14 +63,12 @@ func (w *world) nemesis() {
 			})
 		}},
 		{3, "reassign", w.reassign},
-		{3, "full disk", w.fullDisk},
-		{2, "slow disk", func(l *life) {
+		{3 * onDisks, "full disk", w.fullDisk},
+		{2 * onDisks, "slow disk", func(l *life) {
 			w.slowDisk(l.n, w.Between(0, events.Second), w.Between(0, 10*events.Second))
-			w.stats.SlowDisks++
 		}},
-		{2, "hanging disk", func(l *life) {
+		{2 * onDisks, "hanging disk", func(l *life) {
 			w.hangDisk(l.n, w.Rand.Int64N(12*events.Second))
-			w.stats.HangingDisks++
 		}},
 		{2, "narrow link", func(l *life) {
 			l.n.narrowUntil = w.Now + w.Between(0, 12*events.Second)
@@ -87,6 +89,12 @@ func (w *world) nemesis() {
 	if len(w.cfg.Damage) > 0 {
 		faults = append(faults, w.damageFaults()...)
 		w.copyDisks()
+	}
+	if w.cfg.Compaction {
+		faults = append(faults, w.compactionFaults()...)
+	}
+	if w.cfg.CleanUp {
+		faults = append(faults, fault{60, "clean up", w.cleanUp})
 	}
 	if w.cfg.Handovers {
 		faults = append(faults, fault{40, "handover", w.handOver})
@@ -126,6 +134,9 @@ func (w *world) nemesis() {
 	}
 	w.After(w.Between(0, w.calm), "nemesis", next)
 }
+
+// losesPower decides whether a crash is a power failure.
+func (w *world) losesPower() bool { return w.fsync && !w.cfg.SoundDisks && w.Chance(0.6) }
 
 // handOver isolates the group coordinator from the other nodes, and tells the controller that its process has exited.
 // Another broker then takes over, but the old coordinator doesn't learn that, and clients can still reach it.

@@ -60,6 +60,8 @@ type node struct {
 	// copies are older copies of its disk. damageDue is set if the disk is damaged before its next start.
 	copies    []diskCopy
 	damageDue bool
+	// toRemove are the files that a clean-up script removes before its next start.
+	toRemove []string
 	// quorum is the state of the quorum as it last knew it. unfenced has the latest epoch in which it has seen each broker
 	// unfenced.
 	quorum   quorum.Quorum
@@ -72,6 +74,8 @@ type life struct {
 	w      *world
 	n      *node
 	number int
+	// crashed is set if the previous process didn't close its logs.
+	crashed bool
 
 	manager  *dirs.Manager
 	member   *member
@@ -110,14 +114,17 @@ type life struct {
 }
 
 type hostedReplica struct {
-	tp  storage.TopicPartition
-	p   *replica.Partition
-	log *storage.Log
+	tp   storage.TopicPartition
+	p    *replica.Partition
+	log  *storage.Log
+	host *replica.Host
 	// leader and epoch are the leader and leader epoch that were last applied to the replica.
 	leader, epoch int32
 	highWatermark int64
 	// verified is set once the scrubber has read the whole log.
 	verified bool
+	// copiedCleaned is how far all logs were compacted from which this process has copied the replica from its start.
+	copiedCleaned int64
 }
 
 func (n *node) wall() int64 { return wallMillis + n.jump + int64(float64(n.w.Now)*n.rate)/1000 }
@@ -149,6 +156,7 @@ func (n *node) start() {
 		n.join()
 		return
 	}
+	n.runScript()
 	n.lives++
 	l := &life{
 		Process: process.Start(w.Queue, n.rate), w: w, n: n, number: n.lives, img: &metadata.Image{},
@@ -183,14 +191,16 @@ func (n *node) start() {
 
 func (l *life) open() (err error) {
 	w, n := l.w, l.n
-	logger := l.Logger(slog.LevelInfo).With("node", n.id)
+	logger := w.WatchAlarms(l.Logger(slog.LevelInfo).With("node", n.id), l.mayAlarm)
 	l.manager, err = dirs.OpenManager(context.Background(), dirs.ManagerConfig{
 		FS: n.fs, Dirs: []string{dataDir}, ClusterID: "sim", NodeID: n.id, NowMillis: n.wall, Logger: logger,
-		ProducerExpiryMillis: 24 * 3600_000, BootID: "boot " + strconv.Itoa(n.boots), Replicated: !w.cfg.Faulty.NoManifests,
+		ProducerExpiryMillis: producerExpiryMillis, BootID: "boot " + strconv.Itoa(n.boots),
+		Replicated: !w.cfg.Faulty.NoManifests,
 	})
 	if err != nil {
 		return err
 	}
+	l.crashed = !l.manager.CleanStart()
 	l.manager.OnDirFailure(l.onDirFailure)
 	l.coordinate(logger)
 	static := w.static
@@ -323,6 +333,8 @@ func (l *life) tickPartitions() {
 	for _, r := range l.sorted() {
 		r.p.Tick(l.now())
 		l.checkReplica(r)
+		r.p.Configure(l.logSettings(r))
+		l.clean(r)
 	}
 	l.scrub()
 	l.report()

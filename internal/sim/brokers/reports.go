@@ -62,6 +62,9 @@ func (l *life) guardTruncations(host *replica.Host, tp storage.TopicPartition) {
 		return
 	}
 	host.UncleanEpoch = func(topic metadata.TopicID, partition int32) int32 { return l.img.UncleanEpoch(topic, partition) }
+	host.UncomparedEpochs = func(topic metadata.TopicID, partition int32) metadata.UncomparedEpochs {
+		return l.img.UncomparedEpochs(topic, partition)
+	}
 	host.OnConflict = func() {
 		// Elections must get by without this safeguard. Only a bad disk may have a wrong high watermark.
 		if l.n != w.damaged && !w.cfg.Faulty.TrustRestarted {
@@ -70,6 +73,10 @@ func (l *life) guardTruncations(host *replica.Host, tp storage.TopicPartition) {
 		l.Later(0, "conflict", l.report)
 	}
 	host.KeepTruncated = func(log *storage.Log, from int64) {
+		// After a crash, a log without any committed record looks like a directory that was put back.
+		if wholeLog := l.crashed && from <= log.LogStartOffset(); !wholeLog {
+			l.alarm("sets %v aside from offset %d", tp, from)
+		}
 		if _, err := l.manager.KeepTruncated(log, from); err != nil {
 			w.Note("node %d keeps no copy of %v: %v", l.n.id, tp, err)
 		}

@@ -35,7 +35,7 @@ func Run(cfg Config) Result {
 		World: clients.World{Queue: events.New(cfg.Seed, 0xb0b, cfg.Trace), Timeout: 3 * events.Second, OneAtFirst: true},
 		cfg:   cfg, cut: map[[2]int32]int64{},
 		leaders: map[leadership]int32{}, latestEpoch: map[storage.TopicPartition]int32{},
-		committed: map[storage.TopicPartition][]string{}, controllers: map[int32]int32{},
+		committed: map[storage.TopicPartition]map[int64]record{}, controllers: map[int32]int32{},
 	}
 	w.Cluster = w
 	defer w.Stop()
@@ -86,7 +86,7 @@ func (w *world) choose() {
 	w.topics = []clients.Topic{{Name: topicName, Partitions: 3}, {Name: txncoord.StateTopic, Partitions: 2}}
 	if w.reads() {
 		w.topics = append(w.topics, clients.Topic{Name: groupcoord.OffsetsTopic, Partitions: 1})
-	} else if w.cfg.Incident == "" && w.Chance(0.3) || w.cfg.Handovers {
+	} else if w.copiesByChance() || w.cfg.Handovers {
 		w.copying = true
 		w.topics = append(w.topics, clients.Topic{Name: copyName, Partitions: 2},
 			clients.Topic{Name: groupcoord.OffsetsTopic, Partitions: 1})
@@ -94,6 +94,16 @@ func (w *world) choose() {
 	if w.cfg.Streams {
 		for _, name := range internalTopics {
 			w.topics = append(w.topics, clients.Topic{Name: name, Partitions: w.topics[0].Partitions})
+		}
+	}
+	if w.hasTable() {
+		w.topics = append(w.topics, clients.Topic{Name: table.Topic, Partitions: 1})
+	}
+	if w.cfg.Compaction {
+		w.compacting, w.deleteRetentionMillis = true, w.Rand.Int64N(3000)
+		w.History.Compacted = map[string]bool{}
+		for _, name := range names(w.partitions()) {
+			w.History.Compacted[name] = true
 		}
 	}
 	w.txnTimeoutMillis = 2000 + w.Rand.Int64N(6000)
@@ -128,6 +138,10 @@ func (w *world) choose() {
 		w.cfg.Seed, w.fsync, w.length/events.Millisecond, w.Slow, w.syncTime, w.Loss, w.calm/events.Millisecond)
 }
 
+func (w *world) copiesByChance() bool {
+	return w.cfg.Incident == "" && !w.cfg.Compaction && w.Chance(0.3)
+}
+
 // createTopics creates the topics as soon as there are brokers for them. A node may die before it responds, so the
 // request is retried.
 func (w *world) createTopics() {
@@ -160,6 +174,9 @@ func (w *world) clients() {
 	for i := range 3 {
 		w.Spawn(fmt.Sprintf("producer-%d", i),
 			func(t *clients.Task) { clients.IdempotentProducer(t, w.read(), 10+w.Rand.IntN(40)) })
+	}
+	if w.hasTable() {
+		w.writeTable()
 	}
 	switch {
 	case w.cfg.Incident != "":
@@ -212,7 +229,7 @@ func (w *world) heal() {
 			n.fs.SetFault(nil)
 		}
 	}
-	if !w.settle() {
+	if !w.settle() || !w.writeEverywhere() {
 		return
 	}
 	w.Over = true
@@ -226,6 +243,22 @@ func (w *world) heal() {
 	for _, tp := range append(w.read(), w.partitions(copyName)...) {
 		w.final(tp)
 	}
+	if w.hasTable() {
+		w.finalTable()
+	}
+	if w.cfg.CleanUp {
+		w.finalLosses()
+	}
+	w.finalScrub()
+}
+
+// writeEverywhere checks that each partition of the recovered cluster accepts records, and that consumers get them.
+func (w *world) writeEverywhere() bool {
+	for _, tp := range w.partitions(topicName, table.Topic) {
+		w.Spawn("producer of "+tp.String(),
+			func(t *clients.Task) { clients.IdempotentProducer(t, []storage.TopicPartition{tp}, 1) })
+	}
+	return w.settle()
 }
 
 func names(of []storage.TopicPartition) (names []string) {

@@ -110,6 +110,12 @@ func (p checkedPartition) ReadAsReplica(r replica.ReplicaRead) (replica.ReadResu
 		r.LastFetchedEpoch = -1
 	}
 	result, err := p.Partition.ReadAsReplica(r)
+	if result.Records.Bytes > 0 {
+		p.l.w.trackCopy(p.Partition, r)
+	}
+	if p.l.w.cfg.Faulty.HideCompaction {
+		result.Compaction.CleanedBelow = 0
+	}
 	if result.Diverging != nil {
 		p.l.w.stats.Truncations++
 	}

@@ -27,6 +27,12 @@ type Config struct {
 	Topology Topology
 	// Damage lists what a broker's storage may come back as, in addition to the other random faults.
 	Damage []DamageKind
+	// Compaction compacts all topics, and removes their tombstones and markers within seconds.
+	Compaction bool
+	// CleanUp removes the same segments from all replicas of one partition. It excludes Compaction and Damage.
+	CleanUp bool
+	// SoundDisks leaves out all storage faults, so that no alarm is ever justified.
+	SoundDisks bool
 	// Cancellations adds reassignments that are canceled or replaced soon after they have started.
 	Cancellations bool
 	// Incident, unless empty, replaces the random faults. It needs a Topology.
@@ -88,6 +94,10 @@ type Faulty struct {
 	HideHoles bool
 	// NoManifests makes a damaged log forget which segments it should have.
 	NoManifests bool
+	// HideCompaction stops leaders from telling their followers how far their logs are compacted.
+	HideCompaction bool
+	// StopOnLoss stops leaders from recording losses.
+	StopOnLoss bool
 }
 
 // Result is the outcome of a run.
@@ -107,6 +117,8 @@ type Stats struct {
 	Coalesced int
 	// Damages counts how often a broker's storage came back different.
 	Damages int
+	// Cleanings counts the compactions that removed records, and CleanUps the scripts that removed segments.
+	Cleanings, CleanUps int
 }
 
 // world is one run.
@@ -132,10 +144,16 @@ type world struct {
 	damaged     *node // the node whose storage is about to be damaged, or isn't repaired yet
 	machines    int   // the number of machines created so far
 	nextPID     int64
-	leaders     map[leadership]int32                // the node that appended in each leader epoch
-	latestEpoch map[storage.TopicPartition]int32    // the latest leader epoch of each partition
-	committed   map[storage.TopicPartition][]string // the committed values, by offset
-	controllers map[int32]int32                     // the controller of each term
+	leaders     map[leadership]int32                        // the node that appended in each leader epoch
+	latestEpoch map[storage.TopicPartition]int32            // the latest leader epoch of each partition
+	committed   map[storage.TopicPartition]map[int64]record // the committed records, by offset
+	controllers map[int32]int32                             // the controller of each term
+
+	// compacting is set while cleanup.policy is compact.
+	compacting            bool
+	deleteRetentionMillis int64
+	// removed are the offsets of the table that at least one replica has lost to Config.CleanUp.
+	removed storage.OffsetRange
 
 	// These flags record whether the incident has started, and what it forbids. checkedIndex is the last metadata index
 	// that was checked against them.
@@ -157,6 +175,8 @@ const (
 	topicName  = "log"
 	copyName   = "copy"
 	wallMillis = int64(1_700_000_000_000)
+
+	producerExpiryMillis = 24 * 3600_000
 )
 
 // reachable reports whether messages currently pass from one node to another.

@@ -1,0 +1,121 @@
+package brokers
+
+import (
+	"errors"
+
+	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/cluster/scrub"
+	"github.com/kbroker/kbroker/storage"
+)
+
+// This file has Config.Compaction: all topics are compacted, and an operator now and then changes their cleanup.policy.
+
+func (w *world) compactionFaults() []fault {
+	return []fault{
+		{4, "change cleanup.policy", func(*life) { w.compacting = !w.compacting }},
+		{15, "interrupt a copy", w.interruptCopy},
+	}
+}
+
+// interruptCopy removes a replica of the table, or adds one and restarts the leader while that copies the log.
+func (w *world) interruptCopy(l *life) {
+	info, replicas := l.img.Partition(table.Topic, table.Partition), w.someReplicas()
+	if info == nil || info.Leader < 0 || len(replicas) < numNodes {
+		return
+	}
+	if len(info.Replicas) > minISR {
+		w.reassignTo(l, table, replicas[:minISR])
+		return
+	}
+	w.reassignTo(l, table, replicas)
+	if leader := w.nodes[info.Leader-1].life; leader != nil {
+		leader.Later(w.Rand.Int64N(5*w.Slow), "restart the leader", leader.terminate)
+	}
+}
+
+// logSettings returns the current settings of a replica's log.
+func (l *life) logSettings(r *hostedReplica) *replica.LogSettings {
+	cfg := storage.DefaultLogConfig()
+	cfg.SegmentBytes, cfg.IndexIntervalBytes = 2000, 200
+	if l.w.compacting {
+		cfg.Compact, cfg.Delete, cfg.MinCleanableRatio = true, false, 0
+		cfg.DeleteRetentionMillis = l.w.deleteRetentionMillis
+	}
+	return &replica.LogSettings{Log: cfg, ProducerExpiryMillis: producerExpiryMillis,
+		Losses: l.img.LogLosses(r.p.TopicID(), r.tp.Partition)}
+}
+
+// clean stands in for the node's cleaner.
+func (l *life) clean(r *hostedReplica) {
+	w := l.w
+	if !w.compacting || !w.Chance(0.2) || !l.leased || l.img.Index < w.latestImage().Index {
+		return
+	}
+	log := r.p.Cleanable()
+	if log == nil {
+		return
+	}
+	cfg := log.Config()
+	if state, err := log.CleanState(l.n.wall()); err != nil || !state.Due(&cfg) || !l.confirm(r) {
+		return
+	}
+	result, err := log.Clean(storage.CleanRequest{NowMillis: l.n.wall(), Keys: storage.NewOffsetMap(1<<16, 0.9),
+		KeepDeletions: r.p.KeepsDeletions()})
+	w.Note("node %d compacts %v up to %d, deletions below %d: %v", l.n.id, r.tp, result.CleanedTo,
+		log.DeletionsRemovedBelow(), err)
+	if err != nil {
+		l.alarm("can't compact %v: %v", r.tp, err)
+	} else if result.RecordsKept < result.RecordsRead {
+		w.stats.Cleanings++
+	}
+}
+
+// confirm compares the records that a replica had at startup with the others', and reports whether it may be compacted.
+func (l *life) confirm(r *hostedReplica) bool {
+	end, compared := r.p.UncomparedRecords()
+	if end == 0 {
+		return true
+	}
+	if end > r.p.HighWatermark() || r.log.NeedsRepair() {
+		return false
+	}
+	err := l.compare(r)
+	if err == nil && !r.log.NeedsRepair() {
+		compared()
+		return true
+	}
+	return errors.Is(err, scrub.ErrNotInSync) && r.p.Serving() == nil
+}
+
+// replicaOn returns a running broker's replica, or nil.
+func (w *world) replicaOn(id int32, tp storage.TopicPartition) *hostedReplica {
+	if l := w.nodes[id-1].life; l != nil {
+		return l.replicas[tp]
+	}
+	return nil
+}
+
+// trackCopy is called when a leader sends records to a follower.
+func (w *world) trackCopy(leader *replica.Partition, read replica.ReplicaRead) {
+	r := w.replicaOn(read.ReplicaID, leader.Name())
+	if r == nil {
+		return
+	}
+	if cleaned := leader.OpenedLog().CleanedBelow(); r.p.LogEndOffset() == 0 || cleaned < r.copiedCleaned {
+		r.copiedCleaned = cleaned
+	}
+}
+
+// checkRestartedCopy checks that a follower has discarded its log only because it may have missed a deletion.
+func (k *link) checkRestartedCopy(tp storage.TopicPartition) {
+	w, r := k.l.w, k.l.replicas[tp]
+	if r == nil {
+		return
+	}
+	leader := w.replicaOn(k.leader, tp)
+	if leader != nil && leader.log != nil && !w.hadStorageFault() && leader.log.DeletionsRemovedBelow() < r.copiedCleaned {
+		w.Broken("Progress", "node %d copies %v again, although its records were compacted up to %d", k.l.n.id, tp,
+			r.copiedCleaned)
+	}
+	r.highWatermark, r.copiedCleaned = 0, 0
+}

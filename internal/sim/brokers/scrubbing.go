@@ -1,0 +1,208 @@
+package brokers
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/cluster/scrub"
+	"github.com/kbroker/kbroker/storage"
+)
+
+// This file stands in for the scrubber's goroutines.
+
+var errUnreachable = errors.New("the broker can't be reached")
+
+// hadStorageFault reports whether anything has happened to a disk that may cause an alarm.
+func (w *world) hadStorageFault() bool {
+	s := w.stats
+	return s.Damages+s.CleanUps+s.PowerCuts+s.FullDisks+s.SlowDisks+s.HangingDisks > 0
+}
+
+// mayAlarm reports whether an alarm is justified, or comes from a process that has just crashed.
+func (l *life) mayAlarm() bool { return l.Dead || l.w.hadStorageFault() }
+
+// alarm is called where a real node would log an error or a warning of loss.
+func (l *life) alarm(format string, args ...any) {
+	if !l.mayAlarm() {
+		l.w.Broken("No false alarm", "node %d %s", l.n.id, fmt.Sprintf(format, args...))
+	}
+}
+
+// scrub verifies and repairs the broker's logs.
+func (l *life) scrub() {
+	w := l.w
+	if l.n.damageDue || l.ownEpoch == 0 {
+		return
+	}
+	defer l.endDeadPeers()
+	if w.damaged == l.n {
+		l.scrubDamaged()
+		return
+	}
+	for _, r := range l.sorted() {
+		if r.log == nil {
+			continue
+		}
+		if w.hasTable() && w.Chance(0.02) {
+			l.verifyAll(r)
+		}
+		if r.log.NeedsRepair() && !l.Dead {
+			l.alarm("reports damage in %v: %v", r.tp, r.log.Damaged())
+			l.repair(r)
+		}
+	}
+}
+
+// scrubDamaged ends the damage once everything is repaired. A leader isn't repaired while another replica could take
+// over, so that the run shows whether one does. Suspect segments are verified at once, the others only after a while,
+// so that the broker meets their corruption first.
+func (l *life) scrubDamaged() {
+	w := l.w
+	q := l.member.q.Quorum()
+	whole := l.n.ready() && len(l.missing) == 0 && q.LeaderID >= 0 && len(q.Voters)%2 == 1
+	for _, r := range l.sorted() {
+		info := l.img.Partition(r.tp.Topic, r.tp.Partition)
+		if r.log == nil {
+			whole = false
+			continue
+		}
+		if !r.verified && w.Chance(0.1) {
+			r.verified = l.verifyAll(r)
+		} else if r.log.Verify(storage.VerifyRequest{NowMillis: l.n.wall()}) != nil {
+			r.verified = false
+		}
+		replaceable := info.Leader == l.n.id && len(info.ISR) > 1 && len(r.log.Damaged()) > 0
+		if r.log.NeedsRepair() && !replaceable && w.Chance(0.2) {
+			l.repair(r)
+		}
+		whole = whole && r.verified && !r.log.NeedsRepair() && r.log.StartVerified() &&
+			slices.Contains(info.ISR, l.n.id) && len(info.ISR) >= minISR
+	}
+	if whole && !l.Dead {
+		w.Note("-- node %d is repaired", l.n.id)
+		w.damaged = nil
+	}
+}
+
+// endDeadPeers ends the processes that have crashed while this one was reading their logs.
+func (l *life) endDeadPeers() {
+	for _, n := range l.w.nodes {
+		if n != l.n && n.life != nil && n.life.Dead {
+			n.life.onExit()
+		}
+	}
+}
+
+// verifyAll reads a whole log and compares it with the other replicas. It reports whether the log could be read.
+func (l *life) verifyAll(r *hostedReplica) bool {
+	err := r.log.Verify(storage.VerifyRequest{NowMillis: l.n.wall(), VerifiedBeforeMillis: math.MaxInt64,
+		IsMissing: func(gap storage.OffsetRange) bool { return isMissing(l.sources(r), gap) }})
+	if err != nil {
+		l.alarm("can't verify %v: %v", r.tp, err)
+		return false
+	}
+	if dispute, ok := errors.AsType[*scrub.DisputeError](l.compare(r)); ok {
+		l.alarm("differs at %v of %v: %v", dispute.Offsets, r.tp, dispute)
+	}
+	return true
+}
+
+// isMissing reports whether an in-sync replica has records in a gap, and none has been compacted there.
+func isMissing(sources []scrub.Source, gap storage.OffsetRange) (missing bool) {
+	for _, s := range sources {
+		found, _ := s.Read(context.Background(), gap)
+		if s.InSync && found.CompactedBelow > gap.Start {
+			return false
+		}
+		hasRecords := s.InSync && len(found.Records) > 0
+		missing = missing || hasRecords
+	}
+	return missing
+}
+
+// finalScrub checks that a scrub of the recovered cluster finds nothing.
+func (w *world) finalScrub() {
+	for _, n := range w.present() {
+		for _, r := range n.life.sorted() {
+			if !n.life.verifyAll(r) || len(r.log.Losses().Unskipped()) > 0 {
+				w.Broken("No false alarm", "%v on node %d is damaged in the end: %v", r.tp, n.id, r.log.Damaged())
+			}
+		}
+	}
+}
+
+// remotely returns a function that calls another broker's replica.
+func remotely[T any](l *life, id int32, tp storage.TopicPartition,
+	call func(*replica.Partition, storage.OffsetRange) (T, error)) func(context.Context, storage.OffsetRange) (T, error) {
+	return func(_ context.Context, wanted storage.OffsetRange) (none T, err error) {
+		o := l.w.nodes[id-1].life
+		if o == nil || o.Dead || o.ownEpoch == 0 || !l.w.reachable(id, l.n.id) || o.replicas[tp] == nil {
+			return none, errUnreachable
+		}
+		return call(o.replicas[tp].p, wanted)
+	}
+}
+
+// compare compares an in-sync replica with the others.
+func (l *life) compare(r *hostedReplica) error {
+	isr := l.img.Partition(r.tp.Topic, r.tp.Partition).ISR
+	if !slices.Contains(isr, l.n.id) || len(isr) == 1 {
+		return scrub.ErrNotInSync
+	}
+	c := scrub.Comparison{Log: r.log, NowMillis: l.n.wall()}
+	for _, id := range isr {
+		if id != l.n.id {
+			c.Peers = append(c.Peers, scrub.Peer{Name: fmt.Sprint("node ", id),
+				Fingerprints:   remotely(l, id, r.tp, (*replica.Partition).Fingerprints),
+				FingerprintSum: remotely(l, id, r.tp, (*replica.Partition).FingerprintSum)})
+		}
+	}
+	rejected, err := c.Run(context.Background(), storage.OffsetRange{End: r.p.HighWatermark()})
+	if rejected {
+		l.w.Note("node %d is outvoted in %v: %v; %v is damaged", l.n.id, r.tp, err, r.log.Damaged())
+	}
+	return err
+}
+
+// sources returns the other replicas, those in sync first.
+func (l *life) sources(r *hostedReplica) (sources []scrub.Source) {
+	read := func(p *replica.Partition, wanted storage.OffsetRange) (storage.IntactRecords, error) {
+		return p.ReadIntact(wanted, 1<<20)
+	}
+	info := l.img.Partition(r.tp.Topic, r.tp.Partition)
+	for _, inSync := range []bool{true, false} {
+		for _, id := range info.Replicas {
+			if id != l.n.id && slices.Contains(info.ISR, id) == inSync {
+				sources = append(sources, scrub.Source{Name: fmt.Sprint("node ", id), InSync: inSync,
+					Read: remotely(l, id, r.tp, read)})
+			}
+		}
+	}
+	return sources
+}
+
+// repair fills a log's holes from the other replicas. A leader records the loss of what none of them has.
+func (l *life) repair(r *hostedReplica) {
+	w, asked := l.w, r.log.Damaged()
+	err := scrub.Attempt{Log: r.log, Sources: l.sources(r), NowMillis: l.n.wall()}.Run(context.Background())
+	r.p.WakeAll()
+	w.Note("node %d repairs %v of %v: %v; %v is left", l.n.id, asked, r.tp, err, r.log.Damaged())
+	absent, _ := r.log.Losses().Absent()
+	absent = storage.SubtractRanges(absent, storage.SubtractRanges(absent, asked))
+	if !errors.Is(err, scrub.ErrNoCopy) || len(absent) == 0 || r.p.Serving() != nil || w.cfg.Faulty.StopOnLoss {
+		return
+	}
+	if !w.cleanedUp(r.tp) || len(storage.SubtractRanges(absent, []storage.OffsetRange{w.removed})) > 0 {
+		w.Broken("Lost write", "node %d gives up %v of %v", l.n.id, absent, r.tp)
+	}
+	op := metadata.ChangeLosses{TopicID: r.p.TopicID(), Partition: r.tp.Partition}
+	for _, offsets := range absent {
+		op.Add = append(op.Add, metadata.Loss{Loss: storage.Loss{OffsetRange: offsets}})
+	}
+	l.Decide(op, func(any, error) {}) // the next attempt repeats it
+}
