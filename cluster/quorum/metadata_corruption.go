@@ -67,8 +67,15 @@ func FindCorruption(fsys vfs.FS, dir string, out *slog.Logger) error {
 // removed.
 func findCorruption(fsys vfs.FS, dir string, covered int64, out *slog.Logger) error {
 	s := &corruptionSearch{fs: fsys, dir: dir, covered: covered, out: out}
-	if err := s.list(); err != nil || len(s.bases) == 0 {
+	if err := s.list(); err != nil {
 		return err
+	}
+	if len(s.bases) == 0 {
+		if covered > 0 && s.closed > covered {
+			out.Warn("the metadata log's segments are missing; unless other nodes have them, the changes to topics, configs, "+
+				"users and ACLs since the last snapshot are lost", "dir", dir, "entries", s.closed-covered)
+		}
+		return nil
 	}
 	s.next = s.bases[0]
 	for i, base := range s.bases {
