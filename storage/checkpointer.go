@@ -26,6 +26,13 @@ type Checkpointer interface {
 	LowerHighWatermark(offset int64) error
 }
 
+// StartJournal stores the log start offsets of many logs more cheaply than their manifests can.
+type StartJournal interface {
+	// JournalLogStart makes a higher log start offset durable. The journal must keep it until Log.SyncStart has succeeded,
+	// or Checkpointer.SaveLogStart has lowered it.
+	JournalLogStart(offset int64) error
+}
+
 // noCheckpoints is the Checkpointer of a log whose offsets are not saved.
 type noCheckpoints struct{}
 

@@ -34,7 +34,7 @@
 //
 // The .log files are the source of truth. Every other file is derived from them, and is rebuilt if it is missing,
 // truncated or invalid. There are two exceptions: a log start offset that DeleteRecords advanced is stored only in the
-// manifest and log-start-offset-checkpoint, and only the manifest distinguishes a missing .txnindex from a segment
+// manifest and the data directory's files, and only the manifest distinguishes a missing .txnindex from a segment
 // without aborted transactions.
 //
 // A Log has no goroutine, no clock and no randomness: callers pass the time in. The mutex mu serializes appends and all
@@ -72,13 +72,13 @@
 // # The log start offset
 //
 // Only TruncateTo, Reset and CompareStart lower the log start offset. A crash never does, because a new log start
-// offset is in the manifest before any reader sees it (log_start.go). Kafka and older versions don't read the manifest,
-// and a full disk may have no room for it, so the offset also follows from the other files:
+// offset is in the manifest or the StartJournal before any reader sees it (log_start.go). Kafka and older versions
+// read neither, and a full disk may have no room for them, so the offset also follows from the other files:
 //
 //   - Retention renames the segments' files to .deleted, oldest first, and syncs the directory. Only then are the
 //     segments hidden from readers. In between, readers look for the files under both names.
-//   - DeleteRecords writes log-start-offset-checkpoint first. The offset stays in that file until the earlier segments
-//     are durably deleted and the first remaining segment starts at that offset or later.
+//   - After DeleteRecords, the next checkpoint writes log-start-offset-checkpoint. The offset stays in that file until
+//     the earlier segments are durably deleted and the first remaining segment starts at that offset or later.
 //
 // Leader epochs below the log start offset are removed, except in a tiered log. There, this package knows only the
 // local log start offset, and the lower epochs are still needed for the remote records (tiering.go). The mutex startMu

@@ -24,6 +24,7 @@ type Log struct {
 	// dataDir is the data directory that holds dir. It changes with dir.
 	dataDir      atomic.Pointer[DataDir]
 	checkpointer Checkpointer
+	startJournal StartJournal
 
 	// cfg is the log's current config. SetConfig replaces it as a whole; it is never modified in place.
 	cfg    atomic.Pointer[LogConfig]
@@ -151,7 +152,10 @@ type OpenOptions struct {
 	DataDir *DataDir
 	// Checkpointer saves the log's offsets. It may be nil if RecoveryPoint is always 0, or if the log is never truncated.
 	Checkpointer Checkpointer
-	Logger       *slog.Logger
+	// StartJournal may be nil. JournaledStart is the log start offset that it has for this log, or 0.
+	StartJournal   StartJournal
+	JournaledStart int64
+	Logger         *slog.Logger
 
 	// Canceled is polled during log recovery, which can take minutes. Once it returns true, OpenLog returns ErrClosed and
 	// leaves the files in the same state as a crash would. It may be nil.

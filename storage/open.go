@@ -32,7 +32,8 @@ const MetadataTopic = "__cluster_metadata"
 func hasManifest(tp TopicPartition, o *OpenOptions) bool { return tp.Topic != MetadataTopic && !o.Gaps }
 
 func openLog(fsys vfs.FS, dir string, tp TopicPartition, id TopicID, cfg LogConfig, o OpenOptions) (*Log, error) {
-	l := &Log{fs: fsys, dir: dir, tp: tp, id: id, name: tp.String(), logger: o.Logger, checkpointer: o.Checkpointer}
+	l := &Log{fs: fsys, dir: dir, tp: tp, id: id, name: tp.String(), logger: o.Logger, checkpointer: o.Checkpointer,
+		startJournal: o.StartJournal}
 	l.publishedDir.Store(&dir)
 	if l.logger == nil {
 		l.logger = slog.New(slog.DiscardHandler)

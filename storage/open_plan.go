@@ -162,6 +162,9 @@ func planOpen(d *dirListing, o *OpenOptions) openPlan {
 	if d.manifest.Found {
 		p.start = d.manifest.Start // unlike the checkpoint, it has a checksum
 	}
+	if o.JournaledStart > p.start.Offset {
+		p.start = manifest.Start{Offset: o.JournaledStart}
+	}
 	lostManifest := d.keepsManifest && o.ExpectManifest && !d.manifest.Found
 	if n := len(p.segments); lostManifest && d.compacted && n > 1 {
 		p.gapsBelow = p.segments[n-1] // a gap in a closed segment proves nothing any more
@@ -232,12 +235,13 @@ func (p *openPlan) planNestedSegments(d *dirListing) {
 
 // planStart determines the log start offset, and whether a recorded deletion explains it (see log_start.go).
 func (p *openPlan) planStart(d *dirListing, o *OpenOptions) {
-	stored, inManifest := p.start, d.manifest.Found
+	inJournal := o.JournaledStart > 0 && o.JournaledStart == p.start.Offset
+	stored, recorded := p.start, d.manifest.Found || inJournal
 	if o.future {
-		stored, inManifest = manifest.Start{Offset: o.LogStart}, false
+		stored, recorded = manifest.Start{Offset: o.LogStart}, false
 	}
 	// A cluster's only replica deletes no records on the word of the checkpoint alone: no other could correct it.
-	if o.OnlyCopy && o.ExpectManifest && !inManifest && stored.Offset > d.epochsStart {
+	if o.OnlyCopy && o.ExpectManifest && !recorded && stored.Offset > d.epochsStart {
 		p.ignoredStart, stored = stored.Offset, manifest.Start{}
 	}
 	p.start = manifest.Start{Offset: max(stored.Offset, 0)}
@@ -246,7 +250,7 @@ func (p *openPlan) planStart(d *dirListing, o *OpenOptions) {
 	}
 	switch {
 	case p.start.Offset == 0, !d.keepsManifest:
-	case inManifest:
+	case recorded:
 		p.start.Unverified = stored.Unverified || p.start.Offset != stored.Offset
 	case o.ExpectManifest:
 		p.start.Unverified = true

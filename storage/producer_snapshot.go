@@ -161,14 +161,6 @@ func (s *producerState) save(fsys vfs.FS, dir string, isBase func(offset int64) 
 	return nil
 }
 
-// syncSnapshot makes the snapshot at offset durable, if there is one. The caller syncs the directory.
-func (s *producerState) syncSnapshot(fsys vfs.FS, dir string, offset int64) error {
-	if !slices.Contains(s.snapshots, offset) {
-		return nil
-	}
-	return ignoreMissing(syncFile(fsys, dir+"/"+offsetFile(offset, suffixSnapshot)))
-}
-
 // dropSnapshotsBelow removes the snapshots of offsets before start.
 func (s *producerState) dropSnapshotsBelow(fsys vfs.FS, dir string, start int64) error {
 	for len(s.snapshots) > 0 && s.snapshots[0] < start {

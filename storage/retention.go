@@ -164,7 +164,10 @@ func (l *Log) dropOldest(n int, dueMillis int64) (segments int, bytes int64, err
 	first := v.segments[n].base
 	// After the deletion, the snapshot at the next segment's base offset is the only trace of producers whose batches were
 	// all in the deleted segments. That snapshot must therefore be durable.
-	if err := l.producers.syncSnapshot(l.fs, l.dir, first); err != nil {
+	l.mu.Unlock()
+	err = ignoreMissing(syncFile(l.fs, l.dir+"/"+offsetFile(first, suffixSnapshot)))
+	l.mu.Lock()
+	if err != nil {
 		return 0, 0, l.fail("deleting a segment", err)
 	}
 	start := l.manifest.Start()
@@ -231,7 +234,10 @@ func (l *Log) publishStart(start, kept, dueMillis int64) (segments int, bytes in
 		}
 		segments, bytes = segments+1, bytes+b
 	}
-	if err := ignoreInUse(l.epochs.save(l.fs)); err != nil && !vfs.OutOfSpace(err) {
+	if n == 0 && l.startJournal != nil {
+		return 0, 0, nil // SyncStart updates the files
+	}
+	if err := l.saveTrimmedEpochs(); err != nil {
 		return segments, bytes, err
 	}
 	return segments, bytes, ignoreInUse(l.producers.dropSnapshotsBelow(l.fs, l.dir, v.segments[n].base))
@@ -272,12 +278,7 @@ func (l *Log) AdvanceLogStart(offset int64) error {
 func (l *Log) saveLogStart(offset int64) error {
 	l.startFloor.Store(offset)
 	defer l.startFloor.Store(0)
-	l.mu.Unlock()
-	err := l.withdraw(nil, manifest.Start{Offset: offset})
-	if err == nil {
-		err = l.checkpointer.SaveLogStart(offset)
-	}
-	l.mu.Lock()
+	err := l.storeStart(offset)
 	if vfs.OutOfSpace(err) {
 		v := l.view.Load()
 		if n := v.floor(offset); n > 0 {

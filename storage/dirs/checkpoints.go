@@ -33,7 +33,7 @@ func (m *Manager) Checkpoint() error {
 			m.markManifests(d)
 		}
 	}
-	return joinFirstErrors(append(errs, m.eachDir(m.writeDirCheckpoints))...)
+	return joinFirstErrors(append(errs, m.eachDir(m.writeDirCheckpoints), m.emptyJournals(1))...)
 }
 
 // writeDirCheckpoints writes a directory's checkpoint files that have changed. The caller holds checkpointMu.
@@ -161,6 +161,9 @@ func (ml *managedLog) lockDir() *dataDir {
 func (ml *managedLog) SaveLogStart(offset int64) error {
 	d := ml.lockDir()
 	defer ml.m.checkpointMu.Unlock()
+	if err := d.journal.lower(ml.journalKey(), offset); err != nil {
+		return err
+	}
 	return ml.m.put(d, logStarts, ml.tp, offset)
 }
 

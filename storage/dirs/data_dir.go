@@ -38,6 +38,7 @@ type dataDir struct {
 	// backgroundDone is closed when the latest runInBackground task has finished. It is nil if no task has been started.
 	// Guarded by Manager.mu.
 	backgroundDone chan struct{}
+	journal        *startJournal
 	// shared is the state that the logs in the directory share.
 	shared *storage.DataDir
 }
@@ -70,6 +71,7 @@ func (m *Manager) Dirs() []DirState {
 func (m *Manager) openDir(p string) (*dataDir, error) {
 	fsys := m.cfg.FS
 	d := &dataDir{path: p, stored: map[storage.TopicPartition]storage.TopicID{}}
+	d.journal = newStartJournal(fsys, p)
 	d.shared = storage.NewDataDir(fsys, p, m.files, &m.usage.bytes, func(cause error) { m.failDir(d, cause) })
 	parents, err := vfs.MakeDir(fsys, p)
 	if err != nil {
@@ -162,6 +164,11 @@ func (m *Manager) readDir(d *dataDir) error {
 			continue
 		}
 		d.saved[c] = saved
+	}
+	if present[StartJournalFile] {
+		if err := d.journal.load(present[cleanShutdownFile]); err != nil {
+			return err
+		}
 	}
 	d.hasManifests = present[manifestsFile]
 	if d.logs == 0 {

@@ -66,7 +66,16 @@ func ReadInventory(fsys vfs.FS, dir string) (Inventory, error) {
 			return inv, err
 		}
 	}
-	return inv, nil
+	if inv.Clean {
+		return inv, nil
+	}
+	journaled, err := readJournal(fsys, dir)
+	for _, p := range inv.Partitions {
+		if start := journaled[journalKeyOf(p.TopicID, p.TP.Partition)]; start > inv.LogStarts[p.TP] {
+			inv.LogStarts[p.TP] = start
+		}
+	}
+	return inv, err
 }
 
 // readOffsetsOrNone is like readOffsets, but treats an empty file, which Kafka may leave, as having no entries.

@@ -276,6 +276,7 @@ func (m *Manager) Close() error {
 	if !first {
 		return nil
 	}
+	journalErr := m.emptyJournals(minCloseWorkers)
 	m.syncFileSystems()
 	var g errgroup.Group
 	g.SetLimit(max(m.cfg.RecoveryThreads, minCloseWorkers))
@@ -293,7 +294,7 @@ func (m *Manager) Close() error {
 			failed[l] = true
 		}
 	}
-	errs = append(errs, m.eachDir(func(d *dataDir) error {
+	errs = append(errs, journalErr, m.eachDir(func(d *dataDir) error {
 		if err := m.writeDirCheckpoints(d); err != nil {
 			return err
 		}
@@ -344,7 +345,7 @@ func (m *Manager) stopOpening() (logs []*storage.Log, first bool) {
 }
 
 // markClean writes the clean shutdown marker, like Kafka's CleanShutdownFileHandler, unless a log in the directory is
-// offline, has failed to close or still needs recovery. The caller must have closed all open logs.
+// offline, has failed to close, or still needs recovery or the journal. All open logs must have been closed.
 func (m *Manager) markClean(d *dataDir, failed map[*storage.Log]bool) error {
 	m.mu.Lock()
 	unopened := d.err != nil
@@ -361,7 +362,7 @@ func (m *Manager) markClean(d *dataDir, failed map[*storage.Log]bool) error {
 			return nil
 		}
 	}
-	if unopened {
+	if unopened || len(d.journal.snapshot().entries) > 0 {
 		return nil
 	}
 	if complete {

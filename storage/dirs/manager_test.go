@@ -93,8 +93,9 @@ func TestManager_LOG_04_DREC_05_restart_after_clean_stop_and_crash(t *testing.T)
 			} else {
 				fsys = fsys.Crash(vfs.CrashOptions{Unsynced: vfs.KeepAll})
 			}
-			if b := slurp(t, fsys, "/data/log-start-offset-checkpoint"); string(b) != "0\n3\na-b 0 1\na-b 1 4\na-b 2 7\n" {
-				t.Fatalf("%q", b)
+			starts := testkit.Must(ReadInventory(fsys, "/data")).LogStarts
+			if got := fmt.Sprint(starts); got != "map[a-b-0:1 a-b-1:4 a-b-2:7]" {
+				t.Fatal(got)
 			}
 			m = openTestManager(t, managerConfig(fsys))
 			if _, err := fsys.Stat("/data/.kafka_cleanshutdown"); err == nil {
@@ -118,6 +119,9 @@ func TestManager_LOG_04_DREC_05_restart_after_clean_stop_and_crash(t *testing.T)
 				}
 			}
 			testkit.Check(t, m.Close())
+			if b := slurp(t, fsys, "/data/log-start-offset-checkpoint"); string(b) != "0\n3\na-b 0 1\na-b 1 4\na-b 2 7\n" {
+				t.Fatalf("%q", b)
+			}
 		})
 	}
 }

@@ -73,6 +73,9 @@ func (mv *Move) promote(name string, o storage.Offsets) error {
 	}
 	m.checkpointMu.Lock()
 	defer m.checkpointMu.Unlock()
+	if err := d.journal.clear(mv.ml.journalKey()); err != nil {
+		return err
+	}
 	next := d.saved.clone()
 	next.set(l.Partition(), o)
 	if err := m.writeInOrder(d, next, logStarts, firstDirty, highWatermarks, recoveryPoints); err != nil {

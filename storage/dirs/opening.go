@@ -11,6 +11,7 @@ import (
 type managedLog struct {
 	m   *Manager
 	tp  storage.TopicPartition
+	id  storage.TopicID
 	dir *dataDir
 	log *storage.Log // nil while the log is being opened
 	// ready is closed once the log is open or has failed to open. To save memory, the field is then set to Manager.opened,
@@ -82,7 +83,7 @@ func (m *Manager) OpenAs(tp storage.TopicPartition, id storage.TopicID, cfg stor
 			return nil, err
 		}
 		_, exists := d.stored[tp]
-		ml := &managedLog{m: m, tp: tp, dir: d, ready: make(chan struct{}), canceled: how.Canceled,
+		ml := &managedLog{m: m, tp: tp, id: id, dir: d, ready: make(chan struct{}), canceled: how.Canceled,
 			onlyReplica: how.OnlyReplica, lostEnd: m.lostEnd(tp, &cfg, how)}
 		m.logs[tp] = ml
 		if !exists {
@@ -195,6 +196,14 @@ func (m *Manager) openLog(ml *managedLog, d *dataDir, id storage.TopicID, cfg st
 	o.LazyDir = !exists && ml.lostEnd == 0 &&
 		(m.cfg.LazyDirs && len(m.dirs) == 1 || d.shared.Vacating(d.path+"/"+tp.String()))
 	o.Checkpointer, o.Canceled, o.OnMoveMark = ml, ml.canceled, func() { l.marked = true }
+	if id != (storage.TopicID{}) {
+		o.StartJournal = ml
+	}
+	if exists {
+		o.JournaledStart = d.journal.offset(ml.journalKey())
+	} else if err := d.journal.clear(ml.journalKey()); err != nil {
+		return l, err
+	}
 	l.Log, err = storage.OpenLog(m.cfg.FS, d.path+"/"+tp.String(), tp, id, cfg, o)
 	return l, err
 }

@@ -213,7 +213,7 @@ func (v *verifier) dirFile(p, name string) error {
 	n, ok := dirs.ParseFileName(name)
 	switch {
 	case ok && n.Leftover == "" && n.Base < 0, name == "bootstrap.checkpoint", name == dirs.FormationFile,
-		name == dirs.UnsyncedFile, name == dirs.StartsFile, brokerFiles.MatchString(name):
+		name == dirs.UnsyncedFile, name == dirs.StartsFile, name == dirs.StartJournalFile, brokerFiles.MatchString(name):
 		return nil
 	case ok && n.Leftover != "":
 		return v.foundIn(p, Note, "leftover", "a partial file left by a crash")
@@ -311,6 +311,11 @@ func (v *verifier) readDir(dir string, entries []fs.DirEntry, found func(Finding
 				c.missing); err != nil {
 				return err
 			}
+		}
+	}
+	if present[dirs.StartJournalFile] {
+		if inventory, err := dirs.ReadInventory(v.fs, dir); err == nil { // a corrupt checkpoint is reported above
+			d.logStarts = inventory.LogStarts
 		}
 	}
 	if metadata := quorum.MetadataTopic + "-0"; present[metadata] {
