@@ -18,6 +18,9 @@ const probeBytes = 64 << 10
 // NextRecord to tell that no more records will arrive before the end offset.
 func NextRecord(ctx context.Context, client *kgo.Client, t kadm.TopicDetail, partition int32, at int64,
 	committed bool) (int64, error) {
+	if t.Partitions[partition].Leader < 0 {
+		return at, kerr.LeaderNotAvailable
+	}
 	request, topic, p := kmsg.NewPtrFetchRequest(), kmsg.NewFetchRequestTopic(), kmsg.NewFetchRequestTopicPartition()
 	o := kgo.ProcessFetchPartitionOpts{Offset: at}
 	if committed {

@@ -2,6 +2,7 @@ package native_test
 
 import (
 	"bytes"
+	"context"
 	"io"
 	"strings"
 	"testing"
@@ -29,6 +30,20 @@ func (s shell) run(input string, args ...string) (string, error) {
 // execute runs a command line as it is.
 func (s shell) execute(input string, args ...string) (string, error) {
 	s.t.Helper()
+	return s.executeWith(s.t.Context(), io.Discard, input, args...)
+}
+
+// notices runs a command that must succeed, and returns its standard error.
+func (s shell) notices(line string) string {
+	s.t.Helper()
+	var errOut strings.Builder
+	if _, err := s.executeWith(s.t.Context(), &errOut, "", strings.Fields(line+" -b "+s.broker)...); err != nil {
+		s.t.Fatalf("%s: %v", line, err)
+	}
+	return errOut.String()
+}
+
+func (s shell) executeWith(ctx context.Context, errOut io.Writer, input string, args ...string) (string, error) {
 	var out bytes.Buffer
 	commands, ofConfig := native.Commands(strings.NewReader(input), &out)
 	root, settings := &cobra.Command{SilenceErrors: true, SilenceUsage: true}, &cobra.Command{Use: "config"}
@@ -36,8 +51,8 @@ func (s shell) execute(input string, args ...string) (string, error) {
 	root.AddCommand(append(commands, settings)...)
 	root.SetArgs(args)
 	root.SetOut(&out)
-	root.SetErr(io.Discard)
-	err := root.ExecuteContext(s.t.Context())
+	root.SetErr(errOut)
+	err := root.ExecuteContext(ctx)
 	return out.String(), err
 }
 

@@ -101,6 +101,7 @@ type consumeRun struct {
 	consumer *kgo.Client
 	count    int64 // number of printed records
 	lastErr  error // the last retriable error
+	waits    waits
 
 	// mu guards the following fields, because the group's callbacks run concurrently with the poll loop.
 	mu sync.Mutex
@@ -191,6 +192,7 @@ func (r *consumeRun) complete() bool {
 
 func (r *consumeRun) read(ctx context.Context) error {
 	out := bufio.NewWriterSize(r.Out, outputBuffer)
+	r.waits = waits{announced: map[int32]int64{}, probedAt: time.Now(), probeInterval: idleTime}
 	for lastProgress := time.Now(); !r.complete(); {
 		wait, cancel := context.WithTimeout(ctx, idleTime)
 		fetches := r.consumer.PollFetches(wait)
@@ -198,6 +200,7 @@ func (r *consumeRun) read(ctx context.Context) error {
 		if err := errors.Join(r.print(ctx, out, fetches), r.check(fetches)); err != nil {
 			return err
 		}
+		r.probeWhileFollowing(ctx)
 		switch {
 		case ctx.Err() != nil:
 			return r.unfinished(errors.New("interrupted"))
@@ -288,14 +291,17 @@ func (r *consumeRun) check(fetches kgo.Fetches) error {
 // skipGaps advances each partition's position past offsets that have no record, such as those removed by compaction. It
 // reports whether any position moved.
 func (r *consumeRun) skipGaps(ctx context.Context) bool {
-	ctx, cancel := context.WithTimeout(ctx, min(requestTimeout, r.timeout))
+	left, open := r.remaining()
+	if len(left) == 0 {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, min(requestTimeout, cmp.Or(r.timeout, requestTimeout)))
 	defer cancel()
 	t, err := r.lookupTopic(ctx, r.topic)
 	if err != nil {
 		r.lastErr = err
 		return false
 	}
-	left, open := r.remaining()
 	reached := map[int32]int64{}
 	for _, p := range left {
 		if !r.isAssigned(p) {
@@ -304,6 +310,7 @@ func (r *consumeRun) skipGaps(ctx context.Context) bool {
 		next, err := lookup.NextRecord(ctx, r.client, t, p, open[p].at, r.committed)
 		if err != nil {
 			r.lastErr = fmt.Errorf("partition %d: %w", p, err)
+			r.announceWait(p, open[p].at, err)
 		} else if next > open[p].at {
 			reached[p] = min(next, open[p].end)
 		}

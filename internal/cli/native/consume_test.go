@@ -105,3 +105,33 @@ func TestConsume_leaves_partitions_to_the_other_members(t *testing.T) {
 	b.Wait(t, kbrokertest.Group("billing").Assigned(2))
 	shell{t, b.Addr()}.prints("consume orders -g billing", "a record\n")
 }
+
+// onWrite is a writer that calls a function.
+type onWrite func(string)
+
+func (f onWrite) Write(b []byte) (int, error) {
+	f(string(b))
+	return len(b), nil
+}
+
+func TestConsume_says_what_it_waits_for_and_continues_after_a_repair(t *testing.T) {
+	for _, follow := range []string{"--follow=false", "--follow"} {
+		t.Run(follow, func(t *testing.T) {
+			t.Parallel()
+			b := kbrokertest.Start(t, kbrokertest.Topic("orders", 1))
+			b.ProduceText(t, "orders", "one", "two")
+			b.Fail(t, kbrokertest.Fault{API: "Fetch", Error: "KAFKA_STORAGE_ERROR", Times: kbrokertest.Always})
+			notices := ""
+			repair := onWrite(func(line string) {
+				notices += line
+				b.RemoveFaults()
+			})
+			out, err := shell{t: t}.executeWith(t.Context(), repair, "", "consume", "orders", "--from=1", "-n1",
+				"--timeout=1m", follow, "-b", b.Addr())
+			if err != nil || out != "two\n" || strings.Count(notices, "Waiting at offset 1 of orders-0") != 1 ||
+				!strings.Contains(notices, "--accept-loss orders-0") {
+				t.Errorf("output %q, notices %q, error %v", out, notices, err)
+			}
+		})
+	}
+}

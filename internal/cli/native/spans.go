@@ -46,7 +46,12 @@ func (s *Session) spans(ctx context.Context, topic string, only []int32, at offs
 		// Don't fail on listErr yet, because it may concern only partitions that weren't requested.
 		listed, listErr := list(ctx, topic)
 		for _, p := range only {
-			if _, ok := listed.Lookup(topic, p); !ok && listErr != nil {
+			o, ok := listed.Lookup(topic, p)
+			if failed := !ok || o.Err != nil; failed && t.Partitions[p].Leader < 0 {
+				return nil, fmt.Errorf("cannot list the offsets of partition %d of %s: it has no leader. %s", p, topic,
+					clusterStatusHint)
+			}
+			if !ok && listErr != nil {
 				return nil, fmt.Errorf("cannot list the offsets of partition %d of %s: %w", p, topic, listErr)
 			}
 			results := found[p]
