@@ -283,7 +283,7 @@ func (c *call) createTopic() (any, error) {
 func (c *call) nonInternalTopic(op kmsg.ACLOperation) (*metadata.TopicInfo, error) {
 	t, err := c.topic(op)
 	if err == nil && c.internal(t.Name) {
-		return nil, statusErrorf(http.StatusForbidden, "%s is an internal topic, which the console cannot modify", t.Name)
+		return nil, statusErrorf(http.StatusForbidden, "the console cannot modify the internal topic %s", t.Name)
 	}
 	return t, err
 }

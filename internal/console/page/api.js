@@ -15,10 +15,10 @@ export class Failure extends Error {
   }
 }
 
-/** @param {unknown} problem */
+/** A message as a sentence. A leading name, such as orders-0, keeps its case. @param {unknown} problem */
 export function reason(problem) {
   const text = problem instanceof Error ? problem.message : String(problem);
-  return text.charAt(0).toUpperCase() + text.slice(1);
+  return text.replace(/^[a-z](?=[a-z']*(?:,? |$))/, (first) => first.toUpperCase());
 }
 
 /** @param {unknown} problem */

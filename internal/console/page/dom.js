@@ -4,12 +4,19 @@
 /** @typedef {Leaf | Leaf[] | (Leaf | Leaf[])[]} Child */
 /** @typedef {Record<string, string | number | boolean | undefined | ((event: Event) => unknown)>} Attributes */
 
-/** @param {Child[]} children */
-function nodes(children) {
+/** Control characters other than tabs and line breaks, and the characters that change the text direction. */
+const controls = /(?![\t\n\r])[\p{Cc}\p{Bidi_Control}]/gu;
+
+/** Escapes the characters with which a name could hide or reorder the text around it. @param {string} text */
+export const printable = (text) => text.replace(controls, (c) => `\\u${c.charCodeAt(0).toString(16).padStart(4, "0")}`);
+
+/** @param {Element} parent @param {Child[]} children */
+function nodes(parent, children) {
+  const shown = parent instanceof HTMLTextAreaElement ? String : printable; // a text area's content is sent or copied
   return children
     .flat(3)
     .filter((c) => c || c === 0)
-    .map((c) => (c instanceof Node ? c : new Text(String(c))));
+    .map((c) => (c instanceof Node ? c : new Text(shown(String(c)))));
 }
 
 /**
@@ -21,7 +28,7 @@ function fill(element, attributes, children) {
     if (typeof value === "function") Reflect.set(element, name, value);
     else if (value !== false && value !== undefined) element.setAttribute(name, value === true ? "" : String(value));
   }
-  for (const node of nodes(children)) element.append(node);
+  for (const node of nodes(element, children)) element.append(node);
   return element;
 }
 
@@ -50,7 +57,7 @@ const keyOf = (node) => (node instanceof Element ? node.getAttribute("data-key")
  * @param {Element} parent @param {Child[]} children
  */
 export function patch(parent, ...children) {
-  const fresh = nodes(children);
+  const fresh = nodes(parent, children);
   const wanted = new Set(fresh.map(keyOf));
   /** @type {Map<string, ChildNode>} */
   const kept = new Map();
