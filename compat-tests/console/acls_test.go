@@ -80,6 +80,7 @@ func TestProduction_callers_have_their_own_ACLs(t *testing.T) {
 		}
 	}
 	for _, call := range []string{"GET topic?topic=salaries", "GET topic?topic=absent", "GET topic/settings?topic=orders",
+		"GET topic/problems?topic=salaries",
 		"GET topic/readers?topic=salaries", "POST records/search?topic=salaries", "GET records/download?topic=salaries",
 		"GET record?topic=salaries&partition=0&offset=0", "GET record/bytes?topic=salaries&partition=0&offset=0",
 		"GET records/download?topic=salaries&partition=0&offset=0", "GET group?group=payroll",

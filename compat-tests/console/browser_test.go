@@ -1,6 +1,7 @@
 package console
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -50,6 +51,7 @@ func TestBrowser(t *testing.T) {
 	small := proc.Start(t, "--topic", "notes:1")
 	source, follower := proc.Start(t, "--topic", "parcels:1"), proc.Start(t)
 	readOnly := guarded(t, "--ui", "read")
+	damaged := withDamagedLog(t)
 	cluster := proc.StartCluster(t, proc.ClusterConfig{Nodes: 3, Args: []string{"--topic", "copied:3"}})
 	callerOf(t, cluster.Nodes[0]).must("POST topics", object{"name": "single", "partitions": 3, "replicas": 1})
 	oddly := client(t, shop.Addr, kgo.ClientID(markup))
@@ -76,6 +78,8 @@ func TestBrowser(t *testing.T) {
 			answer = careless.ProduceSync(t.Context(), &kgo.Record{Topic: "notes"}).FirstErr()
 		case "/lose-broker":
 			cluster.Nodes[2].Kill()
+		case "/accept-loss":
+			answer, _ = damaged.Command(t, "cluster", "scrub", "--accept-loss", "orders-0", "--http", damaged.HTTP)
 		case "/kill-small":
 			small.Kill()
 		case "/start-small":
@@ -103,13 +107,30 @@ func TestBrowser(t *testing.T) {
 	walks.Env = append(os.Environ(), "KBROKER_CHROMIUM="+browser, "KBROKER_PICTURES="+pictures, "STAGE="+stage.URL,
 		"SHOP=http://"+shop.HTTP, "SMALL=http://"+small.HTTP, "READ_ONLY=http://"+readOnly.HTTP, "MARKUP="+markup,
 		"CLUSTER=http://"+cluster.Nodes[0].HTTP, "SOURCE=http://"+source.HTTP, "SOURCE_ADDRESS="+source.Addr,
-		"COPY=http://"+follower.HTTP)
+		"COPY=http://"+follower.HTTP, "DAMAGED=http://"+damaged.HTTP)
 	out, err := walks.CombinedOutput()
 	t.Logf("\n%s", out)
 	check(t, err)
 	for _, name := range []string{"group", "records", "requests"} {
 		shrink(t, filepath.Join(pictures, name+".png"))
 	}
+}
+
+// withDamagedLog starts a broker that has found a corrupt record in the topic orders.
+func withDamagedLog(t *testing.T) *proc.Broker {
+	b := proc.Start(t, "--topic", "orders:1", "--topic", "intact:1")
+	for _, value := range []string{"first", "second", "third"} {
+		callerOf(t, b).must("POST /v1/topics/orders/records", object{"value": value})
+	}
+	callerOf(t, b).must("POST /v1/topics/orders/roll", object{})
+	segment := filepath.Join(b.Dir, "orders-0", "00000000000000000000.log")
+	content, err := os.ReadFile(segment)
+	check(t, err)
+	check(t, os.WriteFile(segment, bytes.Replace(content, []byte("second"), []byte("SECOND"), 1), 0o600))
+	if out, err := b.Command(t, "cluster", "scrub", "--http", b.HTTP); err == nil {
+		t.Fatalf("the scrub found no damage:\n%s", out)
+	}
+	return b
 }
 
 // askOften sends 1,000 requests a second until ctx ends.

@@ -224,6 +224,32 @@ export async function aBrokerIsLost(open) {
   await inspect(page, "trouble");
   await page.locator("tbody tr", { hasText: "No leader" }).click();
   await sees(page, "3 out of sync");
+  await sees(page, "is offline (");
+  await sees(page, "Cluster unhealthy");
   await follow(page, "Records");
   await sees(page, "Some records could not be loaded");
+}
+
+/** @type {Walk} */
+export async function aLogIsDamaged(open) {
+  const page = await open(`${env("DAMAGED")}/#/topics`);
+  await page.locator("#about .dot.bad").waitFor();
+  await page.locator("tbody tr", { hasText: "damaged" }).click();
+  await page.getByText(/^orders-0 is damaged on broker 1/).waitFor();
+  await sees(page, "kbroker cluster scrub --accept-loss orders-0");
+  await inspect(page, "damaged");
+  assert.deepEqual(await (await fetch(`${env("DAMAGED")}/ui/api/topic/problems?topic=intact`)).json(), []);
+
+  await stage("accept-loss");
+  await page.locator("#about .dot:not(.bad, .unknown)").waitFor();
+  await page.getByText("--accept-loss").waitFor({ state: "hidden" });
+}
+
+/** @type {Walk} */
+export async function controlCharactersAreEscaped(open) {
+  const group = encodeURIComponent("a\u202eb\u001bc");
+  await post(`${env("DAMAGED")}/v1/groups/${group}/offsets`, { topic: "intact", offset: "start" });
+  const page = await open(`${env("DAMAGED")}/#/groups/${group}`);
+  await sees(page, "a\\u202eb\\u001bc");
+  assert.equal(await page.title(), "a\\u202eb\\u001bc · kbroker");
 }

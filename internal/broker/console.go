@@ -23,7 +23,7 @@ func (b *Broker) consoleHandler() http.Handler {
 		return nil
 	}
 	cfg := console.Config{
-		Version: b.cfg.Version, NodeID: b.cfg.NodeID, Writes: b.cfg.UI == config.UIWrite,
+		Version: b.cfg.Version, NodeID: b.cfg.NodeID, Writes: b.cfg.UI == config.UIWrite, Health: b.view,
 		Registry: b.Registry(), SchemaTopic: b.cfg.Registry.Topic, Follows: b.cfg.Follow.Control,
 		Users: slices.Collect(maps.Keys(b.cfg.Users())), Authorizer: b.cfg.Static.Authorizer() != nil,
 		Cluster: func() console.Cluster {

@@ -3,7 +3,7 @@
 // style sheet inlined, along with the modules and API responses that the first view needs. The API is private to the
 // page and changes with it.
 //
-// The console reads its broker's metadata, and requests everything else through the Kafka protocol, over inter-broker
+// The console reads its broker's metadata and health, and requests the rest with the Kafka protocol, over inter-broker
 // connections. It therefore sees the whole cluster from any broker. Its requests bypass injected faults, quotas and the
 // request log. Brokers do not check ACLs on inter-broker connections, so the console itself checks the caller's ACLs in
 // each API call, as Kafka would.
@@ -47,6 +47,7 @@ type Config struct {
 	Writes bool
 	// Cluster returns the cluster, or nil while the broker is not running.
 	Cluster func() Cluster
+	Health  Health
 	// Addresses returns the addresses of the broker's client listeners.
 	Addresses func() []string
 	// Journal is the request log, or nil if the control API is disabled.
@@ -98,8 +99,10 @@ func (c *Console) routes() http.Handler {
 	changes := func(pattern string, f func(*call) (any, error)) { mux.Handle(pattern, c.serveJSON(c.requireWrites(f))) }
 
 	shows("GET /ui/api/about", (*call).about)
+	shows("GET /ui/api/health", (*call).showHealth)
 	shows("GET /ui/api/topics", (*call).listTopics)
 	shows("GET /ui/api/topic", (*call).showTopic)
+	shows("GET /ui/api/topic/problems", (*call).showTopicProblems)
 	shows("GET /ui/api/topic/settings", (*call).showSettings)
 	shows("GET /ui/api/topic/readers", (*call).showConsumers)
 	changes("POST /ui/api/topics", (*call).createTopic)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"slices"
 	"time"
 
@@ -26,11 +27,9 @@ const (
 
 // addDamage adds the damaged replicas of all brokers to the cluster status.
 func addDamage(ctx context.Context, n *cluster.Node, status *httpapi.ClusterStatus) {
-	ctx, cancel := context.WithTimeout(ctx, damageQueryTimeout)
-	defer cancel()
-	results := n.DamagedReplicas(ctx)
+	results := damagedReplicas(ctx, n)
 	status.Problems = append(status.Problems, damageProblems(n.Image(), results)...)
-	status.Problems = append(status.Problems, lossProblems(n.Image())...)
+	status.Problems = append(status.Problems, lossProblems(n.Image(), n.Image().Topics())...)
 	status.Healthy = len(status.Problems) == 0
 }
 
@@ -59,11 +58,11 @@ func damageProblems(img *metadata.Image, results []cluster.BrokerResult[[]scrub.
 }
 
 // lossProblems describes the lost local records that no operator has acknowledged, as one problem with one remedy.
-func lossProblems(img *metadata.Image) []string {
+func lossProblems(img *metadata.Image, topics iter.Seq[*metadata.TopicInfo]) []string {
 	var partitions []string
 	offsets := map[string][]storage.OffsetRange{}
 	warning := ""
-	for t := range img.Topics() {
+	for t := range topics {
 		for _, loss := range img.TopicLosses(t.ID) {
 			if loss.Acknowledged || loss.Object != "" {
 				continue

@@ -2,7 +2,7 @@
 
 import { get, isUnavailable, reason } from "./api.js";
 import { badge, button, byId, find, h, icon, notice, patch } from "./dom.js";
-import { about, initialResponses, href, Page, painted, refresh } from "./page.js";
+import { about, health, initialResponses, href, Page, painted, refresh } from "./page.js";
 import * as topics from "./topics.js";
 
 /** @typedef {() => Promise<{show: (page: Page) => void}>} Module */
@@ -26,6 +26,7 @@ const views = [
 
 /** Polling intervals: while the broker is up, while it is down, and in a hidden tab. */
 const pollMillis = { up: 3000, down: 500, hidden: 30_000 };
+const healthPollMillis = 5000;
 
 /** @type {Page | undefined} */
 let page;
@@ -76,6 +77,8 @@ function savePosition() {
 }
 
 function paintFrame() {
+  const unhealthy = health.problems.length > 0;
+  const tone = down || unhealthy ? "bad" : health.known ? "" : "unknown";
   patch(
     byId("views"),
     views
@@ -95,12 +98,33 @@ function paintFrame() {
       "div",
       {},
       about.session && [
-        h("div", {}, h("span", down ? "dot bad" : "dot"), `Broker ${about.node}`, about.user && ` · ${about.user}`),
+        h("div", {}, h("span", `dot ${tone}`), `Broker ${about.node}`, about.user && ` · ${about.user}`),
+        unhealthy &&
+          h(
+            "div",
+            "version",
+            h("a", { href: href("brokers"), title: health.problems.join("\n") }, "Cluster unhealthy"),
+          ),
         h("div", "version", `Version ${about.version}`, !about.writes && badge("read only")),
       ],
     ),
     button(icon("theme"), switchTheme, "plain", "Toggle dark mode"),
   );
+}
+
+/** Polls separately from pollBroker, because the response waits for the other brokers. */
+async function pollHealth() {
+  if (!document.hidden) {
+    const before = String(health.damaged);
+    try {
+      Object.assign(health, await get("health"), { known: true });
+    } catch {
+      health.known = false; // pollBroker shows why
+    }
+    paintFrame();
+    if (before !== String(health.damaged)) refresh();
+  }
+  setTimeout(pollHealth, healthPollMillis);
 }
 
 async function pollBroker() {
@@ -196,5 +220,6 @@ if (about.session) {
   await painted();
 }
 await pollBroker();
+pollHealth();
 // The other views are fetched now, so that they open immediately, even while the broker is down.
 setTimeout(() => Promise.allSettled(views.flatMap((v) => [v.all(), v.one?.()])), 200);

@@ -4,7 +4,7 @@ import { call, get, reason } from "./api.js";
 import { badge, facts, h, muted, notice, patch } from "./dom.js";
 import { bytes, count, number, words } from "./format.js";
 import { table } from "./lists.js";
-import { about, href } from "./page.js";
+import { about, href, problemNotice } from "./page.js";
 
 /**
  * @typedef {{id: number, controllerOnly?: boolean, rack?: string, state: string, role: string, version?: string,
@@ -53,7 +53,7 @@ export function show(page) {
     );
     patch(
       cluster,
-      !s.healthy && notice(s.problems.toReversed().map((text) => h("p", {}, `${reason(text)}.`))),
+      problemNotice(s.problems.toReversed()),
       h(
         "div",
         { class: "card", "data-key": "nodes" },

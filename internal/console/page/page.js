@@ -1,7 +1,7 @@
 // A Page is one view while it is shown. All navigation state is in the URL fragment.
 
 import { isUnavailable, reason, withQuery } from "./api.js";
-import { byId, h, notice, patch } from "./dom.js";
+import { byId, h, notice, patch, printable } from "./dom.js";
 
 /** @typedef {import("./api.js").Query} Query */
 /** @typedef {import("./dom.js").Child} Child */
@@ -31,6 +31,19 @@ export const about = {
   links: false,
 };
 Object.assign(about, initialResponses.about);
+
+/** The cluster's problems and its damaged topics, as of the last poll. */
+export const health = { known: false, problems: /** @type {string[]} */ ([]), damaged: /** @type {string[]} */ ([]) };
+
+/** Problems of the cluster status, each with its remedy on a line of its own. @param {string[]} problems */
+export const problemNotice = (problems) =>
+  problems.length > 0 &&
+  notice(
+    problems.map((text) => {
+      const [cause, remedy] = text.split(/\. (?=To resolve this: )/);
+      return h("p", {}, h("strong", {}, `${reason(cause)}.`), remedy && [h("br"), remedy]);
+    }),
+  );
 
 /** The URL of a view, or of an item in it. @param {string} view @param {string} [name] @param {Query} query */
 export const href = (view, name, query = {}) =>
@@ -114,7 +127,7 @@ export class Page {
    * @param {{title: string, parent?: string, beside?: Child, actions?: Child}} head @param {Child[]} content
    */
   show({ title, parent, beside, actions }, ...content) {
-    document.title = `${title} · kbroker`;
+    document.title = `${printable(title)} · kbroker`;
     if (parent) this.up = href(this.view);
     this.root.replaceChildren(
       h(

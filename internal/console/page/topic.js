@@ -6,7 +6,7 @@ import { bytes, count, duration, number } from "./format.js";
 import { dialog, field, input } from "./forms.js";
 import { groupTable } from "./groups.js";
 import { pagedTable, searchField, table, tabs } from "./lists.js";
-import { about, href } from "./page.js";
+import { about, href, problemNotice } from "./page.js";
 import { recordList } from "./records.js";
 import { sendRecord } from "./send.js";
 import { topicBadges } from "./topics.js";
@@ -26,8 +26,10 @@ export function show(page) {
   const summary = h("div", "summary");
   const actions = h("div", "actions");
   const partitions = h("div", "card");
+  const problems = h("div", { role: "status" });
   page.show(
     { title: topic, parent: "Topics", beside: summary, actions },
+    problems,
     tabs(page, [
       ["", "Records"],
       ["readers", "Consumers"],
@@ -42,6 +44,7 @@ export function show(page) {
           ? settings(page, topic)
           : recordList(page, topic),
   );
+  page.load([], async (signal) => patch(problems, problemNotice(await get("topic/problems", { topic }, signal))), 5000);
   page.load(["skip"], async (signal) => {
     /** @type {Topic} */
     const t = await get("topic", { topic, skip: page.get("skip") }, signal);

@@ -4,7 +4,7 @@ import { get, post } from "./api.js";
 import { badge, button, h, muted, patch } from "./dom.js";
 import { bytes, count, number } from "./format.js";
 import { filterBox, pagedTable, searchField } from "./lists.js";
-import { about, initialResponses, href, painted } from "./page.js";
+import { about, health, initialResponses, href, painted } from "./page.js";
 
 /** @typedef {{records: number, bytes: number}} Remote The data in tiered storage. */
 /**
@@ -23,6 +23,7 @@ const rowPixels = 36;
 export const topicBadges = (t) => [
   t.internal && badge("internal"),
   t.remote && badge("tiered"),
+  health.damaged.includes(t.name) && badge("damaged", "bad"),
   t.troubled ? badge(count(t.troubled, "unhealthy partition"), "bad") : null,
 ];
 

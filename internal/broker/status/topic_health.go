@@ -1,0 +1,66 @@
+package status
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"github.com/kbroker/kbroker/cluster"
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/cluster/scrub"
+	"github.com/kbroker/kbroker/storage"
+)
+
+// DamagedTopics returns the sorted names of the topics that have a damaged replica or an unacknowledged loss.
+func (v *View) DamagedTopics(ctx context.Context) []string {
+	n, ok := v.Known()
+	if !ok {
+		return nil
+	}
+	img, names := n.Image(), map[string]bool{}
+	for _, b := range damagedReplicas(ctx, n) {
+		for _, d := range b.Result {
+			if !d.Skipped { // otherwise it is a loss
+				names[topicOf(d)] = true
+			}
+		}
+	}
+	for t := range img.Topics() {
+		if len(topicLossProblems(img, t)) > 0 {
+			names[t.Name] = true
+		}
+	}
+	return slices.Sorted(maps.Keys(names))
+}
+
+// TopicProblems describes a topic's offline partitions, damaged replicas and unacknowledged losses, in the words of the
+// cluster status.
+func (v *View) TopicProblems(ctx context.Context, t *metadata.TopicInfo) (problems []string) {
+	n, ok := v.Known()
+	if !ok {
+		return nil
+	}
+	if slices.ContainsFunc(t.Partitions, func(p *metadata.PartitionInfo) bool { return p.Leader < 0 }) {
+		problems = v.offlineProblems(ctx, n, t.Name)
+	}
+	img, results := n.Image(), damagedReplicas(ctx, n)
+	for i, b := range results {
+		results[i].Result = slices.DeleteFunc(b.Result, func(d scrub.Damage) bool { return topicOf(d) != t.Name })
+	}
+	return slices.Concat(problems, damageProblems(img, results), topicLossProblems(img, t))
+}
+
+func topicLossProblems(img *metadata.Image, t *metadata.TopicInfo) []string {
+	return lossProblems(img, slices.Values([]*metadata.TopicInfo{t}))
+}
+
+func damagedReplicas(ctx context.Context, n *cluster.Node) []cluster.BrokerResult[[]scrub.Damage] {
+	ctx, cancel := context.WithTimeout(ctx, damageQueryTimeout)
+	defer cancel()
+	return n.DamagedReplicas(ctx)
+}
+
+func topicOf(d scrub.Damage) string {
+	tp, _ := storage.ParsePartitionDir(d.Partition)
+	return tp.Topic
+}
