@@ -57,17 +57,27 @@ func parseDuration(s string) (time.Duration, bool) {
 	return days + d, true
 }
 
-// timeLayouts are the formats of ParseTime. Go accepts fractional seconds after any seconds field.
-var timeLayouts = [...]string{time.RFC3339, "2006-01-02T15:04Z07:00", "2006-01-02T15:04:05", "2006-01-02T15:04",
-	time.DateOnly}
+// ParseTime accepts each of timeLayouts, followed by one of zoneLayouts. Go accepts fractional seconds after any
+// seconds field.
+var (
+	timeLayouts = [...]string{"2006-01-02T15:04:05", "2006-01-02T15:04"}
+	zoneLayouts = [...]string{"Z07:00", "", "Z0700", "Z07", " Z07:00", " Z0700"}
+)
 
-// ParseTime parses an RFC 3339 timestamp, ignoring case. A space may replace the T. The zone, the seconds or the whole
-// time of day may be omitted. A timestamp without a zone is in loc, and a date without a time means midnight.
+// ParseTime parses an RFC 3339 timestamp, ignoring case. A space may replace the T, and the zone may be written as
+// +0100 or +01. The zone, the seconds or the whole time of day may be omitted. A timestamp without a zone is in loc,
+// and a date without a time means midnight.
 func ParseTime(s string, loc *time.Location) (time.Time, error) {
-	normalized := strings.Replace(strings.Join(strings.Fields(strings.ToUpper(s)), " "), " ", "T", 1)
+	normalized := strings.Join(strings.Fields(strings.ToUpper(s)), " ")
+	if !strings.Contains(normalized, "T") {
+		date, clock, _ := strings.Cut(normalized, " ")
+		normalized = date + "T" + cmp.Or(clock, "00:00")
+	}
 	for _, layout := range timeLayouts {
-		if t, err := time.ParseInLocation(layout, normalized, loc); err == nil {
-			return t, nil
+		for _, zone := range zoneLayouts {
+			if t, err := time.ParseInLocation(layout+zone, normalized, loc); err == nil {
+				return t, nil
+			}
 		}
 	}
 	return time.Time{}, fmt.Errorf("%.100q is not a date or time: use a format such as 2026-03-01T14:30:00Z, "+

@@ -19,6 +19,8 @@ func TestLines(t *testing.T) {
 		"UTF-8 with mark":   {"\ufeffä\r\nb", []string{"ä", "b"}},
 		"UTF-16":            {"\xff\xfe\xe4\x00\r\x00\n\x00b\x00", []string{"ä", "b"}},
 		"UTF-16 in reverse": {"\xfe\xff\x00\xe4\x00\n\x00b\x00\n", []string{"ä", "b"}},
+		"CR":                {"a\r\rb\r", []string{"a", "", "b"}},
+		"CR in values":      {"a\rb\nc\rd", []string{"a\rb", "c\rd"}},
 		"other bytes":       {"\xff\x00\n\xff\xfe", []string{"\xff\x00", "\xff\xfe"}},
 		"one high byte":     {"\xff", []string{"\xff"}},
 	} {
