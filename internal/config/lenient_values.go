@@ -7,7 +7,7 @@ import (
 )
 
 // lenientValue normalizes an unambiguous value that Kafka would reject. Examples are a value that still has its quotes
-// because no shell processed it, "yes" instead of "true", "GZIP" instead of "gzip", a number written as 1GiB or
+// because no shell processed it, "yes" instead of "true", "GZIP" instead of "gzip", a number written as 7d, 1GiB or
 // 1_000_000, and a list with a trailing comma. It applies to the startup configuration only. Values from clients are
 // validated as in Kafka.
 func (k *Key) lenientValue(value string) (string, bool) {
@@ -16,12 +16,7 @@ func (k *Key) lenientValue(value string) (string, bool) {
 	case TypeBoolean:
 		plain = normalizeBool(plain)
 	case TypeInt, TypeShort, TypeLong:
-		plain = normalizeInteger(plain)
-		if strings.Contains(k.Name, "bytes") || strings.HasSuffix(k.Name, ".size") {
-			if n, err := parseSize(plain); err == nil {
-				plain = strconv.FormatInt(n, 10)
-			}
-		}
+		plain, _ = ExpandUnit(k.Name, normalizeInteger(plain)) // after an error, the check below fails
 	case TypeList:
 		plain = strings.Join(listEntries(plain, k.rule().oneOf), ",")
 	case TypeString:

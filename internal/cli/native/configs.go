@@ -26,8 +26,8 @@ func (s *Session) configCommands() []*cobra.Command {
 	set := &cobra.Command{Use: "set " + resource + " CONFIG=VALUE...", Args: cobra.MinimumNArgs(2),
 		Short: "Set dynamic configs of a topic or broker",
 		Long:  "Set dynamic configs of a topic or broker. They persist across restarts." + clusterWide,
-		Example: "  kbroker config set topic orders retention.ms=3600000\n" +
-			"  kbroker config set broker message.max.bytes=2097152",
+		Example: "  kbroker config set topic orders retention.ms=7d\n" +
+			"  kbroker config set broker message.max.bytes=2MiB",
 		RunE: s.withClient(func(ctx context.Context, args []string) error { return s.alterConfigs(ctx, args, true) })}
 	unset := &cobra.Command{Use: "unset " + resource + " CONFIG...", Args: cobra.MinimumNArgs(2),
 		Short:   "Delete dynamic configs of a topic or broker",
