@@ -56,6 +56,8 @@ type Settings struct {
 	HandshakeTimeout time.Duration
 	// Waiting, if not nil, is called once with the connection error if no broker has been reached after noticeDelay.
 	Waiting func(error)
+	// Wrap, if not nil, wraps each connection of a client from New, above TLS.
+	Wrap func(net.Conn) net.Conn
 }
 
 // Addresses splits a list such as host1:9092,host2:9092. The port defaults to 9092.
@@ -112,7 +114,14 @@ func New(ctx context.Context, s Settings, opts ...kgo.Opt) (*kgo.Client, error) 
 	if err != nil {
 		return nil, err
 	}
-	all := []kgo.Opt{kgo.SeedBrokers(s.Brokers...), kgo.ClientID(clientID), kgo.Dialer(d.dial)}
+	dial := func(ctx context.Context, network, address string) (net.Conn, error) {
+		conn, err := d.dial(ctx, network, address)
+		if err == nil && s.Wrap != nil {
+			conn = s.Wrap(conn)
+		}
+		return conn, err
+	}
+	all := []kgo.Opt{kgo.SeedBrokers(s.Brokers...), kgo.ClientID(clientID), kgo.Dialer(dial)}
 	if len(mechanisms) > 0 {
 		all = append(all, kgo.SASL(mechanisms...))
 	}
@@ -178,9 +187,9 @@ func (d *dialer) dial(ctx context.Context, network, address string) (net.Conn, e
 }
 
 // await waits until a broker responds. Only a failed connection attempt is retried: other errors are permanent.
-func (d *dialer) await(ctx context.Context, client *kgo.Client, s Settings) error {
+func (d *dialer) await(parent context.Context, client *kgo.Client, s Settings) error {
 	timeout := cmp.Or(s.ConnectTimeout, DefaultConnectTimeout)
-	ctx, cancel := context.WithTimeout(ctx, max(timeout, s.HandshakeTimeout))
+	ctx, cancel := context.WithTimeout(parent, max(timeout, s.HandshakeTimeout))
 	defer cancel()
 	start, notified := time.Now(), s.Waiting == nil
 	for {
@@ -192,7 +201,7 @@ func (d *dialer) await(ctx context.Context, client *kgo.Client, s Settings) erro
 			return nil
 		}
 		if failed := (*net.OpError)(nil); !errors.As(err, &failed) || failed.Op != "dial" {
-			return fmt.Errorf("%s: %w", strings.Join(d.bootstrap, ","), err)
+			return fmt.Errorf("%s: %w", strings.Join(d.bootstrap, ","), d.explain(parent, err))
 		}
 		if !notified && time.Since(start) >= noticeDelay {
 			s.Waiting(err)

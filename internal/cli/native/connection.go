@@ -7,6 +7,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"net"
 	"os"
 	"slices"
 	"strings"
@@ -41,17 +42,20 @@ type connectionFlags struct {
 	encrypted                 bool
 	caFile                    string // the CA file
 	registryURL               string
+	// wrap, if not nil, wraps the connections to brokers.
+	wrap func(net.Conn) net.Conn
 }
 
 // addFlags adds the flags of the commands that connect to brokers.
 func (a *connectionFlags) addFlags(f *pflag.FlagSet) {
 	f.StringVarP(&a.brokers, "broker", "b", "", "Bootstrap servers, as `HOST:PORT`, separated by commas. The default is $"+
-		brokersVariable+" or "+defaultBroker+".")
+		brokersVariable+", the address in --client-config, or "+defaultBroker+".")
 	f.StringVar(&a.mechanism, "mechanism", "", "SASL `MECHANISM` for --user: SCRAM-SHA-256, SCRAM-SHA-512 or PLAIN. The "+
 		"default is the first SCRAM mechanism that the broker supports.")
 	f.BoolVar(&a.encrypted, "tls", false, "Connect with TLS. The broker's certificate is verified against the system's "+
 		"CAs. Verification is skipped for loopback addresses.")
-	a.addAuthFlags(f, "Java client properties `FILE` with security.protocol, sasl.* and ssl.* settings.")
+	a.addAuthFlags(f, "Properties `FILE` of a Java client, librdkafka or kcat, with bootstrap.servers, "+
+		"security.protocol, sasl.* and ssl.* settings.")
 }
 
 // addAuthFlags adds the flags that also apply to a schema registry.
@@ -119,14 +123,20 @@ func (a *connectionFlags) tlsConfig() (func(host string) *tls.Config, error) {
 
 // settings returns the client settings from the flags.
 func (a *connectionFlags) settings() (s kafkaclient.Settings, err error) {
-	s.ConnectTimeout = requestTimeout
-	if s.Brokers, err = kafkaclient.Addresses(cmp.Or(a.brokers, os.Getenv(brokersVariable), defaultBroker)); err != nil {
-		return s, fmt.Errorf("--broker: %w", err)
-	}
+	s.ConnectTimeout, s.Wrap = requestTimeout, a.wrap
 	if a.clientConfig != "" {
-		if s.Properties, err = kafkaclient.ReadProperties(a.clientConfig); err != nil {
+		if s.Properties, err = kafkaclient.ReadClientConfig(a.clientConfig); err != nil {
 			return s, fmt.Errorf("--client-config: %w", err)
 		}
+	}
+	source, brokers := "--broker", cmp.Or(a.brokers, os.Getenv(brokersVariable))
+	if ofFile, set := s.Properties["bootstrap.servers"]; brokers == "" && set {
+		source, brokers = "bootstrap.servers in "+a.clientConfig, ofFile
+	} else if brokers == "" {
+		brokers = defaultBroker
+	}
+	if s.Brokers, err = kafkaclient.Addresses(brokers); err != nil {
+		return s, fmt.Errorf("%s: %w", source, err)
 	}
 	if s.Credentials, err = a.credentials(); err != nil {
 		return s, err

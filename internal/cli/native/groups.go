@@ -161,7 +161,7 @@ func (s *Session) deleteGroups(ctx context.Context, names []string) error {
 			err = errors.Join(err, fmt.Errorf("cannot delete group %s: %w", a.Group, a.Err))
 		}
 	}
-	return errors.Join(err, s.report("deleted", deleted))
+	return errors.Join(err, s.reportDeleted(deleted))
 }
 
 func (s *Session) addProgress(ctx context.Context, g *group, found groups.Group) error {

@@ -41,7 +41,7 @@ func acceptKafkaFlags(cmd *cobra.Command) {
 	}
 	argumentsAsFlags(cmd)
 	flags.SetNormalizeFunc(func(_ *pflag.FlagSet, name string) pflag.NormalizedName {
-		if ours, known := kafkaFlagNames[name]; known && flags.Lookup(ours) != nil {
+		if ours, known := kafkaFlagNames[name]; known && flags.Lookup(ours) != nil && !flags.Lookup(ours).Hidden {
 			name = ours
 		}
 		return pflag.NormalizedName(name)

@@ -16,6 +16,7 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/kbroker/kbroker/internal/base/text"
 	"github.com/kbroker/kbroker/internal/cli/lookup"
@@ -128,6 +129,8 @@ const progressInterval = 500 * time.Millisecond
 func (s *Session) produce(ctx context.Context, template kgo.Record, values []string, separator string,
 	e *recordEncoder) error {
 	limit := &lookup.BatchLimit{}
+	failed := &rejections{reasons: map[int32]kmsg.ProduceResponseTopicPartition{}}
+	s.wrap = failed.watch
 	if err := s.connect(ctx, kgo.AllowAutoTopicCreation(), limit.Option()); err != nil {
 		return err
 	}
@@ -151,27 +154,31 @@ func (s *Session) produce(ctx context.Context, template kgo.Record, values []str
 		}
 	}
 	limit.SetFromTopic(ctx, s.admin, template.Topic, math.MaxInt64)
+	created := s.creationNotice(ctx, template.Topic)
 	read := ctx
 	ctx, cancel := kafkaclient.WithGracePeriod(ctx)
 	defer cancel()
 	var written atomic.Int64
-	var failed atomic.Pointer[error]
-	send := func(r *kgo.Record, kind string, number int) error {
-		if err := failed.Load(); err != nil {
-			return *err
+	unit := "line"
+	if len(values) > 0 {
+		unit = "value"
+	}
+	send := func(r *kgo.Record, number int) error {
+		if err := failed.err(unit); err != nil {
+			return err
 		}
-		s.client.Produce(ctx, r, func(_ *kgo.Record, err error) {
+		s.client.Produce(ctx, r, func(r *kgo.Record, err error) {
 			if err != nil {
-				failed.CompareAndSwap(nil, new(fmt.Errorf("%s %d: %w", kind, number, err)))
-				return
+				failed.add(r.Partition, number, err)
+			} else if written.Add(1) == 1 && created != "" {
+				s.notice("%s", created)
 			}
-			written.Add(1)
 		})
 		return nil
 	}
 	var inputErr error
 	for i, r := range given {
-		inputErr = cmp.Or(inputErr, send(r, "value", i+1))
+		inputErr = cmp.Or(inputErr, send(r, i+1))
 	}
 	if len(values) == 0 {
 		stop := s.progress(&written)
@@ -186,19 +193,19 @@ func (s *Session) produce(ctx context.Context, template kgo.Record, values []str
 			if err != nil {
 				return fmt.Errorf("line %d: %w", number, err)
 			}
-			return send(r, "line", number)
+			return send(r, number)
 		})
 		defer stop()
 	}
 	if err := kafkaclient.Flush(ctx, s.client, s.Err); err != nil {
 		return err
 	}
-	switch rejection, n := failed.Load(), written.Load(); {
+	switch rejection, n := failed.err(unit), written.Load(); {
 	case rejection != nil && n > 0:
 		// Later records may have been in flight when the error occurred, so report how many were produced.
-		return fmt.Errorf("%w (produced %s)", *rejection, text.Counted(int(n), "other record"))
+		return fmt.Errorf("%w (produced %s)", rejection, text.Counted(int(n), "other record"))
 	case rejection != nil:
-		return s.explainInvalidTopic(ctx, template.Topic, *rejection)
+		return s.explainInvalidTopic(ctx, template.Topic, rejection)
 	case inputErr != nil && n > 0:
 		return fmt.Errorf("%w (produced %s before the error)", inputErr, text.Counted(int(n), "record"))
 	}

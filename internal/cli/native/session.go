@@ -129,16 +129,28 @@ func (s *Session) report(what string, names []string) error {
 	return s.printJSON(map[string][]string{what: append([]string{}, names...)})
 }
 
+// reportDeleted is like report, and also names the cluster.
+func (s *Session) reportDeleted(names []string) error {
+	if len(names) > 0 {
+		s.noticeCluster()
+	}
+	return s.report("deleted", names)
+}
+
 // missing returns the error for a topic, group or subject that doesn't exist. It suggests a similar name.
 func missing(kind, name string, existing []string, command string) error {
-	near := config.Nearest(name, existing)
-	if i := slices.IndexFunc(existing, func(other string) bool { return strings.EqualFold(other, name) }); i >= 0 {
-		near = existing[i]
-	}
-	if near != "" {
+	if near := similarName(name, existing); near != "" {
 		return fmt.Errorf("%s %s doesn't exist; did you mean %s?", kind, name, near)
 	}
 	return fmt.Errorf("%s %s doesn't exist. Run 'kbroker %s' to list the %ss", kind, name, command, kind)
+}
+
+// similarName returns the existing name that was probably meant, or "".
+func similarName(name string, existing []string) string {
+	if i := slices.IndexFunc(existing, func(other string) bool { return strings.EqualFold(other, name) }); i >= 0 {
+		return existing[i]
+	}
+	return config.Nearest(name, existing)
 }
 
 // withMessage returns the broker's error message instead of err, if the broker sent one.
@@ -149,7 +161,7 @@ func withMessage(err error, message string) error {
 	return err
 }
 
-// parseConfigs parses NAME=VALUE pairs.
+// parseConfigs parses NAME=VALUE pairs. A value may have a unit.
 func parseConfigs(given []string) (map[string]*string, error) {
 	all := map[string]*string{}
 	for _, s := range given {
@@ -157,7 +169,12 @@ func parseConfigs(given []string) (map[string]*string, error) {
 		if !ok || name == "" {
 			return nil, fmt.Errorf("invalid config %q: must be NAME=VALUE", s)
 		}
-		all[strings.TrimSpace(name)] = &value
+		name = strings.TrimSpace(name)
+		value, err := config.ExpandUnit(name, value)
+		if err != nil {
+			return nil, fmt.Errorf("invalid value for %s: %w", name, err)
+		}
+		all[name] = &value
 	}
 	return all, nil
 }

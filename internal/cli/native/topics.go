@@ -57,7 +57,7 @@ func (s *Session) topicCommand() *cobra.Command {
 		RunE: s.withClient(s.describeTopic)}
 	var t newTopic
 	create := &cobra.Command{Use: "create TOPIC...", Short: "Create topics", Args: cobra.MinimumNArgs(1),
-		Example: "  kbroker topic create orders -p 3 -s retention.ms=86400000",
+		Example: "  kbroker topic create orders -p 3 -s retention.ms=7d",
 		RunE:    s.withClient(func(ctx context.Context, args []string) error { return s.createTopics(ctx, args, t) })}
 	f := create.Flags()
 	f.Int32VarP(&t.partitions, "partitions", "p", -1, "Number of partitions. The default is the broker's num.partitions.")
@@ -233,6 +233,7 @@ func (s *Session) createTopics(ctx context.Context, names []string, t newTopic) 
 		case a.Err == nil:
 			created = append(created, a.Topic)
 			s.printLine("Created topic %s with %s.", a.Topic, text.Counted(int(a.NumPartitions), "partition"))
+			s.noticeNumber(a.Topic, names[0])
 		case t.ifNotExists && errors.Is(a.Err, kerr.TopicAlreadyExists):
 			s.printLine("Topic %s already exists.", a.Topic)
 		default:
@@ -268,5 +269,5 @@ func (s *Session) deleteTopics(ctx context.Context, names []string, ifExists boo
 			err = errors.Join(err, withMessage(a.Err, a.ErrMessage))
 		}
 	}
-	return errors.Join(err, s.report("deleted", deleted))
+	return errors.Join(err, s.reportDeleted(deleted))
 }
