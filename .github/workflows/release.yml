@@ -46,7 +46,6 @@ jobs:
       - uses: actions/setup-node@v4
         with: {node-version: "24", check-latest: true} # trusted publishing needs npm 11.5.1
       - run: packaging/release/npm.sh sdk/dist/node
-        env: {NPM_TOKEN: "${{ secrets.NPM_TOKEN }}"}
   java:
     needs: release
     runs-on: ubuntu-latest

@@ -34,6 +34,8 @@ func (r *npmRegistry) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	name := strings.TrimPrefix(req.URL.Path, "/")
 	p, exists := r.packages[name]
 	switch {
+	case name == "-/whoami" && req.Header.Get("Authorization") == "Bearer secret":
+		_, _ = w.Write([]byte(`{"username": "maintainer"}`))
 	case req.Method == http.MethodGet && exists:
 		_ = json.NewEncoder(w).Encode(p)
 	case req.Method == http.MethodGet:
@@ -50,19 +52,19 @@ func (r *npmRegistry) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	}
 }
 
-func TestNpm_creates_the_packages_with_a_token_and_can_be_repeated(t *testing.T) {
+func TestNpm_creates_the_packages_after_a_login_and_can_be_repeated(t *testing.T) {
 	t.Parallel()
 	registry := &npmRegistry{packages: map[string]npmPackage{}, rejected: "kbroker"}
 	server := httptest.NewServer(registry)
 	defer server.Close()
 	sh := newShell(t, "npm", "jq").with("RELEASE_TAG=v1.2.3", "NPM_CONFIG_REGISTRY="+server.URL,
-		"NPM_CONFIG_UPDATE_NOTIFIER=false")
+		"NPM_CONFIG_UPDATE_NOTIFIER=false", "NPM_CONFIG_USERCONFIG="+t.TempDir()+"/npmrc")
 	const pack = `mkdir -p package; pack() { echo "{\"name\": \"$1\", \"version\": \"1.2.3\"}" >package/package.json
 		tar -czf $2-1.2.3.tgz package; }; pack @kbroker/linux-x64 kbroker-linux-x64; pack kbroker kbroker`
 	sh.run(pack)
 
-	sh.fails("$SCRIPTS/npm.sh .", "trusted publishing can't create it. Set the secret NPM_TOKEN")
-	sh = sh.with("NPM_TOKEN=secret")
+	sh.fails("$SCRIPTS/npm.sh .", "trusted publishing can't create it. Run this script after npm login")
+	sh.run("npm config set " + strings.TrimPrefix(server.URL, "http:") + "/:_authToken secret") // as npm login does
 	sh.fails("$SCRIPTS/npm.sh .", "E403")
 	sh.run("$SCRIPTS/npm.sh .")
 	sh.run("touch package/other; " + pack)

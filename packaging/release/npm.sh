@@ -2,7 +2,7 @@
 # npm.sh DIR: publishes the packages that sdk/build.sh has put into DIR. It can be run again after a failure.
 #
 # npm authenticates the workflow as a trusted publisher. That can only be set up for a package that exists, so the first
-# release of each package needs NPM_TOKEN.
+# release of each package is published by a maintainer, who runs this script after npm login.
 set -euo pipefail
 # shellcheck source=packaging/release/common.sh
 . "$(dirname "$0")/common.sh"
@@ -12,12 +12,6 @@ cd "$1"
 files=(kbroker-*-*-"$version".tgz "kbroker-$version.tgz")
 channel=latest
 ! prerelease || channel=next
-
-if [ "${NPM_TOKEN:-}" ]; then
-  registry=$(npm config get registry)
-  export NPM_CONFIG_USERCONFIG=$work/npmrc
-  printf 'registry=%s\n%s/:_authToken=${NPM_TOKEN}\n' "$registry" "//$(sed 's|^[a-z]*://||; s|/$||' <<<"$registry")" >"$work/npmrc"
-fi
 
 name_of() { tar -xzOf "$1" package/package.json | jq -r .name; }
 
@@ -45,12 +39,15 @@ for file in "${files[@]}"; do
     has_same_file "$file" || fail "$name@$version is already published, with other contents. Release a new version"
     continue
   fi
-  [ "${NPM_TOKEN:-}" ] || [ "$(view "$name" name)" ] ||
-    fail "the package $name doesn't exist yet, and trusted publishing can't create it. Set the secret NPM_TOKEN"
+  [ "$(view "$name" name)" ] || npm whoami >/dev/null 2>&1 ||
+    fail "the package $name doesn't exist yet, and trusted publishing can't create it. Run this script after npm login"
   missing+=("$file")
 done
 
-for file in "${missing[@]}"; do npm publish "./$file" --access public --tag "$channel"; done
+for file in "${missing[@]}"; do
+  npm publish "./$file" --access public --tag "$channel" ||
+    fail "can't publish $file. In the workflow, the package's trusted publisher must allow npm publish, not only staging"
+done
 for file in "${missing[@]}"; do
   await 90 has_same_file "$file" || fail "the registry accepted $file, but doesn't serve it"
 done
