@@ -45,8 +45,8 @@ func (s sharedFlags) with(usage map[string]string) sharedFlags {
 
 // sharedFlagsByCommand lists the commands that read a broker's configuration. They accept all broker flags, so that a
 // script can pass the same flags to the broker and to the command, but help and completion offer only the relevant
-// ones. The commands that are as old as the first release accept them too, because that release did. All other commands
-// reject the broker's flags. In a key, * stands for any subcommand.
+// ones. The commands that are as old as the first release accept them too, because that release did. For the client
+// commands, see ignoreBrokerFlags. In a key, * stands for any subcommand.
 func sharedFlagsByCommand() map[string]sharedFlags {
 	overHTTP := sharedFlags{connectionFlagsTitle, map[string]string{
 		"http":     "`HOST:PORT` of the broker's HTTP listener.",

@@ -1,18 +1,65 @@
 package main
 
 import (
+	"net/http"
+	"net/http/httptest"
 	"strings"
+	"sync/atomic"
 	"testing"
+
+	"github.com/kbroker/kbroker/kbrokertest"
 )
+
+func TestClient_commands_accept_the_flags_of_the_broker_with_a_warning(t *testing.T) {
+	broker := kbrokertest.Start(t, kbrokertest.Topic("orders", 1)).Addr()
+	for line, want := range map[string]string{
+		"topic list --log-level error":                                 "warning: --log-level configures the broker",
+		"topic --data-dir x":                                           "no effect on kbroker topic",
+		"topic --insecure-cluster list":                                "no effect on kbroker topic list",
+		"--disk-budget 1g consume orders":                              "no effect on kbroker consume",
+		"topic list --listen localhost:1":                              "did you mean --broker?",
+		"group list --config x":                                        "did you mean --client-config?",
+		"config show topic orders --node-id 2":                         "no effect on kbroker config describe",
+		"topic create --topic new --config retention.ms=1 --tls=false": "",
+	} {
+		r := execute(t, nil, strings.Fields(line+" -b "+broker)...)
+		if r.code != 0 || !strings.Contains(r.errOut, want) || (r.errOut == "") != (want == "") {
+			t.Errorf("kbroker %s: exit code %d, %q, want %q", line, r.code, r.errOut, want)
+		}
+	}
+}
+
+func TestBackup_warns_of_a_location_that_looks_like_a_subcommand(t *testing.T) {
+	t.Chdir(t.TempDir())
+	for location, warns := range map[string]bool{"list": true, "status": true, "./list": false, "backups": false} {
+		if r := execute(t, nil, "backup", location, "--http", "off"); strings.Contains(r.errOut, "subcommand") != warns {
+			t.Errorf("kbroker backup %s: %q", location, r.errOut)
+		}
+	}
+}
+
+func TestHealthcheck_waits_only_on_request(t *testing.T) {
+	var failures atomic.Int32
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		if failures.Add(-1) >= 0 {
+			http.Error(w, "starting", http.StatusServiceUnavailable)
+		}
+	}))
+	defer server.Close()
+	for wait, code := range map[string]int{"0": 1, "1ms": 1, "5m": 0} {
+		failures.Store(3)
+		if r := execute(t, nil, "healthcheck", server.URL, "--wait", wait); r.code != code {
+			t.Errorf("--wait %s: exit code %d, %q", wait, r.code, r.errOut)
+		}
+	}
+}
 
 func TestCommands_reject_flags_that_they_would_ignore(t *testing.T) {
 	for line, want := range map[string]string{
-		"topic --data-dir x":                   "no effect on kbroker topic",
-		"--disk-budget 1g consume orders":      "no effect on kbroker consume",
-		"topic list --listen localhost:1":      "did you mean --broker?",
-		"config show topic orders --node-id 2": "no effect on kbroker config describe",
-		"topic --list":                         "did you mean kbroker topic list?",
-		"consume orders --property a=b":        "use kbroker kafka-console-consumer",
+		"backup x -b localhost:1":             "use --http",
+		"cluster status --bootstrap-server x": "use --http",
+		"topic --list":                        "did you mean kbroker topic list?",
+		"consume orders --property a=b":       "use kbroker kafka-console-consumer",
 	} {
 		if r := execute(t, nil, strings.Fields(line)...); r.code != 2 || !strings.Contains(r.errOut, want) {
 			t.Errorf("kbroker %s: exit code %d, %q doesn't say %q", line, r.code, r.errOut, want)

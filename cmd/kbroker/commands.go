@@ -115,6 +115,7 @@ func (p program) root() *cobra.Command {
 	root.InitDefaultHelpCmd()
 	root.InitDefaultCompletionCmd()
 	shareBrokerFlags(root, ofBroker, sharedFlagsByCommand())
+	ignoreBrokerFlags(slices.Concat(clients, ofConfig), ofBroker)
 	explainArguments(root)
 	return root
 }
@@ -240,31 +241,32 @@ func printSettings(out io.Writer, settings []config.EffectiveSetting) error {
 }
 
 func (p program) healthCommand() *cobra.Command {
-	var timeout time.Duration
+	var timeout, wait time.Duration
 	cmd := &cobra.Command{
 		Use: "healthcheck [HOST:PORT]", Short: "Check whether a broker is ready", Args: oneAddress,
 		Long: "Exit with code 0 if the broker is ready, and with code 1 otherwise. The command queries the broker's HTTP " +
 			"listener at HOST:PORT or --http. If HTTP is disabled, it sends a Kafka request to --listen.",
-		Example: "  kbroker healthcheck\n  kbroker healthcheck localhost:9644 --timeout 10s",
+		Example: "  kbroker healthcheck\n  kbroker healthcheck localhost:9644 --wait 30s",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			cfg, err := sources.Load(cmd.Flags())
 			if err != nil {
 				return err
 			}
-			ctx, cancel := context.WithTimeout(cmd.Context(), timeout)
-			defer cancel()
 			if cfg.HTTP == "" && len(args) == 0 && len(cfg.Listeners) > 0 {
 				// The Kafka port opens only when the broker is ready, so a response on that port proves readiness.
-				return checkKafkaListener(ctx, cfg, cfg.Listeners[0])
+				return awaitHealthy(cmd.Context(), wait, timeout,
+					func(ctx context.Context) error { return checkKafkaListener(ctx, cfg, cfg.Listeners[0]) })
 			}
 			address, err := brokerURL(cfg, args)
 			if err != nil {
 				return err
 			}
-			return checkReady(ctx, cfg, address, p.out)
+			return awaitHealthy(cmd.Context(), wait, timeout,
+				func(ctx context.Context) error { return checkReady(ctx, cfg, address, p.out) })
 		},
 	}
 	cmd.Flags().Var(text.NewDurationFlag(&timeout, 2*time.Second), "timeout", "How long to wait for a response.")
+	cmd.Flags().Var(text.NewDurationFlag(&wait, 0), "wait", "Retry for this long until the broker is ready.")
 	return cmd
 }
 

@@ -10,11 +10,13 @@ import (
 	"net/http"
 	"net/netip"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/kbroker/kbroker/internal/base/text"
+	"github.com/kbroker/kbroker/internal/base/wake"
 	"github.com/kbroker/kbroker/internal/config"
 )
 
@@ -55,6 +57,26 @@ func reachable(address string) string {
 		host = "127.0.0.1"
 	}
 	return net.JoinHostPort(host, port)
+}
+
+// healthPollInterval is the backoff between the checks of healthcheck --wait.
+const healthPollInterval = 100 * time.Millisecond
+
+// awaitHealthy repeats a check until it succeeds, or until wait has passed. Each attempt may take timeout.
+func awaitHealthy(ctx context.Context, wait, timeout time.Duration, check func(context.Context) error) error {
+	for deadline := time.Now().Add(wait); ; {
+		attempt, cancel := context.WithTimeout(ctx, timeout)
+		err := check(attempt)
+		cancel()
+		switch {
+		case err == nil || wait <= 0:
+			return err
+		case !time.Now().Before(deadline):
+			return fmt.Errorf("the broker is not ready after %s: %w", wait, err)
+		case !wake.Sleep(ctx, healthPollInterval):
+			return err
+		}
+	}
 }
 
 // checkReady returns an error if the broker isn't ready. If the broker is ready but reports a problem, checkReady

@@ -139,15 +139,15 @@ func flagHint(cmd *cobra.Command, name string) string {
 	})
 	tool := kafkaTools[strings.Fields(cmd.CommandPath())[1]]
 	switch near := config.Nearest(name, own); {
-	case name == "listen" && cmd.Flags().Lookup("broker") != nil:
-		return "did you mean --broker?"
+	case slices.Contains(own, "http") && slices.Contains([]string{"b", "broker", "brokers", "bootstrap-server"}, name):
+		return "this command connects to the broker's HTTP port, 9644 by default, so use --http HOST:PORT"
 	case cmd.Root().Flags().Lookup(name) != nil:
 		return "this flag configures the broker and has no effect on " + cmd.CommandPath()
 	case kafka.HasOption(tool, name):
 		return fmt.Sprintf("it is a flag of %s, so use kbroker %s", tool, tool)
 	case near != "":
 		return fmt.Sprintf("did you mean --%s?", near)
-	case cmd.Flags().Lookup("data-dir") != nil: // the command accepts the broker's flags
+	case cmd.Flags().Lookup("data-dir") != nil && cmd.Flag("client-config") == nil: // it reads the broker's flags
 		return config.FlagHint(name)
 	}
 	return ""
