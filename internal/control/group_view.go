@@ -11,6 +11,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/groupcoord"
 	"github.com/kbroker/kbroker/internal/base/groups"
+	"github.com/kbroker/kbroker/internal/base/offsets"
 	"github.com/kbroker/kbroker/internal/coord"
 )
 
@@ -23,7 +24,8 @@ type Group struct {
 	// Members and Partitions are never nil.
 	Members    []Member         `json:"members"`
 	Partitions []GroupPartition `json:"partitions" jsonschema:"all partitions of the topics in which the group has a committed offset or an assignment"`
-	Lag        int64            `json:"lag" jsonschema:"records that the group has yet to consume; -1 if unknown"`
+	Lag        int64            `json:"lag" jsonschema:"records that the group has yet to consume, without aborted records and transaction markers; -1 if unknown"`
+	OffsetLag  int64            `json:"offsetLag" jsonschema:"the lag in offsets, as kbroker group, the console and the metrics show it; -1 if unknown"`
 }
 
 // Member is a member of a group.
@@ -36,6 +38,7 @@ type GroupPartition struct {
 	Committed int64  `json:"committed" jsonschema:"the committed offset; -1 if there is none"`
 	EndOffset int64  `json:"endOffset" jsonschema:"the partition's end offset; -1 if unknown"`
 	Lag       int64  `json:"lag" jsonschema:"records left to consume; -1 if unknown"`
+	OffsetLag int64  `json:"offsetLag" jsonschema:"offsets left to consume; -1 if unknown"`
 }
 
 const (
@@ -120,7 +123,7 @@ const countedLag = 1000
 func (g *Group) addPartitions(ctx context.Context, brokers []Broker, b Broker, model groups.Group,
 	topic string, enough int64, w *waiter) {
 	if len(brokers) == 0 {
-		g.Lag = -1
+		g.Lag, g.OffsetLag = -1, -1
 		return
 	}
 	img := withLatestMetadata(brokers).Node().Image()
@@ -130,13 +133,16 @@ func (g *Group) addPartitions(ctx context.Context, brokers []Broker, b Broker, m
 	model.AddTopic(topic, img.PartitionCount(topic))
 	model.Complete(img.PartitionCount, math.MaxInt)
 	for _, p := range model.Partitions {
-		row := GroupPartition{Topic: p.Topic, Partition: p.Partition, Committed: p.Committed, EndOffset: -1, Lag: p.ShareLag}
+		row := GroupPartition{Topic: p.Topic, Partition: p.Partition, Committed: p.Committed, EndOffset: -1, Lag: p.ShareLag,
+			OffsetLag: p.ShareLag}
 		if led, err := leaderOf(brokers, p.Topic, p.Partition); err == nil {
 			if w != nil {
 				w.watch(led)
 			}
-			_, row.EndOffset, _ = led.Offsets()
+			start, end, _ := led.Offsets()
+			row.EndOffset = end
 			if model.Type != groups.Share {
+				row.OffsetLag = offsets.Range{Start: start, End: end}.Lag(row.Committed)
 				if n, err := unread(ctx, led, row.Committed, enough); err == nil {
 					row.Lag = n
 				}
@@ -144,16 +150,22 @@ func (g *Group) addPartitions(ctx context.Context, brokers []Broker, b Broker, m
 		}
 		g.Partitions = append(g.Partitions, row)
 	}
+	g.Lag = g.total(func(p GroupPartition) int64 { return p.Lag })
+	g.OffsetLag = g.total(func(p GroupPartition) int64 { return p.OffsetLag })
+}
+
+// total adds up the lags of the partitions. It returns -1 if there are none, or if one is unknown.
+func (g *Group) total(lag func(GroupPartition) int64) (sum int64) {
 	if len(g.Partitions) == 0 {
-		g.Lag = -1
+		return -1
 	}
 	for _, p := range g.Partitions {
-		if p.Lag < 0 {
-			g.Lag = -1
-			break
+		if lag(p) < 0 {
+			return -1
 		}
-		g.Lag += p.Lag
+		sum += lag(p)
 	}
+	return sum
 }
 
 // addShareOffsets gets a share group's offsets and lag from the share coordinator.

@@ -55,3 +55,18 @@ func TestGroup_a_share_group_has_the_same_lag_everywhere(t *testing.T) {
 	}
 	s.want("", "group delete workers", "Deleted group workers.")
 }
+
+func TestCommands_after_an_aborted_transaction(t *testing.T) {
+	b := kbrokertest.Start(t, kbrokertest.Topic("orders", 1))
+	s := shell{t, b.Addr()}
+	b.ProduceAborted(t, "orders", kbrokertest.NewRecord{Value: []byte("aborted")})
+	b.ProduceText(t, "orders", "one")
+	s.want("", "group move billing orders --create", "lag 3.")
+	if g := b.GroupInfo(t, "billing"); g.OffsetLag != 3 || g.Partitions[0].OffsetLag != 3 || g.Lag != 1 {
+		t.Errorf("the control API has %+v", g)
+	}
+	s.prints("consume orders", "aborted\none\n")
+	if warnings := b.Warnings(t); len(warnings) > 0 {
+		t.Errorf("kbroker consume causes %+v", warnings)
+	}
+}
