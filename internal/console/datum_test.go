@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"unicode/utf8"
+
+	jsonrecord "github.com/kbroker/kbroker/internal/control/record"
 )
 
 func TestShow_detects_the_format_of_bytes(t *testing.T) {
@@ -54,6 +56,9 @@ func FuzzLine(f *testing.F) {
 		d.UseNumber()
 		if err := d.Decode(&read); err != nil || formula.Match(line) || !utf8.Valid(line) {
 			t.Fatalf("%q: %v", line, err)
+		}
+		if imported, err := jsonrecord.Decode(line); err != nil || string(imported.Value.Data) != string(value) {
+			t.Fatalf("%q is imported as %q, %v", line, imported.Value.Data, err)
 		}
 		got, want := read.Value, any(string(value))
 		if object, _ := got.(map[string]any); object["base64"] != nil && len(object) == 1 {

@@ -13,6 +13,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/kbroker/kbroker/internal/base/text"
+	jsonrecord "github.com/kbroker/kbroker/internal/control/record"
 )
 
 const (
@@ -110,7 +111,7 @@ func appendLine(dst []byte, r *record, key, value content) []byte {
 	}
 	for i, part := range []content{key, value} {
 		name := [...]string{"key", "value"}[i]
-		b = appendContent(fmt.Appendf(b, `,%q:`, name), part)
+		b = appendField(b, name, part)
 		if part.decoded != nil {
 			b = fmt.Appendf(b, `,"%sSchemaId":%d`, name, part.schema.ID)
 		}
@@ -119,10 +120,22 @@ func appendLine(dst []byte, r *record, key, value content) []byte {
 	comma := ""
 	for name, value := range r.headers.All() {
 		b = appendString(append(b, comma+`{"key":`...), name)
-		b = append(appendContent(append(b, `,"value":`...), content{raw: value}), '}')
+		b = append(appendField(b, "value", content{raw: value}), '}')
 		comma = ","
 	}
 	return append(appendWithoutFormulas(dst, text.PrintableJSON(append(b, "]}"...))), '\n')
+}
+
+// appendField appends a key or value as a field of an object. If importing that field wouldn't give the stored bytes,
+// because they were decoded or their JSON is written differently, it also appends those bytes.
+func appendField(b []byte, name string, c content) []byte {
+	shown := appendWithoutFormulas(nil, text.PrintableJSON(appendContent(nil, c)))
+	b = fmt.Appendf(b, `,%q:%s`, name, shown)
+	var imported jsonrecord.Data
+	if imported.UnmarshalJSON(shown) != nil || !bytes.Equal(imported, c.raw) || c.decoded != nil {
+		b = fmt.Appendf(b, `,"%sBase64":%q`, name, base64.StdEncoding.EncodeToString(c.raw))
+	}
+	return b
 }
 
 // appendContent appends a key or value as JSON. Null, JSON objects and JSON arrays are written as they are, text as a

@@ -64,22 +64,14 @@ func asText(b []byte) (*string, []byte) {
 	return &s, nil
 }
 
-// asBytes is the inverse of asText.
-func asBytes(s *string, b []byte) []byte {
-	if s != nil {
-		return []byte(*s)
-	}
-	return b
-}
-
 func (s *Session) produceCommand() *cobra.Command {
 	var key, separator string
 	var headers []string
 	var e recordEncoder
 	cmd := &cobra.Command{Use: "produce TOPIC [VALUE]...", Short: "Produce records from arguments or standard input",
 		Long: "Produce one record for each VALUE or, if none is given, for each line of standard input.\n\n" +
-			`With --json, each line is a whole record such as {"key":"k","value":"v"}, in the format of kbroker consume ` +
-			"--json.",
+			`With --json, the input has whole records such as {"key":"k","value":"v"}, as lines or as an array. It can ` +
+			"be the output of kbroker consume --json, of the control API, or of the console's download.",
 		Example: "  kbroker produce orders hello world --key greeting\n" +
 			"  kbroker produce orders --key-separator = < pairs.txt\n" +
 			"  kbroker consume orders --json | kbroker produce orders-copy --json",
@@ -159,8 +151,10 @@ func (s *Session) produce(ctx context.Context, template kgo.Record, values []str
 	ctx, cancel := kafkaclient.WithGracePeriod(ctx)
 	defer cancel()
 	var written atomic.Int64
-	unit := "line"
-	if len(values) > 0 {
+	unit, split := "line", lines
+	if s.asJSON {
+		unit, split = "record", jsonValues
+	} else if len(values) > 0 {
 		unit = "value"
 	}
 	send := func(r *kgo.Record, number int) error {
@@ -183,15 +177,15 @@ func (s *Session) produce(ctx context.Context, template kgo.Record, values []str
 	if len(values) == 0 {
 		stop := s.progress(&written)
 		number := 0
-		inputErr = lines(kafkaclient.Input(read, s.In), func(line string) error {
+		inputErr = split(kafkaclient.Input(read, s.In), func(line string) error {
 			number++
-			isJSON := s.asJSON || e.value != nil
-			if isJSON && strings.TrimSpace(line) == "" || separator != "" && line == "" {
+			blankJSON, blankPair := e.value != nil && strings.TrimSpace(line) == "", separator != "" && line == ""
+			if blankJSON || blankPair {
 				return nil // skip blank lines, such as one at the end of a file
 			}
 			r, err := recordOf(line)
 			if err != nil {
-				return fmt.Errorf("line %d: %w", number, err)
+				return fmt.Errorf("%s %d: %w", unit, number, err)
 			}
 			return send(r, number)
 		})
@@ -243,41 +237,17 @@ func (s *Session) progress(written *atomic.Int64) (stop func()) {
 }
 
 func (s *Session) recordOf(line string, template kgo.Record, separator string, e *recordEncoder) (*kgo.Record, error) {
+	if s.asJSON {
+		return recordOfJSON(line, template, e)
+	}
 	r := template
-	if !s.asJSON {
-		r.Value = []byte(line)
-		if separator != "" {
-			key, value, found := strings.Cut(line, separator)
-			if !found {
-				return nil, fmt.Errorf("the key separator %q is missing in %q", separator, line)
-			}
-			r.Key, r.Value = []byte(key), []byte(value)
+	r.Value = []byte(line)
+	if separator != "" {
+		key, value, found := strings.Cut(line, separator)
+		if !found {
+			return nil, fmt.Errorf("the key separator %q is missing in %q", separator, line)
 		}
-		return &r, nil
-	}
-	var given record
-	d := json.NewDecoder(strings.NewReader(line))
-	d.DisallowUnknownFields()
-	if err := d.Decode(&given); err != nil {
-		return nil, fmt.Errorf("invalid JSON record %q: %w", line, err)
-	}
-	if d.More() {
-		return nil, fmt.Errorf("the input line %q contains more than one record. Put each JSON record on its own line", line)
-	}
-	r.Value = asBytes(given.Value, given.ValueBase64)
-	if key := asBytes(given.Key, given.KeyBase64); key != nil {
-		r.Key = key
-	}
-	// An input line can have both the raw bytes and their decoded JSON. Use the JSON if it is to be encoded with a schema,
-	// or if there are no raw bytes.
-	if d := given.ValueDecoded; d != nil && d.JSON != nil && d.Error == "" && (e.value != nil || r.Value == nil) {
-		r.Value = d.JSON
-	}
-	if d := given.KeyDecoded; d != nil && d.JSON != nil && d.Error == "" && (e.key != nil || r.Key == nil) {
-		r.Key = d.JSON
-	}
-	for _, h := range given.Headers {
-		r.Headers = append(r.Headers, kgo.RecordHeader{Key: h.Name, Value: asBytes(h.Value, h.ValueBase64)})
+		r.Key, r.Value = []byte(key), []byte(value)
 	}
 	return &r, nil
 }

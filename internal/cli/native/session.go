@@ -46,7 +46,7 @@ func Commands(in io.Reader, out io.Writer) (commands []*cobra.Command, ofConfig 
 	for _, c := range slices.Concat(commands, ofConfig) {
 		usage := "Print JSON."
 		if c.Name() == "produce" {
-			usage = "Read each input line as a whole record in JSON."
+			usage = "Read whole records in JSON, as lines or as an array."
 		}
 		c.PersistentFlags().BoolVar(&s.asJSON, "json", false, usage)
 		c.PersistentPreRun = func(cmd *cobra.Command, _ []string) { s.Err = cmd.ErrOrStderr() }

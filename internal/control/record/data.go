@@ -1,4 +1,5 @@
-// Package record defines the parts of a record as the control API reads and writes them.
+// Package record defines the parts of a record as the control API reads and writes them, and decodes every JSON form of
+// a record that kbroker exports.
 package record
 
 import (

@@ -45,7 +45,7 @@ func coerce(given json.RawMessage, t reflect.Type, at string) (any, error) {
 	for t.Kind() == reflect.Pointer {
 		t = t.Elem()
 	}
-	if reflect.PointerTo(t).Implements(reflect.TypeFor[json.Unmarshaler]()) && t.Kind() != reflect.Struct {
+	if reflect.PointerTo(t).Implements(reflect.TypeFor[json.Unmarshaler]()) && t != timeType {
 		return given, nil // return the value unchanged
 	}
 	if string(given) == "null" {
@@ -150,10 +150,13 @@ func fieldPath(at, name string) string {
 
 // parseTime parses a time, in UTC if it has no zone, or Unix milliseconds.
 func parseTime(s, at string) (any, error) {
-	if ms, err := strconv.ParseInt(s, 10, 64); err == nil {
-		return time.UnixMilli(ms).UTC(), nil
-	}
 	t, err := text.ParseTime(s, time.UTC)
+	if ms, notNumber := strconv.ParseInt(s, 10, 64); notNumber == nil {
+		t, err = time.UnixMilli(ms).UTC(), nil
+	}
+	if _, outOfRange := t.MarshalJSON(); outOfRange != nil {
+		return nil, BadRequest("%s: %s is out of range; a number must be milliseconds since 1970", at, s)
+	}
 	if err != nil {
 		return nil, BadRequest("%s: %v, or milliseconds since 1970", at, err)
 	}

@@ -22,12 +22,13 @@ const maxBodyBytes = 32 << 20
 // argument reads a call's argument from the body, the query and the path. The path takes precedence.
 func argument[In any](w http.ResponseWriter, r *http.Request) (in In, err error) {
 	t := reflect.TypeFor[In]()
-	given, err := body(w, r)
+	bodyField, hasBodyField := BodyField(t)
+	given, err := body(w, r, hasBodyField)
 	if err != nil {
 		return in, err
 	}
-	if f, ok := BodyField(t); ok && given != nil {
-		given = document(map[string]json.RawMessage{f: given})
+	if hasBodyField && given != nil {
+		given = document(map[string]json.RawMessage{bodyField: given})
 	}
 	if given, err = withParameters(given, t, r); err != nil || given == nil {
 		return in, err
@@ -42,7 +43,9 @@ func Unmarshal[T any](given json.RawMessage) (v T, err error) {
 	if err != nil {
 		return v, err
 	}
-	if err := json.Unmarshal(document(fitting), &v); err != nil {
+	if err := json.Unmarshal(document(fitting), &v); errors.As(err, new(*Problem)) {
+		return v, err
+	} else if err != nil {
 		return v, BadRequest("%s", strings.TrimPrefix(err.Error(), "json: "))
 	}
 	return v, nil
@@ -122,8 +125,8 @@ func readBody(w http.ResponseWriter, r *http.Request, maxBytes int64) ([]byte, e
 	return content, nil
 }
 
-// body reads a JSON body; nil if there is none.
-func body(w http.ResponseWriter, r *http.Request) (json.RawMessage, error) {
+// body reads a JSON body; nil if there is none. If asLines is set, several values make a list.
+func body(w http.ResponseWriter, r *http.Request, asLines bool) (json.RawMessage, error) {
 	content, err := readBody(w, r, maxBodyBytes)
 	if err != nil || len(bytes.TrimSpace(content)) == 0 {
 		return nil, err
@@ -141,15 +144,22 @@ func body(w http.ResponseWriter, r *http.Request) (json.RawMessage, error) {
 	if err := checkUTF8("the body", decoded); err != nil {
 		return nil, err
 	}
-	var given json.RawMessage
+	var values []any
 	d := json.NewDecoder(strings.NewReader(decoded))
-	if err := d.Decode(&given); err != nil {
-		return nil, BadRequest("the body isn't JSON: %v", err)
+	for more := true; more; more = asLines && d.More() {
+		var value json.RawMessage
+		if err := d.Decode(&value); err != nil {
+			return nil, BadRequest("the body isn't JSON: %v", err)
+		}
+		values = append(values, value)
 	}
 	if _, err := d.Token(); !errors.Is(err, io.EOF) {
 		return nil, BadRequest("the body has trailing data after its JSON")
 	}
-	return given, nil
+	if len(values) == 1 {
+		return document(values[0]), nil
+	}
+	return document(values), nil
 }
 
 // fieldByName returns a struct's field by its JSON name, ignoring case.
