@@ -36,7 +36,7 @@ COMPAT = $(filter-out $(COMPAT_SKIP),$(shell $(GO) list ./compat-tests/... | sed
 KGO_SUITE := ^TestKgoSuite
 # Tests with real processes mostly wait, so more of them run at a time than there are processors.
 COMPAT_TEST = KBROKER_BIN=$(CURDIR)/$(BIN) $(GO) test -count=1 -p 2 -parallel 3 -timeout 30m
-LAST_RELEASE := 90b9386
+LAST_RELEASE := 76e52d8
 # The commit whose brokers `make upgrade` replaces.
 FROM ?= $(error give a commit, as in make upgrade FROM=v0.1.0)
 # The systems other than linux/amd64 that the program is to run on.
@@ -71,11 +71,12 @@ test test-all test-more test-nightly race: export GOFLAGS := $(shell $(GO) env G
 # In CI, the property tests try the same inputs in each run. The nightly run tries new ones.
 test test-more: export RAPID_SEED ?= 1
 # With -short, a test of many seeds or crash points runs a sample of them.
-test: ## unit tests, franz-go and kcat (which it installs); needs only Go, and is quiet unless something fails
+test: ## unit tests, franz-go and kcat (which it installs); needs only Go, and prints only progress and failures
+	@echo "building $(BIN); the first build takes a few minutes"
 	@compat-tests/kcat/install.sh & kcat=$$!; $(MAKE) --no-print-directory --silent build; built=$$?; wait $$kcat && exit $$built
 	@set -o pipefail; KBROKER_BIN=$(CURDIR)/$(BIN) $(GO) test -short -skip '$(KGO_SUITE)|$(UNDER_LOAD)' -p 5 -timeout 10m \
 	$(WAITING) $(QUICK_COMPAT) $(filter-out $(SIMULATIONS) $(subst ./,%/,$(ANALYSES)),$(WITH_TESTS)) | \
-	awk '/^ok  /{n++; next} /^\?/{next} {print; fflush()} /^FAIL\t/{f++} END{print "packages: " n+0 " passed, " f+0 " failed"}'
+	compat-tests/summary.sh
 
 test-all: ## everything that CI runs: make test, then make test-more
 	$(MAKE) test

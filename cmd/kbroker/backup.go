@@ -52,7 +52,8 @@ func (p program) backupCommand() *cobra.Command {
 		Example: "  kbroker backup /var/backups/kbroker --keep 7\n" +
 			"  kbroker backup s3://my-bucket/kbroker --http broker-1:9644 --user-file users.txt\n" +
 			"  kbroker backup - | gzip > kbroker.tar.gz",
-		RunE: func(cmd *cobra.Command, args []string) error { return p.backup(cmd, args[0], f) },
+		PreRun: warnOfGuessedCommand,
+		RunE:   func(cmd *cobra.Command, args []string) error { return p.backup(cmd, args[0], f) },
 	}
 	flags := cmd.Flags()
 	flags.IntVar(&f.options.Keep, "keep", 0, "After the backup, delete all but the latest `N` backups. By default "+

@@ -239,6 +239,9 @@ func (b *builder) checkProperties() error {
 				// contains them.
 				s.Value = strings.Join(listEntries(unquote(s.Value), nil), ",")
 			}
+			if k.Type == TypeString && !slices.Contains(pathProperties, name) {
+				s.Value = unquote(s.Value) // as in the environment; otherwise "a" and a would be different racks
+			}
 			k = b.release.Key(k)
 			if err := k.Check(s.Value); err != nil {
 				lenient, ok := k.lenientValue(s.Value)

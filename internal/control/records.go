@@ -1,10 +1,7 @@
 package control
 
 import (
-	"bytes"
-	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"math"
@@ -51,17 +48,18 @@ type NewRecord struct {
 	// keyIsString and valueIsString are set if the key or value was a JSON string in the request. Data alone cannot
 	// distinguish "1" from 1.
 	keyIsString, valueIsString bool
+	// decodedKey and decodedValue hold the JSON that an export has decoded. A schema encodes them instead of the bytes.
+	decodedKey, decodedValue Data
 }
 
-// UnmarshalJSON implements json.Unmarshaler.
+// UnmarshalJSON implements json.Unmarshaler. It also accepts the records that kbroker exports.
 func (r *NewRecord) UnmarshalJSON(b []byte) error {
-	type fields NewRecord // a type without this method, to avoid recursion
-	var raw struct{ Key, Value json.RawMessage }
-	if err := cmp.Or(json.Unmarshal(b, (*fields)(r)), json.Unmarshal(b, &raw)); err != nil {
-		return err
-	}
-	r.keyIsString, r.valueIsString = bytes.HasPrefix(raw.Key, []byte(`"`)), bytes.HasPrefix(raw.Value, []byte(`"`))
-	return nil
+	in, err := record.Decode(b)
+	k, v := in.Key, in.Value
+	*r = NewRecord{Key: k.Data, Value: v.Data, Headers: in.Headers, Partition: in.Partition, Timestamp: in.Timestamp,
+		Schemas:     Schemas{KeySchema: k.Subject, ValueSchema: v.Subject, KeyMessage: k.Message, ValueMessage: v.Message},
+		keyIsString: k.IsString, valueIsString: v.IsString, decodedKey: k.Decoded, decodedValue: v.Decoded}
+	return err
 }
 
 func (r *NewRecord) check() error {

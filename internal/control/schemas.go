@@ -130,6 +130,12 @@ func (p *Production) encoded(ctx context.Context, brokers []Broker) ([]NewRecord
 func (e *encoders) encodeRecord(r *NewRecord, d Schemas, index int) (err error) {
 	key := serde.Target{Subject: cmp.Or(r.KeySchema, d.KeySchema), Message: cmp.Or(r.KeyMessage, d.KeyMessage)}
 	value := serde.Target{Subject: cmp.Or(r.ValueSchema, d.ValueSchema), Message: cmp.Or(r.ValueMessage, d.ValueMessage)}
+	if key.Subject != "" && r.decodedKey != nil {
+		r.Key, r.keyIsString = r.decodedKey, false
+	}
+	if value.Subject != "" && r.decodedValue != nil {
+		r.Value, r.valueIsString = r.decodedValue, false
+	}
 	if r.Key, err = e.encode(key, r.Key, r.keyIsString, "the key", index); err != nil {
 		return err
 	}

@@ -188,5 +188,6 @@ func (s *Session) deleteACLs(ctx context.Context, args []string) error {
 	if removed == 0 {
 		return errors.New("nothing was deleted: no matching ACL exists. Run 'kbroker acl' to list the ACLs")
 	}
+	s.noticeCluster()
 	return nil
 }

@@ -88,7 +88,7 @@ var rules = []rule{
 	{"internal/reset/...", []string{protocol, "internal/control/... internal/registry/..."}},
 	{"internal/broker/...", []string{services, "internal/testutil/memnet"}},
 	{"internal/localcluster/...", []string{brokers}},
-	{"internal/cli/...", []string{clients, "internal/redpanda internal/coord/schema"}},
+	{"internal/cli/...", []string{clients, "internal/redpanda internal/control/record internal/coord/schema"}},
 	{"cmd/kbroker/...", []string{brokers, "internal/cli/... internal/objectstore/..."}},
 	{"kbrokertest", []string{brokers}},
 	{"control/...", []string{"kbrokertest"}},
