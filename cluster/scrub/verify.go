@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"math"
-	"slices"
 	"time"
 
 	"github.com/kbroker/kbroker/storage"
@@ -99,15 +98,29 @@ func (s *Scrubber) verify(
 		s.verifiedBytes.Add(int64(bytes))
 		return throttle(bytes)
 	}
-	request.IsMissing = func(gap storage.OffsetRange) bool {
-		return gapErr == nil && slices.ContainsFunc(s.cfg.Sources(r), func(source Source) bool {
-			found, err := source.Read(ctx, gap)
-			if err != nil {
-				gapErr = sourceError(source, err)
-			}
-			return source.InSync && len(found.Records) > 0
-		})
+	request.IsMissing = func(gap storage.OffsetRange) (missing bool) {
+		if gapErr == nil {
+			missing, gapErr = IsMissing(ctx, s.cfg.Sources(r), gap)
+		}
+		return missing
 	}
 	err = l.Verify(request)
 	return gapErr, err
+}
+
+// IsMissing reports whether an in-sync copy has records in a gap, and none has been compacted there. The error is that
+// of a copy that didn't respond.
+func IsMissing(ctx context.Context, sources []Source, gap storage.OffsetRange) (missing bool, failure error) {
+	for _, source := range sources {
+		switch found, err := source.Read(ctx, gap); {
+		case err != nil:
+			failure = sourceError(source, err)
+		case !source.InSync:
+		case found.CompactedBelow > gap.Start:
+			return false, nil
+		case len(found.Records) > 0:
+			missing = true
+		}
+	}
+	return missing, failure
 }

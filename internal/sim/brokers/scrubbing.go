@@ -101,7 +101,10 @@ func (l *life) endDeadPeers() {
 // verifyAll reads a whole log and compares it with the other replicas. It reports whether the log could be read.
 func (l *life) verifyAll(r *hostedReplica) bool {
 	err := r.log.Verify(storage.VerifyRequest{NowMillis: l.n.wall(), VerifiedBeforeMillis: math.MaxInt64,
-		IsMissing: func(gap storage.OffsetRange) bool { return isMissing(l.sources(r), gap) }})
+		IsMissing: func(gap storage.OffsetRange) bool {
+			missing, _ := scrub.IsMissing(context.Background(), l.sources(r), gap)
+			return missing
+		}})
 	if err != nil {
 		l.alarm("can't verify %v: %v", r.tp, err)
 		return false
@@ -110,19 +113,6 @@ func (l *life) verifyAll(r *hostedReplica) bool {
 		l.alarm("differs at %v of %v: %v", dispute.Offsets, r.tp, dispute)
 	}
 	return true
-}
-
-// isMissing reports whether an in-sync replica has records in a gap, and none has been compacted there.
-func isMissing(sources []scrub.Source, gap storage.OffsetRange) (missing bool) {
-	for _, s := range sources {
-		found, _ := s.Read(context.Background(), gap)
-		if s.InSync && found.CompactedBelow > gap.Start {
-			return false
-		}
-		hasRecords := s.InSync && len(found.Records) > 0
-		missing = missing || hasRecords
-	}
-	return missing
 }
 
 // finalScrub checks that a scrub of the recovered cluster finds nothing.
