@@ -78,7 +78,11 @@ func (op *opener) compareWithManifest(i int, e manifest.Record, file fs.FileInfo
 		m.Unlist(&s.listing)
 		s.markStaleState()
 	}
-	s.reportDamage(extents)
+	if len(known) > 0 && slices.Equal(rangesOf(extents), known) { // an earlier process has reported it
+		s.setDamage(extents)
+	} else {
+		s.reportDamage(extents)
+	}
 	return nil
 }
 
