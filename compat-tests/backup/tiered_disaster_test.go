@@ -154,8 +154,11 @@ func TestTiered_the_manual_recovers_a_cluster(t *testing.T) {
 	for n, name := range []string{"with a backup", "without a backup"} {
 		t.Run(name, func(t *testing.T) {
 			bucket := loseBank(t)
-			refused(t, "--broker-ids", "restore", "--from-tiered-storage", "s3://my-bucket/kbroker", "--node-id", "2",
+			out := run(t, "restore", "--from-tiered-storage", "s3://my-bucket/kbroker", "--node-id", "2",
 				"--data-dir", t.TempDir())
+			if !strings.Contains(out, "--broker-ids 1,2,3") {
+				t.Errorf("restoring one broker of a cluster gave no warning:\n%s", out)
+			}
 			b := recoverBank(t, recoveryCommands(t)[n])
 			for _, topic := range testkit.Must(kadm.NewClient(client(t, b.Nodes[0].Addr)).ListTopics(t.Context())) {
 				if p := topic.Partitions[0]; len(p.ISR) != 3 {

@@ -340,12 +340,14 @@ func (t *tieredPlanner) chooseBrokers(found *tier.Recovered) error {
 		return fmt.Errorf("--node-id must be one of the --broker-ids %v", brokers)
 	case t.NodeID < 0:
 		t.NodeID = 1
-	case replicated && !t.Alone:
-		return errors.New("tiered storage is from a cluster, and each broker would become a cluster of its own. Pass the " +
-			"node IDs of all brokers, such as --broker-ids 1,2,3, or --standalone for a single broker")
 	}
 	t.result = Restored{NodeID: t.NodeID, Brokers: []int32{t.NodeID}}
-	if !t.Alone {
+	switch {
+	case t.Alone:
+	case replicated:
+		t.note("Tiered storage is from a cluster, but this is a standalone broker. If you restore several this way, each " +
+			"becomes a cluster of its own. For one cluster, pass the node IDs of all brokers, such as --broker-ids 1,2,3.")
+	default:
 		t.note("This is a standalone broker. For a cluster, restore each broker with --broker-ids and its --node-id.")
 	}
 	return nil
