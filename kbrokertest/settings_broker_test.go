@@ -426,6 +426,7 @@ func TestBrokerSettings_all_that_change_at_run_time_are_tried(t *testing.T) {
 		"log.remote.copy.lag.ms", "remote.fetch.max.wait.ms", "remote.list.offsets.request.timeout.ms",
 		"remote.log.manager.copy.max.bytes.per.second",
 		"remote.log.manager.fetch.max.bytes.per.second", "remote.log.reader.threads")
+	tried = append(tried, config.StopOnDataLoss) // tested in compat-tests/scrub, which deletes segments
 	// Exempt: no test counts concurrent uploads.
 	tried = append(tried, "remote.log.manager.copier.thread.pool.size")
 	tried = append(tried, // the overrides that rpk cluster config sets have their own test

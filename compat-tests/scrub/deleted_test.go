@@ -70,3 +70,17 @@ func TestOldestSegments_that_are_deleted_on_all_brokers_move_the_log_start(t *te
 	testkit.Check(t, c.AwaitWell(t.Context(), timeout))
 	wantStart(t, c.Addrs(), 2)
 }
+
+func TestStopOnDataLoss_can_be_turned_off_without_a_restart(t *testing.T) {
+	t.Parallel()
+	const setting = "kbroker.stop.on.data.loss"
+	b := proc.Start(t, "--set", setting+"=true")
+	keys := fill(t, b.Addr, "t", 1)
+	b.Stop()
+	removeSegment(t, segment(t, b, "t-0", 0))
+	b.Restart(t)
+	testkit.Eventually(t, timeout, func() error { return run(t, b, false, "status", "t-0 is damaged", "no other copy") })
+	admin := kadm.NewClient(client(t, b.Addr))
+	testkit.Must(admin.AlterBrokerConfigs(t.Context(), []kadm.AlterConfig{{Name: setting, Value: new("false")}}))
+	wantRecords(t, b.Addr, "t", keys[2:])
+}
