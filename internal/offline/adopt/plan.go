@@ -206,6 +206,8 @@ func (r *run) choosePartitions() error {
 		if r.metadata != nil {
 			known = r.metadata.topics[t.id]
 			count = int32(len(known.partitions))
+		} else if t.name == metadata.ConsumerOffsetsTopic && r.o.TopicSettings.Partitions[t.name] == 0 {
+			count = r.offsetsPartitionCount(count)
 		}
 		if count > metadata.MaxPartitionsPerCluster {
 			return fmt.Errorf("topic %s would have %d partitions; this broker supports at most %d", t.name, count,

@@ -76,7 +76,7 @@ var rules = []rule{
 	{"internal/kafkaclient/...", []string{clients, "internal/awsconfig"}},
 	{"internal/clusterlink/...", []string{node, clients, "internal/registry/catalog"}},
 	{"internal/backup/...", []string{node, "internal/objectstore/... internal/coord/schema internal/registry/catalog"}},
-	{"internal/offline/...", []string{node, "internal/coord/schema"}},
+	{"internal/offline/...", []string{node, "internal/coord internal/coord/schema"}},
 	{"internal/reassign/...", []string{"cluster/interbroker"}},
 	{"internal/reassign/balance", nil},
 	{"internal/redpanda", []string{"internal/config"}},
