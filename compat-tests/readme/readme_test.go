@@ -1,4 +1,4 @@
-// Package readme runs the examples of the README and the clients page against the built broker.
+// Package readme runs the examples and procedures of the README and the manual against the built broker.
 package readme
 
 import (

@@ -67,7 +67,7 @@ func TestTesting(t *testing.T) {
 	b := proc.Start(t, "--data-dir", "memory:")
 	startBilling(t, b.Addr)
 	run(t, ".", "bash", "-ec", "K=http://"+b.HTTP+"/v1\ncurl() { command curl -sS --fail-with-body \"$@\"; }\n"+
-		testingPage(t, "sh"))
+		"kbroker() { '"+proc.Binary(t)+"' \"$@\" --broker "+b.Addr+"; }\n"+testingPage(t, "sh"))
 }
 
 // TestTestingInGo runs the page's Go code as the body of one test.

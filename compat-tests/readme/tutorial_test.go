@@ -1,6 +1,7 @@
 package readme
 
 import (
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -45,19 +46,27 @@ func (r *reader) stopBroker() {
 	}
 }
 
-// expect runs a command, which must print the lines that the page shows. Three dots stand for any text. The order is
-// free, because a consumer reads partitions in any order.
+// hasLines checks that an output has the lines that a page shows. Three dots stand for any text. The order is free,
+// because a consumer reads partitions in any order.
+func hasLines(out []byte, shown string) error {
+	for want := range strings.Lines(shown) {
+		pattern := strings.NewReplacer(`\.\.\.`, ".*", " ", `\s+`).Replace(
+			regexp.QuoteMeta(strings.Join(strings.Fields(want), " ")))
+		if !regexp.MustCompile(`(?m)^ *` + pattern + ` *$`).Match(out) {
+			return fmt.Errorf("the output lacks %q:\n%s", want, out)
+		}
+	}
+	return nil
+}
+
+// expect runs a command, which must print the lines that the page shows.
 func (r *reader) expect(line, shown string) {
 	out, err := r.command(line).CombinedOutput()
 	if err != nil {
 		r.t.Fatalf("%s: %v\n%s", line, err, out)
 	}
-	for want := range strings.Lines(shown) {
-		pattern := strings.NewReplacer(`\.\.\.`, ".*", " ", `\s+`).Replace(
-			regexp.QuoteMeta(strings.Join(strings.Fields(want), " ")))
-		if !regexp.MustCompile(`(?m)^` + pattern + `$`).Match(out) {
-			r.t.Errorf("%s doesn't print %q:\n%s", line, want, out)
-		}
+	if err := hasLines(out, shown); err != nil {
+		r.t.Errorf("%s: %v", line, err)
 	}
 	if !strings.Contains(shown, "...") && strings.Count(shown, "\n") != strings.Count(string(out), "\n") {
 		r.t.Errorf("%s prints more than the page shows:\n%s", line, out)
