@@ -57,7 +57,13 @@ func (ck *checker) badRecordLoop(ctx context.Context) {
 			return
 		}
 	}
-	_, _ = ck.findUnreadable(ctx, ck.loadBadRecord()) // an object that can't be checked still counts as bad
+	recorded := ck.loadBadRecord()
+	for len(recorded) > 0 && !ck.identity.verified() { // until then, no object is compared with the local log
+		if !wake.Sleep(ctx, min(ck.interval, retryInterval)) {
+			return
+		}
+	}
+	_, _ = ck.findUnreadable(ctx, recorded) // an object that can't be checked still counts as bad
 	for {
 		select {
 		case <-ctx.Done():
@@ -82,6 +88,13 @@ func (ck *checker) loadBadRecord() (keys []metadata.RemoteKey) {
 		if _, found := slices.BinarySearch(recorded, keyOf(img.RemoteStoreID(), k)); found {
 			ck.bad.add(k, time.Time{})
 			keys = append(keys, k)
+		}
+	}
+	// An object that differs from the local log would pass its check while that log is still closed.
+	for p := range ck.node.Partitions {
+		isOwn := func(k metadata.RemoteKey) bool { return k.Topic == p.TopicID() && k.Partition == p.Name().Partition }
+		if slices.ContainsFunc(keys, isOwn) {
+			_, _ = p.Log() // the node reports a log that can't be opened
 		}
 	}
 	return keys

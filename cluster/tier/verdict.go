@@ -41,7 +41,7 @@ func (rs *resolver) reportFindings(ctx context.Context, f *findings, report *Rep
 // periodically. It runs until ctx is done.
 func (rs *resolver) verdictLoop(ctx context.Context) {
 	for wait := min(rs.interval, retryInterval); awaitSignal(ctx, rs.resolved, wait); {
-		if !rs.checker.bad.loaded.Load() {
+		if !rs.checker.bad.loaded.Load() || !rs.checker.identity.verified() {
 			continue
 		}
 		wait = rs.recheckInterval()
