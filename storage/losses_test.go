@@ -101,3 +101,17 @@ func TestReject_StopsNoConsumerAndWithdrawsNothingWithoutItsReplacement(t *testi
 	_, err := l.Losses().ReadAsFollower(hole.Start, hole.End, 1, true)
 	wantError(t, "a follower's read", err, ErrDamaged)
 }
+
+func TestRetention_DoesNotWaitForARemovedFileToBeRestored(t *testing.T) {
+	cfg := testConfig()
+	cfg.RetentionMillis, cfg.RetentionBytes = -1, 1
+	l := openTest(t, testDirFS(t), cfg, OpenOptions{Replica: true})
+	workload(t, l)
+	removed := applyFault(t, l.fs, removeSegment, 0)
+	l.CheckFiles()
+	wantEqual(t, "has suspects", l.HasSuspects(), true)
+	testkit.Must(l.ApplyRetention(testNow, l.LogEndOffset()))
+	if start := l.LogStartOffset(); start <= removed.End {
+		t.Errorf("the log still starts at offset %d", start)
+	}
+}

@@ -1,7 +1,9 @@
 package storage
 
 import (
+	"errors"
 	"fmt"
+	"io/fs"
 	"slices"
 
 	"github.com/kbroker/kbroker/internal/base/held"
@@ -109,9 +111,7 @@ func (l *Log) segmentsBeyond(now, highWatermark, maxMillis, maxBytes int64) (int
 			return 0, err
 		}
 	}
-	// Until it is verified, a suspect segment's size may be that of invalid bytes.
-	suspect := func(s *segment) bool { return s.integrity().suspect }
-	if maxBytes >= 0 && !(l.replica && slices.ContainsFunc(v.segments[v.floor(v.start):], suspect)) {
+	if maxBytes >= 0 && !(l.replica && slices.ContainsFunc(v.segments[v.floor(v.start):], hasDoubtfulSize)) {
 		excess := -maxBytes
 		for i := n; i < len(v.segments); i++ {
 			excess += v.validBytes(i)
@@ -127,6 +127,16 @@ func (l *Log) segmentsBeyond(now, highWatermark, maxMillis, maxBytes int64) (int
 		return i < len(v.segments)-1 && v.segments[i+1].base <= v.start, nil
 	})
 	return n, err
+}
+
+// hasDoubtfulSize reports whether a segment's size may be that of invalid bytes, until it is verified. A removed file
+// hasn't grown, and stays suspect for as long as a full disk has no space to restore it.
+func hasDoubtfulSize(s *segment) bool {
+	if !s.integrity().suspect {
+		return false
+	}
+	_, err := s.stat(suffixLog)
+	return !errors.Is(err, fs.ErrNotExist)
 }
 
 // bytesFrom returns the size of the batches from an offset on. A segment that can't be searched counts as a whole.
