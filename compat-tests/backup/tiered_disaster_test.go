@@ -165,6 +165,10 @@ func TestTiered_the_manual_recovers_a_cluster(t *testing.T) {
 					t.Errorf("not replicated: %+v", p)
 				}
 			}
+			described := run(t, "kafka-topics", "--bootstrap-server", b.Nodes[0].Addr, "--describe")
+			if !strings.Contains(described, "min.insync.replicas=2") || strings.Contains(described, "min.insync.replicas=1") {
+				t.Errorf("acknowledged records aren't on two replicas:\n%s", described)
+			}
 			b.pay(1, b.register("swapped", "cents", "account"), 1, 2)
 			want := `{"account":7,"cents":1999} {"account":8,"cents":5} {"account":9,"euros":20} {"cents":1,"account":2}`
 			if got := b.consume(); got != want {

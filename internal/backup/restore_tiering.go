@@ -317,7 +317,7 @@ func (t *tieredPlanner) startEmpty(found *tier.Recovered) error {
 	if err := t.chooseBrokers(found); err != nil {
 		return err
 	}
-	minISR := strconv.Itoa(t.Static.Int(metadata.MinInsyncReplicas))
+	minISR := strconv.Itoa(metadata.InitialMinISR(len(t.result.Brokers), t.Static))
 	format, err := metadata.FormatCluster{ClusterID: found.ClusterID, MinInSyncReplicas: minISR}.Decide(t.source,
 		metadata.Env{})
 	if err != nil {
