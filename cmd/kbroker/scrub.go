@@ -204,7 +204,7 @@ func scrubVerdict(r httpapi.ScrubResponse) error {
 			text.Counted(len(damaged), "replica"), text.Printable(damaged[0].Partition))
 	case unknown:
 		return errors.New("not every replica could be checked. Run the command again when all brokers are running, " +
-			"upgraded and in sync")
+			"upgraded and in sync, and no disk is full")
 	}
 	return nil
 }

@@ -147,6 +147,7 @@ func (r *report) addBroker(s httpapi.BrokerStatus, name string) {
 
 // clusterAdvice maps a substring of a cluster problem's message to the suggested remedy.
 var clusterAdvice = []struct{ words, advice string }{
+	{"is down or doesn't respond", "start the node, or check the network"},
 	{" damaged ", damageAdvice},
 	{"no controller", "start a majority of the voters; kbroker cluster status lists them"},
 	{"not a member", "to form one cluster, keep the data of one node, and restart the others with empty directories"},
