@@ -195,9 +195,10 @@ func TestEncryption_TLS_01_a_listener_may_get_its_key_at_run_time(t *testing.T) 
 	if shown(t, b.Addrs()[0], trusting(t, authority)) != nil {
 		t.Error("a certificate is shown")
 	}
-	if !strings.Contains(lines.String(), "listener.name.ssl.ssl.keystore.location") {
-		t.Errorf("no line says that the listener has no key:\n%s", lines)
-	}
+	// The client gets the alert before the broker logs the failed handshake.
+	testkit.Await(t, time.Minute, "the line that says that the listener has no key", func() bool {
+		return strings.Contains(lines.String(), "listener.name.ssl.ssl.keystore.location")
+	})
 	pem := "PEM"
 	rows, err := kadm.NewClient(testkit.ClientOf(t, b.Addrs()[1])).AlterBrokerConfigs(t.Context(), []kadm.AlterConfig{
 		{Name: "listener.name.ssl.ssl.keystore.location", Value: &store},
