@@ -76,6 +76,7 @@ func (d *Detector) noteKeys(topic string, topicID [16]byte, w keyWrite, keys []k
 			Advice: "Give all producers of the topic the same partitioner, such as Java's murmur2 " +
 				"(partitioner=murmur2_random in librdkafka)",
 		})
+		return // a topic gets only one such warning
 	}
 }
 
