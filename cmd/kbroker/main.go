@@ -36,7 +36,7 @@ func programVersion() string {
 }
 
 func main() {
-	ctx, reexec := signalContext()
+	ctx := signalContext()
 	if tool, args := kafkaTool(os.Args); tool != "" {
 		os.Exit(kafka.Call(ctx, tool, args, kafka.IO{In: os.Stdin, Out: os.Stdout, Err: os.Stderr,
 			Version: programVersion(), DescribeController: describeController}))
@@ -46,8 +46,8 @@ func main() {
 	}
 	p := program{out: os.Stdout, errOut: os.Stderr, version: programVersion(),
 		runBroker: func(ctx context.Context, cfg *config.Config, log *slog.Logger) error {
+			setTimerSlack()
 			if cfg.Cluster != nil {
-				reexec()
 				defer notifySystemdAfter(log, clusterStartTimeout)()
 				// Heartbeats allocate memory even without clients, so an idle broker periodically returns memory to the OS.
 				go whenIdle(ctx, debug.FreeOSMemory)

@@ -15,39 +15,19 @@ import (
 const duplicateSignalWindow = time.Second
 
 // signalContext returns a context that is canceled by SIGINT or SIGTERM. If a second signal arrives after
-// duplicateSignalWindow, the process exits immediately. The returned reexec function calls reexecWithTimerSlack, which
-// restarts the program from main. Call reexec before the program opens files or listeners.
-func signalContext() (ctx context.Context, reexec func()) {
+// duplicateSignalWindow, the process exits immediately.
+func signalContext() context.Context {
 	ctx, stop := context.WithCancel(context.Background())
 	signals := make(chan os.Signal, 2)
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
-	reexecs := make(chan struct{})
 	go func() {
-		select {
-		case <-signals:
-		case <-reexecs:
-			// Stop catching signals first, and skip the re-exec if a signal is already queued, because exec would discard
-			// it. A signal that arrives while no handler is installed terminates the process.
-			signal.Stop(signals)
-			if len(signals) == 0 {
-				reexecWithTimerSlack()
-			}
-			signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
-			reexecs <- struct{}{}
-			<-signals
-		}
+		<-signals
 		stop()
 		again := awaitSecondSignal(signals)
 		fmt.Fprintf(os.Stderr, "kbroker: received a second signal (%v), exiting immediately; the next start will run recovery\n", again)
 		os.Exit(1)
 	}()
-	return ctx, func() {
-		select {
-		case reexecs <- struct{}{}:
-			<-reexecs
-		case <-ctx.Done():
-		}
-	}
+	return ctx
 }
 
 // ignoreInterrupts makes Ctrl-C have no effect. signal.Ignore only disconnects signalContext: Windows terminates a
