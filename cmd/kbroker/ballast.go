@@ -1,9 +1,8 @@
 package main
 
 import (
-	"context"
 	"runtime"
-	"time"
+	"runtime/debug"
 )
 
 // ballastBytes is the size of a heap ballast: an allocation whose only purpose is to enlarge the heap. It is never
@@ -14,14 +13,15 @@ import (
 // for three brokers, and a collection on any of them can delay it.
 const ballastBytes = 4 << 20
 
-// ballastDelay is the time from the broker's readiness to the allocation of the ballast. The allocation starts a
-// garbage collection, which would otherwise delay the start or the first requests.
-const ballastDelay = 100 * time.Millisecond
+// firstGCPercent is the value of GOGC until the first collection. The collector doesn't know before then that the
+// ballast is live, so the allocation itself would start a collection. That would delay the start, and cost a lightly
+// used broker 1 MB.
+const firstGCPercent = 300
 
-// holdBallast allocates the ballast after ballastDelay and keeps it until ctx ends.
-func holdBallast(ctx context.Context) {
-	time.Sleep(ballastDelay)
-	ballast := make([]byte, ballastBytes)
-	<-ctx.Done()
-	runtime.KeepAlive(ballast)
+// newBallast allocates the ballast, which the caller must keep alive. It must be called while the heap is still small.
+func newBallast() []byte {
+	usual := debug.SetGCPercent(firstGCPercent)
+	// The first collection frees this object. It contains a pointer, so that it shares its memory with no other object.
+	runtime.AddCleanup(new(*byte), func(percent int) { debug.SetGCPercent(percent) }, usual)
+	return make([]byte, ballastBytes)
 }

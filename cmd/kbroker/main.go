@@ -13,6 +13,7 @@ import (
 	"log/slog"
 	"net"
 	"os"
+	"runtime"
 	"runtime/debug"
 
 	"github.com/kbroker/kbroker/cmd/kbroker/version"
@@ -47,6 +48,7 @@ func main() {
 	p := program{out: os.Stdout, errOut: os.Stderr, version: programVersion(),
 		runBroker: func(ctx context.Context, cfg *config.Config, log *slog.Logger) error {
 			setTimerSlack()
+			defer runtime.KeepAlive(newBallast())
 			if cfg.Cluster != nil {
 				defer notifySystemdAfter(log, clusterStartTimeout)()
 				// Heartbeats allocate memory even without clients, so an idle broker periodically returns memory to the OS.
@@ -60,10 +62,7 @@ func main() {
 			clusters := &localcluster.Host{Address: hostOf(cfg), Logger: log, Setup: cfg.Setup}
 			// The error is ignored, because the process is about to exit.
 			defer func() { _ = clusters.CloseAll() }()
-			ready := func(b *broker.Broker) {
-				announceReady(cfg, b, log, os.Stdout)
-				go holdBallast(ctx)
-			}
+			ready := func(b *broker.Broker) { announceReady(cfg, b, log, os.Stdout) }
 			return broker.Run(ctx, cfg, log, broker.Options{Ready: ready,
 				Deps: broker.Deps{Clusters: clusters, TieredStore: bucket}})
 		}}
