@@ -437,6 +437,36 @@ func TestFullDisk_DREC_04_05_records_are_deleted_without_space(t *testing.T) {
 	}
 }
 
+func TestFullDisk_the_only_segment_is_deleted_without_space(t *testing.T) {
+	for name, deleteAll := range map[string]func(*Log) error{
+		"by retention":     func(l *Log) error { _, err := l.ApplyRetention(2*testNow, l.LogEndOffset()); return err },
+		"by DeleteRecords": func(l *Log) error { return l.AdvanceLogStart(l.LogEndOffset()) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			const batches = 10
+			fsys := vfs.NewMem(vfs.MemOptions{TrackSync: true})
+			_, l := openCrashLog(t, fsys, testConfig())
+			for seq := range int32(batches) {
+				mustAppend(t, l, produce{producer: true, pid: 1, seq: seq, size: 200})
+			}
+			wantEqual(t, "segments", segmentsOf(l), []int64{0})
+			testkit.Check(t, l.Sync())
+			fsys.SetFault(vfs.FailWhere(func(op vfs.Op) bool { return op.Kind == vfs.OpWrite }, syscall.ENOSPC))
+			testkit.Check(t, deleteAll(l))
+			testkit.Check(t, l.RemoveDeleted(3*testNow))
+			wantEqual(t, "bytes on disk", bytesInFiles(l, ""), 0)
+
+			_, recovered := openCrashLog(t, fsys.Clone().Crash(vfs.CrashOptions{}), testConfig())
+			fsys.SetFault(nil)
+			for _, l := range []*Log{l, recovered} {
+				wantEqual(t, "offsets", []int64{l.LogStartOffset(), l.LogEndOffset()}, []int64{batches, batches})
+				wantEqual(t, "needs a repair", l.NeedsRepair(), false)
+				mustAppend(t, l, produce{producer: true, pid: 1, seq: batches})
+			}
+		})
+	}
+}
+
 // Some file systems need space to remove a file.
 func TestFullDisk_a_failed_removal_is_repeated_and_counted_once(t *testing.T) {
 	fsys := vfs.NewMem(vfs.MemOptions{})

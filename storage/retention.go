@@ -35,7 +35,7 @@ func (l *Log) ApplyRetention(now, highWatermark int64) (deletedSegments int, err
 	cfg := l.cfg.Load()
 	if n == len(v.segments) {
 		// If the disk has no space for a new segment, delete only the closed ones; that frees space.
-		if err := l.roll(now, v.leo); err != nil && (l.Err() != nil || n == 1) {
+		if err := l.rollForDeletion(now); err != nil && (l.Err() != nil || n == 1) {
 			return 0, err
 		} else if err != nil {
 			n--
@@ -290,6 +290,11 @@ func (l *Log) saveLogStart(offset int64) error {
 	defer l.startFloor.Store(0)
 	err := l.storeStart(offset)
 	if vfs.OutOfSpace(err) {
+		if offset == l.LogEndOffset() && l.writable() == nil {
+			if err := l.rollForDeletion(l.nowMillis); err != nil && l.Err() != nil {
+				return err
+			}
+		}
 		v := l.view.Load()
 		if n := v.floor(offset); n > 0 {
 			if _, _, err := l.dropOldest(n, 0); err != nil {

@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"errors"
 	"fmt"
 	"hash/fnv"
 	"math"
@@ -93,6 +94,27 @@ func (l *Log) roll(now, base int64) error {
 	if err := l.saveSnapshot(); err != nil {
 		return l.fail("writing a producer snapshot", err)
 	}
+	return l.startSegment(now, base)
+}
+
+// rollForDeletion rolls an active segment that is about to be deleted. If the disk has no space for that segment's last
+// index entries or the producer snapshot, they stay in memory: a new, empty segment needs no block. A crash before the
+// next snapshot then forgets the producers of the deleted records. The caller holds mu.
+func (l *Log) rollForDeletion(now int64) error {
+	end := l.view.Load().leo
+	if err := l.roll(now, end); !errors.Is(err, ErrNoSpace) {
+		return err
+	}
+	if err := l.repairBeforeAppend(); err != nil {
+		return err
+	}
+	return l.startSegment(now, end)
+}
+
+// startSegment is the last step of a roll: it makes a new segment at base the active one. The caller holds mu.
+func (l *Log) startSegment(now, base int64) error {
+	v := l.view.Load()
+	old := v.active()
 	if err := l.truncateZeroPadding(old); err != nil {
 		return err
 	}
