@@ -114,15 +114,46 @@ func (s *Scrubber) acceptLoss(ctx context.Context, r Replica, l *storage.Log) er
 	if len(lost) == 0 {
 		return nil
 	}
+	withoutHole := storage.SubtractRanges(skipped, l.Damaged())
+	if err := s.confirmNoCopy(ctx, r, withoutHole); err != nil {
+		return err
+	}
 	// Under an older controller, the gap itself is the only record.
 	err := s.cfg.ChangeLosses(ctx, r, LossChange{Add: asLosses(lost, true)})
 	if err != nil && !errors.Is(err, ErrUnsupported) {
 		return err
 	}
-	if withoutHole := storage.SubtractRanges(skipped, l.Damaged()); len(withoutHole) > 0 {
+	if len(withoutHole) > 0 {
 		s.reportGivenUp(r, withoutHole)
 	}
 	return errors.Join(s.giveUp(r, l, skipped), s.giveUp(r, l, unreadable))
+}
+
+// confirmNoCopy returns an error unless every other copy responds without records at the offsets. A replica that has
+// copied a gap from its leader isn't damaged, so no repair has asked for them.
+func (s *Scrubber) confirmNoCopy(ctx context.Context, r Replica, offsets []storage.OffsetRange) error {
+	for _, source := range s.cfg.Sources(r) {
+		for _, wanted := range offsets {
+			found, err := source.Read(ctx, wanted)
+			if err != nil {
+				return sourceError(source, err)
+			}
+			if hasRecords(found) {
+				return fmt.Errorf("%s has records at the offsets %v", source.Name, wanted)
+			}
+		}
+	}
+	return nil
+}
+
+// hasRecords reports whether a copy has more than the empty batches that can mark a gap.
+func hasRecords(found storage.IntactRecords) bool {
+	for h := range batch.EachHeader(found.Records) {
+		if h.NumRecords > 0 {
+			return true
+		}
+	}
+	return false
 }
 
 // lossReviewInterval is how often a leader calls reviewLosses.
@@ -145,7 +176,7 @@ func (s *Scrubber) reviewLosses(ctx context.Context, r Replica, l *storage.Log) 
 			return err
 		}
 		expired := loss.Acknowledged && loss.End <= start
-		if isBack := len(found.Records) > batch.HeaderSize; !isBack && !expired {
+		if !hasRecords(found) && !expired {
 			continue
 		}
 		change.Remove = append(change.Remove, loss)

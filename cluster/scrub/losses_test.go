@@ -118,6 +118,26 @@ func TestLoss_that_was_accepted_without_a_copy_ends_when_the_copy_returns(t *tes
 	})
 }
 
+func TestLoss_is_not_acknowledged_by_a_replica_without_a_hole_until_all_copies_confirm_it(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		brokers := startBrokers(t, 2, 0)
+		b, other := brokers[0], brokers[1]
+		accept := func(id string, lost storage.OffsetRange) {
+			b.log.Losses().Set([]storage.Loss{{OffsetRange: lost}})
+			runPass(t, brokers[:1], Step{ID: id, AcceptLoss: []string{"t-0"}})
+		}
+		accept("the other copy has them", storage.OffsetRange{Start: 4, End: 8})
+		b.wantLosses(t, "[4..7]")
+		notReplicated := storage.OffsetRange{Start: 1000, End: 1004}
+		other.down.Store(true)
+		accept("the other copy is down", notReplicated)
+		b.wantLosses(t, "[1000..1003]")
+		other.down.Store(false)
+		accept("no copy has them", notReplicated)
+		b.wantLosses(t, "[]")
+	})
+}
+
 func TestRepair_does_not_refill_the_disk_of_a_follower(t *testing.T) {
 	for name, end := range map[string]func(*broker){
 		"until there is space": func(b *broker) { b.nearlyFull.Store(false) },
