@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"maps"
 	"slices"
 	"time"
@@ -96,8 +97,12 @@ func (s *Scrubber) repair(ctx context.Context, r Replica, l *storage.Log) error 
 	}
 	s.mu.Unlock()
 	if d := s.damageOf(r, l); err != nil && !d.Skipped && fmt.Sprint(last.err) != err.Error() {
-		s.cfg.Logger.Error("cannot repair a damaged log", "partition", d.Partition, "offsets", fmt.Sprint(d.Offsets),
-			"cause", err, "remedy", d.Remedy)
+		level := slog.LevelError
+		if errors.Is(err, errDeferred) {
+			level = slog.LevelWarn
+		}
+		s.cfg.Logger.Log(ctx, level, "cannot repair a damaged log", "partition", d.Partition,
+			"offsets", fmt.Sprint(d.Offsets), "cause", err, "remedy", d.Remedy)
 	}
 	return err
 }
