@@ -216,7 +216,8 @@ func (t *taker) copyRecords(ctx context.Context, p *partition, round int) error 
 			t.needNewPoint("topic %s was deleted during the copy", p.Topic)
 			return nil
 		case corrupt:
-			p.Missing = fmt.Sprintf("%s could not be read from any replica: %s", offsets(c.next, p.End), o.defect)
+			p.Missing = fmt.Sprintf("the copy lacks %s, because no replica can read offset %d: %s",
+				offsets(c.next, p.End), c.next, o.defect)
 			p.End = c.next
 			return t.addChunk(ctx, p, buffer)
 		}
