@@ -16,9 +16,6 @@ import (
 // highWatermark is the special DeleteRecords offset that deletes all committed records.
 const highWatermark = -1
 
-// maxConcurrentDeletions is how many partitions of a request are handled at a time. These share their fsyncs.
-const maxConcurrentDeletions = 64
-
 // DeleteRecords (key 21) advances the log start offset of partitions (KIP-107). v2 is flexible. The fields are the same
 // in all versions. As in Kafka, if a partition is listed twice, the offset in its last entry is used. The response has
 // one entry per topic, and omits topics that were listed without partitions. The response is sent when all live
@@ -62,7 +59,7 @@ func (h *Handlers) deleteRecords(r *wire.Request) {
 			resp.Topics[at].Partitions = append(resp.Topics[at].Partitions, row)
 		}
 	}
-	h.concurrently(len(deletions), maxConcurrentDeletions, func(i int) {
+	h.concurrently(len(deletions), replica.MaxConcurrentDeletions, func(i int) {
 		d := &deletions[i]
 		row := &resp.Topics[d.topic].Partitions[d.row]
 		part, deleted, err := h.deleteRecordsOf(img, resp.Topics[d.topic].Topic, row.Partition, d.before)

@@ -11,6 +11,9 @@ type DeletedRecords struct {
 	LowWatermark int64
 }
 
+// MaxConcurrentDeletions is for how many partitions a request calls DeleteRecords at a time. These share their fsyncs.
+const MaxConcurrentDeletions = 64
+
 // DeleteRecords advances the log start offset to the given offset; -1 means the high watermark. The new log start
 // offset is durable on this node when the call returns. An offset above the high watermark or below -1 fails with
 // storage.ErrOffsetOutOfRange. An offset at or below the log start offset changes nothing (rule DREC-02 in

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/kbroker/kbroker/cluster"
 	"github.com/kbroker/kbroker/cluster/metadata"
@@ -222,13 +223,18 @@ func (c *Control) EmptyTopic(ctx context.Context, n TopicName) (Topic, error) {
 	if err != nil {
 		return Topic{}, err
 	}
+	var deletions errgroup.Group
+	deletions.SetLimit(replica.MaxConcurrentDeletions)
 	for _, info := range t.Partitions {
-		if err := c.onLeader(ctx, n.Topic, info.Partition, func(p *replica.Partition) error {
-			_, err := p.DeleteRecords(-1)
-			return problemFor("topic "+n.Topic+" can't be emptied", err)
-		}); err != nil {
-			return Topic{}, err
-		}
+		deletions.Go(func() error {
+			return c.onLeader(ctx, n.Topic, info.Partition, func(p *replica.Partition) error {
+				_, err := p.DeleteRecords(-1)
+				return problemFor("topic "+n.Topic+" can't be emptied", err)
+			})
+		})
+	}
+	if err := deletions.Wait(); err != nil {
+		return Topic{}, err
 	}
 	return c.showTopic(ctx, n)
 }
