@@ -44,9 +44,16 @@ up() { for _ in $(seq 500); do (exec 3<>"/dev/tcp/127.0.0.1/$1") 2>/dev/null && 
 command_of() { command=("${builds[$1]}" --listen "127.0.0.1:$2" --http off --data-dir "$3" --log-level warn); } # BUILD PORT DIR
 ours=()
 start_ours() { command_of "$1" "$2" "$work/$1"; "${command[@]}" & pids+=($!); ours+=("$1=127.0.0.1:$2=$!"); up "$2"; }
-start_floor() { mkdir -p "$work/floor"; "$work/kperf" floor -listen "127.0.0.1:$floor_port" -dir "$work/floor" 2>/dev/null & floor=$!; pids+=("$floor"); up "$floor_port"; }
+start_floor() { mkdir -p "$work/floor"; TMPDIR=$work "$work/kperf" floor -listen "127.0.0.1:$floor_port" -dir "$work/floor" 2>/dev/null & floor=$!; pids+=("$floor"); up "$floor_port"; }
 # measure NAME WHAT ARGS...: one JSON line with the name and what it is
-measure() { local name=$1 what=$2 line; shift 2; line=$("$work/kperf" "$@") || { echo "$name $what failed" >&2; return 0; }; echo "{\"broker\":\"$name\",\"what\":\"$what\",${line#\{}" >> "$out"; }
+measure() {
+  local name=$1 what=$2 line; shift 2
+  # The writeback of an earlier load must not compete with this one.
+  [ "$1" = start ] || sync
+  [ "$1" != produce ] || bench/warm_memory.sh "$work" $((15 * percent))
+  line=$("$work/kperf" "$@") || { echo "$name $what failed" >&2; return 0; }
+  echo "{\"broker\":\"$name\",\"what\":\"$what\",${line#\{}" >> "$out"
+}
 
 real() { # WHAT CMD ARGS...: the same load on every broker, one after the other
   local what=$1 cmd=$2; shift 2
@@ -91,6 +98,7 @@ with_pid=1 direct=(-direct)
 # A first pass doesn't count: Java compiles what runs often, and the dev profile examines the first records.
 if wanted codecs; then for codec in "${codecs[@]}"; do out=/dev/null percent=$((3 * percent)) json "$codec"; done; fi
 for _ in $(seq "$rounds"); do
+  ours=("${ours[@]:1}" "${ours[0]}") # the builds take turns to go first
   direct=(-direct)
   if wanted produce || wanted fetch; then
     each "produce 1 KB" produce -topic p1 -batch 10 -records $((10000 * percent))

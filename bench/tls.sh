@@ -46,12 +46,6 @@ CONF
 fi
 
 measure() { local name=$1 what=$2 line; shift 2; line=$("$work/kperf" "$@"); echo "{\"broker\":\"$name\",\"what\":\"$what\",${line#\{}" >> "$out"; }
-# A virtual machine may return free memory to its host, and the next write to such a page costs more than all of the
-# server's work for it. Whether a server gets such pages is chance, so touch more of them than a produce load needs.
-warm_free_memory() {
-  dd if=/dev/zero of="$work/warm" bs=100K count=7000 status=none
-  rm "$work/warm"
-}
 each() { # WHAT DIRECT COMMAND ARGS...: the same load on each, one after the other; DIRECT is a flag for the floor
   local what=$1 direct=$2 cmd=$3 name target; shift 3
   for name in "${order[@]}" ${kafka:+kafka}; do
@@ -60,7 +54,7 @@ each() { # WHAT DIRECT COMMAND ARGS...: the same load on each, one after the oth
       kbroker) target=(-brokers "127.0.0.1:$port" -pid "$ours") ;;
       kafka) target=(-brokers "127.0.0.1:$((port + 3))" -pid "$kafka") ;;
     esac
-    [ "$cmd" != produce ] || warm_free_memory
+    [ "$cmd" != produce ] || bench/warm_memory.sh "$work" 700
     measure "$name" "$what" "$cmd" -tls "${target[@]}" "$@"
   done
 }
