@@ -45,4 +45,14 @@
 // The number of voters is odd and at most five. If possible, they are chosen so that no rack holds a majority.
 // Dedicated controllers are preferred as voters. If there are fewer than three dedicated controllers, brokers vote too.
 // voterWatch.choose lists all rules.
+//
+// # Limits of detecting lost metadata
+//
+// A majority can be outdated as a whole. Suppose that node 1 goes down, that node 2 is later rolled back, and that both
+// start while node 3 is unreachable. They notice the rollback only if node 1 saw node 2 restart and rejoin after the
+// copy was taken. Otherwise they replace what only node 3 has. If Raft can't reconcile the two histories, the
+// controller or the nodes that contradict it exit, and name the choices.
+//
+// A lost end of the metadata log has the same effect if the file synced-end is missing, corrupt or outdated too. If the
+// last remaining entry also has a corrupt term, that log can win an election against any one voter.
 package quorum

@@ -40,6 +40,15 @@
 // ends, and whether that matches the ShutdownRecord. As a second safeguard, a follower truncates committed records only
 // after an unclean election. Otherwise it reports a conflict (see Partition.PrepareTruncation).
 //
+// These safeguards have limits:
+//
+//   - After a crash, records above the checkpointed high watermark count as uncommitted, unless there was an unclean
+//     election.
+//   - An old copy of a log can end with records that were never committed. That copy can win an election against the
+//     only other in-sync one, if the partition got no new records and the replica hadn't caught up again in between.
+//   - A partition's only copy may count as intact although it was rolled back, or has lost its directory, its topic ID
+//     or the records after its last checkpoint.
+//
 // # Tiered partitions
 //
 // Clients can read offsets from both the remote and the local log; followers fetch only from the leader's local log. A

@@ -10,4 +10,16 @@
 //
 // losses.go lists what happens to damage that no copy can repair. A valid batch is replaced only if no in-sync replica
 // confirms it, and two agree on another one.
+//
+// # Limits
+//
+// A batch can be valid but wrong: it comes from another log's file or from an older file among newer ones, or its
+// offset or leader epoch is corrupt. Only a comparison finds it, so:
+//
+//   - It stays if no other replica covers its offsets, or if it is uploaded, compacted or reassigned while no other
+//     replica is in sync.
+//   - Two replicas that have it outvote the third. If the third's batches have a newer epoch, the difference is only
+//     reported.
+//   - Producer snapshots aren't compared. A snapshot from another offset or log is believed, unless it would make a new
+//     batch a duplicate. It can fence producers, and misstate which transactions are open.
 package scrub
