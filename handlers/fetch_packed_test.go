@@ -80,7 +80,7 @@ func TestFetch_CONN_22_thousands_of_partitions_that_wait_take_little_memory(t *t
 	cases := []struct {
 		version  int16
 		sessions bool
-	}{{17, true}, {4, false}, {7, true}, {12, false}, {12, true}}
+	}{{7, true}, {17, true}, {4, false}, {12, false}, {12, true}}
 	for _, c := range cases[:testkit.Sample(len(cases))] {
 		t.Run(fmt.Sprintf("v%d, sessions %v", c.version, c.sessions), func(t *testing.T) {
 			bubble(t, func(b *dataBroker) {

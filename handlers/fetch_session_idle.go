@@ -25,8 +25,6 @@ type idleWatch struct {
 	s    *fetchSession
 	key  sessionPartitionKey
 	part Partition
-	// fired is set once the partition has changed. s.mu guards it.
-	fired bool
 }
 
 // Wake activates the partition, and passes the change on to the session's parked fetch (replica.Watcher).
@@ -35,7 +33,7 @@ func (w *idleWatch) Wake(more int64, mayServe bool) {
 	s.mu.Lock()
 	parked := s.parked
 	if at, ok := s.partitions[w.key]; ok && s.order[at].watch == w {
-		w.fired = true
+		s.order[at].changed = true
 		s.activate(&s.order[at])
 		if parked == nil { // the consumer may be gone, and appends shouldn't pay for its session
 			s.order[at].unwatch()
@@ -49,16 +47,16 @@ func (w *idleWatch) Wake(more int64, mayServe bool) {
 
 // activate makes fetches read a partition.
 func (s *sessionPartitions) activate(p *sessionPartition) {
-	if !p.active {
-		p.active = true
+	if !p.active && s.mostlyIdle {
 		s.active = append(s.active, p.sessionPartitionKey)
 	}
+	p.active = true
 }
 
 func (p *sessionPartition) unwatch() {
 	if p.watch != nil {
 		p.watch.part.Unwatch(p.watch)
-		p.watch = nil
+		p.watch, p.changed = nil, false
 	}
 }
 
@@ -74,30 +72,41 @@ func (s *fetchSession) updateActivity(p *sessionPartition, row *fetchRow) {
 	case p.watch == nil:
 		p.watch = &idleWatch{s: s, key: p.sessionPartitionKey, part: row.part}
 		row.part.Watch(p.watch)
-	case !p.watch.fired:
+	case !p.changed:
 		p.active = false
 	}
 }
 
-// activeIndexes returns the sorted indexes of the active partitions in s.order, and drops obsolete keys from s.active.
-func (s *sessionPartitions) activeIndexes() []int32 {
-	indexes := make([]int32, 0, len(s.active))
-	for _, key := range s.active {
-		if at, ok := s.partitions[key]; ok && s.order[at].active {
-			indexes = append(indexes, at)
+// activeIndexes returns the sorted indexes of the active partitions in s.order, and rebuilds s.active from them.
+func (s *sessionPartitions) activeIndexes() (indexes []int32) {
+	if s.mostlyIdle {
+		for _, key := range s.active {
+			if at, ok := s.partitions[key]; ok && s.order[at].active {
+				indexes = append(indexes, at)
+			}
+		}
+		slices.Sort(indexes)
+		indexes = slices.Compact(indexes)
+	} else {
+		indexes = make([]int32, 0, len(s.partitions))
+		for at := range s.order {
+			if p := &s.order[at]; p.active && !p.removed {
+				indexes = append(indexes, int32(at))
+			}
 		}
 	}
-	slices.Sort(indexes)
-	indexes = slices.Compact(indexes)
-	s.active = s.active[:len(indexes)]
-	for i, at := range indexes {
-		s.active[i] = s.order[at].sessionPartitionKey
+	s.active, s.mostlyIdle = s.active[:0], len(indexes) < len(s.partitions)/2
+	if s.mostlyIdle {
+		for _, at := range indexes {
+			s.active = append(s.active, s.order[at].sessionPartitionKey)
+		}
 	}
 	return indexes
 }
 
 // activateAll makes the current fetch read all partitions.
 func (s *sessionPartitions) activateAll() {
+	s.mostlyIdle = false
 	for i := range s.order {
 		if p := &s.order[i]; !p.removed {
 			s.activate(p)
@@ -112,7 +121,7 @@ func (s *fetchSession) takeActive(img *metadata.Image) []fetchPartition {
 	for i, at := range indexes {
 		p := &s.order[at]
 		p.takenIn = s.epoch
-		if p.watch != nil && p.watch.fired {
+		if p.changed {
 			p.unwatch()
 		}
 		t := &s.topics[p.topic]

@@ -10,8 +10,10 @@ type sessionPartitions struct {
 	// called.
 	order      []sessionPartition
 	partitions map[sessionPartitionKey]int32 // indexes into order
-	// active has the keys of all active partitions (fetch_session_idle.go), and may have duplicates and obsolete keys.
-	active []sessionPartitionKey
+	// If mostlyIdle is set, active has the keys of all active partitions (fetch_session_idle.go), and may have duplicates
+	// and obsolete keys. Otherwise it is cheaper to look for them in order.
+	mostlyIdle bool
+	active     []sessionPartitionKey
 
 	topics    []sessionTopic
 	topicAt   map[topicKey]int32 // indexes into topics
@@ -30,6 +32,7 @@ type sessionPartition struct {
 	lastFetchedEpoch   int32
 	takenIn            int32 // session epoch of the last fetch that has read the partition
 	removed, active    bool
+	changed            bool       // the watch has reported a change
 	watch              *idleWatch // never nil while the partition is idle
 }
 
