@@ -97,7 +97,8 @@ func (r *report) collect(ctx context.Context, cfg *config.Config, address string
 		if self.Waiting == "" {
 			r.problem("the broker is still starting", "after a crash it recovers its logs first; see "+r.log)
 		} else {
-			advice := "start the other nodes, and check --join and the cluster key; see "
+			advice := "start the other nodes, and check --join and the cluster key; if most nodes have lost their " +
+				"data, follow docs/running/recovery.md; see "
 			if strings.Contains(self.Waiting, "stalled") {
 				advice = "check the disk; see "
 			}
@@ -174,12 +175,12 @@ func (r *report) addCluster(s httpapi.ClusterStatus) {
 			}
 		}
 	}
-	if len(s.Nodes) > 1 {
-		controller := "none"
-		if s.Controller >= 0 {
-			controller = nodeName(s, s.Controller)
-		}
-		r.fact("cluster", "%d of %s up, the controller is %s", up, text.Counted(brokers, "broker"), controller)
+	switch all := text.Counted(brokers, "broker"); {
+	case len(s.Nodes) <= 1:
+	case s.Controller < 0: // nobody fences the brokers that have just stopped
+		r.fact("cluster", "at most %d of %s up, the controller is none", up, all)
+	default:
+		r.fact("cluster", "%d of %s up, the controller is %s", up, all, nodeName(s, s.Controller))
 	}
 	reassigning := ""
 	if n := s.Partitions.Reassigning; n > 0 {
