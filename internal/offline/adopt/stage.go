@@ -86,8 +86,8 @@ func (r *run) assignDirs() error {
 			continue
 		}
 		if _, free := r.o.FS.Usage(existingParent(r.o.FS, dir)); free >= 0 && free < need[i]+minFreeBytes {
-			return fmt.Errorf("data-dir: not enough disk space for the import: %s has %s free, but %s would be copied there",
-				dir, progress.Bytes(free), progress.Bytes(need[i]))
+			return fmt.Errorf("data-dir: not enough disk space for the import: %s has %s free, but %s would be copied "+
+				"there, and %s must stay free", dir, progress.Bytes(free), progress.Bytes(need[i]), progress.Bytes(minFreeBytes))
 		}
 	}
 	return nil
