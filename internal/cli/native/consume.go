@@ -279,6 +279,9 @@ func (r *consumeRun) check(fetches kgo.Fetches) error {
 		case ofGroup && (!isKafkaErr || kafkaErr.Retriable || errors.Is(kafkaErr, kerr.UnknownMemberID)):
 			// This error isn't fatal, because the member will rejoin its group.
 			r.lastErr = e.Err
+		case strings.Contains(e.Err.Error(), "calculated crc"): // franz-go has no type for this error
+			return fmt.Errorf("partition %d has a corrupt batch: %w. On kbroker, run 'kbroker cluster scrub' to repair it",
+				e.Partition, e.Err)
 		case r.follow:
 			return e.Err
 		default:
