@@ -48,8 +48,8 @@ func remedy(d Damage, failure error) string {
 	case errors.Is(failure, ErrNoCopy) && d.Skipped:
 		return LossRemedy(d.Partition)
 	case errors.Is(failure, ErrNoCopy):
-		return "if you have an intact segment file, stop the broker and put it back; otherwise let consumers skip these " +
-			"offsets with " + AcceptLossCommand + d.Partition
+		return "if you have a backup, follow 'A segment is corrupt' in docs/running/storage.md; otherwise let " +
+			"consumers skip these offsets with " + AcceptLossCommand + d.Partition
 	case d.Skipped:
 		return "consumers skip these offsets; bring that copy back, or remove its broker with kbroker cluster decommission"
 	}

@@ -199,8 +199,8 @@ func scrubVerdict(r httpapi.ScrubResponse) error {
 		return fmt.Errorf("the replicas of %s differ. Compare them with kbroker log dump, then stop the broker with the "+
 			"wrong records, move that partition's directory away, and start it", text.Printable(damaged[0].Partition))
 	case len(damaged) > 0:
-		return fmt.Errorf("%s could not be repaired. If every other copy responds without the records, stop the "+
-			"broker and restore the segment file, or give them up with kbroker cluster scrub --accept-loss %s",
+		return fmt.Errorf("%s could not be repaired. If every other copy responds without the records, restore "+
+			"them from a backup (docs/running/storage.md), or give them up with kbroker cluster scrub --accept-loss %s",
 			text.Counted(len(damaged), "replica"), text.Printable(damaged[0].Partition))
 	case unknown:
 		return errors.New("not every replica could be checked. Run the command again when all brokers are running, " +

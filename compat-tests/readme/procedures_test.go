@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/kbroker/kbroker/compat-tests/proc"
@@ -46,12 +47,14 @@ func (o *operator) run(line string) {
 	o.follow(o.nodes[0], step{line: line})
 }
 
-func (o *operator) createOrders() {
-	o.run("kbroker topic create orders --partitions 1 --set segment.bytes=1MiB")
-	for range topicRecords / batchRecords {
-		records := batch.NewBuilder()
+func (o *operator) createOrders() { o.createOrdersIn("1MiB") }
+
+func (o *operator) createOrdersIn(segmentBytes string) {
+	o.run("kbroker topic create orders --partitions 1 --set segment.bytes=" + segmentBytes)
+	for _, valueBytes := range [topicRecords / batchRecords]int{1000, 900, 900, 900} {
+		records, now := batch.NewBuilder(), time.Now().UnixMilli()
 		for range batchRecords {
-			records.Append(time.Now().UnixMilli(), nil, bytes.Repeat([]byte("x"), 900))
+			records.Append(now, nil, bytes.Repeat([]byte("x"), valueBytes))
 		}
 		o.produceBatch(records.Build())
 	}
@@ -84,10 +87,12 @@ func (o *operator) backUp() {
 	o.run("kbroker produce orders newer")
 }
 
-func corruptSegment(t *testing.T, b *proc.Broker) {
-	f := testkit.Must(os.OpenFile(filepath.Join(b.Dir, secondSegment), os.O_WRONLY, 0))
+func corruptSegment(t *testing.T, b *proc.Broker) { corruptAt(t, b, secondSegment, 5000) }
+
+func corruptAt(t *testing.T, b *proc.Broker, segment string, position int64) {
+	f := testkit.Must(os.OpenFile(filepath.Join(b.Dir, segment), os.O_WRONLY, 0))
 	defer f.Close()
-	_, err := f.WriteAt([]byte("corrupt"), 5000)
+	_, err := f.WriteAt([]byte("corrupt"), position)
 	testkit.Check(t, err)
 }
 
@@ -166,19 +171,37 @@ func TestProcedure_discarding_a_replica(t *testing.T) {
 	o.follow(nodes[0], step{"kbroker log dump /var/lib/kbroker/orders-0", "batch ... offsets=3000..3999 ..."})
 }
 
-func TestProcedure_damaged_segment(t *testing.T) {
+// The restored log ends with an abort marker where the broker's log has newer records.
+func TestProcedure_corrupt_segment_with_a_transaction_that_was_open_during_the_backup(t *testing.T) {
+	t.Parallel()
+	b := proc.Start(t, "--profile", "production", "--backups", "on", "--scrub-rate", "0") // a consumer finds the damage
+	o := newOperator(t, b)
+	o.createOrdersIn("1GiB")
+	producer := testkit.ClientOf(t, b.Addr, kgo.TransactionalID("open"), kgo.DefaultProduceTopic("orders"))
+	testkit.Check(t, producer.BeginTransaction())
+	testkit.Check(t, producer.ProduceSync(t.Context(), kgo.StringRecord("committed later")).FirstErr())
+	o.backUp()
+	testkit.Check(t, producer.EndTransaction(t.Context(), kgo.TryCommit))
+	corruptAt(t, b, "orders-0/00000000000000000000.log", 1_500_000)
+	o.follow(b, step{"! kbroker consume orders >/dev/null", "... corrupt batch: ... 'kbroker cluster scrub' ..."})
+	o.follow(b, procedure(t, "storage.md", "A segment is corrupt")...)
+	o.expectRecords(topicRecords + 2)
+}
+
+func TestProcedure_deleted_segment_with_a_backup(t *testing.T) {
+	o, b := standalone(t)
+	o.backUp()
+	deleteSegment(t, b)
+	o.follow(b, procedure(t, "storage.md", "Segment files were deleted")...)
+	o.expectRecords(topicRecords + 1)
+}
+
+func TestProcedure_damaged_segment_without_a_backup(t *testing.T) {
 	t.Parallel()
 	for heading, damage := range map[string]func(*testing.T, *proc.Broker){
 		"A segment is corrupt": corruptSegment, "Segment files were deleted": deleteSegment,
 	} {
-		t.Run(heading+" with a backup", func(t *testing.T) {
-			o, b := standalone(t)
-			o.backUp()
-			damage(t, b)
-			o.follow(b, procedure(t, "storage.md", heading)...)
-			o.expectRecords(topicRecords + 1)
-		})
-		t.Run(heading+" without a backup", func(t *testing.T) {
+		t.Run(heading, func(t *testing.T) {
 			o, b := standalone(t)
 			damage(t, b)
 			o.follow(b, procedure(t, "storage.md", heading)[0])
