@@ -80,5 +80,5 @@ func TestTiered_a_backup_saves_the_records_before_a_local_hole(t *testing.T) {
 	b, _ := stoppedWithTier(t)
 	testkit.Check(t, os.Truncate(filepath.Join(b.Dir, "orders-0", "00000000000000000004.log"), 0))
 	b.Restart(t)
-	says(t, run(t, "backup", t.TempDir(), "--accept-loss", "--http", b.HTTP), "offset 4 could not be read")
+	says(t, run(t, "backup", t.TempDir(), "--accept-loss", "--http", b.HTTP), "the copy lacks offset 4,")
 }

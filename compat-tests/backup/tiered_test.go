@@ -116,7 +116,7 @@ func TestTiered_commands_show_both_tiers_and_report_damage(t *testing.T) {
 	}
 
 	b.Restart(t)
-	refused(t, "offsets 1 to 4 could not be read", "backup", t.TempDir(), "--http", b.HTTP, "--wait", "20s")
+	refused(t, "the copy lacks offsets 1 to 4,", "backup", t.TempDir(), "--http", b.HTTP, "--wait", "20s")
 	refused(t, "objects of orders are missing or corrupt", "status", b.HTTP)
 	refused(t, "corrupt data in 1 object among offsets 1 to 1", "tier", "check", "--http", b.HTTP)
 }

@@ -232,8 +232,8 @@ func (t *taker) copyAndCommit(ctx context.Context, previous *Manifest,
 		if t.retry == nil {
 			if missing := m.Missing(); len(missing) > 0 && !t.AcceptLoss {
 				return m, &LossError{Differences: missing, Summary: text.Counted(len(missing), "partition") +
-					" could not be copied completely. Run kbroker cluster scrub and follow its advice, so that a backup can " +
-					"continue past the damage. Or pass --accept-loss to back up everything else"}
+					" could not be copied completely. If a local log is damaged, follow the advice of kbroker cluster scrub " +
+					"first. Pass --accept-loss to back up everything else"}
 			}
 			if t.retry = commit(ctx, m); !errors.Is(t.retry, errPruned) {
 				return m, t.retry
