@@ -26,3 +26,26 @@ func TestDeleteTopics_costs_the_same_beside_more_groups(t *testing.T) {
 		t.Errorf("%v allocations beside 100 groups, %v beside 1000", few, many)
 	}
 }
+
+func TestCreatedTopics_visit_the_groups_only_if_one_subscribes(t *testing.T) {
+	s := newShard(DefaultConfig(), slog.New(slog.DiscardHandler), func() string { return "" }, anyTopic)
+	subscriber := func(id, topic string) *group {
+		g := newGroup(id, -1)
+		g.state, g.subscribed = stable, map[string]struct{}{topic: {}}
+		s.put(g)
+		return g
+	}
+	s.drop(subscriber("deleted", "created"))
+	subscriber("replaced", "created")
+	other := subscriber("replaced", "other")
+	s.updateSubscribedTopics(subscriber("without members", "created"))
+	out, created := &coord.Output{}, []string{"created"}
+	if n := testing.AllocsPerRun(10, func() { s.rebalanceForCreatedTopics(out, created) }); n > 0 {
+		t.Errorf("%v allocations for a topic without subscribers", n)
+	}
+	waiting := subscriber("waiting", "created")
+	s.rebalanceForCreatedTopics(out, created)
+	if waiting.in(stable) || !other.in(stable) {
+		t.Errorf("the subscriber is %v, and the other group is %v", waiting.state, other.state)
+	}
+}

@@ -1,7 +1,6 @@
 package groupcoord
 
 import (
-	"maps"
 	"slices"
 
 	"github.com/kbroker/kbroker/internal/base/groups"
@@ -14,13 +13,18 @@ import (
 func (s *Service) RebalanceForCreatedTopics(topics []string) {
 	for _, partition := range s.runtime.Partitions() {
 		// A shard that is unavailable is skipped, which is Kafka's behaviour.
-		_ = s.runtime.Do(partition, func(m *Shard, out *coord.Output) {
-			for _, id := range slices.Sorted(maps.Keys(m.groups)) {
-				if g := m.groups[id]; g.in(stable) && slices.ContainsFunc(topics, g.awaitsTopic) {
-					m.prepareRebalance(out, g, "a subscribed topic was created")
-				}
-			}
-		})
+		_ = s.runtime.Do(partition, func(m *Shard, out *coord.Output) { m.rebalanceForCreatedTopics(out, topics) })
+	}
+}
+
+func (s *Shard) rebalanceForCreatedTopics(out *coord.Output, topics []string) {
+	if !slices.ContainsFunc(topics, func(topic string) bool { return s.subscribers[topic] > 0 }) {
+		return
+	}
+	for _, id := range s.groupIDs() {
+		if g := s.groups[id]; g.in(stable) && slices.ContainsFunc(topics, g.awaitsTopic) {
+			s.prepareRebalance(out, g, "a subscribed topic was created")
+		}
 	}
 }
 

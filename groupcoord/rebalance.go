@@ -125,7 +125,7 @@ func (s *Shard) completeJoin(out *coord.Output, g *group) {
 	g.generation++
 	if len(g.members) == 0 {
 		g.protocol = nil
-		g.computeSubscribedTopics()
+		s.updateSubscribedTopics(g)
 		g.transition(empty, out.Wall)
 		s.log.Debug("group is empty", "group", g.id, "generation", g.generation)
 		record := groupRecord(g.id, groupMetadata{protocolType: g.protocolType, generation: g.generation, leader: g.leader,
@@ -141,7 +141,7 @@ func (s *Shard) completeJoin(out *coord.Output, g *group) {
 	}
 	selected, _ := selectProtocol(g.members)
 	g.protocol = &selected
-	g.computeSubscribedTopics()
+	s.updateSubscribedTopics(g)
 	g.transition(completingRebalance, out.Wall)
 	s.log.Debug("group stabilized with a new generation",
 		"group", g.id, "generation", g.generation, "members", len(g.members),

@@ -27,6 +27,8 @@ type Shard struct {
 
 	// groups are the classic groups. Some have no members and exist only to hold committed offsets.
 	groups map[string]*group
+	// subscribers counts, for each topic, the classic groups that subscribe to it.
+	subscribers map[string]int
 	// modern holds the consumer, share and streams groups. A group ID is in at most one of the two maps.
 	modern map[string]modern.Group
 	// shareIDs has the IDs of the share groups in modern.
@@ -78,9 +80,13 @@ func (s *Shard) getOrCreateGroup(id string, out *coord.Output) *group {
 
 func (s *Shard) put(g *group) {
 	if s.groups == nil {
-		s.groups = map[string]*group{}
+		s.groups, s.subscribers = map[string]*group{}, map[string]int{}
+	}
+	if old := s.groups[g.id]; old != nil {
+		s.countSubscriber(old, -1)
 	}
 	s.groups[g.id] = g
+	s.countSubscriber(g, +1)
 }
 
 // scheduleCleanup starts the periodic cleanup if it isn't running. A shard without groups has no timer.
@@ -111,6 +117,7 @@ func (s *Shard) drop(g *group) {
 	for _, t := range g.pending {
 		s.timers.Cancel(t)
 	}
+	s.countSubscriber(g, -1)
 	delete(s.groups, g.id)
 }
 
