@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync"
 
 	"golang.org/x/sync/errgroup"
 
@@ -203,20 +204,27 @@ func (n *Node) openNew(added []*replica.Partition) {
 	_ = g.Wait()
 }
 
-// openAll opens all logs that are still closed after startup.
+// openAll opens all logs that are still closed after startup. Opening a log needs a deep stack, so each goroutine opens
+// many.
 func (n *Node) openAll(ctx context.Context) {
-	var g errgroup.Group
-	g.SetLimit(max(n.cfg.Static.Int("num.recovery.threads.per.data.dir"), maxConcurrentOpens/2))
-	n.Partitions(func(p *replica.Partition) bool {
-		g.Go(func() error {
-			if ctx.Err() == nil {
-				_, _ = p.Log()
+	next := make(chan *replica.Partition)
+	var workers sync.WaitGroup
+	wanted := max(n.cfg.Static.Int("num.recovery.threads.per.data.dir"), maxConcurrentOpens/2)
+	for range min(wanted, n.latest.Load().NumPartitions()+1) {
+		workers.Go(func() {
+			for p := range next {
+				if ctx.Err() == nil {
+					_, _ = p.Log()
+				}
 			}
-			return nil
 		})
+	}
+	n.Partitions(func(p *replica.Partition) bool {
+		next <- p
 		return ctx.Err() == nil
 	})
-	_ = g.Wait()
+	close(next)
+	workers.Wait()
 }
 
 // openLog implements replica.Host.Open.

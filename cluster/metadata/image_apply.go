@@ -382,6 +382,7 @@ func (i *Image) Records() []Record {
 // FullDelta returns the delta from an empty image to this one.
 func (i *Image) FullDelta() Delta {
 	d := Delta{Features: len(i.features) > 0}
+	d.Partitions = slices.Grow(d.Partitions, i.NumPartitions())
 	for _, name := range i.TopicNames() {
 		t := i.Topic(name)
 		d.CreatedTopics = append(d.CreatedTopics, t)

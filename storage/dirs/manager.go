@@ -227,6 +227,7 @@ func (m *Manager) Existing() []StoredLog {
 		if d.err != nil {
 			continue
 		}
+		logs = slices.Grow(logs, len(d.stored))
 		for tp, id := range d.stored {
 			logs = append(logs, StoredLog{TP: tp, TopicID: id, Dir: d.path})
 		}
