@@ -50,6 +50,9 @@ func (l *Log) collectAborted(from, upTo int64) (found []AbortedTxn, changed bool
 	}
 	l.mu.Lock()
 	v := l.view.Load()
+	if l.txnSegments == nil {
+		l.txnSegments = &txnSegments{}
+	}
 	segments := l.txnSegments.of(v)
 	l.mu.Unlock()
 

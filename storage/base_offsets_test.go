@@ -71,7 +71,7 @@ func TestLeaderEpochs_AWrongLastEpochInTheCheckpointIsCorrected(t *testing.T) {
 				o.replicate(int64(i), 1, epoch, testNow)
 			}
 			testkit.Check(t, o.Close(testNow))
-			spit(t, o.mem, o.epochs.path, []byte("0\n2\n2 0\n"+wrong+" 1\n"))
+			spit(t, o.mem, o.epochs.path(), []byte("0\n2\n2 0\n"+wrong+" 1\n"))
 			o.open(DefaultLogConfig(), replicaOptions(clean, 3))
 			wantEqual(t, "epochs", []int32{o.EpochOf(0), o.EpochOf(1), o.EpochOf(2)}, []int32{2, 4, 4})
 		}

@@ -94,7 +94,7 @@ func (c *Copy) complete(now int64) error {
 	if err := f.Sync(); err != nil {
 		return err
 	}
-	epochs := leaderEpochs{path: f.dir + "/" + leaderEpochFile}
+	epochs := leaderEpochs{dir: f.dir}
 	epochs.set(l.epochs.load())
 	err := epochs.sync(fsys)
 	if err == nil {
@@ -175,7 +175,7 @@ func (c *Copy) switchDir(name string) {
 		slices.Sort(l.producers.snapshots)
 	}
 	l.manifest.SwitchTo(name, f.manifest)
-	l.epochs.moved(name + "/" + leaderEpochFile)
+	l.epochs.moved(name)
 	l.durable.Store(v.leo)
 	l.durableFirstBase.Store(fv.segments[0].base)
 	l.deletions.replaceWith(&f.deletions)

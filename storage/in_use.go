@@ -86,7 +86,7 @@ func (l *Log) reserveFrom(offset int64) (release func(), err error) {
 		return func() {}, nil
 	}
 	v := l.view.Load()
-	names := append(pathsOf(v.segments[v.floor(offset-1):], ""), l.epochs.path)
+	names := append(pathsOf(v.segments[v.floor(offset-1):], ""), l.epochs.path())
 	for _, at := range l.producers.snapshots {
 		if at >= offset {
 			names = append(names, l.dir+"/"+offsetFile(at, suffixSnapshot))

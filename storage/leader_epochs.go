@@ -21,7 +21,7 @@ type epochEntry struct {
 // that recovery reads.
 type leaderEpochs struct {
 	entries atomic.Pointer[[]epochEntry]
-	path    string
+	dir     string // the directory of the file
 	// unsaved is true if the entries haven't been written to the file. unsynced is true if the file has changed since it
 	// was last synced.
 	unsaved, unsynced bool
@@ -32,6 +32,8 @@ type leaderEpochs struct {
 	// stored has the entries that are in the file, or nil if there is no file.
 	stored []epochEntry
 }
+
+func (c *leaderEpochs) path() string { return c.dir + "/" + leaderEpochFile }
 
 func (c *leaderEpochs) load() []epochEntry {
 	if p := c.entries.Load(); p != nil {
@@ -45,10 +47,9 @@ func (c *leaderEpochs) set(entries []epochEntry) {
 	c.unsaved, c.idle = true, false
 }
 
-// moved sets the file's path after the log has moved to another directory. The file at the new path must already be
-// complete and durable.
-func (c *leaderEpochs) moved(path string) {
-	c.path, c.stored = path, c.load()
+// moved records that the log has moved to another directory. The file there must already be complete and durable.
+func (c *leaderEpochs) moved(dir string) {
+	c.dir, c.stored = dir, c.load()
 	if c.stored == nil {
 		c.stored = []epochEntry{}
 	}
@@ -81,7 +82,7 @@ const (
 
 // read replaces the entries with those in the file.
 func (c *leaderEpochs) read(fsys vfs.FS) error {
-	b, err := vfs.ReadFile(fsys, c.path, maxEpochFile)
+	b, err := vfs.ReadFile(fsys, c.path(), maxEpochFile)
 	if err != nil {
 		return unreadableAs(ErrBadCheckpoint, err)
 	}
@@ -118,7 +119,7 @@ func (c *leaderEpochs) save(fsys vfs.FS) error {
 	for _, e := range entries {
 		b = fmt.Appendf(b, "%d %d\n", e.epoch, e.start)
 	}
-	if err := vfs.WriteFile(fsys, c.path, b, false); err != nil {
+	if err := vfs.WriteFile(fsys, c.path(), b, false); err != nil {
 		return err
 	}
 	c.unsaved, c.unsynced, c.stored = false, true, entries
@@ -133,7 +134,7 @@ func (c *leaderEpochs) sync(fsys vfs.FS) error {
 	if err := c.save(fsys); err != nil || !c.unsynced {
 		return err
 	}
-	if err := syncFile(fsys, c.path); err != nil {
+	if err := syncFile(fsys, c.path()); err != nil {
 		c.unsaved, c.stored = true, nil // the kernel may have discarded the data, so rewrite the file
 		return vfs.PlainNoSpace(err)
 	}

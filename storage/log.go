@@ -91,7 +91,7 @@ type Log struct {
 	// nowMillis is the latest time that a caller passed in.
 	nowMillis   int64
 	producers   producerState
-	txnSegments txnSegments
+	txnSegments *txnSegments // nil until a search needs it
 	// dirUnsynced is true if files were created or removed since the directory was last synced.
 	dirUnsynced bool
 	// dirMissing means that the partition's directory doesn't exist yet. Changed with mu held.

@@ -46,7 +46,7 @@ func openLog(fsys vfs.FS, dir string, tp TopicPartition, id TopicID, cfg LogConf
 	}
 	l.dataDir.Store(o.DataDir)
 	l.cfg.Store(o.DataDir.sharedConfig(cfg))
-	l.epochs.path = dir + "/" + leaderEpochFile
+	l.epochs.dir = dir
 	l.nowMillis = o.NowMillis
 	l.producers = producerState{tp: tp, maxProducers: defaultMaxProducers, expiryMillis: defaultProducerExpiryMillis}
 	if o.MaxProducers > 0 {

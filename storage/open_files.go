@@ -62,7 +62,7 @@ func (op *opener) readEpochsStart() int64 {
 	if l.cfg.Load().Tiering.Enabled {
 		return math.MaxInt64
 	}
-	stored := leaderEpochs{path: l.epochs.path}
+	stored := leaderEpochs{dir: l.dir}
 	if !op.listing.has(roleEpochs) || stored.read(l.fs) != nil {
 		return 0
 	}

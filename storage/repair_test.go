@@ -251,7 +251,7 @@ func TestRepair_FillsAnEpochThatBeganInSeveralMissingSegments(t *testing.T) {
 		}
 	}
 	o.reopen(true, func() {
-		for _, name := range []string{o.fileName(1, suffixLog), o.fileName(2, suffixLog), o.epochs.path} {
+		for _, name := range []string{o.fileName(1, suffixLog), o.fileName(2, suffixLog), o.epochs.path()} {
 			testkit.Check(t, o.mem.Remove(name))
 		}
 	})

@@ -111,7 +111,7 @@ func (p *pendingSync) appendNames(names []string) []string {
 		names = append(names, s.path(suffixTxns))
 	}
 	if p.epochs {
-		names = append(names, p.log.epochs.path)
+		names = append(names, p.log.epochs.path())
 	}
 	return append(names, p.log.dir)
 }

@@ -186,15 +186,15 @@ func TestLeaderEpochs_AreWrittenAndSyncedOnlyForRecords(t *testing.T) {
 		"start at an epoch": {clean, func(e *leaderEpochs) { e.truncateStart(5) }, stored[1:], true, true},
 		"start within the first": {clean, func(e *leaderEpochs) { e.truncateStart(2) },
 			[]epochEntry{{1, 2}, {3, 5}, {4, 8}}, true, true},
-		"moved": {unsaved, func(e *leaderEpochs) { e.moved("/data/e") }, stored, false, false},
+		"moved": {unsaved, func(e *leaderEpochs) { e.moved("/data") }, stored, false, false},
 		"moved, then idle": {unsynced, func(e *leaderEpochs) {
-			e.moved("/data/e")
+			e.moved("/data")
 			e.assignIdle(5, 8)
 			e.assignIdle(4, 8)
 		}, stored, false, false},
 	} {
 		mem := testDirFS(t).(*vfs.Mem)
-		e := &leaderEpochs{path: "/data/e"}
+		e := &leaderEpochs{dir: "/data"}
 		e.set(stored)
 		switch c.before {
 		case clean:

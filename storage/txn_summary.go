@@ -64,7 +64,7 @@ func (x *txnSummary) page(i int) txnPage {
 // setKnownTxns records the new contents of the segment's index file. The caller holds Log.mu.
 func (s *segment) setKnownTxns(txns []AbortedTxn) {
 	s.txns.known.Store(noTxns.with(txns))
-	s.log.txnSegments = txnSegments{}
+	s.log.txnSegments = nil
 }
 
 // readTxnPage returns the verified bytes of page i of the segment's index file.

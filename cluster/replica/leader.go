@@ -35,11 +35,11 @@ type leader struct {
 	epochStart int64
 	// copiedInherited is set once a follower has fetched below epochStart.
 	copiedInherited bool
-	// isrSize is the size of the ISR, this node included. minISR is the effective min.insync.replicas.
-	isrSize, minISR int
 	// recovering is set for an uncleanly elected leader until the controller knows that it has recovered (KIP-704).
 	recovering bool
-	members    []member // the other replicas, in the metadata's order
+	// isrSize is the size of the ISR, this node included. minISR is the effective min.insync.replicas.
+	isrSize, minISR int
+	members         []member // the other replicas, in the metadata's order
 
 	end, durable  int64 // log end offset and durable end offset of this node's log
 	highWatermark int64

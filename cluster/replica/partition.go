@@ -50,13 +50,13 @@ type Partition struct {
 	// held.
 	highWatermark atomic.Int64
 
-	mu sync.Mutex
-	// leads is true while the log is open and this node leads. Only then is the leader state machine in use.
-	leads    bool
+	mu       sync.Mutex
 	leader   leader
 	waiters  commitWaiters
 	watchers watchers
-	syncing  bool
+	// leads is true while the log is open and this node leads. Only then is the leader state machine in use.
+	leads   bool
+	syncing bool
 	// isrQueued is set between the call of Host.OnISRChange and the call of ISRChange. Its only purpose is to prevent
 	// duplicate calls of OnISRChange.
 	isrQueued bool
@@ -66,7 +66,6 @@ type Partition struct {
 	findings findings
 	flusher  flusher
 	io       diskIO
-	tiered   tieredReader
 	markers  markerCheck
 	tier     tierState
 }
@@ -75,7 +74,6 @@ func NewPartition(h *Host, tp storage.TopicPartition, id metadata.TopicID, info 
 	minInSyncReplicas int, stats *TopicStats) *Partition {
 	p := &Partition{tp: tp, key: replicaKey{id, tp.Partition}, host: h, stats: stats}
 	p.guard = truncationGuard{host: h, key: p.key, found: &p.found}
-	p.tiered = tieredReader{host: h, tp: tp, topicID: id, waiter: remoteWaiter{p}}
 	p.state.Store(p.nextState(nil, info, minInSyncReplicas))
 	p.leader = leader{self: h.NodeID, fsync: h.Fsync, lagMillis: h.LagMillis, unreachableMillis: h.UnreachableMillis}
 	p.flusher = flusher{fsync: h.Fsync, later: func(afterMillis int64) { h.FlushLater(p, afterMillis) }}

@@ -64,7 +64,7 @@ func (p *Partition) ReadIntactRemote(
 	}
 	wanted.Start = max(wanted.Start, remote.Segments[0].Base)
 	found, err := AwaitRemote(ctx, p, func() (object.Result, error) {
-		return p.host.Remote.Read(p.tiered.objectLog(remote.Segments), object.Request{Offset: wanted.Start,
+		return p.host.Remote.Read(p.tiered().objectLog(remote.Segments), object.Request{Offset: wanted.Start,
 			UpTo: wanted.End, MaxBytes: maxBytes, AtLeastOne: true, Unmetered: true})
 	})
 	if err != nil {

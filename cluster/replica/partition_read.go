@@ -157,7 +157,7 @@ func (p *Partition) read(l *storage.Log, v view, r *ReadRequest) (result ReadRes
 	}
 	offset := r.Offset
 	if offset < v.localStart {
-		if done, err := p.tiered.readRemote(l, v, r, upTo, &result); done {
+		if done, err := p.tiered().readRemote(l, v, r, upTo, &result); done {
 			return result, err
 		}
 		offset = v.localStart
@@ -265,14 +265,14 @@ func (p *Partition) HighWatermarkPending() bool {
 // must check whether that is allowed. Like Read, it may return ErrRemotePending.
 func (p *Partition) OffsetForTimestamp(timestampMillis int64, iso Isolation) (storage.TimestampOffset, error) {
 	return p.lookUp(func(l *storage.Log, v view) (storage.TimestampOffset, error) {
-		return p.tiered.offsetForTimestamp(l, v, timestampMillis, v.readable(iso))
+		return p.tiered().offsetForTimestamp(l, v, timestampMillis, v.readable(iso))
 	})
 }
 
 // MaxTimestamp returns the record with the largest timestamp below the high watermark; Offset is -1 if there is none
 // (KIP-734). Like Read, it may return ErrRemotePending.
 func (p *Partition) MaxTimestamp() (storage.TimestampOffset, error) {
-	return p.lookUp(p.tiered.maxTimestamp)
+	return p.lookUp(p.tiered().maxTimestamp)
 }
 
 func (p *Partition) lookUp(find func(*storage.Log, view) (storage.TimestampOffset, error)) (storage.TimestampOffset,

@@ -22,6 +22,11 @@ var (
 	errNoRemoteReader = fmt.Errorf("%w: this broker was started without --tiered-storage", ErrRemoteUnavailable)
 )
 
+// tiered returns a reader of the partition's remote segments.
+func (p *Partition) tiered() *tieredReader {
+	return &tieredReader{host: p.host, tp: p.tp, topicID: p.key.topic, waiter: remoteWaiter{p}}
+}
+
 // remoteWaiter adapts a Partition to object.Waiter.
 type remoteWaiter struct{ p *Partition }
 
@@ -90,7 +95,7 @@ func (p *Partition) RemoteAborted(ctx context.Context, offset int64) (producerID
 		return nil, false, nil
 	}
 	found, err := AwaitRemote(ctx, p, func() (object.Result, error) {
-		return p.host.Remote.Read(p.tiered.objectLog(segments[:1]), object.Request{Offset: offset,
+		return p.host.Remote.Read(p.tiered().objectLog(segments[:1]), object.Request{Offset: offset,
 			UpTo: segments[0].End, MaxBytes: 1, AtLeastOne: true, Aborted: true, Unmetered: true})
 	})
 	if err != nil {

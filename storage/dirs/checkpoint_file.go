@@ -67,6 +67,7 @@ func parseOffsets(b []byte) (offsets, error) {
 		return nil, err
 	}
 	m := make(offsets, len(lines))
+	var topic string // shared by consecutive lines
 	for _, line := range lines {
 		fields := strings.Split(string(line), " ")
 		if len(fields) != 3 {
@@ -77,7 +78,10 @@ func parseOffsets(b []byte) (offsets, error) {
 		if err1 != nil || err2 != nil || p < 0 || offset < 0 {
 			return nil, fmt.Errorf("%w: line %q is not a topic, a partition and an offset", storage.ErrBadCheckpoint, line)
 		}
-		m[storage.TopicPartition{Topic: fields[0], Partition: int32(p)}] = offset
+		if topic != fields[0] {
+			topic = fields[0]
+		}
+		m[storage.TopicPartition{Topic: topic, Partition: int32(p)}] = offset
 	}
 	return m, nil
 }

@@ -50,9 +50,9 @@ func (m *Manifest) removeIf(exists *bool, name string) error {
 
 // appendedFile is the state of a file to which records are appended.
 type appendedFile struct {
-	// exists is false only if there is no such file.
-	exists bool
 	// size and crc cover the bytes that this process has written.
 	size int64
 	crc  uint32
+	// exists is false only if there is no such file.
+	exists bool
 }
