@@ -22,6 +22,9 @@ go build -o "$work/kperf" ./bench/kperf
 declare -A builds=([kbroker]=${KBROKER_BIN:-bin/kbroker})
 [ -x "${builds[kbroker]}" ] || make build
 [ -z "${KPERF_BASELINE:-}" ] || builds[baseline]=$KPERF_BASELINE
+# Resident memory depends on how a binary's pages entered the page cache, so each build runs from a new copy.
+mkdir "$work/bin"
+for build in "${!builds[@]}"; do cp "${builds[$build]}" "$work/bin/$build"; builds[$build]=$work/bin/$build; done
 percent=${KPERF_PERCENT:-100}
 wanted() { [[ " ${KPERF_ONLY:-$1} " == *" $1 "* ]]; }
 port=${KPERF_PORT:-29592} floor_port=$((${KPERF_PORT:-29592} + 1))
@@ -86,7 +89,7 @@ json() { each "produce JSON, $1" produce -topic json -json "$1" -batch 1000 -rec
 
 if wanted memory; then
   KBROKER_BIN=${builds[kbroker]} bench/memory.sh >> "$out"
-  [ -z "${KPERF_BASELINE:-}" ] || KPERF_PEERS='' KBROKER_BIN=$KPERF_BASELINE bench/memory.sh | sed 's/"kbroker"/"baseline"/' >> "$out"
+  [ -z "${KPERF_BASELINE:-}" ] || KPERF_PEERS='' KBROKER_BIN=${builds[baseline]} bench/memory.sh | sed 's/"kbroker"/"baseline"/' >> "$out"
 fi
 alone none
 if wanted start; then for _ in $(seq $((7 * rounds))); do starts; done; fi
