@@ -47,7 +47,10 @@ func main() {
 	}
 	p := program{out: os.Stdout, errOut: os.Stderr, version: programVersion(),
 		runBroker: func(ctx context.Context, cfg *config.Config, log *slog.Logger) error {
-			setTimerSlack()
+			// The slack doubles the p99 of producers during downloads from S3. A cluster accepts that for cheaper replication.
+			if cfg.Cluster != nil || !cfg.TieredStorage.IsS3() {
+				setTimerSlack()
+			}
 			defer runtime.KeepAlive(newBallast())
 			if cfg.Cluster != nil {
 				defer notifySystemdAfter(log, clusterStartTimeout)()
