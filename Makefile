@@ -36,7 +36,7 @@ COMPAT = $(filter-out $(COMPAT_SKIP),$(shell $(GO) list ./compat-tests/... | sed
 KGO_SUITE := ^TestKgoSuite
 # Tests with real processes mostly wait, so more of them run at a time than there are processors.
 COMPAT_TEST = KBROKER_BIN=$(CURDIR)/$(BIN) $(GO) test -count=1 -p 2 -parallel 3 -timeout 30m
-LAST_RELEASE := 76e52d8
+LAST_RELEASE := 18ea133
 # The commit whose brokers `make upgrade` replaces.
 FROM ?= $(error give a commit, as in make upgrade FROM=v0.1.0)
 # The systems other than linux/amd64 that the program is to run on.

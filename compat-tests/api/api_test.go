@@ -22,8 +22,8 @@ const root = "../.."
 
 // public lists the directories of the public packages, and the released commits that have them.
 var public = map[string][]string{
-	"kbrokertest": {"a7f620c", "d140190", "7bf09ef", "90b9386", "76e52d8"},
-	"sdk/go":      {"7bf09ef", "90b9386", "76e52d8"},
+	"kbrokertest": {"a7f620c", "d140190", "7bf09ef", "90b9386", "76e52d8", "18ea133"},
+	"sdk/go":      {"7bf09ef", "90b9386", "76e52d8", "18ea133"},
 }
 
 // load type-checks a package from source, which is much faster than compiling it and its dependencies.
