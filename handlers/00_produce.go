@@ -302,13 +302,6 @@ func (p *produceCall) wait(timeout time.Duration) bool {
 
 // respond sends the response.
 func (p *produceCall) respond() {
-	for i := range p.topics {
-		for j := range p.topics[i].rows {
-			if code := p.topics[i].rows[j].code; code != 0 {
-				p.r.SetResult(code)
-			}
-		}
-	}
 	if p.plain {
 		p.r.ReplyBody(plainProduceBody(p.r.Version, p.topics))
 		return

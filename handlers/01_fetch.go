@@ -308,7 +308,6 @@ func (row *fetchRow) release() {
 
 // respondError responds with a top-level error.
 func (f *fetchCall) respondError(code int16, rows []kmsg.FetchResponseTopic) {
-	f.r.SetResult(code)
 	resp := kmsg.NewPtrFetchResponse()
 	resp.ErrorCode, resp.Topics = code, rows
 	f.r.Reply(resp)
@@ -349,19 +348,14 @@ func (f *fetchCall) respond() {
 		f.respondError(code, nil)
 		return
 	}
-	result := int16(0)
 	for i := range rows {
 		row := &rows[i]
 		if row.code == kerr.KafkaStorageError.Code && f.r.Version < storageErrorSince {
 			row.code = kerr.NotLeaderForPartition.Code
 		}
-		if result == 0 {
-			result = row.code
-		}
 		if row.hasRecords() {
 			row.part.CountSent(row.read.Records.Bytes)
 		}
 	}
-	f.r.SetResult(result)
 	f.r.ReplyBody(f.body(id, rows))
 }

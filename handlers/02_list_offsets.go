@@ -70,7 +70,6 @@ func (h *Handlers) listOffsets(r *wire.Request) {
 		t := &req.Topics[i]
 		if !permissions.may(t.Topic) {
 			rejected = append(rejected, unauthorizedListOffsets(t))
-			r.SetResult(kerr.TopicAuthorizationFailed.Code)
 			continue
 		}
 		for j := range t.Partitions {
@@ -87,9 +86,6 @@ func (h *Handlers) listOffsets(r *wire.Request) {
 			case r.Version >= 2 && req.IsolationLevel != int8(replica.ReadUncommitted) &&
 				req.IsolationLevel != int8(replica.ReadCommitted):
 				rp.ErrorCode = kerr.InvalidRequest.Code
-			}
-			if rp.ErrorCode != 0 {
-				r.SetResult(rp.ErrorCode)
 			}
 			at, ok := rowsOf[t.Topic]
 			if !ok {

@@ -17,7 +17,6 @@ func (h *Handlers) offsetCommit(r *wire.Request) {
 	if !h.mayGroup(r, kmsg.ACLOperationRead, req.Group) {
 		resp := req.ResponseKind().(*kmsg.OffsetCommitResponse)
 		resp.Topics = commitErrors(req.Topics, kerr.GroupAuthorizationFailed)
-		r.SetResult(kerr.GroupAuthorizationFailed.Code)
 		reply(resp)
 		return
 	}

@@ -39,7 +39,6 @@ func rejectOffsetFetch(r *wire.Request, req *kmsg.OffsetFetchRequest, code int16
 	if r.Version < 2 {
 		resp.Topics = offsetFetchErrors(req.Topics, code)
 	}
-	r.SetResult(code)
 	r.Reply(resp)
 }
 

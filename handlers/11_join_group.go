@@ -28,7 +28,6 @@ func (h *Handlers) joinGroup(r *wire.Request) {
 		if r.Version < 7 {
 			resp.Protocol = text("")
 		}
-		r.SetResult(resp.ErrorCode)
 		r.Reply(resp)
 		return
 	}

@@ -14,7 +14,6 @@ func (h *Handlers) heartbeat(r *wire.Request) {
 	if !h.mayGroup(r, kmsg.ACLOperationRead, req.Group) {
 		resp := req.ResponseKind().(*kmsg.HeartbeatResponse)
 		resp.ErrorCode = kerr.GroupAuthorizationFailed.Code
-		r.SetResult(resp.ErrorCode)
 		r.Reply(resp)
 		return
 	}

@@ -17,7 +17,6 @@ func (h *Handlers) syncGroup(r *wire.Request) {
 	if hasProtocol && !h.mayGroup(r, kmsg.ACLOperationRead, req.Group) {
 		resp := req.ResponseKind().(*kmsg.SyncGroupResponse)
 		resp.ErrorCode = kerr.GroupAuthorizationFailed.Code
-		r.SetResult(resp.ErrorCode)
 		r.Reply(resp)
 		return
 	}

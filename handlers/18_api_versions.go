@@ -27,7 +27,6 @@ func (h *Handlers) apiVersions(r *wire.Request) {
 				resp.ApiKeys = append(resp.ApiKeys, k)
 			}
 		}
-		r.SetResult(resp.ErrorCode)
 		r.Reply(resp)
 		return
 	}
@@ -35,7 +34,6 @@ func (h *Handlers) apiVersions(r *wire.Request) {
 	resp.Version = r.Version
 	if code := h.checkApiVersions(r, req); code != 0 {
 		resp.ErrorCode = code
-		r.SetResult(code)
 		r.Reply(resp)
 		return
 	}

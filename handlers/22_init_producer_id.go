@@ -38,7 +38,6 @@ func (h *Handlers) initProducerID(r *wire.Request) {
 			Expected: txncoord.Producer{ID: req.ProducerID, Epoch: req.ProducerEpoch},
 			Reply: func(p txncoord.Producer, code int16) {
 				resp.ProducerID, resp.ProducerEpoch, resp.ErrorCode = p.ID, p.Epoch, downgradeProducerFenced(code, r.Version, 4)
-				r.SetResult(resp.ErrorCode)
 				r.Reply(resp)
 			},
 		})
@@ -51,7 +50,6 @@ func (h *Handlers) initProducerID(r *wire.Request) {
 		}
 		resp.ProducerID, resp.ProducerEpoch = id, 0
 	}
-	r.SetResult(resp.ErrorCode)
 	r.Reply(resp)
 }
 

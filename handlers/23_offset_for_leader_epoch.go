@@ -36,7 +36,6 @@ func (h *Handlers) offsetForLeaderEpoch(r *wire.Request) {
 				}
 			} else {
 				rp.ErrorCode = h.code(err)
-				r.SetResult(rp.ErrorCode)
 			}
 			rt.Partitions = append(rt.Partitions, rp)
 		}

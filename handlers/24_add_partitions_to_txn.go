@@ -103,7 +103,6 @@ func (h *Handlers) addPartitionsBatched(r *wire.Request, req *kmsg.AddPartitions
 	resp := req.ResponseKind().(*kmsg.AddPartitionsToTxnResponse)
 	if !h.mayCluster(r, kmsg.ACLOperationClusterAction) {
 		resp.ErrorCode = kerr.ClusterAuthorizationFailed.Code
-		r.SetResult(resp.ErrorCode)
 		r.Reply(resp)
 		return
 	}

@@ -21,7 +21,6 @@ func (h *Handlers) addOffsetsToTxn(r *wire.Request) {
 	}
 	if rejected != nil {
 		resp.ErrorCode = rejected.Code
-		r.SetResult(resp.ErrorCode)
 		r.Reply(resp)
 		return
 	}
@@ -30,7 +29,6 @@ func (h *Handlers) addOffsetsToTxn(r *wire.Request) {
 		Partitions: []storage.TopicPartition{tp},
 		Reply: func(code int16) {
 			resp.ErrorCode = downgradeProducerFenced(h.retriableDuringPromotion(code), r.Version, 2)
-			r.SetResult(resp.ErrorCode)
 			r.Reply(resp)
 		},
 	})

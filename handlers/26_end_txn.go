@@ -17,7 +17,6 @@ func (h *Handlers) endTxn(r *wire.Request) {
 		resp := req.ResponseKind().(*kmsg.EndTxnResponse)
 		resp.ErrorCode = downgradeProducerFenced(h.retriableDuringPromotion(code), r.Version, 2)
 		resp.ProducerID, resp.ProducerEpoch = p.ID, p.Epoch
-		r.SetResult(resp.ErrorCode)
 		r.Reply(resp)
 	}
 	if !h.mayTransaction(r, kmsg.ACLOperationWrite, req.TransactionalID) {

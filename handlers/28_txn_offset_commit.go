@@ -87,7 +87,6 @@ func rejectTxnOffsets(r *wire.Request, req *kmsg.TxnOffsetCommitRequest, code in
 	reply func(*kmsg.TxnOffsetCommitResponse)) {
 	resp := req.ResponseKind().(*kmsg.TxnOffsetCommitResponse)
 	resp.Topics = txnOffsetErrors(req.Topics, code)
-	r.SetResult(code)
 	reply(resp)
 }
 

@@ -12,7 +12,6 @@ func (h *Handlers) offsetDelete(r *wire.Request) {
 	if !h.mayGroup(r, kmsg.ACLOperationDelete, req.Group) {
 		resp := req.ResponseKind().(*kmsg.OffsetDeleteResponse)
 		resp.ErrorCode = kerr.GroupAuthorizationFailed.Code
-		r.SetResult(resp.ErrorCode)
 		r.Reply(resp)
 		return
 	}

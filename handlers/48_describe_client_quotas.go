@@ -23,7 +23,6 @@ func (h *Handlers) describeClientQuotas(r *wire.Request) {
 	matches, none, rejected := quotaMatches(req.Components)
 	if rejected != nil {
 		resp.ErrorCode, resp.ErrorMessage = codeAndMessage(rejected)
-		r.SetResult(resp.ErrorCode)
 		r.Reply(resp)
 		return
 	}

@@ -20,7 +20,6 @@ func (h *Handlers) describeUserScramCredentials(r *wire.Request) {
 			row.ErrorCode = resp.ErrorCode
 			resp.Results = append(resp.Results, row)
 		}
-		r.SetResult(resp.ErrorCode)
 		r.Reply(resp)
 		return
 	}

@@ -30,7 +30,6 @@ func (h *Handlers) listTransactions(r *wire.Request) {
 		}
 		if pattern == nil || err != nil {
 			resp.ErrorCode = kerr.InvalidRegularExpression.Code
-			r.SetResult(resp.ErrorCode)
 			r.Reply(resp)
 			return
 		}
@@ -67,6 +66,5 @@ func (h *Handlers) listTransactions(r *wire.Request) {
 		row.TransactionalID, row.ProducerID, row.TransactionState = d.ID, d.Producer.ID, d.State.String()
 		resp.TransactionStates = append(resp.TransactionStates, row)
 	}
-	r.SetResult(resp.ErrorCode)
 	r.Reply(resp)
 }

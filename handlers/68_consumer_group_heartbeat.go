@@ -26,7 +26,6 @@ func (h *Handlers) consumerGroupHeartbeat(r *wire.Request) {
 	if rejected != nil {
 		resp := req.ResponseKind().(*kmsg.ConsumerGroupHeartbeatResponse)
 		resp.ErrorCode = rejected.Code
-		r.SetResult(resp.ErrorCode)
 		r.Reply(resp)
 		return
 	}

@@ -23,7 +23,6 @@ func (h *Handlers) shareGroupHeartbeat(r *wire.Request) {
 	if rejected != nil {
 		resp := req.ResponseKind().(*kmsg.ShareGroupHeartbeatResponse)
 		resp.ErrorCode = rejected.Code
-		r.SetResult(resp.ErrorCode)
 		r.Reply(resp)
 		return
 	}

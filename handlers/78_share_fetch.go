@@ -226,7 +226,6 @@ func (f *shareFetchCall) hasMinBytes() bool {
 
 // reject responds with a top-level error.
 func (f *shareFetchCall) reject(err *kerr.Error) {
-	f.r.SetResult(err.Code)
 	resp := kmsg.NewPtrShareFetchResponse()
 	resp.ErrorCode = err.Code
 	f.r.Reply(resp)

@@ -18,7 +18,6 @@ func (h *Handlers) shareAcknowledge(r *wire.Request) {
 	}
 	if rejected != nil {
 		resp.ErrorCode = rejected.Code
-		r.SetResult(resp.ErrorCode)
 		r.Reply(resp)
 		return
 	}
@@ -46,14 +45,10 @@ func (h *Handlers) shareAcknowledge(r *wire.Request) {
 func (h *Handlers) respondShareAcknowledge(r *wire.Request, resp *kmsg.ShareAcknowledgeResponse, a *shareAcks) {
 	leaders := shareLeaders{img: h.Metadata.ApplyingImage()}
 	resp.AcquisitionLockTimeoutMillis = int32(h.SharePartitions.Settings(a.group).LockDuration.Milliseconds())
-	result := int16(0)
 	for i := range a.partitions {
 		p := &a.partitions[i]
 		if p.omitted {
 			continue
-		}
-		if result == 0 {
-			result = p.code
 		}
 		row := kmsg.NewShareAcknowledgeResponseTopicPartition()
 		row.Partition, row.ErrorCode, row.ErrorMessage = p.Partition, p.code, p.message()
@@ -70,6 +65,5 @@ func (h *Handlers) respondShareAcknowledge(r *wire.Request, resp *kmsg.ShareAckn
 				NodeID: id, Host: host, Port: port, Rack: leaders.img.Broker(id).Rack})
 		}
 	}
-	r.SetResult(result)
 	r.Reply(resp)
 }

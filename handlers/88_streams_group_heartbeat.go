@@ -33,7 +33,6 @@ func (h *Handlers) streamsGroupHeartbeat(r *wire.Request) {
 	if rejected != nil {
 		resp := streams.ErrorResponse(req, metadata.NewAPIError(rejected, ""))
 		resp.ErrorMessage = nil
-		r.SetResult(resp.ErrorCode)
 		r.Reply(resp)
 		return
 	}

@@ -12,7 +12,6 @@ func (h *Handlers) alterShareGroupOffsets(r *wire.Request) {
 	if rejected := h.checkShareOffsetsRequest(r, kmsg.ACLOperationRead, req.GroupID); rejected != nil {
 		resp := req.ResponseKind().(*kmsg.AlterShareGroupOffsetsResponse)
 		resp.ErrorCode, resp.ErrorMessage = rejected.Code, text(kafkaMessage(rejected.Code))
-		r.SetResult(resp.ErrorCode)
 		r.Reply(resp)
 		return
 	}

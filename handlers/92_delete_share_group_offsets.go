@@ -12,7 +12,6 @@ func (h *Handlers) deleteShareGroupOffsets(r *wire.Request) {
 	if rejected := h.checkShareOffsetsRequest(r, kmsg.ACLOperationDelete, req.GroupID); rejected != nil {
 		resp := req.ResponseKind().(*kmsg.DeleteShareGroupOffsetsResponse)
 		resp.ErrorCode, resp.ErrorMessage = rejected.Code, text(kafkaMessage(rejected.Code))
-		r.SetResult(resp.ErrorCode)
 		r.Reply(resp)
 		return
 	}

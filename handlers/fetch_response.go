@@ -122,7 +122,7 @@ func (e *fetchEncoder) row(row *fetchRow, v int16, leader *metadata.PartitionInf
 		highWatermark, lastStable, logStart = -1, -1, -1
 	}
 	e.int32(row.request.partition)
-	e.int16(row.code)
+	e.errorCode(row.code)
 	e.int64(highWatermark)
 	if v >= fetchBatchesSince {
 		e.int64(lastStable)
@@ -256,7 +256,7 @@ func (e *fetchEncoder) finish(rows []fetchRow) wire.Body {
 			row.release()
 		}
 	}
-	body := wire.Body{Chunks: e.chunks, AllocatedBytes: len(e.buf)}
+	body := e.body(e.chunks)
 	switch len(held) {
 	case 0:
 	case 1:

@@ -138,7 +138,6 @@ func (h *Handlers) refreshOffsets(r *wire.Request, req *kmsg.OffsetFetchRequest,
 	for _, g := range req.Groups {
 		resp.Groups = append(resp.Groups, kmsg.OffsetFetchResponseGroup{Group: g.Group, ErrorCode: resp.ErrorCode})
 	}
-	r.SetResult(resp.ErrorCode)
 	reply(resp)
 	return false
 }

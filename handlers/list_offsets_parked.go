@@ -55,7 +55,6 @@ func (c *offsetLookups) fail(l offsetLookup, code int16) {
 	if code == kerr.OffsetNotAvailable.Code && c.r.Version < offsetNotAvailableSince {
 		code = kerr.LeaderNotAvailable.Code
 	}
-	c.r.SetResult(code)
 	c.entry(l).ErrorCode = code
 }
 

@@ -27,7 +27,7 @@ func plainProduceBody(version int16, topics []produceTopic) wire.Body {
 		for j := range t.rows {
 			row := &t.rows[j]
 			e.int32(row.partition)
-			e.int16(row.code)
+			e.errorCode(row.code)
 			e.int64(row.info.FirstOffset)
 			if version >= 2 {
 				e.int64(row.info.LogAppendTimeMillis)
@@ -44,19 +44,34 @@ func plainProduceBody(version int16, topics []produceTopic) wire.Body {
 		e.noTags()
 	}
 	if version == 0 { // v0 has no throttle time
-		return wire.Body{Chunks: []vfs.Chunk{{Bytes: e.buf}}, AllocatedBytes: len(e.buf)}
+		return e.body([]vfs.Chunk{{Bytes: e.buf}})
 	}
 	throttle := len(e.buf)
 	e.int32(0)
 	e.noTags()
-	return wire.Body{Chunks: []vfs.Chunk{{Bytes: e.buf}}, AllocatedBytes: len(e.buf),
-		ThrottleMillis: e.buf[throttle : throttle+4]}
+
+	body := e.body([]vfs.Chunk{{Bytes: e.buf}})
+	body.ThrottleMillis = e.buf[throttle : throttle+4]
+	return body
 }
 
 // encoder appends Kafka's primitive types, in the flexible or the non-flexible encoding.
 type encoder struct {
-	buf      []byte
-	flexible bool
+	buf        []byte
+	flexible   bool
+	firstError int16 // the first error code that isn't 0
+}
+
+// body returns the encoded response, which consists of chunks.
+func (e *encoder) body(chunks []vfs.Chunk) wire.Body {
+	return wire.Body{Chunks: chunks, AllocatedBytes: len(e.buf), ErrorCode: e.firstError}
+}
+
+func (e *encoder) errorCode(code int16) {
+	if e.firstError == 0 {
+		e.firstError = code
+	}
+	e.int16(code)
 }
 
 func (e *encoder) int16(v int16) { e.buf = binary.BigEndian.AppendUint16(e.buf, uint16(v)) }

@@ -521,12 +521,6 @@ func (s *replicaSession) recordSent(rows []fetchRow, now time.Time) {
 
 // reply sends the response.
 func (f *replicaFetch) reply(session int32, rows []fetchRow) {
-	for i := range rows {
-		if rows[i].code != 0 {
-			f.r.SetResult(rows[i].code)
-			break
-		}
-	}
 	f.r.ReplyBody(f.body(session, rows))
 }
 

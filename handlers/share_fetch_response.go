@@ -6,7 +6,6 @@ import (
 
 	"github.com/kbroker/kbroker/internal/share"
 	"github.com/kbroker/kbroker/storage/vfs"
-	"github.com/kbroker/kbroker/wire"
 )
 
 // Approximate encoded sizes of a partition, a topic, and a range of acquired records.
@@ -16,15 +15,12 @@ const encodedShareRow, encodedShareTopic, encodedDelivery = 64, 24, 19
 func (f *shareFetchCall) respond() {
 	rows := f.responseEntries()
 	var failed []share.Key
-	result, leaders := int16(0), shareLeaders{img: f.h.Metadata.ApplyingImage()}
+	leaders := shareLeaders{img: f.h.Metadata.ApplyingImage()}
 	size, chunks := 64, 1
 	for i := range rows {
 		row := &rows[i]
 		if row.code != 0 {
 			failed = append(failed, row.Key)
-		}
-		if result == 0 {
-			result = row.code
 		}
 		size += encodedShareRow + encodedShareTopic + encodedDelivery*len(row.fetched.Deliveries)
 		if n := len(row.fetched.Records.Chunks); n > 0 {
@@ -35,7 +31,6 @@ func (f *shareFetchCall) respond() {
 	if len(failed) > 0 && f.epoch > 0 {
 		f.h.SharePartitions.MarkFailed(f.group, f.member, failed)
 	}
-	f.r.SetResult(result)
 	out := fetchEncoder{encoder: encoder{buf: make([]byte, 0, size), flexible: true},
 		chunks: make([]vfs.Chunk, 0, chunks)}
 	out.int32(0) // throttle time
@@ -66,8 +61,11 @@ func (f *shareFetchCall) respond() {
 	f.shareEndpoints(&out, &leaders)
 	out.noTags()
 	out.appendRecords(nil, 0)
-	f.r.ReplyBody(wire.Body{Chunks: out.chunks, AllocatedBytes: len(out.buf), ThrottleMillis: out.chunks[0].Bytes[:4],
-		Release: shareRecordsReleaser(rows)})
+
+	body := out.body(out.chunks)
+	body.ThrottleMillis = out.chunks[0].Bytes[:4]
+	body.Release = shareRecordsReleaser(rows)
+	f.r.ReplyBody(body)
 }
 
 // responseEntries returns the entries of the response, grouped by topic.
@@ -105,10 +103,10 @@ func (f *shareFetchCall) responseEntries() []shareRow {
 // shareRow encodes a partition.
 func (e *fetchEncoder) shareRow(row *shareRow, leader, epoch int32) {
 	e.int32(row.Partition)
-	e.int16(row.code)
+	e.errorCode(row.code)
 	e.nullString()
 	if row.ack != nil && row.ack.code != 0 {
-		e.int16(row.ack.code)
+		e.errorCode(row.ack.code)
 		e.nullableString(row.ack.message())
 	} else {
 		e.int16(0)

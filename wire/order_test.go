@@ -396,8 +396,7 @@ func TestObserve_sees_each_request_once(t *testing.T) {
 			case 0:
 				r.NoReply()
 			case 3:
-				r.SetResult(5)
-				respondEmpty(r)
+				r.Reply(&kmsg.MetadataResponse{Topics: []kmsg.MetadataResponseTopic{{ErrorCode: 5}}})
 			default:
 				r.ReplyBody(Body{Chunks: []vfs.Chunk{{Bytes: make([]byte, 10)}}})
 			}

@@ -22,7 +22,7 @@ type replyState struct {
 	closes       bool // the connection closes instead of responding
 	noResponse   bool // no response is sent
 	err          error
-	result       int16  // the response's error code, for metrics
+	result       int16  // see Observation.Result
 	head         []byte // size, header and body of an encoded response that is waiting for earlier ones
 	body         Body
 	hasBody      bool
@@ -111,12 +111,17 @@ func (r *Request) closeConn(err error, discardInput bool) {
 	if discardInput {
 		c.discardInput.Store(true)
 	}
-	r.state.closes, r.state.err = true, err
+	r.markClosing(err)
 	c.advanceQueue(r)
 }
 
-// SetResult sets the error code that the metrics show for the request. It must be called before responding.
-func (r *Request) SetResult(code int16) { r.state.result = code }
+// markClosing records that the connection closes instead of responding. Conn.mu must be held.
+func (r *Request) markClosing(cause error) {
+	held.Check(&r.Conn.mu)
+	r.state.closes = true
+	r.state.err = cause
+	r.state.result = resultOfClose(cause)
+}
 
 // OnDisconnect calls f once if the connection closes before the request has a response. If the connection is already
 // closed, f is called immediately. Responding unregisters f, so callbacks don't accumulate on a long-lived connection.
@@ -151,6 +156,8 @@ var errStringTooLong = errors.New("cannot encode the response: it has a string o
 
 func (r *Request) respond(resp kmsg.Response, b Body) {
 	c := r.Conn
+	result := c.srv.results.of(resp, b)
+
 	c.mu.Lock()
 	if !r.markCompleted() || c.dead {
 		c.mu.Unlock()
@@ -159,6 +166,8 @@ func (r *Request) respond(resp kmsg.Response, b Body) {
 		}
 		return
 	}
+	r.state.result = result
+
 	if resp == nil {
 		r.applyThrottle(nil, &b)
 		r.state.body, r.state.hasBody = b, true
@@ -171,7 +180,7 @@ func (r *Request) respond(resp kmsg.Response, b Body) {
 		out := c.output()
 		start := len(out.buf)
 		if buf := resp.AppendTo(r.appendHead(out.buf, 0)); buf == nil {
-			r.state.closes, r.state.err = true, errStringTooLong
+			r.markClosing(errStringTooLong)
 			c.discardInput.Store(true)
 		} else {
 			out.buf = buf
@@ -184,7 +193,7 @@ func (r *Request) respond(resp kmsg.Response, b Body) {
 	}
 	head := resp.AppendTo(r.appendHead(nil, 0))
 	if head == nil {
-		r.state.closes, r.state.err = true, errStringTooLong
+		r.markClosing(errStringTooLong)
 		c.discardInput.Store(true)
 	} else {
 		binary.BigEndian.PutUint32(head, uint32(len(head)-4))

@@ -67,6 +67,8 @@ type Body struct {
 	// Bulk marks a large in-memory body whose latency matters little. It is sent in pieces, between which other
 	// connections get the processor.
 	Bulk bool
+	// ErrorCode is the first error code in Chunks, or 0. It becomes Observation.Result.
+	ErrorCode int16
 }
 
 // Listener is a named network listener on which a Server accepts connections.
@@ -85,7 +87,9 @@ func (r *Request) Internal() bool { return r.Conn.internal }
 // Observation describes a request whose response is ready, for metrics.
 type Observation struct {
 	Key, Version int16
-	// Result is the error code passed to SetResult, or 0.
+	// Result is the response's first error code, or 0 if it has none. An error of the whole request comes before those of
+	// its entries. If the connection was closed instead, Result is the Kafka error that caused that, or else
+	// NETWORK_EXCEPTION, which is what clients report.
 	Result int16
 	// Duration is the time from the arrival of the request's last byte until the response was ready.
 	Duration time.Duration

@@ -254,7 +254,8 @@ func (l *saslSession) fail(r *Request, resp kmsg.Response, cause error) {
 		encoded = resp.AppendTo(nil) // encode it now, because r.Body may be reused
 	}
 	if encoded != nil {
-		respond = func() { r.ReplyBody(Body{Chunks: []vfs.Chunk{{Bytes: encoded}}}) }
+		body := Body{Chunks: []vfs.Chunk{{Bytes: encoded}}, ErrorCode: c.srv.results.firstError(resp)}
+		respond = func() { r.ReplyBody(body) }
 		c.reject(cause) // closes the connection after the response is sent
 	} else {
 		c.discardInput.Store(true)

@@ -96,6 +96,7 @@ type Server struct {
 	// interceptors is nil if there are none. It is replaced with mu held.
 	interceptors atomic.Pointer[[numPositions]filteredInterceptor]
 	ctx          context.Context // the context that is passed to the logger
+	results      resultFinder
 
 	mu          sync.Mutex
 	changed     sync.Cond // signaled when a connection closes, the limits change, or the server stops

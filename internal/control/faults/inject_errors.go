@@ -100,7 +100,7 @@ func isFetch(api int16) bool { return api == int16(kmsg.Fetch) || api == int16(k
 // injectError responds with the rule's error for the selected rows, and passes the rest of the request to the handler.
 func (c *checkedRule) injectError(q *request, r *wire.Request, handle func(*wire.Request)) {
 	f := c.rejection(q)
-	change := func(do func(kmsg.Response)) { changeResponse(r, handle, c.code, do) }
+	change := func(do func(kmsg.Response)) { changeResponse(r, handle, do) }
 	switch c.placement(q) {
 	case nowhere:
 		handle(r)
@@ -141,17 +141,16 @@ func Reject(r *wire.Request, handle func(*wire.Request), f message.Rejection) {
 		return
 	}
 	if !rest {
-		r.SetResult(f.Code)
 		r.Reply(rejected)
 		return
 	}
 	// Copy the rejected rows, because the request's buffer is reused before the response is ready.
 	rejected = message.Clone(rejected)
-	changeResponse(r, handle, f.Code, func(resp kmsg.Response) { message.Merge(resp, rejected) })
+	changeResponse(r, handle, func(resp kmsg.Response) { message.Merge(resp, rejected) })
 }
 
-// changeResponse handles a request, and then lets do put the error with the given code into its response.
-func changeResponse(r *wire.Request, handle func(*wire.Request), code int16, do func(kmsg.Response)) {
+// changeResponse handles a request, and then lets do put an error into its response.
+func changeResponse(r *wire.Request, handle func(*wire.Request), do func(kmsg.Response)) {
 	r.OnCompletion(func(a *wire.Completion) {
 		if a.Outcome != wire.Replied {
 			return
@@ -162,7 +161,6 @@ func changeResponse(r *wire.Request, handle func(*wire.Request), code int16, do 
 			return
 		}
 		do(resp)
-		r.SetResult(code)
 	})
 	handle(r)
 }
