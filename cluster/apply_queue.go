@@ -5,7 +5,6 @@ import (
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/quorum"
-	"github.com/kbroker/kbroker/cluster/replica"
 	"github.com/kbroker/kbroker/internal/base/wake"
 )
 
@@ -54,14 +53,6 @@ func (q *applyQueue) full() bool {
 func (n *Node) enqueueChange(item quorum.Committed) {
 	n.latest.Store(item.Image)
 	n.applyQueue.add(item)
-}
-
-// superseded reports whether the latest committed metadata shows that this node no longer leads p in leaderEpoch. Other
-// nodes may be acting on that metadata even though this node hasn't applied it yet.
-func (n *Node) superseded(p *replica.Partition, leaderEpoch int32) bool {
-	img := n.latest.Load()
-	info := img.Partition(p.Name().Topic, p.Name().Partition)
-	return info == nil || info.LeaderEpoch != leaderEpoch || img.Topic(p.Name().Topic).ID != p.TopicID()
 }
 
 // run calls apply for each change in order until stop is closed.

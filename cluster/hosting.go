@@ -255,11 +255,6 @@ func logConfig(img *metadata.Image, topic string, layers config.Layers) storage.
 	return c
 }
 
-// mirrorState implements replica.Host.MirrorState.
-func (n *Node) mirrorState(topic string) (metadata.MirrorState, string) {
-	return n.applying.Load().MirrorState(topic)
-}
-
 func (n *Node) layers(img *metadata.Image, topic string) config.Layers {
 	return img.Layers(n.cfg.Static, n.cfg.NodeID, topic)
 }

@@ -47,12 +47,6 @@ func (n *Node) setUpLogReports(incarnation metadata.TopicID) {
 	n.host.OnAbandonedEpochs = n.host.OnConflict
 	n.host.KeepTruncated, n.host.KeepOutdated = n.keepTruncated, n.keepOutdated
 	n.host.CheckpointedRecoveryPoint = n.cfg.Manager.CheckpointedRecoveryPoint
-	n.host.UncleanEpoch = func(topic metadata.TopicID, partition int32) int32 {
-		return n.applying.Load().UncleanEpoch(topic, partition)
-	}
-	n.host.UncomparedEpochs = func(topic metadata.TopicID, partition int32) metadata.UncomparedEpochs {
-		return n.applying.Load().UncomparedEpochs(topic, partition)
-	}
 	n.Subscribe(n.trackReports)
 	n.Subscribe(func(_ metadata.Delta, img *metadata.Image) { n.host.ObserveBrokers(img.Brokers()) })
 }

@@ -225,16 +225,14 @@ func New(cfg Config) *Node {
 	n.host = &replica.Host{
 		Disk:   n.disk,
 		NodeID: cfg.NodeID, Fsync: cfg.Durability == DurabilityFsync, NowMillis: n.nowMillis,
-		WallMillis: cfg.Clock.NowMillis, MirrorState: n.mirrorState,
+		WallMillis: cfg.Clock.NowMillis, Metadata: replicaMetadata{n},
 		Open: n.openLog, Background: n.background.Go, FlushLater: n.flushes.add, OnOpenFailure: n.openFailed,
 		LagMillis: cfg.Static.Long("replica.lag.time.max.ms"),
-		Broker:    func(id int32) *metadata.BrokerInfo { return n.latest.Load().Broker(id) },
 	}
 	if cfg.DialReplica != nil {
 		n.host.Contacts = &n.contacts
 		n.host.UnreachableMillis = quorum.SessionMillis(cfg.Static) + int64(cfg.Static.Int("replica.fetch.wait.max.ms"))
 	}
-	n.host.Superseded = n.superseded
 	n.host.Remote = n.newRemoteReader()
 	n.isr = replica.NewISRChanges(n.host.LagMillis, n.nowMillis, n.alterPartitions)
 	n.isr.Log = n.log

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/cluster/metadata/metadatatest"
 	"github.com/kbroker/kbroker/cluster/replica"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage"
@@ -296,6 +297,7 @@ func newFsyncing(t *testing.T, replicas []int32) *fsyncing {
 	later := func(f func()) { d.due = append(d.due, f) }
 	host := &replica.Host{
 		NodeID: 1, Fsync: true, NowMillis: nowMillis, Background: later,
+		Metadata:   &metadatatest.View{},
 		FlushLater: func(p *replica.Partition, _ int64) { later(p.Flush) },
 		Open: func(p *replica.Partition) (*storage.Log, error) {
 			return m.Open(p.Name(), metadata.TopicID{1}, storage.DefaultLogConfig())

@@ -51,7 +51,7 @@ func handPair(t testing.TB) (one, two *pairedReplica, info *metadata.PartitionIn
 			Open:                      func(*replica.Partition) (*storage.Log, error) { return r.openLog() },
 			Background:                func(f func()) { f() },
 			FlushLater:                func(p *replica.Partition, _ int64) { p.Flush() },
-			Broker:                    func(id int32) *metadata.BrokerInfo { return r.brokers[id] },
+			Metadata:                  &metadatatest.View{Brokers: r.brokers},
 			CheckpointedHighWatermark: func(storage.TopicPartition) (int64, bool) { return r.highWater, true },
 			OnISRChange: func(p *replica.Partition) {
 				if r.changed++; r.isrChanged != nil {

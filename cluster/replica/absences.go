@@ -37,7 +37,7 @@ func (h *Host) ObserveBrokers(brokers []*metadata.BrokerInfo) {
 
 // longGone reports whether a broker is unregistered, or has been fenced or full for longer than compaction waits.
 func (h *Host) longGone(id int32) bool {
-	if h.Broker != nil && h.Broker(id) == nil {
+	if h.Metadata.Broker(id) == nil {
 		return true
 	}
 	h.absences.mu.Lock()

@@ -72,6 +72,7 @@ func TestAFollowerTruncatesAndRestartsItsLog(t *testing.T) {
 	testkit.Check(t, n.p.Replicated(1, stored(0, 0, 0, 1, 1), 2, 0))
 	testkit.Check(t, n.p.Diverged(1, storage.EpochEnd{Epoch: 1, EndOffset: 3}))
 	n.wantOffsets(0, 2, 3)
+	n.view.Unclean = new(int32(1)) // only this permits the truncation of a committed record
 	testkit.Check(t, n.p.Diverged(1, storage.EpochEnd{Epoch: 0, EndOffset: 1}))
 	n.wantOffsets(0, 1, 1)
 	testkit.Check(t, n.p.StartAt(1, 11))
@@ -87,7 +88,7 @@ func TestAFollowerTruncatesAndRestartsItsLog(t *testing.T) {
 
 func newMirror(t *testing.T, replicas ...int32) *node {
 	n := newNode(t)
-	n.follow = metadata.Following
+	n.view.Mirror = metadata.Following
 	n.create(1, replicas...)
 	n.elect(1)
 	n.elect(1)
@@ -150,7 +151,7 @@ func TestAMirrorAcceptsLocalWritesOnlyAfterItsPromotion(t *testing.T) {
 	} {
 		t.Run(string(state), func(t *testing.T) {
 			n := newMirror(t, 1)
-			n.follow = state
+			n.view.Mirror = state
 			n.elect(1)
 			wantErr(t, "AppendCopied", n.p.AppendMirrored(replica.MirrorPosition{}, nil), c.mirroring)
 			wantErr(t, "AdvanceCopyStart", n.p.AdvanceMirrorStart(0), c.mirroring)

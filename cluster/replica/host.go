@@ -8,10 +8,30 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
+// Metadata is what a replica needs from the cluster's metadata, besides its own metadata.PartitionInfo. Its methods may
+// be called from any goroutine.
+//
+// A node applies committed changes to its partitions with a delay. Broker and Superseded describe all that is committed,
+// because other nodes may already act on it. The other methods describe the image that is being applied.
+type Metadata interface {
+	// Broker returns a broker's registration, or nil if it has none.
+	Broker(id int32) *metadata.BrokerInfo
+	// Superseded reports whether a leader epoch has ended, or the partition was deleted.
+	Superseded(topic metadata.TopicID, partition, leaderEpoch int32) bool
+	// MirrorState is metadata.Image.MirrorState.
+	MirrorState(topic string) (state metadata.MirrorState, link string)
+	// UncleanEpoch is metadata.Image.UncleanEpoch.
+	UncleanEpoch(topic metadata.TopicID, partition int32) int32
+	// UncomparedEpochs is metadata.Image.UncomparedEpochs.
+	UncomparedEpochs(topic metadata.TopicID, partition int32) metadata.UncomparedEpochs
+}
+
 // Host holds the dependencies that all partitions of a node share.
 type Host struct {
 	NodeID int32
 	Fsync  bool
+	// Metadata is required.
+	Metadata Metadata
 	// NowMillis is the clock for replication. It must be monotonic.
 	NowMillis func() int64
 	// WallMillis is the wall-clock time for records, which tests can advance. If it is nil, NowMillis is used.
@@ -41,9 +61,6 @@ type Host struct {
 	UnreachableMillis int64
 	// Contacts tracks which brokers are reachable. If it is nil, all brokers count as reachable.
 	Contacts Contacts
-	// Broker returns a broker from the latest metadata, or nil if it is unknown. If Broker itself is nil, every broker
-	// counts as alive.
-	Broker func(id int32) *metadata.BrokerInfo
 	// CheckpointedHighWatermark returns the high watermark that was last stored on disk; may be nil.
 	CheckpointedHighWatermark func(tp storage.TopicPartition) (int64, bool)
 	// CheckpointedRecoveryPoint returns the recovery point that was last stored on disk, or -1; may be nil.
@@ -61,11 +78,6 @@ type Host struct {
 	// Registered reports whether the partitions reflect this process's registration. Until then, the node serves nobody.
 	// It is nil for a standalone node.
 	Registered func() bool
-	// UncleanEpoch is metadata.Image.UncleanEpoch of the image that is being applied. If it is nil, followers truncate
-	// whatever their leaders don't have.
-	UncleanEpoch func(topic metadata.TopicID, partition int32) int32
-	// UncomparedEpochs, if set, is metadata.Image.UncomparedEpochs of the same image.
-	UncomparedEpochs func(topic metadata.TopicID, partition int32) metadata.UncomparedEpochs
 	// OnConflict, if set, is called when a follower has refused to truncate committed records. No lock is held.
 	OnConflict func()
 	// OnAbandonedEpochs, if set, is called when a leader has metadata.AbandonedEpochs to report. No lock is held.
@@ -76,12 +88,6 @@ type Host struct {
 	// KeepOutdated, if set, is called before a follower discards what may be the only other copy of its leader's records.
 	// No lock is held.
 	KeepOutdated func(l *storage.Log)
-	// Superseded reports whether this node's leadership in leaderEpoch has ended according to metadata that is committed
-	// but not applied yet. It is nil if metadata is applied to partitions without delay.
-	Superseded func(p *Partition, leaderEpoch int32) bool
-	// MirrorState returns a topic's mirror state in the image that is being applied. If it is nil, there are no cluster
-	// links.
-	MirrorState func(topic string) (state metadata.MirrorState, link string)
 
 	absences  absences
 	recovery  *recovery // nil unless the previous process crashed
@@ -128,29 +134,20 @@ func (h *Host) registered() bool { return h.Registered == nil || h.Registered() 
 
 // alive reports whether the broker is registered and not fenced.
 func (h *Host) alive(id int32) bool {
-	if h.Broker == nil {
-		return true
-	}
-	b := h.Broker(id)
+	b := h.Metadata.Broker(id)
 	return b != nil && !b.Fenced
 }
 
 // eligible reports whether the metadata allows a replica to join the ISR, given the broker epoch in the replica's fetch
 // (KIP-841, KIP-903; Kafka's Partition.isReplicaIsrEligible).
 func (h *Host) eligible(id int32, brokerEpoch int64) bool {
-	if h.Broker == nil {
-		return true
-	}
-	b := h.Broker(id)
+	b := h.Metadata.Broker(id)
 	return b != nil && b.Active() && (brokerEpoch < 0 || brokerEpoch == b.Epoch)
 }
 
 // full reports whether a broker's disk is full according to the metadata.
 func (h *Host) full(id int32) bool {
-	if h.Broker == nil {
-		return false
-	}
-	b := h.Broker(id)
+	b := h.Metadata.Broker(id)
 	return b != nil && b.Full
 }
 

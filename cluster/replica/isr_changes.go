@@ -227,8 +227,8 @@ func (p *Partition) ISRChange() (metadata.AlterPartition, bool) {
 	for i, m := range a.ISR {
 		// If an in-sync replica hasn't fetched yet, use its broker epoch from the metadata. That is safe: if the broker had
 		// restarted, the controller would have removed it from the ISR.
-		if m.BrokerEpoch < 0 && p.host.Broker != nil {
-			if b := p.host.Broker(m.BrokerID); b != nil {
+		if m.BrokerEpoch < 0 {
+			if b := p.host.Metadata.Broker(m.BrokerID); b != nil {
 				a.ISR[i].BrokerEpoch = b.Epoch
 			}
 		}

@@ -8,6 +8,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/cluster/metadata/metadatatest"
 	"github.com/kbroker/kbroker/internal/testutil/scenario"
 )
 
@@ -30,7 +31,7 @@ func TestScenarios(t *testing.T) {
 	scenario.Run(t, "testdata", func(t *testing.T) scenario.Driver {
 		d := &leaderDriver{t: t, now: 1000, minISR: 1, p: &Partition{leader: leader{self: 1, lagMillis: 100}},
 			brokers: map[int32]*metadata.BrokerInfo{2: {Epoch: 20}, 3: {Epoch: 30}}}
-		d.host.Broker = func(id int32) *metadata.BrokerInfo { return d.brokers[id] }
+		d.host.Metadata = &metadatatest.View{Brokers: d.brokers}
 		return d.run
 	})
 }

@@ -106,7 +106,7 @@ func TestALeaderEpochCountsOnlyWhileTheLeadershipIsUnbroken(t *testing.T) {
 	r.LeaderEpoch = new(int32(3))
 	want(t, "the append's epoch", testkit.Must(n.p.Append(r)).LeaderEpoch, 3)
 
-	n.host.Superseded = func(_ *replica.Partition, epoch int32) bool { return epoch == 3 }
+	n.view.EndedEpoch = new(int32(3))
 	wantErr(t, "Serving with newer metadata", n.p.Serving(), replica.ErrNotLeader)
 	n.elect(1)
 	testkit.Check(t, n.p.Serving())

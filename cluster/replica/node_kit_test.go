@@ -28,9 +28,9 @@ type node struct {
 	stats replica.TopicStats
 	cfg   storage.LogConfig
 	now   int64
-	// minISR and follow take effect at the next change of the metadata.
+	// minISR and view.Mirror take effect at the next change of the metadata.
 	minISR  int
-	follow  metadata.MirrorState
+	view    metadatatest.View
 	info    metadata.PartitionInfo
 	brokers map[int32]*metadata.BrokerInfo
 	// background has the work that hasn't run yet, and flushes the delays of the requested flushes.
@@ -44,14 +44,14 @@ type node struct {
 func newNode(t *testing.T) *node {
 	n := &node{t: t, fs: vfs.NewMem(vfs.MemOptions{}), cfg: storage.DefaultLogConfig(), now: 1000, minISR: 1,
 		brokers: map[int32]*metadata.BrokerInfo{1: {ID: 1, Epoch: 10}, 2: {ID: 2, Epoch: 20}, 3: {ID: 3, Epoch: 30}}}
+	n.view = metadatatest.View{Brokers: n.brokers, Link: "link"}
 	m := testkit.Must(dirs.OpenManager(t.Context(),
 		dirs.ManagerConfig{FS: n.fs, Dirs: []string{"/d"}, ClusterID: "c", NodeID: 1}))
 	t.Cleanup(func() { _ = m.Close() })
 	n.host = &replica.Host{NodeID: 1, LagMillis: lagMillis, Disk: n, NowMillis: func() int64 { return n.now },
-		Background:  func(f func()) { n.background = append(n.background, f) },
-		FlushLater:  func(_ *replica.Partition, after int64) { n.flushes = append(n.flushes, after) },
-		Broker:      func(id int32) *metadata.BrokerInfo { return n.brokers[id] },
-		MirrorState: func(string) (metadata.MirrorState, string) { return n.follow, "link" },
+		Background: func(f func()) { n.background = append(n.background, f) },
+		FlushLater: func(_ *replica.Partition, after int64) { n.flushes = append(n.flushes, after) },
+		Metadata:   &n.view,
 		Open: func(p *replica.Partition) (*storage.Log, error) {
 			if n.openErr != nil {
 				return nil, n.openErr

@@ -62,7 +62,7 @@ func (m *replicaModel) open(n *modelReplica) {
 		},
 		Background:                later,
 		FlushLater:                func(p *Partition, _ int64) { later(p.Flush) },
-		Broker:                    func(id int32) *metadata.BrokerInfo { return m.images[n.seen].Broker(id) },
+		Metadata:                  metadatatest.ImageView(func() *metadata.Image { return m.images[n.seen] }),
 		CheckpointedHighWatermark: n.manager.CheckpointedHighWatermark,
 		OnISRChange:               func(*Partition) { n.changed = true },
 	}

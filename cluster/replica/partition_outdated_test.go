@@ -32,7 +32,9 @@ func TestACopyThatHasMissedAMarkerStartsAgainOnce(t *testing.T) {
 	}
 	copyLog(0) // the transaction is open on the leader too
 	n.wantOffsets(0, 6, 6)
+	n.view.Unclean = new(int32(1)) // only this permits the test to empty the log
 	testkit.Check(t, n.p.StartAt(0, 0))
+	n.view.Unclean = nil
 	copyLog(6)
 	n.wantOffsets(0, 0, 0)
 	copyLog(6)

@@ -28,7 +28,7 @@ func (p *Partition) Serving() error {
 		return err
 	}
 	s, err := p.usable()
-	if err == nil && p.host.Superseded != nil && p.host.Superseded(p, s.info.LeaderEpoch) {
+	if err == nil && p.host.Metadata.Superseded(p.key.topic, p.key.partition, s.info.LeaderEpoch) {
 		return ErrNotLeader
 	}
 	return err

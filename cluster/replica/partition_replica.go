@@ -87,8 +87,8 @@ func (p *Partition) replicaFetched(l *storage.Log, r ReplicaRead, w *wakeups) (R
 	if err := p.CheckEpoch(r.CurrentLeaderEpoch); err != nil {
 		return ReadResult{}, err
 	}
-	if b := p.host.Broker; b != nil && r.ReplicaEpoch >= 0 {
-		if known := b(r.ReplicaID); known != nil && r.ReplicaEpoch < known.Epoch {
+	if r.ReplicaEpoch >= 0 {
+		if known := p.host.Metadata.Broker(r.ReplicaID); known != nil && r.ReplicaEpoch < known.Epoch {
 			return ReadResult{}, fmt.Errorf("%w: broker %d fetched with epoch %d, but its current epoch is %d", ErrStaleBrokerEpoch, r.ReplicaID,
 				r.ReplicaEpoch, known.Epoch)
 		}

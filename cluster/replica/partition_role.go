@@ -10,9 +10,7 @@ import (
 func (p *Partition) nextState(old *partitionState, info *metadata.PartitionInfo,
 	minInSyncReplicas int) *partitionState {
 	s := &partitionState{info: info, minISR: info.EffectiveMinISR(minInSyncReplicas), since: -1}
-	if p.host.MirrorState != nil {
-		s.mirrorState, s.link = p.host.MirrorState(p.tp.Topic)
-	}
+	s.mirrorState, s.link = p.host.Metadata.MirrorState(p.tp.Topic)
 	if len(info.Replicas) > 1 {
 		p.host.replicated.Store(true)
 	}

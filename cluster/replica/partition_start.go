@@ -74,10 +74,10 @@ var errStartUnverified = fmt.Errorf("%w: its log start offset is not verified ye
 // while it is down: the given one would copy the leader's start and confirm it, and the other would delete to match.
 func (s *partitionState) expectsBetterWitness(h *Host, follower int32) bool {
 	complete := slices.Concat(s.info.ISR, s.info.ELR, s.info.LastKnownELR)
-	if h.Broker == nil || slices.Contains(complete, follower) {
+	if slices.Contains(complete, follower) {
 		return false
 	}
 	return slices.ContainsFunc(complete, func(id int32) bool {
-		return id != h.NodeID && h.Broker(id) != nil && !slices.Contains(s.info.Offline, id)
+		return id != h.NodeID && h.Metadata.Broker(id) != nil && !slices.Contains(s.info.Offline, id)
 	})
 }

@@ -36,6 +36,7 @@ func singleReplicaLeader(t *testing.T) (*Partition, *storage.Log) {
 	testkit.Check(t, err)
 	t.Cleanup(func() { _ = m.Close() })
 	host := &Host{NodeID: 1, LagMillis: 1000, NowMillis: func() int64 { return 1 },
+		Metadata: &metadatatest.View{},
 		Open: func(*Partition) (*storage.Log, error) {
 			return m.Open(modelTP, metadatatest.ID(1), storage.DefaultLogConfig())
 		}}

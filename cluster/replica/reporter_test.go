@@ -61,7 +61,7 @@ func TestAFollowerServesConsumersOnlyOnceALeaderHasReachedItsCheckpoint(t *testi
 
 func TestAFollowerTruncatesCommittedRecordsOnlyAfterAnUncleanElection(t *testing.T) {
 	n, unclean, conflicts, kept := newFollower(t), int32(1), 0, []int64{}
-	n.host.UncleanEpoch = func(metadata.TopicID, int32) int32 { return unclean }
+	n.view.Unclean = &unclean
 	n.host.OnConflict = func() { conflicts++ }
 	n.host.KeepTruncated = func(l *storage.Log, from int64) { kept = append(kept, from, l.LogEndOffset()) }
 	reporter := replica.NewReporter(1, replica.ShutdownRecord{}, 10)
@@ -84,7 +84,7 @@ func TestAFollowerTruncatesCommittedRecordsOnlyAfterAnUncleanElection(t *testing
 
 func TestAFollowerKeepsWhatAnUncleanElectionCutsAboveItsHighWatermark(t *testing.T) {
 	n, kept := newFollower(t), []int64{}
-	n.host.UncleanEpoch = func(metadata.TopicID, int32) int32 { return 2 }
+	n.view.Unclean = new(int32(2))
 	n.host.KeepTruncated = func(l *storage.Log, from int64) { kept = append(kept, from, l.LogEndOffset()) }
 	n.elect(2)
 	testkit.Check(t, n.p.Diverged(2, storage.EpochEnd{Epoch: 1, EndOffset: 3}))
@@ -94,10 +94,7 @@ func TestAFollowerKeepsWhatAnUncleanElectionCutsAboveItsHighWatermark(t *testing
 func TestAFollowerKeepsWhatAnUncomparedLeaderMayHaveLost(t *testing.T) {
 	for leadersLastEpoch, keeps := range map[int32]bool{1: true, 2: false} {
 		n, kept := newFollower(t), false
-		n.host.UncleanEpoch = func(metadata.TopicID, int32) int32 { return -1 }
-		n.host.UncomparedEpochs = func(metadata.TopicID, int32) metadata.UncomparedEpochs {
-			return metadata.UncomparedEpochs{From: leadersLastEpoch, Before: 3}
-		}
+		n.view.Uncompared = metadata.UncomparedEpochs{From: leadersLastEpoch, Before: 3}
 		n.host.KeepTruncated = func(*storage.Log, int64) { kept = true }
 		n.elect(2)
 		n.elect(2)
@@ -119,7 +116,6 @@ func TestAFollowerKeepsWhatItFoundAtStartupUnlessAShutdownOrCrashExplainsIt(t *t
 		"all after a crash":             {crashed: true, kept: true},
 	} {
 		n, kept := newFollower(t), false
-		n.host.UncleanEpoch = func(metadata.TopicID, int32) int32 { return -1 }
 		n.host.KeepTruncated = func(*storage.Log, int64) { kept = true }
 		n.host.CheckpointedRecoveryPoint = func(storage.TopicPartition) int64 { return c.checkpointed }
 		if c.crashed {
@@ -145,7 +141,7 @@ func TestAFollowerRefetchesWhatTheRecordsOfAnUncleanElectionMayHaveSuperseded(t 
 		n.cfg.Compact = true
 		n.create(2, 1, 2).elect(2)
 		testkit.Check(t, n.p.Replicated(1, append(stored(0, 0), stored(c.second, 0, 0, 0)...), 3, 0))
-		n.host.UncleanEpoch = func(metadata.TopicID, int32) int32 { return c.unclean }
+		n.view.Unclean = &c.unclean
 		n.elect(2)
 		testkit.Check(t, n.p.Diverged(2, storage.EpochEnd{Epoch: 0, EndOffset: c.leader}))
 		want(t, name, n.p.OpenedLog().LogEndOffset(), c.end)
@@ -156,7 +152,7 @@ func TestAFollowerWithAnImpossibleEpochYieldsToAnUncleanElection(t *testing.T) {
 	n := newFollower(t)
 	testkit.Must(n.p.OpenedLog().AppendAsFollower(0, stored(4, 1500)))
 	testkit.Check(t, n.p.Replicated(1, nil, 5, 0))
-	n.host.UncleanEpoch = func(metadata.TopicID, int32) int32 { return 2 }
+	n.view.Unclean = new(int32(2))
 	n.elect(2)
 	testkit.Check(t, n.p.Diverged(2, storage.EpochEnd{Epoch: 0, EndOffset: 1}))
 }

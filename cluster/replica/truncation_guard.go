@@ -67,23 +67,20 @@ func (g *truncationGuard) cutByUncleanElection(s *partitionState, l *storage.Log
 // cutsUncompared reports whether a truncation removes records that a leader may have lost before it was elected alone.
 func (g *truncationGuard) cutsUncompared(l *storage.Log, end int64) bool {
 	first := max(end, l.LogStartOffset())
-	return first < l.LogEndOffset() && g.host.UncomparedEpochs != nil &&
-		g.host.UncomparedEpochs(g.key.topic, g.key.partition).Contains(l.EpochOf(first))
+	return first < l.LogEndOffset() &&
+		g.host.Metadata.UncomparedEpochs(g.key.topic, g.key.partition).Contains(l.EpochOf(first))
 }
 
 // uncleanElectionSince reports whether an unclean election came after the given leader epoch, or after the conflict
 // that this follower has reported.
 func (g *truncationGuard) uncleanElectionSince(s *partitionState, epoch int32) bool {
-	if g.host.UncleanEpoch == nil {
-		return true
-	}
 	if epoch > s.info.LeaderEpoch { // it is corrupt, and no comparison would count this log or end its conflict
 		epoch = -1
 	}
 	if c := g.conflict.Load(); c != nil {
 		epoch = min(epoch, c.leaderEpoch)
 	}
-	unclean := g.host.UncleanEpoch(g.key.topic, g.key.partition)
+	unclean := g.host.Metadata.UncleanEpoch(g.key.topic, g.key.partition)
 	return unclean >= 0 && unclean > epoch
 }
 
@@ -101,5 +98,5 @@ func (g *truncationGuard) mayAnnounceDivergence(s *partitionState, l *storage.Lo
 // given to other records. If its log is empty, no leader epoch shows that.
 func (g *truncationGuard) mayStartInAbandonedHistory(s *partitionState, v view, r ReplicaRead) bool {
 	return r.Offset == r.LogStart && r.LogStart > v.start && !slices.Contains(s.info.ISR, r.ReplicaID) &&
-		s.remote() == nil && g.host.UncleanEpoch != nil && g.host.UncleanEpoch(g.key.topic, g.key.partition) >= 0
+		s.remote() == nil && g.host.Metadata.UncleanEpoch(g.key.topic, g.key.partition) >= 0
 }

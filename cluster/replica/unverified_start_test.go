@@ -3,7 +3,6 @@ package replica_test
 import (
 	"testing"
 
-	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/replica"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage"
@@ -62,6 +61,7 @@ func TestUnverifiedStart_a_leader_with_a_hole_does_not_make_a_follower_refetch_a
 	r := n.replicaRead(2, 9)
 	r.LastFetchedEpoch = 0
 	want(t, "diverging", testkit.Must(n.p.ReadAsReplica(r)).Diverging, &storage.EpochEnd{EndOffset: 6})
+	n.view.Unclean = new(n.info.LeaderEpoch)
 	n.cfg.Compact = true
 	l.SetConfig(n.cfg)
 	wantErr(t, "compacted", errOf(n.p.ReadAsReplica(r)), storage.ErrDamaged)
@@ -91,7 +91,7 @@ func TestAnEmptyFollowerThatStartsLaterRefetchesAfterAnUncleanElection(t *testin
 	r.LogStart = 3
 	r.LastFetchedEpoch = -1
 	for unclean, end := range map[int32]*storage.EpochEnd{-1: nil, 0: {Epoch: -1}} {
-		n.host.UncleanEpoch = func(metadata.TopicID, int32) int32 { return unclean }
+		n.view.Unclean = &unclean
 		want(t, "diverging", testkit.Must(released(n.p.ReadAsReplica(r))).Diverging, end)
 	}
 	follower, _ := withUnverifiedStart(t)

@@ -20,6 +20,7 @@ import (
 
 	"github.com/kbroker/kbroker/cluster/fetcher"
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/cluster/metadata/metadatatest"
 	"github.com/kbroker/kbroker/cluster/replica"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/batch"
@@ -68,6 +69,7 @@ func newFetchPair(t *testing.T, partitions int, fsync bool) *fetchPair {
 		}
 		managers = append(managers, m)
 		host := &replica.Host{NodeID: id, Fsync: fsync, NowMillis: nowMillis, LagMillis: 30_000,
+			Metadata: &metadatatest.View{},
 			Open: func(p *replica.Partition) (*storage.Log, error) {
 				return m.Open(p.Name(), topicID("t"), storage.DefaultLogConfig())
 			},

@@ -45,7 +45,7 @@ func mirrorWith(t *testing.T, tp partition, batches ...[]byte) *mirror {
 		Dirs: []string{"/d"}, ClusterID: "c", NodeID: 1}))
 	t.Cleanup(func() { _ = logs.Close() })
 	host := &replica.Host{NodeID: 1, NowMillis: mirrorTime.UnixMilli,
-		MirrorState: func(string) (metadata.MirrorState, string) { return metadata.Following, "prod" },
+		Metadata: &metadatatest.View{Mirror: metadata.Following, Link: "prod"},
 		Open: func(p *replica.Partition) (*storage.Log, error) {
 			return logs.Open(tp, p.TopicID(), storage.DefaultLogConfig())
 		}}

@@ -167,7 +167,7 @@ func newSimMirror(t *testing.T, source *simSource) *simMirror {
 		}
 		t.Cleanup(func() { _ = m.Close() })
 		host := &replica.Host{NodeID: id, LagMillis: 1 << 40, NowMillis: func() int64 { return 1 },
-			MirrorState: func(string) (metadata.MirrorState, string) { return metadata.Following, "link" },
+			Metadata: &metadatatest.View{Mirror: metadata.Following, Link: "link"},
 			Open: func(p *replica.Partition) (*storage.Log, error) {
 				return m.Open(p.Name(), p.TopicID(), storage.DefaultLogConfig())
 			}}

@@ -90,7 +90,7 @@ func (w *world) newBroker(id int32) *fakeBroker {
 		Dirs: []string{"/d"}, ClusterID: "c", NodeID: id}))
 	w.t.Cleanup(func() { _ = m.Close() })
 	return &fakeBroker{world: w, id: id, host: &replica.Host{NodeID: id, LagMillis: 1 << 40, NowMillis: w.WallMillis,
-		MirrorState: func(topic string) (metadata.MirrorState, string) { return w.Image().MirrorState(topic) },
+		Metadata: metadatatest.ImageView(w.Image),
 		Open: func(p *replica.Partition) (*storage.Log, error) {
 			tp := p.Name()
 			tp.Topic += fmt.Sprintf("-%x", [16]byte(p.TopicID())) // a re-created topic needs another directory

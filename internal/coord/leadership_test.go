@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/cluster/metadata/metadatatest"
 	"github.com/kbroker/kbroker/cluster/replica"
 	"github.com/kbroker/kbroker/internal/coord"
 	"github.com/kbroker/kbroker/internal/coord/coordtest"
@@ -264,6 +265,7 @@ func TestApplyDelta_log_cannot_be_opened_for_lack_of_space(t *testing.T) {
 					Partition: func(int32) (coord.Partition, error) {
 						host := &replica.Host{NowMillis: now, LagMillis: 1 << 40,
 							Background: func(f func()) { f() }, FlushLater: func(p *replica.Partition, _ int64) { p.Flush() },
+							Metadata: &metadatatest.View{},
 							Open: func(*replica.Partition) (*storage.Log, error) {
 								if err := refusal.Load(); err != nil {
 									return nil, *err

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/cluster/metadata/metadatatest"
 	"github.com/kbroker/kbroker/cluster/replica"
 	"github.com/kbroker/kbroker/internal/coord"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
@@ -26,6 +27,7 @@ func TestPartitionLog_a_lazy_marker_is_done_before_it_is_synced(t *testing.T) {
 	log, err := logs.Open(tp, metadata.TopicID{1}, storage.DefaultLogConfig())
 	testkit.Check(t, err)
 	host := &replica.Host{Fsync: true, NowMillis: now, LagMillis: 1 << 40, Background: func(f func()) { go f() },
+		Metadata:   &metadatatest.View{},
 		FlushLater: func(*replica.Partition, int64) {},
 		Open:       func(*replica.Partition) (*storage.Log, error) { return log, nil }}
 	p := replica.NewPartition(host, tp, metadata.TopicID{1}, &metadata.PartitionInfo{Replicas: []int32{0},

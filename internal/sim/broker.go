@@ -8,6 +8,7 @@ import (
 
 	"github.com/kbroker/kbroker/cluster/interbroker"
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/cluster/metadata/metadatatest"
 	"github.com/kbroker/kbroker/cluster/replica"
 	"github.com/kbroker/kbroker/groupcoord"
 	"github.com/kbroker/kbroker/internal/coord"
@@ -113,6 +114,7 @@ func (b *broker) open(logger *slog.Logger) error {
 			host := &replica.Host{
 				NodeID: nodeID, NowMillis: w.WallMillis, Fsync: w.synced(t.name) && !w.cfg.Faulty.AckBeforeSync,
 				Background: later, FlushLater: func(p *replica.Partition, _ int64) { later(p.Flush) },
+				Metadata: &metadatatest.View{},
 				Open: func(*replica.Partition) (*storage.Log, error) {
 					open := b.manager.OpenKnown
 					if !w.disk.known {

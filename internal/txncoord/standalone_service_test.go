@@ -48,6 +48,7 @@ func withStandalone(t *testing.T, test func(*testing.T, *standalone)) {
 		for _, tp := range []TopicPartition{t0, t1} {
 			s.stall(tp)()
 			host := &replica.Host{NodeID: 1, Fsync: true, NowMillis: now, FlushLater: func(*replica.Partition, int64) {},
+				Metadata:   &metadatatest.View{},
 				Background: func(f func()) { go s.afterDisk(tp, f) },
 				Open: func(p *replica.Partition) (*storage.Log, error) {
 					return logs.Open(tp, p.TopicID(), storage.DefaultLogConfig())

@@ -4,12 +4,14 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"math"
 	"slices"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/cluster/metadata/metadatatest"
 	"github.com/kbroker/kbroker/cluster/replica"
 	"github.com/kbroker/kbroker/internal/base/wake"
 	"github.com/kbroker/kbroker/storage"
@@ -70,6 +72,8 @@ func NewReplicas(t testing.TB, nodes int, topics map[string]int) *Replicas {
 			for _, node := range r.nodes {
 				tp := storage.TopicPartition{Topic: name, Partition: i}
 				host := &replica.Host{NodeID: node.id, NowMillis: nowMillis, LagMillis: 1 << 40,
+					// The test may elect any replica, so every election counts as unclean.
+					Metadata: &metadatatest.View{Unclean: new(int32(math.MaxInt32))},
 					Open: func(*replica.Partition) (*storage.Log, error) {
 						return node.manager.Open(tp, topic.ID, storage.DefaultLogConfig())
 					},

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/cluster/metadata/metadatatest"
 	"github.com/kbroker/kbroker/cluster/quorum"
 	"github.com/kbroker/kbroker/cluster/replica"
 	"github.com/kbroker/kbroker/internal/sim/events"
@@ -126,7 +127,7 @@ func (l *life) host(tp storage.TopicPartition, c metadata.PartitionChange, known
 	host := &replica.Host{
 		NodeID: l.n.id, Fsync: w.fsync, NowMillis: l.now, WallMillis: l.n.wall, LagMillis: w.lagMillis,
 		Contacts: &l.contacts, UnreachableMillis: quorum.SessionMillis(w.static) + fetchWaitMillis,
-		Broker: func(id int32) *metadata.BrokerInfo { return l.img.Broker(id) },
+		Metadata: metadatatest.ImageView(func() *metadata.Image { return l.img }),
 		Open: func(*replica.Partition) (*storage.Log, error) {
 			open := l.manager.Open
 			if known {

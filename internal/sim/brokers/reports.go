@@ -1,6 +1,8 @@
 package brokers
 
 import (
+	"math"
+
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/quorum"
 	"github.com/kbroker/kbroker/cluster/replica"
@@ -51,6 +53,11 @@ func (l *life) report() {
 	})
 }
 
+// alwaysUnclean reports an unclean election after every leader epoch, which permits every truncation.
+type alwaysUnclean struct{ replica.Metadata }
+
+func (alwaysUnclean) UncleanEpoch(metadata.TopicID, int32) int32 { return math.MaxInt32 }
+
 // guardTruncations connects a replica's host to the reports, and to the evidence that a truncation needs.
 func (l *life) guardTruncations(host *replica.Host, tp storage.TopicPartition) {
 	w := l.w
@@ -59,11 +66,8 @@ func (l *life) guardTruncations(host *replica.Host, tp storage.TopicPartition) {
 	}
 	host.OnAbandonedEpochs = func() { l.Later(0, "abandoned epochs", l.report) }
 	if w.cfg.Faulty.TruncateCommitted {
+		host.Metadata = alwaysUnclean{host.Metadata}
 		return
-	}
-	host.UncleanEpoch = func(topic metadata.TopicID, partition int32) int32 { return l.img.UncleanEpoch(topic, partition) }
-	host.UncomparedEpochs = func(topic metadata.TopicID, partition int32) metadata.UncomparedEpochs {
-		return l.img.UncomparedEpochs(topic, partition)
 	}
 	host.OnConflict = func() {
 		// Elections must get by without this safeguard. Only a bad disk may have a wrong high watermark.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/cluster/metadata/metadatatest"
 	"github.com/kbroker/kbroker/cluster/replica"
 	"github.com/kbroker/kbroker/cluster/tier"
 	"github.com/kbroker/kbroker/internal/base/clock"
@@ -73,6 +74,7 @@ func (b *broker) start() {
 		Log: log, Standalone: len(c.brokers) == 1, Random: s.Rand.Uint64, ParallelRequests: 1})
 	p.host = &replica.Host{NodeID: b.id, NowMillis: nowMillis, Tier: p.manager, LagMillis: time.Hour.Milliseconds(),
 		Background: func(f func()) { f() }, FlushLater: func(*replica.Partition, int64) {},
+		Metadata: &metadatatest.View{},
 		Open: func(r *replica.Partition) (*storage.Log, error) {
 			dir := logDir(r.Name().Topic)
 			check(vfs.MakeDurableDir(disk, dir))
