@@ -10,8 +10,9 @@
 //	diskBudget  keeps the total size of the logs below --disk-budget
 //	mover.go    moves partitions between data directories
 //
-// Subpackages: metadata (the replicated state), quorum (Raft and the controller), replica (one partition), peers (the
-// inter-broker port), gossip (discovery), formation (bootstrapping or joining a cluster).
+// Subpackages: metadata (the replicated state), quorum (Raft and the controller), hosting (which replicas this broker
+// has), replica (one partition), peers (the inter-broker port), gossip (discovery), formation (bootstrapping or joining
+// a cluster).
 //
 // # Invariants
 //

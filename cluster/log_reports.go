@@ -12,7 +12,6 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/replica"
 	"github.com/kbroker/kbroker/internal/base/wake"
-	"github.com/kbroker/kbroker/storage"
 )
 
 const (
@@ -45,10 +44,7 @@ func (n *Node) setUpLogReports(incarnation metadata.TopicID) {
 	n.host.Registered = func() bool { return r.epoch.Load() != 0 }
 	n.host.OnConflict = func() { wake.Signal(r.due) }
 	n.host.OnAbandonedEpochs = n.host.OnConflict
-	n.host.KeepTruncated, n.host.KeepOutdated = n.keepTruncated, n.keepOutdated
-	n.host.CheckpointedRecoveryPoint = n.cfg.Manager.CheckpointedRecoveryPoint
 	n.Subscribe(n.trackReports)
-	n.Subscribe(func(_ metadata.Delta, img *metadata.Image) { n.host.ObserveBrokers(img.Brokers()) })
 }
 
 // trackReports is called with each change of the metadata, after the partitions have applied it.
@@ -137,29 +133,6 @@ func (n *Node) writeShutdownRecord() {
 	if err := n.reports.reporter.ShutdownRecord(epoch, n.Partitions).Write(n.cfg.FS, n.cfg.MetadataDir); err != nil {
 		n.log.Warn("cannot record where the logs end; after the restart they are compared with other replicas", "error", err)
 	}
-}
-
-// keepTruncated implements replica.Host.KeepTruncated. If there is no space for the copy, the follower truncates
-// anyway: the leader's log replaces these records, and the partition would otherwise stay under-replicated.
-func (n *Node) keepTruncated(l *storage.Log, from int64) {
-	dir, err := n.cfg.Manager.KeepTruncated(l, from)
-	if err != nil {
-		n.log.Error("truncating possibly committed records to match the leader; cannot keep a copy", "partition",
-			l.Partition().String(), "from", from, "error", err)
-		return
-	}
-	n.log.Warn("truncating possibly committed records to match the leader; a copy is kept for seven days",
-		"partition", l.Partition().String(), "from", from, "dir", dir)
-}
-
-// keepOutdated implements replica.Host.KeepOutdated. Nothing is known to be lost, so the copy is only a precaution.
-func (n *Node) keepOutdated(l *storage.Log) {
-	dir, err := n.cfg.Manager.KeepTruncated(l, l.LogStartOffset())
-	if err != nil {
-		n.log.Warn("cannot keep a copy of an outdated log", "partition", l.Partition().String(), "error", err)
-		return
-	}
-	n.log.Info("keeping a copy of an outdated log for seven days", "partition", l.Partition().String(), "dir", dir)
 }
 
 // expireTruncated removes the expired copies of truncated records until ctx is done.

@@ -8,6 +8,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/quorum"
 	"github.com/kbroker/kbroker/internal/base/wake"
+	"github.com/kbroker/kbroker/storage/dirs"
 )
 
 const (
@@ -36,7 +37,7 @@ func (n *Node) memberConfig() quorum.MemberConfig {
 		FoldsCase: n.foldsCase(),
 	}
 	if n.cfg.Transport != nil {
-		cfg.Send, cfg.ReplayDeletion = n.cfg.Transport.Send, n.replayDeletion
+		cfg.Send, cfg.ReplayDeletion = n.cfg.Transport.Send, n.replicas.ReplayDeletion
 	}
 	return cfg
 }
@@ -57,7 +58,7 @@ func (n *Node) registration(img *metadata.Image) (metadata.Operation, error) {
 	if clusterID == "" {
 		clusterID = n.cfg.Manager.ClusterID()
 	}
-	found, err := n.compareDirs(img)
+	found, err := n.replicas.CompareDirs(img)
 	if err != nil {
 		return nil, err
 	}
@@ -67,7 +68,7 @@ func (n *Node) registration(img *metadata.Image) (metadata.Operation, error) {
 		Unclean: !n.cfg.Manager.CleanStart(), Lost: found.Unreadable, Returned: found.Returned,
 		NewDirs: found.Changed && !n.singleDir(),
 		Broker: metadata.BrokerInfo{ID: n.cfg.NodeID, Rack: n.cfg.Rack, Endpoints: n.cfg.Endpoints,
-			LogDirs: convertIDs[metadata.TopicID](found.Dirs)},
+			LogDirs: dirIDs(found)},
 	}
 	if found.Gone {
 		op.Missing = found.Missing
@@ -79,6 +80,14 @@ func (n *Node) registration(img *metadata.Image) (metadata.Operation, error) {
 	return op, nil
 }
 
+// dirIDs returns the IDs with which a broker registers its data directories.
+func dirIDs(found dirs.Findings) (ids []metadata.TopicID) {
+	for _, id := range found.Dirs {
+		ids = append(ids, id)
+	}
+	return ids
+}
+
 // loadImage creates the partitions that the first image assigns to the node.
 func (n *Node) loadImage(img *metadata.Image) error {
 	if err := n.cfg.Manager.SetClusterID(img.ClusterID); err != nil {
@@ -86,7 +95,7 @@ func (n *Node) loadImage(img *metadata.Image) error {
 	}
 	// A standalone node skips this step, because it already compared its directories before it registered.
 	if n.cfg.Transport != nil {
-		if _, err := n.compareDirs(img); err != nil {
+		if _, err := n.replicas.CompareDirs(img); err != nil {
 			return err
 		}
 	}
@@ -95,7 +104,6 @@ func (n *Node) loadImage(img *metadata.Image) error {
 	if n.host.Fsync || !n.singleDir() {
 		n.cfg.Manager.AwaitStartupSyncs()
 	}
-	n.applyMissedDeletions(img)
 	n.createInitialPartitions(img)
 	close(n.caughtUp)
 	return nil

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/kbroker/kbroker/cluster/hosting"
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/quorum"
 	"github.com/kbroker/kbroker/cluster/replica"
@@ -20,7 +21,6 @@ import (
 	"github.com/kbroker/kbroker/internal/base/wake"
 	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/internal/objectstore"
-	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/dirs"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
@@ -147,11 +147,9 @@ type Node struct {
 	image atomic.Pointer[metadata.Image]
 	// latest is the image that includes all committed changes. It is ahead of the image field until those changes are
 	// applied. Logs take their configs from latest.
-	latest atomic.Pointer[metadata.Image]
-	// applying is the image that is being applied to the partitions, or was applied last.
-	applying atomic.Pointer[metadata.Image]
+	latest   atomic.Pointer[metadata.Image]
 	quorum   atomic.Pointer[quorum.Quorum]
-	hosted   atomic.Pointer[metadata.ShardMap[string, *hostedTopic]]
+	replicas *hosting.Replicas
 	host     *replica.Host
 	disk     *diskBudget
 
@@ -176,18 +174,6 @@ type Node struct {
 	counts      controllerCounts
 	background  sync.WaitGroup
 	dirFailures chan dirFailure
-	// missedDeletions is used by the loop, until the node has caught up.
-	missedDeletions missedDeletions
-	// awaitingDir holds the partitions that are waiting for a missing data directory. Only the goroutine that applies
-	// changes uses this map.
-	awaitingDir map[storage.TopicPartition]bool
-}
-
-// hostedTopic holds the partitions of a topic that this node hosts. It is immutable: a change replaces it.
-type hostedTopic struct {
-	id         metadata.TopicID
-	partitions []*replica.Partition // indexed by partition; nil if this node doesn't host it
-	stats      *replica.TopicStats
 }
 
 // New creates a node without starting it.
@@ -207,28 +193,25 @@ func New(cfg Config) *Node {
 		leaderChanged: wake.NewBroadcaster(), caughtUp: make(chan struct{}), registered: make(chan struct{}),
 		applyQueue: newApplyQueue(), imageChanged: wake.NewBroadcaster(),
 		producerIDs: newProducerIDs(), latestReads: quorum.NewReadIndexQueue(),
-		controllerOnly: cfg.Static.ControllerOnly(), awaitingDir: map[storage.TopicPartition]bool{},
+		controllerOnly: cfg.Static.ControllerOnly(),
 	}
 	n.committed = n.enqueueChange
 	n.image.Store(&metadata.Image{})
 	n.quorum.Store(&quorum.Quorum{LeaderID: -1})
 	n.latest.Store(&metadata.Image{})
-	n.applying.Store(&metadata.Image{})
-	n.hosted.Store(&metadata.ShardMap[string, *hostedTopic]{})
 	n.flushes.changed = make(chan struct{}, 1)
 	n.cleaner = newCleaner(n)
 	n.scrubber = n.newScrubber()
-	if cfg.Manager != nil {
-		n.dirFailures = make(chan dirFailure, len(cfg.Manager.Dirs()))
-	}
+	n.dirFailures = make(chan dirFailure, len(cfg.Manager.Dirs()))
 	n.disk = newDiskBudget(cfg)
 	n.host = &replica.Host{
 		Disk:   n.disk,
 		NodeID: cfg.NodeID, Fsync: cfg.Durability == DurabilityFsync, NowMillis: n.nowMillis,
-		WallMillis: cfg.Clock.NowMillis, Metadata: replicaMetadata{n},
-		Open: n.openLog, Background: n.background.Go, FlushLater: n.flushes.add, OnOpenFailure: n.openFailed,
+		WallMillis: cfg.Clock.NowMillis,
+		Background: n.background.Go, FlushLater: n.flushes.add,
 		LagMillis: cfg.Static.Long("replica.lag.time.max.ms"),
 	}
+	n.replicas = n.newReplicas()
 	if cfg.DialReplica != nil {
 		n.host.Contacts = &n.contacts
 		n.host.UnreachableMillis = quorum.SessionMillis(cfg.Static) + int64(cfg.Static.Int("replica.fetch.wait.max.ms"))
@@ -237,12 +220,6 @@ func New(cfg Config) *Node {
 	n.isr = replica.NewISRChanges(n.host.LagMillis, n.nowMillis, n.alterPartitions)
 	n.isr.Log = n.log
 	n.host.OnISRChange, n.host.OnRoleChange, n.host.OnOpen = n.isr.Add, n.isr.Track, n.onLogOpened
-	if cfg.Manager != nil {
-		if !cfg.Manager.CleanStart() {
-			n.host.Recover(maxConcurrentOpens)
-		}
-		n.host.CheckpointedHighWatermark = cfg.Manager.CheckpointedHighWatermark
-	}
 	n.setUpTiering()
 	n.counts.nodeID = cfg.NodeID
 	n.Subscribe(n.counts.recordDelta)
@@ -276,7 +253,7 @@ func (n *Node) Ready() <-chan struct{} { return n.ready }
 func (n *Node) Image() *metadata.Image { return n.image.Load() }
 
 // ApplyingImage returns the metadata that this node is applying to its partitions, or has applied last.
-func (n *Node) ApplyingImage() *metadata.Image { return n.applying.Load() }
+func (n *Node) ApplyingImage() *metadata.Image { return n.replicas.Image() }
 
 // Quorum returns the state of the metadata quorum. It reflects every operation for which Do has returned.
 func (n *Node) Quorum() quorum.Quorum { return *n.quorum.Load() }
@@ -290,35 +267,14 @@ func (n *Node) NodeID() int32 { return n.cfg.NodeID }
 // Partition returns a partition that this node hosts. It returns ErrUnknownTopicOrPartition if the partition doesn't
 // exist, and ErrNotLeader if it exists but this node doesn't currently host it.
 func (n *Node) Partition(topic string, partition int32) (*replica.Partition, error) {
-	t, ok := n.hosted.Load().Get(metadata.ShardOfString(topic), topic)
-	if ok && partition >= 0 && int(partition) < len(t.partitions) && t.partitions[partition] != nil {
-		return t.partitions[partition], nil
-	}
-	// The partition exists, but another node hosts it, or this node is still adding or removing its replica.
-	if n.latest.Load().Partition(topic, partition) != nil {
-		return nil, replica.ErrNotLeader
-	}
-	return nil, replica.ErrUnknownTopicOrPartition
+	return n.replicas.Partition(topic, partition)
 }
 
 // Partitions calls fn for every partition that this node hosts, in no particular order, until fn returns false.
-func (n *Node) Partitions(fn func(*replica.Partition) bool) {
-	for _, t := range n.hosted.Load().All() {
-		for _, p := range t.partitions {
-			if p != nil && !fn(p) {
-				return
-			}
-		}
-	}
-}
+func (n *Node) Partitions(fn func(*replica.Partition) bool) { n.replicas.All(fn) }
 
 // TopicStats returns the counters of a topic, or nil if this node hosts none of its partitions.
-func (n *Node) TopicStats(topic string) *replica.TopicStats {
-	if t, ok := n.hosted.Load().Get(metadata.ShardOfString(topic), topic); ok {
-		return t.stats
-	}
-	return nil
-}
+func (n *Node) TopicStats(topic string) *replica.TopicStats { return n.replicas.TopicStats(topic) }
 
 // Subscribe registers fn to be called with every change, in order, after this node has applied the change and before Do
 // returns. The delta of the first call contains the whole image. fn must not wait for the controller.
@@ -344,7 +300,7 @@ func (n *Node) Run(ctx context.Context) (err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer func() {
 		cancel()
-		n.stopPartitions()
+		n.replicas.Stop()
 		if n.host.Remote != nil {
 			n.host.Remote.Close()
 		}

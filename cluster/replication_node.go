@@ -65,14 +65,8 @@ func (n *Node) followLeaders(d metadata.Delta, _ *metadata.Image) {
 
 // followTopic updates this node's follower replicas of a topic, since the list of throttled replicas may have changed.
 func (n *Node) followTopic(name string) {
-	t, ok := n.hosted.Load().Get(metadata.ShardOfString(name), name)
-	if !ok {
-		return
-	}
-	for _, p := range t.partitions {
-		if p != nil {
-			n.replication.Follow(p)
-		}
+	for _, p := range n.replicas.OfTopic(name) {
+		n.replication.Follow(p)
 	}
 }
 
