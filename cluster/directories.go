@@ -9,7 +9,6 @@ import (
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/replica"
-	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/dirs"
 )
@@ -97,7 +96,7 @@ func (n *Node) register(ctx context.Context, incarnation metadata.TopicID, rereg
 	}}
 	op.Tiering = n.tier != nil
 	op.Reports = !reregister
-	found, err := n.compareDirs(n.Image())
+	found, err := n.replicas.CompareDirs(n.Image())
 	if err != nil {
 		return 0, err
 	}
@@ -105,7 +104,7 @@ func (n *Node) register(ctx context.Context, incarnation metadata.TopicID, rereg
 		// Make new directory IDs durable before they are registered, so that they survive a crash.
 		n.cfg.Manager.AwaitStartupSyncs()
 	}
-	op.Broker.LogDirs = convertIDs[metadata.TopicID](found.Dirs)
+	op.Broker.LogDirs = dirIDs(found)
 	op.Lost, op.Missing, op.Returned = found.Unreadable, found.Missing, found.Returned
 	result, err := n.Do(ctx, op)
 	if err != nil {
@@ -117,9 +116,10 @@ func (n *Node) register(ctx context.Context, incarnation metadata.TopicID, rereg
 	return result.(metadata.BrokerRegistration).Epoch, nil
 }
 
-// cordon applies cordoned.log.dirs, which lists the directories in which no new partitions may be placed.
-func (n *Node) cordon(img *metadata.Image) {
-	n.cfg.Manager.Cordon(n.layers(img, "").List(config.Broker, "cordoned.log.dirs"))
+// singleDir reports whether the metadata and all partitions are in one directory.
+func (n *Node) singleDir() bool {
+	all := n.cfg.Manager.Dirs()
+	return len(all) == 1 && n.holdsMetadata(all[0].Path)
 }
 
 // MoveReplica moves this node's replica of a partition to another of its data directories. The log is copied in the
