@@ -5,17 +5,26 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"os/signal"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/kbroker/kbroker/cmd/kbroker/child"
 	"github.com/kbroker/kbroker/internal/base/text"
 	"github.com/kbroker/kbroker/internal/broker/listen"
+	"github.com/kbroker/kbroker/internal/control"
 	"github.com/kbroker/kbroker/internal/control/rest"
 	"github.com/kbroker/kbroker/internal/control/scenarios"
+)
+
+// The variables that the test packages read. exec has a flag for each.
+const (
+	scenarioVariable       = "KBROKER_SCENARIO"
+	failOnWarningsVariable = "KBROKER_FAIL_ON_WARNINGS"
 )
 
 // exitCode is an error that sets the exit code of the process. Its cause has already been printed.
@@ -23,9 +32,13 @@ type exitCode int
 
 func (c exitCode) Error() string { return "exit code " + strconv.Itoa(int(c)) }
 
+// errInterrupted is the result of a run that SIGINT has ended. It wraps the exit code that a shell reports for that.
+var errInterrupted = fmt.Errorf("interrupted: %w", exitCode(130))
+
 // execOptions holds the flags that exec adds to those of a test broker.
 type execOptions struct {
 	variables      variableTemplates
+	unset          variablePatterns
 	scenario       scenarios.Scenario
 	failOnWarnings bool
 }
@@ -38,113 +51,123 @@ func (p program) execCommand() *cobra.Command {
 			"exit code. If the command fails, print the broker's topics, groups and last requests to standard error.\n\n" +
 			"The command gets the broker's address in " + strings.Join(bootstrapVariables, ", ") + ". It gets the schema " +
 			"registry's URL in " + strings.Join(registryVariables, ", ") + ", and the URL of the HTTP listener in " +
-			"KBROKER_URL.\n\nAll broker flags are accepted. Four defaults differ from those shown below: data is kept in " +
+			"KBROKER_URL. Further SPRING_ variables cover Spring's properties for each kind of client.\n\n" +
+			"All broker flags are accepted. Four defaults differ from those shown below: data is kept in " +
 			"memory, --http uses a free port if 9644 is taken, --control is on, and --log-level is warn. KAFKA_ and " +
 			"KBROKER_ environment variables other than KBROKER_KAFKA_VERSION don't configure the broker.",
 		Example: "  kbroker exec --topic orders:3 -- mvn test\n" +
-			"  kbroker exec --listen localhost:0 --env APP_BROKERS -- go test ./...\n" +
-			"  kbroker exec --setup kafka.yaml --scenario redelivery -- pytest",
+			"  kbroker exec --listen localhost:0 --env APP_BROKERS -- go test -count=1 ./...\n" +
+			"  kbroker exec --setup kafka.yaml --scenario redelivery --scenario-group billing -- pytest",
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if o.scenario.Name == "" && o.scenario.Group != "" {
 				return usageError{errors.New("--scenario-group needs --scenario")}
 			}
-			b, err := p.startTestBroker(cmd.Context(), cmd.Flags(), testAddresses{})
-			if inUse, ok := errors.AsType[*listen.InUseError](err); ok && strings.Contains(inUse.Setting, "listen") {
-				return fmt.Errorf("the command was not run, because another program listens on %s. Stop that program, "+
-					"or pass --listen localhost:0 to use a free port", inUse.Address)
-			} else if err != nil {
-				return err
-			}
-			err = p.runWithBroker(cmd.Context(), b, o, args)
-			if failure := b.close(); failure != nil {
-				return fmt.Errorf("the broker failed: %w", failure)
-			}
-			return err
+			return dieIfInterrupted(cmd.Context(), func(ctx context.Context) error {
+				return p.runWithBroker(ctx, cmd.Flags(), o, args)
+			})
 		},
 	}
-	flags := cmd.Flags()
-	flags.SetInterspersed(false) // flags after the command's name are the command's, even without "--"
-	flags.Var(&o.variables, "env", "Also set this variable for the command. The default VALUE is the broker's address. "+
-		"VALUE may contain "+strings.Join(addressPlaceholders, ", ")+". Repeatable.")
-	flags.StringVar(&o.scenario.Name, "scenario", "", "Run the command under the scenario with this `NAME`: redelivery, "+
-		"rebalance, offset-gaps, late-partition or rejected-batch.")
-	flags.StringVar(&o.scenario.Group, "scenario-group", "", "Apply the scenario only to this consumer `GROUP`.")
-	strict, _ := strconv.ParseBool(os.Getenv("KBROKER_FAIL_ON_WARNINGS"))
-	flags.BoolVar(&o.failOnWarnings, "fail-on-warnings", strict, "Exit with code 1 if the command succeeds but the "+
-		"broker has warnings about its clients. KBROKER_FAIL_ON_WARNINGS=true does the same.")
-	addSecurityFlag(flags)
+	o.addFlags(cmd.Flags())
 	return cmd
 }
 
-// runWithBroker runs the command under its scenario, if any.
-func (p program) runWithBroker(ctx context.Context, b *testBroker, o execOptions, args []string) error {
-	at := addressesOf(b)
-	inherited := os.Environ()
-	if o.scenario.Name != "" {
-		// Without a test's end to defer it to, a redelivery has to happen during the test.
-		o.scenario.Deferred = !strings.EqualFold(o.scenario.Name, scenarios.Redelivery)
-		if _, err := b.Control().StartScenario(ctx, o.scenario); err != nil {
-			return usageError{fmt.Errorf("--scenario: %s", rest.Explain(err))}
-		}
-		// A test package would otherwise replace the scenario with that of the variable.
-		inherited = slices.DeleteFunc(inherited, func(e string) bool { return strings.HasPrefix(e, "KBROKER_SCENARIO=") })
-	}
-	code, err := child.Run(ctx, child.Command{Args: args, Env: append(inherited, at.environment(o.variables)...),
-		Stdin: os.Stdin, Stdout: p.out, Stderr: p.errOut, Abort: b.Failed()})
-	if err != nil {
-		p.notef("%v", err)
-		return exitCode(code)
-	}
-	return p.reportRun(ctx, b, o, code)
+func (o *execOptions) addFlags(flags *pflag.FlagSet) {
+	flags.SetInterspersed(false) // flags after the command's name are the command's, even without "--"
+	flags.Var(&o.variables, "env", "Also set this variable for the command. The default VALUE is the broker's address. "+
+		"VALUE may contain "+strings.Join(addressPlaceholders, ", ")+". Repeatable.")
+	flags.Var(&o.unset, "unset", "Leave this variable unset, so that the tests' own configuration applies. NAME is one "+
+		"of the variables that exec sets, and may contain *, as in 'SPRING_*'. Repeatable.")
+	flags.StringVar(&o.scenario.Name, "scenario", "", "Run the command under the scenario with this `NAME`: redelivery, "+
+		"rebalance, offset-gaps, late-partition or rejected-batch.")
+	flags.StringVar(&o.scenario.Group, "scenario-group", "", "Apply the scenario only to this consumer `GROUP`.")
+	flags.BoolVar(&o.failOnWarnings, "fail-on-warnings", isSwitchedOn(os.Getenv(failOnWarningsVariable)),
+		"Exit with code 1 if the command succeeds, but the broker has warnings about its clients, nothing has used the "+
+			"broker, or the scenario had no effect. "+failOnWarningsVariable+"=true does the same.")
+	addSecurityFlag(flags)
 }
 
-// reportRun prints what the broker has observed, and returns the result of a run whose command exited with code.
-func (p program) reportRun(ctx context.Context, b *testBroker, o execOptions, code int) error {
-	// None of these calls can fail. Ending the scenario may add warnings.
-	_, _ = b.Control().EndScenario(ctx, rest.Nothing{})
-	found, _ := b.Control().ListWarnings(ctx, rest.Nothing{})
-	if code != 0 {
-		report, _ := b.Control().Report(ctx, rest.Nothing{}) // it includes the warnings
-		p.notef("the command exited with code %d. The broker's state:", code)
-		fmt.Fprint(p.errOut, report.Text)
-	} else {
-		for _, w := range found.Warnings {
-			p.notef("warning: %s: %s. %s.", w.Kind, w.Message, w.Advice)
+// isSwitchedOn interprets the value of a variable as the test packages do.
+func isSwitchedOn(value string) bool {
+	return !slices.Contains([]string{"", "0", "f", "false", "no", "off"}, strings.ToLower(strings.TrimSpace(value)))
+}
+
+// dieIfInterrupted calls run, which cleans up before it returns. If SIGINT has ended the run, this process then dies of
+// that signal too.
+func dieIfInterrupted(ctx context.Context, run func(context.Context) error) error {
+	// Until the command starts, a signal cancels ctx.
+	duringStartup := make(chan os.Signal, 1)
+	signal.Notify(duringStartup, os.Interrupt)
+	defer signal.Stop(duringStartup)
+
+	err := run(ctx)
+	if err != nil && len(duringStartup) > 0 {
+		err = errInterrupted
+	}
+	if errors.Is(err, errInterrupted) {
+		child.DieOfInterrupt()
+	}
+	return err
+}
+
+// runWithBroker starts the broker, runs the command, and returns the result of the run.
+func (p program) runWithBroker(ctx context.Context, flags *pflag.FlagSet, o execOptions, args []string) (err error) {
+	b, err := p.startTestBroker(ctx, flags, testAddresses{})
+	if inUse, ok := errors.AsType[*listen.InUseError](err); ok && strings.Contains(inUse.Setting, "listen") {
+		return fmt.Errorf("the command was not run, because another program listens on %s. Stop that program, "+
+			"or pass --listen localhost:0 to use a free port", inUse.Address)
+	} else if err != nil {
+		return err
+	}
+	defer func() {
+		if failure := b.close(); failure != nil {
+			err = fmt.Errorf("the broker failed: %w", failure)
 		}
+	}()
+
+	if err := o.startScenario(ctx, b.Control()); err != nil {
+		return err
 	}
-	if b.AcceptedConnections() == 0 {
-		p.notef("no Kafka client connected to %s. If the tests read the address from a variable of their own, name it "+
-			"with --env", addressesOf(b).bootstrap)
+	at := addressesOf(b)
+	exit, err := p.runChild(ctx, args, o.environment(os.Environ(), at.variables(), at), b.Failed())
+	if err != nil {
+		return err
 	}
-	if o.scenario.Name != "" {
-		states, _ := b.Control().ListScenarios(ctx, rest.Nothing{})
-		description, tookEffect := scenarioResult(o.scenario.Name, states)
-		p.notef("%s", description)
-		p.notef("%d of 1 scenarios took effect, %s", tookEffect, text.Counted(len(found.Warnings), "warning"))
-	} else if name := os.Getenv("KBROKER_SCENARIO"); name != "" {
-		p.notef("KBROKER_SCENARIO applies only to tests that use a kbroker package. For others, pass --scenario %s", name)
+
+	outcome := p.reportBroker(ctx, b.Control(), o, exit)
+	outcome.used = b.AcceptedConnections() > 0
+	if !outcome.used {
+		p.notef("no Kafka client connected to %s. %s", at.bootstrap, whyUnused(args, addressAdvice))
 	}
-	switch {
-	case code != 0:
-		return exitCode(code)
-	case o.failOnWarnings && len(found.Warnings) > 0:
-		return fmt.Errorf("failing because of %s (--fail-on-warnings)", text.Counted(len(found.Warnings), "warning"))
+	p.summarize(o, outcome)
+	return o.verdict(exit, outcome)
+}
+
+// startScenario starts the scenario of the run, if it has one.
+func (o execOptions) startScenario(ctx context.Context, c *control.Control) error {
+	s := o.scenario
+	if s.Name == "" {
+		return nil
+	}
+
+	// Without a test's end to defer it to, a redelivery has to happen during the test.
+	s.Deferred = !strings.EqualFold(s.Name, scenarios.Redelivery)
+	if _, err := c.StartScenario(ctx, s); err != nil {
+		return usageError{fmt.Errorf("--scenario: %s", rest.Explain(err))}
 	}
 	return nil
 }
 
-// scenarioResult describes what the scenario of a run did. tookEffect is 1 or 0.
-func scenarioResult(name string, states []scenarios.State) (description string, tookEffect int) {
-	i := slices.IndexFunc(states, func(s scenarios.State) bool { return strings.EqualFold(s.Name, name) })
-	switch {
-	case i < 0:
-		return fmt.Sprintf("scenario %s was ended by a reset. For tests that use a kbroker package, set "+
-			"KBROKER_SCENARIO=%[1]s instead", name), 0
-	case states[i].TookEffect:
-		return fmt.Sprintf("scenario %s took effect: %s", name, states[i].Summary), 1
+// runChild runs the command until it exits, or abort is closed. If the command can't be started, the error is the
+// result of the run.
+func (p program) runChild(ctx context.Context, args, environment []string, abort <-chan struct{}) (child.Exit, error) {
+	exit, err := child.Run(ctx, child.Command{Args: args, Env: environment, Stdin: os.Stdin, Stdout: p.out,
+		Stderr: p.errOut, Abort: abort})
+	if err != nil {
+		p.notef("%v", err)
+		return exit, exitCode(exit.Code)
 	}
-	return fmt.Sprintf("scenario %s had no effect: %s", name, states[i].Summary), 0
+	return exit, nil
 }
 
 // notef prints a line to standard error.

@@ -3,8 +3,13 @@ package main
 import (
 	"errors"
 	"net"
+	"path"
+	"slices"
 	"strings"
 )
+
+// controlURLVariable gets the URL of the HTTP listener.
+const controlURLVariable = "KBROKER_URL"
 
 var (
 	// bootstrapVariables get the broker's address. Spring Boot accepts two spellings, and an inherited one must not win.
@@ -15,7 +20,7 @@ var (
 	registryVariables = []string{"SCHEMA_REGISTRY_URL", "KAFKA_SCHEMA_REGISTRY_URL",
 		"SPRING_KAFKA_PROPERTIES_SCHEMA_REGISTRY_URL", "MP_MESSAGING_CONNECTOR_SMALLRYE_KAFKA_SCHEMA_REGISTRY_URL",
 		"KBROKER_REGISTRY_URL"}
-	// addressPlaceholders lists what execAddresses.environment replaces.
+	// addressPlaceholders lists what execAddresses.expand replaces.
 	addressPlaceholders = []string{"{bootstrap}", "{host}", "{port}", "{registry}", "{url}", "{ca}"}
 )
 
@@ -37,6 +42,61 @@ func (v *variableTemplates) Set(s string) error {
 	return nil
 }
 
+// variablePatterns is the value of --unset: names that may contain *.
+type variablePatterns []string
+
+func (v *variablePatterns) String() string { return strings.Join(*v, " ") }
+func (v *variablePatterns) Type() string   { return "NAME" }
+
+func (v *variablePatterns) Set(pattern string) error {
+	all := execAddresses{registry: "on"}.variables()
+	if !slices.ContainsFunc(all, variablePatterns{pattern}.match) {
+		return errors.New("it matches none of the variables that exec sets. Repeat the flag for each name")
+	}
+	*v = append(*v, pattern)
+	return nil
+}
+
+// match reports whether a pattern matches the name of an entry NAME=VALUE.
+func (v variablePatterns) match(entry string) bool {
+	return slices.ContainsFunc(v, func(pattern string) bool {
+		matches, _ := path.Match(pattern, variableName(entry)) // a malformed pattern matches nothing
+		return matches
+	})
+}
+
+func variableName(entry string) string {
+	name, _, _ := strings.Cut(entry, "=")
+	return name
+}
+
+// environment returns the command's environment, given the inherited one and the variables that lead to the broker. All
+// entries are NAME=VALUE, and a later one overrides an earlier one.
+func (o execOptions) environment(inherited, addresses []string, at execAddresses) []string {
+	// The inherited value of a variable that is left unset may be the address of a real cluster, so it goes too.
+	var removed []string
+	for _, entry := range addresses {
+		if o.unset.match(entry) {
+			removed = append(removed, variableName(entry))
+		}
+	}
+	if o.scenario.Name != "" {
+		removed = append(removed, scenarioVariable) // a test package would replace the run's scenario with that one
+	}
+	entries := slices.DeleteFunc(slices.Concat(inherited, addresses), func(entry string) bool {
+		return slices.Contains(removed, variableName(entry))
+	})
+
+	// A test package resets the broker, which discards the warnings, so it must check them itself after each test.
+	if o.failOnWarnings {
+		entries = append(entries, failOnWarningsVariable+"=true")
+	}
+	for _, template := range o.variables {
+		entries = append(entries, at.expand(template))
+	}
+	return entries
+}
+
 // execAddresses describes how the command of exec reaches the broker. registry and caFile may be empty.
 type execAddresses struct{ bootstrap, registry, url, caFile string }
 
@@ -53,22 +113,26 @@ func addressesOf(b *testBroker) execAddresses {
 	return at
 }
 
-// environment returns the variables to set, as NAME=VALUE. A later entry overrides an earlier one.
-func (at execAddresses) environment(more variableTemplates) []string {
-	entries := []string{"KBROKER_URL=" + at.url}
+// variables returns the variables that lead to the broker, as NAME=VALUE.
+func (at execAddresses) variables() []string {
+	entries := []string{controlURLVariable + "=" + at.url}
 	for _, name := range bootstrapVariables {
 		entries = append(entries, name+"="+at.bootstrap)
 	}
+	entries = append(entries, springBootstrapVariables(at.bootstrap)...)
+
 	if at.registry != "" {
 		for _, name := range registryVariables {
 			entries = append(entries, name+"="+at.registry)
 		}
-	}
-	host, port, _ := net.SplitHostPort(at.bootstrap)
-	values := strings.NewReplacer("{bootstrap}", at.bootstrap, "{host}", host, "{port}", port, "{registry}", at.registry,
-		"{url}", at.url, "{ca}", at.caFile)
-	for _, template := range more {
-		entries = append(entries, values.Replace(template))
+		entries = append(entries, springRegistryVariables(at.registry)...)
 	}
 	return entries
+}
+
+// expand replaces the placeholders in an entry of --env.
+func (at execAddresses) expand(template string) string {
+	host, port, _ := net.SplitHostPort(at.bootstrap)
+	return strings.NewReplacer("{bootstrap}", at.bootstrap, "{host}", host, "{port}", port, "{registry}", at.registry,
+		"{url}", at.url, "{ca}", at.caFile).Replace(template)
 }

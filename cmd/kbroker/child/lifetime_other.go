@@ -2,7 +2,7 @@
 
 package child
 
-import "os/exec"
+import "syscall"
 
 // tieToParent does nothing, because this system can't signal a process when its parent is killed.
-func tieToParent(*exec.Cmd) (release func()) { return func() {} }
+func tieToParent() (attributes *syscall.SysProcAttr, release func()) { return nil, func() {} }

@@ -2,13 +2,9 @@
 
 package child
 
-import (
-	"os/exec"
-	"syscall"
-)
+import "syscall"
 
 // tieToParent makes the command receive SIGTERM if this process is killed.
-func tieToParent(cmd *exec.Cmd) (release func()) {
-	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGTERM}
-	return func() {}
+func tieToParent() (attributes *syscall.SysProcAttr, release func()) {
+	return &syscall.SysProcAttr{Pdeathsig: syscall.SIGTERM}, func() {}
 }

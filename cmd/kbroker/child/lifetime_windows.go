@@ -1,8 +1,8 @@
 package child
 
 import (
-	"os/exec"
 	"runtime"
+	"syscall"
 	"unsafe"
 
 	"golang.org/x/sys/windows"
@@ -11,14 +11,14 @@ import (
 // tieToParent makes Windows terminate the command and its descendants if this process is killed. It puts this process
 // into a job, which they inherit. After release, processes such as Gradle's daemon survive, as they do elsewhere. If
 // jobs aren't available, the command runs without one.
-func tieToParent(*exec.Cmd) (release func()) {
+func tieToParent() (attributes *syscall.SysProcAttr, release func()) {
 	job, err := windows.CreateJobObject(nil, nil)
 	if err != nil {
-		return func() {}
+		return nil, func() {}
 	}
 	setJobLimits(job, windows.JOB_OBJECT_LIMIT_KILL_ON_JOB_CLOSE)
 	_ = windows.AssignProcessToJobObject(job, windows.CurrentProcess())
-	return func() { setJobLimits(job, 0) }
+	return nil, func() { setJobLimits(job, 0) }
 }
 
 func setJobLimits(job windows.Handle, flags uint32) {
