@@ -16,6 +16,7 @@ import (
 	"runtime"
 	"runtime/debug"
 
+	"github.com/kbroker/kbroker/cmd/kbroker/timerslack"
 	"github.com/kbroker/kbroker/cmd/kbroker/version"
 	"github.com/kbroker/kbroker/internal/base/text"
 	"github.com/kbroker/kbroker/internal/broker"
@@ -47,10 +48,7 @@ func main() {
 	}
 	p := program{out: os.Stdout, errOut: os.Stderr, version: programVersion(),
 		runBroker: func(ctx context.Context, cfg *config.Config, log *slog.Logger) error {
-			// The slack doubles the p99 of producers during downloads from S3. A cluster accepts that for cheaper replication.
-			if cfg.Cluster != nil || !cfg.TieredStorage.IsS3() {
-				setTimerSlack()
-			}
+			raiseTimerSlack(cfg, log)
 			defer runtime.KeepAlive(newBallast())
 			if cfg.Cluster != nil {
 				defer notifySystemdAfter(log, clusterStartTimeout)()
@@ -70,6 +68,17 @@ func main() {
 				Deps: broker.Deps{Clusters: clusters, TieredStore: bucket}})
 		}}
 	os.Exit(p.main(ctx, os.Args[1:]))
+}
+
+// raiseTimerSlack makes the broker wake up less often, which saves CPU time.
+func raiseTimerSlack(cfg *config.Config, log *slog.Logger) {
+	// The slack doubles the p99 of producers during downloads from S3. A cluster accepts that for cheaper replication.
+	if cfg.Cluster == nil && cfg.TieredStorage.IsS3() {
+		return
+	}
+	if err := timerslack.Raise(); err != nil {
+		log.Info("keeping the default timer slack, which takes more CPU time", "error", err)
+	}
 }
 
 // kafkaTool returns the name of the Kafka tool to run, such as kafka-topics, or "" if there is none. The name is either
