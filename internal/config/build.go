@@ -49,6 +49,8 @@ type builder struct {
 	kafka     map[string]Setting
 	clusterID ownValue
 	release   KafkaVersion
+	// forTests is set for a test broker, which has other defaults.
+	forTests bool
 	// unknown holds the environment variables that start with KBROKER_ but don't match any setting.
 	unknown []string
 	// unknownProperties holds the unknown properties, which Kafka would ignore.
@@ -435,6 +437,11 @@ func (b *builder) static(c *Config) error {
 	var err error
 	if c.Static, err = NewStaticOf(b.release, settings...); err != nil {
 		return err
+	}
+	if b.forTests {
+		if c.Static, err = c.Static.withTestDefaults(); err != nil {
+			return err
+		}
 	}
 	return cmp.Or(c.Static.crossValidate(), c.Static.checkLocalRetention())
 }

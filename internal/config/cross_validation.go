@@ -30,7 +30,7 @@ func (s *Static) crossValidate() error {
 				o.most, s.Long(o.most))
 		}
 	}
-	for _, prefix := range []string{"group.consumer", "group.share", "group.streams"} {
+	for _, prefix := range modernGroupPrefixes {
 		session, heartbeat := prefix+".session.timeout.ms", prefix+".heartbeat.interval.ms"
 		if s.Long(heartbeat) >= s.Long(session) {
 			return s.invalid(heartbeat, "invalid value %d: must be less than %s (%d)", s.Long(heartbeat), session,
@@ -69,6 +69,9 @@ const RackAwareReplicaSelector = "org.apache.kafka.common.replica.RackAwareRepli
 
 // CrossValidate validates the constraints between settings after a dynamic change.
 func (s *Static) CrossValidate() error { return s.crossValidate() }
+
+// modernGroupPrefixes start the settings of the group types whose heartbeats and sessions the broker configures.
+var modernGroupPrefixes = []string{"group.consumer", "group.share", "group.streams"}
 
 // orderedPairs lists pairs of settings in which the first must not be greater than the second.
 var orderedPairs = []struct{ least, most string }{

@@ -66,6 +66,16 @@ func Load(v Merger, flags *pflag.FlagSet, variables []string) (*Config, error) {
 	return b.build()
 }
 
+// LoadForTests is like Load, with the defaults of a test broker.
+func LoadForTests(v Merger, flags *pflag.FlagSet, variables []string) (*Config, error) {
+	b, err := readSources(v, flags, variables)
+	if err != nil {
+		return nil, err
+	}
+	b.forTests = true
+	return b.build()
+}
+
 // readSources collects the settings of the flags, the environment and the configuration file.
 func readSources(v Merger, flags *pflag.FlagSet, variables []string) (*builder, error) {
 	environ, err := withFiles(variables)

@@ -23,5 +23,10 @@ func LoadFrom(flags *pflag.FlagSet, variables []string) (*config.Config, error) 
 	return config.Load(NewMerger(), flags, variables)
 }
 
+// LoadForTests is like LoadFrom, with the defaults of a test broker.
+func LoadForTests(flags *pflag.FlagSet, variables []string) (*config.Config, error) {
+	return config.LoadForTests(NewMerger(), flags, variables)
+}
+
 // NewMerger returns an empty merger. The default key delimiter "." would split Kafka's property names into nested keys.
 func NewMerger() config.Merger { return viper.NewWithOptions(viper.KeyDelimiter("\x00")) }
