@@ -79,9 +79,9 @@ func (m *ClassicMember) equal(n *ClassicMember) bool {
 // kafka-rules.md).
 func (g *Group) JoinClassic(out *coord.Output, c modern.Caller, j *ClassicJoin,
 	done func(out *coord.Output, result ClassicJoinResult, code int16)) {
-	requested := j.MemberID
-	rejectWith := func(kafkaErr *kerr.Error) { done(out, ClassicJoinResult{MemberID: requested}, kafkaErr.Code) }
-	isNew := requested == ""
+	// Unlike a classic group, a consumer group doesn't echo the member ID in a rejection.
+	rejectWith := func(kafkaErr *kerr.Error) { done(out, ClassicJoinResult{}, kafkaErr.Code) }
+	isNew := j.MemberID == ""
 	if isNew {
 		j.MemberID = g.Host.NewID()
 	}
