@@ -81,7 +81,7 @@ func (h *Handlers) createForStreams(r *wire.Request, resp *kmsg.StreamsGroupHear
 	}
 	for i := range resp.Status {
 		if s := &resp.Status[i]; len(reasons) > 0 && s.StatusCode == statusMissingInternalTopics {
-			s.StatusDetail += "; creation failed: " + strings.Join(reasons, ", ")
+			s.StatusDetail += "; Creation failed: " + strings.Join(reasons, ", ") + "."
 		}
 	}
 }

@@ -49,7 +49,7 @@ func TestStreamsGroupHeartbeat_STRM_02_internal_topics(t *testing.T) {
 		if topic := b.node.Image().Topic("good"); topic == nil || len(topic.Partitions) != 3 {
 			t.Errorf("the topic is %v", topic)
 		}
-		if got := beat(); !strings.HasPrefix(got, "lacks; creation failed: bad (") {
+		if got := beat(); !strings.HasPrefix(got, "lacks; Creation failed: bad (") {
 			t.Errorf("after a failure the answer says %q", got)
 		}
 		time.Sleep(streamsRetryBackoff)

@@ -2,7 +2,6 @@ package streams
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -211,9 +210,9 @@ func (h *heartbeat) resolveTopology() *metadata.APIError {
 		return metadata.NewAPIError(kerr.InvalidRequest, "The streams group has no topology. Rejoin with a topology.")
 	}
 	if h.after.topologyEpoch < h.topology.epoch {
-		h.statuses = append(h.statuses, staleTopology.withDetail(fmt.Sprintf(
-			"the member's topology epoch %d is older than the group's topology epoch %d",
-			h.after.topologyEpoch, h.topology.epoch)))
+		h.statuses = append(h.statuses, staleTopology.withDetail(
+			"The member's topology epoch %d is behind the group's topology epoch %d.",
+			h.after.topologyEpoch, h.topology.epoch))
 	}
 	h.planVersion = g.Host.Topics.TopicsVersion() + 1
 	if h.plan == nil || h.planVersion != g.planVersion {
@@ -280,12 +279,14 @@ func (h *heartbeat) target(epoch int32) (tasksByRole, int32) {
 	}
 	switch {
 	case now < g.delayedUntil:
-		h.statuses = append(h.statuses, assignmentDelayed.withDetail("the group is waiting for more members"))
+		h.statuses = append(h.statuses,
+			assignmentDelayed.withDetail("Assignment delayed due to the configured initial rebalance delay."))
 		return tasksByRole{}, g.Target.Epoch
 	case g.Target.Epoch >= epoch:
 		return old, g.Target.Epoch
 	case !g.MayAssign(h.out):
-		h.statuses = append(h.statuses, assignmentDelayed.withDetail("the assignment interval has not elapsed"))
+		h.statuses = append(h.statuses,
+			assignmentDelayed.withDetail("Assignment delayed due to the configured assignment interval."))
 		return old, g.Target.Epoch
 	}
 	h.hasNewAssignment = true
@@ -383,8 +384,9 @@ func (h *heartbeat) addStatuses(shutdownMember string) {
 		h.statuses = append(h.statuses, *h.plan.problem)
 	}
 	if shutdownMember != "" {
-		h.statuses = append(h.statuses,
-			shutdownApplication.withDetail("member "+shutdownMember+" requested a shutdown of the application"))
+		h.statuses = append(h.statuses, shutdownApplication.withDetail(
+			"Streams group member %s encountered a fatal error and requested a shutdown for the entire application.",
+			shutdownMember))
 	}
 	if h.r.Version < 1 {
 		return
@@ -396,8 +398,9 @@ func (h *heartbeat) addStatuses(shutdownMember string) {
 		}
 	}
 	if len(missing) > 0 {
-		h.statuses = append(h.statuses, missingClientTags.withDetail("rack-aware assignment requires client.tag."+
-			strings.Join(missing, ", client.tag.")+" on this member"))
+		h.statuses = append(h.statuses, missingClientTags.withDetail("Missing required client tags for rack-aware "+
+			"standby assignment: [%s]. Configure them via 'client.tag.<tagKey>' in your Streams config.",
+			strings.Join(missing, ", ")))
 	}
 }
 

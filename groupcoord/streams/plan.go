@@ -4,10 +4,10 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/groupcoord/modern"
-	"github.com/kbroker/kbroker/internal/base/text"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -26,8 +26,10 @@ const (
 	missingClientTags      status = 6 // since v1
 )
 
-func (s status) withDetail(detail string) kmsg.StreamsGroupHeartbeatResponseStatus {
-	return kmsg.StreamsGroupHeartbeatResponseStatus{StatusCode: int8(s), StatusDetail: detail}
+// withDetail returns the status with its text. The texts are Kafka's, word for word, because Kafka Streams puts them
+// into its exceptions, and applications' tests match on them.
+func (s status) withDetail(format string, args ...any) kmsg.StreamsGroupHeartbeatResponseStatus {
+	return kmsg.StreamsGroupHeartbeatResponseStatus{StatusCode: int8(s), StatusDetail: fmt.Sprintf(format, args...)}
 }
 
 // plan is the result of resolving a topology against the existing topics: the number of tasks, and the internal topics
@@ -91,8 +93,8 @@ func (a *topologyResolver) checkSources() *kmsg.StreamsGroupHeartbeatResponseSta
 	if len(missing) == 0 {
 		return nil
 	}
-	return new(missingSourceTopics.withDetail("source topics are missing: " +
-		summarize(slices.Sorted(maps.Keys(missing)))))
+	names := slices.Sorted(maps.Keys(missing))
+	return new(missingSourceTopics.withDetail("Source topics %s are missing.", summarize(names)))
 }
 
 // resolveRepartition determines the partition count of each repartition topic. It uses the count that the application
@@ -189,8 +191,8 @@ func (a *topologyResolver) copartition() *kmsg.StreamsGroupHeartbeatResponseStat
 				n, same, sources = fixedCount, fixedSame, fixed
 			}
 			if !same {
-				return new(incorrectlyPartitioned.withDetail("these topics must have the same number of partitions: " +
-					summarize(sources)))
+				return new(incorrectlyPartitioned.withDetail(
+					"Following topics do not have the same number of partitions: [%s]", a.listCounts(sources)))
 			}
 			for _, i := range g.RepartitionSourceTopics {
 				if len(sources) == 0 {
@@ -200,8 +202,8 @@ func (a *topologyResolver) copartition() *kmsg.StreamsGroupHeartbeatResponseStat
 			for _, i := range g.RepartitionSourceTopics {
 				r := s.RepartitionSourceTopics[i]
 				if r.NumPartitions != 0 && a.count(r.Topic) != n {
-					return new(incorrectlyPartitioned.withDetail(fmt.Sprintf(
-						"repartition topic %s must have %d partitions, like the topics that it is copartitioned with", r.Topic, n)))
+					return new(incorrectlyPartitioned.withDetail("Number of partitions [%d] of repartition topic [%s] doesn't "+
+						"match number of partitions [%d] of the source topic.", a.count(r.Topic), r.Topic, n))
 				}
 				a.counts[r.Topic] = n
 			}
@@ -220,6 +222,15 @@ func (a *topologyResolver) sameCount(topics []string) (n int32, same bool) {
 		}
 	}
 	return n, true
+}
+
+// listCounts formats the partition counts of topics as Java prints a sorted map: {a=1, b=2}.
+func (a *topologyResolver) listCounts(topics []string) string {
+	var entries []string
+	for _, topic := range slices.Compact(slices.Sorted(slices.Values(topics))) {
+		entries = append(entries, fmt.Sprintf("%s=%d", topic, a.count(topic)))
+	}
+	return "{" + strings.Join(entries, ", ") + "}"
 }
 
 // plan computes the number of tasks of each subtopology, and checks that the internal topics exist with the right
@@ -259,7 +270,7 @@ func (a *topologyResolver) plan() (*plan, *metadata.APIError) {
 			missing[info.Topic] = newTopic(info, wants)
 		case has != wants:
 			return &plan{problem: new(incorrectlyPartitioned.withDetail(
-				fmt.Sprintf("internal topic %s has %d partitions, but the topology requires %d", info.Topic, has, wants)))}, nil
+				"Existing topic %s has different number of partitions: expected %d, found %d", info.Topic, wants, has))}, nil
 		}
 	}
 	if len(missing) > 0 {
@@ -267,7 +278,7 @@ func (a *topologyResolver) plan() (*plan, *metadata.APIError) {
 		for _, name := range names {
 			p.missing = append(p.missing, missing[name])
 		}
-		p.problem = new(missingInternalTopics.withDetail("internal topics are missing: " + summarize(names)))
+		p.problem = new(missingInternalTopics.withDetail("Internal topics are missing: %s", summarize(names)))
 	}
 	return p, nil
 }
@@ -283,5 +294,11 @@ func newTopic(info *kmsg.TopicInfo, partitions int32) metadata.NewTopic {
 	return t
 }
 
-// summarize lists at most three names.
-func summarize(names []string) string { return text.Some(names, 3) }
+// summarize lists the first few topics, and counts the rest.
+func summarize(topics []string) string {
+	const shown = 3
+	if len(topics) <= shown {
+		return strings.Join(topics, ", ")
+	}
+	return fmt.Sprintf("%s and %d additional topics", strings.Join(topics[:shown], ", "), len(topics)-shown)
+}
