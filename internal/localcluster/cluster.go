@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"net/netip"
 	"strconv"
 	"sync"
 	"time"
@@ -85,7 +84,8 @@ func StartWithStore(ctx context.Context, spec Spec, store objectstore.Store) (*C
 	if c.security, err = spec.secure(n); err != nil {
 		return nil, err
 	}
-	for id := 1; id <= n; id++ {
+	for i := range n {
+		id := spec.firstID() + i
 		m := &member{cluster: c, id: id, spec: &spec}
 		if m.cfg, err = spec.config(id, n); err != nil {
 			return nil, errors.Join(err, c.security.Close())
@@ -95,7 +95,7 @@ func StartWithStore(ctx context.Context, spec Spec, store objectstore.Store) (*C
 			m.listeners.gate = &m.forClients
 		}
 		c.members = append(c.members, m)
-		c.initialVoters = append(c.initialVoters, formation.InitialVoter{NodeID: int32(id), Internal: internalAddress(id),
+		c.initialVoters = append(c.initialVoters, formation.InitialVoter{NodeID: int32(id), Internal: m.internalAddress(),
 			Directory: formation.DirectoryText(dirs.NewDirectoryID())})
 	}
 	if c.tier, err = broker.OpenTieredStore(c.members[0].cfg); err != nil {
@@ -205,10 +205,11 @@ func (c *Cluster) States() []control.BrokerState {
 func (c *Cluster) Len() int { return len(c.members) }
 
 func (c *Cluster) member(id int) (*member, error) {
-	if id < 1 || id > len(c.members) {
-		return nil, fmt.Errorf("there is no broker %d; the IDs are 1 to %d", id, len(c.members))
+	first, last := c.members[0].id, c.members[len(c.members)-1].id
+	if id < first || id > last {
+		return nil, fmt.Errorf("there is no broker %d; the IDs are %d to %d", id, first, last)
 	}
-	return c.members[id-1], nil
+	return c.members[id-first], nil
 }
 
 // Broker returns a broker, or nil if it isn't running.
@@ -282,7 +283,7 @@ func (m *member) listen() error {
 	if len(m.cluster.members) == 1 {
 		return nil
 	}
-	l, err := m.cluster.brokers.Listen(internalAddress(m.id))
+	l, err := m.cluster.brokers.Listen(m.internalAddress())
 	if err != nil {
 		return err
 	}
@@ -406,18 +407,20 @@ func (m *member) markStopping() *broker.Broker {
 	return b
 }
 
-// internalAddress returns a broker's address in the inter-broker network. The port is its node ID.
-func internalAddress(id int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(id)) }
+// internalAddress returns the broker's address in the inter-broker network. The port is its position in the cluster,
+// from 1.
+func (m *member) internalAddress() string {
+	return net.JoinHostPort("127.0.0.1", strconv.Itoa(m.id-m.spec.firstID()+1))
+}
 
 // dialBroker connects this broker to another one.
 func (m *member) dialBroker(ctx context.Context, network, address string) (net.Conn, error) {
 	m.forBrokers.awaitResume()
-	at, err := netip.ParseAddrPort(address)
-	if err != nil {
-		return nil, err
-	}
-	if other, err := m.cluster.member(int(at.Port())); err == nil && (m.forBrokers.isCut() || other.forBrokers.isCut()) {
-		return nil, &net.OpError{Op: "dial", Net: network, Err: errCut}
+	for _, other := range m.cluster.members {
+		isCut := m.forBrokers.isCut() || other.forBrokers.isCut()
+		if other.internalAddress() == address && isCut {
+			return nil, &net.OpError{Op: "dial", Net: network, Err: errCut}
+		}
 	}
 	nc, err := m.cluster.brokers.DialContext(ctx, network, address)
 	if err != nil {

@@ -146,7 +146,7 @@ func (h *Host) findOrAdd(r *control.ClusterRequest) (c *hostedCluster, first boo
 
 func (h *Host) start(ctx context.Context, r control.ClusterRequest) (*Cluster, error) {
 	spec := Spec{Brokers: r.Brokers, Settings: h.settingsOf(r), Port: r.Port, Ports: r.Ports, Filled: r.Topics,
-		Logger: h.Logger, Security: r.Security, Flags: map[string][]string{
+		IDsFromZero: r.IDsFromZero, Logger: h.Logger, Security: r.Security, Flags: map[string][]string{
 			"listen": {net.JoinHostPort(cmp.Or(h.Address, "127.0.0.1"), "0")}, "log-level": {"warn"}}}
 	if r.KafkaVersion != "" {
 		spec.Flags["kafka-version"] = []string{r.KafkaVersion}

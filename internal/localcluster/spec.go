@@ -25,6 +25,8 @@ const (
 type Spec struct {
 	// Brokers is the number of brokers, at most MaxBrokers; 0 means one. Their node IDs are 1, 2, and so on.
 	Brokers int
+	// IDsFromZero makes the node IDs start at 0.
+	IDsFromZero bool
 	// Topics are created before Start returns, and again after each reset.
 	Topics []config.SeedTopic
 	// Filled lists more topics to create. Unlike Topics, they may have configs and initial records.
@@ -36,8 +38,8 @@ type Spec struct {
 	Flags    map[string][]string
 	// Security is the security.protocol for clients; see NewSecurity.
 	Security string
-	// Port is the port of broker 1; the other brokers use consecutive ports. 0 means the configured ports or, if there are
-	// none, free ports.
+	// Port is the port of the first broker; the others use consecutive ports. 0 means the configured ports or, if there
+	// are none, free ports.
 	Port int
 	// Ports, if not empty, has the port of each broker, and replaces Port.
 	Ports []int
@@ -51,6 +53,14 @@ type Spec struct {
 	Logger *slog.Logger
 }
 
+// firstID returns the node ID of the first broker.
+func (s *Spec) firstID() int {
+	if s.IDsFromZero {
+		return 0
+	}
+	return 1
+}
+
 // config returns the settings of one of n brokers.
 func (s *Spec) config(id, n int) (*config.Config, error) {
 	own := map[string][]string{
@@ -59,6 +69,9 @@ func (s *Spec) config(id, n int) (*config.Config, error) {
 		"data-dir":      {config.MemoryDataDir},
 		"memory-budget": {strconv.Itoa(DefaultMemoryBudget)},
 		"log-level":     {"debug"}, // Spec.Logger applies its own level
+	}
+	if s.IDsFromZero {
+		own["node-id"] = []string{strconv.Itoa(id)} // even a standalone broker's default is 1
 	}
 	settings := map[string]string{}
 	if n > 1 {
@@ -95,9 +108,9 @@ func (s *Spec) config(id, n int) (*config.Config, error) {
 func (s *Spec) portOf(id int) int {
 	switch {
 	case len(s.Ports) > 0:
-		return s.Ports[id-1]
+		return s.Ports[id-s.firstID()]
 	case s.Port > 0:
-		return s.Port + id - 1
+		return s.Port + id - s.firstID()
 	}
 	return 0
 }
@@ -107,7 +120,7 @@ func (s *Spec) secure(n int) (*Security, error) {
 	if s.Security == "" {
 		return new(Security), nil
 	}
-	cfg, err := s.config(1, n)
+	cfg, err := s.config(s.firstID(), n)
 	if err != nil {
 		return nil, err
 	}
