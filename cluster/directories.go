@@ -96,6 +96,7 @@ func (n *Node) register(ctx context.Context, incarnation metadata.TopicID, rereg
 	}}
 	op.Tiering = n.tier != nil
 	op.Reports = !reregister
+	op.DataDirs = metadata.DataDirsOf(n.cfg.Static)
 	found, err := n.replicas.CompareDirs(n.Image())
 	if err != nil {
 		return 0, err

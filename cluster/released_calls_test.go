@@ -260,7 +260,7 @@ func TestReleased_operations_are_sent_and_understood_as_by_other_versions(t *tes
 	sent := map[reflect.Type][]any{}
 	results := map[reflect.Type][]any{}
 	for _, c := range slices.Concat(releasedOperations(), releasedRackOperations(), releasedLinkOperations(),
-		releasedTieringOperations(), releasedReportCalls()) {
+		releasedTieringOperations(), releasedReportCalls(), releasedCordonCalls()) {
 		op := c.request.(metadata.Operation)
 		call, err := encodeOperation(context.Background(), op)
 		testkit.Check(t, err)

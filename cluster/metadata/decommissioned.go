@@ -21,8 +21,6 @@ import (
 
 var decommissionedBrokers = resourceDecommissioned.single()
 
-const cordonedLogDirs = "cordoned.log.dirs"
-
 // Decommissioned reports whether the node with this ID and metadata directory was decommissioned. It ignores the mark
 // that an older controller has set on a broker with replicas.
 func (i *Image) Decommissioned(id int32, directory TopicID) bool {
@@ -37,9 +35,6 @@ func (i *Image) numReplicasOn(id int32) (count int) {
 	}
 	return count
 }
-
-// Cordoned reports whether a broker gets no new replicas. env identifies the node that evaluates the configs.
-func (i *Image) Cordoned(id int32, env Env) bool { return cordonedBrokers(i, env)(id) }
 
 // isLeaving reports whether unregistering the broker is meant to decommission it. The cluster's only broker is never
 // leaving, because it could never start again.

@@ -40,6 +40,8 @@ type RegisterBroker struct {
 	// Reports is set at the first registration of a process that sends ReportLogs. Whatever Unclean says, its replicas of
 	// replicated partitions then lead only after they have caught up with a leader, or their logs have been compared.
 	Reports bool `json:"Reports,omitempty"`
+	// DataDirs lets the controller tell whether all of the broker's directories are cordoned. Older brokers omit it.
+	DataDirs DataDirs `json:"DataDirs,omitzero"`
 }
 
 // BrokerRegistration is the result of RegisterBroker.
@@ -95,6 +97,9 @@ func (op RegisterBroker) Decide(img *Image, env Env) (Decision, error) {
 	d := Decision{Records: append([]Record{BrokerRecord{b}}, reuseID(img, id)...), Result: BrokerRegistration{b.Epoch}}
 	if op.Tiering {
 		d.Records = append(d.Records, tieringSupportRecord(id, b.Incarnation))
+	}
+	if len(op.DataDirs.Paths) > 0 {
+		d.Records = append(d.Records, dataDirsRecord(&b, op.DataDirs))
 	}
 	if c := img.Controller(id); c != nil {
 		if c.Directory != b.Directory {

@@ -140,7 +140,7 @@ func (c brokerChange) checkClasses() *APIError {
 // checkCordoned rejects entries of cordoned.log.dirs that aren't among the broker's log directories.
 func (c brokerChange) checkCordoned() *APIError {
 	const key = "cordoned.log.dirs"
-	paths := logDirs(config.Layers{Static: c.after})
+	paths := DataDirsOf(c.after).Paths
 	var missing []string
 	cordoned := c.after.List(key)
 	if slices.Contains(cordoned, dirs.AllDirs) {

@@ -5,9 +5,6 @@ import (
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
-
-	"github.com/kbroker/kbroker/internal/config"
-	"github.com/kbroker/kbroker/storage/dirs"
 )
 
 // placement assigns the replicas of new partitions to brokers (KIP-36). Leaders are assigned round-robin among the
@@ -67,36 +64,6 @@ func newPlacement(img *Image, replicas int, cordoned func(brokerID int32) bool) 
 			replicas, replicas, registered)
 	}
 	return p, nil
-}
-
-// cordonedBrokers returns a function that reports whether all data directories of a broker are cordoned. This node
-// doesn't know the directories of other brokers, so another broker counts as cordoned only if its cordoned.log.dirs is
-// "*".
-func cordonedBrokers(img *Image, env Env) func(int32) bool {
-	return func(id int32) bool {
-		layers := img.Layers(env.Static, id, "")
-		cordoned := layers.List(config.Broker, "cordoned.log.dirs")
-		if len(cordoned) == 0 {
-			return false
-		}
-		if id != env.NodeID {
-			return slices.Contains(cordoned, dirs.AllDirs)
-		}
-		for _, dir := range logDirs(layers) {
-			if !slices.Contains(cordoned, dir) && !slices.Contains(cordoned, dirs.AllDirs) {
-				return false
-			}
-		}
-		return true
-	}
-}
-
-// logDirs returns a broker's data directories, as configured.
-func logDirs(layers config.Layers) []string {
-	if paths := layers.List(config.Broker, "log.dirs"); len(paths) > 0 {
-		return paths
-	}
-	return layers.List(config.Broker, "log.dir")
 }
 
 func rackOf(b *BrokerInfo) string {

@@ -28,19 +28,22 @@ func (op MarkRebalanced) Decide(img *Image, _ Env) (d Decision, err error) {
 	return d, nil
 }
 
-// clearNodeMarks returns the records that remove a node's VoterPin and its Rebalanced flag when the node is
+// clearNodeMarks returns the records that remove a node's VoterPin, Rebalanced flag and DataDirs when the node is
 // unregistered, so that they do not apply to the next node with the same ID.
 func clearNodeMarks(img *Image, id int32) []Record {
 	records := pinRecords(img, id, VoterAutomatic)
 	if img.Rebalanced(id) {
 		records = append(records, ConfigRecord{Resource: rebalancedBrokers, Key: strconv.Itoa(int(id))})
 	}
+	if key := strconv.Itoa(int(id)); img.Configs(brokerDataDirs)[key] != "" {
+		records = append(records, ConfigRecord{Resource: brokerDataDirs, Key: key})
+	}
 	return records
 }
 
-// IsNodeMark reports whether the record stores a VoterPin, or marks a broker as rebalanced or decommissioned. These
-// describe the nodes of one cluster and must not be carried into a restored one.
+// IsNodeMark reports whether the record stores a VoterPin or DataDirs, or marks a broker as rebalanced or
+// decommissioned. These describe the nodes of one cluster and must not be carried into a restored one.
 func (r ConfigRecord) IsNodeMark() bool {
 	return r.Resource == voterPins || r.Resource == rebalancedBrokers ||
-		r.Resource == decommissionedBrokers
+		r.Resource == decommissionedBrokers || r.Resource == brokerDataDirs
 }
