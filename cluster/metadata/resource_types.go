@@ -24,6 +24,7 @@ const (
 	resourceTieredStorage  resourceType = -19 // ops_remote.go
 	resourceUncleanEpochs  resourceType = -24 // unclean_epochs.go
 	resourceUnfencedEpochs resourceType = -30 // unfenced_epochs.go
+	resourceDataDirs       resourceType = -35 // cordons.go
 	resourceLosses         resourceType = -40 // losses.go
 )
 

@@ -98,7 +98,7 @@ func (b *testBroker) close() error {
 // --tls need. Its defaults are passed as environment variables, so that flags override them.
 func testConfig(flags *pflag.FlagSet, at testAddresses) (*config.Config, *localcluster.Security, error) {
 	variables := slices.Concat(slices.DeleteFunc(os.Environ(), isForOtherProgram), testDefaults(at))
-	cfg, err := sources.LoadFrom(flags, variables)
+	cfg, err := sources.LoadForTests(flags, variables)
 	switch {
 	case err != nil:
 		return nil, nil, err
@@ -115,7 +115,7 @@ func testConfig(flags *pflag.FlagSet, at testAddresses) (*config.Config, *localc
 		return cfg, security, err
 	}
 	variables = append(variables, asVariables(security.Flags, security.Settings)...)
-	if cfg, err = sources.LoadFrom(flags, variables); err != nil {
+	if cfg, err = sources.LoadForTests(flags, variables); err != nil {
 		return nil, nil, errors.Join(err, security.Close())
 	}
 	return cfg, security, nil
@@ -131,17 +131,10 @@ func isForOtherProgram(entry string) bool {
 	return strings.HasPrefix(name, "KAFKA_") || strings.HasPrefix(name, "KBROKER_") || name == "CLUSTER_ID"
 }
 
-// testDefaults returns the defaults of a test broker as environment variables.
+// testDefaults returns the default flags of a test broker as environment variables.
 func testDefaults(at testAddresses) []string {
-	properties := map[string]string{"group.streams.initial.rebalance.delay.ms": "0"}
-	// When a test resets the broker, group members notice only at their next heartbeat, so shorten the default interval of
-	// 5 seconds.
-	for _, group := range []string{"consumer", "share", "streams"} {
-		properties["group."+group+".heartbeat.interval.ms"] = "100"
-		properties["group."+group+".min.heartbeat.interval.ms"] = "1"
-	}
 	return asVariables(map[string]string{"listen": at.kafka, "http": at.http, "control": "on",
-		"data-dir": config.MemoryDataDir, "log-level": "warn"}, properties)
+		"data-dir": config.MemoryDataDir, "log-level": "warn"}, nil)
 }
 
 // asVariables converts flags and Kafka properties to entries of the environment.
