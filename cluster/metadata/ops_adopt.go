@@ -26,6 +26,8 @@ type AdoptTopics struct {
 	Expected map[string]ExpectedTopic
 	// NextProducerID is higher than every producer ID in the logs. New producer IDs are allocated starting at this value.
 	NextProducerID int64
+	// Incomplete is set if the import may lack records that its source had acknowledged. See Image.RecoveryID.
+	Incomplete bool
 }
 
 // NeedsSync returns true: the logs are already in place, so their metadata must survive a power loss.
@@ -34,6 +36,9 @@ func (op AdoptTopics) NeedsSync() bool { return true }
 // Decide returns the topics' records.
 func (op AdoptTopics) Decide(img *Image, env Env) (Decision, error) {
 	var d Decision
+	if op.Incomplete {
+		d.Records = append(d.Records, incompleteImportRecord(img))
+	}
 	added, total := 0, img.NumPartitions()
 	names, collisions := map[string]bool{}, map[string]string{}
 	for _, t := range op.Topics {

@@ -22,6 +22,8 @@ const (
 	TieringResolved TieringKey = "resolved"
 	// TieringTakenOver lists the values of RemoteSegment.Origin whose objects this cluster may delete.
 	TieringTakenOver TieringKey = "taken-over"
+	// TieringRolledBack changes whenever an operator has decided about the traces of a rollback.
+	TieringRolledBack TieringKey = "rolled-back"
 )
 
 // TieringState returns a value of the cluster-wide state of tiered storage, or "".

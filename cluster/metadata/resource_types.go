@@ -26,6 +26,8 @@ const (
 	resourceUnfencedEpochs resourceType = -30 // unfenced_epochs.go
 	resourceDataDirs       resourceType = -35 // cordons.go
 	resourceLosses         resourceType = -40 // losses.go
+
+	resourceIncompleteImport resourceType = -50 // recoveries.go
 )
 
 // named returns one of the type's resources.

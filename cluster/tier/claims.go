@@ -54,6 +54,8 @@ type claim struct {
 	contested atomic.Bool
 	// current is set once this process has seen that the store has no unknown claim.
 	current atomic.Bool
+	// checkedForRegistry is set once SuspectedRollback has waited for the store.
+	checkedForRegistry atomic.Bool
 
 	// process is the first part of this process's tokens.
 	process string

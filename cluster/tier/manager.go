@@ -111,7 +111,7 @@ func New(cfg Config) *Manager {
 		ownership: m.ownership, catalog: m.catalog, busy: newLock()}
 	m.resolver = &resolver{env: e, queue: m.queue, missing: m.missing, identity: m.identity, ownership: m.ownership,
 		checker: m.checker, resetter: m.resetter, catalog: m.catalog, uploader: m.uploader, sweeper: m.sweeper,
-		busy: newLock(), resolved: newSignal()}
+		schemas: m.schemas, busy: newLock(), resolved: newSignal()}
 	return m
 }
 

@@ -42,6 +42,12 @@ func (rs *resolver) reattach(ctx context.Context, action Action, f *findings, re
 	if err := rs.holdDeletions(ctx, action, f); err != nil {
 		return err
 	}
+	if err := rs.recordRollback(ctx, f); err != nil {
+		return err
+	}
+	if err := rs.reattachSchemas(ctx, f, report); err != nil {
+		return err
+	}
 	for _, bad := range f.badDescriptions {
 		report.Problems = append(report.Problems, bad+". It may have had a longer retention. Check the topic's configs, "+
 			"then delete that description and run the command again")

@@ -56,6 +56,7 @@ type resolver struct {
 	checker   *checker
 	resetter  *logResetter
 	catalog   *catalog
+	schemas   *schemaSaver
 	uploader  *uploader
 	sweeper   *sweeper
 
@@ -165,6 +166,9 @@ func (rs *resolver) planDiscard(
 func (rs *resolver) discardUnexplained(ctx context.Context, action Action, f *findings, report *Report) error {
 	discarded, err := rs.planDiscard(ctx, action, f, report)
 	if err != nil {
+		return err
+	}
+	if err := rs.recordRollback(ctx, f); err != nil {
 		return err
 	}
 	var tombstones []string

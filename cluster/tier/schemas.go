@@ -55,6 +55,10 @@ type Schemas struct {
 type SchemaSource interface {
 	SchemasVersion(ctx context.Context) (SchemasVersion, error)
 	SchemaRecords(ctx context.Context) ([]SchemaRecord, error)
+	// Covers reports whether one copy has all schemas of an older one, or has deleted them.
+	Covers(newer, older []SchemaRecord) bool
+	// Reinstate adds the versions of a copy that the registry lacks, except those whose IDs it has reused.
+	Reinstate(ctx context.Context, saved []SchemaRecord) (versions int, reusedIDs []int32, err error)
 }
 
 // schemasName is the name of an object in schemasDir. The number is one more than the highest that its writer has seen.
@@ -207,9 +211,9 @@ func (ss *schemaSaver) compareAndWrite(ctx context.Context, storeID string) (don
 	if n := len(names); n > 0 {
 		latest := names[n-1]
 		if latest.version == version {
-			if _, err := readSchemas(ctx, ss.cfg.Store, latest.key(storeID)); err == nil {
+			if current, err := readSchemas(ctx, ss.cfg.Store, latest.key(storeID)); err == nil {
 				ss.saved, ss.savedIn, ss.savedAt = version, token, time.Now()
-				ss.deleteReplaced(ctx, storeID, names[:n-1], version)
+				ss.deleteReplaced(ctx, storeID, names[:n-1], current)
 				return true, nil
 			}
 		}
@@ -230,12 +234,23 @@ func (ss *schemaSaver) compareAndWrite(ctx context.Context, storeID string) (don
 	return false, putUnconfirmed(ctx, ss.cfg.Store, next.key(storeID), seal(s))
 }
 
-// deleteReplaced deletes the copies that the current one continues. Those of another history stay.
-func (ss *schemaSaver) deleteReplaced(ctx context.Context, storeID string, names []schemasName, by SchemasVersion) {
+// deleteReplaced deletes the copies that the current one continues. A copy that has a schema of its own stays.
+func (ss *schemaSaver) deleteReplaced(ctx context.Context, storeID string, names []schemasName, current *Schemas) {
 	for _, n := range names {
-		continued := n.version.TopicID == by.TopicID && n.version.End <= by.End
-		if continued || n.version.End == 0 {
+		if n.version.End == 0 || ss.continues(ctx, current, storeID, n) {
 			_ = ss.deleteSmall(ctx, n.key(storeID)) // the next comparison tries again
 		}
 	}
+}
+
+func (ss *schemaSaver) continues(ctx context.Context, current *Schemas, storeID string, n schemasName) bool {
+	if n.version.TopicID != current.TopicID || n.version.End > current.End {
+		return false
+	}
+	// The names aren't enough: after a rollback, the topic grows to the same end with other schemas.
+	older, err := readSchemas(ctx, ss.cfg.Store, n.key(storeID))
+	if errors.Is(err, errBadSchemas) {
+		return readMarker(ctx, ss.cfg.Store, storeID) == nil // a maintenance page looks the same
+	}
+	return err == nil && ss.source.Covers(current.Records, older.Records)
 }

@@ -14,11 +14,10 @@ import (
 )
 
 // The records in tiered storage name their schemas by ID. If the restored registry gave such an ID to another schema,
-// they would be decoded to wrong values.
+// they would be decoded to wrong values. After any restore, the registry skips ahead from the highest ID that it knows,
+// so it needs to learn only the highest ID in the store.
 
 const (
-	// schemaIDMargin is how many IDs a restored registry skips. They may have been given out after the last copy.
-	schemaIDMargin = 10_000
 	// Without a copy, the IDs continue at unknownIDs, plus one for each second since unknownIDsSince. That is above those
 	// of an earlier restore without a copy. maxReservedID leaves room for new IDs.
 	unknownIDs      = 1_000_000_000
@@ -45,7 +44,7 @@ func (t *tieredPlanner) planSchemas(ctx context.Context, found *tier.Recovered) 
 		}
 		highest, t.schemas = max(highest, int64(c.HighestIDOfAll())), t.newerThanBackup(s)
 	}
-	reserved := max(highest, min(highest+schemaIDMargin, maxReservedID))
+	reserved := highest
 	switch {
 	case !complete:
 		reserved = max(reserved, min(unknownIDs+max(found.WrittenMillis/1000-unknownIDsSince, 0), maxReservedID))
@@ -54,7 +53,7 @@ func (t *tieredPlanner) planSchemas(ctx context.Context, found *tier.Recovered) 
 	case highest == 0 && len(t.schemas) == 0:
 		return nil
 	default:
-		t.note("The schema registry is restored. New schemas get IDs above %d.", reserved)
+		t.note("The schema registry is restored.")
 	}
 	r := catalog.ReserveIDs(int32(reserved))
 	t.schemas = append(t.schemas, tier.SchemaRecord{Millis: t.plan.millis, Key: r.Key, Value: r.Value})

@@ -28,3 +28,31 @@ func (r *Registry) SchemaRecords(ctx context.Context) (exported []tier.SchemaRec
 	}
 	return exported, err
 }
+
+// Covers implements tier.SchemaSource.
+func (*Registry) Covers(newer, older []tier.SchemaRecord) bool {
+	return catalog.FromRecords(imported(older)).CoveredBy(imported(newer))
+}
+
+// Reinstate implements tier.SchemaSource.
+func (r *Registry) Reinstate(ctx context.Context, saved []tier.SchemaRecord) (int, []int32, error) {
+	other := catalog.FromRecords(imported(saved))
+	var missing []catalog.Record
+	var reusedIDs []int32
+	err := r.Query(ctx, func(c *catalog.Catalog) error {
+		missing, reusedIDs = c.Missing(other)
+		return nil
+	})
+	if err == nil && len(missing) > 0 {
+		_, err = r.Change(ctx, catalog.Change{Kind: catalog.Reinstate, Records: missing}, Unrestricted)
+	}
+	return len(missing), reusedIDs, err
+}
+
+func imported(saved []tier.SchemaRecord) []catalog.Record {
+	records := make([]catalog.Record, len(saved))
+	for i, s := range saved {
+		records[i] = catalog.Record{Key: s.Key, Value: s.Value}
+	}
+	return records
+}

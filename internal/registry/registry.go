@@ -65,8 +65,8 @@ type Broker struct {
 	Topic string
 	// Resetting is set while Node is being replaced or its initial data is being written.
 	Resetting bool
-	// BeforeChange, if not nil, is called before a change is written, except for a catalog.Replay. It can reject the
-	// change, or return the lowest ID that a new schema may get.
+	// BeforeChange, if not nil, is called before a change is written, unless its kind only restores records. It can
+	// reject the change, or return the lowest ID that a new schema may get.
 	BeforeChange func(ctx context.Context, subject string) (minID int32, err error)
 	// AfterMiss, if not nil, is called when a lookup by ID finds no schema. It may add schemas to the topic, and reports
 	// whether the lookup should be repeated.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"strings"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
@@ -92,7 +93,7 @@ func (r *Registry) Change(ctx context.Context, change catalog.Change,
 			return o, err
 		}
 	}
-	if before := r.cfg.Broker().BeforeChange; before != nil && change.Kind != catalog.Replay {
+	if before := r.cfg.Broker().BeforeChange; before != nil && !change.Kind.Restores() {
 		minID, err := before(ctx, subject)
 		if err != nil {
 			return o, catalog.Errorf(catalog.NotPermitted, "%v", err)
@@ -145,6 +146,12 @@ func (r *Registry) changeAsLeader(ctx context.Context, b Broker, change catalog.
 	}
 	if err != nil {
 		return o, err
+	}
+	if change.Kind == catalog.Register {
+		change.Recovery = catalog.Recovery{ID: b.Node.RecoveryID(ctx, b.Topic), Random: rand.Uint32()}
+	}
+	if change.Recovery.ID != "" {
+		earlier = plan{} // it may have chosen an ID that was in use before the recovery
 	}
 	next, err := r.decide(change, earlier)
 	if err != nil || len(next.Records) == 0 {

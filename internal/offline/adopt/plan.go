@@ -383,7 +383,8 @@ func (t *topic) adopted() metadata.AdoptedTopic {
 
 // operation returns the metadata operation that registers the topics.
 func (r *run) operation(topics []*topic) metadata.AdoptTopics {
-	op := metadata.AdoptTopics{Expected: r.expected, NextProducerID: r.maxProducerID + 1 + producerIDGap}
+	op := metadata.AdoptTopics{Expected: r.expected, NextProducerID: r.maxProducerID + 1 + producerIDGap,
+		Incomplete: r.mayLackSchemas()}
 	for _, t := range topics {
 		op.Topics = append(op.Topics, t.adopted())
 	}

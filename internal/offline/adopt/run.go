@@ -34,6 +34,8 @@ type Options struct {
 	Static    *config.Static
 	// Topics selects the topics whose whole name matches; nil selects all.
 	Topics *regexp.Regexp
+	// SchemasTopic is the topic of the schema registry. It is empty if the source directories are known to be complete.
+	SchemasTopic string
 	// NoGroups skips __consumer_offsets and __share_group_state. NoTransactions skips __transaction_state.
 	NoGroups, NoTransactions bool
 	// TopicSettings override the topic configs in Kafka's metadata.

@@ -29,6 +29,8 @@ type Catalog struct {
 	storedBytes int64
 	parsed      parsedSchemas
 	archive     *Archive
+	// skippedFor is the Recovery.ID for which IDs were last skipped.
+	skippedFor string
 }
 
 // context is a schema context: a namespace of subjects and IDs.
@@ -265,6 +267,9 @@ func (c *Catalog) applyDeleteSubject(name string, r Record) error {
 	if value.HighestID > 0 {
 		x := c.context(contextOf(name))
 		x.highestID = max(x.highestID, value.HighestID)
+	}
+	if value.Recovery != "" {
+		c.skippedFor = value.Recovery
 	}
 	for _, v := range c.subjects[name].all() {
 		v.deleted = v.deleted || v.number <= value.Version

@@ -27,12 +27,17 @@ const (
 	// Replay writes back the records that the schemas topic held before a broker reset. It is allowed even in READONLY
 	// mode.
 	Replay Kind = "replay"
+	// Reinstate adds the versions that a rollback has removed (see Catalog.Missing). It is allowed in READONLY mode too.
+	Reinstate Kind = "reinstate"
 )
 
 // Idempotent reports whether a change can be safely retried when its outcome is unknown.
 func (k Kind) Idempotent() bool {
-	return k == Register || k == SetSettings || k == SetMode || k == Replay
+	return k == Register || k == SetSettings || k == SetMode || k.Restores()
 }
+
+// Restores reports whether a change is the broker's own, and writes records that the topic had before.
+func (k Kind) Restores() bool { return k == Replay || k == Reinstate }
 
 // Change is a client's request to change the registry. Brokers exchange it as JSON.
 type Change struct {
@@ -45,6 +50,8 @@ type Change struct {
 	Normalize bool  `json:"normalize,omitempty"`
 	// MinID is the lowest ID that Register may assign to a new schema.
 	MinID int32 `json:"minId,omitempty"`
+	// Recovery is used by Register. The topic's leader sets it.
+	Recovery Recovery `json:"-"`
 	// Version is used by DeleteVersion. Permanent is used by DeleteVersion and DeleteSubject.
 	Version   int32 `json:"version,omitempty"`
 	Permanent bool  `json:"permanent,omitempty"`
@@ -54,7 +61,7 @@ type Change struct {
 	// the compatibility check.
 	Mode  Mode `json:"mode,omitempty"`
 	Force bool `json:"force,omitempty"`
-	// Records is used by Replay.
+	// Records is used by Replay and Reinstate.
 	Records []Record `json:"records,omitempty"`
 }
 
@@ -84,7 +91,7 @@ func (c *Catalog) Decide(change Change) (Decision, error) {
 	name := change.Subject
 	switch change.Kind {
 	case Register:
-		return c.register(c.Unalias(name), change)
+		return c.registerAfter(c.Unalias(name), change)
 	case DeleteSubject:
 		return c.deleteSubject(c.Unalias(name), change.Permanent)
 	case DeleteVersion:
@@ -99,6 +106,8 @@ func (c *Catalog) Decide(change Change) (Decision, error) {
 		return c.deleteMode(name)
 	case Replay:
 		return Decision{Records: change.Records}, nil
+	case Reinstate:
+		return c.reinstate(change.Records), nil
 	case DeleteContext:
 		return c.deleteContext(contextOf(name))
 	}

@@ -11,7 +11,7 @@
 //
 //   - An ID identifies one schema text, with its references, metadata and rules, for as long as a version uses it. A
 //     record that assigns a different text to an existing ID is skipped.
-//   - A new ID is greater than every ID that its context has seen.
+//   - A new ID is greater than every ID that its context has seen. After a recovery, it is far greater (reserved.go).
 //   - Schema texts are returned exactly as stored. They are parsed only on demand, and compared in canonical form.
 //
 // # Records
@@ -23,5 +23,6 @@
 //
 // One record is specific to kbroker. When the version with a context's highest ID is permanently deleted, compaction
 // would remove every trace of that ID. kbroker therefore writes a DELETE_SUBJECT record for the reserved subject
-// __highest_id. That record deletes nothing; it only preserves the ID in its highestId field.
+// __highest_id. That record deletes nothing; it only preserves the ID in its highestId field. The same record in
+// the global context reserves IDs in all contexts, and names the recovery for which it does so.
 package catalog

@@ -74,6 +74,8 @@ type deleteSubjectValue struct {
 	Subject   string `json:"subject"`
 	Version   int32  `json:"version"`
 	HighestID int32  `json:"highestId,omitempty"`
+	// Recovery is the Recovery.ID for which the IDs up to HighestID were skipped.
+	Recovery string `json:"recovery,omitempty"`
 }
 
 // fields are the unparsed fields of a JSON object.

@@ -306,16 +306,22 @@ func (c *Catalog) decideImport(n *candidate) (d Decision, err error) {
 func (c *Catalog) decideAddition(name string, number int32, e *entry) Decision {
 	d := Decision{Outcome: Outcome{Version: &Version{Subject: name, Version: number, ID: e.id, GUID: e.guid,
 		Content: e.Content}}}
-	if in := contextOf(name); in != DefaultContext && (c.contexts[in] == nil || !c.contexts[in].declared) {
-		d.Records = append(d.Records, c.keyEncodings.put(keyOfContext(in), map[string]string{"tenant": tenant,
-			"context": in}))
-	}
+	d.Records = c.declareContext(contextOf(name))
 	value := schemaValue{Subject: name, Version: number, ID: e.id, Content: e.Content}
 	r := c.keyEncodings.put(versionKey(name, number), value)
 	// An existing entry may have been written by another registry, so only a new entry is known to be in canonical form.
 	r.OurForm = e.context == nil
 	d.Records = append(d.Records, r)
 	return d
+}
+
+// declareContext returns the CONTEXT record that a context needs before its first version, if any.
+func (c *Catalog) declareContext(name string) []Record {
+	declared := c.contexts[name] != nil && c.contexts[name].declared
+	if name == DefaultContext || declared {
+		return nil
+	}
+	return []Record{c.keyEncodings.put(keyOfContext(name), map[string]string{"tenant": tenant, "context": name})}
 }
 
 // LookUp returns the version under which a schema is registered in a subject.
