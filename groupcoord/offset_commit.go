@@ -76,14 +76,18 @@ func (s *Shard) commitOffsets(out *coord.Output, r *kmsg.OffsetCommitRequest, ro
 	a := commitCodes{codes: make([]int16, len(rows)), done: done}
 	var g *group
 	var invalid *kerr.Error
-	if m := s.modernGroup(r.Group); m != nil {
+	switch m := s.modernGroup(r.Group); {
+	case s.commitsBesideMembers(r, rows):
+	case m != nil:
 		invalid = s.checkModern(m, rows, modern.Commit{MemberID: r.MemberID, InstanceID: r.InstanceID, Epoch: r.Generation,
 			Version: r.Version})
 		if invalid == nil {
 			m.Renew(out, r.MemberID)
 		}
-	} else if g, invalid = s.validateCommit(r); invalid == nil && g == nil && s.isFull() {
-		invalid = kerr.GroupMaxSizeReached
+	default:
+		if g, invalid = s.validateCommit(r); invalid == nil && g == nil && s.isFull() {
+			invalid = kerr.GroupMaxSizeReached
+		}
 	}
 	if invalid != nil {
 		a.reject(out, invalid.Code)

@@ -71,6 +71,8 @@ type fakeGroup struct {
 	offsets                         map[partition]int64
 	members                         int
 	denied, unstable, modern, share bool
+	// ignores is a topic to which the members don't subscribe.
+	ignores string
 }
 
 func newFakeSource() *fakeSource {

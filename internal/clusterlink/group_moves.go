@@ -219,14 +219,13 @@ func (l *link) copyUnlessUnreachable(ctx context.Context, groups []string) map[s
 	return all
 }
 
-// OffsetsCommitted records, in the background, that a client has committed offsets for a group in this cluster. From
-// then on, the group's offsets are not copied, and any further progress of the group at the source is reported as a
-// conflict.
-func (s *Service) OffsetsCommitted(group string) {
-	for _, l := range s.runningLinks() {
-		if l.awaitsOffsets(group) {
-			l.startRecordingCommit(strings.Clone(group))
-		}
+// OffsetsCommitted records, in the background, that a client has committed a group's offsets for a topic in this
+// cluster. From then on, the topic's link doesn't copy the group's offsets, and reports any further progress of the
+// group at the source as a conflict.
+func (s *Service) OffsetsCommitted(group, topic string) {
+	_, owner := s.Node.Image().MirrorState(topic)
+	if l := s.runningLinks()[owner]; l != nil && l.awaitsOffsets(group) {
+		l.startRecordingCommit(strings.Clone(group))
 	}
 }
 

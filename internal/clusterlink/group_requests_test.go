@@ -113,8 +113,8 @@ func TestOffsetsCommitted_RecordsABaselineOnce(t *testing.T) {
 		l.w.source.commit("g", "orders", 0, 1)
 		commit := func(group string, wait time.Duration) (requests int) {
 			before := l.w.source.count(kmsg.OffsetFetch)
-			l.OffsetsCommitted(group)
-			l.OffsetsCommitted(group)
+			l.OffsetsCommitted(group, "orders")
+			l.OffsetsCommitted(group, "orders")
 			time.Sleep(wait)
 			synctest.Wait()
 			return l.w.source.count(kmsg.OffsetFetch) - before

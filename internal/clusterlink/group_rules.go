@@ -2,6 +2,7 @@ package clusterlink
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -101,6 +102,37 @@ func (v groupView) offsetsToCommit(renew bool) groupOffsets {
 	return next
 }
 
+// lateTopics returns the topics in which a moved group has offsets at the source, but had none when it moved.
+func (v groupView) lateTopics() (topics []string) {
+	if v.baseline == nil {
+		return nil
+	}
+	for topic := range v.currentBaseline() {
+		if _, known := v.baseline[topic]; !known {
+			topics = append(topics, topic)
+		}
+	}
+	slices.Sort(topics)
+	return topics
+}
+
+// unusedOffsets returns the source's offsets for the partitions of a topic in which the group has none here. mirrored
+// is false while the mirror has yet to reach one of them: a moved group's offsets are copied only once.
+func (v groupView) unusedOffsets(topic string) (unused groupOffsets, mirrored bool) {
+	unused, mirrored = groupOffsets{}, true
+	for tp, o := range v.source {
+		r, ok := v.ranges[tp]
+		if _, used := v.local[tp]; tp.Topic != topic || !ok || used {
+			continue
+		}
+		if o.offset > r.end && !r.sealed {
+			mirrored = false
+		}
+		unused[tp] = committed{offset: min(o.offset, r.end), metadata: o.metadata}
+	}
+	return unused, mirrored
+}
+
 // behind reports whether the group has consumed records at the source that are not mirrored yet.
 func (v groupView) behind() bool {
 	for tp, o := range v.source {
@@ -133,6 +165,11 @@ func (v groupView) status() GroupStatus {
 			offset = min(offset, r.end)
 		}
 		sums[tp.Topic] += offset
+	}
+	for _, topic := range v.lateTopics() {
+		if _, mirrored := v.unusedOffsets(topic); !mirrored {
+			delete(sums, topic) // its offsets will be copied
+		}
 	}
 	switch {
 	case v.moved:

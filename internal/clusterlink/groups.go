@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/base/groups"
 	"github.com/kbroker/kbroker/internal/base/offsetspec"
 )
 
@@ -161,7 +162,7 @@ func (l *link) copyGroups(ctx context.Context, groups, topics []string, o groupS
 
 func (l *link) copyGroup(ctx context.Context, name string, g *copiedGroup, topics []string, o groupSyncOptions) error {
 	g.moved, g.baseline = l.baselineOf(name)
-	if g.moved {
+	if g.moved && len(g.lateTopics()) == 0 {
 		return nil
 	}
 	coordinator, local, err := l.localOffsets(ctx, name)
@@ -169,6 +170,9 @@ func (l *link) copyGroup(ctx context.Context, name string, g *copiedGroup, topic
 		return err
 	}
 	g.local = local
+	if g.moved {
+		return l.copyLateTopics(ctx, coordinator, name, g)
+	}
 	if g.status().State == groupAhead { // another broker may have copied newer offsets since they were read
 		again := l.sourceOffsets(ctx, []string{name}, topics, o.stable)[name]
 		if again.err != nil {
@@ -177,13 +181,50 @@ func (l *link) copyGroup(ctx context.Context, name string, g *copiedGroup, topic
 		maps.Copy(g.source, again.source)
 	}
 	err = commit(ctx, coordinator, name, g.offsetsToCommit(o.renew))
-	if !errors.Is(err, kerr.UnknownMemberID) && !errors.Is(err, kerr.RebalanceInProgress) {
+	if !hasSubscribers(err) {
 		return err
 	}
-	// The group has members in this cluster. Either it has just moved, or they joined before the link saw the group at the
-	// source.
+	// Members in this cluster read the topics. Either the group has just moved, or they joined before the link saw the
+	// group at the source.
 	g.moved, g.baseline = true, groupView{source: local, ranges: g.ranges}.currentBaseline()
-	return l.swapNote(ctx, joinedNote+name, "", asJSON(g.baseline))
+	if err := l.swapNote(ctx, joinedNote+name, "", asJSON(g.baseline)); err != nil {
+		return err
+	}
+	return l.copyLateTopics(ctx, coordinator, name, g)
+}
+
+// hasSubscribers reports whether a commit was rejected because the group's members read one of its topics.
+func hasSubscribers(err error) bool {
+	return errors.Is(err, kerr.UnknownMemberID) || errors.Is(err, kerr.RebalanceInProgress)
+}
+
+// copyLateTopics copies a moved group's offsets for the partitions that it has never used in this cluster, and adds
+// them to its baseline.
+func (l *link) copyLateTopics(ctx context.Context, coordinator localBroker, name string, g *copiedGroup) error {
+	note := joinedNote + name
+	if l.note(committedNote+name) != "" {
+		note = committedNote + name
+	}
+	for _, topic := range g.lateTopics() {
+		unused, mirrored := g.unusedOffsets(topic)
+		if len(unused) == 0 || !mirrored {
+			continue
+		}
+		err := commit(ctx, coordinator, name, unused)
+		if hasSubscribers(err) {
+			continue // the status reports a conflict
+		}
+		if err != nil {
+			return err
+		}
+
+		before := asJSON(g.baseline)
+		g.baseline[topic] = groupView{source: unused, ranges: g.ranges}.currentBaseline()[topic]
+		if err := l.swapNote(ctx, note, before, asJSON(g.baseline)); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // baselineOf reports whether a group has moved, that is, has been used in this cluster. It also returns the sums of the
@@ -310,15 +351,16 @@ func (s *Service) localOffsets(ctx context.Context, group string) (localBroker, 
 	return coordinator, offsets, err
 }
 
-// commit commits offsets as a non-member, which fails if the group has members. It sends no leader epoch, because a
-// Java consumer that reads the source's epoch from a committed offset would wait until the local leader has at least
-// that epoch.
+// commit commits offsets as a non-member, which fails if a member subscribes to one of the topics. It sends no leader
+// epoch, because a Java consumer that reads the source's epoch from a committed offset would wait until the local
+// leader has at least that epoch.
 func commit(ctx context.Context, coordinator localBroker, group string, offsets groupOffsets) error {
 	if len(offsets) == 0 {
 		return nil
 	}
 	r := kmsg.NewPtrOffsetCommitRequest()
 	r.Version, r.Group = 8, group
+	r.Generation = groups.LinkGeneration
 	for topic, numbers := range byTopic(offsets) {
 		t := kmsg.OffsetCommitRequestTopic{Topic: topic}
 		for _, n := range numbers {

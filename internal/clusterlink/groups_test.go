@@ -100,8 +100,8 @@ func TestConsumer_without_membership_gets_the_current_offset(t *testing.T) {
 		w.want(w.offsets("manual"), "map[orders-0:4]")
 
 		w.locked(func() { w.group("manual").offsets[partition{Topic: "orders"}] = 0 }) // it rewinds here
-		w.service().OffsetsCommitted("manual")
-		w.service().OffsetsCommitted("local")
+		w.service().OffsetsCommitted("manual", "orders")
+		w.service().OffsetsCommitted("local", "orders")
 		w.settle()
 		w.want(w.Image().LinkNotes("prod", committedNote), `map[manual:{"orders":4}]`)
 		w.source.change(func() { w.source.brokers = nil })
@@ -123,6 +123,54 @@ func TestGroup_with_members_on_both_sides_is_a_conflict(t *testing.T) {
 		w.settle()
 		w.wantStatus(false, "billing conflict", "consumed 2 offsets")
 	})
+}
+
+func TestGroup_that_commits_other_topics_here_still_gets_its_offsets(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.source.write("orders", 0, "a", "b")
+		w.source.commit("shop", "orders", 0, 1)
+		w.start(Start{})
+		w.service().OffsetsCommitted("shop", "payments")
+		w.settle()
+		w.source.commit("shop", "orders", 0, 2)
+		w.settle()
+		w.wantStatus(true, "shop synced")
+		w.want(w.offsets("shop"), "map[orders-0:2]")
+	})
+}
+
+func TestGroup_that_has_moved_gets_the_offsets_of_a_topic_that_it_has_not_used_here(t *testing.T) {
+	for name, ignores := range map[string]string{"beside its members": "stock", "once its members have left": ""} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, func(t *testing.T, w *world) {
+				w.source.create("stock", 1)
+				w.source.commit("shop", "orders", 0, 0)
+				w.start(Start{})
+				w.want(w.joins("shop", time.Second), "true")
+				w.locked(func() { w.group("shop").members, w.group("shop").ignores = 1, ignores })
+
+				w.source.change(func() { w.source.fetchesStall = true })
+				w.source.write("stock", 0, "a", "b", "c")
+				w.source.commit("shop", "stock", 0, 2)
+				w.settle()
+				w.want(w.offsets("shop"), "map[orders-0:0]")
+				w.source.change(func() { w.source.fetchesStall = false })
+				w.settle()
+				if ignores == "" {
+					w.wantStatus(false, "shop conflict")
+					w.locked(func() { w.group("shop").members = 0 })
+					w.settle()
+				}
+				w.wantStatus(true, "shop moved")
+				w.want(w.offsets("shop"), "map[orders-0:0 stock-0:2]")
+
+				w.source.commit("shop", "stock", 0, 3)
+				w.settle()
+				w.wantStatus(false, "shop conflict", "consumed 1 offsets")
+				w.want(w.offsets("shop"), "map[orders-0:0 stock-0:2]")
+			})
+		})
+	}
 }
 
 func TestGroup_offsets_are_renewed_and_otherwise_committed_only_when_they_change(t *testing.T) {

@@ -283,7 +283,8 @@ func (w *world) coordinate(request kmsg.Request) kmsg.Response {
 		return &kmsg.OffsetFetchResponse{Groups: []kmsg.OffsetFetchResponseGroup{offsetRows(name, w.group(name).offsets)}}
 	case *kmsg.OffsetCommitRequest:
 		g := w.group(r.Group)
-		if g.members > 0 {
+		subscribes := func(t kmsg.OffsetCommitRequestTopic) bool { return t.Topic != g.ignores }
+		if g.members > 0 && slices.ContainsFunc(r.Topics, subscribes) {
 			return &kmsg.OffsetCommitResponse{Topics: []kmsg.OffsetCommitResponseTopic{{
 				Partitions: []kmsg.OffsetCommitResponseTopicPartition{{ErrorCode: kerr.UnknownMemberID.Code}}}}}
 		}
