@@ -37,7 +37,9 @@ func (h *Handlers) txnOffsetCommit(r *wire.Request) {
 		}
 	}
 	if h.hasLinks() {
-		h.Links.OffsetsCommitted(req.Group)
+		for _, t := range req.Topics {
+			h.notifyLinksOfCommit(req.Group, t.Topic, t.TopicID)
+		}
 	}
 	h.commitTxnOffsets(r, req, reply)
 }

@@ -35,9 +35,9 @@ type Links interface {
 	// RefreshOffsets copies the groups' current offsets from the source clusters, and reports whether the local offsets
 	// are now up to date.
 	RefreshOffsets(ctx context.Context, groups []string) (current bool)
-	// OffsetsCommitted records that a client is committing a group's offsets in this cluster, so that the links stop
-	// copying that group's offsets. It does not block.
-	OffsetsCommitted(group string)
+	// OffsetsCommitted records that a client is committing a group's offsets for a topic, so that the topic's link
+	// stops copying that group's offsets. It does not block.
+	OffsetsCommitted(group, topic string)
 	// Promoting reports whether a promotion is in progress.
 	Promoting() bool
 }
@@ -94,6 +94,14 @@ func (h *Handlers) retriableDuringPromotion(code int16) int16 {
 	return code
 }
 
+// notifyLinksOfCommit calls Links.OffsetsCommitted for a topic that a request gives by name or by ID.
+func (h *Handlers) notifyLinksOfCommit(group, topic string, id [16]byte) {
+	if info := h.Metadata.Image().TopicByID(id); topic == "" && info != nil {
+		topic = info.Name
+	}
+	h.Links.OffsetsCommitted(group, topic)
+}
+
 // linkedCommit notifies the cluster links of a client's offset commit, and returns the callback that sends the
 // response.
 func (h *Handlers) linkedCommit(r *wire.Request, req *kmsg.OffsetCommitRequest,
@@ -103,8 +111,10 @@ func (h *Handlers) linkedCommit(r *wire.Request, req *kmsg.OffsetCommitRequest,
 	}
 	isMember := req.Generation >= 0
 	// For group members, the links were already notified by HoldsJoin when the member joined.
-	if !isMember && len(req.Topics) > 0 {
-		h.Links.OffsetsCommitted(req.Group)
+	if !isMember {
+		for _, t := range req.Topics {
+			h.notifyLinksOfCommit(req.Group, t.Topic, t.TopicID)
+		}
 	}
 	return func(resp *kmsg.OffsetCommitResponse) {
 		for _, t := range resp.Topics {
