@@ -50,11 +50,10 @@ func TestReserve_no_other_program_gets_the_port(t *testing.T) {
 	}
 }
 
-// qemu-user implements SO_ATTACH_FILTER, but not SO_DETACH_FILTER.
-func TestReserve_works_where_a_socket_filter_cannot_be_removed(t *testing.T) {
+func TestReserve_a_kept_port_carries_requests_once_it_is_open(t *testing.T) {
 	address := testkit.FreeAddr(t)
 	reserved := testkit.Must(reserve(t.Context(), []listenerSpec{{"PLAINTEXT", []string{address}, "listen"}}))
-	testkit.Check(t, keepAddress(reserved[0].socket.fd, func(int) error { return syscall.ENOPROTOOPT }))
+	testkit.Check(t, reserved.Keep())
 	if l, err := net.Listen("tcp", address); err == nil {
 		l.Close()
 		t.Error("another program can listen on the address")
