@@ -6,11 +6,16 @@ import "github.com/kbroker/kbroker/storage"
 // partitions. It needs less than a third of the memory of the original entries. The entries are rebuilt from it each
 // time the fetch polls its partitions.
 type packedFetch struct {
-	// topics has one element for each run of consecutive partitions of the same topic. The element is the first partition
-	// of the run.
-	topics []fetchPartition
-	rows   []packedRow
-	found  int // rows[:found] are the partitions that exist and that the client may read
+	runs  []packedRun
+	rows  []packedRow
+	found int // rows[:found] are the partitions that exist and that the client may read
+}
+
+// packedRun has what consecutive rows have in common.
+type packedRun struct {
+	first fetchPartition // the first partition of the run, which names the topic
+	rows  int32
+	code  int16 // error code of unknown or unauthorized partitions
 }
 
 type packedRow struct {
@@ -21,15 +26,16 @@ type packedRow struct {
 	maxBytes           int32
 	currentLeaderEpoch int32
 	lastFetchedEpoch   int32
-	topic              int32 // index into packedFetch.topics
-	code               int16 // error code of an unknown or unauthorized partition
 }
 
-// pack replaces the response entries with a packedFetch, to save memory until the next poll. It is called after a poll
-// that found too little data. A fetch with few partitions isn't packed, because that would add latency and save little
-// memory.
+// isLarge reports whether the fetch is packed while it waits. With few partitions, that would add latency and save
+// little memory.
+func (p *parkedFetch) isLarge() bool { return cap(p.all) > maxLinearSearch }
+
+// pack replaces the response entries of a large fetch with a packedFetch, to save memory until the next poll. It is
+// called after a poll that found too little data.
 func (p *parkedFetch) pack() {
-	if len(p.all) <= maxLinearSearch {
+	if !p.isLarge() {
 		return
 	}
 	if p.packed == nil {
@@ -39,22 +45,27 @@ func (p *parkedFetch) pack() {
 }
 
 func packRows(all []fetchRow, found int) *packedFetch {
-	topics := 0
+	startsRun := func(i int) bool {
+		return i == 0 || all[i].code != all[i-1].code || !sameTopic(all[i].request, all[i-1].request)
+	}
+	runs := 0
 	for i := range all {
-		if i == 0 || !sameTopic(all[i].request, all[i-1].request) {
-			topics++
+		if startsRun(i) {
+			runs++
 		}
 	}
-	k := &packedFetch{topics: make([]fetchPartition, 0, topics), rows: make([]packedRow, len(all)), found: found}
+
+	k := &packedFetch{runs: make([]packedRun, 0, runs), rows: make([]packedRow, len(all)), found: found}
 	for i := range all {
 		row := &all[i]
-		if i == 0 || !sameTopic(row.request, all[i-1].request) {
-			k.topics = append(k.topics, *row.request)
+		if startsRun(i) {
+			k.runs = append(k.runs, packedRun{first: *row.request, code: row.code})
 		}
+		k.runs[len(k.runs)-1].rows++
 		k.rows[i] = packedRow{
 			part: row.part, offset: row.request.offset, endSegment: row.endSegment, partition: row.request.partition,
 			maxBytes: row.request.maxBytes, currentLeaderEpoch: row.request.currentLeaderEpoch,
-			lastFetchedEpoch: row.request.lastFetchedEpoch, topic: int32(len(k.topics) - 1), code: row.code,
+			lastFetchedEpoch: row.request.lastFetchedEpoch,
 		}
 	}
 	return k
@@ -69,15 +80,29 @@ func (p *parkedFetch) unpack() {
 	requested := make([]fetchPartition, len(k.rows))
 	p.all = make([]fetchRow, len(k.rows))
 	p.rows = p.all[:k.found:k.found]
-	for i := range k.rows {
-		from, fp, row := &k.rows[i], &requested[i], &p.all[i]
-		*fp = k.topics[from.topic]
-		fp.partition, fp.offset, fp.maxBytes = from.partition, from.offset, from.maxBytes
-		fp.currentLeaderEpoch, fp.lastFetchedEpoch = from.currentLeaderEpoch, from.lastFetchedEpoch
-		row.request, row.part, row.code, row.endSegment, row.wasRead = fp, from.part, from.code, from.endSegment, i < k.found
-		if i >= k.found {
-			row.read.Aborted = []storage.AbortedTxn{} // the same value that resolve sets
+
+	i := 0
+	for _, run := range k.runs {
+		for range run.rows {
+			packed := &k.rows[i]
+			requested[i] = packed.request(run.first)
+			p.all[i] = fetchRow{
+				request: &requested[i], part: packed.part, code: run.code, endSegment: packed.endSegment,
+				wasRead: i < k.found,
+			}
+			if i >= k.found {
+				p.all[i].read.Aborted = []storage.AbortedTxn{} // the same value that resolve sets
+			}
+			i++
 		}
+	}
+}
+
+// request returns what the client requested for the row. first is the first partition of its run.
+func (r *packedRow) request(first fetchPartition) fetchPartition {
+	return fetchPartition{
+		topic: first.topic, id: first.id, resolved: first.resolved, partition: r.partition, offset: r.offset,
+		maxBytes: r.maxBytes, currentLeaderEpoch: r.currentLeaderEpoch, lastFetchedEpoch: r.lastFetchedEpoch,
 	}
 }
 

@@ -74,13 +74,16 @@ func liveHeap() int64 {
 }
 
 // A request may use up to eight times its size in memory, both while it waits for records and while its response waits
-// to be sent. That includes its session.
+// to be sent. That includes its session, which starts to watch the partitions after its first wait, so a session is
+// measured in later waits too. With one processor, the fetches end one after the other. The partitions' sets of watchers
+// then stay full while all their members are replaced, which costs most.
 func TestFetch_CONN_22_thousands_of_partitions_that_wait_take_little_memory(t *testing.T) {
 	const partitions, conns, each, most = 1000, 10, 20, 8
 	cases := []struct {
 		version  int16
 		sessions bool
 	}{{7, true}, {17, true}, {4, false}, {12, false}, {12, true}}
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	for _, c := range cases[:testkit.Sample(len(cases))] {
 		t.Run(fmt.Sprintf("v%d, sessions %v", c.version, c.sessions), func(t *testing.T) {
 			bubble(t, func(b *dataBroker) {
@@ -105,21 +108,33 @@ func TestFetch_CONN_22_thousands_of_partitions_that_wait_take_little_memory(t *t
 				for i := 0; c.sessions && i < conns*each; i++ {
 					sessions = append(sessions, do[*kmsg.FetchResponse](b.client, c.version, &opening).SessionID)
 				}
-				for i := range conns * each {
-					if c.sessions {
-						req = inSession(sessions[i], 1)
-						req.MaxWaitMillis = 1000
-					}
-					send[*kmsg.FetchResponse](clients[i%conns], c.version, req)
-				}
-				for _, what := range []string{"the fetches", "their answers"} {
+				measure := func(what string) {
 					synctest.Wait()
 					took := liveHeap() - before
 					t.Logf("%s: %.1f times what was sent", what, float64(took)/float64(sent))
 					if took > most*sent {
-						t.Errorf("%s take %d bytes; %d were sent", what, took, sent)
+						t.Errorf("%s take %d bytes, want at most %d times the %d that were sent", what, took, most, sent)
 					}
+				}
+				waits := int32(1)
+				if c.sessions {
+					waits = 3
+				}
+				for epoch := int32(1); epoch <= waits; epoch++ {
+					var pending []waiting[*kmsg.FetchResponse]
+					for i := range conns * each {
+						if c.sessions {
+							req = inSession(sessions[i], epoch)
+							req.MaxWaitMillis = 1000
+						}
+						pending = append(pending, send[*kmsg.FetchResponse](clients[i%conns], c.version, req))
+					}
+					measure(fmt.Sprintf("wait %d: the fetches", epoch))
 					time.Sleep(time.Second)
+					measure(fmt.Sprintf("wait %d: the responses", epoch))
+					for _, w := range pending {
+						w.get()
+					}
 				}
 			})
 		})

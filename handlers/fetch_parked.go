@@ -92,6 +92,7 @@ func (p *parkedFetch) pollLocked(last bool) {
 			p.respond()
 			return
 		}
+		p.dropIdle()
 		found := int64(0)
 		for i := range p.rows {
 			found += p.rows[i].read.Records.Bytes

@@ -63,10 +63,8 @@ func (p *sessionPartition) unwatch() {
 // updateActivity decides from the latest read whether a partition is active. It becomes idle only if it was watched
 // before that read, so no change is missed. s.mu is held.
 func (s *fetchSession) updateActivity(p *sessionPartition, row *fetchRow) {
-	caughtUp := row.code == 0 && !row.hasRecords() && !row.hasPreferred && row.read.Diverging == nil &&
-		p.offset >= row.read.HighWatermark
 	switch {
-	case !caughtUp || s.dropped || len(s.partitions) < minWatchedSession:
+	case !row.caughtUp(p.offset) || s.dropped || len(s.partitions) < minWatchedSession:
 		p.unwatch()
 		s.activate(p)
 	case p.watch == nil:
@@ -75,6 +73,55 @@ func (s *fetchSession) updateActivity(p *sessionPartition, row *fetchRow) {
 	case !p.changed:
 		p.active = false
 	}
+}
+
+// caughtUp reports whether the read has shown that there is nothing to send to a consumer at offset.
+func (row *fetchRow) caughtUp(offset int64) bool {
+	return row.code == 0 && !row.hasRecords() && !row.hasPreferred && row.read.Diverging == nil &&
+		offset >= row.read.HighWatermark
+}
+
+// dropIdle makes sure that each partition of a large fetch is watched only once while the fetch waits, either by the
+// session or by the fetch. The fetch drops the partitions that it has just found idle, and addActivated brings them
+// back.
+func (p *parkedFetch) dropIdle() {
+	s := p.ctx.session
+	if s == nil || !p.isLarge() || p.packed != nil {
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.epoch != p.ctx.epoch {
+		return
+	}
+
+	kept := p.rows[:0]
+	for _, row := range p.rows {
+		at := s.find(row.request.topic, row.request.id, row.request.partition)
+		if at >= 0 && s.order[at].takeBack(&row) {
+			row.part.Unwatch(p)
+			row.release()
+			p.ctx.skipsIdle = true
+		} else {
+			kept = append(kept, row)
+		}
+	}
+	rejected := p.all[len(p.rows):]
+	p.all = append(p.all[:len(kept)], rejected...)
+	p.rows = p.all[:len(kept):len(kept)]
+}
+
+// takeBack makes a partition that a parked fetch has just read idle, if the session has watched it since before that
+// read and there is nothing to report. Otherwise the partition stays with the fetch, and the session stops watching it.
+func (p *sessionPartition) takeBack(row *fetchRow) (taken bool) {
+	unchanged := p.watch != nil && p.watch.part == row.part && !p.changed
+	if !unchanged || !row.caughtUp(p.offset) || p.hasOtherOffsets(row) {
+		p.unwatch()
+		return false
+	}
+	p.active = false
+	p.takenIn = initialEpoch // no incremental fetch has this epoch
+	return true
 }
 
 // activeIndexes returns the sorted indexes of the active partitions in s.order, and rebuilds s.active from them.

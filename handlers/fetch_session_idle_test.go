@@ -137,6 +137,27 @@ func TestFetchSession_idle_partitions_count_towards_min_bytes(t *testing.T) {
 	})
 }
 
+// A fetch that reads all partitions gives the idle ones back to the session before it waits.
+func TestFetchSession_a_waiting_fetch_gets_the_records_of_partitions_that_it_found_idle(t *testing.T) {
+	bubble(t, func(b *dataBroker) {
+		const partitions = 20
+		s := newIdleSession(b, partitions)
+		b.fill("t", 7, 1000) // too little to end the wait
+		time.Sleep(fullReadInterval)
+		w := s.poll(3000)
+		synctest.Wait()
+		if got := len(s.watches); got != partitions {
+			t.Errorf("%d watches while the fetch waits, want one for each of the %d partitions", got, partitions)
+		}
+
+		for _, p := range []int32{3, 7} {
+			b.fill("t", p, 1000)
+			synctest.Wait()
+		}
+		s.wantImmediately(w, "7:[0 1] 3:[0] ")
+	})
+}
+
 func TestFetchSession_reports_errors_of_idle_partitions(t *testing.T) {
 	wantError := func(t *testing.T, w waiting[*kmsg.FetchResponse], code *kerr.Error, after time.Duration) {
 		t.Helper()

@@ -159,11 +159,15 @@ func (p *sessionPartition) recordSent(row *fetchRow) bool {
 		p.highWatermark = -1
 		return true
 	}
-	changed := row.read.Records.Bytes > 0 || row.hasPreferred || row.read.HighWatermark != p.highWatermark ||
-		row.read.LogStartOffset != p.logStart || row.read.Diverging != nil
+	changed := row.read.Records.Bytes > 0 || row.hasPreferred || p.hasOtherOffsets(row) || row.read.Diverging != nil
 	p.highWatermark, p.logStart = row.read.HighWatermark, row.read.LogStartOffset
 	if row.read.Diverging != nil {
 		p.highWatermark = -1
 	}
 	return changed
+}
+
+// hasOtherOffsets reports whether the offsets that were last sent to the client differ from those of a response entry.
+func (p *sessionPartition) hasOtherOffsets(row *fetchRow) bool {
+	return row.read.HighWatermark != p.highWatermark || row.read.LogStartOffset != p.logStart
 }

@@ -24,10 +24,10 @@ func (all *watchers) collect(w *wakeups) {
 }
 
 // watcherSet is a set of watchers; nil is an empty set. One fetch may watch thousands of partitions, so small sets must
-// be cheap. They are stored in a slice, because the smallest map takes more memory than a slice of ten watchers.
+// be cheap. They are stored in a slice, which needs no free slots and no hashing.
 type watcherSet struct {
 	few  []Watcher
-	many map[Watcher]struct{} // replaces few while there are too many watchers for a slice
+	many *watcherTable // replaces few while there are too many watchers for a slice
 }
 
 // with adds a watcher, unless the set has it already. As with append, the caller must store the returned set.
@@ -37,16 +37,13 @@ func (s *watcherSet) with(w Watcher) *watcherSet {
 	}
 	switch {
 	case s.many != nil:
-		s.many[w] = struct{}{}
+		s.many.add(w)
 	case slices.Contains(s.few, w):
 	case len(s.few) < maxFewWatchers:
 		s.few = append(s.few, w)
 	default:
-		s.many = make(map[Watcher]struct{}, 2*maxFewWatchers)
-		for _, x := range s.few {
-			s.many[x] = struct{}{}
-		}
-		s.many[w] = struct{}{}
+		s.many = newWatcherTable(s.few, len(s.few)+1)
+		s.many.add(w)
 		s.few = nil
 	}
 	return s
@@ -58,10 +55,12 @@ func (s *watcherSet) remove(w Watcher) {
 		return
 	}
 	if s.many != nil {
-		delete(s.many, w)
-		if len(s.many) <= maxFewWatchers/2 { // a map never shrinks, so switch back to the slice
-			for x := range s.many {
-				s.few = append(s.few, x)
+		s.many.remove(w)
+		if s.many.count <= maxFewWatchers/2 { // the table never shrinks, so switch back to the slice
+			for _, x := range s.many.slots {
+				if x != nil {
+					s.few = append(s.few, x)
+				}
 			}
 			s.many = nil
 		}
@@ -87,7 +86,12 @@ func (s *watcherSet) collect(w *wakeups) {
 	for _, x := range s.few {
 		w.add(x)
 	}
-	for x := range s.many {
-		w.add(x)
+	if s.many == nil {
+		return
+	}
+	for _, x := range s.many.slots {
+		if x != nil {
+			w.add(x)
+		}
 	}
 }
