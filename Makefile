@@ -2,6 +2,8 @@
 SHELL := /bin/bash
 GO ?= go
 BIN := bin/kbroker
+# Names the built binary for tests and scripts. The path may have spaces.
+WITH_BIN := KBROKER_BIN="$$PWD/$(BIN)"
 VERSION ?= $(shell git describe --tags --always --dirty --match "$(or $(shell packaging/release/tag.sh),v*)" 2>/dev/null || echo dev)
 LDFLAGS := -s -w -X github.com/kbroker/kbroker/cmd/kbroker/version.Linked=$(VERSION)
 # The compiler omits the debug information that the linker would strip, and collects its garbage only in the few packages that need much memory.
@@ -28,14 +30,15 @@ SLOW_IN_RACE := every_operation|at_any_point|_anywhere_|in_each_way|AgreeWithAMo
 # Tests that analyze the source with Go's type checker, and those of kbrokertest that put whole brokers under load. CI runs them.
 ANALYSES := ./internal/testutil/deletions ./internal/testutil/mutate
 UNDER_LOAD := ^TestRequests_(unusual|CONN_22_t)|^TestReset_under_load|^TestCluster_(TXN|CGRP|accepts)
+HAS_KCAT := command -v kcat >/dev/null
 # The suites with real clients that make test runs, and those that CI adds. make test-nightly runs all.
-QUICK_COMPAT := ./compat-tests/franzgo ./compat-tests/kcat
+QUICK_COMPAT = ./compat-tests/franzgo $$($(HAS_KCAT) && echo ./compat-tests/kcat)
 CI_COMPAT := $(addprefix ./compat-tests/,chaos cluster crash scrub program)
 COMPAT = $(filter-out $(COMPAT_SKIP),$(shell $(GO) list ./compat-tests/... | sed 's|.*/compat-tests/|./compat-tests/|'))
 # franz-go's own tests, which compat-tests/franzgo builds and runs.
 KGO_SUITE := ^TestKgoSuite
 # Tests with real processes mostly wait, so more of them run at a time than there are processors.
-COMPAT_TEST = KBROKER_BIN=$(CURDIR)/$(BIN) $(GO) test -count=1 -p 2 -parallel 3 -timeout 30m
+COMPAT_TEST = $(WITH_BIN) $(GO) test -count=1 -p 2 -parallel 3 -timeout 30m
 LAST_RELEASE := 18ea133
 # The commit whose brokers `make upgrade` replaces.
 FROM ?= $(error give a commit, as in make upgrade FROM=v0.1.0)
@@ -48,7 +51,7 @@ GOLANGCI_VERSION := 2.12.2
 GOLANGCI ?= $(GO) run github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v$(GOLANGCI_VERSION)
 
 .DEFAULT_GOAL := help
-.PHONY: help run cluster cluster-down build test test-all test-more test-nightly test-portable test-windows test-arm64 api mutate unit cross race sim lint fuzz bench bench-tls compat kdiff kdiff-cluster kafka-versions ecosystem upgrade compose image-test chaos docs docker dist sdk clean
+.PHONY: help run cluster cluster-down build test test-all test-more test-nightly test-portable test-first-run test-windows test-arm64 api mutate unit cross race sim lint fuzz bench bench-tls compat kdiff kdiff-cluster kafka-versions ecosystem upgrade compose image-test chaos docs docker dist sdk clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## /{printf "  %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -57,7 +60,7 @@ run: build ## build and run a broker on localhost:9092, data in ./kbroker-data
 	./$(BIN)
 
 cluster: build ## build and run three brokers that are one cluster on this machine, data in ./kbroker-cluster
-	KBROKER_BIN=$(CURDIR)/$(BIN) packaging/cluster.sh up
+	$(WITH_BIN) packaging/cluster.sh up
 
 cluster-down: ## stop the three brokers of make cluster; their data stay
 	packaging/cluster.sh down
@@ -71,12 +74,15 @@ test test-all test-more test-nightly race: export GOFLAGS := $(shell $(GO) env G
 # In CI, the property tests try the same inputs in each run. The nightly run tries new ones.
 test test-more: export RAPID_SEED ?= 1
 # With -short, a test of many seeds or crash points runs a sample of them.
-test: ## unit tests, franz-go and kcat (which it installs); needs only Go, and prints only progress and failures
+test: ## unit tests, franz-go and kcat (which it installs if it can); needs only Go, and prints only progress and failures
 	@echo "building $(BIN); the first build takes a few minutes"
-	@compat-tests/kcat/install.sh & kcat=$$!; $(MAKE) --no-print-directory --silent build; built=$$?; wait $$kcat && exit $$built
-	@set -o pipefail; KBROKER_BIN=$(CURDIR)/$(BIN) $(GO) test -short -skip '$(KGO_SUITE)|$(UNDER_LOAD)' -p 5 -timeout 10m \
+	@compat-tests/kcat/install.sh & kcat=$$!; $(MAKE) --no-print-directory --silent build; built=$$?; \
+	if ! wait $$kcat && [ -n "$$CI" ]; then exit 1; fi; exit $$built
+	@set -o pipefail; $(WITH_BIN) $(GO) test -short -skip '$(KGO_SUITE)|$(UNDER_LOAD)' -p 5 -timeout 10m \
 	$(WAITING) $(QUICK_COMPAT) $(filter-out $(SIMULATIONS) $(subst ./,%/,$(ANALYSES)),$(WITH_TESTS)) | \
-	compat-tests/summary.sh
+	compat-tests/summary.sh; passed=$$?; \
+	$(HAS_KCAT) || echo "Skipped the tests with kcat, which couldn't be installed. Install the package kcat, and run make test again."; \
+	exit $$passed
 
 test-all: ## everything that CI runs: make test, then make test-more
 	$(MAKE) test
@@ -96,7 +102,7 @@ test-more: build ## the rest of CI: linters, the public API, simulations, cluste
 
 test-nightly: build ## what CI leaves out: every seed and crash point, Kafka's responses beside ours, all clients, an upgrade, the race detector on all packages
 	failed=0; $(GO) test -p 3 -timeout 30m $(UNIT) || failed=1; \
-	$(MAKE) --keep-going api cross test-portable kdiff compat upgrade race lint FROM=$(LAST_RELEASE) && exit $$failed
+	$(MAKE) --keep-going api cross test-portable test-first-run kdiff compat upgrade race lint FROM=$(LAST_RELEASE) && exit $$failed
 
 unit: ## vet and the tests of every package, without external clients
 	$(GO) vet ./...
@@ -116,6 +122,9 @@ cross: ## check the program for SYSTEMS: the types of all of it, and go vet of t
 
 test-portable: ## the code that other systems use in place of Linux's system calls, on Linux
 	$(GO) test -short -tags portable ./wire ./storage/vfs ./storage/dirs
+
+test-first-run: ## make test as a new user runs it: without root, from an archive in a path with a space, beside a broker on port 9092
+	compat-tests/first_run.sh
 
 test-windows: ## the unit tests (or those of PACKAGES) and real clients with the Windows build, under Wine, which it installs into .cache
 	compat-tests/systems/windows.sh $(PACKAGES)
@@ -154,13 +163,13 @@ fuzz: ## every fuzz target for FUZZTIME (20s)
 
 bench: build ## Go benchmarks, then kperf against this broker beside the floor, how cost grows, and what compaction and tiered storage cost (docs/reference/performance.md)
 	$(GO) test -run '^$$' -bench . -benchtime 1s ./storage/... ./wire/... ./handlers/...
-	KBROKER_BIN=$(CURDIR)/$(BIN) $(GO) test -run '^$$' -bench Recover -benchtime 10x ./cluster/tier
+	$(WITH_BIN) $(GO) test -run '^$$' -bench Recover -benchtime 10x ./cluster/tier
 	bench/run.sh
 	bench/growth.sh
 	bench/clean.sh
 	bench/tiered.sh
-	KBROKER_BIN=$(CURDIR)/$(BIN) $(GO) test ./compat-tests/registry -run '^$$' -bench SchemaValidation -benchtime 20x
-	KBROKER_BIN=$(CURDIR)/$(BIN) $(GO) test ./compat-tests/follow -run '^$$' -bench Forward -benchtime 200x
+	$(WITH_BIN) $(GO) test ./compat-tests/registry -run '^$$' -bench SchemaValidation -benchtime 20x
+	$(WITH_BIN) $(GO) test ./compat-tests/follow -run '^$$' -bench Forward -benchtime 200x
 
 bench-tls: build ## produce and fetch over TLS on one broker and on three, beside Apache Kafka and a plain Go server (docs/reference/performance.md)
 	bench/tls.sh
@@ -191,14 +200,14 @@ ecosystem: build ## Kafka Connect, Debezium, MirrorMaker 2, Flink and Spark agai
 	compat-tests/ecosystem/run.sh
 
 upgrade: build ## replace the brokers of an older commit (FROM) by this one, one after the other, while clients work
-	@dir=$$(mktemp -d); trap 'rm -rf $$dir' EXIT; git archive $(FROM) | tar -x -C $$dir && (cd $$dir && $(GO) build -o released ./cmd/kbroker) && \
-	KBROKER_BIN=$(CURDIR)/$(BIN) KBROKER_RELEASED_BIN=$$dir/released $(GO) test -count=1 -v ./compat-tests/cluster ./compat-tests/backup ./compat-tests/routine -run 'TestUpgrade|TestTiered_objects_of_the_last_release'
+	@dir=$$(mktemp -d); trap 'rm -rf "$$dir"' EXIT; git archive $(FROM) | tar -x -C "$$dir" && (cd "$$dir" && $(GO) build -o released ./cmd/kbroker) && \
+	$(WITH_BIN) KBROKER_RELEASED_BIN="$$dir/released" $(GO) test -count=1 -v ./compat-tests/cluster ./compat-tests/backup ./compat-tests/routine -run 'TestUpgrade|TestTiered_objects_of_the_last_release'
 
 compose: ## build and run docker-compose.yml's three brokers, kill one after the other under load, and check; needs a Docker engine and ports 9092, 9192 and 9292
 	KBROKER_COMPOSE=1 $(GO) test -count=1 -timeout 20m -v ./compat-tests/cluster -run TestComposeUp
 
 chaos: build ## CHAOSTIME (20m) each of kill -9 under load, of that with transactions and killed clients, of a cluster whose nodes are killed, paused and cut off, and of one with tiered storage
-	KBROKER_BIN=$(CURDIR)/$(BIN) KBROKER_CHAOS=$(CHAOSTIME) $(GO) test -count=1 -p 1 -timeout 0 -v ./compat-tests/crash ./compat-tests/chaos
+	$(WITH_BIN) KBROKER_CHAOS=$(CHAOSTIME) $(GO) test -count=1 -p 1 -timeout 0 -v ./compat-tests/crash ./compat-tests/chaos
 
 docs: ## regenerate: configuration, compatibility and metrics references, description of the control API
 	$(GO) run ./cmd/kbroker docs --out docs/reference
