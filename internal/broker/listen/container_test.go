@@ -52,7 +52,7 @@ func TestEndpoints_auto_is_what_the_clients_of_containers_need(t *testing.T) {
 				return local.Masked()
 			}
 			at := func(a netip.Addr, port uint16) string { return netip.AddrPortFrom(a, port).String() }
-			host, port, ok := e.auto(tcp(at(local.Addr(), 9092)), tcp(at(netip.MustParseAddr(tt.remote), 50000)))
+			host, port, ok := e.auto("PLAINTEXT", tcp(at(local.Addr(), 9092)), tcp(at(netip.MustParseAddr(tt.remote), 50000)))
 			if host != tt.want || port != 9092 || !ok {
 				t.Errorf("told %s:%d, want %s:9092", host, port, tt.want)
 			}

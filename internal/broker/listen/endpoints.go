@@ -1,14 +1,11 @@
 package listen
 
 import (
-	"context"
 	"net"
 	"net/netip"
 	"slices"
 	"strconv"
-	"strings"
 	"sync"
-	"time"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/internal/config"
@@ -27,7 +24,8 @@ type hostPort struct {
 // Endpoints decides which addresses are advertised to a client. For other brokers, it uses the addresses that they
 // registered. For this broker, it uses the listener's run-time override if there is one, then the configured address,
 // and otherwise the automatic address ("auto"). The automatic address is the one that the client connected to. If the
-// client came through a container's published port or ::1, it is localhost with the listener's port.
+// client came through a container's published port, or through ::1 to a port that is open at 127.0.0.1 too, it is
+// localhost with the listener's port.
 //
 // If the cluster has several brokers, this broker's registered address is used instead of the automatic one. Otherwise
 // different brokers would give a client different addresses for this broker, and KafkaJS would conclude that the broker
@@ -39,8 +37,7 @@ type Endpoints struct {
 	container func() containerNetwork
 	hasPeers  func() bool
 	listeners []string
-	// keepsIPv6Loopback reports whether local clients couldn't reach the broker by the name localhost.
-	keepsIPv6Loopback func() bool
+	bound     map[string][]string // each listener's addresses, as HOST:PORT
 
 	mu         sync.RWMutex
 	configured map[string]hostPort // by listener; absent means auto
@@ -51,12 +48,10 @@ type Endpoints struct {
 // nil.
 func NewEndpoints(cfg *config.Config, hasPeers func() bool) *Endpoints {
 	e := &Endpoints{nodeID: cfg.NodeID, container: sync.OnceValue(findContainerNetwork), hasPeers: hasPeers,
-		configured: map[string]hostPort{}, override: map[string]hostPort{}}
-	e.keepsIPv6Loopback = sync.OnceValue(func() bool {
-		return slices.ContainsFunc(cfg.Listeners, bindsIPv6Loopback) && !localhostHasIPv6()
-	})
+		bound: map[string][]string{}, configured: map[string]hostPort{}, override: map[string]hostPort{}}
 	for _, l := range cfg.Listeners {
 		e.listeners = append(e.listeners, l.Name)
+		e.bound[l.Name] = l.Addresses
 		if l.AdvertisedHost != "" {
 			e.configured[l.Name] = hostPort{l.AdvertisedHost, l.AdvertisedPort}
 		}
@@ -93,7 +88,7 @@ func (e *Endpoints) Endpoint(c *wire.Conn, b *metadata.BrokerInfo) (host string,
 			return host, port, true
 		}
 	}
-	return e.auto(c.LocalAddr(), c.RemoteAddr())
+	return e.auto(c.Listener(), c.LocalAddr(), c.RemoteAddr())
 }
 
 func registeredEndpoint(b *metadata.BrokerInfo, listener string) (host string, port int32, ok bool) {
@@ -106,15 +101,16 @@ func registeredEndpoint(b *metadata.BrokerInfo, listener string) (host string, p
 }
 
 // auto derives the address from the connection itself.
-func (e *Endpoints) auto(localAddr, remoteAddr net.Addr) (string, int32, bool) {
+func (e *Endpoints) auto(listener string, localAddr, remoteAddr net.Addr) (string, int32, bool) {
 	local, err := netip.ParseAddrPort(localAddr.String())
 	if err != nil {
 		// The connection is an in-process pipe rather than TCP, so it has no address.
 		return "localhost", 9092, true
 	}
 	address := normalizeAddr(local.Addr())
-	// A tunnel such as "ssh -L" often connects to ::1, while its other end listens only on 127.0.0.1.
-	if address == netip.IPv6Loopback() && !e.keepsIPv6Loopback() {
+	// A tunnel such as "ssh -L" often connects to ::1, while its other end listens only on 127.0.0.1. The name
+	// must lead to this listener in both address families, because Java tries only one of them.
+	if address == netip.IPv6Loopback() && bindsIPv4Loopback(e.bound[listener], local.Port()) {
 		return "localhost", int32(local.Port()), true
 	}
 	remote, err := netip.ParseAddrPort(remoteAddr.String())
@@ -124,18 +120,20 @@ func (e *Endpoints) auto(localAddr, remoteAddr net.Addr) (string, int32, bool) {
 	return address.String(), int32(local.Port()), true
 }
 
-func bindsIPv6Loopback(l config.Listener) bool {
-	return slices.ContainsFunc(l.Addresses, func(address string) bool { return strings.HasPrefix(address, "[::1]:") })
-}
-
-// localhostLookupTimeout limits the lookup of localhost, which is normally in the hosts file.
-const localhostLookupTimeout = time.Second
-
-func localhostHasIPv6() bool {
-	ctx, cancel := context.WithTimeout(context.Background(), localhostLookupTimeout)
-	defer cancel()
-	found, _ := net.DefaultResolver.LookupNetIP(ctx, "ip", "localhost")
-	return slices.Contains(found, netip.IPv6Loopback())
+// bindsIPv4Loopback reports whether a listener with these addresses, which a client has reached at a port of ::1, has
+// the same port at 127.0.0.1.
+func bindsIPv4Loopback(addresses []string, port uint16) bool {
+	return slices.ContainsFunc(addresses, func(address string) bool {
+		host, configuredPort, _ := net.SplitHostPort(address)
+		samePort := configuredPort == strconv.Itoa(int(port))
+		switch host {
+		case "", "localhost", "0.0.0.0", "::": // both families get the same port, also if the system chooses it
+			return samePort || configuredPort == "0"
+		case "127.0.0.1":
+			return samePort
+		}
+		return false
+	})
 }
 
 // normalizeAddr normalizes an address: it unmaps IPv4-mapped addresses and removes the zone.

@@ -3,8 +3,10 @@ package listen
 import (
 	"net"
 	"net/netip"
+	"strings"
 	"testing"
 
+	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/internal/testutil/configtest"
 )
 
@@ -12,6 +14,7 @@ func tcp(s string) net.Addr { return net.TCPAddrFromAddrPort(netip.MustParseAddr
 
 func TestEndpoints_auto_is_the_address_at_which_the_client_came_in(t *testing.T) {
 	cfg := configtest.New(t, nil)
+	cfg.Listeners[0].Addresses = []string{"0.0.0.0:9092"}
 	e := NewEndpoints(cfg, nil)
 	e.container = func() containerNetwork {
 		return containerNetwork{gateways: map[netip.Addr]bool{netip.MustParseAddr("172.17.0.1"): true,
@@ -33,7 +36,8 @@ func TestEndpoints_auto_is_the_address_at_which_the_client_came_in(t *testing.T)
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			if host, port, ok := e.auto(tcp(tt.local), tcp(tt.remote)); host != tt.host || port != tt.port || !ok {
+			host, port, ok := e.auto("PLAINTEXT", tcp(tt.local), tcp(tt.remote))
+			if host != tt.host || port != tt.port || !ok {
 				t.Errorf("told %s:%d, %v, want %s:%d", host, port, ok, tt.host, tt.port)
 			}
 		})
@@ -65,5 +69,27 @@ func TestEndpoints_what_is_set_at_run_time_wins_over_the_configuration_and_that_
 	told("B", "auto")
 	if got := e.Listeners(); len(got) != 2 || got[0] != "A" || got[1] != "B" {
 		t.Errorf("listeners %v", got)
+	}
+}
+
+func TestEndpoints_localhost_is_advertised_only_if_both_of_its_addresses_reach_the_listener(t *testing.T) {
+	for addresses, want := range map[string]string{
+		"[::1]:9092":                "::1",
+		"[::1]:0":                   "::1",
+		"ip6-localhost:9092":        "::1",
+		"[::1]:9092 127.0.0.1:9093": "::1",
+		"[::1]:9092 127.0.0.1:9092": "localhost",
+		"localhost:0":               "localhost",
+		"0.0.0.0:9092":              "localhost",
+		"[::]:9092":                 "localhost",
+		":9092":                     "localhost",
+	} {
+		e := NewEndpoints(&config.Config{Listeners: []config.Listener{
+			{Name: "PLAINTEXT", Addresses: strings.Fields(addresses)},
+			{Name: "OTHER", Addresses: []string{"127.0.0.1:9092"}},
+		}}, nil)
+		if got, _, _ := e.auto("PLAINTEXT", tcp("[::1]:9092"), tcp("[::1]:50000")); got != want {
+			t.Errorf("listening at %s: a client at ::1 gets %s, want %s", addresses, got, want)
+		}
 	}
 }
