@@ -26,6 +26,10 @@ import (
 // defaultIdleTimeout is how long a connection may transfer nothing before its request is retried.
 const defaultIdleTimeout = 20 * time.Second
 
+// renewalWindow is how long before their expiry a role's credentials are renewed. By default the SDK uses them to the
+// last moment, and a request that is in flight then fails.
+const renewalWindow = 5 * time.Minute
+
 // Options override the environment. Empty fields don't.
 type Options struct {
 	Profile, Region                            string
@@ -49,6 +53,16 @@ func Load(ctx context.Context, o Options) (aws.Config, error) {
 	return cfg, nil
 }
 
+// RenewCredentials makes the next request of a configuration from Load get new credentials.
+func RenewCredentials(cfg aws.Config) {
+	r := cfg.Credentials.(*reloadingCredentials)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if cache, ok := r.current.(*aws.CredentialsCache); ok {
+		cache.Invalidate()
+	}
+}
+
 // env returns a variable without the newline that values from Kubernetes secrets and environment files often end in.
 func env(name string) string { return strings.TrimSpace(os.Getenv(name)) }
 
@@ -63,6 +77,7 @@ func loadOptions(o Options) ([]func(*config.LoadOptions) error, error) {
 		config.WithEndpointCredentialOptions(func(e *endpointcreds.Options) { e.HTTPClient = client }),
 		// Every other mode replaces the client's dialer, and with it the idle timeout.
 		config.WithDefaultsMode(aws.DefaultsModeLegacy),
+		config.WithCredentialsCacheOptions(func(c *aws.CredentialsCacheOptions) { c.ExpiryWindow = renewalWindow }),
 		config.WithLogger(logging.Nop{}),
 		config.WithSharedConfigProfile(o.Profile),
 		config.WithRegion(cmp.Or(o.Region, env("AWS_REGION"), env("AWS_DEFAULT_REGION"))),

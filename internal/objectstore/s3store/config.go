@@ -18,7 +18,9 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws/retry"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
+	"github.com/aws/smithy-go"
 	"github.com/aws/smithy-go/middleware"
+	smithyhttp "github.com/aws/smithy-go/transport/http"
 
 	"github.com/kbroker/kbroker/internal/awsconfig"
 	"github.com/kbroker/kbroker/internal/base/httpproxy"
@@ -65,8 +67,8 @@ func Open(ctx context.Context, location string, o objectstore.S3Options) (*Store
 		c.RequestChecksumCalculation = aws.RequestChecksumCalculationWhenRequired
 		c.ResponseChecksumValidation = aws.ResponseChecksumValidationWhenRequired
 		c.ContinueHeaderThresholdBytes = -1
-		c.APIOptions = append(c.APIOptions, signWithoutAcceptEncoding)
-		c.Retryer = newRetryer(cmp.Or(cfg.RetryMaxAttempts, defaultAttempts), cmp.Or(o.MaxBackoff, defaultMaxBackoff))
+		c.APIOptions = append(c.APIOptions, signWithoutAcceptEncoding, removeOperationName)
+		c.Retryer = newRetryer(cfg, cmp.Or(o.MaxBackoff, defaultMaxBackoff))
 	})
 	if endpoint := client.Options().BaseEndpoint; endpoint != nil {
 		u, err := url.Parse(*endpoint)
@@ -89,14 +91,28 @@ func validate(o objectstore.S3Options) error {
 	return nil
 }
 
-func newRetryer(attempts int, maxBackoff time.Duration) aws.Retryer {
+func newRetryer(cfg aws.Config, maxBackoff time.Duration) aws.Retryer {
+	attempts := cmp.Or(cfg.RetryMaxAttempts, defaultAttempts)
 	return retry.NewStandard(func(r *retry.StandardOptions) {
 		r.MaxAttempts, r.Backoff, r.RateLimiter = attempts, retry.NewExponentialJitterBackoff(maxBackoff), ratelimit.None
 		r.Retryables = append(r.Retryables,
 			retry.RetryableHTTPStatusCode{Codes: map[int]struct{}{http.StatusTooManyRequests: {}}},
 			retry.IsErrorRetryableFunc(retryProxyErrors),
+			retryWithNewCredentials(cfg),
 			retry.RetryableErrorCode{Codes: map[string]struct{}{"ConditionalRequestConflict": {}}})
 	})
+}
+
+// retryWithNewCredentials retries a request that was rejected because its session has expired, and renews the session.
+func retryWithNewCredentials(cfg aws.Config) retry.IsErrorRetryableFunc {
+	return func(err error) aws.Ternary {
+		api, ok := errors.AsType[smithy.APIError](err)
+		if !ok || !slices.Contains([]string{"ExpiredToken", "TokenRefreshRequired"}, api.ErrorCode()) {
+			return aws.UnknownTernary
+		}
+		awsconfig.RenewCredentials(cfg)
+		return aws.TrueTernary
+	}
 }
 
 // retryProxyErrors retries a request that a proxy has answered with an error page, because the proxy may have failed
@@ -121,4 +137,20 @@ func signWithoutAcceptEncoding(stack *middleware.Stack) error {
 	}
 	// A retry starts from the request as it was before the retry middleware, so it is signed without the header too.
 	return stack.Finalize.Add(setHeader, middleware.After)
+}
+
+// removeOperationName removes the query parameter x-id before the request is signed. The SDK names the operation in it,
+// which S3 doesn't need and some other servers reject.
+func removeOperationName(stack *middleware.Stack) error {
+	remove := func(ctx context.Context, in middleware.BuildInput, next middleware.BuildHandler) (
+		middleware.BuildOutput, middleware.Metadata, error,
+	) {
+		if request, ok := in.Request.(*smithyhttp.Request); ok {
+			parameters := strings.Split(request.URL.RawQuery, "&")
+			parameters = slices.DeleteFunc(parameters, func(p string) bool { return strings.HasPrefix(p, "x-id=") })
+			request.URL.RawQuery = strings.Join(parameters, "&")
+		}
+		return next.HandleBuild(ctx, in)
+	}
+	return stack.Build.Add(middleware.BuildMiddlewareFunc("RemoveOperationName", remove), middleware.After)
 }

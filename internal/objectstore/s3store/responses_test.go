@@ -150,3 +150,42 @@ func TestADownloadFromGoogleCloudStorageCostsOneRequest(t *testing.T) {
 		t.Errorf("got %q, %v, with %d requests", got, err, requests.Load())
 	}
 }
+
+func TestAServerMayIgnoreARangeThatIsTheWholeObject(t *testing.T) {
+	m, _ := startMock(t, (*httptest.Server).Start)
+	setKeys(t)
+	m.objects["our shop/a/b"] = []byte("data")
+	m.always(func(w http.ResponseWriter, r *http.Request) {
+		r.Header.Del("Range")
+		m.serve(w, r)
+	})
+	s, buf := open(t, objectstore.S3Options{}), make([]byte, 4)
+
+	sum := testkit.Must(s.ReadAtWithCRC(t.Context(), "a/b", buf, 0))
+	if want := crc32.Checksum([]byte("data"), crc32.MakeTable(crc32.Castagnoli)); string(buf) != "data" || sum != want {
+		t.Errorf("got %q with the checksum %x, want data and %x", buf, sum, want)
+	}
+	wantError(t, s.ReadAt(t.Context(), "a/b", make([]byte, 3), 0), "requested range")
+	wantError(t, s.ReadAt(t.Context(), "a/b", make([]byte, 5), 0), "requested range")
+	wantError(t, s.ReadAt(t.Context(), "a/b", buf, 1), "requested range")
+
+	m.always(respond("soon")) // a maintenance page of the same length
+	if err := s.ReadAt(t.Context(), "a/b", buf, 0); !errors.Is(err, objectstore.ErrUnexpectedResponse) {
+		t.Errorf("a page in place of the object: got %v, want ErrUnexpectedResponse", err)
+	}
+}
+
+func TestRequestsDoNotNameTheirOperation(t *testing.T) {
+	m, _ := startMock(t, (*httptest.Server).Start)
+	setKeys(t)
+	s := open(t, objectstore.S3Options{})
+	testkit.Check(t, s.Create(t.Context(), "a/b", []byte("data")))
+	testkit.Must(s.Get(t.Context(), "a/b", 100))
+	testkit.Must(s.List(t.Context(), "a"))
+	testkit.Check(t, s.Delete(t.Context(), "a/b"))
+	for _, r := range m.requests {
+		if r.URL.Query().Has("x-id") {
+			t.Errorf("%s %s has the parameter x-id", r.Method, r.URL)
+		}
+	}
+}

@@ -180,10 +180,16 @@ func (s *Store) ReadAtWithCRC(ctx context.Context, name string, buf []byte, offs
 	var sum uint32
 	byteRange := fmt.Sprintf("bytes=%d-%d", offset, offset+length-1)
 	err := s.download(ctx, name, &byteRange, func(out *s3.GetObjectOutput) (err error) {
+		if offset == 0 && out.ContentRange == nil {
+			received = length
+			sum, err = s.readWholeObject(ctx, name, out, buf)
+			return err
+		}
+
 		var first, last int64
 		_, err = fmt.Sscanf(aws.ToString(out.ContentRange), "bytes %d-%d/", &first, &last)
 		if err != nil || first != offset {
-			return unexpected("the response doesn't have the requested range, so the server may not support range requests")
+			return errWrongRange
 		}
 		received, sum, err = readBody(out.Body, buf, s.downloads.Yield)
 		if err == nil && received < min(last-first+1, length) {
@@ -200,6 +206,24 @@ func (s *Store) ReadAtWithCRC(ctx context.Context, name string, buf []byte, offs
 		return 0, objectstore.TooLarge(name, length)
 	}
 	return sum, nil
+}
+
+var errWrongRange = unexpected("the response doesn't have the requested range, so the server may not support range " +
+	"requests")
+
+// readWholeObject reads a response without a range into buf, and returns its CRC-32C. HTTP lets a server ignore a range
+// and send the whole object, which is what was requested if it has the range's length.
+func (s *Store) readWholeObject(ctx context.Context, name string, out *s3.GetObjectOutput, buf []byte) (uint32, error) {
+	size, sum, err := readBody(out.Body, buf, s.downloads.Yield)
+	switch {
+	case err != nil:
+		return 0, err
+	case size != int64(len(buf)):
+		return 0, errWrongRange
+	case isFromBucket(rawResponse(out.ResultMetadata).Header):
+		return sum, nil
+	}
+	return sum, s.checkListedSize(ctx, name, size, size+1)
 }
 
 // readBody reads a response body into buf. It returns the body's size, or len(buf)+1 if the body is larger than buf,
