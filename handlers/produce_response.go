@@ -89,6 +89,7 @@ func (e *encoder) arrayLen(n int) {
 }
 
 func (e *encoder) string(s string) {
+	s = wire.FitString(s)
 	if e.flexible {
 		e.uvarint(len(s) + 1)
 	} else {

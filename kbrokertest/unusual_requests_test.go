@@ -28,7 +28,7 @@ type oddities struct {
 }
 
 var oddNames = []string{"t", "g", "", "1", ".", "__consumer_offsets", "__cluster_metadata", "no such thing",
-	strings.Repeat("x", 300), "\x00"}
+	strings.Repeat("x", 300), strings.Repeat("x", math.MaxInt16), "\x00"}
 
 func pick[T any](rng *rand.Rand, from ...T) T { return from[rng.IntN(len(from))] }
 

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/binary"
 	"fmt"
-	"log/slog"
 	"math"
 	"strings"
 	"testing"
@@ -246,34 +245,5 @@ func TestBody_CONN_12_null_and_empty_are_distinguished(t *testing.T) {
 		if topics == nil || len(topics) != 0 {
 			t.Errorf("v%d: empty became %v", version, topics)
 		}
-	}
-}
-
-func TestReply_CONN_23_strings_that_are_too_long_close_the_connection(t *testing.T) {
-	var log bytes.Buffer
-	name := strings.Repeat("x", 32768)
-	const fits = 7 // the version whose response has the longest valid string
-	s := startConfig(t, Config{APIs: table(),
-		Logger: slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelDebug})), Handle: func(r *Request) {
-			resp := kmsg.NewPtrMetadataResponse()
-			name := name
-			if r.Version == fits {
-				name = name[1:]
-			}
-			resp.Topics = append(resp.Topics, kmsg.MetadataResponseTopic{Topic: &name})
-			r.Reply(resp)
-		}})
-	for _, version := range []int16{8, 9} { // 9 has compact strings
-		c := s.dial()
-		earlier := c.send(fits, metadata())
-		c.send(version, metadata())
-		c.want(earlier)
-		c.wantClosed()
-	}
-	s.stop()
-	<-s.done
-	s.done <- nil
-	if !strings.Contains(log.String(), "more than 32767 bytes") {
-		t.Errorf("the log says %q", log.String())
 	}
 }

@@ -151,8 +151,7 @@ func (r *Request) markCompleted() bool {
 	return true
 }
 
-// errStringTooLong is why a response's AppendTo returns nil (rule CONN-23 in kafka-rules.md).
-var errStringTooLong = errors.New("cannot encode the response: it has a string of more than 32767 bytes")
+var errUnencodable = errors.New("cannot encode the response")
 
 func (r *Request) respond(resp kmsg.Response, b Body) {
 	c := r.Conn
@@ -179,8 +178,8 @@ func (r *Request) respond(resp kmsg.Response, b Body) {
 	if c.head == r && !r.isHeld() {
 		out := c.output()
 		start := len(out.buf)
-		if buf := resp.AppendTo(r.appendHead(out.buf, 0)); buf == nil {
-			r.markClosing(errStringTooLong)
+		if buf := appendResponse(r.appendHead(out.buf, 0), resp); buf == nil {
+			r.markClosing(errUnencodable)
 			c.discardInput.Store(true)
 		} else {
 			out.buf = buf
@@ -191,9 +190,9 @@ func (r *Request) respond(resp kmsg.Response, b Body) {
 		c.advanceQueue(r)
 		return
 	}
-	head := resp.AppendTo(r.appendHead(nil, 0))
+	head := appendResponse(r.appendHead(nil, 0), resp)
 	if head == nil {
-		r.markClosing(errStringTooLong)
+		r.markClosing(errUnencodable)
 		c.discardInput.Store(true)
 	} else {
 		binary.BigEndian.PutUint32(head, uint32(len(head)-4))

@@ -364,7 +364,12 @@ func (a *alteration) changeList(c ConfigChange) (string, *APIError) {
 			parts = slices.Delete(parts, at, at+1)
 		}
 	}
-	return strings.Join(parts, ","), nil
+
+	changed := strings.Join(parts, ",")
+	if c.Op == ConfigAppend && tooLong(changed) {
+		return "", errValueTooLong
+	}
+	return changed, nil
 }
 
 func listParts(value string) []string {

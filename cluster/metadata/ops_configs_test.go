@@ -276,14 +276,12 @@ func TestAlterConfigs_bounds_what_a_resource_can_hold(t *testing.T) {
 	}
 }
 
-func TestConfigValueLength_CFGAPI_21_counts_as_java_does(t *testing.T) {
+func TestConfigValueLength_CFGAPI_21_counts_bytes(t *testing.T) {
 	for value, want := range map[string]bool{
-		strings.Repeat("x", 32767):                false,
-		strings.Repeat("x", 32768):                true,
-		strings.Repeat("é", 32767):                false,
-		strings.Repeat("\U0001F600", 16383):       false,
-		strings.Repeat("\U0001F600", 16384):       true,
-		strings.Repeat("\U0001F600", 16383) + "x": false,
+		strings.Repeat("x", 32767): false,
+		strings.Repeat("x", 32768): true,
+		strings.Repeat("é", 16383): false,
+		strings.Repeat("é", 16384): true,
 	} {
 		if got := tooLong(value); got != want {
 			t.Errorf("%d bytes: %v, want %v", len(value), got, want)

@@ -4,7 +4,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"unicode/utf8"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
@@ -77,20 +76,9 @@ func longOf(scope config.Scope, set map[string]string, name string) int64 {
 var errValueTooLong = NewAPIError(kerr.InvalidConfig,
 	"The configuration value cannot be added because it exceeds the maximum value size of %d bytes.", maxConfigValueLength)
 
-// tooLong reports whether a value exceeds maxConfigValueLength. Like Java, it counts UTF-16 code units.
-func tooLong(value string) bool {
-	if len(value) <= maxConfigValueLength {
-		return false
-	}
-	units := 0
-	for _, r := range value {
-		units++
-		if r > 0xFFFF && r != utf8.RuneError {
-			units++
-		}
-	}
-	return units > maxConfigValueLength
-}
+// tooLong reports whether a value exceeds maxConfigValueLength. Kafka counts characters, but a response can't hold more
+// bytes either.
+func tooLong(value string) bool { return len(value) > maxConfigValueLength }
 
 // joinTruncated joins names for an error message. It truncates long lists, so that a response can't be many times
 // larger than its request.
