@@ -43,7 +43,7 @@ var errorCodes = []struct {
 	{storage.ErrStorage, kerr.KafkaStorageError},
 	{storage.ErrMemoryBudget, kerr.KafkaStorageError},
 	{storage.ErrNoSpace, kerr.KafkaStorageError},
-	{storage.ErrFileInUse, kerr.KafkaStorageError},
+	{storage.ErrFileUnavailable, kerr.KafkaStorageError},
 	{replica.ErrRemoteUnavailable, kerr.KafkaStorageError},
 	{storage.ErrClosed, kerr.NotLeaderForPartition},
 	{replica.ErrUnknownTopicOrPartition, kerr.UnknownTopicOrPartition},

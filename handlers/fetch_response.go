@@ -86,9 +86,10 @@ func (f *fetchCall) body(sessionID int32, rows []fetchRow) wire.Body {
 	if v >= 1 {
 		body.ThrottleMillis = body.Chunks[0].Bytes[:4]
 	}
-	if v < fetchBatchesSince {
-		for i := range rows {
-			body.AllocatedBytes += int(rows[i].read.Records.Bytes)
+	for i := range rows {
+		converted := v < fetchBatchesSince
+		if records := &rows[i].read.Records; converted || records.Copied {
+			body.AllocatedBytes += int(records.Bytes)
 		}
 	}
 	return body

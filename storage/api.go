@@ -123,6 +123,8 @@ type Records struct {
 	// Next is the offset at which to continue reading. If nothing was read, it is the requested offset.
 	Next    int64
 	Release func()
+	// Copied is set if the bytes were copied into memory for this result, because too many files are open.
+	Copied bool
 }
 
 // TimestampOffset is the result of a lookup by time. Offset is -1 if nothing was found.

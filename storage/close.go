@@ -27,7 +27,7 @@ func (l *Log) close(now int64) error {
 	l.syncMu.Lock()
 	defer l.syncMu.Unlock()
 	err := l.closeClean(now)
-	if errors.Is(err, ErrFileInUse) {
+	if errors.Is(err, ErrFileUnavailable) {
 		l.Stop(err) // the log needs recovery, so its directory must not be marked as cleanly closed
 	}
 	l.mu.Lock()

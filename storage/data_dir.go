@@ -68,8 +68,11 @@ func (h *DataDir) sync(change int64) error {
 		return h.err
 	}
 	upTo := h.changes.Load()
-	if h.err = h.fs.SyncDir(h.dir); h.err == nil {
+	err := h.fs.SyncDir(h.dir)
+	if err == nil {
 		h.synced = upTo
+	} else if !vfs.OutOfDescriptors(err) { // without a descriptor, no sync was attempted
+		h.err = err
 	}
-	return h.err
+	return err
 }

@@ -68,7 +68,7 @@ func (q *deletionQueue) removeDue(fsys vfs.FS, now int64) (bytes int64, failure 
 			return false
 		}
 		if err := removeReserved(fsys, d.files); err != nil {
-			failure = ignoreInUse(err)
+			failure = ignoreUnavailable(err)
 			return false
 		}
 		bytes += d.bytes

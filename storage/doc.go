@@ -57,7 +57,8 @@
 // can determine whether the data reached the disk. A lack of space is handled differently. If the in-memory file system
 // is full (ErrMemoryBudget), or if the disk is full or a disk quota is exceeded (ErrNoSpace), the log stays online and
 // unchanged. The bytes of a partial write are removed before the next append, by truncating and syncing the file.
-// Appends fail until that succeeds. The log also stays online if another program has a file open (ErrFileInUse).
+// Appends fail until that succeeds. The log also stays online if another program has a file open, or if no file
+// descriptor is free although the file cache has closed what it could (ErrFileUnavailable).
 //
 // Some file systems, such as NFS, report a lack of space only when a file is synced. By then they may have discarded
 // the unwritten data, so the log rejects appends until that data has been reread, verified, rewritten and synced. A

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"syscall"
 
 	"github.com/kbroker/kbroker/internal/base/held"
 	"github.com/kbroker/kbroker/storage/vfs"
@@ -27,16 +26,11 @@ func DiskFailed(err error) bool {
 		!isInvalidBatch(err) && !errors.Is(err, ErrOtherPartition)
 }
 
-// OutOfDescriptors reports whether err means that the process or the system has too many open files.
-func OutOfDescriptors(err error) bool {
-	return errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE)
-}
-
 // BlamesStorage reports whether err shows that a log's disk or files are bad. After any other error, such as a lack of
 // space or descriptors, the log may be intact.
 func BlamesStorage(err error) bool {
-	return err != nil && !OutOfDescriptors(err) && !vfs.OutOfSpace(err) && !vfs.NoSpaceToSync(err) && !vfs.InUse(err) &&
-		!errors.Is(err, ErrMemoryBudget) && !errors.Is(err, ErrNoSpace) && !errors.Is(err, ErrFileInUse) &&
+	return err != nil && !vfs.OutOfSpace(err) && !vfs.NoSpaceToSync(err) && !vfs.Unavailable(err) &&
+		!errors.Is(err, ErrMemoryBudget) && !errors.Is(err, ErrNoSpace) && !errors.Is(err, ErrFileUnavailable) &&
 		!errors.Is(err, ErrClosed) && !errors.Is(err, fs.ErrClosed)
 }
 
@@ -49,8 +43,8 @@ func ignoreOutOfSpace(err error) error {
 }
 
 // fail handles a failed operation, and returns the error to report. It takes the log offline, unless the cause was a
-// lack of space or a file in use. An operation that can fail in these ways must therefore leave the log unchanged, or
-// call failStop instead.
+// lack of space or an unavailable file. An operation that can fail in these ways must therefore leave the log
+// unchanged, or call failStop instead.
 func (l *Log) fail(op string, err error) error {
 	switch {
 	case errors.Is(err, ErrNoSpace):
@@ -59,8 +53,8 @@ func (l *Log) fail(op string, err error) error {
 		return fmt.Errorf("%w: %s: %w", ErrMemoryBudget, op, err)
 	case vfs.NoSpace(err):
 		return fmt.Errorf("%w: %v: %s: %w", ErrNoSpace, l.tp, op, err)
-	case vfs.InUse(err):
-		return l.inUse(op, err)
+	case vfs.Unavailable(err):
+		return l.unavailable(op, err)
 	}
 	return l.failStop(op, err)
 }

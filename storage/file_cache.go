@@ -1,6 +1,9 @@
 package storage
 
-import "sync"
+import (
+	"sync"
+	"sync/atomic"
+)
 
 // FileCache limits the number of idle segments that keep their files open, using the clock (second chance) eviction
 // algorithm. Segments with unsynced bytes are evicted last. Closing their files is still safe: a later sync reopens the
@@ -15,6 +18,8 @@ type FileCache struct {
 	// skipEvictions is the number of upcoming opens that will skip the eviction search, because the last search found only
 	// files with unsynced bytes.
 	skipEvictions int
+	// lent counts the read results that refer to an open file, which can't be closed until they are released.
+	lent atomic.Int32
 }
 
 const (
@@ -27,6 +32,9 @@ const (
 	evictionBackoff = 64
 	// releaseBatchSize is the number of files that ReleaseDescriptors closes.
 	releaseBatchSize = 256
+	// lentShare limits the read results that keep a file open to 1/lentShare of the hard limit. Each may keep two index
+	// files open too.
+	lentShare = 8
 )
 
 // NewFileCache returns a cache that closes synced files once softLimit files are open, and unsynced files too once
@@ -37,10 +45,7 @@ func NewFileCache(softLimit, hardLimit int) *FileCache {
 
 // add registers a segment that was just opened, and closes other segments if too many are open. If all open segments
 // are in use, the limit is exceeded.
-//
-// descriptor is the new file's descriptor number, or -1 if unknown. The operating system assigns the lowest free
-// number, so the process has at least that many files and connections open. Once descriptor reaches hardLimit, add
-// closes two files for each new one, to free descriptors for the rest of the process.
+// descriptor is the new file's descriptor number, or -1 if unknown.
 func (c *FileCache) add(s *segment, descriptor int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -49,16 +54,45 @@ func (c *FileCache) add(s *segment, descriptor int) {
 	} else if len(c.open) >= c.softLimit && !c.evict(c.softLimit, min(2*len(c.open), maxEvictionSteps), false) {
 		c.skipEvictions = min(evictionBackoff, c.softLimit/8)
 	}
-	limit := c.hardLimit
-	if descriptor >= c.hardLimit {
-		limit = max(1, min(limit, len(c.open)-1))
-	}
-	c.evict(limit, 2*len(c.open), true)
+	c.enforceHardLimit(descriptor)
 	if s.slot == noSlot {
 		s.slot = len(c.open)
 		c.open = append(c.open, s)
 	}
 }
+
+// addIndex accounts for an index file that an open segment has just opened. It is closed with the segment.
+func (c *FileCache) addIndex(descriptor int) {
+	if descriptor < c.hardLimit {
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.enforceHardLimit(descriptor)
+}
+
+// enforceHardLimit makes room for a new file. The operating system assigns the lowest free descriptor number, so the
+// process has at least that many files and connections open. Once descriptor reaches hardLimit, two segments are closed
+// for each new file, to free descriptors for the rest of the process.
+func (c *FileCache) enforceHardLimit(descriptor int) {
+	limit := c.hardLimit
+	if descriptor >= c.hardLimit {
+		limit = max(1, min(limit, len(c.open)-1))
+	}
+	c.evict(limit, 2*len(c.open), true)
+}
+
+// lend reports whether another read result may keep its file open. If so, the result's release must call takeBack. One
+// fetch can return records of thousands of partitions, and its response may wait for a slow client.
+func (c *FileCache) lend() bool {
+	if int(c.lent.Add(1)) > max(1, c.hardLimit/lentShare) {
+		c.takeBack()
+		return false
+	}
+	return true
+}
+
+func (c *FileCache) takeBack() { c.lent.Add(-1) }
 
 // evict closes files until the number of open files is below limit. It examines at most steps segments, and skips files
 // with unsynced bytes unless the last argument is true. It reports whether it closed any file.

@@ -14,18 +14,18 @@ import (
 // can't be undone halfway therefore reserves its files first (vfs.Reserve). If that fails, nothing has changed, and the
 // operation is repeated later.
 
-// ErrFileInUse means that another program has one of the log's files open. The log stays online, and the operation may
-// succeed later.
-var ErrFileInUse = errors.New("another program has a file open, or access to it is denied")
+// ErrFileUnavailable means that another program has one of the log's files open, or that the process has no file
+// descriptor left. The log stays online, and the operation may succeed later.
+var ErrFileUnavailable = errors.New("a file is in use, or can't be opened just now")
 
-// inUse returns the error to report for an error that satisfies vfs.InUse.
-func (l *Log) inUse(op string, err error) error {
-	return fmt.Errorf("%w: %v: %s: %w", ErrFileInUse, l.tp, op, err)
+// unavailable returns the error to report for an error that satisfies vfs.Unavailable.
+func (l *Log) unavailable(op string, err error) error {
+	return fmt.Errorf("%w: %v: %s: %w", ErrFileUnavailable, l.tp, op, err)
 }
 
-// ignoreInUse drops the error of a cleanup step that is repeated later anyway.
-func ignoreInUse(err error) error {
-	if vfs.InUse(err) {
+// ignoreUnavailable drops the error of a cleanup step that is repeated later anyway.
+func ignoreUnavailable(err error) error {
+	if vfs.Unavailable(err) {
 		return nil
 	}
 	return err
@@ -74,7 +74,7 @@ func (l *Log) reserveOldest(n int) (reserved int, release func()) {
 func (c *cleaning) reserveSwap(s *segment, old []*segment) (release func(), err error) {
 	names := append(pathsOf(old, "", suffixDeleted), pathsOf([]*segment{s}, suffixCleaned, suffixSwap)...)
 	if release, err = c.log.reserve(names); err != nil {
-		return nil, c.log.inUse("swapping in a cleaned segment", err)
+		return nil, c.log.unavailable("swapping in a cleaned segment", err)
 	}
 	return release, nil
 }
@@ -93,7 +93,7 @@ func (l *Log) reserveFrom(offset int64) (release func(), err error) {
 		}
 	}
 	if release, err = l.reserve(names); err != nil {
-		return nil, l.inUse("truncating", err)
+		return nil, l.unavailable("truncating", err)
 	}
 	return release, nil
 }

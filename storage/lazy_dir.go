@@ -16,7 +16,7 @@ func (l *Log) createDir() error {
 		return nil
 	}
 	if l.dataDir.Load().Vacating(l.dir) {
-		return fmt.Errorf("%w: %s still has files of a deleted partition", ErrFileInUse, l.dir)
+		return fmt.Errorf("%w: %s still has files of a deleted partition", ErrFileUnavailable, l.dir)
 	}
 	err := l.fs.MkdirAll(l.dir)
 	if err == nil {

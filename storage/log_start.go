@@ -65,7 +65,9 @@ func (l *Log) SyncStart() error {
 }
 
 // saveTrimmedEpochs saves the leader epochs if it can. Otherwise the next startup trims them again.
-func (l *Log) saveTrimmedEpochs() error { return ignoreOutOfSpace(ignoreInUse(l.epochs.save(l.fs))) }
+func (l *Log) saveTrimmedEpochs() error {
+	return ignoreOutOfSpace(ignoreUnavailable(l.epochs.save(l.fs)))
+}
 
 // maxStraddledOffsets is how far below the log start offset a re-created first segment begins. After DeleteRecords,
 // that offset can lie within a batch, which the repair must be able to store whole.

@@ -34,7 +34,7 @@ func (l *Log) updateManifest(durableEnd int64) error {
 		return nil
 	}
 	m.MarkChanged()
-	if vfs.OutOfSpace(vfs.PlainNoSpace(err)) || vfs.InUse(err) {
+	if vfs.OutOfSpace(vfs.PlainNoSpace(err)) || vfs.Unavailable(err) {
 		return nil
 	}
 	return l.fail("writing the segment manifest", err)

@@ -75,8 +75,8 @@ func openLog(fsys vfs.FS, dir string, tp TopicPartition, id TopicID, cfg LogConf
 		if vfs.NoSpace(err) {
 			err = fmt.Errorf("%w: %w", ErrNoSpace, err)
 		}
-		if vfs.InUse(err) {
-			err = fmt.Errorf("%w: %w", ErrFileInUse, err)
+		if vfs.Unavailable(err) {
+			err = fmt.Errorf("%w: %w", ErrFileUnavailable, err)
 		}
 		if isInvalidBatch(err) {
 			// Truncating the log at the corrupt batch would also drop the durable records after it, so leave that decision to

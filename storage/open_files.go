@@ -99,7 +99,7 @@ func (op *opener) finishSwap(base int64) error {
 func (op *opener) applyToFiles() error {
 	l, d, p := op.log, &op.listing, &op.plan
 	for _, name := range p.removeIfUnused {
-		if err := ignoreInUse(l.fs.Remove(l.dir + "/" + name)); err != nil {
+		if err := ignoreUnavailable(l.fs.Remove(l.dir + "/" + name)); err != nil {
 			return err
 		}
 	}

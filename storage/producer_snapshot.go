@@ -153,7 +153,7 @@ func (s *producerState) save(fsys vfs.FS, dir string, isBase func(offset int64) 
 	for i := len(s.snapshots) - 1 - keptSnapshots; i >= 0; i-- {
 		if offset := s.snapshots[i]; !isBase(offset) {
 			if err := ignoreMissing(fsys.Remove(dir + "/" + offsetFile(offset, suffixSnapshot))); err != nil {
-				return ignoreInUse(err)
+				return ignoreUnavailable(err)
 			}
 			s.snapshots = slices.Delete(s.snapshots, i, i+1)
 		}

@@ -145,8 +145,7 @@ func (q readRequest) fromPrefix(s *segment, size, end int64) (Records, error) {
 		}
 		return r, nil
 	}
-	r.Release = h.unref
-	return r, nil
+	return s.handOut(h, r)
 }
 
 func (s *segment) readError(err error) error {

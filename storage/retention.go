@@ -250,7 +250,7 @@ func (l *Log) publishStart(start, kept, dueMillis int64) (segments int, bytes in
 	if err := l.saveTrimmedEpochs(); err != nil {
 		return segments, bytes, err
 	}
-	return segments, bytes, ignoreInUse(l.producers.dropSnapshotsBelow(l.fs, l.dir, v.segments[n].base))
+	return segments, bytes, ignoreUnavailable(l.producers.dropSnapshotsBelow(l.fs, l.dir, v.segments[n].base))
 }
 
 // AdvanceLogStart advances the log start offset to offset (rules DREC-02, DREC-04 and DREC-05). Readers see the new

@@ -201,6 +201,7 @@ func (s *segment) indexFile(h *handle, suffix string) (vfs.File, error) {
 			return nil, err
 		}
 		*p = f
+		s.log.dataDir.Load().files.addIndex(vfs.Descriptor(f))
 	}
 	return *p, nil
 }

@@ -59,6 +59,13 @@ func (l *Log) sync(all bool) error {
 	if err == nil && dir {
 		err = l.fs.SyncDir(l.dir)
 	}
+	if vfs.OutOfDescriptors(err) { // no sync was attempted, so the next one starts over
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.dirUnsynced = l.dirUnsynced || dir
+		l.dirCreatedChange = max(l.dirCreatedChange, dirCreated)
+		return l.syncError(dirty, err)
+	}
 	if err != nil {
 		return l.failStop("syncing", err)
 	}
@@ -134,15 +141,21 @@ func syncSegments(dirty []*segment) (rest []*segment, err error) {
 const unsyncedRetryMillis = 1000
 
 // syncError returns the error to report for a failed sync. The parameter rest lists the segments that weren't synced.
-// If the cause was a lack of space, the log stays online, but rejects appends until a sync succeeds, so that no batch
-// is written after bytes that the file system may have dropped. The caller holds mu.
+// If the cause was a lack of descriptors or of space, the log stays online. After a lack of space, it rejects appends
+// until a sync succeeds, so that no batch is written after bytes that the file system may have dropped. The caller
+// holds mu.
 func (l *Log) syncError(rest []*segment, err error) error {
 	held.Check(&l.mu)
-	if !vfs.NoSpaceToSync(err) && !vfs.NoSpace(err) {
+	noSpace := vfs.NoSpaceToSync(err) || vfs.NoSpace(err)
+	if !noSpace && !vfs.OutOfDescriptors(err) {
 		return l.failStop("syncing", err)
 	}
+
 	for _, s := range rest {
 		s.durability.dirty.Store(true)
+	}
+	if !noSpace {
+		return l.unavailable("syncing", err)
 	}
 	l.view.Load().active().durability.syncAgainMillis.Store(l.nowMillis + unsyncedRetryMillis)
 	return fmt.Errorf("%w: %v: syncing: %w", ErrNoSpace, l.tp, err)

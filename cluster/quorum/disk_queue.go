@@ -162,12 +162,12 @@ func (m *Member) completeDiskJob(job *runningJob) error {
 func (m *Member) store(stop <-chan struct{}, w logWrite) error {
 	for warned := false; ; warned = true {
 		err := m.log.Write(&w)
-		if !isOutOfSpace(err) && !isInUse(err) {
+		if !isOutOfSpace(err) && !isUnavailable(err) {
 			return err
 		}
 		if !warned {
-			m.cfg.Logger.Warn("cannot write to the metadata log; waiting until the disk has free space and the files are "+
-				"not in use", "error", err)
+			m.cfg.Logger.Warn("cannot write to the metadata log; waiting until the disk has free space and the files can "+
+				"be opened", "error", err)
 		}
 		select {
 		case <-stop:

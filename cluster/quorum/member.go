@@ -515,6 +515,6 @@ func (m *Member) SnapshotStored(s StoredSnapshot) error {
 		return err
 	}
 	m.disk.queued = append(m.disk.queued, diskJob{run: func() error { return m.log.trim(trim, s.point.Index) },
-		done: ignoreInUse})
+		done: ignoreUnavailable})
 	return nil
 }

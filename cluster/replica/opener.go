@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/kbroker/kbroker/storage"
+	"github.com/kbroker/kbroker/storage/vfs"
 )
 
 // opener serializes the attempts to open a log, and remembers why the last one has failed.
@@ -20,9 +21,9 @@ type opener struct {
 // recordFailure classifies the error of an attempt, and returns the one for callers. mu is held.
 func (o *opener) recordFailure(h *Host, err error) error {
 	switch {
-	case errors.Is(err, ErrDirMissing), errors.Is(err, storage.ErrFileInUse):
+	case errors.Is(err, ErrDirMissing), errors.Is(err, storage.ErrFileUnavailable):
 		o.transient = err
-	case storage.OutOfDescriptors(err):
+	case vfs.Unavailable(err):
 		o.transient = fmt.Errorf("%w: %w", storage.ErrStorage, err)
 	case errors.Is(err, storage.ErrMemoryBudget), errors.Is(err, storage.ErrNoSpace):
 		h.recordNoSpace(err)

@@ -88,7 +88,7 @@ const SyncRetryMillis = 1000
 // from writing its auxiliary files. In that case the sync is retried later and the waiters keep waiting, so the records
 // are acknowledged once they are durable.
 func (p *Partition) onSyncFailure(l *storage.Log, err error) {
-	if !errors.Is(err, storage.ErrNoSpace) && !errors.Is(err, storage.ErrFileInUse) {
+	if !errors.Is(err, storage.ErrNoSpace) && !errors.Is(err, storage.ErrFileUnavailable) {
 		p.fail(l, err)
 		return
 	}

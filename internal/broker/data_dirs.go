@@ -35,7 +35,7 @@ const memoryDir = "/data"
 
 // resolveDataDirs determines where the data is stored.
 func (s *state) resolveDataDirs() error {
-	s.fs = vfs.OS()
+	s.fs = vfs.OSReleasing(s.releaseDescriptors)
 	for _, d := range s.broker.cfg.DataDirs {
 		// Use the absolute path, because clients see it in DescribeLogDirs responses.
 		abs, err := filepath.Abs(d)
@@ -67,7 +67,7 @@ func (s *state) resolveMetadataDir() error {
 	if err != nil {
 		return fmt.Errorf("metadata.log.dir: %w", err)
 	}
-	s.metadataFS, s.metadataDir = vfs.OS(), vfs.Path(abs)
+	s.metadataFS, s.metadataDir = s.fs, vfs.Path(abs)
 	return nil
 }
 
@@ -175,6 +175,13 @@ func (s *state) openStorage(ctx context.Context) error {
 	// After a reset nothing is reserved, and the open listeners keep the function that the first state has set.
 	s.broker.reserved.OnFewDescriptors(s.broker.releaseDescriptors)
 	return nil
+}
+
+// releaseDescriptors closes segment files that aren't in use, because their descriptors are needed elsewhere.
+func (s *state) releaseDescriptors() {
+	if s.manager != nil {
+		s.manager.ReleaseDescriptors()
+	}
 }
 
 // lockMetadata locks the metadata directory, creating it if necessary. It fails if another process holds the lock.

@@ -93,8 +93,4 @@ func (b *Broker) boundPort(l config.Listener) int {
 }
 
 // releaseDescriptors closes segment files, so that their descriptors are free for connections.
-func (b *Broker) releaseDescriptors() {
-	if s := b.current.Load(); s.manager != nil {
-		s.manager.ReleaseDescriptors()
-	}
-}
+func (b *Broker) releaseDescriptors() { b.current.Load().releaseDescriptors() }

@@ -27,7 +27,7 @@ func ResponseCode(err error) int16 {
 	case errors.Is(err, ErrNotCoordinator), errors.Is(err, replica.ErrNotLeader), errors.Is(err, replica.ErrShuttingDown),
 		errors.Is(err, replica.ErrFencedLeaderEpoch), errors.Is(err, storage.ErrStorage),
 		errors.Is(err, storage.ErrMemoryBudget), errors.Is(err, storage.ErrNoSpace), errors.Is(err, storage.ErrClosed),
-		errors.Is(err, storage.ErrFileInUse):
+		errors.Is(err, storage.ErrFileUnavailable):
 		return kerr.NotCoordinator.Code
 	case errors.Is(err, storage.ErrTooManyProducers):
 		return kerr.PolicyViolation.Code

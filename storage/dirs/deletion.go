@@ -118,7 +118,7 @@ func (m *Manager) scheduleRemoval(d deletedDir, from string, renameErr error) {
 // removeAtStart removes a deleted partition's directory that the previous process has left in d.
 func (m *Manager) removeAtStart(d *dataDir, name string) error {
 	err := m.cfg.FS.RemoveAll(d.path + "/" + name)
-	if vfs.InUse(err) {
+	if vfs.Unavailable(err) {
 		m.scheduleRemoval(deletedDir{in: d, path: d.path + "/" + name}, "", nil)
 		return nil
 	}

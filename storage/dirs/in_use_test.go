@@ -76,7 +76,7 @@ func TestLog_stays_online_while_another_program_holds_a_file(t *testing.T) {
 				fsys, m, l = severalSegments(t)
 				testkit.Check(t, c.before(l))
 				release := testkit.Must(fsys.Hold(l.Dir() + "/" + file))
-				if err := c.do(l); err != nil && !errors.Is(err, storage.ErrFileInUse) || l.Err() != nil {
+				if err := c.do(l); err != nil && !errors.Is(err, storage.ErrFileUnavailable) || l.Err() != nil {
 					t.Fatalf("while %s is held: %v", file, err)
 				}
 				readAll(t, l)
@@ -100,7 +100,7 @@ func TestDelete_finishes_later_while_another_program_holds_a_file(t *testing.T) 
 		if err := m.RemoveDeleted(testNow); !vfs.InUse(err) {
 			t.Errorf("removing while %s is held: %v", file, err)
 		}
-		if _, err := (produce{}).to(next); !errors.Is(err, storage.ErrFileInUse) {
+		if _, err := (produce{}).to(next); !errors.Is(err, storage.ErrFileUnavailable) {
 			t.Fatalf("writing while %s is held: %v", file, err)
 		}
 		release()
@@ -140,7 +140,7 @@ func TestClose_is_not_clean_if_a_held_file_could_not_be_written(t *testing.T) {
 	testkit.Check(t, l.AssignEpoch(1))
 	mustAppend(t, l, produce{leaderEpoch: 1})
 	release := testkit.Must(fsys.Hold(l.Dir() + "/" + string(storage.FileLeaderEpochs)))
-	if err := l.Close(testNow); !errors.Is(err, storage.ErrFileInUse) {
+	if err := l.Close(testNow); !errors.Is(err, storage.ErrFileUnavailable) {
 		t.Errorf("closing: %v", err)
 	}
 	testkit.Check(t, m.Close())

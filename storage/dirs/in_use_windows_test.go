@@ -40,7 +40,7 @@ func TestLog_on_the_disk_outlasts_a_program_that_holds_a_segment(t *testing.T) {
 		held := testkit.Must(os.Open(l.Dir() + "/00000000000000000000.log"))
 		done, err := step.do()
 		testkit.Check(t, held.Close())
-		if done || l.Err() != nil || err != nil && !errors.Is(err, storage.ErrFileInUse) {
+		if done || l.Err() != nil || err != nil && !errors.Is(err, storage.ErrFileUnavailable) {
 			t.Fatalf("%s while the segment is held: %v, %v", step.name, done, err)
 		}
 		if done, err := step.do(); !done || err != nil {

@@ -69,7 +69,7 @@ func (mv *Move) end(s moveState) {
 func (mv *Move) promote(name string, o storage.Offsets) error {
 	m, l, d := mv.m, mv.ml.log, mv.to
 	if d.shared.Vacating(name) {
-		return storage.ErrFileInUse
+		return storage.ErrFileUnavailable
 	}
 	m.checkpointMu.Lock()
 	defer m.checkpointMu.Unlock()

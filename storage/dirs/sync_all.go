@@ -29,7 +29,7 @@ func (m *Manager) syncFileSystems() {
 		case unsynced > 1 && vfs.SharesFlush(m.cfg.FS):
 			storage.SyncLogs(logs, func(names []string) bool {
 				err := vfs.SyncFiles(m.cfg.FS, append(names, d.path))
-				if err != nil {
+				if err != nil && !vfs.Unavailable(err) {
 					m.failDir(d, err) // a second sync could report success although data was lost
 				}
 				return err == nil

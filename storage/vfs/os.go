@@ -19,23 +19,37 @@ const (
 // OS returns the operating system's file system. It has no state; all calls return equal values.
 func OS() FS { return osFS{} }
 
-type osFS struct{}
+type osFS struct{ shortage *shortage }
 
 func (osFS) OnDisk() bool { return true }
 
-func (osFS) Open(name string, flag int) (File, error) {
-	f, err := openFile(name, flag)
+func (o osFS) Open(name string, flag int) (File, error) {
+	var f *os.File
+	err := o.shortage.retry(func() (err error) {
+		f, err = openFile(name, flag)
+		return err
+	})
 	if err != nil {
 		return nil, err
 	}
 	return osFile{f}, nil
 }
 
-func (osFS) Remove(name string) error                   { return remove(name) }
-func (osFS) RemoveAll(name string) error                { return removeAll(name) }
-func (osFS) Rename(from, to string) error               { return rename(from, to) }
-func (osFS) ReadDir(name string) ([]fs.DirEntry, error) { return os.ReadDir(systemPath(name)) }
-func (osFS) Stat(name string) (fs.FileInfo, error)      { return os.Stat(systemPath(name)) }
+func (o osFS) RemoveAll(name string) error {
+	return o.shortage.retry(func() error { return removeAll(name) })
+}
+
+func (o osFS) ReadDir(name string) (entries []fs.DirEntry, err error) {
+	err = o.shortage.retry(func() (err error) {
+		entries, err = os.ReadDir(systemPath(name))
+		return err
+	})
+	return entries, err
+}
+
+func (osFS) Remove(name string) error              { return remove(name) }
+func (osFS) Rename(from, to string) error          { return rename(from, to) }
+func (osFS) Stat(name string) (fs.FileInfo, error) { return os.Stat(systemPath(name)) }
 
 // MkdirAll first tries to create only the last path element, because the parents usually exist.
 func (osFS) MkdirAll(name string) error {
@@ -46,10 +60,10 @@ func (osFS) MkdirAll(name string) error {
 	return os.MkdirAll(name, dirPerm)
 }
 
-func (f osFS) SyncDir(name string) error { return ignoreUnsupportedDirSync(f.trySyncDir(name)) }
+func (o osFS) SyncDir(name string) error { return ignoreUnsupportedDirSync(o.trySyncDir(name)) }
 
-func (osFS) trySyncDir(name string) error {
-	if err := syncDir(name); err != nil {
+func (o osFS) trySyncDir(name string) error {
+	if err := o.shortage.retry(func() error { return syncDir(name) }); err != nil {
 		return syncFailed(name, err)
 	}
 	return nil
