@@ -15,6 +15,7 @@ import java.util.stream.Stream;
 /** Internal: the methods that the rewritten broker classes call. Each takes Spring's broker object first. */
 public final class EmbeddedBroker {
   private static final String BROKERS_PROPERTY = "spring.embedded.kafka.brokers";
+  private static final String ZOOKEEPER_PROPERTY = "spring.embedded.zookeeper.connect";
 
   private static final Map<Object, EmbeddedBroker> RUNNING = new ConcurrentHashMap<>();
 
@@ -48,11 +49,16 @@ public final class EmbeddedBroker {
       destroy(spring);
       throw new IllegalStateException("failed to create the topics of @EmbeddedKafka: " + e.getMessage(), e);
     }
-    String bootstrap = broker.kafka.bootstrap();
-    setField(spring, "kafkaPorts", Stream.of(bootstrap.split(",")).mapToInt(EmbeddedSettings::portOf).toArray());
+    int[] ports = Stream.of(broker.kafka.bootstrap().split(",")).mapToInt(EmbeddedSettings::portOf).toArray();
+    setField(spring, "kafkaPorts", ports);
+    String bootstrap = getBrokersAsString(spring);
     addressProperties(spring).forEach(name -> System.setProperty(name, bootstrap));
-    // Old configurations still have this placeholder, though no client connects to it.
-    if (!settings.kraft()) System.setProperty("spring.embedded.zookeeper.connect", "127.0.0.1:0");
+    if (!settings.kraft()) {
+      // Old configurations still have this placeholder, though no client connects to it.
+      String zookeeper = "127.0.0.1:" + getField(spring, "zkPort");
+      setField(spring, "zkConnect", zookeeper);
+      System.setProperty(ZOOKEEPER_PROPERTY, zookeeper);
+    }
     System.out.println("kbroker serves @EmbeddedKafka at " + bootstrap + "; console: " + broker.kafka.url());
   }
 
@@ -61,17 +67,16 @@ public final class EmbeddedBroker {
     if (broker == null) return;
     // As in Spring, only the brokers with ZooKeeper remove their properties.
     if (!EmbeddedSettings.isKraft(spring)) {
-      addressProperties(spring).forEach(name -> System.getProperties().remove(name, broker.kafka.bootstrap()));
+      addressProperties(spring).forEach(name -> System.getProperties().remove(name, getBrokersAsString(spring)));
     }
     broker.process.stop();
   }
 
   /** A broker that isn't running has its configured ports, or those that it last had. */
   public static String getBrokersAsString(Object spring) {
-    EmbeddedBroker broker = RUNNING.get(spring);
-    if (broker != null) return broker.kafka.bootstrap();
+    String host = EmbeddedSettings.hostOf(spring);
     int[] ports = (int[]) getField(spring, "kafkaPorts");
-    return String.join(",", Arrays.stream(ports).mapToObj(port -> "127.0.0.1:" + port).toList());
+    return String.join(",", Arrays.stream(ports).mapToObj(port -> host + ":" + port).toList());
   }
 
   public static Object getBrokerAddress(Object spring, int index) {

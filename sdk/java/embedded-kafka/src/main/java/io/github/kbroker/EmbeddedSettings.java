@@ -51,6 +51,11 @@ record EmbeddedSettings(boolean kraft, List<Integer> ports, int partitions, Map<
     return Arrays.stream(spring.getClass().getMethods()).noneMatch(method -> method.getName().equals("zkPort"));
   }
 
+  /** The host in the addresses that Spring's broker reports. */
+  static String hostOf(Object spring) {
+    return isKraft(spring) ? "localhost" : "127.0.0.1";
+  }
+
   static int portOf(String address) {
     return Integer.parseInt(address.substring(address.lastIndexOf(':') + 1));
   }
@@ -70,7 +75,7 @@ record EmbeddedSettings(boolean kraft, List<Integer> ports, int partitions, Map<
   }
 
   Map<String, Object> clusterFields() {
-    return Map.of("ports", ports, "override", properties);
+    return Map.of("ports", ports, "idsFromZero", true, "override", properties);
   }
 
   private static int ifFree(int port) {

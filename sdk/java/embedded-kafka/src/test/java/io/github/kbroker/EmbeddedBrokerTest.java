@@ -3,12 +3,14 @@ package io.github.kbroker;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertNotEquals;
+import static org.junit.jupiter.api.Assertions.assertNull;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
+import org.apache.kafka.clients.admin.NewTopic;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.Test;
 import org.springframework.kafka.test.EmbeddedKafkaBroker;
@@ -51,6 +53,32 @@ class EmbeddedBrokerTest {
     assertNotEquals(port, start(new EmbeddedKafkaKraftBroker(1, 1).kafkaPorts(port)));
     Exception e = assertThrows(IllegalStateException.class, () -> start(new EmbeddedKafkaZKBroker(1).kafkaPorts(port)));
     assertTrue(e.getMessage().contains("" + port), e.getMessage());
+  }
+
+  @Test
+  void brokerIdsStartAtZero() {
+    for (EmbeddedKafkaBroker broker : List.of(new EmbeddedKafkaZKBroker(2), new EmbeddedKafkaKraftBroker(2, 1))) {
+      start(broker);
+      NewTopic topic = new NewTopic("orders", Map.of(0, List.of(0, 1)));
+      assertNull(broker.addTopicsWithResults(topic).get("orders"), "the error of creating a topic on brokers 0 and 1");
+    }
+  }
+
+  @Test
+  void addressesHaveTheHostThatSpringUses() {
+    EmbeddedKafkaKraftBroker kraft = new EmbeddedKafkaKraftBroker(1, 1);
+    assertEquals("localhost:" + start(kraft), kraft.getBrokersAsString());
+    assertEquals(kraft.getBrokersAsString(), System.getProperty("spring.embedded.kafka.brokers"));
+
+    EmbeddedKafkaZKBroker zk = new EmbeddedKafkaZKBroker(1);
+    assertEquals("127.0.0.1:" + start(zk), zk.getBrokersAsString());
+    assertEquals(System.getProperty("spring.embedded.zookeeper.connect"), zk.getZookeeperConnectionString());
+  }
+
+  @Test
+  void theDefaultsOfATestBrokerYieldToBrokerProperties() {
+    EmbeddedKafkaBroker broker = new EmbeddedKafkaKraftBroker(1, 1);
+    assertNotEquals(0, start(broker.brokerProperties(Map.of("group.consumer.min.heartbeat.interval.ms", "500"))));
   }
 
   @Test
