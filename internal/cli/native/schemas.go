@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/kbroker/kbroker/internal/base/jsontext"
 	"github.com/kbroker/kbroker/internal/base/text"
 	"github.com/kbroker/kbroker/internal/kafkaclient"
 	"github.com/kbroker/kbroker/internal/registry/catalog"
@@ -224,7 +225,7 @@ func (s *Session) definition(ctx context.Context, registry *client.Client, path 
 
 // typeOf detects a schema's type. The file extension is not enough, because Avro schemas are often saved as .json too.
 func typeOf(path, content string) schema.Type {
-	content = strings.TrimSpace(content)
+	content = strings.TrimSpace(jsontext.WithoutComments(content))
 	switch extension := strings.ToLower(filepath.Ext(path)); {
 	case extension == ".avsc" || strings.HasPrefix(content, "[") || strings.HasPrefix(content, `"`):
 		return schema.Avro

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/kbroker/kbroker/internal/base/jsontext"
 	"github.com/kbroker/kbroker/internal/registry/schema"
 )
 
@@ -22,6 +23,7 @@ func DetectContent(text string) Content {
 
 // languageOf detects a schema's language from its text, which may be invalid.
 func languageOf(content string) schema.Type {
+	content = jsontext.WithoutComments(content)
 	if start := strings.TrimSpace(content); start != "" && !strings.ContainsAny(start[:1], `{["`) {
 		return schema.Protobuf
 	}

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/kbroker/kbroker/internal/base/jsontext"
 	"github.com/kbroker/kbroker/internal/registry/schema/internal/jsontree"
 )
 
@@ -42,7 +43,7 @@ type parser struct {
 }
 
 func parse(text string, others []*Schema, strict bool) (*Schema, error) {
-	tree, err := jsontree.Parse(withoutComments(text))
+	tree, err := jsontree.Parse(jsontext.WithoutComments(text))
 	if err != nil {
 		return nil, err
 	}
@@ -66,40 +67,6 @@ func parse(text string, others []*Schema, strict bool) (*Schema, error) {
 	s := &Schema{root: root, defined: p.defined}
 	s.canonical, err = s.print(printer{})
 	return s, err
-}
-
-// withoutComments blanks out // and /* */ comments, which Java accepts and .avsc files often start with.
-func withoutComments(text string) string {
-	if !strings.Contains(text, "/*") && !strings.Contains(text, "//") {
-		return text
-	}
-	out := []byte(text)
-	for i, quoted := 0, false; i < len(out); i++ {
-		length := 0
-		switch rest := text[i:]; {
-		case quoted && rest[0] == '\\':
-			i++
-		case rest[0] == '"':
-			quoted = !quoted
-		case quoted:
-		case strings.HasPrefix(rest, "//"):
-			if length = strings.IndexAny(rest, "\r\n"); length < 0 {
-				length = len(rest)
-			}
-		case strings.HasPrefix(rest, "/*"):
-			length = strings.Index(rest[2:], "*/") + 4
-			if length < 4 {
-				return string(out)
-			}
-		}
-		for j := i; j < i+length; j++ {
-			if out[j] != '\n' {
-				out[j] = ' '
-			}
-		}
-		i += max(length-1, 0)
-	}
-	return string(out)
 }
 
 func (p *parser) node(v *jsontree.Value, space string) (*node, error) {
