@@ -48,7 +48,7 @@ func (d *Data) UnmarshalJSON(b []byte) error {
 		s, err := rest.Text(b)
 		*d = Data(s)
 		return err
-	case b[0] == '{':
+	case b[0] == '{' && bytes.Contains(b, []byte(`"base64"`)):
 		var named map[string]json.RawMessage
 		if err := json.Unmarshal(b, &named); err != nil {
 			return err

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/json"
+	"errors"
 	"time"
 
 	"github.com/kbroker/kbroker/internal/control/rest"
@@ -15,8 +16,9 @@ type Input struct {
 	Headers    []Header
 	// Timestamp is zero if the record has none.
 	Timestamp time.Time
-	// Partition is nil for an exported record, whose partition and offset only say where it came from.
-	Partition *int32
+	// Partition is the partition that the record asks for, or nil. An exported record, which has an offset, asks for
+	// none: its partition only says where it came from, and is in ExportedFrom.
+	Partition, ExportedFrom *int32
 }
 
 // Part is the key or value of an Input.
@@ -36,7 +38,7 @@ type inputFields struct {
 	// A request of the control API has these.
 	Key          json.RawMessage `json:"key"`
 	Value        json.RawMessage `json:"value"`
-	Headers      []headerFields  `json:"headers"`
+	Headers      json.RawMessage `json:"headers"`
 	Partition    *int32          `json:"partition"`
 	Timestamp    time.Time       `json:"timestamp"`
 	KeySchema    string          `json:"keySchema"`
@@ -58,13 +60,13 @@ type inputFields struct {
 	Transaction   string `json:"transaction"`
 	KeySchemaID   *int   `json:"keySchemaId"`
 	ValueSchemaID *int   `json:"valueSchemaId"`
-}
-
-type headerFields struct {
-	Key         string `json:"key"`
-	Name        string `json:"name"`
-	Value       Data   `json:"value"`
-	ValueBase64 []byte `json:"valueBase64"`
+	// kcat -J adds these. It always prints the payload, and the schema IDs if it has decoded Avro.
+	Payload           json.RawMessage `json:"payload"`
+	KcatTimestamp     time.Time       `json:"ts"`
+	TimestampType     string          `json:"tstype"`
+	Broker            int32           `json:"broker"`
+	KcatKeySchemaID   *int            `json:"key_schema_id"`
+	KcatValueSchemaID *int            `json:"value_schema_id"`
 }
 
 // decoded is the JSON of an export's decoded key or value, or nil if decoding had failed.
@@ -85,25 +87,42 @@ func (d *decoded) UnmarshalJSON(b []byte) error {
 // noTimestamp is the timestamp, in milliseconds, of a stored record that has none.
 const noTimestamp = -1
 
-// Decode decodes a record from valid JSON: as the control API takes or returns it, as kbroker consume --json prints it,
-// or as the console downloads it. Unknown fields are errors.
+// Decode decodes a record from valid JSON: as the control API takes or returns it, as kbroker consume --json or kcat -J
+// prints it, or as the console downloads it. Unknown fields are errors.
 func Decode(document json.RawMessage) (in Input, err error) {
 	f, err := rest.Unmarshal[inputFields](bytes.TrimSpace(document))
 	if err != nil {
 		return in, err
 	}
-	in = Input{Timestamp: cmp.Or(f.Timestamp, f.Time),
-		Key:   Part{Decoded: either(f.DecodedKey, f.KeyDecoded), Subject: f.KeySchema, Message: f.KeyMessage},
-		Value: Part{Decoded: either(f.DecodedValue, f.ValueDecoded), Subject: f.ValueSchema, Message: f.ValueMessage}}
-	if exported := f.Offset != nil; !exported {
-		in.Partition = f.Partition
-	} else if in.Timestamp.UnixMilli() == noTimestamp {
-		in.Timestamp = time.Time{}
+	in = Input{
+		Key:       Part{Decoded: either(f.DecodedKey, f.KeyDecoded), Subject: f.KeySchema, Message: f.KeyMessage},
+		Value:     Part{Decoded: either(f.DecodedValue, f.ValueDecoded), Subject: f.ValueSchema, Message: f.ValueMessage},
+		Timestamp: cmp.Or(f.Timestamp, f.Time, f.KcatTimestamp),
+		Partition: f.Partition,
 	}
-	for _, h := range f.Headers {
-		in.Headers = append(in.Headers, Header{Key: cmp.Or(h.Key, h.Name), Value: either(h.ValueBase64, h.Value)})
+
+	if isExported := f.Offset != nil; isExported {
+		in.ExportedFrom = f.Partition
+		in.Partition = nil
+		if in.Timestamp.UnixMilli() == noTimestamp {
+			in.Timestamp = time.Time{}
+		}
 	}
-	err = cmp.Or(in.Key.read(f.Key, f.KeyBase64, f.KeySchemaID), in.Value.read(f.Value, f.ValueBase64, f.ValueSchemaID))
+
+	value, headersOf := f.Value, decodeHeaders
+	if isFromKcat := f.Payload != nil; isFromKcat {
+		if f.Value != nil {
+			return in, errors.New("the record has both a value and a payload. Remove one")
+		}
+		value, headersOf = f.Payload, decodeKcatHeaders
+	}
+	if in.Headers, err = headersOf(f.Headers); err != nil {
+		return in, err
+	}
+	if err := in.Key.read(f.Key, f.KeyBase64, cmp.Or(f.KeySchemaID, f.KcatKeySchemaID)); err != nil {
+		return in, err
+	}
+	err = in.Value.read(value, f.ValueBase64, cmp.Or(f.ValueSchemaID, f.KcatValueSchemaID))
 	return in, err
 }
 

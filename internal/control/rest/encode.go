@@ -7,6 +7,7 @@ import (
 	"reflect"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 )
 
@@ -137,7 +138,19 @@ type field struct {
 }
 
 // fields lists the fields of a struct that appear in JSON, including those of embedded structs.
-func fields(t reflect.Type) (all []field) {
+func fields(t reflect.Type) []field {
+	if known, ok := fieldsByType.Load(t); ok {
+		return known.([]field)
+	}
+	all := findFields(t)
+	fieldsByType.Store(t, all)
+	return all
+}
+
+// fieldsByType caches findFields, which would otherwise take most of the time of decoding a record.
+var fieldsByType sync.Map
+
+func findFields(t reflect.Type) (all []field) {
 	for _, f := range reflect.VisibleFields(t) {
 		name, options, _ := strings.Cut(f.Tag.Get("json"), ",")
 		if !f.IsExported() || name == "-" || f.Anonymous && name == "" {

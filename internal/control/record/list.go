@@ -1,0 +1,86 @@
+package record
+
+import (
+	"iter"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kbin"
+)
+
+// List holds records in about the memory that their bytes take. A slice of Input would add more than 200 bytes to each.
+// It doesn't keep ExportedFrom, or fractions of a millisecond. The zero List is empty.
+type List struct {
+	packed []byte
+	count  int
+}
+
+// Len returns the number of records.
+func (l *List) Len() int { return l.count }
+
+// Append adds a copy of a record.
+func (l *List) Append(in Input) {
+	b := appendPart(l.packed, in.Key)
+	b = appendPart(b, in.Value)
+
+	b = kbin.AppendUvarint(b, uint32(len(in.Headers)))
+	for _, h := range in.Headers {
+		b = kbin.AppendCompactString(b, h.Key)
+		b = kbin.AppendCompactNullableBytes(b, h.Value)
+	}
+
+	b = kbin.AppendBool(b, !in.Timestamp.IsZero())
+	if !in.Timestamp.IsZero() {
+		b = kbin.AppendVarlong(b, in.Timestamp.UnixMilli())
+	}
+	b = kbin.AppendBool(b, in.Partition != nil)
+	if in.Partition != nil {
+		b = kbin.AppendVarint(b, *in.Partition)
+	}
+
+	l.packed = b
+	l.count++
+}
+
+func appendPart(b []byte, p Part) []byte {
+	b = kbin.AppendCompactNullableBytes(b, p.Data)
+	b = kbin.AppendBool(b, p.IsString)
+	b = kbin.AppendCompactNullableBytes(b, p.Decoded)
+	b = kbin.AppendCompactString(b, p.Subject)
+	return kbin.AppendCompactString(b, p.Message)
+}
+
+// All iterates over the records with their indexes. Their bytes belong to the List, and must not be changed.
+func (l *List) All() iter.Seq2[int, Input] {
+	return func(yield func(int, Input) bool) {
+		r := &kbin.Reader{Src: l.packed}
+		for i := range l.count {
+			if !yield(i, readInput(r)) {
+				return
+			}
+		}
+	}
+}
+
+func readInput(r *kbin.Reader) Input {
+	in := Input{Key: readPart(r), Value: readPart(r)}
+	for range r.Uvarint() {
+		in.Headers = append(in.Headers, Header{Key: r.CompactString(), Value: r.CompactNullableBytes()})
+	}
+	if hasTimestamp := r.Bool(); hasTimestamp {
+		in.Timestamp = time.UnixMilli(r.Varlong()).UTC()
+	}
+	if hasPartition := r.Bool(); hasPartition {
+		in.Partition = new(r.Varint())
+	}
+	return in
+}
+
+func readPart(r *kbin.Reader) Part {
+	return Part{
+		Data:     r.CompactNullableBytes(),
+		IsString: r.Bool(),
+		Decoded:  r.CompactNullableBytes(),
+		Subject:  r.CompactString(),
+		Message:  r.CompactString(),
+	}
+}
