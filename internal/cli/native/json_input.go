@@ -2,6 +2,7 @@ package native
 
 import (
 	"bufio"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -51,7 +52,7 @@ func nextCharacter(d *json.Decoder) byte {
 	}
 }
 
-// recordOfJSON returns r with the contents of a JSON record. It keeps r's key if that record has none.
+// recordOfJSON returns r with the contents of a JSON record. It keeps r's key and partition if that record has none.
 func recordOfJSON(document string, r kgo.Record, e *recordEncoder) (*kgo.Record, error) {
 	if !utf8.ValidString(document) {
 		return nil, errors.New("the input isn't UTF-8. Save it as UTF-8, or use valueBase64 for binary data")
@@ -62,6 +63,9 @@ func recordOfJSON(document string, r kgo.Record, e *recordEncoder) (*kgo.Record,
 	given, err := jsonrecord.Decode([]byte(document))
 	if err != nil {
 		return nil, fmt.Errorf("invalid JSON record: %w. If each line is only a value, omit --json", err)
+	}
+	if named := cmp.Or(given.Partition, given.ExportedFrom); named != nil && *named >= 0 {
+		r.Partition = *named
 	}
 	key, keyErr := inputOf(given.Key, e.keySubject, "")
 	value, valueErr := inputOf(given.Value, e.valueSubject, e.message)

@@ -68,10 +68,11 @@ func (s *Session) produceCommand() *cobra.Command {
 	var key, separator string
 	var headers []string
 	var e recordEncoder
+	var partitions inputPartitions
 	cmd := &cobra.Command{Use: "produce TOPIC [VALUE]...", Short: "Produce records from arguments or standard input",
 		Long: "Produce one record for each VALUE or, if none is given, for each line of standard input.\n\n" +
 			`With --json, the input has whole records such as {"key":"k","value":"v"}, as lines or as an array. It can ` +
-			"be the output of kbroker consume --json, of the control API, or of the console's download.",
+			"be the output of kbroker consume --json, of kcat -J, of the control API, or of the console's download.",
 		Example: "  kbroker produce orders hello world --key greeting\n" +
 			"  kbroker produce orders --key-separator = < pairs.txt\n" +
 			"  kbroker consume orders --json | kbroker produce orders-copy --json",
@@ -84,10 +85,12 @@ func (s *Session) produceCommand() *cobra.Command {
 				return errors.New("--message requires --schema")
 			case s.registryURL != "" && e.valueSubject == "" && e.keySubject == "":
 				return errors.New("--registry-url requires --schema or --key-schema")
+			case partitions.keep && !s.asJSON:
+				return errors.New("--keep-partitions requires --json")
 			case s.asJSON && len(args) > 1:
 				return errors.New("--json reads whole records from standard input. Omit --json to pass values as arguments")
 			}
-			template := kgo.Record{Topic: args[0]}
+			template := kgo.Record{Topic: args[0], Partition: anyPartition}
 			for _, h := range headers {
 				name, value, ok := strings.Cut(h, "=")
 				if !ok || name == "" {
@@ -100,11 +103,13 @@ func (s *Session) produceCommand() *cobra.Command {
 			if cmd.Flags().Changed("key") {
 				template.Key = []byte(key)
 			}
-			return s.produce(cmd.Context(), template, args[1:], separator, &e)
+			return s.produce(cmd.Context(), template, args[1:], separator, &e, &partitions)
 		}}
 	cmd.Flags().StringVarP(&key, "key", "k", "", "Use this `KEY` for all records.")
 	cmd.Flags().StringVar(&separator, "key-separator", "", "Split each line into key and value at the first `SEPARATOR`.")
 	cmd.Flags().StringArrayVarP(&headers, "header", "H", nil, "Add a header to all records, as `NAME=VALUE`. Repeatable.")
+	cmd.Flags().BoolVar(&partitions.keep, "keep-partitions", false,
+		"With --json, write each record to the partition that it names. By default, its key chooses the partition.")
 	cmd.Flags().StringVar(&e.valueSubject, "schema", "",
 		"Parse values as JSON and encode them with the latest schema of this `SUBJECT`.")
 	cmd.Flags().StringVar(&e.keySubject, "key-schema", "", "Parse keys as JSON and encode them with the latest schema "+
@@ -119,11 +124,12 @@ func (s *Session) produceCommand() *cobra.Command {
 const progressInterval = 500 * time.Millisecond
 
 func (s *Session) produce(ctx context.Context, template kgo.Record, values []string, separator string,
-	e *recordEncoder) error {
+	e *recordEncoder, partitions *inputPartitions) error {
 	limit := &lookup.BatchLimit{}
 	failed := &rejections{reasons: map[int32]kmsg.ProduceResponseTopicPartition{}}
 	s.wrap = failed.watch
-	if err := s.connect(ctx, kgo.AllowAutoTopicCreation(), limit.Option()); err != nil {
+	options := append(partitions.options(), kgo.AllowAutoTopicCreation(), limit.Option())
+	if err := s.connect(ctx, options...); err != nil {
 		return err
 	}
 	defer s.client.Close()
@@ -161,9 +167,10 @@ func (s *Session) produce(ctx context.Context, template kgo.Record, values []str
 		if err := failed.err(unit); err != nil {
 			return err
 		}
+		partitions.check(s, r)
 		s.client.Produce(ctx, r, func(r *kgo.Record, err error) {
 			if err != nil {
-				failed.add(r.Partition, number, err)
+				failed.add(r.Partition, number, partitions.explain(r, err))
 			} else if written.Add(1) == 1 && created != "" {
 				s.notice("%s", created)
 			}
