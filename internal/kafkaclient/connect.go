@@ -45,6 +45,8 @@ type Settings struct {
 	Properties map[string]string
 	// TLS, if not nil, returns the TLS configuration for a host and overrides Properties.
 	TLS func(host string) *tls.Config
+	// SkipVerification makes the TLS of Properties accept any certificate.
+	SkipVerification bool
 	// Credentials, if not nil, overrides the credentials in Properties.
 	Credentials *sasl.Password
 	// Cache, if not nil, lets connections share OAuth tokens and AWS credentials with those of other Settings.
@@ -99,6 +101,10 @@ func (s Settings) dialerAndMechanisms() (d *dialer, mechanisms []franzsasl.Mecha
 		cfg, err := tlskeys.Client(s.Property)
 		if err != nil {
 			return nil, nil, err
+		}
+		if s.SkipVerification {
+			cfg.InsecureSkipVerify = true
+			cfg.VerifyConnection = nil
 		}
 		d.tls = func(string) *tls.Config { return cfg }
 	}

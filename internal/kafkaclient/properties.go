@@ -57,7 +57,11 @@ func ReadSettings(file string) (map[string]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	list, err := text.ParseProperties(decoded)
+	return parseProperties(file, decoded)
+}
+
+func parseProperties(file, content string) (map[string]string, error) {
+	list, err := text.ParseProperties(content)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", file, err)
 	}

@@ -44,6 +44,8 @@ type connectionFlags struct {
 	registryURL               string
 	// wrap, if not nil, wraps the connections to brokers.
 	wrap func(net.Conn) net.Conn
+	// warn prints a notice. It is nil during shell completion, and once it has been used.
+	warn func(format string, args ...any)
 }
 
 // addFlags adds the flags of the commands that connect to brokers.
@@ -125,9 +127,13 @@ func (a *connectionFlags) tlsConfig() (func(host string) *tls.Config, error) {
 func (a *connectionFlags) settings() (s kafkaclient.Settings, err error) {
 	s.ConnectTimeout, s.Wrap = requestTimeout, a.wrap
 	if a.clientConfig != "" {
-		if s.Properties, err = kafkaclient.ReadClientConfig(a.clientConfig); err != nil {
+		file, err := kafkaclient.ReadClientConfig(a.clientConfig)
+		if err != nil {
 			return s, fmt.Errorf("--client-config: %w", err)
 		}
+		s.Properties = file.Properties
+		s.SkipVerification = file.SkipVerification
+		a.reportUnsupported(file.Unsupported)
 	}
 	source, brokers := "--broker", cmp.Or(a.brokers, os.Getenv(brokersVariable))
 	if ofFile, set := s.Properties["bootstrap.servers"]; brokers == "" && set {
@@ -146,6 +152,15 @@ func (a *connectionFlags) settings() (s kafkaclient.Settings, err error) {
 		s.TLS, err = a.tlsConfig()
 	}
 	return s, err
+}
+
+// reportUnsupported names the security settings of --client-config that are ignored, at most once.
+func (a *connectionFlags) reportUnsupported(names []string) {
+	if len(names) == 0 || a.warn == nil {
+		return
+	}
+	a.warn("Ignoring unsupported security settings in --client-config: %s.", strings.Join(names, ", "))
+	a.warn = nil
 }
 
 // dial creates a client, which the caller must close.

@@ -27,3 +27,28 @@ func TestCommands_authenticate_with_Java_client_properties(t *testing.T) {
 		t.Errorf("without a login: %v", err)
 	}
 }
+
+func TestClientConfig_accepts_what_kcat_does(t *testing.T) {
+	const password = `se\cr\\et\`
+	dir := t.TempDir()
+	b := kbrokertest.Start(t, kbrokertest.Dir(dir), kbrokertest.Flag("tls", "true"),
+		kbrokertest.Flag("user", "alice:"+password))
+	s := shell{t, b.Addr()}
+	const login = "sasl.password=" + password +
+		"\nsecurity.protocol=sasl_ssl\nsasl.mechanisms=SCRAM-SHA-512\nsasl.username=alice"
+
+	cas, otherCAs := t.TempDir(), t.TempDir()
+	testkit.WriteFile(t, filepath.Join(cas, "1a2b3c4d.0"), testkit.ReadFile(t, filepath.Join(dir, "tls-authority.pem")))
+	testkit.WriteFile(t, filepath.Join(cas, "README"), "not a certificate")
+	testkit.NewCA("other").Save(t, otherCAs)
+	s.want("", "topic "+clientConfig(t, login, "ssl.ca.location="+cas), "No topics.")
+	s.rejected("topic "+clientConfig(t, login, "ssl.ca.location="+otherCAs), "certificate")
+
+	s.want("", "topic "+clientConfig(t, login, "enable.ssl.certificate.verification=false"), "No topics.")
+	s.rejected("topic "+clientConfig(t, login, "enable.ssl.certificate.verification=true"), "certificate")
+
+	notices := s.notices("topic " + clientConfig(t, login, "ssl.ca.location="+cas, "ssl.crl.location=crl.pem"))
+	if want := "unsupported security settings in --client-config: ssl.crl.location."; strings.Count(notices, want) != 1 {
+		t.Errorf("got the notices %q, want %q once", notices, want)
+	}
+}

@@ -49,7 +49,10 @@ func Commands(in io.Reader, out io.Writer) (commands []*cobra.Command, ofConfig 
 			usage = "Read whole records in JSON, as lines or as an array."
 		}
 		c.PersistentFlags().BoolVar(&s.asJSON, "json", false, usage)
-		c.PersistentPreRun = func(cmd *cobra.Command, _ []string) { s.Err = cmd.ErrOrStderr() }
+		c.PersistentPreRun = func(cmd *cobra.Command, _ []string) {
+			s.Err = cmd.ErrOrStderr()
+			s.warn = s.notice
+		}
 		acceptKafkaFlags(c)
 		s.complete(c)
 	}
