@@ -52,6 +52,39 @@ func TestWarnings_acks_0_once_per_client_until_a_reset(t *testing.T) {
 	})
 }
 
+func TestWarnings_retention_deleted_records_that_had_expired_before_they_arrived(t *testing.T) {
+	const month = 30 * 24 * time.Hour
+	for name, write := range map[string]func(t *testing.T, s shop, at time.Time){
+		"a client": func(t *testing.T, s shop, at time.Time) {
+			testkit.Produce(t, s.client(t), &kgo.Record{Topic: "orders", Timestamp: at})
+		},
+		"the records call": func(t *testing.T, s shop, at time.Time) {
+			s.Produce(t, "orders", kbrokertest.NewRecord{Timestamp: at})
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inShop(t, func(t *testing.T, s shop) {
+				// Records that are deleted on request, or that expire later, are no mistake.
+				write(t, s, time.Now().Add(-month))
+				s.EmptyTopic(t, "orders")
+				write(t, s, time.Now().Add(-month))
+				all := kadm.Offsets{"orders": {0: {Topic: "orders", At: -1}}}
+				testkit.Must(kadm.NewClient(s.client(t)).DeleteRecords(t.Context(), all))
+				write(t, s, time.Now())
+				s.Clock().Advance(t, month)
+				s.RetainTopic(t, "orders")
+				wantWarning(t, s, "", "")
+
+				s.Reset(t)
+				write(t, s, time.Now().Add(-month))
+				wantWarning(t, s, "", "")
+				s.RetainTopic(t, "orders")
+				wantWarning(t, s, "expired-on-arrival", "records of orders-0 that had expired before they arrived")
+			})
+		})
+	}
+}
+
 func TestWarnings_one_key_in_two_partitions(t *testing.T) {
 	write := func(t *testing.T, cl *kgo.Client, key string, partition int32) {
 		testkit.Produce(t, cl, &kgo.Record{Topic: "keyed", Key: []byte(key), Partition: partition})

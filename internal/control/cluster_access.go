@@ -140,6 +140,31 @@ func (a clusterAccess) Revoke(group, memberID string, partitions []traffic.Parti
 	}
 }
 
+func (a clusterAccess) HasExpired(p traffic.Partition, timestampMillis int64) bool {
+	brokers := a.c.cfg.Brokers()
+	leader, err := leaderOf(brokers, p.Topic, p.Index)
+	if err != nil || timestampMillis == batch.NoTimestamp {
+		return false
+	}
+	l, err := leader.Log()
+	if err != nil {
+		return false
+	}
+	cfg := l.Config()
+	expiresByTimestamp := cfg.Delete && cfg.TimestampType == batch.CreateTime
+	ageMillis := withLatestMetadata(brokers).Node().WallMillis() - timestampMillis
+	return expiresByTimestamp && warnings.HasExpired(ageMillis, cfg.RetentionMillis)
+}
+
+func (a clusterAccess) LogStartOffset(p traffic.Partition) int64 {
+	leader, err := leaderOf(a.c.cfg.Brokers(), p.Topic, p.Index)
+	if err != nil {
+		return -1
+	}
+	start, _, _ := leader.Offsets()
+	return start
+}
+
 func (a clusterAccess) LogEndOffset(p traffic.Partition) int64 {
 	leader, err := leaderOf(a.c.cfg.Brokers(), p.Topic, p.Index)
 	if err != nil {

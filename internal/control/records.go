@@ -55,11 +55,15 @@ type NewRecord struct {
 // UnmarshalJSON implements json.Unmarshaler. It also accepts the records that kbroker exports.
 func (r *NewRecord) UnmarshalJSON(b []byte) error {
 	in, err := record.Decode(b)
+	*r = newRecordOf(in)
+	return err
+}
+
+func newRecordOf(in record.Input) NewRecord {
 	k, v := in.Key, in.Value
-	*r = NewRecord{Key: k.Data, Value: v.Data, Headers: in.Headers, Partition: in.Partition, Timestamp: in.Timestamp,
+	return NewRecord{Key: k.Data, Value: v.Data, Headers: in.Headers, Partition: in.Partition, Timestamp: in.Timestamp,
 		Schemas:     Schemas{KeySchema: k.Subject, ValueSchema: v.Subject, KeyMessage: k.Message, ValueMessage: v.Message},
 		keyIsString: k.IsString, valueIsString: v.IsString, decodedKey: k.Decoded, decodedValue: v.Decoded}
-	return err
 }
 
 func (r *NewRecord) check() error {
@@ -149,6 +153,7 @@ func (c *Control) Produce(ctx context.Context, p Production) ([]Written, error) 
 		if err != nil {
 			return nil, problemFor(fmt.Sprintf("partition %d of topic %s", to.Index, p.Topic), err)
 		}
+		c.noteIfExpired(t, to, records, places[to.Index], written)
 	}
 	return written, nil
 }

@@ -125,7 +125,7 @@ func (c *Control) ResetTo(ctx context.Context, snapshot []byte, r ResetRequest) 
 		return ResetResult{}, err
 	}
 	c.cfg.Journal.Clear()
-	c.warnings.Clear()
+	c.warnings.ClearTraffic()
 	result.Took, result.Millis = since(started)
 	return result, nil
 }

@@ -223,6 +223,7 @@ func (c *Control) EmptyTopic(ctx context.Context, n TopicName) (Topic, error) {
 	if err != nil {
 		return Topic{}, err
 	}
+	c.warnings.BeforeDeletion(n.Topic)
 	var deletions errgroup.Group
 	deletions.SetLimit(replica.MaxConcurrentDeletions)
 	for _, info := range t.Partitions {

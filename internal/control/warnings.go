@@ -1,11 +1,15 @@
 package control
 
 import (
+	"cmp"
 	"context"
+	"slices"
 
+	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/internal/control/rest"
 	"github.com/kbroker/kbroker/internal/control/traffic"
 	"github.com/kbroker/kbroker/internal/control/warnings"
+	"github.com/kbroker/kbroker/internal/ingest"
 )
 
 func (c *Control) warningRoutes() []rest.Route {
@@ -18,6 +22,22 @@ func (c *Control) warningRoutes() []rest.Route {
 // ListWarnings lists the warnings since the last reset, oldest first.
 func (c *Control) ListWarnings(context.Context, rest.Nothing) (warnings.List, error) {
 	return c.warnings.All(), nil
+}
+
+// NoteExpired lets the warnings watch a record that had expired before it was written.
+func (c *Control) NoteExpired(r warnings.ExpiredRecord) { c.warnings.NoteExpired(r) }
+
+// noteIfExpired calls NoteExpired if the oldest of the records that were written to a partition has expired.
+func (c *Control) noteIfExpired(t *metadata.TopicInfo, to traffic.Partition, records []ingest.Record, indexes []int,
+	written []Written) {
+	oldest := slices.MinFunc(indexes, func(a, b int) int {
+		return cmp.Compare(records[a].TimestampMillis, records[b].TimestampMillis)
+	})
+	timestampMillis := records[oldest].TimestampMillis
+	if (clusterAccess{c}).HasExpired(to, timestampMillis) {
+		c.NoteExpired(warnings.ExpiredRecord{Partition: to, TopicID: t.ID, Offset: written[oldest].Offset,
+			TimestampMillis: timestampMillis})
+	}
 }
 
 // explainLag is called when a wait has timed out. It returns a hint for the error message if a group is behind because

@@ -22,7 +22,7 @@ func (d *Detector) Wants(key int16) bool {
 	case int16(kmsg.OffsetCommit), int16(kmsg.TxnOffsetCommit):
 		return d.committed.left()
 	}
-	return key == int16(kmsg.JoinGroup) || key == int16(kmsg.LeaveGroup)
+	return key == int16(kmsg.JoinGroup) || key == int16(kmsg.LeaveGroup) || key == int16(kmsg.DeleteRecords)
 }
 
 // Interceptor returns the interceptor that examines a broker's client requests. It changes nothing.
@@ -31,6 +31,11 @@ func (d *Detector) Interceptor(broker int32, topics traffic.Topics) wire.Interce
 		switch req := r.Body.(type) {
 		case *kmsg.ProduceRequest:
 			d.onProduce(r, req, broker, topics)
+			d.watchExpired(r, req, topics)
+		case *kmsg.DeleteRecordsRequest:
+			for _, t := range req.Topics {
+				d.BeforeDeletion(t.Topic)
+			}
 		case *kmsg.FetchRequest:
 			d.onFetch(r, req, topics)
 		case *kmsg.OffsetCommitRequest, *kmsg.TxnOffsetCommitRequest:
@@ -85,6 +90,38 @@ func (d *Detector) onProduce(r *wire.Request, req *kmsg.ProduceRequest, broker i
 		for _, b := range batches {
 			if a.Outcome == wire.NoReplyExpected || accepted[traffic.Partition{Topic: b.topic.Name, Index: b.write.partition}] {
 				d.noteKeys(b.topic.Name, b.topic.ID, b.write, b.keys)
+			}
+		}
+	})
+}
+
+// watchExpired notes the batches of a request that have already expired, once they are accepted.
+func (d *Detector) watchExpired(r *wire.Request, req *kmsg.ProduceRequest, topics traffic.Topics) {
+	var expired []ExpiredRecord
+	for _, t := range req.Topics {
+		topic := topics(t.Topic, t.TopicID)
+		for _, p := range t.Partitions {
+			to := traffic.Partition{Topic: topic.Name, Index: p.Partition}
+			h, err := batch.ParseHeader(p.Records)
+			if err == nil && !batch.IsLegacy(p.Records) && d.cluster.HasExpired(to, h.MaxTimestamp) {
+				expired = append(expired, ExpiredRecord{Partition: to, TopicID: topic.ID, TimestampMillis: h.MaxTimestamp})
+			}
+		}
+	}
+	if len(expired) == 0 {
+		return
+	}
+
+	// The offsets are read now, because a completion may run inside an append.
+	for i := range expired {
+		expired[i].Offset = d.cluster.LogEndOffset(expired[i].Partition)
+	}
+	r.OnCompletion(func(a *wire.Completion) {
+		accepted := acceptedPartitions(a, topics)
+		for _, e := range expired {
+			isWritten := a.Outcome == wire.NoReplyExpected || accepted[e.Partition]
+			if isWritten && e.Offset >= 0 {
+				d.NoteExpired(e)
 			}
 		}
 	})

@@ -35,11 +35,12 @@ const (
 	FormerOwnerCommit   = "former-owner-commit"
 	CommitOffByOne      = "commit-off-by-one"
 	DuplicateWrite      = "duplicate-write"
+	ExpiredOnArrival    = "expired-on-arrival"
 )
 
 // Warning is a probable mistake of the application.
 type Warning struct {
-	Kind    string `json:"kind" jsonschema:"unassigned-partition, acks-0, split-key, aborted-delivered, former-owner-commit, commit-off-by-one or duplicate-write"`
+	Kind    string `json:"kind" jsonschema:"unassigned-partition, acks-0, split-key, aborted-delivered, former-owner-commit, commit-off-by-one, duplicate-write or expired-on-arrival"`
 	Message string `json:"message" jsonschema:"what happened"`
 	Advice  string `json:"advice" jsonschema:"what to change"`
 }
@@ -59,6 +60,11 @@ type Cluster interface {
 	Topic(name string) traffic.Topic
 	// Outcome returns how the transaction of the batch at an offset has ended.
 	Outcome(p traffic.Partition, offset int64) Outcome
+	// LogStartOffset and LogEndOffset return -1 if the offset is unknown.
+	LogStartOffset(p traffic.Partition) int64
+	LogEndOffset(p traffic.Partition) int64
+	// HasExpired reports whether retention may already delete a record that is written to a partition with a timestamp.
+	HasExpired(p traffic.Partition, timestampMillis int64) bool
 }
 
 // Outcome is how a transaction has ended.
@@ -82,6 +88,8 @@ type Detector struct {
 	findings
 	// subscribed holds each topic as it was when a group first subscribed to it. It outlives a reset, as members do.
 	subscribed map[groupTopic]traffic.Topic
+	// expired holds the first expired record of each partition, until that record is deleted.
+	expired map[traffic.Partition]ExpiredRecord
 }
 
 // findings is what a Detector has seen since the last reset.
@@ -114,6 +122,15 @@ func New(cluster Cluster) *Detector { return &Detector{cluster: cluster} }
 // Clear removes the warnings, and starts examining traffic again.
 func (d *Detector) Clear() {
 	d.mu.Lock()
+	d.expired = nil
+	d.mu.Unlock()
+	d.ClearTraffic()
+}
+
+// ClearTraffic is like Clear, but remembers the expired records. It is for the end of a reset, which has itself written
+// the records that the test has declared.
+func (d *Detector) ClearTraffic() {
+	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.findings = findings{}
 	d.skipped.Store(false)
@@ -126,6 +143,7 @@ func (d *Detector) Clear() {
 func (d *Detector) All() List {
 	d.CheckAssignments("")
 	d.resolveTransactions()
+	d.resolveExpired()
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return List{
@@ -138,6 +156,7 @@ func (d *Detector) All() List {
 func (d *Detector) TakeNew() []Warning {
 	d.CheckAssignments("")
 	d.resolveTransactions()
+	d.resolveExpired()
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	fresh := append([]Warning{}, d.warnings[d.taken:]...)
