@@ -144,19 +144,19 @@ func TestCreateACLs_ACL_14_too_many_are_rejected(t *testing.T) {
 		return op
 	}
 	img := withRanges(t)
-	results, next := decide[[]*APIError](t, img, many(0, maxACLsPerRequest+1))
+	results, next := decide[[]*APIError](t, img, many(0, MaxACLsPerRequest+1))
 	wantAPIError(t, results[0], kerr.PolicyViolation, "Unable to perform excessively large batch operation.")
-	wantAPIError(t, results[maxACLsPerRequest], kerr.PolicyViolation, "")
+	wantAPIError(t, results[MaxACLsPerRequest], kerr.PolicyViolation, "")
 	if next.NumACLs() != 0 {
 		t.Error("some were made:", next.NumACLs())
 	}
-	for i := range maxACLs / maxACLsPerRequest {
-		_, img = decide[[]*APIError](t, img, many(i*maxACLsPerRequest, maxACLsPerRequest))
+	for i := range MaxACLs / MaxACLsPerRequest {
+		_, img = decide[[]*APIError](t, img, many(i*MaxACLsPerRequest, MaxACLsPerRequest))
 	}
 	results, img = decide[[]*APIError](t, img, CreateACLs{[]ACL{reader("t1"), reader("new")}})
 	wantAPIError(t, results[0], nil, "")
 	wantAPIError(t, results[1], kerr.PolicyViolation, "The cluster would exceed the limit of 100000 ACLs.")
-	if img.NumACLs() != maxACLs {
+	if img.NumACLs() != MaxACLs {
 		t.Error("there are", img.NumACLs())
 	}
 	_, err := DeleteACLs{[]ACLFilter{{topicType, aclPatternAny, nil, nil, nil, anyOp, aclAny}}}.Decide(img, adminEnv())

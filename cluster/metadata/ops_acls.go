@@ -12,10 +12,10 @@ import (
 )
 
 const (
-	// maxACLsPerRequest is how many ACLs one request may create or delete, as in Kafka.
-	maxACLsPerRequest = 10_000
-	// maxACLs is how many ACLs a cluster may have.
-	maxACLs = 100_000
+	// MaxACLsPerRequest is how many ACLs one request may create or delete, as in Kafka.
+	MaxACLsPerRequest = 10_000
+	// MaxACLs is how many ACLs a cluster may have.
+	MaxACLs = 100_000
 	// maxACLLength is the maximum combined length in bytes of an ACL's resource name, principal and host.
 	maxACLLength = 32767
 	// maxACLSearches is the maximum number of filters per request that require a scan of all ACLs.
@@ -40,14 +40,14 @@ func (op CreateACLs) Decide(img *Image, env Env) (Decision, error) {
 		if _, exists := img.Configs(a.resource())[a.key()]; exists || added[a] {
 			continue
 		}
-		if img.NumACLs()+len(added) >= maxACLs {
-			results[i] = NewAPIError(kerr.PolicyViolation, "The cluster would exceed the limit of %d ACLs.", maxACLs)
+		if img.NumACLs()+len(added) >= MaxACLs {
+			results[i] = NewAPIError(kerr.PolicyViolation, "The cluster would exceed the limit of %d ACLs.", MaxACLs)
 			continue
 		}
 		added[a] = true
 		d.Records = append(d.Records, ConfigRecord{Resource: a.resource(), Key: a.key(), Value: new(string)})
 	}
-	if len(added) > maxACLsPerRequest {
+	if len(added) > MaxACLsPerRequest {
 		for i := range results {
 			results[i] = NewAPIError(kerr.PolicyViolation, "Unable to perform excessively large batch operation.")
 		}
@@ -133,9 +133,9 @@ func (op DeleteACLs) Decide(img *Image, _ Env) (Decision, error) {
 			results[i].ACLs = append(results[i].ACLs, a)
 			deleted[a] = true
 			selected++
-			if len(deleted) > maxACLsPerRequest || selected > maxACLs {
+			if len(deleted) > MaxACLsPerRequest || selected > MaxACLs {
 				return Decision{}, NewAPIError(kerr.InvalidRequest,
-					"Cannot remove more than %d acls in a single delete operation.", maxACLsPerRequest)
+					"Cannot remove more than %d acls in a single delete operation.", MaxACLsPerRequest)
 			}
 		}
 		slices.SortFunc(results[i].ACLs, ACL.Compare)

@@ -55,13 +55,15 @@ func (b *Broker) ApplySetup(ctx context.Context) error {
 		return nil
 	}
 	s := b.current.Load()
-	return b.setup.Apply(ctx, s.setupTarget(s.node.Image()))
+	target := s.setupTarget(s.node.Image())
+	target.AfterReset = true
+	return b.setup.Apply(ctx, target)
 }
 
 func (s *state) setupTarget(before *metadata.Image) setup.Target {
 	b, peers := s.broker, s.newPeerClient(interbroker.Config{Timeout: remoteCommitTimeout})
 	return setup.Target{Config: b.cfg, Node: s.node, Registry: b.registry.service, Before: before, Log: b.log,
-		HasAuthorizer: s.handlers.Authorizer != nil,
+		HasAuthorizer: s.handlers.Authorizer != nil, NoteExpired: b.control.NoteExpired,
 		Append: func(ctx context.Context, to storage.TopicPartition, batch []byte) error {
 			return s.appendOnLeader(ctx, peers, to.Topic, to.Partition, batch)
 		},

@@ -270,6 +270,21 @@ func (l Layers) Effective(scope Scope, name string) string {
 	return l.timestampLimit(name, v)
 }
 
+// IsSet reports whether any layer sets a setting or one of its synonyms, so that its default doesn't apply.
+func (l Layers) IsSet(scope Scope, name string) bool {
+	k, ok := Lookup(scope, name)
+	if !ok {
+		return false
+	}
+	if _, _, overridden := l.override(k); overridden {
+		return true
+	}
+	return slices.ContainsFunc(brokerNames(k), func(name string) bool {
+		_, set := l.brokerValue(name)
+		return set
+	})
+}
+
 // Long returns the effective value of an integer setting, or 0 if it is null.
 func (l Layers) Long(scope Scope, name string) int64 {
 	n, _ := strconv.ParseInt(l.Effective(scope, name), 10, 64)

@@ -5,6 +5,7 @@ import (
 	"context"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/control/record"
 	"github.com/kbroker/kbroker/internal/ingest"
 	"github.com/kbroker/kbroker/internal/registry/schema"
 	"github.com/kbroker/kbroker/internal/registry/serde"
@@ -30,7 +31,8 @@ func NewRecordPreparer(ctx context.Context, t NewTopic, defaults Schemas, schema
 }
 
 // Prepare returns the topic's next record with its partition. index is the record's position, for error messages.
-func (p *RecordPreparer) Prepare(r NewRecord, index int, nowMillis int64) (ingest.Record, int32, error) {
+func (p *RecordPreparer) Prepare(in record.Input, index int, nowMillis int64) (ingest.Record, int32, error) {
+	r := newRecordOf(in)
 	if err := cmp.Or(r.check(), p.encoders.encodeRecord(&r, p.defaults, index)); err != nil {
 		return ingest.Record{}, 0, err
 	}

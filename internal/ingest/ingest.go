@@ -91,15 +91,20 @@ const recordOverhead, headerOverhead = 64, 10
 func NextBatch(records []Record, maxBytes int) (b batch.Batch, n int, err error) {
 	builder := batch.NewBuilder()
 	for _, r := range records {
-		size := len(r.Key) + len(r.Value) + recordOverhead
-		for _, h := range r.Headers {
-			size += len(h.Key) + len(h.Value) + headerOverhead
-		}
-		if builder.Len() > 0 && builder.Size()+size > maxBytes {
+		if !hasSpace(builder, r, maxBytes) {
 			break
 		}
 		builder.Append(r.TimestampMillis, r.Key, r.Value, r.Headers...)
 	}
 	b, err = batch.Parse(builder.Build())
 	return b, builder.Len(), err
+}
+
+// hasSpace reports whether a batch can take another record. An empty batch always can.
+func hasSpace(builder *batch.Builder, r Record, maxBytes int) bool {
+	size := len(r.Key) + len(r.Value) + recordOverhead
+	for _, h := range r.Headers {
+		size += len(h.Key) + len(h.Value) + headerOverhead
+	}
+	return builder.Len() == 0 || builder.Size()+size <= maxBytes
 }

@@ -5,11 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 
 	"github.com/kbroker/kbroker/cluster"
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/quorum"
 	"github.com/kbroker/kbroker/internal/config"
+	"github.com/kbroker/kbroker/internal/control/warnings"
 	"github.com/kbroker/kbroker/internal/registry"
 	"github.com/kbroker/kbroker/internal/registry/catalog"
 	"github.com/kbroker/kbroker/storage"
@@ -24,6 +26,8 @@ type Target struct {
 	Node          *cluster.Node
 	Registry      *registry.Registry
 	HasAuthorizer bool
+	// AfterReset is set if the broker has applied the file before, and has logged its warnings then.
+	AfterReset bool
 	// Before is the metadata from before the broker became active. Another broker may still be writing the records of a
 	// topic that it doesn't have.
 	Before *metadata.Image
@@ -31,7 +35,9 @@ type Target struct {
 	Append func(ctx context.Context, to storage.TopicPartition, batch []byte) error
 	// EndOffsets returns the high watermarks of those partitions whose leaders respond.
 	EndOffsets func([]storage.TopicPartition) map[storage.TopicPartition]int64
-	Log        *slog.Logger
+	// NoteExpired is told of batches that retention may delete as soon as they are written.
+	NoteExpired func(warnings.ExpiredRecord)
+	Log         *slog.Logger
 }
 
 // IsTransient reports whether Apply failed only because other brokers are unavailable. It may then be called again.
@@ -90,7 +96,7 @@ func (f *File) plan(ctx context.Context, t Target) (missing File, err error) {
 		return missing, err
 	}
 	for _, topic := range missing.topics {
-		if _, err := t.batchesOf(ctx, topic, schemas); err != nil {
+		if _, err := t.encodeRecords(ctx, topic, schemas); err != nil {
 			return missing, err
 		}
 	}
@@ -107,25 +113,34 @@ func (t Target) planACLs(acls []acl) ([]acl, error) {
 		return nil, acls[0].source.errorf("the broker has no authorizer, so the ACL would not be enforced. Add --set " +
 			"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer")
 	}
-	d, err := creationOf(acls).Decide(t.Node.Image(), metadata.Env{Static: t.Config.Static})
-	if err != nil {
-		return nil, err
+	anyMissing := false
+	for some := range slices.Chunk(acls, metadata.MaxACLsPerRequest) {
+		d, err := creationOf(some).Decide(t.Node.Image(), metadata.Env{Static: t.Config.Static})
+		if err != nil {
+			return nil, err
+		}
+		if err := firstRejection(some, d.Result); err != nil {
+			return nil, err
+		}
+		anyMissing = anyMissing || len(d.Records) > 0
 	}
-	if err := firstRejection(acls, d.Result); err != nil || len(d.Records) == 0 {
-		return nil, err
+	if !anyMissing {
+		return nil, nil
 	}
 	return acls, nil
 }
 
 func (t Target) createACLs(ctx context.Context, acls []acl) error {
-	if len(acls) == 0 {
-		return nil
+	for some := range slices.Chunk(acls, metadata.MaxACLsPerRequest) {
+		result, err := t.Node.Do(ctx, creationOf(some))
+		if err != nil {
+			return err
+		}
+		if err := firstRejection(some, result); err != nil {
+			return err
+		}
 	}
-	result, err := t.Node.Do(ctx, creationOf(acls))
-	if err != nil {
-		return err
-	}
-	return firstRejection(acls, result)
+	return nil
 }
 
 func creationOf(acls []acl) (op metadata.CreateACLs) {

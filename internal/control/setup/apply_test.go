@@ -35,6 +35,7 @@ func write(t *testing.T, content string) string {
 		"rate.avsc":    `{"type": "record", "name": "Rate", "fields": [{"name": "rate", "type": "int"}]}`,
 		"rates.jsonl":  `{"key": "EUR", "value": {"rate": 5}}` + "\r\n\r\n" + `{"key": "USD", "value": {"rate": 6}}`,
 		"fields.jsonl": "{}\n\n" + `{"id": 1}`,
+		"list.json":    "[\n" + `{"key": 1},` + "\n{}]",
 		"syntax.jsonl": "{}\n{value}\n{}",
 	} {
 		testkit.WriteFile(t, filepath.Join(dir, name), content)
@@ -126,7 +127,17 @@ func TestApply_names_the_place_of_an_error_and_creates_nothing(t *testing.T) {
 	dir := t.TempDir()
 	for _, row := range [][2]string{
 		{"topic: []", `kafka.yaml:9: topic: unknown field "topic": must be one of topics, schemas, acls`},
-		{"  - x", "kafka.yaml:9: topics[2]: must be an object"},
+		{"  - [x]", "kafka.yaml:9: topics[2]: must be an object"},
+		{"  - a b", "kafka.yaml:9: topics[2].name: "},
+		{"  - {name: x, partitions: 0}", ":9: topics[2].partitions: must be at least 1"},
+		{"  - {name: x, replication_factor: 0}", ":9: topics[2].replication_factor: must be at least 1"},
+		{"  - {name: x, replicas: 1, replication_factor: 2}", "replication_factor: the field is also set in line 9"},
+		{"  - name: x\n    configs:\n      cleanup.policy:", ":11: topics[2].configs.cleanup.policy: the config has no value"},
+		{"  - name: x\n    configs:\n      cleanup.policy: both", ":11: topics[2].configs.cleanup.policy: "},
+		{"  - name: x\n    name: y", `kafka.yaml:10: the key "name" is repeated`},
+		{"  - name: {{ topic }}", "kafka.yaml:9: a key must be text"},
+		{"  - name: x\n    records:\n      - key: a\n        headers: [{}]", ":12: topics[2].records[0].headers: header 1"},
+		{"  - {name: x, config: {cleanup.policy: compact}, records: list.json}", "list.json:3: [1]: a record of a compacted"},
 		{"  - {name: a: b}", "kafka.yaml: yaml: line"},
 		{"  - {partitions: 1}", ":9: topics[2].name: is required"},
 		{"  - {name: rates}", ":9: topics[2].name: topic rates collides with topic rates in line 7"},

@@ -12,7 +12,6 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -20,14 +19,20 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/internal/auth/aclsyntax"
 	"github.com/kbroker/kbroker/internal/base/text"
-	"github.com/kbroker/kbroker/internal/control"
 	"github.com/kbroker/kbroker/internal/control/rest"
 	"github.com/kbroker/kbroker/internal/registry/catalog"
 	"github.com/kbroker/kbroker/internal/registry/schema"
 )
 
-// maxFileBytes limits the size of a setup file, and of each file that it names.
-const maxFileBytes = 32 << 20
+// With these limits and maxYAMLValues, reading and applying a setup file takes less than 2 GiB of memory.
+const (
+	// maxFileBytes limits the size of a setup file, and of each file that it names.
+	maxFileBytes = 32 << 20
+	// maxNamedBytes limits the named files together. A file counts each time that it is named.
+	maxNamedBytes = 256 << 20
+	// maxRecords limits the records of all topics together.
+	maxRecords = 10_000_000
+)
 
 var errTooLarge = fmt.Errorf("the file is larger than %d MiB", maxFileBytes>>20)
 
@@ -36,14 +41,10 @@ type File struct {
 	topics  []topic
 	schemas []subjectVersion
 	acls    []acl
-}
-
-type topic struct {
-	control.NewTopic
-	schemas control.Schemas
-	source  *node
-	// recordSources has an entry for each record.
-	recordSources []*node
+	// topicIndexes holds each topic's index, by its collisionKey.
+	topicIndexes map[string]int
+	// namedBytes and records are the totals that maxNamedBytes and maxRecords limit.
+	namedBytes, records int
 }
 
 type subjectVersion struct {
@@ -59,7 +60,11 @@ type acl struct {
 
 // HasTopic reports whether the file declares a topic. f may be nil.
 func (f *File) HasTopic(name string) bool {
-	return f != nil && slices.ContainsFunc(f.topics, func(t topic) bool { return t.Name == name })
+	if f == nil {
+		return false
+	}
+	i, found := f.topicIndexes[collisionKey(name)]
+	return found && f.topics[i].Name == name
 }
 
 // Read reads a setup file.
@@ -72,8 +77,8 @@ func Read(path string) (*File, error) {
 	if err != nil {
 		return nil, err
 	}
-	f := new(File)
-	for _, document := range documents {
+	f := &File{topicIndexes: map[string]int{}}
+	for document := range documents {
 		if err := f.addDocument(document); err != nil {
 			return nil, err
 		}
@@ -101,18 +106,9 @@ func readText(path string) (string, error) {
 	return content, nil
 }
 
-// parse parses JSON or, unless the file's extension promises JSON, YAML.
-func parse(path, content string) ([]*node, error) {
-	values, err := parseJSON(path, content)
-	if err == nil || strings.Contains(strings.ToLower(filepath.Ext(path)), "json") {
-		return values, err
-	}
-	return parseYAML(path, content)
-}
-
 // readNamedFile reads the file that a string names, relative to the setup file.
-func readNamedFile(n *node) (path, content string, err error) {
-	if path, err = rest.Text(n.json); err != nil {
+func (f *File) readNamedFile(n *node) (path, content string, err error) {
+	if path, err = rest.Text(n.text); err != nil {
 		return "", "", n.errorf("%w", err)
 	}
 	if !filepath.IsAbs(path) {
@@ -120,6 +116,9 @@ func readNamedFile(n *node) (path, content string, err error) {
 	}
 	if content, err = readText(path); err != nil {
 		return "", "", n.errorf("%w", err)
+	}
+	if f.namedBytes += len(content); f.namedBytes > maxNamedBytes {
+		return "", "", n.errorf("the files that the setup file names have more than %d MiB together", maxNamedBytes>>20)
 	}
 	return path, content, nil
 }
@@ -137,64 +136,12 @@ func (f *File) addDocument(n *node) error {
 }
 
 func each(list *node, add func(*node) error) error {
-	for _, item := range list.items() {
+	for item := range list.items() {
 		if err := add(item); err != nil {
 			return err
 		}
 	}
 	return nil
-}
-
-func (f *File) addTopic(n *node) error {
-	given, err := decode[struct {
-		Name       string            `json:"name"`
-		Partitions int32             `json:"partitions"`
-		Replicas   int16             `json:"replicas"`
-		Config     map[string]string `json:"config"`
-		Records    json.RawMessage   `json:"records"`
-		control.Schemas
-	}](n, "name")
-	switch {
-	case err != nil:
-		return err
-	case metadata.IsInternalTopic(given.Name):
-		return n.at("name").errorf("%s is an internal topic, which the broker creates itself", given.Name)
-	}
-	for _, other := range f.topics { // the controller compares a name only with the topics that exist
-		if strings.ReplaceAll(other.Name, ".", "_") == strings.ReplaceAll(given.Name, ".", "_") {
-			return n.at("name").errorf("topic %s collides with topic %s in line %d", given.Name, other.Name, other.source.line)
-		}
-	}
-	t := topic{source: n, schemas: given.Schemas, NewTopic: control.NewTopic{Name: given.Name,
-		Partitions: given.Partitions, Replicas: given.Replicas, Config: given.Config}}
-	if t.recordSources, err = recordsOf(n.field("records")); err != nil {
-		return err
-	}
-	for _, source := range t.recordSources {
-		r, err := decode[control.NewRecord](source)
-		if err != nil {
-			return err
-		}
-		t.Records = append(t.Records, r)
-	}
-	f.topics = append(f.topics, t)
-	return nil
-}
-
-// recordsOf returns the records that a field lists, or those of the file that it names.
-func recordsOf(n *node) (records []*node, err error) {
-	if n == nil || !n.isString() {
-		return n.items(), nil
-	}
-	path, content, err := readNamedFile(n)
-	if err != nil {
-		return nil, err
-	}
-	values, err := parse(path, content)
-	for _, v := range values {
-		records = append(records, v.items()...)
-	}
-	return records, err
 }
 
 func (f *File) addSchema(n *node) error {
@@ -207,7 +154,7 @@ func (f *File) addSchema(n *node) error {
 	if err != nil {
 		return err
 	}
-	schemaText, err := schemaTextOf(n.field("schema"))
+	schemaText, err := f.schemaTextOf(n.field("schema"))
 	if err != nil {
 		return err
 	}
@@ -223,15 +170,15 @@ func (f *File) addSchema(n *node) error {
 }
 
 // schemaTextOf returns a schema that is given as a structure, as text, or as the name of a file.
-func schemaTextOf(n *node) (string, error) {
+func (f *File) schemaTextOf(n *node) (string, error) {
 	if !n.isString() {
-		return string(n.json), nil
+		return string(n.json()), nil
 	}
 	// Every schema has one of these characters.
-	if inline, err := rest.Text(n.json); err == nil && strings.ContainsAny(inline, `{";`) {
+	if inline, err := rest.Text(n.text); err == nil && strings.ContainsAny(inline, `{";`) {
 		return inline, nil
 	}
-	_, content, err := readNamedFile(n)
+	_, content, err := f.readNamedFile(n)
 	return content, err
 }
 
@@ -260,6 +207,9 @@ func (f *File) addACLs(n *node) error {
 	permission, known := permissions[strings.ToLower(given.Permission)]
 	if !known {
 		return n.at("permission").errorf("must be allow or deny, not %q", given.Permission)
+	}
+	if len(f.acls)+len(operations) > metadata.MaxACLs {
+		return n.errorf("the file has more than the %d ACLs that a cluster may have", metadata.MaxACLs)
 	}
 	for _, operation := range operations {
 		f.acls = append(f.acls, acl{source: n, ACL: metadata.ACL{

@@ -3,8 +3,6 @@ package setup
 import (
 	"cmp"
 	"context"
-	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -17,9 +15,6 @@ import (
 	"github.com/kbroker/kbroker/internal/base/wake"
 	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/internal/control"
-	"github.com/kbroker/kbroker/internal/ingest"
-	"github.com/kbroker/kbroker/internal/registry"
-	"github.com/kbroker/kbroker/internal/registry/serde"
 	"github.com/kbroker/kbroker/storage"
 )
 
@@ -64,7 +59,7 @@ func (t topic) causeOf(rejected *metadata.APIError) *node {
 	case kerr.InvalidReplicationFactor:
 		return t.source.at("replicas")
 	}
-	for _, c := range t.source.at("config").children {
+	for _, c := range t.source.at("config").fields {
 		if strings.Contains(rejected.Message, " "+c.name) {
 			return c
 		}
@@ -73,119 +68,77 @@ func (t topic) causeOf(rejected *metadata.APIError) *node {
 }
 
 // planTopics validates and returns the topics that don't exist.
-func (t Target) planTopics(ctx context.Context, all []topic) ([]topic, error) {
-	missing := slices.DeleteFunc(slices.Clone(all), func(d topic) bool { return t.Node.Image().Topic(d.Name) != nil })
-	if len(missing) == 0 {
-		return nil, nil
+func (t Target) planTopics(ctx context.Context, all []topic) (planned []topic, err error) {
+	img := t.Node.Image()
+	missing := slices.DeleteFunc(slices.Clone(all), func(d topic) bool { return img.Topic(d.Name) != nil })
+	for len(missing) > 0 {
+		n := t.topicsForOneRequest(missing)
+		valid, err := t.create(ctx, metadata.CreateTopics{ValidateOnly: true}, missing[:n]...)
+		if err != nil {
+			return nil, err
+		}
+		planned = append(planned, valid...)
+		missing = missing[n:]
 	}
-	return t.create(ctx, metadata.CreateTopics{ValidateOnly: true}, missing...)
+
+	// The controller has checked this limit only for each request.
+	total := img.NumPartitions()
+	for _, p := range planned {
+		if total += int(p.Partitions); total > metadata.MaxPartitionsPerCluster {
+			return nil, p.source.at("partitions").errorf("the cluster would have %d partitions; the limit is %d", total,
+				metadata.MaxPartitionsPerCluster)
+		}
+	}
+	return planned, nil
+}
+
+// topicsForOneRequest returns how many of the first topics fit into a request to the controller: at least one.
+func (t Target) topicsForOneRequest(topics []topic) int {
+	byDefault := t.settingsOf(topic{}).Int(config.Broker, "num.partitions")
+	partitions := 0
+	for i, d := range topics {
+		if d.Partitions > 0 {
+			partitions += int(d.Partitions)
+		} else {
+			partitions += byDefault
+		}
+		if partitions > metadata.MaxPartitionsPerRequest {
+			return max(i, 1)
+		}
+	}
+	return len(topics)
 }
 
 // createTopic creates a planned topic and writes its records, unless another broker has just created it.
 func (t Target) createTopic(ctx context.Context, planned topic) error {
-	batches, err := t.batchesOf(ctx, planned, t.Registry)
+	records, err := t.encodeRecords(ctx, planned, t.Registry)
 	if err = cmp.Or(err, ctx.Err()); err != nil {
 		return err
 	}
+	planned = t.keepOldRecords(planned, records)
+
 	// A shutdown must not interrupt the next steps, because a topic that exists never gets its records.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), recordsTimeout)
 	defer cancel()
 	created, err := t.create(ctx, metadata.CreateTopics{}, planned)
-	if err != nil || len(created) == 0 || len(batches) == 0 {
+	if err != nil || len(created) == 0 || planned.records.Len() == 0 {
 		return err
 	}
+
 	t.awaitRecords(ctx, planned.Name, 0) // wait for the leaders, since repeating an append could duplicate it
-	for _, b := range batches {
-		if err := t.Append(ctx, b.to, b.bytes); err != nil {
-			return planned.source.at("records").errorf("topic %s was created, but writing its records failed: %s. Delete "+
-				"the topic to have it created again", planned.Name, err.Error())
+	for _, partition := range slices.Sorted(maps.Keys(records.batches)) {
+		to := storage.TopicPartition{Topic: planned.Name, Partition: partition}
+		batches := records.batches[partition].Batches()
+		for _, b := range batches {
+			if err := t.Append(ctx, to, b); err != nil {
+				return planned.source.at("records").errorf("topic %s was created, but writing its records failed: %s. "+
+					"Delete the topic to have it created again", planned.Name, err.Error())
+			}
 		}
+		t.noteIfExpired(planned, partition, batches[0])
+		delete(records.batches, partition) // the log has its own copy
 	}
 	return nil
-}
-
-type plannedBatch struct {
-	to    storage.TopicPartition
-	bytes []byte
-}
-
-// batchesOf encodes and validates the records of a planned topic.
-func (t Target) batchesOf(ctx context.Context, planned topic, schemas *registry.Registry) ([]plannedBatch, error) {
-	var source serde.Source
-	if t.Config.Registry.On {
-		source = schemas
-	}
-	preparer := control.NewRecordPreparer(ctx, planned.NewTopic, planned.schemas, source)
-	rules := t.rulesOf(planned, schemas)
-	byPartition := make([][]ingest.Record, planned.Partitions)
-	for i, given := range planned.Records {
-		r, partition, err := preparer.Prepare(given, i, rules.nowMillis)
-		if err == nil {
-			err = rules.check(ctx, r)
-		}
-		if err != nil {
-			return nil, planned.recordSources[i].errorf("%w", err)
-		}
-		byPartition[partition] = append(byPartition[partition], r)
-	}
-	var batches []plannedBatch
-	for partition, records := range byPartition {
-		to := storage.TopicPartition{Topic: planned.Name, Partition: int32(partition)}
-		for len(records) > 0 {
-			b, n, err := ingest.NextBatch(records, rules.maxBatchBytes)
-			if err != nil {
-				return nil, err
-			}
-			batches, records = append(batches, plannedBatch{to, b.Bytes()}), records[n:]
-		}
-	}
-	return batches, nil
-}
-
-// recordRules predicts which records a topic will reject, before the topic exists.
-type recordRules struct {
-	topic                                      string
-	maxBatchBytes                              int
-	compacted, usesCreateTime                  bool
-	nowMillis, maxBeforeMillis, maxAfterMillis int64
-	schemaRules                                ingest.SchemaRules
-	schemas                                    *registry.Registry
-}
-
-func (t Target) rulesOf(planned topic, schemas *registry.Registry) recordRules {
-	l := t.Node.Image().Layers(t.Config.Static, t.Node.NodeID(), "")
-	l.Topic = planned.Config
-	return recordRules{
-		topic: planned.Name, nowMillis: t.Node.WallMillis(),
-		schemaRules: ingest.SchemaRulesFrom(planned.Config), schemas: schemas,
-		maxBatchBytes:   min(l.Int(config.Topic, "max.message.bytes"), l.Int(config.Topic, "segment.bytes")),
-		compacted:       strings.Contains(l.Effective(config.Topic, "cleanup.policy"), "compact"),
-		usesCreateTime:  l.Effective(config.Topic, "message.timestamp.type") == "CreateTime",
-		maxBeforeMillis: l.Long(config.Topic, "message.timestamp.before.max.ms"),
-		maxAfterMillis:  l.Long(config.Topic, "message.timestamp.after.max.ms"),
-	}
-}
-
-func (rules recordRules) check(ctx context.Context, r ingest.Record) error {
-	b, _, err := ingest.NextBatch([]ingest.Record{r}, rules.maxBatchBytes)
-	switch {
-	case err != nil:
-		return err
-	case len(b.Bytes()) > rules.maxBatchBytes:
-		return fmt.Errorf("the record takes %d bytes, but max.message.bytes and segment.bytes allow %d", len(b.Bytes()),
-			rules.maxBatchBytes)
-	case rules.compacted && r.Key == nil:
-		return errors.New("a record of a compacted topic needs a key")
-	case rules.usesCreateTime && rules.nowMillis-r.TimestampMillis > rules.maxBeforeMillis:
-		return errors.New("the timestamp is earlier than message.timestamp.before.max.ms allows")
-	case rules.usesCreateTime && r.TimestampMillis-rules.nowMillis > rules.maxAfterMillis:
-		return errors.New("the timestamp is later than message.timestamp.after.max.ms allows")
-	}
-	err = rules.schemas.Validate(ctx, rules.topic, rules.schemaRules, b)
-	if invalid, ok := errors.AsType[*storage.AppendError](err); ok && len(invalid.RecordErrors) > 0 {
-		return errors.New("the record failed schema validation. " + invalid.RecordErrors[0].Message)
-	}
-	return err
 }
 
 // countRecords returns the sum of a topic's end offsets. known is false unless all leaders have responded.
@@ -235,13 +188,13 @@ func (t Target) compareTopic(ctx context.Context, d topic) {
 			t.logDifference(d.source.at("config").at(key), "topic %s has %s", d.Name, cmp.Or(value, "the default"))
 		}
 	}
-	if len(d.Records) == 0 {
+	if d.records.Len() == 0 {
 		return
 	}
 	if t.Before.Topic(d.Name) == nil {
-		t.awaitRecords(ctx, d.Name, len(d.Records))
+		t.awaitRecords(ctx, d.Name, d.records.Len())
 	}
-	if n, known := t.countRecords(d.Name); known && n < len(d.Records) {
+	if n, known := t.countRecords(d.Name); known && n < d.records.Len() {
 		t.logDifference(d.source.at("records"), "topic %s has had only %s", d.Name, text.Counted(n, "record"))
 	}
 }
