@@ -445,6 +445,26 @@ func TestRejectedBatch_spares_the_input_of_a_group(t *testing.T) {
 	})
 }
 
+func TestScenarios_without_effect_give_the_true_reason(t *testing.T) {
+	for want, scenario := range map[string]kbrokertest.Scenario{
+		"only to topics that a group consumes, such as orders": {Name: kbrokertest.RejectedBatch},
+		"other topics, such as orders, but not to invoices":    {Name: kbrokertest.RejectedBatch, Topic: "invoices"},
+		"outside the scenario's group or topic":                {Name: kbrokertest.OffsetGaps, Topic: "invoices"},
+		"no records have been written to invoices":             {Name: kbrokertest.LatePartition, Topic: "invoices"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			s := startShop(t, 1)
+			s.member(t)
+			s.Wait(t, kbrokertest.Group("billing").Stable().Assigned(1))
+			s.StartScenario(t, scenario)
+			send(t, s.client(t), "orders", "a")
+			if got := s.scenario(t); got.TookEffect || !strings.Contains(got.Summary, want) {
+				t.Errorf("%+v: got the summary %q, want no effect and %q", scenario, got.Summary, want)
+			}
+		})
+	}
+}
+
 func TestEachScenario_names_its_subtests_and_starts_each_with_the_same_data(t *testing.T) {
 	b := kbrokertest.Start(t, kbrokertest.Topic("orders", 1))
 	b.ProduceText(t, "orders", "setup")

@@ -33,8 +33,12 @@ func (r *testRuns) isExempt(t testing.TB) bool {
 // printSummary prints the last line of a run that has used scenarios, or was meant to.
 func (r *testRuns) printSummary() {
 	if r.scenarios.Load() > 0 {
-		fmt.Printf("kbroker: %d of %d scenarios took effect, %s\n", r.effective.Load(), r.scenarios.Load(),
-			text.Counted(int(r.warnings.Load()), "warning"))
+		// The broker sees few of a service's mistakes, so "0 warnings" would promise too much.
+		verdict := ". Only your assertions check the result."
+		if n := r.warnings.Load(); n > 0 {
+			verdict = ", " + text.Counted(int(n), "warning")
+		}
+		fmt.Printf("kbroker: %d of %d scenarios took effect%s\n", r.effective.Load(), r.scenarios.Load(), verdict)
 	} else if scenarioOfRun() != "" {
 		fmt.Println("kbroker: 0 of 0 scenarios took effect; a test's scenario starts when it calls Reset")
 	}

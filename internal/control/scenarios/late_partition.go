@@ -32,6 +32,9 @@ type latePartition struct {
 
 func newLatePartition(s *stage) *latePartition {
 	s.Summary = "no records have been written"
+	if s.Topic != "" {
+		s.Summary += " to " + s.Topic
+	}
 	return &latePartition{stage: s, others: map[traffic.Partition]bool{}}
 }
 

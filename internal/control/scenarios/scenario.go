@@ -1,5 +1,5 @@
-// Package scenarios puts an unchanged test into a situation that Kafka produces in production, such as a rebalance in
-// the middle of a batch.
+// Package scenarios causes faults that Kafka produces in production, such as a rebalance in the middle of a batch. A
+// test aims one at a group or topic, and checks the result itself: a broker can't tell which client is the service.
 //
 // A cluster has one List, which runs one scenario at a time. Each scenario is a script: a core that is told what
 // clients send and receive, and that returns the changes to make. Requests trigger a script. Time only limits how long

@@ -1,6 +1,7 @@
 package scenarios
 
 import (
+	"fmt"
 	"slices"
 
 	"github.com/kbroker/kbroker/internal/control/traffic"
@@ -25,6 +26,9 @@ func (o *offsetGaps) write(w write) []writeChange {
 		// A group's topics are unknown until it has members.
 		otherGroup := o.Group != "" && len(o.groups) > 0 && o.groups[0].Stable && !o.isConsumed(p)
 		if !o.covers(p.Topic) || otherGroup {
+			if o.firstTopic == "" {
+				o.Summary = "records were written only outside the scenario's group or topic, such as to " + p.Topic
+			}
 			continue
 		}
 		if o.firstTopic == "" {
@@ -49,18 +53,19 @@ func (o *offsetGaps) skipped(what string, p traffic.Partition, first, next int64
 type rejectedBatch struct{ *stage }
 
 func newRejectedBatch(s *stage) rejectedBatch {
-	s.Summary = "no Kafka client has produced a batch"
+	s.Summary = "no Kafka client has produced a batch since the scenario started"
 	return rejectedBatch{s}
 }
 
 func (r rejectedBatch) write(w write) []writeChange {
-	if w.byTest || r.TookEffect {
+	if w.byTest || r.TookEffect || len(w.partitions) == 0 {
 		return nil
 	}
 	i := slices.IndexFunc(w.partitions, func(p traffic.Partition) bool {
 		return r.Topic == p.Topic || r.Topic == "" && !r.isConsumed(p)
 	})
 	if i < 0 {
+		r.Summary = r.whySpared(w.partitions[0].Topic)
 		return nil
 	}
 	r.TookEffect = true
@@ -69,4 +74,13 @@ func (r rejectedBatch) write(w write) []writeChange {
 	changes := make([]writeChange, len(w.partitions))
 	changes[i] = rejected
 	return changes
+}
+
+// whySpared explains why a client's batch for a topic wasn't rejected.
+func (r rejectedBatch) whySpared(topic string) string {
+	if r.Topic != "" {
+		return fmt.Sprintf("Kafka clients have produced to other topics, such as %s, but not to %s", topic, r.Topic)
+	}
+	return fmt.Sprintf("Kafka clients have produced only to topics that a group consumes, such as %s. Those are spared "+
+		"unless the scenario names the topic", topic)
 }
