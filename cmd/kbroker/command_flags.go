@@ -108,6 +108,9 @@ func shareBrokerFlags(cmd *cobra.Command, broker *pflag.FlagSet, byCommand map[s
 	if !reads {
 		return
 	}
+	if takesAll := shared.usage == nil; takesAll {
+		addHelpAll(cmd)
+	}
 	broker.VisitAll(func(f *pflag.Flag) {
 		if cmd.Flags().Lookup(f.Name) == nil {
 			cmd.Flags().AddFlag(shared.describe(*f))

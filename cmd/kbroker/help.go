@@ -51,41 +51,83 @@ type helpSection struct {
 	entries []helpEntry
 }
 
-// commonFlags are the flags that 'kbroker --help' shows, each with a summary of its description.
-var commonFlags = []struct{ name, summary string }{
-	{"listen", "Address for Kafka clients."},
-	{"advertise", "Address to advertise to clients."},
-	{"data-dir", "Data directory, or memory: for none."},
-	{"topic", "Create this topic at startup. Repeatable."},
-	{"profile", "Set of defaults."},
-	{"config", "A server.properties or YAML file."},
-	{"set", "Set a Kafka broker property. Repeatable."},
-	{"http", "Address of the console, health checks and metrics."},
-	{"user", "Create a user and require authentication."},
-	{"tls", "Encrypt the Kafka listeners."},
-	{"join", "Form a cluster with these brokers."},
-	{"kafka-version", "Kafka release to emulate."},
-	{"version", "Print the version."},
-	{"help-all", "Print this help with all flags."},
+// flagSummaries has a short description of each flag that a help lists as common.
+var flagSummaries = map[string]string{
+	"listen":        "Address for Kafka clients.",
+	"advertise":     "Address to advertise to clients.",
+	"data-dir":      "Data directory, or memory: for none.",
+	"topic":         "Create this topic at startup. Repeatable.",
+	"setup":         "Create this file's topics, records, schemas and ACLs.",
+	"profile":       "Set of defaults.",
+	"config":        "A server.properties or YAML file.",
+	"set":           "Set a Kafka broker property. Repeatable.",
+	"http":          "Address of the console, health checks and metrics.",
+	"user":          "Create a user and require authentication.",
+	"tls":           "Encrypt the Kafka listeners.",
+	"join":          "Form a cluster with these brokers.",
+	"kafka-version": "Kafka release to emulate.",
+	"version":       "Print the version.",
+	helpAllFlag:     "Print this help with all flags.",
 }
 
-// printHelp prints a command's help. That of the root command has only the common flags.
+const helpAllFlag = "help-all"
+
+// The common flags of a broker, and those of the commands that run a broker for tests.
+var (
+	commonFlags = []string{"listen", "advertise", "data-dir", "topic", "profile", "config", "set", "http", "user", "tls",
+		"join", "kafka-version", "version", helpAllFlag}
+	commonTestFlags = []string{"listen", "topic", "setup", "config", "set", "http", "kafka-version", helpAllFlag}
+)
+
+// addHelpAll adds --help-all to a command that takes all of the broker's flags, and thereby shortens its --help.
+func addHelpAll(cmd *cobra.Command) {
+	// Setting --help makes cobra print the help before it checks the arguments.
+	cmd.Flags().BoolFunc(helpAllFlag, "Print this help with all of the broker's flags.", func(value string) error {
+		return cmd.Flags().Set("help", value)
+	})
+}
+
+// printHelp prints a command's help.
 func printHelp(cmd *cobra.Command, _ []string) {
 	flags := flagSections(cmd)
-	if !cmd.HasParent() {
-		flags = []helpSection{commonFlagSection(cmd)}
+	if all := cmd.Flags().Lookup(helpAllFlag); all != nil && !all.Changed {
+		flags = shortFlagSections(cmd)
 	}
 	out := cmd.OutOrStdout()
 	fmt.Fprint(out, helpText(cmd, flags, helpWidth(out)))
 }
 
-func commonFlagSection(root *cobra.Command) helpSection {
-	s := helpSection{title: "Common flags"}
-	for _, common := range commonFlags {
-		f := root.Flag(common.name)
-		s.entries = append(s.entries, helpEntry{name: flagEntry(f).name, description: common.summary + defaultNote(f)})
+// shortFlagSections lists a command's own flags, and the common ones of the broker's.
+func shortFlagSections(cmd *cobra.Command) []helpSection {
+	runsTestBroker := cmd.Flags().Lookup(securityFlag) != nil
+	names := commonFlags
+	if runsTestBroker {
+		names = commonTestFlags
 	}
-	return s
+
+	common := helpSection{title: "Common flags"}
+	isCommon := map[string]bool{}
+	for _, name := range names {
+		f := cmd.Flags().Lookup(name)
+		if f == nil || f.Hidden {
+			continue
+		}
+		e := helpEntry{name: flagEntry(f).name, description: flagSummaries[name]}
+		if !runsTestBroker { // a test broker has other defaults, which the command's description states
+			e.description += defaultNote(f)
+		}
+		common.entries = append(common.entries, e)
+		isCommon[e.name] = true
+	}
+
+	var sections []helpSection
+	for _, s := range flagSections(cmd) {
+		s.entries = slices.DeleteFunc(s.entries, func(e helpEntry) bool { return isCommon[e.name] })
+		if s.title == ownFlagsTitle && len(s.entries) > 0 {
+			sections = append(sections, s)
+		}
+	}
+	return append(sections, common)
 }
 
 // helpWidth returns the width of the terminal that out writes to, or else the value of $COLUMNS.

@@ -150,3 +150,22 @@ func TestHelp_is_short_and_help_all_has_every_flag(t *testing.T) {
 		t.Errorf("--help-all: %+v", all)
 	}
 }
+
+func TestHelp_of_a_command_with_the_brokers_flags_shows_only_its_own_and_the_common_ones(t *testing.T) {
+	t.Setenv("COLUMNS", "80")
+	for command, own := range map[string]string{"exec": "--scenario", "for-tests": "--security-protocol",
+		"config": "--running"} {
+		short, all := execute(t, nil, command, "--help"), execute(t, nil, command, "--help-all")
+		if lines := strings.Count(short.out, "\n"); lines > 90 || strings.Contains(short.out, "--internal-ca") {
+			t.Errorf("%s --help has %d lines, want at most 90 and no --internal-ca:\n%s", command, lines, short.out)
+		}
+		for _, flag := range []string{own, "--topic", "--help-all"} {
+			if !strings.Contains(short.out, "\n  "+flag) || !strings.Contains(all.out, "\n  "+flag) {
+				t.Errorf("%s: %s is missing from --help or --help-all", command, flag)
+			}
+		}
+		if all.code != 0 || !strings.Contains(all.out, "--internal-ca") {
+			t.Errorf("%s --help-all: got exit code %d, want 0 and all flags:\n%s%s", command, all.code, all.out, all.errOut)
+		}
+	}
+}
