@@ -7,11 +7,11 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 60
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with: {fetch-depth: 0} # make api reads the released commits
-      - uses: actions/setup-go@v5
+      - uses: actions/setup-go@v7
         with: {go-version: 1.26.x, check-latest: true} # go.mod names the oldest release, without the later fixes
-      - uses: actions/setup-java@v4
+      - uses: actions/setup-java@v5
         with: {distribution: temurin, java-version: "17"}
       - run: bash .ci/run
   other-systems:
@@ -22,8 +22,8 @@ jobs:
     timeout-minutes: 60
     defaults: {run: {shell: bash}}
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/setup-go@v5
+      - uses: actions/checkout@v7
+      - uses: actions/setup-go@v7
         with: {go-version: 1.26.x, check-latest: true} # go.mod names the oldest release, without the later fixes
       - run: go build -o bin/ ./cmd/kbroker && packaging/smoke.sh bin/kbroker
-      - run: go test -p 3 -timeout 30m $(go list ./... | grep -v /compat-tests/)
+      - run: go list ./... | grep -v /compat-tests/ | xargs go test -p 3 -timeout 30m

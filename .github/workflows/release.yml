@@ -11,16 +11,16 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 90
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with: {fetch-depth: 0} # Go derives the module's version from the tags
-      - uses: actions/setup-go@v5
+      - uses: actions/setup-go@v7
         with: {go-version: 1.26.x, check-latest: true} # go.mod names the oldest release, without the later fixes
-      - uses: actions/setup-java@v4
+      - uses: actions/setup-java@v5
         with: {distribution: temurin, java-version: "17"}
-      - uses: actions/setup-node@v4
+      - uses: actions/setup-node@v7
         with: {node-version: "24"}
       - run: packaging/release/build.sh
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with: {name: sdk, path: sdk/dist, compression-level: 0, overwrite: true}
       - run: packaging/release/github.sh
         env: {GH_TOKEN: "${{ github.token }}"}
@@ -31,7 +31,7 @@ jobs:
     runs-on: ubuntu-latest
     permissions: {id-token: write}
     steps:
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@v8
         with: {name: sdk}
       - uses: pypa/gh-action-pypi-publish@release/v1
         with: {packages-dir: python, skip-existing: true}
@@ -40,10 +40,10 @@ jobs:
     runs-on: ubuntu-latest
     permissions: {contents: read, id-token: write}
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/download-artifact@v4
+      - uses: actions/checkout@v7
+      - uses: actions/download-artifact@v8
         with: {name: sdk, path: sdk/dist}
-      - uses: actions/setup-node@v4
+      - uses: actions/setup-node@v7
         with: {node-version: "24", check-latest: true} # trusted publishing needs npm 11.5.1
       - run: packaging/release/npm.sh sdk/dist/node
   java:
@@ -51,8 +51,8 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 90
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/download-artifact@v4
+      - uses: actions/checkout@v7
+      - uses: actions/download-artifact@v8
         with: {name: sdk, path: sdk/dist}
       - run: packaging/release/maven.sh sdk/dist/java
         env:
