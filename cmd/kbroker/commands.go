@@ -78,12 +78,8 @@ func (p program) brokerCommand(ofBroker *pflag.FlagSet) *cobra.Command {
 		Example: rootExample, Args: noArguments, SilenceErrors: true, SilenceUsage: true,
 	}
 	showVersion := root.Flags().BoolP("version", "v", false, "Print the version.")
-	showAllFlags := root.Flags().Bool("help-all", false, "Print this help with all of the broker's flags.")
+	addHelpAll(root)
 	root.RunE = func(cmd *cobra.Command, _ []string) error {
-		if *showAllFlags {
-			_, err := io.WriteString(p.out, helpText(cmd, flagSections(cmd), helpWidth(p.out)))
-			return err
-		}
 		if *showVersion {
 			_, err := io.WriteString(p.out, version.Line(p.version))
 			return err

@@ -149,7 +149,8 @@ func asVariables(flags, properties map[string]string) (variables []string) {
 }
 
 // keptWarnings lists the log messages that quietHandler keeps, because a test has no other way to learn of the problem.
-var keptWarnings = []string{"closing connection", "setting may not have the intended effect", setup.DifferenceMessage}
+var keptWarnings = []string{"closing connection", "setting may not have the intended effect", setup.DifferenceMessage,
+	setup.ExpiredMessage}
 
 // quietHandler drops warnings, because most of them report events that tests cause on purpose, such as killed brokers.
 type quietHandler struct{ slog.Handler }
