@@ -127,13 +127,23 @@ func (r *Reporter) report(p *Partition) (report metadata.LogReport, ok bool) {
 		}
 		report.EpochAge = l.EpochAge()
 		report.StartUnverified = StartInDoubt(l, s.remote())
+		report.Damaged = report.Damaged || r.changedWhileDown(p, l)
 		before, recorded := r.previous[p.key]
-		// A log can't grow while its broker is down. No checksum covers a batch's offset, so the last one is corrupt.
-		grew := recorded && p.found.end > before.End && report.End == p.found.end
-		report.Damaged = report.Damaged || grew
 		report.Verified = !report.Damaged && recorded && report.LogPosition == before
 	}
 	return report, true
+}
+
+// changedWhileDown reports whether a log doesn't end where the previous process left it. A shorter log has lost files.
+// In a longer one, the last batch's offset is corrupt, which no checksum covers.
+func (r *Reporter) changedWhileDown(p *Partition, l *storage.Log) bool {
+	if l.LogEndOffset() != p.found.end {
+		return false // it has led or followed since
+	}
+	if before, recorded := r.previous[p.key]; recorded {
+		return p.found.end != before.End
+	}
+	return p.found.end < p.found.checkpointedEnd // a crash takes nothing below the recovery point
 }
 
 func logPosition(l *storage.Log) metadata.LogPosition {
@@ -154,9 +164,11 @@ func (r *Reporter) ShutdownRecord(brokerEpoch int64, partitions iter.Seq[*Partit
 			if l != nil && l.Err() == nil {
 				record.logs[p.key] = logPosition(l)
 			}
-		case known && slices.Contains(info.LastKnownELR, r.nodeID) && (l == nil || logPosition(l) == before):
-			// This process was never in sync, so it can only pass on what it was told.
-			record.logs[p.key] = before
+		case known && slices.Contains(info.LastKnownELR, r.nodeID):
+			// This process was never in sync, so it can only pass on what it was told. The next one then finds the same damage.
+			if l == nil || logPosition(l) == before || r.changedWhileDown(p, l) {
+				record.logs[p.key] = before
+			}
 		}
 	}
 	return record

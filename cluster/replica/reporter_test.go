@@ -2,6 +2,7 @@ package replica_test
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"syscall"
 	"testing"
@@ -291,4 +292,27 @@ func FuzzReadShutdownRecord(f *testing.F) {
 		testkit.Check(t, vfs.ReplaceFile(fs, "/", replica.ShutdownFile, b))
 		replica.ReadShutdownRecord(fs, "/")
 	})
+}
+
+func TestALogThatIsShorterThanThePreviousProcessLeftItIsDamaged(t *testing.T) {
+	n := newFollower(t)
+	record := replica.NewReporter(1, replica.ShutdownRecord{}, 9).ShutdownRecord(10, n.partitions)
+	testkit.Check(t, n.p.OpenedLog().TruncateTo(3))
+	restart := func(record replica.ShutdownRecord, previousEpoch int64) (_ *replica.Reporter, damaged bool) {
+		n.create(-1, 1, 2).info.LastKnownELR = []int32{1}
+		n.setISR()
+		testkit.Must(n.p.Log())
+		reporter := replica.NewReporter(1, record, previousEpoch)
+		return reporter, n.send(reporter, 1)[0].Damaged
+	}
+
+	reporter, damaged := restart(record, 10)
+	want(t, "damaged after a shutdown", damaged, true)
+	_, damaged = restart(reporter.ShutdownRecord(11, n.partitions), 11)
+	want(t, "damaged after a second shutdown", damaged, true)
+	for recoveryPoint, wantDamaged := range map[int64]bool{3: false, 4: true} {
+		n.host.CheckpointedRecoveryPoint = func(storage.TopicPartition) int64 { return recoveryPoint }
+		_, damaged = restart(record, 12)
+		want(t, fmt.Sprint("damaged after a crash with the recovery point ", recoveryPoint), damaged, wantDamaged)
+	}
 }
