@@ -26,8 +26,9 @@ type Compaction struct {
 // markerCheck finds the one deletion that a resumed copy can miss: the marker of a committed transaction whose records
 // the leader has compacted since they were copied. The transaction would stay open forever.
 type markerCheck struct {
-	// due is set from a fetch below removed deletions until the follower has caught up.
-	due atomic.Bool
+	// done is set once the follower has caught up, and cleared by a fetch below removed deletions. It starts cleared,
+	// because the previous process may have made such a fetch.
+	done atomic.Bool
 	// notBefore is the first leader epoch in which the check may fail again, so that no log is copied endlessly.
 	notBefore atomic.Int32
 }
@@ -36,10 +37,14 @@ type markerCheck struct {
 // has an open transaction that has ended on the leader. The follower's next fetch would make it join the ISR.
 func (c *markerCheck) missesMarker(l *storage.Log, leaderEpoch int32, f Fetched) bool {
 	if f.DeletionsRemovedBelow > 0 {
-		c.due.Store(true)
+		c.done.Store(false)
 	}
-	caughtUp := len(f.Records) > 0 && l.LogEndOffset() >= f.HighWatermark
-	if !caughtUp || !c.due.Swap(false) || leaderEpoch < c.notBefore.Load() {
+	caughtUp := l.LogEndOffset() >= f.HighWatermark
+	if !caughtUp || c.done.Swap(true) {
+		return false
+	}
+	// A follower that had nothing to fetch may be in the ISR already, where it must keep its records.
+	if len(f.Records) == 0 || leaderEpoch < c.notBefore.Load() {
 		return false
 	}
 	first, open := l.FirstUnstableOffset()

@@ -70,3 +70,13 @@ func TestAnOutdatedLogIsKeptIfOnlyTheLeaderIsInSync(t *testing.T) {
 		want(t, "a copy is kept", kept, keeps)
 	}
 }
+
+func TestACopyThatHasMissedAMarkerStartsAgainAfterARestart(t *testing.T) {
+	n := newNode(t).create(2, 1, 2)
+	open := batch.NewBuilder().SetProducer(7, 0, 0).SetTransactional().Append(1, []byte("k"), nil).Build()
+	testkit.Check(t, n.p.ApplyFetched(0, replica.Fetched{Records: append(storedBatch(open, 0, 0), stored(4, 0)...),
+		HighWatermark: 6, LastStable: 6, Compaction: replica.Compaction{DeletionsRemovedBelow: 3}}))
+	n.create(2, 1, 2)
+	testkit.Check(t, n.p.ApplyFetched(0, replica.Fetched{Records: stored(5, 0), HighWatermark: 6, LastStable: 6}))
+	n.wantOffsets(0, 0, 0)
+}
