@@ -269,6 +269,24 @@ func TestTheOnlyInSyncReplica(t *testing.T) {
 			}
 		}
 	})
+	t.Run("counts as compared once all replicas have followed it", func(t *testing.T) {
+		s := crashed(t, 1)
+		wantUncompared := func(after string, want bool) {
+			t.Helper()
+			if got := s.img.UncomparedEpochs(testID(1), 0); (got != UncomparedEpochs{}) != want {
+				t.Errorf("after %s, the uncompared epochs are %+v; want any: %v", after, got, want)
+			}
+		}
+		s.apply(s.reports(1, logOf(4, 9)), s.fence(4))
+		s.restart(2, 3)
+		s.apply(s.inSync(1, 2, 3))
+		wantUncompared("all are in sync, but a broker that may have had a replica is away", true)
+		s.apply(s.unfence(4))
+		s.apply(s.inSync(1, 2))
+		wantUncompared("a replica has left the ISR", true)
+		s.apply(s.inSync(1, 2, 3))
+		wantUncompared("all are in sync and no broker is away", false)
+	})
 	t.Run("waits if it is damaged", func(t *testing.T) {
 		s := crashed(t, 1)
 		s.must(s.reports(1, logOf(4, 9).with(damaged)), waiting)

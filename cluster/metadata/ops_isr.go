@@ -74,6 +74,7 @@ func (op AlterPartitions) Decide(img *Image, env Env) (Decision, error) {
 				settled.PartitionEpoch++
 			}
 			d.Records = append(d.Records, PartitionRecord{TopicID: a.TopicID, Partition: a.Partition, PartitionInfo: settled})
+			d.Records = append(d.Records, img.expiredUncompared(key, &settled)...)
 			if settled.Leader != op.BrokerID {
 				r = NewAPIError(kerr.NewLeaderElected, "The change completed a reassignment; broker %d is the new leader.",
 					settled.Leader)

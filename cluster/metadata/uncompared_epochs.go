@@ -2,6 +2,7 @@ package metadata
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 )
 
@@ -37,6 +38,19 @@ func (i *Image) uncomparedRecord(p changedPartition, u UncomparedEpochs) Record 
 	}
 	return ConfigRecord{Resource: uncleanEpochsOf(p.id), Key: uncomparedKey(p.partition),
 		Value: new(fmt.Sprintf(uncomparedFormat, u.From, u.Before))}
+}
+
+// expiredUncompared returns the record that removes a partition's UncomparedEpochs, if its new state shows that no
+// other log has records of them. A replica that joins the ISR has compared its log with the leader's. A broker that is
+// away may have a replica that was reassigned meanwhile, and needs the epochs to know that it must keep that log.
+func (i *Image) expiredUncompared(p changedPartition, next *PartitionInfo) []Record {
+	if len(next.ISR) < len(next.Replicas) || i.UncomparedEpochs(p.id, p.partition) == (UncomparedEpochs{}) {
+		return nil
+	}
+	if slices.ContainsFunc(i.Brokers(), func(b *BrokerInfo) bool { return !b.Active() }) {
+		return nil
+	}
+	return []Record{ConfigRecord{Resource: uncleanEpochsOf(p.id), Key: uncomparedKey(p.partition)}}
 }
 
 // overrules reports whether the current log has accepted records since the election, and the old one has only returned
