@@ -125,6 +125,8 @@ type Records struct {
 	Release func()
 	// Copied is set if the bytes were copied into memory for this result, because too many files are open.
 	Copied bool
+	// IsPlaceholder is set if the only batch stands in for lost records (see Log.Placeholder).
+	IsPlaceholder bool
 }
 
 // TimestampOffset is the result of a lookup by time. Offset is -1 if nothing was found.

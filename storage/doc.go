@@ -127,7 +127,7 @@
 // Walkers step over these places, so that the rest of the log stays usable, but readers stop there: see Damaged. State
 // that was derived while batches were missing is marked as stale, and rebuilt after the repair (stale_state.go). A
 // damaged log is neither compacted nor moved. Repair fills the places from another copy. If there is none, the metadata
-// records a loss: clients and followers then skip those places, and compaction resumes after them (see Losses).
+// records a loss: clients and followers then skip those places, and compaction resumes after them (see gaps.go).
 //
 // # Moving
 //

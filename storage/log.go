@@ -48,6 +48,8 @@ type Log struct {
 	manifest *manifest.Manifest
 	losses   Losses
 	findings findings
+	// survivingStart caches FirstSurvivingOffset while the oldest records are lost.
+	survivingStart atomic.Pointer[survivingStart]
 	// repairs counts the completed repairs.
 	repairs atomic.Int64
 

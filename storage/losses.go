@@ -4,9 +4,6 @@ import (
 	"math"
 	"slices"
 	"sync/atomic"
-
-	"github.com/kbroker/kbroker/storage/batch"
-	"github.com/kbroker/kbroker/storage/vfs"
 )
 
 // Loss is a range of offsets whose records no copy of the log has.
@@ -16,9 +13,9 @@ type Loss struct {
 	Acknowledged bool `json:"acknowledged,omitempty"`
 }
 
-// Losses is a log as its clients see it, given the losses that the cluster's metadata records. Damage that a recorded
-// loss covers is skipped. It remains damage, so it is still repaired if a copy appears, and Log.Read, which backups and
-// repairs use, still fails there. A loss has no effect on offsets that the log has. No method takes a lock.
+// Losses holds the losses of a log that the cluster's metadata records. Damage that a recorded loss covers is skipped
+// (gaps.go). It remains damage, so it is still repaired if a copy appears, and Log.Read, which backups and repairs
+// use, still fails there. A loss has no effect on offsets that the log has. No method takes a lock.
 type Losses struct {
 	log      *Log
 	recorded atomic.Pointer[recordedLosses]
@@ -56,6 +53,14 @@ func (ls *Losses) Recorded() []Loss {
 	return nil
 }
 
+// offsets returns the sorted offsets of the recorded losses.
+func (ls *Losses) offsets() []OffsetRange {
+	if r := ls.recorded.Load(); r != nil {
+		return r.offsets
+	}
+	return nil
+}
+
 // Unrecorded returns the part of the sorted ranges that no recorded loss covers.
 func (ls *Losses) Unrecorded(ranges []OffsetRange) []OffsetRange {
 	if r := ls.recorded.Load(); r != nil {
@@ -66,20 +71,6 @@ func (ls *Losses) Unrecorded(ranges []OffsetRange) []OffsetRange {
 
 // Unskipped returns the damaged offsets that no recorded loss covers.
 func (ls *Losses) Unskipped() []OffsetRange { return ls.Unrecorded(ls.log.Damaged()) }
-
-// Unreadable returns the offsets at which consumers stop: those of Unskipped that aren't mere differences.
-func (ls *Losses) Unreadable() (offsets []OffsetRange) {
-	if !ls.log.NeedsRepair() {
-		return nil
-	}
-	v := ls.log.view.Load()
-	for _, s := range v.segments {
-		for _, e := range s.holes() {
-			offsets = appendRange(offsets, e.intersect(OffsetRange{Start: v.start, End: v.leo}))
-		}
-	}
-	return ls.Unrecorded(offsets)
-}
 
 // Cover reports whether all of the offsets are recorded as lost, apart from those below the log start offset.
 func (ls *Losses) Cover(offsets OffsetRange) bool {
@@ -145,52 +136,6 @@ func (s *segment) absentOffsets() (offsets []OffsetRange, shortBy int64) {
 		}
 	}
 	return offsets, shortBy
-}
-
-// Start returns the log start offset for clients, which lies after the oldest segments if those are lost.
-func (ls *Losses) Start() int64 {
-	v := ls.log.view.Load()
-	start := v.start
-	for i := v.floor(start); i < len(v.segments)-1 && v.validBytes(i) == 0; i++ {
-		if !ls.Cover(OffsetRange{Start: start, End: v.endOf(i)}) {
-			break
-		}
-		start = v.endOf(i)
-	}
-	return start
-}
-
-// reader determines which damage stops a read.
-type reader int
-
-const (
-	// A copier stops at all damage.
-	copier reader = iota
-	// A follower skips recorded losses. It stops where other replicas differ, so that it doesn't spread the difference.
-	follower
-	// A consumer skips recorded losses, and reads valid batches even if other replicas differ.
-	consumer
-)
-
-// ReadAsConsumer is like Log.Read, but skips recorded losses. If they reach up to upTo, it returns an empty batch that
-// ends there, as compaction would leave one. Without it, the reader would never arrive at the end of the log.
-func (ls *Losses) ReadAsConsumer(offset, upTo, maxBytes int64, atLeastOne bool) (Records, error) {
-	return readRequest{consumer, offset, upTo, maxBytes, atLeastOne}.from(ls.log)
-}
-
-// ReadAsFollower is like ReadAsConsumer, but fails at offsets where other replicas have different batches.
-func (ls *Losses) ReadAsFollower(offset, upTo, maxBytes int64, atLeastOne bool) (Records, error) {
-	return readRequest{follower, offset, upTo, maxBytes, atLeastOne}.from(ls.log)
-}
-
-// emptyBatchAt returns a batch without records in place of a lost offset.
-func (ls *Losses) emptyBatchAt(offset int64) Records {
-	b := batch.Header{BaseOffset: offset, Length: batch.HeaderSize - batch.Overhead, Magic: batch.Magic,
-		LeaderEpoch: ls.log.epochs.epochAt(offset), BaseTimestamp: noTimestamp, MaxTimestamp: noTimestamp,
-		ProducerID: batch.NoProducerID, ProducerEpoch: -1, BaseSequence: -1}.AppendTo(nil)
-	batch.SetCRC(b)
-	return Records{Chunks: []vfs.Chunk{{Bytes: b}}, Bytes: int64(len(b)), Next: offset + 1,
-		Release: noRelease}
 }
 
 // cleanableFrom returns the offset at which compaction starts: after the last segment with a skipped hole. ok is false

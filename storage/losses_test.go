@@ -13,7 +13,7 @@ import (
 func consumeAll(t *testing.T, l *Log, upTo int64) (all []batch.Header) {
 	t.Helper()
 	for offset := l.LogStartOffset(); offset < upTo; {
-		r := testkit.Must(l.Losses().ReadAsConsumer(offset, upTo, 1<<20, true))
+		r := testkit.Must(l.ReadAsConsumer(offset, upTo, 1<<20, true))
 		if r.Bytes == 0 {
 			t.Fatalf("the consumer is stalled at offset %d", offset)
 		}
@@ -37,7 +37,7 @@ func TestLosses_AreSkippedUntilTheyAreRepaired(t *testing.T) {
 					return hole.Start <= h.BaseOffset && h.BaseOffset < hole.End
 				})
 				wantEqual(t, "the batches", consumeAll(t, l, l.LogEndOffset()), want)
-				wantEqual(t, "the start", l.Losses().Start(), want[0].BaseOffset)
+				wantEqual(t, "the start", l.FirstSurvivingOffset(), want[0].BaseOffset)
 				testkit.Must(l.OffsetForTimestamp(0, l.LogEndOffset()))
 				testkit.Must(l.MaxTimestamp(l.LogEndOffset()))
 				upToHole := consumeAll(t, l, hole.End)
@@ -98,7 +98,7 @@ func TestReject_StopsNoConsumerAndWithdrawsNothingWithoutItsReplacement(t *testi
 	testkit.Check(t, l.Reject(testkit.Must(l.Fingerprints(before)).Batches[0], testNow))
 	testkit.Check(t, l.Repair(repairFrom(partial)))
 	wantEqual(t, "the batches", consumeAll(t, l, l.LogEndOffset()), want)
-	_, err := l.Losses().ReadAsFollower(hole.Start, hole.End, 1, true)
+	_, err := l.ReadAsFollower(hole.Start, hole.End, 1, true)
 	wantError(t, "a follower's read", err, ErrDamaged)
 }
 

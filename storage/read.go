@@ -29,6 +29,18 @@ func (l *Log) Read(offset, upTo, maxBytes int64, atLeastOne bool) (Records, erro
 	return readRequest{copier, offset, upTo, maxBytes, atLeastOne}.from(l)
 }
 
+// reader determines which damage stops a read.
+type reader int
+
+const (
+	// A copier stops at all damage.
+	copier reader = iota
+	// A follower skips recorded losses. It stops where other replicas differ, so that it doesn't spread the difference.
+	follower
+	// A consumer skips recorded losses, and reads valid batches even if other replicas differ.
+	consumer
+)
+
 // readRequest has the parameters of Read.
 type readRequest struct {
 	who                    reader
@@ -96,12 +108,12 @@ func (q readRequest) fromView(l *Log, v *view) (Records, error) {
 		}
 	}
 	if q.who != copier && l.losses.Cover(OffsetRange{Start: q.upTo - 1, End: q.upTo}) {
-		return l.losses.emptyBatchAt(q.upTo - 1), nil
+		return l.Placeholder(q.upTo - 1), nil
 	}
 	return empty, nil
 }
 
-// fromSegment reads from segment i. If the segment has no batch at or after offset, the result's Release is nil.
+// fromSegment reads from segment i. If the segment has no batch between offset and upTo, the result's Release is nil.
 func (q readRequest) fromSegment(v *view, i int) (Records, error) {
 	s := v.segments[i]
 	s.markRead()
@@ -116,6 +128,9 @@ func (q readRequest) fromSegment(v *view, i int) (Records, error) {
 		if e.Start > q.offset { // the read ends where the damage begins
 			if r, err := q.fromPrefix(s, e.pos, e.Start); err != nil || r.Release != nil {
 				return r, err
+			}
+			if e.Start >= q.upTo {
+				return Records{}, nil
 			}
 		}
 		if q.who == copier || !s.log.losses.Cover(e.OffsetRange) {
@@ -192,7 +207,7 @@ func (q readRequest) fromFile(s *segment, h *handle, size, end int64) (Records, 
 		}
 		next = q.upTo
 		if limit <= pos {
-			return Records{Next: q.offset, Release: noRelease}, nil
+			return Records{}, nil
 		}
 	}
 	bounded := limit-pos > q.maxBytes

@@ -33,8 +33,9 @@ type segmentScan struct {
 	from, size int64
 	// missing are offsets that are already known to be damaged. Any other gap between valid batches is legitimate.
 	missing []OffsetRange
-	// isMissing, if set, is asked about those other gaps.
-	isMissing func(gap OffsetRange) bool
+	// isRestored and isMissing, if set, are asked about those other gaps. The first makes a gap a hole, and the second a
+	// difference.
+	isRestored, isMissing func(gap OffsetRange) bool
 	// shortened means that the file has lost bytes, so a gap after its last batch isn't legitimate either.
 	shortened bool
 	// epochs are the log's leader epochs, or nil if they aren't loaded yet.
@@ -122,6 +123,9 @@ func (sc *segmentScan) run() error {
 			sc.displaced = sc.displaced.span(OffsetRange{Start: h.BaseOffset, End: h.NextOffset()})
 		}
 		ok = ok && h.BaseOffset >= next && !sc.wrongEpoch(&h, pos, &last)
+		if ok && isPlaceholder(&h) { // it must give way to the batch that has its offset
+			ok = !sc.isHole(OffsetRange{Start: next, End: h.NextOffset()})
+		}
 		if ok && !sc.open && h.BaseOffset > next && sc.segment.mustBeGapless() {
 			sc.begin(pos, next)
 			ok = sc.confirmsOffsets(&h, pos)
@@ -160,10 +164,8 @@ func (sc *segmentScan) begin(pos, offset int64) {
 
 // finish is called at a valid batch and at the end of the file. gap has the offsets since the previous valid batch.
 func (sc *segmentScan) finish(pos int64, gap OffsetRange) {
-	for _, r := range sc.missing {
-		if !r.intersect(gap).empty() {
-			sc.begin(pos, gap.Start)
-		}
+	if sc.isHole(gap) {
+		sc.begin(pos, gap.Start)
 	}
 	if !sc.open && !gap.empty() && sc.isMissing != nil && len(sc.found) < maxBadExtents && sc.isMissing(gap) {
 		sc.found = append(sc.found, badExtent{OffsetRange: gap, pos: pos, end: pos, differs: true})
@@ -173,6 +175,16 @@ func (sc *segmentScan) finish(pos int64, gap OffsetRange) {
 		e.end, e.End = pos, gap.End
 		sc.open = false
 	}
+}
+
+// isHole reports whether records are known to be missing from a gap between valid batches.
+func (sc *segmentScan) isHole(gap OffsetRange) bool {
+	for _, r := range sc.missing {
+		if !r.intersect(gap).empty() {
+			return true
+		}
+	}
+	return !gap.empty() && sc.isRestored != nil && sc.isRestored(gap)
 }
 
 // headerAt returns the header at pos, if it is that of a batch that this segment could hold.

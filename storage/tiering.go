@@ -209,9 +209,6 @@ func (l *Log) ForgetEpochsBefore(start int64) {
 	}
 }
 
-// EmptyBatchAt returns a batch without records in place of an offset that tiered storage has lost.
-func (l *Log) EmptyBatchAt(offset int64) Records { return l.Losses().emptyBatchAt(offset) }
-
 // BatchEpoch returns the leader epoch in the batch that contains offset, or -1 if there is none or it can't be read.
 func (l *Log) BatchEpoch(offset int64) (epoch int32) {
 	_ = l.withView(func(v *view) error {

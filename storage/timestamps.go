@@ -203,9 +203,26 @@ func (s *segment) scanMaxTime(size int64) (timeEntry, error) {
 	return largest, w.err
 }
 
-// maxTimestampMillis returns the largest timestamp of segment i. If its batches have no timestamps, it returns the time
-// at which the segment was created or last modified.
+// maxTimestampMillis returns the time from which retention counts the age of segment i. A gap is at least as old as the
+// records behind it, so that it doesn't keep them from expiring.
 func (v *view) maxTimestampMillis(i int) (int64, error) {
+	own, err := v.ownMaxTimestampMillis(i)
+	if err != nil || !v.isGap(i) {
+		return own, err
+	}
+	for v.isGap(i) {
+		i++
+	}
+	behind, err := v.ownMaxTimestampMillis(i)
+	if err != nil {
+		return own, nil //nolint:nilerr // the error is reported when that segment's turn comes
+	}
+	return min(own, behind), nil
+}
+
+// ownMaxTimestampMillis returns the largest timestamp of segment i. If its batches have no timestamps, it returns the
+// time at which the segment was created or last modified.
+func (v *view) ownMaxTimestampMillis(i int) (int64, error) {
 	s := v.segments[i]
 	largest, err := v.maxTimeEntry(i)
 	if err != nil {

@@ -21,9 +21,12 @@ type VerifyRequest struct {
 	VerifiedBeforeMillis, ReadVerifiedBeforeMillis int64
 	// Within, unless empty, limits the selection to the segments that have some of these offsets.
 	Within OffsetRange
-	// IsMissing, if set, is asked about the gaps that compaction doesn't explain: recorded losses, and those at the end
-	// of a segment, which a file leaves that was lost before there was a manifest. It returns true if another copy has
-	// records there. Repair then fetches them, and consumers skip the gap meanwhile.
+	// IsRestored, if set, is asked about the recorded losses at which the log has a gap that isn't damage. It returns true
+	// if another copy has records there. The gap then becomes a hole, which Repair fills.
+	IsRestored func(lost OffsetRange) bool
+	// IsMissing, if set, is asked about a gap at the end of a segment that compaction doesn't explain. A file leaves one
+	// that was lost before there was a manifest. It returns true if another copy has records there. Repair then fetches
+	// them, and consumers skip the gap meanwhile.
 	IsMissing func(gap OffsetRange) bool
 	// Throttle, if set, is called before each read. It may block, and an error from it ends the call.
 	Throttle func(bytes int) error
@@ -127,6 +130,19 @@ type verification struct {
 	truncationSeq int64
 	// throttleErr is the error of VerifyRequest.Throttle.
 	throttleErr error
+	// foundRestored is true if a gap has become a hole. The producer state was derived without its batches.
+	foundRestored bool
+}
+
+// isRestored reports whether another copy has records that were lost in a gap of the segment.
+func (c *verification) isRestored(gap OffsetRange) bool {
+	for _, lost := range c.log.losses.offsets() {
+		if lost = lost.intersect(gap); !lost.empty() && c.request.IsRestored(lost) {
+			c.foundRestored = true
+			return true
+		}
+	}
+	return false
 }
 
 // segmentChanged reports whether the segment has left the log, or the log was truncated. It waits for a running change.
@@ -168,10 +184,10 @@ func (c *verification) run(v *view, i int) error {
 			return c.throttleErr
 		}}
 	if r.IsMissing != nil && max(l.compactedBelow(), l.CleanedBelow()) <= s.base {
-		scan.isMissing = func(gap OffsetRange) bool {
-			mayBeLoss := gap.End == v.endOf(i) || l.losses.Cover(gap)
-			return mayBeLoss && r.IsMissing(gap)
-		}
+		scan.isMissing = func(gap OffsetRange) bool { return gap.End == v.endOf(i) && r.IsMissing(gap) }
+	}
+	if r.IsRestored != nil && len(l.losses.offsets()) > 0 {
+		scan.isRestored = c.isRestored
 	}
 	extents, err := s.scan(scan)
 	if c.throttleErr != nil {
@@ -276,7 +292,7 @@ func (c *verification) record(extents []badExtent, file fs.FileInfo) error {
 		}
 		s.reportDamage(extents)
 		replayedOverHole := s.integrity().replayed && len(s.holes()) > 0
-		if lostTxns || replayedOverHole {
+		if lostTxns || replayedOverHole || c.foundRestored {
 			s.markStaleState()
 		}
 	})

@@ -98,6 +98,7 @@ type position struct {
 	leaderEpoch      int32
 	offset, logStart int64
 	cleanedBelow     int64
+	servesFrom       int64
 	lastFetchedEpoch int32 // -1 if the log is empty
 	skipsRemote      bool  // the local log should restart at the end of the remote (tiered) log
 }
@@ -197,7 +198,7 @@ func New(cfg Config) *Fetcher {
 
 // Follow starts to replicate a partition from position at, the end of the local log. If the partition is already
 // followed, its position is reset only if the leader epoch has changed or the partition has failed. A higher log start
-// offset is always passed on to the leader.
+// offset, or a change of the log's gaps, is always passed on to the leader.
 func (f *Fetcher) Follow(p *replica.Partition, at replica.FollowerPosition, throttled bool) {
 	f.follow(p.Name(), p.TopicID(), positionOf(at), throttled)
 }
@@ -234,8 +235,9 @@ func (f *Fetcher) follow(tp storage.TopicPartition, topic metadata.TopicID, at p
 		f.partitions[key] = p
 	case f.Follows(key, at.leaderEpoch):
 		p.throttled = throttled
-		if at.offset == p.at.offset && at.logStart > p.at.logStart {
-			p.at.logStart = at.logStart
+		changed := at.logStart > p.at.logStart || at.servesFrom != p.at.servesFrom
+		if at.offset == p.at.offset && changed {
+			p.at.logStart, p.at.servesFrom = max(at.logStart, p.at.logStart), at.servesFrom
 			if p.state == followedRequested {
 				f.markChanged(p)
 			}
@@ -457,8 +459,8 @@ func (f *Fetcher) done(now int64, w *Work, at position, err error, final bool) b
 		p.at, p.failures, p.errorLogged = at, 0, false
 		f.markChanged(p)
 	// Send the new log start offset to the leader, because a DeleteRecords request waits until the followers have reported
-	// it.
-	case p.state == followedRequested && at.logStart != p.at.logStart:
+	// it. A new high watermark can also change which offsets the follower serves.
+	case p.state == followedRequested && (at.logStart != p.at.logStart || at.servesFrom != p.at.servesFrom):
 		p.at = at
 		f.markChanged(p)
 	}

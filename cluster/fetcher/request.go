@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/cluster/replica"
 )
 
 // This file builds a fetcher's Fetch requests.
@@ -87,6 +88,7 @@ func (f *Fetcher) addToRequest(p *followedPartition) {
 	rp := kmsg.NewFetchRequestTopicPartition()
 	rp.Partition, rp.CurrentLeaderEpoch, rp.LastFetchedEpoch = p.key.partition, p.at.leaderEpoch, p.at.lastFetchedEpoch
 	rp.FetchOffset, rp.LogStartOffset, rp.PartitionMaxBytes = p.at.offset, p.at.logStart, f.cfg.MaxBytes
+	rp.ReplicaDirectoryID = replica.EncodeServesFrom(p.at.servesFrom)
 	t.Partitions = append(t.Partitions, rp)
 	p.state, p.inSession, p.listedIn = followedRequested, true, f.serial
 	if p.since == 0 {

@@ -128,5 +128,6 @@ func (f *Fetcher) Report(now int64, w *Work, at replica.FollowerPosition, follow
 
 func positionOf(at replica.FollowerPosition) position {
 	return position{leaderEpoch: at.LeaderEpoch, offset: at.Offset, logStart: at.LogStart,
-		lastFetchedEpoch: at.LastFetchedEpoch, skipsRemote: at.SkipsRemote, cleanedBelow: at.CleanedBelow}
+		lastFetchedEpoch: at.LastFetchedEpoch, skipsRemote: at.SkipsRemote, cleanedBelow: at.CleanedBelow,
+		servesFrom: at.ServesFrom}
 }

@@ -69,6 +69,8 @@ type member struct {
 	// end is the follower's log end offset, or -1 before its first fetch in this epoch. start is its log start offset, or
 	// -1 while that is unknown.
 	end, start int64
+	// servesFrom is ReplicaRead.ServesFrom of its last fetch.
+	servesFrom int64
 	// brokerEpoch is the broker epoch in its last fetch, -1 while unknown (KIP-903).
 	brokerEpoch int64
 	// proposedEpoch is brokerEpoch at the time when the pending ISR change was proposed. A retry must not vouch for a

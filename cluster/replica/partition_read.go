@@ -61,12 +61,32 @@ func (p *Partition) view(l *storage.Log) view {
 	return v
 }
 
+// withoutLostStart returns the view of consumers. If the oldest records are lost, their log starts after them, as it
+// does after DeleteRecords. Followers and backups keep the earlier start, because the files may come back.
+func (v view) withoutLostStart(l *storage.Log) view {
+	if v.remote == nil {
+		v.start = min(l.FirstSurvivingOffset(), v.highWatermark)
+		v.lastStable = max(v.start, v.lastStable)
+	}
+	return v
+}
+
 // readable returns the exclusive upper bound of the offsets that a reader may see.
 func (v view) readable(iso Isolation) int64 {
 	if iso == ReadCommitted {
 		return v.lastStable
 	}
 	return v.highWatermark
+}
+
+// emptyResult returns the result of a read that has found no records.
+func (v view) emptyResult(r *ReadRequest) ReadResult {
+	result := ReadResult{Records: noRecords(r.Offset), HighWatermark: v.highWatermark, LastStableOffset: v.lastStable,
+		LogStartOffset: v.start}
+	if r.Isolation == ReadCommitted {
+		result.Aborted = []storage.AbortedTxn{}
+	}
+	return result
 }
 
 func noRecords(next int64) storage.Records { return storage.Records{Next: next, Release: func() {}} }
@@ -106,6 +126,14 @@ func (p *Partition) Read(r ReadRequest) (ReadResult, error) {
 	}
 	for {
 		v := p.view(l)
+		if !r.ToLogEnd { // a coordinator loads whatever is left
+			v = v.withoutLostStart(l)
+		}
+		if leader := s.info.Leader; r.FromFollower && leader >= 0 && leader != p.host.NodeID && stallsAtGap(l, v, &r) {
+			result := v.emptyResult(&r)
+			result.Redirect = new(leader)
+			return result, nil
+		}
 		result, err := p.read(l, v, &r)
 		if err == nil || !errors.Is(err, storage.ErrOffsetOutOfRange) || !p.localStartMoved(l, v) {
 			return result, err
@@ -125,21 +153,17 @@ func (p *Partition) lastStableUnknown(l *storage.Log, v view) bool {
 	if v.lastStable == v.highWatermark {
 		return false
 	}
-	damaged := l.Losses().Unreadable()
+	damaged := l.Unreadable()
 	return len(damaged) > 0 && damaged[len(damaged)-1].End > v.lastStable && len(p.state.Load().info.Replicas) > 1
 }
 
 func (p *Partition) read(l *storage.Log, v view, r *ReadRequest) (result ReadResult, err error) {
-	result = ReadResult{Records: noRecords(r.Offset), HighWatermark: v.highWatermark, LastStableOffset: v.lastStable,
-		LogStartOffset: v.start}
+	result = v.emptyResult(r)
 	if p.lastStableUnknown(l, v) {
 		if r.Isolation == ReadCommitted {
 			return ReadResult{}, fmt.Errorf("%w: a transaction's marker may be missing from %v", storage.ErrDamaged, p.tp)
 		}
 		result.LastStableOffset = -1
-	}
-	if r.Isolation == ReadCommitted {
-		result.Aborted = []storage.AbortedTxn{}
 	}
 	if result.Diverging, err = divergence(l, v, r.Offset, r.LastFetchedEpoch); err != nil {
 		return ReadResult{}, err
@@ -155,6 +179,35 @@ func (p *Partition) read(l *storage.Log, v view, r *ReadRequest) (result ReadRes
 	if r.Offset >= upTo {
 		return result, nil
 	}
+	if r.Isolation == ReadCommitted {
+		return p.readBetweenLosses(l, v, *r, upTo, result)
+	}
+	return p.readRecords(l, v, r, upTo, result)
+}
+
+// readBetweenLosses is like readRecords, but all records are on one side of each loss. A client drops a producer's
+// batches from the start of an aborted transaction until it sees the abort marker, or the response ends. If a response
+// listed a transaction whose marker is lost, and had batches from behind the loss, committed ones would be dropped.
+func (p *Partition) readBetweenLosses(l *storage.Log, v view, r ReadRequest, upTo int64,
+	empty ReadResult) (ReadResult, error) {
+	for {
+		end, ok := l.EndOfNextLoss(r.Offset)
+		if !ok || end >= upTo {
+			return p.readRecords(l, v, &r, upTo, empty)
+		}
+		result, err := p.readRecords(l, v, &r, end, empty)
+		foundNoBatch := result.Records.Bytes == 0 && r.AtLeastOne
+		if err != nil || !(foundNoBatch || result.Records.IsPlaceholder) {
+			return result, err
+		}
+		result.Records.Release()
+		r.Offset = end
+	}
+}
+
+// readRecords adds the records below upTo to an empty result, from whichever tier has them.
+func (p *Partition) readRecords(l *storage.Log, v view, r *ReadRequest, upTo int64,
+	result ReadResult) (ReadResult, error) {
 	offset := r.Offset
 	if offset < v.localStart {
 		if done, err := p.tiered().readRemote(l, v, r, upTo, &result); done {
@@ -164,7 +217,7 @@ func (p *Partition) read(l *storage.Log, v view, r *ReadRequest) (result ReadRes
 	}
 	result.OlderSegment = l.SegmentBaseOf(offset) < result.EndSegment
 	p.io.reads.Begin(p.host.NowMillis)
-	records, err := l.Losses().ReadAsConsumer(offset, upTo, r.MaxBytes, r.AtLeastOne)
+	records, err := l.ReadAsConsumer(offset, upTo, r.MaxBytes, r.AtLeastOne)
 	p.io.reads.End(p.host.NowMillis)
 	if err != nil {
 		return ReadResult{}, p.Reason(l, err)
@@ -211,11 +264,8 @@ func (p *Partition) OffsetsNoSync() (logStart, highWatermark, lastStable int64) 
 	if err != nil {
 		return 0, 0, 0
 	}
-	v := p.view(l)
-	if v.remote == nil {
-		v.start = min(l.Losses().Start(), v.highWatermark)
-	}
-	return v.start, v.highWatermark, max(v.start, v.lastStable)
+	v := p.view(l).withoutLostStart(l)
+	return v.start, v.highWatermark, v.lastStable
 }
 
 // LogRange returns the log start offset and the log end offset, or an error if the log can't be opened. Unlike with

@@ -22,7 +22,9 @@ type ReplicaRead struct {
 	// Offset is the replica's log end offset, or its synced end offset with fsync durability. LogStart is its log start
 	// offset.
 	Offset, LogStart int64
-	MaxBytes         int64
+	// ServesFrom is the first offset for which consumers may be sent to the replica. It is 0 if its log has no gap.
+	ServesFrom int64
+	MaxBytes   int64
 	// AtLeastOne returns the first batch even if it is larger than MaxBytes.
 	AtLeastOne bool
 	// CurrentLeaderEpoch is the leader epoch that the replica knows. LastFetchedEpoch is that of its last record, -1 if
@@ -61,7 +63,7 @@ func (p *Partition) ReadAsReplica(r ReplicaRead) (ReadResult, error) {
 	if r.Again {
 		verifyRefetched(l, r)
 	}
-	result.Records, err = l.Losses().ReadAsFollower(r.Offset, result.EndSegment, r.MaxBytes, r.AtLeastOne)
+	result.Records, err = l.ReadAsFollower(r.Offset, result.EndSegment, r.MaxBytes, r.AtLeastOne)
 	p.io.reads.End(p.host.NowMillis)
 	if err != nil {
 		return ReadResult{}, p.Reason(l, err)
@@ -129,6 +131,7 @@ func (p *Partition) replicaFetched(l *storage.Log, r ReplicaRead, w *wakeups) (R
 	result.Diverging = diverging
 	if diverging == nil {
 		before := p.leader.highWatermark
+		member.servesFrom = r.ServesFrom
 		if member.start != r.LogStart {
 			p.watchers.starts.collect(w)
 		}
@@ -195,6 +198,8 @@ type FollowerPosition struct {
 	LastFetchedEpoch int32
 	// CleanedBelow is storage.Log.CleanedBelow.
 	CleanedBelow int64
+	// ServesFrom is as in ReplicaRead.
+	ServesFrom int64
 	// InSync is set if this replica is in the ISR.
 	InSync bool
 	// Unsynced is set if SyncFollower must be called before the next fetch, because a fetch acknowledges the log's records
@@ -220,6 +225,7 @@ func (p *Partition) Following() (f FollowerPosition, ok bool) {
 	f = FollowerPosition{Leader: s.info.Leader, LeaderEpoch: s.info.LeaderEpoch, LogStart: l.LogStartOffset(),
 		Offset: l.LogEndOffset(), InSync: slices.Contains(s.info.ISR, p.host.NodeID), Unsynced: p.unsynced()}
 	f.CleanedBelow = l.CleanedBelow()
+	f.ServesFrom = servesFrom(l)
 	f.SkipsRemote = p.tier.skipsRemote(p.host, l, s)
 	f.LastFetchedEpoch = l.LatestEpoch()
 	if f.Offset > f.LogStart {

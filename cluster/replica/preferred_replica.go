@@ -9,8 +9,8 @@ type SyncFollower struct {
 	End int64
 }
 
-// SyncFollowers lists the in-sync followers whose log contains the given offset or ends at it (KIP-392). Fetching from
-// any other follower would delay the consumer. The list is empty if this node isn't the leader.
+// SyncFollowers lists the in-sync followers whose log has no gap from the given offset on, or ends at it (KIP-392).
+// Any other follower would delay the consumer. The list is empty if this node isn't the leader.
 func (p *Partition) SyncFollowers(offset int64) []SyncFollower {
 	isr := p.state.Load().info.ISR
 	p.mu.Lock()
@@ -21,7 +21,8 @@ func (p *Partition) SyncFollowers(offset int64) []SyncFollower {
 	var found []SyncFollower
 	for i := range p.leader.members {
 		m := &p.leader.members[i]
-		if slices.Contains(isr, m.id) && m.end >= offset && m.start >= 0 && m.start <= offset {
+		serves := m.start >= 0 && max(m.start, m.servesFrom) <= offset && offset <= m.end
+		if serves && slices.Contains(isr, m.id) {
 			found = append(found, SyncFollower{m.id, m.end})
 		}
 	}

@@ -62,7 +62,7 @@ func (t *tieredReader) readRemote(
 		return true, fmt.Errorf("%w: offsets %d to %d of %v are neither in tiered storage nor in this replica's log",
 			ErrRemoteUnavailable, from, v.localStart-1, t.tp)
 	case found.Exhausted && v.localStart >= upTo && !r.Unmetered: // a consumer must arrive at the end of the log
-		found.Records = l.EmptyBatchAt(upTo - 1)
+		found.Records = l.Placeholder(upTo - 1)
 	case found.Exhausted:
 		return false, nil
 	}

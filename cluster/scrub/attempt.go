@@ -81,7 +81,7 @@ func (a Attempt) adoptGaps(ctx context.Context) error {
 			continue
 		}
 		var gaps []storage.OffsetRange
-		for _, damaged := range a.Log.Losses().Unreadable() {
+		for _, damaged := range a.Log.Unreadable() {
 			found, err := source.Read(ctx, damaged)
 			if err != nil {
 				return sourceError(source, err)

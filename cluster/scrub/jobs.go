@@ -31,6 +31,7 @@ func (s *Scrubber) jobs() []*job {
 		{on(repairWorker, 2), tick, s.logsWhere(hasDoubtfulStart), retried(s.verifyStart)},
 		{on(repairWorker, 1), tick, s.findDamaged, withLog(s.repairInBackground)},
 		{on(repairWorker, 0), lossReviewInterval, s.logsWhere(leadsWithLosses), retried(s.reviewLosses)},
+		{on(comparisonWorker, 2), lossReviewInterval, s.logsWhere(hasLosses), withLog(s.findRestored)},
 		{on(suspectWorker, 1), tick, s.findFileCheck, s.checkFiles},
 		{on(suspectWorker, 0), tick, s.logsWhere(hasSuspects), retried(s.verifySuspects)},
 		{on(comparisonWorker, 1), tick, s.logsWhere(becomesLastCopy), withLog(s.verifyLastCopy)},

@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"github.com/kbroker/kbroker/storage"
-	"github.com/kbroker/kbroker/storage/batch"
 )
 
 // What happens to damage that can't be repaired:
@@ -18,6 +17,7 @@ import (
 //	either            don't all respond    consumers wait             a loss is recorded
 //
 // Consumers skip a recorded loss. Only an acknowledged one changes files: each replica turns it into an ordinary gap.
+// restored.go says when a loss is over.
 
 // LossChange changes the recorded losses of a partition.
 type LossChange struct{ Remove, Add []storage.Loss }
@@ -100,8 +100,8 @@ func (s *Scrubber) acceptLoss(ctx context.Context, r Replica, l *storage.Log) er
 	failure := s.repair(ctx, r, l)
 	s.repairMu.Lock()
 	defer s.repairMu.Unlock()
-	defer r.WakeAll()
-	unreadable := intersect(l.Losses().Unreadable(), asked)
+	defer r.GapsChanged()
+	unreadable := intersect(l.Unreadable(), asked)
 	leads := r.Serving() == nil
 	if failure != nil && !errors.Is(failure, ErrNoCopy) {
 		if !leads || len(unreadable) == 0 || errors.Is(failure, errDeferred) {
@@ -144,47 +144,4 @@ func (s *Scrubber) confirmNoCopy(ctx context.Context, r Replica, offsets []stora
 		}
 	}
 	return nil
-}
-
-// hasRecords reports whether a copy has more than the empty batches that can mark a gap.
-func hasRecords(found storage.IntactRecords) bool {
-	for h := range batch.EachHeader(found.Records) {
-		if h.NumRecords > 0 {
-			return true
-		}
-	}
-	return false
-}
-
-// lossReviewInterval is how often a leader calls reviewLosses.
-const lossReviewInterval = 3 * tick
-
-func leadsWithLosses(r Replica, l *storage.Log) bool {
-	return len(l.Losses().Recorded()) > 0 && r.Serving() == nil
-}
-
-// reviewLosses makes a leader remove the losses whose records are back, and the acknowledged ones that have expired.
-func (s *Scrubber) reviewLosses(ctx context.Context, r Replica, l *storage.Log) error {
-	start, _, err := r.LogRange()
-	if err != nil {
-		return err
-	}
-	var change LossChange
-	for _, loss := range l.Losses().Recorded() {
-		found, err := l.ReadIntact(loss.OffsetRange, 1)
-		if err != nil {
-			return err
-		}
-		expired := loss.Acknowledged && loss.End <= start
-		if !hasRecords(found) && !expired {
-			continue
-		}
-		change.Remove = append(change.Remove, loss)
-		left := intersect(l.Damaged(), []storage.OffsetRange{loss.OffsetRange})
-		change.Add = append(change.Add, asLosses(left, loss.Acknowledged)...)
-	}
-	if len(change.Remove) == 0 {
-		return nil
-	}
-	return s.cfg.ChangeLosses(ctx, r, change)
 }

@@ -77,6 +77,7 @@ func (s *Scrubber) repair(ctx context.Context, r Replica, l *storage.Log) error 
 	if !repeated {
 		last.since = time.Now()
 	}
+	r.GapsChanged() // until the repair has ended, no consumer must be sent here for these offsets
 	mayDefer := r.Serving() != nil || time.Since(last.since) < handOverWait
 	err := Attempt{Log: l, Sources: s.cfg.Sources(r), NowMillis: s.cfg.NowMillis(), Deferred: mayDefer && s.wouldRefill(l),
 		Throttle: func(bytes int) error { return s.urgent.wait(ctx, bytes) }}.Run(ctx)
@@ -86,7 +87,7 @@ func (s *Scrubber) repair(ctx context.Context, r Replica, l *storage.Log) error 
 	case errors.Is(err, ErrNoCopy):
 		err = s.continueWithout(ctx, r, l, before)
 	}
-	r.WakeAll() // a marker that was missing may have advanced the last stable offset
+	r.GapsChanged() // a marker that was missing may have advanced the last stable offset
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}

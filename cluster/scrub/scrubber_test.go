@@ -47,7 +47,7 @@ func (b *broker) TopicID() metadata.TopicID    { return metadata.TopicID{1} }
 func (b *broker) Stopped() bool                { return false }
 func (b *broker) HighWatermark() int64         { return b.log.LogEndOffset() }
 func (b *broker) LossAccepted(int64)           {}
-func (b *broker) WakeAll()                     {}
+func (b *broker) GapsChanged()                 {}
 
 func (b *broker) DoubtfulOffsets() storage.OffsetRange {
 	if b.log.StartVerified() {

@@ -1,6 +1,7 @@
 package scrub
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"math"
@@ -88,7 +89,7 @@ func (s *Scrubber) verifyInBackground(
 	return err
 }
 
-// verify verifies a log. Where a log that isn't compacted has a gap, it asks the other copies whether they have records
+// verify verifies a log. Where compaction may not explain a gap, it asks the other copies whether they have records
 // there. gapErr is set if one of them didn't respond.
 func (s *Scrubber) verify(
 	ctx context.Context, r Replica, l *storage.Log, request storage.VerifyRequest, throttle func(bytes int) error,
@@ -103,6 +104,11 @@ func (s *Scrubber) verify(
 			missing, gapErr = IsMissing(ctx, s.cfg.Sources(r), gap)
 		}
 		return missing
+	}
+	request.IsRestored = func(lost storage.OffsetRange) bool {
+		restored, err := IsRestored(ctx, s.cfg.Sources(r), lost)
+		gapErr = cmp.Or(gapErr, err)
+		return restored
 	}
 	err = l.Verify(request)
 	return gapErr, err

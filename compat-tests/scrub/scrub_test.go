@@ -52,9 +52,9 @@ func fill(t *testing.T, addrs, topic string, replicas int16, settings ...string)
 }
 
 // wantRecords reads the committed records of a topic, and compares them with the keys.
-func wantRecords(t *testing.T, addrs, topic string, keys []string) {
+func wantRecords(t *testing.T, addrs, topic string, keys []string, opts ...kgo.Opt) {
 	t.Helper()
-	cl := client(t, addrs, kgo.ConsumeTopics(topic), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
+	cl := client(t, addrs, append(opts, kgo.ConsumeTopics(topic), kgo.FetchIsolationLevel(kgo.ReadCommitted()))...)
 	var got []string
 	for ctx := testkit.Within(t, timeout); ctx.Err() == nil && !slices.Contains(got, keys[len(keys)-1]); {
 		for r := range cl.PollFetches(ctx).RecordsAll() {
