@@ -225,6 +225,9 @@ func (f *fetchCall) read() {
 			err = nil
 		}
 		row.code = f.h.code(err)
+		if leader := row.read.Redirect; leader != nil {
+			row.preferred, row.hasPreferred = *leader, true
+		}
 		if err == nil && !row.wasRead {
 			row.wasRead, row.endSegment = true, row.read.EndSegment
 		}

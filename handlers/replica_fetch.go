@@ -91,6 +91,8 @@ type replicaPartition struct {
 	at       int       // its index in s.all
 	part     Partition // nil until it is looked up, and after an error
 	logStart int64     // the follower's log start offset
+	// servesFrom is replica.ReplicaRead.ServesFrom.
+	servesFrom int64
 
 	highWatermark, leaderStart int64 // the values last sent to the follower
 	listed                     bool  // a request has listed the partition, but the follower's position isn't recorded yet
@@ -290,11 +292,13 @@ func (s *replicaSession) recordListed(req *kmsg.FetchRequest) bool {
 				p.highWatermark, p.leaderStart = -1, -1
 			}
 			// If a follower requests the same offset again, it has usually failed to append the records that were sent. If its
-			// log start offset has changed, however, it may have sent this request before it received those records.
+			// log start offset or gaps have changed, however, it may have sent this request before it received those records.
 			logStart := t.Partitions[j].LogStartOffset
-			p.refetching = p.sent && p.offset == fp.offset && p.logStart == logStart &&
+			servesFrom := replica.DecodeServesFrom(t.Partitions[j].ReplicaDirectoryID)
+			p.refetching = p.sent && p.offset == fp.offset && p.logStart == logStart && p.servesFrom == servesFrom &&
 				p.currentLeaderEpoch == fp.currentLeaderEpoch
 			p.fetchPartition, p.logStart, p.listed, p.sent = fp, logStart, true, false
+			p.servesFrom = servesFrom
 			p.awaitingRequest.Store(false)
 			s.enqueue(p, false)
 		}
@@ -443,7 +447,7 @@ func (l *replicaReadPass) read(p *replicaPartition, rows []fetchRow) []fetchRow 
 		held := l.throttledUntil > 0 && s.throttled(p)
 		r := replica.ReplicaRead{
 			ReplicaID: s.replica, ReplicaEpoch: s.brokerEpoch, Offset: p.offset, LogStart: p.logStart,
-			MaxBytes:   min(int64(p.maxBytes), l.left),
+			ServesFrom: p.servesFrom, MaxBytes: min(int64(p.maxBytes), l.left),
 			AtLeastOne: l.atLeastOne && !held, CurrentLeaderEpoch: p.currentLeaderEpoch, LastFetchedEpoch: p.lastFetchedEpoch,
 			Again: p.refetching, SinglePartition: l.singlePartition,
 		}
