@@ -33,7 +33,7 @@ func (w *world) cleanUp(l *life) {
 		}
 		names, covers := n.closedSegmentsWith(target)
 		r := n.life.replicas[table]
-		if covers.End < target.End || covers.End >= min(r.p.HighWatermark(), r.log.DurableEndOffset()) {
+		if covers.End < target.End || covers.End >= min(r.p.HighWatermark(), r.log().DurableEndOffset()) {
 			return
 		}
 		files[n] = names
@@ -85,10 +85,10 @@ func (w *world) finalLosses() {
 	read := w.Final(r.p).Uncommitted
 	for offset := range r.p.HighWatermark() {
 		_, found := slices.BinarySearchFunc(read, offset, func(r history.Read, o int64) int { return int(r.Offset - o) })
-		recorded := slices.ContainsFunc(r.log.Losses().Recorded(),
+		recorded := slices.ContainsFunc(r.log().Losses().Recorded(),
 			func(l storage.Loss) bool { return l.Start <= offset && offset < l.End })
 		if !found && !recorded {
-			w.Broken("Lost write", "%v lacks offset %d, and the losses are %v", table, offset, r.log.Losses().Recorded())
+			w.Broken("Lost write", "%v lacks offset %d, and the losses are %v", table, offset, r.log().Losses().Recorded())
 			return
 		}
 	}

@@ -2,9 +2,12 @@ package brokers
 
 import (
 	"errors"
+	"fmt"
 
+	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/replica"
 	"github.com/kbroker/kbroker/cluster/scrub"
+	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/storage"
 )
 
@@ -12,7 +15,7 @@ import (
 
 func (w *world) compactionFaults() []fault {
 	return []fault{
-		{4, "change cleanup.policy", func(*life) { w.compacting = !w.compacting }},
+		{4, "change cleanup.policy", w.changeCleanupPolicy},
 		{15, "interrupt a copy", w.interruptCopy},
 	}
 }
@@ -33,22 +36,32 @@ func (w *world) interruptCopy(l *life) {
 	}
 }
 
-// logSettings returns the current settings of a replica's log.
-func (l *life) logSettings(r *hostedReplica) *replica.LogSettings {
-	cfg := storage.DefaultLogConfig()
-	cfg.SegmentBytes, cfg.IndexIntervalBytes = 2000, 200
-	if l.w.compacting {
-		cfg.Compact, cfg.Delete, cfg.MinCleanableRatio = true, false, 0
-		cfg.DeleteRetentionMillis = l.w.deleteRetentionMillis
+// changeCleanupPolicy switches the cluster's default between compaction and deletion.
+func (w *world) changeCleanupPolicy(l *life) {
+	const key = "log.cleanup.policy"
+	policy := "compact"
+	if l.img.Layers(w.static, l.n.id, "").Effective(config.Broker, key) == policy {
+		policy = "delete"
 	}
-	return &replica.LogSettings{Log: cfg, ProducerExpiryMillis: producerExpiryMillis,
-		Losses: l.img.LogLosses(r.p.TopicID(), r.tp.Partition)}
+	change := metadata.ConfigAlteration{Resource: metadata.ConfigResource{Type: metadata.ResourceBroker},
+		Changes: []metadata.ConfigChange{{Key: key, Value: &policy}}}
+	l.Decide(metadata.AlterConfigs{Resources: []metadata.ConfigAlteration{change}, Incremental: true, NodeID: l.n.id},
+		func(any, error) {})
+}
+
+// compactionSettings returns the broker settings of Config.Compaction.
+func (w *world) compactionSettings() []config.Setting {
+	return []config.Setting{
+		{Name: "log.cleanup.policy", Value: "compact"},
+		{Name: "log.cleaner.min.cleanable.ratio", Value: "0"},
+		{Name: "log.cleaner.delete.retention.ms", Value: fmt.Sprint(w.Rand.Int64N(3000))},
+	}
 }
 
 // clean stands in for the node's cleaner.
 func (l *life) clean(r *hostedReplica) {
 	w := l.w
-	if !w.compacting || !w.Chance(0.2) || !l.leased || l.img.Index < w.latestImage().Index {
+	if !w.cfg.Compaction || !w.Chance(0.2) || !l.leased || l.img.Index < w.latestImage().Index {
 		return
 	}
 	log := r.p.Cleanable()
@@ -76,11 +89,11 @@ func (l *life) confirm(r *hostedReplica) bool {
 	if end == 0 {
 		return true
 	}
-	if end > r.p.HighWatermark() || r.log.NeedsRepair() {
+	if end > r.p.HighWatermark() || r.log().NeedsRepair() {
 		return false
 	}
 	err := l.compare(r)
-	if err == nil && !r.log.NeedsRepair() {
+	if err == nil && !r.log().NeedsRepair() {
 		compared()
 		return true
 	}
@@ -113,7 +126,7 @@ func (k *link) checkRestartedCopy(tp storage.TopicPartition) {
 		return
 	}
 	leader := w.replicaOn(k.leader, tp)
-	if leader != nil && leader.log != nil && !w.hadStorageFault() && leader.log.DeletionsRemovedBelow() < r.copiedCleaned {
+	if leader != nil && leader.log() != nil && !w.hadStorageFault() && leader.log().DeletionsRemovedBelow() < r.copiedCleaned {
 		w.Broken("Progress", "node %d copies %v again, although its records were compacted up to %d", k.l.n.id, tp,
 			r.copiedCleaned)
 	}

@@ -84,7 +84,7 @@ func (l *life) coordinatorTopic(name string) *coord.Topic {
 			return p, nil
 		},
 		Failed: func(partition int32, err error) {
-			if !l.Dead && l.n != l.w.damaged && !l.missing[storage.TopicPartition{Topic: name, Partition: partition}] {
+			if !l.Dead && l.n != l.w.damaged {
 				l.w.Broken("Progress", "node %d can't take up partition %d of %s: %v", l.n.id, partition, name, err)
 			}
 		},
@@ -107,13 +107,7 @@ func (t *coordinators) close() {
 
 // hosted returns a partition that this broker has.
 func (l *life) hosted(tp storage.TopicPartition) (*replica.Partition, error) {
-	switch {
-	case l.img.Partition(tp.Topic, tp.Partition) == nil:
-		return nil, replica.ErrUnknownTopicOrPartition
-	case l.replicas[tp] == nil:
-		return nil, replica.ErrNotLeader
-	}
-	return l.replicas[tp].p, nil
+	return l.hosting.Partition(tp.Topic, tp.Partition)
 }
 
 func (l *life) leaderOf(tp storage.TopicPartition) (node, epoch int32, ok bool) {

@@ -8,6 +8,7 @@
 //   - the metadata quorum with its log, the controller's supervisor, and how brokers register and send heartbeats
 //     (quorum.Member)
 //   - all operations on the metadata
+//   - which replicas a broker creates, configures and removes for its metadata (hosting.Replicas)
 //   - partitions, as leaders and followers, over dirs.Manager and vfs.Mem (replica.Partition)
 //   - what brokers report about their logs (replica.Reporter), and how a log is compacted, verified and repaired
 //   - the followers' fetch requests (fetcher.Fetcher)

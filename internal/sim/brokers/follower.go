@@ -34,11 +34,11 @@ const (
 func (l *life) leaders() []int32 { return slices.Sorted(maps.Keys(l.fetchers)) }
 
 // follow makes a replica fetch from the partition's leader in the metadata, once the broker has registered.
-func (l *life) follow(r *hostedReplica) {
+func (l *life) follow(p *replica.Partition) {
 	if l.ownEpoch == 0 {
 		return
 	}
-	if at, ok := r.p.Following(); ok && at.Leader >= 0 && at.Leader != l.n.id && l.fetchers[at.Leader] == nil {
+	if at, ok := p.Following(); ok && at.Leader >= 0 && at.Leader != l.n.id && l.fetchers[at.Leader] == nil {
 		k := &link{l: l, leader: at.Leader, partitions: map[fetcher.Key]*replica.Partition{}, syncing: map[fetcher.Key]bool{}}
 		k.f = fetcher.New(fetcher.Config{
 			Self: l.n.id, Leader: at.Leader, MaxWaitMillis: fetchWaitMillis, MinBytes: 1, MaxBytes: 4096, ResponseMaxBytes: 8192,
@@ -48,7 +48,18 @@ func (l *life) follow(r *hostedReplica) {
 		l.Later(l.w.Delay(), "connect", k.connect)
 	}
 	for _, id := range l.leaders() {
-		l.fetchers[id].follow(r.p)
+		l.fetchers[id].follow(p)
+		l.fetchers[id].pump()
+	}
+}
+
+// followLater calls follow after the current event, which may be in the middle of a call of the partition or a fetcher.
+func (l *life) followLater(p *replica.Partition) { l.Later(0, "follow", func() { l.follow(p) }) }
+
+// unfollow ends the fetches of a partition that was removed.
+func (l *life) unfollow(p *replica.Partition) {
+	for _, id := range l.leaders() {
+		l.fetchers[id].unfollow(p)
 		l.fetchers[id].pump()
 	}
 }

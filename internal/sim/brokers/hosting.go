@@ -2,15 +2,191 @@ package brokers
 
 import (
 	"errors"
+	"log/slog"
+	"maps"
+	"math"
 	"slices"
 
+	"github.com/kbroker/kbroker/cluster/hosting"
 	"github.com/kbroker/kbroker/cluster/metadata"
-	"github.com/kbroker/kbroker/cluster/metadata/metadatatest"
 	"github.com/kbroker/kbroker/cluster/quorum"
 	"github.com/kbroker/kbroker/cluster/replica"
-	"github.com/kbroker/kbroker/internal/sim/events"
 	"github.com/kbroker/kbroker/storage"
 )
+
+// This file connects hosting.Replicas to the simulation's events, as package cluster connects it to goroutines.
+
+// hostedReplica is a partition of a process, and what the invariants remember about it.
+type hostedReplica struct {
+	tp storage.TopicPartition
+	p  *replica.Partition
+	// epoch is the leader epoch that was last applied to the replica.
+	epoch         int32
+	highWatermark int64
+	// verified is set once the scrubber has read the whole log.
+	verified bool
+	// copiedCleaned is how far all logs were compacted from which this process has copied the replica from its start.
+	copiedCleaned int64
+}
+
+// log returns the replica's log, or nil while it isn't open.
+func (r *hostedReplica) log() *storage.Log { return r.p.OpenedLog() }
+
+func (l *life) sorted() []*hostedReplica {
+	return slices.SortedFunc(maps.Values(l.replicas), func(a, b *hostedReplica) int { return a.tp.Compare(b.tp) })
+}
+
+// host creates the process's hosting.Replicas.
+func (l *life) host(logger *slog.Logger) {
+	w := l.w
+	later := func(f func()) { l.afterSync("sync", f) }
+	host := &replica.Host{
+		NodeID: l.n.id, Fsync: w.fsync, NowMillis: l.now, WallMillis: l.n.wall, LagMillis: w.lagMillis,
+		Contacts: &l.contacts, UnreachableMillis: quorum.SessionMillis(w.static) + fetchWaitMillis,
+		Background:        later,
+		FlushLater:        func(p *replica.Partition, _ int64) { later(p.Flush) },
+		HasLease:          func() bool { return l.member.life.MayLead(l.member.now()) },
+		Registered:        func() bool { return l.ownEpoch != 0 || w.cfg.Faulty.ServeUnregistered },
+		OnISRChange:       l.isrChanged,
+		OnOpen:            l.followLater,
+		OnLocalDeletion:   l.followLater,
+		OnConflict:        l.onConflict,
+		OnAbandonedEpochs: func() { l.Later(0, "abandoned epochs", l.report) },
+	}
+	l.hosting = hosting.New(hosting.Config{
+		Host: host, Manager: l.manager, MetadataDir: dataDir, Static: w.static, Logger: logger, InCluster: true,
+		Latest: l.Image, OpenLogs: l.openLogs,
+	})
+	host.EndRecoveryWait() // a request can't block in a simulation
+
+	keepTruncated := host.KeepTruncated
+	host.KeepTruncated = func(log *storage.Log, from int64) {
+		// After a crash, a log without any committed record looks like a directory that was put back.
+		l.expectAlarmIf(l.crashed && from <= log.LogStartOffset(), func() { keepTruncated(log, from) })
+	}
+	if w.cfg.Faulty.TruncateCommitted {
+		host.Metadata = alwaysUnclean{host.Metadata}
+	}
+}
+
+// alwaysUnclean reports an unclean election after every leader epoch, which permits every truncation.
+type alwaysUnclean struct{ replica.Metadata }
+
+func (alwaysUnclean) UncleanEpoch(metadata.TopicID, int32) int32 { return math.MaxInt32 }
+
+// openLogs implements hosting.Config.OpenLogs.
+func (l *life) openLogs(partitions []*replica.Partition) {
+	for _, p := range partitions {
+		if _, err := p.Log(); err != nil && !errors.Is(err, replica.ErrNotLeader) && !l.Dead {
+			l.w.Broken("Recovery", "node %d can't open %v: %v", l.n.id, p.Name(), err)
+		}
+	}
+}
+
+// openAll opens the logs that no request has needed yet, once the broker has registered.
+func (l *life) openAll() {
+	l.openLogs(slices.Collect(l.eachPartition))
+	for _, r := range l.sorted() {
+		l.follow(r.p)
+	}
+}
+
+// loadImage applies the first image of the process.
+func (l *life) loadImage(d metadata.Delta, img *metadata.Image) {
+	l.img = img
+	l.reporter = replica.NewReporter(l.n.id, replica.ReadShutdownRecord(l.n.fs, dataDir), l.brokerEpoch())
+	// The broker can't always tell that a replica which has moved in the meantime is safe, and warns of a stray directory.
+	l.expectAlarmIf(len(l.leavingLogs()) > 0, func() { l.hosting.Load(d, img) })
+	l.trackReplicas(d)
+	l.notify(d, func() {
+		l.serve()
+		l.member.life.SetReady(l.member.now())
+	})
+}
+
+// applyChange applies a later change of the metadata.
+func (l *life) applyChange(d metadata.Delta, img *metadata.Image) {
+	l.w.checkStability(d, l.img, img)
+	l.img = img
+	if l.w.cfg.Faulty.TruncateToHighWatermark {
+		l.truncateToHighWatermarks(d)
+	}
+	l.hosting.Apply(d, img)
+	l.trackReplicas(d)
+	l.notify(d, func() { l.server.Changed(d, img) })
+}
+
+// leavingLogs returns the stored logs that the current image doesn't assign to the broker.
+func (l *life) leavingLogs() (leaving []storage.TopicPartition) {
+	for _, stored := range l.manager.Existing() {
+		tp := stored.TP
+		info := l.img.Partition(tp.Topic, tp.Partition)
+		stays := info != nil && slices.Contains(info.Replicas, l.n.id) && l.img.Topic(tp.Topic).ID == stored.TopicID
+		if !stays && tp.Topic != storage.MetadataTopic {
+			leaving = append(leaving, tp)
+		}
+	}
+	return leaving
+}
+
+// trackReplicas updates life.replicas after a change, and checks that no leader epoch has fallen.
+func (l *life) trackReplicas(d metadata.Delta) {
+	w := l.w
+	for _, r := range l.sorted() {
+		if r.p.Stopped() {
+			delete(l.replicas, r.tp)
+			l.unfollow(r.p)
+		}
+	}
+	for _, c := range d.Partitions {
+		tp := storage.TopicPartition{Topic: c.Topic.Name, Partition: c.Partition}
+		w.latestEpoch[tp] = max(w.latestEpoch[tp], c.New.LeaderEpoch)
+		w.Note("node %d hears: %v leader %d epoch %d isr %v of %v", l.n.id, tp, c.New.Leader, c.New.LeaderEpoch, c.New.ISR,
+			c.New.Replicas)
+		p, err := l.hosting.Partition(tp.Topic, tp.Partition)
+		if err != nil {
+			continue
+		}
+		r := l.replicas[tp]
+		if r == nil {
+			r = &hostedReplica{tp: tp, p: p}
+			l.replicas[tp] = r
+		}
+		if c.New.LeaderEpoch < r.epoch {
+			w.Broken("One leader", "%v: the leader epoch fell from %d to %d", tp, r.epoch, c.New.LeaderEpoch)
+		}
+		r.epoch = c.New.LeaderEpoch
+	}
+}
+
+// notify tells the other parts of the broker about a change that the partitions reflect. notifyServer is the handlers'
+// turn.
+func (l *life) notify(d metadata.Delta, notifyServer func()) {
+	if l.registered() {
+		l.ownEpoch = l.brokerEpoch()
+		l.Later(0, "report", l.report)
+	}
+	for _, id := range d.Brokers {
+		if b := l.img.Broker(id); b != nil && !b.Fenced {
+			l.n.unfenced[id] = b.Epoch
+		}
+	}
+	if len(d.Brokers) > 0 {
+		for _, r := range l.sorted() {
+			r.p.Tick(l.now())
+		}
+	}
+
+	l.coordinators.follow(d)
+	notifyServer()
+	for _, r := range l.sorted() {
+		l.follow(r.p)
+	}
+
+	waiting := l.waiting
+	l.waiting = nil
+	l.waiting = append(slices.DeleteFunc(waiting, func(f func() bool) bool { return f() }), l.waiting...)
+}
 
 // awaitIndex calls f once the node has applied the metadata log up to an index.
 func (l *life) awaitIndex(index uint64, f func()) {
@@ -27,181 +203,15 @@ func (l *life) awaitIndex(index uint64, f func()) {
 	})
 }
 
-// applied applies a change of the metadata.
-func (l *life) applied(d metadata.Delta, img *metadata.Image) {
-	first := l.img.ClusterID == ""
-	if !first {
-		l.w.checkStability(d, l.img, img)
-	}
-	l.img = img
-	if first {
-		l.findMissing()
-		l.reporter = replica.NewReporter(l.n.id, replica.ReadShutdownRecord(l.n.fs, dataDir), l.brokerEpoch())
-	}
+// truncateToHighWatermarks injects Faulty.TruncateToHighWatermark before a change is applied.
+func (l *life) truncateToHighWatermarks(d metadata.Delta) {
 	for _, c := range d.Partitions {
-		l.change(c, img, first)
-	}
-	if l.registered() {
-		l.ownEpoch = l.brokerEpoch()
-		l.Later(0, "report", l.report)
-	}
-	for _, id := range d.Brokers {
-		if b := img.Broker(id); b != nil && !b.Fenced {
-			l.n.unfenced[id] = b.Epoch
+		r := l.replicas[storage.TopicPartition{Topic: c.Topic.Name, Partition: c.Partition}]
+		if r == nil || r.log() == nil || c.New.Leader == l.n.id || c.New.LeaderEpoch <= r.epoch {
+			continue
+		}
+		if _, highWatermark, _ := r.p.Offsets(); highWatermark < r.log().LogEndOffset() {
+			_ = r.log().TruncateTo(highWatermark)
 		}
 	}
-	if len(d.Brokers) > 0 {
-		for _, r := range l.sorted() {
-			r.host.ObserveBrokers(img.Brokers())
-			r.p.Tick(l.now())
-		}
-	}
-	l.coordinators.follow(d)
-	if first {
-		l.serve()
-		l.member.life.SetReady(l.member.now())
-	} else {
-		l.server.Changed(d, img)
-	}
-	for _, r := range l.sorted() {
-		r.p.Configure(l.logSettings(r))
-		l.follow(r)
-	}
-	waiting := l.waiting
-	l.waiting = nil
-	l.waiting = append(slices.DeleteFunc(waiting, func(f func() bool) bool { return f() }), l.waiting...)
-}
-
-const minISR = 2
-
-func (l *life) change(c metadata.PartitionChange, img *metadata.Image, first bool) {
-	w, tp := l.w, storage.TopicPartition{Topic: c.Topic.Name, Partition: c.Partition}
-	hosted := slices.Contains(c.New.Replicas, l.n.id)
-	w.latestEpoch[tp] = max(w.latestEpoch[tp], c.New.LeaderEpoch)
-	r := l.replicas[tp]
-	w.Note("node %d hears: %v leader %d epoch %d isr %v of %v", l.n.id, tp, c.New.Leader, c.New.LeaderEpoch, c.New.ISR,
-		c.New.Replicas)
-	switch {
-	case r == nil && hosted:
-		if !l.missing[tp] {
-			l.host(tp, c, first)
-		}
-		return
-	case r != nil && !hosted:
-		delete(l.replicas, tp)
-		r.p.Stop(replica.ErrNotLeader)
-		for _, id := range l.leaders() {
-			l.fetchers[id].unfollow(r.p)
-			l.fetchers[id].pump()
-		}
-		if err := l.manager.Delete(tp); err != nil && !l.Dead {
-			w.Broken("Recovery", "node %d can't delete %v: %v", l.n.id, tp, err)
-		}
-		return
-	case r == nil:
-		if first { // the replica may have moved away meanwhile. A node keeps it as a stray if in doubt
-			if err := l.manager.Delete(tp); err != nil && !l.Dead {
-				w.Broken("Recovery", "node %d can't delete %v: %v", l.n.id, tp, err)
-			}
-		}
-		return
-	}
-	if w.cfg.Faulty.TruncateToHighWatermark && c.New.Leader != l.n.id && c.New.LeaderEpoch > r.epoch && r.log != nil {
-		_, highWatermark, _ := r.p.Offsets()
-		if highWatermark < r.log.LogEndOffset() {
-			_ = r.log.TruncateTo(highWatermark)
-		}
-	}
-	if c.New.LeaderEpoch < r.epoch {
-		w.Broken("One leader", "%v: the leader epoch fell from %d to %d", tp, r.epoch, c.New.LeaderEpoch)
-	}
-	r.leader, r.epoch = c.New.Leader, c.New.LeaderEpoch
-	r.p.Update(c.New, minISR)
-}
-
-// host opens a replica.
-func (l *life) host(tp storage.TopicPartition, c metadata.PartitionChange, known bool) {
-	w := l.w
-	r := &hostedReplica{tp: tp, leader: c.New.Leader, epoch: c.New.LeaderEpoch}
-	later := func(f func()) { l.afterSync("sync", f) }
-	host := &replica.Host{
-		NodeID: l.n.id, Fsync: w.fsync, NowMillis: l.now, WallMillis: l.n.wall, LagMillis: w.lagMillis,
-		Contacts: &l.contacts, UnreachableMillis: quorum.SessionMillis(w.static) + fetchWaitMillis,
-		Metadata: metadatatest.ImageView(func() *metadata.Image { return l.img }),
-		Open: func(*replica.Partition) (*storage.Log, error) {
-			open := l.manager.Open
-			if known {
-				open = l.manager.OpenKnown
-			}
-			settings := l.logSettings(r)
-			log, err := open(tp, c.Topic.ID, settings.Log)
-			if err == nil {
-				log.Losses().Set(settings.Losses)
-			}
-			r.log = log
-			return log, err
-		},
-		Background:                later,
-		FlushLater:                func(p *replica.Partition, _ int64) { later(p.Flush) },
-		CheckpointedHighWatermark: l.manager.CheckpointedHighWatermark,
-		CheckpointedRecoveryPoint: l.manager.CheckpointedRecoveryPoint,
-		OnISRChange:               l.isrChanged,
-		HasLease:                  func() bool { return l.member.life.MayLead(l.member.now()) },
-	}
-	r.host = host
-	if known && l.crashed {
-		host.Recover(1)
-		host.EndRecoveryWait()
-	}
-	host.ObserveBrokers(l.img.Brokers())
-	l.guardTruncations(host, tp)
-	r.p = replica.NewPartition(host, tp, c.Topic.ID, c.New, minISR, &replica.TopicStats{})
-	l.replicas[tp] = r
-	if _, err := r.p.Log(); err != nil && !errors.Is(err, replica.ErrNotLeader) && !l.Dead {
-		w.Broken("Recovery", "node %d can't open %v: %v", l.n.id, tp, err)
-	}
-}
-
-// isrChanged schedules one request with all of the leaders' pending ISR changes.
-func (l *life) isrChanged(p *replica.Partition) {
-	l.isr = append(l.isr, p)
-	if len(l.isr) == 1 && !l.isrBusy {
-		l.Later(events.Millisecond, "isr", l.sendISR)
-	}
-}
-
-func (l *life) sendISR() {
-	if l.isrBusy || len(l.isr) == 0 {
-		return
-	}
-	changed := l.isr
-	l.isr = nil
-	op := metadata.AlterPartitions{BrokerID: l.n.id, BrokerEpoch: l.brokerEpoch()}
-	var of []*replica.Partition
-	for _, p := range changed {
-		if a, ok := p.ISRChange(); ok {
-			op.Partitions, of = append(op.Partitions, a), append(of, p)
-		}
-	}
-	if len(of) == 0 {
-		return
-	}
-	l.isrBusy = true
-	l.Decide(op, func(result any, err error) {
-		l.isrBusy = false
-		rows, _ := result.([]metadata.AlteredPartition)
-		for i, p := range of {
-			if err != nil || i >= len(rows) {
-				p.OnISRResponse(l.now(), op.Partitions[i], nil)
-				continue
-			}
-			if rows[i].Err == nil {
-				l.w.stats.ISRChanges++
-			}
-			p.OnISRResponse(l.now(), op.Partitions[i], &rows[i])
-		}
-		if len(l.isr) > 0 {
-			l.Later(events.Millisecond, "isr", l.sendISR)
-		}
-	})
 }

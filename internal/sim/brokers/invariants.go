@@ -19,7 +19,7 @@ import (
 // leader's high watermark are the same on all in-sync replicas, and never change.
 func (l *life) checkReplica(r *hostedReplica) {
 	w := l.w
-	if l.Dead || l.replicas[r.tp] != r || r.log == nil || r.log.Err() != nil || l.n == w.damaged {
+	if l.Dead || r.p.Stopped() || r.log() == nil || r.log().Err() != nil || l.n == w.damaged {
 		return
 	}
 	_, highWatermark, _ := r.p.Offsets()
@@ -70,7 +70,7 @@ func (w *world) checkOnAllISR(l *life, r *hostedReplica, committed record) {
 			continue
 		}
 		other := o.replicas[r.tp]
-		if other == nil || other.log == nil {
+		if other == nil || other.log() == nil {
 			continue
 		}
 		// The leader may not know yet that the replica was removed and has been re-created since.
@@ -78,9 +78,9 @@ func (w *world) checkOnAllISR(l *life, r *hostedReplica, committed record) {
 			!slices.Contains(own.ISR, id) {
 			continue
 		}
-		if other.log.LogEndOffset() <= offset {
+		if other.log().LogEndOffset() <= offset {
 			w.Broken("In sync", "%v at %d is committed by node %d, and node %d of the ISR %v ends at %d", r.tp, offset, l.n.id,
-				id, info.ISR, other.log.LogEndOffset())
+				id, info.ISR, other.log().LogEndOffset())
 			continue
 		}
 		if got := w.contents(o, other, offset, offset+1); len(got) == 1 && got[0] != committed {
@@ -158,7 +158,7 @@ func (w *world) settled() string {
 				return tp.String() + " has a leader and an ISR that aren't whole"
 			}
 			if r := node.life.replicas[tp]; r != nil {
-				if r.log != nil && len(r.log.Losses().Unskipped()) > 0 {
+				if r.log() != nil && len(r.log().Losses().Unskipped()) > 0 {
 					return tp.String() + " has damage that is neither repaired nor skipped"
 				}
 				_, highWatermark, lastStable := r.p.Offsets()
@@ -259,10 +259,14 @@ func (w *world) describe() {
 		}
 		w.Note("node %d: %v, quorum %+v", n.id, n.life.member.life.State(), n.life.member.q.Quorum())
 		for _, r := range n.life.sorted() {
+			if r.log() == nil {
+				w.Note("  %v isn't open", r.tp)
+				continue
+			}
 			start, highWatermark, _ := r.p.Offsets()
 			at, follows := r.p.Following()
 			w.Note("  %v: %d to %d, durable %d, high watermark %d, failed %v; follows %v %+v", r.tp, start, r.p.LogEndOffset(),
-				r.log.DurableEndOffset(), highWatermark, r.log.Err(), follows, at)
+				r.log().DurableEndOffset(), highWatermark, r.log().Err(), follows, at)
 			w.Note("    %v", r.p)
 		}
 		for _, id := range n.life.leaders() {

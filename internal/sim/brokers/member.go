@@ -43,8 +43,9 @@ type memberConfig struct {
 	send            func(to int32, message []byte)
 	// disk runs I/O on the metadata log.
 	disk func(job func())
-	// applied is called with each change, in order. The first call contains the whole image, once the node has caught up.
-	applied func(metadata.Delta, *metadata.Image)
+	// replayDeletion, load and apply are as in quorum.MemberConfig. load gets the image's FullDelta.
+	replayDeletion func(metadata.TopicID)
+	load, apply    func(metadata.Delta, *metadata.Image)
 }
 
 const (
@@ -67,13 +68,16 @@ func startMember(cfg memberConfig) (*member, error) {
 		MetadataDir: dataDir,
 		Sync:        cfg.fsync, Static: cfg.static, Logger: cfg.logger, Random: cfg.random,
 		NowMillis: cfg.monotonic, WallMillis: cfg.wall, Send: cfg.send, Reads: m.reads,
-		Changed: func(q quorum.Quorum) { m.leader = q.LeaderID },
+		Changed:        func(q quorum.Quorum) { m.leader = q.LeaderID },
+		ReplayDeletion: cfg.replayDeletion,
 		LoadImage: func(img *metadata.Image) error {
-			m.show(img.FullDelta(), img)
+			cfg.load(img.FullDelta(), img)
+			m.applied(img)
 			return nil
 		},
 		Apply: func(c quorum.Committed) {
-			m.show(c.Delta, c.Image)
+			cfg.apply(c.Delta, c.Image)
+			m.applied(c.Image)
 			if c.Proposal != nil {
 				c.Proposal.Finish(c.Result, nil)
 			}
@@ -88,8 +92,7 @@ func startMember(cfg memberConfig) (*member, error) {
 	return m, m.q.StartInCluster(ctx)
 }
 
-func (m *member) show(delta metadata.Delta, img *metadata.Image) {
-	m.cfg.applied(delta, img)
+func (m *member) applied(img *metadata.Image) {
 	m.life.MetadataApplied(m.cfg.monotonic(), img.Index, img.Broker(m.cfg.nodeID))
 }
 

@@ -7,7 +7,6 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/quorum"
 	"github.com/kbroker/kbroker/internal/sim/events"
-	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
@@ -223,32 +222,6 @@ func (w *world) dismiss(l *life) {
 	if w.leaving == nil && len(w.nodes) > numNodes && w.changeable(l.n) {
 		w.leaving = l.n
 		w.leave()
-	}
-}
-
-// findMissing finds the replicas that the node's first metadata image assigns to it, but that are not on its disk.
-func (l *life) findMissing() {
-	l.missing = map[storage.TopicPartition]bool{}
-	for _, tp := range l.w.partitions() {
-		if info := l.img.Partition(tp.Topic, tp.Partition); info != nil && slices.Contains(info.Replicas, l.n.id) {
-			l.missing[tp] = true
-		}
-	}
-	for _, stored := range l.manager.Existing() {
-		delete(l.missing, stored.TP)
-	}
-}
-
-// makeMissing creates the missing replicas.
-func (l *life) makeMissing() {
-	missing := l.missing
-	l.missing = nil
-	for _, tp := range l.w.partitions() {
-		info := l.img.Partition(tp.Topic, tp.Partition)
-		if missing[tp] && l.replicas[tp] == nil && info != nil && slices.Contains(info.Replicas, l.n.id) {
-			l.host(tp, metadata.PartitionChange{Topic: l.img.Topic(tp.Topic), Partition: tp.Partition, New: info}, false)
-			l.follow(l.replicas[tp])
-		}
 	}
 }
 

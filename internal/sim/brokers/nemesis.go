@@ -190,7 +190,7 @@ func (w *world) fullDisk(l *life) {
 	w.stats.FullDisks++
 	full := map[string]bool{}
 	for _, r := range l.sorted() {
-		if r.log != nil && r.log.DurableEndOffset() >= r.log.LogEndOffset() {
+		if r.log() != nil && r.log().DurableEndOffset() >= r.log().LogEndOffset() {
 			full[path.Join(dataDir, r.tp.String())] = true
 		}
 	}

@@ -5,12 +5,11 @@ import (
 	"encoding/json"
 	"errors"
 	"log/slog"
-	"maps"
 	"os"
 	"path"
-	"slices"
 	"strconv"
 
+	"github.com/kbroker/kbroker/cluster/hosting"
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/quorum"
 	"github.com/kbroker/kbroker/cluster/replica"
@@ -80,6 +79,7 @@ type life struct {
 	manager  *dirs.Manager
 	member   *member
 	img      *metadata.Image
+	hosting  *hosting.Replicas
 	replicas map[storage.TopicPartition]*hostedReplica
 	fetchers map[int32]*link
 	leased   bool
@@ -96,8 +96,8 @@ type life struct {
 	stalled bool
 	fsyncs  int // the number of fsyncs of the metadata log
 
-	// missing are the replicas that the disk doesn't have. They are created only after the broker is registered.
-	missing map[storage.TopicPartition]bool
+	// alarmExpected is set during a call that may log a warning without a storage fault.
+	alarmExpected bool
 
 	// ownEpoch is the broker epoch of this process, or 0 until it has registered.
 	ownEpoch  int64
@@ -111,20 +111,6 @@ type life struct {
 	coordinators *coordinators
 	server       *server.Server  // nil until the broker has its metadata
 	conns        []*clients.Conn // accepted and dialed connections
-}
-
-type hostedReplica struct {
-	tp   storage.TopicPartition
-	p    *replica.Partition
-	log  *storage.Log
-	host *replica.Host
-	// leader and epoch are the leader and leader epoch that were last applied to the replica.
-	leader, epoch int32
-	highWatermark int64
-	// verified is set once the scrubber has read the whole log.
-	verified bool
-	// copiedCleaned is how far all logs were compacted from which this process has copied the replica from its start.
-	copiedCleaned int64
 }
 
 func (n *node) wall() int64 { return wallMillis + n.jump + int64(float64(n.w.Now)*n.rate)/1000 }
@@ -202,6 +188,7 @@ func (l *life) open() (err error) {
 	}
 	l.crashed = !l.manager.CleanStart()
 	l.manager.OnDirFailure(l.onDirFailure)
+	l.host(logger)
 	l.coordinate(logger)
 	static := w.static
 	if n.controllerOnly {
@@ -210,8 +197,8 @@ func (l *life) open() (err error) {
 	l.member, err = startMember(memberConfig{
 		nodeID: n.id, voters: n.voters, joinedExisting: n.joinedExisting, fs: countingFS{n.fs, &l.fsyncs}, fsync: w.fsync,
 		static: static, logger: logger,
-		random: seeded{w.Rand}, monotonic: l.Millis, wall: n.wall, send: l.sendRaft, applied: l.applied,
-		disk: l.runDiskJob,
+		random: seeded{w.Rand}, monotonic: l.Millis, wall: n.wall, send: l.sendRaft, disk: l.runDiskJob,
+		replayDeletion: l.hosting.ReplayDeletion, load: l.loadImage, apply: l.applyChange,
 	})
 	return err
 }
@@ -282,16 +269,19 @@ func (l *life) register() {
 	if rack := l.n.registeredRack(); rack != "" {
 		op.Broker.Rack = &rack
 	}
-	for _, tp := range l.w.partitions() {
-		if l.missing[tp] {
-			op.Missing = append(op.Missing, tp)
-		}
+	found, err := l.hosting.CompareDirs(l.img)
+	if err != nil {
+		l.w.Broken("Recovery", "node %d rejects its data directory: %v", l.n.id, err)
+	}
+	op.Lost, op.Missing, op.Returned = found.Unreadable, found.Missing, found.Returned
+	for _, id := range found.Dirs {
+		op.Broker.LogDirs = append(op.Broker.LogDirs, id)
 	}
 	l.Decide(op, func(result any, err error) {
 		var epoch int64
 		if err == nil {
 			epoch = result.(metadata.BrokerRegistration).Epoch
-			l.makeMissing()
+			l.openAll()
 			l.scrub()
 			l.report()
 		}
@@ -333,7 +323,6 @@ func (l *life) tickPartitions() {
 	for _, r := range l.sorted() {
 		r.p.Tick(l.now())
 		l.checkReplica(r)
-		r.p.Configure(l.logSettings(r))
 		l.clean(r)
 	}
 	l.scrub()
@@ -342,10 +331,6 @@ func (l *life) tickPartitions() {
 		_ = l.manager.Checkpoint() // a failed checkpoint is repeated at a later tick
 	}
 	l.Later(l.Virtual(200), "partitions", l.tickPartitions)
-}
-
-func (l *life) sorted() []*hostedReplica {
-	return slices.SortedFunc(maps.Values(l.replicas), func(a, b *hostedReplica) int { return a.tp.Compare(b.tp) })
 }
 
 // onExit handles the process's exit: other nodes learn of it, the disk loses what a crash may lose, and the node
@@ -404,15 +389,13 @@ func (l *life) stop(deadline int64) {
 	l.w.stats.Restarts++
 	l.w.Note("node %d stops", l.n.id)
 	l.coordinators.close()
-	for _, r := range l.sorted() {
-		r.p.Stop(replica.ErrShuttingDown)
-	}
+	l.hosting.Stop()
 	if l.ownEpoch != 0 {
 		_ = l.reporter.ShutdownRecord(l.ownEpoch, l.eachPartition).Write(l.n.fs, dataDir) // the logs are compared instead
 	}
 	for _, r := range l.sorted() {
-		if r.log != nil {
-			_ = r.log.Close(l.n.wall())
+		if r.log() != nil {
+			_ = r.log().Close(l.n.wall())
 		}
 	}
 	err := errors.Join(l.member.close(), l.manager.Close())

@@ -1,12 +1,8 @@
 package brokers
 
 import (
-	"math"
-
-	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/quorum"
 	"github.com/kbroker/kbroker/cluster/replica"
-	"github.com/kbroker/kbroker/storage"
 )
 
 // registered reports whether this process's metadata has its own registration.
@@ -53,36 +49,11 @@ func (l *life) report() {
 	})
 }
 
-// alwaysUnclean reports an unclean election after every leader epoch, which permits every truncation.
-type alwaysUnclean struct{ replica.Metadata }
-
-func (alwaysUnclean) UncleanEpoch(metadata.TopicID, int32) int32 { return math.MaxInt32 }
-
-// guardTruncations connects a replica's host to the reports, and to the evidence that a truncation needs.
-func (l *life) guardTruncations(host *replica.Host, tp storage.TopicPartition) {
-	w := l.w
-	if !w.cfg.Faulty.ServeUnregistered {
-		host.Registered = func() bool { return l.ownEpoch != 0 }
+// onConflict implements replica.Host.OnConflict.
+func (l *life) onConflict() {
+	// Elections must get by without this safeguard. Only a bad disk may have a wrong high watermark.
+	if l.n != l.w.damaged && !l.w.cfg.Faulty.TrustRestarted {
+		l.w.Broken("In sync", "a leader lacks records that are committed on node %d", l.n.id)
 	}
-	host.OnAbandonedEpochs = func() { l.Later(0, "abandoned epochs", l.report) }
-	if w.cfg.Faulty.TruncateCommitted {
-		host.Metadata = alwaysUnclean{host.Metadata}
-		return
-	}
-	host.OnConflict = func() {
-		// Elections must get by without this safeguard. Only a bad disk may have a wrong high watermark.
-		if l.n != w.damaged && !w.cfg.Faulty.TrustRestarted {
-			w.Broken("In sync", "%v: the leader lacks records that are committed on node %d", tp, l.n.id)
-		}
-		l.Later(0, "conflict", l.report)
-	}
-	host.KeepTruncated = func(log *storage.Log, from int64) {
-		// After a crash, a log without any committed record looks like a directory that was put back.
-		if wholeLog := l.crashed && from <= log.LogStartOffset(); !wholeLog {
-			l.alarm("sets %v aside from offset %d", tp, from)
-		}
-		if _, err := l.manager.KeepTruncated(log, from); err != nil {
-			w.Note("node %d keeps no copy of %v: %v", l.n.id, tp, err)
-		}
-	}
+	l.Later(0, "conflict", l.report)
 }

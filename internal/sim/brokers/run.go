@@ -100,7 +100,6 @@ func (w *world) choose() {
 		w.topics = append(w.topics, clients.Topic{Name: table.Topic, Partitions: 1})
 	}
 	if w.cfg.Compaction {
-		w.compacting, w.deleteRetentionMillis = true, w.Rand.Int64N(3000)
 		w.History.Compacted = map[string]bool{}
 		for _, name := range names(w.partitions()) {
 			w.History.Compacted[name] = true
@@ -127,6 +126,10 @@ func (w *world) choose() {
 		{Name: "default.replication.factor", Value: fmt.Sprint(numNodes)},
 		{Name: "replica.lag.time.max.ms", Value: fmt.Sprint(w.lagMillis)},
 		{Name: "leader.imbalance.check.interval.seconds", Value: "5"},
+		{Name: "log.index.interval.bytes", Value: "200"},
+	}
+	if w.cfg.Compaction {
+		settings = append(settings, w.compactionSettings()...)
 	}
 	// A growing session timeout makes fencings rare, so half of the runs with random faults use a fixed one.
 	if w.cfg.Faulty.FixedSession || w.cfg.Incident == "" && w.Chance(0.5) {
@@ -157,7 +160,7 @@ func (w *world) createTopics() {
 		var missing []metadata.NewTopic
 		for _, t := range w.topics {
 			if l.img.Topic(t.Name) == nil && !slices.Contains(internalTopics, t.Name) {
-				missing = append(missing, metadata.NewTopic{Name: t.Name, Partitions: t.Partitions, ReplicationFactor: numNodes})
+				missing = append(missing, w.newTopic(t))
 			}
 		}
 		if len(missing) == 0 {
@@ -167,6 +170,12 @@ func (w *world) createTopics() {
 		break
 	}
 	w.After(300*events.Millisecond, "topics", w.createTopics)
+}
+
+// newTopic returns the request that creates a topic. Its segments are small, so that a run has many.
+func (w *world) newTopic(t clients.Topic) metadata.NewTopic {
+	return metadata.NewTopic{Name: t.Name, Partitions: t.Partitions, ReplicationFactor: numNodes,
+		Configs: []metadata.ConfigValue{{Key: "internal.segment.bytes", Value: new("2000")}}}
 }
 
 func (w *world) clients() {

@@ -24,7 +24,15 @@ func (w *world) hadStorageFault() bool {
 }
 
 // mayAlarm reports whether an alarm is justified, or comes from a process that has just crashed.
-func (l *life) mayAlarm() bool { return l.Dead || l.w.hadStorageFault() }
+func (l *life) mayAlarm() bool { return l.Dead || l.alarmExpected || l.w.hadStorageFault() }
+
+// expectAlarmIf calls f. If expected is set, f may log a warning of loss.
+func (l *life) expectAlarmIf(expected bool, f func()) {
+	before := l.alarmExpected
+	l.alarmExpected = before || expected
+	f()
+	l.alarmExpected = before
+}
 
 // alarm is called where a real node would log an error or a warning of loss.
 func (l *life) alarm(format string, args ...any) {
@@ -45,14 +53,14 @@ func (l *life) scrub() {
 		return
 	}
 	for _, r := range l.sorted() {
-		if r.log == nil {
+		if r.log() == nil {
 			continue
 		}
 		if w.hasTable() && w.Chance(0.02) {
 			l.verifyAll(r)
 		}
-		if r.log.NeedsRepair() && !l.Dead {
-			l.alarm("reports damage in %v: %v", r.tp, r.log.Damaged())
+		if r.log().NeedsRepair() && !l.Dead {
+			l.alarm("reports damage in %v: %v", r.tp, r.log().Damaged())
 			l.repair(r)
 		}
 	}
@@ -64,23 +72,23 @@ func (l *life) scrub() {
 func (l *life) scrubDamaged() {
 	w := l.w
 	q := l.member.q.Quorum()
-	whole := l.n.ready() && len(l.missing) == 0 && q.LeaderID >= 0 && len(q.Voters)%2 == 1
+	whole := l.n.ready() && q.LeaderID >= 0 && len(q.Voters)%2 == 1
 	for _, r := range l.sorted() {
 		info := l.img.Partition(r.tp.Topic, r.tp.Partition)
-		if r.log == nil {
+		if r.log() == nil {
 			whole = false
 			continue
 		}
 		if !r.verified && w.Chance(0.1) {
 			r.verified = l.verifyAll(r)
-		} else if r.log.Verify(storage.VerifyRequest{NowMillis: l.n.wall()}) != nil {
+		} else if r.log().Verify(storage.VerifyRequest{NowMillis: l.n.wall()}) != nil {
 			r.verified = false
 		}
-		replaceable := info.Leader == l.n.id && len(info.ISR) > 1 && len(r.log.Damaged()) > 0
-		if r.log.NeedsRepair() && !replaceable && w.Chance(0.2) {
+		replaceable := info.Leader == l.n.id && len(info.ISR) > 1 && len(r.log().Damaged()) > 0
+		if r.log().NeedsRepair() && !replaceable && w.Chance(0.2) {
 			l.repair(r)
 		}
-		whole = whole && r.verified && !r.log.NeedsRepair() && r.log.StartVerified() &&
+		whole = whole && r.verified && !r.log().NeedsRepair() && r.log().StartVerified() &&
 			slices.Contains(info.ISR, l.n.id) && len(info.ISR) >= minISR
 	}
 	if whole && !l.Dead {
@@ -100,7 +108,7 @@ func (l *life) endDeadPeers() {
 
 // verifyAll reads a whole log and compares it with the other replicas. It reports whether the log could be read.
 func (l *life) verifyAll(r *hostedReplica) bool {
-	err := r.log.Verify(storage.VerifyRequest{NowMillis: l.n.wall(), VerifiedBeforeMillis: math.MaxInt64,
+	err := r.log().Verify(storage.VerifyRequest{NowMillis: l.n.wall(), VerifiedBeforeMillis: math.MaxInt64,
 		IsMissing: func(gap storage.OffsetRange) bool {
 			missing, _ := scrub.IsMissing(context.Background(), l.sources(r), gap)
 			return missing
@@ -119,8 +127,8 @@ func (l *life) verifyAll(r *hostedReplica) bool {
 func (w *world) finalScrub() {
 	for _, n := range w.present() {
 		for _, r := range n.life.sorted() {
-			if !n.life.verifyAll(r) || len(r.log.Losses().Unskipped()) > 0 {
-				w.Broken("No false alarm", "%v on node %d is damaged in the end: %v", r.tp, n.id, r.log.Damaged())
+			if !n.life.verifyAll(r) || len(r.log().Losses().Unskipped()) > 0 {
+				w.Broken("No false alarm", "%v on node %d is damaged in the end: %v", r.tp, n.id, r.log().Damaged())
 			}
 		}
 	}
@@ -144,7 +152,7 @@ func (l *life) compare(r *hostedReplica) error {
 	if !slices.Contains(isr, l.n.id) || len(isr) == 1 {
 		return scrub.ErrNotInSync
 	}
-	c := scrub.Comparison{Log: r.log, NowMillis: l.n.wall()}
+	c := scrub.Comparison{Log: r.log(), NowMillis: l.n.wall()}
 	for _, id := range isr {
 		if id != l.n.id {
 			c.Peers = append(c.Peers, scrub.Peer{Name: fmt.Sprint("node ", id),
@@ -154,7 +162,7 @@ func (l *life) compare(r *hostedReplica) error {
 	}
 	rejected, err := c.Run(context.Background(), storage.OffsetRange{End: r.p.HighWatermark()})
 	if rejected {
-		l.w.Note("node %d is outvoted in %v: %v; %v is damaged", l.n.id, r.tp, err, r.log.Damaged())
+		l.w.Note("node %d is outvoted in %v: %v; %v is damaged", l.n.id, r.tp, err, r.log().Damaged())
 	}
 	return err
 }
@@ -178,11 +186,11 @@ func (l *life) sources(r *hostedReplica) (sources []scrub.Source) {
 
 // repair fills a log's holes from the other replicas. A leader records the loss of what none of them has.
 func (l *life) repair(r *hostedReplica) {
-	w, asked := l.w, r.log.Damaged()
-	err := scrub.Attempt{Log: r.log, Sources: l.sources(r), NowMillis: l.n.wall()}.Run(context.Background())
+	w, asked := l.w, r.log().Damaged()
+	err := scrub.Attempt{Log: r.log(), Sources: l.sources(r), NowMillis: l.n.wall()}.Run(context.Background())
 	r.p.WakeAll()
-	w.Note("node %d repairs %v of %v: %v; %v is left", l.n.id, asked, r.tp, err, r.log.Damaged())
-	absent, _ := r.log.Losses().Absent()
+	w.Note("node %d repairs %v of %v: %v; %v is left", l.n.id, asked, r.tp, err, r.log().Damaged())
+	absent, _ := r.log().Losses().Absent()
 	absent = storage.SubtractRanges(absent, storage.SubtractRanges(absent, asked))
 	if !errors.Is(err, scrub.ErrNoCopy) || len(absent) == 0 || r.p.Serving() != nil || w.cfg.Faulty.StopOnLoss {
 		return

@@ -50,7 +50,10 @@ func (l *life) Image() *metadata.Image { return l.img }
 
 // fetched records the offsets that a fetch response reports to a consumer.
 func (l *life) fetched(tp storage.TopicPartition, row *kmsg.FetchResponseTopicPartition) {
-	p := l.replicas[tp].p
+	p, err := l.hosted(tp)
+	if err != nil {
+		return
+	}
 	// Record only the offsets of the latest leader. The previous leader may still respond for a while, with a higher high
 	// watermark than the new leader knows.
 	if p.Serving() == nil && p.OffsetsKnown() == nil && p.LeaderEpoch() == l.w.latestEpoch[tp] {

@@ -149,9 +149,6 @@ type world struct {
 	committed   map[storage.TopicPartition]map[int64]record // the committed records, by offset
 	controllers map[int32]int32                             // the controller of each term
 
-	// compacting is set while cleanup.policy is compact.
-	compacting            bool
-	deleteRetentionMillis int64
 	// removed are the offsets of the table that at least one replica has lost to Config.CleanUp.
 	removed storage.OffsetRange
 
@@ -172,6 +169,7 @@ const (
 	// numNodes is the initial number of brokers, and the replication factor. maxNodes is the maximum number of brokers.
 	numNodes   = 3
 	maxNodes   = 5
+	minISR     = 2
 	topicName  = "log"
 	copyName   = "copy"
 	wallMillis = int64(1_700_000_000_000)

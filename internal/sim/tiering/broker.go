@@ -8,12 +8,13 @@ import (
 	"slices"
 	"time"
 
+	"github.com/kbroker/kbroker/cluster/hosting"
 	"github.com/kbroker/kbroker/cluster/metadata"
-	"github.com/kbroker/kbroker/cluster/metadata/metadatatest"
 	"github.com/kbroker/kbroker/cluster/replica"
 	"github.com/kbroker/kbroker/cluster/tier"
 	"github.com/kbroker/kbroker/internal/base/clock"
 	"github.com/kbroker/kbroker/storage"
+	"github.com/kbroker/kbroker/storage/dirs"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
@@ -30,13 +31,13 @@ func (b *broker) String() string { return fmt.Sprintf("%s/%d", b.cluster.name, b
 // process is one run of a broker. It implements tier.Node. After a kill, its calls in progress go on, but they reach
 // neither the disk, the controller nor the store.
 type process struct {
-	sim     *simulation
-	broker  *broker
-	dead    bool
-	image   *metadata.Image
-	host    *replica.Host
-	manager *tier.Manager
-	hosted  []*hosted
+	sim      *simulation
+	broker   *broker
+	dead     bool
+	image    *metadata.Image
+	replicas *hosting.Replicas
+	manager  *tier.Manager
+	hosted   []*hosted
 }
 
 // hosted is a replica, and the records that it had after the last check.
@@ -59,30 +60,41 @@ func check(err error) {
 
 func nowMillis() int64 { return time.Now().UnixMilli() }
 
-func logDir(topic string) string { return "/data/" + topic + "-0" }
+const dataDir = "/data"
+
+func logDir(topic string) string { return dataDir + "/" + topic + "-0" }
 
 func (b *broker) start() {
-	c, disk := b.cluster, b.disk
-	s := c.sim
+	c, s := b.cluster, b.cluster.sim
+	inCluster := len(c.brokers) > 1
 	s.note("%v starts", b)
-	p := &process{sim: s, broker: b}
+	p := &process{sim: s, broker: b, image: c.image}
 	log := slog.New(slog.DiscardHandler)
 	if s.Config.Trace != nil {
 		log = slog.New(slog.NewTextHandler(s.Config.Trace, nil)).With("broker", b.String())
 	}
 	p.manager = tier.New(tier.Config{Node: p, Store: p.connect(), Static: c.static, Clock: clock.New(),
-		Log: log, Standalone: len(c.brokers) == 1, Random: s.Rand.Uint64, ParallelRequests: 1})
-	p.host = &replica.Host{NodeID: b.id, NowMillis: nowMillis, Tier: p.manager, LagMillis: time.Hour.Milliseconds(),
-		Background: func(f func()) { f() }, FlushLater: func(*replica.Partition, int64) {},
-		Metadata: &metadatatest.View{},
-		Open: func(r *replica.Partition) (*storage.Log, error) {
-			dir := logDir(r.Name().Topic)
-			check(vfs.MakeDurableDir(disk, dir))
-			return storage.OpenLog(disk, dir, r.Name(), r.TopicID(), p.logConfig(r.Name().Topic),
-				storage.OpenOptions{NowMillis: nowMillis(), RecoveryPoint: -1, Gaps: s.HideDamage, Logger: log})
-		}}
+		Log: log, Standalone: !inCluster, Random: s.Rand.Uint64, ParallelRequests: 1})
+	logs := must(dirs.OpenManager(s.ctx, dirs.ManagerConfig{FS: b.disk, Dirs: []string{dataDir}, ClusterID: "sim",
+		NodeID: b.id, Logger: log, NowMillis: nowMillis, Replicated: inCluster}))
+	host := &replica.Host{NodeID: b.id, NowMillis: nowMillis, Tier: p.manager, LagMillis: time.Hour.Milliseconds(),
+		Background: func(f func()) { f() }, FlushLater: func(*replica.Partition, int64) {}}
+	p.replicas = hosting.New(hosting.Config{Host: host, Manager: logs, MetadataDir: dataDir, Static: c.static,
+		Logger: log, InCluster: inCluster, Latest: p.Image, OpenLogs: openLogs})
+	if s.HideDamage {
+		host.Open = p.openIgnoringGaps
+	}
 	b.process = p
-	p.apply(c.image.FullDelta(), c.image)
+
+	d := p.image.FullDelta()
+	p.replicas.Load(d, p.image)
+	p.track(d)
+}
+
+func openLogs(added []*replica.Partition) {
+	for _, r := range added {
+		must(r.Log())
+	}
 }
 
 func (b *broker) kill() {
@@ -112,10 +124,6 @@ func (b *broker) step(task tier.Task) {
 	p.checkLocalDeletions()
 }
 
-func (p *process) logConfig(topic string) storage.LogConfig {
-	return metadata.LogConfig(p.image.Layers(p.broker.cluster.static, p.broker.id, topic))
-}
-
 func (p *process) replica(topic string) *hosted {
 	if p == nil {
 		return nil
@@ -126,31 +134,22 @@ func (p *process) replica(topic string) *hosted {
 	return nil
 }
 
-// apply does what cluster.Node does with a change of the metadata.
+// apply applies a change of the metadata.
 func (p *process) apply(d metadata.Delta, img *metadata.Image) {
 	p.image = img
-	for _, t := range d.DeletedTopics {
-		h := p.replica(t.Name)
-		h.Stop(replica.ErrUnknownTopicOrPartition)
-		p.hosted = slices.DeleteFunc(slices.Clone(p.hosted), func(other *hosted) bool { return other == h })
+	p.replicas.Apply(d, img)
+	p.track(d)
+}
+
+// track updates process.hosted after a change that the partitions reflect, and passes the change to tiered storage.
+func (p *process) track(d metadata.Delta) {
+	p.hosted = slices.DeleteFunc(slices.Clone(p.hosted), (*hosted).Stopped)
+	for _, t := range d.CreatedTopics {
+		h := &hosted{Partition: must(p.replicas.Partition(t.Name, 0))}
+		h.remember(must(h.Log()))
+		p.hosted = append(p.hosted, h)
 	}
-	for _, change := range d.Partitions {
-		name := change.Topic.Name
-		h := p.replica(name)
-		if h == nil {
-			h = &hosted{Partition: replica.NewPartition(p.host, storage.TopicPartition{Topic: name}, change.Topic.ID,
-				change.New, 1, &replica.TopicStats{})}
-			h.remember(must(h.Log()))
-			p.hosted = append(p.hosted, h)
-		}
-		h.Update(change.New, 1)
-	}
-	for _, r := range d.Configs {
-		if h := p.replica(r.Name); h != nil && r.Type == metadata.ResourceTopic {
-			h.Configure(&replica.LogSettings{Log: p.logConfig(r.Name), ProducerExpiryMillis: time.Hour.Milliseconds()})
-		}
-	}
-	p.manager.Changed(d, img)
+	p.manager.Changed(d, p.image)
 }
 
 func (h *hosted) remember(l *storage.Log) {

@@ -276,21 +276,51 @@ func (c *cluster) makeLeader(name string, id int32) {
 	c.replicate(name)
 }
 
-// repairReplicas does what the scrubber does: it replaces lost segments with the records of other replicas.
+// repairReplicas does what the scrubber does: it replaces lost segments with the records of the other replicas, or of
+// the object store.
 func (c *cluster) repairReplicas() {
 	for _, name := range c.image.TopicNames() {
 		for _, b := range c.brokers {
-			for _, other := range c.brokers {
-				h, peer := b.process.replica(name), other.process.replica(name).OpenedLog()
-				if b == other || !h.OpenedLog().NeedsRepair() {
-					continue
+			h := b.process.replica(name)
+			repairFrom := func(source any, fetch func(storage.OffsetRange) (storage.IntactRecords, error)) {
+				if l := h.OpenedLog(); l.NeedsRepair() {
+					err := l.Repair(storage.RepairRequest{NowMillis: nowMillis(), InSync: true, Fetch: fetch})
+					c.sim.note("%v repairs %s from %v: %v", b, name, source, err)
 				}
-				err := h.OpenedLog().Repair(storage.RepairRequest{NowMillis: nowMillis(), InSync: true,
-					Fetch: func(r storage.OffsetRange) (storage.IntactRecords, error) { return peer.ReadIntact(r, 1<<20) }})
-				c.sim.note("%v repairs %s from %v: %v", b, name, other, err)
 			}
+			for _, other := range c.brokers {
+				if peer := other.process.replica(name).OpenedLog(); other != b {
+					repairFrom(other, func(r storage.OffsetRange) (storage.IntactRecords, error) {
+						return peer.ReadIntact(r, maxObjectBytes)
+					})
+				}
+			}
+			repairFrom("the store", func(r storage.OffsetRange) (storage.IntactRecords, error) {
+				return c.remoteRecords(h.TopicID(), r), nil
+			})
 		}
 	}
+}
+
+// remoteRecords returns the wanted batches that the first listed object with any of them has.
+func (c *cluster) remoteRecords(id metadata.TopicID, wanted storage.OffsetRange) (found storage.IntactRecords) {
+	from := c.remote(id).From(wanted.Start)
+	if len(from) == 0 || from[0].Base >= wanted.End {
+		return found
+	}
+	batches, ok := c.sim.store.batches(c.key(id, from[0]), from[0])
+	if !ok {
+		return found
+	}
+	found.Covers = storage.OffsetRange{Start: max(wanted.Start, from[0].Base), End: min(wanted.End, from[0].End)}
+	for len(batches) > 0 {
+		h := must(batch.ParseHeader(batches))
+		if found.Covers.Start <= h.BaseOffset && h.BaseOffset < found.Covers.End {
+			found.Records = append(found.Records, batches[:h.Size()]...)
+		}
+		batches = batches[h.Size():]
+	}
+	return found
 }
 
 // fence removes a dead broker from the ISRs, unless it is the last member.

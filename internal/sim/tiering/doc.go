@@ -3,10 +3,10 @@
 //
 // # What is real and what isn't
 //
-// tier.Manager, replica.Partition, the logs over vfs.Mem and the operations on the metadata are real. The simulation
-// replaces the quorum, elections and the followers' fetch loops, and calls each Manager's tasks one at a time. Other
-// events can happen at every request to the store or the controller. Run needs a testing/synctest bubble, which
-// provides virtual time. A seed always gives the same run.
+// tier.Manager, hosting.Replicas, replica.Partition, the data directories on vfs.Mem and the operations on the metadata
+// are real. The simulation replaces the quorum, elections and the followers' fetch loops, and calls each Manager's
+// tasks one at a time. Other events can happen at every request to the store or the controller. Run needs a
+// testing/synctest bubble, which provides virtual time. A seed always gives the same run.
 //
 // # What happens
 //

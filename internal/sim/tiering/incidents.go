@@ -35,7 +35,6 @@ func (c *cluster) truncateMetadata() {
 			continue
 		}
 		// The log becomes a stray directory, so only the copied records can return.
-		check(b.disk.RemoveAll(logDir(name)))
 		maps.DeleteFunc(c.topics[before.Topic(name).ID].values, func(offset int64, _ string) bool {
 			return offset >= info.Remote.End
 		})

@@ -24,8 +24,8 @@ func addValues(values map[int64]string, batches []byte) {
 	}
 }
 
-// read returns the records that an object really has, by offset. It returns false if the object is missing or corrupt.
-func (st *store) read(key string, s metadata.RemoteSegment) (map[int64]string, bool) {
+// batches returns the batches that an object really has. It returns false if the object is missing or corrupt.
+func (st *store) batches(key string, s metadata.RemoteSegment) ([]byte, bool) {
 	data, err := st.objects.Get(st.s.ctx, key, maxObjectBytes)
 	if err != nil {
 		return nil, false
@@ -35,9 +35,15 @@ func (st *store) read(key string, s metadata.RemoteSegment) (map[int64]string, b
 	if err != nil {
 		return nil, false
 	}
+	return data[:footer.Bytes], true
+}
+
+// read is like batches, but returns the records by offset.
+func (st *store) read(key string, s metadata.RemoteSegment) (map[int64]string, bool) {
+	batches, ok := st.batches(key, s)
 	values := map[int64]string{}
-	addValues(values, data[:footer.Bytes])
-	return values, true
+	addValues(values, batches)
+	return values, ok
 }
 
 func (st *store) segments(storeID string) (keys []string) {

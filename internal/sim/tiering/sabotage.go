@@ -2,11 +2,15 @@ package tiering
 
 import (
 	"context"
+	"log/slog"
 	"slices"
 	"strings"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/cluster/replica"
 	"github.com/kbroker/kbroker/internal/objectstore"
+	"github.com/kbroker/kbroker/storage"
+	"github.com/kbroker/kbroker/storage/vfs"
 )
 
 // Sabotage replaces something that a safeguard relies on, to show that the simulation detects the resulting loss.
@@ -33,6 +37,15 @@ func (p *process) connect() objectstore.Store {
 	default:
 		return c
 	}
+}
+
+// openIgnoringGaps replaces replica.Host.Open for Config.HideDamage.
+func (p *process) openIgnoringGaps(r *replica.Partition) (*storage.Log, error) {
+	b, topic := p.broker, r.Name().Topic
+	check(vfs.MakeDurableDir(b.disk, logDir(topic)))
+	cfg := metadata.LogConfig(p.image.Layers(b.cluster.static, b.id, topic))
+	return storage.OpenLog(b.disk, logDir(topic), r.Name(), r.TopicID(), cfg,
+		storage.OpenOptions{NowMillis: nowMillis(), RecoveryPoint: -1, Gaps: true, Logger: slog.New(slog.DiscardHandler)})
 }
 
 // blindStore hides other processes' claims, and their unlisted objects until those look like failed uploads.
