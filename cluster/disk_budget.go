@@ -248,7 +248,7 @@ func (n *Node) lowOnDiskSpace() bool {
 // have been written meanwhile.
 func (n *Node) freeDiskSpace(ctx context.Context, used, soon int64) (freed bool) {
 	early := n.disk.early.Load()
-	freed = n.applyRetention(ctx) > 0
+	freed = len(n.applyRetention(ctx)) > 0
 	n.removeDeletedNow()
 	after := n.cfg.Manager.DiskBytes()
 	if n.disk.hard > 0 && after-soon > n.disk.soft && n.configsAreCurrent(ctx) {

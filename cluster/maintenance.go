@@ -87,19 +87,6 @@ func (n *Node) maintain(ctx context.Context, started func()) {
 	}
 }
 
-// runRetention has its own goroutine, because it may wait for the controller, and flush.ms must not.
-func (n *Node) runRetention(ctx context.Context, rounds *clock.Rounds) {
-	defer rounds.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-rounds.C:
-			rounds.EndRound(n.applyRetention(ctx) > 0)
-		}
-	}
-}
-
 // task is a periodic task. The interval is measured from the end of the previous run.
 type task struct {
 	timer    *time.Timer
@@ -130,24 +117,6 @@ func (n *Node) anyOpen(ctx context.Context, due func(p *replica.Partition, wallM
 		n.eachOpen(ctx, func(p *replica.Partition) { any = any || due(p, wallMillis) })
 		return any
 	}
-}
-
-// ApplyRetention applies retention to every log now.
-func (n *Node) ApplyRetention(ctx context.Context) { n.applyRetention(ctx) }
-
-// applyRetention applies retention to every log and returns how many segments it deleted.
-func (n *Node) applyRetention(ctx context.Context) (segments int) {
-	now := n.cfg.Clock.NowMillis()
-	if !n.configsAreCurrent(ctx) {
-		return 0
-	}
-	apply := (*replica.Partition).ApplyLeadersRetention
-	if n.cfg.Clock.State().Ahead != 0 { // a test expects all replicas to be done when its advance of the clock returns
-		apply = (*replica.Partition).ApplyRetention
-	}
-	n.eachOpen(ctx, func(p *replica.Partition) { segments += apply(p, now) })
-	n.cfg.Clock.RecordDue(clock.Due{SegmentsDeleted: segments})
-	return segments
 }
 
 // flushQueue holds the partitions that are waiting for flush.ms to elapse, ordered by deadline.

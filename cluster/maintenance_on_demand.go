@@ -39,6 +39,7 @@ func (n *Node) RollTopic(topic string) error {
 // that are eligible for the object store.
 func (n *Node) RetainTopic(topic string) (removed RemovedRecords, err error) {
 	now := n.WallMillis()
+	var shortened []*replica.Partition
 	err = n.eachLog(topic, func(p *replica.Partition, l *storage.Log) error {
 		before, _, _ := p.OffsetsNoSync()
 		if n.tier != nil && p.RemoteLog() != nil {
@@ -46,13 +47,17 @@ func (n *Node) RetainTopic(topic string) (removed RemovedRecords, err error) {
 				return err
 			}
 		}
-		segments := p.ApplyRetention(now)
+		segments := p.ApplyLeadersRetention(now)
+		if segments > 0 {
+			shortened = append(shortened, p)
+		}
 		if after, _, _ := p.OffsetsNoSync(); p.Serving() == nil {
 			removed.Records += after - before
 			removed.Segments += segments
 		}
 		return l.Err()
 	})
+	awaitFollowerStarts(context.Background(), shortened)
 	return removed, err
 }
 

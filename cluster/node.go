@@ -207,7 +207,7 @@ func New(cfg Config) *Node {
 	n.host = &replica.Host{
 		Disk:   n.disk,
 		NodeID: cfg.NodeID, Fsync: cfg.Durability == DurabilityFsync, NowMillis: n.nowMillis,
-		WallMillis: cfg.Clock.NowMillis,
+		WallMillis: cfg.Clock.NowMillis, Clock: cfg.Clock,
 		Background: n.background.Go, FlushLater: n.flushes.add,
 		LagMillis: cfg.Static.Long("replica.lag.time.max.ms"),
 	}

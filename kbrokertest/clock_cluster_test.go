@@ -43,8 +43,8 @@ func TestClock_of_a_cluster(t *testing.T) {
 		offsets.AddOffset("t", p, 1, -1)
 	}
 	testkit.Check(t, admin.CommitAllOffsets(t.Context(), "g", offsets))
-	if due := c.Clock().Advance(t, 7*day+10*time.Minute); due.SegmentsDeleted == 0 || due.OffsetsExpired != 6 {
-		t.Errorf("due after a week: %v", due)
+	if due := c.Clock().Advance(t, 7*day+10*time.Minute); due.SegmentsDeleted != 3*6 || due.OffsetsExpired != 6 {
+		t.Errorf("due after a week: got %v, want one segment of each of the 18 replicas, and 6 offsets", due)
 	}
 	for p, start := range testkit.Offsets(t, admin.ListStartOffsets, "t") {
 		if start != 2*rounds {

@@ -5,6 +5,7 @@ import (
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/tier/object"
+	"github.com/kbroker/kbroker/internal/base/clock"
 	"github.com/kbroker/kbroker/storage"
 )
 
@@ -36,6 +37,8 @@ type Host struct {
 	NowMillis func() int64
 	// WallMillis is the wall-clock time for records, which tests can advance. If it is nil, NowMillis is used.
 	WallMillis func() int64
+	// Clock, if set, is the clock behind WallMillis. Its advances wait for the followers' deletions, and count them.
+	Clock *clock.Clock
 	// Open opens the partition's log, or creates it.
 	Open func(p *Partition) (*storage.Log, error)
 	// Background runs f asynchronously. It is used to sync and open logs, and to delete segments.

@@ -1,0 +1,83 @@
+package cluster
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/base/clock"
+	"github.com/kbroker/kbroker/internal/base/wake"
+)
+
+// followerRetentionTimeout limits how long one run of retention waits for the followers.
+const followerRetentionTimeout = 2 * time.Second
+
+// runRetention has its own goroutine, because it may wait for the controller, and flush.ms must not.
+func (n *Node) runRetention(ctx context.Context, rounds *clock.Rounds) {
+	defer rounds.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-rounds.C:
+			shortened := n.applyRetention(ctx)
+			awaitFollowerStarts(ctx, shortened)
+			rounds.EndRound(len(shortened) > 0)
+		}
+	}
+}
+
+// ApplyRetention applies retention to every log now.
+func (n *Node) ApplyRetention(ctx context.Context) { n.applyRetention(ctx) }
+
+// applyRetention applies retention to every log, and returns the partitions that have lost segments.
+func (n *Node) applyRetention(ctx context.Context) (shortened []*replica.Partition) {
+	now := n.cfg.Clock.NowMillis()
+	if !n.configsAreCurrent(ctx) {
+		return nil
+	}
+	segments := 0
+	n.eachOpen(ctx, func(p *replica.Partition) {
+		if deleted := p.ApplyLeadersRetention(now); deleted > 0 {
+			segments += deleted
+			shortened = append(shortened, p)
+		}
+	})
+	n.cfg.Clock.RecordDue(clock.Due{SegmentsDeleted: segments})
+	return shortened
+}
+
+// awaitFollowerStarts waits until the in-sync followers have adopted the log start offsets of the partitions that this
+// node leads. Until then, a new leader would bring the expired records back.
+func awaitFollowerStarts(ctx context.Context, partitions []*replica.Partition) {
+	ctx, cancel := context.WithTimeout(ctx, followerRetentionTimeout)
+	defer cancel()
+	changed := make(startWatcher, 1)
+	for _, p := range partitions {
+		p.WatchStarts(changed)
+		for ctx.Err() == nil && hasLongerFollower(p) {
+			select {
+			case <-changed:
+			case <-ctx.Done():
+			}
+		}
+		p.UnwatchStarts(changed)
+	}
+}
+
+// hasLongerFollower reports whether an in-sync follower may still have records that this leader has deleted.
+func hasLongerFollower(p *replica.Partition) bool {
+	if p.Stopped() || p.RemoteLog() != nil { // the log start offset of a tiered partition is in the metadata
+		return false
+	}
+	start := p.OpenedLog().LogStartOffset()
+	return slices.ContainsFunc(p.FollowerStarts(), func(f replica.FollowerStart) bool {
+		return f.InSync && f.Offset < start
+	})
+}
+
+// startWatcher is a replica.Watcher that signals its channel.
+type startWatcher chan struct{}
+
+func (w startWatcher) Wake(int64, bool) { wake.Signal(w) }
