@@ -385,9 +385,10 @@ func (p *Partition) followLogStart(l *storage.Log, leaderStart int64, w *wakeups
 	p.watchers.collect(w)
 	p.mu.Unlock()
 	if p.RemoteLog() == nil && l.RetentionDue(p.host.wallMillis(), start) {
-		p.host.deletions.add(p, func() {
-			_, err := l.ApplyRetention(p.host.wallMillis(), l.LogStartOffset()) // the next retention run tries again
-			p.HandleLogError(l, err)
+		p.host.deletions.add(p, func() int {
+			segments, err := l.ApplyRetention(p.host.wallMillis(), l.LogStartOffset())
+			p.HandleLogError(l, err) // the next retention run tries again
+			return segments
 		})
 	}
 	return nil
