@@ -20,8 +20,10 @@ func produceOf(bytes int) *kmsg.ProduceRequest {
 }
 
 func heap() uint64 {
+	for range 3 { // a sync.Pool keeps an earlier test's buffers for two collections, which would hide growth
+		runtime.GC()
+	}
 	var m runtime.MemStats
-	runtime.GC()
 	runtime.ReadMemStats(&m)
 	return m.HeapInuse
 }
