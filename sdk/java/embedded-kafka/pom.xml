@@ -45,6 +45,12 @@
             <exclusion><groupId>ch.qos.logback</groupId><artifactId>*</artifactId></exclusion>
           </exclusions>
         </dependency>
+        <dependency>
+          <groupId>junit</groupId><artifactId>junit</artifactId><version>4.13.2</version><scope>test</scope>
+        </dependency>
+        <dependency>
+          <groupId>org.testng</groupId><artifactId>testng</artifactId><version>7.11.0</version><scope>test</scope>
+        </dependency>
       </dependencies>
     </profile>
   </profiles>
