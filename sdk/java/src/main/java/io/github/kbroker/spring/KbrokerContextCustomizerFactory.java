@@ -13,6 +13,8 @@ import java.util.Map;
 import org.springframework.context.ConfigurableApplicationContext;
 import org.springframework.context.event.ContextRefreshedEvent;
 import org.springframework.core.env.MapPropertySource;
+import org.springframework.core.env.MutablePropertySources;
+import org.springframework.core.env.StandardEnvironment;
 import org.springframework.test.context.ContextConfigurationAttributes;
 import org.springframework.test.context.ContextCustomizer;
 import org.springframework.test.context.ContextCustomizerFactory;
@@ -47,6 +49,25 @@ final class KbrokerContextCustomizerFactory implements ContextCustomizerFactory 
     return all;
   }
 
+  /**
+   * Makes the properties for each kind of client refer to the common ones. They beat those, so the application's values
+   * would send some of its clients to its real cluster.
+   */
+  private static Map<String, Object> clientProperties() {
+    String bootstrap = "${spring.kafka.bootstrap-servers}";
+    Map<String, Object> all = new HashMap<>();
+    all.put("spring.kafka.properties.bootstrap.servers", bootstrap);
+    all.put("spring.kafka.admin.properties.bootstrap.servers", bootstrap);
+    all.put("spring.cloud.stream.kafka.binder.brokers", bootstrap);
+    all.put("spring.cloud.stream.kafka.streams.binder.brokers", bootstrap);
+    for (String client : List.of("spring.kafka.producer", "spring.kafka.consumer", "spring.kafka.streams")) {
+      all.put(client + ".bootstrap-servers", bootstrap);
+      all.put(client + ".properties.bootstrap.servers", "${" + client + ".bootstrap-servers}");
+      all.put(client + ".properties.schema.registry.url", "${spring.kafka.properties.schema.registry.url}");
+    }
+    return all;
+  }
+
   /** The partition count and the configs of each topic. */
   private static Map<String, List<Object>> topicsOf(Kbroker kafka) {
     Map<String, List<Object>> all = new HashMap<>();
@@ -62,7 +83,16 @@ final class KbrokerContextCustomizerFactory implements ContextCustomizerFactory 
   private record Customizer(Kbroker kafka, Map<String, Object> properties) implements ContextCustomizer {
     @Override
     public void customizeContext(ConfigurableApplicationContext context, MergedContextConfiguration merged) {
-      context.getEnvironment().getPropertySources().addFirst(new MapPropertySource("kbroker", properties));
+      MutablePropertySources sources = context.getEnvironment().getPropertySources();
+      sources.addFirst(new MapPropertySource("kbroker", properties));
+      // This is below the properties that the test class sets, and above the application's files.
+      MapPropertySource ofClients = new MapPropertySource("kbroker clients", clientProperties());
+      if (sources.contains(StandardEnvironment.SYSTEM_PROPERTIES_PROPERTY_SOURCE_NAME)) {
+        sources.addBefore(StandardEnvironment.SYSTEM_PROPERTIES_PROPERTY_SOURCE_NAME, ofClients);
+      } else {
+        sources.addAfter("kbroker", ofClients);
+      }
+
       // The context declares its topics once, and is then cached across resets and classes.
       Map<String, List<Object>> before = topicsOf(kafka);
       context.addApplicationListener(event -> {
