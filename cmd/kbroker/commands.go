@@ -244,7 +244,7 @@ func (p program) healthCommand() *cobra.Command {
 			"listener at HOST:PORT or --http. If HTTP is disabled, it sends a Kafka request to --listen.",
 		Example: "  kbroker healthcheck\n  kbroker healthcheck localhost:9644 --wait 30s",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			cfg, err := sources.Load(cmd.Flags())
+			cfg, err := queriedConfig(cmd, args)
 			if err != nil {
 				return err
 			}

@@ -52,7 +52,7 @@ func (p program) execCommand() *cobra.Command {
 			"The command gets the broker's address in " + strings.Join(bootstrapVariables, ", ") + ". It gets the schema " +
 			"registry's URL in " + strings.Join(registryVariables, ", ") + ", and the URL of the HTTP listener in " +
 			"KBROKER_URL. Further SPRING_ variables cover Spring's properties for each kind of client.\n\n" +
-			"All broker flags are accepted. Four defaults differ from those shown below: data is kept in " +
+			"All broker flags are accepted. Four defaults differ from those of a normal broker: data is kept in " +
 			"memory, --http uses a free port if 9644 is taken, --control is on, and --log-level is warn. KAFKA_ and " +
 			"KBROKER_ environment variables other than KBROKER_KAFKA_VERSION don't configure the broker.",
 		Example: "  kbroker exec --topic orders:3 -- mvn test\n" +
@@ -128,19 +128,37 @@ func (p program) runWithBroker(ctx context.Context, flags *pflag.FlagSet, o exec
 	if err := o.startScenario(ctx, b.Control()); err != nil {
 		return err
 	}
+	packages, forPackages, err := servePackages(ctx, b, flags)
+	if err != nil {
+		return err
+	}
+	defer packages.Close()
+
 	at := addressesOf(b)
-	exit, err := p.runChild(ctx, args, o.environment(os.Environ(), at.variables(), at), b.Failed())
+	environment := o.environment(append(os.Environ(), forPackages...), at.variables(), at)
+	exit, err := p.runChild(ctx, args, environment, b.Failed())
 	if err != nil {
 		return err
 	}
 
 	outcome := p.reportBroker(ctx, b.Control(), o, exit)
-	outcome.used = b.AcceptedConnections() > 0
-	if !outcome.used {
+	outcome.used = b.wasUsed() || packages.HadMembers()
+	if o.scenarioOfPackages() != "" {
+		outcome.scenarioTookEffect = b.usage.scenarioTookEffect.Load() || packages.ScenarioTookEffect()
+	}
+	if b.AcceptedConnections() == 0 && !packages.HadMembers() {
 		p.notef("no Kafka client connected to %s. %s", at.bootstrap, whyUnused(args, addressAdvice))
 	}
 	p.summarize(o, outcome)
 	return o.verdict(exit, outcome)
+}
+
+// scenarioOfPackages returns the name of the scenario that test packages start for each test, or "".
+func (o execOptions) scenarioOfPackages() string {
+	if o.scenario.Name != "" {
+		return ""
+	}
+	return strings.TrimSpace(os.Getenv(scenarioVariable))
 }
 
 // startScenario starts the scenario of the run, if it has one.

@@ -6,6 +6,8 @@ import (
 	"path"
 	"slices"
 	"strings"
+
+	"github.com/kbroker/kbroker/internal/config"
 )
 
 // controlURLVariable gets the URL of the HTTP listener.
@@ -73,8 +75,9 @@ func variableName(entry string) string {
 // environment returns the command's environment, given the inherited one and the variables that lead to the broker. All
 // entries are NAME=VALUE, and a later one overrides an earlier one.
 func (o execOptions) environment(inherited, addresses []string, at execAddresses) []string {
+	removed := []string{config.Environment("http")} // it would send kbroker status to another broker
+
 	// The inherited value of a variable that is left unset may be the address of a real cluster, so it goes too.
-	var removed []string
 	for _, entry := range addresses {
 		if o.unset.match(entry) {
 			removed = append(removed, variableName(entry))
@@ -115,7 +118,7 @@ func addressesOf(b *testBroker) execAddresses {
 
 // variables returns the variables that lead to the broker, as NAME=VALUE.
 func (at execAddresses) variables() []string {
-	entries := []string{controlURLVariable + "=" + at.url}
+	entries := []string{controlURLVariable + "=" + at.url, execURLVariable + "=" + at.url}
 	for _, name := range bootstrapVariables {
 		entries = append(entries, name+"="+at.bootstrap)
 	}

@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 
@@ -19,7 +18,7 @@ type runOutcome struct {
 	// used is set if anything has used a broker.
 	used     bool
 	warnings int
-	// scenarioTookEffect and scenarioSummary describe the scenario of --scenario.
+	// scenarioTookEffect and scenarioSummary describe the scenario of the run, if it has one.
 	scenarioTookEffect bool
 	scenarioSummary    string
 }
@@ -51,8 +50,8 @@ func scenarioResult(name string, states []scenarios.State) (summary string, took
 	i := slices.IndexFunc(states, func(s scenarios.State) bool { return strings.EqualFold(s.Name, name) })
 	switch {
 	case i < 0:
-		return fmt.Sprintf("scenario %s was ended by a reset. For tests that use a kbroker package, set "+
-			"%s=%[1]s instead", name, scenarioVariable), false
+		return fmt.Sprintf("scenario %s was ended by a reset. For tests that use a kbroker package, set %s=%s instead",
+			name, scenarioVariable, name), false
 	case states[i].TookEffect:
 		return fmt.Sprintf("scenario %s took effect: %s", name, states[i].Summary), true
 	}
@@ -62,8 +61,9 @@ func scenarioResult(name string, states []scenarios.State) (summary string, took
 // summarize prints the last lines of a run that has a scenario, or was meant to have one.
 func (p program) summarize(o execOptions, outcome runOutcome) {
 	if o.scenario.Name == "" {
-		if name := os.Getenv(scenarioVariable); name != "" {
-			p.notef("%s applies only to tests that use a kbroker package. For others, pass --scenario %s",
+		if name := o.scenarioOfPackages(); name != "" && !outcome.scenarioTookEffect {
+			p.notef("%s had no effect. It applies only to tests that use a kbroker package. For others, pass "+
+				"--scenario %s",
 				scenarioVariable, name)
 		}
 		return
@@ -92,13 +92,14 @@ func (o execOptions) verdict(exit child.Exit, outcome runOutcome) error {
 		return nil
 	}
 
+	hasScenario := o.scenario.Name != "" || o.scenarioOfPackages() != ""
 	var reason string
 	switch {
 	case !outcome.used:
 		reason = "nothing used the broker"
 	case outcome.warnings > 0:
 		reason = "of " + text.Counted(outcome.warnings, "warning")
-	case o.scenario.Name != "" && !outcome.scenarioTookEffect:
+	case hasScenario && !outcome.scenarioTookEffect:
 		reason = "the scenario had no effect"
 	default:
 		return nil

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"reflect"
 	"strings"
 	"testing"
 
@@ -43,7 +44,7 @@ func TestForTests_reports_dialable_addresses_and_the_first_user(t *testing.T) {
 	cfg, err := configForTests(t, "--user=alice:s/cret")
 	testkit.Check(t, err)
 	want := testBrokerInfo{Bootstrap: "127.0.0.1:1", URL: "http://alice:s%2Fcret@[::1]:2"}
-	if got := newTestBrokerInfo(cfg, "[::]:1", "[::1]:2"); got != want {
+	if got := newTestBrokerInfo(cfg, "[::]:1", "[::1]:2"); !reflect.DeepEqual(got, want) {
 		t.Errorf("%+v, want %+v", got, want)
 	}
 }

@@ -24,8 +24,11 @@ var serviceDir = "/etc/kbroker"
 var serviceEnvironment = []string{"KBROKER_PROFILE=production"}
 
 // targetsService reports whether a command should use the configuration of the systemd service. That is the case if
-// kbroker is installed from an OS package, and no broker flag or environment variable is set.
+// kbroker is installed from an OS package, and no broker flag or environment variable is set, nor that of an exec run.
 func targetsService(cmd *cobra.Command) bool {
+	if os.Getenv(execURLVariable) != "" {
+		return false
+	}
 	if _, err := os.Stat(filepath.Join(serviceDir, "server.properties")); errors.Is(err, fs.ErrNotExist) {
 		return false
 	}

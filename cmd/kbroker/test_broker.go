@@ -38,6 +38,7 @@ type testBroker struct {
 	cfg      *config.Config
 	security *localcluster.Security
 	clusters *localcluster.Host
+	usage    apiUsage
 }
 
 // testAddresses holds a test broker's defaults for --listen and --http. An empty address means the usual default.
@@ -57,7 +58,7 @@ func (p program) startTestBroker(ctx context.Context, flags *pflag.FlagSet, at t
 	}
 	b := &testBroker{cfg: cfg, security: security, clusters: &localcluster.Host{Address: hostOf(cfg),
 		Logger: logger.New(log.Handler(), cfg.LogLevel).Logger(logger.Root), Setup: cfg.Setup}}
-	options := broker.Options{Deps: broker.Deps{Clusters: b.clusters}}
+	options := broker.Options{Deps: broker.Deps{Clusters: b.clusters, WrapAPI: b.usage.observe}}
 	if !flags.Changed("http") {
 		options.FallbackHTTP = freeAddress
 	}

@@ -26,7 +26,7 @@ func execCommand(t *testing.T, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(testkit.Within(t, 2*time.Minute), bin, append(flags, args...)...)
 	cmd.Dir = t.TempDir()
 	cmd.Env = append(os.Environ(), "K="+bin, "TMPDIR="+cmd.Dir, "KAFKA_BOOTSTRAP_SERVERS=inherited",
-		"KAFKA_NUM_PARTITIONS=many", "KBROKER_DATA_DIR=data")
+		"KAFKA_NUM_PARTITIONS=many", "KBROKER_DATA_DIR=data", "KBROKER_HTTP=off")
 	return cmd
 }
 
@@ -73,6 +73,11 @@ func TestExec(t *testing.T) {
 			script(`env | grep -E '^(SPRING_|KAFKA_BOOTSTRAP_SERVERS|KAFKA_NUM)' | cut -d= -f1 | sort`,
 				"--unset=KAFKA_*", "--unset=SPRING_*", "--env=SPRING_KAFKA_BOOTSTRAP_SERVERS"), 0,
 			"KAFKA_NUM_PARTITIONS\nSPRING_KAFKA_BOOTSTRAP_SERVERS\n", ""},
+		{"counts the registry as use", script("curl -s $SCHEMA_REGISTRY_URL/subjects >&2", "--fail-on-warnings"), 0, "", ""},
+		{"is the broker that healthcheck asks, which is no use", script(`eval "$K" healthcheck && echo ready`,
+			"--fail-on-warnings"), 1, "ready\n", "nothing used the broker"},
+		{"is the broker that status asks", script(`eval "$K" status | grep -c '^partitions *37,'`, "--topic=a:37"), 0,
+			"1\n", ""},
 		{"rejects a misspelled variable", script("echo ran", "--unset=KAFKA_BROKRES"), 2, "", "matches none"},
 		{"rejects an unknown scenario", script("echo ran", "--scenario=x"), 2, "", "must be one of redelivery"},
 		{"rejects a port in use", script("echo ran", "--listen", testkit.HeldAddr(t)), 1, "", "--listen localhost:0"},

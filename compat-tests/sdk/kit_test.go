@@ -44,6 +44,12 @@ func inRepository(t *testing.T, path string) string {
 	return path
 }
 
+// in returns the shell for a subtest.
+func (s shell) in(t *testing.T) shell {
+	s.t = t
+	return s
+}
+
 func (s shell) with(env ...string) shell {
 	s.env = append(s.env[:len(s.env):len(s.env)], env...)
 	return s

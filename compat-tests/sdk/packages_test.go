@@ -3,6 +3,8 @@ package sdk
 import (
 	"strings"
 	"testing"
+
+	"github.com/kbroker/kbroker/compat-tests/proc"
 )
 
 func TestPython(t *testing.T) {
@@ -19,6 +21,27 @@ kafka = kbroker.start()
 cluster = kafka.cluster(3)
 print(kafka.url, flush=True)
 sys.stdin.read()`)
+	t.Run("under exec", func(t *testing.T) { checkPythonUnderExec(sh.in(t), python) })
+}
+
+func checkPythonUnderExec(sh shell, python string) {
+	checkUnderExec(sh, python, "-c", `import kbroker, os, sys
+with_flags = kbroker.start("c", flags=["--set=num.partitions=7"], setup=os.environ["SETUP"])
+for kafka in with_flags, kbroker.start("a:2"), kbroker.start("b"):
+    kafka.clean()
+    print(kafka.url)
+print(os.environ["KBROKER_URL"], flush=True)
+sys.stdin.read()`)
+	contains(sh.t, sh.run(proc.Binary(sh.t), execArgs(python, "-m", "pytest", "-n", "2", "examples")...), "14 passed")
+
+	// A project's own marker "kafka" resets nothing.
+	sh.dir = sh.t.TempDir()
+	sh.write("test_marked.py", `import os, pytest, subprocess
+pytestmark = pytest.mark.kafka
+def cli(*args): return subprocess.check_output([os.environ["KBROKER_BIN"], *args], text=True)
+def test_creates(): cli("topic", "create", "orders")
+def test_finds(): assert "orders" in cli("topic", "list")`)
+	contains(sh.t, sh.run(proc.Binary(sh.t), execArgs(python, "-m", "pytest")...), "2 passed")
 }
 
 func TestNode(t *testing.T) {
@@ -46,11 +69,26 @@ const kafka = await startKbroker();
 await kafka.cluster({ brokers: 3 });
 console.log(kafka.url);
 process.stdin.resume();`)
-	checkInterruptOfNpx(sh)
+	t.Run("npx", func(t *testing.T) { checkInterruptOfNpx(sh.in(t)) })
+	t.Run("under exec", func(t *testing.T) { checkNodeUnderExec(sh.in(t)) })
+}
+
+func checkNodeUnderExec(sh shell) {
+	checkUnderExec(sh, "node", "--input-type=module", "-e", `import { startKbroker } from "kbroker";
+const withFlags = { topics: ["c"], flags: ["--set=num.partitions=7"], setup: process.env.SETUP };
+for (const options of [withFlags, { topics: ["a:2"] }, { topics: ["b"] }]) {
+  const kafka = await startKbroker(options);
+  await kafka.reset();
+  console.log(kafka.url);
+}
+console.log(process.env.KBROKER_URL);
+process.stdin.resume();`)
+	contains(sh.t, sh.run(proc.Binary(sh.t), execArgs("node", "--test", "--test-reporter=tap",
+		"build/billing.test.js", "build/lifecycle.test.js")...), "# pass 23")
 }
 
 // checkInterruptOfNpx checks that the command kbroker outlives Ctrl-C, and passes it on except on Windows, where that
-// would kill the broker.
+// would kill the broker. It also dies of SIGINT if the binary does.
 func checkInterruptOfNpx(sh shell) {
 	dir := sh.t.TempDir()
 	sh.run("bash", "-ec", `cp -R ../lib "$0"; mkdir "$0/bin"; cd "$0/bin"
@@ -64,6 +102,11 @@ process.argv = ["node", "kbroker", "version"];
 require("./lib/cli.js");
 console.log("handled: " + process.emit("SIGINT") + ", sent: " + sent);`), want, "format version")
 	}
+
+	cmd := sh.command("node", append([]string{"lib/cli.js"}, execArgs("sh", "-c", "kill -INT $$")...)...)
+	if out, _ := cmd.CombinedOutput(); cmd.ProcessState.String() != "signal: interrupt" {
+		sh.t.Errorf("after its command died of SIGINT, npx ended with %q, want the signal:\n%s", cmd.ProcessState, out)
+	}
 }
 
 func TestJava(t *testing.T) {
@@ -74,6 +117,14 @@ func TestJava(t *testing.T) {
 		"example.embedded.WithContextTest", "scenarios took effect")
 	killed(sh, "java", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData", "-cp", "target/classes",
 		inRepository(t, "compat-tests/sdk/testdata/Killed.java"))
+	t.Run("under exec", func(t *testing.T) { checkJavaUnderExec(sh.in(t)) })
+}
+
+func checkJavaUnderExec(sh shell) {
+	checkUnderExec(sh, "java", "-XX:TieredStopAtLevel=1", "-cp", "target/classes",
+		inRepository(sh.t, "compat-tests/sdk/testdata/ThreeBrokers.java"))
+	contains(sh.t, sh.run(proc.Binary(sh.t), execArgs("mvn", "--batch-mode", "--no-transfer-progress", "--file",
+		"pom-junit.xml", "-Dexec.skip", "-Dtest=example.spring.*Test", "test")...), "EachClientTest", "Skipped: 0\n")
 }
 
 func TestGo(t *testing.T) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"net"
+	"net/http"
 
 	"github.com/kbroker/kbroker/cluster/formation"
 	"github.com/kbroker/kbroker/internal/control"
@@ -32,9 +33,18 @@ type Deps struct {
 	TieredStore objectstore.Store
 	// Clusters runs additional clusters in this process. It may be nil.
 	Clusters control.Clusters
+	// WrapAPI, if set, is a middleware for the control API and the schema registry.
+	WrapAPI func(http.Handler) http.Handler
 	// DelayFailedFetches delays Fetch responses that have errors, which otherwise happens only after a reset. Set it if
 	// the broker may run in a testing/synctest bubble; see reset.DelayFailedFetches.
 	DelayFailedFetches bool
+}
+
+func (d Deps) wrapAPI(h http.Handler) http.Handler {
+	if d.WrapAPI == nil {
+		return h
+	}
+	return d.WrapAPI(h)
 }
 
 // ControlledBrokers returns this broker for the control API. The result is empty until the broker is up.

@@ -30,7 +30,7 @@ func (b *Broker) startHTTP(ctx context.Context) error {
 	}
 	var controlAPI http.Handler
 	if b.cfg.Control {
-		controlAPI = b.Control().Handler()
+		controlAPI = b.options.wrapAPI(b.Control().Handler())
 	}
 	guard := security.NewHTTPGuard(b.cfg, b.authorizer)
 	b.newRegistry(guard)

@@ -40,7 +40,7 @@ func (b *Broker) newRegistry(guard *httpauth.Guard) {
 		DefaultLevel: catalog.Level(b.cfg.Registry.Level), History: &b.options.History.SchemaIDs})
 	if b.cfg.Registry.On {
 		r.routes = rest.New(rest.Config{Registry: r.service, Permissions: topicsToWrite, Version: b.cfg.Version})
-		r.handler = guard.Authenticate(r.routes, r.routes.Reject)
+		r.handler = b.options.wrapAPI(guard.Authenticate(r.routes, r.routes.Reject))
 	}
 }
 

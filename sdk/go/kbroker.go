@@ -99,15 +99,24 @@ var urlBrokerInUse atomic.Bool
 // If KBROKER_URL is set, Open returns the running broker at that URL instead. Only one caller can use that broker at a
 // time. Until that caller calls Close, each further call of Open gets a separate single-broker cluster, which runs in
 // the same kbroker process.
+//
+// Under "kbroker exec", one caller at a time gets the broker of that run, unless it needs other flags. The other callers
+// get their own brokers.
 func Open(with ...Option) (*Kafka, error) {
 	var o options
 	for _, option := range with {
 		option(&o)
 	}
-	if named := os.Getenv("KBROKER_URL"); named != "" {
+	named := os.Getenv("KBROKER_URL")
+	isOfExec := named == os.Getenv("KBROKER_EXEC_URL")
+	if named != "" && !isOfExec {
 		return connect(named, o)
 	}
+
 	var flags []string
+	if named != "" {
+		flags = append(flags, "--join-exec")
+	}
 	for _, topic := range o.topics {
 		flags = append(flags, "--topic="+topic)
 	}
@@ -130,7 +139,7 @@ func Open(with ...Option) (*Kafka, error) {
 		return nil, err
 	}
 	return &Kafka{server: s, root: "/v1", bootstrap: hello.Bootstrap, stop: stop, options: o, security: hello.Security,
-		baselines: new(baselines)}, nil
+		topics: hello.Topics, baselines: new(baselines)}, nil
 }
 
 func connect(address string, o options) (*Kafka, error) {
@@ -188,13 +197,19 @@ func newTopics(texts []string) (topics []NewTopic, err error) {
 func (k *Kafka) Close() { k.stop() }
 
 // Bootstrap returns the value for bootstrap.servers.
-func (k *Kafka) Bootstrap() string { return k.bootstrap }
+func (k *Kafka) Bootstrap() string {
+	k.declareInputs()
+	return k.bootstrap
+}
 
 // Addrs returns the bootstrap servers as a list.
-func (k *Kafka) Addrs() []string { return strings.Split(k.bootstrap, ",") }
+func (k *Kafka) Addrs() []string { return strings.Split(k.Bootstrap(), ",") }
 
 // URL returns the base URL of the broker's HTTP API.
-func (k *Kafka) URL() string { return k.server.url }
+func (k *Kafka) URL() string {
+	k.declareInputs()
+	return k.server.url
+}
 
 // RegistryURL returns the URL of the schema registry. With SecurityProtocol, it includes the credentials. If that
 // protocol uses TLS, the URL uses HTTPS, and clients need TLSConfig.
@@ -207,7 +222,7 @@ func (k *Kafka) RegistryURL() string {
 		}
 		return u.String()
 	}
-	plain := k.server.url + k.registryPath()
+	plain := k.URL() + k.registryPath()
 	if k.options.security != "" && k.server.login != nil {
 		return strings.Replace(plain, "//", "//"+k.server.login.String()+"@", 1)
 	}
@@ -263,6 +278,7 @@ func (k *Kafka) reportOnFailure(t testing.TB) {
 // Call calls any route of the control API. It sends body as JSON and decodes the response into result. Both may be nil.
 func (k *Kafka) Call(t testing.TB, method, path string, body, result any) {
 	t.Helper()
+	k.declareInputs()
 	check(t, k.server.call(method, k.root+path, body, result))
 }
 

@@ -18,6 +18,8 @@ const stopTimeout = 10 * time.Second
 type readyLine struct {
 	Bootstrap, URL, Error string
 	Security              Security
+	// Topics lists the topics that the broker doesn't create again by itself after a reset.
+	Topics []NewTopic
 }
 
 // startProgram starts kbroker as a child process. The child exits when its standard input closes, so it doesn't outlive

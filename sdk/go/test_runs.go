@@ -27,14 +27,19 @@ func isExempt(t testing.TB) bool {
 func printSummary() {
 	run.Lock()
 	defer run.Unlock()
-	noun := "warnings"
-	if run.warnings == 1 {
-		noun = "warning"
-	}
-	if run.scenarios > 0 {
-		fmt.Printf("kbroker: %d of %d scenarios took effect, %d %s\n", run.effective, run.scenarios, run.warnings, noun)
-	} else if scenarioOfRun() != "" {
-		fmt.Println("kbroker: 0 of 0 scenarios took effect; a test's scenario starts when it calls Clean")
+
+	count := fmt.Sprintf("kbroker: %d of %d scenarios took effect", run.effective, run.scenarios)
+	switch {
+	case run.scenarios == 0:
+		if scenarioOfRun() != "" {
+			fmt.Println(count + "; a test's scenario starts when it calls Clean")
+		}
+	case run.warnings == 0:
+		fmt.Println(count + ". Only your assertions check the result.")
+	case run.warnings == 1:
+		fmt.Println(count + ", 1 warning")
+	default:
+		fmt.Printf("%s, %d warnings\n", count, run.warnings)
 	}
 }
 

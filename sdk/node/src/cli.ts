@@ -18,4 +18,8 @@ if (process.platform === "win32") {
   for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const) process.on(signal, () => child.kill(signal));
 }
 child.on("error", (error) => fail(`failed to run ${path}: ${error.message}`));
-child.on("exit", (code, signal) => process.exit(signal ? 128 + constants.signals[signal] : code));
+child.on("exit", (code, signal) => {
+  // A shell abandons its loop or script only if its command dies of SIGINT, so do that if the binary has.
+  if (signal === "SIGINT") process.removeAllListeners(signal).kill(process.pid, signal);
+  process.exit(signal ? 128 + constants.signals[signal] : code);
+});

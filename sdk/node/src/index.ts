@@ -35,13 +35,14 @@ async function stop(endpoint: Endpoint): Promise<void> {
 async function start({ topics = [], flags = [], security, kafkaVersion, setup }: StartOptions): Promise<Endpoint> {
   const options = { security, kafkaVersion };
   const named = process.env.KBROKER_URL;
-  if (!named) {
+  if (!named || named === process.env.KBROKER_EXEC_URL) {
     const own = topics.map((topic) => `--topic=${topic}`);
+    if (named) own.push("--join-exec"); // under `kbroker exec`, the program selects the broker
     if (security) own.push(`--security-protocol=${security}`);
     if (kafkaVersion) own.push(`--kafka-version=${kafkaVersion}`);
     if (setup) own.push(`--setup=${setup}`);
     const { url, ...program } = await startProgram([...own, ...flags]);
-    return { server: new Server(url), root: "/v1", options, topics: [], pristine: true, ...program };
+    return { server: new Server(url), root: "/v1", options, ...program };
   }
   const server = new Server(named);
   if (setup) console.warn(`kbroker: KBROKER_URL is set, so start that broker with --setup ${setup}`);

@@ -10,7 +10,21 @@ export interface Program {
   bootstrap: string;
   url: string;
   security?: Security;
+  /** The topics that the broker doesn't create again by itself after a reset. */
+  topics: object[];
+  /** Whether the broker has only its initial data. */
+  pristine: boolean;
   stop(): Promise<void>;
+}
+
+/** The line that kbroker prints when it is ready. */
+interface Greeting {
+  bootstrap: string;
+  url: string;
+  security?: Security;
+  topics?: object[];
+  used?: boolean;
+  error?: string;
 }
 
 const file = process.platform === "win32" ? "kbroker.exe" : "kbroker";
@@ -46,7 +60,7 @@ export async function startProgram(flags: string[]): Promise<Program> {
     });
   });
   child.stdout.destroy();
-  const greeting: { bootstrap: string; url: string; security?: Security; error?: string } = line.startsWith("{")
+  const greeting: Greeting = line.startsWith("{")
     ? JSON.parse(line)
     : { error: "it printed no addresses, so it may not be kbroker or may be too old" };
   if (greeting.error) {
@@ -55,5 +69,6 @@ export async function startProgram(flags: string[]): Promise<Program> {
   }
   child.unref(); // a test run that forgets to stop it still exits
   (child.stdin as Socket).unref();
-  return { bootstrap: greeting.bootstrap, url: greeting.url, security: greeting.security, stop };
+  const { bootstrap, url, security, topics = [], used } = greeting;
+  return { bootstrap, url, security, topics, pristine: !used, stop };
 }

@@ -36,8 +36,9 @@ export function recordOutcome(context: unknown, { scenario, warnings }: Outcome)
 export function printSummary(): void {
   const { scenarios, effective, warnings } = tally;
   if (scenarios === 0 && !scenarioOfRun()) return;
-  const noun = warnings === 1 ? "warning" : "warnings";
-  const rest = scenarios > 0 ? `, ${warnings} ${noun}` : "; they need beforeEach(kafka.clean()) or kafka.keepData()";
+  let rest = `, ${warnings} ${warnings === 1 ? "warning" : "warnings"}`;
+  if (scenarios === 0) rest = "; they need beforeEach(kafka.clean()) or kafka.keepData()";
+  else if (warnings === 0) rest = ". Only your assertions check the result.";
   const line = `kbroker: ${effective} of ${scenarios} scenarios took effect${rest}\n`;
   if (line !== tally.printed) process.stdout.write(line);
   tally.printed = line;

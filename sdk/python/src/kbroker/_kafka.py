@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, Literal, cast
 from urllib.parse import quote, urlencode
 
 from ._http import Server
-from ._program import Program
+from ._program import Program, named_url
 from ._security import (
     Security,
     SecurityProtocol,
@@ -61,7 +61,7 @@ def start(
 
     The broker stops with `close`, or when this process exits.
     """
-    if url := os.environ.get("KBROKER_URL"):
+    if url := named_url():
         server = Server(url)
         kafka = Kafka(server, "/v1", os.environ.get("KBROKER_BOOTSTRAP") or _bootstrap(server, "/v1"), lambda: None)
         if setup:
@@ -76,6 +76,7 @@ def start(
     named.append(("setup", os.fspath(setup or "")))
     program = Program([*(f"--{flag}={value}" for flag, value in named if value), *flags])
     kafka = Kafka(Server(program.url), "/v1", program.bootstrap, program.stop)
+    kafka._topics = program.topics
     kafka._configure(program.security, security, kafka_version)
     return kafka
 

@@ -27,10 +27,21 @@ def find() -> str:
     return path
 
 
+def _under_exec() -> bool:
+    url = os.environ.get("KBROKER_URL")
+    return bool(url) and url == os.environ.get("KBROKER_EXEC_URL")
+
+
+def named_url() -> str | None:
+    """The URL of the running broker that the user has selected. Under `kbroker exec`, the program selects the broker."""
+    return None if _under_exec() else os.environ.get("KBROKER_URL") or None
+
+
 class Program:
     def __init__(self, flags: Sequence[str]) -> None:
         path = find()
-        self._process = subprocess.Popen([path, "for-tests", *flags], stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+        command = [path, "for-tests", *(["--join-exec"] if _under_exec() else []), *flags]
+        self._process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
         _running.add(self)
         assert self._process.stdout
         with self._process.stdout as out:
@@ -42,6 +53,8 @@ class Program:
         self.bootstrap: str = greeting["bootstrap"]
         self.url: str = greeting["url"]
         self.security: dict[str, Any] | None = greeting.get("security")
+        self.topics: list[dict[str, Any]] = greeting.get("topics", [])
+        """The topics that the broker doesn't create again by itself after a reset."""
 
     def close_input(self) -> None:
         assert self._process.stdin

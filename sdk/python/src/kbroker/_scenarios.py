@@ -48,7 +48,8 @@ def summarize(terminal: Any, reports: Iterable[Any], *, requested: bool) -> None
     effective, warnings = len(lines[EFFECT]), len(lines[WARNING])
     if total := effective + len(lines[NO_EFFECT]):
         noun = "warning" if warnings == 1 else "warnings"
-        terminal.line(f"kbroker: {effective} of {total} scenarios took effect, {warnings} {noun}")
+        rest = f", {warnings} {noun}" if warnings else ". Only your assertions check the result."
+        terminal.line(f"kbroker: {effective} of {total} scenarios took effect{rest}")
     elif requested:
         terminal.line(
             "kbroker: 0 of 0 scenarios took effect; --kbroker-scenarios repeats the tests that use the fixture kafka, "

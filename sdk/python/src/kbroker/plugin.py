@@ -15,6 +15,7 @@ from . import _scenarios
 from ._async import AsyncKafka, in_thread
 from ._kafka import Kafka, start
 from ._lifecycle import Lifecycle
+from ._program import named_url
 from ._types import Duration, ScenarioName
 
 
@@ -100,7 +101,7 @@ def kbroker(pytestconfig: pytest.Config) -> Iterator[Kafka]:
     options = {name: pytestconfig.getini(f"kbroker_{name}") or None for name in ("security", "kafka_version")}
     directory = pytestconfig.inipath.parent if pytestconfig.inipath else pytestconfig.rootpath
     setup = directory / name if (name := pytestconfig.getini("kbroker_setup")) else None
-    if os.environ.get("KBROKER_URL") and hasattr(pytestconfig, "workerinput"):
+    if named_url() and hasattr(pytestconfig, "workerinput"):
         with start(setup=setup) as shared, shared.cluster(1, *topics, setup=True, **options) as own:
             yield own
     else:
@@ -202,7 +203,7 @@ def _is_async(item: pytest.Item) -> bool:
 
 def _markers(item: pytest.Item) -> Iterator[tuple[object, pytest.Mark]]:
     """This plugin's markers with their nodes, nearest first. Many projects have a marker `kafka` of their own."""
-    uses_kbroker = "kbroker" in _fixtures(item) or bool(os.environ.get("KBROKER_URL"))
+    uses_kbroker = "kbroker" in _fixtures(item) or bool(named_url())
     for node, marker in item.iter_markers_with_node():
         if marker.name == "kbroker" or (
             marker.name == "kafka" and uses_kbroker and marker.kwargs.keys() <= {"groups", "timeout"}
@@ -252,12 +253,10 @@ def pytest_fixture_setup(fixturedef: Any, request: pytest.FixtureRequest) -> Gen
         return
     if fixturedef.argname == "kbroker" and not lifecycle and isinstance(broker := outcome.get_result(), Kafka):
         run.dependents.add("kbroker")
-        foreign_data = bool(os.environ.get("KBROKER_URL"))
-        run.lifecycle = Lifecycle(broker, foreign_data=foreign_data)
+        run.lifecycle = Lifecycle(broker, foreign_data=bool(os.environ.get("KBROKER_URL")))
         request.addfinalizer(lambda: setattr(run, "lifecycle", None))
-        if (
-            fixturedef.func.__module__ != __name__ and run.resets and not foreign_data
-        ):  # the project's own fixture may add data
+        is_overridden = fixturedef.func.__module__ != __name__  # the project's own fixture may add data
+        if is_overridden and run.resets and not named_url():
             lifecycle = run.lifecycle
     if lifecycle:
         request.addfinalizer(functools.partial(lifecycle.after_teardown, lifecycle.after_setup()))

@@ -68,14 +68,22 @@ final class Endpoint {
 
   static Endpoint start(KbrokerOptions options) {
     String url = Kbroker.setting("KBROKER_URL");
-    return url == null ? launch(options) : named(new Server(url), options);
+    if (url == null) return launch(options);
+    // Under "kbroker exec", the program selects the broker.
+    if (url.equals(System.getenv("KBROKER_EXEC_URL"))) return launch(options, List.of("--join-exec"));
+    return named(new Server(url), options);
   }
 
   /** Starts a process, even if KBROKER_URL is set. */
   static Endpoint launch(KbrokerOptions options) {
-    Program program = new Program(options.commandLine());
+    return launch(options, List.of());
+  }
+
+  private static Endpoint launch(KbrokerOptions options, List<String> moreFlags) {
+    Program program = new Program(Stream.concat(moreFlags.stream(), options.commandLine().stream()).toList());
     Endpoint endpoint = new Endpoint(new Server(program.url), "/v1", program.bootstrap, options, program.security,
         new Semaphore(1, true));
+    program.topics.forEach(topic -> endpoint.topics.put(topic.get("name"), topic));
     endpoint.stop.set(program::stop);
     return endpoint;
   }

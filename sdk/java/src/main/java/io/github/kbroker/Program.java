@@ -18,6 +18,8 @@ final class Program {
   final String url;
   /** JSON; null for PLAINTEXT. */
   final Object security;
+  /** The topics that the broker doesn't create again by itself after a reset, as JSON. */
+  final List<Map<?, ?>> topics;
   private final Process process;
 
   Program(List<String> flags) {
@@ -44,6 +46,7 @@ final class Program {
     bootstrap = (String) greeting.get("bootstrap");
     url = (String) greeting.get("url");
     security = greeting.get("security");
+    topics = Json.maps(greeting.get("topics"));
   }
 
   void stop() {

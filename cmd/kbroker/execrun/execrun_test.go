@@ -1,0 +1,96 @@
+package execrun
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"reflect"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
+)
+
+func flagsOf(commandLine string) Flags {
+	flags := Flags{}
+	for flag := range strings.FieldsSeq(commandLine) {
+		name, value, _ := strings.Cut(flag, "=")
+		flags[name] = append(flags[name], value)
+	}
+	return flags
+}
+
+func TestFlags(t *testing.T) {
+	const run = "listen=:1 topic=a:3 setup=/s set=x=1 set=listeners=A://:2 kafka-version=3.9"
+	for _, c := range []struct {
+		wanted    string
+		satisfied bool
+		inherited string
+	}{
+		{"", true, "topic=a:3 setup=/s set=x=1 kafka-version=3.9"},
+		{"topic=b", true, "topic=a:3 setup=/s set=x=1 kafka-version=3.9"},
+		{"topic=a:3 setup=/s kafka-version=3.9", true, "set=x=1"},
+		{"topic=a:1", false, "setup=/s set=x=1 kafka-version=3.9"},
+		{"setup=/t", false, "topic=a:3 set=x=1 kafka-version=3.9"},
+		{"override=x=2", false, "topic=a:3 setup=/s kafka-version=3.9"},
+		{"set=y=1", false, "topic=a:3 setup=/s set=x=1 kafka-version=3.9"},
+		{"security-protocol=SSL", false, "topic=a:3 setup=/s set=x=1 kafka-version=3.9"},
+	} {
+		if got := flagsOf(run).satisfies(flagsOf(c.wanted)); got != c.satisfied {
+			t.Errorf("the run satisfies %q: %t, want %t", c.wanted, got, c.satisfied)
+		}
+		if got := flagsOf(run).inheritedBy(flagsOf(c.wanted)); !reflect.DeepEqual(got, flagsOf(c.inherited)) {
+			t.Errorf("a member with %q inherits %v, want %s", c.wanted, got, c.inherited)
+		}
+	}
+}
+
+// startRun returns a run that describes its broker by whether it was lent before.
+func startRun(t *testing.T) *Run {
+	r := testkit.Must(Listen(t.Context(), nil, func(_ context.Context, _ []string, wasLent bool) (json.RawMessage, error) {
+		return json.RawMessage(fmt.Sprint(wasLent)), nil
+	}))
+	t.Cleanup(r.Close)
+	return r
+}
+
+func TestRun_lends_its_broker_to_one_member_at_a_time(t *testing.T) {
+	r := startRun(t)
+	borrow := func(who, want string) *Member {
+		t.Helper()
+		m := testkit.Must(Borrow(t.Context(), r.Invitation(), nil))
+		if string(m.Broker) != want {
+			t.Errorf("the %s member got the broker %q, want %q", who, m.Broker, want)
+		}
+		return m
+	}
+
+	first := borrow("first", "false")
+	borrow("concurrent", "").Leave(false)
+	first.Leave(false)
+	killed := borrow("next", "true")
+
+	killed.conn.Close()
+	testkit.Await(t, time.Minute, "the broker of a killed member is lent again", func() bool {
+		m := testkit.Must(Borrow(t.Context(), r.Invitation(), nil))
+		defer m.Leave(false)
+		return m.Broker != nil
+	})
+}
+
+func TestRun_learns_of_its_members(t *testing.T) {
+	r := startRun(t)
+	if _, err := Join(t.Context(), "x"+r.Invitation(), nil); err == nil || r.HadMembers() {
+		t.Errorf("a member with a wrong secret got the error %v, and counts: %t", err, r.HadMembers())
+	}
+
+	m := testkit.Must(Join(t.Context(), r.Invitation(), nil))
+	if m.Broker != nil || !r.HadMembers() {
+		t.Errorf("a member that only joined got the broker %q, and counts: %t", m.Broker, r.HadMembers())
+	}
+	go m.Leave(true)
+	if !r.ScenarioTookEffect() {
+		t.Error("the run missed the effect of a scenario in the member's broker")
+	}
+}
