@@ -17,7 +17,6 @@ import (
 
 	"github.com/kbroker/kbroker/internal/base/text"
 	"github.com/kbroker/kbroker/internal/config"
-	"github.com/kbroker/kbroker/internal/config/sources"
 	"github.com/kbroker/kbroker/internal/httpapi"
 	"github.com/kbroker/kbroker/internal/kafkaclient"
 )
@@ -53,7 +52,7 @@ func (p program) clusterStatusCommand() *cobra.Command {
 			"the problems are printed to standard error.",
 		Example: "  kbroker cluster status\n  kbroker cluster status broker-2:9644 --json",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			cfg, err := sources.Load(cmd.Flags())
+			cfg, err := queriedConfig(cmd, args)
 			if err != nil {
 				return err
 			}

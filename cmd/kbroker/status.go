@@ -16,7 +16,6 @@ import (
 
 	"github.com/kbroker/kbroker/internal/base/text"
 	"github.com/kbroker/kbroker/internal/config"
-	"github.com/kbroker/kbroker/internal/config/sources"
 	"github.com/kbroker/kbroker/internal/httpapi"
 )
 
@@ -40,7 +39,7 @@ func (p program) statusCommand() *cobra.Command {
 			"installed.\n\nThe exit code is 0 if the broker is healthy, and 1 otherwise.",
 		Example: "  kbroker status\n  kbroker status broker-2:9644",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			cfg, err := sources.Load(cmd.Flags())
+			cfg, err := queriedConfig(cmd, args)
 			if err != nil {
 				return err
 			}
