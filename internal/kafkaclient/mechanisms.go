@@ -46,6 +46,10 @@ func (s Settings) Password() (p sasl.Password, err error) {
 	if s.Credentials != nil {
 		return *s.Credentials, nil
 	}
+	hasUser := s.Property(jaasProperty) != "" || s.Property(usernameProperty) != ""
+	if !hasUser && s.Property(passwordProperty) != "" {
+		return p, fmt.Errorf("%s is set, but %s isn't", passwordProperty, usernameProperty)
+	}
 	entries, err := sasl.ParseJAAS(s.Properties[jaasProperty])
 	if err == nil {
 		p, err = sasl.ClientPassword(entries[0], s.Property("sasl.mechanism"))

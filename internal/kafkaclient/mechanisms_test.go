@@ -52,6 +52,7 @@ func TestMechanisms(t *testing.T) {
 		{"option awsRolArn is not supported", []string{"sasl.mechanism=AWS_MSK_IAM", jaas(`awsRolArn="xyzzy"`)}},
 		{"set all of awsRoleArn", []string{"sasl.mechanism=AWS_MSK_IAM", jaas(`awsRoleAccessKeyId="xyzzy"`)}},
 		{"supports neither", []string{"sasl.mechanism=AWS_MSK_IAM", jaas(`awsProfileName="msk"`)}},
+		{"sasl.username isn't", []string{"sasl.mechanism=PLAIN", "sasl.password=xyzzy"}},
 		{"needs a token source", []string{bearer}},
 		{`"x-amz-credential":"KEY/`, []string{"sasl.mechanism=AWS_MSK_IAM"}},
 		{"/eu-west-1/kafka-cluster/", []string{bearer,

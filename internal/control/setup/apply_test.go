@@ -128,6 +128,9 @@ func TestApply_names_the_place_of_an_error_and_creates_nothing(t *testing.T) {
 	for _, row := range [][2]string{
 		{"topic: []", `kafka.yaml:9: topic: unknown field "topic": must be one of topics, schemas, acls`},
 		{"  - [x]", "kafka.yaml:9: topics[2]: must be an object"},
+		{"  - name: x\n\tpartitions: 1", "Line 10 is indented with a tab"},
+		{"  - name:\u00a0x\n    partitions: 1", "Line 9 has a no-break space"},
+		{"  - {name: x, records: {timestamp: 01.03.2026}}", `records.timestamp: "01.03.2026" is not a date`},
 		{"  - a b", "kafka.yaml:9: topics[2].name: "},
 		{"  - {name: x, partitions: 0}", ":9: topics[2].partitions: must be at least 1"},
 		{"  - {name: x, replication_factor: 0}", ":9: topics[2].replication_factor: must be at least 1"},

@@ -97,7 +97,7 @@ func decode[T any](n *node, required ...string) (v T, err error) {
 		}
 		member := memberOf(name, value)
 		if _, err := rest.Unmarshal[T](objectOf(member)); err != nil {
-			return v, c.errorf("%s", rest.Explain(err))
+			return v, c.explain(err)
 		}
 		all = append(all, member)
 	}
@@ -108,6 +108,11 @@ func decode[T any](n *node, required ...string) (v T, err error) {
 		}
 	}
 	return rest.Unmarshal[T](objectOf(all...))
+}
+
+// explain returns an error of the control API's decoder at this place, without naming the field twice.
+func (n *node) explain(err error) error {
+	return n.errorf("%s", strings.TrimPrefix(rest.Explain(err), n.name+": "))
 }
 
 func quote(s string) []byte {

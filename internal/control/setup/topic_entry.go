@@ -11,7 +11,6 @@ import (
 	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/internal/control"
 	"github.com/kbroker/kbroker/internal/control/record"
-	"github.com/kbroker/kbroker/internal/control/rest"
 )
 
 // topic is an entry of the file's topics.
@@ -183,5 +182,5 @@ func decodeRecord(n *node) (record.Input, error) {
 			place = c
 		}
 	}
-	return in, place.errorf("%s", rest.Explain(err))
+	return in, place.explain(err)
 }

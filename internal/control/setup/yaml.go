@@ -29,7 +29,7 @@ func yamlToJSON(file, content string) ([]byte, error) {
 	}
 
 	c := yamlConverter{file: file, line: 1, open: map[*yaml.Node]bool{}}
-	err := c.convertDocuments(yaml.NewDecoder(strings.NewReader(content)))
+	err := c.convertDocuments(content)
 	if c.values >= valuesPerCollection {
 		runtime.GC() // frees the tree before the records are decoded
 	}
@@ -81,14 +81,15 @@ func (c *yamlConverter) errorf(y *yaml.Node, format string, args ...any) error {
 	return (&node{file: c.file, line: y.Line}).errorf(format, args...)
 }
 
-func (c *yamlConverter) convertDocuments(documents *yaml.Decoder) error {
+func (c *yamlConverter) convertDocuments(content string) error {
+	documents := yaml.NewDecoder(strings.NewReader(content))
 	for {
 		var document yaml.Node
 		err := documents.Decode(&document)
 		if errors.Is(err, io.EOF) {
 			return nil
 		} else if err != nil {
-			return fmt.Errorf("%s: %w", c.file, err)
+			return fmt.Errorf("%s: %w%s", c.file, err, invisibleCause(content))
 		}
 
 		root := document.Content[0]
@@ -101,6 +102,22 @@ func (c *yamlConverter) convertDocuments(documents *yaml.Decoder) error {
 		}
 		c.out = append(c.out, ' ')
 	}
+}
+
+// invisibleCause returns a hint for a syntax error if the text has white space that YAML doesn't take for a space.
+func invisibleCause(content string) string {
+	number := 0
+	for line := range strings.Lines(content) {
+		number++
+		indented := strings.TrimLeft(line, " ")
+		switch {
+		case strings.HasPrefix(indented, "\t"):
+			return fmt.Sprintf(". Line %d is indented with a tab; YAML needs spaces", number)
+		case strings.HasPrefix(indented, "\u00a0"), strings.Contains(line, ":\u00a0"), strings.Contains(line, "\u00a0:"):
+			return fmt.Sprintf(". Line %d has a no-break space; YAML needs an ordinary one", number)
+		}
+	}
+	return ""
 }
 
 // moveTo continues the output in a node's line. What an alias repeats comes from earlier lines, and stays in its line.
