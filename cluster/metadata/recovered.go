@@ -84,6 +84,8 @@ func (r ConfigRecord) forRecovery(nodeID int32) []Record {
 	switch resource := r.Resource; {
 	case resource.is(resourceTieredStorage) && resource != tieringNodes:
 		return []Record{r}
+	case resource.is(resourceBackup): // the backups still exist, and monitoring has to notice if no newer one follows
+		return []Record{r}
 	case resource.Type == ResourceBroker && isLogConfig(r.Key):
 		// A broker that takes a lost one's ID must not fall back to a shorter retention.
 	case resource.Type == ResourceBroker && resource.Name != "" &&
