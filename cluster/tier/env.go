@@ -36,7 +36,7 @@ type env struct {
 }
 
 func newEnv(cfg Config) *env {
-	e := &env{cfg: cfg, node: cfg.Node, log: cfg.Log, started: time.Now(), random: cfg.Random,
+	e := &env{cfg: cfg, node: errorMarkingNode{cfg.Node}, log: cfg.Log, started: time.Now(), random: cfg.Random,
 		interval:    replica.SaturatedMillis(cfg.Static.Long("remote.log.manager.task.interval.ms")),
 		parallelism: cmp.Or(cfg.ParallelRequests, parallelRequests)}
 	if e.random == nil {

@@ -15,7 +15,7 @@ type Status struct {
 	// Err is the current error of a tiered storage task, or nil. It may wrap ErrWrongStore, ErrIncompleteStore,
 	// ErrSharedStore, ErrTakenOver, ErrUnexplained, ErrDeletionsHeld or ErrLeaderLacksRecords.
 	Err error
-	// Warnings are risks that don't stop any task.
+	// Warnings are risks that don't stop any task, and tasks that wait for the controller.
 	Warnings []string
 	// The counters are totals since the broker started. CopyErrors counts segments whose copy failed; the other error
 	// counters count requests. StateRequests counts downloads of producer state, which a replica needs in order to start
@@ -81,15 +81,19 @@ type counters struct {
 // Status returns the current state.
 func (m *Manager) Status() Status {
 	c := &m.counts
+	waiting, failing := firstErrors(m.identity.verifyFailure.get(), m.identity.marker.unanswered(),
+		m.resetter.failure.get(), m.ownership.claimFailure.get(), m.ownership.unexplained.get(),
+		m.uploader.failure.get(), m.sweeper.deleteFailure.get(), m.sweeper.listFailure.get(), m.catalog.failure.get(),
+		m.identity.confirmFailure.get(), m.checker.checkError(), holdError(m.node.Image()))
 	status := Status{
-		Err: cmp.Or(m.identity.verifyFailure.get(), m.identity.marker.unanswered(), m.resetter.failure.get(),
-			m.ownership.claimFailure.get(), m.ownership.unexplained.get(), m.uploader.failure.get(),
-			m.sweeper.deleteFailure.get(), m.sweeper.listFailure.get(), m.catalog.failure.get(),
-			m.identity.confirmFailure.get(), m.checker.checkError(), holdError(m.node.Image())),
+		Err:       failing,
 		Warnings:  retentionWarnings(m.node.Image()),
 		CopyBytes: c.copyBytes.Load(), CopyRequests: c.copyRequests.Load(), CopyErrors: c.copyErrors.Load(),
 		DeleteRequests: c.deleteRequests.Load(), DeleteErrors: c.deleteErrors.Load(),
 		StateRequests: c.stateRequests.Load(), StateErrors: c.stateErrors.Load(),
+	}
+	if waiting != nil {
+		status.Warnings = append(status.Warnings, "tiered storage is waiting for the controller: "+waiting.Error())
 	}
 	if err := m.schemas.failure.get(); err != nil {
 		status.Warnings = append(status.Warnings, "a restore from tiered storage may lack the latest schemas: "+err.Error())
@@ -108,7 +112,10 @@ func (m *Manager) Status() Status {
 		start := remote.LogStart(localStart)
 		ps := PartitionStatus{Partition: p.Name(), LogStartOffset: start, LocalLogStartOffset: max(start, localStart),
 			RemoteEndOffset: remote.End, LocalBytes: l.Size(), RemoteBytes: remote.Bytes,
-			RemoteSegments: len(remote.Segments), MissingSegments: missing[p.Name()], Err: m.uploader.copyError(p)}
+			RemoteSegments: len(remote.Segments), MissingSegments: missing[p.Name()]}
+		if err := m.uploader.copyError(p); !isControllerError(err) {
+			ps.Err = err
+		}
 		if _, s, ok := leaderSnapshot(p); ok {
 			ps.Leader = true
 			ps.CopyLagSegments, ps.CopyLagBytes = s.copyLag(now)
