@@ -15,6 +15,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/internal/base/text"
 	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/internal/httpapi"
@@ -24,9 +25,14 @@ import (
 // maxStatusBytes is the maximum size of a cluster status response.
 const maxStatusBytes = 16 << 20
 
-// partitionsShown is the maximum number of unhealthy partitions in the text output. The JSON output includes all that
-// the broker returns.
-const partitionsShown = 20
+// Limits for the unhealthy partitions in the text output. The JSON output includes all that the broker returns.
+const (
+	partitionsShown = 20
+	// internalPartitionsShown applies to each internal topic, whose 50 partitions would otherwise fill the list.
+	internalPartitionsShown = 3
+	// omittedTopicsNamed is how many topics the last line names for the partitions that aren't shown.
+	omittedTopicsNamed = 5
+)
 
 func (p program) clusterCommand() *cobra.Command {
 	cmd := &cobra.Command{
@@ -124,7 +130,7 @@ func fetchClusterStatus(ctx context.Context, cfg *config.Config, broker string) 
 func printCluster(out io.Writer, s httpapi.ClusterStatus) error {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	fmt.Fprintf(w, "cluster\t%s\n", text.Printable(s.ClusterID))
-	controller, asOf := "none", " (last known state)"
+	controller, asOf := "none", " (as seen by "+nodeName(s, s.Node)+")"
 	if s.Controller >= 0 {
 		controller, asOf = nodeName(s, s.Controller), ""
 	}
@@ -185,20 +191,41 @@ func printCluster(out io.Writer, s httpapi.ClusterStatus) error {
 	}
 
 	fmt.Fprintln(w)
+	printUnhealthy(w, s)
+	return w.Flush()
+}
+
+// printUnhealthy prints the first unhealthy partitions, and the topics of the others.
+func printUnhealthy(w io.Writer, s httpapi.ClusterStatus) {
 	fmt.Fprintln(w, "TOPIC\tPARTITION\tLEADER\tREPLICAS\tIN SYNC\tPROBLEM")
-	shown := s.Unhealthy[:min(len(s.Unhealthy), partitionsShown)]
-	for _, p := range shown {
+	shown, shownOfTopic := 0, map[string]int{}
+	var omittedTopics []string
+	for _, p := range s.Unhealthy {
+		topic := text.Printable(p.Topic)
+		enoughOfTopic := metadata.IsInternalTopic(topic) && shownOfTopic[topic] == internalPartitionsShown
+		if shown == partitionsShown || enoughOfTopic {
+			if !slices.Contains(omittedTopics, topic) {
+				omittedTopics = append(omittedTopics, topic)
+			}
+			continue
+		}
+		shown++
+		shownOfTopic[topic]++
+
 		leader := "none"
 		if p.Leader >= 0 {
 			leader = strconv.Itoa(int(p.Leader))
 		}
-		fmt.Fprintf(w, "%s\t%d\t%s\t%s\t%s\t%s\n", text.Printable(p.Topic), p.Partition, leader, kafkaclient.IDs(p.Replicas),
+		fmt.Fprintf(w, "%s\t%d\t%s\t%s\t%s\t%s\n", topic, p.Partition, leader, kafkaclient.IDs(p.Replicas),
 			orDash(kafkaclient.IDs(p.ISR)), partitionProblems(p))
 	}
-	if left := len(s.Unhealthy) - len(shown) + s.UnhealthyOmitted; left > 0 {
-		fmt.Fprintf(w, "and %d more\n", left)
+
+	switch omitted := len(s.Unhealthy) - shown + s.UnhealthyOmitted; {
+	case s.UnhealthyOmitted > 0: // the broker hasn't named all topics
+		fmt.Fprintf(w, "and %d more\n", omitted)
+	case omitted > 0:
+		fmt.Fprintf(w, "and %d more of %s\n", omitted, text.Some(omittedTopics, omittedTopicsNamed))
 	}
-	return w.Flush()
 }
 
 // nodeName returns "broker N", or "node N" for a dedicated controller.

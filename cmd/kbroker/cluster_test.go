@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -111,7 +112,7 @@ func TestClusterStatus_reports_problems_and_fails(t *testing.T) {
 		t.Errorf("exit code %d, %q, want %q", r.code, r.errOut, want)
 	}
 	wantLines(t, r.out, "controller none, epoch 4, metadata committed up to offset 30 (as seen by broker 1, at offset 29)",
-		"partitions 3, under-replicated 0, under min.insync.replicas 0, offline 0 (last known state)",
+		"partitions 3, under-replicated 0, under min.insync.replicas 0, offline 0 (as seen by broker 1)",
 		"t 0 none 1,2 - offline, under min.insync.replicas, under-replicated", "t 1 1 1,2 1 under-replicated", "and 6 more")
 
 	r = execute(t, nil, "cluster", "status", "--json", address)
@@ -119,6 +120,16 @@ func TestClusterStatus_reports_problems_and_fails(t *testing.T) {
 	if err := json.Unmarshal([]byte(r.out), &got); r.code != 1 || err != nil || !reflect.DeepEqual(got, s) {
 		t.Errorf("exit code %d, %v, %s", r.code, err, r.out)
 	}
+}
+
+func TestClusterStatus_internal_topics_hide_no_others(t *testing.T) {
+	s := wellCluster()
+	for _, topic := range slices.Concat(slices.Repeat([]string{"__consumer_offsets"}, 50), []string{"orders"}) {
+		s.Unhealthy = append(s.Unhealthy, httpapi.PartitionStatus{Topic: topic, Leader: 1, Replicas: []int32{1, 2},
+			ISR: []int32{1}, UnderReplicated: true})
+	}
+	r := execute(t, nil, "cluster", "status", serveCluster(t, http.StatusOK, s))
+	wantLines(t, r.out, "orders 0 1 1,2 1 under-replicated", "and 47 more of __consumer_offsets")
 }
 
 func TestClusterStatus_errors(t *testing.T) {

@@ -96,12 +96,11 @@ func (r *report) collect(ctx context.Context, cfg *config.Config, address string
 		if self.Waiting == "" {
 			r.problem("the broker is still starting", "after a crash it recovers its logs first; see "+r.log)
 		} else {
-			advice := "start the other nodes, and check --join and the cluster key; if most nodes have lost their " +
-				"data, follow docs/running/recovery.md; see "
+			advice := httpapi.NoControllerRemedy
 			if strings.Contains(self.Waiting, "stalled") {
-				advice = "check the disk; see "
+				advice = "check the disk"
 			}
-			r.problem("the broker is not ready, "+self.Waiting, advice+r.log)
+			r.problem("the broker is not ready, "+self.Waiting, advice+"; see "+r.log)
 			// A broker that has lost its controller still knows which nodes are missing.
 			if cluster, _, err := fetchClusterStatus(ctx, cfg, address); err == nil {
 				cluster.Problems = slices.DeleteFunc(cluster.Problems, func(p string) bool { return p == self.Waiting })
@@ -145,25 +144,6 @@ func (r *report) addBroker(s httpapi.BrokerStatus, name string) {
 	}
 }
 
-// clusterAdvice maps a substring of a cluster problem's message to the suggested remedy.
-var clusterAdvice = []struct{ words, advice string }{
-	{"is down or doesn't respond", "start the node, or check the network"},
-	{" damaged ", damageAdvice},
-	{"no controller", "start a majority of the voters; kbroker cluster status lists them"},
-	{"not a member", "to form one cluster, keep the data of one node, and restart the others with empty directories"},
-	{"stalled", "check the broker's disk; the broker recovers when the disk responds"},
-	{"is fenced", "start the node, or check its log if it is running"},
-	{"is missing", "start the node, or check its log if it is running"},
-	{"unresponsive", "start the node, or check the network"},
-	{"disk of", "producers are rejected; free disk space, delete topics or lower their retention.ms"},
-	{"memory budget", "producers are rejected; delete topics, or restart with a larger --memory-budget"},
-	{"offline", "these partitions cannot be read or written; restore one of their brokers or disks (see kbroker " +
-		"cluster status)"},
-	{"min.insync", "producers with acks=all are rejected until a missing broker is back"},
-	{"cordoned", "finish the decommission, or delete the broker config cordoned.log.dirs with kafka-configs"},
-	{"under-replicated", "this resolves when all brokers are running and have caught up"},
-}
-
 func (r *report) addCluster(s httpapi.ClusterStatus) {
 	brokers, up := 0, 0
 	for _, n := range s.Nodes {
@@ -188,28 +168,8 @@ func (r *report) addCluster(s httpapi.ClusterStatus) {
 	r.fact("partitions", "%d, under-replicated %d, offline %d%s", s.Partitions.Total, s.Partitions.UnderReplicated,
 		s.Partitions.Offline, reassigning)
 	r.warnings = s.Warnings
-	// Order the problems so that causes are listed before their consequences.
-	problems := slices.Clone(s.Problems)
-	rank := func(problem string) int {
-		if _, _, found := httpapi.CutRemedy(problem); found {
-			return 0 // so that it is never omitted
-		}
-		for i, a := range clusterAdvice {
-			if strings.Contains(problem, a.words) {
-				return i
-			}
-		}
-		return len(clusterAdvice)
-	}
-	slices.SortStableFunc(problems, func(a, b string) int { return rank(a) - rank(b) })
-	for _, problem := range problems {
-		if cause, remedy, found := httpapi.CutRemedy(problem); found {
-			r.problem(cause, remedy)
-		} else if i := rank(problem); i < len(clusterAdvice) {
-			r.problem(problem, clusterAdvice[i].advice)
-		} else {
-			r.problem(problem, "run kbroker cluster status for details")
-		}
+	for _, problem := range httpapi.ExplainProblems(s.Problems) {
+		r.problem(problem.Cause, problem.Remedy)
 	}
 }
 

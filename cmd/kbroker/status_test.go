@@ -43,7 +43,7 @@ func TestStatus_says_in_ten_lines_what_is_wrong_and_what_to_do(t *testing.T) {
 			b.Ready, b.Waiting = false, "there is no controller"
 		},
 		`! \x1b[2J: run kbroker cluster status`: func(_ *broker, c *cluster) { c.Problems = []string{"\x1b[2J"} },
-		"! there is no controller: start a majority": func(_ *broker, c *cluster) {
+		"! there is no controller: start the other nodes": func(_ *broker, c *cluster) {
 			for i := range 20 {
 				c.Problems = append(c.Problems, fmt.Sprintf("broker %d is missing", i))
 			}

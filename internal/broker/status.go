@@ -13,6 +13,7 @@ func (b *Broker) serving() bool { return b.ready.Load() && b.view.CanServe() }
 // statusSource implements status.Source.
 type statusSource struct{ b *Broker }
 
+func (s statusSource) Started() bool                     { return s.b.ready.Load() }
 func (s statusSource) MemoryExhausted() bool             { return s.b.memoryExhausted() }
 func (s statusSource) Advertised(listener string) string { return s.b.endpoints.Advertised(listener) }
 

@@ -33,11 +33,12 @@ type ClusterStatus struct {
 	Healthy  bool     `json:"healthy"`
 	Problems []string `json:"problems"`
 	// Controller is the ID of the active controller; -1 if there is none.
-	Controller int32             `json:"controller"`
-	Quorum     QuorumStatus      `json:"quorum"`
-	Nodes      []NodeStatus      `json:"nodes"`
-	Partitions PartitionsStatus  `json:"partitions"`
-	Unhealthy  []PartitionStatus `json:"troubledPartitions"`
+	Controller int32            `json:"controller"`
+	Quorum     QuorumStatus     `json:"quorum"`
+	Nodes      []NodeStatus     `json:"nodes"`
+	Partitions PartitionsStatus `json:"partitions"`
+	// Unhealthy lists the users' topics before the internal ones, and in both parts the offline partitions first.
+	Unhealthy []PartitionStatus `json:"troubledPartitions"`
 	// UnhealthyOmitted is the number of unhealthy partitions that are omitted from Unhealthy.
 	UnhealthyOmitted int `json:"troubledPartitionsLeftOut"`
 	// Reassignments lists the reassignments in progress, up to a limit. Partitions.Reassigning counts them all.
@@ -158,7 +159,7 @@ type PartitionStatus struct {
 	UnderReplicated bool `json:"underReplicated"`
 	// UnderMinISR is true if producers with acks=all are rejected.
 	UnderMinISR bool `json:"underMinIsr"`
-	// Offline is true if the partition has no active leader.
+	// Offline is true if the partition has no active leader, or the responding node has lost the controller.
 	Offline bool `json:"offline"`
 }
 

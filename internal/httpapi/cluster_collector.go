@@ -20,10 +20,13 @@ func collectCluster(page *prom.Page, cluster Cluster) {
 		float64(s.UnderReplicated))
 	m.gauge("kbroker_under_min_isr_partitions",
 		"Partitions led by this broker with fewer in-sync replicas than min.insync.replicas.", float64(s.UnderMinISR))
-	m.gauge("kbroker_offline_partitions", "Partitions of the cluster that have no active leader.",
+	m.gauge("kbroker_offline_partitions",
+		"Partitions of the cluster that have no active leader. A node that has lost the controller counts all partitions.",
 		float64(s.Offline))
 	m.gauge("kbroker_fenced_brokers", "Registered brokers that are fenced.", float64(s.Fenced))
-	m.gauge("kbroker_active_brokers", "Registered brokers that are not fenced.", float64(s.Active))
+	m.gauge("kbroker_active_brokers",
+		"Registered brokers that are not fenced. Without a controller, only those that this node can reach.",
+		float64(s.Active))
 	m.gauge("kbroker_active_controller", "1 if this node is the active controller.", boolValue(s.ActiveController))
 	m.counter("kbroker_isr_shrinks_total", "Times that a replica left the ISR of a partition led by this broker.",
 		float64(s.ISRShrinks))

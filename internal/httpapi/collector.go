@@ -128,7 +128,8 @@ func boolValue(b bool) float64 {
 }
 
 func collectBrokers(m metricWriter, brokers []Broker) {
-	m.gauge("kafka_brokers", "Active brokers in the cluster.", float64(len(brokers)))
+	m.gauge("kafka_brokers", "Active brokers in the cluster. Without a controller, only those that this node can reach.",
+		float64(len(brokers)))
 	info := m.gauges("kafka_broker_info", "1 for each active broker in the cluster.", "id", "address")
 	for _, b := range brokers {
 		info(1, strconv.Itoa(int(b.ID)), b.Address)
@@ -205,7 +206,7 @@ func (c *stateCollector) collectPartitions(m metricWriter, ends map[PartitionID]
 		inSync(float64(p.InSync), p.Topic, number)
 		preferred(boolValue(p.Leader == p.PreferredLeader && p.Leader >= 0), p.Topic, number)
 		underReplicated(boolValue(p.InSync < p.Replicas), p.Topic, number)
-		if p.Hosted {
+		if p.Hosted && p.Leader >= 0 { // consumers can read nothing from an offline partition
 			current(float64(p.HighWatermark), p.Topic, number)
 			oldest(float64(p.LogStartOffset), p.Topic, number)
 		}
@@ -261,7 +262,9 @@ func (c *stateCollector) collectGroups(m metricWriter, all []Group, ends map[Par
 		"Records between a group's committed offset (or the log start offset, if it has none) and the high watermark. "+
 			"For a share group, the records that it has yet to complete. -1 if unknown.",
 		"consumergroup", "topic", "partition")
-	lagSum := m.gauges("kafka_consumergroup_lag_sum", "Sum of a group's lag in a topic.", "consumergroup", "topic")
+	lagSum := m.gauges("kafka_consumergroup_lag_sum",
+		"Sum of a group's lag in a topic, as far as it is known. Absent instead of 0 if a partition's lag is unknown.",
+		"consumergroup", "topic")
 	states, labels := map[string]int{}, map[string]bool{}
 	shown := 0
 	var row []string // the labels of one partition
@@ -276,6 +279,7 @@ func (c *stateCollector) collectGroups(m metricWriter, all []Group, ends map[Par
 		labels[name] = true
 		members(float64(len(g.Members)), name)
 		sums, lags := map[string]int64{}, map[string]int64{}
+		hasUnknownLag := map[string]bool{}
 		for _, o := range g.Partitions {
 			shown++
 			if shown > c.limit {
@@ -287,11 +291,14 @@ func (c *stateCollector) collectGroups(m metricWriter, all []Group, ends map[Par
 			sums[o.Topic] += max(o.Committed, 0)
 			behind := g.lag(o, ends)
 			lags[o.Topic] += max(behind, 0)
+			hasUnknownLag[o.Topic] = hasUnknownLag[o.Topic] || behind == groups.Unknown
 			lag(float64(behind), row...)
 		}
 		for topic, sum := range sums {
 			offsetSum(float64(sum), name, topic)
-			lagSum(float64(lags[topic]), name, topic)
+			if lags[topic] > 0 || !hasUnknownLag[topic] {
+				lagSum(float64(lags[topic]), name, topic)
+			}
 		}
 	}
 	for state, n := range states {

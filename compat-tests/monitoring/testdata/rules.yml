@@ -185,3 +185,17 @@ tests:
         values: 9x2 0 9x2 0 9x2 0 9x2 0 9x2 0 9x2 0 9x2 0 9x2 0 9x2 0 9x2 0 9
     promql_expr_test:
       - {expr: 'count_over_time(ALERTS{alertstate="firing"}[1h])', eval_time: 40m, exp_samples: []}
+
+  - name: one broker is cut off, and later the others lose their majority
+    interval: 1m
+    input_series:
+      - {series: 'up{job="kbroker"}', values: 1x20}
+      - {series: 'kbroker_offline_partitions{job="kbroker", instance="a"}', values: 51x20}
+      - {series: 'kbroker_active_controller{job="kbroker", instance="a"}', values: 0x20}
+      - {series: 'kbroker_offline_partitions{job="kbroker", instance="b"}', values: 0x10 51x10}
+      - {series: 'kbroker_active_controller{job="kbroker", instance="b"}', values: 1x10 0x10}
+    promql_expr_test:
+      - {expr: 'count(ALERTS)', eval_time: 9m, exp_samples: []}
+      - expr: 'count(ALERTS{alertstate="firing", alertname="KbrokerPartitionsOffline"})'
+        eval_time: 15m
+        exp_samples: [{value: 1}]

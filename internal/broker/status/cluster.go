@@ -1,6 +1,7 @@
 package status
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"net"
@@ -25,6 +26,8 @@ type statusBuilder struct {
 	quorum quorum.Quorum
 	static *config.Static
 	self   int32
+	// notServing is true while this node is starting, or has lost its lease.
+	notServing bool
 	// full is true if this broker's disk is full. This can't be read from img, because a full disk is recorded in the
 	// metadata only if another broker can take over the partitions.
 	full bool
@@ -57,23 +60,73 @@ func (m *statusBuilder) setMembers(members []gossip.Member) {
 	slices.Sort(m.splitOff)
 }
 
-// partitionState holds the health problems of a partition.
-type partitionState struct{ underReplicated, underMinISR, offline bool }
+func (m statusBuilder) availability() availability {
+	return availability{img: m.img, self: m.self, noController: m.quorum.LeaderID < 0, notServing: m.notServing,
+		versions: m.versions}
+}
 
-// each calls fn for every partition, sorted by topic and number.
-func (m statusBuilder) each(fn func(topic string, number int, p *metadata.PartitionInfo, s partitionState)) {
+// eachPartition calls fn for every partition, sorted by topic and number.
+func (m statusBuilder) eachPartition(fn func(httpapi.PartitionStatus)) {
+	a := m.availability()
 	for _, name := range m.img.TopicNames() {
-		topic := m.img.Topic(name)
 		minISR := m.img.Layers(m.static, m.self, name).Int(config.Topic, "min.insync.replicas")
-		for i, p := range topic.Partitions {
-			leader := m.img.Broker(p.Leader)
-			fn(name, i, p, partitionState{
-				underReplicated: len(p.ISR) < len(p.Replicas)-len(p.Adding),
-				underMinISR:     len(p.ISR) < p.EffectiveMinISR(minISR),
-				offline:         leader == nil || leader.Fenced,
+		for i, p := range m.img.Topic(name).Partitions {
+			leader, isr := a.leader(p), a.isr(p)
+			fn(httpapi.PartitionStatus{
+				Topic: name, Partition: int32(i), Leader: leader, Replicas: p.Replicas, ISR: isr,
+				UnderReplicated: len(isr) < len(p.Replicas)-len(p.Adding),
+				UnderMinISR:     len(isr) < p.EffectiveMinISR(minISR),
+				Offline:         leader < 0,
 			})
 		}
 	}
+}
+
+// addPartitions counts the partitions and lists the unhealthy ones. It returns each broker's leaders and replicas.
+func (m statusBuilder) addPartitions(s *httpapi.ClusterStatus) (leaders, replicas map[int32]int) {
+	leaders, replicas = map[int32]int{}, map[int32]int{}
+	m.eachPartition(func(p httpapi.PartitionStatus) {
+		leaders[p.Leader]++
+		for _, id := range p.Replicas {
+			replicas[id]++
+		}
+		s.Partitions.Total++
+		s.Partitions.UnderReplicated += countIf(p.UnderReplicated)
+		s.Partitions.UnderMinISR += countIf(p.UnderMinISR)
+		s.Partitions.Offline += countIf(p.Offline)
+		if p.UnderReplicated || p.UnderMinISR || p.Offline {
+			s.Unhealthy = append(s.Unhealthy, p)
+		}
+	})
+
+	slices.SortStableFunc(s.Unhealthy, usersAndWorstFirst)
+	listed := min(len(s.Unhealthy), m.maxListed)
+	s.UnhealthyOmitted = len(s.Unhealthy) - listed
+	s.Unhealthy = s.Unhealthy[:listed]
+	return leaders, replicas
+}
+
+// usersAndWorstFirst orders unhealthy partitions, so that the many partitions of internal topics hide no others.
+func usersAndWorstFirst(a, b httpapi.PartitionStatus) int {
+	return cmp.Or(
+		countIf(metadata.IsInternalTopic(a.Topic))-countIf(metadata.IsInternalTopic(b.Topic)),
+		countIf(b.Offline)-countIf(a.Offline),
+		countIf(b.UnderMinISR)-countIf(a.UnderMinISR),
+	)
+}
+
+func (m statusBuilder) isFull(b *metadata.BrokerInfo) bool {
+	if b.ID == m.self && (m.full || m.memoryExhausted) {
+		return true
+	}
+	return b.Full
+}
+
+func (m statusBuilder) fullProblem(id int32) string {
+	if m.memoryExhausted && id == m.self {
+		return fmt.Sprintf("the memory budget of broker %d is exhausted", id)
+	}
+	return fmt.Sprintf("the disk of broker %d is full", id)
 }
 
 func (m statusBuilder) status() httpapi.ClusterStatus {
@@ -86,28 +139,9 @@ func (m statusBuilder) status() httpapi.ClusterStatus {
 			Voters:        m.members(m.quorum.Voters), Observers: m.members(m.quorum.Learners),
 		},
 	}
-	leaders, replicas := map[int32]int{}, map[int32]int{}
-	m.each(func(topic string, number int, p *metadata.PartitionInfo, state partitionState) {
-		leaders[p.Leader]++
-		for _, id := range p.Replicas {
-			replicas[id]++
-		}
-		s.Partitions.Total++
-		s.Partitions.UnderReplicated += countIf(state.underReplicated)
-		s.Partitions.UnderMinISR += countIf(state.underMinISR)
-		s.Partitions.Offline += countIf(state.offline)
-		if state == (partitionState{}) {
-			return
-		}
-		if len(s.Unhealthy) == m.maxListed {
-			s.UnhealthyOmitted++
-			return
-		}
-		s.Unhealthy = append(s.Unhealthy, httpapi.PartitionStatus{
-			Topic: topic, Partition: int32(number), Leader: p.Leader, Replicas: p.Replicas, ISR: p.ISR,
-			UnderReplicated: state.underReplicated, UnderMinISR: state.underMinISR, Offline: state.offline,
-		})
-	})
+	leaders, replicas := m.addPartitions(&s)
+
+	a := m.availability()
 	for _, b := range m.img.Brokers() {
 		n := httpapi.NodeStatus{
 			ID: b.ID, State: httpapi.NodeActive, Role: m.role(b.ID), Version: m.versions[b.ID], Endpoints: []string{},
@@ -117,15 +151,14 @@ func (m statusBuilder) status() httpapi.ClusterStatus {
 		if b.Rack != nil {
 			n.Rack = *b.Rack
 		}
-		_, there := m.versions[b.ID]
 		switch {
 		case b.Fenced:
 			n.State = httpapi.NodeFenced
-		case m.quorum.LeaderID < 0 && m.versions != nil && !there && b.ID != m.self:
+		case a.missing(b.ID):
 			n.State = httpapi.NodeMissing
 		case b.Draining:
 			n.State = httpapi.NodeDraining
-		case b.Full || (m.full || m.memoryExhausted) && b.ID == m.self:
+		case m.isFull(b):
 			n.State = httpapi.NodeFull
 		}
 		for _, e := range b.Endpoints {
@@ -136,7 +169,7 @@ func (m statusBuilder) status() httpapi.ClusterStatus {
 	for _, c := range m.img.Controllers() {
 		n := httpapi.NodeStatus{ID: c.ID, ControllerOnly: true, State: httpapi.NodeActive, Role: m.role(c.ID),
 			Version: m.versions[c.ID], Endpoints: []string{}, Internal: c.Internal}
-		if _, there := m.versions[c.ID]; m.versions != nil && !there && c.ID != m.self {
+		if a.unreachable(c.ID) {
 			n.State = httpapi.NodeMissing
 		}
 		n.Rack = c.Rack
@@ -180,11 +213,7 @@ func (m statusBuilder) problems(s *httpapi.ClusterStatus) (all []string) {
 		case httpapi.NodeMissing:
 			all = append(all, fmt.Sprintf("%s %d is missing", kindOf(n), n.ID))
 		case httpapi.NodeFull:
-			problem := "the disk of broker %d is full"
-			if m.memoryExhausted && n.ID == m.self {
-				problem = "the memory budget of broker %d is exhausted"
-			}
-			all = append(all, fmt.Sprintf(problem, n.ID))
+			all = append(all, m.fullProblem(n.ID))
 		}
 	}
 	for _, id := range m.quorum.StalledDisks {
@@ -196,24 +225,33 @@ func (m statusBuilder) problems(s *httpapi.ClusterStatus) (all []string) {
 				(time.Duration(*r.SilentMillis)*time.Millisecond).Round(time.Second)))
 		}
 	}
-	for _, p := range []struct {
-		n    int
-		what string
-	}{{s.Partitions.UnderReplicated, "under-replicated"}, {s.Partitions.UnderMinISR, "under min.insync.replicas"},
-		{s.Partitions.Offline, "offline"}} {
-		switch {
-		case p.n == 1:
-			all = append(all, "1 partition is "+p.what)
-		case p.n > 1:
-			all = append(all, fmt.Sprintf("%d partitions are %s", p.n, p.what))
-		}
+	if a := m.availability(); m.notServing && !a.noController && a.active(m.self) {
+		all = append(all, fmt.Sprintf("broker %d is starting, stopping or cannot reach the controller", m.self))
 	}
+	all = append(all, m.partitionProblems(s.Partitions)...)
 	if wanted := m.wantedVoters(s.Nodes); len(m.quorum.Voters) < wanted {
 		all = append(all, fmt.Sprintf("the metadata quorum has %d of %d voters", len(m.quorum.Voters), wanted))
 	}
 	if s.Controller < 0 {
 		all = append(all, noController)
 	}
+	return all
+}
+
+func (m statusBuilder) partitionProblems(counts httpapi.PartitionsStatus) (all []string) {
+	add := func(n int, state string) {
+		switch {
+		case n == 1:
+			all = append(all, "1 partition is "+state)
+		case n > 1:
+			all = append(all, fmt.Sprintf("%d partitions are %s", n, state))
+		}
+	}
+	if !m.availability().cutOff() { // otherwise all partitions are offline, which says it all
+		add(counts.UnderReplicated, "under-replicated")
+		add(counts.UnderMinISR, "under min.insync.replicas")
+	}
+	add(counts.Offline, "offline")
 	return all
 }
 
@@ -328,19 +366,20 @@ func (m statusBuilder) stats() httpapi.ClusterStats {
 		AppliedOffset: int64(m.img.Index),
 		Voters:        len(m.quorum.Voters), Observers: len(m.quorum.Learners),
 	}
-	m.each(func(_ string, _ int, p *metadata.PartitionInfo, state partitionState) {
-		s.Offline += countIf(state.offline)
+	m.eachPartition(func(p httpapi.PartitionStatus) {
+		s.Offline += countIf(p.Offline)
 		s.Replicas += countIf(slices.Contains(p.Replicas, m.self))
 		if p.Leader != m.self {
 			return
 		}
 		s.Leaders++
-		s.UnderReplicated += countIf(state.underReplicated)
-		s.UnderMinISR += countIf(state.underMinISR)
+		s.UnderReplicated += countIf(p.UnderReplicated)
+		s.UnderMinISR += countIf(p.UnderMinISR)
 	})
+	a := m.availability()
 	for _, b := range m.img.Brokers() {
 		s.Fenced += countIf(b.Fenced)
-		s.Active += countIf(!b.Fenced)
+		s.Active += countIf(a.active(b.ID))
 	}
 	if m.hasSeveralRacks() {
 		s.MajorityRack, s.MajorityAvoidable = quorum.MajorityRack(m.img, m.quorum.Voters)

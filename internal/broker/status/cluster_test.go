@@ -104,7 +104,8 @@ func TestClusterStatus_reports_problems(t *testing.T) {
 		{"a disk is full", func(b []metadata.BrokerInfo, _ []metadata.PartitionInfo) { b[0].Full = true }, nil,
 			[]string{"the disk of broker 1 is full"}, httpapi.PartitionsStatus{Total: 3}},
 		{"nobody leads the quorum, and broker 3 isn't heard of", nil, func(q *quorum.Quorum) { q.LeaderID = -1 },
-			[]string{"broker 3 is missing", "there is no controller"}, httpapi.PartitionsStatus{Total: 3}},
+			[]string{"broker 3 is missing", "3 partitions are under-replicated", "1 partition is offline",
+				"there is no controller"}, httpapi.PartitionsStatus{Total: 3, UnderReplicated: 3, Offline: 1}},
 		{"a broker has no vote yet", nil, func(q *quorum.Quorum) { q.Voters, q.Learners = []int32{1, 2}, []int32{3} },
 			[]string{"the metadata quorum has 2 of 3 voters"}, httpapi.PartitionsStatus{Total: 3}},
 		{"a voter is silent", nil,
@@ -142,7 +143,7 @@ func TestClusterStatus_shows_nodes_and_quorum(t *testing.T) {
 			Leaders: 1, Replicas: 3},
 		{ID: 2, Rack: "r1", State: "draining", Role: "voter", Version: "1.0", Endpoints: []string{"A://h:1001"},
 			Internal: "i:1", Leaders: 1, Replicas: 3},
-		{ID: 3, Rack: "r1", State: "fenced", Role: "voter", Endpoints: []string{"A://h:1002"}, Internal: "i:2", Leaders: 1,
+		{ID: 3, Rack: "r1", State: "fenced", Role: "voter", Endpoints: []string{"A://h:1002"}, Internal: "i:2",
 			Replicas: 3},
 	}
 	if !reflect.DeepEqual(s.Nodes, want) {

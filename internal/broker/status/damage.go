@@ -26,14 +26,14 @@ const (
 )
 
 // addDamage adds the damaged replicas of all brokers to the cluster status.
-func addDamage(ctx context.Context, n *cluster.Node, status *httpapi.ClusterStatus) {
+func addDamage(ctx context.Context, n *cluster.Node, a availability, status *httpapi.ClusterStatus) {
 	results := damagedReplicas(ctx, n)
-	status.Problems = append(status.Problems, damageProblems(n.Image(), results)...)
+	status.Problems = append(status.Problems, damageProblems(a, results)...)
 	status.Problems = append(status.Problems, lossProblems(n.Image(), n.Image().Topics())...)
 	status.Healthy = len(status.Problems) == 0
 }
 
-func damageProblems(img *metadata.Image, results []cluster.BrokerResult[[]scrub.Damage]) (problems []string) {
+func damageProblems(a availability, results []cluster.BrokerResult[[]scrub.Damage]) (problems []string) {
 	for _, b := range results {
 		b.Result = slices.DeleteFunc(b.Result, func(d scrub.Damage) bool { return d.Skipped }) // see lossProblems
 		for _, d := range b.Result[:min(len(b.Result), damageShown)] {
@@ -47,9 +47,8 @@ func damageProblems(img *metadata.Image, results []cluster.BrokerResult[[]scrub.
 			problems = append(problems, fmt.Sprintf("the damaged replicas on broker %d include %s",
 				b.Broker, text.Counted(more, "other partition")))
 		}
-		// A fenced broker is already reported.
-		if info := img.Broker(b.Broker); b.Err != nil && info != nil && !info.Fenced &&
-			!errors.Is(b.Err, scrub.ErrUnsupported) {
+		// A fenced or missing broker is already reported.
+		if b.Err != nil && a.active(b.Broker) && !errors.Is(b.Err, scrub.ErrUnsupported) {
 			problems = append(problems,
 				fmt.Sprintf("it is unknown whether broker %d has damaged replicas: %v", b.Broker, b.Err))
 		}

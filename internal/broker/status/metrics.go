@@ -19,8 +19,8 @@ func (m Metrics) EachTopic(fn func(httpapi.Topic)) {
 	if live == nil {
 		return
 	}
-	img := live.Node.Image()
-	owner := newMetricsOwner(img, m.view.cfg.Load().NodeID)
+	owner := newMetricsOwner(m.view.availability(live.Node))
+	img := owner.img
 	for _, name := range img.TopicNames() {
 		partitions := img.Topic(name).Partitions
 		fn(httpapi.Topic{Name: name, Partitions: len(partitions), Elsewhere: owner.elsewhere(partitions[0]),
@@ -33,13 +33,13 @@ func (m Metrics) EachPartition(fn func(httpapi.Partition)) {
 	if live == nil {
 		return
 	}
-	img := live.Node.Image()
-	owner := newMetricsOwner(img, m.view.cfg.Load().NodeID)
+	owner := newMetricsOwner(m.view.availability(live.Node))
+	img := owner.img
 	for _, name := range img.TopicNames() {
 		for i, info := range img.Topic(name).Partitions {
 			p := httpapi.Partition{
-				Topic: name, Partition: int32(i), Leader: info.Leader, PreferredLeader: info.Replicas[0],
-				Replicas: len(info.Replicas), InSync: len(info.ISR), Elsewhere: owner.elsewhere(info),
+				Topic: name, Partition: int32(i), Leader: owner.leader(info), PreferredLeader: info.Replicas[0],
+				Replicas: len(info.Replicas), InSync: len(owner.isr(info)), Elsewhere: owner.elsewhere(info),
 			}
 			if hosted, err := live.Node.Partition(name, int32(i)); err == nil && !hosted.Recovering() {
 				p.Hosted = true
@@ -58,8 +58,9 @@ func (m Metrics) Brokers() []httpapi.Broker {
 		return nil
 	}
 	var all []httpapi.Broker
-	for _, info := range node.Image().Brokers() {
-		if info.Fenced {
+	a := m.view.availability(node)
+	for _, info := range a.img.Brokers() {
+		if !a.active(info.ID) {
 			continue
 		}
 		all = append(all, httpapi.Broker{ID: info.ID, Address: m.address(info)})

@@ -8,24 +8,23 @@ import (
 // once. The owner is the partition's leader or, if there is no leader, the first active broker. Brokers that have the
 // same metadata agree on the owner.
 type metricsOwner struct {
-	img         *metadata.Image
-	self, first int32
+	availability
+	first int32
 }
 
-func newMetricsOwner(img *metadata.Image, self int32) metricsOwner {
-	o := metricsOwner{img: img, self: self, first: self}
-	for _, b := range img.Brokers() {
-		if !b.Fenced {
-			o.first = b.ID
-			break
+func newMetricsOwner(a availability) metricsOwner {
+	for _, b := range a.img.Brokers() {
+		if a.active(b.ID) {
+			return metricsOwner{availability: a, first: b.ID}
 		}
 	}
-	return o
+	return metricsOwner{availability: a, first: a.self}
 }
 
 // elsewhere reports whether another broker exports the partition's metrics.
 func (o metricsOwner) elsewhere(p *metadata.PartitionInfo) bool {
-	if leader := o.img.Broker(p.Leader); leader != nil && !leader.Fenced {
+	// This ignores leases, because the other brokers don't know that this one has lost its lease.
+	if o.active(p.Leader) {
 		return p.Leader != o.self
 	}
 	return o.first != o.self

@@ -25,12 +25,13 @@ func TestMetricsOwner_is_one_broker_of_the_cluster(t *testing.T) {
 			for i, p := range img.Topic("t").Partitions {
 				by := 0
 				for _, b := range img.Brokers() {
-					by += countIf(!b.Fenced && !newMetricsOwner(img, b.ID).elsewhere(p))
+					by += countIf(!b.Fenced && !newMetricsOwner(availability{img: img, self: b.ID}).elsewhere(p))
 				}
 				if by != 1 {
 					t.Errorf("partition %d is shown by %d brokers", i, by)
 				}
-				if leader := img.Broker(p.Leader); leader != nil && !leader.Fenced && newMetricsOwner(img, p.Leader).elsewhere(p) {
+				leader := newMetricsOwner(availability{img: img, self: p.Leader})
+				if leader.active(p.Leader) && leader.elsewhere(p) {
 					t.Errorf("partition %d isn't shown by its leader", i)
 				}
 			}

@@ -19,6 +19,8 @@ import (
 type Source interface {
 	// Live returns nil while the broker's components are being created, and always on a dedicated controller.
 	Live() *Live
+	// Started reports whether the startup is complete, and the shutdown hasn't begun.
+	Started() bool
 	// MemoryExhausted reports whether an in-memory broker has used up its memory budget.
 	MemoryExhausted() bool
 	// Advertised returns the address that a listener advertises.

@@ -33,21 +33,39 @@ func (v *View) DamagedTopics(ctx context.Context) []string {
 	return slices.Sorted(maps.Keys(names))
 }
 
-// TopicProblems describes a topic's offline partitions, damaged replicas and unacknowledged losses, in the words of the
-// cluster status.
+// TopicProblems describes what keeps clients from reading or writing a topic, in the words of the cluster status: its
+// offline partitions, full disks of its leaders, damaged replicas and unacknowledged losses.
 func (v *View) TopicProblems(ctx context.Context, t *metadata.TopicInfo) (problems []string) {
 	n, ok := v.Known()
 	if !ok {
 		return nil
 	}
-	if slices.ContainsFunc(t.Partitions, func(p *metadata.PartitionInfo) bool { return p.Leader < 0 }) {
+	s := v.builder(n, n.Quorum())
+	s.full = n.DiskStats().Full
+	s.memoryExhausted = v.source.MemoryExhausted()
+	a := s.availability()
+
+	leaders := map[int32]bool{}
+	for _, p := range t.Partitions {
+		leaders[a.leader(p)] = true
+	}
+	switch isOffline := leaders[-1]; {
+	case isOffline && a.noController:
+		problems = []string{noController}
+	case isOffline:
 		problems = v.offlineProblems(ctx, n, t.Name)
 	}
-	img, results := n.Image(), damagedReplicas(ctx, n)
+	for _, b := range s.img.Brokers() {
+		if leaders[b.ID] && s.isFull(b) {
+			problems = append(problems, s.fullProblem(b.ID))
+		}
+	}
+
+	results := damagedReplicas(ctx, n)
 	for i, b := range results {
 		results[i].Result = slices.DeleteFunc(b.Result, func(d scrub.Damage) bool { return topicOf(d) != t.Name })
 	}
-	return slices.Concat(problems, damageProblems(img, results), topicLossProblems(img, t))
+	return slices.Concat(problems, damageProblems(a, results), topicLossProblems(s.img, t))
 }
 
 func topicLossProblems(img *metadata.Image, t *metadata.TopicInfo) []string {

@@ -95,7 +95,7 @@ func (v *View) diskStall() time.Duration {
 // CanServe reports whether the broker is in contact with a controller, and has no stalled disk.
 func (v *View) CanServe() bool { return v.inContact() && v.diskStall() == 0 }
 
-const noController = "there is no controller"
+const noController = httpapi.NoController
 
 // Known returns the node. The second result is false until the node has joined its cluster.
 func (v *View) Known() (*cluster.Node, bool) {
@@ -122,35 +122,59 @@ func (v *View) HasPeers() bool {
 	return ok && n.Image().NumBrokers() > 1
 }
 
+// builder returns a statusBuilder for the node's current metadata. The caller reads the quorum's state first, so that
+// the metadata is at least as recent.
+func (v *View) builder(n *cluster.Node, q quorum.Quorum) statusBuilder {
+	s := statusBuilder{
+		img:          n.Image(),
+		quorum:       q,
+		static:       v.cfg.Load().Static,
+		self:         n.NodeID(),
+		notServing:   !v.source.Started() || !v.inContact(),
+		nowMillis:    n.Clock().NowMillis(),
+		deletedEarly: map[int32]int64{},
+	}
+	if members := v.members.Load(); members != nil {
+		s.setMembers((*members)())
+	}
+	return s
+}
+
+// describeQuorum returns the controller's view of the quorum, or this node's if the controller doesn't respond.
+func describeQuorum(ctx context.Context, n *cluster.Node) quorum.Quorum {
+	own := n.Quorum()
+	if own.LeaderID < 0 {
+		return own
+	}
+	ctx, cancel := context.WithTimeout(ctx, describeQuorumTimeout)
+	defer cancel()
+	if q, err := n.DescribeQuorum(ctx); err == nil {
+		return q
+	}
+	return n.Quorum()
+}
+
 // Status returns the response of GET /cluster. At most the given number of unhealthy partitions are listed.
 func (v *View) Status(ctx context.Context, most int) (httpapi.ClusterStatus, bool) {
 	n, ok := v.Known()
 	if !ok {
 		return httpapi.ClusterStatus{}, false
 	}
-	s := statusBuilder{quorum: n.Quorum(), static: v.cfg.Load().Static, self: n.NodeID(), full: n.DiskStats().Full,
-		memoryExhausted: v.source.MemoryExhausted(), nowMillis: n.Clock().NowMillis(), maxListed: most}
-	if s.quorum.LeaderID >= 0 {
-		ctx, cancel := context.WithTimeout(ctx, describeQuorumTimeout)
-		defer cancel()
-		if q, err := n.DescribeQuorum(ctx); err == nil {
-			s.quorum = q
-		}
-	}
+	s := v.builder(n, describeQuorum(ctx, n))
+	s.maxListed = most
+
+	disk := n.DiskStats()
+	s.full = disk.Full
+	s.memoryExhausted = v.source.MemoryExhausted()
+	s.deletedEarly[s.self] = disk.EarlyDroppedBytes
 	// Report a stall of this broker's own disk even if the quorum state doesn't list it, as on a standalone broker.
 	if v.diskStall() > 0 && !slices.Contains(s.quorum.StalledDisks, s.self) {
 		s.quorum.StalledDisks = append(slices.Clone(s.quorum.StalledDisks), s.self)
 	}
-	// Read the metadata image after the quorum state, so that the image is at least as recent.
-	s.img = n.Image()
-	s.deletedEarly = map[int32]int64{}
-	if members := v.members.Load(); members != nil {
-		s.setMembers((*members)())
-	}
-	s.deletedEarly[s.self] = n.DiskStats().EarlyDroppedBytes
+
 	status := s.status()
 	v.explainOffline(ctx, n, &status)
-	addDamage(ctx, n, &status)
+	addDamage(ctx, n, s.availability(), &status)
 	for i := range status.Nodes {
 		if status.Nodes[i].ID == n.NodeID() {
 			status.Nodes[i].Version = v.cfg.Load().Version
@@ -165,15 +189,11 @@ func (v *View) Stats(ctx context.Context) (httpapi.ClusterStats, bool) {
 	if !ok {
 		return httpapi.ClusterStats{}, false
 	}
-	s := statusBuilder{img: n.Image(), quorum: n.Quorum(), static: v.cfg.Load().Static, self: n.NodeID()}
-	if s.quorum.LeaderID == s.self { // only the controller knows the progress of the others
-		ctx, cancel := context.WithTimeout(ctx, describeQuorumTimeout)
-		defer cancel()
-		if q, err := n.DescribeQuorum(ctx); err == nil {
-			s.quorum = q
-		}
+	q := n.Quorum()
+	if q.LeaderID == n.NodeID() { // only the controller knows the progress of the others
+		q = describeQuorum(ctx, n)
 	}
-	stats := s.stats()
+	stats := v.builder(n, q).stats()
 	c := n.ControllerCounts()
 	stats.ISRShrinks, stats.ISRExpands, stats.Elections, stats.UncleanElections = c.ISRShrinks, c.ISRExpands,
 		c.LeaderElections, c.UncleanElections

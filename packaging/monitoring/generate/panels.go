@@ -36,11 +36,15 @@ func produceTime(quantile string) string {
 		`{job="$job", api="Produce"}[$__rate_interval])))`
 }
 
+// offlinePartitions prefers the controller's count, because a broker that is cut off counts all partitions as offline.
+const offlinePartitions = "max(kbroker_offline_partitions" + job + " and on (instance) kbroker_active_controller" + job +
+	" == 1) or max(kbroker_offline_partitions" + job + ")"
+
 var numbers = []number{
 	{"Reachable nodes", "sum(up" + job + ")", "red", "green"},
 	{"Fenced brokers", "max(kbroker_fenced_brokers" + job + ")", "green", "orange"},
 	{"Controllers", "sum(kbroker_active_controller" + job + ")", "red", "green"},
-	{"Offline partitions", "max(kbroker_offline_partitions" + job + ")", "green", "red"},
+	{"Offline partitions", offlinePartitions, "green", "red"},
 	{"Under min ISR", "sum(kbroker_under_min_isr_partitions" + job + ")", "green", "red"},
 	{"Under-replicated", "sum(kbroker_under_replicated_partitions" + job + ")", "green", "orange"},
 }

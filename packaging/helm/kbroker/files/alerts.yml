@@ -55,8 +55,16 @@ groups:
 
   - name: kbroker-partitions
     rules:
+      # Prefers the controller's count, because a broker that is cut off from the others counts all partitions as offline.
       - alert: KbrokerPartitionsOffline
-        expr: max by (job) (kbroker_offline_partitions{job=~"kbroker.*"}) > 0
+        expr: >-
+          (
+            max by (job) (
+              kbroker_offline_partitions{job=~"kbroker.*"}
+              and on (job, instance) kbroker_active_controller{job=~"kbroker.*"} == 1
+            )
+            or max by (job) (kbroker_offline_partitions{job=~"kbroker.*"})
+          ) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
