@@ -19,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/kbroker/kbroker/compat-tests/proc"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
 // chromium installs what the browser tests need, and returns the browser's path.
@@ -52,8 +53,14 @@ func TestBrowser(t *testing.T) {
 	source, follower := proc.Start(t, "--topic", "parcels:1"), proc.Start(t)
 	readOnly := guarded(t, "--ui", "read")
 	damaged := withDamagedLog(t)
+	full := withFullDisk(t)
 	cluster := proc.StartCluster(t, proc.ClusterConfig{Nodes: 3, Args: []string{"--topic", "copied:3"}})
 	callerOf(t, cluster.Nodes[0]).must("POST topics", object{"name": "single", "partitions": 3, "replicas": 1})
+	member := client(t, cluster.Nodes[0].Addr, kgo.ConsumerGroup("readers"), kgo.ConsumeTopics("copied"))
+	testkit.Produce(t, member, &kgo.Record{Topic: "copied", Value: []byte("kept")})
+	testkit.Poll(t, member, 1)
+	check(t, member.CommitUncommittedOffsets(t.Context()))
+	member.Close()
 	oddly := client(t, shop.Addr, kgo.ClientID(markup))
 	callerOf(t, shop.Broker).must("POST /v1/groups/"+url.PathEscape(markup)+"/offsets",
 		object{"topic": "oddities", "offset": "start"})
@@ -77,6 +84,9 @@ func TestBrowser(t *testing.T) {
 		case "/produce-without-acks":
 			answer = careless.ProduceSync(t.Context(), &kgo.Record{Topic: "notes"}).FirstErr()
 		case "/lose-broker":
+			cluster.Nodes[2].Kill()
+		case "/lose-majority":
+			cluster.Nodes[1].Kill()
 			cluster.Nodes[2].Kill()
 		case "/accept-loss":
 			answer, _ = damaged.Command(t, "cluster", "scrub", "--accept-loss", "orders-0", "--http", damaged.HTTP)
@@ -107,7 +117,7 @@ func TestBrowser(t *testing.T) {
 	walks.Env = append(os.Environ(), "KBROKER_CHROMIUM="+browser, "KBROKER_PICTURES="+pictures, "STAGE="+stage.URL,
 		"SHOP=http://"+shop.HTTP, "SMALL=http://"+small.HTTP, "READ_ONLY=http://"+readOnly.HTTP, "MARKUP="+markup,
 		"CLUSTER=http://"+cluster.Nodes[0].HTTP, "SOURCE=http://"+source.HTTP, "SOURCE_ADDRESS="+source.Addr,
-		"COPY=http://"+follower.HTTP, "DAMAGED=http://"+damaged.HTTP)
+		"COPY=http://"+follower.HTTP, "DAMAGED=http://"+damaged.HTTP, "FULL=http://"+full.HTTP)
 	out, err := walks.CombinedOutput()
 	t.Logf("\n%s", out)
 	check(t, err)
@@ -129,6 +139,18 @@ func withDamagedLog(t *testing.T) *proc.Broker {
 	check(t, os.WriteFile(segment, bytes.Replace(content, []byte("second"), []byte("SECOND"), 1), 0o600))
 	if out, err := b.Command(t, "cluster", "scrub", "--http", b.HTTP); err == nil {
 		t.Fatalf("the scrub found no damage:\n%s", out)
+	}
+	return b
+}
+
+// withFullDisk starts a production broker whose topic orders has used up the disk budget.
+func withFullDisk(t *testing.T) *proc.Broker {
+	b := proc.Start(t, "--profile", "production", "--ui", "read", "--disk-budget", "32MiB")
+	cl := client(t, b.Addr, kgo.RecordRetries(0), kgo.DisableIdempotentWrite(),
+		kgo.ProducerBatchCompression(kgo.NoCompression()))
+	testkit.CreateTopic(t, cl, "orders", 1, 1, "retention.ms=-1")
+	for range 40 { // the last ones are rejected, and retried until the test ends
+		cl.Produce(t.Context(), &kgo.Record{Topic: "orders", Value: make([]byte, 900_000)}, nil)
 	}
 	return b
 }

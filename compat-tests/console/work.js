@@ -223,11 +223,65 @@ export async function aBrokerIsLost(open) {
   await sees(page, "No leader");
   await inspect(page, "trouble");
   await page.locator("tbody tr", { hasText: "No leader" }).click();
-  await sees(page, "3 out of sync");
+  await sees(page, "Broker 3 is out of sync");
   await sees(page, "is offline (");
   await sees(page, "Cluster unhealthy");
   await follow(page, "Records");
   await sees(page, "Some records could not be loaded");
+}
+
+/** Runs after aBrokerIsLost, because walks are sorted by name. @type {Walk} */
+export async function aMajorityIsLost(open) {
+  const page = await open(`${env("CLUSTER")}/#/brokers`);
+  await stage("lose-majority");
+  const cause = page.locator("#view .notice p").first();
+  await cause.filter({ hasText: /^There is no controller.+Start the other nodes/ }).waitFor();
+  await sees(page, "Broker 2 is missing");
+  await sees(page, "56 partitions are offline");
+  await inspect(page, "majority-brokers");
+
+  await follow(page, "Topics");
+  await sees(page, "3 unhealthy partitions");
+  await inspect(page, "majority-topics");
+
+  await follow(page, "Groups");
+  await sees(page, "Groups may be missing");
+  assert.equal(await page.getByText("There are no groups").count(), 0);
+  await inspect(page, "majority-groups");
+
+  await page.goto(`${env("CLUSTER")}/#/topics/copied`);
+  await sees(page, "There is no controller");
+  await sees(page, "could not be loaded completely");
+  await sees(page, "Retrying");
+  assert.equal(await page.getByText(/^Live$|There are no records/).filter({ visible: true }).count(), 0);
+  await inspect(page, "majority-records");
+
+  await follow(page, "Partitions");
+  await sees(page, "unavailable");
+  await inspect(page, "majority-partitions");
+
+  await follow(page, "Schemas");
+  await page.locator("#view .load-problem").waitFor();
+  await inspect(page, "majority-schemas");
+}
+
+/** @type {Walk} */
+export async function aDiskIsFull(open) {
+  const page = await open(`${env("FULL")}/#/brokers`);
+  await sees(page, "The disk of broker 1 is full");
+  await sees(page, "free disk space, delete topics");
+  await inspect(page, "full-brokers");
+
+  await page.goto(`${env("FULL")}/#/topics/orders`);
+  await sees(page, "free disk space, delete topics");
+  await sees(page, "P0 ");
+  await inspect(page, "full-records");
+
+  // This broker has the production profile, which disables some paths.
+  for (const path of await page.locator("footer a:visible").all()) {
+    const href = await path.getAttribute("href");
+    assert.equal((await fetch(`${env("FULL")}/${href}`)).status, 200, `the footer links to ${href}`);
+  }
 }
 
 /** @type {Walk} */

@@ -21,7 +21,7 @@ type diskRow struct {
 	Problem    string `json:"problem,omitempty"`
 }
 
-// listDisks lists the data directories of all brokers. The page gets the other broker details from /cluster.
+// listDisks lists the data directories of all brokers.
 func (c *call) listDisks() (any, error) {
 	if err := c.authorizeCluster(kmsg.ACLOperationDescribe); err != nil {
 		return nil, err

@@ -100,6 +100,7 @@ func (c *Console) routes() http.Handler {
 
 	shows("GET /ui/api/about", (*call).about)
 	shows("GET /ui/api/health", (*call).showHealth)
+	shows("GET /ui/api/cluster", (*call).showCluster)
 	shows("GET /ui/api/topics", (*call).listTopics)
 	shows("GET /ui/api/topic", (*call).showTopic)
 	shows("GET /ui/api/topic/problems", (*call).showTopicProblems)
@@ -186,13 +187,15 @@ func (c *call) features() any {
 		Tests     bool     `json:"tests"`
 		Schemas   bool     `json:"schemas"`
 		Security  bool     `json:"security"`
+		Admin     bool     `json:"admin"`
 		Follows   bool     `json:"follows"`
 		Links     bool     `json:"links"`
 	}{Version: c.cfg.Version, Node: c.cfg.NodeID, Session: c.id, Writes: c.cfg.Writes,
 		Tests:     c.authorizeRequestLog() == nil,
 		Addresses: append([]string{}, c.cfg.Addresses()...), Schemas: c.cfg.Registry != nil,
 		Security: len(c.cfg.Users) > 0 || c.cfg.Authorizer || img.NumACLs() > 0}
-	about.Follows = c.cfg.Follows && (!c.caller.LoggedIn || c.authorizeCluster(kmsg.ACLOperationAlter) == nil)
+	about.Admin = !c.caller.LoggedIn || c.authorizeCluster(kmsg.ACLOperationAlter) == nil
+	about.Follows = c.cfg.Follows && about.Admin
 	about.Links = about.Follows && len(img.Links()) > 0
 	for range img.ScramUsers() {
 		about.Security = true

@@ -3,16 +3,19 @@ package console
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"maps"
 	"net/http"
 	"slices"
 	"strings"
 	"sync"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/kbroker/kbroker/groupcoord"
 	"github.com/kbroker/kbroker/internal/base/groups"
+	"github.com/kbroker/kbroker/internal/base/offsetspec"
 	"github.com/kbroker/kbroker/internal/coord"
 )
 
@@ -74,6 +77,9 @@ func (k *kafka) allGroups(ctx context.Context) (all []*group, problems []string)
 	statsCtx, cancel := context.WithTimeout(ctx, statsTimeout)
 	defer cancel()
 	var mu sync.Mutex
+	var offline []string
+	var checking sync.WaitGroup
+	checking.Go(func() { offline = k.offlineCoordinators(statsCtx) })
 	problems = onEach(k.activeBrokers(), func(node int32, _ struct{}) error {
 		groups, err := k.groupsOf(statsCtx, node)
 		if err == nil {
@@ -87,11 +93,29 @@ func (k *kafka) allGroups(ctx context.Context) (all []*group, problems []string)
 		all = append(all, groups...)
 		return nil
 	})
+	checking.Wait()
+	problems = append(offline, problems...)
+
 	slices.SortFunc(all, func(a, b *group) int { return cmp.Compare(a.Name, b.Name) })
 	// A group is listed twice if its coordinator has moved.
 	all = slices.CompactFunc(all, func(a, b *group) bool { return a.Name == b.Name })
 	k.addLag(ctx, all)
 	return all, problems
+}
+
+// offlineCoordinators describes the partitions of __consumer_offsets that no broker serves. No broker lists their groups,
+// and none reports an error for them either.
+func (k *kafka) offlineCoordinators(ctx context.Context) (problems []string) {
+	t := k.Image().Topic(groupcoord.OffsetsTopic)
+	if t == nil {
+		return nil
+	}
+	served := k.offsetsAt(ctx, partitionsOf(t), offsetspec.Earliest)
+	if len(served) == len(t.Partitions) {
+		return nil
+	}
+	return []string{fmt.Sprintf("Groups may be missing: %d of %d partitions of %s are unavailable.",
+		len(t.Partitions)-len(served), len(t.Partitions), t.Name)}
 }
 
 // oneGroup describes a group.
@@ -101,7 +125,8 @@ func (k *kafka) oneGroup(ctx context.Context, name string) (*group, error) {
 	if t == nil {
 		return nil, missing
 	}
-	node, err := k.leader(partitionID{t.Name, coord.PartitionFor(name, int32(len(t.Partitions)))})
+	shard := partitionID{t.Name, coord.PartitionFor(name, int32(len(t.Partitions)))}
+	node, err := k.leader(shard)
 	if err != nil {
 		return nil, statusErrorf(http.StatusBadGateway, "group %s has no coordinator: %v", name, err)
 	}
@@ -110,6 +135,9 @@ func (k *kafka) oneGroup(ctx context.Context, name string) (*group, error) {
 		return nil, err
 	}
 	if groups = slices.DeleteFunc(groups, func(g *group) bool { return g.Name != name }); len(groups) == 0 {
+		if served := k.offsetsAt(ctx, []partitionID{shard}, offsetspec.Earliest); len(served) == 0 {
+			return nil, statusErrorf(http.StatusBadGateway, "group %s has no coordinator: %v", name, unreachable(shard))
+		}
 		return nil, missing
 	}
 	if err := k.describe(ctx, node, groups); err != nil {
@@ -165,6 +193,15 @@ func (d groupDescriber) setMembers(name string, described groups.Group) {
 	d.byName[name].model = described
 }
 
+// describeError returns the error of one group in a response. A group that was deleted or converted since it was listed
+// is no error.
+func describeError(code int16) error {
+	if code == kerr.GroupIDNotFound.Code {
+		return nil
+	}
+	return brokerError(code, nil)
+}
+
 func (d groupDescriber) classicMembers(names []string) error {
 	resp, err := sendRequest[*kmsg.DescribeGroupsResponse](d.ctx, d.kafka, d.node, 5,
 		&kmsg.DescribeGroupsRequest{Groups: names})
@@ -172,6 +209,9 @@ func (d groupDescriber) classicMembers(names []string) error {
 		return err
 	}
 	for _, is := range resp.Groups {
+		if err := describeError(is.ErrorCode); err != nil {
+			return err
+		}
 		d.setMembers(is.Group, groups.FromClassic(&is))
 	}
 	return nil
@@ -184,6 +224,9 @@ func (d groupDescriber) consumerMembers(names []string) error {
 		return err
 	}
 	for _, is := range resp.Groups {
+		if err := describeError(is.ErrorCode); err != nil {
+			return err
+		}
 		d.setMembers(is.Group, groups.FromConsumer(&is))
 	}
 	return nil
@@ -196,6 +239,9 @@ func (d groupDescriber) shareMembers(names []string) error {
 		return err
 	}
 	for _, is := range resp.Groups {
+		if err := describeError(is.ErrorCode); err != nil {
+			return err
+		}
 		d.setMembers(is.GroupID, groups.FromShare(&is))
 	}
 	return nil
@@ -208,6 +254,9 @@ func (d groupDescriber) streamsMembers(names []string) error {
 		return err
 	}
 	for _, is := range resp.Groups {
+		if err := describeError(is.ErrorCode); err != nil {
+			return err
+		}
 		d.setMembers(is.Group, groups.FromStreams(&is, d.Image().PartitionCount))
 	}
 	return nil
@@ -245,6 +294,9 @@ func (d groupDescriber) shareOffsets(names []string) error {
 		return err
 	}
 	for _, is := range resp.Groups {
+		if err := describeError(is.ErrorCode); err != nil {
+			return err
+		}
 		d.byName[is.GroupID].model.SetShareOffsets(&is)
 	}
 	return nil

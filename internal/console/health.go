@@ -17,15 +17,39 @@ type Health interface {
 	Status(ctx context.Context, maxPartitions int) (httpapi.ClusterStatus, bool)
 	// DamagedTopics returns the topics that have a damaged replica or an unacknowledged loss.
 	DamagedTopics(ctx context.Context) []string
-	// TopicProblems describes a topic's offline partitions, damaged replicas and unacknowledged losses.
+	// TopicProblems describes what keeps clients from reading or writing a topic.
 	TopicProblems(ctx context.Context, t *metadata.TopicInfo) []string
 }
 
-// showHealth returns the damaged topics, and the problems that /cluster shows to every caller.
-func (c *call) showHealth() (any, error) {
-	status, ok := c.cfg.Health.Status(c.ctx, 0)
+// maxUnhealthyShown is how many unhealthy partitions the page lists.
+const maxUnhealthyShown = 50
+
+// withRemedies orders problems as kbroker status does, and adds the same remedies.
+func withRemedies(problems []string) []string {
+	shown := []string{}
+	for _, p := range httpapi.ExplainProblems(problems) {
+		shown = append(shown, httpapi.WithRemedy(p.Cause, p.Remedy))
+	}
+	return shown
+}
+
+// clusterStatus returns what /cluster shows to every caller, with remedies.
+func (c *call) clusterStatus(maxPartitions int) (httpapi.ClusterStatus, error) {
+	status, ok := c.cfg.Health.Status(c.ctx, maxPartitions)
 	if !ok {
-		return nil, statusErrorf(http.StatusServiceUnavailable, "the broker has not joined its cluster yet")
+		return status, statusErrorf(http.StatusServiceUnavailable, "the broker has not joined its cluster yet")
+	}
+	status.Problems = withRemedies(status.Problems)
+	return status, nil
+}
+
+func (c *call) showCluster() (any, error) { return c.clusterStatus(maxUnhealthyShown) }
+
+// showHealth returns the cluster's problems and its damaged topics.
+func (c *call) showHealth() (any, error) {
+	status, err := c.clusterStatus(0)
+	if err != nil {
+		return nil, err
 	}
 	damaged := slices.DeleteFunc(append([]string{}, c.cfg.Health.DamagedTopics(c.ctx)...),
 		func(topic string) bool { return !c.canDescribe(onTopic, topic) })
@@ -37,5 +61,5 @@ func (c *call) showTopicProblems() (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return append([]string{}, c.cfg.Health.TopicProblems(c.ctx, t)...), nil
+	return withRemedies(c.cfg.Health.TopicProblems(c.ctx, t)), nil
 }

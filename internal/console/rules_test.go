@@ -106,7 +106,8 @@ func TestBrokerZeroIsALeaderAndMinusOneIsNone(t *testing.T) {
 		}
 	}
 	c := &call{session: &session{kafka: k}, cfg: &Config{}}
-	if row := c.summarize(k.Image().Topic("orders"), partitionStats{}); row.Unhealthy != 1 {
+	stats := partitionStats{spans: map[partitionID]span{ids[0]: {}}} // only the leader has responded
+	if row := c.summarize(k.Image().Topic("orders"), stats); row.Unhealthy != 1 {
 		t.Errorf("%d partitions are troubled, want 1", row.Unhealthy)
 	}
 }

@@ -38,7 +38,7 @@ type topicRow struct {
 	Internal   bool   `json:"internal,omitempty"`
 	Partitions int    `json:"partitions"`
 	Replicas   int    `json:"replicas"`
-	// Unhealthy counts the partitions without a leader, or with a replica out of sync.
+	// Unhealthy counts the partitions whose leader is absent or reports no offsets, or with a replica out of sync.
 	Unhealthy int `json:"troubled,omitempty"`
 	// Records is the end offset minus the start offset, summed over all partitions. It therefore also counts transaction
 	// markers and records that compaction has removed.
@@ -47,7 +47,8 @@ type topicRow struct {
 	Bytes int64 `json:"bytes"`
 	// Remote is nil unless the topic is tiered.
 	Remote *remotePart `json:"remote,omitempty"`
-	// Readers is the number of groups that consume the topic. Lag is the largest lag among them.
+	// Readers is the number of groups that consume the topic. Lag is the largest lag among them. Both are unknown
+	// if none was found while some groups could not be loaded.
 	Readers int   `json:"readers"`
 	Lag     int64 `json:"lag"`
 }
@@ -134,7 +135,7 @@ func (c *call) summarize(t *metadata.TopicInfo, f partitionStats) topicRow {
 			row.Remote = &remotePart{sum.Records + p.Remote.Records, sum.Bytes + p.Remote.Bytes}
 		}
 		row.Replicas = max(row.Replicas, len(p.Replicas))
-		if p.Leader < 0 || len(p.ISR) < len(p.Replicas) {
+		if p.End == unknown || len(p.ISR) < len(p.Replicas) {
 			row.Unhealthy++
 		}
 	}
@@ -208,14 +209,30 @@ func (c *call) topicRows(img *metadata.Image, names []string, s *groupSnapshot) 
 	rows := make([]topicRow, len(topics))
 	for i, t := range topics {
 		rows[i] = c.summarize(t, f)
-		for _, g := range s.readers[t.Name] {
-			if c.canDescribe(onGroup, g.Name) {
-				rows[i].Readers++
-				rows[i].Lag = max(rows[i].Lag, g.row(func(topic string) bool { return topic == t.Name }).Lag)
-			}
-		}
+		rows[i].Readers, rows[i].Lag = c.consumersOf(t.Name, s)
 	}
 	return rows
+}
+
+// consumersOf returns the number of groups that consume a topic, and their largest lag.
+func (c *call) consumersOf(topic string, s *groupSnapshot) (count int, maxLag int64) {
+	anyUnknown := false
+	for _, g := range s.readers[topic] {
+		if c.canDescribe(onGroup, g.Name) {
+			lag := g.row(func(name string) bool { return name == topic }).Lag
+			count++
+			maxLag = max(maxLag, lag)
+			anyUnknown = anyUnknown || lag == unknown
+		}
+	}
+
+	switch {
+	case count == 0 && len(s.problems) > 0:
+		return unknown, unknown
+	case anyUnknown:
+		return count, unknown
+	}
+	return count, maxLag
 }
 
 func (c *call) showTopic() (any, error) {

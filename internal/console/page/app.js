@@ -1,8 +1,8 @@
 // The frame of the console: routing, the broker's features, its connection state, and keyboard shortcuts.
 
 import { get, isUnavailable, reason } from "./api.js";
-import { badge, button, byId, find, h, icon, notice, patch } from "./dom.js";
-import { about, health, initialResponses, href, Page, painted, refresh } from "./page.js";
+import { badge, button, byId, find, h, icon, patch } from "./dom.js";
+import { about, health, initialResponses, href, loadNotice, Page, painted, refresh } from "./page.js";
 import * as topics from "./topics.js";
 
 /** @typedef {() => Promise<{show: (page: Page) => void}>} Module */
@@ -110,6 +110,10 @@ function paintFrame() {
     ),
     button(icon("theme"), switchTheme, "plain", "Toggle dark mode"),
   );
+  for (const path of document.querySelectorAll("footer [data-needs]")) {
+    const feature = /** @type {keyof typeof about} */ (path.getAttribute("data-needs"));
+    path.toggleAttribute("hidden", !about[feature]);
+  }
 }
 
 /** Polls separately from pollBroker, because the response waits for the other brokers. */
@@ -137,7 +141,7 @@ async function pollBroker() {
   } catch (problem) {
     down = true;
     const text = "The broker is not responding. Showing the last known state until it is back.";
-    if (++failures > 1) patch(byId("offline"), notice(isUnavailable(problem) ? text : reason(problem), "warn"));
+    if (++failures > 1) patch(byId("offline"), loadNotice(isUnavailable(problem) ? text : reason(problem)));
   }
   clearTimeout(pollTimer);
   pollTimer = setTimeout(pollBroker, pollMillis[document.hidden ? "hidden" : down ? "down" : "up"]);

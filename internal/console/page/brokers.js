@@ -1,10 +1,10 @@
 // The cluster: its brokers, their disks, and unhealthy partitions.
 
-import { call, get, reason } from "./api.js";
-import { badge, facts, h, muted, notice, patch } from "./dom.js";
+import { get, reason } from "./api.js";
+import { badge, facts, h, muted, patch } from "./dom.js";
 import { bytes, count, number, words } from "./format.js";
-import { table } from "./lists.js";
-import { about, href, problemNotice } from "./page.js";
+import { notLoaded, replicaBadges, table } from "./lists.js";
+import { about, href, loadNotice, problemNotice } from "./page.js";
 
 /**
  * @typedef {{id: number, controllerOnly?: boolean, rack?: string, state: string, role: string, version?: string,
@@ -24,8 +24,6 @@ import { about, href, problemNotice } from "./page.js";
  *   string}} Disk
  */
 
-const shownUnhealthy = 50;
-
 /** @param {import("./page.js").Page} page */
 export function show(page) {
   const summary = h("div", "summary");
@@ -36,8 +34,7 @@ export function show(page) {
   page.show({ title: "Brokers", beside: summary, actions }, cluster, h("section", {}, h("h2", {}, "Disks"), disks));
   page.load([], async (signal) => {
     /** @type {Status} */
-    const s = await call("GET", "cluster", undefined, { signal });
-    const unhealthy = s.troubledPartitions.length + s.troubledPartitionsLeftOut;
+    const s = await get("cluster", {}, signal);
     patch(
       summary,
       s.healthy ? badge("Healthy", "good") : badge("Unhealthy", "bad"),
@@ -53,7 +50,7 @@ export function show(page) {
     );
     patch(
       cluster,
-      problemNotice(s.problems.toReversed()),
+      problemNotice(s.problems),
       h(
         "div",
         { class: "card", "data-key": "nodes" },
@@ -96,7 +93,7 @@ export function show(page) {
           s.nodes,
         ),
       ),
-      unhealthy > 0 &&
+      s.troubledPartitions.length > 0 &&
         h(
           "section",
           {},
@@ -127,20 +124,13 @@ export function show(page) {
                           ? badge("Below min ISR", "bad")
                           : badge("Under-replicated", "warn"),
                   },
-                  {
-                    head: "Replicas",
-                    look: "minor",
-                    cell: (p) =>
-                      p.replicas.map((id) =>
-                        p.isr?.includes(id) ? badge(String(id)) : badge(`${id} out of sync`, "bad"),
-                      ),
-                  },
+                  { head: "Replicas", look: "wrap minor", cell: (p) => replicaBadges(p.replicas, p.isr) },
                 ],
               },
-              s.troubledPartitions.slice(0, shownUnhealthy),
+              s.troubledPartitions,
             ),
-            unhealthy > shownUnhealthy &&
-              h("div", "foot", `and ${count(unhealthy - shownUnhealthy, "more partition")}`),
+            s.troubledPartitionsLeftOut > 0 &&
+              h("div", "foot", `and ${count(s.troubledPartitionsLeftOut, "more partition")}`),
           ),
         ),
     );
@@ -152,13 +142,13 @@ export function show(page) {
       const found = await get("disks", {}, signal);
       patch(
         disks,
-        found.problems?.map((text) => notice(reason(text), "warn")),
+        found.problems?.map((text) => loadNotice(reason(text))),
         table(
           page,
           {
             label: "Disks",
             key: (d) => `${d.broker} ${d.path}`,
-            empty: "No broker has reported its log directories.",
+            empty: found.problems ? notLoaded : "No broker has reported its log directories.",
             columns: [
               {
                 head: "Directory",

@@ -2,7 +2,7 @@
 // Updates pause while the user is reading the list.
 
 import { button, find, h, patch } from "./dom.js";
-import { table } from "./lists.js";
+import { notLoaded, table } from "./lists.js";
 
 /** @typedef {import("./page.js").Page} Page */
 /**
@@ -19,6 +19,7 @@ import { table } from "./lists.js";
  * @property {(signal: AbortSignal) => Promise<Update<T>>} poll
  * @property {(rows: T[]) => void} dropped Receives rows dropped from the end, so that more() returns them again.
  * @property {(row: T) => boolean} [exists]
+ * @property {() => boolean} [incomplete] Whether the last response lacked rows that could not be loaded.
  * @property {(shown: number, searching: boolean) => import("./dom.js").Child} status
  */
 
@@ -29,7 +30,9 @@ const maxRows = 500;
 
 /** The button that pauses a feed. @param {Page} page */
 export function liveButton(page) {
-  const live = button([h("span", "dot"), "Live"], () => page.set({ paused: page.get("paused") ? "" : "1" }), "live");
+  // The style sheet shows the second label instead of the first while a load fails.
+  const labels = [h("span", "dot"), h("span", "working", "Live"), h("span", "failing", "Retrying")];
+  const live = button(labels, () => page.set({ paused: page.get("paused") ? "" : "1" }), "live");
   page.watch(["paused"], () => {
     live.ariaPressed = String(!page.get("paused"));
   });
@@ -80,9 +83,12 @@ export function feed(page, filters, noun, shape, newSource, opened) {
           "primary small",
         ),
     );
+    const layout = shape();
+    if (searching()) layout.empty = "Searching…";
+    else if (source.incomplete?.()) layout.empty = notLoaded;
     patch(
       list,
-      table(page, { ...shape(), ...(searching() && { empty: "Searching…" }) }, rows),
+      table(page, layout, rows),
       (rows.length > 0 || searching()) &&
         h(
           "div",

@@ -4,7 +4,7 @@ import { get } from "./api.js";
 import { trend } from "./chart.js";
 import { badge, h, muted, patch } from "./dom.js";
 import { count, number, words } from "./format.js";
-import { pagedTable, searchField } from "./lists.js";
+import { listTotal, pagedTable, searchField } from "./lists.js";
 import { href } from "./page.js";
 
 /**
@@ -65,7 +65,7 @@ export function show(page) {
   page.load(params, async (signal) => {
     /** @type {import("./api.js").List<Group> & {still: number}} */
     const found = await get("groups", page.pick(...params), signal);
-    patch(total, page.get("q") ? `${number(found.total)} found` : number(found.total));
+    patch(total, listTotal(page, found));
     patch(
       stalled,
       found.still > 0 &&

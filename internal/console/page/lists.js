@@ -1,9 +1,9 @@
 // Tables and their controls: filters, tabs, pages, and the panel of an opened row.
 
 import { isUnavailable, reason } from "./api.js";
-import { button, find, h, icon, notice, patch } from "./dom.js";
+import { badge, button, find, h, icon, notice, patch } from "./dom.js";
 import { number } from "./format.js";
-import { href } from "./page.js";
+import { href, loadNotice } from "./page.js";
 
 /** @typedef {import("./dom.js").Child} Child */
 /** @typedef {import("./page.js").Page} Page */
@@ -28,6 +28,23 @@ import { href } from "./page.js";
 
 const pageRows = 50;
 const typingMillis = 120;
+
+/** Replaces the text of an empty list if a part of the list is missing. */
+export const notLoaded = "This list could not be loaded completely, so it may not be empty.";
+
+/**
+ * The size of a list, for its heading.
+ * @param {Page} page @param {import("./api.js").List<unknown>} list
+ */
+export function listTotal(page, { total, problems = [] }) {
+  const size = page.get("q") ? `${number(total)} found` : number(total);
+  if (problems.length === 0) return size;
+  return total === 0 ? "unknown" : `at least ${size}`;
+}
+
+/** A partition's replicas, by broker. @param {number[]} replicas @param {number[] | null} isr */
+export const replicaBadges = (replicas, isr) =>
+  replicas.map((id) => (isr?.includes(id) ? badge(`Broker ${id}`) : badge(`Broker ${id} is out of sync`, "bad")));
 
 /** @template T @param {Page} page @param {Table<T>} of @param {T[]} rows */
 export function table(page, { label, columns, key, open, current, empty }, rows) {
@@ -94,8 +111,8 @@ export function pagedTable(page, of, { rows, total, skip, problems = [] }, param
       label,
     );
   return [
-    problems.map((text) => notice(text, "warn")),
-    table(page, of, rows),
+    problems.map((text) => loadNotice(text)),
+    table(page, problems.length > 0 ? { ...of, empty: notLoaded } : of, rows),
     total > pageRows &&
       h(
         "div",

@@ -27,6 +27,7 @@ export const about = {
   tests: false,
   schemas: false,
   security: false,
+  admin: false,
   follows: false,
   links: false,
 };
@@ -35,15 +36,24 @@ Object.assign(about, initialResponses.about);
 /** The cluster's problems and its damaged topics, as of the last poll. */
 export const health = { known: false, problems: /** @type {string[]} */ ([]), damaged: /** @type {string[]} */ ([]) };
 
+/** Capitalizes a remedy, unless it starts with a command. @param {string} remedy */
+const sentence = (remedy) => (remedy.startsWith("kbroker") ? remedy : reason(remedy));
+
 /** Problems of the cluster status, each with its remedy on a line of its own. @param {string[]} problems */
 export const problemNotice = (problems) =>
   problems.length > 0 &&
   notice(
     problems.map((text) => {
-      const [cause, remedy] = text.split(/\. (?=To resolve this: )/);
-      return h("p", {}, h("strong", {}, `${reason(cause)}.`), remedy && [h("br"), remedy]);
+      const [cause, remedy] = text.split(". To resolve this: ");
+      return h("p", {}, h("strong", {}, `${reason(cause)}.`), remedy && [h("br"), sentence(remedy)]);
     }),
   );
+
+/**
+ * Says that a load has failed, entirely or in part. While the page has such a notice, its feed doesn't show as live.
+ * @param {string} text @param {"warn" | "bad"} tone
+ */
+export const loadNotice = (text, tone = "warn") => h("div", `notice ${tone} load-problem`, text);
 
 /** The URL of a view, or of an item in it. @param {string} view @param {string} [name] @param {Query} query */
 export const href = (view, name, query = {}) =>
@@ -60,6 +70,7 @@ export class Page {
   /** @type {(() => void)[]} */ #listeners = [];
   /** @type {Set<Promise<unknown>>} */ #pending = new Set();
   /** @type {Map<unknown, string>} */ #problems = new Map();
+  /** @type {Set<unknown>} The owners whose last attempt has failed. */ #failed = new Set();
   #alert = h("div", { role: "alert" });
   /** The URL that the Escape key navigates to. */
   up = "";
@@ -157,14 +168,23 @@ export class Page {
     try {
       await running;
       this.#problems.delete(owner);
+      this.#failed.delete(owner);
     } catch (problem) {
-      if (!signal.aborted && !isUnavailable(problem)) this.#problems.set(owner, reason(problem));
+      if (!signal.aborted) this.#fail(owner, problem);
     }
     this.#pending.delete(running);
     patch(
       this.#alert,
-      [...new Set(this.#problems.values())].map((text) => notice(text)),
+      [...new Set(this.#problems.values())].map((text) => loadNotice(text, "bad")),
     );
+  }
+
+  /** @param {unknown} owner @param {unknown} problem */
+  #fail(owner, problem) {
+    // A reset makes the broker unavailable for a moment, and the frame reports a broker that is down.
+    const reportsUnavailable = this.#failed.has(owner) && !byId("offline").hasChildNodes();
+    this.#failed.add(owner);
+    if (!isUnavailable(problem) || reportsUnavailable) this.#problems.set(owner, reason(problem));
   }
 
   /** Resolves when nothing is being loaded. */

@@ -7,6 +7,7 @@ import { feed, liveButton } from "./feed.js";
 import { bytes, count, moment, number, time } from "./format.js";
 import { input, select } from "./forms.js";
 import { filterField, searchField, withPanel } from "./lists.js";
+import { loadNotice } from "./page.js";
 import { recordPanel } from "./record.js";
 
 /** @typedef {import("./page.js").Page} Page */
@@ -183,13 +184,15 @@ function source(page, topic, problems) {
   /** @type {Ranges} */
   let ranges = {};
   let epoch = "";
+  let incomplete = false;
   /** @param {object} body @param {AbortSignal} signal */
   const search = async (body, signal) => {
     /** @type {Found} */
     const found = await post("records/search", query, body, signal);
+    incomplete = Boolean(found.problems);
     patch(
       problems,
-      found.problems?.map((text) => h("div", "notice warn", text)),
+      found.problems?.map((text) => loadNotice(text)),
     );
     return found;
   };
@@ -197,6 +200,7 @@ function source(page, topic, problems) {
   return {
     newestFirst,
     hasMore: () => left() > 0,
+    incomplete: () => incomplete,
     exists: (r) => r.offset >= (ranges[r.partition]?.[0] ?? 0) || !newestFirst,
     status: (shown, searching) =>
       searching ? `Searching… ${number(shown)} found, ${count(left(), "record")} to go` : count(shown, "record"),

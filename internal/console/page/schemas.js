@@ -2,8 +2,7 @@
 
 import { call, get } from "./api.js";
 import { badge, button, h, muted, patch } from "./dom.js";
-import { number } from "./format.js";
-import { pagedTable, searchField } from "./lists.js";
+import { listTotal, pagedTable, searchField } from "./lists.js";
 import { about, href, link } from "./page.js";
 import { registerSchema } from "./subject.js";
 
@@ -36,7 +35,7 @@ export function show(page) {
       }
       /** @type {import("./api.js").List<Subject>} */
       const found = await get("subjects", page.pick("q", "skip"), signal);
-      patch(total, page.get("q") ? `${number(found.total)} found` : number(found.total));
+      patch(total, listTotal(page, found));
       patch(
         list,
         pagedTable(

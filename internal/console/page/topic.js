@@ -5,7 +5,7 @@ import { badge, button, facts, h, muted, patch } from "./dom.js";
 import { bytes, count, duration, number } from "./format.js";
 import { dialog, field, input } from "./forms.js";
 import { groupTable } from "./groups.js";
-import { pagedTable, searchField, table, tabs } from "./lists.js";
+import { pagedTable, replicaBadges, searchField, table, tabs } from "./lists.js";
 import { about, href, problemNotice } from "./page.js";
 import { recordList } from "./records.js";
 import { sendRecord } from "./send.js";
@@ -111,6 +111,12 @@ function readers(page, topic) {
   return list;
 }
 
+/** A leader that reports no offsets serves no clients either, whatever the metadata says. @param {Partition} p */
+function leader(p) {
+  if (p.leader < 0) return badge("none", "bad");
+  return p.end < 0 ? badge("unavailable", "bad") : `Broker ${p.leader}`;
+}
+
 /** @param {Page} page @param {Topic} t */
 const partitionTable = (page, t) =>
   pagedTable(
@@ -122,13 +128,8 @@ const partitionTable = (page, t) =>
       empty: "",
       columns: [
         { head: "Partition", look: "s", cell: (p) => p.partition },
-        { head: "Leader", look: "m minor", cell: (p) => (p.leader < 0 ? badge("none", "bad") : `Broker ${p.leader}`) },
-        {
-          head: "Replicas",
-          look: "wrap",
-          cell: (p) =>
-            p.replicas.map((id) => (p.isr.includes(id) ? badge(String(id)) : badge(`${id} out of sync`, "bad"))),
-        },
+        { head: "Leader", look: "m minor", cell: leader },
+        { head: "Replicas", look: "wrap", cell: (p) => replicaBadges(p.replicas, p.isr) },
         { head: "Start offset", look: "num m minor", cell: (p) => number(p.start) },
         { head: "End offset", look: "num m", cell: (p) => number(p.end) },
         ...(t.remote ? tierColumns : [sizeColumn]),

@@ -3,7 +3,7 @@
 import { get, post } from "./api.js";
 import { badge, button, h, muted, patch } from "./dom.js";
 import { bytes, count, number } from "./format.js";
-import { filterBox, pagedTable, searchField } from "./lists.js";
+import { filterBox, listTotal, pagedTable, searchField } from "./lists.js";
 import { about, health, initialResponses, href, painted } from "./page.js";
 
 /** @typedef {{records: number, bytes: number}} Remote The data in tiered storage. */
@@ -14,6 +14,9 @@ import { about, health, initialResponses, href, painted } from "./page.js";
 
 /** The size on disk and in tiered storage; -1 if it is unknown. @param {Topic} t */
 const totalBytes = (t) => (t.bytes < 0 ? t.bytes : t.bytes + (t.remote?.bytes ?? 0));
+
+/** @param {Topic} t */
+const consumerCount = (t) => (t.readers < 0 ? number(t.readers) : t.readers > 0 && count(t.readers, "group"));
 
 const manyTopics = 1000;
 /** The first render shows only the rows that fit in screen.height. (Reading innerHeight would force a layout.) */
@@ -38,7 +41,7 @@ export function show(page) {
   );
   /** @param {import("./api.js").List<Topic>} found */
   const paint = (found) => {
-    patch(total, page.get("q") ? `${number(found.total)} found` : number(found.total));
+    patch(total, listTotal(page, found));
     patch(
       list,
       pagedTable(
@@ -65,12 +68,12 @@ export function show(page) {
               look: "num s minor",
               cell: (t) => (totalBytes(t) ? bytes(totalBytes(t)) : muted("0 B")),
             },
-            { head: "Consumers", look: "num m minor", cell: (t) => t.readers > 0 && count(t.readers, "group") },
+            { head: "Consumers", look: "num m minor", cell: consumerCount },
             {
               head: "Max lag",
               sort: "lag",
               look: "num m minor",
-              cell: (t) => t.readers > 0 && (t.lag ? number(t.lag) : muted("0")),
+              cell: (t) => t.readers !== 0 && (t.lag ? number(t.lag) : muted("0")),
             },
           ],
         },
