@@ -26,6 +26,7 @@ func fullBroker(t *testing.T, segmentBytes string) (*operator, *proc.Broker) {
 
 func TestProcedure_full_disk(t *testing.T) {
 	o, b := fullBroker(t, "1MiB")
+	o.expectAgreement(b, diskFull)
 	o.follow(b, procedure(t, "recovery.md", "Full disks")...)
 	o.run("kbroker produce orders newer")
 }

@@ -25,7 +25,7 @@ const (
 	secondSegment = "orders-0/00000000000000001000.log"
 )
 
-var production = []string{"--profile", "production", "--backups", "on", "--follow-control", "on"}
+var production = []string{"--profile", "production", "--backups", "on", "--follow-control", "on", "--ui", "read"}
 
 func standalone(t *testing.T) (*operator, *proc.Broker) {
 	t.Parallel()
@@ -114,6 +114,7 @@ func TestProcedure_broker_is_down(t *testing.T) {
 	nodes[2].Kill()
 	symptom, remedy := cutBefore(t, procedure(t, "recovery.md", "A broker is down"), startService)
 	o.follow(nodes[0], symptom...)
+	o.expectAgreement(nodes[0], brokerDown)
 	o.follow(nodes[0], procedure(t, "failure-detection.md", "A running broker is fenced")...)
 	o.follow(nodes[2], remedy...)
 	o.expectRecords(topicRecords)
@@ -136,13 +137,18 @@ func TestProcedure_offline_partition(t *testing.T) {
 	loseDisks(t, nodes[2])
 	nodes[2].Drop("--bootstrap-expect")
 	nodes[2].Restart(t)
+	o.expectAgreement(nodes[0], partitionOffline)
 	o.follow(nodes[0], procedure(t, "recovery.md", "A partition is offline")...)
 	o.run("kbroker produce clicks newer")
 }
 
 func TestProcedure_lost_majority(t *testing.T) {
 	o, nodes := threeBrokers(t)
+	o.run("kbroker consume orders --group billing --count 1500 > /dev/null")
+	o.backUp()
+	backupTime := o.metric(nodes[0], "kbroker_backup_last_success_timestamp_seconds")
 	loseDisks(t, nodes[1:]...)
+	o.expectAgreement(nodes[0], majorityLost)
 	alone, together := cutBefore(t, procedure(t, "recovery.md", "When a majority is lost"), "3 of 3 brokers up")
 	o.follow(nodes[0], alone...)
 	for _, b := range nodes[1:] {
@@ -150,8 +156,11 @@ func TestProcedure_lost_majority(t *testing.T) {
 		testkit.Check(t, b.Begin())
 	}
 	o.follow(nodes[0], together...)
-	o.follow(nodes[0], step{"kbroker topic list", "orders 1 3 4000"})
-	o.expectRecords(topicRecords)
+	o.follow(nodes[0], step{"kbroker topic list", "orders 1 3 4001"}, step{"kbroker status", "backup ... ago ..."})
+	o.expectRecords(topicRecords + 1)
+	if got := o.metric(nodes[0], "kbroker_backup_last_success_timestamp_seconds"); got != backupTime {
+		t.Errorf("the time of the latest backup = %s, want %s as before the recovery", got, backupTime)
+	}
 }
 
 func TestProcedure_repair_from_a_replica(t *testing.T) {
@@ -205,6 +214,7 @@ func TestProcedure_damaged_segment_without_a_backup(t *testing.T) {
 			o, b := standalone(t)
 			damage(t, b)
 			o.follow(b, procedure(t, "storage.md", heading)[0])
+			o.expectAgreement(b, recordsDamaged)
 			o.follow(b, procedure(t, "storage.md", "Accepting a loss")...)
 			o.expectRecords(topicRecords - batchRecords)
 		})
@@ -223,6 +233,7 @@ func TestProcedure_deleted_topic(t *testing.T) {
 			o.run("kbroker consume orders --group billing --count 1500 > /dev/null")
 			o.backUp()
 			o.run("kbroker topic delete orders")
+			o.expectAgreement(nodes[0], topicDeleted)
 			o.follow(nodes[0], restore...)
 			o.follow(nodes[0], copyBack...)
 			o.follow(nodes[0], step{"kbroker topic list", "orders 1 3 4000"})
