@@ -137,7 +137,7 @@ func (c *call) configsToAdd() (map[string]string, error) {
 		if c.has("add-config") {
 			return nil, usageErrorf("Only one of --add-config or --add-config-file must be specified")
 		}
-		read, err := kafkaclient.ReadSettings(c.text("add-config-file"))
+		read, err := c.machine.ReadSettings(c.text("add-config-file"))
 		if err != nil {
 			return nil, err
 		}

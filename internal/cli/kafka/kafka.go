@@ -20,6 +20,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/kbroker/kbroker/internal/base/text"
+	"github.com/kbroker/kbroker/internal/cli/machine"
 	"github.com/kbroker/kbroker/internal/kafkaclient"
 )
 
@@ -48,6 +49,7 @@ type call struct {
 	IO
 	arguments
 	name           string // the tool's name
+	machine        machine.Machine
 	ctx            context.Context
 	connectTimeout time.Duration // how long to wait for a broker; 0 for the default
 	client         *kgo.Client
@@ -104,15 +106,27 @@ func Named(program string) string {
 // Call runs a tool and returns its exit code.
 func Call(ctx context.Context, name string, args []string, io IO) int {
 	exitCode := watchSignals()
-	return exitCode(run(ctx, name, args, io))
+	return exitCode(run(ctx, machine.Host{}, name, args, io))
 }
 
-func run(ctx context.Context, name string, args []string, io IO) int {
+// CallIn is like Call for a tool in a container. It leaves the process's signals alone.
+func CallIn(ctx context.Context, c *machine.Container, name string, args []string, io IO) int {
+	return run(ctx, c, name, args, io)
+}
+
+// hostOnly lists the tools that use files and servers without a Machine.
+var hostOnly = []string{"cub", "ub", "kafka-storage"}
+
+func run(ctx context.Context, m machine.Machine, name string, args []string, io IO) int {
+	if slices.Contains(hostOnly, name) && !machine.IsHost(m) {
+		fmt.Fprintf(io.Err, "%s isn't supported in a container that kbroker serves\n", name)
+		return 1
+	}
 	switch name {
 	case "cub", "ub":
 		return ready(ctx, args, io)
 	case "kafka-run-class":
-		return runClass(ctx, args, io)
+		return runClass(ctx, m, args, io)
 	}
 	t, here := tools()[name]
 	if !here {
@@ -120,7 +134,7 @@ func run(ctx context.Context, name string, args []string, io IO) int {
 			"kbroker\n", name)
 		return 1
 	}
-	c := &call{IO: io, name: name, ctx: ctx}
+	c := &call{IO: io, name: name, machine: m, ctx: ctx}
 	err := t.start(c, args)
 	if c.client != nil {
 		c.client.Close()
@@ -212,7 +226,7 @@ func (c *call) clientProperties(files, lines []string) (map[string]string, error
 		if !c.has(name) {
 			continue
 		}
-		read, err := kafkaclient.ReadProperties(c.text(name))
+		read, err := c.machine.ReadProperties(c.text(name))
 		if err != nil {
 			return nil, err
 		}
@@ -239,7 +253,7 @@ func (c *call) connect(props map[string]string, opts ...kgo.Opt) (err error) {
 	if s.Brokers, err = kafkaclient.Addresses(c.text("bootstrap-server")); err != nil {
 		return usageErrorf("%v", err)
 	}
-	if c.client, err = kafkaclient.New(c.ctx, s, opts...); err == nil {
+	if c.client, err = c.machine.Connect(c.ctx, s, opts...); err == nil {
 		c.admin = kadm.NewClient(c.client)
 	}
 	return err

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"fmt"
 	"math/rand/v2"
-	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -125,7 +124,7 @@ func (c *call) payload() (func(int64) []byte, error) {
 	case c.has("payload-monotonic"):
 		return func(n int64) []byte { return fmt.Append(nil, n) }, nil
 	case c.has("payload-file"):
-		content, err := os.ReadFile(c.text("payload-file"))
+		content, err := c.machine.ReadFile(c.text("payload-file"))
 		if err != nil {
 			return nil, err
 		}

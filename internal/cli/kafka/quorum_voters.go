@@ -22,7 +22,7 @@ func (c *call) addController() error {
 	if !c.has("command-config") {
 		return usageErrorf("You must supply the configuration file of the controller you are adding when using add-controller.")
 	}
-	node, err := kafkaclient.ReadProperties(c.text("command-config"))
+	node, err := c.machine.ReadProperties(c.text("command-config"))
 	if err != nil {
 		return err
 	}
@@ -37,7 +37,7 @@ func (c *call) addController() error {
 	if len(dirs) == 0 {
 		return errors.New("Neither metadata.log.dir nor log.dirs were found. Is this a valid controller configuration file?")
 	}
-	meta, err := kafkaclient.ReadProperties(filepath.Join(dirs[0], "meta.properties"))
+	meta, err := c.machine.ReadProperties(filepath.Join(dirs[0], "meta.properties"))
 	if err != nil {
 		return fmt.Errorf("%w. Start the controller before you add it", err)
 	}

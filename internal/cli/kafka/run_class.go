@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/kbroker/kbroker/internal/base/text"
+	"github.com/kbroker/kbroker/internal/cli/machine"
 )
 
 // classes maps Java class names to tools. The Java package name is ignored, because classes have moved between Kafka
@@ -25,7 +26,7 @@ var classes = map[string]string{"TopicCommand": "kafka-topics", "ConsoleProducer
 // runClass implements kafka-run-class, which scripts use for tools that had no wrapper script:
 //
 //	kafka-run-class kafka.tools.GetOffsetShell --broker-list HOST:PORT --topic orders
-func runClass(ctx context.Context, args []string, io IO) int {
+func runClass(ctx context.Context, m machine.Machine, args []string, io IO) int {
 	if len(args) == 0 {
 		fmt.Fprintln(io.Err, "USAGE: kafka-run-class CLASS [OPTIONS]")
 		return 1
@@ -36,5 +37,5 @@ func runClass(ctx context.Context, args []string, io IO) int {
 			"tools: %s\n", text.Printable(args[0]), strings.Join(sortedKeys(tools()), ", "))
 		return 1
 	}
-	return run(ctx, name, args[1:], io)
+	return run(ctx, m, name, args[1:], io)
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/kbroker/kbroker/internal/cli/lookup"
+	"github.com/kbroker/kbroker/internal/cli/machine"
 	"github.com/kbroker/kbroker/internal/kafkaclient"
 	"github.com/kbroker/kbroker/internal/registry/client"
 	"github.com/kbroker/kbroker/internal/registry/schema"
@@ -42,17 +43,26 @@ const defaultRegistryURL = "http://localhost:8081"
 // property, it uses the local broker's registry if that belongs to the same cluster, and otherwise defaultRegistryURL.
 // The Kafka client must already be connected.
 func (c *call) registry(props map[string]string) (*client.Client, error) {
+	onHost := machine.IsHost(c.machine)
+	for name := range props {
+		if !onHost && strings.HasPrefix(name, "schema.registry.ssl.") {
+			return nil, machine.ErrTLS
+		}
+	}
 	o, err := kafkaclient.RegistryOptions(props)
 	if err != nil {
 		return nil, err
 	}
 	url := props["schema.registry.url"]
-	if url == "" {
+	if url == "" && onHost {
 		if local, err := lookup.LocalRegistry(c.ctx, c.admin, o); err == nil {
 			return local, nil
 		}
 	}
-	return client.New(cmp.Or(url, defaultRegistryURL), o)
+	if url, err = c.machine.URL(cmp.Or(url, defaultRegistryURL)); err != nil {
+		return nil, err
+	}
+	return client.New(url, o)
 }
 
 // schemaFormatter returns a formatter that prints keys and values as JSON, using the schemas that their IDs refer to.
@@ -232,7 +242,7 @@ func (c *call) definition(registry *client.Client, language schema.Type, part se
 	case props[property] != "":
 		d.Text = props[property]
 	case props[property+".file"] != "":
-		if d.Text, err = kafkaclient.ReadText(props[property+".file"], schema.MaxBytes); err != nil {
+		if d.Text, err = c.machine.ReadText(props[property+".file"], schema.MaxBytes); err != nil {
 			return d, err
 		}
 	default:

@@ -10,8 +10,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-
-	"github.com/kbroker/kbroker/internal/kafkaclient"
 )
 
 // topicPartition identifies a topic partition.
@@ -76,7 +74,7 @@ const maxInputFileBytes = 16 << 20
 
 // planText returns the content of the file specified by an option.
 func (c *call) planText(option string) (string, error) {
-	content, err := kafkaclient.ReadText(c.text(option), maxInputFileBytes)
+	content, err := c.machine.ReadText(c.text(option), maxInputFileBytes)
 	if _, unread := errors.AsType[*fs.PathError](err); unread {
 		return "", fmt.Errorf("Unable to read file %s", c.text(option))
 	}

@@ -84,6 +84,10 @@ func (c *call) callAdmin(method, path string, body, response any) error {
 func (c *call) requestAdmin(method, url string, settings map[string]string, body []byte) (int, []byte, error) {
 	ctx, cancel := context.WithTimeout(c.ctx, adminTimeout)
 	defer cancel()
+	url, err := c.machine.URL(url)
+	if err != nil {
+		return 0, nil, err
+	}
 	request, err := http.NewRequestWithContext(ctx, method, url, bytes.NewReader(body))
 	if err != nil {
 		return 0, nil, err

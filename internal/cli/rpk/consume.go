@@ -17,6 +17,7 @@ import (
 
 	"github.com/kbroker/kbroker/internal/base/errno"
 	"github.com/kbroker/kbroker/internal/cli/lookup"
+	"github.com/kbroker/kbroker/internal/cli/machine"
 	"github.com/kbroker/kbroker/internal/kafkaclient"
 )
 
@@ -117,7 +118,9 @@ func (r *consumeRun) run(topics []string) (err error) {
 		return err
 	}
 	// Ignore SIGPIPE, which would end the process without a LeaveGroup request and so delay the group's next rebalance.
-	signal.Ignore(syscall.SIGPIPE)
+	if machine.IsHost(r.machine) {
+		signal.Ignore(syscall.SIGPIPE)
+	}
 	for err == nil && !r.done() && r.ctx.Err() == nil {
 		wait, cancel := context.WithTimeout(r.ctx, idleTime)
 		fetches := r.client.PollFetches(wait)

@@ -6,7 +6,6 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -14,6 +13,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/kbroker/kbroker/internal/auth/sasl"
+	"github.com/kbroker/kbroker/internal/cli/machine"
 	"github.com/kbroker/kbroker/internal/kafkaclient"
 )
 
@@ -38,8 +38,9 @@ var options = []option{
 // prefixes are accepted and ignored.
 var otherServices = []string{"admin.", "registry.", "cloud.", "globals."}
 
-// profile has the connection flags.
+// profile has the connection flags, and the machine whose variables add to them.
 type profile struct {
+	machine  machine.Machine
 	flags    *pflag.FlagSet
 	assigned []string // the values of -X
 }
@@ -68,8 +69,8 @@ func (p *profile) values() (map[string]string, error) {
 	all := map[string]string{}
 	for _, o := range options {
 		flag, _ := p.flags.GetString(o.flag)
-		all[o.name] = cmp.Or(flag, os.Getenv("RPK_"+strings.ToUpper(strings.ReplaceAll(o.name, ".", "_"))),
-			os.Getenv(o.variable))
+		all[o.name] = cmp.Or(flag, p.machine.Getenv("RPK_"+strings.ToUpper(strings.ReplaceAll(o.name, ".", "_"))),
+			p.machine.Getenv(o.variable))
 	}
 	for _, pair := range p.assigned {
 		name, value, assigned := strings.Cut(pair, "=")
@@ -90,7 +91,7 @@ func (p *profile) settings() (s kafkaclient.Settings, err error) {
 	if err != nil {
 		return s, err
 	}
-	brokers := cmp.Or(v["brokers"], os.Getenv("KBROKER_BROKER"), "localhost:9092")
+	brokers := cmp.Or(v["brokers"], p.machine.Getenv("KBROKER_BROKER"), "localhost:9092")
 	if s.Brokers, err = kafkaclient.Addresses(brokers); err != nil {
 		return s, fmt.Errorf("brokers: %w", err)
 	}
@@ -101,7 +102,7 @@ func (p *profile) settings() (s kafkaclient.Settings, err error) {
 		}
 		s.Credentials = &sasl.Password{User: v["user"], Password: v["pass"], Mechanisms: []string{mechanism}}
 	}
-	cfg, err := tlsConfig(v)
+	cfg, err := p.tlsConfig(v)
 	if cfg != nil {
 		s.TLS = func(string) *tls.Config { return cfg }
 	}
@@ -112,7 +113,7 @@ func (p *profile) settings() (s kafkaclient.Settings, err error) {
 const maxCAFile = 1 << 20
 
 // tlsConfig returns the TLS configuration, or nil if TLS is disabled.
-func tlsConfig(v map[string]string) (*tls.Config, error) {
+func (p *profile) tlsConfig(v map[string]string) (*tls.Config, error) {
 	on, err := strconv.ParseBool(cmp.Or(v["tls.enabled"], "false"))
 	unchecked, err2 := strconv.ParseBool(cmp.Or(v["tls.insecure_skip_verify"], "false"))
 	if err != nil || err2 != nil {
@@ -120,6 +121,9 @@ func tlsConfig(v map[string]string) (*tls.Config, error) {
 	}
 	if !on && !unchecked && v["tls.ca"]+v["tls.cert"]+v["tls.key"] == "" {
 		return nil, nil
+	}
+	if !machine.IsHost(p.machine) {
+		return nil, machine.ErrTLS
 	}
 	cfg := &tls.Config{InsecureSkipVerify: unchecked}
 	if v["tls.ca"] != "" {

@@ -17,7 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/kbroker/kbroker/internal/base/text"
-	"github.com/kbroker/kbroker/internal/kafkaclient"
+	"github.com/kbroker/kbroker/internal/cli/machine"
 )
 
 // call is one run of rpk.
@@ -35,7 +35,12 @@ var errReported = errors.New("already reported")
 
 // Call runs a command line without the program's name, and returns the exit code.
 func Call(ctx context.Context, args []string, in io.Reader, out, errs io.Writer) int {
-	c := &call{in: in, out: out, errs: errs, ctx: ctx}
+	return CallIn(ctx, machine.Host{}, args, in, out, errs)
+}
+
+// CallIn is like Call, with the files, variables and network of m.
+func CallIn(ctx context.Context, m machine.Machine, args []string, in io.Reader, out, errs io.Writer) int {
+	c := &call{in: in, out: out, errs: errs, profile: profile{machine: m}, ctx: ctx}
 	root := group("rpk", "Run Redpanda's rpk commands for topics, groups and the cluster",
 		group("topic", "Manage topics, and produce and consume records", c.createCommand(), c.listCommand(),
 			c.describeCommand(), c.deleteCommand(), c.alterCommand(), c.addPartitionsCommand(), c.produceCommand(),
@@ -89,7 +94,7 @@ func (c *call) connect(opts ...kgo.Opt) error {
 		return err
 	}
 	settings.Waiting = func(err error) { fmt.Fprintf(c.errs, "waiting for a broker: %v\n", err) }
-	client, err := kafkaclient.New(c.ctx, settings, opts...)
+	client, err := c.machine.Connect(c.ctx, settings, opts...)
 	if err != nil {
 		return err
 	}
