@@ -1,0 +1,16 @@
+// Package testcontainers serves the part of the Docker Engine API that Testcontainers' Kafka and Redpanda modules use.
+// A Kafka container becomes an in-memory broker in this process. All other requests go to a real engine, if there is
+// one.
+//
+// Nothing that a client sends runs on the host, names one of the host's files, or reaches another broker: commands and
+// start scripts are matched against known forms, copied files stay in memory, and tools run for a machine.Container.
+// Whatever doesn't match is passed to the engine or rejected with a reason. It is never ignored.
+//
+// The decisions have no I/O: images.go recognizes images, spec.go says why a container can't be served, launch.go and
+// redpanda.go turn its command and files into a broker's variables, and commands.go reads the commands of an exec.
+//
+// Server.mu guards the tables of containers, execs and networks. Each container has a mutex of its own, which is held
+// while its state changes, and is taken before Server.mu.
+//
+// There is no support for Compose, builds, volumes, events or attaching to a container.
+package testcontainers

@@ -1,0 +1,150 @@
+package testcontainers
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"unicode"
+
+	"github.com/kbroker/kbroker/internal/config"
+)
+
+// defaultPort is the port that all images expose.
+const defaultPort = "9092"
+
+// spec is the body of a request to create a container.
+type spec struct {
+	Image, Hostname, WorkingDir string
+	Entrypoint, Cmd             words
+	Env                         []string
+	Labels                      map[string]string
+	ExposedPorts                map[string]struct{}
+	Tty                         bool
+	Healthcheck                 struct{ Test []string }
+	HostConfig                  struct {
+		NetworkMode                 string
+		Binds, VolumesFrom          []string
+		Mounts                      []struct{ Type, Target string }
+		PortBindings                map[string][]struct{ HostPort string }
+		PublishAllPorts, AutoRemove bool
+	}
+	NetworkingConfig struct{ EndpointsConfig map[string]endpoint }
+}
+
+// endpoint is a container's membership in a network.
+type endpoint struct{ Aliases []string }
+
+// words is a command. In JSON, it is a list or a single word.
+type words []string
+
+// UnmarshalJSON implements json.Unmarshaler.
+func (w *words) UnmarshalJSON(data []byte) error {
+	if data[0] == '"' {
+		data = slices.Concat([]byte("["), data, []byte("]"))
+	}
+	return json.Unmarshal(data, (*[]string)(w))
+}
+
+// command returns the container's entry point with its arguments. Clients remove an image's entry point with "".
+func (s *spec) command() []string {
+	return slices.DeleteFunc(slices.Concat(s.Entrypoint, s.Cmd), func(word string) bool { return word == "" })
+}
+
+func isDefaultNetwork(name string) bool { return name == "" || name == "default" || name == "bridge" }
+
+// networks returns the user-defined networks that the container joins at its creation.
+func (s *spec) networks() map[string]endpoint {
+	all := map[string]endpoint{s.HostConfig.NetworkMode: {}}
+	maps.Copy(all, s.NetworkingConfig.EndpointsConfig)
+	maps.DeleteFunc(all, func(name string, _ endpoint) bool { return isDefaultNetwork(name) })
+	return all
+}
+
+// publishedPorts maps the container's published TCP ports to the host's ports. "" means any port.
+func (s *spec) publishedPorts() map[string]string {
+	all := map[string]string{}
+	if s.HostConfig.PublishAllPorts {
+		all[defaultPort] = ""
+		for port := range s.ExposedPorts {
+			all[strings.TrimSuffix(port, "/tcp")] = ""
+		}
+	}
+	for port, bindings := range s.HostConfig.PortBindings {
+		port = strings.TrimSuffix(port, "/tcp")
+		all[port] = ""
+		for _, b := range bindings {
+			all[port] = max(all[port], b.HostPort) // Java may list a fixed port beside an empty one
+		}
+	}
+	maps.DeleteFunc(all, func(port, _ string) bool { return strings.Contains(port, "/") })
+	return all
+}
+
+// checkServable returns the reason if the container needs something that only an engine has.
+func (s *spec) checkServable() error {
+	host := s.HostConfig
+	mounts := slices.Concat(host.Binds, host.VolumesFrom)
+	for _, m := range host.Mounts {
+		if m.Type != "tmpfs" {
+			mounts = append(mounts, m.Target)
+		}
+	}
+
+	mode, _, _ := strings.Cut(host.NetworkMode, ":")
+	switch {
+	case len(mounts) > 0:
+		return fmt.Errorf("it mounts %s", mounts[0])
+	case slices.Contains([]string{"host", "none", "container"}, mode):
+		return fmt.Errorf("it has the network mode %s", mode)
+	case len(s.Healthcheck.Test) > 0 && s.Healthcheck.Test[0] != "NONE":
+		return errors.New("it has a health check")
+	}
+	_, err := s.brokerVariables()
+	return err
+}
+
+// brokerVariables returns the container's variables that configure its broker, as NAME=VALUE. It returns an error for
+// a variable that would make the broker look outside this process.
+func (s *spec) brokerVariables() (kept []string, _ error) {
+	for _, entry := range s.Env {
+		name, value, assigned := strings.Cut(entry, "=")
+		// The ways to spell a property differ only in what separates its words.
+		parts := strings.FieldsFunc(strings.ToLower(name), func(r rune) bool {
+			return !unicode.IsLetter(r) && !unicode.IsDigit(r)
+		})
+		hasSuffix := func(suffixes ...string) bool {
+			property := strings.Join(parts, ".")
+			return slices.ContainsFunc(suffixes, func(suffix string) bool { return strings.HasSuffix(property, suffix) })
+		}
+
+		switch {
+		case !assigned || strings.TrimSpace(value) == "":
+		case strings.Contains(value, "java.security.auth.login.config"):
+			return nil, fmt.Errorf("its variable %s names a file", name)
+		case name == "RP_BOOTSTRAP_USER" || strings.HasPrefix(name, "REDPANDA_") && hasSuffix("kafka.address"):
+			return nil, fmt.Errorf("it has the variable %s", name)
+		case !strings.HasPrefix(name, "KAFKA_") && !strings.HasPrefix(name, "CLUSTER_ID"):
+		case hasSuffix(".file", ".filename", ".location", ".credentials", ".endpoint.url"):
+			return nil, fmt.Errorf("its variable %s names a file or a server", name)
+		case hasSuffix(".config.providers") || strings.Contains(value, "${"):
+			return nil, fmt.Errorf("its variable %s uses a config provider", name)
+		case hasSuffix(".quorum.voters", ".quorum.bootstrap.servers", ".initial.controllers"):
+			if len(config.SplitList(value)) > 1 {
+				return nil, fmt.Errorf("its variable %s lists other nodes", name)
+			}
+		case hasSuffix(".process.roles"):
+			if !strings.Contains(value, "broker") || !strings.Contains(value, "controller") {
+				return nil, fmt.Errorf("its variable %s needs other nodes", name)
+			}
+		case hasSuffix(".log.dir", ".log.dirs"): // the data is always in memory
+		case strings.HasPrefix(name, "KAFKA_REST_"), entry == "KAFKA_ZOOKEEPER_CONNECT=localhost:"+zooKeeperPort:
+			// The modules set these for other programs in the image, and the broker would warn about them.
+		default:
+			kept = append(kept, entry)
+		}
+	}
+	return kept, nil
+}
