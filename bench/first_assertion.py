@@ -61,6 +61,13 @@ KAFKA = f"""def bootstrap(tmp_path):
     finally:
         subprocess.run([script, "stop", tmp_path, "KILL"])"""
 
+# Under kbroker exec --testcontainers, which serves the container itself.
+MODULE = """def bootstrap():
+    from testcontainers.community.kafka import KafkaContainer
+
+    with KafkaContainer() as container:
+        yield container.get_bootstrap_server()"""
+
 # Python's KafkaContainer starts only Confluent's images. This waits for the line that Java's module waits for.
 CONTAINER = """def bootstrap():
     from testcontainers.core.container import DockerContainer
@@ -95,6 +102,9 @@ def seconds(python: Path, fixture: str, program: str) -> float:
         Path(folder, "test_first.py").write_text(TEST.format(fixture=fixture))
         began = time.time()
         command = [str(python), "-m", "pytest", "--basetemp=tmp"]
+        if fixture == MODULE:
+            command = [program, "exec", "--testcontainers", "--", *command]
+            env["DOCKER_HOST"] = "none"
         run = subprocess.run(command, cwd=folder, env=env, capture_output=True, text=True, check=False)
         if run.returncode != 0:
             raise SystemExit(run.stdout + run.stderr)
@@ -103,7 +113,7 @@ def seconds(python: Path, fixture: str, program: str) -> float:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--containers", action="store_true", help="measure Testcontainers, too")
+    parser.add_argument("--containers", action="store_true", help="measure real containers, too")
     parser.add_argument("--rounds", type=int, default=5)
     parser.add_argument("--kafka-image", default="apache/kafka:4.1.1")
     parser.add_argument("--image", default="kbroker:kafka")
@@ -112,11 +122,17 @@ def main() -> None:
     python = ROOT / ".cache/sdk-python/bin/python"
     subprocess.run([ROOT / "sdk/setup.sh", "python"], check=True)
     subprocess.run([ROOT / "compat-tests/kafka.sh", "install"], check=True)
-    ways = {"no broker: pytest alone": NO_BROKER, "the fixture `kafka`": KBROKER, "Apache Kafka as a process": KAFKA}
+    subprocess.run([python, "-m", "pip", "install", "--quiet", "testcontainers==4.15.0", "packaging"], check=True)
+    ways = {
+        "no broker: pytest alone": NO_BROKER,
+        "the fixture `kafka`": KBROKER,
+        "Testcontainers under `kbroker exec --testcontainers`": MODULE,
+        "Apache Kafka as a process": KAFKA,
+    }
     if args.containers:
-        subprocess.run([python, "-m", "pip", "install", "--quiet", "testcontainers==4.15.0"], check=True)
         ways |= {f"Testcontainers, {image}": CONTAINER.format(image=image) for image in (args.kafka_image, args.image)}
-    seconds(python, KBROKER, program)  # Python compiles its modules
+    for fixture in (KBROKER, MODULE):  # Python compiles its modules
+        seconds(python, fixture, program)
     times: dict[str, list[float]] = {name: [] for name in ways}
     for _ in range(args.rounds):
         for name, fixture in ways.items():
@@ -126,7 +142,7 @@ def main() -> None:
         print(f"| {name} | {statistics.median(taken):.2f} s | {min(taken):.2f} to {max(taken):.2f} s |")
     print(f"\n{args.rounds} rounds, {os.cpu_count()} cores, load {os.getloadavg()[0]:.1f}")
     if not args.containers:
-        print("Testcontainers wasn't measured: that needs --containers and a Docker engine.")
+        print("Real containers weren't measured: that needs --containers and a Docker engine.")
 
 
 if __name__ == "__main__":

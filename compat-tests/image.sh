@@ -12,3 +12,4 @@ fi
 export KBROKER_IMAGE=${KBROKER_IMAGE:-kbroker:kafka}
 go test -count=1 -timeout 20m "$@" ./compat-tests/image
 for language in go java node python; do "compat-tests/image/$language/run.sh"; done
+go test -count=1 -timeout 20m ./compat-tests/testcontainers -run beside_an_engine

@@ -1,4 +1,7 @@
 # Sourced by the run.sh of each language: kbroker:kafka under the names of the images that Testcontainers' modules start.
+# With WITHOUT_ENGINE set, `kbroker exec --testcontainers` serves those images instead (compat-tests/testcontainers).
+[ -z "${WITHOUT_ENGINE:-}" ] || return 0
+
 # The modules look for them below localhost/, so the user's own images of these names are untouched, and none is pulled.
 export TESTCONTAINERS_HUB_IMAGE_NAME_PREFIX=localhost/
 # Published ports are on this machine. Where /.dockerenv exists, modules take the default gateway for the engine's host

@@ -53,6 +53,9 @@ func TestKafka(t *testing.T) {
 }
 
 func TestKafkaOnANetwork(t *testing.T) {
+	if os.Getenv("WITHOUT_ENGINE") != "" {
+		t.Skip("the second container needs an engine")
+	}
 	nw, err := network.New(t.Context())
 	testcontainers.CleanupNetwork(t, nw)
 	if err != nil {

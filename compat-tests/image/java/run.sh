@@ -5,6 +5,8 @@ set -euo pipefail
 command -v mvn >/dev/null || { echo "skipped: there is no mvn"; exit 0; }
 cd "$(dirname "$0")"
 . ../names.sh
+# Quarkus chooses the image of its provider unless it is given one.
+[ "${WITHOUT_ENGINE:-}" ] || export QUARKUS_KAFKA_DEVSERVICES_IMAGE_NAME=kbroker:kafka
 [ $# != 0 ] || set -- */
 for project; do
   echo "$project"

@@ -8,9 +8,11 @@ import { test } from "node:test";
 import { KafkaContainer } from "@testcontainers/kafka";
 import { RedpandaContainer } from "@testcontainers/redpanda";
 import { Kafka, logLevel } from "kafkajs";
-import { GenericContainer, Network, Wait } from "testcontainers";
+import { GenericContainer, getContainerRuntimeClient, Network, Wait } from "testcontainers";
 
 process.env.KAFKAJS_NO_PARTITIONER_WARNING = "1";
+
+const needsEngine = { skip: Boolean(process.env.WITHOUT_ENGINE) };
 
 // 7.6.0 is started for ZooKeeper, 8.1.0 for KRaft.
 for (const image of ["confluentinc/cp-kafka:7.6.0", "confluentinc/cp-kafka:8.1.0"]) {
@@ -22,7 +24,7 @@ for (const image of ["confluentinc/cp-kafka:7.6.0", "confluentinc/cp-kafka:8.1.0
   });
 }
 
-test("a second container on the same network", async (t) => {
+test("a second container on the same network", needsEngine, async (t) => {
   const network = await new Network().start();
   const kafka = new KafkaContainer("confluentinc/cp-kafka:8.1.0").withNetwork(network).withNetworkAliases("kafka");
   const container = await start(t, kafka);
@@ -38,7 +40,7 @@ test("a second container on the same network", async (t) => {
   await network.stop();
 });
 
-test("a listener with TLS and SCRAM", async (t) => {
+test("a listener with TLS and SCRAM", needsEngine, async (t) => {
   const passphrase = "of the keystore";
   const { certificate, content } = keystore(passphrase);
   const kafka = new KafkaContainer("confluentinc/cp-kafka:8.1.0").withSaslSslListener({
@@ -88,9 +90,10 @@ async function stop(t, container) {
   const id = container.getId();
   await container.stop({ remove: false, timeout: 10_000 });
   t.diagnostic(`stopped in ${Math.round(performance.now() - began)} ms`);
-  const exit = execFileSync("docker", ["inspect", "--format", "{{.State.ExitCode}}", id], { encoding: "utf8" });
-  execFileSync("docker", ["rm", "--volumes", id]);
-  assert.notEqual(exit.trim(), "137", "killed");
+  const stopped = (await getContainerRuntimeClient()).container.getById(id);
+  const { State } = await stopped.inspect();
+  await stopped.remove({ v: true });
+  assert.notEqual(State.ExitCode, 137, "killed");
 }
 
 function client(settings) {

@@ -1,7 +1,9 @@
 """Testcontainers for Python starts kbroker's image in the place of Confluent's and Redpanda's."""
+import os
 import time
 import unittest
 from contextlib import contextmanager
+from urllib.request import urlopen
 
 from confluent_kafka import Consumer, Producer, TopicPartition
 from testcontainers.community.kafka import KafkaContainer, RedpandaContainer
@@ -24,6 +26,7 @@ class Modules(unittest.TestCase):
             self.exchange(kafka.get_bootstrap_server())
             self.stop(kafka)
 
+    @unittest.skipIf(os.environ.get("WITHOUT_ENGINE"), "the second container needs an engine")
     def test_second_container_on_the_same_network(self):
         with Network() as network:
             kafka = KafkaContainer("confluentinc/cp-kafka:8.1.0").with_kraft().with_network(network)
@@ -40,11 +43,14 @@ class Modules(unittest.TestCase):
         with started(RedpandaContainer()) as redpanda:
             self.run_in(redpanda, "rpk topic create orders -p 3")
             self.exchange(redpanda.get_bootstrap_server())
+            with urlopen(redpanda.get_schema_registry_address() + "/subjects") as subjects:
+                self.assertEqual(subjects.read().strip(), b"[]")
             self.stop(redpanda)
 
     def run_in(self, container, command):
         code, output = container.exec(command)
         self.assertEqual(code, 0, output)
+        self.assertIn(b"orders", output)
 
     def exchange(self, bootstrap):
         """Writes a record to the topic orders, which exists, reads it as a group, and commits."""

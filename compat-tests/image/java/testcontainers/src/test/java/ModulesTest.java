@@ -13,6 +13,7 @@ import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.serialization.StringDeserializer;
 import org.apache.kafka.common.serialization.StringSerializer;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.condition.DisabledIfEnvironmentVariable;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
 import org.testcontainers.containers.GenericContainer;
@@ -73,6 +74,7 @@ class ModulesTest {
     }
 
     @Test
+    @DisabledIfEnvironmentVariable(named = "WITHOUT_ENGINE", matches = ".+")
     void secondContainerOnTheSameNetwork() throws Exception {
         try (var network = Network.newNetwork();
                 var kafka = new KafkaContainer("apache/kafka:4.1.1").withNetwork(network).withListener("kafka:19092")) {
