@@ -33,7 +33,7 @@ UNDER_LOAD := ^TestRequests_(unusual|CONN_22_t)|^TestReset_under_load|^TestClust
 HAS_KCAT := command -v kcat >/dev/null
 # The suites with real clients that make test runs, and those that CI adds. make test-nightly runs all.
 QUICK_COMPAT = ./compat-tests/franzgo $$($(HAS_KCAT) && echo ./compat-tests/kcat)
-CI_COMPAT := $(addprefix ./compat-tests/,chaos cluster crash scrub program)
+CI_COMPAT := $(addprefix ./compat-tests/,chaos cluster crash scrub program testcontainers)
 COMPAT = $(filter-out $(COMPAT_SKIP),$(shell $(GO) list ./compat-tests/... | sed 's|.*/compat-tests/|./compat-tests/|'))
 # franz-go's own tests, which compat-tests/franzgo builds and runs.
 KGO_SUITE := ^TestKgoSuite

@@ -41,6 +41,7 @@ type execOptions struct {
 	unset          variablePatterns
 	scenario       scenarios.Scenario
 	failOnWarnings bool
+	testcontainers bool
 }
 
 func (p program) execCommand() *cobra.Command {
@@ -56,6 +57,7 @@ func (p program) execCommand() *cobra.Command {
 			"memory, --http uses a free port if 9644 is taken, --control is on, and --log-level is warn. KAFKA_ and " +
 			"KBROKER_ environment variables other than KBROKER_KAFKA_VERSION don't configure the broker.",
 		Example: "  kbroker exec --topic orders:3 -- mvn test\n" +
+			"  kbroker exec --testcontainers -- mvn verify\n" +
 			"  kbroker exec --listen localhost:0 --env APP_BROKERS -- go test -count=1 ./...\n" +
 			"  kbroker exec --setup kafka.yaml --scenario redelivery --scenario-group billing -- pytest",
 		Args: cobra.MinimumNArgs(1),
@@ -64,6 +66,9 @@ func (p program) execCommand() *cobra.Command {
 				return usageError{errors.New("--scenario-group needs --scenario")}
 			}
 			return dieIfInterrupted(cmd.Context(), func(ctx context.Context) error {
+				if o.testcontainers {
+					return p.runWithContainers(ctx, cmd.Flags(), o, args)
+				}
 				return p.runWithBroker(ctx, cmd.Flags(), o, args)
 			})
 		},
@@ -84,6 +89,7 @@ func (o *execOptions) addFlags(flags *pflag.FlagSet) {
 	flags.BoolVar(&o.failOnWarnings, "fail-on-warnings", isSwitchedOn(os.Getenv(failOnWarningsVariable)),
 		"Exit with code 1 if the command succeeds, but the broker has warnings about its clients, nothing has used the "+
 			"broker, or the scenario had no effect. "+failOnWarningsVariable+"=true does the same.")
+	flags.BoolVar(&o.testcontainers, testcontainersFlag, false, testcontainersUsage)
 	addSecurityFlag(flags)
 }
 

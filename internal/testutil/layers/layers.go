@@ -90,7 +90,8 @@ var rules = []rule{
 	{"internal/broker/...", []string{services, "internal/testutil/memnet"}},
 	{"internal/localcluster/...", []string{brokers}},
 	{"internal/cli/...", []string{clients, "internal/redpanda internal/control/record internal/coord/schema"}},
-	{"cmd/kbroker/...", []string{brokers, "internal/cli/... internal/objectstore/..."}},
+	{"internal/testcontainers", []string{brokers, "internal/cli/..."}},
+	{"cmd/kbroker/...", []string{brokers, "internal/cli/... internal/objectstore/... internal/testcontainers"}},
 	{"kbrokertest", []string{brokers}},
 	{"control/...", []string{"kbrokertest"}},
 
