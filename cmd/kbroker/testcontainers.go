@@ -123,30 +123,34 @@ type brokerReport struct {
 
 // try starts a broker and stops it again, so that a mistake in the flags or the setup file shows before the tests run.
 func (c *containerBrokers) try(ctx context.Context) error {
-	b, err := c.Start(ctx, asVariables(map[string]string{"listen": freeAddress, "http": "off", "control": "on",
-		"data-dir": config.MemoryDataDir}, nil), io.Discard, broker.Deps{})
+	cfg, err := c.Configure(asVariables(map[string]string{"listen": freeAddress, "http": "off", "control": "on",
+		"data-dir": config.MemoryDataDir}, nil))
+	if err != nil {
+		return err
+	}
+	if !cfg.InMemory() || cfg.Cluster != nil {
+		return errors.New("a container's broker must be standalone and in memory. Remove that --set")
+	}
+	b, err := c.Start(ctx, cfg, io.Discard, broker.Deps{})
 	if err != nil {
 		return err
 	}
 	return b.Kill()
 }
 
-// Start implements testcontainers.Brokers.
-func (c *containerBrokers) Start(ctx context.Context, variables []string, containerLog io.Writer, deps broker.Deps,
-) (*broker.Broker, error) {
+// Configure implements testcontainers.Brokers.
+func (c *containerBrokers) Configure(variables []string) (*config.Config, error) {
 	variables = append(variables, config.Environment("log-level")+"=warn")
 	if release := chosenRelease(); release != "" {
 		variables = append(variables, config.Environment("kafka-version")+"="+release)
 	}
-	cfg, err := sources.LoadForTests(c.flags, variables)
-	if err != nil {
-		return nil, err
-	}
-	if !cfg.InMemory() || cfg.Cluster != nil {
-		return nil, errors.New("a container's broker must be standalone and in memory. Remove that --set")
-	}
-	cfg.Version = c.version
+	return sources.LoadForTests(c.flags, variables)
+}
 
+// Start implements testcontainers.Brokers.
+func (c *containerBrokers) Start(ctx context.Context, cfg *config.Config, containerLog io.Writer, deps broker.Deps,
+) (*broker.Broker, error) {
+	cfg.Version = c.version
 	terminal := newLogger(cfg, c.errOut).Handler()
 	if !c.flags.Changed("log-level") {
 		terminal = quietHandler{terminal}

@@ -16,7 +16,6 @@ import (
 
 	"github.com/kbroker/kbroker/internal/broker"
 	"github.com/kbroker/kbroker/internal/config"
-	"github.com/kbroker/kbroker/internal/control/rest"
 	"github.com/kbroker/kbroker/internal/reset"
 )
 
@@ -203,6 +202,14 @@ func (c *container) advance() {
 
 func (c *container) startBroker(l launch) error {
 	s, run := c.server, c.run
+	cfg, err := s.Brokers.Configure(slices.Concat(c.ownVariables(), l.variables))
+	if err != nil {
+		return fmt.Errorf("its settings are invalid: %w", err)
+	}
+	if err := confine(cfg); err != nil {
+		return err
+	}
+
 	targets := map[string]string{}
 	deps := broker.Deps{Memory: c.memory, History: c.history, Listen: func(_, address string) (net.Listener, error) {
 		listener, err := new(net.ListenConfig).Listen(run.ctx, "tcp", freeAddress)
@@ -212,7 +219,7 @@ func (c *container) startBroker(l launch) error {
 		}
 		return listener, err
 	}}
-	b, err := s.Brokers.Start(run.ctx, slices.Concat(c.ownVariables(), l.variables), c.log.writer(stderr), deps)
+	b, err := s.Brokers.Start(run.ctx, cfg, c.log.writer(stderr), deps)
 	if err != nil {
 		return fmt.Errorf("its broker didn't start: %w", err)
 	}
@@ -226,8 +233,7 @@ func (c *container) startBroker(l launch) error {
 		c.launched = true
 		s.count(&s.counts.Served)
 	}
-	nodes, _ := b.Control().ListBrokers(run.ctx, rest.Nothing{}) // it can't fail
-	fmt.Fprintf(c.log.writer(stdout), readyLine, nodes[0].ID)
+	fmt.Fprintf(c.log.writer(stdout), readyLine, cfg.NodeID)
 	go c.exitOnFailure(run, b)
 	return nil
 }

@@ -6,8 +6,9 @@
 // start scripts are matched against known forms, copied files stay in memory, and tools run for a machine.Container.
 // Whatever doesn't match is passed to the engine or rejected with a reason. It is never ignored.
 //
-// The decisions have no I/O: images.go recognizes images, spec.go says why a container can't be served, launch.go and
-// redpanda.go turn its command and files into a broker's variables, and commands.go reads the commands of an exec.
+// The decisions have no I/O: images.go recognizes images, spec.go and settings.go say why a container can't be served,
+// launch.go and redpanda.go turn its command and files into a broker's variables, and commands.go reads the commands
+// of an exec.
 //
 // Server.mu guards the tables of containers, execs and networks. Each container has a mutex of its own, which is held
 // while its state changes, and is taken before Server.mu.

@@ -20,7 +20,8 @@ import (
 // startRedpanda starts a container that has all kinds of ports.
 func (f *fixture) startRedpanda() (id string) {
 	id = f.create("/containers/create", object{"Image": "redpandadata/redpanda:v24.1.2",
-		"ExposedPorts": object{"8081/tcp": object{}}, "HostConfig": object{"PublishAllPorts": true}})
+		"ExposedPorts": object{"8081/tcp": object{}, "9644/tcp": object{}},
+		"HostConfig":   object{"PublishAllPorts": true}})
 	f.act(id, "start")
 	return id
 }

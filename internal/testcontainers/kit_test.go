@@ -62,14 +62,13 @@ func needUnixSockets(t *testing.T) {
 	}
 }
 
-func (f *fixture) Start(ctx context.Context, variables []string, _ io.Writer, deps broker.Deps,
-) (*broker.Broker, error) {
+func (*fixture) Configure(variables []string) (*config.Config, error) {
 	flags := pflag.NewFlagSet("", pflag.ContinueOnError)
 	config.AddFlags(flags)
-	cfg, err := sources.LoadFrom(flags, variables)
-	if err != nil {
-		return nil, err
-	}
+	return sources.LoadForTests(flags, variables)
+}
+
+func (*fixture) Start(ctx context.Context, cfg *config.Config, _ io.Writer, deps broker.Deps) (*broker.Broker, error) {
 	return broker.StartWith(ctx, cfg, slog.New(slog.DiscardHandler), broker.Options{Deps: deps})
 }
 

@@ -52,6 +52,7 @@ func TestCheckServable_names_what_needs_an_engine(t *testing.T) {
 		variable("KAFKA_SASL_OAUTHBEARER_JWKS_ENDPOINT_URL=file:///a"):    "names a file or a server",
 		variable("KAFKA_OPTS=-Djava.security.auth.login.config=/a"):       "names a file",
 		variable("KAFKA_BROKER_RACK=${file:/a:b}"):                        "config provider",
+		variable("KAFKA_RSM_CONFIG_STORAGE_ROOT=/a"):                      "object store",
 		variable("KAFKA_CONFIG_PROVIDERS=file"):                           "config provider",
 		variable("KAFKA_CONTROLLER_QUORUM_VOTERS=1@a:1,2@b:1"):            "other nodes",
 		variable("KAFKA_PROCESS_ROLES=broker"):                            "other nodes",

@@ -21,6 +21,7 @@ import (
 
 	"github.com/kbroker/kbroker/internal/base/httpjson"
 	"github.com/kbroker/kbroker/internal/broker"
+	"github.com/kbroker/kbroker/internal/config"
 )
 
 const (
@@ -35,8 +36,10 @@ const (
 
 // Brokers runs the brokers of the containers. Its methods are called concurrently.
 type Brokers interface {
-	// Start starts a broker with these variables, as NAME=VALUE. A later variable overrides an earlier one.
-	Start(ctx context.Context, variables []string, log io.Writer, deps broker.Deps) (*broker.Broker, error)
+	// Configure reads a broker's variables, as NAME=VALUE. A later variable overrides an earlier one.
+	Configure(variables []string) (*config.Config, error)
+	// Start starts a broker.
+	Start(ctx context.Context, cfg *config.Config, log io.Writer, deps broker.Deps) (*broker.Broker, error)
 	// Stop calls stop, which stops the broker and returns the reason if it had failed.
 	Stop(container string, b *broker.Broker, stop func() error)
 }

@@ -7,9 +7,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"unicode"
-
-	"github.com/kbroker/kbroker/internal/config"
 )
 
 // defaultPort is the port that all images expose.
@@ -104,47 +101,4 @@ func (s *spec) checkServable() error {
 	}
 	_, err := s.brokerVariables()
 	return err
-}
-
-// brokerVariables returns the container's variables that configure its broker, as NAME=VALUE. It returns an error for
-// a variable that would make the broker look outside this process.
-func (s *spec) brokerVariables() (kept []string, _ error) {
-	for _, entry := range s.Env {
-		name, value, assigned := strings.Cut(entry, "=")
-		// The ways to spell a property differ only in what separates its words.
-		parts := strings.FieldsFunc(strings.ToLower(name), func(r rune) bool {
-			return !unicode.IsLetter(r) && !unicode.IsDigit(r)
-		})
-		hasSuffix := func(suffixes ...string) bool {
-			property := strings.Join(parts, ".")
-			return slices.ContainsFunc(suffixes, func(suffix string) bool { return strings.HasSuffix(property, suffix) })
-		}
-
-		switch {
-		case !assigned || strings.TrimSpace(value) == "":
-		case strings.Contains(value, "java.security.auth.login.config"):
-			return nil, fmt.Errorf("its variable %s names a file", name)
-		case name == "RP_BOOTSTRAP_USER" || strings.HasPrefix(name, "REDPANDA_") && hasSuffix("kafka.address"):
-			return nil, fmt.Errorf("it has the variable %s", name)
-		case !strings.HasPrefix(name, "KAFKA_") && !strings.HasPrefix(name, "CLUSTER_ID"):
-		case hasSuffix(".file", ".filename", ".location", ".credentials", ".endpoint.url"):
-			return nil, fmt.Errorf("its variable %s names a file or a server", name)
-		case hasSuffix(".config.providers") || strings.Contains(value, "${"):
-			return nil, fmt.Errorf("its variable %s uses a config provider", name)
-		case hasSuffix(".quorum.voters", ".quorum.bootstrap.servers", ".initial.controllers"):
-			if len(config.SplitList(value)) > 1 {
-				return nil, fmt.Errorf("its variable %s lists other nodes", name)
-			}
-		case hasSuffix(".process.roles"):
-			if !strings.Contains(value, "broker") || !strings.Contains(value, "controller") {
-				return nil, fmt.Errorf("its variable %s needs other nodes", name)
-			}
-		case hasSuffix(".log.dir", ".log.dirs"): // the data is always in memory
-		case strings.HasPrefix(name, "KAFKA_REST_"), entry == "KAFKA_ZOOKEEPER_CONNECT=localhost:"+zooKeeperPort:
-			// The modules set these for other programs in the image, and the broker would warn about them.
-		default:
-			kept = append(kept, entry)
-		}
-	}
-	return kept, nil
 }
