@@ -37,6 +37,8 @@ func (b batchMetadata) firstSequence() int32 {
 type TxnPoint struct {
 	epoch  int16
 	marker int64 // offset after the producer's last marker, or 0 if none since startup
+	// lastOffset is that of the producer's last batch. It is set only in IdleTxn.Unchanged.
+	lastOffset int64
 	// FromZero is true if the producer's epoch is bumped for each transaction (KIP-890). If the log has no state for such
 	// a producer, its next batch must have sequence 0. Any other sequence means that records were lost.
 	FromZero bool
@@ -188,6 +190,10 @@ func (s *producerState) recordExpectedSequence(id int64, epoch int16, sequence i
 // check returns an error if a batch from a client or a coordinator must not be appended at offset. It changes nothing.
 func (s *producerState) check(r *LeaderAppend, h *batch.Header, m *marker, offset int64) error {
 	p := s.producers[h.ProducerID]
+	if r.Verified != nil && h.IsControl() && !p.isIdleAt(r.Verified) {
+		return fmt.Errorf("%w: producer %d is no longer in the transaction that the marker at offset %d in partition %v "+
+			"should end", ErrStaleVerification, h.ProducerID, offset, s.tp)
+	}
 	if r.Verified != nil && h.IsTransactional() && (p == nil || p.txnFirstOffset < 0) && !r.Verified.same(p.point()) {
 		return fmt.Errorf("%w: a transaction marker of producer %d was written after verification; rejecting the record at "+
 			"offset %d in partition %v", ErrStaleVerification, h.ProducerID, offset, s.tp)

@@ -8,7 +8,7 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
-// This file applies a log's gaps (storage/gaps.go) to the choice of a read replica.
+// This file applies a log's gaps (storage/gaps.go) to the choice of a read replica, and to open transactions.
 
 // EncodeServesFrom returns ReplicaRead.ServesFrom as the ReplicaDirectoryId of a follower's Fetch request. In Kafka only
 // the metadata quorum uses that field, so older leaders ignore it, and it is omitted while it is zero. A tagged field of
@@ -48,3 +48,17 @@ func stallsAtGap(l *storage.Log, v view, r *ReadRequest) bool {
 // GapsChanged must be called after damage was found, repaired or given up. Waiting fetches read again, and a follower
 // tells its leader which offsets it can serve.
 func (p *Partition) GapsChanged() { p.OldestDeleted() }
+
+// TxnsInDoubt returns a leader's open transactions whose markers may be lost, and its leader epoch. A marker may have
+// been in a recorded loss, or at an end of the log that was lost without a trace before this process opened it.
+func (p *Partition) TxnsInDoubt() (idle []storage.IdleTxn, leaderEpoch int32) {
+	l, s := p.opened.Load(), p.state.Load()
+	if l == nil || s.since < 0 || s.mirrorState.IsMirror() { // a mirror's coordinators are in another cluster
+		return nil, -1
+	}
+	idle = l.TxnsIdleSince(max(p.found.end, l.CompleteFrom()))
+	if len(idle) == 0 || p.Serving() != nil {
+		return nil, -1
+	}
+	return idle, s.info.LeaderEpoch
+}

@@ -112,6 +112,7 @@ func (s *state) serve(ctx context.Context) error {
 	if err := s.awaitUnfenced(ctx); err != nil {
 		return err
 	}
+	s.startLostMarkers()
 	s.startAutoRebalance()
 	if err := s.startLinks(ctx); err != nil || s.resumes {
 		return err

@@ -278,7 +278,7 @@ func (s *shard[M]) appendMarker(m *Marker, out *Output) error {
 		kind = batch.ControlCommit
 	}
 	b := batch.EndTxnMarker(out.Wall, m.ProducerID, m.Epoch, kind, m.CoordinatorEpoch)
-	last, err := s.log.Append(Batch{Bytes: b, RaisedEpoch: m.RaisedEpoch, Lazy: m.Lazy})
+	last, err := s.log.Append(Batch{Bytes: b, Verified: m.Verified, RaisedEpoch: m.RaisedEpoch, Lazy: m.Lazy})
 	if err != nil {
 		return err
 	}

@@ -27,6 +27,9 @@
 // and offset commits must be verified, and what the coordinator's response means for the append. Admission sends the
 // verification requests to the coordinator, which may be on any broker.
 //
+// If a partition loses a marker with a segment, no coordinator writes it again. On the partition's leader, LostMarkers
+// asks the coordinators through a Finder whether the transaction is still open, and ends it otherwise.
+//
 // # Delayed requests
 //
 // A request may arrive while the transaction's markers are still being written. Kafka returns CONCURRENT_TRANSACTIONS

@@ -61,7 +61,7 @@ func (l *LocalMarkers) WriteMarker(tp TopicPartition, m coord.Marker, done func(
 		return
 	}
 	info, err := p.Append(replica.AppendRequest{Batch: marker, Acks: -1, Origin: storage.OriginCoordinator,
-		BumpedEpoch: m.RaisedEpoch, Lazy: m.Lazy, LeaderEpoch: m.LeaderEpoch})
+		Verified: m.Verified, BumpedEpoch: m.RaisedEpoch, Lazy: m.Lazy, LeaderEpoch: m.LeaderEpoch})
 	if err != nil {
 		done(err)
 		return

@@ -1,0 +1,52 @@
+package storage
+
+import "slices"
+
+// IdleTxn is an open transaction whose producer has written nothing since some offset.
+type IdleTxn struct {
+	ProducerID       int64
+	ProducerEpoch    int16
+	CoordinatorEpoch int32
+	FirstOffset      int64
+	// Unchanged is the LeaderAppend.Verified for a marker that must end this transaction only. The log rejects the marker
+	// if the producer has written anything since.
+	Unchanged TxnPoint
+}
+
+// TxnsIdleSince returns the open transactions that have no batch at or after the offset. It omits those whose marker a
+// repair may still find.
+func (l *Log) TxnsIdleSince(offset int64) (idle []IdleTxn) {
+	if first := l.producers.firstUnstable.Load(); first < 0 || first >= offset {
+		return nil
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if slices.ContainsFunc(l.view.Load().segments, hasStaleState) {
+		return nil
+	}
+	repairableEnd := int64(0)
+	if holes := l.Unreadable(); len(holes) > 0 {
+		repairableEnd = holes[len(holes)-1].End
+	}
+
+	for _, txn := range l.producers.open {
+		p := l.producers.producers[txn.producerID]
+		last, _ := p.last()
+		if last.lastOffset >= offset || txn.first < repairableEnd {
+			continue
+		}
+		idle = append(idle, IdleTxn{ProducerID: p.id, ProducerEpoch: p.epoch, CoordinatorEpoch: p.coordinatorEpoch,
+			FirstOffset: txn.first, Unchanged: TxnPoint{lastOffset: last.lastOffset}})
+	}
+	return idle
+}
+
+// isIdleAt reports whether the producer is still in the transaction for which TxnsIdleSince has returned the point. p
+// may be nil.
+func (p *producer) isIdleAt(point *TxnPoint) bool {
+	if p == nil || p.txnFirstOffset < 0 {
+		return false
+	}
+	last, _ := p.last()
+	return last.lastOffset == point.lastOffset
+}
