@@ -31,12 +31,14 @@ const (
 var ErrBrokerDown = errors.New("it is down or doesn't respond")
 
 // scrubCall is a request to another broker's scrubber. With Read, the response is a storage.IntactRecords. With
-// Compare or Sum, it is a storage.Fingerprints, and with Step a scrub.Progress. Otherwise it lists damaged replicas.
+// Compare or Sum, it is a storage.Fingerprints, with Step a scrub.Progress, and with Offer a scrub.OfferProgress.
+// Otherwise it lists damaged replicas.
 type scrubCall struct {
-	Read    *intactRead `json:"read,omitempty"`
-	Compare *intactRead `json:"compare,omitempty"`
-	Sum     *intactRead `json:"sum,omitempty"`
-	Step    *scrub.Step `json:"step,omitempty"`
+	Read    *intactRead  `json:"read,omitempty"`
+	Compare *intactRead  `json:"compare,omitempty"`
+	Sum     *intactRead  `json:"sum,omitempty"`
+	Step    *scrub.Step  `json:"step,omitempty"`
+	Offer   *scrub.Offer `json:"offer,omitempty"`
 }
 
 type intactRead struct {
@@ -209,6 +211,8 @@ func (n *Node) serveScrubCall(call scrubCall) (any, error) {
 		return p.ReadIntact(read.Offsets, repairChunkBytes)
 	case call.Step != nil:
 		return n.scrubber.Advance(*call.Step)
+	case call.Offer != nil:
+		return n.serveOffer(*call.Offer)
 	}
 	damaged, _ := n.scrubber.Damaged()
 	return damaged, nil

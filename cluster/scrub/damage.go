@@ -29,10 +29,12 @@ type Damage struct {
 	Remedy string `json:"remedy,omitempty"`
 }
 
+const fromBackupRemedy = "if you have a backup, run kbroker cluster scrub --from-backup LOCATION"
+
 // LossRemedy returns the remedy for the unacknowledged losses of some partitions.
 func LossRemedy(partitions ...string) string {
-	return "if you have the segment files, stop the broker and put them back; otherwise acknowledge the loss with " +
-		AcceptLossCommand + strings.Join(partitions, ",")
+	return fromBackupRemedy + "; if you have the segment files, stop the broker and put them back; otherwise " +
+		"acknowledge the loss with " + AcceptLossCommand + strings.Join(partitions, ",")
 }
 
 // remedy returns what an operator can do about damage whose repair has ended with the given error.
@@ -48,8 +50,7 @@ func remedy(d Damage, failure error) string {
 	case errors.Is(failure, ErrNoCopy) && d.Skipped:
 		return LossRemedy(d.Partition)
 	case errors.Is(failure, ErrNoCopy):
-		return "if you have a backup, follow 'A segment is corrupt' in docs/running/storage.md; otherwise let " +
-			"consumers skip these offsets with " + AcceptLossCommand + d.Partition
+		return fromBackupRemedy + "; otherwise let consumers skip these offsets with " + AcceptLossCommand + d.Partition
 	case d.Skipped:
 		return "consumers skip these offsets; bring that copy back, or remove its broker with kbroker cluster decommission"
 	}

@@ -1,5 +1,5 @@
-// Package scrub finds damage in a broker's logs, and repairs it from the other replicas or the object store. Package
-// storage does the reading and rewriting; this package decides when, how fast, and from which copy.
+// Package scrub finds damage in a broker's logs, and repairs it from the other replicas, the object store or a backup
+// (offer.go). Package storage does the reading and rewriting; this package decides when, how fast, and from which copy.
 //
 // Scrubber.jobs lists the background work. A schedule, which has no clock, queues each job's tasks by priority and
 // retries them with a backoff. Urgent jobs have their own workers, so that a long task never delays them. The passes

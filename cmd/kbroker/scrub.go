@@ -21,6 +21,7 @@ import (
 	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/internal/config/sources"
 	"github.com/kbroker/kbroker/internal/httpapi"
+	"github.com/kbroker/kbroker/internal/objectstore"
 )
 
 const (
@@ -48,53 +49,113 @@ func (r *report) addScrub(c *scrub.Coverage) {
 	}
 }
 
+// scrubFlags are the flags of kbroker cluster scrub.
+type scrubFlags struct {
+	rate, fromBackup string
+	acceptLoss       []string
+	s3               objectstore.S3Options
+	asJSON           bool
+}
+
 func (p program) clusterScrubCommand() *cobra.Command {
-	var step scrub.Step
-	var rate string
-	var asJSON bool
+	var f scrubFlags
 	cmd := &cobra.Command{
 		Use: "scrub [HOST:PORT]", Short: "Verify every replica, and repair the damaged ones", Args: oneAddress,
 		Long: "Make every broker verify its local segments now, compare them with the other replicas, and repair " +
-			"missing or corrupt records from those or the object store. " +
+			"missing or corrupt records from those, the object store or --from-backup. " +
 			"The command sends its requests to one broker, at the HTTP address HOST:PORT or " +
 			"--http. It also works on a standalone broker.\n\nThe exit code is 0 only if every replica is intact or was " +
 			"repaired. It is 1 if a replica is still damaged, or couldn't be checked because its broker is down or too old.",
-		Example: "  kbroker cluster scrub\n  kbroker cluster scrub --accept-loss orders-0",
-		RunE: func(cmd *cobra.Command, args []string) error {
-			cfg, err := sources.Load(cmd.Flags())
-			if err != nil {
-				return err
-			}
-			address, err := brokerURL(cfg, args)
-			if err != nil {
-				return err
-			}
-			if rate != "" {
-				if step.Rate, err = config.ParseScrubRate(rate); err != nil {
-					return fmt.Errorf("--rate: %w", err)
-				}
-			}
-			step.ID = rand.Text()
-			meter := progress.Start(cmd.ErrOrStderr(), "verifying", progress.Bytes)
-			response, raw, err := runScrub(cmd.Context(), adminClient{cfg: cfg, url: address}, step, meter)
-			meter.Close()
-			if err != nil {
-				return err
-			}
-			if asJSON {
-				_, err = p.out.Write(text.PrintableJSON(raw))
-			} else {
-				err = printScrub(p.out, response)
-			}
-			return errors.Join(err, scrubVerdict(response))
-		},
+		Example: "  kbroker cluster scrub\n  kbroker cluster scrub --from-backup /var/lib/kbroker-backup\n" +
+			"  kbroker cluster scrub --accept-loss orders-0",
+		RunE: func(cmd *cobra.Command, args []string) error { return p.clusterScrub(cmd, args, f) },
 	}
-	cmd.Flags().StringVar(&rate, "rate", "", "Read at most `SIZE` per second on each broker. The default is 16MiB.")
-	cmd.Flags().StringSliceVar(&step.AcceptLoss, "accept-loss", nil, "Let consumers skip the records of this "+
+	cmd.Flags().StringVar(&f.rate, "rate", "", "Read at most `SIZE` per second on each broker. The default is 16MiB.")
+	cmd.Flags().StringVar(&f.fromBackup, "from-backup", "", "Repair the records that no broker has from the backups in "+
+		"`LOCATION`, a directory or s3://BUCKET/PATH. A backup that doesn't belong to the log is rejected.")
+	addS3AddressingFlag(cmd.Flags(), &f.s3)
+	cmd.Flags().StringSliceVar(&f.acceptLoss, "accept-loss", nil, "Let consumers skip the records of this "+
 		"`TOPIC-PARTITION` that can't be repaired. If every copy confirms that they are lost, acknowledge the loss. "+
 		"Repeatable.")
-	cmd.Flags().BoolVar(&asJSON, "json", false, "Print JSON.")
+	cmd.Flags().BoolVar(&f.asJSON, "json", false, "Print JSON.")
 	return cmd
+}
+
+// scrubRun is one run of kbroker cluster scrub.
+type scrubRun struct {
+	client adminClient
+	step   scrub.Step
+	// backups is nil without --from-backup.
+	backups                 objectstore.Store
+	progressOut, repairsOut io.Writer
+}
+
+func (p program) clusterScrub(cmd *cobra.Command, args []string, f scrubFlags) error {
+	s, err := p.newScrubRun(cmd, args, f)
+	if err != nil {
+		return err
+	}
+	response, raw, err := s.run(cmd.Context())
+	if err != nil {
+		return err
+	}
+	if f.asJSON {
+		_, err = p.out.Write(text.PrintableJSON(raw))
+	} else {
+		err = printScrub(p.out, response)
+	}
+	return errors.Join(err, scrubVerdict(response))
+}
+
+func (p program) newScrubRun(cmd *cobra.Command, args []string, f scrubFlags) (s scrubRun, err error) {
+	s = scrubRun{step: scrub.Step{AcceptLoss: f.acceptLoss}, progressOut: cmd.ErrOrStderr(), repairsOut: p.out}
+	if f.asJSON {
+		s.repairsOut = p.errOut
+	}
+	if s.client.cfg, err = sources.Load(cmd.Flags()); err != nil {
+		return s, err
+	}
+	if s.client.url, err = brokerURL(s.client.cfg, args); err != nil {
+		return s, err
+	}
+	if f.rate != "" {
+		if s.step.Rate, err = config.ParseScrubRate(f.rate); err != nil {
+			return s, fmt.Errorf("--rate: %w", err)
+		}
+	}
+
+	switch {
+	case !cmd.Flags().Changed("from-backup"):
+		if err := rejectS3Flags(f.s3); err != nil {
+			return s, usageError{err}
+		}
+	case len(f.acceptLoss) > 0:
+		return s, usageError{errors.New("--from-backup and --accept-loss are mutually exclusive. Repair from the " +
+			"backup first, and then accept the loss of what is left")}
+	default:
+		s.backups, err = openRepairBackups(cmd.Context(), f.fromBackup, f.s3)
+	}
+	return s, err
+}
+
+// run returns the result of the last pass.
+func (s scrubRun) run(ctx context.Context) (response httpapi.ScrubResponse, raw []byte, err error) {
+	if response, raw, err = s.pass(ctx); err != nil || s.backups == nil {
+		return response, raw, err
+	}
+	changed, err := s.repairFromBackups(ctx, response)
+	if err != nil || !changed {
+		return response, raw, err
+	}
+	// Another pass verifies the result, and repairs the replicas that had copied a gap from their leader.
+	return s.pass(ctx)
+}
+
+func (s scrubRun) pass(ctx context.Context) (httpapi.ScrubResponse, []byte, error) {
+	s.step.ID = rand.Text()
+	meter := progress.Start(s.progressOut, "verifying", progress.Bytes)
+	defer meter.Close()
+	return runScrub(ctx, s.client, s.step, meter)
 }
 
 // runScrub repeats the step until every broker that responds is done. It allows repairs once they have all verified
@@ -150,10 +211,7 @@ func postScrubStep(
 
 func printScrub(out io.Writer, r httpapi.ScrubResponse) error {
 	var b strings.Builder
-	line := func(state, format string, args ...any) {
-		// The text comes from another machine, so it may contain terminal control characters.
-		fmt.Fprintf(&b, "%-9s %s\n", state, text.Printable(fmt.Sprintf(format, args...)))
-	}
+	line := func(state, format string, args ...any) { printScrubLine(&b, state, format, args...) }
 	for _, s := range r.Brokers {
 		if s.Error != "" {
 			line("unknown", "broker %d: %s", s.Broker, s.Error)
@@ -199,8 +257,8 @@ func scrubVerdict(r httpapi.ScrubResponse) error {
 		return fmt.Errorf("the replicas of %s differ. Compare them with kbroker log dump, then stop the broker with the "+
 			"wrong records, move that partition's directory away, and start it", text.Printable(damaged[0].Partition))
 	case len(damaged) > 0:
-		return fmt.Errorf("%s could not be repaired. If every other copy responds without the records, restore "+
-			"them from a backup (docs/running/storage.md), or give them up with kbroker cluster scrub --accept-loss %s",
+		return fmt.Errorf("%s could not be repaired. If every other copy responds without the records, repair "+
+			"them with --from-backup LOCATION, or give them up with kbroker cluster scrub --accept-loss %s",
 			text.Counted(len(damaged), "replica"), text.Printable(damaged[0].Partition))
 	case unknown:
 		return errors.New("not every replica could be checked. Run the command again when all brokers are running, " +

@@ -57,3 +57,18 @@ func (s scrubAPI) Advance(ctx context.Context, step scrub.Step) (r httpapi.Scrub
 	}
 	return r, http.StatusOK, nil
 }
+
+func (s scrubAPI) Offer(ctx context.Context, offer scrub.Offer) (p scrub.OfferProgress, status int, err error) {
+	n, ok := s.b.view.Known()
+	if !ok || !s.b.ready.Load() {
+		return p, http.StatusServiceUnavailable, errors.New("the broker is not ready")
+	}
+	if s.b.cfg.NoHTTPUsers {
+		return p, http.StatusForbidden, errors.New("repairing from a backup needs an authenticated user, because Kafka " +
+			"clients are authenticated or authorized. Start the broker with --user")
+	}
+	if p, err = n.OfferRepair(ctx, offer); err != nil {
+		return p, http.StatusServiceUnavailable, err
+	}
+	return p, http.StatusOK, nil
+}

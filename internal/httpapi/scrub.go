@@ -15,12 +15,16 @@ import (
 const (
 	maxScrubID        = 64
 	maxScrubBodyBytes = 64 << 10
+	// maxOfferBodyBytes is the most that a broker accepts from another one.
+	maxOfferBodyBytes = 64 << 20
 )
 
 // Scrub runs the passes that kbroker cluster scrub requests.
 type Scrub interface {
 	// Advance passes the step to all brokers. An error is the reason for rejecting it, with an HTTP status.
 	Advance(ctx context.Context, step scrub.Step) (response ScrubResponse, status int, err error)
+	// Offer passes the offer to the broker that it names. An error is as for Advance.
+	Offer(ctx context.Context, offer scrub.Offer) (progress scrub.OfferProgress, status int, err error)
 	// Stats returns this broker's metrics, and how many of its replicas are damaged.
 	Stats() (stats scrub.Stats, damaged int)
 }
@@ -53,15 +57,13 @@ func DescribeOffsets(d scrub.Damage) string {
 func (s *Server) handleScrub(mux *http.ServeMux) {
 	if s.deps.Scrub != nil {
 		mux.Handle("POST /scrub", s.deps.Guard.RequireAdmin(http.HandlerFunc(s.scrub), writeText))
+		mux.Handle("POST /scrub/offer", s.deps.Guard.RequireAdmin(http.HandlerFunc(s.offerRepair), writeText))
 	}
 }
 
 func (s *Server) scrub(w http.ResponseWriter, r *http.Request) {
 	var step scrub.Step
-	decoder := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxScrubBodyBytes))
-	decoder.DisallowUnknownFields()
-	if err := decoder.Decode(&step); err != nil {
-		writeText(w, http.StatusBadRequest, "invalid request: "+err.Error())
+	if !decodeScrubRequest(w, r, maxScrubBodyBytes, &step) {
 		return
 	}
 	if strings.TrimSpace(step.ID) == "" || len(step.ID) > maxScrubID || step.Rate < 0 {
@@ -76,6 +78,35 @@ func (s *Server) scrub(w http.ResponseWriter, r *http.Request) {
 	}
 	document, err := json.MarshalIndent(response, "", "  ")
 	writeJSON(w, document, err)
+}
+
+func (s *Server) offerRepair(w http.ResponseWriter, r *http.Request) {
+	var offer scrub.Offer
+	if !decodeScrubRequest(w, r, maxOfferBodyBytes, &offer) {
+		return
+	}
+	if strings.TrimSpace(offer.ID) == "" || len(offer.ID) > maxScrubID {
+		writeText(w, http.StatusBadRequest, fmt.Sprintf("invalid request: id must have 1 to %d bytes", maxScrubID))
+		return
+	}
+	progress, status, err := s.deps.Scrub.Offer(r.Context(), offer)
+	if err != nil {
+		writeText(w, status, err.Error())
+		return
+	}
+	document, err := json.MarshalIndent(progress, "", "  ")
+	writeJSON(w, document, err)
+}
+
+// decodeScrubRequest decodes a request's body, or responds with an error and returns false.
+func decodeScrubRequest(w http.ResponseWriter, r *http.Request, maxBytes int64, into any) bool {
+	decoder := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxBytes))
+	decoder.DisallowUnknownFields()
+	err := decoder.Decode(into)
+	if err != nil {
+		writeText(w, http.StatusBadRequest, "invalid request: "+err.Error())
+	}
+	return err == nil
 }
 
 func (s *Server) collectScrub(m metricWriter) {

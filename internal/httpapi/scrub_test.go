@@ -21,6 +21,26 @@ func (f *fakeScrub) Advance(_ context.Context, step scrub.Step) (ScrubResponse, 
 	return ScrubResponse{Brokers: []BrokerScrub{{Broker: 1}}}, http.StatusOK, nil
 }
 
+func (f *fakeScrub) Offer(_ context.Context, offer scrub.Offer) (scrub.OfferProgress, int, error) {
+	return scrub.OfferProgress{ID: offer.ID}, http.StatusOK, nil
+}
+
+func TestScrub_passes_on_only_valid_offers(t *testing.T) {
+	for body, want := range map[string]int{
+		`{"id":"a","partition":"t-0"}`: http.StatusOK,
+		`{"partition":"t-0"}`:          http.StatusBadRequest,
+		`{"id":"a","records":""}`:      http.StatusBadRequest,
+	} {
+		w := httptest.NewRecorder()
+		request := httptest.NewRequestWithContext(t.Context(), http.MethodPost, "http://localhost/scrub/offer",
+			strings.NewReader(body))
+		New(Deps{Scrub: &fakeScrub{}}).Handler().ServeHTTP(w, request)
+		if w.Code != want {
+			t.Errorf("%s: got status %d, want %d: %s", body, w.Code, want, w.Body)
+		}
+	}
+}
+
 func TestScrub_passes_on_only_valid_steps(t *testing.T) {
 	for body, want := range map[string]int{
 		`{"id":"a","acceptLoss":["t-0"]}`:          http.StatusOK,
