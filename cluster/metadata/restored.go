@@ -1,5 +1,7 @@
 package metadata
 
+import "strconv"
+
 // ForRestore returns the records that replace a config record when a cluster is restored from a backup. It drops
 // records that describe the original cluster's nodes, backups and object store, and records of topics for which
 // keepTopic returns false.
@@ -14,6 +16,11 @@ func (r ConfigRecord) ForRestore(keepTopic func(name string) bool) []Record {
 		return []Record{r, ConfigRecord{r.Resource, caRestoredKey, new("true")}}
 	}
 	return []Record{r}
+}
+
+// LastBackupRecord returns the record that sets Image.LastBackupMillis.
+func LastBackupRecord(millis int64) Record {
+	return ConfigRecord{resourceBackup.single(), lastBackupKey, new(strconv.FormatInt(millis, 10))}
 }
 
 // FormationRecord returns the record that sets Image.Formation.

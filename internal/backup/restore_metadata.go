@@ -38,6 +38,7 @@ func (pl *planner) restoredImage() (*metadata.Image, error) {
 			records = append(records, record)
 		}
 	}
+	records = append(records, metadata.LastBackupRecord(pl.backup.Time.UnixMilli())) // lets KbrokerBackupTooOld fire
 	if pl.Expired == KeepExpired {
 		records = append(records, pl.disableRetention()...)
 	}
