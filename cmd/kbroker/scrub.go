@@ -32,9 +32,6 @@ const (
 	scrubRequestTimeout = 20 * time.Second
 )
 
-// damageAdvice is the remedy that kbroker status suggests for a damaged replica.
-const damageAdvice = "the broker repairs it if there is another copy; run kbroker cluster scrub for details"
-
 // addScrub adds the coverage of the background verification to kbroker status.
 func (r *report) addScrub(c *scrub.Coverage) {
 	if c == nil {
