@@ -45,6 +45,24 @@
 //
 // STORE is metadata.Image.RemoteStoreID, so several clusters can share a location. Other names are ignored.
 //
+// # Limits of recovery
+//
+//   - A restore needs a topic's description, which brokers write since format version 9. If the topic's objects are
+//     gone too, nothing reports the topic.
+//   - A deletion or config change reaches the description in about a second, and an upload within a task interval. Both
+//     wait while the store is down or deletions are suspended. An older description restores older configs and deleted
+//     records, and doesn't show that later objects are missing.
+//   - A copy of a cluster is taken for a moved data directory if the original never renewed its claim after the
+//     copying, because it stopped or lost the store within one task interval (claims.go).
+//   - Only its mark protects a restored cluster's objects from a former owner. It has one if it was the last to take
+//     them over, and has run since any rollback of the store (ownership.go).
+//   - Deleting records or a topic, disabling tiering, expiry and Discard also cover another history's objects at those
+//     offsets, even ones that are put back later.
+//   - After Reattach, records that were deleted before the rollback return if their objects still exist.
+//   - A transaction that a rollback or a lossy import has reopened gets the outcome that a partition's objects record,
+//     if they are reattached before it ends. Its coordinator can decide otherwise for its other partitions.
+//     Transactional producers may be fenced until their epoch passes the objects'.
+//
 // # Clocks
 //
 // Rounds and the delay before a deletion use the clock that tests can advance. A call that advances this clock blocks

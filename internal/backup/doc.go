@@ -54,8 +54,17 @@
 // depends only on the backups and the options, so replicas that are restored on different machines are identical.
 //
 // With tiered storage, each tiered partition comes from the source that reaches further, provided that the two have the
-// same history (restore_overlap.go). An open transaction gets the outcome that tiered storage has
-// (restore_outcomes.go).
+// same history (restore_overlap.go):
+//
+//   - Objects that overlap the backup are downloaded and checked. If one is missing, corrupt or (unless expired records
+//     are dropped) deleted, the partition gets the backup's records, and then the store's up to its next hole.
+//   - If a gap separates the two sources, accepting the loss or dropping expired records takes only the store's.
+//   - A transaction that was open at the backup gets its real outcome in all partitions if any of its records from
+//     before the backup were uploaded. Otherwise the backup's part is aborted (restore_outcomes.go).
+//
+// # Repairing
+//
+// Repair offers the original batches of the backups to the scrubbers of a running cluster (see package scrub).
 //
 // # Code structure
 //
