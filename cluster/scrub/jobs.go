@@ -89,6 +89,7 @@ func (s *Scrubber) Run(ctx context.Context) {
 	var workers sync.WaitGroup
 	defer workers.Wait()
 	workers.Go(func() { s.runPasses(ctx) })
+	workers.Go(func() { s.runOffers(ctx) })
 	jobs := s.jobs()
 	for elapsed := tick; wake.Sleep(ctx, tick); elapsed += tick {
 		for _, j := range jobs {

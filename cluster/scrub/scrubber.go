@@ -94,6 +94,7 @@ type Scrubber struct {
 	// repairMu lets one log be repaired at a time.
 	repairMu sync.Mutex
 	absent   absentBytes // guarded by repairMu
+	offers   *offers
 
 	mu       sync.Mutex
 	schedule schedule
@@ -114,7 +115,8 @@ type Scrubber struct {
 func New(cfg Config) *Scrubber {
 	s := &Scrubber{cfg: cfg, background: newLimiter(cfg.Rate), urgent: newLimiter(max(cfg.Rate, UrgentRate)),
 		failures: map[*storage.Log]repairFailure{}, differing: map[*storage.Log]*DisputeError{},
-		samples: map[*storage.Log][]int64{}, schedule: newSchedule(), passRequested: make(chan struct{}, 1)}
+		samples: map[*storage.Log][]int64{}, schedule: newSchedule(), passRequested: make(chan struct{}, 1),
+		offers: newOffers()}
 	s.nextFileCheck.Store(new(time.Now().Add(minFileCheckInterval)))
 	return s
 }
