@@ -103,8 +103,8 @@ func (k *kafka) allGroups(ctx context.Context) (all []*group, problems []string)
 	return all, problems
 }
 
-// offlineCoordinators describes the partitions of __consumer_offsets that no broker serves. No broker lists their groups,
-// and none reports an error for them either.
+// offlineCoordinators describes the partitions of __consumer_offsets that no broker serves. No broker lists their
+// groups, and none reports an error for them either.
 func (k *kafka) offlineCoordinators(ctx context.Context) (problems []string) {
 	t := k.Image().Topic(groupcoord.OffsetsTopic)
 	if t == nil {

@@ -16,7 +16,8 @@ func TestAnActiveBrokerThatDoesNotRespondIsAProblem(t *testing.T) {
 		metadata.BrokerRecord{BrokerInfo: metadata.BrokerInfo{ID: 2, Fenced: true}},
 		metadata.BrokerRecord{BrokerInfo: metadata.BrokerInfo{ID: 3}}})
 	testkit.Check(t, err)
-	got := damageProblems(availability{img: img}, []cluster.BrokerResult[[]scrub.Damage]{{Broker: 1, Err: cluster.ErrBrokerDown},
+	a := availability{img: img}
+	got := damageProblems(a, []cluster.BrokerResult[[]scrub.Damage]{{Broker: 1, Err: cluster.ErrBrokerDown},
 		{Broker: 2, Err: cluster.ErrBrokerDown}, {Broker: 3, Err: scrub.ErrUnsupported}})
 	want := []string{"it is unknown whether broker 1 has damaged replicas: it is down or doesn't respond"}
 	if !slices.Equal(got, want) {
