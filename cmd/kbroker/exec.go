@@ -147,11 +147,17 @@ func (p program) runWithBroker(ctx context.Context, flags *pflag.FlagSet, o exec
 		return err
 	}
 
+	ofPackages := packages.Findings()
 	outcome := p.reportBroker(ctx, b.Control(), o, exit)
+	for _, warning := range ofPackages.Warnings {
+		p.notef("%s", warning)
+	}
+	outcome.warnings += len(ofPackages.Warnings)
 	outcome.used = b.wasUsed() || packages.HadMembers()
 	if o.scenarioOfPackages() != "" {
-		outcome.scenarioTookEffect = b.usage.scenarioTookEffect.Load() || packages.ScenarioTookEffect()
+		outcome.scenarioTookEffect = b.usage.scenarioTookEffect.Load() || ofPackages.ScenarioTookEffect
 	}
+
 	if b.AcceptedConnections() == 0 && !packages.HadMembers() {
 		p.notef("no Kafka client connected to %s. %s", at.bootstrap, whyUnused(args, addressAdvice))
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/kbroker/kbroker/cmd/kbroker/execrun"
 	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/internal/control"
+	"github.com/kbroker/kbroker/internal/control/rest"
 )
 
 // The variables through which test packages and kbroker's own commands recognize a run of exec.
@@ -33,7 +34,7 @@ const (
 // servePackages lets the test packages below exec join its run. It returns the variables that they need for that.
 func servePackages(ctx context.Context, b *testBroker, flags *pflag.FlagSet) (*execrun.Run, []string, error) {
 	given := givenFlags(flags)
-	run, err := execrun.Listen(ctx, given, b.lend)
+	run, err := execrun.Listen(ctx, given, b)
 	if err != nil {
 		return nil, nil, fmt.Errorf("failed to listen for test packages: %w", err)
 	}
@@ -49,8 +50,18 @@ func servePackages(ctx context.Context, b *testBroker, flags *pflag.FlagSet) (*e
 	return run, variables, nil
 }
 
-// lend is the execrun.LendFunc for the broker of exec.
-func (b *testBroker) lend(ctx context.Context, topics []string, wasLent bool) (json.RawMessage, error) {
+// Findings implements execrun.Broker.
+func (b *testBroker) Findings(ctx context.Context) execrun.Findings {
+	findings := execrun.Findings{ScenarioTookEffect: b.usage.scenarioTookEffect.Load()}
+	found, _ := b.Control().ListWarnings(ctx, rest.Nothing{}) // this call can't fail
+	for _, w := range found.Warnings {
+		findings.Warnings = append(findings.Warnings, describeWarning(w))
+	}
+	return findings
+}
+
+// Lend implements execrun.Broker.
+func (b *testBroker) Lend(ctx context.Context, topics []string, wasLent bool) (json.RawMessage, error) {
 	info := b.info()
 	info.Bootstrap = addressesOf(b).bootstrap
 	info.Used = !wasLent && b.wasUsed()
@@ -101,7 +112,7 @@ func (p program) joinExec(ctx context.Context, flags *pflag.FlagSet) (*execrun.M
 	for name, values := range member.Inherited {
 		for _, value := range values {
 			if err := flags.Set(name, value); err != nil {
-				member.Leave(false)
+				member.Leave(execrun.Findings{})
 				return nil, err
 			}
 		}

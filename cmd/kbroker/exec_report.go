@@ -11,6 +11,7 @@ import (
 	"github.com/kbroker/kbroker/internal/control"
 	"github.com/kbroker/kbroker/internal/control/rest"
 	"github.com/kbroker/kbroker/internal/control/scenarios"
+	"github.com/kbroker/kbroker/internal/control/warnings"
 )
 
 // runOutcome is what the brokers of a run have observed.
@@ -36,13 +37,17 @@ func (p program) reportBroker(ctx context.Context, c *control.Control, o execOpt
 		fmt.Fprint(p.errOut, report.Text)
 	} else {
 		for _, w := range found.Warnings {
-			p.notef("warning: %s: %s. %s.", w.Kind, w.Message, w.Advice)
+			p.notef("%s", describeWarning(w))
 		}
 	}
 
 	outcome := runOutcome{warnings: len(found.Warnings)}
 	outcome.scenarioSummary, outcome.scenarioTookEffect = scenarioResult(o.scenario.Name, states)
 	return outcome
+}
+
+func describeWarning(w warnings.Warning) string {
+	return fmt.Sprintf("warning: %s: %s. %s.", w.Kind, w.Message, w.Advice)
 }
 
 // scenarioResult describes what the scenario of a run did.

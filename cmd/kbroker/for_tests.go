@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/kbroker/kbroker/cmd/kbroker/execrun"
 	"github.com/kbroker/kbroker/internal/control"
 )
 
@@ -22,8 +23,8 @@ type testBrokerInfo struct {
 	Security *control.Security `json:"security,omitempty"`
 	Error    string            `json:"error,omitempty"`
 
-	// Topics and Used are only set for the broker of an exec run. It didn't start with the topics, so the caller must name
-	// them in each reset. If it was used before, it may have other data than its initial data.
+	// Topics and Used are only set for the broker of an exec run. It didn't start with the topics, so the caller must
+	// name them in each reset. If it was used before, it may have other data than its initial data.
 	Topics []control.NewTopic `json:"topics,omitempty"`
 	Used   bool               `json:"used,omitempty"`
 }
@@ -72,7 +73,7 @@ func (p program) serveTests(ctx context.Context, flags *pflag.FlagSet, reject fu
 		return reject(err)
 	}
 	if member != nil && member.Broker != nil {
-		defer member.Leave(false) // the run observes its own broker
+		defer member.Leave(execrun.Findings{}) // the run observes its own broker
 		if err := json.NewEncoder(p.out).Encode(member.Broker); err != nil {
 			return err
 		}
@@ -85,7 +86,7 @@ func (p program) serveTests(ctx context.Context, flags *pflag.FlagSet, reject fu
 		return reject(err) // the run notices that this process has exited
 	}
 	if member != nil {
-		defer func() { member.Leave(b.usage.scenarioTookEffect.Load()) }()
+		defer func() { member.Leave(b.Findings(ctx)) }()
 	}
 	if err := json.NewEncoder(p.out).Encode(b.info()); err != nil {
 		return errors.Join(err, b.close())

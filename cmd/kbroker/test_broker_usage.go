@@ -30,7 +30,8 @@ func (u *apiUsage) observe(next http.Handler) http.Handler {
 		response := &copiedResponse{ResponseWriter: w}
 		next.ServeHTTP(response, r)
 		var outcome control.TestOutcome
-		if json.Unmarshal(response.body.Bytes(), &outcome) == nil && outcome.Scenario != nil && outcome.Scenario.TookEffect {
+		hasScenario := json.Unmarshal(response.body.Bytes(), &outcome) == nil && outcome.Scenario != nil
+		if hasScenario && outcome.Scenario.TookEffect {
 			u.scenarioTookEffect.Store(true)
 		}
 	})

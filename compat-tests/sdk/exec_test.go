@@ -125,12 +125,14 @@ func TestGo_packages_under_exec_keep_their_records_flags_and_setup(t *testing.T)
 	sh.writeGoTest("one", `kbroker.Topics("orders")`, fmt.Sprintf(body, 0))
 	sh.writeGoTest("two", `kbroker.Topics("orders")`, fmt.Sprintf(body, 1))
 	sh.write("three/kafka.yaml", "topics: [{name: rates, records: [{value: seeded}]}]")
-	sh.writeGoTest("three", `kbroker.Topics("orders"), kbroker.Setup("kafka.yaml"), kbroker.Flags("--set=num.partitions=7")`,
+	sh.writeGoTest("three",
+		`kbroker.Topics("orders"), kbroker.Setup("kafka.yaml"), kbroker.Flags("--set=num.partitions=7")`,
 		fmt.Sprintf(body, 2)+`kafka.Records(t, "rates", 1)
 		var topic struct{ Partitions []any }
 		if kafka.Call(t, "GET", "/topics/orders", nil, &topic); len(topic.Partitions) != 7 { t.Error("lost the flag") }`)
 
-	sh.with("KBROKER_BIN=").run(proc.Binary(t), execArgs("--fail-on-warnings", "go", "test", "-p=3", "-timeout=2m", "./...")...)
+	sh.with("KBROKER_BIN=").run(proc.Binary(t),
+		execArgs("--fail-on-warnings", "go", "test", "-p=3", "-timeout=2m", "./...")...)
 }
 
 func TestGo_packages_take_turns_with_the_broker_of_exec(t *testing.T) {
@@ -138,7 +140,9 @@ func TestGo_packages_take_turns_with_the_broker_of_exec(t *testing.T) {
 	sh := goModule(t)
 	for _, name := range []string{"one", "two"} {
 		sh.writeGoTest(name, `kbroker.Topics("orders")`, `
-			if want := os.Getenv("KAFKA_BROKERS"); kafka.Bootstrap() != want { t.Errorf("got %s, want %s", kafka.Bootstrap(), want) }
+			if want := os.Getenv("KAFKA_BROKERS"); kafka.Bootstrap() != want {
+				t.Errorf("got %s, want %s", kafka.Bootstrap(), want)
+			}
 			kafka.ProduceText(t, "orders", "five")
 			if got := kafka.Records(t, "orders", 1); len(got) != 1 { t.Errorf("got %d records, want 1", len(got)) }`)
 	}
@@ -149,7 +153,8 @@ func TestGo_a_scenario_without_effect_fails_a_strict_run(t *testing.T) {
 	t.Parallel()
 	sh := goModule(t).with("KBROKER_SCENARIO=offset-gaps")
 	const produces = `kafka.Clean(t); kafka.ProduceText(t, "orders", "five", "six")
-		if out, err := exec.Command(os.Getenv("KBROKER_BIN"), "consume", "orders", "--broker", kafka.Bootstrap()).CombinedOutput(); err != nil {
+		consumer := exec.Command(os.Getenv("KBROKER_BIN"), "consume", "orders", "--broker", kafka.Bootstrap())
+		if out, err := consumer.CombinedOutput(); err != nil {
 			t.Fatalf("%v: %s", err, out)
 		}`
 	sh.writeGoTest("idle", `kbroker.Topics("orders")`, "kafka.Clean(t)")
@@ -160,6 +165,29 @@ func TestGo_a_scenario_without_effect_fails_a_strict_run(t *testing.T) {
 	contains(t, sh.fails(proc.Binary(t), strict("idle")...), "failing because the scenario had no effect")
 	sh.run(proc.Binary(t), strict("borrows")...)
 	sh.run(proc.Binary(t), strict("own")...)
+}
+
+func TestGo_warnings_of_any_package_fail_a_strict_run(t *testing.T) {
+	t.Parallel()
+	sh := goModule(t)
+	const withoutAcks = `
+		cmd := exec.Command("sh", "-c", "echo five | $KBROKER_BIN kafka-console-producer --topic orders "+
+			"--producer-property acks=0 --bootstrap-server "+kafka.Bootstrap())
+		cmd.Run()
+		kafka.Records(t, "orders", 1)`
+	sh.writeGoTest("borrows", `kbroker.Topics("orders")`, withoutAcks)
+	sh.writeGoTest("own", `kbroker.Topics("orders"), kbroker.Flags("--set=num.partitions=1")`, withoutAcks)
+	sh.writeGoTest("resets", `kbroker.Topics("orders")`, "kafka.Clean(t)")
+	contains(t, sh.fails(proc.Binary(t), execArgs("--fail-on-warnings", "go", "test", "-p=1", "./...")...),
+		"warning: acks-0", "failing because of 2 warnings")
+}
+
+func TestGo_packages_leave_the_broker_of_exec_alone_without_its_URL(t *testing.T) {
+	t.Parallel()
+	sh := goModule(t)
+	sh.writeGoTest("one", `kbroker.Topics("orders")`,
+		`if kafka.Bootstrap() == os.Getenv("KAFKA_BROKERS") { t.Error("got the run's broker, want another") }`)
+	sh.run(proc.Binary(t), execArgs("--unset=KBROKER_URL", "--fail-on-warnings", "go", "test", "./...")...)
 }
 
 func TestGo_results_are_cached_only_for_the_same_broker(t *testing.T) {

@@ -100,8 +100,8 @@ var urlBrokerInUse atomic.Bool
 // time. Until that caller calls Close, each further call of Open gets a separate single-broker cluster, which runs in
 // the same kbroker process.
 //
-// Under "kbroker exec", one caller at a time gets the broker of that run, unless it needs other flags. The other callers
-// get their own brokers.
+// Under "kbroker exec", one caller at a time gets the broker of that run, unless it needs other flags. The other
+// callers get their own brokers.
 func Open(with ...Option) (*Kafka, error) {
 	var o options
 	for _, option := range with {

@@ -22,8 +22,8 @@ const witnessTimeout = 5 * time.Second
 // after the signals that have arrived until then, and exits at the end of its input.
 //
 // It also sends each signal to the process group that has the command's ID, which it learns from a line "-PID". That
-// group exists only if the command has left ours, as timeout(1) does, and then misses Ctrl-C, Ctrl-Z and fg. The witness
-// does this because Ctrl-Z stops this process.
+// group exists only if the command has left ours, as timeout(1) does, and then misses Ctrl-C, Ctrl-Z and fg. The
+// witness does this because Ctrl-Z stops this process.
 const witnessScript = `
 for s in INT TERM HUP QUIT USR1 USR2 ALRM; do
 	trap "trapped=1; pass_on $s; echo SIG$s" $s

@@ -3,8 +3,8 @@ package execrun
 import (
 	"context"
 	"encoding/json"
-	"fmt"
 	"reflect"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -46,11 +46,19 @@ func TestFlags(t *testing.T) {
 	}
 }
 
-// startRun returns a run that describes its broker by whether it was lent before.
+// fakeBroker describes itself by whether it was lent before.
+type fakeBroker struct{}
+
+func (fakeBroker) Lend(_ context.Context, _ []string, wasLent bool) (json.RawMessage, error) {
+	return json.RawMessage(strconv.FormatBool(wasLent)), nil
+}
+
+func (fakeBroker) Findings(context.Context) Findings {
+	return Findings{Warnings: []string{"of a loan"}}
+}
+
 func startRun(t *testing.T) *Run {
-	r := testkit.Must(Listen(t.Context(), nil, func(_ context.Context, _ []string, wasLent bool) (json.RawMessage, error) {
-		return json.RawMessage(fmt.Sprint(wasLent)), nil
-	}))
+	r := testkit.Must(Listen(t.Context(), nil, fakeBroker{}))
 	t.Cleanup(r.Close)
 	return r
 }
@@ -67,14 +75,14 @@ func TestRun_lends_its_broker_to_one_member_at_a_time(t *testing.T) {
 	}
 
 	first := borrow("first", "false")
-	borrow("concurrent", "").Leave(false)
-	first.Leave(false)
+	borrow("concurrent", "").Leave(Findings{})
+	first.Leave(Findings{})
 	killed := borrow("next", "true")
 
 	killed.conn.Close()
 	testkit.Await(t, time.Minute, "the broker of a killed member is lent again", func() bool {
 		m := testkit.Must(Borrow(t.Context(), r.Invitation(), nil))
-		defer m.Leave(false)
+		defer m.Leave(Findings{})
 		return m.Broker != nil
 	})
 }
@@ -89,8 +97,23 @@ func TestRun_learns_of_its_members(t *testing.T) {
 	if m.Broker != nil || !r.HadMembers() {
 		t.Errorf("a member that only joined got the broker %q, and counts: %t", m.Broker, r.HadMembers())
 	}
-	go m.Leave(true)
-	if !r.ScenarioTookEffect() {
-		t.Error("the run missed the effect of a scenario in the member's broker")
+
+	for range 2 {
+		testkit.Must(Borrow(t.Context(), r.Invitation(), nil)).Leave(Findings{})
+	}
+	go m.Leave(Findings{ScenarioTookEffect: true, Warnings: []string{"of its own broker"}})
+	want := Findings{ScenarioTookEffect: true, Warnings: []string{"of a loan", "of its own broker"}}
+	if got := r.Findings(); !reflect.DeepEqual(got, want) {
+		t.Errorf("the run has the findings %+v, want %+v", got, want)
+	}
+}
+
+func TestRun_keeps_a_limited_number_of_warnings(t *testing.T) {
+	r := startRun(t)
+	for range 3 {
+		testkit.Must(Join(t.Context(), r.Invitation(), nil)).Leave(Findings{Warnings: make([]string, maxWarnings-1)})
+	}
+	if got := len(r.Findings().Warnings); got != maxWarnings {
+		t.Errorf("the run has kept %d warnings, want %d", got, maxWarnings)
 	}
 }

@@ -46,12 +46,13 @@ func join(ctx context.Context, invitation string, req request) (*Member, error) 
 	return m, nil
 }
 
-// Leave returns when the run has taken its broker back, so that the next member can borrow it.
-func (m *Member) Leave(scenarioTookEffect bool) {
+// Leave reports the findings of the member's own broker. It returns when the run has taken its broker back, so that the
+// next member can borrow it.
+func (m *Member) Leave(findings Findings) {
 	defer m.conn.Close()
 
 	// These calls fail only if the run has ended.
 	_ = m.conn.SetDeadline(time.Now().Add(farewellTimeout))
-	_ = json.NewEncoder(m.conn).Encode(farewell{ScenarioTookEffect: scenarioTookEffect})
+	_ = json.NewEncoder(m.conn).Encode(findings)
 	_, _ = io.Copy(io.Discard, m.conn)
 }

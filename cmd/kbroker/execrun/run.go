@@ -19,6 +19,8 @@ const (
 	maxMembers = 4096
 	// maxMessageBytes limits what one side sends in all. It exceeds the longest command line.
 	maxMessageBytes = 16 << 20
+	// maxWarnings is how many of the members' warnings are kept.
+	maxWarnings = 1000
 	// exchangeTimeout limits the wait for a request or its response, which may include a reset of the broker.
 	exchangeTimeout = time.Minute
 	// farewellTimeout is how long members get to leave after their tests have exited.
@@ -41,37 +43,48 @@ type Grant struct {
 	Inherited Flags
 }
 
-// farewell is a member's last message.
-type farewell struct{ ScenarioTookEffect bool }
+// Findings is what a broker has learned from its tests. It is a member's last message.
+type Findings struct {
+	// ScenarioTookEffect is set if any scenario did.
+	ScenarioTookEffect bool
+	// Warnings describes the warnings since the last reset.
+	Warnings []string
+}
 
-// LendFunc prepares the run's broker for a member that wants these topics, and describes the broker. wasLent is set if
-// another member has had the broker before.
-type LendFunc func(ctx context.Context, topics []string, wasLent bool) (json.RawMessage, error)
+// Broker is the run's own broker.
+type Broker interface {
+	// Lend prepares the broker for a member that wants these topics, and describes the broker. wasLent is set if another
+	// member has had it before.
+	Lend(ctx context.Context, topics []string, wasLent bool) (json.RawMessage, error)
+	Findings(ctx context.Context) Findings
+}
 
 // Run is the side of "kbroker exec".
 type Run struct {
 	listener net.Listener
 	secret   string
 	flags    Flags
-	lend     LendFunc
+	broker   Broker
 
 	// loan is locked while a member has the broker. It guards wasLent.
 	loan    sync.Mutex
 	wasLent bool
 
-	members            sync.WaitGroup
-	joined             atomic.Bool
-	scenarioTookEffect atomic.Bool
+	members sync.WaitGroup
+	joined  atomic.Bool
+
+	mu       sync.Mutex
+	findings Findings
 }
 
 // Listen accepts members until Close is called. flags are those of the run's broker.
-func Listen(ctx context.Context, flags Flags, lend LendFunc) (*Run, error) {
+func Listen(ctx context.Context, flags Flags, broker Broker) (*Run, error) {
 	listener, err := new(net.ListenConfig).Listen(ctx, "tcp", "127.0.0.1:0")
 	if err != nil {
 		return nil, err
 	}
 
-	r := &Run{listener: netutil.LimitListener(listener, maxMembers), secret: rand.Text(), flags: flags, lend: lend}
+	r := &Run{listener: netutil.LimitListener(listener, maxMembers), secret: rand.Text(), flags: flags, broker: broker}
 	r.members.Go(func() {
 		for {
 			conn, err := r.listener.Accept()
@@ -93,9 +106,9 @@ func (r *Run) Close() { r.listener.Close() }
 // HadMembers reports whether any test has started or borrowed a broker.
 func (r *Run) HadMembers() bool { return r.joined.Load() }
 
-// ScenarioTookEffect reports whether a scenario took effect in a member's own broker. It closes the run, and waits for
-// the members to leave, which they may do only just after their tests have exited.
-func (r *Run) ScenarioTookEffect() bool {
+// Findings returns what the run's broker can't report itself: the findings of the members' own brokers, and those of
+// earlier loans. It closes the run, and waits for the members, which may leave only just after their tests have exited.
+func (r *Run) Findings() Findings {
 	r.Close()
 	left := make(chan struct{})
 	go func() {
@@ -106,7 +119,18 @@ func (r *Run) ScenarioTookEffect() bool {
 	case <-left:
 	case <-time.After(farewellTimeout):
 	}
-	return r.scenarioTookEffect.Load()
+
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.findings
+}
+
+func (r *Run) record(f Findings) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.findings.ScenarioTookEffect = r.findings.ScenarioTookEffect || f.ScenarioTookEffect
+	kept := min(len(f.Warnings), maxWarnings-len(r.findings.Warnings))
+	r.findings.Warnings = append(r.findings.Warnings, f.Warnings[:kept]...)
 }
 
 // serve talks to one member until it leaves.
@@ -125,16 +149,19 @@ func (r *Run) serve(ctx context.Context, conn net.Conn) {
 	grant := Grant{Inherited: r.flags.inheritedBy(req.Flags)}
 	if req.Borrow && r.flags.satisfies(req.Flags) && r.loan.TryLock() {
 		defer r.loan.Unlock()
+		if r.wasLent {
+			r.record(r.broker.Findings(ctx)) // the next loan discards them
+		}
 		// If this fails, the member starts its own broker, which reports an invalid topic as it does outside a run.
-		grant.Broker, _ = r.lend(ctx, req.Flags["topic"], r.wasLent)
+		grant.Broker, _ = r.broker.Lend(ctx, req.Flags["topic"], r.wasLent)
 		r.wasLent = true
 	}
 	if json.NewEncoder(conn).Encode(grant) != nil {
 		return
 	}
 
-	var last farewell
-	if messages.Decode(&last) == nil && last.ScenarioTookEffect {
-		r.scenarioTookEffect.Store(true)
+	var findings Findings
+	if messages.Decode(&findings) == nil {
+		r.record(findings)
 	}
 }

@@ -33,7 +33,7 @@ def _under_exec() -> bool:
 
 
 def named_url() -> str | None:
-    """The URL of the running broker that the user has selected. Under `kbroker exec`, the program selects the broker."""
+    """The URL of the running broker that the user has selected. Under `kbroker exec`, the program selects one."""
     return None if _under_exec() else os.environ.get("KBROKER_URL") or None
 
 

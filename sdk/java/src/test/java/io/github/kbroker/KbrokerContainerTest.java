@@ -45,7 +45,8 @@ class KbrokerContainerTest {
 
   @Test
   void takesPropertiesAsItsErrorMessageSays() {
-    Kbroker kafka = new KbrokerContainer(Kbroker.shared(List.of("orders"), List.of("--set=num.partitions=32"))).kbroker();
+    Kbroker kafka = new KbrokerContainer(Kbroker.shared(List.of("orders"), List.of("--set=num.partitions=32")))
+        .kbroker();
     assertEquals(32, ((List<?>) ((Map<?, ?>) kafka.call("GET", "/topics/orders", null)).get("partitions")).size());
   }
 

@@ -70,8 +70,8 @@ public final class SpringKafkaPatch {
             + "kbroker-embedded-kafka", e);
       }
       // Spring's own class still works, and the test at hand may have nothing to do with Kafka.
-      System.err.println("kbroker: " + PACKAGE + name + " was loaded before kbroker could replace it, so tests that use "
-          + "it run on Apache Kafka. Run them on the JUnit Platform, with junit-vintage-engine or testng-engine");
+      System.err.println("kbroker: " + PACKAGE + name + " was loaded before kbroker could replace it, so tests that "
+          + "use it run on Apache Kafka. Run them on the JUnit Platform, with junit-vintage-engine or testng-engine");
     }
     HANDLED.add(name);
   }

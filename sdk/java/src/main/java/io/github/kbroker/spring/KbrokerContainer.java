@@ -97,7 +97,7 @@ public final class KbrokerContainer extends GenericContainer<KbrokerContainer> {
 
   private static void rejectIf(boolean isSet, String option, String remedy) {
     if (!isSet) return;
-    throw new UnsupportedOperationException("KbrokerContainer can't apply " + option + ", because its broker is already "
-        + "running, and not in a container. " + remedy);
+    throw new UnsupportedOperationException("KbrokerContainer can't apply " + option + ", because its broker is "
+        + "already running, and not in a container. " + remedy);
   }
 }
