@@ -123,3 +123,15 @@ func FuzzDecode(f *testing.F) {
 		}
 	})
 }
+
+func TestList_keeps_names_that_are_longer_than_a_string_of_Kafkas_protocol(t *testing.T) {
+	long := strings.Repeat("x", 40_000)
+	want := Input{Key: Part{Subject: long, Message: long}, Headers: []Header{{long, Data("value")}}}
+	var list List
+	list.Append(want)
+	for _, got := range list.All() {
+		if !reflect.DeepEqual(got, want) {
+			t.Errorf("got %.40v, want %.40v", got, want)
+		}
+	}
+}

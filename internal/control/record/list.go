@@ -24,7 +24,7 @@ func (l *List) Append(in Input) {
 
 	b = kbin.AppendUvarint(b, uint32(len(in.Headers)))
 	for _, h := range in.Headers {
-		b = kbin.AppendCompactString(b, h.Key)
+		b = appendText(b, h.Key)
 		b = kbin.AppendCompactNullableBytes(b, h.Value)
 	}
 
@@ -45,9 +45,14 @@ func appendPart(b []byte, p Part) []byte {
 	b = kbin.AppendCompactNullableBytes(b, p.Data)
 	b = kbin.AppendBool(b, p.IsString)
 	b = kbin.AppendCompactNullableBytes(b, p.Decoded)
-	b = kbin.AppendCompactString(b, p.Subject)
-	return kbin.AppendCompactString(b, p.Message)
+	b = appendText(b, p.Subject)
+	return appendText(b, p.Message)
 }
+
+// appendText appends a string of any length. kbin's functions for strings have the limit of Kafka's protocol.
+func appendText(b []byte, s string) []byte { return kbin.AppendCompactBytes(b, []byte(s)) }
+
+func readText(r *kbin.Reader) string { return string(r.CompactBytes()) }
 
 // All iterates over the records with their indexes. Their bytes belong to the List, and must not be changed.
 func (l *List) All() iter.Seq2[int, Input] {
@@ -64,7 +69,7 @@ func (l *List) All() iter.Seq2[int, Input] {
 func readInput(r *kbin.Reader) Input {
 	in := Input{Key: readPart(r), Value: readPart(r)}
 	for range r.Uvarint() {
-		in.Headers = append(in.Headers, Header{Key: r.CompactString(), Value: r.CompactNullableBytes()})
+		in.Headers = append(in.Headers, Header{Key: readText(r), Value: r.CompactNullableBytes()})
 	}
 	if hasTimestamp := r.Bool(); hasTimestamp {
 		in.Timestamp = time.UnixMilli(r.Varlong()).UTC()
@@ -80,7 +85,7 @@ func readPart(r *kbin.Reader) Part {
 		Data:     r.CompactNullableBytes(),
 		IsString: r.Bool(),
 		Decoded:  r.CompactNullableBytes(),
-		Subject:  r.CompactString(),
-		Message:  r.CompactString(),
+		Subject:  readText(r),
+		Message:  readText(r),
 	}
 }
