@@ -8,6 +8,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/internal/control/record"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
@@ -40,11 +41,12 @@ func TestRead_keeps_values_as_they_were_written(t *testing.T) {
 
 func TestRead_has_limits(t *testing.T) {
 	nested := func(depth int) string { return strings.Repeat("[", depth) + strings.Repeat("]", depth) }
-	names := func(n int) (list string) {
+	names := func(n int) string {
+		var list strings.Builder
 		for i := range n {
-			list += fmt.Sprintf("k%d: 1, ", i)
+			fmt.Fprintf(&list, "k%d: 1, ", i)
 		}
-		return list
+		return list.String()
 	}
 	for _, c := range []struct{ name, content, want string }{
 		{"deep.json", nested(10_001), "exceeded max depth"},
@@ -55,6 +57,7 @@ func TestRead_has_limits(t *testing.T) {
 		{"merge-cycle.yaml", "&a {<<: *a}", "contains itself"},
 		{"values.yaml", "[" + strings.Repeat("a,", maxYAMLValues) + "]", "million keys and values"},
 		{"fields.yaml", "{" + names(maxFields+1) + "}", "more than 1000 fields"},
+		{"keys.yaml", "{" + names(maxMappingKeys+1) + "}", "more than 100000 keys"},
 		{"field.yaml", "acls: {user: " + strings.Repeat("x", maxFieldBytes) + "}", "acls.user: the field is larger"},
 	} {
 		if _, err := Read(testkit.TempFile(t, c.name, c.content)); err == nil || !strings.Contains(err.Error(), c.want) {
@@ -73,6 +76,18 @@ func TestRead_limits_all_files_together(t *testing.T) {
 		f.topicIndexes = map[string]int{}
 		if err := f.addTopic(new(*entry)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got error %v, want %q", err, want)
+		}
+	}
+}
+
+func TestRead_limits_schemas_and_ACLs(t *testing.T) {
+	f := File{schemas: make([]subjectVersion, maxSchemas), acls: make([]acl, metadata.MaxACLs)}
+	for document, want := range map[string]string{
+		`{"schemas": {"subject": "s", "schema": {}}}`:                          "more than 100000 schemas",
+		`{"acls": {"user": "a", "operations": "read", "resource": "topic:a"}}`: "more than the 100000 ACLs",
+	} {
+		if err := f.addDocument(&node{text: []byte(document)}); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: got error %v, want %q", document, err, want)
 		}
 	}
 }

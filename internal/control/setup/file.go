@@ -24,14 +24,16 @@ import (
 	"github.com/kbroker/kbroker/internal/registry/schema"
 )
 
-// With these limits and maxYAMLValues, reading and applying a setup file takes less than 2 GiB of memory.
+// With these limits and maxYAMLValues, reading a setup file and writing its records takes less than 2 GiB of memory.
 const (
 	// maxFileBytes limits the size of a setup file, and of each file that it names.
 	maxFileBytes = 32 << 20
 	// maxNamedBytes limits the named files together. A file counts each time that it is named.
-	maxNamedBytes = 256 << 20
+	maxNamedBytes = 128 << 20
 	// maxRecords limits the records of all topics together.
 	maxRecords = 10_000_000
+	// maxSchemas limits the entries of schemas.
+	maxSchemas = 100_000
 )
 
 var errTooLarge = fmt.Errorf("the file is larger than %d MiB", maxFileBytes>>20)
@@ -145,6 +147,9 @@ func each(list *node, add func(*node) error) error {
 }
 
 func (f *File) addSchema(n *node) error {
+	if len(f.schemas) == maxSchemas {
+		return n.errorf("the file has more than %d schemas", maxSchemas)
+	}
 	given, err := decode[struct {
 		Subject    string              `json:"subject"`
 		Schema     json.RawMessage     `json:"schema"`

@@ -16,24 +16,38 @@ import (
 const (
 	// maxDepth limits the nesting of YAML. The JSON decoder has a limit of its own.
 	maxDepth = 200
-	// valuesPerCollection is how many values are converted between two garbage collections. The tree of a large file
-	// takes more than 1 GiB, and the runtime would let as much garbage accumulate beside it.
-	valuesPerCollection = 1_000_000
+	// maxMappingKeys limits the table that finds the repeated keys of a mapping.
+	maxMappingKeys = 100_000
 )
 
 // yamlToJSON converts a sequence of YAML documents to a sequence of JSON values, and omits the empty documents. Each
 // field and each element of a list keeps its line number.
 func yamlToJSON(file, content string) ([]byte, error) {
-	if estimateYAMLValues(content) > maxYAMLValues {
+	values := estimateYAMLValues(content)
+	if values > maxYAMLValues {
 		return nil, fmt.Errorf("%s: %w", file, errTooManyValues)
 	}
 
 	c := yamlConverter{file: file, line: 1, open: map[*yaml.Node]bool{}}
-	err := c.convertDocuments(content)
-	if c.values >= valuesPerCollection {
-		runtime.GC() // frees the tree before the records are decoded
+	var in io.Reader = strings.NewReader(content)
+	if values > largeTreeValues {
+		in = &collectingReader{in: in, interval: len(content) / (values / valuesPerCollection)}
+		c.hasLargeTree = true
+		defer runtime.GC() // frees the tree before the records are decoded
 	}
-	return c.out, err
+
+	for documents := yaml.NewDecoder(in); ; {
+		var document yaml.Node
+		err := documents.Decode(&document)
+		if errors.Is(err, io.EOF) {
+			return c.out, nil
+		} else if err != nil {
+			return nil, fmt.Errorf("%s: %w%s", file, err, invisibleCause(content))
+		}
+		if err := c.convertDocument(document.Content[0]); err != nil {
+			return nil, err
+		}
+	}
 }
 
 // yamlConverter writes YAML's nodes as JSON.
@@ -44,6 +58,7 @@ type yamlConverter struct {
 	line int
 	// values and scalarBytes count what has been converted, which aliases can multiply.
 	values, scalarBytes int
+	hasLargeTree        bool
 	// open holds the anchored nodes that enclose the current one.
 	open map[*yaml.Node]bool
 }
@@ -81,27 +96,14 @@ func (c *yamlConverter) errorf(y *yaml.Node, format string, args ...any) error {
 	return (&node{file: c.file, line: y.Line}).errorf(format, args...)
 }
 
-func (c *yamlConverter) convertDocuments(content string) error {
-	documents := yaml.NewDecoder(strings.NewReader(content))
-	for {
-		var document yaml.Node
-		err := documents.Decode(&document)
-		if errors.Is(err, io.EOF) {
-			return nil
-		} else if err != nil {
-			return fmt.Errorf("%s: %w%s", c.file, err, invisibleCause(content))
-		}
-
-		root := document.Content[0]
-		if root.ShortTag() == "!!null" {
-			continue
-		}
-		c.moveTo(root)
-		if err := c.convert(root, position{}); err != nil {
-			return err
-		}
-		c.out = append(c.out, ' ')
+func (c *yamlConverter) convertDocument(root *yaml.Node) error {
+	if root.ShortTag() == "!!null" {
+		return nil
 	}
+	c.moveTo(root)
+	err := c.convert(root, position{})
+	c.out = append(c.out, ' ')
+	return err
 }
 
 // invisibleCause returns a hint for a syntax error if the text has white space that YAML doesn't take for a space.
@@ -131,7 +133,7 @@ func (c *yamlConverter) moveTo(y *yaml.Node) {
 func (c *yamlConverter) count(y *yaml.Node, depth int) error {
 	c.values++
 	c.scalarBytes += len(y.Value)
-	if c.values%valuesPerCollection == 0 {
+	if c.hasLargeTree && c.values%valuesPerCollection == 0 {
 		runtime.GC()
 	}
 
@@ -215,6 +217,8 @@ func (c *yamlConverter) convertFields(mapping *yaml.Node, at position, written m
 			return c.errorf(key, "the key %q is repeated", key.Value)
 		case written[key.Value] != nil:
 			continue // a merged field doesn't replace an earlier one
+		case len(written) == maxMappingKeys:
+			return c.errorf(mapping, "the mapping has more than %d keys", maxMappingKeys)
 		}
 
 		if len(written) > 0 {

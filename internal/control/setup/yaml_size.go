@@ -2,6 +2,8 @@ package setup
 
 import (
 	"fmt"
+	"io"
+	"runtime"
 	"strings"
 )
 
@@ -11,6 +13,29 @@ const maxYAMLValues = 8_000_000
 
 var errTooManyValues = fmt.Errorf("the YAML has more than %d million keys and values. Move its records to a file with "+
 	"one JSON record per line", maxYAMLValues/1_000_000)
+
+// The runtime lets as much garbage accumulate as there is live data. That is too much beside a tree of more than
+// largeTreeValues, so garbage is then collected after every valuesPerCollection values that are parsed or converted.
+const (
+	largeTreeValues     = 3_000_000
+	valuesPerCollection = 500_000
+)
+
+// collectingReader collects garbage each time that interval bytes have been read.
+type collectingReader struct {
+	in             io.Reader
+	interval, read int
+}
+
+func (r *collectingReader) Read(p []byte) (int, error) {
+	if r.read >= r.interval {
+		r.read = 0
+		runtime.GC()
+	}
+	n, err := r.in.Read(p)
+	r.read += n
+	return n, err
+}
 
 // estimateYAMLValues counts the keys and values of a file without parsing it, by the punctuation that introduces them.
 // It also counts such punctuation in strings and comments.
