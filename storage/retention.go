@@ -172,12 +172,7 @@ func (l *Log) dropOldest(n int, dueMillis int64) (segments int, bytes int64, err
 	}
 	v := l.view.Load()
 	first := v.segments[n].base
-	// After the deletion, the snapshot at the next segment's base offset is the only trace of producers whose batches were
-	// all in the deleted segments. That snapshot must therefore be durable.
-	l.mu.Unlock()
-	err = ignoreMissing(syncFile(l.fs, l.dir+"/"+offsetFile(first, suffixSnapshot)))
-	l.mu.Lock()
-	if err != nil {
+	if err := l.secureSnapshotAt(v, n); err != nil {
 		return 0, 0, l.fail("deleting a segment", err)
 	}
 	start := l.manifest.Start()

@@ -79,8 +79,7 @@ func (l *Log) newStateRebuild(now int64) *stateRebuild {
 	held.Check(&l.mu)
 	p := &producerState{tp: l.tp, maxProducers: l.producers.maxProducers, expiryMillis: l.producers.expiryMillis}
 	base := l.view.Load().segments[0].base
-	b, err := readSnapshotFile(l.fs, l.dir+"/"+offsetFile(base, suffixSnapshot))
-	if err != nil || p.decode(b, base, now) != nil {
+	if !l.readSnapshotInto(p, base, now) {
 		p.reset(base)
 	}
 	return &stateRebuild{log: l, now: now, producers: p, aborted: map[*segment][]AbortedTxn{}}
