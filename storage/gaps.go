@@ -2,6 +2,7 @@ package storage
 
 import (
 	"errors"
+	"math"
 	"slices"
 
 	"github.com/kbroker/kbroker/storage/batch"
@@ -58,13 +59,26 @@ func (l *Log) Unreadable() (offsets []OffsetRange) {
 	return l.losses.Unrecorded(offsets)
 }
 
-// CompleteFrom returns the offset after the last gap of any form, or 0 if the log has none.
+// CompleteFrom returns the offset from which no gap of any form affects a read, or 0 if the log has none. A hole can
+// leave the aborted transactions of later segments unknown until it is repaired, and even those of future records.
 func (l *Log) CompleteFrom() (offset int64) {
 	if damaged := l.Damaged(); len(damaged) > 0 {
 		offset = damaged[len(damaged)-1].End
 	}
 	if lost := l.losses.offsets(); len(lost) > 0 {
 		offset = max(offset, lost[len(lost)-1].End)
+	}
+	if !l.NeedsRepair() {
+		return offset
+	}
+	v := l.view.Load()
+	if hasStaleState(v.active()) {
+		return math.MaxInt64
+	}
+	for i, s := range v.segments {
+		if hasStaleState(s) {
+			offset = max(offset, v.endOf(i))
+		}
 	}
 	return offset
 }

@@ -2,17 +2,19 @@ package replica
 
 import (
 	"encoding/binary"
+	"errors"
+	"fmt"
 	"math"
-	"slices"
 
 	"github.com/kbroker/kbroker/storage"
 )
 
-// This file applies a log's gaps (storage/gaps.go) to the choice of a read replica, and to open transactions.
+// This file applies a log's gaps (storage/gaps.go) to the choice of a read replica, to open transactions, and to the
+// earliest offset.
 
-// EncodeServesFrom returns ReplicaRead.ServesFrom as the ReplicaDirectoryId of a follower's Fetch request. In Kafka only
-// the metadata quorum uses that field, so older leaders ignore it, and it is omitted while it is zero. A tagged field of
-// our own would be dropped by package wire/guard.
+// EncodeServesFrom returns ReplicaRead.ServesFrom as the ReplicaDirectoryId of a follower's Fetch request. In Kafka
+// only the metadata quorum uses that field, so older leaders ignore it, and it is omitted while it is zero. A tagged
+// field of our own would be dropped by package wire/guard.
 func EncodeServesFrom(offset int64) (field [16]byte) {
 	binary.BigEndian.PutUint64(field[:], uint64(offset))
 	return field
@@ -35,14 +37,28 @@ func mayLackMarker(l *storage.Log) bool {
 	return open && first < l.CompleteFrom()
 }
 
-// stallsAtGap reports whether a gap in a follower's log would keep a consumer from making progress.
-func stallsAtGap(l *storage.Log, v view, r *ReadRequest) bool {
-	if r.Isolation == ReadCommitted && v.lastStable < v.highWatermark && mayLackMarker(l) {
-		return true
+// stallsAtGap reports whether a gap in a follower's log keeps a consumer from making progress, given the error of its
+// read. The leader knows of that gap, or soon will, and then doesn't send the consumer back.
+func stallsAtGap(l *storage.Log, v view, r *ReadRequest, err error) bool {
+	if err != nil {
+		return errors.Is(err, storage.ErrDamaged) && r.Offset < servesFrom(l)
 	}
-	return slices.ContainsFunc(l.Unreadable(), func(hole storage.OffsetRange) bool {
-		return hole.Start <= r.Offset && r.Offset < hole.End
-	})
+	waitsForMarker := r.Isolation == ReadCommitted && v.lastStable <= r.Offset && r.Offset < v.highWatermark
+	return waitsForMarker && mayLackMarker(l)
+}
+
+// EarliestKnown returns an error while the files of the oldest records are gone, and it is undecided whether they are
+// repaired or lost. The earliest offset would then move, and a consumer that had started there would apply its
+// auto.offset.reset, which may skip all surviving records.
+func (p *Partition) EarliestKnown() error {
+	l := p.opened.Load()
+	if l == nil || !l.NeedsRepair() || p.RemoteLog() != nil {
+		return nil
+	}
+	if absent, _ := l.Losses().Absent(); len(absent) > 0 && absent[0].Start <= l.FirstSurvivingOffset() {
+		return fmt.Errorf("%w: the oldest offsets of %v, %v, are missing", storage.ErrDamaged, p.tp, absent[0])
+	}
+	return nil
 }
 
 // GapsChanged must be called after damage was found, repaired or given up. Waiting fetches read again, and a follower

@@ -124,17 +124,18 @@ func (p *Partition) Read(r ReadRequest) (ReadResult, error) {
 	if r.Acknowledged {
 		p.syncAcknowledged(l)
 	}
+	follows := s.info.Leader >= 0 && s.info.Leader != p.host.NodeID
 	for {
 		v := p.view(l)
 		if !r.ToLogEnd { // a coordinator loads whatever is left
 			v = v.withoutLostStart(l)
 		}
-		if leader := s.info.Leader; r.FromFollower && leader >= 0 && leader != p.host.NodeID && stallsAtGap(l, v, &r) {
-			result := v.emptyResult(&r)
-			result.Redirect = new(leader)
+		result, err := p.read(l, v, &r)
+		if follows && r.FromFollower && stallsAtGap(l, v, &r, err) {
+			result = v.emptyResult(&r)
+			result.Redirect = new(s.info.Leader)
 			return result, nil
 		}
-		result, err := p.read(l, v, &r)
 		if err == nil || !errors.Is(err, storage.ErrOffsetOutOfRange) || !p.localStartMoved(l, v) {
 			return result, err
 		}
