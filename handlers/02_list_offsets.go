@@ -164,6 +164,10 @@ func (h *Handlers) listOffset(version int16, topic string, p *kmsg.ListOffsetsRe
 		}
 		found.LeaderEpoch = part.LeaderEpoch()
 	case offsetspec.Earliest:
+		if replicaID == consumerReplica {
+			err = part.EarliestKnown()
+		}
+		start, _, _ = part.Offsets() // the loss may have been recorded just now
 		found.Offset, found.LeaderEpoch = start, part.EpochOf(start)
 	case offsetspec.EarliestLocal, offsetspec.LatestTiered, offsetspec.EarliestPendingUpload:
 		if found.Offset = tierBoundary(part, p.Timestamp, start); found.Offset >= 0 {
