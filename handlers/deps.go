@@ -77,6 +77,8 @@ type Partition interface {
 	OffsetsKnown() error
 	// StartKnown returns a retriable error while the log start offset may be the result of damage.
 	StartKnown() error
+	// EarliestKnown returns a retriable error while the earliest offset is about to move past lost records.
+	EarliestKnown() error
 	// CheckEpoch returns ErrFencedLeaderEpoch or ErrUnknownLeaderEpoch if the argument differs from the partition's leader
 	// epoch. Negative epochs aren't checked.
 	CheckEpoch(currentLeaderEpoch int32) error

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/kbroker/kbroker/compat-tests/proc"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
@@ -42,7 +43,15 @@ func TestAFetchBelowLostSegments_is_out_of_range(t *testing.T) {
 	b.Stop()
 	removeSegment(t, segment(t, b, "t-0", 0))
 	b.Restart(t)
-	wantStart(t, b.Addr, 2)
+	conn := testkit.Dial(t, b.Addr)
+	testkit.Eventually(t, timeout, func() error { // the first response without an error must be final
+		response := testkit.Must(testkit.Exchange(conn, testkit.ListOffsetsRequest("t", 0, -2)))
+		earliest := response.(*kmsg.ListOffsetsResponse).Topics[0].Partitions[0]
+		if earliest.ErrorCode == 0 && earliest.Offset != 2 {
+			t.Fatalf("the earliest offset is %d, want 2", earliest.Offset)
+		}
+		return kerr.ErrorForCode(earliest.ErrorCode)
+	})
 
 	cl := client(t, b.Addr, kgo.ConsumeResetOffset(kgo.NoResetOffset()),
 		kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{"t": {0: kgo.NewOffset().At(1)}}))
