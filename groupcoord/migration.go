@@ -18,11 +18,11 @@ func (s *Shard) checkUpgrade(g *group, r *kmsg.ConsumerGroupHeartbeatRequest) (k
 	size := s.host.MaxSize(modern.Consumer, g.id)
 	switch policy := consumer.Policy(settings); {
 	case policy != "bidirectional" && policy != "upgrade":
-		message = "group.consumer.migration.policy doesn't allow upgrading a classic group to a consumer group."
+		message = cannotUpgrade(g, "online upgrade is disabled")
 	case !g.usesConsumerProtocol():
-		message = "The classic group cannot be upgraded because it does not use the consumer embedded protocol."
+		message = cannotUpgrade(g, "the group does not use the consumer embedded protocol")
 	case len(g.members) > size:
-		message = "The classic group cannot be upgraded because it exceeds the maximum size of a consumer group."
+		message = cannotUpgrade(g, "the group size exceeds the consumer group maximum size")
 	case len(g.members) == size && (r.InstanceID == nil || g.static[*r.InstanceID] == nil):
 		// This is the rule of modern.BaseGroup.IsFullFor. It can't be called, because the consumer group doesn't exist
 		// yet, and a join that is rejected must not upgrade the group.
@@ -32,6 +32,12 @@ func (s *Shard) checkUpgrade(g *group, r *kmsg.ConsumerGroupHeartbeatRequest) (k
 		return kerr.GroupIDNotFound, message
 	}
 	return nil, ""
+}
+
+// cannotUpgrade returns the error message of a rejected upgrade. It and the reasons have Kafka's wording, because the
+// Java consumer puts the message into the exception that the application gets.
+func cannotUpgrade(g *group, reason string) string {
+	return "Cannot upgrade classic group " + g.id + " to consumer group because " + reason + "."
 }
 
 // upgrade converts a classic group that has members to a consumer group. It then calls joined with the new group, or
@@ -62,7 +68,7 @@ func (s *Shard) upgrade(out *coord.Output, g *group, r *kmsg.ConsumerGroupHeartb
 	records, err := consumer.Upgrade(g.id, s.host, c)
 	if err != nil {
 		s.log.Warn("cannot upgrade a classic group to a consumer group", "group", g.id, "error", err)
-		fail(out, kerr.GroupIDNotFound.Code, "The classic group cannot be upgraded to a consumer group: "+err.Error()+".")
+		fail(out, kerr.GroupIDNotFound.Code, cannotUpgrade(g, err.Error()))
 		return
 	}
 	appended := false

@@ -12,7 +12,7 @@ import (
 // The JoinGroup and SyncGroup requests of classic members contain Kafka's ConsumerProtocolSubscription and
 // ConsumerProtocolAssignment. Newer versions of these messages only append fields, so unknown versions can be decoded.
 
-var errMalformed = errors.New("a classic protocol member has a malformed subscription or assignment")
+var errMalformed = errors.New("the embedded consumer protocol is malformed")
 
 // protocolReader decodes the embedded consumer protocol. Time and memory are linear in the length of the input.
 type protocolReader struct{ kbin.Reader }

@@ -32,7 +32,9 @@ type ClassicGroupMember struct {
 }
 
 var (
-	errUserData  = errors.New("the members use a custom assignor whose user data would be lost in the upgrade")
+	// errUserData rejects an upgrade in which the user data of a custom assignor would be lost.
+	errUserData = errors.New("an unsupported custom assignor is in use. Please refer to the documentation or switch " +
+		"to a default assignor before re-attempting the upgrade")
 	errTwoOwners = errors.New("a partition is assigned to two members of the classic group")
 )
 

@@ -114,9 +114,13 @@ func (h *heartbeat) checkEpoch() *metadata.APIError {
 }
 
 func (h *heartbeat) fenced() *metadata.APIError {
-	return metadata.NewAPIError(kerr.FencedMemberEpoch,
-		"The current member epoch is %d, but the request has %d. The member must abandon all its tasks and rejoin.",
-		h.before.Epoch, h.r.MemberEpoch)
+	relation := "smaller"
+	if h.r.MemberEpoch > h.before.Epoch {
+		relation = "greater"
+	}
+	return metadata.NewAPIError(kerr.FencedMemberEpoch, "The streams group member has a %s member epoch (%d) than the "+
+		"one known by the group coordinator (%d). The member must abandon all its partitions and rejoin.",
+		relation, h.r.MemberEpoch, h.before.Epoch)
 }
 
 // memberError adds a message to an error of modern.BaseGroup.Find. m is the member that Find returned with the error.
