@@ -167,6 +167,7 @@ func (s *state) openStorage(ctx context.Context) error {
 		LazyDirs:             s.membership == nil && s.layout().Single(),
 		Replicated:           s.membership != nil,
 		ProducerExpiryMillis: s.broker.cfg.Static.Long("producer.id.expiration.ms"),
+		DeleteDelayMillis:    new(s.broker.cfg.Static.Long("log.segment.delete.delay.ms")),
 	})
 	if err != nil {
 		return dataDirProblem(err)

@@ -49,6 +49,9 @@ func (m *Manager) retire(tp storage.TopicPartition, suffix string) error {
 		return m.retire(tp, suffix)
 	}
 	delay := int64(defaultFileDeleteMillis)
+	if m.cfg.DeleteDelayMillis != nil {
+		delay = *m.cfg.DeleteDelayMillis
+	}
 	var d *dataDir
 	bytes := int64(0)
 	if ml != nil && ml.log != nil {

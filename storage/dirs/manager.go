@@ -64,6 +64,9 @@ type ManagerConfig struct {
 	Replicated bool
 	// ProducerExpiryMillis is producer.id.expiration.ms. If it is 0, Kafka's default of one day is used.
 	ProducerExpiryMillis int64
+	// DeleteDelayMillis is log.segment.delete.delay.ms, which applies if a log is deleted without having been opened. If
+	// it is nil, Kafka's default of one minute is used.
+	DeleteDelayMillis *int64
 	// BootID is passed to the logs; see storage.OpenOptions.
 	BootID string
 	// MaxProducers limits the number of producer IDs in one log; 0 selects the default.
