@@ -51,7 +51,7 @@ GOLANGCI_VERSION := 2.12.2
 GOLANGCI ?= $(GO) run github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v$(GOLANGCI_VERSION)
 
 .DEFAULT_GOAL := help
-.PHONY: help run cluster cluster-down build test test-all test-more test-nightly test-portable test-first-run test-windows test-arm64 api mutate unit cross race sim lint fuzz bench bench-tls compat kdiff kdiff-cluster kafka-versions ecosystem upgrade compose image-test chaos docs docker dist sdk clean
+.PHONY: help run cluster cluster-down build test test-all test-more test-nightly test-portable test-first-run test-windows test-arm64 api mutate unit cross race sim lint fuzz bench bench-tls compat kdiff kdiff-cluster kafka-tests kafka-versions ecosystem upgrade compose image-test chaos docs docker dist sdk clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## /{printf "  %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -100,9 +100,9 @@ test-more: build ## the rest of CI: linters, the public API, simulations, cluste
 	$(MAKE) race RACEFLAGS='-short -skip "$(SLOW_IN_RACE)"' RACED='$(CONCURRENT)' || failed=1; \
 	wait $$sims || failed=1; wait $$types || failed=1; wait $$checks && exit $$failed
 
-test-nightly: build ## what CI leaves out: every seed and crash point, Kafka's responses beside ours, all clients, an upgrade, the race detector on all packages
+test-nightly: build ## what CI leaves out: every seed and crash point, Kafka's responses beside ours, Kafka's own tests, all clients, an upgrade, the race detector on all packages
 	failed=0; $(GO) test -p 3 -timeout 30m $(UNIT) || failed=1; \
-	$(MAKE) --keep-going api cross test-portable test-first-run kdiff compat upgrade race lint FROM=$(LAST_RELEASE) && exit $$failed
+	$(MAKE) --keep-going api cross test-portable test-first-run kdiff kafka-tests compat upgrade race lint FROM=$(LAST_RELEASE) && exit $$failed
 
 unit: ## vet and the tests of every package, without external clients
 	$(GO) vet ./...
@@ -186,6 +186,9 @@ kdiff: build ## the same requests to Apache Kafka and to us, and every differenc
 
 kdiff-cluster: build ## the same with three brokers on each side, one of which stops; takes minutes and memory for three JVMs
 	compat-tests/kdiff_cluster.sh
+
+kafka-tests: build ## Apache Kafka's own integration tests against the built binary (needs Java and Maven)
+	$(WITH_BIN) compat-tests/kafkatests/run.sh
 
 kafka-versions: build ## --kafka-version against Kafka 2.8, 3.9 and 4.0 to 4.3, and with clients from 2017 to 2019; needs Java, Maven and micromamba
 	compat-tests/kafkaversion/old_clients.sh

@@ -18,12 +18,10 @@ import (
 //	v1  64-bit acceptable recovery lag; a status code for missing client tags
 func (h *Handlers) streamsGroupHeartbeat(r *wire.Request) {
 	req := r.Body.(*kmsg.StreamsGroupHeartbeatRequest)
-	if h.streamsGroupsDisabled() {
-		r.Reply(streams.ErrorResponse(req, metadata.NewAPIError(kerr.UnsupportedVersion, "Streams groups are disabled.")))
-		return
-	}
 	var rejected *kerr.Error
-	if !h.mayGroup(r, kmsg.ACLOperationRead, req.Group) {
+	if h.streamsGroupsDisabled() {
+		rejected = kerr.UnsupportedVersion
+	} else if !h.mayGroup(r, kmsg.ACLOperationRead, req.Group) {
 		rejected = kerr.GroupAuthorizationFailed
 	} else if h.Authorizer != nil && req.Topology != nil && !h.mayDescribeTopology(r, req.Topology) {
 		rejected = kerr.TopicAuthorizationFailed
