@@ -90,6 +90,9 @@ func (r repairable) wantRejected(corruptSegment int, reason string) {
 }
 
 func TestRepair_corrupt_and_deleted_segments(t *testing.T) {
+	if testing.Short() {
+		t.Skip("the manual's procedures cover the usual cases")
+	}
 	for name, damage := range map[string]func(repairable){
 		"corrupt":        func(r repairable) { r.corrupt(1) },
 		"oldest deleted": func(r repairable) { r.remove(0, 1) },
@@ -106,6 +109,17 @@ func TestRepair_corrupt_and_deleted_segments(t *testing.T) {
 			says(t, run(t, r.repairCommand()...), "Every local log is intact")
 		})
 	}
+}
+
+func TestRepair_a_partition_whose_segments_were_all_deleted(t *testing.T) {
+	r := newRepairable(t)
+	r.writeSegments("a", "b")
+	testkit.Produce(t, client(t, r.Addr), &kgo.Record{Topic: "orders", Value: []byte("active")})
+	r.backUp()
+	r.remove(0, 1, 2)
+	r.writeSegments("newer")
+	run(t, r.repairCommand()...)
+	r.wantCommitted("a", "b", "active", "newer")
 }
 
 func TestRepair_never_turns_a_commit_into_an_abort(t *testing.T) {
@@ -159,6 +173,9 @@ func TestRepair_rejects_the_backup_of_a_diverged_copy_and_uses_an_older_one(t *t
 }
 
 func TestRepair_rejects_a_corrupt_backup(t *testing.T) {
+	if testing.Short() {
+		t.Skip("a failed repair is retried for seconds")
+	}
 	r := newRepairable(t)
 	r.writeSegments("a", "b")
 	r.backUp()
@@ -191,6 +208,9 @@ func TestRepair_brings_no_deleted_key_back(t *testing.T) {
 }
 
 func TestRepair_all_replicas_of_a_cluster(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it scrubs three brokers twice")
+	}
 	t.Parallel()
 	c := proc.StartCluster(t, proc.ClusterConfig{Nodes: 3, Args: flags()})
 	r := repairable{c.Nodes[2], t, t.TempDir()}

@@ -15,6 +15,9 @@ func TestProcedure_deleted_topic_of_a_group_that_keeps_consuming_another(t *test
 		"classic": {kgo.Balancers(kgo.RoundRobinBalancer())}, "consumer": {kgo.ServerSideBalancer()},
 	} {
 		t.Run(protocol, func(t *testing.T) {
+			if testing.Short() && protocol != "classic" {
+				t.Skip("each promotion waits for its quiet period")
+			}
 			o, b := standalone(t)
 			o.run("kbroker consume orders --group billing --count 1500 > /dev/null")
 			o.run("kbroker topic create payments --partitions 1")
