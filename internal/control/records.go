@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 	"net/http"
+	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -158,6 +159,10 @@ func (c *Control) Produce(ctx context.Context, p Production) ([]Written, error) 
 	return written, nil
 }
 
+// keyPartitioner returns a partitioner for records with a key, for which it has no state. It is shared, because
+// creating one seeds a random number generator, which takes longer than encoding a record.
+var keyPartitioner = sync.OnceValue(func() kgo.TopicPartitioner { return kgo.StickyKeyPartitioner(nil).ForTopic("") })
+
 // partitionOf returns a record's explicit partition, or the one that Kafka's Java client chooses for its key.
 func (c *Control) partitionOf(t *metadata.TopicInfo, r *NewRecord) (int32, error) {
 	n := int32(len(t.Partitions))
@@ -165,7 +170,7 @@ func (c *Control) partitionOf(t *metadata.TopicInfo, r *NewRecord) (int32, error
 	case r.Partition == nil && r.Key == nil:
 		return int32((c.keyless.Add(1) - 1) % uint32(n)), nil
 	case r.Partition == nil:
-		return int32(kgo.StickyKeyPartitioner(nil).ForTopic(t.Name).Partition(&kgo.Record{Key: r.Key}, int(n))), nil
+		return int32(keyPartitioner().Partition(&kgo.Record{Key: r.Key}, int(n))), nil
 	}
 	return *r.Partition, checkPartition(t, r.Partition)
 }
