@@ -161,5 +161,6 @@ func jaasOf(s Settings) (string, error) {
 	if mechanism == sasl.PLAIN {
 		module = sasl.PlainModule
 	}
-	return fmt.Sprintf("%s required username=%s password=%s;", module, quote(user), quote(s.Property(passwordProperty))), nil
+	password := s.Property(passwordProperty)
+	return fmt.Sprintf("%s required username=%s password=%s;", module, quote(user), quote(password)), nil
 }

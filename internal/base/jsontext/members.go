@@ -15,8 +15,8 @@ type Member struct {
 	Offset int
 }
 
-// Members iterates over an object or array, which must be valid JSON. Unlike decoding into a map, it keeps the order and
-// repeated names, and its memory use doesn't grow with the number of members.
+// Members iterates over an object or array, which must be valid JSON. Unlike decoding into a map, it keeps the order
+// and repeated names, and its memory use doesn't grow with the number of members.
 func Members(text []byte) iter.Seq[Member] {
 	return func(yield func(Member) bool) {
 		d := json.NewDecoder(bytes.NewReader(text))
