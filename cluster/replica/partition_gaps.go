@@ -31,10 +31,15 @@ func servesFrom(l *storage.Log) int64 {
 	return l.CompleteFrom()
 }
 
-// mayLackMarker reports whether the transaction that holds back the last stable offset may have ended in a gap.
+// mayLackMarker reports whether the transaction that holds back the last stable offset may have ended in a gap. If its
+// first records are deleted, so may be a hole that was never repaired.
 func mayLackMarker(l *storage.Log) bool {
 	first, open := l.FirstUnstableOffset()
-	return open && first < l.CompleteFrom()
+	if !open {
+		return false
+	}
+	beganInDeleted := first > 0 && first <= l.LogStartOffset()
+	return beganInDeleted || first < l.CompleteFrom()
 }
 
 // stallsAtGap reports whether a gap in a follower's log keeps a consumer from making progress, given the error of its

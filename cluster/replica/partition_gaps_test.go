@@ -45,6 +45,13 @@ func TestAFollowerThatHasCopiedAGapServesNobodyWhileItMayLackAMarker(t *testing.
 	n.wantRedirect("after the marker", 5, false)
 }
 
+func TestAFollowerServesNobodyWhileATransactionFromDeletedOffsetsIsOpen(t *testing.T) {
+	n := newNode(t).create(2, 1, 2)
+	testkit.Check(t, n.p.Replicated(0, append(transactional(0), stored(5, 0)...), 6, 5))
+	n.wantServesFrom(math.MaxInt64)
+	n.wantRedirect("at the log start", 5, true)
+}
+
 func TestALeaderChoosesNoFollowerWithAGapAtOrAfterTheOffset(t *testing.T) {
 	n := newNode(t).create(1, 1, 2)
 	n.append(1, 9)
