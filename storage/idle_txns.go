@@ -41,6 +41,28 @@ func (l *Log) TxnsIdleSince(offset int64) (idle []IdleTxn) {
 	return idle
 }
 
+// ForgetDeletedTxns ends the open transactions whose batches all lie below the log start offset. No record depends on
+// their outcome. The change becomes durable with the next producer snapshot.
+func (l *Log) ForgetDeletedTxns() {
+	start := l.LogStartOffset()
+	if first := l.producers.firstUnstable.Load(); first < 0 || first >= start {
+		return
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	s := &l.producers
+	s.open = slices.DeleteFunc(s.open, func(txn openTxn) bool {
+		p := s.producers[txn.producerID]
+		if last, _ := p.last(); last.lastOffset >= start {
+			return false
+		}
+		p.txnFirstOffset = -1
+		s.touch(p, l.nowMillis)
+		return true
+	})
+	s.publish()
+}
+
 // isIdleAt reports whether the producer is still in the transaction for which TxnsIdleSince has returned the point. p
 // may be nil.
 func (p *producer) isIdleAt(point *TxnPoint) bool {

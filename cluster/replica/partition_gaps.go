@@ -42,6 +42,16 @@ func mayLackMarker(l *storage.Log) bool {
 	return beganInDeleted || first < l.CompleteFrom()
 }
 
+// followLastStable ends a follower's transactions from deleted offsets once the leader shows that they have ended.
+// Their markers were in a hole that retention has deleted before its repair.
+func followLastStable(l *storage.Log, f Fetched) {
+	// A transaction that is open on the leader would hold its last stable offset at the log start.
+	endedOnLeader := f.LastStable > max(f.LogStart, l.LogStartOffset())
+	if endedOnLeader && l.LogEndOffset() >= f.LastStable {
+		l.ForgetDeletedTxns()
+	}
+}
+
 // stallsAtGap reports whether a gap in a follower's log keeps a consumer from making progress, given the error of its
 // read. The leader knows of that gap, or soon will, and then doesn't send the consumer back.
 func stallsAtGap(l *storage.Log, v view, r *ReadRequest, err error) bool {

@@ -50,6 +50,12 @@ func TestAFollowerServesNobodyWhileATransactionFromDeletedOffsetsIsOpen(t *testi
 	testkit.Check(t, n.p.Replicated(0, append(transactional(0), stored(5, 0)...), 6, 5))
 	n.wantServesFrom(math.MaxInt64)
 	n.wantRedirect("at the log start", 5, true)
+
+	testkit.Check(t, n.p.ApplyFetched(0, replica.Fetched{HighWatermark: 6, LastStable: 5, LogStart: 5}))
+	n.wantRedirect("while it is open on the leader", 5, true)
+	testkit.Check(t, n.p.ApplyFetched(0, replica.Fetched{HighWatermark: 6, LastStable: 6, LogStart: 5}))
+	n.wantRedirect("after it has ended on the leader", 5, false)
+	n.wantServesFrom(0)
 }
 
 func TestALeaderChoosesNoFollowerWithAGapAtOrAfterTheOffset(t *testing.T) {

@@ -303,7 +303,11 @@ func (p *Partition) ApplyFetched(leaderEpoch int32, f Fetched) error {
 			p.flusher.appended()
 		}
 		p.guard.endConflict() // this leader has all records of this log
-		return p.updateFromLeader(l, f.HighWatermark, f.LogStart, &w)
+		if err := p.updateFromLeader(l, f.HighWatermark, f.LogStart, &w); err != nil {
+			return err
+		}
+		followLastStable(l, f)
+		return nil
 	})
 	p.wake(&w)
 	if err == nil && p.markers.missesMarker(p.OpenedLog(), leaderEpoch, f) {
