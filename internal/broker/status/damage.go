@@ -72,7 +72,7 @@ func lossProblems(img *metadata.Image, topics iter.Seq[*metadata.TopicInfo]) []s
 			}
 			offsets[name] = append(offsets[name], loss.OffsetRange)
 			if loss.MayLackMarkers {
-				warning = "; transaction markers may be missing, so earlier transactions may hang or change their outcome"
+				warning = "; transaction markers may be missing, so earlier transactions may change their outcome"
 			}
 		}
 	}
