@@ -75,8 +75,8 @@ func liveHeap() int64 {
 
 // A request may use up to eight times its size in memory, both while it waits for records and while its response waits
 // to be sent. That includes its session, which starts to watch the partitions after its first wait, so a session is
-// measured in later waits too. With one processor, the fetches end one after the other. The partitions' sets of watchers
-// then stay full while all their members are replaced, which costs most.
+// measured in later waits too. With one processor, the fetches end one after the other. The partitions' sets of
+// watchers then stay full while all their members are replaced, which costs most.
 func TestFetch_CONN_22_thousands_of_partitions_that_wait_take_little_memory(t *testing.T) {
 	const partitions, conns, each, most = 1000, 10, 20, 8
 	cases := []struct {

@@ -15,7 +15,6 @@ import (
 
 	"github.com/kbroker/kbroker/internal/base/httpjson"
 	"github.com/kbroker/kbroker/internal/config"
-	"github.com/kbroker/kbroker/internal/config/sources"
 )
 
 // adminClient calls the administrative routes of the broker at --http, as the first user given with --user.
@@ -25,7 +24,7 @@ type adminClient struct {
 }
 
 func newAdminClient(cmd *cobra.Command) (adminClient, error) {
-	cfg, err := sources.Load(cmd.Flags())
+	cfg, err := queriedConfig(cmd, nil)
 	if err != nil {
 		return adminClient{}, err
 	}

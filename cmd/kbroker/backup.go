@@ -19,7 +19,6 @@ import (
 	"github.com/kbroker/kbroker/internal/base/progress"
 	"github.com/kbroker/kbroker/internal/base/text"
 	"github.com/kbroker/kbroker/internal/config"
-	"github.com/kbroker/kbroker/internal/config/sources"
 	"github.com/kbroker/kbroker/internal/kafkaclient"
 	"github.com/kbroker/kbroker/internal/objectstore"
 	"github.com/kbroker/kbroker/internal/objectstore/s3store"
@@ -137,7 +136,7 @@ func openBackups(ctx context.Context, location string, s3 objectstore.S3Options)
 }
 
 func (p program) backup(cmd *cobra.Command, location string, f backupFlags) error {
-	cfg, err := sources.Load(cmd.Flags())
+	cfg, err := queriedConfig(cmd, nil)
 	if err != nil {
 		return err
 	}

@@ -15,7 +15,6 @@ import (
 	"github.com/kbroker/kbroker/cluster/interbroker"
 	"github.com/kbroker/kbroker/internal/base/progress"
 	"github.com/kbroker/kbroker/internal/config"
-	"github.com/kbroker/kbroker/internal/config/sources"
 	"github.com/kbroker/kbroker/internal/httpapi"
 	"github.com/kbroker/kbroker/internal/reassign"
 )
@@ -147,7 +146,7 @@ func addReassignFlags(cmd *cobra.Command, throttle string) *reassignFlags {
 // sent to one of them only if no other broker can serve it.
 func (p program) reassign(cmd *cobra.Command, args []string, f *reassignFlags, leaving []int32,
 	run func(context.Context, reassign.Options) error) error {
-	cfg, err := sources.Load(cmd.Flags())
+	cfg, err := queriedConfig(cmd, args)
 	if err != nil {
 		return err
 	}

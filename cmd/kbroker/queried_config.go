@@ -10,7 +10,7 @@ import (
 	"github.com/kbroker/kbroker/internal/config/sources"
 )
 
-// queriedConfig returns the configuration of the broker that a command checks. Inside kbroker exec, that is the run's
+// queriedConfig returns the configuration of the broker that a command addresses. Inside kbroker exec, that is the run's
 // broker, unless the user names another one.
 func queriedConfig(cmd *cobra.Command, args []string) (*config.Config, error) {
 	httpVariable := config.Environment("http")

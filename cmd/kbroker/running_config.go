@@ -25,12 +25,16 @@ const settingsTimeout = 5 * time.Second
 // the configuration of the broker at --http. If running is false, it is computed from the command line.
 func (p program) settingsToShow(cmd *cobra.Command, running, all bool) (httpapi.Settings, error) {
 	if !targetsService(cmd) {
+		if running {
+			cfg, err := queriedConfig(cmd, nil)
+			if err != nil {
+				return httpapi.Settings{}, err
+			}
+			return fetchSettings(cmd.Context(), cfg, all)
+		}
 		cfg, err := sources.Load(cmd.Flags())
 		if err != nil {
 			return httpapi.Settings{}, err
-		}
-		if running {
-			return fetchSettings(cmd.Context(), cfg, all)
 		}
 		return settingsOf(cfg, all), nil
 	}

@@ -19,7 +19,6 @@ import (
 	"github.com/kbroker/kbroker/internal/base/text"
 	"github.com/kbroker/kbroker/internal/base/wake"
 	"github.com/kbroker/kbroker/internal/config"
-	"github.com/kbroker/kbroker/internal/config/sources"
 	"github.com/kbroker/kbroker/internal/httpapi"
 	"github.com/kbroker/kbroker/internal/objectstore"
 )
@@ -109,7 +108,7 @@ func (p program) newScrubRun(cmd *cobra.Command, args []string, f scrubFlags) (s
 	if f.asJSON {
 		s.repairsOut = p.errOut
 	}
-	if s.client.cfg, err = sources.Load(cmd.Flags()); err != nil {
+	if s.client.cfg, err = queriedConfig(cmd, args); err != nil {
 		return s, err
 	}
 	if s.client.url, err = brokerURL(s.client.cfg, args); err != nil {

@@ -4,6 +4,7 @@ import (
 	"crypto/x509"
 
 	"github.com/kbroker/kbroker/internal/broker/status"
+	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/internal/httpapi"
 )
 
@@ -14,6 +15,7 @@ func (b *Broker) serving() bool { return b.ready.Load() && b.view.CanServe() }
 type statusSource struct{ b *Broker }
 
 func (s statusSource) Started() bool                     { return s.b.ready.Load() }
+func (s statusSource) BoundPort(l config.Listener) int   { return s.b.boundPort(l) }
 func (s statusSource) MemoryExhausted() bool             { return s.b.memoryExhausted() }
 func (s statusSource) Advertised(listener string) string { return s.b.endpoints.Advertised(listener) }
 

@@ -3,6 +3,8 @@ package status
 import (
 	"maps"
 	"slices"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/kbroker/kbroker/internal/auth/tlskeys"
@@ -24,7 +26,10 @@ func (s self) Status() httpapi.BrokerStatus {
 	status := httpapi.BrokerStatus{Profile: string(cfg.Profile), Started: s.started, Now: time.Now(),
 		Listeners: []string{}, Capacities: []httpapi.Capacity{}, Warnings: len(cfg.Warnings)}
 	for _, l := range cfg.Listeners {
-		for _, address := range l.Addresses {
+		for i, address := range l.Addresses {
+			if host, anyPort := strings.CutSuffix(address, ":0"); anyPort && i == 0 && s.view.source.Started() {
+				address = host + ":" + strconv.Itoa(s.view.source.BoundPort(l))
+			}
 			status.Listeners = append(status.Listeners, l.Name+"://"+address)
 		}
 	}

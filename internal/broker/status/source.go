@@ -10,6 +10,7 @@ import (
 	"github.com/kbroker/kbroker/cluster"
 	"github.com/kbroker/kbroker/groupcoord"
 	"github.com/kbroker/kbroker/internal/auth/sasl"
+	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/internal/httpapi"
 	"github.com/kbroker/kbroker/internal/txncoord"
 	"github.com/kbroker/kbroker/wire"
@@ -23,6 +24,8 @@ type Source interface {
 	Started() bool
 	// MemoryExhausted reports whether an in-memory broker has used up its memory budget.
 	MemoryExhausted() bool
+	// BoundPort returns the port of a listener's first address. It may be called only if Started reports true.
+	BoundPort(l config.Listener) int
 	// Advertised returns the address that a listener advertises.
 	Advertised(listener string) string
 	// Certificates returns the certificates of the client and HTTP listeners by name, once the broker is ready.
