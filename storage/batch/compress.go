@@ -123,7 +123,8 @@ func newZstdWriter(level int, out io.Writer) (compressor, error) {
 	if level == DefaultLevel {
 		level = defaultZstdLevel
 	}
-	speed := zstd.EncoderLevelFromZstd(level)
+	// The library has slower encoders too, but this one runs inside an append, and zstdWriters ends with it.
+	speed := min(zstd.EncoderLevelFromZstd(level), zstd.SpeedBestCompression)
 	pool := &zstdWriters[speed]
 	if w, ok := pool.Get().(*zstdWriter); ok {
 		w.Reset(out)
