@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/kbroker/kbroker/compat-tests/proc"
@@ -83,6 +84,15 @@ func TestAFollowerWithADeferredRepair_is_chosen_only_for_the_offsets_that_it_has
 	wantReadReplica(leader, 5, none)
 	wantReadReplica(follower, 5, 1)
 	wantKeys(t, c.Addrs(), "rack3", keys...)
+
+	// This consumer is already at the follower when it seeks into the gap.
+	cl := client(t, c.Addrs(), kgo.Rack("rack3"), kgo.ConsumeTopics("t"),
+		kgo.ConsumeResetOffset(kgo.NewOffset().At(34)))
+	testkit.Poll(t, cl, 2)
+	cl.SetOffsets(map[string]map[int32]kgo.EpochOffset{"t": {0: {Epoch: -1, Offset: 0}}})
+	if first := testkit.Poll(t, cl, 1)[0]; first != string(record("t", 0).Value) {
+		t.Errorf("after seeking to offset 0, the consumer has received the value %.10s..., want record 0", first)
+	}
 }
 
 func TestAReplicaThatHasCopiedAGap_gets_the_records_that_are_put_back(t *testing.T) {
