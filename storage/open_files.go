@@ -137,14 +137,23 @@ func (op *opener) applyToFiles() error {
 }
 
 // checkIdentity fails if the directory is another log's.
-func (op *opener) checkIdentity() error {
+func (op *opener) checkIdentity() (err error) {
 	l, d, o := op.log, &op.listing, op.options
+	missingMark := ""
 	if l.replica {
-		if err := op.checkPartitionMarks(d.names[rolePartitionMark], o.StoredID); err != nil {
+		if missingMark, err = op.checkPartitionMarks(d.names[rolePartitionMark], o.StoredID); err != nil {
 			return err
 		}
 	}
-	return l.checkTopicID(l.id, o.StoredID, d.has(roleTopicID))
+	if err := l.checkTopicID(l.id, o.StoredID, d.has(roleTopicID)); err != nil {
+		return err
+	}
+
+	// The mark comes last. If a crash left only the mark, the next topic of this name would report another's log.
+	if missingMark != "" {
+		_ = l.createEmptyFile(l.dir + "/" + missingMark) // a full disk must not keep the log closed; the next start retries
+	}
+	return nil
 }
 
 // applyToState gives the log what the listing and the plan say about it.

@@ -19,25 +19,26 @@ func isPartitionMark(name string) bool {
 	return strings.HasPrefix(name, partitionMarkPrefix) && strings.HasSuffix(name, suffixTemp)
 }
 
-// checkPartitionMarks compares the marks that the directory has with the log's partition, and adds a missing one.
-// stored is the topic ID in partition.metadata, which takes precedence, or zero.
-func (op *opener) checkPartitionMarks(found []string, stored TopicID) error {
+// checkPartitionMarks compares the marks that the directory has with the log's partition. It returns the
+// name of the log's own mark if that is missing. stored is the topic ID in partition.metadata, which takes precedence,
+// or zero.
+func (op *opener) checkPartitionMarks(found []string, stored TopicID) (missing string, err error) {
 	l := op.log
 	otherTopic := stored != (TopicID{}) && stored != l.id
 	if l.id == (TopicID{}) || otherTopic {
-		return nil // checkTopicID rejects another topic's directory
+		return "", nil // checkTopicID rejects another topic's directory
 	}
 	number := fmt.Sprintf("%s%d.", partitionMarkPrefix, l.tp.Partition)
 	own, marked := fmt.Sprintf("%s%x%s", number, l.id, suffixTemp), false
 	for _, name := range found {
 		otherID := name != own && stored != l.id
 		if !strings.HasPrefix(name, number) || otherID {
-			return fmt.Errorf("%w: it has the file %s", ErrOtherPartition, name)
+			return "", fmt.Errorf("%w: it has the file %s", ErrOtherPartition, name)
 		}
 		marked = marked || name == own
 	}
-	if !marked {
-		_ = l.createEmptyFile(l.dir + "/" + own) // a full disk must not keep the log closed; the next start tries again
+	if marked {
+		return "", nil
 	}
-	return nil
+	return own, nil
 }
