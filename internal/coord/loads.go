@@ -58,6 +58,12 @@ func openedSize(log Log) int64 {
 }
 
 func acquireSlot(slots chan struct{}, canceled <-chan struct{}) bool {
+	// A select chooses at random if both channels are ready, and a canceled load would then open its log by chance.
+	select {
+	case <-canceled:
+		return false
+	default:
+	}
 	select {
 	case slots <- struct{}{}:
 		return true
