@@ -39,8 +39,8 @@ func (r *Replicas) awaitsDir(tp storage.TopicPartition, info *metadata.Partition
 	return r.assigned(info) && info.Abandoned() && !r.cfg.Manager.Holds(tp)
 }
 
-// updateAwaitingDir updates Replicas.awaitingDir. It returns the partitions for which a leader was elected although their
-// directory is still missing. The caller re-creates them with empty logs.
+// updateAwaitingDir updates Replicas.awaitingDir. It returns the partitions for which a leader was elected although
+// their directory is still missing. The caller re-creates them with empty logs.
 func (r *Replicas) updateAwaitingDir(d metadata.Delta, img *metadata.Image) (recreated []storage.TopicPartition) {
 	if len(d.DeletedTopics) > 0 {
 		for tp := range r.awaitingDir {

@@ -12,8 +12,8 @@ import (
 // Metadata is what a replica needs from the cluster's metadata, besides its own metadata.PartitionInfo. Its methods may
 // be called from any goroutine.
 //
-// A node applies committed changes to its partitions with a delay. Broker and Superseded describe all that is committed,
-// because other nodes may already act on it. The other methods describe the image that is being applied.
+// A node applies committed changes to its partitions with a delay. Broker and Superseded describe all that is
+// committed, because other nodes may already act on it. The other methods describe the image that is being applied.
 type Metadata interface {
 	// Broker returns a broker's registration, or nil if it has none.
 	Broker(id int32) *metadata.BrokerInfo
@@ -73,7 +73,8 @@ type Host struct {
 	// OnRoleChange, if set, is called when this node may have gained or lost the leadership of the partition, or the set
 	// of followers may have changed. No lock is held.
 	OnRoleChange func(p *Partition)
-	// OnLocalDeletion, if set, is called when this replica has deleted its oldest segments. No lock is held.
+	// OnLocalDeletion, if set, is called when this replica has deleted its oldest segments, or its log's gaps have
+	// changed. No lock is held.
 	OnLocalDeletion func(p *Partition)
 	// HasLease reports whether this node holds a lease: the controller's promise not to fence it for missed heartbeats
 	// yet. Without a lease, the node doesn't serve clients as a leader. HasLease is nil for a standalone node.
