@@ -23,7 +23,9 @@ func TestBrokers(t *testing.T) {
 	total := Config{}.simulation().Check(t, n)
 	total.MemberChanges *= 5 // few runs are long enough for a broker to leave in good order
 
-	total.Damages, total.Cleanings, total.CleanUps = n, n, n // other tests have these
+	// Other tests have these.
+	total.Damages, total.DeferredRepairs, total.Cleanings, total.CleanUps, total.LostMarkers = n, n, n, n, n
+	total.Expirations, total.Deletions, total.Redirects, total.UncleanElections, total.KeptReplicas = n, n, n, n, n
 	seeds.Often(t, total, n, 10)
 }
 
@@ -59,14 +61,54 @@ func TestBrokers_read_errors(t *testing.T) {
 // A script removes segments on all brokers.
 func TestBrokers_clean_up(t *testing.T) {
 	n := seeds.Count(200) / 8
-	if total := (Config{CleanUp: true}).simulation().Check(t, n); total.CleanUps < n/4 {
-		t.Errorf("segments were removed only %d times in %d seeds", total.CleanUps, n)
+	total := Config{CleanUp: true}.simulation().Check(t, n)
+	wantOften(t, "scripts", total.CleanUps, n, 4)
+	wantOften(t, "lost transaction markers", total.LostMarkers, n, 4)
+}
+
+// wantOften checks that something happened at least once in every so many seeds. A few seeds prove nothing.
+func wantOften(t *testing.T, what string, got, seeds, every int) {
+	t.Helper()
+	if seeds >= 20 && got < seeds/every {
+		t.Errorf("%s in %d seeds: got %d, want at least %d", what, seeds, got, seeds/every)
 	}
+}
+
+// Records expire and a topic is deleted, while transactions write to both and consumers read from their own racks.
+func TestBrokers_retention_and_deletions(t *testing.T) {
+	for name, c := range map[string]Config{
+		"sound disks": {SoundDisks: true},
+		"racks":       {Topology: Topology{Brokers: 3}},
+		"damage":      {Damage: AllDamage()},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c.Retention, c.Deletions = true, true
+			n := seeds.Count(200) / 10
+			total := c.simulation().Check(t, n)
+			wantOften(t, "expirations", total.Expirations, n, 1)
+			wantOften(t, "deleted topics", total.Deletions, n, 2)
+		})
+	}
+}
+
+// A script removes files on one broker, which may have no space to repair them. Consumers in its rack must go on.
+func TestBrokers_follower_reads(t *testing.T) {
+	n := seeds.Count(200) / 10
+	total := Config{Topology: Topology{Brokers: 3}, Damage: []DamageKind{RemovedLogs}}.simulation().Check(t, n)
+	wantOften(t, "redirects", total.Redirects, n, 1)
+	wantOften(t, "deferred repairs", total.DeferredRepairs, n, 1)
+}
+
+// A partition moves away from the broker that has the last copy of some of its records.
+func TestBrokers_unclean_elections(t *testing.T) {
+	n := seeds.Count(200) / 5
+	total := Config{UncleanElections: true}.simulation().Check(t, n)
+	wantOften(t, "moved replicas that were kept", total.KeptReplicas, n, 10)
 }
 
 func TestBrokers_damage_in_rare_states(t *testing.T) {
 	// A seed leads to its state only with the faults with which it was found.
-	kinds := slices.DeleteFunc(AllDamage(), func(k DamageKind) bool { return k == UnreadableSectors })
+	kinds := slices.DeleteFunc(AllDamage(), func(k DamageKind) bool { return k == UnreadableSectors || k == RemovedLogs })
 	for seed, state := range map[uint64]string{
 		513849:  "an elected log with corrupt uncommitted records",
 		514488:  "a truncation that advances the last stable offset",
@@ -163,4 +205,8 @@ func TestBrokers_incidents(t *testing.T) {
 }
 
 // Nothing depends on the order of a map, a goroutine or the time of day.
-func TestBrokers_a_seed_gives_the_same_run_always(t *testing.T) { Config{}.simulation().Replays(t, 10) }
+func TestBrokers_a_seed_gives_the_same_run_always(t *testing.T) {
+	Config{}.simulation().Replays(t, 10)
+	withRacks := Config{Topology: Topology{Brokers: 3}, Damage: AllDamage(), Retention: true, Deletions: true}
+	withRacks.simulation().Replays(t, seeds.Count(200)/50)
+}

@@ -9,38 +9,51 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
-// This file has Config.CleanUp: once in a run, all brokers stop, and a script removes segments of the table on each.
+// This file has Config.CleanUp: once in a run, all brokers stop, and a script removes segments of one partition on
+// each. That is the table, or a partition of the log with its transactions.
+
+// removal describes what the script has removed.
+type removal struct {
+	tp storage.TopicPartition
+	// OffsetRange has the offsets that at least one replica has lost.
+	storage.OffsetRange
+	// withIndexes is set if the segments' indexes are removed too.
+	withIndexes bool
+}
 
 // cleanUp chooses committed offsets, and has every replica lose the segments with them before it starts again.
 func (w *world) cleanUp(l *life) {
 	if w.removed.End > 0 || !w.changeable(l.n) {
 		return
 	}
-	info := w.latestImage().Partition(table.Topic, table.Partition)
+	candidates := w.partitions(topicName, table.Topic)
+	tp := candidates[w.Rand.IntN(len(candidates))]
+	info := w.latestImage().Partition(tp.Topic, tp.Partition)
 	if info == nil || len(info.ISR) < len(info.Replicas) {
 		return
 	}
-	end := int64(len(w.committed[table]))
-	target := storage.OffsetRange{End: 1 + w.Rand.Int64N(end/2+1)}
-	if w.Chance(0.5) {
+	end := int64(len(w.committed[tp]))
+	target := storage.OffsetRange{End: 1 + w.Rand.Int64N(end+1)}
+	if w.Chance(0.7) {
 		target.Start = target.End - 1
 	}
+
 	files, removed := map[*node][]string{}, target
 	for _, id := range info.Replicas {
-		n := w.nodes[id-1]
-		if n.life == nil || n.life.replicas[table] == nil {
+		n, r := w.nodes[id-1], w.replicaOn(id, tp)
+		if r == nil || r.log() == nil {
 			return
 		}
-		names, covers := n.closedSegmentsWith(target)
-		r := n.life.replicas[table]
-		if covers.End < target.End || covers.End >= min(r.p.HighWatermark(), r.log().DurableEndOffset()) {
+		names, covers := n.closedSegmentsWith(tp, target)
+		if covers.End < target.End || covers.End >= min(r.p.HighWatermark(), r.log().DurableEndOffset(), end) {
 			return
 		}
 		files[n] = names
 		removed = storage.OffsetRange{Start: min(removed.Start, covers.Start), End: max(removed.End, covers.End)}
 	}
-	w.Note("-- all replicas lose %v of %v, and some %v", target, table, removed)
-	w.removed = removed
+
+	w.Note("-- all replicas lose %v of %v, and some %v", target, tp, removed)
+	w.removed = removal{tp: tp, OffsetRange: removed, withIndexes: w.Chance(0.5)}
 	w.stats.CleanUps++
 	for _, n := range w.present() {
 		n.toRemove, n.away = files[n], 6*events.Second+w.Between(0, 3*events.Second)
@@ -48,14 +61,15 @@ func (w *world) cleanUp(l *life) {
 	}
 }
 
-// closedSegmentsWith returns the table's closed segments that have some of the offsets, and all that those have.
-func (n *node) closedSegmentsWith(offsets storage.OffsetRange) (names []string, covers storage.OffsetRange) {
+// closedSegmentsWith returns a partition's closed segments that have some of the offsets, and all that those have.
+func (n *node) closedSegmentsWith(tp storage.TopicPartition, offsets storage.OffsetRange) (names []string,
+	covers storage.OffsetRange) {
 	base := func(name string) int64 {
 		parsed, _ := storage.ParseFileName(path.Base(name))
 		return parsed.Base
 	}
 	covers.Start = offsets.Start
-	all := diskDamage{n.w, n}.segments(path.Join(dataDir, table.String()))
+	all := diskDamage{n.w, n}.segments(path.Join(dataDir, tp.String()))
 	for i := 1; i < len(all); i++ {
 		if start, end := base(all[i-1]), base(all[i]); start < offsets.End && end > offsets.Start {
 			names, covers = append(names, all[i-1]), storage.OffsetRange{Start: min(covers.Start, start), End: end}
@@ -69,27 +83,58 @@ func (n *node) runScript() {
 	if n.toRemove == nil {
 		return
 	}
-	for _, name := range n.toRemove {
-		diskDamage{n.w, n}.check(n.fs.Remove(name))
-	}
+	diskDamage{n.w, n}.removeSegments(n.toRemove, n.w.removed.withIndexes)
 	n.fs, n.toRemove = settledCopy(n.fs), nil
 }
 
 // cleanedUp reports whether the script has affected a partition.
-func (w *world) cleanedUp(tp storage.TopicPartition) bool { return tp == table && w.removed.End > 0 }
+func (w *world) cleanedUp(tp storage.TopicPartition) bool { return tp == w.removed.tp }
 
-// finalLosses checks that a consumer reads the table to its end, and misses only removed records whose loss is
-// recorded.
+// finalLosses adds the recorded losses to the history, which then excuses only their records. It checks the same for
+// the table.
 func (w *world) finalLosses() {
-	r := w.serving(table).replicas[table]
+	tp := w.removed.tp
+	r := w.serving(tp).replicas[tp]
+	lost := func(offset int64) bool {
+		return slices.ContainsFunc(r.log().Losses().Recorded(),
+			func(l storage.Loss) bool { return l.Start <= offset && offset < l.End })
+	}
+	if tp != table {
+		w.excuseLosses(tp, lost)
+		return
+	}
 	read := w.Final(r.p).Uncommitted
 	for offset := range r.p.HighWatermark() {
 		_, found := slices.BinarySearchFunc(read, offset, func(r history.Read, o int64) int { return int(r.Offset - o) })
-		recorded := slices.ContainsFunc(r.log().Losses().Recorded(),
-			func(l storage.Loss) bool { return l.Start <= offset && offset < l.End })
-		if !found && !recorded {
+		if !found && !lost(offset) {
 			w.Broken("Lost write", "%v lacks offset %d, and the losses are %v", table, offset, r.log().Losses().Recorded())
 			return
+		}
+	}
+}
+
+// excuseLosses fills in History.Lost and History.MarkerLost.
+func (w *world) excuseLosses(tp storage.TopicPartition, lost func(offset int64) bool) {
+	h := &w.History
+	h.Lost, h.MarkerLost = map[history.Place]bool{}, map[history.Place]bool{}
+	open := map[int64][]history.Place{} // the records of each producer's open transaction
+	for offset := range w.removed.End {
+		r, place := w.committed[tp][offset], history.Place{Partition: tp.String(), Offset: offset}
+		if lost(offset) {
+			h.Lost[place] = true
+		}
+		switch {
+		case !r.transactional:
+		case !r.marker:
+			open[r.producer] = append(open[r.producer], place)
+		case lost(offset):
+			w.stats.LostMarkers++
+			for _, undecided := range open[r.producer] {
+				h.MarkerLost[undecided] = true
+			}
+			delete(open, r.producer)
+		default:
+			delete(open, r.producer)
 		}
 	}
 }

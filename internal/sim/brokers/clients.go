@@ -30,12 +30,17 @@ func (w *world) Find(c *clients.Client, to clients.To) (id int32, ok bool) {
 		return l.n.id, true
 	}
 	info := l.img.Partition(tp.Topic, tp.Partition)
+	checksEpoch := to.Partition == tp || to.NotOlder
 	switch {
 	case info == nil:
 		return -1, false
 	case to.Follower:
 		return info.Replicas[w.Rand.IntN(len(info.Replicas))], true
-	case info.Leader < 0 || to.Partition == tp && info.LeaderEpoch < c.Epochs[tp]:
+	case info.Leader < 0:
+		return -1, false
+	case tp.Topic == temporaryName: // a new topic's epochs start over
+		return info.Leader, true
+	case checksEpoch && info.LeaderEpoch < c.Epochs[tp]:
 		return -1, false
 	}
 	c.Epochs[tp] = max(c.Epochs[tp], info.LeaderEpoch)

@@ -100,14 +100,6 @@ func (l *life) confirm(r *hostedReplica) bool {
 	return errors.Is(err, scrub.ErrNotInSync) && r.p.Serving() == nil
 }
 
-// replicaOn returns a running broker's replica, or nil.
-func (w *world) replicaOn(id int32, tp storage.TopicPartition) *hostedReplica {
-	if l := w.nodes[id-1].life; l != nil {
-		return l.replicas[tp]
-	}
-	return nil
-}
-
 // trackCopy is called when a leader sends records to a follower.
 func (w *world) trackCopy(leader *replica.Partition, read replica.ReplicaRead) {
 	r := w.replicaOn(read.ReplicaID, leader.Name())
@@ -126,7 +118,8 @@ func (k *link) checkRestartedCopy(tp storage.TopicPartition) {
 		return
 	}
 	leader := w.replicaOn(k.leader, tp)
-	if leader != nil && leader.log() != nil && !w.hadStorageFault() && leader.log().DeletionsRemovedBelow() < r.copiedCleaned {
+	canCompare := leader != nil && leader.log() != nil && !w.hadStorageFault()
+	if canCompare && leader.log().DeletionsRemovedBelow() < r.copiedCleaned {
 		w.Broken("Progress", "node %d copies %v again, although its records were compacted up to %d", k.l.n.id, tp,
 			r.copiedCleaned)
 	}

@@ -28,6 +28,9 @@ const (
 	LostTails DamageKind = "lost tails"
 	// MissingSegments removes or empties one segment of some logs.
 	MissingSegments DamageKind = "missing segments"
+	// RemovedLogs removes the oldest or all segments of some logs, as a clean-up script does on a nearly full disk. The
+	// broker may then defer its repairs.
+	RemovedLogs DamageKind = "removed logs"
 	// LostManifests is like MissingSegments, and removes the manifests of those logs too.
 	LostManifests DamageKind = "lost manifests"
 	// CorruptSegments overwrites four bytes in some logs.
@@ -41,7 +44,7 @@ const (
 // AllDamage lists all kinds of damage.
 func AllDamage() []DamageKind {
 	return []DamageKind{OlderDisk, OlderPartitions, MissingPartitions, LostTails, MissingSegments, LostManifests,
-		CorruptSegments, LostMetadata, UnreadableSectors}
+		CorruptSegments, LostMetadata, UnreadableSectors, RemovedLogs}
 }
 
 const metadataDir = dataDir + "/" + quorum.MetadataTopic + "-0"
@@ -76,6 +79,7 @@ func (d diskDamage) applyOne() {
 	case LostMetadata:
 		d.damageMetadata(old)
 	default:
+		n.nearlyFull = n.nearlyFull || (kind == RemovedLogs && w.Chance(0.5))
 		all := w.Chance(0.5)
 		for _, tp := range w.partitions() {
 			if all || w.Chance(0.4) {
@@ -99,6 +103,8 @@ func (d diskDamage) damageLog(kind DamageKind, old diskCopy, dir string) {
 	case len(segments) == 0:
 	case kind == LostTails:
 		d.loseTail(segments[max(len(segments)-1-w.Rand.IntN(2), 0):])
+	case kind == RemovedLogs:
+		d.removeSegments(segments[:1+w.Rand.IntN(len(segments))], w.Chance(0.5))
 	case kind == CorruptSegments:
 		d.corrupt(segments[w.Rand.IntN(len(segments))])
 	case kind == UnreadableSectors:
@@ -150,6 +156,19 @@ func (d diskDamage) segments(dir string) (names []string) {
 		}
 	}
 	return names
+}
+
+// removeSegments removes .log files, and optionally the indexes that belong to them.
+func (d diskDamage) removeSegments(names []string, withIndexes bool) {
+	extensions := []string{".log"}
+	if withIndexes {
+		extensions = append(extensions, ".index", ".timeindex", ".txnindex")
+	}
+	for _, name := range names {
+		for _, extension := range extensions {
+			d.check(d.n.fs.Remove(strings.TrimSuffix(name, ".log") + extension))
+		}
+	}
 }
 
 // removeManifests removes the files that list a log's segments.

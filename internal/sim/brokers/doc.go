@@ -14,13 +14,14 @@
 //   - the followers' fetch requests (fetcher.Fetcher)
 //   - the coordinators of transactions and groups, which follow the leaders of their replicated topics (txncoord,
 //     groupcoord, coord.Follow)
-//   - the requests that brokers send each other for transactions (txncoord.Admission, ClusterMarkers)
+//   - the requests that brokers send each other for transactions (txncoord.Admission, ClusterMarkers, LostMarkers)
 //   - the handlers and wire, which serve clients, followers and other brokers' coordinators (package server)
 //
 // Gossip and the formation of clusters aren't simulated, and this package replaces the node's goroutines and I/O. The
 // clients are those of package clients. In some runs they write transactions; in others, a group copies records in
 // transactions. With Config.Groups a group only reads, and its members use the classic and the consumer protocol, or
-// with Config.Streams that of Kafka Streams.
+// with Config.Streams that of Kafka Streams. Consumers also read from followers: from any, or in a Topology from those
+// in their racks.
 //
 // # Faults
 //
@@ -33,8 +34,12 @@
 //   - A node is reported dead although it isn't.
 //   - With Config.Damage, one broker at a time comes back with other storage than it had (see DamageKind). It must be
 //     repaired without an operator.
-//   - With Config.CleanUp, a script removes segments on all brokers. Their loss must be recorded, and reads skip it.
+//   - With Config.CleanUp, a script removes segments on all brokers, and with them the markers of transactions. Their
+//     loss must be recorded, and reads skip it.
 //   - With Config.Compaction, each replica is compacted at its own pace, and cleanup.policy changes.
+//   - With Config.Retention, records expire within seconds.
+//   - With Config.Deletions, a topic is deleted and created again.
+//   - With Config.UncleanElections, an operator gives up the only in-sync replica of a partition, and moves it.
 //
 // Meanwhile, partitions are reassigned and leaders elected. In some runs, an operator changes the cluster's members,
 // when the metadata already have snapshots: brokers join, are replaced under the same id with an empty disk, are
@@ -55,7 +60,9 @@
 //   - After the last fault, the cluster recovers completely: each partition accepts records, consumers reach its end,
 //     and a scrub finds nothing.
 //   - Before the first storage fault, no broker logs an error or a warning of loss, reports damage or sets records
-//     aside.
+//     aside. The exception is a stray directory for a replica that moved or was deleted while its broker was down.
+//   - A replica deletes only records that have expired on a leader. A broker keeps no log of a deleted topic or a moved
+//     replica, except in a stray directory, and never deletes the last copy of a committed record.
 //   - No replica of a compacted partition keeps a deleted key.
 //
 // Faulty injects bugs. For each bug, the tests list a seed that detects it. A bug in the node's goroutines or I/O, such

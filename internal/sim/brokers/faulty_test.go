@@ -103,6 +103,13 @@ func TestBrokers_finds_the_cause_of_each_incident(t *testing.T) {
 		{"an interrupted copy of a compacted log starts again", Config{Compaction: true, SoundDisks: true},
 			Faulty{HideCompaction: true}, 20, "Progress"},
 		{"consumers wait for segments that no broker has", Config{CleanUp: true}, Faulty{StopOnLoss: true}, 1, "Progress"},
+		{"a follower applies retention by its own clock", Config{Retention: true}, Faulty{FollowersExpire: true}, 1,
+			"Evidence"},
+		{"a deleted topic's logs stay", Config{Deletions: true}, Faulty{IgnoreDeletions: true}, 1, "Removed"},
+		{"a moved replica is always deleted", Config{UncleanElections: true}, Faulty{DeleteMovedReplicas: true}, 2,
+			"Evidence"},
+		{"consumers are sent to a follower's gap", Config{Topology: three, Damage: []DamageKind{RemovedLogs}},
+			Faulty{IgnoreFollowerGaps: true}, 1, "Progress"},
 		{"a new topic gets no replica in a rack that is down", Config{Topology: seven, Incident: RackLoss},
 			Faulty{PlaceOnActiveBrokers: true}, 1, "Placement"},
 	} {

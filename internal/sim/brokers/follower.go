@@ -220,7 +220,9 @@ func (k *link) do(w *fetcher.Work) {
 
 // apply applies work to its partition, syncs the log if necessary, and reports the result to the fetcher.
 func (k *link) apply(w *fetcher.Work, p *replica.Partition) {
+	end := p.LogEndOffset()
 	err := w.Apply(p)
+	k.l.w.trackRestart(p, end)
 	if w.Outdated() {
 		k.checkRestartedCopy(p.Name())
 	}

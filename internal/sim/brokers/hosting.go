@@ -12,14 +12,16 @@ import (
 	"github.com/kbroker/kbroker/cluster/quorum"
 	"github.com/kbroker/kbroker/cluster/replica"
 	"github.com/kbroker/kbroker/storage"
+	"github.com/kbroker/kbroker/storage/dirs"
 )
 
 // This file connects hosting.Replicas to the simulation's events, as package cluster connects it to goroutines.
 
 // hostedReplica is a partition of a process, and what the invariants remember about it.
 type hostedReplica struct {
-	tp storage.TopicPartition
-	p  *replica.Partition
+	tp  storage.TopicPartition
+	p   *replica.Partition
+	key storage.TopicPartition // the result of logKey
 	// epoch is the leader epoch that was last applied to the replica.
 	epoch         int32
 	highWatermark int64
@@ -34,6 +36,22 @@ func (r *hostedReplica) log() *storage.Log { return r.p.OpenedLog() }
 
 func (l *life) sorted() []*hostedReplica {
 	return slices.SortedFunc(maps.Values(l.replicas), func(a, b *hostedReplica) int { return a.tp.Compare(b.tp) })
+}
+
+// replicaOn returns a running broker's replica, or nil.
+func (w *world) replicaOn(id int32, tp storage.TopicPartition) *hostedReplica {
+	if l := w.nodes[id-1].life; l != nil {
+		return l.replicas[tp]
+	}
+	return nil
+}
+
+// counterpart is like replicaOn, but ignores the replica of another topic with the same name.
+func (w *world) counterpart(id int32, r *hostedReplica) *hostedReplica {
+	if other := w.replicaOn(id, r.tp); other != nil && other.key == r.key {
+		return other
+	}
+	return nil
 }
 
 // host creates the process's hosting.Replicas.
@@ -91,12 +109,19 @@ func (l *life) openAll() {
 	}
 }
 
+// replayDeletion implements quorum.MemberConfig.ReplayDeletion.
+func (l *life) replayDeletion(topic metadata.TopicID) {
+	l.replayed = append(l.replayed, topic)
+	l.hosting.ReplayDeletion(topic)
+}
+
 // loadImage applies the first image of the process.
 func (l *life) loadImage(d metadata.Delta, img *metadata.Image) {
 	l.img = img
 	l.reporter = replica.NewReporter(l.n.id, replica.ReadShutdownRecord(l.n.fs, dataDir), l.brokerEpoch())
-	// The broker can't always tell that a replica which has moved in the meantime is safe, and warns of a stray directory.
-	l.expectAlarmIf(len(l.leavingLogs()) > 0, func() { l.hosting.Load(d, img) })
+	// A replica may have moved, or a snapshot may hide its deletion. If in doubt, the broker warns of a stray directory.
+	unexplained := func(stored dirs.StoredLog) bool { return !slices.Contains(l.replayed, stored.TopicID) }
+	l.expectAlarmIf(slices.ContainsFunc(l.leavingLogs(), unexplained), func() { l.hosting.Load(d, img) })
 	l.trackReplicas(d)
 	l.notify(d, func() {
 		l.serve()
@@ -111,27 +136,36 @@ func (l *life) applyChange(d metadata.Delta, img *metadata.Image) {
 	if l.w.cfg.Faulty.TruncateToHighWatermark {
 		l.truncateToHighWatermarks(d)
 	}
+	if l.w.cfg.Faulty.IgnoreDeletions {
+		d.DeletedTopics = nil
+	}
 	l.hosting.Apply(d, img)
 	l.trackReplicas(d)
 	l.notify(d, func() { l.server.Changed(d, img) })
 }
 
 // leavingLogs returns the stored logs that the current image doesn't assign to the broker.
-func (l *life) leavingLogs() (leaving []storage.TopicPartition) {
+func (l *life) leavingLogs() (leaving []dirs.StoredLog) {
 	for _, stored := range l.manager.Existing() {
 		tp := stored.TP
 		info := l.img.Partition(tp.Topic, tp.Partition)
-		stays := info != nil && slices.Contains(info.Replicas, l.n.id) && l.img.Topic(tp.Topic).ID == stored.TopicID
-		if !stays && tp.Topic != storage.MetadataTopic {
-			leaving = append(leaving, tp)
+		assigned := info != nil && slices.Contains(info.Replicas, l.n.id)
+		hasID := stored.TopicID != storage.TopicID{} // a crash may have come before the ID was written
+		ofOtherTopic := assigned && hasID && l.img.Topic(tp.Topic).ID != stored.TopicID
+		if tp.Topic != storage.MetadataTopic && (!assigned || ofOtherTopic) {
+			leaving = append(leaving, stored)
 		}
 	}
 	return leaving
 }
 
-// trackReplicas updates life.replicas after a change, and checks that no leader epoch has fallen.
+// trackReplicas updates life.replicas after a change, and checks that no log is left over and no leader epoch
+// has fallen.
 func (l *life) trackReplicas(d metadata.Delta) {
 	w := l.w
+	if left := l.leavingLogs(); len(left) > 0 && !l.Dead {
+		w.Broken("Removed", "node %d keeps %v, of which it has no replica", l.n.id, left[0].TP)
+	}
 	for _, r := range l.sorted() {
 		if r.p.Stopped() {
 			delete(l.replicas, r.tp)
@@ -140,7 +174,8 @@ func (l *life) trackReplicas(d metadata.Delta) {
 	}
 	for _, c := range d.Partitions {
 		tp := storage.TopicPartition{Topic: c.Topic.Name, Partition: c.Partition}
-		w.latestEpoch[tp] = max(w.latestEpoch[tp], c.New.LeaderEpoch)
+		key := logKey(tp, c.Topic.ID)
+		w.latestEpoch[key] = max(w.latestEpoch[key], c.New.LeaderEpoch)
 		w.Note("node %d hears: %v leader %d epoch %d isr %v of %v", l.n.id, tp, c.New.Leader, c.New.LeaderEpoch, c.New.ISR,
 			c.New.Replicas)
 		p, err := l.hosting.Partition(tp.Topic, tp.Partition)
@@ -149,7 +184,7 @@ func (l *life) trackReplicas(d metadata.Delta) {
 		}
 		r := l.replicas[tp]
 		if r == nil {
-			r = &hostedReplica{tp: tp, p: p}
+			r = &hostedReplica{tp: tp, p: p, key: key}
 			l.replicas[tp] = r
 		}
 		if c.New.LeaderEpoch < r.epoch {

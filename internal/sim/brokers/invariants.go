@@ -11,6 +11,7 @@ import (
 
 	"github.com/kbroker/kbroker/cluster/replica"
 	"github.com/kbroker/kbroker/internal/sim/clients"
+	"github.com/kbroker/kbroker/internal/sim/history"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/batch"
 )
@@ -22,6 +23,11 @@ func (l *life) checkReplica(r *hostedReplica) {
 	if l.Dead || r.p.Stopped() || r.log() == nil || r.log().Err() != nil || l.n == w.damaged {
 		return
 	}
+	if r.tp == lossy {
+		l.trackLossy(r)
+		return
+	}
+	l.checkLogStart(r)
 	_, highWatermark, _ := r.p.Offsets()
 	if highWatermark < r.highWatermark {
 		w.Broken("High watermark", "%v on node %d: it fell from %d to %d", r.tp, l.n.id, r.highWatermark, highWatermark)
@@ -29,18 +35,18 @@ func (l *life) checkReplica(r *hostedReplica) {
 	if highWatermark == r.highWatermark {
 		return
 	}
-	from := r.highWatermark
+	from := max(r.highWatermark, r.log().LogStartOffset())
 	r.highWatermark = highWatermark
 	if w.cleanedUp(r.tp) {
 		from = max(from, w.removed.End)
 	}
-	if w.committed[r.tp] == nil {
-		w.committed[r.tp] = map[int64]record{}
+	if w.committed[r.key] == nil {
+		w.committed[r.key] = map[int64]record{}
 	}
 	for _, found := range w.contents(l, r, from, highWatermark) {
-		switch committed, known := w.committed[r.tp][found.offset]; {
+		switch committed, known := w.committed[r.key][found.offset]; {
 		case !known:
-			w.committed[r.tp][found.offset] = found
+			w.committed[r.key][found.offset] = found
 			w.checkOnAllISR(l, r, found)
 		case committed != found:
 			w.Broken("One value", "%v: %v on node %d, and %v was committed", r.tp, found, l.n.id, committed)
@@ -52,6 +58,28 @@ func (l *life) checkReplica(r *hostedReplica) {
 type record struct {
 	offset     int64
 	key, value string
+	millis     int64
+	// producer is the ID of the producer whose transaction the record belongs to, or ends if it is a marker.
+	producer              int64
+	transactional, marker bool
+}
+
+// parseRecords returns the records of whole batches, and the offset after them. On an error, it returns those before.
+func parseRecords(batches []byte) (records []record, next int64, err error) {
+	err = clients.EachBatch(batches, func(raw []byte, h batch.Header) error {
+		next = h.NextOffset()
+		if !batch.ValidCRC(raw) {
+			return errors.New("bad checksum")
+		}
+		return batch.EachRecord(raw, 1<<20, func(_ int, r batch.Record) error {
+			records = append(records, record{
+				offset: h.BaseOffset + int64(r.OffsetDelta), key: string(r.Key), value: string(r.Value), millis: h.MaxTimestamp,
+				producer: h.ProducerID, transactional: h.IsTransactional(), marker: h.IsControl(),
+			})
+			return nil
+		})
+	})
+	return records, next, err
 }
 
 func (r record) String() string { return fmt.Sprintf("%q at %d", r.value, r.offset) }
@@ -69,7 +97,7 @@ func (w *world) checkOnAllISR(l *life, r *hostedReplica, committed record) {
 		if o == nil || o.Dead || id == l.n.id || o.n == w.damaged {
 			continue
 		}
-		other := o.replicas[r.tp]
+		other := w.counterpart(id, r)
 		if other == nil || other.log() == nil {
 			continue
 		}
@@ -101,19 +129,8 @@ func (w *world) contents(l *life, r *hostedReplica, from, to int64) (values []re
 			}
 			return values
 		}
-		next := from
-		err = clients.EachBatch(clients.BytesOf(result.Records), func(raw []byte, h batch.Header) error {
-			next = h.NextOffset()
-			if !batch.ValidCRC(raw) {
-				return errors.New("bad checksum")
-			}
-			return batch.EachRecord(raw, 1<<20, func(_ int, r batch.Record) error {
-				if offset := h.BaseOffset + int64(r.OffsetDelta); offset >= from && offset < to {
-					values = append(values, record{offset, string(r.Key), string(r.Value)})
-				}
-				return nil
-			})
-		})
+		found, next, err := parseRecords(clients.BytesOf(result.Records))
+		values = append(values, slices.DeleteFunc(found, func(r record) bool { return r.offset < from || r.offset >= to })...)
 		if err != nil || next <= from {
 			w.Broken("Durable", "%v at %d of %d on node %d: %v", r.tp, from, to, l.n.id, err)
 			return values
@@ -229,13 +246,15 @@ func (w *world) final(tp storage.TopicPartition) {
 	l := w.serving(tp)
 	r := l.replicas[tp]
 	final := w.Final(r.p)
-	w.History.Finals = append(w.History.Finals, final)
-	want := w.contents(l, r, final.LogStart, final.End)
+	if tp.Topic != temporaryName {
+		w.History.Finals = append(w.History.Finals, final)
+	}
+	from := max(final.LogStart, w.firstKept(tp))
+	want := w.contents(l, r, from, final.End)
 	if w.cfg.Compaction {
-		want = nil
-		for _, read := range final.Committed {
-			want = append(want, record{read.Offset, read.Key, read.Value})
-		}
+		want = slices.DeleteFunc(want, func(r record) bool {
+			return !slices.ContainsFunc(final.Committed, func(read history.Read) bool { return read.Offset == r.offset })
+		})
 		want = slices.Collect(maps.Values(latestValues(want)))
 	}
 	for _, n := range w.present() {
@@ -243,7 +262,7 @@ func (w *world) final(tp storage.TopicPartition) {
 		if o == nil {
 			continue
 		}
-		got := w.contents(n.life, o, final.LogStart, final.End)
+		got := w.contents(n.life, o, from, final.End)
 		if slices.ContainsFunc(want, func(r record) bool { return !slices.Contains(got, r) }) {
 			w.Broken("In sync", "%v on node %d isn't what it is on node %d", tp, n.id, l.n.id)
 		}
@@ -263,11 +282,11 @@ func (w *world) describe() {
 				w.Note("  %v isn't open", r.tp)
 				continue
 			}
-			start, highWatermark, _ := r.p.Offsets()
+			start, highWatermark, lastStable := r.p.Offsets()
 			at, follows := r.p.Following()
-			w.Note("  %v: %d to %d, durable %d, high watermark %d, failed %v; follows %v %+v", r.tp, start, r.p.LogEndOffset(),
-				r.log().DurableEndOffset(), highWatermark, r.log().Err(), follows, at)
-			w.Note("    %v", r.p)
+			w.Note("  %v: %d to %d, durable %d, high watermark %d, stable %d, failed %v; follows %v %+v", r.tp, start,
+				r.p.LogEndOffset(), r.log().DurableEndOffset(), highWatermark, lastStable, r.log().Err(), follows, at)
+			w.Note("    %v %s", r.p, w.Unread(r.p))
 		}
 		for _, id := range n.life.leaders() {
 			k := n.life.fetchers[id]

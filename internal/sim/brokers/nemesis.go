@@ -33,10 +33,7 @@ func (w *world) nemesis() {
 			w.stats.Pauses++
 		}},
 		{4, "cut off", func(l *life) {
-			until := w.Now + w.Between(0, 8*events.Second)
-			for _, o := range w.nodes {
-				w.cut[[2]int32{l.n.id, o.id}], w.cut[[2]int32{o.id, l.n.id}] = until, until
-			}
+			w.isolate(l.n, w.Now+w.Between(0, 8*events.Second))
 			w.stats.Cuts++
 		}},
 		{4, "one way", func(l *life) {
@@ -77,7 +74,7 @@ func (w *world) nemesis() {
 	}
 	if w.cfg.Topology.fixed() {
 		faults = append(faults, fault{4, "rack loss", func(l *life) { w.killRack(l.n.rack, 0) }})
-	} else if len(w.cfg.Damage) == 0 && w.Chance(0.5) {
+	} else if len(w.cfg.Damage) == 0 && !w.cfg.UncleanElections && w.Chance(0.5) {
 		// Change the membership. The operator waits until the cluster is healthy.
 		w.calm = max(w.calm, 3*events.Second)
 		faults = append(faults, []fault{{15, "add", w.add}, {20, "replace", w.replace}, {15, "unregister", w.unregister},
@@ -95,6 +92,13 @@ func (w *world) nemesis() {
 	}
 	if w.cfg.CleanUp {
 		faults = append(faults, fault{60, "clean up", w.cleanUp})
+	}
+	if w.cfg.Deletions {
+		faults = append(faults, fault{20, "delete the topic", w.deleteTopic})
+	}
+	if w.cfg.UncleanElections {
+		faults = append(faults, fault{30, "strand a leader", w.strandLeader})
+		w.rescueLossy()
 	}
 	if w.cfg.Handovers {
 		faults = append(faults, fault{40, "handover", w.handOver})
@@ -135,6 +139,13 @@ func (w *world) nemesis() {
 	w.After(w.Between(0, w.calm), "nemesis", next)
 }
 
+// isolate cuts a node off from all others until the given time.
+func (w *world) isolate(n *node, until int64) {
+	for _, o := range w.nodes {
+		w.cut[[2]int32{n.id, o.id}], w.cut[[2]int32{o.id, n.id}] = until, until
+	}
+}
+
 // losesPower decides whether a crash is a power failure.
 func (w *world) losesPower() bool { return w.fsync && !w.cfg.SoundDisks && w.Chance(0.6) }
 
@@ -146,10 +157,7 @@ func (w *world) handOver(l *life) {
 	if p == nil || p.Leader < 0 || controller < 0 || controller == p.Leader {
 		return
 	}
-	until := w.Now + w.Between(0, 4*events.Second)
-	for _, o := range w.nodes {
-		w.cut[[2]int32{p.Leader, o.id}], w.cut[[2]int32{o.id, p.Leader}] = until, until
-	}
+	w.isolate(w.nodes[p.Leader-1], w.Now+w.Between(0, 4*events.Second))
 	if c := w.nodes[controller-1].life; c != nil {
 		c.Do(func() {
 			c.member.q.Lost(quorum.ProcessExit{Node: p.Leader})

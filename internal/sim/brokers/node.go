@@ -59,6 +59,8 @@ type node struct {
 	// copies are older copies of its disk. damageDue is set if the disk is damaged before its next start.
 	copies    []diskCopy
 	damageDue bool
+	// nearlyFull is set while the broker defers the repair of its followers.
+	nearlyFull bool
 	// toRemove are the files that a clean-up script removes before its next start.
 	toRemove []string
 	// quorum is the state of the quorum as it last knew it. unfenced has the latest epoch in which it has seen each broker
@@ -96,6 +98,8 @@ type life struct {
 	stalled bool
 	fsyncs  int // the number of fsyncs of the metadata log
 
+	// replayed has the deleted topics that the process has learned of while it caught up.
+	replayed []metadata.TopicID
 	// alarmExpected is set during a call that may log a warning without a storage fault.
 	alarmExpected bool
 
@@ -190,6 +194,7 @@ func (l *life) open() (err error) {
 	l.manager.OnDirFailure(l.onDirFailure)
 	l.host(logger)
 	l.coordinate(logger)
+	l.watchLostMarkers(logger)
 	static := w.static
 	if n.controllerOnly {
 		static = w.controllerStatic
@@ -198,7 +203,7 @@ func (l *life) open() (err error) {
 		nodeID: n.id, voters: n.voters, joinedExisting: n.joinedExisting, fs: countingFS{n.fs, &l.fsyncs}, fsync: w.fsync,
 		static: static, logger: logger,
 		random: seeded{w.Rand}, monotonic: l.Millis, wall: n.wall, send: l.sendRaft, disk: l.runDiskJob,
-		replayDeletion: l.hosting.ReplayDeletion, load: l.loadImage, apply: l.applyChange,
+		replayDeletion: l.replayDeletion, load: l.loadImage, apply: l.applyChange,
 	})
 	return err
 }
@@ -325,6 +330,7 @@ func (l *life) tickPartitions() {
 		l.checkReplica(r)
 		l.clean(r)
 	}
+	l.retain()
 	l.scrub()
 	l.report()
 	if l.w.Chance(0.1) {

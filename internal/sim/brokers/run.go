@@ -37,7 +37,7 @@ func Run(cfg Config) Result {
 		leaders: map[leadership]int32{}, latestEpoch: map[storage.TopicPartition]int32{},
 		committed: map[storage.TopicPartition]map[int64]record{}, controllers: map[int32]int32{},
 	}
-	w.Cluster = w
+	w.Cluster, w.Recreated, w.Expired = w, temporaryName, map[storage.TopicPartition]int64{}
 	defer w.Stop()
 	old := rand.Reader
 	rand.Reader = seeded{w.Rand}
@@ -99,6 +99,16 @@ func (w *world) choose() {
 	if w.hasTable() {
 		w.topics = append(w.topics, clients.Topic{Name: table.Topic, Partitions: 1})
 	}
+	if w.cfg.Deletions {
+		w.topics = append(w.topics, clients.Topic{Name: temporaryName, Partitions: 2})
+	}
+	if w.cfg.UncleanElections {
+		w.topics = append(w.topics, clients.Topic{Name: lossy.Topic, Partitions: 1})
+	}
+	if w.cfg.Retention {
+		w.History.Forgotten = map[string]int64{}
+		w.retentionMillis = 2000 + w.Rand.Int64N(8000)
+	}
 	if w.cfg.Compaction {
 		w.History.Compacted = map[string]bool{}
 		for _, name := range names(w.partitions()) {
@@ -111,7 +121,7 @@ func (w *world) choose() {
 		w.length += 8 * events.Second
 		w.lagMillis = []int64{1500, 30_000}[w.Rand.IntN(2)]
 	}
-	if len(w.cfg.Damage) > 0 {
+	if len(w.cfg.Damage) > 0 || w.cfg.UncleanElections {
 		w.length += 10 * events.Second
 	}
 	if w.cfg.Incident != "" {
@@ -127,6 +137,8 @@ func (w *world) choose() {
 		{Name: "replica.lag.time.max.ms", Value: fmt.Sprint(w.lagMillis)},
 		{Name: "leader.imbalance.check.interval.seconds", Value: "5"},
 		{Name: "log.index.interval.bytes", Value: "200"},
+		{Name: "log.segment.delete.delay.ms", Value: "1000"},
+		{Name: "replica.selector.class", Value: config.RackAwareReplicaSelector},
 	}
 	if w.cfg.Compaction {
 		settings = append(settings, w.compactionSettings()...)
@@ -142,7 +154,8 @@ func (w *world) choose() {
 }
 
 func (w *world) copiesByChance() bool {
-	return w.cfg.Incident == "" && !w.cfg.Compaction && w.Chance(0.3)
+	removesRecords := w.cfg.Compaction || w.cfg.CleanUp || w.cfg.Retention || w.cfg.Deletions
+	return w.cfg.Incident == "" && !removesRecords && w.Chance(0.3)
 }
 
 // createTopics creates the topics as soon as there are brokers for them. A node may die before it responds, so the
@@ -163,10 +176,11 @@ func (w *world) createTopics() {
 				missing = append(missing, w.newTopic(t))
 			}
 		}
-		if len(missing) == 0 {
+		if len(missing) > 0 {
+			l.Decide(metadata.CreateTopics{Topics: missing}, func(any, error) {})
+		} else if !w.cfg.Deletions {
 			return
 		}
-		l.Decide(metadata.CreateTopics{Topics: missing}, func(any, error) {})
 		break
 	}
 	w.After(300*events.Millisecond, "topics", w.createTopics)
@@ -174,8 +188,16 @@ func (w *world) createTopics() {
 
 // newTopic returns the request that creates a topic. Its segments are small, so that a run has many.
 func (w *world) newTopic(t clients.Topic) metadata.NewTopic {
-	return metadata.NewTopic{Name: t.Name, Partitions: t.Partitions, ReplicationFactor: numNodes,
+	topic := metadata.NewTopic{Name: t.Name, Partitions: t.Partitions, ReplicationFactor: numNodes,
 		Configs: []metadata.ConfigValue{{Key: "internal.segment.bytes", Value: new("2000")}}}
+	switch {
+	case t.Name == topicName && w.cfg.Retention:
+		topic.Configs = append(topic.Configs, w.retentionConfig())
+	case t.Name == lossy.Topic:
+		topic.ReplicationFactor = 2
+		topic.Configs = append(topic.Configs, metadata.ConfigValue{Key: "min.insync.replicas", Value: new("1")})
+	}
+	return topic
 }
 
 func (w *world) clients() {
@@ -185,7 +207,10 @@ func (w *world) clients() {
 			func(t *clients.Task) { clients.IdempotentProducer(t, w.read(), 10+w.Rand.IntN(40)) })
 	}
 	if w.hasTable() {
-		w.writeTable()
+		w.writeKeys(table)
+	}
+	if w.cfg.UncleanElections {
+		w.writeKeys(lossy)
 	}
 	switch {
 	case w.cfg.Incident != "":
@@ -208,7 +233,8 @@ func (w *world) clients() {
 		}
 		for _, instance := range []string{"a", "b"} {
 			w.Spawn(fmt.Sprintf("txn-%d%s", i, instance), func(t *clients.Task) {
-				clients.TransactionalProducer(t, fmt.Sprintf("txn-%d", i), v2, w.txnTimeoutMillis, log)
+				clients.TransactionalProducer(t, fmt.Sprintf("txn-%d", i), v2, w.txnTimeoutMillis,
+					w.partitions(topicName, temporaryName))
 			})
 		}
 	}
@@ -220,9 +246,23 @@ func (w *world) clients() {
 			w.Spawn(fmt.Sprintf("committer-%d", i), func(t *clients.Task) { clients.Committer(t, "plain", log[0], i == 0) })
 		}
 	}
-	all := w.partitions(topicName, copyName)
+	all := w.partitions(topicName, copyName, temporaryName)
 	w.Spawn("uncommitted", func(t *clients.Task) { clients.Consumer(t, all, replica.ReadUncommitted, 0.3) })
 	w.Spawn("committed", func(t *clients.Task) { clients.Consumer(t, all, replica.ReadCommitted, 0.3) })
+	w.spawnRackConsumers("early")
+}
+
+// spawnRackConsumers starts a consumer in each rack, if the brokers have racks. It reads the log from its start.
+func (w *world) spawnRackConsumers(name string) {
+	if !w.cfg.Topology.fixed() || w.cfg.Incident != "" {
+		return
+	}
+	for _, rack := range racks[:numNodes] {
+		isolation := replica.Isolation(w.Rand.IntN(2))
+		w.Spawn(name+" in rack "+rack, func(t *clients.Task) {
+			clients.RackConsumer(t, w.partitions(topicName), isolation, rack)
+		})
+	}
 }
 
 // heal ends all faults, waits until all work is complete, and records what the partitions contain.
@@ -238,6 +278,11 @@ func (w *world) heal() {
 			n.fs.SetFault(nil)
 		}
 	}
+	// These consumers meet the gaps that the others had passed before they arose.
+	w.spawnRackConsumers("late")
+	if w.cfg.CleanUp {
+		w.Spawn("late", func(t *clients.Task) { clients.Consumer(t, w.partitions(topicName), replica.ReadCommitted, 0.3) })
+	}
 	if !w.settle() || !w.writeEverywhere() {
 		return
 	}
@@ -249,14 +294,17 @@ func (w *world) heal() {
 		return
 	}
 	w.oneImage()
-	for _, tp := range append(w.read(), w.partitions(copyName)...) {
+	for _, tp := range append(w.read(), w.partitions(copyName, temporaryName)...) {
 		w.final(tp)
 	}
 	if w.hasTable() {
 		w.finalTable()
 	}
-	if w.cfg.CleanUp {
+	if w.removed.End > 0 {
 		w.finalLosses()
+	}
+	if w.cfg.UncleanElections {
+		w.finalLastCopies()
 	}
 	w.finalScrub()
 }
@@ -297,6 +345,7 @@ func (w *world) settle() bool {
 func (w *world) totalStats() Stats {
 	s := w.stats
 	s.Events = w.Ran
+	s.Redirects = w.Count.Redirects
 	s.Copied, s.Rebalances, s.OffsetReads = w.Count.Copied, w.Count.Rebalances, w.Count.OffsetReads
 	s.Writes, s.Commits, s.Aborts, s.Fenced, s.Resends = w.Count.Writes, w.Count.Commits, w.Count.Aborts, w.Count.Fenced,
 		w.Count.Resends

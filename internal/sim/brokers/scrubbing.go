@@ -17,10 +17,10 @@ import (
 
 var errUnreachable = errors.New("the broker can't be reached")
 
-// hadStorageFault reports whether anything has happened to a disk that may cause an alarm.
+// hadStorageFault reports whether anything has happened to a disk or to its records that may cause an alarm.
 func (w *world) hadStorageFault() bool {
 	s := w.stats
-	return s.Damages+s.CleanUps+s.PowerCuts+s.FullDisks+s.SlowDisks+s.HangingDisks > 0
+	return s.Damages+s.CleanUps+s.PowerCuts+s.FullDisks+s.SlowDisks+s.HangingDisks+s.UncleanElections > 0
 }
 
 // mayAlarm reports whether an alarm is justified, or comes from a process that has just crashed.
@@ -71,6 +71,7 @@ func (l *life) scrub() {
 // so that the broker meets their corruption first.
 func (l *life) scrubDamaged() {
 	w := l.w
+	l.n.nearlyFull = l.n.nearlyFull && !l.consumersAreDone()
 	q := l.member.q.Quorum()
 	whole := l.n.ready() && q.LeaderID >= 0 && len(q.Voters)%2 == 1
 	for _, r := range l.sorted() {
@@ -93,8 +94,14 @@ func (l *life) scrubDamaged() {
 	}
 	if whole && !l.Dead {
 		w.Note("-- node %d is repaired", l.n.id)
-		w.damaged = nil
+		w.damaged, l.n.nearlyFull = nil, false
 	}
+}
+
+// consumersAreDone reports whether the faults have ended, and the consumers have read this broker's partitions. A
+// deferred repair waits for that, so that the run shows whether they get by without it.
+func (l *life) consumersAreDone() bool {
+	return l.w.Healing && !slices.ContainsFunc(l.sorted(), func(r *hostedReplica) bool { return l.w.Unread(r.p) != "" })
 }
 
 // endDeadPeers ends the processes that have crashed while this one was reading their logs.
@@ -135,14 +142,14 @@ func (w *world) finalScrub() {
 }
 
 // remotely returns a function that calls another broker's replica.
-func remotely[T any](l *life, id int32, tp storage.TopicPartition,
+func remotely[T any](l *life, id int32, r *hostedReplica,
 	call func(*replica.Partition, storage.OffsetRange) (T, error)) func(context.Context, storage.OffsetRange) (T, error) {
 	return func(_ context.Context, wanted storage.OffsetRange) (none T, err error) {
-		o := l.w.nodes[id-1].life
-		if o == nil || o.Dead || o.ownEpoch == 0 || !l.w.reachable(id, l.n.id) || o.replicas[tp] == nil {
+		o, other := l.w.nodes[id-1].life, l.w.counterpart(id, r)
+		if other == nil || o.Dead || o.ownEpoch == 0 || !l.w.reachable(id, l.n.id) {
 			return none, errUnreachable
 		}
-		return call(o.replicas[tp].p, wanted)
+		return call(other.p, wanted)
 	}
 }
 
@@ -156,8 +163,8 @@ func (l *life) compare(r *hostedReplica) error {
 	for _, id := range isr {
 		if id != l.n.id {
 			c.Peers = append(c.Peers, scrub.Peer{Name: fmt.Sprint("node ", id),
-				Fingerprints:   remotely(l, id, r.tp, (*replica.Partition).Fingerprints),
-				FingerprintSum: remotely(l, id, r.tp, (*replica.Partition).FingerprintSum)})
+				Fingerprints:   remotely(l, id, r, (*replica.Partition).Fingerprints),
+				FingerprintSum: remotely(l, id, r, (*replica.Partition).FingerprintSum)})
 		}
 	}
 	rejected, err := c.Run(context.Background(), storage.OffsetRange{End: r.p.HighWatermark()})
@@ -177,7 +184,7 @@ func (l *life) sources(r *hostedReplica) (sources []scrub.Source) {
 		for _, id := range info.Replicas {
 			if id != l.n.id && slices.Contains(info.ISR, id) == inSync {
 				sources = append(sources, scrub.Source{Name: fmt.Sprint("node ", id), InSync: inSync,
-					Read: remotely(l, id, r.tp, read)})
+					Read: remotely(l, id, r, read)})
 			}
 		}
 	}
@@ -187,15 +194,20 @@ func (l *life) sources(r *hostedReplica) (sources []scrub.Source) {
 // repair fills a log's holes from the other replicas. A leader records the loss of what none of them has.
 func (l *life) repair(r *hostedReplica) {
 	w, asked := l.w, r.log().Damaged()
-	err := scrub.Attempt{Log: r.log(), Sources: l.sources(r), NowMillis: l.n.wall()}.Run(context.Background())
-	r.p.WakeAll()
+	attempt := scrub.Attempt{Log: r.log(), Sources: l.sources(r), NowMillis: l.n.wall(),
+		Deferred: l.n.nearlyFull && r.p.Serving() != nil}
+	if attempt.Deferred {
+		w.stats.DeferredRepairs++
+	}
+	err := attempt.Run(context.Background())
+	r.p.GapsChanged()
 	w.Note("node %d repairs %v of %v: %v; %v is left", l.n.id, asked, r.tp, err, r.log().Damaged())
 	absent, _ := r.log().Losses().Absent()
 	absent = storage.SubtractRanges(absent, storage.SubtractRanges(absent, asked))
 	if !errors.Is(err, scrub.ErrNoCopy) || len(absent) == 0 || r.p.Serving() != nil || w.cfg.Faulty.StopOnLoss {
 		return
 	}
-	if !w.cleanedUp(r.tp) || len(storage.SubtractRanges(absent, []storage.OffsetRange{w.removed})) > 0 {
+	if !w.cleanedUp(r.tp) || len(storage.SubtractRanges(absent, []storage.OffsetRange{w.removed.OffsetRange})) > 0 {
 		w.Broken("Lost write", "node %d gives up %v of %v", l.n.id, absent, r.tp)
 	}
 	op := metadata.ChangeLosses{TopicID: r.p.TopicID(), Partition: r.tp.Partition}

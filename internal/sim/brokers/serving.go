@@ -56,8 +56,17 @@ func (l *life) fetched(tp storage.TopicPartition, row *kmsg.FetchResponseTopicPa
 	}
 	// Record only the offsets of the latest leader. The previous leader may still respond for a while, with a higher high
 	// watermark than the new leader knows.
-	if p.Serving() == nil && p.OffsetsKnown() == nil && p.LeaderEpoch() == l.w.latestEpoch[tp] {
-		l.w.Marks(tp, row)
+	isLatestLeader := p.Serving() == nil && p.OffsetsKnown() == nil && p.LeaderEpoch() == l.w.latestEpoch[tp]
+	if isLatestLeader && tp.Topic != temporaryName && row.PreferredReadReplica < 0 {
+		// An earlier leader may have had a later log start offset, which raises the last stable offset too.
+		marks, firstKept := *row, l.w.firstKept(tp)
+		if marks.LogStartOffset < firstKept {
+			marks.LogStartOffset = -1
+		}
+		if marks.LastStableOffset < firstKept {
+			marks.LastStableOffset = -1
+		}
+		l.w.Marks(tp, &marks)
 	}
 	l.w.stats.Reads++
 	if len(row.RecordBatches) > 0 && errors.Is(p.Serving(), replica.ErrNotLeader) {
@@ -85,12 +94,20 @@ func (p checkedPartition) AppendBatches(rs []replica.AppendRequest, done []stora
 		if d.Err != nil || d.Info.Duplicate {
 			continue
 		}
-		key := leadership{p.Name(), d.Info.LeaderEpoch}
+		key := leadership{logKey(p.Name(), p.TopicID()), d.Info.LeaderEpoch}
 		if other, led := w.leaders[key]; led && other != id {
 			w.Broken("One leader", "%v: nodes %d and %d both append in epoch %d", key.tp, other, id, key.epoch)
 		}
 		w.leaders[key] = id
 	}
+}
+
+func (p checkedPartition) Read(r replica.ReadRequest) (replica.ReadResult, error) {
+	result, err := p.Partition.Read(r)
+	if errors.Is(err, storage.ErrDamaged) { // the response has only a code
+		p.l.w.Note("node %d can't read %v at %d: %v", p.l.n.id, p.Name(), r.Offset, err)
+	}
+	return result, err
 }
 
 // AwaitCommitted checks the replicas at the moment of the commit.
@@ -111,6 +128,9 @@ func (p checkedPartition) ReadAsReplica(r replica.ReplicaRead) (replica.ReadResu
 	}
 	if p.l.w.cfg.Faulty.TruncateToHighWatermark {
 		r.LastFetchedEpoch = -1
+	}
+	if p.l.w.cfg.Faulty.IgnoreFollowerGaps {
+		r.ServesFrom = 0
 	}
 	result, err := p.Partition.ReadAsReplica(r)
 	if result.Records.Bytes > 0 {

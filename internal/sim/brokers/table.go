@@ -19,19 +19,19 @@ const tableKeys = 100
 
 func (w *world) hasTable() bool { return w.cfg.Compaction || w.cfg.CleanUp }
 
-// writeTable keeps setting and deleting keys until the faults end.
-func (w *world) writeTable() {
+// writeKeys keeps setting and deleting keys in a partition until the faults end.
+func (w *world) writeKeys(tp storage.TopicPartition) {
 	if !w.Healing {
-		w.appendToTable()
-		w.After(w.Rand.Int64N(150*events.Millisecond), "table", w.writeTable)
+		w.appendKeys(tp)
+		w.After(w.Rand.Int64N(150*events.Millisecond), "table", func() { w.writeKeys(tp) })
 	}
 }
 
-// appendToTable appends a batch on each broker that takes itself for the leader.
-func (w *world) appendToTable() {
+// appendKeys appends a batch on each broker that takes itself for the leader.
+func (w *world) appendKeys(tp storage.TopicPartition) {
 	for _, n := range w.nodes {
 		l := n.life
-		if l == nil || l.Paused() || l.replicas[table] == nil {
+		if l == nil || l.Paused() || l.replicas[tp] == nil {
 			continue
 		}
 		b := batch.NewBuilder()
@@ -47,7 +47,7 @@ func (w *world) appendToTable() {
 			panic(err)
 		}
 		// Only what becomes committed counts.
-		l.Do(func() { _, _ = l.replicas[table].p.Append(replica.AppendRequest{Batch: parsed, Acks: -1}) })
+		l.Do(func() { _, _ = l.replicas[tp].p.Append(replica.AppendRequest{Batch: parsed, Acks: -1}) })
 	}
 }
 
@@ -55,7 +55,7 @@ func (w *world) appendToTable() {
 func (w *world) finalTable() {
 	var committed []record
 	for _, offset := range slices.Sorted(maps.Keys(w.committed[table])) {
-		if offset >= w.removed.End {
+		if offset >= w.firstKept(table) {
 			committed = append(committed, w.committed[table][offset])
 		}
 	}
@@ -65,7 +65,7 @@ func (w *world) finalTable() {
 		if r == nil {
 			continue
 		}
-		got := latestValues(w.contents(n.life, r, w.removed.End, r.p.HighWatermark()))
+		got := latestValues(w.contents(n.life, r, w.firstKept(table), r.p.HighWatermark()))
 		for i := range tableKeys {
 			if key := fmt.Sprint(i); got[key] != want[key] {
 				w.Broken("Table", "node %d has %v for key %s, and %v was committed", n.id, got[key], key, want[key])

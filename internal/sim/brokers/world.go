@@ -31,6 +31,12 @@ type Config struct {
 	Compaction bool
 	// CleanUp removes the same segments from all replicas of one partition. It excludes Compaction and Damage.
 	CleanUp bool
+	// Retention makes the records of the log expire within seconds. It excludes Compaction and CleanUp.
+	Retention bool
+	// Deletions adds a topic that is deleted and created again, while transactions write to it and consumers read it.
+	Deletions bool
+	// UncleanElections adds a partition that an operator takes away from its only in-sync replica. It excludes Damage.
+	UncleanElections bool
 	// SoundDisks leaves out all storage faults, so that no alarm is ever justified.
 	SoundDisks bool
 	// Cancellations adds reassignments that are canceled or replaced soon after they have started.
@@ -98,6 +104,14 @@ type Faulty struct {
 	HideCompaction bool
 	// StopOnLoss stops leaders from recording losses.
 	StopOnLoss bool
+	// FollowersExpire makes followers apply retention by their own clocks.
+	FollowersExpire bool
+	// IgnoreDeletions hides the deletion of a topic from a running broker's replicas.
+	IgnoreDeletions bool
+	// DeleteMovedReplicas makes every replica that has moved count as deleted, even if its broker has kept it.
+	DeleteMovedReplicas bool
+	// IgnoreFollowerGaps makes leaders send consumers to followers that lack their offsets.
+	IgnoreFollowerGaps bool
 }
 
 // Result is the outcome of a run.
@@ -119,6 +133,15 @@ type Stats struct {
 	Damages int
 	// Cleanings counts the compactions that removed records, and CleanUps the scripts that removed segments.
 	Cleanings, CleanUps int
+	// LostMarkers counts the transaction markers that those scripts took. DeferredRepairs counts the attempts on a nearly
+	// full disk.
+	LostMarkers, DeferredRepairs int
+	// Expirations counts the runs of retention that deleted records, and Deletions the deleted topics.
+	Expirations, Deletions int
+	// Redirects counts how often a consumer was sent to another replica.
+	Redirects int
+	// UncleanElections counts the operator's requests. KeptReplicas counts the moved replicas that became strays.
+	UncleanElections, KeptReplicas int
 }
 
 // world is one run.
@@ -149,8 +172,13 @@ type world struct {
 	committed   map[storage.TopicPartition]map[int64]record // the committed records, by offset
 	controllers map[int32]int32                             // the controller of each term
 
-	// removed are the offsets of the table that at least one replica has lost to Config.CleanUp.
-	removed storage.OffsetRange
+	retentionMillis int64
+	// removed is what Config.CleanUp has removed, or the zero value.
+	removed removal
+	// strandedUntil is the time until which a leader of the lossy partition is cut off or away.
+	strandedUntil int64
+	// lossyRecords are all records that were ever committed in the lossy partition, with repetitions.
+	lossyRecords []record
 
 	// These flags record whether the incident has started, and what it forbids. checkedIndex is the last metadata index
 	// that was checked against them.

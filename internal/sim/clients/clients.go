@@ -36,6 +36,11 @@ type World struct {
 	// accepts any sequence number from an unknown producer, so if the first batch went to another leader, the second could
 	// otherwise overtake it.
 	OneAtFirst bool
+	// Recreated is a topic that is deleted and created again, so that its offsets and producer states start over.
+	Recreated string
+	// Expired has the highest log start offset that a leader's retention has chosen for each partition. The next leader
+	// may not have learned of it.
+	Expired map[storage.TopicPartition]int64
 	// Timeout is how long clients wait for a response, in µs.
 	Timeout int64
 	Tasks   []*Task
@@ -49,7 +54,7 @@ type World struct {
 
 // Counts counts what the clients did.
 type Counts struct {
-	Writes, Commits, Aborts, Fenced, Resends, Copied, Rebalances, OffsetReads int
+	Writes, Commits, Aborts, Fenced, Resends, Copied, Rebalances, OffsetReads, Redirects int
 }
 
 // Cluster tells clients what they need to know about the brokers.
@@ -75,6 +80,8 @@ type To struct {
 	Group string
 	// Follower means that any replica of the partition may be used.
 	Follower bool
+	// NotOlder excludes a coordinator that is older than one that the client has already used.
+	NotOlder bool
 
 	broker   int32 // a specific broker, unless it is 0
 	promptly bool  // the request never arrives after its connection has broken

@@ -16,8 +16,10 @@ import (
 type consumer struct {
 	*Client
 	isolation replica.Isolation
-	cursors   []*cursor
-	sessions  map[int32]*fetchSession
+	// rack is client.rack, or empty.
+	rack     string
+	cursors  []*cursor
+	sessions map[int32]*fetchSession
 }
 
 // cursor is a consumer's position in a partition. It has read from start up to next.
@@ -37,8 +39,19 @@ type fetchSession struct {
 
 // Consumer reads all partitions for as long as the run lasts. followers is the probability of fetching from a follower.
 func Consumer(t *Task, of []storage.TopicPartition, isolation replica.Isolation, followers float64) {
-	w := t.w
-	c := &consumer{Client: newClient(t, w.Timeout), isolation: isolation, sessions: map[int32]*fetchSession{}}
+	c := &consumer{Client: newClient(t, t.w.Timeout), isolation: isolation}
+	c.run(of, followers)
+}
+
+// RackConsumer is a Consumer with client.rack. It reads from the replicas to which the leaders send it (KIP-392).
+func RackConsumer(t *Task, of []storage.TopicPartition, isolation replica.Isolation, rack string) {
+	c := &consumer{Client: newClient(t, t.w.Timeout), isolation: isolation, rack: rack}
+	c.run(of, 0)
+}
+
+func (c *consumer) run(of []storage.TopicPartition, followers float64) {
+	w := c.w
+	c.sessions = map[int32]*fetchSession{}
 	for _, tp := range of {
 		c.cursors = append(c.cursors, &cursor{tp: tp})
 	}
@@ -76,6 +89,9 @@ func (c *consumer) note(k *cursor) {
 func (c *consumer) request(broker int32, s *fetchSession) *kmsg.FetchRequest {
 	req := newFetch(leaderFetch, c.isolation)
 	req.SessionID, req.SessionEpoch, req.MaxWaitMillis = s.id, s.epoch, c.w.Rand.Int32N(400)
+	if c.rack != "" {
+		req.Version, req.Rack = anyReplicaFetch, c.rack
+	}
 	for _, k := range c.cursors {
 		switch offset, has := s.offsets[k]; {
 		case k.broker == broker && (!has || offset != k.next):
@@ -113,23 +129,36 @@ func (c *consumer) fetch(broker int32) {
 		for i, row := range t.Partitions {
 			tp := storage.TopicPartition{Topic: t.Topic, Partition: row.Partition}
 			k := c.cursors[slices.IndexFunc(c.cursors, func(k *cursor) bool { return k.tp == tp })]
-			if row.ErrorCode == 0 {
-				var reads []history.Read
-				reads, k.next = c.values(tp, &t.Partitions[i], k.next, c.isolation)
-				c.w.History.Reads = append(c.w.History.Reads, reads...)
-				continue
-			}
-			// On a follower, this may just be replication lag.
-			if row.ErrorCode == kerr.OffsetOutOfRange.Code && req.Version == leaderFetch {
-				c.reset(k)
-			}
-			k.broker = 0
+			c.handle(k, req, &t.Partitions[i])
 		}
 	}
 }
 
-// reset moves the consumer to the log start offset after OFFSET_OUT_OF_RANGE from the leader.
-func (c *consumer) reset(k *cursor) {
+// handle acts on one partition of a fetch response.
+func (c *consumer) handle(k *cursor, req *kmsg.FetchRequest, row *kmsg.FetchResponseTopicPartition) {
+	switch {
+	case row.ErrorCode != 0:
+		c.w.Note("%s: %v at %d on node %d: %v", c.Name, k.tp, k.next, k.broker, kerr.ErrorForCode(row.ErrorCode))
+		// On a follower, this may just be replication lag.
+		if row.ErrorCode == kerr.OffsetOutOfRange.Code && !k.follower {
+			c.reset(k, req.Version == leaderFetch)
+		}
+		k.broker = 0
+	case row.PreferredReadReplica >= 0:
+		c.w.Count.Redirects++
+		k.broker, k.follower = row.PreferredReadReplica, true
+	default:
+		var reads []history.Read
+		reads, k.next = c.values(k.tp, row, k.next, c.isolation)
+		if k.tp.Topic != c.w.Recreated {
+			c.w.History.Reads = append(c.w.History.Reads, reads...)
+		}
+	}
+}
+
+// reset moves the consumer to the log start offset after OFFSET_OUT_OF_RANGE. fromLeader is set if only a leader can
+// have responded so.
+func (c *consumer) reset(k *cursor, fromLeader bool) {
 	req, p := kmsg.NewPtrListOffsetsRequest(), kmsg.NewListOffsetsRequestTopicPartition()
 	req.Version, p.Partition, p.Timestamp = 7, k.tp.Partition, -2
 	req.Topics = []kmsg.ListOffsetsRequestTopic{{Topic: k.tp.Topic,
@@ -139,7 +168,9 @@ func (c *consumer) reset(k *cursor) {
 		return
 	}
 	switch start := resp.Topics[0].Partitions[0].Offset; {
-	case start < k.next:
+	case k.tp.Topic == c.w.Recreated:
+		k.start, k.next = start, start
+	case start < k.next && fromLeader && k.next >= c.w.Expired[k.tp]:
 		c.w.Broken("Durable", "%s is at offset %d of %v, which is out of range, and the log starts at %d", c.Name, k.next,
 			k.tp, start)
 	case start > k.next:
@@ -154,7 +185,8 @@ func (w *World) Unread(p *replica.Partition) string {
 	for _, c := range w.consumers {
 		for _, k := range c.cursors {
 			if k.tp == p.Name() && k.next < highWatermark && !w.Over {
-				return fmt.Sprintf("%s has read %v up to %d of %d", c.Name, k.tp, k.next, highWatermark)
+				return fmt.Sprintf("%s has read %v up to %d of %d, and asks node %d", c.Name, k.tp, k.next, highWatermark,
+					k.broker)
 			}
 		}
 	}

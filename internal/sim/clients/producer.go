@@ -41,6 +41,8 @@ type sender struct {
 	// last is the most recently acknowledged batch, as long as the partition has no batch with a later sequence number.
 	last   *outgoing
 	failed error // why nothing more can be sent
+	// excused is set if that is because a log has rightly forgotten one of its batches.
+	excused bool
 }
 
 func newSender(c *Client, txnID string, v2 bool) *sender {
@@ -191,7 +193,8 @@ func (s *sender) onResponse(o *outgoing, offset int64, err error) {
 			s.last = o
 		}
 	case at < 0: // a deliberate duplicate from resend
-		if errors.Is(err, kerr.OutOfOrderSequenceNumber) && s.last == o && s.failed == nil && !s.c.w.History.Lossy {
+		mustKnowBatch := s.c.w.remembersProducers(o.tp) && s.last == o && s.failed == nil
+		if errors.Is(err, kerr.OutOfOrderSequenceNumber) && mustKnowBatch {
 			s.c.w.Broken("Dedup survives", "%s sends its last batch to %v again, and is told: %v", s.c.Name, o.tp, err)
 		}
 		return
@@ -200,7 +203,8 @@ func (s *sender) onResponse(o *outgoing, offset int64, err error) {
 	default:
 		// Compaction removes all but a producer's last batch, so after a crash the log can no longer deduplicate the earlier
 		// ones.
-		if errors.Is(err, kerr.OutOfOrderSequenceNumber) && !s.c.w.Cluster.Compacted(o.tp.Topic) && !s.c.w.History.Lossy {
+		mustKnowBatch := s.c.w.remembersProducers(o.tp) && !s.c.w.Cluster.Compacted(o.tp.Topic)
+		if errors.Is(err, kerr.OutOfOrderSequenceNumber) && mustKnowBatch {
 			s.c.w.Broken("Dedup survives", "%s sends its oldest batch without an answer to %v, producer %v, and is told: %v",
 				s.c.Name, o.tp, s.producer, err)
 		}
@@ -211,8 +215,14 @@ func (s *sender) onResponse(o *outgoing, offset int64, err error) {
 		}
 		s.c.w.Note("%s: %v: %v", s.c.Name, o.tp, err)
 		s.failed = err
+		s.excused = errors.Is(err, kerr.OutOfOrderSequenceNumber) && !mustKnowBatch
 	}
 	s.pump()
+}
+
+// remembersProducers reports whether a partition's leader must know each batch that the partition has acknowledged.
+func (w *World) remembersProducers(tp storage.TopicPartition) bool {
+	return !w.History.Lossy && tp.Topic != w.Recreated && w.History.Forgotten[tp.String()] == 0
 }
 
 // later retries a batch after a backoff.
@@ -271,7 +281,7 @@ func IdempotentProducer(t *Task, to []storage.TopicPartition, batches int) {
 	}
 	for !s.flush(second) {
 		if s.failed != nil {
-			if errors.Is(s.failed, kerr.OutOfOrderSequenceNumber) && w.Cluster.Compacted(to[0].Topic) {
+			if s.excused {
 				return
 			}
 			w.Broken("Progress", "%s, an idempotent producer, can't go on: %v", t.Name, s.failed)

@@ -146,7 +146,7 @@ func (p *transactional) end(t *history.Transaction, commit bool) {
 	}
 	clear(p.added)
 	p.last = nil // a batch isn't deduplicated once its transaction has ended
-	r, attempts, responded := p.endTxn(commit)
+	r, attempts, responded := p.endTxn(p.coordinator(), commit)
 	switch {
 	case !responded:
 		p.ready = false
@@ -176,14 +176,14 @@ func (p *transactional) end(t *history.Transaction, commit bool) {
 }
 
 // endTxn requests the end of the transaction until it gets a final response, or gives up.
-func (p *transactional) endTxn(commit bool) (r *kmsg.EndTxnResponse, attempts int, responded bool) {
+func (p *transactional) endTxn(to To, commit bool) (r *kmsg.EndTxnResponse, attempts int, responded bool) {
 	req := &kmsg.EndTxnRequest{Version: 4, TransactionalID: p.id, ProducerID: p.producer.ID,
 		ProducerEpoch: p.producer.Epoch, Commit: commit}
 	if p.v2 {
 		req.Version = 5
 	}
 	for attempts = 1; attempts <= 60; attempts++ {
-		r, err := call[*kmsg.EndTxnResponse](p.Client, p.coordinator(), req)
+		r, err := call[*kmsg.EndTxnResponse](p.Client, to, req)
 		if err == nil && !retriableCode(r.ErrorCode) {
 			return r, attempts, true
 		}
@@ -195,7 +195,10 @@ func (p *transactional) endTxn(commit bool) (r *kmsg.EndTxnResponse, attempts in
 // abortNothing aborts an empty transaction, as clients do if they don't know whether their records arrived (TXN-13).
 // Call it right after a transaction has ended: then only another instance can have fenced the producer.
 func (p *transactional) abortNothing() {
-	r, _, responded := p.endTxn(false)
+	// A real client stays with the coordinator that has just responded. A former one wouldn't know the producer's epoch.
+	to := p.coordinator()
+	to.NotOlder = true
+	r, _, responded := p.endTxn(to, false)
 	if responded && r.ErrorCode == 0 {
 		p.setProducer(txncoord.Producer{ID: r.ProducerID, Epoch: r.ProducerEpoch})
 		return

@@ -7,12 +7,6 @@ import (
 	"slices"
 )
 
-// place is one offset of a partition.
-type place struct {
-	partition string
-	offset    int64
-}
-
 // checker is a history with the indexes that the rules need.
 type checker struct {
 	h          *History
@@ -20,12 +14,14 @@ type checker struct {
 
 	writes map[string]*Write // by value
 	finals map[string]*Final
-	values map[place]string  // the value that any client saw at each offset
-	places map[string]place  // the offset of each value
-	final  map[place]string  // what a final read_uncommitted reader sees
-	stable map[place]string  // what a final read_committed reader sees
+	values map[Place]string  // the value that any client saw at each offset
+	places map[string]Place  // the offset of each value
+	final  map[Place]string  // what a final read_uncommitted reader sees
+	stable map[Place]string  // what a final read_committed reader sees
 	latest map[string]string // by partition and key: the value with the largest offset in finals
 	seen   map[*Transaction]int64
+	// repeatable has the values that were at an offset below History.Forgotten.
+	repeatable map[string]bool
 }
 
 // maxViolations is how many violations of one invariant are reported. One bug often shows up in many places.
@@ -46,9 +42,10 @@ func (c *checker) fail(invariant, format string, args ...any) {
 // Check returns the violations, in the order of the rules.
 func Check(h *History) []Violation {
 	c := &checker{
-		h: h, writes: map[string]*Write{}, finals: map[string]*Final{}, values: map[place]string{},
-		places: map[string]place{},
-		final:  map[place]string{}, stable: map[place]string{}, latest: map[string]string{}, seen: map[*Transaction]int64{},
+		h: h, writes: map[string]*Write{}, finals: map[string]*Final{}, values: map[Place]string{},
+		places: map[string]Place{},
+		final:  map[Place]string{}, stable: map[Place]string{}, latest: map[string]string{}, seen: map[*Transaction]int64{},
+		repeatable: map[string]bool{},
 	}
 	for _, w := range h.Writes {
 		c.writes[w.Value] = w
@@ -57,11 +54,11 @@ func Check(h *History) []Violation {
 		f := &h.Finals[i]
 		c.finals[f.Partition] = f
 		for _, r := range f.Uncommitted {
-			c.final[place{f.Partition, r.Offset}] = r.Value
+			c.final[Place{f.Partition, r.Offset}] = r.Value
 			c.latest[f.Partition+"\x00"+r.Key] = r.Value
 		}
 		for _, r := range f.Committed {
-			c.stable[place{f.Partition, r.Offset}] = r.Value
+			c.stable[Place{f.Partition, r.Offset}] = r.Value
 		}
 	}
 	c.beginning()
@@ -103,28 +100,42 @@ func (c *checker) everyRead(fn func(r *Read)) {
 	}
 }
 
+func (c *checker) findRepeatable() {
+	for _, w := range c.h.Writes {
+		if slices.ContainsFunc(w.Offsets, func(o int64) bool { return o < c.h.Forgotten[w.Partition] }) {
+			c.repeatable[w.Value] = true
+		}
+	}
+	c.everyRead(func(r *Read) {
+		if r.Offset < c.h.Forgotten[r.Partition] {
+			c.repeatable[r.Value] = true
+		}
+	})
+}
+
 // oneValue checks that an offset never has two values, and that a value is at only one offset (Duplicate).
 func (c *checker) oneValue() {
-	put := func(p place, value, who string) {
+	c.findRepeatable()
+	put := func(p Place, value, who string) {
 		if old, ok := c.values[p]; ok && old != value {
-			c.fail("One value", "%s@%d was %q, and %q for %s", p.partition, p.offset, old, value, who)
+			c.fail("One value", "%s@%d was %q, and %q for %s", p.Partition, p.Offset, old, value, who)
 		}
 		c.values[p] = value
-		if old, ok := c.places[value]; ok && old != p {
-			c.fail("Duplicate", "%q stands at %s@%d and at %s@%d", value, old.partition, old.offset, p.partition, p.offset)
+		if old, ok := c.places[value]; ok && old != p && !c.repeatable[value] {
+			c.fail("Duplicate", "%q stands at %s@%d and at %s@%d", value, old.Partition, old.Offset, p.Partition, p.Offset)
 		}
 		c.places[value] = p
 	}
 	for _, w := range c.h.Writes {
 		for _, o := range w.Offsets {
 			// Differing offsets are reported by the rule "Dedup survives".
-			if prev, ok := c.places[w.Value]; !ok || prev.offset == o {
-				put(place{w.Partition, o}, w.Value, w.Producer+", who was told so")
+			if prev, ok := c.places[w.Value]; !ok || prev.Offset == o {
+				put(Place{w.Partition, o}, w.Value, w.Producer+", who was told so")
 			}
 		}
 	}
 	c.everyRead(func(r *Read) {
-		put(place{r.Partition, r.Offset}, r.Value, r.Consumer)
+		put(Place{r.Partition, r.Offset}, r.Value, r.Consumer)
 		switch w := c.writes[r.Value]; {
 		case w == nil:
 			c.fail("One value", "%s read %q at %s@%d, which nobody wrote", r.Consumer, r.Value, r.Partition, r.Offset)
@@ -136,9 +147,13 @@ func (c *checker) oneValue() {
 	})
 }
 
-// mayBeGone reports whether a written record may be missing, because the log starts after it or compaction removed it.
+// mayBeGone reports whether a written record may be missing, because the log starts after it, compaction removed it, or
+// it is lost.
 func (c *checker) mayBeGone(w *Write, f *Final) bool {
 	if w.Offset >= 0 && w.Offset < f.LogStart {
+		return true
+	}
+	if c.h.Lost[Place{w.Partition, w.Offset}] {
 		return true
 	}
 	if !c.h.Compacted[w.Partition] {
@@ -152,8 +167,11 @@ func (c *checker) mayBeGone(w *Write, f *Final) bool {
 		return false
 	}
 	at, ok := c.places[newer.Value]
-	return ok && at.offset > w.Offset
+	return ok && at.Offset > w.Offset
 }
+
+// markerLost reports whether a partition no longer shows how the transaction of a record has ended.
+func (c *checker) markerLost(w *Write) bool { return c.h.MarkerLost[c.places[w.Value]] }
 
 // durable checks that an acknowledged record is at the offset in its acknowledgement.
 func (c *checker) durable() {
@@ -162,7 +180,7 @@ func (c *checker) durable() {
 		if f == nil || w.Outcome != Done || w.Offset < 0 || c.mayBeGone(w, f) {
 			continue
 		}
-		if got, ok := c.final[place{w.Partition, w.Offset}]; !ok || got != w.Value {
+		if got, ok := c.final[Place{w.Partition, w.Offset}]; !ok || got != w.Value {
 			c.fail("Durable", "%q was acknowledged at %s@%d by time %d, where %q stands in the end (log start %d, end %d)",
 				w.Value, w.Partition, w.Offset, w.End, got, f.LogStart, f.End)
 		}
@@ -216,7 +234,7 @@ func (c *checker) endOffset() {
 func (c *checker) dedup() {
 	for _, w := range c.h.Writes {
 		for _, o := range w.Offsets {
-			if o != w.Offsets[0] {
+			if o != w.Offsets[0] && !c.repeatable[w.Value] {
 				c.fail("Dedup survives", "%q was acknowledged at %s@%d, and when it was sent again at %d", w.Value, w.Partition,
 					w.Offsets[0], o)
 				break
@@ -230,7 +248,7 @@ func (c *checker) order() {
 	type line struct{ producer, partition string }
 	lines := map[line][]*Write{}
 	for _, w := range c.h.Writes {
-		if p, ok := c.places[w.Value]; ok && p.partition == w.Partition {
+		if p, ok := c.places[w.Value]; ok && p.Partition == w.Partition && !c.repeatable[w.Value] {
 			l := line{w.Producer, w.Partition}
 			lines[l] = append(lines[l], w)
 		}
@@ -242,9 +260,9 @@ func (c *checker) order() {
 		slices.SortStableFunc(writes, func(a, b *Write) int { return cmp.Compare(a.Seq, b.Seq) })
 		for i := 1; i < len(writes); i++ {
 			a, b := c.places[writes[i-1].Value], c.places[writes[i].Value]
-			if a.offset >= b.offset {
+			if a.Offset >= b.Offset {
 				c.fail("Order", "%s wrote %q before %q, which stand at %s@%d and @%d", w.Producer, writes[i-1].Value,
-					writes[i].Value, w.Partition, a.offset, b.offset)
+					writes[i].Value, w.Partition, a.Offset, b.Offset)
 			}
 		}
 	}
@@ -254,11 +272,11 @@ func (c *checker) order() {
 func (c *checker) lostWrite() {
 	type who struct {
 		consumer string
-		place
+		Place
 	}
 	had := map[who]bool{}
 	for _, r := range c.h.Reads {
-		had[who{r.Consumer, place{r.Partition, r.Offset}}] = true
+		had[who{r.Consumer, Place{r.Partition, r.Offset}}] = true
 	}
 	byPartition := map[string][]*Write{}
 	for _, w := range c.h.Writes {
@@ -275,7 +293,11 @@ func (c *checker) lostWrite() {
 			if p.Committed && w.Transaction != nil && w.Transaction.Outcome != Done {
 				continue
 			}
-			if !had[who{p.Consumer, place{w.Partition, w.Offset}}] {
+			mayBeFiltered := p.Committed && c.markerLost(w)
+			if mayBeFiltered || c.h.Lost[Place{w.Partition, w.Offset}] {
+				continue
+			}
+			if !had[who{p.Consumer, Place{w.Partition, w.Offset}}] {
 				c.fail("Lost write", "%s has read %s from %d up to %d, and not %q at %d", p.Consumer, p.Partition, p.From, p.Next,
 					w.Value, w.Offset)
 			}
@@ -288,10 +310,10 @@ func (c *checker) unseen() {
 	for _, w := range c.h.Writes {
 		f := c.finals[w.Partition]
 		if f == nil || w.Outcome != Done || w.Transaction != nil && w.Transaction.Outcome != Done || w.Offset < 0 ||
-			c.mayBeGone(w, f) {
+			c.mayBeGone(w, f) || c.markerLost(w) {
 			continue
 		}
-		if c.stable[place{w.Partition, w.Offset}] != w.Value {
+		if c.stable[Place{w.Partition, w.Offset}] != w.Value {
 			c.fail("Unseen", "%q was acknowledged at %s@%d, and a read_committed reader doesn't find it there in the end",
 				w.Value, w.Partition, w.Offset)
 		}
@@ -303,7 +325,7 @@ func (c *checker) unseen() {
 func (c *checker) abortedUnseen() {
 	c.everyRead(func(r *Read) {
 		w := c.writes[r.Value]
-		if !r.Committed || w == nil || w.Transaction == nil {
+		if !r.Committed || w == nil || w.Transaction == nil || c.markerLost(w) {
 			return
 		}
 		t := w.Transaction
@@ -332,14 +354,14 @@ func (c *checker) atomic() {
 		}
 		for _, w := range t.Writes {
 			f := c.finals[w.Partition]
-			if f == nil || w.Outcome != Done || w.Offset < 0 || c.mayBeGone(w, f) {
+			if f == nil || w.Outcome != Done || w.Offset < 0 || c.mayBeGone(w, f) || c.markerLost(w) {
 				continue
 			}
 			if c.h.Compacted[w.Partition] && t.Outcome != Done {
 				// A transaction that may have been aborted can lose its records to compaction, which mayBeGone doesn't account for.
 				continue
 			}
-			if c.stable[place{w.Partition, w.Offset}] != w.Value {
+			if c.stable[Place{w.Partition, w.Offset}] != w.Value {
 				c.fail("Atomic", "%s was seen, and its %q at %s@%d isn't", t.Name, w.Value, w.Partition, w.Offset)
 			}
 		}
@@ -350,14 +372,18 @@ func (c *checker) atomic() {
 func (c *checker) beginning() {
 	there := map[string]bool{}
 	for p, value := range c.final {
-		there[p.partition+"\x00"+value] = true
+		there[p.Partition+"\x00"+value] = true
+	}
+	hasGap := map[string]bool{}
+	for p := range c.h.Lost {
+		hasGap[p.Partition] = true
 	}
 	for _, t := range c.transactions() {
 		missing := map[string]*Write{}
 		for _, w := range t.Writes {
 			f := c.finals[w.Partition]
 			switch before := missing[w.Partition]; {
-			case f == nil || f.LogStart > 0 || c.h.Compacted[w.Partition]:
+			case f == nil || f.LogStart > 0 || c.h.Compacted[w.Partition] || hasGap[w.Partition]:
 			case !there[w.Partition+"\x00"+w.Value]:
 				missing[w.Partition] = w
 			case before != nil:

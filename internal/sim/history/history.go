@@ -188,6 +188,12 @@ type Copy struct {
 	Committed map[string]int64
 }
 
+// Place is one offset of a partition.
+type Place struct {
+	Partition string
+	Offset    int64
+}
+
 // History is what the clients of a run saw.
 type History struct {
 	Writes      []*Write
@@ -202,6 +208,12 @@ type History struct {
 	Copies      []Copy
 	// Compacted holds the compacted partitions. They keep the last record of each key, and maybe more.
 	Compacted map[string]bool
+	// Lost holds the offsets that every replica has lost to a storage fault. MarkerLost holds those of the transactions
+	// whose marker was among them: read_committed may return such a record or not, whatever its transaction's outcome.
+	Lost, MarkerLost map[Place]bool
+	// Forgotten has the offset at which a replica of a partition has started over, because its leader's retention had
+	// deleted the records before. As in Kafka, that replica can't deduplicate them.
+	Forgotten map[string]int64
 	// Sequential holds the read_committed consumers that read each partition once from its start, and never seek. They
 	// need no Positions, and must not read partitions that lose records to retention or compaction.
 	Sequential map[string]bool

@@ -1,0 +1,99 @@
+package brokers
+
+import (
+	"fmt"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/storage"
+)
+
+// This file has Config.Retention: the records of the log expire within seconds.
+
+func (w *world) retentionConfig() metadata.ConfigValue {
+	return metadata.ConfigValue{Key: "retention.ms", Value: new(fmt.Sprint(w.retentionMillis))}
+}
+
+// retain stands in for the node's retention task.
+func (l *life) retain() {
+	if !l.w.cfg.Retention || l.w.Healing || !l.leased || !l.w.Chance(0.2) {
+		return
+	}
+	l.awaitLatestMetadata(func(err error) {
+		if err != nil {
+			return
+		}
+		for _, r := range l.sorted() {
+			if r.log() != nil && !l.Dead {
+				l.applyRetention(r)
+			}
+		}
+		_ = l.manager.RemoveDeleted(l.n.wall()) // the next run tries again
+	})
+}
+
+// applyRetention applies retention to a replica. checkLogStart then finds what it should not have deleted.
+func (l *life) applyRetention(r *hostedReplica) {
+	w, now := l.w, l.n.wall()
+	l.checkReplica(r)
+	before, expirable := r.log().LogStartOffset(), l.expirable(r, now)
+	if w.cfg.Faulty.FollowersExpire {
+		r.p.ApplyRetention(now)
+	} else {
+		r.p.ApplyLeadersRetention(now)
+	}
+	if l.img.Partition(r.tp.Topic, r.tp.Partition).Leader != l.n.id {
+		return
+	}
+
+	start := r.log().LogStartOffset()
+	if l.Dead {
+		start = expirable // the next process finds out how far the deletion has come
+	}
+	if start > before {
+		w.Note("node %d expires %v below %d", l.n.id, r.tp, start)
+		w.stats.Expirations++
+		w.Expired[r.tp] = max(w.Expired[r.tp], min(start, expirable))
+	}
+}
+
+// expirable returns the offset below which a replica's records are committed, and older than their retention.
+func (l *life) expirable(r *hostedReplica, nowMillis int64) (offset int64) {
+	if r.tp.Topic != topicName {
+		return 0
+	}
+	for offset = r.log().LogStartOffset(); offset < r.p.HighWatermark(); offset++ {
+		if nowMillis-l.w.committed[r.key][offset].millis < l.w.retentionMillis {
+			break
+		}
+	}
+	return offset
+}
+
+// trackRestart updates History.Forgotten if a follower that ended at the given offset has skipped expired records.
+func (w *world) trackRestart(follower *replica.Partition, endBefore int64) {
+	log, name := follower.OpenedLog(), follower.Name().String()
+	if w.cfg.Retention && log != nil && log.LogStartOffset() > endBefore {
+		w.History.Forgotten[name] = max(w.History.Forgotten[name], log.LogStartOffset())
+	}
+}
+
+// checkLogStart checks that a replica has deleted only what a leader's retention has.
+func (l *life) checkLogStart(r *hostedReplica) {
+	w := l.w
+	if w.cfg.Compaction {
+		return // it may remove the oldest records
+	}
+	if start, allowed := r.log().LogStartOffset(), w.firstKept(r.tp); start > allowed {
+		w.Broken("Evidence", "%v starts at %d on node %d, but no leader has deleted more than the offsets below %d",
+			r.tp, start, l.n.id, allowed)
+	}
+}
+
+// firstKept returns the offset from which on every replica of a partition must have all committed records.
+func (w *world) firstKept(tp storage.TopicPartition) int64 {
+	if w.cleanedUp(tp) {
+		return max(w.Expired[tp], w.removed.End)
+	}
+	return w.Expired[tp]
+}
