@@ -62,7 +62,7 @@ const (
 // logs are not open yet.
 func (r *Replicas) reconcile(d metadata.Delta, img *metadata.Image, from origin) (added []*replica.Partition) {
 	var changed changedTopics
-	var moved []*replica.Partition
+	var moved []movedReplica
 	// A delta lists a topic's partitions together, so the topic's configs are resolved once.
 	var topic string
 	var minISR int
@@ -78,7 +78,7 @@ func (r *Replicas) reconcile(d metadata.Delta, img *metadata.Image, from origin)
 			p.Update(c.New, minISR)
 		case hosted:
 			changed.edit(c, published).partitions[c.Partition] = nil
-			moved = append(moved, p)
+			moved = append(moved, movedReplica{p, c.Old})
 		case assigned:
 			t := changed.edit(c, published)
 			tp := storage.TopicPartition{Topic: topic, Partition: c.Partition}
@@ -91,8 +91,8 @@ func (r *Replicas) reconcile(d metadata.Delta, img *metadata.Image, from origin)
 
 	// Requests stop finding a moved replica before its log is removed.
 	r.publish(changed)
-	for _, p := range moved {
-		r.removeMoved(p, img)
+	for _, m := range moved {
+		r.removeMoved(m, img)
 	}
 	return added
 }

@@ -1,6 +1,8 @@
 package hosting
 
 import (
+	"slices"
+
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/replica"
 	"github.com/kbroker/kbroker/storage"
@@ -24,11 +26,19 @@ func (r *Replicas) removeTopic(name string) {
 	}
 }
 
-// removeMoved removes a replica that has moved to other brokers.
-func (r *Replicas) removeMoved(p *replica.Partition, img *metadata.Image) {
+// movedReplica is a replica that has moved to other brokers.
+type movedReplica struct {
+	*replica.Partition
+	// before is the partition in the previous image.
+	before *metadata.PartitionInfo
+}
+
+// removeMoved deletes a moved replica, unless it may have the last copy of records.
+func (r *Replicas) removeMoved(p movedReplica, img *metadata.Image) {
 	self := img.Broker(r.nodeID)
 	away := self == nil || !self.Active()
 	keep := away && mayBeLastCopy(img, p.TopicID(), p.Name().Partition, p.RemoteLog())
+	keep = keep || r.isPassedOver(p, img)
 	p.Stop(replica.ErrNotLeader)
 	if !keep {
 		r.remove(p.Name())
@@ -46,6 +56,27 @@ func (r *Replicas) removeMoved(p *replica.Partition, img *metadata.Image) {
 func mayBeLastCopy(img *metadata.Image, topic metadata.TopicID, partition int32, remote *metadata.RemoteLog) bool {
 	return !remote.Empty() || img.UncleanEpoch(topic, partition) >= 0 ||
 		img.UncomparedEpochs(topic, partition) != metadata.UncomparedEpochs{}
+}
+
+// isPassedOver reports whether a replica may have committed records that an election has left behind. Its broker can be
+// active again before it has compared its log with the new leader's, which would have set those records aside.
+func (r *Replicas) isPassedOver(p movedReplica, img *metadata.Image) bool {
+	id, partition := p.TopicID(), p.Name().Partition
+	// No election begins epoch 0, which is also the zero value of UncomparedEpochs.
+	electedIn := max(img.UncleanEpoch(id, partition), img.UncomparedEpochs(id, partition).Before)
+	if electedIn <= 0 {
+		return false
+	}
+	if p.before.LeaderEpoch >= electedIn && slices.Contains(p.before.ISR, r.nodeID) {
+		return false
+	}
+
+	l := p.OpenedLog()
+	if l == nil {
+		return true // unknown
+	}
+	hasRecords := l.LogEndOffset() > l.LogStartOffset()
+	return hasRecords && l.LatestEpoch() < electedIn
 }
 
 // remove deletes the log of a replica, which must be stopped.

@@ -11,6 +11,8 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata/metadatatest"
 	"github.com/kbroker/kbroker/cluster/replica"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
+	"github.com/kbroker/kbroker/storage/batch"
+	"github.com/kbroker/kbroker/storage/batch/batchtest"
 	"github.com/kbroker/kbroker/storage/dirs"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
@@ -118,6 +120,30 @@ func TestAReplicaMovesWhileItsBrokerRuns(t *testing.T) {
 			if _, err := b.replicas.Partition("a", 0); !errors.Is(err, replica.ErrNotLeader) {
 				t.Errorf("looking up the moved replica: got %v, want %v", err, replica.ErrNotLeader)
 			}
+		})
+	}
+}
+
+func TestAReplicaWithRecordsMovesAfterAnUncleanElection(t *testing.T) {
+	for name, c := range map[string]struct {
+		isr  []int32
+		want string
+	}{
+		"before it has caught up": {[]int32{2}, "stray"},
+		"once it is in sync":      {[]int32{1, 2}, "delete"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			b := newBroker(t)
+			record := batchtest.Parse(batch.NewBuilder().Append(1, nil, []byte("value")).Build())
+			testkit.Must(testkit.Must(b.replicas.Partition("a", 0)).Append(replica.AppendRequest{Batch: record, Acks: 1}))
+
+			elected := electedUncleanly()
+			elected.Replicas, elected.ISR = []int32{1, 2, 3}, c.isr
+			b.commit(elected)
+			moved := partitionOn(2, 3)
+			moved.LeaderEpoch = 2
+			b.commit(moved)
+			b.wantDirs(c.want)
 		})
 	}
 }
