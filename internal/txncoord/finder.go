@@ -2,6 +2,7 @@ package txncoord
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"strconv"
 
@@ -31,7 +32,8 @@ func (f *Finder) Find(ctx context.Context, producerIDs []int64) (found map[int64
 		partitionsOf[node] = append(partitionsOf[node], int32(partition))
 	}
 	found, complete = map[int64]Description{}, true
-	for node, partitions := range partitionsOf {
+	for _, node := range slices.Sorted(maps.Keys(partitionsOf)) { // a simulation needs a fixed order
+		partitions := partitionsOf[node]
 		var list []Description
 		var err error
 		switch {

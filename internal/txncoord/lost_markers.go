@@ -41,12 +41,12 @@ type txnInDoubt struct {
 // Run looks for lost markers until ctx is done.
 func (m *LostMarkers) Run(ctx context.Context) {
 	for wake.Sleep(ctx, lostMarkerInterval) {
-		m.resolve(ctx)
+		m.Resolve(ctx)
 	}
 }
 
-// resolve asks the coordinators about the transactions in doubt, and ends those that they have completed.
-func (m *LostMarkers) resolve(ctx context.Context) {
+// Resolve asks the coordinators about the transactions in doubt, and ends those that they have completed.
+func (m *LostMarkers) Resolve(ctx context.Context) {
 	var unknown []txnInDoubt
 	var producerIDs []int64
 	stillOpen := map[txnInDoubt]bool{}
@@ -86,12 +86,12 @@ func (d Description) isInProgressIn(tp TopicPartition) bool {
 }
 
 // hasCommitted reports whether the transaction whose records have this producer epoch is known to be committed. A
-// coordinator remembers only the latest outcome, and only transaction version 2 shows which transaction that belongs to.
+// coordinator remembers only the latest outcome, and only transaction version 2 shows whose outcome that is.
 func (d Description) hasCommitted(epoch int16) bool {
 	return d.State == CompleteCommit && d.Producer.Epoch == epoch+1
 }
 
-// end writes a transaction's marker. If that fails, the transaction is still in doubt at the next call of resolve.
+// end writes a transaction's marker. If that fails, the transaction is still in doubt at the next call of Resolve.
 func (m *LostMarkers) end(t txnInDoubt, commit bool) {
 	marker := coord.Marker{ProducerID: t.ProducerID, Epoch: t.ProducerEpoch, Commit: commit,
 		CoordinatorEpoch: max(t.CoordinatorEpoch, 0), LeaderEpoch: &t.leaderEpoch, Verified: &t.Unchanged}

@@ -81,8 +81,8 @@ func TestLostMarkers(t *testing.T) {
 				markers := &markerRecorder{MarkerWriter: s.local}
 				lost := &LostMarkers{Partitions: maps.Values(s.partitions), Find: find, Markers: markers,
 					Logger: slog.New(slog.DiscardHandler)}
-				lost.resolve(t.Context())
-				lost.resolve(t.Context())
+				lost.Resolve(t.Context())
+				lost.Resolve(t.Context())
 				if !slices.Equal(markers.written, c.want) {
 					t.Errorf("the written markers are %v, want %v", markers.written, c.want)
 				}
