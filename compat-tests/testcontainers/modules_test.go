@@ -80,7 +80,7 @@ func TestModules_beside_an_engine(t *testing.T) {
 	}
 	containers := func() string { return string(testkit.Must(exec.Command("docker", "ps", "--all", "--quiet").Output())) }
 	for _, suite := range []struct{ name, program, command, counts string }{
-		{"python", "python3", "../image/python/run.sh", "served 3 containers, passed 2 to Docker"},
+		{"python", "python3", "../image/python/run.sh", "served 4 containers, passed 3 to Docker"},
 		{"go", "go", "../image/go/run.sh", "served 3 containers, passed 2 to Docker"},
 		{"node", "npm", "../image/node/run.sh", "served 3 containers, passed 3 to Docker"},
 		{"java", "mvn", "../image/java/run.sh testcontainers", "served 7 containers, passed 2 to Docker"},

@@ -39,6 +39,14 @@ class Modules(unittest.TestCase):
                     self.assertEqual(client.get_wrapped_container().wait(timeout=60)["StatusCode"], 0)
                     self.assertIn(b"from the host", client.get_logs()[0])
 
+    @unittest.skipIf(os.environ.get("WITHOUT_ENGINE"), "the other container needs an engine")
+    def test_kafka_beside_an_unrelated_container(self) -> None:
+        other = DockerContainer("kbroker:kafka").with_command("sh -c 'sleep 600'")
+        with other, started(KafkaContainer()) as kafka:
+            self.run_in(other, "echo orders")
+            self.run_in(kafka, CREATE)
+            self.exchange(kafka.get_bootstrap_server())
+
     def test_redpanda(self):
         with started(RedpandaContainer()) as redpanda:
             self.run_in(redpanda, "rpk topic create orders -p 3")
