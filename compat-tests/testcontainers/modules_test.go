@@ -1,5 +1,5 @@
-// Package testcontainers runs Testcontainers' real modules under "kbroker exec --testcontainers". Most of the suites are
-// those of compat-tests/image, which run the same modules against the container image.
+// Package testcontainers runs Testcontainers' real modules under "kbroker exec --testcontainers". Most of the suites
+// are those of compat-tests/image, which run the same modules against the container image.
 package testcontainers
 
 import (

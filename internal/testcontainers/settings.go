@@ -42,7 +42,7 @@ func classifyVariable(name, value string) (keep bool, problem string) {
 	switch {
 	case strings.Contains(value, "java.security.auth.login.config"):
 		return false, "names a file"
-	case slices.Contains([]string{"RP_BOOTSTRAP_USER", "REDPANDA_KAFKA_ADDRESS", "REDPANDA_ADVERTISE_KAFKA_ADDRESS"}, name):
+	case name == "RP_BOOTSTRAP_USER", name == "REDPANDA_KAFKA_ADDRESS", name == "REDPANDA_ADVERTISE_KAFKA_ADDRESS":
 		return false, "isn't supported"
 	case !strings.HasPrefix(name, "KAFKA_") && !strings.HasPrefix(name, "CLUSTER_ID"):
 		return false, ""
