@@ -49,14 +49,16 @@ type brokerLifecycle struct {
 	// wake signals the run goroutine to request the state machine's next step immediately.
 	wake     chan struct{}
 	leaseEnd atomic.Int64 // when the lease expires, in milliseconds since start; 0 means no lease
-	requests sync.WaitGroup
+	// firstLease is closed when the broker gets its first lease. Only the run goroutine closes it.
+	firstLease chan struct{}
+	requests   sync.WaitGroup
 }
 
 func newBrokerLifecycle(nodeID int32, heartbeatMillis, sessionMillis int64, deps lifecycleDeps,
 	log *slog.Logger) *brokerLifecycle {
 	return &brokerLifecycle{
 		deps: deps, log: log, start: time.Now(), core: quorum.NewLifecycle(nodeID, heartbeatMillis, sessionMillis),
-		changed: make(chan struct{}), wake: make(chan struct{}, 1),
+		changed: make(chan struct{}), wake: make(chan struct{}, 1), firstLease: make(chan struct{}),
 	}
 }
 
@@ -78,6 +80,7 @@ func (b *brokerLifecycle) run(ctx context.Context) error {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	var moved <-chan struct{}
+	announceFirstLease := sync.OnceFunc(func() { close(b.firstLease) })
 	for {
 		if moved == nil && b.deps.controllerMoves != nil {
 			moved = b.deps.controllerMoves()
@@ -103,6 +106,9 @@ func (b *brokerLifecycle) run(ctx context.Context) error {
 		lost := had != 0 && leaseEnd == 0
 		if (lost || got) && b.deps.leaseChanged != nil {
 			b.deps.leaseChanged(got)
+		}
+		if got {
+			announceFirstLease()
 		}
 		if err != nil {
 			return fmt.Errorf("cannot register broker with the controller: %w", err)
@@ -186,17 +192,27 @@ func (n *Node) SetReady() {
 }
 
 // AwaitUnfenced reports to the controller that this broker is ready to serve clients, and waits until this node's
-// metadata shows the broker as unfenced. From then on the broker is advertised to clients. A standalone node is always
-// unfenced. On failure, AwaitUnfenced returns ctx's error, or the reason why the cluster rejected this broker.
+// metadata shows the broker as unfenced and the broker has a lease. From then on the broker is advertised to clients,
+// and may lead. A standalone node is always unfenced. On failure, AwaitUnfenced returns ctx's error, or the reason why
+// the cluster rejected this broker.
 func (n *Node) AwaitUnfenced(ctx context.Context) error {
 	if n.lifecycle != nil {
 		n.SetReady()
 		if err := n.lifecycle.await(ctx, quorum.BrokerUnfenced); err != nil {
 			return err
 		}
+		// The lease comes with a later heartbeat response. Until then, the broker would reject all records.
+		if err := n.awaitClosed(ctx, n.lifecycle.firstLease); err != nil {
+			return err
+		}
 	}
+	return n.awaitClosed(ctx, n.tasksStarted)
+}
+
+// awaitClosed waits until a channel is closed. It returns an error if the node stops or ctx is done first.
+func (n *Node) awaitClosed(ctx context.Context, event <-chan struct{}) error {
 	select {
-	case <-n.tasksStarted:
+	case <-event:
 		return nil
 	case <-n.stopped:
 		return replica.ErrShuttingDown

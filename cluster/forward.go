@@ -319,7 +319,16 @@ func (n *Node) heartbeat(ctx context.Context, h quorum.Heartbeat) (a quorum.Hear
 }
 
 func (n *Node) handleHeartbeat(ctx context.Context, h quorum.Heartbeat) (a quorum.HeartbeatResponse, err error) {
-	err = n.inLoop(ctx, func(m *quorum.Member) { a = m.Heartbeat(h) })
+	var applied uint64
+	respond := func(m *quorum.Member) { a, applied = m.Heartbeat(h), n.latest.Load().Index }
+	if err := n.inLoop(ctx, respond); err != nil {
+		return a, err
+	}
+
+	// A broker can apply the record that unfences it before the controller does. Its startup waits for the lease.
+	if a.Status == quorum.HeartbeatAccepted && a.Fenced && applied < h.Applied && n.awaitIndex(ctx, h.Applied) == nil {
+		err = n.inLoop(ctx, respond)
+	}
 	return a, err
 }
 
