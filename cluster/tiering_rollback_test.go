@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+	"testing/synctest"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/replica"
@@ -185,6 +186,7 @@ func TestTiering_reattaching_never_replaces_records_written_after_a_rollback(t *
 		n.want(0, 2, 2)
 
 		n.resolve(tier.Discard)
+		synctest.Wait() // Recover fails if the node replaces a description while it reads
 		found := testkit.Must(tier.Recover(n.t.Context(), &n.store.Memory, n.Image().RemoteStoreID(), nil))
 		if end := found.Topics[0].Logs[0].End; end > 5 {
 			n.t.Errorf("the store still describes the discarded records, up to offset %d", end)
