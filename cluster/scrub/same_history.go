@@ -27,7 +27,12 @@ func checkSameHistory(ctx context.Context, l *storage.Log, backup Source, offset
 			continue
 		}
 		before := storage.OffsetRange{Start: damaged.Start - 1, End: damaged.Start}
+		// A later leader may have continued a log that had lost its end, so its batches say nothing about the damage.
+		epochEnd := l.EndOffsetForEpoch(l.EpochOf(damaged.End - 1)).EndOffset
 		after := storage.OffsetRange{Start: damaged.End, End: offsets.End}
+		if epochEnd >= damaged.End {
+			after.End = min(after.End, epochEnd)
+		}
 		for _, side := range []storage.OffsetRange{before, after} {
 			if err := compareFirstBatches(ctx, l, backup, side); err != nil {
 				return err

@@ -226,6 +226,29 @@ func TestRepair_all_replicas_of_a_cluster(t *testing.T) {
 	holds(t, r.Broker, values)
 }
 
+func TestRepair_a_gap_before_an_end_that_all_replicas_have_lost(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it scrubs three brokers twice")
+	}
+	t.Parallel()
+	c := proc.StartCluster(t, proc.ClusterConfig{Nodes: 3, Args: flags()})
+	r := repairable{c.Nodes[0], t, t.TempDir()}
+	testkit.CreateTopic(t, client(t, r.Addr), "orders", 1, 3, "segment.bytes=1048576", "min.insync.replicas=3")
+	values := produce(t, uncompressed(t, r.Broker), 4, 600<<10)
+	r.backUp()
+	for _, b := range c.Nodes {
+		b.Stop()
+		for _, offset := range []int{2, 3} {
+			testkit.Check(t, os.Remove(repairable{b, t, ""}.segment(offset)))
+		}
+	}
+	proc.StartTogether(t, c.Nodes...)
+	testkit.Produce(t, client(t, c.Addrs()), &kgo.Record{Topic: "orders", Value: []byte("at a reused offset")})
+
+	says(t, run(t, r.repairCommand()...), "offsets 2..2, from backup")
+	holds(t, r.Broker, append(values[:3], "at a reused offset"))
+}
+
 func TestRepair_checks_its_flags_before_it_contacts_a_broker(t *testing.T) {
 	t.Parallel()
 	scrub := []string{"cluster", "scrub", "--http", testkit.FreeAddr(t), "--from-backup"}
