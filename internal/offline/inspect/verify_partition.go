@@ -247,6 +247,7 @@ func (p *partition) readEpochs() error {
 func (p *partition) readSegments() error {
 	for i, base := range p.segments {
 		if i > 0 && base != p.next {
+			clear(p.txns.first) // their markers may have been in the gap
 			if err := p.reportGap(base); err != nil {
 				return err
 			}

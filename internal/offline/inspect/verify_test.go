@@ -328,3 +328,27 @@ func TestVerify_accepts_zero_padding(t *testing.T) {
 		t.Errorf("%+v\n%s", r, lines(found))
 	}
 }
+
+func TestVerify_does_not_join_the_transactions_on_both_sides_of_a_gap(t *testing.T) {
+	fsys := vfs.NewMem(vfs.MemOptions{})
+	m := testkit.Must(dirs.OpenManager(t.Context(), dirs.ManagerConfig{FS: fsys, Dirs: []string{"/data"}, NodeID: 1,
+		ClusterID: "Iw2J32raRq2ikuLUUQ_oag", NowMillis: func() int64 { return now }}))
+	l := testkit.Must(m.Open(orders, ordersID, smallConfig()))
+	appendAndRoll := func(origin storage.Origin, b []byte) {
+		testkit.Must(l.AppendAsLeader(storage.LeaderAppend{NowMillis: now, Origin: origin, Batch: batchtest.Parse(b)}))
+		testkit.Must(l.RollActive(now, 0))
+	}
+	for sequence, end := range []batch.ControlType{batch.ControlCommit, batch.ControlAbort} {
+		records := batch.NewBuilder().SetProducer(7, 0, int32(sequence)).SetTransactional().Append(now, nil, nil)
+		appendAndRoll(storage.OriginClient, records.Build())
+		appendAndRoll(storage.OriginCoordinator, batch.EndTxnMarker(now, 7, 0, end, 0))
+	}
+	l.SetHighWatermark(l.LogEndOffset())
+	testkit.Check(t, m.Close())
+	testkit.Check(t, fsys.Remove(logs(t, fsys)[1])) // the commit marker
+
+	_, found := verify(t, fsys, "/data")
+	if slices.ContainsFunc(found, func(f Finding) bool { return strings.HasPrefix(f.Code, "txnindex") }) {
+		t.Errorf("the correct transaction index is reported:\n%s", lines(found))
+	}
+}
