@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -245,7 +246,7 @@ func scrubVerdict(r httpapi.ScrubResponse) error {
 	switch {
 	case len(damaged) > 0 && damaged[0].Remedy != "" && !damaged[0].Disputed:
 		problem := text.Counted(len(damaged), "replica") + " could not be repaired"
-		return errors.New(httpapi.WithRemedy(problem, text.Printable(damaged[0].Remedy)))
+		return errors.New(httpapi.WithRemedy(problem, text.Printable(firstRemedy(damaged))))
 	case len(damaged) > 0 && unknown:
 		return fmt.Errorf("%s could not be repaired, and others could not be checked. Run the command again when all "+
 			"brokers are running and upgraded", text.Counted(len(damaged), "replica"))
@@ -261,4 +262,20 @@ func scrubVerdict(r httpapi.ScrubResponse) error {
 			"upgraded and in sync, and no disk is full")
 	}
 	return nil
+}
+
+// firstRemedy returns the remedy for the first damaged replica. If that is a loss, it covers all lost partitions.
+func firstRemedy(damaged []scrub.Damage) string {
+	isLoss := func(d scrub.Damage) bool { return d.Remedy == scrub.LossRemedy(d.Partition) }
+	if !isLoss(damaged[0]) {
+		return damaged[0].Remedy
+	}
+	var lost []string
+	for _, d := range damaged {
+		if isLoss(d) {
+			lost = append(lost, d.Partition)
+		}
+	}
+	slices.Sort(lost)
+	return scrub.LossRemedy(slices.Compact(lost)...)
 }
