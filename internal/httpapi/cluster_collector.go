@@ -10,10 +10,12 @@ import (
 // collectCluster exports the cluster-wide metrics and this broker's replication metrics.
 func collectCluster(page *prom.Page, cluster Cluster) {
 	s, ok := cluster.Stats(context.Background())
+	m := metricWriter{page}
+	// A node that hasn't joined its cluster knows only this. The alert for a missing controller needs it.
+	m.gauge("kbroker_active_controller", "1 if this node is the active controller.", boolValue(ok && s.ActiveController))
 	if !ok {
 		return
 	}
-	m := metricWriter{page}
 	m.gauge("kbroker_partition_leaders", "Partitions that this broker leads.", float64(s.Leaders))
 	m.gauge("kbroker_partition_replicas", "Partitions that have a replica on this broker.", float64(s.Replicas))
 	m.gauge("kbroker_under_replicated_partitions", "Partitions led by this broker that have a replica out of sync.",
@@ -27,7 +29,6 @@ func collectCluster(page *prom.Page, cluster Cluster) {
 	m.gauge("kbroker_active_brokers",
 		"Registered brokers that are not fenced. Without a controller, only those that this node can reach.",
 		float64(s.Active))
-	m.gauge("kbroker_active_controller", "1 if this node is the active controller.", boolValue(s.ActiveController))
 	m.counter("kbroker_isr_shrinks_total", "Times that a replica left the ISR of a partition led by this broker.",
 		float64(s.ISRShrinks))
 	m.counter("kbroker_isr_expands_total", "Times that a replica joined the ISR of a partition led by this broker.",

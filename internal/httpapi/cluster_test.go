@@ -119,3 +119,7 @@ func TestMetrics_cluster(t *testing.T) {
 		"kbroker_raft_voters 18", "kbroker_raft_observers 19",
 		`kbroker_raft_lag{node="3"} 20`)
 }
+
+func TestMetrics_a_node_that_has_not_joined_is_not_the_controller(t *testing.T) {
+	wantMetrics(t, newServer(t, Deps{Cluster: &fakeCluster{}}), "kbroker_active_controller 0")
+}
