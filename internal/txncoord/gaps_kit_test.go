@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
@@ -110,15 +111,20 @@ func (l *leader) kill() {
 	l.closedAt = -1
 }
 
-// settle waits for the background work.
-func (*leader) settle() { time.Sleep(5 * time.Second) }
+// settle waits for the background work, including what is due at the moment when the wait ends.
+func (*leader) settle() {
+	time.Sleep(5 * time.Second)
+	synctest.Wait()
+}
 
 func (l *leader) acceptLoss() {
 	step := scrub.Step{ID: "accept", Repair: true, AcceptLoss: []string{partitionName.String()}}
 	progress := scrub.Progress{}
 	for ; !progress.Done; time.Sleep(time.Second) {
+		synctest.Wait()
 		progress = testkit.Must(l.scrubber.Advance(step))
 	}
+	synctest.Wait()
 	if len(progress.Damaged)+len(progress.Unknown) > 0 {
 		l.t.Fatalf("accepting the loss has ended with %+v, want no damaged or unknown log", progress)
 	}
