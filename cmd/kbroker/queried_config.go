@@ -10,8 +10,8 @@ import (
 	"github.com/kbroker/kbroker/internal/config/sources"
 )
 
-// queriedConfig returns the configuration of the broker that a command addresses. Inside kbroker exec, that is the run's
-// broker, unless the user names another one.
+// queriedConfig returns the configuration of the broker that a command addresses. Inside kbroker exec, that is the
+// run's broker, unless the user names another one.
 func queriedConfig(cmd *cobra.Command, args []string) (*config.Config, error) {
 	httpVariable := config.Environment("http")
 	isNamed := len(args) > 0 || cmd.Flags().Changed("http") || cmd.Flags().Changed("config") ||
