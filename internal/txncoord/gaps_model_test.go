@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strconv"
+	"sync"
 	"testing"
 	"testing/synctest"
 
@@ -23,9 +24,11 @@ import (
 // model writes transactions to a leader, and knows what a consumer must receive. It is also their coordinator.
 type model struct {
 	*leader
-	random    *rand.Rand
+	random  *rand.Rand
+	records []*record
+	// mu guards the producers' states, which LostMarkers reads on its own goroutine.
+	mu        sync.Mutex
 	producers []*producer
-	records   []*record
 }
 
 type producer struct {
@@ -65,6 +68,8 @@ func newModel(t *testing.T, seed uint64) *model {
 func (m *model) chance(n int) bool { return m.random.IntN(n) == 0 }
 
 func (m *model) describe(context.Context, []int64) (map[int64]txncoord.Description, bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
 	found := map[int64]txncoord.Description{}
 	for _, p := range m.producers {
 		found[p.ID] = txncoord.Description{Producer: p.Producer, State: p.state,
@@ -75,6 +80,8 @@ func (m *model) describe(context.Context, []int64) (map[int64]txncoord.Descripti
 
 // work takes random steps, which may leave transactions open.
 func (m *model) work(steps int) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
 	for range steps {
 		switch p := m.producers[m.random.IntN(len(m.producers))]; {
 		case m.chance(8):
@@ -126,6 +133,8 @@ func (m *model) end(p *producer, commit bool) {
 }
 
 func (m *model) endOpenTransactions() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
 	for _, p := range m.producers {
 		if p.state == txncoord.Ongoing {
 			m.end(p, !m.chance(3))
