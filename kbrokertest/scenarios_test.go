@@ -450,6 +450,7 @@ func TestScenarios_without_effect_give_the_true_reason(t *testing.T) {
 		"only to topics that a group consumes, such as orders": {Name: kbrokertest.RejectedBatch},
 		"other topics, such as orders, but not to invoices":    {Name: kbrokertest.RejectedBatch, Topic: "invoices"},
 		"outside the scenario's group or topic":                {Name: kbrokertest.OffsetGaps, Topic: "invoices"},
+		"no member of a consumer group named biling":           {Name: kbrokertest.Redelivery, Group: "biling"},
 		"no records have been written to invoices":             {Name: kbrokertest.LatePartition, Topic: "invoices"},
 	} {
 		synctest.Test(t, func(t *testing.T) {

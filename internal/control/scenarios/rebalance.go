@@ -58,7 +58,7 @@ type rebalance struct {
 }
 
 func newRebalance(s *stage) *rebalance {
-	s.Summary = "no member of a stable consumer group has fetched records of the test"
+	s.Summary = s.nothingFetched("stable consumer group")
 	return &rebalance{stage: s, starts: starts{}}
 }
 

@@ -77,7 +77,7 @@ type removal struct {
 }
 
 func newRedelivery(s *stage) *redelivery {
-	s.Summary = "no member of a consumer group has fetched records of the test"
+	s.Summary = s.nothingFetched("consumer group")
 	return &redelivery{stage: s, starts: starts{}, received: map[string]*receipts{}}
 }
 

@@ -109,6 +109,19 @@ type stage struct {
 	opened  []gate
 }
 
+// nothingFetched returns the summary of a scenario that waits for a kind of group. It names the scenario's target.
+func (s *stage) nothingFetched(kindOfGroup string) string {
+	summary := "no member of a " + kindOfGroup
+	if s.Group != "" {
+		summary += " named " + s.Group
+	}
+	summary += " has fetched records of the test"
+	if s.Topic != "" {
+		summary += " from " + s.Topic
+	}
+	return summary
+}
+
 // Most scripts ignore most events.
 func (*stage) fetch(fetch)                                   {}
 func (*stage) deliver(fetch, []traffic.Delivery) fetchChange { return fetchChange{} }
