@@ -158,7 +158,7 @@ func (p program) runWithBroker(ctx context.Context, flags *pflag.FlagSet, o exec
 		outcome.scenarioTookEffect = b.usage.scenarioTookEffect.Load() || ofPackages.ScenarioTookEffect
 	}
 
-	if b.AcceptedConnections() == 0 && !packages.HadMembers() {
+	if b.AcceptedConnections() == 0 && !packages.HadMembers() && !exit.Interrupted {
 		p.notef("no Kafka client connected to %s. %s", at.bootstrap, whyUnused(args, addressAdvice))
 	}
 	p.summarize(o, outcome)

@@ -63,6 +63,7 @@ func (p program) runWithContainers(ctx context.Context, flags *pflag.FlagSet, o 
 
 	brokers.printReports(exit)
 	switch {
+	case exit.Interrupted: // that explains why nothing was used
 	case counts == testcontainers.Counts{}:
 		p.notef("the command started no container. %s", whyUnused(args, "The tests must see the variable DOCKER_HOST"))
 	case counts.Served > 0 && !brokers.outcome.used:
