@@ -10,6 +10,7 @@ import (
 	"sync"
 	"syscall"
 	"time"
+	"unicode/utf8"
 
 	"github.com/kbroker/kbroker/internal/base/errno"
 )
@@ -129,8 +130,10 @@ func (c *Conn) reportClose(cause error) {
 		}
 		return
 	}
-	closure := Closure{Listener: c.listener, ClientID: truncateText(c.clientID), Reason: truncateText(cause.Error()),
-		Time: s.clock()}
+	closure := Closure{Listener: c.listener, Reason: truncateText(cause.Error()), Time: s.clock()}
+	if utf8.ValidString(c.clientID) { // otherwise the bytes weren't a request, and each would count as another client
+		closure.ClientID = truncateText(c.clientID)
+	}
 	if remote := c.nc.RemoteAddr(); remote != nil {
 		closure.Remote = remote.String()
 	}

@@ -58,6 +58,8 @@ func TestClosures_have_their_reason_in_the_log_and_the_list(t *testing.T) {
 		"a handler": {func(c *client) { c.send(1, metadata()) }, "test", "the handler's reason"},
 		"TLS":       {func(c *client) { c.write([]byte{0x16, 3, 1, 2, 0}) }, "", errUnexpectedTLS.Error()},
 		"HTTP":      {func(c *client) { c.write([]byte("GET / HTTP/1.1\r\n")) }, "", errUnexpectedHTTP.Error()},
+		"a client ID that isn't text": {func(c *client) { c.write([]byte{0, 0, 0, 11, 0, 16, 0, 0, 0, 0, 0, 0, 0, 1, 0xff}) },
+			"", "unsupported request: ListGroups version 0. Hint for 16/0"},
 		"a large request": {func(c *client) { c.write([]byte{0x7f, 0, 0, 0}) }, "",
 			"invalid request size: 2130706432 bytes; socket.request.max.bytes is 104857600"},
 	} {
