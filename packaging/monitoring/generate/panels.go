@@ -37,8 +37,8 @@ func produceTime(quantile string) string {
 }
 
 // offlinePartitions prefers the controller's count, because a broker that is cut off counts all partitions as offline.
-const offlinePartitions = "max(kbroker_offline_partitions" + job + " and on (instance) kbroker_active_controller" + job +
-	" == 1) or max(kbroker_offline_partitions" + job + ")"
+const offlinePartitions = "max(kbroker_offline_partitions" + job + " and on (instance) kbroker_active_controller" +
+	job + " == 1) or max(kbroker_offline_partitions" + job + ")"
 
 var numbers = []number{
 	{"Reachable nodes", "sum(up" + job + ")", "red", "green"},
