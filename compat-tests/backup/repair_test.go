@@ -29,6 +29,18 @@ func newRepairable(t *testing.T, configs ...string) repairable {
 	return r
 }
 
+// newRepairableCluster is like newRepairable, with three replicas on three brokers.
+func newRepairableCluster(t *testing.T) (*proc.Cluster, repairable) {
+	if testing.Short() {
+		t.Skip("it scrubs three brokers twice")
+	}
+	t.Parallel()
+	c := proc.StartCluster(t, proc.ClusterConfig{Nodes: 3, Args: flags()})
+	r := repairable{c.Nodes[2], t, t.TempDir()}
+	testkit.CreateTopic(t, client(t, r.Addr), "orders", 1, 3, "segment.bytes=1048576", "min.insync.replicas=3")
+	return c, r
+}
+
 // writeSegments writes each value to a segment of its own.
 func (r repairable) writeSegments(values ...string) {
 	for _, value := range values {
@@ -208,13 +220,7 @@ func TestRepair_brings_no_deleted_key_back(t *testing.T) {
 }
 
 func TestRepair_all_replicas_of_a_cluster(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it scrubs three brokers twice")
-	}
-	t.Parallel()
-	c := proc.StartCluster(t, proc.ClusterConfig{Nodes: 3, Args: flags()})
-	r := repairable{c.Nodes[2], t, t.TempDir()}
-	testkit.CreateTopic(t, client(t, r.Addr), "orders", 1, 3, "segment.bytes=1048576", "min.insync.replicas=3")
+	c, r := newRepairableCluster(t)
 	values := produce(t, uncompressed(t, r.Broker), 12, 600<<10)
 	r.backUp()
 	for _, b := range c.Nodes {
@@ -227,13 +233,7 @@ func TestRepair_all_replicas_of_a_cluster(t *testing.T) {
 }
 
 func TestRepair_a_gap_before_an_end_that_all_replicas_have_lost(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it scrubs three brokers twice")
-	}
-	t.Parallel()
-	c := proc.StartCluster(t, proc.ClusterConfig{Nodes: 3, Args: flags()})
-	r := repairable{c.Nodes[0], t, t.TempDir()}
-	testkit.CreateTopic(t, client(t, r.Addr), "orders", 1, 3, "segment.bytes=1048576", "min.insync.replicas=3")
+	c, r := newRepairableCluster(t)
 	values := produce(t, uncompressed(t, r.Broker), 4, 600<<10)
 	r.backUp()
 	for _, b := range c.Nodes {
