@@ -85,7 +85,7 @@ func (i image) kafkaVersion() (_ config.KafkaVersion, exact bool) {
 	return releases[min(next, len(releases)-1)], exact
 }
 
-// needsNoPull reports whether an image counts as present. Without an engine all do, so that the client goes on to
+// needsNoPull reports whether an image counts as present. Without an engine all do, so that the client proceeds to
 // create the container: it reports an error there at once, but retries or ignores one of a pull.
 func (s *Server) needsNoPull(reference string) bool {
 	_, isKafka := recognize(reference)

@@ -8,7 +8,7 @@ import (
 )
 
 // availability decides which brokers and leaders this node reports as working. The metadata alone can't tell, because
-// only a controller changes it: after the loss of a majority, it goes on showing every broker and every leader.
+// only a controller changes it: after the loss of a majority, it still shows every broker and every leader.
 type availability struct {
 	img  *metadata.Image
 	self int32
