@@ -22,21 +22,12 @@ WITH_TESTS = $(shell $(GO) list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.Impor
 SIMULATIONS = $(shell $(GO) list ./internal/sim/...)
 # The unit tests that wait longest for real time. They start first, and wait while the others compile.
 WAITING := ./kbrokertest ./internal/broker ./wire ./storage
-# The packages whose own code starts goroutines.
-CONCURRENT = $(shell grep -rlE --include='*.go' --exclude='*_test.go' '^\s+go [a-z]|\.Go\W|AfterFunc\W' \
-	cluster groupcoord handlers internal storage wire | grep -vE '^internal/(sim|testutil)/' | sed 's|^|./|; s|/[^/]*$$||' | sort -u)
-# Tests that measure sizes or try every crash point. They are slow under the race detector, so only the nightly run adds it.
-SLOW_IN_RACE := every_operation|at_any_point|_anywhere_|in_each_way|AgreeWithAModel|TestLogStart|_CONN_22_t|TestDiskBudget_[ash]|_brings_a_node|_decompression_limit|_fails_during_the_move|_first_error_stops
-# Tests that analyze the source with Go's type checker, and those of kbrokertest that put whole brokers under load. CI runs them.
+# Tests that analyze the source with Go's type checker. make test leaves them and the simulations to make test-more.
 ANALYSES := ./internal/testutil/deletions ./internal/testutil/mutate
-UNDER_LOAD := ^TestRequests_(unusual|CONN_22_t)|^TestReset_under_load|^TestCluster_(TXN|CGRP|accepts)
 HAS_KCAT := command -v kcat >/dev/null
-# The suites with real clients that make test runs, and those that CI adds. make test-nightly runs all.
+# The suites with real clients that make test runs. CI adds some, and make test-nightly runs all.
 QUICK_COMPAT = ./compat-tests/franzgo $$($(HAS_KCAT) && echo ./compat-tests/kcat)
-CI_COMPAT := $(addprefix ./compat-tests/,chaos cluster crash scrub program testcontainers)
 COMPAT = $(filter-out $(COMPAT_SKIP),$(shell $(GO) list ./compat-tests/... | sed 's|.*/compat-tests/|./compat-tests/|'))
-# franz-go's own tests, which compat-tests/franzgo builds and runs.
-KGO_SUITE := ^TestKgoSuite
 # Tests with real processes mostly wait, so more of them run at a time than there are processors.
 COMPAT_TEST = $(WITH_BIN) $(GO) test -count=1 -p 2 -parallel 3 -timeout 30m
 LAST_RELEASE := 18ea133
@@ -78,7 +69,7 @@ test: ## unit tests, franz-go and kcat (which it installs if it can); needs only
 	@echo "building $(BIN); the first build takes a few minutes"
 	@compat-tests/kcat/install.sh & kcat=$$!; $(MAKE) --no-print-directory --silent build; built=$$?; \
 	if ! wait $$kcat && [ -n "$$CI" ]; then exit 1; fi; exit $$built
-	@set -o pipefail; $(WITH_BIN) $(GO) test -short -skip '$(KGO_SUITE)|$(UNDER_LOAD)' -p 5 -timeout 10m \
+	@set -o pipefail; $(WITH_BIN) KBROKER_SKIP_SLOW_TESTS=1 $(GO) test -short -p 5 -timeout 10m \
 	$(WAITING) $(QUICK_COMPAT) $(filter-out $(SIMULATIONS) $(subst ./,%/,$(ANALYSES)),$(WITH_TESTS)) | \
 	compat-tests/summary.sh; passed=$$?; \
 	$(HAS_KCAT) || echo "Skipped the tests with kcat, which couldn't be installed. Install the package kcat, and run make test again."; \
@@ -88,17 +79,8 @@ test-all: ## everything that CI runs: make test, then make test-more
 	$(MAKE) test
 	$(MAKE) test-more
 
-# The work that only computes runs at the lowest priority beside the tests that mostly wait. go list compiles what make race links.
-test-more: build ## the rest of CI: linters, the public API, simulations, clusters of real processes, franz-go's own tests, the race detector
-	{ CGO_ENABLED=1 nice -n 19 $(GO) list -race -export -deps -test $(CONCURRENT) >/dev/null; \
-	nice -n 19 $(GO) test -short -p 1 -timeout 30m $(SIMULATIONS) $(ANALYSES); } & sims=$$!; \
-	nice -n 19 $(MAKE) --keep-going cross api APIFLAGS=-short VET_SYSTEMS= & types=$$!; \
-	nice -n 19 $(MAKE) lint LINT_SHORT=1 & checks=$$!; failed=0; \
-	$(COMPAT_TEST) -short $(CI_COMPAT) || failed=1; \
-	$(GO) test -short ./kbrokertest -run '$(UNDER_LOAD)' || failed=1; \
-	$(COMPAT_TEST) ./compat-tests/franzgo -run '$(KGO_SUITE).*cluster' || failed=1; \
-	$(MAKE) race RACEFLAGS='-short -skip "$(SLOW_IN_RACE)"' RACED='$(CONCURRENT)' || failed=1; \
-	wait $$sims || failed=1; wait $$types || failed=1; wait $$checks && exit $$failed
+test-more: build ## the rest of CI: linters, the public API, simulations, slow tests, clusters of real processes, the packages in sdk/, the race detector
+	$(WITH_BIN) GO='$(GO)' MAKE='$(MAKE)' .ci/test-more.sh $(SIMULATIONS) $(ANALYSES)
 
 test-nightly: build ## what CI leaves out: every seed and crash point, Kafka's responses beside ours, Kafka's own tests, all clients, an upgrade, the race detector on all packages
 	failed=0; $(GO) test -p 3 -timeout 30m $(UNIT) || failed=1; \

@@ -217,6 +217,7 @@ func runBudgetNode(t *testing.T, budget, soft int64, logs *bytes.Buffer, propert
 
 // Beyond the soft limit the oldest unclaimed records of all topics are deleted, with their files at once.
 func TestDiskBudget_soft_line(t *testing.T) {
+	testkit.SlowInRace(t)
 	synctest.Test(t, func(t *testing.T) {
 		var logs bytes.Buffer
 		n := runBudgetNode(t, 200*mib, 20*mib, &logs)
@@ -282,6 +283,7 @@ func TestDiskBudget_soft_line(t *testing.T) {
 // Beyond the budget, clients' records are rejected without touching a log. Coordinators' records and everything else go
 // on. Deleting makes room.
 func TestDiskBudget_hard_line(t *testing.T) {
+	testkit.SlowInRace(t)
 	synctest.Test(t, func(t *testing.T) {
 		var logs bytes.Buffer
 		n := runBudgetNode(t, 32*mib, 32*mib, &logs)
@@ -350,6 +352,7 @@ func TestDiskBudget_hard_line(t *testing.T) {
 // A write that finds no room, or that exceeds the soft limit, triggers a search for room at once, before the next
 // periodic check.
 func TestDiskBudget_space_is_freed_immediately(t *testing.T) {
+	testkit.SlowInRace(t)
 	for _, c := range []struct {
 		name         string
 		budget, soft int64
@@ -386,6 +389,7 @@ func TestDiskBudget_space_is_freed_immediately(t *testing.T) {
 
 // A topic without closed segments gives room, too: large active segments are closed early.
 func TestDiskBudget_active_segments_are_closed_early(t *testing.T) {
+	testkit.SlowInRace(t)
 	synctest.Test(t, func(t *testing.T) {
 		var logs bytes.Buffer
 		n := runBudgetNode(t, 64*mib, 16*mib, &logs, "log.segment.bytes", "1073741824")
@@ -431,6 +435,7 @@ func TestDiskBudget_usage_is_what_is_there(t *testing.T) {
 
 // In a cluster, in-sync replicas take over what a full broker led, until it has had room for a while.
 func TestDiskBudget_a_full_broker_hands_over(t *testing.T) {
+	testkit.SlowInRace(t)
 	withNet(t, func(t *testing.T, net *testNet) {
 		net.config = func(c *Config) {
 			// In this test no broker fetches, so the ISR must not shrink.

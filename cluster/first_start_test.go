@@ -9,6 +9,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/metadata/metadatatest"
 	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
@@ -20,6 +21,7 @@ func (disk) OnDisk() bool { return true }
 // A first start may end at any moment, by kill -9 or a power loss: the next one succeeds, and finds what was
 // acknowledged, after a power loss only with fsync.
 func TestStart_the_first_startup_may_be_interrupted_at_any_point(t *testing.T) {
+	testkit.SlowInRace(t)
 	for _, durability := range []Durability{DurabilityOS, DurabilityFsync} {
 		for moment, over := int64(1), false; !over; moment++ {
 			fs := vfs.NewMem(vfs.MemOptions{TrackSync: true, Fault: vfs.CrashAt(moment)})

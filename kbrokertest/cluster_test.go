@@ -116,6 +116,7 @@ func restarted(c *kbrokertest.Cluster, id int, meanwhile func()) {
 // Every broker of a cluster stops and comes back while a group consumes. The members must never have to rejoin, and
 // each new coordinator must return the last acknowledged commit.
 func TestCluster_CGRP_40_OFFS_01_CGRP_41_a_group_outlives_its_coordinators(t *testing.T) {
+	testkit.Slow(t)
 	c := kbrokertest.StartCluster(t, 3)
 	ctx := testContext(t)
 	writer := clusterClient(t, c, kgo.MaxVersions(byName()))
@@ -215,6 +216,7 @@ func TestCluster_IDEM_10_batch_is_retried_on_the_next_leader(t *testing.T) {
 // Transactions span partitions of every broker, and every broker stops and comes back during one. Each transaction,
 // with the group offsets that it commits, must be visible as a whole or not at all.
 func TestCluster_TXN_23_TXN_27_TXN_24_transactions_over_all_brokers(t *testing.T) {
+	testkit.Slow(t)
 	c := kbrokertest.StartCluster(t, 3)
 	for _, protocol := range []struct {
 		name    string
@@ -286,6 +288,7 @@ func TestCluster_TXN_23_TXN_27_TXN_24_transactions_over_all_brokers(t *testing.T
 
 // If a transaction's producer and its coordinator are both gone, the next coordinator aborts it when it times out.
 func TestCluster_TXN_27_TXN_25_a_transaction_times_out_on_the_next_coordinator(t *testing.T) {
+	testkit.Slow(t)
 	c := kbrokertest.StartCluster(t, 3)
 	ctx := testContext(t)
 	cl := clusterClient(t, c, kgo.TransactionalID("x"), kgo.TransactionTimeout(3*time.Second))
@@ -369,6 +372,7 @@ func TestCluster_DREC_05_DREC_06_records_are_deleted_from_every_replica(t *testi
 
 // A client that produces through the control API does not have to wait for failover after a broker stops.
 func TestCluster_accepts_records_through_leader_failures(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	c := kbrokertest.StartCluster(t, 3, kbrokertest.Topic("orders", 3))
 	every := []kbrokertest.NewRecord{{Partition: new(int32(0))}, {Partition: new(int32(1))}, {Partition: new(int32(2))}}
@@ -390,6 +394,7 @@ func TestCluster_accepts_records_through_leader_failures(t *testing.T) {
 
 // Records that are in flight when a leader or the controller is paused are written exactly once.
 func TestCluster_accepts_each_record_once_while_brokers_pause(t *testing.T) {
+	testkit.Slow(t)
 	t.Parallel()
 	c := kbrokertest.StartCluster(t, 3, kbrokertest.Topic("orders", 3))
 	written, end := int64(0), make(chan struct{})

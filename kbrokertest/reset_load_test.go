@@ -20,6 +20,7 @@ import (
 // TestReset_under_load runs producers and group members while the broker is reset repeatedly. No client fails, no data
 // from before a reset survives it, and no record acknowledged after a reset is lost.
 func TestReset_under_load(t *testing.T) {
+	testkit.Slow(t)
 	onOneAndThree(t, testLoad, kbrokertest.Topic("orders", 3), kbrokertest.Topic("payments", 3),
 		kbrokertest.Set("group.initial.rebalance.delay.ms", "0"))
 }

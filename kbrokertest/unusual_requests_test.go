@@ -113,6 +113,7 @@ var closes = []string{"Produce", "DescribeACLs", "CreateACLs", "DeleteACLs"}
 // Every request that can be decoded must get a valid response, with a known error code, on a connection that stays
 // open.
 func TestRequests_unusual_ones_get_a_valid_response(t *testing.T) {
+	testkit.Slow(t)
 	seed := testkit.Seed(t)
 	b := kbrokertest.Start(t, kbrokertest.Topic("t", 2), kbrokertest.Set("auto.create.topics.enable", "false"))
 	found := map[string]string{}

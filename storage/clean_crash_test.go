@@ -238,6 +238,7 @@ func checkCleanAfterCrash(t *testing.T, fsys *vfs.Mem, h *cleanHistory, truncati
 // A crash at any file system operation of cleanScript leaves either the old segments or the new ones, and removed
 // records don't come back.
 func TestClean_COMPACT_14_crash_at_every_operation(t *testing.T) {
+	testkit.SlowInRace(t)
 	fsys := vfs.NewMem(vfs.MemOptions{TrackSync: true})
 	var whole cleanHistory
 	testkit.Check(t, cleanScript(fsys, &whole))
@@ -258,6 +259,7 @@ func TestClean_COMPACT_14_crash_at_every_operation(t *testing.T) {
 // If any operation fails and the process then dies, the next startup can tell whether the new segments had replaced the
 // old ones.
 func TestClean_COMPACT_14_failure_at_every_operation(t *testing.T) {
+	testkit.SlowInRace(t)
 	fsys := vfs.NewMem(vfs.MemOptions{TrackSync: true})
 	var whole cleanHistory
 	testkit.Check(t, cleanScript(fsys, &whole))

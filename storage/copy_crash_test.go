@@ -108,6 +108,7 @@ func allBytes(l *Log) ([]byte, error) {
 // After a crash at any operation of a move, one of the two directories has the complete partition, with everything that
 // was synced. An unfinished move resumes and ends with the same records.
 func TestMove_ADM_01_LOG_03_crash_at_every_operation(t *testing.T) {
+	testkit.SlowInRace(t)
 	fsys := vfs.NewMem(vfs.MemOptions{TrackSync: true})
 	var whole []byte
 	testkit.Check(t, moveScript(fsys, &whole))

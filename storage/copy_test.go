@@ -269,6 +269,7 @@ func TestMove_FETCH_16_a_transaction_that_began_below_the_log_start(t *testing.T
 
 // One of the two directories fails during a move, at each of its operations.
 func TestMove_LOG_16_a_directory_fails_during_the_move(t *testing.T) {
+	testkit.SlowInRace(t)
 	broken := errors.New("disk gone")
 	for _, dir := range []string{"/a/", "/b/"} {
 		for n := 0; ; n++ {

@@ -220,6 +220,7 @@ func checkAfterCrash(t *testing.T, fsys *vfs.Mem, h *history, deletes bool) {
 // After a crash at any file system operation, everything that was synced is there, and the log is a prefix of what
 // was appended (LOG-02, -03, -04, DREC-05, IDEM-10).
 func TestCrash_LOG_02_03_04_DREC_05_at_every_operation(t *testing.T) {
+	testkit.SlowInRace(t)
 	for _, deletes := range []bool{false, true} {
 		t.Run(fmt.Sprintf("deletes=%v", deletes), func(t *testing.T) {
 			fsys := vfs.NewMem(vfs.MemOptions{TrackSync: true})
@@ -269,6 +270,7 @@ func crashAtEach(t *testing.T, ops int64, script func(fsys *vfs.Mem) (check func
 
 // The first failed write or sync stops the log permanently: nothing after it is acknowledged, and reads still succeed.
 func TestFailure_PROD_34_LOG_16_first_error_stops_the_log(t *testing.T) {
+	testkit.SlowInRace(t)
 	boom := errors.New("boom")
 	fsys := vfs.NewMem(vfs.MemOptions{TrackSync: true})
 	var whole history

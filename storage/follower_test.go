@@ -273,6 +273,7 @@ func followScript(fsys vfs.FS, h *followed) error {
 // reported those offsets to its leader. That holds regardless of earlier truncations and resets. Truncated records
 // don't come back after newer ones, and the high watermark isn't above the log's end.
 func TestCrash_REPL_01_03_of_a_follower_at_every_operation(t *testing.T) {
+	testkit.SlowInRace(t)
 	fsys := vfs.NewMem(vfs.MemOptions{TrackSync: true})
 	testkit.Check(t, followScript(fsys, &followed{}))
 	crashAtEach(t, fsys.Ops(), func(fsys *vfs.Mem) (func(t *testing.T, left *vfs.Mem), error) {

@@ -144,6 +144,7 @@ func fullDiskScript(t *testing.T, fsys *vfs.Mem) (acked []batch.Header, l *Log, 
 // If the disk or a quota is full at any point, operations fail and leave nothing behind. Once there is space they
 // succeed, without a restart, and after a crash the log has exactly what was acknowledged (PROD-34, LOG-02).
 func TestFullDisk_LOG_02_PROD_34_at_every_operation(t *testing.T) {
+	testkit.SlowInRace(t)
 	fsys := vfs.NewMem(vfs.MemOptions{TrackSync: true})
 	want, _, _ := fullDiskScript(t, fsys)
 	ops := fsys.Ops()

@@ -269,6 +269,7 @@ func allocatedBytes() uint64 {
 }
 
 func TestRecovery_LOG_03_LOG_18_each_file_corrupted_in_each_way(t *testing.T) {
+	testkit.SlowInRace(t)
 	built, end := builtDir(t)
 	entries, err := built.ReadDir("/data/t-0")
 	testkit.Check(t, err)

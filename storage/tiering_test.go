@@ -112,6 +112,7 @@ func TestStateAt_rebuilds_missing_and_corrupt_snapshots(t *testing.T) {
 
 // A replica repeats an interrupted ResetTo only if its epochs are missing, so they must be the last to appear.
 func TestResetTo_survives_a_power_failure_at_any_point(t *testing.T) {
+	testkit.SlowInRace(t)
 	state := testkit.Must(tieredLog(t, TieringConfig{}).StateAt(6))
 	for n, done := int64(0), false; !done; n++ {
 		cfg := testConfig()

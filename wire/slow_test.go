@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
@@ -78,6 +79,7 @@ func TestTimeout_CONN_22_a_slow_handler_does_not_make_frames_slow(t *testing.T) 
 
 // Frames that make progress but never end may keep their memory only until another one needs it.
 func TestHostile_CONN_22_trickling_frames_release_their_memory_to_waiters(t *testing.T) {
+	testkit.SlowInRace(t)
 	synctest.Test(t, func(t *testing.T) {
 		limits := DefaultLimits()
 		limits.FrameMemory = 2 << 20

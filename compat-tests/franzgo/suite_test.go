@@ -105,6 +105,9 @@ func (s kgoSuite) run(ctx context.Context, seeds string, replicas, records int, 
 // TestKgoSuite_ACC_01 runs franz-go's own tests, from its module, against the built broker, those of transactions too
 // (TestTxnEtl).
 func TestKgoSuite_ACC_01(t *testing.T) {
+	if testing.Short() {
+		t.Skip("with -short, the suite runs only against a cluster")
+	}
 	t.Parallel()
 	b := proc.Start(t, "--set", kgoDeliveryLimit)
 	if err := buildKgoSuite(t).run(t.Context(), b.Addr, 1, 50000); err != nil {

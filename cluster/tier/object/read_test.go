@@ -23,6 +23,7 @@ func inBubble(t *testing.T, cacheBlocks int64, test func(t *testing.T, k *kit)) 
 // The log has gaps within, between and at the ends of segments, as after compaction (KAFKA-15388), batches larger than
 // a block, and timestamps in no order.
 func TestReadsAndLookupsAgreeWithAModel(t *testing.T) {
+	testkit.SlowInRace(t)
 	inBubble(t, 8, func(t *testing.T, k *kit) {
 		random, l := rand.New(rand.NewPCG(1, 2)), k.newLog()
 		var all [][]byte

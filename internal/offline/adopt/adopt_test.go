@@ -281,6 +281,7 @@ func TestRun_an_open_transaction_is_reported(t *testing.T) {
 // TestRun_after_a_crash_anywhere_a_second_run_completes_it crashes at every operation that changes something, and loses
 // all or some of the unsynced data.
 func TestRun_after_a_crash_anywhere_a_second_run_completes_it(t *testing.T) {
+	testkit.SlowInRace(t)
 	for _, clean := range []bool{true, false} {
 		base := vfs.NewMem(vfs.MemOptions{TrackSync: true})
 		k := newKafkaDir(t, base, "/kafka", 1)

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/kbroker/kbroker/cluster/quorum"
+	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
@@ -75,6 +76,7 @@ func TestRun_files_copied_by_an_interrupted_run_need_no_extra_space(t *testing.T
 // something. The topics must be there after a power failure, although the second run may find them in metadata that was
 // never synced.
 func TestRun_after_a_full_disk_anywhere_a_second_run_completes_it(t *testing.T) {
+	testkit.SlowInRace(t)
 	base := vfs.NewMem(vfs.MemOptions{TrackSync: true})
 	k := newKafkaDir(t, base, "/kafka", 1)
 	k.partition("orders", 0, 9)

@@ -41,6 +41,7 @@ func keptAs(files map[string]string, dir string) map[string]string {
 
 // TestInPlace_after_a_crash_anywhere_a_second_run_completes_it also checks that all of Kafka's files are unchanged.
 func TestInPlace_after_a_crash_anywhere_a_second_run_completes_it(t *testing.T) {
+	testkit.SlowInRace(t)
 	base := vfs.NewMem(vfs.MemOptions{TrackSync: true})
 	twoDisks(t, base)
 	theirs := keptAs(tree(t, base, "/a"), "/a")

@@ -325,6 +325,7 @@ func TestRecovery_leaves_out_a_segment_that_starts_within_another(t *testing.T) 
 }
 
 func TestRecovery_after_a_crash_anywhere_a_second_run_completes_it(t *testing.T) {
+	testkit.SlowInRace(t)
 	base := vfs.NewMem(vfs.MemOptions{TrackSync: true})
 	dir := survivor(t, base, 2, 5, 2)
 	powerFailure := vfs.CrashOptions{Unsynced: vfs.LoseUnsynced}
