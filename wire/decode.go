@@ -260,12 +260,14 @@ func (c *Conn) handleRequest(frame []byte, now time.Time, handler func(*Request)
 		c.flush()
 	}
 	decoded := r.Body
-	var ok bool
-	if i := c.interceptor(r.Key); i == nil {
-		ok = c.callRecovering(func() { handler(r) })
-	} else {
-		ok = c.callRecovering(func() { i(r, handler) })
-	}
+	ok := c.callRecovering(func() {
+		s.notifyObserver(r)
+		if intercept := c.interceptor(r.Key); intercept != nil {
+			intercept(r, handler)
+		} else {
+			handler(r)
+		}
+	})
 	c.releaseWorkMemory()
 	if !ok {
 		for ; r != nil; r = r.pipelined {

@@ -103,7 +103,7 @@ type interception struct {
 
 // OnCompletion calls f once, on the responding goroutine, before the response is encoded. f is also called if the
 // connection closes first (Disconnected). If several functions are registered, they are called in reverse order. f must
-// not block. Only interceptors may call OnCompletion, before they call handle.
+// not block. Only the observer and interceptors may call OnCompletion, the latter before they call handle.
 func (r *Request) OnCompletion(f func(*Completion)) {
 	if r.state.interception == nil {
 		r.Conn.mu.Lock() // lock, because other goroutines can already see the request in the queue

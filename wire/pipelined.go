@@ -22,6 +22,7 @@ func (r *Request) NextPipelined() *Request {
 	}
 	if next := r.decodePipelined(frame); next != nil && c.tryEnqueueBatched(next) {
 		r.pipelined = next
+		c.srv.notifyObserver(next)
 		return next
 	}
 	in.r = begin // rewind, so that the reader handles the frame normally

@@ -95,7 +95,8 @@ type Server struct {
 	flexible     func(key, version int16) bool
 	// interceptors is nil if there are none. It is replaced with mu held.
 	interceptors atomic.Pointer[[numPositions]filteredInterceptor]
-	ctx          context.Context // the context that is passed to the logger
+	observer     atomic.Pointer[Observer] // nil if there is none
+	ctx          context.Context          // the context that is passed to the logger
 	results      resultFinder
 
 	mu          sync.Mutex

@@ -17,24 +17,14 @@ func (c *Control) Intercept(server *wire.Server, node *cluster.Node) {
 		}
 		return trafficTopic(node.Image().Topic(name))
 	}
-	record := c.cfg.Journal.Record(node.NodeID())
-	examine := c.warnings.Interceptor(node.NodeID(), topics)
-	perturb := c.scenarios.Interceptor(topics)
-	all := only(c.cfg.Journal.Wants, record, only(c.warnings.Wants, examine, perturb))
-	server.Intercept(wire.ClientSide, all, func(key int16) bool {
-		return c.cfg.Journal.Wants(key) || c.warnings.Wants(key) || c.scenarios.Wants(key)
-	})
-}
 
-// only returns an interceptor that calls outer for the APIs that it wants, and then inner for all.
-func only(wants func(key int16) bool, outer, inner wire.Interceptor) wire.Interceptor {
-	return func(r *wire.Request, handle func(*wire.Request)) {
-		if !wants(r.Key) {
-			inner(r, handle)
-			return
-		}
-		outer(r, func(r *wire.Request) { inner(r, handle) })
-	}
+	record := c.cfg.Journal.Observer(node.NodeID())
+	examine := c.warnings.Observer(node.NodeID(), topics)
+	server.SetObserver(func(r *wire.Request) {
+		record(r)
+		examine(r)
+	})
+	server.Intercept(wire.ClientSide, c.scenarios.Interceptor(topics), c.scenarios.Wants)
 }
 
 func trafficTopic(t *metadata.TopicInfo) traffic.Topic {

@@ -15,11 +15,14 @@ import (
 // maxNames is the maximum number of deleted topics whose names are retained.
 const maxNames = 10_000
 
-// Record returns the interceptor that adds a broker's requests to the journal. It must be installed at wire.ClientSide,
-// for the APIs that Wants selects.
-func (j *Journal) Record(broker int32) wire.Interceptor {
+// Observer returns the observer that adds a broker's requests to the journal.
+func (j *Journal) Observer(broker int32) wire.Observer {
 	j.attached.Store(true)
-	return func(r *wire.Request, handle func(*wire.Request)) {
+	return func(r *wire.Request) {
+		if !j.Wants(r.Key) {
+			return
+		}
+
 		e := &entry{time: r.Received, broker: broker, key: r.Key, version: r.Version, clientID: r.ClientID}
 		if r.Body != nil {
 			e.request = encode(r.Body)
@@ -35,7 +38,6 @@ func (j *Journal) Record(broker int32) wire.Interceptor {
 			}
 			j.add(e)
 		})
-		handle(r)
 	}
 }
 

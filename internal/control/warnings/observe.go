@@ -12,8 +12,8 @@ import (
 	"github.com/kbroker/kbroker/wire"
 )
 
-// Wants reports whether the interceptor needs the requests of an API.
-func (d *Detector) Wants(key int16) bool {
+// wants reports whether the observer needs the requests of an API.
+func (d *Detector) wants(key int16) bool {
 	switch key {
 	case int16(kmsg.Produce):
 		return d.produced.left()
@@ -25,9 +25,13 @@ func (d *Detector) Wants(key int16) bool {
 	return key == int16(kmsg.JoinGroup) || key == int16(kmsg.LeaveGroup) || key == int16(kmsg.DeleteRecords)
 }
 
-// Interceptor returns the interceptor that examines a broker's client requests. It changes nothing.
-func (d *Detector) Interceptor(broker int32, topics traffic.Topics) wire.Interceptor {
-	return func(r *wire.Request, handle func(*wire.Request)) {
+// Observer returns the observer that examines a broker's client requests.
+func (d *Detector) Observer(broker int32, topics traffic.Topics) wire.Observer {
+	return func(r *wire.Request) {
+		if !d.wants(r.Key) {
+			return
+		}
+
 		switch req := r.Body.(type) {
 		case *kmsg.ProduceRequest:
 			d.onProduce(r, req, broker, topics)
@@ -48,7 +52,6 @@ func (d *Detector) Interceptor(broker int32, topics traffic.Topics) wire.Interce
 				d.CheckAssignments(req.Group)
 			}
 		}
-		handle(r)
 	}
 }
 
