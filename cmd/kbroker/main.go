@@ -46,39 +46,36 @@ func main() {
 	if len(os.Args) > 1 && os.Args[1] == "rpk" {
 		os.Exit(rpk.Call(ctx, os.Args[2:], os.Stdin, os.Stdout, os.Stderr))
 	}
-	p := program{out: os.Stdout, errOut: os.Stderr, version: programVersion(),
-		runBroker: func(ctx context.Context, cfg *config.Config, log *slog.Logger) error {
-			raiseTimerSlack(cfg, log)
-			defer runtime.KeepAlive(newBallast())
-			if cfg.Cluster != nil {
-				defer notifySystemdAfter(log, clusterStartTimeout)()
-				// Heartbeats allocate memory even without clients, so an idle broker periodically returns memory to the OS.
-				go whenIdle(ctx, debug.FreeOSMemory)
-			}
-			acceptControllerProbes(ctx, cfg, log)
-			bucket, err := openTieredBucket(ctx, cfg)
-			if err != nil {
-				return err
-			}
-			clusters := &localcluster.Host{Address: hostOf(cfg), Logger: log, Setup: cfg.Setup}
-			// The error is ignored, because the process is about to exit.
-			defer func() { _ = clusters.CloseAll() }()
-			ready := func(b *broker.Broker) { announceReady(cfg, b, log, os.Stdout) }
-			return broker.Run(ctx, cfg, log, broker.Options{Ready: ready,
-				Deps: broker.Deps{Clusters: clusters, TieredStore: bucket}})
-		}}
+
+	p := program{out: os.Stdout, errOut: os.Stderr, version: programVersion(), runBroker: runBroker}
 	os.Exit(p.main(ctx, os.Args[1:]))
 }
 
-// raiseTimerSlack makes the broker wake up less often, which saves CPU time.
-func raiseTimerSlack(cfg *config.Config, log *slog.Logger) {
-	// The slack doubles the p99 of producers during downloads from S3. A cluster accepts that for cheaper replication.
-	if cfg.Cluster == nil && cfg.TieredStorage.IsS3() {
-		return
-	}
-	if err := timerslack.Raise(); err != nil {
+// runBroker runs a broker that has this process to itself, until ctx ends.
+func runBroker(ctx context.Context, cfg *config.Config, log *slog.Logger) error {
+	if err := timerslack.Raise(ctx); err != nil {
 		log.Info("keeping the default timer slack, which takes more CPU time", "error", err)
 	}
+	defer runtime.KeepAlive(newBallast())
+	if cfg.Cluster != nil {
+		defer notifySystemdAfter(log, clusterStartTimeout)()
+		// Heartbeats allocate memory even without clients, so an idle broker periodically returns memory to the OS.
+		go whenIdle(ctx, debug.FreeOSMemory)
+	}
+	acceptControllerProbes(ctx, cfg, log)
+
+	bucket, err := openTieredBucket(ctx, cfg)
+	if err != nil {
+		return err
+	}
+	clusters := &localcluster.Host{Address: hostOf(cfg), Logger: log, Setup: cfg.Setup}
+	// The error is ignored, because the process is about to exit.
+	defer func() { _ = clusters.CloseAll() }()
+
+	return broker.Run(ctx, cfg, log, broker.Options{
+		Ready: func(b *broker.Broker) { announceReady(cfg, b, log, os.Stdout) },
+		Deps:  broker.Deps{Clusters: clusters, TieredStore: bucket},
+	})
 }
 
 // kafkaTool returns the name of the Kafka tool to run, such as kafka-topics, or "" if there is none. The name is either

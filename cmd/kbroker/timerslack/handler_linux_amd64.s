@@ -1,11 +1,11 @@
 #include "go_asm.h"
 #include "textflag.h"
 
-// The kernel restores all registers when a signal handler returns.
+// The second argument points to the signalInfo. The kernel restores all registers when a signal handler returns.
 TEXT handler<>(SB), NOSPLIT|NOFRAME, $0
 	MOVQ $const_sysPrctl, AX
 	MOVQ $const_setTimerSlack, DI
-	MOVQ $const_slackNanos, SI
+	MOVQ signalInfo_value(SI), SI
 	SYSCALL
 	RET
 

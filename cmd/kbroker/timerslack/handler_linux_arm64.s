@@ -1,11 +1,11 @@
 #include "go_asm.h"
 #include "textflag.h"
 
-// The kernel restores all registers when a signal handler returns.
+// The second argument points to the signalInfo. The kernel restores all registers when a signal handler returns.
 TEXT handler<>(SB), NOSPLIT|NOFRAME, $0
 	MOVD $const_sysPrctl, R8
 	MOVD $const_setTimerSlack, R0
-	MOVD $const_slackNanos, R1
+	MOVD signalInfo_value(R1), R1
 	SVC
 	RET
 

@@ -3,79 +3,97 @@
 package timerslack
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
 	"strconv"
 	"time"
-	"unsafe"
 
 	"golang.org/x/sys/unix"
 )
 
-// The signal handler reads these constants through go_asm.h.
 const (
-	slackNanos    = int64(4 * time.Millisecond)
-	sysPrctl      = unix.SYS_PRCTL
-	setTimerSlack = unix.PR_SET_TIMERSLACK
+	monitorSlack = 4 * time.Millisecond
+	// checkInterval is how long a new thread may have the monitor's slack.
+	checkInterval = time.Second
 )
 
-// slackSignal is a real-time signal that neither Go nor the C library uses.
-const slackSignal = unix.Signal(40)
-
-// Raise gives all threads of the process a timer slack of 4 ms. Later threads inherit it. It doesn't wait for the
-// threads: each changes its slack before it continues with other work.
-func Raise() error {
-	threads, err := os.ReadDir("/proc/self/task")
+// Raise gives the monitor thread a timer slack of 4 ms. The monitor also starts threads, which inherit its slack. Until
+// ctx ends, a goroutine gives each new thread the ordinary slack back.
+func Raise(ctx context.Context) error {
+	ordinaryNanos, err := unix.PrctlRetInt(unix.PR_GET_TIMERSLACK, 0, 0, 0, 0)
+	if err != nil {
+		return fmt.Errorf("reading the timer slack: %w", err)
+	}
+	threads, err := listThreads()
 	if err != nil {
 		return fmt.Errorf("listing the threads: %w", err)
 	}
+	monitor, err := monitorOf(threads)
+	if err != nil {
+		return err
+	}
+
 	if err := installHandler(); err != nil {
 		return fmt.Errorf("installing the signal handler: %w", err)
 	}
-
-	for _, thread := range threads {
-		id, err := strconv.Atoi(thread.Name())
-		if err != nil {
-			return fmt.Errorf("listing the threads: %w", err)
-		}
-		err = unix.Tgkill(os.Getpid(), id, slackSignal)
-		hasExited := errors.Is(err, unix.ESRCH)
-		if err != nil && !hasExited {
-			return fmt.Errorf("signaling thread %d: %w", id, err)
-		}
-	}
-	return nil
-}
-
-// signalAction is the kernel's struct sigaction.
-type signalAction struct {
-	handler  uintptr
-	flags    uint64
-	restorer uintptr
-	mask     uint64
-}
-
-// installHandler replaces Go's handler of slackSignal. It keeps the rest of Go's action, so the new handler also runs
-// on the thread's signal stack, with other signals blocked, and interrupted system calls are restarted.
-func installHandler() error {
-	var action signalAction
-	if err := sigaction(nil, &action); err != nil {
+	if err := setSlack(monitor, monitorSlack); err != nil {
 		return err
 	}
-	action.handler = handlerAddress()
-	return sigaction(&action, nil)
-}
 
-// sigaction sets the action of slackSignal to next, and stores the former action in previous. Either may be nil.
-func sigaction(next, previous *signalAction) error {
-	_, _, errno := unix.RawSyscall6(unix.SYS_RT_SIGACTION, uintptr(slackSignal), uintptr(unsafe.Pointer(next)),
-		uintptr(unsafe.Pointer(previous)), unsafe.Sizeof(next.mask), 0, 0)
-	if errno != 0 {
-		return errno
-	}
+	go func() {
+		ticker := time.NewTicker(checkInterval)
+		defer ticker.Stop()
+		known := map[int]bool{monitor: true}
+		for {
+			select {
+			case <-ctx.Done():
+				return
+			case <-ticker.C:
+				resetNewThreads(known, time.Duration(ordinaryNanos))
+			}
+		}
+	}()
 	return nil
 }
 
-// handlerAddress returns the address of the signal handler, which calls prctl(PR_SET_TIMERSLACK, slackNanos).
-func handlerAddress() uintptr
+// monitorOf returns the monitor, which is the first thread that the Go runtime starts.
+func monitorOf(threads []int) (int, error) {
+	if len(threads) < 2 {
+		return 0, errors.New("the process has only its main thread")
+	}
+	return threads[1], nil
+}
+
+// resetNewThreads sets the slack of the threads that aren't known yet, and adds them to known. Go keeps its threads, so
+// known stays small. Whatever fails, for example for lack of a file descriptor, is tried again in the next call.
+func resetNewThreads(known map[int]bool, slack time.Duration) {
+	threads, _ := listThreads()
+	for _, thread := range threads {
+		if !known[thread] {
+			known[thread] = setSlack(thread, slack) == nil
+		}
+	}
+}
+
+// listThreads returns the IDs of this process's threads, in the order in which they were started.
+func listThreads() ([]int, error) {
+	dir, err := os.Open("/proc/self/task")
+	if err != nil {
+		return nil, err
+	}
+	defer dir.Close()
+	names, err := dir.Readdirnames(0) // unlike os.ReadDir, it keeps the kernel's order
+	if err != nil {
+		return nil, err
+	}
+
+	threads := make([]int, len(names))
+	for i, name := range names {
+		if threads[i], err = strconv.Atoi(name); err != nil {
+			return nil, err
+		}
+	}
+	return threads, nil
+}

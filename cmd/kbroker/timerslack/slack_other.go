@@ -2,5 +2,7 @@
 
 package timerslack
 
+import "context"
+
 // Raise does nothing on this system.
-func Raise() error { return nil }
+func Raise(context.Context) error { return nil }
