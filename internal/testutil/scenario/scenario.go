@@ -13,9 +13,12 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
+
+	"github.com/google/go-cmp/cmp/cmpopts"
+
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 )
 
 var update = flag.Bool("update", false, "rewrite the scenario files with the actual events")
@@ -26,55 +29,87 @@ type Driver = func(command string) (events []string)
 // Run runs the scripts dir/*.txt.
 func Run(t *testing.T, dir string, newDriver func(t *testing.T) Driver) {
 	t.Helper()
-	files, err := filepath.Glob(filepath.Join(dir, "*.txt"))
-	if err != nil || len(files) == 0 {
-		t.Fatal("no scenarios", err)
+	files, _ := filepath.Glob(filepath.Join(dir, "*.txt")) // a malformed pattern matches nothing
+	if len(files) == 0 {
+		t.Fatalf("there are no scenario scripts in %s", dir)
 	}
 	for _, file := range files {
 		t.Run(strings.TrimSuffix(filepath.Base(file), ".txt"), func(t *testing.T) {
-			script, err := os.ReadFile(file)
-			if err != nil {
-				t.Fatal(err)
-			}
-			want := strings.Split(string(script), "\n")
-			got := play(want, func() Driver { return newDriver(t) })
-			if *update {
-				if err := os.WriteFile(file, []byte(strings.Join(got, "\n")), 0o644); err != nil {
-					t.Fatal(err)
-				}
-			} else if !slices.Equal(want, got) {
-				i := 0
-				for i < min(len(want), len(got))-1 && want[i] == got[i] {
-					i++
-				}
-				t.Fatalf("%s:%d:\n  want %q\n  got  %q", file, i+1, want[i], got[i])
-			}
+			runScript(t, file, func() Driver { return newDriver(t) })
 		})
 	}
 }
 
-// play runs a script's commands and returns its lines with the actual events.
-func play(script []string, newDriver func() Driver) (lines []string) {
-	var run Driver
-	for _, line := range script {
-		if strings.HasPrefix(line, "  ") {
-			continue // an expected event
+// eventIndent starts each line that is an event.
+const eventIndent = "  "
+
+// step is a line of a script that isn't an event, with the events below it.
+type step struct {
+	number int // of the line, from 1
+	line   string
+	events []string
+}
+
+func parseScript(script string) (steps []step) {
+	for i, line := range strings.Split(script, "\n") {
+		if event, isEvent := strings.CutPrefix(line, eventIndent); isEvent && len(steps) > 0 {
+			last := &steps[len(steps)-1]
+			last.events = append(last.events, event)
+		} else {
+			steps = append(steps, step{number: i + 1, line: line})
 		}
-		lines = append(lines, line)
-		switch command := strings.TrimSpace(line); {
-		case command == "" || command[0] == '#':
-		case strings.HasPrefix(command, "== "):
-			run = nil
-		default:
+	}
+	return steps
+}
+
+// runScript reports the first command of each test case whose events differ. With -update, it rewrites the file.
+func runScript(t *testing.T, file string, newDriver func() Driver) {
+	script, err := os.ReadFile(file)
+	expect.RequireNoError(t, "reading the script", err)
+
+	var running string // the command that a driver is executing
+	defer func() {
+		if running != "" {
+			t.Logf("the driver stopped at %s", running)
+		}
+	}()
+
+	var (
+		run     Driver
+		title   string
+		differs bool // later differences of the case would only be consequences
+		actual  []string
+	)
+	for _, s := range parseScript(string(script)) {
+		command := strings.TrimSpace(s.line)
+		if next, isTitle := strings.CutPrefix(command, "== "); isTitle {
+			run, title, differs = nil, next, false
+			command = ""
+		}
+		where := fmt.Sprintf("%s:%d: case %q, command %q", file, s.number, title, command)
+
+		var events []string
+		if command != "" && command[0] != '#' {
 			if run == nil {
 				run = newDriver()
 			}
-			for _, e := range run(command) {
-				lines = append(lines, "  "+e)
-			}
+			running = where
+			events = run(command)
+			running = ""
+		}
+
+		if !*update && !differs {
+			differs = !expect.Equal(t, where+": events", events, s.events, cmpopts.EquateEmpty())
+		}
+		actual = append(actual, s.line)
+		for _, event := range events {
+			actual = append(actual, eventIndent+event)
 		}
 	}
-	return lines
+
+	if *update {
+		expect.RequireNoError(t, "rewriting the script", os.WriteFile(file, []byte(strings.Join(actual, "\n")), 0o644))
+	}
 }
 
 // Events collects the events of a command.
