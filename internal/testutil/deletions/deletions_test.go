@@ -11,19 +11,14 @@ import (
 )
 
 const (
-	heading    = "\n## What deletes data\n"
+	page       = "docs/contributing/deletions.md"
 	exemptions = "testdata/exempt.txt"
 )
 
-// listedInArchitecture returns the functions in the last column of the section's table.
-func listedInArchitecture(t *testing.T) (functions []string) {
-	_, section, found := strings.Cut(testkit.ReadFile(t, root+"/ARCHITECTURE.md"), heading)
-	if !found {
-		t.Fatalf("ARCHITECTURE.md has no heading %q", heading)
-	}
-	section, _, _ = strings.Cut(section, "\n## ")
+// documented returns the functions in the last column of the page's table.
+func documented(t *testing.T) (functions []string) {
 	code := regexp.MustCompile("`([^`]+)`")
-	for line := range strings.Lines(section) {
+	for line := range strings.Lines(testkit.ReadFile(t, root+"/"+page)) {
 		if cells := strings.Split(line, "|"); len(cells) == 5 {
 			for _, match := range code.FindAllStringSubmatch(cells[3], -1) {
 				functions = append(functions, match[1])
@@ -44,12 +39,12 @@ func exempt(t *testing.T) (functions []string) {
 
 func TestEveryDeletionIsListed(t *testing.T) {
 	callers := findCallers(t)
-	listed := append(listedInArchitecture(t), exempt(t)...)
+	listed := append(documented(t), exempt(t)...)
 	for _, caller := range slices.Sorted(maps.Keys(callers)) {
 		pkg, _, _ := strings.Cut(caller, ".")
 		if !slices.Contains(listed, caller) && !slices.Contains(listed, pkg+".*") {
-			t.Errorf("%s uses %s. Add it to %q in ARCHITECTURE.md or, if it never removes users' data, to %s", caller,
-				strings.Join(callers[caller], " and "), strings.Trim(heading, "#\n "), exemptions)
+			t.Errorf("%s uses %s. Add it to %s or, if it never removes users' data, to %s", caller,
+				strings.Join(callers[caller], " and "), page, exemptions)
 		}
 	}
 	for _, name := range listed {
