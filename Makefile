@@ -41,11 +41,19 @@ VET_SYSTEMS = $(SYSTEMS)
 GOLANGCI_VERSION := 2.12.2
 GOLANGCI ?= $(GO) run github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v$(GOLANGCI_VERSION)
 
+# With the flags of the build, each package is compiled once. go vet's checks are part of make lint.
+test test-all test-more test-nightly: export CGO_ENABLED := 0
+test test-all test-more test-nightly race: export GOFLAGS := $(shell $(GO) env GOFLAGS) $(BUILDFLAGS) -vet=off
+# In CI, the property tests try the same inputs in each run. The nightly run tries new ones.
+test test-more: export RAPID_SEED ?= 1
+
 .DEFAULT_GOAL := help
 .PHONY: help run cluster cluster-down build test test-all test-more test-nightly test-portable test-first-run test-windows test-arm64 api mutate unit cross race sim lint fuzz bench bench-tls compat kdiff kdiff-cluster kafka-tests kafka-versions ecosystem upgrade compose image-test chaos docs docker dist sdk clean
 
 help: ## list the targets
-	@awk -F ':.*## ' '/^[a-z-]+:.*## /{printf "  %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' '/^##@ /{printf "\n%s\n", substr($$0, 5)} /^[a-z0-9-]+:.*## /{printf "  %-15s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
+
+##@ Run
 
 run: build ## build and run a broker on localhost:9092, data in ./kbroker-data
 	./$(BIN)
@@ -59,11 +67,11 @@ cluster-down: ## stop the three brokers of make cluster; their data stay
 build: ## build the static binary into bin/
 	CGO_ENABLED=0 $(GO) build $(BUILDFLAGS) -ldflags '$(LDFLAGS)' -o $(BIN) ./cmd/kbroker
 
-# With the flags of the build, each package is compiled once. go vet's checks are part of make lint.
-test test-all test-more test-nightly: export CGO_ENABLED := 0
-test test-all test-more test-nightly race: export GOFLAGS := $(shell $(GO) env GOFLAGS) $(BUILDFLAGS) -vet=off
-# In CI, the property tests try the same inputs in each run. The nightly run tries new ones.
-test test-more: export RAPID_SEED ?= 1
+clean: ## remove what was built
+	rm -rf bin dist sdk/dist
+
+##@ Check a change
+
 # With -short, a test of many seeds or crash points runs a sample of them.
 test: ## unit tests, franz-go and kcat (which it installs if it can); needs only Go, and prints only progress and failures
 	@echo "building $(BIN); the first build takes a few minutes"
@@ -74,6 +82,29 @@ test: ## unit tests, franz-go and kcat (which it installs if it can); needs only
 	compat-tests/summary.sh; passed=$$?; \
 	$(HAS_KCAT) || echo "Skipped the tests with kcat, which couldn't be installed. Install the package kcat, and run make test again."; \
 	exit $$passed
+
+unit: ## vet and the tests of every package, without external clients
+	$(GO) vet ./...
+	$(GO) test -p 3 -timeout 10m $(UNIT)
+
+race: ## the unit tests under the race detector, or those of the packages in RACED
+	CGO_ENABLED=1 $(GO) test -race -p 3 -timeout 30m $(RACEFLAGS) $(or $(RACED),$(UNIT))
+
+# The linter caches findings with their paths. From another checkout's cache it would report what is excluded here.
+lint: export GOLANGCI_LINT_CACHE := $(CURDIR)/.cache/golangci-lint
+# The linter spends much of its time collecting garbage, so it may use more memory.
+lint: export GOGC := 300
+lint: export GOMEMLIMIT := 6GiB
+lint: ## golangci-lint with the linters of .golangci.yml, shellcheck, ruff, mypy, oxlint, tsc and javac
+	$(GOLANGCI) run ./...
+	.ci/lint.sh $(GOLANGCI)
+
+docs: ## regenerate: configuration, compatibility and metrics references, description of the control API
+	$(GO) run ./cmd/kbroker docs --out docs/reference
+	UPDATE=1 $(GO) test -count=1 ./internal/httpapi -run TestMetricsReference
+	$(GO) run ./internal/control/openapi >internal/control/openapi.json.new && mv internal/control/openapi.json.new internal/control/openapi.json
+
+##@ CI and the nightly run
 
 test-all: ## everything that CI runs: make test, then make test-more
 	$(MAKE) test
@@ -86,76 +117,17 @@ test-nightly: build ## what CI leaves out: every seed and crash point, Kafka's r
 	failed=0; $(GO) test -p 3 -timeout 30m $(UNIT) || failed=1; \
 	$(MAKE) --keep-going api cross test-portable test-first-run kdiff kafka-tests compat upgrade race lint FROM=$(LAST_RELEASE) && exit $$failed
 
-unit: ## vet and the tests of every package, without external clients
-	$(GO) vet ./...
-	$(GO) test -p 3 -timeout 10m $(UNIT)
-
 api: ## compare the public Go API with that of each released commit, and run their kbrokertest tests; needs the git history
 	cd compat-tests/api && $(GO) test -count=1 -timeout 30m $(APIFLAGS) ./...
-
-mutate: ## how many of MUTANTS (60) one-line faults each package's own tests find, for MUTATE (directories); about 12 CPU minutes for all
-	$(GO) run ./internal/testutil/mutate -n $(MUTANTS) -seed $(MUTATESEED) $(MUTATE)
-
-# The tests of storage/vfs are the same on all systems. Leaving them out saves compiling their libraries for each.
-cross: ## check the program for SYSTEMS: the types of all of it, and go vet of the file system's code
-	@$(GO) run ./internal/testutil/cross $(shell tr ' ' , <<<'$(SYSTEMS)') $(UNIT)
-	@set -e; for s in $(VET_SYSTEMS); do echo "go vet ./storage/vfs for $$s"; export CGO_ENABLED=0 GOOS=$${s%/*} GOARCH=$${s#*/}; \
-	$(GO) vet $$($(GO) list -f '{{range .GoFiles}}storage/vfs/{{.}} {{end}}' ./storage/vfs); done
-
-test-portable: ## the code that other systems use in place of Linux's system calls, on Linux
-	$(GO) test -short -tags portable ./wire ./storage/vfs ./storage/dirs
 
 test-first-run: ## make test as a new user runs it: without root, from an archive in a path with a space, beside a broker on port 9092
 	compat-tests/first_run.sh
 
-test-windows: ## the unit tests (or those of PACKAGES) and real clients with the Windows build, under Wine, which it installs into .cache
-	compat-tests/systems/windows.sh $(PACKAGES)
+upgrade: build ## replace the brokers of an older commit (FROM) by this one, one after the other, while clients work
+	@dir=$$(mktemp -d); trap 'rm -rf "$$dir"' EXIT; git archive $(FROM) | tar -x -C "$$dir" && (cd "$$dir" && $(GO) build -o released ./cmd/kbroker) && \
+	$(WITH_BIN) KBROKER_RELEASED_BIN="$$dir/released" $(GO) test -count=1 -v ./compat-tests/cluster ./compat-tests/backup ./compat-tests/routine -run 'TestUpgrade|TestTiered_objects_of_the_last_release'
 
-test-arm64: ## the same with the Linux arm64 build, under qemu-user
-	compat-tests/systems/arm64.sh $(PACKAGES)
-
-race: ## the unit tests under the race detector, or those of the packages in RACED
-	CGO_ENABLED=1 $(GO) test -race -p 3 -timeout 30m $(RACEFLAGS) $(or $(RACED),$(UNIT))
-
-sim: ## 10,000 seeds of the simulations of a broker, of share groups, of disks, of a link, of tiered storage and of a cluster (SIMSEEDS), from SIMSEED on
-	$(GO) test -count=1 -timeout 60m ./internal/sim -run 'TestSim$$' -seeds $(SIMSEEDS) -seed $(SIMSEED) -v
-	$(GO) test -count=1 -timeout 60m ./internal/sim/sharing -run 'TestSharing$$' -seeds $(SIMSEEDS) -seed $(SIMSEED) -v
-	$(GO) test -count=1 -timeout 60m ./internal/clusterlink -run 'TestCopy|TestSimulation' -seeds $(SIMSEEDS)
-	$(GO) test -count=1 -timeout 60m ./internal/sim/disks -run 'TestDisks$$' -seeds $(SIMSEEDS) -seed $(SIMSEED) -v
-	$(GO) test -count=1 -timeout 60m ./internal/sim/tiering -run 'TestTiering$$' -seeds $(SIMSEEDS) -seed $(SIMSEED) -v
-	$(GO) test -count=1 -timeout 60m ./internal/sim/tiering -run 'TestWholeBrokers$$' -seeds $$(( ($(SIMSEEDS) + 49) / 50 ))
-	@half=$$(( $(SIMSEEDS) / 2 )); \
-	$(GO) test -count=1 -timeout 60m ./internal/sim/brokers -run 'TestBrokers$$' -seeds $$half -seed $(SIMSEED) -v & first=$$!; \
-	$(GO) test -count=1 -timeout 60m ./internal/sim/brokers -run 'TestBrokers$$' -seeds $$(( $(SIMSEEDS) - half )) -seed $$(( $(SIMSEED) + half )) -v; second=$$?; \
-	wait $$first && exit $$second
-
-# The linter caches findings with their paths. From another checkout's cache it would report what is excluded here.
-lint: export GOLANGCI_LINT_CACHE := $(CURDIR)/.cache/golangci-lint
-# The linter spends much of its time collecting garbage, so it may use more memory.
-lint: export GOGC := 300
-lint: export GOMEMLIMIT := 6GiB
-lint: ## golangci-lint with the linters of .golangci.yml, shellcheck, ruff, mypy, oxlint, tsc and javac
-	$(GOLANGCI) run ./...
-	.ci/lint.sh $(GOLANGCI)
-
-fuzz: ## every fuzz target for FUZZTIME (20s)
-	@set -e; for f in $$(grep -rl --include='*_test.go' '^func Fuzz' . | sort); do d=$$(dirname $$f); \
-	for t in $$(grep -oE '^func Fuzz[A-Za-z0-9_]+' $$f | cut -c6-); do echo "== $$d $$t"; \
-	$(GO) test $$d -run '^$$' -fuzz "^$$t$$" -fuzztime $(FUZZTIME) -fuzzminimizetime 1x; done; done
-
-bench: build ## Go benchmarks, then kperf against this broker beside the floor, how cost grows, and what compaction and tiered storage cost (docs/reference/performance.md)
-	$(GO) test -run '^$$' -bench . -benchtime 1s ./storage/... ./wire/... ./handlers/...
-	$(WITH_BIN) $(GO) test -run '^$$' -bench Recover -benchtime 10x ./cluster/tier
-	bench/run.sh
-	bench/growth.sh
-	bench/clean.sh
-	bench/tiered.sh
-	$(WITH_BIN) $(GO) test ./compat-tests/registry -run '^$$' -bench SchemaValidation -benchtime 20x
-	$(WITH_BIN) $(GO) test ./compat-tests/follow -run '^$$' -bench Forward -benchtime 200x
-
-bench-tls: build ## produce and fetch over TLS on one broker and on three, beside Apache Kafka and a plain Go server (docs/reference/performance.md)
-	bench/tls.sh
-	KPERF_TLS=1 KPERF_KAFKA=1 bench/cluster.sh
+##@ Real clients and Apache Kafka
 
 compat: build ## real clients against the built binary: franz-go, kcat, Java and Python where there are any, and kill -9
 	compat-tests/kcat/install.sh
@@ -184,27 +156,71 @@ kafka-versions: build ## --kafka-version against Kafka 2.8, 3.9 and 4.0 to 4.3, 
 ecosystem: build ## Kafka Connect, Debezium, MirrorMaker 2, Flink and Spark against the built binary; needs Java, Maven and PostgreSQL
 	compat-tests/ecosystem/run.sh
 
-upgrade: build ## replace the brokers of an older commit (FROM) by this one, one after the other, while clients work
-	@dir=$$(mktemp -d); trap 'rm -rf "$$dir"' EXIT; git archive $(FROM) | tar -x -C "$$dir" && (cd "$$dir" && $(GO) build -o released ./cmd/kbroker) && \
-	$(WITH_BIN) KBROKER_RELEASED_BIN="$$dir/released" $(GO) test -count=1 -v ./compat-tests/cluster ./compat-tests/backup ./compat-tests/routine -run 'TestUpgrade|TestTiered_objects_of_the_last_release'
+##@ Search for faults
 
-compose: ## build and run docker-compose.yml's three brokers, kill one after the other under load, and check; needs a Docker engine and ports 9092, 9192 and 9292
-	KBROKER_COMPOSE=1 $(GO) test -count=1 -timeout 20m -v ./compat-tests/cluster -run TestComposeUp
+sim: ## 10,000 seeds of the simulations of a broker, of share groups, of disks, of a link, of tiered storage and of a cluster (SIMSEEDS), from SIMSEED on
+	$(GO) test -count=1 -timeout 60m ./internal/sim -run 'TestSim$$' -seeds $(SIMSEEDS) -seed $(SIMSEED) -v
+	$(GO) test -count=1 -timeout 60m ./internal/sim/sharing -run 'TestSharing$$' -seeds $(SIMSEEDS) -seed $(SIMSEED) -v
+	$(GO) test -count=1 -timeout 60m ./internal/clusterlink -run 'TestCopy|TestSimulation' -seeds $(SIMSEEDS)
+	$(GO) test -count=1 -timeout 60m ./internal/sim/disks -run 'TestDisks$$' -seeds $(SIMSEEDS) -seed $(SIMSEED) -v
+	$(GO) test -count=1 -timeout 60m ./internal/sim/tiering -run 'TestTiering$$' -seeds $(SIMSEEDS) -seed $(SIMSEED) -v
+	$(GO) test -count=1 -timeout 60m ./internal/sim/tiering -run 'TestWholeBrokers$$' -seeds $$(( ($(SIMSEEDS) + 49) / 50 ))
+	@half=$$(( $(SIMSEEDS) / 2 )); \
+	$(GO) test -count=1 -timeout 60m ./internal/sim/brokers -run 'TestBrokers$$' -seeds $$half -seed $(SIMSEED) -v & first=$$!; \
+	$(GO) test -count=1 -timeout 60m ./internal/sim/brokers -run 'TestBrokers$$' -seeds $$(( $(SIMSEEDS) - half )) -seed $$(( $(SIMSEED) + half )) -v; second=$$?; \
+	wait $$first && exit $$second
 
 chaos: build ## CHAOSTIME (20m) each of kill -9 under load, of that with transactions and killed clients, of a cluster whose nodes are killed, paused and cut off, and of one with tiered storage
 	$(WITH_BIN) KBROKER_CHAOS=$(CHAOSTIME) $(GO) test -count=1 -p 1 -timeout 0 -v ./compat-tests/crash ./compat-tests/chaos
 
-docs: ## regenerate: configuration, compatibility and metrics references, description of the control API
-	$(GO) run ./cmd/kbroker docs --out docs/reference
-	UPDATE=1 $(GO) test -count=1 ./internal/httpapi -run TestMetricsReference
-	$(GO) run ./internal/control/openapi >internal/control/openapi.json.new && mv internal/control/openapi.json.new internal/control/openapi.json
+fuzz: ## every fuzz target for FUZZTIME (20s)
+	@set -e; for f in $$(grep -rl --include='*_test.go' '^func Fuzz' . | sort); do d=$$(dirname $$f); \
+	for t in $$(grep -oE '^func Fuzz[A-Za-z0-9_]+' $$f | cut -c6-); do echo "== $$d $$t"; \
+	$(GO) test $$d -run '^$$' -fuzz "^$$t$$" -fuzztime $(FUZZTIME) -fuzzminimizetime 1x; done; done
 
-docker: ## build the container images: kbroker:latest with the broker alone, kbroker:kafka in the place of Kafka's images
-	docker build --build-arg VERSION=$(VERSION) --target kafka -t kbroker:$(VERSION)-kafka -t kbroker:kafka .
-	docker build --build-arg VERSION=$(VERSION) -t kbroker:$(VERSION) -t kbroker:latest .
+mutate: ## how many of MUTANTS (60) one-line faults each package's own tests find, for MUTATE (directories); about 12 CPU minutes for all
+	$(GO) run ./internal/testutil/mutate -n $(MUTANTS) -seed $(MUTATESEED) $(MUTATE)
+
+##@ Other systems and containers
+
+# The tests of storage/vfs are the same on all systems. Leaving them out saves compiling their libraries for each.
+cross: ## check the program for SYSTEMS: the types of all of it, and go vet of the file system's code
+	@$(GO) run ./internal/testutil/cross $(shell tr ' ' , <<<'$(SYSTEMS)') $(UNIT)
+	@set -e; for s in $(VET_SYSTEMS); do echo "go vet ./storage/vfs for $$s"; export CGO_ENABLED=0 GOOS=$${s%/*} GOARCH=$${s#*/}; \
+	$(GO) vet $$($(GO) list -f '{{range .GoFiles}}storage/vfs/{{.}} {{end}}' ./storage/vfs); done
+
+test-portable: ## the code that other systems use in place of Linux's system calls, on Linux
+	$(GO) test -short -tags portable ./wire ./storage/vfs ./storage/dirs
+
+test-windows: ## the unit tests (or those of PACKAGES) and real clients with the Windows build, under Wine, which it installs into .cache
+	compat-tests/systems/windows.sh $(PACKAGES)
+
+test-arm64: ## the same with the Linux arm64 build, under qemu-user
+	compat-tests/systems/arm64.sh $(PACKAGES)
+
+compose: ## build and run docker-compose.yml's three brokers, kill one after the other under load, and check; needs a Docker engine and ports 9092, 9192 and 9292
+	KBROKER_COMPOSE=1 $(GO) test -count=1 -timeout 20m -v ./compat-tests/cluster -run TestComposeUp
 
 image-test: ## start kbroker:kafka as Testcontainers, compose files and people start Kafka's images; needs a Docker engine
 	compat-tests/image.sh
+
+##@ Measure
+
+bench: build ## Go benchmarks, then kperf against this broker beside the floor, how cost grows, and what compaction and tiered storage cost (docs/reference/performance.md)
+	$(GO) test -run '^$$' -bench . -benchtime 1s ./storage/... ./wire/... ./handlers/...
+	$(WITH_BIN) $(GO) test -run '^$$' -bench Recover -benchtime 10x ./cluster/tier
+	bench/run.sh
+	bench/growth.sh
+	bench/clean.sh
+	bench/tiered.sh
+	$(WITH_BIN) $(GO) test ./compat-tests/registry -run '^$$' -bench SchemaValidation -benchtime 20x
+	$(WITH_BIN) $(GO) test ./compat-tests/follow -run '^$$' -bench Forward -benchtime 200x
+
+bench-tls: build ## produce and fetch over TLS on one broker and on three, beside Apache Kafka and a plain Go server (docs/reference/performance.md)
+	bench/tls.sh
+	KPERF_TLS=1 KPERF_KAFKA=1 bench/cluster.sh
+
+##@ Release
 
 dist: ## build what a release consists of into dist/: archives, .deb, .rpm, checksums, SBOM
 	packaging/dist.sh
@@ -212,5 +228,6 @@ dist: ## build what a release consists of into dist/: archives, .deb, .rpm, chec
 sdk: ## build the packages for pytest, JUnit and Node.js into sdk/dist; SDK_SYSTEMS=linux/amd64 for one system, SDK_BINARIES=dist takes make dist's programs
 	sdk/build.sh
 
-clean: ## remove what was built
-	rm -rf bin dist sdk/dist
+docker: ## build the container images: kbroker:latest with the broker alone, kbroker:kafka in the place of Kafka's images
+	docker build --build-arg VERSION=$(VERSION) --target kafka -t kbroker:$(VERSION)-kafka -t kbroker:kafka .
+	docker build --build-arg VERSION=$(VERSION) -t kbroker:$(VERSION) -t kbroker:latest .
