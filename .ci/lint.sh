@@ -1,11 +1,17 @@
 #!/usr/bin/env bash
 # The linters of what isn't in the main Go module: other modules, shell, workflows, Python, JavaScript and Java. It
-# installs what it can, and says what it leaves out.
+# installs what it can. A linter that is still missing fails the run if CI is set, and is only reported otherwise.
 #
 #   .ci/lint.sh GOLANGCI...    the command that runs golangci-lint, as in the Makefile
 set -euo pipefail
 cd "$(dirname "$0")/.."
 root=$PWD
+
+# missing PROGRAM WHAT
+missing() {
+  echo "$2 can't be checked: there is no $1" >&2
+  [ -z "${CI:-}" ] || exit 1
+}
 
 # A few test files import Testcontainers, Kubernetes and other clients, which take minutes to analyse. With LINT_SHORT=1,
 # they get the linters that need no types.
@@ -22,15 +28,16 @@ fi
 if command -v shellcheck >/dev/null; then
   git grep -lzE '^#!.*\b(ba)?sh$' | xargs -0 shellcheck -S warning
 else
-  echo "shell scripts aren't checked: there is no shellcheck"
+  missing shellcheck "shell scripts"
 fi
 
 actionlint=$(command -v actionlint || echo "$root/.cache/actionlint/bin/actionlint")
 if [ -x "$actionlint" ] || { command -v micromamba >/dev/null &&
-  micromamba create --quiet --yes --prefix "$root/.cache/actionlint" --channel conda-forge actionlint >/dev/null; }; then
+  micromamba create --quiet --yes --prefix "$root/.cache/actionlint" --channel conda-forge actionlint >/dev/null; } ||
+  GOBIN=$(dirname "$actionlint") go install github.com/rhysd/actionlint/cmd/actionlint@v1.7.12; then
   "$actionlint" -shellcheck=
 else
-  echo "workflows aren't checked: there is no actionlint"
+  missing actionlint workflows
 fi
 
 if command -v python3 >/dev/null; then
@@ -39,7 +46,7 @@ if command -v python3 >/dev/null; then
   git ls-files -z '*.py' | xargs -0 "$tools/ruff" check --quiet
   (cd sdk/python && "$tools/ruff" format --quiet --check . && "$tools/mypy" --no-error-summary) # strict: pyproject.toml
 else
-  echo "Python isn't checked: there is no python3"
+  missing python3 Python
 fi
 
 if command -v npx >/dev/null; then
@@ -49,12 +56,12 @@ if command -v npx >/dev/null; then
   sdk/setup.sh node # tsc
   compat-tests/console/check.sh
 else
-  echo "JavaScript isn't checked: there is no npx"
+  missing npx JavaScript
 fi
 
 if command -v mvn >/dev/null; then
   # With -Xlint:all -Werror, from its pom.xml. Its tests then find it compiled.
   MAVEN_OPTS='-XX:TieredStopAtLevel=1 -XX:+UseSerialGC' mvn --batch-mode --quiet --file sdk/java -Dexec.skip test-compile
 else
-  echo "Java isn't checked: there is no mvn"
+  missing mvn Java
 fi

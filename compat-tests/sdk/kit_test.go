@@ -1,4 +1,5 @@
-// Package sdk runs the packages for Python, Node.js, Java and Go against the built broker.
+// Package sdk runs the packages for Python, Node.js, Java and Go against the built broker. With -short, it runs
+// only the main example or the own tests of each.
 package sdk
 
 import (
@@ -23,13 +24,18 @@ type shell struct {
 	env []string // added to the process's environment
 }
 
-// in returns a shell in a directory of the repository. It skips the test if one of the programs is missing.
+// in returns a shell in a directory of the repository. If one of the programs is missing, it skips the test, or
+// fails it in CI.
 func in(t *testing.T, directory string, programs ...string) shell {
 	t.Helper()
 	for _, program := range programs {
-		if _, err := exec.LookPath(program); err != nil {
-			t.Skipf("there is no %s on this machine", program)
+		if _, err := exec.LookPath(program); err == nil {
+			continue
 		}
+		if os.Getenv("CI") != "" {
+			t.Fatalf("there is no %s on this machine", program)
+		}
+		t.Skipf("there is no %s on this machine", program)
 	}
 	return shell{t: t, dir: inRepository(t, directory), env: []string{"KBROKER_URL=", "KBROKER_BIN=" + proc.Binary(t),
 		"MAVEN_OPTS=-XX:TieredStopAtLevel=1 -XX:+UseSerialGC", "NO_COLOR=1"}}

@@ -15,6 +15,10 @@ func TestPython(t *testing.T) {
 	sh.run("../setup.sh", "python")
 	python := inRepository(t, ".cache/sdk-python/bin/python")
 	contains(t, sh.run(python, "-m", "pytest", "-n", "2", "examples"), "14 passed")
+	if testing.Short() {
+		return
+	}
+
 	sh.run(python, "-m", "pytest", "-n", "3", "-W", "error::ResourceWarning", "tests")
 	killed(sh, python, "-c", `import kbroker, sys
 kafka = kbroker.start()
@@ -49,6 +53,10 @@ func TestNode(t *testing.T) {
 	sh := in(t, "sdk/node/examples", "npm")
 	sh.run("../../setup.sh", "node")
 	contains(t, sh.run("node", "--test", "--test-reporter=tap", "build/billing.test.js"), "# pass 14")
+	if testing.Short() {
+		return
+	}
+
 	contains(t, sh.run("node", "--test", "--test-reporter=tap", "build/lifecycle.test.js"), "# pass 9")
 	contains(t, sh.run("node", "--test", "--test-reporter=tap", "build/scenarios.test.js"), "# pass 7")
 	contains(t, sh.run("node", "--test", "--test-reporter=tap", "build/mocks.test.js"), "# pass 1")
@@ -112,7 +120,14 @@ console.log("handled: " + process.emit("SIGINT") + ", sent: " + sent);`), want, 
 func TestJava(t *testing.T) {
 	t.Parallel()
 	sh := in(t, "sdk/java", "mvn", "java")
-	contains(t, sh.run("mvn", "--batch-mode", "--no-transfer-progress", "-Dexec.skip", "test"), "example.BillingTest",
+	maven := []string{"--batch-mode", "--no-transfer-progress", "-Dexec.skip", "test"}
+	if testing.Short() {
+		maven = append(maven, "-Dtest=BillingTest,WithContextTest", "-Dsurefire.failIfNoSpecifiedTests=false")
+		contains(t, sh.run("mvn", maven...), "example.BillingTest", "example.embedded.WithContextTest")
+		return
+	}
+
+	contains(t, sh.run("mvn", maven...), "example.BillingTest",
 		"example.spring.AnnotationTest", "example.spring.DefaultsTest", "ServiceConnectionTest$AsField",
 		"example.embedded.WithContextTest", "scenarios took effect")
 	killed(sh, "java", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData", "-cp", "target/classes",
@@ -134,6 +149,10 @@ func TestGo(t *testing.T) {
 		t.Errorf("the module needs others:\n%s", modules)
 	}
 	sh.run("go", "test", "-count=1", ".")
+	if testing.Short() {
+		return
+	}
+
 	sh.run("go", "-C", "examples", "test", "-count=1", ".")
 	program := t.TempDir() + "/killed"
 	sh.run("go", "build", "-o", program, "./testdata/killed")
