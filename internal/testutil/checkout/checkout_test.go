@@ -1,4 +1,5 @@
-// Package checkout tests that the repository can be checked out on Windows and macOS.
+// Package checkout tests the repository itself: that it can be checked out on Windows and macOS, and that its scripts
+// select tests that exist.
 package checkout
 
 import (
