@@ -16,7 +16,7 @@ import (
 
 // A node can be slow to carry out what is committed. If another broker leads by then, this one must say that it isn't
 // the leader. And it must not say that a partition which is leaving it doesn't exist.
-func TestNode_while_leadership_changes_are_not_yet_applied(t *testing.T) {
+func TestNode_reports_not_leader_while_a_leadership_change_waits_to_be_applied(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fs := newMem()
 		n := runNode(t, fs)

@@ -16,7 +16,7 @@ import (
 )
 
 // When a whole cluster is stopped, the last nodes have no majority that they could ask.
-func TestBrokerLifecycle_REPL_07_all_brokers_stop_simultaneously(t *testing.T) {
+func TestBrokerLifecycle_REPL_07_brokers_that_all_stop_together_do_not_wait_for_a_majority(t *testing.T) {
 	withNet(t, func(t *testing.T, net *testNet) {
 		three(t, net)
 		before := time.Now()
@@ -39,7 +39,7 @@ func TestBrokerLifecycle_REPL_07_all_brokers_stop_simultaneously(t *testing.T) {
 
 // Drains, stops and restarts one node after the other. No partition with three replicas is ever without a leader, and
 // the leaders are balanced in the end.
-func TestBrokerLife_a_rolling_restart_REPL_07_REPL_09(t *testing.T) {
+func TestBrokerLifecycle_REPL_07_REPL_09_a_rolling_restart_leaves_no_partition_without_a_leader(t *testing.T) {
 	withNet(t, func(t *testing.T, net *testNet) {
 		three(t, net)
 		net.controller(t).assign("t", []int32{1, 2, 3}, []int32{2, 3, 1}, []int32{3, 1, 2})
@@ -79,7 +79,7 @@ func TestBrokerLife_a_rolling_restart_REPL_07_REPL_09(t *testing.T) {
 }
 
 // A broker that gets no responses turns its clients away, and serves them again once it is answered.
-func TestBrokerLife_without_a_lease_it_leads_nothing(t *testing.T) {
+func TestBrokerLifecycle_a_broker_leads_nothing_while_it_has_no_lease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net, c, other := threeAndController(t)
 		c.assign("t", []int32{other.NodeID()})

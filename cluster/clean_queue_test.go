@@ -11,7 +11,7 @@ func tpn(i int) storage.TopicPartition {
 	return storage.TopicPartition{Topic: "t", Partition: int32(i)}
 }
 
-func TestCleanQueue_COMPACT_15_the_dirtiest_first_and_each_once_a_round(t *testing.T) {
+func TestCleanQueue_COMPACT_15_takes_the_dirtiest_log_first_and_each_log_once_per_round(t *testing.T) {
 	var q cleanQueue
 	all := []cleanCandidate{{tpn(0), true, 0.6, logStart{}}, {tpn(1), true, 0.9, logStart{}},
 		{tpn(2), false, 0.95, logStart{}}, {tpn(3), true, 0.9, logStart{}}}
@@ -95,7 +95,7 @@ func TestCleanQueue_COMPACT_13_only_corrupt_logs_are_uncleanable(t *testing.T) {
 	}
 }
 
-func TestCleanQueue_what_failed_is_tried_again_later_and_later(t *testing.T) {
+func TestCleanQueue_retries_a_failed_log_with_a_growing_backoff(t *testing.T) {
 	var q cleanQueue
 	now, waits := int64(0), []int64(nil)
 	for range 10 {

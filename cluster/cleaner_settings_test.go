@@ -29,7 +29,7 @@ func (n *testNode) compactions(change func()) int64 {
 
 // A setting that prevents a log's compaction applies at once, whether it is the broker's or the topic's. So does its
 // change back.
-func TestCleanerSettings_CFGT_15_16_17_CFGB_27_when_a_log_is_compacted(t *testing.T) {
+func TestCleanerSettings_CFGT_15_16_17_CFGB_27_a_change_decides_immediately_whether_a_log_is_compacted(t *testing.T) {
 	for _, c := range []struct {
 		broker, topic string // the setting's name for the broker and for a topic
 		background    string // another topic setting that the test needs, KEY=VALUE
@@ -68,7 +68,7 @@ func TestCleanerSettings_CFGT_15_16_17_CFGB_27_when_a_log_is_compacted(t *testin
 }
 
 // A tombstone stays for delete.retention.ms, counted from the compaction that first found it.
-func TestCleanerSettings_CFGT_14_COMPACT_04_how_long_tombstones_stay(t *testing.T) {
+func TestCleanerSettings_CFGT_14_COMPACT_04_tombstones_stay_for_the_delete_retention(t *testing.T) {
 	for _, r := range []struct {
 		resource metadata.ConfigResource
 		key      string
@@ -116,7 +116,7 @@ func writeKeys(t *testing.T, p *replica.Partition, keys, size int) {
 }
 
 // The settings limit how many keys one compaction handles, and so determine how many compactions a log takes.
-func TestCleanerSettings_CFGB_27_how_many_keys_fit(t *testing.T) {
+func TestCleanerSettings_CFGB_27_the_dedupe_buffer_limits_the_keys_of_a_compaction(t *testing.T) {
 	for _, c := range []struct {
 		key, background string
 		small, large    string
@@ -155,7 +155,7 @@ func TestCleanerSettings_CFGB_27_how_many_keys_fit(t *testing.T) {
 }
 
 // The cleaner reads at most half of its buffer at once. The other half is for what it writes.
-func TestCleanerSettings_CFGB_27_log_cleaner_io_buffer_size(t *testing.T) {
+func TestCleanerSettings_CFGB_27_a_read_takes_at_most_half_of_the_io_buffer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := cleanerNode(t, "log.cleaner.threads", "0")
 		n.createCompacted("a", 1)

@@ -145,7 +145,7 @@ func TestCleaner_config_changes_apply_immediately(t *testing.T) {
 	})
 }
 
-func TestCleaner_log_cleaner_enable_false(t *testing.T) {
+func TestCleaner_compacts_nothing_if_it_is_disabled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := cleanerNode(t, "log.cleaner.enable", "false")
 		n.createCompacted("a", 1)
@@ -214,7 +214,7 @@ func TestCleaner_COMPACT_14_deletion_and_shutdown_abort_a_cleaning(t *testing.T)
 	}
 }
 
-func TestPacer_keeps_to_the_rate_and_to_a_new_one(t *testing.T) {
+func TestCleanerThrottler_keeps_to_its_rate_and_applies_a_new_one_immediately(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var p cleanerThrottler
 		p.setRate(1000)

@@ -12,7 +12,7 @@ import (
 
 // When a broker's machine is replaced, the new one has the ID of a former voter. The log may even begin with that voter
 // as the only one. The new node must not take itself for it.
-func TestQuorum_the_first_node_is_replaced_by_an_empty_one(t *testing.T) {
+func TestQuorum_an_empty_node_that_replaces_the_first_one_forms_no_quorum_of_its_own(t *testing.T) {
 	withNet(t, func(t *testing.T, net *testNet) {
 		_, b, _ := grown(t, net)
 		net.kill(1)
@@ -46,7 +46,7 @@ func TestQuorum_the_first_node_is_replaced_by_an_empty_one(t *testing.T) {
 }
 
 // Node ID 0 is as good as any other: an empty node that replaces a voter loses the voter's vote.
-func TestJoin_node_0_is_replaced_by_an_empty_one(t *testing.T) {
+func TestJoin_an_empty_node_that_replaces_node_0_starts_as_a_learner(t *testing.T) {
 	withNet(t, func(t *testing.T, net *testNet) {
 		net.config = func(c *Config) { c.Directory = metadata.TopicID{14: 1, 15: byte(c.NodeID)} }
 		one, two := net.start(t, 1, newMem(), 1, 2, 0), net.start(t, 2, newMem(), 1, 2, 0)

@@ -149,7 +149,7 @@ func TestControllerOnly_the_only_controller_may_exit(t *testing.T) {
 }
 
 // A controller's machine is replaced by an empty one. From then on the ID is the new one's, and its votes are, too.
-func TestControllerOnly_is_replaced_by_an_empty_one(t *testing.T) {
+func TestControllerOnly_an_empty_replacement_takes_over_the_node_ID_and_later_the_vote(t *testing.T) {
 	withNet(t, func(t *testing.T, net *testNet) {
 		controllers, a, _ := apart(t, net)
 		fresh := metadata.TopicID{15: 99}
@@ -194,7 +194,7 @@ func TestControllerOnly_is_replaced_by_an_empty_one(t *testing.T) {
 }
 
 // A broker may become a controller alone only when it has no replicas left.
-func TestControllerOnly_was_a_broker(t *testing.T) {
+func TestControllerOnly_a_broker_becomes_one_only_without_replicas(t *testing.T) {
 	withNet(t, func(t *testing.T, net *testNet) {
 		a, _, _ := three(t, net)
 		a.do(metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: "t", Partitions: 1, ReplicationFactor: 3}}})
@@ -227,7 +227,7 @@ func TestControllerOnly_was_a_broker(t *testing.T) {
 
 // All controllers have lost their data and form a cluster with the same ID. A broker of the former one has another log:
 // it must not take part, and says why it ends.
-func TestControllerOnly_a_new_cluster_has_the_id_of_the_former_one(t *testing.T) {
+func TestControllerOnly_a_broker_of_an_earlier_cluster_with_the_same_ID_exits(t *testing.T) {
 	withNet(t, func(t *testing.T, net *testNet) {
 		_, a, _ := apart(t, net)
 		a.do(metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: "t", Partitions: 4, ReplicationFactor: 2}}})

@@ -62,7 +62,7 @@ func TestDirectories_new_partitions_go_where_the_fewest_are(t *testing.T) {
 
 // Nothing moves to a cordoned directory, not even what is in it already. If all directories are cordoned, no partition
 // is created (as in Kafka 4.4).
-func TestDirectories_ADM_01_cordoned(t *testing.T) {
+func TestDirectories_ADM_01_a_cordoned_directory_gets_no_partitions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		static := metadatatest.Static(t, "log.dirs", "/data,/b,/c")
 		n := runNodeIn(t, newMem(), []string{"/data", "/b", "/c"}, func(c *Config) { c.Static = static })
@@ -118,7 +118,7 @@ func TestDirectories_ADM_01_cordoned(t *testing.T) {
 
 // A directory fails while the node runs. Its partitions go offline, and the others keep working. Once the directory is
 // repaired, its partitions are back.
-func TestDirectories_LOG_16_META_16_one_fails_and_comes_back(t *testing.T) {
+func TestDirectories_LOG_16_META_16_partitions_of_a_failed_directory_are_offline_until_it_is_repaired(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fs := newMem()
 		n := runNodeIn(t, fs, []string{"/data", "/b", "/c"})
@@ -208,7 +208,7 @@ func TestDirectories_LOG_16_META_16_one_fails_and_comes_back(t *testing.T) {
 
 // A topic is deleted and created again while a directory is offline. The old topic's data in that directory must not be
 // taken for the new topic's.
-func TestDirectories_a_topic_that_was_recreated_meanwhile(t *testing.T) {
+func TestDirectories_a_topic_that_was_recreated_while_one_was_offline_gets_no_old_records(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fs := newMem()
 		n := runNodeIn(t, fs, []string{"/data", "/b"})
@@ -281,7 +281,7 @@ func TestDirectories_LOG_16_failure_of_the_metadata_or_last_directory_stops_the_
 	}
 }
 
-func TestDirectories_at_start(t *testing.T) {
+func TestDirectories_startup_fails_if_the_metadata_directory_or_all_directories_have_failed(t *testing.T) {
 	disk := errors.New("disk gone")
 	fs := newMem()
 	n := runNodeIn(t, fs, []string{"/data", "/b"})
@@ -347,7 +347,7 @@ func TestDirectories_REPL_12_replicas_in_a_replaced_directory_are_not_elected(t 
 	})
 }
 
-func TestMover_ADM_01_moves_while_it_is_written_and_keeps_to_the_throttle(t *testing.T) {
+func TestMover_ADM_01_moves_a_log_during_appends_and_keeps_to_the_throttle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fs := newMem()
 		n := runNodeIn(t, fs, []string{"/data", "/b"})
@@ -429,7 +429,7 @@ func TestMover_ADM_01_continues_after_a_restart(t *testing.T) {
 	})
 }
 
-func TestMoveReplica_ADM_01_rejections(t *testing.T) {
+func TestMoveReplica_ADM_01_rejects_unknown_directories_and_partitions(t *testing.T) {
 	n := runNodeIn(t, newMem(), []string{"/data", "/b"})
 	n.create("a", 1)
 	for _, c := range []struct {

@@ -93,7 +93,7 @@ func TestFullDisk_the_controller_rejects_operations_that_need_space(t *testing.T
 
 // The disk is full at the start. The reserve of an earlier process has room for what the controller must store, so that
 // topics can be read and deleted.
-func TestFullDisk_at_the_start(t *testing.T) {
+func TestFullDisk_a_node_starts_on_it_and_can_delete_topics(t *testing.T) {
 	for _, end := range []string{"clean", "killed"} {
 		t.Run(end, func(t *testing.T) {
 			fs := newMem()
@@ -151,7 +151,7 @@ func TestFullDisk_a_partition_opens_once_there_is_space(t *testing.T) {
 
 // With fsync, an append becomes visible and is acknowledged only after its sync. A sync that lacks room for its small
 // files is repeated.
-func TestFullDisk_a_sync_is_tried_again(t *testing.T) {
+func TestFullDisk_a_sync_is_retried_until_there_is_space(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fs := newMem()
 		n := runNode(t, fs, func(c *Config) { c.Durability = DurabilityFsync })
@@ -216,7 +216,7 @@ func runBudgetNode(t *testing.T, budget, soft int64, logs *bytes.Buffer, propert
 }
 
 // Beyond the soft limit the oldest unclaimed records of all topics are deleted, with their files at once.
-func TestDiskBudget_soft_line(t *testing.T) {
+func TestDiskBudget_the_soft_limit_deletes_the_oldest_segments_of_topics_without_their_own_retention(t *testing.T) {
 	testkit.SlowInRace(t)
 	synctest.Test(t, func(t *testing.T) {
 		var logs bytes.Buffer
@@ -282,7 +282,7 @@ func TestDiskBudget_soft_line(t *testing.T) {
 
 // Beyond the budget, clients' records are rejected without touching a log. Coordinators' records and everything else go
 // on. Deleting makes room.
-func TestDiskBudget_hard_line(t *testing.T) {
+func TestDiskBudget_above_the_budget_only_the_records_of_clients_are_rejected(t *testing.T) {
 	testkit.SlowInRace(t)
 	synctest.Test(t, func(t *testing.T) {
 		var logs bytes.Buffer
@@ -413,7 +413,7 @@ func TestDiskBudget_active_segments_are_closed_early(t *testing.T) {
 }
 
 // The size that appends keep up to date matches what is on disk.
-func TestDiskBudget_usage_is_what_is_there(t *testing.T) {
+func TestDiskBudget_the_used_bytes_match_the_files_on_disk(t *testing.T) {
 	var logs bytes.Buffer
 	n := runBudgetNode(t, 0, 0, &logs)
 	for i := range 3 {
@@ -434,7 +434,7 @@ func TestDiskBudget_usage_is_what_is_there(t *testing.T) {
 }
 
 // In a cluster, in-sync replicas take over what a full broker led, until it has had room for a while.
-func TestDiskBudget_a_full_broker_hands_over(t *testing.T) {
+func TestDiskBudget_a_full_broker_hands_its_leaderships_over_until_it_has_space(t *testing.T) {
 	testkit.SlowInRace(t)
 	withNet(t, func(t *testing.T, net *testNet) {
 		net.config = func(c *Config) {

@@ -31,7 +31,7 @@ func changeMetadata(t *testing.T, n *testNode) {
 	go func() { _, _ = n.Do(t.Context(), metadata.AllocateProducerIDs{}) }()
 }
 
-func TestDiskStall_a_brief_one_costs_no_lease(t *testing.T) {
+func TestDiskStall_a_brief_stall_costs_no_lease(t *testing.T) {
 	for name, offset := range map[string]int32{"on the controller": 0, "on another broker": 1} {
 		t.Run(name, func(t *testing.T) {
 			withNet(t, func(t *testing.T, net *testNet) {

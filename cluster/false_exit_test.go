@@ -32,7 +32,7 @@ func TestFastElection_a_false_alarm_changes_nothing(t *testing.T) {
 }
 
 // False news that a broker is gone fences it for less than half a second.
-func TestSupervisor_a_false_alarm_is_short(t *testing.T) {
+func TestSupervisor_a_false_alarm_fences_a_broker_only_briefly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, c, other := threeAndController(t)
 		began := time.Now()

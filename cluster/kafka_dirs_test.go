@@ -12,7 +12,7 @@ import (
 
 // TestFindKafkaDirs checks that Kafka's directories, in every form in which Kafka leaves them, are told
 // apart from ours.
-func TestFindKafkaDirs(t *testing.T) {
+func TestFindKafkaDirs_tells_the_directories_of_Kafka_from_ours(t *testing.T) {
 	const theirMeta = "#\n#Sun Dec 20 10:27:09 UTC 2026\nnode.id=1\ndirectory.id=s8vFpu_KCsE94xTpAqLqrw\nversion=1\ncluster.id=theirs\n"
 	const theirQuorum = `{"clusterId":"","leaderId":1,"leaderEpoch":1,"votedId":-1,"appliedOffset":0,"currentVoters":[{"voterId":1}],"data_version":0}`
 	const topic = "version: 0\ntopic_id: b3JkZXJzAAAAAAAAAAAABw\n"

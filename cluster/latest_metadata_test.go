@@ -25,7 +25,7 @@ func (n *testNet) cutOff(id int32, off bool) {
 }
 
 // A node learns whether another one has replaced it as leader before it answers.
-func TestNode_AwaitLatestMetadata(t *testing.T) {
+func TestNode_AwaitLatestMetadata_completes_only_with_all_committed_changes(t *testing.T) {
 	ask := func(n *testNode, index func() uint64) (answer chan error) {
 		answer = make(chan error, 1)
 		want := index()
@@ -90,7 +90,7 @@ func TestNode_AwaitLatestMetadata(t *testing.T) {
 }
 
 // What was committed before is carried out: the node finds the new partitions that it hosts.
-func TestNode_CatchUp(t *testing.T) {
+func TestNode_CatchUp_returns_once_committed_changes_are_applied(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net, c, other := threeAndController(t)
 		for i := range 20 {

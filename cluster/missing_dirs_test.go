@@ -49,7 +49,7 @@ func TestMissingDirs_in_a_cluster_the_only_replica_waits_for_its_directory(t *te
 }
 
 // The partition has gone on in /c. What /b has must not pass for it.
-func TestMissingDirs_one_that_is_back_in_the_place_of_its_successor_isnt_led(t *testing.T) {
+func TestMissingDirs_an_outdated_directory_that_returns_in_place_of_its_successor_does_not_lead(t *testing.T) {
 	withNet(t, func(t *testing.T, net *testNet) {
 		fs, inB := withSecondDir(t, net)
 		start := func(second string) *testNode {

@@ -26,7 +26,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-func TestStart(t *testing.T) {
+func TestStart_formats_a_new_cluster_and_keeps_its_ID(t *testing.T) {
 	fs := newMem()
 	n := runNode(t, fs, func(c *Config) { c.Static = metadatatest.Static(t, "min.insync.replicas", "1") })
 	img := n.Image()
@@ -77,7 +77,7 @@ func TestStart(t *testing.T) {
 	})
 }
 
-func TestDo(t *testing.T) {
+func TestDo_applies_an_operation_before_it_returns(t *testing.T) {
 	n := runNode(t, newMem())
 	t.Run("META_32 a topic is usable when Do returns", func(t *testing.T) {
 		n.create("a", 3)
@@ -150,7 +150,7 @@ func TestDo(t *testing.T) {
 	})
 }
 
-func TestSubscribers(t *testing.T) {
+func TestSubscribe_reports_each_change_in_order_after_it_is_applied(t *testing.T) {
 	n, err := newTestNode(t, newMem())
 	testkit.Check(t, err)
 	var mu sync.Mutex
@@ -189,7 +189,7 @@ func TestSubscribers(t *testing.T) {
 	}
 }
 
-func TestRestart(outer *testing.T) {
+func TestRestart_keeps_topics_configs_and_records(outer *testing.T) {
 	t := outer
 	fs := newMem()
 	n := runNode(t, fs)
@@ -238,7 +238,7 @@ func TestRestart(outer *testing.T) {
 	})
 }
 
-func TestMetadataSnapshots(t *testing.T) {
+func TestMetadataSnapshots_a_restart_uses_the_latest_intact_one(t *testing.T) {
 	const topics = quorum.KeptEntries + 500
 	fs := newMem()
 	n := runNode(t, fs)
@@ -347,7 +347,7 @@ func TestProducerIDs_IDEM_02_are_never_given_out_again(t *testing.T) {
 }
 
 // Without fsync a power loss may take records. Even so, producer IDs and leader epochs must not be given out twice.
-func TestPowerLossInOSMode(t *testing.T) {
+func TestPowerLossInOSMode_reuses_no_producer_ID_or_leader_epoch(t *testing.T) {
 	for seed := range uint64(5) {
 		fs := vfs.NewMem(vfs.MemOptions{TrackSync: true})
 		n := runNode(t, fs)
@@ -443,7 +443,7 @@ func TestMetadata_writes_wait_for_space_on_a_full_disk(t *testing.T) {
 	})
 }
 
-func TestStrays(t *testing.T) {
+func TestStart_the_log_of_a_deleted_topic_with_the_same_name_becomes_a_stray(t *testing.T) {
 	fs := newMem()
 	n := runNode(t, fs)
 	n.create("a", 1)
@@ -486,7 +486,7 @@ func TestAMovedReplicaIsKeptIfAnUncleanElectionPassedItOver(t *testing.T) {
 	}
 }
 
-func TestFailedMetadataLogEndsRun(t *testing.T) {
+func TestRun_returns_the_failure_of_the_metadata_log(t *testing.T) {
 	fs := newMem()
 	n, err := newTestNode(t, fs)
 	testkit.Check(t, err)
@@ -509,7 +509,7 @@ func TestFailedMetadataLogEndsRun(t *testing.T) {
 	n.manager.Close()
 }
 
-func TestMaintenance(t *testing.T) {
+func TestMaintenance_runs_each_task_at_its_interval(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		step := func(name string, do func()) {
 			t.Log(name) // synctest allows no subtests

@@ -46,7 +46,7 @@ func (f slowSyncFile) Sync() error {
 	return f.File.Sync()
 }
 
-func TestFsync(t *testing.T) {
+func TestFsync_commits_a_record_only_after_its_sync(t *testing.T) {
 	fsyncing := func(c *Config) { c.Durability = DurabilityFsync }
 	t.Run("many appends share a sync", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {

@@ -26,7 +26,7 @@ func read(t testing.TB, p *replica.Partition, r replica.ReadRequest) replica.Rea
 	return result
 }
 
-func TestRead_FETCH(t *testing.T) {
+func TestRead_FETCH_checks_the_offset_and_the_epochs(t *testing.T) {
 	n := runNode(t, newMem())
 	n.create("a", 1)
 	p := n.partition("a", 0)
@@ -130,7 +130,7 @@ func TestRead_FETCH_10_reports_an_older_segment(t *testing.T) {
 	}
 }
 
-func TestOffsets_LOFF(t *testing.T) {
+func TestOffsets_LOFF_lookups_see_only_committed_records(t *testing.T) {
 	n := runNode(t, newMem())
 	n.create("a", 1)
 	p := n.partition("a", 0)

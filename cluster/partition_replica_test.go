@@ -102,7 +102,7 @@ func led(info *metadata.PartitionInfo, by, epoch int32) *metadata.PartitionInfo 
 	return &next
 }
 
-func TestLeaderChange_REPL_03_15_PROD_26(t *testing.T) {
+func TestLeaderChange_REPL_03_15_PROD_26_keeps_committed_records_and_fails_the_others(t *testing.T) {
 	t.Run("IDEM-07 a producer's first batch that came too soon isn't overtaken", func(t *testing.T) {
 		_, two, info := handPair(t)
 		send := func(sequence int32) error {
@@ -250,7 +250,7 @@ func (r *pairedReplica) put2(t testing.TB, info *metadata.PartitionInfo) {
 	testkit.Check(t, r.Serving())
 }
 
-func TestNewLeader_LOFF_11_REPL_02(t *testing.T) {
+func TestNewLeader_LOFF_11_REPL_02_reports_no_offsets_until_its_high_watermark_has_caught_up(t *testing.T) {
 	one, two, info := handPair(t)
 	one.put(testBatch("a", "b"))
 	two.fetchOnce(one)
@@ -271,7 +271,7 @@ func TestNewLeader_LOFF_11_REPL_02(t *testing.T) {
 	}
 }
 
-func TestFollowerReads_REPL_13_KIP_392(t *testing.T) {
+func TestFollowerReads_REPL_13_KIP_392_end_at_the_high_watermark_of_the_follower(t *testing.T) {
 	one, two, _ := handPair(t)
 	one.put(testBatch("a"))
 	two.fetchOnce(one)
@@ -307,7 +307,7 @@ func TestFollowerReads_REPL_13_KIP_392(t *testing.T) {
 	}
 }
 
-func TestReplicaFetch_KIP_903_KIP_595(t *testing.T) {
+func TestReplicaFetch_KIP_903_KIP_595_a_rejected_or_diverging_fetch_commits_nothing(t *testing.T) {
 	one, two, _ := handPair(t)
 	one.put(testBatch("a"))
 	r := replica.ReplicaRead{ReplicaID: 2, ReplicaEpoch: 2, CurrentLeaderEpoch: 1, LastFetchedEpoch: -1, MaxBytes: 1 << 20}
@@ -377,7 +377,7 @@ func TestNewLeader_REPL_14_IDEM_10_TXN_27_producers_continue(t *testing.T) {
 	}
 }
 
-func TestHighWatermark_REPL_01_after_a_start(t *testing.T) {
+func TestHighWatermark_REPL_01_starts_at_the_checkpoint_but_not_beyond_the_log(t *testing.T) {
 	for _, c := range []struct{ checkpoint, want int64 }{{0, 0}, {2, 2}, {9, 3}} {
 		one, _, info := handPair(t)
 		one.highWater = c.checkpoint

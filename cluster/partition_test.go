@@ -18,7 +18,7 @@ import (
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-func TestNodePartition(t *testing.T) {
+func TestNode_Partition_tells_an_unknown_partition_from_that_of_another_broker(t *testing.T) {
 	n := runNode(t, newMem())
 	n.create("a", 1)
 	n.do(metadatatest.Operation(func(_ *metadata.Image, env metadata.Env) (metadata.Decision, error) {
@@ -44,7 +44,7 @@ func TestNodePartition(t *testing.T) {
 	}
 }
 
-func TestAppend_PROD(t *testing.T) {
+func TestAppend_PROD_assigns_offsets_and_checks_the_leader_and_the_ISR(t *testing.T) {
 	n := runNode(t, newMem())
 	n.create("a", 1)
 	p := n.partition("a", 0)
@@ -121,7 +121,7 @@ func await(t testing.TB, p *replica.Partition, offset int64) (already bool, err 
 
 var errStillWaiting = errors.New("still waiting")
 
-func TestAwaitCommitted(t *testing.T) {
+func TestAwaitCommitted_completes_when_the_high_watermark_passes_the_record(t *testing.T) {
 	n := runNode(t, newMem())
 	n.create("a", 1)
 	p := n.partition("a", 0)
@@ -192,7 +192,7 @@ func TestAwaitCommitted(t *testing.T) {
 	})
 }
 
-func TestDeletion_META_34(t *testing.T) {
+func TestDeletion_META_34_stops_the_partition_and_frees_its_name(t *testing.T) {
 	n := runNode(t, newMem())
 	n.create("a", 1)
 	p := n.partition("a", 0)
@@ -241,7 +241,7 @@ func TestDeletion_META_34(t *testing.T) {
 
 // Appends race with the topic's deletion and creation. Each append either fails because the topic is unknown or not
 // there yet, or its record is in the partition that took it.
-func TestAppendsRaceWithDeletion(t *testing.T) {
+func TestAppend_during_a_deletion_fails_only_with_a_retriable_error(t *testing.T) {
 	n := runNode(t, newMem())
 	n.create("a", 1)
 	var wg sync.WaitGroup
@@ -268,7 +268,7 @@ func TestAppendsRaceWithDeletion(t *testing.T) {
 	wg.Wait()
 }
 
-func TestDeleteRecords_DREC(outer *testing.T) {
+func TestDeleteRecords_DREC_advances_the_log_start_offset_up_to_the_high_watermark(outer *testing.T) {
 	t := outer
 	fs := newMem()
 	n := runNode(t, fs)
@@ -320,7 +320,7 @@ func TestDeleteRecords_DREC(outer *testing.T) {
 	})
 }
 
-func TestLiveSettings_LOG_15(t *testing.T) {
+func TestLiveSettings_LOG_15_a_log_uses_the_most_specific_config_immediately(t *testing.T) {
 	n := runNode(t, newMem())
 	n.create("a", 1)
 	p := n.partition("a", 0)
@@ -358,7 +358,7 @@ func TestLiveSettings_LOG_15(t *testing.T) {
 	}
 }
 
-func TestLogThatCannotBeOpened(t *testing.T) {
+func TestPartition_accepts_appends_although_its_log_or_a_directory_is_damaged(t *testing.T) {
 	t.Run("a damaged one is opened around its damage", func(t *testing.T) {
 		n := runNode(t, newMem())
 		n.create("a", 3)
@@ -401,7 +401,7 @@ func TestLogThatCannotBeOpened(t *testing.T) {
 	})
 }
 
-func TestShutdown(t *testing.T) {
+func TestShutdown_fails_waiting_and_later_appends(t *testing.T) {
 	n := runNode(t, newMem())
 	n.create("a", 1)
 	p := n.partition("a", 0)
@@ -422,7 +422,7 @@ func TestShutdown(t *testing.T) {
 	}
 }
 
-func TestTopicStats(t *testing.T) {
+func TestTopicStats_count_the_traffic_of_all_partitions(t *testing.T) {
 	n := runNode(t, newMem())
 	n.create("a", 2)
 	in := mustAppend(t, n.partition("a", 0), "x", "y").Bytes + mustAppend(t, n.partition("a", 1), "z").Bytes

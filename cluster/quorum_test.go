@@ -99,7 +99,7 @@ func TestQuorum_an_unresponsive_controller_is_replaced_soon(t *testing.T) {
 	}
 }
 
-func TestJoin(t *testing.T) {
+func TestJoin_assigns_node_IDs_and_rejects_those_in_use(t *testing.T) {
 	withNet(t, func(t *testing.T, net *testNet) {
 		seed := net.start(t, 1, newMem(), 1)
 		up(t, seed)

@@ -298,7 +298,7 @@ func TestReleased_operations_are_sent_and_understood_as_by_other_versions(t *tes
 	}
 }
 
-func TestReleased_questions_are_sent_and_understood_as_by_other_versions(t *testing.T) {
+func TestReleased_other_requests_are_sent_and_understood_as_by_other_versions(t *testing.T) {
 	values := map[reflect.Type][]any{}
 	for _, c := range append(releasedRequests(), releasedFailureRequests()...) {
 		request, answer := c.check(t, c.request)

@@ -9,7 +9,7 @@ import (
 )
 
 // This covers the file in which a node notes how durable its records are.
-func TestReleased_unsynced_notes(t *testing.T) {
+func TestReleased_unsynced_files_are_understood_as_by_other_versions(t *testing.T) {
 	for _, tt := range []struct {
 		form, boot string
 		fsync      bool

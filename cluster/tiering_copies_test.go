@@ -30,7 +30,7 @@ func TestTiering_a_copy_waits_for_a_slower_original_even_after_a_restart(t *test
 		rounds(10)
 		clone.restart(clone.kill(), n.store.faulty())
 		n.wantObjectsKept([]string{key})
-		clone.wantRefused(tier.Discard, "another cluster is running")
+		clone.wantRejected(tier.Discard, "another cluster is running")
 	})
 }
 

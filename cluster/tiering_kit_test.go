@@ -226,8 +226,8 @@ func (n *tieredNode) wantObjectsKept(keys []string) {
 	}
 }
 
-// wantRefused checks that an operator's decision fails with the given text, and reports no change.
-func (n *tieredNode) wantRefused(action tier.Action, reason string) {
+// wantRejected checks that an operator's decision fails with the given text, and reports no change.
+func (n *tieredNode) wantRejected(action tier.Action, reason string) {
 	n.t.Helper()
 	report, err := n.ResolveTier(n.t.Context(), action)
 	if err == nil || !strings.Contains(err.Error(), reason) || len(report.Done) > 0 {

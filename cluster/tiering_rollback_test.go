@@ -207,7 +207,7 @@ func TestTiering_discarding_spares_the_objects_of_a_cluster_that_is_running(t *t
 		rounds(2)
 		clone.restart(earlier, n.store.faulty())
 		rounds(5)
-		clone.wantRefused(tier.Discard, "another cluster is running")
+		clone.wantRejected(tier.Discard, "another cluster is running")
 		n.wantObjectsKept(n.store.segments(n.Image()))
 		clone.wantStatus(tier.ErrSharedStore)
 	})

@@ -189,7 +189,7 @@ func withOlderStore(t *testing.T, test func(n *tieredNode, complete *testStore),
 	}, change...)
 }
 
-func TestTiering_an_older_copy_of_the_store(t *testing.T) {
+func TestTiering_an_older_copy_of_the_store_stops_uploads_and_local_deletions(t *testing.T) {
 	t.Run("fails the status of an idle broker until the objects are back", func(t *testing.T) {
 		withOlderStore(t, func(n *tieredNode, complete *testStore) {
 			rounds(1)

@@ -20,7 +20,7 @@ import (
 // transactions. Segments are small, and the high watermark moves with appends or with syncs. Each read must give a
 // consistent view: nothing beyond the last stable offset, nothing of an open transaction, and records of an aborted
 // transaction only together with its entry in the list of aborted ones.
-func TestReads_TXN_22_FETCH_16_17_19_while_transactions_end(t *testing.T) {
+func TestReads_TXN_22_FETCH_16_17_19_are_consistent_while_transactions_end(t *testing.T) {
 	for _, durability := range []Durability{DurabilityOS, DurabilityFsync} {
 		t.Run(fmt.Sprint("durability ", durability), func(t *testing.T) {
 			n := runNode(t, newMem(), func(c *Config) { c.Durability = durability })

@@ -8,7 +8,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/replica"
 )
 
-func TestQuorum_ADM_06_is_Rafts(t *testing.T) {
+func TestQuorum_ADM_06_reports_the_term_and_the_offsets_of_Raft(t *testing.T) {
 	fs := newMem()
 	n := runNode(t, fs)
 	first := n.Quorum()
@@ -34,7 +34,7 @@ func TestQuorum_ADM_06_is_Rafts(t *testing.T) {
 
 // A running broker that was unregistered leads nothing until its next startup. Then it leads the same partitions again,
 // with all their records.
-func TestUnregisterBroker_ADM_07_a_living_broker_comes_back_at_its_next_start(t *testing.T) {
+func TestUnregisterBroker_ADM_07_a_running_broker_registers_again_at_its_next_startup(t *testing.T) {
 	fs := newMem()
 	n := runNode(t, fs)
 	n.create("t", 2)
@@ -61,7 +61,7 @@ func TestUnregisterBroker_ADM_07_a_living_broker_comes_back_at_its_next_start(t 
 	n.stop()
 }
 
-func TestUpdateFeatures_ADM_05_levels_last(t *testing.T) {
+func TestUpdateFeatures_ADM_05_levels_survive_a_restart(t *testing.T) {
 	fs := newMem()
 	n := runNode(t, fs)
 	n.do(metadata.UpdateFeatures{Updates: []metadata.FeatureUpdate{{Name: "share.version", Level: 1,

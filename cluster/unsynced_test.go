@@ -10,7 +10,7 @@ import (
 
 // When a broker registers, it says whether acknowledged records may be gone. That depends on how earlier processes
 // ran and ended.
-func TestUnsynced_REPL_12_whether_acknowledged_records_may_be_gone(t *testing.T) {
+func TestUnsynced_REPL_12_a_startup_is_unclean_if_acknowledged_records_may_be_lost(t *testing.T) {
 	type start struct {
 		boot         string
 		fsync, clean bool

@@ -30,7 +30,7 @@ func (w *testWatcher) take() (n int, bytes int64) {
 	return n, bytes
 }
 
-func TestWatchers(t *testing.T) {
+func TestWatch_wakes_each_watcher_once_per_append_until_Unwatch(t *testing.T) {
 	n := runNode(t, newMem())
 	n.create("a", 1)
 	p := n.partition("a", 0)

@@ -2,7 +2,7 @@ package fetcher
 
 import "testing"
 
-func TestMissesDeletions(t *testing.T) {
+func TestMissesDeletions_if_a_log_ends_before_them_and_was_not_compacted_that_far(t *testing.T) {
 	for name, c := range map[string]struct {
 		at     position
 		misses bool

@@ -215,7 +215,7 @@ func (d *driver) fetchText(r *kmsg.FetchRequest) string {
 }
 
 // Requests with many topics are built like small ones, though topics are found in a map.
-func TestFetcher_many_topics(t *testing.T) {
+func TestFetcher_groups_the_partitions_of_many_topics_by_topic(t *testing.T) {
 	f := newDriver(t).f
 	const topics = 100
 	for p := range int32(2) {

@@ -127,7 +127,7 @@ func TestGossip_members_hear_of_one_another_and_of_what_changes(t *testing.T) {
 	a.eventually("a logs that b left", func() bool { return strings.Contains(a.log.String(), "member left") })
 }
 
-func TestGossip_a_member_that_comes_back_is_found_again_by_those_whom_it_doesnt_know(t *testing.T) {
+func TestGossip_a_member_that_restarts_without_seeds_is_found_again(t *testing.T) {
 	port := netip.MustParseAddrPort(testkit.FreeAddr(t)).Port() // no other program gets it while a is stopped
 	a := run(t, "a", at(int(port)))
 	b := run(t, "b", join(a.addr))
@@ -195,7 +195,7 @@ func TestGossip_a_node_with_another_key_is_ignored_and_logged_once(t *testing.T)
 	}
 }
 
-func TestGossip_members_of_another_cluster_are_ignored_and_said_once(t *testing.T) {
+func TestGossip_members_of_another_cluster_are_ignored_and_logged_once(t *testing.T) {
 	cluster := func(id string) option { return func(c *Config) { c.Self.ClusterID = id } }
 	a := run(t, "a", cluster("C"))
 	b := run(t, "b", cluster("D"), join(a.addr))
@@ -226,7 +226,7 @@ func TestGossip_the_later_process_of_a_directory_wins(t *testing.T) {
 	}
 }
 
-func TestMember_round_trip_and_limits(t *testing.T) {
+func TestMember_survives_its_encoding_within_the_limits(t *testing.T) {
 	full := Member{
 		NodeID: 1<<31 - 1, ClusterID: strings.Repeat("c", maxClusterBytes), Formed: true, Expect: 9,
 		Internal: strings.Repeat("i", maxInternalBytes),

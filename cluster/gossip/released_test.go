@@ -7,7 +7,7 @@ import (
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
-func TestReleased_members(t *testing.T) {
+func TestReleased_members_are_encoded_and_understood_as_by_other_versions(t *testing.T) {
 	want := Member{
 		Directory: [16]byte{1, 2, 3, 15: 16}, NodeID: 2, ClusterID: "Iw2J32raRq2ikuLUUQ_oag", Formed: true, Expect: 3,
 		Internal: "broker-2:7946", Rack: "a", Version: "1.4.0",

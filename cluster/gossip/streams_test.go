@@ -73,7 +73,7 @@ func (c connFrom) RemoteAddr() net.Addr {
 }
 func (connFrom) Close() error { return nil }
 
-func TestStreams_who_opens_many_closes_its_own(t *testing.T) {
+func TestStreams_a_host_that_opens_too_many_loses_its_own_older_ones(t *testing.T) {
 	var o openStreams
 	from := func(address string) *stream { return newStream(connFrom{from: address}, &o) }
 	broker := from("10.0.0.1:1")

@@ -102,7 +102,7 @@ func (b *broker) wantDirs(want string) {
 	}
 }
 
-func TestAReplicaMovesWhileItsBrokerRuns(t *testing.T) {
+func TestAMovedReplicaIsDeletedUnlessItsFencedBrokerMissedAnUncleanElection(t *testing.T) {
 	fenced := metadata.BrokerRecord{BrokerInfo: metadata.BrokerInfo{ID: 1, Epoch: 1, Fenced: true}}
 	for name, c := range map[string]struct {
 		records []metadata.Record
@@ -124,7 +124,7 @@ func TestAReplicaMovesWhileItsBrokerRuns(t *testing.T) {
 	}
 }
 
-func TestAReplicaWithRecordsMovesAfterAnUncleanElection(t *testing.T) {
+func TestAReplicaThatMovesAfterAnUncleanElectionIsDeletedOnlyIfItWasInSync(t *testing.T) {
 	for name, c := range map[string]struct {
 		isr  []int32
 		want string
@@ -148,7 +148,7 @@ func TestAReplicaWithRecordsMovesAfterAnUncleanElection(t *testing.T) {
 	}
 }
 
-func TestTheMetadataChangeWhileTheBrokerIsDown(t *testing.T) {
+func TestStartupDeletesAReplicaOnlyOnEvidenceInTheMetadata(t *testing.T) {
 	outOfSync := partitionOn(2, 3)
 	outOfSync.ISR = []int32{2}
 	deletion := metadata.RemoveTopicRecord{ID: topicID}

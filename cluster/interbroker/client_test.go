@@ -140,7 +140,7 @@ func TestRequest_responses_arrive_in_order_on_one_connection(t *testing.T) {
 	})
 }
 
-func TestRequest_that_fails(t *testing.T) {
+func TestRequest_reports_a_failure_and_the_next_one_reconnects(t *testing.T) {
 	good := func(correlation int32, _ []byte) ([]byte, error) { return markersResponse(correlation, 1), nil }
 	for _, tt := range []struct {
 		name  string
@@ -206,7 +206,7 @@ func TestRequest_is_bounded(t *testing.T) {
 }
 
 // A broker of an earlier release closes the connection when it gets a request that it doesn't know.
-func TestRequest_that_the_broker_does_not_serve(t *testing.T) {
+func TestRequest_that_the_broker_does_not_support_fails_without_closing_the_connection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := &peer{answer: func(correlation int32, request []byte) ([]byte, error) {
 			switch key := int16(binary.BigEndian.Uint16(request)); key {

@@ -11,7 +11,7 @@ import (
 )
 
 // Invalid answers end the connection.
-func TestConn_malformed_responses(t *testing.T) {
+func TestConn_rejects_malformed_responses(t *testing.T) {
 	good := []byte{0, 0, 0, 6, 0, 0, 0, 1, 0, 42}
 	for name, c := range map[string]struct {
 		sent []byte
@@ -46,7 +46,7 @@ func TestConn_malformed_responses(t *testing.T) {
 }
 
 // The buffer grows as a large answer arrives, and is released afterwards.
-func TestConn_buffers_are_given_back(t *testing.T) {
+func TestConn_releases_its_buffer_after_a_large_response(t *testing.T) {
 	near, far := net.Pipe()
 	defer func() { _ = near.Close() }()
 	const size = 3 << 20

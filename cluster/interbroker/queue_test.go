@@ -64,7 +64,7 @@ func (k *queueKit) want(t *testing.T, want ...string) {
 	k.log = nil
 }
 
-func TestQueue_questions_share_requests_in_order(t *testing.T) {
+func TestQueue_waiting_queries_share_requests_in_order(t *testing.T) {
 	k := newQueueKit()
 	for i := range 5 {
 		k.Enqueue(Lane{Node: 1}, i)
@@ -95,7 +95,7 @@ func TestQueue_is_bounded(t *testing.T) {
 }
 
 // Whoever waits for a broker that is gone learns it with the request that fails, not after one more timeout each.
-func TestQueue_what_waits_fails_with_the_request(t *testing.T) {
+func TestQueue_waiting_queries_fail_with_the_request_before_them(t *testing.T) {
 	k := newQueueKit()
 	for i := range 5 {
 		k.Enqueue(Lane{Node: 1}, i)

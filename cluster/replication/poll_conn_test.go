@@ -11,7 +11,7 @@ import (
 )
 
 // An answer may take as long as it likes while its bytes come.
-func TestPollConn_limits_silence_only(t *testing.T) {
+func TestPollConn_times_out_only_while_no_bytes_arrive(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		near, far := net.Pipe()
 		c := &pollConn{Conn: near, timeout: 5 * time.Second, poll: 2 * time.Second}

@@ -343,7 +343,7 @@ func TestReplication_REPL_01_followers_get_what_their_leader_has(t *testing.T) {
 	}
 }
 
-func TestReplication_connections_that_end_are_made_again(t *testing.T) {
+func TestReplication_reconnects_with_a_backoff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		pair := newFetchPair(t, 2, false)
 		pair.append(0, "a")
@@ -366,7 +366,7 @@ func TestReplication_connections_that_end_are_made_again(t *testing.T) {
 
 // A follower deletes records that its leader doesn't have. If it doesn't know the leader's epoch yet, it waits for
 // the metadata.
-func TestReplication_REPL_03_logs_that_differ_are_made_the_same(t *testing.T) {
+func TestReplication_REPL_03_a_follower_truncates_what_its_leader_does_not_have(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		pair := newFetchPair(t, 1, false)
 		pair.append(0, "a", "b")
@@ -417,7 +417,7 @@ func noSpaceForSmallFiles(op vfs.Op) error {
 
 // A follower may have appended records and then lack the room to sync them. It goes on once there is room, although its
 // leader sends those records again.
-func TestReplication_a_sync_that_lacked_room_is_made_up_for(t *testing.T) {
+func TestReplication_a_follower_continues_after_a_sync_that_lacked_space(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		pair := newFetchPair(t, 1, true)
 		pair.append(0, "a")
@@ -459,7 +459,7 @@ func TestReplication_REPL_01_a_new_epoch_waits_for_the_sync(t *testing.T) {
 }
 
 // Connections that no partition needs any more are closed.
-func TestReplication_leaders_that_nobody_follows_are_left_alone(t *testing.T) {
+func TestReplication_closes_a_connection_only_after_it_was_unused_for_a_while(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		pair := newFetchPair(t, 1, false)
 		pair.append(0, "a")

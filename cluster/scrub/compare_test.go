@@ -190,7 +190,7 @@ func TestComparison_requests_no_lists_from_an_equal_replica(t *testing.T) {
 	})
 }
 
-func TestFirstContradiction(t *testing.T) {
+func TestFirstContradiction_ignores_what_compaction_explains(t *testing.T) {
 	whole := func(start, end int64, crc uint32) storage.Fingerprint {
 		return storage.Fingerprint{Offsets: storage.OffsetRange{Start: start, End: end}, CRC: crc, Whole: true}
 	}

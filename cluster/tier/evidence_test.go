@@ -35,7 +35,7 @@ func sampleImage(t *testing.T) *metadata.Image {
 			tiered("gone"), metadata.RemoveTopicRecord{ID: metadatatest.ID(2)}})...)
 }
 
-func TestClassify(t *testing.T) {
+func TestClassify_calls_an_object_garbage_only_on_evidence_in_the_metadata(t *testing.T) {
 	twin := listedSegment
 	twin.Nonce++
 	for name, c := range map[string]struct {
@@ -66,7 +66,7 @@ func TestClassify(t *testing.T) {
 	}
 }
 
-func TestCompare(t *testing.T) {
+func TestCompare_sorts_the_differences_between_a_listing_and_the_metadata(t *testing.T) {
 	now, img := time.Unix(1e9, 0), sampleImage(t)
 	stored := func(s segment) objectstore.Object {
 		return objectstore.Object{Name: strings.TrimPrefix(s.Key("s", metadatatest.ID(1), 0), "s/"), Bytes: s.ObjectBytes}
@@ -98,7 +98,7 @@ func TestCompare(t *testing.T) {
 	}
 }
 
-func TestKnowsClaim(t *testing.T) {
+func TestKnowsClaim_accepts_only_the_claims_that_the_metadata_has_reached(t *testing.T) {
 	own, other := strings.Repeat("a", tokenLength), strings.Repeat("b", tokenLength)
 	d, _ := metadata.ClaimRemoteStore{Token: own + "-5"}.Decide(&metadata.Image{}, metadata.Env{})
 	img := metadatatest.Image(t, 1, d.Records...)

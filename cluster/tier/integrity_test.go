@@ -33,7 +33,7 @@ func TestPlanCheck_continues_until_it_has_covered_every_object(t *testing.T) {
 	}
 }
 
-func TestLeavingOffsets(t *testing.T) {
+func TestLeavingOffsets_are_those_that_only_a_removed_replica_has(t *testing.T) {
 	remote := &metadata.RemoteLog{Segments: []metadata.RemoteSegment{{End: 10}, {Base: 10, End: 20}}}
 	for name, c := range map[string]struct {
 		removed replica.FollowerStart

@@ -23,7 +23,7 @@ func sample() *snapshot {
 
 const sampleNow = 5000
 
-func TestRetainedStart(t *testing.T) {
+func TestRetainedStart_applies_retention_to_the_committed_records_of_both_tiers(t *testing.T) {
 	for name, c := range map[string]struct {
 		change func(*snapshot)
 		want   int64
@@ -52,7 +52,7 @@ func TestRetainedStart(t *testing.T) {
 	}
 }
 
-func TestNextCopy(t *testing.T) {
+func TestNextCopy_chooses_a_closed_stable_segment_once_its_lag_is_over(t *testing.T) {
 	lag := func(millis, bytes int64) func(*snapshot) {
 		return func(s *snapshot) { s.config.Tiering.CopyLagMillis, s.config.Tiering.CopyLagBytes = millis, bytes }
 	}

@@ -6,7 +6,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 )
 
-func TestRecoveredLog_Lacks(t *testing.T) {
+func TestRecoveredLog_lacks_described_offsets_only_if_objects_were_lost(t *testing.T) {
 	l := RecoveredLog{Start: 10, End: 40, Segments: []metadata.RemoteSegment{{Base: 10, End: 20}, {Base: 30, End: 40}}}
 	l.Described.Start = 5
 	l.Described.End = 45

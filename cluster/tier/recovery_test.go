@@ -238,7 +238,7 @@ func TestDescription_pins_and_names_only_a_default_that_retains_more(t *testing.
 	}
 }
 
-func TestReleased_description(t *testing.T) {
+func TestReleased_descriptions_and_nonces_are_as_in_other_versions(t *testing.T) {
 	d := sampleDescription(15, []segment{{Base: 10, End: 20, Version: 1, Nonce: 5, Origin: "k3xq"}, afterGap})
 	form := released.Form(t, "description.json", d.encode())
 	released.Same(t, "the description", testkit.Must(decodeDescription(form)), d)
@@ -253,7 +253,7 @@ func FuzzDecodeDescription(f *testing.F) {
 	f.Fuzz(func(_ *testing.T, b []byte) { _, _ = decodeDescription(b) })
 }
 
-func TestCompareStarts(t *testing.T) {
+func TestCompareStarts_protects_records_that_are_not_uploaded_and_that_only_some_replicas_have(t *testing.T) {
 	type follower = replica.FollowerStart
 	for name, c := range map[string]struct {
 		remoteEnd, localStart int64

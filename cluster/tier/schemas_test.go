@@ -10,7 +10,7 @@ import (
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
-func TestSchemas_Released(t *testing.T) {
+func TestReleased_schemas_are_recovered_and_a_corrupt_copy_is_skipped(t *testing.T) {
 	s := &Schemas{SchemasVersion: SchemasVersion{TopicID: metadata.TopicID{1}, End: 2, LeaderEpoch: -1}, Index: 4,
 		Records: []SchemaRecord{{Millis: 5, Key: []byte("k"), Value: []byte("v")}, {Offset: 1, Key: []byte("k")}}}
 	form, store := released.Form(t, "schemas.json", seal(s)), &objectstore.Memory{}

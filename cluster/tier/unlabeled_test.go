@@ -9,7 +9,7 @@ import (
 	"github.com/kbroker/kbroker/storage/batch"
 )
 
-func TestMatchBatches(t *testing.T) {
+func TestMatchBatches_rejects_another_record_unless_the_local_batch_is_compacted(t *testing.T) {
 	build := func(offset int64, value string) []byte {
 		return batch.NewBuilder().SetBaseOffset(offset).Append(5, nil, []byte(value)).Build()
 	}

@@ -288,7 +288,7 @@ func TestFailedReadAheadIsRepeatedWithoutAnError(t *testing.T) {
 	})
 }
 
-func TestFetchQuota(t *testing.T) {
+func TestTheFetchQuotaThrottlesAllButUnmeteredReads(t *testing.T) {
 	inBubble(t, 32, func(t *testing.T, k *kit) {
 		s := defaults
 		s.BytesPerSecond = testBlock
