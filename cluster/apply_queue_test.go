@@ -10,6 +10,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/metadata/metadatatest"
 	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
@@ -24,6 +25,7 @@ func TestNode_reports_not_leader_while_a_leadership_change_waits_to_be_applied(t
 		n.create("stays", 1)
 		stays := n.partition("stays", 0)
 		testkit.Check(t, stays.Serving())
+
 		var leaving []error
 		fs.SetFault(func(op vfs.Op) error {
 			if strings.Contains(op.Name, "leaves-0") && op.Kind == vfs.OpRename {
@@ -38,6 +40,7 @@ func TestNode_reports_not_leader_while_a_leadership_change_waits_to_be_applied(t
 				<-busy
 			}
 		})
+
 		for _, topic := range []string{"leaves", "stays"} {
 			replicas := []int32{2}
 			if topic == "stays" {
@@ -52,13 +55,14 @@ func TestNode_reports_not_leader_while_a_leadership_change_waits_to_be_applied(t
 			}()
 			synctest.Wait()
 		}
-		if len(leaving) == 0 || !errors.Is(errors.Join(leaving...), replica.ErrNotLeader) ||
-			errors.Is(errors.Join(leaving...), replica.ErrUnknownTopicOrPartition) {
-			t.Errorf("a partition that is being taken away: %v", leaving)
+
+		lookups := errors.Join(leaving...)
+		expect.ErrorIs(t, "lookups of a partition while it is being removed", lookups, replica.ErrNotLeader)
+		if errors.Is(lookups, replica.ErrUnknownTopicOrPartition) {
+			t.Errorf("lookups of a partition while it is being removed: got %v, want none that calls it unknown", leaving)
 		}
-		if err := stays.Serving(); !errors.Is(err, replica.ErrNotLeader) {
-			t.Errorf("broker 2 leads, and this one says: %v", err)
-		}
+		expect.ErrorIs(t, "Serving once broker 2 is the committed leader", stays.Serving(), replica.ErrNotLeader)
+
 		close(busy)
 		synctest.Wait()
 	})

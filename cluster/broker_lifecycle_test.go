@@ -2,7 +2,7 @@ package cluster
 
 import (
 	"context"
-	"errors"
+	"fmt"
 	"slices"
 	"sync"
 	"testing"
@@ -12,6 +12,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/quorum"
 	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
@@ -24,15 +25,13 @@ func TestBrokerLifecycle_REPL_07_brokers_that_all_stop_together_do_not_wait_for_
 		for id := int32(1); id <= 3; id++ {
 			node := net.nodes[id]
 			all.Go(func() {
-				if err := node.Drain(context.Background()); err != nil {
-					t.Error(err)
-				}
+				expect.ErrorIs(t, fmt.Sprint("drain of broker ", id), node.Drain(context.Background()), nil)
 				net.lose(id)
 			})
 		}
 		all.Wait()
 		if took := time.Since(before); took > 100*time.Millisecond {
-			t.Errorf("the last one waited for %v", took)
+			t.Errorf("time until all brokers are drained: got %v, want at most 100ms", took)
 		}
 	})
 }
@@ -48,16 +47,17 @@ func TestBrokerLifecycle_REPL_07_REPL_09_a_rolling_restart_leaves_no_partition_w
 			before := time.Now()
 			testkit.Check(t, node.Drain(context.Background()))
 			if took := time.Since(before); took > time.Second {
-				t.Errorf("the drain of %d took %v", id, took)
+				t.Errorf("time to drain broker %d: got %v, want at most 1s", id, took)
 			}
 			if q := node.Quorum(); q.LeaderID == id {
-				t.Errorf("%d is the controller though it may stop", id)
+				t.Errorf("controller after the drain of broker %d: got that broker, want another node", id)
 			}
 			for n, p := range node.Image().Topic("t").Partitions {
 				if p.Leader == id || p.Leader < 0 {
-					t.Errorf("after the drain of %d %d leads t-%d", id, p.Leader, n)
+					t.Errorf("leader of t-%d after the drain of broker %d: got %d, want another broker", n, id, p.Leader)
 				}
 			}
+
 			node.stop()
 			fs := node.fs
 			net.lose(id)
@@ -67,7 +67,8 @@ func TestBrokerLifecycle_REPL_07_REPL_09_a_rolling_restart_leaves_no_partition_w
 				net.fetch(t, "t", n, id)
 			}
 		}
-		awaitImage(t, net.nodes[1], "balanced", func(img *metadata.Image) bool {
+
+		awaitImage(t, net.nodes[1], "the preferred leaders", func(img *metadata.Image) bool {
 			for _, p := range img.Topic("t").Partitions {
 				if p.Leader != p.Replicas[0] {
 					return false
@@ -83,35 +84,25 @@ func TestBrokerLifecycle_a_broker_leads_nothing_while_it_has_no_lease(t *testing
 	synctest.Test(t, func(t *testing.T) {
 		net, c, other := threeAndController(t)
 		c.assign("t", []int32{other.NodeID()})
-		awaitImage(t, other, "told of the topic", func(img *metadata.Image) bool { return img.Topic("t") != nil })
+		awaitTopic(t, other, "t")
 		p := other.partition("t", 0)
 		testkit.Check(t, p.Serving())
-		net.mu.Lock()
-		net.cut[other.NodeID()] = true
-		net.mu.Unlock()
+
+		net.cutOff(other.NodeID(), true)
 		time.Sleep(1500 * time.Millisecond)
-		if err := p.Serving(); err != nil {
-			t.Error("it gave up before its time", err)
-		}
+		expect.ErrorIs(t, "Serving 1.5 s after the broker was cut off", p.Serving(), nil)
+
 		time.Sleep(time.Second)
-		if err := p.Serving(); !errors.Is(err, replica.ErrNotLeader) {
-			t.Error("it serves though nobody answers", err)
-		}
-		if _, err := p.Read(replica.ReadRequest{CurrentLeaderEpoch: -1, LastFetchedEpoch: -1}); !errors.Is(err,
-			replica.ErrNotLeader) {
-			t.Error("it is read from as a leader", err)
-		}
-		if img := other.Image(); img.Partition("t", 0).Leader != other.NodeID() ||
-			other.brokerState() != quorum.BrokerUnfenced {
-			t.Error("that it is fenced it can't know yet")
-		}
-		net.mu.Lock()
-		clear(net.cut)
-		net.mu.Unlock()
+		expect.ErrorIs(t, "Serving after the lease has expired", p.Serving(), replica.ErrNotLeader)
+		_, err := p.Read(replica.ReadRequest{CurrentLeaderEpoch: -1, LastFetchedEpoch: -1})
+		expect.ErrorIs(t, "read after the lease has expired", err, replica.ErrNotLeader)
+		// The broker can't know yet that it is fenced.
+		expect.Equal(t, "leader in the broker's own metadata", other.Image().Partition("t", 0).Leader, other.NodeID())
+		expect.Equal(t, "broker's own state", other.brokerState(), quorum.BrokerUnfenced)
+
+		net.reconnectAll()
 		time.Sleep(3 * time.Second)
-		if err := p.Serving(); err != nil {
-			t.Error("it doesn't serve again", err)
-		}
+		expect.ErrorIs(t, "Serving after the broker is connected again", p.Serving(), nil)
 	})
 }
 
@@ -124,14 +115,13 @@ func (n *testNet) fetch(t testing.TB, topic string, partition, id int32) {
 		return
 	}
 	leader := n.nodes[info.Leader]
-	awaitImage(t, leader, "told of another broker",
-		func(img *metadata.Image) bool { return img.Broker(id) != nil && !img.Broker(id).Fenced })
+	awaitUnfenced(t, leader, id)
 	_, err := leader.partition(topic, partition).ReadAsReplica(replica.ReplicaRead{
 		ReplicaID: id, ReplicaEpoch: leader.Image().Broker(id).Epoch, MaxBytes: 1, CurrentLeaderEpoch: info.LeaderEpoch,
 		LastFetchedEpoch: -1,
 	})
 	testkit.Check(t, err)
-	awaitImage(t, leader, "in sync",
+	awaitImage(t, leader, fmt.Sprintf("broker %d in the ISR of %s-%d", id, topic, partition),
 		func(img *metadata.Image) bool { return slices.Contains(img.Partition(topic, partition).ISR, id) })
 }
 
@@ -144,6 +134,6 @@ func (n *testNode) assign(name string, replicas ...[]int32) {
 	}
 	made := n.do(metadata.CreateTopics{Topics: []metadata.NewTopic{topic}}).([]metadata.CreatedTopic)
 	if made[0].Err != nil {
-		n.t.Fatal(made[0].Err)
+		n.t.Fatalf("creating topic %s: %v", name, made[0].Err)
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/storage"
 )
 
@@ -28,13 +29,12 @@ func TestCleanQueue_COMPACT_15_takes_the_dirtiest_log_first_and_each_log_once_pe
 			q.plan(0, all) // dirty again at once: the log has to wait for the next round
 		}
 	}
-	if fmt.Sprint(order) != "[1 3 0]" {
-		t.Fatal(order)
-	}
+	expect.RequireEqual(t, "partitions of the first round", order, []int32{1, 3, 0})
+
 	q.plan(0, all)
-	if tp, ok := q.next(); !ok || tp != tpn(1) {
-		t.Fatal(tp, ok)
-	}
+	tp, ok := q.next()
+	expect.RequireEqual(t, "whether a log is due in the second round", ok, true)
+	expect.Equal(t, "first log of the second round", tp, tpn(1))
 }
 
 func TestCleanQueue_COMPACT_15_a_busy_log_keeps_no_other_waiting(t *testing.T) {
@@ -43,13 +43,17 @@ func TestCleanQueue_COMPACT_15_a_busy_log_keeps_no_other_waiting(t *testing.T) {
 	q.plan(0, all)
 	first, _ := q.next()
 	second, _ := q.next()
+	if first == second {
+		t.Fatalf("first two logs: got %v twice, want different ones", first)
+	}
+
 	q.done(0, second, cleanDone, logStart{})
 	q.plan(0, all)
-	if tp, ok := q.next(); !ok || tp != second || first == second {
-		t.Fatal(tp, ok)
-	}
+	tp, ok := q.next()
+	expect.RequireEqual(t, "whether a log is due while the first is being cleaned", ok, true)
+	expect.RequireEqual(t, "next log while the first is being cleaned", tp, second)
 	if tp, ok := q.next(); ok {
-		t.Fatal("cleaned twice at once:", tp)
+		t.Fatalf("next log while both are being cleaned: got %v, want none", tp)
 	}
 }
 
@@ -73,26 +77,22 @@ func TestCleanQueue_COMPACT_13_only_corrupt_logs_are_uncleanable(t *testing.T) {
 			q.done(now, tp, o, start)
 		}
 	}
-	if got := take(0, logStart{}); fmt.Sprint(got) != "[0 1]" || q.uncleanable() != 1 {
-		t.Fatal(got, q.uncleanable())
-	}
+
+	expect.RequireEqual(t, "partitions of the first round", take(0, logStart{}), []int32{0, 1})
+	expect.RequireEqual(t, "uncleanable logs after the first round", q.uncleanable(), 1)
 	for now := int64(1); now < 1e12; now *= 10 {
-		if got := take(now, logStart{}); fmt.Sprint(got) != "[1]" {
-			t.Fatal(got)
-		}
+		expect.RequireEqual(t, fmt.Sprintf("partitions of the round at %d ms", now), take(now, logStart{}), []int32{1})
 	}
+
 	// The damaged part may have been deleted meanwhile.
-	if got := take(1e12, logStart{offset: 5}); fmt.Sprint(got) != "[0 1]" {
-		t.Fatal(got)
-	}
+	expect.RequireEqual(t, "partitions after the log start offset has advanced", take(1e12, logStart{offset: 5}),
+		[]int32{0, 1})
 	// The topic may have been deleted and created again.
-	if got := take(1e12, logStart{topicID: storage.TopicID{1}}); fmt.Sprint(got) != "[0 1]" {
-		t.Fatal(got)
-	}
+	recreated := logStart{topicID: storage.TopicID{1}}
+	expect.RequireEqual(t, "partitions after the topic ID has changed", take(1e12, recreated), []int32{0, 1})
+
 	q.plan(1e12, nil)
-	if q.uncleanable() != 0 {
-		t.Fatal("a log that is gone counts still")
-	}
+	expect.Equal(t, "uncleanable logs after all logs were removed", q.uncleanable(), 0)
 }
 
 func TestCleanQueue_retries_a_failed_log_with_a_growing_backoff(t *testing.T) {
@@ -104,15 +104,11 @@ func TestCleanQueue_retries_a_failed_log_with_a_growing_backoff(t *testing.T) {
 			q.plan(now, []cleanCandidate{{tpn(0), true, 0.9, logStart{}}})
 			if tp, ok := q.next(); ok {
 				first := q.done(now, tp, cleanFailed, logStart{})
-				if first != (len(waits) == 0) {
-					t.Fatal("told more than once")
-				}
+				expect.RequireEqual(t, fmt.Sprintf("whether failure %d counts as the first", len(waits)+1), first, len(waits) == 0)
 				break
 			}
 		}
 		waits = append(waits, (now-at)/1000)
 	}
-	if fmt.Sprint(waits) != "[0 15 30 60 120 240 480 600 600 600]" {
-		t.Fatal(waits)
-	}
+	expect.Equal(t, "seconds before each attempt", waits, []int64{0, 15, 30, 60, 120, 240, 480, 600, 600, 600})
 }

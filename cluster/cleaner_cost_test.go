@@ -5,6 +5,7 @@ import (
 	"testing/synctest"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 )
 
 // A cleaner that is woken looks at every log, so it would find the dirty one.
@@ -19,9 +20,7 @@ func TestCleaner_is_woken_only_by_configs_of_topics_with_records_to_compact(t *t
 		for want, topic := range []string{"plain", "dirty"} {
 			n.configure(metadata.ConfigResource{Type: metadata.ResourceTopic, Name: topic}, "delete.retention.ms", "5")
 			synctest.Wait()
-			if runs := n.CleanerStats().Runs; runs != int64(want) {
-				t.Fatalf("%d compactions after configuring %s, want %d", runs, topic, want)
-			}
+			expect.RequireEqual(t, "compactions after a config change of "+topic, n.CleanerStats().Runs, int64(want))
 		}
 	})
 }

@@ -4,28 +4,29 @@ import (
 	"fmt"
 	"testing"
 	"time"
+
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 )
 
 func TestCleanerPausesLastUntilEveryHolderResumesOrExpires(t *testing.T) {
 	var p cleanerPauses
 	now := time.Unix(1000, 0)
 	p.add("a", now, time.Second)
-	if p.remove("a") || p.active(now) {
-		t.Fatal("a pause that delayed nothing has an effect after its end")
-	}
+	expect.RequireEqual(t, "whether the end of a pause that delayed nothing wakes the cleaner", p.remove("a"), false)
+	expect.RequireEqual(t, "whether the cleaner is paused after the only holder has resumed", p.active(now), false)
+
 	p.add("a", now, time.Second)
 	p.add("b", now, time.Minute)
-	if !p.active(now) || !p.remove("b") || !p.active(now) {
-		t.Fatal("one holder ended the pause of another, or the cleaner is not woken")
-	}
-	if p.active(now.Add(time.Second)) {
-		t.Fatal("the lease did not expire")
-	}
+	expect.RequireEqual(t, "whether the cleaner is paused with two holders", p.active(now), true)
+	expect.RequireEqual(t, "whether the end of a pause that delayed the cleaner wakes it", p.remove("b"), true)
+	expect.RequireEqual(t, "whether the cleaner is paused after one of two holders has resumed", p.active(now), true)
+	expect.RequireEqual(t, "whether the cleaner is paused after the last pause has expired",
+		p.active(now.Add(time.Second)), false)
+
 	for i := range maxCleanerPauses + 1 {
 		p.add(fmt.Sprint(i), now, time.Second)
 	}
 	p.add("0", now, time.Minute)
-	if len(p.expires) != maxCleanerPauses || !p.active(now.Add(time.Second)) {
-		t.Fatalf("at the limit there are %d pauses, want the one that was renewed", len(p.expires))
-	}
+	expect.Equal(t, "pauses at the limit", len(p.expires), maxCleanerPauses)
+	expect.Equal(t, "whether a pause that was renewed at the limit is active", p.active(now.Add(time.Second)), true)
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/storage/batch"
 	"github.com/kbroker/kbroker/storage/batch/batchtest"
 	"github.com/kbroker/kbroker/storage/vfs"
@@ -54,11 +55,11 @@ func TestCleanerSettings_CFGT_15_16_17_CFGB_27_a_change_decides_immediately_whet
 					}
 					n.configure(r.resource, r.key, c.keeps)
 					synctest.Wait()
-					if n.compactions(func() { dirty(t, n.partition("a", 0), 0) }) != 0 {
-						t.Fatalf("compacted with %s", c.keeps)
-					}
+
+					runs := n.compactions(func() { dirty(t, n.partition("a", 0), 0) })
+					expect.RequireEqual(t, "compactions with the value "+c.keeps, runs, 0)
 					if n.compactions(func() { n.configure(r.resource, r.key, c.lets) }) == 0 {
-						t.Fatalf("not compacted with %s", c.lets)
+						t.Fatalf("compactions with the value %s: got 0, want at least 1", c.lets)
 					}
 					n.stop()
 				})
@@ -89,14 +90,14 @@ func TestCleanerSettings_CFGT_14_COMPACT_04_tombstones_stay_for_the_delete_reten
 					if _, err := p.Append(replica.AppendRequest{Batch: batchtest.Parse(tombstone), Acks: -1}); err != nil {
 						t.Fatal(err)
 					}
+
 					for round := range 3 {
 						if n.compactions(func() { dirty(t, p, round) }) == 0 {
-							t.Fatal("not compacted")
+							t.Fatalf("compactions in round %d with the value %s: got 0, want at least 1", round, c.value)
 						}
 					}
-					if stays := slices.Contains(contents(t, p), ""); stays != c.stays {
-						t.Errorf("with %s the tombstone stays: %v", c.value, stays)
-					}
+					stays := slices.Contains(contents(t, p), "")
+					expect.Equal(t, "whether the tombstone stays with the value "+c.value, stays, c.stays)
 					n.stop()
 				})
 			}
@@ -138,16 +139,17 @@ func TestCleanerSettings_CFGB_27_the_dedupe_buffer_limits_the_keys_of_a_compacti
 				}
 				n.configure(metadata.ConfigResource{Type: metadata.ResourceTopic, Name: "b"}, "cleanup.policy", "delete")
 				n.configure(metadata.ConfigResource{Type: metadata.ResourceTopic, Name: "a"}, "min.cleanable.dirty.ratio", "0")
+
 				n.configure(all, c.key, c.small)
 				if runs := n.compactions(func() { n.configure(all, "log.cleaner.threads", "1") }); runs < 3 {
-					t.Errorf("%d cleanings with %s", runs, c.small)
+					t.Errorf("compactions with the value %s: got %d, want at least 3", c.small, runs)
 				}
+
 				n.configure(all, c.key, c.large)
-				if runs := n.compactions(func() {
+				runs := n.compactions(func() {
 					n.configure(metadata.ConfigResource{Type: metadata.ResourceTopic, Name: "b"}, "cleanup.policy", "compact")
-				}); runs != 1 {
-					t.Errorf("%d cleanings with %s", runs, c.large)
-				}
+				})
+				expect.Equal(t, "compactions with the value "+c.large, runs, 1)
 				n.stop()
 			})
 		})
@@ -180,10 +182,10 @@ func TestCleanerSettings_CFGB_27_a_read_takes_at_most_half_of_the_io_buffer(t *t
 			n.configure(all, "log.cleaner.io.buffer.size", c.size)
 			largest.Store(0)
 			if n.compactions(func() { n.configure(all, "log.cleaner.threads", "1") }) == 0 {
-				t.Fatal("not compacted")
+				t.Fatalf("compactions with a buffer of %s bytes: got 0, want at least 1", c.size)
 			}
 			if read := largest.Load(); read < c.from || read > c.to {
-				t.Errorf("with %s bytes of buffers it read %d at once", c.size, read)
+				t.Errorf("largest read with a buffer of %s bytes: got %d bytes, want %d to %d", c.size, read, c.from, c.to)
 			}
 		}
 		n.stop()

@@ -13,6 +13,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata/metadatatest"
 	"github.com/kbroker/kbroker/cluster/replica"
 	"github.com/kbroker/kbroker/internal/base/clock"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/batch"
@@ -65,21 +66,30 @@ func TestCleaner_COMPACT_03_15_dirty_logs_are_compacted(t *testing.T) {
 		}
 		dirty(t, n.partition("plain", 0), 0)
 		plain, size := n.logOf("plain", 0).Size(), n.logOf("a", 0).Size()
+
 		time.Sleep(16 * time.Second)
 		synctest.Wait()
 		for i := range int32(2) {
-			if l := n.logOf("a", i); l.Size() > size*2/3 || l.FirstDirtyOffset() == 0 {
-				t.Fatalf("%d bytes of %d, clean up to %d", l.Size(), size, l.FirstDirtyOffset())
+			l := n.logOf("a", i)
+			if l.Size() > size*2/3 {
+				t.Errorf("size of a-%d after the compaction: got %d, want at most 2/3 of %d", i, l.Size(), size)
+			}
+			if l.FirstDirtyOffset() == 0 {
+				t.Errorf("first dirty offset of a-%d after the compaction: got 0, want more", i)
 			}
 		}
-		if n.logOf("plain", 0).Size() != plain {
-			t.Fatal("a log that isn't compacted was compacted")
-		}
+		expect.Equal(t, "size of the log that isn't compacted", n.logOf("plain", 0).Size(), plain)
+
 		s := n.CleanerStats()
-		if s.Runs != 2 || s.BytesRead < 2*s.BytesWritten || s.BytesWritten == 0 || s.LastRunMillis == 0 ||
-			s.UncleanablePartitions != 0 {
-			t.Fatalf("%+v", s)
+		expect.Equal(t, "compactions", s.Runs, 2)
+		expect.Equal(t, "uncleanable partitions", s.UncleanablePartitions, 0)
+		if s.BytesWritten == 0 || s.BytesRead < 2*s.BytesWritten {
+			t.Errorf("bytes written: got %d, want some, and at most half of the %d that were read", s.BytesWritten, s.BytesRead)
 		}
+		if s.LastRunMillis == 0 {
+			t.Error("time of the last compaction: got 0, want a time")
+		}
+
 		// The next startup knows up to which offsets the logs are clean.
 		fs := n.kill()
 		f, err := fs.Open("/data/cleaner-offset-checkpoint", os.O_RDONLY)
@@ -87,9 +97,13 @@ func TestCleaner_COMPACT_03_15_dirty_logs_are_compacted(t *testing.T) {
 		defer func() { _ = f.Close() }()
 		b := make([]byte, 100)
 		k, _ := f.ReadAt(b, 0)
-		if lines := strings.Split(string(b[:k]), "\n"); len(lines) != 5 || lines[0] != "0" || lines[1] != "2" ||
-			!strings.HasPrefix(lines[2], "a 0 ") {
-			t.Fatalf("%q", b[:k])
+		lines := strings.Split(string(b[:k]), "\n")
+		if len(lines) != 5 {
+			t.Fatalf("checkpoint file: got %q, want four lines", b[:k])
+		}
+		expect.Equal(t, "version and number of entries in the checkpoint file", lines[:2], []string{"0", "2"})
+		if !strings.HasPrefix(lines[2], "a 0 ") {
+			t.Errorf("first entry of the checkpoint file: got %q, want one for a-0", lines[2])
 		}
 	})
 }
@@ -102,46 +116,37 @@ func TestCleaner_config_changes_apply_immediately(t *testing.T) {
 			dirty(t, n.partition("a", i), 0)
 		}
 		time.Sleep(time.Hour)
-		if s := n.CleanerStats(); s.Runs != 0 {
-			t.Fatalf("%+v without a thread", s)
-		}
+		expect.RequireEqual(t, "compactions without a thread", n.CleanerStats().Runs, 0)
+
 		all := metadata.ConfigResource{Type: metadata.ResourceBroker}
 		n.configure(all, "log.cleaner.io.max.bytes.per.second", "100")
 		n.configure(all, "log.cleaner.threads", "2")
 		time.Sleep(10 * time.Second)
-		if s := n.CleanerStats(); s.Runs != 0 {
-			t.Fatalf("%+v with 1000 bytes", s)
-		}
+		expect.RequireEqual(t, "compactions after 10 s at 100 bytes per second", n.CleanerStats().Runs, 0)
+
 		n.configure(all, "log.cleaner.io.max.bytes.per.second", "1e300")
 		time.Sleep(time.Second)
 		synctest.Wait()
-		if s := n.CleanerStats(); s.Runs != 4 {
-			t.Fatalf("%+v without a bound", s)
-		}
+		expect.RequireEqual(t, "compactions after the throttle was lifted", n.CleanerStats().Runs, 4)
+
 		n.configure(all, "log.cleaner.threads", "0")
 		dirty(t, n.partition("a", 0), 1)
 		dirty(t, n.partition("a", 0), 2)
 		time.Sleep(time.Hour)
-		if s := n.CleanerStats(); s.Runs != 4 {
-			t.Fatalf("%+v without a thread", s)
-		}
+		expect.RequireEqual(t, "compactions after the threads were removed", n.CleanerStats().Runs, 4)
+
 		n.configure(all, "log.cleaner.threads", "1")
 		time.Sleep(time.Second)
-		if s := n.CleanerStats(); s.Runs != 5 {
-			t.Fatalf("%+v with one again", s)
-		}
+		expect.RequireEqual(t, "compactions with one thread again", n.CleanerStats().Runs, 5)
+
 		n.configure(all, "log.cleaner.backoff.ms", "3600000")
 		synctest.Wait()
 		dirty(t, n.partition("a", 1), 1)
 		dirty(t, n.partition("a", 1), 2)
 		time.Sleep(59 * time.Minute)
-		if s := n.CleanerStats(); s.Runs != 5 {
-			t.Fatalf("%+v within the pause", s)
-		}
+		expect.RequireEqual(t, "compactions during the backoff", n.CleanerStats().Runs, 5)
 		time.Sleep(2 * time.Minute)
-		if s := n.CleanerStats(); s.Runs != 6 {
-			t.Fatalf("%+v after the pause", s)
-		}
+		expect.RequireEqual(t, "compactions after the backoff", n.CleanerStats().Runs, 6)
 	})
 }
 
@@ -151,9 +156,7 @@ func TestCleaner_compacts_nothing_if_it_is_disabled(t *testing.T) {
 		n.createCompacted("a", 1)
 		dirty(t, n.partition("a", 0), 0)
 		time.Sleep(time.Hour)
-		if s := n.CleanerStats(); s.Runs != 0 {
-			t.Fatalf("%+v", s)
-		}
+		expect.Equal(t, "compactions", n.CleanerStats().Runs, 0)
 	})
 }
 
@@ -170,19 +173,20 @@ func TestCleaner_COMPACT_13_a_corrupt_log_does_not_block_others(t *testing.T) {
 			t.Fatal(err)
 		}
 		_ = f.Close()
+
 		time.Sleep(time.Hour)
-		if s := n.CleanerStats(); s.Runs != 1 || s.UncleanablePartitions != 1 {
-			t.Fatalf("%+v", s)
+		s := n.CleanerStats()
+		expect.Equal(t, "compactions", s.Runs, 1)
+		expect.Equal(t, "uncleanable partitions", s.UncleanablePartitions, 1)
+		if n.logOf("a", 1).FirstDirtyOffset() == 0 {
+			t.Error("first dirty offset of the intact log: got 0, want more")
 		}
-		if n.logOf("a", 1).FirstDirtyOffset() == 0 || n.logOf("a", 0).Err() != nil {
-			t.Fatal("the other one waits")
-		}
+		expect.ErrorIs(t, "failure of the corrupt log", n.logOf("a", 0).Err(), nil)
+
 		dirty(t, n.partition("a", 0), 1)
 		n.remove("a")
 		time.Sleep(time.Minute)
-		if s := n.CleanerStats(); s.UncleanablePartitions != 0 {
-			t.Fatalf("%+v", s)
-		}
+		expect.Equal(t, "uncleanable partitions after the topic's deletion", n.CleanerStats().UncleanablePartitions, 0)
 	})
 }
 
@@ -195,6 +199,7 @@ func TestCleaner_COMPACT_14_deletion_and_shutdown_abort_a_cleaning(t *testing.T)
 				dirty(t, n.partition("a", 0), 0)
 				time.Sleep(20 * time.Second) // the compaction is now running, and takes minutes
 				l := n.logOf("a", 0)
+
 				began := time.Now()
 				if end == "shutdown" {
 					n.stop()
@@ -203,12 +208,11 @@ func TestCleaner_COMPACT_14_deletion_and_shutdown_abort_a_cleaning(t *testing.T)
 					n.createCompacted("a", 1)
 					dirty(t, n.partition("a", 0), 0)
 				}
+
 				if d := time.Since(began); d > time.Second {
-					t.Fatal("it took", d)
+					t.Fatalf("time for the %s during a compaction: got %v, want at most 1s", end, d)
 				}
-				if l.FirstDirtyOffset() != 0 {
-					t.Fatal("it was through already")
-				}
+				expect.Equal(t, "first dirty offset after the aborted compaction", l.FirstDirtyOffset(), 0)
 			})
 		})
 	}
@@ -222,30 +226,33 @@ func TestCleanerThrottler_keeps_to_its_rate_and_applies_a_new_one_immediately(t 
 		wait := func(ctx context.Context, n int) (err error) {
 			for more := true; more && err == nil; n = 0 {
 				before := time.Now()
-				if more, err = p.wait(ctx, n); time.Since(before) > maxThrottleWait {
-					t.Fatal("it keeps the caller from looking around")
+				more, err = p.wait(ctx, n)
+				if took := time.Since(before); took > maxThrottleWait {
+					t.Fatalf("duration of one wait: got %v, want at most %v", took, maxThrottleWait)
 				}
 			}
 			return err
 		}
+
 		for range 20 {
 			testkit.Check(t, wait(t.Context(), 500))
 		}
-		if d := time.Since(began).Round(time.Second); d != 10*time.Second {
-			t.Fatal(d)
-		}
+		expect.RequireEqual(t, "time for 10,000 bytes at 1,000 per second", time.Since(began).Round(time.Second),
+			10*time.Second)
+
 		time.Sleep(time.Hour) // idle time must not be saved up
 		began = time.Now()
 		go func() { time.Sleep(2 * time.Second); p.setRate(1e15) }()
-		if err := wait(t.Context(), 1_000_000); err != nil || time.Since(began) > 3*time.Second ||
-			time.Since(began) < 2*time.Second {
-			t.Fatal(time.Since(began), err)
+		expect.RequireNoError(t, "wait during which the rate is raised", wait(t.Context(), 1_000_000))
+		if took := time.Since(began); took < 2*time.Second || took > 3*time.Second {
+			t.Fatalf("duration of a wait whose rate is raised after 2s: got %v, want 2s to 3s", took)
 		}
+
 		p.setRate(1)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		if err := wait(ctx, 1_000_000); err == nil {
-			t.Fatal("it ended without an error")
+			t.Fatal("wait whose context expires: got no error, want one")
 		}
 	})
 }
@@ -275,6 +282,7 @@ func TestCleaner_COMPACT_15_many_partitions_are_cleaned_in_turn(t *testing.T) {
 		}
 		l.SetHighWatermark(l.LogEndOffset())
 	}
+
 	c.clock = clock.New()
 	c.changed = make(chan struct{})
 	c.logs = func(fn func(*storage.Log)) {
@@ -286,12 +294,13 @@ func TestCleaner_COMPACT_15_many_partitions_are_cleaned_in_turn(t *testing.T) {
 	for _, l := range logs {
 		write(l, 20)
 	}
+
 	seen := map[storage.TopicPartition]int{}
-	for range 90 {
+	for turn := range 90 {
 		write(hot, 100)
 		tp, ok := c.next()
 		if !ok {
-			t.Fatal("nothing is due")
+			t.Fatalf("log that is due in turn %d: got none, want one", turn)
 		}
 		seen[tp]++
 		write(logs[tp], 20)
@@ -299,9 +308,8 @@ func TestCleaner_COMPACT_15_many_partitions_are_cleaned_in_turn(t *testing.T) {
 		c.queue.done(now, tp, cleanDone, logStart{})
 		c.mu.Unlock()
 	}
+
 	for tp := range logs {
-		if seen[tp] != 3 {
-			t.Fatalf("%v had its turn %d times in three rounds", tp, seen[tp])
-		}
+		expect.Equal(t, fmt.Sprintf("turns of %v in three rounds", tp), seen[tp], 3)
 	}
 }

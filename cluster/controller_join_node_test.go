@@ -1,13 +1,11 @@
 package cluster
 
 import (
-	"errors"
-	"slices"
 	"testing"
 	"time"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
-	"github.com/kbroker/kbroker/cluster/quorum"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 )
 
 // When a broker's machine is replaced, the new one has the ID of a former voter. The log may even begin with that voter
@@ -16,31 +14,32 @@ func TestQuorum_an_empty_node_that_replaces_the_first_one_forms_no_quorum_of_its
 	withNet(t, func(t *testing.T, net *testNet) {
 		_, b, _ := grown(t, net)
 		net.kill(1)
-		awaitImage(t, b, "fenced", func(img *metadata.Image) bool { return img.Broker(1).Fenced })
+		awaitFenced(t, b, 1)
 		a, err := b.Join(t.Context(), JoinRequest{NodeID: 1, Directory: metadata.TopicID{15: 9}, New: true})
-		if err != nil || !slices.Equal(a.Voters, []int32{1}) {
-			t.Fatal(a, err)
-		}
+		expect.RequireNoError(t, "join of the empty node", err)
+		expect.RequireEqual(t, "initial voters in the response", a.Voters, []int32{1})
+
 		net.config = func(c *Config) { c.JoinedExisting, c.Directory = true, metadata.TopicID{15: 9} }
-		net.mu.Lock()
-		net.cut[1] = true
-		net.mu.Unlock()
+		net.cutOff(1, true)
 		back := net.start(t, 1, newMem(), a.Voters...)
 		for range 2 {
 			time.Sleep(10 * time.Second)
-			if q := back.Quorum(); q.LeaderID >= 0 || q.LogEndOffset > 0 {
-				t.Errorf("alone it leads a quorum of its own: %+v", q)
+			q := back.Quorum()
+			if q.LeaderID >= 0 {
+				t.Errorf("controller of the new node while it is cut off: got %d, want none", q.LeaderID)
+			}
+			if q.LogEndOffset > 0 {
+				t.Errorf("end of the new node's metadata log while it is cut off: got %d, want an empty log", q.LogEndOffset)
 			}
 			fs := net.kill(1) // it is still a newcomer after a restart
 			back = net.start(t, 1, fs)
 		}
-		net.mu.Lock()
-		clear(net.cut)
-		net.mu.Unlock()
+
+		net.reconnectAll()
 		up(t, back)
-		awaitQuorum(t, b, "of three", func(q quorum.Quorum) bool { return len(q.Voters) == 3 })
+		awaitThreeVoters(t, b)
 		if q := b.Quorum(); q.LeaderID == 1 {
-			t.Errorf("%+v", q)
+			t.Errorf("controller: got the new node, want one of the others; the quorum is %+v", q)
 		}
 	})
 }
@@ -52,14 +51,13 @@ func TestJoin_an_empty_node_that_replaces_node_0_starts_as_a_learner(t *testing.
 		one, two := net.start(t, 1, newMem(), 1, 2, 0), net.start(t, 2, newMem(), 1, 2, 0)
 		up(t, one, two, net.start(t, 0, newMem(), 1, 2, 0))
 		net.kill(0)
-		awaitImage(t, one, "fenced", func(img *metadata.Image) bool { return img.Broker(0).Fenced })
+		awaitFenced(t, one, 0)
+
 		directory := metadata.TopicID{15: 9}
-		if _, err := one.Join(t.Context(), JoinRequest{NodeID: 0, Directory: directory, New: true}); err != nil {
-			t.Fatal(err)
-		}
-		if q, err := one.DescribeQuorum(t.Context()); err != nil || !slices.Equal(q.Learners, []int32{0}) {
-			t.Fatalf("%+v, %v", q, err)
-		}
+		_, err := one.Join(t.Context(), JoinRequest{NodeID: 0, Directory: directory, New: true})
+		expect.RequireNoError(t, "join of the empty node", err)
+		expect.RequireEqual(t, "learners after the join", one.describeQuorum().Learners, []int32{0})
+
 		net.config = func(c *Config) { c.JoinedExisting, c.Directory = true, directory }
 		up(t, net.start(t, 0, newMem(), 1, 2, 0))
 	})
@@ -71,15 +69,15 @@ func TestJoin_a_node_that_was_replaced_is_not_let_in_again(t *testing.T) {
 	withNet(t, func(t *testing.T, net *testNet) {
 		a, _, _ := grown(t, net)
 		net.kill(3)
-		awaitImage(t, a, "fenced", func(img *metadata.Image) bool { return img.Broker(3).Fenced })
+		awaitFenced(t, a, 3)
+
 		first, second := metadata.TopicID{15: 3}, metadata.TopicID{15: 9}
-		if _, err := a.Join(t.Context(), JoinRequest{NodeID: 3, Directory: second, New: true}); err != nil {
-			t.Fatal(err)
-		}
+		_, err := a.Join(t.Context(), JoinRequest{NodeID: 3, Directory: second, New: true})
+		expect.RequireNoError(t, "join of the replacement", err)
 		a.do(metadata.RegisterBroker{Broker: metadata.BrokerInfo{ID: 3, Directory: second, Incarnation: second}})
-		if _, err := a.Join(t.Context(), JoinRequest{NodeID: 3, Directory: first}); !errors.Is(err, ErrNodeIDTaken) {
-			t.Errorf("the first node was let in again: %v", err)
-		}
+
+		_, err = a.Join(t.Context(), JoinRequest{NodeID: 3, Directory: first})
+		expect.ErrorIs(t, "join of the node that was replaced", err, ErrNodeIDTaken)
 	})
 }
 
@@ -88,13 +86,12 @@ func TestJoin_a_voter_without_its_metadata_joins_as_a_new_node(t *testing.T) {
 	withNet(t, func(t *testing.T, net *testNet) {
 		a, _, _ := three(t, net)
 		net.kill(3)
-		awaitImage(t, a, "fenced", func(img *metadata.Image) bool { return img.Broker(3).Fenced })
-		if _, err := a.Join(t.Context(), JoinRequest{NodeID: 3, Directory: metadata.TopicID{15: 3}, New: true}); err != nil {
-			t.Fatal(err)
-		}
-		if q, err := a.DescribeQuorum(t.Context()); err != nil || !slices.Equal(q.Learners, []int32{3}) {
-			t.Fatalf("%+v, %v", q, err)
-		}
+		awaitFenced(t, a, 3)
+
+		_, err := a.Join(t.Context(), JoinRequest{NodeID: 3, Directory: metadata.TopicID{15: 3}, New: true})
+		expect.RequireNoError(t, "join of the voter without its metadata", err)
+		expect.RequireEqual(t, "learners after the join", a.describeQuorum().Learners, []int32{3})
+
 		net.config = func(c *Config) { c.JoinedExisting = true }
 		up(t, net.start(t, 3, newMem(), 1, 2, 3))
 	})

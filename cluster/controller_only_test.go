@@ -1,15 +1,17 @@
 package cluster
 
 import (
-	"errors"
+	"fmt"
 	"slices"
-	"strings"
 	"testing"
 	"time"
+
+	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/metadata/metadatatest"
 	"github.com/kbroker/kbroker/cluster/quorum"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
@@ -33,7 +35,7 @@ func registered(t testing.TB, nodes ...*testNode) {
 		select {
 		case <-n.Ready():
 		case <-time.After(time.Minute): // on synctest's clock
-			t.Fatalf("node %d isn't one of the cluster", n.NodeID())
+			t.Fatalf("controller %d isn't ready after a minute; its quorum is %+v", n.NodeID(), n.Quorum())
 		}
 	}
 }
@@ -65,20 +67,24 @@ func TestControllerOnly_votes_and_hosts_nothing(t *testing.T) {
 		controllers, a, b := apart(t, net)
 		a.do(metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: "t", Partitions: 4, ReplicationFactor: 2}}})
 		time.Sleep(time.Minute)
+
 		img := b.Image()
-		if len(img.Brokers()) != 2 || len(img.Controllers()) != 3 || img.Controller(2).Internal != "127.0.0.1:9095" {
-			t.Errorf("%d brokers, %d controllers", len(img.Brokers()), len(img.Controllers()))
-		}
-		for _, p := range img.Topic("t").Partitions {
-			if !slices.Contains(p.Replicas, 11) || !slices.Contains(p.Replicas, 12) || len(p.ISR) == 0 {
-				t.Errorf("%+v", p)
+		expect.Equal(t, "brokers", len(img.Brokers()), 2)
+		expect.RequireEqual(t, "controllers", len(img.Controllers()), 3)
+		expect.Equal(t, "internal address of controller 2", img.Controller(2).Internal, "127.0.0.1:9095")
+		for number, p := range img.Topic("t").Partitions {
+			expect.Equal(t, fmt.Sprint("sorted replicas of t-", number), slices.Sorted(slices.Values(p.Replicas)),
+				[]int32{11, 12})
+			if len(p.ISR) == 0 {
+				t.Errorf("ISR of t-%d: got none, want at least one replica", number)
 			}
 		}
-		if q := b.Quorum(); !slices.Equal(q.Voters, []int32{1, 2, 3}) || !slices.Equal(q.Learners, []int32{11, 12}) {
-			t.Errorf("%+v", q)
-		}
+
+		q := b.Quorum()
+		expect.Equal(t, "voters", q.Voters, []int32{1, 2, 3})
+		expect.Equal(t, "learners", q.Learners, []int32{11, 12})
 		if _, err := controllers[0].Partition("t", 0); err == nil {
-			t.Error("a controller hosts a partition")
+			t.Error("looking up t-0 on a controller: got no error, want one")
 		}
 	})
 }
@@ -93,11 +99,12 @@ func TestControllerOnly_any_node_may_exit(t *testing.T) {
 			fs := net.kill(id)
 			next := net.controller(t)
 			if took := time.Since(began); took > 500*time.Millisecond {
-				t.Errorf("without node %d there was no controller for %v", id, took)
+				t.Errorf("time without a controller after node %d was killed: got %v, want at most 500ms", id, took)
 			}
 			if epoch == next.Quorum().LeaderEpoch && next.NodeID() == id {
-				t.Errorf("node %d still leads", id)
+				t.Errorf("controller after node %d was killed: got that node in the same epoch, want another one", id)
 			}
+
 			back := net.start(t, id, fs, 1, 2, 3)
 			if id < 10 {
 				registered(t, back)
@@ -115,12 +122,14 @@ func TestControllerOnly_hands_over_when_it_stops(t *testing.T) {
 		apart(t, net)
 		time.Sleep(5 * time.Second)
 		c := net.controller(t)
+
 		began := time.Now() // on synctest's clock
-		if err := c.Drain(t.Context()); err != nil {
-			t.Error(err)
+		expect.ErrorIs(t, "drain of the controller", c.Drain(t.Context()), nil)
+		if next := net.controller(t); next == c || next.NodeID() > 10 {
+			t.Errorf("controller after the drain of node %d: got node %d, want another dedicated one", c.NodeID(), next.NodeID())
 		}
-		if next := net.controller(t); next == c || next.NodeID() > 10 || time.Since(began) > 50*time.Millisecond {
-			t.Errorf("node %d leads after %v", next.NodeID(), time.Since(began))
+		if took := time.Since(began); took > 50*time.Millisecond {
+			t.Errorf("time for the handover: got %v, want at most 50ms", took)
 		}
 	})
 }
@@ -133,16 +142,15 @@ func TestControllerOnly_the_only_controller_may_exit(t *testing.T) {
 		registered(t, one)
 		brokers := []*testNode{net.join(t, one, 11), net.join(t, one, 12), net.join(t, one, 13)}
 		up(t, brokers...)
-		awaitQuorum(t, brokers[2], "of three", func(q quorum.Quorum) bool { return len(q.Voters) == 3 })
+		awaitThreeVoters(t, brokers[2])
+
 		fs := net.kill(1)
 		if next := net.controller(t); next.NodeID() < 10 {
-			t.Errorf("node %d leads", next.NodeID())
+			t.Errorf("controller after the dedicated one was killed: got node %d, want a broker", next.NodeID())
 		}
 		time.Sleep(5 * time.Second)
 		for _, b := range brokers {
-			if !b.mayLead() {
-				t.Errorf("broker %d has no lease", b.NodeID())
-			}
+			expect.Equal(t, fmt.Sprintf("whether broker %d has a lease", b.NodeID()), b.mayLead(), true)
 		}
 		registered(t, net.start(t, 1, fs, 1))
 	})
@@ -154,9 +162,9 @@ func TestControllerOnly_an_empty_replacement_takes_over_the_node_ID_and_later_th
 		controllers, a, _ := apart(t, net)
 		fresh := metadata.TopicID{15: 99}
 		join := JoinRequest{NodeID: 3, Directory: fresh, Internal: "i:3", New: true}
-		if _, err := a.Join(t.Context(), join); !errors.Is(err, ErrNodeIDTaken) {
-			t.Errorf("the id of a running controller was given away: %v", err)
-		}
+		_, err := a.Join(t.Context(), join)
+		expect.ErrorIs(t, "join with the ID of a running controller", err, ErrNodeIDTaken)
+
 		former := net.kill(3)
 		time.Sleep(5 * time.Second)
 		var voters []int32
@@ -166,29 +174,33 @@ func TestControllerOnly_an_empty_replacement_takes_over_the_node_ID_and_later_th
 			voters = response.Voters
 		}
 		if c := a.Image().Controller(3); c == nil || c.Directory != fresh {
-			t.Errorf("the id still belongs to the former one: %+v", c)
+			t.Errorf("controller 3 after the join: got %+v, want the directory %v", c, fresh)
 		}
 		if q := controllers[0].Quorum(); !slices.Contains(q.Learners, 3) {
-			t.Errorf("the new one has the former one's vote: %+v", q)
+			t.Errorf("learners after the join: got %v, want node 3 among them", q.Learners)
 		}
+
 		config := net.config
 		net.config = func(c *Config) {
 			config(c)
 			c.JoinedExisting, c.Directory = true, fresh
 		}
 		registered(t, net.start(t, 3, newMem(), voters...))
-		awaitQuorum(t, a, "of three", func(q quorum.Quorum) bool { return slices.Equal(q.Voters, []int32{1, 2, 3}) })
+		awaitQuorum(t, a, "the voters 1, 2 and 3",
+			func(q quorum.Quorum) bool { return slices.Equal(q.Voters, []int32{1, 2, 3}) })
+
 		net.kill(3)
 		net.config = config
 		old := net.start(t, 3, former, 1, 2, 3)
 		select {
 		case err := <-old.done:
-			if old.stopped = true; err == nil {
-				t.Error("the former controller ended without an error")
+			old.stopped = true
+			if err == nil {
+				t.Error("exit of the former controller: got no error, want one")
 			}
 			_ = old.manager.Close()
 		case <-time.After(time.Minute): // on synctest's clock
-			t.Error("the former controller goes on")
+			t.Error("the former controller still runs after a minute, want it to exit")
 		}
 	})
 }
@@ -203,25 +215,25 @@ func TestControllerOnly_a_broker_becomes_one_only_without_replicas(t *testing.T)
 			net.config = func(c *Config) { c.Static = only }
 			return net.start(t, 3, fs, 1, 2, 3)
 		}
+
 		rejected := restart(net.kill(3))
 		err := <-rejected.done
-		if rejected.stopped = true; err == nil || !strings.Contains(err.Error(), "still has replicas") {
-			t.Errorf("%v", err)
-		}
-		if err := rejected.manager.Close(); err != nil {
-			t.Error(err)
-		}
+		rejected.stopped = true
+		expect.ErrorContains(t, "exit of a controller that has replicas", err, "still has replicas")
+		expect.ErrorIs(t, "closing its data directories", rejected.manager.Close(), nil)
 		net.lose(3)
+
 		a.do(metadata.DeleteTopics{Topics: []metadata.TopicRef{{Name: new("t")}}})
 		registered(t, restart(rejected.fs.(*vfs.Mem).Clone()))
-		awaitImage(t, a, "without broker 3", func(img *metadata.Image) bool {
+		awaitImage(t, a, "node 3 as a controller and not as a broker", func(img *metadata.Image) bool {
 			return img.Broker(3) == nil && img.Controller(3) != nil
 		})
+
 		net.config = nil
 		up(t, net.start(t, 3, net.kill(3), 1, 2, 3))
-		if img := a.Image(); img.Broker(3) == nil || img.Controller(3) != nil {
-			t.Error("the node isn't both again")
-		}
+		img := a.Image()
+		expect.Equal(t, "whether node 3 is a broker again", img.Broker(3) != nil, true)
+		expect.Equal(t, "whether node 3 is still a dedicated controller", img.Controller(3) != nil, false)
 	})
 }
 
@@ -232,6 +244,7 @@ func TestControllerOnly_a_broker_of_an_earlier_cluster_with_the_same_ID_exits(t 
 		_, a, _ := apart(t, net)
 		a.do(metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: "t", Partitions: 4, ReplicationFactor: 2}}})
 		time.Sleep(time.Second)
+
 		disk := net.kill(11)
 		for _, id := range []int32{12, 1, 2, 3} {
 			net.kill(id)
@@ -242,17 +255,19 @@ func TestControllerOnly_a_broker_of_an_earlier_cluster_with_the_same_ID_exits(t 
 			controllers = append(controllers, net.start(t, id, newMem(), 1, 2, 3))
 		}
 		registered(t, controllers...)
+
 		old := net.start(t, 11, disk)
 		err := <-old.done
-		if old.stopped = true; !errors.Is(err, ErrNodeIDTaken) || !strings.Contains(err.Error(), "earlier cluster") {
-			t.Errorf("the old broker ended with %v", err)
-		}
-		if err := old.manager.Close(); err != nil {
-			t.Error(err)
-		}
+		old.stopped = true
+		expect.ErrorIs(t, "exit of the old broker", err, ErrNodeIDTaken)
+		expect.ErrorContains(t, "exit of the old broker", err, "earlier cluster")
+		expect.ErrorIs(t, "closing its data directories", old.manager.Close(), nil)
+
 		net.lose(11)
-		if q := controllers[0].Quorum(); len(q.Learners) > 0 || q.LeaderID < 0 {
-			t.Errorf("%+v", q)
+		q := controllers[0].Quorum()
+		expect.Equal(t, "learners of the new cluster", q.Learners, nil, cmpopts.EquateEmpty())
+		if q.LeaderID < 0 {
+			t.Errorf("controller of the new cluster: got none, want one; the quorum is %+v", q)
 		}
 	})
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata/metadatatest"
 	"github.com/kbroker/kbroker/cluster/quorum"
 	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/dirs"
@@ -46,17 +47,18 @@ func TestDirectories_new_partitions_go_where_the_fewest_are(t *testing.T) {
 		want := len(n.Image().Topic(topic).Partitions) / 3
 		for _, dir := range []string{"/data", "/b", "/c"} {
 			if len(in[dir]) != want {
-				t.Fatalf("%s is in %v", topic, in)
+				t.Fatalf("partitions of %s by directory: got %v, want %d in each", topic, in, want)
 			}
 		}
 	}
+
 	n.configure(metadata.ConfigResource{Type: metadata.ResourceBroker, Name: "1"}, "cordoned.log.dirs", "/b,/c")
 	n.create("c", 4)
-	if in := n.in("c"); len(in["/data"]) != 4 {
-		t.Fatal("cordoned directories got partitions:", in)
-	}
-	if all := n.manager.Dirs(); all[0].Cordoned || !all[1].Cordoned || !all[2].Cordoned {
-		t.Fatal(all)
+	expect.Equal(t, "partitions by directory while /b and /c are cordoned", n.in("c"),
+		map[string][]int32{"/data": {0, 1, 2, 3}})
+	all := n.manager.Dirs()
+	for i, want := range []bool{false, true, true} {
+		expect.Equal(t, "whether "+all[i].Path+" is cordoned", all[i].Cordoned, want)
 	}
 }
 
@@ -69,48 +71,45 @@ func TestDirectories_ADM_01_a_cordoned_directory_gets_no_partitions(t *testing.T
 		broker := metadata.ConfigResource{Type: metadata.ResourceBroker, Name: "1"}
 		n.create("a", 3)
 		in := n.in("a")
+
 		n.configure(broker, "cordoned.log.dirs", "/c")
 		for _, partition := range []int32{in["/data"][0], in["/c"][0], 77} {
-			if err := n.MoveReplica("a", partition, "/c"); !errors.Is(err, dirs.ErrDirCordoned) {
-				t.Errorf("a-%d: %v", partition, err)
-			}
+			expect.ErrorIs(t, fmt.Sprintf("move of a-%d to the cordoned directory", partition),
+				n.MoveReplica("a", partition, "/c"), dirs.ErrDirCordoned)
 		}
-		if err := n.MoveReplica("not.yet.made", 0, "/c"); !errors.Is(err, dirs.ErrDirCordoned) {
-			t.Error(err)
-		}
-		if err := n.MoveReplica("a", in["/c"][0], "/b"); err != nil {
-			t.Fatal("out of it:", err)
-		}
+		expect.ErrorIs(t, "move of a future topic to the cordoned directory", n.MoveReplica("not.yet.made", 0, "/c"),
+			dirs.ErrDirCordoned)
+
+		expect.RequireNoError(t, "move out of the cordoned directory", n.MoveReplica("a", in["/c"][0], "/b"))
 		time.Sleep(time.Minute)
 		synctest.Wait()
 		if now := n.in("a"); len(now["/c"]) != 0 || len(now["/b"]) != 2 {
-			t.Fatal(now)
+			t.Fatalf("partitions by directory after the move: got %v, want none in /c and 2 in /b", now)
 		}
+
 		create := metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: "new", Partitions: 1, ReplicationFactor: 1}}}
 		grow := metadata.CreatePartitions{Topics: []metadata.MorePartitions{{Topic: "a", Total: 4}}}
 		for _, all := range []string{dirs.AllDirs, "/c,/b,/data"} {
 			n.configure(broker, "cordoned.log.dirs", all)
+			when := " with cordoned.log.dirs=" + all
 			for _, d := range n.manager.Dirs() {
-				if !d.Cordoned {
-					t.Errorf("%s: %s isn't cordoned", all, d.Path)
-				}
+				expect.Equal(t, "whether "+d.Path+" is cordoned"+when, d.Cordoned, true)
 			}
-			if err := n.MoveReplica("a", in["/data"][0], "/b"); !errors.Is(err, dirs.ErrDirCordoned) {
-				t.Error(err)
-			}
+			expect.ErrorIs(t, "move"+when, n.MoveReplica("a", in["/data"][0], "/b"), dirs.ErrDirCordoned)
 			if r := n.do(create).([]metadata.CreatedTopic)[0].Err; r == nil || r.Kafka != kerr.InvalidReplicationFactor {
-				t.Errorf("%s: a topic was made: %v", all, r)
+				t.Errorf("CreateTopics%s: got %v, want INVALID_REPLICATION_FACTOR", when, r)
 			}
 			if r := n.do(grow).([]metadata.GrownTopic)[0].Err; r == nil || r.Kafka != kerr.InvalidReplicationFactor {
-				t.Errorf("%s: a partition was made: %v", all, r)
+				t.Errorf("CreatePartitions%s: got %v, want INVALID_REPLICATION_FACTOR", when, r)
 			}
 		}
+
 		n.configure(broker, "cordoned.log.dirs", "/b,/c")
 		if r := n.do(create).([]metadata.CreatedTopic)[0].Err; r != nil {
-			t.Error(r)
+			t.Errorf("CreateTopics with one usable directory: got %v, want no error", r)
 		}
 		if r := n.do(grow).([]metadata.GrownTopic)[0].Err; r != nil {
-			t.Error(r)
+			t.Errorf("CreatePartitions with one usable directory: got %v, want no error", r)
 		}
 		n.stop()
 	})
@@ -131,61 +130,62 @@ func TestDirectories_LOG_16_META_16_partitions_of_a_failed_directory_are_offline
 		waiting, w := n.partition("a", neighbour), newTestWatcher()
 		waiting.Watch(w)
 		defer waiting.Unwatch(w)
+
 		disk := errors.New("disk gone")
 		fs.SetFault(vfs.FailWhere(below("/c"), disk))
-		if _, err := n.partition("a", victim).Append(replica.AppendRequest{Batch: testBatch("lost"),
-			Acks: -1}); !errors.Is(err, storage.ErrStorage) || !errors.Is(err, disk) {
-			t.Fatal(err)
-		}
+		_, err := n.partition("a", victim).Append(replica.AppendRequest{Batch: testBatch("lost"), Acks: -1})
+		expect.RequireErrorIs(t, "append that meets the failure", err, storage.ErrStorage)
+		expect.RequireErrorIs(t, "append that meets the failure", err, disk)
 		synctest.Wait()
 		if woken, _ := w.take(); woken == 0 {
-			t.Fatal("who waits for more of an offline partition isn't told")
+			t.Fatal("wake-ups of a reader of another partition in the failed directory: got 0, want at least 1")
 		}
+
 		for i := range int32(6) {
 			p, info := n.partition("a", i), n.Image().Partition("a", i)
 			_, appended := p.Append(replica.AppendRequest{Batch: testBatch("after"), Acks: -1})
 			_, read := p.Read(replica.ReadRequest{MaxBytes: 100, CurrentLeaderEpoch: -1, LastFetchedEpoch: -1})
 			if slices.Contains(in["/c"], i) {
-				if !errors.Is(appended, storage.ErrStorage) || !errors.Is(read, storage.ErrStorage) ||
-					!errors.Is(p.Serving(), storage.ErrStorage) {
-					t.Fatalf("a-%d in the failed directory: append %v, read %v", i, appended, read)
-				}
-				if info.Leader != -1 || info.LeaderEpoch != 1 || !slices.Equal(info.Offline, []int32{1}) {
-					t.Fatalf("a-%d: %+v", i, info)
-				}
+				of := fmt.Sprintf(" a-%d in the failed directory", i)
+				expect.ErrorIs(t, "append to"+of, appended, storage.ErrStorage)
+				expect.ErrorIs(t, "read of"+of, read, storage.ErrStorage)
+				expect.ErrorIs(t, "Serving of"+of, p.Serving(), storage.ErrStorage)
+				expect.Equal(t, "leader of"+of, info.Leader, -1)
+				expect.Equal(t, "leader epoch of"+of, info.LeaderEpoch, 1)
+				expect.Equal(t, "offline replicas of"+of, info.Offline, []int32{1})
 				continue
 			}
-			if appended != nil || read != nil || info.Leader != 1 || info.LeaderEpoch != 0 || info.Offline != nil {
-				t.Fatalf("a-%d in another directory: %v, %v, %+v", i, appended, read, info)
-			}
+			of := fmt.Sprintf(" a-%d in a working directory", i)
+			expect.ErrorIs(t, "append to"+of, appended, nil)
+			expect.ErrorIs(t, "read of"+of, read, nil)
+			expect.Equal(t, "leader of"+of, info.Leader, 1)
+			expect.Equal(t, "leader epoch of"+of, info.LeaderEpoch, 0)
+			expect.Equal(t, "offline replicas of"+of, info.Offline, nil)
 		}
-		if all := n.manager.Dirs(); all[0].Err != nil || all[1].Err != nil || !errors.Is(all[2].Err, disk) {
-			t.Fatal(all)
+
+		all := n.manager.Dirs()
+		for i, want := range []error{nil, nil, disk} {
+			expect.ErrorIs(t, "failure of "+all[i].Path, all[i].Err, want)
 		}
-		if s := n.DiskStats(); s.OfflineDirs != 1 {
-			t.Fatalf("%+v", s)
-		}
+		expect.RequireEqual(t, "offline directories", n.DiskStats().OfflineDirs, 1)
+
 		n.create("new", 4)
 		if in := n.in("new"); len(in["/c"]) != 0 || len(in["/b"]) != 2 {
-			t.Fatal(in)
+			t.Fatalf("partitions of a new topic by directory: got %v, want none in /c and 2 in /b", in)
 		}
-		if err := n.MoveReplica("a", victim, "/b"); !errors.Is(err, storage.ErrStorage) {
-			t.Fatal(err)
-		}
+		expect.RequireErrorIs(t, "move of an offline partition", n.MoveReplica("a", victim, "/b"), storage.ErrStorage)
 		n.remove("new")
 		n.stop()
 
 		// The directory still can't be read at the next startup.
 		n = runNodeIn(t, fs, []string{"/data", "/b", "/c"})
-		if p := n.Image().Partition("a", victim); p.Leader != -1 || len(p.Offline) != 1 {
-			t.Fatalf("%+v", p)
-		}
-		if _, err := n.partition("a", victim).Append(replica.AppendRequest{Batch: testBatch("x"),
-			Acks: -1}); !errors.Is(err, storage.ErrStorage) {
-			t.Fatal(err)
-		}
+		offline := n.Image().Partition("a", victim)
+		expect.Equal(t, "leader of the offline partition after a restart", offline.Leader, -1)
+		expect.Equal(t, "offline replicas after a restart", offline.Offline, []int32{1})
+		_, err = n.partition("a", victim).Append(replica.AppendRequest{Batch: testBatch("x"), Acks: -1})
+		expect.RequireErrorIs(t, "append to the offline partition after a restart", err, storage.ErrStorage)
 		if _, err := fs.Stat(fmt.Sprintf("/b/a-%d", victim)); err == nil {
-			t.Fatal("an empty partition took the place of the one that can't be read")
+			t.Fatalf("/b/a-%d exists, want no empty log in place of the one that can't be read", victim)
 		}
 		mustAppend(t, n.partition("a", in["/b"][0]), "second life")
 		n.stop()
@@ -194,11 +194,10 @@ func TestDirectories_LOG_16_META_16_partitions_of_a_failed_directory_are_offline
 		n = runNodeIn(t, fs, []string{"/data", "/b", "/c"})
 		for i := range int32(6) {
 			info := n.Image().Partition("a", i)
-			if info.Leader != 1 || info.Offline != nil {
-				t.Fatalf("a-%d: %+v", i, info)
-			}
+			expect.Equal(t, fmt.Sprintf("leader of a-%d after the repair", i), info.Leader, 1)
+			expect.Equal(t, fmt.Sprintf("offline replicas of a-%d after the repair", i), info.Offline, nil)
 			if got := contents(t, n.partition("a", i)); len(got) == 0 || got[0] != fmt.Sprint("before ", i) {
-				t.Fatalf("a-%d has %q", i, got)
+				t.Fatalf("records of a-%d after the repair: got %q, want \"before %d\" first", i, got, i)
 			}
 			mustAppend(t, n.partition("a", i), "mended")
 		}
@@ -216,6 +215,7 @@ func TestDirectories_a_topic_that_was_recreated_while_one_was_offline_gets_no_ol
 		for i := range int32(2) {
 			mustAppend(t, n.partition("a", i), "old")
 		}
+
 		fs.SetFault(vfs.FailWhere(below("/b"), errors.New("disk gone")))
 		_, _ = n.partition("a", n.in("a")["/b"][0]).Append(replica.AppendRequest{Batch: testBatch("x"), Acks: -1})
 		synctest.Wait()
@@ -225,12 +225,11 @@ func TestDirectories_a_topic_that_was_recreated_while_one_was_offline_gets_no_ol
 			mustAppend(t, n.partition("a", i), "new")
 		}
 		n.stop()
+
 		fs.SetFault(nil)
 		n = runNodeIn(t, fs, []string{"/data", "/b"})
 		for i := range int32(2) {
-			if got := contents(t, n.partition("a", i)); !slices.Equal(got, []string{"new"}) {
-				t.Fatalf("a-%d has %q", i, got)
-			}
+			expect.Equal(t, fmt.Sprint("records of a-", i), contents(t, n.partition("a", i)), []string{"new"})
 		}
 		n.stop()
 	})
@@ -260,19 +259,22 @@ func TestDirectories_LOG_16_failure_of_the_metadata_or_last_directory_stops_the_
 					_, _ = n.partition("a", in[dir][0]).Append(replica.AppendRequest{Batch: testBatch("x"), Acks: -1})
 					synctest.Wait()
 				}
+
 				select {
 				case err := <-n.done:
 					n.stopped = true
 					n.cancel()
-					if c.wanted == nil || !errors.Is(err, c.wanted) || !errors.Is(err, disk) ||
-						!strings.Contains(err.Error(), "/data") {
-						t.Fatal(err)
+					if c.wanted == nil {
+						t.Fatalf("the node exited with %v, want it to keep running", err)
 					}
+					expect.ErrorIs(t, "exit of the node", err, c.wanted)
+					expect.ErrorIs(t, "exit of the node", err, disk)
+					expect.ErrorContains(t, "exit of the node", err, "/data")
 					fs.SetFault(nil)
 					_ = n.manager.Close() // reports the failed directory once more
 				default:
 					if c.wanted != nil {
-						t.Fatal("the node goes on")
+						t.Fatalf("the node keeps running, want it to exit with %v", c.wanted)
 					}
 					n.stop()
 				}
@@ -287,19 +289,20 @@ func TestDirectories_startup_fails_if_the_metadata_directory_or_all_directories_
 	n := runNodeIn(t, fs, []string{"/data", "/b"})
 	n.create("a", 2)
 	n.stop()
+
 	fs.SetFault(vfs.FailWhere(below("/data"), disk))
-	if n, err := newNodeIn(t, fs, []string{"/data", "/b"}); err != nil {
-		t.Fatal(err)
-	} else if err := n.Run(t.Context()); !errors.Is(err, errMetadataDir) || !errors.Is(err, disk) {
-		t.Fatal(err)
-	} else if err := n.manager.Close(); err != nil {
-		t.Fatal(err)
-	}
+	n, err := newNodeIn(t, fs, []string{"/data", "/b"})
+	expect.RequireNoError(t, "opening the directories while /data fails", err)
+	err = n.Run(t.Context())
+	expect.ErrorIs(t, "startup while /data fails", err, errMetadataDir)
+	expect.ErrorIs(t, "startup while /data fails", err, disk)
+	expect.RequireNoError(t, "closing the directories", n.manager.Close())
+
 	fs.SetFault(vfs.FailWhere(func(op vfs.Op) bool { return true }, disk))
-	if _, err := newNodeIn(t, fs, []string{"/data", "/b"}); !errors.Is(err, disk) ||
-		!strings.Contains(err.Error(), "all data directories have failed") {
-		t.Fatal(err)
-	}
+	_, err = newNodeIn(t, fs, []string{"/data", "/b"})
+	expect.RequireErrorIs(t, "opening the directories while all fail", err, disk)
+	expect.ErrorContains(t, "opening the directories while all fail", err, "all data directories have failed")
+
 	fs.SetFault(nil)
 	runNodeIn(t, fs, []string{"/data", "/b"}).stop()
 }
@@ -321,8 +324,9 @@ func TestDirectories_REPL_12_replicas_in_a_replaced_directory_are_not_elected(t 
 		two := "2"
 		nodes[0].do(metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: "t", Partitions: 4, ReplicationFactor: 3,
 			Configs: []metadata.ConfigValue{{Key: metadata.MinInsyncReplicas, Value: &two}}}}})
-		awaitImage(t, nodes[2], "told of the topic", func(img *metadata.Image) bool { return img.Topic("t") != nil })
+		awaitTopic(t, nodes[2], "t")
 		onDisk := nodes[2].in("t")
+
 		for _, n := range nodes {
 			testkit.Check(t, n.Drain(t.Context()))
 			n.stop()
@@ -331,7 +335,8 @@ func TestDirectories_REPL_12_replicas_in_a_replaced_directory_are_not_elected(t 
 		testkit.Check(t, disks[3].RemoveAll("/b"))
 		nodes = start()
 		// Brokers are unfenced before they have reported their logs, and the elections wait for the reports.
-		awaitImage(t, nodes[0], "past the elections", func(img *metadata.Image) bool { return !img.AwaitsElection() })
+		awaitImage(t, nodes[0], "no pending election", func(img *metadata.Image) bool { return !img.AwaitsElection() })
+
 		img := nodes[0].Image()
 		for dir, partitions := range onDisk {
 			for _, i := range partitions {
@@ -339,8 +344,11 @@ func TestDirectories_REPL_12_replicas_in_a_replaced_directory_are_not_elected(t 
 				trusted := p.Leader == 3 || slices.Contains(p.ELR, 3)
 				// Broker 2 was eligible too. If its report arrives first, it leads, and broker 3 catches up with it.
 				overtaken := p.Leader == 2 && (slices.Contains(p.LastKnownELR, 3) || slices.Contains(p.ISR, 3))
-				if dir == "/data" && !trusted && !overtaken || dir != "/data" && trusted {
-					t.Errorf("t-%d, which broker 3 had in %s: %+v", i, dir, *p)
+				if dir == "/data" && !trusted && !overtaken {
+					t.Errorf("t-%d, which broker 3 still has: got %+v, want broker 3 eligible or behind leader 2", i, *p)
+				}
+				if dir != "/data" && trusted {
+					t.Errorf("t-%d, which broker 3 has lost: got %+v, want broker 3 neither leader nor eligible", i, *p)
 				}
 			}
 		}
@@ -361,40 +369,41 @@ func TestMover_ADM_01_moves_a_log_during_appends_and_keeps_to_the_throttle(t *te
 		for range 40 {
 			mustAppend(t, p, strings.Repeat("x", 1000))
 		}
+
 		broker := metadata.ConfigResource{Type: metadata.ResourceBroker, Name: ""}
 		n.configure(broker, "replica.alter.log.dirs.io.max.bytes.per.second", "2000")
 		testkit.Check(t, n.MoveReplica("a", 0, to))
 		time.Sleep(10 * time.Second) // on synctest's clock
 		moves := n.manager.Moves()
-		if len(moves) != 1 {
-			t.Fatal("the move is over")
-		}
+		expect.RequireEqual(t, "moves in progress after 10 s", len(moves), 1)
 		// About 20 batches of a little more than 1000 bytes.
-		if size, lag := moves[0].Future(); size < 12_000 || size > 24_000 || lag != 40-size/1068 {
-			t.Fatalf("%d bytes in 10 s at 2000 a second, %d to go", size, lag)
+		size, lag := moves[0].Future()
+		if size < 12_000 || size > 24_000 {
+			t.Fatalf("bytes copied in 10 s at 2,000 per second: got %d, want 12,000 to 24,000", size)
 		}
+		expect.RequireEqual(t, "lag of the future replica", lag, 40-size/1068)
+
 		mustAppend(t, p, "meanwhile")
 		before := contents(t, p)
 		n.configure(broker, "replica.alter.log.dirs.io.max.bytes.per.second", "0")
-		size, _ := moves[0].Future()
+		size, _ = moves[0].Future()
 		time.Sleep(time.Minute)
 		if after, _ := moves[0].Future(); after > size+2000 {
-			t.Fatalf("it went on from %d to %d", size, after)
+			t.Fatalf("bytes copied in a minute at a rate of 0: got %d, want at most 2,000", after-size)
 		}
+
 		n.configure(broker, "replica.alter.log.dirs.io.max.bytes.per.second", "9223372036854775807")
 		time.Sleep(5 * time.Second)
-		if len(n.manager.Moves()) != 0 || path.Dir(p.Dir()) != to {
-			t.Fatal("it is in", p.Dir())
-		}
+		expect.RequireEqual(t, "moves in progress after the throttle was lifted", len(n.manager.Moves()), 0)
+		expect.RequireEqual(t, "directory after the move", path.Dir(p.Dir()), to)
 		mustAppend(t, p, "afterwards")
-		if got := contents(t, p); !slices.Equal(got, append(before, "afterwards")) {
-			t.Fatalf("%d records, want %d", len(got), len(before)+1)
-		}
+		expect.RequireEqual(t, "records after the move", contents(t, p), append(before, "afterwards"))
+
 		n.stop()
 		n = runNodeIn(t, fs, []string{"/data", "/b"})
-		if p := n.partition("a", 0); path.Dir(p.Dir()) != to || len(contents(t, p)) != 42 {
-			t.Fatal(p.Dir())
-		}
+		p = n.partition("a", 0)
+		expect.Equal(t, "directory after a restart", path.Dir(p.Dir()), to)
+		expect.Equal(t, "records after a restart", len(contents(t, p)), 42)
 		n.stop()
 	})
 }
@@ -413,18 +422,20 @@ func TestMover_ADM_01_continues_after_a_restart(t *testing.T) {
 		if path.Dir(p.Dir()) == to {
 			to = "/data"
 		}
+
 		broker := metadata.ConfigResource{Type: metadata.ResourceBroker, Name: ""}
 		n.configure(broker, "replica.alter.log.dirs.io.max.bytes.per.second", "2000")
 		testkit.Check(t, n.MoveReplica("a", 0, to))
 		time.Sleep(3 * time.Second)
+
 		left := n.kill()
 		n = runNodeIn(t, left, []string{"/data", "/b"})
 		_ = contents(t, n.partition("a", 0))
 		n.configure(broker, "replica.alter.log.dirs.io.max.bytes.per.second", "1000000")
 		time.Sleep(5 * time.Second)
-		if p := n.partition("a", 0); path.Dir(p.Dir()) != to || !slices.Equal(contents(t, p), want) {
-			t.Fatal(p.Dir())
-		}
+		p = n.partition("a", 0)
+		expect.Equal(t, "directory after the restart", path.Dir(p.Dir()), to)
+		expect.Equal(t, "records after the restart", contents(t, p), want)
 		n.stop()
 	})
 }
@@ -447,12 +458,10 @@ func TestMoveReplica_ADM_01_rejects_unknown_directories_and_partitions(t *testin
 		{"later", 1, "/b", replica.ErrUnknownTopicOrPartition},
 		{"later", 2, "/b", replica.ErrUnknownTopicOrPartition},
 	} {
-		if err := n.MoveReplica(c.topic, c.partition, c.dir); !errors.Is(err, c.want) {
-			t.Errorf("%s-%d to %s: %v, want %v", c.topic, c.partition, c.dir, err, c.want)
-		}
+		what := fmt.Sprintf("move of %s-%d to %s", c.topic, c.partition, c.dir)
+		expect.ErrorIs(t, what, n.MoveReplica(c.topic, c.partition, c.dir), c.want)
 	}
+
 	n.create("later", 3) // in the directory that was requested
-	if in := n.in("later"); len(in["/b"]) != 3 {
-		t.Fatal(in)
-	}
+	expect.Equal(t, "partitions of the later topic by directory", n.in("later"), map[string][]int32{"/b": {0, 1, 2}})
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata/metadatatest"
 	"github.com/kbroker/kbroker/cluster/quorum"
 	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/batch"
@@ -53,18 +54,15 @@ func TestFullDisk_the_controller_rejects_operations_that_need_space(t *testing.T
 						Leader: 1}},
 				}}, nil
 			})
+
 			fs.SetFault(full(code))
-			if _, err := n.Do(context.Background(), create); !errors.Is(err, storage.ErrNoSpace) ||
-				n.Image().Topic("new") != nil {
-				t.Fatalf("made a topic: %v, %v", n.Image().Topic("new"), err)
-			}
-			if _, err := n.partition("old", 0).Append(replica.AppendRequest{Batch: testBatch("y"), Acks: -1}); !errors.Is(err,
-				storage.ErrNoSpace) {
-				t.Fatalf("appended: %v", err)
-			}
-			if got := contents(t, n.partition("old", 0)); len(got) != 1 {
-				t.Fatal(got)
-			}
+			_, err := n.Do(context.Background(), create)
+			expect.RequireErrorIs(t, "creating a topic on the full disk", err, storage.ErrNoSpace)
+			expect.RequireEqual(t, "rejected topic in the metadata", n.Image().Topic("new"), nil)
+			_, err = n.partition("old", 0).Append(replica.AppendRequest{Batch: testBatch("y"), Acks: -1})
+			expect.RequireErrorIs(t, "append on the full disk", err, storage.ErrNoSpace)
+			expect.RequireEqual(t, "records on the full disk", contents(t, n.partition("old", 0)), []string{"x"})
+
 			// Deleting a topic uses the reserve: once that is removed there is room.
 			var freed atomic.Bool
 			fs.SetFault(func(op vfs.Op) error {
@@ -77,16 +75,15 @@ func TestFullDisk_the_controller_rejects_operations_that_need_space(t *testing.T
 				return full(code)(op)
 			})
 			n.remove("old")
-			if !freed.Load() || n.Image().Topic("old") != nil {
-				t.Fatalf("the reserve was used: %v", freed.Load())
-			}
+			expect.RequireEqual(t, "whether the deletion has removed the reserve", freed.Load(), true)
+			expect.RequireEqual(t, "deleted topic in the metadata", n.Image().Topic("old"), nil)
+
 			fs.SetFault(nil)
 			n.do(create)
 			mustAppend(t, n.partition("new", 0), "z")
 			n = runNode(t, n.kill())
-			if got := contents(t, n.partition("new", 0)); len(got) != 1 || n.Image().Topic("old") != nil {
-				t.Fatal(got)
-			}
+			expect.Equal(t, "records of the new topic after a restart", contents(t, n.partition("new", 0)), []string{"z"})
+			expect.Equal(t, "deleted topic after a restart", n.Image().Topic("old"), nil)
 		})
 	}
 }
@@ -105,6 +102,7 @@ func TestFullDisk_a_node_starts_on_it_and_can_delete_topics(t *testing.T) {
 			} else {
 				fs = n.kill().(*vfs.Mem)
 			}
+
 			var freed atomic.Bool
 			fs.SetFault(func(op vfs.Op) error {
 				if op.Kind == vfs.OpRemove && strings.HasSuffix(op.Name, quorum.MetadataReserveFile) {
@@ -117,14 +115,11 @@ func TestFullDisk_a_node_starts_on_it_and_can_delete_topics(t *testing.T) {
 			})
 			n = runNode(t, fs)
 			if end == "clean" { // recovering a log would need room for its indexes
-				if got := contents(t, n.partition("old", 0)); len(got) != 2 {
-					t.Fatal(got)
-				}
+				expect.RequireEqual(t, "records on the full disk", contents(t, n.partition("old", 0)), []string{"x", "y"})
 			}
-			if _, err := n.partition("old", 0).Append(replica.AppendRequest{Batch: testBatch("z"), Acks: -1}); !errors.Is(err,
-				storage.ErrNoSpace) {
-				t.Fatalf("appended: %v", err)
-			}
+			_, err := n.partition("old", 0).Append(replica.AppendRequest{Batch: testBatch("z"), Acks: -1})
+			expect.RequireErrorIs(t, "append on the full disk", err, storage.ErrNoSpace)
+
 			n.remove("old")
 			fs.SetFault(nil)
 			n.create("new", 1)
@@ -140,11 +135,11 @@ func TestFullDisk_a_partition_opens_once_there_is_space(t *testing.T) {
 	fs.SetFault(full(syscall.ENOSPC, quorum.MetadataTopic))
 	n.create("a", 1)
 	p := n.partition("a", 0)
-	for range 2 {
-		if _, err := p.Append(replica.AppendRequest{Batch: testBatch("x"), Acks: -1}); !errors.Is(err, storage.ErrNoSpace) {
-			t.Fatal(err)
-		}
+	for _, what := range []string{"first append on the full disk", "second append on the full disk"} {
+		_, err := p.Append(replica.AppendRequest{Batch: testBatch("x"), Acks: -1})
+		expect.RequireErrorIs(t, what, err, storage.ErrNoSpace)
 	}
+
 	fs.SetFault(nil)
 	mustAppend(t, p, "x")
 }
@@ -159,32 +154,29 @@ func TestFullDisk_a_sync_is_retried_until_there_is_space(t *testing.T) {
 		p := n.partition("a", 0)
 		mustAppend(t, p, "x")
 		synctest.Wait()
+
 		// The next sync now has to write leader epochs.
 		n.info("a", 0, func(i *metadata.PartitionInfo) { i.LeaderEpoch++ })
 		fs.SetFault(full(syscall.ENOSPC, ".log"))
 		info, err := p.Append(replica.AppendRequest{Batch: testBatch("y"), Acks: -1})
 		testkit.Check(t, err)
 		told := make(chan error, 1)
-		if already, _ := p.AwaitCommitted(info.LastOffset, info.LeaderEpoch, func(err error) { told <- err }); already {
-			t.Fatal("committed without a sync")
-		}
+		already, _ := p.AwaitCommitted(info.LastOffset, info.LeaderEpoch, func(err error) { told <- err })
+		expect.RequireEqual(t, "whether the record is committed without a sync", already, false)
 		time.Sleep(3 * replica.SyncRetryMillis * time.Millisecond)
 		synctest.Wait()
-		if got := contents(t, p); len(got) != 1 || len(told) != 0 {
-			t.Fatalf("before there was room: %v, %d responses", got, len(told))
-		}
+		expect.RequireEqual(t, "records while the disk is full", contents(t, p), []string{"x"})
+		expect.RequireEqual(t, "responses while the disk is full", len(told), 0)
 		if n.DiskStats().RefusedWrites == 0 {
-			t.Error("nobody is told of it")
+			t.Error("rejected writes while the disk is full: got 0, want at least 1")
 		}
+
 		fs.SetFault(nil)
 		time.Sleep(2 * replica.SyncRetryMillis * time.Millisecond)
 		synctest.Wait()
-		if len(told) != 1 || <-told != nil {
-			t.Fatal("it isn't acknowledged")
-		}
-		if got := contents(t, p); len(got) != 2 {
-			t.Fatalf("after there was room: %v", got)
-		}
+		expect.RequireEqual(t, "responses once there is space", len(told), 1)
+		expect.RequireNoError(t, "response once there is space", <-told)
+		expect.RequireEqual(t, "records once there is space", contents(t, p), []string{"x", "y"})
 		mustAppend(t, p, "z")
 		n.stop()
 	})
@@ -253,27 +245,34 @@ func TestDiskBudget_the_soft_limit_deletes_the_oldest_segments_of_topics_without
 				}
 			}
 		}
+
 		time.Sleep(time.Minute)
 		synctest.Wait()
 		stats := n.DiskStats()
-		if stats.UsedBytes > 24*mib || stats.EarlyDroppedBytes < 4*mib || stats.BudgetBytes != 200*mib ||
-			stats.RefusedWrites != 0 {
-			t.Errorf("%+v", stats)
+		if stats.UsedBytes > 24*mib {
+			t.Errorf("used bytes: got %d, want at most 24 MiB", stats.UsedBytes)
 		}
+		if stats.EarlyDroppedBytes < 4*mib {
+			t.Errorf("bytes deleted early: got %d, want at least 4 MiB", stats.EarlyDroppedBytes)
+		}
+		expect.Equal(t, "budget", stats.BudgetBytes, 200*mib)
+		expect.Equal(t, "rejected writes", stats.RefusedWrites, 0)
+
 		for _, c := range ages {
 			start, _, _ := n.partition(c.topic, 0).Offsets()
-			if gone := start > 0; gone != c.goes {
-				t.Errorf("%s starts at %d", c.topic, start)
-			}
-			if said := strings.Count(logs.String(), "topic="+c.topic+" "); said > 0 != c.goes || said > 2 {
-				t.Errorf("%s was logged %d times", c.topic, said)
+			expect.Equal(t, "whether the log start offset of "+c.topic+" has advanced", start > 0, c.goes)
+			messages := strings.Count(logs.String(), "topic="+c.topic+" ")
+			expect.Equal(t, "whether a log message names "+c.topic, messages > 0, c.goes)
+			if messages > 2 {
+				t.Errorf("log messages that name %s: got %d, want at most 2", c.topic, messages)
 			}
 		}
+
 		entries, err := n.fs.ReadDir("/data/oldest-0")
 		testkit.Check(t, err)
 		for _, e := range entries {
 			if strings.HasSuffix(e.Name(), ".deleted") {
-				t.Errorf("%s is still there", e.Name())
+				t.Errorf("%s still exists, want deleted segments removed immediately", e.Name())
 			}
 		}
 		n.stop()
@@ -291,59 +290,63 @@ func TestDiskBudget_above_the_budget_only_the_records_of_clients_are_rejected(t 
 		n.configure(metadata.ConfigResource{Type: metadata.ResourceTopic, Name: "a"}, "retention.ms", "-1")
 		n.create(metadata.ConsumerOffsetsTopic, 1)
 		p := n.partition("a", 0)
+
 		err := fillTopic(t, p, 40, time.Now())
-		if !errors.Is(err, storage.ErrNoSpace) || errors.Is(err, storage.ErrStorage) {
-			t.Fatal(err)
+		expect.RequireErrorIs(t, "append beyond the budget", err, storage.ErrNoSpace)
+		if errors.Is(err, storage.ErrStorage) {
+			t.Fatalf("append beyond the budget: got %v, want no storage failure", err)
 		}
+
 		end := p.LogEndOffset()
 		fs := n.fs.(*vfs.Mem)
 		before := fs.Ops()
-		if err := fillTopic(t, p, 1, time.Now()); !errors.Is(err, storage.ErrNoSpace) || p.LogEndOffset() != end ||
-			fs.Ops() != before {
-			t.Fatalf("%v, end %d of %d, %d operations", err, p.LogEndOffset(), end, fs.Ops()-before)
-		}
+		expect.RequireErrorIs(t, "second append beyond the budget", fillTopic(t, p, 1, time.Now()), storage.ErrNoSpace)
+		expect.RequireEqual(t, "log end offset after the rejected append", p.LogEndOffset(), end)
+		expect.RequireEqual(t, "file operations of the rejected append", fs.Ops()-before, 0)
 		if end < 28 || end > 30 { // everything but the reserve
-			t.Fatalf("%d MiB fit", end)
+			t.Fatalf("MiB that fit into a budget of 32: got %d, want 28 to 30", end)
 		}
-		if r, err := p.Read(replica.ReadRequest{MaxBytes: 100, AtLeastOne: true, CurrentLeaderEpoch: -1,
-			LastFetchedEpoch: -1}); err != nil || r.Records.Bytes == 0 {
-			t.Fatal(err)
-		} else {
-			r.Records.Release()
+		r, err := p.Read(replica.ReadRequest{MaxBytes: 100, AtLeastOne: true, CurrentLeaderEpoch: -1, LastFetchedEpoch: -1})
+		expect.RequireNoError(t, "read beyond the budget", err)
+		if r.Records.Bytes == 0 {
+			t.Fatal("read beyond the budget: got 0 bytes, want a batch")
 		}
+		r.Records.Release()
+
 		// Fill the room for clients to the last bytes. Coordinators can still write to the reserve.
 		large := func() batch.Batch { return testBatch(strings.Repeat("v", 50_000)) }
 		for err = nil; err == nil; {
 			_, err = p.Append(replica.AppendRequest{Batch: large(), Acks: -1})
 		}
 		end = p.LogEndOffset()
-		if _, err := n.partition(metadata.ConsumerOffsetsTopic,
-			0).Append(replica.AppendRequest{Batch: large(), Acks: -1, Origin: storage.OriginCoordinator}); err != nil {
-			t.Fatalf("a commit: %v", err)
-		}
+		offsets := n.partition(metadata.ConsumerOffsetsTopic, 0)
+		_, err = offsets.Append(replica.AppendRequest{Batch: large(), Acks: -1, Origin: storage.OriginCoordinator})
+		expect.RequireNoError(t, "coordinator's append beyond the budget", err)
 		synctest.Wait()
 		time.Sleep(5 * time.Second)
-		if s := n.DiskStats(); s.RefusedWrites != 3 || s.EarlyDroppedBytes != 0 || s.UsedBytes > 32*mib {
-			t.Fatalf("%+v", s)
+		s := n.DiskStats()
+		expect.Equal(t, "rejected writes", s.RefusedWrites, 3)
+		expect.Equal(t, "bytes deleted early", s.EarlyDroppedBytes, 0)
+		if s.UsedBytes > 32*mib {
+			t.Errorf("used bytes: got %d, want at most 32 MiB", s.UsedBytes)
 		}
-		if !strings.Contains(logs.String(), "out of disk space") {
-			t.Fatal(logs.String())
+		if want := "out of disk space"; !strings.Contains(logs.String(), want) {
+			t.Errorf("log messages: want %q, got\n%s", want, &logs)
 		}
+
 		if _, err := p.DeleteRecords(end - 2); err != nil {
 			t.Fatal(err)
 		}
 		n.ApplyRetention(context.Background())
 		// Deleted files wait for file.delete.delay.ms only until somebody needs the room.
 		if err := fillTopic(t, p, 1, time.Now()); err != nil && !errors.Is(err, storage.ErrNoSpace) {
-			t.Fatal(err)
+			t.Fatalf("first append after records were deleted: got %v, want no error or %v", err, storage.ErrNoSpace)
 		}
 		time.Sleep(5 * time.Second)
-		if err := fillTopic(t, p, 10, time.Now()); err != nil {
-			t.Fatalf("after records were deleted: %v", err)
-		}
+		expect.RequireNoError(t, "appends 5 s after records were deleted", fillTopic(t, p, 10, time.Now()))
 		time.Sleep(5 * time.Second)
-		if !strings.Contains(logs.String(), "disk space is available again") {
-			t.Fatal(logs.String())
+		if want := "disk space is available again"; !strings.Contains(logs.String(), want) {
+			t.Errorf("log messages: want %q, got\n%s", want, &logs)
 		}
 		n.stop()
 	})
@@ -359,8 +362,8 @@ func TestDiskBudget_space_is_freed_immediately(t *testing.T) {
 		key, value   string
 		refused      bool
 	}{
-		{"what has outlived its time goes when records are refused", 32 * mib, 32 * mib, "retention.ms", "1000", true},
-		{"what is unclaimed goes beyond the soft line", 200 * mib, 20 * mib, "", "", false},
+		{"expired segments are deleted when records are rejected", 32 * mib, 32 * mib, "retention.ms", "1000", true},
+		{"segments are deleted early above the soft limit", 200 * mib, 20 * mib, "", "", false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -372,14 +375,15 @@ func TestDiskBudget_space_is_freed_immediately(t *testing.T) {
 				}
 				time.Sleep(10 * time.Second)
 				synctest.Wait()
+
 				p := n.partition("a", 0)
 				if err := fillTopic(t, p, 40, time.Now().Add(-time.Minute)); (err != nil) != c.refused {
-					t.Fatal(err)
+					t.Fatalf("appending 40 MiB: got the error %v, want a rejection: %t", err, c.refused)
 				}
 				time.Sleep(2 * minFreeSpaceInterval)
 				testkit.Check(t, fillTopic(t, p, 1, time.Now()))
 				if start, _, _ := p.Offsets(); start < 15 {
-					t.Fatalf("it begins at %d", start)
+					t.Fatalf("log start offset: got %d, want at least 15", start)
 				}
 				n.stop()
 			})
@@ -397,16 +401,22 @@ func TestDiskBudget_active_segments_are_closed_early(t *testing.T) {
 		p := n.partition("a", 0)
 		for i := range 100 {
 			if err := fillTopic(t, p, 1, time.Now()); err != nil {
-				t.Fatalf("the %dth: %v", i, err)
+				t.Fatalf("append of batch %d: %v", i, err)
 			}
 			time.Sleep(2 * time.Second)
 		}
-		if s := n.DiskStats(); s.UsedBytes > 20*mib || s.EarlyDroppedBytes < 70*mib {
-			t.Fatalf("%+v", s)
+
+		s := n.DiskStats()
+		if s.UsedBytes > 20*mib {
+			t.Errorf("used bytes: got %d, want at most 20 MiB", s.UsedBytes)
+		}
+		if s.EarlyDroppedBytes < 70*mib {
+			t.Errorf("bytes deleted early: got %d, want at least 70 MiB", s.EarlyDroppedBytes)
 		}
 		start, _, _ := p.Offsets()
-		if got := contents(t, p); start < 70 || len(got) != int(100-start) {
-			t.Fatalf("from %d on %d", start, len(got))
+		expect.Equal(t, "records that are left", len(contents(t, p)), int(100-start))
+		if start < 70 {
+			t.Errorf("log start offset: got %d, want at least 70", start)
 		}
 		n.stop()
 	})
@@ -420,16 +430,20 @@ func TestDiskBudget_the_used_bytes_match_the_files_on_disk(t *testing.T) {
 		n.create(fmt.Sprint("t", i), 2)
 		testkit.Check(t, fillTopic(t, n.partition(fmt.Sprint("t", i), 1), 5, time.Now()))
 	}
-	if got, counted := n.DiskStats().UsedBytes, n.manager.Usage().Bytes(); got != counted || got < 14*mib || got > 16*mib {
-		t.Fatalf("%d bytes, %d counted", got, counted)
+
+	used := n.DiskStats().UsedBytes
+	expect.RequireEqual(t, "used bytes, against a count of the files", used, n.manager.Usage().Bytes())
+	if used < 14*mib || used > 16*mib {
+		t.Fatalf("used bytes after 15 batches of 1 MiB: got %d, want 14 to 16 MiB", used)
 	}
+
 	n.remove("t0")
 	if got := n.DiskStats().UsedBytes; got < 14*mib { // the deleted files still exist
-		t.Fatal(got)
+		t.Fatalf("used bytes while a deleted topic's files exist: got %d, want at least 14 MiB", got)
 	}
 	n.removeDeletedNow()
 	if got := n.DiskStats().UsedBytes; got > 11*mib {
-		t.Fatal(got)
+		t.Fatalf("used bytes after a deleted topic's files were removed: got %d, want at most 11 MiB", got)
 	}
 }
 
@@ -452,21 +466,25 @@ func TestDiskBudget_a_full_broker_hands_its_leaderships_over_until_it_has_space(
 		leaders := func(img *metadata.Image) [2]int32 {
 			return [2]int32{img.Partition("t", 0).Leader, img.Partition("alone", 0).Leader}
 		}
-		awaitImage(t, one, "told of its partitions", func(img *metadata.Image) bool { return img.Topic("alone") != nil })
-		if err := fillTopic(t, one.partition("alone", 0), 20, time.Now()); !errors.Is(err, storage.ErrNoSpace) {
-			t.Fatal(err)
-		}
-		handedOver := func(img *metadata.Image) bool { return img.Broker(1).Full && leaders(img) == [2]int32{2, 1} }
-		awaitImage(t, c, "full, and others lead", handedOver)
+		awaitTopic(t, one, "alone")
+
+		expect.RequireErrorIs(t, "appends beyond the budget", fillTopic(t, one.partition("alone", 0), 20, time.Now()),
+			storage.ErrNoSpace)
+		awaitImage(t, c, "broker 1 full, and only t-0 led by broker 2", func(img *metadata.Image) bool {
+			return img.Broker(1).Full && leaders(img) == [2]int32{2, 1}
+		})
+
 		index := c.Image().Index
 		time.Sleep(10 * time.Minute)
-		if !handedOver(c.Image()) || c.Image().Index != index {
-			t.Errorf("while nothing is written leaders move: %v", leaders(c.Image()))
-		}
+		idle := c.Image()
+		expect.Equal(t, "whether broker 1 is full after 10 idle minutes", idle.Broker(1).Full, true)
+		expect.Equal(t, "leaders of t-0 and alone-0 after 10 idle minutes", leaders(idle), [2]int32{2, 1})
+		expect.Equal(t, "metadata index after 10 idle minutes", idle.Index, index)
+
 		c.remove("alone")
 		time.Sleep(time.Minute)
-		if img := c.Image(); img.Broker(1).Full || img.Partition("t", 0).Leader != 1 {
-			t.Errorf("with room again: %+v, %+v", img.Broker(1), img.Partition("t", 0))
-		}
+		img := c.Image()
+		expect.Equal(t, "whether broker 1 is full after the deletion", img.Broker(1).Full, false)
+		expect.Equal(t, "leader of t-0 after the deletion", img.Partition("t", 0).Leader, 1)
 	})
 }

@@ -2,13 +2,13 @@ package cluster
 
 import (
 	"bytes"
-	"errors"
 	"strings"
 	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/vfs"
@@ -21,28 +21,25 @@ func TestDiskFull_a_standalone_broker_reports_it(t *testing.T) {
 		n := runBudgetNode(t, 0, 0, &logs)
 		n.create("a", 1)
 		p := n.partition("a", 0)
-		if err := fillTopic(t, p, 1, time.Now()); err != nil || n.DiskStats().Full {
-			t.Fatal(err, n.DiskStats())
-		}
+		expect.RequireNoError(t, "append while there is space", fillTopic(t, p, 1, time.Now()))
+		expect.RequireEqual(t, "whether the disk is full at first", n.DiskStats().Full, false)
+
 		n.fs.(*vfs.Mem).SetFault(vfs.FailWhere(func(op vfs.Op) bool {
 			return op.Kind == vfs.OpWrite &&
 				strings.HasSuffix(op.Name, ".log")
 		}, syscall.ENOSPC))
 		for range 20 {
-			if err := fillTopic(t, p, 1, time.Now()); !errors.Is(err, storage.ErrNoSpace) {
-				t.Fatal(err)
-			}
+			expect.RequireErrorIs(t, "append on the full disk", fillTopic(t, p, 1, time.Now()), storage.ErrNoSpace)
 			time.Sleep(time.Second / 2)
 		}
-		if s := n.DiskStats(); !s.Full || s.RefusedWrites != 20 {
-			t.Errorf("%+v", s)
-		}
+		s := n.DiskStats()
+		expect.Equal(t, "whether the disk is full while appends are rejected", s.Full, true)
+		expect.Equal(t, "rejected writes", s.RefusedWrites, 20)
+
 		n.fs.(*vfs.Mem).SetFault(nil)
 		testkit.Check(t, fillTopic(t, p, 1, time.Now()))
 		time.Sleep(5 * time.Second)
-		if n.DiskStats().Full {
-			t.Error("the disk is said to be full though there is room again")
-		}
+		expect.Equal(t, "whether the disk is full once there is space", n.DiskStats().Full, false)
 		n.stop()
 	})
 }

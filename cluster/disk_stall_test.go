@@ -2,7 +2,7 @@ package cluster
 
 import (
 	"context"
-	"slices"
+	"fmt"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -11,6 +11,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/quorum"
 	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
@@ -39,14 +40,14 @@ func TestDiskStall_a_brief_stall_costs_no_lease(t *testing.T) {
 				c := net.controller(t)
 				time.Sleep(time.Second)
 				epoch := c.Quorum().LeaderEpoch
+
 				hang(net.nodes[(c.NodeID()-1+offset)%3+1], quorum.MetadataTopic, 3*time.Second)
 				changeMetadata(t, c)
 				for range 100 {
 					time.Sleep(50 * time.Millisecond)
 					for id, n := range net.nodes {
-						if !n.mayLead() || n.Quorum().LeaderEpoch != epoch {
-							t.Fatalf("broker %d: lease %v, quorum %+v", id, n.mayLead(), n.Quorum())
-						}
+						expect.RequireEqual(t, fmt.Sprintf("whether broker %d has a lease", id), n.mayLead(), true)
+						expect.RequireEqual(t, fmt.Sprint("controller epoch on node ", id), n.Quorum().LeaderEpoch, epoch)
 					}
 				}
 			})
@@ -88,15 +89,19 @@ func TestDiskStall_a_hanging_disk_is_failed_over_and_comes_back(t *testing.T) {
 				q, err := other.DescribeQuorum(context.Background())
 				testkit.Check(t, err)
 				_, stalled := victim.DiskStall()
-				if !stalled || !other.Image().Broker(id).Fenced || !slices.Equal(q.StalledDisks, []int32{id}) ||
-					q.LeaderID == id || victim.LeaseStatus() != quorum.LeaseFenced || disconnects.Load() != 1 {
-					t.Errorf("after 9 s: stalled %v, broker %+v, quorum %+v, standing %v, %d disconnects", stalled,
-						other.Image().Broker(id), q, victim.LeaseStatus(), disconnects.Load())
+				expect.Equal(t, "whether the disk counts as stalled after 9 s", stalled, true)
+				expect.Equal(t, "whether the broker is fenced after 9 s", other.Image().Broker(id).Fenced, true)
+				expect.Equal(t, "brokers with stalled disks after 9 s", q.StalledDisks, []int32{id})
+				if q.LeaderID == id {
+					t.Errorf("controller after 9 s: got node %d, whose disk hangs, want another one", id)
 				}
+				expect.Equal(t, "lease status after 9 s", victim.LeaseStatus(), quorum.LeaseFenced)
+				expect.Equal(t, "disconnects of the clients after 9 s", disconnects.Load(), 1)
+
 				time.Sleep(4 * time.Second)
-				if _, stalled := victim.DiskStall(); stalled || other.Image().Broker(id).Fenced {
-					t.Errorf("3 s after the disk came back: stalled %v, broker %+v", stalled, other.Image().Broker(id))
-				}
+				_, stalled = victim.DiskStall()
+				expect.Equal(t, "whether the disk counts as stalled 3 s after its return", stalled, false)
+				expect.Equal(t, "whether the broker is fenced 3 s after its disk's return", other.Image().Broker(id).Fenced, false)
 			})
 		})
 	}
@@ -109,10 +114,12 @@ func TestDiskStall_a_broker_is_not_unfenced_before_it_has_applied_its_fencing(t 
 		id := victim.NodeID()
 		other := net.nodes[id%3+1]
 		time.Sleep(time.Second)
+
 		hang(victim, quorum.MetadataTopic, 10*time.Second)
 		holdBackApply(victim, 20*time.Second)
 		changeMetadata(t, other)
-		awaitImage(t, other, "fenced", func(img *metadata.Image) bool { return img.Broker(id).Fenced })
+		awaitFenced(t, other, id)
+
 		fencing := other.Image().Index
 		for victim.Image().Index < fencing {
 			if victim.mayLead() && !other.Image().Broker(id).Fenced {
@@ -120,7 +127,7 @@ func TestDiskStall_a_broker_is_not_unfenced_before_it_has_applied_its_fencing(t 
 			}
 			time.Sleep(100 * time.Millisecond)
 		}
-		awaitImage(t, other, "unfenced", func(img *metadata.Image) bool { return !img.Broker(id).Fenced })
+		awaitUnfenced(t, other, id)
 	})
 }
 
@@ -150,13 +157,14 @@ func TestElection_succeeds_with_slow_disks(t *testing.T) {
 						defer n.fs.(*vfs.Mem).SetFault(nil)
 					}
 				}
+
 				start := time.Now()
 				net.kill(old)
-				awaitImage(t, survivor, "fenced", func(img *metadata.Image) bool { return img.Broker(old).Fenced })
+				awaitFenced(t, survivor, old)
 				took := time.Since(start) // on synctest's clock
 				t.Logf("failed over after %v", took)
 				if took > 8*fsync {
-					t.Errorf("failed over after %v", took)
+					t.Errorf("time for the failover: got %v, want at most %v", took, 8*fsync)
 				}
 			})
 		})
@@ -169,16 +177,14 @@ func TestExit_of_a_former_process_fences_no_broker(t *testing.T) {
 		three(t, net)
 		c := net.controller(t)
 		other := c.NodeID()%3 + 1
+
 		c.Lost(quorum.ProcessExit{Node: other, Instance: 7, Replaced: true})
 		time.Sleep(time.Second)
-		if n := c.ControllerCounts().Fencings; n != 0 {
-			t.Fatalf("%d fencings", n)
-		}
+		expect.RequireEqual(t, "fencings after the exit of a former process", c.ControllerCounts().Fencings, 0)
+
 		c.Lost(quorum.ProcessExit{Node: other, Instance: 100 + uint64(other)})
 		time.Sleep(time.Second)
-		if n := c.ControllerCounts().Fencings; n != 1 {
-			t.Errorf("%d fencings after the exit of the current process", n)
-		}
+		expect.Equal(t, "fencings after the exit of the current process", c.ControllerCounts().Fencings, 1)
 	})
 }
 
@@ -190,20 +196,18 @@ func TestLease_without_one_a_leader_rejects_producers_and_serves_followers(t *te
 		time.Sleep(time.Second)
 		p := leader.partition("t", 0)
 		mustAppend(t, p, "a")
-		net.mu.Lock()
-		net.cut[1] = true
-		net.mu.Unlock()
+
+		net.cutOff(1, true)
 		time.Sleep(3 * time.Second)
-		if _, err := p.Append(replica.AppendRequest{Batch: testBatch("b"), Acks: 1}); err == nil ||
-			leader.LeaseStatus() != quorum.LeaseExpired {
-			t.Errorf("append: %v, standing %v", err, leader.LeaseStatus())
+		if _, err := p.Append(replica.AppendRequest{Batch: testBatch("b"), Acks: 1}); err == nil {
+			t.Error("append without a lease: got no error, want one")
 		}
+		expect.Equal(t, "lease status", leader.LeaseStatus(), quorum.LeaseExpired)
+
 		r, err := p.ReadAsReplica(replica.ReplicaRead{ReplicaID: 2, ReplicaEpoch: -1, MaxBytes: 1 << 20,
 			LastFetchedEpoch: -1})
-		testkit.Check(t, err)
+		expect.RequireNoError(t, "follower's fetch without a lease", err)
 		defer r.Records.Release()
-		if r.Records.Next != 1 {
-			t.Errorf("the follower gets records up to offset %d", r.Records.Next)
-		}
+		expect.Equal(t, "next offset after the follower's fetch", r.Records.Next, 1)
 	})
 }

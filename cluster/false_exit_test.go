@@ -7,6 +7,7 @@ import (
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/quorum"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 )
 
 // Every node gets the false news that the controller is gone. The controller continues in the same term, and no
@@ -17,6 +18,7 @@ func TestFastElection_a_false_alarm_changes_nothing(t *testing.T) {
 		c := net.controller(t)
 		time.Sleep(5 * time.Second)
 		epoch, index := c.Quorum().LeaderEpoch, c.Image().Index
+
 		for _, n := range net.nodes { // one after the other, so that the others still hear the leader
 			if n != c {
 				n.Lost(quorum.ProcessExit{Node: c.NodeID()})
@@ -24,10 +26,10 @@ func TestFastElection_a_false_alarm_changes_nothing(t *testing.T) {
 			}
 		}
 		time.Sleep(3 * time.Second)
-		if again := net.controller(t); again != c || c.Quorum().LeaderEpoch != epoch || c.Image().Index != index {
-			t.Errorf("controller %d in epoch %d at %d, before %d in %d at %d", again.NodeID(), c.Quorum().LeaderEpoch,
-				c.Image().Index, c.NodeID(), epoch, index)
-		}
+
+		expect.Equal(t, "controller after the false alarm", net.controller(t).NodeID(), c.NodeID())
+		expect.Equal(t, "controller epoch after the false alarm", c.Quorum().LeaderEpoch, epoch)
+		expect.Equal(t, "metadata index after the false alarm", c.Image().Index, index)
 	})
 }
 
@@ -37,17 +39,20 @@ func TestSupervisor_a_false_alarm_fences_a_broker_only_briefly(t *testing.T) {
 		_, c, other := threeAndController(t)
 		began := time.Now()
 		c.Lost(quorum.ProcessExit{Node: other.NodeID()})
-		awaitImage(t, c, "fenced", func(img *metadata.Image) bool { return img.Broker(other.NodeID()).Fenced })
-		awaitImage(t, other, "fenced and back", func(img *metadata.Image) bool { // later than the controller
+		awaitFenced(t, c, other.NodeID())
+		awaitImage(t, other, "the broker unfenced again", func(img *metadata.Image) bool { // later than the controller
 			return other.ControllerCounts().Fencings > 0 && !img.Broker(other.NodeID()).Fenced
 		})
 		if took := time.Since(began); took > 500*time.Millisecond { // on synctest's clock
-			t.Errorf("back after %v", took)
+			t.Errorf("time until the broker is unfenced again: got %v, want at most 500ms", took)
 		}
+
 		counts := other.ControllerCounts()
-		if counts.Fencings != 1 || counts.Unfencings < 1 || counts.ActiveController != c.NodeID() ||
-			counts.ControllerElections != 1 {
-			t.Errorf("counted %+v", counts)
+		expect.Equal(t, "fencings", counts.Fencings, 1)
+		if counts.Unfencings < 1 {
+			t.Errorf("unfencings: got %d, want at least 1", counts.Unfencings)
 		}
+		expect.Equal(t, "active controller", counts.ActiveController, c.NodeID())
+		expect.Equal(t, "controller elections", counts.ControllerElections, 1)
 	})
 }

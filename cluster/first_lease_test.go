@@ -18,7 +18,7 @@ func TestAwaitUnfenced_returns_only_when_the_broker_may_lead(t *testing.T) {
 			all.Go(func() {
 				<-node.Ready()
 				if err := node.AwaitUnfenced(t.Context()); err != nil {
-					t.Errorf("broker %d: %v", node.NodeID(), err)
+					t.Errorf("AwaitUnfenced of broker %d: %v", node.NodeID(), err)
 				} else if !node.mayLead() {
 					t.Errorf("broker %d has no lease after AwaitUnfenced", node.NodeID())
 				}

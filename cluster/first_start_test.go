@@ -3,12 +3,12 @@ package cluster
 import (
 	"context"
 	"fmt"
-	"slices"
 	"testing"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/metadata/metadatatest"
 	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
@@ -28,16 +28,22 @@ func TestStart_the_first_startup_may_be_interrupted_at_any_point(t *testing.T) {
 			acknowledged := startAndWrite(t, disk{fs}, durability)
 			over = acknowledged
 			for seed, unsynced := range []vfs.Survival{vfs.KeepAll, vfs.LoseUnsynced, vfs.KeepSubset, vfs.KeepSubset} {
-				t.Run(fmt.Sprint(durability, moment, seed), func(t *testing.T) {
-					left := fs.Clone().Crash(vfs.CrashOptions{Unsynced: unsynced, Tear: seed == 3, Seed: uint64(moment)})
-					n := runNode(t, left)
-					found := n.Image().Topic("a") != nil && slices.Equal(contents(t, n.partition("a", 0)), []string{"x"})
-					if acknowledged && !found && (unsynced == vfs.KeepAll || durability == DurabilityFsync) {
-						t.Error("the record is gone")
-					}
-					n.create("b", 1)
-					mustAppend(t, n.partition("b", 0), "y")
-				})
+				t.Run(fmt.Sprintf("durability %v, crash at operation %d, variant %d", durability, moment, seed),
+					func(t *testing.T) {
+						left := fs.Clone().Crash(vfs.CrashOptions{Unsynced: unsynced, Tear: seed == 3, Seed: uint64(moment)})
+						n := runNode(t, left)
+						var records []string
+						if n.Image().Topic("a") != nil {
+							records = contents(t, n.partition("a", 0))
+						}
+						mustSurvive := unsynced == vfs.KeepAll || durability == DurabilityFsync
+						if acknowledged && mustSurvive {
+							expect.Equal(t, "acknowledged records after the crash", records, []string{"x"})
+						}
+
+						n.create("b", 1)
+						mustAppend(t, n.partition("b", 0), "y")
+					})
 			}
 		}
 	}

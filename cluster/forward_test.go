@@ -12,6 +12,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/metadata/metadatatest"
 	"github.com/kbroker/kbroker/cluster/quorum"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
@@ -70,32 +71,30 @@ func TestDo_a_no_op_returns_after_the_metadata_it_relied_on_is_applied(t *testin
 		h := requested.holdBack()
 		synctest.Wait() // earlier changes are carried out
 		before := requested.Image().Index
+
 		first, second := make(chan error, 1), make(chan error, 1)
 		go change(controller, first)
 		synctest.Wait()
 		go func() {
 			_, err := requested.Do(context.Background(), nothing)
 			if err == nil && !changed(requested.Image()) {
-				err = errors.New("answered though this node hasn't carried out what the answer hangs on")
+				err = errors.New("it returned before this node had applied the earlier change")
 			}
 			second <- err
 		}()
+
 		time.Sleep(time.Second) // on synctest's clock
-		if requested.Image().Index != before {
-			t.Fatal("nothing is held back")
-		}
+		expect.RequireEqual(t, "metadata index while changes are held back", requested.Image().Index, before)
 		select {
 		case err := <-second:
-			t.Errorf("answered too early: %v", err)
+			t.Errorf("the no-op returned (%v) while changes are held back, want it to wait", err)
 			second <- nil
 		default:
 		}
+
 		h.release()
-		for _, c := range []chan error{first, second} {
-			if err := <-c; err != nil {
-				t.Error(err)
-			}
-		}
+		expect.ErrorIs(t, "config change", <-first, nil)
+		expect.ErrorIs(t, "no-op", <-second, nil)
 	}
 	t.Run("a node alone", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
@@ -134,18 +133,18 @@ func TestDo_a_node_that_cannot_respond_yet_is_retried(t *testing.T) {
 					return a, err, true
 				}
 				net.mu.Unlock()
+
 				a, err := requested.Join(context.Background(),
 					JoinRequest{NodeID: -1, Directory: metadata.TopicID{15: 9}, Internal: "127.0.0.1:1"})
-				if err != nil || a.NodeID != 4 || tries.Load() != 4 {
-					t.Errorf("%+v, %v at the %d. try", a, err, tries.Load())
-				}
+				expect.ErrorIs(t, "join whose first three attempts fail", err, nil)
+				expect.Equal(t, "assigned node ID", a.NodeID, 4)
+				expect.Equal(t, "attempts", tries.Load(), 4)
+
 				early.Store(1 << 30)
 				ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 				defer cancel()
-				if _, err := requested.Join(ctx, JoinRequest{NodeID: -1, Directory: metadata.TopicID{15: 8}}); !errors.Is(err,
-					quorum.ErrNoController) {
-					t.Errorf("as long as it can't: %v", err)
-				}
+				_, err = requested.Join(ctx, JoinRequest{NodeID: -1, Directory: metadata.TopicID{15: 8}})
+				expect.ErrorIs(t, "join whose attempts all fail", err, quorum.ErrNoController)
 			})
 		})
 	}

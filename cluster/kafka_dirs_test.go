@@ -2,16 +2,15 @@ package cluster
 
 import (
 	"path"
-	"slices"
 	"testing"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/dirs"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// TestFindKafkaDirs checks that Kafka's directories, in every form in which Kafka leaves them, are told
-// apart from ours.
+// The cases are every form in which Kafka leaves its directories.
 func TestFindKafkaDirs_tells_the_directories_of_Kafka_from_ours(t *testing.T) {
 	const theirMeta = "#\n#Sun Dec 20 10:27:09 UTC 2026\nnode.id=1\ndirectory.id=s8vFpu_KCsE94xTpAqLqrw\nversion=1\ncluster.id=theirs\n"
 	const theirQuorum = `{"clusterId":"","leaderId":1,"leaderEpoch":1,"votedId":-1,"appliedOffset":0,"currentVoters":[{"voterId":1}],"data_version":0}`
@@ -67,6 +66,7 @@ func TestFindKafkaDirs_tells_the_directories_of_Kafka_from_ours(t *testing.T) {
 				dir, file := path.Dir(name), path.Base(name)
 				testkit.Check(t, vfs.ReplaceFile(fsys, dir, file, []byte(text)))
 			}
+
 			before := fsys.Ops()
 			found, err := FindKafkaDirs(fsys, []string{"/a", "/b"}, "/meta", 1)
 			testkit.Check(t, err)
@@ -74,12 +74,8 @@ func TestFindKafkaDirs_tells_the_directories_of_Kafka_from_ours(t *testing.T) {
 			for _, k := range found {
 				got = append(got, k.Dir)
 			}
-			if !slices.Equal(got, c.want) {
-				t.Errorf("Kafka's are %v, want %v", got, c.want)
-			}
-			if fsys.Ops() != before {
-				t.Error("something was written")
-			}
+			expect.Equal(t, "Kafka's directories", got, c.want)
+			expect.Equal(t, "changes to the file system", fsys.Ops()-before, 0)
 		})
 	}
 }

@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -13,16 +12,10 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata/metadatatest"
 	"github.com/kbroker/kbroker/cluster/quorum"
 	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/batch"
 )
-
-// cutOff cuts a node off from the others, or connects it again.
-func (n *testNet) cutOff(id int32, off bool) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	n.cut[id] = off
-}
 
 // A node learns whether another one has replaced it as leader before it answers.
 func TestNode_AwaitLatestMetadata_completes_only_with_all_committed_changes(t *testing.T) {
@@ -31,7 +24,7 @@ func TestNode_AwaitLatestMetadata_completes_only_with_all_committed_changes(t *t
 		want := index()
 		n.AwaitLatestMetadata(func(err error) {
 			if err == nil && n.latest.Load().Index < want {
-				err = errors.New("it doesn't know what was committed before it asked")
+				err = fmt.Errorf("it completed at index %d, but %d was committed before the call", n.latest.Load().Index, want)
 			}
 			answer <- err
 		})
@@ -52,9 +45,7 @@ func TestNode_AwaitLatestMetadata_completes_only_with_all_committed_changes(t *t
 			change("1000")
 			for range 3 { // calls at the same time share a question
 				defer func(answer chan error) {
-					if err := <-answer; err != nil {
-						t.Errorf("node %d: %v", n.NodeID(), err)
-					}
+					expect.ErrorIs(t, fmt.Sprint("AwaitLatestMetadata on node ", n.NodeID()), <-answer, nil)
 				}(ask(n, committed))
 			}
 		}
@@ -66,26 +57,19 @@ func TestNode_AwaitLatestMetadata_completes_only_with_all_committed_changes(t *t
 		time.Sleep(time.Second)
 		select {
 		case err := <-answer:
-			t.Fatalf("cut off it answers %v", err)
+			t.Fatalf("AwaitLatestMetadata completed (%v) while the node is cut off, want it to wait", err)
 		default:
 		}
 		net.cutOff(other.NodeID(), false)
-		if err := <-answer; err != nil {
-			t.Errorf("it is back, and doesn't know: %v", err)
-		}
+		expect.ErrorIs(t, "AwaitLatestMetadata once the node is connected again", <-answer, nil)
 
 		net.cutOff(other.NodeID(), true)
-		if err := <-ask(other, committed); !errors.Is(err, quorum.ErrNoController) {
-			t.Errorf("cut off for long: %v", err)
-		}
+		expect.ErrorIs(t, "AwaitLatestMetadata while the node stays cut off", <-ask(other, committed), quorum.ErrNoController)
+
 		answer = ask(other, committed)
 		other.stop()
-		if err := <-answer; !errors.Is(err, replica.ErrShuttingDown) {
-			t.Errorf("while it stops: %v", err)
-		}
-		if err := <-ask(other, committed); !errors.Is(err, replica.ErrShuttingDown) {
-			t.Errorf("stopped: %v", err)
-		}
+		expect.ErrorIs(t, "AwaitLatestMetadata while the node stops", <-answer, replica.ErrShuttingDown)
+		expect.ErrorIs(t, "AwaitLatestMetadata after the node has stopped", <-ask(other, committed), replica.ErrShuttingDown)
 	})
 }
 
@@ -97,16 +81,14 @@ func TestNode_CatchUp_returns_once_committed_changes_are_applied(t *testing.T) {
 			name := fmt.Sprint("t", i)
 			c.assign(name, []int32{other.NodeID()})
 			testkit.Check(t, other.CatchUp(t.Context()))
-			if _, err := other.Partition(name, 0); err != nil {
-				t.Errorf("%s: %v", name, err)
-			}
+			_, err := other.Partition(name, 0)
+			expect.ErrorIs(t, "looking up "+name+"-0 after CatchUp", err, nil)
 		}
+
 		net.cutOff(other.NodeID(), true)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 		defer cancel()
-		if err := other.CatchUp(ctx); !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("cut off: %v", err)
-		}
+		expect.ErrorIs(t, "CatchUp while the node is cut off", other.CatchUp(ctx), context.DeadlineExceeded)
 	})
 }
 
@@ -132,17 +114,17 @@ func TestNode_deletes_nothing_by_configs_that_it_cannot_confirm(t *testing.T) {
 			}
 			testkit.Check(t, other.RollTopic(topic))
 		}
+
 		net.cutOff(other.NodeID(), true)
 		configure("raised", "retention.ms", "-1")
 		configure("uncompacted", "cleanup.policy", "delete")
 		time.Sleep(time.Minute)
 		net.cutOff(other.NodeID(), false)
 		time.Sleep(time.Minute)
+
 		other.ApplyRetention(t.Context())
 		for topic, want := range kept {
-			if got := contents(t, other.partition(topic, 0)); len(got) != want {
-				t.Errorf("%s has %d records, want %d", topic, len(got), want)
-			}
+			expect.Equal(t, "records of the topic "+topic, len(contents(t, other.partition(topic, 0))), want)
 		}
 	})
 }

@@ -1,11 +1,11 @@
 package cluster
 
 import (
-	"strings"
 	"testing"
 	"time"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
@@ -21,9 +21,8 @@ func TestCompactTopic_fails_while_the_high_watermark_is_unconfirmed(t *testing.T
 
 	n = runNode(t, n.fs)
 	_, err := n.CompactTopic(testkit.Within(t, 50*time.Millisecond), "t")
-	if err == nil || !strings.Contains(err.Error(), "t-0 can't be compacted") {
-		t.Fatal("the compaction ended with ", err)
-	}
+	expect.ErrorContains(t, "compaction with too few in-sync replicas", err, "t-0 can't be compacted")
+
 	n.configure(topic, metadata.MinInsyncReplicas, "1")
 	testkit.Must(n.CompactTopic(t.Context(), "t"))
 }

@@ -22,16 +22,12 @@ func TestMissedDeletions_only_a_topic_without_a_deletion_record_becomes_a_stray(
 		testkit.Must(away.fs.Stat("/data/deleted-0"))
 		testkit.Check(t, vfs.ReplaceFile(away.fs, "/data/unknown-0", "partition.metadata",
 			[]byte("version: 0\ntopic_id: b3JkZXJzAAAAAAAAAAAABw\n")))
+
 		first.remove("deleted")
 		up(t, net.start(t, 2, away.fs))
-		var strays []string
-		for _, e := range testkit.Must(away.fs.ReadDir("/data")) {
-			if strings.HasSuffix(e.Name(), "-stray") {
-				strays = append(strays, e.Name())
-			}
-		}
+		strays := strayDirs(away.fs)
 		if len(strays) != 1 || !strings.HasPrefix(strays[0], "unknown-0.") {
-			t.Errorf("the stray directories are %v", strays)
+			t.Errorf("stray directories: got %q, want only that of unknown-0", strays)
 		}
 	})
 }

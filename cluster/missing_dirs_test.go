@@ -1,19 +1,19 @@
 package cluster
 
 import (
-	"errors"
-	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/quorum"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
 // withSecondDir returns the disk of a stopped cluster of one node, and the partition of topic t that it has in /b.
 func withSecondDir(t *testing.T, net *testNet) (vfs.FS, int32) {
+	t.Helper()
 	fs := newMem()
 	n := net.startIn(t, 1, fs, []string{"/data", "/b"}, 1)
 	up(t, n)
@@ -32,19 +32,17 @@ func TestMissingDirs_in_a_cluster_the_only_replica_waits_for_its_directory(t *te
 		up(t, n)
 		time.Sleep(time.Second) // until it has its lease
 		synctest.Wait()
-		if p := n.Image().Partition("t", inB); p.Leader != -1 || n.manager.Holds(n.partition("t", inB).Name()) {
-			t.Fatalf("it is led, or was made anew: %+v", p)
-		}
-		if n.create("new", 3); len(n.in("new")["/data"]) != 3 {
-			t.Errorf("partitions lie where the disk will be mounted: %v", n.in("new"))
-		}
+		expect.RequireEqual(t, "leader while the directory is missing", n.Image().Partition("t", inB).Leader, -1)
+		expect.RequireEqual(t, "whether the missing log was created again", n.manager.Holds(n.partition("t", inB).Name()),
+			false)
+		n.create("new", 3) // not in /empty, where the disk will be mounted
+		expect.Equal(t, "partitions of a new topic by directory", n.in("new"), map[string][]int32{"/data": {0, 1, 2}})
 		n.stop()
+
 		n = net.startIn(t, 1, fs, []string{"/data", "/b"}, 1)
 		up(t, n)
 		time.Sleep(time.Second) // until it has its lease
-		if got := contents(t, n.partition("t", inB)); !slices.Equal(got, []string{"old"}) {
-			t.Error(got)
-		}
+		expect.Equal(t, "records once the directory is back", contents(t, n.partition("t", inB)), []string{"old"})
 	})
 }
 
@@ -58,19 +56,19 @@ func TestMissingDirs_an_outdated_directory_that_returns_in_place_of_its_successo
 			time.Sleep(time.Second) // until it has its lease
 			return n
 		}
+
 		n := start("/c")
 		n.do(metadata.ElectLeaders{Type: metadata.UncleanElection})
 		mustAppend(t, n.partition("t", inB), "new")
 		n.stop()
+
 		for range 2 {
-			if n = start("/b"); n.Image().Partition("t", inB).Leader != -1 {
-				t.Fatal("it is led with", contents(t, n.partition("t", inB)))
-			}
+			n = start("/b")
+			expect.RequireEqual(t, "leader with the outdated directory", n.Image().Partition("t", inB).Leader, -1)
 			n.stop()
 		}
-		if got := contents(t, start("/c").partition("t", inB)); !slices.Equal(got, []string{"new"}) {
-			t.Error(got)
-		}
+
+		expect.Equal(t, "records once the successor is back", contents(t, start("/c").partition("t", inB)), []string{"new"})
 	})
 }
 
@@ -86,16 +84,16 @@ func TestControllerOnly_that_has_formed_a_second_cluster_does_not_vote_and_exits
 		for _, n := range []*testNode{a, b, first} {
 			n.stop()
 		}
+
 		second := net.start(t, 1, newMem(), 1)
 		registered(t, second)
 		net.start(t, 11, a.fs)
 		select {
 		case err := <-second.done:
-			if second.done <- nil; !errors.Is(err, quorum.ErrSecondCluster) {
-				t.Error(err)
-			}
+			second.done <- nil // for stop
+			expect.ErrorIs(t, "exit of the controller", err, quorum.ErrSecondCluster)
 		case <-time.After(time.Minute):
-			t.Errorf("it goes on: %+v", second.Quorum())
+			t.Errorf("the controller still runs after a minute, want it to exit; its quorum is %+v", second.Quorum())
 		}
 	})
 }

@@ -54,6 +54,19 @@ func (n *testNet) reach(from, to int32) *testNode {
 	return n.nodes[to]
 }
 
+// cutOff cuts a node off from the others, or connects it again.
+func (n *testNet) cutOff(id int32, off bool) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.cut[id] = off
+}
+
+func (n *testNet) reconnectAll() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	clear(n.cut)
+}
+
 func (t testTransport) Send(to int32, message []byte) {
 	key := [2]int32{t.self, to}
 	t.net.mu.Lock()
@@ -167,8 +180,9 @@ func withNet(t *testing.T, test func(t *testing.T, net *testNet)) {
 // controller waits until all running nodes agree on a controller, and returns it.
 func (n *testNet) controller(t testing.TB) *testNode {
 	t.Helper()
+	var leaders []int32
 	for range 1000 {
-		var leaders []int32
+		leaders = nil
 		n.mu.Lock()
 		for id, node := range n.nodes {
 			if !n.cut[id] {
@@ -182,7 +196,7 @@ func (n *testNet) controller(t testing.TB) *testNode {
 		}
 		time.Sleep(10 * time.Millisecond)
 	}
-	t.Fatal("no controller")
+	t.Fatalf("controllers that the nodes name after 10 s: got %v, want one running node", leaders)
 	return nil
 }
 
@@ -196,14 +210,14 @@ func up(t testing.TB, nodes ...*testNode) {
 	for _, n := range nodes {
 		ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
 		if err := n.AwaitUnfenced(ctx); err != nil {
-			t.Fatalf("node %d: %v", n.NodeID(), err)
+			t.Fatalf("waiting for broker %d to be unfenced: %v", n.NodeID(), err)
 		}
 		cancel()
 	}
 }
 
-// awaitImage waits until ok is true for a node's metadata.
-func awaitImage(t testing.TB, n *testNode, what string, ok func(*metadata.Image) bool) {
+// awaitImage waits until ok is true for a node's metadata. want describes such metadata.
+func awaitImage(t testing.TB, n *testNode, want string, ok func(*metadata.Image) bool) {
 	t.Helper()
 	for range 3000 {
 		if ok(n.Image()) {
@@ -211,11 +225,42 @@ func awaitImage(t testing.TB, n *testNode, what string, ok func(*metadata.Image)
 		}
 		time.Sleep(10 * time.Millisecond)
 	}
-	t.Fatalf("node %d: not %s after 30 s", n.NodeID(), what)
+	t.Fatalf("metadata of node %d after 30 s: want %s, got%s", n.NodeID(), want, describeImage(n.Image()))
 }
 
-// awaitQuorum waits until ok is true for the quorum as a node knows it.
-func awaitQuorum(t testing.TB, n *testNode, what string, ok func(quorum.Quorum) bool) {
+// describeImage lists the brokers and partitions, one on each line.
+func describeImage(img *metadata.Image) string {
+	text := fmt.Sprintf(" at index %d:", img.Index)
+	for _, b := range img.Brokers() {
+		text += fmt.Sprintf("\nbroker %d: fenced %t, full %t", b.ID, b.Fenced, b.Full)
+	}
+	for topic := range img.Topics() {
+		for number, p := range topic.Partitions {
+			text += fmt.Sprintf("\n%s-%d: leader %d, replicas %v, ISR %v", topic.Name, number, p.Leader, p.Replicas, p.ISR)
+		}
+	}
+	return text
+}
+
+func awaitFenced(t testing.TB, n *testNode, broker int32) {
+	t.Helper()
+	awaitImage(t, n, fmt.Sprintf("broker %d fenced", broker),
+		func(img *metadata.Image) bool { return img.Broker(broker).Fenced })
+}
+
+func awaitUnfenced(t testing.TB, n *testNode, broker int32) {
+	t.Helper()
+	awaitImage(t, n, fmt.Sprintf("broker %d unfenced", broker),
+		func(img *metadata.Image) bool { return img.Broker(broker) != nil && !img.Broker(broker).Fenced })
+}
+
+func awaitTopic(t testing.TB, n *testNode, topic string) {
+	t.Helper()
+	awaitImage(t, n, "the topic "+topic, func(img *metadata.Image) bool { return img.Topic(topic) != nil })
+}
+
+// awaitQuorum waits until ok is true for the quorum as a node knows it. want describes such a quorum.
+func awaitQuorum(t testing.TB, n *testNode, want string, ok func(quorum.Quorum) bool) {
 	t.Helper()
 	for range 3000 {
 		if ok(n.Quorum()) {
@@ -223,7 +268,12 @@ func awaitQuorum(t testing.TB, n *testNode, what string, ok func(quorum.Quorum) 
 		}
 		time.Sleep(10 * time.Millisecond)
 	}
-	t.Fatalf("node %d: the quorum isn't %s after 30 s: %+v", n.NodeID(), what, n.Quorum())
+	t.Fatalf("quorum of node %d after 30 s: got %+v, want %s", n.NodeID(), n.Quorum(), want)
+}
+
+func awaitThreeVoters(t testing.TB, n *testNode) {
+	t.Helper()
+	awaitQuorum(t, n, "three voters", func(q quorum.Quorum) bool { return len(q.Voters) == 3 })
 }
 
 func three(t testing.TB, net *testNet) (a, b, c *testNode) {

@@ -3,12 +3,16 @@ package cluster
 import (
 	"context"
 	"log/slog"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/metadata/metadatatest"
+	"github.com/kbroker/kbroker/cluster/quorum"
 	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/batch"
@@ -65,7 +69,7 @@ func runNodeIn(t testing.TB, fs vfs.FS, paths []string, change ...func(*Config))
 	case <-n.Ready():
 	case err := <-n.done:
 		n.stopped = true
-		t.Fatal("the node ended: ", err)
+		t.Fatalf("the node exited before it was ready: %v", err)
 	}
 	return n
 }
@@ -84,12 +88,16 @@ func (n *testNode) stop() {
 	}
 	n.stopped = true
 	n.cancel()
-	if err := <-n.done; err != nil {
-		n.t.Error(err)
-	}
-	if err := n.manager.Close(); err != nil {
-		n.t.Error(err)
-	}
+	expect.ErrorIs(n.t, "result of Run", <-n.done, nil)
+	expect.ErrorIs(n.t, "closing the data directories", n.manager.Close(), nil)
+}
+
+// stopAfterCrash stops a node whose file system has crashed, and ignores the errors that this causes.
+func (n *testNode) stopAfterCrash() {
+	n.stopped = true
+	n.cancel()
+	<-n.done
+	n.manager.Close()
 }
 
 // kill ends the node as kill -9 does, and returns the file system as it is afterwards.
@@ -102,7 +110,9 @@ func (n *testNode) kill() vfs.FS {
 func (n *testNode) do(op metadata.Operation) any {
 	n.t.Helper()
 	result, err := n.Do(context.Background(), op)
-	testkit.Check(n.t, err)
+	if err != nil {
+		n.t.Fatalf("operation %T: %v", op, err)
+	}
 	return result
 }
 
@@ -144,10 +154,20 @@ func (n *testNode) info(topic string, partition int32, change func(*metadata.Par
 	}))
 }
 
+// describeQuorum returns the quorum as the controller knows it.
+func (n *testNode) describeQuorum() quorum.Quorum {
+	n.t.Helper()
+	q, err := n.DescribeQuorum(n.t.Context())
+	expect.RequireNoError(n.t, "DescribeQuorum", err)
+	return q
+}
+
 func (n *testNode) partition(topic string, partition int32) *replica.Partition {
 	n.t.Helper()
 	p, err := n.Partition(topic, partition)
-	testkit.Check(n.t, err)
+	if err != nil {
+		n.t.Fatalf("looking up partition %s-%d: %v", topic, partition, err)
+	}
 	return p
 }
 
@@ -162,7 +182,9 @@ func testBatch(values ...string) batch.Batch {
 func mustAppend(t testing.TB, p *replica.Partition, values ...string) storage.AppendInfo {
 	t.Helper()
 	info, err := p.Append(replica.AppendRequest{Batch: testBatch(values...), Acks: -1})
-	testkit.Check(t, err)
+	if err != nil {
+		t.Fatalf("append to %v: %v", p.Name(), err)
+	}
 	return info
 }
 
@@ -173,7 +195,9 @@ func contents(t testing.TB, p *replica.Partition) (values []string) {
 	for offset := start; ; {
 		r, err := p.Read(replica.ReadRequest{Offset: offset, MaxBytes: 1 << 20, AtLeastOne: true, CurrentLeaderEpoch: -1,
 			LastFetchedEpoch: -1})
-		testkit.Check(t, err)
+		if err != nil {
+			t.Fatalf("read of %v at offset %d: %v", p.Name(), offset, err)
+		}
 		if r.Records.Next == offset {
 			r.Records.Release()
 			return values
@@ -193,6 +217,19 @@ func contents(t testing.TB, p *replica.Partition) (values []string) {
 			b = b[h.Size():]
 		}
 	}
+}
+
+// dirNames returns the names in the node's first data directory.
+func dirNames(fs vfs.FS) (names []string) {
+	for _, e := range testkit.Must(fs.ReadDir("/data")) {
+		names = append(names, e.Name())
+	}
+	return names
+}
+
+// strayDirs returns the names of the stray directories in the node's first data directory.
+func strayDirs(fs vfs.FS) []string {
+	return slices.DeleteFunc(dirNames(fs), func(name string) bool { return !strings.HasSuffix(name, "-stray") })
 }
 
 func newMem() *vfs.Mem { return vfs.NewMem(vfs.MemOptions{}) }

@@ -4,20 +4,20 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	iofs "io/fs"
-	"slices"
 	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/google/go-cmp/cmp/cmpopts"
 	"go.uber.org/goleak"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/metadata/metadatatest"
 	"github.com/kbroker/kbroker/cluster/quorum"
 	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/dirs"
@@ -31,49 +31,51 @@ func TestStart_formats_a_new_cluster_and_keeps_its_ID(t *testing.T) {
 	n := runNode(t, fs, func(c *Config) { c.Static = metadatatest.Static(t, "min.insync.replicas", "1") })
 	img := n.Image()
 	t.Run("META_04 a new cluster has a uuid of 22 characters", func(t *testing.T) {
-		if len(img.ClusterID) != 22 || img.ClusterID[0] == '-' || n.manager.ClusterID() != img.ClusterID {
-			t.Fatalf("%q, %q", img.ClusterID, n.manager.ClusterID())
+		if len(img.ClusterID) != 22 || img.ClusterID[0] == '-' {
+			t.Fatalf("cluster ID: got %q, want 22 characters that don't start with a dash", img.ClusterID)
 		}
+		expect.Equal(t, "cluster ID of the data directories", n.manager.ClusterID(), img.ClusterID)
 	})
 	t.Run("the node is registered", func(t *testing.T) {
 		b := img.Broker(1)
-		if b == nil || b.Epoch <= 0 || len(b.Endpoints) != 1 || b.Endpoints[0].Host != "localhost" {
-			t.Fatalf("%+v", b)
+		if b == nil {
+			t.Fatal("registration of broker 1: got none, want one")
 		}
+		if b.Epoch <= 0 {
+			t.Errorf("broker epoch: got %d, want a positive one", b.Epoch)
+		}
+		expect.RequireEqual(t, "endpoints", len(b.Endpoints), 1)
+		expect.Equal(t, "host of the endpoint", b.Endpoints[0].Host, "localhost")
 	})
 	t.Run("AV_10 the features are finalized", func(t *testing.T) {
-		f := img.Features()
-		if f["metadata.version"] != 33 || f["transaction.version"] != 2 || f["group.version"] != 1 ||
-			f["eligible.leader.replicas.version"] != 1 {
-			t.Fatalf("%v", f)
+		for feature, want := range map[string]int16{
+			"metadata.version": 33, "transaction.version": 2, "group.version": 1, "eligible.leader.replicas.version": 1,
+		} {
+			expect.Equal(t, "level of "+feature, img.Features()[feature], want)
 		}
 	})
 	t.Run("CFGT_05 min.insync.replicas is a dynamic default", func(t *testing.T) {
-		if got := img.Configs(metadata.ConfigResource{Type: metadata.ResourceBroker})["min.insync.replicas"]; got != "1" {
-			t.Fatalf("%q", got)
-		}
+		defaults := img.Configs(metadata.ConfigResource{Type: metadata.ResourceBroker})
+		expect.Equal(t, "dynamic default of min.insync.replicas", defaults["min.insync.replicas"], "1")
 	})
 	n.stop()
 	t.Run("META_04 a restart keeps the cluster's id and gives a later broker epoch", func(t *testing.T) {
 		again := runNode(t, fs)
-		if again.Image().ClusterID != img.ClusterID || again.Image().Broker(1).Epoch <= img.Broker(1).Epoch {
-			t.Fatalf("%q, %d", again.Image().ClusterID, again.Image().Broker(1).Epoch)
+		expect.Equal(t, "cluster ID after a restart", again.Image().ClusterID, img.ClusterID)
+		if got, before := again.Image().Broker(1).Epoch, img.Broker(1).Epoch; got <= before {
+			t.Errorf("broker epoch after a restart: got %d, want more than %d", got, before)
 		}
 		again.stop()
 	})
-	t.Run("metadata of another cluster are refused", func(t *testing.T) {
+	t.Run("the metadata of another cluster is rejected", func(t *testing.T) {
 		other, err := newTestNode(t, fs, func(c *Config) { c.ClusterID = "AAAAAAAAAAAAAAAAAAAAAA" })
 		testkit.Check(t, err)
-		if err := other.Run(t.Context()); !errors.Is(err, dirs.ErrForeignCluster) {
-			t.Fatal(err)
-		}
+		expect.ErrorIs(t, "startup with another cluster ID", other.Run(t.Context()), dirs.ErrForeignCluster)
 		other.manager.Close()
 	})
 	t.Run("a configured id is the cluster's", func(t *testing.T) {
 		n := runNode(t, newMem(), func(c *Config) { c.ClusterID = "MkU3OEVBNTcwNTJENDM2Qk" })
-		if n.Image().ClusterID != "MkU3OEVBNTcwNTJENDM2Qk" {
-			t.Fatal(n.Image().ClusterID)
-		}
+		expect.Equal(t, "cluster ID", n.Image().ClusterID, "MkU3OEVBNTcwNTJENDM2Qk")
 	})
 }
 
@@ -82,41 +84,35 @@ func TestDo_applies_an_operation_before_it_returns(t *testing.T) {
 	t.Run("META_32 a topic is usable when Do returns", func(t *testing.T) {
 		n.create("a", 3)
 		if n.Image().Topic("a") == nil {
-			t.Fatal("the image doesn't have it")
+			t.Fatal("topic a in the metadata: got none, want it")
 		}
 		for p := range int32(3) {
 			mustAppend(t, n.partition("a", p), "x")
 		}
 	})
-	t.Run("what Decide refuses is the caller's error and changes nothing", func(t *testing.T) {
+	t.Run("an operation that Decide rejects returns its error and changes nothing", func(t *testing.T) {
 		before := n.Image()
 		rejection := errors.New("no")
-		if _, err := n.Do(t.Context(),
-			metadatatest.Operation(func(*metadata.Image, metadata.Env) (metadata.Decision, error) {
-				return metadata.Decision{},
-					rejection
-			})); !errors.Is(err, rejection) {
-			t.Fatal(err)
-		}
-		if n.Image() != before {
-			t.Fatal("another image")
+		_, err := n.Do(t.Context(), metadatatest.Operation(func(*metadata.Image, metadata.Env) (metadata.Decision, error) {
+			return metadata.Decision{}, rejection
+		}))
+		expect.ErrorIs(t, "rejected operation", err, rejection)
+		if after := n.Image(); after != before {
+			t.Errorf("image after the rejection: got a new one at index %d, want that at index %d", after.Index, before.Index)
 		}
 	})
-	t.Run("a decision without records answers at once", func(t *testing.T) {
-		if got := n.do(metadatatest.Operation(func(*metadata.Image, metadata.Env) (metadata.Decision, error) {
+	t.Run("a decision without records returns its result", func(t *testing.T) {
+		got := n.do(metadatatest.Operation(func(*metadata.Image, metadata.Env) (metadata.Decision, error) {
 			return metadata.Decision{Result: 7}, nil
-		})); got != 7 {
-			t.Fatal(got)
-		}
+		}))
+		expect.Equal(t, "result", got, 7)
 	})
-	t.Run("META_38 what comes too late is not done", func(t *testing.T) {
+	t.Run("META_38 an operation whose context has ended is not applied", func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
-		if _, err := n.Do(ctx, metadatatest.Records(metadata.FeatureRecord{Name: "f", Level: 1})); !errors.Is(err,
-			context.Canceled) ||
-			n.Image().Features()["f"] != 0 {
-			t.Fatal(err)
-		}
+		_, err := n.Do(ctx, metadatatest.Records(metadata.FeatureRecord{Name: "f", Level: 1}))
+		expect.ErrorIs(t, "operation with a canceled context", err, context.Canceled)
+		expect.Equal(t, "level of the feature that it would set", n.Image().Features()["f"], 0)
 	})
 	t.Run("operations are decided one after the other, each on what came before", func(t *testing.T) {
 		var wg sync.WaitGroup
@@ -129,24 +125,20 @@ func TestDo_applies_an_operation_before_it_returns(t *testing.T) {
 			})
 		}
 		wg.Wait()
-		if got := n.Image().Features()["counter"]; got != 50 {
-			t.Fatal(got)
-		}
+		expect.Equal(t, "counter after 50 concurrent increments", n.Image().Features()["counter"], 50)
 	})
-	t.Run("the image has at least what Do returned for", func(t *testing.T) {
+	t.Run("the image has the change when Do returns", func(t *testing.T) {
 		for i := range 20 {
 			n.create(fmt.Sprint("seen", i), 1)
 			if n.Image().Topic(fmt.Sprint("seen", i)) == nil {
-				t.Fatal(i)
+				t.Fatalf("topic seen%d in the metadata: got none, want it", i)
 			}
 		}
 	})
 	n.stop()
-	t.Run("after the stop it says so", func(t *testing.T) {
-		if _, err := n.Do(t.Context(), metadatatest.Records(metadata.FeatureRecord{Name: "f", Level: 1})); !errors.Is(err,
-			replica.ErrShuttingDown) {
-			t.Fatal(err)
-		}
+	t.Run("an operation after the shutdown fails", func(t *testing.T) {
+		_, err := n.Do(t.Context(), metadatatest.Records(metadata.FeatureRecord{Name: "f", Level: 1}))
+		expect.ErrorIs(t, "operation after the shutdown", err, replica.ErrShuttingDown)
 	})
 }
 
@@ -162,31 +154,31 @@ func TestSubscribe_reports_each_change_in_order_after_it_is_applied(t *testing.T
 			events = append(events, "-"+topic.Name)
 		}
 		for _, topic := range d.CreatedTopics {
-			if _, err := n.Partition(topic.Name, 0); err != nil || n.Image() != img {
-				t.Errorf("%s isn't carried out yet: %v", topic.Name, err)
+			_, err := n.Partition(topic.Name, 0)
+			expect.ErrorIs(t, "looking up "+topic.Name+"-0 in a subscriber", err, nil)
+			if current := n.Image(); current != img {
+				t.Errorf("node's image in a subscriber: got that at index %d, want that at index %d", current.Index, img.Index)
 			}
 			events = append(events, "+"+topic.Name)
 		}
 	})
+
 	n.run()
 	<-n.Ready()
 	n.create("a", 1)
 	n.remove("a")
 	n.create("a", 1)
 	mu.Lock()
-	if want := []string{"+a", "-a", "+a"}; !slices.Equal(events, want) {
-		t.Fatalf("%v, want %v", events, want)
-	}
+	expect.Equal(t, "created (+) and deleted (-) topics", events, []string{"+a", "-a", "+a"})
 	mu.Unlock()
+
 	var late []string
 	n.Subscribe(func(d metadata.Delta, _ *metadata.Image) {
 		for _, topic := range d.CreatedTopics {
 			late = append(late, topic.Name)
 		}
 	})
-	if !slices.Equal(late, []string{"a"}) {
-		t.Fatalf("a late subscriber saw %v", late)
-	}
+	expect.Equal(t, "topics that a late subscriber sees", late, []string{"a"})
 }
 
 func TestRestart_keeps_topics_configs_and_records(outer *testing.T) {
@@ -203,27 +195,20 @@ func TestRestart_keeps_topics_configs_and_records(outer *testing.T) {
 	check := func(t *testing.T, n *testNode, epoch int32) {
 		t.Helper()
 		img := n.Image()
-		if img.Topic("a").ID != id || img.Topic("gone") != nil ||
-			img.Configs(metadata.ConfigResource{Type: metadata.ResourceTopic, Name: "a"})["retention.ms"] != "1234" {
-			t.Fatalf("%+v", img.Topic("a"))
-		}
+		expect.Equal(t, "topic ID", img.Topic("a").ID, id)
+		expect.Equal(t, "deleted topic", img.Topic("gone"), nil)
+		configs := img.Configs(metadata.ConfigResource{Type: metadata.ResourceTopic, Name: "a"})
+		expect.Equal(t, "retention.ms in the metadata", configs["retention.ms"], "1234")
+
 		p := n.partition("a", 1)
-		if got := contents(t, p); !slices.Equal(got, []string{"x", "y"}) {
-			t.Fatal(got)
-		}
-		if p.LeaderEpoch() != epoch || img.Partition("a", 1).LeaderEpoch != epoch {
-			t.Fatalf("leader epoch %d, in the image %d, want %d", p.LeaderEpoch(), img.Partition("a", 1).LeaderEpoch, epoch)
-		}
-		if l, err := p.Log(); err != nil || l.Config().RetentionMillis != 1234 {
-			t.Fatal(err)
-		}
-		if dirs, _ := fs.ReadDir("/data"); slices.ContainsFunc(dirs,
-			func(e iofs.DirEntry) bool { return strings.HasSuffix(e.Name(), "-stray") }) {
-			t.Fatal("something was set aside")
-		}
+		expect.Equal(t, "records", contents(t, p), []string{"x", "y"})
+		expect.Equal(t, "leader epoch of the partition", p.LeaderEpoch(), epoch)
+		expect.Equal(t, "leader epoch in the metadata", img.Partition("a", 1).LeaderEpoch, epoch)
+		expect.Equal(t, "retention of the log", n.logOf("a", 1).Config().RetentionMillis, 1234)
+		expect.Equal(t, "stray directories", strayDirs(n.fs), nil, cmpopts.EquateEmpty())
 	}
 	n.stop()
-	t.Run("META_10 after a clean stop all goes on in the same epoch", func(t *testing.T) {
+	t.Run("META_10 a clean shutdown keeps the leader epoch", func(t *testing.T) {
 		n = runNode(outer, fs)
 		check(t, n, 0)
 	})
@@ -232,9 +217,8 @@ func TestRestart_keeps_topics_configs_and_records(outer *testing.T) {
 		check(t, n, 1)
 		n = runNode(outer, n.kill())
 		check(t, n, 2)
-		if got := n.partition("a", 1).EndOffsetForEpoch(0); got != (storage.EpochEnd{Epoch: 0, EndOffset: 2}) {
-			t.Fatalf("LOFF_16 the old epoch ends at %+v", got)
-		}
+		expect.Equal(t, "LOFF_16 end of the old epoch", n.partition("a", 1).EndOffsetForEpoch(0),
+			storage.EpochEnd{Epoch: 0, EndOffset: 2})
 	})
 }
 
@@ -263,29 +247,26 @@ func TestMetadataSnapshots_a_restart_uses_the_latest_intact_one(t *testing.T) {
 		}
 		return names
 	}
-	t.Run("old ones go", func(t *testing.T) {
+	t.Run("old snapshots are deleted", func(t *testing.T) {
 		if got := checkpoints(); len(got) < 2 || len(got) > 3 { // the stop may have come before the last was taken up
-			t.Fatalf("%v", got)
+			t.Fatalf("snapshots: got %q, want 2 or 3", got)
 		}
 	})
-	t.Run("a restart begins with the newest", func(t *testing.T) {
+	t.Run("a restart loads the latest snapshot", func(t *testing.T) {
 		n := runNode(t, fs)
 		img := n.Image()
-		if img.NumTopics() != topics ||
-			img.Configs(metadata.ConfigResource{Type: metadata.ResourceClientMetrics, Name: "3"})["k"] != big ||
-			img.Broker(1) == nil {
-			t.Fatalf("%d topics", img.NumTopics())
-		}
+		expect.RequireEqual(t, "topics", img.NumTopics(), topics)
+		configs := img.Configs(metadata.ConfigResource{Type: metadata.ResourceClientMetrics, Name: "3"})
+		expect.Equal(t, "large config value", configs["k"], big)
+		expect.Equal(t, "whether broker 1 is registered", img.Broker(1) != nil, true)
 		n.create("more", 1)
 	})
-	t.Run("the one before stands in for a damaged one", func(t *testing.T) {
+	t.Run("the previous snapshot replaces a corrupt one", func(t *testing.T) {
 		all := checkpoints()
 		testkit.Check(t, vfs.ReplaceFile(fs, "/data/__cluster_metadata-0", all[len(all)-1], []byte("garbage")))
-		if img := runNode(t, fs).Image(); img.NumTopics() != topics+1 {
-			t.Fatalf("%d topics", img.NumTopics())
-		}
+		expect.Equal(t, "topics", runNode(t, fs).Image().NumTopics(), topics+1)
 	})
-	t.Run("only damaged ones are an error, not an empty cluster", func(t *testing.T) {
+	t.Run("startup fails if all snapshots are corrupt", func(t *testing.T) {
 		for _, name := range checkpoints() {
 			testkit.Check(t, vfs.ReplaceFile(fs, "/data/__cluster_metadata-0", name, []byte("garbage")))
 		}
@@ -301,9 +282,7 @@ func TestMetadataSnapshots_a_restart_uses_the_latest_intact_one(t *testing.T) {
 			case <-ctx.Done():
 			}
 		}()
-		if err := n.Run(ctx); !errors.Is(err, quorum.ErrMetadataCorrupt) {
-			t.Fatal(err)
-		}
+		expect.ErrorIs(t, "startup", n.Run(ctx), quorum.ErrMetadataCorrupt)
 	})
 }
 
@@ -319,12 +298,12 @@ func TestProducerIDs_IDEM_02_are_never_given_out_again(t *testing.T) {
 				for range 400 {
 					id, err := n.NextProducerID(t.Context())
 					if err != nil {
-						t.Error(err)
+						t.Errorf("NextProducerID in process %d: %v", life, err)
 						return
 					}
 					mu.Lock()
 					if seen[id] || id < 0 {
-						t.Errorf("%d in life %d", id, life)
+						t.Errorf("producer ID in process %d: got %d, want an unused one that isn't negative", life, id)
 					}
 					seen[id] = true
 					mu.Unlock()
@@ -335,13 +314,12 @@ func TestProducerIDs_IDEM_02_are_never_given_out_again(t *testing.T) {
 		fs = n.kill()
 	}
 	n := runNode(t, fs)
-	t.Run("a caller that gives up holds nobody up", func(t *testing.T) {
+	t.Run("a caller whose context has ended does not wait for its turn", func(t *testing.T) {
 		<-n.producerIDs.turn
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
-		if _, err := n.NextProducerID(ctx); !errors.Is(err, context.Canceled) {
-			t.Fatal(err)
-		}
+		_, err := n.NextProducerID(ctx)
+		expect.ErrorIs(t, "NextProducerID with a canceled context", err, context.Canceled)
 		n.producerIDs.turn <- struct{}{}
 	})
 }
@@ -356,19 +334,22 @@ func TestPowerLossInOSMode_reuses_no_producer_ID_or_leader_epoch(t *testing.T) {
 		for range 3 {
 			for range 3 {
 				id, err := n.NextProducerID(t.Context())
-				if err != nil || ids[id] {
-					t.Fatalf("IDEM_02 seed %d: %d again, %v", seed, id, err)
+				expect.RequireNoError(t, fmt.Sprintf("seed %d: NextProducerID", seed), err)
+				if ids[id] {
+					t.Fatalf("IDEM_02 seed %d: producer ID: got %d again, want an unused one", seed, id)
 				}
 				ids[id] = true
 			}
+
 			if n.Image().Topic("a") == nil {
 				n.create("a", 1)
 			}
-			if got := n.partition("a", 0).LeaderEpoch(); got <= epoch {
-				t.Fatalf("META_10 seed %d: leader epoch %d after %d", seed, got, epoch)
-			} else {
-				epoch = got
+			previous := epoch
+			epoch = n.partition("a", 0).LeaderEpoch()
+			if epoch <= previous {
+				t.Fatalf("META_10 seed %d: leader epoch: got %d, want more than %d", seed, epoch, previous)
 			}
+
 			mustAppend(t, n.partition("a", 0), "x")
 			if _, err := n.NextProducerID(t.Context()); err != nil { // makes the block of IDs durable, and with it the topic
 				t.Fatal(err)
@@ -377,11 +358,9 @@ func TestPowerLossInOSMode_reuses_no_producer_ID_or_leader_epoch(t *testing.T) {
 			if _, err := n.NextProducerID(t.Context()); err != nil {
 				t.Fatal(err)
 			}
+
 			left := fs.Crash(vfs.CrashOptions{Unsynced: vfs.KeepSubset, Tear: true, Seed: seed})
-			n.stopped = true
-			n.cancel()
-			<-n.done
-			n.manager.Close()
+			n.stopAfterCrash()
 			fs = left
 			n = runNode(t, fs)
 		}
@@ -404,14 +383,11 @@ func TestPowerLossInOSMode_META_10_no_epoch_is_reused(t *testing.T) {
 		if err := l.Sync(); err != nil { // as a flush would
 			t.Fatal(err)
 		}
-		if p.LeaderEpoch() != life || l.LatestEpoch() != life {
-			t.Fatalf("leader epoch %d, in the log %d, in life %d", p.LeaderEpoch(), l.LatestEpoch(), life)
-		}
+		expect.RequireEqual(t, fmt.Sprintf("leader epoch after %d power losses", life), p.LeaderEpoch(), life)
+		expect.RequireEqual(t, fmt.Sprintf("latest epoch of the log after %d power losses", life), l.LatestEpoch(), life)
+
 		left := fs.Crash(vfs.CrashOptions{Unsynced: vfs.LoseUnsynced})
-		n.stopped = true
-		n.cancel()
-		<-n.done
-		n.manager.Close()
+		n.stopAfterCrash()
 		fs = left
 		n = runNode(t, fs)
 	}
@@ -426,6 +402,7 @@ func TestMetadata_writes_wait_for_space_on_a_full_disk(t *testing.T) {
 			return op.Kind == vfs.OpWrite && strings.Contains(op.Name, quorum.MetadataTopic) &&
 				!strings.HasSuffix(op.Name, quorum.ProbeFile)
 		}, vfs.ErrBudget))
+
 		done := make(chan struct{})
 		go func() {
 			n.create("a", 1)
@@ -433,9 +410,8 @@ func TestMetadata_writes_wait_for_space_on_a_full_disk(t *testing.T) {
 		}()
 		synctest.Wait()
 		time.Sleep(time.Second)
-		if n.Image().Topic("a") != nil {
-			t.Fatal("made without being stored")
-		}
+		expect.RequireEqual(t, "topic while the metadata can't be written", n.Image().Topic("a"), nil)
+
 		fs.SetFault(nil)
 		<-done
 		mustAppend(t, n.partition("a", 0), "x")
@@ -449,6 +425,7 @@ func TestStart_the_log_of_a_deleted_topic_with_the_same_name_becomes_a_stray(t *
 	n.create("a", 1)
 	mustAppend(t, n.partition("a", 0), "old")
 	n.stop()
+
 	// A crash came between a deletion's commit and the renaming of the directory, and the topic was created again.
 	testkit.Check(t, fs.Rename("/data/a-0", "/data/kept"))
 	n = runNode(t, fs)
@@ -457,13 +434,11 @@ func TestStart_the_log_of_a_deleted_topic_with_the_same_name_becomes_a_stray(t *
 	n.stop()
 	testkit.Check(t, fs.RemoveAll("/data/a-0"))
 	testkit.Check(t, fs.Rename("/data/kept", "/data/a-0"))
+
 	n = runNode(t, fs)
-	if got := contents(t, n.partition("a", 0)); len(got) != 0 {
-		t.Fatalf("META_14 the new topic has the old one's records %v", got)
-	}
-	entries, _ := fs.ReadDir("/data")
-	if !slices.ContainsFunc(entries, func(e iofs.DirEntry) bool { return strings.HasSuffix(e.Name(), "-stray") }) {
-		t.Fatal("the old records are gone")
+	expect.Equal(t, "META_14 records of the new topic", contents(t, n.partition("a", 0)), nil)
+	if len(strayDirs(fs)) == 0 {
+		t.Errorf("entries of the data directory: got %q, want a stray directory with the old records", dirNames(fs))
 	}
 }
 
@@ -479,10 +454,8 @@ func TestAMovedReplicaIsKeptIfAnUncleanElectionPassedItOver(t *testing.T) {
 		n.info("a", 0, func(p *metadata.PartitionInfo) {
 			p.Replicas, p.ISR, p.Leader, p.Recovering = []int32{2}, []int32{2}, 2, unclean
 		})
-		isStray := func(e iofs.DirEntry) bool { return strings.HasSuffix(e.Name(), "-stray") }
-		if kept := slices.ContainsFunc(testkit.Must(fs.ReadDir("/data")), isStray); kept != unclean {
-			t.Errorf("unclean election %v, but stray directory %v", unclean, kept)
-		}
+		kept := len(strayDirs(fs)) > 0
+		expect.Equal(t, fmt.Sprintf("whether there is a stray directory (unclean election: %t)", unclean), kept, unclean)
 	}
 }
 
@@ -494,17 +467,15 @@ func TestRun_returns_the_failure_of_the_metadata_log(t *testing.T) {
 	defer cancel()
 	go func() { n.done <- n.Run(ctx) }()
 	<-n.Ready()
+
 	broken := errors.New("disk gone")
 	fs.SetFault(vfs.FailWhere(func(op vfs.Op) bool { return strings.Contains(op.Name, quorum.MetadataTopic) }, broken))
 	if _, err := n.Do(t.Context(), metadatatest.Records(metadata.FeatureRecord{Name: "f", Level: 1})); err == nil {
-		t.Fatal("an operation succeeded that isn't stored")
+		t.Fatal("operation that can't be stored: got no error, want one")
 	}
-	if err := <-n.done; !errors.Is(err, broken) {
-		t.Fatal(err)
-	}
-	if n.Image().Features()["f"] != 0 {
-		t.Fatal("it shows all the same")
-	}
+	expect.RequireErrorIs(t, "result of Run", <-n.done, broken)
+	expect.Equal(t, "level of the feature that wasn't stored", n.Image().Features()["f"], 0)
+
 	fs.SetFault(nil)
 	n.manager.Close()
 }
@@ -529,16 +500,16 @@ func TestMaintenance_runs_each_task_at_its_interval(t *testing.T) {
 			w.take()
 			time.Sleep(58 * time.Second)
 			synctest.Wait()
-			if start, _, _ := p.Offsets(); start != 0 {
-				t.Fatal("before its interval is over")
-			}
+			start, _, _ := p.Offsets()
+			expect.RequireEqual(t, "log start offset before the interval is over", start, 0)
+
 			time.Sleep(3 * time.Second)
 			synctest.Wait()
-			if start, hw, _ := p.Offsets(); start != 1 || hw != 1 {
-				t.Fatalf("the log begins at %d of %d", start, hw)
-			}
+			start, highWatermark, _ := p.Offsets()
+			expect.RequireEqual(t, "log start offset after the interval", start, 1)
+			expect.RequireEqual(t, "high watermark after the interval", highWatermark, 1)
 			if n, _ := w.take(); n == 0 {
-				t.Fatal("nobody was woken")
+				t.Fatal("wake-ups of a reader by the retention: got 0, want at least 1")
 			}
 		})
 		step("flush.ms flushes", func() {
@@ -546,29 +517,25 @@ func TestMaintenance_runs_each_task_at_its_interval(t *testing.T) {
 			l, _ := p.Log()
 			mustAppend(t, p, "y")
 			if l.DurableEndOffset() == l.LogEndOffset() {
-				t.Fatal("flushed at once")
+				t.Fatalf("durable end offset before flush.ms is over: got %d, want less", l.DurableEndOffset())
 			}
 			time.Sleep(5*time.Second + time.Millisecond)
 			synctest.Wait()
-			if l.DurableEndOffset() != l.LogEndOffset() {
-				t.Fatalf("durable to %d of %d", l.DurableEndOffset(), l.LogEndOffset())
-			}
+			expect.RequireEqual(t, "durable end offset after flush.ms", l.DurableEndOffset(), l.LogEndOffset())
 		})
 		step("checkpoints are written", func() {
 			time.Sleep(2 * time.Minute)
 			synctest.Wait()
-			if _, err := fs.Stat("/data/recovery-point-offset-checkpoint"); err != nil {
-				t.Fatal(err)
-			}
+			_, err := fs.Stat("/data/recovery-point-offset-checkpoint")
+			expect.RequireNoError(t, "checkpoint file after two minutes", err)
 		})
-		step("META_34 files of deleted topics go", func() {
+		step("META_34 the files of deleted topics are removed", func() {
 			n.remove("a")
 			time.Sleep(2 * time.Minute)
 			synctest.Wait()
-			entries, _ := fs.ReadDir("/data")
-			for _, e := range entries {
-				if strings.HasPrefix(e.Name(), "a-") {
-					t.Fatal(e.Name())
+			for _, name := range dirNames(fs) {
+				if strings.HasPrefix(name, "a-") {
+					t.Fatalf("%s exists two minutes after its topic's deletion, want it removed", name)
 				}
 			}
 		})

@@ -5,13 +5,13 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"reflect"
 	"strings"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage"
 )
@@ -21,31 +21,30 @@ func TestOperations_survive_the_way_to_another_node(t *testing.T) {
 	for _, k := range operations() {
 		c, err := encodeOperation(context.Background(), k.op)
 		if err != nil {
-			t.Fatalf("%T: %v", k.op, err)
+			t.Fatalf("encoding %T: %v", k.op, err)
 		}
 		if seen[c.Name] {
 			t.Errorf("two operations are called %s", c.Name)
 		}
 		seen[c.Name] = true
-		if op, err := decodeOperation(c); err != nil || !reflect.DeepEqual(op, k.op) {
-			t.Errorf("%T came as %#v, %v", k.op, op, err)
-		}
+		op, err := decodeOperation(c)
+		expect.ErrorIs(t, "decoding "+c.Name, err, nil)
+		expect.Equal(t, "decoded "+c.Name, op, k.op)
 	}
+
 	nobody, all := metadata.ElectLeaders{Topics: []metadata.PartitionsOf{}}, metadata.ElectLeaders{}
 	for _, op := range []metadata.ElectLeaders{nobody, all} { // empty: no partition; nil means every partition
 		c, err := encodeOperation(context.Background(), op)
 		testkit.Check(t, err)
-		if got, err := decodeOperation(c); err != nil || (got.(metadata.ElectLeaders).Topics == nil) != (op.Topics == nil) {
-			t.Errorf("%#v came as %#v, %v", op, got, err)
-		}
+		got, err := decodeOperation(c)
+		expect.RequireNoError(t, "decoding ElectLeaders", err)
+		expect.Equal(t, "topics of the decoded ElectLeaders", got.(metadata.ElectLeaders).Topics, op.Topics)
 	}
-	if _, err := decodeOperation(operationCall{Name: "FormatDisk"}); !errors.Is(err, errBadCall) {
-		t.Error("unknown operation:", err)
-	}
-	if _, err := decodeOperation(operationCall{Name: "DeleteTopics", Operation: json.RawMessage("[")}); !errors.Is(err,
-		errBadCall) {
-		t.Error("broken operation:", err)
-	}
+
+	_, err := decodeOperation(operationCall{Name: "FormatDisk"})
+	expect.ErrorIs(t, "decoding an unknown operation", err, errBadCall)
+	_, err = decodeOperation(operationCall{Name: "DeleteTopics", Operation: json.RawMessage("[")})
+	expect.ErrorIs(t, "decoding a malformed operation", err, errBadCall)
 }
 
 func TestResults_survive_the_way_to_another_node(t *testing.T) {
@@ -54,34 +53,33 @@ func TestResults_survive_the_way_to_another_node(t *testing.T) {
 	b, err := json.Marshal(want)
 	testkit.Check(t, err)
 	got, err := decodeResult(metadata.AlterConfigs{}, b)
-	if err != nil || !reflect.DeepEqual(got, want) {
-		t.Errorf("%#v, %v", got, err)
-	}
+	expect.RequireNoError(t, "decoding the result", err)
+	expect.Equal[any](t, "decoded result", got, want)
 }
 
 func TestErrors_survive_the_way_to_another_node(t *testing.T) {
 	for _, s := range sentinels() {
 		err := s.err
 		got := overTheWire(t, fmt.Errorf("that is why: %w", err))
-		if !errors.Is(got, err) || got.Error() != "that is why: "+err.Error() {
-			t.Errorf("%v came as %v", err, got)
-		}
+		expect.ErrorIs(t, "received error "+s.name, got, err)
+		expect.Equal(t, "text of the received error "+s.name, fmt.Sprint(got), "that is why: "+err.Error())
 		if err != storage.ErrNoSpace && errors.Is(got, storage.ErrNoSpace) { //nolint:errorlint // the sentinel itself
-			t.Errorf("%v came as a lack of room", err)
+			t.Errorf("received error %s: got one that wraps %v, want only %v", s.name, storage.ErrNoSpace, err)
 		}
 	}
+
 	var rejection *metadata.APIError
-	if got := overTheWire(t, fmt.Errorf("row: %w",
-		metadata.NewAPIError(kerr.InvalidPartitions, "there are %d", 3))); !errors.As(got, &rejection) ||
-		rejection.Kafka != kerr.InvalidPartitions || rejection.Message != "there are 3" {
-		t.Errorf("a refusal came as %v", got)
+	got := overTheWire(t, fmt.Errorf("row: %w", metadata.NewAPIError(kerr.InvalidPartitions, "there are %d", 3)))
+	if !errors.As(got, &rejection) {
+		t.Fatalf("received rejection: got %v, want an APIError", got)
 	}
-	if got := overTheWire(t, fmt.Errorf("no: %w", kerr.NotController)); !errors.Is(got, kerr.NotController) {
-		t.Errorf("Kafka's error came as %v", got)
+	if rejection.Kafka != kerr.InvalidPartitions {
+		t.Errorf("Kafka error of the received rejection: got %v, want %v", rejection.Kafka, kerr.InvalidPartitions)
 	}
-	if got := (*remoteError)(nil).restore(); got != nil {
-		t.Errorf("no error came as %v", got)
-	}
+	expect.Equal(t, "message of the received rejection", rejection.Message, "there are 3")
+
+	expect.ErrorIs(t, "received Kafka error", overTheWire(t, fmt.Errorf("no: %w", kerr.NotController)), kerr.NotController)
+	expect.ErrorIs(t, "response without an error", (*remoteError)(nil).restore(), nil)
 }
 
 // The text is that of released versions.
@@ -89,16 +87,17 @@ func TestAn_operation_that_an_older_controller_does_not_know_is_an_unsupported_v
 	var a controllerResponse
 	testkit.Check(t, json.Unmarshal([]byte(`{"Error":{"Message":`+
 		`"a request of another node can't be understood: operation \"CreateACLs\""}}`), &a))
-	if err := orUnsupported(metadata.CreateACLs{}, a.Error.restore()); !errors.Is(err, kerr.UnsupportedVersion) {
-		t.Error(err)
-	}
-	_, err := decodeOperation(operationCall{Name: "DeleteACLs"})
+	err := orUnsupported(metadata.CreateACLs{}, a.Error.restore())
+	expect.ErrorIs(t, "CreateACLs on an older controller", err, kerr.UnsupportedVersion)
+
+	_, err = decodeOperation(operationCall{Name: "DeleteACLs"})
 	if err := orUnsupported(metadata.CreateACLs{}, overTheWire(t, err)); errors.Is(err, kerr.UnsupportedVersion) {
-		t.Error("another operation is unknown:", err)
+		t.Errorf("CreateACLs with an error about DeleteACLs: got %v, want no UNSUPPORTED_VERSION", err)
 	}
+
 	_, err = decodeOperation(operationCall{Name: "CreateRights"})
-	if !strings.HasSuffix(err.Error(), unknownOperation("CreateRights")) {
-		t.Error(err)
+	if want := unknownOperation("CreateRights"); !strings.HasSuffix(fmt.Sprint(err), want) {
+		t.Errorf("decoding an unknown operation: got %v, want an error that ends with %q", err, want)
 	}
 }
 

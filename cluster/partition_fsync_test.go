@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -14,6 +13,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/metadata/metadatatest"
 	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/batch"
@@ -60,6 +60,7 @@ func TestFsync_commits_a_record_only_after_its_sync(t *testing.T) {
 			}}, fsyncing)
 			n.create("a", 1)
 			p := n.partition("a", 0)
+
 			first := mustAppend(t, p, "first")
 			_, committed := await(t, p, first.LastOffset)
 			synctest.Wait()
@@ -69,31 +70,27 @@ func TestFsync_commits_a_record_only_after_its_sync(t *testing.T) {
 				_, done := await(t, p, info.LastOffset)
 				later = append(later, done)
 			}
-			if !errors.Is(committed(), errStillWaiting) {
-				t.Fatal("acknowledged before the sync")
-			}
-			if r := read(t, p, fetch(0)); r.HighWatermark != 0 || r.Records.Bytes != 0 {
-				t.Fatalf("what isn't durable is read: %+v", r)
-			}
+
+			expect.RequireErrorIs(t, "first append during its sync", committed(), errStillWaiting)
+			r := read(t, p, fetch(0))
+			expect.RequireEqual(t, "high watermark during the sync", r.HighWatermark, 0)
+			expect.RequireEqual(t, "bytes read during the sync", r.Records.Bytes, 0)
+
 			w := newTestWatcher()
 			p.Watch(w)
 			close(release)
 			synctest.Wait()
-			for _, done := range append(later, committed) {
-				if done() != nil {
-					t.Fatal(done())
-				}
+			expect.RequireNoError(t, "first append after the sync", committed())
+			for i, done := range later {
+				expect.RequireNoError(t, fmt.Sprintf("later append %d after the sync", i), done())
 			}
-			if got := syncs.Load(); got != 2 {
-				t.Errorf("%d syncs for 101 appends", got)
-			}
-			if _, bytes := w.take(); bytes != p.Size() {
-				t.Errorf("woken for %d bytes of %d", bytes, p.Size())
-			}
+			expect.Equal(t, "syncs for 101 appends", syncs.Load(), 2)
+			_, bytes := w.take()
+			expect.Equal(t, "bytes that a reader was woken for", bytes, p.Size())
 			n.stop()
 		})
 	})
-	t.Run("what nobody waits for is synced with the next, when somebody waits, or by and by", func(t *testing.T) {
+	t.Run("a lazy append is synced with the next append, when it is awaited, or after a delay", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			var syncs atomic.Int64
 			n := runNode(t, slowSync{newMem(), func(name string) {
@@ -112,27 +109,28 @@ func TestFsync_commits_a_record_only_after_its_sync(t *testing.T) {
 			want := func(what string, n, highWatermark int64) {
 				t.Helper()
 				synctest.Wait()
-				if _, got, _ := p.Offsets(); got != highWatermark || syncs.Load() != n {
-					t.Fatalf("%s: %d syncs, not %d, high watermark %d, not %d", what, syncs.Load(), n, got, highWatermark)
-				}
+				_, got, _ := p.Offsets()
+				expect.RequireEqual(t, "syncs "+what, syncs.Load(), n)
+				expect.RequireEqual(t, "high watermark "+what, got, highWatermark)
 			}
+
 			lazy()
-			want("lazy", 0, 0)
+			want("after the first lazy append", 0, 0)
 			mustAppend(t, p, "other")
-			want("with the next", 1, 2)
+			want("after an ordinary append", 1, 2)
+
 			info := lazy()
-			want("lazy", 1, 2)
+			want("after the second lazy append", 1, 2)
 			if already, done := await(t, p, info.LastOffset); already || done() != nil {
 				synctest.Wait()
-				if done() != nil {
-					t.Fatal(done())
-				}
+				expect.RequireNoError(t, "awaited lazy append", done())
 			}
-			want("awaited", 2, 3)
+			want("after the lazy append was awaited", 2, 3)
+
 			lazy()
-			want("lazy", 2, 3)
+			want("after the third lazy append", 2, 3)
 			time.Sleep(2 * replica.LazySyncMillis * time.Millisecond)
-			want("by and by", 3, 4)
+			want("after the delay", 3, 4)
 			n.stop()
 		})
 	})
@@ -150,34 +148,32 @@ func TestFsync_commits_a_record_only_after_its_sync(t *testing.T) {
 			}, broken))
 			w := newTestWatcher()
 			p.Watch(w)
+
 			info := mustAppend(t, p, "x")
 			_, committed := await(t, p, info.LastOffset)
 			synctest.Wait()
-			if !errors.Is(committed(), storage.ErrStorage) || !errors.Is(committed(), broken) {
-				t.Fatal(committed())
-			}
+			expect.RequireErrorIs(t, "append whose sync fails", committed(), storage.ErrStorage)
+			expect.RequireErrorIs(t, "append whose sync fails", committed(), broken)
 			if woken, _ := w.take(); woken == 0 {
-				t.Error("readers sleep on")
+				t.Error("wake-ups of a reader by the failure: got 0, want at least 1")
 			}
-			for what, p := range map[string]*replica.Partition{"the log itself": p, "one beside it": neighbour} {
-				if _, err := p.Append(replica.AppendRequest{Batch: testBatch("y"), Acks: 1}); !errors.Is(err,
-					storage.ErrStorage) {
-					t.Errorf("fail-stop: %s: %v", what, err)
-				}
+
+			for what, p := range map[string]*replica.Partition{"the failed log": p, "a log in its directory": neighbour} {
+				_, err := p.Append(replica.AppendRequest{Batch: testBatch("y"), Acks: 1})
+				expect.ErrorIs(t, "append to "+what, err, storage.ErrStorage)
 			}
-			if _, late := await(t, p, info.LastOffset); !errors.Is(late(), storage.ErrStorage) {
-				t.Error(late())
-			}
+			_, late := await(t, p, info.LastOffset)
+			expect.ErrorIs(t, "wait for the commit after the failure", late(), storage.ErrStorage)
+
 			info = mustAppend(t, other, "z")
 			_, _ = await(t, other, info.LastOffset)
 			synctest.Wait()
-			if already, _ := await(t, other, info.LastOffset); !already {
-				t.Error("a log in another directory stands still")
-			}
+			already, _ := await(t, other, info.LastOffset)
+			expect.Equal(t, "whether a record in another directory is committed", already, true)
 			n.stop()
 		})
 	})
-	t.Run("Durable: what was acknowledged survives a power cut", func(t *testing.T) {
+	t.Run("acknowledged records survive a power loss", func(t *testing.T) {
 		for seed := range uint64(10) {
 			fs := vfs.NewMem(vfs.MemOptions{TrackSync: true})
 			n := runNode(t, fs, fsyncing)
@@ -193,15 +189,12 @@ func TestFsync_commits_a_record_only_after_its_sync(t *testing.T) {
 				}
 				want = append(want, v)
 			}
+
 			left := fs.Crash(vfs.CrashOptions{Unsynced: vfs.KeepSubset, Tear: true, Seed: seed})
-			n.stopped = true
-			n.cancel()
-			<-n.done
-			n.manager.Close()
+			n.stopAfterCrash()
 			again := runNode(t, left, fsyncing)
-			if got := contents(t, again.partition("a", 0)); !slices.Equal(got, want) {
-				t.Fatalf("seed %d: %v", seed, got)
-			}
+			expect.RequireEqual(t, fmt.Sprintf("seed %d: records after the power loss", seed),
+				contents(t, again.partition("a", 0)), want)
 			again.stop()
 		}
 	})
@@ -223,7 +216,7 @@ func TestFsync_acknowledged_records_are_readable(t *testing.T) {
 			testkit.Check(t, err)
 			return found.Offset + 1
 		}},
-		{"FETCH_08 records without patience", func(t *testing.T, p *replica.Partition) int64 {
+		{"FETCH_08 a fetch that doesn't wait", func(t *testing.T, p *replica.Partition) int64 {
 			r := fetch(0)
 			r.Acknowledged = true
 			result, err := p.Read(r)
@@ -240,17 +233,13 @@ func TestFsync_acknowledged_records_are_readable(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			d := newFsyncing(t, []int32{1})
 			d.append(1)
-			if d.wants(t, "asked by nobody", 0); d.syncs != 0 {
-				t.Fatal("acks 1 has waited for a sync")
-			}
-			if end := c.ask(t, d.p); end != 1 {
-				t.Errorf("the end is %d", end)
-			}
-			d.wants(t, "asked", 1)
+			d.wants(t, "after an append with acks=1", 0)
+			expect.RequireEqual(t, "syncs after an append with acks=1", d.syncs, 0)
+
+			expect.Equal(t, "end offset in the response", c.ask(t, d.p), 1)
+			d.wants(t, "after the request", 1)
 			d.later()
-			if d.syncs != 1 {
-				t.Errorf("%d syncs for one record", d.syncs)
-			}
+			expect.Equal(t, "syncs for one record", d.syncs, 1)
 		})
 	}
 	t.Run("a duplicate is acknowledged too", func(t *testing.T) {
@@ -258,19 +247,19 @@ func TestFsync_acknowledged_records_are_readable(t *testing.T) {
 		d.appendOf(1, -1)
 		d.appendOf(1, 1)
 		_, _, _ = d.p.Offsets()
-		d.wants(t, "sent again with acks 1", 1)
+		d.wants(t, "after a duplicate with acks=1", 1)
 	})
-	t.Run("acks all and other replicas are waited for by nobody", func(t *testing.T) {
+	t.Run("a request forces no sync for acks=all or while another replica lacks the record", func(t *testing.T) {
 		d := newFsyncing(t, []int32{1})
 		d.append(-1)
 		_, _, _ = d.p.Offsets()
-		d.wants(t, "not acknowledged yet", 0)
+		d.wants(t, "before an append with acks=all is acknowledged", 0)
+
 		d = newFsyncing(t, []int32{1, 2})
 		d.append(1)
 		_, _, _ = d.p.Offsets()
-		if d.wants(t, "another replica lacks it", 0); d.syncs != 0 {
-			t.Errorf("%d syncs that commit nothing", d.syncs)
-		}
+		d.wants(t, "while another replica lacks the record", 0)
+		expect.Equal(t, "syncs while another replica lacks the record", d.syncs, 0)
 	})
 }
 
@@ -333,9 +322,8 @@ func (d *fsyncing) later() {
 	}
 }
 
-func (d *fsyncing) wants(t *testing.T, what string, highWatermark int64) {
+func (d *fsyncing) wants(t *testing.T, when string, highWatermark int64) {
 	t.Helper()
-	if _, got, _ := d.p.OffsetsNoSync(); got != highWatermark {
-		t.Errorf("%s: the high watermark is %d, not %d", what, got, highWatermark)
-	}
+	_, got, _ := d.p.OffsetsNoSync()
+	expect.Equal(t, "high watermark "+when, got, highWatermark)
 }

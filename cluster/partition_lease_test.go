@@ -1,6 +1,10 @@
 package cluster
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/kbroker/kbroker/internal/testutil/expect"
+)
 
 func TestNode_reports_when_its_lease_expires(t *testing.T) {
 	n := runNode(t, newMem())
@@ -10,7 +14,5 @@ func TestNode_reports_when_its_lease_expires(t *testing.T) {
 	n.leaseChanged(true)
 	n.leaseChanged(false)
 	<-ended
-	if len(ended) > 0 {
-		t.Error("it said so twice")
-	}
+	expect.Equal(t, "further calls for one expired lease", len(ended), 0)
 }

@@ -1,13 +1,13 @@
 package cluster
 
 import (
-	"errors"
+	"fmt"
 	"strings"
 	"testing"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/replica"
-	"github.com/kbroker/kbroker/internal/testutil/testkit"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/batch"
 	"github.com/kbroker/kbroker/storage/batch/batchtest"
@@ -21,7 +21,9 @@ func fetch(offset int64) replica.ReadRequest {
 func read(t testing.TB, p *replica.Partition, r replica.ReadRequest) replica.ReadResult {
 	t.Helper()
 	result, err := p.Read(r)
-	testkit.Check(t, err)
+	if err != nil {
+		t.Fatalf("read of %v at offset %d: %v", p.Name(), r.Offset, err)
+	}
 	result.Records.Release()
 	return result
 }
@@ -38,35 +40,29 @@ func TestRead_FETCH_checks_the_offset_and_the_epochs(t *testing.T) {
 	}
 	t.Run("13 outside of the log is out of range", func(t *testing.T) {
 		for _, offset := range []int64{-1, 0, 2, 21, 1 << 40} {
-			if _, err := p.Read(fetch(offset)); !errors.Is(err, storage.ErrOffsetOutOfRange) {
-				t.Errorf("%d: %v", offset, err)
-			}
+			_, err := p.Read(fetch(offset))
+			expect.ErrorIs(t, fmt.Sprint("read at offset ", offset), err, storage.ErrOffsetOutOfRange)
 		}
 	})
 	t.Run("13 at the end is empty", func(t *testing.T) {
-		if r := read(t, p, fetch(20)); r.Records.Bytes != 0 || r.Records.Next != 20 {
-			t.Fatalf("%+v", r)
-		}
+		r := read(t, p, fetch(20))
+		expect.Equal(t, "bytes read", r.Records.Bytes, 0)
+		expect.Equal(t, "next offset", r.Records.Next, 20)
 	})
 	t.Run("15 the offsets are one view", func(t *testing.T) {
-		if r := read(t, p, fetch(5)); r.HighWatermark != 20 || r.LastStableOffset != 20 || r.LogStartOffset != 3 ||
-			r.Records.Next != 20 {
-			t.Fatalf("%+v", r)
-		}
+		r := read(t, p, fetch(5))
+		expect.Equal(t, "high watermark", r.HighWatermark, 20)
+		expect.Equal(t, "last stable offset", r.LastStableOffset, 20)
+		expect.Equal(t, "log start offset", r.LogStartOffset, 3)
+		expect.Equal(t, "next offset", r.Records.Next, 20)
 	})
 	t.Run("17 aborted transactions are a list for read_committed only", func(t *testing.T) {
 		r := fetch(5)
-		if read(t, p, r).Aborted != nil {
-			t.Fatal("not nil")
-		}
+		expect.Equal(t, "aborted transactions for read_uncommitted", read(t, p, r).Aborted, nil)
 		r.Isolation = replica.ReadCommitted
-		if read(t, p, r).Aborted == nil {
-			t.Fatal("nil")
-		}
+		expect.Equal(t, "aborted transactions for read_committed", read(t, p, r).Aborted, []storage.AbortedTxn{})
 		r.Offset = 20
-		if read(t, p, r).Aborted == nil {
-			t.Fatal("nil at the end")
-		}
+		expect.Equal(t, "aborted transactions for read_committed at the end", read(t, p, r).Aborted, []storage.AbortedTxn{})
 	})
 	t.Run("24 leader epochs are compared", func(t *testing.T) {
 		n.info("a", 0, func(p *metadata.PartitionInfo) { p.LeaderEpoch = 5; p.PartitionEpoch++ })
@@ -75,14 +71,14 @@ func TestRead_FETCH_checks_the_offset_and_the_epochs(t *testing.T) {
 			0: replica.ErrFencedLeaderEpoch, 6: replica.ErrUnknownLeaderEpoch} {
 			r := fetch(5)
 			r.CurrentLeaderEpoch = epoch
-			if result, err := p.Read(r); !errors.Is(err, want) {
-				t.Errorf("%d: %v", epoch, err)
-			} else if err == nil {
+			result, err := p.Read(r)
+			expect.ErrorIs(t, fmt.Sprint("read with the current leader epoch ", epoch), err, want)
+			if err == nil {
 				result.Records.Release()
 			}
 		}
 	})
-	t.Run("29 another history is told by its end", func(t *testing.T) {
+	t.Run("29 a diverging reader gets the end of its epoch", func(t *testing.T) {
 		for _, c := range []struct {
 			offset    int64
 			epoch     int32
@@ -99,18 +95,13 @@ func TestRead_FETCH_checks_the_offset_and_the_epochs(t *testing.T) {
 			r := fetch(c.offset)
 			r.LastFetchedEpoch = c.epoch
 			result, err := p.Read(r)
-			if !errors.Is(err, c.err) {
-				t.Errorf("%+v: %v", c, err)
+			what := fmt.Sprintf("read at offset %d with the last fetched epoch %d", c.offset, c.epoch)
+			if !expect.ErrorIs(t, what, err, c.err) || err != nil {
 				continue
 			}
-			if err != nil {
-				continue
-			}
-			if (result.Diverging == nil) != (c.diverging == nil) || c.diverging != nil && *result.Diverging != *c.diverging {
-				t.Errorf("%+v: diverging %+v", c, result.Diverging)
-			}
-			if result.Diverging != nil && result.Records.Bytes != 0 {
-				t.Errorf("%+v: records of another history", c)
+			expect.Equal(t, "diverging epoch of a "+what, result.Diverging, c.diverging)
+			if result.Diverging != nil {
+				expect.Equal(t, "bytes of a diverging "+what, result.Records.Bytes, 0)
 			}
 			result.Records.Release()
 		}
@@ -125,26 +116,25 @@ func TestRead_FETCH_10_reports_an_older_segment(t *testing.T) {
 	for range 3 {
 		mustAppend(t, p, strings.Repeat("x", 600_000))
 	}
-	if !read(t, p, fetch(0)).OlderSegment || read(t, p, fetch(2)).OlderSegment {
-		t.Fatal("wrong")
-	}
+	expect.Equal(t, "OlderSegment at offset 0", read(t, p, fetch(0)).OlderSegment, true)
+	expect.Equal(t, "OlderSegment at offset 2", read(t, p, fetch(2)).OlderSegment, false)
 }
 
 func TestOffsets_LOFF_lookups_see_only_committed_records(t *testing.T) {
 	n := runNode(t, newMem())
 	n.create("a", 1)
 	p := n.partition("a", 0)
-	none := func(t *testing.T, got storage.TimestampOffset, err error) {
+	none := func(t *testing.T, what string, got storage.TimestampOffset, err error) {
 		t.Helper()
-		if err != nil || got.Offset != -1 || got.TimestampMillis != -1 {
-			t.Fatalf("%+v, %v", got, err)
-		}
+		expect.RequireNoError(t, "lookup of "+what, err)
+		expect.Equal(t, "offset for "+what, got.Offset, -1)
+		expect.Equal(t, "timestamp for "+what, got.TimestampMillis, -1)
 	}
 	t.Run("04 an empty log has nothing", func(t *testing.T) {
 		got, err := p.OffsetForTimestamp(0, replica.ReadUncommitted)
-		none(t, got, err)
+		none(t, "timestamp 0", got, err)
 		got, err = p.MaxTimestamp()
-		none(t, got, err)
+		none(t, "the largest timestamp", got, err)
 	})
 	at := func(millis ...int64) {
 		t.Helper()
@@ -158,46 +148,43 @@ func TestOffsets_LOFF_lookups_see_only_committed_records(t *testing.T) {
 	}
 	at(100, 200)
 	n.info("a", 0, func(p *metadata.PartitionInfo) {
-		p.Replicas, p.ISR = []int32{1, 2},
-			[]int32{1, 2}
+		p.Replicas, p.ISR = []int32{1, 2}, []int32{1, 2}
 		p.PartitionEpoch++
 	})
 	at(50) // above the high watermark
 	t.Run("03 the first record at or after", func(t *testing.T) {
-		if got, err := p.OffsetForTimestamp(0, replica.ReadUncommitted); err != nil ||
-			got != (storage.TimestampOffset{Offset: 0, TimestampMillis: 100}) {
-			t.Fatalf("%+v, %v", got, err)
-		}
-		if got, err := p.OffsetForTimestamp(101, replica.ReadCommitted); err != nil ||
-			got != (storage.TimestampOffset{Offset: 1, TimestampMillis: 200}) {
-			t.Fatalf("%+v, %v", got, err)
-		}
+		got, err := p.OffsetForTimestamp(0, replica.ReadUncommitted)
+		expect.RequireNoError(t, "lookup of timestamp 0", err)
+		expect.Equal(t, "record for timestamp 0", got, storage.TimestampOffset{Offset: 0, TimestampMillis: 100})
+		got, err = p.OffsetForTimestamp(101, replica.ReadCommitted)
+		expect.RequireNoError(t, "lookup of timestamp 101", err)
+		expect.Equal(t, "record for timestamp 101", got, storage.TimestampOffset{Offset: 1, TimestampMillis: 200})
 	})
 	t.Run("04 what only a record above the high watermark could be isn't found", func(t *testing.T) {
 		got, err := p.OffsetForTimestamp(201, replica.ReadUncommitted)
-		none(t, got, err)
+		none(t, "timestamp 201", got, err)
 	})
 	t.Run("05 the largest timestamp, not above the high watermark", func(t *testing.T) {
-		if got, err := p.MaxTimestamp(); err != nil || got.Offset != 1 || got.TimestampMillis != 200 {
-			t.Fatalf("%+v, %v", got, err)
-		}
+		got, err := p.MaxTimestamp()
+		expect.RequireNoError(t, "lookup of the largest timestamp", err)
+		expect.Equal(t, "offset of the largest timestamp", got.Offset, 1)
+		expect.Equal(t, "largest timestamp", got.TimestampMillis, 200)
 	})
 	t.Run("02 latest is the high watermark", func(t *testing.T) {
-		if _, hw, lso := p.Offsets(); hw != 2 || lso != 2 || p.LogEndOffset() != 3 {
-			t.Fatal(hw, lso)
-		}
+		_, highWatermark, lastStable := p.Offsets()
+		expect.Equal(t, "high watermark", highWatermark, 2)
+		expect.Equal(t, "last stable offset", lastStable, 2)
+		expect.Equal(t, "log end offset", p.LogEndOffset(), 3)
 	})
 	t.Run("13 an epoch ends where the next begins, the latest at the log's end", func(t *testing.T) {
 		n.info("a", 0, func(p *metadata.PartitionInfo) { p.LeaderEpoch = 4; p.PartitionEpoch++ })
 		mustAppend(t, p, "z")
 		for epoch, want := range map[int32]storage.EpochEnd{0: {Epoch: 0, EndOffset: 3}, 3: {Epoch: 0, EndOffset: 3},
 			4: {Epoch: 4, EndOffset: 4}, 5: {Epoch: -1, EndOffset: -1}} {
-			if got := p.EndOffsetForEpoch(epoch); got != want {
-				t.Errorf("%d: %+v, want %+v", epoch, got, want)
-			}
+			expect.Equal(t, fmt.Sprint("end of epoch ", epoch), p.EndOffsetForEpoch(epoch), want)
 		}
-		if p.EpochOf(0) != 0 || p.EpochOf(3) != 4 || p.EpochOf(4) != 4 {
-			t.Error(p.EpochOf(0), p.EpochOf(3), p.EpochOf(4))
+		for offset, want := range map[int64]int32{0: 0, 3: 4, 4: 4} {
+			expect.Equal(t, fmt.Sprint("leader epoch of offset ", offset), p.EpochOf(offset), want)
 		}
 	})
 }

@@ -2,8 +2,7 @@ package cluster
 
 import (
 	"context"
-	"errors"
-	"slices"
+	"fmt"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -11,6 +10,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/metadata/metadatatest"
 	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/batch"
@@ -77,12 +77,12 @@ func (r *pairedReplica) fetchOnce(leader *pairedReplica) {
 	r.t.Helper()
 	f, ok := r.Following()
 	if !ok {
-		r.t.Fatal("it follows nobody")
+		r.t.Fatalf("replica %d follows no leader, want it to follow %d", r.id, leader.id)
 	}
 	got, err := leader.ReadAsReplica(replica.ReplicaRead{ReplicaID: r.id, ReplicaEpoch: r.brokers[r.id].Epoch,
 		Offset: f.Offset, LogStart: f.LogStart, MaxBytes: 1 << 20,
 		CurrentLeaderEpoch: f.LeaderEpoch, LastFetchedEpoch: f.LastFetchedEpoch})
-	testkit.Check(r.t, err)
+	expect.RequireNoError(r.t, "follower's fetch", err)
 	if got.Diverging != nil {
 		err = r.Diverged(f.LeaderEpoch, *got.Diverging)
 	} else {
@@ -92,7 +92,7 @@ func (r *pairedReplica) fetchOnce(leader *pairedReplica) {
 		}
 		err = r.Replicated(f.LeaderEpoch, b, got.HighWatermark, got.LogStartOffset)
 	}
-	testkit.Check(r.t, err)
+	expect.RequireNoError(r.t, "handling the response to a follower's fetch", err)
 }
 
 // led returns the partition's metadata once the broker by leads it with the given epoch.
@@ -110,54 +110,43 @@ func TestLeaderChange_REPL_03_15_PROD_26_keeps_committed_records_and_fails_the_o
 			_, err := two.Append(replica.AppendRequest{Batch: batchtest.Parse(records), Acks: -1})
 			return err
 		}
-		if err := send(0); !errors.Is(err, replica.ErrNotLeader) {
-			t.Fatalf("before it leads: %v", err)
-		}
+		expect.RequireErrorIs(t, "first batch before the replica leads", send(0), replica.ErrNotLeader)
 		two.Update(led(info, 2, 2), 1)
-		if err := send(1); !errors.Is(err, storage.ErrOutOfOrderSequence) {
-			t.Fatalf("the second batch: %v", err)
-		}
+		expect.RequireErrorIs(t, "second batch once it leads", send(1), storage.ErrOutOfOrderSequence)
 		for sequence := range int32(2) {
-			if err := send(sequence); err != nil {
-				t.Fatalf("batch %d again: %v", sequence, err)
-			}
+			expect.RequireNoError(t, fmt.Sprint("retry of sequence ", sequence), send(sequence))
 		}
 	})
-	t.Run("who waits for a commit, or for records, is told at once", func(t *testing.T) {
+	t.Run("waiting producers, readers and followers are notified immediately", func(t *testing.T) {
 		one, _, info := handPair(t)
 		a := one.put(testBatch("a"))
 		already, done := await(t, one.Partition, a.LastOffset)
 		readers, followers := newTestWatcher(), newTestWatcher()
 		one.Watch(readers)
 		one.WatchEnd(followers)
+
 		one.Update(led(info, 2, 2), 1)
-		if already || !errors.Is(done(), replica.ErrNotLeader) {
-			t.Fatal(already, done())
-		}
+		expect.RequireEqual(t, "whether the record was committed without the follower", already, false)
+		expect.RequireErrorIs(t, "wait for the commit after the leader change", done(), replica.ErrNotLeader)
 		for what, w := range map[string]*testWatcher{"readers": readers, "followers": followers} {
 			if woken, _ := w.take(); woken == 0 {
-				t.Errorf("%s sleep on", what)
+				t.Errorf("wake-ups of %s by the leader change: got 0, want at least 1", what)
 			}
 		}
-		if _, err := one.Append(replica.AppendRequest{Batch: testBatch("b"), Acks: 1}); !errors.Is(err,
-			replica.ErrNotLeader) {
-			t.Error(err)
-		}
-		if _, err := one.Read(fetch(0)); !errors.Is(err, replica.ErrNotLeader) {
-			t.Error(err)
-		}
-		if _, err := one.ReadAsReplica(replica.ReplicaRead{ReplicaID: 2, CurrentLeaderEpoch: 1,
-			LastFetchedEpoch: -1}); !errors.Is(err, replica.ErrNotLeader) {
-			t.Error(err)
-		}
+
+		_, err := one.Append(replica.AppendRequest{Batch: testBatch("b"), Acks: 1})
+		expect.ErrorIs(t, "append to the former leader", err, replica.ErrNotLeader)
+		_, err = one.Read(fetch(0))
+		expect.ErrorIs(t, "read from the former leader", err, replica.ErrNotLeader)
+		_, err = one.ReadAsReplica(replica.ReplicaRead{ReplicaID: 2, CurrentLeaderEpoch: 1, LastFetchedEpoch: -1})
+		expect.ErrorIs(t, "follower's fetch from the former leader", err, replica.ErrNotLeader)
 	})
 	t.Run("what was appended under an earlier leadership isn't taken for committed, whatever is at its offset now",
 		func(t *testing.T) {
 			one, two, info := handPair(t)
 			lost := one.put(testBatch("lost"))
-			if lost.LeaderEpoch != 1 {
-				t.Fatal(lost.LeaderEpoch)
-			}
+			expect.RequireEqual(t, "leader epoch of the append", lost.LeaderEpoch, 1)
+
 			one.Update(led(info, 2, 2), 1)
 			two.Update(led(info, 2, 2), 1)
 			two.put(testBatch("kept"))
@@ -167,33 +156,27 @@ func TestLeaderChange_REPL_03_15_PROD_26_keeps_committed_records_and_fails_the_o
 			one.Update(led(info, 1, 3), 1)
 			two.Update(led(info, 1, 3), 1)
 			two.fetchOnce(one)
-			if _, hw, _ := one.Offsets(); hw != 1 {
-				t.Fatalf("high watermark %d", hw)
-			}
-			if one.Committed(lost.LastOffset, lost.LeaderEpoch) {
-				t.Error("taken for committed")
-			}
+
+			_, highWatermark, _ := one.Offsets()
+			expect.RequireEqual(t, "high watermark", highWatermark, 1)
+			expect.Equal(t, "whether the lost record counts as committed", one.Committed(lost.LastOffset, lost.LeaderEpoch),
+				false)
 			var told error
-			if already, _ := one.AwaitCommitted(lost.LastOffset, lost.LeaderEpoch, func(err error) { told = err }); already ||
-				!errors.Is(told, replica.ErrNotLeader) {
-				t.Error(already, told)
-			}
-			if got := contents(t, one.Partition); !slices.Equal(got, []string{"kept"}) {
-				t.Error(got)
-			}
+			already, _ := one.AwaitCommitted(lost.LastOffset, lost.LeaderEpoch, func(err error) { told = err })
+			expect.Equal(t, "whether AwaitCommitted finds the lost record committed", already, false)
+			expect.ErrorIs(t, "wait for the commit of the lost record", told, replica.ErrNotLeader)
+			expect.Equal(t, "records", contents(t, one.Partition), []string{"kept"})
 		})
 	t.Run("a follower that knows of no commit keeps what may be committed", func(t *testing.T) {
 		one, two, info := handPair(t)
 		one.put(testBatch("a"))
 		two.fetchOnce(one)
 		two.fetchOnce(one) // now the record is committed, but broker 2 doesn't know
-		two.put2(t, led(info, 2, 2))
+		two.becomeLeader(t, led(info, 2, 2))
 		one.Update(led(info, 2, 2), 1)
 		one.fetchOnce(two)
 		one.fetchOnce(two)
-		if got := contents(t, two.Partition); !slices.Equal(got, []string{"a"}) {
-			t.Error(got)
-		}
+		expect.Equal(t, "records of the new leader", contents(t, two.Partition), []string{"a"})
 	})
 	t.Run("a follower that begins beyond its leader's end goes back there, and lacks nothing in the end",
 		func(t *testing.T) {
@@ -213,6 +196,7 @@ func TestLeaderChange_REPL_03_15_PROD_26_keeps_committed_records_and_fails_the_o
 				err = l.AdvanceLogStart(8)
 			}
 			testkit.Check(t, err)
+
 			one.Update(led(info, 2, 2), 1)
 			two.Update(led(info, 2, 2), 1) // an unclean election: broker 2's log ends at 5
 			for range 6 {
@@ -221,30 +205,29 @@ func TestLeaderChange_REPL_03_15_PROD_26_keeps_committed_records_and_fails_the_o
 			for range 3 {
 				one.fetchOnce(two)
 			}
-			if start, hw, _ := one.Offsets(); start != 0 || hw != 11 || one.LogEndOffset() != 11 {
-				t.Errorf("it has [%d,%d), high watermark %d", start, one.LogEndOffset(), hw)
-			}
-			if toRepair := l.Damaged(); !slices.Equal(toRepair, []storage.OffsetRange{{Start: 0, End: 5}}) {
-				t.Errorf("offsets %v are to be repaired", toRepair)
-			}
+
+			start, highWatermark, _ := one.Offsets()
+			expect.Equal(t, "follower's log start offset", start, 0)
+			expect.Equal(t, "follower's high watermark", highWatermark, 11)
+			expect.Equal(t, "follower's log end offset", one.LogEndOffset(), 11)
+			expect.Equal(t, "offsets to repair", l.Damaged(), []storage.OffsetRange{{Start: 0, End: 5}})
 		})
-	t.Run("answers of another epoch change nothing", func(t *testing.T) {
+	t.Run("responses of another epoch change nothing", func(t *testing.T) {
 		one, two, info := handPair(t)
 		one.put(testBatch("a"))
 		two.Update(led(info, 1, 2), 1)
 		for what, err := range map[string]error{
-			"records": two.Replicated(1, nil, 1, 0), "diverged": two.Diverged(1, storage.EpochEnd{}), "anew": two.StartAt(3, 5),
-			"a leader": one.Replicated(1, nil, 1, 0),
+			"Replicated in an older epoch": two.Replicated(1, nil, 1, 0),
+			"Diverged in an older epoch":   two.Diverged(1, storage.EpochEnd{}),
+			"StartAt in a later epoch":     two.StartAt(3, 5),
+			"Replicated on the leader":     one.Replicated(1, nil, 1, 0),
 		} {
-			if !errors.Is(err, replica.ErrFencedLeaderEpoch) {
-				t.Errorf("%s: %v", what, err)
-			}
+			expect.ErrorIs(t, what, err, replica.ErrFencedLeaderEpoch)
 		}
 	})
 }
 
-// put2 makes the replica the leader.
-func (r *pairedReplica) put2(t testing.TB, info *metadata.PartitionInfo) {
+func (r *pairedReplica) becomeLeader(t testing.TB, info *metadata.PartitionInfo) {
 	t.Helper()
 	r.Update(info, 1)
 	testkit.Check(t, r.Serving())
@@ -255,20 +238,18 @@ func TestNewLeader_LOFF_11_REPL_02_reports_no_offsets_until_its_high_watermark_h
 	one.put(testBatch("a", "b"))
 	two.fetchOnce(one)
 	two.Update(led(info, 2, 2), 1)
-	if err := two.OffsetsKnown(); !errors.Is(err, replica.ErrOffsetNotAvailable) {
-		t.Errorf("its high watermark is behind what the one before may have told: %v", err)
-	}
+	expect.ErrorIs(t, "OffsetsKnown before the follower's fetch", two.OffsetsKnown(), replica.ErrOffsetNotAvailable)
+
 	one.Update(led(info, 2, 2), 1)
 	one.fetchOnce(two)
-	if err := two.OffsetsKnown(); err != nil {
-		t.Error(err)
-	}
-	if _, hw, _ := two.Offsets(); hw != 2 {
-		t.Error(hw)
-	}
-	if b := two.put(testBatch("c")); b.LeaderEpoch != 2 || two.EpochOf(1) != 1 || two.EpochOf(b.FirstOffset) != 2 {
-		t.Error(b.LeaderEpoch, two.EpochOf(1), two.EpochOf(b.FirstOffset))
-	}
+	expect.ErrorIs(t, "OffsetsKnown after the follower's fetch", two.OffsetsKnown(), nil)
+	_, highWatermark, _ := two.Offsets()
+	expect.Equal(t, "high watermark after the follower's fetch", highWatermark, 2)
+
+	appended := two.put(testBatch("c"))
+	expect.Equal(t, "leader epoch of a new append", appended.LeaderEpoch, 2)
+	expect.Equal(t, "leader epoch of an old offset", two.EpochOf(1), 1)
+	expect.Equal(t, "leader epoch of the new offset", two.EpochOf(appended.FirstOffset), 2)
 }
 
 func TestFollowerReads_REPL_13_KIP_392_end_at_the_high_watermark_of_the_follower(t *testing.T) {
@@ -282,28 +263,26 @@ func TestFollowerReads_REPL_13_KIP_392_end_at_the_high_watermark_of_the_follower
 		r.FromFollower = true
 		return r
 	}
-	if r := read(t, two.Partition, from(0)); r.HighWatermark != 1 || r.Records.Next != 1 {
-		t.Errorf("%+v", r)
-	}
-	if r := read(t, two.Partition, from(2)); r.Records.Bytes != 0 {
-		t.Errorf("%+v", r)
-	}
-	if _, err := two.Read(from(3)); !errors.Is(err, storage.ErrOffsetOutOfRange) {
-		t.Errorf("beyond its log's end: %v", err)
-	}
+
+	r := read(t, two.Partition, from(0))
+	expect.Equal(t, "high watermark of a read at offset 0", r.HighWatermark, 1)
+	expect.Equal(t, "next offset after a read at offset 0", r.Records.Next, 1)
+	expect.Equal(t, "bytes read at the log end offset", read(t, two.Partition, from(2)).Records.Bytes, 0)
+
+	_, err := two.Read(from(3))
+	expect.ErrorIs(t, "read beyond the log end offset", err, storage.ErrOffsetOutOfRange)
 	old := from(0)
 	old.CurrentLeaderEpoch = 0
-	if _, err := two.Read(old); !errors.Is(err, replica.ErrFencedLeaderEpoch) {
-		t.Error(err)
-	}
-	if _, err := two.Read(fetch(0)); !errors.Is(err, replica.ErrNotLeader) {
-		t.Errorf("a reader that wants the leader: %v", err)
-	}
+	_, err = two.Read(old)
+	expect.ErrorIs(t, "read with an older leader epoch", err, replica.ErrFencedLeaderEpoch)
+	_, err = two.Read(fetch(0))
+	expect.ErrorIs(t, "read that needs the leader", err, replica.ErrNotLeader)
+
 	readers := newTestWatcher()
 	two.Watch(readers)
 	two.fetchOnce(one)
 	if woken, _ := readers.take(); woken == 0 {
-		t.Error("its readers sleep on when its high watermark moves")
+		t.Error("wake-ups of a reader when the follower's high watermark advances: got 0, want at least 1")
 	}
 }
 
@@ -315,33 +294,35 @@ func TestReplicaFetch_KIP_903_KIP_595_a_rejected_or_diverging_fetch_commits_noth
 		change func(*replica.ReplicaRead)
 		want   error
 	}{
-		"an earlier life": {func(r *replica.ReplicaRead) { r.ReplicaEpoch = 1 }, replica.ErrStaleBrokerEpoch},
-		"no replica": {func(r *replica.ReplicaRead) { r.ReplicaID, r.ReplicaEpoch = 3, -1 },
+		"an earlier broker epoch": {func(r *replica.ReplicaRead) { r.ReplicaEpoch = 1 }, replica.ErrStaleBrokerEpoch},
+		"a broker without a replica": {func(r *replica.ReplicaRead) { r.ReplicaID, r.ReplicaEpoch = 3, -1 },
 			replica.ErrUnknownLeaderEpoch},
-		"an older leader":        {func(r *replica.ReplicaRead) { r.CurrentLeaderEpoch = 0 }, replica.ErrFencedLeaderEpoch},
-		"a newer leader":         {func(r *replica.ReplicaRead) { r.CurrentLeaderEpoch = 2 }, replica.ErrUnknownLeaderEpoch},
-		"beyond the end":         {func(r *replica.ReplicaRead) { r.Offset = 2 }, storage.ErrOffsetOutOfRange},
-		"an epoch never had yet": {func(r *replica.ReplicaRead) { r.LastFetchedEpoch = 5 }, storage.ErrOffsetOutOfRange},
+		"an older leader epoch": {func(r *replica.ReplicaRead) { r.CurrentLeaderEpoch = 0 }, replica.ErrFencedLeaderEpoch},
+		"a newer leader epoch": {func(r *replica.ReplicaRead) { r.CurrentLeaderEpoch = 2 },
+			replica.ErrUnknownLeaderEpoch},
+		"an offset beyond the end": {func(r *replica.ReplicaRead) { r.Offset = 2 }, storage.ErrOffsetOutOfRange},
+		"an unknown last epoch":    {func(r *replica.ReplicaRead) { r.LastFetchedEpoch = 5 }, storage.ErrOffsetOutOfRange},
 	} {
 		bad := r
 		c.change(&bad)
-		if _, err := one.ReadAsReplica(bad); !errors.Is(err, c.want) {
-			t.Errorf("%s: %v, want %v", what, err, c.want)
-		}
+		_, err := one.ReadAsReplica(bad)
+		expect.ErrorIs(t, "fetch with "+what, err, c.want)
 	}
+
 	diverged := r
 	diverged.Offset, diverged.LastFetchedEpoch = 1, 0
-	if got, err := one.ReadAsReplica(diverged); err != nil || got.Diverging == nil {
-		t.Errorf("%+v, %v", got, err)
+	got, err := one.ReadAsReplica(diverged)
+	expect.ErrorIs(t, "diverging fetch", err, nil)
+	if got.Diverging == nil {
+		t.Errorf("diverging epoch of a diverging fetch: got none, want one; the result is %+v", got)
 	}
-	if _, hw, _ := one.Offsets(); hw != 0 {
-		t.Errorf("a fetch that was refused commits: %d", hw)
-	}
+	_, highWatermark, _ := one.Offsets()
+	expect.Equal(t, "high watermark after rejected and diverging fetches", highWatermark, 0)
+
 	two.fetchOnce(one)
 	two.fetchOnce(one)
-	if _, hw, _ := one.Offsets(); hw != 1 {
-		t.Error(hw)
-	}
+	_, highWatermark, _ = one.Offsets()
+	expect.Equal(t, "high watermark after two valid fetches", highWatermark, 1)
 }
 
 func TestNewLeader_REPL_14_IDEM_10_TXN_27_producers_continue(t *testing.T) {
@@ -359,22 +340,20 @@ func TestNewLeader_REPL_14_IDEM_10_TXN_27_producers_continue(t *testing.T) {
 	second := one.put(send(1, true))
 	two.fetchOnce(one)
 	two.fetchOnce(one)
+
 	two.Update(led(info, 2, 2), 1)
 	again, err := two.Append(replica.AppendRequest{Batch: send(1, true), Acks: -1})
-	if err != nil || !again.Duplicate || again.FirstOffset != second.FirstOffset {
-		t.Errorf("sent again: %+v, %v", again, err)
-	}
-	if _, err := two.Append(replica.AppendRequest{Batch: send(3, true), Acks: -1}); !errors.Is(err,
-		storage.ErrOutOfOrderSequence) {
-		t.Errorf("a gap: %v", err)
-	}
+	expect.ErrorIs(t, "retry of the second batch on the new leader", err, nil)
+	expect.Equal(t, "whether the retry is a duplicate", again.Duplicate, true)
+	expect.Equal(t, "offset of the retry", again.FirstOffset, second.FirstOffset)
+	_, err = two.Append(replica.AppendRequest{Batch: send(3, true), Acks: -1})
+	expect.ErrorIs(t, "batch after a gap in the sequence", err, storage.ErrOutOfOrderSequence)
+
 	two.put(send(2, true))
-	if _, ongoing := two.TxnPoint(7, 0, 3); !ongoing {
-		t.Error("the transaction isn't open any more")
-	}
-	if _, _, lso := two.Offsets(); lso != 0 {
-		t.Errorf("last stable offset %d", lso)
-	}
+	_, ongoing := two.TxnPoint(7, 0, 3)
+	expect.Equal(t, "whether the transaction is open on the new leader", ongoing, true)
+	_, _, lastStable := two.Offsets()
+	expect.Equal(t, "last stable offset", lastStable, 0)
 }
 
 func TestHighWatermark_REPL_01_starts_at_the_checkpoint_but_not_beyond_the_log(t *testing.T) {
@@ -383,20 +362,19 @@ func TestHighWatermark_REPL_01_starts_at_the_checkpoint_but_not_beyond_the_log(t
 		one.highWater = c.checkpoint
 		l, err := one.openLog()
 		testkit.Check(t, err)
-		if _, err := l.AppendAsFollower(1,
-			func() []byte { b := testBatch("a", "b", "c").Bytes(); batch.SetLeaderEpoch(b, 0); return b }()); err != nil {
-			t.Fatal(err)
-		}
-		if _, hw, _ := one.Offsets(); hw != c.want {
-			t.Errorf("with a checkpoint of %d it is %d, want %d", c.checkpoint, hw, c.want)
-		}
-		if alone := *info; true {
-			alone.ISR, alone.PartitionEpoch = []int32{1}, 2
-			one.Update(&alone, 1)
-		}
-		if _, hw, _ := one.Offsets(); hw != 3 {
-			t.Errorf("alone in sync: %d", hw)
-		}
+		records := testBatch("a", "b", "c").Bytes()
+		batch.SetLeaderEpoch(records, 0)
+		testkit.Must(l.AppendAsFollower(1, records))
+
+		what := fmt.Sprint("high watermark with a checkpoint of ", c.checkpoint)
+		_, highWatermark, _ := one.Offsets()
+		expect.Equal(t, what, highWatermark, c.want)
+
+		alone := *info
+		alone.ISR, alone.PartitionEpoch = []int32{1}, 2
+		one.Update(&alone, 1)
+		_, highWatermark, _ = one.Offsets()
+		expect.Equal(t, what+" once only the leader is in sync", highWatermark, 3)
 	}
 }
 
@@ -432,26 +410,25 @@ func TestISRChanges_are_batched(t *testing.T) {
 			}
 			synctest.Wait()
 		}
+
 		for _, p := range ps {
 			catchUp(p)
 		}
-		if len(requests) != 1 || len(requests[0]) != 1 {
-			t.Fatalf("%d requests are under way", len(requests))
-		}
+		expect.RequireEqual(t, "requests while the first is in progress", len(requests), 1)
+		expect.RequireEqual(t, "partitions in the first request", len(requests[0]), 1)
+
 		release <- struct{}{}
 		synctest.Wait()
-		if len(requests) != 2 || len(requests[1]) != 2 {
-			t.Fatalf("the others weren't sent together: %+v", requests)
-		}
-		if want := []metadata.ISRMember{{BrokerID: 1, BrokerEpoch: 1},
-			{BrokerID: 2, BrokerEpoch: 2}}; !slices.Equal(requests[1][0].ISR, want) {
-			t.Errorf("%+v, want %+v", requests[1][0].ISR, want)
-		}
+		expect.RequireEqual(t, "requests after the first response", len(requests), 2)
+		expect.RequireEqual(t, "partitions in the second request", len(requests[1]), 2)
+		expect.Equal(t, "proposed ISR", requests[1][0].ISR,
+			[]metadata.ISRMember{{BrokerID: 1, BrokerEpoch: 1}, {BrokerID: 2, BrokerEpoch: 2}})
+
 		close(release)
 		time.Sleep(time.Second) // unanswered changes are proposed again
 		synctest.Wait()
 		if len(requests) < 3 {
-			t.Error("they aren't asked for again")
+			t.Errorf("requests a second after both have failed: got %d, want at least 3", len(requests))
 		}
 		cancel()
 		synctest.Wait()

@@ -13,6 +13,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/metadata/metadatatest"
 	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/vfs"
@@ -37,9 +38,8 @@ func TestNode_Partition_tells_an_unknown_partition_from_that_of_another_broker(t
 		{"elsewhere", 0, replica.ErrNotLeader}, {"elsewhere", 1, replica.ErrUnknownTopicOrPartition},
 	} {
 		t.Run(fmt.Sprintf("PROD_26_FETCH_22 %s-%d", c.topic, c.partition), func(t *testing.T) {
-			if _, err := n.Partition(c.topic, c.partition); !errors.Is(err, c.want) {
-				t.Fatal(err)
-			}
+			_, err := n.Partition(c.topic, c.partition)
+			expect.ErrorIs(t, "lookup", err, c.want)
 		})
 	}
 }
@@ -50,48 +50,44 @@ func TestAppend_PROD_assigns_offsets_and_checks_the_leader_and_the_ISR(t *testin
 	p := n.partition("a", 0)
 	t.Run("31 offsets are dense in order of arrival", func(t *testing.T) {
 		for i := range 5 {
-			if info := mustAppend(t, p, fmt.Sprint(i), "b"); info.FirstOffset != int64(2*i) || info.LastOffset != int64(2*i+1) {
-				t.Fatalf("%+v", info)
-			}
+			info := mustAppend(t, p, fmt.Sprint(i), "b")
+			expect.RequireEqual(t, fmt.Sprint("first offset of batch ", i), info.FirstOffset, int64(2*i))
+			expect.RequireEqual(t, fmt.Sprint("last offset of batch ", i), info.LastOffset, int64(2*i+1))
 		}
 	})
-	t.Run("22 too few in sync refuse acks=all and append nothing", func(t *testing.T) {
+	t.Run("22 acks=all is rejected with too few in-sync replicas, and appends nothing", func(t *testing.T) {
 		n.configure(metadata.ConfigResource{Type: metadata.ResourceTopic, Name: "a"}, "min.insync.replicas", "2")
 		n.info("a", 0, func(p *metadata.PartitionInfo) { p.Replicas = []int32{1, 2}; p.PartitionEpoch++ })
 		before := p.LogEndOffset()
-		if _, err := p.Append(replica.AppendRequest{Batch: testBatch("x"), Acks: -1}); !errors.Is(err,
-			replica.ErrNotEnoughReplicas) || p.LogEndOffset() != before {
-			t.Fatalf("%v, log end %d", err, p.LogEndOffset())
-		}
+		_, err := p.Append(replica.AppendRequest{Batch: testBatch("x"), Acks: -1})
+		expect.ErrorIs(t, "append with acks=all", err, replica.ErrNotEnoughReplicas)
+		expect.Equal(t, "log end offset", p.LogEndOffset(), before)
 	})
-	t.Run("24 acks 0 and 1 don't ask who is in sync", func(t *testing.T) {
+	t.Run("24 acks=0 and acks=1 ignore the size of the ISR", func(t *testing.T) {
 		for _, acks := range []int16{0, 1} {
-			if _, err := p.Append(replica.AppendRequest{Batch: testBatch("x"), Acks: acks}); err != nil {
-				t.Fatal(err)
-			}
+			_, err := p.Append(replica.AppendRequest{Batch: testBatch("x"), Acks: acks})
+			expect.ErrorIs(t, fmt.Sprint("append with acks=", acks), err, nil)
 		}
 	})
 	t.Run("24 min.insync.replicas counts as far as there are replicas", func(t *testing.T) {
 		n.info("a", 0, func(p *metadata.PartitionInfo) { p.Replicas = []int32{1}; p.PartitionEpoch++ })
 		mustAppend(t, p, "x")
 	})
-	t.Run("26 another leader refuses", func(t *testing.T) {
+	t.Run("26 a follower rejects appends and reads", func(t *testing.T) {
 		n.info("a", 0, func(p *metadata.PartitionInfo) {
 			p.Leader, p.Replicas = 2, []int32{1, 2}
 			p.LeaderEpoch++
 			p.PartitionEpoch++
 		})
-		if _, err := p.Append(replica.AppendRequest{Batch: testBatch("x"), Acks: 1}); !errors.Is(err,
-			replica.ErrNotLeader) {
-			t.Fatal(err)
-		}
-		if _, err := p.Read(fetch(0)); !errors.Is(err, replica.ErrNotLeader) {
-			t.Fatal(err)
-		}
+		_, err := p.Append(replica.AppendRequest{Batch: testBatch("x"), Acks: 1})
+		expect.ErrorIs(t, "append to a follower", err, replica.ErrNotLeader)
+		_, err = p.Read(fetch(0))
+		expect.ErrorIs(t, "read from a follower", err, replica.ErrNotLeader)
+
 		debug := fetch(0)
 		debug.ToLogEnd = true
 		if r := read(t, p, debug); r.Records.Bytes == 0 {
-			t.Fatal("FETCH_31 a debugging consumer reads from any replica")
+			t.Error("FETCH_31 debugging consumer's read from a follower: got 0 bytes, want records")
 		}
 	})
 }
@@ -125,16 +121,14 @@ func TestAwaitCommitted_completes_when_the_high_watermark_passes_the_record(t *t
 	n := runNode(t, newMem())
 	n.create("a", 1)
 	p := n.partition("a", 0)
-	t.Run("is done at once in os mode", func(t *testing.T) {
+	t.Run("completes immediately without fsync and followers", func(t *testing.T) {
 		info := mustAppend(t, p, "x")
-		if already, _ := await(t, p, info.LastOffset); !already {
-			t.Fatal("it isn't")
-		}
+		already, _ := await(t, p, info.LastOffset)
+		expect.Equal(t, "whether the record is committed", already, true)
 	})
 	// A second in-sync replica that never fetches keeps the high watermark where it is.
 	n.info("a", 0, func(p *metadata.PartitionInfo) {
-		p.Replicas, p.ISR = []int32{1, 2},
-			[]int32{1, 2}
+		p.Replicas, p.ISR = []int32{1, 2}, []int32{1, 2}
 		p.PartitionEpoch++
 	})
 	info := mustAppend(t, p, "y")
@@ -142,43 +136,38 @@ func TestAwaitCommitted_completes_when_the_high_watermark_passes_the_record(t *t
 	p.Watch(w)
 	t.Run("PROD_25 waits for the high watermark, which readers wait for too", func(t *testing.T) {
 		already, err := await(t, p, info.LastOffset)
-		if already || !errors.Is(err(), errStillWaiting) {
-			t.Fatal("committed")
-		}
-		if r := read(t, p, fetch(info.LastOffset)); r.Records.Bytes != 0 || r.HighWatermark != info.LastOffset {
-			t.Fatalf("REPL_01 read above the high watermark: %+v", r)
-		}
+		expect.RequireEqual(t, "whether the record is committed without the follower", already, false)
+		expect.RequireErrorIs(t, "wait for the commit without the follower", err(), errStillWaiting)
+		r := read(t, p, fetch(info.LastOffset))
+		expect.RequireEqual(t, "REPL_01 bytes read above the high watermark", r.Records.Bytes, 0)
+		expect.RequireEqual(t, "REPL_01 high watermark", r.HighWatermark, info.LastOffset)
+
 		n.info("a", 0, func(p *metadata.PartitionInfo) { p.ISR = []int32{1}; p.PartitionEpoch++ })
-		if err() != nil {
-			t.Fatal(err())
-		}
+		expect.RequireNoError(t, "wait for the commit after the ISR has shrunk", err())
 		if woken, _ := w.take(); woken == 0 {
-			t.Fatal("readers sleep on")
+			t.Fatal("wake-ups of a reader by the commit: got 0, want at least 1")
 		}
 	})
-	t.Run("PROD_23 an ISR that became too small is told, the record stays", func(t *testing.T) {
+	t.Run("PROD_23 fails if the ISR becomes too small, and the record stays", func(t *testing.T) {
 		n.configure(metadata.ConfigResource{Type: metadata.ResourceTopic, Name: "a"}, "min.insync.replicas", "2")
 		n.info("a", 0, func(p *metadata.PartitionInfo) { p.ISR = []int32{1, 2}; p.PartitionEpoch++ })
 		info := mustAppend(t, p, "z")
 		already, err := await(t, p, info.LastOffset)
 		n.info("a", 0, func(p *metadata.PartitionInfo) { p.ISR = []int32{1}; p.PartitionEpoch++ })
-		if already || !errors.Is(err(), replica.ErrNotEnoughReplicasAfterAppend) {
-			t.Fatalf("already %v, %v", already, err())
-		}
-		if _, err := await(t, p, info.LastOffset); !errors.Is(err(), replica.ErrNotEnoughReplicasAfterAppend) {
-			t.Fatal(err())
-		}
-		if p.LogEndOffset() != info.LastOffset+1 {
-			t.Fatal("the record is gone")
-		}
+		expect.RequireEqual(t, "whether the record is committed without the follower", already, false)
+		expect.RequireErrorIs(t, "wait during which the ISR shrinks", err(), replica.ErrNotEnoughReplicasAfterAppend)
+		_, err = await(t, p, info.LastOffset)
+		expect.RequireErrorIs(t, "wait after the ISR has shrunk", err(), replica.ErrNotEnoughReplicasAfterAppend)
+		expect.RequireEqual(t, "log end offset", p.LogEndOffset(), info.LastOffset+1)
+
 		n.info("a", 0, func(p *metadata.PartitionInfo) { p.ISR = []int32{1, 2}; p.PartitionEpoch++ })
 		n.configure(metadata.ConfigResource{Type: metadata.ResourceTopic, Name: "a"}, "min.insync.replicas", "1")
 		n.info("a", 0, func(p *metadata.PartitionInfo) { p.ISR = []int32{1}; p.PartitionEpoch++ })
 		if got := contents(t, p); !slices.Contains(got, "z") {
-			t.Fatal(got)
+			t.Fatalf("records after min.insync.replicas was lowered: got %q, want \"z\" among them", got)
 		}
 	})
-	t.Run("withdrawn is withdrawn", func(t *testing.T) {
+	t.Run("a wait that was withdrawn is not completed", func(t *testing.T) {
 		n.info("a", 0, func(p *metadata.PartitionInfo) { p.ISR = []int32{1, 2}; p.PartitionEpoch++ })
 		info := mustAppend(t, p, "w")
 		called := false
@@ -186,9 +175,7 @@ func TestAwaitCommitted_completes_when_the_high_watermark_passes_the_record(t *t
 		withdraw()
 		withdraw()
 		n.info("a", 0, func(p *metadata.PartitionInfo) { p.ISR = []int32{1}; p.PartitionEpoch++ })
-		if called {
-			t.Fatal("called")
-		}
+		expect.Equal(t, "whether the callback was called", called, false)
 	})
 }
 
@@ -198,8 +185,7 @@ func TestDeletion_META_34_stops_the_partition_and_frees_its_name(t *testing.T) {
 	p := n.partition("a", 0)
 	mustAppend(t, p, "old")
 	n.info("a", 0, func(p *metadata.PartitionInfo) {
-		p.Replicas, p.ISR = []int32{1, 2},
-			[]int32{1, 2}
+		p.Replicas, p.ISR = []int32{1, 2}, []int32{1, 2}
 		p.PartitionEpoch++
 	})
 	info := mustAppend(t, p, "uncommitted")
@@ -208,15 +194,13 @@ func TestDeletion_META_34_stops_the_partition_and_frees_its_name(t *testing.T) {
 	p.Watch(w)
 	w.take()
 	n.remove("a")
-	t.Run("FETCH_32 who waits is told", func(t *testing.T) {
-		if !errors.Is(committed(), replica.ErrUnknownTopicOrPartition) {
-			t.Fatal(committed())
-		}
+	t.Run("FETCH_32 waiting producers and readers are notified", func(t *testing.T) {
+		expect.ErrorIs(t, "wait for a commit", committed(), replica.ErrUnknownTopicOrPartition)
 		if woken, _ := w.take(); woken == 0 {
-			t.Fatal("the watcher sleeps on")
+			t.Error("wake-ups of a reader by the deletion: got 0, want at least 1")
 		}
 	})
-	t.Run("nothing can be done with it any more", func(t *testing.T) {
+	t.Run("every operation on the partition fails", func(t *testing.T) {
 		_, appended := p.Append(replica.AppendRequest{Batch: testBatch("x"), Acks: 1})
 		_, readable := p.Read(fetch(0))
 		_, deleted := p.DeleteRecords(-1)
@@ -224,17 +208,16 @@ func TestDeletion_META_34_stops_the_partition_and_frees_its_name(t *testing.T) {
 		_, waited := await(t, p, 100)
 		for what, err := range map[string]error{"append": appended, "read": readable, "delete": deleted, "find": found,
 			"wait": waited()} {
-			if !errors.Is(err, replica.ErrUnknownTopicOrPartition) {
-				t.Errorf("%s: %v", what, err)
-			}
+			expect.ErrorIs(t, what+" after the deletion", err, replica.ErrUnknownTopicOrPartition)
 		}
 	})
 	t.Run("the name is free and means another topic", func(t *testing.T) {
 		n.create("a", 1)
 		again := n.partition("a", 0)
-		if again.TopicID() == p.TopicID() || len(contents(t, again)) != 0 {
-			t.Fatal("META_14 it is the old one")
+		if again.TopicID() == p.TopicID() {
+			t.Fatalf("META_14 ID of the new topic: got the old one, %v, want another", p.TopicID())
 		}
+		expect.RequireEqual(t, "META_14 records of the new topic", contents(t, again), nil)
 		mustAppend(t, again, "new")
 	})
 }
@@ -254,7 +237,7 @@ func TestAppend_during_a_deletion_fails_only_with_a_retriable_error(t *testing.T
 					_, err = p.Append(replica.AppendRequest{Batch: testBatch("x"), Acks: -1})
 				}
 				if err != nil && !errors.Is(err, replica.ErrUnknownTopicOrPartition) && !errors.Is(err, replica.ErrNotLeader) {
-					t.Error(err)
+					t.Errorf("append during a deletion: got %v, want no error, an unknown partition or not the leader", err)
 					return
 				}
 			}
@@ -289,34 +272,33 @@ func TestDeleteRecords_DREC_advances_the_log_start_offset_up_to_the_high_waterma
 		{"02 below the log start", 1, 3, nil},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			if got, err := p.DeleteRecords(c.before); err == nil && (got.LowWatermark != c.want || got.Before != c.before) ||
-				!errors.Is(err, c.err) {
-				t.Fatalf("%+v, %v", got, err)
+			got, err := p.DeleteRecords(c.before)
+			expect.RequireErrorIs(t, "DeleteRecords", err, c.err)
+			if err == nil {
+				expect.Equal(t, "result", got, replica.DeletedRecords{Before: c.before, LowWatermark: c.want})
 			}
 		})
 	}
 	t.Run("04 reads below are out of range", func(t *testing.T) {
-		if _, err := p.Read(fetch(2)); !errors.Is(err, storage.ErrOffsetOutOfRange) {
-			t.Fatal(err)
-		}
-		if woken, _ := w.take(); woken != 1 {
-			t.Fatalf("woken %d times", woken)
-		}
+		_, err := p.Read(fetch(2))
+		expect.ErrorIs(t, "read below the log start offset", err, storage.ErrOffsetOutOfRange)
+		woken, _ := w.take()
+		expect.Equal(t, "wake-ups of a reader", woken, 1)
 	})
 	t.Run("05 a kill doesn't take it back", func(t *testing.T) {
 		n = runNode(outer, n.kill())
 		p = n.partition("a", 0)
-		if start, _, _ := p.Offsets(); start != 3 {
-			t.Fatal(start)
-		}
+		start, _, _ := p.Offsets()
+		expect.Equal(t, "log start offset after a kill", start, 3)
 	})
 	t.Run("01 up to the high watermark", func(t *testing.T) {
-		if got, err := p.DeleteRecords(-1); got != (replica.DeletedRecords{Before: 5, LowWatermark: 5}) || err != nil {
-			t.Fatalf("%+v, %v", got, err)
-		}
-		if start, hw, lso := p.Offsets(); start != 5 || hw != 5 || lso != 5 {
-			t.Fatal(start, hw, lso)
-		}
+		got, err := p.DeleteRecords(-1)
+		expect.RequireNoError(t, "DeleteRecords", err)
+		expect.Equal(t, "result", got, replica.DeletedRecords{Before: 5, LowWatermark: 5})
+		start, highWatermark, lastStable := p.Offsets()
+		expect.Equal(t, "log start offset", start, 5)
+		expect.Equal(t, "high watermark", highWatermark, 5)
+		expect.Equal(t, "last stable offset", lastStable, 5)
 	})
 }
 
@@ -342,10 +324,9 @@ func TestLiveSettings_LOG_15_a_log_uses_the_most_specific_config_immediately(t *
 		{metadata.ConfigResource{Type: metadata.ResourceTopic, Name: "b"}, "max.message.bytes", "9000", 4000},
 	} {
 		n.configure(c.r, c.key, c.value)
-		if got := maxBytes(); got != c.want {
-			t.Errorf("after %v %s=%s: %d", c.r, c.key, c.value, got)
-		}
+		expect.Equal(t, fmt.Sprintf("log's limit after %s=%s for %+v", c.key, c.value, c.r), maxBytes(), c.want)
 	}
+
 	n.do(metadatatest.Records(metadata.ConfigRecord{Resource: metadata.ConfigResource{Type: metadata.ResourceTopic,
 		Name: "a"},
 		Key: "max.message.bytes"},
@@ -353,9 +334,7 @@ func TestLiveSettings_LOG_15_a_log_uses_the_most_specific_config_immediately(t *
 			Key: "message.max.bytes"},
 		metadata.ConfigRecord{Resource: metadata.ConfigResource{Type: metadata.ResourceBroker, Name: "1"},
 			Key: "message.max.bytes"}))
-	if got := maxBytes(); got != before {
-		t.Errorf("%d, was %d", got, before)
-	}
+	expect.Equal(t, "log's limit after the configs were removed", maxBytes(), before)
 }
 
 func TestPartition_accepts_appends_although_its_log_or_a_directory_is_damaged(t *testing.T) {
@@ -369,6 +348,7 @@ func TestPartition_accepts_appends_although_its_log_or_a_directory_is_damaged(t 
 			}
 		}
 		n.stop()
+
 		if err := n.fs.Remove("/data/a-1/leader-epoch-checkpoint"); err != nil { // makes the next startup read every batch
 			t.Fatal(err)
 		}
@@ -378,16 +358,16 @@ func TestPartition_accepts_appends_although_its_log_or_a_directory_is_damaged(t 
 			t.Fatal(err)
 		}
 		testkit.Check(t, f.Close())
+
 		n = runNode(t, n.fs)
 		p := n.partition("a", 1)
-		if _, err := p.Read(fetch(0)); !errors.Is(err, storage.ErrDamaged) {
-			t.Errorf("LOG_16 a read of the damaged batch: %v", err)
-		}
+		_, err = p.Read(fetch(0))
+		expect.ErrorIs(t, "LOG_16 read of the damaged batch", err, storage.ErrDamaged)
 		for i := range int32(3) {
 			mustAppend(t, n.partition("a", i), "x")
 		}
 	})
-	t.Run("a new one is made in another directory", func(t *testing.T) {
+	t.Run("a new log is created in another directory", func(t *testing.T) {
 		fs := newMem()
 		n := runNodeIn(t, fs, []string{"/data", "/b"})
 		fs.SetFault(vfs.FailWhere(below("/b"), errors.New("disk gone")))
@@ -395,8 +375,10 @@ func TestPartition_accepts_appends_although_its_log_or_a_directory_is_damaged(t 
 		for i := range int32(4) {
 			mustAppend(t, n.partition("a", i), "x")
 		}
-		if dirs := n.manager.Dirs(); dirs[0].Err != nil || dirs[1].Err == nil {
-			t.Error(dirs)
+		dirs := n.manager.Dirs()
+		expect.ErrorIs(t, "failure of /data", dirs[0].Err, nil)
+		if dirs[1].Err == nil {
+			t.Error("failure of /b: got no error, want one")
 		}
 	})
 }
@@ -406,20 +388,16 @@ func TestShutdown_fails_waiting_and_later_appends(t *testing.T) {
 	n.create("a", 1)
 	p := n.partition("a", 0)
 	n.info("a", 0, func(p *metadata.PartitionInfo) {
-		p.Replicas, p.ISR = []int32{1, 2},
-			[]int32{1, 2}
+		p.Replicas, p.ISR = []int32{1, 2}, []int32{1, 2}
 		p.PartitionEpoch++
 	})
 	info := mustAppend(t, p, "x")
 	_, committed := await(t, p, info.LastOffset)
+
 	n.stop()
-	if !errors.Is(committed(), replica.ErrShuttingDown) {
-		t.Error(committed())
-	}
-	if _, err := p.Append(replica.AppendRequest{Batch: testBatch("y"), Acks: 1}); !errors.Is(err,
-		replica.ErrShuttingDown) {
-		t.Error(err)
-	}
+	expect.ErrorIs(t, "wait for a commit during the shutdown", committed(), replica.ErrShuttingDown)
+	_, err := p.Append(replica.AppendRequest{Batch: testBatch("y"), Acks: 1})
+	expect.ErrorIs(t, "append after the shutdown", err, replica.ErrShuttingDown)
 }
 
 func TestTopicStats_count_the_traffic_of_all_partitions(t *testing.T) {
@@ -428,10 +406,12 @@ func TestTopicStats_count_the_traffic_of_all_partitions(t *testing.T) {
 	in := mustAppend(t, n.partition("a", 0), "x", "y").Bytes + mustAppend(t, n.partition("a", 1), "z").Bytes
 	out := read(t, n.partition("a", 0), fetch(0)).Records.Bytes
 	n.partition("a", 0).CountSent(out)
+
 	s := n.TopicStats("a")
-	if s.MessagesIn.Load() != 3 || s.BytesIn.Load() != int64(in) || s.BytesOut.Load() != out || n.TopicStats("b") != nil {
-		t.Fatalf("%d, %d, %d", s.MessagesIn.Load(), s.BytesIn.Load(), s.BytesOut.Load())
-	}
+	expect.Equal(t, "records in", s.MessagesIn.Load(), 3)
+	expect.Equal(t, "bytes in", s.BytesIn.Load(), int64(in))
+	expect.Equal(t, "bytes out", s.BytesOut.Load(), out)
+	expect.Equal(t, "statistics of an unknown topic", n.TopicStats("b"), nil)
 }
 
 func BenchmarkAppend(b *testing.B) {

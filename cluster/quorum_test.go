@@ -2,16 +2,18 @@ package cluster
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/google/go-cmp/cmp/cmpopts"
+
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/quorum"
 	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
@@ -22,7 +24,7 @@ func TestQuorum_forms_without_waiting_for_a_timer(t *testing.T) {
 		began := time.Now() // on synctest's clock
 		threeAndController(t)
 		if took := time.Since(began); took > 50*time.Millisecond {
-			t.Errorf("three nodes were up after %v", took)
+			t.Errorf("time until three nodes are up: got %v, want at most 50ms", took)
 		}
 	})
 }
@@ -32,27 +34,28 @@ func TestQuorum_continues_without_its_controller(t *testing.T) {
 		net, c, other := threeAndController(t)
 		first, err := other.NextProducerID(context.Background())
 		testkit.Check(t, err)
+
 		began := time.Now() // on synctest's clock
 		fs := net.kill(c.NodeID())
 		for range metadata.ProducerIDBlock {
 			id, err := other.NextProducerID(context.Background())
-			if err != nil || id <= first {
-				t.Fatal(id, err)
+			expect.RequireNoError(t, "NextProducerID after the controller was killed", err)
+			if id <= first {
+				t.Fatalf("producer ID after the controller was killed: got %d, want more than %d", id, first)
 			}
 		}
 		next := net.controller(t)
 		if next.NodeID() == c.NodeID() {
-			t.Error("the dead node leads")
+			t.Errorf("controller after node %d was killed: got that node, want another one", c.NodeID())
 		}
-		awaitImage(t, next, "fenced", func(img *metadata.Image) bool { return img.Broker(c.NodeID()).Fenced })
+		awaitFenced(t, next, c.NodeID())
 		if took := time.Since(began); took > 500*time.Millisecond {
-			t.Errorf("a lost controller was replaced, and its broker fenced, after %v", took)
+			t.Errorf("time to replace the controller and fence its broker: got %v, want at most 500ms", took)
 		}
+
 		back := net.start(t, c.NodeID(), fs, 1, 2, 3)
 		up(t, back)
-		if got, want := back.Image().Index, next.Image().Index; got != want {
-			t.Errorf("index %d, not %d", got, want)
-		}
+		expect.Equal(t, "metadata index of the restarted node", back.Image().Index, next.Image().Index)
 	})
 }
 
@@ -68,9 +71,7 @@ func TestQuorum_a_controller_that_has_stopped_sends_others_to_the_next_one(t *te
 		}()
 		time.Sleep(50 * time.Millisecond) // on synctest's clock: it has asked, and keeps asking
 		net.lose(c.NodeID())
-		if err := <-requested; err != nil {
-			t.Error(err)
-		}
+		expect.ErrorIs(t, "NextProducerID during the controller's exit", <-requested, nil)
 	})
 }
 
@@ -81,20 +82,15 @@ func TestQuorum_an_unresponsive_controller_is_replaced_soon(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			net, c, other := threeAndController(t)
 			began := time.Now() // on synctest's clock
-			net.mu.Lock()
-			net.cut[c.NodeID()] = true
-			net.mu.Unlock()
-			awaitImage(t, other, "fenced", func(img *metadata.Image) bool { return img.Broker(c.NodeID()).Fenced })
+			net.cutOff(c.NodeID(), true)
+			awaitFenced(t, other, c.NodeID())
 			if took := time.Since(began); took > 3*time.Second {
-				t.Errorf("fenced after %v", took)
+				t.Errorf("time until the unresponsive broker is fenced: got %v, want at most 3s", took)
 			}
-			if c.mayLead() {
-				t.Error("the silent broker still thinks that it may lead")
-			}
-			net.mu.Lock()
-			clear(net.cut)
-			net.mu.Unlock()
-			awaitImage(t, c, "back", func(img *metadata.Image) bool { return !img.Broker(c.NodeID()).Fenced })
+			expect.Equal(t, "whether the unresponsive broker has a lease", c.mayLead(), false)
+
+			net.reconnectAll()
+			awaitUnfenced(t, c, c.NodeID())
 		})
 	}
 }
@@ -103,54 +99,43 @@ func TestJoin_assigns_node_IDs_and_rejects_those_in_use(t *testing.T) {
 	withNet(t, func(t *testing.T, net *testNet) {
 		seed := net.start(t, 1, newMem(), 1)
 		up(t, seed)
-		if q := seed.Quorum(); !slices.Equal(q.Voters, []int32{1}) {
-			t.Fatal(q)
-		}
+		expect.RequireEqual(t, "voters of the first node", seed.Quorum().Voters, []int32{1})
+
 		join := func(wish int32, dir byte) JoinResponse {
 			t.Helper()
 			a, err := seed.Join(context.Background(), JoinRequest{NodeID: wish, Directory: metadata.TopicID{15: dir},
 				Internal: "127.0.0.1:1"})
 			testkit.Check(t, err)
-			if a.ClusterID != "the-cluster-of-the-test" || !slices.Equal(a.Voters, []int32{1}) {
-				t.Fatal(a)
-			}
+			expect.RequireEqual(t, "cluster ID in the response", a.ClusterID, "the-cluster-of-the-test")
+			expect.RequireEqual(t, "initial voters in the response", a.Voters, []int32{1})
 			return a
 		}
-		if a := join(-1, 2); a.NodeID != 2 {
-			t.Fatal("allotted", a)
-		}
-		if a := join(-1, 2); a.NodeID != 2 {
-			t.Fatal("allotted twice", a)
-		}
-		if a := join(3, 3); a.NodeID != 3 {
-			t.Fatal("wished", a)
-		}
+		expect.RequireEqual(t, "assigned node ID", join(-1, 2).NodeID, 2)
+		expect.RequireEqual(t, "assigned node ID when the join is repeated", join(-1, 2).NodeID, 2)
+		expect.RequireEqual(t, "node ID of a node that requests one", join(3, 3).NodeID, 3)
+
 		two, three := net.start(t, 2, newMem(), 1), net.start(t, 3, newMem(), 1)
 		up(t, two, three)
-		awaitQuorum(t, three, "of three", func(q quorum.Quorum) bool { return len(q.Voters) == 3 })
-		if q := three.Quorum(); len(q.Voters) != 3 || len(q.Learners) != 0 {
-			t.Errorf("the quorum didn't grow: %+v", q)
-		}
-		if _, err := seed.Join(context.Background(),
-			JoinRequest{NodeID: 3, Directory: metadata.TopicID{15: 9}}); !errors.Is(err, ErrNodeIDTaken) {
-			t.Errorf("the id of a living broker was given to another directory: %v", err)
-		}
+		awaitThreeVoters(t, three)
+		q := three.Quorum()
+		expect.Equal(t, "voters after two joins", len(q.Voters), 3)
+		expect.Equal(t, "learners after two joins", q.Learners, nil, cmpopts.EquateEmpty())
+
+		_, err := seed.Join(context.Background(), JoinRequest{NodeID: 3, Directory: metadata.TopicID{15: 9}})
+		expect.ErrorIs(t, "join of another directory with the ID of a running broker", err, ErrNodeIDTaken)
 		seed.do(metadata.UnregisterBroker{BrokerID: 1})
-		if _, err := seed.Join(context.Background(),
-			JoinRequest{NodeID: 1, Directory: metadata.TopicID{15: 9}, New: true}); !errors.Is(err, ErrNodeIDTaken) {
-			t.Errorf("the controller's id was given to another directory: %v", err)
-		}
+		_, err = seed.Join(context.Background(), JoinRequest{NodeID: 1, Directory: metadata.TopicID{15: 9}, New: true})
+		expect.ErrorIs(t, "join of another directory with the controller's ID", err, ErrNodeIDTaken)
+
 		// A node that returns without its data has forgotten its votes, so it joins as a new one.
 		net.kill(3)
-		awaitImage(t, seed, "fenced", func(img *metadata.Image) bool { return img.Broker(3).Fenced })
-		if a, err := two.Join(context.Background(),
-			JoinRequest{NodeID: 3, Directory: metadata.TopicID{15: 9}, New: true}); err != nil || a.NodeID != 3 {
-			t.Fatal(a, err)
-		}
-		if q, err := seed.DescribeQuorum(context.Background()); err != nil || !slices.Equal(q.Learners, []int32{3}) ||
-			len(q.Voters) != 2 {
-			t.Errorf("the quorum: %+v, %v", q, err)
-		}
+		awaitFenced(t, seed, 3)
+		a, err := two.Join(context.Background(), JoinRequest{NodeID: 3, Directory: metadata.TopicID{15: 9}, New: true})
+		expect.RequireNoError(t, "join of node 3 without its data", err)
+		expect.RequireEqual(t, "node ID of node 3 without its data", a.NodeID, 3)
+		q = seed.describeQuorum()
+		expect.Equal(t, "learners after that join", q.Learners, []int32{3})
+		expect.Equal(t, "voters after that join", len(q.Voters), 2)
 	})
 }
 
@@ -168,7 +153,7 @@ func grown(t testing.TB, net *testNet) (a, b, c *testNode) {
 	b, c = net.start(t, 2, newMem(), 1), net.start(t, 3, newMem(), 1)
 	up(t, b, c)
 	for _, n := range []*testNode{a, b, c} {
-		awaitQuorum(t, n, "of three", func(q quorum.Quorum) bool { return len(q.Voters) == 3 })
+		awaitThreeVoters(t, n)
 	}
 	return a, b, c
 }
@@ -180,23 +165,21 @@ func TestQuorum_the_first_node_of_a_cluster_that_grew_comes_back_as_one_of_three
 		_, b, c := grown(t, net)
 		fs := net.kill(1)
 		next := net.controller(t)
-		awaitImage(t, next, "fenced", func(img *metadata.Image) bool { return img.Broker(1).Fenced })
-		net.mu.Lock()
-		net.cut[1] = true
-		net.mu.Unlock()
+		awaitFenced(t, next, 1)
+
+		net.cutOff(1, true)
 		back := net.start(t, 1, fs, 1)
 		for range 100 {
 			time.Sleep(100 * time.Millisecond)
 			if q := back.Quorum(); q.LeaderID == 1 || len(q.Voters) != 3 {
-				t.Fatalf("alone it goes by %+v", q)
+				t.Fatalf("quorum of the first node while it is cut off: got %+v, want three voters and not itself as leader", q)
 			}
 		}
-		net.mu.Lock()
-		clear(net.cut)
-		net.mu.Unlock()
+
+		net.reconnectAll()
 		up(t, back)
 		for _, n := range []*testNode{b, c} {
-			awaitImage(t, n, "back", func(img *metadata.Image) bool { return !img.Broker(1).Fenced })
+			awaitUnfenced(t, n, 1)
 		}
 	})
 }
@@ -211,7 +194,7 @@ func TestQuorum_joined_nodes_continue_without_the_first_node(t *testing.T) {
 		b, c := net.start(t, 2, disks[0], 1), net.start(t, 3, disks[1], 1)
 		next := net.controller(t)
 		up(t, b, c)
-		awaitImage(t, next, "fenced", func(img *metadata.Image) bool { return img.Broker(1).Fenced })
+		awaitFenced(t, next, 1)
 	})
 }
 
@@ -226,20 +209,18 @@ func TestRejoin_a_node_that_was_replaced_exits(t *testing.T) {
 			return one.Call(context.Background(), 3, request), nil, request[0] == callJoin
 		}
 		net.mu.Unlock()
-		awaitImage(t, one, "fenced", func(img *metadata.Image) bool { return img.Broker(3).Fenced })
+		awaitFenced(t, one, 3)
+
 		other := metadata.RegisterBroker{Broker: metadata.BrokerInfo{ID: 3, Directory: metadata.TopicID{15: 9},
 			Incarnation: metadata.TopicID{15: 9}}}
 		one.do(other)
 		select {
 		case err := <-old.done:
-			if old.stopped = true; !errors.Is(err, ErrNodeIDTaken) {
-				t.Error(err)
-			}
-			if err := old.manager.Close(); err != nil {
-				t.Error(err)
-			}
+			old.stopped = true
+			expect.ErrorIs(t, "exit of the replaced node", err, ErrNodeIDTaken)
+			expect.ErrorIs(t, "closing its data directories", old.manager.Close(), nil)
 		case <-time.After(time.Minute): // on synctest's clock
-			t.Error("it goes on")
+			t.Error("the replaced node still runs after a minute, want it to exit")
 		}
 	})
 }
@@ -252,27 +233,23 @@ func TestJoin_a_new_node_is_not_the_voter_that_was_unregistered(t *testing.T) {
 		net.kill(3)
 		net.controller(t)
 		one.do(metadata.UnregisterBroker{BrokerID: 3})
-		quorum := func() quorum.Quorum {
-			t.Helper()
-			q, err := one.DescribeQuorum(t.Context())
-			testkit.Check(t, err)
-			return q
-		}
 		join := func(r JoinRequest) {
 			t.Helper()
-			if a, err := one.Join(t.Context(), r); err != nil || a.NodeID != 3 {
-				t.Fatal(a, err)
-			}
+			a, err := one.Join(t.Context(), r)
+			expect.RequireNoError(t, fmt.Sprintf("join %+v", r), err)
+			expect.RequireEqual(t, "node ID in the response", a.NodeID, 3)
 		}
+
 		join(JoinRequest{NodeID: 3, Directory: metadata.TopicID{15: 3}})
-		if q := quorum(); !slices.Contains(q.Voters, 3) {
-			t.Errorf("the voter itself lost its vote: %+v", q)
+		if q := one.describeQuorum(); !slices.Contains(q.Voters, 3) {
+			t.Errorf("voters after the voter itself has joined: got %v, want node 3 among them", q.Voters)
 		}
+
 		for range 2 { // asked again, since the first response may be lost
 			join(JoinRequest{NodeID: 3, Directory: metadata.TopicID{15: 9}, New: true})
-			if q := quorum(); !slices.Equal(q.Learners, []int32{3}) || len(q.Voters) != 2 {
-				t.Errorf("%+v", q)
-			}
+			q := one.describeQuorum()
+			expect.Equal(t, "learners after the new node has joined", q.Learners, []int32{3})
+			expect.Equal(t, "voters after the new node has joined", len(q.Voters), 2)
 		}
 		up(t, net.start(t, 3, newMem(), 1, 2, 3))
 	})
@@ -285,26 +262,22 @@ func TestQuorum_a_snapshot_brings_a_node_up_to_date(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net, c, away := threeAndController(t)
 		c.create("gone", 2)
-		awaitImage(t, away, "told of a topic", func(img *metadata.Image) bool { return img.Topic("gone") != nil })
-		net.mu.Lock()
-		net.cut[away.NodeID()] = true
-		net.mu.Unlock()
-		awaitImage(t, c, "fenced", func(img *metadata.Image) bool { return img.Broker(away.NodeID()).Fenced })
+		awaitTopic(t, away, "gone")
+
+		net.cutOff(away.NodeID(), true)
+		awaitFenced(t, c, away.NodeID())
 		c.remove("gone")
 		c.create("new", 3)
 		for i := range quorum.MaxSnapshotEntries + quorum.KeptEntries + 10 {
 			c.configure(metadata.ConfigResource{Type: metadata.ResourceBroker}, "log.retention.ms", fmt.Sprint(i+100_000))
 		}
-		net.mu.Lock()
-		clear(net.cut)
-		net.mu.Unlock()
-		awaitImage(t, away, "up to date", func(img *metadata.Image) bool { return img.Index >= c.Image().Index })
-		if away.Image().Topic("gone") != nil || away.Image().Topic("new") == nil {
-			t.Error("the snapshot's topics are others")
-		}
-		if _, err := away.Partition("gone", 0); !errors.Is(err, replica.ErrUnknownTopicOrPartition) {
-			t.Error("a deleted partition lives on", err)
-		}
+
+		net.reconnectAll()
+		awaitImage(t, away, "the controller's index", func(img *metadata.Image) bool { return img.Index >= c.Image().Index })
+		expect.Equal(t, "deleted topic after the snapshot", away.Image().Topic("gone"), nil)
+		expect.Equal(t, "whether the new topic exists after the snapshot", away.Image().Topic("new") != nil, true)
+		_, err := away.Partition("gone", 0)
+		expect.ErrorIs(t, "looking up a deleted partition after the snapshot", err, replica.ErrUnknownTopicOrPartition)
 	})
 }
 
@@ -321,10 +294,13 @@ func TestQuorum_a_voter_that_lost_power_comes_back_whatever_the_durability(t *te
 			c.create(fmt.Sprint("t", i), 1)
 		}
 		index := c.Image().Index
-		awaitImage(t, net.nodes[away], "up to date", func(img *metadata.Image) bool { return img.Index >= index })
+		awaitImage(t, net.nodes[away], "the controller's index", func(img *metadata.Image) bool { return img.Index >= index })
+
 		left := net.kill(away).(*vfs.Mem).Crash(vfs.CrashOptions{Unsynced: vfs.LoseUnsynced})
-		if img, err := quorum.ReadImage(left.Clone(), "/data", away); err != nil || img.Index < index {
-			t.Fatalf("it had acknowledged entry %d and ends with entry %d: %v", index, img.Index, err)
+		img, err := quorum.ReadImage(left.Clone(), "/data", away)
+		expect.RequireNoError(t, "reading the metadata after the power loss", err)
+		if img.Index < index {
+			t.Fatalf("metadata index after the power loss: got %d, want at least %d", img.Index, index)
 		}
 		up(t, net.start(t, away, left, voters...))
 	})
@@ -339,11 +315,12 @@ func TestQuorum_a_voter_whose_log_lost_entries_is_repaired(t *testing.T) {
 		old := net.nodes[away].fs.(*vfs.Mem).Clone()
 		c.create("a", 1)
 		index := c.Image().Index
-		awaitImage(t, net.nodes[away], "up to date", func(img *metadata.Image) bool { return img.Index >= index })
+		awaitImage(t, net.nodes[away], "the controller's index", func(img *metadata.Image) bool { return img.Index >= index })
+
 		net.kill(away)
 		back := net.start(t, away, old, 1, 2, 3)
 		up(t, back)
-		awaitImage(t, back, "up to date", func(img *metadata.Image) bool { return img.Topic("a") != nil })
-		awaitQuorum(t, c, "of three again", func(q quorum.Quorum) bool { return len(q.Voters) == 3 })
+		awaitTopic(t, back, "a")
+		awaitThreeVoters(t, c)
 	})
 }

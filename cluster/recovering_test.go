@@ -14,6 +14,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/metadata/metadatatest"
 	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
@@ -50,9 +51,8 @@ func soon(t *testing.T, n *testNode, what string, op metadata.Operation) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()
-	if _, err := n.Do(ctx, op); err != nil {
-		t.Fatalf("%s: %v", what, err)
-	}
+	_, err := n.Do(ctx, op)
+	expect.RequireNoError(t, what+" during the recovery", err)
 }
 
 // leading returns an operation that makes a broker the leader of a topic's only partition, which brokers 1,
@@ -70,28 +70,28 @@ func TestNode_a_log_that_is_being_recovered_holds_up_no_metadata(t *testing.T) {
 	n, release := slowRecovery(t)
 	lead := n.leading
 	maxBytes := "100"
-	soon(t, n, "another leader", lead("slow", 2, 7))
-	soon(t, n, "this one again", lead("slow", 1, 8))
-	soon(t, n, "a setting", metadatatest.Records(
+
+	soon(t, n, "election of another leader", lead("slow", 2, 7))
+	soon(t, n, "election of this broker", lead("slow", 1, 8))
+	soon(t, n, "config change", metadatatest.Records(
 		metadata.ConfigRecord{Resource: metadata.ConfigResource{Type: metadata.ResourceTopic,
 			Name: "slow"}, Key: "max.message.bytes", Value: &maxBytes}))
-	soon(t, n, "another partition's leader", lead("quick", 2, 9))
-	if p := n.partition("quick", 0); p.LeaderEpoch() != 9 || !errors.Is(p.Serving(), replica.ErrNotLeader) {
-		t.Errorf("epoch %d, %v", p.LeaderEpoch(), p.Serving())
-	}
+	soon(t, n, "election in another partition", lead("quick", 2, 9))
+	quick := n.partition("quick", 0)
+	expect.Equal(t, "leader epoch of the other partition", quick.LeaderEpoch(), 9)
+	expect.ErrorIs(t, "Serving of the other partition", quick.Serving(), replica.ErrNotLeader)
+
 	release()
 	p := n.partition("slow", 0)
 	for p.Recovering() {
 		runtime.Gosched()
 	}
 	info, err := p.Append(replica.AppendRequest{Batch: testBatch("b"), Acks: 1})
-	if err != nil || info.FirstOffset != 3 || p.EpochOf(3) != 8 {
-		t.Errorf("%+v, %v; epoch %d", info, err, p.EpochOf(3))
-	}
-	if _, err := p.Append(replica.AppendRequest{Batch: testBatch(strings.Repeat("b", 100)), Acks: 1}); !errors.Is(err,
-		storage.ErrMessageTooLarge) {
-		t.Errorf("a setting that came during the recovery: %v", err)
-	}
+	expect.ErrorIs(t, "append after the recovery", err, nil)
+	expect.Equal(t, "offset of the append", info.FirstOffset, 3)
+	expect.Equal(t, "leader epoch of the append", p.EpochOf(3), 8)
+	_, err = p.Append(replica.AppendRequest{Batch: testBatch(strings.Repeat("b", 100)), Acks: 1})
+	expect.ErrorIs(t, "append above the limit that was set during the recovery", err, storage.ErrMessageTooLarge)
 }
 
 // Clients wait for a log that will be recovered soon. If it takes longer, their other requests must not be held up.
@@ -100,14 +100,14 @@ func TestNode_a_log_that_is_being_recovered_holds_up_no_clients_for_long(t *test
 		n, release := slowRecovery(t)
 		p := n.partition("slow", 0)
 		ask := map[string]func() error{
-			"a produce": func() error {
-				_,
-					err := p.Append(replica.AppendRequest{Batch: testBatch("b"), Acks: 1})
+			"append": func() error {
+				_, err := p.Append(replica.AppendRequest{Batch: testBatch("b"), Acks: 1})
 				return err
 			},
-			"a fetch":  func() error { _, err := p.Read(fetch(0)); return err },
-			"anything": p.Serving,
+			"read":    func() error { _, err := p.Read(fetch(0)); return err },
+			"Serving": p.Serving,
 		}
+
 		const enough = replica.RecoveryWait / 2
 		responses := make(chan error, len(ask))
 		for _, f := range ask {
@@ -116,26 +116,24 @@ func TestNode_a_log_that_is_being_recovered_holds_up_no_clients_for_long(t *test
 		time.Sleep(enough)
 		synctest.Wait()
 		if len(responses) > 0 {
-			t.Errorf("somebody didn't wait: %v", <-responses)
+			t.Errorf("a request completed (%v) after half of the recovery wait, want all to wait", <-responses)
 		}
+
 		time.Sleep(enough)
 		for range ask {
-			if err := <-responses; !errors.Is(err, replica.ErrNotLeader) {
-				t.Errorf("when it has taken too long: %v", err)
-			}
+			expect.ErrorIs(t, "request at the end of the recovery wait", <-responses, replica.ErrNotLeader)
 		}
+
 		before := time.Now()
 		for what, f := range ask {
-			if err := f(); !errors.Is(err, replica.ErrNotLeader) || time.Since(before) > 0 {
-				t.Errorf("%s later: %v after %v", what, err, time.Since(before))
-			}
+			expect.ErrorIs(t, what+" after the recovery wait", f(), replica.ErrNotLeader)
+			expect.Equal(t, "duration of "+what+" after the recovery wait", time.Since(before), 0)
 		}
+
 		release()
 		synctest.Wait()
 		for what, f := range ask {
-			if err := f(); err != nil {
-				t.Errorf("%s in the end: %v", what, err)
-			}
+			expect.ErrorIs(t, what+" after the recovery", f(), nil)
 		}
 	})
 }
@@ -152,27 +150,26 @@ func TestNode_a_log_that_is_being_recovered_holds_up_no_other_brokers(t *testing
 	})
 	awaitDial := func(node int32) {
 		t.Helper()
-		for patience := time.After(10 * time.Second); ; {
+		for timeout := time.After(10 * time.Second); ; {
 			select {
 			case got := <-dialed:
 				if got == node {
 					return
 				}
-			case <-patience:
-				t.Fatalf("nobody follows broker %d", node)
+			case <-timeout:
+				t.Fatalf("no fetcher has dialed broker %d after 10 s", node)
 			}
 		}
 	}
-	if _, err := n.partition("slow", 0).ReadAsReplica(replica.ReplicaRead{ReplicaID: 2}); !errors.Is(err,
-		replica.ErrRecovering) {
-		t.Errorf("a follower that asks for it: %v", err)
-	}
-	if _, err := n.partition("slow", 0).Append(replica.AppendRequest{Batch: testBatch("marker"), Acks: -1,
-		Origin: storage.OriginCoordinator}); !errors.Is(err, replica.ErrRecovering) {
-		t.Errorf("a coordinator: %v", err)
-	}
-	soon(t, n, "the slow one's leader", n.leading("slow", 3, 1))
-	soon(t, n, "the other's leader", n.leading("quick", 2, 1))
+
+	slow := n.partition("slow", 0)
+	_, err := slow.ReadAsReplica(replica.ReplicaRead{ReplicaID: 2})
+	expect.ErrorIs(t, "follower's fetch during the recovery", err, replica.ErrRecovering)
+	_, err = slow.Append(replica.AppendRequest{Batch: testBatch("marker"), Acks: -1, Origin: storage.OriginCoordinator})
+	expect.ErrorIs(t, "coordinator's append during the recovery", err, replica.ErrRecovering)
+
+	soon(t, n, "election in the recovering partition", n.leading("slow", 3, 1))
+	soon(t, n, "election in another partition", n.leading("quick", 2, 1))
 	awaitDial(2)
 	release()
 	awaitDial(3)
@@ -187,18 +184,18 @@ func TestNode_TOPIC_a_log_that_is_being_recovered_can_be_deleted(t *testing.T) {
 	for !p.Stopped() {
 		runtime.Gosched()
 	}
+
 	fs := n.fs.(*vfs.Mem)
 	fs.SetFault(func(op vfs.Op) error {
 		if op.Kind == vfs.OpWrite && strings.Contains(op.Name, "/slow-0/") {
-			t.Errorf("the recovery went on: %v", op)
+			t.Errorf("the recovery writes after the deletion (%v), want it to stop", op)
 		}
 		return nil
 	})
 	release()
 	went.Wait()
+
 	fs.SetFault(nil)
 	n.create("slow", 1)
-	if info := mustAppend(t, n.partition("slow", 0), "b"); info.FirstOffset != 0 {
-		t.Errorf("%+v", info)
-	}
+	expect.Equal(t, "first offset of the new topic", mustAppend(t, n.partition("slow", 0), "b").FirstOffset, 0)
 }

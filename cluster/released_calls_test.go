@@ -13,13 +13,13 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/quorum"
 	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/released"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage"
@@ -207,9 +207,7 @@ func TestReleased_operations_are_listed(t *testing.T) {
 			}
 		}
 	}
-	if want := len(sent) + len(ownOperations); found != want {
-		t.Errorf("%d operations are there, %d are listed", found, want)
-	}
+	expect.Equal(t, "operations in the package metadata, against those listed", found, len(sent)+len(ownOperations))
 }
 
 // releasedRequests returns the other requests between nodes.
@@ -248,9 +246,7 @@ func (c releasedCall) check(t *testing.T, body any) (json.RawMessage, controller
 	form := released.Form(t, c.form+".txt", fmt.Appendf(nil, "%d %s\n%s\n", c.kind, request, answer))
 	lines := strings.Split(string(form), "\n")
 	kind, sent, _ := strings.Cut(lines[0], " ")
-	if kind != strconv.Itoa(int(c.kind)) {
-		t.Errorf("%s is a request of kind %s", c.form, kind)
-	}
+	expect.Equal(t, "kind of the released request "+c.form, kind, strconv.Itoa(int(c.kind)))
 	var answered controllerResponse
 	testkit.Check(t, json.Unmarshal([]byte(lines[1]), &answered))
 	return json.RawMessage(sent), answered
@@ -265,28 +261,26 @@ func TestReleased_operations_are_sent_and_understood_as_by_other_versions(t *tes
 		call, err := encodeOperation(context.Background(), op)
 		testkit.Check(t, err)
 		request, answer := c.check(t, call)
+
 		var got operationCall
 		testkit.Check(t, json.Unmarshal(request, &got))
-		if got.TimeoutMillis != maxControllerWait.Milliseconds() {
-			t.Errorf("%s waits for %s", c.form, time.Duration(got.TimeoutMillis)*time.Millisecond)
-		}
+		expect.Equal(t, "timeout of "+c.form+" in ms", got.TimeoutMillis, maxControllerWait.Milliseconds())
 		read, err := decodeOperation(got)
-		if err != nil {
-			t.Errorf("%s: %v", c.form, err)
+		if !expect.ErrorIs(t, "decoding the request "+c.form, err, nil) {
 			continue
 		}
 		released.Same(t, c.form, read, c.request)
 		result, err := decodeResult(op, answer.Result)
-		if err != nil {
-			t.Errorf("%s: %v", c.form, err)
-		}
+		expect.ErrorIs(t, "decoding the result of "+c.form, err, nil)
 		released.Same(t, c.form, result, c.result)
+
 		kind := reflect.TypeOf(op)
 		sent[kind] = append(sent[kind], op)
 		if c.result != nil {
 			results[kind] = append(results[kind], c.result)
 		}
 	}
+
 	for _, k := range operations() {
 		kind := reflect.TypeOf(k.op)
 		if len(sent[kind]) == 0 {
@@ -308,9 +302,7 @@ func TestReleased_other_requests_are_sent_and_understood_as_by_other_versions(t 
 		}{{request, c.request}, {answer.Result, c.result}} {
 			kind := reflect.TypeOf(m.want)
 			got := reflect.New(kind)
-			if err := json.Unmarshal(m.sent, got.Interface()); err != nil {
-				t.Errorf("%s: %v", c.form, err)
-			}
+			expect.ErrorIs(t, fmt.Sprintf("decoding the %v of %s", kind, c.form), json.Unmarshal(m.sent, got.Interface()), nil)
 			released.Same(t, c.form, got.Elem().Interface(), m.want)
 			values[kind] = append(values[kind], m.want)
 		}
@@ -347,16 +339,16 @@ func TestReleased_errors_are_understood_as_by_other_versions(t *testing.T) {
 		var refusal, want *metadata.APIError
 		if errors.As(f.err, &want) {
 			if !errors.As(got, &refusal) {
-				t.Fatalf("%s is read as %v", f.form, got)
+				t.Fatalf("released error %s: got %v, want an APIError", f.form, got)
 			}
 			released.Same(t, f.form, refusal, want)
-		} else if !errors.Is(got, f.err) || got.Error() != "why" {
-			t.Errorf("%s is read as %v", f.form, got)
+		} else if expect.ErrorIs(t, "released error "+f.form, got, f.err) {
+			expect.Equal(t, "text of the released error "+f.form, got.Error(), "why")
 		}
 	}
 	for _, s := range sentinels() {
 		if !slices.ContainsFunc(forms, func(f releasedError) bool { return errors.Is(f.err, s.err) }) {
-			t.Errorf("%q has no form", s.name)
+			t.Errorf("the error %q has no released form: add it to this test", s.name)
 		}
 	}
 }

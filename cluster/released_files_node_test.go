@@ -3,6 +3,7 @@ package cluster
 import (
 	"testing"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/released"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/vfs"
@@ -21,12 +22,12 @@ func TestReleased_unsynced_files_are_understood_as_by_other_versions(t *testing.
 		written, err := vfs.ReadFile(files, "/data/"+unsyncedFile, maxUnsyncedBytes)
 		testkit.Check(t, err)
 		testkit.Check(t, vfs.ReplaceFile(files, "/data", "unsynced", released.Form(t, tt.form, written)))
-		if unclean, err := updateUnsyncedFile(files, "/data", false, tt.fsync, tt.boot); unclean || err != nil {
-			t.Errorf("%s: records are taken for lost after a kill: %v, %v", tt.form, unclean, err)
-		}
-		if unclean, err := updateUnsyncedFile(files, "/data", false, tt.fsync, "another boot"); unclean != !tt.fsync ||
-			err != nil {
-			t.Errorf("%s: records are taken for lost after a restart of the machine: %v, %v", tt.form, unclean, err)
-		}
+
+		unclean, err := updateUnsyncedFile(files, "/data", false, tt.fsync, tt.boot)
+		expect.ErrorIs(t, tt.form+": startup after a kill", err, nil)
+		expect.Equal(t, tt.form+": whether records may be lost after a kill", unclean, false)
+		unclean, err = updateUnsyncedFile(files, "/data", false, tt.fsync, "another boot")
+		expect.ErrorIs(t, tt.form+": startup after a reboot", err, nil)
+		expect.Equal(t, tt.form+": whether records may be lost after a reboot", unclean, !tt.fsync)
 	}
 }

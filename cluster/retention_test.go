@@ -14,6 +14,7 @@ import (
 // withExpiringRecord returns a node whose partition a-0 has one committed record, which expires after a minute. Brokers
 // 1 and 2 are in sync.
 func withExpiringRecord(t *testing.T, leader int32) (*testNode, *replica.Partition) {
+	t.Helper()
 	n := runNode(t, newMem())
 	n.create("a", 1)
 	n.configure(metadata.ConfigResource{Type: metadata.ResourceTopic, Name: "a"}, "retention.ms", "60000")

@@ -3,6 +3,8 @@ package cluster
 import (
 	"testing"
 	"time"
+
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 )
 
 // Those who wait for a leader look again when a node says that it serves: by then it may lead.
@@ -15,16 +17,14 @@ func TestNode_OnServing_reports_a_renewed_lease(t *testing.T) {
 		}
 		told := make(chan bool, 100)
 		n.OnServing(func() { told <- n.mayLead() })
+
 		net.cutOff(n.NodeID(), true)
 		for n.mayLead() {
 			time.Sleep(100 * time.Millisecond)
 		}
-		if len(told) > 0 {
-			t.Fatal("told before the lease ended")
-		}
+		expect.RequireEqual(t, "calls of OnServing while the node is cut off", len(told), 0)
+
 		net.cutOff(n.NodeID(), false)
-		if !<-told {
-			t.Error("told before it may lead")
-		}
+		expect.Equal(t, "whether the node has a lease when OnServing is called", <-told, true)
 	})
 }

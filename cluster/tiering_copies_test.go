@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -8,6 +9,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata/metadatatest"
 	"github.com/kbroker/kbroker/cluster/tier"
 	"github.com/kbroker/kbroker/internal/objectstore/storetest"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
@@ -70,7 +72,7 @@ func TestTiering_objects_that_return_after_a_rollback_of_the_store_are_kept(t *t
 		n.resolve(tier.Reattach, "other records than the log's", key)
 		losses := testkit.Must(tier.Recover(ctx, &n.store.Memory, storeID, nil)).Topics[0].Logs[0].Losses
 		if len(losses) != 1 || !strings.Contains(losses[0], key) {
-			n.t.Errorf("a restore reports %q", losses)
+			n.t.Errorf("losses that a restore reports: got %q, want one that names %s", losses, key)
 		}
 		n.resolve(tier.Discard)
 		rounds(10)
@@ -117,9 +119,7 @@ func TestTiering_a_deleted_topic_keeps_its_tombstone_until_the_take_over(t *test
 		testkit.Must(n.Do(n.t.Context(), metadata.ChangeTombstones{Add: []string{dir}}))
 		for _, want := range []bool{true, false} {
 			rounds(twoListings)
-			if got := n.Image().HasTombstone(dir); got != want {
-				n.t.Fatalf("HasTombstone returns %v, want %v", got, want)
-			}
+			expect.RequireEqual(n.t, "whether the topic has a tombstone", n.Image().HasTombstone(dir), want)
 			n.resolve(tier.TakeOver)
 		}
 	})
@@ -132,11 +132,9 @@ func TestTiering_a_replica_that_moves_while_its_broker_is_fenced_is_kept(t *test
 		n.do(metadatatest.Records(metadata.BrokerRecord{BrokerInfo: self}))
 		n.info("t", 0, func(p *metadata.PartitionInfo) { p.Replicas, p.ISR, p.Leader = []int32{2}, []int32{2}, 2 })
 		rounds(twoListings)
-		for _, entry := range testkit.Must(n.fs.ReadDir("/data")) {
-			if strings.HasPrefix(entry.Name(), "t-0.") && strings.HasSuffix(entry.Name(), "-stray") {
-				return
-			}
+		isStray := func(name string) bool { return strings.HasPrefix(name, "t-0.") }
+		if !slices.ContainsFunc(strayDirs(n.fs), isStray) {
+			n.t.Errorf("entries of the data directory: got %q, want a stray directory of t-0", dirNames(n.fs))
 		}
-		n.t.Error("there is no stray directory")
 	})
 }

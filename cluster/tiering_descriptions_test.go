@@ -3,23 +3,24 @@ package cluster
 import (
 	"context"
 	"fmt"
-	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/tier"
 	"github.com/kbroker/kbroker/internal/objectstore"
 	"github.com/kbroker/kbroker/internal/objectstore/storetest"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
 func (n *tieredNode) wantDescribed() {
 	n.t.Helper()
-	if stale := testkit.Must(tier.Undescribed(n.t.Context(), n.store, n.Image())); len(stale) > 0 {
-		n.t.Fatalf("the descriptions of %v are outdated", stale)
-	}
+	stale := testkit.Must(tier.Undescribed(n.t.Context(), n.store, n.Image()))
+	expect.RequireEqual(n.t, "topics with an outdated description", stale, nil, cmpopts.EquateEmpty())
 	n.wantStatus(nil)
 }
 
@@ -72,9 +73,8 @@ func TestTiering_the_status_reports_descriptions_that_wait_for_a_listing(t *test
 		n.restart(n.kill(), store)
 		n.set("retention.ms", "-1")
 		rounds(310)
-		if err := n.status().Err; err == nil || !strings.Contains(err.Error(), "may apply earlier configs") {
-			n.t.Errorf("the status is %v", err)
-		}
+		expect.ErrorContains(n.t, "status while the listing hangs", n.status().Err, "may apply earlier configs")
+
 		close(store.release)
 		rounds(3)
 		n.wantDescribed()
@@ -95,9 +95,7 @@ func TestTiering_uploads_wait_for_a_listing_only_in_another_or_an_older_store(t 
 			n.restart(fs, &slowListing{Store: n.store, dir: n.Image().RemoteStoreID(), address: c.address})
 			n.write(1)
 			rounds(3)
-			if n.remote().End != c.end {
-				n.t.Errorf("%s store has the records below offset %d, want %d", name, n.remote().End, c.end)
-			}
+			expect.Equal(n.t, "end of the remote log with "+name+" store", n.remote().End, c.end)
 		})
 	}
 }
@@ -118,8 +116,7 @@ func TestTiering_concurrent_writes_of_a_description_are_no_failure(t *testing.T)
 		}))
 		n.configure(metadata.ConfigResource{Type: metadata.ResourceTopic, Name: "u"}, metadata.RemoteStorageEnable, "true")
 		rounds(10)
-		if s := n.status(); s.CopyErrors > 0 || n.Image().NumRemoteSegments() != 4 {
-			n.t.Errorf("the status is %+v", s)
-		}
+		expect.Equal(n.t, "failed uploads", n.status().CopyErrors, 0)
+		expect.Equal(n.t, "remote segments", n.Image().NumRemoteSegments(), 4)
 	})
 }

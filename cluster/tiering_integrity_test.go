@@ -5,12 +5,15 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/google/go-cmp/cmp/cmpopts"
+
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/replica"
 	"github.com/kbroker/kbroker/cluster/tier"
 	"github.com/kbroker/kbroker/cluster/tier/object"
 	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/internal/objectstore/storetest"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/batch"
@@ -29,12 +32,16 @@ func withBothCopies(t *testing.T, test func(n *tieredNode, key string)) {
 
 // flipBit corrupts a record in an object. A second call repairs it.
 func (n *tieredNode) flipBit(key string) {
+	n.t.Helper()
 	data := testkit.Must(n.store.Get(n.t.Context(), key, 1<<20))
 	data[100] ^= 1
 	testkit.Check(n.t, n.store.Put(n.t.Context(), key, data))
 }
 
-func (n *tieredNode) loseObject(key string) { testkit.Check(n.t, n.store.Delete(n.t.Context(), key)) }
+func (n *tieredNode) loseObject(key string) {
+	n.t.Helper()
+	testkit.Check(n.t, n.store.Delete(n.t.Context(), key))
+}
 
 var objectDamages = map[string]func(*tieredNode, string){
 	"corrupt": (*tieredNode).flipBit,
@@ -57,15 +64,12 @@ func TestTiering_a_bad_object_keeps_its_local_segment_until_it_is_replaced(t *te
 					damage(n, key)
 					deleteSegments(n)
 					n.want(0, 2, 6)
-					if s := n.status(); s.MissingSegments != 1 {
-						n.t.Errorf("the status is %+v", s)
-					}
+					expect.Equal(n.t, "missing segments", n.status().MissingSegments, 1)
+
 					n.resolve(tier.AcceptLoss)
 					deleteSegments(n)
 					n.want(0, 6, 6)
-					if s := n.status(); s.MissingSegments != 0 {
-						n.t.Errorf("after the replacement, the status is %+v", s)
-					}
+					expect.Equal(n.t, "missing segments after the replacement", n.status().MissingSegments, 0)
 				})
 			})
 		}
@@ -86,8 +90,9 @@ func TestTiering_an_object_that_cannot_be_checked_keeps_its_local_segment(t *tes
 				n.want(0, 2, 6)
 				n.wantStatus(storetest.ErrInjected)
 				if _, err := n.ResolveTier(n.t.Context(), tier.Check); err == nil {
-					n.t.Error("the check succeeds")
+					n.t.Error("check while an object can't be read: got no error, want one")
 				}
+
 				n.store.fault.Store(nil)
 				deleteSegments(n)
 				n.wantStatus(nil)
@@ -111,9 +116,7 @@ func TestTiering_an_object_costs_one_request_once_its_segment_is_due(t *testing.
 		n.want(0, 2, 6)
 		n.set(evictAtOnce...)
 		rounds(5)
-		if requests.Load() != 1 {
-			n.t.Errorf("%d requests", requests.Load())
-		}
+		expect.Equal(n.t, "requests for the object", requests.Load(), 1)
 	})
 }
 
@@ -124,16 +127,18 @@ func TestTiering_a_check_reports_a_corrupt_object_until_it_is_put_back(t *testin
 		n.resolve(tier.Check, "t-0: the store has corrupt data in 1 object among offsets 2 to 3")
 		read := replica.ReadRequest{Offset: 2, MaxBytes: 1000, CurrentLeaderEpoch: -1, LastFetchedEpoch: -1}
 		if _, err := n.p().ReadWait(n.t.Context(), read); err == nil {
-			n.t.Fatal("the read succeeds")
+			n.t.Fatal("read of the corrupt object: got no error, want one")
 		}
+
 		n.flipBit(key)
 		report := testkit.Must(n.ResolveTier(n.t.Context(), tier.Check))
-		if len(report.Problems) > 0 || !strings.Contains(report.Notes[0], "checked 3 of 3 objects") {
-			n.t.Errorf("the report is %+v", report)
+		expect.RequireEqual(n.t, "problems once the object is intact", report.Problems, nil, cmpopts.EquateEmpty())
+		if want := "checked 3 of 3 objects"; !strings.Contains(report.Notes[0], want) {
+			n.t.Errorf("first note of the check: got %q, want one that contains %q", report.Notes[0], want)
 		}
-		if reads, _ := n.RemoteReadStats(); len(reads.Unreadable)+n.status().MissingSegments > 0 {
-			n.t.Errorf("the object still counts as unreadable: %+v, %+v", reads, n.status())
-		}
+		reads, _ := n.RemoteReadStats()
+		expect.Equal(n.t, "unreadable objects once the object is intact", reads.Unreadable, nil, cmpopts.EquateEmpty())
+		expect.Equal(n.t, "missing segments once the object is intact", n.status().MissingSegments, 0)
 	})
 }
 
@@ -181,9 +186,8 @@ func TestTiering_the_soft_limit_deletes_no_other_topic_in_place_of_uploaded_segm
 		fill(n.p().Name().Topic, 1) // its upload fails
 		fill("other", 15)
 		fill("other", 20)
-		if s := n.DiskStats(); s.EarlyDroppedBytes > 0 || n.p().LocalLogStartOffset() > 0 {
-			n.t.Errorf("the local log starts at %d: %+v", n.p().LocalLogStartOffset(), s)
-		}
+		expect.Equal(n.t, "bytes deleted early", n.DiskStats().EarlyDroppedBytes, 0)
+		expect.Equal(n.t, "local log start offset", n.p().LocalLogStartOffset(), 0)
 	}, func(c *Config) {
 		c.DiskBudget = budget
 		c.DiskSoftBytes = budget / 10 * 8
@@ -224,19 +228,13 @@ func TestTiering_accepting_a_loss_gives_up_no_corrupt_object_that_was_never_repo
 }
 
 func TestTiering_a_corrupt_description_is_written_again(t *testing.T) {
-	for _, notice := range []func(n *tieredNode){
-		func(n *tieredNode) { n.resolve(tier.Check) },
-		func(*tieredNode) { rounds(125) },
-	} {
+	for name, notice := range descriptionChecks {
 		withBothCopies(t, func(n *tieredNode, _ string) {
 			rounds(5)
 			dir := n.Image().RemoteStoreID() + "/topics"
 			n.flipBit(dir + "/" + testkit.Must(n.store.List(n.t.Context(), dir))[0].Name)
 			notice(n)
-			found := testkit.Must(tier.Recover(n.t.Context(), n.store.faulty(), n.Image().RemoteStoreID(), nil))
-			if len(found.Topics) != 1 {
-				n.t.Errorf("a restore finds %+v", found)
-			}
+			n.wantRestorableTopic(name)
 		})
 	}
 }
@@ -250,15 +248,18 @@ func TestTiering_a_repair_tells_a_lost_object_from_a_failing_store(t *testing.T)
 				read := func(end int64) (storage.IntactRecords, error) {
 					return n.repairSources(n.p())[0].Read(n.t.Context(), storage.OffsetRange{Start: 2, End: end})
 				}
-				if got, err := read(4); err != nil || got.Covers.End > got.Covers.Start {
-					n.t.Errorf("the lost offsets: %v, %v", got.Covers, err)
+				got, err := read(4)
+				expect.ErrorIs(n.t, "repair read of the lost offsets", err, nil)
+				if got.Covers.End > got.Covers.Start {
+					n.t.Errorf("offsets that a repair read of the lost ones covers: got %v, want none", got.Covers)
 				}
-				if got, err := read(6); err != nil || got.Covers != (storage.OffsetRange{Start: 4, End: 6}) {
-					n.t.Errorf("with the next object: %v, %v", got.Covers, err)
-				}
+				got, err = read(6)
+				expect.ErrorIs(n.t, "repair read that includes the next object", err, nil)
+				expect.Equal(n.t, "offsets that it covers", got.Covers, storage.OffsetRange{Start: 4, End: 6})
+
 				n.store.fault.Store(new(func(storetest.Call) storetest.Fault { return storetest.Fail }))
 				if _, err := read(4); err == nil {
-					n.t.Error("a store that is down counts as one without the records")
+					n.t.Error("repair read while the store is down: got no error, want one")
 				}
 			})
 		})
@@ -274,14 +275,14 @@ func TestTiering_a_short_replica_keeps_its_part_of_a_corrupt_object(t *testing.T
 		key, current := n.store.segments(n.Image())[3], n.snapshot()
 		n.flipBit(key)
 		n.stop()
+
 		n.restart(n.replaceMetadata(short, current), n.store.faulty())
 		rounds(3)
-		if start := n.p().OpenedLog().LogStartOffset(); start != 0 {
-			n.t.Fatalf("the local log was reset to offset %d", start)
-		}
+		expect.RequireEqual(n.t, "local log start offset while the object is corrupt", n.p().OpenedLog().LogStartOffset(), 0)
+
 		n.flipBit(key)
 		rounds(12)
-		testkit.Check(n.t, n.p().Serving())
+		expect.ErrorIs(n.t, "Serving once the object is intact", n.p().Serving(), nil)
 	})
 }
 
@@ -296,11 +297,10 @@ func TestTiering_a_corrupt_object_is_remembered_across_restarts(t *testing.T) {
 	} {
 		withBothCopies(t, func(n *tieredNode, key string) {
 			wantAfterRestart := func(want int) {
+				n.t.Helper()
 				n.restart(n.kill(), n.store.faulty())
 				rounds(1)
-				if got := n.status().MissingSegments; got != want {
-					n.t.Fatalf("after %s and a restart, %d objects are unreadable, want %d", finder, got, want)
-				}
+				expect.RequireEqual(n.t, "missing segments after "+finder+" and a restart", n.status().MissingSegments, want)
 			}
 			n.EvictTiered(n.t.Context())
 			n.flipBit(key)
@@ -343,13 +343,12 @@ func TestTiering_a_difference_stays_recorded_until_it_is_solved(t *testing.T) {
 		n.restart(n.kill(), n.store.faulty())
 		rounds(25)
 		if problem := tier.CheckProblem(n.Image()); !strings.Contains(problem, "different records") {
-			n.t.Errorf("after a restart, the problem is %q", problem)
+			n.t.Errorf("recorded problem after a restart: got %q, want one about different records", problem)
 		}
+
 		testkit.Check(n.t, n.store.Put(n.t.Context(), key, intact))
 		rounds(11)
-		if problem := tier.CheckProblem(n.Image()); problem != "" {
-			n.t.Errorf("with the right object, the problem is %q", problem)
-		}
+		expect.Equal(n.t, "recorded problem once the right object is back", tier.CheckProblem(n.Image()), "")
 	})
 }
 

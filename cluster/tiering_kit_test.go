@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -11,12 +10,15 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/google/go-cmp/cmp/cmpopts"
+
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/metadata/metadatatest"
 	"github.com/kbroker/kbroker/cluster/replica"
 	"github.com/kbroker/kbroker/cluster/tier"
 	"github.com/kbroker/kbroker/internal/objectstore"
 	"github.com/kbroker/kbroker/internal/objectstore/storetest"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/batch"
 	"github.com/kbroker/kbroker/storage/vfs"
@@ -96,12 +98,14 @@ func withTieredNode(t *testing.T, settings []string, test func(n *tieredNode), c
 var evictAtOnce = []string{"local.retention.bytes", "1", "retention.ms", "-1"}
 
 func (n *tieredNode) set(settings ...string) {
+	n.t.Helper()
 	for pair := range slices.Chunk(settings, 2) {
 		n.configure(metadata.ConfigResource{Type: metadata.ResourceTopic, Name: "t"}, pair[0], pair[1])
 	}
 }
 
 func (n *tieredNode) restart(fs vfs.FS, store objectstore.Store) {
+	n.t.Helper()
 	n.testNode = runNode(n.t, fs, withStore(n.t, store))
 	n.p().Offsets() // opens the log
 }
@@ -142,14 +146,14 @@ func rounds(n int) {
 // want checks the log start offset, the local one and the end of the remote log, and that all records can be read.
 func (n *tieredNode) want(start, localStart, remoteEnd int64) {
 	n.t.Helper()
-	got, _, _ := n.p().Offsets()
-	if got != start || n.p().LocalLogStartOffset() != localStart || n.remote().End != remoteEnd {
-		n.t.Fatalf("the log starts at %d, locally at %d, and is copied up to %d; want %d, %d, %d", got,
-			n.p().LocalLogStartOffset(), n.remote().End, start, localStart, remoteEnd)
+	logStart, _, _ := n.p().Offsets()
+	type offsets struct{ LogStart, LocalLogStart, RemoteEnd int64 }
+	got := offsets{logStart, n.p().LocalLogStartOffset(), n.remote().End}
+	if want := (offsets{start, localStart, remoteEnd}); got != want {
+		n.t.Fatalf("offsets of the tiered log: got %+v, want %+v", got, want)
 	}
-	if values := readBothTiers(n.t, n.p(), start); !slices.Equal(values, n.written[start:]) {
-		n.t.Fatalf("read %d records from %d on, want %d", len(values), start, len(n.written[start:]))
-	}
+	expect.RequireEqual(n.t, fmt.Sprint("records from offset ", start), readBothTiers(n.t, n.p(), start),
+		n.written[start:], cmpopts.EquateEmpty())
 }
 
 // wantNoGarbage checks that the store has exactly the segments that the metadata list.
@@ -162,9 +166,7 @@ func (n *tieredNode) wantNoGarbage() {
 			listed = append(listed, s.Key(img.RemoteStoreID(), t.ID, 0))
 		}
 	}
-	if stored := n.store.segments(img); !slices.Equal(stored, listed) {
-		n.t.Fatalf("the store has\n%s\nand the metadata list\n%s", strings.Join(stored, "\n"), strings.Join(listed, "\n"))
-	}
+	expect.RequireEqual(n.t, "segments in the store, against those in the metadata", n.store.segments(img), listed)
 }
 
 func readBothTiers(t testing.TB, p *replica.Partition, from int64) (values []string) {
@@ -172,7 +174,9 @@ func readBothTiers(t testing.TB, p *replica.Partition, from int64) (values []str
 	for offset := from; ; {
 		r, err := p.ReadWait(t.Context(), replica.ReadRequest{Offset: offset, MaxBytes: 1 << 20, AtLeastOne: true,
 			CurrentLeaderEpoch: -1, LastFetchedEpoch: -1})
-		testkit.Check(t, err)
+		if err != nil {
+			t.Fatalf("read of %v at offset %d: %v", p.Name(), offset, err)
+		}
 		b := testkit.Must(metadata.AppendRecords(nil, r.Records))
 		if len(b) == 0 {
 			return values
@@ -195,12 +199,9 @@ const twoListings = 320
 
 func (n *tieredNode) snapshot() *vfs.Mem { return n.fs.(*vfs.Mem).Clone() }
 
-func (n *tieredNode) wantStatus(want ...error) {
+func (n *tieredNode) wantStatus(want error) {
 	n.t.Helper()
-	got := n.status().Err
-	if !slices.ContainsFunc(want, func(err error) bool { return errors.Is(got, err) }) {
-		n.t.Fatalf("the status is %v, want one of %v", got, want)
-	}
+	expect.RequireErrorIs(n.t, "status of tiered storage", n.status().Err, want)
 }
 
 // resolve applies an operator's decision, and checks that the remaining problems contain the given texts.
@@ -208,9 +209,14 @@ func (n *tieredNode) resolve(action tier.Action, problems ...string) {
 	n.t.Helper()
 	report := testkit.Must(n.ResolveTier(n.t.Context(), action))
 	all := strings.Join(report.Problems, "\n")
-	if len(problems) == 0 && all != "" ||
-		slices.ContainsFunc(problems, func(p string) bool { return !strings.Contains(all, p) }) {
-		n.t.Fatalf("%s has done %q, and leaves the problems %q; want %q", action, report.Done, report.Problems, problems)
+	if len(problems) == 0 && all != "" {
+		n.t.Fatalf("problems after %s: got %q, want none; it has done %q", action, report.Problems, report.Done)
+	}
+	for _, want := range problems {
+		if !strings.Contains(all, want) {
+			n.t.Fatalf("problems after %s: got %q, want one that contains %q; it has done %q", action, report.Problems, want,
+				report.Done)
+		}
 	}
 }
 
@@ -221,7 +227,7 @@ func (n *tieredNode) wantObjectsKept(keys []string) {
 	stored := n.store.segments(n.Image())
 	for _, key := range keys {
 		if !slices.Contains(stored, key) {
-			n.t.Fatalf("%s was deleted", key)
+			n.t.Fatalf("segments in the store: got %q, want %s among them", stored, key)
 		}
 	}
 }
@@ -230,7 +236,8 @@ func (n *tieredNode) wantObjectsKept(keys []string) {
 func (n *tieredNode) wantRejected(action tier.Action, reason string) {
 	n.t.Helper()
 	report, err := n.ResolveTier(n.t.Context(), action)
-	if err == nil || !strings.Contains(err.Error(), reason) || len(report.Done) > 0 {
-		n.t.Fatalf("%s has done %q, and returns %v; want %q", action, report.Done, err, reason)
+	if !expect.ErrorContains(n.t, fmt.Sprint("result of ", action), err, reason) {
+		n.t.FailNow()
 	}
+	expect.RequireEqual(n.t, fmt.Sprint("changes of the rejected ", action), report.Done, nil, cmpopts.EquateEmpty())
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/internal/objectstore/storetest"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 )
 
 // Local retention rolls the active segment after each upload, and every upload finds a new record.
@@ -22,12 +23,10 @@ func TestTiering_a_steady_producer_does_not_cause_a_loop_of_tiny_uploads(t *test
 			time.Sleep(tierRound / perRound)
 		}
 		if objects := len(n.remote().Segments); objects > 3*roundCount {
-			t.Errorf("%d objects after %d rounds", objects, roundCount)
+			n.t.Errorf("objects after %d rounds: got %d, want at most %d", roundCount, objects, 3*roundCount)
 		}
 		rounds(3)
-		if end := n.remote().End; end != roundCount*perRound {
-			t.Errorf("copied up to %d", end)
-		}
+		expect.Equal(n.t, "end of the remote log", n.remote().End, roundCount*perRound)
 	})
 }
 

@@ -1,13 +1,16 @@
 package cluster
 
 import (
-	"errors"
+	"fmt"
 	"slices"
 	"testing"
+
+	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"github.com/kbroker/kbroker/cluster/replica"
 	"github.com/kbroker/kbroker/cluster/tier"
 	"github.com/kbroker/kbroker/internal/objectstore/storetest"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/batch"
@@ -32,14 +35,15 @@ func TestTiering_keeps_local_segments_whose_object_is_missing(t *testing.T) {
 		n.want(0, 2, 6)
 		n.resolve(tier.Check, "t-0: the store lacks 1 object among offsets 2 to 3")
 		held := func() bool { return n.Image().ReplicasHeld(n.p().TopicID(), 0) }
-		if rounds(1); !held() {
-			n.t.Error("a reassignment could remove the last copy")
-		}
+		rounds(1)
+		expect.Equal(n.t, "whether reassignments wait while the disk has the last copy", held(), true)
+
 		n.resolve(tier.AcceptLoss)
 		rounds(3)
-		if s := n.status(); s.Err != nil || s.MissingSegments != 0 || held() {
-			n.t.Errorf("after the object was replaced: %+v; reassignments wait: %v", s, held())
-		}
+		s := n.status()
+		expect.ErrorIs(n.t, "status after the object was replaced", s.Err, nil)
+		expect.Equal(n.t, "missing segments after the object was replaced", s.MissingSegments, 0)
+		expect.Equal(n.t, "whether reassignments wait after the object was replaced", held(), false)
 		n.want(0, 8, 8)
 	})
 }
@@ -54,9 +58,11 @@ func TestTiering_keeps_local_segments_whose_object_cannot_be_replaced(t *testing
 		n.resolve(tier.AcceptLoss, "this broker has only some of its records")
 		n.set(evictAtOnce...)
 		rounds(12)
-		if s := n.status(); s.Err != nil || s.MissingSegments != 1 || n.p().LocalLogStartOffset() != 1 {
-			n.t.Errorf("the local log starts at %d: %+v", n.p().LocalLogStartOffset(), s)
-		}
+		s := n.status()
+		expect.ErrorIs(n.t, "status", s.Err, nil)
+		expect.Equal(n.t, "missing segments", s.MissingSegments, 1)
+		expect.Equal(n.t, "local log start offset", n.p().LocalLogStartOffset(), 1)
+
 		testkit.Must(n.p().DeleteRecords(2))
 		rounds(12)
 		n.want(2, 6, 6)
@@ -86,12 +92,11 @@ func TestTiering_copies_past_a_gap_only_when_its_loss_is_accepted(t *testing.T) 
 		rounds(5)
 		n.wantStatus(tier.ErrLeaderLacksRecords)
 		n.resolve(tier.Check, "offsets 2 to 3 are neither in the store nor in the leader's log")
+
 		n.resolve(tier.AcceptLoss)
 		rounds(3)
 		n.wantStatus(nil)
-		if got := readBothTiers(n.t, n.p(), 0); !slices.Equal(got, slices.Delete(n.written, 2, 4)) {
-			n.t.Errorf("read %d records", len(got))
-		}
+		expect.Equal(n.t, "records after the loss was accepted", readBothTiers(n.t, n.p(), 0), slices.Delete(n.written, 2, 4))
 	})
 }
 
@@ -103,6 +108,7 @@ func TestTiering_a_transaction_whose_marker_was_lost_keeps_its_outcome(t *testin
 			marker := batchtest.Parse(batch.EndTxnMarker(n.WallMillis(), 7, 0, kind, 0))
 			testkit.Must(n.p().Append(replica.AppendRequest{Batch: marker, Acks: -1, Origin: storage.OriginCoordinator}))
 			rounds(2)
+
 			fs := n.kill()
 			for _, e := range testkit.Must(fs.ReadDir("/data/t-0")) {
 				if e.Name() != "partition.metadata" {
@@ -112,11 +118,13 @@ func TestTiering_a_transaction_whose_marker_was_lost_keeps_its_outcome(t *testin
 			n.restart(fs, n.store.faulty())
 			rounds(2)
 			mustAppend(n.t, n.p(), "after")
+
 			aborted := testkit.Must(n.p().OpenedLog().AbortedTxns(1, 3))
-			if _, end, stable := n.p().Offsets(); end != 3 || stable != 3 || len(aborted) != want {
-				n.t.Errorf("marker %d: the log ends at %d, is stable up to %d, and has the aborted transactions %v", kind, end,
-					stable, aborted)
-			}
+			_, highWatermark, lastStable := n.p().Offsets()
+			when := " after a lost " + markerNames[kind]
+			expect.Equal(n.t, "high watermark"+when, highWatermark, 3)
+			expect.Equal(n.t, "last stable offset"+when, lastStable, 3)
+			expect.Equal(n.t, "aborted transactions"+when, len(aborted), want)
 		})
 	}
 }
@@ -136,9 +144,7 @@ func (n *tieredNode) wantReadFailure(offset int64) {
 	n.t.Helper()
 	_, err := n.p().ReadWait(n.t.Context(),
 		replica.ReadRequest{Offset: offset, MaxBytes: 1000, CurrentLeaderEpoch: -1, LastFetchedEpoch: -1})
-	if !errors.Is(err, replica.ErrRemoteUnavailable) {
-		n.t.Fatalf("a read of offset %d returns %v", offset, err)
-	}
+	expect.RequireErrorIs(n.t, fmt.Sprint("read at offset ", offset), err, replica.ErrRemoteUnavailable)
 }
 
 func TestTiering_reads_skip_an_accepted_loss_until_the_object_is_back(t *testing.T) {
@@ -149,18 +155,21 @@ func TestTiering_reads_skip_an_accepted_loss_until_the_object_is_back(t *testing
 			damage(n, key)
 			n.wantReadFailure(2)
 			n.resolve(tier.AcceptLoss)
+
 			for range 2 {
 				got := readBothTiers(n.t, n.p(), 0)
 				rounds(2)
 				reads, _ := n.RemoteReadStats()
 				s := n.status()
-				if !slices.Equal(got, slices.Concat(n.written[:2], n.written[4:])) || s.Err != nil ||
-					s.MissingSegments+len(reads.Unreadable) > 0 {
-					n.t.Fatalf("with a %s object, read %d records: %+v, %+v", state, len(got), s, reads)
-				}
+				when := " after the loss of a " + state + " object was accepted"
+				expect.RequireEqual(n.t, "records"+when, got, slices.Concat(n.written[:2], n.written[4:]))
+				expect.RequireNoError(n.t, "status"+when, s.Err)
+				expect.RequireEqual(n.t, "missing segments"+when, s.MissingSegments, 0)
+				expect.RequireEqual(n.t, "unreadable objects"+when, reads.Unreadable, nil, cmpopts.EquateEmpty())
 				n.resolve(tier.Check)
 				n.restart(n.kill(), n.store.faulty())
 			}
+
 			testkit.Check(n.t, n.store.Put(n.t.Context(), key, intact))
 			n.resolve(tier.Check)
 			n.want(0, 6, 6)
@@ -179,11 +188,11 @@ func TestTiering_an_accepted_loss_covers_no_older_object_and_expires_with_its_ow
 		n.wantStatus(tier.ErrIncompleteStore)
 		n.wantReadFailure(0)
 		n.resolve(tier.Check, "lacks 1 object among offsets 0 to 1. Put them back")
+
 		testkit.Must(n.p().DeleteRecords(4))
 		rounds(2)
-		if losses := n.Image().TopicLosses(n.p().TopicID()); len(losses) > 0 {
-			n.t.Errorf("the metadata still has %+v", losses)
-		}
+		expect.Equal(n.t, "recorded losses after their records were deleted", n.Image().TopicLosses(n.p().TopicID()), nil,
+			cmpopts.EquateEmpty())
 	})
 }
 
@@ -198,15 +207,17 @@ func TestTiering_only_the_corrupt_block_of_an_object_is_given_up(t *testing.T) {
 		data[n.remote().Bytes-1] ^= 1
 		testkit.Check(n.t, n.store.Put(n.t.Context(), key, data))
 		n.wantReadFailure(9)
+
 		n.resolve(tier.AcceptLoss)
 		lost := n.Image().TopicLosses(n.p().TopicID())[0]
-		if got := len(readBothTiers(n.t, n.p(), 0)); got == 0 || int64(got) != lost.Start || lost.End != 10 {
-			n.t.Errorf("read %d records, and lost %+v", got, lost)
+		readable := len(readBothTiers(n.t, n.p(), 0))
+		if readable == 0 {
+			n.t.Error("readable records: got none, want those before the corrupt block")
 		}
+		expect.Equal(n.t, "first lost offset", lost.Start, int64(readable))
+		expect.Equal(n.t, "end of the lost offsets", lost.End, 10)
 		last := testkit.Must(n.p().Read(
 			replica.ReadRequest{Offset: lost.Start, MaxBytes: 1000, CurrentLeaderEpoch: -1, LastFetchedEpoch: -1}))
-		if last.Records.Next != 10 {
-			n.t.Errorf("a consumer stays at offset %d", last.Records.Next)
-		}
+		expect.Equal(n.t, "next offset after a read at the first lost one", last.Records.Next, 10)
 	})
 }

@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"errors"
 	"path"
 	"strings"
 	"testing"
@@ -10,12 +9,15 @@ import (
 	"github.com/kbroker/kbroker/cluster/replica"
 	"github.com/kbroker/kbroker/cluster/tier"
 	"github.com/kbroker/kbroker/internal/objectstore/storetest"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/batch"
 	"github.com/kbroker/kbroker/storage/batch/batchtest"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
+
+var markerNames = map[batch.ControlType]string{batch.ControlAbort: "abort marker", batch.ControlCommit: "commit marker"}
 
 func (n *tieredNode) endTransaction(outcome batch.ControlType) {
 	marker := batchtest.Parse(batch.EndTxnMarker(n.WallMillis(), 7, 0, outcome, 0))
@@ -44,9 +46,8 @@ func TestTiering_reattaching_ends_a_reopened_transaction_as_its_object_records(t
 			n.resolve(tier.Reattach)
 			n.endTransaction(late)
 			aborted := testkit.Must(n.p().OpenedLog().AbortedTxns(8, 9))
-			if (len(aborted) > 0) != (stored == batch.ControlAbort) {
-				n.t.Errorf("the object records the marker %d, and the log has aborted %v", stored, aborted)
-			}
+			expect.Equal(n.t, "whether the log has aborted a transaction whose object records the "+markerNames[stored],
+				len(aborted) > 0, stored == batch.ControlAbort)
 		})
 	}
 }
@@ -113,12 +114,11 @@ func TestTiering_an_object_that_cannot_be_compared_stops_only_its_partition(t *t
 		testkit.Check(n.t, n.RollTopic("u"))
 		rounds(2)
 		n.stop()
+
 		n.restart(earlier, n.store.faulty())
 		n.resolve(tier.Reattach, "t-0: its log may have the only copy")
 		n.want(0, 0, 6)
-		if got := readBothTiers(n.t, n.partition("u", 0), 0); len(got) != 1 {
-			n.t.Errorf("the other topic has %q", got)
-		}
+		expect.Equal(n.t, "records of the other topic", readBothTiers(n.t, n.partition("u", 0), 0), []string{"a"})
 	})
 }
 
@@ -131,13 +131,12 @@ func TestTiering_retention_waits_after_a_rollback_to_before_the_first_upload(t *
 		testkit.Check(n.t, n.RollTopic("t"))
 		rounds(100)
 		n.stop()
+
 		n.store.fault.Store(new(func(storetest.Call) storetest.Fault { return storetest.Fail }))
 		n.restart(earlier, n.store.faulty())
 		rounds(5)
 		n.store.fault.Store(nil)
-		if start := n.remote().Start; start != 0 {
-			n.t.Errorf("the log starts at %d", start)
-		}
+		expect.Equal(n.t, "start of the remote log", n.remote().Start, 0)
 	})
 }
 
@@ -245,9 +244,8 @@ func TestTiering_a_reused_epoch_is_no_duplicate_of_a_reattached_transaction(t *t
 		n.restart(earlier, n.store.faulty())
 		n.resolve(tier.Reattach)
 		_, err := n.p().Append(replica.AppendRequest{Batch: producerBatch(0, true), Acks: -1})
-		if !errors.Is(err, storage.ErrOutOfOrderSequence) {
-			n.t.Errorf("got %v", err)
-		}
+		expect.ErrorIs(n.t, "append with the epoch and sequence of the reattached transaction", err,
+			storage.ErrOutOfOrderSequence)
 	})
 }
 
@@ -303,7 +301,7 @@ func TestTiering_a_check_replaces_a_description_with_earlier_configs(t *testing.
 		testkit.Check(n.t, n.store.Put(ctx, oldKey, old))
 		n.resolve(tier.Check)
 		if got := string(testkit.Must(n.store.Get(ctx, key(), 1<<20))); !strings.Contains(got, "987654321") {
-			n.t.Errorf("the description is %s", got)
+			n.t.Errorf("description after the check: got %s, want one with retention.ms 987654321", got)
 		}
 	})
 }

@@ -3,14 +3,16 @@ package cluster
 import (
 	"errors"
 	"fmt"
-	"slices"
 	"testing"
 	"testing/synctest"
+
+	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/replica"
 	"github.com/kbroker/kbroker/cluster/tier"
 	"github.com/kbroker/kbroker/internal/objectstore/storetest"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/batch"
 	"github.com/kbroker/kbroker/storage/vfs"
@@ -42,16 +44,14 @@ func TestTiering_a_rolled_back_broker_keeps_and_reattaches_later_objects(t *test
 		n.resolve(tier.ReattachAndExpire)
 		n.wantStatus(nil)
 		n.want(2, 10, 10)
-		if got := readBothTiers(n.t, n.partition("later", 1), 0); !slices.Equal(got, []string{"a", "b"}) ||
-			n.Image().Configs(later)["retention.ms"] != "-1" {
-			n.t.Errorf("the later topic has %q and the configs %v", got, n.Image().Configs(later))
-		}
+		expect.Equal(n.t, "records of the later topic", readBothTiers(n.t, n.partition("later", 1), 0), []string{"a", "b"})
+		expect.Equal(n.t, "retention.ms of the later topic", n.Image().Configs(later)["retention.ms"], "-1")
+
 		n.write(2)
 		rounds(10)
 		n.want(2, 12, 12)
-		if len(n.store.segments(n.Image())) != n.Image().NumRemoteSegments() {
-			n.t.Errorf("deletions have not resumed: %q", n.store.segments(n.Image()))
-		}
+		expect.Equal(n.t, "segments in the store once deletions have resumed", len(n.store.segments(n.Image())),
+			n.Image().NumRemoteSegments())
 	})
 }
 
@@ -64,13 +64,12 @@ func TestTiering_retention_waits_while_deletions_are_suspended(t *testing.T) {
 		n.write(3)
 		rounds(2)
 		n.stop()
+
 		n.restart(earlier, n.store.faulty())
 		rounds(2)
 		n.configure(metadata.ConfigResource{Type: metadata.ResourceTopic, Name: "t"}, "retention.bytes", "1")
 		rounds(10)
-		if start := n.remote().Start; start != 0 {
-			n.t.Errorf("the log starts at %d", start)
-		}
+		expect.Equal(n.t, "start of the remote log", n.remote().Start, 0)
 	})
 }
 
@@ -84,6 +83,7 @@ func TestTiering_reattaching_keeps_the_longer_retention(t *testing.T) {
 			n.write(3)
 			rounds(2)
 			n.stop()
+
 			n.restart(earlier, n.store.faulty())
 			n.set("retention.bytes", c.current)
 			rounds(2)
@@ -93,9 +93,7 @@ func TestTiering_reattaching_keeps_the_longer_retention(t *testing.T) {
 				want = c.lost
 			}
 			got := n.Image().Configs(metadata.ConfigResource{Type: metadata.ResourceTopic, Name: "t"})["retention.bytes"]
-			if got != want {
-				n.t.Errorf("%+v: retention.bytes is %s", c, got)
-			}
+			expect.Equal(n.t, fmt.Sprintf("retention.bytes after reattaching (%+v)", c), got, want)
 		})
 	}
 }
@@ -107,17 +105,17 @@ func TestTiering_retention_waits_for_the_first_response_of_the_store(t *testing.
 		rounds(2)
 		earlier := n.snapshot()
 		n.stop()
+
 		n.store.fault.Store(new(func(storetest.Call) storetest.Fault { return storetest.Fail }))
 		n.restart(earlier, n.store.faulty())
 		n.configure(metadata.ConfigResource{Type: metadata.ResourceTopic, Name: "t"}, "retention.bytes", "1")
 		rounds(10)
-		if start := n.remote().Start; start != 0 {
-			n.t.Errorf("the log starts at %d", start)
-		}
+		expect.Equal(n.t, "start of the remote log while the store is down", n.remote().Start, 0)
+
 		n.store.fault.Store(nil)
 		rounds(10)
 		if n.remote().Start == 0 {
-			n.t.Error("retention has not resumed")
+			n.t.Error("start of the remote log once the store responds: got 0, want retention to have advanced it")
 		}
 	})
 }
@@ -129,6 +127,7 @@ func (n *tieredNode) withEarlierMetadata(earlier *vfs.Mem) vfs.FS {
 
 // replaceMetadata gives fs the metadata log of another file system, and returns it.
 func (n *tieredNode) replaceMetadata(fs, other vfs.FS) vfs.FS {
+	n.t.Helper()
 	const dir = "/data/__cluster_metadata-0"
 	testkit.Check(n.t, errors.Join(fs.RemoveAll(dir), vfs.MakeDurableDir(fs, dir)))
 	for _, e := range testkit.Must(other.ReadDir(dir)) {
@@ -147,6 +146,7 @@ func TestTiering_a_truncated_metadata_log_loses_no_records(t *testing.T) {
 			n.write(c.after)
 			rounds(2)
 			keys, end := n.store.segments(n.Image()), n.remote().End
+
 			n.restart(n.withEarlierMetadata(earlier), n.store.faulty())
 			// Without the claims, nothing but the objects shows the rollback.
 			testkit.Check(n.t, tier.RemoveAll(n.t.Context(), &n.store.Memory, n.Image().RemoteStoreID()+"/claims"))
@@ -155,9 +155,11 @@ func TestTiering_a_truncated_metadata_log_loses_no_records(t *testing.T) {
 			n.wantStatus(tier.ErrUnexplained)
 			_, err := n.p().ReadWait(n.t.Context(), replica.ReadRequest{Offset: n.remote().End, MaxBytes: 1000,
 				CurrentLeaderEpoch: -1, LastFetchedEpoch: -1})
-			if !n.remote().Empty() && !errors.Is(err, replica.ErrRemoteUnavailable) {
-				n.t.Errorf("a read of the offsets that the metadata has lost returns %v", err)
+			if !n.remote().Empty() {
+				expect.ErrorIs(n.t, fmt.Sprintf("read of offsets that the metadata has lost (%+v)", c), err,
+					replica.ErrRemoteUnavailable)
 			}
+
 			n.resolve(tier.AcceptLoss, "no loss was accepted")
 			n.resolve(tier.Reattach)
 			rounds(3)
@@ -189,7 +191,7 @@ func TestTiering_reattaching_never_replaces_records_written_after_a_rollback(t *
 		synctest.Wait() // Recover fails if the node replaces a description while it reads
 		found := testkit.Must(tier.Recover(n.t.Context(), &n.store.Memory, n.Image().RemoteStoreID(), nil))
 		if end := found.Topics[0].Logs[0].End; end > 5 {
-			n.t.Errorf("the store still describes the discarded records, up to offset %d", end)
+			n.t.Errorf("end of the log that the store describes after the discard: got %d, want at most 5", end)
 		}
 		rounds(10)
 		n.wantStatus(nil)
@@ -250,9 +252,9 @@ func TestTiering_two_topics_of_one_name_are_restored_by_their_directories(t *tes
 		for _, id := range []metadata.TopicID{lost, fill()} {
 			only := []string{metadata.TopicDir(id)}
 			found := testkit.Must(tier.Recover(n.t.Context(), n.store.faulty(), n.Image().RemoteStoreID(), only))
-			if len(found.Topics) != 1 || found.Topics[0].ID != id || len(found.Losses) > 0 {
-				n.t.Errorf("for %s, a restore finds %+v", only, found)
-			}
+			expect.RequireEqual(n.t, "topics that a restore finds for "+only[0], len(found.Topics), 1)
+			expect.Equal(n.t, "topic ID that a restore finds", found.Topics[0].ID, id)
+			expect.Equal(n.t, "losses that a restore finds for "+only[0], found.Losses, nil, cmpopts.EquateEmpty())
 		}
 	})
 }
@@ -284,14 +286,17 @@ func TestTiering_uploads_after_a_rollback_are_restorable_although_the_topic_was_
 			n.remove("t")
 			rounds(2)
 			n.stop()
+
 			n.restart(earlier, n.store.faulty())
 			rounds(2)
 			n.write(3)
 			rounds(3)
+
 			found := testkit.Must(tier.Recover(n.t.Context(), n.store.faulty(), n.Image().RemoteStoreID(), nil))
-			if len(found.Topics) != 1 || len(found.Topics[0].Logs[0].Segments) != len(n.remote().Segments) {
-				n.t.Errorf("%d objects were uploaded, and a restore finds %+v", len(n.remote().Segments), found)
-			}
+			when := fmt.Sprintf(" (%d segments before the rollback)", uploaded)
+			expect.RequireEqual(n.t, "topics that a restore finds"+when, len(found.Topics), 1)
+			expect.Equal(n.t, "segments that a restore finds"+when, len(found.Topics[0].Logs[0].Segments),
+				len(n.remote().Segments))
 		})
 	}
 }
@@ -307,9 +312,7 @@ func TestTiering_reattaching_keeps_what_a_rollback_has_brought_back(t *testing.T
 		_, _ = n.tier.Resolve(n.t.Context(), tier.Reattach) // it reports the missing objects
 		n.resolve(tier.AcceptLoss)
 		rounds(10)
-		if got := readBothTiers(n.t, n.p(), 0); !slices.Equal(got, n.written) {
-			n.t.Errorf("got %q, want %q", got, n.written)
-		}
+		expect.Equal(n.t, "records", readBothTiers(n.t, n.p(), 0), n.written)
 	})
 }
 

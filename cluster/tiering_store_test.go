@@ -1,24 +1,37 @@
 package cluster
 
 import (
-	"errors"
 	"fmt"
 	"strings"
 	"testing"
 	"testing/synctest"
 
+	"github.com/google/go-cmp/cmp/cmpopts"
+
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/tier"
 	"github.com/kbroker/kbroker/internal/objectstore"
 	"github.com/kbroker/kbroker/internal/objectstore/storetest"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
+// descriptionChecks are the ways in which a node notices that a topic's description is missing or corrupt.
+var descriptionChecks = map[string]func(*tieredNode){
+	"a check":   func(n *tieredNode) { n.resolve(tier.Check) },
+	"a listing": func(*tieredNode) { rounds(125) },
+}
+
+func (n *tieredNode) wantRestorableTopic(after string) {
+	n.t.Helper()
+	found := testkit.Must(tier.Recover(n.t.Context(), n.store.faulty(), n.Image().RemoteStoreID(), nil))
+	if len(found.Topics) != 1 {
+		n.t.Errorf("what a restore finds after %s: got %+v, want one topic", after, found)
+	}
+}
+
 func TestTiering_a_description_that_vanishes_is_written_again(t *testing.T) {
-	for _, notice := range []func(n *tieredNode){
-		func(n *tieredNode) { n.resolve(tier.Check) },
-		func(*tieredNode) { rounds(125) },
-	} {
+	for name, notice := range descriptionChecks {
 		withTieredNode(t, evictAtOnce, func(n *tieredNode) {
 			n.write(2)
 			rounds(5)
@@ -27,10 +40,7 @@ func TestTiering_a_description_that_vanishes_is_written_again(t *testing.T) {
 				testkit.Check(n.t, n.store.Delete(n.t.Context(), dir+"/"+o.Name))
 			}
 			notice(n)
-			found := testkit.Must(tier.Recover(n.t.Context(), n.store.faulty(), n.Image().RemoteStoreID(), nil))
-			if len(found.Topics) != 1 {
-				n.t.Errorf("a restore finds %+v", found)
-			}
+			n.wantRestorableTopic(name)
 		})
 	}
 }
@@ -53,9 +63,11 @@ func TestTiering_a_success_that_stored_nothing_is_no_upload(t *testing.T) {
 				}))
 				n.write(2)
 				rounds(5)
-				if n.remote().End != 2 || n.status().Err == nil {
-					n.t.Fatalf("copied up to %d, with the status %v", n.remote().End, n.status().Err)
+				expect.RequireEqual(n.t, "end of the remote log while the store lies", n.remote().End, 2)
+				if n.status().Err == nil {
+					n.t.Fatal("status while the store lies: got no error, want one")
 				}
+
 				n.store.fault.Store(nil)
 				rounds(3)
 				n.wantStatus(nil)
@@ -73,19 +85,19 @@ func TestTiering_a_bad_store_is_reported_before_the_first_tiered_topic(t *testin
 			n.testNode = runNode(t, newMem(), withStore(t, n.store.faulty()))
 			synctest.Wait()
 			if n.status().Err == nil {
-				t.Errorf("a store with fault %d counts as working", fault)
+				t.Errorf("status of a store with fault %d: got no error, want one", fault)
 			}
+
 			n.store.fault.Store(nil)
 			rounds(2)
 			n.wantStatus(nil)
-			if n.store.Bytes() > 0 {
-				t.Errorf("the check has left %d bytes in the store", n.store.Bytes())
-			}
+			expect.Equal(t, "bytes that the check has left in the store", n.store.Bytes(), 0)
 		})
 	}
 }
 
 func copyOfStore(t testing.TB, from objectstore.Store, dir string) *testStore {
+	t.Helper()
 	to := &testStore{}
 	for _, o := range testkit.Must(from.List(t.Context(), dir)) {
 		name := dir + "/" + o.Name
@@ -112,6 +124,7 @@ func TestTiering_a_rolling_move_never_splits_the_history(t *testing.T) {
 					rounds(3)
 					return n
 				}
+
 				old := join(11, &testStore{})
 				old.do(metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: "t", Partitions: 1, ReplicationFactor: 1,
 					Configs: []metadata.ConfigValue{{Key: metadata.RemoteStorageEnable, Value: new("true")}}}}})
@@ -122,6 +135,7 @@ func TestTiering_a_rolling_move_never_splits_the_history(t *testing.T) {
 					old.write(1)
 					rounds(2)
 				}
+
 				moved, end := join(12, copied), old.remote().End
 				old.write(2)
 				rounds(5)
@@ -147,15 +161,15 @@ func TestTiering_forgets_a_deleted_topic_once_its_objects_are_gone(t *testing.T)
 		rounds(400)
 		descriptions := testkit.Must(n.store.List(n.t.Context(), n.Image().RemoteStoreID()+"/topics"))
 		n.wantStatus(nil)
-		if len(n.Image().Tombstones())+len(descriptions) > 0 {
-			n.t.Errorf("the tombstones %q and the descriptions %v are left", n.Image().Tombstones(), descriptions)
-		}
+		expect.Equal(n.t, "tombstones", n.Image().Tombstones(), nil, cmpopts.EquateEmpty())
+		expect.Equal(n.t, "descriptions", descriptions, nil, cmpopts.EquateEmpty())
 		n.wantNoGarbage()
 	})
 }
 
 // replaceContents makes a store have the objects of another one below dir.
 func (s *testStore) replaceContents(t testing.TB, from *testStore, dir string) {
+	t.Helper()
 	testkit.Check(t, tier.RemoveAll(t.Context(), &s.Memory, dir))
 	for _, o := range testkit.Must(from.List(t.Context(), dir)) {
 		name := dir + "/" + o.Name
@@ -205,15 +219,15 @@ func TestTiering_an_older_copy_of_the_store_stops_uploads_and_local_deletions(t 
 		withOlderStore(t, func(n *tieredNode, _ *testStore) {
 			mustAppend(n.t, n.partition("other", 0), "a")
 			testkit.Check(n.t, n.RollTopic("other"))
-			if _, err := n.RetainTopic("other"); !errors.Is(err, tier.ErrIncompleteStore) {
-				n.t.Errorf("an upload of another topic returns %v", err)
-			}
+			_, err := n.RetainTopic("other")
+			expect.ErrorIs(n.t, "upload of another topic", err, tier.ErrIncompleteStore)
 			n.resolve(tier.Check, "t-0: the store lacks 2 objects among offsets 2 to 5")
+
 			n.resolve(tier.AcceptLoss)
 			rounds(2)
-			if n.wantStatus(nil); n.Image().Partition("other", 0).Remote.End != 1 {
-				n.t.Error("copying has not resumed")
-			}
+			n.wantStatus(nil)
+			expect.Equal(n.t, "end of the other topic's remote log after the loss was accepted",
+				n.Image().Partition("other", 0).Remote.End, 1)
 		})
 	})
 	for name, deleteSegments := range map[string]func(*tieredNode){
@@ -238,7 +252,7 @@ func TestTiering_uploads_list_no_objects(t *testing.T) {
 		rounds(2)
 		n.store.fault.Store(new(func(c storetest.Call) storetest.Fault {
 			if c.Method == "list" && !strings.HasSuffix(c.Name, "/claims") && !strings.HasSuffix(c.Name, "/topics") {
-				n.t.Errorf("the broker sends %v", c)
+				n.t.Errorf("request during uploads: got %v, want no listing except of claims and topics", c)
 			}
 			return storetest.None
 		}))

@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"strings"
 	"sync/atomic"
@@ -15,6 +14,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/tier"
 	"github.com/kbroker/kbroker/internal/objectstore"
 	"github.com/kbroker/kbroker/internal/objectstore/storetest"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/batch"
@@ -28,15 +28,12 @@ func TestTiering_keeps_the_log_start_across_local_retention_and_restarts(t *test
 		n.write(4)
 		rounds(2)
 		n.want(0, 6, 6)
-		if info := mustAppend(n.t, n.p(), "x"); info.LogStartOffset != 0 {
-			n.t.Errorf("a producer is told of log start %d", info.LogStartOffset)
-		}
+		expect.Equal(n.t, "log start offset in a producer's response", mustAppend(n.t, n.p(), "x").LogStartOffset, 0)
 		n.written = append(n.written, "x")
+
 		n.restart(n.kill(), n.store.faulty())
 		n.want(0, 6, 6)
-		if epoch := n.p().EpochOf(0); epoch != 0 {
-			n.t.Errorf("the leader epoch of a remote offset is %d", epoch)
-		}
+		expect.Equal(n.t, "leader epoch of a remote offset", n.p().EpochOf(0), 0)
 		n.wantNoGarbage()
 	})
 }
@@ -62,17 +59,26 @@ func TestTiering_deletes_nothing_locally_while_uploads_fail(t *testing.T) {
 			n.write(4)
 			rounds(5)
 			n.want(0, 0, 0)
-			if s := n.status(); !errors.Is(s.Err, storetest.ErrInjected) || s.CopyErrors == 0 ||
-				s.Partitions[0].CopyLagSegments != 3 || s.Partitions[0].Err == nil {
-				n.t.Errorf("while uploads fail: %+v", s)
+			when := fmt.Sprint(" while uploads have fault ", fault)
+			s := n.status()
+			expect.ErrorIs(n.t, "status"+when, s.Err, storetest.ErrInjected)
+			if s.CopyErrors == 0 {
+				n.t.Errorf("failed uploads%s: got 0, want at least 1", when)
 			}
+			expect.Equal(n.t, "segments to upload"+when, s.Partitions[0].CopyLagSegments, 3)
+			if s.Partitions[0].Err == nil {
+				n.t.Errorf("partition's status%s: got no error, want one", when)
+			}
+
 			n.store.fault.Store(nil)
 			rounds(3)
 			n.want(0, 6, 6)
 			n.wantNoGarbage()
-			if s := n.status(); s.Err != nil || s.Partitions[0].CopyLagBytes != 0 || s.Partitions[0].RemoteSegments != 3 {
-				n.t.Errorf("afterwards: %+v", s)
-			}
+			when = fmt.Sprintf(" after fault %d has ended", fault)
+			s = n.status()
+			expect.ErrorIs(n.t, "status"+when, s.Err, nil)
+			expect.Equal(n.t, "bytes to upload"+when, s.Partitions[0].CopyLagBytes, 0)
+			expect.Equal(n.t, "remote segments"+when, s.Partitions[0].RemoteSegments, 3)
 		})
 	}
 }
@@ -107,14 +113,11 @@ func TestTiering_uploads_are_limited_in_number_and_time(t *testing.T) {
 		}
 		testkit.Check(t, n.RollTopic("t"))
 		rounds(5)
-		if got := store.hanging.Load(); got != 2 {
-			t.Errorf("%d uploads run at the same time", got)
-		}
+		expect.Equal(t, "concurrent uploads", store.hanging.Load(), 2)
+
 		store.hangs.Store(false)
 		rounds(35)
-		if got := n.Image().NumRemoteSegments(); got != 3 {
-			t.Errorf("%d segments were copied", got)
-		}
+		expect.Equal(t, "remote segments after the uploads have timed out", n.Image().NumRemoteSegments(), 3)
 	})
 }
 
@@ -152,22 +155,23 @@ func TestTiering_DeleteRecords_moves_the_start_before_objects_go(t *testing.T) {
 	withTieredNode(t, evictAtOnce, func(n *tieredNode) {
 		n.write(4)
 		rounds(2)
+
 		n.store.failSegments("delete", storetest.Fail)
-		if d := testkit.Must(n.p().DeleteRecords(3)); d.LowWatermark != 3 {
-			n.t.Errorf("deleted %+v", d)
-		}
+		expect.Equal(n.t, "low watermark", testkit.Must(n.p().DeleteRecords(3)).LowWatermark, 3)
 		n.want(3, 6, 6)
-		if _, err := n.p().Read(replica.ReadRequest{Offset: 2, CurrentLeaderEpoch: -1, LastFetchedEpoch: -1}); !errors.Is(
-			err, storage.ErrOffsetOutOfRange) {
-			n.t.Errorf("reading below the log start: %v", err)
-		}
+		_, err := n.p().Read(replica.ReadRequest{Offset: 2, CurrentLeaderEpoch: -1, LastFetchedEpoch: -1})
+		expect.ErrorIs(n.t, "read below the log start offset", err, storage.ErrOffsetOutOfRange)
 		rounds(3)
-		if s := n.status(); s.Err == nil || s.DeleteLagSegments != 1 {
-			n.t.Errorf("while deletions fail: %+v", s)
+		s := n.status()
+		if s.Err == nil {
+			n.t.Error("status while deletions fail: got no error, want one")
 		}
+		expect.Equal(n.t, "segments to delete while deletions fail", s.DeleteLagSegments, 1)
+
 		n.store.fault.Store(nil)
 		rounds(2)
 		n.wantNoGarbage()
+
 		testkit.Must(n.p().DeleteRecords(7))
 		n.restart(n.kill(), n.store.faulty())
 		n.want(7, 7, 6)
@@ -220,15 +224,17 @@ func TestTiering_an_upload_that_was_overtaken_is_never_listed(t *testing.T) {
 				case <-time.After(10 * tierRound):
 					n.t.Fatal("no segment was uploaded")
 				}
+
 				n.store.fault.Store(nil)
 				overtake(n)
 				close(release)
 				rounds(130) // until the next listing
 				n.want(0, 2, 2)
 				n.wantNoGarbage()
-				if n.store.segments(n.Image())[0] == overtaken || n.status().CopyErrors > 0 {
-					n.t.Errorf("the list has %s; status %+v", overtaken, n.status())
+				if n.store.segments(n.Image())[0] == overtaken {
+					n.t.Errorf("first segment: got the overtaken upload %s, want a later one", overtaken)
 				}
+				expect.Equal(n.t, "failed uploads", n.status().CopyErrors, 0)
 			})
 		})
 	}
@@ -242,9 +248,7 @@ func TestTiering_copying_can_be_paused_and_delayed(t *testing.T) {
 		n.set("remote.copy.lag.ms", "60000", "remote.log.copy.disable", "false")
 		rounds(50)
 		n.want(0, 0, 0)
-		if s := n.status().Partitions[0]; s.CopyLagSegments != 0 {
-			n.t.Errorf("segments that aren't due count as lag: %+v", s)
-		}
+		expect.Equal(n.t, "segments to upload before they are due", n.status().Partitions[0].CopyLagSegments, 0)
 		rounds(10)
 		n.want(0, 0, 4)
 	})
@@ -257,7 +261,7 @@ func TestTiering_obeys_the_copy_quota(t *testing.T) {
 		n.write(20)
 		rounds(20)
 		if copied := n.remote().Bytes; copied < 1500 || copied > 2500 {
-			n.t.Errorf("copied %d bytes in 20 seconds", copied)
+			n.t.Errorf("bytes uploaded in 20 s at 100 per second: got %d, want 1,500 to 2,500", copied)
 		}
 	})
 }
@@ -269,9 +273,7 @@ func TestTiering_a_deleted_topic_leaves_no_objects_even_after_a_crash(t *testing
 		n.remove("t")
 		n.testNode = runNode(n.t, n.kill(), withStore(n.t, n.store.faulty()))
 		rounds(30)
-		if len(n.store.segments(n.Image())) != 2 {
-			n.t.Error("objects were deleted before file.delete.delay.ms")
-		}
+		expect.Equal(n.t, "segments in the store before file.delete.delay.ms is over", len(n.store.segments(n.Image())), 2)
 		rounds(35)
 		n.wantNoGarbage()
 	})
@@ -290,18 +292,18 @@ func TestTiering_an_open_transaction_holds_copying_up(t *testing.T) {
 		testkit.Must(n.p().Append(replica.AppendRequest{Batch: producerBatch(0, true), Acks: -1}))
 		n.write(2)
 		rounds(2)
-		if s := n.status().Partitions[0]; s.RemoteEndOffset != 0 || s.CopyLagSegments != 2 {
-			n.t.Fatalf("with an open transaction: %+v", s)
-		}
+		s := n.status().Partitions[0]
+		expect.RequireEqual(n.t, "end of the remote log during the transaction", s.RemoteEndOffset, 0)
+		expect.RequireEqual(n.t, "segments to upload during the transaction", s.CopyLagSegments, 2)
+
 		marker := batchtest.Parse(batch.EndTxnMarker(time.Now().UnixMilli(), 7, 0, batch.ControlAbort, 0))
 		testkit.Must(n.p().Append(replica.AppendRequest{Batch: marker, Acks: -1, Origin: storage.OriginCoordinator}))
 		rounds(2)
 		r := testkit.Must(n.p().ReadWait(n.t.Context(), replica.ReadRequest{MaxBytes: 1000, CurrentLeaderEpoch: -1,
 			LastFetchedEpoch: -1, Isolation: replica.ReadCommitted}))
 		r.Records.Release()
-		if n.p().LocalLogStartOffset() != 3 || len(r.Aborted) != 1 {
-			n.t.Errorf("local start %d, aborted transactions %v", n.p().LocalLogStartOffset(), r.Aborted)
-		}
+		expect.Equal(n.t, "local log start offset after the abort", n.p().LocalLogStartOffset(), 3)
+		expect.Equal(n.t, "aborted transactions of a remote read", len(r.Aborted), 1)
 	})
 }
 
@@ -312,6 +314,7 @@ func TestTiering_a_leader_without_its_log_continues_after_the_remote_log(t *test
 		n.write(2)
 		testkit.Check(n.t, n.RollTopic("t"))
 		rounds(2)
+
 		fs := n.kill()
 		for _, e := range testkit.Must(fs.ReadDir("/data/t-0")) {
 			if e.Name() != "partition.metadata" {
@@ -321,15 +324,16 @@ func TestTiering_a_leader_without_its_log_continues_after_the_remote_log(t *test
 		n.store.failSegments("get", storetest.Fail)
 		n.restart(fs, n.store.faulty())
 		rounds(3)
-		if _, err := n.p().Append(replica.AppendRequest{Batch: testBatch("x")}); !errors.Is(err, replica.ErrNotLeader) ||
-			n.status().Err == nil {
-			n.t.Fatalf("before it has its state, an append returns %v and the status is %v", err, n.status().Err)
+		_, err := n.p().Append(replica.AppendRequest{Batch: testBatch("x")})
+		expect.RequireErrorIs(n.t, "append before the producer state is downloaded", err, replica.ErrNotLeader)
+		if n.status().Err == nil {
+			n.t.Fatal("status while downloads fail: got no error, want one")
 		}
+
 		n.store.fault.Store(nil)
 		rounds(2)
-		if info := testkit.Must(n.p().Append(replica.AppendRequest{Batch: producerBatch(0, false)})); !info.Duplicate {
-			n.t.Errorf("a retry of a remote batch: %+v", info)
-		}
+		retry := testkit.Must(n.p().Append(replica.AppendRequest{Batch: producerBatch(0, false)}))
+		expect.Equal(n.t, "whether the retry of a remote batch is a duplicate", retry.Duplicate, true)
 		n.write(2)
 		rounds(2)
 		n.want(0, 7, 7)
@@ -349,9 +353,8 @@ func TestTiering_a_gap_at_the_end_of_the_remote_log_is_no_contradiction(t *testi
 			RemoteLogChange: metadata.RemoteLogChange{TopicID: n.p().TopicID(), LeaderEpoch: 2},
 			Segments:        []metadata.RemoteSegment{{End: 4, Bytes: 1, ObjectBytes: 1, LastEpoch: 1, LeaderEpoch: 2}}})
 		n.info("t", 0, func(p *metadata.PartitionInfo) { p.Leader, p.LeaderEpoch = 1, 3 })
-		if n.p().BehindTier() {
-			n.t.Error("the new leader is about to drop the record at offset 5")
-		}
+		expect.Equal(n.t, "whether the new leader is about to reset its log to the remote log's end", n.p().BehindTier(),
+			false)
 	})
 }
 
@@ -364,9 +367,9 @@ func TestTiering_splits_a_large_segment_into_few_objects(t *testing.T) {
 		n.write(1)
 		rounds(2)
 		n.want(0, 70, 70)
-		if s := n.status(); s.CopyRequests != 2 || s.Partitions[0].RemoteSegments != 2 {
-			n.t.Errorf("%+v", s)
-		}
+		s := n.status()
+		expect.Equal(n.t, "upload requests", s.CopyRequests, 2)
+		expect.Equal(n.t, "remote segments", s.Partitions[0].RemoteSegments, 2)
 	})
 }
 
@@ -385,8 +388,8 @@ func TestTiering_dedicated_controllers_need_no_store(t *testing.T) {
 		rounds(1)
 		created := n.do(metadata.CreateTopics{Topics: []metadata.NewTopic{{Name: "t", Partitions: 1, ReplicationFactor: 1,
 			Configs: []metadata.ConfigValue{{Key: metadata.RemoteStorageEnable, Value: new("true")}}}}})
-		if refusal := created.([]metadata.CreatedTopic)[0].Err; refusal != nil {
-			t.Fatal(refusal)
+		if rejection := created.([]metadata.CreatedTopic)[0].Err; rejection != nil {
+			t.Fatalf("creating a tiered topic: %v", rejection)
 		}
 		n.write(3)
 		rounds(2)
@@ -400,18 +403,16 @@ func TestTiering_a_broker_needs_the_clusters_store(t *testing.T) {
 		rounds(2)
 		fs := n.kill().(*vfs.Mem)
 		without := testkit.Must(newTestNode(n.t, fs.Clone()))
-		if err := without.Run(n.t.Context()); err == nil || !strings.Contains(err.Error(), "--tiered-storage") {
-			n.t.Errorf("without a store: %v", err)
-		}
+		expect.ErrorContains(n.t, "startup without a store", without.Run(n.t.Context()), "--tiered-storage")
 		testkit.Check(n.t, without.manager.Close())
 
 		other := &objectstore.Memory{}
 		n.restart(fs, other)
 		n.write(2)
 		rounds(5)
-		if err := n.status().Err; !errors.Is(err, tier.ErrWrongStore) || other.Bytes() > 0 {
-			n.t.Errorf("with another store: %v; it got %d bytes", err, other.Bytes())
-		}
+		expect.ErrorIs(n.t, "status with another store", n.status().Err, tier.ErrWrongStore)
+		expect.Equal(n.t, "bytes written to the other store", other.Bytes(), 0)
+
 		n.restart(n.kill(), n.store.faulty())
 		rounds(2)
 		n.want(0, 6, 6)
@@ -428,15 +429,15 @@ func TestTiering_a_copied_data_directory_deletes_nothing(t *testing.T) {
 		rounds(300)
 		n.want(0, 4, 4)
 		n.wantNoGarbage()
-		if !errors.Is(n.status().Err, tier.ErrSharedStore) || !errors.Is(clone.status().Err, tier.ErrSharedStore) {
-			n.t.Errorf("the original reports %v, the copy %v", n.status().Err, clone.status().Err)
-		}
+		expect.ErrorIs(n.t, "status of the original", n.status().Err, tier.ErrSharedStore)
+		expect.ErrorIs(n.t, "status of the copy", clone.status().Err, tier.ErrSharedStore)
+
 		clone.stop()
 		testkit.Check(n.t, tier.RemoveAll(n.t.Context(), &n.store.Memory, n.Image().RemoteStoreID()+"/claims"))
 		testkit.Must(n.p().DeleteRecords(2))
 		rounds(10)
 		n.wantNoGarbage()
-		testkit.Check(n.t, n.status().Err)
+		n.wantStatus(nil)
 	})
 }
 
@@ -446,13 +447,12 @@ func TestTiering_reports_a_missing_object(t *testing.T) {
 		rounds(2)
 		testkit.Check(n.t, n.store.Delete(n.t.Context(), n.store.segments(n.Image())[0]))
 		rounds(125)
-		if s := n.status(); s.MissingSegments != 1 || s.Partitions[0].MissingSegments != 1 {
-			n.t.Errorf("%+v", s)
-		}
+		s := n.status()
+		expect.Equal(n.t, "missing segments", s.MissingSegments, 1)
+		expect.Equal(n.t, "missing segments of the partition", s.Partitions[0].MissingSegments, 1)
+
 		testkit.Must(n.p().DeleteRecords(2))
-		if s := n.status(); s.MissingSegments != 0 {
-			n.t.Errorf("after its records were deleted: %+v", s)
-		}
+		expect.Equal(n.t, "missing segments after their records were deleted", n.status().MissingSegments, 0)
 	})
 }
 
@@ -471,23 +471,24 @@ func TestTiering_the_disk_budget_evicts_and_loses_nothing(t *testing.T) {
 			time.Sleep(20 * time.Millisecond)
 			return err
 		}
+
 		for range 3 * budget / 100_000 {
-			testkit.Check(n.t, fill())
+			expect.RequireNoError(n.t, "append with a working store", fill())
 		}
-		if s := n.DiskStats(); s.EarlyDroppedBytes > 0 || s.RefusedWrites > 0 {
-			n.t.Errorf("with a working store: %+v", s)
-		}
+		s := n.DiskStats()
+		expect.Equal(n.t, "bytes deleted early with a working store", s.EarlyDroppedBytes, 0)
+		expect.Equal(n.t, "rejected writes with a working store", s.RefusedWrites, 0)
+
 		n.store.failSegments("put", storetest.Fail)
 		var err error
 		for i := 0; err == nil && i < budget/100_000; i++ {
 			err = fill()
 		}
-		if !errors.Is(err, storage.ErrNoSpace) {
-			n.t.Errorf("with a failing store: %v", err)
-		}
+		expect.ErrorIs(n.t, "appends while uploads fail", err, storage.ErrNoSpace)
+
 		n.store.fault.Store(nil)
 		rounds(4)
-		testkit.Check(n.t, fill())
+		expect.RequireNoError(n.t, "append once the store works again", fill())
 		rounds(2)
 		n.want(0, n.p().LocalLogStartOffset(), n.remote().End)
 	}, func(c *Config) { c.DiskBudget, c.DiskSoftBytes = budget, budget/10*8 })

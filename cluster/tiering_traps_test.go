@@ -40,7 +40,7 @@ func TestTiering_a_broker_recognizes_its_own_writes_whose_response_was_lost(t *t
 		rounds(10)
 		n.want(2, 4, 4)
 		n.wantNoGarbage()
-		testkit.Check(n.t, n.status().Err)
+		n.wantStatus(nil)
 	}, withStore(t, store.faulty()))
 }
 
@@ -69,8 +69,16 @@ func TestTiering_a_steady_trickle_is_uploaded_within_the_local_retention(t *test
 			rounds(1)
 			oldest = max(oldest, n.status().Partitions[0].UncopiedMillis)
 		}
-		if r := n.remote(); r.End < 48 || len(r.Segments) > 6 || oldest < 9000 || oldest > 12000 {
-			n.t.Errorf("%d records are in %d objects, and one has waited for %d ms", r.End, len(r.Segments), oldest)
+
+		r := n.remote()
+		if r.End < 48 {
+			n.t.Errorf("end of the remote log: got %d, want at least 48", r.End)
+		}
+		if len(r.Segments) > 6 {
+			n.t.Errorf("remote segments: got %d, want at most 6", len(r.Segments))
+		}
+		if oldest < 9000 || oldest > 12000 {
+			n.t.Errorf("longest wait for an upload: got %d ms, want 9,000 to 12,000", oldest)
 		}
 	})
 }

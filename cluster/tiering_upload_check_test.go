@@ -4,6 +4,7 @@ import (
 	"os"
 	"testing"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage"
 )
@@ -17,8 +18,9 @@ func TestTiering_a_segment_with_a_wrong_base_offset_is_not_uploaded(t *testing.T
 		testkit.Check(n.t, segment.Close())
 		n.write(1)
 		rounds(5)
-		if end := n.remote().End; end != 2 || len(l.Damaged()) == 0 {
-			n.t.Errorf("the remote log ends at %d, and %v is damaged", end, l.Damaged())
+		expect.Equal(n.t, "end of the remote log", n.remote().End, 2)
+		if len(l.Damaged()) == 0 {
+			n.t.Error("damaged offsets: got none, want those of the changed batch")
 		}
 	})
 }

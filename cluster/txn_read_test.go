@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -10,16 +11,17 @@ import (
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/batch"
 	"github.com/kbroker/kbroker/storage/batch/batchtest"
 )
 
-// TestReads_TXN_22_FETCH_16_17_19_while_transactions_end reads with read_committed while producers commit and abort
-// transactions. Segments are small, and the high watermark moves with appends or with syncs. Each read must give a
-// consistent view: nothing beyond the last stable offset, nothing of an open transaction, and records of an aborted
-// transaction only together with its entry in the list of aborted ones.
+// A consumer reads with read_committed while producers commit and abort transactions. Segments are small, and the high
+// watermark moves with appends or with syncs. Each read must give a consistent view: nothing beyond the last stable
+// offset, nothing of an open transaction, and records of an aborted transaction only together with its entry in the
+// list of aborted ones.
 func TestReads_TXN_22_FETCH_16_17_19_are_consistent_while_transactions_end(t *testing.T) {
 	for _, durability := range []Durability{DurabilityOS, DurabilityFsync} {
 		t.Run(fmt.Sprint("durability ", durability), func(t *testing.T) {
@@ -27,6 +29,7 @@ func TestReads_TXN_22_FETCH_16_17_19_are_consistent_while_transactions_end(t *te
 			n.create("a", 1)
 			n.configure(metadata.ConfigResource{Type: metadata.ResourceTopic, Name: "a"}, "internal.segment.bytes", "2000")
 			p := n.partition("a", 0)
+
 			const producers, transactions = 3, 150
 			var writers sync.WaitGroup
 			var ended atomic.Int32
@@ -41,7 +44,7 @@ func TestReads_TXN_22_FETCH_16_17_19_are_consistent_while_transactions_end(t *te
 							b := batch.NewBuilder().SetProducer(pid, epoch, sequence).SetTransactional()
 							b.Append(time.Now().UnixMilli(), nil, fmt.Appendf(nil, "%d/%d commit=%t", pid, epoch, commit))
 							if _, err := p.Append(replica.AppendRequest{Batch: batchtest.Parse(b.Build()), Acks: -1}); err != nil {
-								t.Error(err)
+								t.Errorf("append of producer %d in transaction %d: %v", pid, i, err)
 								return
 							}
 							sequence++
@@ -54,12 +57,13 @@ func TestReads_TXN_22_FETCH_16_17_19_are_consistent_while_transactions_end(t *te
 							Batch: batchtest.Parse(batch.EndTxnMarker(time.Now().UnixMilli(), pid, epoch+1, kind, 0)), Acks: -1,
 							Origin: storage.OriginCoordinator, BumpedEpoch: true,
 						}); err != nil {
-							t.Error(err)
+							t.Errorf("marker of producer %d in transaction %d: %v", pid, i, err)
 							return
 						}
 					}
 				})
 			}
+
 			seen, last := 0, int64(0)
 			offset := int64(0)
 			for done := false; ; {
@@ -69,33 +73,38 @@ func TestReads_TXN_22_FETCH_16_17_19_are_consistent_while_transactions_end(t *te
 				testkit.Check(t, err)
 				b, err := metadata.AppendRecords(nil, r.Records)
 				testkit.Check(t, err)
-				if r.LastStableOffset > r.HighWatermark || r.LastStableOffset < last || r.Records.Next > r.LastStableOffset {
-					t.Fatalf("read up to %d; last stable offset %d, was %d; high watermark %d", r.Records.Next, r.LastStableOffset,
-						last, r.HighWatermark)
+
+				if r.LastStableOffset < last || r.LastStableOffset > r.HighWatermark {
+					t.Fatalf("last stable offset: got %d, want from the previous one, %d, to the high watermark, %d",
+						r.LastStableOffset, last, r.HighWatermark)
+				}
+				if r.Records.Next > r.LastStableOffset {
+					t.Fatalf("next offset: got %d, want at most the last stable offset, %d", r.Records.Next, r.LastStableOffset)
 				}
 				last = r.LastStableOffset
+
 				for len(b) > 0 {
 					one, rest, ok, err := batch.Split(b)
-					if err != nil || !ok {
-						t.Fatal(err)
-					}
+					expect.RequireNoError(t, "splitting the records", err)
+					expect.RequireEqual(t, "whether the records end with a whole batch", ok, true)
 					b = rest
 					h, _ := batch.ParseHeader(one)
 					if h.IsControl() {
 						continue
 					}
 					_ = batch.EachRecord(one, 1<<20, func(_ int, rec batch.Record) error {
-						told := false
-						for _, a := range r.Aborted {
-							told = told || a.ProducerID == h.ProducerID && a.FirstOffset <= h.BaseOffset && h.BaseOffset <= a.LastOffset
-						}
-						if commit := strings.HasSuffix(string(rec.Value), "commit=true"); commit == told {
-							t.Errorf("%s at %d is told as aborted: %t (%v)", rec.Value, h.BaseOffset, told, r.Aborted)
+						listed := slices.ContainsFunc(r.Aborted, func(a storage.AbortedTxn) bool {
+							return a.ProducerID == h.ProducerID && a.FirstOffset <= h.BaseOffset && h.BaseOffset <= a.LastOffset
+						})
+						if aborted := !strings.HasSuffix(string(rec.Value), "commit=true"); listed != aborted {
+							t.Errorf("whether %q at offset %d is listed as aborted: got %t, want %t; the list is %v", rec.Value,
+								h.BaseOffset, listed, aborted, r.Aborted)
 						}
 						seen++
 						return nil
 					})
 				}
+
 				if r.Records.Next == offset {
 					if done {
 						break
@@ -109,10 +118,9 @@ func TestReads_TXN_22_FETCH_16_17_19_are_consistent_while_transactions_end(t *te
 				}
 				offset = r.Records.Next
 			}
+
 			writers.Wait()
-			if want := producers * transactions * 2; seen != want {
-				t.Errorf("%d records read of %d", seen, want)
-			}
+			expect.Equal(t, "records read", seen, producers*transactions*2)
 			n.stop()
 		})
 	}

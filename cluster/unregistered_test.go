@@ -1,33 +1,40 @@
 package cluster
 
 import (
-	"errors"
 	"testing"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 )
 
 func TestQuorum_ADM_06_reports_the_term_and_the_offsets_of_Raft(t *testing.T) {
 	fs := newMem()
 	n := runNode(t, fs)
 	first := n.Quorum()
-	if first.LeaderID != 1 || first.LeaderEpoch < 1 || len(first.Voters) != 1 || first.Voters[0] != 1 {
-		t.Fatalf("%+v", first)
+	expect.RequireEqual(t, "controller", first.LeaderID, 1)
+	expect.RequireEqual(t, "voters", first.Voters, []int32{1})
+	if first.LeaderEpoch < 1 {
+		t.Fatalf("controller epoch: got %d, want at least 1", first.LeaderEpoch)
 	}
+
 	n.create("t", 1)
 	after := n.Quorum()
-	if after.HighWatermark <= first.HighWatermark || after.LogEndOffset != after.HighWatermark ||
-		after.LeaderEpoch != first.LeaderEpoch {
-		t.Errorf("%+v after %+v and one topic", after, first)
+	if after.HighWatermark <= first.HighWatermark {
+		t.Errorf("high watermark after a change: got %d, want more than %d", after.HighWatermark, first.HighWatermark)
 	}
-	if int64(n.Image().Index) != after.HighWatermark {
-		t.Errorf("high watermark %d, the last record applied is the entry %d", after.HighWatermark, n.Image().Index)
-	}
+	expect.Equal(t, "log end offset after a change", after.LogEndOffset, after.HighWatermark)
+	expect.Equal(t, "controller epoch after a change", after.LeaderEpoch, first.LeaderEpoch)
+	expect.Equal(t, "high watermark, against the last applied entry", after.HighWatermark, int64(n.Image().Index))
+
 	n.stop()
 	n = runNode(t, fs)
-	if again := n.Quorum(); again.LeaderEpoch <= after.LeaderEpoch || again.HighWatermark <= after.HighWatermark {
-		t.Errorf("%+v after another start, %+v before", again, after)
+	again := n.Quorum()
+	if again.LeaderEpoch <= after.LeaderEpoch {
+		t.Errorf("controller epoch after a restart: got %d, want more than %d", again.LeaderEpoch, after.LeaderEpoch)
+	}
+	if again.HighWatermark <= after.HighWatermark {
+		t.Errorf("high watermark after a restart: got %d, want more than %d", again.HighWatermark, after.HighWatermark)
 	}
 	n.stop()
 }
@@ -40,23 +47,21 @@ func TestUnregisterBroker_ADM_07_a_running_broker_registers_again_at_its_next_st
 	n.create("t", 2)
 	mustAppend(t, n.partition("t", 0), "a", "b")
 	before := n.Image().Partition("t", 0).LeaderEpoch
+
 	n.do(metadata.UnregisterBroker{BrokerID: 1})
-	if n.Image().Broker(1) != nil || n.Image().Partition("t", 0).Leader != -1 {
-		t.Fatal("it is registered or leads")
-	}
-	if err := n.partition("t", 0).Serving(); !errors.Is(err, replica.ErrNotLeader) {
-		t.Errorf("it serves: %v", err)
-	}
+	expect.RequireEqual(t, "registration of the unregistered broker", n.Image().Broker(1), nil)
+	expect.RequireEqual(t, "leader after the broker was unregistered", n.Image().Partition("t", 0).Leader, -1)
+	expect.ErrorIs(t, "Serving after the broker was unregistered", n.partition("t", 0).Serving(), replica.ErrNotLeader)
 	n.stop()
 
 	n = runNode(t, fs)
 	p := n.Image().Partition("t", 0)
-	if n.Image().Broker(1) == nil || p.Leader != 1 || p.LeaderEpoch <= before+1 {
-		t.Fatalf("after the start: %+v", p)
+	expect.RequireEqual(t, "whether the broker is registered after a restart", n.Image().Broker(1) != nil, true)
+	expect.RequireEqual(t, "leader after a restart", p.Leader, 1)
+	if p.LeaderEpoch <= before+1 {
+		t.Fatalf("leader epoch after a restart: got %d, want more than %d", p.LeaderEpoch, before+1)
 	}
-	if got := contents(t, n.partition("t", 0)); len(got) != 2 {
-		t.Errorf("records %v", got)
-	}
+	expect.Equal(t, "records after a restart", contents(t, n.partition("t", 0)), []string{"a", "b"})
 	mustAppend(t, n.partition("t", 0), "c")
 	n.stop()
 }
@@ -68,12 +73,14 @@ func TestUpdateFeatures_ADM_05_levels_survive_a_restart(t *testing.T) {
 		Type: metadata.SafeDowngrade}, {Name: "group.version", Level: 0, Type: metadata.UnsafeDowngrade}}})
 	n.do(metadata.UpdateFeatures{Updates: []metadata.FeatureUpdate{{Name: "transaction.version", Level: 1,
 		Type: metadata.SafeDowngrade}}, ValidateOnly: true})
+
 	n.stop()
 	n = runNode(t, fs)
 	defer n.stop()
 	f := n.Image().Features()
-	if _, finalized := f["group.version"]; f["share.version"] != 1 || finalized || f["transaction.version"] != 2 ||
-		f[metadata.FeatureMetadataVersion] != 33 {
-		t.Errorf("%v", f)
-	}
+	expect.Equal(t, "level of share.version", f["share.version"], 1)
+	_, finalized := f["group.version"]
+	expect.Equal(t, "whether group.version is finalized at level 0", finalized, false)
+	expect.Equal(t, "level of transaction.version, whose change was only validated", f["transaction.version"], 2)
+	expect.Equal(t, "level of metadata.version", f[metadata.FeatureMetadataVersion], 33)
 }

@@ -2,8 +2,10 @@ package cluster
 
 import (
 	"errors"
+	"fmt"
 	"testing"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
@@ -46,9 +48,8 @@ func TestUnsynced_REPL_12_a_startup_is_unclean_if_acknowledged_records_may_be_lo
 			testkit.Check(t, errors.Join(files.MkdirAll("/d"), files.SyncDir("/")))
 			for i, s := range starts {
 				unclean, err := updateUnsyncedFile(files, "/d", s.clean, s.fsync, s.boot)
-				if err != nil || unclean != s.unclean {
-					t.Errorf("start %d: unclean %v, %v; want %v", i, unclean, err, s.unclean)
-				}
+				expect.ErrorIs(t, fmt.Sprint("startup ", i), err, nil)
+				expect.Equal(t, fmt.Sprintf("whether startup %d is unclean", i), unclean, s.unclean)
 				files = files.Crash(vfs.CrashOptions{Unsynced: vfs.LoseUnsynced})
 			}
 		})

@@ -1,8 +1,11 @@
 package cluster
 
 import (
+	"fmt"
 	"sync"
 	"testing"
+
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 )
 
 type testWatcher struct {
@@ -41,18 +44,19 @@ func TestWatch_wakes_each_watcher_once_per_append_until_Unwatch(t *testing.T) {
 		p.Watch(w)
 		p.Watch(w)
 	}
+
 	info := mustAppend(t, p, "x")
 	for i, w := range ws {
-		if woken, bytes := w.take(); woken != 1 || bytes != int64(info.Bytes) {
-			t.Fatalf("watcher %d: woken %d times, %d bytes", i, woken, bytes)
-		}
+		woken, bytes := w.take()
+		expect.RequireEqual(t, fmt.Sprint("wake-ups of watcher ", i), woken, 1)
+		expect.RequireEqual(t, fmt.Sprint("bytes reported to watcher ", i), bytes, int64(info.Bytes))
 		p.Unwatch(w)
 		p.Unwatch(w)
 	}
+
 	mustAppend(t, p, "x")
-	for _, w := range ws {
-		if woken, _ := w.take(); woken != 0 {
-			t.Fatal("woken after Unwatch")
-		}
+	for i, w := range ws {
+		woken, _ := w.take()
+		expect.RequireEqual(t, fmt.Sprintf("wake-ups of watcher %d after Unwatch", i), woken, 0)
 	}
 }
