@@ -1,6 +1,10 @@
 package fetcher
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/kbroker/kbroker/internal/testutil/expect"
+)
 
 func TestMissesDeletions_if_a_log_ends_before_them_and_was_not_compacted_that_far(t *testing.T) {
 	for name, c := range map[string]struct {
@@ -13,8 +17,6 @@ func TestMissesDeletions_if_a_log_ends_before_them_and_was_not_compacted_that_fa
 		"an interrupted copy":                   {at: position{offset: 5, cleanedBelow: 10}},
 		"the leader removes more during a copy": {at: position{offset: 5, cleanedBelow: 9}, misses: true},
 	} {
-		if got := c.at.missesDeletions(10); got != c.misses {
-			t.Errorf("%s: got %v", name, got)
-		}
+		expect.Equal(t, name+": whether it misses the deletions below offset 10", c.at.missesDeletions(10), c.misses)
 	}
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/scenario"
 	"github.com/kbroker/kbroker/storage"
 )
@@ -57,7 +58,7 @@ func nameOf(topic metadata.TopicID, partition int32) string {
 // place parses TOPIC-PARTITION and TOPIC-PARTITION@OFFSET.
 func (d *driver) place(word string) (tp storage.TopicPartition, key Key, offset int64) {
 	if n, err := fmt.Sscanf(word, "%1s-%d@%d", &tp.Topic, &tp.Partition, &offset); n < 2 {
-		d.t.Fatalf("%s: %v", word, err)
+		d.t.Fatalf("parsing the partition %q: %v", word, err)
 	}
 	return tp, KeyOf(topicID(tp.Topic), tp.Partition), offset
 }
@@ -127,7 +128,7 @@ func (d *driver) command(c scenario.Command, rows []string) {
 		for millis := range c.Number(0) {
 			d.now++
 			if wakeAt := d.wakeAt; d.send(fmt.Sprintf("%dms later: ", millis+1)) && wakeAt != d.now {
-				d.t.Fatalf("it sends at %d, but wanted to be woken at %d", d.now, wakeAt)
+				d.t.Fatalf("wake-up time before the request at %d: got %d, want that time", d.now, wakeAt)
 			}
 		}
 	case "quota":
@@ -188,15 +189,18 @@ func (d *driver) send(prefix string) (sent bool) {
 
 // fetchText shows a fetch: SESSION/EPOCH, how long it may wait, and its partitions.
 func (d *driver) fetchText(r *kmsg.FetchRequest) string {
-	if r.ReplicaState.ID != 2 || r.ReplicaState.Epoch != 7 || r.MinBytes != 1 || r.MaxBytes != 1000 || r.Version < 15 {
-		d.t.Errorf("a request that isn't a follower's: %+v", r)
+	expect.Equal(d.t, "replica ID of the fetch", r.ReplicaState.ID, 2)
+	expect.Equal(d.t, "broker epoch of the fetch", r.ReplicaState.Epoch, 7)
+	expect.Equal(d.t, "MinBytes of the fetch", r.MinBytes, 1)
+	expect.Equal(d.t, "MaxBytes of the fetch", r.MaxBytes, 1000)
+	if r.Version < 15 {
+		d.t.Errorf("version of the fetch: got %d, want at least 15", r.Version)
 	}
+
 	text := fmt.Sprintf("fetch %d/%d wait=%d", r.SessionID, r.SessionEpoch, r.MaxWaitMillis)
 	for _, t := range r.Topics {
 		for _, p := range t.Partitions {
-			if p.PartitionMaxBytes != 100 {
-				d.t.Errorf("%d bytes", p.PartitionMaxBytes)
-			}
+			expect.Equal(d.t, "PartitionMaxBytes of "+nameOf(t.TopicID, p.Partition), p.PartitionMaxBytes, 100)
 			text += fmt.Sprintf(" %s@%d", nameOf(t.TopicID, p.Partition), p.FetchOffset)
 			if p.CurrentLeaderEpoch != 1 {
 				text += fmt.Sprintf(" epoch=%d", p.CurrentLeaderEpoch)
@@ -224,18 +228,18 @@ func TestFetcher_groups_the_partitions_of_many_topics_by_topic(t *testing.T) {
 			f.follow(storage.TopicPartition{Topic: name, Partition: p}, topicID(name), position{offset: int64(i)}, false)
 		}
 	}
+
 	now := int64(0)
 	for round := range 2 { // the second round reuses the memory of the first
 		req, _ := f.Next(now)
 		r := req.(*kmsg.FetchRequest)
-		if len(r.Topics) != topics {
-			t.Fatalf("%d topics", len(r.Topics))
-		}
+		expect.RequireEqual(t, fmt.Sprintf("round %d: topics", round), len(r.Topics), topics)
 		for i, rt := range r.Topics {
-			if rt.TopicID != topicID(fmt.Sprintf("t%03d", i)) || len(rt.Partitions) != 2 || rt.Partitions[1].Partition != 1 ||
-				rt.Partitions[1].FetchOffset != int64(i) {
-				t.Fatalf("round %d: topic %d: %+v", round, i, rt)
-			}
+			of := fmt.Sprintf("round %d, topic %d: ", round, i)
+			expect.RequireEqual(t, of+"ID", rt.TopicID, topicID(fmt.Sprintf("t%03d", i)))
+			expect.RequireEqual(t, of+"partitions", len(rt.Partitions), 2)
+			expect.RequireEqual(t, of+"second partition", rt.Partitions[1].Partition, 1)
+			expect.RequireEqual(t, of+"its fetch offset", rt.Partitions[1].FetchOffset, int64(i))
 		}
 		now = f.Disconnect(now)
 		f.Connect()

@@ -8,11 +8,13 @@ import (
 	"math/rand/v2"
 	"net"
 	"net/netip"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
@@ -79,9 +81,7 @@ func run(t *testing.T, name string, options ...option) *running {
 	go func() { done <- g.Run(ctx) }()
 	stop := sync.OnceFunc(func() {
 		cancel()
-		if err := <-done; err != nil {
-			t.Errorf("%s: %v", name, err)
-		}
+		expect.ErrorIs(t, "result of Run of member "+name, <-done, nil)
 	})
 	t.Cleanup(stop)
 	return &running{g, t, log, cfg.Advertise.String(), stop}
@@ -94,16 +94,26 @@ func (r *running) eventually(what string, ok func() bool) {
 		if ok() {
 			return nil
 		}
-		return fmt.Errorf("%s: members %+v, log:\n%s", what, r.All(), r.log)
+		return fmt.Errorf("still waiting until %s; the members are %+v, and the log is:\n%s", what, r.All(), r.log)
 	})
 }
 
-func (r *running) sees(names ...string) bool {
-	got := ""
+// memberNames returns the names of the other members of its cluster.
+func (r *running) memberNames() (names []string) {
 	for _, m := range r.Members() {
-		got += strings.TrimRight(string(m.Directory[:]), "\x00") + " "
+		names = append(names, strings.TrimRight(string(m.Directory[:]), "\x00"))
 	}
-	return strings.TrimSpace(got) == strings.Join(names, " ")
+	return names
+}
+
+func (r *running) sees(names ...string) bool { return slices.Equal(r.memberNames(), names) }
+
+// wantLogged checks how often a text is in the member's log.
+func (r *running) wantLogged(text string, want int) {
+	r.t.Helper()
+	if got := strings.Count(r.log.String(), text); got != want {
+		r.t.Errorf("log messages with %q: got %d, want %d; the log is:\n%s", text, got, want, r.log)
+	}
 }
 
 const secret = "a key that is long enough"
@@ -114,6 +124,7 @@ func TestGossip_members_hear_of_one_another_and_of_what_changes(t *testing.T) {
 	c := run(t, "c", key(secret), join(b.addr))
 	a.eventually("a hears of both", func() bool { return a.sees("b", "c") })
 	c.eventually("c hears of both", func() bool { return c.sees("a", "b") })
+
 	b.Update(func(m *Member) {
 		m.NodeID, m.ClusterID, m.Formed, m.Internal, m.Rack, m.Version, m.Load = 7, "C", true, "127.0.0.1:9093", "r", "v1", 12
 	})
@@ -122,6 +133,7 @@ func TestGossip_members_hear_of_one_another_and_of_what_changes(t *testing.T) {
 		return m.NodeID == 7 && m.ClusterID == "C" && m.Formed && m.Internal == "127.0.0.1:9093" && m.Rack == "r" &&
 			m.Version == "v1" && m.Load == 12 && m.Gossip == b.addr
 	})
+
 	b.stop()
 	a.eventually("a hears that b left", func() bool { return a.sees("c") })
 	a.eventually("a logs that b left", func() bool { return strings.Contains(a.log.String(), "member left") })
@@ -144,14 +156,11 @@ func TestGossip_names_resolve_to_all_addresses_or_are_retried(t *testing.T) {
 	n := &names{of: map[string][]string{}}
 	b := run(t, "b", join("brokers.test:"+port), func(c *Config) { c.Resolver = n })
 	<-b.SeedsTried()
-	if !b.sees() {
-		t.Fatal("it found somebody without an address")
-	}
+	expect.RequireEqual(t, "members before the name resolves", b.memberNames(), nil)
+
 	n.set("brokers.test", "127.0.0.2", "127.0.0.1")
 	b.eventually("b finds a behind the second address", func() bool { return b.sees("a") })
-	if got := strings.Count(b.log.String(), "does not resolve yet"); got != 1 {
-		t.Errorf("it complains %d times:\n%s", got, b.log)
-	}
+	b.wantLogged("does not resolve yet", 1)
 }
 
 func TestGossip_a_node_with_another_key_is_ignored_and_logged_once(t *testing.T) {
@@ -164,6 +173,7 @@ func TestGossip_a_node_with_another_key_is_ignored_and_logged_once(t *testing.T)
 			a := run(t, "a", key(tc.ours))
 			b := run(t, "b", key(tc.theirs), join(a.addr))
 			<-b.SeedsTried()
+
 			conn, err := net.Dial("udp", a.addr)
 			testkit.Check(t, err)
 			defer conn.Close()
@@ -179,18 +189,17 @@ func TestGossip_a_node_with_another_key_is_ignored_and_logged_once(t *testing.T)
 					stream.Close()
 				}
 			}
+
 			c := run(t, "c", key(tc.ours), join(a.addr))
-			c.eventually("one of ours is heard all the same", func() bool { return c.sees("a") })
-			a.eventually("and hears", func() bool { return a.sees("c") })
-			if got := strings.Count(a.log.String(), "level=WARN"); got != 1 {
-				t.Errorf("a warns %d times:\n%s", got, a.log)
+			c.eventually("c, which has the right key, hears of a", func() bool { return c.sees("a") })
+			a.eventually("a hears of c", func() bool { return a.sees("c") })
+			a.wantLogged("level=WARN", 1)
+			if want := "cluster key is different"; !strings.Contains(b.log.String(), want) {
+				t.Errorf("log of b: want %q, got\n%s", want, b.log)
 			}
-			if !strings.Contains(b.log.String(), "cluster key is different") || !b.sees() {
-				t.Errorf("b logged:\n%s", b.log)
-			}
-			if strings.Contains(a.log.String()+b.log.String(), secret) {
-				t.Error("the key is in the log")
-			}
+			expect.Equal(t, "members of b", b.memberNames(), nil)
+			a.wantLogged(secret, 0)
+			b.wantLogged(secret, 0)
 		})
 	}
 }
@@ -198,17 +207,12 @@ func TestGossip_a_node_with_another_key_is_ignored_and_logged_once(t *testing.T)
 func TestGossip_members_of_another_cluster_are_ignored_and_logged_once(t *testing.T) {
 	cluster := func(id string) option { return func(c *Config) { c.Self.ClusterID = id } }
 	a := run(t, "a", cluster("C"))
-	b := run(t, "b", cluster("D"), join(a.addr))
-	c := run(t, "c", cluster("D"), join(a.addr))
-	d := run(t, "d", cluster("C"), join(a.addr))
+	run(t, "b", cluster("D"), join(a.addr))
+	run(t, "c", cluster("D"), join(a.addr))
+	run(t, "d", cluster("C"), join(a.addr))
 	a.eventually("a hears of all", func() bool { return len(a.All()) == 3 })
-	if !a.sees("d") {
-		t.Errorf("its members are %+v", a.Members())
-	}
-	if got := strings.Count(a.log.String(), "ignoring a member of another cluster"); got != 1 {
-		t.Errorf("said %d times:\n%s", got, a.log)
-	}
-	_, _, _ = b, c, d
+	expect.Equal(t, "members of a", a.memberNames(), []string{"d"})
+	a.wantLogged("ignoring a member of another cluster", 1)
 }
 
 func TestGossip_the_later_process_of_a_directory_wins(t *testing.T) {
@@ -217,13 +221,13 @@ func TestGossip_the_later_process_of_a_directory_wins(t *testing.T) {
 	old := run(t, "b", join(a.addr), started(1))
 	a.eventually("a hears of b", func() bool { return a.sees("b") })
 	newer := run(t, "b", join(a.addr), started(2))
-	a.eventually("the later life counts",
+	a.eventually("the later process replaces the former one",
 		func() bool { m := a.Members(); return len(m) == 1 && m[0].Gossip == newer.addr })
 	old.stop()
-	a.eventually("the former goes", func() bool { a.mu.Lock(); defer a.mu.Unlock(); return len(a.members) == 1 })
-	if !a.sees("b") || strings.Contains(a.log.String(), "member left") {
-		t.Errorf("%+v\n%s", a.Members(), a.log)
-	}
+	a.eventually("the former process is removed",
+		func() bool { a.mu.Lock(); defer a.mu.Unlock(); return len(a.members) == 1 })
+	expect.Equal(t, "members of a", a.memberNames(), []string{"b"})
+	a.wantLogged("member left", 0)
 }
 
 func TestMember_survives_its_encoding_within_the_limits(t *testing.T) {
@@ -236,21 +240,22 @@ func TestMember_survives_its_encoding_within_the_limits(t *testing.T) {
 	for _, m := range []Member{{NodeID: -1}, {NodeID: 3, Directory: [16]byte{1, 2, 3}, Expect: 3, Internal: "host:1"},
 		full} {
 		got, err := decodeMember(m.encode())
-		if err != nil || got != m {
-			t.Errorf("%+v became %+v: %v", m, got, err)
-		}
+		expect.ErrorIs(t, fmt.Sprint("decoding member ", m.NodeID), err, nil)
+		expect.Equal(t, fmt.Sprint("decoded member ", m.NodeID), got, m)
 	}
 	if n := len(full.encode()); n > 400 {
-		t.Errorf("the largest has %d bytes", n)
+		t.Errorf("size of the largest member: got %d bytes, want at most 400", n)
 	}
+
 	long := full
 	long.Rack = strings.Repeat("r", 1000)
-	if got, err := decodeMember(long.encode()); err != nil || got.Rack != full.Rack {
-		t.Errorf("a long text becomes %q, %v", got.Rack, err)
-	}
+	got, err := decodeMember(long.encode())
+	expect.ErrorIs(t, "decoding a member whose rack is too long", err, nil)
+	expect.Equal(t, "rack that was too long", got.Rack, full.Rack)
+
 	for n := range full.encode() {
 		if _, err := decodeMember(full.encode()[:n]); err == nil {
-			t.Errorf("the first %d bytes are understood", n)
+			t.Errorf("decoding the first %d bytes: got no error, want one", n)
 		}
 	}
 }
@@ -263,8 +268,12 @@ func FuzzMember(f *testing.F) {
 			return
 		}
 		again, err := decodeMember(m.encode())
-		if err != nil || len(m.ClusterID) <= maxClusterBytes && again.ClusterID != m.ClusterID || again.NodeID != m.NodeID {
-			t.Errorf("%+v became %+v: %v", m, again, err)
+		if err != nil {
+			t.Fatalf("decoding the encoded %+v: %v", m, err)
+		}
+		expect.Equal(t, "node ID after encoding", again.NodeID, m.NodeID)
+		if len(m.ClusterID) <= maxClusterBytes {
+			expect.Equal(t, "cluster ID after encoding", again.ClusterID, m.ClusterID)
 		}
 	})
 }
@@ -279,11 +288,12 @@ func TestLogBridge_logs_unreadable_messages_once_per_interval(t *testing.T) {
 	}
 	fmt.Fprintln(l, "[WARN] memberlist: Refuting a suspect message (from: x)")
 	if got := strings.Count(log.String(), "\n"); got != 1 {
-		t.Errorf("%d lines:\n%s", got, log)
+		t.Errorf("log lines within one interval: got %d, want 1:\n%s", got, log)
 	}
+
 	now = now.Add(2 * unreadableLogInterval)
 	fmt.Fprintln(l, "[ERR] memberlist: Decrypt packet failed: no key from=127.0.0.1:1")
 	if got := log.String(); strings.Count(got, "\n") != 2 || !strings.Contains(got, "suppressed=4") {
-		t.Errorf("%s", got)
+		t.Errorf("log after the interval: want two lines and suppressed=4, got\n%s", got)
 	}
 }

@@ -3,6 +3,7 @@ package gossip
 import (
 	"testing"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/released"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
@@ -17,15 +18,18 @@ func TestReleased_members_are_encoded_and_understood_as_by_other_versions(t *tes
 	got, err := decodeMember(form)
 	testkit.Check(t, err)
 	released.Same(t, "member.bin", got, want)
+
 	want.DeletedEarlyBytes = 1 << 40
 	form = released.Form(t, "member-deleted-early.bin", want.encode())
 	released.Same(t, "member-deleted-early.bin", testkit.Must(decodeMember(form)), want)
+
 	want.Formation = 1<<63 | 5
 	form = released.Form(t, "member-formation.bin", want.encode())
 	released.Same(t, "member-formation.bin", testkit.Must(decodeMember(form)), want)
+
 	want.Gossip = "where it comes from, which isn't sent"
 	released.Filled(t, want)
-	if got, err = decodeMember(append(form, "what a later version adds"...)); err != nil || got.Version != want.Version {
-		t.Errorf("with more behind it a member is read as %+v, %v", got, err)
-	}
+	got, err = decodeMember(append(form, "what a later version adds"...))
+	expect.ErrorIs(t, "decoding a member with unknown trailing bytes", err, nil)
+	expect.Equal(t, "version of that member", got.Version, want.Version)
 }

@@ -2,12 +2,14 @@ package gossip
 
 import (
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"net/netip"
 	"testing"
 	"time"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
@@ -36,10 +38,12 @@ func opened(t *testing.T, tr *transport) (theirs, ours net.Conn) {
 
 func TestStreams_no_more_is_read_than_the_longest_list_of_members_has(t *testing.T) {
 	theirs, ours := opened(t, listening(t))
-	for what, ends := range map[string][2]net.Conn{"of who came": {theirs, ours}, "of whom was asked": {ours, theirs}} {
+	for what, ends := range map[string][2]net.Conn{"accepted": {theirs, ours}, "dialed": {ours, theirs}} {
 		go func() { _, _ = ends[0].Write(make([]byte, 2*maxStreamBytes)) }()
-		if n, err := io.Copy(io.Discard, ends[1]); n != maxStreamBytes || err == nil {
-			t.Errorf("%s: %d bytes, %v", what, n, err)
+		n, err := io.Copy(io.Discard, ends[1])
+		expect.Equal(t, "bytes read from the "+what+" stream", n, maxStreamBytes)
+		if err == nil {
+			t.Errorf("read beyond the limit of the %s stream: got no error, want one", what)
 		}
 	}
 }
@@ -54,11 +58,10 @@ func TestStreams_one_host_cannot_lock_out_others(t *testing.T) {
 	if _, err := theirs.Write([]byte("hello")); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := io.ReadFull(ours, make([]byte, 5)); err != nil {
-		t.Errorf("one more isn't heard: %v", err)
-	}
+	_, err := io.ReadFull(ours, make([]byte, 5))
+	expect.ErrorIs(t, "read from a stream beyond the limit", err, nil)
 	if _, err := first.Read(make([]byte, 1)); err == nil || errors.Is(err, net.ErrClosed) {
-		t.Errorf("the oldest isn't closed: %v", err)
+		t.Errorf("read from the oldest stream: got %v, want it closed by the other end", err)
 	}
 }
 
@@ -80,12 +83,18 @@ func TestStreams_a_host_that_opens_too_many_loses_its_own_older_ones(t *testing.
 	o.add(broker)
 	for n := range 3 * maxStreams {
 		s := from("10.0.0.2:1")
-		if excess := o.add(s); (excess != nil) != (n >= maxStreams-1) || excess == broker || excess == s {
-			t.Fatalf("for number %d goes %v", n, excess)
+		excess := o.add(s)
+		expect.RequireEqual(t, fmt.Sprintf("whether stream %d evicts another", n), excess != nil, n >= maxStreams-1)
+		if excess == broker {
+			t.Fatalf("stream %d evicts that of another host, want an older one of its own", n)
+		}
+		if excess == s {
+			t.Fatalf("stream %d evicts itself, want an older one of its host", n)
 		}
 	}
+
 	_ = broker.Close()
 	if excess := o.add(from("10.0.0.3:1")); excess != nil {
-		t.Error("one goes though another one had ended")
+		t.Errorf("stream that is evicted after another was closed: got one from %v, want none", excess.RemoteAddr())
 	}
 }

@@ -1,7 +1,6 @@
 package hosting_test
 
 import (
-	"errors"
 	"log/slog"
 	"strings"
 	"testing"
@@ -10,6 +9,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/metadata/metadatatest"
 	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/batch"
 	"github.com/kbroker/kbroker/storage/batch/batchtest"
@@ -30,6 +30,7 @@ type broker struct {
 }
 
 func newBroker(t *testing.T) *broker {
+	t.Helper()
 	b := &broker{t: t, fs: vfs.NewMem(vfs.MemOptions{}), img: metadatatest.Image(t, 3)}
 	b.start()
 	partition := partitionOn(1, 2, 3)
@@ -41,6 +42,7 @@ func newBroker(t *testing.T) *broker {
 
 // start starts the broker, which replays the deletions of the given topics.
 func (b *broker) start(deleted ...metadata.TopicID) {
+	b.t.Helper()
 	b.manager = testkit.Must(dirs.OpenManager(b.t.Context(),
 		dirs.ManagerConfig{FS: b.fs, Dirs: []string{"/d"}, ClusterID: "c", NodeID: 1, Replicated: true}))
 	b.replicas = hosting.New(hosting.Config{
@@ -60,12 +62,14 @@ func (b *broker) start(deleted ...metadata.TopicID) {
 }
 
 func (b *broker) stop() {
+	b.t.Helper()
 	b.replicas.Stop()
 	b.replicas = nil
 	testkit.Check(b.t, b.manager.Close())
 }
 
 func (b *broker) commit(records ...metadata.Record) {
+	b.t.Helper()
 	var d metadata.Delta
 	b.img, d = metadatatest.Apply(b.t, b.img, records...)
 	if b.replicas != nil {
@@ -97,9 +101,7 @@ func (b *broker) wantDirs(want string) {
 			fates = append(fates, e.Name()[strings.LastIndex(e.Name(), "-")+1:])
 		}
 	}
-	if got := strings.Join(fates, " "); got != want {
-		b.t.Errorf("the partition's directories: got %q, want %q", got, want)
-	}
+	expect.Equal(b.t, "directories of the partition", strings.Join(fates, " "), want)
 }
 
 func TestAMovedReplicaIsDeletedUnlessItsFencedBrokerMissedAnUncleanElection(t *testing.T) {
@@ -117,9 +119,8 @@ func TestAMovedReplicaIsDeletedUnlessItsFencedBrokerMissedAnUncleanElection(t *t
 			b := newBroker(t)
 			b.commit(c.records...)
 			b.wantDirs(c.want)
-			if _, err := b.replicas.Partition("a", 0); !errors.Is(err, replica.ErrNotLeader) {
-				t.Errorf("looking up the moved replica: got %v, want %v", err, replica.ErrNotLeader)
-			}
+			_, err := b.replicas.Partition("a", 0)
+			expect.ErrorIs(t, "looking up the moved replica", err, replica.ErrNotLeader)
 		})
 	}
 }
@@ -184,12 +185,8 @@ func TestOneChangeReplacesATopic(t *testing.T) {
 	b.commit(append(deletion, metadatatest.TopicRecords("a", 2, 1)...)...)
 
 	b.wantDirs("live delete")
-	if !old.Stopped() {
-		t.Error("the deleted topic's partition isn't stopped")
-	}
-	if got, want := testkit.Must(b.replicas.Partition("a", 0)).TopicID(), metadatatest.ID(2); got != want {
-		t.Errorf("the partition's topic ID: got %v, want %v", got, want)
-	}
+	expect.Equal(t, "whether the deleted topic's partition is stopped", old.Stopped(), true)
+	expect.Equal(t, "topic ID of the partition", testkit.Must(b.replicas.Partition("a", 0)).TopicID(), metadatatest.ID(2))
 }
 
 func TestAChangedConfigReachesTheLog(t *testing.T) {
@@ -200,8 +197,7 @@ func TestAChangedConfigReachesTheLog(t *testing.T) {
 		b := newBroker(t)
 		r.Value = new("1234")
 		b.commit(r)
-		if got := testkit.Must(b.replicas.Partition("a", 0)).OpenedLog().Config().RetentionMillis; got != 1234 {
-			t.Errorf("the retention after a change %s: got %d ms, want 1234", name, got)
-		}
+		config := testkit.Must(b.replicas.Partition("a", 0)).OpenedLog().Config()
+		expect.Equal(t, "retention in ms after a config change "+name, config.RetentionMillis, 1234)
 	}
 }

@@ -27,7 +27,7 @@ func BenchmarkRequest(b *testing.B) {
 	p.serving.Wait()
 }
 
-// answerer is a connection to a broker that answers each request with the same bytes at once.
+// fixedResponder is a connection to a broker that answers each request with the same bytes at once.
 type fixedResponder struct {
 	net.Conn
 	answer []byte

@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 )
 
 // peer is another broker. answer gets each request and returns the bytes to send back: nil sends nothing, and io.EOF
@@ -111,9 +113,7 @@ func (o *outcome) want(t *testing.T, want ...string) {
 	synctest.Wait()
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if fmt.Sprint(o.list) != fmt.Sprint(want) {
-		t.Fatalf("got %q, want %q", o.list, want)
-	}
+	expect.RequireEqual(t, "outcomes of the requests so far", o.list, want)
 }
 
 func client(p *peer) *Client {
@@ -132,9 +132,7 @@ func TestRequest_responses_arrive_in_order_on_one_connection(t *testing.T) {
 		o.want(t, "a: 11", "b: 12", "c: 13")
 		c.Request(2, ask(), o.done("d"))
 		o.want(t, "a: 11", "b: 12", "c: 13", "d: 14")
-		if p.dials != 1 {
-			t.Errorf("dialed %d times", p.dials)
-		}
+		expect.Equal(t, "connections", p.dials, 1)
 		c.Close()
 		p.serving.Wait()
 	})
@@ -161,8 +159,7 @@ func TestRequest_reports_a_failure_and_the_next_one_reconnects(t *testing.T) {
 			&peer{answer: func(int32, []byte) ([]byte, error) { return []byte{255, 0, 0, 2}, nil }}, "a: failed", 0},
 		{"malformed response",
 			&peer{answer: func(c int32, _ []byte) ([]byte, error) {
-				return []byte{0, 0, 0, 7, 0, 0, 0, byte(c), 0, 9, 9},
-					nil
+				return []byte{0, 0, 0, 7, 0, 0, 0, byte(c), 0, 9, 9}, nil
 			}}, "a: failed", 0},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
@@ -174,6 +171,7 @@ func TestRequest_reports_a_failure_and_the_next_one_reconnects(t *testing.T) {
 				c.Request(2, ask(), o.done("a"))
 				time.Sleep(tt.takes)
 				o.want(t, tt.want)
+
 				// The next request connects again.
 				if tt.p.silent {
 					close(tt.p.over)
@@ -234,9 +232,7 @@ func TestRequest_that_the_broker_does_not_support_fails_without_closing_the_conn
 		c.Request(2, newer, o.done("again"))
 		c.Request(2, ask(), o.done("b"))
 		o.want(t, "a later version: not served", "a later request: not served", "a: 1", "again: not served", "b: 1")
-		if p.dials != 1 {
-			t.Errorf("dialed %d times", p.dials)
-		}
+		expect.Equal(t, "connections", p.dials, 1)
 		c.Close()
 		p.serving.Wait()
 	})
@@ -263,13 +259,12 @@ func TestRequest_takes_an_idle_connection(t *testing.T) {
 		o.want(t, "a: 1", "b: 1")
 		close(slow)
 		o.want(t, "a: 1", "b: 1", "slow: 1")
-		if p.dials != 2 {
-			t.Errorf("dialed %d times", p.dials)
-		}
+
+		expect.Equal(t, "connections", p.dials, 2)
 		for _, l := range c.byNode[2] {
 			for _, x := range l.calls[:cap(l.calls)] {
 				if x.request != nil {
-					t.Error("an answered request is kept")
+					t.Errorf("a connection still holds the completed request %T, want it released", x.request)
 				}
 			}
 		}

@@ -1,13 +1,14 @@
 package interbroker
 
 import (
-	"bytes"
 	"encoding/binary"
-	"errors"
+	"fmt"
 	"io"
 	"net"
 	"slices"
 	"testing"
+
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 )
 
 // Invalid answers end the connection.
@@ -35,11 +36,9 @@ func TestConn_rejects_malformed_responses(t *testing.T) {
 		}()
 		conn := NewConn(near, "test", 1024)
 		body, err := conn.Next()
-		if c.err == nil && (err != nil || !bytes.Equal(body, []byte{42})) {
-			t.Errorf("%s: %x, %v", name, body, err)
-		}
-		if c.err != nil && !errors.Is(err, c.err) {
-			t.Errorf("%s: %v, want %v", name, err, c.err)
+		expect.ErrorIs(t, "reading the response ("+name+")", err, c.err)
+		if c.err == nil {
+			expect.Equal(t, "body of the response ("+name+")", body, []byte{42})
 		}
 		_ = near.Close()
 	}
@@ -62,14 +61,15 @@ func TestConn_releases_its_buffer_after_a_large_response(t *testing.T) {
 		}
 	}()
 	conn := NewConn(near, "test", size)
-	if body, err := conn.Next(); err != nil || len(body) != size-5 {
-		t.Fatal(len(body), err)
-	}
-	if body, err := conn.Next(); err != nil || !bytes.Equal(body, []byte{7}) {
-		t.Fatal(body, err)
-	}
+	body, err := conn.Next()
+	expect.RequireNoError(t, "reading the large response", err)
+	expect.RequireEqual(t, "size of the large body", len(body), size-5)
+
+	body, err = conn.Next()
+	expect.RequireNoError(t, "reading the small response", err)
+	expect.RequireEqual(t, "small body", body, []byte{7})
 	if cap(conn.in) > maxKeptBufferBytes {
-		t.Errorf("%d bytes are kept", cap(conn.in))
+		t.Errorf("buffer after the small response: got %d bytes, want at most %d", cap(conn.in), maxKeptBufferBytes)
 	}
 }
 
@@ -87,11 +87,9 @@ func TestConn_keeps_a_large_buffer_while_large_responses_recur(t *testing.T) {
 	conn := NewConn(near, "test", large)
 	conn.KeepLargeBuffer = 2
 	for i := range sizes {
-		if _, err := conn.Next(); err != nil {
-			t.Fatal(err)
-		}
-		if kept, want := cap(conn.in) > maxKeptBufferBytes, i < len(sizes)-1; kept != want {
-			t.Errorf("after response %d the buffer has %d bytes", i, cap(conn.in))
-		}
+		_, err := conn.Next()
+		expect.RequireNoError(t, fmt.Sprint("reading response ", i), err)
+		kept := cap(conn.in) > maxKeptBufferBytes
+		expect.Equal(t, fmt.Sprint("whether the large buffer is kept after response ", i), kept, i < len(sizes)-1)
 	}
 }

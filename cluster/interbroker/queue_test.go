@@ -3,12 +3,13 @@ package interbroker
 import (
 	"errors"
 	"fmt"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 )
 
 // heldRequests are the requests of a queue, which the test answers.
@@ -58,9 +59,7 @@ func newQueueKit() *queueKit {
 
 func (k *queueKit) want(t *testing.T, want ...string) {
 	t.Helper()
-	if !slices.Equal(k.log, want) {
-		t.Errorf("got %q, want %q", k.log, want)
-	}
+	expect.Equal(t, "requests and responses since the last check", k.log, want)
 	k.log = nil
 }
 
@@ -81,9 +80,7 @@ func TestQueue_waiting_queries_share_requests_in_order(t *testing.T) {
 	k.want(t, "ask [4]", "<nil> [1 2 3]")
 	k.answer(nil)
 	k.want(t, "<nil> [4]")
-	if len(k.waiting) != 0 {
-		t.Errorf("%d lanes are kept", len(k.waiting))
-	}
+	expect.Equal(t, "lanes after the last response", len(k.waiting), 0)
 }
 
 func TestQueue_is_bounded(t *testing.T) {
@@ -137,7 +134,7 @@ func TestQueue_completes_each_query_once(t *testing.T) {
 	}
 	for i := range responses {
 		if n := responses[i].Load(); n != 1 {
-			t.Fatalf("request %d got %d responses", i, n)
+			t.Fatalf("responses to query %d: got %d, want 1", i, n)
 		}
 	}
 }
@@ -157,7 +154,5 @@ func BenchmarkQueue(b *testing.B) {
 		for requests.answer(nil) {
 		}
 	}
-	if responded != b.N*100 {
-		b.Fatalf("%d responses", responded)
-	}
+	expect.Equal(b, "responses", responded, b.N*100)
 }

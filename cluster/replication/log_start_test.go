@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/vfs"
@@ -26,6 +27,7 @@ func TestReplicator_deleting_segments_does_not_hold_up_other_partitions(t *testi
 			}
 			pair.follows[p].OpenedLog().SetConfig(storage.DefaultLogConfig())
 		}
+
 		var deleted atomic.Int32
 		finish := make(chan struct{})
 		pair.disk.SetFault(func(op vfs.Op) error {
@@ -36,6 +38,7 @@ func TestReplicator_deleting_segments_does_not_hold_up_other_partitions(t *testi
 			}
 			return nil
 		})
+
 		for p := range expiring {
 			testkit.Must(pair.leading[p].DeleteRecords(1))
 			pair.append(p, "carries the new log start offset")
@@ -47,8 +50,6 @@ func TestReplicator_deleting_segments_does_not_hold_up_other_partitions(t *testi
 			pair.wants("during the first deletion", expiring)
 		}()
 		synctest.Wait()
-		if deleted.Load() != expiring {
-			t.Errorf("%d of %d segments were deleted", deleted.Load(), expiring)
-		}
+		expect.Equal(t, "deleted segments", deleted.Load(), expiring)
 	})
 }

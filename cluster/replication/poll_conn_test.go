@@ -1,16 +1,17 @@
 package replication
 
 import (
-	"errors"
 	"io"
 	"net"
 	"os"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 )
 
-// An answer may take as long as it likes while its bytes come.
+// A response may take any time as long as its bytes keep arriving.
 func TestPollConn_times_out_only_while_no_bytes_arrive(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		near, far := net.Pipe()
@@ -23,14 +24,13 @@ func TestPollConn_times_out_only_while_no_bytes_arrive(t *testing.T) {
 				}
 			}
 		}()
-		if _, err := io.ReadFull(c, make([]byte, 4)); err != nil {
-			t.Fatal(err)
-		}
+		_, err := io.ReadFull(c, make([]byte, 4))
+		expect.RequireNoError(t, "read of a response that trickles in", err)
+
 		began := time.Now()
-		_, err := c.Read(make([]byte, 1))
-		if silent := time.Since(began); !errors.Is(err, os.ErrDeadlineExceeded) || silent != 5*time.Second {
-			t.Errorf("%v after %v", err, silent)
-		}
+		_, err = c.Read(make([]byte, 1))
+		expect.ErrorIs(t, "read while no bytes arrive", err, os.ErrDeadlineExceeded)
+		expect.Equal(t, "time until that read fails", time.Since(began), 5*time.Second)
 		_ = far.Close()
 	})
 }

@@ -1,10 +1,10 @@
 package replication
 
 import (
-	"bytes"
 	"context"
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"io"
 	"log/slog"
 	"net"
@@ -22,6 +22,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/metadata/metadatatest"
 	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/batch"
 	"github.com/kbroker/kbroker/storage/batch/batchtest"
@@ -55,7 +56,7 @@ type fetchPair struct {
 func newFetchPair(t *testing.T, partitions int, fsync bool) *fetchPair {
 	t.Helper()
 	pair := &fetchPair{t: t, fsync: fsync, ended: make(chan struct{}), unsynced: func(p int, offset int64) {
-		t.Errorf("partition %d is told to be at %d, which isn't synced", p, offset)
+		t.Errorf("fetch offset of partition %d: got %d, want at most the follower's durable end offset", p, offset)
 	}}
 	info := &metadata.PartitionInfo{Replicas: []int32{1, 2}, ISR: []int32{1, 2}, Leader: 1}
 	var managers []*dirs.Manager
@@ -102,9 +103,7 @@ func newFetchPair(t *testing.T, partitions int, fsync bool) *fetchPair {
 		stop()
 		<-pair.ended
 		for _, m := range managers {
-			if err := m.Close(); err != nil {
-				t.Error(err)
-			}
+			expect.ErrorIs(t, "closing the data directory", m.Close(), nil)
 		}
 	})
 	for _, p := range pair.follows {
@@ -173,7 +172,7 @@ func (pair *fetchPair) serve(c net.Conn, session int32) {
 		req := kmsg.NewPtrFetchRequest()
 		req.SetVersion(int16(binary.BigEndian.Uint16(frame[2:])))
 		if err := req.ReadFrom(frame[11+int(binary.BigEndian.Uint16(frame[8:])):]); err != nil {
-			pair.t.Error(err)
+			pair.t.Errorf("decoding the follower's fetch: %v", err)
 			return
 		}
 		for _, t := range req.Topics {
@@ -243,7 +242,7 @@ func (pair *fetchPair) rows(known map[int32]kmsg.FetchRequestTopicPartition) []k
 				}
 				b := make([]byte, chunk.N)
 				if _, err := chunk.File.ReadAt(b, chunk.Off); err != nil {
-					pair.t.Error(err)
+					pair.t.Errorf("reading the leader's records: %v", err)
 				}
 				row.RecordBatches = append(row.RecordBatches, b...)
 			}
@@ -264,14 +263,14 @@ func (pair *fetchPair) append(p int, values ...string) {
 		b := batch.NewBuilder()
 		b.Append(nowMillis(), nil, []byte(v))
 		if _, err := pair.leading[p].Append(replica.AppendRequest{Batch: batchtest.Parse(b.Build()), Acks: -1}); err != nil {
-			pair.t.Fatal(err)
+			pair.t.Fatalf("append to partition %d: %v", p, err)
 		}
 	}
 }
 
 // wants waits up to a second until the partition's follower has everything that its leader has, and all of it
 // is committed.
-func (pair *fetchPair) wants(what string, p int) {
+func (pair *fetchPair) wants(when string, p int) {
 	pair.t.Helper()
 	end := pair.leading[p].LogEndOffset()
 	for range 1000 {
@@ -281,22 +280,20 @@ func (pair *fetchPair) wants(what string, p int) {
 		}
 		time.Sleep(time.Millisecond)
 	}
+
 	_, highWatermark, _ := pair.leading[p].Offsets()
-	if got := pair.follows[p].LogEndOffset(); got != end || highWatermark != end {
-		pair.t.Fatalf("%s: partition %d ends at %d of %d, committed up to %d", what, p, got, end, highWatermark)
-	}
-	if a, b := allBytes(pair.t, pair.leading[p]), allBytes(pair.t, pair.follows[p]); !bytes.Equal(a, b) {
-		pair.t.Fatalf("%s: partition %d: the logs differ:\n%x\n%x", what, p, a, b)
-	}
+	of := fmt.Sprintf(" of partition %d %s", p, when)
+	expect.RequireEqual(pair.t, "follower's log end offset"+of, pair.follows[p].LogEndOffset(), end)
+	expect.RequireEqual(pair.t, "leader's high watermark"+of, highWatermark, end)
+	leaders, followers := allBytes(pair.t, pair.leading[p]), allBytes(pair.t, pair.follows[p])
+	expect.RequireEqual(pair.t, "follower's log"+of, followers, leaders)
 }
 
 func allBytes(t *testing.T, p *replica.Partition) []byte {
 	t.Helper()
 	r, err := p.Read(replica.ReadRequest{MaxBytes: 1 << 30, AtLeastOne: true, CurrentLeaderEpoch: -1,
 		LastFetchedEpoch: -1, ToLogEnd: true})
-	if err != nil {
-		t.Fatal(err)
-	}
+	expect.RequireNoError(t, "read of the whole log", err)
 	defer r.Records.Release()
 	var out []byte
 	for _, c := range r.Records.Chunks {
@@ -338,7 +335,7 @@ func TestReplication_REPL_01_followers_get_what_their_leader_has(t *testing.T) {
 			}
 			time.Sleep(time.Minute)
 			pair.append(1, "c")
-			pair.wants("after a minute of silence", 1)
+			pair.wants("after an idle minute", 1)
 		})
 	}
 }
@@ -348,19 +345,22 @@ func TestReplication_reconnects_with_a_backoff(t *testing.T) {
 		pair := newFetchPair(t, 2, false)
 		pair.append(0, "a")
 		pair.wants("at first", 0)
+
 		pair.cut(false)
 		pair.append(0, "b")
-		pair.wants("after a cut", 0)
+		pair.wants("after the connection was closed", 0)
+
 		before := pair.dialed()
 		pair.cut(true)
 		pair.append(1, "c")
 		time.Sleep(time.Minute)
 		if n := pair.dialed() - before; n < 55 || n > 75 { // attempts end up a second apart
-			t.Errorf("%d tries in a minute", n)
+			t.Errorf("connection attempts in a minute: got %d, want 55 to 75", n)
 		}
+
 		pair.cut(false)
 		time.Sleep(time.Second)
-		pair.wants("when it is back", 1)
+		pair.wants("once the leader is reachable again", 1)
 	})
 }
 
@@ -371,6 +371,7 @@ func TestReplication_REPL_03_a_follower_truncates_what_its_leader_does_not_have(
 		pair := newFetchPair(t, 1, false)
 		pair.append(0, "a", "b")
 		pair.wants("at first", 0)
+
 		pair.cut(true)
 		other := batch.NewBuilder()
 		other.Append(nowMillis(), nil, []byte("nobody else has this"))
@@ -379,13 +380,13 @@ func TestReplication_REPL_03_a_follower_truncates_what_its_leader_does_not_have(
 		if err := pair.follows[0].Replicated(0, records, 2, 0); err != nil {
 			t.Fatal(err)
 		}
+
 		pair.leading[0].Update(ledBy(1, 1), 1)
 		pair.append(0, "c", "d")
 		pair.cut(false)
 		time.Sleep(time.Second)
-		if end := pair.follows[0].LogEndOffset(); end != 3 {
-			t.Fatalf("it has fetched under an epoch that it doesn't know: the log ends at %d", end)
-		}
+		expect.RequireEqual(t, "follower's log end offset before it knows the new epoch", pair.follows[0].LogEndOffset(), 3)
+
 		pair.follows[0].Update(ledBy(1, 1), 1)
 		pair.r.Follow(pair.follows[0])
 		pair.wants("under the new epoch", 0)
@@ -403,7 +404,7 @@ func TestReplication_a_follower_that_fails_holds_up_no_other(t *testing.T) {
 		pair.follows[0].Stop(replica.ErrShuttingDown)
 		pair.append(0, "b")
 		pair.append(1, "b")
-		pair.wants("the other one", 1)
+		pair.wants("while the other partition is stopped", 1)
 	})
 }
 
@@ -423,17 +424,19 @@ func TestReplication_a_follower_continues_after_a_sync_that_lacked_space(t *test
 		pair.append(0, "a")
 		pair.wants("at first", 0)
 		pair.beginEpoch(1)
+
 		// The next sync has to write leader epochs.
 		pair.disk.SetFault(noSpaceForSmallFiles)
 		pair.append(0, "b")
 		time.Sleep(3 * time.Second)
-		if end, hw := pair.follows[0].LogEndOffset(), pair.leading[0].HighWatermark(); end != 2 || hw != 1 {
-			t.Fatalf("without room the follower ends at %d, and the leader has committed up to %d", end, hw)
-		}
+		expect.RequireEqual(t, "follower's log end offset on a full disk", pair.follows[0].LogEndOffset(), 2)
+		expect.RequireEqual(t, "leader's high watermark while the follower's disk is full", pair.leading[0].HighWatermark(),
+			1)
+
 		pair.disk.SetFault(nil)
 		pair.append(0, "c")
 		time.Sleep(2 * time.Second)
-		pair.wants("with room", 0)
+		pair.wants("once there is space", 0)
 	})
 }
 
@@ -448,13 +451,12 @@ func TestReplication_REPL_01_a_new_epoch_waits_for_the_sync(t *testing.T) {
 		pair.append(0, "b")
 		time.Sleep(time.Second)
 		pair.beginEpoch(2)
-		if hw := pair.leading[0].HighWatermark(); hw != 1 {
-			t.Errorf("committed up to %d before the follower has synced", hw)
-		}
+		expect.Equal(t, "leader's high watermark before the follower has synced", pair.leading[0].HighWatermark(), 1)
+
 		pair.disk.SetFault(nil)
 		pair.append(0, "c")
 		time.Sleep(3 * time.Second)
-		pair.wants("with room", 0)
+		pair.wants("once there is space", 0)
 	})
 }
 
@@ -468,18 +470,16 @@ func TestReplication_closes_a_connection_only_after_it_was_unused_for_a_while(t 
 		time.Sleep(time.Second)
 		pair.r.Follow(pair.follows[0])
 		pair.append(0, "b")
-		pair.wants("soon again", 0)
-		if n := pair.dialed(); n != 1 {
-			t.Errorf("%d connections", n)
-		}
+		pair.wants("after a second without a fetcher", 0)
+		expect.Equal(t, "connections so far", pair.dialed(), 1)
+
 		pair.follows[0].Update(ledBy(2, 1), 1)
 		pair.r.Follow(pair.follows[0]) // broker 2 leads now
 		time.Sleep(time.Minute)
 		pair.r.mu.Lock()
 		defer pair.r.mu.Unlock()
-		if len(pair.r.fetchers) != 0 || len(pair.r.placed) != 0 {
-			t.Errorf("%d connections and %d partitions are left", len(pair.r.fetchers), len(pair.r.placed))
-		}
+		expect.Equal(t, "fetchers a minute after this broker became the leader", len(pair.r.fetchers), 0)
+		expect.Equal(t, "partitions that are still followed", len(pair.r.placed), 0)
 	})
 }
 
@@ -493,12 +493,14 @@ func TestReplicator_a_slow_truncation_does_not_hold_up_other_partitions(t *testi
 		pair := newFetchPair(t, 2, false)
 		pair.append(0, "a")
 		pair.wants("at first", 0)
+
 		pair.cut(true)
 		// The follower gets a record that the leader of the next epoch does not have.
 		extra := batch.NewBuilder().SetBaseOffset(1).SetLeaderEpoch(0).Append(nowMillis(), nil, []byte("lost")).Build()
 		if err := pair.follows[0].Replicated(0, extra, 1, 0); err != nil {
 			t.Fatal(err)
 		}
+
 		truncating, finish := make(chan struct{}), make(chan struct{})
 		start := sync.OnceFunc(func() { close(truncating) })
 		pair.disk.SetFault(func(op vfs.Op) error {
@@ -508,12 +510,14 @@ func TestReplicator_a_slow_truncation_does_not_hold_up_other_partitions(t *testi
 			}
 			return nil
 		})
+
 		next := &metadata.PartitionInfo{Replicas: []int32{1, 2}, ISR: []int32{1, 2}, Leader: 1, LeaderEpoch: 1}
 		pair.leading[0].Update(next, 1)
 		pair.follows[0].Update(next, 1)
 		pair.r.Follow(pair.follows[0])
 		pair.cut(false)
 		<-truncating
+
 		func() {
 			defer close(finish)
 			pair.append(1, "b")

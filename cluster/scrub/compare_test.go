@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"math/rand/v2"
 	"os"
 	"slices"
@@ -12,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/batch"
@@ -36,6 +38,7 @@ func peersOf(self *broker, brokers []*broker) (peers []Peer) {
 
 // forge replaces the second batch of segment i with a valid one that has another value.
 func (b *broker) forge(t *testing.T, i int, mark string) {
+	t.Helper()
 	value := make([]byte, valueBytes)
 	copy(value, "oops"+mark)
 	forged := batch.NewBuilder().Append(time.Now().UnixMilli(), nil, value).Build()
@@ -60,13 +63,11 @@ func TestPass_replaces_valid_batches_that_two_replicas_contradict(t *testing.T) 
 		for i, b := range brokers {
 			b.forge(t, i, "")
 		}
+
 		for i, p := range runPass(t, brokers, Step{ID: "a"}) {
-			if len(p.Repaired) != 1 || len(p.Damaged)+len(p.Unknown) > 0 || !brokers[i].intact(i) {
-				t.Errorf("broker %d: %+v", i, p)
-			}
-			if !strings.Contains(brokers[i].setAside(), "oops") {
-				t.Errorf("broker %d hasn't kept the batch", i)
-			}
+			brokers[i].wantRepaired(t, i, p)
+			expect.Equal(t, fmt.Sprintf("whether broker %d has kept the replaced batch", i),
+				strings.Contains(brokers[i].setAside(), "oops"), true)
 		}
 	})
 }
@@ -88,21 +89,23 @@ func TestComparison_a_truncated_tail_that_came_back_outvotes_nobody(t *testing.T
 		all := []*broker{logWithEpochs(t, own...), logWithEpochs(t, others...), logWithEpochs(t, others...)}
 		return Comparison{Log: all[0].log, Peers: peersOf(all[0], all)}.Run(t.Context(), wholeLog())
 	}
-	if rejected, err := compare(intact, spliced); rejected || !isDispute(err) {
-		t.Errorf("the intact log: rejected %v, %v", rejected, err)
+
+	rejected, err := compare(intact, spliced)
+	expect.Equal(t, "whether the intact log is rejected", rejected, false)
+	if !isDispute(err) {
+		t.Errorf("comparison of the intact log: got the error %v, want a dispute", err)
 	}
-	if rejected, err := compare(spliced, intact); !rejected || err != nil {
-		t.Errorf("the spliced log: rejected %v, %v", rejected, err)
-	}
+
+	rejected, err = compare(spliced, intact)
+	expect.Equal(t, "whether the spliced log is rejected", rejected, true)
+	expect.ErrorIs(t, "comparison of the spliced log", err, nil)
 }
 
 func TestComparison_restores_the_bound_of_removed_deletions(t *testing.T) {
 	all := []*broker{logWithEpochs(t, 0, 0, 0), logWithEpochs(t, 0, 0, 0)}
 	all[1].log.InheritRemovedDeletions(2)
 	testkit.Must(Comparison{Log: all[0].log, Peers: peersOf(all[0], all)}.Run(t.Context(), storage.OffsetRange{End: 1}))
-	if got := all[0].log.DeletionsRemovedBelow(); got != 2 {
-		t.Errorf("the bound is %d", got)
-	}
+	expect.Equal(t, "offset below which deletions were removed", all[0].log.DeletionsRemovedBelow(), 2)
 }
 
 func TestPass_changes_nothing_without_a_majority(t *testing.T) {
@@ -112,11 +115,14 @@ func TestPass_changes_nothing_without_a_majority(t *testing.T) {
 			for i, b := range brokers[1:] {
 				b.forge(t, 2, strings.Repeat("!", i))
 			}
+
 			for i, p := range runPass(t, brokers, Step{ID: "a", AcceptLoss: []string{"t-0"}}) {
-				if len(p.Damaged) != 1 || !p.Damaged[0].Disputed || p.Damaged[0].Offsets[0].String() != "9..9" ||
-					brokers[i].log.NeedsRepair() || brokers[i].intact(2) != (i == 0) {
-					t.Errorf("broker %d of %d: %+v", i, n, p)
-				}
+				of := fmt.Sprintf("broker %d of %d: ", i, n)
+				expect.RequireEqual(t, of+"damaged replicas", len(p.Damaged), 1)
+				expect.Equal(t, of+"whether the damage is disputed", p.Damaged[0].Disputed, true)
+				expect.Equal(t, of+"disputed offsets", p.Damaged[0].Offsets[0].String(), "9..9")
+				expect.Equal(t, of+"whether the log needs a repair", brokers[i].log.NeedsRepair(), false)
+				expect.Equal(t, of+"whether the segment has the original batch", brokers[i].intact(2), i == 0)
 			}
 		})
 	}
@@ -127,7 +133,7 @@ func TestPass_does_not_vouch_for_a_log_that_it_could_not_compare(t *testing.T) {
 		brokers := startBrokers(t, 2, 0)
 		brokers[1].down.Store(true)
 		if p := runPass(t, brokers, Step{ID: "a"})[0]; len(p.Unknown) != 1 {
-			t.Errorf("%+v", p)
+			t.Errorf("result of the pass: got %+v, want one replica of unknown state", p)
 		}
 	})
 }
@@ -140,9 +146,10 @@ func TestScrubber_ends_a_dispute_when_the_third_replica_returns(t *testing.T) {
 			brokers[2].down.Store(down)
 			time.Sleep(coverageInterval + time.Minute)
 			for i, b := range brokers[:2] {
-				if _, n := b.Damaged(); (n == 1) != down || b.intact(1) != (i == 1 || !down) {
-					t.Fatalf("the third replica is down: %v; broker %d reports %d replicas", down, i, n)
-				}
+				of := fmt.Sprintf("broker %d (third replica down: %t): ", i, down)
+				_, damaged := b.Damaged()
+				expect.RequireEqual(t, of+"whether it reports one damaged replica", damaged == 1, down)
+				expect.RequireEqual(t, of+"whether its segment is intact", b.intact(1), i == 1 || !down)
 			}
 		}
 	})
@@ -156,9 +163,9 @@ func TestScrubber_holds_a_reassignment_until_a_dispute_ends(t *testing.T) {
 		for _, down := range []bool{true, false} {
 			brokers[2].down.Store(down)
 			time.Sleep(5 * time.Minute)
-			if waits := brokers[0].lastCopy.Load(); waits != down || brokers[0].intact(1) == down {
-				t.Fatalf("the third replica is down: %v; the reassignment waits: %v", down, waits)
-			}
+			when := fmt.Sprintf(" (third replica down: %t)", down)
+			expect.RequireEqual(t, "whether the reassignment waits"+when, brokers[0].lastCopy.Load(), down)
+			expect.RequireEqual(t, "whether the segment is intact"+when, brokers[0].intact(1), !down)
 		}
 	})
 }
@@ -169,9 +176,8 @@ func TestScrubber_completes_the_daily_pass_once_it_could_compare(t *testing.T) {
 		for _, down := range []bool{true, false} {
 			brokers[1].down.Store(down)
 			time.Sleep(passRetryInterval)
-			if ended := brokers[0].Stats().LastPassMillis; (ended == 0) != down {
-				t.Fatalf("the peer is down: %v; the last pass ended at %d", down, ended)
-			}
+			ended := brokers[0].Stats().LastPassMillis != 0
+			expect.RequireEqual(t, fmt.Sprintf("whether a pass has ended (peer down: %t)", down), ended, !down)
 		}
 	})
 }
@@ -184,9 +190,8 @@ func TestComparison_requests_no_lists_from_an_equal_replica(t *testing.T) {
 			return storage.Fingerprints{}, errors.New("a list was requested")
 		}
 		rejected, err := Comparison{Log: brokers[0].log, Peers: peers}.Run(t.Context(), wholeLog())
-		if rejected || err != nil {
-			t.Errorf("rejected: %v, %v", rejected, err)
-		}
+		expect.ErrorIs(t, "comparison", err, nil)
+		expect.Equal(t, "whether the log is rejected", rejected, false)
 	})
 }
 
@@ -212,9 +217,8 @@ func TestFirstContradiction_ignores_what_compaction_explains(t *testing.T) {
 		b := storage.Fingerprints{Covers: wholeLog(), Batches: c.other}
 		_, forward := firstContradiction(a, b)
 		_, backward := firstContradiction(b, a)
-		if forward != c.want || backward != c.want {
-			t.Errorf("%s: %v, and the other way round %v", name, forward, backward)
-		}
+		expect.Equal(t, name+": whether it contradicts our batch", forward, c.want)
+		expect.Equal(t, name+": whether our batch contradicts it", backward, c.want)
 	}
 }
 
@@ -229,6 +233,7 @@ func TestComparison_accepts_replicas_that_roll_and_compact_at_different_times(t 
 			b.log = testkit.Must(storage.OpenLog(vfs.NewMem(vfs.MemOptions{}), "/t-0", partition, storage.TopicID{}, cfg,
 				storage.OpenOptions{}))
 		}
+
 		differed := false
 		for now := int64(1); now < 400; now++ {
 			builder := batch.NewBuilder()
@@ -243,20 +248,23 @@ func TestComparison_accepts_replicas_that_roll_and_compact_at_different_times(t 
 			if random.IntN(10) > 0 {
 				continue
 			}
+
 			b := brokers[random.IntN(2)]
 			compact(t, b.log, now)
 			differed = differed || brokers[0].log.Size() != brokers[1].log.Size()
 			if _, err := (Comparison{Log: b.log, Peers: peersOf(b, brokers)}).Run(t.Context(), wholeLog()); err != nil {
-				t.Fatalf("seed %d: %v", seed, err)
+				t.Fatalf("seed %d: comparison after append %d: %v", seed, now, err)
 			}
 		}
+
 		if !differed {
-			t.Fatalf("seed %d: nothing was compacted", seed)
+			t.Fatalf("seed %d: the logs always had the same size, want compaction to make them differ", seed)
 		}
 	}
 }
 
 func compact(t *testing.T, l *storage.Log, now int64) {
+	t.Helper()
 	testkit.Must(l.RollActive(now, 1))
 	testkit.Check(t, l.Sync())
 	l.SetHighWatermark(l.LogEndOffset())

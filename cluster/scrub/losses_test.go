@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/batch"
@@ -57,6 +58,7 @@ func metadataOf(brokers []*broker) func(context.Context, Replica, LossChange) er
 }
 
 func (b *broker) empty(t *testing.T, i int) {
+	t.Helper()
 	f := testkit.Must(b.fs.Open(segmentFile(i), os.O_RDWR))
 	testkit.Check(t, errors.Join(f.Truncate(0), f.Close()))
 }
@@ -65,9 +67,7 @@ func (b *broker) empty(t *testing.T, i int) {
 func (b *broker) wantLosses(t *testing.T, want string) {
 	t.Helper()
 	time.Sleep(3 * maxRepairBackoff)
-	if got := fmt.Sprint(recordedOffsets(b.log, false)); got != want {
-		t.Fatalf("the unacknowledged losses are %s, want %s", got, want)
-	}
+	expect.RequireEqual(t, "unacknowledged losses", fmt.Sprint(recordedOffsets(b.log, false)), want)
 }
 
 func TestLoss_is_recorded_only_for_absent_records_that_no_copy_has(t *testing.T) {
@@ -82,14 +82,16 @@ func TestLoss_is_recorded_only_for_absent_records_that_no_copy_has(t *testing.T)
 			b.corrupt(t, 3)
 		}
 		leader.wantLosses(t, "[]")
+
 		leader.stopsOnLoss.Store(true)
 		other.down.Store(false)
 		leader.wantLosses(t, "[]")
 		leader.stopsOnLoss.Store(false)
 		leader.wantLosses(t, "[0..3]")
-		if listed, _ := leader.Damaged(); fmt.Sprint(listed[0].Offsets) != "[12..12]" ||
-			!strings.HasSuffix(listed[0].Remedy, "--accept-loss t-0") {
-			t.Errorf("%+v", listed)
+		listed, _ := leader.Damaged()
+		expect.Equal(t, "damaged offsets", fmt.Sprint(listed[0].Offsets), "[12..12]")
+		if want := "--accept-loss t-0"; !strings.HasSuffix(listed[0].Remedy, want) {
+			t.Errorf("remedy: got %q, want one that ends with %q", listed[0].Remedy, want)
 		}
 
 		runPass(t, brokers, Step{ID: "a", AcceptLoss: []string{"t-0"}})
@@ -110,11 +112,10 @@ func TestLoss_that_was_accepted_without_a_copy_ends_when_the_copy_returns(t *tes
 		leader.empty(t, 1)
 		runPass(t, brokers[:1], Step{ID: "a", AcceptLoss: []string{"t-0"}})
 		leader.wantLosses(t, "[4..7]")
+
 		brokers[1].down.Store(false)
 		leader.wantLosses(t, "[]")
-		if !leader.intact(1) {
-			t.Error("the segment isn't repaired")
-		}
+		expect.Equal(t, "whether the segment is repaired", leader.intact(1), true)
 	})
 }
 
@@ -148,14 +149,14 @@ func TestRepair_does_not_refill_the_disk_of_a_follower(t *testing.T) {
 			b.nearlyFull.Store(true)
 			b.empty(t, 0)
 			b.wantLosses(t, "[]")
-			if listed, _ := b.Damaged(); b.intact(0) || b.Repairing() > 0 || listed[0].Error != errDeferred.Error() {
-				t.Fatalf("%s: %+v", name, listed)
-			}
+			expect.RequireEqual(t, name+": whether the segment is repaired at first", b.intact(0), false)
+			expect.RequireEqual(t, name+": repairs in progress", b.Repairing(), 0)
+			listed, _ := b.Damaged()
+			expect.RequireEqual(t, name+": error of the repair", listed[0].Error, errDeferred.Error())
+
 			end(b)
 			b.wantLosses(t, "[]")
-			if !b.intact(0) {
-				t.Errorf("%s: the segment isn't repaired", name)
-			}
+			expect.Equal(t, name+": whether the segment is repaired in the end", b.intact(0), true)
 		})
 	}
 }
@@ -179,12 +180,11 @@ func TestGaps_of_an_earlier_compaction_are_no_damage(t *testing.T) {
 	request := storage.VerifyRequest{VerifiedBeforeMillis: 9, IsMissing: func(storage.OffsetRange) bool { return true }}
 	testkit.Check(t, b.log.Verify(request))
 	if b.log.NeedsRepair() {
-		t.Fatalf("%v is damaged", b.log.Damaged())
+		t.Fatalf("damage of a log with gaps: got %v, want none", b.log.Damaged())
 	}
+
 	b.empty(t, 0)
 	testkit.Check(t, b.log.Verify(request))
 	testkit.Check(t, Attempt{Log: b.log, Sources: sourcesOf(b, all)}.Run(t.Context()))
-	if got, want := b.log.Size(), all[1].log.Size(); got != want {
-		t.Errorf("the repaired log has %d of %d bytes", got, want)
-	}
+	expect.Equal(t, "size of the repaired log, against its source", b.log.Size(), all[1].log.Size())
 }

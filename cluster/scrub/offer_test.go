@@ -1,11 +1,11 @@
 package scrub
 
 import (
-	"errors"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage"
 )
@@ -42,19 +42,15 @@ func TestOffer_that_is_abandoned_makes_way_for_the_next(t *testing.T) {
 		b, backup := damagedWithBackup(t)
 		testkit.Must(b.Offer(b, offerOf("killed", b, backup)))
 		second := offerOf("second", b, backup)
-		if _, err := b.Offer(b, second); !errors.Is(err, errOfferBusy) {
-			t.Errorf("a concurrent offer got %v, want %v", err, errOfferBusy)
-		}
+		_, err := b.Offer(b, second)
+		expect.ErrorIs(t, "concurrent offer", err, errOfferBusy)
 		time.Sleep(offerReadTimeout + tick/2)
 
 		result := serve(b, second, backup)
 		want := storage.OffsetRange{Start: batchesPerSegment, End: batchesPerSegment + 1}
-		if result.Error != "" || len(result.Repaired) != 1 || result.Repaired[0] != want {
-			t.Errorf("the result is %+v, want the repair of %v", result, want)
-		}
-		if !b.intact(1) {
-			t.Error("the segment is still corrupt")
-		}
+		expect.Equal(t, "error of the second offer", result.Error, "")
+		expect.Equal(t, "repaired offsets", result.Repaired, []storage.OffsetRange{want})
+		expect.Equal(t, "whether the segment is repaired", b.intact(1), true)
 	})
 }
 
@@ -63,8 +59,7 @@ func TestOffer_rejects_records_for_a_repair_that_it_does_not_know(t *testing.T) 
 		b, backup := damagedWithBackup(t)
 		offer := offerOf("before a restart", b, backup)
 		offer.Reply = &OfferReply{}
-		if _, err := b.Offer(b, offer); !errors.Is(err, errOfferForgotten) {
-			t.Errorf("got %v, want %v", err, errOfferForgotten)
-		}
+		_, err := b.Offer(b, offer)
+		expect.ErrorIs(t, "offer with an unrequested reply", err, errOfferForgotten)
 	})
 }

@@ -1,11 +1,13 @@
 package scrub
 
 import (
-	"fmt"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/google/go-cmp/cmp/cmpopts"
+
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/batch"
@@ -14,6 +16,7 @@ import (
 // copyPast makes b's log a copy of the leader's from a time when the offsets were lost. With a placeholder, they were
 // the end of the leader's log.
 func (b *broker) copyPast(t *testing.T, leader *broker, lost storage.OffsetRange, placeholder bool) {
+	t.Helper()
 	testkit.Check(t, b.log.TruncateTo(lost.Start))
 	if placeholder {
 		testkit.Must(b.log.AppendAsFollower(1, testkit.Must(leader.log.Placeholder(lost.End-1).Copy())))
@@ -59,9 +62,7 @@ func TestLoss_is_over_once_a_replica_that_has_copied_the_gap_has_the_records(t *
 				wantRecorded := func(when string, want ...storage.Loss) {
 					t.Helper()
 					time.Sleep(3 * maxRepairBackoff)
-					if got := leader.log.Losses().Recorded(); fmt.Sprint(got) != fmt.Sprint(want) {
-						t.Fatalf("%s, the recorded losses are %v, want %v", when, got, want)
-					}
+					expect.RequireEqual(t, "recorded losses "+when, leader.log.Losses().Recorded(), want, cmpopts.EquateEmpty())
 				}
 
 				wantRecorded("while the follower doesn't respond", loss)
@@ -69,8 +70,9 @@ func TestLoss_is_over_once_a_replica_that_has_copied_the_gap_has_the_records(t *
 				wantRecorded("while the follower can't ask the leader", loss)
 				leader.down.Store(false)
 				wantRecorded("in the end")
-				if got, want := follower.countRecords(), leader.countRecords(); got != want || follower.log.NeedsRepair() {
-					t.Errorf("the follower has %d records and the damage %v, want %d records", got, follower.log.Damaged(), want)
+				expect.Equal(t, "follower's records, against the leader's", follower.countRecords(), leader.countRecords())
+				if follower.log.NeedsRepair() {
+					t.Errorf("follower's damage: got %v, want none", follower.log.Damaged())
 				}
 			})
 		})

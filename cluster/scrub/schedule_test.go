@@ -3,11 +3,13 @@ package scrub
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage"
 )
@@ -24,10 +26,12 @@ func TestSchedule_orders_tasks_by_priority_and_then_by_age(t *testing.T) {
 	first, _ := s.next(repairWorker)
 	s.want(task{high, recent}, 9, now)
 	s.finish(first, unfinished, now)
-	for i, want := range []task{{high, recent}, {low, old}, {low, recent}, {}} {
-		if got, _ := s.next(repairWorker); got != want {
-			t.Fatalf("task %d is the wrong one", i)
-		}
+
+	names := map[task]string{{high, recent}: "high priority", {low, old}: "old", {low, recent}: "recent",
+		{elsewhere, old}: "another worker's", {}: "none"}
+	for i, want := range []string{"high priority", "old", "recent", "none"} {
+		got, _ := s.next(repairWorker)
+		expect.RequireEqual(t, fmt.Sprint("task ", i), names[got], want)
 	}
 }
 
@@ -44,9 +48,8 @@ func TestSchedule_backs_off_while_a_task_makes_no_progress(t *testing.T) {
 		}
 	}
 	s.dropUnwanted(j)
-	if !slices.Equal(ran, []int64{0, 1, 3, 7, 11, 12, 14}) || len(s.tasks[j]) > 0 {
-		t.Errorf("the task ran at %v, and %d are left", ran, len(s.tasks[j]))
-	}
+	expect.Equal(t, "seconds at which the task ran", ran, []int64{0, 1, 3, 7, 11, 12, 14})
+	expect.Equal(t, "tasks that are left", len(s.tasks[j]), 0)
 }
 
 func TestCoverage_continues_past_an_error_and_returns_to_it(t *testing.T) {
@@ -55,18 +58,20 @@ func TestCoverage_continues_past_an_error_and_returns_to_it(t *testing.T) {
 	var stored logCoverage
 	const released = `{"sinceMillis":1,"startedMillis":5,"next":20,"end":30,"failed":true,"retryFrom":10}`
 	testkit.Check(t, json.Unmarshal([]byte(released), &stored))
-	if result != unfinished || c != stored {
-		t.Fatalf("after the error: %+v", c)
-	}
-	if late, _ := c.advanced(30, 5+passInterval.Milliseconds()); late != (logCoverage{SinceMillis: 1}) {
-		t.Fatalf("after a day of errors: %+v", late)
-	}
-	if c, result = c.advanced(30, 8); result != stalled || c.Verified || c.Next != 10 {
-		t.Fatalf("at the end: %+v", c)
-	}
-	if c, _ = c.advanced(30, 9); c.due(10) || !c.due(5+passInterval.Milliseconds()) {
-		t.Fatalf("after the retry: %+v", c)
-	}
+	expect.RequireEqual(t, "outcome after the error", result, unfinished)
+	expect.RequireEqual(t, "coverage after the error", c, stored)
+
+	late, _ := c.advanced(30, 5+passInterval.Milliseconds())
+	expect.RequireEqual(t, "coverage after a day of errors", late, logCoverage{SinceMillis: 1})
+
+	c, result = c.advanced(30, 8)
+	expect.RequireEqual(t, "outcome at the end of the log", result, stalled)
+	expect.RequireEqual(t, "whether the log is verified at its end", c.Verified, false)
+	expect.RequireEqual(t, "next offset at the end of the log", c.Next, 10)
+
+	c, _ = c.advanced(30, 9)
+	expect.Equal(t, "whether the log is due just after the retry", c.due(10), false)
+	expect.Equal(t, "whether the log is due a day after the pass started", c.due(5+passInterval.Milliseconds()), true)
 }
 
 func TestRoutinePass_continues_after_each_restart(t *testing.T) {
@@ -82,13 +87,17 @@ func TestRoutinePass_continues_after_each_restart(t *testing.T) {
 			s.Run(ctx)
 			return s.Stats()
 		}
+
 		for i := range segments { // each process has the time for one segment
-			if c := runFor((batchesPerSegment + 1) * time.Second).Coverage; (c.NeverVerified == 0) != (i == segments-1) {
-				t.Fatalf("process %d: %+v", i, c)
-			}
+			c := runFor((batchesPerSegment + 1) * time.Second).Coverage
+			expect.RequireEqual(t, fmt.Sprint("whether everything is verified after process ", i), c.NeverVerified == 0,
+				i == segments-1)
 		}
-		if s := runFor(time.Hour); s.VerifiedBytes > 0 || s.Coverage.OldestUnverifiedMillis < time.Hour.Milliseconds() {
-			t.Errorf("an hour after the pass: %+v, %+v", s, s.Coverage)
+
+		s := runFor(time.Hour)
+		expect.Equal(t, "bytes verified in the hour after the pass", s.VerifiedBytes, 0)
+		if age := s.Coverage.OldestUnverifiedMillis; age < time.Hour.Milliseconds() {
+			t.Errorf("age of the oldest verification: got %d ms, want at least an hour", age)
 		}
 	})
 }

@@ -14,7 +14,10 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/google/go-cmp/cmp/cmpopts"
+
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/batch"
@@ -95,6 +98,7 @@ func startBrokers(t *testing.T, n int, rate int64) []*broker {
 }
 
 func fill(t *testing.T, l *storage.Log) {
+	t.Helper()
 	now := time.Now().UnixMilli()
 	for range segments {
 		for range batchesPerSegment {
@@ -127,6 +131,7 @@ func segmentFile(i int) string {
 
 // corrupt overwrites bytes in the first batch of segment i.
 func (b *broker) corrupt(t *testing.T, i int) {
+	t.Helper()
 	f := testkit.Must(b.fs.Open(segmentFile(i), os.O_RDWR))
 	testkit.Must(f.WriteAt([]byte("oops"), 1000))
 	testkit.Check(t, f.Close())
@@ -152,6 +157,16 @@ func runPass(t *testing.T, brokers []*broker, step Step) []Progress {
 	}
 }
 
+// wantRepaired checks that a pass has repaired segment i of broker i, and has left nothing else to do.
+func (b *broker) wantRepaired(t *testing.T, i int, p Progress) {
+	t.Helper()
+	of := fmt.Sprintf("broker %d: ", i)
+	expect.Equal(t, of+"repaired replicas", len(p.Repaired), 1)
+	expect.Equal(t, of+"damaged replicas", p.Damaged, nil, cmpopts.EquateEmpty())
+	expect.Equal(t, of+"replicas of unknown state", p.Unknown, nil, cmpopts.EquateEmpty())
+	expect.Equal(t, of+"whether the segment is intact", b.intact(i), true)
+}
+
 func TestPass_repairs_three_replicas_that_are_each_corrupt_elsewhere(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		brokers := startBrokers(t, 3, 0)
@@ -159,9 +174,8 @@ func TestPass_repairs_three_replicas_that_are_each_corrupt_elsewhere(t *testing.
 			b.corrupt(t, i)
 		}
 		for i, p := range runPass(t, brokers, Step{ID: "a"}) {
-			if len(p.Repaired) != 1 || len(p.Damaged)+len(p.Unknown) > 0 || p.Replicas != 1 || !brokers[i].intact(i) {
-				t.Errorf("broker %d: %+v", i, p)
-			}
+			brokers[i].wantRepaired(t, i, p)
+			expect.Equal(t, fmt.Sprintf("broker %d: verified replicas", i), p.Replicas, 1)
 		}
 	})
 }
@@ -172,13 +186,16 @@ func TestPass_restores_a_lost_start_once_another_copy_responds(t *testing.T) {
 		b, end := brokers[0], brokers[0].log.LogEndOffset()
 		brokers[1].down.Store(true)
 		testkit.Check(t, b.log.ResetAsFollower(end))
-		if p := runPass(t, brokers[:1], Step{ID: "a"})[0]; len(p.Unknown) != 1 || b.log.StartVerified() {
-			t.Fatalf("while the other copy is down: %+v", p)
-		}
+		p := runPass(t, brokers[:1], Step{ID: "a"})[0]
+		expect.RequireEqual(t, "replicas of unknown state while the other copy is down", len(p.Unknown), 1)
+		expect.RequireEqual(t, "whether the log start is verified while the other copy is down", b.log.StartVerified(), false)
+
 		brokers[1].down.Store(false)
 		time.Sleep(2 * maxRepairBackoff)
-		if start := b.log.LogStartOffset(); start != 0 || b.log.NeedsRepair() || b.log.Size() != brokers[1].log.Size() {
-			t.Errorf("the log starts at %d, has %d bytes and lacks %v", start, b.log.Size(), b.log.Damaged())
+		expect.Equal(t, "log start offset once the other copy responds", b.log.LogStartOffset(), 0)
+		expect.Equal(t, "size of the log, against the other copy", b.log.Size(), brokers[1].log.Size())
+		if b.log.NeedsRepair() {
+			t.Errorf("damage once the other copy responds: got %v, want none", b.log.Damaged())
 		}
 	})
 }
@@ -194,11 +211,11 @@ func TestRepair_backs_off_only_while_it_makes_no_progress(t *testing.T) {
 		runPass(t, brokers[:1], Step{ID: "a"})
 		time.Sleep(10 * maxRepairBackoff)
 		synctest.Wait() // the repair loop may wake at the same instant
+
 		other.down.Store(false)
-		for _, want := range []outcome{progressed, stalled} { // no copy has the second segment's batch
-			if got := b.repairInBackground(t.Context(), b, b.log); got != want || !b.intact(0) {
-				t.Errorf("the log lacks %v, and the outcome is %v instead of %v", b.log.Damaged(), got, want)
-			}
+		for attempt, want := range []outcome{progressed, stalled} { // no copy has the second segment's batch
+			expect.Equal(t, fmt.Sprint("outcome of attempt ", attempt), b.repairInBackground(t.Context(), b, b.log), want)
+			expect.Equal(t, fmt.Sprint("whether the first segment is intact after attempt ", attempt), b.intact(0), true)
 		}
 	})
 }
@@ -219,9 +236,7 @@ func TestRepair_accepts_the_gaps_of_an_in_sync_copy_that_was_compacted(t *testin
 			b.repairMu.Lock()
 			defer b.repairMu.Unlock()
 			testkit.Check(t, Attempt{Log: b.log}.repairFrom(t.Context(), Source{InSync: c.inSync, Read: gap}))
-			if b.log.NeedsRepair() == c.repaired {
-				t.Errorf("%+v: the log lacks %v", c, b.log.Damaged())
-			}
+			expect.Equal(t, fmt.Sprintf("whether the log needs a repair (%+v)", c), b.log.NeedsRepair(), !c.repaired)
 		})
 	}
 }
@@ -243,16 +258,19 @@ func TestPass_gives_up_records_only_if_asked_and_if_every_copy_has_responded(t *
 		} {
 			brokers[0].down.Store(c.down)
 			brokers[1].down.Store(c.down)
-			if p := runPass(t, brokers, c.step)[0]; len(p.Lost) > 0 || len(p.Damaged) != 1 || p.Damaged[0].Error != c.damaged {
-				t.Fatalf("%+v: %+v", c.step, p)
-			}
+			p := runPass(t, brokers, c.step)[0]
+			expect.RequireEqual(t, "pass "+c.step.ID+": lost records", p.Lost, nil, cmpopts.EquateEmpty())
+			expect.RequireEqual(t, "pass "+c.step.ID+": damaged replicas", len(p.Damaged), 1)
+			expect.RequireEqual(t, "pass "+c.step.ID+": error of the repair", p.Damaged[0].Error, c.damaged)
 		}
+
 		brokers[0].down.Store(false)
 		brokers[1].down.Store(false)
-		for _, p := range runPass(t, brokers, Step{ID: "d", AcceptLoss: accept}) {
-			if len(p.Lost) != 1 || p.Lost[0].Offsets[0].String() != "4..4" || len(p.Damaged) > 0 {
-				t.Errorf("%+v", p)
-			}
+		for i, p := range runPass(t, brokers, Step{ID: "d", AcceptLoss: accept}) {
+			of := fmt.Sprintf("pass d, broker %d: ", i)
+			expect.RequireEqual(t, of+"replicas with lost records", len(p.Lost), 1)
+			expect.Equal(t, of+"lost offsets", p.Lost[0].Offsets[0].String(), "4..4")
+			expect.Equal(t, of+"damaged replicas", p.Damaged, nil, cmpopts.EquateEmpty())
 		}
 	})
 }
@@ -265,21 +283,23 @@ func TestScrubber_finds_corruption_in_the_background_within_its_rate(t *testing.
 		b.corrupt(t, 3)
 		time.Sleep(coverageInterval + 5*time.Second)
 		// A read is counted before it waits for its turn.
-		if read := b.Stats().VerifiedBytes; read < 5*rate || read > 5*rate+256<<10 || b.intact(3) {
-			t.Fatalf("%d bytes were verified in five seconds", read)
+		if read := b.Stats().VerifiedBytes; read < 5*rate || read > 5*rate+256<<10 {
+			t.Fatalf("bytes verified in five seconds: got %d, want %d to %d", read, 5*rate, 5*rate+256<<10)
 		}
+		expect.RequireEqual(t, "whether the last segment is repaired after five seconds", b.intact(3), false)
+
 		time.Sleep(time.Minute)
-		if s := b.Stats(); !b.intact(3) || s.Repaired != 1 || s.LastPassMillis == 0 {
-			t.Fatalf("%+v", s)
-		}
+		s := b.Stats()
+		expect.RequireEqual(t, "whether the last segment is repaired after a minute", b.intact(3), true)
+		expect.RequireEqual(t, "repairs after a minute", s.Repaired, 1)
+		expect.RequireEqual(t, "whether a pass has ended after a minute", s.LastPassMillis != 0, true)
 
 		b.corrupt(t, 0)
 		b.corrupt(t, 1)
 		testkit.Must(b.log.Read(batchesPerSegment, 100, 1, true)).Release()
 		time.Sleep(readInterval + time.Minute)
-		if b.intact(0) || !b.intact(1) {
-			t.Fatal("after an hour, exactly the segment that was read must be repaired")
-		}
+		expect.Equal(t, "whether the segment that wasn't read is repaired after an hour", b.intact(0), false)
+		expect.Equal(t, "whether the segment that was read is repaired after an hour", b.intact(1), true)
 	})
 }
 
@@ -291,14 +311,15 @@ func TestScrubber_repairs_a_shortened_file_without_background_verification(t *te
 		f := testkit.Must(b.fs.Open(segmentFile(2), os.O_RDWR))
 		testkit.Check(t, errors.Join(f.Truncate(0), f.Close()))
 		time.Sleep(2 * minFileCheckInterval)
-		if listed, total := b.Damaged(); total != 1 || listed[0].Offsets[0].String() != "8..11" {
-			t.Fatalf("%+v", listed)
-		}
+		listed, total := b.Damaged()
+		expect.RequireEqual(t, "damaged replicas while the other copy is down", total, 1)
+		expect.RequireEqual(t, "damaged offsets", listed[0].Offsets[0].String(), "8..11")
+
 		brokers[1].down.Store(false)
 		time.Sleep(maxRepairBackoff)
-		if _, total := b.Damaged(); total > 0 || !b.intact(2) {
-			t.Fatal("the log isn't repaired")
-		}
+		_, total = b.Damaged()
+		expect.Equal(t, "damaged replicas once the other copy responds", total, 0)
+		expect.Equal(t, "whether the segment is repaired", b.intact(2), true)
 	})
 }
 
@@ -308,14 +329,15 @@ func TestPass_is_limited_and_ends_when_abandoned(t *testing.T) {
 		for i := range maxPasses {
 			testkit.Must(b.Advance(Step{ID: strings.Repeat("a", i), Rate: MinRate}))
 		}
-		if _, err := b.Advance(Step{ID: "b"}); !errors.Is(err, ErrTooManyPasses) {
-			t.Fatal(err)
-		}
+		_, err := b.Advance(Step{ID: "b"})
+		expect.RequireErrorIs(t, "pass beyond the limit", err, ErrTooManyPasses)
+
 		time.Sleep(2 * passLease)
 		read := b.Stats().VerifiedBytes
 		time.Sleep(passLease)
-		if b.Stats().VerifiedBytes != read || read > 2*b.log.Size() {
-			t.Errorf("%d bytes were read, then %d", read, b.Stats().VerifiedBytes)
+		expect.Equal(t, "verified bytes a lease after the passes were abandoned", b.Stats().VerifiedBytes, read)
+		if limit := 2 * b.log.Size(); read > limit {
+			t.Errorf("bytes that the abandoned passes verified: got %d, want at most %d", read, limit)
 		}
 		testkit.Must(b.Advance(Step{ID: "b"}))
 	})
@@ -329,9 +351,9 @@ func TestRepairing_counts_damage_only_while_a_copy_may_have_the_records(t *testi
 		for _, down := range []bool{true, false} {
 			brokers[1].down.Store(down)
 			runPass(t, brokers, Step{ID: fmt.Sprint(down)})
-			if got := brokers[0].Repairing(); (got == 1) != down {
-				t.Errorf("the other broker is down: %v; %d replicas are being repaired", down, got)
-			}
+			repairing := brokers[0].Repairing() == 1
+			expect.Equal(t, fmt.Sprintf("whether the replica counts as being repaired (other broker down: %t)", down), repairing,
+				down)
 		}
 	})
 }

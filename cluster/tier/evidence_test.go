@@ -1,6 +1,7 @@
 package tier
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -9,6 +10,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/metadata/metadatatest"
 	"github.com/kbroker/kbroker/internal/objectstore"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 )
 
 type segment = metadata.RemoteSegment
@@ -60,9 +62,7 @@ func TestClassify_calls_an_object_garbage_only_on_evidence_in_the_metadata(t *te
 		"of a topic that isn't tiered": {4, 0, listedSegment, objectUnexplained},
 	} {
 		k := metadata.RemoteKey{Topic: metadatatest.ID(c.topic), Partition: c.partition, Segment: c.segment}
-		if got := classify(sampleImage(t), k); got != c.want {
-			t.Errorf("%s: state %d, want %d", name, got, c.want)
-		}
+		expect.Equal(t, name+": state of the object", classify(sampleImage(t), k), c.want)
 	}
 }
 
@@ -73,29 +73,29 @@ func TestCompare_sorts_the_differences_between_a_listing_and_the_metadata(t *tes
 	}
 	truncated := stored(listedSegment)
 	truncated.Bytes--
+	type counts struct{ garbage, unexplained, missing, unfinished int }
 	for name, c := range map[string]struct {
 		objects []objectstore.Object
-		// want are the numbers of garbage, unexplained, missing and unfinished objects.
-		want [4]int
+		want    counts
 	}{
-		"garbage": {[]objectstore.Object{stored(segment{End: 10}), stored(listedSegment)}, [4]int{1, 0, 0, 0}},
+		"garbage": {[]objectstore.Object{stored(segment{End: 10}), stored(listedSegment)}, counts{garbage: 1}},
 		"a copy": {[]objectstore.Object{stored(listedSegment), stored(segment{End: 9, Version: 9})},
-			[4]int{0, 1, 0, 0}},
-		"truncated": {[]objectstore.Object{truncated}, [4]int{0, 0, 1, 0}},
+			counts{unexplained: 1}},
+		"truncated": {[]objectstore.Object{truncated}, counts{missing: 1}},
 		"other files": {[]objectstore.Object{stored(listedSegment), {Name: "marker"}, {Name: ".DS_Store"},
-			{Name: "a/unfinished-1"}, {Name: "a/unfinished-2", Modified: now.Add(-time.Hour)}}, [4]int{0, 0, 0, 1}},
+			{Name: "a/unfinished-1"}, {Name: "a/unfinished-2", Modified: now.Add(-time.Hour)}}, counts{unfinished: 1}},
 	} {
 		listing := objectstore.SortByName(append(c.objects, stored(afterGap)))
 		d := compare(map[string][]objectstore.Object{"": listing}, img, img, now)
-		if got := [4]int{len(d.garbage), len(d.unexplained), len(d.missing), len(d.unfinished)}; got != c.want {
-			t.Errorf("%s: %+v", name, d)
-		}
+		got := counts{len(d.garbage), len(d.unexplained), len(d.missing), len(d.unfinished)}
+		expect.Equal(t, name+": objects of each kind", got, c.want)
 	}
+
 	// Retention and uploads go on during a listing.
 	empty := metadatatest.Image(t, 1)
-	if len(compare(nil, img, empty, now).missing)+len(compare(nil, empty, img, now).missing) > 0 {
-		t.Error("a segment that wasn't listed all the time counts as missing")
-	}
+	expect.Equal(t, "missing segments among those removed during the listing", len(compare(nil, img, empty, now).missing),
+		0)
+	expect.Equal(t, "missing segments among those added during the listing", len(compare(nil, empty, img, now).missing), 0)
 }
 
 func TestKnowsClaim_accepts_only_the_claims_that_the_metadata_has_reached(t *testing.T) {
@@ -111,21 +111,19 @@ func TestKnowsClaim_accepts_only_the_claims_that_the_metadata_has_reached(t *tes
 			foreign = append(foreign, name)
 		}
 	}
-	if !slices.Equal(known, []string{own + "-4", own + "-5"}) || !slices.Equal(foreign, []string{own + "-6", other}) {
-		t.Errorf("own claims %q, foreign claims %q", known, foreign)
-	}
+	expect.Equal(t, "own claims", known, []string{own + "-4", own + "-5"})
+	expect.Equal(t, "foreign claims", foreign, []string{own + "-6", other})
 }
 
 func TestAdoption_spares_what_the_former_cluster_uploaded_after_the_restore(t *testing.T) {
 	for name, topic := range map[string]int{"expired offsets": 1, "a deleted topic": 2} {
 		for end, want := range map[int64]bool{5: true, 8: false} {
 			k := metadata.RemoteKey{Topic: metadatatest.ID(topic), Segment: segment{End: end, Origin: "former"}}
-			if (adoption{originDir(k): {{Start: k.Segment.End, End: 100}}}).deleted(sampleImage(t), k) {
-				t.Errorf("%v counts as deleted, although the restored log starts after it", k)
-			}
-			if got := (adoption{originDir(k): {{End: 5}}}).deleted(sampleImage(t), k); got != want {
-				t.Errorf("%s: the object that ends at %d counts as deleted: %v", name, end, got)
-			}
+			what := fmt.Sprintf("%s: whether the object that ends at %d counts as deleted", name, end)
+			startsLater := adoption{originDir(k): {{Start: k.Segment.End, End: 100}}}
+			expect.Equal(t, what+" if the restored log starts after it", startsLater.deleted(sampleImage(t), k), false)
+			endsAt5 := adoption{originDir(k): {{End: 5}}}
+			expect.Equal(t, what+" if the restored log ends at 5", endsAt5.deleted(sampleImage(t), k), want)
 		}
 	}
 }

@@ -1,12 +1,13 @@
 package tier
 
 import (
-	"slices"
+	"fmt"
 	"strings"
 	"testing"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/storage"
 )
 
@@ -23,11 +24,13 @@ func TestPlanCheck_continues_until_it_has_covered_every_object(t *testing.T) {
 		coverage string
 	}{{[]int32{0, 1, 3}, "(40%)"}, {[]int32{2, 3}, "(80%)"}, {[]int32{3, 4}, "(100%)"}, {[]int32{0, 1, 3}, "(40%)"}} {
 		plan := planCheck(all, cursor, func(k metadata.RemoteKey) bool { return k.Partition == 3 })
-		same := slices.EqualFunc(plan.chosen, want.chosen, func(k metadata.RemoteKey, n int32) bool {
-			return k.Partition == n
-		})
-		if !same || !strings.Contains(plan.coverage(), want.coverage) {
-			t.Fatalf("from %+v, the plan is %+v, want %+v", cursor, plan, want)
+		var chosen []int32
+		for _, k := range plan.chosen {
+			chosen = append(chosen, k.Partition)
+		}
+		expect.RequireEqual(t, fmt.Sprintf("partitions of the objects chosen from %+v", cursor), chosen, want.chosen)
+		if got := plan.coverage(); !strings.Contains(got, want.coverage) {
+			t.Fatalf("coverage of the plan from %+v: got %q, want %s", cursor, got, want.coverage)
 		}
 		cursor = plan.next
 	}
@@ -49,9 +52,9 @@ func TestLeavingOffsets_are_those_that_only_a_removed_replica_has(t *testing.T) 
 	} {
 		leaving, known := leavingOffsets([]int32{0}, []replica.FollowerStart{c.removed, {ID: 1, Offset: 15}},
 			func(int32) bool { return c.running })
-		if known == c.unknown || len(overlapping(remote, leaving)) != c.objects {
-			t.Errorf("the removed replica %s: got %+v, %v", name, leaving, known)
-		}
+		expect.Equal(t, "the removed replica "+name+": whether its offsets are known", known, !c.unknown)
+		expect.Equal(t, "the removed replica "+name+": objects with leaving offsets", len(overlapping(remote, leaving)),
+			c.objects)
 	}
 }
 
@@ -61,8 +64,9 @@ func TestFitState_gives_a_valid_state_of_any_size(t *testing.T) {
 		size := len(state.Encode()) + spare
 		encoded, _ := fitState(state, size)
 		got, err := decodeState(encoded)
-		if err != nil || len(encoded) != size || !slices.Equal(got.Epochs, state.Epochs[2-epochs:]) {
-			t.Errorf("with %d spare bytes: %+v, %v", spare, got, err)
-		}
+		with := fmt.Sprintf(" with %d spare bytes", spare)
+		expect.ErrorIs(t, "decoding the state"+with, err, nil)
+		expect.Equal(t, "size of the state"+with, len(encoded), size)
+		expect.Equal(t, "leader epochs"+with, got.Epochs, state.Epochs[2-epochs:])
 	}
 }

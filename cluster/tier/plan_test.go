@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/storage"
 )
 
@@ -46,9 +47,8 @@ func TestRetainedStart_applies_retention_to_the_committed_records_of_both_tiers(
 	} {
 		s := sample()
 		c.change(s)
-		if got, _ := s.retainedStart(sampleNow); got != c.want {
-			t.Errorf("%s: the log starts at %d, want %d", name, got, c.want)
-		}
+		got, _ := s.retainedStart(sampleNow)
+		expect.Equal(t, name+": log start offset", got, c.want)
 	}
 }
 
@@ -80,8 +80,9 @@ func TestNextCopy_chooses_a_closed_stable_segment_once_its_lag_is_over(t *testin
 		c.change(s)
 		_, copies := s.nextCopy(sampleNow, false)
 		_, urgent := s.nextCopy(sampleNow, true)
-		if _, bytes := s.copyLag(sampleNow); copies != c.copies || urgent != c.urgent || (bytes == 100) != c.lag {
-			t.Errorf("%s: copies %v, if urgent %v, lag %d bytes", name, copies, urgent, bytes)
-		}
+		_, bytes := s.copyLag(sampleNow)
+		expect.Equal(t, name+": whether the segment is copied", copies, c.copies)
+		expect.Equal(t, name+": whether the segment is copied urgently", urgent, c.urgent)
+		expect.Equal(t, name+": whether its 100 bytes are the lag", bytes == 100, c.lag)
 	}
 }

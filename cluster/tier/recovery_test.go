@@ -11,12 +11,15 @@ import (
 	"testing"
 	"time"
 
+	"github.com/google/go-cmp/cmp/cmpopts"
+
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/metadata/metadatatest"
 	"github.com/kbroker/kbroker/cluster/replica"
 	"github.com/kbroker/kbroker/cluster/tier/object"
 	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/internal/objectstore"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/released"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage"
@@ -44,6 +47,13 @@ func (b *bucket) ReadAt(ctx context.Context, name string, buf []byte, offset int
 }
 
 func sampleKey(s segment) string { return s.Key("s", metadatatest.ID(1), 0) }
+
+func sampleKeys(segments []segment) (keys []string) {
+	for _, s := range segments {
+		keys = append(keys, sampleKey(s))
+	}
+	return keys
+}
 
 // put stores an object with one record at its last offset. Only the last object of an upload has a state.
 func (b *bucket) put(s segment, state []byte) segment {
@@ -169,17 +179,25 @@ func TestRecover_finds_the_remote_log_among_the_objects(t *testing.T) {
 			log := b.uploads(nil, 5)
 			b.describe(0, log[:3])
 			want := c.arrange(b, log)
+
 			got := b.recover().Topics[0].Logs[0]
-			if !slices.EqualFunc(got.Segments, want, func(a, b segment) bool {
-				return sampleKey(a) == sampleKey(b) && a.Origin == "s" && a.MaxTimestamp == a.End && a.Bytes > 1000
-			}) || got.End != want[len(want)-1].End {
-				t.Errorf("recovered %+v\nwant %+v", got.Segments, want)
+			expect.Equal(t, "recovered objects", sampleKeys(got.Segments), sampleKeys(want))
+			expect.Equal(t, "end offset", got.End, want[len(want)-1].End)
+			for _, s := range got.Segments {
+				expect.Equal(t, "origin of "+sampleKey(s), s.Origin, "s")
+				expect.Equal(t, "largest timestamp of "+sampleKey(s), s.MaxTimestamp, s.End)
+				if s.Bytes <= 1000 {
+					t.Errorf("size of %s: got %d, want more than 1000", sampleKey(s), s.Bytes)
+				}
 			}
-			if losses := strings.Join(got.Losses, "; "); !strings.Contains(losses, c.loss) || c.loss == "" && losses != "" {
-				t.Errorf("the losses are %q, want %q", losses, c.loss)
+			losses := strings.Join(got.Losses, "; ")
+			if c.loss == "" {
+				expect.Equal(t, "losses", losses, "")
+			} else if !strings.Contains(losses, c.loss) {
+				t.Errorf("losses: got %q, want one that contains %q", losses, c.loss)
 			}
 			if read := b.readBytes.Load(); read > int64(b.valueBytes) {
-				t.Errorf("%d bytes were read, which is more than one record", read)
+				t.Errorf("bytes read: got %d, want at most those of one record, %d", read, b.valueBytes)
 			}
 		})
 	}
@@ -188,19 +206,21 @@ func TestRecover_finds_the_remote_log_among_the_objects(t *testing.T) {
 func TestRecover_reports_objects_without_a_description(t *testing.T) {
 	b := newBucket(t)
 	b.uploads(nil, 2)
-	if got := b.recover(); len(got.Topics) > 0 || len(got.Losses) != 1 {
-		t.Errorf("without a description: %+v", got)
+	want := func(when string, got *Recovered, losses int) {
+		t.Helper()
+		expect.Equal(t, "topics "+when, got.Topics, nil, cmpopts.EquateEmpty())
+		if len(got.Losses) != losses {
+			t.Errorf("losses %s: got %q, want %d", when, got.Losses, losses)
+		}
 	}
-	if got := testkit.Must(Recover(t.Context(), b, "s", []string{"t"})); len(got.Losses) != 1 {
-		t.Errorf("without the description of a wanted topic: %+v", got)
-	}
+	want("without a description", b.recover(), 1)
+	want("without the description of a wanted topic", testkit.Must(Recover(t.Context(), b, "s", []string{"t"})), 1)
+
 	name := "s/topics/" + descriptionName(metadatatest.ID(1), 8)
 	for content, losses := range map[string]int{string((&description{}).encode()): 0, "<html>": 1} {
 		b.describe(0, nil)
 		testkit.Check(t, b.Put(t.Context(), name, []byte(content)))
-		if got := b.recover(); len(got.Topics) > 0 || len(got.Losses) != losses {
-			t.Errorf("with the later description %q: %+v", content, got)
-		}
+		want(fmt.Sprintf("with the later description %q", content), b.recover(), losses)
 	}
 }
 
@@ -208,9 +228,7 @@ func TestDescription_keeps_the_retention_of_the_former_brokers(t *testing.T) {
 	d := sampleDescription(0, nil)
 	for hours, want := range map[string]string{"168": "-1", "-1": ""} {
 		defaults := config.Layers{Static: metadatatest.Static(t, "log.retention.hours", hours)}
-		if got := d.configsFor(defaults)["retention.ms"]; got != want {
-			t.Errorf("with a default of %s hours, the topic gets retention.ms=%q", hours, got)
-		}
+		expect.Equal(t, "retention.ms with a default of "+hours+" hours", d.configsFor(defaults)["retention.ms"], want)
 	}
 }
 
@@ -232,9 +250,10 @@ func TestDescription_pins_and_names_only_a_default_that_retains_more(t *testing.
 		defaults := config.Layers{Static: metadatatest.Static(t, "log."+c.name, c.current)}
 		configs := d.configsFor(defaults)
 		messages := d.describePinned(defaults, configs)
-		if _, pinned := configs[c.name]; pinned != c.want || (len(messages) == 1) != c.want {
-			t.Errorf("%+v: configs %v, messages %q", c, configs, messages)
-		}
+		change := fmt.Sprintf("default of %s from %q to %q: ", c.name, c.former, c.current)
+		_, pinned := configs[c.name]
+		expect.Equal(t, change+"whether the former one is pinned", pinned, c.want)
+		expect.Equal(t, change+"whether one message names it", len(messages) == 1, c.want)
 	}
 }
 
@@ -242,10 +261,10 @@ func TestReleased_descriptions_and_nonces_are_as_in_other_versions(t *testing.T)
 	d := sampleDescription(15, []segment{{Base: 10, End: 20, Version: 1, Nonce: 5, Origin: "k3xq"}, afterGap})
 	form := released.Form(t, "description.json", d.encode())
 	released.Same(t, "the description", testkit.Must(decodeDescription(form)), d)
-	if nonce := nextNonce(&listedSegment, 0xabcdef); !linked(segment{Nonce: nonce}, &listedSegment) ||
-		fmt.Sprintf("%x", nonce) != "6b62433189abcdef" {
-		t.Errorf("the nonce is %x", nonce)
-	}
+
+	nonce := nextNonce(&listedSegment, 0xabcdef)
+	expect.Equal(t, "nonce", fmt.Sprintf("%x", nonce), "6b62433189abcdef")
+	expect.Equal(t, "whether the nonce links to the previous segment", linked(segment{Nonce: nonce}, &listedSegment), true)
 }
 
 func FuzzDecodeDescription(f *testing.F) {
@@ -271,9 +290,9 @@ func TestCompareStarts_protects_records_that_are_not_uploaded_and_that_only_some
 		"a new topic, with a silent one":       {0, 0, follower{ID: 2, Offset: -1}, false, true, -1},
 	} {
 		s := compareStarts(&metadata.RemoteLog{End: c.remoteEnd}, c.localStart, []follower{c.follower})
-		if s.hold(false) != c.hold || (s.check() == nil) != c.uploads || s.successor != c.successor {
-			t.Errorf("%s: %+v", name, s)
-		}
+		expect.Equal(t, name+": whether reassignments are held", s.hold(false), c.hold)
+		expect.Equal(t, name+": whether uploads are allowed", s.check() == nil, c.uploads)
+		expect.Equal(t, name+": successor", s.successor, c.successor)
 	}
 }
 
@@ -295,7 +314,7 @@ func BenchmarkRecover(b *testing.B) {
 			runtime.ReadMemStats(&before)
 			started := time.Now()
 			if n := len(store.recover().Topics[0].Logs[0].Segments); n%5000 != 0 || n == 0 {
-				b.Fatalf("recovered %d objects", n)
+				b.Fatalf("recovered objects: got %d, want 5,000 or 10,000", n)
 			}
 			costs[i].seconds += time.Since(started).Seconds()
 			runtime.ReadMemStats(&after)

@@ -37,7 +37,7 @@ func BenchmarkRecoverCommand(b *testing.B) {
 				"--tiered-directory", id, "--data-dir", b.TempDir()).CombinedOutput()
 			seconds[i] += time.Since(started).Seconds()
 			if err != nil || !strings.Contains(strings.ReplaceAll(string(out), ",", ""), strconv.Itoa(sizes[i])+" objects") {
-				b.Fatalf("%v: %s", err, out)
+				b.Fatalf("restore: got the error %v and the output %q, want %d objects", err, out, sizes[i])
 			}
 		}
 	}

@@ -25,7 +25,7 @@ func TestMatchBatches_rejects_another_record_unless_the_local_batch_is_compacted
 		local := storage.FingerprintList{{Offsets: storage.OffsetRange{Start: 1, End: 2}, LeaderEpoch: h.LeaderEpoch,
 			CRC: h.CRC, Whole: !c.compacted}}
 		if _, err := matchBatches(slices.Concat(build(0, "a"), build(1, "b")), local); (err != nil) != c.differs {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: got the error %v, want a difference: %t", name, err, c.differs)
 		}
 	}
 }

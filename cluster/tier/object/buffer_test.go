@@ -2,11 +2,12 @@ package object
 
 import (
 	"bytes"
-	"errors"
+	"fmt"
 	"testing"
 	"time"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/batch"
@@ -36,9 +37,7 @@ func TestDownloadsReuseTheBuffersOfEvictedBlocks(t *testing.T) {
 		buffers := map[*Buffer]bool{}
 		for offset, want := range batches {
 			r := testkit.Must(k.readWait(l, from(int64(offset))))
-			if !bytes.Equal(bytesOf(r), want) {
-				t.Errorf("offset %d has the wrong bytes", offset)
-			}
+			expect.Equal(t, fmt.Sprint("batch at offset ", offset), bytesOf(r), want)
 			r.Records.Release()
 			testkit.Must(await(l, func() (storage.TimestampOffset, error) {
 				return k.OffsetForTimestamp(l, int64(offset), 0)
@@ -51,14 +50,13 @@ func TestDownloadsReuseTheBuffersOfEvictedBlocks(t *testing.T) {
 			}
 			k.mu.Unlock()
 		}
-		if len(buffers) != 3 {
-			t.Errorf("%d buffers were allocated for a cache of 3 blocks", len(buffers))
-		}
+		expect.Equal(t, "buffers of a cache of 3 blocks", len(buffers), 3)
+
 		time.Sleep(2*maxIdle + time.Second)
 		k.Stats(&metadata.Image{}) // synchronizes with the cleanup
 		for b := range buffers {
 			if b.Bytes != nil {
-				t.Error("an idle reader still has a buffer")
+				t.Errorf("buffer of an idle reader: got %d bytes, want it freed", len(b.Bytes))
 			}
 		}
 	})
@@ -71,16 +69,13 @@ func TestRecordsStayValidUntilTheyAreReleased(t *testing.T) {
 		second.Records.Release()
 		second.Records.Release() // must not release the reference of first
 		k.drain(l)
-		if _, err := k.Read(l, from(0)); !errors.Is(err, ErrPending) {
-			t.Fatalf("the first block was not evicted: %v", err)
-		}
+		_, err := k.Read(l, from(0))
+		expect.RequireErrorIs(t, "read of the first block, which must be evicted", err, ErrPending)
+
 		k.Close()
-		if !bytes.Equal(bytesOf(first), batches[0]) {
-			t.Error("the records of an evicted block were overwritten")
-		}
+		expect.Equal(t, "unreleased records of the evicted block", bytesOf(first), batches[0])
 		first.Records.Release()
-		if _, err := k.Read(l, from(7)); !errors.Is(err, storage.ErrClosed) {
-			t.Errorf("a read after Close: %v", err)
-		}
+		_, err = k.Read(l, from(7))
+		expect.ErrorIs(t, "read after Close", err, storage.ErrClosed)
 	})
 }

@@ -1,11 +1,12 @@
 package object
 
 import (
-	"errors"
+	"fmt"
 	"testing"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/internal/objectstore"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage/batch"
 )
@@ -15,18 +16,15 @@ func TestCheck_covers_every_byte(t *testing.T) {
 	testkit.Check(t, w.Append(batch.NewBuilder().Append(5, nil, []byte("value")).Build()))
 	data, summary := w.Finish(nil, []byte("state"))
 	seg := metadata.RemoteSegment{End: 1, Bytes: summary.Bytes, ObjectBytes: int64(len(data)), MaxTimestamp: 5}
-	testkit.Check(t, Check(data, seg))
+	expect.RequireNoError(t, "check of the intact object", Check(data, seg))
+
 	for i := range data {
 		data[i] ^= 1
-		if err := Check(data, seg); !errors.Is(err, ErrCorrupt) {
-			t.Errorf("byte %d: %v", i, err)
-		}
+		expect.ErrorIs(t, fmt.Sprint("check after a change of byte ", i), Check(data, seg), ErrCorrupt)
 		data[i] ^= 1
 	}
 	seg.MaxTimestamp++
-	if err := Check(data, seg); !errors.Is(err, ErrCorrupt) {
-		t.Errorf("another object of the same size: %v", err)
-	}
+	expect.ErrorIs(t, "check of another object of the same size", Check(data, seg), ErrCorrupt)
 }
 
 func TestCheck_and_Verify_reject_another_object_of_the_same_size(t *testing.T) {
@@ -47,10 +45,7 @@ func TestCheck_and_Verify_reject_another_object_of_the_same_size(t *testing.T) {
 		seg := metadata.RemoteSegment{End: 1, Bytes: summary.Bytes, ObjectBytes: int64(len(data)), MaxTimestamp: 5, Nonce: 7}
 		store := &objectstore.Memory{}
 		testkit.Check(t, store.Put(t.Context(), "key", data))
-		for _, err := range []error{Check(data, seg), Verify(t.Context(), store, "key", seg)} {
-			if !errors.Is(err, c.want) {
-				t.Errorf("%s: %v", name, err)
-			}
-		}
+		expect.ErrorIs(t, name+": Check", Check(data, seg), c.want)
+		expect.ErrorIs(t, name+": Verify", Verify(t.Context(), store, "key", seg), c.want)
 	}
 }

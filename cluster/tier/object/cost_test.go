@@ -2,9 +2,10 @@ package object
 
 import (
 	"context"
-	"errors"
+	"fmt"
 	"testing"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
@@ -31,9 +32,8 @@ func TestABurstOfDownloadsReusesTheBuffersThatItEvicts(t *testing.T) {
 				k.blocks.consume(e)
 			}
 		}
-		if len(buffers) != blocks || k.store.gets != 1+2*blocks {
-			t.Errorf("%d requests used %d buffers, with a cache of %d blocks", k.store.gets, len(buffers), blocks)
-		}
+		expect.Equal(t, "buffers", len(buffers), blocks)
+		expect.Equal(t, "requests", k.store.gets, 1+2*blocks)
 	})
 }
 
@@ -53,9 +53,7 @@ func TestTheChecksumOfTheStoreIsUsed(t *testing.T) {
 		l := k.fullLog(1)
 		for off, want := range []error{nil, ErrCorrupt} {
 			err := Verify(t.Context(), summingStore{k.store, uint32(off)}, keyOf(l, l.Segments[0]), l.Segments[0])
-			if !errors.Is(err, want) {
-				t.Errorf("got error %v, want %v", err, want)
-			}
+			expect.ErrorIs(t, fmt.Sprint("Verify if the store's checksum is off by ", off), err, want)
 		}
 	})
 }

@@ -1,14 +1,14 @@
 package object
 
 import (
-	"bytes"
 	"encoding/hex"
-	"errors"
+	"fmt"
 	"slices"
 	"testing"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/internal/objectstore"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage"
 )
@@ -20,6 +20,7 @@ func smallObject(t *testing.T) ([]byte, metadata.RemoteSegment) {
 }
 
 func verify(t *testing.T, data []byte, seg metadata.RemoteSegment) error {
+	t.Helper()
 	store := &objectstore.Memory{}
 	testkit.Check(t, store.Put(t.Context(), "a", data))
 	return Verify(t.Context(), store, "a", seg)
@@ -32,42 +33,35 @@ func TestFooterHasTheDocumentedBytes(t *testing.T) {
 		"00000001" + "00000098" + "9f5ad5c7" + "000000000000000d" + "0000000000000008" + // one block
 		"0000000000000007" + "0000000000000009" + "0000000000000014" + "0000000000000015" + // one aborted transaction
 		"00000005" + "66db68df" + "0000003c" + "97916ec2" + "6b6274696572310a" // trailer
-	if got := hex.EncodeToString(data[seg.Bytes:]); got != want || seg.MaxTimestamp != 8 {
-		t.Errorf("largest timestamp %d, footer\n%s", seg.MaxTimestamp, got)
-	}
+	expect.Equal(t, "footer", hex.EncodeToString(data[seg.Bytes:]), want)
+	expect.Equal(t, "largest timestamp", seg.MaxTimestamp, 8)
 }
 
 func TestScanAndReadStateReturnWhatWasWritten(t *testing.T) {
 	data, seg := smallObject(t)
 	store := &objectstore.Memory{}
 	testkit.Check(t, store.Put(t.Context(), "a", data))
-	if state := testkit.Must(ReadState(t.Context(), store, "a", seg)); string(state) != "state" {
-		t.Errorf("state %q", state)
-	}
+	expect.Equal(t, "state", string(testkit.Must(ReadState(t.Context(), store, "a", seg))), "state")
+
 	var batches []byte
 	var aborted []storage.AbortedTxn
 	testkit.Check(t, Scan(t.Context(), store, "a", seg, func(b []byte, a []storage.AbortedTxn) error {
 		batches, aborted = append(batches, b...), append(aborted, a...)
 		return nil
 	}))
-	if !bytes.Equal(batches, slices.Concat(batchAt(10, 3, 5, 8), batchAt(12, 3, 6))) ||
-		!slices.Equal(aborted, smallAborted) {
-		t.Errorf("batches %x, aborted %v", batches, aborted)
-	}
+	expect.Equal(t, "batches", batches, slices.Concat(batchAt(10, 3, 5, 8), batchAt(12, 3, 6)))
+	expect.Equal(t, "aborted transactions", aborted, smallAborted)
 }
 
 func TestVerifyNoticesEveryChangedByteAndEveryTruncation(t *testing.T) {
 	data, seg := smallObject(t)
-	testkit.Check(t, verify(t, data, seg))
+	expect.RequireNoError(t, "Verify of the intact object", verify(t, data, seg))
 	for i := range data {
 		changed := slices.Clone(data)
 		changed[i] ^= 1 << (i % 8)
-		if err := verify(t, changed, seg); !errors.Is(err, ErrCorrupt) {
-			t.Errorf("byte %d changed: %v", i, err)
-		}
-		if err := verify(t, data[:i], seg); !errors.Is(err, objectstore.ErrRange) {
-			t.Errorf("truncated to %d bytes: %v", i, err)
-		}
+		expect.ErrorIs(t, fmt.Sprint("Verify after a change of byte ", i), verify(t, changed, seg), ErrCorrupt)
+		expect.ErrorIs(t, fmt.Sprintf("Verify after a truncation to %d bytes", i), verify(t, data[:i], seg),
+			objectstore.ErrRange)
 	}
 }
 
@@ -76,9 +70,7 @@ func TestVerifyRejectsAnIntactObjectOfOtherOffsets(t *testing.T) {
 	for _, shift := range []int64{-3, 3} {
 		other := seg
 		other.Base, other.End = seg.Base+shift, seg.End+shift
-		if err := verify(t, data, other); !errors.Is(err, ErrCorrupt) {
-			t.Errorf("offsets shifted by %d: %v", shift, err)
-		}
+		expect.ErrorIs(t, fmt.Sprint("Verify with offsets shifted by ", shift), verify(t, data, other), ErrCorrupt)
 	}
 }
 
@@ -87,8 +79,6 @@ func TestWriterRejectsCorruptBatches(t *testing.T) {
 	flipped[len(flipped)-2] ^= 1
 	for name, batches := range map[string][]byte{"a wrong checksum": flipped, "half a batch": good[:65],
 		"half a header": good[:30], "zeros": make([]byte, 100), "a repeated offset": slices.Concat(good, good)} {
-		if err := NewWriter(nil).Append(batches); !errors.Is(err, storage.ErrCorruptMessage) {
-			t.Errorf("%s: %v", name, err)
-		}
+		expect.ErrorIs(t, "append of "+name, NewWriter(nil).Append(batches), storage.ErrCorruptMessage)
 	}
 }

@@ -107,6 +107,7 @@ func batchAt(offset int64, bytes int, timestamps ...int64) []byte {
 
 func build(t *testing.T, base, end int64, batches [][]byte, aborted []storage.AbortedTxn, state []byte) ([]byte,
 	metadata.RemoteSegment) {
+	t.Helper()
 	w := NewWriter(nil)
 	w.blockBytes = testBlock
 	for _, b := range batches {
@@ -118,6 +119,7 @@ func build(t *testing.T, base, end int64, batches [][]byte, aborted []storage.Ab
 }
 
 func (k *kit) add(l *Log, base, end int64, batches [][]byte, aborted ...storage.AbortedTxn) {
+	k.t.Helper()
 	data, seg := build(k.t, base, end, batches, aborted, []byte("state"))
 	testkit.Check(k.t, k.store.Put(k.t.Context(), keyOf(l, seg), data))
 	l.Segments = append(l.Segments, seg)
@@ -155,10 +157,11 @@ func (k *kit) readWait(l *Log, q Request) (Result, error) {
 
 // drain reads a log to its end, and returns the offset after its last record.
 func (k *kit) drain(l *Log) int64 {
+	k.t.Helper()
 	for offset := int64(0); ; {
 		r, err := k.readWait(l, from(offset))
 		if err != nil {
-			k.t.Errorf("at offset %d: %v", offset, err)
+			k.t.Errorf("read of %v at offset %d: %v", l.Name, offset, err)
 		}
 		if err != nil || r.Exhausted {
 			return offset

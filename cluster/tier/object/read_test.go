@@ -3,6 +3,7 @@ package object
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"math/rand/v2"
 	"slices"
 	"sync"
@@ -10,7 +11,10 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/google/go-cmp/cmp/cmpopts"
+
 	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/batch"
@@ -44,6 +48,7 @@ func TestReadsAndLookupsAgreeWithAModel(t *testing.T) {
 			end += random.Int64N(3)
 			k.add(l, base, end, all[first:])
 		}
+
 		for range 2000 {
 			q := Request{Offset: random.Int64N(end + 2), UpTo: random.Int64N(3 * end), MaxBytes: 1 << random.IntN(20),
 				AtLeastOne: random.IntN(2) == 0, Enough: random.Int64N(2) * random.Int64N(end)}
@@ -57,7 +62,7 @@ func TestReadsAndLookupsAgreeWithAModel(t *testing.T) {
 			}
 			got, err := await(l, func() (storage.TimestampOffset, error) { return k.OffsetForTimestamp(l, at, q.Offset) })
 			if err != nil || got != want {
-				t.Fatalf("time %d from offset %d: got %+v, %v, want %+v", at, q.Offset, got, err, want)
+				t.Fatalf("record for timestamp %d from offset %d: got %+v and the error %v, want %+v", at, q.Offset, got, err, want)
 			}
 		}
 	})
@@ -74,7 +79,9 @@ func checkRead(t *testing.T, all [][]byte, q Request, r Result) {
 			continue
 		}
 		exhausted = false
-		if h.NextOffset() > q.UpTo || int64(len(allowed)+len(b)) > q.MaxBytes && (len(allowed) > 0 || !q.AtLeastOne) {
+		overLimit := int64(len(allowed)+len(b)) > q.MaxBytes
+		mayExceedLimit := q.AtLeastOne && len(allowed) == 0
+		if h.NextOffset() > q.UpTo || (overLimit && !mayExceedLimit) {
 			break
 		}
 		allowed = append(allowed, b...)
@@ -83,11 +90,18 @@ func checkRead(t *testing.T, all [][]byte, q Request, r Result) {
 			break
 		}
 	}
+
 	got := bytesOf(r)
-	if !bytes.HasPrefix(allowed, got) || len(got) == 0 && len(allowed) > 0 || r.Exhausted != exhausted ||
-		r.Records.Bytes != int64(len(got)) || r.Records.Next != next[r.Records.Bytes] {
-		t.Fatalf("%+v: %d of %d bytes, next %d, exhausted %t", q, len(got), len(allowed), r.Records.Next, r.Exhausted)
+	if !bytes.HasPrefix(allowed, got) {
+		t.Fatalf("records of %+v: got %d bytes, want a prefix of the %d that are allowed", q, len(got), len(allowed))
 	}
+	if len(got) == 0 && len(allowed) > 0 {
+		t.Fatalf("records of %+v: got none, want some of the %d bytes that are allowed", q, len(allowed))
+	}
+	of := fmt.Sprintf(" of %+v", q)
+	expect.RequireEqual(t, "Exhausted"+of, r.Exhausted, exhausted)
+	expect.RequireEqual(t, "size"+of, r.Records.Bytes, int64(len(got)))
+	expect.RequireEqual(t, "next offset"+of, r.Records.Next, next[r.Records.Bytes])
 }
 
 // KAFKA-16780, KAFKA-17801: a read needs no other segment to know its aborted transactions.
@@ -104,9 +118,7 @@ func TestAbortedTransactionsComeFromTheSegmentItself(t *testing.T) {
 		l.Segments = append(l.Segments, metadata.RemoteSegment{Base: 3, End: 5000, Bytes: 100, ObjectBytes: 200}) // missing
 		for offset, want := range [][]storage.AbortedTxn{{early}, {early}, aborted} {
 			r := testkit.Must(k.readWait(l, Request{Offset: int64(offset), UpTo: 9, AtLeastOne: true, Aborted: true}))
-			if !slices.Equal(r.Aborted, want) {
-				t.Errorf("offset %d: %d aborted transactions, want %d", offset, len(r.Aborted), len(want))
-			}
+			expect.Equal(t, fmt.Sprint("aborted transactions at offset ", offset), r.Aborted, want)
 		}
 	})
 }
@@ -115,14 +127,11 @@ func TestFirstRecordTakesTwoRoundTripsAndLittleReadAhead(t *testing.T) {
 	inBubble(t, 32, func(t *testing.T, k *kit) {
 		l, began := k.fullLog(4), time.Now()
 		testkit.Must(k.readWait(l, from(70)))
-		if took := time.Since(began); took != 2*roundTrip {
-			t.Errorf("took %v", took)
-		}
+		expect.Equal(t, "time until the first record", time.Since(began), 2*roundTrip)
+
 		time.Sleep(time.Second)
 		synctest.Wait()
-		if k.store.gets != 3 {
-			t.Errorf("%d requests, want the index and two blocks", k.store.gets)
-		}
+		expect.Equal(t, "requests, for the index and two blocks", k.store.gets, 3)
 	})
 }
 
@@ -132,10 +141,13 @@ func TestReadAheadKeepsTheStoreBusyAndDownloadsNothingTwice(t *testing.T) {
 		l, began := k.fullLog(segments), time.Now()
 		end := k.drain(l)
 		perTrip := 8 * segments / float64(time.Since(began)/roundTrip)
-		if end != 64*segments || perTrip < 7.5 || k.store.gets != 9*segments ||
-			k.store.parallel > 2*defaults.Downloads { // indexes have a limit of their own
-			t.Errorf("read to %d: %.1f blocks per round trip, %d requests, %d at a time", end, perTrip, k.store.gets,
-				k.store.parallel)
+		expect.Equal(t, "end offset", end, 64*segments)
+		expect.Equal(t, "requests", k.store.gets, 9*segments)
+		if perTrip < 7.5 {
+			t.Errorf("blocks per round trip: got %.1f, want at least 7.5", perTrip)
+		}
+		if limit := 2 * defaults.Downloads; k.store.parallel > limit { // indexes have a limit of their own
+			t.Errorf("concurrent requests: got %d, want at most %d", k.store.parallel, limit)
 		}
 	})
 }
@@ -149,14 +161,12 @@ func TestConsumerMakesProgressIfTheStoreIsSlowerThanItsFetches(t *testing.T) {
 			if r, err := k.Read(l, from(offset)); err == nil {
 				offset = r.Records.Next
 			} else if fetches > 100 {
-				t.Fatalf("at offset %d: %v", offset, err)
+				t.Fatalf("fetch %d, at offset %d: got %v, want the log read within 100 fetches", fetches, offset, err)
 			} else {
 				time.Sleep(500 * time.Millisecond)
 			}
 		}
-		if k.store.gets != 9 {
-			t.Errorf("%d requests", k.store.gets)
-		}
+		expect.Equal(t, "requests", k.store.gets, 9)
 	})
 }
 
@@ -173,9 +183,14 @@ func TestMoreReadersThanTheCacheAndTheQueueHoldAllFinishWithinTheLimit(t *testin
 		}
 		done := make(chan struct{})
 		go func() { all.Wait(); close(done) }()
+
 		for running := true; running; {
-			if s := k.Stats(&metadata.Image{}); s.CacheBytes > 8*testBlock || s.Queued > 5 {
-				t.Errorf("%+v", s)
+			stats := k.Stats(&metadata.Image{})
+			if stats.CacheBytes > 8*testBlock {
+				t.Errorf("cached bytes: got %d, want at most %d", stats.CacheBytes, 8*testBlock)
+			}
+			if stats.Queued > 5 {
+				t.Errorf("queued downloads: got %d, want at most 5", stats.Queued)
 			}
 			select {
 			case <-done:
@@ -183,13 +198,13 @@ func TestMoreReadersThanTheCacheAndTheQueueHoldAllFinishWithinTheLimit(t *testin
 			case <-time.After(roundTrip / 3):
 			}
 		}
+
 		if blocks := k.Stats(&metadata.Image{}).DownloadedBytes / testBlock; blocks > 8*readers*5/4 {
-			t.Errorf("%d blocks were downloaded to read %d", blocks, 8*readers)
+			t.Errorf("downloaded blocks: got %d, want at most a quarter more than the %d that were read", blocks, 8*readers)
 		}
+
 		time.Sleep(2*maxIdle + time.Second)
-		if s := k.Stats(&metadata.Image{}); s.CacheBytes != 0 {
-			t.Errorf("an idle cache has %d bytes", s.CacheBytes)
-		}
+		expect.Equal(t, "bytes in an idle cache", k.Stats(&metadata.Image{}).CacheBytes, 0)
 	})
 }
 
@@ -201,8 +216,9 @@ func TestAbandonedDownloadsAndOversizedBatchesDoNotBlockTheCache(t *testing.T) {
 		l := k.newLog()
 		k.add(l, 0, 2, [][]byte{batchAt(0, 10*testBlock, 1), batchAt(1, 10*testBlock, 1)})
 		began := time.Now()
-		if end := k.drain(l); end != 2 || time.Since(began) > 2*demandGrace {
-			t.Errorf("read to %d in %v", end, time.Since(began))
+		expect.Equal(t, "end offset", k.drain(l), 2)
+		if took := time.Since(began); took > 2*demandGrace {
+			t.Errorf("time to read the oversized batches: got %v, want at most %v", took, 2*demandGrace)
 		}
 	})
 }
@@ -231,21 +247,23 @@ func TestFailuresAreErrorsUntilTheStoreRecovers(t *testing.T) {
 				key := keyOf(l, l.Segments[0])
 				intact := testkit.Must(k.store.Get(t.Context(), key, 1<<30))
 				c.damage(k, key, slices.Clone(intact))
+
 				for range 50 {
-					if _, err := k.readWait(l, from(0)); !errors.Is(err, ErrUnavailable) {
-						t.Fatalf("read: %v", err)
-					}
+					_, err := k.readWait(l, from(0))
+					expect.RequireErrorIs(t, "read", err, ErrUnavailable)
 				}
 				_, err := k.OffsetForTimestamp(l, 0, 0)
-				if !errors.Is(err, ErrUnavailable) || k.store.gets > 2 || len(k.stats.Unreadable) != c.unreadable {
-					t.Errorf("lookup: %v, after %d requests, with %v", err, k.store.gets, k.stats.Unreadable)
+				expect.ErrorIs(t, "lookup of a timestamp", err, ErrUnavailable)
+				if k.store.gets > 2 {
+					t.Errorf("requests for 50 reads: got %d, want at most 2", k.store.gets)
 				}
+				expect.Equal(t, "unreadable objects", len(k.stats.Unreadable), c.unreadable)
+
 				k.store.set(func() { k.store.err, k.store.delay = nil, roundTrip })
 				testkit.Check(t, k.store.Put(t.Context(), key, intact))
 				time.Sleep(failureBackoff)
-				if end := k.drain(l); end != 64 || len(k.stats.Unreadable) != 0 {
-					t.Errorf("after the repair: read to %d, with %v", end, k.stats.Unreadable)
-				}
+				expect.Equal(t, "end offset after the repair", k.drain(l), 64)
+				expect.Equal(t, "unreadable objects after the repair", k.stats.Unreadable, nil, cmpopts.EquateEmpty())
 			})
 		})
 	}
@@ -257,7 +275,7 @@ func TestAFailureOfTheStoreIsReportedUntilAReadSucceedsOrAMinuteHasPassed(t *tes
 		want := func(when string, failing bool) {
 			t.Helper()
 			if err := k.Stats(&metadata.Image{}).Err; (err != nil) != failing {
-				t.Errorf("%s: %v", when, err)
+				t.Errorf("error in the statistics %s: got %v, want a failure: %t", when, err, failing)
 			}
 		}
 		k.store.set(func() { k.store.err = errors.New("403") })
@@ -282,9 +300,8 @@ func TestFailedReadAheadIsRepeatedWithoutAnError(t *testing.T) {
 		testkit.Must(k.Read(l, from(0)))
 		time.Sleep(2 * roundTrip)
 		k.store.set(func() { k.store.err = nil })
-		if end, s := k.drain(l), k.Stats(&metadata.Image{}); end != 64 || s.Errors != 1 {
-			t.Errorf("read to %d, %+v", end, s)
-		}
+		expect.Equal(t, "end offset", k.drain(l), 64)
+		expect.Equal(t, "failed requests", k.Stats(&metadata.Image{}).Errors, 1)
 	})
 }
 
@@ -296,17 +313,22 @@ func TestTheFetchQuotaThrottlesAllButUnmeteredReads(t *testing.T) {
 		l, began := k.fullLog(10), time.Now()
 		k.drain(l)
 		if took := time.Since(began); took < 65*time.Second || took > 85*time.Second {
-			t.Errorf("80 seconds' worth of records took %v", took)
+			t.Errorf("time to read 80 seconds' worth of records: got %v, want 65s to 85s", took)
 		}
+
 		s.BytesPerSecond = 1
 		k.Configure(s)
-		if _, err := k.Read(l, from(0)); !errors.Is(err, ErrThrottled) {
-			t.Errorf("beyond the quota: %v", err)
-		}
+		_, err := k.Read(l, from(0))
+		expect.ErrorIs(t, "read beyond the quota", err, ErrThrottled)
+
 		q := from(0)
-		q.Unmetered, began = true, time.Now()
-		if r := testkit.Must(k.readWait(l, q)); r.Records.Bytes == 0 || time.Since(began) > 2*roundTrip {
-			t.Errorf("an unmetered read got %d bytes after %v", r.Records.Bytes, time.Since(began))
+		q.Unmetered = true
+		began = time.Now()
+		if r := testkit.Must(k.readWait(l, q)); r.Records.Bytes == 0 {
+			t.Error("unmetered read: got 0 bytes, want records")
+		}
+		if took := time.Since(began); took > 2*roundTrip {
+			t.Errorf("time for an unmetered read: got %v, want at most %v", took, 2*roundTrip)
 		}
 	})
 }
@@ -318,17 +340,15 @@ func TestCloseEndsDownloadsAndWaits(t *testing.T) {
 		for range 20 {
 			l := k.fullLog(1)
 			all.Go(func() {
-				if _, err := k.readWait(l, from(0)); !errors.Is(err, storage.ErrClosed) {
-					t.Errorf("read: %v", err)
-				}
+				_, err := k.readWait(l, from(0))
+				expect.ErrorIs(t, "read that waits during Close", err, storage.ErrClosed)
 			})
 		}
 		synctest.Wait()
+
 		began := time.Now()
 		k.Close()
 		all.Wait()
-		if time.Since(began) != 0 {
-			t.Errorf("took %v", time.Since(began))
-		}
+		expect.Equal(t, "time for Close", time.Since(began), 0)
 	})
 }
