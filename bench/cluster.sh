@@ -6,7 +6,7 @@
 #   KPERF_KAFKA=1 bench/cluster.sh        and Kafka
 #   KPERF_TLS=1                           produce only, with TLS for clients and between the brokers
 #   KPERF_ROUNDS=10                       how often a node is killed, paused, restarted
-#   KPERF_ONLY="produce latency failover" some of: idle produce latency failover pause restart catchup scrub retention many full-restart
+#   KPERF_ONLY="produce latency failover" some of: idle produce replication latency failover pause restart catchup scrub retention many full-restart
 #   KPERF_PARTITIONS=500                  how many partitions lose a segment to retention
 #   KBROKER_BIN=path                      another build
 set -euo pipefail
@@ -14,7 +14,7 @@ cd "$(dirname "$0")/.."
 work=$(mktemp -d)
 out=${KPERF_OUT:-bench/cluster.jsonl}
 rounds=${KPERF_ROUNDS:-3}
-only=" ${KPERF_ONLY:-idle produce latency failover pause restart catchup scrub retention many full-restart} "
+only=" ${KPERF_ONLY:-idle produce replication latency failover pause restart catchup scrub retention many full-restart} "
 tls=() broker_tls=()
 if [ "${KPERF_TLS:-}" = 1 ]; then
   only=" produce " tls=(-tls) broker_tls=(--tls --cluster-key only-for-this-benchmark)
@@ -101,6 +101,22 @@ for _ in $(seq 3); do
   if wanted produce; then both "produce 10 KB" produce "${tls[@]}" -replicas 3 -topic r10 -batch 100 -records 2000000; fi
   if wanted latency; then both latency latency -replicas 3 -topic lat -rate 1000 -seconds 10; fi
 done
+if wanted replication; then
+  # The same load on the cluster and on a single broker, in turns.
+  [ -z "${kafka:-}" ] || kill -STOP ${kafka_pids//,/ }
+  single=127.0.0.1:$((base + 4))
+  "$kbroker" --listen "$single" --http off --control off --data-dir "$work/single" --log-level warn >> "$work/single.log" 2>&1 &
+  pid[single]=$!
+  await "$kbroker" topic list -b "$single" >/dev/null
+  replicate() { sync; bench/warm_memory.sh "$work" 900; measure kbroker "$1" produce -topic copies -batch 100 -records 2000000 "${@:2}"; }
+  for _ in $(seq "$rounds"); do
+    replicate "three replicas" -brokers "$ours" -pid "$(pids)" -replicas 3
+    replicate "a single broker" -brokers "$single" -pid "${pid[single]}"
+  done
+  kill "${pid[single]}"
+  unset 'pid[single]'
+  [ -z "${kafka:-}" ] || kill -CONT ${kafka_pids//,/ }
+fi
 if [ -n "${kafka:-}" ] && wanted failover; then
   list=""; n=1; for p in ${kafka_pids//,/ }; do list=$list${list:+,}$n=$p; n=$((n + 1)); done
   measure kafka "node killed" failover -brokers "$kafka" -nodes "$list" -watch 20s

@@ -98,6 +98,8 @@ start_ours kbroker "$port"
 start_floor
 sleep 1
 with_pid=1 direct=(-direct)
+# The hot fetch reads the first topic that a new broker receives, as a user's first try does.
+if wanted fetch; then out=/dev/null real "first topic" produce -topic first -batch 100 -records $((10000 * percent)); fi
 # A first pass doesn't count: Java compiles what runs often, and the dev profile examines the first records.
 if wanted codecs; then for codec in "${codecs[@]}"; do out=/dev/null percent=$((3 * percent)) json "$codec"; done; fi
 for _ in $(seq "$rounds"); do
@@ -111,7 +113,7 @@ for _ in $(seq "$rounds"); do
   if wanted codecs; then for codec in "${codecs[@]}"; do json "$codec"; done; fi
   if wanted fetch; then
     direct=(-direct 4)
-    each "hot fetch" fetch -topic p10 -requests $((10 * percent))
+    each "hot fetch" fetch -topic first -requests $((10 * percent))
     real "fetch to the end" fetch -topic p10
   fi
   if wanted latency; then real latency latency -topic lat -rate 1000 -seconds 5; fi
