@@ -235,7 +235,7 @@ func TestDirectories_a_topic_that_was_recreated_while_one_was_offline_gets_no_ol
 	})
 }
 
-func TestDirectories_LOG_16_failure_of_the_metadata_or_last_directory_stops_the_node(t *testing.T) {
+func TestDirectories_LOG_16_only_a_failure_of_the_metadata_directory_stops_the_node(t *testing.T) {
 	disk := errors.New("disk gone")
 	for _, c := range []struct {
 		name   string

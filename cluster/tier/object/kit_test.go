@@ -71,6 +71,8 @@ type kit struct {
 	t     *testing.T
 	store *slowStore
 	logs  int32
+	// beforeRead, if set, is called before each attempt to read.
+	beforeRead func()
 }
 
 var defaults = Settings{Downloads: 10, MaxQueued: 100, BytesPerSecond: math.MaxInt64, QuotaSamples: 11,
@@ -152,7 +154,12 @@ func from(offset int64) Request {
 }
 
 func (k *kit) readWait(l *Log, q Request) (Result, error) {
-	return await(l, func() (Result, error) { return k.Read(l, q) })
+	return await(l, func() (Result, error) {
+		if k.beforeRead != nil {
+			k.beforeRead()
+		}
+		return k.Read(l, q)
+	})
 }
 
 // drain reads a log to its end, and returns the offset after its last record.

@@ -138,6 +138,9 @@ func TestFirstRecordTakesTwoRoundTripsAndLittleReadAhead(t *testing.T) {
 func TestReadAheadKeepsTheStoreBusyAndDownloadsNothingTwice(t *testing.T) {
 	inBubble(t, 32, func(t *testing.T, k *kit) {
 		const segments = 40
+		// Several downloads end at the same virtual instant. How far the reader reads ahead depends on how many of them
+		// have been recorded, which would otherwise be up to the scheduler.
+		k.beforeRead = synctest.Wait
 		l, began := k.fullLog(segments), time.Now()
 		end := k.drain(l)
 		perTrip := 8 * segments / float64(time.Since(began)/roundTrip)
