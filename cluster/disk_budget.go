@@ -1,21 +1,14 @@
 package cluster
 
 import (
-	"cmp"
-	"container/heap"
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"math"
-	"slices"
 	"sync/atomic"
 	"time"
 
-	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/quorum"
-	"github.com/kbroker/kbroker/cluster/replica"
-	"github.com/kbroker/kbroker/cluster/tier"
 	"github.com/kbroker/kbroker/internal/base/wake"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/dirs"
@@ -29,10 +22,6 @@ const (
 	// The part of the budget that is reserved for coordinator writes is min(budget/diskReserveDivisor, maxDiskReserve).
 	diskReserveDivisor = 16
 	maxDiskReserve     = 256 << 20
-	// An active segment that is larger than max(softLimit/earlyRollDivisor, minEarlyRoll) is rolled, so that it can be
-	// deleted before its retention expires.
-	earlyRollDivisor = 64
-	minEarlyRoll     = 1 << 20
 	// A data directory's file system is nearly full when its free space is below min(size/freeDivisor, maxFree).
 	freeDivisor = 32
 	maxFree     = 64 << 20
@@ -263,175 +252,4 @@ func (n *Node) removeDeletedNow() {
 	if err := n.cfg.Manager.RemoveDeleted(math.MaxInt64); err != nil {
 		n.log.Error("cannot remove the files of deleted logs", "error", err)
 	}
-}
-
-// usesDefaultRetention reports whether a topic uses the broker's default retention, so that its records may be deleted
-// early. That isn't the case for internal topics and for topics that override retention.ms or retention.bytes. Callers
-// must exclude topics whose cleanup.policy doesn't include delete.
-func usesDefaultRetention(img *metadata.Image, topic string) bool {
-	if metadata.IsInternalTopic(topic) {
-		return false
-	}
-	own := img.Configs(metadata.ConfigResource{Type: metadata.ResourceTopic, Name: topic})
-	_, byTime := own["retention.ms"]
-	_, bySize := own["retention.bytes"]
-	return !byTime && !bySize
-}
-
-// earlyCandidate is a log with closed segments that may be deleted early.
-type earlyCandidate struct {
-	p *replica.Partition
-	l *storage.Log
-	// below limits the deletion: only segments that end at or before this offset may be deleted.
-	below int64
-	// maxTimestamp is the largest timestamp in the segments that are already selected and in the first unselected one.
-	maxTimestamp int64
-	// bytes is the size of the first unselected segment.
-	bytes int64
-	// taken is the number of segments that are already selected for deletion.
-	taken int
-	// dropped counts those that were deleted.
-	dropped earlyDrops
-}
-
-// next advances to the first segment that isn't selected yet. Segments are deleted in offset order, so a segment is
-// ranked for deletion by the largest timestamp that occurs in it or in any earlier segment.
-func (c *earlyCandidate) next(n *Node) bool {
-	maxTimestamp, bytes, ok, err := c.l.ClosedSegment(c.taken, c.below)
-	if err != nil {
-		n.log.Warn("cannot read a segment's largest timestamp; skipping the partition when deleting old segments to "+
-			"stay within the disk budget",
-			"partition", c.p.Name().String(), "error", err)
-	}
-	if err != nil || !ok {
-		return false
-	}
-	c.maxTimestamp, c.bytes = max(c.maxTimestamp, maxTimestamp), bytes
-	return true
-}
-
-type earlyHeap []*earlyCandidate
-
-func (h earlyHeap) Len() int           { return len(h) }
-func (h earlyHeap) Less(i, j int) bool { return h[i].maxTimestamp < h[j].maxTimestamp }
-func (h earlyHeap) Swap(i, j int)      { h[i], h[j] = h[j], h[i] }
-func (h *earlyHeap) Push(x any)        { *h = append(*h, x.(*earlyCandidate)) }
-func (h *earlyHeap) Pop() any {
-	old := *h
-	x := old[len(old)-1]
-	old[len(old)-1] = nil
-	*h = old[:len(old)-1]
-	return x
-}
-
-// earlyRollBytes returns the size at which an active segment is rolled early. limit is the allowed size of all logs.
-func earlyRollBytes(limit int64) int64 { return max(limit/earlyRollDivisor, minEarlyRoll) }
-
-// earlyDrops counts what was deleted early from one topic.
-type earlyDrops struct {
-	segments int
-	bytes    int64
-}
-
-// dropEarly deletes about the given number of bytes of closed segments from topics that use the default retention, and
-// removes their files immediately. Across all topics, it starts with the segment whose largest timestamp is the oldest.
-// limit is the allowed total size of all logs: active segments that are large relative to it are rolled first, so that
-// they can be deleted. It logs the deletions and returns the number of bytes deleted.
-func (n *Node) dropEarly(ctx context.Context, bytes, limit int64) (dropped int64) {
-	now := n.cfg.Clock.NowMillis()
-	img := n.latest.Load()
-	topics := n.dropOldest(ctx, bytes, func(p *replica.Partition, l *storage.Log) (int64, bool) {
-		if !l.Config().Delete || !usesDefaultRetention(img, p.Name().Topic) || p.RemoteLog() != nil {
-			return 0, false
-		}
-		p.RollEarly(l, now, earlyRollBytes(limit))
-		return p.HighWatermark(), true
-	})
-	for _, t := range topics {
-		dropped += t.bytes
-	}
-	n.disk.early.Add(dropped)
-	for _, name := range slices.SortedFunc(maps.Keys(topics), cmp.Compare[string]) {
-		n.log.Warn(
-			"deleted records before their retention expired, to stay within the disk budget; set retention.ms or "+
-				"retention.bytes on the topic to prevent this",
-			"topic", name, "bytes", topics[name].bytes, "segments", topics[name].segments)
-	}
-	return dropped
-}
-
-// dropOldest deletes approximately the given number of bytes of closed segments, and removes their files. Across all
-// logs, it starts with the segment whose largest timestamp is the oldest. eligible reports whether segments may be
-// deleted from a log, and up to which offset. dropOldest returns the amount deleted per topic. For a tiered
-// partition it blocks on the object store, and deletes only segments whose objects are intact.
-func (n *Node) dropOldest(ctx context.Context, bytes int64,
-	eligible func(*replica.Partition, *storage.Log) (below int64, ok bool)) map[string]earlyDrops {
-	now := n.cfg.Clock.NowMillis()
-	drop := func(c *earlyCandidate, below int64) (more bool) {
-		segments, bytes, err := c.l.DropOldest(now, min(below, c.p.HighWatermark()), c.taken-c.dropped.segments)
-		if segments > 0 {
-			c.dropped.segments += segments
-			c.dropped.bytes += bytes
-			c.p.OldestDeleted()
-			err = errors.Join(err, c.l.RemoveDeleted(math.MaxInt64)) // the next segment may wait long for the store
-		}
-		if err != nil && !errors.Is(err, storage.ErrClosed) {
-			c.p.HandleLogError(c.l, err)
-		}
-		return err == nil && c.dropped.segments < c.taken
-	}
-	chosen := n.chooseOldest(ctx, bytes, eligible)
-	var releases []tier.Release
-	for _, c := range chosen {
-		if c.p.RemoteLog() == nil {
-			drop(c, c.below)
-			continue
-		}
-		releases = append(releases, tier.Release{Partition: c.p, Drop: func(end int64) bool { return drop(c, end) }})
-	}
-	if n.tier != nil {
-		n.tier.Release(ctx, releases...)
-	}
-	n.removeDeletedNow()
-	topics := map[string]earlyDrops{}
-	for _, c := range chosen {
-		if t := topics[c.p.Name().Topic]; c.dropped.segments > 0 {
-			t.segments += c.dropped.segments
-			t.bytes += c.dropped.bytes
-			topics[c.p.Name().Topic] = t
-		}
-	}
-	return topics
-}
-
-// chooseOldest selects the segments that dropOldest deletes.
-func (n *Node) chooseOldest(ctx context.Context, bytes int64,
-	eligible func(*replica.Partition, *storage.Log) (below int64, ok bool)) []*earlyCandidate {
-	var candidates earlyHeap
-	n.eachOpen(ctx, func(p *replica.Partition) {
-		c := &earlyCandidate{p: p, l: p.OpenedLog(), maxTimestamp: math.MinInt64}
-		if c.l.Err() != nil {
-			return
-		}
-		var ok bool
-		if c.below, ok = eligible(p, c.l); ok && c.next(n) {
-			candidates = append(candidates, c)
-		}
-	})
-	heap.Init(&candidates)
-	var chosen []*earlyCandidate
-	for planned := int64(0); planned < bytes && len(candidates) > 0; {
-		c := candidates[0]
-		if c.taken == 0 {
-			chosen = append(chosen, c)
-		}
-		c.taken++
-		planned += c.bytes
-		if c.next(n) {
-			heap.Fix(&candidates, 0)
-		} else {
-			heap.Pop(&candidates)
-		}
-	}
-	return chosen
 }
