@@ -8,108 +8,81 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/kbroker/kbroker/cluster/diskbudget"
 	"github.com/kbroker/kbroker/cluster/quorum"
 	"github.com/kbroker/kbroker/internal/base/wake"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/dirs"
 )
 
+// This file is the shell around package diskbudget: it admits appends, and executes the plans of a diskbudget.Monitor.
+
 const (
-	// diskInterval is how often the total size of the logs is checked against the disk budget, if a budget is set.
+	// diskInterval is the interval of periodic disk checks, and the backoff after a check that could free no space.
 	diskInterval = time.Second
 	// minFreeSpaceInterval is the minimum interval between two attempts to free space.
 	minFreeSpaceInterval = 50 * time.Millisecond
-	// The part of the budget that is reserved for coordinator writes is min(budget/diskReserveDivisor, maxDiskReserve).
-	diskReserveDivisor = 16
-	maxDiskReserve     = 256 << 20
-	// A data directory's file system is nearly full when its free space is below min(size/freeDivisor, maxFree).
-	freeDivisor = 32
-	maxFree     = 64 << 20
 )
-
-// diskBudget enforces --disk-budget, the limit on the total size of this node's logs. It decides whether records may be
-// appended, and counts rejected writes. Its methods are safe for concurrent use, and accept a nil receiver.
-type diskBudget struct {
-	// hard is the budget, or 0 if there is none. soft is the usage above which records are deleted "early", that is,
-	// before their retention expires. reserve is the part of the budget that only coordinators may use. All are in bytes.
-	hard, soft, reserve int64
-	// evict is the usage above which local copies of tiered segments are deleted. Without an object store it equals soft.
-	evict          int64
-	usage          *dirs.Usage
-	checkRequested chan struct{} // wakes monitorDiskUsage; capacity 1
-	full           atomic.Bool   // the file system has rejected a write since the last check
-	exhausted      atomic.Bool   // produce requests are rejected for lack of space; set by monitorDiskUsage
-	// rejected counts rejected writes.
-	rejected atomic.Int64
-	// early counts the bytes that were deleted before their retention expired.
-	early atomic.Int64
-}
-
-func newDiskBudget(cfg Config) *diskBudget {
-	d := &diskBudget{hard: cfg.DiskBudget, soft: cfg.DiskSoftBytes, checkRequested: make(chan struct{}, 1)}
-	if d.soft <= 0 || d.soft > d.hard {
-		d.soft = d.hard
-	}
-	d.evict = d.soft
-	if cfg.TieredStore != nil {
-		d.evict = min(d.soft, d.hard/100*evictionPercent)
-	}
-	d.reserve = min(d.hard/diskReserveDivisor, maxDiskReserve)
-	if cfg.Manager != nil {
-		d.usage = cfg.Manager.Usage()
-	}
-	return d
-}
-
-// limitFor returns the total log size that an append from the given origin must not exceed. The limit for coordinators
-// includes the reserve.
-func (d *diskBudget) limitFor(origin storage.Origin) int64 {
-	if origin == storage.OriginClient {
-		return d.hard - d.reserve
-	}
-	return d.hard
-}
-
-// Admit returns ErrNoSpace if an append would exceed the budget.
-func (d *diskBudget) Admit(origin storage.Origin, bytes int) error {
-	if d == nil || d.hard <= 0 {
-		return nil
-	}
-	used := d.usage.Bytes() + int64(bytes)
-	if used > d.evict {
-		d.requestCheck()
-	}
-	if used <= d.limitFor(origin) {
-		return nil
-	}
-	// Count the rejection before waking monitorDiskUsage, which reads this counter.
-	d.rejected.Add(1)
-	d.requestCheck()
-	return fmt.Errorf("%w: %w (%d bytes)", storage.ErrNoSpace, errBudgetExhausted, d.hard)
-}
-
-// nearLimit reports whether usage is so close to the budget that produce requests may soon be rejected. If early
-// deletion is enabled, usage must also be above the soft limit.
-func (d *diskBudget) nearLimit(used int64) bool {
-	if d.hard <= 0 {
-		return false
-	}
-	line := d.limitFor(storage.OriginClient)
-	if d.soft < line {
-		return used > max(d.soft, line-d.reserve)
-	}
-	return used > line-d.reserve
-}
 
 var errBudgetExhausted = errors.New("the disk budget is exhausted")
 
+// diskBudget is what appends and monitorDiskUsage share. It decides whether records may be appended, and counts
+// rejected writes. It implements replica.DiskSpace, and is safe for concurrent use.
+type diskBudget struct {
+	limits diskbudget.Limits
+	usage  *dirs.Usage
+	// checkRequested wakes monitorDiskUsage. Its capacity is 1.
+	checkRequested chan struct{}
+
+	// rejectedWrites and fileSystemFull are the next diskbudget.Measurement's fields of those names.
+	rejectedWrites atomic.Int64
+	fileSystemFull atomic.Bool
+
+	// exhausted is the latest diskbudget.State.Exhausted.
+	exhausted atomic.Bool
+	// earlyDroppedBytes counts the bytes that were deleted before their retention expired.
+	earlyDroppedBytes atomic.Int64
+}
+
+func newDiskBudget(cfg Config) *diskBudget {
+	return &diskBudget{
+		limits:         diskbudget.NewLimits(cfg.DiskBudget, cfg.DiskSoftBytes, cfg.TieredStore != nil),
+		usage:          cfg.Manager.Usage(),
+		checkRequested: make(chan struct{}, 1),
+	}
+}
+
+// Admit returns ErrNoSpace if an append would exceed the budget. Clients can't use the coordinators' reserve.
+func (d *diskBudget) Admit(origin storage.Origin, bytes int) error {
+	if !d.limits.HasBudget() {
+		return nil
+	}
+	limit := d.limits.Hard
+	if origin == storage.OriginClient {
+		limit = d.limits.ForClients()
+	}
+
+	used := d.usage.Bytes() + int64(bytes)
+	if used > d.limits.Evict {
+		d.requestCheck()
+	}
+	if used <= limit {
+		return nil
+	}
+
+	// Count the rejection before waking monitorDiskUsage, which reads this counter.
+	d.rejectedWrites.Add(1)
+	d.requestCheck()
+	return fmt.Errorf("%w: %w (%d bytes)", storage.ErrNoSpace, errBudgetExhausted, d.limits.Hard)
+}
+
 // RecordNoSpace records that a write failed because the file system is full.
 func (d *diskBudget) RecordNoSpace(err error) {
-	if d == nil || errors.Is(err, errBudgetExhausted) {
-		return
+	if errors.Is(err, errBudgetExhausted) {
+		return // Admit has counted it
 	}
-	d.rejected.Add(1)
-	d.full.Store(true)
+	d.rejectedWrites.Add(1)
+	d.fileSystemFull.Store(true)
 	d.requestCheck()
 }
 
@@ -138,8 +111,11 @@ type DiskStats struct {
 // DiskStats returns the disk usage of this node's logs.
 func (n *Node) DiskStats() DiskStats {
 	s := DiskStats{
-		UsedBytes: n.cfg.Manager.DiskBytes(), BudgetBytes: n.disk.hard,
-		EarlyDroppedBytes: n.disk.early.Load(), RefusedWrites: n.disk.rejected.Load(), Full: n.disk.exhausted.Load(),
+		UsedBytes:         n.cfg.Manager.DiskBytes(),
+		BudgetBytes:       n.disk.limits.Hard,
+		EarlyDroppedBytes: n.disk.earlyDroppedBytes.Load(),
+		RefusedWrites:     n.disk.rejectedWrites.Load(),
+		Full:              n.disk.exhausted.Load(),
 	}
 	for _, d := range n.cfg.Manager.Dirs() {
 		if d.Err != nil {
@@ -151,77 +127,88 @@ func (n *Node) DiskStats() DiskStats {
 
 // DiskLimit returns the total log size above which this node deletes records early or rejects producers. It is 0 if
 // there is no budget.
-func (n *Node) DiskLimit() int64 { return min(n.disk.soft, n.disk.limitFor(storage.OriginClient)) }
+func (n *Node) DiskLimit() int64 { return min(n.disk.limits.Soft, n.disk.limits.ForClients()) }
 
 // monitorDiskUsage keeps the logs within the disk budget, and frees as much space as possible if a file system is full.
+// It runs until ctx is done.
 func (n *Node) monitorDiskUsage(ctx context.Context) {
-	d := n.disk
-	checkTimer := time.NewTimer(math.MaxInt64) // without a budget, only a rejected write triggers a check
-	defer checkTimer.Stop()
-	pause := time.NewTimer(0)
-	defer pause.Stop()
-	rejections := int64(0)
-	// full is set while this broker tells the controller that its disk is full. The controller then moves partition
-	// leadership away from this broker.
-	full := false
+	monitor := diskbudget.NewMonitor(n.disk.limits)
+	periodic := time.NewTimer(math.MaxInt64) // without a budget, only a rejected write triggers a check
+	defer periodic.Stop()
+
 	for {
-		if d.hard > 0 || d.exhausted.Load() || full {
-			checkTimer.Reset(diskInterval)
+		if monitor.NeedsPeriodicChecks() {
+			periodic.Reset(diskInterval)
 		}
 		select {
 		case <-ctx.Done():
 			return
-		case <-checkTimer.C:
-		case <-d.checkRequested:
+		case <-periodic.C:
+		case <-n.disk.checkRequested:
 		}
-		diskFull := d.full.Swap(false)
-		used := n.cfg.Manager.DiskBytes()
-		before := rejections
-		rejections = d.rejected.Load()
-		quiet := rejections == before
-		over := d.hard > 0 && used > d.soft || !quiet
-		wait, freed := minFreeSpaceInterval, false
-		var evicted, soon int64
-		if diskFull {
-			evicted = n.EvictTiered(ctx)
-		} else if d.hard > 0 && used > d.evict {
-			evicted, soon = n.evictTiered(ctx, used-d.evict, d.evict)
+
+		// Above the eviction limit, every append requests a check. The pause limits how often one runs.
+		pause := minFreeSpaceInterval
+		if backOff := n.checkDisk(ctx, monitor); backOff {
+			pause = diskInterval
 		}
-		if over || diskFull || full {
-			freed = n.freeDiskSpace(ctx, used, soon) || evicted > 0
-			if !freed && soon == 0 {
-				wait = diskInterval
-			}
-			used = n.cfg.Manager.DiskBytes()
-		}
-		if full || !quiet {
-			full = !quiet && !freed || d.nearLimit(used) || n.lowOnDiskSpace()
-			if n.lifecycle != nil { // a standalone node cannot transfer leadership
-				n.lifecycle.update(func(now int64, core *quorum.Lifecycle) { core.SetFull(now, full) })
-			}
-		}
-		if exhausted := d.exhausted.Load(); !quiet && !exhausted {
-			d.exhausted.Store(true)
-			n.log.Warn("out of disk space; produce requests fail with KAFKA_STORAGE_ERROR until records or topics are deleted",
-				"disk_full", diskFull, "used_bytes", used, "budget_bytes", d.hard)
-		} else if quiet && exhausted && !full && (d.hard <= 0 || used < d.limitFor(storage.OriginClient)) {
-			d.exhausted.Store(false)
-			n.log.Info("disk space is available again", "used_bytes", used, "budget_bytes", d.hard)
-		}
-		pause.Reset(wait)
-		select {
-		case <-ctx.Done():
+		if !wake.Sleep(ctx, pause) {
 			return
-		case <-pause.C:
 		}
 	}
 }
 
-// lowOnDiskSpace reports whether a data directory's file system is nearly full. It doesn't detect file system quotas,
-// which only show up as rejected writes.
-func (n *Node) lowOnDiskSpace() bool {
+// checkDisk runs one check of the monitor, and reports whether the next one should wait.
+func (n *Node) checkDisk(ctx context.Context, monitor *diskbudget.Monitor) (backOff bool) {
+	before := monitor.State()
+	found := diskbudget.Measurement{
+		FileSystemFull: n.disk.fileSystemFull.Swap(false),
+		UsedBytes:      n.cfg.Manager.DiskBytes(),
+		RejectedWrites: n.disk.rejectedWrites.Load(),
+	}
+	outcome := n.executeDiskPlan(ctx, monitor.StartCheck(found), found.UsedBytes)
+	backOff = monitor.FinishCheck(outcome, n.fileSystemNearlyFull)
+	state := monitor.State()
+
+	if state.ReportFull != before.ReportFull && n.lifecycle != nil { // a standalone node cannot transfer leadership
+		n.lifecycle.update(func(now int64, core *quorum.Lifecycle) { core.SetFull(now, state.ReportFull) })
+	}
+
+	n.disk.exhausted.Store(state.Exhausted)
+	switch {
+	case state.Exhausted && !before.Exhausted:
+		n.log.Warn("out of disk space; produce requests fail with KAFKA_STORAGE_ERROR until records or topics are deleted",
+			"disk_full", found.FileSystemFull, "used_bytes", outcome.UsedBytes, "budget_bytes", n.disk.limits.Hard)
+	case !state.Exhausted && before.Exhausted:
+		n.log.Info("disk space is available again", "used_bytes", outcome.UsedBytes, "budget_bytes", n.disk.limits.Hard)
+	}
+	return backOff
+}
+
+// executeDiskPlan frees space. usedBytes is the size of the logs for which the plan was made.
+func (n *Node) executeDiskPlan(ctx context.Context, plan diskbudget.Plan, usedBytes int64) diskbudget.Outcome {
+	var evicted, uploading int64
+	switch {
+	case plan.EvictAll:
+		evicted = n.EvictTiered(ctx)
+	case plan.EvictBytes > 0:
+		evicted, uploading = n.evictTiered(ctx, plan.EvictBytes, n.disk.limits.Evict)
+	}
+
+	deleted := false
+	if plan.FreeSpace {
+		deleted = n.freeDiskSpace(ctx, usedBytes, uploading)
+		usedBytes = n.cfg.Manager.DiskBytes()
+	}
+	return diskbudget.Outcome{UsedBytes: usedBytes, Freed: deleted || evicted > 0, UploadingBytes: uploading}
+}
+
+// fileSystemNearlyFull reports whether a data directory's file system is nearly full. It doesn't detect file system
+// quotas, which only show up as rejected writes.
+func (n *Node) fileSystemNearlyFull() bool {
 	for _, dir := range n.cfg.Manager.Dirs() {
-		if total, free := n.cfg.FS.Usage(dir.Path); dir.Err == nil && free >= 0 && free < min(total/freeDivisor, maxFree) {
+		total, free := n.cfg.FS.Usage(dir.Path)
+		if dir.Err == nil && diskbudget.NearlyFull(total, free) {
 			return true
 		}
 	}
@@ -229,22 +216,24 @@ func (n *Node) lowOnDiskSpace() bool {
 }
 
 // freeDiskSpace applies retention, and immediately removes all files that are pending deletion. If there is a budget,
-// it then deletes records of topics without a retention override, until usage is down to the soft limit. The parameter
-// soon is the number of bytes that pending uploads to tiered storage will free. Those bytes are treated as already
-// free.
+// it then deletes records of topics without a retention override, until usage is down to the soft limit. The bytes that
+// pending uploads to tiered storage will free are treated as already free.
 //
 // freeDiskSpace reports whether anything was deleted. The caller can't tell that from the total size, since more may
 // have been written meanwhile.
-func (n *Node) freeDiskSpace(ctx context.Context, used, soon int64) (freed bool) {
-	early := n.disk.early.Load()
-	freed = len(n.applyRetention(ctx)) > 0
+func (n *Node) freeDiskSpace(ctx context.Context, usedBefore, uploadingBytes int64) (freed bool) {
+	expired := len(n.applyRetention(ctx)) > 0
 	n.removeDeletedNow()
-	after := n.cfg.Manager.DiskBytes()
-	if n.disk.hard > 0 && after-soon > n.disk.soft && n.configsAreCurrent(ctx) {
-		n.dropEarly(ctx, after-soon-n.disk.soft, n.disk.soft)
-		after = n.cfg.Manager.DiskBytes()
+	used := n.cfg.Manager.DiskBytes()
+
+	limits := n.disk.limits
+	excess := used - uploadingBytes - limits.Soft
+	droppedEarly := false
+	if limits.HasBudget() && excess > 0 && n.configsAreCurrent(ctx) {
+		droppedEarly = n.dropEarly(ctx, excess, limits.Soft) > 0
+		used = n.cfg.Manager.DiskBytes()
 	}
-	return freed || after < used || n.disk.early.Load() > early
+	return expired || droppedEarly || used < usedBefore
 }
 
 // removeDeletedNow removes the files of deleted logs without waiting for file.delete.delay.ms.

@@ -1,10 +1,10 @@
 package cluster
 
 import (
-	"cmp"
 	"container/heap"
 	"context"
 	"errors"
+	"log/slog"
 	"maps"
 	"math"
 	"slices"
@@ -45,28 +45,51 @@ type earlyCandidate struct {
 	maxTimestamp int64
 	// bytes is the size of the first unselected segment.
 	bytes int64
-	// taken is the number of segments that are already selected for deletion.
-	taken int
-	// dropped counts those that were deleted.
+	// selected is the number of segments that are already selected for deletion.
+	selected int
+	// dropped counts the selected segments that were deleted.
 	dropped earlyDrops
 }
 
-// next advances to the first segment that isn't selected yet. Segments are deleted in offset order, so a segment is
-// ranked for deletion by the largest timestamp that occurs in it or in any earlier segment.
-func (c *earlyCandidate) next(n *Node) bool {
-	maxTimestamp, bytes, ok, err := c.l.ClosedSegment(c.taken, c.below)
+// advance moves on to the first segment that isn't selected yet, and reports whether there is one. Segments are deleted
+// in offset order, so a segment is ranked by the largest timestamp that occurs in it or in any earlier segment.
+func (c *earlyCandidate) advance(log *slog.Logger) bool {
+	maxTimestamp, bytes, found, err := c.l.ClosedSegment(c.selected, c.below)
 	if err != nil {
-		n.log.Warn("cannot read a segment's largest timestamp; skipping the partition when deleting old segments to "+
+		log.Warn("cannot read a segment's largest timestamp; skipping the partition when deleting old segments to "+
 			"stay within the disk budget",
 			"partition", c.p.Name().String(), "error", err)
-	}
-	if err != nil || !ok {
 		return false
 	}
-	c.maxTimestamp, c.bytes = max(c.maxTimestamp, maxTimestamp), bytes
+	if !found {
+		return false
+	}
+
+	c.maxTimestamp = max(c.maxTimestamp, maxTimestamp)
+	c.bytes = bytes
 	return true
 }
 
+// dropSelected deletes the selected segments that end at or before an offset, and reports whether to continue with the
+// remaining ones.
+func (c *earlyCandidate) dropSelected(now, below int64) (more bool) {
+	remaining := c.selected - c.dropped.segments
+	segments, bytes, err := c.l.DropOldest(now, min(below, c.p.HighWatermark()), remaining)
+	if segments > 0 {
+		c.dropped.segments += segments
+		c.dropped.bytes += bytes
+		c.p.OldestDeleted()
+		// Remove the files now, because the next segment may wait long for the object store.
+		err = errors.Join(err, c.l.RemoveDeleted(math.MaxInt64))
+	}
+
+	if err != nil && !errors.Is(err, storage.ErrClosed) {
+		c.p.HandleLogError(c.l, err)
+	}
+	return err == nil && c.dropped.segments < c.selected
+}
+
+// earlyHeap has the candidate with the oldest unselected segment first.
 type earlyHeap []*earlyCandidate
 
 func (h earlyHeap) Len() int           { return len(h) }
@@ -98,17 +121,22 @@ func (n *Node) dropEarly(ctx context.Context, bytes, limit int64) (dropped int64
 	now := n.cfg.Clock.NowMillis()
 	img := n.latest.Load()
 	topics := n.dropOldest(ctx, bytes, func(p *replica.Partition, l *storage.Log) (int64, bool) {
-		if !l.Config().Delete || !usesDefaultRetention(img, p.Name().Topic) || p.RemoteLog() != nil {
+		if !l.Config().Delete || !usesDefaultRetention(img, p.Name().Topic) {
 			return 0, false
+		}
+		if p.RemoteLog() != nil {
+			return 0, false // evictTiered frees its space without losing records
 		}
 		p.RollEarly(l, now, earlyRollBytes(limit))
 		return p.HighWatermark(), true
 	})
+
 	for _, t := range topics {
 		dropped += t.bytes
 	}
-	n.disk.early.Add(dropped)
-	for _, name := range slices.SortedFunc(maps.Keys(topics), cmp.Compare[string]) {
+	n.disk.earlyDroppedBytes.Add(dropped)
+
+	for _, name := range slices.Sorted(maps.Keys(topics)) {
 		n.log.Warn(
 			"deleted records before their retention expired, to stay within the disk budget; set retention.ms or "+
 				"retention.bytes on the topic to prevent this",
@@ -117,74 +145,69 @@ func (n *Node) dropEarly(ctx context.Context, bytes, limit int64) (dropped int64
 	return dropped
 }
 
+// dropLimit reports whether segments may be deleted from a partition's log, and up to which offset.
+type dropLimit func(*replica.Partition, *storage.Log) (below int64, ok bool)
+
 // dropOldest deletes approximately the given number of bytes of closed segments, and removes their files. Across all
-// logs, it starts with the segment whose largest timestamp is the oldest. eligible reports whether segments may be
-// deleted from a log, and up to which offset. dropOldest returns the amount deleted per topic. For a tiered
-// partition it blocks on the object store, and deletes only segments whose objects are intact.
-func (n *Node) dropOldest(ctx context.Context, bytes int64,
-	eligible func(*replica.Partition, *storage.Log) (below int64, ok bool)) map[string]earlyDrops {
+// logs, it starts with the segment whose largest timestamp is the oldest. It returns the amount deleted per topic. For
+// a tiered partition it blocks on the object store, and deletes only segments whose objects are intact.
+func (n *Node) dropOldest(ctx context.Context, bytes int64, limitOf dropLimit) map[string]earlyDrops {
 	now := n.cfg.Clock.NowMillis()
-	drop := func(c *earlyCandidate, below int64) (more bool) {
-		segments, bytes, err := c.l.DropOldest(now, min(below, c.p.HighWatermark()), c.taken-c.dropped.segments)
-		if segments > 0 {
-			c.dropped.segments += segments
-			c.dropped.bytes += bytes
-			c.p.OldestDeleted()
-			err = errors.Join(err, c.l.RemoveDeleted(math.MaxInt64)) // the next segment may wait long for the store
-		}
-		if err != nil && !errors.Is(err, storage.ErrClosed) {
-			c.p.HandleLogError(c.l, err)
-		}
-		return err == nil && c.dropped.segments < c.taken
-	}
-	chosen := n.chooseOldest(ctx, bytes, eligible)
+	chosen := n.chooseOldest(ctx, bytes, limitOf)
+
 	var releases []tier.Release
 	for _, c := range chosen {
+		drop := func(below int64) bool { return c.dropSelected(now, below) }
 		if c.p.RemoteLog() == nil {
-			drop(c, c.below)
-			continue
+			drop(c.below)
+		} else {
+			releases = append(releases, tier.Release{Partition: c.p, Drop: drop})
 		}
-		releases = append(releases, tier.Release{Partition: c.p, Drop: func(end int64) bool { return drop(c, end) }})
 	}
 	if n.tier != nil {
 		n.tier.Release(ctx, releases...)
 	}
 	n.removeDeletedNow()
+
 	topics := map[string]earlyDrops{}
 	for _, c := range chosen {
-		if t := topics[c.p.Name().Topic]; c.dropped.segments > 0 {
-			t.segments += c.dropped.segments
-			t.bytes += c.dropped.bytes
-			topics[c.p.Name().Topic] = t
+		if c.dropped.segments == 0 {
+			continue
 		}
+		topic := c.p.Name().Topic
+		total := topics[topic]
+		total.segments += c.dropped.segments
+		total.bytes += c.dropped.bytes
+		topics[topic] = total
 	}
 	return topics
 }
 
-// chooseOldest selects the segments that dropOldest deletes.
-func (n *Node) chooseOldest(ctx context.Context, bytes int64,
-	eligible func(*replica.Partition, *storage.Log) (below int64, ok bool)) []*earlyCandidate {
+// chooseOldest selects the segments that dropOldest deletes, and returns the logs that have any.
+func (n *Node) chooseOldest(ctx context.Context, bytes int64, limitOf dropLimit) (chosen []*earlyCandidate) {
 	var candidates earlyHeap
 	n.eachOpen(ctx, func(p *replica.Partition) {
-		c := &earlyCandidate{p: p, l: p.OpenedLog(), maxTimestamp: math.MinInt64}
-		if c.l.Err() != nil {
+		l := p.OpenedLog()
+		if l.Err() != nil {
 			return
 		}
-		var ok bool
-		if c.below, ok = eligible(p, c.l); ok && c.next(n) {
+		below, ok := limitOf(p, l)
+		c := &earlyCandidate{p: p, l: l, below: below, maxTimestamp: math.MinInt64}
+		if ok && c.advance(n.log) {
 			candidates = append(candidates, c)
 		}
 	})
 	heap.Init(&candidates)
-	var chosen []*earlyCandidate
-	for planned := int64(0); planned < bytes && len(candidates) > 0; {
-		c := candidates[0]
-		if c.taken == 0 {
-			chosen = append(chosen, c)
+
+	for selectedBytes := int64(0); selectedBytes < bytes && len(candidates) > 0; {
+		oldest := candidates[0]
+		if oldest.selected == 0 {
+			chosen = append(chosen, oldest)
 		}
-		c.taken++
-		planned += c.bytes
-		if c.next(n) {
+		oldest.selected++
+		selectedBytes += oldest.bytes
+
+		if oldest.advance(n.log) {
 			heap.Fix(&candidates, 0)
 		} else {
 			heap.Pop(&candidates)

@@ -8,18 +8,14 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
-// evictionPercent is the percentage of the disk budget above which local copies of tiered segments are deleted. If the
-// soft limit is lower, deletion starts there instead. The rest of the budget holds the records that arrive while
-// segments are being uploaded.
-const evictionPercent = 60
-
 // evictTiered deletes approximately the given number of bytes of local segments that are intact in the object store,
 // oldest first and regardless of local retention. If that isn't enough, it triggers more uploads. It returns the bytes
 // that it deleted, and the bytes that those uploads will free. limit is the allowed total size of all logs.
-func (n *Node) evictTiered(ctx context.Context, bytes, limit int64) (evicted, soon int64) {
+func (n *Node) evictTiered(ctx context.Context, bytes, limit int64) (evicted, uploading int64) {
 	if n.tier == nil || n.Image().NumTieredPartitions() == 0 {
 		return 0, 0
 	}
+
 	copied := func(p *replica.Partition, _ *storage.Log) (int64, bool) { return p.CopiedEnd(), p.RemoteLog() != nil }
 	evicted = n.tier.Evict(ctx, func(ctx context.Context) (total int64) {
 		for _, dropped := range n.dropOldest(ctx, bytes, copied) {
@@ -30,31 +26,45 @@ func (n *Node) evictTiered(ctx context.Context, bytes, limit int64) (evicted, so
 	if evicted >= bytes {
 		return evicted, 0
 	}
-	now := n.cfg.Clock.NowMillis()
-	copying := map[*replica.Partition]*storage.Log{}
-	n.eachOpen(ctx, func(p *replica.Partition) {
-		if l := p.OpenedLog(); p.RemoteLog() != nil && l.Err() == nil && !l.Config().Tiering.CopyDisabled {
-			copying[p] = l
-		}
-	})
-	for p, l := range copying {
-		p.RollEarly(l, now, evictionRollBytes(limit, len(copying)))
-		soon += l.Size() - l.ActiveBytes()
-	}
+
+	uploading = n.rollForUpload(ctx, limit)
 	n.tier.CopyUrgently()
 	if !n.tier.Healthy() {
 		// Uploaded segments wait for the store to return. Records that have no other copy must not go in their place.
-		soon = n.uploadedBytes(ctx)
+		uploading = n.uploadedBytes(ctx)
 	}
-	return evicted, soon
+	return evicted, uploading
+}
+
+// rollForUpload rolls the large active segments of the partitions that are being copied, because only closed segments
+// are uploaded. It returns the size of all their closed segments. limit is the allowed total size of all logs.
+func (n *Node) rollForUpload(ctx context.Context, limit int64) (closedBytes int64) {
+	now := n.cfg.Clock.NowMillis()
+	copying := map[*replica.Partition]*storage.Log{}
+	n.eachOpen(ctx, func(p *replica.Partition) {
+		l := p.OpenedLog()
+		if p.RemoteLog() != nil && l.Err() == nil && !l.Config().Tiering.CopyDisabled {
+			copying[p] = l
+		}
+	})
+
+	for p, l := range copying {
+		p.RollEarly(l, now, evictionRollBytes(limit, len(copying)))
+		closedBytes += l.Size() - l.ActiveBytes()
+	}
+	return closedBytes
 }
 
 // uploadedBytes returns the size of the local segments that the remote logs cover.
 func (n *Node) uploadedBytes(ctx context.Context) (total int64) {
 	n.eachOpen(ctx, func(p *replica.Partition) {
-		for i, copied := 0, p.CopiedEnd(); copied > 0; i++ {
-			_, bytes, ok, err := p.OpenedLog().ClosedSegment(i, copied)
-			if !ok || err != nil {
+		copiedEnd := p.CopiedEnd()
+		if copiedEnd <= 0 {
+			return
+		}
+		for i := 0; ; i++ {
+			_, bytes, found, err := p.OpenedLog().ClosedSegment(i, copiedEnd)
+			if !found || err != nil {
 				return
 			}
 			total += bytes

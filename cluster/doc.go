@@ -7,7 +7,7 @@
 //	loop        the event loop: the only goroutine that uses the quorum.Member
 //	applyQueue  applies committed changes on this node, in order, and then lets Do return
 //	cleaner     compacts logs; cleanQueue decides in which order
-//	diskBudget  keeps the total size of the logs below --disk-budget
+//	diskBudget  keeps the total size of the logs below --disk-budget, as package diskbudget decides
 //	mover.go    moves partitions between data directories
 //
 // Subpackages: metadata (the replicated state), quorum (Raft and the controller), hosting (which replicas this broker
