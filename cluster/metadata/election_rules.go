@@ -159,16 +159,23 @@ func (e *election) pick(ok func(int32) bool) choice {
 // lastLeader applies if the last leader is the only replica, or runs a version that doesn't report its logs.
 func (e *election) lastLeader() choice {
 	p, c := e.next, e.compared()
-	if !e.eligible || len(p.ISR)+len(p.ELR) > 0 || len(p.LastKnownELR) == 0 || len(c.awaited) > 0 {
+	onlyLastKnown := len(p.ISR)+len(p.ELR) == 0 && len(p.LastKnownELR) > 0
+	if !e.elrEnabled || !onlyLastKnown || len(c.awaited) > 0 {
 		return nobody()
 	}
-	needed := 1
-	if c.disputed { // one readable candidate may be just the follower that started the dispute
-		needed = 2
-	}
+
 	last := p.LastKnownELR[0]
 	cannotReport := len(p.Replicas) == 1 || e.env.Observed.older(last)
-	if !cannotReport || !e.present(p, last) || c.readableCandidates() >= needed {
+	if !cannotReport || !e.present(p, last) {
+		return nobody()
+	}
+
+	// If enough other candidates have reported their logs, the rules that compare logs decide.
+	enough := 1
+	if c.disputed { // one readable candidate may be just the follower that started the dispute
+		enough = 2
+	}
+	if c.readableCandidates() >= enough {
 		return nobody()
 	}
 	return choice{leader: last, unclean: true}
@@ -184,11 +191,15 @@ func (e *election) winnerOfComparison() choice {
 
 // onlyInSync doesn't wait for brokers that are down, like Kafka. A running replica with more records still wins.
 func (e *election) onlyInSync() choice {
-	c := e.compared()
-	intact := slices.ContainsFunc(c.logs, func(l comparedLog) bool { return l.candidate && !l.Damaged })
-	if len(e.candidates()) != 1 || !intact || len(c.awaited) > 0 || e.stopOnLoss {
+	if len(e.candidates()) != 1 || e.stopOnLoss {
 		return nobody()
 	}
+	c := e.compared()
+	intact := slices.ContainsFunc(c.logs, func(l comparedLog) bool { return l.candidate && !l.Damaged })
+	if !intact || len(c.awaited) > 0 {
+		return nobody()
+	}
+
 	chosen := e.chooseMostComplete(c)
 	chosen.uncompared = UncomparedEpochs{From: e.mostComplete(c.logs).LastEpoch, Before: e.old.LeaderEpoch + 1}
 	return chosen

@@ -27,20 +27,21 @@ const uncleanElection = "unclean.leader.election.enable"
 //
 // The result depends only on the arguments.
 type elections struct {
-	img      *Image
-	env      Env
-	eligible bool // the ELR feature is enabled
+	img        *Image
+	env        Env
+	elrEnabled bool
 	// joins and leaves override the image for a broker whose state the current operation changes: joins counts as live,
 	// and leaves counts as not live. Either may be noBroker.
 	joins, leaves int32
 
 	topic      *TopicInfo // the topic for which the next three configs were loaded
-	minISR     int
-	unclean    bool
-	stopOnLoss bool
+	minISR     int        // min.insync.replicas
+	unclean    bool       // unclean.leader.election.enable
+	stopOnLoss bool       // kbroker.stop.on.data.loss
+
 	// partition is the partition that is being resolved.
 	partition changedPartition
-	// uncompared is that of the partition's election, if it had one.
+	// uncompared is choice.uncompared of the partition's election, for appendResolved.
 	uncompared UncomparedEpochs
 	// objectsChecked is set by CompleteTieredReassignment.
 	objectsChecked bool
@@ -63,8 +64,13 @@ const (
 )
 
 func newElections(img *Image, env Env) *elections {
-	return &elections{img: img, env: env, eligible: img.Features()[FeatureEligibleLeaderReplicas] > 0, joins: noBroker,
-		leaves: noBroker}
+	return &elections{
+		img:        img,
+		env:        env,
+		elrEnabled: img.Features()[FeatureEligibleLeaderReplicas] > 0,
+		joins:      noBroker,
+		leaves:     noBroker,
+	}
 }
 
 // selectPartition sets the partition that the following calls are about.
@@ -78,9 +84,11 @@ func (e *elections) loadTopicConfig(t *TopicInfo) {
 	if e.topic == t {
 		return
 	}
-	l := e.img.Layers(e.env.Static, e.env.NodeID, t.Name)
-	e.topic, e.minISR, e.unclean = t, MinInSyncReplicasOf(l), l.Bool(config.Topic, uncleanElection)
-	e.stopOnLoss = l.Bool(config.Broker, config.StopOnDataLoss)
+	layers := e.img.Layers(e.env.Static, e.env.NodeID, t.Name)
+	e.topic = t
+	e.minISR = MinInSyncReplicasOf(layers)
+	e.unclean = layers.Bool(config.Topic, uncleanElection)
+	e.stopOnLoss = layers.Bool(config.Broker, config.StopOnDataLoss)
 }
 
 // active reports whether a broker may lead and be in the ISR.
@@ -105,6 +113,12 @@ func (p *PartitionInfo) EffectiveMinISR(minInSyncReplicas int) int {
 	return max(1, min(minInSyncReplicas, len(p.Replicas)-len(p.Adding)))
 }
 
+// hasMinISR reports whether a partition of the selected topic has enough in-sync replicas for its high watermark to
+// advance. While it has too few, a replica that leaves the ISR misses no committed record.
+func (e *elections) hasMinISR(p *PartitionInfo) bool {
+	return len(p.ISR) >= p.EffectiveMinISR(e.minISR)
+}
+
 // losses identifies brokers whose replicas may have lost records.
 type losses struct {
 	// unclean is a broker that crashed and may have lost its latest records.
@@ -125,18 +139,23 @@ func (e *elections) resolve(t *TopicInfo, partition int32, next PartitionInfo, k
 	lost losses) (settled PartitionInfo, changed bool) {
 	old := t.Partitions[partition]
 	e.selectPartition(t, partition)
-	if !e.img.HoldsReplicas(t) && !e.awaitsRepair(&next) && !e.awaitsObjectCheck(old, &next) {
+
+	// The order matters: a completed reassignment changes the replicas, which limit the ELR, from which a leader may be
+	// elected.
+	reassignmentWaits := e.img.HoldsReplicas(t) || e.awaitsRepair(&next) || e.awaitsObjectCheck(old, &next)
+	if !reassignmentWaits {
 		completeReassignment(&next)
 	}
 	e.updateELR(old, &next, lost)
 	e.updateLastKnownELR(old, &next, lost)
 	e.elect(old, &next, kind)
+	e.trimLastKnownELR(&next)
+
 	if next.LeaderEpoch == old.LeaderEpoch && !containsIDs(next.Replicas, old.Replicas) {
 		// Replicas were removed. The new leader epoch tells the removed replicas about the change, and lets the leader reject
 		// their fetches.
 		next.LeaderEpoch++
 	}
-	e.trimLastKnownELR(&next)
 	if samePartition(old, &next) {
 		return *old, false
 	}
@@ -147,22 +166,23 @@ func (e *elections) resolve(t *TopicInfo, partition int32, next PartitionInfo, k
 // updateELR keeps the former members of an ISR eligible to lead when the ISR has become too small or empty. It moves
 // them to the ELR, or keeps them in the ISR if ELR is disabled.
 func (e *elections) updateELR(old, next *PartitionInfo, lost losses) {
-	if !e.eligible {
+	if !e.elrEnabled {
 		if len(next.ISR) == 0 {
-			next.ISR = keepIDs(withinIDs(unionIDs(old.ISR, old.ELR), next.Replicas), func(id int32) bool {
-				return id != lost.wiped && id != lost.restarted
-			})
+			former := withinIDs(unionIDs(old.ISR, old.ELR), next.Replicas)
+			next.ISR = keepIDs(former, func(id int32) bool { return id != lost.wiped && id != lost.restarted })
 		}
 		next.ELR = nil
 		return
 	}
-	if len(next.ISR) >= next.EffectiveMinISR(e.minISR) {
+	if e.hasMinISR(next) {
 		next.ELR = nil
 		return
 	}
-	candidates := withinIDs(unionIDs(old.ELR, old.ISR), next.Replicas)
-	next.ELR = keepIDs(candidates, func(id int32) bool {
-		return !slices.Contains(next.ISR, id) && id != lost.unclean && id != lost.wiped && id != lost.restarted
+
+	former := withinIDs(unionIDs(old.ELR, old.ISR), next.Replicas)
+	next.ELR = keepIDs(former, func(id int32) bool {
+		mayHaveLostRecords := id == lost.unclean || id == lost.wiped || id == lost.restarted
+		return !mayHaveLostRecords && !slices.Contains(next.ISR, id)
 	})
 	slices.Sort(next.ELR)
 }
@@ -198,10 +218,13 @@ func (e *elections) reportOf(id int32) LogReport {
 // One broker's storage may be bad without knowing it, so a last copy must have been verified first.
 func (e *elections) awaitsRepair(p *PartitionInfo) bool {
 	if last := p.LastCopy(); last != noBroker && !e.env.Observed.older(last) {
-		if r, _ := e.env.Observed.report(e.img, last, e.partition); !r.Scrubbed || r.LeaderEpoch != p.LeaderEpoch {
+		report := e.reportOf(last)
+		verified := report.Scrubbed && report.LeaderEpoch == p.LeaderEpoch
+		if !verified {
 			return true
 		}
 	}
+
 	intact := func(id int32) bool { return !e.damaged(id) }
 	staysIntact := func(id int32) bool { return intact(id) && !slices.Contains(p.Removing, id) }
 	return slices.ContainsFunc(p.Removing, intact) && !slices.ContainsFunc(p.Replicas, staysIntact)
@@ -221,34 +244,46 @@ func (e *elections) mayLeadWithSpace(p *PartitionInfo, id int32) bool {
 // losesAllCopies reports whether the change from old to next would remove every replica that has the partition's
 // records, or every live replica that has them.
 func (e *elections) losesAllCopies(old, next *PartitionInfo) bool {
-	return len(next.ISR)+len(next.ELR) == 0 ||
-		old.Leader != noBroker && !slices.ContainsFunc(next.Replicas, func(id int32) bool { return e.mayLead(next, id) })
+	if len(next.ISR)+len(next.ELR) == 0 {
+		return true
+	}
+	if old.Leader == noBroker {
+		return false // the partition is offline already
+	}
+	return !slices.ContainsFunc(next.Replicas, func(id int32) bool { return e.mayLead(next, id) })
 }
 
 // elect chooses the partition's leader and stores it in next.
 func (e *elections) elect(old, next *PartitionInfo, kind electionKind) {
 	chosen := (&election{elections: e, old: old, next: next, kind: kind}).decide()
-	next.Leader, e.uncompared = chosen.leader, chosen.uncompared
+	next.Leader = chosen.leader
+	e.uncompared = chosen.uncompared
 	if chosen.leader == old.Leader {
 		return
 	}
 	next.LeaderEpoch = old.LeaderEpoch + 1
-	switch {
-	case chosen.unclean: // the new leader may be missing records; the followers truncate to match it
+
+	// The new leader may be missing records; the followers truncate to match it.
+	if chosen.unclean {
 		next.ISR = []int32{chosen.leader}
 		next.ELR, next.LastKnownELR = nil, nil
 		next.Recovering = len(next.Replicas) > 1
-	case chosen.leader != noBroker && !slices.Contains(next.ISR, chosen.leader):
-		next.ISR = []int32{chosen.leader}
-		// The leader's next ISR change ends a recovery or completes a reassignment, so leave it one to make.
-		if !next.Recovering && !next.Reassigning() {
-			next.ISR = append(next.ISR, chosen.inSync...)
-			slices.Sort(next.ISR)
-		}
-		next.ELR = keepIDs(next.ELR, func(id int32) bool { return !slices.Contains(next.ISR, id) })
-		if len(next.ISR) >= next.EffectiveMinISR(e.minISR) {
-			next.ELR = nil
-		}
+		return
+	}
+	if chosen.leader == noBroker || slices.Contains(next.ISR, chosen.leader) {
+		return
+	}
+
+	// The leader comes from the ELR or has won a comparison of logs, so it starts a new ISR.
+	next.ISR = []int32{chosen.leader}
+	// The leader's next ISR change ends a recovery or completes a reassignment, so leave it one to make.
+	if !next.Recovering && !next.Reassigning() {
+		next.ISR = append(next.ISR, chosen.inSync...)
+		slices.Sort(next.ISR)
+	}
+	next.ELR = keepIDs(next.ELR, func(id int32) bool { return !slices.Contains(next.ISR, id) })
+	if e.hasMinISR(next) {
+		next.ELR = nil
 	}
 }
 
@@ -256,7 +291,7 @@ func (e *elections) elect(old, next *PartitionInfo, kind electionKind) {
 // in the first place, the one that led when the ISR became empty.
 func (e *elections) updateLastKnownELR(old, next *PartitionInfo, lost losses) {
 	known := old.LastKnownELR
-	if e.eligible && len(next.ISR) == 0 {
+	if e.elrEnabled && len(next.ISR) == 0 {
 		switch {
 		case old.Leader != noBroker:
 			known = unionIDs([]int32{old.Leader}, known)
@@ -264,9 +299,11 @@ func (e *elections) updateLastKnownELR(old, next *PartitionInfo, lost losses) {
 			known = unionIDs(old.ISR, known)
 		}
 	}
+
 	if slices.Contains(old.ISR, lost.restarted) || slices.Contains(old.ELR, lost.restarted) {
 		known = unionIDs(known, []int32{lost.restarted})
 	}
+
 	next.LastKnownELR = keepIDs(withinIDs(known, next.Replicas), func(id int32) bool {
 		return id != lost.wiped && !slices.Contains(next.ISR, id)
 	})
@@ -275,15 +312,16 @@ func (e *elections) updateLastKnownELR(old, next *PartitionInfo, lost losses) {
 // trimLastKnownELR keeps in LastKnownELR, once there is a leader, only the restarted replicas that can't have missed a
 // committed record.
 func (e *elections) trimLastKnownELR(p *PartitionInfo) {
-	switch {
-	case p.Leader == noBroker:
-	case !e.eligible || len(p.ISR) >= p.EffectiveMinISR(e.minISR):
-		p.LastKnownELR = nil
-	default:
-		p.LastKnownELR = keepIDs(p.LastKnownELR, func(id int32) bool {
-			return !slices.Contains(p.ISR, id) && !slices.Contains(p.ELR, id) && !e.env.Observed.older(id)
-		})
+	if p.Leader == noBroker {
+		return
 	}
+	if !e.elrEnabled || e.hasMinISR(p) {
+		p.LastKnownELR = nil
+		return
+	}
+	p.LastKnownELR = keepIDs(p.LastKnownELR, func(id int32) bool {
+		return !slices.Contains(p.ISR, id) && !slices.Contains(p.ELR, id) && !e.env.Observed.older(id)
+	})
 }
 
 // completeReassignment completes a reassignment whose new replicas are all in sync (KIP-455).
@@ -293,9 +331,10 @@ func completeReassignment(p *PartitionInfo) {
 	}
 	staying := func(id int32) bool { return !slices.Contains(p.Removing, id) }
 	replicas, isr := keepIDs(p.Replicas, staying), keepIDs(p.ISR, staying)
-	if len(isr) == 0 || len(replicas) == 0 || !containsIDs(isr, replicas) {
+	if len(replicas) == 0 || !containsIDs(isr, replicas) {
 		return
 	}
+
 	p.Replicas, p.ISR = replicas, isr
 	p.Adding, p.Removing = nil, nil
 	p.Offline = withinIDs(p.Offline, replicas)
@@ -324,21 +363,26 @@ func (e *elections) change(records []Record, t *TopicInfo, partition int32, kind
 	return records
 }
 
+// reconsider resolves a partition that the operation doesn't edit, because something else that its election depends on
+// has changed. It appends a record if that changes the partition.
+func (e *elections) reconsider(records []Record, t *TopicInfo, partition int32) []Record {
+	return e.change(records, t, partition, electAny, noLosses(), func(*PartitionInfo) {})
+}
+
 // appendResolved appends the records for the state that resolve has just returned.
 func (e *elections) appendResolved(records []Record, settled PartitionInfo) []Record {
 	if e.uncompared != (UncomparedEpochs{}) {
 		records = append(records, e.img.uncomparedRecord(e.partition, e.uncompared))
 	}
-	return append(records, PartitionRecord{e.partition.id, e.partition.partition, settled})
+	return append(records, PartitionRecord{TopicID: e.partition.id, Partition: e.partition.partition,
+		PartitionInfo: settled})
 }
 
 // leave returns the records that remove a broker from all ISRs and end its leadership of all partitions.
 func (e *elections) leave(broker int32) (records []Record) {
 	e.leaves = broker
-	for t, n := range e.img.partitionsWhere(func(p *PartitionInfo) bool {
-		return p.Leader == broker ||
-			slices.Contains(p.ISR, broker)
-	}) {
+	affected := func(p *PartitionInfo) bool { return p.Leader == broker || slices.Contains(p.ISR, broker) }
+	for t, n := range e.img.partitionsWhere(affected) {
 		records = e.change(records, t, n, electAny, noLosses(), func(next *PartitionInfo) { e.removeFromISR(next, broker) })
 	}
 	return records
@@ -351,58 +395,69 @@ func (e *elections) removeFromISR(p *PartitionInfo, broker int32) {
 		return
 	}
 	p.ISR = withoutID(p.ISR, broker)
-	if e.eligible && !slices.ContainsFunc(p.ISR, func(id int32) bool { return !e.env.Observed.absent(id) }) {
+
+	running := func(id int32) bool { return !e.env.Observed.absent(id) }
+	if e.elrEnabled && !slices.ContainsFunc(p.ISR, running) {
 		p.ISR = nil
 	}
 }
 
-// leaderless returns the records that elect leaders for partitions without one, where possible. It is called when a
-// broker has returned, so it also deposes the damaged leaders that this broker may replace.
-func (e *elections) leaderless() []Record {
+// electMissingLeaders returns the records that elect leaders for partitions without one, where possible. It is called
+// when a broker has returned, so it also deposes the damaged leaders that this broker may replace.
+func (e *elections) electMissingLeaders() []Record {
 	records := e.deposeDamagedLeaders()
-	for t, n := range e.img.partitionsWhere(func(p *PartitionInfo) bool { return p.Leader == noBroker }) {
-		records = e.change(records, t, n, electAny, noLosses(), func(*PartitionInfo) {})
+	for t, n := range e.img.partitionsWhere(leaderless) {
+		records = e.reconsider(records, t, n)
 	}
 	return records
 }
+
+func leaderless(p *PartitionInfo) bool { return p.Leader == noBroker }
 
 // electionsAfter returns the partition records that must accompany a change to a config or feature that affects
 // elections. For example, an unclean election may now be allowed for a leaderless partition, or former ISR members may
 // stop being eligible leaders.
 func electionsAfter(img *Image, env Env, records []Record) []Record {
-	matters, everywhere := false, false
-	topics := map[string]bool{}
-	for _, r := range records {
-		switch r := r.(type) {
-		case ConfigRecord:
-			if r.Key == uncleanElection || r.Key == MinInsyncReplicas || r.Key == config.StopOnDataLoss {
-				matters, everywhere = true, everywhere || r.Resource.Type == ResourceBroker
-				topics[r.Resource.Name] = true
-			}
-		case FeatureRecord:
-			if r.Name == FeatureEligibleLeaderReplicas {
-				matters, everywhere = true, true
-			}
-		}
-	}
-	if !matters {
+	topics, allTopics := topicsWithNewElectionRules(records)
+	if len(topics) == 0 && !allTopics {
 		return nil
 	}
 	after, _, err := img.Apply(img.Index+1, records)
 	if err != nil {
 		return nil // these records won't be applied anyway
 	}
+
 	var changed []Record
 	e := newElections(after, env)
-	for t, n := range after.partitionsWhere(func(p *PartitionInfo) bool {
-		return p.Leader == noBroker ||
-			len(p.ELR)+len(p.LastKnownELR) > 0
-	}) {
-		if everywhere || topics[t.Name] {
-			changed = e.change(changed, t, n, electAny, noLosses(), func(*PartitionInfo) {})
+	mayChange := func(p *PartitionInfo) bool { return leaderless(p) || len(p.ELR)+len(p.LastKnownELR) > 0 }
+	for t, n := range after.partitionsWhere(mayChange) {
+		if allTopics || topics[t.Name] {
+			changed = e.reconsider(changed, t, n)
 		}
 	}
 	return changed
+}
+
+// topicsWithNewElectionRules returns the topics for which the records change a config or feature that elections use.
+func topicsWithNewElectionRules(records []Record) (topics map[string]bool, allTopics bool) {
+	topics = map[string]bool{}
+	for _, r := range records {
+		switch r := r.(type) {
+		case ConfigRecord:
+			if r.Key != uncleanElection && r.Key != MinInsyncReplicas && r.Key != config.StopOnDataLoss {
+				continue
+			}
+			if r.Resource.Type == ResourceBroker {
+				return nil, true
+			}
+			topics[r.Resource.Name] = true
+		case FeatureRecord:
+			if r.Name == FeatureEligibleLeaderReplicas {
+				return nil, true
+			}
+		}
+	}
+	return topics, false
 }
 
 // partitionsWhere returns the partitions for which ok is true, in a fixed order.

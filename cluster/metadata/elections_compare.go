@@ -38,26 +38,34 @@ type comparison struct {
 func (e *elections) compareLogs(old, next *PartitionInfo) (c comparison) {
 	for _, id := range next.Replicas {
 		candidate := slices.Contains(next.ELR, id) || slices.Contains(next.LastKnownELR, id)
-		r, reported := e.env.Observed.report(e.img, id, e.partition)
-		c.disputed = c.disputed || r.Conflict
-		postponed := r.Postponed && r.LeaderEpoch == old.LeaderEpoch
-		switch {
-		case !e.active(id) || postponed: // even an unregistered broker may return with its logs
+		report, reported := e.env.Observed.report(e.img, id, e.partition)
+		c.disputed = c.disputed || report.Conflict
+
+		// The log is out of reach for now. Even an unregistered broker may return with it.
+		postponed := report.Postponed && report.LeaderEpoch == old.LeaderEpoch
+		if !e.active(id) || postponed {
 			// A replica that is being added may have been in sync, but it isn't awaited once its broker is unregistered.
-			c.incomplete = c.incomplete || candidate || !slices.Contains(next.Adding, id) || e.img.Broker(id) != nil
+			givenUp := !candidate && slices.Contains(next.Adding, id) && e.img.Broker(id) == nil
+			c.incomplete = c.incomplete || !givenUp
 			c.candidateDown = c.candidateDown || candidate
 			continue
-		case slices.Contains(next.Offline, id), e.env.Observed.older(id):
-		case !reported || e.env.Observed.absent(id) || old.Leader != noBroker || r.LeaderEpoch != old.LeaderEpoch:
-			c.awaited, c.incomplete = append(c.awaited, id), true
-			continue
-		case r.Unreadable:
-		case r.LastEpoch > old.LeaderEpoch: // no checksum covers a batch's epoch, and this one can't be right
-		default:
-			c.logs = append(c.logs, comparedLog{LogReport: r, broker: id, candidate: candidate})
 		}
+
+		// Only a report from an epoch without a leader counts, because the log can't change in such an epoch.
+		neverReports := slices.Contains(next.Offline, id) || e.env.Observed.older(id)
+		final := reported && old.Leader == noBroker && report.LeaderEpoch == old.LeaderEpoch
+		if !neverReports && (!final || e.env.Observed.absent(id)) {
+			c.awaited = append(c.awaited, id)
+			c.incomplete = true
+			continue
+		}
+
 		if candidate {
 			c.candidates++
+		}
+		corruptEpoch := report.LastEpoch > old.LeaderEpoch // no checksum covers a batch's epoch
+		if !neverReports && !report.Unreadable && !corruptEpoch {
+			c.logs = append(c.logs, comparedLog{LogReport: report, broker: id, candidate: candidate})
 		}
 	}
 	return c
@@ -114,10 +122,15 @@ func compareHistories(a, b LogReport) int {
 
 // compareCompleteness orders logs by how well they would lead.
 func (e *elections) compareCompleteness(a, b comparedLog) int {
-	return cmp.Or(compareEnds(a.LogPosition, b.LogPosition), preferTrue(!a.Damaged, !b.Damaged),
-		preferTrue(!a.StartUnverified, !b.StartUnverified), preferTrue(a.End > a.Start, b.End > b.Start),
-		preferTrue(a.candidate, b.candidate), compareHistories(a.LogReport, b.LogReport),
-		preferTrue(!e.full(a.broker), !e.full(b.broker)))
+	return cmp.Or(
+		compareEnds(a.LogPosition, b.LogPosition),
+		preferTrue(!a.Damaged, !b.Damaged),
+		preferTrue(!a.StartUnverified, !b.StartUnverified),
+		preferTrue(a.End > a.Start, b.End > b.Start), // it has records
+		preferTrue(a.candidate, b.candidate),
+		compareHistories(a.LogReport, b.LogReport),
+		preferTrue(!e.full(a.broker), !e.full(b.broker)),
+	)
 }
 
 // best returns the most complete of the logs, if all of them are believed.
@@ -151,9 +164,10 @@ func (e *elections) superseded(log comparedLog, logs []comparedLog) bool {
 // contradictsLastEpoch reports whether l has records of an earlier epoch where the other log has those of its last one,
 // of which none is known to be committed.
 func (l comparedLog) contradictsLastEpoch(other comparedLog) bool {
-	start := other.End - other.LastEpochLength
-	return other.LastEpochLength > 0 && other.HighWatermark <= start &&
-		l.LastEpoch >= 0 && l.LastEpoch < other.LastEpoch && l.End > start
+	epochStart := other.End - other.LastEpochLength
+	uncommitted := other.LastEpochLength > 0 && other.HighWatermark <= epochStart
+	earlierEpoch := l.LastEpoch >= 0 && l.LastEpoch < other.LastEpoch
+	return uncommitted && earlierEpoch && l.End > epochStart
 }
 
 // endsInAbandonedEpoch reports whether a log's last epoch must not count. Unlike in Raft, a leader commits the records
@@ -178,14 +192,21 @@ func (*elections) endsInAbandonedEpoch(log comparedLog, logs []comparedLog) bool
 // before an unclean election that has given its deleted offsets to other records. That is assumed unless more
 // candidates have deleted those offsets than would lose records to it.
 func (e *elections) emptiedInAbandonedHistory(log comparedLog, logs []comparedLog) bool {
+	hasRecords := log.End > log.Start
 	believed := log.candidate && log.Verified
-	if log.End > log.Start || believed || e.img.UncleanEpoch(e.partition.id, e.partition.partition) < 0 {
+	if hasRecords || believed {
 		return false
 	}
+	if e.img.UncleanEpoch(e.partition.id, e.partition.partition) < 0 {
+		return false // there has been no unclean election
+	}
+
 	var agree, lose int
 	for _, l := range logs {
+		if !l.candidate {
+			continue
+		}
 		switch {
-		case !l.candidate:
 		case l.Start >= log.Start:
 			agree++
 		case l.End > l.Start:
@@ -212,27 +233,34 @@ func (e *elections) hasFalseEpoch(latest comparedLog, logs []comparedLog) bool {
 	if latest.broker != e.best(logs).broker {
 		return false
 	}
-	unclean := e.img.UncleanEpoch(e.partition.id, e.partition.partition)
-	longer := 0
+
+	uncleanEpoch := e.img.UncleanEpoch(e.partition.id, e.partition.partition)
+	longerCandidates := 0
 	missesCommitted := false
 	for _, l := range logs {
-		objects := l.broker != latest.broker && confirmedConflict(l, logs)
-		missesCommitted = missesCommitted || objects
-		switch {
-		case l.broker == latest.broker:
-		case l.LastEpoch == latest.LastEpoch:
-			return false
-		case l.candidate && !l.Damaged && l.End > latest.End:
-			longer++
-			showsLoss := l.HighWatermark > latest.End && !l.Conflict && unclean <= l.LastEpoch
-			missesCommitted = missesCommitted || showsLoss
+		if l.broker == latest.broker {
+			continue
+		}
+		if l.LastEpoch == latest.LastEpoch {
+			return false // another replica confirms the epoch
+		}
+		if confirmedConflict(l, logs) {
+			missesCommitted = true
+		}
+		if l.candidate && !l.Damaged && l.End > latest.End {
+			longerCandidates++
+			credible := !l.Conflict && l.LastEpoch >= uncleanEpoch
+			if credible && l.HighWatermark > latest.End {
+				missesCommitted = true
+			}
 		}
 	}
+
 	needed := 2
 	if latest.LastEpoch == latest.LeaderEpoch { // the current epoch has no leader
 		needed = 1
 	}
-	return longer >= needed || missesCommitted
+	return longerCandidates >= needed || missesCommitted
 }
 
 // confirmedConflict reports whether a log is in conflict, and another candidate has reported a conflict too or ends at
@@ -260,12 +288,16 @@ func (e *elections) chooseMostComplete(c comparison) choice {
 	best := e.mostComplete(c.logs)
 	chosen := choice{leader: best.broker}
 	for _, l := range c.logs {
-		hasStart := !l.StartUnverified || l.Start <= best.Start
-		switch same := l.End == best.End && l.LastEpoch == best.LastEpoch; {
-		case l.broker == best.broker:
-		case !same:
+		if l.broker == best.broker {
+			continue
+		}
+		if l.End != best.End || l.LastEpoch != best.LastEpoch {
 			chosen.unclean = chosen.unclean || l.Conflict
-		case l.candidate && !l.Damaged && hasStart:
+			continue
+		}
+
+		hasStart := !l.StartUnverified || l.Start <= best.Start
+		if l.candidate && !l.Damaged && hasStart {
 			chosen.inSync = append(chosen.inSync, l.broker)
 		}
 	}

@@ -69,6 +69,7 @@ func (o *Observations) Record(img *Image, op ReportLogs) {
 	if _, stale := registered(img, op.BrokerID, op.BrokerEpoch); stale != nil {
 		return
 	}
+
 	if o.reports == nil {
 		o.reports = map[int32]*brokerReports{}
 	}
@@ -77,12 +78,15 @@ func (o *Observations) Record(img *Image, op ReportLogs) {
 		b = &brokerReports{epoch: op.BrokerEpoch, logs: map[changedPartition]LogReport{}}
 		o.reports[op.BrokerID] = b
 	}
+
 	for _, r := range op.Logs {
 		key := changedPartition{r.TopicID, r.Partition}
 		if old, known := b.logs[key]; !known || old.LeaderEpoch <= r.LeaderEpoch { // a request may arrive late
 			b.logs[key] = r
 		}
 	}
+
+	// Reports about deleted partitions must not accumulate.
 	if len(b.logs) > img.NumPartitions() {
 		maps.DeleteFunc(b.logs, func(key changedPartition, _ LogReport) bool { return img.partitionByID(key) == nil })
 	}
@@ -92,6 +96,7 @@ func (o *Observations) absent(broker int32) bool {
 	return o != nil && slices.Contains(o.Absent, broker)
 }
 
+// older reports whether a broker sends no reports, so that an election must not wait for one.
 func (o *Observations) older(broker int32) bool { return o == nil || slices.Contains(o.Older, broker) }
 
 // report returns the latest report about a replica from the broker's current process.
@@ -126,10 +131,11 @@ type ReportLogs struct {
 
 // Decide returns the records of the elections that the reports make possible or necessary.
 func (op ReportLogs) Decide(img *Image, env Env) (Decision, error) {
-	if _, r := registered(img, op.BrokerID, op.BrokerEpoch); r != nil {
-		return Decision{}, r
+	if _, stale := registered(img, op.BrokerID, op.BrokerEpoch); stale != nil {
+		return Decision{}, stale
 	}
-	var d Decision
+
+	var records []Record
 	e := newElections(img, env)
 	seen := make(map[changedPartition]bool, len(op.Logs))
 	for _, r := range op.Logs {
@@ -139,15 +145,27 @@ func (op ReportLogs) Decide(img *Image, env Env) (Decision, error) {
 			continue // deleted or moved meanwhile
 		}
 		seen[key] = true
-		d.Records = append(d.Records, img.abandonedRecords(r)...)
-		conflict := r.Conflict && p.Leader != noBroker && p.Leader != op.BrokerID
-		if r.LeaderEpoch == p.LeaderEpoch && (conflict || p.Leader == op.BrokerID && e.wonBeforeItsDamageShowed(p, r)) {
-			d.Records = append(d.Records, PartitionRecord{r.TopicID, r.Partition, p.inDispute(op.BrokerID)})
-			continue
+
+		records = append(records, img.abandonedRecords(r)...)
+		if e.disputesLeader(p, op.BrokerID, r) {
+			disputed := p.inDispute(op.BrokerID)
+			records = append(records, PartitionRecord{TopicID: r.TopicID, Partition: r.Partition, PartitionInfo: disputed})
+		} else {
+			records = e.reconsider(records, img.TopicByID(r.TopicID), r.Partition)
 		}
-		d.Records = e.change(d.Records, img.TopicByID(r.TopicID), r.Partition, electAny, noLosses(), func(*PartitionInfo) {})
 	}
-	return d, nil
+	return Decision{Records: records}, nil
+}
+
+// disputesLeader reports whether a broker's report casts doubt on the log of the partition's current leader.
+func (e *elections) disputesLeader(p *PartitionInfo, reporter int32, r LogReport) bool {
+	if leaderless(p) || r.LeaderEpoch != p.LeaderEpoch {
+		return false
+	}
+	if reporter == p.Leader {
+		return e.wonBeforeItsDamageShowed(p, r)
+	}
+	return r.Conflict
 }
 
 // wonBeforeItsDamageShowed reports whether a leader would have lost the comparison of logs with the damage that it now
@@ -156,19 +174,26 @@ func (e *elections) wonBeforeItsDamageShowed(p *PartitionInfo, leader LogReport)
 	if !leader.Damaged || leader.LeaderEpoch != p.LeaderEpoch || len(p.ISR) != 1 {
 		return false
 	}
-	return slices.ContainsFunc(unionIDs(p.ELR, p.LastKnownELR), func(id int32) bool {
-		r, ok := e.env.Observed.report(e.img, id, changedPartition{id: leader.TopicID, partition: leader.Partition})
-		better := !r.Unreadable && r.LastEpoch <= r.LeaderEpoch && !r.Damaged && r.End >= leader.HighWatermark
-		// A candidate that was down at the election reports only in the next comparison.
-		return e.present(p, id) && (ok && better || !ok && !e.env.Observed.older(id))
-	})
+
+	mayBeBetter := func(id int32) bool {
+		if !e.present(p, id) {
+			return false
+		}
+		r, reported := e.env.Observed.report(e.img, id, changedPartition{id: leader.TopicID, partition: leader.Partition})
+		if !reported {
+			// A candidate that was down at the election reports only in the next comparison.
+			return !e.env.Observed.older(id)
+		}
+		intact := !r.Unreadable && !r.Damaged && r.LastEpoch <= r.LeaderEpoch
+		return intact && r.End >= leader.HighWatermark
+	}
+	return slices.ContainsFunc(unionIDs(p.ELR, p.LastKnownELR), mayBeBetter)
 }
 
 // deposeDamagedLeaders returns the records that repeat the comparison of logs wherever wonBeforeItsDamageShowed.
 func (e *elections) deposeDamagedLeaders() (records []Record) {
-	for t, n := range e.img.partitionsWhere(func(p *PartitionInfo) bool {
-		return p.Leader != noBroker && len(p.ELR)+len(p.LastKnownELR) > 0
-	}) {
+	hasRivals := func(p *PartitionInfo) bool { return p.Leader != noBroker && len(p.ELR)+len(p.LastKnownELR) > 0 }
+	for t, n := range e.img.partitionsWhere(hasRivals) {
 		p := t.Partitions[n]
 		r, _ := e.env.Observed.report(e.img, p.Leader, changedPartition{id: t.ID, partition: n})
 		if e.wonBeforeItsDamageShowed(p, r) {
@@ -200,7 +225,7 @@ type ElectMissingLeaders struct{}
 
 // Decide returns the records that set the new leaders.
 func (ElectMissingLeaders) Decide(img *Image, env Env) (Decision, error) {
-	return Decision{Records: newElections(img, env).leaderless()}, nil
+	return Decision{Records: newElections(img, env).electMissingLeaders()}, nil
 }
 
 // AwaitsElection reports whether a replicated partition has no leader although one of its replicas is on an active

@@ -38,13 +38,15 @@ func (op ExplainOffline) Decide(img *Image, env Env) (Decision, error) {
 
 // Causes returns the result.
 func (op ExplainOffline) Causes(img *Image, env Env) (causes []OfflineCause) {
-	var reasons []offlineReason
-	e, total := newElections(img, env), 0
-	for t, n := range img.partitionsWhere(func(p *PartitionInfo) bool { return p.Leader == noBroker }) {
-		total++
+	var reasons []offlineReason // reasons[i] is that of causes[i]
+	offlinePartitions := 0
+	e := newElections(img, env)
+	for t, n := range img.partitionsWhere(leaderless) {
+		offlinePartitions++
 		if op.Topic != "" && t.Name != op.Topic {
 			continue
 		}
+
 		e.selectPartition(t, n)
 		reason, waits := e.explain(t.Partitions[n])
 		if i := slices.Index(reasons, reason); i >= 0 {
@@ -55,9 +57,12 @@ func (op ExplainOffline) Causes(img *Image, env Env) (causes []OfflineCause) {
 				OfflineCause{Topic: t.Name, Partition: n, Count: 1, Cause: reason.cause, Remedy: reason.remedy})
 		}
 	}
+
+	// The advice depends on the counts, so it comes last.
 	for i, reason := range reasons {
 		if reason.electable {
-			causes[i].Remedy += ". " + causes[i].uncleanElection(cmp.Or(img.bootstrapServer(), op.Standalone), total)
+			server := cmp.Or(img.bootstrapServer(), op.Standalone)
+			causes[i].Remedy += ". " + causes[i].uncleanElection(server, offlinePartitions)
 		}
 	}
 	return causes
@@ -99,14 +104,15 @@ func (e *elections) explain(p *PartitionInfo) (reason offlineReason, waits bool)
 	if regular.decide().leader != noBroker {
 		return reason, false
 	}
-	forced := (&election{elections: e, old: p, next: p, kind: electUnclean}).decide().leader
+
+	uncleanLeader := (&election{elections: e, old: p, next: p, kind: electUnclean}).decide().leader
 	for _, rule := range offlineRules {
 		if ids := rule.brokers(regular); len(ids) > 0 {
 			brokers := describeBrokers(ids)
 			return offlineReason{
 				cause:     strings.ReplaceAll(rule.cause, "BROKERS", brokers),
 				remedy:    strings.ReplaceAll(rule.remedy, "BROKERS", brokers),
-				electable: !rule.passes && forced != noBroker && !e.reportOf(forced).Unreadable,
+				electable: !rule.passes && uncleanLeader != noBroker && !e.reportOf(uncleanLeader).Unreadable,
 			}, true
 		}
 	}

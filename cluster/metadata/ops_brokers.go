@@ -53,95 +53,122 @@ func (op RegisterBroker) NeedsSync() bool { return true }
 
 // Decide returns the records for the registration and for the partitions that have a replica on the broker.
 func (op RegisterBroker) Decide(img *Image, env Env) (Decision, error) {
-	b := op.Broker
-	id, old := b.ID, img.Broker(b.ID)
-	if !op.KnowsLinks && img.HasLinks() {
-		return Decision{}, NewAPIError(kerr.InvalidRegistration,
-			"The cluster has cluster links, but broker %d runs a version that does not support them. Upgrade it, or remove the links with 'kbroker "+
-				"follow stop'.", id)
+	if rejection := op.check(img); rejection != nil {
+		return Decision{}, rejection
 	}
-	if !op.Tiering && img.NumTieredPartitions() > 0 {
-		return Decision{}, NewAPIError(kerr.InvalidRegistration, "The cluster has topics with tiered storage, but broker %d "+
-			"has no object store. Start it with the same --tiered-storage as the other brokers.", id)
+
+	b, old := op.Broker, img.Broker(op.Broker.ID)
+	// Keep the IDs of the old directories, because an unreadable directory may become readable again.
+	if old != nil && len(op.Lost) > 0 {
+		b.LogDirs = unionIDs(b.LogDirs, old.LogDirs)
 	}
-	if img.Decommissioned(id, b.Directory) {
-		return Decision{}, NewAPIError(kerr.InvalidRegistration, "Broker %d was decommissioned. To add it to the cluster "+
-			"again, start it with empty data directories.", id)
-	}
-	for _, other := range img.Brokers() {
-		if other.ID != id && other.Directory == b.Directory && b.Directory != (TopicID{}) {
-			return Decision{}, NewAPIError(kerr.InvalidRegistration,
-				"Broker %d is already registered with the data directory that broker %d is using. "+
-					"Each broker needs its own directory, which must not be a copy of another broker's.", other.ID, id)
-		}
-	}
-	// The epoch is the index of this very entry, which no copy of the broker's disk from before its restart has.
-	b.Epoch = int64(max(img.Index, env.Applied)) + 1
-	b.Fenced, b.Draining, b.Full = true, false, false
-	wiped := false
-	if old != nil {
-		wiped = old.Directory != b.Directory && old.Directory != (TopicID{})
-		if wiped && !old.Fenced {
-			return Decision{}, NewAPIError(kerr.DuplicateBrokerRegistration, "Another broker is registered with that broker id.")
-		}
-		b.Epoch = max(b.Epoch, old.Epoch+1)
-		// Keep the IDs of the old directories, because an unreadable directory may become readable again.
-		if len(op.Lost) > 0 {
-			b.LogDirs = unionIDs(b.LogDirs, old.LogDirs)
-		}
-	}
+
+	// A process that is registered already has lost nothing, so its state and its partitions stay as they are.
 	if old != nil && old.Incarnation == b.Incarnation && b.Incarnation != (TopicID{}) {
 		b.Epoch, b.Fenced, b.Draining, b.Full = old.Epoch, old.Fenced, old.Draining, old.Full
 		return Decision{Records: []Record{BrokerRecord{b}}, Result: BrokerRegistration{b.Epoch}}, nil
 	}
-	d := Decision{Records: append([]Record{BrokerRecord{b}}, reuseID(img, id)...), Result: BrokerRegistration{b.Epoch}}
+
+	// The epoch is the index of this very entry, which no copy of the broker's disk from before its restart has.
+	b.Epoch = int64(max(img.Index, env.Applied)) + 1
+	if old != nil {
+		b.Epoch = max(b.Epoch, old.Epoch+1)
+	}
+	b.Fenced = true
+	b.Draining, b.Full = false, false
+
+	records := append([]Record{BrokerRecord{b}}, reuseID(img, b.ID)...)
 	if op.Tiering {
-		d.Records = append(d.Records, tieringSupportRecord(id, b.Incarnation))
+		records = append(records, tieringSupportRecord(b.ID, b.Incarnation))
 	}
 	if len(op.DataDirs.Paths) > 0 {
-		d.Records = append(d.Records, dataDirsRecord(&b, op.DataDirs))
+		records = append(records, dataDirsRecord(&b, op.DataDirs))
 	}
-	if c := img.Controller(id); c != nil {
+	if c := img.Controller(b.ID); c != nil {
 		if c.Directory != b.Directory {
 			return Decision{}, NewAPIError(kerr.DuplicateBrokerRegistration,
-				"A dedicated controller is already registered with node ID %d. Choose a different node.id for the broker.", id)
+				"A dedicated controller is already registered with node ID %d. Choose a different node.id for the broker.", b.ID)
 		}
-		d.Records = append(d.Records, removeController(id)) // the dedicated controller becomes a combined node
+		records = append(records, removeController(b.ID)) // the dedicated controller becomes a combined node
 	}
-	e, lost := newElections(img, env), noLosses()
-	e.leaves = id
-	if op.Unclean || wiped {
-		lost.unclean = id
+
+	records = append(records, op.partitionsAfterRestart(img, env, b.LogDirs)...)
+	return Decision{Records: records, Result: BrokerRegistration{b.Epoch}}, nil
+}
+
+// check rejects a broker that can't serve this cluster's topics, or that conflicts with another broker.
+func (op RegisterBroker) check(img *Image) *APIError {
+	id, directory := op.Broker.ID, op.Broker.Directory
+	switch {
+	case !op.KnowsLinks && img.HasLinks():
+		return NewAPIError(kerr.InvalidRegistration, "The cluster has cluster links, but broker %d runs a version that "+
+			"does not support them. Upgrade it, or remove the links with 'kbroker follow stop'.", id)
+	case !op.Tiering && img.NumTieredPartitions() > 0:
+		return NewAPIError(kerr.InvalidRegistration, "The cluster has topics with tiered storage, but broker %d "+
+			"has no object store. Start it with the same --tiered-storage as the other brokers.", id)
+	case img.Decommissioned(id, directory):
+		return NewAPIError(kerr.InvalidRegistration, "Broker %d was decommissioned. To add it to the cluster "+
+			"again, start it with empty data directories.", id)
 	}
-	if wiped {
-		lost.wiped = id
+
+	for _, other := range img.Brokers() {
+		if other.ID != id && other.Directory == directory && directory != (TopicID{}) {
+			return NewAPIError(kerr.InvalidRegistration,
+				"Broker %d is already registered with the data directory that broker %d is using. "+
+					"Each broker needs its own directory, which must not be a copy of another broker's.", other.ID, id)
+		}
 	}
-	offline, returned, emptied := partitionSet(op.Lost), partitionSet(op.Returned), map[storage.TopicPartition]bool{}
+	if old := img.Broker(id); op.replacesDirectoryOf(old) && !old.Fenced {
+		return NewAPIError(kerr.DuplicateBrokerRegistration, "Another broker is registered with that broker id.")
+	}
+	return nil
+}
+
+// replacesDirectoryOf reports whether the broker has another metadata directory than an earlier registration, which may
+// be nil. Either its disk was replaced, or it is a different broker with the same ID.
+func (op RegisterBroker) replacesDirectoryOf(old *BrokerInfo) bool {
+	return old != nil && old.Directory != (TopicID{}) && old.Directory != op.Broker.Directory
+}
+
+// partitionsAfterRestart returns the records that remove the broker from all ISRs, and that reflect what each of its
+// replicas may have lost. logDirs are the data directories of the new registration.
+func (op RegisterBroker) partitionsAfterRestart(img *Image, env Env, logDirs []TopicID) (records []Record) {
+	id := op.Broker.ID
+	old := img.Broker(id)
+	replaced := op.replacesDirectoryOf(old)
 	// The data of missing partitions counts as lost if a previously registered directory is gone. It also counts as lost
 	// if there is no earlier registration, because the broker may have been replaced after it was unregistered.
-	if old == nil || !containsIDs(b.LogDirs, old.LogDirs) {
-		emptied = partitionSet(op.Missing)
-	}
+	missingAreLost := old == nil || !containsIDs(logDirs, old.LogDirs)
+	unreadable, missing, returned := partitionSet(op.Lost), partitionSet(op.Missing), partitionSet(op.Returned)
+
+	e := newElections(img, env)
+	e.leaves = id
 	for t, n := range img.partitionsWhere(func(p *PartitionInfo) bool { return slices.Contains(p.Replicas, id) }) {
-		tp, lost := storage.TopicPartition{Topic: t.Name, Partition: n}, lost
-		if emptied[tp] {
+		tp, p := storage.TopicPartition{Topic: t.Name, Partition: n}, t.Partitions[n]
+
+		lost := noLosses()
+		if op.Unclean || replaced {
+			lost.unclean = id
+		}
+		if replaced || (missingAreLost && missing[tp]) {
 			lost.wiped = id
 		}
-		if op.Reports && len(t.Partitions[n].Replicas) > 1 {
+		if op.Reports && len(p.Replicas) > 1 {
 			lost.restarted = id
 		}
-		d.Records = e.change(d.Records, t, n, electAny, lost, func(next *PartitionInfo) {
+
+		records = e.change(records, t, n, electAny, lost, func(next *PartitionInfo) {
 			e.removeFromISR(next, id)
-			if returned[tp] && t.Partitions[n].recoversFromReturnedDir(id) {
+			if returned[tp] && p.recoversFromReturnedDir(id) {
 				next.ISR = []int32{id}
 			}
 			next.Offline = withoutID(next.Offline, id)
-			if offline[tp] {
+			if unreadable[tp] {
 				next.Offline = append(next.Offline, id)
 			}
 		})
 	}
-	return d, nil
+	return records
 }
 
 func partitionSet(list []storage.TopicPartition) map[storage.TopicPartition]bool {
@@ -162,20 +189,22 @@ type UnfenceBroker struct {
 
 // Decide returns the records that unfence the broker and elect leaders for leaderless partitions.
 func (op UnfenceBroker) Decide(img *Image, env Env) (Decision, error) {
-	b, r := registered(img, op.BrokerID, op.BrokerEpoch)
-	if r != nil {
-		return Decision{}, r
+	b, stale := registered(img, op.BrokerID, op.BrokerEpoch)
+	if stale != nil {
+		return Decision{}, stale
 	}
 	if !b.Fenced {
 		return Decision{}, nil
 	}
+
 	next := *b
 	next.Fenced = false
 	e := newElections(img, env)
-	if !next.Draining {
+	if next.Active() {
 		e.joins = op.BrokerID
 	}
-	records := append([]Record{BrokerRecord{next}}, e.leaderless()...)
+	records := append([]Record{BrokerRecord{next}}, e.electMissingLeaders()...)
+
 	if !env.Observed.older(b.ID) { // an older broker has no use for it
 		records = append(records, unfencedEpochRecord(b))
 	}
@@ -191,16 +220,18 @@ type FenceBroker struct {
 
 // Decide returns the records that fence the broker and remove it from all leader roles and ISRs.
 func (op FenceBroker) Decide(img *Image, env Env) (Decision, error) {
-	b, r := registered(img, op.BrokerID, op.BrokerEpoch)
-	if r != nil {
-		return Decision{}, r
+	b, stale := registered(img, op.BrokerID, op.BrokerEpoch)
+	if stale != nil {
+		return Decision{}, stale
 	}
 	if b.Fenced {
 		return Decision{}, nil
 	}
+
 	next := *b
 	next.Fenced = true
-	return Decision{Records: append(newElections(img, env).leave(op.BrokerID), BrokerRecord{next})}, nil
+	records := newElections(img, env).leave(op.BrokerID)
+	return Decision{Records: append(records, BrokerRecord{next})}, nil
 }
 
 // DrainBroker starts the controlled shutdown of a broker, at the broker's request: leadership moves to other in-sync
@@ -213,10 +244,11 @@ type DrainBroker struct {
 
 // Decide returns the records that mark the broker as shutting down and remove it from all leader roles and ISRs.
 func (op DrainBroker) Decide(img *Image, env Env) (Decision, error) {
-	b, r := registered(img, op.BrokerID, op.BrokerEpoch)
-	if r != nil {
-		return Decision{}, r
+	b, stale := registered(img, op.BrokerID, op.BrokerEpoch)
+	if stale != nil {
+		return Decision{}, stale
 	}
+
 	var d Decision
 	if !b.Draining {
 		next := *b
@@ -253,13 +285,17 @@ func (op UnregisterBroker) Decide(img *Image, env Env) (Decision, error) {
 	if img.Controller(op.BrokerID) != nil {
 		return Decision{Records: append(clearNodeMarks(img, op.BrokerID), removeController(op.BrokerID))}, nil
 	}
-	if img.Broker(op.BrokerID) == nil {
+
+	b := img.Broker(op.BrokerID)
+	if b == nil {
 		return Decision{}, NewAPIError(kerr.BrokerIDNotRegistered, "Broker ID %d is not currently registered", op.BrokerID)
 	}
-	if r := checkEvacuated(img, img.Broker(op.BrokerID)); r != nil {
-		return Decision{}, r
+	if rejection := checkEvacuated(img, b); rejection != nil {
+		return Decision{}, rejection
 	}
-	records := append(newElections(img, env).leave(op.BrokerID), clearNodeMarks(img, op.BrokerID)...)
-	records = append(records, decommission(img, img.Broker(op.BrokerID))...)
+
+	records := newElections(img, env).leave(b.ID)
+	records = append(records, clearNodeMarks(img, b.ID)...)
+	records = append(records, decommission(img, b)...)
 	return Decision{Records: append(records, RemoveBrokerRecord(op))}, nil
 }

@@ -21,6 +21,7 @@ func (op DirectoryFailed) Decide(img *Image, env Env) (Decision, error) {
 	if b := img.Broker(op.BrokerID); b != nil && b.Epoch != op.BrokerEpoch {
 		return d, nil
 	}
+
 	e := newElections(img, env)
 	seen := make(map[storage.TopicPartition]bool, len(op.Partitions))
 	for _, tp := range op.Partitions {
@@ -29,6 +30,7 @@ func (op DirectoryFailed) Decide(img *Image, env Env) (Decision, error) {
 			continue // deleted or moved meanwhile
 		}
 		seen[tp] = true
+
 		d.Records = e.change(d.Records, t, tp.Partition, electAny, noLosses(), func(next *PartitionInfo) {
 			next.ISR = withoutID(next.ISR, op.BrokerID)
 			next.Offline = unionIDs(next.Offline, []int32{op.BrokerID})

@@ -17,15 +17,17 @@ type SetBrokerFull struct {
 
 // Decide returns the records for the broker and for the partitions whose leader changes.
 func (op SetBrokerFull) Decide(img *Image, env Env) (Decision, error) {
-	b, r := registered(img, op.BrokerID, op.BrokerEpoch)
-	if r != nil {
-		return Decision{}, r
+	b, stale := registered(img, op.BrokerID, op.BrokerEpoch)
+	if stale != nil {
+		return Decision{}, stale
 	}
+
 	var d Decision
 	if b.Full != op.Full {
 		next := *b
 		next.Full = op.Full
 		d.Records = append(d.Records, BrokerRecord{next})
+		// The elections below must see that the broker is full.
 		var err error
 		if img, _, err = img.Apply(img.Index+1, d.Records); err != nil {
 			return Decision{}, err
@@ -34,12 +36,13 @@ func (op SetBrokerFull) Decide(img *Image, env Env) (Decision, error) {
 	if !op.Full {
 		return d, nil
 	}
+
 	e := newElections(img, env)
 	for t, n := range img.partitionsWhere(e.movableFromFullBroker(op.BrokerID)) {
 		if len(d.Records) >= maxElectionsAtATime {
 			break
 		}
-		d.Records = e.change(d.Records, t, n, electAny, noLosses(), func(*PartitionInfo) {})
+		d.Records = e.reconsider(d.Records, t, n)
 	}
 	return d, nil
 }

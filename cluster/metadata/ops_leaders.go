@@ -42,58 +42,65 @@ func (op ElectLeaders) Decide(img *Image, env Env) (Decision, error) {
 	if op.Type != PreferredElection && op.Type != UncleanElection {
 		return Decision{}, NewAPIError(kerr.InvalidRequest, "Unknown election type %d", op.Type)
 	}
-	var d Decision
-	var results []TopicElections
+
+	var records []Record
 	e := newElections(img, env)
 	elected := map[changedPartition]bool{}
-	elect := func(topic *TopicInfo, name string, partition int32) *APIError {
+	elect := func(name string, partition int32) *APIError {
+		topic := img.Topic(name)
 		switch {
 		case topic == nil:
 			return NewAPIError(kerr.UnknownTopicOrPartition, "No such topic as %s", name)
 		case partition < 0 || int(partition) >= len(topic.Partitions):
 			return NewAPIError(kerr.UnknownTopicOrPartition, "No such partition as %s-%d", name, partition)
-		case elected[changedPartition{topic.ID, partition}]:
-			return nil
 		}
-		next, r := e.electLeader(topic, partition, op.Type)
-		if r == nil {
-			elected[changedPartition{topic.ID, partition}] = true
-			d.Records = e.appendResolved(d.Records, next)
+		key := changedPartition{topic.ID, partition}
+		if elected[key] {
+			return nil // the request names the partition twice
 		}
-		return r
+
+		next, rejection := e.electLeader(topic, partition, op.Type)
+		if rejection != nil {
+			return rejection
+		}
+		elected[key] = true
+		records = e.appendResolved(records, next)
+		return nil
 	}
+
+	var results []TopicElections
 	if op.Topics == nil {
 		for _, name := range img.TopicNames() {
-			result, topic := TopicElections{Topic: name}, img.Topic(name)
-			for n := range topic.Partitions {
-				if r := elect(topic, name, int32(n)); r == nil || r.Kafka != kerr.ElectionNotNeeded {
-					result.Partitions = append(result.Partitions, PartitionOutcome{Partition: int32(n), Err: r})
+			result := TopicElections{Topic: name}
+			for n := range int32(len(img.Topic(name).Partitions)) {
+				if err := elect(name, n); err == nil || err.Kafka != kerr.ElectionNotNeeded {
+					result.Partitions = append(result.Partitions, PartitionOutcome{Partition: n, Err: err})
 				}
 			}
 			results = append(results, result)
 		}
 	}
 	for _, t := range op.Topics {
-		result, topic := TopicElections{Topic: t.Topic}, img.Topic(t.Topic)
+		result := TopicElections{Topic: t.Topic}
 		for _, n := range t.Partitions {
-			result.Partitions = append(result.Partitions, PartitionOutcome{Partition: n, Err: elect(topic, t.Topic, n)})
+			result.Partitions = append(result.Partitions, PartitionOutcome{Partition: n, Err: elect(t.Topic, n)})
 		}
 		results = append(results, result)
 	}
-	d.Result = results
-	return d, nil
+	return Decision{Records: records, Result: results}, nil
 }
 
 // electLeader runs an election that an operator requested for one partition.
 func (e *elections) electLeader(t *TopicInfo, partition int32, kind ElectionType) (PartitionInfo, *APIError) {
 	p := t.Partitions[partition]
-	if kind == PreferredElection && p.Leader == p.Replicas[0] || kind == UncleanElection && p.Leader != noBroker {
+	how, needed := electUnclean, leaderless(p)
+	if kind == PreferredElection {
+		how, needed = electPreferred, unbalanced(p)
+	}
+	if !needed {
 		return *p, NewAPIError(kerr.ElectionNotNeeded, "Leader election not needed for topic partition.")
 	}
-	how := electPreferred
-	if kind == UncleanElection {
-		how = electUnclean
-	}
+
 	next, changed := e.resolve(t, partition, *p, how, noLosses())
 	switch {
 	case changed && next.Leader != noBroker:
@@ -131,10 +138,11 @@ func (op BalanceLeaders) Decide(img *Image, env Env) (Decision, error) {
 			balance.More = true
 			break
 		}
+
 		p := t.Partitions[n]
 		how := electPreferred
-		if p.Leader == noBroker {
-			how = electAny
+		if leaderless(p) {
+			how = electAny // which may be an unclean election, if the topic allows that
 		}
 		next, changed := e.resolve(t, n, *p, how, noLosses())
 		if changed && next.Leader != p.Leader && next.Leader != noBroker {

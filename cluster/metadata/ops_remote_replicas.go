@@ -53,7 +53,7 @@ func (op HoldReplicas) Decide(img *Image, env Env) (Decision, error) {
 	e, t := newElections(released, env), released.TopicByID(op.TopicID)
 	for n, p := range t.Partitions {
 		if p.Reassigning() {
-			records = e.change(records, t, int32(n), electAny, noLosses(), func(*PartitionInfo) {})
+			records = e.reconsider(records, t, int32(n))
 		}
 	}
 	return Decision{Records: records}, nil
@@ -115,5 +115,5 @@ func (op CompleteTieredReassignment) Decide(img *Image, env Env) (Decision, erro
 	}
 	e := newElections(img, env)
 	e.objectsChecked = true
-	return Decision{Records: e.change(nil, t, op.Partition, electAny, noLosses(), func(*PartitionInfo) {})}, nil
+	return Decision{Records: e.reconsider(nil, t, op.Partition)}, nil
 }

@@ -40,11 +40,13 @@ func (op FormatCluster) Decide(img *Image, env Env) (Decision, error) {
 		}
 		return Decision{Result: img.ClusterID}, nil
 	}
+
 	id := op.ClusterID
 	if id == "" {
 		uuid := env.NewUUID()
 		id = base64.RawURLEncoding.EncodeToString(uuid[:])
 	}
+
 	d := Decision{Result: id, Records: []Record{ClusterRecord{id}}}
 	for _, f := range initialFeatures() {
 		d.Records = append(d.Records, FeatureRecord{Name: f.Name, Level: f.Max})
@@ -90,6 +92,7 @@ func (s StartNode) Decide(img *Image, env Env) (Decision, error) {
 	if err != nil {
 		return Decision{}, err
 	}
+
 	b := s.Broker
 	b.Epoch = int64(img.Index) + 1
 	if old := img.Broker(b.ID); old != nil {
@@ -100,23 +103,28 @@ func (s StartNode) Decide(img *Image, env Env) (Decision, error) {
 		}
 	}
 	d.Records = append(d.Records, BrokerRecord{b})
+
 	e := newElections(img, env)
 	e.joins = b.ID
-	lost, missing, returned := partitionSet(s.Lost), partitionSet(s.Missing), partitionSet(s.Returned)
+	unreadable, missing, returned := partitionSet(s.Lost), partitionSet(s.Missing), partitionSet(s.Returned)
 	for t, n := range img.partitionsWhere(s.mayAffect) {
 		tp, old := storage.TopicPartition{Topic: t.Name, Partition: n}, t.Partitions[n]
-		next, losses := *old, noLosses()
+
+		next, lost := *old, noLosses()
 		next.Offline = withoutID(old.Offline, b.ID)
 		switch {
 		case returned[tp] && old.recoversFromReturnedDir(b.ID):
 			next.ISR = []int32{b.ID}
-		case lost[tp]:
-			next.ISR, next.Offline = withoutID(old.ISR, b.ID), append(next.Offline, b.ID)
+		case unreadable[tp]:
+			next.ISR = withoutID(old.ISR, b.ID)
+			next.Offline = append(next.Offline, b.ID)
 		case missing[tp]:
-			next.ISR, losses.wiped = withoutID(old.ISR, b.ID), b.ID
+			next.ISR = withoutID(old.ISR, b.ID)
+			lost.wiped = b.ID
 		}
-		if next, changed := s.partitionAfterStart(e, t, n, next, losses); changed {
-			d.Records = append(d.Records, PartitionRecord{TopicID: t.ID, Partition: n, PartitionInfo: next})
+
+		if settled, changed := s.partitionAfterStart(e, t, n, next, lost); changed {
+			d.Records = append(d.Records, PartitionRecord{TopicID: t.ID, Partition: n, PartitionInfo: settled})
 		}
 	}
 	return d, nil
@@ -130,19 +138,26 @@ func (s StartNode) mayAffect(p *PartitionInfo) bool {
 // partitionAfterStart returns the state of a partition after this broker's startup.
 func (s StartNode) partitionAfterStart(e *elections, t *TopicInfo, partition int32, next PartitionInfo,
 	lost losses) (_ PartitionInfo, changed bool) {
-	old := t.Partitions[partition]
+	id, old := s.Broker.ID, t.Partitions[partition]
 	next, changed = e.resolve(t, partition, next, electAny, lost)
-	if id := s.Broker.ID; (s.Unclean || lost.wiped == id) && old.Leader == id && next.Leader == id {
-		// The broker has lost the partition's data but is still its leader, which only an unclean election allows. So the
-		// partition is re-created immediately, with this broker as the only in-sync replica.
-		if lost.wiped == id {
-			next.ISR, next.ELR = []int32{id}, nil
-		}
-		next.LeaderEpoch++
-		if !changed {
-			next.PartitionEpoch++
-		}
-		changed = true
+
+	// resolve starts a new leader epoch only for another leader, but a leader that may have lost records needs one too.
+	wiped := lost.wiped == id
+	mayHaveLostRecords := s.Unclean || wiped
+	staysLeader := old.Leader == id && next.Leader == id
+	if !mayHaveLostRecords || !staysLeader {
+		return next, changed
 	}
-	return next, changed
+	next.LeaderEpoch++
+	if !changed {
+		next.PartitionEpoch++
+	}
+
+	// The broker has lost the partition's data but is still its leader, which only an unclean election allows. So the
+	// partition is re-created immediately, with this broker as the only in-sync replica.
+	if wiped {
+		next.ISR = []int32{id}
+		next.ELR = nil
+	}
+	return next, true
 }
