@@ -147,10 +147,14 @@ type ACLFilter struct {
 }
 
 func (f *ACLFilter) matchesPattern(p ACLPattern) bool {
-	if f.ResourceType != aclAny && f.ResourceType != p.ResourceType ||
-		f.PatternType != aclPatternAny && f.PatternType != aclPatternMatch && f.PatternType != p.PatternType {
+	if f.ResourceType != aclAny && f.ResourceType != p.ResourceType {
 		return false
 	}
+	anyPatternType := f.PatternType == aclPatternAny || f.PatternType == aclPatternMatch
+	if !anyPatternType && f.PatternType != p.PatternType {
+		return false
+	}
+
 	switch {
 	case f.Name == nil || *f.Name == p.Name:
 		return true

@@ -23,6 +23,14 @@ type Feature struct {
 	Min, Max int16
 }
 
+// supports reports whether the feature can be set to a level. Level 0 disables a feature.
+func (f Feature) supports(level int16) bool {
+	if level == 0 {
+		return f.Name != FeatureMetadataVersion
+	}
+	return f.Min <= level && level <= f.Max
+}
+
 // SupportedFeatures returns the supported features, sorted by name.
 func SupportedFeatures() []Feature {
 	return []Feature{
@@ -100,6 +108,7 @@ func (u FeatureUpdate) check(img *Image, env Env) string {
 	invalid := func(why string) string {
 		return "Invalid update version " + strconv.Itoa(int(u.Level)) + " for feature " + u.Name + ". " + why
 	}
+
 	node := strconv.Itoa(int(env.NodeID))
 	var feature *Feature
 	for _, f := range SupportedFeatures() {
@@ -108,6 +117,7 @@ func (u FeatureUpdate) check(img *Image, env Env) string {
 			break
 		}
 	}
+
 	current := img.Features()[u.Name]
 	switch {
 	case u.Type < Upgrade || u.Type > UnsafeDowngrade:
@@ -118,8 +128,7 @@ func (u FeatureUpdate) check(img *Image, env Env) string {
 		return invalid("Feature " + u.Name + " not found.")
 	case feature == nil:
 		return invalid("Local controller " + node + " does not support this feature.")
-	case u.Level > feature.Max || u.Level < feature.Min && u.Level != 0 || u.Level == 0 &&
-		feature.Name == FeatureMetadataVersion:
+	case !feature.supports(u.Level):
 		return invalid("Local controller " + node + " only supports versions " + strconv.Itoa(int(feature.Min)) + "-" +
 			strconv.Itoa(int(feature.Max)))
 	case u.Level < current && u.Type == Upgrade:

@@ -150,8 +150,9 @@ func (op DeleteACLs) Decide(img *Image, _ Env) (Decision, error) {
 // check rejects a filter with unknown enum values.
 func (f *ACLFilter) check() *APIError {
 	known := func(names []string, n int8) bool { return n == aclAny || aclName(names, n) != "" }
+	knownPatternType := f.PatternType == aclPatternMatch || known(aclPatterns, f.PatternType)
 	switch {
-	case !known(aclResources, f.ResourceType) || f.PatternType != aclPatternMatch && !known(aclPatterns, f.PatternType):
+	case !known(aclResources, f.ResourceType) || !knownPatternType:
 		return NewAPIError(kerr.InvalidRequest, "Unknown patternFilter.")
 	case !known(aclOperation, f.Operation) || !known(aclPermissions, f.Permission):
 		return NewAPIError(kerr.InvalidRequest, "Unknown entryFilter.")

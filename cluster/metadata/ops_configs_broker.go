@@ -91,7 +91,8 @@ var saslKeys = []string{"sasl.enabled.mechanisms", "sasl.jaas.config"}
 // requiresRestart reports whether a config only takes effect at startup.
 func requiresRestart(name string) bool {
 	listener, base := config.SplitListenerName(name)
-	return slices.Contains(listenerKeys, name) || listener != "" && slices.Contains(saslKeys, base)
+	isListenerSASL := listener != "" && slices.Contains(saslKeys, base)
+	return isListenerSASL || slices.Contains(listenerKeys, name)
 }
 
 // isStartupValue reports whether the broker was started with this value.
@@ -113,9 +114,11 @@ var storeKeys = []string{
 // checkBrokerConsistency rejects configs that conflict with the broker's other configs, or that aren't a valid
 // transition from the current values.
 func (a *alteration) checkBrokerConsistency(next map[string]string) *APIError {
-	if a.static == nil || len(next) == 0 && len(a.current) == 0 {
+	staysEmpty := len(next) == 0 && len(a.current) == 0
+	if a.static == nil || staysEmpty {
 		return nil
 	}
+
 	after, err := a.effectiveConfig(next)
 	if err == nil {
 		err = after.CrossValidate()
@@ -123,6 +126,7 @@ func (a *alteration) checkBrokerConsistency(next map[string]string) *APIError {
 	if err != nil {
 		return NewAPIError(kerr.InvalidRequest, "%s", strings.TrimPrefix(err.Error(), config.Origin{}.String()+": "))
 	}
+
 	before, err := a.effectiveConfig(a.current)
 	if err != nil { // invalid configs that an older version accepted must not block valid changes
 		before = a.static

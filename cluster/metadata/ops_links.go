@@ -252,7 +252,9 @@ func ChangedSettings(img *Image, topic string, wanted map[string]string) (record
 	maps.Copy(all, has)
 	for _, key := range sortedKeys(all) {
 		value, stays := wanted[key]
-		if old, had := has[key]; key == MinInsyncReplicas || had && stays && old == value {
+		old, had := has[key]
+		unchanged := had && stays && old == value
+		if unchanged || key == MinInsyncReplicas {
 			continue
 		}
 		record := ConfigRecord{Resource: r, Key: key}

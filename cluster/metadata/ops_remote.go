@@ -44,8 +44,11 @@ func (SetRemoteStoreID) NeedsSync() bool { return true }
 
 // Decide returns the record that sets the ID.
 func (op SetRemoteStoreID) Decide(img *Image, _ Env) (Decision, error) {
+	if img.RemoteStoreID() != op.Old || op.New == "" {
+		return Decision{}, nil
+	}
 	inUse := op.Old != "" && img.NumRemoteSegments() > 0
-	if img.RemoteStoreID() != op.Old || inUse && op.New != op.Old || op.New == "" {
+	if inUse && op.New != op.Old {
 		return Decision{}, nil
 	}
 	return Decision{Records: []Record{RemoteStoreIDRecord(op.New)}}, nil
@@ -135,14 +138,17 @@ func (i *Image) Incarnation(node int32) (TopicID, bool) {
 func (i *Image) CheckTieringAvailable(env Env) *APIError {
 	const disabled = "Tiered Storage functionality is disabled in the broker. Topic cannot be configured with remote " +
 		"log storage."
-	var unsupported []int32
+
 	brokers := i.Brokers()
-	if len(brokers) == 0 || len(brokers) == 1 && brokers[0].Incarnation == (TopicID{}) { // the broker is standalone
+	standalone := len(brokers) == 1 && brokers[0].Incarnation == (TopicID{})
+	if standalone || len(brokers) == 0 {
 		if env.Static != nil && env.Static.Bool("remote.log.storage.system.enable") {
 			return nil
 		}
 		return NewAPIError(kerr.InvalidConfig, disabled)
 	}
+
+	var unsupported []int32
 	for _, b := range brokers {
 		if !i.SupportsTiering(b.ID, b.Incarnation) {
 			unsupported = append(unsupported, b.ID)

@@ -93,7 +93,7 @@ func (p *placement) grown(n int, has []int32, replicas int) []int32 {
 	}
 	for len(grown) < replicas {
 		next, addsRack := p.nextFollower(n, grown)
-		if next == nil || !next.Active() && !addsRack {
+		if next == nil || (!next.Active() && !addsRack) {
 			break
 		}
 		if !addsRack && !slices.Contains(grown, leader.ID) {

@@ -329,10 +329,15 @@ func (i *Image) MatchingQuotas(matches []QuotaMatch, strict bool) []DescribedQuo
 
 func (e QuotaEntity) matches(matches []QuotaMatch, strict bool) bool {
 	for _, m := range matches {
-		if p := e.part(m.Type); p == nil || !p.Given || !m.Any && p.Name != m.Name {
+		part := e.part(m.Type)
+		if part == nil || !part.Given {
+			return false
+		}
+		if !m.Any && part.Name != m.Name {
 			return false
 		}
 	}
+
 	parts := 0
 	for range e.Parts() {
 		parts++

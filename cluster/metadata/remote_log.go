@@ -211,19 +211,24 @@ func (e *imageEdit) applyRemoteLog(r RemoteLogRecord) error {
 	if r.Partition < 0 || int(r.Partition) >= len(t.Partitions) {
 		return fmt.Errorf("topic %s has no partition %d", t.Name, r.Partition)
 	}
+
 	var next RemoteLog
 	if old := t.Partitions[r.Partition].Remote; old != nil {
 		next = *old
 	}
-	if r.Version < next.Version || r.Start < next.Start || r.End < next.End || !next.Enabled && len(r.Added) > 0 {
+	decreases := r.Version < next.Version || r.Start < next.Start || r.End < next.End
+	addsWhileDisabled := !next.Enabled && len(r.Added) > 0
+	if decreases || addsWhileDisabled {
 		return fmt.Errorf("cannot update the remote log of %s-%d: tiered storage is disabled for the topic, "+
 			"or the update would decrease the log's version or offsets",
 			t.Name, r.Partition)
 	}
+
 	next.Version, next.Start, next.End = r.Version, r.Start, r.End
 	if len(r.Added) > 0 {
 		next.Segments = slices.Concat(next.Segments, r.Added)
 	}
+
 	next.Bytes = 0
 	end := int64(0)
 	for _, s := range next.Segments {
@@ -235,6 +240,7 @@ func (e *imageEdit) applyRemoteLog(r RemoteLogRecord) error {
 			next.Bytes += s.Bytes
 		}
 	}
+
 	next.Segments = next.From(r.Start)
 	if len(next.Segments) == 0 {
 		next.Segments = nil

@@ -41,5 +41,6 @@ func CheckTopicName(name string) *APIError {
 }
 
 func notInTopicNames(r rune) bool {
-	return !(r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || r == '.' || r == '_' || r == '-')
+	alphanumeric := ('a' <= r && r <= 'z') || ('A' <= r && r <= 'Z') || ('0' <= r && r <= '9')
+	return !alphanumeric && r != '.' && r != '_' && r != '-'
 }
