@@ -388,57 +388,10 @@ func (s *supervisor) observeQuorum(now int64, q Quorum) {
 	}
 }
 
-// mayStop reports whether a broker's controlled shutdown is complete.
-func (s *supervisor) mayStop(img *metadata.Image, info *metadata.BrokerInfo, b *brokerSession) bool {
-	if info.Fenced || !s.othersCanLead(img, info.ID) {
-		return true
-	}
-	if !info.Draining {
-		return false
-	}
-	if s.at-b.drainFrom >= drainTimeoutMillis {
-		return true
-	}
-	if !s.drained(img, info.ID, b) || slices.Contains(s.voters.awaitingThird, info.ID) {
-		return false
-	}
-	// If the broker is this controller and another voter can take over, it must hand over first. The next controller then
-	// approves the shutdown.
-	return info.ID != s.cfg.NodeID || !s.voters.canTransferLeader
-}
-
-// drained reports whether a broker in controlled shutdown no longer leads any partition, and all active brokers have
-// applied that change.
-func (s *supervisor) drained(img *metadata.Image, id int32, b *brokerSession) bool {
-	if b.drainedAt == 0 {
-		if leadsAnything(img, id) {
-			return false
-		}
-		b.drainedAt = max(img.Index, 1)
-	}
-	for _, other := range img.Brokers() {
-		if o := s.brokers[other.ID]; other.ID != id && !other.Fenced && !other.Draining && o.applied < b.drainedAt {
-			return false
-		}
-	}
-	return true
-}
-
 // othersCanLead reports whether any other broker may become a leader.
 func (s *supervisor) othersCanLead(img *metadata.Image, id int32) bool {
 	return slices.ContainsFunc(img.Brokers(),
 		func(b *metadata.BrokerInfo) bool { return b.ID != id && !b.Fenced && !b.Draining })
-}
-
-func leadsAnything(img *metadata.Image, id int32) bool {
-	for t := range img.Topics() {
-		for _, p := range t.Partitions {
-			if p.Leader == id {
-				return true
-			}
-		}
-	}
-	return false
 }
 
 // next returns what to commit next: an operation, a voter change, or nothing. The caller proposes an operation or voter
