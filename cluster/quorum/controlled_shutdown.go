@@ -9,20 +9,22 @@ import (
 // mayStop reports whether a broker's controlled shutdown is complete.
 func (s *supervisor) mayStop(img *metadata.Image, info *metadata.BrokerInfo, b *brokerSession) bool {
 	if info.Fenced || !s.othersCanLead(img, info.ID) {
-		return true
+		return true // it leads nothing, or no broker could take over
 	}
 	if !info.Draining {
-		return false
+		return false // DrainBroker isn't committed yet
 	}
 	if s.at-b.drainFrom >= drainTimeoutMillis {
 		return true
 	}
+
 	if !s.drained(img, info.ID, b) || slices.Contains(s.voters.awaitingThird, info.ID) {
 		return false
 	}
 	// If the broker is this controller and another voter can take over, it must hand over first. The next controller then
 	// approves the shutdown.
-	return info.ID != s.cfg.NodeID || !s.voters.canTransferLeader
+	mustHandOver := info.ID == s.cfg.NodeID && s.voters.canTransferLeader
+	return !mustHandOver
 }
 
 // drained reports whether a broker in controlled shutdown no longer leads any partition, and all active brokers have
@@ -34,8 +36,9 @@ func (s *supervisor) drained(img *metadata.Image, id int32, b *brokerSession) bo
 		}
 		b.drainedAt = max(img.Index, 1)
 	}
+
 	for _, other := range img.Brokers() {
-		if o := s.brokers[other.ID]; other.ID != id && !other.Fenced && !other.Draining && o.applied < b.drainedAt {
+		if other.ID != id && other.Active() && s.brokers[other.ID].applied < b.drainedAt {
 			return false
 		}
 	}

@@ -52,15 +52,12 @@ func (l *leaderBalance) due(s *supervisor, img *metadata.Image) bool {
 	if !l.pending || s.at < l.checkAt {
 		return false
 	}
-	for _, info := range img.Brokers() {
-		b := s.brokers[info.ID]
-		if info.Draining && !info.Fenced || !info.Fenced &&
-			s.at-b.since < exponentialBackoff(balanceSettleMillis, b.fencings.recent(s.at), l.interval) {
-			l.checkAt = s.at + balanceCheckMillis
-			return false
-		}
-	}
+
 	l.checkAt = s.at + balanceCheckMillis
+	if !l.brokersAreStable(s, img) {
+		return false
+	}
+
 	ready, waiting := misplacedLeaders(img)
 	if ready == 0 && waiting == 0 {
 		l.pending = false
@@ -69,6 +66,21 @@ func (l *leaderBalance) due(s *supervisor, img *metadata.Image) bool {
 	// If some preferred replicas are still catching up, wait for them, so that one election covers all partitions. After
 	// balanceMaxWaitMillis, run the election for the partitions that are ready.
 	return ready > 0 && (waiting == 0 || s.at-l.since >= balanceMaxWaitMillis)
+}
+
+// brokersAreStable reports whether no unfenced broker is shutting down, or has only just returned.
+func (l *leaderBalance) brokersAreStable(s *supervisor, img *metadata.Image) bool {
+	for _, info := range img.Brokers() {
+		if info.Fenced {
+			continue
+		}
+		b := s.brokers[info.ID]
+		settleMillis := exponentialBackoff(balanceSettleMillis, b.fencings.recent(s.at), l.interval)
+		if info.Draining || s.at-b.since < settleMillis {
+			return false
+		}
+	}
+	return true
 }
 
 // exponentialBackoff returns min(millis * 2^(times-1), most).
@@ -88,11 +100,14 @@ func misplacedLeaders(img *metadata.Image) (ready, waiting int) {
 			if p.Leader < 0 || p.Leader == preferred {
 				continue
 			}
-			switch b := img.Broker(preferred); {
-			case b == nil || b.Fenced || b.Draining || b.Full || slices.Contains(p.Offline, preferred):
-			case slices.Contains(p.ISR, preferred):
+			b := img.Broker(preferred)
+			if b == nil || !b.Active() || b.Full || slices.Contains(p.Offline, preferred) {
+				continue
+			}
+
+			if slices.Contains(p.ISR, preferred) {
 				ready++
-			default:
+			} else {
 				waiting++
 			}
 		}

@@ -86,32 +86,37 @@ type Lifecycle struct {
 	rejectedAt      int64 // when the controller started to reject the registration, or 0
 	err             error // the fatal registration error, or nil
 
-	sent     int64 // when the latest heartbeat was sent
-	waiting  bool  // the latest heartbeat has no response yet
-	nextAt   int64 // when to send the next heartbeat
-	heardAt  int64 // when the latest heartbeat with a response was sent
-	heard    bool
+	sent           int64 // when the latest heartbeat was sent
+	waiting        bool  // the latest heartbeat has no response yet
+	nextAt         int64 // when to send the next heartbeat
+	heard          bool  // the controller has accepted a heartbeat in this broker epoch
+	heardAt        int64 // when the latest accepted heartbeat was sent
+	lastResponseAt int64 // when the latest response arrived
+
 	leaseEnd int64 // when the lease expires; 0 if there is no lease
-	applied  uint64
-	ready    bool
-	full     bool
-	stalled  bool
 	// leased is the duration of the last lease, or 0 if the broker never had one. knownFenced is set if the controller has
 	// reported the broker as fenced since then.
 	leased      int64
 	knownFenced bool
+
+	// Heartbeats report these four fields.
+	applied       uint64
+	ready         bool
+	full          bool
+	stalled       bool
+	reportedIndex uint64 // the value of applied in the latest heartbeat
+
 	// info is this broker's registration in the applied image, or nil. unfenced is set if the broker is unfenced in that
 	// image.
-	info           *metadata.BrokerInfo
-	unfenced       bool
-	mayStop        bool
-	drainAt        int64 // when the controlled shutdown started
-	drain          bool
-	lastResponseAt int64 // when the latest response arrived
+	info     *metadata.BrokerInfo
+	unfenced bool
+
+	drain   bool  // the controlled shutdown has started
+	drainAt int64 // when it started
+	mayStop bool  // it is complete, or has timed out
 	// others are the other active brokers according to this node's metadata. stopping are the brokers that have announced
 	// their shutdown or have exited. Both map IDs to epochs.
 	others, stopping map[int32]int64
-	reportedIndex    uint64 // the value of applied in the latest heartbeat
 }
 
 // lifecycleStep lists the actions for the owner of a Lifecycle.
@@ -129,6 +134,7 @@ type lifecycleStep struct {
 	WakeAt int64
 }
 
+// NewLifecycle returns the Lifecycle of a broker that isn't registered yet.
 func NewLifecycle(nodeID int32, heartbeatMillis, sessionMillis int64) *Lifecycle {
 	return &Lifecycle{nodeID: nodeID, heartbeat: heartbeatMillis, session: sessionMillis, epoch: -1,
 		registerBackoff: registerBackoffMillis}
@@ -191,45 +197,70 @@ func (l *Lifecycle) LeaseStatus(now int64) LeaseStatus {
 func (l *Lifecycle) Next(now int64) (step lifecycleStep) {
 	step.WakeAt = now + l.heartbeat
 	if l.drain && !l.mayStop {
-		from := max(l.drainAt, l.lastResponseAt)
-		if l.epoch < 0 || l.AllOthersStopping() || now-l.drainAt >= drainMillis || now-from >= drainUnresponsiveMillis {
-			l.mayStop = true
-		}
-		step.WakeAt = min(l.drainAt+drainMillis, from+drainUnresponsiveMillis)
+		deadline := l.drainDeadline()
+		nothingToWaitFor := l.epoch < 0 || l.AllOthersStopping()
+		l.mayStop = nothingToWaitFor || now >= deadline
+		step.WakeAt = deadline
 	}
 	if l.mayStop || l.err != nil {
 		return step
 	}
+
 	if l.epoch < 0 {
-		switch {
-		case l.registering:
-		case now >= l.registerAt:
-			l.registering = true
-			step.Register, step.Again = true, l.registeredOnce
-		default:
-			step.WakeAt = l.registerAt
-		}
+		l.scheduleRegistration(now, &step)
 		return step
 	}
-	due := l.nextAt
-	if l.waiting {
-		due = l.sent + HeartbeatTimeoutMillis
-	}
-	if now >= due {
-		step.Heartbeat, step.Sent = l.nextHeartbeat(now), now
-		// A response that takes longer than half the session timeout would no longer extend the session.
-		step.TimeoutMillis = max(l.session, l.leased) / 2
-		step.TimeoutMillis = max(step.TimeoutMillis, 2*HeartbeatTimeoutMillis)
-		l.sent, l.waiting, l.nextAt = now, true, now+l.interval()
-		due = now + HeartbeatTimeoutMillis
-	}
-	step.WakeAt = min(step.WakeAt, due)
+	l.scheduleHeartbeat(now, &step)
+
 	if now >= l.leaseEnd {
 		l.leaseEnd = 0
 	} else {
 		step.WakeAt = min(step.WakeAt, l.leaseEnd)
 	}
 	return step
+}
+
+// drainDeadline returns when the broker stops waiting for the controller to complete its controlled shutdown.
+func (l *Lifecycle) drainDeadline() int64 {
+	unresponsiveSince := max(l.drainAt, l.lastResponseAt)
+	return min(l.drainAt+drainMillis, unresponsiveSince+drainUnresponsiveMillis)
+}
+
+// scheduleRegistration adds a registration to the step if one is due. Only one is in flight at a time.
+func (l *Lifecycle) scheduleRegistration(now int64, step *lifecycleStep) {
+	if l.registering {
+		return
+	}
+	if now < l.registerAt {
+		step.WakeAt = l.registerAt
+		return
+	}
+	l.registering = true
+	step.Register = true
+	step.Again = l.registeredOnce
+}
+
+// scheduleHeartbeat adds a heartbeat to the step if one is due. If a response takes longer than HeartbeatTimeoutMillis,
+// the next heartbeat is sent while the previous one is still in flight.
+func (l *Lifecycle) scheduleHeartbeat(now int64, step *lifecycleStep) {
+	due := l.nextAt
+	if l.waiting {
+		due = l.sent + HeartbeatTimeoutMillis
+	}
+	if now < due {
+		step.WakeAt = min(step.WakeAt, due)
+		return
+	}
+
+	step.Heartbeat = l.nextHeartbeat(now)
+	step.Sent = now
+	// A response that takes longer than half the session timeout would no longer extend the session.
+	step.TimeoutMillis = max(l.session/2, l.leased/2, 2*HeartbeatTimeoutMillis)
+	step.WakeAt = min(step.WakeAt, now+HeartbeatTimeoutMillis)
+
+	l.sent = now
+	l.waiting = true
+	l.nextAt = now + l.interval()
 }
 
 func (l *Lifecycle) interval() int64 {
@@ -256,16 +287,33 @@ func (l *Lifecycle) sendSoon(now int64) { l.nextAt = min(l.nextAt, now) }
 // Registered handles the result of a registration.
 func (l *Lifecycle) Registered(now, epoch int64, err error) {
 	l.registering = false
-	if err == nil {
-		l.epoch, l.registeredOnce, l.registerBackoff, l.rejectedAt = epoch, true, registerBackoffMillis, 0
-		l.heard, l.waiting, l.leaseEnd, l.unfenced, l.nextAt = false, false, 0, false, now
-		// Check the metadata again, because this node may have applied the registration before the response arrived.
-		l.MetadataApplied(now, l.applied, l.info)
+	if err != nil {
+		l.registrationFailed(now, err)
 		return
 	}
+
+	l.epoch = epoch
+	l.registeredOnce = true
+	l.registerBackoff = registerBackoffMillis
+	l.rejectedAt = 0
+
+	// Nothing that the controller has granted in an earlier epoch counts in this one.
+	l.heard, l.waiting = false, false
+	l.leaseEnd = 0
+	l.unfenced = false
+	l.nextAt = now
+
+	// Check the metadata again, because this node may have applied the registration before the response arrived.
+	l.MetadataApplied(now, l.applied, l.info)
+}
+
+// registrationFailed schedules the next attempt. The broker gives up only if the controller has rejected every attempt
+// for RegisterRejectedMillis; it waits indefinitely for a controller that doesn't respond.
+func (l *Lifecycle) registrationFailed(now int64, err error) {
 	l.registerAt = now + l.registerBackoff
 	l.registerBackoff = min(2*l.registerBackoff, maxRegisterBackoffMillis)
-	if rejection := (*metadata.APIError)(nil); !errors.As(err, &rejection) {
+
+	if _, rejected := errors.AsType[*metadata.APIError](err); !rejected {
 		l.rejectedAt = 0
 		return
 	}
@@ -278,41 +326,56 @@ func (l *Lifecycle) Registered(now, epoch int64, err error) {
 }
 
 // OnHeartbeatResponse handles the response to the heartbeat with the given send time, in the given epoch.
-func (l *Lifecycle) OnHeartbeatResponse(now, sent, epoch int64, a HeartbeatResponse) {
+func (l *Lifecycle) OnHeartbeatResponse(now, sent, epoch int64, response HeartbeatResponse) {
 	if epoch != l.epoch {
 		return // the response belongs to an earlier registration
 	}
 	if sent == l.sent {
 		l.waiting = false
 	}
-	switch a.Status {
+
+	switch response.Status {
 	case HeartbeatAccepted:
-	case HeartbeatUnknownBroker, HeartbeatStaleEpoch:
-		l.epoch, l.leaseEnd, l.unfenced, l.waiting, l.registerAt = -1, 0, false, false, now
-		return
-	default:
+		l.heartbeatAccepted(now, sent, response)
+	case HeartbeatUnknownBroker, HeartbeatStaleEpoch: // the registration is gone, so register again
+		l.epoch = -1
+		l.registerAt = now
+		l.leaseEnd = 0
+		l.unfenced = false
+		l.waiting = false
+	default: // the receiver isn't the active controller
 		l.nextAt = now + min(heartbeatRetryMillis, l.interval())
-		return
 	}
+}
+
+func (l *Lifecycle) heartbeatAccepted(now, sent int64, response HeartbeatResponse) {
 	l.lastResponseAt = max(l.lastResponseAt, now)
-	if a.MayStop && l.drain {
+	if response.MayStop && l.drain {
 		l.mayStop = true
 	}
 	if l.heard && sent < l.heardAt {
 		return // a later heartbeat got its response first
 	}
+
 	// A heartbeat whose HeardMillis exceeds half the session timeout doesn't extend the session. If that may have been
 	// true of this heartbeat, send another one.
 	late := l.heard && now-l.heardAt > l.session/2
-	l.heard, l.heardAt = true, sent
-	l.knownFenced = a.Fenced && l.leased > 0
-	if a.Fenced {
-		l.leaseEnd = 0
-	} else if end := sent + a.LeaseMillis; a.LeaseMillis > 0 && now < end {
-		l.leaseEnd, l.leased = max(l.leaseEnd, end), a.LeaseMillis
-	}
-	if late || l.applied != l.reportedIndex && l.drain {
+	// A broker in controlled shutdown reports each change of its applied index without delay.
+	unreportedIndex := l.drain && l.applied != l.reportedIndex
+	if late || unreportedIndex {
 		l.sendSoon(now)
+	}
+	l.heard, l.heardAt = true, sent
+
+	l.knownFenced = response.Fenced && l.leased > 0
+	if response.Fenced {
+		l.leaseEnd = 0
+		return
+	}
+	// The lease counts from the sending, which can't be later than the controller's start of the session.
+	if end := sent + response.LeaseMillis; response.LeaseMillis > 0 && now < end {
+		l.leaseEnd = max(l.leaseEnd, end)
+		l.leased = response.LeaseMillis
 	}
 }
 
@@ -335,15 +398,20 @@ func (l *Lifecycle) ControllerMoved(now int64) {
 // MetadataApplied records that this node has applied the metadata up to the given index. info is this broker's
 // registration, or nil if it is not registered.
 func (l *Lifecycle) MetadataApplied(now int64, index uint64, info *metadata.BrokerInfo) {
-	fresh := l.epoch >= 0 && l.applied < uint64(l.epoch) && index >= uint64(l.epoch)
-	l.applied, l.info = max(l.applied, index), info
-	own := info != nil && info.Epoch == l.epoch
-	unfenced := own && !info.Fenced
-	if fresh || unfenced != l.unfenced || l.drain {
+	// A broker epoch is the index of the registration, which the broker must have applied before it is unfenced.
+	reachedRegistration := l.epoch >= 0 && l.applied < uint64(l.epoch) && index >= uint64(l.epoch)
+	l.applied = max(l.applied, index)
+	l.info = info
+
+	// Only the response to a heartbeat brings an unfenced broker its lease.
+	ownRegistration := info != nil && info.Epoch == l.epoch
+	unfenced := ownRegistration && !info.Fenced
+	if reachedRegistration || unfenced != l.unfenced || l.drain {
 		l.sendSoon(now)
 	}
+
 	l.unfenced = unfenced
-	if own && info.Fenced {
+	if ownRegistration && info.Fenced {
 		l.leaseEnd = 0
 	}
 }
@@ -411,14 +479,17 @@ func (l *Lifecycle) AllOthersStopping() bool {
 			return false
 		}
 	}
-	return l.others != nil
+	return l.others != nil // nil until the first metadata is applied
 }
 
 // Stop starts the controlled shutdown.
 func (l *Lifecycle) Stop(now int64) {
-	if !l.drain {
-		l.drain, l.drainAt, l.lastResponseAt = true, now, now
-		// Send a new heartbeat immediately, because the one in flight does not request the shutdown.
-		l.waiting, l.nextAt = false, now
+	if l.drain {
+		return
 	}
+	l.drain, l.drainAt = true, now
+	l.lastResponseAt = now
+
+	// Send a new heartbeat immediately, because the one in flight does not request the shutdown.
+	l.waiting, l.nextAt = false, now
 }

@@ -14,13 +14,15 @@ func (s *supervisor) observe(img *metadata.Image) {
 	var absent, older []int32
 	for _, info := range img.Brokers() {
 		b := s.brokers[info.ID]
-		if !info.Fenced && (b.lost || s.at >= s.expiry(b) || s.cfg.Cold && !b.heard) {
+		mayBeFromBeforeOutage := s.cfg.Cold && !b.heard
+		if !info.Fenced && (!s.alive(b) || mayBeFromBeforeOutage) {
 			absent = append(absent, info.ID)
 		}
 		if b.heard && !b.reportsLogs {
 			older = append(older, info.ID)
 		}
 	}
+
 	if !slices.Equal(absent, s.observed.Absent) || !slices.Equal(older, s.observed.Older) {
 		s.electionsDue = true
 	}
@@ -46,6 +48,7 @@ func (m *Member) observe(op metadata.Operation) (*metadata.Observations, error) 
 	if m.sup == nil {
 		m.startSupervisor()
 	}
+
 	img := m.core.Image()
 	m.sup.syncBrokers(img)
 	m.sup.observe(img)

@@ -23,7 +23,7 @@ func StallMillis(static *config.Static) int64 { return stallSessions * SessionMi
 // stalledBrokers returns the running brokers that report a stalled disk, in order.
 func (s *supervisor) stalledBrokers() (ids []int32) {
 	for id, b := range s.brokers {
-		if b.stalled && !b.lost && s.at < s.expiry(b) {
+		if b.stalled && s.alive(b) {
 			ids = append(ids, id)
 		}
 	}
@@ -37,11 +37,16 @@ func (s *supervisor) mustFenceForStall(img *metadata.Image, id int32) bool {
 	return s.brokers[id].stalled && s.othersCanLead(img, id) && 2*len(s.stalledBrokers()) <= len(s.brokers)
 }
 
-// diskRecovered reports whether a broker's disk has been responsive for long enough to unfence the broker.
+// diskRecovered reports whether a broker's disk has been responsive for long enough to unfence the broker. If no other
+// broker can lead, the broker is unfenced whatever the state of its disk.
 func (s *supervisor) diskRecovered(img *metadata.Image, id int32) bool {
 	b := s.brokers[id]
-	settle := exponentialBackoff(stallSettleMillis, b.stalls.recent(s.at), maxStallSettleMillis)
-	return b.stalledAt == 0 || !b.stalled && s.at-b.stalledAt >= settle || !s.othersCanLead(img, id)
+	if b.stalledAt == 0 {
+		return true
+	}
+	settleMillis := exponentialBackoff(stallSettleMillis, b.stalls.recent(s.at), maxStallSettleMillis)
+	settled := !b.stalled && s.at-b.stalledAt >= settleMillis
+	return settled || !s.othersCanLead(img, id)
 }
 
 // SetDiskStalled records whether one of this node's disks is stalled.
@@ -54,17 +59,20 @@ func (m *Member) resignIfStalled(now int64) bool {
 	if !stalled || m.leader != m.cfg.NodeID || now < m.resignAgainAt {
 		return false
 	}
-	var excluded []int32
+
+	var alsoStalled []int32
 	if m.sup != nil {
-		excluded = m.sup.stalledBrokers()
+		alsoStalled = m.sup.stalledBrokers()
 	}
 	progress := m.core.progress(m.heard)
 	for _, id := range m.core.quorum().Voters {
 		p := progress[id]
-		if id == m.cfg.NodeID || slices.Contains(excluded, id) || p.Match < m.core.lastIndex ||
-			now-p.LastContactMillis >= voterLiveMillis {
+		caughtUp := p.Match >= m.core.lastIndex
+		live := now-p.LastContactMillis < voterLiveMillis
+		if id == m.cfg.NodeID || !caughtUp || !live || slices.Contains(alsoStalled, id) {
 			continue
 		}
+
 		m.cfg.Logger.Warn("transferring the active controller role to another voter because this node's disk is stalled",
 			"successor", id)
 		m.core.transferLeadership(id)

@@ -173,15 +173,31 @@ type brokerSession struct {
 
 // newSupervisor returns a supervisor for the brokers of img.
 func newSupervisor(cfg supervisorConfig, now int64, img *metadata.Image) *supervisor {
-	s := &supervisor{cfg: cfg, at: now, lastNow: now, startedAt: now, quorumSeen: now,
-		brokers: map[int32]*brokerSession{}, formatProposedAt: now - proposalRetryMillis}
+	s := &supervisor{
+		cfg:              cfg,
+		at:               now,
+		lastNow:          now,
+		startedAt:        now,
+		quorumSeen:       now,
+		brokers:          map[int32]*brokerSession{},
+		growAt:           now + growSettleMillis,
+		formatProposedAt: now - proposalRetryMillis,
+	}
 	s.balance.begin(now, cfg.BalanceMillis)
 	s.voters.begin(now)
-	s.growAt = now + growSettleMillis
 	s.syncBrokers(img)
+
+	// syncBrokers gives each broker a full session. A broker that was overdue at the previous controller keeps only
+	// the rest of its session, but at least takeoverGraceMillis.
+	earliestContact := now - cfg.SessionMillis + min(takeoverGraceMillis, cfg.SessionMillis)
 	for _, overdue := range cfg.Overdue {
-		if b := s.brokers[overdue.BrokerID]; b != nil && (overdue.BrokerEpoch == 0 || overdue.BrokerEpoch == b.epoch) {
-			b.contact = max(now-overdue.Millis, now-cfg.SessionMillis+min(takeoverGraceMillis, cfg.SessionMillis))
+		b := s.brokers[overdue.BrokerID]
+		if b == nil {
+			continue
+		}
+		restarted := overdue.BrokerEpoch != 0 && overdue.BrokerEpoch != b.epoch
+		if !restarted {
+			b.contact = max(now-overdue.Millis, earliestContact)
 		}
 	}
 	for _, id := range cfg.Lost {
@@ -199,48 +215,74 @@ func (s *supervisor) advance(now int64) {
 // syncBrokers reconciles the sessions with the brokers in img.
 func (s *supervisor) syncBrokers(img *metadata.Image) {
 	for _, info := range img.Brokers() {
-		b := s.brokers[info.ID]
-		if b == nil || b.epoch != info.Epoch {
-			fresh := &brokerSession{epoch: info.Epoch, fenced: info.Fenced, since: s.at, contact: s.at, fullAt: s.at,
-				proposedAt: s.at - proposalRetryMillis}
-			if b != nil {
-				fresh.fencings, fresh.diskFullTimes, fresh.alarms = b.fencings, b.diskFullTimes, b.alarms
-				if !b.fenced && info.Fenced && b.drainFrom == 0 {
-					fresh.fencings.add(s.at)
-				}
-			}
-			b = fresh
-			s.brokers[info.ID] = b
-			s.electionsDue = true
-			if !b.fenced {
-				s.onBrokerReturned()
-			}
+		if b := s.brokers[info.ID]; b == nil || b.epoch != info.Epoch {
+			s.startSession(info)
 		}
-		if b.fenced != info.Fenced {
-			b.fenced, b.since = info.Fenced, s.at
-			s.electionsDue = true
-			switch {
-			case !b.fenced:
-				s.onBrokerReturned()
-			case !info.Draining:
-				b.fencings.add(s.at)
-			}
-		}
-		if info.Draining && b.drainFrom == 0 {
-			b.drainFrom = s.at
-		}
-		if b.full != info.Full {
-			b.full = info.Full
-			if b.full {
-				b.diskFullTimes.add(s.at)
-			} else {
-				s.onBrokerReturned()
-			}
-		}
+		s.syncSession(s.brokers[info.ID], info)
 	}
+
 	for id := range s.brokers { // the random map order doesn't affect the result
 		if img.Broker(id) == nil {
 			delete(s.brokers, id)
+		}
+	}
+}
+
+// startSession starts the session of a registration that this controller hasn't seen yet.
+func (s *supervisor) startSession(info *metadata.BrokerInfo) {
+	b := &brokerSession{
+		epoch:      info.Epoch,
+		fenced:     info.Fenced,
+		since:      s.at,
+		contact:    s.at,
+		fullAt:     s.at,
+		proposedAt: s.at - proposalRetryMillis,
+	}
+
+	// A restart doesn't reset the backoffs of a broker that keeps failing.
+	if previous := s.brokers[info.ID]; previous != nil {
+		b.fencings = previous.fencings
+		b.diskFullTimes = previous.diskFullTimes
+		b.alarms = previous.alarms
+
+		// The new registration has fenced the broker before this controller noticed that it had failed.
+		crashed := !previous.fenced && previous.drainFrom == 0
+		if crashed && info.Fenced {
+			b.fencings.add(s.at)
+		}
+	}
+
+	s.brokers[info.ID] = b
+	s.electionsDue = true
+	if !b.fenced {
+		s.onBrokerReturned()
+	}
+}
+
+// syncSession records how a broker's state in the metadata has changed since the last call.
+func (s *supervisor) syncSession(b *brokerSession, info *metadata.BrokerInfo) {
+	if b.fenced != info.Fenced {
+		b.fenced = info.Fenced
+		b.since = s.at
+		s.electionsDue = true
+		switch {
+		case !info.Fenced:
+			s.onBrokerReturned()
+		case !info.Draining:
+			b.fencings.add(s.at)
+		}
+	}
+
+	if info.Draining && b.drainFrom == 0 {
+		b.drainFrom = s.at
+	}
+
+	if b.full != info.Full {
+		b.full = info.Full
+		if info.Full {
+			b.diskFullTimes.add(s.at)
+		} else {
+			s.onBrokerReturned()
 		}
 	}
 }
@@ -252,8 +294,8 @@ func (s *supervisor) onBrokerReturned() {
 	s.growAt = s.at + growSettleMillis
 }
 
-// maxRecentEvents is the maximum number of times that a recentTimes list keeps.
 const (
+	// maxRecentEvents is the maximum number of times that a recentTimes list keeps.
 	maxRecentEvents = 8
 	// recentWindowMillis is how long an event counts as recent.
 	recentWindowMillis = 600_000
@@ -293,16 +335,19 @@ func (s *supervisor) markExited(node int32) {
 	if b == nil {
 		return
 	}
-	recent := 0
+
+	recentAlarms := 0
 	for _, at := range b.alarms {
 		if s.at-at < falseAlarmMillis {
-			recent++
+			recentAlarms++
 		}
 	}
-	if recent >= falseAlarms {
-		b.contact -= max(s.expiry(b)-s.at-suspectSessionMillis, 0)
+	if recentAlarms >= falseAlarms {
+		remaining := s.expiry(b) - s.at
+		b.contact -= max(remaining-suspectSessionMillis, 0)
 		return
 	}
+
 	b.lost, b.lostAt = true, s.at
 }
 
@@ -310,6 +355,7 @@ func (s *supervisor) markExited(node int32) {
 func (s *supervisor) heartbeat(now int64, img *metadata.Image, h Heartbeat) HeartbeatResponse {
 	s.advance(now)
 	s.syncBrokers(img)
+
 	info := img.Broker(h.BrokerID)
 	switch {
 	case info == nil:
@@ -318,43 +364,69 @@ func (s *supervisor) heartbeat(now int64, img *metadata.Image, h Heartbeat) Hear
 		return HeartbeatResponse{Status: HeartbeatStaleEpoch, Fenced: true}
 	}
 	b := s.brokers[h.BrokerID]
-	a := HeartbeatResponse{Fenced: info.Fenced, Overdue: s.overdueBrokers(h.BrokerID)}
-	if b.lost && s.at-b.lostAt < lostGuardMillis {
-		return a // the process is reported to have exited, and may have sent this heartbeat before that
-	}
+	response := HeartbeatResponse{Fenced: info.Fenced, Overdue: s.overdueBrokers(h.BrokerID)}
+
 	if b.lost {
-		b.lost = false
-		b.alarms = append(b.alarms, s.at)
-		if len(b.alarms) > falseAlarms {
-			b.alarms = slices.Delete(b.alarms, 0, 1)
+		if s.at-b.lostAt < lostGuardMillis {
+			return response // the process may have sent this heartbeat before it exited
 		}
+		b.recordFalseAlarm(s.at)
 	}
-	if h.HeardMillis <= s.cfg.SessionMillis/2 {
-		b.contact, b.grantedMillis = s.at, s.cfg.SessionMillis
-		if !info.Fenced {
-			a.LeaseMillis = max(s.cfg.SessionMillis-s.quorumAge(now), 0)
-		}
+
+	// A broker that gets no responses has no lease and can't serve clients, so its session must expire.
+	getsResponses := h.HeardMillis <= s.cfg.SessionMillis/2
+	if getsResponses {
+		b.contact = s.at
+		b.grantedMillis = s.cfg.SessionMillis
 	}
-	b.heard, b.applied, b.ready, b.wantDrain, b.reportsFull = true, h.Applied, h.Ready, h.WantDrain, h.Full
+	// Another controller may have been elected at any time since the last contact with a majority, so the lease counts
+	// from that contact.
+	if getsResponses && !info.Fenced {
+		response.LeaseMillis = max(s.cfg.SessionMillis-s.quorumAge(now), 0)
+	}
+
+	b.recordHeartbeat(s.at, h)
+	response.MayStop = h.WantDrain && s.mayStop(img, info, b)
+	return response
+}
+
+// recordFalseAlarm records that the broker's process is running, although its exit was reported.
+func (b *brokerSession) recordFalseAlarm(at int64) {
+	b.lost = false
+	b.alarms = append(b.alarms, at)
+	if len(b.alarms) > falseAlarms {
+		b.alarms = slices.Delete(b.alarms, 0, 1)
+	}
+}
+
+// recordHeartbeat records what the broker reports about itself.
+func (b *brokerSession) recordHeartbeat(at int64, h Heartbeat) {
+	b.heard = true
+	b.applied = h.Applied
+	b.ready = h.Ready
+	b.wantDrain = h.WantDrain
 	b.reportsLogs = h.ReportsLogs
+
 	if h.Stalled {
 		if !b.stalled {
-			b.stalls.add(s.at)
+			b.stalls.add(at)
 		}
-		b.stalledAt = s.at
+		b.stalledAt = at
 	}
 	b.stalled = h.Stalled
+
+	b.reportsFull = h.Full
 	if h.Full {
-		b.fullAt = s.at
+		b.fullAt = at
 	}
-	a.MayStop = h.WantDrain && s.mayStop(img, info, b)
-	return a
 }
 
 // overdueBrokers lists the brokers other than the requester whose heartbeats are overdue.
 func (s *supervisor) overdueBrokers(requester int32) (list []OverdueBroker) {
 	for id, b := range s.brokers {
-		if age := s.at - b.contact; id != requester && !b.fenced && (b.lost || age > s.cfg.SessionMillis/4) {
+		age := s.at - b.contact
+		overdue := b.lost || age > s.cfg.SessionMillis/4
+		if overdue && id != requester && !b.fenced {
 			list = append(list, OverdueBroker{BrokerID: id, BrokerEpoch: b.epoch, Millis: age})
 		}
 	}
@@ -375,14 +447,17 @@ func (s *supervisor) observeQuorum(now int64, q Quorum) {
 		switch contact := q.Progress[id].LastContactMillis; {
 		case id == s.cfg.NodeID:
 			ages = append(ages, 0)
-		case contact == 0:
+		case contact == 0: // no message yet
 			ages = append(ages, max(s.at-s.startedAt, 0))
 		default:
 			ages = append(ages, max(now-contact, 0))
 		}
 	}
+
+	// A majority has been in contact at least as recently as the median voter.
 	slices.Sort(ages)
-	s.quorumSeen, s.quorumAgeMillis = now, 0
+	s.quorumSeen = now
+	s.quorumAgeMillis = 0
 	if len(ages) > 0 {
 		s.quorumAgeMillis = ages[len(ages)/2]
 	}
@@ -390,8 +465,7 @@ func (s *supervisor) observeQuorum(now int64, q Quorum) {
 
 // othersCanLead reports whether any other broker may become a leader.
 func (s *supervisor) othersCanLead(img *metadata.Image, id int32) bool {
-	return slices.ContainsFunc(img.Brokers(),
-		func(b *metadata.BrokerInfo) bool { return b.ID != id && !b.Fenced && !b.Draining })
+	return slices.ContainsFunc(img.Brokers(), func(b *metadata.BrokerInfo) bool { return b.ID != id && b.Active() })
 }
 
 // next returns what to commit next: an operation, a voter change, or nothing. The caller proposes an operation or voter
@@ -407,25 +481,32 @@ func (s *supervisor) next(now int64, img *metadata.Image, q Quorum) (op metadata
 		}
 		return nil, nil, now + checkIntervalMillis
 	}
+
 	s.syncBrokers(img)
 	s.observeQuorum(now, q)
 	s.voters.update(s, now, img, q)
-	wake := s.at + checkIntervalMillis
+	checkAt := s.at + checkIntervalMillis
+
+	// What makes partitions available comes first.
 	for _, info := range img.Brokers() {
 		op, at := s.forBroker(img, info)
 		if op != nil {
 			return op, nil, now
 		}
-		wake = min(wake, at)
+		checkAt = min(checkAt, at)
 	}
 	if s.needsElections(img) {
 		return metadata.ElectMissingLeaders{}, nil, now
 	}
-	if change, at := s.voters.next(s, img, q); change != nil {
+
+	change, retryAt := s.voters.next(s, img, q)
+	if change != nil {
 		return nil, change, now
-	} else if at > 0 {
-		wake = min(wake, at)
 	}
+	if retryAt > 0 {
+		checkAt = min(checkAt, retryAt)
+	}
+
 	if s.cfg.AutoBalance && s.balance.due(s, img) {
 		return metadata.BalanceLeaders{}, nil, now
 	}
@@ -433,39 +514,85 @@ func (s *supervisor) next(now int64, img *metadata.Image, q Quorum) (op metadata
 		s.growAt = s.at + growCheckMillis
 		return metadata.GrowInternalTopics{}, nil, now
 	}
-	return nil, nil, now + max(wake-s.at, 1)
+	return nil, nil, now + max(checkAt-s.at, 1) // checkAt is on the supervisor's clock
 }
 
-// forBroker returns the operation that a broker needs now, if any, and when to check again.
-func (s *supervisor) forBroker(img *metadata.Image, info *metadata.BrokerInfo) (op metadata.Operation, wake int64) {
+// forBroker returns the operation to propose for a broker now, if any, and when to check again.
+func (s *supervisor) forBroker(img *metadata.Image, info *metadata.BrokerInfo) (op metadata.Operation, checkAt int64) {
 	b := s.brokers[info.ID]
-	expires := s.expiry(b)
-	wake = s.at + checkIntervalMillis
-	switch {
-	case !info.Fenced && (b.lost || s.at >= expires || s.mustFenceForStall(img, info.ID)):
-		op = metadata.FenceBroker{BrokerID: info.ID, BrokerEpoch: info.Epoch}
-	case !info.Fenced && !info.Draining && b.wantDrain && s.othersCanLead(img, info.ID):
-		op = metadata.DrainBroker{BrokerID: info.ID, BrokerEpoch: info.Epoch}
-	case info.Fenced && b.heard && b.ready && !b.wantDrain && !b.lost && s.at < expires &&
-		b.applied >= uint64(info.Epoch) && s.diskRecovered(img, info.ID):
-		op = metadata.UnfenceBroker{BrokerID: info.ID, BrokerEpoch: info.Epoch}
-	case b.reportsFull && (!info.Full || s.at >= b.proposedAt+proposalRetryMillis &&
-		metadata.CanMoveLeadersFromFullBroker(img, info.ID)):
-		op = metadata.SetBrokerFull{BrokerID: info.ID, BrokerEpoch: info.Epoch, Full: true}
-	case info.Full && b.heard && !b.reportsFull && s.at-b.fullAt >= exponentialBackoff(freeSpaceSettleMillis,
-		b.diskFullTimes.recent(s.at),
-		recentWindowMillis):
-		op = metadata.SetBrokerFull{BrokerID: info.ID, BrokerEpoch: info.Epoch}
-	case !info.Fenced:
-		return nil, min(wake, expires)
-	default:
-		return nil, wake
+	checkAt = s.at + checkIntervalMillis
+
+	op = s.neededOperation(img, info, b)
+	if op == nil {
+		if !info.Fenced {
+			checkAt = min(checkAt, s.expiry(b))
+		}
+		return nil, checkAt
 	}
+
 	if retryAt := b.proposedAt + proposalRetryMillis; op == b.proposed && s.at < retryAt {
-		return nil, min(wake, retryAt)
+		return nil, min(checkAt, retryAt)
 	}
 	b.proposed, b.proposedAt = op, s.at
 	return op, s.at
+}
+
+// neededOperation returns the most urgent operation that brings a broker's metadata in line with its session, or nil.
+func (s *supervisor) neededOperation(img *metadata.Image, info *metadata.BrokerInfo,
+	b *brokerSession) metadata.Operation {
+	switch {
+	case s.mustFence(img, info, b):
+		return metadata.FenceBroker{BrokerID: info.ID, BrokerEpoch: info.Epoch}
+	case info.Active() && b.wantDrain && s.othersCanLead(img, info.ID):
+		return metadata.DrainBroker{BrokerID: info.ID, BrokerEpoch: info.Epoch}
+	case s.mayUnfence(img, info, b):
+		return metadata.UnfenceBroker{BrokerID: info.ID, BrokerEpoch: info.Epoch}
+	case s.mustMoveLeadersFromFullDisk(img, info, b):
+		return metadata.SetBrokerFull{BrokerID: info.ID, BrokerEpoch: info.Epoch, Full: true}
+	case info.Full && s.freeSpaceHasSettled(b):
+		return metadata.SetBrokerFull{BrokerID: info.ID, BrokerEpoch: info.Epoch, Full: false}
+	}
+	return nil
+}
+
+// alive reports whether a broker's session continues: it hasn't expired, and no exit of its process was reported.
+func (s *supervisor) alive(b *brokerSession) bool { return !b.lost && s.at < s.expiry(b) }
+
+func (s *supervisor) mustFence(img *metadata.Image, info *metadata.BrokerInfo, b *brokerSession) bool {
+	if info.Fenced {
+		return false
+	}
+	return !s.alive(b) || s.mustFenceForStall(img, info.ID)
+}
+
+func (s *supervisor) mayUnfence(img *metadata.Image, info *metadata.BrokerInfo, b *brokerSession) bool {
+	if !info.Fenced || !s.alive(b) {
+		return false
+	}
+	wantsToServe := b.heard && b.ready && !b.wantDrain
+	appliedRegistration := b.applied >= uint64(info.Epoch) // a broker epoch is the index of the registration
+	return wantsToServe && appliedRegistration && s.diskRecovered(img, info.ID)
+}
+
+func (s *supervisor) mustMoveLeadersFromFullDisk(img *metadata.Image, info *metadata.BrokerInfo,
+	b *brokerSession) bool {
+	if !b.reportsFull {
+		return false
+	}
+	if !info.Full {
+		return true
+	}
+	// One SetBrokerFull moves only a limited number of leaders, and only to replicas that were in sync at the time.
+	return s.at >= b.proposedAt+proposalRetryMillis && metadata.CanMoveLeadersFromFullBroker(img, info.ID)
+}
+
+// freeSpaceHasSettled reports whether a broker has had free space for long enough to lead again. Without the delay,
+// leadership would move back and forth.
+func (s *supervisor) freeSpaceHasSettled(b *brokerSession) bool {
+	if !b.heard || b.reportsFull {
+		return false
+	}
+	return s.at-b.fullAt >= exponentialBackoff(freeSpaceSettleMillis, b.diskFullTimes.recent(s.at), recentWindowMillis)
 }
 
 // expiry returns when a broker's session expires. Even if the session timeout has been lowered, the session never
