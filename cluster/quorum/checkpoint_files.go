@@ -71,8 +71,10 @@ func (m *MetadataLog) latestSnapshot() (_ *raftpb.Snapshot, corrupt snapshotPoin
 // checkLogCovers returns an error unless the log has all entries between the snapshot in use and a later, corrupt
 // snapshot.
 func (m *MetadataLog) checkLogCovers(corrupt snapshotPoint) error {
-	if corrupt.Index == 0 ||
-		m.log.LogStartOffset() <= int64(m.checkpoint) && m.log.LogEndOffset() >= int64(corrupt.Index) {
+	if corrupt.Index == 0 {
+		return nil
+	}
+	if m.log.LogStartOffset() <= int64(m.checkpoint) && m.log.LogEndOffset() >= int64(corrupt.Index) {
 		return nil
 	}
 	return fmt.Errorf("%w: metadata snapshot %s cannot be read, and cannot be rebuilt from an older snapshot or "+

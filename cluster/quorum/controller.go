@@ -344,7 +344,7 @@ func (c *controller) hasAppliedRead(name []byte) bool {
 // CaughtUp reports whether this node has applied all entries up to the commit index from requestReadIndex. On the
 // leader, it reports whether all entries of earlier terms are applied.
 func (c *controller) CaughtUp() bool {
-	return c.Leads() || c.readIndex > 0 && c.applied >= c.readIndex
+	return c.Leads() || (c.readIndex > 0 && c.applied >= c.readIndex)
 }
 
 // currentTerm returns Raft's term.

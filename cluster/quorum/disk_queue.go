@@ -51,7 +51,8 @@ func (d *diskQueue) idle() bool { return d.running == nil && len(d.queued) == 0 
 // storesVote reports whether a write of a new term or vote is queued or running.
 func (d *diskQueue) storesVote() bool {
 	isVote := func(j diskJob) bool { return j.write != nil && j.write.isVote }
-	return d.running != nil && slices.ContainsFunc(d.running.jobs, isVote) || slices.ContainsFunc(d.queued, isVote)
+	running := d.running != nil && slices.ContainsFunc(d.running.jobs, isVote)
+	return running || slices.ContainsFunc(d.queued, isVote)
 }
 
 // take removes the next job from the queue, together with the writes that can be combined with it.
@@ -183,9 +184,15 @@ func (m *Member) store(stop <-chan struct{}, w logWrite) error {
 func (m *Member) closeDisk() {
 	d := &m.disk
 	close(d.closing)
-	if d.running != nil && d.running.run() != nil || m.stopped {
+	if d.running != nil {
+		if err := d.running.run(); err != nil {
+			return
+		}
+	}
+	if m.stopped {
 		return
 	}
+
 	for len(d.queued) > 0 {
 		// None of these writes was acknowledged, so an error loses nothing.
 		if jobs := d.take(); jobs[0].write != nil && m.store(nil, combineWrites(jobs)) != nil {

@@ -112,9 +112,12 @@ func (p *peerTracker) recordOverdue(now int64, list []OverdueBroker) {
 
 // hasExited reports whether a node's process has exited and, according to img, no new process has registered since.
 func (p *peerTracker) hasExited(node int32, img *metadata.Image) bool {
-	l, lost := p.exits[node]
+	report, reported := p.exits[node]
+	if !reported || !report.exit.MatchesRegistration(img) {
+		return false
+	}
 	b := img.Broker(node)
-	return lost && l.exit.MatchesRegistration(img) && (b == nil || uint64(b.Epoch) <= l.index)
+	return b == nil || uint64(b.Epoch) <= report.index
 }
 
 // onLost handles the exit of a node's process. img and q are this node's view of the metadata and the quorum.
@@ -124,7 +127,9 @@ func (p *peerTracker) onLost(now int64, exit ProcessExit, img *metadata.Image, q
 		return electionStep{}
 	}
 	p.exits[node] = reportedExit{exit: exit, at: now, index: img.Index}
-	if node == q.LeaderID && slices.Contains(q.Voters, p.self) && (p.election == nil || p.election.lost != node) {
+
+	alreadyElecting := p.election != nil && p.election.lost == node
+	if node == q.LeaderID && slices.Contains(q.Voters, p.self) && !alreadyElecting {
 		turn := p.campaignRank(img, q)
 		p.election = &fastElection{lost: node, since: now, turn: turn,
 			next: now + fastElectionDelayMillis + turn*electionTurnMillis}
@@ -175,38 +180,50 @@ func (p *peerTracker) onStart(now int64, img *metadata.Image, q Quorum) (at int6
 // candidate is set if this node has already won the pre-vote (raft.StateCandidate). In that case one attempt is
 // skipped, since votes may be in flight, and the next one is scheduled by the node's rank among the voters. If the node
 // is still a candidate then, the vote is probably split, and the node campaigns one last time.
-func (p *peerTracker) Due(now int64, q Quorum, candidate bool) electionStep {
-	h := p.election
-	if h == nil {
-		return electionStep{}
+func (p *peerTracker) Due(now int64, q Quorum, candidate bool) (step electionStep) {
+	e := p.election
+	if e == nil {
+		return step
 	}
-	led := q.LeaderID >= 0
-	if led && q.LeaderID != h.lost || !slices.Contains(q.Voters, p.self) {
+	hasLeader := q.LeaderID >= 0
+	newLeader := hasLeader && q.LeaderID != e.lost
+	if newLeader || !slices.Contains(q.Voters, p.self) {
 		p.election = nil
-		return electionStep{}
+		return step
 	}
+
 	// A message that the leader sent before it exited makes Raft follow that leader again. So keep calling ForgetLeader
 	// until no such message can arrive any more.
-	step := electionStep{Forget: led && (h.forgotAt == 0 || now-h.since <= staleMessageMillis || now >= h.next)}
-	if step.Forget {
-		h.forgotAt = max(now, 1)
+	staleMessagesPossible := now-e.since <= staleMessageMillis
+	if hasLeader && (e.forgotAt == 0 || staleMessagesPossible || now >= e.next) {
+		step.Forget = true
+		e.forgotAt = max(now, 1)
 	}
-	if p.holdUntil > h.since {
-		h.next = max(h.next, p.holdUntil+h.turn*electionTurnMillis)
+
+	if p.holdUntil > e.since {
+		e.next = max(e.next, p.holdUntil+e.turn*electionTurnMillis)
 	}
-	if now >= h.next {
-		step.Campaign = !candidate || h.split
-		h.tries++
-		if h.tries >= maxFastElectionTries || candidate && h.split {
-			p.election, p.abandonedAt = nil, now
-			return step
-		}
-		h.next = now + electionRetryMillis
-		if candidate {
-			h.split, h.next = true, now+(h.turn+1)*electionTurnMillis
-		}
+	if now < e.next {
+		step.WakeAt = e.next
+		return step
 	}
-	step.WakeAt = h.next
+
+	step.Campaign = !candidate || e.split
+	e.tries++
+	retriesSplitVote := candidate && e.split
+	if retriesSplitVote || e.tries >= maxFastElectionTries {
+		p.election = nil
+		p.abandonedAt = now
+		return step
+	}
+
+	if candidate {
+		e.split = true
+		e.next = now + (e.turn+1)*electionTurnMillis
+	} else {
+		e.next = now + electionRetryMillis
+	}
+	step.WakeAt = e.next
 	return step
 }
 

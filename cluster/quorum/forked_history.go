@@ -47,7 +47,9 @@ func (c *controller) storedEntry(index uint64) *raftpb.Entry {
 func (c *controller) earlierChecksums(m *raftpb.Message) (checksums []byte) {
 	probing := false
 	c.raft.WithProgress(func(id uint64, _ raft.ProgressType, p tracker.Progress) {
-		probing = probing || id == m.GetTo() && p.State == tracker.StateProbe
+		if id == m.GetTo() {
+			probing = p.State == tracker.StateProbe
+		}
 	})
 	// A stored entry of another term is about to be replaced.
 	if !probing || c.entryAt(m.GetIndex()).term != m.GetLogTerm() {

@@ -27,19 +27,27 @@ func openOrReplaceLog(cfg MemberConfig, voters []uint64) (*MetadataLog, controll
 		}
 		return log, state, err
 	}
+
 	log, state, cause := open(voters, cfg.JoinedExisting)
-	if cfg.Send == nil || !errors.Is(cause, ErrMetadataCorrupt) && !errors.Is(cause, errVoteLost) {
+	standalone := cfg.Send == nil
+	unusable := errors.Is(cause, ErrMetadataCorrupt) || errors.Is(cause, errVoteLost)
+	if standalone || !unusable {
 		return log, state, cause
 	}
+
 	stored := storedState(cfg.FS, dir)
 	if len(stored.Voters) > 0 {
 		voters = stored.Voters
 	}
-	isOther := func(id uint64) bool { return id != 0 && id != raftID(cfg.NodeID) }
-	others := slices.ContainsFunc(voters, isOther) || isOther(stored.Vote)
-	if len(voters) == 0 || !others && !hadSeveralVoters(cfg.FS, dir) {
+	if len(voters) == 0 {
 		return nil, controllerState{}, cause
 	}
+	isOther := func(id uint64) bool { return id != 0 && id != raftID(cfg.NodeID) }
+	othersHaveCopy := slices.ContainsFunc(voters, isOther) || isOther(stored.Vote) || hadSeveralVoters(cfg.FS, dir)
+	if !othersHaveCopy {
+		return nil, controllerState{}, cause
+	}
+
 	stray := fmt.Sprintf("%s.%d-stray", dir, cfg.WallMillis())
 	if err := errors.Join(cfg.FS.Rename(dir, stray), cfg.FS.SyncDir(cfg.MetadataDir)); err != nil {
 		return nil, controllerState{}, errors.Join(cause, err)

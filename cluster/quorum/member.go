@@ -173,6 +173,7 @@ func OpenMember(cfg MemberConfig) (*Member, error) {
 	m.clusterState = clusterState{heard: map[int32]int64{}, snapshotsTo: map[uint64]int64{},
 		peers: newPeerTracker(cfg.NodeID), readmissions: map[int32]readmission{},
 		leader: -1, assignedIDs: map[metadata.TopicID]assignedID{}, readIndexSentAt: -readIndexRetry.Milliseconds()}
+
 	var voters []uint64
 	for _, v := range cfg.Voters {
 		voters = append(voters, raftID(v))
@@ -184,15 +185,20 @@ func OpenMember(cfg MemberConfig) (*Member, error) {
 	if m.core, err = newController(cfg.NodeID, state, electionTicksOf(cfg.Static), cfg.Logger); err != nil {
 		return nil, errors.Join(err, log.Close())
 	}
+
 	if cfg.SnapshotEntries > 0 {
 		m.core.SnapshotEntries, m.core.KeptEntries = cfg.SnapshotEntries, cfg.KeptEntries
 	}
 	if cfg.SimultaneousStart {
 		m.fastElectionAt = m.peers.onStart(cfg.NowMillis(), m.core.Image(), m.core.quorum())
 	}
-	m.log, m.disk.closing = log, make(chan struct{})
-	m.clock, m.seenTerm = newElectionClock(cfg.Static, state.term), state.term
-	m.sessions, m.stallMillis = newSessionBackoff(cfg.Static), StallMillis(cfg.Static)
+	m.log = log
+	m.disk.closing = make(chan struct{})
+	m.clock = newElectionClock(cfg.Static, state.term)
+	m.seenTerm = state.term
+	m.sessions = newSessionBackoff(cfg.Static)
+	m.stallMillis = StallMillis(cfg.Static)
+
 	// The first write syncs the entries that an earlier process may have left unsynced.
 	m.disk.queued = append(m.disk.queued, diskJob{write: &raftWrite{}})
 	return m, nil
@@ -226,6 +232,7 @@ func (m *Member) StartStandalone(ctx context.Context, register func(*metadata.Im
 	if err := m.Drive(ctx); err != nil {
 		return err
 	}
+
 	if !m.core.Leads() {
 		return fmt.Errorf("this node cannot start as a standalone broker: its metadata belongs to a cluster whose "+
 			"voters are nodes %v. Start it as a member of that cluster, or use an empty data directory",
@@ -235,6 +242,7 @@ func (m *Member) StartStandalone(ctx context.Context, register func(*metadata.Im
 		return fmt.Errorf("%w: the metadata belongs to cluster %s, but cluster %s is configured", dirs.ErrForeignCluster, id,
 			m.cfg.ClusterID)
 	}
+
 	op, err := register(m.core.Image())
 	if err != nil {
 		return err
@@ -290,6 +298,7 @@ func (m *Member) Receive(from int32, b []byte) {
 			message.GetType().String())
 		return
 	}
+
 	if m.fromAnotherCluster(from, message) || m.fromAnotherLineage(from, message) ||
 		m.ledByOutdatedMajority(from, message) || m.fromForkedHistory(from, message) {
 		return
@@ -297,12 +306,15 @@ func (m *Member) Receive(from int32, b []byte) {
 	if len(m.disk.queued) >= maxQueuedDiskJobs && needsDisk(message.GetType()) {
 		return
 	}
+
 	now := m.cfg.NowMillis()
 	m.heard[from] = now
-	if t := message.GetType(); t == raftpb.MsgVote || t == raftpb.MsgVoteResp && message.GetReject() {
+	deniesVote := message.GetType() == raftpb.MsgVoteResp && message.GetReject()
+	if deniesVote || message.GetType() == raftpb.MsgVote {
 		m.contestedTerm = max(m.contestedTerm, message.GetTerm())
 	}
 	defer func() { m.peers.recordMessage(now, from, m.core.Leader() == raftID(from)) }()
+
 	if m.trackRejections(from, message) {
 		return
 	}
@@ -339,6 +351,7 @@ func (m *Member) Propose(p *Proposal) {
 		m.current, m.result = p, nil
 		return
 	}
+
 	env := m.env
 	env.NowMillis = m.cfg.WallMillis()
 	observed, err := m.observe(p.op)
@@ -357,6 +370,7 @@ func (m *Member) Propose(p *Proposal) {
 		p.Finish(d.result, nil)
 		return
 	}
+
 	m.current, m.result = p, d.result
 	m.disk.queued = append(m.disk.queued, diskJob{
 		run: func() error { return m.log.Admit(len(d.data), d.newPartitions) },
@@ -435,10 +449,11 @@ func (m *Member) committed(b appliedBatch) {
 	}
 	if p != nil {
 		p.index = m.core.Image().Index
+		if m.cfg.Send != nil {
+			logPartitionChanges(m.cfg.Logger, p.op, b.Delta)
+		}
 	}
-	if p != nil && m.cfg.Send != nil {
-		logPartitionChanges(m.cfg.Logger, p.op, b.Delta)
-	}
+
 	if m.replaying && !b.FromSnapshot && m.cfg.ReplayDeletion != nil {
 		for _, t := range b.Delta.DeletedTopics {
 			m.cfg.ReplayDeletion(t.ID)
@@ -447,13 +462,11 @@ func (m *Member) committed(b appliedBatch) {
 	if !m.replaying && len(b.Delta.Brokers) > 0 {
 		m.sessions.observe(m.cfg.NowMillis(), b.Image)
 	}
-	switch {
-	case m.replaying || b.Image == nil:
-		if p != nil {
-			p.Finish(m.result, nil)
-		}
-	default:
+
+	if !m.replaying && b.Image != nil {
 		m.cfg.Apply(Committed{Delta: b.Delta, Image: b.Image, Proposal: p, Result: m.result})
+	} else if p != nil {
+		p.Finish(m.result, nil)
 	}
 }
 
@@ -478,7 +491,9 @@ func (m *Member) send(messages []*raftpb.Message) {
 func (m *Member) publishQuorum() {
 	q := m.core.quorum()
 	m.leader = q.LeaderID
-	m.knewController = m.knewController || m.leader >= 0 && m.leader != m.cfg.NodeID
+	if m.leader >= 0 && m.leader != m.cfg.NodeID { // startSupervisor sets it for this node
+		m.knewController = true
+	}
 	m.trackTerm()
 	m.cfg.Changed(q)
 }

@@ -26,8 +26,11 @@ func (m *Member) StartInCluster(ctx context.Context) error {
 		return err
 	}
 	m.disk.background = true
-	q, self := m.core.quorum(), m.cfg.NodeID
-	if slices.Equal(q.Voters, []int32{self}) || q.LogEndOffset == 0 && len(q.Voters) > 0 && q.Voters[0] == self {
+
+	q := m.core.quorum()
+	firstVoter := len(q.Voters) > 0 && q.Voters[0] == m.cfg.NodeID
+	newQuorum := q.LogEndOffset == 0
+	if firstVoter && (len(q.Voters) == 1 || newQuorum) {
 		if err := m.core.campaign(); err != nil {
 			return fmt.Errorf("raft: %w", err)
 		}
@@ -41,6 +44,7 @@ func (m *Member) Tick() {
 		m.core.Tick()
 	}
 	m.send(m.core.reminders())
+
 	now := m.cfg.NowMillis()
 	for id, since := range m.snapshotsTo {
 		if now-since > snapshotTimeout.Milliseconds() {
@@ -74,6 +78,7 @@ func (m *Member) Lost(exit ProcessExit) {
 	now, node := m.cfg.NowMillis(), exit.Node
 	m.core.unreachable(raftID(node))
 	delete(m.snapshotsTo, raftID(node))
+
 	if m.sup != nil && exit.MatchesRegistration(m.core.Image()) {
 		m.sup.lost(now, node)
 		m.wakeAt = 0
@@ -105,6 +110,7 @@ func (m *Member) UntilWake() time.Duration {
 			at = t
 		}
 	}
+
 	if m.replaying || m.core.joining {
 		sooner(now + readIndexRetry.Milliseconds())
 	}
@@ -117,6 +123,7 @@ func (m *Member) UntilWake() time.Duration {
 	if len(m.readIndex.waiters) > 0 {
 		sooner(m.readIndex.sentAt + readIndexRetry.Milliseconds())
 	}
+
 	if at < 0 {
 		return never
 	}
@@ -135,6 +142,7 @@ func (m *Member) Poll(ctx context.Context) error {
 			return err
 		}
 	}
+
 	if m.replaying || m.core.joining {
 		if err := m.catchUp(ctx, now); err != nil {
 			return err
@@ -143,6 +151,7 @@ func (m *Member) Poll(ctx context.Context) error {
 	if err := m.read(ctx, now); err != nil {
 		return err
 	}
+
 	if !m.core.Leads() {
 		if m.sup != nil {
 			m.cfg.Logger.Info("this node is no longer the active controller")
@@ -162,7 +171,10 @@ func (m *Member) Poll(ctx context.Context) error {
 // waits for it even if the voters' disks are slow. It returns true if this node is storing a vote, or is a candidate
 // without a known competitor. Starting a new term would invalidate the pending votes.
 func (m *Member) votesPending() bool {
-	return m.disk.storesVote() || m.core.candidate() && m.contestedTerm != m.core.currentTerm()
+	if m.disk.storesVote() {
+		return true
+	}
+	return m.core.candidate() && m.contestedTerm != m.core.currentTerm()
 }
 
 // advanceFastElection continues a fast election.
@@ -170,12 +182,15 @@ func (m *Member) advanceFastElection(ctx context.Context, now int64) error {
 	if m.votesPending() {
 		return nil
 	}
+
+	// With no votes pending, a candidate has a competitor.
 	if m.fastElectionAt == 0 && m.leader < 0 && m.core.candidate() && m.clock.failedElections(m.core.currentTerm()) == 0 {
 		m.applyElectionStep(m.peers.onCandidacy(now, m.core.Image(), m.core.quorum()))
 	}
 	if m.fastElectionAt == 0 {
 		return nil
 	}
+
 	m.applyElectionStep(m.peers.Due(now, m.core.quorum(), m.core.candidate()))
 	return m.Drive(ctx)
 }
@@ -195,6 +210,7 @@ func (m *Member) catchUp(ctx context.Context, now int64) error {
 		m.markCaughtUp()
 		return m.Drive(ctx)
 	}
+
 	img := m.core.Image()
 	if img.ClusterID == "" { // the first controller is about to bootstrap the cluster's metadata
 		return nil
@@ -215,6 +231,7 @@ func (m *Member) startSupervisor() {
 	m.cfg.Logger.Info("this node is the active controller", "epoch", m.core.quorum().LeaderEpoch)
 	cfg := newSupervisorConfig(m.cfg.NodeID, m.cfg.Static)
 	cfg.SessionMillis = m.sessions.sessionMillis(now)
+
 	brokers := len(m.cfg.Voters)
 	// Dedicated controllers don't count as brokers. min.insync.replicas is raised later, when brokers register.
 	if m.cfg.Static.ControllerOnly() {
@@ -223,9 +240,13 @@ func (m *Member) startSupervisor() {
 	cfg.Format = metadata.FormatCluster{ClusterID: m.cfg.ClusterID,
 		MinInSyncReplicas: strconv.Itoa(metadata.InitialMinISR(brokers, m.cfg.Static)),
 		Formation:         fmt.Sprintf("%x %d", m.cfg.Directory, m.cfg.WallMillis())}
+
 	cfg.Overdue, cfg.Lost = m.peers.takeover(now, m.core.Image())
-	cfg.Cold, m.knewController = !m.knewController, true
-	m.sup, m.wakeAt, m.pausedTo = newSupervisor(cfg, now, m.core.Image()), 0, 0
+	cfg.Cold = !m.knewController
+	m.knewController = true
+
+	m.sup = newSupervisor(cfg, now, m.core.Image())
+	m.wakeAt, m.pausedTo = 0, 0
 }
 
 // supervise commits the supervisor's operations.
@@ -239,30 +260,38 @@ func (m *Member) supervise(ctx context.Context) error {
 			session, "previous_ms", m.sup.cfg.SessionMillis)
 		m.sup.cfg.SessionMillis = session
 	}
+
 	for range maxSupervisedPerTurn {
 		now := m.cfg.NowMillis()
 		m.checkSupervised(now)
 		if m.current != nil || !m.core.Leads() || now < m.wakeAt || now < m.pausedTo {
 			return nil
 		}
-		q := m.core.quorum()
-		q.Progress = m.core.progress(m.heard)
-		var op metadata.Operation
-		var change *VoterChange
-		op, change, m.wakeAt = m.sup.next(now, m.core.Image(), q)
+
+		op, change, wakeAt := m.sup.next(now, m.core.Image(), m.quorumWithProgress())
 		if op == nil && change == nil {
+			m.wakeAt = wakeAt
 			return nil
 		}
-		m.wakeAt = 0
+		m.wakeAt = 0 // more may be due
+
 		m.sup.logAction(m.cfg.Logger, op, change)
 		p := NewProposal(context.Background(), op) // the supervisor's proposals are never cancelled
-		p.change, m.supervised = change, p
+		p.change = change
+		m.supervised = p
 		m.Propose(p)
 		if err := m.Drive(ctx); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// quorumWithProgress returns the state of the quorum with each node's progress, which only the controller knows.
+func (m *Member) quorumWithProgress() Quorum {
+	q := m.core.quorum()
+	q.Progress = m.core.progress(m.heard)
+	return q
 }
 
 // checkSupervised makes the supervisor back off if its last proposal has failed.
@@ -302,12 +331,12 @@ func (m *Member) Successor() *VoterChange {
 	if !m.core.Leads() || m.sup == nil {
 		return nil
 	}
-	q := m.core.quorum()
-	q.Progress = m.core.progress(m.heard)
+	q := m.quorumWithProgress()
 	now, img := m.cfg.NowMillis(), m.core.Image()
 	m.sup.advance(now)
 	m.sup.syncBrokers(img)
 	m.sup.voters.update(m.sup, now, img, q)
+
 	q.Voters = slices.DeleteFunc(q.Voters, func(id int32) bool { return m.peers.hasExited(id, img) })
 	if successor := m.sup.voters.successor(m.sup, img, q); successor >= 0 {
 		return &VoterChange{Kind: transferLeader, Node: successor}
@@ -320,14 +349,13 @@ func (m *Member) Heartbeat(h Heartbeat) HeartbeatResponse {
 	if !m.core.Leads() || m.sup == nil {
 		return HeartbeatResponse{Status: HeartbeatNotController}
 	}
-	m.wakeAt = 0
+	m.wakeAt = 0 // the heartbeat may call for an operation
 	now := m.cfg.NowMillis()
+
 	// The supervisor isn't called while a proposal is being committed, so record here when a majority of the voters was
 	// last in contact. Otherwise a slow commit would shorten the lease that the response grants.
 	if m.current != nil {
-		q := m.core.quorum()
-		q.Progress = m.core.progress(m.heard)
-		m.sup.observeQuorum(now, q)
+		m.sup.observeQuorum(now, m.quorumWithProgress())
 	}
 	return m.sup.heartbeat(now, m.core.Image(), h)
 }
@@ -343,8 +371,7 @@ func (m *Member) DescribeQuorum() (Quorum, error) {
 	if !m.core.Leads() {
 		return Quorum{}, ErrNotController
 	}
-	q := m.core.quorum()
-	q.Progress = m.core.progress(m.heard)
+	q := m.quorumWithProgress()
 	if m.sup != nil {
 		q.StalledDisks = m.sup.stalledBrokers()
 	}

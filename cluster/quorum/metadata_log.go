@@ -216,6 +216,7 @@ func (m *MetadataLog) readQuorumState(s *controllerState, self uint64, voters []
 	if n := len(s.Entries); n > 0 {
 		lastTerm = s.Entries[n-1].GetTerm()
 	}
+
 	contents, err := vfs.ReadFile(m.fs, path.Join(m.dir, QuorumStateFile), MaxStoredFileBytes)
 	missing := errors.Is(err, fs.ErrNotExist)
 	if missing && lastTerm == 0 {
@@ -227,6 +228,7 @@ func (m *MetadataLog) readQuorumState(s *controllerState, self uint64, voters []
 		m.voters = voters
 		return m.writeQuorumState(0, 0, 0)
 	}
+
 	var q quorumState
 	if err == nil {
 		if err = json.Unmarshal(contents, &q); err == nil && (q.Version != 1 || len(q.Voters) == 0) {
@@ -244,8 +246,15 @@ func (m *MetadataLog) readQuorumState(s *controllerState, self uint64, voters []
 		}
 		return nil
 	}
-	if len(voters) > 0 || !wasOnlyVoter(self, s) && !(missing && m.nothingCommitted(s)) {
-		return fmt.Errorf("%s: %w: %w", QuorumStateFile, err, errVoteLost)
+
+	// Without the file, the node doesn't know how it has voted. That is harmless only if there is no other voter.
+	voteLost := fmt.Errorf("%s: %w: %w", QuorumStateFile, err, errVoteLost)
+	if len(voters) > 0 {
+		return voteLost
+	}
+	onlyVoter := wasOnlyVoter(self, s) || (missing && m.nothingCommitted(s))
+	if !onlyVoter {
+		return voteLost
 	}
 	if !missing { // a missing file is normal (see maySkipStateFile), so warn only about a corrupt one
 		m.out.Warn("cannot read the quorum state; ignoring the file, which is safe because this node is the only voter",
@@ -260,8 +269,15 @@ func (m *MetadataLog) readQuorumState(s *controllerState, self uint64, voters []
 // startup takes the term from the last entry. The process that created the log writes the file when it exits. If the
 // file is still missing after a crash, the next process writes it at startup.
 func (m *MetadataLog) maySkipStateFile() bool {
-	return !m.sync && (m.fresh || m.stored.Version != 0 && slices.Equal(m.stored.Voters, []uint64{m.self}) &&
-		m.stored.Committed == 0 && !m.stored.Joining)
+	if m.sync {
+		return false
+	}
+	if m.fresh {
+		return true
+	}
+	startedAsOnlyVoter := m.stored.Version != 0 && slices.Equal(m.stored.Voters, []uint64{m.self})
+	votersChanged := m.stored.Committed != 0
+	return startedAsOnlyVoter && !votersChanged && !m.stored.Joining
 }
 
 func (m *MetadataLog) writeQuorumState(term, vote, committed uint64) error {
@@ -305,6 +321,7 @@ func (m *MetadataLog) write(w *logWrite) error {
 	if err := m.prepareSyncedEnd(w); err != nil {
 		return err
 	}
+
 	if w.snapshot != nil {
 		if err := m.installSnapshot(w.snapshot); err != nil {
 			return err
@@ -319,6 +336,7 @@ func (m *MetadataLog) write(w *logWrite) error {
 		}
 		w.newState = false
 	}
+
 	if len(w.entries) > 0 {
 		if first := int64(w.entries[0].GetIndex()) - 1; first < m.log.LogEndOffset() {
 			if err := m.log.TruncateTo(first); err != nil {
@@ -339,7 +357,10 @@ func (m *MetadataLog) write(w *logWrite) error {
 		}
 		w.entries, w.appended = w.entries[1:], true
 	}
-	if m.sync && (w.appended || m.maybeUnsynced) || w.durable && w.appended {
+
+	syncsNewEntries := w.appended && (m.sync || w.durable)
+	syncsInheritedEntries := m.sync && m.maybeUnsynced
+	if syncsNewEntries || syncsInheritedEntries {
 		if err := m.log.Sync(); err != nil {
 			return err
 		}
@@ -348,6 +369,7 @@ func (m *MetadataLog) write(w *logWrite) error {
 			m.raiseSyncedEnd()
 		}
 	}
+
 	if w.changed > m.stored.Committed && m.stored.Version != 0 {
 		return m.writeQuorumState(m.stored.Term, m.stored.Vote, w.changed)
 	}

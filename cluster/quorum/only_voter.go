@@ -35,16 +35,20 @@ func wasOnlyVoter(self uint64, s *controllerState) bool {
 		}
 		registered = true
 	}
+
 	for _, e := range s.Entries {
 		if e.GetType() == raftpb.EntryConfChange {
 			change := &raftpb.ConfChange{}
-			if err := proto.Unmarshal(e.GetData(), change); err != nil ||
-				change.GetType() == raftpb.ConfChangeAddNode && change.GetNodeId() != self {
+			if err := proto.Unmarshal(e.GetData(), change); err != nil {
 				return false
+			}
+			if change.GetType() == raftpb.ConfChangeAddNode && change.GetNodeId() != self {
+				return false // another voter was added
 			}
 			member[change.GetNodeId()] = true
 			continue
 		}
+
 		if s.Snapshot != nil || len(e.GetData()) == 0 {
 			continue
 		}

@@ -87,8 +87,11 @@ func (w *voterWatch) mustResign(s *supervisor, img *metadata.Image) bool {
 		b := s.brokers[id]
 		return b.wantDrain && s.drained(img, id, b)
 	}
+	if img.VoterPin(id) == metadata.VoterRemoved {
+		return true
+	}
 	m := w.members[id]
-	return img.VoterPin(id) == metadata.VoterRemoved || m != nil && m.seen && w.unregistered(s, id)
+	return m != nil && m.seen && w.unregistered(s, id)
 }
 
 // applyPins returns the next change that an operator has requested.

@@ -33,7 +33,11 @@ func rackCounts(img *metadata.Image, nodes []int32) map[string]int {
 // returns "" and 0 if the quorum survives the loss of any rack.
 func criticalRack(img *metadata.Image, voters []int32) (rack string, count int) {
 	for name, n := range rackCounts(img, voters) {
-		if 2*n >= len(voters) && (n > count || n == count && name < rack) {
+		if 2*n < len(voters) {
+			continue
+		}
+		// Two racks may have half of the voters each. The name then decides, so that the map's order doesn't.
+		if rack == "" || name < rack {
 			rack, count = name, n
 		}
 	}

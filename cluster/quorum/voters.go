@@ -1,6 +1,7 @@
 package quorum
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
@@ -74,42 +75,23 @@ func (w *voterWatch) update(s *supervisor, now int64, img *metadata.Image, q Quo
 			m = &memberWatch{contact: s.at}
 			w.members[id] = m
 		}
-		p := q.Progress[id]
-		// A node whose disk hangs still responds to heartbeats. So a node that lags counts as live only if it is making
-		// progress.
-		if p.LastContactMillis != 0 && (int64(p.Match) >= q.HighWatermark || p.Match > m.match) {
-			m.contact = max(m.contact, s.at-max(now-p.LastContactMillis, 0))
-		}
-		m.match = p.Match
-		if id == s.cfg.NodeID {
-			m.contact = s.at
-		}
-		switch steady := p.LastContactMillis != 0 && s.at-m.contact < voterLiveMillis &&
-			int64(p.Match)+caughtUpEntries >= q.LogEndOffset; {
-		case !steady:
-			m.steadySince = 0
-		case m.steadySince == 0:
-			m.steadySince = s.at
-		}
-		switch registered := img.Broker(id) != nil || img.Controller(id) != nil; {
-		case registered:
-			m.missingSince, m.seen = 0, true
-		case m.missingSince == 0:
-			m.missingSince = s.at
-		}
+		m.updateProgress(s, now, q, id)
+		m.updateRegistration(s.at, img.Broker(id) != nil || img.Controller(id) != nil)
 	}
 	for id := range w.members {
 		if !present[id] {
 			delete(w.members, id)
 		}
 	}
-	switch even := len(q.Voters)%2 == 0; {
-	case !even:
+
+	switch {
+	case len(q.Voters)%2 == 1:
 		w.evenSince = 0
 	case w.evenSince == 0:
 		w.evenSince = s.at
 	}
 	w.canTransferLeader = w.successor(s, img, q) >= 0
+
 	w.awaitingThird = nil
 	mayVoteSoon := func(id int32) bool {
 		m := w.member(s, img, q, id)
@@ -117,6 +99,42 @@ func (w *voterWatch) update(s *supervisor, now int64, img *metadata.Image, q Quo
 	}
 	if len(q.Voters) == 2 && slices.ContainsFunc(q.Learners, mayVoteSoon) {
 		w.awaitingThird = slices.Clone(q.Voters)
+	}
+}
+
+// updateProgress records whether the member with an ID is live and caught up.
+func (m *memberWatch) updateProgress(s *supervisor, now int64, q Quorum, id int32) {
+	p := q.Progress[id]
+	heard := p.LastContactMillis != 0
+
+	// A node whose disk hangs still responds to heartbeats. So a node that lags counts as live only if it is making
+	// progress.
+	keepsUp := int64(p.Match) >= q.HighWatermark || p.Match > m.match
+	if heard && keepsUp {
+		m.contact = max(m.contact, s.at-max(now-p.LastContactMillis, 0))
+	}
+	if id == s.cfg.NodeID {
+		m.contact = s.at
+	}
+	m.match = p.Match
+
+	live := heard && s.at-m.contact < voterLiveMillis
+	caughtUp := int64(p.Match)+caughtUpEntries >= q.LogEndOffset
+	switch {
+	case !live || !caughtUp:
+		m.steadySince = 0
+	case m.steadySince == 0:
+		m.steadySince = s.at
+	}
+}
+
+func (m *memberWatch) updateRegistration(at int64, registered bool) {
+	switch {
+	case registered:
+		m.seen = true
+		m.missingSince = 0
+	case m.missingSince == 0:
+		m.missingSince = at
 	}
 }
 
@@ -204,14 +222,14 @@ func (w *voterWatch) successor(s *supervisor, img *metadata.Image, q Quorum) int
 	best := quorumMember{id: -1}
 	for _, id := range q.Voters {
 		m := w.member(s, img, q, id)
-		leaving := m.draining || m.pin == metadata.VoterRemoved || w.members[id].seen && w.members[id].missingSince != 0
+		wasUnregistered := w.members[id].seen && w.members[id].missingSince != 0
+		leaving := m.draining || m.pin == metadata.VoterRemoved || wasUnregistered
 		if m.self || !m.live || leaving || q.Progress[id].LastContactMillis == 0 {
 			continue
 		}
-		switch {
-		case best.id < 0, best.standIn && !m.standIn:
-			best = m
-		case best.standIn == m.standIn && (m.match > best.match || m.match == best.match && m.id < best.id):
+
+		order := cmp.Or(compareBools(m.standIn, best.standIn), cmp.Compare(best.match, m.match), cmp.Compare(m.id, best.id))
+		if best.id < 0 || order < 0 {
 			best = m
 		}
 	}
