@@ -84,39 +84,6 @@ func (n *Node) anyDirLeft() bool {
 	return slices.ContainsFunc(n.cfg.Manager.Dirs(), func(d dirs.DirState) bool { return d.Err == nil })
 }
 
-// register registers this node's broker. reregister is set if this process has registered before.
-//
-// Logs that are missing from the disk must not be re-created until the first registration has reported them to the
-// controller. If the process exited after creating them but before reporting them, the next startup would mistake the
-// empty logs for the partitions' data.
-func (n *Node) register(ctx context.Context, incarnation metadata.TopicID, reregister bool) (epoch int64, err error) {
-	op := metadata.RegisterBroker{Unclean: n.unclean && !reregister, KnowsLinks: true, Broker: metadata.BrokerInfo{
-		ID: n.cfg.NodeID, Rack: n.cfg.Rack, Endpoints: n.cfg.Endpoints, Internal: n.cfg.Internal, Directory: n.cfg.Directory,
-		Incarnation: incarnation,
-	}}
-	op.Tiering = n.tier != nil
-	op.Reports = !reregister
-	op.DataDirs = metadata.DataDirsOf(n.cfg.Static)
-	found, err := n.replicas.CompareDirs(n.Image())
-	if err != nil {
-		return 0, err
-	}
-	if found.Changed {
-		// Make new directory IDs durable before they are registered, so that they survive a crash.
-		n.cfg.Manager.AwaitStartupSyncs()
-	}
-	op.Broker.LogDirs = dirIDs(found)
-	op.Lost, op.Missing, op.Returned = found.Unreadable, found.Missing, found.Returned
-	result, err := n.Do(ctx, op)
-	if err != nil {
-		return 0, err
-	}
-	if !reregister {
-		close(n.registered)
-	}
-	return result.(metadata.BrokerRegistration).Epoch, nil
-}
-
 // singleDir reports whether the metadata and all partitions are in one directory.
 func (n *Node) singleDir() bool {
 	all := n.cfg.Manager.Dirs()

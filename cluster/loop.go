@@ -2,13 +2,10 @@ package cluster
 
 import (
 	"context"
-	"strconv"
 	"time"
 
-	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/quorum"
 	"github.com/kbroker/kbroker/internal/base/wake"
-	"github.com/kbroker/kbroker/storage/dirs"
 )
 
 const (
@@ -50,63 +47,6 @@ func (n *Node) runDiskJob(job func()) {
 		n.metadataIO.End(n.nowMillis)
 		wake.Signal(n.diskJobDone)
 	})
-}
-
-// registration returns the operation that a standalone node submits at startup.
-func (n *Node) registration(img *metadata.Image) (metadata.Operation, error) {
-	clusterID := n.cfg.ClusterID
-	if clusterID == "" {
-		clusterID = n.cfg.Manager.ClusterID()
-	}
-	found, err := n.replicas.CompareDirs(img)
-	if err != nil {
-		return nil, err
-	}
-	op := metadata.StartNode{
-		Format: metadata.FormatCluster{ClusterID: clusterID,
-			MinInSyncReplicas: strconv.Itoa(n.cfg.Static.Int(metadata.MinInsyncReplicas))},
-		Unclean: !n.cfg.Manager.CleanStart(), Lost: found.Unreadable, Returned: found.Returned,
-		NewDirs: found.Changed && !n.singleDir(),
-		Broker: metadata.BrokerInfo{ID: n.cfg.NodeID, Rack: n.cfg.Rack, Endpoints: n.cfg.Endpoints,
-			LogDirs: dirIDs(found)},
-	}
-	if found.Gone {
-		op.Missing = found.Missing
-	}
-	if op.NewDirs {
-		// Make new directory IDs durable before they are registered, so that they survive a crash.
-		n.cfg.Manager.AwaitStartupSyncs()
-	}
-	return op, nil
-}
-
-// dirIDs returns the IDs with which a broker registers its data directories.
-func dirIDs(found dirs.Findings) (ids []metadata.TopicID) {
-	for _, id := range found.Dirs {
-		ids = append(ids, id)
-	}
-	return ids
-}
-
-// loadImage creates the partitions that the first image assigns to the node.
-func (n *Node) loadImage(img *metadata.Image) error {
-	if err := n.cfg.Manager.SetClusterID(img.ClusterID); err != nil {
-		return err
-	}
-	// A standalone node skips this step, because it already compared its directories before it registered.
-	if n.cfg.Transport != nil {
-		if _, err := n.replicas.CompareDirs(img); err != nil {
-			return err
-		}
-	}
-	// Wait until newly created directories are fsynced. With fsync durability, the first metadata change must survive a
-	// power loss. With several directories, the next startup needs their IDs.
-	if n.host.Fsync || !n.singleDir() {
-		n.cfg.Manager.AwaitStartupSyncs()
-	}
-	n.createInitialPartitions(img)
-	close(n.caughtUp)
-	return nil
 }
 
 // quorumChanged publishes the state of the quorum.

@@ -3,7 +3,6 @@ package cluster
 import (
 	"context"
 	"crypto/rand"
-	"errors"
 	"io"
 	"log/slog"
 	"sync"
@@ -291,109 +290,6 @@ func (n *Node) Subscribe(fn func(metadata.Delta, *metadata.Image)) {
 // Settings returns a view of this node's configs that tracks dynamic changes.
 func (n *Node) Settings() metadata.NodeSettings {
 	return metadata.NodeSettings{NodeID: n.cfg.NodeID, Static: n.cfg.Static, Subscribe: n.Subscribe}
-}
-
-// Run starts the node and serves until ctx is done or there is a fatal error. When it returns, all partitions reject
-// work with ErrShuttingDown and all of the node's goroutines have exited. The logs stay open until the Manager is
-// closed.
-func (n *Node) Run(ctx context.Context) (err error) {
-	ctx, cancel := context.WithCancel(ctx)
-	defer func() {
-		cancel()
-		n.replicas.Stop()
-		if n.host.Remote != nil {
-			n.host.Remote.Close()
-		}
-		n.background.Wait()
-		n.writeShutdownRecord()
-	}()
-	var m *quorum.Member
-	if err = n.watchDirs(); err == nil {
-		m, err = quorum.OpenMember(n.memberConfig())
-	}
-	if err != nil {
-		close(n.stopped)
-		return err
-	}
-	defer func() { err = errors.Join(err, m.Close(replica.ErrShuttingDown)) }()
-	defer close(n.stopped)
-	if err := m.WithReserve(n.detectUncleanStart); err != nil {
-		return err
-	}
-	fatal := make(chan error, 1)
-	n.background.Go(func() { n.applyQueue.run(ctx.Done(), n.applyChange) })
-	if n.cfg.Transport == nil {
-		if err := m.StartStandalone(ctx, n.registration); err != nil {
-			return err
-		}
-		if err := n.checkTieredStore(); err != nil {
-			return err
-		}
-		close(n.ready)
-		n.startTasks(ctx, fatal)
-	} else {
-		if err := m.StartInCluster(ctx); err != nil {
-			return err
-		}
-		n.background.Go(func() { n.rejoin(ctx, fatal) })
-		n.background.Go(func() {
-			select {
-			case <-n.caughtUp:
-			case <-ctx.Done():
-				return
-			}
-			if n.controllerOnly {
-				n.keepRegistered(ctx, fatal)
-				return
-			}
-			if err := n.checkTieredStore(); err != nil {
-				fail(fatal, err)
-				return
-			}
-			n.awaitOtherController(ctx)
-			if ctx.Err() != nil {
-				return
-			}
-			close(n.ready)
-			n.runLifecycle(ctx, fatal)
-			select {
-			case <-n.registered:
-				n.startTasks(ctx, fatal)
-			case <-ctx.Done():
-			}
-		})
-	}
-	return n.loop(ctx, m, fatal)
-}
-
-// startTasks starts the background goroutines that work on the hosted partitions.
-func (n *Node) startTasks(ctx context.Context, fatal chan<- error) {
-	n.background.Go(func() { n.handleDirFailures(ctx, fatal) })
-	n.background.Go(func() { n.moveReplicas(ctx) })
-	n.background.Go(func() { n.openAll(ctx) })
-	n.background.Go(func() {
-		wake.Sleep(ctx, replica.RecoveryWait)
-		n.host.EndRecoveryWait()
-	})
-	maintaining, cleaning := n.cfg.Clock.Hold(), n.cfg.Clock.Hold()
-	n.startTiering(ctx)
-	close(n.tasksStarted)
-	n.background.Go(func() { n.maintain(ctx, maintaining.Release) })
-	n.background.Go(func() { n.cleaner.run(ctx, cleaning.Release) })
-	n.background.Go(func() { n.monitorDiskUsage(ctx) })
-	n.background.Go(func() { n.scrubber.Run(ctx) })
-	if n.lifecycle != nil {
-		n.contacts.Send = func(broker int32, done func(bool)) { n.probeFollower(ctx, broker, done) }
-		n.background.Go(func() { n.watchDisks(ctx) })
-		n.background.Go(func() { n.reportLogs(ctx) })
-		n.background.Go(func() { n.retryOpens(ctx) })
-		n.background.Go(func() { n.expireTruncated(ctx) })
-	}
-	n.background.Go(func() { n.isr.Tick(ctx) })
-	n.background.Go(func() { n.isr.Run(ctx) })
-	if n.replication != nil {
-		n.background.Go(func() { n.replication.Run(ctx) })
-	}
 }
 
 // monotonicMillis returns the monotonic time in milliseconds since the node was created.

@@ -1,0 +1,214 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"strconv"
+
+	"github.com/kbroker/kbroker/cluster/metadata"
+	"github.com/kbroker/kbroker/cluster/quorum"
+	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/base/wake"
+	"github.com/kbroker/kbroker/storage/dirs"
+)
+
+// Run starts the node and serves until ctx is done or there is a fatal error. When it returns, all partitions reject
+// work with ErrShuttingDown and all of the node's goroutines have exited. The logs stay open until the Manager is
+// closed.
+func (n *Node) Run(ctx context.Context) (err error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer func() {
+		cancel()
+		n.replicas.Stop()
+		if n.host.Remote != nil {
+			n.host.Remote.Close()
+		}
+		n.background.Wait()
+		n.writeShutdownRecord()
+	}()
+	var m *quorum.Member
+	if err = n.watchDirs(); err == nil {
+		m, err = quorum.OpenMember(n.memberConfig())
+	}
+	if err != nil {
+		close(n.stopped)
+		return err
+	}
+	defer func() { err = errors.Join(err, m.Close(replica.ErrShuttingDown)) }()
+	defer close(n.stopped)
+	if err := m.WithReserve(n.detectUncleanStart); err != nil {
+		return err
+	}
+	fatal := make(chan error, 1)
+	n.background.Go(func() { n.applyQueue.run(ctx.Done(), n.applyChange) })
+	if n.cfg.Transport == nil {
+		if err := m.StartStandalone(ctx, n.registration); err != nil {
+			return err
+		}
+		if err := n.checkTieredStore(); err != nil {
+			return err
+		}
+		close(n.ready)
+		n.startTasks(ctx, fatal)
+	} else {
+		if err := m.StartInCluster(ctx); err != nil {
+			return err
+		}
+		n.background.Go(func() { n.rejoin(ctx, fatal) })
+		n.background.Go(func() {
+			select {
+			case <-n.caughtUp:
+			case <-ctx.Done():
+				return
+			}
+			if n.controllerOnly {
+				n.keepRegistered(ctx, fatal)
+				return
+			}
+			if err := n.checkTieredStore(); err != nil {
+				fail(fatal, err)
+				return
+			}
+			n.awaitOtherController(ctx)
+			if ctx.Err() != nil {
+				return
+			}
+			close(n.ready)
+			n.runLifecycle(ctx, fatal)
+			select {
+			case <-n.registered:
+				n.startTasks(ctx, fatal)
+			case <-ctx.Done():
+			}
+		})
+	}
+	return n.loop(ctx, m, fatal)
+}
+
+// startTasks starts the background goroutines that work on the hosted partitions.
+func (n *Node) startTasks(ctx context.Context, fatal chan<- error) {
+	n.background.Go(func() { n.handleDirFailures(ctx, fatal) })
+	n.background.Go(func() { n.moveReplicas(ctx) })
+	n.background.Go(func() { n.openAll(ctx) })
+	n.background.Go(func() {
+		wake.Sleep(ctx, replica.RecoveryWait)
+		n.host.EndRecoveryWait()
+	})
+	maintaining, cleaning := n.cfg.Clock.Hold(), n.cfg.Clock.Hold()
+	n.startTiering(ctx)
+	close(n.tasksStarted)
+	n.background.Go(func() { n.maintain(ctx, maintaining.Release) })
+	n.background.Go(func() { n.cleaner.run(ctx, cleaning.Release) })
+	n.background.Go(func() { n.monitorDiskUsage(ctx) })
+	n.background.Go(func() { n.scrubber.Run(ctx) })
+	if n.lifecycle != nil {
+		n.contacts.Send = func(broker int32, done func(bool)) { n.probeFollower(ctx, broker, done) }
+		n.background.Go(func() { n.watchDisks(ctx) })
+		n.background.Go(func() { n.reportLogs(ctx) })
+		n.background.Go(func() { n.retryOpens(ctx) })
+		n.background.Go(func() { n.expireTruncated(ctx) })
+	}
+	n.background.Go(func() { n.isr.Tick(ctx) })
+	n.background.Go(func() { n.isr.Run(ctx) })
+	if n.replication != nil {
+		n.background.Go(func() { n.replication.Run(ctx) })
+	}
+}
+
+// loadImage creates the partitions that the first image assigns to the node.
+func (n *Node) loadImage(img *metadata.Image) error {
+	if err := n.cfg.Manager.SetClusterID(img.ClusterID); err != nil {
+		return err
+	}
+	// A standalone node skips this step, because it already compared its directories before it registered.
+	if n.cfg.Transport != nil {
+		if _, err := n.replicas.CompareDirs(img); err != nil {
+			return err
+		}
+	}
+	// Wait until newly created directories are fsynced. With fsync durability, the first metadata change must survive a
+	// power loss. With several directories, the next startup needs their IDs.
+	if n.host.Fsync || !n.singleDir() {
+		n.cfg.Manager.AwaitStartupSyncs()
+	}
+	n.createInitialPartitions(img)
+	close(n.caughtUp)
+	return nil
+}
+
+// registration returns the operation that a standalone node submits at startup.
+func (n *Node) registration(img *metadata.Image) (metadata.Operation, error) {
+	clusterID := n.cfg.ClusterID
+	if clusterID == "" {
+		clusterID = n.cfg.Manager.ClusterID()
+	}
+	found, err := n.replicas.CompareDirs(img)
+	if err != nil {
+		return nil, err
+	}
+	op := metadata.StartNode{
+		Format: metadata.FormatCluster{ClusterID: clusterID,
+			MinInSyncReplicas: strconv.Itoa(n.cfg.Static.Int(metadata.MinInsyncReplicas))},
+		Unclean: !n.cfg.Manager.CleanStart(), Lost: found.Unreadable, Returned: found.Returned,
+		NewDirs: found.Changed && !n.singleDir(),
+		Broker: metadata.BrokerInfo{ID: n.cfg.NodeID, Rack: n.cfg.Rack, Endpoints: n.cfg.Endpoints,
+			LogDirs: dirIDs(found)},
+	}
+	if found.Gone {
+		op.Missing = found.Missing
+	}
+	if op.NewDirs {
+		// Make new directory IDs durable before they are registered, so that they survive a crash.
+		n.cfg.Manager.AwaitStartupSyncs()
+	}
+	return op, nil
+}
+
+// register registers this node's broker. reregister is set if this process has registered before.
+//
+// Logs that are missing from the disk must not be re-created until the first registration has reported them to the
+// controller. If the process exited after creating them but before reporting them, the next startup would mistake the
+// empty logs for the partitions' data.
+func (n *Node) register(ctx context.Context, incarnation metadata.TopicID, reregister bool) (epoch int64, err error) {
+	op := metadata.RegisterBroker{Unclean: n.unclean && !reregister, KnowsLinks: true, Broker: metadata.BrokerInfo{
+		ID: n.cfg.NodeID, Rack: n.cfg.Rack, Endpoints: n.cfg.Endpoints, Internal: n.cfg.Internal, Directory: n.cfg.Directory,
+		Incarnation: incarnation,
+	}}
+	op.Tiering = n.tier != nil
+	op.Reports = !reregister
+	op.DataDirs = metadata.DataDirsOf(n.cfg.Static)
+	found, err := n.replicas.CompareDirs(n.Image())
+	if err != nil {
+		return 0, err
+	}
+	if found.Changed {
+		// Make new directory IDs durable before they are registered, so that they survive a crash.
+		n.cfg.Manager.AwaitStartupSyncs()
+	}
+	op.Broker.LogDirs = dirIDs(found)
+	op.Lost, op.Missing, op.Returned = found.Unreadable, found.Missing, found.Returned
+	result, err := n.Do(ctx, op)
+	if err != nil {
+		return 0, err
+	}
+	if !reregister {
+		close(n.registered)
+	}
+	return result.(metadata.BrokerRegistration).Epoch, nil
+}
+
+// dirIDs returns the IDs with which a broker registers its data directories.
+func dirIDs(found dirs.Findings) (ids []metadata.TopicID) {
+	for _, id := range found.Dirs {
+		ids = append(ids, id)
+	}
+	return ids
+}
+
+// fail makes Run return err, unless Run is already exiting with another error.
+func fail(fatal chan<- error, err error) {
+	select {
+	case fatal <- err:
+	default:
+	}
+}
